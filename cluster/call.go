@@ -31,6 +31,13 @@ type Call struct {
 	Payload string            `json:"payload,omitempty"` // at most 512 bytes of text
 	Tags    map[string]string `json:"tags,omitempty"`
 
+	// Sent is when it was sent, in milliseconds after the start of the sending instance; 0
+	// if it has an earlier version.
+	Sent int64 `json:"sent,omitempty"`
+	// Age is how long before the Event it was sent, at least. It may be 2 s more, and is 0 if
+	// unknown.
+	Age time.Duration `json:"-"`
+
 	until time.Duration // when this peer removes its own call, on the core's clock
 }
 
@@ -59,7 +66,8 @@ func (c *Cluster) Call(name, payload string, tags map[string]string) (number uin
 	}
 	err = c.announce(func(r *record) {
 		c.calls++
-		call.Number, call.until = c.calls, c.now()+callKept
+		now := c.now()
+		call.Number, call.Sent, call.until = c.calls, now.Milliseconds(), now+callKept
 		r.Calls = append(r.Calls, call)
 		c.callsEnd = r.Calls[0].until
 	})
@@ -95,6 +103,9 @@ func (c *Cluster) emitCalls(m Member, r record) {
 			continue
 		}
 		p.called = call.Number
+		if call.Sent > 0 {
+			call.Age = max(0, c.now()-c.core.Began(core.ID(m.Instance))-time.Duration(call.Sent)*time.Millisecond)
+		}
 		if (m.State == Alive || c.joined.Load()) && hasTags(mine, call.Tags) {
 			c.emit(Event{Type: Called, Member: m, Before: m, Call: call})
 		}

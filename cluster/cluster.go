@@ -59,12 +59,14 @@ type Cluster struct {
 	inputs     chan input
 	view       atomic.Pointer[View]
 	ack        atomic.Pointer[ack]
-	joined     atomic.Bool   // see Stats.Joined
+	joined     atomic.Bool // see Stats.Joined
+	misfit     atomic.Pointer[refusedHere]
 	closing    chan struct{} // closed by Close
 	ownerEnded chan struct{} // closed when the owner of the core has ended
 	leaving    chan struct{} // closed by Leave
 	answers    chan struct{} // semaphore for records and replies being sent
 	unsaved    chan struct{} // signals that the data directory is out of date
+	junior     chan struct{} // signals that a peer that started earlier is to have this peer's name
 
 	finalContents atomic.Pointer[datadir.Contents] // saved to the data directory by Close
 
@@ -131,7 +133,7 @@ func Start(cfg Config) (*Cluster, error) {
 	c := &Cluster{
 		cfg: cfg, started: time.Now(), dir: dir,
 		inputs: make(chan input, inputQueue), closing: make(chan struct{}), ownerEnded: make(chan struct{}), leaving: make(chan struct{}),
-		answers: make(chan struct{}, 16), unsaved: make(chan struct{}, 1), seeds: newSeedList(seeds),
+		answers: make(chan struct{}, 16), unsaved: make(chan struct{}, 1), junior: make(chan struct{}, 1), seeds: newSeedList(seeds),
 		nodes: nodes{in: map[Instance]struct{}{}}, table: map[Instance]Member{}, pulses: map[core.ID]*pulse{},
 		refusals: map[string]string{}, contacting: map[netip.AddrPort]struct{}{}, news: make(chan struct{}),
 		index: uint64(inst.Started().UnixMilli()),
@@ -143,9 +145,7 @@ func Start(cfg Config) (*Cluster, error) {
 		NumNodes:       func() int { return max(len(c.View().Members), 10) }, // with few nodes memberlist's random choice misses some
 	}
 	c.out = newOutbox(c.broadcasts)
-	if warning != "" {
-		c.warn("data_dir", warning, fix)
-	}
+	c.warn("data_dir", warning, fix)
 	if err := c.open(inst, remembered, body); err != nil {
 		c.lines.close()
 		return nil, err
@@ -187,7 +187,7 @@ func (c *Cluster) open(inst Instance, remembered datadir.Contents, body []byte) 
 		ForgetAfter: c.cfg.ForgetAfter, Seed: uint64(inst),
 	}, c.now())
 	c.carryOut(c.core.First())
-	c.carryOut(c.core.Step(c.now(), c.remembered(remembered)))
+	c.carryOut(c.core.Step(c.now(), recall(remembered)))
 	c.publish()
 	if err := c.startSession(inst, c.advertised()); err != nil {
 		_ = c.port.Shutdown()
@@ -223,8 +223,8 @@ func (c *Cluster) chooseAddress(inst Instance, bind netip.Addr) error {
 	addr := netip.AddrPortFrom(choice.Addr, number)
 	c.session.Store(&session{instance: inst, addr: addr})
 	c.warnAddress(choice)
-	if len(c.cfg.Keys) == 0 && !addr.Addr().IsLoopback() {
-		c.warn("gossip_unencrypted", "gossip is not encrypted: whoever reaches "+addr.String()+" can forge members", "make a key with `peer keygen` and give it with --encrypt-file")
+	for _, w := range c.keyWarnings(c.keys.Status()) {
+		c.logger.Warn(w.Text, "fix", w.Fix)
 	}
 	return nil
 }
@@ -238,19 +238,19 @@ func (c *Cluster) knows(id uint64) (known bool) {
 	return known
 }
 
-// unwarn removes the warnings with this code.
-func (c *Cluster) unwarn(code string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.warnings = slices.DeleteFunc(c.warnings, func(w Warning) bool { return w.Code == code })
-}
-
-// warn adds a warning for Stats, and logs it.
+// warn replaces the warning with this code, and logs a new one. An empty text removes it.
 func (c *Cluster) warn(code, text, fix string) {
+	w := Warning{Code: code, Text: text, Fix: fix}
 	c.mu.Lock()
-	c.warnings = append(c.warnings, Warning{Code: code, Text: text, Fix: fix})
+	known := slices.Contains(c.warnings, w)
+	c.warnings = slices.DeleteFunc(c.warnings, func(w Warning) bool { return w.Code == code })
+	if text != "" {
+		c.warnings = append(c.warnings, w)
+	}
 	c.mu.Unlock()
-	c.logger.Warn(text, "fix", fix)
+	if text != "" && !known {
+		c.logger.Warn(text, "fix", fix)
+	}
 }
 
 // Changed waits until the Index of the View is greater than index. It returns ctx's error

@@ -291,6 +291,7 @@ func TestRestartAfterTheClockWasSetBack(t *testing.T) {
 func TestNewAddressSameName(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5)
+		time.Sleep(time.Second) // until others have a stream to each
 		ps[4].host.Crash()
 		ps[4].Close()
 		again := w.start("p04", 30, seeds(0))

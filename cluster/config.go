@@ -57,7 +57,7 @@ type Config struct {
 	// Draining asks others to send no new work to this peer; DrainReason tells why.
 	Draining    bool
 	DrainReason string
-	// Version is that of the binary, shown by other members.
+	// Version is that of the binary, shown by other members: its first 64 bytes.
 	Version string
 	// ForgetAfter is how long members that failed or left are shown. For members of an
 	// earlier run that were not seen since, only the time in which this peer runs counts.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cluster/internal/address"
+	"github.com/peerhq/peer/cluster/internal/port"
 )
 
 // This peer exchanges tables with seeds, which are resolved again for as long as it runs,
@@ -27,6 +28,7 @@ const (
 	seedRecheck = 30 * time.Second       // between two tries of a seed that answered, which may stand for other peers by then
 	resolveFor  = 8 * time.Second        // timeout to resolve a seed: a resolver asks its second server after five
 	seedsAtOnce = 16                     // addresses of one seed dialled at the same time
+	misfitShown = 2 * time.Minute        // how long there is a warning after a refusal; lost members are dialled more often
 )
 
 var errSelf = errors.New("it leads back to this peer itself: give the address of another one")
@@ -358,12 +360,32 @@ func (c *Cluster) exchange(addr netip.AddrPort) error {
 	a := c.port.Attempt()
 	defer a.Done()
 	if _, err := c.session.Load().ml.Join([]string{a.Name + "/" + addr.String()}); err != nil {
-		return a.Explain(addr, err)
+		err = a.Explain(addr, err)
+		if m, ok := errors.AsType[*port.Misfit](err); ok {
+			c.misfit.Store(&refusedHere{m, time.Now()})
+		}
+		return err
 	}
 	if stateOwner(a.State()) == c.instance() {
 		return errSelf
 	}
 	return nil
+}
+
+// refusedHere is the last refusal because of a key or label.
+type refusedHere struct {
+	*port.Misfit
+	at time.Time
+}
+
+// misfitWarning returns the warning that this peer has another key or label than the others.
+// If it sees members, then the one that refused it differs, unless this peer alone has no key.
+func (c *Cluster) misfitWarning(key string) (Warning, bool) {
+	m := c.misfit.Load()
+	if m == nil || time.Since(m.at) > misfitShown || !(m.Keyless && key == "" || c.alone()) {
+		return Warning{}, false
+	}
+	return Warning{Code: "misfit", Text: m.Text, Fix: m.Fix}, true
 }
 
 // JoinOutcome is the result for one address given to Join.

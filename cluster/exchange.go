@@ -160,13 +160,15 @@ func (c *Cluster) warnRefused(name string, err error) {
 	c.logger.Warn("a member announces an address that cannot be used", "member", name, "err", err)
 }
 
-// localState returns this peer's half of a push/pull: its table, the tags and services
-// that fit, its own first, and heartbeats.
+// localState returns this peer's half of a push/pull: its table, heartbeats, and the tags
+// and services that fit, its own first.
 func (c *Cluster) localState() []byte {
 	var b []byte
 	c.ask(func(k *core.Core) {
 		recs := k.Table(nil)
 		b = appendFrame(nil, core.AppendRecs(nil, core.FrameTable, k.Self(), recs))
+		// The heartbeats come before the records, because they tell how old a call is.
+		b = appendFrame(b, appendBeats([]byte{frameBeats}, k.Beats(nil, c.now(), maxBeats), 0))
 		size := 0
 		for _, r := range recs {
 			if number, body := k.Body(r.ID); number > 0 && r.State < core.Failed && size+len(body) <= stateRecords {
@@ -174,7 +176,6 @@ func (c *Cluster) localState() []byte {
 				b = appendFrame(b, recordFrame(r.ID, number, body))
 			}
 		}
-		b = appendFrame(b, appendBeats([]byte{frameBeats}, k.Digest(nil, c.now()), 0))
 	})
 	return b
 }

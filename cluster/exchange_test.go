@@ -288,9 +288,6 @@ func TestManyDepartedKeepNobodyOut(t *testing.T) {
 	if left := v.Count(Left); left > 4_100 || left < 4_000 {
 		t.Errorf("%d that left are remembered, want about 4,096", left)
 	}
-	if m := v.Lookup(stillRec(n).Name); len(m) != 1 {
-		t.Error("the one that left last is forgotten, and earlier ones are not")
-	}
 }
 
 // forgery fails the test unless c is sound after whatever a stranger sent.

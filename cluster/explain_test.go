@@ -131,7 +131,7 @@ func TestUnreachableSeeds(t *testing.T) {
 		fault func(w *world, h *testcluster.Host)
 		want  string
 	}{
-		{"nobody listens", func(*world, *testcluster.Host) {}, "connection refused: no agent listens there"},
+		{"nobody listens", func(*world, *testcluster.Host) {}, "connection refused: no agent listens there, or a firewall refuses"},
 		{"powered off", func(_ *world, h *testcluster.Host) { h.PowerOff() }, "no answer: the host is down, or a firewall drops TCP"},
 		{"cut off", func(w *world, h *testcluster.Host) { w.net.Isolate(h) }, "no answer: the host is down, or a firewall drops TCP"},
 		{"stopped", func(w *world, h *testcluster.Host) {

@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"net"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -266,8 +268,8 @@ func TestForgedVerdictsAreUndone(t *testing.T) {
 				ps := w.group(4, edit)
 				settle()
 				a := w.attacker()
-				victim := ps[1].Self()
-				for _, epoch := range []uint64{1, 1000, 1 << 39} {
+				for _, epoch := range []uint64{1, 1000, 1 << 39, 1 << 40} {
+					victim := ps[1].Self()
 					rec := core.Rec{
 						ID: core.ID(victim.Instance), Name: victim.Name, Addr: victim.Addr, Epoch: epoch, State: state, Number: 1, WireMin: 2, WireMax: 2,
 					}
@@ -371,5 +373,123 @@ func TestNobodyAnsweredIsNoBlockedUDP(t *testing.T) {
 		time.Sleep(time.Minute)
 		w.net.Heal()
 		seen("after a minute without a network")
+	})
+}
+
+// wiretap keeps the datagrams that reach one peer, and what others write on streams to it.
+type wiretap struct {
+	cluster.Network
+	mu        sync.Mutex
+	datagrams [][]byte
+	streams   [][]byte
+}
+
+type tappedPackets struct {
+	net.PacketConn
+	t *wiretap
+}
+
+type tappedListener struct {
+	net.Listener
+	t *wiretap
+}
+
+type tappedStream struct {
+	net.Conn
+	t *wiretap
+	i int
+}
+
+func (t *wiretap) ListenPacket(a netip.AddrPort) (net.PacketConn, error) {
+	c, err := t.Network.ListenPacket(a)
+	return tappedPackets{c, t}, err
+}
+
+func (t *wiretap) Listen(a netip.AddrPort) (net.Listener, error) {
+	l, err := t.Network.Listen(a)
+	return tappedListener{l, t}, err
+}
+
+func (c tappedPackets) ReadFrom(b []byte) (int, net.Addr, error) {
+	n, from, err := c.PacketConn.ReadFrom(b)
+	c.t.mu.Lock()
+	defer c.t.mu.Unlock()
+	c.t.datagrams = append(c.t.datagrams, bytes.Clone(b[:n]))
+	return n, from, err
+}
+
+func (l tappedListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	l.t.mu.Lock()
+	defer l.t.mu.Unlock()
+	l.t.streams = append(l.t.streams, nil)
+	return tappedStream{c, l.t, len(l.t.streams) - 1}, nil
+}
+
+func (c tappedStream) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.t.mu.Lock()
+	defer c.t.mu.Unlock()
+	c.t.streams[c.i] = append(c.t.streams[c.i], b[:n]...)
+	return n, err
+}
+
+// A stranger without the key recorded all that reached a member, and sends it again: to it,
+// to another member and to one that has started since. No message counts twice.
+func TestRecordedGossipMovesNothing(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		var told atomic.Int32
+		tap := &wiretap{}
+		edits := []func(*cluster.Config){keyed(testKey), seeds(0)}
+		first := func(c *cluster.Config) {
+			tap.Network, c.Network = c.Network, tap
+			c.OnTold = func(cluster.Instance, []byte) { told.Add(1) }
+		}
+		ps := []*peer{w.start("p00", 0, append(edits, first)...)}
+		for i := range 3 {
+			ps = append(ps, w.start(fmt.Sprintf("p%02d", i+1), i+1, edits...))
+		}
+		w.within(10*time.Second, "all see all", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 4 }) })
+		for _, p := range ps[1:] {
+			if err := p.Tell(ps[0].Self(), []byte("slow")); err != nil {
+				t.Fatal(err)
+			}
+		}
+		w.within(time.Second, "told", func() bool { return told.Load() == 3 })
+		tap.mu.Lock()
+		datagrams, streams := tap.datagrams, tap.streams
+		tap.mu.Unlock()
+
+		time.Sleep(time.Minute)
+		ps = append(ps, w.start("late", 10, append(edits, func(c *cluster.Config) {
+			c.OnTold = func(cluster.Instance, []byte) { told.Add(1) }
+		})...))
+		w.within(10*time.Second, "it has joined", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 5 }) })
+		before := views(ps)
+		a := w.attacker()
+		for range 3 {
+			for _, p := range ps {
+				for _, b := range datagrams {
+					a.send(p, b)
+				}
+				for _, b := range streams {
+					a.stream(p, b, time.Second)
+				}
+			}
+			for range 100 {
+				time.Sleep(20 * time.Millisecond)
+				for i, p := range ps {
+					if got := members(p); got != before[i] {
+						t.Fatalf("%s sees %s, before it saw %s", p.cfg.Name, got, before[i])
+					}
+				}
+			}
+		}
+		if n := told.Load(); n != 3 {
+			t.Errorf("%d messages were told, want 3", n)
+		}
 	})
 }

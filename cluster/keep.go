@@ -27,13 +27,11 @@ const (
 // unsaved is the warning about a data directory that cannot be written.
 const unsaved = "members are not kept, and a full outage would not heal without seeds"
 
-// remembered returns the peers of an earlier run for the core.
-func (c *Cluster) remembered(s datadir.Contents) core.Remembered {
+// recall returns the peers of an earlier run for the core.
+func recall(s datadir.Contents) core.Remembered {
 	var out core.Remembered
 	for _, p := range s.Peers {
-		if p.Name != c.cfg.Name {
-			out.Peers = append(out.Peers, core.Memory{ID: core.ID(p.Instance), Name: p.Name, Addr: p.Addr, Left: p.State == string(Left), Absent: p.Absent})
-		}
+		out.Peers = append(out.Peers, core.Memory{ID: core.ID(p.Instance), Name: p.Name, Addr: p.Addr, Left: p.State == string(Left), Absent: p.Absent})
 	}
 	return out
 }
@@ -61,10 +59,7 @@ func (c *Cluster) snapshot() (s datadir.Contents, ok bool) {
 // changesSaved reports whether e changes the contents of the data directory.
 func (e Event) changesSaved() bool {
 	kept := func(m Member) datadir.Peer {
-		switch {
-		case m.Shadowed:
-			return datadir.Peer{}
-		case m.State == Suspect:
+		if m.State == Suspect {
 			m.State = Alive
 		}
 		return datadir.Peer{Name: m.Name, Instance: uint64(m.Instance), Addr: m.Addr, State: string(m.State)}

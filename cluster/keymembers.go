@@ -120,11 +120,16 @@ func (c *Cluster) keyWarnings(s keys.Status) []Warning {
 		})
 	case s.Switching:
 		out = append(out, Warning{Code: "gossip_sealing", Text: "gossip is being switched to encryption", Fix: "wait until this warning has gone"})
+	case !s.Encrypted && !c.advertised().Addr().IsLoopback():
+		out = append(out, Warning{
+			Code: "gossip_unencrypted", Text: "gossip is not encrypted: whoever reaches " + c.advertised().String() + " can forge members",
+			Fix: "`peer help keys` says how to encrypt it",
+		})
 	}
 	if s.FileErr != nil {
 		out = append(out, Warning{
 			Code: "key_file", Text: "the gossip keys have changed and the key file has not: " + s.FileErr.Error(),
-			Fix: "let this user write " + c.cfg.KeyFile + " and its directory, and rotate again, or copy another member's key file before this peer restarts",
+			Fix: "let this user write " + c.cfg.KeyFile + " and its directory, or free space there: it is tried again every 30 seconds",
 		})
 	}
 	return out

@@ -32,7 +32,8 @@ type KeyReport struct {
 	Fingerprint string       // of the key that the command was about
 	Members     []KeyOutcome // this peer and all that are alive or suspect, by name
 	// Absent are the names of known members that were not reached because they are
-	// absent. They can return with the old key until Until.
+	// absent. They can return with the old key until Until. If gossip is not encrypted yet,
+	// they are all members that may lack the key.
 	Absent []string
 	Until  time.Time // zero if no key became old
 }

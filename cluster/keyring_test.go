@@ -323,11 +323,14 @@ func TestSealing(t *testing.T) {
 		}
 		warned := func(p *peer) string {
 			for _, w := range p.Stats().Warnings {
-				if w.Code == "gossip_sealing" {
+				if strings.HasPrefix(w.Code, "gossip_") {
 					return w.Text
 				}
 			}
 			return ""
+		}
+		if s := warned(ps[0]); !strings.Contains(s, "is not encrypted: ") {
+			t.Errorf("without a key: %q", s)
 		}
 		if r, err := ps[0].ListKeys(t.Context()); err != nil || len(r.Members) != 1 || len(r.Members[0].Keys) != 0 {
 			t.Errorf("list without a key: %+v, %v", r, err)
@@ -342,8 +345,10 @@ func TestSealing(t *testing.T) {
 				t.Fatalf("encrypted with %d of 5 keys", i+1)
 			}
 		}
-		if _, err := ps[0].InstallKey(t.Context(), otherKey); !errors.Is(err, cluster.ErrSwitching) {
-			t.Errorf("another key meanwhile: %v", err)
+		for _, key := range [][]byte{otherKey, newKey} { // the wrong one by mistake
+			if _, err := ps[0].InstallKey(t.Context(), key); err != nil {
+				t.Error(err)
+			}
 		}
 		if _, err := ps[0].Rotate(t.Context(), otherKey); !errors.Is(err, cluster.ErrSwitching) {
 			t.Errorf("rotate meanwhile: %v", err)
@@ -385,6 +390,85 @@ func TestSealing(t *testing.T) {
 		if b := blamed(ps); len(b) > 0 {
 			t.Error(strings.Join(b, "\n"))
 		}
+	})
+}
+
+// Members that are cut off while the others switch, two with the key and one without.
+func TestSealingWhileSomeAreAway(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		ps := w.group(8)
+		settle()
+		var there, away []*testcluster.Host
+		for i, p := range ps {
+			if i < 5 {
+				there = append(there, p.host)
+			} else {
+				away = append(away, p.host)
+			}
+		}
+		w.net.Cut(there, away)
+		time.Sleep(30 * time.Second)
+		for i, p := range ps[:7] {
+			r, err := p.InstallKey(t.Context(), newKey)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if i == 4 && !slices.Equal(r.Absent, []string{"p05", "p06", "p07"}) {
+				t.Errorf("the key may be missing at %q, want all that are away", r.Absent)
+			}
+		}
+		w.within(20*time.Second, "those that are there encrypt", func() bool {
+			return all(ps[:5], func(p *peer) bool { return p.Stats().Encrypted })
+		})
+		time.Sleep(2 * time.Minute)
+		w.net.Heal()
+		time.Sleep(2 * time.Minute)
+		for _, p := range ps[:7] {
+			for _, m := range p.View().Members {
+				if m.Name != "p07" && m.State != cluster.Alive {
+					t.Errorf("%s sees %s", p.cfg.Name, draw(p.View()))
+				}
+			}
+		}
+		for _, warning := range ps[5].Stats().Warnings {
+			if warning.Code == "gossip_sealing" && !strings.HasSuffix(warning.Text, "the key is missing at p07") {
+				t.Errorf("p05 warns: %s", warning.Text)
+			}
+		}
+		if _, err := ps[7].InstallKey(t.Context(), newKey); err != nil {
+			t.Fatal(err)
+		}
+		took := w.within(time.Minute, "all are there, and encrypt", func() bool {
+			return all(ps, func(p *peer) bool { return p.Stats().Encrypted && p.View().Count(cluster.Alive) == 8 })
+		})
+		t.Logf("all of them %v after the last key", took)
+	})
+}
+
+// A member that restarts with the key too early does not hold up the others.
+func TestSealingWithARestart(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		ps := w.group(5)
+		settle()
+		for _, p := range ps[:3] {
+			if _, err := p.InstallKey(t.Context(), newKey); err != nil {
+				t.Fatal(err)
+			}
+		}
+		ps[1].host.Crash()
+		ps[1].Close()
+		time.Sleep(10 * time.Second)
+		ps[1] = w.start("p01", 1, seeds(0), keyed(newKey))
+		time.Sleep(2 * time.Minute)
+		for _, p := range ps[3:] {
+			if _, err := p.InstallKey(t.Context(), newKey); err != nil {
+				t.Fatal(err)
+			}
+		}
+		took := w.within(time.Minute, "all are there, and encrypt", func() bool {
+			return all(ps, func(p *peer) bool { return p.Stats().Encrypted && p.View().Count(cluster.Alive) == 5 })
+		})
+		t.Logf("all of them %v after the last key", took)
 	})
 }
 

@@ -30,8 +30,8 @@ const (
 	// CauseUnreachable goes with Failed: the verdict of SWIM. With Suspect it means that
 	// nobody can dial the address that the member advertises.
 	CauseUnreachable Cause = "unreachable"
-	// CauseCrashed goes with Failed: its process is gone, because its address refuses
-	// connections or another instance answers there.
+	// CauseCrashed goes with Failed: its address refuses connections, or another instance
+	// answers there. Its process is gone, unless a firewall refuses in both directions.
 	CauseCrashed Cause = "crashed"
 	// CauseStalled, CauseLossy, CauseMute and CauseDeaf go with Suspect, and are
 	// announced by the member itself: its process did not run for a while, its packets

@@ -94,6 +94,12 @@ func (c *Cluster) runOwner() {
 			c.publishAt = nil
 		}
 		c.publish()
+		if c.core.Senior() != 0 {
+			select {
+			case c.junior <- struct{}{}:
+			default:
+			}
+		}
 	}
 }
 

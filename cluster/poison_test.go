@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"math"
 	"math/rand/v2"
 	"net"
 	"net/netip"
@@ -324,6 +325,32 @@ func TestForgedAlive(t *testing.T) {
 	})
 }
 
+// memberlist's own verdicts, up to the last incarnation, which it cannot refute: its members
+// forget that one after half a minute. Nobody's view depends on it meanwhile.
+func TestForgedDead(t *testing.T) {
+	eachWay(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
+		ps := w.group(4, edit)
+		settle()
+		a := w.attacker()
+		before := views(ps)
+		victim, other := ps[1].Self(), ps[2].Self()
+		for _, kind := range []byte{wireSuspect, wireDead} {
+			for _, incarnation := range []uint32{1, math.MaxUint32 - 1, math.MaxUint32} {
+				for _, p := range ps {
+					a.send(p, labelled("peer", pack(kind, struct {
+						Incarnation uint32
+						Node, From  string
+					}{incarnation, nodeName(victim.Name, victim.Instance), nodeName(other.Name, other.Instance)})))
+				}
+				time.Sleep(time.Second)
+				w.unharmed(ps, before, int(kind), edit)
+				time.Sleep(time.Minute)
+			}
+		}
+		w.unharmed(ps, before, 0, edit)
+	})
+}
+
 func TestForgedFrames(t *testing.T) {
 	frame := func(kind byte, i cluster.Instance, number uint64, body string) []byte {
 		b := binary.BigEndian.AppendUint64([]byte{wireUser, kind}, uint64(i))
@@ -361,13 +388,12 @@ func TestForgedFrames(t *testing.T) {
 					a.send(p, labelled("peer", frame('R', victim, number, `{"tags":{"zone":"forged"}}`)))
 				}
 				time.Sleep(5 * time.Millisecond)
-				if number < 1<<40 {
-					// Without a key it is believed for a moment, and then the owner speaks.
-					w.within(time.Second, "the owner's record is back", own)
+				if len(ps[0].cfg.Keys) > 0 && !own() {
+					t.Error("a record was changed without the key")
 				}
-			}
-			if len(ps[0].cfg.Keys) > 0 && !own() {
-				t.Error("a record was changed without the key")
+				// Without a key it is believed for a moment, and then the owner speaks. After
+				// the last number only a new instance can.
+				w.within(5*time.Second, "the owner's record is back", own)
 			}
 			// To one peer only: the others pass it on, so that its owner hears of it.
 			for _, count := range []uint64{1, 1 << 20, 1 << 40, 1 << 62, 1<<64 - 1} {

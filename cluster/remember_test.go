@@ -243,6 +243,7 @@ func TestUnseenPeerIsForgottenEverywhere(t *testing.T) {
 		for _, p := range ps {
 			p.Close()
 		}
+		time.Sleep(time.Second) // their last packets must not reach the next processes
 		unseen := func(p *peer) (names string) {
 			for _, u := range p.Stats().Unseen {
 				names += u.Name + " "

@@ -19,13 +19,13 @@ func long() bool { return os.Getenv("PEER_TEST_LONG") != "" }
 //
 //	PEER_TEST_LONG=1 go test -run TestScale -v -timeout 2h ./cluster
 func TestScale(t *testing.T) {
-	sizes := []int{8, 32, 128}
+	sizes := []int{8, 32, 72} // beyond 64 nobody tells everybody
 	switch {
 	case long():
-		sizes = append(sizes, 512, 1000)
+		sizes = []int{8, 32, 128, 512, 1000}
 	case testcluster.RaceDetector:
 		sizes = sizes[:2]
-		t.Log("128 members are for a run without the race detector")
+		t.Log("72 members are for a run without the race detector")
 	}
 	for _, n := range sizes {
 		t.Run(fmt.Sprint(n), func(t *testing.T) { inWorld(t, func(t *testing.T, w *world) { scale(t, w, n) }) })

@@ -18,7 +18,9 @@ import (
 
 // memberlist and the watch streams cannot change the instance or address of a peer. So
 // when the address of this host changes, the peer starts a session as a new instance. It
-// names the old instance as its predecessor, and replaces it everywhere.
+// names the old instance as its predecessor, and replaces it everywhere. It does the same
+// when somebody forged the last record that its old instance can have, and when its instance
+// must be later than that of another peer with its name.
 
 const (
 	// addressEvery is how often the host's addresses are compared, which takes
@@ -53,6 +55,9 @@ func (c *Cluster) startSession(inst Instance, addr netip.AddrPort) error {
 		Self: uint64(inst), Label: c.cfg.Label, Keys: c.keys.Secrets, Versions: [2]byte{wireMin, wireMax},
 		Dial: c.cfg.Network.Dial, Send: c.port.SendWatch, Know: c.knows, On: c.onWatchEvent, Logger: c.logger.Named("watch"),
 	})
+	if old := c.session.Load(); old != nil {
+		s.ml = old.ml // takes what is sent until there is a new one
+	}
 	c.session.Store(s)
 	d := delegate{c}
 	m := memberlist.DefaultLANConfig()
@@ -97,11 +102,12 @@ func (c *Cluster) shutdown() error {
 	return err
 }
 
-// followAddress starts a new session whenever this host's address has changed, until
-// Leave or Close.
+// followAddress starts a new session until Leave or Close: whenever this host's address has
+// changed, its instance is spent, or a peer that started earlier is to have its name.
 func (c *Cluster) followAddress() {
 	t := time.NewTicker(addressEvery)
 	defer t.Stop()
+	junior := c.junior
 	for {
 		select {
 		case <-c.closing:
@@ -109,26 +115,31 @@ func (c *Cluster) followAddress() {
 		case <-c.leaving:
 			return
 		case <-t.C:
+			junior = c.junior
+		case <-junior:
+			junior = nil // at most one session in addressEvery: records can be forged
 		}
 		choice, changed, err := c.chooser.Again(c.port.Context())
 		if err != nil {
 			c.logger.Debug("look for the address to advertise", "err", err)
-			continue
 		}
-		if !changed {
-			continue
-		}
-		c.unwarn("advertise")
 		c.warnAddress(choice)
-		if err := c.move(choice.Addr); err != nil {
-			c.logger.Error("take a new address", "addr", choice.Addr.String(), "err", err, "fix", "restart this agent")
+		var spent bool
+		var senior core.ID
+		c.ask(func(k *core.Core) { spent, senior = k.Spent(), k.Senior() })
+		if !changed && !spent && senior == 0 {
+			continue
+		}
+		if err := c.move(choice.Addr, Instance(senior)); err != nil {
+			c.logger.Error("continue as a new instance", "addr", choice.Addr.String(), "err", err, "fix", "restart this agent")
 			return
 		}
 	}
 }
 
-// move starts a new session at the address ip.
-func (c *Cluster) move(ip netip.Addr) error {
+// move starts a new session at the address ip, as an instance that is greater than the
+// present one and than senior.
+func (c *Cluster) move(ip netip.Addr, senior Instance) error {
 	c.moving.Lock()
 	defer c.moving.Unlock()
 	if c.isLeaving() {
@@ -136,11 +147,18 @@ func (c *Cluster) move(ip netip.Addr) error {
 	}
 	old := c.session.Load()
 	addr := netip.AddrPortFrom(ip, old.addr.Port())
-	inst, err := newInstance(c.cfg.Now(), old.instance, c.cfg.Rand)
+	inst, err := newInstance(c.cfg.Now(), max(old.instance, senior), c.cfg.Rand)
 	if err != nil {
 		return err
 	}
-	c.logger.Warn("the address of this host has changed, taking the new one", "addr", addr.String(), "old", old.addr.String())
+	switch {
+	case addr != old.addr:
+		c.logger.Warn("the address of this host has changed, taking the new one", "addr", addr.String(), "old", old.addr.String())
+	case senior != 0:
+		c.logger.Warn("another peer with this name started earlier, by a clock that differs: leaving the name to it", "fix", "rename one of them")
+	default:
+		c.logger.Warn("somebody forged a record of this peer that it cannot contradict: continuing as a new instance", "fix", "encrypt gossip; if it is, change the key: a host that has it is hostile")
+	}
 	if err := old.ml.Shutdown(); err != nil {
 		c.logger.Debug("end the session at the old address", "err", err)
 	}
@@ -166,11 +184,9 @@ func (c *Cluster) move(ip netip.Addr) error {
 	return nil
 }
 
-// warnAddress adds the warning about the chosen address, if there is one.
+// warnAddress replaces the warning about the chosen address.
 func (c *Cluster) warnAddress(choice address.Choice) {
-	if choice.Warning != "" {
-		c.warn("advertise", choice.Warning, cmp.Or(choice.Fix, adviseAdvertise))
-	}
+	c.warn("advertise", choice.Warning, cmp.Or(choice.Fix, adviseAdvertise))
 }
 
 // addressFix returns what to do if others cannot reach this peer's address.

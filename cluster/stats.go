@@ -81,6 +81,9 @@ func (c *Cluster) Stats() Stats {
 	s.Warnings = append(s.Warnings, c.warnings...)
 	saveErr := c.saveErr
 	c.mu.Unlock()
+	if w, ok := c.misfitWarning(held.Primary); ok {
+		s.Warnings = append(s.Warnings, w)
+	}
 	s.Warnings = append(s.Warnings, c.keyWarnings(held)...)
 	s.Warnings = append(s.Warnings, c.ownWarnings(s, k)...)
 	if saveErr != nil {

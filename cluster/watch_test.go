@@ -13,7 +13,7 @@ import (
 
 // gone says whether o no longer hands out name.
 func gone(o *peer, name string) bool {
-	return !slices.ContainsFunc(o.View().Eligible(), func(m cluster.Member) bool { return m.Name == name })
+	return !slices.ContainsFunc(o.View().Lookup(name), cluster.Member.Eligible)
 }
 
 // blamed lists who called somebody suspect or failed whom it should not have.

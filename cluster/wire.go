@@ -27,7 +27,7 @@ import (
 //	push/pull   frames, each preceded by its length (uvarint), the table first
 //
 //	'R' record    instance, number, JSON
-//	'C' told      instance, message of its agent to another one
+//	'C' told      instance, instance that it is for, message of one's agent to the other's
 //	'B' beats     instance, counter, age in tenths of a second; repeated
 //	'Q' question  JSON: which ways between two members are open? see reach.go
 //	'q' reply     JSON

@@ -25,7 +25,7 @@ func (c *Core) announceWith(r *row, change func()) {
 	change()
 	r.told = c.now
 	to := append(c.firstShare(r), r.ID)
-	c.out.Sends = append(c.out.Sends, Send{To: to, Gossip: true, Msg: News{From: c.self.ID, Recs: []Rec{c.export(r)}}})
+	c.out.Sends = append(c.out.Sends, Send{To: to, Gossip: true, Msg: c.newsOf(r)})
 }
 
 // passOn spreads news of r that this peer was told.
@@ -34,7 +34,17 @@ func (c *Core) passOn(r *row) {
 	if r.State > Alive && len(c.ring) > directSends {
 		to = c.firstShare(r)
 	}
-	c.out.Sends = append(c.out.Sends, Send{To: to, Gossip: true, Msg: News{From: c.self.ID, Recs: []Rec{c.export(r)}}})
+	c.out.Sends = append(c.out.Sends, Send{To: to, Gossip: true, Msg: c.newsOf(r)})
+}
+
+// newsOf returns the announcement of r. A peer that hears few partners does not vouch for a
+// suspicion: it may belong to a group into which no packet gets.
+func (c *Core) newsOf(r *row) News {
+	news := News{From: c.self.ID, Recs: []Rec{c.export(r)}}
+	if r.overdue() && (c.doubt > 0 || c.few > 0) {
+		news.From = 0
+	}
+	return news
 }
 
 // firstShare returns the members that this peer tells about r at once.
@@ -63,7 +73,7 @@ func (c *Core) retell() {
 	for i := range c.retellings {
 		t := &c.retellings[i]
 		tellers := c.around(nil, t.about)
-		c.send(c.share(t.about, tellers, t.tellers), News{From: c.self.ID, Recs: []Rec{c.export(t.about)}})
+		c.send(c.share(t.about, tellers, t.tellers), c.newsOf(t.about))
 		t.tellers = tellers
 	}
 }

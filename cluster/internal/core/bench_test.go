@@ -83,7 +83,7 @@ func idle(c *Core, links []Link, now time.Duration) time.Duration {
 func BenchmarkIdleTick(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c, links, now := coreOf(n)
-		c.contacts.acked = 1 << 60 // pings are answered all the time
+		c.contacts.blind = 1 << 60 // pings are answered all the time
 		for b.Loop() {
 			now = idle(c, links, now)
 		}
@@ -103,7 +103,7 @@ func BenchmarkTickBesideGone(b *testing.B) {
 		for _, r := range c.partners {
 			links = append(links, Link{Peer: r.ID, Out: true})
 		}
-		c.contacts.acked = 1 << 60
+		c.contacts.blind = 1 << 60
 		for b.Loop() {
 			now = idle(c, links, now)
 		}

@@ -14,8 +14,8 @@ type contacts struct {
 	since   time.Duration // when joined became true
 	tokens  int           // a token bucket for dials; one costs tokenCost
 	at      time.Duration // when contactDue last ran
-	turn    int           // index of the next lost member to dial in turn
-	latest  bool          // the last dial went to the member that was heard last
+	turn    int           // index of the next absent one to dial in turn
+	latest  bool          // the last dial went to the one that was heard last
 	wanted  []ID          // members to exchange tables with in the next tick
 	memory  []memory      // peers of an earlier run, not seen since
 	unknown map[ID]*unknown
@@ -138,6 +138,9 @@ func (c *Core) ack(in Ack) {
 		return
 	}
 	r.beatAt = c.now
+	if r.watch != nil {
+		r.watch.acked = c.now
+	}
 	c.out.Heard = append(c.out.Heard, Beat{Peer: r.ID, Count: r.beat, Age: c.now})
 	if in.Hash == c.hash {
 		t.differs, t.wait, t.next = 0, differsFor, min(t.next, c.now+differsFor)
@@ -197,54 +200,83 @@ func (c *Core) contactDue() {
 	t.wanted = t.wanted[:0]
 	// Tables are compared by the answers to pings. There are none while UDP is blocked, and
 	// before SWIM has met anybody at this address.
-	if c.now-t.acked > blindAfter && c.now >= t.blind || !t.greeted && c.now >= t.greet.next {
-		if i := slices.IndexFunc(c.partners, c.hears); i >= 0 {
-			r := c.partners[i]
-			t.blind = c.now + c.rng.jitter(blindEvery)
-			t.greet.tried(c, lastRetry)
-			c.out.Contacts = append(c.out.Contacts, Contact{Peer: r.ID, Addr: r.Addr})
-		}
+	if i := slices.IndexFunc(c.partners, c.mustMeet); i >= 0 {
+		r := c.partners[i]
+		t.blind = c.now + c.rng.jitter(blindEvery)
+		t.greet.tried(c, lastRetry)
+		c.out.Contacts = append(c.out.Contacts, Contact{Peer: r.ID, Addr: r.Addr})
 	}
 	c.contactUnknown()
-	c.contactMemory(passed)
+	c.recollect(passed)
 	for t.tokens >= tokenCost {
-		r := c.nextLost()
-		if r == nil {
+		a, ok := c.nextAbsent()
+		if !ok {
 			return
 		}
 		t.token()
-		most := lastRetry
-		if r.State == Forgotten {
-			most = forgottenRetry
-		}
-		r.retry.tried(c, most)
-		c.out.Contacts = append(c.out.Contacts, Contact{Peer: r.ID, Addr: r.Addr})
+		a.retry.tried(c, a.most)
+		c.out.Contacts = append(c.out.Contacts, Contact{Peer: a.id, Addr: a.addr})
 	}
 }
 
-// nextLost returns the lost member to dial next, nil if none is due. Half of the dials go
-// to all lost members in turn. The other half go to the one that was heard last, because
-// it is the likeliest to be back: when a partition heals beside 150 dead members, that is
-// one of the other side.
-func (c *Core) nextLost() (next *row) {
+// mustMeet reports whether to exchange tables with the partner r although no answer to a
+// ping says that they differ. If only some members answer, the others may be unable to
+// reach this peer, and it would not learn that they show it as unreachable.
+func (c *Core) mustMeet(r *row) bool {
+	t, w := &c.contacts, r.watch
+	greet := !t.greeted && c.now >= t.greet.next
+	rounds := time.Duration(len(c.ring)) * perPing
+	unanswered := c.now-t.acked > blindAfter || c.now-max(w.acked, w.since) > blindAfter+rounds
+	return c.hears(r) && (greet || unanswered && c.now >= t.blind)
+}
+
+// absent is somebody to look for: a lost member, or a peer of an earlier run.
+type absent struct {
+	id    ID
+	addr  netip.AddrPort
+	heard time.Duration // when it was heard last, negative if in an earlier run
+	retry *retry
+	most  time.Duration // between two dials
+}
+
+// nextAbsent returns whom to dial next; ok is false if nobody is due. Half of the dials go
+// to all in turn. The other half go to the one that was heard last, because it is the
+// likeliest to be back: when a partition heals beside 150 dead members, that is one of the
+// other side.
+func (c *Core) nextAbsent() (next absent, ok bool) {
 	t := &c.contacts
 	t.latest = !t.latest
 	rows := c.missing
 	if c.cutOff {
 		rows = c.byID
 	}
-	for i, n := 0, len(rows); i < n; i++ {
+	for i, n := 0, len(rows)+len(t.memory); i < n; i++ {
 		at := (t.turn + i) % n
-		switch r := rows[at]; {
-		case c.now < r.retry.next || !c.lost(r):
+		switch a, due := c.absentAt(rows, at); {
+		case !due:
 		case !t.latest:
 			t.turn = (at + 1) % n
-			return r
-		case next == nil || r.beatAt > next.beatAt:
-			next = r
+			return a, true
+		case !ok || a.heard > next.heard:
+			next, ok = a, true
 		}
 	}
-	return next
+	return next, ok
+}
+
+// absentAt returns the one with this index among rows and then the peers of an earlier run,
+// and whether it is to be dialled now.
+func (c *Core) absentAt(rows []*row, at int) (a absent, due bool) {
+	if at >= len(rows) {
+		m := &c.contacts.memory[at-len(rows)]
+		return absent{m.ID, m.Addr, -m.Absent, &m.retry, lastRetry}, c.now >= m.retry.next
+	}
+	r := rows[at]
+	a = absent{r.ID, r.Addr, r.beatAt, &r.retry, lastRetry}
+	if r.State == Forgotten {
+		a.most = forgottenRetry
+	}
+	return a, c.now >= r.retry.next && c.lost(r)
 }
 
 func (c *Core) contactUnknown() {
@@ -262,24 +294,10 @@ func (c *Core) contactUnknown() {
 	}
 }
 
-// contactMemory dials the peers of an earlier run that have not been seen since, and
-// records that they were absent for the time that passed.
-func (c *Core) contactMemory(passed time.Duration) {
-	c.recollect()
-	t := &c.contacts
-	for i := range t.memory {
-		m := &t.memory[i]
-		if c.now >= m.retry.next && m.Addr != c.self.Addr && t.token() {
-			m.retry.tried(c, lastRetry)
-			c.out.Contacts = append(c.out.Contacts, Contact{Peer: m.ID, Addr: m.Addr})
-		}
-		m.Absent += passed
-	}
-}
-
 // recollect drops remembered peers that are in the table by now, that an operator forgot,
-// or that were absent for longer than ForgetAfter.
-func (c *Core) recollect() {
+// or that were absent for longer than ForgetAfter. The others were absent for the time that
+// passed.
+func (c *Core) recollect(passed time.Duration) {
 	t := &c.contacts
 	t.memory = slices.DeleteFunc(t.memory, func(m memory) bool {
 		switch seen, forgotten := c.recalls(m.Memory); {
@@ -291,19 +309,25 @@ func (c *Core) recollect() {
 		}
 		return false
 	})
+	for i := range t.memory {
+		t.memory[i].Absent += passed
+	}
 }
 
 // recalls reports whether a peer of an earlier run is in the table by now, as the same or
-// a later start, and whether an operator forgot its name.
+// a later start of its name or at its address, and whether an operator forgot its name.
 func (c *Core) recalls(m Memory) (seen, forgotten bool) {
 	for r := c.names[strings.ToLower(m.Name)]; r != nil; r = r.nextName {
 		switch {
-		case r.Name != m.Name:
+		case r.Name != m.Name || r == c.self:
 		case r.State == Forgotten:
 			forgotten = true
 		case r.ID >= m.ID || r.State == Alive:
 			seen = true
 		}
+	}
+	for r := c.addrs[m.Addr]; r != nil; r = r.nextAddr {
+		seen = seen || r.ID > m.ID || r.State == Alive
 	}
 	return seen, forgotten
 }

@@ -18,12 +18,13 @@ type Config struct {
 // Core is one peer's table of instances, and what it concludes from it. It is not safe
 // for concurrent use.
 type Core struct {
-	cfg  Config
-	now  time.Duration
-	self *row
-	own  owner
-	rng  rng
-	out  Output
+	cfg     Config
+	started time.Duration // when New was called
+	now     time.Duration
+	self    *row
+	own     owner
+	rng     rng
+	out     Output
 
 	rows    map[ID]*row
 	byID    []*row                  // sorted by ID
@@ -75,12 +76,14 @@ type Stats struct {
 // New returns a Core that knows only itself. now is read from the clock that also times
 // all later Steps; it must not run backwards.
 func New(cfg Config, now time.Duration) *Core {
+	cfg.ForgetAfter = min(cfg.ForgetAfter, maxAge)
 	c := &Core{
-		cfg: cfg, now: now, rng: rng(cfg.Seed | 1),
+		cfg: cfg, started: now, now: now, rng: rng(cfg.Seed | 1),
 		rows: map[ID]*row{}, names: map[string]*row{}, addrs: map[netip.AddrPort]*row{}, heirs: map[ID][]*row{}, expires: never,
 	}
 	rec := cfg.Self
 	rec.Epoch, rec.State, rec.Number = max(rec.Epoch, 1), Alive, max(rec.Number, 1)
+	rec.Version = rec.Version[:min(len(rec.Version), MaxVersion)] // others refuse a longer one
 	r := c.insert(rec)
 	r.body, r.data, r.number = cfg.Body, cfg.Data, rec.Number
 	c.self = r
@@ -187,7 +190,8 @@ func (c *Core) Stats() Stats {
 	s := c.stats
 	s.CutOff, s.Blind, s.Trouble, s.Damped = c.cutOff, c.blind(), c.trouble(), c.own.damped(c.now)
 	s.Partners, s.Known = len(c.partners), len(c.byID)
-	s.Unseen, s.Joined = c.unseen(), c.contacts.joined
+	s.Joined = c.contacts.joined
+	s.Unseen = slices.DeleteFunc(c.unseen(), func(m Memory) bool { return m.Name == c.self.Name }) // nobody misses a duplicate
 	return s
 }
 

@@ -63,7 +63,10 @@
 // here, this peer tells that member first. The verdict counts if the member confirms it,
 // or gives no answer within askWait. What a member says of itself counts at once. An
 // unknown member is added in the state that the table gives, or as suspect if the sender
-// of the table does not vouch for it.
+// of the table does not vouch for it. Two kinds of announcement get the same treatment,
+// because hosts that hear only one another make them about all others: the suspicions of a
+// peer that doubts its view, while this peer misses few partners, and the silent failure
+// of a member that was not suspect here.
 //
 // A member that is heard but that nobody can dial is suspect, never failed, until
 // somebody can dial it. The same holds for a member whose address refuses although it has
@@ -77,16 +80,26 @@
 //
 // A member that was taken out of rotation returns at once the first time. If it is taken
 // out again soon after, it must be healthy for a while before it returns, twice as long
-// with each relapse. An outage in which a third of the ring went out for that member at
-// the same time does not count: then the network broke between them. The member itself
-// measures this time, because only it may raise its epoch, and so all views agree.
+// with each relapse. An outage in which a third of the ring went out at the same time does
+// not count: then the network broke between them. Nor does an outage between two members
+// that have no other partner. A member that sees nobody in rotation does not wait. The
+// member itself measures this time, because only it may raise its epoch, and so all views
+// agree.
 //
 // # Names
 //
 // A later start at the same address replaces the earlier one, and so does a start that
 // names its predecessor. Of several live instances with one name the earliest is
 // eligible, and all are marked as conflicting. Both follow from the set of records alone.
+// Instances are ordered by the clocks of their hosts. If one of these was wrong, a newcomer
+// may compare as the earlier one. It notices that the other has run for longer, and
+// continues as a later instance.
+//
 // An operator may forget a name that is shown as gone or is only remembered. A record in
 // state Forgotten announces this to everybody, and an instance that is still alive
-// refutes it.
+// refutes it. One that failed is forgotten after Config.ForgetAfter. Forgotten ones are
+// still dialled now and then, for as long again: they may be behind a partition.
+//
+// Epochs and record numbers are bounded. If somebody forges a record with the last one, its
+// instance cannot refute that. It continues as a new instance, which replaces the old one.
 package core

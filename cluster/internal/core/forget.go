@@ -37,5 +37,5 @@ func (c *Core) forget(name string) {
 			c.announceWith(r, func() { c.edit(r, func() { r.State, r.Cause = Forgotten, NoCause }) })
 		}
 	}
-	c.recollect()
+	c.recollect(0)
 }

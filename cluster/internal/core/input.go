@@ -50,7 +50,7 @@ type (
 	VoteIn struct{ Vote Vote }
 	// News are records that were announced: a verdict, or what a member says of itself.
 	News struct {
-		From ID // 0 if unknown
+		From ID // 0 if the sender does not vouch for them
 		Recs []Rec
 	}
 	// Table is the table of From, received in an exchange.

@@ -47,8 +47,21 @@ func (c *Core) takeNews(in News) {
 		return
 	}
 	for i := range in.Recs {
-		c.merge(&in.Recs[i], true, in.From)
+		rec := &in.Recs[i]
+		c.merge(rec, !c.hearsay(rec, in.From), in.From)
 	}
+}
+
+// hearsay reports whether an announced verdict may come from the far side of a broken
+// network, where a few hosts take all others for dead.
+func (c *Core) hearsay(rec *Rec, from ID) bool {
+	switch r := c.rows[rec.ID]; {
+	case r == nil || r.State != Alive || r.ID == from || c.ownVote(r).accuses():
+		return false
+	case rec.overdue():
+		return from == 0 && c.silent <= watchWidth // if most had died, this peer would miss many too
+	}
+	return rec.State == Failed && rec.Cause == Unreachable // it would have been suspect first
 }
 
 // takeTable handles the table of another peer.
@@ -107,12 +120,13 @@ func (c *Core) merge(rec *Rec, fresh bool, from ID) {
 	case rec.Number > r.Rec.Number:
 		c.announced(r, rec.Number)
 	}
+	final := rec.State >= Left && (rec.State != Forgotten || r.State != Alive) // the far side of a partition forgets live members
 	switch {
 	case !rec.worse(&r.Rec):
 		if fresh && from != 0 && from != rec.ID && r.Epoch > rec.Epoch {
 			c.send([]ID{from}, News{From: c.self.ID, Recs: []Rec{c.export(r)}}) // the sender has missed that r raised its epoch
 		}
-	case fresh || rec.ownWord() || rec.State == Alive || rec.State >= Left || r.State != Alive && r.State >= rec.State:
+	case fresh || rec.ownWord() || rec.State == Alive || final || r.State != Alive && r.State >= rec.State:
 		c.adopt(r, rec)
 		if fresh {
 			c.passOn(r)
@@ -129,16 +143,9 @@ func (c *Core) merge(rec *Rec, fresh bool, from ID) {
 // gives.
 func (c *Core) admit(rec *Rec) {
 	if rec.State.gone() {
-		keep := c.keep(rec.State)
-		if rec.Age >= keep-keep/16 { // this peer may have dropped it already, a little earlier than others
+		// This peer may have dropped it already, a little earlier than others.
+		if keep := c.keep(rec.State); rec.Age >= keep-keep/16 || c.gone >= maxGone {
 			return
-		}
-		if c.gone >= maxGone {
-			oldest := c.oldest()
-			if c.now-rec.Age <= oldest.since {
-				return
-			}
-			c.drop(oldest)
 		}
 	} else if len(c.ring) >= maxLive {
 		return
@@ -166,6 +173,9 @@ func (c *Core) handOn(r *row) {
 // adopt updates r from rec.
 func (c *Core) adopt(r *row, rec *Rec) {
 	raised, from := rec.Epoch > r.Epoch, r.Addr
+	if raised && r.State == Alive && rec.State == Alive {
+		c.own.went(c.now, c.alive) // and it is back already
+	}
 	news := raised && (r.Version != rec.Version || r.Addr != rec.Addr)
 	c.edit(r, func() {
 		if r.State != rec.State {
@@ -267,6 +277,7 @@ func (c *Core) takeBeats(beats []Beat) {
 			continue
 		}
 		r.beat = b.Count
+		r.began = c.now - max(b.Age, 0) - time.Duration(b.Count-1)*time.Second
 		if at := c.now - max(b.Age, 0); at > r.beatAt {
 			r.beatAt = at
 			b.Age = at
@@ -280,10 +291,14 @@ func (c *Core) takeBeats(beats []Beat) {
 
 // Digest appends to dst the heartbeats to send with an ack, this peer's own first. In a
 // large cluster the others take turns.
-func (c *Core) Digest(dst []Beat, now time.Duration) []Beat {
+func (c *Core) Digest(dst []Beat, now time.Duration) []Beat { return c.Beats(dst, now, digestBeats) }
+
+// Beats is like Digest, with at most so many heartbeats. The Count of each is the time for
+// which its member has run, in seconds, rounded up.
+func (c *Core) Beats(dst []Beat, now time.Duration, most int) []Beat {
 	dst = append(dst, Beat{Peer: c.self.ID, Count: uint64(now/time.Second) + 1})
 	i, n := 0, len(c.byID)
-	for ; i < n && len(dst) < digestBeats; i++ {
+	for ; i < n && len(dst) < most; i++ {
 		r := c.byID[(c.beatTurn+i)%n]
 		if r != c.self && !r.State.gone() && r.beat > 0 {
 			dst = append(dst, Beat{Peer: r.ID, Count: r.beat, Age: max(now-r.beatAt, 0)})
@@ -291,6 +306,20 @@ func (c *Core) Digest(dst []Beat, now time.Duration) []Beat {
 	}
 	c.beatTurn = (c.beatTurn + i) % n
 	return dst
+}
+
+// Began returns when that peer started, at the latest. It is negative if the peer is older
+// than this one. It may be seconds too late in a large cluster, because a heartbeat that
+// others forward is older than they say.
+func (c *Core) Began(id ID) time.Duration {
+	r := c.rows[id]
+	switch {
+	case r == nil:
+		return c.now
+	case r.beat == 0:
+		return r.since
+	}
+	return min(r.began, r.since)
 }
 
 // Hash returns the hash of the table.
@@ -308,7 +337,8 @@ func (c *Core) keep(s State) time.Duration {
 }
 
 // sweep drops the instances whose time to be remembered is over, and the oldest ones if
-// there are more than maxGone.
+// there are more than maxGone. It forgets a failed one first, as an operator would: it may
+// be on the other side of a partition.
 func (c *Core) sweep() {
 	var gone []*row
 	for _, r := range c.byID {
@@ -319,23 +349,15 @@ func (c *Core) sweep() {
 	slices.SortStableFunc(gone, func(a, b *row) int { return cmp.Compare(a.since, b.since) })
 	c.expires = never
 	for i, r := range gone {
-		if at := r.since + c.keep(r.State); at <= c.now || len(gone)-i > maxGone {
+		switch at := r.since + c.keep(r.State); {
+		case len(gone)-i > maxGone || at <= c.now && r.State != Failed:
 			c.drop(r)
-		} else {
+		case at <= c.now:
+			c.edit(r, func() { r.State, r.Cause = Forgotten, NoCause })
+		default:
 			c.expires = min(c.expires, at)
 		}
 	}
-}
-
-// oldest returns the instance that has been gone for longest, nil if none is gone.
-func (c *Core) oldest() *row {
-	var oldest *row
-	for _, r := range c.byID {
-		if r.State.gone() && (oldest == nil || r.since < oldest.since) {
-			oldest = r
-		}
-	}
-	return oldest
 }
 
 // drop removes r from the table and from what is shown.

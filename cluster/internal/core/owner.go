@@ -14,7 +14,7 @@ type owner struct {
 	out      bool          // it is out of rotation
 	need     time.Duration // how long it must be healthy before it returns
 	blame    bool          // this outage counts as a relapse
-	excused  time.Duration // until when a break of the network would explain this outage
+	early    bool          // it began soon after a return: a break of the network does not excuse it
 	trouble  Cause         // what it noticed itself, NoCause if nothing
 	good     int           // ticks without trouble in a row
 	badSince time.Duration // since when most partners accuse it
@@ -24,6 +24,8 @@ type owner struct {
 	votes    []vote        // the newest vote of each partner on this peer
 	wentAt   time.Duration // when the first of wentOut members went out of rotation
 	wentOut  int
+	wentOf   int           // how many were alive before
+	whole    bool          // so many were alive again since this peer returned
 	split    time.Duration // when the network broke between it and others, 0 if never
 	noRoute  bool          // its address cannot be dialled, by the last votes
 	again    int           // in how many ticks its record is announced again, 0 if not
@@ -66,7 +68,9 @@ func (c *Core) accusedBy(v Vote) {
 	}
 	o.votes = append(o.votes, vote{v.From, v.Says, v.Epoch, v.Seq, c.now})
 	if v.Says.accuses() {
-		o.clean = c.now
+		if o.out {
+			o.clean = c.now
+		}
 	} else {
 		o.noRoute = o.noRoute && v.Says != Hears // a partner that cannot dial this peer would say NoRoute
 	}
@@ -181,12 +185,13 @@ func (c *Core) beginOutage(at time.Duration) {
 	o := &c.own
 	o.out, o.clean = true, c.now
 	split := o.split > 0 && (at-o.split).Abs() <= splitWithin
-	early := o.raised > 0 && at-o.raised < splitWithin // it had just returned, which was too early
-	o.blame, o.excused = early || !split, at+splitWithin
-	if early {
-		o.excused = 0
-	}
-	if o.raised > 0 && c.now-o.raised >= relapseWithin {
+	// If one member connects two halves of a broken network, each return is too early, and
+	// must not be free. A peer that hears nobody is in no such half, and one that heard all
+	// again was not too early: the network broke once more.
+	o.early = o.raised > 0 && at-o.raised < splitWithin && !c.cutOff && !o.whole
+	// With fewer than two partners nobody can tell whose link broke.
+	o.blame = len(c.partners) > 1 && (o.early || !split)
+	if o.raised > 0 && at-o.raised >= relapseWithin {
 		o.level = 0
 	}
 	o.need = 0
@@ -195,18 +200,18 @@ func (c *Core) beginOutage(at time.Duration) {
 	}
 }
 
-// went records that another member went out of rotation in this peer's view, and how many
-// are still alive. If a third of them go within massWithin, the network broke between
-// them and this peer.
+// went records that one of so many members that were alive went out of rotation. If a
+// third of them do within massWithin, the network broke between them and this peer. One
+// that was cut off learns this only when it hears the others again.
 func (o *owner) went(now time.Duration, alive int) {
 	if now-o.wentAt > massWithin {
-		o.wentAt, o.wentOut = now, 0
+		o.wentAt, o.wentOut, o.wentOf = now, 0, alive
 	}
-	if o.wentOut++; o.wentOut < 2 || 3*o.wentOut < alive-1+o.wentOut {
+	if o.wentOut++; o.wentOut < 2 || 3*o.wentOut < o.wentOf-1 {
 		return
 	}
 	o.split = now
-	if o.blame && now <= o.excused { // only now it shows that the last outage was no relapse
+	if o.blame && !o.early && now-o.clean <= splitWithin { // only now it shows that the last outage was no relapse
 		o.blame, o.need = false, 0
 		if !o.out {
 			o.level--
@@ -218,14 +223,15 @@ func (o *owner) went(now time.Duration, alive int) {
 // did.
 func (c *Core) tryReturn() bool {
 	o := &c.own
-	if !o.out || c.cutOff || o.trouble != NoCause || c.now-o.clean < o.need || o.noRoute && c.now-o.clean < relapseWithin {
+	waits := c.now-o.clean < o.need && c.alive > 0 // a damped member is better than none
+	if !o.out || c.cutOff || o.trouble != NoCause || waits || o.noRoute && c.now-o.clean < relapseWithin {
 		return false
 	}
 	o.out = false
 	if o.blame {
 		o.level = min(o.level+1, 8)
 	}
-	o.raised = c.now
+	o.raised, o.whole = c.now, false
 	if o.need > 0 {
 		c.log(LogInfo, "this peer is back in rotation", "took", o.need)
 	}
@@ -233,8 +239,8 @@ func (c *Core) tryReturn() bool {
 	return true
 }
 
-// nextEpoch returns the epoch after e. The last one, which strangers may forge, is
-// followed by itself: nobody accepts a record beyond it.
+// nextEpoch returns the epoch after e. The last one is followed by itself: nobody accepts a
+// record beyond it.
 func nextEpoch(e uint64) uint64 { return min(e+1, maxEpoch) }
 
 // raise refutes what was said of this peer up to epoch, by a record with the next epoch.
@@ -298,6 +304,8 @@ func (c *Core) lookAtSelf() {
 			}
 		}
 	}
+	// massWithin gives the next break time to show.
+	o.whole = o.whole || !o.out && c.alive >= o.wentOf && c.now-o.raised >= massWithin
 	if o.out {
 		if !c.healthy() {
 			o.clean = c.now

@@ -31,6 +31,7 @@ type watch struct {
 	dialing bool
 	dialed  time.Duration // when the last dial began
 	proven  bool          // a dial to its address succeeded
+	acked   time.Duration // when it last answered a ping
 	held    int           // share of time in which heartbeats to it were delayed, in 1/1024
 	late    int           // share of time in which its heartbeats were late, in 1/1024
 }
@@ -295,12 +296,13 @@ func (c *Core) listen() {
 		}
 		if w.says.accuses() && !c.cutOff && c.now-w.told > renewEvery && renewed < watchWidth {
 			renewed++
-			c.vote(r, true)
+			c.renew(r)
 		}
 	}
 }
 
-// late handles a time in which this process did not run: others were not silent then.
+// late handles a time in which this process did not run: others were not silent then, and
+// it was not healthy.
 func (c *Core) late(gap time.Duration) {
 	forgive := func(at *time.Duration) {
 		if *at > 0 {
@@ -311,6 +313,7 @@ func (c *Core) late(gap time.Duration) {
 		forgive(&r.watch.heard)
 		forgive(&r.watch.since)
 		forgive(&r.watch.at)
+		forgive(&r.watch.acked)
 	}
 	for _, r := range c.hot {
 		for i := range r.votes {
@@ -320,6 +323,8 @@ func (c *Core) late(gap time.Duration) {
 		forgive(&r.accusedAt)
 		forgive(&r.pendingAt)
 	}
+	forgive(&c.cutAt)
+	forgive(&c.own.clean)
 	forgive(&c.contacts.acked)
 	forgive(&c.contacts.at)
 	c.own.gap = max(c.patience(), min(gap, stallWithin))
@@ -336,4 +341,17 @@ func (c *Core) patience() time.Duration {
 		return 0
 	}
 	return c.own.gap
+}
+
+// renew repeats an accusation. Once a silent member is suspect, only that member needs it:
+// it waits for the end of the accusations. The other partners are asked again before the
+// next verdict.
+func (c *Core) renew(r *row) {
+	if r.State == Alive || r.watch.says != Silent {
+		c.vote(r, true)
+		return
+	}
+	c.seq++
+	r.watch.told = c.now
+	c.send([]ID{r.ID}, Vote{About: r.ID, From: c.self.ID, Epoch: r.Epoch, Seq: c.seq, Says: r.watch.says, Ask: true})
 }

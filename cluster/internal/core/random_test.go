@@ -2,7 +2,10 @@ package core
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -10,7 +13,7 @@ import (
 
 // TestRandomFaults plays random faults and checks the invariants: after each step
 // those of every single core and every single change, and at rest that all views
-// are equal and right. A run that fails is shrunk and printed as a scenario.
+// are equal and right. A run that fails is shrunk, and kept in testdata/found.
 func TestRandomFaults(t *testing.T) {
 	t.Parallel()
 	steps, seed := steps()
@@ -26,8 +29,39 @@ func TestRandomFaults(t *testing.T) {
 		failed++
 		lines, broken = shrink(seed, lines, broken)
 		t.Errorf("seed %d: %s\n%s", seed, broken, strings.Join(lines, "\n"))
+		if firstSeed() != 0 { // the usual seeds are played anyway
+			keepFound(t, seed, broken, lines)
+		}
 	}
 	t.Logf("%d steps, seeds %d to %d", done, first, seed-1)
+}
+
+// foundDir has the runs that once broke an invariant, each in a file named after its seed.
+const foundDir = "testdata/found"
+
+func keepFound(t *testing.T, seed uint64, broken string, lines []string) {
+	what, _, _ := strings.Cut(broken, "\n")
+	file := filepath.Join(foundDir, fmt.Sprint(seed))
+	must(os.MkdirAll(foundDir, 0o755))
+	must(os.WriteFile(file, fmt.Appendf(nil, "# %s\n%s\n", what, strings.Join(lines, "\n")), 0o644))
+	t.Logf("kept as %s: TestFoundFaults plays it from now on", file)
+}
+
+// TestFoundFaults plays again what TestRandomFaults has kept, and checks the same invariants.
+func TestFoundFaults(t *testing.T) {
+	files, err := filepath.Glob(foundDir + "/*")
+	must(err)
+	for _, file := range files {
+		t.Run(filepath.Base(file), func(t *testing.T) {
+			seed, err := strconv.ParseUint(filepath.Base(file), 10, 64)
+			must(err)
+			text, err := os.ReadFile(file)
+			must(err)
+			if _, broken := playFaults(seed, commands(parseScenario(string(text))[0].head)); broken != "" {
+				t.Error(broken)
+			}
+		})
+	}
 }
 
 // randomFaults returns a scenario of random faults.

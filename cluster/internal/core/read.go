@@ -39,7 +39,7 @@ func (c *Core) Body(id ID) (number uint64, body []byte) {
 func (c *Core) Memories() []Memory {
 	out := c.unseen()
 	for _, r := range c.byID {
-		if r == c.self || !r.shown || r.shadowed {
+		if r == c.self || !r.shown {
 			continue
 		}
 		m := Memory{ID: r.ID, Name: r.Name, Addr: r.Addr, Left: r.State == Left}

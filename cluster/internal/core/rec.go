@@ -17,7 +17,7 @@ const (
 	Suspect                    // out of rotation, may come back
 	Failed                     // gone without having left
 	Left                       // it said that it leaves
-	Forgotten                  // an operator dropped it
+	Forgotten                  // dropped by an operator, or because it failed long ago
 	Replaced                   // a later start took its place, for good
 )
 
@@ -75,3 +75,6 @@ func (s State) missing() bool { return s == Suspect || s == Failed || s == Forgo
 
 // ownWord reports whether only the instance itself can have said so.
 func (r *Rec) ownWord() bool { return r.State == Suspect && r.Cause >= Stalled }
+
+// overdue reports whether r says that the partners of its instance miss it.
+func (r *Rec) overdue() bool { return r.State == Suspect && r.Cause == Overdue }

@@ -24,6 +24,7 @@ type row struct {
 	swimAt    time.Duration // when SWIM's opinion changed, or the partners were last asked
 	swimAsked bool          // the partners were asked whether SWIM is right
 	beat      uint64        // the highest heartbeat counter
+	began     time.Duration // when the peer started, at the latest, according to that heartbeat
 	beatAt    time.Duration // the last sign of life
 	spoke     time.Duration // when it last sent news of itself
 	number    uint64        // the number of body
@@ -138,7 +139,7 @@ func (c *Core) moved(r *row, from, to State) {
 			r.retry.next = c.now + c.rng.jitter(lastRetry)
 		}
 		if from == Alive && r != c.self {
-			c.own.went(c.now, c.alive)
+			c.own.went(c.now, c.alive+1)
 		}
 	}
 }

@@ -23,7 +23,8 @@ var update = flag.Bool("update", false, "rewrite the expected output in testdata
 //	start 5                     n1 to n5 start, with n1 as their seed
 //	start n6 name=n3 seed=n1,n2 one starts; also: fresh (no data directory),
 //	                            back=1h (the clock went back), noroute,
-//	                            copy=n1 (with a copy of its data directory)
+//	                            keep=1m (ForgetAfter), copy=n1 (with a copy of
+//	                            its data directory)
 //	kill, poweroff, leave n3    one ends
 //	pause n2 3s                 one is stopped and runs again
 //	cut n1 n2 | n3              nothing passes either way
@@ -114,6 +115,8 @@ func (s *scenario) do(line string) string {
 				noRoute = true
 			case "back":
 				o.back = span(value)
+			case "keep":
+				o.keep = span(value)
 			case "copy":
 				o.copied = s.hosts([]string{value})[0]
 			default:
@@ -366,6 +369,7 @@ func (s *scenario) holds(what string, hosts []*simHost) bool {
 		}
 		return true
 	case "whole":
+		running := s.w.running()
 		for _, p := range viewers {
 			n := 0
 			for _, r := range p.core.byID {
@@ -376,7 +380,7 @@ func (s *scenario) holds(what string, hosts []*simHost) bool {
 					n++
 				}
 			}
-			for _, o := range s.w.running() {
+			for _, o := range running {
 				if !p.h.cut[o.h.index] {
 					n--
 				}

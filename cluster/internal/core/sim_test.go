@@ -22,6 +22,7 @@ type world struct {
 	hosts  []*simHost
 	byAddr map[netip.AddrPort]*simHost
 	procs  []*simProc // all that ever ran
+	byID   map[ID]*simProc
 
 	trace   uint64 // a hash of all that happened
 	steps   uint64
@@ -62,7 +63,7 @@ type shownChange struct {
 const stormSteps = 5_000
 
 func newWorld(seed uint64) *world {
-	w := &world{rng: rng(seed*0x9e3779b97f4a7c15 + 1), byAddr: map[netip.AddrPort]*simHost{}, trace: seed}
+	w := &world{rng: rng(seed*0x9e3779b97f4a7c15 + 1), byAddr: map[netip.AddrPort]*simHost{}, byID: map[ID]*simProc{}, trace: seed}
 	w.net.w = w
 	return w
 }
@@ -245,6 +246,7 @@ type startOptions struct {
 	seeds []netip.AddrPort
 	fresh bool          // the data directory is lost
 	back  time.Duration // the wall clock went back
+	keep  time.Duration // ForgetAfter, 72h unless given
 
 	copied *simHost // whose data directory this one got a copy of
 }
@@ -281,13 +283,13 @@ func (w *world) start(h *simHost, o startOptions) *simProc {
 		}
 	}
 	p := &simProc{w: w, h: h, name: name, id: id, born: w.now}
-	w.procs = append(w.procs, p)
+	w.add(p)
 	h.proc, h.last = p, p
 	w.disturb()
 	h.disk.name, h.disk.last, h.disk.seeds = name, id, o.seeds
 	p.core = New(Config{
 		Self:        Rec{ID: id, Prev: prev, Name: name, Addr: h.addr, Version: "1", WireMin: simWire, WireMax: simWire},
-		ForgetAfter: simForget, Seed: w.rng.next(),
+		ForgetAfter: cmp.Or(o.keep, simForget), Seed: w.rng.next(),
 	}, w.now)
 	w.note(1, uint64(id))
 	p.carryOut(p.core.First())
@@ -465,13 +467,13 @@ func (w *world) checkChange(p, o *simProc, sc shownChange) {
 	}
 }
 
-func (w *world) proc(id ID) *simProc {
-	for _, p := range w.procs {
-		if p.id == id {
-			return p
-		}
+func (w *world) proc(id ID) *simProc { return w.byID[id] }
+
+func (w *world) add(p *simProc) {
+	w.procs = append(w.procs, p)
+	if w.byID[p.id] == nil {
+		w.byID[p.id] = p
 	}
-	return nil
 }
 
 func (w *world) label(id ID) string {
@@ -501,13 +503,7 @@ func (p *simProc) end() {
 	p.gone, p.died = true, p.w.now
 	p.w.disturb()
 	p.inbox = nil
-	d := &p.h.disk
-	for _, r := range p.core.byID {
-		if r != p.core.self && r.shown {
-			d.peers = slices.DeleteFunc(d.peers, func(m Memory) bool { return m.Name == r.Name })
-			d.peers = append(d.peers, Memory{ID: r.ID, Name: r.Name, Addr: r.Addr, Left: r.State == Left})
-		}
-	}
+	p.h.disk.peers = p.core.Memories()
 	p.h.proc = nil
 	p.w.version++
 }
@@ -606,7 +602,7 @@ func (w *world) readdress(h *simHost) {
 	for w.proc(p.id) != nil {
 		p.id++
 	}
-	w.procs = append(w.procs, p)
+	w.add(p)
 	h.proc, h.last, h.disk.last = p, p, p.id
 	w.disturb()
 	w.note(8, uint64(p.id))

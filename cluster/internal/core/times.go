@@ -136,10 +136,13 @@ const (
 	perMember    = 100 * time.Millisecond
 
 	// blindAfter is how long no ping may be answered before tables are exchanged over TCP
-	// without a sign that they differ: UDP is blocked. blindEvery is the interval of
-	// these exchanges.
+	// without a sign that they differ: UDP is blocked. For the pings to one partner alone
+	// it is perPing longer for each member. SWIM pings one every 2 s, each once in a round
+	// but in a new order, so almost two rounds may pass between two pings to the same one.
+	// blindEvery is the interval of these exchanges.
 	blindAfter = 15 * time.Second
 	blindEvery = 30 * time.Second
+	perPing    = 4 * time.Second
 
 	// A lost member is dialled again after firstRetry, doubling up to lastRetry. All lost
 	// members together get retryRate dials a second, and retryBurst at once: enough to

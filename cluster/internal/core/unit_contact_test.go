@@ -161,6 +161,27 @@ func TestLookingIsBounded(t *testing.T) {
 	}
 }
 
+// Peers of an earlier run that never come back keep nobody from being found: neither each
+// other nor a member that is lost now.
+func TestRememberedPeersTakeTurns(t *testing.T) {
+	r := newRig(t, 3)
+	var peers []Memory
+	for i := range 40 {
+		peers = append(peers, Memory{ID: ID(5000 + i), Name: fmt.Sprint("m", i), Addr: recOf(600 + i).Addr})
+	}
+	r.step(Remembered{peers})
+	lost := recOf(100)
+	lost.State = Failed
+	r.step(News{Recs: []Rec{lost}})
+	got := r.contacted(time.Minute)
+	if len(got) != 41 {
+		t.Errorf("%d of 41 were dialled in a minute", len(got))
+	}
+	if n := got[lost.ID]; n < 20 {
+		t.Errorf("the lost member was dialled %d times in a minute, want at least 20", n)
+	}
+}
+
 // Tables that differ for a second are exchanged, the less often the longer they
 // differ; equal ones are not.
 func TestExchangeWhenTablesDiffer(t *testing.T) {
@@ -296,18 +317,37 @@ func TestIndexesFollow(t *testing.T) {
 			checkIndexes(t, r.Core)
 		}
 	}
-	r.now += 100 * time.Hour
-	r.tickNow()
-	checkIndexes(t, r.Core)
+	for range 2 { // failed ones are forgotten first
+		r.now += 100 * time.Hour
+		r.tickNow()
+		checkIndexes(t, r.Core)
+	}
 	if r.gone != 0 {
 		t.Errorf("%d departed after their time", r.gone)
+	}
+}
+
+// A peer behind NAT gets answers only from members behind the same one. It must still learn
+// what the others say of it.
+func TestBlindToSome(t *testing.T) {
+	r := newRig(t, 4)
+	r.contacts.blind = 0
+	got := map[ID]int{}
+	for range 12 {
+		r.step(Ack{Peer: r.about.ID, Hash: r.Hash()})
+		for id, n := range r.contacted(5 * time.Second) {
+			got[id] += n
+		}
+	}
+	if n := len(got); n == 0 || got[r.about.ID] > 0 {
+		t.Errorf("exchanges with %v, want some, and none with %v", got, r.about.ID)
 	}
 }
 
 // When UDP is blocked, nobody answers a ping: tables are exchanged all the same.
 func TestBlind(t *testing.T) {
 	r := newRig(t, 3)
-	r.contacts.acked = r.now
+	r.contacts.acked, r.contacts.blind = r.now, 0
 	if got := r.contacted(blindAfter); len(got) != 0 {
 		t.Errorf("exchanges with %v too soon", got)
 	}

@@ -27,7 +27,7 @@ type rig struct {
 
 func newRig(t testing.TB, members int) *rig {
 	c, _, now := coreOf(members)
-	c.contacts.acked = 1 << 60
+	c.contacts.blind = 1 << 60
 	return &rig{Core: c, t: t, now: now, about: c.rows[recOf(members-1).ID], quiet: map[ID]bool{}}
 }
 

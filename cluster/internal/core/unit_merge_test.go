@@ -39,7 +39,7 @@ func (r *rig) apply(rec Rec) {
 	if rec.worse(&r.about.Rec) {
 		full := r.export(r.about)
 		full.Epoch, full.State, full.Cause = rec.Epoch, rec.State, rec.Cause
-		r.step(News{Recs: []Rec{full}})
+		r.step(News{From: full.ID, Recs: []Rec{full}})
 	}
 	r.sends = nil
 }
@@ -71,6 +71,8 @@ func TestMerge(t *testing.T) {
 		// An old verdict in a table waits for the member's answer.
 		{"1 alive", "1 suspect overdue", "table", false, "1 alive", "1 suspect overdue"},
 		{"1 alive", "1 failed crashed", "table", false, "1 alive", "1 failed crashed"},
+		{"1 alive", "1 forgotten", "table", true, "1 alive", "1 alive"},
+		{"1 alive", "1 forgotten", "table", false, "1 alive", "1 forgotten"},
 		{"1 alive", "1 failed crashed", "table", true, "1 alive", "1 alive"},
 		{"1 suspect overdue", "1 failed crashed", "table", false, "1 suspect overdue", "1 failed crashed"},
 		{"1 suspect overdue", "1 failed crashed", "table", true, "1 suspect overdue", "1 suspect overdue"},
@@ -270,7 +272,7 @@ func TestNewcomersMeet(t *testing.T) {
 
 // The departed are dropped when their time is over, and that once.
 func TestSweep(t *testing.T) {
-	for state, keep := range map[State]time.Duration{Failed: 72 * time.Hour, Left: 72 * time.Hour, Forgotten: 72 * time.Hour, Replaced: replacedFor} {
+	for state, keep := range map[State]time.Duration{Left: 72 * time.Hour, Forgotten: 72 * time.Hour, Replaced: replacedFor} {
 		r := newRig(t, 7)
 		rec := recOf(50)
 		rec.State = state
@@ -294,8 +296,32 @@ func TestSweep(t *testing.T) {
 	}
 }
 
-// The table is bounded: the longest gone go first, an older one does not push out a
-// younger, and nobody alive is dropped.
+// A failed member is no longer shown when its time is over. It is looked for as long again.
+func TestFailedAreForgotten(t *testing.T) {
+	r := newRig(t, 7)
+	rec := recOf(50)
+	rec.State = Failed
+	r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
+	for _, want := range []State{Forgotten, 0} {
+		r.now += 72*time.Hour - time.Second
+		r.tickNow()
+		if got := r.rows[rec.ID]; got == nil || got.State == want {
+			t.Fatalf("%+v a second too soon, want %v later", got, want)
+		}
+		r.now += time.Second
+		r.tickNow()
+		got := State(0)
+		if row := r.rows[rec.ID]; row != nil {
+			got = row.State
+		}
+		if _, shown := r.Shown(rec.ID); got != want || shown {
+			t.Errorf("%v, shown %v, want %v", got, shown, want)
+		}
+	}
+}
+
+// The table is bounded: the longest gone go first, and nobody alive is dropped. Members drop
+// them in different orders, so one that another still has does not come back.
 func TestTableIsBounded(t *testing.T) {
 	r := newRig(t, 7)
 	var recs []Rec
@@ -308,16 +334,10 @@ func TestTableIsBounded(t *testing.T) {
 	if r.gone != maxGone {
 		t.Fatalf("%d are gone, want %d", r.gone, maxGone)
 	}
-	older, younger := recOf(90), recOf(91)
-	older.State, older.Age = Left, 2*maxGone*time.Second
-	younger.State, younger.Age = Left, 0
-	r.step(Table{From: recOf(1).ID, Recs: []Rec{older}})
-	if r.rows[older.ID] != nil || r.rows[recs[maxGone-1].ID] == nil {
-		t.Error("one that is gone for longer pushed out another")
-	}
-	r.step(Table{From: recOf(1).ID, Recs: []Rec{younger}})
-	if r.rows[younger.ID] == nil || r.rows[recs[maxGone-1].ID] != nil {
-		t.Error("the longest gone is still there, or the latest is not")
+	other := recOf(90)
+	other.State = Left
+	if out := r.step(Table{From: recOf(1).ID, Recs: []Rec{other}}); len(out.Changes) > 0 {
+		t.Errorf("one more in the table of another changed %+v", out.Changes)
 	}
 	for i := range 3 {
 		rec := r.export(r.rows[recOf(1+i).ID])
@@ -325,7 +345,7 @@ func TestTableIsBounded(t *testing.T) {
 		r.step(News{From: rec.ID, Recs: []Rec{rec}})
 	}
 	r.tickNow()
-	if r.gone != maxGone || r.rows[recOf(1).ID] == nil {
+	if r.gone != maxGone || r.rows[recOf(1).ID] == nil || r.rows[recs[maxGone-1].ID] != nil {
 		t.Errorf("%d are gone, want the %d latest", r.gone, maxGone)
 	}
 }

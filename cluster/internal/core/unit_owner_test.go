@@ -333,6 +333,50 @@ func TestStalled(t *testing.T) {
 	}
 }
 
+// A time in which this process did not run is no time in which all was well, nor one in
+// rotation.
+func TestStallsDoNotHeal(t *testing.T) {
+	r := newRig(t, 7)
+	stall := func(d time.Duration) {
+		r.now += d
+		r.step(Late{Gap: d})
+	}
+	r.tells("1 suspect overdue")
+	r.wait(splitWithin + time.Second)
+	stall(2 * relapseWithin)
+	rec := r.export(r.self)
+	rec.State, rec.Cause, rec.Age = Suspect, Overdue, 2*relapseWithin-silentAfter
+	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
+	if d := r.Stats().Damped; d != cleanFirst {
+		t.Fatalf("damped for %v, want %v", d, cleanFirst)
+	}
+	r.wait(10 * time.Second)
+	stall(time.Hour)
+	r.tickNow()
+	if d := r.Stats().Damped; d != cleanFirst-10*time.Second {
+		t.Errorf("damped for %v after ten seconds and a stall, want %v", d, cleanFirst-10*time.Second)
+	}
+}
+
+// Nor is it one in which nobody was heard.
+func TestStalledWhenCutOff(t *testing.T) {
+	r := newRig(t, 7)
+	for _, p := range r.partners {
+		r.quiet[p.ID] = true
+	}
+	r.wait(5 * time.Second)
+	r.now += time.Hour
+	r.step(Late{Gap: time.Hour})
+	r.tickNow()
+	if i, _ := r.Shown(r.about.ID); i.Shown != Suspect {
+		t.Errorf("a member is shown as %s after five seconds, want suspect", i.Shown)
+	}
+	r.wait(buryAfter)
+	if i, _ := r.Shown(r.about.ID); i.Shown != Failed {
+		t.Errorf("a member is shown as %s after %v, want failed", i.Shown, buryAfter)
+	}
+}
+
 // A peer that leaves says so, and nothing more of anybody.
 func TestLeave(t *testing.T) {
 	r := newRig(t, 7)

@@ -206,6 +206,29 @@ func TestAnswerAfterABreak(t *testing.T) {
 	t.Errorf("sends %v, want that it hears it", r.sends)
 }
 
+// Accusations of a silent suspect are repeated to that suspect alone. After many deaths at
+// once they were most of what the survivors sent.
+func TestRenewedAccusations(t *testing.T) {
+	r := newRig(t, 7)
+	r.quiet[r.about.ID] = true
+	r.wait(silentAfter + TickEvery)
+	rec := r.export(r.about)
+	rec.State, rec.Cause = Suspect, Overdue
+	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
+	r.wait(TickEvery)
+	r.sends = nil
+	r.wait(3 * renewEvery)
+	n := 0
+	for _, s := range r.sends {
+		if v, ok := s.Msg.(Vote); ok && v.About == r.about.ID {
+			n += len(s.To)
+		}
+	}
+	if n < 2 || n > 3 {
+		t.Errorf("%d datagrams in %v, want one in %v", n, 3*renewEvery, renewEvery)
+	}
+}
+
 // A suspect that is heard is told what is held of it, not in each beat.
 func TestTellTheSuspect(t *testing.T) {
 	r := newRig(t, 4)

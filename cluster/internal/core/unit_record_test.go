@@ -2,6 +2,7 @@ package core
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -125,5 +126,22 @@ func TestRecordOfOneThatWasFailed(t *testing.T) {
 		if !slices.ContainsFunc(r.sends, func(s Send) bool { w, ok := s.Msg.(Want); return ok && w.Owner == rec.ID }) {
 			t.Errorf("its record was not asked for within %v", within)
 		}
+	}
+}
+
+// Settings beyond what others accept, or what a clock can count, do no harm.
+func TestGreatSettings(t *testing.T) {
+	self := recOf(0)
+	self.Version = strings.Repeat("v", 2*MaxVersion)
+	c := New(Config{Self: self, ForgetAfter: never}, time.Hour)
+	if n, err := ParseNews(AppendRecs(nil, FrameNews, 0, c.Table(nil))[1:]); err != nil || len(n.Recs) != 1 {
+		t.Errorf("others read %+v, %v", n.Recs, err)
+	}
+	rec := recOf(1)
+	rec.State = Failed
+	c.Step(time.Hour, News{Recs: []Rec{rec}})
+	c.Step(2*time.Hour, Tick{})
+	if _, known := c.Lookup(rec.ID); !known {
+		t.Error("a failed member is forgotten at once")
 	}
 }

@@ -111,6 +111,8 @@ func Fix(err error) string {
 	return "make it a directory that this process may write to, or name another with --data-dir"
 }
 
+const stays = "; this warning stays until this peer restarts"
+
 // setAside renames the file, which is unusable because of why. It returns a warning about
 // that, and what to do.
 func (d *Dir) setAside(why error) (warning, fix string) {
@@ -120,9 +122,9 @@ func (d *Dir) setAside(why error) (warning, fix string) {
 	kept, err := d.rotate()
 	if err != nil {
 		d.replaceable = false
-		return fmt.Sprintf("%s; nothing is saved while it lies there (%v)", warning, cause(err)), "move it away, or make the directory writable"
+		return fmt.Sprintf("%s; it could not be renamed (%v)", warning, cause(err)), "move it away, or make the directory writable" + stays
 	}
-	return fmt.Sprintf("%s; it is kept as %s", warning, kept), "delete that file when nobody needs it any more; this warning stays until this peer restarts"
+	return fmt.Sprintf("%s; it is kept as %s", warning, kept), "delete that file when nobody needs it any more" + stays
 }
 
 // rotate renames the file to the first name for damaged ones, and older ones to the next.

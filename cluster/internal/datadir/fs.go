@@ -47,6 +47,7 @@ func (osFS) WriteFile(name string, data []byte) error {
 	if err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
+	keepOwner(name, f)
 	if _, err = f.Write(data); err == nil {
 		err = f.Sync()
 	}

@@ -152,6 +152,9 @@ func (r *Keyring) handleCommand(to Member, cmd command, by *Key) {
 	if a.text = note; err != nil {
 		a.failed, a.text = true, err.Error()
 	}
+	if late, ok := errors.AsType[*lateError](err); ok {
+		a.later = late.epoch
+	}
 	a.fingerprints = r.set.Load().fingerprints()
 	if cmd.id == 0 {
 		return
@@ -181,6 +184,7 @@ func (r *Keyring) takeAnswer(b []byte) error {
 		return nil
 	}
 	q.answers[a.from] = &a
+	r.latest = max(r.latest, a.later)
 	select {
 	case q.news <- struct{}{}:
 	default:

@@ -24,9 +24,21 @@ type Report struct {
 	Fingerprint string    // of the key that the command was about
 	Members     []Outcome // this peer and all live ones, by name
 	// Absent are the names of known members that were not reached because they are
-	// absent. They can return with the old key until Until.
+	// absent. They can return with the old key until Until. If gossip is not encrypted yet,
+	// they are all members that may lack the key.
 	Absent []string
 	Until  time.Time // zero if no key became old
+}
+
+// refused returns the first member that refused the command, nil if there is none.
+func (r Report) refused() *Outcome {
+	for _, m := range r.Members {
+		var why *refusal
+		if errors.As(m.Err, &why) {
+			return &m
+		}
+	}
+	return nil
 }
 
 var (
@@ -41,7 +53,9 @@ var (
 )
 
 const (
-	answerIn = 4 * time.Second // for all members together; a rotation asks them twice
+	// answerIn is for all members together. A rotation may ask them three times, and clients
+	// of the HTTP API wait for 10 s.
+	answerIn = 3 * time.Second
 
 	epochRandomBits = 10 // order two commands of the same millisecond
 )
@@ -50,6 +64,13 @@ const (
 type refusal struct{ why string }
 
 func (e *refusal) Error() string { return e.why }
+
+// lateError refuses a command because a later one was carried out before it.
+type lateError struct{ epoch uint64 } // of the later one
+
+func (e *lateError) Error() string {
+	return "refused: a later change of keys has reached it before, try again"
+}
 
 // Install makes every member accept messages encrypted with key. In a cluster without
 // keys it changes only this peer and must be called on each one; it begins the switch to
@@ -63,9 +84,6 @@ func (r *Keyring) Install(ctx context.Context, key []byte) (Report, error) {
 	set := r.set.Load()
 	if len(set.keys) == 0 || set.stage != stageStrict {
 		return r.beginSwitch(ctx, k)
-	}
-	if set.find(k.fingerprint) < 0 && len(set.keys) >= maxKeys {
-		return Report{}, fmt.Errorf("%d keys are installed, which is the limit: remove old ones", len(set.keys))
 	}
 	return r.command(ctx, opInstall, k, 0)
 }
@@ -93,13 +111,18 @@ func (r *Keyring) Remove(ctx context.Context, fingerprint string) (Report, error
 		return Report{}, err
 	}
 	switch i := set.find(fingerprint); {
-	case i < 0:
-		return Report{}, ErrUnknown
 	case i == 0:
 		return Report{}, ErrPrimary
-	default:
-		return r.command(ctx, opRemove, set.keys[i].Key, 0)
+	case i < 0: // only others may have it
+		all, err := r.List(ctx)
+		if err != nil {
+			return Report{}, err
+		}
+		if !slices.ContainsFunc(all.Members, func(m Outcome) bool { return slices.Contains(m.Keys, fingerprint) }) {
+			return Report{}, ErrUnknown
+		}
 	}
+	return r.command(ctx, opRemove, &Key{fingerprint: fingerprint}, 0)
 }
 
 // Rotate makes every member encrypt with key, and accept the previous keys for
@@ -107,11 +130,11 @@ func (r *Keyring) Remove(ctx context.Context, fingerprint string) (Report, error
 // It may be repeated: that changes nothing at members that succeeded before. It fails
 // with ErrPlain or ErrSwitching.
 func (r *Keyring) Rotate(ctx context.Context, key []byte) (Report, error) {
-	if _, err := r.encryptedSet(); err != nil {
+	was, err := r.encryptedSet()
+	if err != nil {
 		return Report{}, err
 	}
 	if len(key) == 0 {
-		var err error
 		if key, err = drawKey(r.cfg.Rand); err != nil {
 			return Report{}, err
 		}
@@ -123,14 +146,18 @@ func (r *Keyring) Rotate(ctx context.Context, key []byte) (Report, error) {
 	// First everybody must be able to decrypt with the new key. A member that does not
 	// answer gets it later; one that refuses would be excluded.
 	report, err := r.command(ctx, opInstall, k, 0)
+	if err == nil && report.refused() != nil {
+		// This peer may have missed the last change of keys. Its epoch is known now.
+		report, err = r.command(ctx, opInstall, k, 0)
+	}
 	if err != nil {
 		return report, err
 	}
-	for _, m := range report.Members {
-		var refused *refusal
-		if errors.As(m.Err, &refused) {
-			return report, fmt.Errorf("nothing is encrypted with the new key yet, %s did not take it: %w", m.Name, m.Err)
+	if m := report.refused(); m != nil {
+		if was.find(k.fingerprint) < 0 {
+			_, _ = r.command(ctx, opRemove, k, 0) // else repeated attempts would fill the keyrings
 		}
+		return report, fmt.Errorf("nothing is encrypted with the new key yet, %s did not take it: %w", m.Name, m.Err)
 	}
 	return r.command(ctx, opRotate, k, r.cfg.Grace)
 }
@@ -139,7 +166,7 @@ func (r *Keyring) Rotate(ctx context.Context, key []byte) (Report, error) {
 func (r *Keyring) List(ctx context.Context) (Report, error) {
 	set := r.set.Load()
 	if len(set.keys) == 0 || set.stage != stageStrict {
-		return Report{Members: []Outcome{r.ownOutcome()}, Absent: r.behind()}, nil
+		return Report{Members: []Outcome{r.ownOutcome()}, Absent: r.lacking()}, nil
 	}
 	return r.command(ctx, opList, set.keys[0].Key, 0)
 }
@@ -169,8 +196,7 @@ func (r *Keyring) command(ctx context.Context, op operation, k *Key, grace time.
 	if err != nil {
 		return Report{}, err
 	}
-	epoch := max(uint64(r.cfg.Now().UnixMilli())<<epochRandomBits|r.random()>>(64-epochRandomBits), was.epoch+1)
-	cmd := command{from: r.cfg.Members.Self().Instance, epoch: epoch, op: op, grace: uint32(grace / time.Second), key: k.raw}
+	cmd := command{from: r.cfg.Members.Self().Instance, epoch: r.nextEpoch(was), op: op, grace: uint32(grace / time.Second), key: k.raw}
 	switch op {
 	case opRemove:
 		cmd.key = []byte(k.fingerprint)
@@ -200,6 +226,14 @@ func (r *Keyring) command(ctx context.Context, op operation, k *Key, grace time.
 	return report, nil
 }
 
+// nextEpoch returns the epoch of a command that is given now. It is the time, unless a
+// later one is known: this clock may be behind that of the last command.
+func (r *Keyring) nextEpoch(set *keySet) uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return max(uint64(r.cfg.Now().UnixMilli())<<epochRandomBits|r.random()>>(64-epochRandomBits), set.epoch+1, r.latest+1)
+}
+
 // apply carries out cmd at this peer. note tells what needs attention.
 func (r *Keyring) apply(cmd command) (note string, err error) {
 	if cmd.op == opList {
@@ -209,7 +243,7 @@ func (r *Keyring) apply(cmd command) (note string, err error) {
 	defer r.changing.Unlock()
 	set := r.set.Load().at(r.cfg.Now())
 	if cmd.epoch < set.epoch {
-		return "", errors.New("refused: a later change of keys has reached it before, try again")
+		return "", &lateError{set.epoch}
 	}
 	next := set
 	switch cmd.op {
@@ -217,6 +251,9 @@ func (r *Keyring) apply(cmd command) (note string, err error) {
 		k, err := newKey(cmd.key)
 		if err != nil {
 			return "", err
+		}
+		if set.find(k.fingerprint) < 0 {
+			set = set.withRoom()
 		}
 		if set.find(k.fingerprint) < 0 && len(set.keys) >= maxKeys {
 			return "", fmt.Errorf("refused: it has %d keys, which is the limit: remove old ones", len(set.keys))

@@ -11,8 +11,9 @@
 // the new key from the members that hear it (see handoff.go). A cluster in plain text can
 // be switched to encryption while it runs (see switch.go).
 //
-// It promises that a recorded command has no effect when it is replayed: a command has an
-// epoch, the time at which it was given, and an older one is refused. So is one signed
+// It promises that a recorded message is recognised when it is sent again, by everybody who
+// has heard its sender since (see replay.go). A recorded command has no effect at all: it has
+// an epoch, the time at which it was given, and an older one is refused. So is one signed
 // with an old key, which may have been replaced because it leaked. Key material never
 // appears in an error, a log line or a String. Members is called with no lock held.
 //

@@ -18,6 +18,10 @@ const (
 	newKeyBytes     = 32
 	maxKeys         = 16        // a packet may have to be tried with each of them
 	maxKeyFileBytes = 64 * 1024 // room for maxKeys and many comments
+
+	// getKey is the fix for a file without a valid key. A new key would cut the host off
+	// from an existing cluster.
+	getKey = "copy the line from another member's key file; only for a new cluster make one with: peer keygen"
 )
 
 // ReadFile returns the gossip keys in the file at path. The first one encrypts, all
@@ -30,7 +34,7 @@ func ReadFile(path string) ([][]byte, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		if errors.Is(err, os.ErrNotExist) {
-			return nil, fmt.Errorf("read key file: %w: make one with: (umask 077; peer keygen > %s)", err, path)
+			return nil, fmt.Errorf("read key file: %w: copy another member's key file to it; only for a new cluster make one with: peer keygen -o %s", err, path)
 		}
 		return nil, fmt.Errorf("read key file: %w", err)
 	}
@@ -105,7 +109,7 @@ func parseKeys(data []byte) ([][]byte, error) {
 	case len(errs) > 0:
 		return nil, errors.Join(errs...)
 	case len(keys) == 0:
-		return nil, errors.New("it holds no key: put in the line that peer keygen prints")
+		return nil, errors.New("it holds no key: " + getKey)
 	case len(keys) > maxKeys:
 		return nil, fmt.Errorf("it holds %d keys: remove old ones, %d is the limit", len(keys), maxKeys)
 	}
@@ -116,7 +120,7 @@ func parseKey(line []byte) ([]byte, error) {
 	key, err := base64.StdEncoding.Strict().DecodeString(string(line))
 	if err != nil {
 		// Do not wrap err: it might quote the key.
-		return nil, errors.New("not a base64 key: replace it with a line that peer keygen prints")
+		return nil, errors.New("not a base64 key: " + getKey)
 	}
 	switch len(key) {
 	case 16, 24, 32:

@@ -74,7 +74,7 @@ func TestReadFileRefuses(t *testing.T) {
 		{"group may read", good, 0o640, "mode 0640|chmod 600 "},
 		{"others may read", good, 0o604, "chmod 600 "},
 		{"others may write", good, 0o602, "chmod 600 "},
-		{"empty", "", 0o600, "no key|peer keygen"},
+		{"empty", "", 0o600, "no key|another member's key file|peer keygen"},
 		{"comments only", "# later\n", 0o600, "no key"},
 		{"short", keyLine(t, 31, 's'), 0o600, "line 1: a key of 31 bytes|16, 24 or 32"},
 		{"long", "#\n" + keyLine(t, 33, 's'), 0o600, "line 2: a key of 33 bytes"},
@@ -107,7 +107,7 @@ func TestReadFileThatIsNone(t *testing.T) {
 	dir := t.TempDir()
 	missing := filepath.Join(dir, "missing")
 	_, err := ReadFile(missing)
-	wantErr(t, "missing", err, "peer keygen > "+missing)
+	wantErr(t, "missing", err, "copy another member's key file|only for a new cluster|peer keygen -o "+missing)
 	if !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("%v is not fs.ErrNotExist", err)
 	}

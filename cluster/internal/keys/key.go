@@ -3,15 +3,14 @@ package keys
 import (
 	"crypto/aes"
 	"crypto/cipher"
-	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
 )
 
-// The encrypted form of a message is memberlist's: a version byte, a nonce of 12 bytes,
-// and the output of AES-GCM.
+// The encrypted form of a message is memberlist's: a version byte, a nonce of 12 bytes (see
+// replay.go), and the output of AES-GCM.
 
 const (
 	formatVersion = 1
@@ -29,6 +28,7 @@ type Key struct {
 	raw         []byte
 	fingerprint string
 	aead        cipher.AEAD
+	nonces      *nonces
 }
 
 func newKey(raw []byte) (*Key, error) {
@@ -40,14 +40,13 @@ func newKey(raw []byte) (*Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Key{raw: append([]byte(nil), raw...), fingerprint: Fingerprint(raw), aead: aead}, nil
+	return &Key{raw: append([]byte(nil), raw...), fingerprint: Fingerprint(raw), aead: aead, nonces: newNonces()}, nil
 }
 
 // Seal appends the encrypted message to dst, authenticated together with ad.
 func (k *Key) Seal(dst, message, ad []byte) []byte {
 	dst = append(dst, formatVersion)
-	var nonce [nonceSize]byte
-	_, _ = rand.Read(nonce[:]) // never fails
+	nonce := k.nonces.next()
 	dst = append(dst, nonce[:]...)
 	return k.aead.Seal(dst, nonce[:], message, ad)
 }

@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	tick = time.Second
+	tick      = time.Second
+	saveAgain = 30 * time.Second // after a failed write of the key file
 
 	keyFileNote = "it was started without a key file: the change is lost when it restarts"
 )
@@ -79,8 +80,8 @@ type FS interface {
 
 // Keyring holds the keys of one peer. All methods are safe for concurrent use.
 //
-// Its goroutines: one that removes old keys and advances a switch to encryption, and one
-// for each received command and each key handoff. Close ends them and waits.
+// Its goroutines: one that removes old keys, advances a switch to encryption and repeats
+// failed writes of the key file, and one for each received command and each key handoff. Close ends them and waits.
 type Keyring struct {
 	cfg     Config
 	set     atomic.Pointer[keySet]
@@ -89,17 +90,22 @@ type Keyring struct {
 	life    context.Context // canceled by Close
 	end     context.CancelFunc
 	wg      sync.WaitGroup
+	history history
 
 	// changing is held while keys change and the key file is written, never together with
 	// mu.
 	changing sync.Mutex
+	outdated []byte // what a failed write has left in the key file
 
 	mu       sync.Mutex
 	pending  map[uint64]*pendingCommand
-	staged   time.Time            // when the stage of the switch to encryption began
-	fileErr  error                // of the last write of the key file, nil if it succeeded
-	reached  map[uint64]progress  // of the switch to encryption, by instance
-	handoffs map[source]time.Time // when each sender was last claimed
+	latest   uint64                      // the highest epoch of another member that refused a command
+	staged   time.Time                   // when the stage of the switch to encryption began
+	fileErr  error                       // of the last write of the key file, nil if it succeeded
+	written  time.Time                   // when that write ended
+	reached  map[uint64]progress         // of the switch to encryption, by instance
+	sealed   map[netip.AddrPort]struct{} // the sources whose last datagram was encrypted, during that switch
+	handoffs map[source]time.Time        // when each sender was last claimed
 	left     bool
 	closed   bool
 }
@@ -125,7 +131,9 @@ func New(cfg Config) (*Keyring, error) {
 		changed:  make(chan struct{}, 1),
 		pending:  map[uint64]*pendingCommand{},
 		reached:  map[uint64]progress{},
+		sealed:   map[netip.AddrPort]struct{}{},
 		handoffs: map[source]time.Time{},
+		history:  history{seen: map[sender]*times{}},
 	}
 	r.set.Store(set)
 	r.life, r.end = context.WithCancel(context.Background())
@@ -214,10 +222,10 @@ type Cipher = interface {
 	Old() bool
 }
 
-// Sends returns the key to encrypt with, nil for plain text.
-func (r *Keyring) Sends() Cipher {
+// Sends returns the key to encrypt with what is sent to the peer at to, nil for plain text.
+func (r *Keyring) Sends(to netip.AddrPort) Cipher {
 	set := r.set.Load()
-	if set.sends() == nil {
+	if set.sends(r.isSealed(set, to)) == nil {
 		return nil
 	}
 	return &set.keys[0] // no copy, because this runs for every packet
@@ -227,9 +235,14 @@ func (r *Keyring) Sends() Cipher {
 func (r *Keyring) TakesPlain() bool { return r.set.Load().takesPlain() }
 
 // Open decrypts sealed, which was authenticated together with ad. It returns head
-// followed by the message, in a new slice, and the key that fitted.
-func (r *Keyring) Open(head, sealed, ad []byte) (message []byte, by Cipher, err error) {
-	message, k, err := r.set.Load().open(head, sealed, ad)
+// followed by the message, in a new slice, and the key that fitted. from is the source of a
+// datagram, and invalid for a stream.
+func (r *Keyring) Open(from netip.AddrPort, head, sealed, ad []byte) (message []byte, by Cipher, err error) {
+	set := r.set.Load()
+	message, k, err := set.open(head, sealed, ad)
+	if set.stage == stageAccept && from.IsValid() {
+		r.setSealed(from, err == nil)
+	}
 	if err != nil {
 		return nil, nil, err
 	}
@@ -253,8 +266,9 @@ func (r *Keyring) Take(b []byte) error {
 	return errWire
 }
 
-// loop removes old keys and advances the switch to encryption. It sleeps while there is
-// neither, because waking an idle process costs CPU time.
+// loop removes old keys, advances the switch to encryption and repeats failed writes of the
+// key file. It sleeps while there is nothing to do, because waking an idle process costs CPU
+// time.
 func (r *Keyring) loop() {
 	t := time.NewTimer(tick)
 	defer t.Stop()
@@ -267,10 +281,14 @@ func (r *Keyring) loop() {
 		}
 		r.expire()
 		r.advance(time.Now())
-		if r.settled(time.Now()) {
-			t.Stop()
-		} else {
+		saved := r.repeatSave(time.Now())
+		switch {
+		case !r.settled(time.Now()):
 			t.Reset(tick)
+		case !saved:
+			t.Reset(saveAgain)
+		default:
+			t.Stop()
 		}
 	}
 }
@@ -309,10 +327,9 @@ func (r *Keyring) change(next *keySet) (note string) {
 	r.set.Store(next)
 	fault := r.save(next)
 	r.mu.Lock()
-	if next.stage != old.stage {
+	if next.stage != old.stage || next.stage == stageAccept {
 		r.staged = time.Now()
 	}
-	r.fileErr = fault
 	r.mu.Unlock()
 	select {
 	case r.changed <- struct{}{}:

@@ -140,7 +140,7 @@ func (g guest) Send(ctx context.Context, to Member, frame []byte, key *Key) erro
 	g.p.sent++
 	g.p.mu.Unlock()
 	// It comes encrypted, so a peer without the key never sees it.
-	if _, _, err := r.Open(nil, key.Seal(nil, frame, nil), nil); err != nil {
+	if _, _, err := r.Open(netip.AddrPort{}, nil, key.Seal(nil, frame, nil), nil); err != nil {
 		return nil //nolint:nilerr // the sender does not hear of it
 	}
 	return g.p.deliver(to.Name, frame)
@@ -272,7 +272,8 @@ func TestCommandsSayWhoDidNot(t *testing.T) {
 			t.Errorf("%d frames were sent", p.sent)
 		}
 		full := p.rings["b"]
-		for i := range maxKeys - 2 {
+		full.set.Store(full.set.Load().without(key(t, 1).fingerprint))
+		for i := range maxKeys - 1 {
 			full.set.Store(full.set.Load().with(key(t, byte(100+i))))
 		}
 		r, err = p.rings["a"].Rotate(t.Context(), key(t, 3).raw)
@@ -282,6 +283,58 @@ func TestCommandsSayWhoDidNot(t *testing.T) {
 		if p.rings["a"].Primary() != key(t, 2).fingerprint {
 			t.Error("a key that one member refused is used")
 		}
+		if got := p.rings["a"].set.Load().fingerprints(); slices.Contains(got, key(t, 3).fingerprint) {
+			t.Error("a key that one member refused is left with the others")
+		}
+	})
+}
+
+// A host that was not there when a clock ahead of all others changed the keys.
+func TestCommandsAfterAClockAhead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newParty(t, "ab", 1)
+		a := p.rings["a"]
+		a.latest = a.nextEpoch(a.set.Load()) + uint64(time.Hour/time.Millisecond)<<epochRandomBits
+		if err := second(a.Rotate(t.Context(), key(t, 2).raw)); err != nil {
+			t.Fatal(err)
+		}
+		c := p.start(t, "c", 2)
+		if r, err := c.Rotate(t.Context(), key(t, 3).raw); err != nil || outcomes(r) != "a b c" {
+			t.Errorf("rotate: %v, %s", err, outcomes(r))
+		}
+		p.want(t, "a=3,2*,1* b=3,2*,1* c=3,2*")
+		d := p.start(t, "d", 3)
+		if r, err := d.Use(t.Context(), key(t, 3).fingerprint); err != nil || !strings.Contains(outcomes(r), "a!refused: a later change of keys has reached it before, try again") {
+			t.Errorf("use: %v, %s", err, outcomes(r))
+		}
+		if r, err := d.Use(t.Context(), key(t, 3).fingerprint); err != nil || outcomes(r) != "a b c d" {
+			t.Errorf("use again: %v, %s", err, outcomes(r))
+		}
+	})
+}
+
+func TestManyRotations(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newParty(t, "ab", 1)
+		for fill := byte(2); fill < 30; fill++ {
+			time.Sleep(time.Minute)
+			if r, err := p.rings["a"].Rotate(t.Context(), key(t, fill).raw); err != nil || outcomes(r) != "a b" {
+				t.Fatalf("rotation %d: %v, %s", fill-1, err, outcomes(r))
+			}
+		}
+		p.want(t, "a=29,28*,27*,26*,25*,24*,23*,22*,21*,20*,19*,18*,17*,16*,15*,14* b=29,28*,27*,26*,25*,24*,23*,22*,21*,20*,19*,18*,17*,16*,15*,14*")
+	})
+}
+
+// A key that only another member has can be removed.
+func TestRemoveElsewhere(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newParty(t, "a", 1)
+		p.start(t, "b", 1, 2)
+		if r, err := p.rings["a"].Remove(t.Context(), key(t, 2).fingerprint); err != nil || outcomes(r) != "a b" {
+			t.Errorf("%v, %s", err, outcomes(r))
+		}
+		p.want(t, "a=1 b=1")
 	})
 }
 
@@ -350,20 +403,28 @@ func TestSwitch(t *testing.T) {
 			}
 			time.Sleep(time.Minute)
 		}
-		if a := p.rings["a"]; a.Status().Encrypted || !a.TakesPlain() || a.Sends() != nil {
+		if a := p.rings["a"]; a.Status().Encrypted || !a.TakesPlain() || a.Sends(netip.AddrPort{}) != nil {
 			t.Error("encrypted before all have the key")
 		}
 		if got := p.rings["a"].Status().Stalled; !slices.Equal(got, []string{"c"}) {
 			t.Errorf("waits for %q, want c", got)
 		}
-		if err := second(p.rings["a"].Install(t.Context(), key(t, 2).raw)); !errors.Is(err, ErrSwitching) {
-			t.Errorf("another key meanwhile: %v", err)
+		// The wrong key by mistake, and then the right one.
+		if r, err := p.rings["c"].Install(t.Context(), key(t, 2).raw); err != nil || !slices.Equal(r.Absent, []string{"a", "b"}) {
+			t.Errorf("the wrong key: %v, absent %q", err, r.Absent)
 		}
+		time.Sleep(time.Minute)
 		if r, err := p.rings["c"].Install(t.Context(), key(t, 1).raw); err != nil || len(r.Absent) != 0 {
 			t.Errorf("%v, absent %q", err, r.Absent)
 		}
 		if all(func(s Status) bool { return s.Encrypted }) {
 			t.Error("encrypted without the steps between")
+		}
+		for p.rings["a"].Sends(netip.AddrPort{}) == nil {
+			time.Sleep(100 * time.Millisecond)
+		}
+		if err := second(p.rings["a"].Install(t.Context(), key(t, 2).raw)); !errors.Is(err, ErrSwitching) {
+			t.Errorf("another key when all have one: %v", err)
 		}
 		start := time.Now()
 		for !all(func(s Status) bool { return s.Encrypted }) {
@@ -373,7 +434,7 @@ func TestSwitch(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		t.Logf("encrypted %v after the last key", time.Since(start))
-		if p.rings["b"].TakesPlain() || p.rings["b"].Sends() == nil {
+		if p.rings["b"].TakesPlain() || p.rings["b"].Sends(netip.AddrPort{}) == nil {
 			t.Error("plain text is taken in or sent")
 		}
 	})
@@ -476,7 +537,7 @@ func TestClose(t *testing.T) {
 		if got := b.set.Load().keys[0].raw[0]; got != 2 {
 			t.Errorf("it uses %d: a command after Close was obeyed", got)
 		}
-		if m, _, err := b.Open(nil, b.Sends().Seal(nil, []byte("x"), nil), nil); string(m) != "x" || err != nil {
+		if m, _, err := b.Open(netip.AddrPort{}, nil, b.Sends(netip.AddrPort{}).Seal(nil, []byte("x"), nil), nil); string(m) != "x" || err != nil {
 			t.Errorf("after Close: %q, %v", m, err)
 		}
 	})
@@ -492,8 +553,8 @@ func BenchmarkPacket(b *testing.B) {
 	buf := make([]byte, 0, 2000)
 	b.ReportAllocs()
 	for b.Loop() {
-		sealed := r.Sends().Seal(buf, message, ad)
-		if _, _, err := r.Open(nil, sealed, ad); err != nil {
+		sealed := r.Sends(netip.AddrPort{}).Seal(buf, message, ad)
+		if _, _, err := r.Open(netip.AddrPort{}, nil, sealed, ad); err != nil {
 			b.Fatal(err)
 		}
 	}

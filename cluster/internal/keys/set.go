@@ -32,15 +32,16 @@ type stage byte
 const (
 	// stageStrict: no switch. With keys everything is encrypted, without keys nothing is.
 	stageStrict stage = iota
-	// stageAccept: accepts both, sends plain text.
+	// stageAccept: accepts both, sends plain text, but encrypts for members that do so.
 	stageAccept
 	// stageSend: accepts both, sends encrypted.
 	stageSend
 )
 
-// sends returns the key to encrypt with, nil for plain text.
-func (s *keySet) sends() *Key {
-	if len(s.keys) == 0 || s.stage == stageAccept {
+// sends returns the key to encrypt with, nil for plain text. sealed tells whether the
+// receiver encrypts.
+func (s *keySet) sends(sealed bool) *Key {
+	if len(s.keys) == 0 || s.stage == stageAccept && !sealed {
 		return nil
 	}
 	return s.keys[0].Key
@@ -77,8 +78,8 @@ func (s *keySet) fingerprints() []string {
 }
 
 // signers returns the keys to sign and verify with; the first one signs. An empty key
-// means that messages are signed without one.
-func (s *keySet) signers() [][]byte {
+// means that messages are signed without one. sealed tells whether the receiver encrypts.
+func (s *keySet) signers(sealed bool) [][]byte {
 	var raw [][]byte
 	for _, k := range s.keys {
 		raw = append(raw, k.raw)
@@ -86,9 +87,9 @@ func (s *keySet) signers() [][]byte {
 	switch {
 	case len(raw) == 0:
 		return [][]byte{nil}
-	case s.stage == stageAccept:
+	case s.stage == stageAccept && !sealed:
 		return append([][]byte{nil}, raw...)
-	case s.stage == stageSend:
+	case s.stage != stageStrict:
 		return append(raw, nil)
 	}
 	return raw
@@ -118,6 +119,20 @@ func (s *keySet) using(k *Key, until time.Time, all bool) *keySet {
 	key := n.keys[first]
 	n.keys = slices.Insert(slices.Delete(n.keys, first, first+1), 0, key)
 	return n
+}
+
+// withRoom returns s, without the oldest of its old keys if it is full.
+func (s *keySet) withRoom() *keySet {
+	oldest := -1
+	for i, k := range s.keys {
+		if k.Old() && (oldest < 0 || !k.until.After(s.keys[oldest].until)) {
+			oldest = i
+		}
+	}
+	if len(s.keys) < maxKeys || oldest < 0 {
+		return s
+	}
+	return s.without(s.keys[oldest].fingerprint)
 }
 
 // without returns s without the key of this fingerprint. It never removes the first one.

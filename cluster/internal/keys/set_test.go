@@ -52,11 +52,11 @@ func TestKeySet(t *testing.T) {
 	}{{stageStrict, true, false, 1}, {stageAccept, false, true, 2}, {stageSend, true, true, 2}} {
 		s := a.clone()
 		s.stage = tt.stage
-		if (s.sends() != nil) != tt.sends || s.takesPlain() != tt.takes || len(s.signers()) != tt.signers {
-			t.Errorf("stage %d: sends %v, takes plain %v, %d keys to verify with", tt.stage, s.sends() != nil, s.takesPlain(), len(s.signers()))
+		if (s.sends(false) != nil) != tt.sends || s.takesPlain() != tt.takes || len(s.signers(false)) != tt.signers {
+			t.Errorf("stage %d: sends %v, takes plain %v, %d keys to verify with", tt.stage, s.sends(false) != nil, s.takesPlain(), len(s.signers(false)))
 		}
 	}
-	if none := (&keySet{}); none.sends() != nil || !none.takesPlain() || len(none.signers()) != 1 {
+	if none := (&keySet{}); none.sends(false) != nil || !none.takesPlain() || len(none.signers(false)) != 1 {
 		t.Error("without a key everything is plain")
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"fmt"
+	"net/netip"
 )
 
 const macSize = 16
@@ -16,10 +17,13 @@ func sign(raw []byte, label string, frame []byte) []byte {
 	return h.Sum(nil)[:macSize]
 }
 
-// Secrets returns the keys that a peer may sign with; the first one signs. An empty key
-// means that messages are signed with the label alone, which separates clusters but
-// proves nothing.
-func (r *Keyring) Secrets() [][]byte { return r.set.Load().signers() }
+// Secrets returns the keys that a peer may sign with; the first one signs what is sent to
+// the peer at to. An empty key means that messages are signed with the label alone, which
+// separates clusters but proves nothing.
+func (r *Keyring) Secrets(to netip.AddrPort) [][]byte {
+	set := r.set.Load()
+	return set.signers(r.isSealed(set, to))
+}
 
 var errOldKey = fmt.Errorf("%w: keys: not signed with a key in force", errWire)
 

@@ -3,7 +3,9 @@ package keys
 import (
 	"bytes"
 	"encoding/base64"
+	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -84,7 +86,7 @@ func firstKeys(cfg Config) (*keySet, error) {
 	return set.at(cfg.Now()), nil
 }
 
-// save writes the key file, if there is one.
+// save writes the key file, if there is one. The caller holds r.changing.
 func (r *Keyring) save(set *keySet) error {
 	if r.cfg.File == "" {
 		return nil
@@ -94,5 +96,42 @@ func (r *Keyring) save(set *keySet) error {
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real
 	}
-	return r.cfg.FS.WriteFile(path, encodeKeys(set, r.cfg.Now()))
+	err := r.cfg.FS.WriteFile(path, encodeKeys(set, r.cfg.Now()))
+	if r.outdated = nil; err != nil {
+		r.outdated, _ = r.cfg.FS.ReadFile(r.cfg.File)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.fileErr, r.written = err, time.Now()
+	return err
+}
+
+// repeatSave writes the key file again if the last write failed, saveAgain after that. It
+// leaves a file alone that an operator has replaced since, for example because a key leaked.
+// It reports whether nothing is left to write.
+func (r *Keyring) repeatSave(now time.Time) bool {
+	r.changing.Lock()
+	defer r.changing.Unlock()
+	r.mu.Lock()
+	failed, due := r.fileErr != nil, now.Sub(r.written) >= saveAgain
+	r.mu.Unlock()
+	if !failed || !due {
+		return !failed
+	}
+	switch data, err := r.cfg.FS.ReadFile(r.cfg.File); {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return false
+	case !bytes.Equal(data, r.outdated):
+		r.cfg.Logger.Warn("the key file was replaced, and stays as it is", "fix", "`peer doctor` says whether it has the key in force")
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.fileErr = nil
+		return true
+	}
+	if r.save(r.set.Load()) != nil {
+		return false
+	}
+	r.cfg.Logger.Info("the key file is up to date again")
+	return true
 }

@@ -3,6 +3,7 @@ package keys
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 )
@@ -12,6 +13,11 @@ import (
 // the key accepts both forms and still sends plain text. When all have the key, they send
 // encrypted messages. When all do that, they refuse plain text. Each peer announces its
 // stage, signed with the key, so that strangers cannot influence the switch.
+//
+// Members that are absent are not waited for, because they may never return. One that comes
+// back during the switch finds members that refuse plain text. So a peer answers those that
+// send encrypted datagrams in the same way, and they tell it their stage. The same helps a
+// member that was restarted with the key too early.
 
 const (
 	stageDwell = 3 * time.Second  // the least time in each stage, so that new members are known
@@ -37,24 +43,31 @@ func (r *Keyring) beginSwitch(ctx context.Context, k *Key) (Report, error) {
 	if err != nil {
 		return report, err
 	}
-	for end := time.Now().Add(stageHear); ; {
-		report.Absent = r.behind()
-		if len(report.Absent) == 0 || time.Now().After(end) || ctx.Err() != nil || !r.sleep(stageHear/20) {
-			return report, nil
-		}
+	for end := time.Now().Add(stageHear); len(r.behind()) > 0 && time.Now().Before(end) && ctx.Err() == nil && r.sleep(stageHear/20); {
 	}
+	report.Absent = r.lacking()
+	return report, nil
 }
 
-// installFirst installs k as this peer's first key.
+// lacking returns the sorted names of the members that may lack the key.
+func (r *Keyring) lacking() []string {
+	out := append(r.behind(), r.cfg.Members.Absent()...)
+	slices.Sort(out)
+	return out
+}
+
+// installFirst installs k as this peer's first key. Until all members have the same one it
+// replaces another, which was the wrong one: nothing is encrypted with it yet.
 func (r *Keyring) installFirst(k *Key) (note string, err error) {
 	r.changing.Lock()
 	defer r.changing.Unlock()
 	set := r.set.Load()
 	switch {
-	case len(set.keys) == 0:
+	case len(set.keys) > 0 && set.keys[0].fingerprint == k.fingerprint:
+	case len(set.keys) == 0 || set.stage == stageAccept:
 		note = r.change(&keySet{keys: []heldKey{{Key: k}}, stage: stageAccept})
 		r.cfg.Logger.Info("gossip is being switched to encryption", "key", k.fingerprint)
-	case set.keys[0].fingerprint != k.fingerprint:
+	default:
 		err = fmt.Errorf("%w; it began with another key, of fingerprint %s", ErrSwitching, set.keys[0].fingerprint)
 	}
 	return note, err
@@ -125,14 +138,18 @@ func (r *Keyring) tellProgress(set *keySet) {
 	if r.ending() {
 		return
 	}
-	k := set.keys[0]
-	self := r.cfg.Members.Self().Instance
-	frame := r.signFrame(k.Key, progress{self, set.stage, k.fingerprint}.encode())
+	frame := r.progressFrame(set)
 	live := r.cfg.Members.Live()
 	r.cfg.Members.Tell(live[:min(len(live), direct)], frame)
 	if len(live) >= direct {
-		r.cfg.Members.Broadcast(progressOwner(self), frame)
+		r.cfg.Members.Broadcast(progressOwner(r.cfg.Members.Self().Instance), frame)
 	}
+}
+
+// progressFrame returns the frame that tells this peer's stage.
+func (r *Keyring) progressFrame(set *keySet) []byte {
+	k := set.keys[0]
+	return r.signFrame(k.Key, progress{r.cfg.Members.Self().Instance, set.stage, k.fingerprint}.encode())
 }
 
 // takeProgress records the stage of another member.
@@ -145,13 +162,19 @@ func (r *Keyring) takeProgress(b []byte) error {
 	if err != nil {
 		return err
 	}
-	r.mu.Lock()
-	old := r.reached[p.from]
-	r.mu.Unlock()
-	if old == p || old.rank() > p.rank() {
+	from, ok := r.cfg.Members.Instance(p.from)
+	if !ok {
 		return nil
 	}
-	if _, ok := r.cfg.Members.Instance(p.from); !ok {
+	set := r.set.Load()
+	r.mu.Lock()
+	old := r.reached[p.from]
+	done := set.stage == stageStrict && time.Since(r.staged) > stageTalk
+	r.mu.Unlock()
+	if done && p.stage != stageStrict && r.claim(source{instance: p.from}) {
+		r.cfg.Members.Tell([]Member{from}, r.progressFrame(set))
+	}
+	if old == p || old.rank() > p.rank() {
 		return nil
 	}
 	r.mu.Lock()
@@ -179,4 +202,29 @@ func (p progress) rank() int {
 		return 2
 	}
 	return 3
+}
+
+// isSealed reports whether the last datagram from the peer at addr was encrypted. It is
+// false except in stageAccept, which alone makes a difference.
+func (r *Keyring) isSealed(set *keySet, addr netip.AddrPort) bool {
+	if set.stage != stageAccept {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, ok := r.sealed[addr]
+	return ok
+}
+
+func (r *Keyring) setSealed(addr netip.AddrPort, sealed bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !sealed {
+		delete(r.sealed, addr)
+		return
+	}
+	if len(r.sealed) >= maxReached {
+		clear(r.sealed) // each is noted again with its next datagram
+	}
+	r.sealed[addr] = struct{}{}
 }

@@ -12,10 +12,11 @@ import (
 // The frames of this package, all signed with a key in force:
 //
 //	command   {id, instance of the member that commands, epoch, op, grace in seconds, key}
-//	answer    {id, instance of the member that answers, failed, fingerprints, text}
+//	answer    {id, instance of the member that answers, result, fingerprints, epoch, text}
 //	progress  {instance, stage, fingerprint of the key that it encrypts with}
 //
-// Instances, IDs and epochs have 8 bytes in big endian, the grace has 4.
+// Instances, IDs and epochs have 8 bytes in big endian, the grace has 4. An answer has an
+// epoch only if its result is answerLate.
 
 // The first bytes of the frames for Keyring.Take.
 const (
@@ -52,11 +53,19 @@ type command struct {
 	key   []byte // for opRemove its fingerprint
 }
 
+// The results in an answer.
+const (
+	answerDone byte = iota
+	answerRefused
+	answerLate // refused, because a later command has been carried out
+)
+
 // answer is a FrameAnswer, before it is signed.
 type answer struct {
 	id           uint64
 	from         uint64 // instance
 	failed       bool
+	later        uint64 // if it failed because of a later change of keys, the epoch of that; else 0
 	fingerprints []string
 	text         string
 }
@@ -112,24 +121,37 @@ func parseCommand(b []byte) (command, error) {
 func (a answer) encode() []byte {
 	b := binary.BigEndian.AppendUint64([]byte{FrameAnswer}, a.id)
 	b = binary.BigEndian.AppendUint64(b, a.from)
-	failed := byte(0)
-	if a.failed {
-		failed = 1
+	result := answerDone
+	switch {
+	case a.later != 0:
+		result = answerLate
+	case a.failed:
+		result = answerRefused
 	}
-	b = append(b, failed, byte(len(a.fingerprints)))
+	b = append(b, result, byte(len(a.fingerprints)))
 	for _, p := range a.fingerprints {
 		b = append(b, p...)
+	}
+	if a.later != 0 {
+		b = binary.BigEndian.AppendUint64(b, a.later)
 	}
 	return append(b, a.text[:min(len(a.text), maxNote)]...)
 }
 
 func parseAnswer(b []byte) (answer, error) {
 	const head = 8 + 8 + 2
-	if len(b) < head || b[16] > 1 || b[17] > maxKeys || len(b) < head+fingerprintSize*int(b[17]) || len(b) > head+fingerprintSize*int(b[17])+maxNote {
+	if len(b) < head || b[16] > answerLate || b[17] > maxKeys {
 		return answer{}, fmt.Errorf("%w: answer about keys", errWire)
 	}
-	a := answer{id: binary.BigEndian.Uint64(b), from: binary.BigEndian.Uint64(b[8:]), failed: b[16] == 1}
-	n, b := int(b[17]), b[head:]
+	a := answer{id: binary.BigEndian.Uint64(b), from: binary.BigEndian.Uint64(b[8:]), failed: b[16] != answerDone}
+	late, n, b := b[16] == answerLate, int(b[17]), b[head:]
+	least := fingerprintSize * n
+	if late {
+		least += 8
+	}
+	if len(b) < least || len(b) > least+maxNote {
+		return answer{}, fmt.Errorf("%w: answer about keys", errWire)
+	}
 	for range n {
 		p := string(b[:fingerprintSize])
 		if strings.Trim(p, "0123456789abcdef") != "" {
@@ -137,6 +159,9 @@ func parseAnswer(b []byte) (answer, error) {
 		}
 		a.fingerprints = append(a.fingerprints, p)
 		b = b[fingerprintSize:]
+	}
+	if late {
+		a.later, b = binary.BigEndian.Uint64(b), b[8:]
 	}
 	a.text = text.Safe(string(b))
 	return a, nil

@@ -31,6 +31,10 @@ func TestFramesStay(t *testing.T) {
 			answer{id: 1, from: p1, failed: true, fingerprints: []string{"0123456789abcdef"}, text: "no"}.encode(),
 			"6b" + "0000000000000001" + "0000000000400000" + "01" + "01" + "30313233343536373839616263646566" + "6e6f",
 		},
+		{
+			answer{id: 1, from: p1, failed: true, later: 5, text: "no"}.encode(),
+			"6b" + "0000000000000001" + "0000000000400000" + "02" + "00" + "0000000000000005" + "6e6f",
+		},
 		{progress{p1, stageSend, "0123456789abcdef"}.encode(), "53" + "0000000000400000" + "02" + "30313233343536373839616263646566"},
 		// Taken from the version in which this was written.
 		{sign(bytes.Repeat([]byte{1}, 32), "peer", []byte("frame")), "39fe8e910f4b1f9a1debdcc01fcce2ed"},
@@ -45,6 +49,7 @@ func FuzzKeyFrames(f *testing.F) {
 	f.Add(command{id: 1, from: p1, epoch: 5, op: opRotate, grace: 9, key: make([]byte, 32)}.encode()[1:])
 	f.Add(command{op: opRemove, key: []byte("0123456789abcdef")}.encode()[1:])
 	f.Add(answer{id: 1, from: p1, failed: true, fingerprints: []string{"0123456789abcdef"}, text: "no\x1b"}.encode()[1:])
+	f.Add(answer{id: 1, from: p1, failed: true, later: 5, text: "no"}.encode()[1:])
 	f.Add(progress{p1, stageSend, "0123456789abcdef"}.encode()[1:])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if cmd, err := parseCommand(b); err == nil && !bytes.Equal(cmd.encode()[1:], b) {
@@ -54,7 +59,7 @@ func FuzzKeyFrames(f *testing.F) {
 			if len(a.fingerprints) > maxKeys || !clean(a.text) || !clean(strings.Join(a.fingerprints, "")) {
 				t.Errorf("answer %+v", a)
 			}
-			if again, err := parseAnswer(a.encode()[1:]); err != nil || !slices.Equal(again.fingerprints, a.fingerprints) || again.id != a.id {
+			if again, err := parseAnswer(a.encode()[1:]); err != nil || !slices.Equal(again.fingerprints, a.fingerprints) || again.id != a.id || again.later != a.later {
 				if len(a.text) <= maxNote {
 					t.Errorf("again: %+v, %v, want %+v", again, err, a)
 				}

@@ -58,13 +58,18 @@ type Network interface {
 type Sealer interface {
 	// Primary returns the fingerprint of the first key, "" if there is none.
 	Primary() string
-	// Sends returns the key to encrypt with, nil for plain text.
-	Sends() Key
+	// Sends returns the key to encrypt with what is sent to the peer at this address, nil
+	// for plain text.
+	Sends(to netip.AddrPort) Key
 	// TakesPlain reports whether plain text is accepted.
 	TakesPlain() bool
 	// Open decrypts sealed, which was authenticated together with ad. It returns head
-	// followed by the message, in a new slice, and the key that fitted.
-	Open(head, sealed, ad []byte) (message []byte, by Key, err error)
+	// followed by the message, in a new slice, and the key that fitted. from is the source of a
+	// datagram, and invalid for a stream.
+	Open(from netip.AddrPort, head, sealed, ad []byte) (message []byte, by Key, err error)
+	// Fresh reports whether sealed, which Open has opened, was not sent again by somebody who
+	// recorded it. It is called once for each message.
+	Fresh(sealed []byte) bool
 }
 
 // Encrypter encrypts messages with one key.
@@ -110,17 +115,23 @@ func (c Config) withDefaults() Config {
 // plainText is a Sealer without keys.
 type plainText struct{}
 
-func (plainText) Primary() string  { return "" }
-func (plainText) Sends() Key       { return nil }
-func (plainText) TakesPlain() bool { return true }
-func (plainText) Open(_, _, _ []byte) ([]byte, Key, error) {
+func (plainText) Primary() string          { return "" }
+func (plainText) Sends(netip.AddrPort) Key { return nil }
+func (plainText) TakesPlain() bool         { return true }
+func (plainText) Open(_ netip.AddrPort, _, _, _ []byte) ([]byte, Key, error) {
 	return nil, nil, errSealed
 }
+func (plainText) Fresh([]byte) bool { return true }
 
 // Machine returns the network of this machine.
 func Machine() Network { return machine{} }
 
 type machine struct{}
+
+// maxSegment is the most bytes of a TCP segment. A tunnel may pass only packets of 1,280
+// bytes, which is the least that IPv6 allows. If a firewall drops the ICMP messages that
+// say so, larger segments are lost without end.
+const maxSegment = 1200
 
 func (machine) ListenPacket(addr netip.AddrPort) (net.PacketConn, error) {
 	c, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(addr))
@@ -132,10 +143,12 @@ func (machine) ListenPacket(addr netip.AddrPort) (net.PacketConn, error) {
 }
 
 func (machine) Listen(addr netip.AddrPort) (net.Listener, error) {
-	return net.ListenTCP("tcp", net.TCPAddrFromAddrPort(addr))
+	lc := net.ListenConfig{Control: limitSegment}
+	lc.SetMultipathTCP(false) // whose sockets lack some of TCP's options
+	return lc.Listen(context.Background(), "tcp", addr.String())
 }
 
 func (machine) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
-	var d net.Dialer
+	d := net.Dialer{Control: limitSegment}
 	return d.DialContext(ctx, "tcp", addr.String())
 }

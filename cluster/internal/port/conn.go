@@ -172,9 +172,12 @@ func (c *guardedConn) decrypt(kind byte, start int) error {
 	sealed := make([]byte, end)
 	c.in.copyAt(sealed, 0)
 	with := append(sealed[start:start+5:start+5], c.g.label...)
-	plain, by, err := keys.Open(sealed[:start], sealed[start+5:], with)
+	plain, by, err := keys.Open(netip.AddrPort{}, sealed[:start], sealed[start+5:], with)
 	if err != nil {
 		return errSealed
+	}
+	if !keys.Fresh(sealed[start+5:]) {
+		return errRepeated
 	}
 	c.plain, c.by = plain, by
 	if c.source.IsValid() {

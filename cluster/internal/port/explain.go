@@ -29,6 +29,18 @@ const (
 	refusedSealed = "no gossip key here"
 )
 
+// Misfit is the cause of a failed join if the peer there belongs to another cluster, or has
+// another key.
+type Misfit struct {
+	Text    string // what differs
+	Fix     string // for this peer
+	Keyless bool   // this peer has no key and the other one has
+}
+
+func (m *Misfit) Error() string { return m.Text + ": " + m.Fix }
+
+const copyKey = "copy a member's key file and give it with --encrypt-file"
+
 // Attempt is a traced attempt to join. It is not safe for concurrent use.
 type Attempt struct {
 	// Name precedes the address in memberlist.Join: NAME/ADDR. No member has such a
@@ -126,14 +138,19 @@ func explainJoin(addr netip.AddrPort, err error, t *trace, label, key string) er
 		return say("the stream broke before all was sent: %s", lastCause(err))
 	case len(t.got) == 0:
 		return say("%w", explainSilence(t.readErr))
-	case t.got[0] == msgEncrypted && key == "", t.refusedWith(refusedPlain):
-		return say("the cluster at %s is encrypted and this peer has no key: copy a member's key file and give it with --encrypt-file", addr)
+	case t.got[0] == msgEncrypted && key == "", t.refusedWith(refusedPlain) && key == "":
+		return say("%w", &Misfit{Text: "the cluster there is encrypted and this peer has no key", Fix: copyKey, Keyless: true})
+	case t.refusedWith(refusedPlain):
+		return say("the peer there is encrypted already, and this one waits for members without the key: see `peer keyring list`")
 	case errors.Is(t.readErr, errSealed), t.refusedWith(refusedKey):
-		return say("the cluster at %s uses another gossip key%s: copy a member's key file and give it with --encrypt-file", addr, withFingerprint(key))
+		return say("%w", &Misfit{Text: "the cluster there uses another gossip key" + withFingerprint(key), Fix: copyKey})
 	case t.refusedWith(refusedLabel):
-		return say("the cluster at %s has another label than %q: give --cluster the label that its members have", addr, label)
+		return say("%w", &Misfit{Text: fmt.Sprintf("the cluster there has another label than %q", label), Fix: "give --cluster the label that its members have"})
 	case t.refusedWith(refusedSealed), errors.Is(t.readErr, errPlain):
-		return say("the cluster at %s is not encrypted and this peer has a key%s: give its members this peer's key file, or start this peer without --encrypt-file", addr, withFingerprint(key))
+		return say("%w", &Misfit{
+			Text: "the cluster there is not encrypted and this peer has a key" + withFingerprint(key),
+			Fix:  "give its members this peer's key file, or start this peer without --encrypt-file",
+		})
 	case t.got[0] == msgError:
 		return say("refused by the peer there: %s", text.Safe(errorText(t.got)))
 	case !knownKind(t.got[0]):
@@ -162,7 +179,7 @@ func explainDial(err error) error {
 	var ne net.Error
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return errors.New("connection refused: no agent listens there")
+		return errors.New("connection refused: no agent listens there, or a firewall refuses")
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
 		return fmt.Errorf("no route to it: check the address and this host's network: %w", err)
 	case errors.As(err, &ne) && ne.Timeout():

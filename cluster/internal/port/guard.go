@@ -62,7 +62,7 @@ func (g *guard) admit(conn net.Conn) *guardedConn {
 
 // addDialled adds a stream that this peer opened. trace may be nil.
 func (g *guard) addDialled(conn net.Conn, trace *trace) *guardedConn {
-	c := &guardedConn{Conn: conn, g: g, trace: trace, seal: g.keys.Sends()}
+	c := &guardedConn{Conn: conn, g: g, trace: trace}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.streams = append(g.streams, c)

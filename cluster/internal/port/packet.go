@@ -67,6 +67,9 @@ func (p *Port) readPackets() {
 		if err == nil {
 			err = checkPacket(b)
 		}
+		if errors.Is(err, errRepeated) {
+			continue // networks repeat datagrams, too
+		}
 		if errors.Is(err, errSealed) {
 			p.log.Printf("[ERR] memberlist: Decrypt packet failed: %v %s", err, memberlist.LogAddress(from))
 			continue
@@ -94,12 +97,15 @@ func (p *Port) openPacket(b []byte, from netip.AddrPort) ([]byte, error) {
 	if label != p.cfg.Label || keys.Primary() == "" {
 		return append([]byte(nil), b...), nil
 	}
-	message, by, err := keys.Open(header, sealed, []byte(label))
+	message, by, err := keys.Open(from, header, sealed, []byte(label))
 	if err != nil {
 		if keys.TakesPlain() {
 			return append([]byte(nil), b...), nil
 		}
 		return nil, errSealed
+	}
+	if !keys.Fresh(sealed) {
+		return nil, errRepeated
 	}
 	if by.Old() {
 		p.cfg.Stale(by.Fingerprint(), from, nil)
@@ -107,9 +113,9 @@ func (p *Port) openPacket(b []byte, from netip.AddrPort) ([]byte, error) {
 	return message, nil
 }
 
-// sealPacket encrypts the part of a datagram that follows its label.
-func (p *Port) sealPacket(b []byte) []byte {
-	key := p.cfg.Keys.Sends()
+// sealPacket encrypts the part of a datagram for to that follows its label.
+func (p *Port) sealPacket(b []byte, to netip.AddrPort) []byte {
+	key := p.cfg.Keys.Sends(to)
 	if key == nil {
 		return b
 	}
@@ -124,7 +130,7 @@ func (p *Port) WriteTo(b []byte, addr string) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, fmt.Errorf("send to %s: %w", addr, err)
 	}
-	_, err = p.packet.WriteToUDPAddrPort(p.sealPacket(b), to)
+	_, err = p.packet.WriteToUDPAddrPort(p.sealPacket(b, to), to)
 	return time.Now(), err
 }
 

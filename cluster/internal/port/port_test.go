@@ -54,14 +54,14 @@ type aesKeys struct {
 }
 
 func (s aesKeys) Primary() string { return s.keys[0].name }
-func (s aesKeys) Sends() Key {
+func (s aesKeys) Sends(netip.AddrPort) Key {
 	if s.plain {
 		return nil
 	}
 	return s.keys[0]
 }
 func (s aesKeys) TakesPlain() bool { return s.plain }
-func (s aesKeys) Open(head, sealed, ad []byte) ([]byte, Key, error) {
+func (s aesKeys) Open(_ netip.AddrPort, head, sealed, ad []byte) ([]byte, Key, error) {
 	if len(sealed) < 29 {
 		return nil, nil, errors.New("short")
 	}
@@ -72,6 +72,7 @@ func (s aesKeys) Open(head, sealed, ad []byte) ([]byte, Key, error) {
 	}
 	return nil, nil, errors.New("no key")
 }
+func (aesKeys) Fresh([]byte) bool { return true }
 
 func openTest(t *testing.T, edit func(*Config)) *Port {
 	t.Helper()

@@ -11,6 +11,9 @@ import (
 // settings cannot be changed while it runs, it answers a message in an old key with the
 // new one, and it does not tell who sent a message.
 
+// errRepeated is returned for a message that was recorded and sent again.
+var errRepeated = errors.New("sent before")
+
 // The texts are memberlist's: memberlistRules match them.
 var (
 	errSealed = errors.New("no installed keys could decrypt the message")

@@ -103,6 +103,7 @@ func (p *Port) DialAddressTimeout(addr memberlist.Address, timeout time.Duration
 		return nil, err
 	}
 	c := p.guard.addDialled(conn, t)
+	c.seal = p.cfg.Keys.Sends(to)
 	c.unlink = c.closeAtEnd(p.life) // else a member that hangs would delay Shutdown's caller
 	return c, nil
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/netip"
 	"time"
 )
 
@@ -53,7 +54,7 @@ func (w *Watcher) acceptHandshake(conn net.Conn) (s *stream, from uint64, err er
 	if err != nil {
 		return nil, 0, err
 	}
-	h, key, err := parseHello(got, w.secrets())
+	h, key, err := parseHello(got, w.secrets(netip.AddrPort{}))
 	if err != nil {
 		return nil, 0, err
 	}

@@ -183,7 +183,7 @@ func (w *Watcher) confirm(a *attempt) bool {
 
 // dialHandshake is the dialler's half of the handshake.
 func (w *Watcher) dialHandshake(conn net.Conn, a *attempt) (*stream, error) {
-	key := w.secrets()[0]
+	key := w.secrets(a.to)[0]
 	h := hello{versions: w.cfg.Versions, kind: kindWatch, from: w.cfg.Self, want: a.peer.id, nonce: newNonce()}
 	if a.probe {
 		h.kind = kindProbe
@@ -219,9 +219,10 @@ func (w *Watcher) dialHandshake(conn net.Conn, a *attempt) (*stream, error) {
 	return s, nil
 }
 
-// secrets returns the secrets of the keys in force; the first one signs.
-func (w *Watcher) secrets() []secret {
-	keys := w.cfg.Keys()
+// secrets returns the secrets of the keys in force; the first one signs what is sent to the
+// peer at this address.
+func (w *Watcher) secrets(to netip.AddrPort) []secret {
+	keys := w.cfg.Keys(to)
 	if len(keys) == 0 {
 		keys = [][]byte{nil}
 	}

@@ -15,7 +15,9 @@ const (
 	// Heard: the peer is heard again after a second or more of silence. Ordinary
 	// heartbeats cause no event; [Link.Heard] has their time.
 	Heard
-	// Broke: a stream ended without a Goodbye. The process may be gone.
+	// Broke: the last stream to or from the peer ended, without a Goodbye. The process
+	// may be gone. While another stream is open, the process is there, and something
+	// between the two ended one connection, such as a new rule of a firewall.
 	Broke
 	// Refused: the address refuses connections, or another instance answers there
 	// (ErrInstance). The process is gone, or a firewall refuses.

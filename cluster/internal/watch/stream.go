@@ -263,10 +263,9 @@ func (w *Watcher) wanted(s *stream) bool {
 }
 
 // uninstall closes s, and if both is true also the other stream of its peer. It reports
-// whether s was still wanted.
-func (w *Watcher) uninstall(s *stream, both bool) bool {
+// whether s was still wanted, and the last stream of its peer.
+func (w *Watcher) uninstall(s *stream, both bool) (last bool) {
 	w.mu.Lock()
-	wanted := !s.retired && !w.closed
 	ended := []net.Conn{s.conn}
 	if p := s.peer; !s.retired {
 		for _, slot := range []**stream{&p.out, &p.in} {
@@ -276,11 +275,12 @@ func (w *Watcher) uninstall(s *stream, both bool) bool {
 				ended = append(ended, t.conn)
 			}
 		}
+		last = !w.closed && p.out == nil && p.in == nil
 		w.tidy(p)
 	}
 	w.mu.Unlock()
 	closeAll(ended)
-	return wanted
+	return last
 }
 
 // setUserTimeout sets TCP_USER_TIMEOUT if it can. Without it a new dial replaces a

@@ -66,7 +66,7 @@ func (p *peer) run(t testing.TB, l net.Listener, dial func(context.Context, neti
 	cfg := watch.Config{
 		Self:  p.id,
 		Label: "test",
-		Keys:  func() [][]byte { return [][]byte{[]byte("key")} },
+		Keys:  func(netip.AddrPort) [][]byte { return [][]byte{[]byte("key")} },
 		Dial:  dial,
 		Know:  func(uint64) bool { return true },
 		On:    p.on,
@@ -252,6 +252,34 @@ func TestBrokeThenRefused(t *testing.T) {
 	})
 }
 
+// A firewall that closes a port of a running host ends the streams in one direction only.
+func TestOneStreamBreaks(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var dialled net.Conn
+		a := w.peer(1, func(c *watch.Config) {
+			dial := c.Dial
+			c.Dial = func(ctx context.Context, to netip.AddrPort) (conn net.Conn, err error) {
+				dialled, err = dial(ctx, to)
+				return dialled, err
+			}
+		})
+		b := w.peer(2)
+		a.Dial(2, b.addr, false)
+		b.Dial(1, a.addr, false)
+		time.Sleep(100 * time.Millisecond)
+		a.news()
+		b.news()
+		dialled.Close()
+		time.Sleep(100 * time.Millisecond)
+		w.want("dialler", a.news(), "")
+		w.want("acceptor", b.news(), "")
+		w.want("streams", a.streams()+", "+b.streams(), "2 in, 1 out")
+		b.host.Crash()
+		time.Sleep(10 * time.Millisecond)
+		w.want("after the crash", a.news(), "2 broke in")
+	})
+}
+
 func TestAnotherInstanceAnswers(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := w.peer(1), w.peer(2)
@@ -431,7 +459,7 @@ func TestKeys(t *testing.T) {
 	keys := func(s string) func(*watch.Config) {
 		return func(c *watch.Config) {
 			c.Label, s, _ = strings.Cut(s, ":")
-			c.Keys = func() (out [][]byte) {
+			c.Keys = func(netip.AddrPort) (out [][]byte) {
 				for k := range strings.FieldsSeq(s) {
 					out = append(out, []byte(k))
 				}

@@ -19,10 +19,11 @@ type Config struct {
 	Self uint64
 	// Label is the cluster's label. Streams with another label are rejected.
 	Label string
-	// Keys returns the MAC keys in force; the first one signs what this side dials. An
-	// empty key means that the label alone is used, and so does an empty slice. It is
-	// called once for each handshake, from any goroutine.
-	Keys func() [][]byte
+	// Keys returns the MAC keys in force; the first one signs the handshake if this side
+	// dials to, which is invalid if it accepts. An empty key means that the label alone is
+	// used, and so does an empty slice. It is called once for each handshake, from any
+	// goroutine.
+	Keys func(to netip.AddrPort) [][]byte
 	// Dial opens a TCP connection. ctx ends when the dial times out.
 	Dial func(ctx context.Context, to netip.AddrPort) (net.Conn, error)
 	// Send sends a datagram to a peer's gossip port. It must not keep b, or block for
@@ -44,7 +45,7 @@ type Config struct {
 
 func (c Config) withDefaults() Config {
 	if c.Keys == nil {
-		c.Keys = func() [][]byte { return nil }
+		c.Keys = func(netip.AddrPort) [][]byte { return nil }
 	}
 	if c.Send == nil {
 		c.Send = func([]byte, netip.AddrPort) {}

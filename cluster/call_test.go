@@ -1,0 +1,40 @@
+package cluster_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/cluster"
+)
+
+// A member that joins within a minute gets an event, and learns how old it is.
+func TestAgeOfACall(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		ps := w.group(8)
+		time.Sleep(10 * time.Minute)
+		if _, err := ps[1].Call("deploy", "v1", nil); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(30 * time.Second)
+		late := w.start("late", 100, seeds(0))
+		time.Sleep(10 * time.Second)
+		for _, tt := range []struct {
+			p           *peer
+			least, most time.Duration
+		}{{ps[1], 0, 0}, {ps[2], 0, time.Second}, {late, 25 * time.Second, 31 * time.Second}} {
+			calls := 0
+			for _, e := range tt.p.events() {
+				if e.Type != cluster.Called {
+					continue
+				}
+				calls++
+				if e.Call.Age < tt.least || e.Call.Age > tt.most {
+					t.Errorf("%s: sent %v ago, want %v to %v", tt.p.Self().Name, e.Call.Age, tt.least, tt.most)
+				}
+			}
+			if calls != 1 {
+				t.Errorf("%s: %d events, want 1", tt.p.Self().Name, calls)
+			}
+		}
+	})
+}

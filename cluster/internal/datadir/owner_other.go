@@ -1,0 +1,8 @@
+//go:build !unix
+
+package datadir
+
+import "os"
+
+// keepOwner does nothing: on this system a new file gets its rights from the directory.
+func keepOwner(string, *os.File) {}

@@ -1,0 +1,141 @@
+package keys
+
+import (
+	"bytes"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestFresh(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ring := func() *Keyring {
+			r, err := New(Config{Keys: [][]byte{bytes.Repeat([]byte{1}, 32)}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return r
+		}
+		a, b, receiver := ring(), ring(), ring()
+		seal := func(r *Keyring) []byte { return r.Sends(netip.AddrPort{}).Seal(nil, []byte("m"), nil) }
+		take := func(name string, sealed []byte, want bool) {
+			t.Helper()
+			if got := receiver.Fresh(sealed); got != want {
+				t.Errorf("%s: fresh %v, want %v", name, got, want)
+			}
+		}
+		first, second, third, late := seal(a), seal(a), seal(a), seal(a)
+		take("the first", first, true)
+		take("the first again", first, false)
+		take("one that overtook another", third, true)
+		take("the one that was overtaken", second, true)
+		take("both again", second, false)
+		time.Sleep(replayWindow - time.Second)
+		take("a new one", seal(a), true)
+		take("one that was long on its way", late, true)
+		slow := seal(a)
+		time.Sleep(replayWindow + time.Second)
+		take("another sender", seal(b), true)
+		take("one after a pause", seal(a), true)
+		take("one that is too old", slow, false)
+		take("the first after a minute", first, false)
+
+		recorded := seal(a)
+		take("the one before many", recorded, true)
+		for range 10 * maxTimes {
+			take("one of many", seal(a), true)
+		}
+		take("the one before many again", recorded, false)
+		take("a sender of before", seal(b), true)
+		for _, s := range receiver.history.seen {
+			if len(s.seen) > maxTimes {
+				t.Errorf("%d times are remembered", len(s.seen))
+			}
+		}
+		for range maxSenders + 10 {
+			receiver.Fresh(newNonces().sealed())
+		}
+		if n := len(receiver.history.seen); n != maxSenders {
+			t.Errorf("%d senders are remembered, want %d", n, maxSenders)
+		}
+	})
+}
+
+// A machine that is restored from a snapshot continues at a time when it has sent already. Its
+// clock is set soon after.
+func TestSnapshotGetsNewName(t *testing.T) {
+	n := newNonces()
+	before := n.after(time.Hour, time.Hour+replayWindow)
+	if sender(before[:]) != n.sender {
+		t.Error("a small step of the clock changes the name")
+	}
+	restored := n.after(time.Minute, time.Hour)
+	if sender(restored[:]) == sender(before[:]) {
+		t.Error("it has the same name")
+	}
+}
+
+// Two copies of a running machine go on with one name, at the same times.
+func TestCopiesUseOtherNonces(t *testing.T) {
+	for _, tt := range []struct {
+		name  string
+		every time.Duration
+	}{{"idle", 200 * time.Millisecond}, {"busy", 10 * time.Microsecond}} {
+		a := newNonces()
+		b := &nonces{sender: a.sender, began: a.began}
+		seen := map[[nonceSize]byte]bool{}
+		const messages = 500
+		for i := range time.Duration(messages) {
+			seen[a.after(i*tt.every, i*tt.every)] = true
+			seen[b.after(i*tt.every, i*tt.every)] = true
+		}
+		if repeated := 2*messages - len(seen); repeated > 1 { // one is possible
+			t.Errorf("%s: %d of %d nonces repeated", tt.name, repeated, messages)
+		}
+	}
+}
+
+// One process never repeats a nonce, however many messages it sends at once and however long
+// it runs.
+func TestNoncesRise(t *testing.T) {
+	n := newNonces()
+	last := n.after(0, 0)
+	for range 20_000 {
+		next := n.after(0, 0)
+		if bytes.Compare(last[:], next[:]) >= 0 {
+			t.Fatalf("%x after %x", next, last)
+		}
+		last = next
+	}
+	if n.last > aheadMost+time.Millisecond {
+		t.Errorf("%v ahead of the clock", n.last)
+	}
+	name := n.sender
+	if last = n.after(senderLife, senderLife); sender(last[:]) != name {
+		t.Error("another name before its time is over")
+	}
+	if last = n.after(senderLife+1, senderLife+1); sender(last[:]) == name {
+		t.Error("the same name after its time is over")
+	}
+}
+
+// sealed returns what Fresh looks at of a message.
+func (n *nonces) sealed() []byte {
+	nonce := n.next()
+	return append([]byte{formatVersion}, nonce[:]...)
+}
+
+func BenchmarkFresh(b *testing.B) {
+	r, err := New(Config{})
+	if err != nil {
+		b.Fatal(err)
+	}
+	n := newNonces()
+	b.ReportAllocs()
+	for b.Loop() {
+		if !r.Fresh(n.sealed()) {
+			b.Fatal("refused")
+		}
+	}
+}

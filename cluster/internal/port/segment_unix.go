@@ -1,0 +1,17 @@
+//go:build unix
+
+package port
+
+import (
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// limitSegment makes both ends of a TCP connection send segments of at most maxSegment
+// bytes. It ignores errors: on most networks larger segments arrive as well.
+func limitSegment(_, _ string, socket syscall.RawConn) error {
+	return socket.Control(func(fd uintptr) {
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG, maxSegment)
+	})
+}

@@ -1,0 +1,66 @@
+//go:build unix
+
+package port_test
+
+import (
+	"net"
+	"net/netip"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/peerhq/peer/cluster/internal/port"
+)
+
+// A tunnel whose routers report nothing drops larger segments, so neither end sends any,
+// even if the other end is an older or a foreign one.
+func TestSegmentsFitIntoTunnels(t *testing.T) {
+	for _, host := range []string{"127.0.0.1", "::1"} {
+		l, err := port.Machine().Listen(netip.AddrPortFrom(netip.MustParseAddr(host), 0))
+		if err != nil {
+			t.Logf("%s: %v", host, err)
+			continue
+		}
+		defer l.Close()
+		foreign, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer foreign.Close()
+		plain := func(addr netip.AddrPort) (net.Conn, error) { return net.Dial("tcp", addr.String()) }
+		ours := func(addr netip.AddrPort) (net.Conn, error) { return port.Machine().Dial(t.Context(), addr) }
+		for _, tt := range []struct {
+			why  string
+			l    net.Listener
+			dial func(netip.AddrPort) (net.Conn, error)
+		}{{"dialled", foreign, ours}, {"accepted", l, plain}} {
+			out, err := tt.dial(tt.l.Addr().(*net.TCPAddr).AddrPort())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer out.Close()
+			in, err := tt.l.Accept()
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer in.Close()
+			for _, end := range []net.Conn{out, in} {
+				if got := segment(t, end); got > 1220 { // IPv6 passes 1,280 bytes everywhere
+					t.Errorf("%s, %s: segments of %d bytes", host, tt.why, got)
+				}
+			}
+		}
+	}
+}
+
+// segment returns the size of the segments that c sends.
+func segment(t *testing.T, c net.Conn) (size int) {
+	raw, err := c.(*net.TCPConn).SyscallConn()
+	if err == nil {
+		err = raw.Control(func(fd uintptr) { size, _ = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG) })
+	}
+	if err != nil || size == 0 {
+		t.Fatal(size, err)
+	}
+	return size
+}

@@ -1,0 +1,46 @@
+package cluster
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+)
+
+// What is sent while the address of this host changes may be lost, and does no harm.
+func TestSendWhileMoving(t *testing.T) {
+	a, err := Start(Config{Name: "a", Insecure: true, Bind: "127.0.0.1:0"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer a.Close()
+	b, err := Start(Config{Name: "b", Insecure: true, Bind: "127.0.0.1:0", Seeds: []string{a.advertised().String()}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.Close()
+	for len(a.View().Members) < 2 {
+		time.Sleep(10 * time.Millisecond)
+	}
+	to := a.View().Lookup("b")[0]
+	done, ended := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(ended)
+		for {
+			select {
+			case <-done:
+				return
+			default:
+				_ = a.Tell(to, []byte("x"))
+				time.Sleep(20 * time.Microsecond)
+			}
+		}
+	}()
+	for i := range 50 {
+		if err := a.move(netip.AddrFrom4([4]byte{127, 0, 0, byte(2 + i%2)}), 0); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Millisecond)
+	}
+	close(done)
+	<-ended
+}

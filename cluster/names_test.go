@@ -1,0 +1,123 @@
+package cluster_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/testcluster"
+)
+
+func clock(ahead time.Duration) func(*cluster.Config) {
+	return func(c *cluster.Config) { c.Now = func() time.Time { return time.Now().Add(ahead) } }
+}
+
+// Of two peers with one name the one that has run for longer stays in rotation, whatever
+// their clocks say, and whether they meet when the newcomer starts or only later.
+func TestFirstOfANameStays(t *testing.T) {
+	for _, tt := range []struct {
+		why         string
+		first, next time.Duration // by how much their clocks are ahead
+		alone       bool          // the first is alone before
+		later       bool          // the newcomer joins when it has run for a while
+	}{
+		{why: "right clocks"},
+		{why: "the first was ahead", first: 2 * time.Hour},
+		{why: "the newcomer is behind", next: -2 * time.Hour},
+		{why: "the newcomer is ahead", next: 2 * time.Hour},
+		{why: "the first was ahead, and alone", first: 2 * time.Hour, alone: true},
+		{why: "the newcomer is ahead, and the first alone", next: 2 * time.Hour, alone: true},
+		{why: "the newcomer joins later", first: 2 * time.Hour, later: true},
+	} {
+		t.Run(tt.why, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				first := w.start("n2", 0, clock(tt.first))
+				ps := []*peer{first}
+				if !tt.alone {
+					ps = append(ps, w.start("n1", 1, seeds(0)), w.start("n3", 2, seeds(0)))
+				}
+				time.Sleep(time.Minute)
+				next := w.start("n2", 3, clock(tt.next))
+				if tt.later {
+					time.Sleep(30 * time.Second)
+				}
+				if err := next.SetSeeds([]string{ip(0)}); err != nil {
+					t.Fatal(err)
+				}
+				ps = append(ps, next)
+				began := time.Now()
+				right := func() bool {
+					return all(ps, func(p *peer) bool {
+						ms := p.View().Lookup("n2")
+						for _, m := range ms {
+							if m.State != cluster.Alive || m.Shadowed != (m.Addr.Addr().String() == ip(3)) {
+								return false
+							}
+						}
+						return len(ms) == 2
+					})
+				}
+				w.within(time.Second, "all show the first in rotation and the newcomer not", right)
+				t.Log("took", time.Since(began))
+				for range 120 {
+					if time.Sleep(time.Second); !right() {
+						t.Fatalf("not so %v later", time.Since(began))
+					}
+				}
+			})
+		})
+	}
+}
+
+// After an outage of all, duplicates start in any order, by clocks that differ, and without
+// seeds. They agree on the one that started first.
+func TestDuplicatesAfterAnOutage(t *testing.T) {
+	for _, gap := range []time.Duration{0, 2 * time.Second} {
+		inWorld(t, func(t *testing.T, w *world) {
+			clocks := []time.Duration{time.Hour, 0, -time.Hour, 2 * time.Hour}
+			var disks []*testcluster.MemFS
+			var ps []*peer
+			start := func(i int, edit ...func(*cluster.Config)) {
+				ps = append(ps, w.start("x", i, append(edit, inDir(disks[i]), clock(clocks[i]))...))
+			}
+			agree := func() bool {
+				return all(ps, func(p *peer) bool {
+					live := 0
+					for _, m := range p.View().Members {
+						if m.Live() {
+							live++
+							if gap > 0 && m.Addr.Addr().String() != ip(0) {
+								return false
+							}
+						}
+					}
+					return live == 1 && p.View().Count(cluster.Alive) == len(clocks)
+				})
+			}
+			for i := range clocks {
+				disks = append(disks, new(testcluster.MemFS))
+				start(i, seeds(0))
+				time.Sleep(gap)
+			}
+			w.within(time.Second, "one is in rotation", agree)
+			time.Sleep(time.Minute)
+			for _, p := range ps {
+				p.host.PowerOff()
+			}
+			for _, p := range ps {
+				p.Close()
+			}
+			ps = nil
+			for i := range clocks {
+				start(i)
+				time.Sleep(gap)
+			}
+			w.within(2*time.Second, "one is in rotation again", agree)
+			before := len(ps[0].events())
+			time.Sleep(time.Minute)
+			if n := len(ps[0].events()); !agree() || n > before {
+				t.Errorf("%d events in the next minute, want none", n-before)
+			}
+		})
+	}
+}
