@@ -121,16 +121,14 @@ func (c *Client) ask(ctx context.Context, r *request) (a answer, sent moment, le
 }
 
 // notReached are the causes after which Redis has not received a request.
-var notReached = []Cause{CauseRefused, CauseUnknown, CauseTLS, CauseStarted}
+var notReached = []Cause{CauseRefused, CauseUnknown, CauseStarted}
 
 // notExecuted reports whether err means that Redis has changed nothing, because it said
 // so or was not reached.
 func notExecuted(err error) bool {
 	var u *UnavailableError
-	if errors.As(err, &u) {
-		return u.replied() || slices.Contains(notReached, u.Cause)
-	}
-	return false
+	var handshake *handshakeError
+	return errors.As(err, &u) && (u.replied() || slices.Contains(notReached, u.Cause) || errors.As(err, &handshake))
 }
 
 // errLate: a grant took longer to arrive than it is valid. Redis still knows the request:
@@ -202,13 +200,15 @@ func permanent(err error) bool {
 	return errors.As(err, &u) && u.permanent()
 }
 
-// pause waits before the next attempt, longer each time. It reports false if there should
-// be none because ctx is done or the client closes.
+// pause waits before the next attempt, longer each time, or until a failover. It reports false
+// if there should be none because ctx is done or the client closes.
 func (c *Client) pause(ctx context.Context, attempt int) bool {
 	t := time.NewTimer(c.backoff(attempt))
 	defer t.Stop()
 	select {
 	case <-t.C:
+		return true
+	case <-c.primary.replaced():
 		return true
 	case <-ctx.Done():
 	case <-c.life.Done():

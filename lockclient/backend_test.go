@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -30,12 +31,13 @@ func useAll(t *testing.T, a, b *lockclient.Client) {
 	// within less was called.
 	const soon = 20 * time.Second
 	hour := lockclient.WithTTL(time.Hour)
-	l := hold(t, a, "demo", hour)
-	if _, err := b.TryAcquire(ctx, "demo"); !errors.Is(err, lockclient.ErrHeld) {
+	const name = "demo|{2}" // with what separates the fields of a record
+	l := hold(t, a, name, hour)
+	if _, err := b.TryAcquire(ctx, name); !errors.Is(err, lockclient.ErrHeld) {
 		t.Errorf("got %v, want ErrHeld", err)
 	}
-	next := later(t, b, "demo", hour)
-	info := must[lockclient.Info](t)(a.Inspect(ctx, "demo"))
+	next := later(t, b, name, hour)
+	info := must[lockclient.Info](t)(a.Inspect(ctx, name))
 	if info.Holder == nil || len(info.Waiters) != 1 {
 		t.Errorf("got %+v, want a holder and a waiter", info)
 	}
@@ -49,7 +51,7 @@ func useAll(t *testing.T, a, b *lockclient.Client) {
 	}
 	time.Sleep(300 * time.Millisecond)
 	lost := lostAt(won.lock)
-	must[lockclient.Info](t)(a.ForceRelease(ctx, "demo"))
+	must[lockclient.Info](t)(a.ForceRelease(ctx, name))
 	within(t, soon, "the loss", lost)
 	// Taken by force before its holder listens: not told at its next renewal only,
 	// which is minutes away.
@@ -95,8 +97,8 @@ func TestTLS(t *testing.T) {
 		t.Errorf("an unknown authority: got %v, want %q", err, lockclient.CauseTLS)
 	}
 	c = s.client(t, func(cfg *lockclient.Config) { cfg.URL = "rediss://" + s.addr })
-	if _, err = c.TryAcquire(t.Context(), "demo"); !errors.As(err, &u) || u.Cause != lockclient.CauseTLS && u.Cause != lockclient.CauseCut {
-		t.Errorf("TLS to a port without: got %v, want %q", err, lockclient.CauseTLS)
+	if _, err = c.TryAcquire(t.Context(), "demo"); !errors.As(err, &u) || !strings.Contains(u.Fix, "TLS") {
+		t.Errorf("TLS to a port without: got %v, want it to speak of TLS", err)
 	}
 }
 
@@ -341,6 +343,54 @@ func TestRightsForEveryURL(t *testing.T) {
 
 func TestCluster(t *testing.T) {
 	t.Parallel()
+	nodes := threePrimaries(t)
+	at := func(cfg *lockclient.Config) { cfg.URL = "redis+cluster://" + nodes[0].addr + "," + nodes[1].addr }
+	useAll(t, nodes[0].client(t, at), nodes[0].client(t, at))
+	// The same with the rights of the package documentation.
+	more := moreRights(t, "On a Cluster also")
+	user := limited(t, append(minimalRights(t), more...), nodes...)
+	useAll(t, nodes[0].client(t, at, user), nodes[0].client(t, at, user))
+	keptWhileMoved(t, nodes, nodes[0].client(t, at, user, func(cfg *lockclient.Config) { cfg.TTL = 3 * time.Second }))
+	used := commandsUsed(nodes...)
+	for _, w := range more {
+		if name := strings.TrimPrefix(fmt.Sprint(w), "+"); !used[name] {
+			t.Errorf("%s is not needed: %v", w, used)
+		}
+	}
+	// One lock on each node, and all of them listed.
+	c := nodes[0].client(t, at)
+	const holds = 250
+	for i := range holds {
+		hold(t, c, fmt.Sprint("lock ", i))
+	}
+	if infos := must[[]lockclient.Info](t)(c.List(t.Context())); len(infos) != holds {
+		t.Errorf("List has %d, want %d", len(infos), holds)
+	}
+	// All of them are listened for, with one subscription of each client to each node.
+	deadline := time.Now().Add(time.Minute)
+	for listened := 0; listened < holds; {
+		if listened = 0; time.Now().After(deadline) {
+			t.Fatal("some are not listened for")
+		}
+		for _, n := range nodes {
+			listened += len(must[[]string](t)(n.admin().PubSubShardChannels(t.Context(), "peer:{lock *").Result()))
+		}
+		time.Sleep(50 * time.Millisecond) // processes of their own: there is nothing to wait on
+	}
+	for _, n := range nodes {
+		const clients = 5
+		if open := strings.Count(fmt.Sprint(n.do("CLIENT", "LIST", "TYPE", "PUBSUB")), "addr="); open > 2*clients {
+			t.Errorf("%d subscriptions to %s, want one of each client", open, n.addr)
+		}
+		if v := n.do("DBSIZE"); v == int64(0) {
+			t.Errorf("no keys on %s", n.addr)
+		}
+	}
+}
+
+// threePrimaries starts a Cluster.
+func threePrimaries(t *testing.T) []*redisServer {
+	t.Helper()
 	nodes := make([]*redisServer, 3)
 	for i := range nodes {
 		nodes[i] = startRedis(t, "--cluster-enabled", "yes", "--cluster-config-file", "nodes.conf", "--cluster-node-timeout", "1000")
@@ -366,44 +416,86 @@ func TestCluster(t *testing.T) {
 	for _, n := range nodes {
 		n.do("CONFIG", "SET", "cluster-node-timeout", "60000") // nobody fails, however busy the machine
 	}
-	at := func(cfg *lockclient.Config) { cfg.URL = "redis+cluster://" + nodes[0].addr + "," + nodes[1].addr }
-	useAll(t, nodes[0].client(t, at), nodes[0].client(t, at))
-	// The same with the rights of the package documentation.
-	more := moreRights(t, "On a Cluster also")
-	user := limited(t, append(minimalRights(t), more...), nodes...)
-	useAll(t, nodes[0].client(t, at, user), nodes[0].client(t, at, user))
-	used := commandsUsed(nodes...)
-	for _, w := range more {
-		if name := strings.TrimPrefix(fmt.Sprint(w), "+"); !used[name] {
-			t.Errorf("%s is not needed: %v", w, used)
-		}
-	}
-	// One lock on each node, and all of them listed.
-	c := nodes[0].client(t, at)
-	const holds = 250
-	for i := range holds {
-		hold(t, c, fmt.Sprint("lock ", i))
-	}
-	if infos := must[[]lockclient.Info](t)(c.List(t.Context())); len(infos) != holds {
-		t.Errorf("List has %d, want %d", len(infos), holds)
-	}
-	// All of them are listened for, with one subscription of each client to each node.
-	for listened := 0; listened < holds; {
-		if listened = 0; time.Now().After(deadline.Add(time.Minute)) {
-			t.Fatal("some are not listened for")
-		}
-		for _, n := range nodes {
-			listened += len(must[[]string](t)(n.admin().PubSubShardChannels(t.Context(), "peer:{lock *").Result()))
-		}
-		time.Sleep(50 * time.Millisecond) // processes of their own: there is nothing to wait on
-	}
+	return nodes
+}
+
+// When one primary of a Cluster is dead, its address is named, although other locks work.
+func TestDeadPrimaryIsNamed(t *testing.T) {
+	t.Parallel()
+	nodes := threePrimaries(t)
 	for _, n := range nodes {
-		const clients = 5
-		if open := strings.Count(fmt.Sprint(n.do("CLIENT", "LIST", "TYPE", "PUBSUB")), "addr="); open > 2*clients {
-			t.Errorf("%d subscriptions to %s, want one of each client", open, n.addr)
+		n.do("CONFIG", "SET", "cluster-require-full-coverage", "no")
+	}
+	slot := nodes[0].do("CLUSTER", "KEYSLOT", "peer doctor").(int64) // of the test lock
+	mine := int(slot) * 3 / 16384
+	works, dead := nodes[mine], nodes[(mine+1)%3]
+	at := func(cfg *lockclient.Config) { cfg.URL = "redis+cluster://" + works.addr }
+	var mu sync.Mutex
+	var down []lockclient.Event
+	c := works.client(t, at, func(cfg *lockclient.Config) {
+		cfg.OnEvent = func(e lockclient.Event) {
+			mu.Lock()
+			defer mu.Unlock()
+			if e.Type == lockclient.RedisDown {
+				down = append(down, e)
+			}
 		}
-		if v := n.do("DBSIZE"); v == int64(0) {
-			t.Errorf("no keys on %s", n.addr)
+	})
+	hold(t, c, "peer doctor").Release(t.Context())
+	dead.kill()
+	named := func(err error) bool {
+		var u *lockclient.UnavailableError
+		return errors.As(err, &u) && u.Addr == dead.addr && u.Cause == lockclient.CauseRefused &&
+			strings.Contains(err.Error(), "other primaries work")
+	}
+	for deadline := time.Now().Add(30 * time.Second); !named(c.Stats().LastError); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("got %+v, want an error of %s", c.Stats(), dead.addr)
+		}
+	}
+	if _, err := lockclient.Examine(t.Context(), lockclient.Config{URL: "redis+cluster://" + works.addr}); !named(err) {
+		t.Errorf("Examine: got %v, want an error of %s", err, dead.addr)
+	}
+	hold(t, c, "peer doctor").Release(t.Context())
+	time.Sleep(5 * time.Second)
+	mu.Lock()
+	defer mu.Unlock()
+	if s := c.Stats(); !s.Up || !named(s.LastError) || len(down) > 0 {
+		t.Errorf("got %+v, down %v, want up, with an error of %s", s, down, dead.addr)
+	}
+}
+
+// keptWhileMoved checks that c keeps its locks while their slots move to another node.
+func keptWhileMoved(t *testing.T, nodes []*redisServer, c *lockclient.Client) {
+	t.Helper()
+	var finish []func()
+	locks := []*lockclient.Lock{hold(t, c, "moved"), hold(t, c, "shared and moved", lockclient.Shared())}
+	for _, l := range locks {
+		key := "peer:{" + l.Name() + "}"
+		slot := nodes[0].do("CLUSTER", "KEYSLOT", key)
+		from := slices.IndexFunc(nodes, func(n *redisServer) bool { return n.do("CLUSTER", "COUNTKEYSINSLOT", slot) != int64(0) })
+		old, next := nodes[from], nodes[(from+1)%len(nodes)]
+		next.do("CLUSTER", "SETSLOT", slot, "IMPORTING", old.do("CLUSTER", "MYID"))
+		old.do("CLUSTER", "SETSLOT", slot, "MIGRATING", next.do("CLUSTER", "MYID"))
+		host, port, _ := net.SplitHostPort(next.addr)
+		old.do("MIGRATE", host, port, "", 0, 5000, "KEYS", key, key+":h") // the fence stays behind
+		finish = append(finish, func() {
+			old.do("MIGRATE", host, port, "", 0, 5000, "KEYS", key+":f")
+			for _, n := range []*redisServer{next, old} {
+				n.do("CLUSTER", "SETSLOT", slot, "NODE", next.do("CLUSTER", "MYID"))
+			}
+		})
+	}
+	time.Sleep(4 * time.Second) // longer than their time to live
+	_, err := c.TryAcquire(t.Context(), "moved")
+	var u *lockclient.UnavailableError
+	if !errors.As(err, &u) || u.Fix == "" {
+		t.Errorf("acquired while the slot moves: got %v, want a fix", err)
+	}
+	for i, l := range locks {
+		finish[i]()
+		if err := l.Release(t.Context()); err != nil {
+			t.Error(err)
 		}
 	}
 }

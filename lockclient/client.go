@@ -20,9 +20,10 @@ const closeGrace = 2 * time.Second
 // A Client takes locks in one Redis. Its methods are safe for concurrent use.
 //
 // Its goroutines: one that pings Redis, one that calls OnEvent if that is set, one that
-// follows the primary if there are Sentinels, two for each subscription (from the first
-// waiter on), and short-lived ones: for connections, for renewals, for the heartbeats of
-// waiters, and to release what nobody waits for any more. Close waits for all.
+// follows the primary if there are Sentinels or pings all primaries of a Cluster, two for
+// each subscription (from the first waiter on), and short-lived ones: for connections, for
+// renewals, for the heartbeats of waiters, and to release what nobody waits for any more.
+// Close waits for all.
 type Client struct {
 	cfg       Config
 	addr      string
@@ -37,6 +38,7 @@ type Client struct {
 	opening   sync.Mutex            // held while a server is added
 	unplugged bool                  // no more connections are made; guarded by opening
 	dials     *dialLimiter
+	primary   *primary
 	timers    timers
 	loading   atomic.Bool // scripts are being preloaded
 	events    *events
@@ -81,7 +83,7 @@ func Start(cfg Config) (*Client, error) {
 	c := &Client{
 		cfg: cfg, addr: addr, id: escapeNode(cfg.Node) + "/" + hex.EncodeToString(instance[:]), meta: cfg.meta(cfg.TTL, false, ""),
 		ttlMS: strconv.FormatInt(cfg.TTL.Milliseconds(), 10),
-		rdb:   rdb, timeout: timeout, dials: dials, hangUp: hangUp, closed: make(chan struct{}),
+		rdb:   rdb, timeout: timeout, dials: dials, primary: primary, hangUp: hangUp, closed: make(chan struct{}),
 		requests: map[string]*request{}, queues: map[string]*queue{}, channels: map[string]*channel{}, subscribers: map[*redis.Client]*subscriber{},
 	}
 	c.timers.wake = c.wake
@@ -91,8 +93,11 @@ func Start(cfg Config) (*Client, error) {
 	_, c.clustered = rdb.(*redis.ClusterClient)
 	c.events = startEvents(cfg.OnEvent)
 	c.background(c.watchHealth)
+	if c.clustered {
+		c.background(c.watchPrimaries)
+	}
 	if primary.of != nil {
-		c.background(func() { primary.follow(c.life) })
+		c.background(func() { primary.follow(c.life, dials) })
 	}
 	return c, nil
 }

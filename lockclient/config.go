@@ -44,7 +44,8 @@ type Config struct {
 	// Username is the user of the Redis ACL. Default: that of URL.
 	Username string
 	// PasswordFile contains the password; a final newline is removed. A file that others
-	// may read is refused. Default: the password in URL.
+	// may read is refused. Each new connection reads it again, so the password can be
+	// changed while clients run. Default: the password in URL.
 	PasswordFile string
 	// Prefix is the beginning of every key and channel, so that clusters can share a
 	// Redis. Braces, bars, spaces and control characters are not allowed. Default: "peer:".
@@ -169,7 +170,7 @@ func (c Config) meta(ttl time.Duration, shared bool, via string) string {
 	if err != nil {
 		panic(err) // strings and numbers always marshal
 	}
-	return string(b)
+	return strings.ReplaceAll(string(b), "|", `\u007c`) // a | ends what is before it in a record
 }
 
 // An Option changes one call of Acquire, TryAcquire or Do.

@@ -94,9 +94,10 @@ func inBubble(t *testing.T, f func(t *testing.T, w world)) {
 }
 
 // inWorlds runs f in a bubble, and in real time against a redis-server behind a
-// proxy that can stall and cut.
+// proxy that can stall and cut. After the bubble t is a parallel test, so no bubble may follow.
 func inWorlds(t *testing.T, f func(t *testing.T, w world)) {
 	t.Run("bubble", func(t *testing.T) { inBubble(t, f) })
+	t.Parallel()
 	t.Run("redis", func(t *testing.T) {
 		t.Parallel()
 		f(t, world{t: t, redis: testcluster.StartRedis(t), ttl: 1500 * time.Millisecond, slack: 300 * time.Millisecond})

@@ -130,11 +130,11 @@ func decodeMeta(id, s string) (h Holder, ttl time.Duration, shared bool) {
 
 // decodeWaiter parses the record of the waiter id, see handover.lua.
 func decodeWaiter(id, record string) (Waiter, bool) {
-	f := strings.SplitN(record, "|", 6)
-	if len(f) != 6 {
+	last := strings.LastIndexByte(record, '|') // the channel may contain the lock's name
+	if strings.Count(record, "|") < 5 {
 		return Waiter{}, false
 	}
-	h, _, shared := decodeMeta(id, f[5])
+	h, _, shared := decodeMeta(id, record[last+1:])
 	return Waiter{Node: h.Node, PID: h.PID, Command: h.Command, Shared: shared}, true
 }
 

@@ -6,6 +6,8 @@ import (
 	"io"
 	"net"
 	"syscall"
+
+	"github.com/peerhq/peer/lockclient/internal/conn"
 )
 
 // detach returns the result of f, or ctx's cause if ctx is done first. In that case f
@@ -45,5 +47,6 @@ func broken(err error) bool {
 	}
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) ||
 		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) ||
-		errors.Is(err, net.ErrClosed) // closed by us, because its server is no longer the primary
+		errors.Is(err, net.ErrClosed) || // closed by us, because its server is no longer the primary
+		errors.Is(err, conn.ErrDemoted)
 }

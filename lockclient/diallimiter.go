@@ -63,7 +63,7 @@ func (d *dialLimiter) failed(err error) {
 	d.failing.Store(true)
 }
 
-// answered ends the limit. It is called when Redis has answered a command.
+// answered ends the limit. It is called when Redis has answered a command, and after a failover.
 func (d *dialLimiter) answered() {
 	if d.failing.Load() {
 		d.failing.Store(false)

@@ -30,11 +30,13 @@
 // Waiters of all processes get the lock in the order in which they asked. Shared and
 // exclusive waiters are in the same queue, and TryAcquire overtakes nobody. Nobody polls:
 // a release sends a message to the next waiter. A waiter whose process is dead delays
-// nobody. One that is cut off delays those behind it by its claim, a third of its time to
-// live. A dead holder delays them by the rest of its time to live. A waiter that was cut
-// off keeps its place, and so do all waiters when Redis lost its data: once the first of
-// them asks again, nobody is granted the lock for two seconds, and then they get it in
-// the old order. A client that asks for the first time before that finds a free lock.
+// none that waits with it. One that is cut off delays those behind it by its claim, a
+// third of its time to live, and so does a dead one if nobody else waits: it cannot be
+// told from one that is subscribed to a former primary. A dead holder delays them by the
+// rest of its time to live. A waiter that was cut off keeps its place, and so do all
+// waiters when Redis lost its data: once the first of them asks again, nobody is granted
+// the lock for two seconds, and then they get it in the old order. A client that asks for
+// the first time before that finds a free lock.
 //
 // # What it does not promise
 //
@@ -67,8 +69,8 @@
 //	the holder is cut off, at any phase of       told before the next is granted            TestToldBeforeTheNext
 //	 a renewal
 //	a waiter is cut off                          costs others its claim; keeps its place    TestWaiterCutOff, TestWaiterLongCutOff
-//	a process is gone                            a waiter's costs nothing, a holder's the   TestProcessesGone
-//	                                             rest of its time to live
+//	a process is gone                            a waiter's costs nothing if others wait, a TestProcessesGone
+//	                                             holder's the rest of its time to live
 //	the holder is stopped (SIGSTOP)              lost; stale writes refused; the new one    TestHolderStopped,
 //	                                             is left alone                              TestHistoryOfStoppedProcesses
 //	an answer is lost                            asked again; no hold that nobody knows of  TestLostReply, TestCancelCrossesGrant,
@@ -78,6 +80,8 @@
 //	                                             third of the time to live; waiters stay    TestHandedOverFarAway,
 //	                                                                                        TestLateGrantKeepsItsPlace,
 //	                                                                                        TestManyRenewedFarAway
+//	a firewall forgets the connections           kept; calls are sent again after 2 s       TestHolderWithDeadConnections,
+//	                                                                                        TestCallsWithDeadConnections
 //	Redis stalls for twice the time to live      told by the deadline; waiters stay         TestStalled
 //	Redis is cut off, its connections break      kept if it is back by the deadline         TestConnectionsReset, TestHistoryReal
 //	CLIENT KILL, of any kind                     kept; calls that broke are sent again      TestClientsKilled
@@ -111,10 +115,16 @@
 //	no agreement on TLS                          "tls"                                      TestTLS
 //	the clock of Redis is set by an hour         fences rise; set forward, all holds end    TestClockOfRedisSet
 //	failover, the grant was replicated           kept                                       TestSentinelHistory
+//	failover under peer elect and peer watch     one at a time; goes on after some 1 s      TestCommandsOverFailovers
+//	switchover behind an address, or in a        kept; the waiters keep their order, except TestSwitchover
+//	 Cluster                                     those who find the new primary late
 //	failover, the grant was missed               told by the deadline; the fence rises;     TestSentinelFailover,
 //	                                             granted again within seconds               TestSentinelHistory
 //	failover, but the old primary goes on        left for the new one within seconds        TestSentinelOldPrimaryGoesOn
 //	 and can be reached
+//	a Cluster loses a primary, and promotes its   kept if that ends in time                  TestClusterFailover
+//	 replica
+//	a Cluster moves the slot of a lock           kept; acquiring fails meanwhile            TestCluster
 //	too few replicas confirm                     given back, ErrNotReplicated               TestWaitReplicas
 //	faults at random                             one holder at a time, fences rise:         TestHistoryVirtual, TestHistoryReal;
 //	                                             checked with porcupine                     TestLockUnderRedisFaults in testcluster
@@ -167,7 +177,7 @@
 //	    +zrank +zscore +zpopmin +zcard +zremrangebyscore +hget +hset +hdel +hmget
 //	    +publish +subscribe +scan +select
 //
-// On a Cluster also +spublish +ssubscribe +cluster|slots. With WaitReplicas also +wait.
+// On a Cluster also +spublish +ssubscribe +cluster|slots +asking. With WaitReplicas also +wait.
 // With QuietAfterStart also +info. A Sentinel's user needs &* +subscribe +ping
 // +sentinel|get-master-addr-by-name +sentinel|sentinels. Redis 6.0 has no rights for
 // channels: leave out what begins with &. +scan is for List, +select for a database

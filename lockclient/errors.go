@@ -102,7 +102,7 @@ const (
 	CauseLoading    Cause = "loading"          // still reading its data set
 	CauseMemory     Cause = "out of memory"    // maxmemory is reached
 	CauseWrongType  Cause = "wrong type"       // something else uses our key
-	CauseTLS        Cause = "tls"              // the TLS handshake failed
+	CauseTLS        Cause = "tls"              // no TLS there, or a certificate was refused
 	CauseClients    Cause = "too many clients" // maxclients is reached
 	CauseDatabase   Cause = "database"         // there is no database with this number
 	CauseCommand    Cause = "unsupported"      // an old Redis or a proxy does not know a command
@@ -164,15 +164,16 @@ func explain(addr string, err error) error {
 	if op := (*net.OpError)(nil); errors.As(err, &op) && op.Op == "dial" {
 		u.Err = op.Err // without the address, which is in u
 	}
+	var handshake *handshakeError
+	if errors.As(err, &handshake) {
+		err = handshake.err
+	}
 	var dns *net.DNSError
 	var netErr net.Error
-	var handshake *handshakeError
 	var started *justStartedError
 	switch {
 	case errors.As(err, &started):
 		u.Cause, u.Fix = CauseStarted, "wait"
-	case errors.As(err, &handshake):
-		u.Cause, u.Fix = CauseTLS, "check that both sides speak TLS and trust the certificate"
 	case errors.Is(err, syscall.ECONNREFUSED):
 		u.Cause, u.Fix = CauseRefused, "is redis-server running there?"
 	case errors.Is(err, os.ErrNotExist):
@@ -185,6 +186,11 @@ func explain(addr string, err error) error {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.ErrClosedPipe),
 		errors.Is(err, net.ErrClosed), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
 		u.Cause, u.Fix = CauseCut, "Redis or something between closed the connection"
+	case handshake != nil:
+		u.Cause, u.Fix = CauseTLS, "check that both sides speak TLS and trust the certificate"
+	}
+	if handshake != nil && u.Cause != CauseTLS {
+		u.Fix += "; does it speak TLS there?"
 	}
 	return u
 }

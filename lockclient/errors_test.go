@@ -2,11 +2,14 @@ package lockclient_test
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -197,6 +200,34 @@ func TestWrongPassword(t *testing.T) {
 	}
 }
 
+// New connections use the password that is in the file by then, so a change of the password
+// disturbs no lock.
+func TestPasswordChanges(t *testing.T) {
+	t.Parallel()
+	s := startRedis(t)
+	s.do("ACL", "SETUSER", "locker", "on", "~*", "&*", "+@all", ">old")
+	file := filepath.Join(t.TempDir(), "password")
+	if err := os.WriteFile(file, []byte("old\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := s.client(t, func(cfg *lockclient.Config) { cfg.Username, cfg.PasswordFile = "locker", file })
+	held := hold(t, c, "demo")
+	next := later(t, c, "demo")
+	s.do("ACL", "SETUSER", "locker", ">new")
+	if err := os.WriteFile(file, []byte("new\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s.do("ACL", "SETUSER", "locker", "<old")
+	s.do("CLIENT", "KILL", "USER", "locker")
+	hold(t, c, "other")
+	if err := held.Release(t.Context()); err != nil {
+		t.Error(err)
+	}
+	if won := within(t, 10*time.Second, "the waiter", next); won.err != nil {
+		t.Error(won.err)
+	}
+}
+
 // Redis is down for a minute: errors at once, few dials, waiters stay.
 func TestDownForAMinute(t *testing.T) {
 	inBubble(t, func(t *testing.T, w world) {
@@ -245,6 +276,63 @@ func TestDownForAMinute(t *testing.T) {
 			t.Error("not up")
 		}
 	})
+}
+
+// A proxy before a Redis with TLS accepts connections also while that Redis is down. Its
+// waiters stay.
+func TestCutHandshake(t *testing.T) {
+	for cause, down := range map[lockclient.Cause]func(net.Conn){
+		lockclient.CauseCut:     func(c net.Conn) { c.Close() },
+		lockclient.CauseTimeout: func(c net.Conn) { _, _ = io.Copy(io.Discard, c) },
+	} {
+		t.Run(string(cause), func(t *testing.T) {
+			inBubble(t, func(t *testing.T, w world) {
+				dir := t.TempDir()
+				roots := certificate(t, dir)
+				cert, err := tls.LoadX509KeyPair(filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"))
+				if err != nil {
+					t.Fatal(err)
+				}
+				var isDown atomic.Bool
+				var open sync.Map
+				c := w.client("a", func(cfg *lockclient.Config) {
+					cfg.URL, cfg.TLS = "rediss://127.0.0.1", &tls.Config{RootCAs: roots}
+					cfg.Dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
+						here, there := net.Pipe()
+						if isDown.Load() {
+							go down(there)
+							return here, nil
+						}
+						redis, err := w.host("proxy").DialContext(ctx, "tcp", w.redis.Addr())
+						if err != nil {
+							return nil, err
+						}
+						open.Store(redis, nil)
+						secure := tls.Server(there, &tls.Config{Certificates: []tls.Certificate{cert}})
+						go func() { _, _ = io.Copy(redis, secure); redis.Close() }()
+						go func() { _, _ = io.Copy(secure, redis); there.Close() }()
+						return here, nil
+					}
+				})
+				held := hold(t, w.client("b"), "demo")
+				next := later(t, c, "demo")
+				isDown.Store(true)
+				open.Range(func(conn, _ any) bool { return conn.(net.Conn).Close() == nil })
+				time.Sleep(6 * time.Second)
+				_, err = c.TryAcquire(t.Context(), "other")
+				var u *lockclient.UnavailableError
+				if !errors.As(err, &u) || u.Cause != cause {
+					t.Errorf("got %v, want %q", err, cause)
+				}
+				isDown.Store(false)
+				time.Sleep(6 * time.Second)
+				held.Release(t.Context())
+				if won := within(t, time.Second, "the waiter", next); won.err != nil {
+					t.Error(won.err)
+				}
+			})
+		})
+	}
 }
 
 // An idle client notices within seconds, for less than a call a second.

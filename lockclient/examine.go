@@ -46,8 +46,8 @@ var facts = []string{
 }
 
 // Examine checks whether locks work in the Redis of cfg, with all the rights that they
-// need. Over new connections it acquires a test lock, waits for it, hands it over and
-// releases it. The error tells why locks do not work.
+// need. Over new connections it pings all primaries, acquires a test lock, waits for it,
+// hands it over and releases it. The error tells why locks do not work, and where.
 func Examine(ctx context.Context, cfg Config) (Server, error) {
 	cfg.OnEvent, cfg.Logger = nil, nil
 	c, err := Start(cfg)
@@ -56,6 +56,9 @@ func Examine(ctx context.Context, cfg Config) (Server, error) {
 	}
 	defer c.Close()
 	s := Server{Addr: c.addr}
+	if err := c.pingPrimaries(ctx); err != nil {
+		return s, err
+	}
 	if err := c.tryLock(ctx); err != nil {
 		return s, err
 	}

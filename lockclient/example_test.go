@@ -400,3 +400,10 @@ func ExampleExamine() {
 	fmt.Println("the same Redis:", seen >= mark, err)
 	// Output: the same Redis: true <nil>
 }
+
+// Two programs see the same locks if their keyspaces are equal.
+func ExampleConfig_Keyspace() {
+	cfg := lockclient.Config{URL: "redis://user:secret@10.0.0.9/2", Prefix: "staging:"}
+	fmt.Println(cfg.Keyspace())
+	// Output: 10.0.0.9:6379/2/staging:
+}

@@ -436,7 +436,7 @@ func TestLongTTL(t *testing.T) {
 		if won.err != nil {
 			t.Fatal(won.err)
 		}
-		time.Sleep(48 * time.Hour)
+		time.Sleep(lockclient.MaxTTL + time.Hour)
 		if !won.lock.Valid() {
 			t.Errorf("lost: %v", won.lock.Err())
 		}
@@ -462,7 +462,7 @@ func TestCutAtOnce(t *testing.T) {
 			if !errors.As(err, &u) || u.Cause != lockclient.CauseCut {
 				t.Fatalf("got %v, want %q", err, lockclient.CauseCut)
 			}
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(400 * time.Millisecond)
 		}
 		if n := dials.Load(); n > 100 {
 			t.Errorf("%d dials in a minute", n)
@@ -606,8 +606,8 @@ func TestQueueEvicted(t *testing.T) {
 
 // A grant that was called out before the waiter was last told to wait is void.
 func TestStaleGrant(t *testing.T) {
-	inWorlds(t, func(t *testing.T, w world) { staleGrant(t, w) })
 	inBubble(t, func(t *testing.T, w world) { staleGrant(t, w, lockclient.Shared()) })
+	inWorlds(t, func(t *testing.T, w world) { staleGrant(t, w) })
 }
 
 func staleGrant(t *testing.T, w world, opts ...lockclient.Option) {

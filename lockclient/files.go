@@ -14,7 +14,7 @@ import (
 )
 
 // contents are the contents of the files in a Config. They are read only once, because a
-// file may be a pipe, and because a Handle takes them to another process.
+// file may be a pipe, and because a Handle takes them to another process; but see newest.
 type contents struct {
 	read     bool
 	Password *string `json:"password,omitempty"` // nil if there is no file
@@ -99,6 +99,16 @@ func (f *contents) readPassword(file string) error {
 	password := strings.TrimSuffix(strings.TrimSuffix(string(b), "\n"), "\r")
 	f.Password = &password
 	return nil
+}
+
+// newest returns the password that is in file now, because it may have been changed since
+// the start. It returns old if file is not a regular one, or cannot be read.
+func newest(file, old string) string {
+	now := new(contents)
+	if fi, err := os.Stat(file); err != nil || !fi.Mode().IsRegular() || now.readPassword(file) != nil {
+		return old
+	}
+	return *now.Password
 }
 
 // private returns an error if others than its owner may read the file. On Windows the

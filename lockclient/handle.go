@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"time"
 )
 
@@ -22,6 +23,7 @@ type Handle struct{ h *handle }
 type handle struct {
 	URL      string        `json:"url"`
 	Username string        `json:"username,omitempty"`
+	Secret   string        `json:"password_file,omitempty"` // it may change meanwhile
 	Files    contents      `json:"files"`
 	Prefix   string        `json:"prefix"`
 	Quiet    time.Duration `json:"quiet,omitempty"`
@@ -54,8 +56,12 @@ func (c *Client) handle(r *request, value string, keep time.Duration) Handle {
 	if !cfg.dials || cfg.TLS != nil {
 		return Handle{}
 	}
+	secret, _ := filepath.Abs(cfg.PasswordFile)
+	if cfg.PasswordFile == "" {
+		secret = ""
+	}
 	return Handle{&handle{
-		URL: cfg.URL, Username: cfg.Username, Files: *cfg.files, Prefix: cfg.Prefix, Quiet: cfg.QuietAfterStart,
+		URL: cfg.URL, Username: cfg.Username, Secret: secret, Files: *cfg.files, Prefix: cfg.Prefix, Quiet: cfg.QuietAfterStart,
 		Name: r.name, ID: r.id, Value: value, TTL: r.ttl, Keep: keep,
 	}}
 }
@@ -96,7 +102,7 @@ func (h *handle) release(ctx context.Context, dead <-chan struct{}) error {
 	files := h.Files
 	files.read = true
 	c, err := Start(Config{
-		URL: h.URL, Username: h.Username, Prefix: h.Prefix, QuietAfterStart: h.Quiet, TTL: h.TTL, files: &files,
+		URL: h.URL, Username: h.Username, PasswordFile: h.Secret, Prefix: h.Prefix, QuietAfterStart: h.Quiet, TTL: h.TTL, files: &files,
 	})
 	if err != nil {
 		return err

@@ -3,16 +3,33 @@
 -- share, to those whose turn it is: the first live waiter, and when that one
 -- shares, the next ones as long as they may share it too. If me is among them,
 -- it gets it for ttl and "fence since" is returned; others get it for their claim
--- and are told by name. One whose process hears nothing is gone, and one whose
--- deadline has passed is cut off: the next one, then.
+-- and are told by name. One whose deadline has passed is cut off, and one whose
+-- process hears nothing is gone: the next one, then. But if nobody in the queue
+-- hears anything, this server has just become the primary and they are all
+-- subscribed to the old one: then silence proves nothing.
 --
--- A waiter's record is "deadline|claim|ear|limit|channel|meta". The deadline is
--- in server ms. ear says how to call it: P by PUBLISH, S by SPUBLISH, in lower
--- case while its process may not be subscribed yet, so that silence proves
--- nothing. limit is x for one that wants the lock alone, else with how many it
--- shares it, 0 for any number.
+-- A grant is only published for a hold that exists, because replicas pass it on
+-- to their subscribers, whom PUBLISH does not count. Whether a process hears is
+-- tried with an empty message.
+--
+-- A waiter's record is "deadline|claim|ear|limit|channel|meta", with no | in meta.
+-- The deadline is in server ms. ear says how to call it: P by PUBLISH, S by
+-- SPUBLISH, in lower case while its process may not be subscribed yet, so that
+-- silence proves nothing. limit is x for one that wants the lock alone, else with
+-- how many it shares it, 0 for any number.
+local function tell(ear, channel, message)
+  return redis.call((ear == 'P' or ear == 'p') and 'PUBLISH' or 'SPUBLISH', channel, message) > 0
+end
+local function nobody_hears()
+  for _, id in ipairs(redis.call('ZRANGE', KEYS[3], 0, -1)) do
+    local ear, channel = string.match(redis.call('HGET', KEYS[4], id) or '', '^%d+|%d+|(%a)|%w+|(.*)|[^|]*$')
+    if ear and tell(ear, channel, '') then return false end
+  end
+  return true
+end
 local function hand_over(n, me, ttl)
   local mine = false
+  local switched -- whether nobody in the queue hears; nil until that is tried
   while true do
     local id
     if n == 0 then
@@ -23,7 +40,7 @@ local function hand_over(n, me, ttl)
     if not id then return mine end
     local record = redis.call('HGET', KEYS[4], id) or ''
     local deadline, claim, ear, limit, channel, meta =
-      string.match(record, '^(%d+)|(%d+)|(%a)|(%w+)|([^|]*)|(.*)$')
+      string.match(record, '^(%d+)|(%d+)|(%a)|(%w+)|(.*)|([^|]*)$')
     if n > 0 then
       if limit == 'x' or limit and limit ~= '0' and n >= tonumber(limit) then
         local t = redis.call('TIME')
@@ -38,9 +55,14 @@ local function hand_over(n, me, ttl)
       if granted then
         mine, claim = fence .. ' ' .. since, ttl
       elseif tonumber(deadline) > tonumber(since) then
-        local heard = redis.call((ear == 'P' or ear == 'p') and 'PUBLISH' or 'SPUBLISH', channel,
-          'grant ' .. id .. ' ' .. fence .. ' ' .. since .. ' ' .. claim .. ' ' .. KEYS[1])
-        granted = heard > 0 or ear == 'p' or ear == 's'
+        granted = switched or ear == 'p' or ear == 's' or tell(ear, channel, '')
+        if not granted and switched == nil then
+          switched = nobody_hears()
+          granted = switched
+        end
+        if granted then
+          tell(ear, channel, 'grant ' .. id .. ' ' .. fence .. ' ' .. since .. ' ' .. claim .. ' ' .. KEYS[1])
+        end
       end
       if granted then
         local value = id .. '|' .. fence .. '|' .. since .. '|' .. meta

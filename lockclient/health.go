@@ -5,12 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/redis/go-redis/v9"
 )
 
 // pingEvery is how often an idle client pings Redis, and pingTimeout how long Redis may
@@ -18,7 +15,6 @@ import (
 const (
 	pingEvery   = 2 * time.Second
 	pingTimeout = 2 * time.Second
-	maxPings    = 2                     // unanswered at the same time
 	firstPing   = 20 * time.Millisecond // after the start
 )
 
@@ -27,7 +23,7 @@ type Stats struct {
 	Addr      string        // of Redis, without credentials
 	Up        bool          // Redis answered the last call
 	Latency   time.Duration // of the last ping; 0 before the first answer
-	LastError error         // why Redis is down, or what it refuses; nil if neither
+	LastError error         // why Redis or a primary of a Cluster is down, or what it refuses; nil if neither
 	Held      int           // locks held
 	Waiting   int           // waiters in queues
 
@@ -55,6 +51,7 @@ type health struct {
 
 	mu      sync.Mutex
 	lastErr error
+	partErr error // why one primary of a Cluster is down
 }
 
 // Stats returns the present figures. It does not call Redis.
@@ -66,7 +63,9 @@ func (c *Client) Stats() Stats {
 		Renewed: c.health.renewed.Load(), RenewFailed: c.health.renewFailed.Load(),
 	}
 	c.health.mu.Lock()
-	s.LastError = c.health.lastErr
+	if s.LastError = c.health.lastErr; s.LastError == nil {
+		s.LastError = c.health.partErr
+	}
 	c.health.mu.Unlock()
 	c.mu.Lock()
 	s.Held = len(c.held())
@@ -117,8 +116,9 @@ func (c *Client) noteError(ctx context.Context, err error) {
 	}
 	switch {
 	case u.Cause == CauseWrongType: // concerns only one key
-	case u.Cause == CauseTimeout && c.sinceAnswer() < pingEvery*3/2:
-		// An old call on a dead connection: Redis has answered others since.
+	case (u.Cause == CauseTimeout || c.clustered && !u.replied()) && c.sinceAnswer() < pingEvery*3/2:
+		// An old call on a dead connection, or one primary of a Cluster: Redis has answered
+		// others since.
 	case u.replied() && u.Cause != CausePassword && u.Cause != CauseLoading:
 		c.setUp(true, err) // it is up, but refuses
 	default:
@@ -167,22 +167,21 @@ func (c *Client) setUp(up bool, err error) {
 }
 
 // watchHealth pings Redis while no other calls show that it is up. A slow ping is not
-// canceled, because that would cost its connection. Redis counts as down until it
-// answers, and meanwhile a second ping tries another connection.
+// canceled, because that would cost its connection. Redis counts as down until it answers.
 func (c *Client) watchHealth() {
 	// A process that calls Redis at once needs no first ping.
 	t := time.NewTimer(firstPing)
 	defer t.Stop()
 	start, asleep := time.Now(), suspended()
-	var asked []time.Time // when the unanswered pings were sent
-	answers := make(chan time.Time, maxPings)
+	var asked time.Time // when the unanswered ping was sent; zero if there is none
+	answered := make(chan struct{}, 1)
 	var ours int64 // health.answered after the last ping
 	for {
 		select {
 		case <-c.life.Done():
 			return
-		case at := <-answers:
-			asked = slices.DeleteFunc(asked, at.Equal)
+		case <-answered:
+			asked = time.Time{}
 			ours = c.health.answered.Load()
 			continue
 		case <-t.C:
@@ -192,23 +191,23 @@ func (c *Client) watchHealth() {
 			slept.Store(int64(s))
 			c.wokeUp()
 		}
-		if len(asked) == 0 && time.Since(start) < pingTimeout && !c.health.told.Load() && c.calling() {
+		if asked.IsZero() && time.Since(start) < pingTimeout && !c.health.told.Load() && c.calling() {
 			t.Reset(firstPing)
 			continue
 		}
 		patience := max(pingTimeout, 3*time.Duration(c.health.latency.Load()))
-		late := len(asked) > 0 && time.Since(asked[0]) >= patience
-		if late {
-			c.noteResult(c.life, explain(c.addr, fmt.Errorf("ping: no answer within %v: %w", patience, context.DeadlineExceeded)))
-		}
-		if len(asked) == 0 && c.health.up.Load() && c.health.latency.Load() > 0 && c.health.answered.Load() != ours && c.sinceAnswer() < pingEvery*3/2 {
+		switch {
+		case !asked.IsZero():
+			if time.Since(asked) >= patience {
+				c.noteResult(c.life, explain(c.addr, fmt.Errorf("ping: no answer within %v: %w", patience, context.DeadlineExceeded)))
+			}
+		case c.health.up.Load() && c.health.latency.Load() > 0 && c.health.answered.Load() != ours && c.sinceAnswer() < pingEvery*3/2:
 			// Redis has answered another call.
-		} else if len(asked) == 0 || late && len(asked) < maxPings {
-			at := time.Now()
-			asked = append(asked, at)
+		default:
+			asked = time.Now()
 			c.background(func() {
 				c.ping()
-				answers <- at
+				answered <- struct{}{}
 			})
 		}
 		pause := pingEvery
@@ -237,8 +236,9 @@ func (c *Client) ping() {
 // noteReadResult updates health after a call that changes nothing. Its success shows that
 // Redis answers, but not whether it grants locks.
 func (c *Client) noteReadResult(ctx context.Context, err error) {
-	if redis.HasErrorPrefix(err, "NOPERM") {
-		err = nil // a user without this right may still take locks
+	var u *UnavailableError
+	if errors.As(err, &u) && (u.Cause == CausePermission || u.Cause == CauseCommand) {
+		err = nil // locks may work without this command
 	}
 	if err == nil && c.health.up.Load() {
 		c.dials.answered()

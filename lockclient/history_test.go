@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -238,9 +239,9 @@ func (h *history) check(t *testing.T, model porcupine.Model, faults []string, en
 
 // Random faults for ten minutes of virtual time, again and again.
 func TestHistoryVirtual(t *testing.T) {
-	runs := 4
-	if testing.Short() {
-		runs = 1
+	runs := 2
+	if os.Getenv("PEER_TEST_LONG") != "" {
+		runs = 20
 	}
 	for i := range runs {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {

@@ -81,3 +81,16 @@ func (c counted) Close() error {
 	c.closed()
 	return c.Conn.Close()
 }
+
+// Locks work without SCAN, which only List needs.
+func TestListForbidden(t *testing.T) {
+	t.Parallel()
+	c := startRedis(t, "--rename-command", "SCAN", "").client(t)
+	hold(t, c, "demo")
+	if _, err := c.List(t.Context()); err == nil {
+		t.Error("List works without SCAN")
+	}
+	if s := c.Stats(); !s.Up || s.LastError != nil {
+		t.Errorf("up %v, %v: want no error", s.Up, s.LastError)
+	}
+}

@@ -2,6 +2,8 @@ package lockclient_test
 
 import (
 	"errors"
+	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -53,6 +55,29 @@ func TestAtLeast(t *testing.T) {
 			if took := time.Since(began); took < keep || time.Since(released) > keep+2*time.Second {
 				t.Errorf("%s: the next has it %v after the first question, want %v", name, took, keep)
 			}
+		}
+	})
+}
+
+// A renewal that arrives after the release does not shorten it.
+func TestAtLeastOutlivesALateRenewal(t *testing.T) {
+	inBubble(t, func(t *testing.T, w world) {
+		renew, err := os.ReadFile("renew.lua")
+		if err != nil {
+			t.Fatal(err)
+		}
+		a, rdb := w.client("a"), w.admin()
+		l := kept(t, a, "demo", time.Hour)
+		const key = "peer:{demo}"
+		id, _, _ := strings.Cut(rdb.Get(t.Context(), key).Val(), "|")
+		if err := l.Release(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := rdb.Eval(t.Context(), string(renew), []string{key}, id, 15000).Result(); err != nil || id == "" {
+			t.Fatalf("renewal of %q: %v", id, err)
+		}
+		if left := rdb.PTTL(t.Context(), key).Val(); left < 59*time.Minute {
+			t.Errorf("kept for %v more, want an hour", left)
 		}
 	})
 }

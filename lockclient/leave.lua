@@ -18,11 +18,13 @@ local t = redis.call('TIME')
 local now = t[1] * 1000 + math.floor(t[2] / 1000)
 local held = redis.call('GET', KEYS[1])
 if held then
+  if string.sub(held, 1, #id + 2) == '=' .. id .. '|' then return 1 end -- kept before
   if string.sub(held, 1, #id + 1) ~= id .. '|' then return -1 end
   local keep = tonumber(ARGV[3]) -- no longer than that, should the clock have been set back
   local left = math.min(keep, string.match(held, '|%d+|(%d+)|') + keep - now)
   if left > 0 then
-    redis.call('PEXPIRE', KEYS[1], string.format('%.0f', left))
+    -- Under another id, so that a renewal on its way does not change when it ends.
+    redis.call('SET', KEYS[1], '=' .. held, 'PX', string.format('%.0f', left))
     return 1
   end
   redis.call('DEL', KEYS[1])

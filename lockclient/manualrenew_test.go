@@ -55,6 +55,24 @@ func TestManualRenewal(t *testing.T) {
 	})
 }
 
+// The renewals of other locks of the process do not renew it.
+func TestManualRenewalBesideOthers(t *testing.T) {
+	inBubble(t, func(t *testing.T, w world) {
+		c := w.client("a")
+		hold(t, c, "other")
+		for range 10 {
+			l := hold(t, c, "demo")
+			l.DisableAutoRenew()
+			time.Sleep(w.ttl + 100*time.Millisecond)
+			if l.Valid() {
+				t.Errorf("nobody renewed it, and it is held for %v more", time.Until(l.Deadline()))
+			}
+			_ = l.Release(t.Context())
+			time.Sleep(437 * time.Millisecond)
+		}
+	})
+}
+
 func TestManualRenewalInTrouble(t *testing.T) {
 	inWorlds(t, func(t *testing.T, w world) {
 		ctx := t.Context()

@@ -25,6 +25,7 @@ func TestModelInvariants(t *testing.T) {
 		{bugGrantCountsFromPush, modelConfig{clients: 2, attempts: 1, ttl: 3, claim: 2}, "believes in fence"},
 		{bugFenceNotRaised, calm, "a fence did not rise"},
 		{bugNoBeat, calm, "somebody waits for ever"},
+		{bugTellsFirst, faulty, "believes in fence"},
 	} {
 		m := &model{tt.in}
 		m.bug = tt.bug
@@ -38,8 +39,9 @@ func TestModelInvariants(t *testing.T) {
 
 var scriptBugs = []scriptBug{
 	{"who is cut off is granted", "handover.lua", "elseif tonumber(deadline) > tonumber(since) then", "elseif deadline then"},
-	{"who is gone is granted", "handover.lua", "granted = heard > 0 or ear == 'p' or ear == 's'", "granted = true"},
-	{"who may not be subscribed yet is passed over", "handover.lua", "granted = heard > 0 or ear == 'p' or ear == 's'", "granted = heard > 0"},
+	{"who is gone is granted", "handover.lua", "granted = switched or ear == 'p' or ear == 's' or tell(ear, channel, '')", "granted = true"},
+	{"who may not be subscribed yet is passed over", "handover.lua", "granted = switched or ear == 'p' or ear == 's' or", "granted = switched or"},
+	{"all are passed over", "handover.lua", "switched = nobody_hears()", "switched = false"},
 	{"a record stays after its turn", "handover.lua", "    redis.call('HDEL', KEYS[4], id)\n", ""},
 	{"the last is first", "handover.lua", "ZPOPMIN", "ZPOPMAX"},
 	{"who asks gets a claim only", "handover.lua", "mine, claim = fence .. ' ' .. since, ttl", "mine = fence .. ' ' .. since"},

@@ -10,7 +10,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// heard returns what was published before the marker of moment i.
+// heard returns what was published before the marker of moment i, without the messages
+// that only try whether anybody hears.
 func (b *replayBatch) heard(ctx context.Context, i int) ([]string, error) {
 	var heard []string
 	for {
@@ -20,7 +21,7 @@ func (b *replayBatch) heard(ctx context.Context, i int) ([]string, error) {
 		}
 		m, ok := msg.(*redis.Message)
 		switch {
-		case !ok:
+		case !ok, m.Payload == "":
 		case m.Channel == replayMarker && m.Payload == strconv.Itoa(i):
 			return heard, nil
 		case m.Channel == replayMarker:

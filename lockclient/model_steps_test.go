@@ -1,6 +1,9 @@
 package lockclient_test
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // A modelStep is one step of the model: of the server, of one client, of time, or
 // of chance.
@@ -15,10 +18,11 @@ const (
 	opTick modelOp = iota
 	opLate         // a call that its client gave up reaches the server
 	opForce
-	opLose // Redis starts anew without its data
-	opWait // Acquire
-	opTry  // TryAcquire
-	opRun  // the server runs the call
+	opLose       // Redis starts anew without its data
+	opSwitchover // a replica with all data becomes the primary; the old one is its replica
+	opWait       // Acquire
+	opTry        // TryAcquire
+	opRun        // the server runs the call
 	opAnswer
 	opHear
 	opSubscribe
@@ -42,7 +46,7 @@ const (
 )
 
 var modelOpNames = [opsOf]string{
-	"tick", "late", "force", "lose data", "wait", "try", "run", "answer", "hear", "subscribe", "notice", "ask", "beat",
+	"tick", "late", "force", "lose data", "switchover", "wait", "try", "run", "answer", "hear", "subscribe", "notice", "ask", "beat",
 	"renew", "release", "leave", "resend", "give up", "failover", "crash", "break", "break half", "cancel",
 }
 
@@ -55,7 +59,7 @@ func (a modelStep) String() string {
 
 // steps returns all steps that m knows.
 func (m *model) steps() []modelStep {
-	all := []modelStep{{op: opTick}, {op: opLate}, {op: opForce}, {op: opLose}}
+	all := []modelStep{{op: opTick}, {op: opLate}, {op: opForce}, {op: opLose}, {op: opSwitchover}}
 	for i := range m.clients {
 		for op := opsOfClients; op < opsOf; op++ {
 			all = append(all, modelStep{op, uint8(i)})
@@ -67,7 +71,7 @@ func (m *model) steps() []modelStep {
 // apply takes the step a from s to next, and reports whether it could be taken.
 // e is set if a script ran, or an invariant broke.
 func (m *model) apply(s *modelState, a modelStep, next *modelState, e *modelEffect) bool {
-	chance := a.op >= opsOfChance || a.op == opForce || a.op == opLose
+	chance := a.op >= opsOfChance || a.op == opForce || a.op == opLose || a.op == opSwitchover
 	if chance && s.faults == 0 {
 		return false
 	}
@@ -104,6 +108,8 @@ func (m *model) can(s *modelState, c *modelClient, a modelStep) bool {
 		return s.srv.holder != 0
 	case opLose:
 		return s.srv.last != 0
+	case opSwitchover:
+		return slices.ContainsFunc(s.clients[:], func(c modelClient) bool { return c.ear == earUp })
 	case opWait, opTry:
 		return c.phase == phaseIdle && int(c.used) < m.attempts && quiet && c.stray == 0
 	case opRun, opFailover:
@@ -115,7 +121,7 @@ func (m *model) can(s *modelState, c *modelClient, a modelStep) bool {
 	case opSubscribe:
 		return c.ear == earNone && (c.phase == phaseWait || c.phase == phaseHold)
 	case opNotice:
-		return c.ear == earBroken || c.ear == earHalf
+		return c.ear == earBroken || c.ear == earHalf || c.ear == earReplica
 	case opAsk:
 		return c.again && quiet
 	case opBeat:
@@ -157,6 +163,12 @@ func (m *model) take(s *modelState, c *modelClient, a modelStep, e *modelEffect)
 		m.excuse(s, modelServer{})
 		s.srv = modelServer{now: s.srv.now + modelJump}
 		m.deafen(s)
+	case opSwitchover:
+		for i := range s.clients {
+			if c := &s.clients[i]; c.ear == earUp {
+				c.ear = earReplica
+			}
+		}
 	case opWait:
 		c.phase = phaseAsk
 		m.send(s, i, callAcquire)

@@ -34,6 +34,7 @@ const (
 	bugGrantCountsFromPush
 	bugFenceNotRaised
 	bugNoBeat
+	bugTellsFirst
 )
 
 type modelWaiter struct {
@@ -104,10 +105,11 @@ const (
 type modelEar uint8
 
 const (
-	earNone   modelEar = iota // nobody subscribed, and the client knows
-	earUp                     // what is said is heard
-	earBroken                 // the server knows, the client does not
-	earHalf                   // neither knows: what is said is lost
+	earNone    modelEar = iota // nobody subscribed, and the client knows
+	earUp                      // what is said is heard
+	earBroken                  // the server knows, the client does not
+	earHalf                    // neither knows: what is said is lost
+	earReplica                 // at a replica: what is said is heard, and the server does not know
 )
 
 type modelClient struct {
@@ -165,21 +167,30 @@ func (s *modelState) hears(i int) bool {
 	return c.phase != phaseOff && (c.ear == earUp || c.ear == earHalf)
 }
 
+// nobodyHears reports whether no waiter is subscribed.
+func (m *model) nobodyHears(s *modelState) bool {
+	for i, w := range s.srv.queue {
+		if w.place != 0 && s.hears(m.client(uint8(i+1))) {
+			return false
+		}
+	}
+	return true
+}
+
 // publish is PUBLISH in a script.
-func (m *model) publish(s *modelState, msg modelMessage, e *modelEffect) bool {
+func (m *model) publish(s *modelState, msg modelMessage, e *modelEffect) {
 	i := m.client(msg.id)
 	heard := s.hears(i)
 	e.pushes[e.npushes] = modelPush{msg, heard}
 	e.npushes++
-	if c := &s.clients[i]; heard && c.ear == earUp {
+	if c := &s.clients[i]; c.phase != phaseOff && (c.ear == earUp || c.ear == earReplica) {
 		if int(c.nmsgs) == len(c.msgs) {
 			e.fail("the model has too little room for messages")
-			return heard
+			return
 		}
 		c.msgs[c.nmsgs] = msg
 		c.nmsgs++
 	}
-	return heard
 }
 
 // nextFence is fence.lua.
@@ -246,10 +257,14 @@ func (m *model) handOver(s *modelState, me uint8, e *modelEffect) bool {
 			return true
 		case w.left == 0:
 			e.dead++
-		case m.publish(s, modelMessage{fence: fence, id: id}, e) || !w.loud:
+		case !w.loud || s.hears(m.client(id)) || m.bug != bugTellsFirst && m.nobodyHears(s):
+			m.publish(s, modelMessage{fence: fence, id: id}, e)
 			m.grant(s, id, fence, m.claim, e)
 			return false
 		default:
+			if m.bug == bugTellsFirst {
+				m.publish(s, modelMessage{fence: fence, id: id}, e)
+			}
 			e.unheard++
 		}
 	}

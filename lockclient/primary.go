@@ -10,8 +10,12 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// askPrimary is how often the client asks the Sentinels for the address of the primary.
-const askPrimary = time.Second
+// askPrimary is how often the client asks the Sentinels for the address of the primary, and
+// askPrimaryDown how often while dials fail: work should go on within a second of a failover.
+const (
+	askPrimary     = time.Second
+	askPrimaryDown = askPrimary / 4
+)
 
 // go-redis asks the Sentinels for an address before it dials the primary. These names of
 // networks tell the dialer what it is called for; it dials Sentinels too.
@@ -33,6 +37,17 @@ type primary struct {
 
 	mu    sync.Mutex
 	terms map[string]term // by address, as given by the Sentinels
+	next  chan struct{}   // closed at the next failover; nil if nobody has asked for it
+}
+
+// replaced returns a channel that is closed when the Sentinels name another primary.
+func (p *primary) replaced() <-chan struct{} {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.next == nil {
+		p.next = make(chan struct{})
+	}
+	return p.next
 }
 
 // A term is a context for the connections to one address, which ends when that is no
@@ -59,28 +74,43 @@ func (p *primary) term(life context.Context, addr string) context.Context {
 
 // follow checks the primary until life ends. Users dial the connections that it closes
 // again, and a new subscription makes all holders renew and all waiters ask again.
-func (p *primary) follow(life context.Context) {
-	tick := time.NewTicker(askPrimary)
-	defer tick.Stop()
+// The failures of the old primary say nothing about the new one, so they delay no dial and
+// no attempt.
+func (p *primary) follow(life context.Context, dials *dialLimiter) {
 	for {
+		every := askPrimary
+		if dials.failing.Load() {
+			every = askPrimaryDown
+		}
 		select {
 		case <-life.Done():
 			return
-		case <-tick.C:
+		case <-time.After(every):
 		}
 		_, err := p.of.Options().Dialer(life, whereIsPrimary, "")
 		var now primaryAt
 		if !errors.As(err, &now) {
 			continue // no Sentinel answers: keep the present primary
 		}
-		p.mu.Lock()
-		for addr, t := range p.terms {
-			if addr != string(now) {
-				t.end()
-				delete(p.terms, addr)
-			}
+		p.endTerms(string(now), dials)
+	}
+}
+
+// endTerms ends the terms of all servers but the one at now.
+func (p *primary) endTerms(now string, dials *dialLimiter) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for addr, t := range p.terms {
+		if addr == now {
+			continue
 		}
-		p.mu.Unlock()
+		dials.answered()
+		t.end()
+		delete(p.terms, addr)
+		if p.next != nil {
+			close(p.next)
+			p.next = nil
+		}
 	}
 }
 

@@ -19,6 +19,9 @@ const (
 	// shorter timeout would fail for round trips that a lock survives.
 	minCallTimeout = 5 * time.Second
 	maxCallTimeout = 30 * time.Second
+	// readSlots is how often a client reads which primaries a Cluster has. The pings of an
+	// idle client cause that too, so its first call after a failover goes to the new primary.
+	readSlots = pingEvery
 )
 
 // silenceLogger stops go-redis from writing to standard error; its errors are also
@@ -45,6 +48,9 @@ func options(cfg Config) (*redis.UniversalOptions, error) {
 	}
 	if cfg.files.Password != nil {
 		opt.Password = *cfg.files.Password
+		opt.CredentialsProvider = func() (string, string) {
+			return opt.Username, newest(cfg.PasswordFile, *cfg.files.Password)
+		}
 	}
 	cfg.files.read = true
 	opt.Protocol = 2 // RESP3 has nothing that is used here, and is slower to parse
@@ -129,6 +135,11 @@ func connect(life context.Context, cfg Config, dials *dialLimiter, primary *prim
 			}
 			return refuseJustStarted(ctx, cn, holdOff, dials)
 		}
+	}
+	if opt.IsClusterMode {
+		cluster := opt.Cluster()
+		cluster.ClusterStateReloadInterval = readSlots
+		return redis.NewClusterClient(cluster), opt.ReadTimeout, address(opt), nil
 	}
 	rdb = redis.NewUniversalClient(opt)
 	if node, ok := rdb.(*redis.Client); ok && opt.MasterName != "" {

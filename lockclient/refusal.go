@@ -61,6 +61,7 @@ var replies = []struct {
 	{"ERR unknown command", CauseCommand, "it does not know the command %s", proxyFix},
 	{"ERR Unknown Redis command called from", CauseCommand, "it does not know a command that the lock needs", "use Redis 6 or later, or Valkey"},
 	{"MOVED", CauseOther, "it is one node of a Cluster", "write redis+cluster:// in the redis url"},
+	{"TRYAGAIN", CauseOther, "the Cluster is moving the lock to another node", "wait until its slot has moved; held locks stay"},
 	{"CLUSTERDOWN", CauseOther, "the Cluster does not serve all its slots", "see CLUSTER INFO there"},
 	{"BUSY", CauseOther, "it is busy with another program's script", "wait, or send it SCRIPT KILL"},
 }

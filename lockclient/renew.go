@@ -22,13 +22,13 @@ func (l *Lock) tick(soon time.Duration) bool {
 		l.settled = true
 		l.due = l.next()
 	}
-	if !l.settled {
-		soon = 0 // most locks are released before they settle
+	if !l.settled || l.manual {
+		soon = 0 // most locks are released before they settle; of a manual one due is the end
 	}
 	renew := !l.due.after(t.add(soon))
 	if renew {
-		// If there is no answer within a sixth of the time to live, send another renewal
-		// over a new connection: Redis may be slow, or the connection dead.
+		// If there is no answer within a sixth of the time to live, send another renewal: in
+		// a Cluster another server may have the lock by then.
 		l.due = t.add(l.r.ttl / 6)
 		if renew = l.tries < maxTries && !l.queued; renew {
 			l.tries++
@@ -76,15 +76,13 @@ func (l *Lock) arm() {
 	l.c.timers.set(l, at)
 }
 
-// renewal returns the script that renews l, and its arguments.
+// renewal returns the script that renews l, and its arguments. It names only the key of the
+// hold: while a Cluster moves a slot, it refuses scripts that name a missing key too.
 func (l *Lock) renewal() (*script, []any) {
-	args := arguments(&l.r.keys, 2)
-	args[argOwn], args[argOwn+1] = &l.r.id, &l.r.ttlMS
 	if l.r.limit == limitAlone {
-		return renewScript, args
+		return renewScript, []any{"evalsha", nil, "1", l.r.keys[0], &l.r.id, &l.r.ttlMS}
 	}
-	args[argOwn] = &l.value
-	return renewSharedScript, args
+	return renewSharedScript, []any{"evalsha", nil, "1", l.r.keys[4], &l.value, &l.r.ttlMS}
 }
 
 // renewed is extend for callers that do not hold l.mu.

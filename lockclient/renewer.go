@@ -68,10 +68,12 @@ func (c *Client) renewAll(ctx context.Context, locks []*Lock) (outcome error) {
 	return outcome
 }
 
-// renewOn renews locks on one server. It sends a renewal again if its connection broke,
-// or if Redis needs the source of the script: renewals are idempotent.
+// renewOn renews locks on one server. It sends a renewal again as Client.send does:
+// renewals are idempotent.
 func (c *Client) renewOn(ctx context.Context, srv *server, locks []*Lock) (outcome error) {
-	patience := locks[0].r.ttl / 6 // the first has the shortest
+	// The first has the shortest time to live. A third of that is left between its renewal
+	// and TERM to a command, which is enough for three connections.
+	patience := locks[0].r.ttl / 8
 	withSource := false
 	for attempt := 0; len(locks) > 0; attempt++ {
 		sent := now()
@@ -89,10 +91,11 @@ func (c *Client) renewOn(ctx context.Context, srv *server, locks []*Lock) (outco
 		var again []*Lock
 		for i, r := range srv.renewals.DoAll(ctx, patience, commands) {
 			l, reply, failed := locks[i], r.Value, r.Err
+			c.noteRole(srv, failed)
 			unknown := redis.HasErrorPrefix(failed, "NOSCRIPT")
 			switch {
 			case redirected(failed):
-				reply, failed = c.rdb.Do(ctx, commands[i]...).Result()
+				reply, failed = c.redirect(ctx, srv, failed, scripts[i], commands[i])
 			case (unknown || broken(failed)) && attempt < resend && ctx.Err() == nil:
 				withSource = withSource || unknown
 				again = append(again, l)

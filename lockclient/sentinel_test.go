@@ -27,7 +27,7 @@ func startPair(t testing.TB) *pair {
 	t.Helper()
 	p := &pair{t: t, primary: startRedis(t)}
 	host, port, _ := net.SplitHostPort(p.primary.addr)
-	p.replica = startRedis(t, "--replicaof", host, port, "--repl-diskless-sync-delay", "0")
+	p.replica = startRedis(t, "--replicaof", host, port)
 	p.sentinel = startRedis(t) // a plain one first: this is how its address is found free
 	conf := filepath.Join(p.sentinel.dir, "sentinel.conf")
 	p.sentinel.kill()
@@ -105,7 +105,7 @@ func (p *pair) failover() (killed, promoted time.Time) {
 func (p *pair) rejoin() {
 	p.t.Helper()
 	host, port, _ := net.SplitHostPort(p.primary.addr)
-	p.replica.args = []string{"--replicaof", host, port, "--repl-diskless-sync-delay", "0"}
+	p.replica.args = []string{"--replicaof", host, port}
 	if err := p.replica.start(); err != nil {
 		p.t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -19,6 +20,7 @@ import (
 type server struct {
 	node            *redis.Client
 	calls, renewals *conn.Mux
+	demoted         atomic.Bool // it has become a replica, and its successor has not answered yet
 }
 
 // server returns the server that has the lock at key.
@@ -127,8 +129,7 @@ func (c *Client) sendPing() error {
 	if err != nil {
 		return err
 	}
-	_, _, err = srv.calls.Do(c.life, 0, pingTimeout, []any{"ping"})
-	return err
+	return srv.ping(c.life)
 }
 
 // disconnect closes all connections and prevents new ones.
@@ -144,8 +145,8 @@ func (c *Client) disconnect() {
 	c.rdb.Close()
 }
 
-// callPatience is how long a reply may be missing before further calls use a new
-// connection: the server may be busy with a slow script.
+// callPatience is how long a reply may be missing before a new connection is dialled: the
+// server may be busy with a slow script.
 const callPatience = 2 * time.Second
 
 // resend is how often a script is sent again because its connection broke.
@@ -159,7 +160,7 @@ func (c *Client) call(ctx context.Context, grace time.Duration, s *script, args 
 	key := args[argKeys].(string)
 	srv, err := c.server(ctx, key)
 	if err == nil {
-		reply, left, err = c.send(ctx, grace, srv.calls, s, args)
+		reply, left, err = c.send(ctx, grace, srv, s, args)
 	}
 	if errors.Is(err, conn.ErrLeft) {
 		return nil, left, context.Cause(ctx)
@@ -175,29 +176,53 @@ func (c *Client) call(ctx context.Context, grace time.Duration, s *script, args 
 	return reply, left, err
 }
 
-// send runs s over m. If the connection breaks it sends s again, because scripts are
+// send runs s on srv. If the connection breaks it sends s again, because scripts are
 // idempotent.
-func (c *Client) send(ctx context.Context, grace time.Duration, m *conn.Mux, s *script, args []any) (reply any, call *conn.Call, err error) {
+func (c *Client) send(ctx context.Context, grace time.Duration, srv *server, s *script, args []any) (reply any, call *conn.Call, err error) {
 	args[1] = &s.hash
 	unknown := false
 	for attempt := 0; ; attempt++ {
-		reply, call, err = m.Do(ctx, grace, callPatience, args)
+		reply, call, err = srv.calls.Do(ctx, grace, callPatience, args)
+		c.noteRole(srv, err)
 		switch {
 		case err == nil:
 			return reply, call, nil
 		case redis.HasErrorPrefix(err, "NOSCRIPT"):
 			// The source is long, so only one of the concurrent callers sends it at first.
-			if c.preload(m) || unknown {
+			if c.preload(srv.calls) || unknown {
 				args = s.withSource(args)
 			}
 			unknown = true
 		case redirected(err):
-			reply, err = c.rdb.Do(ctx, args...).Result() // go-redis follows the redirection
+			reply, err = c.redirect(ctx, srv, err, s, args)
 			return reply, call, err
 		case !broken(err) || attempt == resend || c.closing.Load():
 			return reply, call, err
 		}
 	}
+}
+
+// noteRole opens the subscription to srv again when a new primary answers at its address,
+// because a replica keeps its subscribers. err is from a call.
+func (c *Client) noteRole(srv *server, err error) {
+	switch {
+	case err != nil:
+		if conn.Demoted(err) {
+			srv.demoted.Store(true)
+		}
+	case srv.demoted.Load():
+		srv.demoted.Store(false)
+		c.resubscribe(srv)
+	}
+}
+
+// redirect runs s on the server to which srv redirects with err. That server may not know
+// the script yet.
+func (c *Client) redirect(ctx context.Context, srv *server, err error, s *script, args []any) (any, error) {
+	if redis.HasErrorPrefix(err, "MOVED") {
+		c.resubscribe(srv)
+	}
+	return c.rdb.Do(ctx, s.withSource(args)...).Result() // go-redis follows the redirection
 }
 
 // redirected reports whether a node of a Cluster says that another node has the slot, or

@@ -82,7 +82,7 @@ func (s *redisServer) start() error {
 	_, port, _ := net.SplitHostPort(s.addr)
 	args := append([]string{
 		"--port", port, "--bind", "127.0.0.1", "--dir", s.dir, "--save", "", "--appendonly", "no",
-		"--logfile", filepath.Join(s.dir, "log"), "--daemonize", "no",
+		"--logfile", filepath.Join(s.dir, "log"), "--daemonize", "no", "--repl-diskless-sync-delay", "0",
 	}, s.args...)
 	if s.raw != nil {
 		args = s.raw

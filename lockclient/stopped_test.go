@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster"
 )
 
 func TestMain(m *testing.M) {
@@ -26,7 +27,9 @@ func TestMain(m *testing.M) {
 		contender(url)
 		return
 	}
-	os.Exit(m.Run())
+	testcluster.DefaultParallel(12, 3)
+	defer testcluster.RemoveBinary()
+	m.Run()
 }
 
 // holder is a process that holds a lock, and for each line that it reads tells
@@ -130,7 +133,7 @@ func TestWaitReplicas(t *testing.T) {
 		t.Errorf("it was not given back: %v", err)
 	}
 	host, port, _ := strings.Cut(primary.addr, ":")
-	startRedis(t, "--replicaof", host, port, "--repl-diskless-sync-delay", "0")
+	startRedis(t, "--replicaof", host, port)
 	for deadline := time.Now().Add(20 * time.Second); !strings.Contains(fmt.Sprint(primary.do("INFO", "replication")), "state=online"); {
 		if time.Now().After(deadline) {
 			t.Fatal("no replica after 20 s")

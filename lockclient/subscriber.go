@@ -104,7 +104,6 @@ func (s *subscriber) listen() {
 		if c.life.Err() != nil {
 			return
 		}
-		moved := redirected(err)
 		err = explain(c.addr, err)
 		c.cfg.Logger.Debug("subscription broke", "addr", c.addr, "err", err)
 		if permanent(err) {
@@ -116,7 +115,7 @@ func (s *subscriber) listen() {
 			// turn.
 			c.pause(c.life, attempt)
 		}
-		if c.clustered && s.move(moved) {
+		if c.clustered && s.move() {
 			return
 		}
 	}
@@ -124,11 +123,10 @@ func (s *subscriber) listen() {
 
 // move moves the channels to the servers that have their slots now. It returns true if
 // none remains here; then s has ended.
-func (s *subscriber) move(moved bool) bool {
+func (s *subscriber) move() bool {
 	c := s.c
-	if moved {
-		c.rdb.(*redis.ClusterClient).ReloadState(c.life)
-	}
+	// ForEachMaster reads the slots first, and waits for them; ReloadState does not wait.
+	_ = c.rdb.(*redis.ClusterClient).ForEachMaster(c.life, func(context.Context, *redis.Client) error { return nil })
 	c.mu.Lock()
 	channels := s.channels
 	s.channels, s.added = map[string]*channel{}, nil
@@ -149,6 +147,15 @@ func (s *subscriber) move(moved bool) bool {
 	}
 	delete(c.subscribers, s.node)
 	return true
+}
+
+// resubscribe opens the subscription to srv again, if there is one.
+func (c *Client) resubscribe(srv *server) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s := c.subscribers[srv.node]; s != nil {
+		s.hangUp()
+	}
 }
 
 // hear subscribes to all channels, and handles messages until the connection breaks. It

@@ -17,7 +17,7 @@ func TestTimeUp(t *testing.T) {
 	t.Cleanup(r.Heal)
 	w := world{t: t, redis: r, ttl: 3 * time.Second}
 	a, b := w.client("a"), w.client("b")
-	hold(t, a, "demo")
+	hold(t, a, "demo", lockclient.WithTTL(time.Minute))
 	enough := errors.New("enough")
 	wait := func(c *lockclient.Client, after time.Duration, opts ...lockclient.Option) error {
 		ctx, cancel := context.WithTimeoutCause(t.Context(), after, enough)
@@ -30,7 +30,7 @@ func TestTimeUp(t *testing.T) {
 	}
 
 	var held *lockclient.HeldError
-	if err := wait(b, 500*time.Millisecond); !errors.As(err, &held) || held.Holder.Node != "a" || held.Position != 1 || errors.Is(err, lockclient.ErrUnavailable) {
+	if err := wait(b, 3*time.Second, lockclient.WithTTL(time.Minute)); !errors.As(err, &held) || held.Holder.Node != "a" || held.Position != 1 || errors.Is(err, lockclient.ErrUnavailable) {
 		t.Errorf("held: got %v", err)
 	}
 

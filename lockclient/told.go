@@ -2,6 +2,9 @@ package lockclient
 
 // receive handles a message to this process.
 func (c *Client) receive(payload string) {
+	if payload == "" {
+		return // handover.lua wants to know whether anybody is subscribed
+	}
 	m, ok := decodeMessage(payload)
 	if !ok {
 		c.cfg.Logger.Debug("message not understood", "addr", c.addr)

@@ -152,6 +152,17 @@ func parseDB(opt *redis.UniversalOptions, db string, query url.Values, known ...
 	return nil
 }
 
+// Keyspace tells where c's locks are: the address of Redis without credentials, the
+// database and the prefix. Clients with the same keyspace see the same locks. It is empty
+// if URL does not parse.
+func (c Config) Keyspace() string {
+	opt, err := parseURL(c.URL)
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprintf("%s/%d/%s", address(opt), opt.DB, c.withDefaults().Prefix)
+}
+
 // address returns the address of Redis for people.
 func address(opt *redis.UniversalOptions) string {
 	addrs := strings.Join(opt.Addrs, ",")

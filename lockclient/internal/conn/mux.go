@@ -20,12 +20,13 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 const (
-	// maxPipes bounds the connections of a Mux: the one in use, and older ones that owe
-	// replies.
+	// maxPipes bounds the connections of a Mux: the one in use, older ones that owe replies,
+	// and attempts to dial one.
 	maxPipes = 4
 	// maxIdle is how long a connection may have been idle and still be used: a firewall
 	// may have forgotten it after that.
@@ -49,10 +50,10 @@ type Config struct {
 	Timeout time.Duration
 }
 
-// A Mux sends commands to one server. Normally it has one connection. If that has been
-// silent for too long, another one is dialled. Once the new one has answered and the old
-// one still has not, the old one counts as broken, and the callers that wait for it get
-// an error.
+// A Mux sends commands to one server. Normally it has one connection. If a reply or a dial
+// takes too long, another one is dialled: the old one may be dead, because a firewall that
+// forgets a connection tells nobody. Once the new one has answered and the old one still has
+// not, the old one counts as broken, and the callers that wait for it get an error at once.
 //
 // It has a goroutine for each dial, for each connection whose waiting callers have all
 // left, and for each large write: normally none. Close waits for all.
@@ -62,23 +63,33 @@ type Mux struct {
 	end   context.CancelFunc
 	tasks sync.WaitGroup
 
-	mu      sync.Mutex
-	pipes   []*pipe // the last one is used for new commands
-	dialing *dialing
-	closed  bool
+	callers atomic.Int64 // in Do and DoAll
+	took    atomic.Int64 // how long the last reply took, in ns
+
+	mu       sync.Mutex
+	pipes    []*pipe       // the last one is used for new commands
+	dials    int           // in progress: normally one at most
+	dialled  time.Time     // when the last one began
+	next     *outcome      // of the next dial that ends
+	alarm    *time.Timer   // calls hurry; always set while there are callers
+	alarmAt  time.Time     // when; zero if it is not set
+	patience time.Duration // the shortest of all callers since the alarm was set
+	closed   bool
 }
 
-// dialing is a dial in progress.
-type dialing struct {
-	began time.Time
+// An outcome is that of a dial which began at began. It is valid once done is closed.
+type outcome struct {
 	done  chan struct{}
-	err   error // valid once done is closed
+	began time.Time
+	err   error
 }
 
 // Open returns a Mux. It dials at the first use.
 func Open(cfg Config) *Mux {
-	m := &Mux{cfg: cfg}
+	m := &Mux{cfg: cfg, next: &outcome{done: make(chan struct{})}}
 	m.life, m.end = context.WithCancel(context.Background())
+	m.alarm = time.AfterFunc(time.Hour, m.hurry)
+	m.alarm.Stop()
 	return m
 }
 
@@ -88,6 +99,7 @@ func (m *Mux) Close() {
 	m.closed = true
 	pipes := m.pipes
 	m.pipes = nil
+	m.alarm.Stop()
 	m.mu.Unlock()
 	m.end()
 	for _, p := range pipes {
@@ -100,20 +112,52 @@ func (m *Mux) Close() {
 func (m *Mux) Prepare() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if n := len(m.pipes); !m.closed && (n == 0 || !m.pipes[n-1].usable()) {
-		m.startDial()
+	if !m.closed && m.newest() == nil && m.dials == 0 {
+		m.dial()
 	}
 }
 
-// startDial returns the dial in progress, and starts one if there is none. The caller
-// holds m.mu.
-func (m *Mux) startDial() *dialing {
-	if m.dialing == nil {
-		d := &dialing{began: time.Now(), done: make(chan struct{})}
-		m.dialing = d
-		m.tasks.Go(func() { m.dial(d) })
+// expect makes sure that hurry is called if a caller that comes at t gets no reply within
+// patience. The caller holds m.mu.
+func (m *Mux) expect(t time.Time, patience time.Duration) {
+	if m.alarmAt.IsZero() || patience < m.patience {
+		m.patience = patience
+		m.setAlarm(t.Add(patience))
 	}
-	return m.dialing
+}
+
+// setAlarm makes hurry run at t, or earlier if it was to. The caller holds m.mu.
+func (m *Mux) setAlarm(t time.Time) {
+	if m.alarmAt.IsZero() || t.Before(m.alarmAt) {
+		m.alarmAt = t
+		m.alarm.Reset(time.Until(t))
+	}
+}
+
+// hurry dials another connection if the newest one has owed a reply for longer than patience,
+// or the last dial has taken longer. A server that is only slow gets few connections, because
+// a reply may always take twice as long as the last one.
+func (m *Mux) hurry() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.alarmAt = time.Time{}
+	if m.closed || m.callers.Load() == 0 {
+		return
+	}
+	since := m.dialled
+	if p := m.newest(); p != nil {
+		if t := p.silentSince(); t.After(since) {
+			since = t
+		}
+	}
+	patience := max(m.patience, 2*time.Duration(m.took.Load()))
+	if time.Since(since) >= patience {
+		since = time.Now()
+		if len(m.pipes)+m.dials < maxPipes {
+			m.dial()
+		}
+	}
+	m.setAlarm(since.Add(patience))
 }
 
 // Do sends one command and waits for its reply: a string, an int64, a []any of these, or
@@ -121,6 +165,8 @@ func (m *Mux) startDial() *dialing {
 // was done, Do returns ErrLeft. When a reply has been missing for longer than patience, a
 // new connection is dialled. The Call is nil if nothing was sent.
 func (m *Mux) Do(ctx context.Context, grace, patience time.Duration, args []any) (any, *Call, error) {
+	m.callers.Add(1)
+	defer m.callers.Add(-1)
 	c := &Call{}
 	if err := m.sendAll(ctx, grace, patience, []*Call{c}, args); err != nil {
 		return nil, nil, err
@@ -137,6 +183,8 @@ type Result struct {
 
 // DoAll is Do for several commands, which are sent together.
 func (m *Mux) DoAll(ctx context.Context, patience time.Duration, commands [][]any) []Result {
+	m.callers.Add(1)
+	defer m.callers.Add(-1)
 	results := make([]Result, len(commands))
 	calls := make([]*Call, len(commands))
 	for i := range calls {
@@ -177,22 +225,21 @@ func (m *Mux) pipe(ctx context.Context, grace, patience time.Duration) (*pipe, e
 			m.mu.Unlock()
 			return nil, ErrClosed
 		}
-		m.sweep()
-		if n := len(m.pipes); n > 0 && m.pipes[n-1].usable() {
-			p := m.pipes[n-1]
-			if n < maxPipes && p.silentFor(patience) {
-				m.startDial()
-			}
+		m.expect(came, patience)
+		if p := m.newest(); p != nil {
 			m.mu.Unlock()
 			return p, nil
 		}
-		d := m.startDial()
+		if m.dials == 0 {
+			m.dial()
+		}
+		next := m.next
 		m.mu.Unlock()
-		if !await(d.done, ctx, grace, &leave) {
+		if !await(next.done, ctx, grace, &leave) {
 			return nil, ErrLeft
 		}
-		if d.err != nil && !d.began.Before(came) {
-			return nil, d.err // an older dial may have failed for a reason that no longer exists
+		if next.err != nil && !next.began.Before(came) {
+			return nil, next.err // an older dial may have failed for a reason that no longer exists
 		}
 	}
 }
@@ -218,6 +265,15 @@ func await[T any](done <-chan T, ctx context.Context, grace time.Duration, leave
 	}
 }
 
+// newest returns the connection to use, or nil if there is none. The caller holds m.mu.
+func (m *Mux) newest() *pipe {
+	m.sweep()
+	if n := len(m.pipes); n > 0 && m.pipes[n-1].usable() {
+		return m.pipes[n-1]
+	}
+	return nil
+}
+
 // sweep removes broken connections from m.pipes. The caller holds m.mu.
 func (m *Mux) sweep() {
 	alive := m.pipes[:0]
@@ -230,29 +286,39 @@ func (m *Mux) sweep() {
 	m.pipes = alive
 }
 
-// dial carries out d, and adds the new connection.
-func (m *Mux) dial(d *dialing) {
-	c, replies, err := m.cfg.Dial(m.life)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.dialing = nil
-	switch {
-	case err != nil:
-		d.err = err
-	case m.closed:
-		d.err = ErrClosed
-		m.tasks.Go(func() { c.Close() })
-	default:
-		p := newPipe(m, c, replies)
-		m.pipes = append(m.pipes, p)
-		p.mu.Lock()
-		p.ensureReader()
-		p.mu.Unlock()
-		for _, p := range m.pipes {
-			p.several.Store(len(m.pipes) > 1)
+// dial starts a dial. The caller holds m.mu.
+func (m *Mux) dial() {
+	began := time.Now()
+	m.dials++
+	m.dialled = began
+	m.tasks.Go(func() {
+		c, replies, err := m.cfg.Dial(m.life)
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.dials--
+		switch {
+		case err != nil:
+		case m.closed:
+			err = ErrClosed
+			m.tasks.Go(func() { c.Close() })
+		default:
+			m.add(newPipe(m, c, replies))
 		}
+		m.next.began, m.next.err = began, err
+		close(m.next.done)
+		m.next = &outcome{done: make(chan struct{})}
+	})
+}
+
+// add adds a new connection. The caller holds m.mu.
+func (m *Mux) add(p *pipe) {
+	m.pipes = append(m.pipes, p)
+	p.mu.Lock()
+	p.ensureReader()
+	p.mu.Unlock()
+	for _, p := range m.pipes {
+		p.several.Store(len(m.pipes) > 1)
 	}
-	close(d.done)
 }
 
 // answered is called when p has answered and there are older connections. It closes those

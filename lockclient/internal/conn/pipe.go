@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -38,6 +37,7 @@ type pipe struct {
 	heard       time.Time // when the last reply arrived
 	readBefore  time.Time // the read deadline of conn
 	writeBefore time.Time // the write deadline of conn
+	served      bool      // a command has succeeded
 	demoted     bool      // its server has become a replica
 	err         error
 }
@@ -77,11 +77,15 @@ func (p *pipe) usable() bool {
 	return p.err == nil && !p.demoted && (len(p.calls) > 0 || time.Since(p.heard) <= maxIdle)
 }
 
-// silentFor reports whether a reply has been missing for longer than d.
-func (p *pipe) silentFor(d time.Duration) bool {
+// silentSince returns when the oldest command was sent that has no reply yet, or the present
+// time if there is none.
+func (p *pipe) silentSince() time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.calls) > 0 && time.Since(p.calls[0].sent) > d
+	if len(p.calls) > 0 {
+		return p.calls[0].sent
+	}
+	return time.Now()
 }
 
 func (p *pipe) broken() bool {
@@ -282,9 +286,16 @@ func (p *pipe) deliver() error {
 		p.calls[0] = nil
 		p.calls = p.calls[1:]
 		p.heard = time.Now()
+		p.mux.took.Store(int64(p.heard.Sub(c.sent)))
 		p.open -= c.size
-		if e, ok := reply.(Error); ok && strings.HasPrefix(string(e), "READONLY") {
+		switch e, refused := reply.(Error); {
+		case !refused:
+			p.served = p.served || c.size > 0
+		case Demoted(e):
 			p.demoted = true
+			if p.served {
+				reply = ErrDemoted
+			}
 		}
 		c.reply = reply
 		c.finish()

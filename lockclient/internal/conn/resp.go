@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 )
 
 // An Error is an error reply of Redis.
@@ -14,6 +15,18 @@ func (e Error) Error() string { return string(e) }
 
 // RedisError makes it implement redis.Error.
 func (Error) RedisError() {}
+
+// ErrDemoted: the server has become a replica. The command can be sent again, because a new
+// connection may lead to the new primary. If no command has succeeded over the connection,
+// the reply of the server is returned instead.
+const ErrDemoted = Error("READONLY the server has become a replica")
+
+// Demoted reports whether err says that the server is a replica. No further commands are
+// sent over that connection. Redis 6 has more words before this one if a script has failed.
+func Demoted(err error) bool {
+	var e Error
+	return errors.As(err, &e) && strings.Contains(string(e), "READONLY ")
+}
 
 // maxBulk is the length of the longest string that Redis sends, in bytes.
 const maxBulk = 512 << 20

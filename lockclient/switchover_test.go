@@ -1,0 +1,192 @@
+package lockclient_test
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/lockclient"
+)
+
+// An address is one behind which a proxy, a virtual IP or DNS puts the present primary.
+// Connections that are open stay with the old one.
+type address struct {
+	net.Listener
+	primary atomic.Pointer[redisServer]
+}
+
+func startAddress(t *testing.T, primary *redisServer) *address {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	a := &address{Listener: l}
+	a.primary.Store(primary)
+	go func() {
+		for {
+			from, err := l.Accept()
+			if err != nil {
+				return
+			}
+			to, err := net.Dial("tcp", a.primary.Load().addr)
+			if err != nil {
+				from.Close()
+				continue
+			}
+			carry := func(a, b net.Conn) {
+				_, _ = io.Copy(a, b)
+				a.Close()
+				b.Close()
+			}
+			go carry(from, to)
+			go carry(to, from)
+		}
+	}()
+	return a
+}
+
+// A switchover makes a replica the primary while both servers go on.
+type switchover struct {
+	url        string
+	old, next  *redisServer
+	switchOver func()
+}
+
+func (s *switchover) client(t *testing.T, ttl time.Duration) *lockclient.Client {
+	t.Helper()
+	return s.old.client(t, func(cfg *lockclient.Config) { cfg.URL, cfg.TTL = s.url, ttl })
+}
+
+// await waits for what processes of their own do.
+func (s *redisServer) await(want string, command ...any) {
+	s.t.Helper()
+	for deadline := time.Now().Add(time.Minute); !strings.Contains(fmt.Sprint(s.do(command...)), want); {
+		if time.Now().After(deadline) {
+			s.t.Fatalf("%v: not within a minute: %s", command, want)
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+func behindAddress(t *testing.T) *switchover {
+	old := startRedis(t)
+	host, port, _ := net.SplitHostPort(old.addr)
+	next := startRedis(t, "--replicaof", host, port)
+	next.await("master_link_status:up", "INFO", "replication")
+	a := startAddress(t, old)
+	return &switchover{"redis://" + a.Addr().String(), old, next, func() {
+		old.do("SET", "replicated", "yes")
+		next.await("1", "EXISTS", "replicated")
+		next.do("REPLICAOF", "NO", "ONE")
+		host, port, _ := net.SplitHostPort(next.addr)
+		old.do("REPLICAOF", host, port)
+		old.await("master_link_status:up", "INFO", "replication")
+		a.primary.Store(next)
+	}}
+}
+
+func inCluster(t *testing.T) *switchover {
+	node := func() *redisServer {
+		return startRedis(t, "--cluster-enabled", "yes", "--cluster-config-file", "nodes.conf", "--cluster-node-timeout", "60000")
+	}
+	old, next := node(), node()
+	old.need("7.0") // for sharded channels
+	old.do("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+	host, port, _ := net.SplitHostPort(old.addr)
+	next.do("CLUSTER", "MEET", host, port)
+	id := fmt.Sprint(old.do("CLUSTER", "MYID"))
+	next.await(id, "CLUSTER", "NODES")
+	next.await("cluster_state:ok", "CLUSTER", "INFO")
+	next.do("CLUSTER", "REPLICATE", id)
+	next.await("master_link_status:up", "INFO", "replication")
+	old.await("slave", "CLUSTER", "NODES")
+	return &switchover{"redis+cluster://" + old.addr + "," + next.addr, old, next, func() {
+		next.do("CLUSTER", "FAILOVER")
+		next.await("role:master", "INFO", "replication")
+	}}
+}
+
+// After a switchover the waiters get the lock one after the other, and soon.
+// The first call of a client that was idle works.
+func TestSwitchover(t *testing.T) {
+	for name, start := range map[string]func(*testing.T) *switchover{"address": behindAddress, "cluster": inCluster} {
+		for _, pause := range []time.Duration{0, 50 * time.Millisecond, 3 * time.Second} {
+			t.Run(fmt.Sprint(name, " ", pause), func(t *testing.T) {
+				t.Parallel()
+				s := start(t)
+				const ttl = 15 * time.Second
+				l := hold(t, s.client(t, ttl), "demo")
+				type turn struct {
+					waiter int
+					won
+				}
+				turns := make(chan turn)
+				for i := range 4 {
+					ch := later(t, s.client(t, ttl), "demo")
+					go func() { turns <- turn{i, <-ch} }()
+				}
+				idle := s.client(t, ttl)
+				if err := hold(t, idle, "other").Release(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(300 * time.Millisecond) // all have subscribed
+				s.switchOver()
+				time.Sleep(pause)
+				if _, err := idle.TryAcquire(t.Context(), "other"); err != nil {
+					t.Error(err)
+				}
+				for i := range 4 {
+					began := time.Now()
+					if err := l.Release(t.Context()); err != nil {
+						t.Errorf("release of %d: %v", i, err)
+					}
+					next := within(t, time.Minute, fmt.Sprint("turn ", i+1), turns)
+					if next.err != nil {
+						t.Fatal(next.err)
+					}
+					t.Logf("waiter %d after %v", next.waiter+1, next.at.Sub(began))
+					select {
+					case other := <-turns:
+						t.Fatalf("waiters %d and %d have the lock", next.waiter+1, other.waiter+1)
+					case <-time.After(50 * time.Millisecond):
+					}
+					// Just after the switch one that has found the new primary may overtake another.
+					if pause > time.Second && next.waiter != i {
+						t.Errorf("waiter %d has turn %d", next.waiter+1, i+1)
+					}
+					if l = next.lock; l.Err() != nil {
+						t.Fatal(l.Err())
+					}
+				}
+			})
+		}
+	}
+}
+
+// When a primary of a Cluster is dead, clients go to the replica that replaces it, and keep
+// their locks.
+func TestClusterFailover(t *testing.T) {
+	t.Parallel()
+	s := inCluster(t)
+	const ttl = 9 * time.Second
+	c, idle := s.client(t, ttl), s.client(t, ttl)
+	l := hold(t, c, "demo")
+	hold(t, idle, "other").Release(t.Context())
+	s.next.await("[peer:{other}:f]", "KEYS", "peer:{other}*") // the replica has the release, and all before it
+	s.old.kill()
+	s.next.do("CLUSTER", "FAILOVER", "TAKEOVER")
+	s.next.await("cluster_state:ok", "CLUSTER", "INFO")
+	time.Sleep(ttl)
+	if err := l.Err(); err != nil {
+		t.Errorf("lost: %v", err)
+	}
+	if _, err := idle.TryAcquire(t.Context(), "other"); err != nil {
+		t.Error(err)
+	}
+}
