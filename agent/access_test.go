@@ -180,6 +180,24 @@ func TestLongSocketPath(t *testing.T) {
 	}
 }
 
+// A job that cleans /run or /tmp may delete the socket, or its directory as well.
+func TestSocketIsDeleted(t *testing.T) {
+	dir := filepath.Join(testcluster.ShortDir(t), "run")
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	a := start(t, func(c *agent.Config) { c.HTTP.Socket = filepath.Join(dir, "peer.sock") })
+	for _, deleted := range []string{a.Socket(), dir} {
+		if err := os.RemoveAll(deleted); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the agent answers at its socket again", func() bool {
+			_, err := operator(a).Status(t.Context())
+			return err == nil
+		})
+	}
+}
+
 // The agent removes only a socket from its path, and says what else is there.
 func TestSocketPathIsTaken(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "peer.sock")

@@ -93,7 +93,7 @@ func Start(cfg Config) (*Agent, error) {
 	a := &Agent{
 		cfg:     cfg,
 		logger:  cfg.Seams.Logger,
-		started: cfg.Seams.Now(),
+		started: time.Now(),
 		done:    make(chan struct{}),
 		asked:   make(chan struct{}),
 
@@ -105,7 +105,7 @@ func Start(cfg Config) (*Agent, error) {
 	a.phase.Store(api.PhaseStarting)
 	a.settings.now.Store(&cfg)
 	a.settings.contents = config.ReadContents(cfg)
-	a.settings.last.Store(a.started.UnixNano())
+	a.settings.last.Store(cfg.Seams.Now().UnixNano())
 	a.levels = levels{logger: a.logger, settled: a.logger.GetLevel()}
 	a.logs = logs.New(cfg.Seams.Now, a.logger.GetLevel)
 	for _, p := range a.parts(r) {
@@ -154,7 +154,7 @@ func (a *Agent) listen(r resolved) (httpapi.Config, error) {
 		return hc, err
 	}
 	if l != nil {
-		hc.Socket, hc.SocketPath, a.socket = l, path, path
+		hc.Socket, hc.SocketPath, a.socket = a.lasting(l, path), path, path
 	}
 	return hc, nil
 }

@@ -13,8 +13,12 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
+// keepAgain is the wait before the registry's file is written again after an error, such as
+// a full disk.
+const keepAgain = 30 * time.Second
+
 // announcer announces this host's tags, services and drain to the cluster when they have
-// changed. Only its goroutine does so, so that announcements keep their order.
+// changed, and has the registry store what it could not store at once. Only its goroutine does so, so that announcements keep their order.
 type announcer struct {
 	registry *registry
 	cluster  *cluster.Cluster
@@ -40,9 +44,16 @@ func (a *announcer) changed() {
 func (a *announcer) run() {
 	defer close(a.ended)
 	for {
+		var again <-chan time.Time
+		if !a.registry.keep() {
+			again = time.After(keepAgain)
+		}
 		select {
 		case <-a.end:
+			a.registry.keep()
 			return
+		case <-again:
+			continue
 		case <-a.kick:
 		}
 		if err := a.tell(a.registry.announcement()); err != nil {

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/hashicorp/go-hclog"
@@ -350,6 +351,9 @@ func readSecret(path string) ([]byte, error) {
 	}
 	if !utf8.Valid(b) {
 		return nil, fmt.Errorf("%s is not UTF-8: save it as UTF-8", path)
+	}
+	if bytes.ContainsFunc(b, unicode.IsControl) {
+		return nil, fmt.Errorf("%s has more than one line, or control characters: write only the secret into it", path)
 	}
 	return b, nil
 }

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -38,6 +39,18 @@ var chosen = []string{"dev", "gossip_unencrypted", "http_insecure"}
 // addressUnreachable is the code of cluster's warning that no member can dial this agent,
 // and of the corresponding finding on other hosts.
 const addressUnreachable = "address_unreachable"
+
+// misfitCode is the code of cluster's warning that this agent has another key or label than
+// the other members. What they answer says nothing about them then.
+const misfitCode = "misfit"
+
+// misfit returns the warning of that code, nil if there is none.
+func misfit(warnings []api.Warning) *api.Warning {
+	if i := slices.IndexFunc(warnings, func(w api.Warning) bool { return w.Code == misfitCode }); i >= 0 {
+		return &warnings[i]
+	}
+	return nil
+}
 
 // redisThere is the code of the finding that another member cannot reach the Redis.
 const redisThere = "redis_there"
@@ -122,9 +135,10 @@ func (a served) Diagnose(ctx context.Context, name string) (api.Diagnosis, error
 
 // checkStatus adds findings about seeds and services from the agent's own status.
 func (d *diagnosis) checkStatus(s api.Status, members []api.Member) {
+	w := misfit(s.Warnings)
 	for _, seed := range s.Cluster.Seeds {
 		known := slices.ContainsFunc(members, func(m api.Member) bool { return m.Addr == seed.Addr }) // then checkMembers has a finding
-		if seed.LastError != "" && !known {
+		if seed.LastError != "" && !known && (w == nil || !strings.HasSuffix(seed.LastError, w.Text+": "+w.Fix)) {
 			d.find(s.Node.Name, "seed", "it cannot join through the seed "+seed.Addr+": "+strings.TrimPrefix(seed.LastError, "join "+seed.Addr+": "), "fix that, or remove the seed from join")
 		}
 	}
@@ -177,13 +191,19 @@ func (a *Agent) findAway(ctx context.Context, d *diagnosis, away map[string]api.
 		addrs = append(addrs, addr)
 	}
 	slices.Sort(addrs)
-	for _, e := range (served{a}).Join(ctx, addrs).Errors {
+	failed := (served{a}).Join(ctx, addrs).Errors
+	own := a.warnings(a.cluster.View(), a.cluster.Stats()) // the dials may have added one
+	for _, e := range failed {
+		if w := misfit(own); w != nil && strings.HasSuffix(e.Error, w.Text+": "+w.Fix) {
+			d.find(a.cfg.Name, w.Code, w.Text, w.Fix)
+			continue
+		}
 		m := away[e.Addr]
 		what := "it " + describe.State(m.State, m.Cause, m.Addr)
 		if m.State == api.StateUnseen {
 			what = "it is remembered, and has not been seen since this agent started"
 		}
-		d.find(m.Name, string(m.State), what+": "+e.Error, "start its agent, or run `peer forget "+m.Name+"` if it will not come back")
+		d.find(m.Name, string(m.State), what+": "+e.Error, "start its agent, or run `peer forget "+m.Name+"` if it will not come back; if it runs, allow TCP and UDP to its gossip port")
 	}
 }
 
@@ -233,6 +253,9 @@ func (a *Agent) checkWays(d *diagnosis, s api.Status, r cluster.Reach, own time.
 	}
 	here := a.cluster.Self().Addr
 	switch {
+	case unreachable && misfit(s.Warnings) != nil:
+		d.note(m.Name, "not tested: it refuses %s, which has another key or label", a.cfg.Name)
+		return out
 	case unreachable:
 		d.find(m.Name, addressUnreachable, fmt.Sprintf("nobody can connect to it at %s, the address that it advertises", m.Addr),
 			fmt.Sprintf("allow TCP and UDP to port %d there, or set `advertise` there to an address that others can reach", port))
@@ -249,7 +272,8 @@ func (a *Agent) checkWays(d *diagnosis, s api.Status, r cluster.Reach, own time.
 		d.note(m.Name, "not tested: its replies go to %s, where nobody can reach this agent", here)
 		return out
 	case !r.Answered:
-		d.find(m.Name, "silent", "it accepts connections but does not answer", "check its agent: the process is stopped, or hangs")
+		d.find(m.Name, "silent", "it accepts connections, but no answer arrives here",
+			fmt.Sprintf("if other members answer, check its agent: the process is stopped, or hangs; if none does, allow TCP and UDP to port %d here, or set `advertise` here to an address that others can reach", here.Port()))
 		return out
 	}
 	if !r.Answered {
@@ -274,7 +298,11 @@ func (a *Agent) checkWays(d *diagnosis, s api.Status, r cluster.Reach, own time.
 	}
 	checkClock(d, m.Name, r.Ahead+own, r.RTT/2)
 	if r.Key != s.Cluster.KeyFingerprint {
-		d.find(m.Name, "key", fmt.Sprintf("it encrypts with the key %s, and %s with %s", keyName(r.Key), a.cfg.Name, keyName(s.Cluster.KeyFingerprint)), "run `peer keyring rotate`: it gives all members the same key")
+		fix := "run `peer keyring rotate`: it gives all members the same key"
+		if !s.Cluster.Encrypted { // keys are not sent in plain text
+			fix = "run `peer keyring install FILE` on both hosts, with the same key file"
+		}
+		d.find(m.Name, "key", fmt.Sprintf("its key is %s, and that of %s is %s", keyName(r.Key), a.cfg.Name, keyName(s.Cluster.KeyFingerprint)), fix)
 	}
 	if theirs, ok := reportOf(r); ok {
 		out.Status = &theirs.Status
@@ -305,7 +333,7 @@ func (a *Agent) compareRedis(d *diagnosis, ways []cluster.Reach, first, last uin
 		if theirs.RedisMark == 0 || first <= theirs.RedisMark && theirs.RedisMark <= last {
 			continue
 		}
-		d.find(r.Member.Name, "redis_differs", fmt.Sprintf("it does not see the locks of %s, so both can hold the same one: its Redis is %s, and that of %s is %s", a.cfg.Name, theirs.Locks.Backend.Addr, a.cfg.Name, a.locks.Stats().Addr),
+		d.find(r.Member.Name, "redis_differs", fmt.Sprintf("it does not see the locks of %s, so both can hold the same one: its locks are at %s, and those of %s at %s", a.cfg.Name, cmp.Or(theirs.Locks.Backend.Keyspace, theirs.Locks.Backend.Addr), a.cfg.Name, a.cfg.locks().Keyspace()),
 			"set redis.url on all hosts to the same Redis and database, not to 127.0.0.1, and redis.prefix to the same text")
 	}
 }
@@ -363,7 +391,11 @@ func (a *Agent) checkHost(ctx context.Context, d *diagnosis) {
 	case !httpapi.CallerOf(ctx).Operates():
 		d.note("settings", "not checked: only operators may do this")
 	default:
-		_, err := a.cfg.Reload()
-		d.checkSettings(err, "the agent still runs, but would not start again")
+		next, err := a.reread()
+		d.checkSettings(err, "correct it, and run `peer reload`; the agent still runs, but would not come back after a restart")
+		if was, is := a.cfg.locks().Keyspace(), next.locks().Keyspace(); err == nil && was != is {
+			d.find("settings", "redis_changed", fmt.Sprintf("since the agent started, its locks have moved in the settings from %s to %s: this host still uses the old ones", cmp.Or(was, "none"), cmp.Or(is, "none")),
+				"restart the agent; `peer help locking` tells how to move to another Redis")
+		}
 	}
 }

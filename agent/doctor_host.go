@@ -43,7 +43,7 @@ func Diagnose(ctx context.Context, src Sources) api.Diagnosis {
 		who = "user " + u.Username
 	}
 	d.note("agent", "settings, ports, files and Redis are checked as %s", who)
-	d.checkSettings(err, "an agent would not start")
+	d.checkSettings(err, "correct it, and run `peer config validate`; an agent would not start")
 	d.checkPorts(ctx, e.Config)
 	if _, err := os.Stat(e.Config.DataDir); e.Config.DataDir != "" && errors.Is(err, fs.ErrNotExist) {
 		d.note("data_dir", "%s does not exist yet: the agent creates it", e.Config.DataDir)
@@ -54,16 +54,15 @@ func Diagnose(ctx context.Context, src Sources) api.Diagnosis {
 	return d.Diagnosis
 }
 
-// checkSettings adds findings for err, the mistakes in the settings. so says what follows
-// from them.
-func (d *diagnosis) checkSettings(err error, so string) {
+// checkSettings adds findings for err, the mistakes in the settings.
+func (d *diagnosis) checkSettings(err error, fix string) {
 	switch {
 	case errors.Is(err, errReadOnce):
 	case err == nil:
 		d.note("settings", "no mistakes")
 	default:
 		for line := range strings.Lines(err.Error()) {
-			d.find("settings", "settings", strings.TrimSpace(line), "correct it, and run `peer config validate`; "+so)
+			d.find("settings", "settings", strings.TrimSpace(line), fix)
 		}
 	}
 }

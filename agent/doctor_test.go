@@ -1,8 +1,12 @@
 package agent_test
 
 import (
+	"encoding/base64"
 	"errors"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/peerhq/peer/agent"
@@ -27,5 +31,92 @@ func TestDoctorTellsOperatorsOfSettings(t *testing.T) {
 		if silent := slices.ContainsFunc(d.Notes, func(n api.Note) bool { return n.About == "settings" }); silent == (want == 1) {
 			t.Errorf("%s: notes %+v", addr, d.Notes)
 		}
+	}
+}
+
+// Settings that name another Redis than the running agent uses are a problem, also if there
+// is no mistake in them.
+func TestDoctorComparesLocks(t *testing.T) {
+	for url, want := range map[string]string{
+		"redis://:new@127.0.0.1:1":   "",
+		"redis://:old@127.0.0.1:1/2": "127.0.0.1:1/0/peer: to 127.0.0.1:1/2/peer:",
+		"":                           "127.0.0.1:1/0/peer: to none",
+	} {
+		a := start(t, func(c *agent.Config) {
+			c.Redis.URL = "redis://:old@127.0.0.1:1"
+			next := *c
+			next.Redis.URL = url
+			c.Reload = func() (agent.Config, error) { return next, nil }
+		})
+		c, err := api.NewClient("unix://" + a.Socket())
+		if err != nil {
+			t.Fatal(err)
+		}
+		d, err := c.Doctor(t.Context(), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := ""
+		for _, f := range d.Findings {
+			if f.Code == "redis_changed" {
+				got = f.Text
+			}
+		}
+		if (got == "") != (want == "") || !strings.Contains(got, want) {
+			t.Errorf("%q: got %q, want %q", url, got, want)
+		}
+	}
+}
+
+// A host that comes back without the key has one problem, not one with each member.
+func TestDoctorOfAMisfit(t *testing.T) {
+	dir := t.TempDir()
+	key := filepath.Join(dir, "gossip.key")
+	if err := os.WriteFile(key, []byte(base64.StdEncoding.EncodeToString(make([]byte, 32))), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	named := func(name string, join ...string) func(*agent.Config) {
+		return func(c *agent.Config) { c.Name, c.EncryptFile, c.Join = name, key, join }
+	}
+	b := start(t, named("b"))
+	seed := b.Status(t.Context()).Node.Addr
+	start(t, named("c", seed))
+	a := start(t, func(c *agent.Config) {
+		named("a", seed)(c)
+		c.DataDir = filepath.Join(dir, "a")
+	})
+	eventually(t, "a knows both", func() bool { return len(a.Members().Members) == 3 })
+	if err := a.Stop(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	a = start(t, func(c *agent.Config) { c.DataDir = filepath.Join(dir, "a") })
+	d, err := operator(a).Doctor(t.Context(), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, f := range d.Findings {
+		got = append(got, strings.Join(f.About, " ")+" "+f.Code+" "+f.Text)
+	}
+	if want := []string{"a misfit the cluster there is encrypted and this peer has no key"}; !slices.Equal(got, want) {
+		t.Errorf("findings:\n%s\nwant:\n%s", strings.Join(got, "\n"), want[0])
+	}
+	if text := a.Status(t.Context()).Verdict.Text; !strings.Contains(text, "2 remembered peers accepts this one: the cluster there is encrypted") {
+		t.Errorf("verdict %q", text)
+	}
+}
+
+// Before gossip is encrypted no key can be sent, so a rotation is no advice.
+func TestDoctorOfAMissingKey(t *testing.T) {
+	b := start(t, func(c *agent.Config) { c.Name = "b" })
+	a := start(t, func(c *agent.Config) { c.Join = []string{b.Status(t.Context()).Node.Addr} })
+	eventually(t, "a knows b", func() bool { return len(a.Members().Members) == 2 })
+	key := base64.StdEncoding.EncodeToString(make([]byte, 32))
+	if _, err := operator(a).Raw(t.Context(), "POST", "/v1/keyring", nil, []byte(`{"op":"install","key":"`+key+`"}`)); err != nil {
+		t.Fatal(err)
+	}
+	d, err := operator(a).Doctor(t.Context(), "b")
+	if err != nil || len(d.Findings) != 1 || !strings.Contains(d.Findings[0].Fix, "peer keyring install FILE") {
+		t.Errorf("findings %+v, %v", d.Findings, err)
 	}
 }

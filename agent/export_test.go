@@ -15,6 +15,16 @@ func KeptServices(disk cluster.FS, dir string) []cluster.Service {
 	return h.announced()
 }
 
+// DrainThere drains a host that has its data dir on disk, and runs what stores this later if
+// the disk is full.
+func DrainThere(disk cluster.FS, dir string) (stop func()) {
+	r := newRegistry(Config{DataDir: dir, Seams: Seams{FS: disk}}, nil, hclog.NewNullLogger())
+	_, _ = r.drain("", api.DrainRequest{Draining: true})
+	a := newAnnouncer(r, nil, hclog.NewNullLogger())
+	go a.run()
+	return a.close
+}
+
 // The rules of the status, which need no agent.
 var (
 	Verdict     = verdict

@@ -2,11 +2,13 @@ package agent_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/peerhq/peer/agent"
@@ -141,7 +143,8 @@ func TestDrainAHost(t *testing.T) {
 	eventually(t, "a hands b out again", func() bool { return sees() == "true 1 " })
 }
 
-// A host with a full disk can still be drained, and services there register again.
+// A host with a full disk can still be drained and put back, also if it was drained before
+// the disk was full, and services there register again.
 func TestDrainWithAFullDisk(t *testing.T) {
 	disk := &faulty{files: map[string][]byte{}}
 	a := start(t, func(c *agent.Config) { c.DataDir, c.Seams.FS = "/data", disk })
@@ -153,7 +156,17 @@ func TestDrainWithAFullDisk(t *testing.T) {
 	if got := register(80); got != "<nil>" {
 		t.Fatal(got)
 	}
+	if err := c.Drain(ctx, "", "before"); err != nil {
+		t.Fatal(err)
+	}
 	disk.fail(syscall.ENOSPC)
+	var d api.Drain
+	if raw, err := c.Raw(ctx, "PUT", "/v1/drain", nil, []byte(`{"draining":false}`)); err != nil || json.Unmarshal(raw, &d) != nil || d.Kept {
+		t.Errorf("put back: %s, %v, want that this is not kept", raw, err)
+	}
+	if m, err := c.Member(ctx, "a"); err != nil || !m.Eligible {
+		t.Errorf("put back: %+v, %v", m, err)
+	}
 	if got := register(80) + " " + register(81); got != "<nil> 500 not-kept" {
 		t.Errorf("registered as before, and with another port: %s", got)
 	}
@@ -168,6 +181,31 @@ func TestDrainWithAFullDisk(t *testing.T) {
 			t.Error(err)
 		}
 	}
+	// When there is space again, the last change is stored after all.
+	if err := c.Drain(ctx, "", "full disk"); err != nil {
+		t.Fatal(err)
+	}
+	disk.fail(nil)
+	if err := a.Stop(ctx); err != nil {
+		t.Fatal(err)
+	}
+	a = start(t, func(c *agent.Config) { c.DataDir, c.Seams.FS = "/data", disk })
+	if m, err := client(t, a).Member(ctx, "a"); err != nil || !m.Draining {
+		t.Errorf("after a restart: %+v, %v, want it drained", m, err)
+	}
+}
+
+func TestFullDiskIsTriedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := &faulty{files: map[string][]byte{}, err: syscall.ENOSPC}
+		defer agent.DrainThere(disk, "/data")()
+		time.Sleep(time.Hour)
+		disk.fail(nil)
+		time.Sleep(31 * time.Second)
+		if kept, err := disk.ReadFile("/data/services.json"); err != nil || !strings.Contains(string(kept), `"drained"`) {
+			t.Errorf("stored: %s, %v, want the drain", kept, err)
+		}
+	})
 }
 
 // A host stays drained when its tags no longer fit beside those of a new configuration, and

@@ -15,9 +15,10 @@ import (
 // keptFile is the file in the data dir with the services, tags and drains that were
 // registered or set while the agent runs.
 type keptFile struct {
-	fs      cluster.FS
-	path    string // empty: nothing is stored
-	damaged bool   // it could not be read, and was not moved away yet
+	fs       cluster.FS
+	path     string // empty: nothing is stored
+	node     string // the name of this peer
+	unusable bool   // it could not be read, and was not moved away yet
 }
 
 const (
@@ -29,6 +30,7 @@ const (
 // keptServices is the content of the file.
 type keptServices struct {
 	Schema   string        `json:"schema"`
+	Node     string        `json:"node,omitempty"` // whose it is; earlier versions did not write it
 	Services []keptService `json:"services"`
 	overrides
 }
@@ -54,7 +56,10 @@ func (f *keptFile) read() (keptServices, error) {
 	if err == nil {
 		kept, err = decodeKept(data)
 	}
-	f.damaged = err != nil
+	if err == nil && kept.Node != "" && kept.Node != f.node { // the data dir was copied from another host
+		kept, err = keptServices{}, fmt.Errorf("belongs to the peer %s, and this one is called %s", clip(kept.Node), clip(f.node))
+	}
+	f.unusable = err != nil
 	return kept, err
 }
 
@@ -90,20 +95,20 @@ func decodeKept(data []byte) (keptServices, error) {
 	return kept, nil
 }
 
-// setAside renames a damaged file, and returns its new name.
+// setAside renames an unusable file, and returns its new name.
 func (f *keptFile) setAside() (string, error) {
-	aside := f.path + ".damaged"
+	aside := f.path + ".unused"
 	err := f.fs.Rename(f.path, aside)
-	f.damaged = err != nil
+	f.unusable = err != nil
 	return aside, err
 }
 
-// write writes the file, unless it has the same content already: a full disk matters only to
-// what changes. Its error is errNotKept.
+// write writes the file, unless it has the same content already. Its error is errNotKept.
 func (f *keptFile) write(kept keptServices) error {
 	if f.path == "" {
 		return nil
 	}
+	kept.Node = f.node
 	data, err := kept.encode()
 	if err != nil {
 		return err
@@ -111,9 +116,9 @@ func (f *keptFile) write(kept keptServices) error {
 	if old, err := f.fs.ReadFile(f.path); err == nil && bytes.Equal(old, data) {
 		return nil
 	}
-	if f.damaged {
+	if f.unusable {
 		if _, err := f.setAside(); err != nil {
-			return fmt.Errorf("%w: the damaged file %s cannot be renamed", errNotKept, f.path)
+			return fmt.Errorf("%w: the unusable file %s cannot be renamed", errNotKept, f.path)
 		}
 	}
 	err = f.fs.WriteFile(f.path, data)

@@ -125,16 +125,17 @@ func TestKillAbandonsLocks(t *testing.T) {
 	}
 }
 
-// One that stops gives everything back.
+// One that stops leaves the queues and gives back what it holds by a connection, but no
+// lease: its client may still work.
 func TestStopReleasesLocks(t *testing.T) {
 	w := newKillWorld(t)
 	if err := w.agent.Stop(t.Context()); err != nil {
 		t.Error(err)
 	}
 	w.calls.Wait()
-	for _, name := range []string{"lease", "stream"} {
-		if h := w.holder(t, name); h != "" {
-			t.Errorf("%s is held by %q after the stop", name, h)
+	for name, want := range map[string]string{"lease": "a", "stream": ""} {
+		if h := w.holder(t, name); h != want {
+			t.Errorf("%s is held by %q after the stop, want %q", name, h, want)
 		}
 	}
 	if n := w.waiters(t, "theirs"); n != 0 {

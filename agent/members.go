@@ -25,7 +25,7 @@ func (a *Agent) Members() api.Members {
 	for _, m := range v.Members {
 		out.Members = append(out.Members, apiMember(m, now, out.AsOf))
 	}
-	missing := unseen(a.cluster.Stats().Unseen, a.started.UTC())
+	missing := unseen(a.cluster.Stats().Unseen, a.startedAt())
 	for _, u := range missing {
 		absent := time.Duration(u.AbsentMS) * time.Millisecond
 		out.Members = append(out.Members, api.Member{

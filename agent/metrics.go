@@ -21,7 +21,8 @@ func (a *Agent) newMetrics() *prometheus.Registry {
 	return r
 }
 
-// collector computes metrics from the agent's Status.
+// collector computes metrics from the agent's Status. Those that describe the whole cluster
+// have its name as a label, because one Prometheus may scrape several clusters.
 type collector struct{ a *Agent }
 
 func desc(name, help string, labels ...string) *prometheus.Desc {
@@ -30,9 +31,9 @@ func desc(name, help string, labels ...string) *prometheus.Desc {
 
 var (
 	descBuild      = desc("build_info", "The version of the binary; always 1.", "version", "goversion", "mode")
-	descMembers    = desc("members", "Members by state, as this peer sees them.", "state")
+	descMembers    = desc("members", "Members by state, as this peer sees them.", "cluster", "state")
 	descEligible   = desc("eligible", "Peers that the selector hands out.")
-	descDraining   = desc("members_draining", "Live members that an operator keeps new work away from.")
+	descDraining   = desc("members_draining", "Live members that an operator keeps new work away from.", "cluster")
 	descHealth     = desc("gossip_health_score", "memberlist's local health: 0 is best.")
 	descEncrypted  = desc("gossip_encrypted", "1 when gossip is encrypted.")
 	descAge        = desc("heartbeat_age_seconds", "Age of the oldest heartbeat among the alive members.")
@@ -42,9 +43,9 @@ var (
 	descFlaps      = desc("flaps_total", "How often a member came back into rotation, as this peer sees it.")
 	descStalls     = desc("stalls_total", "How often this process was held up for a second or more.")
 	descStalled    = desc("stall_seconds_total", "For how long this process was held up, in stalls of a second or more.")
-	descUnseen     = desc("members_unseen", "Members of an earlier run that were not seen since this start.")
-	descServices   = desc("services", "Services that run somewhere.")
-	descDown       = desc("services_down", "Services without an instance in rotation, those that operators drained apart.")
+	descUnseen     = desc("members_unseen", "Members of an earlier run that were not seen since this start.", "cluster")
+	descServices   = desc("services", "Services that run somewhere.", "cluster")
+	descDown       = desc("services_down", "Services without an instance in rotation, those that operators drained apart.", "cluster")
 	descTable      = desc("table_entries", "Instances in the table of members, the departed included.")
 	descDNS        = desc("dns_queries_total", "DNS queries: with an answer, without a record, and refused or failed.", "result")
 	descPicks      = desc("selector_picks_total", "Turns taken over HTTP.", "result")
@@ -74,12 +75,12 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	s := c.a.Status(context.Background())
 	gauge(descBuild, 1, s.Node.Version, runtime.Version(), string(s.Node.Mode))
-	gauge(descMembers, float64(s.Cluster.Alive), string(cluster.Alive))
-	gauge(descMembers, float64(s.Cluster.Suspect), string(cluster.Suspect))
-	gauge(descMembers, float64(s.Cluster.Failed), string(cluster.Failed))
-	gauge(descMembers, float64(s.Cluster.Left), string(cluster.Left))
+	gauge(descMembers, float64(s.Cluster.Alive), s.Cluster.Label, string(cluster.Alive))
+	gauge(descMembers, float64(s.Cluster.Suspect), s.Cluster.Label, string(cluster.Suspect))
+	gauge(descMembers, float64(s.Cluster.Failed), s.Cluster.Label, string(cluster.Failed))
+	gauge(descMembers, float64(s.Cluster.Left), s.Cluster.Label, string(cluster.Left))
 	gauge(descEligible, float64(s.Selector.Eligible))
-	gauge(descDraining, float64(s.Cluster.Draining))
+	gauge(descDraining, float64(s.Cluster.Draining), s.Cluster.Label)
 	gauge(descHealth, float64(s.Cluster.HealthScore))
 	gauge(descEncrypted, oneIf(s.Cluster.Encrypted))
 	gauge(descAge, float64(s.Cluster.HeartbeatMaxAgeMS)/1000)
@@ -89,9 +90,9 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	count(descFlaps, float64(s.Cluster.Flaps))
 	count(descStalls, float64(s.Cluster.Stalls))
 	count(descStalled, float64(s.Cluster.StalledMS)/1000)
-	gauge(descUnseen, float64(len(s.Cluster.Unseen)))
-	gauge(descServices, float64(s.Services.Known))
-	gauge(descDown, float64(len(s.Services.Down)))
+	gauge(descUnseen, float64(len(s.Cluster.Unseen)), s.Cluster.Label)
+	gauge(descServices, float64(s.Services.Known), s.Cluster.Label)
+	gauge(descDown, float64(len(s.Services.Down)), s.Cluster.Label)
 	gauge(descTable, float64(s.Cluster.TableEntries))
 	count(descPicks, float64(c.a.catalog.Served().OK.Load()), "ok")
 	count(descPicks, float64(c.a.catalog.Served().None.Load()), "none")

@@ -147,10 +147,10 @@ func (a served) Drain(ctx context.Context, name string, q api.DrainRequest) (api
 // name. A drain outlives the registration: a service that registers itself again when it
 // starts stays drained.
 //
-// A drain takes effect even if it cannot be saved, because a full or broken disk may be the
-// reason for it. saved reports whether the change survives a restart.
+// The change takes effect even if it cannot be saved, because a full or broken disk may be
+// the reason for the drain. saved reports whether the change survives a restart.
 func (r *registry) drain(name string, q api.DrainRequest) (saved bool, err error) {
-	err = r.change(q.Draining, func(h *host) error {
+	err = r.change(true, func(h *host) error {
 		if name == "" {
 			h.over.Drained = nil
 			if q.Draining {
@@ -180,11 +180,11 @@ func (r *registry) drain(name string, q api.DrainRequest) (saved bool, err error
 		}
 		return nil
 	})
-	if q.Draining && errors.Is(err, errNotKept) {
-		r.logger.Warn("a drain is lost when the agent restarts", "err", oneLine(err))
+	if errors.Is(err, errNotKept) {
+		r.logger.Warn("this change of a drain is not stored yet: it is lost if the agent restarts now", "draining", q.Draining, "err", oneLine(err))
 		return false, nil
 	}
-	return r.stores(), err
+	return r.stores() || !q.Draining, err
 }
 
 func overrideProblem(err error) error {

@@ -15,6 +15,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/feed"
 	"github.com/peerhq/peer/agent/internal/httpapi"
 	"github.com/peerhq/peer/agent/internal/leases"
+	"github.com/peerhq/peer/agent/internal/shares"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -187,7 +188,8 @@ func (a *Agent) startLocks() (err error) {
 		return err
 	}
 	a.leases = leases.New(leases.Config{
-		Locks: a.locks, Waiters: a.cfg.HTTP.LockWaiters, Observe: a.locking.observe, Logger: a.logger, Rand: a.cfg.Seams.Rand,
+		Locks: a.locks, User: func(ctx context.Context) shares.User { return httpapi.CallerOf(ctx).User() },
+		Waiters: a.cfg.HTTP.LockWaiters, Observe: a.locking.observe, Logger: a.logger, Rand: a.cfg.Seams.Rand,
 	})
 	return nil
 }

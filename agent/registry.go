@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -27,8 +28,9 @@ type registry struct {
 
 	host atomic.Pointer[host] // its content never changes
 
-	mu   sync.Mutex // held during a change
-	file keptFile
+	mu     sync.Mutex // held during a change
+	file   keptFile
+	unkept bool // the last change could not be stored
 }
 
 // claimWait is how long an agent waits for another one to end that has its data dir.
@@ -59,7 +61,7 @@ func (a *Agent) openRegistry(fixed []service) {
 // newRegistry returns a registry with the services in fixed, which are those of the
 // configuration, and what is stored in c's data dir.
 func newRegistry(c Config, fixed []service, logger hclog.Logger) *registry {
-	r := &registry{logger: logger, file: keptFile{fs: c.Seams.FS}}
+	r := &registry{logger: logger, file: keptFile{fs: c.Seams.FS, node: c.Name}}
 	if r.file.fs == nil {
 		r.file.fs = cluster.Disk()
 	}
@@ -79,7 +81,7 @@ func newRegistry(c Config, fixed []service, logger hclog.Logger) *registry {
 }
 
 // restore adds what is stored to h, and returns what is lost. A file that it cannot
-// read is moved away, and a registration that is invalid is dropped; the agent starts
+// use is moved away, and a registration that is invalid is dropped; the agent starts
 // anyway, with a warning.
 func (r *registry) restore(h *host) (warnings []string) {
 	path := r.file.path
@@ -87,7 +89,7 @@ func (r *registry) restore(h *host) (warnings []string) {
 	if err != nil {
 		warnings = []string{fmt.Sprintf("%s: %s: services, tags and drains that were set while the agent ran are lost", path, oneLine(err))}
 		if aside, err := r.file.setAside(); err != nil {
-			r.logger.Warn("set damaged registrations aside", "err", err)
+			r.logger.Warn("set unusable registrations aside", "err", err)
 		} else {
 			warnings = append(warnings, "it is kept as "+aside)
 		}
@@ -159,16 +161,33 @@ func (r *registry) change(lossy bool, f func(h *host) error) error {
 	if err == nil {
 		err = r.file.write(next.kept())
 	}
+	unkept := errors.Is(err, errNotKept)
+	if !lossy && errors.Is(err, errNotKept) && reflect.DeepEqual(next.kept(), old.kept()) {
+		err = nil // an earlier change is not stored yet
+	}
 	if err != nil && !(lossy && errors.Is(err, errNotKept)) {
 		return err
 	}
 	r.host.Store(next)
+	r.unkept = unkept
 	for key := range old.services {
 		if _, still := next.services[key]; !still {
 			_ = r.checks.Set(key) // cannot fail without specs
 		}
 	}
 	return errors.Join(err, r.check(next))
+}
+
+// keep stores the last change if that was not possible before. It reports whether all is
+// stored.
+func (r *registry) keep() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.unkept && r.file.write(r.host.Load().kept()) == nil {
+		r.unkept = false
+		r.logger.Info("all changes are stored again")
+	}
+	return !r.unkept
 }
 
 // watch starts the checks. It is called once, before services can be registered or

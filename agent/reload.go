@@ -14,6 +14,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/config"
 	"github.com/peerhq/peer/agent/internal/httpapi"
+	"github.com/peerhq/peer/cluster"
 )
 
 // reloading has the settings in force. Settings that a reload may change must be read
@@ -37,7 +38,7 @@ func (a *Agent) Reload(ctx context.Context) (api.Reload, error) {
 	if a.cfg.Reload == nil {
 		return api.Reload{}, api.NewProblem(http.StatusConflict, api.KindNotReloadable, "the settings of this agent come from a program such as `peer dev`", "change them in that program, or run `peer agent`, which reads peer.yaml")
 	}
-	next, err := a.cfg.Reload()
+	next, err := a.reread()
 	var out config.Changes
 	if err == nil {
 		out, err = a.take(ctx, next)
@@ -60,6 +61,27 @@ func (a *Agent) Reload(ctx context.Context) (api.Reload, error) {
 		a.logger.Warn("some settings need a restart", "settings", strings.Join(out.NeedsRestart, " "))
 	}
 	return api.Reload{Applied: out.Applied, Unchanged: out.Unchanged, NeedsRestart: out.NeedsRestart}, nil
+}
+
+// reread reads the settings with which this agent would start again. Another gossip key
+// than that of the other members is a mistake in them.
+func (a *Agent) reread() (Config, error) {
+	next, err := a.cfg.Reload()
+	if err != nil || len(a.cluster.View().Members) < 2 {
+		return next, err
+	}
+	theirs, ours := a.cluster.Stats().KeyFingerprint, ""
+	if next.EncryptFile != "" {
+		keys, err := cluster.ReadKeyFile(next.EncryptFile)
+		if err != nil {
+			return next, next.origins.Locate(config.Wrong("encrypt_file", err))
+		}
+		ours = cluster.Fingerprint(keys[0])
+	}
+	if ours != theirs {
+		err = fmt.Errorf("after a restart this agent would have the gossip key %s, and the others have %s: see `peer help keys`", keyName(ours), keyName(theirs))
+	}
+	return next, next.origins.Locate(config.Wrong("encrypt_file", err))
 }
 
 // take applies the changes in next. It does everything that may fail first.

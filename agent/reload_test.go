@@ -31,6 +31,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/config"
+	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/testcluster"
 )
 
@@ -275,6 +276,7 @@ func TestReloadTakesAllOrNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	file := filepath.Join(dir, "conf.d", "2.yaml")
+	put(t, filepath.Join(dir, "two.lines"), "old\nnew\n")
 	refused := func() bool {
 		return slices.ContainsFunc(a.Status(t.Context()).Warnings, func(w api.Warning) bool { return w.Code == "reload_refused" })
 	}
@@ -285,6 +287,7 @@ func TestReloadTakesAllOrNothing(t *testing.T) {
 		"tags: {x: '2'}\ndns: {addr: '" + a.HTTPAddr() + "'}\n":                "2.yaml:2:13: dns.addr: " + a.HTTPAddr() + " is in use",
 		"services: [{name: db, id: one, port: 1}]\n":                           "`peer services deregister one`",
 		"log: {level: debug}\nhttp: {token_file: /nowhere}\n":                  "2.yaml:2:20: http.token_file: stat /nowhere: no such file",
+		"tags: {x: '2'}\nhttp: {token_file: " + dir + "/two.lines}\n":          "two.lines has more than one line",
 	} {
 		put(t, file, text)
 		_, err := a.Reload(t.Context())
@@ -310,6 +313,43 @@ func TestReloadTakesAllOrNothing(t *testing.T) {
 	if again, _ := a.Reload(t.Context()); fmt.Sprint(again.NeedsRestart) != "[name redis.url]" {
 		t.Errorf("what needs a restart still does: %v", again.NeedsRestart)
 	}
+}
+
+// A key file that does not fit the cluster, here because somebody has put back the one from
+// before a rotation, is a mistake for a reload and for the doctor.
+func TestReloadWithAnotherKey(t *testing.T) {
+	dir := t.TempDir()
+	file := filepath.Join(dir, "gossip.key")
+	key, err := cluster.NewKey(rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	put(t, file, key+"\n")
+	a, _ := startFile(t, dir, "encrypt_file: "+file+"\n")
+	start(t, func(c *agent.Config) { c.Name, c.Join, c.EncryptFile = "b", []string{a.GossipAddr()}, file })
+	eventually(t, "a sees b", func() bool { return len(a.Members().Members) == 2 })
+	check := func(want string) {
+		t.Helper()
+		_, err := a.Reload(t.Context())
+		d, derr := operator(a).Doctor(t.Context(), "a")
+		if derr != nil {
+			t.Fatal(derr)
+		}
+		for _, got := range []string{fmt.Sprint(err), fmt.Sprint(d.Findings)} {
+			if strings.Contains(got, "after a restart this agent would have the gossip key") != (want != "") || !strings.Contains(got, want) {
+				t.Errorf("got %s, want %q", got, want)
+			}
+		}
+	}
+	check("")
+	if _, err := operator(a).Raw(t.Context(), "POST", "/v1/keyring", nil, []byte(`{"op":"rotate"}`)); err != nil {
+		t.Fatal(err)
+	}
+	check("")
+	put(t, file, key+"\n")
+	check("peer.yaml:4:15: encrypt_file: ")
+	put(t, filepath.Join(dir, "peer.yaml"), "name: a\nbind: 127.0.0.1:0\nhttp: {addr: 127.0.0.1:0}\n")
+	check("the gossip key none, and the others have ")
 }
 
 // An editor that finds the disk full may leave an empty file.

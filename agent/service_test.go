@@ -209,12 +209,12 @@ func TestNothingIsRegisteredByHalf(t *testing.T) {
 	}
 }
 
-// A damaged file is set aside, and the agent runs and says so.
-func TestDamagedRegistrations(t *testing.T) {
+// A file that is damaged or of another host is set aside, and the agent runs and says so.
+func TestUnusableRegistrations(t *testing.T) {
 	for _, text := range []string{"", "{", "[]", `{"schema":"peer.kept-services/v9"}`, "\x00\x01", `{"schema":"peer.kept-services/v1","services":[{"name":"web","port":"x"}]}`} {
 		disk := &faulty{files: map[string][]byte{"services.json": []byte(text)}}
 		a := start(t, func(c *agent.Config) { c.DataDir, c.Seams.FS = "/data", disk })
-		if disk.file("services.json.damaged") != text {
+		if disk.file("services.json.unused") != text {
 			t.Errorf("%q is not set aside", text)
 		}
 		warnings := fmt.Sprint(a.Status(t.Context()).Warnings)
@@ -234,8 +234,24 @@ func TestDamagedRegistrations(t *testing.T) {
 			t.Errorf("after a restart: %+v, %v", g, err)
 		}
 	}
+	// The file came here in a copy of another host's disk.
+	disk := &faulty{files: map[string][]byte{}}
+	original := start(t, func(c *agent.Config) { c.Name, c.DataDir, c.Seams.FS = "original", "/data", disk })
+	if err := client(t, original).Register(t.Context(), "web", api.Registration{Port: 80}); err != nil {
+		t.Error(err)
+	}
+	if err := client(t, original).Drain(t.Context(), "", "backup"); err != nil {
+		t.Error(err)
+	}
+	clone := start(t, func(c *agent.Config) { c.Name, c.DataDir, c.Seams.FS = "clone", "/data", disk })
+	if m := clone.Members().Members[0]; len(m.Services) != 0 || m.Draining {
+		t.Errorf("the clone announces %+v", m)
+	}
+	if w := fmt.Sprint(clone.Status(t.Context()).Warnings); !strings.Contains(w, "belongs to the peer original, and this one is called clone") {
+		t.Errorf("the warnings are %s", w)
+	}
 	// One entry that makes no sense does not take the others along.
-	disk := &faulty{files: map[string][]byte{"services.json": []byte(`{"schema":"peer.kept-services/v1","services":[{"name":" web","port":1},{"name":"db","port":2}]}`)}}
+	disk = &faulty{files: map[string][]byte{"services.json": []byte(`{"schema":"peer.kept-services/v1","services":[{"name":" web","port":1},{"name":"db","port":2}]}`)}}
 	a := start(t, func(c *agent.Config) { c.DataDir, c.Seams.FS = "/data", disk })
 	if doc, err := client(t, a).Services(t.Context(), api.ServicesQuery{}); err != nil || len(doc.Services) != 1 || doc.Services[0].Name != "db" {
 		t.Errorf("%+v", doc.Services)

@@ -327,6 +327,24 @@ func TestLoad(t *testing.T) {
 	}
 }
 
+// A password in PEER_REDIS_URL is used, with its user, and not that of the file.
+func TestPasswordCloserToTheCall(t *testing.T) {
+	file := write(t, map[string]string{"peer.yaml": "redis: {url: redis://h, username: of-file, password_file: /f}\n"})
+	for _, c := range []struct{ environ, username, passwordFile string }{
+		{"PEER_REDIS_URL=redis://u:secret@h", "", ""},
+		{"PEER_REDIS_URL=redis://:secret@h", "", ""},
+		{"PEER_REDIS_URL=redis+sentinel://u:secret@h,i/m?sentinel_password=s", "", ""},
+		{"PEER_REDIS_URL=redis://i", "of-file", "/f"},
+		{"PEER_REDIS_URL=redis+sentinel://h,i/m?sentinel_password=s", "of-file", "/f"},
+		{"PEER_REDIS_URL=redis://u:secret@h PEER_REDIS_PASSWORD_FILE=/e", "", "/e"},
+	} {
+		cfg, err := agent.ReadConfig(agent.Sources{File: file, Environ: strings.Fields(c.environ)})
+		if err != nil || cfg.Redis.Username != c.username || cfg.Redis.PasswordFile != c.passwordFile {
+			t.Errorf("%s: got user %q, password file %q, error %v, want %q, %q", c.environ, cfg.Redis.Username, cfg.Redis.PasswordFile, err, c.username, c.passwordFile)
+		}
+	}
+}
+
 // A file that others may read has no password in it; the group may read what root
 // gave it.
 func TestPasswordInAnOpenFile(t *testing.T) {

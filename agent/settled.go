@@ -3,6 +3,7 @@ package agent
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
@@ -42,6 +43,7 @@ func checkJoined(v *cluster.View, cs cluster.Stats) api.Check {
 		}
 	}
 	missing := unseen(cs.Unseen, time.Time{})
+	misfit := slices.IndexFunc(cs.Warnings, func(w cluster.Warning) bool { return w.Code == misfitCode })
 	switch n := len(cs.Seeds); {
 	case cs.Joined:
 		c.Status, c.Text = api.CheckPass, fmt.Sprintf("%d peers known", len(v.Members))
@@ -49,6 +51,9 @@ func checkJoined(v *cluster.View, cs cluster.Stats) api.Check {
 		c.Text = "a seed has answered; what it knows of the others is on its way"
 	case n == 0 && len(missing) == 0:
 		c.Status, c.Text = api.CheckPass, "alone, and told of no seeds"
+	case n == 0 && misfit >= 0:
+		w := cs.Warnings[misfit]
+		c.Text = fmt.Sprintf("none of %d remembered peers accepts this one: %s: %s", len(missing), w.Text, w.Fix)
 	case n == 0:
 		c.Text = fmt.Sprintf("none of %d remembered peers has answered since this start: start one of them, or drop those that will not come back with `peer forget NAME`", len(missing))
 	case len(failures) == 0:

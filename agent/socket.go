@@ -9,8 +9,11 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/config"
@@ -86,3 +89,78 @@ func (a *Agent) listenAt(path string) (net.Listener, error) {
 	}
 	return l, nil
 }
+
+// socketEvery is how often the agent looks whether its unix socket still exists.
+const socketEvery = 2 * time.Second
+
+// lastingSocket is a unix socket that is created again after somebody has deleted it, such
+// as a job that cleans /run or /tmp. Otherwise nobody could connect until a restart.
+type lastingSocket struct {
+	path   string
+	listen func(path string) (net.Listener, error)
+	logger hclog.Logger
+
+	mu     sync.Mutex
+	now    *net.UnixListener // replaced by Accept
+	err    error             // of the last attempt to create it again
+	closed bool
+}
+
+// lasting returns l as a lastingSocket. It returns other listeners, which tests use, as
+// they are.
+func (a *Agent) lasting(l net.Listener, path string) net.Listener {
+	if u, ok := l.(*net.UnixListener); ok {
+		return &lastingSocket{path: path, listen: a.listenAt, logger: a.logger, now: u}
+	}
+	return l
+}
+
+// Accept returns the next connection. Between connections it looks after the socket.
+func (s *lastingSocket) Accept() (net.Conn, error) {
+	for {
+		s.mu.Lock()
+		l := s.now
+		s.mu.Unlock()
+		_ = l.SetDeadline(time.Now().Add(socketEvery))
+		c, err := l.Accept()
+		if !errors.Is(err, os.ErrDeadlineExceeded) {
+			return c, err
+		}
+		if _, err := os.Lstat(s.path); errors.Is(err, fs.ErrNotExist) {
+			s.restore()
+		}
+	}
+}
+
+// restore creates the socket again, and its directory. If that fails, the next Accept tries
+// again.
+func (s *lastingSocket) restore() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return
+	}
+	_ = os.MkdirAll(filepath.Dir(s.path), 0o755) // listen reports why it is missing
+	l, err := s.listen(s.path)
+	if err != nil {
+		if s.err == nil {
+			s.logger.Warn("somebody deleted the unix socket, and it cannot be created again", "socket", s.path, "err", err, "fix", "restart this agent")
+		}
+		s.err = err
+		return
+	}
+	s.err = nil
+	s.now.SetUnlinkOnClose(false) // the path is that of the new one
+	s.now.Close()
+	s.now = l.(*net.UnixListener)
+	s.logger.Warn("somebody deleted the unix socket: created it again", "socket", s.path)
+}
+
+func (s *lastingSocket) Close() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed = true
+	return s.now.Close()
+}
+
+func (s *lastingSocket) Addr() net.Addr { return &net.UnixAddr{Name: s.path, Net: "unix"} }

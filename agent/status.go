@@ -18,13 +18,14 @@ func (a *Agent) Status(context.Context) api.Status {
 	v := a.cluster.View()
 	cs := a.cluster.Stats()
 	self := a.cluster.Self()
+	now, started := time.Now(), a.startedAt()
 	s := api.Status{
 		Schema: api.SchemaStatus,
 		AsOf:   a.cfg.Seams.Now().UTC(),
 		Node: api.StatusNode{
 			Name: a.cfg.Name, Instance: self.Instance.String(), Addr: self.Addr.String(), HTTPAddr: a.HTTPAddr(),
 			Version: a.cfg.Version, PID: os.Getpid(), Mode: a.cfg.Mode,
-			StartedAt: a.started.UTC(), State: a.phase.Load().(api.Phase),
+			StartedAt: started, State: a.phase.Load().(api.Phase),
 			Draining: self.Draining, DrainReason: self.DrainReason,
 			Trouble: api.Cause(cs.Trouble), DampedMS: cs.Damped.Milliseconds(), LogLinesDropped: a.logDropped(cs),
 		},
@@ -33,7 +34,7 @@ func (a *Agent) Status(context.Context) api.Status {
 			Failed: v.Count(cluster.Failed), Left: v.Count(cluster.Left), Draining: v.Draining(),
 			HealthScore: cs.HealthScore, Encrypted: cs.Encrypted, KeyFingerprint: cs.KeyFingerprint,
 			HeartbeatLimitMS: cs.HeartbeatLimit.Milliseconds(), HeartbeatMaxAgeMS: cs.HeartbeatMax.Milliseconds(),
-			Seeds: []api.StatusSeed{}, Unseen: unseen(cs.Unseen, a.started.UTC()), TableEntries: cs.TableEntries,
+			Seeds: []api.StatusSeed{}, Unseen: unseen(cs.Unseen, started), TableEntries: cs.TableEntries,
 			Suspicions: cs.Suspicions, Flaps: cs.Flaps, Stalls: cs.Stalls, StalledMS: cs.StalledFor.Milliseconds(),
 		},
 		Services: api.StatusServices{Down: []string{}, Drained: []string{}},
@@ -48,7 +49,7 @@ func (a *Agent) Status(context.Context) api.Status {
 	for _, seed := range cs.Seeds {
 		out := api.StatusSeed{Addr: seed.Addr}
 		if !seed.LastOK.IsZero() {
-			t := seed.LastOK.UTC()
+			t := s.AsOf.Add(-now.Sub(seed.LastOK))
 			out.LastOKAt = &t
 		}
 		if seed.Err != nil {
@@ -57,8 +58,14 @@ func (a *Agent) Status(context.Context) api.Status {
 		s.Cluster.Seeds = append(s.Cluster.Seeds, out)
 	}
 	s.Checks = a.checkReady(v, cs)
-	s.Verdict = verdict(s, v, time.Now())
+	s.Verdict = verdict(s, v, now)
 	return s
+}
+
+// startedAt returns the date of this agent's start, by the wall clock as it is set now: many
+// hosts set it shortly after they boot. Whole seconds are the same in each answer.
+func (a *Agent) startedAt() time.Time {
+	return a.cfg.Seams.Now().Add(-time.Since(a.started)).UTC().Truncate(time.Second)
 }
 
 // rotation sets how many peers are eligible, and which services are not in rotation.
@@ -96,7 +103,7 @@ func (a *Agent) lockStatus() api.StatusLocks {
 	}
 	st := a.redis()
 	out := api.StatusLocks{Held: st.Held, Waiting: st.Waiting, Backend: api.LockBackend{
-		Kind: api.BackendRedis, Addr: st.Addr, Up: st.Up, LatencyMS: millis(st.Latency),
+		Kind: api.BackendRedis, Addr: st.Addr, Keyspace: a.cfg.locks().Keyspace(), Up: st.Up, LatencyMS: millis(st.Latency),
 	}}
 	if a.cfg.Mode == api.ModeDev {
 		out.Backend.Kind = api.BackendEmbedded

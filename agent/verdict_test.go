@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -137,6 +138,26 @@ func TestJoined(t *testing.T) {
 	}
 }
 
+// Many hosts set their clock after their agent has started. Ages stay right.
+func TestClockSetAfterTheStart(t *testing.T) {
+	var ahead atomic.Int64
+	a := start(t, nil)
+	b := start(t, func(c *agent.Config) {
+		c.Name, c.Join = "b", []string{a.GossipAddr()}
+		c.Seams.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+	})
+	eventually(t, "a answers b", func() bool { return b.Status(t.Context()).Cluster.Seeds[0].LastOKAt != nil })
+	for _, step := range []time.Duration{24 * time.Hour, -24 * time.Hour} {
+		ahead.Store(int64(step))
+		s := b.Status(t.Context())
+		for what, at := range map[string]time.Time{"started": s.Node.StartedAt, "seed answered": *s.Cluster.Seeds[0].LastOKAt} {
+			if age := s.AsOf.Sub(at); age < -time.Second || age > time.Hour {
+				t.Errorf("clock set by %v: %s %v ago", step, what, age)
+			}
+		}
+	}
+}
+
 func TestNamesThatDifferInCaseOnly(t *testing.T) {
 	warned := func(ms ...cluster.Member) (out []string) {
 		for _, w := range agent.NameCase(&cluster.View{Members: ms}) {
@@ -198,7 +219,7 @@ func TestRestartTellsWhoIsMissing(t *testing.T) {
 		t.Errorf("b is absent for %d ms, and unseen since %v before %v", m.HeartbeatAgeMS, m.Since, all.AsOf)
 	}
 	for _, want := range []string{
-		"peer_members_unseen 1", "peer_ready 0", "peer_suspicions_total 0", "peer_flaps_total 0", "peer_stalls_total ",
+		`peer_members_unseen{cluster="peer"} 1`, `peer_members{cluster="peer",state="alive"} 1`, `peer_services_down{cluster="peer"} 0`, "peer_ready 0", "peer_suspicions_total 0", "peer_flaps_total 0", "peer_stalls_total ",
 		"peer_stall_seconds_total ", "peer_table_entries ", "peer_log_lines_dropped_total 0",
 	} {
 		if !slices.ContainsFunc(metrics(t, a), func(line string) bool { return len(line) >= len(want) && line[:len(want)] == want }) {

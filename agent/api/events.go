@@ -62,6 +62,7 @@ type UserEvent struct {
 	ID      string `json:"id"` // the same on every member; a member may repeat an event only after a restart
 	Name    string `json:"name"`
 	Payload string `json:"payload"`
+	AgeMS   int64  `json:"age_ms"` // how long before At it was sent, at least; great if this agent was cut off or has just joined
 }
 
 // EventMember is the member that an event is about.

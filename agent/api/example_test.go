@@ -26,11 +26,12 @@ func startAgent() (socket string, stop func()) {
 		panic(err)
 	}
 	redis := miniredis.NewMiniRedis()
+	redis.RequireAuth("example") // refuses clients of another test that used the same port before
 	if err := redis.Start(); err != nil {
 		panic(err)
 	}
 	cfg := agent.DefaultConfig()
-	cfg.Name, cfg.Bind, cfg.Redis.URL = "anna", "127.0.0.1:0", "redis://"+redis.Addr()
+	cfg.Name, cfg.Bind, cfg.Redis.URL = "anna", "127.0.0.1:0", "redis://:example@"+redis.Addr()
 	cfg.HTTP.Addr, cfg.HTTP.Socket = "none", filepath.Join(dir, "peer.sock")
 	a, err := agent.Start(cfg)
 	if err != nil {

@@ -35,7 +35,7 @@ type KeyringMember struct {
 	Name  string   `json:"name"`
 	Addr  string   `json:"addr"`
 	Keys  []string `json:"keys"`            // fingerprints, its primary first
-	Note  string   `json:"note,omitempty"`  // it made the change, but a person must do something
+	Note  string   `json:"note,omitempty"`  // it made the change, but loses it when it restarts
 	Error string   `json:"error,omitempty"` // it did not make the change
 }
 

@@ -23,7 +23,7 @@ type Cause string
 const (
 	CauseOverdue     Cause = "overdue"     // suspect: most members that watch it get no heartbeats
 	CauseUnreachable Cause = "unreachable" // failed: SWIM has declared it dead; suspect: no member can dial its advertised address
-	CauseCrashed     Cause = "crashed"     // failed: its kernel has closed its connections, so its process is gone
+	CauseCrashed     Cause = "crashed"     // failed: its host refuses connections, because its process is gone or a firewall rejects them
 	CauseStalled     Cause = "stalled"     // suspect, as it says itself: its process did not run for some time
 	CauseLossy       Cause = "lossy"       // suspect, as it says itself: it loses packets
 	CauseMute        Cause = "mute"        // suspect, as it says itself: other members do not get its packets

@@ -130,7 +130,8 @@ type StatusLocks struct {
 // LockBackend is the shared Redis.
 type LockBackend struct {
 	Kind      BackendKind `json:"kind"`
-	Addr      string      `json:"addr"` // host:port, never with credentials
+	Addr      string      `json:"addr"`     // host:port, never with credentials
+	Keyspace  string      `json:"keyspace"` // addr/database/prefix: agents with the same one share their locks
 	Up        bool        `json:"up"`
 	LatencyMS *float64    `json:"latency_ms"` // null until measured
 	LastError string      `json:"last_error"`

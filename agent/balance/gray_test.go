@@ -1,12 +1,15 @@
 package balance_test
 
 import (
+	"context"
 	"fmt"
-	"io"
 	"math/rand/v2"
+	"net"
 	"net/http"
+	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,123 +18,142 @@ import (
 	"github.com/peerhq/peer/testcluster"
 )
 
-// failingHosts answers requests in place of the instances: each fails a share of them.
-type failingHosts struct {
-	mu     sync.Mutex
-	rng    *rand.Rand
-	shares map[string]float64 // by address
-	all    float64            // of those that are not named
+// busyWeb is six hosts. Each runs an HTTP server as an instance of web, and calls web.
+type busyWeb struct {
+	*testcluster.World
+	nodes   []*testcluster.Node
+	answers [6]atomic.Value // the http.HandlerFunc of each instance
 }
 
-func (f *failingHosts) RoundTrip(r *http.Request) (*http.Response, error) {
-	f.mu.Lock()
-	share, ok := f.shares[r.URL.Host]
-	if !ok {
-		share = f.all
+// withBusyWeb runs f while each host begins 50 requests a second.
+func withBusyWeb(w *testcluster.World, f func(*busyWeb)) {
+	b := &busyWeb{World: w}
+	b.all(unavailableFor(0))
+	b.nodes = webHosts(w, len(b.answers), func(_ int, s *testcluster.Spec) { s.Config = nil })
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, stop := context.WithCancel(w.Context())
+	defer stop()
+	for i, n := range b.nodes {
+		listen := new(net.ListenConfig).Listen
+		if w.Name == "virtual" {
+			listen = n.Host().ListenContext
+		}
+		l, err := listen(ctx, "tcp", netip.MustParseAddrPort(n.Addr()).Addr().String()+":0")
+		if err != nil {
+			w.Fatal(err)
+		}
+		server := &http.Server{Handler: http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+			b.answers[i].Load().(http.HandlerFunc)(rw, r)
+		})}
+		defer server.Close()
+		running.Go(func() { _ = server.Serve(l) })
+		port := netip.MustParseAddrPort(l.Addr().String()).Port()
+		if err := n.Client().Register(ctx, "web", api.Registration{Port: port}); err != nil {
+			w.Fatal(err)
+		}
 	}
-	fails := f.rng.Float64() < share
-	f.mu.Unlock()
-	time.Sleep(5 * time.Millisecond)
-	resp := &http.Response{StatusCode: 200, Status: "200 OK", Body: io.NopCloser(strings.NewReader("")), Request: r}
-	if fails {
-		resp.StatusCode, resp.Status = 503, "503 Service Unavailable"
-	}
-	return resp, nil
-}
-
-func (f *failingHosts) set(all float64, shares map[string]float64) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.all, f.shares = all, shares
-}
-
-// An instance that fails half of its requests while its agent beats is out for all hosts
-// within five seconds, and comes back; when all fail alike, none is.
-func TestGrayFailure(t *testing.T) {
-	testcluster.Virtual(t, func(w *testcluster.World) {
-		f := &failingHosts{rng: rand.New(rand.NewPCG(1, 2))}
-		nodes := webHosts(w, 6, nil)
-		var running sync.WaitGroup
-		stop := make(chan struct{})
-		defer running.Wait()
-		defer close(stop)
-		for _, n := range nodes {
-			web := beside(w, n, balance.Config{Service: "web"})
-			tr := balance.NewTransport(web)
-			tr.OwnBudget()
-			tr.Base = f
-			running.Go(func() {
-				for {
-					select {
-					case <-stop:
-						return
-					case <-time.After(10 * time.Millisecond):
-					}
-					if resp, err := tr.RoundTrip(request("GET", nil)); err == nil {
+	for _, n := range b.nodes {
+		tr := balance.NewTransport(start(w.TB, balance.Config{Service: "web", Client: n.Client()}, nil))
+		tr.OwnBudget()
+		tr.Base, tr.TryTimeout = &http.Transport{DialContext: n.Dial}, 500*time.Millisecond
+		running.Go(func() {
+			for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
+				running.Go(func() {
+					if resp, err := tr.RoundTrip(request("GET", nil).WithContext(ctx)); err == nil {
 						resp.Body.Close()
 					}
+				})
+			}
+		})
+	}
+	w.Sleep(2 * time.Second)
+	f(b)
+}
+
+func (b *busyWeb) all(h http.HandlerFunc) {
+	for i := range b.answers {
+		b.answers[i].Store(h)
+	}
+}
+
+// out returns an error unless every host has these instances out of rotation, and no others.
+func (b *busyWeb) out(want string) error {
+	for _, n := range b.nodes {
+		g, err := n.Client().Service(b.Context(), "web", api.ServicesQuery{})
+		if err != nil {
+			return err
+		}
+		var got []string
+		for _, x := range g.Instances {
+			if !x.Eligible {
+				why, _, _ := strings.Cut(x.DrainReason, ":")
+				got = append(got, x.Node+" "+why)
+			}
+		}
+		if strings.Join(got, ", ") != want {
+			return fmt.Errorf("out for %s: %q, want %q", n.Name, got, want)
+		}
+	}
+	return nil
+}
+
+// unavailableFor answers a share of the requests with 503.
+func unavailableFor(share float64) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		if rand.Float64() < share {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	}
+}
+
+// An instance that fails its callers while its agent beats is out for all hosts within five
+// seconds, and comes back.
+func TestGrayFailure(t *testing.T) {
+	for name, fault := range map[string]http.HandlerFunc{
+		"errors":             unavailableFor(1),
+		"half errors":        unavailableFor(0.5),
+		"hangs":              func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
+		"slow":               func(http.ResponseWriter, *http.Request) { time.Sleep(rand.N(3 * time.Second)) },
+		"accepts and closes": func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) },
+	} {
+		scenario := func(w *testcluster.World) {
+			withBusyWeb(w, func(b *busyWeb) {
+				b.answers[3].Store(fault)
+				within := 5 * time.Second
+				if w.Name != "virtual" {
+					within = time.Minute // on a busy machine healthy instances time out too
+				}
+				took := w.Eventually(within, "it is out for all", func() error { return b.out("p3 fails its callers") })
+				w.Logf("out for all after %v", took)
+				if w.Name == "virtual" {
+					b.all(unavailableFor(0))
+					w.Sleep(11 * time.Second)
+					w.Eventually(20*time.Second, "it is back", func() error { return b.out("") })
 				}
 			})
 		}
-		// out returns the instance that is out of rotation on every host, and the reason.
-		out := func() (who, why string) {
-			for i, n := range nodes {
-				g, err := n.Client().Service(w.Context(), "web", api.ServicesQuery{})
-				if err != nil {
-					w.Fatal(err)
-				}
-				var here []string
-				for _, x := range g.Instances {
-					if !x.Eligible {
-						here = append(here, x.Node)
-						why = x.DrainReason
+		t.Run(name+"/virtual", func(t *testing.T) { testcluster.Virtual(t, scenario) })
+		t.Run(name+"/loopback", func(t *testing.T) {
+			t.Parallel()
+			testcluster.Loopback(t, scenario)
+		})
+	}
+}
+
+// When all instances fail alike, none is taken out.
+func TestBrownOutIsNoGrayFailure(t *testing.T) {
+	testcluster.Virtual(t, func(w *testcluster.World) {
+		withBusyWeb(w, func(b *busyWeb) {
+			for _, share := range []float64{0, 0.5, 1} {
+				b.all(unavailableFor(share))
+				for range 20 {
+					w.Sleep(time.Second)
+					if err := b.out(""); err != nil {
+						w.Fatalf("all fail %v: %v", share, err)
 					}
 				}
-				all := strings.Join(here, " ")
-				if i > 0 && all != who {
-					return "views differ", ""
-				}
-				who = all
 			}
-			return who, why
-		}
-		quiet := func(when string, d time.Duration) {
-			w.Helper()
-			for range int(d / time.Second) {
-				w.Sleep(time.Second)
-				if who, why := out(); who != "" {
-					w.Errorf("%s: %s is out: %s", when, who, why)
-					return
-				}
-			}
-		}
-		quiet("all are well", 20*time.Second)
-		f.set(0.5, nil)
-		quiet("all fail half", time.Minute)
-		f.set(1, nil)
-		quiet("all fail", time.Minute)
-		f.set(0, nil)
-		w.Sleep(30 * time.Second)
-
-		for _, share := range []float64{1, 0.5} {
-			f.set(0, map[string]float64{strings.Replace(nodes[3].Addr(), ":7946", ":80", 1): share})
-			took := w.Eventually(5*time.Second, "it is out for all", func() error {
-				if who, why := out(); who != "p3" || !strings.Contains(why, "fails its callers") {
-					return fmt.Errorf("out: %q %s", who, why)
-				}
-				return nil
-			})
-			_, why := out()
-			w.Logf("fails %v: out for all after %v: %s", share, took, why)
-			f.set(0, nil)
-			took = w.Eventually(45*time.Second, "it is back", func() error {
-				if who, _ := out(); who != "" {
-					return fmt.Errorf("out: %q", who)
-				}
-				return nil
-			})
-			w.Logf("back after %v", took)
-			w.Sleep(30 * time.Second)
-		}
+		})
 	})
 }

@@ -134,11 +134,15 @@ func (c *Checker) start(name string, spec Spec, before []*check) *check {
 	if spec.TTL != 0 {
 		k.status.Output = "no report yet"
 	}
+	var same []Status // of the same address
 	for _, b := range before {
-		if b.status.Health != Critical && b.spec.address() == spec.address() {
-			k.status = b.status
-			k.status.Kind, k.status.Target = spec.Kind(), spec.Target()
+		if b.spec.address() == spec.address() {
+			same = append(same, b.status)
 		}
+	}
+	if len(same) > 0 && worst(same).Health != Critical {
+		k.status = worst(same)
+		k.status.Kind, k.status.Target = spec.Kind(), spec.Target()
 	}
 	c.wg.Go(func() { c.watch(k) })
 	return k
@@ -151,7 +155,7 @@ func (c *Checker) Status(name string) (Status, bool) {
 	if len(all) == 0 {
 		return Status{}, false
 	}
-	return slices.MaxFunc(all, func(a, b Status) int { return cmp.Compare(rank(a.Health), rank(b.Health)) }), true
+	return worst(all), true
 }
 
 // All returns the status of each check of the service called name, in the order of Set.
@@ -338,6 +342,11 @@ func (k *check) become(health, output string) bool {
 	}
 	k.status.Health, k.status.Since = health, now
 	return true
+}
+
+// worst returns that of all, which are not none, with the worst health.
+func worst(all []Status) Status {
+	return slices.MaxFunc(all, func(a, b Status) int { return cmp.Compare(rank(a.Health), rank(b.Health)) })
 }
 
 func rank(health string) int {

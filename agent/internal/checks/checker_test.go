@@ -355,6 +355,22 @@ func TestChangedCheckKeepsTheHealth(t *testing.T) {
 		time.Sleep(time.Second)
 		set(http, "passing")
 	})
+	// It does not take the health of a better one beside it.
+	run(t, checks.Spec{TCP: "10.0.0.1:80", Interval: time.Second}, says("HTTP/1.1 503 Busy\r\n\r\n"), func(c *checks.Checker, _ *target, _ *[]string) {
+		tcp := checks.Spec{TCP: "10.0.0.1:80", Interval: time.Second}
+		for _, every := range []time.Duration{time.Second, 2 * time.Second} {
+			http := checks.Spec{HTTP: "http://10.0.0.1:80/ready", Interval: every, Fall: 3}
+			if err := c.Set("web", tcp, http); err != nil {
+				t.Fatal(err)
+			}
+			for range 10 {
+				time.Sleep(time.Second)
+				if st := health(t, c); st.Health != "critical" {
+					t.Fatalf("checked every %v: %s", every, st.Health)
+				}
+			}
+		}
+	})
 	run(t, checks.Spec{TTL: 30 * time.Second}, nil, func(c *checks.Checker, _ *target, _ *[]string) {
 		if err := c.Pass("web", checks.Passing, "fine"); err != nil {
 			t.Fatal(err)

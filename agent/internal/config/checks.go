@@ -84,6 +84,16 @@ func advertise(v string) error { return cluster.Config{Name: "x", Advertise: v}.
 func seed(v string) error      { return cluster.ValidateSeed(v) }
 func dnsDomain(v string) error { return dns.ValidateDomain(v) }
 func redisURL(v string) error  { return lockclient.Config{URL: v}.Validate() }
+
+// redisLogin returns the settings that a URL with a password replaces.
+func redisLogin(v string) []string {
+	v, _, _ = strings.Cut(v, "?") // behind it is the password of the Sentinels
+	if _, secret := lockclient.RedactURL(v); secret {
+		return []string{"redis.username", "redis.password_file"}
+	}
+	return nil
+}
+
 func redisPrefix(v string) error {
 	return lockclient.Config{URL: "redis://localhost", Prefix: v}.Validate()
 }

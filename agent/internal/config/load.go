@@ -58,22 +58,23 @@ func Load(src Sources, into any) (*Effective, error) {
 			if v.Kind() == reflect.Slice || v.Kind() == reflect.Map {
 				values = commas(values)
 			}
-			l.set(path, v, values, Origin{Name: s.Variable()})
+			l.set(s, v, values, Origin{Name: s.Variable()})
 		}
 		if values := src.Flags[s.Flag]; s.Flag != "" && values != nil {
 			if v.Kind() == reflect.Slice {
 				values = commas(values)
 			}
-			l.set(path, v, values, Origin{Name: "--" + s.Flag})
+			l.set(s, v, values, Origin{Name: "--" + s.Flag})
 			l.add(l.inArgv(*s, values))
 		}
 	}
 	return l.Effective, errors.Join(l.errs...)
 }
 
-// set sets v, the setting at path, from a flag or a variable. It replaces the value of a
-// file; maps are merged.
-func (l *loader) set(path string, v reflect.Value, values []string, from Origin) {
+// set sets v, the value of s, from a flag or a variable. It replaces the value of a file;
+// maps are merged.
+func (l *loader) set(s *Setting, v reflect.Value, values []string, from Origin) {
+	path := s.Path
 	if err := parseAll(v, values); err != nil {
 		l.add(&Mistake{Path: path, At: from, Err: err})
 		return
@@ -87,6 +88,12 @@ func (l *loader) set(path string, v reflect.Value, values []string, from Origin)
 	}
 	maps.DeleteFunc(l.origins, func(p string, _ Origin) bool { return strings.HasPrefix(p, path+"[") })
 	l.origins[path] = from
+	if s.Replaces != nil {
+		for _, p := range s.Replaces(values[0]) {
+			l.value(p).SetZero()
+			delete(l.origins, p)
+		}
+	}
 }
 
 // inArgv refuses a secret on the command line.

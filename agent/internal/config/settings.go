@@ -24,6 +24,9 @@ type Setting struct {
 	// Check returns what is wrong with one value. It is called for each entry of a list
 	// or map. Nil: every value is right.
 	Check func(value string) error
+	// Replaces returns later settings of the table that the value includes. If it comes from a
+	// variable, those in a file do not count. Nil: none.
+	Replaces func(value string) []string
 	// Redact returns the value without its secrets, and whether it had any. A file with
 	// secrets must be private. Nil: the value is never secret.
 	Redact func(value string) (shown string, secret bool)
@@ -65,7 +68,7 @@ var Settings = []Setting{
 	{Path: "consul.addr", Flag: "consul", Help: "answer Consul's API for reading services at `HOST:PORT`, such as 127.0.0.1:8500", Unset: "none", Example: "127.0.0.1:8500", Check: hostPort},
 	{Path: "consul.insecure", Help: "allow Consul's API beyond loopback, on a network you trust", Default: "false"},
 
-	{Path: "redis.url", Flag: "redis", Help: "keep locks in the Redis at `URL`; no password in it, see PEER_REDIS_URL", Unset: "no locks", Example: "redis://10.0.0.9:6379", Check: redisURL, Redact: lockclient.RedactURL},
+	{Path: "redis.url", Flag: "redis", Help: "keep locks in the Redis at `URL`; no password in it, see PEER_REDIS_URL", Unset: "no locks", Example: "redis://10.0.0.9:6379", Check: redisURL, Replaces: redisLogin, Redact: lockclient.RedactURL},
 	{Path: "redis.username", Help: "`NAME` to log in with", Example: "peer"},
 	{Path: "redis.password_file", Help: "its password, in a `FILE` that only its owner can read", Example: "/etc/peer/redis.password", Check: secretFile, File: true},
 	{Path: "redis.prefix", Help: "`TEXT` that every key begins with", Default: "peer:", Check: redisPrefix},

@@ -93,8 +93,7 @@ func docsOf[T any](items []item[T]) []T {
 	return out
 }
 
-// listOf answers with items. If ?near names this peer, the nearest come first; round
-// trips from other nodes are not known here, so another name changes nothing.
+// listOf answers with items. If ?near names this peer, the nearest come first.
 func listOf[T any](h *handler, q query, items []item[T], index uint64) answer {
 	a := answer{doc: docsOf(items), source: index}
 	if q.near == "_agent" || q.near != "" && q.near == h.me().Name {

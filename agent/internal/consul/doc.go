@@ -13,7 +13,9 @@
 // The JSON is Consul's. So are blocking queries: index and wait, which is 5 minutes by
 // default and 10 at most, plus a random part so that many clients do not return at the
 // same time. So are the filters passing, tag, node-meta, near and filter (an expression
-// over the fields of the answer). A parameter that would change the meaning of the answer
+// over the fields of the answer). Round trips between other nodes are not known here, so
+// near sorts only for this agent's own node; as in Consul, an unknown one changes nothing.
+// A parameter that would change the meaning of the answer
 // and is not supported here is refused.
 //
 // X-Consul-Index is never 0 and never falls, not even after a restart. It rises only when

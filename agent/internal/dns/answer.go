@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"hash/fnv"
+	"math"
 	"net/netip"
 	"slices"
 	"strings"
@@ -183,9 +184,8 @@ func (s *Server) service(m *dns.Msg, q dns.Question, name string, size int, clie
 	if !known {
 		return false
 	}
-	if slices.ContainsFunc(live, misnamed) {
-		live = slices.DeleteFunc(slices.Clone(live), misnamed)
-	}
+	live = slices.DeleteFunc(slices.Clone(live), misnamed)
+	fillWeights(live) // before a cut, so that a part of the answer has the same weights
 	opt := m.Extra
 	if len(live) <= maxAnswers {
 		if s.targets(m, q, live); m.Len() <= size {
@@ -203,6 +203,18 @@ func (s *Server) service(m *dns.Msg, q dns.Question, name string, size int, clie
 func misnamed(t Target) bool {
 	_, ok := dns.IsDomainName(t.Addr)
 	return t.Addr != "" && !ok
+}
+
+// fillWeights makes use of all 16 bits that an SRV record has for a weight: the largest
+// becomes 65535. HAProxy divides them by 256. None becomes 0, which means hardly any turns.
+func fillWeights(targets []Target) {
+	largest := 1
+	for _, t := range targets {
+		largest = max(largest, t.Weight)
+	}
+	for i, t := range targets {
+		targets[i].Weight = int(math.Ceil(float64(max(t.Weight, 1)) / float64(largest) * math.MaxUint16))
+	}
 }
 
 // steady sorts targets in an order that depends on the client (rendezvous hashing): one
@@ -302,7 +314,7 @@ func (s *Server) target(m *dns.Msg, q dns.Question, t Target, seen map[string]bo
 	}
 	m.Answer = append(m.Answer, &dns.SRV{
 		Hdr:      header(q.Name, dns.TypeSRV),
-		Priority: 1, Weight: uint16(min(max(t.Weight, 1), 65535)), Port: t.Port, Target: host,
+		Priority: 1, Weight: uint16(t.Weight), Port: t.Port, Target: host,
 	})
 	if ip.IsValid() && !seen[host] {
 		seen[host] = true

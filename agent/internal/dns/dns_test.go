@@ -16,8 +16,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/dns"
 )
 
-// world is a Source: web on a and b, v6 on c, far at another address, large on
-// 1,000 hosts, down known and live nowhere.
+// world is a Source: web on a and b, uneven with very different weights, v6 on c, far at
+// another address, large on 1,000 hosts, down known and live nowhere.
 type world struct{ turn atomic.Int64 }
 
 func (w *world) Settled() error { return nil }
@@ -34,6 +34,9 @@ func (w *world) Service(name, tag string) ([]dns.Target, bool) {
 			slices.Reverse(all)
 		}
 		return all, true
+	case name == "uneven":
+		a.Weight, b.Weight = 1, 1000
+		return []dns.Target{a, b, {Node: "c", IP: b.IP, Port: 82, Weight: 500}}, true
 	case name == "odd":
 		return []dns.Target{{Node: "b", Addr: "a..b", Port: 80}, a, {Node: "b", Addr: strings.Repeat("h", 64) + ".net", Port: 80}}, true
 	case name == "v6":
@@ -45,8 +48,9 @@ func (w *world) Service(name, tag string) ([]dns.Target, bool) {
 	case name == "large", name == "huge":
 		var all []dns.Target
 		for i := range map[string]int{"large": 1000, "huge": 10_000}[name] {
-			all = append(all, dns.Target{Node: fmt.Sprintf("host-%d", i), IP: netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}), Port: 80})
+			all = append(all, dns.Target{Node: fmt.Sprintf("host-%d", i), IP: netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}), Port: 80, Weight: 1})
 		}
+		all[0].Weight = 2
 		at := int(w.turn.Add(1)) * 17 % len(all)
 		return slices.Concat(all[at:], all[:at]), true
 	case name == "down", name == "web":
@@ -153,14 +157,15 @@ func TestAnswers(t *testing.T) {
 			"dead.node.peer A":              "NOERROR | SOA",
 			"nobody.node.peer A":            "NXDOMAIN | SOA",
 			"canary.web.service.peer A":     "NOERROR 10.0.0.2",
-			"canary.web.service.peer SRV":   "NOERROR b.node.peer.:81*3 | 10.0.0.2",
-			"_web._canary.service.peer SRV": "NOERROR b.node.peer.:81*3 | 10.0.0.2",
-			"odd.service.peer SRV":          "NOERROR a.node.peer.:80*1 | 10.0.0.1",
+			"canary.web.service.peer SRV":   "NOERROR b.node.peer.:81*65535 | 10.0.0.2",
+			"_web._canary.service.peer SRV": "NOERROR b.node.peer.:81*65535 | 10.0.0.2",
+			"odd.service.peer SRV":          "NOERROR a.node.peer.:80*65535 | 10.0.0.1",
+			"uneven.service.peer SRV":       "NOERROR a.node.peer.:80*66 b.node.peer.:81*65535 c.node.peer.:82*32768 | 10.0.0.1 10.0.0.2 10.0.0.2",
 			"odd.service.peer AAAA":         "NOERROR | SOA",
 			"v6.service.peer AAAA":          "NOERROR fd00::3",
 			"v6.service.peer A":             "NOERROR | SOA",
-			"_v6._tcp.service.peer SRV":     "NOERROR c.node.peer.:80*1 | fd00::3",
-			"far.service.peer SRV":          "NOERROR 0a090909.addr.peer.:80*1 db.example.net.:5432*1 | 10.9.9.9",
+			"_v6._tcp.service.peer SRV":     "NOERROR c.node.peer.:80*65535 | fd00::3",
+			"far.service.peer SRV":          "NOERROR 0a090909.addr.peer.:80*65535 db.example.net.:5432*65535 | 10.9.9.9",
 			"far.service.peer A":            "NOERROR 10.9.9.9",
 			"0a090909.addr.peer A":          "NOERROR 10.9.9.9",
 			"0a0909.addr.peer A":            "NXDOMAIN | SOA",
@@ -171,7 +176,7 @@ func TestAnswers(t *testing.T) {
 			"x.y.web.service.peer A":        "NXDOMAIN | SOA",
 			"service.peer A":                "NOERROR | SOA",
 			"named.service.peer A":          "NOERROR CNAME db.example.net.",
-			"named.service.peer SRV":        "NOERROR db.example.net.:5432*1 db2.example.net.:5432*1",
+			"named.service.peer SRV":        "NOERROR db.example.net.:5432*65535 db2.example.net.:5432*65535",
 			"peer NS":                       "NOERROR NS a.node.peer. | 10.0.0.1",
 			"1.0.0.10.in-addr.arpa PTR":     "NOERROR PTR a.node.peer. PTR web.service.peer.",
 			"1.0.0.10.in-addr.arpa A":       "NOERROR",
@@ -193,8 +198,8 @@ func TestAnswers(t *testing.T) {
 			"fd000000000000000000000000000003.addr.peer AAAA": "NOERROR fd00::3",
 			"canary.web.service.dc1.peer A":                   "NOERROR 10.0.0.2",
 			"canary.web.service.Dc1.dc.peer A":                "NOERROR 10.0.0.2",
-			"_web._canary.service.dc1.peer SRV":               "NOERROR b.node.peer.:81*3 | 10.0.0.2",
-			"_v6._tcp.service.dc1.dc.peer SRV":                "NOERROR c.node.peer.:80*1 | fd00::3",
+			"_web._canary.service.dc1.peer SRV":               "NOERROR b.node.peer.:81*65535 | 10.0.0.2",
+			"_v6._tcp.service.dc1.dc.peer SRV":                "NOERROR c.node.peer.:80*65535 | fd00::3",
 			"a.node.dc1.peer A":                               "NOERROR 10.0.0.1",
 			"0a090909.addr.dc1.peer A":                        "NOERROR 10.9.9.9",
 			"down.service.dc1.peer A":                         "NOERROR | SOA",
@@ -277,6 +282,9 @@ func TestTruncation(t *testing.T) {
 				var now []string
 				for _, rr := range m.Answer {
 					now = append(now, rr.String())
+					if srv, ok := rr.(*mdns.SRV); ok && srv.Weight != 32768 && srv.Target != "host-0.node.peer." {
+						t.Errorf("%+v: weight %d of %s, want half of host-0's, even if that is cut", c, srv.Weight, srv.Target)
+					}
 				}
 				slices.Sort(now)
 				if before != nil && !slices.Equal(before, now) {

@@ -19,6 +19,9 @@
 // answer. Queries for other domains are refused. Until the Source is settled, queries get
 // SERVFAIL.
 //
+// The weights of SRV records have the proportions of those of the services. The largest in an
+// answer is 65535.
+//
 // The package knows nothing about gossip: a Source says what is live. Goroutines: one per
 // listener, and those of the dns library for each query. Close waits for them.
 package dns
@@ -47,7 +50,7 @@ type Target struct {
 	IP     netip.Addr // of the member
 	Addr   string     // of the service: an IP address or a host name; empty means IP
 	Port   uint16
-	Weight int
+	Weight int // relative to the other instances; less than 1 means 1
 }
 
 // Source has the data for the answers. Its methods are called concurrently.

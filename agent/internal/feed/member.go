@@ -42,7 +42,7 @@ func Member(e cluster.Event) api.Event {
 	case cluster.Stalled:
 		out.Text = fmt.Sprintf("%s was held up for %s", m.Name, e.Took.Round(100*time.Millisecond))
 	case cluster.Called:
-		out.User = &api.UserEvent{ID: fmt.Sprintf("%s.%d", m.Instance, e.Call.Number), Name: e.Call.Name, Payload: e.Call.Payload}
+		out.User = &api.UserEvent{ID: fmt.Sprintf("%s.%d", m.Instance, e.Call.Number), Name: e.Call.Name, Payload: e.Call.Payload, AgeMS: e.Call.Age.Milliseconds()}
 		out.Text = strings.TrimSuffix(fmt.Sprintf("%s sent %s: %s", m.Name, e.Call.Name, e.Call.Payload), ": ")
 	default:
 		out.Changed, out.Text = changes(e.Before, m)
@@ -132,7 +132,7 @@ func serviceChanges(a, b []cluster.Service) (out []string) {
 		case old.Draining != s.Draining:
 			out = append(out, name+" is back in rotation")
 		case old.Health != s.Health:
-			out = append(out, name+" is "+s.Health)
+			out = append(out, name+" is "+cmp.Or(s.Health, "not checked any more"))
 		default:
 			out = append(out, name)
 		}

@@ -26,6 +26,7 @@ func TestWhatChanged(t *testing.T) {
 		{func(m *cluster.Member) {
 			m.Services = []cluster.Service{{Name: "api", Draining: true}, {Name: "db"}, {Name: "web", Health: "critical"}}
 		}, "[services] b changed: service api is draining, new service db, service web is critical"},
+		{func(m *cluster.Member) { m.Services = []cluster.Service{{Name: "api"}, {Name: "web"}} }, "[services] b changed: service web is not checked any more"},
 		{func(m *cluster.Member) { m.Cause, m.Shadowed = cluster.CauseConflict, true }, "[conflict] b changed: one of several live peers of its name"},
 		{func(m *cluster.Member) { m.Cause = cluster.CauseUnreachable }, "[] "}, // of the same state
 		{func(m *cluster.Member) {

@@ -214,6 +214,7 @@ const drawn = `[...document.querySelectorAll("title, .top, main *")]
 const rowState = `document.querySelector('#members-table [title="b"]')?.closest("tr").dataset.state`
 
 func TestPageInABrowser(t *testing.T) {
+	t.Parallel()
 	b := browser(t)
 
 	t.Run("without scripts", func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/shares"
 )
 
 // Caller is the user that sends a request, if the agent knows it.
@@ -27,6 +28,15 @@ type Caller struct {
 // Operates reports whether the caller is an operator: it may change what belongs to
 // others.
 func (c Caller) Operates() bool { return c.level >= levelOperate }
+
+// User returns c as it takes a share of what the agent has a limited number of.
+func (c Caller) User() shares.User {
+	u := shares.User{UID: shares.Anonymous, Operates: c.Operates()}
+	if c.Known {
+		u.UID = c.UID
+	}
+	return u
+}
 
 // String returns "user NAME", or "user UID" when the user has no name. It makes sense
 // only for a caller that is Known.

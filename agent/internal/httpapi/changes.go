@@ -104,14 +104,7 @@ func (s *Server) serveLeave(w http.ResponseWriter, r *http.Request, _ query) {
 // readBody decodes the body, one JSON value without unknown fields, into v. An empty
 // body leaves v unchanged.
 func readBody(r *http.Request, v any) *api.Problem {
-	raw, err := io.ReadAll(r.Body)
-	if err != nil {
-		var big *http.MaxBytesError
-		if errors.As(err, &big) {
-			return tooLarge()
-		}
-		return badRequest("send the whole body within 10 s", "the body did not arrive: %v", err)
-	}
+	raw, _ := io.ReadAll(r.Body) // takeBody has it in memory
 	if len(bytes.TrimSpace(raw)) == 0 {
 		return nil
 	}

@@ -9,23 +9,25 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/peerhq/peer/agent/internal/shares"
 )
 
 // A connLimiter is a listener that keeps at most max connections open. When it is
 // full, it closes the connection that has been idle for the longest to make room for
-// a new one. Idle means between two requests, or opened without a complete request so
-// far. So neither idle clients nor a thousand half-sent requests delay a probe for
-// long.
+// a new one. Idle means that the agent waits for the client: for a request, for the rest
+// of one, or for the client to read the answer. So no client that stalls, and no thousand
+// of them, delays a probe for long.
 //
-// A connection is not closed while its request is being answered, within minIdle, or
-// while the agent has not read all that it sent. If no connection can be closed, new
-// ones wait. Connections that wait for a change or a lock, or hold a lock, do not
-// count: they have limits of their own.
+// A connection is not closed while the agent works for it, within minIdle, or while the
+// agent has not read all that it sent. If no connection can be closed, new ones wait.
+// Connections that wait for a change or a lock, or hold a lock, do not count: they have
+// limits of their own.
 type connLimiter struct {
 	net.Listener
 	max     int
 	local   bool // a unix socket
-	blocked slots
+	blocked *shares.Pool
 	metrics *metrics
 
 	mu     sync.Mutex
@@ -35,7 +37,7 @@ type connLimiter struct {
 	closed bool
 }
 
-func limitConns(l net.Listener, most int, local bool, blocked slots, m *metrics) *connLimiter {
+func limitConns(l net.Listener, most int, local bool, blocked *shares.Pool, m *metrics) *connLimiter {
 	cl := &connLimiter{Listener: l, max: most, local: local, blocked: blocked, metrics: m}
 	cl.room = sync.NewCond(&cl.mu)
 	return cl
@@ -104,10 +106,7 @@ func (l *connLimiter) drop(c *conn) {
 		return
 	}
 	c.dropped = true
-	if c.place != nil {
-		l.idle.Remove(c.place)
-		c.place = nil
-	}
+	c.markBusy()
 	if !c.exempt {
 		l.open--
 		l.room.Signal()
@@ -122,9 +121,10 @@ type conn struct {
 	caller  Caller      // without its level, which each request determines
 	reading atomic.Bool // a Read is in progress
 	// Guarded by limiter.mu.
-	place     *list.Element // in limiter.idle, nil while a request is answered
+	place     *list.Element // in limiter.idle, nil while the agent works for the client
 	idleSince time.Time     // when place was set
 	dropped   bool
+	writing   bool // a Write has made it idle
 	exempt    bool // not counted in limiter.open
 	waited    bool // the last request was exempt for some time
 }
@@ -136,19 +136,36 @@ func (c *conn) Read(b []byte) (int, error) {
 	return c.Conn.Read(b)
 }
 
+// Write writes to the connection, which is idle while the client does not read.
+func (c *conn) Write(b []byte) (int, error) {
+	c.limiter.mu.Lock()
+	working := c.place == nil && !c.dropped && !c.exempt
+	if working {
+		c.writing = true
+		c.markIdle()
+	}
+	c.limiter.mu.Unlock()
+	if working {
+		defer func() {
+			c.limiter.mu.Lock()
+			defer c.limiter.mu.Unlock()
+			c.writing = false
+			c.markBusy()
+		}()
+	}
+	return c.Conn.Write(b)
+}
+
 // served reports whether the client waits for the agent, which still has to read or to
-// process what the client sent.
-func (c *conn) served() bool { return !c.reading.Load() || unread(c.Conn) }
+// process what the client sent. The caller holds limiter.mu.
+func (c *conn) served() bool { return !c.writing && (!c.reading.Load() || unread(c.Conn)) }
 
 // begin marks that a complete request has arrived, so that c is not evicted.
 func (c *conn) begin() {
 	c.limiter.mu.Lock()
 	defer c.limiter.mu.Unlock()
 	c.waited = false
-	if c.place != nil {
-		c.limiter.idle.Remove(c.place)
-		c.place = nil
-	}
+	c.markBusy()
 }
 
 // end undoes begin: the whole answer has been sent.
@@ -157,7 +174,6 @@ func (c *conn) end() {
 	defer c.limiter.mu.Unlock()
 	if !c.dropped && c.place == nil {
 		c.markIdle()
-		c.limiter.room.Signal()
 	}
 }
 
@@ -190,6 +206,15 @@ func (c *conn) hasWaited() bool {
 func (c *conn) markIdle() {
 	c.idleSince = time.Now()
 	c.place = c.limiter.idle.PushBack(c)
+	c.limiter.room.Signal()
+}
+
+// markBusy undoes markIdle. The caller holds limiter.mu.
+func (c *conn) markBusy() {
+	if c.place != nil {
+		c.limiter.idle.Remove(c.place)
+		c.place = nil
+	}
 }
 
 // Close closes the connection and makes room.
@@ -204,17 +229,19 @@ func (c *conn) Close() error {
 // may be about to send its request.
 const minIdle = 100 * time.Millisecond
 
-// Waiting takes one of Config.ReadWaiters slots for r, which waits for a change. The
-// caller calls done when the wait is over. Waiting returns false if all are taken.
+// Waiting takes one of Config.ReadWaiters places for r, which waits for a change. The
+// caller calls done when the wait is over. Waiting returns false if there is none for r's
+// user.
 func Waiting(r *http.Request) (done func(), ok bool) {
 	c := connOf(r.Context())
-	if !c.limiter.blocked.take() {
+	user := CallerOf(r.Context()).User()
+	if !c.limiter.blocked.Take(user) {
 		return nil, false
 	}
 	c.count(false)
 	return func() {
 		c.count(true)
-		c.limiter.blocked.give()
+		c.limiter.blocked.Give(user)
 	}, true
 }
 
@@ -242,22 +269,3 @@ func limited(c net.Conn) *conn {
 
 // connOf returns the connection of the request that ctx belongs to.
 func connOf(ctx context.Context) *conn { return ctx.Value(connKey{}).(*conn) }
-
-// slots is a semaphore that does not wait.
-type slots chan struct{}
-
-func newSlots(n int) slots { return make(slots, n) }
-
-// take takes a slot, or returns false if none is free.
-func (s slots) take() bool {
-	select {
-	case s <- struct{}{}:
-		return true
-	default:
-		return false
-	}
-}
-
-func (s slots) give() { <-s }
-
-func (s slots) taken() int { return len(s) }

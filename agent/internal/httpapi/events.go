@@ -28,12 +28,13 @@ func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request, q query) {
 		writeProblem(w, r, p)
 		return
 	}
-	if !s.streams.take() {
+	user := CallerOf(r.Context()).User()
+	if !s.streams.Take(user) {
 		writeProblem(w, r, api.NewProblem(http.StatusServiceUnavailable, api.KindTooManyStreams,
-			fmt.Sprintf("%d event streams are open already", cap(s.streams)), "close one, or read /v1/members with index and wait"))
+			fmt.Sprintf("%d event streams are open already", s.streams.Taken()), "close one, or read /v1/members with index and wait"))
 		return
 	}
-	defer s.streams.give()
+	defer s.streams.Give(user)
 
 	st := &stream{w: w, rc: http.NewResponseController(w), lines: wantsLines(r)}
 	w.Header().Set("Vary", "Accept")

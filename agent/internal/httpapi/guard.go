@@ -1,11 +1,13 @@
 package httpapi
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
 	"errors"
 	"fmt"
+	"io"
 	"mime"
 	"net/http"
 	"runtime/debug"
@@ -29,10 +31,15 @@ func (s *Server) handler() http.Handler {
 			panic(http.ErrAbortHandler)
 		}
 		defer s.requests.leave()
-		c := connOf(r.Context())
+		c, rec := connOf(r.Context()), &recorder{ResponseWriter: w}
 		c.begin() // connState calls c.end when the answer is sent
-
-		rec := &recorder{ResponseWriter: w}
+		var incomplete *api.Problem
+		if r.ContentLength != 0 {
+			c.end() // the agent waits for the client until it has the body
+			if incomplete = takeBody(rec, r); incomplete == nil {
+				c.begin()
+			}
+		}
 		nameSegments(r.URL)
 		_, route := s.mux.Handler(r)
 		began := time.Now()
@@ -49,7 +56,10 @@ func (s *Server) handler() http.Handler {
 		if s.cfg.SocketPath != "" && !c.limiter.local {
 			w.Header().Set(api.SocketHeader, s.cfg.SocketPath)
 		}
-		r, p := s.admit(rec, r, levelOf(route), c)
+		r, p := r, incomplete
+		if p == nil {
+			r, p = s.admit(rec, r, levelOf(route), c)
+		}
 		if p != nil {
 			writeProblem(rec, r, p)
 			return
@@ -75,9 +85,6 @@ func (s *Server) setHeaders(h http.Header) {
 // admit determines the caller of r, which arrived on c for a route of level l. It
 // returns r with the caller in its context, or the reason to refuse it.
 func (s *Server) admit(w *recorder, r *http.Request, l level, c *conn) (*http.Request, *api.Problem) {
-	if p := limitBody(w, r); p != nil {
-		return r, p
-	}
 	caller := c.caller
 	caller.level = s.policy.Load().access.levelOf(caller)
 	given := s.tokenOf(r)
@@ -103,24 +110,31 @@ func (s *Server) admit(w *recorder, r *http.Request, l level, c *conn) (*http.Re
 	return r.WithContext(context.WithValue(r.Context(), callerKey{}, caller)), nil
 }
 
-// limitBody limits the size of a body and the time to read it.
-func limitBody(w *recorder, r *http.Request) *api.Problem {
-	if r.ContentLength == 0 {
-		return nil
-	}
-	// The deadline also covers a body that the handler leaves to net/http to discard.
-	// Every connection here supports deadlines, so there is no error.
+// takeBody reads the body of r into memory, within limits of size and time, or returns
+// what is wrong with it. Meanwhile the agent waits for the client.
+func takeBody(w *recorder, r *http.Request) *api.Problem {
+	// The deadline also covers what net/http reads of a body that is refused. Every
+	// connection here supports deadlines, so there is no error.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout))
+	refuse := func(p *api.Problem) *api.Problem {
+		w.Header().Set("Connection", "close")
+		return p
+	}
 	switch {
 	case safe(r.Method):
-		w.Header().Set("Connection", "close")
-		return api.NewProblem(http.StatusBadRequest, api.KindBadRequest,
-			fmt.Sprintf("a %s request has no body here", r.Method), "send parameters in the query")
+		return refuse(api.NewProblem(http.StatusBadRequest, api.KindBadRequest,
+			fmt.Sprintf("a %s request has no body here", r.Method), "send parameters in the query"))
 	case r.ContentLength > maxBody:
-		w.Header().Set("Connection", "close")
-		return tooLarge()
+		return refuse(tooLarge())
 	}
-	r.Body = http.MaxBytesReader(w, r.Body, maxBody)
+	raw, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
+	if big := (*http.MaxBytesError)(nil); errors.As(err, &big) {
+		return refuse(tooLarge())
+	}
+	if err != nil {
+		return refuse(badRequest("send the whole body within 10 s", "the body did not arrive: %v", err))
+	}
+	r.Body = io.NopCloser(bytes.NewReader(raw))
 	return nil
 }
 

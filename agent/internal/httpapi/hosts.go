@@ -82,9 +82,9 @@ func (l hostList) own(origin, host string) bool {
 	return strings.EqualFold(u.Host, host) || l.allowed[foldHost(hostOnly(u.Host))]
 }
 
-// hostOnly returns host:port without the port.
+// hostOnly returns host:port without the port, if that is a number.
 func hostOnly(s string) string {
-	if host, _, err := net.SplitHostPort(s); err == nil {
+	if host, port, err := net.SplitHostPort(s); err == nil && strings.Trim(port, "0123456789") == "" {
 		return host
 	}
 	return strings.Trim(s, "[]")

@@ -1,12 +1,16 @@
 package httpapi
 
 import (
+	"errors"
+	"net"
 	"net/http"
 	"strconv"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/peerhq/peer/agent/internal/shares"
 )
 
 // metrics are the endpoint's own metrics.
@@ -58,8 +62,8 @@ func (m *metrics) register(s *Server) {
 			func() float64 { return float64(s.waits.Load()) }))
 }
 
-func gaugeOf(name, help string, of slots) prometheus.Collector {
-	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(of.taken()) })
+func gaugeOf(name, help string, of *shares.Pool) prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(of.Taken()) })
 }
 
 // request counts one answered request. route is its pattern, or empty; waited says that
@@ -88,7 +92,15 @@ func (s *Server) metricsHandler() http.Handler {
 	})
 }
 
-// logErrors passes promhttp's errors to the log.
+// logErrors passes promhttp's errors to the log, except that a client is gone: promhttp
+// says so for each metric.
 type logErrors struct{ s *Server }
 
-func (l logErrors) Println(v ...any) { l.s.log.Warn("metrics are incomplete", "err", v) }
+func (l logErrors) Println(v ...any) {
+	for _, x := range v {
+		if err, ok := x.(error); ok && errors.As(err, new(net.Error)) {
+			return
+		}
+	}
+	l.s.log.Warn("metrics are incomplete", "err", v)
+}

@@ -96,12 +96,11 @@ var operations = map[string]operation{
 	},
 	"PUT /v1/services/{name}/drain": {
 		id: "drainService", summary: "Keep new work away from a service of this host, or end that", body: api.DrainRequest{}, answer: api.Drain{},
-		fails: []api.Kind{api.KindNoService, api.KindNotKept},
+		fails: []api.Kind{api.KindNoService},
 	},
 	"PUT /v1/drain": {
 		id: "drainHost", summary: "Keep new work away from this host, or end that", body: api.DrainRequest{}, answer: api.Drain{},
-		more:  "It stays a member, its agent stays ready, and what is under way goes on.",
-		fails: []api.Kind{api.KindNotKept},
+		more: "It stays a member, its agent stays ready, and what is under way goes on.",
 	},
 	"GET /v1/tags": {id: "tags", summary: "The tags of this host, and where each comes from", answer: api.Tags{}},
 	"PATCH /v1/tags": {

@@ -1,8 +1,10 @@
 package httpapi
 
 import (
+	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -59,13 +61,17 @@ func prometheusLabels(service string, i api.ServiceInstance) map[string]string {
 		// Commas at both ends let a relabelling rule match ",canary,".
 		meta + "service_tags": "," + strings.Join(i.Tags, ",") + ",",
 	}
-	for k, v := range i.NodeTags {
-		out[meta+"tag_"+labelName(k)] = v
-	}
-	for k, v := range i.Meta {
-		out[meta+"meta_"+labelName(k)] = v
-	}
+	addLabels(out, meta+"tag_", i.NodeTags)
+	addLabels(out, meta+"meta_", i.Meta)
 	return out
+}
+
+// addLabels adds values to labels. Of keys that become the same label, such as rack-id and
+// rack_id, the last one in order counts: the same one each time.
+func addLabels(labels map[string]string, prefix string, values map[string]string) {
+	for _, k := range slices.Sorted(maps.Keys(values)) {
+		labels[prefix+labelName(k)] = values[k]
+	}
 }
 
 // labelName replaces characters that a label's name must not have by underscores.

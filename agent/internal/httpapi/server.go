@@ -30,6 +30,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/peerhq/peer/agent/internal/shares"
 	"github.com/peerhq/peer/agent/internal/web"
 )
 
@@ -41,7 +42,7 @@ const DefaultReadWaiters = 10_000
 // ask an agent, and these limits are far above what they need.
 const (
 	maxConns   = 256 // on each listener
-	maxStreams = 64  // event streams
+	maxStreams = 128 // event streams; one user may have half of them
 
 	maxHeader = 16 << 10 // bytes
 	maxBody   = 64 << 10 // bytes
@@ -75,8 +76,9 @@ type Config struct {
 	// TokenHeader is an additional header that may carry the token, such as Consul's.
 	// Default: none.
 	TokenHeader string
-	// ReadWaiters is how many reads may wait for a change at one time. Further ones
-	// are answered after at most a second. Default: DefaultReadWaiters.
+	// ReadWaiters is how many reads may wait for a change at one time, those of one user
+	// at most half as many. Further ones are answered after at most a second. Default:
+	// DefaultReadWaiters.
 	ReadWaiters int
 	// Gatherer has the agent's metrics; the endpoint adds its own. May be nil.
 	Gatherer prometheus.Gatherer
@@ -99,7 +101,7 @@ type Server struct {
 	scrape  http.Handler
 	known   []string // paths without variables, to suggest one for a misspelt path
 
-	streams, blocked slots
+	streams, blocked *shares.Pool
 	shared           sharedAnswers
 	lockCache        *lockCache
 	lastPanic        atomic.Uint64
@@ -146,8 +148,8 @@ func newServer(cfg Config) (*Server, error) {
 	s := &Server{
 		cfg:       cfg,
 		log:       cfg.Logger,
-		streams:   newSlots(maxStreams),
-		blocked:   newSlots(cmp.Or(cfg.ReadWaiters, DefaultReadWaiters)),
+		streams:   shares.New(maxStreams),
+		blocked:   shares.New(cmp.Or(cfg.ReadWaiters, DefaultReadWaiters)),
 		shared:    sharedAnswers{of: map[string]*sharedAnswer{}},
 		lockCache: newLockCache(),
 	}

@@ -310,8 +310,29 @@ func TestPrometheusSD(t *testing.T) {
 	}
 }
 
+// Two keys that become one label give it the same value each time: otherwise each refresh
+// would begin new time series.
+func TestPrometheusSDWithLikeKeys(t *testing.T) {
+	a := newFakeAgent()
+	a.services = twoServices()
+	for i := range a.services.Services {
+		for j := range a.services.Services[i].Instances {
+			both := map[string]string{"rack-id": "dash", "rack_id": "underscore"}
+			a.services.Services[i].Instances[j].NodeTags, a.services.Services[i].Instances[j].Meta = both, both
+		}
+	}
+	e := start(t, a)
+	for range 20 {
+		body := e.get("/v1/sd/prometheus?service=db").body
+		if !strings.Contains(body, `_tag_rack_id":"underscore"`) || !strings.Contains(body, `_meta_rack_id":"underscore"`) {
+			t.Fatal(body)
+		}
+	}
+}
+
 // What Prometheus itself makes of it.
 func TestPromtoolReadsSD(t *testing.T) {
+	t.Parallel()
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {
 		testcluster.Unavailable(t, "promtool", "no promtool on the PATH (Debian: prometheus): whether Prometheus reads the service discovery is not tested")

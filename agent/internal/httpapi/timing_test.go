@@ -1,6 +1,7 @@
 package httpapi_test
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"io"
@@ -114,8 +115,8 @@ func TestWaitingClientsStarveNobody(t *testing.T) {
 		waited := make(chan time.Duration, 1000)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		opened := make(chan int, 100)
-		for range 70 {
+		opened := make(chan int, 134)
+		for range 134 {
 			wg.Go(func() {
 				req, _ := http.NewRequestWithContext(ctx, "GET", "http://localhost/v1/events", nil)
 				resp, err := e.http.Do(req)
@@ -144,8 +145,8 @@ func TestWaitingClientsStarveNobody(t *testing.T) {
 		for range len(opened) {
 			count[<-opened]++
 		}
-		if count[200] != 64 || count[503] != 6 {
-			t.Errorf("streams: %v, want 64 open and 6 refused", count)
+		if count[200] != 128 || count[503] != 6 {
+			t.Errorf("streams: %v, want 128 open and 6 refused", count)
 		}
 		cancel()
 		wg.Wait()
@@ -198,34 +199,49 @@ func TestReadersShareAnAnswer(t *testing.T) {
 	})
 }
 
-func TestAThousandHalfRequestsStarveNobody(t *testing.T) {
-	testcluster.Bubble(t, func(t *testing.T) {
-		e := start(t, newFakeAgent())
-		for i := range 1000 {
-			c, err := e.tcp.dial(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer c.Close()
-			go io.Copy(io.Discard, c)
-			go io.WriteString(c, "GET /") // an evicted one does not take it
-			if i%100 == 0 {
+// Clients that stall, a thousand of them, delay no probe by a second, whatever the agent
+// waits for.
+func TestStalledClientsStarveNobody(t *testing.T) {
+	const head = " HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
+	for name, says := range map[string]string{
+		"half a header":                "GET /",
+		"no body":                      "POST /v1/join" + head + "Content-Length: 9\r\n\r\n",
+		"no body for an unknown route": "POST /x" + head + "Content-Length: 9\r\n\r\n",
+		"a body that is refused":       "GET /livez" + head + "Content-Length: 9\r\n\r\n",
+		"half a chunk":                 "POST /v1/join" + head + "Transfer-Encoding: chunked\r\n\r\n9\r\n{",
+		"an answer that nobody reads":  "GET /livez" + head + "\r\n",
+	} {
+		t.Run(name, func(t *testing.T) {
+			testcluster.Bubble(t, func(t *testing.T) {
+				e := start(t, newFakeAgent())
 				began := time.Now()
-				if got := e.get("/livez"); got.code != 200 || time.Since(began) > time.Second {
-					t.Fatalf("probe among %d half requests: %d after %v", i, got.code, time.Since(began))
+				for i := range 1000 {
+					c, err := e.tcp.dial(t.Context())
+					if err != nil {
+						t.Fatal(err)
+					}
+					defer c.Close()
+					if name != "an answer that nobody reads" {
+						go io.Copy(io.Discard, c)
+					}
+					go io.WriteString(c, says) // an evicted one does not take it
+					if i%100 != 0 {
+						continue
+					}
+					e.http.CloseIdleConnections()
+					if got := e.get("/livez"); got.code != 200 || time.Since(began) > time.Second {
+						t.Fatalf("probe among %d: %d after %v", i, got.code, time.Since(began))
+					}
 				}
-			}
-		}
-		synctest.Wait()
-		if m := e.get("/metrics").body; !strings.Contains(m, "peer_http_connections 256") {
-			t.Errorf("not 256 connections: %s", grep(m, "peer_http_conn"))
-		}
-		time.Sleep(6 * time.Second)
-		synctest.Wait()
-		if m := e.get("/metrics").body; !strings.Contains(m, "peer_http_connections 1\n") {
-			t.Errorf("half requests live on: %s", grep(m, "peer_http_conn"))
-		}
-	})
+				synctest.Wait()
+				time.Sleep(40 * time.Second)
+				synctest.Wait()
+				if m := e.get("/metrics").body; !strings.Contains(m, "peer_http_connections 1\n") {
+					t.Errorf("they live on: %s", grep(m, "peer_http_conn"))
+				}
+			})
+		})
+	}
 }
 
 func grep(text, word string) string {
@@ -253,6 +269,35 @@ func TestIdleConnectionsGiveWay(t *testing.T) {
 		if got := e.get("/livez"); got.code != 200 || time.Since(began) > 0 {
 			t.Errorf("among idle ones: %d after %v", got.code, time.Since(began))
 		}
+	})
+}
+
+// One that has just sent the first part of a request is not idle.
+func TestABodyMayFollowItsHeader(t *testing.T) {
+	testcluster.Bubble(t, func(t *testing.T) {
+		e := start(t, newFakeAgent())
+		answered := func(r *bufio.Reader) {
+			t.Helper()
+			resp, err := http.ReadResponse(r, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, _ = io.Copy(io.Discard, resp.Body)
+		}
+		const head = " HTTP/1.1\r\nHost: localhost\r\n"
+		first, r := e.raw("GET /livez" + head + "\r\n")
+		answered(r)
+		time.Sleep(time.Second)
+		for range 255 {
+			_, r := e.raw("GET /livez" + head + "\r\n")
+			answered(r)
+		}
+		time.Sleep(time.Second)
+		_, _ = io.WriteString(first, "POST /v1/join"+head+"Content-Type: application/json\r\nContent-Length: 2\r\n\r\n")
+		synctest.Wait()
+		e.get("/livez") // on a new connection
+		go io.WriteString(first, "{}")
+		answered(r)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/shares"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -28,16 +29,17 @@ func (t *Table) hold(ctx context.Context, name string, q lockQuery, tell func(ap
 		e.ElapsedMS = time.Since(began).Milliseconds()
 		return tell(e)
 	}
-	if err := t.enter(q.wait != 0); err != nil {
+	u := t.user(ctx)
+	if err := t.enter(u, q.wait != 0); err != nil {
 		return err
 	}
 	defer t.serving.Done()
-	l, err := t.wait(ctx, name, q, say)
+	l, err := t.wait(ctx, u, name, q, say)
 	if err != nil {
 		return err
 	}
 	l.TopUp(ctx)
-	id, err := t.admit(l, q)
+	id, err := t.admit(l, u, q)
 	if err != nil {
 		t.giveBack(l)
 		return err
@@ -100,7 +102,7 @@ func untilRenewed(until time.Time, ttl time.Duration) time.Duration {
 
 // wait gets the lock like get. Meanwhile it reports the place in the queue: when it
 // changes, and every waitingEvery.
-func (t *Table) wait(ctx context.Context, name string, q lockQuery, say func(api.HoldEvent) error) (*lockclient.Lock, error) {
+func (t *Table) wait(ctx context.Context, u shares.User, name string, q lockQuery, say func(api.HoldEvent) error) (*lockclient.Lock, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var mu sync.Mutex
@@ -122,7 +124,7 @@ func (t *Table) wait(ctx context.Context, name string, q lockQuery, say func(api
 		tell()
 	})
 	mu.Unlock()
-	l, err := t.get(ctx, name, q, func(w lockclient.Waiting) {
+	l, err := t.get(ctx, u, name, q, func(w lockclient.Waiting) {
 		mu.Lock()
 		defer mu.Unlock()
 		place = &api.HoldEvent{Type: api.HoldWaiting, Position: w.Position, Holder: apiHolder(w.Holder)}

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"sync"
@@ -20,11 +21,13 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/shares"
 	"github.com/peerhq/peer/lockclient"
 )
 
 const (
-	// maxLeases bounds the locks that HTTP clients hold. Each takes about 2 KB.
+	// maxLeases bounds the locks that HTTP clients hold, those of one user to half of it.
+	// Each takes about 2 KB.
 	maxLeases = 10_000
 	// maxEnded bounds how many ended leases are remembered.
 	maxEnded = 1024
@@ -47,8 +50,9 @@ const (
 type Table struct {
 	locks   *lockclient.Client
 	logger  hclog.Logger
-	waiters int // maximum of waiting
-	holders int // maximum of live leases
+	user    func(context.Context) shares.User
+	waiters *shares.Pool // who waits
+	holders *shares.Pool // who holds a live lease
 	rand    io.Reader
 	observe func(result string, took time.Duration) // Config.Observe
 
@@ -56,17 +60,17 @@ type Table struct {
 	stop    context.CancelFunc
 	serving sync.WaitGroup // added to with mu held
 
-	mu      sync.Mutex
-	waiting int
-	live    map[string]*held  // by id
-	ended   map[string]ending // by id
-	oldest  []string          // the ids in ended, oldest first
-	closed  bool
+	mu     sync.Mutex
+	live   map[string]*held  // by id
+	ended  map[string]ending // by id
+	oldest []string          // the ids in ended, oldest first
+	closed bool
 }
 
 // held is the lock of a live lease.
 type held struct {
 	*lockclient.Lock
+	user    shares.User
 	ttl     time.Duration
 	unwatch func() // stops watching the client's process
 }
@@ -80,8 +84,10 @@ type ending struct {
 
 // Config configures a Table. All fields except Rand are required.
 type Config struct {
-	Locks   *lockclient.Client // the Table does not close it
-	Waiters int                // how many clients may wait at one time
+	Locks *lockclient.Client // the Table does not close it
+	// User returns the user whose request a context belongs to.
+	User    func(context.Context) shares.User
+	Waiters int // how many clients may wait at one time, those of one user at most half as many
 	// Observe is called after each attempt to get a lock, with one of Results and the time
 	// that it took.
 	Observe func(result string, took time.Duration)
@@ -95,7 +101,8 @@ func New(cfg Config) *Table {
 		cfg.Rand = rand.Reader
 	}
 	t := &Table{
-		locks: cfg.Locks, logger: cfg.Logger, waiters: cfg.Waiters, holders: maxLeases, rand: cfg.Rand, observe: cfg.Observe,
+		locks: cfg.Locks, logger: cfg.Logger, user: cfg.User,
+		waiters: shares.New(cfg.Waiters), holders: shares.New(maxLeases), rand: cfg.Rand, observe: cfg.Observe,
 		live: map[string]*held{}, ended: map[string]ending{},
 	}
 	t.stopped, t.stop = context.WithCancel(context.Background())
@@ -109,8 +116,8 @@ var errLeaving = errors.New("the agent is stopping")
 const closeTimeout = stopGrace + 200*time.Millisecond
 
 // Close refuses new requests, tells the clients of HoldLock that their locks end, and
-// waits up to closeTimeout until they have closed their connections. The leases of
-// AcquireLock are released when the lock client closes.
+// waits up to closeTimeout until they have closed their connections. The clients of all
+// leases that are left may still work: Redis keeps their locks until they expire.
 func (t *Table) Close() {
 	t.mu.Lock()
 	t.closed = true
@@ -127,49 +134,46 @@ func (t *Table) Close() {
 	case <-told:
 	case <-timer.C:
 	}
+	t.mu.Lock()
+	left := slices.Collect(maps.Values(t.live))
+	t.mu.Unlock()
+	for _, l := range left {
+		l.Abandon()
+	}
 }
 
-// enter admits a request for a lock, or returns a problem if the limits are reached. waits
-// says whether the request waits for the lock; it must then call waited. Close waits until
-// the caller calls t.serving.Done.
-func (t *Table) enter(waits bool) error {
+// enter admits u's request for a lock, or returns a problem if the limits are reached. waits
+// says whether the request waits for the lock; then it must give back u's place in t.waiters.
+// Close waits until the caller calls t.serving.Done.
+func (t *Table) enter(u shares.User, waits bool) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
 	case t.closed:
 		return stoppingProblem()
-	case waits && t.waiting >= t.waiters:
+	case !t.holders.Has(u):
 		return api.NewProblem(http.StatusServiceUnavailable, api.KindTooManyLeases,
-			fmt.Sprintf("%d clients wait for a lock through this agent already", t.waiting),
-			"use wait_ms 0, which does not wait, or raise http.lock_waiters in the agent's settings")
-	case len(t.live) >= t.holders:
-		return api.NewProblem(http.StatusServiceUnavailable, api.KindTooManyLeases,
-			fmt.Sprintf("%d locks are held through this agent already", len(t.live)),
+			fmt.Sprintf("%d locks are held through this agent already", t.holders.Taken()),
 			"release some, or use `peer lock` or the lockclient package with the Redis itself")
-	}
-	if waits {
-		t.waiting++
+	case waits && !t.waiters.Take(u):
+		return api.NewProblem(http.StatusServiceUnavailable, api.KindTooManyLeases,
+			fmt.Sprintf("%d clients wait for a lock through this agent already", t.waiters.Taken()),
+			"use wait_ms 0, which does not wait, or raise http.lock_waiters in the agent's settings")
 	}
 	t.serving.Add(1)
 	return nil
-}
-
-// waited ends the wait of a request that enter has admitted.
-func (t *Table) waited() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.waiting--
 }
 
 // acquire takes the lock called name for an HTTP client that renews it itself. ctx is the
 // context of the client's connection.
 func (t *Table) acquire(ctx context.Context, name string, q lockQuery) (api.Lease, error) {
 	began := time.Now()
-	if err := t.enter(q.wait != 0); err != nil {
+	u := t.user(ctx)
+	if err := t.enter(u, q.wait != 0); err != nil {
 		return api.Lease{}, err
 	}
 	defer t.serving.Done()
-	l, err := t.get(ctx, name, q, nil)
+	l, err := t.get(ctx, u, name, q, nil)
 	if err != nil {
 		return api.Lease{}, err
 	}
@@ -179,7 +183,7 @@ func (t *Table) acquire(ctx context.Context, name string, q lockQuery) (api.Leas
 		t.giveBack(l)
 		return api.Lease{}, context.Cause(ctx) // the client is gone
 	}
-	id, err := t.admit(l, q)
+	id, err := t.admit(l, u, q)
 	if err != nil {
 		t.giveBack(l)
 		return api.Lease{}, err
@@ -187,9 +191,9 @@ func (t *Table) acquire(ctx context.Context, name string, q lockQuery) (api.Leas
 	return lease(id, l, q.ttl, began), nil
 }
 
-// admit adds l, the lock that q asked for, to the live leases until it ends, and returns
-// its id.
-func (t *Table) admit(l *lockclient.Lock, q lockQuery) (string, error) {
+// admit adds l, the lock that u's request q asked for, to the live leases until it ends,
+// and returns its id.
+func (t *Table) admit(l *lockclient.Lock, u shares.User, q lockQuery) (string, error) {
 	b := make([]byte, leaseBytes)
 	if _, err := io.ReadFull(t.rand, b); err != nil {
 		return "", fmt.Errorf("create lease id: %w", err)
@@ -198,13 +202,14 @@ func (t *Table) admit(l *lockclient.Lock, q lockQuery) (string, error) {
 	if err := l.AtLeast(q.atLeast); err != nil {
 		return "", err
 	}
-	h := &held{Lock: l, ttl: q.ttl, unwatch: func() {}}
+	h := &held{Lock: l, user: u, ttl: q.ttl, unwatch: func() {}}
 	if q.process != 0 {
 		h.unwatch = onExit(q.process, func() { t.giveBack(l) })
 	}
 	t.mu.Lock()
 	t.live[id] = h
 	t.mu.Unlock()
+	t.holders.Force(u)
 	context.AfterFunc(l.Context(), func() { t.end(id, context.Cause(l.Context())) })
 	return id, nil
 }
@@ -226,6 +231,7 @@ func (t *Table) end(id string, cause error) {
 		return
 	}
 	delete(t.live, id)
+	t.holders.Give(l.user)
 	l.unwatch()
 	if len(t.oldest) == maxEnded {
 		delete(t.ended, t.oldest[0])
@@ -255,7 +261,7 @@ func (t *Table) find(name string, r api.LeaseRequest) (*held, ending, error) {
 	}
 	return nil, ending{}, api.NewProblem(http.StatusNotFound, api.KindNoLease,
 		fmt.Sprintf("this agent has no such lease of lock %q", name),
-		"send the lease to the agent that it came from, with the same lock name; an agent releases and forgets its leases when it stops")
+		"send the lease to the agent that it came from, with the same lock name; an agent that stops forgets its leases, and their locks expire")
 }
 
 // renew extends a lease to its full TTL from now.
@@ -316,10 +322,10 @@ func (t *Table) giveBack(l *lockclient.Lock) {
 }
 
 // get gets a lock, waits for it as q says, and measures the time. onWait, if not nil, is
-// called when the place in the queue changes. The caller has called enter.
-func (t *Table) get(ctx context.Context, name string, q lockQuery, onWait func(lockclient.Waiting)) (*lockclient.Lock, error) {
+// called when the place in the queue changes. The caller has called enter for u.
+func (t *Table) get(ctx context.Context, u shares.User, name string, q lockQuery, onWait func(lockclient.Waiting)) (*lockclient.Lock, error) {
 	if q.wait != 0 {
-		defer t.waited()
+		defer t.waiters.Give(u)
 	}
 	began := time.Now()
 	ctx, cancel := context.WithCancelCause(ctx)

@@ -19,6 +19,7 @@ import (
 	"github.com/alicebob/miniredis/v2"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/shares"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -28,6 +29,7 @@ type leaseWorld struct {
 	redis    *miniredis.Miniredis
 	cut      atomic.Bool // dials are refused
 	table    *Table
+	user     shares.User        // who sends all requests
 	other    *lockclient.Client // another process
 	mu       sync.Mutex
 	observed []string
@@ -38,9 +40,9 @@ func inLeaseWorld(t *testing.T, f func(t *testing.T, w *leaseWorld)) {
 	// As testcluster.Bubble does, which this package cannot import.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	synctest.Test(t, func(t *testing.T) {
-		w := &leaseWorld{t: t, redis: miniredis.NewMiniRedis()}
+		w := &leaseWorld{t: t, user: shares.User{Operates: true}, redis: miniredis.NewMiniRedis()}
 		w.redis.ClockTTL(true)
-		w.table = New(Config{Locks: w.client("here"), Waiters: 3, Observe: func(result string, _ time.Duration) {
+		w.table = New(Config{Locks: w.client("here"), User: func(context.Context) shares.User { return w.user }, Waiters: 3, Observe: func(result string, _ time.Duration) {
 			w.mu.Lock()
 			w.observed = append(w.observed, result)
 			w.mu.Unlock()
@@ -306,7 +308,7 @@ func TestLeasesAreBounded(t *testing.T) {
 	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
 		ctx := t.Context()
 		var all []api.Lease
-		w.table.holders = maxEnded + 1
+		w.table.holders = shares.New(maxEnded + 1)
 		for i := range maxEnded + 1 {
 			all = append(all, w.acquire(fmt.Sprint("lock", i), 60000, 0))
 		}
@@ -360,8 +362,8 @@ func TestWaitersAreBounded(t *testing.T) {
 			}
 		}
 		wg.Wait()
-		if w.table.waiting != 0 {
-			t.Errorf("%d wait when nobody does", w.table.waiting)
+		if n := w.table.waiters.Taken(); n != 0 {
+			t.Errorf("%d wait when nobody does", n)
 		}
 	})
 }
@@ -564,21 +566,21 @@ func TestLeasesWhenTheAgentStops(t *testing.T) {
 		wantProblem(t, "a new one", err, 503, api.KindStopping, "another agent")
 		_ = w.table.locks.Close()
 		for _, name := range []string{"demo", "busy"} {
-			if h := w.info(name).Holder; h != nil {
-				t.Errorf("%s is held by %v", name, h)
+			if h := w.info(name).Holder; h == nil {
+				t.Errorf("%s: released while its client may work", name)
 			}
 		}
 		if d := time.Since(began); d > 500*time.Millisecond {
 			t.Errorf("it took %v", d)
 		}
 		_, err = w.table.renew(ctx, "demo", api.LeaseRequest{Lease: l.Lease})
-		wantProblem(t, "renewed", err, 409, api.KindLockLost, "released")
+		wantProblem(t, "renewed", err, 409, api.KindLockLost, "closed")
 	})
 }
 
-// A client that does not close its connection when the agent stops may still work: its lock
-// expires, and nobody gets it before.
-func TestHoldOutlivesTheAgent(t *testing.T) {
+// A client that has a lease, or does not close its connection, when the agent stops may
+// still work: its lock expires, and nobody gets it before.
+func TestLocksOutliveTheAgent(t *testing.T) {
 	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
 		conn, leave := context.WithCancel(t.Context())
 		defer leave()
@@ -592,16 +594,18 @@ func TestHoldOutlivesTheAgent(t *testing.T) {
 				})
 			}()
 		}
+		w.acquire("leased", 60_000, 0)
 		time.Sleep(time.Second)
 		w.table.Close()
 		_ = w.table.locks.Close()
-		for _, name := range []string{"deaf", "stopped"} {
+		names := []string{"deaf", "stopped", "leased"}
+		for _, name := range names {
 			if h := w.info(name).Holder; h == nil {
 				t.Errorf("%s: released while its client may work", name)
 			}
 		}
 		time.Sleep(time.Minute)
-		for _, name := range []string{"deaf", "stopped"} {
+		for _, name := range names {
 			if h := w.info(name).Holder; h != nil {
 				t.Errorf("%s: held by %v after its time to live", name, h)
 			}
@@ -652,8 +656,8 @@ func TestHold(t *testing.T) {
 			t.Errorf("held by %v after the connection is gone", h)
 		}
 		synctest.Wait()
-		if w.table.waiting != 0 || len(w.table.live) != 0 {
-			t.Errorf("%d wait, %d hold", w.table.waiting, len(w.table.live))
+		if w.table.waiters.Taken() != 0 || len(w.table.live) != 0 {
+			t.Errorf("%d wait, %d hold", w.table.waiters.Taken(), len(w.table.live))
 		}
 	})
 }
@@ -725,8 +729,8 @@ func TestHoldOfAClientThatDoesNotRead(t *testing.T) {
 				t.Errorf("%s: held by %v", c.name, h)
 			}
 			synctest.Wait()
-			if w.table.waiting != 0 || len(w.table.live) != 0 {
-				t.Errorf("%s: %d wait, %d hold", c.name, w.table.waiting, len(w.table.live))
+			if w.table.waiters.Taken() != 0 || len(w.table.live) != 0 {
+				t.Errorf("%s: %d wait, %d hold", c.name, w.table.waiters.Taken(), len(w.table.live))
 			}
 		}
 		w.acquire("busy", 600000, 0)
