@@ -140,7 +140,7 @@ func (inv *invocation) end(sigs <-chan os.Signal, s stopper) error {
 			return nil
 		case sig := <-sigs:
 			if sig != syscall.SIGHUP && time.Since(began) >= echo {
-				return withCode(exitSignal+int(sig.(syscall.Signal)), nil)
+				return bySignal(sig)
 			}
 		}
 	}

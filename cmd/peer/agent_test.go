@@ -171,31 +171,48 @@ func TestClean(t *testing.T) {
 }
 
 func TestCommandEnvironmentHasNoSecrets(t *testing.T) {
-	for kv, want := range map[string]bool{
-		"PEER_REDIS_URL=redis://a:b@c": true, "PEER_REDIS_URL=redis://c": false, "PEER_REDIS_URL=redis+sentinel://c/m?sentinel_password=x": true,
-		"PEER_REDIS_PASSWORD=x": true, "PEER_HTTP_TOKEN=x": true, "PEER_GOSSIP_KEY=x": true,
-		"PEER_REDIS_PASSWORD_FILE=x": false, "PEER_ENCRYPT_FILE=x": false, "PEER_NAME=x": false, "AWS_SECRET_KEY=x": false,
+	for kv, want := range map[string]string{
+		"PEER_REDIS_URL=redis://a:b@c/2":                          "PEER_REDIS_URL_CUT=1 PEER_REDIS_URL=redis://a@c/2",
+		"PEER_REDIS_URL=redis://c":                                "PEER_REDIS_URL=redis://c",
+		"PEER_REDIS_URL=redis+sentinel://c/m?sentinel_password=x": "PEER_REDIS_URL_CUT=1 PEER_REDIS_URL=redis+sentinel://c/m",
+		"PEER_REDIS_PASSWORD=x":                                   "",
+		"PEER_HTTP_TOKEN=x":                                       "",
+		"PEER_GOSSIP_KEY=x":                                       "",
+		"PEER_REDIS_PASSWORD_FILE=x":                              "PEER_REDIS_PASSWORD_FILE=x",
+		"PEER_ENCRYPT_FILE=x":                                     "PEER_ENCRYPT_FILE=x",
+		"PEER_NAME=x":                                             "PEER_NAME=x",
+		"AWS_SECRET_KEY=x":                                        "AWS_SECRET_KEY=x",
 	} {
-		if k, v, _ := strings.Cut(kv, "="); isSecret(k, v) != want {
-			t.Errorf("%s: got %v, want %v", kv, !want, want)
+		if got := strings.Join(openEnv([]string{kv}), " "); got != want {
+			t.Errorf("%s: got %q, want %q", kv, got, want)
 		}
 	}
 }
 
-// The default socket is found also if the endpoint's TCP address is another than the default,
-// but only that of the very agent.
-func TestAgentAddrIsTheSocket(t *testing.T) {
+// An agent is found at its socket also if its TCP address is not the default, and also if
+// its file has got another http.socket since it started. Other agents are not taken for it.
+func TestAgentAddr(t *testing.T) {
 	dir := testcluster.ShortDir(t)
 	t.Setenv("XDG_RUNTIME_DIR", dir)
 	if err := os.Mkdir(dir+"/peer", 0o700); err != nil {
 		t.Fatal(err)
 	}
 	startAgent(t, "socketed", func(c *agent.Config) { c.HTTP.Socket = dir + "/peer/peer.sock" })
-	for name, want := range map[string]string{"socketed": "unix://" + dir + "/peer/peer.sock", "other": "https://127.0.0.1:7990"} {
-		cfg := agent.Config{Name: name}
-		cfg.HTTP.Addr, cfg.HTTP.TLS.CertFile = "0.0.0.0:7990", "cert.pem"
-		if got := agentAddr(cfg); got != want {
-			t.Errorf("%s: got %s, want %s", name, got, want)
+	elsewhere := startAgent(t, "elsewhere", nil).HTTPAddr()
+	for _, c := range []struct{ name, socket, addr, want string }{
+		{"socketed", "", "0.0.0.0:7990", "unix://" + dir + "/peer/peer.sock"},
+		{"other", "", "0.0.0.0:7990", "https://127.0.0.1:7990"},
+		{"socketed", dir + "/new", "0.0.0.0:7990", "unix://" + dir + "/peer/peer.sock"},
+		{"elsewhere", dir + "/new", elsewhere, elsewhere},
+		{"other", dir + "/new", elsewhere, "unix://" + dir + "/new"},
+	} {
+		cfg := agent.Config{Name: c.name}
+		cfg.HTTP.Addr, cfg.HTTP.Socket = c.addr, c.socket
+		if c.addr != elsewhere {
+			cfg.HTTP.TLS.CertFile = "cert.pem"
+		}
+		if got := agentAddr(cfg); got != c.want {
+			t.Errorf("%v: got %s", c, got)
 		}
 	}
 }

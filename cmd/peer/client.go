@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"net/netip"
 	"net/url"
@@ -48,8 +50,8 @@ func (inv *invocation) client(opts ...api.Option) (*api.Client, error) {
 	}
 	if addr == "" {
 		cfg, err := inv.agentFile(inv.flag("config"))
-		if err != nil && inv.flag("config") != "" {
-			return nil, withCode(exitConfig, err)
+		if err != nil && inv.flag("config") != "" && !inv.verb.diagnoses {
+			return nil, withCode(exitConfig, err) // the default agent may be another one
 		}
 		inv.unread = err
 		addr = agentAddr(cfg)
@@ -121,17 +123,26 @@ func (p *program) agentFile(flag string) (agent.Config, error) {
 // agentAddr returns the best address of the agent with that configuration: its socket,
 // which needs no token, or else its TCP address. It returns "" for the default addresses.
 func agentAddr(cfg agent.Config) string {
-	if addr := socketAddr(cfg.HTTP.Socket); addr != "" {
-		return addr
+	addr := tcpAddr(cfg)
+	if socket := socketAddr(cfg.HTTP.Socket); socket != "" {
+		if _, err := os.Stat(cfg.HTTP.Socket); errors.Is(err, fs.ErrNotExist) {
+			// The agent that runs may have started before http.socket was changed.
+			return cmp.Or(find(cfg.Name, append(defaultSockets(cfg.Name), cmp.Or(addr, api.DefaultAddr))), socket)
+		}
+		return socket
 	}
+	if addr != "" && cfg.HTTP.Socket != "none" {
+		return cmp.Or(find(cfg.Name, defaultSockets(cfg.Name)), addr)
+	}
+	return addr
+}
+
+// tcpAddr returns the TCP address at which this host reaches the agent with that
+// configuration, or "" if it has the default one or none.
+func tcpAddr(cfg agent.Config) string {
 	addr := cfg.HTTP.Addr
 	if addr == "" || addr == "none" || addr == api.DefaultAddr {
 		return ""
-	}
-	if cfg.HTTP.Socket != "none" {
-		if addr := defaultSocket(cfg.Name); addr != "" {
-			return addr
-		}
 	}
 	if host, port, err := net.SplitHostPort(addr); err == nil {
 		if ip, err := netip.ParseAddr(host); host == "" || (err == nil && ip.IsUnspecified()) {
@@ -144,25 +155,38 @@ func agentAddr(cfg agent.Config) string {
 	return addr
 }
 
-// defaultSocket returns the address of the agent called name at its default socket, or "" if
-// it does not answer there. That socket may also belong to another agent of this host.
-func defaultSocket(name string) string {
-	if name == "" {
-		name, _ = os.Hostname()
-	}
+// defaultSockets returns the addresses at which the agent called name may have its default
+// socket.
+func defaultSockets(name string) (addrs []string) {
 	for _, dir := range api.SocketDirs() {
-		for _, file := range []string{"peer", url.PathEscape(name)} {
-			addr := socketAddr(filepath.Join(dir, file+".sock"))
-			c, err := api.NewClient(addr, api.WithTimeout(time.Second))
-			if err != nil {
-				continue
-			}
-			t, err := c.Tags(context.Background())
-			c.Close()
-			if err == nil && t.Node == name {
-				return addr
-			}
+		for _, file := range []string{"peer", url.PathEscape(nameOr(name))} {
+			addrs = append(addrs, socketAddr(filepath.Join(dir, file+".sock")))
+		}
+	}
+	return addrs
+}
+
+// find returns the first of addrs at which the agent called name answers, or "". Other
+// agents of this host may answer there, too.
+func find(name string, addrs []string) string {
+	for _, addr := range addrs {
+		c, err := api.NewClient(addr, api.WithTimeout(time.Second))
+		if err != nil {
+			continue
+		}
+		t, err := c.Tags(context.Background())
+		c.Close()
+		if err == nil && t.Node == nameOr(name) {
+			return addr
 		}
 	}
 	return ""
+}
+
+// nameOr returns the name of an agent with that name in its settings.
+func nameOr(name string) string {
+	if name == "" {
+		name, _ = os.Hostname()
+	}
+	return name
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/selector"
@@ -174,7 +175,9 @@ func (p *program) quietClient() *api.Client {
 }
 
 // candidates asks the agent and returns a candidate for each item of the answer, or none
-// after an error.
+// after an error. Any user of any host can name a service or a lock, and bash inserts what
+// it completes without quotes: names that mean more than themselves to a shell are left
+// out.
 func candidates[T, E any](ctx context.Context, p *program, ask func(*api.Client, context.Context) (T, error), list func(T) []E, of func(E) candidate) []candidate {
 	c := p.quietClient()
 	if c == nil {
@@ -187,11 +190,19 @@ func candidates[T, E any](ctx context.Context, p *program, ask func(*api.Client,
 	}
 	var out []candidate
 	for _, e := range list(answer) {
-		if x := of(e); x.word != "" {
+		if x := of(e); literal(x.word) {
 			out = append(out, x)
 		}
 	}
 	return out
+}
+
+// literal reports whether every shell takes word for itself, and peer takes it for an
+// argument.
+func literal(word string) bool {
+	return word != "" && !strings.HasPrefix(word, "-") && !strings.ContainsFunc(word, func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_./:@%+,", r)
+	})
 }
 
 func (p *program) memberNames(ctx context.Context) []candidate {

@@ -49,8 +49,9 @@ some files are missing.`,
 			peer debug
 			# from another host, without a file on that one
 			ssh n2 sudo peer debug -o - > n2.tar.gz`,
-		exits: []int{exitUnavailable, exitRefused},
-		group: groupAsk,
+		exits:     []int{exitUnavailable, exitRefused},
+		diagnoses: true,
+		group:     groupAsk,
 		flags: append(clientFlags(
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "write to `FILE`, which must not exist; - is standard output (default: peer-debug-HOST-TIME.tar.gz here)"},
 		), flagsOf("config")...),
@@ -86,8 +87,11 @@ func runDebug(inv *invocation) error {
 	host, _ := os.Hostname()
 	name := fmt.Sprintf("peer-debug-%s-%s", cmp.Or(host, "host"), began.Format("20060102T150405Z"))
 	path := cmp.Or(inv.flag("output"), name+".tar.gz")
-	if _, err := os.Lstat(path); err == nil {
-		return fmt.Errorf("%s exists and is not overwritten; choose another name or remove it first", path)
+	if path != "-" { // does it work? The collection takes long, and may be interrupted.
+		if err := writeNew(path, "", 0o600); err != nil {
+			return err
+		}
+		os.Remove(path)
 	}
 	ctx, cancel := context.WithTimeoutCause(inv, debugTimeout, fmt.Errorf("not there within %v", debugTimeout))
 	defer cancel()

@@ -172,7 +172,16 @@ func secretsOf(cfg agent.Config) []string {
 	return slices.Compact(found)
 }
 
+// The user and the query of a URL may be secret, for example in that of a health check.
+var (
+	usersOfURLs   = regexp.MustCompile(`(https?://)[^\s"'/?#]*@`)
+	queriesOfURLs = regexp.MustCompile(`(https?://[^\s"'?#]*\?)(?:\\[^\s"]|[^\s"'#\\])+`) // in JSON, \" ends it
+)
+
+// redact removes the secrets, and those of all URLs.
 func redact(b []byte, secrets []string) []byte {
+	b = usersOfURLs.ReplaceAll(b, []byte("$1(redacted)@"))
+	b = queriesOfURLs.ReplaceAll(b, []byte("$1(redacted)"))
 	for _, s := range secrets {
 		b = bytes.ReplaceAll(b, []byte(s), []byte("(redacted)"))
 	}

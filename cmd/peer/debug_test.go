@@ -22,6 +22,7 @@ import (
 // The bundle has all that its manifest lists, and no secret of the settings, not even one
 // that somebody has sent as an event. Without an agent it has what the host knows.
 func TestDebug(t *testing.T) {
+	t.Parallel()
 	dir := testcluster.ShortDir(t)
 	put := func(name, text string) string {
 		file := filepath.Join(dir, name)
@@ -31,7 +32,10 @@ func TestDebug(t *testing.T) {
 		return file
 	}
 	const key = "Q0FOQVJZLTQtQ0FOQVJZLTQtQ0FOQVJZLTQtQ0FOQVI=" // 32 bytes
-	env := append(os.Environ(), "PEER_CONFIG="+put("peer.yaml", "http: {pprof: true}\n"), "PEER_HTTP_SOCKET="+filepath.Join(dir, "s"),
+	env := append(os.Environ(), "PEER_CONFIG="+put("peer.yaml", `
+http: {pprof: true}
+services: [{name: web, port: 1, check: {http: "http://127.0.0.1:1/healthz?api_key=CANARY-5&x=CANARY-6"}}]
+`), "PEER_HTTP_SOCKET="+filepath.Join(dir, "s"),
 		"PEER_NAME=solo", "PEER_BIND=127.0.0.1:"+testcluster.FreePort(), "PEER_HTTP_ADDR=none",
 		"PEER_REDIS_URL=redis+sentinel://u:CANARY%2D1@"+freeAddr()+"/m?sentinel_password=CANARY-2",
 		"PEER_HTTP_TOKEN_FILE="+put("token", "CANARY-3\"\n"), "PEER_ENCRYPT_FILE="+put("key", key+" # ours\n"))
@@ -50,7 +54,7 @@ func TestDebug(t *testing.T) {
 	defer agent.Wait()
 	defer agent.Process.Kill()
 	for end := time.Now().Add(30 * time.Second); ; time.Sleep(20 * time.Millisecond) {
-		_, said, err := peer("event", "oops", `CANARY-1 CANARY-2 CANARY-3" `+key)
+		_, said, err := peer("event", "oops", `CANARY-1 CANARY-2 CANARY-3" "https://u:CANARY-7@host/?a=b&k=CANARY-8" `+key)
 		if err == nil {
 			break
 		}
@@ -77,25 +81,27 @@ func TestDebug(t *testing.T) {
 		t.Errorf("others may read it: %v, %v", fi.Mode(), err)
 	}
 	for name, part := range map[string]string{
-		"events.jsonl": "(redacted) (redacted)", "goroutines.txt": "goroutine profile:", "metrics-2.txt": "peer_members", "log.txt": "agent is up",
+		"events.jsonl": `(redacted) \"https://(redacted)@host/?(redacted)\"`, "services.json": "/healthz?(redacted)", "goroutines.txt": "goroutine profile:", "metrics-2.txt": "peer_members", "log.txt": "agent is up",
 		"config.json": "PEER_REDIS_URL", "settings.txt": "name: solo  # PEER_NAME", "doctor.json": api.SchemaDoctor,
 	} {
 		if !bytes.Contains(files[name], []byte(part)) {
 			t.Errorf("%s lacks %q: %.500s", name, part, files[name])
 		}
 	}
-	if _, said, err := peer("debug", "-o", bundle); err == nil || !strings.Contains(said, "is not overwritten") {
-		t.Errorf("over another one: %v, %s", err, said)
+	for file, want := range map[string]string{bundle: "is not overwritten", "no/such/dir": "no such file"} {
+		if _, said, err := peer("debug", "-o", file); err == nil || !strings.Contains(said, want) || strings.Contains(said, "KB") {
+			t.Errorf("%s: %v, %s", file, err, said)
+		}
 	}
 
 	_ = agent.Process.Kill()
 	_ = agent.Wait()
-	out, said, err = peer("debug", "-o", "down.tar.gz")
+	out, said, err = peer("debug", "-o", "down.tar.gz", "--config", put("bad.yaml", "oops: 1\n"))
 	if err != nil {
 		t.Fatalf("without an agent: %v: %s%s", err, out, said)
 	}
 	m, files = unpack(t, filepath.Join(dir, "down.tar.gz"))
-	if m.Agent == "" || !bytes.Contains(files["doctor.json"], []byte("no_agent")) || !bytes.Contains(files["settings.txt"], []byte("solo")) {
+	if m.Agent == "" || !bytes.Contains(files["doctor.json"], []byte("no_agent")) || !bytes.Contains(files["settings.txt"], []byte(`unknown key "oops"`)) {
 		t.Errorf("without an agent: %+v", m)
 	}
 }

@@ -38,8 +38,8 @@ beyond loopback.
 
 The agents are called dev-1, dev-2 and so on. The first one answers at --http, where the
 other commands find it; ` + "`peer lock`" + ` uses its Redis. If an agent is already running on
-this host the commands ask that one: then add the --addr that peer dev prints. Ctrl-C
-ends everything.`,
+this host, or a Redis is configured, the commands use those: then add the --addr that
+peer dev prints. Ctrl-C ends everything.`,
 		examples: `
 			peer dev
 			# and in another terminal
@@ -218,7 +218,7 @@ func (d *devCluster) Stop(ctx context.Context) error {
 func (inv *invocation) welcome(d *devCluster) {
 	addr := d.agents[0].HTTPAddr()
 	flag := ""
-	if !inv.finds(addr) {
+	if all, err := inv.settings(); err != nil || all.Redis.URL != "" || !inv.finds(addr) {
 		flag = " --addr " + addr
 	}
 	me := "peer"

@@ -40,11 +40,12 @@ of the problems.`,
 			peer doctor
 			# what is open between this host and one other?
 			peer doctor -o template='{{.code}} {{.about}}' n2`,
-		exits: []int{exitNo, exitUnavailable, exitRefused},
-		group: groupAsk,
-		flags: append(clientFlags(outputFlag()), flagsOf("config")...),
-		max:   1,
-		run:   runDoctor,
+		exits:     []int{exitNo, exitUnavailable, exitRefused},
+		diagnoses: true,
+		group:     groupAsk,
+		flags:     append(clientFlags(outputFlag()), flagsOf("config")...),
+		max:       1,
+		run:       runDoctor,
 	}
 }
 

@@ -97,7 +97,7 @@ func (inv *invocation) drain(r api.DrainRequest) error {
 			}
 		}}
 	})
-	if err == nil && r.Draining && !doc.Kept {
+	if err == nil && !doc.Kept {
 		inv.note("%s", notKept)
 	}
 	return err

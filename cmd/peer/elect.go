@@ -20,7 +20,8 @@ An election is a lock that its winner keeps. ` + "`peer locks NAME`" + ` shows t
 hosts that wait, and ` + "`peer lock NAME`" + ` waits in the same queue. COMMAND is run and
 stopped as by ` + "`peer lock`" + `, with the same environment: PEER_LOCK_FENCE is the number of
 the term, and rises with each. COMMAND must stay in the foreground: when it ends, all
-processes that it started are stopped, also daemons.
+processes that it started are stopped, also daemons. While the Redis or the agent does
+not answer, this command waits for it.
 
 Without --restart this command ends with COMMAND, and with its exit code, or with 76 if
 the host stops being the leader. Let a supervisor such as systemd restart it. With
@@ -33,7 +34,7 @@ chance. Then it ends only when COMMAND ends with 0 or cannot be run, or on a sig
 			peer elect scheduler -- /usr/local/bin/scheduler
 			# who is it, who stands by?
 			peer locks -o wide scheduler`,
-		exits:   []int{exitUnavailable, exitLost, exitRefused, exitConfig, exitNotRunnable, exitNotFound, exitSignal},
+		exits:   []int{exitLost, exitConfig, exitNotRunnable, exitNotFound, exitSignal},
 		group:   groupLock,
 		command: true,
 		flags: append(clientFlags(

@@ -8,14 +8,15 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
-
-	"github.com/peerhq/peer/cmd/peer/internal/guard"
 )
 
-// runElect takes part in the election, once or, with --restart, again and again.
+// runElect takes part in the election until it has run COMMAND or, with --restart, again
+// and again. It waits for a Redis or an agent that does not answer: a supervisor would give
+// up after a few failures.
 func runElect(inv *invocation) error {
 	sigs, asked := electSignals()
 	call, err := inv.lockCall()
@@ -30,7 +31,6 @@ func runElect(inv *invocation) error {
 	timeout := closeTimeout
 	defer func() { within(timeout, func() { _ = locks.Close() }) }()
 	restart := inv.cli.Bool("restart")
-	inv.ahead = new(guard.Ahead)
 	defer inv.ahead.Close()
 	failures, said := 0, "" // of COMMAND in a row; why it takes part again
 	for {
@@ -42,7 +42,7 @@ func runElect(inv *invocation) error {
 			inv.note("elected %s, fence %d: %s runs here", cell(call.name), held.Fence(), cell(call.commandName()))
 			err = inv.runHolding(held, call, sigs)
 		}
-		if !restart || err == nil || asked.Load() != 0 || !worthAnother(err, elected) {
+		if err == nil || asked.Load() != 0 || elected && !restart || !worthAnother(err, elected) {
 			if !elected {
 				timeout = leaveTimeout
 			}
@@ -51,18 +51,24 @@ func runElect(inv *invocation) error {
 		if time.Since(began) > steady {
 			failures = 0
 		}
+		if code, _ := codeOf(err); !elected && code == exitRefused { // the settings may have a new password
+			if again, err := inv.locker(call); err == nil {
+				within(closeTimeout, func() { _ = locks.Close() })
+				locks = again
+			}
+		}
 		pause := electPause(0)
 		if _, own := codeOf(err); own { // COMMAND failed, not the Redis
 			pause = electPause(failures)
 			failures++
 		}
-		if why := whyAgain(err); why != said {
+		if why := inv.whyAgain(err); why != said {
 			inv.note("%s; takes part again in %v", why, pause.Round(100*time.Millisecond))
 			said = why
 		}
 		if s := rest(sigs, pause); s != 0 {
 			timeout = leaveTimeout
-			return withCode(exitSignal+int(s), nil)
+			return bySignal(s)
 		}
 	}
 }
@@ -91,21 +97,22 @@ func ends(s os.Signal) bool {
 }
 
 // worthAnother reports whether to take part again after err. It returns false for errors
-// that a person must fix.
+// that a person must fix, and after ^C.
 func worthAnother(err error, elected bool) bool {
 	code, own := codeOf(err)
 	if !elected {
-		return code == exitUnavailable
+		return code == exitUnavailable || code == exitRefused
 	}
-	return own || code != exitNotRunnable && code != exitNotFound
+	return !typed(err) && (own || code != exitNotRunnable && code != exitNotFound)
 }
 
-func whyAgain(err error) string {
+// whyAgain returns the reason to run COMMAND again, for a note.
+func (inv *invocation) whyAgain(err error) string {
 	var ec *exitCode
 	if errors.As(err, &ec) && ec.err == nil {
 		return fmt.Sprintf("COMMAND ended with %d", ec.code)
 	}
-	return err.Error()
+	return strings.TrimPrefix(err.Error(), inv.verb.name+": ") // a note begins with the name
 }
 
 // steady is how long a COMMAND must run to reset the count of failures.

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
 )
 
@@ -191,6 +193,35 @@ func TestElectOutlivesRedis(t *testing.T) {
 	}
 }
 
+// With --restart a refused password ends nothing: on some hosts the file changes before the
+// Redis does.
+func TestElectOutlivesPassword(t *testing.T) {
+	t.Parallel()
+	r := testcluster.StartRedis(t, "--requirepass", "new")
+	file := filepath.Join(t.TempDir(), "peer.yaml")
+	write := func(password string) {
+		if err := os.WriteFile(file, []byte("redis: {url: \"redis://:"+password+"@"+r.Addr()+"\"}\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("old")
+	p := peerElect(t, r, "--restart", "chief", "--", "true")
+	p.Env = append(p.Env, "PEER_CONFIG="+file, "PEER_REDIS_URL=", "PEER_HTTP_ADDR=")
+	said, err := os.Create(filepath.Join(t.TempDir(), "said"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer said.Close()
+	p.Stderr = said
+	p.start()
+	text := func() string { b, _ := os.ReadFile(said.Name()); return string(b) }
+	eventually(t, "it is refused", func() bool { return strings.Contains(text(), "takes part again") })
+	write("new")
+	if got := p.code(); got != 0 {
+		t.Errorf("got code %d: %s", got, text())
+	}
+}
+
 // One that is cut off from the Redis loses the office, and another is elected: by
 // then the first one's COMMAND is dead, with all that it has started, though it
 // does not want to stop.
@@ -304,7 +335,7 @@ func TestElectHeedsSignals(t *testing.T) {
 	}
 	// While it stands back.
 	p = peerElect(t, r, "--restart", "chief", "--", "sh", "-c", `echo $$ >>"$0"; exit 5`, d.path).start()
-	command := d.await(2)
+	command := d.await(4) // the third pause is two seconds or more
 	eventually(t, "COMMAND has ended", func() bool { return !runs(command) })
 	start := time.Now()
 	_ = p.Process.Signal(syscall.SIGTERM)
@@ -314,7 +345,7 @@ func TestElectHeedsSignals(t *testing.T) {
 	if took := time.Since(start); took > 10*time.Second {
 		t.Errorf("while it stands back: took %v", took)
 	}
-	if n := len(d.lines()); n != 2 {
+	if n := len(d.lines()); n != 4 {
 		t.Errorf("COMMAND ran %d times", n)
 	}
 }
@@ -333,11 +364,97 @@ func TestElectRefuses(t *testing.T) {
 		{[]string{"--", "true"}, exitUsage, "NAME"},
 		{[]string{"--wait", "3s", "chief", "--", "true"}, exitUsage, "unknown flag --wait"},
 		{[]string{"a\x01", "--", "true"}, exitUsage, "control characters"},
-		{[]string{"--redis", "redis://" + freeAddr(), "chief", "--", "true"}, exitUnavailable, "elect: redis"},
 	} {
 		p := peerElect(t, r, c.args...)
 		if got := p.run(); got != c.want || !strings.Contains(p.errOut.String(), c.says) {
 			t.Errorf("%q: got code %d, %s; want %d that says %q", c.args, got, &p.errOut, c.want, c.says)
 		}
 	}
+}
+
+// One that the agent elects after it had refused to, and that is killed, is gone before
+// another leads.
+func TestElectLeadsAloneAfterARefusal(t *testing.T) {
+	t.Parallel()
+	r := testcluster.StartRedis(t)
+	c := lockClient(t, r)
+	rights := func(change string) {
+		t.Helper()
+		conn, err := net.Dial("tcp", r.Addr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		answer := make([]byte, 5)
+		if _, err := io.WriteString(conn, "ACL SETUSER default "+change+"\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := io.ReadFull(conn, answer); string(answer) != "+OK\r\n" {
+			t.Fatalf("%q, %v", answer, err)
+		}
+	}
+	first, err := c.Acquire(t.Context(), "chief", lockclient.WithTTL(time.Minute))
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := newDiary(t)
+	p := peerElect(t, nil, "--restart", "--grace", "4s", "chief", "--", "sh", "-c",
+		`trap 'sleep 1; echo 2 >>"$0"; exit' TERM; echo 1 >>"$0"; while :; do sleep 0.02; done`, d.path).through(lockAgent(t, r))
+	says, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer says.Close()
+	p.Stderr = says
+	p.start()
+	waits := func() bool { return len(inspect(t, c, "chief").Waiters) == 1 }
+	eventually(t, "it waits", waits)
+	rights("-eval -evalsha")
+	eventually(t, "it is refused", func() bool { fi, err := says.Stat(); return err == nil && fi.Size() > 0 })
+	rights("+@all")
+	eventually(t, "it waits again", waits)
+	if err := first.Release(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	d.await(1)
+	_ = p.Process.Kill()
+	if _, err := c.Acquire(t.Context(), "chief"); err != nil {
+		t.Fatal(err)
+	}
+	if n := len(d.lines()); n != 2 {
+		t.Error("another leads while its COMMAND still stops")
+	}
+}
+
+// A supervisor such as systemd gives up after a few failures, so what is away at the start
+// is waited for.
+func TestWaitsForItsRedisAndAgent(t *testing.T) {
+	t.Parallel()
+	r := testcluster.StartAnyRedis(t)
+	r.Cut()
+	addr := freeAddr()
+	d := newDiary(t)
+	write := []string{"--", "sh", "-c", `echo "$1" >>"$0"`, d.path}
+	elect := peerElect(t, r, append(append([]string{"office"}, write...), "elect")...).start()
+	for _, what := range []string{"--members", "--event=deploy"} {
+		p := peerLock(t, r)
+		p.Args = append(append([]string{"peer", "watch", "--lock", "x", what}, write...), what)
+		p.Env = append(p.Env, "PEER_HTTP_ADDR="+addr)
+		said, err := os.Create(emptyFile(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer said.Close()
+		p.Stderr = said
+		p.start()
+		eventually(t, "it has tried", func() bool { b, _ := os.ReadFile(said.Name()); return strings.Contains(string(b), "until it answers") })
+	}
+	time.Sleep(500 * time.Millisecond) // they try
+	r.Heal()
+	a := startAgent(t, "a", func(c *agent.Config) { c.HTTP.Addr = addr })
+	sendEvent(t, a, "deploy", "v1") // before watch asks again
+	if code := elect.code(); code != 0 {
+		t.Errorf("elect: code %d: %s", code, &elect.errOut)
+	}
+	eventually(t, "all have run", func() bool { return len(d.lines()) == 3 })
 }

@@ -17,12 +17,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster"
 )
 
@@ -136,59 +138,176 @@ func startTool(t testing.TB, path string, args ...string) *process {
 	return p
 }
 
-// reached returns which backends answer at addr, in so many requests in a row that
-// none is left out by chance; an error is one too.
+// reached returns which backends answer at addr, in so many requests at once that none is
+// left out by chance; an error is one too.
 func reached(addr string) []string {
-	var out []string
-	for range 20 {
-		name := "nobody"
-		if res, err := (&http.Client{Timeout: 5 * time.Second}).Get("http://" + addr + "/"); err == nil {
-			b, _ := io.ReadAll(res.Body)
-			res.Body.Close()
-			if name = string(b); res.StatusCode != http.StatusOK {
-				name = res.Status
+	out := make([]string, 20)
+	var wg sync.WaitGroup
+	for i := range out {
+		wg.Go(func() {
+			out[i] = "nobody"
+			if res, err := (&http.Client{Timeout: 5 * time.Second}).Get("http://" + addr + "/"); err == nil {
+				b, _ := io.ReadAll(res.Body)
+				res.Body.Close()
+				if out[i] = string(b); res.StatusCode != http.StatusOK {
+					out[i] = res.Status
+				}
 			}
-		}
-		out = append(out, name)
+		})
 	}
+	wg.Wait()
 	slices.Sort(out)
 	return slices.Compact(out)
+}
+
+// goes waits until the traffic at addr goes to want.
+func goes(t testing.TB, addr string, want ...string) {
+	t.Helper()
+	var got []string
+	for end := time.Now().Add(60 * time.Second); ; time.Sleep(50 * time.Millisecond) {
+		if got = reached(addr); slices.Equal(got, want) {
+			return
+		}
+		if time.Now().After(end) {
+			t.Fatalf("the traffic goes to %q, want %q", got, want)
+		}
+	}
+}
+
+// stays fails the test if within d any traffic at addr does not go to want.
+func stays(t testing.TB, addr string, d time.Duration, want ...string) {
+	t.Helper()
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		if got := reached(addr); !slices.Equal(got, want) {
+			t.Fatalf("the traffic goes to %q, want %q all the time", got, want)
+		}
+	}
 }
 
 // follows looks where the traffic at addr goes while b is sick and well again.
 func follows(t *testing.T, addr string, b *backend) {
 	t.Helper()
-	goes := func(want ...string) {
-		t.Helper()
-		var got []string
-		for end := time.Now().Add(60 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-			if got = reached(addr); slices.Equal(got, want) {
-				return
-			}
-			if time.Now().After(end) {
-				t.Fatalf("the traffic goes to %q, want %q", got, want)
-			}
-		}
-	}
-	goes("a", "b")
+	goes(t, addr, "a", "b")
 	b.sick.Store(true)
-	goes("a")
+	goes(t, addr, "a")
 	b.sick.Store(false)
-	goes("a", "b")
+	goes(t, addr, "a", "b")
+}
+
+// haproxyExample writes the configuration into a new directory, with other values. ask
+// sends a command to the HAProxy that runs with it.
+func haproxyExample(t testing.TB, agentDNS, addr string, values ...string) (cfg string, ask func(command string) string) {
+	t.Helper()
+	dir := testcluster.ShortDir(t)
+	socket := filepath.Join(dir, "haproxy.sock")
+	cfg = example(t, dir, "haproxy/haproxy.cfg", append(values, "127.0.0.1:8600", agentDNS, "127.0.0.1:8000", addr,
+		"defaults\n", "global\n    stats socket unix@"+socket+"\n\ndefaults\n")...)
+	return cfg, func(command string) string {
+		c, err := net.Dial("unix", socket)
+		if err != nil {
+			return err.Error()
+		}
+		defer c.Close()
+		if _, err := io.WriteString(c, command+"\n"); err != nil {
+			return err.Error()
+		}
+		b, _ := io.ReadAll(c)
+		return string(b)
+	}
 }
 
 func TestExampleHAProxy(t *testing.T) {
 	t.Parallel()
 	haproxy := tool(t, "haproxy")
-	at, _, b := twoBackends(t, func(c *agent.Config) { c.DNS.Addr = "127.0.0.1:0" })
+	at, a, b := twoBackends(t, func(c *agent.Config) { c.DNS.Addr = "127.0.0.1:0" })
 	addr := freeAddr()
-	cfg := example(t, t.TempDir(), "haproxy/haproxy.cfg", "127.0.0.1:8600", at.DNSAddr(), "127.0.0.1:8000", addr)
+	cfg, _ := haproxyExample(t, at.DNSAddr(), addr, "hold other      1h", "hold other 0s") // as its README offers
 	startTool(t, haproxy, "-db", "-f", cfg)
 	follows(t, addr, b)
+	a.sick.Store(true)
+	b.sick.Store(true)
+	goes(t, addr, "503 Service Unavailable")
+	b.sick.Store(false)
+	goes(t, addr, "b")
+	// Requests that come before the first lookup of a new process succeed too.
+	addr = freeAddr()
+	cfg, _ = haproxyExample(t, at.DNSAddr(), addr)
+	startTool(t, haproxy, "-db", "-f", cfg)
+	for got := []string{"nobody"}; slices.Contains(got, "nobody"); { // until it listens
+		if got = reached(addr); slices.Contains(got, "503 Service Unavailable") {
+			t.Fatal("the first requests fail")
+		}
+	}
+}
+
+// A service that nobody has registered any more gets no more traffic.
+func TestExampleHAProxyLastInstance(t *testing.T) {
+	t.Parallel()
+	haproxy := tool(t, "haproxy")
+	b := startBackend(t, "b")
+	at := startAgent(t, "a", func(c *agent.Config) { c.DNS.Addr = "127.0.0.1:0" })
+	client := agentClient(t, at)
+	if err := client.Register(t.Context(), "web", api.Registration{ID: "web", Addr: "127.0.0.1", Port: b.port}); err != nil {
+		t.Fatal(err)
+	}
+	addr := freeAddr()
+	cfg, _ := haproxyExample(t, at.DNSAddr(), addr)
+	startTool(t, haproxy, "-db", "-f", cfg)
+	goes(t, addr, "b")
+	if err := client.Deregister(t.Context(), "web"); err != nil {
+		t.Fatal(err)
+	}
+	gone := time.Now()
+	goes(t, addr, "503 Service Unavailable")
+	if took := time.Since(gone); took > 20*time.Second {
+		t.Errorf("it got traffic for %v", took)
+	}
+}
+
+// No request fails while HAProxy reloads, nor while the agent is away, or back but not joined
+// yet.
+func TestExampleHAProxyReloads(t *testing.T) {
+	t.Parallel()
+	haproxy := tool(t, "haproxy")
+	at, _, _ := twoBackends(t, func(c *agent.Config) { c.DNS.Addr = freeAddr() })
+	addr, dns := freeAddr(), at.DNSAddr()
+	cfg, ask := haproxyExample(t, dns, addr, " 1s", " 100ms") // ten times as many lookups
+	dir := filepath.Dir(cfg)
+	startTool(t, haproxy, "-W", "-db", "-p", filepath.Join(dir, "haproxy.pid"), "-f", cfg)
+	readme, err := os.ReadFile("examples/haproxy/README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	reload := regexp.MustCompile(`(?m)^kill .*$`).FindString(string(readme))
+	goes(t, addr, "a", "b")
+	worker := func() string { return regexp.MustCompile(`(?m)^Pid: \d+$`).FindString(ask("show info")) }
+	before := worker()
+	for end := time.Now().Add(20 * time.Second); worker() == before || worker() == ""; {
+		if time.Now().After(end) {
+			t.Fatal("HAProxy does not reload")
+		}
+		cmd := exec.Command("/bin/sh", "-c", reload) // a signal right after the start is lost
+		cmd.Dir = dir
+		if out, err := cmd.CombinedOutput(); err != nil || reload == "" {
+			t.Fatalf("%q: %v: %s", reload, err, out)
+		}
+		stays(t, addr, time.Second, "a", "b")
+	}
+	if err := at.Stop(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	seed, err := net.Listen("tcp", "127.0.0.1:0") // never answers
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer seed.Close()
+	startAgent(t, "a", func(c *agent.Config) { c.DNS.Addr, c.Join = dns, []string{seed.Addr().String()} })
+	stays(t, addr, 2*time.Second, "a", "b")
 }
 
 // The example has every instance in rotation, and keeps it there, at any size.
 func TestExampleHAProxyAtSize(t *testing.T) {
+	t.Parallel()
 	haproxy := tool(t, "haproxy")
 	for _, n := range []int{5, 20, 200, 500} {
 		t.Run(strconv.Itoa(n), func(t *testing.T) {
@@ -200,28 +319,13 @@ func TestExampleHAProxyAtSize(t *testing.T) {
 					})
 				}
 			})
-			dir := testcluster.ShortDir(t)
-			cfg := example(t, dir, "haproxy/haproxy.cfg", "127.0.0.1:8600", at.DNSAddr(), "127.0.0.1:8000", freeAddr(),
-				"server-template web 20", fmt.Sprintf("server-template web %d", n))
-			socket, stats := filepath.Join(dir, "stats"), filepath.Join(dir, "stats.cfg")
-			if err := os.WriteFile(stats, []byte("global\n    stats socket "+socket+"\n"), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			startTool(t, haproxy, "-db", "-f", stats, "-f", cfg)
+			cfg, ask := haproxyExample(t, at.DNSAddr(), freeAddr(), "server-template web 20", fmt.Sprintf("server-template web %d", n))
+			startTool(t, haproxy, "-db", "-f", cfg)
 			addressed := func() string {
-				c, err := net.Dial("unix", socket)
-				if err != nil {
-					return err.Error()
-				}
-				defer c.Close()
-				if _, err := io.WriteString(c, "show servers state web\n"); err != nil {
-					return err.Error()
-				}
-				b, _ := io.ReadAll(c)
-				servers := regexp.MustCompile(`(?m)^\d+ web \d+ web\d+ (10\.1\.\S+) `).FindAllSubmatch(b, -1)
+				servers := regexp.MustCompile(`(?m)^\d+ web \d+ web\d+ (10\.1\.\S+) `).FindAllStringSubmatch(ask("show servers state web"), -1)
 				var out []string
 				for _, s := range servers {
-					out = append(out, string(s[1]))
+					out = append(out, s[1])
 				}
 				return fmt.Sprint(len(servers), out)
 			}
@@ -241,11 +345,28 @@ func TestExampleHAProxyAtSize(t *testing.T) {
 func TestExampleTraefik(t *testing.T) {
 	t.Parallel()
 	traefik := tool(t, "traefik")
-	at, _, b := twoBackends(t, func(c *agent.Config) { c.Consul.Addr = "127.0.0.1:0" })
-	addr := freeAddr()
-	cfg := example(t, t.TempDir(), "traefik/traefik.yaml", "127.0.0.1:8500", at.ConsulAddr(), "127.0.0.1:8000", addr, "{{ .Name }}.localhost", "127.0.0.1")
+	a, b := startBackend(t, "a"), startBackend(t, "b")
+	other := startAgent(t, "b", b.runsWeb)
+	consul := freeAddr()
+	begin := func() *agent.Agent {
+		return startAgent(t, "a", func(c *agent.Config) { c.Join, c.Consul.Addr = []string{other.GossipAddr()}, consul; a.runsWeb(c) })
+	}
+	at, addr := begin(), freeAddr()
+	cfg := example(t, t.TempDir(), "traefik/traefik.yaml", "127.0.0.1:8500", consul, "127.0.0.1:8000", addr, "{{ .Name }}.localhost", "127.0.0.1")
 	startTool(t, traefik, "--configFile="+cfg)
 	follows(t, addr, b)
+	// Traefik follows again as soon as its agent is back, however long that was away.
+	if err := at.Stop(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	stays(t, addr, 6*time.Second, "a", "b")
+	begin()
+	b.sick.Store(true)
+	back := time.Now()
+	goes(t, addr, "a")
+	if took := time.Since(back); took > 10*time.Second {
+		t.Errorf("Traefik follows %v after its agent is back", took)
+	}
 }
 
 func TestExampleNginx(t *testing.T) {
@@ -261,14 +382,28 @@ func TestExampleNginx(t *testing.T) {
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	addr := freeAddr()
 	conf := example(t, dir, "nginx/nginx.conf", "127.0.0.1:8000", addr, "auto", "1")
-	script := example(t, dir, "nginx/reload-nginx")
+	example(t, dir, "nginx/reload-nginx")
 	upstreams := filepath.Join(dir, "web.conf")
-	w := peerWatch(t, at, r, "--lock", "nginx-reload", "web", "--", script, upstreams)
-	w.Env = append(w.Env, fmt.Sprintf("NGINX=%s -p %s -c %s", nginx, dir, conf))
+	readme, err := os.ReadFile("examples/nginx/README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	command := regexp.MustCompile(`(?m)^NGINX_COMMAND=.* peer watch .*$`).FindString(string(readme))
+	w := peerWatch(t, at, r)
+	w.Path, w.Args, w.Dir = "/bin/sh", []string{"sh", "-c", "exec env " + strings.Replace(command, "--splay 2s ", "", 1)}, dir
+	w.Env = append(w.Env, "PATH="+os.Getenv("PATH")+":"+filepath.Dir(nginx))
 	w.start()
 	eventually(t, "the upstreams are written", func() bool { _, err := os.Stat(upstreams); return err == nil })
 	startTool(t, nginx, "-p", dir, "-c", conf, "-g", "daemon off;")
 	follows(t, addr, b)
+	// A host name that does not resolve keeps out its own instance only.
+	if err := agentClient(t, at).Register(t.Context(), "web", api.Registration{ID: "lost", Addr: "lost.invalid", Port: 80}); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the script says what it left out", func() bool { return strings.Contains(w.errOut.String(), "does not resolve: lost.invalid") })
+	follows(t, addr, b)
+	_ = w.Process.Signal(syscall.SIGTERM)
+	w.code()
 }
 
 // Each host restarts web once, while the other one is in rotation.
@@ -310,8 +445,9 @@ func TestExampleRollingRestart(t *testing.T) {
 	}
 }
 
-// The unit's command line is one that peer understands.
+// The unit's command line works.
 func TestExampleUnit(t *testing.T) {
+	t.Parallel()
 	unit, err := os.ReadFile("examples/nginx/peer-watch-web.service")
 	if err != nil {
 		t.Fatal(err)
@@ -320,10 +456,11 @@ func TestExampleUnit(t *testing.T) {
 	if start == nil {
 		t.Fatal("no ExecStart")
 	}
-	p := startTool(t, "peer", append(strings.Fields(strings.Replace(string(start[1]), "/etc/peer/peer.yaml", emptyFile(t), 1)), "--addr", freeAddr(), "--redis", "redis://"+freeAddr(), "web", "--", "true")...)
-	if code := p.code(); code != exitUnavailable {
-		t.Errorf("without an agent it ends with %d", code)
-	}
+	at, _, _ := twoBackends(t, func(*agent.Config) {})
+	ran := filepath.Join(t.TempDir(), "ran")
+	startTool(t, "peer", append(strings.Fields(strings.Replace(string(start[1]), "/etc/peer/peer.yaml", emptyFile(t), 1)),
+		"--addr", at.HTTPAddr(), "--redis", "redis://"+testcluster.StartAnyRedis(t).Addr(), "web", "--", "touch", ran)...)
+	eventually(t, "COMMAND is run", func() bool { _, err := os.Stat(ran); return err == nil })
 }
 
 // targets returns what Prometheus at addr scrapes with success, as JOB NODE HEALTH.
@@ -332,9 +469,10 @@ func targets(t testing.TB, addr string) []string {
 	var doc struct {
 		Data struct {
 			ActiveTargets []struct {
-				Labels    map[string]string
-				ScrapeURL string
-				Health    string
+				Labels           map[string]string
+				DiscoveredLabels map[string]string
+				ScrapeURL        string
+				Health           string
 			}
 		}
 	}
@@ -349,7 +487,7 @@ func targets(t testing.TB, addr string) []string {
 	var out []string
 	for _, x := range doc.Data.ActiveTargets {
 		if x.Health == "up" && x.Labels["service"] == "web" {
-			out = append(out, strings.TrimSpace(x.Labels["job"]+" "+x.Labels["node"]+" "+x.Labels["health"]))
+			out = append(out, strings.TrimSpace(x.Labels["job"]+" "+x.Labels["node"]+" "+x.DiscoveredLabels["__meta_peer_health"]))
 		}
 	}
 	slices.Sort(out)
@@ -370,6 +508,21 @@ func scrapes(t *testing.T, addr string, want ...string) {
 	}
 }
 
+// results returns how many time series Prometheus at addr has for a query, -1 if it does
+// not answer.
+func results(addr, query string) int {
+	res, err := http.Get("http://" + addr + "/api/v1/query?query=" + url.QueryEscape(query))
+	if err != nil {
+		return -1
+	}
+	defer res.Body.Close()
+	var doc struct{ Data struct{ Result []any } }
+	if err := json.NewDecoder(res.Body).Decode(&doc); err != nil {
+		return -1
+	}
+	return len(doc.Data.Result)
+}
+
 func startPrometheus(t *testing.T, cfg string) (addr string) {
 	t.Helper()
 	addr = freeAddr()
@@ -387,6 +540,10 @@ func TestExamplePrometheus(t *testing.T) {
 	scrapes(t, addr, "peer a passing", "peer b critical")
 	b.sick.Store(false)
 	scrapes(t, addr, "peer a passing", "peer b passing")
+	// The changes of b's health began no new time series.
+	if n := results(addr, `count_over_time(up{service="web"}[1h])`); n != 2 {
+		t.Errorf("%d time series for two instances", n)
+	}
 }
 
 func TestExamplePrometheusAsFromConsul(t *testing.T) {
@@ -445,15 +602,7 @@ func TestExampleDashboard(t *testing.T) {
 	}
 	for _, p := range board.Panels {
 		for _, q := range p.Targets {
-			eventually(t, p.Title+": "+q.Expr, func() bool {
-				res, err := http.Get("http://" + addr + "/api/v1/query?query=" + url.QueryEscape(q.Expr))
-				if err != nil {
-					return false
-				}
-				defer res.Body.Close()
-				var doc struct{ Data struct{ Result []any } }
-				return json.NewDecoder(res.Body).Decode(&doc) == nil && len(doc.Data.Result) > 0
-			})
+			eventually(t, p.Title+": "+q.Expr, func() bool { return results(addr, q.Expr) > 0 })
 		}
 	}
 }

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"strings"
+	"syscall"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/lockclient"
@@ -44,8 +46,10 @@ var exitTexts = map[int]string{
 
 // exitCode is an error with an exit code. If err is nil, nothing is printed.
 type exitCode struct {
-	code int
-	err  error
+	code   int
+	err    error
+	signal syscall.Signal // that ends this process, or 0, see endBy
+	typed  bool           // signal came from the terminal, but only to COMMAND
 }
 
 func (e *exitCode) Error() string {
@@ -58,6 +62,12 @@ func (e *exitCode) Error() string {
 func (e *exitCode) Unwrap() error { return e.err }
 
 func withCode(code int, err error) error { return &exitCode{code: code, err: err} }
+
+// bySignal returns the error of a process that s asked to end.
+func bySignal(s os.Signal) error {
+	sig := s.(syscall.Signal)
+	return &exitCode{code: exitSignal + int(sig), signal: sig}
+}
 
 // usageError is a mistake in the command line. verb is nil if the verb itself is wrong.
 type usageError struct {
@@ -80,6 +90,10 @@ func (p *program) exit(err error) int {
 	code, quiet := codeOf(err)
 	if !quiet {
 		p.printError(err)
+	}
+	var ec *exitCode
+	if errors.As(err, &ec) {
+		endBy(ec.signal, ec.typed)
 	}
 	return code
 }
@@ -140,10 +154,18 @@ func (p *program) printError(err error) {
 		fmt.Fprintf(p.stderr, "  fix: %s\n", clean(problem.Fix))
 	}
 	var unreachable *api.UnreachableError
-	if errors.As(err, &unreachable) && p.unread != nil {
-		why, _, _ := strings.Cut(p.unread.Error(), "\n")
-		fmt.Fprintf(p.stderr, "  the settings may name another agent, but: %s\n", clean(why))
+	if hint := p.unreadHint(); hint != "" && errors.As(err, &unreachable) {
+		fmt.Fprintf(p.stderr, "  %s\n", clean(hint))
 	}
+}
+
+// unreadHint says why the agent's address may be another one, or nothing.
+func (p *program) unreadHint() string {
+	if p.unread == nil {
+		return ""
+	}
+	why, _, _ := strings.Cut(p.unread.Error(), "\n")
+	return "the settings may name another agent, but: " + why
 }
 
 func (p *program) printUsage(e *usageError) {

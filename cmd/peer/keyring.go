@@ -60,7 +60,8 @@ first one in FILE (- is standard input), or a new random one.
 
 The old key remains valid for decryption for 72 hours (key_grace). So members that are
 absent now can come back with it, and then get the new key. The command lists them. You
-can repeat it with the same FILE.`,
+can repeat it with the same FILE. If a member cannot write its key file, the command
+fails: that member would restart with the old key.`,
 		examples: `
 			peer keyring rotate`,
 		exits: []int{exitUnavailable, exitRefused},
@@ -90,8 +91,8 @@ Adds the first key in FILE (- is standard input) to every member, for decryption
 In a cluster without a key it adds the key to this agent only, as a step towards
 encryption: run it on every host, with the same FILE, and set encrypt_file to this FILE
 in each peer.yaml. When the last member has the key, all start to encrypt, and refuse
-plain text. Until then restart no agent; ` + "`peer status`" + ` lists the members that still lack
-the key.`,
+plain text. Until then restart no agent. The command lists the members that still lack
+the key. Those that are absent are not waited for: install it there when they are back.`,
 		examples: `
 			peer keyring install /var/lib/peer/gossip.key`,
 		exits: []int{exitUnavailable, exitRefused},
@@ -173,7 +174,9 @@ func (inv *invocation) readKey(path string) (string, error) {
 }
 
 // printKeyring reads or changes the keys of all members and prints the result. It returns
-// exit code 1 if a member did not make the change.
+// exit code 1 if a member did not make the change, or loses it when it restarts. While a
+// cluster is being switched to encryption the latter is normal: its members get their key
+// files then.
 func (inv *invocation) printKeyring(method string, change any) error {
 	f, err := inv.format()
 	if err != nil {
@@ -188,7 +191,7 @@ func (inv *invocation) printKeyring(method string, change any) error {
 	failed := 0
 	for _, m := range k.Members {
 		names = append(names, m.Name)
-		if m.Error != "" {
+		if m.Error != "" || m.Note != "" && k.Encrypted {
 			failed++
 		}
 	}
@@ -217,7 +220,7 @@ func (inv *invocation) printKeyring(method string, change any) error {
 	}
 	switch {
 	case len(k.Keys) > 0 && !k.Encrypted && len(k.Absent) > 0:
-		inv.note("gossip is not encrypted yet; the key is missing at: %s", few(k.Absent))
+		inv.note("gossip is not encrypted yet; no key has been seen at: %s", few(k.Absent))
 	case len(k.Keys) == 0:
 		inv.note("gossip is not encrypted; see peer keyring install --help")
 	case len(k.Absent) > 0 && k.Until != nil:
@@ -226,7 +229,7 @@ func (inv *invocation) printKeyring(method string, change any) error {
 		inv.note("absent, and not asked: %s", few(k.Absent))
 	}
 	if failed > 0 {
-		inv.note("%d of %d members did not make the change", failed, len(k.Members))
+		inv.note("%d of %d members did not make the change, or lose it when they restart", failed, len(k.Members))
 		return withCode(exitError, nil)
 	}
 	return nil

@@ -1,6 +1,12 @@
 package main
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+)
 
 func leaveVerb() *verb {
 	return &verb{
@@ -9,22 +15,43 @@ func leaveVerb() *verb {
 		short: "stop the agent, and tell the others that it leaves",
 		long: `
 The agent releases its locks, tells the other members that it leaves, and ends. They
-show it as left, not as failed. SIGTERM does the same.`,
+show it as left, not as failed. SIGTERM does the same. The command returns when the
+agent has closed its ports, which takes up to five seconds.`,
 		examples: `
 			peer leave`,
 		exits: []int{exitUnavailable, exitRefused},
 		group: groupAsk,
 		flags: clientFlags(),
-		run: func(inv *invocation) error {
-			c, err := inv.client()
-			if err != nil {
-				return err
-			}
-			if err := c.Leave(inv); err != nil {
-				return err
-			}
-			_, err = fmt.Fprintln(inv.stdout, "leaving")
+		run:   runLeave,
+	}
+}
+
+func runLeave(inv *invocation) error {
+	c, err := inv.client()
+	if err != nil {
+		return err
+	}
+	before, err := c.Status(inv)
+	if err != nil {
+		return err
+	}
+	if err := c.Leave(inv); err != nil {
+		return err
+	}
+	for end := time.Now().Add(2 * leaveWithin); ; {
+		// A supervisor may start the next agent at once.
+		now, err := c.Status(inv)
+		if _, gone := errors.AsType[*api.UnreachableError](err); gone || err == nil && now.Node.Instance != before.Node.Instance {
+			_, err := fmt.Fprintln(inv.stdout, before.Node.Name+" has left")
 			return err
-		},
+		}
+		if time.Now().After(end) {
+			return fmt.Errorf("leave: %s has not ended within %v: kill process %d", before.Node.Name, 2*leaveWithin, before.Node.PID)
+		}
+		select {
+		case <-time.After(20 * time.Millisecond):
+		case <-inv.Done():
+			return inv.Err()
+		}
 	}
 }

@@ -31,13 +31,14 @@ they asked.
 COMMAND runs without a shell, with the input, output and error of this process.
 PEER_LOCK_NAME is the name of the lock. PEER_LOCK_FENCE is the fencing token: a number
 that rises with every grant, so that a resource can refuse a process that no longer
-holds the lock. Variables that contain the Redis password are removed.
+holds the lock. Passwords are removed from the variables of peer.
 
 COMMAND runs in a process group of its own. Signals to peer are passed to that group,
-and peer ends when COMMAND does: if COMMAND ignores TERM, both continue. INT, TERM, HUP
-or QUIT while waiting ends the wait, and COMMAND never starts. When COMMAND ends, the
-remaining processes in its group are stopped before the lock is released; daemons in a
-session of their own are not.
+and peer ends when COMMAND does: if COMMAND ignores TERM, both continue. If ^C ends
+COMMAND, it also ends the script that runs peer. INT, TERM, HUP or QUIT while waiting
+ends the wait, and COMMAND never starts. When COMMAND ends, the remaining processes in
+its group are stopped before the lock is released; daemons in a session of their own are
+not.
 
 peer renews the lock after each third of --ttl. If the lock is lost all the same,
 because the Redis does not answer or somebody released it by force, COMMAND and all its
@@ -59,7 +60,9 @@ survive: where this can happen, use ` + "`systemd-run --scope peer lock …`" + 
 
 If you can read the settings of the Redis (--redis, PEER_REDIS_URL or peer.yaml), peer
 connects to it directly. Otherwise the agent of this host holds the lock for you, and
-everything else is the same; ` + "`peer locks`" + ` shows which one it was (VIA). One difference:
+everything else is the same; ` + "`peer locks`" + ` shows which one it was (VIA). The agent also
+does it if you name one with --addr, or if peer.yaml names another Redis than the agent
+has used since its start: then restart the agent. One difference:
 if peer and lock-guard are killed together, the lock stays held until COMMAND has ended,
 and those of its children that inherited the connection to the agent.
 
@@ -160,8 +163,10 @@ func (inv *invocation) checkLease(call *lockCall) error {
 		return inv.usage("--ttl %v: want %v to %v", call.ttl, lockclient.MinTTL, lockclient.MaxTTL)
 	case !inv.has("grace"):
 		call.grace = min(defaultGrace, call.ttl/3)
-	case call.grace < minGrace || call.grace > call.ttl/2:
-		return inv.usage("--grace %v: want %v to half of --ttl, which is %v: the lock is renewed at a third of it", call.grace, minGrace, call.ttl/2)
+	case call.grace < minGrace:
+		return inv.usage("--grace %v: want %v or more", call.grace, minGrace)
+	case call.name != "" && call.grace > call.ttl/2:
+		return inv.usage("--grace %v: want at most half of --ttl, which is %v: the lock is renewed at a third of it", call.grace, call.ttl/2)
 	}
 	return nil
 }

@@ -48,6 +48,7 @@ func (a agentLocks) take(ctx context.Context, call lockCall) (hold, error) {
 		if err == nil {
 			return h, nil
 		}
+		a.inv.ahead.Close() // it has inherited the connection that ended
 		var p *api.Problem
 		answers := h.position > 0 || errors.As(err, &p)
 		answered = answered || answers
@@ -57,7 +58,6 @@ func (a agentLocks) take(ctx context.Context, call lockCall) (hold, error) {
 		if answers && isTerminal(a.inv.stderr) {
 			a.inv.note("the agent at %s has ended: waiting for its return", h.client.Addr())
 		}
-		a.inv.ahead.Close() // it has inherited the connection that ended
 		select {
 		case <-time.After(retryAgent):
 		case <-ctx.Done():
@@ -123,7 +123,7 @@ func (a agentLocks) ask(ctx context.Context, call lockCall) (*agentHold, error) 
 // waits is called when h's place in the queue changes.
 func (a agentLocks) waits(call lockCall, h *agentHold, e api.HoldEvent) {
 	if e.Position <= 2 {
-		a.inv.ahead.Prepare(guard.Config{Title: call.name, Env: openEnv(a.inv.environ), Conn: h.line.raw})
+		a.inv.ahead.Prepare(guard.Config{Title: call.name, Env: openEnv(a.inv.environ), Stdin: call.stdin, Conn: h.line.raw})
 	}
 	a.inv.showWaiting(call.name, e.Position, holderOf(e.Holder))
 }

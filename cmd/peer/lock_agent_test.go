@@ -5,6 +5,8 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -19,6 +21,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
 )
 
@@ -91,6 +94,14 @@ func TestLockWithoutThePassword(t *testing.T) {
 	if got := p.run(); got != 7 || p.out.String() != "demo 1\n" {
 		t.Errorf("got %d, %q: %s", got, &p.out, &p.errOut)
 	}
+	// The agent's lock is not the one that root would get with the same command.
+	for _, file := range []string{dir + "/peer.yaml", os.DevNull} {
+		p = run("lock", "demo", "--", "true")
+		p.Env = append(p.Env, "PEER_HTTP_ADDR=", "PEER_CONFIG="+file, "PEER_REDIS_PREFIX=other:")
+		if got := p.run(); got != exitConfig {
+			t.Errorf("with another prefix and %s: code %d: %s", file, got, &p.errOut)
+		}
+	}
 	p = run("elect", "office", "--", "sh", "-c", "sleep 30").start()
 	eventually(t, "it holds", func() bool { return inspect(t, c, "office").Holder != nil })
 	if h := inspect(t, c, "office").Holder; h.Via != "agent" || h.PID != p.Process.Pid || h.Command != "sh" {
@@ -122,6 +133,101 @@ func TestLockWithoutThePassword(t *testing.T) {
 	own.Env = append(own.Env, "PEER_REDIS_URL=redis://"+r.Addr())
 	if got := own.run(); got != exitConfig || !strings.Contains(own.errOut.String(), "permission denied") {
 		t.Errorf("a URL of one's own with a password that is not: %d: %s", got, &own.errOut)
+	}
+}
+
+// All processes of a host take a lock in the same Redis, that of the agent, also when the
+// file names another one since the agent started.
+func TestLockWhereTheAgentDoes(t *testing.T) {
+	t.Parallel()
+	ofFile, ofAgent := testcluster.StartAnyRedis(t), testcluster.StartAnyRedis(t)
+	a := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + ofAgent.Addr() })
+	file := emptyFile(t)
+	write := func(socket string) {
+		text := "redis: {url: \"redis://" + ofFile.Addr() + "\"}\nhttp: {socket: \"" + socket + "\"}\n"
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write(a.Socket())
+	command := func(env string, args ...string) *process {
+		p := peerLock(t, nil)
+		p.Args = append([]string{"peer"}, args...)
+		p.Env = append(p.Env, "PEER_HTTP_ADDR=", "PEER_CONFIG="+file, env)
+		return p
+	}
+	run := func(env string, args ...string) string {
+		p := command(env, args...)
+		if got := p.run(); got != 0 {
+			t.Errorf("%v: got code %d: %s", args, got, &p.errOut)
+		}
+		return p.out.String()
+	}
+	holders := map[*testcluster.RedisServer]string{ofFile: "file", ofAgent: "agent"}
+	for r, node := range holders {
+		c, err := lockclient.Start(lockclient.Config{URL: "redis://" + r.Addr(), Node: node})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = c.Close() })
+		for range 6 {
+			go func() {
+				_ = c.Do(t.Context(), "demo", func(ctx context.Context, _ *lockclient.Lock) error { <-ctx.Done(); return nil })
+			}()
+		}
+		eventually(t, "it is held", func() bool { return inspect(t, c, "demo").Holder != nil })
+	}
+	taken := func(want, env string, args ...string) {
+		t.Helper()
+		if got := run(env, append(append([]string{"unlock"}, args...), "--force", "demo")...); !strings.Contains(got, "from "+want) {
+			t.Errorf("unlock %v with %q: got %q, want it taken from %s", args, env, got, want)
+		}
+	}
+	url := "redis://" + ofFile.Addr()
+	taken("agent", "")
+	taken("agent", "", "--addr", a.HTTPAddr())
+	taken("agent", "PEER_HTTP_ADDR="+a.HTTPAddr())
+	taken("agent", "PEER_REDIS_URL="+url, "--addr", a.HTTPAddr())
+	taken("file", "PEER_REDIS_URL="+url)
+	taken("file", "", "--redis", url, "--addr", a.HTTPAddr())
+
+	looks := map[string]string{"agent": ofAgent.Addr(), "file": ofFile.Addr()}
+	locked := func(want, env string, args ...string) {
+		t.Helper()
+		fence := strings.TrimSpace(run(env, append(append([]string{"lock"}, args...), "free", "--", "sh", "-c", "echo $PEER_LOCK_FENCE")...))
+		c, err := lockclient.Start(lockclient.Config{URL: "redis://" + looks[want]})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		if got := fmt.Sprint(inspect(t, c, "free").Fence); got != fence {
+			t.Errorf("lock %v with %q: fence %s, want %s, that of the Redis of the %s", args, env, fence, got, want)
+		}
+	}
+	locked("agent", "")
+	locked("agent", "", "--addr", a.HTTPAddr())
+	locked("file", "", "--redis", url)
+	locked("file", "", "--config", file)
+	locked("file", "PEER_REDIS_PREFIX=peer:")
+	_ = a.Stop(t.Context())
+	locked("file", "")
+	taken("file", "")
+	// An agent that hangs keeps nobody from the lock.
+	hung, err := net.Listen("unix", a.Socket())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer hung.Close()
+	locked("file", "")
+
+	// One that ends without an answer may have released the lock already.
+	go func() {
+		for c, err := hung.Accept(); err == nil; c, err = hung.Accept() {
+			_ = c.Close()
+		}
+	}()
+	if p := command("", "unlock", "--force", "demo"); p.run() != 69 {
+		t.Errorf("unlock after a lost answer: %s%s, want code 69", &p.out, &p.errOut)
 	}
 }
 
@@ -166,7 +272,8 @@ func TestWaitOutlivesTheAgent(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		config := func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() }
+		addr := freeAddr()
+		config := func(c *agent.Config) { c.Redis.URL, c.HTTP.Addr = "redis://"+r.Addr(), addr }
 		a := startAgent(t, "a", config)
 		waiters := func() int { return len(inspect(t, c, name).Waiters) }
 		p := peerLock(t, nil, "--wait", "1m", name, "--", "echo", "ran").through(a.HTTPAddr()).start()
@@ -174,7 +281,7 @@ func TestWaitOutlivesTheAgent(t *testing.T) {
 		guardOf(t, p.Process.Pid) // it knows its place in the queue
 		end(a)
 		eventually(t, "the agent has left the queue", func() bool { return waiters() == 0 })
-		startAgent(t, "a", func(c *agent.Config) { config(c); c.HTTP.Addr = a.HTTPAddr() })
+		startAgent(t, "a", config)
 		eventually(t, "it waits again", func() bool { return waiters() == 1 })
 		_ = held.Release(t.Context())
 		if got := p.code(); got != 0 || p.out.String() != "ran\n" {
@@ -272,7 +379,7 @@ func TestLockAtLeastUnused(t *testing.T) {
 	}
 	for _, way := range []string{"redis", "agent"} {
 		lock := func(command string) *process {
-			p := peerLock(t, r, "--ttl", "3s", "--at-least", "10m", way, "--", command)
+			p := peerLock(t, r, "--ttl", "9s", "--at-least", "10m", way, "--", command)
 			if way == "agent" {
 				p.through(addr)
 			}
@@ -301,6 +408,22 @@ func TestLockAtLeastUnused(t *testing.T) {
 		eventually(t, "it is granted the lock", func() bool { return inspect(t, c, way).Holder != nil })
 		_ = p.Process.Kill()
 		free("a kill in the grant")
+	}
+}
+
+// A COMMAND does not get the password of the Redis, and can take locks all the same.
+func TestLockInACommandWithoutThePassword(t *testing.T) {
+	t.Parallel()
+	r := testcluster.StartRedis(t, "--requirepass", "hush")
+	url := "redis://:hush@" + r.Addr()
+	socket := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = url }).Socket()
+	for _, outer := range [][]string{{"peer", "lock", "outer"}, {"peer", "watch", "--members", "--once"}} {
+		p := peerLock(t, nil)
+		p.Args = append(outer, "--", "peer", "lock", "inner", "--", "true")
+		p.Env = append(p.Env, "PEER_HTTP_ADDR="+socket, "PEER_REDIS_URL="+url)
+		if got := p.run(); got != 0 {
+			t.Errorf("in %v: code %d: %s", outer, got, &p.errOut)
+		}
 	}
 }
 

@@ -155,7 +155,7 @@ func TestLockGuardAhead(t *testing.T) {
 // had been.
 func TestLockGuardStopped(t *testing.T) {
 	t.Parallel()
-	p := peerLock(t, testcluster.StartRedis(t), "--ttl", "2s", "demo", "--", "sh", "-c", "sleep 3; echo done").start()
+	p := peerLock(t, testcluster.StartRedis(t), "--ttl", "4s", "--grace", "100ms", "demo", "--", "sh", "-c", "sleep 5; echo done").start()
 	guard := guardOf(t, p.Process.Pid)
 	eventually(t, "COMMAND runs", func() bool { return len(childrenOf(guard)) == 1 })
 	_ = syscall.Kill(guard, syscall.SIGSTOP) // perhaps before peer knows that it runs
@@ -192,6 +192,7 @@ func TestLockKilledInTheGrant(t *testing.T) {
 // A COMMAND of another user cannot be killed: peer says so at once and only once, and not that
 // it was stopped.
 func TestLockDefied(t *testing.T) {
+	t.Parallel()
 	setpriv, err := exec.LookPath("setpriv")
 	if os.Geteuid() != 0 || err != nil {
 		t.Skip("needs root and setpriv")
@@ -199,16 +200,36 @@ func TestLockDefied(t *testing.T) {
 	r := testcluster.StartRedis(t)
 	c := lockClient(t, r)
 	// Without CAP_KILL root, too, may not kill a process of another user.
-	p := peerLock(t, r, "demo", "--", setpriv, "--reuid", "65534", "--clear-groups", "sh", "-c", `trap "" TERM; sleep 3`)
+	p := peerLock(t, r, "demo", "--", setpriv, "--reuid", "65534", "--clear-groups", "sh", "-c", `trap "" TERM; echo ready; sleep 5`)
 	p.Args = append([]string{setpriv, "--bounding-set", "-kill", p.Path}, p.Args[1:]...)
 	p.Path = setpriv
 	p.start()
-	eventually(t, "it holds", func() bool { return inspect(t, c, "demo").Holder != nil })
-	time.Sleep(time.Second) // COMMAND is another user by then
+	eventually(t, "COMMAND is another user", func() bool { return p.out.String() == "ready\n" })
 	if _, err := c.ForceRelease(t.Context(), "demo"); err != nil {
 		t.Fatal(err)
 	}
 	if got := p.code(); got != exitLost || strings.Count(p.errOut.String(), "cannot be stopped") != 1 || !strings.Contains(p.errOut.String(), "ended by itself") {
 		t.Errorf("got %d: %s", got, &p.errOut)
 	}
+}
+
+// The guard of a killed peer tries to release the lock for as long as that may be held. It does
+// not keep the output of COMMAND open meanwhile, and TERM makes it give up.
+func TestGuardReleasesWithoutRedis(t *testing.T) {
+	t.Parallel()
+	r := testcluster.StartRedis(t)
+	t.Cleanup(r.Heal)
+	p := peerLock(t, r, "--ttl", "3m", "demo", "--", "sh", "-c", "echo ready; exec sleep 60")
+	p.WaitDelay = time.Minute
+	p.start()
+	eventually(t, "COMMAND runs", func() bool { return p.out.String() == "ready\n" })
+	guard := guardOf(t, p.Process.Pid)
+	r.Stall()
+	_ = p.Process.Kill()
+	p.code() // waits for the end of the output
+	if !runs(guard) {
+		t.Fatal("the guard has not waited for Redis")
+	}
+	_ = syscall.Kill(guard, syscall.SIGTERM)
+	eventually(t, "the guard gives up", func() bool { return !runs(guard) })
 }

@@ -73,6 +73,7 @@ var moments = []struct {
 }
 
 func TestKills(t *testing.T) {
+	t.Parallel()
 	rounds, _ := strconv.Atoi(os.Getenv(killsVar))
 	for name, start := range map[string]func(testing.TB) *testcluster.RedisServer{
 		"redis":    func(t testing.TB) *testcluster.RedisServer { return testcluster.StartRedis(t) },
@@ -80,6 +81,7 @@ func TestKills(t *testing.T) {
 		"agent":    func(t testing.TB) *testcluster.RedisServer { return testcluster.StartRedis(t) },
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			r := start(t)
 			c := lockClient(t, r)
 			addr := "" // of the agent that holds the locks

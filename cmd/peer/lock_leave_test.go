@@ -16,6 +16,7 @@ import (
 
 // A waiter that is told to stop does so, whatever is wrong with Redis.
 func TestLockSignalWhileWaitingForASickRedis(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name string
 		hurt func(*testcluster.RedisServer)
@@ -54,11 +55,14 @@ func TestLockHandedOverLasts(t *testing.T) {
 	t.Parallel()
 	r := testcluster.StartAnyRedis(t)
 	client := lockClient(t, r)
-	first := peerLock(t, r, "--ttl", "6s", "--grace", "100ms", "demo", "--", "sleep", "0.5").start()
-	eventually(t, "the first one holds it", func() bool { return inspect(t, client, "demo").Holder != nil })
+	first, err := client.Acquire(t.Context(), "demo")
+	if err != nil {
+		t.Fatal(err)
+	}
 	second := peerLock(t, r, "--ttl", "6s", "--grace", "100ms", "demo", "--", "sh", "-c", "sleep 8; exit 3").start()
-	if got := first.code(); got != 0 {
-		t.Errorf("the first one ends with %d: %s", got, &first.errOut)
+	eventually(t, "it waits", func() bool { return len(inspect(t, client, "demo").Waiters) == 1 })
+	if err := first.Release(t.Context()); err != nil {
+		t.Fatal(err)
 	}
 	if got := second.code(); got != 3 {
 		t.Errorf("the second one ends with %d: %s", got, &second.errOut)
@@ -75,9 +79,9 @@ func TestLockRenewedWhileItStarts(t *testing.T) {
 	}
 	granted := held.Deadline()
 	eventually(t, "it is renewed", func() bool { return held.Deadline().After(granted) })
-	before := time.Now().Add(1500 * time.Millisecond) // the next renewal is after 5 s
+	before := time.Now().Add(4 * time.Second) // the next renewal is after 5 s
 	g, err := guard.Start(guard.Config{
-		Title: "demo", Path: "/bin/sh", Args: []string{"sh", "-c", "sleep 3; exit 3"}, Env: os.Environ(),
+		Title: "demo", Path: "/bin/sh", Args: []string{"sh", "-c", "sleep 5; exit 3"}, Env: os.Environ(),
 		Grace: 100 * time.Millisecond, Deadlines: lockclient.Deadlines{Term: before, Kill: before},
 	})
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
@@ -53,7 +52,7 @@ func (inv *invocation) acquire(locks locker, call lockCall, sigs <-chan os.Signa
 	case <-sigs:
 	case <-time.After(leaveTimeout):
 	}
-	return nil, withCode(exitSignal+int(s.(syscall.Signal)), nil)
+	return nil, bySignal(s)
 }
 
 // redisLocks takes locks directly in the Redis.
@@ -76,7 +75,7 @@ func (r redisLocks) take(ctx context.Context, call lockCall) (hold, error) {
 func (r redisLocks) ask(ctx context.Context, call lockCall) (*lockclient.Lock, error) {
 	onWait := lockclient.OnWait(func(w lockclient.Waiting) {
 		if w.Position <= 2 { // the lock may be granted before position 1 is reported
-			r.inv.ahead.Prepare(guard.Config{Title: call.name, Env: openEnv(r.inv.environ), Hold: w.Handle()})
+			r.inv.ahead.Prepare(guard.Config{Title: call.name, Env: openEnv(r.inv.environ), Stdin: call.stdin, Hold: w.Handle()})
 		}
 		r.inv.showWaiting(call.name, w.Position, w.Holder)
 	})

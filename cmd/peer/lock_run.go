@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -45,7 +44,6 @@ func runLock(inv *invocation) error {
 	}
 	timeout := closeTimeout
 	defer func() { within(timeout, func() { _ = locks.Close() }) }()
-	inv.ahead = new(guard.Ahead)
 	defer inv.ahead.Close()
 	held, err := inv.acquire(locks, call, sigs)
 	if err != nil {
@@ -96,7 +94,7 @@ func (inv *invocation) runHolding(held hold, call lockCall, sigs chan os.Signal)
 		Deadlines: deadlines,
 	}
 	tie(&cfg, held)
-	g, err := startCommand(sigs, inv.ahead, cfg)
+	g, err := inv.startCommand(sigs, cfg)
 	if err != nil {
 		if call.atLeast > 0 {
 			_ = held.AtLeast(0) // no work was done: let another host do it
@@ -110,14 +108,16 @@ func (inv *invocation) runHolding(held hold, call lockCall, sigs chan os.Signal)
 	if !lost && !res.Stopped {
 		err := inv.release(held)
 		var le *lockclient.LostError
-		if lost = errors.As(err, &le); !lost && err != nil {
+		if errors.As(err, &le) {
+			return withCode(exitLost, fmt.Errorf("%s: %w; COMMAND had ended by itself", inv.verb.name, le))
+		}
+		if err != nil {
 			inv.note("%v; it expires within %v", err, call.ttl)
 		}
 	}
-	switch {
-	case lost || res.Stopped:
+	if lost || res.Stopped {
 		why := held.Err()
-		if why == nil || errors.Is(why, lockclient.ErrReleased) {
+		if !lost || why == nil || errors.Is(why, lockclient.ErrReleased) {
 			why = fmt.Errorf("lock %q could not be renewed in time", call.name)
 		}
 		inv.release(held) // if COMMAND was stopped in time, the lock may still be held
@@ -126,12 +126,58 @@ func (inv *invocation) runHolding(held hold, call lockCall, sigs chan os.Signal)
 			end = "could not be stopped, and ended by itself"
 		}
 		return withCode(exitLost, fmt.Errorf("%s: %w; COMMAND %s", inv.verb.name, why, end))
-	case gerr != nil:
-		return withCode(res.Code, fmt.Errorf("%s: %w", inv.verb.name, gerr))
+	}
+	return inv.commandError(res, gerr)
+}
+
+// commandError returns the error for a COMMAND that has ended, with its exit code.
+func (inv *invocation) commandError(res guard.Result, err error) error {
+	by, typed := res.Signal, false
+	if res.Foreground {
+		said := syscall.Signal(res.Code - 128) // also if COMMAND caught the signal
+		if typed = said == syscall.SIGINT || said == syscall.SIGQUIT; typed {
+			by = said
+		}
+	}
+	switch {
+	case err != nil:
+		return withCode(res.Code, fmt.Errorf("%s: %w", inv.verb.name, err))
+	case ends(by):
+		return &exitCode{code: res.Code, signal: by, typed: typed}
 	case res.Code != 0:
 		return withCode(res.Code, nil)
 	}
 	return nil
+}
+
+// typed reports whether COMMAND ended because of ^C or ^\ at the terminal.
+func typed(err error) bool {
+	var ec *exitCode
+	return errors.As(err, &ec) && ec.typed
+}
+
+// endBy ends this process by s, one of those that ends accepts. After ^C the shell that
+// runs a script ends the script only if the interrupted program dies of the signal, and
+// systemd takes an exit code of 143 for a failure, but not a death by SIGTERM. If typed is
+// true, COMMAND had the terminal, so the rest of this process's job gets the signal only
+// now.
+func endBy(s syscall.Signal, typed bool) {
+	if !ends(s) || s == syscall.SIGQUIT && !typed || os.Getpid() == 1 { // the kernel protects process 1
+		return
+	}
+	if s == syscall.SIGQUIT {
+		signal.Ignore(s) // Go would print its stacks
+	} else {
+		signal.Reset(s)
+	}
+	pid := os.Getpid()
+	if typed {
+		pid = 0
+	}
+	_ = syscall.Kill(pid, s)
+	if !signal.Ignored(s) {
+		time.Sleep(time.Second) // it arrives at once, but maybe at another thread
+	}
 }
 
 // notStarted returns the error for a COMMAND that could not be started, with its exit
@@ -147,9 +193,9 @@ func (inv *invocation) notStarted(call lockCall, err error) error {
 // startCommand starts COMMAND. Before that it catches the signals that a terminal sends
 // to its foreground process group: this process is in it until COMMAND starts, and in a
 // pipeline also afterwards.
-func startCommand(sigs chan os.Signal, ahead *guard.Ahead, cfg guard.Config) (*guard.Guard, error) {
+func (inv *invocation) startCommand(sigs chan os.Signal, cfg guard.Config) (*guard.Guard, error) {
 	catch(sigs, syscall.SIGCONT, syscall.SIGTSTP, syscall.SIGWINCH)
-	g, err := ahead.Start(cfg)
+	g, err := inv.ahead.Start(cfg)
 	if err == nil {
 		signal.Ignore(syscall.SIGTTOU) // writing to the terminal must not stop this process while COMMAND is in the foreground
 	}
@@ -253,21 +299,30 @@ func commandEnv(environ []string, held hold) []string {
 }
 
 // openEnv returns the environment without secrets and without the variables about a lock.
+// The URL of the Redis stays, without its password: a `peer lock` in COMMAND must not use
+// another Redis.
 func openEnv(environ []string) []string {
-	return slices.DeleteFunc(slices.Clone(environ), func(kv string) bool {
+	var out []string
+	for _, kv := range environ {
 		k, v, _ := strings.Cut(kv, "=")
-		return isSecret(k, v) || k == "PEER_LOCK_NAME" || k == "PEER_LOCK_FENCE"
-	})
+		if k == "PEER_REDIS_URL" {
+			v, cut := lockclient.RedactURL(v)
+			if kv = k + "=" + v; cut {
+				out = append(out, cutVar+"=1")
+			}
+		}
+		if !isSecret(k) && k != "PEER_LOCK_NAME" && k != "PEER_LOCK_FENCE" {
+			out = append(out, kv)
+		}
+	}
+	return out
 }
 
 // isSecret reports whether a variable of peer may contain a password, a token or a key.
-// The path of a file is not secret, nor is a URL without a password.
-func isSecret(k, v string) bool {
+// The path of a file is not secret.
+func isSecret(k string) bool {
 	if !strings.HasPrefix(k, "PEER_") || strings.HasSuffix(k, "_FILE") {
 		return false
-	}
-	if k == "PEER_REDIS_URL" {
-		return strings.ContainsAny(v, "@") || strings.Contains(v, "password")
 	}
 	for _, word := range []string{"PASSWORD", "TOKEN", "SECRET", "KEY"} {
 		if strings.Contains(k, word) {

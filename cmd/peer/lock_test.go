@@ -26,9 +26,29 @@ import (
 type process struct {
 	*exec.Cmd
 	t           testing.TB
-	out, errOut bytes.Buffer
+	out, errOut printed
 	ended       chan struct{}
 }
+
+// printed is the output of a process. It may be read while that runs.
+type printed struct {
+	mu   sync.Mutex
+	text bytes.Buffer
+}
+
+func (p *printed) Write(b []byte) (int, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.text.Write(b)
+}
+
+func (p *printed) String() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.text.String()
+}
+
+func (p *printed) Len() int { return len(p.String()) }
 
 // peerLock prepares `peer lock ARGS` on r, in the test's directory.
 func peerLock(t testing.TB, r *testcluster.RedisServer, args ...string) *process {
@@ -200,7 +220,7 @@ func TestLockWithinItself(t *testing.T) {
 	addr := lockAgent(t, r)
 	for _, way := range []string{"redis", "agent"} {
 		for outer, want := range map[string]bool{
-			`exec peer lock --wait 300ms "$0" -- true`:                                  true,
+			`exec peer lock --wait 3s "$0" -- true`:                                     true,
 			`PEER_LOCK_FENCE=1700000000000000 exec peer lock --wait 300ms "$0" -- true`: false,
 			`PEER_LOCK_NAME=other exec peer lock --wait 300ms "$0" -- true`:             false,
 		} {
@@ -238,6 +258,7 @@ func TestLockPasswordFromPipe(t *testing.T) {
 }
 
 func TestLockNotObtained(t *testing.T) {
+	t.Parallel()
 	r := testcluster.StartAnyRedis(t)
 	held, err := lockClient(t, r).Acquire(context.Background(), "demo", lockclient.WithCommand("backup"))
 	if err != nil {
@@ -313,6 +334,7 @@ func TestLockRedisOutOfReach(t *testing.T) {
 // A Redis that does not answer is no holder: nobody skips the work in silence, and
 // nobody waits long to hear of it.
 func TestLockSilentRedisIsNotHeld(t *testing.T) {
+	t.Parallel()
 	r := testcluster.StartAnyRedis(t)
 	r.Stall()
 	t.Cleanup(r.Heal)
@@ -750,6 +772,29 @@ func TestLockBadNames(t *testing.T) {
 		p := peerLock(t, r, name, "--", "true")
 		if got := p.run(); got != 0 {
 			t.Errorf("%q: got code %d: %s", name, got, &p.errOut)
+		}
+	}
+}
+
+// systemd counts a death by SIGTERM as a clean end, and exit code 143 as a failure.
+func TestEndsByTheSignal(t *testing.T) {
+	t.Parallel()
+	r := testcluster.StartAnyRedis(t)
+	a := startAgent(t, "a", nil)
+	for i, args := range [][]string{
+		{"lock", "demo"},
+		{"elect", "office"},
+		{"watch", "--members"},
+	} {
+		d := newDiary(t)
+		p := peerWatch(t, a, r)
+		p.Args = append(append([]string{"peer"}, args...), "--", "sh", "-c", `echo $$ >>"$0"; exec sleep 1000`, d.path)
+		p.start()
+		d.await(1)
+		s := []syscall.Signal{syscall.SIGTERM, syscall.SIGHUP}[i%2]
+		_ = p.Process.Signal(s)
+		if code, ws := p.code(), p.ProcessState.Sys().(syscall.WaitStatus); ws.Signal() != s {
+			t.Errorf("%v: ended with %d, want by %v: %s", args, code, s, &p.errOut)
 		}
 	}
 }

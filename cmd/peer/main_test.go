@@ -30,6 +30,7 @@ import (
 func TestMain(m *testing.M) {
 	os.Setenv("GORACE", "atexit_sleep_ms=0") // under the race detector every process would end a second late
 	heedSignals()
+	testcluster.DefaultParallel(10, 3)
 	testscript.Main(m, map[string]func(){
 		"peer":       main,
 		"lock-guard": main,

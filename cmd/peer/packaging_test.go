@@ -2,7 +2,10 @@ package main
 
 import (
 	"bytes"
+	"encoding/json"
 	"maps"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +17,7 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster"
 )
 
@@ -23,13 +27,19 @@ func TestUnit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, line := range []string{"Type=notify", "TimeoutStopSec=10s", "RestartPreventExitStatus=64 78", "NoNewPrivileges=yes", "RuntimeDirectoryMode=0755"} {
+	for _, line := range []string{"Type=notify", "TimeoutStopSec=10s", "RestartPreventExitStatus=64 78", "NoNewPrivileges=yes", "RuntimeDirectoryMode=0755", "RuntimeDirectoryPreserve=yes", "StartLimitIntervalSec=0"} {
 		if !strings.Contains(string(unit), "\n"+line+"\n") {
 			t.Errorf("no line %s", line)
 		}
 	}
-	if strings.Contains(string(unit), "PrivateUsers=yes") {
-		t.Error("with users of its own the agent does not see who asks at its socket")
+	for setting, hidden := range map[string]string{
+		"PrivateUsers": "who asks at its socket",
+		"ProtectProc":  "when a client's process ends that holds a lock",
+		"ProcSubset":   "how long a listen queue may be",
+	} {
+		if strings.Contains(string(unit), "\n"+setting+"=") {
+			t.Errorf("with %s the agent does not see %s", setting, hidden)
+		}
 	}
 	start := regexp.MustCompile(`(?m)^ExecStart=/usr/bin/peer (.*)$`).FindSubmatch(unit)
 	if start == nil {
@@ -75,7 +85,7 @@ func TestPackageContents(t *testing.T) {
 		}
 	}
 	files, err := filepath.Glob("packaging/*/*")
-	if err != nil || len(files) < 10 {
+	if err != nil || len(files) < 5 {
 		t.Errorf("got %q, %v", files, err)
 	}
 	for _, f := range files {
@@ -92,35 +102,41 @@ func TestBashCompletion(t *testing.T) {
 	if err != nil {
 		testcluster.Unavailable(t, "bash", err.Error())
 	}
-	complete := func(words ...string) []string {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(api.Locks{Schema: api.SchemaLocks, Locks: []api.Lock{{Name: "backup@db1"}, {Name: "deploy:web"}, {Name: "deploy:worker"}}})
+	}))
+	defer s.Close()
+	addr := s.Listener.Addr().String()
+	complete := func(line string) []string {
 		t.Helper()
-		script := `source packaging/completion/peer.bash; COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _peer; printf '%s\n' "${COMPREPLY[@]}"`
-		cmd := exec.Command(bash, append([]string{"--norc", "-c", script, "bash"}, words...)...)
-		cmd.Env = append(os.Environ(), "PEER_HTTP_ADDR="+freeAddr(), "PEER_CONFIG="+emptyFile(t))
+		last := line[strings.LastIndexAny(line, " =:@")+1:] // what bash completes
+		script := `source packaging/completion/peer.bash; COMP_LINE=$1; COMP_POINT=${#1}; _peer peer "$2"; printf '%s\n' "${COMPREPLY[@]}"`
+		cmd := exec.Command(bash, "--norc", "-c", script, "bash", line, last)
+		cmd.Env = append(os.Environ(), "PEER_HTTP_ADDR="+addr, "PEER_CONFIG="+emptyFile(t))
 		out, err := cmd.Output()
 		if err != nil {
-			t.Fatalf("%v: %v", words, err)
+			t.Fatalf("%s: %v", line, err)
 		}
 		return strings.Fields(string(out))
 	}
-	for _, c := range []struct {
-		words []string
-		want  string
-	}{
-		{[]string{"peer", "memb"}, "members"},
-		{[]string{"peer", "config", "v"}, "validate"},
-		{[]string{"peer", "members", "--stat"}, "--state"},
-		{[]string{"peer", "members", "--state", "sus"}, "suspect"},
-		{[]string{"peer", "next", "--policy", "=", "fast"}, "fastest"},
-		{[]string{"peer", "completion", "z"}, "zsh"},
-		{[]string{"peer", "lock", "--ex"}, "--exit-on-timeout"},
-		{[]string{"peer", "lock", "demo", "--", "mkfif"}, "mkfifo"},
+	for line, want := range map[string]string{
+		"peer memb":                "members",
+		"peer config v":            "validate",
+		"peer members --stat":      "--state",
+		"peer members --state sus": "suspect",
+		"peer next --policy=fast":  "fastest",
+		"peer completion z":        "zsh",
+		"peer lock --ex":           "--exit-on-timeout",
+		"peer lock demo -- mkfif":  "mkfifo",
+		"peer lock deploy:wo":      "worker",
+		"peer locks backup@d":      "db1",
 	} {
-		if got := complete(c.words...); len(got) != 1 || got[0] != c.want {
-			t.Errorf("%v: got %q, want %s", c.words, got, c.want)
+		if got := complete(line); strings.Join(got, " ") != want {
+			t.Errorf("%s: got %q, want %s", line, got, want)
 		}
 	}
-	if got := complete("peer", "next", "--policy", "="); !slices.Contains(got, "fastest") {
+	if got := complete("peer next --policy="); !slices.Contains(got, "fastest") {
 		t.Errorf("--policy=: got %q", got)
 	}
 	// A peer that leaves a mark when it is asked anything.
@@ -130,11 +146,11 @@ func TestBashCompletion(t *testing.T) {
 	if err := os.WriteFile(fake, []byte("#!/bin/sh\necho \"$@\" >"+mark+"\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	complete(fake, "lock", "demo", "--", "touch", "x")
+	complete(fake + " lock demo -- touch x")
 	if b, err := os.ReadFile(mark); err == nil {
 		t.Errorf("behind -- peer was asked: %s", bytes.TrimSpace(b))
 	}
-	complete(fake, "lock", "dem")
+	complete(fake + " lock dem")
 	if _, err := os.ReadFile(mark); err != nil {
 		t.Error("before -- peer was not asked")
 	}

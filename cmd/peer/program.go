@@ -36,21 +36,22 @@ func (p *program) env(key string) string {
 
 // verb declares one command of the command line.
 type verb struct {
-	name     string
-	form     string // what follows the name, as a person would type it
-	short    string // one line of `peer help`
-	long     string // the paragraphs of its own help
-	examples string // one per line, each after an optional comment line
-	exits    []int  // the exit codes besides 0, 1 and 64
-	ends     string // instead of the line about COMMAND's own exit code
-	group    string // heading in `peer help`; hidden when empty
-	flags    []cli.Flag
-	formats  []string // additional formats of -o
-	min, max int      // number of arguments; max < 0: no limit
-	command  bool     // it runs the COMMAND after `--`
-	run      func(inv *invocation) error
-	verbs    []*verb // instead of run, or in addition to it
-	parent   string
+	name      string
+	form      string // what follows the name, as a person would type it
+	short     string // one line of `peer help`
+	long      string // the paragraphs of its own help
+	examples  string // one per line, each after an optional comment line
+	exits     []int  // the exit codes besides 0, 1 and 64
+	ends      string // instead of the line about COMMAND's own exit code
+	group     string // heading in `peer help`; hidden when empty
+	flags     []cli.Flag
+	formats   []string // additional formats of -o
+	min, max  int      // number of arguments; max < 0: no limit
+	command   bool     // it runs the COMMAND after `--`
+	diagnoses bool     // it changes nothing, and reports the mistakes in --config itself
+	run       func(inv *invocation) error
+	verbs     []*verb // instead of run, or in addition to it
+	parent    string
 }
 
 func (v *verb) path() string { return strings.TrimSpace("peer " + v.parent + v.name) }
@@ -63,7 +64,7 @@ type invocation struct {
 	cli  *cli.Context
 	args []string
 
-	ahead *guard.Ahead // prepares COMMAND's guard; nil: not in advance
+	ahead *guard.Ahead // starts COMMAND's guard in advance
 }
 
 func (inv *invocation) flag(name string) string    { return inv.cli.String(name) }
@@ -164,7 +165,7 @@ func (p *program) command(v *verb) *cli.Command {
 
 // invoke checks the number and order of the arguments, and runs the verb.
 func (p *program) invoke(v *verb, c *cli.Context) error {
-	inv := &invocation{program: p, Context: c.Context, verb: v, cli: c, args: c.Args().Slice()}
+	inv := &invocation{program: p, Context: c.Context, verb: v, cli: c, args: c.Args().Slice(), ahead: new(guard.Ahead)}
 	if c.Bool("help") || v.command && inv.lateHelp() {
 		return v.manual(p.stdout)
 	}

@@ -82,10 +82,14 @@ func (inv *invocation) settings() (agent.Config, error) {
 	return cfg, nil
 }
 
-// configPath returns the path of the configuration file, or "". flag is the value of
-// --config.
+// configPath returns the path of the configuration file, or "" if there is none, as with
+// /dev/null. flag is the value of --config.
 func (p *program) configPath(flag string) string {
-	if path := cmp.Or(readFrom(flag), p.env("PEER_CONFIG")); path != "" {
+	switch path := cmp.Or(readFrom(flag), p.env("PEER_CONFIG")); path {
+	case "":
+	case os.DevNull:
+		return ""
+	default:
 		return path
 	}
 	if _, err := os.Stat(defaultConfig); errors.Is(err, fs.ErrNotExist) {

@@ -100,7 +100,7 @@ func (inv *invocation) askTags(method string, change any) error {
 }
 
 // notKept is printed after a change that a restart of the agent undoes.
-const notKept = "this change is lost when the agent restarts: it has no data dir, or cannot write to it"
+const notKept = "this change is lost if the agent restarts now: it has no data dir, or cannot write to it"
 
 func drawTags(t *table, tags []api.Tag) {
 	t.header("KEY", "VALUE", "FROM", "CONFIGURED")

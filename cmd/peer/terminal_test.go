@@ -218,6 +218,48 @@ func TestLockTerminalInterrupt(t *testing.T) {
 	}
 }
 
+// ^C ends the script or the loop that runs peer, as it would without peer.
+func TestTerminalInterruptEndsScript(t *testing.T) {
+	r := testcluster.StartAnyRedis(t)
+	held, err := lockClient(t, r).Acquire(t.Context(), "held")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer held.Release(t.Context())
+	const ready = "-- sh -c 'echo rea\"\"dy; exec sleep 60'"
+	for name, c := range map[string]struct{ command, ready string }{
+		"running":     {"peer lock demo " + ready, "ready"},
+		"caught":      {"peer lock demo -- sh -c 'trap \"exit 130\" INT; echo rea\"\"dy; while :; do sleep 0.05; done'", "ready"},
+		"pipeline":    {"peer lock demo " + ready + " | cat", "ready"},
+		"nested":      {"peer lock outer -- sh -c 'peer lock demo -- sh -c \"echo ready; exec sleep 60\"; echo next step'", "ready"},
+		"waiting":     {"peer lock held -- true", "1st in line"},
+		"elected":     {"peer elect demo " + ready, "ready"},
+		"elect again": {"peer elect --restart demo " + ready, "ready"},
+		"elect pause": {"peer elect --restart demo -- false", "takes part again"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			script := filepath.Join(t.TempDir(), "script")
+			if err := os.WriteFile(script, []byte(c.command+"\necho next step\n"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			s := shell(t, r)
+			for _, run := range []string{"bash " + script, "sh " + script, "for i in 1 2; do bash " + script + "; done", ". " + script} {
+				s.enter(run + "\n")
+				s.expect(c.ready)
+				s.enter(keyInterrupt)
+				s.expect("$ ")
+				s.enter("echo code=$?\n")
+				s.expect("code=130")
+			}
+			s.enter("exit\n")
+			s.code()
+			if strings.Contains(s.all(), "next step") {
+				t.Errorf("the script goes on; the screen shows %q", s.all())
+			}
+		})
+	}
+}
+
 func TestLockTerminalShowsTheQueue(t *testing.T) {
 	r := testcluster.StartAnyRedis(t)
 	held, err := lockClient(t, r).Acquire(context.Background(), "demo")
@@ -381,6 +423,7 @@ func TestElectTerminalSuspendBetween(t *testing.T) {
 }
 
 func TestLockTerminalSuspendedTooLong(t *testing.T) {
+	t.Parallel()
 	s := shell(t, testcluster.StartAnyRedis(t))
 	// It starts nothing: a shell that does so at the very moment of ^Z (dash, by
 	// vfork) is not stopped, with or without us.

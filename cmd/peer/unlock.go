@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
@@ -21,9 +23,11 @@ Takes the lock NAME from its holder, and gives it to the next process that waits
 holder is told at once, and stops its COMMAND. But for a moment both may run; a resource
 that checks the fencing token refuses the old one.
 
-You do not need this after a crash: the lock of a dead process expires by itself. If you
-cannot use the Redis directly, the agent of this host does it, if you are one of its
-operators.`,
+You do not need this after a crash: the lock of a dead process expires by itself.
+
+The agent that ` + "`peer locks`" + ` asks does it, if you are one of its operators. If you name
+other locks, as with --redis or --config, or if no agent runs on this host, peer connects
+to the Redis itself.`,
 		examples: `
 			# who has it?
 			peer locks deploy
@@ -43,10 +47,19 @@ func runUnlock(inv *invocation) error {
 	if !inv.cli.Bool("force") {
 		return inv.usage("taking a lock from its holder needs --force; `peer locks %s` says who it is", name)
 	}
+	var byAgent error
+	if !inv.namesKeyspace() {
+		byAgent = inv.unlockByAgent(name)
+		// An agent that got the request may have released the lock. A second release would hit
+		// the next holder.
+		if op, ok := errors.AsType[*net.OpError](byAgent); !ok || op.Op != "dial" || inv.namesAgent() {
+			return byAgent
+		}
+	}
 	client, err := inv.redis(func(*lockclient.Config) {})
 	switch {
-	case err != nil:
-		return err
+	case err != nil || byAgent != nil && client == nil:
+		return cmp.Or(err, byAgent)
 	case client == nil:
 		return inv.unlockByAgent(name)
 	}

@@ -25,11 +25,13 @@ includes instances that are out of rotation, and their changes count too.
 Changes that happen while COMMAND runs, or waits to run, lead to one more run with the
 newest list. With --lock NAME it holds the lock NAME during each run, as ` + "`peer lock`" + `
 does, so that only one host at a time runs COMMAND. With --splay it waits a random time
-of up to DURATION before each run but the first.
+of up to DURATION before each run but the first. If COMMAND restarts the agent, set
+--redis too: a lock that the agent holds ends with the agent, so that COMMAND would be
+stopped, and repeated for ever.
 
 If COMMAND fails it is run again with the newest list, after a pause of one second that
 doubles up to a minute. While the agent or the Redis does not answer, COMMAND is not
-run; only at the start is this an error. After a restart of the agent, peer watch waits
+run; only with --once is this an error. After a restart of the agent, peer watch waits
 until the agent has joined.
 
 With --members it watches the members of the cluster. The JSON has the form of GET

@@ -190,3 +190,28 @@ func TestWatchMembers(t *testing.T) {
 	}
 	lines(one + two + `1 "name":"a""name":"b"` + "\n")
 }
+
+// An agent that joins the cluster later gets the events of the last minute.
+func TestWatchEventsOfALateJoin(t *testing.T) {
+	t.Parallel()
+	a, b := startAgent(t, "a", nil), startAgent(t, "b", nil)
+	sendEvent(t, a, "deploy", "v1")
+	time.Sleep(4 * time.Second) // the age of an event is exact to a second or two
+	in := newInputs(t)
+	peerWatch(t, b, nil, "--event", "deploy", "--", "sh", "-c", `{ cat; echo; } >>"$0"`, in.path).start()
+	followed(t, b)
+	var said strings.Builder
+	if code := run(t.Context(), []string{"peer", "join", "--addr", "unix://" + b.Socket(), a.GossipAddr()}, nil, io.Discard, &said, nil); code != 0 {
+		t.Fatalf("code %d: %s", code, &said)
+	}
+	eventually(t, "b has joined", func() bool {
+		m, err := agentClient(t, a).Members(t.Context(), api.MembersQuery{})
+		return err == nil && len(m.Members) == 2
+	})
+	sendEvent(t, a, "deploy", "v2")
+	var got []byte
+	eventually(t, "COMMAND is run", func() bool { got, _ = os.ReadFile(in.path); return strings.HasSuffix(string(got), "v2\n") })
+	if string(got) != "v2\n" {
+		t.Errorf("runs: %q, want v2 only", got)
+	}
+}

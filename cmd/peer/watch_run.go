@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -60,7 +60,7 @@ func (w *watcher) run() error {
 			return err
 		case s := <-w.sigs:
 			if endsWait(s) {
-				return withCode(exitSignal+int(s.(syscall.Signal)), nil)
+				return bySignal(s)
 			}
 			continue
 		}
@@ -69,28 +69,28 @@ func (w *watcher) run() error {
 		}
 		if !first && w.call.splay > 0 {
 			if s := rest(w.sigs, rand.N(w.call.splay)); s != 0 {
-				return withCode(exitSignal+int(s), nil)
+				return bySignal(s)
 			}
 		}
 		now, ran, err := w.attempt(known)
 		switch s := w.asked.Load(); {
-		case w.call.once:
+		case w.call.once, typed(err):
 			return err
 		case s != 0:
-			return withCode(exitSignal+int(s), nil)
-		case first && err != nil && (!ran || !worthAnother(err, true)):
+			return bySignal(syscall.Signal(s))
+		case first && err != nil && !worthAnother(err, ran):
 			return err
 		case err == nil:
 			known, failures, retry = now, 0, nil
 			w.states.done(now)
 		default:
 			pause := watchPause(failures)
-			w.note("%s; retrying in %v", strings.TrimPrefix(whyAgain(err), "watch: "), pause.Round(100*time.Millisecond))
+			w.note("%s; retrying in %v", w.whyAgain(err), pause.Round(100*time.Millisecond))
 			// After a failure even an unchanged state needs another run.
 			known, retry = "", time.After(pause)
 			failures++
 		}
-		first = false
+		first = first && !ran
 	}
 }
 
@@ -104,9 +104,17 @@ func watchPause(failures int) time.Duration {
 // meanwhile if there is one. It returns the state's key, and whether COMMAND has run.
 func (w *watcher) attempt(known string) (key string, ran bool, err error) {
 	reapDaemons()
+	call := w.call.lockCall
+	in, err := openInput()
+	if err != nil {
+		return "", false, err
+	}
+	defer in.close()
+	call.stdin = in.r
+	defer w.ahead.Close()
 	var held hold
 	if w.locks != nil {
-		if held, err = w.acquire(w.locks, w.call.lockCall, w.sigs); err != nil {
+		if held, err = w.acquire(w.locks, call, w.sigs); err != nil {
 			return "", false, err
 		}
 	}
@@ -117,17 +125,8 @@ func (w *watcher) attempt(known string) (key string, ran bool, err error) {
 		}
 		return now.key, false, nil
 	}
-	call := w.call.lockCall
 	call.env = now.env
-	stdin, done, err := feed(now.body)
-	if err != nil {
-		if held != nil {
-			_ = w.release(held)
-		}
-		return "", false, err
-	}
-	defer done()
-	call.stdin = stdin
+	in.feed(now.body)
 	if held != nil {
 		err = w.runHolding(held, call, w.sigs)
 	} else {
@@ -147,29 +146,38 @@ func reapDaemons() {
 	}
 }
 
-// feed returns a pipe from which COMMAND can read body. The caller must call the returned
-// function when COMMAND has ended.
-func feed(body []byte) (*os.File, func(), error) {
+// input is the pipe from which COMMAND reads a state.
+type input struct {
+	r, w  *os.File
+	feeds sync.WaitGroup
+}
+
+func openInput() (*input, error) {
 	r, w, err := os.Pipe()
 	if err != nil {
-		return nil, nil, fmt.Errorf("open COMMAND's input: %w", err)
+		return nil, fmt.Errorf("open COMMAND's input: %w", err)
 	}
-	written := make(chan struct{})
-	go func() {
-		defer close(written)
-		_, _ = w.Write(body) // COMMAND need not read it
-		w.Close()
-	}()
-	return r, func() {
-		r.Close()
-		w.Close() // ends a blocked Write
-		<-written
-	}, nil
+	return &input{r: r, w: w}, nil
+}
+
+// feed writes body and then ends the input.
+func (in *input) feed(body []byte) {
+	in.feeds.Go(func() {
+		_, _ = in.w.Write(body) // COMMAND need not read it
+		in.w.Close()
+	})
+}
+
+// close must be called when COMMAND has ended.
+func (in *input) close() {
+	in.r.Close()
+	in.w.Close() // ends a blocked Write
+	in.feeds.Wait()
 }
 
 // runFree runs COMMAND without a lock.
 func (inv *invocation) runFree(title string, call lockCall, sigs chan os.Signal) error {
-	g, err := startCommand(sigs, nil, guard.Config{
+	g, err := inv.startCommand(sigs, guard.Config{
 		Title: title,
 		Path:  call.path,
 		Args:  call.argv,
@@ -190,11 +198,5 @@ func (inv *invocation) runFree(title string, call lockCall, sigs chan os.Signal)
 			stopJob(g, s, func() {})
 		}
 	}
-	switch res, err := g.Result(); {
-	case err != nil:
-		return withCode(res.Code, fmt.Errorf("%s: %w", inv.verb.name, err))
-	case res.Code != 0:
-		return withCode(res.Code, nil)
-	}
-	return nil
+	return inv.commandError(g.Result())
 }

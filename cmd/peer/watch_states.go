@@ -13,8 +13,12 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// joinWait is how long to wait at the start for an agent that has not joined yet.
+// joinWait is how long an agent at the start may take to join: --once then fails, and
+// without it a message says so.
 const joinWait = 10 * time.Second
+
+// askAgain is the pause before an agent that did not answer is asked for events again.
+const askAgain = time.Second
 
 // state is the input of one run of COMMAND: a list at one time, or an event.
 type state struct {
@@ -29,7 +33,7 @@ const maxWaiting = 64
 // states follows a list or events, with its own goroutine. stop ends it.
 type states struct {
 	changed chan struct{} // signals that newest has changed; capacity 1
-	failed  chan error    // receives the error if there is no first state, or the agent refuses
+	failed  chan error    // receives the error if the agent refuses, or with --once does not answer
 
 	inv    *invocation
 	told   trouble
@@ -136,7 +140,7 @@ func (s *states) answered() bool {
 }
 
 // follow updates the states until ctx is done. An agent that does not answer is an error
-// only before the first state; one that refuses is always an error.
+// only with --once, and before the first state; one that refuses is always an error.
 func (s *states) follow(ctx context.Context, c *api.Client, call watchCall) {
 	began := time.Now()
 	var last error
@@ -145,20 +149,21 @@ func (s *states) follow(ctx context.Context, c *api.Client, call watchCall) {
 			err = take(s)
 		}
 		last = err
+		settling := errors.Is(err, api.ErrUnsettled)
+		code, _ := codeOf(err)
 		switch {
 		case err == nil:
 			s.tell(well, nil)
-		case s.answered() && ctx.Err() != nil:
+		case ctx.Err() != nil:
 			return
-		case s.answered():
-			if errors.Is(err, api.ErrUnsettled) {
-				s.tell(unsettled, err)
-			} else {
-				s.tell(away, err)
-			}
-		case !errors.Is(err, api.ErrUnsettled) || time.Since(began) > joinWait:
+		case !s.answered() && settling && time.Since(began) < joinWait:
+		case !s.answered() && (call.once || !settling && code != exitUnavailable):
 			s.failed <- err
 			return
+		case settling:
+			s.tell(unsettled, err)
+		default:
+			s.tell(away, err)
 		}
 	}
 	if ctx.Err() == nil {
@@ -174,9 +179,12 @@ func (s *states) tell(now trouble, why error) {
 	s.told = now
 	switch now {
 	case well:
-		s.inv.note("the agent answers again")
+		s.inv.note("the agent answers")
 	case away:
 		s.inv.note("%v; COMMAND is not run until it answers", why)
+		if hint := s.inv.unreadHint(); hint != "" {
+			s.inv.note("%s", hint)
+		}
 	case unsettled:
 		s.inv.note("%v; COMMAND is not run until it does", why)
 	}
@@ -205,22 +213,37 @@ func source(ctx context.Context, c *api.Client, call watchCall) iter.Seq2[func(*
 	}
 }
 
-// followEvents yields the events called name. Those before the start are marked as past.
+// followEvents yields the events called name. Those that were sent before the start are
+// marked as past: those that the agent knew then, and those that are older than this call.
+// An agent learns of older events when it joins the cluster.
 func followEvents(ctx context.Context, c *api.Client, name string, yield func(func(*states) error, error) bool) {
-	status, err := c.Status(ctx)
+	start := time.Now()
 	began := func(s *states) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.some = true
 		return nil
 	}
-	if !yield(began, err) || err != nil {
+	status, err := c.Status(ctx)
+	waited := err != nil
+	for ; err != nil; status, err = c.Status(ctx) {
+		if !yield(nil, err) {
+			return
+		}
+		select {
+		case <-time.After(askAgain):
+		case <-ctx.Done():
+		}
+	}
+	if !yield(began, nil) {
 		return
 	}
 	for e, err := range c.Follow(ctx, api.EventID{Instance: status.Node.Instance}) {
 		take := func(s *states) error {
 			if e.User != nil && e.User.Name == name {
-				past := e.Instance == status.Node.Instance && e.Seq <= status.Events.Seq
+				known := !waited && e.Instance == status.Node.Instance && e.Seq <= status.Events.Seq
+				age := time.Duration(e.User.AgeMS)*time.Millisecond + max(status.AsOf.Sub(e.At), 0)
+				past := known || age > time.Since(start)
 				s.add(state{key: e.User.ID, body: []byte(e.User.Payload), env: []string{
 					"PEER_EVENT_ID=" + e.User.ID, "PEER_EVENT_NAME=" + name, "PEER_EVENT_FROM=" + e.Member.Name,
 				}}, past)
@@ -233,7 +256,7 @@ func followEvents(ctx context.Context, c *api.Client, name string, yield func(fu
 	}
 }
 
-// putService puts g. Changes of round-trip times and of check results are ignored.
+// putService puts g. Changes of loads, round-trip times and check results are ignored.
 func (s *states) putService(g api.ServiceGroup) error {
 	live := 0
 	plain := make([]api.ServiceInstance, len(g.Instances))
@@ -241,8 +264,10 @@ func (s *states) putService(g api.ServiceGroup) error {
 		if x.Eligible {
 			live++
 		}
-		x.RTTMS, x.Local = nil, nil
-		plain[i] = x
+		plain[i] = api.ServiceInstance{
+			ID: x.ID, Node: x.Node, Addr: x.Addr, Port: x.Port, Tags: x.Tags, Weight: x.Weight, Health: x.Health, Meta: x.Meta,
+			State: x.State, Eligible: x.Eligible, Draining: x.Draining, DrainReason: x.DrainReason, NodeTags: x.NodeTags,
+		}
 	}
 	return s.putList(g, plain, "PEER_WATCH_SERVICE="+g.Name, fmt.Sprintf("PEER_WATCH_LIVE=%d", live))
 }

@@ -148,6 +148,33 @@ func TestWatchFollows(t *testing.T) {
 	}
 }
 
+// What changes by itself, such as the load, does not run COMMAND again.
+func TestWatchIgnoresMeasurements(t *testing.T) {
+	t.Parallel()
+	one, other := 0.1, 0.2
+	first := api.ServiceInstance{Node: "a", Port: 80, Load: &one, RTTMS: &one, Local: &api.LocalService{}}
+	for change, edit := range map[string]func(*api.ServiceInstance){
+		"load":         func(i *api.ServiceInstance) { i.Load = &other },
+		"no load":      func(i *api.ServiceInstance) { i.Load = nil },
+		"round trip":   func(i *api.ServiceInstance) { i.RTTMS = &other },
+		"check result": func(i *api.ServiceInstance) { i.Local = &api.LocalService{Check: &api.CheckStatus{Output: "ok"}} },
+		"port, runs":   func(i *api.ServiceInstance) { i.Port++ },
+		"weight, runs": func(i *api.ServiceInstance) { i.Weight++ },
+	} {
+		s := &states{changed: make(chan struct{}, 2)}
+		second := first
+		edit(&second)
+		for _, i := range []api.ServiceInstance{first, second} {
+			if err := s.putService(api.ServiceGroup{Name: "web", Instances: []api.ServiceInstance{i}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if runs := len(s.changed) == 2; runs != strings.HasSuffix(change, ", runs") {
+			t.Errorf("%s: COMMAND runs again: %v", change, runs)
+		}
+	}
+}
+
 // readsThrough puts a proxy between p and its agent. It returns whether p has taken
 // in an answer with what in it: it has asked for the service's next state since.
 func readsThrough(t testing.TB, a *agent.Agent, p *process) (knows func(what string) bool) {
@@ -372,7 +399,7 @@ func TestWatchStaysWithWhatItKnows(t *testing.T) {
 	mark()
 	a.Kill()
 	begin(b.GossipAddr())
-	eventually(t, "it says that it is back", says("the agent answers again"))
+	eventually(t, "it says that it is back", says("the agent answers\n"))
 	register(t, b, 8002)
 	in.await("127.0.0.1:8000", "127.0.0.1:8001", "127.0.0.1:8002")
 	_ = p.Process.Signal(syscall.SIGTERM)
@@ -435,10 +462,12 @@ func TestWatchOnce(t *testing.T) {
 		{[]string{"web", "db", "--", "true"}, exitUsage, "not also"},
 		{[]string{"--splay", "-1s", "web", "--", "true"}, exitUsage, "--splay"},
 		{[]string{"--ttl", "3s", "web", "--", "true"}, exitUsage, "--ttl goes with --lock"},
+		{[]string{"--once", "--grace", "1h", "web", "--", "true"}, 0, ""},
+		{[]string{"--grace", "1h", "--lock", "x", "web", "--", "true"}, exitUsage, "half of --ttl"},
 		{[]string{"--lock", "", "web", "--", "true"}, exitUsage, "empty"},
 		{[]string{"--lock", "a\x01", "web", "--", "true"}, exitUsage, "control characters"},
-		{[]string{"--redis", "redis://" + freeAddr(), "--lock", "x", "web", "--", "true"}, exitUnavailable, "watch: redis"},
-		{[]string{"--addr", freeAddr(), "web", "--", "true"}, exitUnavailable, "no agent answers"},
+		{[]string{"--once", "--redis", "redis://" + freeAddr(), "--lock", "x", "web", "--", "true"}, exitUnavailable, "watch: redis"},
+		{[]string{"--once", "--addr", freeAddr(), "web", "--", "true"}, exitUnavailable, "no agent answers"},
 	} {
 		p := peerWatch(t, a, r, c.args...)
 		if got := p.run(); got != c.want || !strings.Contains(p.errOut.String(), c.says) {
@@ -450,17 +479,52 @@ func TestWatchOnce(t *testing.T) {
 // COMMAND may read its input or not, however long it is.
 func TestFeed(t *testing.T) {
 	body := bytes.Repeat([]byte("x"), 1<<20)
-	r, done, err := feed(body)
+	for _, read := range []bool{true, false} {
+		in, err := openInput()
+		if err != nil {
+			t.Fatal(err)
+		}
+		in.feed(body)
+		if read {
+			var got bytes.Buffer
+			if _, err := got.ReadFrom(in.r); err != nil || !bytes.Equal(got.Bytes(), body) {
+				t.Errorf("read %d bytes, %v", got.Len(), err)
+			}
+		}
+		in.close()
+	}
+}
+
+// The agent of this host holds the lock, which is taken at first.
+func TestWatchWaitsForALockOfTheAgent(t *testing.T) {
+	t.Parallel()
+	r := testcluster.StartAnyRedis(t)
+	addr := lockAgent(t, r)
+	c := lockClient(t, r)
+	l, err := c.Acquire(t.Context(), "reload")
 	if err != nil {
 		t.Fatal(err)
 	}
-	var got bytes.Buffer
-	if _, err := got.ReadFrom(r); err != nil || !bytes.Equal(got.Bytes(), body) {
-		t.Errorf("read %d bytes, %v", got.Len(), err)
+	read := filepath.Join(t.TempDir(), "read")
+	watch := func() *process {
+		p := peerLock(t, nil).through(addr)
+		p.Args = []string{"peer", "watch", "--lock", "reload", "--members", "--", "sh", "-c", `cat >"$0"; exec sleep 1000`, read}
+		return p.start()
 	}
-	done()
-	if _, done, err = feed(body); err != nil {
+	p := watch()
+	eventually(t, "it waits", func() bool { return len(inspect(t, c, "reload").Waiters) == 1 })
+	_ = p.Process.Signal(syscall.SIGTERM)
+	if code := p.code(); code != 143 || p.errOut.Len() > 0 {
+		t.Errorf("stopped while it waits: code %d: %s", code, &p.errOut)
+	}
+	p = watch()
+	eventually(t, "it waits", func() bool { return len(inspect(t, c, "reload").Waiters) == 1 })
+	if err := l.Release(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	done() // and returns
+	eventually(t, "COMMAND reads the members", func() bool { b, _ := os.ReadFile(read); return strings.HasSuffix(string(b), "}\n") })
+	_ = p.Process.Signal(syscall.SIGTERM)
+	if code := p.code(); code != 143 {
+		t.Errorf("stopped while COMMAND runs: code %d: %s", code, &p.errOut)
+	}
 }

@@ -18,7 +18,6 @@ contents:
   - {src: cmd/peer/packaging/systemd/peer.yaml, dst: /etc/peer/peer.yaml, type: config|noreplace}
   - {src: cmd/peer/packaging/systemd/peer.service, dst: /usr/lib/systemd/system/peer.service}
   - {src: cmd/peer/packaging/systemd/peer.sysusers, dst: /usr/lib/sysusers.d/peer.conf}
-  - {src: cmd/peer/packaging/systemd/peer.tmpfiles, dst: /usr/lib/tmpfiles.d/peer.conf}
   - {src: cmd/peer/packaging/completion/peer.bash, dst: /usr/share/bash-completion/completions/peer}
   - {src: cmd/peer/packaging/completion/peer.fish, dst: /usr/share/fish/vendor_completions.d/peer.fish}
   - {src: cmd/peer/packaging/completion/_peer, dst: /usr/share/zsh/vendor-completions/_peer, packager: deb}

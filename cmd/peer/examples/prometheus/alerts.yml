@@ -11,27 +11,27 @@ groups:
           summary: "The agent on {{ $labels.instance }} does not answer."
 
       - alert: PeerMemberFailed
-        expr: max(peer_members{state="failed"}) + max(peer_members_unseen) > 0
+        expr: max by (cluster) (peer_members{state="failed"}) + max by (cluster) (peer_members_unseen) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} members are failed or have not come back."
+          summary: "Cluster {{ $labels.cluster }}: {{ $value }} members are failed or have not come back."
 
       - alert: PeerClusterSplit
         expr: >-
-          max(peer_members{state="alive"}) != min(peer_members{state="alive"})
-          or count(peer_members{state="alive"}) > max(peer_members{state="alive"})
+          max by (cluster) (peer_members{state="alive"}) != min by (cluster) (peer_members{state="alive"})
+          or count by (cluster) (peer_members{state="alive"}) > max by (cluster) (peer_members{state="alive"})
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "Agents disagree on who is alive: the network may be split."
+          summary: "Cluster {{ $labels.cluster }}: agents disagree on who is alive: the network may be split."
 
       - alert: PeerServiceDown
-        expr: max(peer_services_down) > 0
+        expr: max by (cluster) (peer_services_down) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} services have no instance that is well."
+          summary: "Cluster {{ $labels.cluster }}: {{ $value }} services have no instance that is well."
 
       - alert: PeerRedisDown
         expr: peer_redis_up == 0

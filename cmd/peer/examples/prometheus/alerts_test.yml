@@ -6,11 +6,11 @@ tests:
     interval: 1m
     input_series:
       - {series: 'up{job="peer-agent", instance="a"}', values: 1x30}
-      - {series: 'peer_members{state="alive", instance="a"}', values: 3x30}
-      - {series: 'peer_members{state="alive", instance="b"}', values: 3x30}
-      - {series: 'peer_members{state="failed", instance="a"}', values: 0x30}
-      - {series: 'peer_members_unseen{instance="a"}', values: 0x30}
-      - {series: 'peer_services_down{instance="a"}', values: 0x30}
+      - {series: 'peer_members{cluster="east", state="alive", instance="a"}', values: 3x30}
+      - {series: 'peer_members{cluster="east", state="alive", instance="b"}', values: 3x30}
+      - {series: 'peer_members{cluster="east", state="failed", instance="a"}', values: 0x30}
+      - {series: 'peer_members_unseen{cluster="east", instance="a"}', values: 0x30}
+      - {series: 'peer_services_down{cluster="east", instance="a"}', values: 0x30}
       - {series: 'peer_redis_up{instance="a"}', values: 1x30}
       - {series: 'peer_lock_lost_total{instance="a", reason="expired"}', values: 4x30}
       - {series: 'peer_stall_seconds_total{instance="a"}', values: 9x30}
@@ -25,30 +25,38 @@ tests:
       - {eval_time: 20m, alertname: PeerHostStalls}
       - {eval_time: 20m, alertname: PeerReloadFailed}
 
+  - name: two clusters of different sizes are well
+    interval: 1m
+    input_series:
+      - {series: 'peer_members{cluster="east", state="alive", instance="a"}', values: 2x30}
+      - {series: 'peer_members{cluster="east", state="alive", instance="b"}', values: 2x30}
+      - {series: 'peer_members{cluster="west", state="alive", instance="c"}', values: 1x30}
+    alert_rule_test: *quiet
+
   - name: two halves of one size
     interval: 1m
     input_series:
-      - {series: 'peer_members{state="alive", instance="a"}', values: 4x9 2x20}
-      - {series: 'peer_members{state="alive", instance="b"}', values: 4x9 2x20}
-      - {series: 'peer_members{state="alive", instance="c"}', values: 4x9 2x20}
-      - {series: 'peer_members{state="alive", instance="d"}', values: 4x9 2x20}
+      - {series: 'peer_members{cluster="east", state="alive", instance="a"}', values: 4x9 2x20}
+      - {series: 'peer_members{cluster="east", state="alive", instance="b"}', values: 4x9 2x20}
+      - {series: 'peer_members{cluster="east", state="alive", instance="c"}', values: 4x9 2x20}
+      - {series: 'peer_members{cluster="east", state="alive", instance="d"}', values: 4x9 2x20}
     alert_rule_test:
       - {eval_time: 9m, alertname: PeerClusterSplit}
       - eval_time: 15m
         alertname: PeerClusterSplit
         exp_alerts:
-          - exp_labels: {severity: critical}
-            exp_annotations: {summary: "Agents disagree on who is alive: the network may be split."}
+          - exp_labels: {severity: critical, cluster: east}
+            exp_annotations: {summary: "Cluster east: agents disagree on who is alive: the network may be split."}
 
   - name: everything goes wrong at 10m
     interval: 1m
     input_series:
       - {series: 'up{job="peer-agent", instance="a"}', values: 1x9 0x20}
-      - {series: 'peer_members{state="alive", instance="a"}', values: 3x9 2x20}
-      - {series: 'peer_members{state="alive", instance="b"}', values: 3x9 1x20}
-      - {series: 'peer_members{state="failed", instance="a"}', values: 0x9 1x20}
-      - {series: 'peer_members_unseen{instance="a"}', values: 0x9 1x20}
-      - {series: 'peer_services_down{instance="a"}', values: 0x9 2x20}
+      - {series: 'peer_members{cluster="east", state="alive", instance="a"}', values: 3x9 2x20}
+      - {series: 'peer_members{cluster="east", state="alive", instance="b"}', values: 3x9 1x20}
+      - {series: 'peer_members{cluster="east", state="failed", instance="a"}', values: 0x9 1x20}
+      - {series: 'peer_members_unseen{cluster="east", instance="a"}', values: 0x9 1x20}
+      - {series: 'peer_services_down{cluster="east", instance="a"}', values: 0x9 2x20}
       - {series: 'peer_redis_up{instance="a"}', values: 1x9 0x20}
       - {series: 'peer_lock_lost_total{instance="a", reason="expired"}', values: 4x9 5x20}
       - {series: 'peer_stall_seconds_total{instance="a"}', values: 0x9 30x20}
@@ -64,19 +72,19 @@ tests:
       - eval_time: 16m
         alertname: PeerMemberFailed
         exp_alerts:
-          - exp_labels: {severity: warning}
-            exp_annotations: {summary: 2 members are failed or have not come back.}
+          - exp_labels: {severity: warning, cluster: east}
+            exp_annotations: {summary: "Cluster east: 2 members are failed or have not come back."}
       - {eval_time: 11m, alertname: PeerClusterSplit}
       - eval_time: 13m
         alertname: PeerClusterSplit
         exp_alerts:
-          - exp_labels: {severity: critical}
-            exp_annotations: {summary: "Agents disagree on who is alive: the network may be split."}
+          - exp_labels: {severity: critical, cluster: east}
+            exp_annotations: {summary: "Cluster east: agents disagree on who is alive: the network may be split."}
       - eval_time: 12m
         alertname: PeerServiceDown
         exp_alerts:
-          - exp_labels: {severity: critical}
-            exp_annotations: {summary: 2 services have no instance that is well.}
+          - exp_labels: {severity: critical, cluster: east}
+            exp_annotations: {summary: "Cluster east: 2 services have no instance that is well."}
       - eval_time: 12m
         alertname: PeerRedisDown
         exp_alerts:

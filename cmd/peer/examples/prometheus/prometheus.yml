@@ -12,6 +12,10 @@ scrape_configs:
     relabel_configs:
       - {source_labels: [__meta_peer_service], target_label: service}
       - {source_labels: [__meta_peer_node], target_label: node}
-      - {source_labels: [__meta_peer_health], target_label: health}
       # A service says where its metrics are: meta {metrics: /stats}.
       - {source_labels: [__meta_peer_meta_metrics], regex: (.+), target_label: __metrics_path__}
+
+  - job_name: peer-agent                              # for alerts.yml and dashboard.json
+    static_configs:
+      - targets: [127.0.0.1:7980]                     # and the agents of the other hosts: see README.md
+        # labels: {cluster: east}                     # if two clusters have the same name

@@ -5,9 +5,10 @@ entryPoints:
     address: 127.0.0.1:8000
 
 providers:
+  providersThrottleDuration: 100ms   # by default the second of two quick changes waits for 2 s
   consulCatalog:
     endpoint:
       address: 127.0.0.1:8500
-    watch: true                # told of each change, instead of asking every 15 s
+    refreshInterval: 1s        # not watch: true, which stops for many seconds after each restart of the agent
     exposedByDefault: true     # false: only services with the tag traefik.enable=true
     defaultRule: "Host(`{{ .Name }}.localhost`)"

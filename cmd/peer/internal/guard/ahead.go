@@ -15,21 +15,17 @@ import (
 
 // Ahead is a guard process that is started before its command, so that the command can
 // start as soon as the lock is held: starting the guard takes longer than everything
-// else. The zero value has no process yet, and a nil *Ahead never has one. The process
-// ends with this process, or with Close.
+// else. The zero value has no process yet. The process ends with this process, or with
+// Close.
 type Ahead struct {
 	mu      sync.Mutex
 	waiting *standby
 }
 
-// Prepare starts the guard process unless it is running already. It uses cfg.Title and
-// this process's own input, and passes cfg.Hold on: if this process dies before Start,
-// the guard releases that. The other fields of cfg may still change. Start reports
-// errors.
+// Prepare starts the guard process unless it is running already. It uses cfg.Title,
+// cfg.Stdin and cfg.Conn, and passes cfg.Hold on: if this process dies before Start, the
+// guard releases that. The other fields of cfg may still change. Start reports errors.
 func (a *Ahead) Prepare(cfg Config) {
-	if a == nil {
-		return
-	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.waiting == nil {
@@ -58,9 +54,6 @@ func (a *Ahead) Close() {
 
 // Start is like the function Start, but uses the waiting guard process if it is alive.
 func (a *Ahead) Start(cfg Config) (*Guard, error) {
-	if a == nil || cfg.Stdin != nil {
-		return Start(cfg)
-	}
 	a.mu.Lock()
 	s := a.waiting
 	a.waiting = nil

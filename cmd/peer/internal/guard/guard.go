@@ -89,6 +89,10 @@ type Result struct {
 	Signal  syscall.Signal // that ended it, or 0
 	Stopped bool           // the guard stopped it, by order or because of the deadline
 	Defied  bool           // it ran as another user and could not be killed; it ended by itself
+
+	// Foreground: it had the terminal when it ended, so this process's group did not get
+	// a ^C that ended it.
+	Foreground bool
 }
 
 // Guard is one running command. It has a goroutine that reads the reports of the guard
@@ -212,7 +216,7 @@ func (g *Guard) follow(in *bufio.Reader, reports io.Closer) {
 		switch r.Kind {
 		case reportEnded:
 			ended = true
-			res.Code, res.Signal = r.Code, syscall.Signal(r.Signal)
+			res.Code, res.Signal, res.Foreground = r.Code, syscall.Signal(r.Signal), r.Foreground
 		case reportStopping:
 			res.Stopped = true
 		case reportDefied:
@@ -227,6 +231,7 @@ func (g *Guard) follow(in *bufio.Reader, reports io.Closer) {
 			}
 		}
 	}
+	started := startOf(g.pid)
 	werr := wait(g.pid)
 	defer g.orders.Close()
 	if gone {
@@ -234,9 +239,10 @@ func (g *Guard) follow(in *bufio.Reader, reports io.Closer) {
 	}
 	var err error
 	if !ended || werr != nil {
-		// Without a guard this process must kill the command.
+		// Without a guard this process must kill the command. What was there before the
+		// guard are daemons of earlier commands.
 		g.killGroup()
-		killDescendants()
+		killDescendants(started)
 		if !ended {
 			res.Code, res.Signal = 128+int(syscall.SIGKILL), syscall.SIGKILL
 		}

@@ -340,8 +340,67 @@ func TestSignalReachesTheGroupOnce(t *testing.T) {
 	await(t, out, "ready\ngot\n")
 }
 
+// Many programs take a second TERM for "end at once". systemd sends the one that ends a unit
+// to all its processes. And a command may end before its children.
+func TestOneTERM(t *testing.T) {
+	const script = `sh -c 'trap "echo got >>$DIR/out" TERM; echo ready >>$DIR/out; until grep -q got $DIR/out; do sleep 0.01; done; for i in $(seq 30); do sleep 0.01; done; echo done >>$DIR/out' & wait`
+	for _, unit := range []bool{false, true} {
+		dir := t.TempDir()
+		g, err := run(t, script, func(c *guard.Config) {
+			c.Env, c.Grace = append(c.Env, "DIR="+dir), 30*time.Second
+			if unit {
+				c.Env = append(c.Env, fmt.Sprint("SYSTEMD_EXEC_PID=", os.Getpid()))
+			}
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		await(t, dir+"/out", "ready\n")
+		if unit {
+			_ = syscall.Kill(parentOf(t, g.Group()), syscall.SIGTERM)
+			_ = syscall.Kill(-g.Group(), syscall.SIGTERM)
+			time.Sleep(100 * time.Millisecond) // the holder is slow
+		}
+		g.Signal(syscall.SIGTERM)
+		result(t, g)
+		await(t, dir+"/out", "ready\ngot\ndone\n")
+	}
+}
+
+// Signals to the guard itself neither end nor stop it, and do not reach the command.
+func TestSignalsToTheGuard(t *testing.T) {
+	out := filepath.Join(t.TempDir(), "out")
+	g, err := run(t, "echo ready >"+out+"; while test -e "+out+"; do sleep 0.01; done; exit 4", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	await(t, out, "ready\n")
+	pid := parentOf(t, g.Group())
+	for _, sig := range []syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGTSTP} {
+		_ = syscall.Kill(pid, sig)
+	}
+	time.Sleep(100 * time.Millisecond) // for harm to show
+	_ = os.Remove(out)
+	if r := result(t, g); r.Code != 4 || r.Stopped {
+		t.Errorf("got %+v, want code 4", r)
+	}
+}
+
+// In a unit a signal to the holder alone reaches the command too.
+func TestSignalToTheMainProcessOfAUnit(t *testing.T) {
+	g, err := run(t, "exec sleep 60", func(c *guard.Config) { c.Env = append(c.Env, fmt.Sprint("SYSTEMD_EXEC_PID=", os.Getpid())) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	g.Signal(syscall.SIGTERM)
+	if r := result(t, g); r.Signal != syscall.SIGTERM || r.Stopped {
+		t.Errorf("got %+v, want SIGTERM", r)
+	}
+}
+
 // TERM at deadline - grace, KILL at the deadline, and nothing of it afterwards.
 func TestDeadline(t *testing.T) {
+	t.Parallel()
 	out := filepath.Join(t.TempDir(), "out")
 	d := deadlines(6*time.Second, 3*time.Second)
 	deadline := d.Hold
@@ -375,6 +434,7 @@ func TestDeadline(t *testing.T) {
 }
 
 func TestExtendedDeadlineLetsItRun(t *testing.T) {
+	t.Parallel()
 	g, err := run(t, "sleep 4; exit 4", func(c *guard.Config) {
 		c.Deadlines, c.Grace = deadlines(3*time.Second, 100*time.Millisecond), 100*time.Millisecond
 	})
@@ -530,6 +590,7 @@ func TestHolderGroupKilled(t *testing.T) {
 }
 
 func TestHolderStopped(t *testing.T) {
+	t.Parallel()
 	cmd, f, _ := startHolder(t, "4s", "200ms")
 	at := time.Now()
 	_ = cmd.Process.Signal(syscall.SIGSTOP)
@@ -548,6 +609,27 @@ func TestGuardKilled(t *testing.T) {
 	_ = cmd.Wait()
 	if !strings.Contains(out.String(), "the guard of the command died: signal: killed") {
 		t.Errorf("the holder says %q", out)
+	}
+}
+
+// The holder then stops what the guard would have, but not the daemons of earlier commands.
+func TestGuardKilledBesideADaemon(t *testing.T) {
+	const script = `setsid sh -c 'echo $$ >$DIR/daemon; exec sleep 60' >/dev/null 2>&1 & until test -s $DIR/daemon; do sleep 0.02; done; $REST`
+	start := func(rest string) (*guard.Guard, int) {
+		dir := t.TempDir()
+		g, err := run(t, script, func(c *guard.Config) { c.Env = append(c.Env, "DIR="+dir, "REST="+rest) })
+		if err != nil {
+			t.Fatal(err)
+		}
+		return g, pidIn(t, dir+"/daemon")
+	}
+	g, old := start("true")
+	result(t, g)
+	defer syscall.Kill(old, syscall.SIGKILL)
+	g, own := start("sleep 60")
+	_ = syscall.Kill(parentOf(t, g.Group()), syscall.SIGKILL)
+	if _, err := g.Result(); err == nil || alive(own) || !alive(old) {
+		t.Errorf("got %v; own daemon is alive: %v, that of an earlier command: %v", err, alive(own), alive(old))
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -60,7 +61,7 @@ func commandAttr() *syscall.SysProcAttr {
 
 // signalDescendants sends sig to every descendant outside of group.
 func signalDescendants(sig syscall.Signal, group int) {
-	for _, p := range descendants() {
+	for _, p := range descendants(0) {
 		if p.group != group {
 			_ = syscall.Kill(p.pid, sig)
 			_ = syscall.Kill(p.pid, syscall.SIGCONT) // a stopped process would not handle TERM
@@ -68,32 +69,65 @@ func signalDescendants(sig syscall.Signal, group int) {
 	}
 }
 
-// killDescendants kills and reaps all descendants of this process. Nothing else may wait
-// for children meanwhile.
-func killDescendants() {
+// killDescendants kills and reaps the descendants of this process, see descendants.
+// Nothing else may wait for children meanwhile.
+func killDescendants(since uint64) {
 	for {
-		signalDescendants(syscall.SIGKILL, -1)
-		for {
-			pid, err := syscall.Wait4(-1, nil, syscall.WNOHANG, nil)
-			if errors.Is(err, syscall.EINTR) {
-				continue
+		for pid := 1; pid > 0; {
+			var err error
+			if pid, err = syscall.Wait4(-1, nil, syscall.WNOHANG, nil); errors.Is(err, syscall.EINTR) {
+				pid = 1
 			}
-			if err != nil {
-				return // without children there are no descendants, because this is a subreaper
-			}
-			if pid == 0 {
-				break
-			}
+		}
+		left := descendants(since)
+		if len(left) == 0 {
+			return
+		}
+		for _, p := range left {
+			_ = syscall.Kill(p.pid, syscall.SIGKILL)
 		}
 		time.Sleep(tick)
 	}
 }
 
-type process struct{ pid, parent, group int }
+type process struct {
+	pid, parent, group int
+	started            uint64 // in ticks since boot
+}
 
-// descendants returns the descendants of this process. It reads /proc once; processes
-// that are forked meanwhile may be missing.
-func descendants() []process {
+// startOf returns when a process was started, also if it is not reaped yet, or 0.
+func startOf(pid int) uint64 {
+	p, _ := readProcess(strconv.Itoa(pid))
+	return p.started
+}
+
+// readProcess returns the process with that name in /proc.
+func readProcess(name string) (p process, ok bool) {
+	pid, err := strconv.Atoi(name)
+	if err != nil {
+		return p, false
+	}
+	stat, err := os.ReadFile("/proc/" + name + "/stat")
+	if err != nil {
+		return p, false
+	}
+	// pid (comm) state ppid pgrp …; comm may contain any character, also ")".
+	end := bytes.LastIndexByte(stat, ')')
+	f := bytes.Fields(stat[max(end, 0)+1:])
+	if end < 0 || len(f) < 20 {
+		return p, false
+	}
+	p.pid = pid
+	p.parent, _ = strconv.Atoi(string(f[1]))
+	p.group, _ = strconv.Atoi(string(f[2]))
+	p.started, _ = strconv.ParseUint(string(f[19]), 10, 64)
+	return p, true
+}
+
+// descendants returns the descendants of this process, without those children that were
+// started before since, and theirs. It reads /proc once; processes that are forked
+// meanwhile may be missing.
+func descendants(since uint64) []process {
 	d, err := os.Open("/proc")
 	if err != nil {
 		return nil
@@ -102,33 +136,15 @@ func descendants() []process {
 	d.Close()
 	byParent := make(map[int][]process)
 	for _, name := range names {
-		pid, err := strconv.Atoi(name)
-		if err != nil {
-			continue
+		if p, ok := readProcess(name); ok {
+			byParent[p.parent] = append(byParent[p.parent], p)
 		}
-		stat, err := os.ReadFile("/proc/" + name + "/stat")
-		if err != nil {
-			continue
-		}
-		// pid (comm) state ppid pgrp …; comm may contain any character, also ")".
-		end := bytes.LastIndexByte(stat, ')')
-		f := bytes.Fields(stat[max(end, 0)+1:])
-		if end < 0 || len(f) < 3 {
-			continue
-		}
-		parent, _ := strconv.Atoi(string(f[1]))
-		group, _ := strconv.Atoi(string(f[2]))
-		byParent[parent] = append(byParent[parent], process{pid, parent, group})
 	}
-	var out []process
-	next := []int{os.Getpid()}
-	for len(next) > 0 {
-		kids := byParent[next[0]]
-		next = next[1:]
-		for _, k := range kids {
-			out = append(out, k)
-			next = append(next, k.pid)
-		}
+	self := os.Getpid()
+	old := func(p process) bool { return p.parent == self && p.started < since }
+	out := slices.DeleteFunc(byParent[self], old)
+	for i := 0; i < len(out); i++ {
+		out = append(out, byParent[out[i].pid]...)
 	}
 	return out
 }

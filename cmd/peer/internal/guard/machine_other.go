@@ -37,4 +37,6 @@ func commandAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: t
 
 func signalDescendants(syscall.Signal, int) {}
 
-func killDescendants() { time.Sleep(tick) }
+func killDescendants(uint64) { time.Sleep(tick) }
+
+func startOf(int) uint64 { return 0 }

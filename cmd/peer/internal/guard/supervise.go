@@ -12,6 +12,8 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"slices"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -36,7 +38,10 @@ func Main(args []string) (code int, guard bool) {
 		fmt.Fprintf(os.Stderr, "%s: %v\n", Name, err)
 		return 64, true
 	}
-	s := &supervisor{reports: json.NewEncoder(reports), tty: openTerminal(), releaser: newHoldReleaser(), conn: conn}
+	s := &supervisor{
+		reports: json.NewEncoder(reports), tty: openTerminal(), releaser: newHoldReleaser(), conn: conn,
+		own: make(chan os.Signal, 16), got: map[syscall.Signal]int64{}, held: map[syscall.Signal]int64{},
+	}
 	if err := s.run(orders); err != nil {
 		return 1, true
 	}
@@ -59,6 +64,12 @@ type supervisor struct {
 	ended    bool  // the command was reaped
 	reaped   bool  // no child of this process is left
 
+	inUnit bool                     // the holder is the main process of a systemd unit
+	own    chan os.Signal           // receives the signals to this process itself
+	got    map[syscall.Signal]int64 // when it last got each
+	held   map[syscall.Signal]int64 // signals of the holder that are held back, see together
+	termed int64                    // when the command's group last got TERM
+
 	stopping bool  // TERM has been sent
 	defied   bool  // KILL was not permitted
 	killAt   int64 // when KILL follows, while stopping or clearing
@@ -76,11 +87,12 @@ type child struct {
 const tick = 5 * time.Millisecond
 
 func (s *supervisor) run(in *os.File) error {
-	catchSignals()
+	s.catchSignals()
 	lines := bufio.NewReader(in)
 	if err := s.awaitRun(lines); err != nil {
 		return err
 	}
+	s.inUnit = os.Getenv("SYSTEMD_EXEC_PID") == strconv.Itoa(s.cmd.Holder)
 	s.sendReport(report{Kind: reportStarting})
 	if err := s.start(); err != nil {
 		s.sendReport(report{Kind: reportFailed, Code: startCode(err), Text: err.Error()})
@@ -113,6 +125,8 @@ func (s *supervisor) run(in *os.File) error {
 			s.handleOrder(o)
 		case c := <-children:
 			s.handleChild(c)
+		case sig := <-s.own:
+			s.got[sig.(syscall.Signal)] = clock()
 		case <-timer.C:
 			// If this process did not run for a while, there may be unread orders with new
 			// deadlines.
@@ -128,6 +142,7 @@ func (s *supervisor) run(in *os.File) error {
 			}
 		}
 		timer.Stop()
+		s.passHeld()
 		if !s.over() {
 			s.checkDeadlines()
 		}
@@ -164,17 +179,19 @@ func (s *supervisor) awaitRun(lines *bufio.Reader) error {
 
 var errNoOrder = errors.New("no run order")
 
+// caught are the signals that the guard catches.
+var caught = []syscall.Signal{
+	syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGPIPE,
+	syscall.SIGALRM, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU,
+}
+
 // catchSignals keeps signals from ending the guard, which ends after its command. The
 // command does not inherit handlers, as it would inherit ignored signals. Signals that
 // were ignored at the start (nohup) stay ignored, for the command too.
-func catchSignals() {
-	sink := make(chan os.Signal, 1)
-	for _, sig := range []os.Signal{
-		syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGPIPE,
-		syscall.SIGALRM, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU,
-	} {
+func (s *supervisor) catchSignals() {
+	for _, sig := range caught {
 		if !signal.Ignored(sig) {
-			signal.Notify(sink, sig)
+			signal.Notify(s.own, sig)
 		}
 	}
 }
@@ -254,13 +271,53 @@ func (s *supervisor) forwardSignal(sig syscall.Signal) {
 			return // it got the signal from the terminal
 		}
 	}
+	s.pass(sig)
+}
+
+// together is how long signals for the command are held back in a systemd unit. systemd
+// sends the signal that ends a unit to all its processes, one right after the other. A
+// copy would be the second one, which many programs take for "end at once". So if this
+// process gets the signal too, the command has got it.
+const together = 50 * time.Millisecond
+
+// copyWithin is how long after such a signal the holder's copy of it may arrive on a busy host.
+// Another signal of that kind within this time is taken for a copy too.
+const copyWithin = time.Second
+
+// pass sends sig to the command's group, in a unit only if systemd does not.
+func (s *supervisor) pass(sig syscall.Signal) {
+	if s.inUnit && slices.Contains(caught, sig) {
+		s.held[sig] = clock()
+		return
+	}
 	s.signal(sig)
+}
+
+// passHeld sends the signals that were held back, unless the command has got them.
+func (s *supervisor) passHeld() {
+	for sig, at := range s.held {
+		switch now, own := clock(), s.got[sig]; {
+		case own > 0 && own > at-int64(copyWithin):
+			delete(s.held, sig)
+			if sig == syscall.SIGTERM {
+				s.termed = own
+			}
+		case now >= at+int64(together):
+			delete(s.held, sig)
+			s.signal(sig)
+		}
+	}
 }
 
 // signal sends sig to the command's group. That is safe after the command has ended: the
 // system does not reuse the number while the group exists, and without a group the signal
 // is lost.
-func (s *supervisor) signal(sig syscall.Signal) { _ = syscall.Kill(-s.pgid, sig) }
+func (s *supervisor) signal(sig syscall.Signal) {
+	if sig == syscall.SIGTERM {
+		s.termed = clock()
+	}
+	_ = syscall.Kill(-s.pgid, sig)
+}
 
 // handleChild handles a changed status of a child.
 func (s *supervisor) handleChild(c child) {
@@ -300,20 +357,20 @@ func (s *supervisor) suspended(sig syscall.Signal) {
 	s.sendReport(report{Kind: reportSuspended, Signal: int(sig)})
 }
 
-// takeBack gives the terminal back to the holder's group, if the command has it.
-func (s *supervisor) takeBack() {
-	if s.tty != nil && s.tty.group() == s.pgid {
+// takeBack gives the terminal back to the holder's group, if the command had it.
+func (s *supervisor) takeBack() (had bool) {
+	if had = s.tty != nil && s.tty.group() == s.pgid; had {
 		s.tty.wanted = true
 		s.tty.give(s.cmd.Group)
 	}
+	return had
 }
 
 // finished reports how the command ended, and stops what is left of its group, because
 // nothing of it may run after the lock is released.
 func (s *supervisor) finished(ws syscall.WaitStatus) {
 	s.ended = true
-	s.takeBack()
-	r := report{Kind: reportEnded, Code: ws.ExitStatus()}
+	r := report{Kind: reportEnded, Code: ws.ExitStatus(), Foreground: s.takeBack()}
 	if ws.Signaled() {
 		r.Code, r.Signal = 128+int(ws.Signal()), int(ws.Signal())
 	}
@@ -322,8 +379,11 @@ func (s *supervisor) finished(ws syscall.WaitStatus) {
 		return
 	}
 	s.clearing, s.stopAll = true, s.cmd.All
-	s.killAt = clock() + int64(s.cmd.Grace)
-	s.signal(syscall.SIGTERM)
+	now := clock()
+	s.killAt = now + int64(s.cmd.Grace)
+	if s.termed == 0 || now-s.termed > int64(s.cmd.Grace) { // not twice, see together
+		s.pass(syscall.SIGTERM)
+	}
 	s.signal(syscall.SIGCONT)
 	if s.stopAll {
 		signalDescendants(syscall.SIGTERM, s.pgid)
@@ -370,7 +430,7 @@ func (s *supervisor) checkDeadlines() {
 // pause returns how long the guard can wait for orders and children. Only the end of a
 // process group must be polled.
 func (s *supervisor) pause() time.Duration {
-	if s.ended && !(s.stopAll && subreaper) {
+	if s.ended && !(s.stopAll && subreaper) || len(s.held) > 0 {
 		return tick
 	}
 	next := s.term

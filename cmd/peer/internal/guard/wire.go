@@ -53,6 +53,8 @@ type report struct {
 	Code   int    `json:"code,omitempty"`
 	Signal int    `json:"signal,omitempty"`
 	Text   string `json:"text,omitempty"`
+
+	Foreground bool `json:"foreground,omitempty"` // the command had the terminal when it ended
 }
 
 const (

@@ -1,25 +1,27 @@
 # bash completion for peer. Install: peer completion bash >/etc/bash_completion.d/peer
 _peer() {
-	local cur=${COMP_WORDS[COMP_CWORD]} i before=$((COMP_CWORD - 1))
-	for ((i = 1; i < COMP_CWORD; i++)); do
-		if [[ ${COMP_WORDS[i]} == -- ]]; then
+	# bash splits words at = : and @ too, and completes only what follows, $2. peer is asked
+	# about whole words.
+	local cur=$2 whole head i
+	local -a words
+	read -ra words <<<"${COMP_LINE:0:COMP_POINT}."
+	whole=${words[-1]%.}
+	head=${whole%"$cur"}
+	unset 'words[-1]'
+	for ((i = 1; i < ${#words[@]}; i++)); do
+		if [[ ${words[i]} == -- ]]; then
 			# What stands behind `--` is another command: it is completed as
 			# one, and peer is not asked.
-			if ((i + 1 == COMP_CWORD)); then
+			if ((i + 1 == ${#words[@]})); then
 				mapfile -t COMPREPLY < <(compgen -c -- "$cur" | sort -u)
 			else
-				mapfile -t COMPREPLY < <(compgen -f -- "$cur")
+				_peer_files "$cur"
 			fi
 			return
 		fi
 	done
-	# bash takes --FLAG=VALUE for three words.
-	if [[ $cur == = && ${COMP_WORDS[before]} == --* ]]; then
-		cur=
-	elif [[ ${COMP_WORDS[before]} == = && ${COMP_WORDS[before - 1]} == --* ]]; then
-		((before--))
-	fi
-	mapfile -t COMPREPLY < <("${COMP_WORDS[0]}" "${COMP_WORDS[@]:1:before}" "$cur" --generate-bash-completion 2>/dev/null)
+	mapfile -t COMPREPLY < <("${words[@]}" "$whole" --generate-bash-completion 2>/dev/null)
+	COMPREPLY=("${COMPREPLY[@]#"$head"}")
 	# A list that is only shown, as by a second TAB, says what the words are.
 	if ((${#COMPREPLY[@]} > 1)) && [[ $COMP_TYPE == 63 ]]; then
 		COMPREPLY=("${COMPREPLY[@]/$'\t'/  -- }")
@@ -27,7 +29,13 @@ _peer() {
 		COMPREPLY=("${COMPREPLY[@]%%$'\t'*}")
 	fi
 	if ((${#COMPREPLY[@]} == 0)) && [[ $cur != -* ]]; then
-		mapfile -t COMPREPLY < <(compgen -f -- "$cur")
+		_peer_files "$cur"
+	elif ((${#COMPREPLY[@]} == 1)) && [[ ${COMPREPLY[0]} == *= ]]; then
+		compopt -o nospace 2>/dev/null # a value follows
 	fi
+}
+_peer_files() {
+	compopt -o filenames 2>/dev/null # bash quotes them
+	mapfile -t COMPREPLY < <(compgen -f -- "$1")
 }
 complete -F _peer peer

@@ -3,8 +3,14 @@
 # starts no agent: that one would be without a key.
 set -e
 systemd-sysusers peer.conf
-systemd-tmpfiles --create peer.conf
+# A key can be put there before the first start.
+install -d -m 700 -o peer -g peer /var/lib/peer
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
-	systemctl try-restart peer.service
+	# With a mistake in the settings the agent would not start again.
+	if runuser -u peer -- env -i /usr/bin/peer config validate >/dev/null; then
+		systemctl try-restart peer.service || true # systemd keeps trying
+	else
+		echo 'A running agent is not restarted. Correct the settings, then: systemctl try-restart peer' >&2
+	fi
 fi

@@ -5,7 +5,8 @@ if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
 fi
 if [ "$1" = purge ]; then
-	rm -rf /etc/peer /var/lib/peer
-	! getent passwd peer >/dev/null || userdel peer
+	rm -rf /etc/peer /var/lib/peer /run/peer
+	# userdel refuses while a process of the user runs. Then the user stays.
+	! getent passwd peer >/dev/null || userdel peer || exit 0
 	! getent group peer >/dev/null || groupdel peer
 fi
