@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -11,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/testcluster"
 )
 
@@ -71,6 +71,51 @@ func TestDiskFails(t *testing.T) {
 			}, virtual)
 		})
 	}
+}
+
+// smallDisk returns an empty file system of that size.
+func smallDisk(w *World, size string) string {
+	dir := w.TempDir()
+	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", "size="+size, "tmpfs", dir).CombinedOutput(); err != nil {
+		testcluster.Unavailable(w.TB, "netns", "a file system of its own needs root: "+string(out))
+	}
+	w.Cleanup(func() {
+		if out, err := exec.Command("umount", "--lazy", dir).CombinedOutput(); err != nil {
+			w.Errorf("umount: %s", out)
+		}
+	})
+	return dir
+}
+
+// An agent starts on a real file system that is broken, joins, and says what is wrong.
+func TestRealDiskFails(t *testing.T) {
+	in(t, func(w *World) {
+		nodes := w.StartMany(2)
+		for i, tt := range []struct{ fault, want string }{
+			{"! cat /dev/zero >full", "no space left"},
+			{"mount -o remount,bind,ro .", "read-only"},
+			{"truncate -s 40 members.json", "members.json"},
+			{"sed -i s/p0/q0/ members.json", "members.json"}, // one bit
+		} {
+			dir := smallDisk(w, "64k")
+			n := w.Start(Spec{Name: fmt.Sprint("broken", i), Join: []string{nodes[0].Addr()}, DataDir: dir})
+			nodes = append(nodes, n)
+			w.Whole(nodes, 3*time.Second)
+			n.Stop()
+			if out, err := exec.Command("sh", "-c", `cd "$0" && `+tt.fault, dir).CombinedOutput(); err != nil {
+				w.Fatalf("%s: %v: %s", tt.fault, err, out)
+			}
+			n.Restart(nil)
+			w.Whole(nodes, 3*time.Second)
+			w.Eventually(5*time.Second, "after "+tt.fault+" it says "+tt.want, func() error {
+				if !says(w, n, tt.want) {
+					return fmt.Errorf("it says %+v", w.Status(n).Warnings)
+				}
+				return nil
+			})
+			w.Rotation(n, nodes)
+		}
+	}, map[string]world{"loopback": testcluster.Loopback, "namespaces": testcluster.Namespaces})
 }
 
 // A peer whose disk takes its time knows the others after two seconds all the same. Killed
@@ -136,19 +181,21 @@ func TestSpoiledSnapshot(t *testing.T) {
 	}
 }
 
+// keyFile returns a file with a gossip key that consists of fill.
+func keyFile(w *World, fill rune) string {
+	path := filepath.Join(w.TempDir(), "key")
+	key := base64.StdEncoding.EncodeToString([]byte(strings.Repeat(string(fill), 32)))
+	if err := os.WriteFile(path, []byte(key+"\n"), 0o600); err != nil {
+		w.Fatal(err)
+	}
+	return path
+}
+
 func TestGossipKeys(t *testing.T) {
 	in(t, func(w *World) {
-		keyed := func(fill byte) func(*agent.Config) {
-			path := filepath.Join(w.TempDir(), "key")
-			key := base64.StdEncoding.EncodeToString([]byte(strings.Repeat(string(rune(fill)), 32)))
-			if err := os.WriteFile(path, []byte(key+"\n"), 0o600); err != nil {
-				w.Fatal(err)
-			}
-			return func(cfg *agent.Config) { cfg.EncryptFile, cfg.Insecure = path, false }
-		}
-		right, wrong := keyed('a'), keyed('b')
-		nodes := []*Node{w.Start(Spec{Name: "p0", Config: right})}
-		nodes = append(nodes, w.Start(Spec{Name: "p1", Config: right, Join: []string{nodes[0].Addr()}}))
+		right, wrong := keyFile(w, 'a'), keyFile(w, 'b')
+		nodes := []*Node{w.Start(Spec{Name: "p0", KeyFile: right})}
+		nodes = append(nodes, w.Start(Spec{Name: "p1", KeyFile: right, Join: []string{nodes[0].Addr()}}))
 		w.Whole(nodes, 3*time.Second)
 		for _, n := range nodes {
 			if s := w.Status(n); !s.Cluster.Encrypted || s.Cluster.KeyFingerprint == "" {
@@ -156,15 +203,12 @@ func TestGossipKeys(t *testing.T) {
 			}
 		}
 		start := time.Now()
-		foreign := w.Start(Spec{Name: "label", Join: []string{nodes[0].Addr()}, Config: func(cfg *agent.Config) {
-			right(cfg)
-			cfg.Cluster = "other"
-		}})
+		foreign := w.Start(Spec{Name: "label", Join: []string{nodes[0].Addr()}, KeyFile: right, Cluster: "other"})
 		strangers := []struct {
 			n    *Node
 			want []string // one of them in its error
 		}{
-			{w.Start(Spec{Name: "wrong", Config: wrong, Join: []string{nodes[0].Addr()}}), []string{"key"}},
+			{w.Start(Spec{Name: "wrong", KeyFile: wrong, Join: []string{nodes[0].Addr()}}), []string{"key"}},
 			{w.Start(Spec{Name: "none", Join: []string{nodes[0].Addr()}}), []string{"key", "encrypt"}},
 		}
 		for _, s := range strangers {
@@ -192,5 +236,5 @@ func TestGossipKeys(t *testing.T) {
 				w.Errorf("strangers made %s log %d lines", n.Name, lines)
 			}
 		}
-	}, both)
+	}, all)
 }

@@ -16,51 +16,63 @@
 // # Faults
 //
 // These are the faults that peer survives, with their tests: in virtual time (V), over
-// loopback (L), or with real binaries, mostly in network namespaces (P). Run one with go
-// test -run NAME -v and its package; it prints measurements. More tests of locks are in
-// package lockclient.
+// loopback (L), or with real binaries, mostly in network namespaces (P; p if only with
+// PEER_TEST_LONG=1). Run one with go test -run NAME -v and its package; it prints
+// measurements. More tests of locks are in package lockclient. README.md has the results of
+// the long runs.
 //
-//	kill -9; three of ten at once           V L P, V TestKilledPeerIsNeverHandedOutAgain, TestThreeOfTenKilledInOneInstant
+//	kill -9; three of ten at once           V L P  TestKilledPeerIsNeverHandedOutAgain, TestThreeOfTenKilledInOneInstant
 //	power off, cable cut                    V P    TestSilentPeer
-//	SIGSTOP for 2, 4.5 and 30 s, an hour    V P    TestStoppedPeerComesBack, TestStoppedProcessComesBack
+//	SIGSTOP for 2, 4.5 and 30 s, an hour    V p, P TestStoppedPeerComesBack, TestStoppedProcessComesBack
 //	graceful leave                          V L P  TestGracefulLeave
-//	one joins 8, 32, 128; 100 join at once  V      TestOneJoinsManySeeIt, TestManyJoinAtOnce
-//	8, 32, 128 (512, 1,000) members         V      TestScale in package cluster
+//	one joins 8, 32, 128; 50, 100 at once   V, V p TestOneJoinsManySeeIt, TestManyJoinAtOnce
+//	8, 32, 72 (up to 1,000) members         V      TestScale in package cluster
 //	halves cut, for up to a day             V P    TestHealedPartition, TestHealedCut
-//	full outage, a third moved; staggered   V L, V TestFullRestartWithoutSeeds, TestFullRestartStaggered
-//	seeds down at the start; for long        V L, V TestSeedsDownAtTheStart, TestSeedsDownForLong
-//	same name elsewhere; one name twice     V      TestSameNameOnANewAddress, TestTwoLivePeersWithOneName
+//	full outage, a third moved              V L P  TestFullRestartWithoutSeeds
+//	the same, staggered                     V p    TestFullRestartStaggered
+//	seeds down at the start                 V L P  TestSeedsDownAtTheStart
+//	seeds down for long                     V      TestSeedsDownForLong
+//	same name elsewhere; one name twice     V P    TestSameNameOnANewAddress, TestTwoLivePeersWithOneName
 //	three of one name                       V L    TestThreeOfOneName
 //	a seed name that stands for all         V P    TestSeedNameStandsForAll
 //	most addresses of a seed name are dead  V P    TestSeedNameWithDeadAddresses
 //	two clusters grown apart                V P    TestGrownApart
 //	all leave at once                       V L P  TestAllLeaveAtOnce
-//	address changed; start before it        P, P   TestAddressChangesWhileRunning, TestStartBeforeTheAddress
+//	address changed; start before it        P      TestAddressChangesWhileRunning, TestStartBeforeTheAddress
 //	an interface down for 20 s              P      TestInterfaceDown
+//	a switch fails again and again          V p    TestSwitchFailsAgain
 //	an advertised address nobody reaches    V P    TestAdvertisedAddressNobodyReaches
 //	80 % lost one way, deaf, mute, by turns V P    TestHalfBrokenMember
+//	nothing gets into a rack of three       V p    TestDeafRack
 //	one-way drop between a pair             V P    TestOneWayDrop
-//	10 % and 20 % loss among 32, 10 min     V      TestLossyNetwork
+//	10 % and 20 % loss among 32             V p    TestLossyNetwork
 //	drains while 10 % of packets are lost   V      TestDrainsOnLossyNetwork
-//	streams cut by force, again and again   V      TestStreamsCut
-//	a rejecting firewall between a pair     V      TestRejectingFirewallBetweenAPair
+//	streams cut by force, again and again   V p    TestStreamsCut
+//	a rejecting firewall between a pair     V p    TestRejectingFirewallBetweenAPair
 //	a quarter of the nodes slow             V      TestSlowQuarter
 //	UDP blocked, TCP open                   V P    TestUDPBlocked
-//	rolling restart                         V      TestRollingRestart
-//	many services, locks and waiters        P      TestLargeClusterOfProcesses
-//	wrong or missing gossip key             V L    TestGossipKeys
+//	rolling restart                         V P    TestRollingRestart
+//	rolling upgrade under locks, and back   P      TestUpgradeAndBack
+//	many agents, services, locks, waiters   P      TestLargeCluster
+//	a service fails, hangs or is slow       V L    TestGrayFailure in package agent/balance
+//	wrong or missing gossip key             V L P  TestGossipKeys
 //	key rotation, one absent, under load    V L    TestRotate… in package cluster
-//	garbage, forgeries, greedy streams      V L    TestForgedAndGarbage; TestGarbage, TestGreedyStreams in package cluster
-//	Redis down, stalled, cut, restarted     V L    TestRedisDown, TestLockUnderRedisFaults
-//	Redis refuses, for each reason          V      TestRedisRefusesForAReason
-//	holder stopped for three times its ttl  V      TestHolderIsStoppedAndGoesOn
-//	disk full, read-only, snapshot spoiled  V      TestDiskFails, TestSpoiledSnapshot
+//	garbage, forgeries, greedy streams      V L P  TestForgedAndGarbage, TestGossipPortUnderAttack; TestGreedyStreams in package cluster
+//	Redis down                              V L P  TestRedisDown
+//	Redis stalled, cut, restarted, slow     V L p  TestLockUnderRedisFaults (its clients are in the test's process)
+//	Redis refuses, for each reason          V P    TestRedisRefusesForAReason, TestRealRedisRefuses
+//	a failover that loses a grant           P      TestSentinelFailover in package lockclient
+//	100 failovers under elect and watch     p      TestCommandsOverFailovers in package lockclient
+//	holder stopped for three times its ttl  V P    TestHolderIsStoppedAndGoesOn; TestHolderStopped in package lockclient
+//	peer lock killed, COMMAND traps TERM    P      TestLockDeadBeforeTheNext in cmd/peer
+//	disk full, read-only, snapshot spoiled  V L P  TestDiskFails, TestSpoiledSnapshot, TestRealDiskFails
 //	a log that takes nothing                P      TestLogThatTakesNothing
 //	clock off or stepped by an hour         V      TestOneHostsClockIsWrong
-//	slow and many HTTP clients              V L    TestAThousandHalfRequestsStarveNobody in package agent/internal/httpapi
+//	slow and many HTTP clients              V L p  TestEndpointUnderAttack; TestStalledClientsStarveNobody in package agent/internal/httpapi
 //	random faults, one after the other      V P    TestSoak, TestSoakOfProcesses
+//	random faults, and every order of them         TestRandomFaults, TestWalk in package cluster/internal/core
 //
-// PEER_TEST_LONG=1 makes the long ones as long as their names say: a partition of
-// a day, a soak of a week, 16 real processes one of which is half broken for four
-// minutes, 60 that are cut in two, 10,000 locks.
+// PEER_TEST_LONG=1 also makes the long ones as long as their names say: a partition of a
+// day, a soak of a week, three of 32 real processes that are half broken for four minutes,
+// 100 agents with 10,000 locks.
 package testcluster

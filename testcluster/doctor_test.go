@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -23,6 +22,27 @@ import (
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/testcluster"
 )
+
+// A firewall closes the port of the host that is asked. No answer arrives there, and the
+// others are not to blame.
+func TestDoctorBehindItsOwnFirewall(t *testing.T) {
+	testcluster.Virtual(t, func(w *testcluster.World) {
+		p := w.StartMany(3)
+		w.Whole(p, 5*time.Second)
+		closed := testcluster.Wire
+		closed.BlockNew, closed.BlockUDP = true, true
+		for _, o := range p[1:] {
+			w.Net().SetLink(o.Host(), p[0].Host(), closed)
+		}
+		d, err := p[0].Client().Doctor(w.Context(), "")
+		if err != nil {
+			w.Fatal(err)
+		}
+		if got := drawFindings(d); got != "silent p1+p2" || !strings.Contains(d.Findings[0].Fix, "if none does, allow TCP and UDP to port 7946 here") {
+			w.Errorf("got %q: %+v", got, d.Findings)
+		}
+	})
+}
 
 // Doctor names each fault of the network and of other hosts, and no other: "CODE ABOUT"
 // of all that it finds.
@@ -65,9 +85,9 @@ func TestDoctorNamesFaults(t *testing.T) {
 		}, want: "clock p1"},
 		{name: "another release", conf: func(c *agent.Config) { c.Version = "0.1" }, want: "version p1"},
 		{name: "another key first", conf: func(c *agent.Config) { c.EncryptFile = keys[1] }, want: "key p1"},
-		{name: "a key that nobody else has", conf: func(c *agent.Config) { c.EncryptFile = strange }, on: 1, want: "seed p1"},
-		{name: "no key", conf: func(c *agent.Config) { c.EncryptFile = "" }, on: 1, want: "seed p1"},
-		{name: "another label", conf: func(c *agent.Config) { c.Cluster = "other" }, on: 1, want: "seed p1"},
+		{name: "a key that nobody else has", conf: func(c *agent.Config) { c.EncryptFile = strange }, on: 1, want: "misfit p1"},
+		{name: "no key", conf: func(c *agent.Config) { c.EncryptFile = "" }, on: 1, want: "misfit p1"},
+		{name: "another label", conf: func(c *agent.Config) { c.Cluster = "other" }, on: 1, want: "misfit p1"},
 		{name: "an address that nobody reaches", conf: func(c *agent.Config) { c.Advertise = "10.77.250.250:7946" }, want: "address_unreachable p1"},
 		{name: "its own address that nobody reaches", conf: func(c *agent.Config) { c.Advertise = "10.77.250.250:7946" }, on: 1, want: "address_unreachable p1"},
 		{name: "a process is killed", fault: func(w *testcluster.World, p []*testcluster.Node) { p[1].Kill(); w.Sleep(5 * time.Second) }, want: "failed p1"},
@@ -138,7 +158,7 @@ func TestDoctorNamesAnotherRedis(t *testing.T) {
 		w.Sleep(time.Minute)
 		for i, want := range []string{
 			"redis_differs other, redis_differs prefix", "redis_differs other, redis_differs prefix",
-			"redis_differs p0+p1+prefix", "redis_differs other, redis_differs p0+p1", "",
+			"redis_differs p0+p1, redis_differs prefix", "redis_differs other, redis_differs p0+p1", "",
 		} {
 			d, err := p[i].Client().Doctor(w.Context(), "")
 			if err != nil {
@@ -154,6 +174,7 @@ func TestDoctorNamesAnotherRedis(t *testing.T) {
 // So it is between processes on the kernel's own network, where a packet that is too long
 // holds up streams too.
 func TestDoctorInNamespaces(t *testing.T) {
+	t.Parallel()
 	testcluster.Namespaces(t, func(w *testcluster.World) {
 		p := w.StartMany(3)
 		for _, tt := range []struct {
@@ -223,6 +244,7 @@ func drawFindings(d api.Diagnosis) string {
 // The binary names each fault of this host and of the Redis, and no other, and ends with 2
 // where there is one.
 func TestDoctorOfTheBinary(t *testing.T) {
+	t.Parallel()
 	testcluster.Processes(t, func(w *testcluster.World) {
 		server, ok := w.StartRedis().(*testcluster.RedisServer)
 		if !ok || server.Embedded() {
@@ -262,7 +284,8 @@ func TestDoctorOfTheBinary(t *testing.T) {
 		host, port, _ := net.SplitHostPort(server.Addr())
 		var replica *testcluster.RedisServer
 		lag := func() {
-			replica = testcluster.StartRedis(t, "--replicaof", host, port, "--repl-diskless-sync-delay", "0")
+			do("CONFIG", "SET", "repl-diskless-sync-delay", "0")()
+			replica = testcluster.StartRedis(t, "--replicaof", host, port)
 			info := func(what string) func() error {
 				return func() error {
 					if text := rdb.Info(w.Context(), "replication").Val(); !regexp.MustCompile(what).MatchString(text) {
@@ -331,15 +354,7 @@ func TestDoctorOfTheBinary(t *testing.T) {
 // A disk without room is found out, though it takes an empty file.
 func TestDoctorOnAFullDisk(t *testing.T) {
 	testcluster.Processes(t, func(w *testcluster.World) {
-		dir := t.TempDir()
-		if out, err := exec.Command("mount", "-t", "tmpfs", "-o", "size=4k", "tmpfs", dir).CombinedOutput(); err != nil {
-			testcluster.Unavailable(t, "netns", "a file system of its own needs root: "+string(out))
-		}
-		w.Cleanup(func() {
-			if out, err := exec.Command("umount", dir).CombinedOutput(); err != nil {
-				t.Errorf("umount: %s", out)
-			}
-		})
+		dir := smallDisk(w, "4k")
 		if err := os.WriteFile(filepath.Join(dir, "full"), make([]byte, 4096), 0o600); err != nil {
 			w.Fatal(err)
 		}

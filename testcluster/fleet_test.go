@@ -41,6 +41,10 @@ func TestManyJoinAtOnce(t *testing.T) {
 			continue
 		}
 		t.Run(fmt.Sprintf("members=%d,spread=%v", tt.n, tt.spread), func(t *testing.T) {
+			worlds := virtual
+			if tt.n == 50 {
+				worlds = andLong(virtual)
+			}
 			in(t, func(w *World) {
 				nodes := []*Node{w.Start(Spec{Name: "seed"})}
 				for i := range tt.n {
@@ -60,7 +64,7 @@ func TestManyJoinAtOnce(t *testing.T) {
 				w.Whole(nodes, 6*time.Second-time.Since(start))
 				w.Logf("%d joined within %v: whole after %v", tt.n, tt.spread, time.Since(start))
 				w.Unharmed(start)
-			}, virtual)
+			}, worlds)
 		})
 	}
 }
@@ -106,7 +110,7 @@ func TestSeedsDownAtTheStart(t *testing.T) {
 				w.Errorf("%s is not ready: %v", n.Name, err)
 			}
 		}
-	}, both)
+	}, all)
 }
 
 // TestSeedsDownForLong: a seed that was away for ten minutes is found as fast.
@@ -161,7 +165,7 @@ func TestSameNameOnANewAddress(t *testing.T) {
 				}
 			}
 		}
-	}, virtual)
+	}, hosts)
 }
 
 func TestTwoLivePeersWithOneName(t *testing.T) {
@@ -189,7 +193,9 @@ func TestTwoLivePeersWithOneName(t *testing.T) {
 			})
 		}
 		w.Logf("two live peers with one name: shown after %v", time.Since(start))
-		w.Sleep(time.Minute)
+		if w.Sleep(15 * time.Second); w.Name == "virtual" || long() {
+			w.Sleep(45 * time.Second)
+		}
 		for _, n := range []*Node{nodes[1], twin} {
 			if s := w.Status(n); s.Verdict.OK || s.Node.State != "alive" {
 				w.Errorf("%s at %s: %+v, %s", n.Name, n.Addr(), s.Verdict, s.Node.State)
@@ -211,7 +217,7 @@ func TestTwoLivePeersWithOneName(t *testing.T) {
 			}
 			return nil
 		})
-	}, virtual)
+	}, hosts)
 }
 
 func TestRollingRestart(t *testing.T) {
@@ -237,7 +243,7 @@ func TestRollingRestart(t *testing.T) {
 			w.Whole(append(others, n), 3*time.Second)
 		}
 		w.Unharmed(start)
-	}, virtual)
+	}, hosts)
 }
 
 func TestOneHostsClockIsWrong(t *testing.T) {

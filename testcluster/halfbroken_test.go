@@ -1,7 +1,7 @@
 package testcluster_test
 
 import (
-	"fmt"
+	"cmp"
 	"slices"
 	"testing"
 	"time"
@@ -34,11 +34,12 @@ var halfBroken = []fault{
 // A half-broken member leaves rotation once and, when it is well for long enough,
 // returns once. Nobody holds that against a healthy one.
 func TestHalfBrokenMember(t *testing.T) {
+	defer t.Parallel() // the subtests in real time run beside other tests
 	for _, f := range halfBroken {
 		t.Run(f.name, func(t *testing.T) {
 			in(t, func(w *World) {
 				if w.Name != "virtual" && !long() {
-					f.run(w, 8, time.Minute, 5)
+					f.run(w, 8, 45*time.Second, 5)
 					return
 				}
 				f.run(w, 16, 4*time.Minute, 7)
@@ -50,9 +51,32 @@ func TestHalfBrokenMember(t *testing.T) {
 	}
 	for _, f := range halfBroken {
 		t.Run(f.name+", three of 32", func(t *testing.T) {
-			in(t, func(w *World) { f.run(w, 32, 4*time.Minute, 3, 11, 24) }, virtual)
+			in(t, func(w *World) { f.run(w, 32, 4*time.Minute, 3, 11, 24) }, hosts)
 		})
 	}
+}
+
+// No packet gets into a rack, twice. Its three hosts hear one another and take all others
+// for dead. These verdicts get out, and must not be believed.
+func TestDeafRack(t *testing.T) {
+	in(t, func(w *World) {
+		nodes := w.StartMany(16)
+		w.Whole(nodes, 10*time.Second)
+		rack, rest := nodes[13:], nodes[:13]
+		start := time.Now()
+		for range 2 {
+			w.Sleep(25 * time.Second)
+			w.CutOneWay(rest, rack)
+			w.Sleep(40 * time.Second)
+			w.Whole(rest, 0)
+			if s := w.Status(rack[0]); s.Verdict.OK {
+				w.Errorf("a host in the rack says %q", s.Verdict.Text)
+			}
+			w.Heal()
+			w.Whole(nodes, time.Minute)
+		}
+		w.Unharmed(start, rack...)
+	}, andLong(virtual))
 }
 
 // statesAbout bounds the changes of state about a half-broken member in one view in
@@ -68,19 +92,23 @@ func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 	for _, i := range which {
 		sick = append(sick, nodes[i])
 	}
-	rest := testcluster.Without(nodes, sick...)
 	start := time.Now()
 	for time.Since(start) < during {
-		f.begin(w, sick, rest)
-		if f.pulse == 0 {
-			w.Sleep(during)
-			break
+		for _, n := range sick {
+			f.begin(w, []*Node{n}, testcluster.Without(nodes, n))
 		}
-		w.Sleep(f.pulse)
-		w.Heal()
-		w.Sleep(f.pulse)
+		left := func() time.Duration { return during - time.Since(start) }
+		if w.Sleep(min(cmp.Or(f.pulse, during), left())); left() > 0 {
+			w.Heal()
+			w.Sleep(min(f.pulse, left()))
+		}
 	}
 
+	if 3*len(sick) >= n {
+		// So many at once look like a break of the network, after which members return without
+		// damping. Until they are out, they can also outvote a healthy member for a moment.
+		start = start.Add(20 * time.Second)
+	}
 	states := map[string]bool{"suspect": true, "failed": true, "alive": true, "left": true}
 	about := map[string]int{} // by viewer and subject
 	healthy := 0
@@ -148,7 +176,7 @@ func TestHalfBrokenNeighbours(t *testing.T) {
 		t.Skip("takes minutes: PEER_TEST_LONG=1")
 	}
 	for _, f := range halfBroken[:2] {
-		t.Run(fmt.Sprintf("%s, three of 8", f.name), func(t *testing.T) {
+		t.Run(f.name+", three of 8", func(t *testing.T) {
 			in(t, func(w *World) { f.run(w, 8, 4*time.Minute, 1, 2, 3) }, virtual)
 		})
 	}

@@ -3,6 +3,11 @@ package testcluster_test
 import (
 	"context"
 	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -12,97 +17,216 @@ import (
 	"github.com/peerhq/peer/testcluster"
 )
 
-// Many services on many hosts, many locks, and many that wait for them. Then every host is
-// restarted, one after the other, and the large ones are upgraded in this way.
-func TestLargeClusterOfProcesses(t *testing.T) {
-	t.Parallel()
-	agents, services, locks, waiters, binary := 6, 10, 300, 60, ""
+// TestLargeCluster takes real agents, each in its own namespace, through all that is
+// expensive in a large cluster. PEER_TEST_LONG=1 makes them 100, and PEER_TEST_AGENTS any
+// number. Two cores are too few for the partition of 300: see README.md.
+func TestLargeCluster(t *testing.T) {
+	agents, services, locks, waiters, old := 8, 60, 300, 60, ""
 	if long() {
-		agents, services, locks, waiters, binary = 20, 50, 10_000, 1000, earlier(t, before)
+		agents, services, locks, waiters, old = 100, 1000, 10_000, 1000, earlier(t, before)
+	} else {
+		t.Parallel()
 	}
-	testcluster.Processes(t, func(w *World) {
-		w.StartRedis()
-		begin := time.Now()
-		nodes := []*Node{w.Start(Spec{Name: "p0", Redis: true, Binary: binary})}
-		for i := 1; i < agents; i++ {
-			nodes = append(nodes, w.Start(Spec{Name: fmt.Sprint("p", i), Redis: true, Binary: binary, Join: []string{nodes[0].Addr()}}))
-		}
-		w.Whole(nodes, 10*time.Second)
-
-		start := time.Now()
-		for i, n := range nodes {
-			for j := range services {
-				if err := n.Client().Register(w.Context(), fmt.Sprintf("web-%d-%d", i, j), api.Registration{Port: uint16(8000 + j)}); err != nil {
-					w.Fatal(err)
-				}
-			}
-		}
-		registered := time.Since(start)
-		knowAll := func() time.Duration {
-			w.Helper()
-			return w.Eventually(5*time.Second, "all know all services", func() error {
-				for _, n := range nodes {
-					doc, err := n.Client().Services(w.Context(), api.ServicesQuery{Eligible: true})
-					if err != nil {
-						return err
-					}
-					if len(doc.Services) != agents*services {
-						return fmt.Errorf("%s knows %d, want %d", n.Name, len(doc.Services), agents*services)
-					}
-				}
-				return nil
-			})
-		}
-		w.Logf("%d services on %d hosts: registered in %v, known to all after %v more", agents*services, agents, registered, knowAll())
-
-		h := &holders{w: w, asking: make(chan struct{}, 50)}
-		start = time.Now()
-		for i := range locks {
-			h.hold(nodes[i%agents], fmt.Sprint("job-", i), false)
-		}
-		h.reach(locks)
-		w.Logf("%d locks taken in %v", locks, time.Since(start))
-		start = time.Now()
-		doc, err := nodes[0].Client().Locks(w.Context())
-		if err != nil || len(doc.Locks) != locks {
-			w.Errorf("%d locks are listed, want %d: %v", len(doc.Locks), locks, err)
-		}
-		w.Logf("%d locks listed in %v", locks, time.Since(start))
-		if long() {
-			w.Sleep(20 * time.Second) // longer than their time to live
-		}
-
-		// Ten wait for each of some locks.
-		start = time.Now()
-		for i := range waiters {
-			h.hold(nodes[i%agents], fmt.Sprint("job-", i/10), true)
-		}
-		w.Eventually(10*time.Second, "all wait", func() error {
-			if n := h.waiting.Load(); int(n) != waiters {
-				return fmt.Errorf("%d wait, want %d", n, waiters)
-			}
-			return nil
-		})
-		w.Logf("%d wait after %v", waiters, time.Since(start))
-		start = time.Now()
-		h.release(waiters / 10)
-		h.reach(locks + waiters)
-		w.Logf("all of them had their turn after %v", time.Since(start))
-		h.end()
-
-		start = time.Now()
-		for i, n := range nodes {
-			n.Stop()
-			if w.Turn(nodes[(i+1)%agents]) == n.Name {
-				w.Errorf("%s has left, and is handed out", n.Name)
-			}
-			n.Restart(func(s *Spec) { s.Binary, s.Join = "", []string{nodes[(i+1)%agents].Addr()} })
-			w.Whole(nodes, 5*time.Second)
-		}
-		knowAll()
-		w.Logf("all restarted, one after the other, in %v", time.Since(start))
-		w.Unharmed(begin)
+	if n, err := strconv.Atoi(os.Getenv("PEER_TEST_AGENTS")); err == nil {
+		agents = n
+	}
+	testcluster.Namespaces(t, func(w *World) {
+		c := &largeCluster{World: w, patience: 10*time.Second + time.Duration(agents)*200*ms}
+		c.start(agents)
+		c.idle()
+		c.register(services)
+		c.lock(locks, waiters)
+		c.killQuarter(old)
+		c.restartAll()
+		c.knowServices(services)
+		c.cutInHalves()
+		c.idle()
 	})
+}
+
+// largeCluster has the steps of TestLargeCluster.
+type largeCluster struct {
+	*World
+	nodes    []*Node
+	patience time.Duration // for one step: all agents share the cores of one machine
+}
+
+// done ends a step in which nobody but the victims may have been harmed.
+func (c *largeCluster) done(victims ...*Node) {
+	c.Helper()
+	suspicions := c.Events(time.Time{}, func(s testcluster.Seen) bool {
+		return s.Event.Type == "suspect" && !isOneOf(s.Event.Member.Name, victims)
+	})
+	c.Logf("\thealthy members were suspected %d times", len(suspicions))
+	c.Unharmed(time.Time{}, victims...)
+	c.ForgetEvents()
+}
+
+// join starts n, and waits until others know it.
+func (c *largeCluster) join(n *Node, binary string, others []*Node) {
+	c.Helper()
+	start := time.Now()
+	n.Restart(func(s *Spec) { s.Binary = binary })
+	c.Told(start, others, "joined", n.Name, c.patience)
+}
+
+func (c *largeCluster) start(agents int) {
+	key := keyFile(c.World, 'a')
+	var seeds []string
+	for i := range agents {
+		n := c.Place(Spec{Name: fmt.Sprint("p", i), Join: seeds, Redis: true, KeyFile: key, Env: []string{"GOMAXPROCS=1"}})
+		c.nodes = append(c.nodes, n)
+		seeds = []string{c.nodes[0].Addr()}
+	}
+	c.StaticARP()
+	start := time.Now()
+	for i, n := range c.nodes {
+		c.join(n, "", c.nodes[:i])
+	}
+	c.Logf("%d started one after the other in %v, whole after %v more", agents, time.Since(start), c.Whole(c.nodes, c.patience))
+	c.done()
+}
+
+func (c *largeCluster) idle() {
+	if !long() {
+		return
+	}
+	const lasts = 20 * time.Second
+	c.Sleep(lasts) // until gossip has nothing to repeat
+	ids := pids(c.World, c.nodes...)
+	before, _ := usage(c.World, ids)
+	c.Sleep(lasts)
+	after, rss := usage(c.World, ids)
+	c.Logf("an idle agent uses %v of CPU a second, and %d MB", (after-before)/(lasts/time.Second), rss>>20)
+	c.done()
+}
+
+func (c *largeCluster) register(services int) {
+	start := time.Now()
+	for i, n := range c.nodes {
+		began := time.Now()
+		for j := i; j < services; j += len(c.nodes) {
+			if err := n.Client().Register(c.Context(), fmt.Sprint("web-", j), api.Registration{Port: uint16(8000 + j)}); err != nil {
+				c.Fatal(err)
+			}
+		}
+		c.Told(began, c.nodes, "updated", n.Name, c.patience)
+	}
+	c.Logf("%d services registered in %v, read from all agents after %v more", services, time.Since(start), c.knowServices(services))
+	c.done()
+}
+
+func (c *largeCluster) knowServices(want int) time.Duration {
+	c.Helper()
+	todo := c.nodes
+	return c.Eventually(c.patience, "all know all services", func() error {
+		for ; len(todo) > 0; todo = todo[1:] {
+			doc, err := todo[0].Client().Services(c.Context(), api.ServicesQuery{Eligible: true})
+			if err != nil {
+				return err
+			}
+			if len(doc.Services) != want {
+				return fmt.Errorf("%s knows %d, want %d", todo[0].Name, len(doc.Services), want)
+			}
+		}
+		return nil
+	})
+}
+
+func (c *largeCluster) lock(locks, waiters int) {
+	h := &holders{w: c.World, asking: make(chan struct{}, 50)}
+	start := time.Now()
+	for i := range locks {
+		h.hold(c.nodes[i%len(c.nodes)], fmt.Sprint("job-", i), false)
+	}
+	h.reach(locks)
+	c.Logf("%d locks taken in %v", locks, time.Since(start))
+	start = time.Now()
+	doc, err := c.nodes[0].Client().Locks(c.Context())
+	if err != nil || len(doc.Locks) != locks {
+		c.Errorf("%d locks are listed, want %d: %v", len(doc.Locks), locks, err)
+	}
+	c.Logf("%d locks listed in %v", locks, time.Since(start))
+	if long() {
+		c.Sleep(20 * time.Second) // longer than their time to live
+	}
+
+	// Ten wait for each of some locks.
+	for i := range waiters {
+		h.hold(c.nodes[i%len(c.nodes)], fmt.Sprint("job-", i/10), true)
+	}
+	c.Eventually(c.patience, "all wait", func() error {
+		if n := h.waiting.Load(); int(n) != waiters {
+			return fmt.Errorf("%d wait, want %d", n, waiters)
+		}
+		return nil
+	})
+	start = time.Now()
+	h.release(waiters / 10)
+	h.reach(locks + waiters)
+	c.Logf("%d waiters had their turn within %v", waiters, time.Since(start))
+	h.end()
+	c.done()
+}
+
+// killQuarter kills a quarter at once, and brings them back with another binary.
+func (c *largeCluster) killQuarter(binary string) {
+	left := len(c.nodes) * 3 / 4
+	rest, victims := c.nodes[:left], c.nodes[left:]
+	c.Sleep(3 * time.Second) // until the last step costs no more CPU time
+	// The first deaths keep the machine so busy that a loop here would take seconds.
+	kill := fmt.Sprint("kill -9 ", strings.Trim(fmt.Sprint(pids(c.World, victims...)), "[]"))
+	start := time.Now()
+	if out, err := exec.Command("nice", "-n", "-20", "sh", "-c", kill).CombinedOutput(); err != nil {
+		c.Fatalf("%v: %s", err, out)
+	}
+	for _, n := range victims {
+		n.Kill() // waits for its end
+	}
+	for _, n := range victims {
+		c.Told(start, rest, "failed", n.Name, c.patience)
+	}
+	var took []time.Duration // by the clocks of the agents
+	for _, s := range c.Events(start, func(s testcluster.Seen) bool { return s.Event.Type == "failed" }) {
+		took = append(took, s.Event.At.Sub(start))
+	}
+	slices.Sort(took)
+	c.Logf("%d killed at once: failed in a view after %v (median), in all after %v", len(victims), took[len(took)/2], took[len(took)-1])
+	for i, n := range victims {
+		c.join(n, binary, c.nodes[:left+i])
+	}
+	c.Whole(c.nodes, c.patience)
+	c.done(victims...)
+}
+
+// restartAll restarts one after the other, with the binary of this tree.
+func (c *largeCluster) restartAll() {
+	start := time.Now()
+	for _, n := range c.nodes {
+		others := testcluster.Without(c.nodes, n)
+		stopped := time.Now()
+		n.Stop()
+		c.Told(stopped, others, "left", n.Name, c.patience)
+		c.join(n, "", others)
+	}
+	c.Logf("all restarted one after the other in %v", time.Since(start))
+	c.Whole(c.nodes, c.patience)
+	c.done()
+}
+
+func (c *largeCluster) cutInHalves() {
+	half := len(c.nodes) / 2
+	start := time.Now()
+	c.Cut(c.nodes[:half], c.nodes[half:])
+	c.Whole(c.nodes[:half], c.patience)
+	c.Whole(c.nodes[half:], c.patience)
+	c.Logf("cut in halves: each has only itself in rotation after %v", time.Since(start))
+	if long() {
+		c.Sleep(time.Minute - time.Since(start))
+	}
+	c.Heal()
+	c.Logf("whole %v after the network was back", c.Whole(c.nodes, c.patience))
+	c.ForgetEvents()
 }
 
 // holders hold many locks through agents.

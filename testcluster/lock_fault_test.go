@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -183,7 +184,7 @@ func TestLockUnderRedisFaults(t *testing.T) {
 		wg.Wait()
 		h.check(w)
 		w.Logf("%d grants, %d lost, %d errors", len(h.beliefs), h.lost(time.Time{}), len(h.errs))
-	}, both)
+	}, andLong(both))
 }
 
 // TestHolderIsStoppedAndGoesOn: a holder that is stopped for three times its
@@ -244,6 +245,9 @@ func TestRedisDown(t *testing.T) {
 				return dial(ctx, network, addr)
 			}
 		}
+		if w.Name == "namespaces" {
+			count = nil // a process has no seams
+		}
 		nodes := []*Node{w.Start(Spec{Name: "p0", Redis: true, Config: count})}
 		nodes = append(nodes, w.Start(Spec{Name: "p1", Redis: true, Config: count, Join: []string{nodes[0].Addr()}}))
 		w.Whole(nodes, 3*time.Second)
@@ -264,7 +268,7 @@ func TestRedisDown(t *testing.T) {
 		start := time.Now()
 		r.Kill()
 		down := 60 * time.Second
-		if w.Name != "virtual" {
+		if w.Name != "virtual" && !long() {
 			down = 5 * time.Second
 		}
 		asked := time.Now()
@@ -277,10 +281,14 @@ func TestRedisDown(t *testing.T) {
 			w.Errorf("the error took %v", took)
 		}
 		backend(false)
-		dials.Store(0)
+		dialled := dials.Load
+		if count == nil {
+			dialled = func() int64 { return failedDials(w, nodes) }
+		}
+		before := dialled()
 		quiet := time.Now()
 		w.Sleep(max(down-time.Since(start), 3*time.Second))
-		perNode := float64(dials.Load()) / time.Since(quiet).Seconds() / float64(len(nodes))
+		perNode := float64(dialled()-before) / time.Since(quiet).Seconds() / float64(len(nodes))
 		w.Logf("%.2f dials per second and node while Redis was down", perNode)
 		if perNode >= 2 {
 			w.Errorf("%.1f dials per second and node, want less than 2", perNode)
@@ -300,7 +308,7 @@ func TestRedisDown(t *testing.T) {
 		if _, err := nodes[0].Client().Locks(w.Context()); err != nil {
 			w.Errorf("locks after Redis came back: %v", err)
 		}
-	}, both)
+	}, all)
 }
 
 func TestRedisRefusesForAReason(t *testing.T) {
@@ -342,4 +350,27 @@ func TestRedisRefusesForAReason(t *testing.T) {
 			}
 		}
 	}, virtual)
+}
+
+// The binary names the cause for which a real redis-server refuses, and does not run COMMAND.
+func TestRealRedisRefuses(t *testing.T) {
+	t.Parallel()
+	testcluster.Processes(t, func(w *World) {
+		for want, settings := range map[string]string{
+			"password":   "--requirepass secret",
+			"permission": "--user default on nopass ~* +@all -@scripting",
+			"read-only":  "--replicaof 127.0.0.1 1",
+			"memory":     "--maxmemory 1",
+		} {
+			w.Redis = testcluster.StartRedis(t, strings.Fields(settings)...)
+			n := w.Start(Spec{Name: "p0", Redis: true})
+			for _, url := range []string{"redis://" + w.Redis.Addr(), ""} { // directly, and through the agent
+				cmd := n.Command("lock", "--wait", "0", "demo", "--", "echo", "entered")
+				cmd.Env = append(cmd.Env, "PEER_REDIS_URL="+url)
+				if out, err := cmd.CombinedOutput(); err == nil || !contains(string(out), want) || contains(string(out), "entered") {
+					w.Errorf("%s, URL %q: %v: %s", settings, url, err, out)
+				}
+			}
+		}
+	})
 }

@@ -106,7 +106,7 @@ func (h *loopbackHost) start(n *Node, s Spec) (*api.Client, error) {
 	cfg.Bind = cmp.Or(s.Bind, h.addr())
 	cfg.HTTP.Addr = "127.0.0.1:0"
 	cfg.HTTP.Socket = filepath.Join(ShortDir(h.t), "peer.sock")
-	cfg.DataDir = h.dir
+	cfg.DataDir = cmp.Or(s.DataDir, h.dir)
 	cfg.Seams.Logger = h.log.logger(s.Name)
 	if s.FS != nil {
 		cfg.Seams.FS = s.FS

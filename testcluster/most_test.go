@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/peerhq/peer/testcluster"
 )
 
 // Most hosts lose their power in one instant. Those that are left have lost most
@@ -12,6 +14,9 @@ import (
 func TestMostLosePower(t *testing.T) {
 	for _, tt := range []struct{ n, left int }{{10, 1}, {10, 3}, {20, 4}, {64, 4}} {
 		t.Run(fmt.Sprintf("members=%d,left=%d", tt.n, tt.left), func(t *testing.T) {
+			if tt.n > 20 && testcluster.RaceDetector {
+				t.Skip("takes a minute under the race detector")
+			}
 			in(t, func(w *World) {
 				nodes := w.StartMany(tt.n)
 				w.Whole(nodes, 10*time.Second)

@@ -2,6 +2,7 @@ package testcluster
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"strings"
@@ -13,7 +14,7 @@ import (
 // Namespaces runs a scenario with real binaries. Each has its own network namespace,
 // address and /etc/hosts. A bridge with nft rules joins them. It needs root, ip and nft;
 // without them the scenario is skipped, or fails if PEER_TEST_REQUIRE names netns. Its
-// hosts cannot reach a Redis.
+// Redis is on a host of its own.
 func Namespaces(t *testing.T, scenario func(*World)) {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -40,9 +41,10 @@ var worlds atomic.Int64
 // namespaces is a bridge in its own namespace, and the hosts at it.
 type namespaces struct {
 	t     *testing.T
-	dir   string // of all hosts
-	name  string // of the switch's namespace, and the prefix of all others
-	given int    // addresses
+	dir   string   // of all hosts
+	name  string   // of the switch's namespace, and the prefix of all others
+	given int      // addresses
+	walls []string // namespaces with a firewall
 
 	mu   sync.Mutex            // hosts may start at the same time
 	dark map[*processHost]bool // without a cable
@@ -61,6 +63,8 @@ func (ns *namespaces) build() error {
 			return err
 		}
 	}
+	// If the kernel has this setting, each packet would pass through iptables for nothing.
+	_ = run("ip netns exec " + ns.name + " sysctl net.bridge.bridge-nf-call-iptables=0")
 	return ns.rules()
 }
 
@@ -70,16 +74,20 @@ func (ns *namespaces) address() string {
 	return fmt.Sprintf("10.77.%d.%d", ns.given/250, 1+ns.given%250)
 }
 
-// host makes a namespace for n, with an address.
-func (ns *namespaces) host(n *Node) host {
-	h := newProcessHost(ns.t, ns.dir, n)
-	h.ip, h.port = ns.address(), "7946"
-	h.veth = "p" + strings.ReplaceAll(h.ip[6:], ".", "x")
-	name := h.veth
-	r := strings.NewReplacer("HOST", ns.name+name, "NS", ns.name, "VETH", name, "ADDR", h.ip)
+// mac returns the Ethernet address of the host whose first address is ip.
+func mac(ip string) string {
+	return append(net.HardwareAddr{2, 0}, net.ParseIP(ip).To4()...).String()
+}
+
+// plug makes a namespace with a new address, and connects it to a port of the bridge. The
+// name of the namespace is ns.name followed by that of the port.
+func (ns *namespaces) plug() (ip, port string) {
+	ip = ns.address()
+	port = "p" + strings.ReplaceAll(ip[6:], ".", "x")
+	r := strings.NewReplacer("HOST", ns.name+port, "NS", ns.name, "VETH", port, "ADDR", ip, "MAC", mac(ip))
 	for _, line := range []string{
 		"ip netns add HOST",
-		"ip -n NS link add VETH type veth peer name eth0 netns HOST",
+		"ip -n NS link add VETH type veth peer name eth0 address MAC netns HOST",
 		"ip -n NS link set VETH master br0 up",
 		"ip -n HOST addr add ADDR/16 dev eth0",
 		"ip -n HOST link set eth0 up",
@@ -89,11 +97,21 @@ func (ns *namespaces) host(n *Node) host {
 			ns.t.Fatal(err)
 		}
 	}
+	return ip, port
+}
+
+// host makes a namespace for n.
+func (ns *namespaces) host(n *Node) host {
+	h := newProcessHost(ns.t, ns.dir, n)
+	h.ip, h.veth = ns.plug()
+	h.port, h.namespace = "7946", ns.name+h.veth
 	if err := os.WriteFile(h.hosts(), []byte("127.0.0.1 localhost\n"), 0o600); err != nil {
 		ns.t.Fatal(err)
 	}
-	// ip netns exec gives the process mounts of its own as well.
-	h.wrap = []string{"ip", "netns", "exec", ns.name + name, "sh", "-c", `mount --bind "$0" /etc/hosts && exec "$@"`, h.hosts()}
+	// ip netns exec gives the process mounts of its own as well. The timer slack is that of
+	// the systemd unit.
+	const prepare = `mount --bind "$0" /etc/hosts && echo 1000000 >/proc/self/timerslack_ns && exec "$@"`
+	h.wrap = []string{"ip", "netns", "exec", h.namespace, "sh", "-c", prepare, h.hosts()}
 	h.cable = func(plugged bool) {
 		ns.change(func() { ns.dark[h] = !plugged })
 	}
@@ -101,35 +119,62 @@ func (ns *namespaces) host(n *Node) host {
 }
 
 func (ns *namespaces) redis() Redis {
-	ns.t.Fatal("Redis is not reachable from a namespace")
-	return nil
+	ip, port := ns.plug()
+	r := StartAnyRedis(ns.t)
+	r.proxy.move(ns.name+port, net.JoinHostPort(ip, "6379"))
+	return r
+}
+
+// inside calls open in the named network namespace, or in that of the test if the name is
+// empty. A socket stays in the namespace in which it was opened.
+func inside[T any](namespace string, open func() (T, error)) (socket T, err error) {
+	if namespace == "" {
+		return open()
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		if err = enter(namespace); err == nil {
+			socket, err = open()
+		}
+	})
+	wg.Wait()
+	return socket, err
 }
 
 // cut drops IP packets, but not ARP, so that the other direction works.
 func (ns *namespaces) cut(from, to []*Node) {
-	ns.change(func() {
-		for _, f := range from {
-			for _, t := range to {
-				ns.cuts = append(ns.cuts, between(f, t)+" ether type ip drop")
-			}
-		}
-	})
+	ns.change(func() { ns.cuts = append(ns.cuts, between(from, to)+" drop") })
 }
 
 // lose drops a share of the IP packets.
 func (ns *namespaces) lose(from, to []*Node, share float64) {
 	ns.change(func() {
-		for _, f := range from {
-			for _, t := range to {
-				ns.cuts = append(ns.cuts, fmt.Sprintf("%s ether type ip numgen random mod 100 < %.0f drop", between(f, t), 100*share))
-			}
-		}
+		ns.cuts = append(ns.cuts, fmt.Sprintf("%s numgen random mod 100 < %.0f drop", between(from, to), 100*share))
 	})
 }
 
-// between matches what f sends to t.
-func between(f, t *Node) string {
-	return fmt.Sprintf("iifname %q oifname %q", f.host.(*processHost).veth, t.host.(*processHost).veth)
+// between matches the IP packets that any of from sends to any of to.
+func between(from, to []*Node) string {
+	ports := func(nodes []*Node) string {
+		var out []string
+		for _, n := range nodes {
+			out = append(out, n.host.(*processHost).veth)
+		}
+		return strings.Join(out, ", ")
+	}
+	return fmt.Sprintf("iifname { %s } oifname { %s } ether type ip", ports(from), ports(to))
+}
+
+// reject makes the firewall of to answer the TCP packets of from with RST.
+func (ns *namespaces) reject(from, to *Node) {
+	wall := to.host.(*processHost).namespace
+	ns.walls = append(ns.walls, wall)
+	ns.must(nft(wall, fmt.Sprintf(`table ip wall {
+ chain in {
+  type filter hook input priority 0;
+  ip saddr %s ip protocol tcp reject with tcp reset
+ }
+}`, from.host.(*processHost).ip)))
 }
 
 // blockUDP loses every datagram.
@@ -147,6 +192,10 @@ func (ns *namespaces) lonely(h *processHost) []string {
 
 func (ns *namespaces) heal() {
 	ns.change(func() { ns.cuts, ns.lone = nil, nil })
+	for _, wall := range ns.walls {
+		ns.must(nft(wall, "flush ruleset"))
+	}
+	ns.walls = nil
 }
 
 // change calls f, which changes the rules, and applies them.
@@ -170,8 +219,13 @@ func (ns *namespaces) rules() error {
 	for _, rule := range all {
 		script.WriteString("  " + rule + "\n")
 	}
-	cmd := exec.Command("ip", "netns", "exec", ns.name, "nft", "-f", "-")
-	cmd.Stdin = strings.NewReader(script.String() + " }\n}\n")
+	return nft(ns.name, script.String()+" }\n}")
+}
+
+// nft runs a script of nftables in a namespace.
+func nft(namespace, script string) error {
+	cmd := exec.Command("ip", "netns", "exec", namespace, "nft", "-f", "-")
+	cmd.Stdin = strings.NewReader(script + "\n")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("nft: %w: %s", err, out)
 	}

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -55,18 +56,65 @@ func (w *World) Lose(from, to []*Node, share float64) {
 	}
 }
 
+// Reject makes the firewalls of a and b refuse each other's streams, until Heal.
+// Datagrams pass.
+func (w *World) Reject(a, b *Node) {
+	switch m := w.machines.(type) {
+	case *virtual:
+		wall := Wire
+		wall.Refuse = true
+		m.net.SetLink(a.Host(), b.Host(), wall)
+		m.net.SetLink(b.Host(), a.Host(), wall)
+	case *namespaces:
+		m.reject(a, b)
+		m.reject(b, a)
+	default:
+		w.Fatal("this world's network cannot be changed")
+	}
+}
+
+// ResetStreams ends all TCP connections of n's host with RST. In a namespace this needs a
+// kernel with CONFIG_INET_DIAG_DESTROY.
+func (n *Node) ResetStreams() {
+	if h := n.Host(); h != nil {
+		h.ResetStreams()
+		return
+	}
+	ns, h := n.kernel()
+	ns.must(run("ip netns exec " + h.namespace + " ss --kill --tcp state established"))
+}
+
 // TakeAddress removes the address of n's host while n runs. Like the functions below it
 // is for the world of namespaces only, because it depends on the kernel.
 func (n *Node) TakeAddress() {
 	ns, h := n.kernel()
-	ns.must(run(fmt.Sprintf("ip -n %s%s addr del %s/16 dev eth0", ns.name, h.veth, h.ip)))
+	ns.must(run(fmt.Sprintf("ip -n %s addr del %s/16 dev eth0", h.namespace, h.ip)))
 }
 
 // GiveAddress gives n's host a new address, as DHCP may do while n runs.
 func (n *Node) GiveAddress() {
 	ns, h := n.kernel()
 	h.ip = ns.address()
-	ns.must(run(fmt.Sprintf("ip -n %s%s addr add %s/16 dev eth0", ns.name, h.veth, h.ip)))
+	ns.must(run(fmt.Sprintf("ip -n %s addr add %s/16 dev eth0", h.namespace, h.ip)))
+}
+
+// StaticARP tells each host the Ethernet addresses of all hosts that exist now. Otherwise the
+// bridge copies each request to every host, which takes a fifth of the machine with 300, and
+// Linux by default has room for the answers of only 32 hosts.
+func (w *World) StaticARP() {
+	var batch strings.Builder
+	for _, n := range w.nodes {
+		_, h := n.kernel()
+		fmt.Fprintf(&batch, "neighbour replace %s lladdr %s dev eth0\n", h.ip, mac(h.ip))
+	}
+	for _, n := range w.nodes {
+		_, h := n.kernel()
+		cmd := exec.Command("ip", "-n", h.namespace, "-batch", "-")
+		cmd.Stdin = strings.NewReader(batch.String())
+		if out, err := cmd.CombinedOutput(); err != nil {
+			w.Fatalf("add ARP entries: %v: %s", err, out)
+		}
+	}
 }
 
 // LinkDown takes n's network interface down, so that sending returns errors.
@@ -77,7 +125,7 @@ func (n *Node) LinkUp() { n.link("up") }
 
 func (n *Node) link(state string) {
 	ns, h := n.kernel()
-	ns.must(run(fmt.Sprintf("ip -n %s%s link set eth0 %s", ns.name, h.veth, state)))
+	ns.must(run(fmt.Sprintf("ip -n %s link set eth0 %s", h.namespace, state)))
 }
 
 // Resolve makes name resolve to the addresses of nodes, for every peer of the world. It

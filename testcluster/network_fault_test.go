@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/procfs"
+
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster"
 )
@@ -37,33 +39,49 @@ func TestOneWayDrop(t *testing.T) {
 	}, hosts)
 }
 
+// A switch fails three times. Nobody's links are worse than those of others, so all are
+// back in rotation whenever the switch is.
+func TestSwitchFailsAgain(t *testing.T) {
+	in(t, func(w *World) {
+		nodes := w.StartMany(3)
+		w.Whole(nodes, 5*time.Second)
+		for range 3 {
+			w.Sleep(10 * time.Second)
+			for _, n := range nodes {
+				w.Isolate(n)
+			}
+			w.Sleep(5 * time.Second)
+			w.Heal()
+			w.Logf("whole after %v", w.Whole(nodes, 3*time.Second))
+			for _, n := range nodes {
+				w.Rotation(n, nodes)
+			}
+		}
+	}, andLong(virtual))
+}
+
 // TestLossyNetwork: bare memberlist calls 1 to 3 of 32 failed at 20 % loss on
 // this network, in ten minutes.
 func TestLossyNetwork(t *testing.T) {
-	for _, tt := range []struct {
-		loss float64
-		most int // members called failed
-	}{{0.10, 0}, {0.20, 2}} {
-		t.Run(fmt.Sprintf("loss=%v", tt.loss), func(t *testing.T) {
+	for _, loss := range []float64{0.10, 0.20} {
+		t.Run(fmt.Sprintf("loss=%v", loss), func(t *testing.T) {
 			in(t, func(w *World) {
-				if failed := lossy(w, tt.loss); failed > tt.most {
-					w.Errorf("%v %% loss: %d of 32 were called failed, want at most %d", 100*tt.loss, failed, tt.most)
+				if failed := lossy(w, loss); failed > 0 {
+					w.Errorf("%v %% loss: %d of 32 were called failed, want none", 100*loss, failed)
 				}
-			}, virtual)
+			}, andLong(virtual))
 		})
 	}
 }
 
-// lossy returns how many of 32 were called failed in ten minutes.
+// lossy returns how many of 32 were called failed: in ten minutes, if the long tests are wanted.
 func lossy(w *World, loss float64) int {
 	nodes := w.StartMany(32)
 	w.Whole(nodes, 10*time.Second)
 	w.Sleep(5 * time.Second)
 	start := time.Now()
-	link := testcluster.Wire
-	link.Loss = loss
-	w.Net().SetDefault(link)
-	during := span(10*time.Minute, 10*time.Minute)
+	w.Lose(nodes, nodes, loss)
+	during := span(4*time.Minute, 10*time.Minute)
 	w.Sleep(during)
 	victims := map[string]int{} // by how many
 	for _, s := range w.Events(start, func(s testcluster.Seen) bool { return s.Event.Type == "failed" }) {
@@ -71,12 +89,11 @@ func lossy(w *World, loss float64) int {
 	}
 	doubts := w.Events(start, func(s testcluster.Seen) bool { return s.Event.Type == "suspect" })
 	w.Logf("%v %% loss for %v: %d failed %v, %d single views of a suspect", 100*loss, during, len(victims), victims, len(doubts))
-	w.Net().SetDefault(testcluster.Wire)
+	w.Heal()
 	w.Whole(nodes, 10*time.Second)
 	return len(victims)
 }
 
-// TestStreamsCut: every stream between peers is killed, again and again.
 // A drain is known to all at once, although one of ten packets is lost.
 func TestDrainsOnLossyNetwork(t *testing.T) {
 	in(t, func(w *World) {
@@ -108,6 +125,7 @@ func TestDrainsOnLossyNetwork(t *testing.T) {
 	}, virtual)
 }
 
+// TestStreamsCut: every stream between peers is killed, again and again.
 func TestStreamsCut(t *testing.T) {
 	in(t, func(w *World) {
 		nodes := w.StartMany(8)
@@ -116,9 +134,12 @@ func TestStreamsCut(t *testing.T) {
 		start := time.Now()
 		for range 50 {
 			for _, n := range nodes {
-				n.Host().ResetStreams()
+				n.ResetStreams()
 			}
 			w.Sleep(500 * ms)
+		}
+		if w.Name == "namespaces" && *fromProc(w, pids(w, nodes[0])[0], procfs.Proc.Snmp).EstabResets < 50 {
+			testcluster.Unavailable(w.TB, "netns", "this kernel does not let ss end connections")
 		}
 		w.Sleep(30 * time.Second)
 		changes := w.Events(start, func(s testcluster.Seen) bool { return s.Event.Member != nil })
@@ -126,7 +147,7 @@ func TestStreamsCut(t *testing.T) {
 			w.Errorf("cut streams made %d changes of view, first %v", len(changes), changes[0])
 		}
 		w.Whole(nodes, 0)
-	}, virtual)
+	}, andLong(virtual))
 }
 
 // TestRejectingFirewallBetweenAPair may change that pair's own views only.
@@ -137,11 +158,8 @@ func TestRejectingFirewallBetweenAPair(t *testing.T) {
 		w.Sleep(3 * time.Second)
 		start := time.Now()
 		a, b := nodes[2], nodes[5]
-		wall := testcluster.Wire
-		wall.Refuse = true
-		w.Net().SetLink(a.Host(), b.Host(), wall)
-		w.Net().SetLink(b.Host(), a.Host(), wall)
-		a.Host().ResetStreams()
+		w.Reject(a, b)
+		a.ResetStreams()
 		w.Sleep(2 * time.Minute)
 		for _, s := range w.Events(start, func(s testcluster.Seen) bool { return s.Event.Member != nil }) {
 			if s.By != a.Name && s.By != b.Name || !s.About(a.Name) && !s.About(b.Name) {
@@ -150,7 +168,7 @@ func TestRejectingFirewallBetweenAPair(t *testing.T) {
 		}
 		w.Heal()
 		w.Whole(nodes, 5*time.Second)
-	}, virtual)
+	}, andLong(virtual))
 }
 
 func TestUDPBlocked(t *testing.T) {

@@ -1,6 +1,7 @@
 package testcluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,15 +58,16 @@ func (p processes) heal()         {}
 
 // processHost is the host of one real peer process.
 type processHost struct {
-	t        *testing.T
-	dir      string // a short path, because it has a unix socket
-	ip, port string
-	binary   string             // empty: that of this tree
-	veth     string             // in a namespace: its port in the switch
-	cable    func(plugged bool) // nil where it cannot be pulled
-	wrap     []string           // what comes before the command line
-	cmd      *exec.Cmd
-	ended    chan struct{} // closed when cmd has been waited for
+	t         *testing.T
+	dir       string // a short path, because it has a unix socket
+	ip, port  string
+	binary    string             // empty: that of this tree
+	namespace string             // empty: that of the test
+	veth      string             // in a namespace: its port in the switch
+	cable     func(plugged bool) // nil where it cannot be pulled
+	wrap      []string           // what comes before the command line
+	cmd       *exec.Cmd
+	ended     chan struct{} // closed when cmd has been waited for
 }
 
 func newProcessHost(t *testing.T, parent string, n *Node) *processHost {
@@ -108,8 +110,16 @@ func (h *processHost) start(n *Node, s Spec) (*api.Client, error) {
 	}
 	h.binary = s.Binary
 	args := []string{
-		"agent", "--config", h.config(), "--name", s.Name, "--gossip-insecure",
-		"--http", "none", "--socket", h.socket(), "--data-dir", filepath.Join(h.dir, "data"),
+		"agent", "--config", h.config(), "--name", s.Name,
+		"--socket", h.socket(), "--data-dir", cmp.Or(s.DataDir, filepath.Join(h.dir, "data")),
+	}
+	if s.KeyFile == "" {
+		args = append(args, "--gossip-insecure")
+	} else {
+		args = append(args, "--encrypt-file", s.KeyFile)
+	}
+	if s.Cluster != "" {
+		args = append(args, "--cluster", s.Cluster)
 	}
 	if s.Bind == "" {
 		s.Bind = h.addr()
@@ -133,7 +143,7 @@ func (h *processHost) start(n *Node, s Spec) (*api.Client, error) {
 	}
 	defer log.Close()
 	cmd := h.command(args...)
-	cmd.Env = cleanEnv()
+	cmd.Env = append(append(cleanEnv(), "PEER_HTTP_ADDR=none"), s.Env...)
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {
 		return nil, err
@@ -207,10 +217,7 @@ func (h *processHost) pause()  { h.signal(syscall.SIGSTOP) }
 func (h *processHost) resume() { h.signal(syscall.SIGCONT) }
 
 func (h *processHost) dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	if len(h.wrap) > 0 {
-		return nil, errors.New("nobody can dial from inside a namespace")
-	}
-	return new(net.Dialer).DialContext(ctx, network, addr)
+	return inside(h.namespace, func() (net.Conn, error) { return new(net.Dialer).DialContext(ctx, network, addr) })
 }
 
 func (h *processHost) logs() string {

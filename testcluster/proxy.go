@@ -7,13 +7,14 @@ import (
 	"time"
 )
 
-// proxy is a TCP proxy on loopback that can stall, reset, refuse and delay.
+// proxy is a TCP proxy that can stall, reset, refuse and delay.
 // Goroutines: one that accepts, and four for each stream; close waits for all.
 type proxy struct {
-	t    testing.TB
-	addr string // it stays the same after a cut
-	dial func() (net.Conn, error)
-	wg   sync.WaitGroup
+	t         testing.TB
+	addr      string // it stays the same after a cut
+	namespace string // of addr; empty: that of the test
+	dial      func() (net.Conn, error)
+	wg        sync.WaitGroup
 
 	mu      sync.Mutex // guards all below
 	l       net.Listener
@@ -37,7 +38,16 @@ func newProxy(t testing.TB, dial func() (net.Conn, error)) *proxy {
 }
 
 func (p *proxy) listen() (net.Listener, error) {
-	return OnFreedPort(func() (net.Listener, error) { return net.Listen("tcp", p.addr) })
+	return inside(p.namespace, func() (net.Listener, error) {
+		return OnFreedPort(func() (net.Listener, error) { return net.Listen("tcp", p.addr) })
+	})
+}
+
+// move makes a proxy that nobody uses yet listen at addr in a network namespace.
+func (p *proxy) move(namespace, addr string) {
+	p.cut()
+	p.namespace, p.addr = namespace, addr
+	p.heal()
 }
 
 func (p *proxy) serve(l net.Listener) {

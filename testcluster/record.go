@@ -82,8 +82,9 @@ func (w *World) Events(since time.Time, keep func(Seen) bool) []Seen {
 	w.record.mu.Lock()
 	defer w.record.mu.Unlock()
 	var out []Seen
-	for _, s := range w.record.seen {
-		if !s.At.Before(since) && keep(s) {
+	first, _ := slices.BinarySearchFunc(w.record.seen, since, func(s Seen, t time.Time) int { return s.At.Compare(t) })
+	for _, s := range w.record.seen[first:] {
+		if keep(s) {
 			out = append(out, s)
 		}
 	}

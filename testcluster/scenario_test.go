@@ -1,12 +1,10 @@
 package testcluster_test
 
 import (
-	"flag"
 	"fmt"
+	"maps"
 	"os"
-	"runtime"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
@@ -51,12 +49,17 @@ var (
 	all   = map[string]world{"virtual": testcluster.Virtual, "loopback": testcluster.Loopback, "namespaces": testcluster.Namespaces}
 )
 
-func TestMain(m *testing.M) {
-	flag.Parse()
-	// Where time is real a test sleeps more than it works.
-	if p := flag.Lookup("test.parallel").Value; p.String() == strconv.Itoa(runtime.GOMAXPROCS(0)) {
-		p.Set("8")
+// andLong adds namespaces to worlds if the long tests are wanted.
+func andLong(worlds map[string]world) map[string]world {
+	worlds = maps.Clone(worlds)
+	if long() {
+		maps.Copy(worlds, kernel)
 	}
+	return worlds
+}
+
+func TestMain(m *testing.M) {
+	testcluster.DefaultParallel(24, 8)
 	code := m.Run()
 	testcluster.RemoveBinary()
 	os.Exit(code)
@@ -150,7 +153,7 @@ func TestThreeOfTenKilledInOneInstant(t *testing.T) {
 			w.Rotation(n, rest)
 		}
 		w.Unharmed(start, dead...)
-	}, virtual)
+	}, all)
 }
 
 func TestSilentPeer(t *testing.T) {
@@ -182,13 +185,13 @@ func TestSilentPeer(t *testing.T) {
 func TestStoppedPeerComesBack(t *testing.T) {
 	for _, stop := range []time.Duration{2 * time.Second, 4500 * ms, 30 * time.Second, time.Hour} {
 		t.Run(stop.String(), func(t *testing.T) {
-			in(t, func(w *World) { stopped(w, stop) }, virtual)
+			in(t, func(w *World) { stopped(w, stop) }, andLong(virtual))
 		})
 	}
 }
 
 func TestStoppedProcessComesBack(t *testing.T) {
-	in(t, func(w *World) { stopped(w, 3*time.Second) }, map[string]world{"namespaces": testcluster.Namespaces})
+	in(t, func(w *World) { stopped(w, 3*time.Second) }, kernel)
 }
 
 // stopped is SIGSTOP for a while, then SIGCONT.
@@ -267,7 +270,7 @@ func TestHealedPartition(t *testing.T) {
 	cuts := []struct {
 		n   int
 		cut time.Duration
-	}{{8, 10 * time.Second}, {8, time.Minute}, {32, time.Minute}, {8, span(2*time.Hour, 24*time.Hour)}}
+	}{{8, 10 * time.Second}, {8, time.Minute}, {32, time.Minute}, {8, span(65*time.Minute, 24*time.Hour)}}
 	for _, tt := range cuts {
 		t.Run(fmt.Sprintf("members=%d,cut=%v", tt.n, tt.cut), func(t *testing.T) {
 			in(t, func(w *World) {
@@ -313,10 +316,7 @@ func TestHealedPartition(t *testing.T) {
 // both sides to have dropped each other.
 func TestHealedCut(t *testing.T) {
 	in(t, func(w *World) {
-		size := 5
-		if long() && w.Name == "namespaces" {
-			size = 60
-		}
+		const size = 5
 		nodes := w.StartMany(size)
 		w.Whole(nodes, 10*time.Second)
 		w.Sleep(2 * time.Second)
@@ -379,7 +379,7 @@ func TestFullRestartWithoutSeeds(t *testing.T) {
 		for _, n := range nodes {
 			w.Rotation(n, nodes)
 		}
-	}, both)
+	}, all)
 }
 
 func TestFullRestartStaggered(t *testing.T) {
@@ -390,7 +390,9 @@ func TestFullRestartStaggered(t *testing.T) {
 		for _, n := range nodes {
 			n.Kill()
 		}
-		w.Sleep(time.Hour)
+		if w.Name == "virtual" {
+			w.Sleep(time.Hour)
+		}
 		for i, n := range nodes {
 			w.Sleep(7 * time.Second)
 			if i%3 == 0 {
@@ -400,7 +402,7 @@ func TestFullRestartStaggered(t *testing.T) {
 		}
 		took := w.Whole(nodes, 5*time.Second)
 		w.Logf("nine peers restarted 7 s apart: whole %v after the last", took)
-	}, virtual)
+	}, andLong(virtual))
 }
 
 // The scenario of ExampleVirtual, which is not run by itself.

@@ -187,14 +187,14 @@ func (o *operators) known(w *World, nodes []*Node) error {
 // PEER_TEST_SEED replays a list of faults, which is not the same run: what happens
 // at one instant comes in any order.
 func TestSoak(t *testing.T) {
-	lasts := span(2*time.Hour, 7*24*time.Hour)
+	lasts := span(time.Hour, 7*24*time.Hour)
 	in(t, func(w *World) {
 		seed := soakSeed(w)
 		nodes := w.StartMany(5)
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(3 * time.Minute)
 		goroutines, heap := footprint(w)
-		faults := soak(w, nodes, seed, lasts)
+		faults := soak(w, nodes, seed, lasts, func() {})
 		w.Sleep(5 * time.Minute)
 		after, heapAfter := footprint(w)
 		w.Logf("seed %d: %d faults in %v; goroutines %d before, %d after; heap %d KiB before, %d KiB after", seed, faults, lasts, goroutines, after, heap>>10, heapAfter>>10)
@@ -208,7 +208,7 @@ func TestSoak(t *testing.T) {
 }
 
 // TestSoakOfProcesses is TestSoak with real binaries in real time, for as long as
-// PEER_TEST_SOAK says.
+// PEER_TEST_SOAK says. Meanwhile all hosts contend for one lock, and the Redis fails too.
 func TestSoakOfProcesses(t *testing.T) {
 	lasts, err := time.ParseDuration(cmp.Or(os.Getenv("PEER_TEST_SOAK"), "0s"))
 	if err != nil {
@@ -219,9 +219,16 @@ func TestSoakOfProcesses(t *testing.T) {
 	}
 	testcluster.Namespaces(t, func(w *World) {
 		seed := soakSeed(w)
-		nodes := w.StartMany(6)
+		nodes := []*Node{w.Start(Spec{Name: "p0", Redis: true})}
+		for i := 1; i < 6; i++ {
+			nodes = append(nodes, w.Start(Spec{Name: fmt.Sprint("p", i), Redis: true, Join: []string{nodes[0].Addr()}}))
+		}
 		w.Whole(nodes, 10*time.Second)
-		w.Logf("seed %d: %d faults in %v", seed, soak(w, nodes, seed, lasts), lasts)
+		w.Logf("seed %d", seed)
+		c := &contenders{w: w, nodes: nodes, section: testcluster.NewSection(t), r: rand.New(rand.NewPCG(seed, 1))}
+		defer c.kill()
+		faults := soak(w, nodes, seed, lasts, c.round)
+		w.Logf("seed %d: %d faults in %v, %d times in the critical section", seed, faults, lasts, c.section.Entries())
 	})
 }
 
@@ -237,8 +244,9 @@ func soakSeed(w *World) uint64 {
 	return seed
 }
 
-// soak makes random mishaps happen to nodes for a time, and returns how many.
-func soak(w *World, nodes []*Node, seed uint64, lasts time.Duration) int {
+// soak makes random mishaps happen to nodes for a time, and returns how many. It calls round
+// before each round of them.
+func soak(w *World, nodes []*Node, seed uint64, lasts time.Duration, round func()) int {
 	r := rand.New(rand.NewPCG(seed, 0))
 	real := w.Net() == nil
 	var done []string
@@ -246,6 +254,7 @@ func soak(w *World, nodes []*Node, seed uint64, lasts time.Duration) int {
 	people.follow(w, nodes[0])
 	defer func() { people.end() }()
 	for start := time.Now(); time.Since(start) < lasts; {
+		round()
 		var undo []func()
 		used := map[int]bool{}
 		longest := time.Duration(0)

@@ -14,9 +14,15 @@ import (
 func TestStoppedTwice(t *testing.T) {
 	Virtual(t, func(w *World) {
 		n := w.Start(Spec{Name: "p0", Redis: true})
-		if _, err := n.Client().Acquire(w.Context(), "demo", api.LockOptions{TTL: time.Minute}); err != nil {
-			w.Fatal(err)
-		}
+		held := make(chan struct{})
+		go func() {
+			for e := range n.Client().Hold(w.Context(), "demo", api.LockOptions{TTL: time.Minute}) {
+				if e.Type == api.HoldAcquired {
+					close(held)
+				}
+			}
+		}()
+		<-held
 		w.Redis.Pause() // its goodbye takes time: it has a lock to give back
 		a := n.host.(*virtualHost).agent
 		var wg sync.WaitGroup

@@ -19,10 +19,18 @@ import (
 // binary people may run.
 const before = "2fe5f33901592566ae790685420e5bf7c034a7d6"
 
-// earlier builds the binary of an earlier commit.
+// earlier builds the binary of an earlier commit, and keeps it in the user's cache directory.
 func earlier(t *testing.T, commit string) string {
 	t.Helper()
 	dir := testcluster.ShortDir(t)
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		cache = dir
+	}
+	binary := filepath.Join(cache, "peer-test", commit, "peer")
+	if exec.Command(binary, "version").Run() == nil {
+		return binary
+	}
 	git := func(args ...string) error { return exec.Command("git", append([]string{"-C", ".."}, args...)...).Run() }
 	if git("cat-file", "-e", commit+"^{commit}") != nil {
 		testcluster.Unavailable(t, "history", "the history of this tree has no commit "+commit+": no earlier binary can be built")
@@ -30,14 +38,14 @@ func earlier(t *testing.T, commit string) string {
 	if err := git("archive", "--output", filepath.Join(dir, "tree.tar"), commit); err != nil {
 		t.Fatal(err)
 	}
-	for _, line := range []string{"tar -xf tree.tar", "go build -o peer ./cmd/peer"} {
-		cmd := exec.Command("sh", "-c", line)
+	for _, line := range []string{"tar -xf tree.tar", `go build -o "$0" ./cmd/peer`} {
+		cmd := exec.Command("sh", "-c", line, binary)
 		cmd.Dir = dir
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", line, err, out)
 		}
 	}
-	return filepath.Join(dir, "peer")
+	return binary
 }
 
 // Three hosts are upgraded one after the other, and go back in the same way. Nobody

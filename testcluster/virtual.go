@@ -129,7 +129,7 @@ func (h *virtualHost) start(n *Node, s Spec) (*api.Client, error) {
 	h.Restart()
 	cfg := s.config(n.w)
 	cfg.Bind = cmp.Or(s.Bind, h.addr())
-	cfg.Insecure = true
+	cfg.Insecure = s.KeyFile == ""
 	cfg.HTTP.Addr = virtualHTTP
 	cfg.DataDir = "/var/lib/peer"
 	cfg.Seams.Network = h.Host
@@ -156,7 +156,7 @@ func (h *virtualHost) start(n *Node, s Spec) (*api.Client, error) {
 func (s Spec) config(w *World) agent.Config {
 	cfg := agent.DefaultConfig()
 	cfg.Name, cfg.Join, cfg.Tags, cfg.Version = s.Name, s.Join, s.Tags, "test"
-	cfg.Advertise = s.Advertise
+	cfg.Advertise, cfg.EncryptFile, cfg.Cluster = s.Advertise, s.KeyFile, cmp.Or(s.Cluster, cfg.Cluster)
 	if s.Redis {
 		cfg.Redis.URL = "redis://" + w.StartRedis().Addr()
 	}

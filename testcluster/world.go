@@ -66,10 +66,15 @@ type Spec struct {
 
 	Bind      string // the gossip address, instead of its host's own
 	Advertise string
+	Cluster   string // the label, instead of the default
+	KeyFile   string // with the gossip key; empty: gossip is not encrypted
+	DataDir   string // instead of its host's own. Not in virtual time.
 
 	// Binary is the path of another peer binary than that of this tree. Only for real
 	// processes.
 	Binary string
+	// Env has more environment variables, as NAME=VALUE. Only for real processes.
+	Env []string
 
 	// ClockOffset is how far the host's clock is ahead. Not for real processes.
 	ClockOffset time.Duration

@@ -54,6 +54,7 @@ func (l *lab) start(s spec) (*agent, error) {
 	defer log.Close()
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = append(cmd.Env, "PATH="+os.Getenv("PATH"), "HOME="+l.job.Dir)
+	cmd.Env = append(cmd.Env, l.job.Env...)
 	a.begun = time.Now()
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", s.Name, err)

@@ -13,6 +13,11 @@
 //	go run ./gossip -sizes 3,10,30,100 -plot size.svg
 //	go run ./gossip -broken 2m         # a half-broken host, beside bare memberlist too
 //
+// It also draws what package cluster measures of larger, simulated clusters:
+//
+//	PEER_TEST_LONG=1 go test -C ../.. -v -timeout 0 -run TestScale -bench OneEvent ./cluster >figures
+//	go run ./gossip -simulated figures -plot simulated.svg
+//
 // serf is built from its module, at the version in this module's go.mod, and
 // runs with its LAN profile; peer is built from the repository around, and runs
 // with its defaults. Neither has a gossip key unless -encrypt is given. Clusters

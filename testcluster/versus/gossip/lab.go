@@ -25,7 +25,8 @@ type job struct {
 	Dir      string // for logs and data; the caller's to delete
 	Key      string
 	Debug    bool
-	Nice     int // added to the priority number of all that runs
+	Env      []string // of the agents
+	Nice     int      // added to the priority number of all that runs
 	Rounds   int
 	Agents   int           // in a cluster whose size is measured
 	Idle     time.Duration // how long an idle cluster is watched
@@ -113,17 +114,18 @@ func (l *lab) wait(d time.Duration) error {
 // address of agent number i; of its second home when moved.
 func address(i int, moved bool) string {
 	if moved {
-		return fmt.Sprintf("127.0.2.%d", i+1)
+		return fmt.Sprintf("127.%d.2.%d", i/250, i%250+1)
 	}
-	return fmt.Sprintf("127.0.1.%d", i+1)
+	return fmt.Sprintf("127.%d.1.%d", i/250, i%250+1)
 }
 
 func agentName(i int) string { return fmt.Sprintf("n%02d", i+1) }
 
 // whole starts n agents, the first of them the seed of the others, and waits
 // until everybody sees everybody.
-func (l *lab) whole(n int, data bool) ([]*agent, error) {
-	var specs []spec
+func (l *lab) whole(n int, data bool) ([]*agent, error) { return l.wholeOf(specs(n), data) }
+
+func specs(n int) (specs []spec) {
 	for i := range n {
 		s := spec{Name: agentName(i), Host: address(i, false)}
 		if i > 0 {
@@ -131,7 +133,7 @@ func (l *lab) whole(n int, data bool) ([]*agent, error) {
 		}
 		specs = append(specs, s)
 	}
-	return l.wholeOf(specs, data)
+	return specs
 }
 
 func (l *lab) wholeOf(specs []spec, data bool) ([]*agent, error) {

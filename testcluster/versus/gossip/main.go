@@ -35,19 +35,20 @@ func main() {
 
 // settings are what the flags say.
 type settings struct {
-	rows     []string
-	products []string
-	n, slow  int
-	sizes    []int
-	plot     string
-	md, list bool
-	peer     string
-	at       string
-	keep     string
-	save     string
-	job      job // what all jobs have in common
-	encrypt  bool
-	atMost   time.Duration
+	rows      []string
+	products  []string
+	n, slow   int
+	sizes     []int
+	plot      string
+	simulated string
+	md, list  bool
+	peer      string
+	at        string
+	keep      string
+	save      string
+	job       job // what all jobs have in common
+	encrypt   bool
+	atMost    time.Duration
 }
 
 func parse(args []string) (settings, error) {
@@ -66,6 +67,7 @@ func parse(args []string) (settings, error) {
 	f.IntVar(&s.slow, "slow", 3, "take `N` figures of each row that needs a cluster, and minutes, of its own")
 	f.StringVar(&sizes, "sizes", "", "measure clusters of these `SIZES` instead of rows, comma-separated, such as 3,10,30,100")
 	f.StringVar(&s.plot, "plot", "", "draw the figures of -sizes to `FILE`, an SVG")
+	f.StringVar(&s.simulated, "simulated", "", "measure nothing, but draw the output of go test in `FILE` to -plot")
 	f.DurationVar(&s.job.Broken, "broken", 0, "measure a half-broken host for `D`, with each fault, instead of rows")
 	f.BoolVar(&s.md, "md", false, "print Markdown")
 	f.StringVar(&s.peer, "peer", "", "measure the peer binary `FILE` instead of building one")
@@ -96,10 +98,10 @@ func parse(args []string) (settings, error) {
 		}
 	}
 	for n := range strings.SplitSeq(sizes, ",") {
-		if size, err := strconv.Atoi(n); err == nil && 2 <= size && size <= 250 {
+		if size, err := strconv.Atoi(n); err == nil && 2 <= size && size <= 1000 {
 			s.sizes = append(s.sizes, size)
 		} else if sizes != "" {
-			errs = append(errs, fmt.Errorf("-sizes: %q is not a number from 2 to 250", n))
+			errs = append(errs, fmt.Errorf("-sizes: %q is not a number from 2 to 1000", n))
 		}
 	}
 	s.products = strings.Split(products, ",")
@@ -110,6 +112,9 @@ func parse(args []string) (settings, error) {
 	}
 	if s.peer != "" && s.at != "" {
 		errs = append(errs, errors.New("-peer and -at exclude each other"))
+	}
+	if s.simulated != "" && s.plot == "" {
+		errs = append(errs, errors.New("-simulated needs -plot"))
 	}
 	if s.n < 1 || s.slow < 1 {
 		errs = append(errs, errors.New("-n and -slow must be 1 or more"))
@@ -127,6 +132,13 @@ func run(ctx context.Context, args []string) error {
 			fmt.Printf("%-17s %s\n", r.id, r.title)
 		}
 		return nil
+	}
+	if s.simulated != "" {
+		t, err := readSimulated(s.simulated)
+		if err != nil {
+			return err
+		}
+		return t.draw(s.plot, simulatedCurves)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, s.atMost, fmt.Errorf("stopped after %v, see -limit", s.atMost))
 	defer cancel()
@@ -156,7 +168,7 @@ func run(ctx context.Context, args []string) error {
 	if len(s.sizes) > 0 {
 		t.printLines(os.Stdout, t.sizeLines(), s.md)
 		if s.plot != "" {
-			err = errors.Join(err, t.draw(s.plot))
+			err = errors.Join(err, t.draw(s.plot, curves))
 		}
 		return err
 	}

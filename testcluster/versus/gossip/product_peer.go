@@ -26,6 +26,7 @@ func (p peerAgent) change() string     { return `member changed: member=(\S+)` }
 func (p peerAgent) command(s spec) (*exec.Cmd, error) {
 	args := []string{
 		"agent", "--name", s.Name, "--bind", net.JoinHostPort(s.Host, gossipPort),
+		"--socket", filepath.Join(p.dir, s.Name+".sock"), // the default one is shared with other runs
 		"--http", net.JoinHostPort(s.Host, apiPort), "--http-insecure", "--log-level", "info",
 	}
 	if s.Debug {

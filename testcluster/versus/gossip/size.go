@@ -40,7 +40,7 @@ var curves = []curve{
 // sized watches an idle cluster of job.Agents, and then kills a quarter of it.
 func sized(l *lab) error {
 	at := "@" + strconv.Itoa(l.job.Agents)
-	agents, err := l.whole(l.job.Agents, false)
+	agents, err := l.grow(l.job.Agents)
 	if err != nil {
 		return err
 	}
@@ -52,6 +52,26 @@ func sized(l *lab) error {
 	return nil
 }
 
+// joinCost is about the CPU time that a join takes from each member. Starts at a higher rate
+// than the machine can serve starve all agents.
+const joinCost = time.Millisecond
+
+// grow is like whole, for any size.
+func (l *lab) grow(n int) ([]*agent, error) {
+	var agents []*agent
+	for i, s := range specs(n) {
+		a, err := l.start(s)
+		if err != nil {
+			return nil, err
+		}
+		agents = append(agents, a)
+		if err := l.wait(time.Duration(i) * joinCost); err != nil {
+			return nil, err
+		}
+	}
+	return agents, l.settle(agents)
+}
+
 // measureSizes does the job of each size with each product, and returns how many failed.
 func measureSizes(ctx context.Context, s settings, b binaries, dir string, t *table) int {
 	failed := 0
@@ -59,6 +79,7 @@ func measureSizes(ctx context.Context, s settings, b binaries, dir string, t *ta
 		for _, p := range s.products {
 			j := s.job
 			j.Scenario, j.Product, j.Binary, j.Agents = "size", p, b.of(p), n
+			j.Env = []string{"GOMAXPROCS=1"} // they share the cores
 			j.Limit = 10*time.Minute + j.Idle
 			j.Dir = filepath.Join(dir, fmt.Sprintf("size-%s-%d", p, n))
 			if ctx.Err() == nil {
@@ -107,8 +128,19 @@ func (t *table) sizeLines() [][]string {
 	return lines
 }
 
+// points returns the figures of one product for c.
+func (t *table) points(c curve, product string) (xy plotter.XYs) {
+	for _, n := range t.sizesOf() {
+		f := t.of[c.id+"@"+strconv.Itoa(n)][product]
+		if len(f) > 0 && f.median() > 0 && !math.IsInf(f.median(), 1) {
+			xy = append(xy, plotter.XY{X: float64(n), Y: f.median() * c.scale})
+		}
+	}
+	return xy
+}
+
 // draw writes an SVG with a plot for each curve to file.
-func (t *table) draw(file string) error {
+func (t *table) draw(file string, curves []curve) error {
 	const width, height = 9.6 * vg.Inch, 3 * vg.Inch
 	canvas := vgsvg.New(width, height)
 	tiles := draw.Tiles{Rows: 1, Cols: len(curves), PadX: vg.Millimeter * 4, PadTop: vg.Millimeter * 2, PadLeft: vg.Millimeter * 2, PadRight: vg.Millimeter * 2, PadBottom: vg.Millimeter * 2}
@@ -116,16 +148,10 @@ func (t *table) draw(file string) error {
 	for _, c := range curves {
 		p := plot.New()
 		p.Title.Text, p.X.Label.Text = c.title, "agents"
-		p.X.Scale, p.X.Tick.Marker = plot.LogScale{}, plot.ConstantTicks(sizeTicks(t.sizesOf()))
+		p.X.Scale, p.X.Tick.Marker = plot.LogScale{}, plot.ConstantTicks(sizeTicks(t.points(c, "ours")))
 		var lines []any
 		for _, product := range []string{"serf", "ours"} {
-			var xy plotter.XYs
-			for _, n := range t.sizesOf() {
-				if v := t.of[c.id+"@"+strconv.Itoa(n)][product].median(); v > 0 && !math.IsInf(v, 1) {
-					xy = append(xy, plotter.XY{X: float64(n), Y: v * c.scale})
-				}
-			}
-			if len(xy) > 0 {
+			if xy := t.points(c, product); len(xy) > 0 {
 				if !c.log { // one legend is enough, and those have room
 					lines = append(lines, map[string]string{"ours": "peer", "serf": "serf"}[product])
 				}
@@ -158,9 +184,9 @@ func (t *table) draw(file string) error {
 	return f.Close()
 }
 
-func sizeTicks(sizes []int) (ticks []plot.Tick) {
-	for _, n := range sizes {
-		ticks = append(ticks, plot.Tick{Value: float64(n), Label: strconv.Itoa(n)})
+func sizeTicks(points plotter.XYs) (ticks []plot.Tick) {
+	for _, p := range points {
+		ticks = append(ticks, plot.Tick{Value: p.X, Label: strconv.Itoa(int(p.X))})
 	}
 	return ticks
 }

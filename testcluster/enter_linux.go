@@ -1,0 +1,24 @@
+package testcluster
+
+import (
+	"fmt"
+	"os"
+	"runtime"
+
+	"golang.org/x/sys/unix"
+)
+
+// enter moves the calling goroutine to the named network namespace for good. Its thread
+// ends with it.
+func enter(namespace string) error {
+	f, err := os.Open("/run/netns/" + namespace)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	runtime.LockOSThread()
+	if err := unix.Setns(int(f.Fd()), unix.CLONE_NEWNET); err != nil {
+		return fmt.Errorf("enter %s: %w", namespace, err)
+	}
+	return nil
+}

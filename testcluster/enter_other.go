@@ -1,0 +1,7 @@
+//go:build !linux
+
+package testcluster
+
+import "errors"
+
+func enter(string) error { return errors.New("network namespaces need Linux") }

@@ -1,0 +1,16 @@
+package testcluster
+
+import (
+	"flag"
+	"strconv"
+)
+
+// DefaultParallel changes the default of go test's -parallel flag to n, or to withRace under
+// the race detector. It is for the TestMain of a package whose tests sleep more than they work:
+// the usual default is the number of CPUs.
+func DefaultParallel(n, withRace int) {
+	if RaceDetector {
+		n = withRace
+	}
+	_ = flag.Set("test.parallel", strconv.Itoa(n)) // the command line is parsed later
+}
