@@ -206,12 +206,21 @@ func TestRotateWithOneSilent(t *testing.T) {
 	}
 }
 
-// A member that nobody can reach, and that nobody misses yet, keeps no other from the new key.
-func TestRotateWithASilentMember(t *testing.T) {
+// Members that nobody can reach, and that nobody misses yet, keep no other from the new key.
+// Nor does a stream whose first packets are lost.
+func TestRotateWithSilentMembers(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5, keyed(testKey))
 		settle()
-		w.net.Cut([]*testcluster.Host{ps[4].host}, []*testcluster.Host{ps[0].host, ps[1].host, ps[2].host, ps[3].host})
+		w.net.Isolate(ps[4].host)
+		w.net.SetLink(ps[0].host, ps[1].host, testcluster.Link{BlockNew: true})
+		time.AfterFunc(1200*time.Millisecond, func() { w.net.SetLink(ps[0].host, ps[1].host, testcluster.Wire) })
+		began := time.Now()
+		time.AfterFunc(1500*time.Millisecond, func() {
+			if got := keysOf(ps[1]); got != "7 9" {
+				t.Errorf("after %v p01 has the keys %q, want 7 9", time.Since(began), got)
+			}
+		})
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		r, err := ps[0].Rotate(ctx, newKey)

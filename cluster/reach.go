@@ -153,12 +153,17 @@ func (c *Cluster) reach(ctx context.Context, m Member) Reach {
 		})
 	}
 	r := Reach{Member: m, Asked: true}
-	stream, streaming := make(chan error, 1), false
+	streams := make(chan error)
 	again := time.NewTicker(reachAgain)
 	defer again.Stop()
 	for try := 0; ; try++ {
-		if try%reachStream == 0 && !streaming && !(r.ToTCP && r.FromTCP) {
-			streaming = c.spawn(func() { stream <- ask(byTCP, byUDP, byTCP) })
+		if try%reachStream == 0 && !(r.ToTCP && r.FromTCP) {
+			c.spawn(func() { // beside earlier ones, whose first packets may be lost
+				select {
+				case streams <- ask(byTCP, byUDP, byTCP):
+				case <-ctx.Done():
+				}
+			})
 		}
 		if try < reachTries && !(r.FromTCP && r.ToUDP && r.FromUDP) {
 			back := []way{byUDP}
@@ -174,15 +179,16 @@ func (c *Cluster) reach(ctx context.Context, m Member) Reach {
 			select {
 			case a := <-replies:
 				r.take(a)
-			case r.Err = <-stream:
-				streaming = false
+			case err := <-streams:
+				if !r.ToTCP {
+					r.Err = err
+				}
 			case <-again.C:
 				waiting = false
 			case <-ctx.Done():
 				return r
 			}
 			if r.ToTCP && r.FromTCP && r.ToUDP && r.FromUDP && r.Long {
-				r.Err = nil
 				return r
 			}
 		}

@@ -62,6 +62,21 @@ func TestReach(t *testing.T) {
 	}
 }
 
+// A stream whose first packets are lost does not delay the next one.
+func TestReachAfterLostPackets(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		ps := w.group(2)
+		settle()
+		w.net.SetLink(ps[0].host, ps[1].host, testcluster.Link{BlockNew: true})
+		time.AfterFunc(1200*time.Millisecond, w.net.Heal)
+		began := time.Now()
+		r := ps[0].Reach(t.Context(), ps[0].View().Lookup("p01"))[0]
+		if got, took := drawReach(r), time.Since(began); got != "tcp to from, udp to from, long" || took > 1600*time.Millisecond {
+			t.Errorf("after %v got %q, want all ways after 1.5 s", took, got)
+		}
+	})
+}
+
 func drawReach(r cluster.Reach) string {
 	var out []string
 	add := func(what string, to, from bool) {

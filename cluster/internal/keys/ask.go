@@ -8,16 +8,23 @@ import (
 	"time"
 )
 
-// A command is sent to each member over its own stream, and each answers over another.
+// A command is sent to each member over its own stream, and each answers over another. No
+// attempt waits for an earlier one. That may be for a dead host, or have lost its first
+// packets, which the kernel repeats only after 1 and 3 s.
 
 const (
 	resendAfter = 700 * time.Millisecond // to members that have not answered
+
+	// sendsAtOnce bounds the streams that are being opened, not counting those that have
+	// taken longer than sendTakes. So 1,000 members are asked within a second on any network.
 	sendsAtOnce = 32
+	sendTakes   = 30 * time.Millisecond
 )
 
 // pendingCommand is a command that waits for answers. It is guarded by Keyring.mu.
 type pendingCommand struct {
 	answers map[uint64]*answer // by instance, for each member that was asked; nil until it answers
+	faults  map[uint64]error   // by instance, why it was not reached; nil if one attempt succeeded
 	news    chan struct{}      // signals a new answer
 }
 
@@ -28,7 +35,7 @@ func (r *Keyring) ask(ctx context.Context, cmd command, by *Key, targets []Membe
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.life, cancel)()
-	q := &pendingCommand{answers: map[uint64]*answer{}, news: make(chan struct{}, 1)}
+	q := &pendingCommand{answers: map[uint64]*answer{}, faults: map[uint64]error{}, news: make(chan struct{}, 1)}
 	for _, m := range targets {
 		q.answers[m.Instance] = nil
 	}
@@ -36,9 +43,18 @@ func (r *Keyring) ask(ctx context.Context, cmd command, by *Key, targets []Membe
 	defer r.removePending(cmd.id)
 	frame := r.signFrame(by, cmd.encode())
 
-	faults := map[uint64]error{}
+	var sends sync.WaitGroup
+	slots := make(chan struct{}, sendsAtOnce)
 	for rest := targets; len(rest) > 0 && ctx.Err() == nil; rest = r.missing(q, targets) {
-		r.sendAll(ctx, rest, frame, by, faults)
+		for _, m := range rest {
+			slots <- struct{}{}
+			sends.Go(func() {
+				free := sync.OnceFunc(func() { <-slots })
+				defer free()
+				defer time.AfterFunc(sendTakes, free).Stop()
+				r.sent(q, m, r.cfg.Members.Send(ctx, m, frame, by))
+			})
+		}
 		for again := time.After(resendAfter); len(r.missing(q, targets)) > 0; {
 			select {
 			case <-q.news:
@@ -52,10 +68,24 @@ func (r *Keyring) ask(ctx context.Context, cmd command, by *Key, targets []Membe
 			break
 		}
 	}
+	cancel()
+	sends.Wait()
+	return r.outcomes(q, targets)
+}
 
+// sent records the result of an attempt to send q's command to m.
+func (r *Keyring) sent(q *pendingCommand, m Member, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var out []Outcome
+	if _, tried := q.faults[m.Instance]; !tried || err == nil {
+		q.faults[m.Instance] = err
+	}
+}
+
+// outcomes returns what is known of each of targets.
+func (r *Keyring) outcomes(q *pendingCommand, targets []Member) (out []Outcome) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for _, m := range targets {
 		o := Outcome{Name: m.Name, Addr: m.Addr}
 		switch a := q.answers[m.Instance]; {
@@ -63,32 +93,14 @@ func (r *Keyring) ask(ctx context.Context, cmd command, by *Key, targets []Membe
 			o.Keys, o.Err = a.fingerprints, &refusal{a.text}
 		case a != nil:
 			o.Keys, o.Note = a.fingerprints, a.text
-		case faults[m.Instance] != nil:
-			o.Err = fmt.Errorf("not reached: %w", faults[m.Instance])
+		case q.faults[m.Instance] != nil:
+			o.Err = fmt.Errorf("not reached: %w", q.faults[m.Instance])
 		default:
 			o.Err = errors.New("no answer: it gets the key as soon as it is heard from")
 		}
 		out = append(out, o)
 	}
 	return out
-}
-
-// sendAll sends frame to each of targets, and stores the errors in faults.
-func (r *Keyring) sendAll(ctx context.Context, targets []Member, frame []byte, by *Key, faults map[uint64]error) {
-	var mu sync.Mutex // guards faults
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	slots := make(chan struct{}, sendsAtOnce)
-	for _, m := range targets {
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
-			err := r.cfg.Members.Send(ctx, m, frame, by)
-			mu.Lock()
-			defer mu.Unlock()
-			faults[m.Instance] = err
-		})
-	}
 }
 
 // missing returns the targets that have not answered.

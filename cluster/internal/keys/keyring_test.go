@@ -24,7 +24,8 @@ type party struct {
 	mu    sync.Mutex
 	rings map[string]*Keyring
 	away  map[string]bool
-	sent  int // frames over streams
+	sent  int    // frames over streams
+	dead  string // the names of those to which no stream can be opened, although they seem alive
 }
 
 // guest is one peer of a party.
@@ -139,6 +140,10 @@ func (g guest) Send(ctx context.Context, to Member, frame []byte, key *Key) erro
 	r := g.p.rings[to.Name]
 	g.p.sent++
 	g.p.mu.Unlock()
+	if strings.Contains(g.p.dead, to.Name) {
+		<-ctx.Done()
+		return errors.New("no route")
+	}
 	// It comes encrypted, so a peer without the key never sees it.
 	if _, _, err := r.Open(netip.AddrPort{}, nil, key.Seal(nil, frame, nil), nil); err != nil {
 		return nil //nolint:nilerr // the sender does not hear of it
@@ -285,6 +290,19 @@ func TestCommandsSayWhoDidNot(t *testing.T) {
 		}
 		if got := p.rings["a"].set.Load().fingerprints(); slices.Contains(got, key(t, 3).fingerprint) {
 			t.Error("a key that one member refused is left with the others")
+		}
+	})
+}
+
+// More dead members than are asked at once keep no other from being asked.
+func TestCommandsPassTheDead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const dead = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+		p := newParty(t, dead+"ab", 1)
+		p.dead = dead
+		r, err := p.rings["a"].List(t.Context())
+		if got := outcomes(r); err != nil || !strings.HasSuffix(got, "Z!not reached: no route a b") {
+			t.Errorf("%v, %s", err, got)
 		}
 	})
 }
