@@ -68,27 +68,26 @@ func (l *connLimiter) Accept() (net.Conn, error) {
 	return c, nil
 }
 
-// evict closes the connection that has been idle for the longest. It returns false if
-// there is none, or if that one may not be closed yet; then it signals l.room once it
-// may. The caller holds l.mu.
+// evict closes the connection that has been idle for the longest, of those that may be
+// closed. If there is none it returns false, and signals l.room when there may be one. The
+// caller holds l.mu.
 func (l *connLimiter) evict() bool {
-	oldest := l.idle.Front()
-	if oldest == nil {
-		return false
+	again := minIdle
+	for e := l.idle.Front(); e != nil; e = e.Next() {
+		c := e.Value.(*conn)
+		if again = minIdle - time.Since(c.idleSince); again > 0 {
+			break
+		}
+		if !c.served() {
+			l.drop(c)
+			l.metrics.evicted.Inc()
+			c.Conn.Close() // does not block; a later c.Close finds c dropped
+			return true
+		}
+		again = minIdle
 	}
-	c := oldest.Value.(*conn)
-	left := minIdle - time.Since(c.idleSince)
-	if left <= 0 && c.served() {
-		left = minIdle
-	}
-	if left > 0 {
-		time.AfterFunc(left, l.room.Signal)
-		return false
-	}
-	l.drop(c)
-	l.metrics.evicted.Inc()
-	c.Conn.Close() // does not block; a later c.Close finds c dropped
-	return true
+	time.AfterFunc(again, l.room.Signal)
+	return false
 }
 
 // Close closes the listener. Its connections stay open.
@@ -124,7 +123,7 @@ type conn struct {
 	place     *list.Element // in limiter.idle, nil while the agent works for the client
 	idleSince time.Time     // when place was set
 	dropped   bool
-	writing   bool // a Write has made it idle
+	writing   bool // a Write is in progress
 	exempt    bool // not counted in limiter.open
 	waited    bool // the last request was exempt for some time
 }
@@ -139,20 +138,20 @@ func (c *conn) Read(b []byte) (int, error) {
 // Write writes to the connection, which is idle while the client does not read.
 func (c *conn) Write(b []byte) (int, error) {
 	c.limiter.mu.Lock()
+	c.writing = true
 	working := c.place == nil && !c.dropped && !c.exempt
 	if working {
-		c.writing = true
 		c.markIdle()
 	}
 	c.limiter.mu.Unlock()
-	if working {
-		defer func() {
-			c.limiter.mu.Lock()
-			defer c.limiter.mu.Unlock()
-			c.writing = false
+	defer func() {
+		c.limiter.mu.Lock()
+		defer c.limiter.mu.Unlock()
+		c.writing = false
+		if working {
 			c.markBusy()
-		}()
-	}
+		}
+	}()
 	return c.Conn.Write(b)
 }
 

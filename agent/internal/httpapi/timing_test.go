@@ -210,6 +210,7 @@ func TestStalledClientsStarveNobody(t *testing.T) {
 		"a body that is refused":       "GET /livez" + head + "Content-Length: 9\r\n\r\n",
 		"half a chunk":                 "POST /v1/join" + head + "Transfer-Encoding: chunked\r\n\r\n9\r\n{",
 		"an answer that nobody reads":  "GET /livez" + head + "\r\n",
+		"a 100 that nobody reads":      "POST /v1/join" + head + "Expect: 100-continue\r\nContent-Length: 9\r\n\r\n",
 	} {
 		t.Run(name, func(t *testing.T) {
 			testcluster.Bubble(t, func(t *testing.T) {
@@ -221,7 +222,7 @@ func TestStalledClientsStarveNobody(t *testing.T) {
 						t.Fatal(err)
 					}
 					defer c.Close()
-					if name != "an answer that nobody reads" {
+					if !strings.HasSuffix(name, "nobody reads") {
 						go io.Copy(io.Discard, c)
 					}
 					go io.WriteString(c, says) // an evicted one does not take it
