@@ -748,6 +748,30 @@ func TestForceRelease(t *testing.T) {
 	})
 }
 
+// A release by force whose reply is lost is not repeated: it would hit the next holder.
+func TestForceReleaseOnce(t *testing.T) {
+	inBubble(t, func(t *testing.T, w world) {
+		a, b, c := w.client("a"), w.client("b"), w.client("c")
+		_, _ = c.ForceRelease(t.Context(), "warm")
+		hold(t, a, "demo")
+		next := later(t, b, "demo")
+		time.Sleep(time.Second)
+		w.net.CutOneWay([]*testcluster.Host{w.net.Host("10.0.0.1")}, []*testcluster.Host{w.host("c")})
+		time.AfterFunc(100*time.Millisecond, func() {
+			w.host("c").ResetStreams()
+			w.net.Heal()
+		})
+		if _, err := c.ForceRelease(t.Context(), "demo"); !errors.As(err, new(*lockclient.UnavailableError)) {
+			t.Errorf("got %v, want an UnavailableError", err)
+		}
+		won := within(t, time.Second, "the next", next)
+		time.Sleep(time.Second)
+		if won.err != nil || !won.lock.Valid() {
+			t.Errorf("the next holder has lost the lock: %v", won.err)
+		}
+	})
+}
+
 // All who share a lock are told when it is taken by force.
 func TestForceReleaseShared(t *testing.T) {
 	inBubble(t, func(t *testing.T, w world) {

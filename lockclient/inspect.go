@@ -232,6 +232,9 @@ var globEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`
 // round trip if it is subscribed, which it is a tenth of a second after it got the lock;
 // after DisableAutoRenew it may learn only with its next Renew. Until then only the fence
 // protects what it writes.
+//
+// After an *UnavailableError the lock may have been released all the same, and have its next
+// holder. Look with Inspect before you try again.
 func (c *Client) ForceRelease(ctx context.Context, name string) (Info, error) {
 	if err := checkName(name); err != nil {
 		return Info{}, fmt.Errorf("release by force: %w", err)

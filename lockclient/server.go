@@ -177,7 +177,7 @@ func (c *Client) call(ctx context.Context, grace time.Duration, s *script, args 
 }
 
 // send runs s on srv. If the connection breaks it sends s again, because scripts are
-// idempotent.
+// idempotent. Only forceScript is not: the second time it would hit the next holder.
 func (c *Client) send(ctx context.Context, grace time.Duration, srv *server, s *script, args []any) (reply any, call *conn.Call, err error) {
 	args[1] = &s.hash
 	unknown := false
@@ -196,7 +196,7 @@ func (c *Client) send(ctx context.Context, grace time.Duration, srv *server, s *
 		case redirected(err):
 			reply, err = c.redirect(ctx, srv, err, s, args)
 			return reply, call, err
-		case !broken(err) || attempt == resend || c.closing.Load():
+		case !broken(err) || attempt == resend || c.closing.Load(), s == forceScript && !conn.Demoted(err):
 			return reply, call, err
 		}
 	}

@@ -74,6 +74,8 @@ func runUnlock(inv *invocation) error {
 		return withCode(exitNo, nil)
 	case errors.Is(err, lockclient.ErrBadName):
 		return inv.usage("%v", err)
+	case errors.As(err, &u) && (u.Cause == lockclient.CauseCut || u.Cause == lockclient.CauseTimeout):
+		return withCode(codeOfRedis(u), fmt.Errorf("unlock: %w; it may have been released all the same: see `peer locks %s` before you try again", u, name))
 	case errors.As(err, &u):
 		return withCode(codeOfRedis(u), fmt.Errorf("unlock: %w", u))
 	case err != nil:
