@@ -398,6 +398,39 @@ func TestSignalToTheMainProcessOfAUnit(t *testing.T) {
 	}
 }
 
+// A command that starts just after its unit got TERM gets it from the holder.
+func TestSignalToAUnitBeforeTheCommand(t *testing.T) {
+	before := children()
+	ahead, cfg := new(guard.Ahead), guard.Config{
+		Title: t.Name(), Path: "/bin/sh", Args: []string{"sh", "-c", "exec sleep 60"}, Grace: time.Second,
+		Env: append(os.Environ(), fmt.Sprint("SYSTEMD_EXEC_PID=", os.Getpid())), Deadlines: deadlines(time.Minute, time.Second),
+	}
+	ahead.Prepare(cfg)
+	defer ahead.Close()
+	pid := slices.DeleteFunc(children(), func(pid string) bool { return slices.Contains(before, pid) })[0]
+	// Go leaves TSTP alone until the guard asks for it, which it does after TERM.
+	for caught := uint64(0); caught&(1<<(syscall.SIGTSTP-1)) == 0; time.Sleep(time.Millisecond) {
+		status, err := os.ReadFile("/proc/" + pid + "/status")
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, mask, _ := strings.Cut(string(status), "SigCgt:")
+		caught, _ = strconv.ParseUint(strings.Fields(mask)[0], 16, 64)
+	}
+	n, _ := strconv.Atoi(pid)
+	_ = syscall.Kill(n, syscall.SIGTERM)
+	time.Sleep(500 * time.Millisecond) // for it to arrive
+	g, err := ahead.Start(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { g.Kill(); <-g.Done() }()
+	g.Signal(syscall.SIGTERM)
+	if r := result(t, g); r.Signal != syscall.SIGTERM {
+		t.Errorf("got %+v, want SIGTERM", r)
+	}
+}
+
 // TERM at deadline - grace, KILL at the deadline, and nothing of it afterwards.
 func TestDeadline(t *testing.T) {
 	t.Parallel()

@@ -98,6 +98,9 @@ func (s *supervisor) run(in *os.File) error {
 		s.sendReport(report{Kind: reportFailed, Code: startCode(err), Text: err.Error()})
 		return nil
 	}
+	for len(s.own) > 0 {
+		<-s.own // the command did not exist yet, so it has not got that one
+	}
 	s.sendReport(report{Kind: reportStarted, PID: s.pgid})
 	orders := make(chan order)
 	go func() {
