@@ -198,9 +198,11 @@ func TestAgentAddr(t *testing.T) {
 		t.Fatal(err)
 	}
 	startAgent(t, "socketed", func(c *agent.Config) { c.HTTP.Socket = dir + "/peer/peer.sock" })
+	startAgent(t, "second", func(c *agent.Config) { c.HTTP.Socket = dir + "/peer/second.sock" })
 	elsewhere := startAgent(t, "elsewhere", nil).HTTPAddr()
 	for _, c := range []struct{ name, socket, addr, want string }{
 		{"socketed", "", "0.0.0.0:7990", "unix://" + dir + "/peer/peer.sock"},
+		{"second", "", "", "unix://" + dir + "/peer/second.sock"},
 		{"other", "", "0.0.0.0:7990", "https://127.0.0.1:7990"},
 		{"socketed", dir + "/new", "0.0.0.0:7990", "unix://" + dir + "/peer/peer.sock"},
 		{"elsewhere", dir + "/new", elsewhere, elsewhere},

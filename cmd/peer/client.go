@@ -54,7 +54,10 @@ func (inv *invocation) client(opts ...api.Option) (*api.Client, error) {
 			return nil, withCode(exitConfig, err) // the default agent may be another one
 		}
 		inv.unread = err
-		addr = agentAddr(cfg)
+		if inv.env("PEER_HTTP_ADDR") == "none" {
+			cfg.HTTP.Addr = "none"
+		}
+		addr, opts = agentAddr(cfg), append(waysTo(cfg), opts...)
 		// Where there is a unix socket, nobody needs the token of the file. Another user may
 		// listen at the agent's TCP address while the agent is down, and would get it.
 		socket := cfg.HTTP.Socket != "none" && len(api.SocketDirs()) > 0
@@ -67,6 +70,22 @@ func (inv *invocation) client(opts ...api.Option) (*api.Client, error) {
 		return nil, inv.usage("%v", err)
 	}
 	return c, nil
+}
+
+// waysTo returns how the agent with that configuration may be dialled.
+func waysTo(cfg agent.Config) []api.Option {
+	if cfg.HTTP.Addr == "none" {
+		return []api.Option{api.WithDialer(dialUnixOnly)}
+	}
+	return nil
+}
+
+// dialUnixOnly dials unix sockets, and nothing else: anybody can listen at a TCP port.
+func dialUnixOnly(ctx context.Context, network, addr string) (net.Conn, error) {
+	if network != "unix" {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: errors.New("not tried, because http.addr is none")}
+	}
+	return new(net.Dialer).DialContext(ctx, network, addr)
 }
 
 // ask sends a request to the agent, with send as JSON unless it is nil. It decodes the
@@ -127,12 +146,12 @@ func agentAddr(cfg agent.Config) string {
 	if socket := socketAddr(cfg.HTTP.Socket); socket != "" {
 		if _, err := os.Stat(cfg.HTTP.Socket); errors.Is(err, fs.ErrNotExist) {
 			// The agent that runs may have started before http.socket was changed.
-			return cmp.Or(find(cfg.Name, append(defaultSockets(cfg.Name), cmp.Or(addr, api.DefaultAddr))), socket)
+			return cmp.Or(find(cfg, append(defaultSockets(cfg.Name), cmp.Or(addr, api.DefaultAddr))), socket)
 		}
 		return socket
 	}
-	if addr != "" && cfg.HTTP.Socket != "none" {
-		return cmp.Or(find(cfg.Name, defaultSockets(cfg.Name)), addr)
+	if (addr != "" || cfg.Name != "") && cfg.HTTP.Socket != "none" {
+		return cmp.Or(find(cfg, defaultSockets(cfg.Name)), addr)
 	}
 	return addr
 }
@@ -166,17 +185,17 @@ func defaultSockets(name string) (addrs []string) {
 	return addrs
 }
 
-// find returns the first of addrs at which the agent called name answers, or "". Other
-// agents of this host may answer there, too.
-func find(name string, addrs []string) string {
+// find returns the first of addrs at which the agent with that configuration answers, or "".
+// Other agents of this host may answer there, too.
+func find(cfg agent.Config, addrs []string) string {
 	for _, addr := range addrs {
-		c, err := api.NewClient(addr, api.WithTimeout(time.Second))
+		c, err := api.NewClient(addr, append(waysTo(cfg), api.WithTimeout(time.Second))...)
 		if err != nil {
 			continue
 		}
 		t, err := c.Tags(context.Background())
 		c.Close()
-		if err == nil && t.Node == nameOr(name) {
+		if err == nil && t.Node == nameOr(cfg.Name) {
 			return addr
 		}
 	}

@@ -143,17 +143,17 @@ func TestLockWhereTheAgentDoes(t *testing.T) {
 	ofFile, ofAgent := testcluster.StartAnyRedis(t), testcluster.StartAnyRedis(t)
 	a := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + ofAgent.Addr() })
 	file := emptyFile(t)
-	write := func(socket string) {
-		text := "redis: {url: \"redis://" + ofFile.Addr() + "\"}\nhttp: {socket: \"" + socket + "\"}\n"
+	write := func(name string) {
+		text := "name: " + name + "\nredis: {url: \"redis://" + ofFile.Addr() + "\"}\nhttp: {socket: \"" + a.Socket() + "\"}\n"
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	write(a.Socket())
+	write("a")
 	command := func(env string, args ...string) *process {
 		p := peerLock(t, nil)
 		p.Args = append([]string{"peer"}, args...)
-		p.Env = append(p.Env, "PEER_HTTP_ADDR=", "PEER_CONFIG="+file, env)
+		p.Env = append(p.Env, "PEER_HTTP_ADDR=", "PEER_NAME=", "PEER_CONFIG="+file, env)
 		return p
 	}
 	run := func(env string, args ...string) string {
@@ -209,6 +209,9 @@ func TestLockWhereTheAgentDoes(t *testing.T) {
 	locked("file", "", "--redis", url)
 	locked("file", "", "--config", file)
 	locked("file", "PEER_REDIS_PREFIX=peer:")
+	write("b") // another agent of this host has other locks
+	locked("file", "")
+	write("a")
 	_ = a.Stop(t.Context())
 	locked("file", "")
 	taken("file", "")
@@ -416,11 +419,11 @@ func TestLockInACommandWithoutThePassword(t *testing.T) {
 	t.Parallel()
 	r := testcluster.StartRedis(t, "--requirepass", "hush")
 	url := "redis://:hush@" + r.Addr()
-	socket := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = url }).Socket()
-	for _, outer := range [][]string{{"peer", "lock", "outer"}, {"peer", "watch", "--members", "--once"}} {
+	a := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = url })
+	for addr, outer := range map[string][]string{a.HTTPAddr(): {"peer", "lock", "outer"}, a.Socket(): {"peer", "watch", "--members", "--once"}} {
 		p := peerLock(t, nil)
 		p.Args = append(outer, "--", "peer", "lock", "inner", "--", "true")
-		p.Env = append(p.Env, "PEER_HTTP_ADDR="+socket, "PEER_REDIS_URL="+url)
+		p.Env = append(p.Env, "PEER_HTTP_ADDR="+addr, "PEER_REDIS_URL="+url)
 		if got := p.run(); got != 0 {
 			t.Errorf("in %v: code %d: %s", outer, got, &p.errOut)
 		}

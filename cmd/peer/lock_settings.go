@@ -1,11 +1,9 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"strings"
 	"time"
 
@@ -30,8 +28,12 @@ func (inv *invocation) redis(set func(*lockclient.Config)) (*lockclient.Client, 
 	if err != nil {
 		return nil, err
 	}
+	needed := func() string {
+		keyspace, _ := inv.agentKeyspace(agentNeededWithin)
+		return keyspace
+	}
 	if all.Redis.URL == "" {
-		if prefix := inv.env("PEER_REDIS_PREFIX"); prefix != "" && !strings.HasSuffix(inv.agentKeyspace(agentNeededWithin), "/"+prefix) {
+		if prefix := inv.env("PEER_REDIS_PREFIX"); prefix != "" && !strings.HasSuffix(needed(), "/"+prefix) {
 			return nil, withCode(exitConfig, fmt.Errorf("%s: no agent here uses the prefix %q: unset PEER_REDIS_PREFIX, or give --redis too", inv.verb.name, prefix))
 		}
 		return nil, nil
@@ -39,9 +41,10 @@ func (inv *invocation) redis(set func(*lockclient.Config)) (*lockclient.Client, 
 	cfg := all.Redis.Client()
 	chosen := inv.namesKeyspace()
 	if cut := inv.env(cutVar) != "" && !inv.has("redis"); cut || !chosen {
-		theirs := inv.agentKeyspace(agentAnswersWithin)
+		theirs, name := inv.agentKeyspace(agentAnswersWithin)
 		same := theirs == cfg.Keyspace()
-		if theirs != "" && (cut && same || !chosen && !same) {
+		moved := !same && name == nameOr(all.Name) // other agents of this host have other locks
+		if theirs != "" && (cut && same || !chosen && moved) {
 			return nil, nil
 		}
 	}
@@ -51,7 +54,7 @@ func (inv *invocation) redis(set func(*lockclient.Config)) (*lockclient.Client, 
 	if err == nil {
 		return client, nil
 	}
-	if !own && errors.Is(err, fs.ErrPermission) && (!chosen || inv.agentKeyspace(agentNeededWithin) == cfg.Keyspace()) {
+	if !own && errors.Is(err, fs.ErrPermission) && (!chosen || needed() == cfg.Keyspace()) {
 		return nil, nil
 	}
 	return nil, withCode(exitConfig, fmt.Errorf("%s: %w", inv.verb.name, err))
@@ -79,24 +82,23 @@ const (
 	agentNeededWithin  = 10 * time.Second
 )
 
-// agentKeyspace returns where the agent of this host has its locks, or "" if it does not say.
-// That is elsewhere than in the configuration file if this has changed since the agent
-// started. Until it restarts, all users of this host must use its locks. Only an agent at a
-// unix socket counts: anybody can listen at a TCP port.
-func (inv *invocation) agentKeyspace(within time.Duration) string {
-	c, err := inv.client(api.WithTimeout(within), api.WithDialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
-		if network != "unix" {
-			return nil, errors.ErrUnsupported
-		}
-		return new(net.Dialer).DialContext(ctx, network, addr)
-	}))
+// agentKeyspace returns where the agent of this host has its locks, and its name. Both are ""
+// if it does not say. That is elsewhere than in the configuration file if this has changed
+// since the agent started. Until it restarts, all users of this host must use its locks. An
+// agent at a TCP port counts only if the user names it.
+func (inv *invocation) agentKeyspace(within time.Duration) (keyspace, name string) {
+	opts := []api.Option{api.WithTimeout(within)}
+	if !inv.namesAgent() {
+		opts = append(opts, api.WithDialer(dialUnixOnly))
+	}
+	c, err := inv.client(opts...)
 	if err != nil {
-		return ""
+		return "", ""
 	}
 	defer c.Close()
 	s, err := c.Status(inv)
 	if err != nil {
-		return ""
+		return "", ""
 	}
-	return s.Locks.Backend.Keyspace
+	return s.Locks.Backend.Keyspace, s.Node.Name
 }

@@ -21,6 +21,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster"
 	"github.com/rogpeppe/go-internal/testscript"
 )
@@ -66,8 +67,12 @@ func TestScripts(t *testing.T) {
 			return os.WriteFile(empty, nil, 0o600)
 		},
 		Condition: func(cond string) (bool, error) {
-			if cond == "root" {
+			switch cond {
+			case "root":
 				return os.Geteuid() == 0, nil
+			case "installed": // an agent of this host may answer
+				_, err := os.Stat(filepath.Join(api.SocketDirs()[0], "peer.sock"))
+				return err == nil, nil
 			}
 			return false, fmt.Errorf("unknown condition %s", cond)
 		},
