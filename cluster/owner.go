@@ -181,8 +181,6 @@ func (c *Cluster) carryOut(out *core.Output) {
 			c.logger.Warn(l.Text, l.Args...)
 		case core.LogInfo:
 			c.logger.Info(l.Text, l.Args...)
-		default:
-			c.logger.Debug(l.Text, l.Args...)
 		}
 	}
 	if out.Stalled >= stallWarning {

@@ -10,7 +10,6 @@ import (
 // Link is one direction of the connection between two hosts. The zero Link has no loss
 // and no latency.
 type Link struct {
-	Drop     bool          // nothing arrives: datagrams are lost, streams stall, dials time out
 	Refuse   bool          // a firewall answers every stream segment with RST; datagrams pass
 	BlockUDP bool          // datagrams are lost, streams pass
 	BlockNew bool          // no stream can be opened in this direction; those opened in the other one, and datagrams, pass
@@ -107,14 +106,14 @@ func (n *Net) Isolate(h *Host) {
 	h.isolated = true
 }
 
-// Heal undoes every Cut, CutOneWay and Isolate, and clears Drop, Refuse,
+// Heal undoes every Cut, CutOneWay and Isolate, and clears Refuse,
 // BlockUDP, BlockNew and MTU of every link. Loss and latency stay as they were set.
 func (n *Net) Heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.cuts)
 	healed := func(l Link) Link {
-		l.Drop, l.Refuse, l.BlockUDP, l.BlockNew, l.MTU = false, false, false, false, 0
+		l.Refuse, l.BlockUDP, l.BlockNew, l.MTU = false, false, false, 0
 		return l
 	}
 	n.link = healed(n.link)
@@ -145,7 +144,7 @@ func (n *Net) send(from, to netip.Addr, stream bool) fate {
 	switch {
 	case src == nil || dst == nil || src.isolated || dst.isolated || src.state == hostOff || dst.state == hostOff:
 		return fate{lost: true}
-	case l.Drop || n.cuts[p]:
+	case n.cuts[p]:
 		return fate{lost: true}
 	case l.BlockUDP && !stream:
 		return fate{lost: true}

@@ -34,7 +34,7 @@ type Chooser struct {
 	// Peers are addresses of other peers, if any are known. An address of this host from
 	// which it reaches them is preferred.
 	Peers []netip.Addr
-	// Host tells the addresses of the machine. Default: ThisHost, with Peers.
+	// Host tells the addresses of the machine. Default: this one, with Peers.
 	Host Host
 
 	last   Choice

@@ -220,11 +220,11 @@ func TestSplitAdvertise(t *testing.T) {
 }
 
 func TestThisHost(t *testing.T) {
-	all, err := ThisHost().Interfaces()
+	all, err := (thisHost{}).Interfaces()
 	if err != nil {
 		t.Fatal(err)
 	}
-	addrs, err := ThisHost().Addrs()
+	addrs, err := (thisHost{}).Addrs()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -268,7 +268,7 @@ func BenchmarkAgain(b *testing.B) {
 
 // The way to other peers may be another than that to the Internet.
 func TestRouteToPeers(t *testing.T) {
-	addrs, err := ThisHost().Addrs()
+	addrs, err := (thisHost{}).Addrs()
 	if err != nil {
 		t.Fatal(err)
 	}

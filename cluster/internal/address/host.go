@@ -21,9 +21,6 @@ type Host interface {
 	Route(bind netip.Addr) (netip.Addr, error)
 }
 
-// ThisHost returns the machine that this process runs on.
-func ThisHost() Host { return thisHost{} }
-
 // thisHost has the addresses of other peers, if they are known.
 type thisHost struct{ peers []netip.Addr }
 

@@ -102,7 +102,6 @@ type Log struct {
 type LogLevel uint8
 
 const (
-	LogDebug LogLevel = iota
-	LogInfo
+	LogInfo LogLevel = iota
 	LogWarn
 )
