@@ -59,7 +59,9 @@
 // some milliseconds, and a host without power within two seconds. A pause of 4.5 s, 10 %
 // packet loss, or broken streams between one pair of members make no member failed. A
 // member that is half broken for minutes (deaf, mute or lossy) changes its state at most
-// four times in each view, and no healthy member is accused because of it.
+// four times in each view, and no healthy member is accused because of it. This holds
+// while few members fail at once. Several half-broken ones may get a healthy one suspected
+// for a moment, and when most hosts lose power it takes up to 5 s until all are out.
 //
 // A View changes only together with an event. Up to 200 members each change has its own
 // View at once. In larger clusters changes of a short time share one: 20 a second with

@@ -31,12 +31,13 @@
 // exclusive waiters are in the same queue, and TryAcquire overtakes nobody. Nobody polls:
 // a release sends a message to the next waiter. A waiter whose process is dead delays
 // none that waits with it. One that is cut off delays those behind it by its claim, a
-// third of its time to live, and so does a dead one if nobody else waits: it cannot be
-// told from one that is subscribed to a former primary. A dead holder delays them by the
-// rest of its time to live. A waiter that was cut off keeps its place, and so do all
-// waiters when Redis lost its data: once the first of them asks again, nobody is granted
-// the lock for two seconds, and then they get it in the old order. A client that asks for
-// the first time before that finds a free lock.
+// third of its time to live, at least a second if that lasts so long, and at most a
+// minute. So does a dead one if nobody else waits: it cannot be told from one that is
+// subscribed to a former primary. A dead holder delays them by the rest of its time to
+// live. A waiter that was cut off keeps its place, and so do all waiters when Redis lost
+// its data: once the first of them asks again, nobody is granted the lock for two seconds,
+// and then they get it in the old order. A client that asks for the first time before that
+// finds a free lock.
 //
 // # What it does not promise
 //

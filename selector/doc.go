@@ -48,7 +48,7 @@
 //
 // [Fastest] also avoids peers that are slow or fail now and then. If one of ten servers
 // answers 200 ms late, takes three times as long or fails a third of its requests, the
-// 99th percentile of the latency rises by less than a tenth.
+// 99th percentile of the latency rises by less than a sixth.
 //
 // # Filters and policies
 //

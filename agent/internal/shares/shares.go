@@ -14,7 +14,7 @@ type User struct {
 }
 
 // Pool is a number of places. A user may have at most as many as are free, so that one
-// user alone gets half of them, the next a quarter, and there is always room for another.
+// user alone gets half of them, the next a quarter, and it takes several to fill it.
 // Operators may take any place that is free. Its methods are safe for concurrent use.
 type Pool struct {
 	size  int
