@@ -275,6 +275,7 @@ func TestRequestsWhileViewsChange(t *testing.T) {
 		for range 8 {
 			sending.Go(func() {
 				for range 50 {
+					f.tr.RefillBudget() // peers that come and go so fast are never avoided for long
 					if body, err := f.send(request("PUT", strings.NewReader("body"))); err != nil || !strings.HasPrefix(body, "200") {
 						t.Errorf("got %q, %v", body, err)
 					}
