@@ -41,17 +41,18 @@ func TestTooManyClients(t *testing.T) {
 	t.Parallel()
 	s := startRedis(t, "--maxclients", "3")
 	var others []net.Conn
-	for range 3 {
+	for began := time.Now(); len(others) < 3; {
 		conn, err := net.Dial("tcp", s.addr)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer conn.Close()
 		fmt.Fprint(conn, "PING\r\n")
-		if line, _ := bufio.NewReader(conn).ReadString('\n'); line != "+PONG\r\n" {
+		if line, _ := bufio.NewReader(conn).ReadString('\n'); line == "+PONG\r\n" {
+			others = append(others, conn)
+		} else if time.Sleep(20 * time.Millisecond); time.Since(began) > 10*time.Second { // startRedis was a client, too
 			t.Fatalf("got %q, want a PONG", line)
 		}
-		others = append(others, conn)
 	}
 	c := s.client(t)
 	for range 3 {

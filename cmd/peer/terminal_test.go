@@ -374,7 +374,7 @@ func TestLockTerminalInTheBackground(t *testing.T) {
 // ^Z stops the whole job. A shell waits for the script that it started, not for peer.
 func TestLockTerminalSuspendScript(t *testing.T) {
 	script := filepath.Join(t.TempDir(), "deploy")
-	if err := os.WriteFile(script, []byte(`peer lock demo -- sh -c 'echo ready; read x; echo "got:$x"; exit 6'; echo "code=$?"`), 0o600); err != nil {
+	if err := os.WriteFile(script, []byte(`peer lock demo -- sh -c 'echo ready; for i in 1 2; do read x; echo "got:$x"; done; exit 6'; echo "code=$?"`), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	s := shell(t, testcluster.StartAnyRedis(t))
@@ -385,10 +385,10 @@ func TestLockTerminalSuspendScript(t *testing.T) {
 		s.expect("Stopped")
 		s.expect("$ ")
 		s.enter("fg\n")
-		s.expect("sh " + script)
+		s.expect("sh " + script) // the shell has not continued the job yet: a ^Z now would be lost
+		s.enter("again\n")
+		s.expect("got:again")
 	}
-	s.enter("again\n")
-	s.expect("got:again")
 	s.expect("code=6")
 	s.enter("exit\n")
 	s.code()
