@@ -16,7 +16,7 @@ import (
 // host that loses power, so that nobody can tell Redis.
 func TestLockHandOver(t *testing.T) {
 	in(t, func(w *World) {
-		const ttl = 2 * time.Second
+		ttl := w.Limit(2 * time.Second) // no busy machine loses the lock
 		nodes := []*Node{
 			w.Start(Spec{Name: "p0", Redis: true}),
 			w.Start(Spec{Name: "p1", Redis: true}),

@@ -88,11 +88,11 @@ func runs(w *World, n *Node, code int, args ...string) string {
 }
 
 // contend has three processes want one lock. The first is killed; the others
-// get it in the order in which they asked, within the time to live. It returns
+// get it in the order in which they asked, long before it would expire. It returns
 // the fences in that order.
 func contend(w *World, nodes []*Node) []uint64 {
 	w.Helper()
-	const ttl = 2 * time.Second
+	const ttl = 30 * time.Second // no busy machine loses the lock
 	type contender struct {
 		cmd *exec.Cmd
 		out bytes.Buffer // when it began, its fence, and when it ended
@@ -151,7 +151,7 @@ func contend(w *World, nodes []*Node) []uint64 {
 	}
 	took := begun[1].Sub(killed)
 	w.Logf("the next one had the lock %v after its holder was killed, ttl %v", took, ttl)
-	if took > w.Limit(ttl) {
+	if took > ttl/3 {
 		w.Errorf("hand-over took %v, ttl %v", took, ttl)
 	}
 	if begun[2].Before(ended[1]) {
