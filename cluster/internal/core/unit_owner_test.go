@@ -433,3 +433,66 @@ func TestBackWithoutTheDead(t *testing.T) {
 		t.Errorf("is %v, want alive: the one that is alive is heard", r.self.State)
 	}
 }
+
+// A partner that accuses this peer in an earlier epoch is told of the present one.
+func TestAccusedInThePast(t *testing.T) {
+	for says, want := range map[Evidence]bool{Silent: true, Hears: false} {
+		r := newRig(t, 7)
+		r.tells("1 suspect overdue")
+		r.sends = nil
+		r.step(VoteIn{Vote{About: r.self.ID, From: recOf(1).ID, Epoch: 1, Seq: 1, Says: says}})
+		if told := newsTo(r.sends, recOf(1).ID, r.self.ID) != nil; told != want || len(r.own.votes) > 0 {
+			t.Errorf("%v: told %v, want %v; %d votes count", says, told, want, len(r.own.votes))
+		}
+	}
+}
+
+// A damped peer measures its time from the last sign of trouble.
+func TestDampingBeginsAnew(t *testing.T) {
+	for _, tt := range []struct {
+		why  string
+		do   func(r *rig)
+		more time.Duration
+	}{
+		{"all is well", func(*rig) {}, 0},
+		{"a partner hears it", func(r *rig) { r.accuse("h") }, 0},
+		{"a partner accuses it", func(r *rig) { r.accuse("s") }, 10*time.Second + renewEvery + TickEvery},
+		{"it misses a third of its partners", func(r *rig) { r.miss(2, 5*time.Second) }, 0},
+		{"it misses half of them", func(r *rig) { r.miss(3, 5*time.Second) }, 15 * time.Second},
+	} {
+		r := newRig(t, 7)
+		r.tells("1 suspect overdue")
+		r.tells("2 suspect overdue")
+		began := r.now
+		r.wait(10 * time.Second)
+		tt.do(r)
+		for r.self.State != Alive && r.now < began+cleanMost {
+			r.wait(50 * time.Millisecond)
+		}
+		if got, want := r.now-began, cleanFirst+tt.more; (got - want).Abs() > 50*time.Millisecond {
+			t.Errorf("%s: back after %v, want %v", tt.why, got, want)
+		}
+	}
+}
+
+// miss lets this peer hear nothing of n partners for d.
+func (r *rig) miss(n int, d time.Duration) {
+	for i := range n {
+		r.quiet[recOf(i+1).ID] = true
+	}
+	r.wait(d)
+	clear(r.quiet)
+}
+
+// A peer sends news of itself to everybody once more, after repeatTicks.
+func TestOwnNewsIsRepeated(t *testing.T) {
+	r := newRig(t, 7)
+	r.tells("1 suspect overdue")
+	for tick := 1; tick <= 3*repeatTicks; tick++ {
+		r.sends = nil
+		r.wait(50 * time.Millisecond)
+		if got := newsTo(r.sends, recOf(3).ID, r.self.ID) != nil; got != (tick == repeatTicks) {
+			t.Errorf("tick %d: sent %v", tick, got)
+		}
+	}
+}

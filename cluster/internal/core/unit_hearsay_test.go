@@ -1,0 +1,203 @@
+package core
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+// hear announces s, as parseRec reads it, about the member in question.
+func (r *rig) hear(from ID, s string, change ...func(*Rec)) *Output {
+	rec, in := r.export(r.about), parseRec(r.t, s)
+	rec.Epoch, rec.State, rec.Cause = in.Epoch, in.State, in.Cause
+	for _, f := range change {
+		f(&rec)
+	}
+	return r.step(News{From: from, Recs: []Rec{rec}})
+}
+
+// Verdicts that may come from the far side of a broken network do not count at once.
+func TestHearsay(t *testing.T) {
+	other, nothing := recOf(1).ID, func(*rig) {}
+	for _, tt := range []struct {
+		why    string
+		before func(r *rig)
+		from   ID
+		news   string
+		counts bool
+	}{
+		{"a suspicion that somebody vouches for", nothing, other, "1 suspect overdue", true},
+		{"one that nobody vouches for", nothing, 0, "1 suspect overdue", false},
+		{"this peer misses the member too", func(r *rig) { r.says(Silent) }, 0, "1 suspect overdue", true},
+		{"it misses some others", func(r *rig) { r.silent = watchWidth }, 0, "1 suspect overdue", false},
+		{"it misses many others", func(r *rig) { r.silent = watchWidth + 1 }, 0, "1 suspect overdue", true},
+		{"an address that nobody can dial", nothing, 0, "1 suspect unreachable", true},
+		{"a crash", nothing, other, "1 failed crashed", true},
+		{"a silent failure of one in rotation", nothing, other, "1 failed unreachable", false},
+		{"of a suspect", func(r *rig) { r.hear(other, "1 suspect overdue") }, other, "1 failed unreachable", true},
+		{"by its own word", nothing, recOf(6).ID, "1 failed unreachable", true},
+	} {
+		r := newRig(t, 7)
+		tt.before(r)
+		r.hear(tt.from, tt.news)
+		if got := formatRec(&r.about.Rec); (got == tt.news) != tt.counts {
+			t.Errorf("%s: got %q after %q", tt.why, got, tt.news)
+		}
+	}
+}
+
+// A peer that doubts its view does not vouch for the suspicions that it announces.
+func TestVouching(t *testing.T) {
+	for _, tt := range []struct {
+		rec     string
+		doubt   time.Duration
+		few     int
+		vouches bool
+	}{
+		{"1 suspect overdue", 0, 0, true},
+		{"1 suspect overdue", 1, 0, false},
+		{"1 suspect overdue", 0, 1, false},
+		{"1 failed crashed", 1, 1, true},
+	} {
+		r := newRig(t, 7)
+		r.apply(parseRec(t, tt.rec))
+		r.doubt, r.few = tt.doubt, tt.few
+		if got := r.newsOf(r.about).From == r.self.ID; got != tt.vouches {
+			t.Errorf("%+v: vouches %v", tt, got)
+		}
+	}
+}
+
+// A verdict that does not count at once is put to the member and its partners. The worst
+// one counts after askWait, measured from the first.
+func TestPendingVerdict(t *testing.T) {
+	r := newRig(t, 7)
+	r.says(Nothing)
+	table := func(s string) {
+		rec, in := r.export(r.about), parseRec(t, s)
+		rec.State, rec.Cause = in.State, in.Cause
+		r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
+	}
+	table("1 suspect overdue")
+	if newsTo(r.sends, r.about.ID, r.about.ID) == nil || !r.asked() {
+		t.Error("the member or its partners were not asked")
+	}
+	r.wait(askWait / 2)
+	table("1 failed crashed")
+	table("1 suspect overdue")
+	r.wait(askWait/2 - 50*time.Millisecond)
+	if r.about.State != Alive {
+		t.Errorf("%v before askWait", r.about.State)
+	}
+	r.wait(50 * time.Millisecond)
+	if got := formatRec(&r.about.Rec); got != "1 failed crashed" {
+		t.Errorf("got %q, want the worst of the three", got)
+	}
+}
+
+// asked reports whether this peer has asked for votes on the member in question since the
+// last call.
+func (r *rig) asked() bool {
+	defer func() { r.sends = nil }()
+	return slices.ContainsFunc(r.sends, func(s Send) bool {
+		v, ok := s.Msg.(Vote)
+		return ok && v.Ask && v.About == r.about.ID
+	})
+}
+
+// Only the member itself, with a higher epoch, changes its address, version and level.
+func TestOwnFields(t *testing.T) {
+	moved := recOf(77).Addr
+	for news, taken := range map[string]bool{"1 suspect overdue": false, "2 alive": true} {
+		for what, change := range map[string]func(*Rec){
+			"address": func(rec *Rec) { rec.Addr = moved },
+			"version": func(rec *Rec) { rec.Version = "v9" },
+			"level":   func(rec *Rec) { rec.Level = 3 },
+			"wire":    func(rec *Rec) { rec.WireMax = 7 },
+		} {
+			r := newRig(t, 7)
+			r.dials = nil
+			out := r.hear(recOf(1).ID, news, change)
+			a := r.about
+			if got := a.Addr == moved || a.Version == "v9" || a.Level == 3 || a.WireMax == 7; got != taken {
+				t.Errorf("%s with another %s: taken %v", news, what, got)
+			}
+			updated := slices.ContainsFunc(out.Changes, func(c Change) bool { return c.Kind == Updated })
+			if updated != (taken && (what == "address" || what == "version")) {
+				t.Errorf("%s with another %s: shown as updated %v", news, what, updated)
+			}
+			dialled := slices.ContainsFunc(r.dials, func(d Dial) bool { return d.Peer == a.ID })
+			if dialled != (taken && what == "address") || dialled && a.watch.proven {
+				t.Errorf("%s with another %s: dialled %v, proven %v", news, what, dialled, a.watch.proven)
+			}
+		}
+	}
+}
+
+// A higher epoch refutes silence, but not that an address cannot be dialled.
+func TestEpochVoidsEvidence(t *testing.T) {
+	for said, want := range map[Evidence]Evidence{Silent: Nothing, Refuses: Nothing, NoRoute: NoRoute, Hears: Hears} {
+		r := newRig(t, 7)
+		r.says(said)
+		r.vote(1, Silent)
+		r.hear(r.about.ID, "2 alive")
+		r.tickNow()
+		if a := r.about; r.ownVote(a) != want || len(a.votes) > 0 || a.accusedAt != 0 || a.refusedAt != 0 {
+			t.Errorf("after %v it says %v, want %v; %d votes, accused at %v", said, r.ownVote(a), want, len(a.votes), a.accusedAt)
+		}
+	}
+}
+
+// Votes that arrive before the record of their epoch decide when it arrives.
+func TestVotesBeforeTheirEpoch(t *testing.T) {
+	r := newRig(t, 7)
+	for i := 1; i <= 4; i++ {
+		r.step(VoteIn{Vote{About: r.about.ID, From: recOf(i).ID, Epoch: 2, Seq: 1, Says: Silent}})
+	}
+	r.hear(r.about.ID, "2 alive")
+	if got := formatRec(&r.about.Rec); got != "2 suspect overdue" {
+		t.Errorf("got %q, want 2 suspect overdue", got)
+	}
+}
+
+// While two accuse and one hears, the partners are asked in each tick.
+func TestInsist(t *testing.T) {
+	for votes, want := range map[string]bool{"ssh...": true, "sh....": false, "ssss..": false} {
+		r := newRig(t, 7)
+		r.votes(votes)
+		r.asked()
+		r.wait(50 * time.Millisecond)
+		if got := r.asked(); got != want {
+			t.Errorf("%s: asks again %v, want %v", votes, got, want)
+		}
+	}
+}
+
+// Two accusers need longer if this peer is out of rotation itself.
+func TestOutOfRotationWaitsLonger(t *testing.T) {
+	r := newRig(t, 7)
+	r.own.out, r.own.need, r.own.clean = true, time.Hour, r.now
+	r.votes("ss....")
+	r.wait(doubtWait - 50*time.Millisecond)
+	if r.about.State != Alive {
+		t.Errorf("%v before doubtWait", r.about.State)
+	}
+	r.wait(50 * time.Millisecond)
+	if r.about.State != Suspect {
+		t.Errorf("%v after doubtWait", r.about.State)
+	}
+}
+
+// A suspect fails after buryAfter, also without SWIM's verdict.
+func TestSuspectFailsWithoutSwim(t *testing.T) {
+	r := newRig(t, 7)
+	r.votes("ssss..")
+	began := r.now
+	for r.about.State == Suspect && r.now < began+2*buryAfter {
+		r.vote(1, Silent)
+		r.wait(TickEvery)
+	}
+	if took := r.now - began; r.about.State != Failed || took < buryAfter+askWait || took > buryAfter+askWait+2*TickEvery {
+		t.Errorf("%v after %v, want failed after %v", r.about.State, took, buryAfter+askWait)
+	}
+}
