@@ -70,7 +70,7 @@ func (w *world) start(name string, i int, edit ...func(*cluster.Config)) *peer {
 	host.Restart()
 	p := &peer{host: host}
 	p.cfg = cluster.Config{
-		Name: name, Bind: host.Addr().String() + ":7946", Insecure: true, Network: host, Version: "1.2.3",
+		Name: name, Bind: host.Addr().String() + ":7946", Insecure: true, Network: host, Rand: testcluster.Rand, Version: "1.2.3",
 		OnEvent: func(e cluster.Event, _ *cluster.View) { p.note(e) },
 	}
 	if os.Getenv("PEER_TEST_LOG") != "" {

@@ -1,6 +1,9 @@
 package cluster_test
 
 import (
+	"fmt"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -118,6 +121,46 @@ func TestDuplicatesAfterAnOutage(t *testing.T) {
 			if n := len(ps[0].events()); !agree() || n > before {
 				t.Errorf("%d events in the next minute, want none", n-before)
 			}
+		})
+	}
+}
+
+// sameAtFirst gives the same bytes at its first read, and then random ones.
+type sameAtFirst struct{ read atomic.Bool }
+
+func (s *sameAtFirst) Read(b []byte) (int, error) {
+	if !s.read.Swap(true) {
+		return copy(b, "same"), nil
+	}
+	return testcluster.Rand.Read(b)
+}
+
+// Two peers that start in the same millisecond may draw the same instance. They find that out,
+// also if one is the seed of the other, and go on as new ones.
+func TestTwoDrawTheSameInstance(t *testing.T) {
+	for _, twins := range [][]int{{1, 4}, {0, 3}, {0, 1}, {1, 2, 5}} {
+		t.Run(fmt.Sprint(twins), func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				var ps []*peer
+				for i := range slices.Max(twins) + 1 {
+					edit := []func(*cluster.Config){seeds(0)}
+					if slices.Contains(twins, i) {
+						edit = append(edit, func(c *cluster.Config) { c.Rand = new(sameAtFirst) })
+					}
+					ps = append(ps, w.start(fmt.Sprint("p", i), i, edit...))
+				}
+				if a, b := ps[twins[0]].Self(), ps[twins[1]].Self(); a.Instance != b.Instance {
+					t.Fatal("the instances differ: this test shows nothing")
+				}
+				time.Sleep(time.Minute)
+				for _, p := range ps {
+					for _, o := range ps {
+						if m := p.View().Lookup(o.cfg.Name); len(m) != 1 || m[0].State != cluster.Alive || m[0].Instance != o.Self().Instance {
+							t.Errorf("%s lacks %s: %s", p.cfg.Name, o.cfg.Name, draw(p.View()))
+						}
+					}
+				}
+			})
 		})
 	}
 }

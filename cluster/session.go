@@ -19,8 +19,9 @@ import (
 // memberlist and the watch streams cannot change the instance or address of a peer. So
 // when the address of this host changes, the peer starts a session as a new instance. It
 // names the old instance as its predecessor, and replaces it everywhere. It does the same
-// when somebody forged the last record that its old instance can have, and when its instance
-// must be later than that of another peer with its name.
+// when somebody forged the last record that its old instance can have, when another peer has
+// drawn the same instance, and when its instance must be later than that of another peer with
+// its name.
 
 const (
 	// addressEvery is how often the host's addresses are compared, which takes
@@ -157,7 +158,7 @@ func (c *Cluster) move(ip netip.Addr, senior Instance) error {
 	case senior != 0:
 		c.logger.Warn("another peer with this name started earlier, by a clock that differs: leaving the name to it", "fix", "rename one of them")
 	default:
-		c.logger.Warn("somebody forged a record of this peer that it cannot contradict: continuing as a new instance", "fix", "encrypt gossip; if it is, change the key: a host that has it is hostile")
+		c.logger.Warn("another peer has drawn the same instance, or somebody forged a record of this one: continuing as a new instance", "fix", "if this repeats, encrypt gossip or change its key")
 	}
 	if err := old.ml.Shutdown(); err != nil {
 		c.logger.Debug("end the session at the old address", "err", err)

@@ -133,6 +133,7 @@ func (h *virtualHost) start(n *Node, s Spec) (*api.Client, error) {
 	cfg.HTTP.Addr = virtualHTTP
 	cfg.DataDir = "/var/lib/peer"
 	cfg.Seams.Network = h.Host
+	cfg.Seams.Rand = Rand
 	cfg.Seams.Listen = h.ListenContext
 	cfg.Seams.RedisDial = h.DialContext
 	cfg.Seams.CheckDial = h.DialContext

@@ -102,4 +102,7 @@
 //
 // Epochs and record numbers are bounded. If somebody forges a record with the last one, its
 // instance cannot refute that. It continues as a new instance, which replaces the old one.
+// So do two peers with different names that have the same ID. Of a thousand that start in
+// the same millisecond, or from copies of one data directory with an earlier clock, two do
+// in one case of nine.
 package core

@@ -67,6 +67,7 @@ func (c *Core) hearsay(rec *Rec, from ID) bool {
 // takeTable handles the table of another peer.
 func (c *Core) takeTable(in Table) {
 	if in.From == c.self.ID {
+		c.own.twin = c.own.twin || len(in.Recs) > 0 && in.Recs[0].Name != c.self.Name
 		return
 	}
 	first := !c.contacts.joined
@@ -119,6 +120,11 @@ func (c *Core) merge(rec *Rec, fresh bool, from ID) {
 		return
 	case rec.Number > r.Rec.Number:
 		c.announced(r, rec.Number)
+	}
+	// Two peers have drawn this ID: tell the one that is reached by it. That message has no
+	// sender, so that it causes no further one.
+	if rec.Name != r.Name && from != 0 {
+		c.send([]ID{r.ID}, News{Recs: []Rec{*rec, c.export(r)}})
 	}
 	final := rec.State >= Left && (rec.State != Forgotten || r.State != Alive) // the far side of a partition forgets live members
 	switch {

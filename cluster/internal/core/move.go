@@ -10,9 +10,12 @@ type Move struct {
 
 func (Move) input() {}
 
-// Spent reports whether this peer has used up its epochs or record numbers, so that it can
-// refute nothing any more. Only a forged record makes that happen. A Move gives it new ones.
-func (c *Core) Spent() bool { return c.self.Epoch == maxEpoch || c.self.number == maxNumber }
+// Spent reports whether this instance is of no use any more, and needs a Move. A forged record
+// may have used up its epochs or record numbers, so that it can refute nothing. Or a peer with
+// another name has the same ID.
+func (c *Core) Spent() bool {
+	return c.self.Epoch == maxEpoch || c.self.number == maxNumber || c.own.twin
+}
 
 // Senior returns the latest of the live instances that have this peer's name, compare
 // greater, and yet have run for longer, 0 if there is none: a clock was wrong. The earliest

@@ -28,6 +28,7 @@ type owner struct {
 	whole    bool          // so many were alive again since this peer returned
 	split    time.Duration // when the network broke between it and others, 0 if never
 	noRoute  bool          // its address cannot be dialled, by the last votes
+	twin     bool          // another peer has its ID
 	again    int           // in how many ticks its record is announced again, 0 if not
 }
 
@@ -96,6 +97,10 @@ func (c *Core) told(rec *Rec, from ID) {
 		if from != 0 && rec.State < Left {
 			c.send([]ID{from}, News{From: s.ID, Recs: []Rec{c.export(s)}})
 		}
+		return
+	}
+	if rec.Name != s.Name {
+		c.own.twin = true
 		return
 	}
 	if rec.Number > s.Rec.Number { // somebody else sent tags and services in this peer's name

@@ -57,8 +57,8 @@ func TestForgedRecord(t *testing.T) {
 		"another of its own":   {Record{Peer: recOf(0).ID, Number: 1, Body: []byte("forged")}, 2},
 		"its own comes back":   {Record{Peer: recOf(0).ID, Number: 1}, 1},
 		"an older one":         {Record{Peer: recOf(0).ID, Number: 0, Body: []byte("forged")}, 1},
-		"a newer number":       {News{Recs: []Rec{{ID: recOf(0).ID, Epoch: 1, State: Alive, Number: 7}}}, 8},
-		"a number with a word": {News{Recs: []Rec{{ID: recOf(0).ID, Epoch: 1, State: Left, Number: 7}}}, 8},
+		"a newer number":       {News{Recs: []Rec{{ID: recOf(0).ID, Name: recOf(0).Name, Epoch: 1, State: Alive, Number: 7}}}, 8},
+		"a number with a word": {News{Recs: []Rec{{ID: recOf(0).ID, Name: recOf(0).Name, Epoch: 1, State: Left, Number: 7}}}, 8},
 	} {
 		r := newRig(t, 3)
 		out := r.step(tt.in)

@@ -1,0 +1,110 @@
+package core
+
+import (
+	"testing"
+	"time"
+)
+
+func TestSpent(t *testing.T) {
+	forged := func(change func(*Rec)) []Rec {
+		rec := recOf(0)
+		change(&rec)
+		return []Rec{rec}
+	}
+	twin := forged(func(rec *Rec) { rec.Name = "twin" })
+	for why, tt := range map[string]struct {
+		in   Input
+		want bool
+	}{
+		"a late epoch":               {News{Recs: forged(func(rec *Rec) { rec.Epoch = maxEpoch - 2 })}, false},
+		"the last epoch":             {News{Recs: forged(func(rec *Rec) { rec.Epoch = maxEpoch })}, true},
+		"the last number":            {News{Recs: forged(func(rec *Rec) { rec.Number = maxNumber })}, true},
+		"its ID with another name":   {News{Recs: twin}, true},
+		"the table of such a peer":   {Table{From: recOf(0).ID, Recs: twin}, true},
+		"its own table, by its seed": {Table{From: recOf(0).ID, Recs: tableOf(3)}, false},
+	} {
+		r := newRig(t, 3)
+		if r.step(tt.in); r.Spent() != tt.want {
+			t.Errorf("%s: spent %v", why, r.Spent())
+		}
+		if r.step(Move{ID: recOf(9).ID, Addr: recOf(0).Addr}); r.Spent() {
+			t.Errorf("%s: still spent after a move", why)
+		}
+	}
+}
+
+// A peer that learns of two names with one ID tells the holder of that ID both, once.
+func TestTwinIsTold(t *testing.T) {
+	for from, want := range map[ID]bool{recOf(1).ID: true, 0: false} {
+		r := newRig(t, 3)
+		r.hear(from, "1 alive", func(rec *Rec) { rec.Name = "twin" })
+		names := map[string]bool{}
+		for _, s := range r.sends {
+			if m, ok := s.Msg.(News); ok && m.From == 0 && len(s.To) == 1 && s.To[0] == r.about.ID {
+				for _, rec := range m.Recs {
+					names[rec.Name] = true
+				}
+			}
+		}
+		if got := names["twin"] && names[r.about.Name]; got != want {
+			t.Errorf("news from %d: it is told %v", from, names)
+		}
+	}
+}
+
+// The new instance keeps its tags, begins anew in all else, and replaces the old one.
+func TestMove(t *testing.T) {
+	r := newRig(t, 3)
+	r.step(SetRecord{Body: []byte("tags")})
+	r.tells("1 suspect unreachable")
+	old, next := r.self, recOf(9)
+	r.step(Move{ID: next.ID, Addr: next.Addr})
+	if s := r.self; s.ID != next.ID || s.Prev != old.ID || s.Addr != next.Addr || formatRec(&s.Rec) != "1 alive" || s.number != 1 || string(s.body) != "tags" || r.own.out {
+		t.Errorf("it goes on as %+v with %q, out of rotation %v", s.Rec, s.body, r.own.out)
+	}
+	if old.State != Replaced || newsTo(r.sends, recOf(1).ID, next.ID) == nil {
+		t.Errorf("the old instance is %v, and it sends %+v", old.State, r.sends)
+	}
+}
+
+// A senior has this peer's name and a greater ID, and has run for longer.
+func TestSenior(t *testing.T) {
+	for _, tt := range []struct {
+		why   string
+		id    ID
+		state State
+		age   time.Duration
+		want  bool
+	}{
+		{"it has run for longer", recOf(9).ID, Alive, time.Minute, true},
+		{"it has just started", recOf(9).ID, Alive, 0, false},
+		{"it compares as the earlier one", recOf(0).ID - 1, Alive, time.Minute, false},
+		{"it has failed", recOf(9).ID, Failed, time.Minute, false},
+	} {
+		r := newRig(t, 3)
+		young, rec := recOf(8), recOf(9) // with young there is a conflict in any case
+		young.Name = r.self.Name
+		rec.ID, rec.Name, rec.State, rec.Age = tt.id, r.self.Name, tt.state, tt.age
+		r.step(News{From: recOf(1).ID, Recs: []Rec{young, rec}})
+		if got := r.Senior(); (got == tt.id) != tt.want || got != 0 && got != tt.id {
+			t.Errorf("%s: got %d", tt.why, got)
+		}
+	}
+}
+
+// A heartbeat tells when its member started, at the latest.
+func TestBegan(t *testing.T) {
+	r := newRig(t, 3)
+	met := r.now
+	r.wait(time.Second)
+	if got := r.Began(r.about.ID); got != met {
+		t.Errorf("without a heartbeat: %v, want %v", got, met)
+	}
+	if got := r.Began(recOf(9).ID); got != r.now {
+		t.Errorf("an unknown one: %v, want %v", got, r.now)
+	}
+	r.step(Beats{Beats: []Beat{{Peer: r.about.ID, Count: 61, Age: 2 * time.Second}}})
+	if got, want := r.Began(r.about.ID), r.now-62*time.Second; got != want {
+		t.Errorf("after a minute of heartbeats: %v, want %v", got, want)
+	}
+}
