@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -57,7 +58,7 @@ func (inv *invocation) client(opts ...api.Option) (*api.Client, error) {
 		if inv.env("PEER_HTTP_ADDR") == "none" {
 			cfg.HTTP.Addr = "none"
 		}
-		addr, opts = agentAddr(cfg), append(waysTo(cfg), opts...)
+		addr = agentAddr(cfg)
 		// Where there is a unix socket, nobody needs the token of the file. Another user may
 		// listen at the agent's TCP address while the agent is down, and would get it.
 		socket := cfg.HTTP.Socket != "none" && len(api.SocketDirs()) > 0
@@ -72,18 +73,10 @@ func (inv *invocation) client(opts ...api.Option) (*api.Client, error) {
 	return c, nil
 }
 
-// waysTo returns how the agent with that configuration may be dialled.
-func waysTo(cfg agent.Config) []api.Option {
-	if cfg.HTTP.Addr == "none" {
-		return []api.Option{api.WithDialer(dialUnixOnly)}
-	}
-	return nil
-}
-
 // dialUnixOnly dials unix sockets, and nothing else: anybody can listen at a TCP port.
 func dialUnixOnly(ctx context.Context, network, addr string) (net.Conn, error) {
 	if network != "unix" {
-		return nil, &net.OpError{Op: "dial", Net: network, Err: errors.New("not tried, because http.addr is none")}
+		return nil, &net.OpError{Op: "dial", Net: network, Err: errors.ErrUnsupported}
 	}
 	return new(net.Dialer).DialContext(ctx, network, addr)
 }
@@ -141,17 +134,24 @@ func (p *program) agentFile(flag string) (agent.Config, error) {
 
 // agentAddr returns the best address of the agent with that configuration: its socket,
 // which needs no token, or else its TCP address. It returns "" for the default addresses.
+// With http.addr none it returns a socket in any case: another user may listen at the port.
 func agentAddr(cfg agent.Config) string {
-	addr := tcpAddr(cfg)
+	addr, sockets := tcpAddr(cfg), defaultSockets(cfg.Name)
+	if cfg.HTTP.Addr == "none" && len(sockets) > 0 {
+		addr = sockets[max(0, slices.IndexFunc(sockets, func(s string) bool {
+			_, err := os.Stat(strings.TrimPrefix(s, "unix://"))
+			return err == nil
+		}))]
+	}
 	if socket := socketAddr(cfg.HTTP.Socket); socket != "" {
 		if _, err := os.Stat(cfg.HTTP.Socket); errors.Is(err, fs.ErrNotExist) {
 			// The agent that runs may have started before http.socket was changed.
-			return cmp.Or(find(cfg, append(defaultSockets(cfg.Name), cmp.Or(addr, api.DefaultAddr))), socket)
+			return cmp.Or(find(cfg, append(sockets, cmp.Or(addr, api.DefaultAddr))), socket)
 		}
 		return socket
 	}
 	if (addr != "" || cfg.Name != "") && cfg.HTTP.Socket != "none" {
-		return cmp.Or(find(cfg, defaultSockets(cfg.Name)), addr)
+		return cmp.Or(find(cfg, sockets), addr)
 	}
 	return addr
 }
@@ -189,7 +189,7 @@ func defaultSockets(name string) (addrs []string) {
 // Other agents of this host may answer there, too.
 func find(cfg agent.Config, addrs []string) string {
 	for _, addr := range addrs {
-		c, err := api.NewClient(addr, append(waysTo(cfg), api.WithTimeout(time.Second))...)
+		c, err := api.NewClient(addr, api.WithTimeout(time.Second))
 		if err != nil {
 			continue
 		}
