@@ -29,6 +29,9 @@ func (s *Selector[T]) Change(now []T, gone []string) {
 		}
 		x.read(c, p)
 	}
+	if len(x.joined) > len(x.seats) {
+		x.all() // forgets those that have left again
+	}
 	x.version.Add(1)
 	old := x.first.ring.Load()
 	if next, from, follow := x.first.edit(old, e); next != nil {

@@ -207,3 +207,15 @@ func TestConcurrentEverything(t *testing.T) {
 		}
 	}
 }
+
+func TestChangeKeepsNobodyWhoLeft(t *testing.T) {
+	s := ofStrings("me")
+	s.Set(names("p", 10))
+	before := heap()
+	for i := range 100_000 {
+		s.Change([]string{fmt.Sprint("n", i+1)}, []string{fmt.Sprint("n", i)})
+	}
+	if kept := int64(heap()) - int64(before); kept > 2<<20 {
+		t.Errorf("%d peers keep %d KiB after 100,000 replacements", s.Len(), kept>>10)
+	}
+}

@@ -52,7 +52,7 @@ const outlier = 20
 type average struct {
 	bits atomic.Uint64 // of a float64
 	at   atomic.Int64  // of the last value, by roster.now
-	n    atomic.Int32  // values
+	n    atomic.Int64  // values; 32 bits would last for days
 }
 
 func (a *average) add(value float64, now time.Duration) {

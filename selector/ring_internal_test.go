@@ -2,10 +2,12 @@ package selector
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // However many turns are taken between the making of a rotation and its hand
@@ -114,4 +116,31 @@ func TestSortMarks(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestAfterBillionsOfReports(t *testing.T) {
+	s := New(Config[string]{ID: func(p string) string { return p }, Seed: "me", Policy: Fastest})
+	s.Set([]string{"a", "b", "slow"})
+	run := func(when string) {
+		for range 500 {
+			s.Report("a", nil, time.Millisecond)
+			s.Report("b", nil, time.Millisecond)
+			s.Report("slow", nil, 10*time.Millisecond)
+		}
+		slow := 0
+		for range 3000 {
+			if p, _ := s.Next(); p == "slow" {
+				slow++
+			}
+		}
+		if l := &s.roster.latency; slow > 100 || !l.known() || math.IsNaN(l.mean()) {
+			t.Errorf("%s: the slow peer gets %d of 3000 turns; mean latency %v, known %v", when, slow, l.mean(), l.known())
+		}
+	}
+	run("at first")
+	s.roster.latency.n.Add(math.MaxInt32) // stands for so many reports
+	run("after 2^31 reports")
+	s.roster.latency.n.Add(math.MaxInt32 - 3500)
+	run("after 2^32 reports")
+	run("and later")
 }
