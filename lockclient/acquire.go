@@ -68,8 +68,8 @@ func (c *Client) obtain(ctx context.Context, r *request, wait bool) (*Lock, erro
 	switch {
 	case err != nil:
 		c.unregister(r)
-		if !notExecuted(err) {
-			c.withdraw(r, left)
+		if left.mayHaveRun(err) {
+			c.withdraw(r, left.last)
 		}
 		return nil, err
 	case a.held:
@@ -93,29 +93,31 @@ func (c *Client) obtain(ctx context.Context, r *request, wait bool) (*Lock, erro
 const lateGrants = 3
 
 // ask runs acquire.lua for r. sent is when the request was sent. After an error the lock
-// may have been granted nevertheless; left is then the call without a reply, if one was
-// sent.
-func (c *Client) ask(ctx context.Context, r *request) (a answer, sent moment, left *conn.Call, err error) {
+// may have been granted nevertheless, as left tells.
+func (c *Client) ask(ctx context.Context, r *request) (a answer, sent moment, left receipt, err error) {
 	for attempt := 1; ; attempt++ {
 		if c.closing.Load() {
-			return answer{}, sent, nil, ErrClosed
+			return answer{}, sent, receipt{}, ErrClosed
 		}
 		sent = now()
 		var reply any
 		reply, left, err = c.call(ctx, 0, acquireScript, r.arguments())
 		if err != nil {
+			if attempt > 1 {
+				left.broke = errLate
+			}
 			return answer{}, sent, left, err
 		}
 		text, _ := reply.(string)
 		a, ok := decodeAnswer(text)
 		if !ok {
-			return answer{}, sent, nil, errReply(acquireScript, reply)
+			return answer{}, sent, receipt{}, errReply(acquireScript, reply)
 		}
 		if isForeign(a.holder) {
-			return answer{}, sent, nil, c.foreign(r.keys[0])
+			return answer{}, sent, receipt{}, c.foreign(r.keys[0])
 		}
 		if !a.held || attempt == lateGrants || sent.add(trusted(r.ttl)).after(now()) {
-			return a, sent, nil, nil
+			return a, sent, receipt{}, nil
 		}
 	}
 }
@@ -168,6 +170,10 @@ func (c *Client) granted(ctx context.Context, r *request, fence uint64, since in
 // hungFor is for how long a Redis that hangs may still carry out what it has received.
 const hungFor = time.Minute
 
+// quickWithdrawals is after how many attempts withdraw slows down: an outage may leave
+// thousands of locks to withdraw.
+const quickWithdrawals = 100
+
 // withdraw removes r from the queue and releases what it may have been granted. It works
 // in the background, and tries again until what Redis carries out within hungFor has
 // expired. left is a call of r without a reply, or nil.
@@ -179,7 +185,7 @@ func (c *Client) withdraw(r *request, left *conn.Call) {
 		for attempt := 0; ; attempt++ {
 			_, call, err := c.call(ctx, 0, leaveScript, r.leaveArguments(""))
 			switch {
-			case err == nil && (sure || left.Before(call)), errors.Is(err, ErrClosed):
+			case err == nil && (sure || left.Before(call.last)), errors.Is(err, ErrClosed):
 				return
 			case err == nil:
 				// A lost call may arrive after this one: send it once more.
@@ -187,7 +193,11 @@ func (c *Client) withdraw(r *request, left *conn.Call) {
 			case permanent(err):
 				return
 			}
-			if !c.pause(ctx, attempt) {
+			wait := attempt
+			if attempt >= quickWithdrawals {
+				wait = slowly
+			}
+			if !c.pause(ctx, wait) {
 				return
 			}
 		}

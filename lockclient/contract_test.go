@@ -240,3 +240,43 @@ func TestRenewedBeyondTTL(t *testing.T) {
 		}
 	})
 }
+
+func TestDoUnderClose(t *testing.T) {
+	inBubble(t, func(t *testing.T, w world) {
+		c := w.client("a")
+		err := c.Do(t.Context(), "demo", func(context.Context, *lockclient.Lock) error {
+			c.Close() // as from another goroutine
+			return nil
+		})
+		if err == nil {
+			t.Error("Do returned nil, though the lock was released under f")
+		}
+	})
+}
+
+func TestElectReturnsCause(t *testing.T) {
+	inBubble(t, func(t *testing.T, w world) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		err := w.client("a").Elect(ctx, "boss", func(ctx context.Context, _ *lockclient.Lock) error {
+			<-ctx.Done()
+			return nil
+		})
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v, want ctx's cause", err)
+		}
+	})
+}
+
+func TestPageOfNone(t *testing.T) {
+	inBubble(t, func(t *testing.T, w world) {
+		c := w.client("a")
+		hold(t, c, "demo")
+		defer func() {
+			if p := recover(); p != nil {
+				t.Errorf("Page with limit 0 panics: %v", p)
+			}
+		}()
+		_, _, _ = c.Page(t.Context(), "", 0)
+	})
+}

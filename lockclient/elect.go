@@ -1,6 +1,7 @@
 package lockclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,12 +33,12 @@ func (c *Client) Elect(ctx context.Context, name string, lead func(context.Conte
 		attempt = 0
 		err = l.run(ctx, lead)
 		if ctx.Err() != nil || l.Err() == nil || !errors.Is(l.Err(), ErrLost) {
-			return errors.Join(err, l.Release(ctx))
+			return errors.Join(cmp.Or(err, context.Cause(ctx)), l.finish(ctx))
 		}
 		c.cfg.Logger.Warn("office lost", "lock", name, "fence", l.fence, "err", l.Err())
 		// Wait, because the cause of the loss may still exist.
 		if !c.pause(ctx, 0) {
-			return fmt.Errorf("elect for %q: %w", name, context.Cause(ctx))
+			return fmt.Errorf("elect for %q: %w", name, cmp.Or(context.Cause(ctx), ErrClosed))
 		}
 	}
 }

@@ -94,8 +94,8 @@ func (c *Client) Mark(ctx context.Context) (fence uint64, err error) {
 	c.register(r)
 	a, _, left, err := c.ask(ctx, r)
 	c.unregister(r)
-	if !notExecuted(err) {
-		c.withdraw(r, left)
+	if left.mayHaveRun(err) {
+		c.withdraw(r, left.last)
 	}
 	return a.fence, err // if another client has testLock, the fence is that of its grant, just now
 }

@@ -259,12 +259,15 @@ func (c *Client) wokeUp() {
 	c.wake(held)
 }
 
+// slowly stands for the number of an attempt after which another one will hardly succeed.
+const slowly = -1
+
 // backoff returns the random pause after a failed attempt: longer each time, up to 1.5 s,
-// and 10 to 30 s from slowAttempts on.
+// and 10 to 30 s for slowly.
 func (c *Client) backoff(attempt int) time.Duration {
-	d := min(100*time.Millisecond<<min(attempt, 4), time.Second)
-	if attempt >= slowAttempts {
-		d = 20 * time.Second
+	d := 20 * time.Second
+	if attempt != slowly {
+		d = min(100*time.Millisecond<<min(attempt, 4), time.Second)
 	}
 	return d/2 + jitter(d)
 }

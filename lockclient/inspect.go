@@ -125,6 +125,9 @@ func (c *Client) List(ctx context.Context) ([]Info, error) {
 // Page is List for at most limit names after the name after. next is the name to continue
 // after, "" if there are no more.
 func (c *Client) Page(ctx context.Context, after string, limit int) (infos []Info, next string, err error) {
+	if limit < 1 {
+		return nil, "", fmt.Errorf("list locks: limit %d: want at least 1", limit)
+	}
 	infos, _, err = detach(c, ctx, func(ctx context.Context) ([]Info, error) { return c.list(ctx, after, limit) })
 	if err != nil {
 		return nil, "", fmt.Errorf("list locks: %w", err)

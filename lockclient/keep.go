@@ -12,7 +12,9 @@ const MaxAtLeast = 7 * 24 * time.Hour
 // AtLeast keeps l locked until d after its grant, also if it is released earlier. So a
 // short job that many hosts start by slightly different clocks runs only once. Redis
 // keeps the lock; this process may end. A lock that is lost, or whose host dies, is not
-// kept. AtLeast returns ErrBadTTL if d is greater than MaxAtLeast or l is shared.
+// kept. If d ends before the time to live, those who waited before the release notice that
+// only with their next heartbeat, up to 30 s later. AtLeast returns ErrBadTTL if d is greater
+// than MaxAtLeast or l is shared.
 func (l *Lock) AtLeast(d time.Duration) error {
 	if d < 0 || d > MaxAtLeast || l.r.limit != limitAlone {
 		return fmt.Errorf("keep lock %q for %v: %w: a lock that is held alone is kept for 0 to %v", l.r.name, d, ErrBadTTL, MaxAtLeast)
@@ -25,13 +27,15 @@ func (l *Lock) AtLeast(d time.Duration) error {
 
 // Abandon ends l here as if this process had died: l is lost, with ErrClosed as the reason,
 // but Redis keeps it until it expires, or as long as AtLeast says. It is for a process that
-// holds l for another one, which may still work.
+// holds l for another one, which may still work. It waits for Redis at most two seconds.
 func (l *Lock) Abandon() {
 	l.mu.Lock()
 	longer := l.begun.Add(l.atLeast).After(l.until.t)
 	l.mu.Unlock()
 	if longer {
-		_ = l.Release(context.Background()) // Redis keeps it, and for longer
+		ctx, cancel := context.WithCancel(context.Background())
+		cancel()
+		_ = l.Release(ctx) // Redis keeps it, and for longer
 		return
 	}
 	l.lose(ErrClosed, false)

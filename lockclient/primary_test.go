@@ -16,7 +16,7 @@ func TestFailoverEndsBackoff(t *testing.T) {
 		start := time.Now()
 		time.AfterFunc(time.Second, func() { c.primary.endTerms("old", c.dials) })
 		time.AfterFunc(2*time.Second, func() { c.primary.endTerms("new", c.dials) })
-		if !c.pause(c.life, slowAttempts) || time.Since(start) != 2*time.Second {
+		if !c.pause(c.life, slowly) || time.Since(start) != 2*time.Second {
 			t.Errorf("the pause ended after %v, want 2s", time.Since(start))
 		}
 		if c.dials.failing.Load() {

@@ -168,6 +168,8 @@ type greetedConn struct {
 	stops   []func() bool
 }
 
+func (d *greetedConn) dialled() net.Conn { return d.Conn }
+
 // Close closes the connection.
 func (d *greetedConn) Close() error {
 	for _, stop := range d.stops {

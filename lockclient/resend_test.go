@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -146,4 +147,61 @@ func (c *losing) Read(b []byte) (int, error) {
 		return 0, io.EOF
 	}
 	return n, err
+}
+
+// The grant's answer is lost, and the next dial is refused (a proxy restarts).
+func TestLostAnswerThenRefused(t *testing.T) {
+	inBubble(t, func(t *testing.T, w world) {
+		a := w.client("a")
+		var refuse atomic.Bool
+		lose := &loser{meanwhile: func() {
+			for inspect(a).Holder == nil {
+				time.Sleep(time.Millisecond)
+			}
+			refuse.Store(true)
+		}}
+		b := w.client("b", func(cfg *lockclient.Config) {
+			dial := cfg.Dial
+			cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				if refuse.Load() {
+					return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}
+				}
+				return dial(ctx, network, addr)
+			}
+		}, lose.on)
+		hold(t, b, "warm").Release(t.Context())
+		lose.armed.Store(true)
+		if _, err := b.TryAcquire(t.Context(), "demo", lockclient.WithTTL(time.Hour)); err == nil {
+			t.Fatal("no answer was lost: this test shows nothing")
+		}
+		refuse.Store(false)
+		time.Sleep(time.Minute)
+		if i := inspect(a); i.Holder != nil {
+			t.Errorf("held by %v for %v more, which got an error", i.Holder, i.ExpiresIn)
+		}
+	})
+}
+
+// The answer to a release is lost; the release that is sent again finds no hold.
+func TestResentReleaseIsNoLoss(t *testing.T) {
+	inBubble(t, func(t *testing.T, w world) {
+		a := w.client("a")
+		lose := &loser{meanwhile: func() {
+			for inspect(a).Holder != nil {
+				time.Sleep(time.Millisecond)
+			}
+		}}
+		b := w.client("b", lose.on)
+		hold(t, b, "warm").Release(t.Context())
+		err := b.Do(t.Context(), "demo", func(context.Context, *lockclient.Lock) error {
+			lose.armed.Store(true)
+			return nil
+		})
+		if lose.armed.Load() {
+			t.Fatal("no answer was lost: this test shows nothing")
+		}
+		if !errors.Is(err, lockclient.ErrUnavailable) || errors.Is(err, lockclient.ErrLost) || b.Stats().Lost != 0 {
+			t.Errorf("got %v and %d lost, want to hear that the answer is missing", err, b.Stats().Lost)
+		}
+	})
 }

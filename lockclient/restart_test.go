@@ -83,3 +83,31 @@ func TestOrderKeptOverRestart(t *testing.T) {
 // restartLocks is how many locks TestOrderKeptOverRestart looks at: any one of them
 // has its order by chance.
 const restartLocks = 4
+
+// After a long outage Elect is as quick as after a short one.
+func TestElectAfterLongOutage(t *testing.T) {
+	inBubble(t, func(t *testing.T, w world) {
+		c := w.client("a")
+		w.redis.Kill()
+		ctx, cancel := context.WithCancel(t.Context())
+		const n = 8 // the pauses are random
+		led := make(chan struct{}, n)
+		var wg sync.WaitGroup
+		for i := range n {
+			wg.Go(func() {
+				_ = c.Elect(ctx, fmt.Sprint("boss", i), func(context.Context, *lockclient.Lock) error {
+					led <- struct{}{}
+					return nil
+				})
+			})
+		}
+		time.Sleep(5 * time.Minute)
+		w.redis.RestartEmpty()
+		time.Sleep(6 * time.Second)
+		if len(led) != n {
+			t.Errorf("6 s after Redis is back, %d of %d offices have a leader", len(led), n)
+		}
+		cancel()
+		wg.Wait()
+	})
+}

@@ -112,6 +112,14 @@ type plainConn struct {
 	ps *redis.PubSub
 }
 
+// NetConn returns the connection that the dialer has made, for the Mux to set its options.
+func (c plainConn) NetConn() net.Conn {
+	if g, ok := c.Conn.(interface{ dialled() net.Conn }); ok {
+		return g.dialled()
+	}
+	return c.Conn
+}
+
 // Close closes the connection, also for go-redis.
 func (c plainConn) Close() error { return c.ps.Close() }
 
@@ -152,11 +160,23 @@ const callPatience = 2 * time.Second
 // resend is how often a script is sent again because its connection broke.
 const resend = 3
 
+// A receipt says how a script was sent.
+type receipt struct {
+	// last is the last attempt, or nil if it was not sent. If it has no reply, the script may
+	// still run, but before everything that last is Before.
+	last *conn.Call
+	// broke is the error of an earlier attempt, whose script may have run. Then the outcome of
+	// the last one does not show all that has happened.
+	broke error
+}
+
+// mayHaveRun reports whether Redis may have changed something in a call that ended with err.
+func (t receipt) mayHaveRun(err error) bool { return t.broke != nil || !notExecuted(err) }
+
 // call runs s on the server that has its keys, and returns the reply, or an error from
 // explain. args are from arguments, and not kept. When grace has passed since ctx was
-// done, it returns ctx's cause. If left is not nil, the script may still run then, but
-// before everything that left is Before.
-func (c *Client) call(ctx context.Context, grace time.Duration, s *script, args []any) (reply any, left *conn.Call, err error) {
+// done, it returns ctx's cause.
+func (c *Client) call(ctx context.Context, grace time.Duration, s *script, args []any) (reply any, left receipt, err error) {
 	key := args[argKeys].(string)
 	srv, err := c.server(ctx, key)
 	if err == nil {
@@ -178,11 +198,11 @@ func (c *Client) call(ctx context.Context, grace time.Duration, s *script, args 
 
 // send runs s on srv. If the connection breaks it sends s again, because scripts are
 // idempotent. Only forceScript is not: the second time it would hit the next holder.
-func (c *Client) send(ctx context.Context, grace time.Duration, srv *server, s *script, args []any) (reply any, call *conn.Call, err error) {
+func (c *Client) send(ctx context.Context, grace time.Duration, srv *server, s *script, args []any) (reply any, call receipt, err error) {
 	args[1] = &s.hash
 	unknown := false
 	for attempt := 0; ; attempt++ {
-		reply, call, err = srv.calls.Do(ctx, grace, callPatience, args)
+		reply, call.last, err = srv.calls.Do(ctx, grace, callPatience, args)
 		c.noteRole(srv, err)
 		switch {
 		case err == nil:
@@ -198,6 +218,8 @@ func (c *Client) send(ctx context.Context, grace time.Duration, srv *server, s *
 			return reply, call, err
 		case !broken(err) || attempt == resend || c.closing.Load(), s == forceScript && !conn.Demoted(err):
 			return reply, call, err
+		case call.last != nil && !conn.Demoted(err):
+			call.broke = err
 		}
 	}
 }

@@ -193,3 +193,39 @@ func TestSlowGetsFewConnections(t *testing.T) {
 		})
 	}
 }
+
+// lingeringConn has SetLinger, like a *net.TCPConn.
+type lingeringConn struct {
+	net.Conn
+	resets *atomic.Int64
+}
+
+func (c lingeringConn) SetLinger(int) error { c.resets.Add(1); return nil }
+
+// A silent connection with a command on it is replaced: its unsent data must be dropped.
+func TestUnsentIsDiscarded(t *testing.T) {
+	inBubble(t, func(t *testing.T, w world) {
+		var f firewall
+		var resets atomic.Int64
+		c := w.client("a", f.between(w.host("a")), func(cfg *lockclient.Config) {
+			dial := cfg.Dial
+			cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				conn, err := dial(ctx, network, addr)
+				if err != nil {
+					return nil, err
+				}
+				return lingeringConn{conn, &resets}, nil
+			}
+		})
+		hold(t, c, "warm").Release(t.Context())
+		f.forget(0)
+		hold(t, c, "demo").Release(t.Context())
+		time.Sleep(time.Second)
+		if f.dialled() == 0 {
+			t.Fatal("no new connection: this test shows nothing")
+		}
+		if resets.Load() == 0 {
+			t.Error("SetLinger never reached the socket: the kernel goes on sending the acquire")
+		}
+	})
+}

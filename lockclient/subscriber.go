@@ -15,8 +15,6 @@ import (
 const (
 	// subscriptionPing is how often a subscription is tested while no messages arrive.
 	subscriptionPing = 10 * time.Second
-	// slowAttempts is added to the attempts after a permanent error, for a long backoff.
-	slowAttempts = 100
 	// maxUnused bounds the channels in a subscription that are no longer used.
 	maxUnused = 1000
 )
@@ -108,9 +106,8 @@ func (s *subscriber) listen() {
 		c.cfg.Logger.Debug("subscription broke", "addr", c.addr, "err", err)
 		if permanent(err) {
 			s.unsubscribed(err)
-			attempt += slowAttempts
-		}
-		if !(now().sub(began) > time.Second && attempt == 0) {
+			c.pause(c.life, slowly)
+		} else if !(now().sub(began) > time.Second && attempt == 0) {
 			// Otherwise it has worked: reconnect at once, because a waiter may miss its
 			// turn.
 			c.pause(c.life, attempt)

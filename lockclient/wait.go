@@ -98,7 +98,7 @@ func (c *Client) wait(ctx context.Context, r *request, sent moment, a answer) (*
 				attempt++
 			default:
 				c.unregister(r)
-				c.withdraw(r, left)
+				c.withdraw(r, left.last)
 				return nil, err
 			}
 			continue

@@ -378,10 +378,10 @@ func (p *pipe) end(err error) {
 // kernel would go on sending it for minutes after an outage. The callers have repeated
 // these commands elsewhere by then, and the server would run them again.
 func discardUnsent(c net.Conn) {
-	if t, ok := c.(interface{ NetConn() net.Conn }); ok { // TLS
-		c = t.NetConn()
-	}
-	if t, ok := c.(interface{ SetLinger(sec int) error }); ok {
-		_ = t.SetLinger(0)
+	switch c := c.(type) {
+	case interface{ SetLinger(sec int) error }:
+		_ = c.SetLinger(0)
+	case interface{ NetConn() net.Conn }: // a wrapper, such as TLS
+		discardUnsent(c.NetConn())
 	}
 }
