@@ -137,9 +137,11 @@ func (t *Table) Close() {
 	t.mu.Lock()
 	left := slices.Collect(maps.Values(t.live))
 	t.mu.Unlock()
+	var all sync.WaitGroup
 	for _, l := range left {
-		l.Abandon()
+		all.Go(l.Abandon) // each may wait for Redis
 	}
+	all.Wait()
 }
 
 // enter admits u's request for a lock, or returns a problem if the limits are reached. waits
@@ -194,6 +196,9 @@ func (t *Table) acquire(ctx context.Context, name string, q lockQuery) (api.Leas
 // admit adds l, the lock that u's request q asked for, to the live leases until it ends,
 // and returns its id.
 func (t *Table) admit(l *lockclient.Lock, u shares.User, q lockQuery) (string, error) {
+	if err := l.Err(); err != nil {
+		return "", lockError(l.Name(), err)
+	}
 	b := make([]byte, leaseBytes)
 	if _, err := io.ReadFull(t.rand, b); err != nil {
 		return "", fmt.Errorf("create lease id: %w", err)
@@ -335,34 +340,42 @@ func (t *Table) get(ctx context.Context, u shares.User, name string, q lockQuery
 	if onWait != nil {
 		opts = append(opts, lockclient.OnWait(onWait))
 	}
-	var l *lockclient.Lock
-	err := errTimeUp
-	if q.wait != 0 {
-		wctx := ctx
-		if q.wait > 0 {
-			var cancel context.CancelFunc
-			wctx, cancel = context.WithTimeoutCause(ctx, q.wait, errTimeUp)
-			defer cancel()
-		}
-		l, err = t.locks.Acquire(wctx, name, opts...)
-	}
-	var held *lockclient.HeldError
-	if errors.Is(err, errTimeUp) && !errors.As(err, &held) && q.wait < tryTimeout {
-		// No wait, or a shorter one than Redis takes to answer: try once.
-		tctx, cancel := context.WithTimeoutCause(ctx, tryTimeout-q.wait, errTimeUp)
-		l, err = t.locks.TryAcquire(tctx, name, opts...)
-		cancel()
-	}
+	l, err := t.obtain(ctx, name, q.wait, opts)
 	if result := resultOf(err); result != "" {
 		t.observe(result, time.Since(began))
 	}
-	if errors.Is(err, errTimeUp) && errors.As(err, &held) {
+	if held, ok := errors.AsType[*lockclient.HeldError](err); ok && q.wait > 0 {
 		return nil, timeUpProblem(name, q.wait, held)
 	}
 	if err != nil {
 		return nil, lockError(name, err)
 	}
 	return l, nil
+}
+
+// obtain waits for a lock as long as wait, or without a limit if that is negative. If Redis
+// may take longer to answer, it first tries without waiting, so that a free lock is obtained.
+// A try after the wait could find the lock held by the request that has just given up.
+func (t *Table) obtain(ctx context.Context, name string, wait time.Duration, opts []lockclient.Option) (*lockclient.Lock, error) {
+	if wait < 0 {
+		return t.locks.Acquire(ctx, name, opts...)
+	}
+	waiting, cancel := context.WithTimeoutCause(ctx, wait, errTimeUp)
+	defer cancel()
+	var tried error
+	if wait < tryTimeout {
+		trying, cancel := context.WithTimeoutCause(ctx, tryTimeout, errTimeUp)
+		defer cancel()
+		l, err := t.locks.TryAcquire(trying, name, opts...)
+		if tried = err; !errors.Is(err, lockclient.ErrHeld) {
+			return l, err
+		}
+	}
+	l, err := t.locks.Acquire(waiting, name, opts...)
+	if tried != nil && errors.Is(err, errTimeUp) && !errors.Is(err, lockclient.ErrHeld) {
+		return nil, tried
+	}
+	return l, err
 }
 
 // errTimeUp is the cause of a wait that exceeded the client's wait_ms.

@@ -757,3 +757,81 @@ func TestLock(t *testing.T) {
 		wantProblem(t, "taken by force without a Redis", err, 503, api.KindNoRedis, "--redis")
 	})
 }
+
+type farConn struct{ net.Conn }
+
+func (c farConn) Write(p []byte) (int, error) {
+	time.Sleep(20 * time.Millisecond)
+	return c.Conn.Write(p)
+}
+
+// A wait that is shorter than the round trip gets a free lock.
+func TestShortWaitForAFreeLock(t *testing.T) {
+	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
+		far, err := lockclient.Start(lockclient.Config{
+			URL: "redis://redis:6379", Node: "far",
+			Dial: func(context.Context, string, string) (net.Conn, error) {
+				c, err := w.redis.Dial()
+				return newBuffered(farConn{c}), err
+			},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = w.table.locks.Close()
+		w.table.locks = far
+		w.acquire("warm", 60000, 0)
+		time.Sleep(time.Second)
+		if _, err := w.table.acquire(t.Context(), "demo", ask(t, 3000, 5)); err != nil {
+			t.Errorf("nobody else wants it: %v", err)
+		}
+		w.table.Close()
+		_ = far.Close()
+		time.Sleep(time.Second) // for the last write
+	})
+}
+
+type deafConn struct {
+	net.Conn
+	on *atomic.Bool
+}
+
+func (c deafConn) Write(p []byte) (int, error) {
+	if c.on.Load() {
+		return len(p), nil
+	}
+	return c.Conn.Write(p)
+}
+
+// The agent stops while Redis is silent, with leases that have at_least_ms.
+func TestCloseWhileRedisIsSilent(t *testing.T) {
+	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
+		var silent atomic.Bool
+		c, err := lockclient.Start(lockclient.Config{
+			URL: "redis://redis:6379", Node: "here",
+			Dial: func(context.Context, string, string) (net.Conn, error) {
+				c, err := w.redis.Dial()
+				return deafConn{newBuffered(c), &silent}, err
+			},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = w.table.locks.Close()
+		w.table.locks = c
+		q := ask(t, 600_000, 0)
+		q.atLeast = time.Hour
+		for i := range 5 {
+			if _, err := w.table.acquire(t.Context(), fmt.Sprint("job", i), q); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Second)
+		silent.Store(true)
+		began := time.Now()
+		w.table.Close()
+		if d := time.Since(began); d > 5*time.Second {
+			t.Errorf("Close took %v", d)
+		}
+	})
+}
