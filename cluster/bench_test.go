@@ -80,7 +80,7 @@ func BenchmarkLearn(b *testing.B) {
 			runtime.GC()
 			runtime.ReadMemStats(&before)
 			c = still(b)
-			d := delegate{c}
+			d := delegate{c, c.instance()}
 			c.owned(func() {
 				for _, node := range nodes {
 					if err := d.NotifyAlive(node); err != nil {
@@ -151,7 +151,7 @@ func BenchmarkDigest(b *testing.B) {
 func BenchmarkAck(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c := stillOf(b, n)
-		d := delegate{c}
+		d := delegate{c, c.instance()}
 		for b.Loop() {
 			d.AckPayload()
 		}

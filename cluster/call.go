@@ -57,8 +57,8 @@ func (c *Call) validate() error {
 
 // Call sends a user event to all members with the given tags, including this one, and
 // returns its number. Each of them gets an Event of type Called at least once, also one
-// that starts within a minute. It fails with ErrCalls after 32 calls in a minute, and if
-// name, payload or tags are invalid.
+// that starts within a minute, unless this peer is gone before it has asked. Call fails with
+// ErrCalls after 32 calls in a minute, and if name, payload or tags are invalid.
 func (c *Cluster) Call(name, payload string, tags map[string]string) (number uint64, err error) {
 	call := Call{Name: name, Payload: payload, Tags: maps.Clone(tags)}
 	if err := call.validate(); err != nil {
@@ -69,7 +69,7 @@ func (c *Cluster) Call(name, payload string, tags map[string]string) (number uin
 		now := c.now()
 		call.Number, call.Sent, call.until = c.calls, now.Milliseconds(), now+callKept
 		r.Calls = append(r.Calls, call)
-		c.callsEnd = r.Calls[0].until
+		c.callsEnd, c.fetched = r.Calls[0].until, now+fetchWithin
 	})
 	return call.Number, err
 }

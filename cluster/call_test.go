@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -34,6 +35,31 @@ func TestAgeOfACall(t *testing.T) {
 			}
 			if calls != 1 {
 				t.Errorf("%s: %d events, want 1", tt.p.Self().Name, calls)
+			}
+		}
+	})
+}
+
+// An event arrives although its sender leaves at once, also in a record that must be fetched.
+func TestCallBeforeLeave(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		ps := w.group(4)
+		if err := ps[1].SetServices(servicesOf(5, "a")); err != nil { // more than broadcastRecord
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		if _, err := ps[1].Call("deploy", "v1", nil); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(20 * time.Millisecond)
+		if err := ps[1].Leave(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		ps[1].Close()
+		time.Sleep(time.Minute)
+		for _, p := range ps {
+			if !slices.ContainsFunc(p.events(), func(e cluster.Event) bool { return e.Type == cluster.Called }) {
+				t.Errorf("%s never got the event", p.cfg.Name)
 			}
 		}
 	})

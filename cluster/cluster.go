@@ -84,6 +84,8 @@ type Cluster struct {
 	silent    bool             // a change since the last event has no event of its own
 	calls     uint64           // how many calls this peer has made
 	callsEnd  time.Duration    // when the oldest one in its record is removed, 0 if there is none
+	fetched   time.Duration    // when others have had the time to fetch the newest one
+	keysDue   time.Duration    // when the keys of the watch streams are checked next
 	published time.Duration    // when the last View was
 	publishAt <-chan time.Time // nil unless a View is due later
 	linksRead []watch.Link
@@ -330,7 +332,7 @@ func (c *Cluster) amend(change func(*record)) error {
 		return err
 	}
 	c.carryOut(c.core.Step(c.now(), core.SetRecord{Body: body, Data: r}))
-	c.publish()
+	c.publishNow()
 	return nil
 }
 
@@ -345,7 +347,7 @@ func (c *Cluster) Forget(name string) (err error) {
 			err = ErrLiving
 		default:
 			c.carryOut(k.Step(c.now(), core.Forget{Name: name}))
-			c.publish()
+			c.publishNow()
 		}
 	}) {
 		return ErrClosed

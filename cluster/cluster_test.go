@@ -475,3 +475,23 @@ func TestValidateReportsAll(t *testing.T) {
 		}
 	}
 }
+
+func TestLeaveBesideClose(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		ps := w.group(3)
+		settle()
+		w.net.Host(ip(50)).PowerOff()
+		go ps[1].Join(t.Context(), []string{ip(50)}) // Leave waits for this exchange
+		time.Sleep(10 * time.Millisecond)
+		panicked := make(chan any, 1)
+		go func() {
+			defer func() { panicked <- recover() }()
+			_ = ps[1].Leave(t.Context())
+		}()
+		time.Sleep(12 * time.Millisecond)
+		ps[1].Close()
+		if p := <-panicked; p != nil {
+			t.Errorf("Leave panics: %v", p)
+		}
+	})
+}

@@ -17,7 +17,10 @@ import (
 // delegate receives memberlist's callbacks. The event methods run with memberlist's table
 // locked, and the packet methods in its receive path. They copy what they need, wait only
 // for the owner's queue, and never call memberlist.
-type delegate struct{ c *Cluster }
+type delegate struct {
+	c       *Cluster
+	session Instance // whose memberlist calls
+}
 
 var (
 	_ memberlist.Delegate      = delegate{}
@@ -138,6 +141,9 @@ func (d delegate) NotifyLeave(n *memberlist.Node) { d.reportSwim(n, true) }
 
 // reportSwim sends memberlist's opinion of n to the core.
 func (d delegate) reportSwim(n *memberlist.Node, dead bool) {
+	if d.session != d.c.instance() {
+		return // its timers still fire after Shutdown, and nothing would revoke their verdicts
+	}
 	_, inst, err := parseNodeName(n.Name)
 	if err != nil {
 		return

@@ -232,7 +232,7 @@ func TestNotifyAlive(t *testing.T) {
 		{"a later start of another name at this peer's address", alive(nodeName("evil", stillSelf+1), "10.0.0.7", 7946, good), "forged"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			err := delegate{still(t)}.NotifyAlive(tt.n)
+			err := delegate{c: still(t)}.NotifyAlive(tt.n)
 			switch {
 			case tt.want == "" && err != nil:
 				t.Errorf("got %v, want it accepted", err)
@@ -243,7 +243,7 @@ func TestNotifyAlive(t *testing.T) {
 	}
 	t.Run("crowded", func(t *testing.T) {
 		c := still(t)
-		d := delegate{c}
+		d := delegate{c, c.instance()}
 		known := alive(p2, "10.0.0.2", 7946, good)
 		d.NotifyJoin(known)
 		for i := 1; i < maxNodes; i++ {
@@ -273,7 +273,7 @@ func TestManyDepartedKeepNobodyOut(t *testing.T) {
 		recs = append(recs, rec)
 	}
 	late := stillRec(n + 1)
-	d := delegate{c}
+	d := delegate{c, c.instance()}
 	c.owned(func() {
 		d.NotifyMsg(core.AppendRecs(nil, core.FrameTable, core.ID(stillID(1)), recs))
 		if err := d.NotifyAlive(alive(nodeName(late.Name, Instance(late.ID)), late.Addr.Addr().String(), 7946, appendMeta(nil))); err != nil {
@@ -332,7 +332,7 @@ func FuzzFrame(f *testing.F) {
 	f.Add(core.AppendRecs(nil, core.FrameNews, core.ID(p1), []core.Rec{gone}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c := stillOf(t, 3)
-		c.owned(func() { delegate{c}.NotifyMsg(b) })
+		c.owned(func() { delegate{c, c.instance()}.NotifyMsg(b) })
 		forgery(t, c, 3+len(b)/16)
 	})
 }
@@ -355,7 +355,7 @@ func FuzzState(f *testing.F) {
 	f.Add(state)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c := stillOf(t, 3)
-		c.owned(func() { delegate{c}.MergeRemoteState(b, true) })
+		c.owned(func() { delegate{c, c.instance()}.MergeRemoteState(b, true) })
 		forgery(t, c, 3+len(b)/16)
 	})
 }
@@ -371,7 +371,7 @@ func FuzzNotifyAlive(f *testing.F) {
 			return // memberlist refuses those
 		}
 		c := stillOf(t, 3)
-		d := delegate{c}
+		d := delegate{c, c.instance()}
 		n := alive(name, "", port, meta, vsn[:6]...)
 		n.Addr = addr
 		if err := d.NotifyAlive(n); err != nil {

@@ -493,3 +493,46 @@ func TestRecordedGossipMovesNothing(t *testing.T) {
 		}
 	})
 }
+
+type countedDials struct {
+	cluster.Network
+	n atomic.Int64
+}
+
+func (r *countedDials) Dial(ctx context.Context, a netip.AddrPort) (net.Conn, error) {
+	r.n.Add(1)
+	return r.Network.Dial(ctx, a)
+}
+
+// The suspicions of the memberlist of an ended session must not reach the core.
+func TestOldSessionHasNoVerdicts(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		ps := w.group(4)
+		dials := &countedDials{}
+		mover := w.start("mover", 9, seeds(0), func(c *cluster.Config) { dials.Network, c.Network = c.Network, dials })
+		time.Sleep(time.Minute)
+		w.net.Isolate(mover.host) // its address is gone
+		time.Sleep(4500 * time.Millisecond)
+		w.net.Heal()
+		if err := mover.NewSession(); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Minute)
+		before := dials.n.Load()
+		time.Sleep(time.Minute)
+		if n := dials.n.Load() - before; n > 4 {
+			t.Errorf("%d dials in a quiet minute, ten minutes after the move", n)
+		}
+		for _, p := range ps {
+			p.host.Pause()
+			time.Sleep(3500 * time.Millisecond)
+			p.host.Resume()
+			time.Sleep(time.Minute)
+		}
+		for _, line := range blamed(ps, "mover") {
+			if strings.Contains(line, " failed ") {
+				t.Errorf("after a pause of 3.5 s: %s", line)
+			}
+		}
+	})
+}

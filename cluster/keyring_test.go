@@ -6,10 +6,13 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -693,4 +696,62 @@ func TestRotateOnLoopback(t *testing.T) {
 			t.Errorf("%s sees %d alive, want 4", c.Self().Name, n)
 		}
 	}
+}
+
+// closable closes new inbound connections while it is shut. Open ones go on.
+type closable struct {
+	cluster.Network
+	shut atomic.Bool
+}
+
+type doorListener struct {
+	net.Listener
+	d *closable
+}
+
+func (d *closable) Listen(a netip.AddrPort) (net.Listener, error) {
+	l, err := d.Network.Listen(a)
+	return doorListener{l, d}, err
+}
+
+func (l doorListener) Accept() (net.Conn, error) {
+	for {
+		c, err := l.Listener.Accept()
+		if err != nil || !l.d.shut.Load() {
+			return c, err
+		}
+		c.Close()
+	}
+}
+
+// A member that has only a removed key is excluded, also if its streams are open. The streams
+// of the others are replaced, and nobody suspects them.
+func TestRemovedKeyExcludes(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		ps := w.group(4, keyed(testKey))
+		door := &closable{}
+		out := w.start("out", 9, seeds(0), keyed(testKey), func(c *cluster.Config) { door.Network, c.Network = c.Network, door })
+		time.Sleep(time.Minute)
+		door.shut.Store(true)
+		if _, err := ps[0].Rotate(t.Context(), newKey); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := ps[0].RemoveKey(t.Context(), cluster.Fingerprint(testKey)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		door.shut.Store(false)
+		time.Sleep(10 * time.Minute)
+		if !haveKeys(ps, "9")() || keysOf(out) != "7" {
+			t.Fatalf("this test shows nothing: keys %q and %q", keysOf(ps[0]), keysOf(out))
+		}
+		for _, p := range ps {
+			if lines := blamed([]*peer{p}, "out"); len(lines) > 0 {
+				t.Errorf("%q", lines)
+			}
+			if !gone(p, "out") {
+				t.Errorf("ten minutes after its only key was removed, %s sees %s", p.cfg.Name, draw(p.View()))
+			}
+		}
+	})
 }

@@ -14,6 +14,10 @@ const leaveMost = 600 * time.Millisecond
 // exchangeMost is how long a peer that leaves waits for exchanges of tables in progress.
 const exchangeMost = 250 * time.Millisecond
 
+// fetchWithin is how long others take to fetch a record that is too large to be sent to all.
+// They do not fetch that of a member that has left.
+const fetchWithin = 500 * time.Millisecond
+
 // Leave announces to everybody that this peer leaves, so that they show it as left at
 // once. It returns when that is sent, or when ctx is done. The peer keeps answering until
 // Close, but cannot join again.
@@ -27,11 +31,12 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	close(c.leaving)
 	c.mu.Unlock()
 	c.keys.Leave()
+	c.awaitCalls(ctx)
 	c.awaitExchanges()
 	alone := c.alone()
 	c.ask(func(k *core.Core) {
 		c.carryOut(k.Step(c.now(), core.Leave{}))
-		c.publish()
+		c.publishNow()
 	})
 	c.session.Load().watch.Leave()
 	c.out.flush()
@@ -42,8 +47,32 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	if d, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, max(time.Until(d), time.Millisecond))
 	}
-	_ = c.session.Load().ml.Leave(timeout) // a timeout means that the others leave as well
+	c.session.Load().leave(timeout)
 	return nil
+}
+
+// leave has memberlist announce that this peer leaves. It does nothing if the session has
+// ended: memberlist panics then, and a lock against that would make Close wait.
+func (s *session) leave(timeout time.Duration) {
+	defer func() {
+		if p := recover(); p != nil && p != "leave after shutdown" {
+			panic(p)
+		}
+	}()
+	_ = s.ml.Leave(timeout) // a timeout means that the others leave as well
+}
+
+// awaitCalls waits until the others can have this peer's last call.
+func (c *Cluster) awaitCalls(ctx context.Context) {
+	var wait time.Duration
+	if c.ask(func(*core.Core) { wait = c.fetched - c.now() }); wait <= 0 || c.alone() {
+		return
+	}
+	select {
+	case <-time.After(wait):
+	case <-ctx.Done():
+	case <-c.closing:
+	}
 }
 
 // awaitExchanges waits until no exchange of tables is in progress, at most exchangeMost:

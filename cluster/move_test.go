@@ -44,3 +44,6 @@ func TestSendWhileMoving(t *testing.T) {
 	close(done)
 	<-ended
 }
+
+// NewSession starts a new session at the same address, as followAddress does.
+func (c *Cluster) NewSession() error { return c.move(c.advertised().Addr(), 0) }

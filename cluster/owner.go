@@ -19,6 +19,8 @@ const (
 	inputBatch = 4096
 	// stallWarning is how long this process must not have run for a warning.
 	stallWarning = time.Second
+	// keysEvery is how often the watch streams are compared with the keys in force.
+	keysEvery = 5 * time.Second
 )
 
 // input is a task for the owner. Unset fields are skipped.
@@ -121,6 +123,10 @@ func (c *Cluster) tick(now time.Duration) time.Duration {
 		w.Beat()
 	} else {
 		w.Repeat()
+	}
+	if now >= c.keysDue {
+		c.keysDue = now + keysEvery
+		c.session.Load().watch.CheckKeys()
 	}
 	links := c.readLinks()
 	c.pace.checkLinks(now, links)

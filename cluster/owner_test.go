@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"strconv"
 	"testing"
 	"time"
 )
@@ -28,4 +29,20 @@ func TestStallIsTold(t *testing.T) {
 	if n := c.stalls.Load() - counted; n != 1 {
 		t.Errorf("%d stalls counted", n)
 	}
+}
+
+// A peer's own change is in its View at once, also in a large cluster.
+func TestOwnChangeIsShownAtOnce(t *testing.T) {
+	c := stillOf(t, 10_000)
+	c.owned(func() {
+		for i := range 5 {
+			want := strconv.Itoa(i)
+			if err := c.SetTags(map[string]string{"n": want}); err != nil {
+				t.Error(err)
+			}
+			if got := c.Self().Tags["n"]; got != want {
+				t.Errorf("SetTags(n=%s) has returned, and the View shows n=%q", want, got)
+			}
+		}
+	})
 }

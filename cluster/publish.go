@@ -127,6 +127,12 @@ func (c *Cluster) emit(e Event) {
 	c.pending = append(c.pending, e)
 }
 
+// publishNow is publish without a delay, for a change that a caller will look for at once.
+func (c *Cluster) publishNow() {
+	c.publishAt, c.published = nil, c.now()-time.Hour
+	c.publish()
+}
+
 // publish publishes a new View if members have changed. In a large cluster it may delay
 // that, see publishGap.
 func (c *Cluster) publish() {

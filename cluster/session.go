@@ -60,7 +60,7 @@ func (c *Cluster) startSession(inst Instance, addr netip.AddrPort) error {
 		s.ml = old.ml // takes what is sent until there is a new one
 	}
 	c.session.Store(s)
-	d := delegate{c}
+	d := delegate{c, inst}
 	m := memberlist.DefaultLANConfig()
 	// Partners notice silence long before SWIM, so SWIM need not ping every second. A
 	// suspicion lasts as long as with LAN timing, 4 s for ten members. Nobody has to
@@ -92,11 +92,17 @@ type sharedPort struct{ *port.Port }
 
 func (sharedPort) Shutdown() error { return nil }
 
-// shutdown ends the present session and closes the port.
-func (c *Cluster) shutdown() error {
+// endSession ends the present session.
+func (c *Cluster) endSession() error {
 	s := c.session.Load()
 	err := s.ml.Shutdown()
 	s.watch.Close()
+	return err
+}
+
+// shutdown ends the present session and closes the port.
+func (c *Cluster) shutdown() error {
+	err := c.endSession()
 	if e := c.port.Shutdown(); err == nil {
 		err = e
 	}
@@ -160,10 +166,9 @@ func (c *Cluster) move(ip netip.Addr, senior Instance) error {
 	default:
 		c.logger.Warn("another peer has drawn the same instance, or somebody forged a record of this one: continuing as a new instance", "fix", "if this repeats, encrypt gossip or change its key")
 	}
-	if err := old.ml.Shutdown(); err != nil {
+	if err := c.endSession(); err != nil {
 		c.logger.Debug("end the session at the old address", "err", err)
 	}
-	old.watch.Close()
 	if err := c.startSession(inst, addr); err != nil {
 		return err
 	}

@@ -68,3 +68,26 @@ func TestResetsWhileAllOthersDie(t *testing.T) {
 		})
 	}
 }
+
+// A stranger that fills the memory for streams loses its own, not the larger ones of members.
+func TestStrangersDisplaceNoMember(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		seed := w.start("seed", 0, keyed(testKey))
+		late := w.start("late", 1, keyed(testKey), func(c *cluster.Config) { c.Services = servicesOf(80, "a") }) // 24 KB
+		a := w.attacker()
+		// It claims 1 MiB and sends 31 KiB: four chunks. 255 of them leave 32 KiB of maxHeld.
+		b := append(labelled("peer", []byte{wireEncrypt, 0, 16, 0, 0}), make([]byte, 31<<10)...)
+		for range 255 {
+			a.stream(seed, b, 9*time.Second)
+		}
+		time.Sleep(time.Second)
+		if err := late.Join(t.Context(), []string{ip(0)})[0].Err; err != nil {
+			t.Errorf("a member cannot join the attacked one: %v", err)
+		}
+		if late.View().Count(cluster.Alive) == 1 {
+			if err := seed.Join(t.Context(), []string{ip(1)})[0].Err; err != nil {
+				t.Errorf("the attacked one cannot join a member: %v", err)
+			}
+		}
+	})
+}

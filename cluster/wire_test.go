@@ -203,7 +203,7 @@ func FuzzNodeName(f *testing.F) {
 // A cluster of which nobody speaks a version of this peer has not answered, though it may
 // have heard of this peer.
 func TestMergeNeedsAVersionInCommon(t *testing.T) {
-	d := delegate{&Cluster{cfg: Config{Name: "self"}}}
+	d := delegate{c: &Cluster{cfg: Config{Name: "self"}}}
 	node := func(name string, version byte) *memberlist.Node {
 		return &memberlist.Node{Name: nodeName(name, 1), Meta: []byte{version, version}}
 	}

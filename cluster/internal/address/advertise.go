@@ -61,9 +61,10 @@ func (c *Chooser) Choose(ctx context.Context) (Choice, error) {
 // stay the same. Once a minute it resolves a name again, which may take five seconds.
 //
 // The choice changes only if its address has disappeared from the host or the name, or if
-// it was a makeshift and there is a better address now. A host that has lost its
-// addresses keeps the last choice: nobody can reach it anyway, and it usually gets the
-// same address back. The last choice also stays after an error.
+// it was a makeshift and there is a better address now. An address that was chosen for want
+// of a route is a makeshift. A host that has lost its addresses keeps the last choice: nobody
+// can reach it anyway, and it usually gets the same address back. The last choice also stays
+// after an error.
 func (c *Chooser) Again(ctx context.Context) (choice Choice, changed bool, err error) {
 	name := isName(c.Advertise)
 	if c.fixed() || !c.hostChanged() && !(name && time.Since(c.looked) >= lookupEvery) {
@@ -74,6 +75,7 @@ func (c *Chooser) Again(ctx context.Context) (choice Choice, changed bool, err e
 	case err != nil:
 		return c.last, false, err
 	case now.Addr == c.last.Addr:
+		now.routed = now.routed || c.last.routed
 		c.last = now
 		return now, false, nil
 	case c.Advertise == "" && !better(now, c.last, slices.Contains(c.addrs, c.last.Addr)):
@@ -86,7 +88,7 @@ func (c *Chooser) Again(ctx context.Context) (choice Choice, changed bool, err e
 // better reports whether now should replace last. here is true if the host still has the
 // address of last.
 func better(now, last Choice, here bool) bool {
-	if now.rank < last.rank {
+	if now.rank < last.rank || now.rank == last.rank && now.routed && !last.routed {
 		return true
 	}
 	return !here && (now.rank < rankLinkLocal || now.rank <= last.rank)

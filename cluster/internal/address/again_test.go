@@ -133,3 +133,26 @@ func TestAgainLooksANameUp(t *testing.T) {
 		}
 	})
 }
+
+// An address that was taken for want of a route gives way to the source of the route.
+func TestBackToTheRoutedAddress(t *testing.T) {
+	const (
+		whole = "lo 127.0.0.1, eth0 10.0.0.5, wg0 10.8.0.2"
+		down  = "lo 127.0.0.1, wg0 10.8.0.2"
+	)
+	for name, steps := range map[string][][2]string{
+		"the cable is out for a while": {{whole, "10.0.0.5"}, {down, ""}, {whole, "10.0.0.5"}},
+		"wg0 is up before DHCP":        {{down, ""}, {whole, "10.0.0.5"}},
+	} {
+		m := machineOf(t, steps[0][0], steps[0][1])
+		c := Chooser{Bind: netip.IPv4Unspecified(), Host: m}
+		got, err := c.Choose(t.Context())
+		for _, s := range steps[1:] {
+			m.set(s[0], s[1])
+			got, _, err = c.Again(t.Context())
+		}
+		if err != nil || got.Addr.String() != "10.0.0.5" {
+			t.Errorf("%s: advertises %s (warning %q, %v), want 10.0.0.5", name, got.Addr, got.Warning, err)
+		}
+	}
+}

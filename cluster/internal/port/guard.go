@@ -1,9 +1,11 @@
 package port
 
 import (
+	"cmp"
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 )
@@ -123,8 +125,8 @@ func (g *guard) forget(c *guardedConn) {
 }
 
 // hold allows the message of c to take total bytes. If all messages together exceed
-// maxHeld, it evicts the streams that take most. Their memory is free once their
-// goroutines run next, so hold waits up to owedFor for it.
+// maxHeld, it evicts streams of the source that takes most. Their memory is free once
+// their goroutines run next, so hold waits up to owedFor for it.
 func (c *guardedConn) hold(total int) error {
 	g := c.g
 	g.mu.Lock()
@@ -143,16 +145,25 @@ func (c *guardedConn) hold(total int) error {
 	g.held += total - c.held
 	c.held = total
 	for g.held > maxHeld {
-		largest := c
-		for _, o := range g.streams {
-			if o.held > largest.held {
-				largest = o
-			}
-		}
+		largest := g.largestOfHeaviest()
 		g.evict(largest)
 		if largest == c {
 			return errEvicted
 		}
 	}
 	return nil
+}
+
+// largestOfHeaviest returns the largest stream of the source whose streams take most memory
+// together. A dialled stream is a source of its own. The caller holds g.mu.
+func (g *guard) largestOfHeaviest() *guardedConn {
+	sum := make(map[netip.Addr]int, len(g.streams))
+	for _, c := range g.streams {
+		if c.source.IsValid() {
+			sum[c.source] += c.held
+		}
+	}
+	return slices.MaxFunc(g.streams, func(a, b *guardedConn) int {
+		return cmp.Or(max(sum[a.source], a.held)-max(sum[b.source], b.held), a.held-b.held)
+	})
 }

@@ -124,7 +124,7 @@ func (p *Port) sealPacket(b []byte, to netip.AddrPort) []byte {
 	return key.Seal(append(out, header...), message, []byte(label))
 }
 
-// WriteTo sends a datagram. It does not block.
+// WriteTo sends a datagram. It waits while the socket's send buffer is full.
 func (p *Port) WriteTo(b []byte, addr string) (time.Time, error) {
 	to, err := netip.ParseAddrPort(addr)
 	if err != nil {
@@ -134,10 +134,13 @@ func (p *Port) WriteTo(b []byte, addr string) (time.Time, error) {
 	return time.Now(), err
 }
 
-// SendWatch sends a datagram of a watch stream without encryption. It ignores errors:
-// datagrams may be lost anyway.
+// SendWatch sends a datagram of a watch stream without encryption. It ignores errors, and
+// drops the datagram if it might have to wait: the heartbeat then goes on the stream.
+// Datagrams to dead hosts on a LAN fill the send buffer for the seconds that ARP takes.
 func (p *Port) SendWatch(b []byte, to netip.AddrPort) {
-	_, _ = p.packet.WriteToUDPAddrPort(b, to)
+	if p.hasRoom() {
+		_, _ = p.packet.WriteToUDPAddrPort(b, to)
+	}
 }
 
 // WriteToAddress is WriteTo; the name in addr is ignored.

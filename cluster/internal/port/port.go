@@ -28,6 +28,7 @@ const (
 type Port struct {
 	cfg      Config
 	packet   packetConn
+	hasRoom  func() bool // whether a write to packet would not wait
 	listener net.Listener
 	packets  chan *memberlist.Packet
 	streams  chan net.Conn
@@ -79,7 +80,7 @@ func (p *Port) bind(addr netip.AddrPort) error {
 		l.Close()
 		return err
 	}
-	p.listener, p.packet = l, byAddrPort(packet)
+	p.listener, p.packet, p.hasRoom = l, byAddrPort(packet), roomIn(packet)
 	return nil
 }
 

@@ -16,7 +16,8 @@
 // # Promises
 //
 //   - An event about a peer was reported by the kernel (refused, broken, timed out), or
-//     was sent in this very handshake or stream by a holder of a key in force.
+//     was sent in this very handshake or stream by a holder of a key in force. A stream
+//     outlives its key by at most two calls of [Watcher.CheckKeys].
 //   - A recorded stream has no effect when it is replayed: both ends choose a nonce, and
 //     the acceptor keeps the stream only after a confirmation that covers its own.
 //   - A frame with a wrong MAC ends its stream and is no evidence about the peer. A hello

@@ -39,8 +39,11 @@ type stream struct {
 	conn net.Conn
 	peer *peer // set before other goroutines see the stream
 	out  bool  // dialled by this side
+	key  secret
 
-	retired bool // this side has ended the stream, so its end is no evidence; guarded by Watcher.mu
+	// Watcher.mu guards these.
+	retired bool // this side has ended the stream, so its end is no evidence
+	stale   bool // CheckKeys has found that its key is no longer in force
 
 	beats     beats // used by the dialler
 	datagrams datagrams
@@ -70,7 +73,7 @@ func newStream(conn net.Conn, out bool, k *secret, hello, reply nonce) *stream {
 		writes, reads = reads, writes
 	}
 	return &stream{
-		conn: conn, out: out, socket: newSocketWriter(conn), unsent: make([]byte, 0, (maxPending+1)*frameSize),
+		conn: conn, out: out, key: *k, socket: newSocketWriter(conn), unsent: make([]byte, 0, (maxPending+1)*frameSize),
 		sealer: k.half(writes, hello, reply), opener: k.half(reads, hello, reply),
 		datagrams: datagrams{
 			id:     binary.BigEndian.Uint32(reply[:]),

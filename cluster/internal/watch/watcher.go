@@ -21,8 +21,8 @@ type Config struct {
 	Label string
 	// Keys returns the MAC keys in force; the first one signs the handshake if this side
 	// dials to, which is invalid if it accepts. An empty key means that the label alone is
-	// used, and so does an empty slice. It is called once for each handshake, from any
-	// goroutine.
+	// used, and so does an empty slice. It is called once for each handshake and by
+	// CheckKeys, from any goroutine.
 	Keys func(to netip.AddrPort) [][]byte
 	// Dial opens a TCP connection. ctx ends when the dial times out.
 	Dial func(ctx context.Context, to netip.AddrPort) (net.Conn, error)

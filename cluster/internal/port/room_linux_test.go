@@ -1,0 +1,46 @@
+package port
+
+import (
+	"net"
+	"net/netip"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// A heartbeat does not wait for a send buffer that is full, as it is while datagrams wait
+// for the ARP of dead hosts. A datagram that is not finished (MSG_MORE) fills it here.
+func TestSendWatchWithAFullBuffer(t *testing.T) {
+	c, err := net.ListenUDP("udp4", net.UDPAddrFromAddrPort(netip.MustParseAddrPort("127.0.0.1:0")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	self := c.LocalAddr().(*net.UDPAddr).AddrPort()
+	p := &Port{packet: c, hasRoom: roomIn(c)}
+	p.SendWatch([]byte("beat"), self)
+	_ = c.SetReadDeadline(time.Now().Add(20 * time.Second))
+	if n, err := c.Read(make([]byte, 10)); n != 4 {
+		t.Fatalf("with an empty buffer: got %d bytes, %v", n, err)
+	}
+	if n := testing.AllocsPerRun(100, func() { p.hasRoom() }); n != 0 {
+		t.Errorf("%v allocations", n)
+	}
+
+	_ = c.SetWriteBuffer(1)
+	raw, _ := c.SyscallConn()
+	_ = raw.Control(func(fd uintptr) {
+		to := &syscall.SockaddrInet4{Addr: self.Addr().As4(), Port: int(self.Port())}
+		err = syscall.Sendto(int(fd), make([]byte, 30_000), syscall.MSG_MORE, to)
+	})
+	if err != nil {
+		t.Skipf("this kernel does not hold a datagram back: %v", err)
+	}
+	if p.hasRoom() {
+		t.Fatal("the buffer has room")
+	}
+	p.SendWatch([]byte("beat"), self) // would finish the datagram, or wait
+	if p.hasRoom() {
+		t.Error("the heartbeat was written")
+	}
+}
