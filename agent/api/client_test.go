@@ -2,9 +2,12 @@ package api_test
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"io"
+	"log"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -12,6 +15,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -337,5 +341,61 @@ func TestFullSocketQueue(t *testing.T) {
 	}
 	if _, err := c.Live(t.Context()); tries != 3 || err == nil {
 		t.Errorf("%d tries, %v", tries, err)
+	}
+}
+
+// A caller that works between events, and never past a Deadline, is not told that it
+// holds a lock which Hold itself has given up.
+func TestHoldAfterItsOwnCancel(t *testing.T) {
+	var released atomic.Bool
+	c := served(t, func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		began := time.Now()
+		for kind := api.HoldAcquired; ; kind = api.HoldHeld {
+			_ = json.NewEncoder(w).Encode(api.HoldEvent{Type: kind, ExpiresInMS: 1500, ElapsedMS: time.Since(began).Milliseconds()})
+			w.(http.Flusher).Flush()
+			select {
+			case <-time.After(500 * time.Millisecond):
+			case <-r.Context().Done():
+				released.Store(true)
+				return
+			}
+		}
+	})
+	n := 0
+	for e, err := range c.Hold(t.Context(), "x", api.LockOptions{}) {
+		if err != nil || e.Type == api.HoldLost {
+			return
+		}
+		if left := time.Until(e.Deadline); released.Load() && left > 0 {
+			t.Fatalf("%s for another %v, but the connection is closed and the lock is free", e.Type, left)
+		}
+		switch n++; n {
+		case 1:
+			time.Sleep(1250 * time.Millisecond) // two renewals arrive
+		case 2:
+			time.Sleep(time.Until(e.Deadline) + 100*time.Millisecond)
+		default:
+			return
+		}
+	}
+}
+
+func TestClientCertificateHint(t *testing.T) {
+	s := httptest.NewUnstartedServer(http.NotFoundHandler())
+	s.Config.ErrorLog = log.New(io.Discard, "", 0)
+	// In TLS 1.2 the alert comes during the handshake, so it does not race with a reset.
+	s.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert, MaxVersion: tls.VersionTLS12}
+	s.StartTLS()
+	defer s.Close()
+	roots := x509.NewCertPool()
+	roots.AddCert(s.Certificate())
+	c, err := api.NewClient(s.URL, api.WithTLS(&tls.Config{RootCAs: roots}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.Status(t.Context()); err == nil || !strings.Contains(err.Error(), "--cert-file") {
+		t.Errorf("got %v, want the hint at --cert-file", err)
 	}
 }

@@ -165,9 +165,11 @@ func (c *Client) Events(ctx context.Context, since EventID) iter.Seq2[Event, err
 				yield(Event{}, c.explain(ctx, sctx, err))
 				return
 			}
+			silence.Stop() // the caller may take long
 			if !yield(e, nil) {
 				return
 			}
+			silence.Reset(eventSilence)
 		}
 		if ctx.Err() != nil {
 			yield(Event{}, context.Cause(ctx))

@@ -327,7 +327,7 @@ func (f *follower[T]) doubt(ctx context.Context) (why, err error) {
 	return nil, nil
 }
 
-// covers reports whether now has all names in old. Both are sorted.
+// covers reports whether now has all names in old, each as often. Both are sorted.
 func covers(now, old []string) bool {
 	i := 0
 	for _, name := range old {
@@ -337,6 +337,7 @@ func covers(now, old []string) bool {
 		if i == len(now) || now[i] != name {
 			return false
 		}
+		i++
 	}
 	return true
 }

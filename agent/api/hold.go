@@ -60,6 +60,7 @@ func (c *Client) Hold(ctx context.Context, name string, o LockOptions) iter.Seq2
 		held := false
 		lines := bufio.NewScanner(resp.Body)
 		lines.Buffer(nil, maxEventLine)
+	reading:
 		for lines.Scan() {
 			var e HoldEvent
 			if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
@@ -74,11 +75,14 @@ func (c *Client) Hold(ctx context.Context, name string, o LockOptions) iter.Seq2
 				yield(HoldEvent{}, e.Problem)
 				return
 			case HoldAcquired, HoldHeld:
+				if end != nil && !end.Stop() {
+					cancel(errNoWord)
+				}
+				if hctx.Err() != nil { // the connection is closed, whatever was read before
+					break reading
+				}
 				held = true
 				e.Deadline = clock.deadline(e)
-				if end != nil {
-					end.Stop()
-				}
 				end = time.AfterFunc(time.Until(e.Deadline), func() { cancel(errNoWord) })
 			}
 			if !yield(e, nil) || e.Type == HoldLost || e.Type == HoldReleased {

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -26,12 +25,12 @@ func (e *UnreachableError) Error() string {
 	var ne net.Error
 	var foreign *foreignError
 	var ca x509.UnknownAuthorityError
-	var alert tls.AlertError
+	var alert *net.OpError // crypto/tls has no exported type for an alert over TCP
 	switch {
 	case errors.As(e.Err, &ca):
 		return fmt.Sprintf("the certificate of the agent at %s is signed by an unknown CA; give its certificate with --ca-file / %s", e.Addr, EnvCAFile)
-	case errors.As(e.Err, &alert):
-		return fmt.Sprintf("the agent at %s refuses the connection (%v); if it requires a client certificate, give one with --cert-file and --key-file / %s and %s", e.Addr, alert, EnvCertFile, EnvKeyFile)
+	case errors.As(e.Err, &alert) && alert.Op == "remote error":
+		return fmt.Sprintf("the agent at %s refuses the connection (%v); if it requires a client certificate, give one with --cert-file and --key-file / %s and %s", e.Addr, alert.Err, EnvCertFile, EnvKeyFile)
 	case errors.As(e.Err, &foreign):
 		return fmt.Sprintf("the server at %s is not a peer agent (%v); %s", e.Addr, foreign, elsewhere)
 	case errors.Is(e.Err, fs.ErrPermission):
