@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"sync"
+	"sync/atomic"
 )
 
 func closeBody(req *http.Request) {
@@ -147,14 +148,15 @@ func wrapBody(resp *http.Response, end func(error)) io.ReadCloser {
 // watched is a body that calls end when it ends.
 type watched struct {
 	io.ReadCloser
-	once sync.Once
-	end  func(error)
+	closed atomic.Bool // then a Read fails for the caller's sake
+	once   sync.Once
+	end    func(error)
 }
 
 func (b *watched) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	switch {
-	case err == io.EOF:
+	case err == io.EOF, b.closed.Load():
 		b.finish(nil)
 	case err != nil:
 		b.finish(err)
@@ -163,6 +165,7 @@ func (b *watched) Read(p []byte) (int, error) {
 }
 
 func (b *watched) Close() error {
+	b.closed.Store(true)
 	err := b.ReadCloser.Close()
 	b.finish(nil)
 	return err

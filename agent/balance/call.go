@@ -87,8 +87,8 @@ func (c *call) first() (selector.Turn[*Peer], error) {
 		return selector.Turn[*Peer]{}, context.Cause(ctx)
 	}
 	want := c.want()
+	fresh := c.w.view.Load().Changed.IsZero() // first: the view may arrive meanwhile
 	turn, err := c.w.Take(want)
-	fresh := c.w.view.Load().Changed.IsZero()
 	if err == nil || c.t.Wait <= 0 && !fresh {
 		return turn, err
 	}

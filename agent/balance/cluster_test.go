@@ -347,3 +347,19 @@ func TestSubsetAtHome(t *testing.T) {
 		}
 	})
 }
+
+// An agent without a zone prefers none, as its /v1/next does.
+func TestAgentWithoutZone(t *testing.T) {
+	testcluster.Virtual(t, func(w *testcluster.World) {
+		nodes := webHosts(w, 4, func(i int, s *testcluster.Spec) {
+			firstWithout(i, s)
+			if i > 1 {
+				s.Tags = map[string]string{"zone": "x"}
+			}
+		})
+		x := beside(w, nodes[0], balance.Config{Service: "web", ZoneTag: "zone"})
+		if got := fmt.Sprint(turns(w, x, 6)); got != "map[p1:2 p2:2 p3:2]" {
+			w.Errorf("got %s, want equal turns", got)
+		}
+	})
+}

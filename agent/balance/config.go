@@ -45,7 +45,8 @@ type Config struct {
 	// preferred; other zones get requests when too few of those are left. Default: no
 	// zones.
 	ZoneTag string
-	// Home is the zone of this program. Default: that of the agent.
+	// Home is the zone of this program. Default: that of the agent, which is read when the
+	// Watch or the agent starts. If the agent has none, all zones are equal.
 	Home string
 	// Tune, if not nil, may change the selector's configuration, such as Cooldown,
 	// SlowStart or the rule for Self.

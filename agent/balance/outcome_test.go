@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -206,4 +207,39 @@ func TestNotSent(t *testing.T) {
 			t.Errorf("a: %+v", f.standing("a"))
 		}
 	})
+}
+
+// A caller that ends a stream by closing its body blames no peer.
+func TestCloseDuringRead(t *testing.T) {
+	peer := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.(http.Flusher).Flush()
+		hang(w, r)
+	}))
+	peer.EnableHTTP2 = true
+	peer.StartTLS()
+	t.Cleanup(peer.Close)
+	agent := httptest.NewServer(oneList(peer.Listener.Addr().String()))
+	t.Cleanup(agent.Close)
+	w := start(t, balance.Config{Service: "web", Agent: agent.URL}, nil)
+	tr := balance.NewTransport(w)
+	tr.Base = peer.Client().Transport
+	c := http.Client{Transport: tr}
+	blamed := 0
+	for range 100 {
+		resp, err := c.Get("https://web/")
+		if err != nil {
+			t.Fatal(err)
+		}
+		done := make(chan struct{})
+		go func() { defer close(done); _, _ = io.Copy(io.Discard, resp.Body) }()
+		time.Sleep(2 * time.Millisecond)
+		resp.Body.Close()
+		<-done
+		if w.Explain(selector.Want{})[0].Strikes > 0 {
+			blamed++
+		}
+	}
+	if blamed > 0 {
+		t.Errorf("%d of 100 streams that the caller closed count as failures of the peer", blamed)
+	}
 }

@@ -69,7 +69,7 @@ func (c Config) admits(p *Peer, home string) bool {
 		}
 	}
 	p.hostPort = p.HostPort()
-	p.home = c.ZoneTag == "" || p.MemberTags[c.ZoneTag] == home
+	p.home = home == "" || p.MemberTags[c.ZoneTag] == home
 	return true
 }
 

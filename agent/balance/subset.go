@@ -64,7 +64,7 @@ func (f *follower) subset(ctx context.Context, peers []*Peer, atHome int) ([]*Pe
 }
 
 // zoned reports whether zones matter. Nearest ignores them.
-func (f *follower) zoned() bool { return f.cfg.ZoneTag != "" && f.cfg.Policy != selector.Nearest }
+func (f *follower) zoned() bool { return f.home != "" && f.cfg.Policy != selector.Nearest }
 
 // class returns how much the selector prefers p: lower is better. least is the shortest
 // round-trip time of all peers.

@@ -29,7 +29,8 @@ import (
 // The Transport reports the result of each try to the Watch, which then avoids a failing
 // peer for a while. Failures are connection errors, time-outs, the status codes in
 // RetryStatus, and incomplete bodies. If the caller cancels a request, that is not a
-// failure of the peer; if the caller's deadline passes during the first try, it is.
+// failure of the peer. If the caller's deadline passes during the first try, it is, unless
+// the header of the answer has arrived: a deadline may be the planned end of a stream.
 //
 // The Host header is that of the request, by default the service's name. For https
 // without a Base, the peers' certificates must be valid for the service's name; a Base

@@ -1,6 +1,6 @@
 // Package grpcresolver lets gRPC clients find services through the agent of their host.
-// The target peer:///web stands for all instances of web that package balance would pick
-// from.
+// The target peer:///web stands for the instances of web that are in rotation. Those whose
+// check warns count only if there are no others. Weights and zones are ignored.
 //
 //	import _ "github.com/peerhq/peer/agent/balance/grpcresolver"
 //
@@ -28,10 +28,12 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc/resolver"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/balance"
 )
 
@@ -117,7 +119,12 @@ func tell(cc resolver.ClientConn, v balance.View) {
 		return // the last list stays
 	}
 	s := resolver.State{Endpoints: make([]resolver.Endpoint, 0, len(v.Peers)), Addresses: make([]resolver.Address, 0, len(v.Peers))}
+	well := func(p *balance.Peer) bool { return p.Health != api.HealthWarning }
+	anyWell := slices.ContainsFunc(v.Peers, well)
 	for _, p := range v.Peers {
+		if anyWell && !well(p) {
+			continue
+		}
 		a := resolver.Address{Addr: p.HostPort()}
 		s.Addresses = append(s.Addresses, a)
 		s.Endpoints = append(s.Endpoints, resolver.Endpoint{Addresses: []resolver.Address{a}})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -305,5 +306,36 @@ func TestTargets(t *testing.T) {
 	}
 	if resolver.Get(grpcresolver.Scheme) == nil {
 		t.Error("the scheme is not registered")
+	}
+}
+
+// An instance that warns is used only if no other is left.
+func TestWarningIsLastResort(t *testing.T) {
+	a := newHost(t, "a", true)
+	b := newHost(t, "b", true, a)
+	conn := dial(t, b, "peer:///web")
+	answers(t, conn, a, b)
+	c := b.client()
+	defer c.Close()
+	reg := api.Registration{Port: netip.MustParseAddrPort(b.at).Port(), Check: &api.ServiceCheck{TTLMS: 600_000}}
+	if err := c.Register(t.Context(), "web", reg); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Pass(t.Context(), "web", api.PassRequest{Health: api.HealthWarning}); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(3 * time.Second)
+	n := 0
+	for range 20 {
+		at, err := ask(t.Context(), conn)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if at == b.at {
+			n++
+		}
+	}
+	if n > 0 {
+		t.Errorf("the instance that warns got %d of 20 calls while another is well", n)
 	}
 }
