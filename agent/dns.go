@@ -109,15 +109,16 @@ func (a *Agent) withoutDNSName() (out []api.Warning) {
 	return out
 }
 
-// names is the agent as a dns.Source. Each query for a service takes a turn of its
-// selector, which rotates the answers.
+// names is the agent as a dns.Source. Each query for a service takes a turn of a selector,
+// which rotates the answers. Each kind of query has its own: if two took turns of one
+// alternately, each would get only half of the instances first.
 type names struct{ *Agent }
 
 // Settled implements dns.Source.
 func (n names) Settled() error { return n.settled() }
 
 // Service implements dns.Source.
-func (n names) Service(name, tag string) ([]dns.Target, bool) {
+func (n names) Service(name, tag, kind string) ([]dns.Target, bool) {
 	service := n.catalog.State().FindFold(name)
 	if service == nil || tag != "" && !containsFold(service.Tags(), tag) {
 		return nil, false
@@ -126,15 +127,13 @@ func (n names) Service(name, tag string) ([]dns.Target, bool) {
 	if turns == nil {
 		return nil, false
 	}
+	turns = turns.Where("dns "+kind+" "+tag, func(e *catalog.Endpoint) bool { return tag == "" || containsFold(e.Service.Tags, tag) })
 	var out []dns.Target
 	better := false
 	for e, tier := range turns.Order(selector.Want{}) {
 		// Instances of the last tier are returned only if there are no others.
 		if tier == selector.LastResort && better {
 			break
-		}
-		if tag != "" && !containsFold(e.Service.Tags, tag) {
-			continue
 		}
 		better = better || tier != selector.LastResort
 		out = append(out, dns.Target{

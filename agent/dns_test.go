@@ -126,3 +126,72 @@ func TestDNSOfNamesThatDifferInCaseOnly(t *testing.T) {
 		t.Errorf("%s is %v, %v", name, m, err)
 	}
 }
+
+// A resolver asks for A and AAAA. Its answers still rotate, and take no turns from `peer next`.
+func TestDNSRotation(t *testing.T) {
+	a := start(t, func(c *agent.Config) {
+		c.DNS.Addr = "127.0.0.1:0"
+		c.Services = []agent.ServiceConfig{
+			{Name: "web", ID: "w1", Addr: "10.0.0.1", Port: 80},
+			{Name: "web", ID: "w2", Addr: "10.0.0.2", Port: 80},
+		}
+	})
+	query := func(qtype uint16) []mdns.RR {
+		m, _, err := new(mdns.Client).Exchange(new(mdns.Msg).SetQuestion("web.service.peer.", qtype), a.DNSAddr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return m.Answer
+	}
+	eventually(t, "both are named", func() bool { return len(query(mdns.TypeA)) == 2 })
+	first := map[string]int{}
+	for range 40 {
+		first[query(mdns.TypeA)[0].(*mdns.A).A.String()]++
+		query(mdns.TypeAAAA)
+	}
+	if len(first) != 2 {
+		t.Errorf("first address of 40 look-ups (A and AAAA): %v", first)
+	}
+	turns, c := map[string]int{}, client(t, a)
+	for range 40 {
+		n, err := c.Next(t.Context(), api.NextQuery{Service: "web"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		turns[n.Peers[0].ID]++
+		query(mdns.TypeSRV)
+	}
+	if turns["w1"] != 20 {
+		t.Errorf("40 turns beside a DNS client: %v", turns)
+	}
+}
+
+// A member whose valid name is no domain name does not silence DNS.
+func TestMemberNameBeyondDNS(t *testing.T) {
+	for _, name := range []string{strings.Repeat("f", 64), "b.example.net."} {
+		t.Run(name[:10], func(t *testing.T) {
+			edit := func(c *agent.Config) {
+				c.DNS.Addr = "127.0.0.1:0"
+				c.Services = []agent.ServiceConfig{{Name: "web", Port: 80}}
+			}
+			a := start(t, edit)
+			b := start(t, func(c *agent.Config) {
+				edit(c)
+				c.Name, c.Join = name, []string{a.GossipAddr()}
+			})
+			for _, x := range []*agent.Agent{a, b} {
+				eventually(t, "two run web", func() bool {
+					s := agent.ServicesOf(x).Services
+					return len(s) == 1 && s[0].Eligible == 2
+				})
+			}
+			resolver := mdns.Client{Timeout: 2 * time.Second}
+			if m, _, err := resolver.Exchange(new(mdns.Msg).SetQuestion("web.service.peer.", mdns.TypeSRV), a.DNSAddr()); err != nil || len(m.Answer) == 0 {
+				t.Errorf("SRV at another host: %v, %v", m, err)
+			}
+			if _, _, err := resolver.Exchange(new(mdns.Msg).SetQuestion("web.service.peer.", mdns.TypeAAAA), b.DNSAddr()); err != nil {
+				t.Errorf("an empty answer at its own host: %v", err)
+			}
+		})
+	}
+}

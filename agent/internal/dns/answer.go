@@ -180,7 +180,11 @@ func (s *Server) service(m *dns.Msg, q dns.Question, name string, size int, clie
 	default:
 		name = rest
 	}
-	live, known := s.source.Service(name, tag)
+	kind := ""
+	if q.Qtype == dns.TypeA || q.Qtype == dns.TypeAAAA || q.Qtype == dns.TypeSRV {
+		kind = dns.TypeToString[q.Qtype]
+	}
+	live, known := s.source.Service(name, tag, kind)
 	if !known {
 		return false
 	}
@@ -198,11 +202,23 @@ func (s *Server) service(m *dns.Msg, q dns.Question, name string, size int, clie
 	return true
 }
 
-// misnamed reports whether t has a host name that cannot be encoded. The whole message
-// would fail. Members with another version may announce such a name.
-func misnamed(t Target) bool {
-	_, ok := dns.IsDomainName(t.Addr)
-	return t.Addr != "" && !ok
+// encodable reports whether name can be in a record. If one cannot, the whole message fails.
+func encodable(name string) bool {
+	_, ok := dns.IsDomainName(name)
+	return ok
+}
+
+// misnamed reports whether t has a host name that cannot be encoded. Members with another
+// version may announce such a name.
+func misnamed(t Target) bool { return t.Addr != "" && !encodable(t.Addr) }
+
+// byHostName reports whether t has a host name, and no IP address.
+func byHostName(t Target) bool {
+	if t.Addr == "" {
+		return false
+	}
+	_, err := netip.ParseAddr(t.Addr)
+	return err != nil
 }
 
 // fillWeights makes use of all 16 bits that an SRV record has for a weight: the largest
@@ -244,16 +260,9 @@ func (s *Server) targets(m *dns.Msg, q dns.Question, live []Target) {
 	for _, t := range live {
 		s.target(m, q, t, seen)
 	}
-	if len(m.Answer) > 0 || q.Qtype == dns.TypeSRV {
-		return
-	}
-	// No instance has an IP address. If one has a host name, answer with a CNAME, of which
-	// there can be only one.
-	for _, t := range live {
-		if _, err := netip.ParseAddr(t.Addr); t.Addr != "" && err != nil {
-			m.Answer = append(m.Answer, &dns.CNAME{Hdr: header(q.Name, dns.TypeCNAME), Target: dns.Fqdn(t.Addr)})
-			return
-		}
+	// A name with an address of any family cannot be an alias, and an alias has one target.
+	if len(m.Answer) == 0 && len(live) > 0 && !slices.ContainsFunc(live, func(t Target) bool { return !byHostName(t) }) {
+		m.Answer = append(m.Answer, &dns.CNAME{Hdr: header(q.Name, dns.TypeCNAME), Target: dns.Fqdn(live[0].Addr)})
 	}
 }
 
@@ -287,19 +296,24 @@ func (s *Server) pointers(m *dns.Msg, q dns.Question, ip netip.Addr) {
 	}
 	if q.Qtype == dns.TypePTR || q.Qtype == dns.TypeANY {
 		for _, name := range names {
-			m.Answer = append(m.Answer, &dns.PTR{Hdr: header(q.Name, dns.TypePTR), Ptr: name + "." + s.domain()})
+			if name += "." + s.domain(); encodable(name) {
+				m.Answer = append(m.Answer, &dns.PTR{Hdr: header(q.Name, dns.TypePTR), Ptr: name})
+			}
 		}
 	}
 }
 
 // target adds the records that q asks for, for t.
 func (s *Server) target(m *dns.Msg, q dns.Question, t Target, seen map[string]bool) {
-	ip, host := t.IP, dns.Fqdn(t.Node+".node."+s.domain())
+	ip, host := t.IP, t.Node+".node."+s.domain()
+	if !encodable(host) {
+		host = s.nameOf(ip)
+	}
 	if t.Addr != "" {
 		if other, err := netip.ParseAddr(t.Addr); err != nil {
 			ip, host = netip.Addr{}, dns.Fqdn(t.Addr) // the client resolves it elsewhere
 		} else if other != t.IP {
-			ip, host = other, hex.EncodeToString(other.AsSlice())+".addr."+s.domain()
+			ip, host = other, s.nameOf(other)
 		}
 	}
 	switch q.Qtype {
@@ -340,8 +354,19 @@ func header(name string, t uint16) dns.RR_Header {
 	return dns.RR_Header{Name: name, Rrtype: t, Class: dns.ClassINET}
 }
 
+// nameOf returns a domain name that has the address ip.
+func (s *Server) nameOf(ip netip.Addr) string {
+	return hex.EncodeToString(ip.AsSlice()) + ".addr." + s.domain()
+}
+
 // me returns the domain name of the peer that answers.
-func (s *Server) me() string { return dns.Fqdn(s.source.Self() + ".node." + s.domain()) }
+func (s *Server) me() string {
+	if name := s.source.Self() + ".node." + s.domain(); encodable(name) {
+		return name
+	}
+	ip, _, _ := s.source.Node(s.source.Self())
+	return s.nameOf(ip)
+}
 
 // soa returns an SOA record that forbids caching, also of negative answers.
 func (s *Server) soa() dns.RR {

@@ -22,7 +22,7 @@ type world struct{ turn atomic.Int64 }
 
 func (w *world) Settled() error { return nil }
 
-func (w *world) Service(name, tag string) ([]dns.Target, bool) {
+func (w *world) Service(name, tag, _ string) ([]dns.Target, bool) {
 	a := dns.Target{Node: "a", IP: netip.MustParseAddr("10.0.0.1"), Port: 80, Weight: 1}
 	b := dns.Target{Node: "b", IP: netip.MustParseAddr("10.0.0.2"), Port: 81, Weight: 3}
 	switch {
@@ -167,6 +167,8 @@ func TestAnswers(t *testing.T) {
 			"_v6._tcp.service.peer SRV":     "NOERROR c.node.peer.:80*65535 | fd00::3",
 			"far.service.peer SRV":          "NOERROR 0a090909.addr.peer.:80*65535 db.example.net.:5432*65535 | 10.9.9.9",
 			"far.service.peer A":            "NOERROR 10.9.9.9",
+			"far.service.peer AAAA":         "NOERROR | SOA",
+			"far.service.peer HTTPS":        "NOERROR | SOA",
 			"0a090909.addr.peer A":          "NOERROR 10.9.9.9",
 			"0a0909.addr.peer A":            "NXDOMAIN | SOA",
 			"down.service.peer A":           "NOERROR | SOA",
@@ -335,5 +337,57 @@ func TestOddQueries(t *testing.T) {
 	}
 	if m, err := exchange(new(mdns.Msg).SetQuestion("a.node.peer.", mdns.TypeA), "udp", addr); err != nil || len(m.Answer) != 1 {
 		t.Errorf("after garbage: %v, %v", m, err)
+	}
+}
+
+// tightListener has small send buffers, only so that the test is quick and the same everywhere.
+type tightListener struct{ net.Listener }
+
+func (l tightListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err == nil {
+		_ = c.(*net.TCPConn).SetWriteBuffer(4096)
+	}
+	return c, err
+}
+
+// A client that does not read its answers does not keep the server from closing.
+func TestCloseWithAClientThatDoesNotRead(t *testing.T) {
+	tcp, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	udp, err := net.ListenPacket("udp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, err := dns.Start(dns.Config{UDP: udp, TCP: tightListener{tcp}}, new(world))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := mdns.Dial("tcp", tcp.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	for range 100 {
+		if err := c.WriteMsg(new(mdns.Msg).SetQuestion("large.service.peer.", mdns.TypeSRV)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	time.Sleep(2 * time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	done := make(chan struct{})
+	go func() {
+		_ = s.Close(ctx)
+		close(done)
+	}()
+	select {
+	case <-done:
+	case <-time.After(10 * time.Second):
+		t.Error("Close has not returned 9 s after its context ended")
+		c.Close()
+		<-done
 	}
 }

@@ -19,6 +19,9 @@
 // answer. Queries for other domains are refused. Until the Source is settled, queries get
 // SERVFAIL.
 //
+// The target of an SRV record is NAME.node.peer, or HEX.addr.peer if the instance has another
+// address than its member, or the member's name cannot be part of a domain name.
+//
 // The weights of SRV records have the proportions of those of the services. The largest in an
 // answer is 65535.
 //
@@ -39,6 +42,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/miekg/dns"
+	"golang.org/x/net/netutil"
 )
 
 // DefaultDomain is used when Config.Domain is empty.
@@ -60,8 +64,9 @@ type Source interface {
 	Settled() error
 	// Service returns the usable instances of the service called name, in the order in
 	// which to try them. With a tag it returns only those that have it. known reports
-	// whether the service exists at all.
-	Service(name, tag string) (live []Target, known bool)
+	// whether the service exists at all. The order must rotate separately for each tag and
+	// kind, which is "A", "AAAA", "SRV" or "": a resolver asks for several kinds at once.
+	Service(name, tag, kind string) (live []Target, known bool)
 	// Node returns the address of the member called name, ignoring case, whether it is
 	// live, and whether it is known.
 	Node(name string) (ip netip.Addr, live, known bool)
@@ -100,6 +105,7 @@ type Server struct {
 	servers []*dns.Server
 	wg      sync.WaitGroup
 	once    sync.Once
+	closing context.CancelFunc // tells the TCP connections
 }
 
 // ValidateDomain returns an error if s cannot be Config.Domain.
@@ -133,10 +139,12 @@ func Start(cfg Config, source Source) (*Server, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
 	}
-	s := &Server{source: source, log: cfg.Logger}
+	ctx, cancel := context.WithCancel(context.Background())
+	s := &Server{source: source, log: cfg.Logger, closing: cancel}
 	s.SetDomain(cfg.Domain)
 	s.run(&dns.Server{PacketConn: cfg.UDP, Handler: s.handler(true), UDPSize: maxUDP})
-	s.run(&dns.Server{Listener: cfg.TCP, Handler: s.handler(false), ReadTimeout: 5 * time.Second, WriteTimeout: 5 * time.Second, IdleTimeout: func() time.Duration { return 8 * time.Second }})
+	tcp := listener{netutil.LimitListener(cfg.TCP, maxConns), ctx}
+	s.run(&dns.Server{Listener: tcp, Handler: s.handler(false), ReadTimeout: 5 * time.Second, IdleTimeout: func() time.Duration { return 8 * time.Second }})
 	return s, nil
 }
 
@@ -156,6 +164,7 @@ func (s *Server) run(srv *dns.Server) {
 func (s *Server) Close(ctx context.Context) error {
 	var errs []error
 	s.once.Do(func() {
+		s.closing()
 		for _, srv := range s.servers {
 			errs = append(errs, srv.ShutdownContext(ctx))
 		}
