@@ -45,7 +45,7 @@ func (h *host) announced() []cluster.Service {
 	out := make([]cluster.Service, 0, len(h.services))
 	for _, s := range h.services {
 		a := s.announced
-		if reason, ok := h.over.Drains[a.Key()]; ok {
+		if reason, ok := h.over.drained(a); ok {
 			a.Draining, a.DrainReason = true, reason
 		} else if why, ok := h.failing[a.Key()]; ok && !a.Draining {
 			a.Draining, a.DrainReason, a.Failing = true, why, true

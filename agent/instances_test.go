@@ -1,6 +1,7 @@
 package agent_test
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
@@ -269,4 +270,43 @@ func TestRoomForWhatBefalls(t *testing.T) {
 		all := a.Members().Members[0].Services
 		return len(all) == n && !slices.ContainsFunc(all, func(s api.Service) bool { return !s.Draining || s.Health != api.HealthCritical })
 	})
+}
+
+// The drain of a service by its name outlives registrations, and ends by its name.
+func TestDrainByName(t *testing.T) {
+	for _, tt := range []struct {
+		steps    string // +ID registers an instance of web, -ID removes it
+		eligible int
+	}{
+		{"+web-1 +web-2 drain -web-1 undrain +web-1", 2},
+		{"+web-1 drain -web-1 undrain +web-1", 1},
+		{"+web +web-2 drain -web drain +web", 0},
+		{"+web-pid1 drain -web-pid1 +web-pid2", 0},
+		{"+web +web-2 +web-3 drain undrain:web-2", 1},
+		{"+web +web-2 +web-3 drain undrain:web-2 undrain", 3},
+		{"+web-1 +web-2 drain:web-1 -web-1 +web-1 +web-3", 2},
+	} {
+		t.Run(tt.steps, func(t *testing.T) {
+			c, ctx := client(t, start(t, nil)), t.Context()
+			for _, step := range strings.Fields(tt.steps) {
+				var err error
+				switch verb, id, _ := strings.Cut(step, ":"); {
+				case verb == "drain":
+					err = c.Drain(ctx, cmp.Or(id, "web"), "")
+				case verb == "undrain":
+					err = c.Undrain(ctx, cmp.Or(id, "web"))
+				case step[0] == '+':
+					err = c.Register(ctx, "web", api.Registration{ID: step[1:], Port: 80})
+				default:
+					err = c.Deregister(ctx, step[1:])
+				}
+				if err != nil {
+					t.Fatalf("%s: %v", step, err)
+				}
+			}
+			if g, err := c.Service(ctx, "web", api.ServicesQuery{}); err != nil || g.Eligible != tt.eligible {
+				t.Errorf("%d are handed out, want %d (%v)", g.Eligible, tt.eligible, err)
+			}
+		})
+	}
 }

@@ -15,14 +15,25 @@ import (
 // overrides has what operators have changed on the running agent. It takes precedence
 // over the configuration. The registry stores it in the data dir.
 type overrides struct {
-	Tags    map[string]*string `json:"tags,omitempty"`             // null removes a configured tag
-	Drained *string            `json:"drained,omitempty"`          // the reason, if the whole host is drained
-	Drains  map[string]string  `json:"drained_services,omitempty"` // the reason by key, also of services that are not registered now
+	Tags    map[string]*string `json:"tags,omitempty"`    // null removes a configured tag
+	Drained *string            `json:"drained,omitempty"` // the reason, if the whole host is drained
+
+	// The reasons of drains, also of what is not registered now.
+	Drains map[string]string `json:"drained_services,omitempty"` // of one instance, by its key
+	ByName map[string]string `json:"drained_names,omitempty"`    // of all instances of a service, by its name
 }
 
 func (o overrides) clone() overrides {
-	o.Tags, o.Drains = maps.Clone(o.Tags), maps.Clone(o.Drains)
+	o.Tags, o.Drains, o.ByName = maps.Clone(o.Tags), maps.Clone(o.Drains), maps.Clone(o.ByName)
 	return o
+}
+
+// drained reports whether an operator has drained s, and why.
+func (o overrides) drained(s cluster.Service) (reason string, ok bool) {
+	if reason, ok = o.Drains[s.Key()]; !ok {
+		reason, ok = o.ByName[s.Name]
+	}
+	return reason, ok
 }
 
 // over returns a copy of tags with o applied.
@@ -145,7 +156,7 @@ func (a served) Drain(ctx context.Context, name string, q api.DrainRequest) (api
 
 // drain starts or ends the drain of the host, or of the services that keys returns for
 // name. A drain outlives the registration: a service that registers itself again when it
-// starts stays drained.
+// starts stays drained, also with another id.
 //
 // The change takes effect even if it cannot be saved, because a full or broken disk may be
 // the reason for the drain. saved reports whether the change survives a restart.
@@ -158,33 +169,68 @@ func (r *registry) drain(name string, q api.DrainRequest) (saved bool, err error
 			}
 			return nil
 		}
-		keys := h.keys(name)
-		if _, drained := h.over.Drains[name]; len(keys) == 0 && (q.Draining || !drained) {
-			return errNoService
+		if q.Draining {
+			return h.drain(name, q.Reason)
 		}
-		if h.over.Drains == nil {
-			h.over.Drains = map[string]string{}
-		}
-		if _, known := h.services[name]; !known {
-			delete(h.over.Drains, name)
-		}
-		for _, key := range keys {
-			s := h.services[key]
-			if q.Draining {
-				h.over.Drains[key] = q.Reason
-			} else {
-				delete(h.over.Drains, key)
-				s.announced.Draining = false // also if it registered as draining
-			}
-			h.services[key] = s
-		}
-		return nil
+		return h.undrain(name)
 	})
 	if errors.Is(err, errNotKept) {
 		r.logger.Warn("this change of a drain is not stored yet: it is lost if the agent restarts now", "draining", q.Draining, "err", oneLine(err))
 		return false, nil
 	}
 	return r.stores() || !q.Draining, err
+}
+
+// drain drains the service called name, or else the instance with that key.
+func (h *host) drain(name, reason string) error {
+	keys, o := h.keys(name), &h.over
+	if len(keys) == 0 {
+		return errNoService
+	}
+	if h.services[keys[0]].announced.Name != name {
+		o.Drains = with(o.Drains, name, reason)
+		return nil
+	}
+	o.ByName = with(o.ByName, name, reason)
+	for _, key := range keys {
+		delete(o.Drains, key)
+	}
+	return nil
+}
+
+// undrain ends the drains of name, also if nothing is registered with it now.
+func (h *host) undrain(name string) error {
+	keys, o := h.keys(name), &h.over
+	if _, ok := o.drained(cluster.Service{Name: name}); !ok && len(keys) == 0 {
+		return errNoService
+	}
+	delete(o.ByName, name)
+	if _, known := h.services[name]; !known {
+		delete(o.Drains, name)
+	}
+	for _, key := range keys {
+		s := h.services[key]
+		if _, all := o.ByName[s.announced.Name]; all { // the other instances stay drained
+			for _, other := range h.keys(s.announced.Name) {
+				reason, _ := o.drained(h.services[other].announced)
+				o.Drains = with(o.Drains, other, reason)
+			}
+			delete(o.ByName, s.announced.Name)
+		}
+		delete(o.Drains, key)
+		s.announced.Draining = false // also if it registered as draining
+		h.services[key] = s
+	}
+	return nil
+}
+
+// with sets key in m, which may be nil.
+func with(m map[string]string, key, value string) map[string]string {
+	if m == nil {
+		m = map[string]string{}
+	}
+	m[key] = value
+	return m
 }
 
 func overrideProblem(err error) error {

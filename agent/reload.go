@@ -89,10 +89,16 @@ func (a *Agent) take(ctx context.Context, next Config) (config.Changes, error) {
 	s := &a.settings
 	old := s.now.Load()
 	now, is := *old, config.ReadContents(next)
-	// An open listener cannot change between HTTP and HTTPS.
+	// An open listener cannot change between HTTP and HTTPS, and keeps a new one from its port.
 	toggled := (old.HTTP.TLS.CertFile == "") != (next.HTTP.TLS.CertFile == "")
-	changes := config.Take(&now, next, s.contents, is, func(path string) bool { return toggled && strings.HasPrefix(path, "http.tls.") })
-	r, err := now.resolve()
+	taken := next.DNS.Addr != old.DNS.Addr && collide(next.DNS.Addr, a.DNSAddr())
+	changes := config.Take(&now, next, s.contents, is, func(path string) bool {
+		return toggled && strings.HasPrefix(path, "http.tls.") || taken && (path == "dns.addr" || path == "dns.insecure")
+	})
+	// The files that only a start reads may have moved since.
+	checked := now
+	checked.Redis, checked.EncryptFile, checked.Insecure = next.Redis, next.EncryptFile, now.Insecure || now.EncryptFile != ""
+	r, err := checked.resolve()
 	if err != nil {
 		return changes, err
 	}

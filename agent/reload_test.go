@@ -492,3 +492,30 @@ func TestProfiles(t *testing.T) {
 		}
 	}
 }
+
+// Settings with which the agent would start are no mistake for a reload.
+func TestReloadAfterAFileHasMoved(t *testing.T) {
+	dir := t.TempDir()
+	was, is := filepath.Join(dir, "old.password"), filepath.Join(dir, "new.password")
+	put(t, was, "secret\n")
+	a, _ := startFile(t, dir, "redis: {url: 'redis://127.0.0.1:1', password_file: "+was+"}\n")
+	if err := os.Rename(was, is); err != nil {
+		t.Fatal(err)
+	}
+	put(t, filepath.Join(dir, "conf.d", "2.yaml"), "tags: {x: '2'}\nredis: {password_file: "+is+"}\n")
+	if out, err := a.Reload(t.Context()); err != nil || len(out.NeedsRestart) != 1 {
+		t.Errorf("got %+v, %v; want tags applied, and a restart for redis.password_file", out, err)
+	}
+}
+
+func TestReloadOfDNSOnTheSamePort(t *testing.T) {
+	for _, host := range []string{"0.0.0.0", "localhost"} {
+		dir := t.TempDir()
+		a, _ := startFile(t, dir, "dns: {addr: 127.0.0.1:0}\n")
+		_, port, _ := net.SplitHostPort(a.DNSAddr())
+		put(t, filepath.Join(dir, "conf.d", "2.yaml"), "dns: {addr: '"+host+":"+port+"', insecure: true}\n")
+		if out, err := a.Reload(t.Context()); err != nil || !slices.Contains(out.NeedsRestart, "dns.addr") {
+			t.Errorf("%s: got %+v, %v; want a restart for dns.addr", host, out, err)
+		}
+	}
+}

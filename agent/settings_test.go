@@ -106,6 +106,8 @@ func TestConfigFileMistakes(t *testing.T) {
 		{"name: a\nname: b\n", `peer.yaml:2:1: mapping key "name" already defined`},
 		{"name: 'a\n", `peer.yaml:1:7: `},
 		{"name: a\n---\nname: b\n", `a second document`},
+		{"name: a\n---\n---\nname: b\n", `a second document`},
+		{"---\n# from a template\n---\nbogus: 1\n", `bogus`},
 		{"- a\n", `:1:1: want a mapping of settings, not a list`},
 		{"name: *x\n", `name: an alias; write the value out`},
 		{"a\n", `:1:1: want a mapping of settings, not "a"`},

@@ -110,13 +110,13 @@ func servingStatus(b []byte) (uint64, bool) {
 	return status, true
 }
 
-// dialOnce returns a dial function, and hangUp, which closes its connections, even one
-// whose dial is still in progress. Without it net/http would keep the HTTP/2 connection of
-// a cancelled request open.
+// dialOnce returns a dial function, and hangUp, which ends its dials and closes its
+// connections. Without it net/http would go on dialling for a cancelled request, and keep
+// its HTTP/2 connection open.
 func (c *Checker) dialOnce(ctx context.Context) (dial func(context.Context, string, string) (net.Conn, error), hangUp func()) {
 	over, end := context.WithCancel(context.WithoutCancel(ctx))
-	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := c.cfg.Dial(ctx, network, addr)
+	return func(_ context.Context, network, addr string) (net.Conn, error) {
+		conn, err := c.cfg.Dial(over, network, addr)
 		if err == nil {
 			context.AfterFunc(over, func() { conn.Close() })
 		}

@@ -2,14 +2,20 @@ package checks_test
 
 import (
 	"bytes"
+	"context"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/peerhq/peer/agent/internal/checks"
+	"github.com/peerhq/peer/testcluster"
 )
 
 // A server that speaks the gRPC health protocol over HTTP/2 without TLS.
@@ -77,4 +83,35 @@ func TestGRPC(t *testing.T) {
 			t.Errorf("asked for %q, want %q", got, service)
 		}
 	}
+}
+
+// A gRPC target that drops SYNs costs one connection for the length of a timeout.
+func TestGRPCDialEndsWithItsProbe(t *testing.T) {
+	testcluster.Bubble(t, func(t *testing.T) {
+		var dialing atomic.Int64
+		c := checks.Start(checks.Config{Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			dialing.Add(1)
+			defer dialing.Add(-1)
+			select {
+			case <-ctx.Done():
+				return nil, ctx.Err()
+			case <-time.After(127 * time.Second): // Linux gives up
+				return nil, os.ErrDeadlineExceeded
+			}
+		}})
+		if err := c.Set("web", checks.Spec{GRPC: "10.0.0.1:5432", Interval: time.Second, Timeout: 100 * time.Millisecond}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * time.Minute)
+		synctest.Wait()
+		if n := dialing.Load(); n > 1 {
+			t.Errorf("%d dials at once for one check", n)
+		}
+		c.Close()
+		synctest.Wait()
+		if n := dialing.Load(); n > 0 {
+			t.Errorf("%d dials after Close", n)
+		}
+		time.Sleep(3 * time.Minute) // let them end
+	})
 }

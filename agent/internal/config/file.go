@@ -8,12 +8,16 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
+	"github.com/goccy/go-yaml/token"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
@@ -39,7 +43,7 @@ func (l *loader) readFiles(path string) {
 }
 
 func (l *loader) readFile(path string) bool {
-	data, err := os.ReadFile(path)
+	data, err := readAgain(path)
 	if err != nil {
 		l.add(unreadable(err))
 		return false
@@ -47,6 +51,24 @@ func (l *loader) readFile(path string) bool {
 	l.decode(path, data)
 	l.add(l.exposed(path))
 	return true
+}
+
+// piped has what pipes gave when they were read last, by their path.
+var piped sync.Map
+
+// readAgain is os.ReadFile, but a pipe that is at its end gives what it gave before. Commands
+// and reloads read the settings again, and must not get the defaults then.
+func readAgain(path string) ([]byte, error) {
+	data, err := os.ReadFile(path)
+	if fi, statErr := os.Stat(path); err != nil || statErr != nil || fi.Mode().IsRegular() {
+		return data, err
+	}
+	if len(data) > 0 {
+		piped.Store(path, data)
+	} else if before, ok := piped.Load(path); ok {
+		data = before.([]byte)
+	}
+	return data, nil
 }
 
 // unreadable adds a fix to the error of reading a file.
@@ -115,7 +137,7 @@ func (l *loader) decode(file string, data []byte) {
 		l.add(fmt.Errorf("%s: %w", file, err))
 		return
 	}
-	tree, err := parser.ParseBytes(data, 0)
+	tree, err := parser.Parse(withoutEmptyDocuments(lexer.Tokenize(string(data))), 0)
 	if err != nil {
 		l.add(d.syntax(err))
 		return
@@ -131,6 +153,15 @@ func (l *loader) decode(file string, data []byte) {
 		}
 		d.value(doc.Body, "", l.into)
 	}
+}
+
+// withoutEmptyDocuments removes comments, and each `---` that follows another one. The parser
+// would silently drop the rest of the file there.
+func withoutEmptyDocuments(tokens token.Tokens) token.Tokens {
+	tokens = slices.DeleteFunc(tokens, func(t *token.Token) bool { return t.Type == token.CommentType })
+	return slices.CompactFunc(tokens, func(a, b *token.Token) bool {
+		return a.Type == token.DocumentHeaderType && b.Type == token.DocumentHeaderType
+	})
 }
 
 // decoder fills a struct from the syntax tree of a file. The YAML library's own decoder

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"net/http/httptest"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -192,4 +194,28 @@ func TestFollowersMissNothing(t *testing.T) {
 		cancel()
 		wg.Wait()
 	})
+}
+
+// slowClient is a client during whose answer something happens.
+type slowClient struct {
+	http.ResponseWriter
+	meanwhile func()
+}
+
+func (w slowClient) Write(b []byte) (int, error) {
+	w.meanwhile()
+	return w.ResponseWriter.Write(b)
+}
+
+// A request that comes after a change shows it, also while another client is being answered.
+func TestUnblockingAnswersAreFresh(t *testing.T) {
+	f := newFake()
+	f.set("web", f.on(0, func(i *consul.Instance) { i.Health = "passing" }))
+	h := consul.New(f, room)
+	h.ServeHTTP(slowClient{httptest.NewRecorder(), func() {
+		f.set("web", f.on(0, func(i *consul.Instance) { i.Health = "critical" }))
+		if body := ask(t, h, "agent/checks").body; !strings.Contains(body, "critical") {
+			t.Errorf("after the check has become critical: %s", body)
+		}
+	}}, httptest.NewRequest(http.MethodGet, "/v1/agent/checks", nil))
 }

@@ -68,7 +68,8 @@ func (h *handler) leave(t *topic) {
 func (h *handler) answer(t *topic) (made, <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for t.made.body == nil || t.changed != nil && t.changed(canceled, t.made.source) == nil {
+	stale := t.made.body == nil || t.changed == nil // then only reading shows a change
+	for stale || t.changed != nil && t.changed(canceled, t.made.source) == nil {
 		a := t.read()
 		m := made{body: encode(a.doc), source: a.source}
 		var ok bool
@@ -79,7 +80,7 @@ func (h *handler) answer(t *topic) (made, <-chan struct{}) {
 			close(t.replaced)
 			t.replaced = make(chan struct{})
 		}
-		t.made = m
+		t.made, stale = m, false
 	}
 	return t.made, t.replaced
 }
