@@ -149,9 +149,7 @@ func (inv *invocation) end(sigs <-chan os.Signal, s stopper) error {
 // queueStderr replaces inv's stderr by a logWriter, which the caller must close.
 func (inv *invocation) queueStderr() *logWriter {
 	w := newLogWriter(inv.stderr)
-	p := *inv.program
-	p.stderr = w
-	inv.program = &p
+	inv.program = &program{stdin: inv.stdin, stdout: inv.stdout, stderr: w, environ: inv.environ}
 	return w
 }
 

@@ -37,15 +37,9 @@ func clientFlags(more ...cli.Flag) []cli.Flag {
 // configuration file is sent only to the agent that is found through that file.
 func (inv *invocation) client(opts ...api.Option) (*api.Client, error) {
 	addr := cmp.Or(inv.flag("addr"), inv.envAddr())
-	files := api.CredentialsOf(inv.env)
-	files.TokenFile = cmp.Or(inv.flag("token-file"), files.TokenFile)
-	files.CAFile = cmp.Or(inv.flag("ca-file"), files.CAFile)
-	files.CertFile = cmp.Or(inv.flag("cert-file"), files.CertFile)
-	files.KeyFile = cmp.Or(inv.flag("key-file"), files.KeyFile)
-	for _, path := range []*string{&files.TokenFile, &files.CAFile, &files.CertFile, &files.KeyFile} {
-		*path = readFrom(*path)
-	}
-	shown, err := files.Options()
+	inv.finding.Lock()
+	defer inv.finding.Unlock()
+	files, shown, err := inv.credentials()
 	if err != nil {
 		return nil, withCode(exitConfig, err)
 	}
@@ -71,6 +65,38 @@ func (inv *invocation) client(opts ...api.Option) (*api.Client, error) {
 		return nil, inv.usage("%v", err)
 	}
 	return c, nil
+}
+
+// credentials returns the files that the flags and the environment name, and what a client
+// needs of them.
+func (inv *invocation) credentials() (files api.Credentials, shown []api.Option, err error) {
+	files = api.CredentialsOf(inv.env)
+	files.TokenFile = cmp.Or(inv.flag("token-file"), files.TokenFile)
+	files.CAFile = cmp.Or(inv.flag("ca-file"), files.CAFile)
+	files.CertFile = cmp.Or(inv.flag("cert-file"), files.CertFile)
+	files.KeyFile = cmp.Or(inv.flag("key-file"), files.KeyFile)
+	if inv.piped != nil {
+		return files, inv.piped, nil
+	}
+	pipe := false
+	for _, path := range []*string{&files.TokenFile, &files.CAFile, &files.CertFile, &files.KeyFile} {
+		*path = readFrom(*path)
+		if fi, err := os.Stat(*path); err == nil && !fi.Mode().IsRegular() {
+			pipe = true
+		}
+	}
+	shown, err = files.Options()
+	switch {
+	case err != nil:
+	case pipe:
+		shown = slices.Clip(shown)
+		inv.piped = shown
+	case inv.verb.name == "reload" && !inv.has("token-file") && files.TokenFile != "":
+		// The variable is the agent's setting too, and the agent may still have the old token.
+		b, _ := os.ReadFile(files.TokenFile)
+		shown = append(shown, api.WithSpareToken(strings.TrimSpace(string(b))))
+	}
+	return files, shown, err
 }
 
 // dialUnixOnly dials unix sockets, and nothing else: anybody can listen at a TCP port.
@@ -107,10 +133,16 @@ func (inv *invocation) ask(method, path string, query url.Values, send, doc any)
 // envAddr returns the agent's address in the environment, or "". The agent reads the same
 // variables as its settings.
 func (p *program) envAddr() string {
-	if addr := p.env("PEER_HTTP_ADDR"); addr != "" && addr != "none" {
-		return addr
+	cfg := agent.Config{Name: p.env("PEER_NAME")}
+	cfg.HTTP.Addr, cfg.HTTP.Socket = p.env("PEER_HTTP_ADDR"), p.env("PEER_HTTP_SOCKET")
+	cfg.HTTP.TLS.CertFile = p.env("PEER_HTTP_TLS_CERT_FILE")
+	switch addr := cfg.HTTP.Addr; {
+	case addr == "" || addr == "none":
+		return socketAddr(cfg.HTTP.Socket)
+	case cfg.HTTP.TLS.CertFile != "" && !strings.Contains(addr, "/"):
+		return agentAddr(cfg) // the agent's own environment, as in a container; its port needs TLS
 	}
-	return socketAddr(p.env("PEER_HTTP_SOCKET"))
+	return cfg.HTTP.Addr
 }
 
 // socketAddr returns the address of an agent with that http.socket, or "" if it names no

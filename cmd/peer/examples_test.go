@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -604,5 +605,27 @@ func TestExampleDashboard(t *testing.T) {
 		for _, q := range p.Targets {
 			eventually(t, p.Title+": "+q.Expr, func() bool { return results(addr, q.Expr) > 0 })
 		}
+	}
+}
+
+// A restart that fails is repeated: the instance must not stay drained.
+func TestRollingRestartAfterAFailedRestart(t *testing.T) {
+	t.Parallel()
+	tool(t, "curl")
+	web := startBackend(t, "a")
+	a := startAgent(t, "a", web.runsWeb)
+	socket := "PEER_HTTP_ADDR=unix://" + a.Socket()
+	eventually(t, "web is in rotation", func() bool {
+		code, _, _ := runHere(t, []string{socket}, "services", "--eligible", "web")
+		return code == 0
+	})
+	dir := t.TempDir()
+	restart := putFile(t, dir, "restart", `test -e "$0.tried" || ! touch "$0.tried"`) // fails once
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, example(t, dir, "rolling-restart/restart-web"))
+	cmd.Env = append(os.Environ(), socket, "PAUSE=0.1", "RESTART=sh "+restart, fmt.Sprintf("HEALTH=http://127.0.0.1:%d/healthz", web.port))
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, out)
 	}
 }

@@ -161,6 +161,8 @@ func (p *program) printError(err error) {
 
 // unreadHint says why the agent's address may be another one, or nothing.
 func (p *program) unreadHint() string {
+	p.finding.Lock()
+	defer p.finding.Unlock()
 	if p.unread == nil {
 		return ""
 	}

@@ -61,9 +61,9 @@ func runHealth(inv *invocation) error {
 	if err != nil {
 		h = api.Health{Checks: []api.Check{{Name: "agent", Status: api.CheckFail, Text: err.Error()}}}
 	}
-	line := word
+	line, names := word, []string{word}
 	if !h.OK {
-		line = "not " + word
+		line, names = "not "+word, nil
 		for _, k := range h.Checks {
 			if k.Status == api.CheckFail {
 				line += "; " + k.Text
@@ -75,7 +75,7 @@ func runHealth(inv *invocation) error {
 	if err != nil {
 		return err
 	}
-	err = inv.print(f, document{body: append(body, '\n'), names: []string{word}, table: func(t *table, _ bool) { t.add(styleNone, line) }})
+	err = inv.print(f, document{body: append(body, '\n'), names: names, table: func(t *table, _ bool) { t.add(styleNone, line) }})
 	if err == nil && !h.OK {
 		return withCode(exitNo, nil)
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
@@ -41,7 +42,8 @@ func runLeave(inv *invocation) error {
 	for end := time.Now().Add(2 * leaveWithin); ; {
 		// A supervisor may start the next agent at once.
 		now, err := c.Status(inv)
-		if _, gone := errors.AsType[*api.UnreachableError](err); gone || err == nil && now.Node.Instance != before.Node.Instance {
+		_, unreachable := errors.AsType[*api.UnreachableError](err)
+		if gone := unreachable && !errors.Is(err, os.ErrDeadlineExceeded); gone || err == nil && now.Node.Instance != before.Node.Instance {
 			_, err := fmt.Fprintln(inv.stdout, before.Node.Name+" has left")
 			return err
 		}

@@ -69,8 +69,8 @@ func (r redisLocks) take(ctx context.Context, call lockCall) (hold, error) {
 	return l, nil
 }
 
-// ask gets the lock. If --wait is shorter than a Redis may take to answer, it then tries
-// once without waiting: so a free lock is obtained, and a held lock and a Redis that does
+// ask gets the lock. If --wait is shorter than a Redis may take to answer, it first tries
+// without waiting: so a free lock is obtained, and a held lock and a Redis that does
 // not answer have different exit codes.
 func (r redisLocks) ask(ctx context.Context, call lockCall) (*lockclient.Lock, error) {
 	onWait := lockclient.OnWait(func(w lockclient.Waiting) {
@@ -82,22 +82,22 @@ func (r redisLocks) ask(ctx context.Context, call lockCall) (*lockclient.Lock, e
 	if call.forever {
 		return r.Acquire(ctx, call.name, onWait)
 	}
-	err := errTimeUp
-	if call.wait > 0 {
-		timed, cancel := context.WithTimeoutCause(ctx, call.wait, errTimeUp)
+	waiting, cancel := context.WithTimeoutCause(ctx, call.wait, errTimeUp)
+	defer cancel()
+	var tried error
+	if call.wait < answerWithin {
+		trying, cancel := context.WithTimeoutCause(ctx, answerWithin, errTimeUp)
 		defer cancel()
-		var l *lockclient.Lock
-		if l, err = r.Acquire(timed, call.name, onWait); err == nil {
-			return l, nil
+		l, err := r.TryAcquire(trying, call.name)
+		if tried = err; !errors.Is(err, lockclient.ErrHeld) {
+			return l, err
 		}
 	}
-	var held *lockclient.HeldError
-	if !errors.Is(err, errTimeUp) || errors.As(err, &held) || call.wait >= answerWithin {
-		return nil, err
+	l, err := r.Acquire(waiting, call.name, onWait)
+	if tried != nil && errors.Is(err, errTimeUp) && !errors.Is(err, lockclient.ErrHeld) {
+		return nil, tried
 	}
-	timed, cancel := context.WithTimeoutCause(ctx, answerWithin-call.wait, errTimeUp)
-	defer cancel()
-	return r.TryAcquire(timed, call.name)
+	return l, err
 }
 
 // notAcquired converts an error of acquiring the lock to a message with an exit code.

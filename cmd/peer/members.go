@@ -199,6 +199,9 @@ func (inv *invocation) tags() (map[string]string, error) {
 		if out == nil {
 			out = make(map[string]string)
 		}
+		if old, ok := out[k]; ok && old != v {
+			return nil, inv.usage("tag %q is given twice: a member has one value for it, and must match all tags", k)
+		}
 		out[k] = v
 	}
 	return out, nil

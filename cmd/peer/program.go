@@ -6,8 +6,10 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/internal/spell"
 	"github.com/urfave/cli/v2"
@@ -22,6 +24,10 @@ type program struct {
 	// unread is the error of reading the configuration file for the agent's address. It
 	// is printed only if no agent answers.
 	unread error
+	// piped has the credentials for an agent, if they come from a pipe, which can be read once.
+	piped []api.Option
+	// finding is held while a client is made. It guards unread and piped.
+	finding sync.Mutex
 }
 
 // env returns an environment variable. An empty one counts as unset.
@@ -205,7 +211,8 @@ func (p *program) invoke(v *verb, c *cli.Context) error {
 }
 
 // checkText returns an error for an argument or a flag that is not UTF-8 text: JSON would
-// silently change it. Paths, and COMMAND, can be anything.
+// silently change it. Paths, and COMMAND, can be anything. A flag that chooses the agent must
+// not be empty.
 func (inv *invocation) checkText() error {
 	for i, a := range inv.args {
 		if inv.verb.command && a == "--" {
@@ -217,6 +224,9 @@ func (inv *invocation) checkText() error {
 	}
 	for _, f := range inv.verb.flags {
 		name := f.Names()[0]
+		if (name == "addr" || name == "config") && inv.has(name) && inv.flag(name) == "" {
+			return inv.usage("%s is empty", dashed(name)) // an unset variable must not mean this host
+		}
 		for _, s := range append(inv.flags(name), inv.flag(name)) {
 			if d, ok := f.(cli.DocGenerationFlag); !utf8.ValidString(s) && !(ok && isPath(d.GetUsage())) {
 				return inv.usage("%s %q is not UTF-8 text", dashed(name), s)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"net/http"
 	"slices"
 
@@ -59,6 +60,11 @@ func runRTT(inv *invocation) error {
 	var names []string
 	for _, mm := range others {
 		names = append(names, mm.Name)
+	}
+	if f.kind != "json" { // which is the agent's answer, unchanged
+		if body, err = json.Marshal(api.Members{Members: others}); err != nil {
+			return err
+		}
 	}
 	err = inv.print(f, document{
 		body: body, items: "members", names: names,

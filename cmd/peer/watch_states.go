@@ -144,7 +144,7 @@ func (s *states) answered() bool {
 func (s *states) follow(ctx context.Context, c *api.Client, call watchCall) {
 	began := time.Now()
 	var last error
-	for take, err := range source(ctx, c, call) {
+	for take, err := range s.source(ctx, c, call) {
 		if err == nil {
 			err = take(s)
 		}
@@ -157,7 +157,7 @@ func (s *states) follow(ctx context.Context, c *api.Client, call watchCall) {
 		case ctx.Err() != nil:
 			return
 		case !s.answered() && settling && time.Since(began) < joinWait:
-		case !s.answered() && (call.once || !settling && code != exitUnavailable):
+		case code == exitRefused, !s.answered() && (call.once || !settling && code != exitUnavailable):
 			s.failed <- err
 			return
 		case settling:
@@ -190,12 +190,36 @@ func (s *states) tell(now trouble, why error) {
 	}
 }
 
-// source yields a function for each list or event that adds it to the states.
-func source(ctx context.Context, c *api.Client, call watchCall) iter.Seq2[func(*states) error, error] {
+// source yields a function for each list or event that adds it to the states. Until the agent
+// has answered, it looks for its address again after each error: only a running agent shows
+// which socket it has.
+func (s *states) source(ctx context.Context, c *api.Client, call watchCall) iter.Seq2[func(*states) error, error] {
+	return func(yield func(func(*states) error, error) bool) {
+		start := time.Now()
+		for waited, moved := false, true; moved; waited = true {
+			moved = false
+			for take, err := range sourceAt(ctx, c, call, start, waited) {
+				if !yield(take, err) {
+					return
+				}
+				if s.answered() {
+					continue
+				}
+				if now, err := s.inv.client(); err == nil && now.Addr() != c.Addr() {
+					c, moved = now, true
+					break
+				}
+			}
+		}
+	}
+}
+
+// sourceAt is source for one address. waited is true if no agent answered at start.
+func sourceAt(ctx context.Context, c *api.Client, call watchCall, start time.Time, waited bool) iter.Seq2[func(*states) error, error] {
 	return func(yield func(func(*states) error, error) bool) {
 		switch {
 		case call.event != "":
-			followEvents(ctx, c, call.event, yield)
+			followEvents(ctx, c, call.event, start, waited, yield)
 		case call.members:
 			for m, err := range c.FollowMembers(ctx, api.MembersQuery{}, api.FollowOptions{}) {
 				if !yield(func(s *states) error { return s.putMembers(m) }, err) {
@@ -214,10 +238,9 @@ func source(ctx context.Context, c *api.Client, call watchCall) iter.Seq2[func(*
 }
 
 // followEvents yields the events called name. Those that were sent before the start are
-// marked as past: those that the agent knew then, and those that are older than this call.
+// marked as past: those that the agent knew then, and those that are older than start.
 // An agent learns of older events when it joins the cluster.
-func followEvents(ctx context.Context, c *api.Client, name string, yield func(func(*states) error, error) bool) {
-	start := time.Now()
+func followEvents(ctx context.Context, c *api.Client, name string, start time.Time, waited bool, yield func(func(*states) error, error) bool) {
 	began := func(s *states) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -225,7 +248,7 @@ func followEvents(ctx context.Context, c *api.Client, name string, yield func(fu
 		return nil
 	}
 	status, err := c.Status(ctx)
-	waited := err != nil
+	waited = waited || err != nil
 	for ; err != nil; status, err = c.Status(ctx) {
 		if !yield(nil, err) {
 			return

@@ -528,3 +528,50 @@ func TestWatchWaitsForALockOfTheAgent(t *testing.T) {
 		t.Errorf("stopped while COMMAND runs: code %d: %s", code, &p.errOut)
 	}
 }
+
+// A watch that starts before an agent with TLS finds its socket, as a later one does.
+func TestWatchBeforeAnAgentWithTLS(t *testing.T) {
+	dir := testcluster.ShortDir(t)
+	if err := os.Mkdir(dir+"/peer", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	cert, key := putCert(t, dir)
+	addr := freeAddr()
+	file := putFile(t, dir, "peer.yaml", "name: a\nhttp: {addr: \""+addr+"\", tls: {cert_file: "+cert+", key_file: "+key+"}}\n")
+	p := peerLock(t, nil)
+	p.Args = []string{"peer", "watch", "web", "--", "touch", dir + "/ran"}
+	p.Env = append(p.Env, "PEER_HTTP_ADDR=", "PEER_NAME=", "PEER_CONFIG="+file, "XDG_RUNTIME_DIR="+dir)
+	p.start()
+	defer func() { t.Log(&p.errOut) }()
+	eventually(t, "it waits", func() bool { return strings.Contains(p.errOut.String(), "until it answers") })
+	startAgent(t, "a", func(c *agent.Config) {
+		c.HTTP.Addr, c.HTTP.Socket = addr, dir+"/peer/peer.sock"
+		c.HTTP.TLS.CertFile, c.HTTP.TLS.KeyFile = cert, key
+	})
+	eventually(t, "COMMAND is run", func() bool { _, err := os.Stat(dir + "/ran"); return err == nil })
+}
+
+// After the token has changed, a watch ends, so that its supervisor starts it with the new one.
+func TestWatchAfterANewToken(t *testing.T) {
+	t.Parallel()
+	dir, addr := t.TempDir(), freeAddr()
+	token := putFile(t, dir, "token", "old-old-old-old-old-old-old-old-old\n")
+	begin := func() *agent.Agent {
+		return startAgent(t, "a", func(c *agent.Config) { c.HTTP.Addr, c.HTTP.TokenFile = addr, token })
+	}
+	a := begin()
+	in := newInputs(t)
+	p := peerWatch(t, a, nil, "--token-file", token, "web", "--", "sh", "-c", `cat >>"$0"`, in.path).start()
+	defer func() { t.Log(&p.errOut) }()
+	in.await("")
+	if err := a.Stop(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(token, []byte("new-new-new-new-new-new-new-new-new\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	begin()
+	if code := p.code(); code != exitRefused {
+		t.Errorf("exit code %d, want %d", code, exitRefused)
+	}
+}
