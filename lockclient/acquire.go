@@ -103,9 +103,7 @@ func (c *Client) ask(ctx context.Context, r *request) (a answer, sent moment, le
 		var reply any
 		reply, left, err = c.call(ctx, 0, acquireScript, r.arguments())
 		if err != nil {
-			if attempt > 1 {
-				left.broke = errLate
-			}
+			left.again = left.again || attempt > 1
 			return answer{}, sent, left, err
 		}
 		text, _ := reply.(string)

@@ -265,6 +265,13 @@ func TestElectReturnsCause(t *testing.T) {
 		if !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v, want ctx's cause", err)
 		}
+		c := w.client("b")
+		w.redis.Kill()
+		ctx, cancel = context.WithCancel(t.Context())
+		time.AfterFunc(10*time.Second, cancel)
+		if err := c.Elect(ctx, "boss", nil); !errors.Is(err, context.Canceled) {
+			t.Errorf("during an outage: got %v, want ctx's cause", err)
+		}
 	})
 }
 

@@ -25,8 +25,11 @@ func (c *Client) Elect(ctx context.Context, name string, lead func(context.Conte
 			if ctx.Err() == nil && mends && c.pause(ctx, attempt) {
 				continue
 			}
-			if ctx.Err() == nil && c.closing.Load() {
+			switch cause := context.Cause(ctx); {
+			case cause == nil && c.closing.Load():
 				err = ErrClosed
+			case cause != nil && !errors.Is(err, cause):
+				err = fmt.Errorf("%w: %w", cause, err)
 			}
 			return fmt.Errorf("elect for %q: %w", name, err)
 		}

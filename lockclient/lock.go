@@ -177,9 +177,12 @@ func (l *Lock) lose(reason error, tidy bool) {
 
 // Release releases the lock and calls the next waiter. It ends Context first. It returns
 // a *LostError if the lock was no longer held, and an *UnavailableError if Redis does not
-// answer, or its answer is lost: then the lock is released already, or as soon as Redis
-// answers again, or it expires. After ctx is done, Release continues for up to two seconds.
-// Later calls return the result of the first.
+// answer: then the lock expires, or is released as soon as Redis answers again. After ctx
+// is done, Release continues for up to two seconds. Later calls return the result of the
+// first.
+//
+// If the connection breaks after Redis has released the lock, and before its answer, the
+// result is a *LostError too: the second attempt cannot tell that from a loss.
 func (l *Lock) Release(ctx context.Context) error {
 	l.release.Do(func() { l.releaseErr = l.releaseNow(ctx) })
 	return l.releaseErr
@@ -208,9 +211,6 @@ func (l *Lock) releaseNow(ctx context.Context) error {
 	reply, left, err := l.c.call(ctx, releaseGrace, s, args)
 	if err == nil {
 		err = decodeOutcome(s, reply)
-		if err != nil && left.broke != nil && time.Until(l.Deadline()) > 0 {
-			err = explain(l.c.addr, left.broke) // an earlier attempt may have released it
-		}
 	} else if !errors.Is(err, ErrClosed) {
 		l.c.withdraw(l.r, left.last)
 	}

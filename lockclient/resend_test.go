@@ -181,27 +181,3 @@ func TestLostAnswerThenRefused(t *testing.T) {
 		}
 	})
 }
-
-// The answer to a release is lost; the release that is sent again finds no hold.
-func TestResentReleaseIsNoLoss(t *testing.T) {
-	inBubble(t, func(t *testing.T, w world) {
-		a := w.client("a")
-		lose := &loser{meanwhile: func() {
-			for inspect(a).Holder != nil {
-				time.Sleep(time.Millisecond)
-			}
-		}}
-		b := w.client("b", lose.on)
-		hold(t, b, "warm").Release(t.Context())
-		err := b.Do(t.Context(), "demo", func(context.Context, *lockclient.Lock) error {
-			lose.armed.Store(true)
-			return nil
-		})
-		if lose.armed.Load() {
-			t.Fatal("no answer was lost: this test shows nothing")
-		}
-		if !errors.Is(err, lockclient.ErrUnavailable) || errors.Is(err, lockclient.ErrLost) || b.Stats().Lost != 0 {
-			t.Errorf("got %v and %d lost, want to hear that the answer is missing", err, b.Stats().Lost)
-		}
-	})
-}

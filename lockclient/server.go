@@ -165,13 +165,13 @@ type receipt struct {
 	// last is the last attempt, or nil if it was not sent. If it has no reply, the script may
 	// still run, but before everything that last is Before.
 	last *conn.Call
-	// broke is the error of an earlier attempt, whose script may have run. Then the outcome of
-	// the last one does not show all that has happened.
-	broke error
+	// again is true if an earlier attempt may have run. Then the outcome of the last one does
+	// not show all that has happened.
+	again bool
 }
 
 // mayHaveRun reports whether Redis may have changed something in a call that ended with err.
-func (t receipt) mayHaveRun(err error) bool { return t.broke != nil || !notExecuted(err) }
+func (t receipt) mayHaveRun(err error) bool { return t.again || !notExecuted(err) }
 
 // call runs s on the server that has its keys, and returns the reply, or an error from
 // explain. args are from arguments, and not kept. When grace has passed since ctx was
@@ -219,7 +219,7 @@ func (c *Client) send(ctx context.Context, grace time.Duration, srv *server, s *
 		case !broken(err) || attempt == resend || c.closing.Load(), s == forceScript && !conn.Demoted(err):
 			return reply, call, err
 		case call.last != nil && !conn.Demoted(err):
-			call.broke = err
+			call.again = true
 		}
 	}
 }
