@@ -19,6 +19,8 @@ const (
 	// lookupEvery is how often an advertised name is resolved again while the host's own
 	// addresses do not change: a common TTL of records that change.
 	lookupEvery = time.Minute
+	// maxLost is how many addresses that have disappeared are remembered.
+	maxLost = 8
 )
 
 // Chooser chooses the address that a peer advertises: first with Choose, and then every
@@ -40,6 +42,7 @@ type Chooser struct {
 	last   Choice
 	addrs  []netip.Addr // of the host, when they were last compared
 	route  netip.Addr   // the source address of its default route then
+	lost   []netip.Addr // earlier choices that have disappeared
 	looked time.Time    // when Advertise was last resolved
 }
 
@@ -61,10 +64,10 @@ func (c *Chooser) Choose(ctx context.Context) (Choice, error) {
 // stay the same. Once a minute it resolves a name again, which may take five seconds.
 //
 // The choice changes only if its address has disappeared from the host or the name, or if
-// it was a makeshift and there is a better address now. An address that was chosen for want
-// of a route is a makeshift. A host that has lost its addresses keeps the last choice: nobody
-// can reach it anyway, and it usually gets the same address back. The last choice also stays
-// after an error.
+// it was a makeshift and there is a better address now. An address that stands in for one
+// that has disappeared is a makeshift. A host that has lost its addresses keeps the last
+// choice: nobody can reach it anyway, and it usually gets the same address back. The last
+// choice also stays after an error.
 func (c *Chooser) Again(ctx context.Context) (choice Choice, changed bool, err error) {
 	name := isName(c.Advertise)
 	if c.fixed() || !c.hostChanged() && !(name && time.Since(c.looked) >= lookupEvery) {
@@ -75,11 +78,18 @@ func (c *Chooser) Again(ctx context.Context) (choice Choice, changed bool, err e
 	case err != nil:
 		return c.last, false, err
 	case now.Addr == c.last.Addr:
-		now.routed = now.routed || c.last.routed
 		c.last = now
 		return now, false, nil
-	case c.Advertise == "" && !better(now, c.last, slices.Contains(c.addrs, c.last.Addr)):
-		return c.last, false, nil
+	case c.Advertise == "":
+		here := slices.Contains(c.addrs, c.last.Addr)
+		back := slices.Contains(c.lost, now.Addr) && now.rank <= c.last.rank
+		if !back && !better(now, c.last, here) {
+			return c.last, false, nil
+		}
+		c.lost = slices.DeleteFunc(c.lost, func(a netip.Addr) bool { return a == now.Addr })
+		if !here && !back {
+			c.lost = append(c.lost[max(len(c.lost)-maxLost+1, 0):], c.last.Addr)
+		}
 	}
 	c.last = now
 	return now, true, nil
@@ -88,7 +98,7 @@ func (c *Chooser) Again(ctx context.Context) (choice Choice, changed bool, err e
 // better reports whether now should replace last. here is true if the host still has the
 // address of last.
 func better(now, last Choice, here bool) bool {
-	if now.rank < last.rank || now.rank == last.rank && now.routed && !last.routed {
+	if now.rank < last.rank {
 		return true
 	}
 	return !here && (now.rank < rankLinkLocal || now.rank <= last.rank)

@@ -134,15 +134,16 @@ func TestAgainLooksANameUp(t *testing.T) {
 	})
 }
 
-// An address that was taken for want of a route gives way to the source of the route.
-func TestBackToTheRoutedAddress(t *testing.T) {
+// The address of a tunnel only stands in for that of the cable.
+func TestBackToTheLostAddress(t *testing.T) {
 	const (
 		whole = "lo 127.0.0.1, eth0 10.0.0.5, wg0 10.8.0.2"
 		down  = "lo 127.0.0.1, wg0 10.8.0.2"
 	)
 	for name, steps := range map[string][][2]string{
-		"the cable is out for a while": {{whole, "10.0.0.5"}, {down, ""}, {whole, "10.0.0.5"}},
-		"wg0 is up before DHCP":        {{down, ""}, {whole, "10.0.0.5"}},
+		"the cable is out for a while":   {{whole, "10.0.0.5"}, {down, ""}, {whole, "10.0.0.5"}},
+		"wg0 has the route meanwhile":    {{whole, "10.0.0.5"}, {down, "10.8.0.2"}, {whole, "10.0.0.5"}},
+		"wg0 comes with the first route": {{"lo 127.0.0.1, eth0 10.0.0.5", ""}, {whole, "10.8.0.2"}},
 	} {
 		m := machineOf(t, steps[0][0], steps[0][1])
 		c := Chooser{Bind: netip.IPv4Unspecified(), Host: m}

@@ -22,8 +22,7 @@ type Choice struct {
 	Warning string // for an operator, if the address may be wrong; otherwise ""
 	Fix     string // what to do about Warning, if not to set --advertise
 
-	rank   rank
-	routed bool // it is, or has been, the source of the route
+	rank rank
 }
 
 // rank orders addresses by how likely other hosts can reach them, the best first.
@@ -95,7 +94,7 @@ func choose(bind netip.Addr, all []Interface, source netip.Addr, trouble error) 
 
 	const another = "choose another with --advertise ADDR"
 	at := func(i Interface, warning string) Choice {
-		return Choice{Addr: i.Addr, Warning: warning, rank: rankOf(i), routed: i.Addr == source}
+		return Choice{Addr: i.Addr, Warning: warning, rank: rankOf(i)}
 	}
 	switch {
 	case source.IsValid() && isPrivate(source):

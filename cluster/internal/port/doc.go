@@ -7,7 +7,8 @@
 // memberlist stream is read and checked completely before memberlist gets it, because
 // memberlist allocates as much memory as a stream claims to need (see intake.go). The
 // number of streams is bounded, and so is their memory. The source that has most loses a
-// stream first, so a stranger needs hundreds of addresses to displace a member (see guard.go).
+// stream first, so a stranger needs several addresses to displace a member: 40 if the table
+// has 100 KB (see guard.go).
 // The port encrypts and decrypts in memberlist's own format with the keys of a Sealer;
 // memberlist sees only plain text. Each attempt to join is traced, to turn "failed to
 // join" into a cause and a fix (see explain.go). memberlist's log lines get a fitting
