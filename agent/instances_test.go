@@ -284,6 +284,9 @@ func TestDrainByName(t *testing.T) {
 		{"+web-pid1 drain -web-pid1 +web-pid2", 0},
 		{"+web +web-2 +web-3 drain undrain:web-2", 1},
 		{"+web +web-2 +web-3 drain undrain:web-2 undrain", 3},
+		{"+web-1 +web-2 drain -web-2 undrain:web-1 +web-2", 1},
+		{"+web-1 +web-2 drain undrain:web-1 -web-2 undrain +web-2", 2},
+		{"+web-1 +web-2 drain undrain:web-1 drain", 0},
 		{"+web-1 +web-2 drain:web-1 -web-1 +web-1 +web-3", 2},
 	} {
 		t.Run(tt.steps, func(t *testing.T) {

@@ -21,16 +21,20 @@ type overrides struct {
 	// The reasons of drains, also of what is not registered now.
 	Drains map[string]string `json:"drained_services,omitempty"` // of one instance, by its key
 	ByName map[string]string `json:"drained_names,omitempty"`    // of all instances of a service, by its name
+	// Except has the instances that were put back while their service is in ByName: the
+	// name by the key.
+	Except map[string]string `json:"undrained,omitempty"`
 }
 
 func (o overrides) clone() overrides {
-	o.Tags, o.Drains, o.ByName = maps.Clone(o.Tags), maps.Clone(o.Drains), maps.Clone(o.ByName)
+	o.Tags, o.Drains = maps.Clone(o.Tags), maps.Clone(o.Drains)
+	o.ByName, o.Except = maps.Clone(o.ByName), maps.Clone(o.Except)
 	return o
 }
 
 // drained reports whether an operator has drained s, and why.
 func (o overrides) drained(s cluster.Service) (reason string, ok bool) {
-	if reason, ok = o.Drains[s.Key()]; !ok {
+	if reason, ok = o.Drains[s.Key()]; !ok && o.Except[s.Key()] != s.Name {
 		reason, ok = o.ByName[s.Name]
 	}
 	return reason, ok
@@ -191,6 +195,7 @@ func (h *host) drain(name, reason string) error {
 		o.Drains = with(o.Drains, name, reason)
 		return nil
 	}
+	o.endByName(name)
 	o.ByName = with(o.ByName, name, reason)
 	for _, key := range keys {
 		delete(o.Drains, key)
@@ -201,27 +206,30 @@ func (h *host) drain(name, reason string) error {
 // undrain ends the drains of name, also if nothing is registered with it now.
 func (h *host) undrain(name string) error {
 	keys, o := h.keys(name), &h.over
-	if _, ok := o.drained(cluster.Service{Name: name}); !ok && len(keys) == 0 {
+	_, one := o.Drains[name]
+	if _, all := o.ByName[name]; !all && !one && len(keys) == 0 {
 		return errNoService
 	}
-	delete(o.ByName, name)
+	o.endByName(name)
 	if _, known := h.services[name]; !known {
 		delete(o.Drains, name)
 	}
 	for _, key := range keys {
 		s := h.services[key]
 		if _, all := o.ByName[s.announced.Name]; all { // the other instances stay drained
-			for _, other := range h.keys(s.announced.Name) {
-				reason, _ := o.drained(h.services[other].announced)
-				o.Drains = with(o.Drains, other, reason)
-			}
-			delete(o.ByName, s.announced.Name)
+			o.Except = with(o.Except, key, s.announced.Name)
 		}
 		delete(o.Drains, key)
 		s.announced.Draining = false // also if it registered as draining
 		h.services[key] = s
 	}
 	return nil
+}
+
+// endByName forgets the drain of all instances of the service called name.
+func (o *overrides) endByName(name string) {
+	delete(o.ByName, name)
+	maps.DeleteFunc(o.Except, func(_, service string) bool { return service == name })
 }
 
 // with sets key in m, which may be nil.

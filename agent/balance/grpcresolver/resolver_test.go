@@ -324,18 +324,13 @@ func TestWarningIsLastResort(t *testing.T) {
 	if err := c.Pass(t.Context(), "web", api.PassRequest{Health: api.HealthWarning}); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(3 * time.Second)
-	n := 0
-	for range 20 {
+	for n, end := 0, time.Now().Add(30*time.Second); n < 20; n++ {
 		at, err := ask(t.Context(), conn)
-		if err != nil {
-			t.Fatal(err)
+		if err != nil || time.Now().After(end) {
+			t.Fatalf("the instance that warns still gets calls while another is well: %v", err)
 		}
 		if at == b.at {
-			n++
+			n = 0
 		}
-	}
-	if n > 0 {
-		t.Errorf("the instance that warns got %d of 20 calls while another is well", n)
 	}
 }

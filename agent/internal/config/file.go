@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"unicode/utf8"
 
 	"github.com/goccy/go-yaml"
@@ -59,15 +61,27 @@ var piped sync.Map
 // readAgain is os.ReadFile, but a pipe that is at its end gives what it gave before. Commands
 // and reloads read the settings again, and must not get the defaults then.
 func readAgain(path string) ([]byte, error) {
-	data, err := os.ReadFile(path)
-	if fi, statErr := os.Stat(path); err != nil || statErr != nil || fi.Mode().IsRegular() {
-		return data, err
+	if fi, err := os.Stat(path); err != nil || fi.Mode().IsRegular() {
+		return os.ReadFile(path)
 	}
-	if len(data) > 0 {
-		piped.Store(path, data)
-	} else if before, ok := piped.Load(path); ok {
-		data = before.([]byte)
+	before, again := piped.Load(path)
+	flag := os.O_RDONLY
+	if again {
+		flag |= syscall.O_NONBLOCK // a named pipe would wait for another writer
 	}
+	f, err := os.OpenFile(path, flag, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	data, err := io.ReadAll(f)
+	switch {
+	case err != nil:
+		return nil, err
+	case again && len(data) == 0:
+		return before.([]byte), nil
+	}
+	piped.Store(path, data)
 	return data, nil
 }
 
