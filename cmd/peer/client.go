@@ -139,10 +139,27 @@ func (p *program) envAddr() string {
 	switch addr := cfg.HTTP.Addr; {
 	case addr == "" || addr == "none":
 		return socketAddr(cfg.HTTP.Socket)
-	case cfg.HTTP.TLS.CertFile != "" && !strings.Contains(addr, "/"):
-		return agentAddr(cfg) // the agent's own environment, as in a container; its port needs TLS
+	case cfg.HTTP.TLS.CertFile == "" || strings.Contains(addr, "/"):
+		return addr
+	case !onThisHost(addr):
+		return "https://" + addr
+	default: // the agent's own environment, as in a container
+		return cmp.Or(agentAddr(cfg), find(cfg, defaultSockets(cfg.Name)), "https://"+addr)
 	}
-	return cfg.HTTP.Addr
+}
+
+// onThisHost reports whether the host in addr, HOST:PORT, is this one for sure.
+func onThisHost(addr string) bool {
+	host, _, err := net.SplitHostPort(addr)
+	ip := net.ParseIP(host)
+	if err == nil && (host == "" || host == "localhost" || ip.IsLoopback() || ip.IsUnspecified()) {
+		return true
+	}
+	own, _ := net.InterfaceAddrs()
+	return slices.ContainsFunc(own, func(a net.Addr) bool {
+		n, ok := a.(*net.IPNet)
+		return ok && n.IP.Equal(ip)
+	})
 }
 
 // socketAddr returns the address of an agent with that http.socket, or "" if it names no

@@ -54,6 +54,12 @@ func TestHealthInTheEnvironmentOfAnAgentWithTLS(t *testing.T) {
 	if code, out, said := runHere(t, env, "health"); code != 0 {
 		t.Errorf("code %d: %s%s", code, out, said)
 	}
+	for _, addr := range []string{"db2:7980", "192.0.2.200:7980"} { // the socket is not theirs
+		p := &program{environ: append(env, "PEER_HTTP_ADDR="+addr)}
+		if got := p.envAddr(); got != "https://"+addr {
+			t.Errorf("%s: asks %s", addr, got)
+		}
+	}
 }
 
 func TestReloadOfATokenInTheEnvironment(t *testing.T) {

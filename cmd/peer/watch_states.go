@@ -205,7 +205,7 @@ func (s *states) source(ctx context.Context, c *api.Client, call watchCall) iter
 				if s.answered() {
 					continue
 				}
-				if now, err := s.inv.client(); err == nil && now.Addr() != c.Addr() {
+				if now, err := s.inv.client(); err == nil && now.Addr() != c.Addr() && s.inv.unreadHint() == "" {
 					c, moved = now, true
 					break
 				}
