@@ -1,6 +1,7 @@
 package agent_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -194,5 +195,24 @@ func TestConsulSettings(t *testing.T) {
 		if a != nil {
 			a.Kill()
 		}
+	}
+}
+
+// A connection to Consul's port that says nothing must not delay the goodbye.
+func TestSilentConsulClientDelaysNoGoodbye(t *testing.T) {
+	b := start(t, func(c *agent.Config) { c.Name = "b" })
+	a := start(t, func(c *agent.Config) { c.Consul.Addr, c.Join = "127.0.0.1:0", []string{b.GossipAddr()} })
+	eventually(t, "b knows a", func() bool { return b.Status(t.Context()).Cluster.Alive == 2 })
+	silent, err := net.Dial("tcp", a.ConsulAddr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	consulGet(t, a, "health/service/web", nil) // accepted after the silent one
+	began := time.Now()
+	go func() { _ = a.Stop(context.Background()) }()
+	eventually(t, "b knows that a is gone", func() bool { return b.Status(t.Context()).Cluster.Alive == 1 })
+	if d := time.Since(began); d > 4*time.Second {
+		t.Errorf("the goodbye came after %v; `peer agent` exits after 4.75s", d)
 	}
 }

@@ -207,9 +207,14 @@ func (a *Agent) findAway(ctx context.Context, d *diagnosis, away map[string]api.
 	}
 }
 
-// ownClock returns by how much this host's clock is ahead of the median of all clocks, and
-// adds a finding if that is too much.
-func ownClock(d *diagnosis, self string, ways []cluster.Reach) time.Duration {
+// clocks says how this host's clock compares with the others.
+type clocks struct {
+	ahead time.Duration // of the median of all
+	only  string        // this host's name if there is no third clock, which would tell the right one
+}
+
+// ownClock compares this host's clock with the others, and adds a finding if it is wrong.
+func ownClock(d *diagnosis, self string, ways []cluster.Reach) clocks {
 	all := []time.Duration{0}
 	for _, r := range ways {
 		if r.Answered {
@@ -219,13 +224,13 @@ func ownClock(d *diagnosis, self string, ways []cluster.Reach) time.Duration {
 	slices.Sort(all)
 	most := all[(len(all)-1)/2]
 	if len(all) > 2 {
-		checkClock(d, self, -most, 0)
-		return -most
+		checkClock(d, self, -most, 0, "")
+		return clocks{ahead: -most}
 	}
-	return 0 // with two clocks it is unknown which one is right
+	return clocks{only: self}
 }
 
-func checkClock(d *diagnosis, name string, ahead, unsure time.Duration) {
+func checkClock(d *diagnosis, name string, ahead, unsure time.Duration, only string) {
 	if ahead.Abs() <= clockLimit+unsure {
 		return
 	}
@@ -233,12 +238,16 @@ func checkClock(d *diagnosis, name string, ahead, unsure time.Duration) {
 	if ahead < 0 {
 		way = "behind"
 	}
-	d.find(name, "clock", fmt.Sprintf("its clock is %s %s most others", brief(ahead.Abs()), way), "synchronize the clock of that host with NTP; `timedatectl` shows its state")
+	than, fix := "most others", "synchronize the clock of that host with NTP"
+	if only != "" {
+		than, fix = "that of "+only, "synchronize the clocks of both hosts with NTP"
+	}
+	d.find(name, "clock", fmt.Sprintf("its clock is %s %s %s", brief(ahead.Abs()), way, than), fix+"; `timedatectl` shows the state")
 }
 
 // checkWays adds findings about the connections to one member and from its own status.
 // own is the result of ownClock.
-func (a *Agent) checkWays(d *diagnosis, s api.Status, r cluster.Reach, own time.Duration) api.MemberWays {
+func (a *Agent) checkWays(d *diagnosis, s api.Status, r cluster.Reach, own clocks) api.MemberWays {
 	m, port := r.Member, r.Member.Addr.Port()
 	out := api.MemberWays{
 		Name: m.Name, Addr: m.Addr.String(), Answered: r.Answered, TCPTo: r.ToTCP, TCPFrom: r.FromTCP, UDPTo: r.ToUDP, UDPFrom: r.FromUDP, UDPLong: r.Long,
@@ -296,7 +305,7 @@ func (a *Agent) checkWays(d *diagnosis, s api.Status, r cluster.Reach, own time.
 		d.find(m.Name, "mtu", "datagrams of 1,400 bytes between it and "+a.cfg.Name+" are lost; short ones arrive",
 			"set the MTU of both hosts to that of the network between them (lower in a tunnel or VPN), or allow ICMP")
 	}
-	checkClock(d, m.Name, r.Ahead+own, r.RTT/2)
+	checkClock(d, m.Name, r.Ahead+own.ahead, r.RTT/2, own.only)
 	if r.Key != s.Cluster.KeyFingerprint {
 		fix := "run `peer keyring rotate`: it gives all members the same key"
 		if !s.Cluster.Encrypted { // keys are not sent in plain text

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
@@ -118,5 +119,24 @@ func TestDoctorOfAMissingKey(t *testing.T) {
 	d, err := operator(a).Doctor(t.Context(), "b")
 	if err != nil || len(d.Findings) != 1 || !strings.Contains(d.Findings[0].Fix, "peer keyring install FILE") {
 		t.Errorf("findings %+v, %v", d.Findings, err)
+	}
+}
+
+// The doctor of one member must not blame it for the clock of this host.
+func TestDoctorBlamesNoRightClock(t *testing.T) {
+	b := start(t, func(c *agent.Config) { c.Name = "b" })
+	start(t, func(c *agent.Config) { c.Name, c.Join = "c", []string{b.GossipAddr()} })
+	a := start(t, func(c *agent.Config) {
+		c.Join = []string{b.GossipAddr()}
+		c.Seams.Now = func() time.Time { return time.Now().Add(30 * time.Second) }
+	})
+	eventually(t, "a knows both", func() bool { return a.Status(t.Context()).Cluster.Alive == 3 })
+	eventually(t, "b knows both", func() bool { return b.Status(t.Context()).Cluster.Alive == 3 })
+	d, err := operator(a).Doctor(t.Context(), "b")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !slices.ContainsFunc(d.Findings, func(f api.Finding) bool { return f.Code == "clock" && strings.HasSuffix(f.Text, "behind that of a") }) {
+		t.Errorf("two clocks do not tell which one is wrong, but got %+v", d.Findings)
 	}
 }

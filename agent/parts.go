@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"slices"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -27,6 +28,9 @@ type part struct {
 	stop  func(context.Context) error // stops gracefully
 	kill  func()                      // stops like a crash; nil: call stop with a context that is done
 }
+
+// lastReads is how long an agent that stops waits for clients of Consul's API.
+const lastReads = 250 * time.Millisecond
 
 // parts returns the parts of an agent.
 func (a *Agent) parts(r resolved) []part {
@@ -73,7 +77,11 @@ func (a *Agent) parts(r resolved) []part {
 				if a.consul == nil {
 					return nil
 				}
-				return a.consul.Close(ctx)
+				// A client that sends nothing must not use up the time for the goodbye.
+				ctx, cancel := context.WithTimeout(ctx, lastReads)
+				defer cancel()
+				_ = a.consul.Close(ctx) // it has closed the connections that were left
+				return nil
 			},
 		},
 		{

@@ -44,6 +44,9 @@ func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request, q query) {
 	} else {
 		w.Header().Set("Content-Type", "text/event-stream")
 		st.comment("follows " + r.URL.Path)
+		if !q.Has("since") && r.Header.Get("Last-Event-ID") == "" {
+			fmt.Fprintf(&st.buf, "id: %s\n", since) // for a client that reconnects before the first event
+		}
 		fmt.Fprintf(&st.buf, "retry: %d\n\n", retryAfter.Milliseconds())
 	}
 	w.WriteHeader(http.StatusOK)

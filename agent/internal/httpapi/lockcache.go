@@ -35,19 +35,26 @@ func newLockCache() *lockCache { return &lockCache{turn: make(chan struct{}, 1)}
 // a client that has just taken a lock sees it.
 func (s *Server) cachedLocks(ctx context.Context, seq uint64) (api.Locks, *api.Problem, time.Duration) {
 	l := s.lockCache
-	select {
-	case l.turn <- struct{}{}:
-		defer func() { <-l.turn }()
-	case <-ctx.Done():
-		return api.Locks{}, api.NewProblem(http.StatusBadGateway, api.KindRedis, "it does not answer in time", "see locks.backend in /v1/status"), 0
+	for read := false; ; read = true {
+		select {
+		case l.turn <- struct{}{}:
+		case <-ctx.Done():
+			return api.Locks{}, api.NewProblem(http.StatusBadGateway, api.KindRedis, "it does not answer in time", "see locks.backend in /v1/status"), 0
+		}
+		if age := time.Since(l.at); read || l.fresh(age, seq) {
+			defer func() { <-l.turn }()
+			return aged(l.locks, age), l.problem, age
+		}
+		// The list is for all pages, so it may take longer than this one waits.
+		scan, done := s.untilStop(context.WithoutCancel(ctx))
+		go func() {
+			defer func() { <-l.turn }()
+			defer done()
+			began := time.Now()
+			l.locks, l.problem = s.locks(scan, "", maxLocks)
+			l.at, l.seq, l.took = time.Now(), seq, time.Since(began)
+		}()
 	}
-	if age := time.Since(l.at); !l.fresh(age, seq) {
-		began := time.Now()
-		l.locks, l.problem = s.locks(ctx, "", maxLocks)
-		l.at, l.seq, l.took = time.Now(), seq, time.Since(began)
-	}
-	age := time.Since(l.at)
-	return aged(l.locks, age), l.problem, age
 }
 
 // fresh reports whether the cached list, of that age, is still good.

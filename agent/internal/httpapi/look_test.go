@@ -2,9 +2,12 @@ package httpapi_test
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
@@ -57,13 +60,13 @@ func TestPagesShareALookAtTheLocks(t *testing.T) {
 	}
 }
 
-// What happens here shows at once, and so does a Redis that is back.
+// What happens here shows at once, and a Redis that is back within seconds.
 func TestALookAtTheLocksIsFreshWhenItMatters(t *testing.T) {
 	testcluster.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
-		down := false
+		var down atomic.Bool
 		a.lock = func(ctx context.Context) (api.Locks, error) {
-			if down {
+			if down.Load() {
 				<-ctx.Done()
 				return api.Locks{}, ctx.Err()
 			}
@@ -84,15 +87,74 @@ func TestALookAtTheLocksIsFreshWhenItMatters(t *testing.T) {
 		if l := look(); len(l.Rows) != 1 {
 			t.Errorf("after an event: %+v", l)
 		}
-		down = true
+		down.Store(true)
 		time.Sleep(2 * time.Second)
 		if l := look(); l.Problem == "" {
 			t.Errorf("without Redis: %+v", l)
 		}
-		down = false
-		time.Sleep(2 * time.Second)
+		down.Store(false)
+		time.Sleep(5 * time.Second) // the look that hangs has to end
 		if l := look(); len(l.Rows) != 1 {
 			t.Errorf("with Redis again: %+v", l)
+		}
+	})
+}
+
+// slowLocks has a's list of locks take d, and counts the looks.
+func slowLocks(a *fakeAgent, d time.Duration) *int {
+	looks := new(int)
+	a.lock = func(ctx context.Context) (api.Locks, error) {
+		*looks++
+		select {
+		case <-time.After(d):
+			return api.Locks{Locks: []api.Lock{{Name: "l"}}}, nil
+		case <-ctx.Done():
+			return api.Locks{}, ctx.Err()
+		}
+	}
+	return looks
+}
+
+func TestPageOfALargeRedis(t *testing.T) {
+	testcluster.Bubble(t, func(t *testing.T) {
+		a := newFakeAgent()
+		looks := slowLocks(a, 1600*time.Millisecond) // two million keys
+		e := start(t, a)
+		shown := false
+		for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(2 * time.Second) {
+			shown = len(decode[web.View](t, e.get("/page.json")).Locks.Rows) == 1 || shown
+		}
+		if !shown || *looks > 5 {
+			t.Errorf("%d scans in a minute; locks ever shown: %v", *looks, shown)
+		}
+	})
+}
+
+func TestPageAfterAnotherWasClosed(t *testing.T) {
+	testcluster.Bubble(t, func(t *testing.T) {
+		a := newFakeAgent()
+		slowLocks(a, 300*time.Millisecond)
+		e := start(t, a)
+		c, _ := e.raw("GET /page.json HTTP/1.1\r\nHost: localhost\r\n\r\n")
+		time.Sleep(100 * time.Millisecond)
+		c.Close() // a reload
+		synctest.Wait()
+		if l := decode[web.View](t, e.get("/page.json")).Locks; l.Problem != "" {
+			t.Errorf("Redis is well, and the page says %q", l.Problem)
+		}
+	})
+}
+
+func TestPageOfMoreLocksThanItShows(t *testing.T) {
+	testcluster.Bubble(t, func(t *testing.T) {
+		a := newFakeAgent()
+		for i := range 1000 {
+			a.locks.Locks = append(a.locks.Locks, api.Lock{Name: fmt.Sprintf("l%04d", i)})
+		}
+		a.locks.Next = "l0999"
+		e := start(t, a)
+		if l := decode[web.View](t, e.get("/page.json")).Locks; l.Total != "the first 1000 locks" {
+			t.Errorf("there are more, and the page says %q", l.Total)
 		}
 	})
 }

@@ -47,7 +47,7 @@ func TestEventStream(t *testing.T) {
 		e := start(t, a)
 		a.emit("joined", "old")
 		_, r := e.stream("/v1/events")
-		lines(t, r, 2) // greeting and retry
+		lines(t, r, 3) // greeting, id and retry
 		a.emit("failed", "line\nand another")
 		got := lines(t, r, 3)
 		if got[0] != "id: this.2" || got[1] != "event: failed" || !strings.Contains(got[2], `line\nand another`) {
@@ -117,8 +117,8 @@ func TestAClientThatDoesNotReadIsCutOff(t *testing.T) {
 		e := start(t, a)
 		_, deaf := e.stream("/v1/events")
 		_, r := e.stream("/v1/events")
-		lines(t, deaf, 2)
-		lines(t, r, 2)
+		lines(t, deaf, 3)
+		lines(t, r, 3)
 		for i := range 3 {
 			a.emit("updated", fmt.Sprint(i))
 			if got := lines(t, r, 3); got[0] != fmt.Sprintf("id: this.%d", i+1) {
@@ -138,6 +138,39 @@ func TestAClientThatDoesNotReadIsCutOff(t *testing.T) {
 		for {
 			if line := lines(t, r, 1)[0]; line == "event: left" {
 				break
+			}
+		}
+	})
+}
+
+// A client that connects again before its first event must know where it was.
+func TestStreamTellsWhereItBegins(t *testing.T) {
+	testcluster.Bubble(t, func(t *testing.T) {
+		a := newFakeAgent()
+		e := start(t, a)
+		a.emit("joined", "old")
+		c, r := e.stream("/v1/events")
+		var headers []string // what an EventSource sends when it connects again
+		for {
+			line := lines(t, r, 1)[0]
+			if id, ok := strings.CutPrefix(line, "id: "); ok {
+				headers = []string{"Last-Event-ID: " + id}
+			}
+			if line == ": still here" {
+				break
+			}
+		}
+		c.Close()
+		a.emit("failed", "b failed")
+		time.Sleep(2 * time.Second)
+		c, r = e.stream("/v1/events", headers...)
+		defer c.Close()
+		for {
+			switch lines(t, r, 1)[0] {
+			case "event: failed", "event: reset":
+				return
+			case ": still here":
+				t.Fatal("the event between two connections is lost, without a reset")
 			}
 		}
 	})

@@ -47,6 +47,9 @@ const maxLocksAge = 3 * time.Second
 
 func locks(s Snapshot, now time.Time) Locks {
 	out := Locks{Total: plural(len(s.Locks.Locks), "lock"), Rows: make([]Lock, 0, len(s.Locks.Locks))}
+	if s.Locks.Next != "" {
+		out.Total = "the first " + out.Total
+	}
 	if s.LocksAge > maxLocksAge {
 		out.Total += ", as of " + span(s.LocksAge) + " ago"
 	}
