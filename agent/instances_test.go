@@ -291,7 +291,7 @@ func TestDrainByName(t *testing.T) {
 	} {
 		t.Run(tt.steps, func(t *testing.T) {
 			c, ctx := client(t, start(t, nil)), t.Context()
-			for _, step := range strings.Fields(tt.steps) {
+			for step := range strings.FieldsSeq(tt.steps) {
 				var err error
 				switch verb, id, _ := strings.Cut(step, ":"); {
 				case verb == "drain":
