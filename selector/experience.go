@@ -12,7 +12,7 @@ type experience struct {
 	latency   average      // of the requests that succeeded; ns
 	errors    average      // share of the requests that failed, 0 to 1
 	succeeded atomic.Int64 // when the last one did, by roster.now; 0 is never
-	strikes   atomic.Int32 // failures in a row
+	strikes   atomic.Int64 // failures in a row
 	requests  atomic.Int64 // reported since the last Tally, and how many of them failed
 	failed    atomic.Int64
 }
@@ -32,7 +32,7 @@ const (
 )
 
 // accident reports whether n failures in a row may be one, by share and volume.
-func (e *experience) accident(n int32, now time.Duration) bool {
+func (e *experience) accident(n int64, now time.Duration) bool {
 	return n < strikesOut || e.succeededWithin(strikesLast, now) && e.errors.mean() < strikesShare
 }
 

@@ -2,6 +2,7 @@ package selector
 
 import (
 	"fmt"
+	"io"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -143,4 +144,15 @@ func TestAfterBillionsOfReports(t *testing.T) {
 	s.roster.latency.n.Add(math.MaxInt32 - 3500)
 	run("after 2^32 reports")
 	run("and later")
+}
+
+func TestAfterBillionsOfFailures(t *testing.T) {
+	s := New(Config[string]{ID: func(p string) string { return p }})
+	s.Set([]string{"a", "b"})
+	met := &s.roster.seats["a"].met
+	met.strikes.Store(math.MaxInt32)
+	s.Report("a", io.EOF, 0)
+	if n := met.strikes.Load(); n <= math.MaxInt32 {
+		t.Errorf("%d failures in a row", n)
+	}
 }
