@@ -57,6 +57,12 @@ func (s *Server) cachedLocks(ctx context.Context, seq uint64) (api.Locks, *api.P
 	}
 }
 
+// wait returns when no list is being read.
+func (l *lockCache) wait() {
+	l.turn <- struct{}{}
+	<-l.turn
+}
+
 // fresh reports whether the cached list, of that age, is still good.
 func (l *lockCache) fresh(age time.Duration, seq uint64) bool {
 	switch {

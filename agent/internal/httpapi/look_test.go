@@ -158,3 +158,22 @@ func TestPageOfMoreLocksThanItShows(t *testing.T) {
 		}
 	})
 }
+
+// A list of locks that no page waits for any more ends before Close returns.
+func TestCloseWaitsForTheListOfLocks(t *testing.T) {
+	testcluster.Bubble(t, func(t *testing.T) {
+		a := newFakeAgent()
+		var ended atomic.Bool
+		a.lock = func(ctx context.Context) (api.Locks, error) {
+			<-ctx.Done()
+			time.Sleep(time.Second)
+			ended.Store(true)
+			return api.Locks{}, ctx.Err()
+		}
+		e := start(t, a)
+		e.get("/page.json")
+		if err := e.server.Close(t.Context()); err != nil || !ended.Load() {
+			t.Errorf("Close returned %v; the list has ended: %v", err, ended.Load())
+		}
+	})
+}

@@ -218,6 +218,7 @@ func (s *Server) Close(ctx context.Context) error {
 		}
 		s.serving.Wait()
 		s.requests.shut()
+		s.lockCache.wait()
 	})
 	return s.closed
 }
