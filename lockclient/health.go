@@ -259,7 +259,7 @@ func (c *Client) wokeUp() {
 	c.wake(held)
 }
 
-// slowly stands for the number of an attempt after which another one will hardly succeed.
+// slowly is passed instead of the number of an attempt, to ask for a long pause.
 const slowly = -1
 
 // backoff returns the random pause after a failed attempt: longer each time, up to 1.5 s,

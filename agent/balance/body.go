@@ -148,7 +148,7 @@ func wrapBody(resp *http.Response, end func(error)) io.ReadCloser {
 // watched is a body that calls end when it ends.
 type watched struct {
 	io.ReadCloser
-	closed atomic.Bool // then a Read fails for the caller's sake
+	closed atomic.Bool // by the caller: a Read that fails then is not the peer's fault
 	once   sync.Once
 	end    func(error)
 }

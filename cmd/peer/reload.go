@@ -17,8 +17,8 @@ func reloadVerb() *verb {
 The agent reads its files again, as it does on SIGHUP. The flags and variables that it
 was started with still apply. These settings change at once: tags, services and their
 checks, seeds, the log level, the token, certificates, allowed hosts, access and DNS.
-The command lists other changed settings, which need a restart. So does a change between
-HTTP and HTTPS, and one of dns.addr whose new address overlaps the old one.
+The command lists other changed settings, which need a restart. A restart is also needed
+to change between HTTP and HTTPS, or to move DNS to an address that overlaps its old one.
 
 If there is a mistake nothing changes, and the command prints its file, line and column.`,
 		examples: `

@@ -35,7 +35,7 @@ func TestOneUserLeavesRoomForOthers(t *testing.T) {
 	}
 }
 
-// The places of an operator who asks over TCP are not those of all others who do.
+// An operator over TCP does not share places with the other clients over TCP.
 func TestOperatorsTakeNoShare(t *testing.T) {
 	p := New(8)
 	for range 5 {

@@ -27,7 +27,7 @@ type pick struct {
 	make       func(peers []string) bench
 }
 
-// taker is who is given peers and hands them out.
+// taker is a balancer under test: it is given peers and hands them out.
 type taker interface {
 	set(peers []string)
 	next() string
