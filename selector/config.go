@@ -54,9 +54,8 @@ type Config[T any] struct {
 	// with the default a single peer never does. Negative: none. Default: 0.5.
 	MaxCooling float64
 
-	// SlowStart is how long the share of a new peer grows from a tenth to the whole. It
-	// does not apply to the peers of the first Set, or under ByKey. Default: 0, no slow
-	// start.
+	// SlowStart is how long a new peer's weight grows from a tenth to the whole. It does
+	// not apply to the peers of the first Set, or under ByKey. Default: 0, no slow start.
 	SlowStart time.Duration
 }
 

@@ -321,7 +321,8 @@ func TestSlowStart(t *testing.T) {
 		last := 0.0
 		for sec := range 12 {
 			got, ofCursor := share(s.Next), share(c.Next)
-			want := min(1, 0.1+0.09*float64(sec))
+			weight := min(1, 0.1+0.09*float64(sec))
+			want := 10 * weight / (9 + weight)
 			if math.Abs(got-want) > 0.03 || got < last-0.01 {
 				t.Errorf("%d s after it joined: got %.3f of a full share, want %.3f", sec, got, want)
 			}
@@ -333,6 +334,37 @@ func TestSlowStart(t *testing.T) {
 		}
 		if got := handed(t, s, 10, itself); len(got) != 10 {
 			t.Errorf("got %d peers in ten turns at the end, want 10", len(got))
+		}
+	})
+}
+
+// A new peer counts as a tenth of its weight, also if it is heavy or one of many.
+func TestSlowStartOfMostTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, tt := range []struct {
+			newcomers, weight int
+			want              float64 // the share of the old peer, whose weight is 1
+		}{{1, 10, 0.5}, {10, 1, 0.5}, {3, 10, 0.25}} {
+			s := selector.New(selector.Config[string]{
+				ID: itself, Seed: "me", Policy: selector.Weighted, SlowStart: time.Minute,
+				Weight: func(p string) int {
+					if p == "old" {
+						return 1
+					}
+					return tt.weight
+				},
+			})
+			s.Set([]string{"old"})
+			s.Set(append(names("p", tt.newcomers), "old"))
+			got := 0.0
+			for range 10000 {
+				if p, _ := s.Next(); p == "old" {
+					got += 0.0001
+				}
+			}
+			if math.Abs(got-tt.want) > 0.03 {
+				t.Errorf("%d new peers of weight %d: the old one has %.3f of the turns, want %.3f", tt.newcomers, tt.weight, got, tt.want)
+			}
 		}
 	})
 }

@@ -101,18 +101,28 @@ func (s *Selector[T]) choose(r *ring[T], exclude []string) (_ *ring[T], at int, 
 	}
 }
 
-// warm returns position at, or any other one when the peer there has joined a moment ago
-// and passes the turn on: at first nine of ten, then ever fewer.
+// maxPasses bounds how often a turn is passed on. If all peers have just joined, one turn
+// in a thousand gets that far.
+const maxPasses = 64
+
+// warm returns position at, unless the peer there has joined a moment ago and passes the
+// turn on: at first nine of ten, then ever fewer. The turn goes to a random position, whose
+// peer may pass it on too. So a new peer counts as a part of its weight.
 func (s *Selector[T]) warm(r *ring[T], at int, lots uint64) int {
-	c, x := r.places[r.owner(at)].seat, s.roster
-	if c.joined < 0 {
-		return at
+	x := s.roster
+	for range maxPasses {
+		c := r.places[r.owner(at)].seat
+		if c.joined < 0 {
+			break
+		}
+		age := x.now() - c.joined
+		if float64(lots>>11)/(1<<53) < 0.1+0.9*float64(age)/float64(x.cfg.SlowStart) {
+			break
+		}
+		at = draw(fold(lots, mulB), r.size)
+		lots = fold(lots^mulA, mulC)
 	}
-	age := x.now() - c.joined
-	if age >= x.cfg.SlowStart || float64(lots>>11)/(1<<53) < 0.1+0.9*float64(age)/float64(x.cfg.SlowStart) {
-		return at
-	}
-	return r.wrap(at, 1+draw(fold(lots, mulB), r.size-1))
+	return at
 }
 
 // chosen returns the position that turn t of r falls on by the policy of s. Of several
