@@ -118,23 +118,32 @@ func (n Node) distance() time.Duration {
 	return n.RTT
 }
 
-// onNode calls f for each service on the node called name. It returns that node, or nil
-// if there is none, and the index of the nodes.
+// onNode calls f for each service on the node called name: of several, the one without a
+// fault. It returns that node, or nil if there is none, and the index of the nodes.
 func (h *handler) onNode(name string, f func(service string, i Instance)) (found *Node, index uint64) {
 	all, index := h.source.Nodes()
-	if at := slices.IndexFunc(all, func(n Node) bool { return n.Name == name }); at >= 0 {
-		found = &all[at]
+	for i, n := range all {
+		if n.Name == name && (found == nil || n.Fault == "") {
+			found = &all[i]
+		}
 	}
+	if found != nil {
+		h.servicesOf(*found, f)
+	}
+	return found, index
+}
+
+// servicesOf calls f for each service on n.
+func (h *handler) servicesOf(n Node, f func(service string, i Instance)) {
 	services, _ := h.source.Services()
 	for _, s := range services {
 		instances, _ := h.source.Instances(s.Name)
 		for _, i := range instances {
-			if i.Node.Name == name {
+			if i.Node.Name == n.Name && i.Node.IP == n.IP && i.Node.Port == n.Port {
 				f(s.Name, i)
 			}
 		}
 	}
-	return found, index
 }
 
 // catalogNode serves /v1/catalog/node/{node}: null for an unknown node.

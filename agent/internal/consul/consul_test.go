@@ -234,3 +234,23 @@ func TestFilter(t *testing.T) {
 		}
 	}
 }
+
+// Of two nodes with one name, the name stands for the one in rotation. The routes of the
+// agent show its own services.
+func TestNodesOfOneName(t *testing.T) {
+	f := newFake()
+	f.nodes[0].Fault, f.nodes[1].Name = "another live peer has its name", "a"
+	f.set("mine", f.on(0, func(i *consul.Instance) { i.ID = "mine" }))
+	f.set("other", f.on(1, func(i *consul.Instance) { i.ID = "other" }))
+	h := consul.New(f, room)
+	for _, tt := range []struct{ path, want, not string }{
+		{"catalog/node/a", `"Address":"10.0.0.2"`, "mine"},
+		{"catalog/node-services/a", "other", "mine"},
+		{"health/node/a", "passing", "critical"},
+		{"agent/services", "mine", "other"},
+	} {
+		if got := ask(t, h, tt.path).body; !strings.Contains(got, tt.want) || strings.Contains(got, tt.not) {
+			t.Errorf("%s: got %s, want %s and not %s", tt.path, got, tt.want, tt.not)
+		}
+	}
+}

@@ -74,7 +74,7 @@ func (h *handler) agentMembers(_ *http.Request, q query) reading {
 func (h *handler) agentServices(_ *http.Request, q query) reading {
 	return unblocking(func() any {
 		out := map[string]service{}
-		h.onNode(h.me().Name, func(s string, i Instance) {
+		h.servicesOf(h.me(), func(s string, i Instance) {
 			if doc := i.service(s); q.keeps(doc) {
 				out[i.ID] = doc
 			}
@@ -87,7 +87,7 @@ func (h *handler) agentServices(_ *http.Request, q query) reading {
 func (h *handler) agentChecks(_ *http.Request, q query) reading {
 	return unblocking(func() any {
 		out := map[string]check{}
-		h.onNode(h.me().Name, func(s string, i Instance) {
+		h.servicesOf(h.me(), func(s string, i Instance) {
 			for _, c := range q.checks(i.checks(s)) {
 				out[c.CheckID] = c
 			}
