@@ -18,7 +18,8 @@ import (
 const keepAgain = 30 * time.Second
 
 // announcer announces this host's tags, services and drain to the cluster when they have
-// changed, and has the registry store what it could not store at once. Only its goroutine does so, so that announcements keep their order.
+// changed, and has the registry store what it could not store at once. Only its goroutine
+// does so, so that announcements keep their order.
 type announcer struct {
 	registry *registry
 	cluster  *cluster.Cluster
@@ -69,11 +70,13 @@ func (a *announcer) tell(n announcement) error {
 	if n.draining != self.Draining || n.reason != self.DrainReason {
 		errs = append(errs, a.cluster.SetDraining(n.draining, n.reason))
 	}
-	if !maps.Equal(n.tags, self.Tags) {
-		errs = append(errs, a.cluster.SetTags(n.tags))
-	}
+	// New tags may need the room that services give up, and the other way round.
+	tagsWait := !maps.Equal(n.tags, self.Tags) && a.cluster.SetTags(n.tags) != nil
 	if !reflect.DeepEqual(n.services, orNone(self.Services)) {
 		errs = append(errs, a.cluster.SetServices(n.services))
+	}
+	if tagsWait {
+		errs = append(errs, a.cluster.SetTags(n.tags))
 	}
 	return errors.Join(errs...)
 }

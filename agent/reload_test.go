@@ -519,3 +519,22 @@ func TestReloadOfDNSOnTheSamePort(t *testing.T) {
 		}
 	}
 }
+
+// Tags and services share 64 KiB. New tags may need the room that old services give up.
+func TestReloadTradesServicesForTags(t *testing.T) {
+	value := strings.Repeat("x", 250)
+	var services, tags strings.Builder
+	for i := range 180 {
+		fmt.Fprintf(&services, "- {name: s%d, port: 80, meta: {k: %s}}\n", i, value)
+	}
+	for i := range 60 {
+		fmt.Fprintf(&tags, "  t%d: %s\n", i, value)
+	}
+	dir := t.TempDir()
+	a, _ := startFile(t, dir, "services:\n"+services.String())
+	put(t, filepath.Join(dir, "peer.yaml"), "name: a\nbind: 127.0.0.1:0\nhttp: {addr: 127.0.0.1:0}\ntags:\n"+tags.String())
+	if _, err := a.Reload(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the tags are announced", func() bool { return len(a.Members().Members[0].Tags) == 60 })
+}
