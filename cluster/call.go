@@ -91,7 +91,7 @@ func (c *Cluster) endCalls(now time.Duration) {
 }
 
 // emitCalls emits an event for each new call in m's record. Before this peer has joined
-// it ignores records of members that are not alive: they may be a day old.
+// it ignores records of members that are failed or left: they may be a day old.
 func (c *Cluster) emitCalls(m Member, r record) {
 	if len(r.Calls) == 0 {
 		return
@@ -106,7 +106,7 @@ func (c *Cluster) emitCalls(m Member, r record) {
 		if call.Sent > 0 {
 			call.Age = max(0, c.now()-c.core.Began(core.ID(m.Instance))-time.Duration(call.Sent)*time.Millisecond)
 		}
-		if (m.State == Alive || c.joined.Load()) && hasTags(mine, call.Tags) {
+		if (m.State == Alive || m.State == Suspect || c.joined.Load()) && hasTags(mine, call.Tags) {
 			c.emit(Event{Type: Called, Member: m, Before: m, Call: call})
 		}
 	}

@@ -64,3 +64,23 @@ func TestCallBeforeLeave(t *testing.T) {
 		}
 	})
 }
+
+// A member that joins gets an event also if it first sees the sender as suspect.
+func TestCallOfASuspect(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		ps := w.group(4)
+		time.Sleep(time.Minute)
+		if _, err := ps[1].Call("deploy", "v1", nil); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		ps[1].host.Pause()
+		w.within(3*time.Second, "p01 is suspect", func() bool { return ps[0].View().Count(cluster.Suspect) == 1 })
+		late := w.start("late", 100, seeds(0))
+		time.Sleep(500 * time.Millisecond)
+		ps[1].host.Resume()
+		w.within(10*time.Second, "late has the event", func() bool {
+			return slices.ContainsFunc(late.events(), func(e cluster.Event) bool { return e.Type == cluster.Called })
+		})
+	})
+}

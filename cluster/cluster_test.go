@@ -476,6 +476,19 @@ func TestValidateReportsAll(t *testing.T) {
 	}
 }
 
+// A member that is suspect may be dead, so Join has to ask it.
+func TestJoinAtASuspect(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		ps := w.group(3)
+		settle()
+		ps[1].host.PowerOff()
+		w.within(3*time.Second, "p01 is suspect", func() bool { return ps[0].View().Count(cluster.Suspect) == 1 })
+		if o := ps[0].Join(t.Context(), []string{ip(1)}); o[0].Err == nil {
+			t.Error("a host without power has answered")
+		}
+	})
+}
+
 func TestLeaveBesideClose(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(3)

@@ -305,10 +305,10 @@ func (c *Cluster) alone() bool {
 	return true
 }
 
-// isLive reports whether addr is that of another member that is alive or suspect.
+// isLive reports whether addr is that of another member that is alive.
 func (c *Cluster) isLive(addr netip.AddrPort) bool {
 	return slices.ContainsFunc(c.View().Members, func(m Member) bool {
-		return m.Addr == addr && !m.Self && (m.State == Alive || m.State == Suspect)
+		return m.Addr == addr && !m.Self && m.State == Alive
 	})
 }
 
