@@ -103,6 +103,8 @@ func TestConfigFileMistakes(t *testing.T) {
 		{"ready: {require_redis: yes please}\n", `ready.require_redis: "yes please": want true or false`},
 		{"forget_after: 3 days\n", `peer.yaml:1:15: forget_after: "3 days": want a duration such as 500ms, 10s or 72h`},
 		{"forget_after: -1s\n", `want a duration`},
+		{"key_grace: 0s\n", `peer.yaml:1:12: key_grace: must be above 0: leave it out for the default, 72h`},
+		{"http: {lock_waiters: 0}\n", `http.lock_waiters: must be above 0: leave it out for the default, 1000`},
 		{"name: a\nname: b\n", `peer.yaml:2:1: mapping key "name" already defined`},
 		{"name: 'a\n", `peer.yaml:1:7: `},
 		{"name: a\n---\nname: b\n", `a second document`},

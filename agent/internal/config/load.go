@@ -67,6 +67,7 @@ func Load(src Sources, into any) (*Effective, error) {
 			l.set(s, v, values, Origin{Name: "--" + s.Flag})
 			l.add(l.inArgv(*s, values))
 		}
+		l.add(l.zero(*s, v))
 	}
 	return l.Effective, errors.Join(l.errs...)
 }
@@ -94,6 +95,23 @@ func (l *loader) set(s *Setting, v reflect.Value, values []string, from Origin) 
 			delete(l.origins, p)
 		}
 	}
+}
+
+// zero refuses a number that was set to 0 if Fill would replace it.
+func (l *loader) zero(s Setting, v reflect.Value) error {
+	at, set := l.origins[s.Path]
+	if !set || !v.CanInt() || !v.IsZero() || s.Default == "" || s.Default[0] == '0' || l.wrong(s.Path) {
+		return nil
+	}
+	return &Mistake{Path: s.Path, At: at, Err: fmt.Errorf("must be above 0: leave it out for the default, %s", s.Default)}
+}
+
+// wrong reports whether the setting at path has a mistake already.
+func (l *loader) wrong(path string) bool {
+	return slices.ContainsFunc(l.errs, func(err error) bool {
+		m, ok := errors.AsType[*Mistake](err)
+		return ok && m.Path == path
+	})
 }
 
 // inArgv refuses a secret on the command line.
