@@ -44,14 +44,12 @@ func (k keyMembers) Live() []keys.Member {
 func (k keyMembers) Absent() []string {
 	var out []string
 	for _, m := range k.c.View().Members {
-		if m.State == Failed {
+		if m.State == Failed || m.State == Left {
 			out = append(out, m.Name)
 		}
 	}
 	for _, r := range k.c.Stats().Unseen {
-		if !r.Left {
-			out = append(out, r.Name)
-		}
+		out = append(out, r.Name)
 	}
 	slices.Sort(out)
 	return slices.Compact(out)

@@ -175,6 +175,20 @@ func TestRotateWithOneAbsent(t *testing.T) {
 	})
 }
 
+// A host that was shut down in order misses a change of keys like one that crashed.
+func TestRotateListsThoseThatLeft(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		ps := w.group(3, keyed(testKey))
+		if err := ps[2].Leave(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		ps[2].Close()
+		settle()
+		r, err := ps[0].Rotate(t.Context(), nil)
+		rotated(t, r, err, 2, "p02")
+	})
+}
+
 // One that is stopped, or cut off, while the key changes.
 func TestRotateWithOneSilent(t *testing.T) {
 	for _, how := range []string{"stopped", "cut off"} {

@@ -91,8 +91,9 @@ Adds the first key in FILE (- is standard input) to every member, for decryption
 In a cluster without a key it adds the key to this agent only, as a step towards
 encryption: run it on every host, with the same FILE, and set encrypt_file to this FILE
 in each peer.yaml. When the last member has the key, all start to encrypt, and refuse
-plain text. Until then restart no agent. The command lists the members that still lack
-the key. Those that are absent are not waited for: install it there when they are back.`,
+plain text. Until then restart no agent; then restart one after the other, so that they
+can store later keys. The command lists the members that still lack the key. Those that
+are absent are not waited for: install it there when they are back.`,
 		examples: `
 			peer keyring install /var/lib/peer/gossip.key`,
 		exits: []int{exitUnavailable, exitRefused},
@@ -134,7 +135,8 @@ func keyringRemoveVerb() *verb {
 		short: "remove a key from every member",
 		long: `
 Removes the key of this fingerprint from every member at once. Absent members that have
-no other key cannot come back. The key that is used for encryption cannot be removed.`,
+no other key cannot come back. Other absent members keep the key: repeat the command
+when they are back. The key that is used for encryption cannot be removed.`,
 		examples: `
 			peer keyring remove 3f2a90d1c4b5e677`,
 		exits: []int{exitUnavailable, exitRefused},

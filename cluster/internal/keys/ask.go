@@ -70,7 +70,7 @@ func (r *Keyring) ask(ctx context.Context, cmd command, by *Key, targets []Membe
 	}
 	cancel()
 	sends.Wait()
-	return r.outcomes(q, targets)
+	return r.outcomes(q, cmd.op, targets)
 }
 
 // sent records the result of an attempt to send q's command to m.
@@ -83,7 +83,7 @@ func (r *Keyring) sent(q *pendingCommand, m Member, err error) {
 }
 
 // outcomes returns what is known of each of targets.
-func (r *Keyring) outcomes(q *pendingCommand, targets []Member) (out []Outcome) {
+func (r *Keyring) outcomes(q *pendingCommand, op operation, targets []Member) (out []Outcome) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, m := range targets {
@@ -95,8 +95,10 @@ func (r *Keyring) outcomes(q *pendingCommand, targets []Member) (out []Outcome) 
 			o.Keys, o.Note = a.fingerprints, a.text
 		case q.faults[m.Instance] != nil:
 			o.Err = fmt.Errorf("not reached: %w", q.faults[m.Instance])
-		default:
+		case op == opUse || op == opRotate:
 			o.Err = errors.New("no answer: it gets the key as soon as it is heard from")
+		default:
+			o.Err = errors.New("no answer: repeat the command when it is back")
 		}
 		out = append(out, o)
 	}
@@ -147,7 +149,7 @@ func (r *Keyring) takeCommand(b []byte) error {
 		if cmd.epoch != r.set.Load().epoch {
 			return errOldKey
 		}
-		cmd.op = opList
+		cmd.repeated = true
 	}
 	from, ok := r.cfg.Members.Instance(cmd.from)
 	if !ok {

@@ -128,7 +128,8 @@ func (r *Keyring) Remove(ctx context.Context, fingerprint string) (Report, error
 // Rotate makes every member encrypt with key, and accept the previous keys for
 // Config.Grace, so that absent members can return. If key is empty, a random one is used.
 // It may be repeated: that changes nothing at members that succeeded before. It fails
-// with ErrPlain or ErrSwitching.
+// with ErrPlain or ErrSwitching. If ctx ends, it takes up to 3 s to finish the rotation or
+// to take it back.
 func (r *Keyring) Rotate(ctx context.Context, key []byte) (Report, error) {
 	was, err := r.encryptedSet()
 	if err != nil {
@@ -153,11 +154,17 @@ func (r *Keyring) Rotate(ctx context.Context, key []byte) (Report, error) {
 	if err != nil {
 		return report, err
 	}
+	err = context.Cause(ctx)
 	if m := report.refused(); m != nil {
+		err = fmt.Errorf("%s did not take it: %w", m.Name, m.Err)
+	}
+	// Neither step may stop halfway.
+	ctx = context.WithoutCancel(ctx)
+	if err != nil {
 		if was.find(k.fingerprint) < 0 {
 			_, _ = r.command(ctx, opRemove, k, 0) // else repeated attempts would fill the keyrings
 		}
-		return report, fmt.Errorf("nothing is encrypted with the new key yet, %s did not take it: %w", m.Name, m.Err)
+		return report, fmt.Errorf("nothing is encrypted with the new key yet, %w", err)
 	}
 	return r.command(ctx, opRotate, k, r.cfg.Grace)
 }
@@ -241,6 +248,9 @@ func (r *Keyring) apply(cmd command) (note string, err error) {
 	}
 	r.changing.Lock()
 	defer r.changing.Unlock()
+	if cmd.repeated {
+		return r.note(), nil
+	}
 	set := r.set.Load().at(r.cfg.Now())
 	if cmd.epoch < set.epoch {
 		return "", &lateError{set.epoch}

@@ -92,10 +92,9 @@ type Keyring struct {
 	wg      sync.WaitGroup
 	history history
 
-	// changing is held while keys change and the key file is written, never together with
-	// mu.
+	// changing is held while keys change and the key file is written. It is locked before mu.
 	changing sync.Mutex
-	outdated []byte // what a failed write has left in the key file
+	stored   []byte // the key file as this peer has last read or written it
 
 	mu       sync.Mutex
 	pending  map[uint64]*pendingCommand
@@ -121,12 +120,13 @@ func New(cfg Config) (*Keyring, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
 	}
-	set, err := firstKeys(cfg)
+	set, stored, err := firstKeys(cfg)
 	if err != nil {
 		return nil, err
 	}
 	r := &Keyring{
 		cfg:      cfg,
+		stored:   stored,
 		leaving:  make(chan struct{}),
 		changed:  make(chan struct{}, 1),
 		pending:  map[uint64]*pendingCommand{},
@@ -302,13 +302,21 @@ func (r *Keyring) settled(now time.Time) bool {
 		(r.staged.IsZero() || set.stage == stageStrict && now.Sub(r.staged) > stageTalk)
 }
 
-// expire removes the old keys whose time is over.
+// expire removes the old keys whose time is over. If they stay in the key file, they are
+// ignored at the next start.
 func (r *Keyring) expire() {
 	r.changing.Lock()
 	defer r.changing.Unlock()
 	set := r.set.Load()
 	next := set.at(r.cfg.Now())
-	r.change(next)
+	if next.equal(set) {
+		return
+	}
+	if replaced, err := r.fileReplaced(); replaced || err != nil {
+		r.set.Store(next)
+	} else {
+		r.change(next)
+	}
 	for _, k := range set.keys {
 		if next.find(k.fingerprint) < 0 {
 			r.cfg.Logger.Info("an old gossip key has gone", "key", k.fingerprint)
@@ -321,7 +329,7 @@ func (r *Keyring) expire() {
 func (r *Keyring) change(next *keySet) (note string) {
 	old := r.set.Load()
 	if next.equal(old) {
-		return ""
+		return r.note()
 	}
 	// Keys that cannot be saved are still in force until a restart.
 	r.set.Store(next)
@@ -335,10 +343,19 @@ func (r *Keyring) change(next *keySet) (note string) {
 	case r.changed <- struct{}{}:
 	default:
 	}
-	switch {
-	case fault != nil:
+	if fault != nil {
 		r.cfg.Logger.Warn("gossip keys changed, but the key file did not", "err", fault)
-		return "its key file was not rewritten: " + fault.Error()
+	}
+	return r.note()
+}
+
+// note says why this peer would restart without the keys in force, if it would.
+func (r *Keyring) note() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case r.fileErr != nil:
+		return "its key file was not rewritten: " + r.fileErr.Error()
 	case r.cfg.File == "":
 		return keyFileNote
 	}

@@ -294,6 +294,32 @@ func TestCommandsSayWhoDidNot(t *testing.T) {
 	})
 }
 
+// A rotation that is interrupted before any member encrypts with the new key is taken back.
+func TestRotateIsInterrupted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newParty(t, "abc", 1)
+		p.dead = "c"
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := p.rings["a"].Rotate(ctx, key(t, 2).raw); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v, want the error of the context", err)
+		}
+		p.want(t, "a=1 b=1 c=1")
+	})
+}
+
+// Only a new primary key is handed to a member that has missed the command.
+func TestMissedRemoveMustBeRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newParty(t, "a", 1, 2)
+		p.start(t, "b", 9) // it understands nobody
+		r, err := p.rings["a"].Remove(t.Context(), key(t, 2).fingerprint)
+		if got, want := outcomes(r), "a b!no answer: repeat the command when it is back"; err != nil || got != want {
+			t.Errorf("got %q, %v, want %q", got, err, want)
+		}
+	})
+}
+
 // More dead members than are asked at once keep no other from being asked.
 func TestCommandsPassTheDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -61,19 +61,18 @@ func keyNotes(data []byte) (until map[string]time.Time, epoch uint64) {
 	return until, epoch
 }
 
-// firstKeys returns the set to start with: cfg.Keys, with the notes in the key file.
-func firstKeys(cfg Config) (*keySet, error) {
-	set := &keySet{}
-	until := map[string]time.Time{}
+// firstKeys returns the set to start with: cfg.Keys, with the notes in the key file,
+// whose content is stored.
+func firstKeys(cfg Config) (set *keySet, stored []byte, err error) {
 	if cfg.File != "" && len(cfg.Keys) > 0 {
-		if data, err := cfg.FS.ReadFile(cfg.File); err == nil {
-			until, set.epoch = keyNotes(data)
-		}
+		stored, _ = cfg.FS.ReadFile(cfg.File) // the keys work without notes
 	}
+	until, epoch := keyNotes(stored)
+	set = &keySet{epoch: epoch}
 	for i, raw := range cfg.Keys {
 		k, err := newKey(raw)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		h := heldKey{Key: k}
 		if i > 0 {
@@ -83,7 +82,7 @@ func firstKeys(cfg Config) (*keySet, error) {
 			set.keys = append(set.keys, h)
 		}
 	}
-	return set.at(cfg.Now()), nil
+	return set.at(cfg.Now()), stored, nil
 }
 
 // save writes the key file, if there is one. The caller holds r.changing.
@@ -96,9 +95,12 @@ func (r *Keyring) save(set *keySet) error {
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real
 	}
-	err := r.cfg.FS.WriteFile(path, encodeKeys(set, r.cfg.Now()))
-	if r.outdated = nil; err != nil {
-		r.outdated, _ = r.cfg.FS.ReadFile(r.cfg.File)
+	data := encodeKeys(set, r.cfg.Now())
+	err := r.cfg.FS.WriteFile(path, data)
+	if err == nil {
+		r.stored = data
+	} else if left, err := r.cfg.FS.ReadFile(r.cfg.File); err == nil {
+		r.stored = left
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -106,8 +108,20 @@ func (r *Keyring) save(set *keySet) error {
 	return err
 }
 
-// repeatSave writes the key file again if the last write failed, saveAgain after that. It
-// leaves a file alone that an operator has replaced since, for example because a key leaked.
+// fileReplaced reports whether an operator has replaced the key file, for example because a
+// key leaked. Only a change of keys overwrites such a file. The caller holds r.changing.
+func (r *Keyring) fileReplaced() (bool, error) {
+	if r.cfg.File == "" {
+		return false, nil
+	}
+	data, err := r.cfg.FS.ReadFile(r.cfg.File)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil && !bytes.Equal(data, r.stored), err
+}
+
+// repeatSave writes the key file again if the last write failed, saveAgain after that.
 // It reports whether nothing is left to write.
 func (r *Keyring) repeatSave(now time.Time) bool {
 	r.changing.Lock()
@@ -118,11 +132,10 @@ func (r *Keyring) repeatSave(now time.Time) bool {
 	if !failed || !due {
 		return !failed
 	}
-	switch data, err := r.cfg.FS.ReadFile(r.cfg.File); {
-	case errors.Is(err, fs.ErrNotExist):
+	switch replaced, err := r.fileReplaced(); {
 	case err != nil:
 		return false
-	case !bytes.Equal(data, r.outdated):
+	case replaced:
 		r.cfg.Logger.Warn("the key file was replaced, and stays as it is", "fix", "`peer doctor` says whether it has the key in force")
 		r.mu.Lock()
 		defer r.mu.Unlock()

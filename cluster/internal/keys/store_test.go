@@ -1,7 +1,9 @@
 package keys
 
 import (
+	"context"
 	"io/fs"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -31,11 +33,15 @@ func TestKeyNotes(t *testing.T) {
 // smallDisk is an FS of one file that may be full.
 type smallDisk struct {
 	full   atomic.Bool
+	broken atomic.Bool // reads fail too
 	writes atomic.Int64
 	data   atomic.Value // a string
 }
 
 func (d *smallDisk) ReadFile(string) ([]byte, error) {
+	if d.broken.Load() {
+		return nil, syscall.EIO
+	}
 	if s, ok := d.data.Load().(string); ok {
 		return []byte(s), nil
 	}
@@ -44,7 +50,7 @@ func (d *smallDisk) ReadFile(string) ([]byte, error) {
 
 func (d *smallDisk) WriteFile(_ string, data []byte) error {
 	d.writes.Add(1)
-	if d.full.Load() {
+	if d.full.Load() || d.broken.Load() {
 		return syscall.ENOSPC
 	}
 	d.data.Store(string(data))
@@ -91,6 +97,80 @@ func TestFullDiskIsTriedAgain(t *testing.T) {
 		time.Sleep(2 * saveAgain)
 		if disk.data.Load() != "the operator's" || r.Status().FileErr != nil {
 			t.Errorf("a file that was replaced meanwhile is overwritten, or warned of: %v", r.Status().FileErr)
+		}
+	})
+}
+
+// onDisk starts the peer a with the key 1 in a file. Old keys last for five minutes.
+func onDisk(t *testing.T, disk *smallDisk, members Members) *Keyring {
+	t.Helper()
+	disk.data.Store(string(encodeKeys((&keySet{}).with(key(t, 1)), time.Now())))
+	r, err := New(Config{Label: "peer", Keys: [][]byte{key(t, 1).raw}, File: "gossip.key", FS: disk, Grace: 5 * time.Minute, Members: members})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Start()
+	t.Cleanup(r.Close)
+	return r
+}
+
+// A file that could not be read for a while was not replaced.
+func TestUnreadableFileIsTriedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := &smallDisk{}
+		r := onDisk(t, disk, guest{&party{}, member("a")})
+		disk.broken.Store(true)
+		if _, err := r.Rotate(t.Context(), key(t, 2).raw); err != nil {
+			t.Fatal(err)
+		}
+		disk.broken.Store(false)
+		time.Sleep(2 * saveAgain)
+		if keys, err := parseKeys([]byte(disk.data.Load().(string))); err != nil || keys[0][0] != 2 {
+			t.Errorf("keys %v, %v; want the second key first", keys, err)
+		}
+	})
+}
+
+// The end of an old key does not bring back the keys that an operator has replaced.
+func TestExpiryKeepsAReplacedFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := &smallDisk{}
+		r := onDisk(t, disk, guest{&party{}, member("a")})
+		if _, err := r.Rotate(t.Context(), key(t, 2).raw); err != nil {
+			t.Fatal(err)
+		}
+		disk.data.Store("the operator's")
+		time.Sleep(10 * time.Minute)
+		if got := disk.data.Load(); got != "the operator's" || len(r.Keys()) != 1 {
+			t.Errorf("%d keys are in force, want 1; the file has %q", len(r.Keys()), got)
+		}
+	})
+}
+
+// losesAnswers is a member whose every other frame is lost, beginning with the first.
+type losesAnswers struct {
+	guest
+	frames *atomic.Int64
+}
+
+func (l losesAnswers) Send(ctx context.Context, to Member, frame []byte, key *Key) error {
+	if l.frames.Add(1)%2 == 1 {
+		return nil
+	}
+	return l.guest.Send(ctx, to, frame, key)
+}
+
+// The answer to a repeated command tells of the key file, as the first one did.
+func TestRepeatedAnswerHasTheNote(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, disk := newParty(t, "b", 1), &smallDisk{}
+		disk.full.Store(true)
+		p.rings["a"] = onDisk(t, disk, losesAnswers{guest{p, member("a")}, new(atomic.Int64)})
+		for _, change := range []func(context.Context, []byte) (Report, error){p.rings["b"].Install, p.rings["b"].Rotate} {
+			r, err := change(t.Context(), key(t, 2).raw)
+			if err != nil || !strings.Contains(r.Members[0].Note, "no space left") {
+				t.Errorf("got %+v, %v; want a note on the full disk of a", r.Members[0], err)
+			}
 		}
 	})
 }

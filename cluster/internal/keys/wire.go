@@ -51,6 +51,8 @@ type command struct {
 	op    operation
 	grace uint32 // seconds until old keys are removed
 	key   []byte // for opRemove its fingerprint
+
+	repeated bool // the receiver has carried it out already; not sent
 }
 
 // The results in an answer.
