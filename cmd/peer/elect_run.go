@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/peerhq/peer/cmd/peer/internal/guard"
 )
 
 // runElect takes part in the election until it has run COMMAND or, with --restart, again
@@ -78,8 +80,8 @@ func runElect(inv *invocation) error {
 // because of the signal. The signals stay caught until the process ends.
 func electSignals() (sigs chan os.Signal, asked *atomic.Int32) {
 	all := make(chan os.Signal, 16)
-	catch(all, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2)
-	catch(make(chan os.Signal, 1), syscall.SIGPIPE)
+	guard.Catch(all, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2)
+	guard.Catch(make(chan os.Signal, 1), syscall.SIGPIPE)
 	sigs, asked = make(chan os.Signal, 16), new(atomic.Int32)
 	go func() { // ends with the process
 		for s := range all {

@@ -37,7 +37,7 @@ COMMAND runs in a process group of its own. Signals to peer are passed to that g
 and peer ends when COMMAND does: if COMMAND ignores TERM, both continue. If ^C ends
 COMMAND, it also ends the script that runs peer; at a terminal the exit codes 130 and 131
 count as ^C and ^\. INT, TERM, HUP or QUIT while waiting ends the wait, and COMMAND never
-starts. When COMMAND ends, the remaining processes in its group are stopped before the
+starts. When COMMAND ends, the processes that it has left running are stopped before the
 lock is released; daemons in a session of their own are not.
 
 peer renews the lock after each third of --ttl. If the lock is lost all the same,

@@ -30,9 +30,9 @@ const (
 // runLock is `peer lock`: it acquires the lock, runs COMMAND and releases the lock.
 func runLock(inv *invocation) error {
 	sigs := make(chan os.Signal, 16)
-	catch(sigs, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2)
+	guard.Catch(sigs, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2)
 	defer signal.Stop(sigs)
-	catch(make(chan os.Signal, 1), syscall.SIGPIPE) // continue if the reader of stderr is gone
+	guard.Catch(make(chan os.Signal, 1), syscall.SIGPIPE) // continue if the reader of stderr is gone
 
 	call, err := inv.lockCall()
 	if err != nil {
@@ -51,16 +51,6 @@ func runLock(inv *invocation) error {
 		return err
 	}
 	return inv.runHolding(held, call, sigs)
-}
-
-// catch delivers signals to c, except those that this process was started to ignore, for
-// example by nohup: COMMAND must ignore them too.
-func catch(c chan<- os.Signal, sigs ...os.Signal) {
-	for _, s := range sigs {
-		if !signal.Ignored(s) {
-			signal.Notify(c, s)
-		}
-	}
 }
 
 // within runs f and waits for it, but at most for d.
@@ -194,7 +184,7 @@ func (inv *invocation) notStarted(call lockCall, err error) error {
 // to its foreground process group: this process is in it until COMMAND starts, and in a
 // pipeline also afterwards.
 func (inv *invocation) startCommand(sigs chan os.Signal, cfg guard.Config) (*guard.Guard, error) {
-	catch(sigs, syscall.SIGCONT, syscall.SIGTSTP, syscall.SIGWINCH)
+	guard.Catch(sigs, syscall.SIGCONT, syscall.SIGTSTP, syscall.SIGWINCH)
 	g, err := inv.ahead.Start(cfg)
 	if err == nil {
 		signal.Ignore(syscall.SIGTTOU) // writing to the terminal must not stop this process while COMMAND is in the foreground

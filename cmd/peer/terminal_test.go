@@ -406,6 +406,30 @@ func TestLockTerminalSuspendWithoutShell(t *testing.T) {
 	s.code()
 }
 
+// ^Z stops nothing in a job that ignores it, such as a shell that waits for $(peer lock …).
+func TestLockTerminalSuspendIsIgnored(t *testing.T) {
+	s := shell(t, testcluster.StartAnyRedis(t))
+	s.enter(`(trap '' TSTP; peer lock demo -- sh -c 'echo rea""dy; read x; echo "got:$x"'; echo "code=$?")` + "\n")
+	s.expect("ready")
+	s.enter(keySuspend)
+	s.enterUntil("on\n", "got:")
+	s.expect("code=0")
+	s.enter("exit\n")
+	s.code()
+}
+
+// A shell restores the terminal's modes only after a job that died of a signal, and peer
+// does not die when COMMAND is killed.
+func TestLockTerminalModesAreRestored(t *testing.T) {
+	s := shell(t, testcluster.StartAnyRedis(t))
+	s.enter(`modes=$(stty -g); peer lock demo -- sh -c 'stty -echo; kill -9 $$'; test "$(stty -g)" = "$modes"; echo "code=$?"` + "\n")
+	s.expect("code=0")
+	s.enter(`peer lock demo -- stty -echo; test "$(stty -g)" = "$modes"; echo "code=$?"` + "\n") // that is meant
+	s.expect("code=1")
+	s.enter("exit\n")
+	s.code()
+}
+
 // After the first COMMAND ^Z also works while none runs.
 func TestElectTerminalSuspendBetween(t *testing.T) {
 	s := shell(t, testcluster.StartAnyRedis(t))

@@ -45,7 +45,7 @@ COMMAND fails it is repeated before the next event; up to 64 events wait. Events
 were sent before the start are ignored.
 
 SIGINT, SIGTERM and SIGHUP end it. A running COMMAND gets them too, and peer watch waits
-until it has ended. When COMMAND ends, the remaining processes in its process group are
+until it has ended. When COMMAND ends, the processes that it has left running are
 stopped; daemons in a session of their own are not.`,
 		examples: `
 			# write nginx's upstreams, and reload, one host at a time

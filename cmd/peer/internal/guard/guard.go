@@ -53,7 +53,7 @@ type Config struct {
 	Env   []string      // of the command, and of the guard
 	Stdin *os.File      // of the command; nil means this process's own
 	Grace time.Duration // between TERM and KILL
-	All   bool          // when the command has ended, stop all its descendants, not only its group
+	All   bool          // when the command has ended, stop also its descendants in other sessions
 
 	// Deadlines are those of the lock: no descendant of the command runs after
 	// Kill. Default: none.

@@ -544,6 +544,26 @@ func TestClearsUpBehindTheCommand(t *testing.T) {
 	_ = syscall.Kill(daemon, syscall.SIGKILL)
 }
 
+// timeout(1) and shells with job control move their children to another group. These are no
+// daemons: they would go on with the work beside the next holder.
+func TestClearsUpOtherGroups(t *testing.T) {
+	dir := t.TempDir()
+	g, err := run(t, `timeout 60 sh -c 'trap "" TERM; echo $$ >$D/work; while :; do sleep 0.02; done' &
+		timeout 60 sh -c 'trap "echo >$D/term; exit" TERM; echo >$D/ready; while :; do sleep 0.02; done' &
+		until test -s $D/work && test -s $D/ready; do sleep 0.02; done`, func(c *guard.Config) {
+		c.Env, c.Grace = append(c.Env, "D="+dir), 2*time.Second
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	result(t, g)
+	if work := pidIn(t, dir+"/work"); alive(work) {
+		t.Errorf("process %d lives on", work)
+		_ = syscall.Kill(work, syscall.SIGKILL)
+	}
+	await(t, dir+"/term", "\n")
+}
+
 // A family is a script with a child that traps TERM and a grandchild in a
 // session of its own; each writes its process id.
 const family = `

@@ -16,6 +16,7 @@ import (
 
 const (
 	getTermios = unix.TCGETS
+	setTermios = unix.TCSETS
 
 	// subreaper is true if orphaned descendants become children of this process.
 	subreaper = true
@@ -59,14 +60,29 @@ func commandAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
 
-// signalDescendants sends sig to every descendant outside of group.
-func signalDescendants(sig syscall.Signal, group int) {
+// ignoresSuspend reports whether this process ignores SIGTSTP.
+func ignoresSuspend() bool {
+	status, _ := os.ReadFile("/proc/self/status")
+	_, rest, _ := bytes.Cut(status, []byte("\nSigIgn:\t"))
+	mask, _, _ := bytes.Cut(rest, []byte("\n"))
+	ignored, _ := strconv.ParseUint(string(mask[max(0, len(mask)-16):]), 16, 64)
+	return ignored&(1<<(syscall.SIGTSTP-1)) != 0
+}
+
+// outside returns the live descendants that are not in group. Those in other sessions are
+// included only if daemons is true.
+func outside(group int, daemons bool) (pids []int) {
+	// Mostly no child is left, which is known without reading all of /proc.
+	if errors.Is(unix.Waitid(unix.P_ALL, 0, new(unix.Siginfo), unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil), unix.ECHILD) {
+		return nil
+	}
+	session, _ := unix.Getsid(0)
 	for _, p := range descendants(0) {
-		if p.group != group {
-			_ = syscall.Kill(p.pid, sig)
-			_ = syscall.Kill(p.pid, syscall.SIGCONT) // a stopped process would not handle TERM
+		if p.group != group && !p.dead && (daemons || p.session == session) {
+			pids = append(pids, p.pid)
 		}
 	}
+	return pids
 }
 
 // killDescendants kills and reaps the descendants of this process, see descendants.
@@ -91,8 +107,9 @@ func killDescendants(since uint64) {
 }
 
 type process struct {
-	pid, parent, group int
-	started            uint64 // in ticks since boot
+	pid, parent, group, session int
+	started                     uint64 // in ticks since boot
+	dead                        bool   // a zombie without running threads
 }
 
 // startOf returns when a process was started, also if it is not reaped yet, or 0.
@@ -111,7 +128,7 @@ func readProcess(name string) (p process, ok bool) {
 	if err != nil {
 		return p, false
 	}
-	// pid (comm) state ppid pgrp …; comm may contain any character, also ")".
+	// pid (comm) state ppid pgrp session …; comm may contain any character, also ")".
 	end := bytes.LastIndexByte(stat, ')')
 	f := bytes.Fields(stat[max(end, 0)+1:])
 	if end < 0 || len(f) < 20 {
@@ -120,6 +137,8 @@ func readProcess(name string) (p process, ok bool) {
 	p.pid = pid
 	p.parent, _ = strconv.Atoi(string(f[1]))
 	p.group, _ = strconv.Atoi(string(f[2]))
+	p.session, _ = strconv.Atoi(string(f[3]))
+	p.dead = string(f[0]) == "Z" && string(f[17]) == "1"
 	p.started, _ = strconv.ParseUint(string(f[19]), 10, 64)
 	return p, true
 }

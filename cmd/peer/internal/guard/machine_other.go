@@ -12,6 +12,7 @@ import (
 
 const (
 	getTermios = unix.TIOCGETA
+	setTermios = unix.TIOCSETA
 	subreaper  = false
 )
 
@@ -29,13 +30,15 @@ func replaceFile(from, fd int) error { return unix.Dup2(from, fd) }
 
 func nameProcess(string) {}
 
+func ignoresSuspend() bool { return false } // unknown
+
 func becomeSubreaper() error { return nil }
 
 func commandAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
 // Without a subreaper only the processes in the command's group are known to be its own.
 
-func signalDescendants(syscall.Signal, int) {}
+func outside(int, bool) []int { return nil }
 
 func killDescendants(uint64) { time.Sleep(tick) }
 

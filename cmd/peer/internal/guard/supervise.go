@@ -9,10 +9,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -73,8 +71,8 @@ type supervisor struct {
 	stopping bool  // TERM has been sent
 	defied   bool  // KILL was not permitted
 	killAt   int64 // when KILL follows, while stopping or clearing
-	clearing bool  // the command has ended, but others in its group have not
-	stopAll  bool  // stop all descendants, not only the group
+	clearing bool  // the command has ended, but others in its session have not
+	stopAll  bool  // stop also descendants in other sessions
 }
 
 // child is a status from wait4; pid 0 means that no child is left.
@@ -87,7 +85,7 @@ type child struct {
 const tick = 5 * time.Millisecond
 
 func (s *supervisor) run(in *os.File) error {
-	s.catchSignals()
+	Catch(s.own, caught...)
 	lines := bufio.NewReader(in)
 	if err := s.awaitRun(lines); err != nil {
 		return err
@@ -182,23 +180,6 @@ func (s *supervisor) awaitRun(lines *bufio.Reader) error {
 
 var errNoOrder = errors.New("no run order")
 
-// caught are the signals that the guard catches.
-var caught = []syscall.Signal{
-	syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGPIPE,
-	syscall.SIGALRM, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU,
-}
-
-// catchSignals keeps signals from ending the guard, which ends after its command. The
-// command does not inherit handlers, as it would inherit ignored signals. Signals that
-// were ignored at the start (nohup) stay ignored, for the command too.
-func (s *supervisor) catchSignals() {
-	for _, sig := range caught {
-		if !signal.Ignored(sig) {
-			signal.Notify(s.own, sig)
-		}
-	}
-}
-
 func (s *supervisor) start() error {
 	if clock() >= s.deadline {
 		return errTooLate
@@ -208,6 +189,7 @@ func (s *supervisor) start() error {
 		// Give it the terminal before it starts. If it had to be stopped and continued
 		// for that, a ^Z in between would be lost.
 		attr.Foreground, attr.Ctty = true, int(s.tty.f.Fd())
+		s.tty.saveModes()
 	}
 	pid, _, err := syscall.StartProcess(string(s.cmd.Path), stringsOf(s.cmd.Args), &syscall.ProcAttr{
 		Env:   stringsOf(s.cmd.Env),
@@ -264,64 +246,6 @@ func (s *supervisor) handleOrder(o order) {
 	}
 }
 
-// forwardSignal forwards a signal from the holder to the command's group.
-func (s *supervisor) forwardSignal(sig syscall.Signal) {
-	if s.tty != nil {
-		switch {
-		case sig == syscall.SIGCONT && s.tty.group() == s.cmd.Group && s.tty.wanted:
-			s.tty.give(s.pgid)
-		case sig == syscall.SIGWINCH && s.tty.group() == s.pgid:
-			return // it got the signal from the terminal
-		}
-	}
-	s.pass(sig)
-}
-
-// together is how long signals for the command are held back in a systemd unit. systemd
-// sends the signal that ends a unit to all its processes, one right after the other. A
-// copy would be the second one, which many programs take for "end at once". So if this
-// process gets the signal too, the command has got it.
-const together = 50 * time.Millisecond
-
-// copyWithin is how long after such a signal the holder's copy of it may arrive on a busy host.
-// Another signal of that kind within this time is taken for a copy too.
-const copyWithin = time.Second
-
-// pass sends sig to the command's group, in a unit only if systemd does not.
-func (s *supervisor) pass(sig syscall.Signal) {
-	if s.inUnit && slices.Contains(caught, sig) {
-		s.held[sig] = clock()
-		return
-	}
-	s.signal(sig)
-}
-
-// passHeld sends the signals that were held back, unless the command has got them.
-func (s *supervisor) passHeld() {
-	for sig, at := range s.held {
-		switch now, own := clock(), s.got[sig]; {
-		case own > 0 && own > at-int64(copyWithin):
-			delete(s.held, sig)
-			if sig == syscall.SIGTERM {
-				s.termed = own
-			}
-		case now >= at+int64(together):
-			delete(s.held, sig)
-			s.signal(sig)
-		}
-	}
-}
-
-// signal sends sig to the command's group. That is safe after the command has ended: the
-// system does not reuse the number while the group exists, and without a group the signal
-// is lost.
-func (s *supervisor) signal(sig syscall.Signal) {
-	if sig == syscall.SIGTERM {
-		s.termed = clock()
-	}
-	_ = syscall.Kill(-s.pgid, sig)
-}
-
 // handleChild handles a changed status of a child.
 func (s *supervisor) handleChild(c child) {
 	switch {
@@ -369,16 +293,19 @@ func (s *supervisor) takeBack() (had bool) {
 	return had
 }
 
-// finished reports how the command ended, and stops what is left of its group, because
-// nothing of it may run after the lock is released.
+// finished reports how the command ended, and stops what it has left in its session,
+// because nothing of it may run after the lock is released.
 func (s *supervisor) finished(ws syscall.WaitStatus) {
 	s.ended = true
 	r := report{Kind: reportEnded, Code: ws.ExitStatus(), Foreground: s.takeBack()}
 	if ws.Signaled() {
 		r.Code, r.Signal = 128+int(ws.Signal()), int(ws.Signal())
 	}
+	if r.Foreground && (ws.Signaled() || s.stopping) {
+		s.tty.restoreModes()
+	}
 	s.sendReport(r)
-	if s.stopping || s.groupGone() && !s.cmd.All {
+	if s.stopping || !s.cmd.All && s.onlyDaemons() {
 		return
 	}
 	s.clearing, s.stopAll = true, s.cmd.All
@@ -388,13 +315,13 @@ func (s *supervisor) finished(ws syscall.WaitStatus) {
 		s.pass(syscall.SIGTERM)
 	}
 	s.signal(syscall.SIGCONT)
-	if s.stopAll {
-		signalDescendants(syscall.SIGTERM, s.pgid)
-	}
+	s.signalOutside(syscall.SIGTERM)
 }
 
-func (s *supervisor) groupGone() bool {
-	return errors.Is(syscall.Kill(-s.pgid, 0), syscall.ESRCH)
+// onlyDaemons reports whether nothing is left of the command but descendants in other
+// sessions.
+func (s *supervisor) onlyDaemons() bool {
+	return errors.Is(syscall.Kill(-s.pgid, 0), syscall.ESRCH) && len(outside(s.pgid, false)) == 0
 }
 
 // stop sends TERM once, and sets when KILL follows: at kill, at the deadline or a grace
@@ -409,7 +336,7 @@ func (s *supervisor) stop(kill int64) {
 	s.sendReport(report{Kind: reportStopping})
 	s.signal(syscall.SIGTERM)
 	s.signal(syscall.SIGCONT) // a stopped process would not handle TERM
-	signalDescendants(syscall.SIGTERM, s.pgid)
+	s.signalOutside(syscall.SIGTERM)
 }
 
 // checkDeadlines sends TERM and KILL when they are due.
@@ -424,14 +351,12 @@ func (s *supervisor) checkDeadlines() {
 			s.sendReport(report{Kind: reportDefied})
 			fmt.Fprintln(os.Stderr, "peer: COMMAND runs as another user and cannot be stopped: it goes on though the lock is over; use `sudo peer lock … -- COMMAND`, not `peer lock … -- sudo COMMAND`")
 		}
-		if s.stopAll {
-			signalDescendants(syscall.SIGKILL, s.pgid)
-		}
+		s.signalOutside(syscall.SIGKILL)
 	}
 }
 
-// pause returns how long the guard can wait for orders and children. Only the end of a
-// process group must be polled.
+// pause returns how long the guard can wait for orders and children. Only the end of
+// what the command has left in its session must be polled.
 func (s *supervisor) pause() time.Duration {
 	if s.ended && !(s.stopAll && subreaper) || len(s.held) > 0 {
 		return tick
@@ -455,7 +380,7 @@ func (s *supervisor) over() bool {
 	case s.stopAll && subreaper:
 		return false
 	}
-	return s.groupGone()
+	return s.onlyDaemons()
 }
 
 func (s *supervisor) sendReport(r report) { _ = s.reports.Encode(r) }

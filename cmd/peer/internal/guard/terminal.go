@@ -14,7 +14,8 @@ import (
 // signals such as ^C.
 type terminal struct {
 	f      *os.File
-	wanted bool // the command had the terminal, or tried to use it
+	wanted bool          // the command had the terminal, or tried to use it
+	modes  *unix.Termios // before the command, if that had the terminal from the start
 }
 
 // openTerminal returns nil if this process has no controlling terminal.
@@ -48,11 +49,30 @@ func (t *terminal) group() int {
 	return g
 }
 
-// give makes pgid the foreground group. The guard is in a background group, so SIGTTOU
-// would stop it unless it ignores that signal meanwhile. No process may be started
-// meanwhile, because it would inherit that.
+// give makes pgid the foreground group.
 func (t *terminal) give(pgid int) {
+	t.change(func(fd int) error { return unix.IoctlSetPointerInt(fd, unix.TIOCSPGRP, pgid) })
+}
+
+// saveModes remembers modes such as echo, for restoreModes.
+func (t *terminal) saveModes() {
+	if modes, err := unix.IoctlGetTermios(int(t.f.Fd()), getTermios); err == nil {
+		t.modes = modes
+	}
+}
+
+// restoreModes does what a shell does after a job that was killed.
+func (t *terminal) restoreModes() {
+	if t.modes != nil {
+		t.change(func(fd int) error { return unix.IoctlSetTermios(fd, setTermios, t.modes) })
+	}
+}
+
+// change calls f, which changes the terminal. The guard is in a background group, so
+// SIGTTOU would stop it unless it ignores that signal meanwhile. No process may be started
+// meanwhile, because it would inherit that.
+func (t *terminal) change(f func(fd int) error) {
 	signal.Ignore(syscall.SIGTTOU)
 	defer signal.Reset(syscall.SIGTTOU)
-	_ = unix.IoctlSetPointerInt(int(t.f.Fd()), unix.TIOCSPGRP, pgid)
+	_ = f(int(t.f.Fd())) // the terminal may be gone
 }
