@@ -3,8 +3,11 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
+	"os/signal"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/gdamore/tcell/v2"
@@ -97,6 +100,8 @@ func runTop(inv *invocation) error {
 	if !isTerminal(inv.stdout) {
 		return inv.usage("it needs a terminal; programs read `peer status -o json` and `peer events -o jsonl`")
 	}
+	ctx, stop := signal.NotifyContext(inv, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP) // to restore the terminal
+	defer stop()
 	screen, err := tcell.NewScreen()
 	if err == nil {
 		err = screen.Init()
@@ -109,11 +114,12 @@ func runTop(inv *invocation) error {
 	if len(inv.args) == 1 {
 		t.service = inv.args[0]
 	}
-	return t.run(inv, c)
+	t.run(ctx, c)
+	return nil
 }
 
 // run updates the screen until the user quits or ctx is done.
-func (t *top) run(ctx context.Context, c *api.Client) error {
+func (t *top) run(ctx context.Context, c *api.Client) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	keys, looks, feed := make(chan tcell.Event), make(chan look), make(chan api.Event)
@@ -146,17 +152,17 @@ func (t *top) run(ctx context.Context, c *api.Client) error {
 	for {
 		select {
 		case <-ctx.Done():
-			return ctx.Err()
+			return
 		case k := <-keys:
-			if k == nil {
-				return nil // the terminal is gone
+			if _, failed := k.(*tcell.EventError); failed || k == nil {
+				return // the terminal is gone
 			}
 			was := t.view
 			if !t.key(k) {
-				return nil
+				return
 			}
 			if t.view != was {
-				t.rows, t.from = nil, 0
+				t.rows, t.from = []textLine{{styleFaint, "unknown"}}, 0
 				ask()
 			}
 		case l := <-looks:
@@ -281,8 +287,9 @@ func (t *top) draw() {
 		put(y, rows[0])
 		rows, y, room = rows[1:], y+1, room-1
 	}
+	room = max(0, room)
 	t.from = max(0, min(t.from, len(rows)-room))
-	for _, r := range rows[t.from:min(len(rows), t.from+max(0, room))] {
+	for _, r := range rows[t.from:min(len(rows), t.from+room)] {
 		put(y, r)
 		y++
 	}

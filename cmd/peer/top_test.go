@@ -6,7 +6,9 @@ import (
 	"context"
 	"os"
 	"os/exec"
+	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -29,8 +31,11 @@ func TestTop(t *testing.T) {
 	s.enter("3")
 	s.expect("TURN")
 	s.expect("takes")
-	resize(3, 50) // no room for the list
+	resize(3, 50)     // no room for the list
+	s.enter("\x1bOF") // End
+	time.Sleep(100 * time.Millisecond)
 	resize(50, 150)
+	s.enter("\x1bOH") // Home
 	s.expect("takes")
 	s.enter("\t\t\x1b[B\x1b[A") // past the locks, down and up again
 	s.expect("joined")
@@ -38,7 +43,21 @@ func TestTop(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.expect("ANSWER,")
+	s.enter("4")
+	s.expect("unknown") // not "none": locks may be held
 	s.enter("q")
+	if got := s.code(); got != 0 {
+		t.Errorf("got code %d", got)
+	}
+}
+
+func TestTopRestoresTheTerminal(t *testing.T) {
+	cmd := exec.Command("peer", "top", "--addr", startAgent(t, "alpha", nil).HTTPAddr())
+	cmd.Env = append(os.Environ(), "TERM=xterm", "PEER_CONFIG="+emptyFile(t))
+	s := open(t, cmd)
+	s.expect("alone:")
+	_ = cmd.Process.Signal(syscall.SIGTERM)
+	s.expect("\x1b[?1049l") // back from the alternate screen
 	if got := s.code(); got != 0 {
 		t.Errorf("got code %d", got)
 	}
