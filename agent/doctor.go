@@ -130,6 +130,9 @@ func (a served) Diagnose(ctx context.Context, name string) (api.Diagnosis, error
 	if name == "" && !s.Verdict.OK && len(d.Findings) == 0 {
 		d.find(a.cfg.Name, "not_ok", s.Verdict.Text, "see `peer status`")
 	}
+	if m := members[0]; name != "" && name != a.cfg.Name && len(d.Members)+len(d.Findings) == 0 { // nothing could be tested
+		d.find(name, string(m.State), "it is out of rotation: "+string(m.State), "start its agent, or run `peer forget "+name+"` if it will not come back")
+	}
 	return d.Diagnosis, nil
 }
 

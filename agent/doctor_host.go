@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -92,8 +93,10 @@ func (d *diagnosis) checkPorts(ctx context.Context, c Config) {
 		}
 		d.find("settings", "port", fmt.Sprintf("%s: cannot listen on %s %s: %v", path, network, addr, err), "`ss -lnp` shows which process uses a port: stop it, or choose another address")
 	}
-	try("bind", "tcp", c.Bind)
-	try("bind", "udp", c.Bind)
+	if bind, err := cluster.ParseBind(c.Bind); err == nil { // else checkSettings has a finding
+		try("bind", "tcp", bind.String())
+		try("bind", "udp", bind.String())
+	}
 	try("http.addr", "tcp", c.HTTP.Addr)
 	try("dns.addr", "tcp", c.DNS.Addr)
 	try("dns.addr", "udp", c.DNS.Addr)

@@ -22,3 +22,17 @@ func TestDoctorFindsTakenDNSPort(t *testing.T) {
 		t.Errorf("%s is taken over TCP: got %+v", l.Addr(), d.Findings)
 	}
 }
+
+func TestDoctorExpandsBind(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	_, port, _ := net.SplitHostPort(l.Addr().String())
+	d := agent.Diagnose(t.Context(), agent.Sources{Environ: []string{`PEER_BIND={{ "127.0.0.1" }}:` + port}})
+	want := "bind: cannot listen on tcp " + l.Addr().String() + ": address already in use"
+	if !slices.ContainsFunc(d.Findings, func(f api.Finding) bool { return f.Text == want }) {
+		t.Errorf("got %+v, want %q", d.Findings, want)
+	}
+}

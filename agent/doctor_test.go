@@ -140,3 +140,18 @@ func TestDoctorBlamesNoRightClock(t *testing.T) {
 		t.Errorf("two clocks do not tell which one is wrong, but got %+v", d.Findings)
 	}
 }
+
+// A member that has left is no problem of the cluster, but it is one if it is asked for.
+func TestDoctorOfAMemberThatLeft(t *testing.T) {
+	a := start(t, nil)
+	b := start(t, func(c *agent.Config) { c.Name, c.Join = "b", []string{a.GossipAddr()} })
+	eventually(t, "b is known", func() bool { return len(a.Members().Members) == 2 })
+	if err := b.Stop(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "b has left", func() bool { return a.Members().Members[1].State == api.StateLeft })
+	d, err := client(t, a).Doctor(t.Context(), "b")
+	if err != nil || len(d.Findings) != 1 || d.Findings[0].Code != "left" {
+		t.Errorf("got %+v, %v; want one finding, that it has left", d.Findings, err)
+	}
+}

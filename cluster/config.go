@@ -140,6 +140,9 @@ func DefaultBind(encrypted bool) string {
 	return fmt.Sprintf("127.0.0.1:%d", address.DefaultPort)
 }
 
+// ParseBind returns the address that a value of Config.Bind stands for on this host.
+func ParseBind(s string) (netip.AddrPort, error) { return address.ParseBind(s) }
+
 // record returns the record that c announces at the start.
 func (c Config) record() record {
 	return record{Tags: c.Tags, Services: c.Services, Draining: c.Draining, DrainReason: c.DrainReason}

@@ -102,15 +102,14 @@ func runDebug(inv *invocation) error {
 	m := manifest{Schema: "peer.debug/v1", At: began, Host: host, Program: readBuild()}
 	effective, wrong := agent.Load(inv.sources())
 	parts := inv.hostParts(effective, wrong)
-	err = inv.findAgent()
 	var s api.Status
-	if err == nil {
-		s, err = c.Status(ctx)
+	if err = inv.findAgent(); err == nil {
+		s, err = soonStatus(ctx, c)
 	}
 	switch gone, ok := errors.AsType[*api.UnreachableError](err); {
 	case err == nil:
 		parts = append(parts, agentParts(c, s)...)
-	case ok && !inv.has("addr"):
+	case ok && inv.meansThisHost(gone.Addr):
 		m.Agent = gone.Error()
 		inv.note("%v; collecting only files of this host", gone)
 	default:
@@ -139,6 +138,18 @@ func runDebug(inv *invocation) error {
 	}
 	_, err = fmt.Fprintln(inv.stdout, path)
 	return err
+}
+
+// soonStatus returns the agent's status, or an empty one if that hangs: its goroutines may
+// show why.
+func soonStatus(ctx context.Context, c *api.Client) (api.Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, debugSpan)
+	defer cancel()
+	s, err := c.Status(ctx)
+	if ctx.Err() != nil {
+		return api.Status{}, nil //nolint:nilerr // the part status.json reports it
+	}
+	return s, err
 }
 
 // gather reads all parts concurrently, removes the secrets, and reports progress.

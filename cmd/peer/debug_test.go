@@ -7,11 +7,14 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -103,6 +106,27 @@ services: [{name: web, port: 1, check: {http: "http://127.0.0.1:1/healthz?api_ke
 	m, files = unpack(t, filepath.Join(dir, "down.tar.gz"))
 	if m.Agent == "" || !bytes.Contains(files["doctor.json"], []byte("no_agent")) || !bytes.Contains(files["settings.txt"], []byte(`unknown key "oops"`)) {
 		t.Errorf("without an agent: %+v", m)
+	}
+}
+
+// An agent whose status hangs is one of which the goroutines are wanted most.
+func TestDebugOfAStuckAgent(t *testing.T) {
+	t.Parallel()
+	var asked atomic.Bool
+	stuck := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v1/status" && !asked.Swap(true) { // once, or the test would take 25 s
+			<-r.Context().Done()
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = io.WriteString(w, `{"ok":true}`)
+	}))
+	defer stuck.Close()
+	file := filepath.Join(t.TempDir(), "bundle.tar.gz")
+	if out, err := exec.Command("peer", "debug", "--config", emptyFile(t), "--addr", stuck.URL, "-o", file).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	if _, files := unpack(t, file); files["goroutines.txt"] == nil {
+		t.Error("the goroutines are missing")
 	}
 }
 

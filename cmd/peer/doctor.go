@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -81,7 +82,7 @@ func runDoctor(inv *invocation) error {
 func (inv *invocation) diagnose(name string) ([]byte, api.Diagnosis, error) {
 	var d api.Diagnosis
 	err := inv.findAgent()
-	if gone, ok := errors.AsType[*api.UnreachableError](err); ok && !inv.has("addr") {
+	if gone, ok := errors.AsType[*api.UnreachableError](err); ok && inv.meansThisHost(gone.Addr) {
 		return inv.diagnoseHost(gone, name)
 	}
 	if err != nil {
@@ -103,6 +104,18 @@ func (inv *invocation) diagnose(name string) ([]byte, api.Diagnosis, error) {
 		return nil, d, fmt.Errorf("read the agent's answer: %w", err)
 	}
 	return body, d, nil
+}
+
+// meansThisHost reports whether addr, where no agent answers, stands for the agent of this
+// host. --addr never does.
+func (inv *invocation) meansThisHost(addr string) bool {
+	if inv.has("addr") {
+		return false
+	}
+	if u, err := url.Parse(addr); err == nil && strings.HasPrefix(addr, "http") && u.Host != "" {
+		addr = net.JoinHostPort(u.Hostname(), "0")
+	}
+	return inv.envAddr() == "" || strings.Contains(addr, "/") || onThisHost(addr)
 }
 
 // findAgent checks that an agent answers. It returns soon even if the agent hangs.
