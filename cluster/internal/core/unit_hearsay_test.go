@@ -95,6 +95,52 @@ func TestPendingVerdict(t *testing.T) {
 	}
 }
 
+// Each row is a verdict in a table, what happens while it waits, and the record after askWait.
+func TestPendingVerdictAndOtherNews(t *testing.T) {
+	votes := func(line string) func(*rig) { return func(r *rig) { r.votes(line) } }
+	for _, tt := range []struct {
+		why, table string
+		then       func(r *rig)
+		want       string
+	}{
+		{"as many hear the member as miss it", "1 failed crashed", votes(".hs..."), "1 alive"},
+		{"more miss it", "1 failed crashed", votes(".hss.."), "1 failed crashed"},
+		{"it answers", "1 failed crashed", func(r *rig) { r.hear(r.about.ID, "1 suspect mute") }, "1 suspect mute"},
+		{"its partners decide something worse", "1 suspect overdue", votes(".nnnn."), "1 suspect unreachable"},
+		{"a verdict that was refuted does not come back", "1 failed crashed", func(r *rig) {
+			r.vote(1, Hears)
+			r.wait(askWait)
+			r.vote(1, Silent)
+		}, "1 alive"},
+	} {
+		r := newRig(t, 7)
+		r.says(Nothing)
+		rec, in := r.export(r.about), parseRec(t, tt.table)
+		rec.State, rec.Cause = in.State, in.Cause
+		r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
+		tt.then(r)
+		r.wait(askWait)
+		if got := formatRec(&r.about.Rec); got != tt.want {
+			t.Errorf("%s: got %q, want %q", tt.why, got, tt.want)
+		}
+	}
+}
+
+// A member that has just sent news of itself is alive, even if its address refuses.
+func TestRefusalAfterNews(t *testing.T) {
+	for why, rec := range map[string]Rec{"it joins": recOf(2), "it raises its epoch": recOf(1)} {
+		r := newRig(t, 2)
+		r.says(Nothing)
+		r.wait(2 * silentAfter)
+		rec.Epoch = 2
+		r.step(News{From: rec.ID, Recs: []Rec{rec}})
+		r.step(Dialled{Peer: rec.ID, Result: Refused})
+		if r.wait(2 * crashWait); r.rows[rec.ID].State != Alive {
+			t.Errorf("%s: got %v, want alive", why, r.rows[rec.ID].State)
+		}
+	}
+}
+
 // asked reports whether this peer has asked for votes on the member in question since the
 // last call.
 func (r *rig) asked() bool {
@@ -148,15 +194,35 @@ func TestEpochVoidsEvidence(t *testing.T) {
 	}
 }
 
+// A higher epoch does not help a member whose address cannot be dialled: its partners say so
+// again at once. Nor does it restart the silence of a member that is not accused yet.
+func TestEvidenceAfterANewEpoch(t *testing.T) {
+	for before, want := range map[Evidence]Evidence{NoRoute: NoRoute, Hears: Silent} {
+		r := newRig(t, 7)
+		r.says(before)
+		r.quiet[r.about.ID] = before == Hears
+		r.wait(silentAfter - TickEvery)
+		r.sends = nil
+		r.hear(recOf(1).ID, "2 alive")
+		r.wait(TickEvery + 50*time.Millisecond)
+		if got := r.sentVotes(); len(got) != 1 || got[0].Says != want || got[0].Epoch != 2 {
+			t.Errorf("after %v it sends %+v, want %v in epoch 2", before, got, want)
+		}
+	}
+}
+
 // Votes that arrive before the record of their epoch decide when it arrives.
 func TestVotesBeforeTheirEpoch(t *testing.T) {
-	r := newRig(t, 7)
-	for i := 1; i <= 4; i++ {
-		r.step(VoteIn{Vote{About: r.about.ID, From: recOf(i).ID, Epoch: 2, Seq: 1, Says: Silent}})
-	}
-	r.hear(r.about.ID, "2 alive")
-	if got := formatRec(&r.about.Rec); got != "2 suspect overdue" {
-		t.Errorf("got %q, want 2 suspect overdue", got)
+	for _, before := range []string{"1 alive", "1 failed crashed"} {
+		r := newRig(t, 7)
+		r.apply(parseRec(t, before))
+		for i := 1; i <= 4; i++ {
+			r.ballot(Vote{From: recOf(i).ID, Epoch: 2, Says: Silent})
+		}
+		r.hear(r.about.ID, "2 alive")
+		if got := formatRec(&r.about.Rec); got != "2 suspect overdue" {
+			t.Errorf("after %s: got %q, want 2 suspect overdue", before, got)
+		}
 	}
 }
 

@@ -2,7 +2,6 @@ package core
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -29,6 +28,12 @@ func newRig(t testing.TB, members int) *rig {
 	c, _, now := coreOf(members)
 	c.contacts.blind = 1 << 60
 	return &rig{Core: c, t: t, now: now, about: c.rows[recOf(members-1).ID], quiet: map[ID]bool{}}
+}
+
+// newLoneRig returns a rig whose core has not met anybody yet.
+func newLoneRig(t testing.TB) *rig {
+	c := New(Config{Self: recOf(0), ForgetAfter: 72 * time.Hour, Seed: 1}, time.Hour)
+	return &rig{Core: c, t: t, now: time.Hour, quiet: map[ID]bool{}}
 }
 
 func (r *rig) step(in Input) *Output {
@@ -59,7 +64,7 @@ func (r *rig) tickNow() {
 	r.step(Tick{Links: links})
 }
 
-// suspectSelf makes e what this peer says of about.
+// says makes e what this peer says of about.
 func (r *rig) says(e Evidence) {
 	w := r.about.watch
 	switch r.quiet[r.about.ID] = e != Hears && e != NoRoute; e {
@@ -126,6 +131,7 @@ func TestJudge(t *testing.T) {
 		{"not before", "ss....", silenceWait - 50*time.Millisecond, "alive"},
 		{"one never is", "s.....", 3 * time.Second, "alive"},
 		{"nor one other", ".s....", 3 * time.Second, "alive"},
+		{"nor two others: this peer must miss it too", ".ss...", time.Second, "alive"},
 		{"one of one is a majority", "s", 0, "suspect overdue"},
 		{"one of two is not", "s.", time.Second, "alive"},
 		{"two of two are", "ss", 0, "suspect overdue"},
@@ -144,6 +150,8 @@ func TestJudge(t *testing.T) {
 		{"it refuses another", ".r....", crashWait, "failed crashed"},
 		{"somebody hears it: a firewall refuses", "rh....", 2 * crashWait, "alive"},
 		{"it refuses more than hear it", "rhr...", crashWait, "failed crashed"},
+		{"somebody hears it and cannot dial it", "rn....", crashWait, "alive"},
+		{"half is no majority", "rrr...", 0, "alive"},
 		{"it refuses a majority", "rrrr..", 0, "failed crashed"},
 		{"whatever the others say", "rrrrhh", 0, "failed crashed"},
 		{"silence beside a refusal is none", "rssh..", 0, "alive"},
@@ -176,7 +184,13 @@ func TestVotesCount(t *testing.T) {
 		{"a vote ends", func(r *rig) { v(r, 1, 1, 1, Silent); r.wait(voteLife) }, "0 0"},
 		{"whether or not a tick came", func(r *rig) { v(r, 1, 1, 1, Silent); r.now += voteLife }, "0 0"},
 		{"not before", func(r *rig) { v(r, 1, 1, 1, Silent); r.wait(voteLife - 50*time.Millisecond) }, "1 0"},
-		{"one that is no partner has none", func(r *rig) { v(r, 77, 1, 1, Silent) }, "0 0"},
+		{"a copy does not prolong it", func(r *rig) {
+			v(r, 1, 1, 1, Silent)
+			r.wait(voteLife / 2)
+			v(r, 1, 1, 1, Silent)
+			r.wait(voteLife / 2)
+		}, "0 0"},
+		{"a stranger has none", func(r *rig) { v(r, 77, 1, 1, Silent) }, "0 0"},
 		{"this peer's own vote that comes back has none", func(r *rig) { v(r, 0, 1, 1, Silent) }, "0 0"},
 		{"what it does not understand is no vote", func(r *rig) { v(r, 1, 1, 1, Refuses+1) }, "0 0"},
 		{"nothing takes nothing back", func(r *rig) { v(r, 1, 1, 1, Silent); v(r, 1, 1, 2, Nothing) }, "1 0"},
@@ -283,6 +297,8 @@ func TestJudgeSwim(t *testing.T) {
 		{"that nobody answers proves nothing", "......", 0, 0, 3 * askAgain, "alive"},
 		{"nor does this peer's own silence", "s.....", 0, 0, 3 * askAgain, "alive"},
 		{"unless it has no other partner", "s", 0, 0, askWait, "failed unreachable"},
+		{"a single partner that says nothing proves nothing", ".", 0, 0, askWait, "alive"},
+		{"somebody hears it and cannot dial it", ".sn...", 0, 0, askWait, "alive"},
 		{"somebody hears it", ".sh...", 0, 0, askWait, "alive"},
 		{"this peer hears it", "hs....", 0, 0, 3 * askAgain, "alive"},
 		{"it was damped, and was heard of late", ".s....", 1, 0, askWait, "alive"},
@@ -308,221 +324,6 @@ func TestJudgeSwim(t *testing.T) {
 				t.Errorf("got %q, want %q", got, tt.want)
 			}
 		})
-	}
-}
-
-// When a peer has lost most of its partners, a member that it heard before may be dead.
-// So a peer that hears few shows nobody alive without a sign of life since, and vouches
-// for nobody else.
-func TestDoubt(t *testing.T) {
-	r := newRig(t, 7)
-	heard, beats, dead := recOf(4).ID, recOf(5).ID, recOf(6).ID
-	for i := range 7 {
-		r.quiet[recOf(i).ID] = recOf(i).ID != heard
-	}
-	r.wait(silentAfter + 3*TickEvery)
-	r.now += TickEvery
-	r.step(Beats{Beats: []Beat{{Peer: beats, Count: 1 << 20}}})
-	for id, want := range map[ID]string{heard: "alive", beats: "suspect", dead: "suspect"} { // beats is silent for this peer itself
-		if in, _ := r.Shown(id); in.Shown.String() != want || in.State != Alive {
-			t.Errorf("%d is shown %v and is %v in the table, want %s and alive", id, in.Shown, in.State, want)
-		}
-	}
-	for _, rec := range r.Table(nil) {
-		if doubted := rec.Cause != NoCause; rec.State != Alive || doubted != (rec.ID != heard && rec.ID != r.self.ID) {
-			t.Errorf("exports %d as %v %v", rec.ID, rec.State, rec.Cause)
-		}
-	}
-	other := newRig(t, 2)
-	other.step(Table{From: recOf(1).ID, Recs: r.Table(nil)})
-	for id, want := range map[ID]State{heard: Alive, dead: Suspect} {
-		if o := other.rows[id]; o == nil || o.State != want {
-			t.Errorf("who learns %d from that table has it %v, want %v", id, o, want)
-		}
-	}
-	clear(r.quiet)
-	r.wait(2 * TickEvery)
-	if in, _ := r.Shown(dead); in.Shown != Alive || r.doubt != 0 {
-		t.Errorf("shown %v when all are heard again", in.Shown)
-	}
-}
-
-// With a third of the partners left a peer cannot tell who else lives; with more it can.
-func TestDoubtBeginsAtAThird(t *testing.T) {
-	for heard, want := range map[int]bool{1: true, 2: true, 3: true, 4: false} {
-		r := newRig(t, 50)
-		for i := range 50 {
-			r.quiet[recOf(i).ID] = true
-		}
-		for _, p := range r.partners[:heard] {
-			delete(r.quiet, p.ID)
-		}
-		r.wait(silentAfter + 4*TickEvery)
-		if got := r.doubt > 0; got != want {
-			t.Errorf("%d of %d partners heard: in doubt %v, want %v", heard, len(r.partners), got, want)
-		}
-	}
-}
-
-// A peer that hears nobody accuses nobody, and shows nobody but itself as alive.
-func TestCutOff(t *testing.T) {
-	r := newRig(t, 4)
-	for i := 1; i < 4; i++ {
-		r.quiet[recOf(i).ID] = true
-	}
-	r.wait(silentAfter - 50*time.Millisecond)
-	if r.cutOff {
-		t.Fatal("cut off before the silence is over")
-	}
-	r.sends = nil
-	r.wait(silenceWait + 100*time.Millisecond)
-	for _, s := range r.sends {
-		if v, ok := s.Msg.(Vote); ok && v.Says.accuses() {
-			t.Errorf("accuses %d", v.About)
-		}
-	}
-	for i := range 4 {
-		want := "suspect overdue"
-		if i == 0 {
-			want = "alive"
-		}
-		in, _ := r.Shown(recOf(i).ID)
-		if got := verdict(in.Shown, in.Why); got != want {
-			t.Errorf("member %d is shown %q, want %q", i, got, want)
-		}
-		if i > 0 && in.State != Alive {
-			t.Errorf("member %d is %v in the table, want alive", i, in.State)
-		}
-	}
-	if r.self.State != Suspect || r.self.Cause != Deaf {
-		t.Errorf("says of itself %v %v, want suspect deaf", r.self.State, r.self.Cause)
-	}
-	clear(r.quiet)
-	r.wait(recoverTicks * TickEvery)
-	for i := range 4 {
-		if in, _ := r.Shown(recOf(i).ID); in.Shown != Alive {
-			t.Errorf("heard again: member %d is shown %v, want alive", i, in.Shown)
-		}
-	}
-	if r.self.State != Alive || r.self.Epoch != 2 {
-		t.Errorf("says of itself %d %v, want 2 alive", r.self.Epoch, r.self.State)
-	}
-}
-
-// A peer that is cut off for long shows all others as failed, also those of whom SWIM says
-// nothing and that are no partners, and also if it is held up at that moment.
-func TestCutOffForLong(t *testing.T) {
-	const members = 200
-	r := newRig(t, members)
-	for i := 1; i < members; i++ {
-		r.quiet[recOf(i).ID] = true
-	}
-	r.wait(silentAfter + buryAfter - TickEvery)
-	for _, want := range []string{"suspect overdue", "failed unreachable"} {
-		for i := 1; i < members; i++ {
-			in, _ := r.Shown(recOf(i).ID)
-			if got := verdict(in.Shown, in.Why); got != want {
-				t.Fatalf("cut off for %v: member %d is shown %q, want %q", r.now-r.cutAt, i, got, want)
-			}
-		}
-		r.now += 3 * time.Second
-		r.tickNow()
-	}
-}
-
-// In a small cluster whoever decides tells each of the others once.
-func TestVerdictIsToldToAll(t *testing.T) {
-	r := newRig(t, directSends)
-	r.out.reset()
-	r.verdict(r.about, Failed, Crashed)
-	if len(r.out.Sends) != 1 || !r.out.Sends[0].Gossip {
-		t.Fatalf("sends %+v, want one message, also for gossip", r.out.Sends)
-	}
-	told := map[ID]int{}
-	for _, id := range r.out.Sends[0].To {
-		told[id]++
-	}
-	if told[r.self.ID] > 0 || told[r.about.ID] != 1 || len(told) != directSends-1 || len(r.out.Sends[0].To) != len(told) {
-		t.Errorf("told %v, want each of the %d others once", r.out.Sends[0].To, directSends-1)
-	}
-}
-
-// Everybody hands news on by gossip. In a large cluster the neighbours of a member that went
-// also tell their shares of the others, and take over those of neighbours that fail.
-func TestNewsIsPassedOn(t *testing.T) {
-	const none, some, many = "none", "some", "many" // of the others
-	amount := func(n int) string {
-		switch {
-		case n == 0:
-			return none
-		case n < directSends/3:
-			return some
-		}
-		return many
-	}
-	for _, tt := range []struct {
-		why       string
-		members   int
-		neighbour bool // of the one in the news
-		state     State
-		fails     bool // another neighbour of it, before the tick
-		told      string
-		gossip    bool
-		later     string
-	}{
-		{"a neighbour went", 3 * directSends, true, Failed, false, many, true, none},
-		{"and another one, who would have told some", 3 * directSends, true, Failed, true, many, true, some},
-		{"a neighbour left", 3 * directSends, true, Left, false, many, true, none},
-		{"somebody else went", 3 * directSends, false, Failed, false, none, true, none},
-		{"a neighbour is back", 3 * directSends, true, Alive, false, none, true, none},
-		{"in a small cluster", directSends, true, Failed, false, none, true, none},
-	} {
-		r := newRig(t, tt.members)
-		about := r.ring[slices.IndexFunc(r.ring, func(o *row) bool {
-			return o != r.self && slices.Contains(r.around(nil, o), r.self) == tt.neighbour
-		})]
-		rec := r.export(about)
-		rec.Epoch, rec.State = rec.Epoch+1, tt.state
-		tells := func(do func()) (n int, gossip bool) {
-			r.sends = nil
-			do()
-			for _, s := range r.sends {
-				if m, ok := s.Msg.(News); ok && m.Recs[0].ID == about.ID {
-					n, gossip = n+len(s.To), gossip || s.Gossip
-				}
-			}
-			return n, gossip
-		}
-		told, gossip := tells(func() { r.step(News{From: about.ID, Recs: []Rec{rec}}) })
-		if amount(told) != tt.told || gossip != tt.gossip {
-			t.Errorf("%s: told %d at once, gossip %v, want %s, %v", tt.why, told, gossip, tt.told, tt.gossip)
-		}
-		if tt.fails {
-			other := r.around(nil, about)
-			o := other[slices.IndexFunc(other, func(o *row) bool { return o != r.self })]
-			r.edit(o, func() { o.State = Failed })
-		}
-		r.now += TickEvery
-		if later, _ := tells(r.tickNow); amount(later) != tt.later {
-			t.Errorf("%s: told %d a tick later, want %s", tt.why, later, tt.later)
-		}
-		if again, _ := tells(r.tickNow); again != 0 {
-			t.Errorf("%s: told %d again", tt.why, again)
-		}
-	}
-}
-
-// A peer that is cut off takes nobody out, whatever it is told.
-func TestCutOffDecidesNothing(t *testing.T) {
-	r := newRig(t, 4)
-	for i := 1; i < 4; i++ {
-		r.quiet[recOf(i).ID] = true
-	}
-	r.wait(silentAfter + 2*TickEvery)
-	r.vote(1, Silent)
-	r.vote(2, Silent)
-	if r.wait(silenceWait); r.about.State != Alive || !r.cutOff {
-		t.Errorf("cut off %v, the member is %v in the table, want alive", r.cutOff, r.about.State)
 	}
 }
 
@@ -675,5 +476,116 @@ func TestVerdictEndsTheDoubt(t *testing.T) {
 	}
 	if n := r.count(r.about); n.accuse != 0 {
 		t.Errorf("%d accuse it still", n.accuse)
+	}
+}
+
+// The wait for a contradiction starts again after an accusation was taken back.
+func TestWaitStartsAgain(t *testing.T) {
+	for votes, wait := range map[string]time.Duration{".r": crashWait, "ss": silenceWait} {
+		r := newRig(t, 7)
+		r.votes(votes)
+		r.vote(1, Hears)
+		r.wait(time.Second)
+		r.votes(votes)
+		if r.wait(wait - 50*time.Millisecond); r.about.State != Alive {
+			t.Errorf("%s: %v before %v", votes, r.about.State, wait)
+		}
+		if r.wait(50 * time.Millisecond); r.about.State == Alive {
+			t.Errorf("%s: alive after %v", votes, wait)
+		}
+	}
+}
+
+// A peer that loses packets may miss every contradiction, so it needs a majority.
+func TestLossyPeerNeedsAMajority(t *testing.T) {
+	for accusers, want := range map[int]State{3: Alive, 4: Suspect} {
+		r := newRig(t, 7)
+		r.votes("ss")
+		r.Core.suspectSelf(Lossy)
+		r.now += doubtWait
+		for i := 1; i < accusers; i++ {
+			r.vote(i, Silent)
+		}
+		if r.about.State != want {
+			t.Errorf("%d accusers: got %v, want %v", accusers, r.about.State, want)
+		}
+	}
+}
+
+// A peer that has left neither votes nor decides.
+func TestLeftPeerDecidesNothing(t *testing.T) {
+	r := newRig(t, 7)
+	r.step(Leave{})
+	r.votes("rrrr..")
+	if got := r.sentVotes(); r.about.State != Alive || len(got) > 0 {
+		t.Errorf("the member is %v, and this peer votes %+v; want alive and no vote", r.about.State, got)
+	}
+}
+
+// SWIM holds a member dead, and one other partner misses it. Each row is what else happens,
+// half of askWait later, and the record when askWait is over.
+func TestSwimAndOtherNews(t *testing.T) {
+	for _, tt := range []struct {
+		why  string
+		then func(r *rig)
+		want string
+	}{
+		{"SWIM repeats itself", func(r *rig) { r.step(Swim{Peer: r.about.ID, Dead: true}) }, "1 failed unreachable"},
+		{"SWIM takes it back", func(r *rig) { r.step(Swim{Peer: r.about.ID}) }, "1 alive"},
+		{"the partners suspect the member", func(r *rig) { r.hear(recOf(1).ID, "1 suspect overdue") }, "1 failed unreachable"},
+		{"the member reports its own trouble", func(r *rig) { r.hear(r.about.ID, "1 suspect lossy") }, "1 suspect lossy"},
+		{"a new epoch needs a new wait", func(r *rig) { r.hear(r.about.ID, "2 alive"); r.vote(1, Silent) }, "2 alive"},
+		{"this peer is out of rotation", func(r *rig) { r.own.out, r.own.need, r.own.clean = true, time.Hour, r.now }, "1 alive"},
+		{"this peer was held up", func(r *rig) { r.step(Late{Gap: time.Second}) }, "1 alive"},
+	} {
+		r := newRig(t, 7)
+		r.votes(".s....")
+		r.step(Swim{Peer: r.about.ID, Dead: true})
+		r.wait(askWait / 2)
+		tt.then(r)
+		r.wait(askWait / 2)
+		if got := formatRec(&r.about.Rec); got != tt.want {
+			t.Errorf("%s: got %q, want %q", tt.why, got, tt.want)
+		}
+	}
+}
+
+// While SWIM's verdict is not confirmed, the partners are asked every askAgain. If the member
+// is heard, a table exchange with it corrects SWIM.
+func TestUnconfirmedSwimVerdict(t *testing.T) {
+	for says, exchanges := range map[Evidence]int{Hears: 2, Nothing: 0} {
+		r := newRig(t, 7)
+		r.says(says)
+		r.step(Swim{Peer: r.about.ID, Dead: true})
+		if got := r.contacted(2*askAgain + TickEvery)[r.about.ID]; got != exchanges {
+			t.Errorf("says %v: %d exchanges, want %d", says, got, exchanges)
+		}
+		votes := r.sentVotes()
+		if len(votes) != 3 || !votes[2].Ask || votes[2].Says != says {
+			t.Errorf("says %v: sends %+v, want three questions with its own vote", says, votes)
+		}
+	}
+}
+
+// If SWIM still holds a member dead that has come back, its partners are asked again.
+func TestSwimVerdictOutlastsAReturn(t *testing.T) {
+	r := newRig(t, 7)
+	r.step(Swim{Peer: r.about.ID, Dead: true})
+	r.hear(recOf(1).ID, "1 failed crashed")
+	r.wait(TickEvery)
+	r.sends = nil
+	r.hear(r.about.ID, "2 alive")
+	if r.wait(TickEvery); !r.asked() {
+		t.Error("the partners are not asked")
+	}
+}
+
+// Only a suspect fails without SWIM's verdict, however long a member has been in its state.
+func TestOneAccuserBuriesNobody(t *testing.T) {
+	r := newRig(t, 7)
+	r.wait(buryAfter)
+	r.votes(".s....")
+	if r.wait(2 * askWait); r.about.State != Alive {
+		t.Errorf("got %v, want alive", r.about.State)
 	}
 }

@@ -79,12 +79,19 @@ func TestMerge(t *testing.T) {
 		{"1 alive", "3 failed crashed", "table", true, "1 alive", "1 alive"},
 		{"1 alive", "3 failed crashed", "table", false, "1 alive", "3 failed crashed"},
 
+		// That the sender cannot vouch for a known member is no verdict.
+		{"1 alive", "1 alive overdue", "table", false, "1 alive", "1 alive"},
+		{"1 failed crashed", "2 alive overdue", "table", true, "2 alive", "2 alive"},
+
 		// What nobody but the member may say, and what is no worse, needs no answer.
 		{"1 alive", "1 left", "table", true, "1 left", "1 left"},
 		{"1 alive", "1 replaced", "table", true, "1 replaced", "1 replaced"},
 		{"1 failed crashed", "2 alive", "table", true, "2 alive", "2 alive"},
 		{"1 failed crashed", "2 failed crashed", "table", true, "2 failed crashed", "2 failed crashed"},
 		{"1 failed crashed", "3 suspect mute", "table", true, "3 suspect mute", "3 suspect mute"},
+		{"1 alive", "2 alive", "table", true, "2 alive", "2 alive"},
+		{"1 alive", "1 suspect deaf", "table", true, "1 suspect deaf", "1 suspect deaf"},
+		{"1 alive", "2 suspect overdue", "own", true, "2 suspect overdue", "2 suspect overdue"},
 		{"1 alive", "1 suspect deaf", "own", true, "1 suspect deaf", "1 suspect deaf"},
 		{"2 alive", "1 suspect deaf", "own", true, "2 alive", "2 alive"},
 	} {
@@ -144,6 +151,86 @@ func TestOutOfDateNewsIsAnswered(t *testing.T) {
 	}
 }
 
+// A table is no announcement. What it says of known or departed members is not handed on,
+// and its sender gets this peer's table anyway.
+func TestTableCausesNoNews(t *testing.T) {
+	for _, tt := range []struct {
+		member int
+		rec    string
+	}{{6, "1 suspect overdue"}, {6, "3 alive"}, {6, "2 left"}, {50, "1 left"}, {50, "1 suspect overdue"}} {
+		r := newRig(t, 7)
+		r.apply(parseRec(t, "2 alive"))
+		rec, in := recOf(tt.member), parseRec(t, tt.rec)
+		rec.Epoch, rec.State, rec.Cause = in.Epoch, in.State, in.Cause
+		if out := r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}}); len(out.Sends) > 0 {
+			t.Errorf("member %d, %s: sends %+v", tt.member, tt.rec, out.Sends)
+		}
+	}
+}
+
+// After its first table a peer announces itself to all in one message. It logs a large
+// cluster in one line.
+func TestFirstTable(t *testing.T) {
+	for members, lines := range map[int]int{7: 6, directSends: directSends - 1, directSends + 1: 1} {
+		r := newLoneRig(t)
+		if out := r.step(Table{From: recOf(1).ID, Recs: tableOf(members)}); len(out.Logs) != lines {
+			t.Errorf("%d members: %d log lines, want %d", members, len(out.Logs), lines)
+		}
+		if got := r.toldOf(r.self.ID); len(got) != members-1 {
+			t.Errorf("%d members: announces itself to %v, want each of the others once", members, got)
+		}
+	}
+}
+
+// A peer whose seed is its own address has not joined anybody. Nor does its own table undo
+// that it has met another peer with its ID.
+func TestOwnTable(t *testing.T) {
+	r := newLoneRig(t)
+	twin := recOf(0)
+	twin.Name = "twin"
+	r.step(Table{From: r.self.ID, Recs: []Rec{twin}})
+	r.step(Table{From: r.self.ID, Recs: r.Table(nil)})
+	if r.Stats().Joined || !r.Spent() {
+		t.Errorf("joined %v, spent %v, want false and true", r.Stats().Joined, r.Spent())
+	}
+}
+
+// A table carries the newest record number that was announced, even if the record is still
+// missing here. Otherwise tables that were exchanged would still differ.
+func TestTableCarriesTheNewestNumber(t *testing.T) {
+	x, y := newRig(t, 3), newRig(t, 3)
+	x.step(Number{Peer: x.about.ID, Number: 5})
+	y.step(Table{From: recOf(1).ID, Recs: x.Table(nil)})
+	if x.Hash() != y.Hash() {
+		t.Errorf("the tables differ: numbers %d and %d", x.about.Rec.Number, y.about.Rec.Number)
+	}
+}
+
+// A member that returns before this peer knew that it went counts towards a break of the
+// network, like one that is seen to go. Two of seven are a break.
+func TestUnseenOutagesCount(t *testing.T) {
+	for _, tt := range []struct {
+		members int
+		news    []string
+		want    bool
+	}{
+		{2, []string{"2 alive"}, true},
+		{1, []string{"2 alive"}, false},
+		{1, []string{"2 suspect deaf"}, false},
+		{1, []string{"1 suspect deaf", "2 alive"}, false},
+	} {
+		r := newRig(t, 7)
+		for i := range tt.members {
+			for _, s := range tt.news {
+				r.learn(s, recOf(i+1).ID)
+			}
+		}
+		if got := r.own.split > 0; got != tt.want {
+			t.Errorf("%d members say %q: a break %v, want %v", tt.members, tt.news, got, tt.want)
+		}
+	}
+}
+
 // Two tables that are exchanged become equal, in whatever order their records come.
 func TestTablesBecomeEqual(t *testing.T) {
 	states := []string{
@@ -196,6 +283,17 @@ func TestAge(t *testing.T) {
 	in, _ := r.Shown(rec.ID)
 	if in.Since != r.now {
 		t.Errorf("shown so since %v ago, want since now", r.now-in.Since)
+	}
+}
+
+// The age of a record is that of its state: a new cause does not restart it.
+func TestAgeOutlastsTheCause(t *testing.T) {
+	r := newRig(t, 7)
+	r.hear(recOf(1).ID, "1 suspect overdue")
+	r.wait(time.Second)
+	r.hear(r.about.ID, "1 suspect mute", func(rec *Rec) { rec.Age = 0 })
+	if got := r.export(r.about).Age; got != time.Second {
+		t.Errorf("suspect for %v, want a second", got)
 	}
 }
 
@@ -266,6 +364,35 @@ func TestNewcomersMeet(t *testing.T) {
 		}
 		if !slices.ContainsFunc(r.sends, func(s Send) bool { return s.Gossip }) {
 			t.Errorf("%s: not handed on", tt.how)
+		}
+	}
+}
+
+// In a large cluster a newcomer is not greeted: all would do so.
+func TestNoGreetingInALargeCluster(t *testing.T) {
+	for members, want := range map[int]bool{directSends - 1: true, directSends: false} {
+		r := newRig(t, members)
+		r.step(News{Recs: []Rec{recOf(members)}})
+		if got := newsTo(r.sends, recOf(members).ID, r.self.ID) != nil; got != want {
+			t.Errorf("%d members: greeted %v, want %v", members, got, want)
+		}
+	}
+}
+
+// Each of the departed has its own time, and users are told when it is over.
+func TestSweepOneByOne(t *testing.T) {
+	r := newRig(t, 7)
+	recs := []Rec{recOf(50), recOf(51), recOf(52)}
+	for i, state := range []State{Left, Failed, Left} {
+		recs[i].State, recs[i].Age = state, time.Duration(3-i)*time.Hour
+	}
+	r.step(Table{From: recOf(1).ID, Recs: recs})
+	r.now += r.cfg.ForgetAfter - 4*time.Hour
+	for _, rec := range recs {
+		r.now += time.Hour
+		r.tickNow()
+		if got := r.out.Changes; len(got) != 1 || got[0].Kind != Dropped || got[0].Peer != rec.ID {
+			t.Errorf("changes %+v, want that %d is dropped", got, rec.ID)
 		}
 	}
 }
@@ -350,6 +477,15 @@ func TestTableIsBounded(t *testing.T) {
 	}
 }
 
+// Forged records cannot grow the ring without bounds.
+func TestRingIsBounded(t *testing.T) {
+	r := newLoneRig(t)
+	r.step(Table{From: recOf(1).ID, Recs: tableOf(maxLive + 1)})
+	if got := len(r.ring); got != maxLive {
+		t.Errorf("%d members on the ring, want %d", got, maxLive)
+	}
+}
+
 // A heartbeat counts once, and never comes from the future.
 func TestBeats(t *testing.T) {
 	r := newRig(t, 7)
@@ -367,6 +503,26 @@ func TestBeats(t *testing.T) {
 	}
 	if got := r.Digest(nil, r.now); len(got) != 2 || got[0].Peer != r.self.ID || got[1].Count != 7 {
 		t.Errorf("sends on %v", got)
+	}
+}
+
+// A digest has this peer's own heartbeat, and one of each other member that may be alive,
+// with its present age.
+func TestDigest(t *testing.T) {
+	r := newRig(t, 3)
+	early, left := recOf(9), recOf(1).ID
+	early.ID = r.self.ID - 1
+	r.step(News{From: early.ID, Recs: []Rec{early}})
+	r.now += time.Minute
+	out := r.step(Beats{[]Beat{{Peer: early.ID, Count: 5, Age: time.Second}, {Peer: r.self.ID, Count: 5}}})
+	if want := []Beat{{early.ID, 5, r.now - time.Second}}; !slices.Equal(out.Heard, want) {
+		t.Errorf("heard %v, want %v", out.Heard, want)
+	}
+	r.step(Beats{[]Beat{{Peer: left, Count: 5}}})
+	r.learn("1 left", left)
+	want := []Beat{{r.self.ID, 3661, 0}, {early.ID, 5, 1500 * time.Millisecond}} // the clock began an hour ago
+	if got := r.Digest(nil, r.now+500*time.Millisecond); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 

@@ -1,0 +1,348 @@
+package core
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// hearOnly makes all members quiet but these.
+func (r *rig) hearOnly(heard ...*row) {
+	for _, o := range r.byID {
+		r.quiet[o.ID] = !slices.Contains(heard, o)
+	}
+}
+
+// shows returns how id is shown, such as "suspect overdue".
+func (r *rig) shows(id ID) string {
+	in, _ := r.Shown(id)
+	return verdict(in.Shown, in.Why)
+}
+
+// When a peer has lost most of its partners, a member that it heard before may be dead.
+// So a peer that hears few shows nobody alive without a sign of life since, and vouches
+// for nobody else.
+func TestDoubt(t *testing.T) {
+	r := newRig(t, 7)
+	heard, beats, dead := recOf(4).ID, recOf(5).ID, recOf(6).ID
+	for i := range 7 {
+		r.quiet[recOf(i).ID] = recOf(i).ID != heard
+	}
+	r.wait(silentAfter + 3*TickEvery)
+	r.now += TickEvery
+	r.step(Beats{Beats: []Beat{{Peer: beats, Count: 1 << 20}}})
+	for id, want := range map[ID]string{heard: "alive", beats: "suspect", dead: "suspect"} { // beats is silent for this peer itself
+		if in, _ := r.Shown(id); in.Shown.String() != want || in.State != Alive {
+			t.Errorf("%d is shown %v and is %v in the table, want %s and alive", id, in.Shown, in.State, want)
+		}
+	}
+	for _, rec := range r.Table(nil) {
+		if doubted := rec.Cause != NoCause; rec.State != Alive || doubted != (rec.ID != heard && rec.ID != r.self.ID) {
+			t.Errorf("exports %d as %v %v", rec.ID, rec.State, rec.Cause)
+		}
+	}
+	other := newRig(t, 2)
+	other.step(Table{From: recOf(1).ID, Recs: r.Table(nil)})
+	for id, want := range map[ID]State{heard: Alive, dead: Suspect} {
+		if o := other.rows[id]; o == nil || o.State != want {
+			t.Errorf("who learns %d from that table has it %v, want %v", id, o, want)
+		}
+	}
+	clear(r.quiet)
+	r.wait(2 * TickEvery)
+	if in, _ := r.Shown(dead); in.Shown != Alive || r.doubt != 0 {
+		t.Errorf("shown %v when all are heard again", in.Shown)
+	}
+}
+
+// With a third of the partners left a peer cannot tell who else lives; with more it can.
+func TestDoubtBeginsAtAThird(t *testing.T) {
+	for _, tt := range []struct {
+		members, heard int
+		want           bool
+	}{
+		{3, 1, false},
+		{4, 1, true},
+		{4, 2, false},
+		{7, 2, true},
+		{7, 3, false},
+		{50, 1, true},
+		{50, 3, true}, // it watches more members for those that do not answer
+		{50, 4, false},
+	} {
+		r := newRig(t, tt.members)
+		r.hearOnly(r.partners[:tt.heard]...)
+		r.wait(silentAfter + 4*TickEvery)
+		if got := r.doubt > 0; got != tt.want {
+			t.Errorf("%d of %d partners heard: in doubt %v, want %v", tt.heard, len(r.partners), got, tt.want)
+		}
+	}
+}
+
+// A partner whose address refuses is known to be gone or behind a firewall. It is no reason
+// to doubt the view.
+func TestRefusalsCauseNoDoubt(t *testing.T) {
+	r := newRig(t, 7)
+	for i := 3; i < 7; i++ {
+		r.about = r.rows[recOf(i).ID]
+		r.votes("rhh")
+	}
+	r.wait(silentAfter + 2*TickEvery)
+	if r.doubt > 0 || len(r.partners) != 6 {
+		t.Errorf("in doubt %v with %d partners, want no doubt with 6", r.doubt > 0, len(r.partners))
+	}
+}
+
+// A newcomer gives its partners time to answer before it doubts, or takes itself for cut off.
+func TestNewcomerWaitsForItsPartners(t *testing.T) {
+	for _, tt := range []struct {
+		members       int
+		wait          time.Duration
+		doubt, cutOff bool
+	}{
+		{7, silentAfter - redialAfter, false, false},
+		{7, silentAfter, true, false},
+		{7, silentAfter + TickEvery, true, true},
+		{3, silentAfter, false, false}, // two partners are too few to speak of a third
+		{3, silentAfter + TickEvery, true, true},
+	} {
+		r := newLoneRig(t)
+		r.step(Table{From: recOf(1).ID, Recs: tableOf(tt.members)})
+		r.hearOnly()
+		r.wait(tt.wait)
+		if doubt := r.doubt > 0; doubt != tt.doubt || r.Stats().CutOff != tt.cutOff {
+			t.Errorf("%+v: in doubt %v, cut off %v", tt, doubt, r.Stats().CutOff)
+		}
+	}
+}
+
+// A peer doubts from the second tick in which it hears few partners. Then each member needs
+// a sign of life to be shown as alive.
+func TestSignsOfLife(t *testing.T) {
+	r := newRig(t, 200)
+	heard, unproven, far, crashed := r.along(1), r.along(2), r.along(100), r.along(101)
+	r.learn("1 failed crashed", crashed.ID)
+	want := func(why string, id ID, want string) {
+		t.Helper()
+		if got := r.shows(id); got != want {
+			t.Errorf("%s: shown %q, want %q", why, got, want)
+		}
+	}
+	r.hearOnly(heard)
+	r.wait(silentAfter + 50*time.Millisecond)
+	want("a far member after one tick", far.ID, "alive")
+	want("a partner that only this peer misses", unproven.ID, "alive")
+	r.wait(50 * time.Millisecond)
+	want("a far member after two ticks", far.ID, "suspect overdue")
+	want("a partner that is heard", heard.ID, "alive")
+
+	r.about = unproven
+	r.says(Nothing)
+	r.now += TickEvery
+	r.step(Beats{[]Beat{{Peer: far.ID, Count: 1, Age: time.Second}}})
+	want("a heartbeat from before the doubt", far.ID, "suspect overdue")
+	r.step(Beats{[]Beat{{Peer: far.ID, Count: 2}, {Peer: unproven.ID, Count: 2}}})
+	want("a new heartbeat", far.ID, "alive")
+	want("a new heartbeat of a partner that is not silent yet", unproven.ID, "alive")
+	r.step(News{From: recOf(200).ID, Recs: []Rec{recOf(200)}})
+	want("a newcomer", recOf(200).ID, "alive")
+
+	for _, rec := range r.Table(nil) {
+		if rec.ID == crashed.ID && rec.Cause != Crashed {
+			t.Errorf("its table says %q of a member that crashed", formatRec(&rec))
+		}
+	}
+}
+
+// Doubt ends when all partners in rotation are heard, unless they are few. Each letter is a
+// partner of a peer that was cut off: h is heard again, q is quiet, s is quiet and suspect.
+func TestDoubtEnds(t *testing.T) {
+	for partners, ends := range map[string]bool{"hhhhhh": true, "hhhhhq": false, "hhhhhs": true, "hhssss": false, "ss": false} {
+		r := newRig(t, len(partners)+1)
+		r.hearOnly()
+		r.wait(silentAfter + TickEvery)
+		for i, p := range partners {
+			id := recOf(i + 1).ID
+			if r.quiet[id] = p != 'h'; p == 's' {
+				r.learn("1 suspect overdue", id)
+			}
+		}
+		r.wait(TickEvery)
+		if got := r.doubt == 0; got != ends {
+			t.Errorf("%s: ends %v, want %v", partners, got, ends)
+		}
+	}
+}
+
+// A peer that hears few partners decides only when nobody contradicted it for doubtWait,
+// even with a majority.
+func TestDoubtWaitsLonger(t *testing.T) {
+	r := newRig(t, 7)
+	r.hearOnly(r.rows[recOf(1).ID], r.rows[recOf(2).ID])
+	r.wait(silentAfter + TickEvery)
+	r.votes("ssss..")
+	if r.wait(doubtWait - 50*time.Millisecond); r.about.State != Alive {
+		t.Errorf("%v before doubtWait", r.about.State)
+	}
+	if r.wait(50 * time.Millisecond); r.about.State != Suspect {
+		t.Errorf("%v after doubtWait", r.about.State)
+	}
+}
+
+// A peer that hears nobody accuses nobody, and shows nobody but itself as alive.
+func TestCutOff(t *testing.T) {
+	r := newRig(t, 4)
+	for i := 1; i < 4; i++ {
+		r.quiet[recOf(i).ID] = true
+	}
+	r.wait(silentAfter - 50*time.Millisecond)
+	if r.cutOff {
+		t.Fatal("cut off before the silence is over")
+	}
+	r.sends = nil
+	r.wait(silenceWait + 100*time.Millisecond)
+	for _, s := range r.sends {
+		if v, ok := s.Msg.(Vote); ok && v.Says.accuses() {
+			t.Errorf("accuses %d", v.About)
+		}
+	}
+	for i := range 4 {
+		want := "suspect overdue"
+		if i == 0 {
+			want = "alive"
+		}
+		in, _ := r.Shown(recOf(i).ID)
+		if got := verdict(in.Shown, in.Why); got != want {
+			t.Errorf("member %d is shown %q, want %q", i, got, want)
+		}
+		if i > 0 && in.State != Alive {
+			t.Errorf("member %d is %v in the table, want alive", i, in.State)
+		}
+	}
+	if r.self.State != Suspect || r.self.Cause != Deaf {
+		t.Errorf("says of itself %v %v, want suspect deaf", r.self.State, r.self.Cause)
+	}
+	clear(r.quiet)
+	r.wait(recoverTicks * TickEvery)
+	for i := range 4 {
+		if in, _ := r.Shown(recOf(i).ID); in.Shown != Alive {
+			t.Errorf("heard again: member %d is shown %v, want alive", i, in.Shown)
+		}
+	}
+	if r.self.State != Alive || r.self.Epoch != 2 {
+		t.Errorf("says of itself %d %v, want 2 alive", r.self.Epoch, r.self.State)
+	}
+}
+
+// A peer that is cut off for long shows all others as failed, also those of whom SWIM says
+// nothing and that are no partners, and also if it is held up at that moment.
+func TestCutOffForLong(t *testing.T) {
+	const members = 200
+	r := newRig(t, members)
+	for i := 1; i < members; i++ {
+		r.quiet[recOf(i).ID] = true
+	}
+	r.wait(silentAfter + buryAfter - TickEvery)
+	for _, want := range []string{"suspect overdue", "failed unreachable"} {
+		for i := 1; i < members; i++ {
+			in, _ := r.Shown(recOf(i).ID)
+			if got := verdict(in.Shown, in.Why); got != want {
+				t.Fatalf("cut off for %v: member %d is shown %q, want %q", r.now-r.cutAt, i, got, want)
+			}
+		}
+		r.now += 3 * time.Second
+		r.tickNow()
+	}
+}
+
+// A peer that is cut off shows a member as failed as soon as SWIM says so.
+func TestCutOffBelievesSwim(t *testing.T) {
+	r := newRig(t, 50)
+	far := r.along(25).ID
+	r.hearOnly()
+	r.wait(silentAfter + TickEvery)
+	r.step(Swim{Peer: far, Dead: true})
+	if got := r.shows(far); got != "failed unreachable" || r.rows[far].State != Alive {
+		t.Errorf("shown %q, in the table %v, want failed unreachable and alive", got, r.rows[far].State)
+	}
+}
+
+// A peer that is cut off neither votes nor decides on silence, whatever it is told. It still
+// believes refusals.
+func TestCutOffDecidesNothing(t *testing.T) {
+	for _, members := range []int{3, 4} {
+		r := newRig(t, members)
+		r.hearOnly()
+		r.wait(silentAfter + 2*TickEvery)
+		r.sends = nil
+		for i := 1; i < members-1; i++ {
+			r.ballot(Vote{From: recOf(i).ID, Says: Silent, Ask: true})
+		}
+		if r.wait(doubtWait); r.about.State != Alive || !r.cutOff {
+			t.Errorf("%d members: cut off %v, the member is %v in the table, want alive", members, r.cutOff, r.about.State)
+		}
+		if got := r.sentVotes(); len(got) > 0 {
+			t.Errorf("%d members: votes %+v", members, got)
+		}
+		if r.votes("rr"); r.about.State != Failed {
+			t.Errorf("%d members: %v after two refusals, want failed", members, r.about.State)
+		}
+	}
+}
+
+// A peer that knows that all others are gone is alone, and no longer cut off.
+func TestAloneIsNotCutOff(t *testing.T) {
+	r := newRig(t, 3)
+	r.hearOnly()
+	r.wait(silentAfter + TickEvery)
+	for i, want := range []bool{true, false} {
+		r.learn("1 left", recOf(i+1).ID)
+		if r.wait(TickEvery); r.Stats().CutOff != want {
+			t.Errorf("%d of 2 have left: cut off %v, want %v", i+1, !want, want)
+		}
+	}
+}
+
+// A peer warns when it is cut off. When it hears a partner again it says so, and at once
+// dials the other partners and the lost members.
+func TestCutOffEnds(t *testing.T) {
+	r := newRig(t, 5)
+	logged := func(level LogLevel, text string) bool {
+		return slices.ContainsFunc(r.out.Logs, func(l Log) bool { return l.Level == level && strings.Contains(l.Text, text) })
+	}
+	r.hearOnly()
+	r.wait(silentAfter)
+	if r.wait(50 * time.Millisecond); !logged(LogWarn, "cut off") {
+		t.Errorf("logs %v, want a warning that it is cut off", r.out.Logs)
+	}
+	heard, idle, lost := recOf(1).ID, recOf(2).ID, recOf(4).ID // the dial to member 3 goes on
+	r.learn("1 failed crashed", lost)
+	r.step(Dialled{Peer: heard, Result: TimedOut})
+	r.step(Dialled{Peer: idle, Result: TimedOut})
+	out := r.step(Heard{Peer: heard})
+	if !logged(LogInfo, "answer again") {
+		t.Errorf("logs %v, want that partners answer again", out.Logs)
+	}
+	if len(out.Dials) != 1 || out.Dials[0].Peer != idle {
+		t.Errorf("dials %v, want %d alone", out.Dials, idle)
+	}
+	if got := r.contacted(TickEvery); got[lost] != 1 {
+		t.Errorf("contacts %v, want %d", got, lost)
+	}
+}
+
+// Unanswered pings show that UDP is blocked only while partners are heard.
+func TestCutOffIsNotBlind(t *testing.T) {
+	for _, heard := range []bool{true, false} {
+		r := newRig(t, 3)
+		if !heard {
+			r.hearOnly()
+		}
+		r.wait(blindAfter + TickEvery)
+		r.step(Heard{Peer: r.about.ID})
+		if got := r.Stats().Blind; got != heard {
+			t.Errorf("partners heard %v: blind %v", heard, got)
+		}
+	}
+}

@@ -1,0 +1,124 @@
+package core
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+)
+
+// ballot delivers v as the newest vote on the member in question, in its present epoch unless
+// v has one.
+func (r *rig) ballot(v Vote) *Output {
+	r.seq++
+	v.About, v.Seq = r.about.ID, r.seq
+	if v.Epoch == 0 {
+		v.Epoch = r.about.Epoch
+	}
+	return r.step(VoteIn{v})
+}
+
+// sentVotes returns the votes that this peer has sent since the last call.
+func (r *rig) sentVotes() (votes []Vote) {
+	for _, s := range r.sends {
+		if v, ok := s.Msg.(Vote); ok {
+			votes = append(votes, v)
+		}
+	}
+	r.sends = nil
+	return votes
+}
+
+// A member that is no partner by this peer's ring may watch all the same. Its vote counts
+// while it is in rotation, and raises the number of which a majority is needed.
+func TestVotesFromAfar(t *testing.T) {
+	for _, tt := range []struct {
+		voter string
+		epoch uint64
+		want  string // all, accuse, witness
+	}{
+		{"1 alive", 1, "7 1 1"},
+		{"1 alive", 2, "6 0 0"},
+		{"1 suspect deaf", 1, "6 0 0"},
+		{"1 left", 1, "6 0 0"},
+	} {
+		r := newRig(t, 40)
+		r.about = r.along(1)
+		far := r.along(20).ID
+		r.learn(tt.voter, far)
+		r.ballot(Vote{From: far, Epoch: tt.epoch, Says: Silent})
+		n := r.count(r.about)
+		if got := fmt.Sprint(n.all, n.accuse, n.witness); got != tt.want {
+			t.Errorf("%s votes in epoch %d: got %s, want %s", tt.voter, tt.epoch, got, tt.want)
+		}
+	}
+}
+
+// Any member that asks is answered. A stranger is not, nor this peer itself.
+func TestWhoIsAnswered(t *testing.T) {
+	for who, want := range map[string]int{"partner": 1, "far": 1, "stranger": 0, "self": 0} {
+		r := newRig(t, 40)
+		r.about = r.along(1)
+		asker := map[string]ID{"partner": r.along(2).ID, "far": r.along(20).ID, "stranger": 77, "self": r.self.ID}[who]
+		got := 0
+		for _, s := range r.ballot(Vote{From: asker, Says: Silent, Ask: true}).Sends {
+			if len(s.To) == 0 {
+				t.Errorf("%s: sends %+v to nobody", who, s.Msg)
+			}
+			if slices.Contains(s.To, asker) {
+				got++
+			}
+		}
+		if got != want {
+			t.Errorf("%s: %d answers, want %d", who, got, want)
+		}
+	}
+}
+
+// Each vote has a higher number than the one before, or its receiver would ignore it.
+func TestVotesAreNumbered(t *testing.T) {
+	r := newRig(t, 7)
+	r.says(Silent)
+	r.ballot(Vote{From: recOf(1).ID, Ask: true})
+	r.says(Hears)
+	votes := r.sentVotes()
+	if len(votes) != 3 || votes[0].Seq >= votes[1].Seq || votes[1].Seq >= votes[2].Seq {
+		t.Errorf("sends %+v, want an accusation, an answer and a retraction, with rising numbers", votes)
+	}
+}
+
+// A refusal that another partner reports is checked by a dial, unless this peer knows or is
+// about to.
+func TestWhenARefusalIsChecked(t *testing.T) {
+	for _, tt := range []struct {
+		why    string
+		before func(r *rig)
+		want   bool
+	}{
+		{"it has not dialled for a while", func(*rig) {}, true},
+		{"a dial is under way", func(r *rig) { r.about.watch.dialing = true }, false},
+		{"it has just dialled", func(r *rig) { r.about.watch.dialed = r.now - redialAfter/8 }, false},
+		{"it accuses the member itself", func(r *rig) { r.says(NoRoute) }, false},
+		{"the member has raised its epoch", func(r *rig) { r.hear(r.about.ID, "2 alive") }, false},
+	} {
+		r := newRig(t, 7)
+		r.wait(time.Second)
+		tt.before(r)
+		out := r.ballot(Vote{From: recOf(1).ID, Epoch: 1, Says: Refuses})
+		if got := len(out.Dials) > 0; got != tt.want {
+			t.Errorf("%s: dials %v, want %v", tt.why, got, tt.want)
+		}
+	}
+}
+
+// Once the last vote has expired, the ticks may slow down again.
+func TestExpiredVotesNeedNoTicks(t *testing.T) {
+	r := newRig(t, 7)
+	r.vote(1, Silent)
+	if r.wait(voteLife - TickEvery); !r.Open() {
+		t.Error("nothing is open while a vote counts")
+	}
+	if r.wait(2 * TickEvery); r.Open() {
+		t.Error("something is open after the vote expired")
+	}
+}
