@@ -47,14 +47,14 @@ func (c *Core) countHeard() {
 }
 
 // updateDoubt updates whether this peer doubts its view. It begins to when few partners
-// are heard in two ticks in a row. From then on it shows as alive only members with a
-// sign of life since.
+// are heard in two ticks in a row, even if an earlier doubt has not ended. From then on it
+// shows as alive only members with a sign of life since.
 func (c *Core) updateDoubt(few bool) {
 	switch {
 	case !few:
 		c.few = 0
 	case c.few < 2:
-		if c.few++; c.few == 2 && c.doubt == 0 {
+		if c.few++; c.few == 2 {
 			c.setDoubt(c.now)
 		}
 	}
@@ -90,15 +90,10 @@ func (c *Core) setCutOff(cut bool) {
 	}
 	c.cutOff, c.cutLong = cut, false
 	if cut {
+		c.cutAt, c.doubt = c.now, c.now
 		c.log(LogWarn, "no partner answers: this peer is cut off, or the last one", "fix", "check this host's network")
 	} else {
 		c.log(LogInfo, "partners answer again")
-	}
-	if cut {
-		c.cutAt = c.now
-	}
-	if cut && c.doubt == 0 {
-		c.doubt = c.now
 	}
 	c.showAll()
 	if !cut {

@@ -346,3 +346,28 @@ func TestCutOffIsNotBlind(t *testing.T) {
 		}
 	}
 }
+
+// A doubt may last long: one partner that is never heard keeps it from ending. Signs of life
+// from that time do not count when most partners fall silent again, or the last one does.
+func TestDoubtBeginsAgain(t *testing.T) {
+	for why, recovers := range map[string]bool{"few are heard again": true, "none is heard": false} {
+		r := newRig(t, 200)
+		far := r.along(100).ID
+		r.hearOnly(r.along(1))
+		r.wait(silentAfter + TickEvery)
+		var last []*row
+		if recovers {
+			r.quiet, last = map[ID]bool{r.along(2).ID: true}, []*row{r.along(1)}
+		}
+		r.wait(time.Second)
+		r.step(Beats{[]Beat{{Peer: far, Count: 1}}})
+		if got := r.shows(far); got != "alive" || r.doubt == 0 {
+			t.Fatalf("%s: shown %q, in doubt %v, want alive and in doubt", why, got, r.doubt > 0)
+		}
+		r.hearOnly(last...)
+		r.wait(silentAfter + TickEvery)
+		if got := r.shows(far); got != "suspect overdue" {
+			t.Errorf("%s: a far member is shown %q, want suspect overdue", why, got)
+		}
+	}
+}
