@@ -78,6 +78,7 @@ func (c *Core) followRing() {
 func (c *Core) unwatch(r *row) {
 	c.partners = without(c.partners, r)
 	r.watch = nil
+	r.refusedAt, r.accusedAt = 0, 0 // only a partner keeps them up to date
 	c.hang(r, false)
 	c.touched = append(c.touched, r)
 }

@@ -589,3 +589,21 @@ func TestOneAccuserBuriesNobody(t *testing.T) {
 		t.Errorf("got %v, want alive", r.about.State)
 	}
 }
+
+// A member that is watched again has the whole wait for a contradiction, whatever was said of
+// it when it was last watched.
+func TestWaitStartsAgainWithTheWatch(t *testing.T) {
+	r := newRig(t, 7)
+	r.votes("hr....")
+	newcomers := tableOf(100)[7:]
+	r.step(Table{From: recOf(1).ID, Recs: newcomers})
+	if r.wait(voteLife); r.about.watch != nil {
+		t.Fatal("the member is still a partner")
+	}
+	for _, rec := range newcomers {
+		r.learn("1 left", rec.ID)
+	}
+	if r.vote(1, Refuses); r.about.State != Alive {
+		t.Errorf("%v at once after one refusal, want alive", r.about.State)
+	}
+}
