@@ -132,6 +132,7 @@ func (c *Core) merge(rec *Rec, fresh bool, from ID) {
 		if fresh && from != 0 && from != rec.ID && r.Epoch > rec.Epoch {
 			c.send([]ID{from}, News{From: c.self.ID, Recs: []Rec{c.export(r)}}) // the sender has missed that r raised its epoch
 		}
+	case r.State.gone() && !rec.State.gone() && len(c.ring) >= maxLive: // no room, as in admit
 	case fresh || rec.ownWord() || rec.State == Alive || final || r.State != Alive && r.State >= rec.State:
 		c.adopt(r, rec)
 		if fresh {

@@ -477,10 +477,15 @@ func TestTableIsBounded(t *testing.T) {
 	}
 }
 
-// Forged records cannot grow the ring without bounds.
+// Forged records cannot grow the ring without bounds, as new members or as failed ones that
+// return.
 func TestRingIsBounded(t *testing.T) {
 	r := newLoneRig(t)
 	r.step(Table{From: recOf(1).ID, Recs: tableOf(maxLive + 1)})
+	rec := recOf(maxLive + 1)
+	rec.State = Failed
+	r.step(News{Recs: []Rec{rec}})
+	r.learn("2 alive", rec.ID)
 	if got := len(r.ring); got != maxLive {
 		t.Errorf("%d members on the ring, want %d", got, maxLive)
 	}
