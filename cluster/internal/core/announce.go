@@ -95,15 +95,11 @@ func (c *Core) share(r *row, tellers, before []*row) (to []ID) {
 // around appends to dst the next watchWidth members with a vote on either side of r's
 // place on the ring. r need not be on the ring.
 func (c *Core) around(dst []*row, r *row) []*row {
-	at, found := slices.BinarySearchFunc(c.ring, r, compareRing)
-	next := at
-	if found {
-		next++
-	}
+	at, _ := slices.BinarySearchFunc(c.ring, r, compareRing)
 	n := len(c.ring)
 	for _, step := range []int{1, -1} {
 		for i, found := 0, 0; i < min(n, walkLimit) && found < watchWidth; i++ {
-			o := c.ring[(next+i)%n]
+			o := c.ring[(at+i)%n]
 			if step < 0 {
 				o = c.ring[(at-1-i+n)%n]
 			}

@@ -51,9 +51,9 @@ type Core struct {
 	silent     int           // partners that do not answer
 	few        int           // ticks in a row in which few partners were heard, at most 2
 	doubt      time.Duration // since when this peer has doubted its view, 0 if it does not
-	source     source
-	retellings []retelling // verdicts of the last massWithin
-	touched    []*row      // rows that settle looks at after the input
+	firstTable bool          // the input is this peer's first table: its records are new only to this peer
+	retellings []retelling   // verdicts of the last massWithin
+	touched    []*row        // rows that settle looks at after the input
 
 	contacts contacts
 	stats    Stats
@@ -147,7 +147,7 @@ func (c *Core) Step(now time.Duration, in Input) *Output {
 	for c.settle(); c.ringMoved; c.settle() {
 		c.followRing() // a member that is no longer watched may be shown differently
 	}
-	c.source = announced
+	c.firstTable = false
 	return &c.out
 }
 

@@ -6,20 +6,10 @@ import (
 	"time"
 )
 
-// source is how records arrived.
-type source uint8
-
-const (
-	announced  source = iota
-	firstTable        // in this peer's first table exchange: they are new only to this peer
-	laterTable
-)
-
 // export returns r's record as it is sent to others.
 func (c *Core) export(r *row) Rec {
 	rec := r.Rec
 	rec.Age = c.now - r.since
-	rec.Number = max(rec.Number, r.number)
 	return rec
 }
 
@@ -70,15 +60,11 @@ func (c *Core) takeTable(in Table) {
 		c.own.twin = c.own.twin || len(in.Recs) > 0 && in.Recs[0].Name != c.self.Name
 		return
 	}
-	first := !c.contacts.joined
+	c.firstTable = !c.contacts.joined
 	c.contacts.met(c, in.From)
-	c.source = laterTable
-	if first {
-		c.source = firstTable
-		if len(in.Recs) > directSends {
-			c.grow(len(in.Recs))
-			c.log(LogInfo, "many members joined", "count", len(in.Recs))
-		}
+	if c.firstTable && len(in.Recs) > directSends {
+		c.grow(len(in.Recs))
+		c.log(LogInfo, "many members joined", "count", len(in.Recs))
 	}
 	for i := range in.Recs {
 		rec := &in.Recs[i]
@@ -91,7 +77,7 @@ func (c *Core) takeTable(in Table) {
 		}
 		c.merge(rec, rec.ID == in.From, in.From)
 	}
-	if first {
+	if c.firstTable {
 		c.announceSelf()
 		c.sendRecord() // otherwise each member would ask for it
 	}
@@ -114,7 +100,7 @@ func (c *Core) merge(rec *Rec, fresh bool, from ID) {
 		if fresh {
 			r.spoke = c.now
 		}
-		if from != rec.ID && r.State == Alive && c.source != firstTable && len(c.ring) <= directSends {
+		if from != rec.ID && r.State == Alive && !c.firstTable && len(c.ring) <= directSends {
 			c.send([]ID{r.ID}, News{From: c.self.ID, Recs: []Rec{c.export(c.self)}}) // r may not know this peer either
 		}
 		return
@@ -133,7 +119,7 @@ func (c *Core) merge(rec *Rec, fresh bool, from ID) {
 			c.send([]ID{from}, News{From: c.self.ID, Recs: []Rec{c.export(r)}}) // the sender has missed that r raised its epoch
 		}
 	case r.State.gone() && !rec.State.gone() && len(c.ring) >= maxLive: // no room, as in admit
-	case fresh || rec.ownWord() || rec.State == Alive || final || r.State != Alive && r.State >= rec.State:
+	case fresh || rec.ownWord() || final || r.State >= rec.State:
 		c.adopt(r, rec)
 		if fresh {
 			c.passOn(r)
@@ -159,9 +145,7 @@ func (c *Core) admit(rec *Rec) {
 	}
 	r := c.insert(*rec)
 	c.contacts.drop(rec.ID)
-	if rec.Number > 0 && !r.State.gone() {
-		c.announced(r, rec.Number)
-	}
+	c.announced(r, rec.Number)
 	r.beatAt = c.now
 	if rec.State == Alive {
 		c.handOn(r)
@@ -172,7 +156,7 @@ func (c *Core) admit(rec *Rec) {
 // it knows, and others may join at the same time. Records in a first table are new only
 // to this peer.
 func (c *Core) handOn(r *row) {
-	if c.source != firstTable {
+	if !c.firstTable {
 		c.out.Sends = append(c.out.Sends, Send{Gossip: true, Msg: News{Recs: []Rec{c.export(r)}}})
 	}
 }

@@ -304,7 +304,7 @@ func (c *Core) show(r *row) {
 	case !r.shown:
 		r.shown, r.seen, r.why, r.from = true, s, why, r.since
 		c.out.Changes = append(c.out.Changes, Change{Kind: Joined, Peer: r.ID, To: s, Why: why})
-		if c.source != firstTable || len(c.byID) <= directSends { // takeTable logs one line for many
+		if !c.firstTable || len(c.byID) <= directSends { // takeTable logs one line for many
 			c.log(LogInfo, "member joined", "member", r.Name, "addr", r.Addr, "state", s)
 		}
 	case s != r.seen || why != r.why:

@@ -96,14 +96,13 @@ func (r *row) voteOf(id ID) int {
 	return slices.IndexFunc(r.votes, func(v vote) bool { return v.from == id })
 }
 
-// vote sends this peer's vote on r to the other partners of r, and to r.
+// vote sends this peer's vote on its partner r to the other partners of r, and to r.
 func (c *Core) vote(r *row, ask bool) {
-	w := r.watch
-	if w == nil || c.self.State == Left {
+	if c.self.State == Left {
 		return
 	}
-	w.told = c.now
-	c.sendVote(r, w.says, ask)
+	r.watch.told = c.now
+	c.sendVote(r, r.watch.says, ask)
 }
 
 // answer sends this peer's vote on r to asker. If this peer hears r, it also tells the
@@ -236,7 +235,7 @@ func (c *Core) judge(r *row) {
 		wait = doubtWait
 	}
 	unheard := c.ownVote(r).accuses() && r.accusedAt > 0 && c.now-r.accusedAt >= wait && t.hear == 0 && c.own.trouble == NoCause
-	if r.State == Alive && t.accuse > 0 && (2*t.accuse > t.all && c.few == 0 || unheard) {
+	if r.State == Alive && (2*t.accuse > t.all && c.few == 0 || unheard) {
 		cause := Overdue
 		if t.noRoute > 0 {
 			cause = Unreachable
@@ -280,13 +279,7 @@ func (c *Core) judgeSwim(r *row, t tally) {
 }
 
 // ask asks the partners of r whether they hear it.
-func (c *Core) ask(r *row) {
-	says := Nothing
-	if r.watch != nil {
-		says = c.ownVote(r)
-	}
-	c.sendVote(r, says, true)
-}
+func (c *Core) ask(r *row) { c.sendVote(r, c.ownVote(r), true) }
 
 // verdict changes the state of r to a worse one, and announces it to everybody.
 func (c *Core) verdict(r *row, s State, cause Cause) {
