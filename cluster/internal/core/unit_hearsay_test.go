@@ -132,7 +132,7 @@ func TestRefusalAfterNews(t *testing.T) {
 		r := newRig(t, 2)
 		r.says(Nothing)
 		r.wait(2 * silentAfter)
-		rec.Epoch = 2
+		rec.Epoch, r.quiet[rec.ID] = 2, true
 		r.step(News{From: rec.ID, Recs: []Rec{rec}})
 		r.step(Dialled{Peer: rec.ID, Result: Refused})
 		if r.wait(2 * crashWait); r.rows[rec.ID].State != Alive {

@@ -573,7 +573,7 @@ func TestSwimVerdictOutlastsAReturn(t *testing.T) {
 	r.step(Swim{Peer: r.about.ID, Dead: true})
 	r.hear(recOf(1).ID, "1 failed crashed")
 	r.wait(TickEvery)
-	r.sends = nil
+	r.sends, r.quiet[r.about.ID] = nil, true
 	r.hear(r.about.ID, "2 alive")
 	if r.wait(TickEvery); !r.asked() {
 		t.Error("the partners are not asked")

@@ -151,6 +151,15 @@ func TestOutOfDateNewsIsAnswered(t *testing.T) {
 	}
 }
 
+// News that is known already is neither answered nor handed on, or it would circle for ever.
+func TestKnownNewsEndsHere(t *testing.T) {
+	r := newRig(t, 7)
+	r.apply(parseRec(t, "1 suspect overdue"))
+	if out := r.hear(recOf(1).ID, "1 suspect overdue"); len(out.Sends) > 0 {
+		t.Errorf("sends %+v", out.Sends)
+	}
+}
+
 // A table is no announcement. What it says of known or departed members is not handed on,
 // and its sender gets this peer's table anyway.
 func TestTableCausesNoNews(t *testing.T) {
@@ -168,16 +177,22 @@ func TestTableCausesNoNews(t *testing.T) {
 	}
 }
 
-// After its first table a peer announces itself to all in one message. It logs a large
-// cluster in one line.
+// After its first table a peer announces itself to all in one message, and hands on
+// nothing of the others. It logs a large cluster in one line, once.
 func TestFirstTable(t *testing.T) {
 	for members, lines := range map[int]int{7: 6, directSends: directSends - 1, directSends + 1: 1} {
 		r := newLoneRig(t)
 		if out := r.step(Table{From: recOf(1).ID, Recs: tableOf(members)}); len(out.Logs) != lines {
 			t.Errorf("%d members: %d log lines, want %d", members, len(out.Logs), lines)
 		}
+		if len(r.sends) != 2 {
+			t.Errorf("%d members: %d messages, want its news and its tags", members, len(r.sends))
+		}
 		if got := r.toldOf(r.self.ID); len(got) != members-1 {
 			t.Errorf("%d members: announces itself to %v, want each of the others once", members, got)
+		}
+		if out := r.step(Table{From: recOf(1).ID, Recs: tableOf(members)}); len(out.Logs) > 0 {
+			t.Errorf("%d members: logs %v of the second table", members, out.Logs)
 		}
 	}
 }
@@ -368,6 +383,16 @@ func TestNewcomersMeet(t *testing.T) {
 	}
 }
 
+// A new member whose tags and services do not follow is asked for them.
+func TestNewMemberIsAskedForItsRecord(t *testing.T) {
+	r := newRig(t, 3)
+	r.step(News{Recs: []Rec{recOf(3)}})
+	r.wait(2 * fetchAfter)
+	if !slices.ContainsFunc(r.sends, func(s Send) bool { return s.Msg == Want{From: r.self.ID, Owner: recOf(3).ID} }) {
+		t.Errorf("sends %+v, want a request", r.sends)
+	}
+}
+
 // In a large cluster a newcomer is not greeted: all would do so.
 func TestNoGreetingInALargeCluster(t *testing.T) {
 	for members, want := range map[int]bool{directSends - 1: true, directSends: false} {
@@ -488,6 +513,11 @@ func TestRingIsBounded(t *testing.T) {
 	r.learn("2 alive", rec.ID)
 	if got := len(r.ring); got != maxLive {
 		t.Errorf("%d members on the ring, want %d", got, maxLive)
+	}
+	r.learn("2 left", rec.ID)
+	r.learn("2 suspect deaf", recOf(1).ID)
+	if a, b := r.rows[rec.ID].State, r.rows[recOf(1).ID].State; a != Left || b != Suspect {
+		t.Errorf("news that needs no room: got %v and %v, want left and suspect", a, b)
 	}
 }
 

@@ -62,8 +62,8 @@ func TestWhoIsAnswered(t *testing.T) {
 		asker := map[string]ID{"partner": r.along(2).ID, "far": r.along(20).ID, "stranger": 77, "self": r.self.ID}[who]
 		got := 0
 		for _, s := range r.ballot(Vote{From: asker, Says: Silent, Ask: true}).Sends {
-			if len(s.To) == 0 {
-				t.Errorf("%s: sends %+v to nobody", who, s.Msg)
+			if len(s.To) == 0 || who == "self" {
+				t.Errorf("%s: sends %+v to %v", who, s.Msg, s.To)
 			}
 			if slices.Contains(s.To, asker) {
 				got++
