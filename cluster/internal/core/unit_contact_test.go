@@ -252,6 +252,9 @@ func checkIndexes(t testing.TB, c *Core) {
 	t.Helper()
 	gone, names, addrs, heirs := 0, 0, 0, 0
 	var ring, missing []ID
+	if len(c.touched) > 0 {
+		t.Errorf("%d rows wait to be settled after a Step", len(c.touched))
+	}
 	for i, r := range c.byID {
 		if c.rows[r.ID] != r || i > 0 && c.byID[i-1].ID >= r.ID {
 			t.Errorf("row %d is out of place", r.ID)

@@ -58,12 +58,28 @@ func TestMove(t *testing.T) {
 	r.step(SetRecord{Body: []byte("tags")})
 	r.tells("1 suspect unreachable")
 	old, next := r.self, recOf(9)
-	r.step(Move{ID: next.ID, Addr: next.Addr})
+	out := r.step(Move{ID: next.ID, Addr: next.Addr})
+	if len(out.Closes) != 2 || len(out.Dials) != 2 {
+		t.Errorf("closes %v and dials %v, want new streams to both partners", out.Closes, out.Dials)
+	}
 	if s := r.self; s.ID != next.ID || s.Prev != old.ID || s.Addr != next.Addr || formatRec(&s.Rec) != "1 alive" || s.number != 1 || string(s.body) != "tags" || r.own.out {
 		t.Errorf("it goes on as %+v with %q, out of rotation %v", s.Rec, s.body, r.own.out)
 	}
 	if old.State != Replaced || newsTo(r.sends, recOf(1).ID, next.ID) == nil {
 		t.Errorf("the old instance is %v, and it sends %+v", old.State, r.sends)
+	}
+}
+
+// The old instance is replaced although it has refuted a start that compares greater than
+// the new one.
+func TestMoveAfterRefuting(t *testing.T) {
+	r := newRig(t, 3)
+	old, ahead := r.self, recOf(9)
+	ahead.Addr = old.Addr
+	r.step(News{Recs: []Rec{ahead}})
+	r.step(Move{ID: recOf(8).ID, Addr: recOf(8).Addr})
+	if old.Prev != ahead.ID || old.State != Replaced {
+		t.Errorf("the old instance is %v with predecessor %d, want replaced and %d", old.State, old.Prev, ahead.ID)
 	}
 }
 
@@ -88,6 +104,9 @@ func TestSenior(t *testing.T) {
 		r.step(News{From: recOf(1).ID, Recs: []Rec{young, rec}})
 		if got := r.Senior(); (got == tt.id) != tt.want || got != 0 && got != tt.id {
 			t.Errorf("%s: got %d", tt.why, got)
+		}
+		if r.tells("1 suspect unreachable"); r.Senior() != 0 {
+			t.Errorf("%s: a peer that is out of rotation takes no name, but has the senior %d", tt.why, r.Senior())
 		}
 	}
 }

@@ -63,6 +63,9 @@ func TestNames(t *testing.T) {
 		{"at the same address", []string{"6 a 1 alive", "5 a 1 alive prev 6"}, "5 alive"},
 		{"of another name", []string{"5 a 1 alive", "6 b 2 alive prev 5"}, "6 alive"},
 		{"two that name one another both live", []string{"5 a 1 alive prev 6", "6 a 2 alive prev 5"}, "5 alive !, 6 alive !-"},
+		{"naming a later start refutes those between", []string{"5 a 1 alive prev 7", "6 b 1 alive"}, "5 alive, 6 alive"},
+		{"but none after it", []string{"5 a 1 alive prev 7", "8 b 1 alive"}, "8 alive"},
+		{"nor an earlier one", []string{"7 a 1 alive prev 6", "5 a 2 alive prev 7"}, "5 alive"},
 		{"a failed one is replaced too", []string{"5 a 1 failed", "6 a 1 alive"}, "6 alive"},
 		{"a failed one replaces too", []string{"5 a 1 alive", "6 a 1 failed"}, "6 failed"},
 		{"a forgotten one does not", []string{"5 a 1 alive", "6 a 1 forgotten"}, "5 alive"},
@@ -70,6 +73,7 @@ func TestNames(t *testing.T) {
 		{"nor one that left", []string{"5 a 1 left", "6 a 2 alive"}, "6 alive"},
 		{"nor if it was the later", []string{"5 a 1 alive", "6 a 2 failed"}, "5 alive"},
 		{"of those that are gone the last is shown", []string{"5 a 1 failed", "6 a 2 left", "7 a 3 failed"}, "7 failed"},
+		{"the last that is not forgotten", []string{"5 a 1 failed", "6 a 2 forgotten"}, "5 failed"},
 		{"beside a suspect", []string{"5 a 1 failed", "6 a 2 suspect"}, "6 suspect"},
 		{"a suspect is shown beside a live one", []string{"5 a 1 suspect", "6 a 2 alive"}, "5 suspect, 6 alive"},
 		{"a forgotten one is not shown", []string{"5 a 1 forgotten", "6 b 2 replaced"}, ""},
@@ -164,6 +168,66 @@ func TestToldWhoReplacedIt(t *testing.T) {
 	}
 }
 
+// A peer refutes only a start that takes its place. It does not name a forgotten one as
+// its predecessor.
+func TestForgottenHeir(t *testing.T) {
+	r := newRig(t, 3)
+	heir := recOf(9)
+	heir.Prev, heir.State = r.self.ID, Forgotten
+	r.step(News{Recs: []Rec{heir}})
+	r.tells("1 replaced")
+	if r.self.Prev != 0 {
+		t.Errorf("names %d as its predecessor", r.self.Prev)
+	}
+}
+
+// A peer that leaves still shows itself, also beside a live instance of its name.
+func TestLeaverShowsItself(t *testing.T) {
+	r := newRig(t, 3)
+	r.step(News{Recs: []Rec{parseMember(t, "5 "+r.self.Name+" 1 alive")}})
+	r.step(Leave{})
+	if in, ok := r.Shown(r.self.ID); !ok || in.Shown != Left {
+		t.Errorf("shown %v as %v, want left", ok, in.Shown)
+	}
+}
+
+// Each row is the next record of one name, the instances for which it causes an update,
+// and the number of warnings: one for each instance that comes into conflict.
+func TestConflictsAreReported(t *testing.T) {
+	r := newRig(t, 3)
+	for _, tt := range []struct {
+		member   string
+		updated  []ID
+		warnings int
+	}{
+		{"5 a 1 alive", nil, 0},
+		{"6 a 2 alive", []ID{5}, 2},
+		{"4 a 3 alive", []ID{5}, 1}, // 5 is no longer eligible
+		{"6 a 2 left", nil, 0},
+		{"5 a 1 left", []ID{4}, 0},
+	} {
+		out := r.step(News{Recs: []Rec{parseMember(t, tt.member)}})
+		var updated []ID
+		for _, ch := range out.Changes {
+			if ch.Kind == Updated {
+				updated = append(updated, ch.Peer)
+			}
+		}
+		if n := warningsIn(out); !slices.Equal(updated, tt.updated) || n != tt.warnings {
+			t.Errorf("%s: updates %v with %d warnings, want %v with %d", tt.member, updated, n, tt.updated, tt.warnings)
+		}
+	}
+}
+
+func warningsIn(out *Output) (n int) {
+	for _, l := range out.Logs {
+		if l.Level == LogWarn {
+			n++
+		}
+	}
+	return n
+}
+
 // A forgotten name is forgotten for all; whoever lives is not.
 func TestForget(t *testing.T) {
 	r := newRig(t, 3)
@@ -196,19 +260,71 @@ func TestForget(t *testing.T) {
 	}
 }
 
-// A name that differs in case from another is warned of once.
-func TestNamesInCase(t *testing.T) {
-	r := newRig(t, 3)
-	warnings := 0
-	for _, s := range []string{"5 web 1 alive", "6 Web 2 alive", "6 Web 2 suspect", "5 web 1 suspect"} {
-		out := r.step(News{Recs: []Rec{parseMember(t, s)}})
-		for _, l := range out.Logs {
-			if l.Level == LogWarn {
-				warnings++
-			}
+// Each row is what this peer knows, whether it calls the name a gone, and the state of
+// instance 5 after the name is forgotten. It remembers 5 and 9 from an earlier run.
+func TestForgetInstances(t *testing.T) {
+	for _, tt := range []struct {
+		why     string
+		members []string
+		cutOff  bool
+		gone    bool
+		want    State
+	}{
+		{"only remembered", nil, false, true, Forgotten},
+		{"remembered, and just seen", []string{"5 a 1 alive"}, false, false, Alive},
+		{"shown as failed by a peer that is cut off", []string{"5 a 1 alive"}, true, true, Forgotten},
+		{"hidden by a live one", []string{"5 a 1 left", "6 a 2 alive"}, false, false, Forgotten},
+		{"a suspect beside a failed one", []string{"6 a 2 failed", "5 a 1 suspect"}, false, false, Suspect},
+		{"replaced is for good", []string{"5 a 1 failed", "6 b 1 alive"}, false, true, Replaced},
+		{"a later start does not undo forgetting", []string{"5 a 1 forgotten", "6 b 1 alive"}, false, true, Forgotten},
+	} {
+		r := newRig(t, 3)
+		r.step(Remembered{[]Memory{{ID: 5, Name: "a", Addr: recOf(8).Addr}, {ID: 9, Name: "z", Addr: recOf(9).Addr}}})
+		for _, s := range tt.members {
+			r.step(News{Recs: []Rec{parseMember(t, s)}})
 		}
+		if tt.cutOff {
+			r.quiet[5] = true
+			r.undergo("deaf 35s")
+		}
+		if _, gone := r.Departed("a"); gone != tt.gone {
+			t.Errorf("%s: gone %v, want %v", tt.why, gone, tt.gone)
+		}
+		r.step(Forget{Name: "a"})
+		if rec, _ := r.Lookup(5); rec.State != tt.want {
+			t.Errorf("%s: got %v, want %v", tt.why, rec.State, tt.want)
+		}
+		if got := r.Stats().Unseen; len(got) != 1 || got[0].Name != "z" {
+			t.Errorf("%s: still looks for %v, want z", tt.why, got)
+		}
+		checkIndexes(t, r.Core)
 	}
-	if warnings != 1 {
-		t.Errorf("%d warnings, want 1", warnings)
+}
+
+// A peer does not forget itself, not even while it leaves.
+func TestForgetItself(t *testing.T) {
+	r := newRig(t, 3)
+	r.step(Leave{})
+	_, gone := r.Departed(r.self.Name)
+	if r.step(Forget{Name: r.self.Name}); gone || r.self.State != Left {
+		t.Errorf("gone %v and %v, want false and left", gone, r.self.State)
+	}
+}
+
+// A name that differs in case from that of a member is warned of once.
+func TestNamesInCase(t *testing.T) {
+	for members, want := range map[string]int{
+		"5 web 1 alive, 6 Web 2 alive, 6 Web 2 suspect, 5 web 1 suspect": 1,
+		"5 web 1 left, 6 Web 2 alive":                                    0,
+		"5 web 1 suspect, 6 web 2 alive":                                 0,
+	} {
+		r := newRig(t, 3)
+		got := 0
+		for s := range strings.SplitSeq(members, ", ") {
+			got += warningsIn(r.step(News{Recs: []Rec{parseMember(t, s)}}))
+		}
+		if got != want {
+			t.Errorf("%s: %d warnings, want %d", members, got, want)
+		}
 	}
 }

@@ -15,7 +15,7 @@ func (r *rig) tells(s string) {
 }
 
 // Each row is what this peer is told of itself, one after the other, and what it
-// suspectSelf of itself then.
+// says of itself then.
 func TestTold(t *testing.T) {
 	for _, tt := range []struct {
 		why  string
@@ -28,6 +28,7 @@ func TestTold(t *testing.T) {
 		{"what is no worse is no matter", []string{"1 alive"}, "1 alive"},
 		{"nor what is past", []string{"1 suspect overdue", "1 failed crashed"}, "2 alive"},
 		{"a later epoch of it cannot be", []string{"7 alive"}, "8 alive"},
+		{"that is no outage", []string{"7 alive", "8 suspect overdue"}, "9 alive"},
 		{"nor with a verdict", []string{"7 suspect overdue"}, "8 alive"},
 		{"it did not leave", []string{"1 left"}, "2 alive"},
 		{"it cannot be forgotten", []string{"1 forgotten"}, "2 alive"},
@@ -38,6 +39,8 @@ func TestTold(t *testing.T) {
 		{"the last epoch stays the last", []string{"1099511627776 left"}, "1099511627776 alive"},
 		{"also on the ring", []string{"1 suspect overdue", "1099511627776 failed crashed"}, "1099511627776 suspect mute"},
 		{"its address cannot be dialled", []string{"1 suspect unreachable"}, "1 suspect unreachable"},
+		{"another verdict does not end that", []string{"1 suspect unreachable", "2 suspect overdue"}, "2 suspect unreachable"},
+		{"SWIM's verdict says nothing of dials", []string{"1 failed unreachable"}, "3 alive"},
 	} {
 		t.Run(tt.why, func(t *testing.T) {
 			r := newRig(t, 7)
@@ -47,6 +50,9 @@ func TestTold(t *testing.T) {
 			}
 			if got := formatRec(&r.self.Rec); got != tt.want {
 				t.Errorf("got %q, want %q", got, tt.want)
+			}
+			if r.self.Prev != 0 {
+				t.Errorf("names %d as its predecessor", r.self.Prev)
 			}
 			if tt.want != "1 alive" && len(tt.told) == 1 {
 				for i := 1; i < 7; i++ {
@@ -59,20 +65,26 @@ func TestTold(t *testing.T) {
 	}
 }
 
-// Whoever says what is past is sent this peer's record; after it left, too.
+// A member that sends an outdated verdict gets this peer's record, also after it left.
+// Other records get no answer: two peers that left would never stop.
 func TestToldOfThePast(t *testing.T) {
-	r := newRig(t, 7)
-	r.tells("1 suspect overdue")
-	r.sends = nil
-	r.tells("1 failed crashed")
-	if n := newsTo(r.sends, recOf(1).ID, r.self.ID); n == nil || formatRec(n) != "2 alive" {
-		t.Errorf("answer %+v, want 2 alive", n)
-	}
-	r.step(Leave{})
-	r.sends = nil
-	r.tells("3 suspect overdue")
-	if n := newsTo(r.sends, recOf(1).ID, r.self.ID); n == nil || formatRec(n) != "3 left" {
-		t.Errorf("answer of one that left %+v, want 3 left", n)
+	for _, tt := range []struct{ story, told, want string }{
+		{"out", "1 failed crashed", "2 alive"},
+		{"out", "1 alive", ""},
+		{"out leave", "3 suspect overdue", "3 left"},
+		{"out leave", "3 left", ""},
+	} {
+		r := newRig(t, 7)
+		r.undergo(tt.story)
+		r.sends = nil
+		r.tells(tt.told)
+		got := ""
+		if n := newsTo(r.sends, recOf(1).ID, r.self.ID); n != nil {
+			got = formatRec(n)
+		}
+		if got != tt.want {
+			t.Errorf("%s, told %s: answers %q, want %q", tt.story, tt.told, got, tt.want)
+		}
 	}
 }
 
@@ -143,83 +155,6 @@ func TestDamping(t *testing.T) {
 	}
 }
 
-// What is not its own fault is not held against a member.
-func TestNotBlamed(t *testing.T) {
-	for _, tt := range []struct {
-		why     string
-		members int
-		do      func(r *rig)
-		want    bool // the second return is free
-	}{
-		{"it alone is out", 7, func(*rig) {}, false},
-		{"one is a third of the ring, and not many", 4, func(r *rig) {
-			rec := r.export(r.rows[recOf(1).ID])
-			rec.State, rec.Cause = Failed, Crashed
-			r.step(News{From: recOf(2).ID, Recs: []Rec{rec}})
-		}, false},
-		{"a third of the ring is out", 7, func(r *rig) {
-			for i := 1; i < 3; i++ {
-				rec := r.export(r.rows[recOf(i).ID])
-				rec.State, rec.Cause = Failed, Crashed
-				r.step(News{From: recOf(5).ID, Recs: []Rec{rec}})
-			}
-		}, true},
-		{"one other is out", 7, func(r *rig) {
-			rec := r.export(r.rows[recOf(1).ID])
-			rec.State, rec.Cause = Failed, Crashed
-			r.step(News{From: recOf(5).ID, Recs: []Rec{rec}})
-		}, false},
-		{"a third left", 7, func(r *rig) {
-			for i := 1; i < 3; i++ {
-				rec := r.export(r.rows[recOf(i).ID])
-				rec.State = Left
-				r.step(News{From: rec.ID, Recs: []Rec{rec}})
-			}
-		}, false},
-	} {
-		r := newRig(t, tt.members)
-		r.tells("1 suspect overdue")
-		r.wait(splitWithin + time.Second)
-		tt.do(r)
-		r.tells("2 suspect overdue")
-		if got := r.self.State == Alive; got != tt.want {
-			t.Errorf("%s: the second return is free %v, want %v", tt.why, got, tt.want)
-		}
-	}
-}
-
-// A break of the network that shows only after this peer returned explains its outage
-// too, but not one that it had because it returned too early.
-func TestBlamedTooSoon(t *testing.T) {
-	for _, tt := range []struct {
-		why    string
-		splits time.Duration // after the first outage
-		again  bool          // there was a second one by then
-		want   bool          // the next return is free
-	}{
-		{"soon after", 6 * time.Second, false, true},
-		{"long after", splitWithin + time.Second, false, false},
-		{"after it returned too early", 6 * time.Second, true, false},
-	} {
-		r := newRig(t, 7)
-		r.tells("1 suspect overdue")
-		r.wait(tt.splits)
-		if tt.again {
-			r.tells("2 suspect overdue")
-		}
-		for i := 1; i < 3; i++ {
-			rec := r.export(r.rows[recOf(i).ID])
-			rec.State, rec.Cause = Failed, Crashed
-			r.step(News{From: recOf(5).ID, Recs: []Rec{rec}})
-		}
-		r.wait(cleanFirst + splitWithin)
-		r.tells(formatRec(&Rec{Epoch: r.self.Epoch, State: Suspect, Cause: Overdue}))
-		if got := r.self.State == Alive; got != tt.want {
-			t.Errorf("%s: the next return is free %v, want %v", tt.why, got, tt.want)
-		}
-	}
-}
-
 // accuse lets partners of this peer vote on it.
 func (r *rig) accuse(line string) {
 	for i := range len(line) {
@@ -227,71 +162,6 @@ func (r *rig) accuse(line string) {
 			r.seq++
 			r.step(VoteIn{Vote{About: r.self.ID, From: recOf(i + 1).ID, Epoch: r.self.Epoch, Seq: r.seq, Says: e}})
 		}
-	}
-}
-
-// A peer finds out what is wrong with it.
-func TestDiagnose(t *testing.T) {
-	held := func(n int, for_ time.Duration) func(r *rig) {
-		return func(r *rig) {
-			for end := r.now + for_; r.now < end; {
-				r.now += TickEvery
-				var links []Link
-				for i, p := range r.partners {
-					l := Link{Peer: p.ID, Heard: r.now, Out: true}
-					if i < n {
-						l.Pending, l.Heard = stalledAfter+1, r.now-BeatEvery-stalledAfter-1
-					}
-					links = append(links, l)
-				}
-				r.step(Tick{Links: links})
-			}
-		}
-	}
-	accused := func(line string, for_ time.Duration) func(r *rig) {
-		return func(r *rig) {
-			for end := r.now + for_; r.now < end; r.wait(TickEvery) {
-				r.accuse(line)
-			}
-			r.wait(TickEvery)
-		}
-	}
-	for _, tt := range []struct {
-		why  string
-		do   func(r *rig)
-		want string
-	}{
-		{"all is well", held(0, 30*time.Second), "1 alive"},
-		{"most do not hear it", accused("ssss..", muteAfter), "1 suspect mute"},
-		{"not for long enough", accused("ssss..", muteAfter-2*TickEvery), "1 alive"},
-		{"half do not hear it", accused("sss...", 3*muteAfter), "1 alive"},
-		{"its address cannot be dialled: that is no silence", accused("ssnn..", 2*muteAfter), "1 alive"},
-		{"most of its links are held up", held(4, 10*time.Second), "1 suspect lossy"},
-		{"for a moment", held(4, time.Second), "1 alive"},
-		{"half of them", held(3, time.Minute), "1 alive"},
-	} {
-		r := newRig(t, 7)
-		tt.do(r)
-		if got := formatRec(&r.self.Rec); got != tt.want {
-			t.Errorf("%s: got %q, want %q", tt.why, got, tt.want)
-		}
-	}
-}
-
-// A trouble that a peer noticed itself ends after a few good ticks.
-func TestTroubleEnds(t *testing.T) {
-	r := newRig(t, 7)
-	for range 8 {
-		r.accuse("ssss..")
-		r.wait(TickEvery)
-	}
-	if r.self.Cause != Mute || r.Stats().Trouble != Mute {
-		t.Fatalf("says %v, want mute", r.self.Cause)
-	}
-	r.accuse("hhhh..")
-	r.wait(TickEvery * recoverTicks * 2)
-	if got := formatRec(&r.self.Rec); got != "2 alive" {
-		t.Errorf("got %q, want 2 alive", got)
 	}
 }
 
@@ -303,8 +173,9 @@ func TestVotesOnThisPeer(t *testing.T) {
 	}
 	v(1, 2, Hears)
 	v(1, 1, Silent)
+	v(1, 2, Silent)
 	if n, _ := r.own.accusers(); n != 0 {
-		t.Errorf("%d accuse this peer, want none: the vote is older than one that came", n)
+		t.Errorf("%d accuse this peer, want none: the votes are no newer than the first", n)
 	}
 	v(1, 3, NoRoute)
 	if n, noRoute := r.own.accusers(); n != 1 || !noRoute {
@@ -319,17 +190,6 @@ func TestVotesOnThisPeer(t *testing.T) {
 	r.wait(voteLife)
 	if len(r.own.votes) != 0 {
 		t.Errorf("keeps %d votes that are over", len(r.own.votes))
-	}
-}
-
-// One that was held up, and is accused right then, says why.
-func TestStalled(t *testing.T) {
-	r := newRig(t, 7)
-	r.tells("1 suspect overdue")
-	r.step(Late{Gap: 4 * time.Second})
-	r.tells("2 suspect overdue")
-	if got := formatRec(&r.self.Rec); got != "2 suspect stalled" {
-		t.Errorf("got %q, want 2 suspect stalled", got)
 	}
 }
 
@@ -486,13 +346,16 @@ func (r *rig) miss(n int, d time.Duration) {
 
 // A peer sends news of itself to everybody once more, after repeatTicks.
 func TestOwnNewsIsRepeated(t *testing.T) {
-	r := newRig(t, 7)
-	r.tells("1 suspect overdue")
-	for tick := 1; tick <= 3*repeatTicks; tick++ {
-		r.sends = nil
-		r.wait(50 * time.Millisecond)
-		if got := newsTo(r.sends, recOf(3).ID, r.self.ID) != nil; got != (tick == repeatTicks) {
-			t.Errorf("tick %d: sent %v", tick, got)
+	for _, in := range []Input{News{Recs: []Rec{{ID: recOf(0).ID, Name: recOf(0).Name, Epoch: 1, State: Suspect}}}, SetRecord{}} {
+		r := newRig(t, 7)
+		r.wait(time.Second)
+		r.step(in)
+		for tick := 1; tick <= 3*repeatTicks; tick++ {
+			r.sends = nil
+			r.wait(50 * time.Millisecond)
+			if got := newsTo(r.sends, recOf(3).ID, r.self.ID) != nil; got != (tick == repeatTicks) {
+				t.Errorf("%T, tick %d: sent %v", in, tick, got)
+			}
 		}
 	}
 }

@@ -23,6 +23,10 @@ func TestRecords(t *testing.T) {
 		{"a number alone", []Input{Number{Peer: id, Number: 2}}, 1, true},
 		{"a number, and its record", []Input{Number{Peer: id, Number: 2}, Record{Peer: id, Number: 2}}, 2, false},
 		{"a number, and an older record", []Input{Number{Peer: id, Number: 3}, Record{Peer: id, Number: 2}}, 2, true},
+		{"an older number after a newer", []Input{Number{Peer: id, Number: 3}, Number{Peer: id, Number: 2}, Record{Peer: id, Number: 2}}, 2, true},
+		{"the number that it has", []Input{Number{Peer: id, Number: 1}}, 1, false},
+		{"the last number", []Input{Number{Peer: id, Number: maxNumber}}, 1, true},
+		{"and its record", []Input{Record{Peer: id, Number: maxNumber}}, maxNumber, false},
 		{"no number that anybody has", []Input{Number{Peer: id, Number: maxNumber + 1}}, 1, false},
 		{"nor a record of it", []Input{Record{Peer: id, Number: maxNumber + 1}}, 1, false},
 		{"of one that is unknown", []Input{Number{Peer: 77, Number: 5}, Record{Peer: 77, Number: 5}}, 1, false},
@@ -35,14 +39,115 @@ func TestRecords(t *testing.T) {
 		if in, _ := r.Shown(id); in.Number != tt.want {
 			t.Errorf("%s: number %d, want %d", tt.why, in.Number, tt.want)
 		}
-		asks := 0
-		for _, s := range r.sends {
-			if w, ok := s.Msg.(Want); ok && w.Owner == id && w.From == r.self.ID {
-				asks++
+		if asks := r.requests(id); asks > 0 != tt.asks || asks > 5 {
+			t.Errorf("%s: asks %d times, want it %v", tt.why, asks, tt.asks)
+		}
+	}
+}
+
+// requests counts how often this peer asked for the record of id since the last call.
+func (r *rig) requests(id ID) (n int) {
+	for _, s := range r.sends {
+		if s.Msg == (Want{From: r.self.ID, Owner: id}) {
+			n++
+		}
+	}
+	r.sends = nil
+	return n
+}
+
+// A missing record has fetchAfter to arrive. Then it is requested less and less often, no
+// matter how often it is announced, until its owner is gone.
+func TestRequestsBackOff(t *testing.T) {
+	r := newRig(t, 3)
+	id := r.about.ID
+	for _, tt := range []struct {
+		lasts       time.Duration
+		least, most int
+	}{
+		{fetchAfter / 2, 0, 0},
+		{2 * time.Second, 3, 4},
+		{12 * exchangeMost, 10, 17},
+	} {
+		for end := r.now + tt.lasts; r.now < end; r.wait(fetchAfter / 2) {
+			r.step(Number{Peer: id, Number: 2})
+		}
+		if n := r.requests(id); n < tt.least || n > tt.most {
+			t.Errorf("%d requests in the next %v, want %d to %d", n, tt.lasts, tt.least, tt.most)
+		}
+	}
+	r.step(SaidLeave{Peer: id})
+	r.wait(2 * exchangeMost)
+	r.step(Number{Peer: id, Number: 3})
+	if n := r.requests(id); n > 0 || r.Open() {
+		t.Errorf("%d requests after its owner left, more to come %v", n, r.Open())
+	}
+}
+
+// A newcomer requests at most fetchBurst records in a tick, and the others in the next.
+func TestRequestsComeInBursts(t *testing.T) {
+	c := New(Config{Self: recOf(0)}, time.Hour)
+	c.Step(time.Hour, Table{From: recOf(1).ID, Recs: tableOf(1 + fetchBurst + 10)})
+	for tick, want := range []int{fetchBurst, 10} {
+		got := 0
+		for _, s := range c.Step(time.Hour+TickEvery, Tick{}).Sends {
+			if _, ok := s.Msg.(Want); ok {
+				got++
 			}
 		}
-		if asks > 0 != tt.asks || asks > 5 {
-			t.Errorf("%s: asks %d times, want it %v", tt.why, asks, tt.asks)
+		if got != want {
+			t.Errorf("tick %d: %d requests, want %d", tick, got, want)
+		}
+	}
+}
+
+// A newer record is reported as an update, unless it is the first and empty. It counts in
+// the hash of the table, whether its number was announced or not.
+func TestRecordIsAnUpdate(t *testing.T) {
+	for _, tt := range []struct {
+		why    string
+		bodies []string // of the records 1, 2 and so on
+		want   int
+	}{
+		{"the first has tags", []string{"a"}, 1},
+		{"the first is empty", []string{""}, 0},
+		{"the tags are removed", []string{"a", ""}, 2},
+	} {
+		r, announced := newRig(t, 3), newRig(t, 3)
+		rec := recOf(9)
+		r.step(News{Recs: []Rec{rec}})
+		got := 0
+		for i, body := range tt.bodies {
+			rec.Number = uint64(i + 1)
+			for range 2 { // the copy changes nothing
+				got += len(r.step(Record{Peer: rec.ID, Number: rec.Number, Body: []byte(body)}).Changes)
+			}
+		}
+		announced.step(News{Recs: []Rec{rec}})
+		if got != tt.want || r.Hash() != announced.Hash() {
+			t.Errorf("%s: %d updates, want %d; hash %x, want %x", tt.why, got, tt.want, r.Hash(), announced.Hash())
+		}
+	}
+}
+
+// A record is handed on by gossip, but not by a newcomer, which receives those of all.
+func TestRecordIsHandedOn(t *testing.T) {
+	rec := recOf(1)
+	for _, tt := range []struct {
+		why   string
+		met   Input
+		after time.Duration
+		want  bool
+	}{
+		{"before its first table", News{Recs: []Rec{rec}}, time.Minute, false},
+		{"soon after it", Table{From: rec.ID, Recs: []Rec{rec}}, recordsMost / 2, false},
+		{"later", Table{From: rec.ID, Recs: []Rec{rec}}, 2 * recordsMost, true},
+	} {
+		c := New(Config{Self: recOf(0)}, time.Hour)
+		c.Step(time.Hour, tt.met)
+		out := c.Step(time.Hour+tt.after, Record{Peer: rec.ID, Number: 1})
+		if got := slices.ContainsFunc(out.Sends, func(s Send) bool { return s.Gossip && s.Msg == RecordOf{Peer: rec.ID} }); got != tt.want {
+			t.Errorf("%s: handed on %v, want %v", tt.why, got, tt.want)
 		}
 	}
 }
@@ -73,6 +178,9 @@ func TestForgedRecord(t *testing.T) {
 		}
 		if spread != (tt.want > 1) {
 			t.Errorf("%s: spreads its own %v", why, spread)
+		}
+		if _, record := tt.in.(Record); record && spread != (warningsIn(out) == 1) {
+			t.Errorf("%s: logs %v", why, out.Logs)
 		}
 	}
 }
@@ -121,9 +229,8 @@ func TestRecordOfOneThatWasFailed(t *testing.T) {
 	rec.Epoch, rec.State, rec.Cause = 2, Alive, NoCause
 	r.step(News{From: rec.ID, Recs: []Rec{rec}})
 	for _, within := range []time.Duration{time.Second, time.Minute, time.Minute} {
-		r.sends = r.sends[:0]
 		r.wait(within)
-		if !slices.ContainsFunc(r.sends, func(s Send) bool { w, ok := s.Msg.(Want); return ok && w.Owner == rec.ID }) {
+		if r.requests(rec.ID) == 0 {
 			t.Errorf("its record was not asked for within %v", within)
 		}
 	}

@@ -1,0 +1,238 @@
+package core
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// newStartedRig returns a rig whose clock has just begun, as that of a new process.
+func newStartedRig(t testing.TB, members int) *rig {
+	const now = time.Millisecond
+	r := &rig{Core: New(Config{Self: recOf(0), ForgetAfter: time.Hour, Seed: 1}, now), t: t, now: now, quiet: map[ID]bool{}}
+	r.step(Table{From: recOf(1).ID, Recs: tableOf(members)})
+	for _, p := range r.partners {
+		r.step(Record{Peer: p.ID, Number: 1})
+		r.step(Up{Peer: p.ID, Out: true})
+	}
+	return r
+}
+
+// undergo plays a story of this peer, word by word:
+//
+//	21s            so much time passes
+//	out            it is told that it is overdue
+//	unreachable    it is told that nobody can dial it
+//	failed, left   it is told that it has failed, or left
+//	-1, +1         member 1 crashes, or is back
+//	bye=1          member 1 leaves
+//	:ssh           the first partners vote on it
+//	ask            a partner without an opinion asks for votes on it
+//	dialled        a partner opens a stream to it
+//	miss=3, deaf   from now on it does not hear three partners, or any
+//	hear           from now on it hears all
+//	lossy=4,10s    the links to four partners are held up for ten seconds
+//	stall          its process did not run for a second
+//	leave          it leaves
+func (r *rig) undergo(story string) {
+	r.t.Helper()
+	verdicts := map[string]string{"out": "suspect overdue", "unreachable": "suspect unreachable", "failed": "failed crashed", "left": "left"}
+	for word := range strings.FieldsSeq(story) {
+		verb, arg, _ := strings.Cut(word, "=")
+		arg, lasts, _ := strings.Cut(arg, ",")
+		n, _ := strconv.Atoi(arg)
+		switch d, err := time.ParseDuration(word); {
+		case err == nil:
+			r.wait(d)
+		case verdicts[word] != "":
+			r.tells(fmt.Sprint(r.self.Epoch, " ", verdicts[word]))
+		case word[0] == '-' || word[0] == '+':
+			rec := r.export(r.rows[recOf(int(word[1]-'0')).ID])
+			rec.State, rec.Cause, rec.Age = Failed, Crashed, 0
+			if word[0] == '+' {
+				rec.Epoch, rec.State, rec.Cause = rec.Epoch+1, Alive, NoCause
+			}
+			r.step(News{Recs: []Rec{rec}})
+		case verb == "bye":
+			r.step(SaidLeave{Peer: recOf(n).ID})
+		case word[0] == ':':
+			r.accuse(word[1:])
+		case word == "ask":
+			r.seq++
+			r.step(VoteIn{Vote{About: r.self.ID, From: recOf(1).ID, Epoch: r.self.Epoch, Seq: r.seq, Ask: true}})
+		case word == "dialled":
+			r.step(Up{Peer: recOf(1).ID})
+		case verb == "miss" || word == "deaf":
+			for i := 1; i < len(r.byID) && (i <= n || word == "deaf"); i++ {
+				r.quiet[recOf(i).ID] = true
+			}
+		case word == "hear":
+			clear(r.quiet)
+		case verb == "lossy":
+			d, _ := time.ParseDuration(lasts)
+			r.holdUp(n, d)
+		case word == "stall":
+			r.step(Late{Gap: time.Second})
+		case word == "leave":
+			r.step(Leave{})
+		default:
+			r.t.Fatalf("word %q", word)
+		}
+	}
+}
+
+// holdUp delays the heartbeats to and from the first n partners for d.
+func (r *rig) holdUp(n int, d time.Duration) {
+	for end := r.now + d; r.now < end; {
+		r.now += TickEvery
+		var links []Link
+		for i, p := range r.partners {
+			l := Link{Peer: p.ID, Heard: r.now, Out: p.watch.succ}
+			if i < n {
+				l.Pending, l.Heard = stalledAfter+1, r.now-BeatEvery-stalledAfter-1
+			}
+			links = append(links, l)
+		}
+		r.step(Tick{Links: links})
+	}
+}
+
+// An outage counts as a relapse unless the network broke. Each row gives the time for
+// which this peer must still be healthy at the end of its story.
+func TestWhichOutagesCount(t *testing.T) {
+	const free = 0
+	for _, tt := range []struct {
+		why     string
+		members int
+		story   string
+		want    time.Duration
+	}{
+		{"it alone is out", 7, "out 21s out", cleanFirst},
+		{"one other is out", 7, "out 21s -1 out", cleanFirst},
+		{"one is a third of the ring, but not many", 4, "out 21s -1 out", cleanFirst},
+		{"two are less than a third", 10, "out 21s -1 -2 out", cleanFirst},
+		{"a third is out", 10, "out 21s -1 -2 -3 out", free},
+		{"but not at the same time", 7, "out 21s -1 4s -2 out", cleanFirst},
+		{"or long ago", 7, "out 21s -1 -2 21s out", cleanFirst},
+		{"a third left", 7, "out 21s bye=1 bye=2 out", cleanFirst},
+		{"two members cannot tell whose link broke", 2, "out 21s out", free},
+		{"three can", 3, "out 21s out", cleanFirst},
+
+		{"an excused outage does not count later", 7, "-1 -2 out 21s out", free},
+		{"nor does it excuse an earlier one", 7, "out 21s -1 -2 out -3 21s out", cleanFirst},
+		{"a break that shows during the outage ends it", 7, "out 21s out -1 -2 1s", free},
+		{"and excuses only that one", 7, "out 21s out -1 -2 21s out", cleanFirst},
+		{"a break that shows soon after the return", 7, "out 6s -1 -2 21s out", free},
+		{"long after", 7, "out 21s -1 -2 21s out", cleanFirst},
+		{"long after, and after an accusation without effect", 7, "out 21s :s 1s -1 -2 21s out", cleanFirst},
+
+		{"it returned while the network was broken", 7, "out 21s -1 -2 out 10s out", cleanFirst},
+		{"and learns of the break only then", 7, "out 1s out -1 -2 1s", cleanFirst - time.Second},
+		{"it stayed in rotation until another break", 7, "out 21s -1 -2 out 21s -3 -4 out", free},
+		{"it was cut off after its return", 7, "out 21s -1 -2 out deaf 3s hear 1s", free},
+		{"all were back before the next break", 7, "out 21s -1 -2 out +1 +2 10s -1 -2 1s out", free},
+		{"only for a moment", 7, "out 21s -1 -2 out +1 +2 1s out", cleanFirst},
+
+		{"a worse verdict belongs to the same outage", 7, "out out miss=3 301s failed", cleanFirst},
+		{"so does a trouble that it notices", 7, "out out miss=3 301s deaf 2s", cleanFirst},
+		{"a damped member is better than none", 3, "out out -1 -2 1s", free},
+		{"but another one is better still", 3, "out out -1 1s", cleanFirst - time.Second},
+		{"an accusation that is withdrawn at once restarts the wait", 7, "out out 10s :s :h 1s", cleanFirst - time.Second},
+	} {
+		r := newStartedRig(t, tt.members)
+		r.undergo(tt.story)
+		if got := r.Stats().Damped; got != tt.want || (r.self.State == Alive) != (got == free) {
+			t.Errorf("%s: %v and damped for %v, want %v", tt.why, r.self.State, got, tt.want)
+		}
+	}
+}
+
+// Each row is a story, and this peer's record at its end. All members know that record,
+// and Stats gives its cause.
+func TestOwnRecord(t *testing.T) {
+	for _, tt := range []struct {
+		why     string
+		members int
+		story   string
+		want    string
+	}{
+		{"all is well", 7, "30s", "1 alive"},
+
+		{"most do not hear it", 7, ":ssss 1.1s", "1 suspect mute"},
+		{"not for long enough", 7, ":ssss 0.9s", "1 alive"},
+		{"nor without a pause", 7, ":ssss 0.9s :hhhh 0.1s :ssss 0.9s", "1 alive"},
+		{"half do not hear it", 7, ":sss 3s", "1 alive"},
+		{"a return ends the accusations", 7, ":ssss out 2s", "2 alive"},
+		{"it hears only half itself", 7, "miss=3 2s :ssssss 2s", "1 alive"},
+		{"both of its partners do not hear it", 3, ":ss 2s", "1 suspect mute"},
+		{"its only partner may be deaf", 2, ":s 2s", "1 alive"},
+		{"one that cannot dial it hears it", 7, ":nsss 2s", "1 alive"},
+		{"one good tick does not end a trouble", 7, ":ssss 2s :hhhh 50ms", "1 suspect mute"},
+		{"two do", 7, ":ssss 2s :hhhh 100ms", "2 alive"},
+		{"if they come in a row", 7, ":ssss 2s :n 50ms :s 50ms :n 50ms", "1 suspect mute"},
+
+		{"most of its links are held up", 7, "lossy=4,10s", "1 suspect lossy"},
+		{"for a moment", 7, "lossy=4,4s", "1 alive"},
+		{"half of them", 7, "lossy=3,1m", "1 alive"},
+		{"they are better, but not yet good", 7, "lossy=4,10s lossy=0,6s", "1 suspect lossy"},
+		{"they are good again", 7, "lossy=4,10s lossy=0,11s", "2 alive"},
+		{"then it measures them anew", 7, "lossy=4,10s lossy=0,11s lossy=4,4s", "2 alive"},
+		{"a worse trouble follows", 7, ":ssss 2s deaf 2s", "1 suspect deaf"},
+
+		{"it is accused after a stall", 7, "10s out stall out", "2 suspect stalled"},
+		{"long after", 7, "out stall 4s out", "2 suspect mute"},
+		{"without one", 7, "out out", "2 suspect mute"},
+		{"a stall does not explain failed dials", 7, "stall unreachable", "1 suspect unreachable"},
+		{"one that hears nobody does not call itself mute", 7, "deaf 2s failed", "2 suspect overdue"},
+
+		{"it stays out while nobody can dial it", 7, "unreachable 299s", "1 suspect unreachable"},
+		{"but not for ever", 7, "unreachable 301s", "2 alive"},
+		{"a partner dials it", 7, "unreachable dialled 50ms", "2 alive"},
+		{"a partner says that it can", 7, "unreachable :h 50ms", "2 alive"},
+		{"a question proves nothing", 7, "unreachable ask 50ms", "1 suspect unreachable"},
+		{"nor the opposite", 7, "ask out", "2 alive"},
+
+		{"it refutes that it left, at once", 7, "left", "2 alive"},
+		{"and again a second later", 7, "left 1s left", "3 alive"},
+	} {
+		r := newStartedRig(t, tt.members)
+		r.undergo(tt.story)
+		if got := formatRec(&r.self.Rec); got != tt.want {
+			t.Errorf("%s: got %q, want %q", tt.why, got, tt.want)
+		}
+		if n := newsTo(r.sends, recOf(1).ID, r.self.ID); n == nil || formatRec(n) != tt.want {
+			t.Errorf("%s: others know %+v, want %q", tt.why, n, tt.want)
+		}
+		if got, want := r.Stats().Trouble, parseRec(t, tt.want).Cause; got != want {
+			t.Errorf("%s: trouble %q, want %q", tt.why, got, want)
+		}
+	}
+}
+
+// The log has one line for each event of an outage. Each row is a story, and the end of
+// the line on this peer that its last step causes.
+func TestOutagesAreLogged(t *testing.T) {
+	for _, tt := range []struct{ story, want string }{
+		{"out", ""}, // it is back at once
+		{"unreachable", "was taken out of rotation"},
+		{"out out", "comes back when all is well for a while"},
+		{"out out 30s", "is back in rotation"},
+		{":ssss 1.05s", "takes itself out of rotation"},
+		{"out out :ssss 1.05s", ""}, // it has said that it is mute
+		{"left", "is gone: contradicting it"},
+	} {
+		r := newStartedRig(t, 7)
+		r.undergo(tt.story)
+		var lines []string
+		for _, l := range r.out.Logs {
+			if strings.Contains(l.Text, "this peer") {
+				lines = append(lines, l.Text)
+			}
+		}
+		if got := strings.Join(lines, "; "); len(lines) != min(len(tt.want), 1) || !strings.HasSuffix(got, tt.want) {
+			t.Errorf("%s: logs %q, want %q", tt.story, got, tt.want)
+		}
+	}
+}
