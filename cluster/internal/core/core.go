@@ -188,7 +188,7 @@ func (c *Core) Open() bool { return slices.ContainsFunc(c.hot, (*row).open) }
 // Stats returns the present figures.
 func (c *Core) Stats() Stats {
 	s := c.stats
-	s.CutOff, s.Blind, s.Trouble, s.Damped = c.cutOff, c.blind(), c.trouble(), c.own.damped(c.now)
+	s.CutOff, s.Blind, s.Trouble, s.Damped = c.cutOff, c.blind(), c.self.Cause, c.own.damped(c.now)
 	s.Partners, s.Known = len(c.partners), len(c.byID)
 	s.Joined = c.contacts.joined
 	s.Unseen = slices.DeleteFunc(c.unseen(), func(m Memory) bool { return m.Name == c.self.Name }) // nobody misses a duplicate

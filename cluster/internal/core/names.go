@@ -25,7 +25,6 @@ func (c *Core) settle() {
 		}
 		c.settleAddr(r)
 		c.settleName(r.Name)
-		c.show(r)
 	}
 	c.touched = c.touched[:0]
 }
@@ -36,7 +35,7 @@ func (c *Core) settle() {
 // only one.
 func (r *row) replaces(o *row) bool {
 	refuted := o.Prev == r.ID || o.ID < r.ID && r.ID < o.Prev
-	if r.State >= Forgotten || o == r || refuted {
+	if r.State >= Forgotten || refuted {
 		return false
 	}
 	return r.Prev == o.ID || r.Addr == o.Addr && r.ID > o.ID
@@ -79,7 +78,8 @@ func (c *Core) replace(o, heir *row) {
 	c.send([]ID{o.ID}, News{From: c.self.ID, Recs: []Rec{c.export(heir), c.export(o)}})
 }
 
-// settleName decides which instance of a name is eligible and which ones are hidden.
+// settleName decides which instance of a name is eligible and which ones are hidden, and
+// shows them all.
 func (c *Core) settleName(name string) {
 	var first *row // the earliest that is alive
 	var last ID    // the latest that is remembered
@@ -107,7 +107,7 @@ func (c *Core) settleName(name string) {
 		r.hidden, r.conflict, r.shadowed = hidden, conflict, shadowed
 		shown := r.shown
 		c.show(r)
-		if news && shown && r.shown {
+		if news && shown {
 			c.updated(r)
 		}
 	}

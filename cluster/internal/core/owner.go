@@ -40,14 +40,6 @@ func (o *owner) damped(now time.Duration) time.Duration {
 	return max(o.clean+o.need-now, time.Millisecond)
 }
 
-// trouble returns why this peer is out of rotation, or else what it noticed itself.
-func (c *Core) trouble() Cause {
-	if c.self.State == Suspect {
-		return c.self.Cause
-	}
-	return c.own.trouble
-}
-
 // accusedBy handles the vote of a partner on this peer.
 func (c *Core) accusedBy(v Vote) {
 	o := &c.own
@@ -57,7 +49,6 @@ func (c *Core) accusedBy(v Vote) {
 		}
 		return
 	}
-	o.votes = slices.DeleteFunc(o.votes, func(a vote) bool { return c.now-a.at >= voteLife })
 	at := slices.IndexFunc(o.votes, func(a vote) bool { return a.from == v.From })
 	switch {
 	case at >= 0 && o.votes[at].seq >= v.Seq:
@@ -109,7 +100,7 @@ func (c *Core) told(rec *Rec, from ID) {
 	if !rec.worse(&s.Rec) {
 		// A member that got an old verdict in a table exchange asks whether it still
 		// holds. Answer with the present record.
-		if from != 0 && rec.State > Alive && (rec.Epoch < s.Epoch || s.State == Suspect) {
+		if from != 0 && rec.State > Alive {
 			c.send([]ID{from}, News{From: s.ID, Recs: []Rec{c.export(s)}})
 		}
 		return
@@ -196,7 +187,7 @@ func (c *Core) beginOutage(at time.Duration) {
 	o.early = o.raised > 0 && at-o.raised < splitWithin && !c.cutOff && !o.whole
 	// With fewer than two partners nobody can tell whose link broke.
 	o.blame = len(c.partners) > 1 && (o.early || !split)
-	if o.raised > 0 && at-o.raised >= relapseWithin {
+	if at-o.raised >= relapseWithin {
 		o.level = 0
 	}
 	o.need = 0
@@ -229,7 +220,7 @@ func (o *owner) went(now time.Duration, alive int) {
 func (c *Core) tryReturn() bool {
 	o := &c.own
 	waits := c.now-o.clean < o.need && c.alive > 0 // a damped member is better than none
-	if !o.out || c.cutOff || o.trouble != NoCause || waits || o.noRoute && c.now-o.clean < relapseWithin {
+	if !o.out || o.trouble != NoCause || waits || o.noRoute && c.now-o.clean < relapseWithin {
 		return false
 	}
 	o.out = false
@@ -273,10 +264,10 @@ func (c *Core) suspectSelf(cause Cause) {
 	if !o.out {
 		c.beginOutage(c.now)
 	}
-	if c.self.State == Suspect && c.self.Cause >= cause {
+	if c.self.Cause >= cause {
 		return
 	}
-	c.edit(c.self, func() { c.self.State, c.self.Cause = Suspect, max(cause, c.self.Cause) })
+	c.edit(c.self, func() { c.self.State, c.self.Cause = Suspect, cause })
 	c.log(LogWarn, "this peer takes itself out of rotation", "cause", cause)
 	c.announceSelf()
 }
@@ -310,7 +301,7 @@ func (c *Core) lookAtSelf() {
 		}
 	}
 	// massWithin gives the next break time to show.
-	o.whole = o.whole || !o.out && c.alive >= o.wentOf && c.now-o.raised >= massWithin
+	o.whole = o.whole || c.alive >= o.wentOf && c.now-o.raised >= massWithin
 	if o.out {
 		if !c.healthy() {
 			o.clean = c.now

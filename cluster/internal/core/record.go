@@ -32,7 +32,7 @@ func (c *Core) announced(r *row, number uint64) {
 // lacks schedules a request for r's record if this peer lacks the newest one and r can
 // answer. It must be called whenever either may have become true.
 func (c *Core) lacks(r *row) {
-	if r != c.self && r.Rec.Number > r.number && r.fetch.due == 0 && !r.State.gone() {
+	if r.Rec.Number > r.number && r.fetch.due == 0 && !r.State.gone() {
 		r.fetch = fetch{due: c.now + c.rng.jitter(fetchAfter), wait: fetchAfter}
 		c.heat(r)
 	}
@@ -43,7 +43,7 @@ func (c *Core) fetchDue(r *row) {
 	f := &r.fetch
 	switch {
 	case f.due == 0 || c.now < f.due:
-	case r.number >= r.Rec.Number || r.State.gone():
+	case r.State.gone():
 		*f = fetch{}
 	case c.fetches == fetchBurst: // the next tick goes on
 	default:
