@@ -11,7 +11,7 @@ type owner struct {
 	level    uint8         // how many outages counted, at most 8
 	raised   time.Duration // when it last returned to rotation, 0 if never
 	clean    time.Duration // since when it has been healthy
-	out      bool          // it is out of rotation
+	out      bool          // it is out of rotation, and may return
 	need     time.Duration // how long it must be healthy before it returns
 	blame    bool          // this outage counts as a relapse
 	early    bool          // it began soon after a return: a break of the network does not excuse it
@@ -391,6 +391,7 @@ func (c *Core) leave() {
 	if s.State == Left {
 		return
 	}
+	c.own.out = false // there is no return from here
 	c.edit(s, func() { s.Epoch, s.State, s.Cause = nextEpoch(s.Epoch), Left, NoCause })
 	c.announceSelf()
 }

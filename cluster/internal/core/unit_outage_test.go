@@ -196,6 +196,7 @@ func TestOwnRecord(t *testing.T) {
 
 		{"it refutes that it left, at once", 7, "left", "2 alive"},
 		{"and again a second later", 7, "left 1s left", "3 alive"},
+		{"it left while it was cut off, and hears the others again", 7, "deaf 2s leave hear 1s", "2 left"},
 	} {
 		r := newStartedRig(t, tt.members)
 		r.undergo(tt.story)
