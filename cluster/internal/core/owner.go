@@ -259,8 +259,7 @@ func (c *Core) announceSelf() {
 // keeps its epoch, in which a record can only become worse.
 func (c *Core) suspectSelf(cause Cause) {
 	o := &c.own
-	o.trouble, o.good = cause, 0
-	o.clean = c.now
+	o.trouble = cause
 	if !o.out {
 		c.beginOutage(c.now)
 	}
@@ -291,7 +290,7 @@ func (c *Core) lookAtSelf() {
 		if o.trouble != trouble {
 			c.suspectSelf(trouble)
 		}
-		o.good = 0
+		o.good, o.clean = 0, c.now
 	case o.trouble != NoCause:
 		if o.good++; o.good >= recoverTicks {
 			o.trouble = NoCause

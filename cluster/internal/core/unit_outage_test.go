@@ -139,6 +139,7 @@ func TestWhichOutagesCount(t *testing.T) {
 		{"so does a trouble that it notices", 7, "out out miss=3 301s deaf 2s", cleanFirst},
 		{"a damped member is better than none", 3, "out out -1 -2 1s", free},
 		{"but another one is better still", 3, "out out -1 1s", cleanFirst - time.Second},
+		{"a time with lost packets is not a healthy one", 7, "out 21s lossy=4,1m", cleanFirst},
 		{"an accusation that is withdrawn at once restarts the wait", 7, "out out 10s :s :h 1s", cleanFirst - time.Second},
 	} {
 		r := newStartedRig(t, tt.members)
