@@ -564,6 +564,23 @@ func TestClearsUpOtherGroups(t *testing.T) {
 	await(t, dir+"/term", "\n")
 }
 
+// A process that forks and ends while /proc is read must not hide its child.
+func TestClearsUpBehindAFork(t *testing.T) {
+	dir := t.TempDir()
+	const relay = `trap '' TERM; echo >$D/ready; if [ $1 = 0 ]; then echo >$D/last; else sh -c "$0" "$0" $(($1 - 1)) & fi`
+	g, err := run(t, `bash -c 'set -m; sh -c "$RELAY" "$RELAY" 100 &'; until test -s $D/ready; do sleep 0.001; done`, func(c *guard.Config) {
+		c.Env, c.Grace = append(c.Env, "D="+dir, "RELAY="+relay), time.Minute
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	result(t, g)
+	if _, err := os.Stat(dir + "/last"); err != nil {
+		t.Error("the guard has ended before the last process")
+		await(t, dir+"/last", "\n")
+	}
+}
+
 // A family is a script with a child that traps TERM and a grandchild in a
 // session of its own; each writes its process id.
 const family = `

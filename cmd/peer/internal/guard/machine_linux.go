@@ -143,22 +143,41 @@ func readProcess(name string) (p process, ok bool) {
 	return p, true
 }
 
-// descendants returns the descendants of this process, without those children that were
-// started before since, and theirs. It reads /proc once; processes that are forked
-// meanwhile may be missing.
-func descendants(since uint64) []process {
-	d, err := os.Open("/proc")
-	if err != nil {
-		return nil
-	}
-	names, _ := d.Readdirnames(-1)
-	d.Close()
+// maxListings bounds how often processes lists /proc on a host that forks without a pause.
+const maxListings = 1000
+
+// processes returns all processes by their parents. One that has ended before it was read
+// may have forked after /proc was listed, so then it lists /proc again.
+func processes() map[int][]process {
 	byParent := make(map[int][]process)
-	for _, name := range names {
-		if p, ok := readProcess(name); ok {
-			byParent[p.parent] = append(byParent[p.parent], p)
+	read := make(map[string]bool)
+	for i, again := 0, true; again && i < maxListings; i++ {
+		d, err := os.Open("/proc")
+		if err != nil {
+			break
+		}
+		names, _ := d.Readdirnames(-1)
+		d.Close()
+		again = false
+		for _, name := range names {
+			if read[name] || name[0] > '9' {
+				continue
+			}
+			read[name] = true
+			p, ok := readProcess(name)
+			if ok {
+				byParent[p.parent] = append(byParent[p.parent], p)
+			}
+			again = again || !ok || p.dead
 		}
 	}
+	return byParent
+}
+
+// descendants returns the descendants of this process, without those children that were
+// started before since, and theirs. Children that a live one forks meanwhile may be missing.
+func descendants(since uint64) []process {
+	byParent := processes()
 	self := os.Getpid()
 	old := func(p process) bool { return p.parent == self && p.started < since }
 	out := slices.DeleteFunc(byParent[self], old)

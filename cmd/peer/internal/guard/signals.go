@@ -3,6 +3,7 @@
 package guard
 
 import (
+	"errors"
 	"os"
 	"os/signal"
 	"slices"
@@ -87,10 +88,11 @@ func (s *supervisor) signal(sig syscall.Signal) {
 }
 
 // signalOutside sends sig to the descendants that must be stopped and are not in the
-// command's group.
-func (s *supervisor) signalOutside(sig syscall.Signal) {
+// command's group. It reports whether that was not permitted for one.
+func (s *supervisor) signalOutside(sig syscall.Signal) (denied bool) {
 	for _, pid := range outside(s.pgid, s.stopAll) {
-		_ = syscall.Kill(pid, sig)
+		denied = errors.Is(syscall.Kill(pid, sig), syscall.EPERM) || denied
 		_ = syscall.Kill(pid, syscall.SIGCONT) // a stopped process would not handle TERM
 	}
+	return denied
 }

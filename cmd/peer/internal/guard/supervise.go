@@ -346,18 +346,21 @@ func (s *supervisor) checkDeadlines() {
 		s.stop(s.deadline)
 	}
 	if (s.stopping || s.clearing) && now >= min(s.killAt, s.deadline) {
-		if err := syscall.Kill(-s.pgid, syscall.SIGKILL); errors.Is(err, syscall.EPERM) && !s.defied {
+		denied := errors.Is(syscall.Kill(-s.pgid, syscall.SIGKILL), syscall.EPERM)
+		if denied = s.signalOutside(syscall.SIGKILL) || denied; denied && !s.defied {
 			s.defied = true
 			s.sendReport(report{Kind: reportDefied})
 			fmt.Fprintln(os.Stderr, "peer: COMMAND runs as another user and cannot be stopped: it goes on though the lock is over; use `sudo peer lock … -- COMMAND`, not `peer lock … -- sudo COMMAND`")
 		}
-		s.signalOutside(syscall.SIGKILL)
 	}
 }
 
 // pause returns how long the guard can wait for orders and children. Only the end of
 // what the command has left in its session must be polled.
 func (s *supervisor) pause() time.Duration {
+	if s.defied { // this may take hours
+		return 50 * tick
+	}
 	if s.ended && !(s.stopAll && subreaper) || len(s.held) > 0 {
 		return tick
 	}
