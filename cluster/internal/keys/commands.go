@@ -197,6 +197,9 @@ func (r *Keyring) ownOutcome() Outcome {
 
 // command applies a command at this peer, and then at all others.
 func (r *Keyring) command(ctx context.Context, op operation, k *Key, grace time.Duration) (Report, error) {
+	if err := context.Cause(ctx); err != nil { // it would change this peer alone
+		return Report{}, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, answerIn)
 	defer cancel()
 	was, err := r.encryptedSet()

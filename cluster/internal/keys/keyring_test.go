@@ -304,6 +304,9 @@ func TestRotateIsInterrupted(t *testing.T) {
 		if _, err := p.rings["a"].Rotate(ctx, key(t, 2).raw); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v, want the error of the context", err)
 		}
+		if _, err := p.rings["a"].Install(ctx, key(t, 3).raw); err == nil {
+			t.Error("a command began after the end of its context")
+		}
 		p.want(t, "a=1 b=1 c=1")
 	})
 }
