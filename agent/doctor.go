@@ -130,8 +130,8 @@ func (a served) Diagnose(ctx context.Context, name string) (api.Diagnosis, error
 	if name == "" && !s.Verdict.OK && len(d.Findings) == 0 {
 		d.find(a.cfg.Name, "not_ok", s.Verdict.Text, "see `peer status`")
 	}
-	if m := members[0]; name != "" && name != a.cfg.Name && len(d.Members)+len(d.Findings) == 0 { // nothing could be tested
-		d.find(name, string(m.State), "it is out of rotation: "+string(m.State), "start its agent, or run `peer forget "+name+"` if it will not come back")
+	if name != "" && !slices.ContainsFunc(members, func(m api.Member) bool { return m.State != api.StateLeft }) {
+		d.find(name, string(api.StateLeft), "it has left, so nothing is tested", "start its agent, or run `peer forget "+name+"` if it will not come back")
 	}
 	return d.Diagnosis, nil
 }
@@ -196,6 +196,12 @@ func (a *Agent) findAway(ctx context.Context, d *diagnosis, away map[string]api.
 	slices.Sort(addrs)
 	failed := (served{a}).Join(ctx, addrs).Errors
 	own := a.warnings(a.cluster.View(), a.cluster.Stats()) // the dials may have added one
+	for _, addr := range addrs {
+		if !slices.ContainsFunc(failed, func(e api.JoinError) bool { return e.Addr == addr }) {
+			m := away[addr]
+			d.note(m.Name, "it was %s, but an agent answers at %s: `peer members` shows which", m.State, addr)
+		}
+	}
 	for _, e := range failed {
 		if w := misfit(own); w != nil && strings.HasSuffix(e.Error, w.Text+": "+w.Fix) {
 			d.find(a.cfg.Name, w.Code, w.Text, w.Fix)

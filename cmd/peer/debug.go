@@ -147,7 +147,7 @@ func soonStatus(ctx context.Context, c *api.Client) (api.Status, error) {
 	defer cancel()
 	s, err := c.Status(ctx)
 	if ctx.Err() != nil {
-		return api.Status{}, nil //nolint:nilerr // the part status.json reports it
+		return api.Status{}, nil //nolint:nilerr // the part events.jsonl reports it
 	}
 	return s, err
 }

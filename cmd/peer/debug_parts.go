@@ -69,7 +69,7 @@ func agentParts(c *api.Client, s api.Status) []part {
 		{"locks.json", "GET /v1/locks", get("/v1/locks", nil)},
 		{"keyring.json", "GET /v1/keyring: fingerprints, no keys", get("/v1/keyring", nil)},
 		{"config.json", "GET /v1/config: the settings in force, and where each comes from", get("/v1/config", nil)},
-		{"events.jsonl", "what has happened, as `peer events` tells it", func(ctx context.Context) ([]byte, error) { return events(ctx, c, s.Events) }},
+		{"events.jsonl", "what has happened, as `peer events` tells it", func(ctx context.Context) ([]byte, error) { return events(ctx, c, s) }},
 		{"log.txt", "the newest lines of the agent's log", func(ctx context.Context) ([]byte, error) {
 			l, err := c.Logs(ctx, api.LogsQuery{})
 			var b bytes.Buffer
@@ -105,9 +105,12 @@ func whole(b []byte, err error) ([]byte, error) {
 }
 
 // events returns the events that the agent still has, one JSON value per line.
-func events(ctx context.Context, c *api.Client, now api.StatusEvents) ([]byte, error) {
+func events(ctx context.Context, c *api.Client, s api.Status) ([]byte, error) {
+	if s.AsOf.IsZero() {
+		return nil, fmt.Errorf("the agent's status, which names the last one, took more than %v", debugSpan)
+	}
 	var b bytes.Buffer
-	if now.Seq == 0 {
+	if s.Events.Seq == 0 {
 		return nil, nil
 	}
 	for e, err := range c.Events(ctx, api.EventID{}) {
@@ -119,7 +122,7 @@ func events(ctx context.Context, c *api.Client, now api.StatusEvents) ([]byte, e
 			return b.Bytes(), err
 		}
 		b.Write(append(line, '\n'))
-		if e.Seq >= now.Seq {
+		if e.Seq >= s.Events.Seq {
 			break
 		}
 	}

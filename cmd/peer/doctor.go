@@ -115,7 +115,10 @@ func (inv *invocation) meansThisHost(addr string) bool {
 	if u, err := url.Parse(addr); err == nil && strings.HasPrefix(addr, "http") && u.Host != "" {
 		addr = net.JoinHostPort(u.Hostname(), "0")
 	}
-	return inv.envAddr() == "" || strings.Contains(addr, "/") || onThisHost(addr)
+	host, _, _ := net.SplitHostPort(addr)
+	own, _ := os.Hostname()
+	named := strings.EqualFold(host, own) || strings.HasPrefix(host, own+".")
+	return inv.envAddr() == "" || strings.Contains(addr, "/") || named || onThisHost(addr)
 }
 
 // findAgent checks that an agent answers. It returns soon even if the agent hangs.
