@@ -53,11 +53,8 @@ func runElect(inv *invocation) error {
 		if time.Since(began) > steady {
 			failures = 0
 		}
-		if code, _ := codeOf(err); !elected && code == exitRefused { // the settings may have a new password
-			if again, err := inv.locker(call); err == nil {
-				within(closeTimeout, func() { _ = locks.Close() })
-				locks = again
-			}
+		if !elected {
+			locks = inv.afterRefusal(locks, call, err)
 		}
 		pause := electPause(0)
 		if _, own := codeOf(err); own { // COMMAND failed, not the Redis
@@ -73,6 +70,20 @@ func runElect(inv *invocation) error {
 			return bySignal(s)
 		}
 	}
+}
+
+// afterRefusal returns the locker for the next attempt. If err is a refusal, it replaces
+// locks: the settings may have a new password.
+func (inv *invocation) afterRefusal(locks locker, call lockCall, err error) locker {
+	if code, _ := codeOf(err); code != exitRefused {
+		return locks
+	}
+	again, err := inv.locker(call)
+	if err != nil {
+		return locks
+	}
+	within(closeTimeout, func() { _ = locks.Close() })
+	return again
 }
 
 // electSignals returns a channel of signals, and the last signal that asks this process

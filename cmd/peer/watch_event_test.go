@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -214,4 +215,19 @@ func TestWatchEventsOfALateJoin(t *testing.T) {
 	if string(got) != "v2\n" {
 		t.Errorf("runs: %q, want v2 only", got)
 	}
+}
+
+// NTP may set the clock back soon after a host has started.
+func TestWatchEventsAfterTheClockWentBack(t *testing.T) {
+	t.Parallel()
+	var back atomic.Int64
+	a := startAgent(t, "a", func(c *agent.Config) {
+		c.Seams.Now = func() time.Time { return time.Now().Add(-time.Duration(back.Load())) }
+	})
+	in := newInputs(t)
+	peerWatch(t, a, nil, "--event", "deploy", "--", "sh", "-c", `cat >>"$0"`, in.path).start()
+	followed(t, a)
+	back.Store(int64(2 * time.Hour))
+	sendEvent(t, a, "deploy", "v1")
+	eventually(t, "COMMAND is run", func() bool { got, _ := os.ReadFile(in.path); return string(got) == "v1" })
 }

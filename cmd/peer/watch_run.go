@@ -115,6 +115,7 @@ func (w *watcher) attempt(known string) (key string, ran bool, err error) {
 	var held hold
 	if w.locks != nil {
 		if held, err = w.acquire(w.locks, call, w.sigs); err != nil {
+			w.locks = w.afterRefusal(w.locks, call, err)
 			return "", false, err
 		}
 	}

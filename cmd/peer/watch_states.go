@@ -264,9 +264,12 @@ func followEvents(ctx context.Context, c *api.Client, name string, start time.Ti
 	for e, err := range c.Follow(ctx, api.EventID{Instance: status.Node.Instance}) {
 		take := func(s *states) error {
 			if e.User != nil && e.User.Name == name {
-				known := !waited && e.Instance == status.Node.Instance && e.Seq <= status.Events.Seq
-				age := time.Duration(e.User.AgeMS)*time.Millisecond + max(status.AsOf.Sub(e.At), 0)
-				past := known || age > time.Since(start)
+				known := e.Instance == status.Node.Instance && e.Seq <= status.Events.Seq
+				age := time.Duration(e.User.AgeMS) * time.Millisecond
+				if known { // for later events the clock may have been set back since
+					age += max(status.AsOf.Sub(e.At), 0)
+				}
+				past := known && !waited || age > time.Since(start)
 				s.add(state{key: e.User.ID, body: []byte(e.User.Payload), env: []string{
 					"PEER_EVENT_ID=" + e.User.ID, "PEER_EVENT_NAME=" + name, "PEER_EVENT_FROM=" + e.Member.Name,
 				}}, past)

@@ -575,3 +575,26 @@ func TestWatchAfterANewToken(t *testing.T) {
 		t.Errorf("exit code %d, want %d", code, exitRefused)
 	}
 }
+
+// After a refusal it reads the settings again, which may have a new password.
+func TestWatchOutlivesPassword(t *testing.T) {
+	t.Parallel()
+	r := testcluster.StartRedis(t, "--requirepass", "new")
+	a, dir := startAgent(t, "a", nil), t.TempDir()
+	write := func(password string) string {
+		return putFile(t, dir, "peer.yaml", fmt.Sprintf(`{http: {addr: %q, socket: none}, redis: {url: "redis://:%s@%s"}}`, a.HTTPAddr(), password, r.Addr()))
+	}
+	in := newInputs(t)
+	p := peerWatch(t, a, r, "--lock", "reload", "web", "--", "sh", "-c", `cat >>"$0"`, in.path)
+	p.Env = append(p.Env, "PEER_CONFIG="+write("old"), "PEER_REDIS_URL=", "PEER_HTTP_ADDR=")
+	said, err := os.Create(filepath.Join(dir, "said"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer said.Close()
+	p.Stderr = said
+	p.start()
+	eventually(t, "it is refused", func() bool { b, _ := os.ReadFile(said.Name()); return strings.Contains(string(b), "retrying") })
+	write("new")
+	in.await("")
+}
