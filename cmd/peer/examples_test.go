@@ -629,3 +629,40 @@ func TestRollingRestartAfterAFailedRestart(t *testing.T) {
 		t.Errorf("%v: %s", err, out)
 	}
 }
+
+// The script restarts an instance that is out itself, but none if another one is, or may be.
+func TestRollingRestartAsksFirst(t *testing.T) {
+	t.Parallel()
+	tool(t, "curl")
+	web := startBackend(t, "a")
+	a := startAgent(t, "a", web.runsWeb)
+	drain(t, a, false)
+	dir := t.TempDir()
+	restarts := func(path string) bool {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		cmd := exec.CommandContext(ctx, example(t, dir, "rolling-restart/restart-web"))
+		cmd.Env = append(os.Environ(), "PATH="+path, "PEER_HTTP_ADDR=unix://"+a.Socket(), "PAUSE=0.1", "RESTART=echo restarted",
+			fmt.Sprintf("HEALTH=http://127.0.0.1:%d/healthz", web.port))
+		out, _ := cmd.CombinedOutput()
+		return strings.Contains(string(out), "restarted")
+	}
+	if !restarts(os.Getenv("PATH")) {
+		t.Error("an instance that is out is not restarted")
+	}
+	// An agent that has not joined yet lists no services, but drains.
+	if err := os.Chmod(putFile(t, dir, "peer", "#!/bin/sh\ntest $1 != services || exit 69\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if restarts(dir + ":" + os.Getenv("PATH")) {
+		t.Error("restarted without knowing of the other instances")
+	}
+	drain(t, startAgent(t, "b", func(c *agent.Config) { c.Join = []string{a.GossipAddr()}; web.runsWeb(c) }), false)
+	eventually(t, "b is seen draining", func() bool {
+		_, out, _ := runHere(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr()}, "services", "-o", "json", "web")
+		return strings.Contains(out, `"draining":true`)
+	})
+	if restarts(os.Getenv("PATH")) {
+		t.Error("restarted while another instance is out")
+	}
+}
