@@ -19,10 +19,10 @@ func eventsVerb() *verb {
 		form:  "[--since ID] [--no-follow] [-o FORMAT] [--addr ADDR]",
 		short: "show events as they happen",
 		long: `
-Prints one line for each event: members that join, fail or leave, locks that are taken,
-released or lost, and a Redis that stops or starts to answer. It begins with the last
-ten events, or with those after --since, and continues until you interrupt it. If the
-connection breaks it reconnects, and misses nothing.
+Prints one line for each event: members that join, fail or leave, locks that are taken
+through this agent, released or lost, and a Redis that stops or starts to answer. It
+begins with the last ten events, or with those after --since, and continues until you
+interrupt it. If the connection breaks it reconnects, and misses nothing.
 
 With -o json or jsonl each line is one event as JSON. seq counts the events since the
 agent started, and instance identifies this start. INSTANCE.SEQ is an ID that stays
