@@ -1,6 +1,7 @@
 package agent_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -203,4 +204,20 @@ func TestPageShowsLocksOfOtherHosts(t *testing.T) {
 		p := page()
 		return strings.Contains(p, `"node":"b"`) && !strings.Contains(p, "deploy") && strings.Contains(p, `"waiters":[]`)
 	})
+}
+
+func TestLockIsKeptAtLeast(t *testing.T) {
+	r := testcluster.StartAnyRedis(t)
+	c := client(t, start(t, func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() }))
+	l, err := c.Acquire(t.Context(), "nightly", api.LockOptions{AtLeast: time.Hour, Wait: 9 * time.Second})
+	if err == nil {
+		err = c.Release(t.Context(), l)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = c.Acquire(t.Context(), "nightly", api.LockOptions{})
+	if p, ok := errors.AsType[*api.Problem](err); !ok || p.Kind() != api.KindLockHeld {
+		t.Errorf("after the release: got %v, want that it is still held", err)
+	}
 }
