@@ -27,6 +27,24 @@ func (r *rig) contacted(d time.Duration) map[ID]int {
 	return n
 }
 
+// total adds up what contacted returns.
+func total(contacts map[ID]int) (sum int) {
+	for _, n := range contacts {
+		sum += n
+	}
+	return sum
+}
+
+// failedRecs returns the records of n failed instances that no rig knows.
+func failedRecs(n int) (recs []Rec) {
+	for i := range n {
+		rec := recOf(100 + i)
+		rec.State = Failed
+		recs = append(recs, rec)
+	}
+	return recs
+}
+
 // At a new address no ping tells whose table differs, so a peer exchanges tables with a
 // partner until one answers.
 func TestExchangeAtNewAddress(t *testing.T) {
@@ -41,6 +59,17 @@ func TestExchangeAtNewAddress(t *testing.T) {
 	r.step(Table{From: r.about.ID})
 	if got := r.contacted(5 * time.Second); len(got) > 0 {
 		t.Errorf("contacts %v after an exchange, want nobody", got)
+	}
+}
+
+// These exchanges go to a partner that is heard, and less and less often.
+func TestExchangeAtNewAddressBacksOff(t *testing.T) {
+	r := newRig(t, 7)
+	r.step(Move{ID: r.self.ID + 1<<40, Addr: recOf(99).Addr})
+	silent := r.partners[0].ID
+	r.quiet[silent] = true
+	if got := r.contacted(10 * time.Second); total(got) < 6 || total(got) > 10 || got[silent] > 0 {
+		t.Errorf("contacts %v in 10 s, want about 8 times, and never %d", got, silent)
 	}
 }
 
@@ -61,7 +90,8 @@ func TestWhoIsLookedFor(t *testing.T) {
 		{"nor one whose address another has", []string{"5 a 1 alive", "6 b 1 failed prev 5"}, func(r *rig) {
 			r.edit(r.rows[5], func() { r.rows[5].State, r.rows[5].Epoch, r.rows[5].Prev = Alive, 2, 6 })
 		}, nil},
-		{"all, when this peer is cut off", []string{"5 a 1 left"}, func(r *rig) {
+		{"nobody, when this peer has left", []string{"5 a 1 failed"}, func(r *rig) { r.step(Leave{}) }, nil},
+		{"all that may return, when this peer is cut off", []string{"5 a 1 left", "6 b 2 replaced"}, func(r *rig) {
 			for _, p := range r.partners {
 				r.quiet[p.ID] = true
 				p.watch.heard, p.watch.since = 0, 0
@@ -71,6 +101,20 @@ func TestWhoIsLookedFor(t *testing.T) {
 		{"not once SWIM holds it dead", nil, func(r *rig) {
 			r.step(Swim{Peer: 5, Addr: recOf(9).Addr})
 			r.step(Swim{Peer: 5, Addr: recOf(9).Addr, Dead: true})
+		}, nil},
+		{"again once SWIM takes that back, and others all the time", nil, func(r *rig) {
+			r.step(Swim{Peer: 5, Addr: recOf(9).Addr})
+			r.step(Swim{Peer: 6, Addr: recOf(8).Addr})
+			r.step(Swim{Peer: 5, Addr: recOf(9).Addr, Dead: true})
+			r.step(Swim{Peer: 5, Addr: recOf(9).Addr})
+		}, []ID{5, 6}},
+		{"not once it has sent its table", nil, func(r *rig) {
+			r.step(Swim{Peer: 5, Addr: recOf(9).Addr})
+			r.step(Table{From: 5})
+		}, nil},
+		{"nor once its record has arrived", nil, func(r *rig) {
+			r.step(Swim{Peer: recOf(9).ID, Addr: recOf(9).Addr})
+			r.step(News{Recs: []Rec{recOf(9)}})
 		}, nil},
 		{"one of an earlier run", nil, func(r *rig) {
 			r.step(Remembered{[]Memory{{ID: 5, Name: "a", Addr: recOf(9).Addr}}})
@@ -121,20 +165,11 @@ func TestWhoIsLookedFor(t *testing.T) {
 // and a single one is dialled at least every lastRetry.
 func TestLookingIsBounded(t *testing.T) {
 	r := newRig(t, 3)
-	var recs []Rec
-	for i := range 150 {
-		rec := recOf(100 + i)
-		rec.State = Failed
-		recs = append(recs, rec)
-	}
+	recs := failedRecs(150)
 	r.step(News{Recs: recs})
 	got := r.contacted(150 * time.Second)
-	total := 0
-	for _, n := range got {
-		total += n
-	}
-	if most := retryBurst + 150*retryRate; total > most || total < most-retryRate {
-		t.Errorf("%d dials in 150 s, want about %d", total, most)
+	if n, most := total(got), retryBurst+150*retryRate; n > most || n < most-retryRate {
+		t.Errorf("%d dials in 150 s, want about %d", n, most)
 	}
 	if len(got) != 150 {
 		t.Errorf("%d of 150 had their turn", len(got))
@@ -158,6 +193,35 @@ func TestLookingIsBounded(t *testing.T) {
 	}
 	if n := r.contacted(time.Minute)[recs[0].ID]; n < 24 || n > 40 {
 		t.Errorf("it is dialled %d times in a minute, want every %v", n, lastRetry)
+	}
+}
+
+// A forgotten member is dialled rarely. A table from it shows that it is back, and ends
+// the wait.
+func TestForgottenAreDialledRarely(t *testing.T) {
+	r := newRig(t, 3)
+	r.step(News{Recs: []Rec{parseMember(t, "5 a 1 forgotten")}})
+	r.contacted(2 * forgottenRetry)
+	if n := r.contacted(5 * forgottenRetry)[5]; n < 4 || n > 7 {
+		t.Errorf("%d dials in %v, want about 5", n, 5*forgottenRetry)
+	}
+	r.step(Table{From: 5})
+	if n := r.contacted(time.Second)[5]; n < 2 {
+		t.Errorf("%d dials in the second after its table, want at least 2", n)
+	}
+}
+
+// An instance that only SWIM knows has differsFor to announce itself. Then it is dialled
+// a few times, with pauses.
+func TestUnknownIsDialledAFewTimes(t *testing.T) {
+	r := newRig(t, 3)
+	r.step(Swim{Peer: 5, Addr: recOf(9).Addr})
+	early, first, later := r.contacted(differsFor - TickEvery)[5], r.contacted(time.Second)[5], r.contacted(time.Minute)[5]
+	if early > 0 || first < 2 || first > 3 || first+later > unknownTries+1 {
+		t.Errorf("%d dials too early, %d in the first second and %d later, want 0, 2 or 3, and %d in all", early, first, later, unknownTries)
+	}
+	if n := len(r.contacts.unknown); n > 0 {
+		t.Errorf("%d still take up room", n)
 	}
 }
 
@@ -349,18 +413,43 @@ func TestBlindToSome(t *testing.T) {
 
 // When UDP is blocked, nobody answers a ping: tables are exchanged all the same.
 func TestBlind(t *testing.T) {
-	r := newRig(t, 3)
+	r := newRig(t, 20)
 	r.contacts.acked, r.contacts.blind = r.now, 0
 	if got := r.contacted(blindAfter); len(got) != 0 {
 		t.Errorf("exchanges with %v too soon", got)
 	}
-	got := r.contacted(2 * time.Minute)
-	n := 0
-	for _, k := range got {
-		n += k
+	if n := total(r.contacted(time.Second)); n != 1 || !r.Stats().Blind {
+		t.Errorf("%d exchanges after %v, blind %v, want 1 and true", n, blindAfter, r.Stats().Blind)
 	}
-	if n < 3 || n > 7 {
-		t.Errorf("%d exchanges in two minutes, want one in %v", n, exchangeMost)
+	if n := total(r.contacted(2 * time.Minute)); n < 3 || n > 5 {
+		t.Errorf("%d exchanges in two minutes, want one in %v", n, blindEvery)
+	}
+}
+
+// While all partners answer pings and the tables are equal, none are exchanged.
+func TestNotBlind(t *testing.T) {
+	r := newRig(t, 3)
+	r.contacts.blind = 0
+	for i := range 30 {
+		r.step(Ack{Peer: recOf(1 + i%2).ID, Hash: r.Hash()})
+		if got := r.contacted(2 * time.Second); len(got) > 0 || r.Stats().Blind {
+			t.Fatalf("after %d pings: exchanges with %v, blind %v", i+1, got, r.Stats().Blind)
+		}
+	}
+}
+
+// The answer to a ping is a sign of life of its sender, partner or not, and carries those
+// of others.
+func TestAckCarriesSignsOfLife(t *testing.T) {
+	r := newRig(t, 20)
+	r.wait(5 * time.Second)
+	sender, other := r.along(8).ID, r.along(9).ID
+	out := r.step(Ack{Peer: sender, Hash: r.Hash(), Beats: []Beat{{sender, 5, time.Second}, {other, 7, 2 * time.Second}}})
+	if !slices.Contains(out.Heard, Beat{sender, 5, r.now}) || !slices.Contains(out.Heard, Beat{other, 7, r.now - 2*time.Second}) {
+		t.Errorf("heard %v at %v, want %d now and %d two seconds ago", out.Heard, r.now, sender, other)
+	}
+	if got := r.Digest(nil, r.now); !slices.Contains(got, Beat{sender, 5, 0}) {
+		t.Errorf("forwards %v, want %d without an age", got, sender)
 	}
 }
 
@@ -375,6 +464,9 @@ func TestUnseen(t *testing.T) {
 	}
 	if known, gone := r.Departed("a"); !known || !gone {
 		t.Error("a is not known as gone")
+	}
+	if known, _ := r.Departed("c"); known {
+		t.Error("c is known")
 	}
 	out := r.step(Forget{Name: "a"})
 	if got := r.Stats().Unseen; len(got) != 0 || len(out.Forgotten) != 1 {
@@ -396,7 +488,7 @@ func TestUnseenIsForgottenByName(t *testing.T) {
 	}
 }
 
-// Whoever makes up instances cannot fill the memory.
+// Whoever makes up instances cannot fill the memory, or cause a flood of dials.
 func TestUnknownIsBounded(t *testing.T) {
 	r := newRig(t, 3)
 	for i := range 2 * (maxUnknown + 10) {
@@ -404,5 +496,8 @@ func TestUnknownIsBounded(t *testing.T) {
 	}
 	if n, m := len(r.contacts.order), len(r.contacts.unknown); n != maxUnknown || m != n {
 		t.Errorf("keeps %d and %d, want %d", n, m, maxUnknown)
+	}
+	if n, most := total(r.contacted(10*time.Second)), retryBurst+10*retryRate; n > most {
+		t.Errorf("%d dials in 10 s, want at most %d", n, most)
 	}
 }

@@ -248,7 +248,7 @@ func TestGreatSettings(t *testing.T) {
 	rec.State = Failed
 	c.Step(time.Hour, News{Recs: []Rec{rec}})
 	c.Step(2*time.Hour, Tick{})
-	if _, known := c.Lookup(rec.ID); !known {
+	if got, _ := c.Lookup(rec.ID); got.State != Failed {
 		t.Error("a failed member is forgotten at once")
 	}
 }

@@ -132,11 +132,13 @@ func TestOtherVersionsAndHostileRecords(t *testing.T) {
 		{"a cause of a later version", encode(func(r *Rec) { r.Cause = 77 }), fine},
 		{"a level of a later version", encode(func(r *Rec) { r.Level = 255 }), fine},
 		{"a state of a later version", encode(func(r *Rec) { r.State = Replaced + 1 }), alone},
+		{"the last state", encode(func(r *Rec) { r.State = Replaced }), fine},
 		{"no state", encode(func(r *Rec) { r.State = 0 }), alone},
 		{"no instance", encode(func(r *Rec) { r.ID = 0 }), alone},
 		{"no epoch", encode(func(r *Rec) { r.Epoch = 0 }), alone},
 		{"the last epoch", encode(func(r *Rec) { r.Epoch = maxEpoch }), fine},
 		{"an epoch beyond", encode(func(r *Rec) { r.Epoch = maxEpoch + 1 }), alone},
+		{"the last number", encode(func(r *Rec) { r.Number = maxNumber }), fine},
 		{"a number beyond", encode(func(r *Rec) { r.Number = maxNumber + 1 }), alone},
 		{"no name", encode(func(r *Rec) { r.Name = "" }), alone},
 		{"the longest name", encode(func(r *Rec) { r.Name = strings.Repeat("n", MaxName) }), fine},
@@ -146,6 +148,7 @@ func TestOtherVersionsAndHostileRecords(t *testing.T) {
 		{"an IPv6 address", encode(addr("[2001:db8::2]:1")), fine},
 		{"port 0", encode(addr("192.0.2.1:0")), alone},
 		{"no address", encode(func(r *Rec) { r.Addr = netip.AddrPort{} }), alone},
+		{"only a port", encode(func(r *Rec) { r.Addr = netip.AddrPortFrom(netip.Addr{}, 1) }), alone},
 		{"a zone", encode(addr("[fe80::1%eth0]:1")), alone},
 		{"a zone too long for an address", encode(addr("[fe80::1%" + strings.Repeat("z", 64) + "]:1")), spoils},
 		{"an IPv4 address in IPv6", encode(addr("[::ffff:192.0.2.1]:1")), alone},
@@ -186,6 +189,35 @@ func TestVoteOfALaterVersion(t *testing.T) {
 	got, err := ParseVote(b[1:])
 	if want := (Vote{About: 1, From: 2, Epoch: 3, Seq: 4, Ask: true}); got != want || err != nil {
 		t.Errorf("%+v, %v, want %+v", got, err, want)
+	}
+}
+
+// The last epoch and the last record number are read, and nothing beyond them.
+func TestBoundsOfVotesAndNumbers(t *testing.T) {
+	for beyond, want := range []error{nil, ErrWire} {
+		if _, err := ParseVote(Vote{Epoch: maxEpoch + uint64(beyond)}.Append(nil)[1:]); !errors.Is(err, want) {
+			t.Errorf("a vote %d beyond the last epoch: %v, want %v", beyond, err, want)
+		}
+		if _, err := ParseNumber(Number{Number: maxNumber + uint64(beyond)}.Append(nil)[1:]); !errors.Is(err, want) {
+			t.Errorf("%d beyond the last number: %v, want %v", beyond, err, want)
+		}
+	}
+}
+
+// News of one sender are joined if they fit. The first frame may go to others as well, so
+// nothing is written behind it.
+func TestJoinNews(t *testing.T) {
+	recs := tableOf(3)
+	a, b := AppendRecs(make([]byte, 0, 512), FrameNews, 1, recs[:1]), AppendRecs(nil, FrameNews, 1, recs[1:])
+	want := AppendRecs(nil, FrameNews, 1, recs)
+	if got, ok := JoinNews(a, b, len(want)); !ok || !bytes.Equal(got, want) || &got[0] == &a[0] {
+		t.Errorf("%x, %v, want %x in a new buffer", got, ok, want)
+	}
+	if _, ok := JoinNews(a, b, len(want)-1); ok {
+		t.Error("joined beyond the limit")
+	}
+	if _, ok := JoinNews(a, AppendRecs(nil, FrameNews, 0, recs[1:]), len(want)); ok {
+		t.Error("joined news of different senders")
 	}
 }
 

@@ -1,0 +1,122 @@
+package core
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+// A new peer is alive, in its first epoch and with its first record, and knows only itself.
+func TestNew(t *testing.T) {
+	c := New(Config{Self: Rec{ID: 5, Name: "a", Addr: recOf(0).Addr}, Body: []byte("tags")}, time.Second)
+	if rec, ok := c.Lookup(5); !ok || formatRec(&rec) != "1 alive" || rec.Number != 1 {
+		t.Errorf("its record is %+v, %v", rec, ok)
+	}
+	if number, body := c.Body(5); number != 1 || string(body) != "tags" {
+		t.Errorf("its tags are %q with number %d", body, number)
+	}
+	if rec, ok := c.Lookup(6); ok {
+		t.Errorf("an unknown instance has the record %+v", rec)
+	}
+	if number, body := c.Body(6); number != 0 || body != nil {
+		t.Errorf("an unknown instance has the tags %q with number %d", body, number)
+	}
+}
+
+func TestStatsOfTheTable(t *testing.T) {
+	r := newLoneRig(t)
+	if s := r.Stats(); s.Joined || s.Known != 1 || s.Partners != 0 {
+		t.Errorf("alone: %+v", s)
+	}
+	r.step(Table{From: recOf(1).ID, Recs: tableOf(20)})
+	if s := r.Stats(); !s.Joined || s.Known != 20 || s.Partners != 2*watchWidth {
+		t.Errorf("among 20: %+v", s)
+	}
+}
+
+// A peer knows its cluster when it has a table and the tags of all that may be alive. It
+// waits for tags for recordsMost after its first table.
+func TestWhole(t *testing.T) {
+	table := Table{From: recOf(1).ID, Recs: append(tableOf(2), failedRecs(1)...)}
+	for _, tt := range []struct {
+		why    string
+		inputs []Input // two fifths of recordsMost pass after each
+		want   bool
+	}{
+		{"no table", []Input{Tick{}}, false},
+		{"tags are missing", []Input{table, Tick{}}, false},
+		{"only those of a failed member", []Input{table, Record{Peer: recOf(1).ID, Number: 1}}, true},
+		{"it has waited long enough", []Input{table, table, table}, true},
+	} {
+		r := newLoneRig(t)
+		for _, in := range tt.inputs {
+			r.step(in)
+			r.now += recordsMost * 2 / 5
+		}
+		if r.step(Tick{}); r.Whole() != tt.want {
+			t.Errorf("%s: got %v, want %v", tt.why, r.Whole(), tt.want)
+		}
+	}
+}
+
+// A member that says on its stream that it leaves has left, unless its record is worse.
+// A stream in the name of this peer or of an unknown instance changes nothing.
+func TestSaidLeave(t *testing.T) {
+	for before, want := range map[string]string{
+		"1 alive": "1 left", "1 failed crashed": "1 left", "1 forgotten": "1 forgotten", "1 replaced": "1 replaced",
+	} {
+		r := newRig(t, 3)
+		r.apply(parseRec(t, before))
+		for _, id := range []ID{r.about.ID, r.self.ID, 77} {
+			r.step(SaidLeave{Peer: id})
+		}
+		if got := formatRec(&r.about.Rec); got != want || r.self.State != Alive {
+			t.Errorf("%s: got %s, want %s; this peer is %v", before, got, want, r.self.State)
+		}
+	}
+}
+
+// A suspicion that only its member can have raised counts at once, even from the table of
+// another. A failure does not, whatever its cause.
+func TestOwnWordInATable(t *testing.T) {
+	for says, want := range map[string]State{"1 suspect overdue": Alive, "1 suspect stalled": Suspect, "1 failed deaf": Alive} {
+		r := newRig(t, 3)
+		rec, in := r.export(r.about), parseRec(t, says)
+		rec.State, rec.Cause = in.State, in.Cause
+		if r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}}); r.about.State != want {
+			t.Errorf("%s: got %v, want %v", says, r.about.State, want)
+		}
+	}
+}
+
+// A peer sends its record to the members that may be alive and to failed ones, each once
+// and at most to selfSends.
+func TestWhoIsToldOfThisPeer(t *testing.T) {
+	r := newRig(t, 2)
+	for _, s := range []string{"5 a 1 suspect", "6 b 2 failed", "7 c 3 left", "8 d 4 forgotten"} {
+		r.step(News{Recs: []Rec{parseMember(t, s)}})
+	}
+	to := r.step(SetRecord{}).Sends[0].To
+	if got, want := slices.Sorted(slices.Values(to)), []ID{5, 6, recOf(1).ID}; !slices.Equal(got, want) {
+		t.Errorf("tells %v, want %v", got, want)
+	}
+
+	r = newRig(t, 2*selfSends)
+	r.step(News{Recs: []Rec{parseMember(t, "6 b 2 failed")}})
+	to = r.step(SetRecord{}).Sends[0].To
+	if len(to) != selfSends || slices.Contains(to, 6) {
+		t.Errorf("tells %d in a large cluster, want %d that are alive", len(to), selfSends)
+	}
+}
+
+// Jitter spreads over its whole range, so that peers do not act in step.
+func TestJitter(t *testing.T) {
+	g := rng(1)
+	var got []time.Duration
+	for range 200 {
+		got = append(got, g.jitter(time.Second))
+	}
+	if least, most := slices.Min(got).Seconds(), slices.Max(got).Seconds(); least < 0.75 || least > 0.8 || most < 1.2 || most > 1.25 {
+		t.Errorf("from %v to %v s, want from 0.75 to 1.25", least, most)
+	}
+}

@@ -1,0 +1,111 @@
+package core
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+)
+
+// memoryOf returns a member, as parseMember reads it, as a peer of an earlier run.
+func memoryOf(t testing.TB, s string, absent time.Duration) Memory {
+	rec := parseMember(t, s)
+	return Memory{ID: rec.ID, Name: rec.Name, Addr: rec.Addr, Left: rec.State == Left, Absent: absent}
+}
+
+// Each row is a member in the table, and whether it accounts for the remembered peer "5 a 9".
+func TestWhenARememberedPeerIsSeen(t *testing.T) {
+	for _, tt := range []struct {
+		why    string
+		member string
+		seen   bool
+	}{
+		{"the same start", "5 a 1 failed", true},
+		{"a later start of its name", "6 a 1 failed", true},
+		{"an earlier start", "4 a 1 failed", false},
+		{"an earlier start that is alive", "4 a 1 alive", true},
+		{"its name in another case", "6 A 1 alive", false},
+		{"a later start at its address", "6 b 9 failed", true},
+		{"an earlier start at its address", "4 b 9 failed", false},
+		{"an earlier start at its address that is alive", "4 b 9 alive", true},
+	} {
+		r := newRig(t, 3)
+		r.step(Remembered{[]Memory{memoryOf(t, "5 a 9 alive", 0)}})
+		r.step(News{Recs: []Rec{parseMember(t, tt.member)}})
+		if unseen := r.Stats().Unseen; (len(unseen) == 0) != tt.seen {
+			t.Errorf("%s: unseen %v, want it seen: %v", tt.why, unseen, tt.seen)
+		}
+		if out := r.step(Tick{}); len(out.Forgotten) > 0 {
+			t.Errorf("%s: forgets %v", tt.why, out.Forgotten)
+		}
+	}
+}
+
+// A remembered peer with this peer's name may lead to the cluster, but nobody misses it.
+func TestRememberedDuplicate(t *testing.T) {
+	r := newLoneRig(t)
+	r.step(Remembered{[]Memory{memoryOf(t, "5 "+r.self.Name+" 9 alive", 0)}})
+	if got, unseen := r.contacted(time.Second), r.Stats().Unseen; got[5] == 0 || len(unseen) > 0 {
+		t.Errorf("contacts %v, unseen %v, want 5 and nobody", got, unseen)
+	}
+}
+
+// A peer that has not joined dials ten remembered peers in its first tick, also those that
+// had left.
+func TestStartWithoutSeeds(t *testing.T) {
+	r := newLoneRig(t)
+	for i := 1; i <= 10; i++ {
+		r.step(Remembered{[]Memory{memoryOf(t, fmt.Sprintf("%d m%d %d left", i, i, i), time.Hour)}})
+	}
+	if got := r.contacted(TickEvery); len(got) != 10 || total(got) != 10 {
+		t.Errorf("contacts %v, want each of ten once", got)
+	}
+}
+
+// A remembered peer is dialled as often as a lost member.
+func TestRememberedPeerBacksOff(t *testing.T) {
+	r := newLoneRig(t)
+	r.step(Remembered{[]Memory{memoryOf(t, "5 a 9 alive", 0)}})
+	if n := r.contacted(time.Minute)[5]; n < 24 || n > 40 {
+		t.Errorf("%d dials in a minute, want one in %v", n, lastRetry)
+	}
+}
+
+// A remembered peer is absent for the time that this peer runs. After ForgetAfter it is
+// forgotten, and that is reported once.
+func TestAbsenceAddsUp(t *testing.T) {
+	r := newLoneRig(t)
+	r.step(Remembered{[]Memory{memoryOf(t, "5 a 9 failed", r.cfg.ForgetAfter-time.Minute)}})
+	r.wait(time.Second)
+	r.now += time.Hour
+	r.step(Late{Gap: time.Hour})
+	r.wait(time.Second)
+	if got, want := r.Memories(), memoryOf(t, "5 a 9 failed", r.cfg.ForgetAfter-58*time.Second); !slices.Equal(got, []Memory{want}) {
+		t.Errorf("remembers %v, want %v", got, want)
+	}
+	reported := 0
+	for range 70 {
+		r.now += time.Second
+		reported += len(r.step(Tick{}).Forgotten)
+	}
+	if got := r.Memories(); len(got) > 0 || reported != 1 {
+		t.Errorf("remembers %v after %d reports, want nobody after one", got, reported)
+	}
+}
+
+// The next run remembers the other members that are shown, and how long they were gone.
+func TestMemories(t *testing.T) {
+	r := newLoneRig(t)
+	for _, s := range []string{"2 a 1 failed", "3 a 2 alive", "4 b 3 suspect", "5 c 4 failed", "6 d 5 left", "7 e 6 forgotten"} {
+		rec := parseMember(t, s)
+		rec.Age = time.Minute
+		r.step(News{Recs: []Rec{rec}})
+	}
+	want := []Memory{
+		memoryOf(t, "3 a 2 alive", 0), memoryOf(t, "4 b 3 suspect", 0),
+		memoryOf(t, "5 c 4 failed", time.Minute), memoryOf(t, "6 d 5 left", time.Minute),
+	}
+	if got := r.Memories(); !slices.Equal(got, want) {
+		t.Errorf("remembers %v, want %v", got, want)
+	}
+}
