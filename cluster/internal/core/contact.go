@@ -39,7 +39,6 @@ type memory struct {
 // unknown is an instance that SWIM knows but no table has contained.
 type unknown struct {
 	addr  netip.AddrPort
-	since time.Duration
 	retry retry
 }
 
@@ -101,7 +100,7 @@ func (t *contacts) heardOf(id ID, addr netip.AddrPort, dead bool, now time.Durat
 	case dead:
 		t.drop(id)
 	case t.unknown[id] == nil && len(t.order) < maxUnknown:
-		t.unknown[id] = &unknown{addr: addr, since: now, retry: retry{next: now + differsFor}}
+		t.unknown[id] = &unknown{addr: addr, retry: retry{next: now + differsFor}}
 		t.order = append(t.order, id)
 	}
 }
@@ -114,11 +113,7 @@ func (t *contacts) drop(id ID) {
 }
 
 // want asks for an exchange of tables with r in the next tick.
-func (t *contacts) want(r *row) {
-	if !slices.Contains(t.wanted, r.ID) {
-		t.wanted = append(t.wanted, r.ID)
-	}
-}
+func (t *contacts) want(r *row) { t.wanted = append(t.wanted, r.ID) }
 
 // retryAll makes all lost members due at once.
 func (t *contacts) retryAll(c *Core) {
@@ -283,7 +278,7 @@ func (c *Core) contactUnknown() {
 	t := &c.contacts
 	for _, id := range slices.Clone(t.order) {
 		u := t.unknown[id]
-		if c.rows[id] != nil || u.retry.tries > unknownTries {
+		if u.retry.tries > unknownTries {
 			t.drop(id)
 			continue
 		}

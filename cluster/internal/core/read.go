@@ -14,7 +14,7 @@ func (c *Core) Self() ID { return c.self.ID }
 func (c *Core) Whole() bool {
 	t := &c.contacts
 	return t.joined && (c.now-t.since > recordsMost ||
-		!slices.ContainsFunc(c.byID, func(r *row) bool { return r != c.self && !r.State.gone() && r.Rec.Number > r.number }))
+		!slices.ContainsFunc(c.byID, func(r *row) bool { return !r.State.gone() && r.Rec.Number > r.number }))
 }
 
 // Lookup returns the record of id; ok is false if id is not in the table.

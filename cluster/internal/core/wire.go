@@ -78,11 +78,7 @@ type reader struct {
 	err error
 }
 
-func (r *reader) fail() {
-	if r.err == nil {
-		r.err, r.b = ErrWire, nil
-	}
-}
+func (r *reader) fail() { r.err, r.b = ErrWire, nil }
 
 func (r *reader) take(n int) []byte {
 	if n < 0 || n > len(r.b) {
@@ -130,9 +126,6 @@ func (r *reader) short(most int) []byte {
 // state is unknown to this version, or its address cannot be another host's.
 func (r *reader) rec() (rec Rec, ok bool) {
 	in := reader{b: r.take(int(r.uvarint(1 << 12)))}
-	if r.err != nil {
-		return rec, false
-	}
 	rec.ID, rec.Prev = in.id(), in.id()
 	rec.Epoch = in.uvarint(math.MaxUint64)
 	rec.State, rec.Cause, rec.Level = State(in.byte()), Cause(in.byte()), in.byte()
@@ -145,7 +138,7 @@ func (r *reader) rec() (rec Rec, ok bool) {
 		r.fail()
 		return rec, false
 	}
-	if len(in.b) > 0 && len(in.b) <= maxExt {
+	if len(in.b) <= maxExt {
 		rec.Ext = append([]byte(nil), in.b...)
 	}
 	return rec, rec.Addr.UnmarshalBinary(addr) == nil && usable(rec.Addr) && rec.ID != 0 && rec.Name != "" &&
@@ -193,11 +186,8 @@ func parseRecs(b []byte, most int) (ID, []Rec, error) {
 	r := reader{b: b}
 	from := r.id()
 	var out []Rec
-	for r.err == nil && len(r.b) > 0 {
+	for len(r.b) > 0 { // an error empties it
 		rec, ok := r.rec()
-		if r.err != nil {
-			break
-		}
 		if len(out) == most {
 			return 0, nil, fmt.Errorf("%w: more than %d records", ErrWire, most)
 		}
