@@ -203,7 +203,7 @@ func (c *Core) contactDue() {
 	}
 	c.contactUnknown()
 	c.recollect(passed)
-	for t.tokens >= tokenCost {
+	for t.tokens >= 2*tokenCost { // one is left for a member that is wanted
 		a, ok := c.nextAbsent()
 		if !ok {
 			return

@@ -196,6 +196,21 @@ func TestLookingIsBounded(t *testing.T) {
 	}
 }
 
+// If SWIM holds a partner dead that is heard, tables are exchanged with it every askAgain.
+// The dials to lost members do not crowd that out, and one limit holds for both.
+func TestSwimIsCorrectedBesideLostMembers(t *testing.T) {
+	for phase := range 5 { // the ticks in which the bucket gains a whole number of tokens
+		r := newRig(t, 3)
+		r.step(News{Recs: failedRecs(50)})
+		r.contacted(time.Second + time.Duration(phase)*TickEvery)
+		r.step(Swim{Peer: r.about.ID, Dead: true})
+		got := r.contacted(10 * askAgain)
+		if n, most := got[r.about.ID], 30*retryRate+1; n != 10 || total(got) > most {
+			t.Errorf("phase %d: %d exchanges with it and %d in all, want 10 and at most %d", phase, n, total(got), most)
+		}
+	}
+}
+
 // A forgotten member is dialled rarely. A table from it shows that it is back, and ends
 // the wait.
 func TestForgottenAreDialledRarely(t *testing.T) {
