@@ -328,11 +328,13 @@ func (c *Core) recalls(m Memory) (seen, forgotten bool) {
 }
 
 // everybody returns the members to which this peer announces itself, at most selfSends:
-// those on the ring, its neighbours first, and the failed ones, because they may just have
-// come back.
+// the nearest on the ring, and then the failed ones, because they may just have come back.
 func (c *Core) everybody() []ID {
 	to := make([]ID, 0, min(len(c.byID), selfSends))
 	at, _ := slices.BinarySearchFunc(c.ring, c.self, compareRing)
+	if len(c.ring) > selfSends { // half of them on either side
+		at += len(c.ring) - selfSends/2
+	}
 	for i := range c.ring {
 		if r := c.ring[(at+i)%len(c.ring)]; r != c.self && len(to) < selfSends {
 			to = append(to, r.ID)

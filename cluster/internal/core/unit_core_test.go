@@ -109,6 +109,17 @@ func TestWhoIsToldOfThisPeer(t *testing.T) {
 	}
 }
 
+// In a cluster that is too large to tell everybody, a peer tells all its partners.
+func TestPartnersAreToldOfThisPeer(t *testing.T) {
+	r := newRig(t, 2*selfSends)
+	to := r.step(SetRecord{}).Sends[0].To
+	for _, p := range r.partners {
+		if !slices.Contains(to, p.ID) {
+			t.Errorf("partner %d is not told", p.ID)
+		}
+	}
+}
+
 // Jitter spreads over its whole range, so that peers do not act in step.
 func TestJitter(t *testing.T) {
 	g := rng(1)
