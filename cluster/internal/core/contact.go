@@ -160,7 +160,7 @@ func (c *Core) exchange(r *row) {
 // lost reports whether this peer must look for r.
 func (c *Core) lost(r *row) bool {
 	switch {
-	case r == c.self || r.State == Left || r.State == Replaced:
+	case r.State == Left || r.State == Replaced:
 		return false
 	case r.State == Failed || r.State == Forgotten || c.cutOff:
 		return !c.taken(r.Addr)
@@ -168,10 +168,10 @@ func (c *Core) lost(r *row) bool {
 	return r.swimDead && r.State == Suspect
 }
 
-// taken reports whether a member in rotation has this address.
+// taken reports whether this peer or a member in rotation has this address.
 func (c *Core) taken(addr netip.AddrPort) bool {
 	for r := c.addrs[addr]; r != nil; r = r.nextAddr {
-		if r.State == Alive && (r == c.self || !c.cutOff) {
+		if r == c.self || r.State == Alive && !c.cutOff {
 			return true
 		}
 	}

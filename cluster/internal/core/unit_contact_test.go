@@ -211,6 +211,18 @@ func TestSwimIsCorrectedBesideLostMembers(t *testing.T) {
 	}
 }
 
+// A peer does not look for anybody at its own address, in rotation or not.
+func TestOwnAddressIsNotDialled(t *testing.T) {
+	r := newRig(t, 3)
+	rec := parseMember(t, "5 a 1 forgotten")
+	rec.Addr = r.self.Addr
+	r.step(News{Recs: []Rec{rec}})
+	r.hearOnly()
+	if got := r.contacted(5 * time.Second); !r.Stats().CutOff || got[5] > 0 || got[r.self.ID] > 0 {
+		t.Errorf("contacts %v, cut off %v, want only the others and true", got, r.Stats().CutOff)
+	}
+}
+
 // A forgotten member is dialled rarely. A table from it shows that it is back, and ends
 // the wait.
 func TestForgottenAreDialledRarely(t *testing.T) {
