@@ -278,7 +278,7 @@ func (c *Core) contactUnknown() {
 	t := &c.contacts
 	for _, id := range slices.Clone(t.order) {
 		u := t.unknown[id]
-		if u.retry.tries > unknownTries {
+		if u.retry.tries >= unknownTries {
 			t.drop(id)
 			continue
 		}

@@ -244,7 +244,7 @@ func TestUnknownIsDialledAFewTimes(t *testing.T) {
 	r := newRig(t, 3)
 	r.step(Swim{Peer: 5, Addr: recOf(9).Addr})
 	early, first, later := r.contacted(differsFor - TickEvery)[5], r.contacted(time.Second)[5], r.contacted(time.Minute)[5]
-	if early > 0 || first < 2 || first > 3 || first+later > unknownTries+1 {
+	if early > 0 || first < 2 || first > 3 || first+later != unknownTries {
 		t.Errorf("%d dials too early, %d in the first second and %d later, want 0, 2 or 3, and %d in all", early, first, later, unknownTries)
 	}
 	if n := len(r.contacts.unknown); n > 0 {
