@@ -303,6 +303,20 @@ func TestExchangeWhenTablesDiffer(t *testing.T) {
 	}
 }
 
+// Votes on an unknown member cause one exchange, even if another's table is equal in
+// between.
+func TestEqualTableKeepsThePause(t *testing.T) {
+	r := newRig(t, 3)
+	n := 0
+	for range 3 {
+		n += len(r.step(VoteIn{Vote{About: 77, From: recOf(1).ID, Epoch: 1, Says: Silent}}).Contacts)
+		r.step(Ack{Peer: recOf(2).ID, Hash: r.Hash()})
+	}
+	if n != 1 {
+		t.Errorf("%d exchanges at one instant, want 1", n)
+	}
+}
+
 // The hash tells tables apart, and does not depend on how they came about.
 func TestHash(t *testing.T) {
 	hash := func(recs ...string) uint64 {

@@ -3,6 +3,7 @@ package core
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -13,12 +14,12 @@ func memoryOf(t testing.TB, s string, absent time.Duration) Memory {
 	return Memory{ID: rec.ID, Name: rec.Name, Addr: rec.Addr, Left: rec.State == Left, Absent: absent}
 }
 
-// Each row is a member in the table, and whether it accounts for the remembered peer "5 a 9".
+// Each row is members in the table, and whether they account for the remembered peer "5 a 9".
 func TestWhenARememberedPeerIsSeen(t *testing.T) {
 	for _, tt := range []struct {
-		why    string
-		member string
-		seen   bool
+		why     string
+		members string
+		seen    bool
 	}{
 		{"the same start", "5 a 1 failed", true},
 		{"a later start of its name", "6 a 1 failed", true},
@@ -28,10 +29,13 @@ func TestWhenARememberedPeerIsSeen(t *testing.T) {
 		{"a later start at its address", "6 b 9 failed", true},
 		{"an earlier start at its address", "4 b 9 failed", false},
 		{"an earlier start at its address that is alive", "4 b 9 alive", true},
+		{"its name counts whatever is at its address", "6 a 1 alive, 4 b 9 failed", true},
 	} {
 		r := newRig(t, 3)
 		r.step(Remembered{[]Memory{memoryOf(t, "5 a 9 alive", 0)}})
-		r.step(News{Recs: []Rec{parseMember(t, tt.member)}})
+		for s := range strings.SplitSeq(tt.members, ",") {
+			r.step(News{Recs: []Rec{parseMember(t, s)}})
+		}
 		if unseen := r.Stats().Unseen; (len(unseen) == 0) != tt.seen {
 			t.Errorf("%s: unseen %v, want it seen: %v", tt.why, unseen, tt.seen)
 		}
