@@ -6,6 +6,9 @@
 // Such a change is not tested, or the code is not needed, or there is no difference. The
 // files themselves stay as they are. All changes to Go are compiled into one test binary,
 // in which MUTANT chooses one; each change to a Lua script needs its own.
+//
+// A changed guard may kill other processes or fork without end: run it in a namespace of its
+// own, with `unshare --pid --fork --mount-proc`.
 package main
 
 import (
@@ -26,6 +29,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -245,6 +249,7 @@ func main() {
 		defer cancel()
 		c := exec.CommandContext(ctx, binary, append([]string{"-test.failfast"}, flag.Args()[1:]...)...)
 		c.Dir, c.Env = pkg.Dir, append(os.Environ(), fmt.Sprint("MUTANT=", id))
+		c.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // a change may signal its own group
 		return c.Run() == nil
 	}
 
