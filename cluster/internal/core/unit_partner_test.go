@@ -2,6 +2,7 @@ package core
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -334,5 +335,315 @@ func TestUnlikelyInputs(t *testing.T) {
 	checkIndexes(t, r.Core)
 	if r.self.State != Alive || r.about.State != Alive {
 		t.Errorf("this peer is %v, another %v, want both alive", r.self.State, r.about.State)
+	}
+}
+
+// Streams and dials of a member that is no partner count for nothing.
+func TestOnlyPartnersAreWatched(t *testing.T) {
+	r := newRig(t, 30)
+	r.about = r.along(15)
+	r.happens("in out heard broke refused answered")
+	if len(r.sends)+len(r.dials) > 0 || r.about.watch != nil {
+		t.Errorf("sends %v, dials %v, want nothing", r.sends, r.dials)
+	}
+}
+
+// happens plays what happens between this peer and the member in question, a word each
+// millisecond. A duration passes in ticks, in which the member is heard on open streams
+// unless it is "quiet", this peer's stream is "closed", or it is "unlinked" altogether.
+func (r *rig) happens(story string) {
+	id := r.about.ID
+	inputs := map[string]Input{
+		"in": Up{Peer: id}, "out": Up{Peer: id, Out: true}, "heard": Heard{Peer: id}, "broke": Broke{Peer: id},
+		"answered": Dialled{id, Answered}, "refused": Dialled{id, Refused}, "timeout": Dialled{id, TimedOut},
+	}
+	is := map[string]bool{}
+	for _, word := range strings.Fields(story) {
+		r.now += time.Millisecond
+		d, err := time.ParseDuration(word)
+		switch {
+		case inputs[word] != nil:
+			r.step(inputs[word])
+		case word == "news":
+			r.learn("2 alive", id)
+		case word == "quiet" || word == "closed" || word == "unlinked":
+			is[word] = true
+		case err != nil:
+			r.t.Fatal(err)
+		}
+		for end := r.now + d; r.now < end; {
+			r.now += 50 * time.Millisecond
+			var links []Link
+			for _, p := range r.partners {
+				switch {
+				case p != r.about || !is["quiet"] && !is["unlinked"]:
+					links = append(links, Link{Peer: p.ID, Heard: r.now, Out: p != r.about || !is["closed"]})
+				case is["quiet"]:
+					links = append(links, Link{Peer: p.ID, Out: !is["closed"]})
+				}
+			}
+			r.step(Tick{Links: links})
+		}
+	}
+}
+
+// dialsTo returns the dials to p: s for a stream, p for a probe.
+func (r *rig) dialsTo(p *row) (dials string) {
+	for _, d := range r.dials {
+		if d.Peer == p.ID {
+			dials += map[bool]string{false: "s", true: "p"}[d.Probe]
+		}
+	}
+	return dials
+}
+
+// Each row is what happens to a partner that was healthy for a while, and what this peer
+// says of it then.
+func TestEvidence(t *testing.T) {
+	for _, tt := range []struct {
+		why, story string
+		want       Evidence
+	}{
+		{"a refusal while it is heard is a firewall", "refused", NoRoute},
+		{"hearing it does not end that", "refused heard in 1s", NoRoute},
+		{"a probe does", "refused answered", Hears},
+		{"and so does a stream", "refused out", Hears},
+		{"a timeout at an address that has answered is a lost packet", "timeout", Hears},
+		{"a timeout adds nothing to silence", "refused quiet 2s timeout", Silent},
+		{"a refusal after a break is a crash", "broke refused", Refuses},
+		{"news from before the break does not excuse it", "news broke refused", Refuses},
+		{"nor does old news", "broke news quiet 2s refused", Refuses},
+		{"a break alone is no accusation", "broke quiet 1500ms", Nothing},
+		{"the silence counts from the last byte", "quiet 1s broke 700ms", Silent},
+		{"a break takes no accusation back", "quiet 2s broke", Silent},
+	} {
+		r := newRig(t, 7)
+		r.happens("2s " + tt.story)
+		if got := r.about.watch.says; got != tt.want {
+			t.Errorf("%s: %q: says %v, want %v", tt.why, tt.story, got, tt.want)
+		}
+	}
+}
+
+// Each row is what happens to a healthy partner after or before this peer on the ring, and
+// how this peer dials it.
+func TestWhenAPartnerIsDialled(t *testing.T) {
+	for _, tt := range []struct{ why, story, after, before string }{
+		{"never while all is well", "6s in", "", ""},
+		{"at once after a break", "broke", "s", "p"},
+		{"not in the first second of silence", "quiet 950ms", "", ""},
+		{"but after it", "quiet 1100ms", "s", "p"},
+		{"when the stream that this peer must keep open is closed", "closed 50ms", "s", ""},
+		{"or both streams are", "unlinked 50ms", "s", ""},
+		{"not twice in a second", "closed 50ms timeout 900ms", "s", ""},
+		{"but each second", "closed 50ms timeout 1100ms", "ss", ""},
+		{"rarely while it is heard and its address does not answer", "refused 50ms timeout 4900ms", "s", "p"},
+		{"but again and again", "refused 50ms timeout 5100ms", "ss", "pp"},
+		{"until it answers", "refused answered 6s", "", ""},
+		{"once when it dials this peer and its address has not answered", "refused in in", "s", "p"},
+	} {
+		for side, want := range map[int]string{1: tt.after, -1: tt.before} {
+			r := newRig(t, 7)
+			r.about = r.along(side)
+			r.now += proveEvery
+			r.happens("50ms " + tt.story)
+			if got := r.dialsTo(r.about); got != want {
+				t.Errorf("%s: %q on side %d: dials %q, want %q", tt.why, tt.story, side, got, want)
+			}
+		}
+	}
+}
+
+// Many silent partners are dialled in turn, watchWidth in a tick.
+func TestRedialsTakeTurns(t *testing.T) {
+	r := newRig(t, 7)
+	r.hearOnly()
+	for range 2 {
+		r.now += redialAfter + TickEvery
+		r.tickNow()
+		if len(r.out.Dials) != watchWidth {
+			t.Errorf("%d dials in a tick, want %d", len(r.out.Dials), watchWidth)
+		}
+		for _, d := range slices.Clone(r.out.Dials) {
+			r.step(Dialled{Peer: d.Peer, Result: TimedOut})
+		}
+	}
+	for _, p := range r.partners {
+		if got := r.dialsTo(p); len(got) != 1 {
+			t.Errorf("%d is dialled %q, want once", p.ID, got)
+		}
+	}
+}
+
+// A peer announces an accusation at once, with a question, and so its end, without one.
+// That it hears a member that nobody doubts is no news.
+func TestWhatIsAnnounced(t *testing.T) {
+	r := newRig(t, 7)
+	for _, tt := range []struct {
+		story string
+		says  Evidence
+		ask   bool
+	}{{"broke out", Nothing, false}, {"broke refused", Refuses, true}, {"out", Hears, false}} {
+		r.happens(tt.story)
+		got := r.sentVotes()
+		if tt.says == Nothing && len(got) == 0 {
+			continue
+		}
+		if len(got) != 1 || got[0].Says != tt.says || got[0].Ask != tt.ask {
+			t.Errorf("%q: sends %+v, want %v, asking %v", tt.story, got, tt.says, tt.ask)
+		}
+	}
+}
+
+func TestOwnVoteCompletesAMajority(t *testing.T) {
+	r := newRig(t, 7)
+	r.votes("hnnn..")
+	if r.says(NoRoute); r.about.State != Suspect {
+		t.Errorf("got %v, want suspect without waiting for a tick", r.about.State)
+	}
+}
+
+// Other accusations than those of a silent suspect are repeated to all partners. Each
+// repetition has a higher number, or it would be taken for a copy.
+func TestWhoGetsARenewal(t *testing.T) {
+	for _, tt := range []struct {
+		rec  string
+		says Evidence
+		want int
+	}{{"1 alive", Silent, 6}, {"1 suspect unreachable", NoRoute, 6}, {"1 suspect overdue", Silent, 1}} {
+		r := newRig(t, 7)
+		r.says(tt.says)
+		first := r.sentVotes()[0]
+		r.learn(tt.rec, r.about.ID)
+		r.wait(renewEvery + TickEvery)
+		got := 0
+		for _, s := range r.sends {
+			if v, ok := s.Msg.(Vote); ok && v.Seq > first.Seq {
+				got += len(s.To)
+			}
+		}
+		if got != tt.want {
+			t.Errorf("%s, says %v: renewed to %d members, want %d", tt.rec, tt.says, got, tt.want)
+		}
+	}
+}
+
+// The clock of Step may begin at 0. That is not the time at which a new partner was heard.
+func TestNewPartnerIsNotHeardAtTheStart(t *testing.T) {
+	c := New(Config{Self: recOf(0)}, 0)
+	c.Step(time.Millisecond, Table{From: recOf(1).ID, Recs: tableOf(4)})
+	if n := c.heardPartners(); n != 0 {
+		t.Errorf("hears %d partners, want none", n)
+	}
+}
+
+// A heartbeat is a sign of life: a member that took itself out of rotation fails only
+// unheardFor after its last one.
+func TestHeartbeatDelaysFailure(t *testing.T) {
+	r := newRig(t, 4)
+	r.learn("1 suspect lossy", r.about.ID)
+	r.now += unheardFor
+	r.tickNow()
+	r.votes("ss.")
+	r.wait(askWait + TickEvery)
+	if r.about.State != Suspect {
+		t.Errorf("got %v, want suspect", r.about.State)
+	}
+}
+
+// A peer that nobody could dial returns when a partner dials it. Its own dials prove nothing.
+func TestOnlyAnIncomingStreamProvesTheAddress(t *testing.T) {
+	for story, want := range map[string]State{"out 50ms": Suspect, "in 50ms": Alive} {
+		r := newRig(t, 4)
+		r.tells("1 suspect unreachable")
+		if r.happens(story); r.self.State != want {
+			t.Errorf("%q: this peer is %v, want %v", story, r.self.State, want)
+		}
+	}
+}
+
+// Only delays on a stream that works are lost packets.
+func TestWhichDelaysAreLoss(t *testing.T) {
+	const late = BeatEvery + 2*stalledAfter
+	for _, tt := range []struct {
+		why          string
+		out          bool
+		pending, ago time.Duration
+		want         Cause
+	}{
+		{"delayed", true, 2 * stalledAfter, late, Lossy},
+		{"the heartbeats of the partners are on time", true, 2 * stalledAfter, BeatEvery, NoCause},
+		{"a stream that is broken", true, 2 * hopelessAfter, late, NoCause},
+		{"a stream that the partner dialled", false, 2 * stalledAfter, late, NoCause},
+		{"this peer was cut off, and returns with the first byte", true, 2 * stalledAfter, time.Minute, NoCause},
+	} {
+		r := newRig(t, 7)
+		for range 2 * lossyTicks {
+			r.now += TickEvery
+			var links []Link
+			for _, p := range r.partners {
+				links = append(links, Link{Peer: p.ID, Heard: r.now - tt.ago, Pending: tt.pending, Out: tt.out})
+			}
+			r.step(Tick{Links: links})
+		}
+		r.step(Heard{Peer: r.about.ID})
+		first := r.self.Cause
+		if r.tickNow(); first != tt.want || r.self.Cause != tt.want {
+			t.Errorf("%s: got %q, after a tick %q, want %q", tt.why, first, r.self.Cause, tt.want)
+		}
+	}
+}
+
+// Partners get their whole time to contradict, however long this peer was held up meanwhile.
+func TestWaitsPauseWhileHeldUp(t *testing.T) {
+	for _, tt := range []struct {
+		why  string
+		do   func(r *rig)
+		wait time.Duration
+		want string
+	}{
+		{"two accusers", func(r *rig) { r.votes("ss....") }, silenceWait, "suspect overdue"},
+		{"a refusal", func(r *rig) { r.votes("r.....") }, crashWait, "failed crashed"},
+		{"hearsay", func(r *rig) { r.happens("broke"); r.hear(recOf(1).ID, "1 failed unreachable") }, askWait, "failed unreachable"},
+	} {
+		r := newRig(t, 7)
+		tt.do(r)
+		r.quiet[r.about.ID] = true
+		r.now += time.Minute
+		r.step(Late{Gap: time.Minute})
+		r.tickNow()
+		first := r.shows(r.about.ID)
+		if r.wait(tt.wait); first != "alive" || r.shows(r.about.ID) != tt.want {
+			t.Errorf("%s: shown %q and after %v %q, want alive and %q", tt.why, first, tt.wait, r.shows(r.about.ID), tt.want)
+		}
+	}
+}
+
+// A peer that was held up does not blame its network for the silence, whether it has heard
+// its partners before or not.
+func TestHeldUpIsNeitherCutOffNorBlind(t *testing.T) {
+	for _, heard := range []int{0, 3} {
+		r := newLoneRig(t)
+		r.step(Table{From: recOf(1).ID, Recs: tableOf(4)})
+		for _, p := range r.partners[:heard] {
+			r.step(Heard{Peer: p.ID})
+		}
+		r.now += time.Minute
+		r.step(Late{Gap: time.Minute})
+		r.step(Tick{})
+		if s := r.Stats(); s.CutOff || s.Blind || r.heardPartners() != heard {
+			t.Errorf("heard %d: cut off %v, blind %v, hears %d", heard, s.CutOff, s.Blind, r.heardPartners())
+		}
+	}
+}
+
+// A peer is patient by as much as it was held up, and no more.
+func TestPatienceEqualsTheGap(t *testing.T) {
+	for story, want := range map[string]Evidence{"quiet 2s": Hears, "quiet 2200ms": Silent} {
+		r := newRig(t, 4)
+		r.step(Late{Gap: 500 * time.Millisecond})
+		if r.happens(story); r.about.watch.says != want {
+			t.Errorf("%q: says %v, want %v", story, r.about.watch.says, want)
+		}
 	}
 }

@@ -1,0 +1,179 @@
+package core
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+// refuse ends the streams of p, and lets its address refuse the next dial.
+func (r *rig) refuse(p *row) {
+	r.step(Broke{Peer: p.ID})
+	r.step(Dialled{Peer: p.ID, Result: Refused})
+}
+
+// lineUp gives the members on one side of this peer their condition, the nearest first:
+// h is heard, q is quiet, s is quiet and suspect, r refuses.
+func (r *rig) lineUp(side int, line string) {
+	for i, c := range line {
+		p := r.along(side * (i + 1))
+		if r.quiet[p.ID] = c == 'q' || c == 's'; c == 's' {
+			r.learn("1 suspect deaf", p.ID)
+		}
+	}
+	r.wait(3 * silentAfter)
+	for i, c := range line {
+		if c == 'r' {
+			r.refuse(r.along(side * (i + 1)))
+		}
+	}
+}
+
+// watching returns how the next n members on one side are watched: d if this peer dials,
+// w if it waits to be dialled, a dot if not at all.
+func (r *rig) watching(side, n int) (line string) {
+	for i := range n {
+		switch w := r.along(side * (i + 1)).watch; {
+		case w == nil:
+			line += "."
+		case w.succ:
+			line += "d"
+		default:
+			line += "w"
+		}
+	}
+	return line
+}
+
+// Peers of all versions must agree on the ring. The hash is the finalizer of MurmurHash3.
+func TestPlacesAreFixed(t *testing.T) {
+	for id, want := range map[ID]uint64{1: 0xb456bcfc34c2cb2c, 1<<64 - 1: 0x64b5720b4b825f21} {
+		if got := place(id); got != want {
+			t.Errorf("place of %#x: got %#x, want %#x", id, got, want)
+		}
+	}
+}
+
+// A peer dials the partners after it. Of those before it, it dials only the ones beyond the
+// usual three, because they do not expect it.
+func TestWhoIsWatched(t *testing.T) {
+	for _, tt := range []struct{ why, line, after, before string }{
+		{"three on either side", "hhhh", "ddd.", "www."},
+		{"a suspect is not one of the three", "shhhh", "dddd.", "wwww."},
+		{"nor is a member that refuses", "rhhhh", "dddd.", "wwww."},
+		{"one more for a member that is quiet", "qhhhh", "dddd.", "wwwd."},
+		{"and for both", "sqhhhh", "ddddd.", "wwwwd."},
+		{"as many that answer as are quiet", "qqqqhhhhh", "dddddddd.", "wwwddddd."},
+	} {
+		for side, want := range map[int]string{1: tt.after, -1: tt.before} {
+			r := newRig(t, 30)
+			r.lineUp(side, tt.line)
+			if got := r.watching(side, len(want)); got != want {
+				t.Errorf("%s: %s on side %d: got %s, want %s", tt.why, tt.line, side, got, want)
+			}
+		}
+	}
+}
+
+func TestAnswerAfterARefusalEndsTheExtraWatch(t *testing.T) {
+	r := newRig(t, 30)
+	r.lineUp(1, "r")
+	r.step(Up{Peer: r.along(1).ID, Out: true})
+	if got := r.watching(1, 4); got != "ddd." {
+		t.Errorf("got %s, want ddd.", got)
+	}
+}
+
+// The pause between two heartbeats is no reason to watch more members, or to dial any.
+func TestPartnersAnswerBetweenBeats(t *testing.T) {
+	r := newRig(t, 30)
+	r.now += BeatEvery
+	r.learn("1 left", r.along(15).ID)
+	if got := r.watching(1, 4); got != "ddd." || len(r.dials) > 0 {
+		t.Errorf("got %s and dials %v, want ddd. and none", got, r.dials)
+	}
+}
+
+// When a member before this peer becomes a usual partner, it is its turn to dial. This peer
+// gives up its own dial, and still finds out whether the address answers.
+func TestUsualPartnerTakesOverTheDial(t *testing.T) {
+	r := newRig(t, 30)
+	r.lineUp(-1, "q")
+	usual, next := r.along(-4), r.along(4)
+	left := []Rec{r.along(-1).Rec, r.along(1).Rec}
+	left[0].State, left[1].State = Left, Left
+	out := r.step(News{From: recOf(1).ID, Recs: left})
+	if want := []Close{{Peer: left[0].ID}, {Peer: left[1].ID}, {Peer: usual.ID, OnlyOut: true}}; len(out.Closes) != len(want) ||
+		slices.ContainsFunc(want, func(c Close) bool { return !slices.Contains(out.Closes, c) }) {
+		t.Errorf("closes %v, want %v", out.Closes, want)
+	}
+	if want := []Dial{{Peer: next.ID, Addr: next.Addr}}; !slices.Equal(out.Dials, want) {
+		t.Errorf("dials %v, want %v", out.Dials, want)
+	}
+	r.dials = nil
+	r.wait(proveEvery)
+	if got := r.dialsTo(usual); got != "p" {
+		t.Errorf("then dials %q, want one probe", got)
+	}
+}
+
+// Among very many suspects a peer neither watches nor asks members beyond walkLimit.
+func TestReachIsBounded(t *testing.T) {
+	r := newRig(t, 200)
+	for i := 1; i <= walkLimit+watchWidth; i++ {
+		r.learn("1 suspect deaf", r.along(i).ID, r.along(-i).ID)
+	}
+	r.learn("1 left", r.along(100).ID)
+	for side, want := range map[int]string{1: "d.", -1: "w."} {
+		if got := r.watching(side, walkLimit+1)[walkLimit-1:]; got != want {
+			t.Errorf("at the limit on side %d: got %s, want %s", side, got, want)
+		}
+	}
+	if asked := r.partnersOf(nil, r.along(1)); !slices.Equal(asked, []*row{r.self}) {
+		t.Errorf("%d members decide on the next one, want this peer alone", len(asked))
+	}
+}
+
+// This peer accuses the member before it. Each row is the members after it, as lineUp reads
+// them, and which of them are told.
+func TestWhoIsToldOfAnAccusation(t *testing.T) {
+	for _, tt := range []struct{ why, line, want string }{
+		{"this peer is the first of three", "hhh", "tt."},
+		{"a suspect has no vote", "shhh", ".tt."},
+		{"nor has a member that refuses", "rhhh", ".tt."},
+		{"one more for a member that is quiet", "hqhh", "ttt."},
+		{"beyond the three only members that answer", "hqqhh", "tt.t."},
+	} {
+		r := newRig(t, 30)
+		r.lineUp(1, tt.line)
+		r.sends = nil
+		r.refuse(r.along(-1))
+		got := []byte(".....")[:len(tt.line)]
+		for i := range got {
+			if slices.Contains(r.sends[0].To, r.along(i+1).ID) {
+				got[i] = 't'
+			}
+		}
+		if string(got) != tt.want {
+			t.Errorf("%s: %s: got %s, want %s", tt.why, tt.line, got, tt.want)
+		}
+	}
+}
+
+// Two of six partners are a majority if three others are suspect or refuse.
+func TestPartnersWithoutAVoteAreNotWaitedFor(t *testing.T) {
+	for why, disable := range map[string]func(*rig, *row){
+		"suspect": func(r *rig, p *row) { r.learn("1 suspect lossy", p.ID) },
+		"refuses": (*rig).refuse,
+	} {
+		r := newRig(t, 7)
+		r.now += time.Second
+		for i := 1; i <= 3; i++ {
+			disable(r, r.rows[recOf(i).ID])
+		}
+		r.votes("r...r.")
+		if r.about.State != Failed {
+			t.Errorf("%s: got %v, want failed at once", why, r.about.State)
+		}
+	}
+}

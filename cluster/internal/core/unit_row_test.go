@@ -1,0 +1,164 @@
+package core
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+// Each row is news of a member, the change that is reported, the line that is logged, and
+// the counters after it.
+func TestChangesAreReported(t *testing.T) {
+	info, warn := []LogLevel{LogInfo}, []LogLevel{LogWarn}
+	r := newRig(t, 7)
+	id, since := r.about.ID, r.now
+	for _, tt := range []struct {
+		news              string
+		want              Change
+		logs              []LogLevel
+		suspicions, flaps uint64
+	}{
+		{"1 suspect overdue", Change{Changed, id, Alive, Suspect, Overdue}, info, 1, 0},
+		{"1 suspect lossy", Change{Updated, id, Suspect, Suspect, Lossy}, nil, 1, 0},
+		{"1 failed unreachable", Change{Changed, id, Suspect, Failed, Unreachable}, warn, 1, 0},
+		{"2 alive", Change{Changed, id, Failed, Alive, NoCause}, info, 1, 1},
+		{"2 failed crashed", Change{Changed, id, Alive, Failed, Crashed}, warn, 2, 1},
+		{"3 alive deaf", Change{Changed, id, Failed, Alive, NoCause}, info, 2, 2},
+		{"3 left", Change{Changed, id, Alive, Left, NoCause}, info, 2, 2},
+	} {
+		if r.now += time.Second; tt.want.Kind == Changed {
+			since = r.now
+		}
+		out := r.hear(id, tt.news)
+		var logs []LogLevel
+		for _, l := range out.Logs {
+			logs = append(logs, l.Level)
+		}
+		if !slices.Equal(out.Changes, []Change{tt.want}) || !slices.Equal(logs, tt.logs) {
+			t.Errorf("%s: reports %v and logs %v, want %v and levels %v", tt.news, out.Changes, out.Logs, tt.want, tt.logs)
+		}
+		if s := r.Stats(); s.Suspicions != tt.suspicions || s.Flaps != tt.flaps {
+			t.Errorf("%s: %d suspicions and %d flaps, want %d and %d", tt.news, s.Suspicions, s.Flaps, tt.suspicions, tt.flaps)
+		}
+		if in, _ := r.Shown(id); in.Since != since {
+			t.Errorf("%s: shown since %v, want %v", tt.news, in.Since, since)
+		}
+	}
+}
+
+func TestWhyAMemberIsNoLongerShown(t *testing.T) {
+	for news, want := range map[string]ChangeKind{"1 forgotten": Dropped, "1 replaced": Replaces} {
+		r := newRig(t, 4)
+		if got := r.hear(r.about.ID, news).Changes; len(got) != 1 || got[0].Kind != want {
+			t.Errorf("%s: got %v, want kind %v", news, got, want)
+		}
+	}
+}
+
+func TestOnlyThisPeerIsShownAsSelf(t *testing.T) {
+	r := newRig(t, 2)
+	self, _ := r.Shown(r.Self())
+	other, _ := r.Shown(r.about.ID)
+	if !self.Self || other.Self {
+		t.Errorf("this peer %v, another %v, want true and false", self.Self, other.Self)
+	}
+}
+
+// Only the first table of a large cluster is logged as one line.
+func TestLaterJoinsAreLogged(t *testing.T) {
+	r := newRig(t, 2*directSends)
+	rec := recOf(1000)
+	if logs := r.step(News{From: rec.ID, Recs: []Rec{rec}}).Logs; len(logs) != 1 || logs[0].Text != "member joined" {
+		t.Errorf("logs %v, want that it joined", logs)
+	}
+}
+
+// What this peer alone observes makes a member look worse only where its record says less.
+func TestWhatIsShown(t *testing.T) {
+	cutOff := func(r *rig, d time.Duration) { r.hearOnly(); r.wait(silentAfter + TickEvery + d) }
+	for _, tt := range []struct {
+		why         string
+		do          func(r *rig)
+		self, about string
+	}{
+		{"SWIM alone changes nothing", func(r *rig) { r.step(Swim{Peer: r.about.ID, Dead: true}) }, "alive", "alive"},
+		{"a refusal does not show at once", func(r *rig) { r.votes("rhhhhh") }, "alive", "alive"},
+		{"a suspect keeps its cause when it refuses", func(r *rig) {
+			r.learn("1 suspect lossy", r.about.ID)
+			r.votes("rhhhhh")
+			r.wait(TickEvery)
+		}, "alive", "suspect lossy"},
+		{"and when this peer doubts", func(r *rig) { r.learn("1 suspect lossy", r.about.ID); cutOff(r, 0) }, "alive", "suspect lossy"},
+		{"a peer that is cut off for long still selects itself", func(r *rig) { cutOff(r, buryAfter) }, "alive", "failed unreachable"},
+		{"it believes that a member left", func(r *rig) { cutOff(r, buryAfter); r.learn("1 left", r.about.ID) }, "alive", "left"},
+		{"and that it left itself", func(r *rig) { cutOff(r, 0); r.step(Leave{}) }, "left", "suspect overdue"},
+		{"a suspect that hears others does not select itself", func(r *rig) { r.tells("1 suspect unreachable") }, "suspect unreachable", "alive"},
+		{"a member that is heard again shows at once, even if it was never accused", func(r *rig) {
+			r.step(Late{Gap: stallWithin})
+			r.hearOnly(r.rows[recOf(1).ID])
+			r.wait(silentAfter + TickEvery)
+			r.step(Heard{Peer: r.about.ID})
+		}, "alive", "alive"},
+	} {
+		r := newRig(t, 7)
+		r.now += time.Millisecond
+		tt.do(r)
+		if self, about := r.shows(r.Self()), r.shows(r.about.ID); self != tt.self || about != tt.about {
+			t.Errorf("%s: shows itself %q and the member %q, want %q and %q", tt.why, self, about, tt.self, tt.about)
+		}
+	}
+}
+
+// A member that refuses this peer alone is shown as alive again once it is no partner:
+// nothing else would end that.
+func TestRefusalEndsWithTheWatch(t *testing.T) {
+	r := newRig(t, 30)
+	nearer := r.along(1).ID
+	r.learn("1 left", nearer)
+	r.about = r.along(3)
+	r.says(Refuses)
+	r.ballot(Vote{From: r.along(2).ID, Says: Hears})
+	r.wait(TickEvery)
+	before := r.shows(r.about.ID)
+	r.learn("2 alive", nearer)
+	if got := r.shows(r.about.ID); before != "suspect unreachable" || got != "alive" {
+		t.Errorf("shown %q and then %q, want suspect unreachable and then alive", before, got)
+	}
+}
+
+// The process of a crashed member is gone, so looking for it is not urgent.
+func TestCrashedMemberIsLookedForLater(t *testing.T) {
+	r := newRig(t, 7)
+	r.votes("rrrr..")
+	soon, later := r.contacted(lastRetry / 2)[r.about.ID], r.contacted(lastRetry)[r.about.ID]
+	if soon != 0 || later == 0 {
+		t.Errorf("%d dials soon and %d later, want only later ones", soon, later)
+	}
+}
+
+// Members that had failed before this peer heard of them are no sign of a broken network.
+func TestOldFailuresAreNoSplit(t *testing.T) {
+	r := newRig(t, 4)
+	recs := tableOf(10)[4:]
+	for i := range recs {
+		recs[i].State = Failed
+	}
+	if r.step(Table{From: recOf(1).ID, Recs: recs}); r.own.split != 0 {
+		t.Error("takes them for a break of the network")
+	}
+}
+
+// Names, addresses and votes can be forged, so memory must not grow with their number.
+func TestRowsLeaveNothingBehind(t *testing.T) {
+	r := newRig(t, 4)
+	r.votes("hhh")
+	if len(r.hot) != 1 {
+		t.Errorf("%d rows are looked at in each tick after two votes on one, want 1", len(r.hot))
+	}
+	r.hear(r.about.ID, "2 left", func(rec *Rec) { rec.Prev = 77 })
+	r.now += r.cfg.ForgetAfter
+	r.tickNow()
+	if len(r.rows) != 3 || len(r.names) != 3 || len(r.addrs) != 3 || len(r.heirs) != 0 {
+		t.Errorf("%d rows, %d names, %d addresses, %d predecessors, want 3, 3, 3, 0", len(r.rows), len(r.names), len(r.addrs), len(r.heirs))
+	}
+}
