@@ -21,7 +21,7 @@ func (e Evidence) accuses() bool { return e >= Silent }
 // watch is this peer's view of one of its partners.
 type watch struct {
 	succ    bool          // this peer dials it, and keeps the stream open
-	out     bool          // that stream is open
+	out     bool          // that stream is open, according to the present tick
 	since   time.Duration // when the watch began, or the epoch was raised
 	heard   time.Duration // when its last byte arrived, 0 if none has
 	broke   time.Duration // when a stream last broke: what was heard before proves nothing
@@ -54,7 +54,7 @@ func (c *Core) followRing() {
 	for i, r := range all {
 		// A member beyond the usual partners does not expect this peer, so this peer
 		// dials it.
-		succ := i < succs || i >= usual || slices.Contains(all[:succs], r)
+		succ := i >= usual || slices.Contains(all[:succs], r)
 		if r.watch == nil {
 			r.watch = &watch{since: c.now}
 			c.partners = append(c.partners, r)
@@ -111,13 +111,12 @@ func (c *Core) up(id ID, out bool) {
 		return
 	}
 	if out {
-		w.proven, w.out, w.dialing = true, true, false
-	}
-	if !out {
+		w.proven, w.dialing = true, false
+	} else {
 		c.own.noRoute = false // somebody could dial this peer
 	}
 	c.heard(r, c.now)
-	if !out && !w.proven && !w.dialing {
+	if !w.proven && !w.dialing {
 		c.dial(r) // r can dial this peer; find out whether this peer can dial r
 	}
 }
@@ -163,7 +162,6 @@ func (c *Core) broke(id ID) {
 		return
 	}
 	w := r.watch
-	w.out = false
 	w.since, w.heard, w.broke = max(w.since, w.heard), 0, c.now // the silence counts from the last byte
 	if w.says == Hears {
 		w.says = Nothing // so that say announces when it is heard again
@@ -196,10 +194,8 @@ func (c *Core) heard(r *row, at time.Duration) {
 	}
 	if c.cutOff {
 		c.setCutOff(false)
-		if c.own.trouble == Deaf {
-			c.own.trouble = NoCause
-			c.tryReturn()
-		}
+		c.own.trouble = NoCause // it was Deaf
+		c.tryReturn()
 	}
 }
 
@@ -250,16 +246,13 @@ func (c *Core) readLinks(links []Link) {
 }
 
 // average updates s, an exponential moving average of how often something was bad, in
-// 1/1024.
+// 1/1024. Rounding ends its decay just below lossyTicks, which is below all limits.
 func average(s *int, bad bool) {
 	now := 0
 	if bad {
 		now = 1024
 	}
 	*s += (now - *s) / lossyTicks
-	if !bad && *s < lossyTicks {
-		*s = 0
-	}
 }
 
 // redial dials partners that are silent or whose address is unproven: at most watchWidth
@@ -338,7 +331,7 @@ func (c *Core) late(gap time.Duration) {
 // up others, too. Without this a cluster that is short of CPU time accuses healthy members,
 // and the votes keep it short of CPU time.
 func (c *Core) patience() time.Duration {
-	if c.own.stalled == 0 || c.now-c.own.stalled >= stallWithin {
+	if c.now-c.own.stalled >= stallWithin {
 		return 0
 	}
 	return c.own.gap

@@ -83,7 +83,7 @@ func (c *Core) Shown(id ID) (i Info, ok bool) {
 
 // heat lets each tick look at r, until nothing is open on it.
 func (c *Core) heat(r *row) {
-	if !r.hot && r != c.self {
+	if !r.hot {
 		r.hot = true
 		c.hot = append(c.hot, r)
 	}
