@@ -138,9 +138,6 @@ func (x *roster[T]) homeFirst(fit []*place[T], home int) (pool, rest []*place[T]
 // nearest splits what is fit by round trip: the nearest take turns, the others
 // come after in order.
 func (x *roster[T]) nearest(fit []*place[T], now time.Duration) (pool, rest []*place[T]) {
-	if len(fit) == 0 {
-		return nil, nil
-	}
 	const unknown = math.MaxInt64
 	far := func(p *place[T]) time.Duration {
 		switch l := &p.seat.met.latency; {
@@ -153,16 +150,21 @@ func (x *roster[T]) nearest(fit []*place[T], now time.Duration) (pool, rest []*p
 		}
 		return unknown
 	}
-	least := far(slices.MinFunc(fit, func(a, b *place[T]) int { return cmp.Compare(far(a), far(b)) }))
+	// Reports change latencies at any time, so each is read once.
+	least := time.Duration(unknown)
+	for _, p := range fit {
+		p.distance = far(p)
+		least = min(least, p.distance)
+	}
 	margin := max(least/4, 250*time.Microsecond)
 	for _, p := range fit {
 		// Where requests are all that measures, nobody is known who gets none.
-		if d := far(p); d-least <= margin || d == unknown && x.cfg.RTT == nil {
+		if d := p.distance; d-least <= margin || d == unknown && x.cfg.RTT == nil {
 			pool = append(pool, p)
 		} else {
 			rest = append(rest, p)
 		}
 	}
-	slices.SortStableFunc(rest, func(a, b *place[T]) int { return cmp.Compare(far(a), far(b)) })
+	slices.SortStableFunc(rest, func(a, b *place[T]) int { return cmp.Compare(a.distance, b.distance) })
 	return pool, rest
 }

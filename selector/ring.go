@@ -61,6 +61,8 @@ type place[T any] struct {
 	seen   int     // of its positions, when they are counted
 	pool   uint64  // the last build that has it in the rotation
 	stays  uint64  // the last build that found it in the one before
+
+	distance time.Duration // under Nearest
 }
 
 // owner returns the index of the peer whose position at is.
