@@ -83,7 +83,7 @@ func (s *Selector[T]) edit(old *ring[T], e edit[T]) (next *ring[T], from int, fo
 		out = append(out, i)
 	}
 	for _, c := range e.come {
-		c.first = &place[T]{seat: c, rate: old.places[0].rate, count: 1}
+		c.first = &place[T]{seat: c, rate: old.places[0].rate}
 		i := s.rand.IntN(len(next.slots) + 1)
 		next.slots = slices.Insert(next.slots, i, add(c))
 		in = append(in, i)

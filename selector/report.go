@@ -97,7 +97,7 @@ func (x *roster[T]) strike(c *seat[T], now time.Duration) {
 	}
 	x.cooling = slices.DeleteFunc(x.cooling, func(c *seat[T]) bool { return c.until <= now })
 	most := int(x.cfg.MaxCooling * float64(len(x.seats)))
-	if len(x.cooling) >= most && !x.proven(c, now) {
+	if len(x.cooling) >= most && !x.proven(now) {
 		x.release(most, now)
 		return
 	}
@@ -154,11 +154,12 @@ func (x *roster[T]) release(most int, now time.Duration) {
 // When all err, none has so few.
 const provenErrors = 0.1
 
-// proven reports whether a peer other than c is known to work. The caller holds x.mu.
-func (x *roster[T]) proven(c *seat[T], now time.Duration) bool {
-	return slices.ContainsFunc(x.all(), func(o *seat[T]) bool {
-		return o != c && o.met.strikes.Load() == 0 &&
-			o.met.succeededWithin(time.Second, now) && o.met.errors.mean() < provenErrors
+// proven reports whether any peer is known to work. A peer whose last request failed is
+// not. The caller holds x.mu.
+func (x *roster[T]) proven(now time.Duration) bool {
+	return slices.ContainsFunc(x.all(), func(c *seat[T]) bool {
+		return c.met.strikes.Load() == 0 &&
+			c.met.succeededWithin(time.Second, now) && c.met.errors.mean() < provenErrors
 	})
 }
 

@@ -53,7 +53,7 @@ type place[T any] struct {
 	// The rest belongs to whoever builds a rotation, under roster.mu.
 	index  int     // among the peers
 	rate   float64 // share of the turns, relative to the others
-	count  int     // positions, when slots are used
+	count  int     // positions, when turns go by weight
 	want   int     // positions in the rotation being built
 	phase  uint64  // one of its marks on the circle
 	points int     // on the circle of keys

@@ -20,9 +20,6 @@ func (s *Selector[T]) ration(pool []*place[T]) (even bool) {
 		divisor = gcd(divisor, uint64(min(p.rate, 1<<53)))
 	}
 	if even {
-		for _, p := range pool {
-			p.count = 1
-		}
 		return true
 	}
 	factor := min(float64(slotsLimit(len(pool)))/sum, 1/float64(divisor))
@@ -84,22 +81,15 @@ func (r *ring[T]) after(at uint64) int {
 	return sort.Search(r.size, func(i int) bool { return r.marks[i].at > at }) % r.size
 }
 
-// step is the distance between two marks of p, which must have two.
-func (p *place[T]) step() uint64 {
-	if p.count < 2 {
-		return 0
-	}
-	return math.MaxUint64 / uint64(p.count)
-}
+// step is the distance from one mark of p to its next.
+func (p *place[T]) step() uint64 { return math.MaxUint64 / uint64(p.count) }
 
 // left is what is left of the way from one mark of p to its next, seen from at:
 // more than 0, and 1 when it has just had its turn.
 func (p *place[T]) left(at uint64) float64 {
-	next := p.phase
-	if step := p.step(); step > 0 {
-		if k := (at-p.phase)/step + 1; k < uint64(p.count) {
-			next += k * step
-		}
+	next, step := p.phase, p.step()
+	if k := (at-p.phase)/step + 1; k < uint64(p.count) {
+		next += k * step
 	}
 	way := next - at - 1 // of the whole circle, when it is 0 away
 	return min(1, (float64(way)+1)/(1<<64)*float64(p.count))
