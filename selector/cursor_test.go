@@ -73,13 +73,64 @@ func TestCursorGoesOn(t *testing.T) {
 		p, _ := c.Next()
 		order = append(order, p)
 	}
-	for i := range 6 { // none, one, … of the next are gone
-		s.Set(peers)
-		for p := ""; p != order[2]; p, _ = c.Next() {
+	for range peers {
+		order = append(order[1:], order[0])
+		for i := range 8 { // none, one, … of the next are gone
+			s.Set(nil) // with the same seed, the order is the same again
+			s.Set(peers)
+			for p := ""; p != order[0]; p, _ = c.Next() {
+			}
+			s.Set(minus(peers, order[1:1+i]))
+			if p, err := c.Next(); err != nil || p != order[1+i] {
+				t.Errorf("%d after %s are gone: got %q, %v, want %q", i, order[0], p, err, order[1+i])
+			}
 		}
-		s.Set(slices.DeleteFunc(slices.Clone(peers), func(p string) bool { return slices.Contains(order[3:3+i], p) }))
-		if p, err := c.Next(); err != nil || p != order[3+i] {
-			t.Errorf("%d of the next are gone: got %q, %v, want %q", i, p, err, order[3+i])
+	}
+}
+
+func TestCursorsBeginApart(t *testing.T) {
+	s := ofStrings("me")
+	s.Set([]string{"a", "b", "c"})
+	first := sequence(t, 100, func() (string, error) { return s.Cursor().Next() })
+	for p := range s.All() {
+		if !strings.Contains(first, p) { // by chance once in 10^17
+			t.Errorf("none of 100 cursors begins with %s", p)
+		}
+	}
+}
+
+// A cursor keeps its place among weighted turns, and follows when weights become equal or
+// unequal.
+func TestCursorFollowsWeights(t *testing.T) {
+	s := weighted("me", backends(1, 1, 1))
+	c := s.Cursor()
+	for _, weights := range [][]int{{5, 2, 1}, {1, 1, 1}, {5, 7, 6}, {1, 2, 1}} {
+		peers, turns := backends(weights...), map[string]int{}
+		for range weights[0] + weights[1] + weights[2] {
+			s.Set(peers)
+			p, _ := c.Next()
+			turns[p.name]++
+		}
+		if got := []int{turns["b0"], turns["b1"], turns["b2"]}; !slices.Equal(got, weights) {
+			t.Errorf("got %v turns in one period, want %v", got, weights)
+		}
+	}
+}
+
+// When equal weights become unequal, a cursor goes on with the peer whose turn is next.
+func TestCursorGoesOnToWeights(t *testing.T) {
+	s := weighted("me", backends(1, 1, 1))
+	cursors := map[*selector.Cursor[backend]]string{}
+	for range 30 { // at different places
+		c := s.Cursor()
+		p, _ := c.Next()
+		tally(t, 2, c.Next)
+		cursors[c] = p.name
+	}
+	s.Set(backends(1, 2, 3))
+	for c, want := range cursors {
+		if got, _ := c.Next(); got.name != want {
+			t.Errorf("got %s, want %s", got.name, want)
 		}
 	}
 }

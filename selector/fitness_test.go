@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -273,6 +274,21 @@ func TestTiersInOrder(t *testing.T) {
 	})
 }
 
+// Outside the rotation, last resorts take turns. Cooling peers stay in the order in which
+// they return.
+func TestLastResortsTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := ofLetters(selector.Config[string]{}, "a1 b1 c1 x0 y0")
+		play(t, s, "c- 1ms b-")
+		var got []string
+		for range 2 {
+			got = append(got, strings.Join(ordered(s, selector.Want{}), ""))
+		}
+		slices.Sort(got)
+		expect(t, "two turns", got, "acbxy", "acbyx")
+	})
+}
+
 func TestSelfRules(t *testing.T) {
 	for _, c := range []struct {
 		rule   selector.SelfRule
@@ -520,6 +536,9 @@ func TestNearestByReports(t *testing.T) {
 		}
 		time.Sleep(1100 * time.Millisecond)
 		expect(t, "changed", handed(t, s, 30, itself), "b")
+		if got := testing.AllocsPerRun(10, func() { _, _ = s.Next() }); got != 0 {
+			t.Errorf("Next allocates %v times", got)
+		}
 	})
 }
 
@@ -647,7 +666,7 @@ func TestExcludedPassesToAll(t *testing.T) {
 func TestSetLoads(t *testing.T) {
 	s := selector.New(selector.Config[string]{ID: itself, Seed: "me", Policy: selector.LeastLoaded})
 	s.Set([]string{"idle", "usual", "busy", "negative", "not a number", "infinite", "unknown"})
-	loads := map[string]float64{"idle": 0.1, "usual": 0.5, "busy": 4, "negative": -1, "not a number": math.NaN(), "infinite": math.Inf(1)}
+	loads := map[string]float64{"idle": 0, "usual": 0.5, "busy": 4, "negative": -1, "not a number": math.NaN(), "infinite": math.Inf(1)}
 	s.SetLoads(func(id string) (float64, bool) { l, ok := loads[id]; return l, ok })
 	turns := map[string]int{}
 	for range 7000 {
@@ -701,4 +720,52 @@ func TestFastestSeesLoads(t *testing.T) {
 	s.Set([]string{"a", "b", "busy"})
 	s.SetLoads(func(id string) (float64, bool) { return map[string]float64{"a": 0.5, "b": 0.5, "busy": 4}[id], true })
 	expect(t, "one is busy", handed(t, s, 300, itself), "a", "b")
+}
+
+// Under Fastest a reported load counts from three times the median on, and then multiplies
+// the latency. A median below a tenth counts as a tenth.
+func TestFastestWeighsOutlyingLoad(t *testing.T) {
+	for _, c := range []struct {
+		median, load float64
+		others       string // their latency; that of c is 1 ms
+		picked       bool
+	}{
+		{0.5, 1.4, "2ms", true},
+		{0.5, 2, "3ms", false},
+		{0.5, 2, "5ms", true},
+		{0, 0.25, "2ms", true},
+		{0, 0.4, "3ms", false},
+		{0, 0.4, "5ms", true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := ofLetters(selector.Config[string]{Policy: selector.Fastest}, "a1 b1 c1")
+			play(t, s, "a="+c.others+" b="+c.others+" c=1ms")
+			s.SetLoads(func(p string) (float64, bool) {
+				return map[string]float64{"a": c.median, "b": c.median, "c": c.load}[p], true
+			})
+			if got := handed(t, s, 30, itself); slices.Contains(got, "c") != c.picked {
+				t.Errorf("%+v: got %q", c, got)
+			}
+		})
+	}
+}
+
+// Under LeastLoaded each unfinished turn counts twice at a peer that reports full capacity.
+// Random ignores both.
+func TestTurnsCountMoreAtBusyPeer(t *testing.T) {
+	for policy, want := range map[selector.Policy][2]int{selector.LeastLoaded: {100, 100}, selector.Random: {130, 170}} {
+		s := ofLetters(selector.Config[string]{Policy: policy}, "a1 b1")
+		s.SetLoads(func(p string) (float64, bool) { return map[string]float64{"b": 1}[p], true })
+		if got := strings.Count(sequence(t, 300, taking(s, selector.Want{})), "b"); got < want[0] || got > want[1] {
+			t.Errorf("%v: the busy peer got %d of 300 turns, want %d to %d", policy, got, want[0], want[1])
+		}
+	}
+}
+
+// taking returns a function that takes a turn and never ends it.
+func taking(s *selector.Selector[string], w selector.Want) func() (string, error) {
+	return func() (string, error) {
+		turn, err := s.Take(w)
+		return turn.Peer, err
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/peerhq/peer/selector"
@@ -236,24 +237,97 @@ func TestKeysAreBounded(t *testing.T) {
 	}
 }
 
-// Without a key the policy takes turns, and another policy ignores keys.
+// Clients of different releases must agree, so these owners never change. The keys have 1 to
+// 62 bytes.
+func TestKeysAreTheSameInEveryRelease(t *testing.T) {
+	const text = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+	const want = "74332848626575088404914815549409402472934992263995273642621807"
+	s := byKey("me", names("", 10))
+	var next, first string
+	for i := range text {
+		p, _ := s.NextFor(text[:i+1])
+		next += p
+		first += ordered(s, selector.Want{Key: text[:i+1]})[0]
+	}
+	if next != want || first != want {
+		t.Errorf("got %s from NextFor and %s from Order, want %s", next, first, want)
+	}
+}
+
+// Among thousands too, removed peers do not count for the mean weight. It stays just above
+// 5.7 here, so only their own keys move.
+func TestWeightedKeysMoveLittleAmongThousands(t *testing.T) {
+	s := selector.New(selector.Config[string]{ID: itself, Policy: selector.ByKey, Weight: func(string) int { return 6 }})
+	s.Set(names("p", 1060))
+	keys, gone := names("key", 100), names("p", 50)
+	before := owners(t, s, keys)
+	s.Change(nil, gone)
+	for key, p := range owners(t, s, keys) {
+		if (p != before[key]) != slices.Contains(gone, before[key]) {
+			t.Errorf("%s belonged to %s, and now to %s", key, before[key], p)
+		}
+	}
+	if got := len(ordered(s, selector.Want{Key: "key"})); got != s.Len() {
+		t.Errorf("got an order of %d peers, want %d", got, s.Len())
+	}
+}
+
+// Retries for a key follow its order, which ends with the last resorts.
+func TestRetriesFollowOrderOfKey(t *testing.T) {
+	s := ofLetters(selector.Config[string]{Policy: selector.ByKey}, "a1 b1 c1 x0 y0")
+	for _, key := range names("key", 6) {
+		order := ordered(s, selector.Want{Key: key})
+		expect(t, "the end of the order", slices.Sorted(slices.Values(order[3:])), "x", "y")
+		for i, want := range order {
+			w := selector.Want{Key: key, Exclude: order[:i]}
+			turn, err := s.Take(w)
+			if err != nil {
+				t.Fatal(err)
+			}
+			turn.Cancel()
+			for first := range s.Order(w) {
+				if turn.Peer != want || first != want {
+					t.Errorf("%v: got %s from Take and %s from Order, want %s", w, turn.Peer, first, want)
+				}
+				break
+			}
+		}
+	}
+}
+
+// If all peers that are not excluded are full, the first of them gets the turn, and no last
+// resort. Cancelled turns and removed peers do not count for the bound.
+func TestKeyWhenAllAreFull(t *testing.T) {
+	for _, key := range names("key", 6) {
+		s := ofLetters(selector.Config[string]{Policy: selector.ByKey}, "a1 b1 c1 d1 x0")
+		s.Change(nil, []string{"d"})
+		order := ordered(s, selector.Want{Key: key})
+		w := selector.Want{Key: key, Exclude: order[:1]}
+		for range 20 {
+			turn, _ := s.Take(w)
+			turn.Cancel()
+		}
+		turns := sequence(t, 24, taking(s, w))
+		if a, b := strings.Count(turns, order[1]), strings.Count(turns, order[2]); a != 14 || b != 10 {
+			t.Errorf("%v of order %q: got %s, want 5/4 of a third for the third peer, and the rest for the second", w, order, turns)
+		}
+	}
+}
+
+// Without a key the policy takes equal turns, and another policy ignores keys.
 func TestKeyWhereItDoesNotBelong(t *testing.T) {
-	s := byKey("me", names("p", 3))
-	seen := map[string]int{}
-	for range 9 {
-		p, _ := s.NextFor("")
-		seen[p]++
-	}
-	if len(seen) != 3 || seen["p0"] != 3 {
-		t.Errorf("got %v of an empty key, want turns", seen)
-	}
-	r := s.With(selector.RoundRobin)
-	clear(seen)
-	for range 9 {
-		p, _ := r.NextFor("key")
-		seen[p]++
-	}
-	if len(seen) != 3 || seen["p0"] != 3 {
-		t.Errorf("got %v under round_robin, want turns", seen)
+	for policy, key := range map[selector.Policy]string{selector.ByKey: "", selector.RoundRobin: "key"} {
+		s := ofLetters(selector.Config[string]{Policy: policy}, "a1 b2 c3")
+		want := sequence(t, 3, s.Next)
+		expect(t, "one round", slices.Sorted(strings.FieldsSeq(want)), "a", "b", "c")
+		for name, next := range map[string]func() (string, error){
+			"NextFor": func() (string, error) { return s.NextFor(key) },
+			"Take":    taking(s, selector.Want{Key: key}),
+			"Order":   func() (string, error) { return ordered(s, selector.Want{Key: key})[0], nil },
+		} {
+			if got := sequence(t, 3, next); got != want {
+				t.Errorf("%v, %s with key %q: got %s, want %s", policy, name, key, got, want)
+			}
+		}
 	}
 }

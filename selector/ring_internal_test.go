@@ -31,7 +31,12 @@ func TestHandOver(t *testing.T) {
 				calm, s := start(), start()
 				var want, got []string
 				turns := func(s *Selector[string], to *[]string, n int) {
-					for range n {
+					for i := range n {
+						if i%2 == 1 { // Next and Take share the turns
+							turn, _ := s.Take(Want{})
+							*to = append(*to, turn.Peer)
+							continue
+						}
 						p, err := s.Next()
 						if err != nil {
 							t.Fatal(err)
@@ -57,8 +62,21 @@ func TestHandOver(t *testing.T) {
 	}
 }
 
-// The same of a Change, which finds the next turn in another way.
+// The same when peers come and go. Set and Change find the next turn in different ways.
 func TestHandOverChange(t *testing.T) {
+	t.Run("Change", func(t *testing.T) { handOverChange(t, (*Selector[string]).edit) })
+	t.Run("Set", func(t *testing.T) {
+		handOverChange(t, func(s *Selector[string], old *ring[string], e edit[string]) (*ring[string], int, func(int) int) {
+			for _, c := range e.gone {
+				s.roster.leave(c)
+			}
+			next, from, follow := s.build(old)
+			return next, from, func(passed int) int { return follow[passed] }
+		})
+	})
+}
+
+func handOverChange(t *testing.T, build func(*Selector[string], *ring[string], edit[string]) (*ring[string], int, func(int) int)) {
 	for _, gone := range []string{"", "a", "b", "ac", "de", "abde", "eca"} {
 		for before := range 6 {
 			for during := range 12 {
@@ -90,7 +108,7 @@ func TestHandOverChange(t *testing.T) {
 				s.roster.read(x, "x")
 				e.come = append(e.come, x)
 				old := s.ring.Load()
-				next, from, follow := s.edit(old, e)
+				next, from, follow := build(s, old, e)
 				got += turns(s, during)
 				s.publish(old, next, from, follow)
 				got = strings.ReplaceAll(got+turns(s, 20), "x", "")
@@ -154,5 +172,16 @@ func TestAfterBillionsOfFailures(t *testing.T) {
 	s.Report("a", io.EOF, 0)
 	if n := met.strikes.Load(); n <= math.MaxInt32 {
 		t.Errorf("%d failures in a row", n)
+	}
+}
+
+// A point on the circle has only 24 bits for the number of its seat.
+func TestSeatNumbersAreReused(t *testing.T) {
+	s := New(Config[string]{ID: func(p string) string { return p }})
+	for i := range 10 {
+		s.Set([]string{fmt.Sprint(i)})
+	}
+	if n := s.roster.numbers; n != 2 {
+		t.Errorf("got %d seat numbers for one peer and its successor, want 2", n)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -23,6 +24,27 @@ func names(prefix string, n int) []string {
 	out := make([]string, n)
 	for i := range out {
 		out[i] = fmt.Sprint(prefix, i)
+	}
+	return out
+}
+
+// sequence returns the next n picks, joined by spaces.
+func sequence(t testing.TB, n int, next func() (string, error)) string {
+	t.Helper()
+	out := make([]string, n)
+	for i := range out {
+		var err error
+		if out[i], err = next(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return strings.Join(out, " ")
+}
+
+// ordered returns all that Order yields.
+func ordered[T any](s *selector.Selector[T], w selector.Want) (out []T) {
+	for p := range s.Order(w) {
+		out = append(out, p)
 	}
 	return out
 }
@@ -190,6 +212,42 @@ func TestEmpty(t *testing.T) {
 	}
 }
 
+// Without peers every kind of pick says so, under every policy.
+func TestEmptyUnderAllPolicies(t *testing.T) {
+	for p := selector.RoundRobin; p <= selector.Fastest; p++ {
+		s := selector.New(selector.Config[string]{ID: itself, Policy: p})
+		s.Set(nil)
+		w := selector.Want{Key: "key", Exclude: []string{"a"}}
+		_, ofTake := s.Take(w)
+		_, ofKey := s.NextFor(w.Key)
+		_, ofCursor := s.Cursor().Next()
+		for _, err := range []error{ofTake, ofKey, ofCursor} {
+			if !errors.Is(err, selector.ErrNoPeers) {
+				t.Errorf("%v: got %v, want ErrNoPeers", p, err)
+			}
+		}
+		if order, all := ordered(s, w), s.Explain(w); len(order)+len(all) > 0 {
+			t.Errorf("%v: got order %q and standings %v, want none", p, order, all)
+		}
+	}
+}
+
+// The first order depends only on the seed and the peers. Without a seed it is random.
+func TestSeedDecidesOrder(t *testing.T) {
+	peers := names("p", 30)
+	order := func(seed string, sets ...[]string) []string {
+		s := ofStrings(seed)
+		for _, peers := range sets {
+			s.Set(peers)
+		}
+		return slices.Collect(s.Where("even", even).All())
+	}
+	expect(t, "peers that came in two steps", order("me", peers[:15], peers), order("me", peers)...)
+	if a, b := order("", peers), order("", peers); slices.Equal(a, b) {
+		t.Errorf("got %q twice without a seed", a)
+	}
+}
+
 // A peer's other values are those of the last Set, at the place it had.
 func TestValuesFollow(t *testing.T) {
 	type peer struct{ name, addr string }
@@ -223,7 +281,8 @@ func TestChangeAmongThousands(t *testing.T) {
 	const n = 2000
 	s := ofStrings("me")
 	s.Set(names("p", n))
-	s.Change([]string{"p1", "q"}, []string{"p0"})
+	s.Change(nil, []string{"p0"})
+	s.Change([]string{"p1", "q"}, nil)
 	want := append(names("p", n)[1:], "q")
 	slices.Sort(want)
 	if got := slices.Sorted(s.All()); !slices.Equal(got, want) || s.Len() != n {

@@ -2,6 +2,7 @@ package selector_test
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -85,6 +86,8 @@ func TestSubsetEdges(t *testing.T) {
 	if got := selector.Subset(nil, itself, clients, "c0", 3); len(got) != 0 {
 		t.Errorf("got %q of nobody", got)
 	}
+	twice := []string{"a", "a", "b", "b"}
+	expect(t, "fewer than k IDs", selector.Subset(twice, itself, clients, "c0", 3), twice...)
 	want := selector.Subset(peers, itself, clients, "c0", 3)
 	if !slices.IsSorted(want) || len(want) != 3 {
 		t.Errorf("got %q, want three in the order of the peers", want)
@@ -103,7 +106,7 @@ func TestSubsetEdges(t *testing.T) {
 
 func TestSubsetSmall(t *testing.T) {
 	for _, c := range []struct{ clients, peers, k int }{
-		{1, 5, 2}, {2, 3, 2}, {3, 4, 3}, {5, 10, 3}, {7, 8, 5}, {7, 7, 3}, {8, 8, 3}, {9, 9, 4}, {30, 10, 3}, {1, 100, 99},
+		{1, 5, 2}, {9, 4, 1}, {2, 3, 2}, {3, 4, 3}, {5, 10, 3}, {7, 8, 5}, {7, 7, 3}, {8, 8, 3}, {9, 9, 4}, {30, 10, 3}, {1, 100, 99},
 	} {
 		// The second time each client runs beside a peer, and has its name.
 		for _, clients := range [][]string{names("c", c.clients), names("p", c.clients)} {
@@ -113,6 +116,16 @@ func TestSubsetSmall(t *testing.T) {
 					t.Errorf("%+v: %s has %d", c, me, got)
 				}
 			}
+		}
+	}
+}
+
+// The busiest peer gets a tenth more clients than the mean, rounded up.
+func TestSubsetIsBounded(t *testing.T) {
+	for _, c := range []struct{ clients, peers, k, most int }{{30, 10, 3, 10}, {20, 20, 1, 2}, {60, 6, 2, 22}} {
+		load, _ := subsets(names("p", c.peers), names("c", c.clients), c.k)
+		if got := slices.Max(slices.Collect(maps.Values(load))); got != c.most {
+			t.Errorf("%+v: the busiest peer has %d clients", c, got)
 		}
 	}
 }

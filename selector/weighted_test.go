@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"testing"
 
@@ -214,6 +215,72 @@ func TestWeightsMayChange(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// wait returns how many turns it takes until the peer called name has had one.
+func wait(t testing.TB, s *selector.Selector[backend], name string) int {
+	t.Helper()
+	for n := 1; n < 1000; n++ {
+		if p, _ := s.Next(); p.name == name {
+			return n
+		}
+	}
+	t.Fatalf("%s gets no turn", name)
+	return 0
+}
+
+// When the weight of a peer changes, the rest of its wait changes in proportion. Sixty
+// peers of weight 1 serve as a clock.
+func TestWaitScalesWithWeight(t *testing.T) {
+	for _, c := range []struct{ from, to, waited, want int }{
+		{3, 1, 0, 60}, {3, 1, 5, 45}, {3, 1, 15, 15}, {3, 6, 10, 5}, {2, 3, 15, 10}, {1, 2, 20, 20},
+	} {
+		for turns := 1; turns <= c.from; turns++ { // from each of its turns in a period
+			peers := backends(append([]int{c.from, 2}, repeat(58, 1)...)...)
+			s := weighted("me", peers)
+			for range turns {
+				wait(t, s, "b0")
+			}
+			tally(t, c.waited, s.Next)
+			peers[0].weight = c.to
+			s.Set(peers)
+			if got := wait(t, s, "b0"); got < c.want-3 || got > c.want+4 {
+				t.Errorf("%+v after its turn %d: it waits for %d more turns", c, turns, got)
+			}
+		}
+	}
+}
+
+// When equal weights become unequal, the other peers keep their order.
+func TestOrderOutlastsEqualWeights(t *testing.T) {
+	for turns := range 6 {
+		peers := backends(repeat(6, 1)...)
+		s := weighted("me", peers)
+		tally(t, turns, s.Next)
+		others := selector.Want{Exclude: []string{"b0"}}
+		var want []backend
+		for _, st := range s.Explain(others)[:5] {
+			want = append(want, st.Peer)
+		}
+		peers[0].weight = 2
+		s.Set(peers)
+		if got := ordered(s, others); !slices.Equal(got, want) {
+			t.Errorf("after %d turns: got %v, want %v", turns, got, want)
+		}
+	}
+}
+
+// Among weighted turns too, a new peer gets a random place.
+func TestNewWeightedPeerGetsRandomPlace(t *testing.T) {
+	waits := map[int]int{}
+	for _, seed := range names("client", 200) {
+		s := weighted(seed, backends(1, 2))
+		s.Set(backends(1, 2, 1))
+		waits[wait(t, s, "b2")]++
+	}
+	if min(waits[1], waits[2], waits[3]) < 40 {
+		t.Errorf("got waits %v, want them spread from 1 to 3 turns", waits)
 	}
 }
 

@@ -1,0 +1,163 @@
+package selector_test
+
+import (
+	"fmt"
+	"maps"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+	"weak"
+
+	"github.com/peerhq/peer/selector"
+)
+
+// states returns the tier, share and reason of each peer.
+func states(s *selector.Selector[backend]) map[backend]string {
+	out := map[backend]string{}
+	for _, st := range s.Explain(selector.Want{}) {
+		out[st.Peer] = fmt.Sprintf("%v %.3f %s", st.Tier, st.Share, st.Why)
+	}
+	return out
+}
+
+// After a Change, a selector and its views are like new ones that were set to all peers.
+func TestChangeIsLikeSet(t *testing.T) {
+	equal := repeat(9, 2)
+	for name, c := range map[string]struct {
+		weights []int
+		now     []backend
+		gone    []string
+	}{
+		"one joins":         {equal, []backend{{name: "x", weight: 2}}, nil},
+		"one leaves":        {equal, nil, []string{"b3"}},
+		"one replaces two":  {equal, []backend{{name: "x", weight: 2}}, []string{"b3", "b5"}},
+		"a new value":       {equal, []backend{{name: "b3", weight: 2, version: 1}}, nil},
+		"a lower weight":    {equal, []backend{{name: "b3", weight: 1}}, nil},
+		"a heavy one joins": {equal, []backend{{name: "x", weight: 4}}, nil},
+		"a standby joins":   {equal, []backend{{name: "x", weight: 2, standby: true}}, nil},
+		"beside a standby":  {[]int{2, 2, 0}, []backend{{name: "x", weight: 2}}, nil},
+		"among unequal, 1":  {[]int{1, 2}, []backend{{name: "x", weight: 1}}, nil},
+		"among unequal, 2":  {[]int{1, 2}, []backend{{name: "x", weight: 2}}, nil},
+	} {
+		for _, policy := range []selector.Policy{selector.RoundRobin, selector.Weighted, selector.ByKey} {
+			start := func(peers []backend) (s, view *selector.Selector[backend]) {
+				s = selector.New(selector.Config[backend]{
+					ID: byName, Seed: "me", Policy: policy, Weight: weightOf,
+					Standby: func(b backend) bool { return b.standby },
+				})
+				s.Set(peers)
+				view = s.Where("odd", func(b backend) bool { return !even(b.name) || b.name == "x" })
+				view.Len() // builds its rotation
+				return s, view
+			}
+			s, view := start(backends(c.weights...))
+			s.Change(c.now, c.gone)
+			stay := slices.DeleteFunc(backends(c.weights...), func(b backend) bool { return slices.Contains(c.gone, b.name) })
+			fresh, freshView := start(append(stay, c.now...))
+
+			for s, fresh := range map[*selector.Selector[backend]]*selector.Selector[backend]{s: fresh, view: freshView} {
+				if got, want := states(s), states(fresh); !maps.Equal(got, want) {
+					t.Errorf("%s, %v:\ngot  %v\nwant %v", name, policy, got, want)
+				}
+				if policy != selector.ByKey {
+					continue
+				}
+				for _, key := range names("key", 200) {
+					got, _ := s.NextFor(key)
+					if want, _ := fresh.NextFor(key); got != want {
+						t.Fatalf("%s: %s belongs to %v, want %v", name, key, got, want)
+					}
+				}
+			}
+		}
+	}
+}
+
+// bothWays runs test in a bubble with Set, and with a Change that has the same result.
+func bothWays(t *testing.T, test func(t *testing.T, set func(*selector.Selector[string], ...string))) {
+	for name, set := range map[string]func(*selector.Selector[string], ...string){
+		"Set": func(s *selector.Selector[string], peers ...string) { s.Set(peers) },
+		"Change": func(s *selector.Selector[string], peers ...string) {
+			var old []string
+			for _, st := range s.Explain(selector.Want{}) {
+				old = append(old, st.ID)
+			}
+			s.Change(minus(peers, old), minus(old, peers))
+		},
+	} {
+		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, set) }) })
+	}
+}
+
+// Each place in the rotation is equally likely for a new peer.
+func TestNewPeerGetsRandomPlace(t *testing.T) {
+	bothWays(t, func(t *testing.T, set func(*selector.Selector[string], ...string)) {
+		s := ofStrings("me")
+		var places [4]int
+		for range 400 {
+			set(s, "a", "b", "c")
+			set(s, "a", "b", "c", "new")
+			places[slices.Index(slices.Collect(s.All()), "new")]++
+		}
+		if slices.Min(places[:]) < 75 || slices.Max(places[:]) > 125 {
+			t.Errorf("got places %v, want about 100 each", places)
+		}
+	})
+}
+
+// A new peer starts with a tenth of its weight. Picks allocate neither during a slow start
+// nor after it.
+func TestSlowStartBeginsAndEnds(t *testing.T) {
+	bothWays(t, func(t *testing.T, set func(*selector.Selector[string], ...string)) {
+		s := selector.New(selector.Config[string]{ID: itself, Seed: "me", SlowStart: time.Minute})
+		set(s, "old")
+		set(s, "old", "new")
+		for _, want := range [][2]int{{70, 130}, {550, 550}} {
+			if got := strings.Count(sequence(t, 1100, s.Next), "new"); got < want[0] || got > want[1] {
+				t.Errorf("the new peer got %d of 1100 turns, want %d to %d", got, want[0], want[1])
+			}
+			if got := testing.AllocsPerRun(10, func() { _, _ = s.Next() }); got != 0 {
+				t.Errorf("Next allocates %v times", got)
+			}
+			time.Sleep(time.Minute)
+		}
+	})
+}
+
+// A cooling peer that leaves no longer counts against MaxCooling.
+func TestRemovedPeerDoesNotCool(t *testing.T) {
+	bothWays(t, func(t *testing.T, set func(*selector.Selector[string], ...string)) {
+		s := ofStrings("me")
+		set(s, "a", "b")
+		s.Report("a", errRefused, 0)
+		set(s, "b", "c")
+		s.Report("b", errRefused, 0)
+		expect(t, "b fails after a has left", handed(t, s, 4, itself), "c")
+	})
+}
+
+// Among thousands, a new value is picked at once. The value of a removed peer is kept only
+// until a fifth are removed.
+func TestValuesAmongThousands(t *testing.T) {
+	var peers []*backend
+	for _, name := range names("p", 1500) {
+		peers = append(peers, &backend{name: name})
+	}
+	s := selector.New(selector.Config[*backend]{ID: func(b *backend) string { return b.name }})
+	s.Set(peers)
+	removed := weak.Make(peers[0])
+	clear(peers)
+	newer := &backend{name: "p1000", version: 1}
+	s.Change([]*backend{newer}, names("p", 400))
+	if !slices.Contains(slices.Collect(s.All()), newer) {
+		t.Error("the new value of p1000 is not picked")
+	}
+	s.Change(nil, []string{"p400"})
+	runtime.GC()
+	if kept := removed.Value() != nil; s.Len() != 1099 || kept {
+		t.Errorf("got %d peers, removed one kept: %v; want 1099, false", s.Len(), kept)
+	}
+}
