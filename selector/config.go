@@ -27,8 +27,9 @@ type Config[T any] struct {
 	Standby func(T) bool
 
 	// RTT returns the round-trip time to a peer for Nearest, 0 if it is unknown. Then the
-	// reported latency counts; without reports the peer is the farthest. Default: only
-	// the reported latency counts, and peers without reports are tried too.
+	// latency counts that was reported before the peers last changed; without reports the
+	// peer is the farthest. Default: only the reported latency counts, updated every
+	// second, and peers without reports are tried too.
 	RTT func(T) time.Duration
 
 	// Zone returns the zone of a peer, and Home is the zone of this client. Peers at home
@@ -55,7 +56,7 @@ type Config[T any] struct {
 	MaxCooling float64
 
 	// SlowStart is how long a new peer's weight grows from a tenth to the whole. It does
-	// not apply to the peers of the first Set, or under ByKey. Default: 0, no slow start.
+	// not apply to the peers of the first Set, or to picks by key. Default: 0, no slow start.
 	SlowStart time.Duration
 }
 
