@@ -117,6 +117,7 @@ var errReadOnce = errors.New("which can be read only once")
 func (e Effective) YAML() ([]byte, error) { return e.Config.yaml() }
 
 func (c Config) yaml() ([]byte, error) {
+	config.Fill(&c) // Load refuses a 0 that stands for a default
 	config.Redact(&c)
 	return yaml.Marshal(c)
 }
