@@ -147,7 +147,7 @@ func (r *Keyring) Rotate(ctx context.Context, key []byte) (Report, error) {
 	// First everybody must be able to decrypt with the new key. A member that does not
 	// answer gets it later; one that refuses would be excluded.
 	report, err := r.command(ctx, opInstall, k, 0)
-	if err == nil && report.refused() != nil {
+	if err == nil && report.refused() != nil && ctx.Err() == nil {
 		// This peer may have missed the last change of keys. Its epoch is known now.
 		report, err = r.command(ctx, opInstall, k, 0)
 	}

@@ -311,6 +311,23 @@ func TestRotateIsInterrupted(t *testing.T) {
 	})
 }
 
+// It is also taken back if a member has refused it before the interruption.
+func TestRefusedRotateIsInterrupted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newParty(t, "abc", 1)
+		p.dead = "c"
+		full := p.rings["b"]
+		for i := range maxKeys - 1 {
+			full.set.Store(full.set.Load().with(key(t, byte(100+i))))
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := p.rings["a"].Rotate(ctx, key(t, 2).raw); err == nil || len(p.rings["a"].Keys()) != 1 {
+			t.Errorf("got %v and the keys %s, want an error and only the first key at a", err, p.keys())
+		}
+	})
+}
+
 // Only a new primary key is handed to a member that has missed the command.
 func TestMissedRemoveMustBeRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
