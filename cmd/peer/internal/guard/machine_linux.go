@@ -167,6 +167,10 @@ func processes() map[int][]process {
 			p, ok := readProcess(name)
 			if ok {
 				byParent[p.parent] = append(byParent[p.parent], p)
+			} else if pid, err := strconv.Atoi(name); err == nil {
+				for _, orphan := range byParent[pid] { // it has another parent now
+					delete(read, strconv.Itoa(orphan.pid))
+				}
 			}
 			again = again || !ok || p.dead
 		}

@@ -350,7 +350,7 @@ func (s *supervisor) checkDeadlines() {
 		if denied = s.signalOutside(syscall.SIGKILL) || denied; denied && !s.defied {
 			s.defied = true
 			s.sendReport(report{Kind: reportDefied})
-			fmt.Fprintln(os.Stderr, "peer: COMMAND runs as another user and cannot be stopped: it goes on though the lock is over; use `sudo peer lock … -- COMMAND`, not `peer lock … -- sudo COMMAND`")
+			fmt.Fprintln(os.Stderr, "peer: a process of COMMAND runs as another user and cannot be stopped: it goes on even if the lock is lost; use `sudo peer lock … -- COMMAND`, not `peer lock … -- sudo COMMAND`")
 		}
 	}
 }
