@@ -117,8 +117,7 @@ func (inv *invocation) meansThisHost(addr string) bool {
 	}
 	host, _, _ := net.SplitHostPort(addr)
 	own, _ := os.Hostname()
-	named := strings.EqualFold(host, own) || strings.HasPrefix(host, own+".")
-	return inv.envAddr() == "" || strings.Contains(addr, "/") || named || onThisHost(addr)
+	return inv.envAddr() == "" || strings.Contains(addr, "/") || strings.EqualFold(host, own) || onThisHost(addr)
 }
 
 // findAgent checks that an agent answers. It returns soon even if the agent hangs.
