@@ -112,6 +112,8 @@ func example(t testing.TB, dir, path string, values ...string) string {
 		t.Fatal(err)
 	}
 	to := filepath.Join(dir, filepath.Base(path))
+	syscall.ForkLock.RLock() // a file that a forked process has open for writing cannot be run
+	defer syscall.ForkLock.RUnlock()
 	if err := os.WriteFile(to, []byte(s), fi.Mode().Perm()); err != nil {
 		t.Fatal(err)
 	}
@@ -651,7 +653,10 @@ func TestRollingRestartAsksFirst(t *testing.T) {
 		t.Error("an instance that is out is not restarted")
 	}
 	// An agent that has not joined yet lists no services, but drains.
-	if err := os.Chmod(putFile(t, dir, "peer", "#!/bin/sh\ntest $1 != services || exit 69\n"), 0o700); err != nil {
+	syscall.ForkLock.RLock() // see example
+	err := os.WriteFile(filepath.Join(dir, "peer"), []byte("#!/bin/sh\ntest $1 != services || exit 69\n"), 0o700)
+	syscall.ForkLock.RUnlock()
+	if err != nil {
 		t.Fatal(err)
 	}
 	if restarts(dir + ":" + os.Getenv("PATH")) {
