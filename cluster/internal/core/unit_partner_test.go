@@ -358,7 +358,7 @@ func (r *rig) happens(story string) {
 		"answered": Dialled{id, Answered}, "refused": Dialled{id, Refused}, "timeout": Dialled{id, TimedOut},
 	}
 	is := map[string]bool{}
-	for _, word := range strings.Fields(story) {
+	for word := range strings.FieldsSeq(story) {
 		r.now += time.Millisecond
 		d, err := time.ParseDuration(word)
 		switch {
