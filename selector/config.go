@@ -27,9 +27,9 @@ type Config[T any] struct {
 	Standby func(T) bool
 
 	// RTT returns the round-trip time to a peer for Nearest, 0 if it is unknown. Then the
-	// latency counts that was reported before the peers last changed; without reports the
-	// peer is the farthest. Default: only the reported latency counts, updated every
-	// second, and peers without reports are tried too.
+	// reported latency is used, as of the last change of peers; without reports the peer is
+	// the farthest. Default: only the reported latency is used, updated every second, and
+	// peers without reports are tried too.
 	RTT func(T) time.Duration
 
 	// Zone returns the zone of a peer, and Home is the zone of this client. Peers at home

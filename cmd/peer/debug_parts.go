@@ -107,7 +107,7 @@ func whole(b []byte, err error) ([]byte, error) {
 // events returns the events that the agent still has, one JSON value per line.
 func events(ctx context.Context, c *api.Client, s api.Status) ([]byte, error) {
 	if s.AsOf.IsZero() {
-		return nil, fmt.Errorf("the agent's status, which names the last one, took more than %v", debugSpan)
+		return nil, fmt.Errorf("the agent did not send its status within %v, so the number of events is unknown", debugSpan)
 	}
 	var b bytes.Buffer
 	if s.Events.Seq == 0 {

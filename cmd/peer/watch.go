@@ -30,10 +30,10 @@ of up to DURATION before each run but the first. If COMMAND restarts the agent, 
 stopped, and repeated for ever.
 
 If COMMAND fails it is run again with the newest list, after a pause of one second that
-doubles up to a minute. While the agent does not answer, only runs that were due before
-take place, and without the Redis none that needs the lock; only with --once is this an
-error. After a restart of the agent, peer watch waits until the agent has joined. If the
-agent refuses to tell it the changes, as after a new token, it ends with exit code 77.
+doubles up to a minute. While the agent does not answer, no new run becomes due. While
+the Redis does not answer, runs with --lock wait. Both are errors only with --once.
+After a restart of the agent, peer watch waits until the agent has joined. If the agent
+refuses to report changes, for example because of a new token, the exit code is 77.
 
 With --members it watches the members of the cluster. The JSON has the form of GET
 /v1/members, and PEER_WATCH_LIVE is the number of members in rotation.

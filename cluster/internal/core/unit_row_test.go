@@ -126,7 +126,7 @@ func TestRefusalEndsWithTheWatch(t *testing.T) {
 	}
 }
 
-// The process of a crashed member is gone, so looking for it is not urgent.
+// A crashed member has no process, so the search for it is not urgent.
 func TestCrashedMemberIsLookedForLater(t *testing.T) {
 	r := newRig(t, 7)
 	r.votes("rrrr..")

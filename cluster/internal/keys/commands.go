@@ -158,7 +158,7 @@ func (r *Keyring) Rotate(ctx context.Context, key []byte) (Report, error) {
 	if m := report.refused(); m != nil {
 		err = fmt.Errorf("%s did not take it: %w", m.Name, m.Err)
 	}
-	// Neither step may stop halfway.
+	// The removal and the rotation must reach all members, even if the caller gives up.
 	ctx = context.WithoutCancel(ctx)
 	if err != nil {
 		if was.find(k.fingerprint) < 0 {

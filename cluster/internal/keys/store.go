@@ -61,8 +61,8 @@ func keyNotes(data []byte) (until map[string]time.Time, epoch uint64) {
 	return until, epoch
 }
 
-// firstKeys returns the set to start with: cfg.Keys, with the notes in the key file,
-// whose content is stored.
+// firstKeys returns the set to start with: cfg.Keys, with the notes in the key file.
+// stored is the content of that file.
 func firstKeys(cfg Config) (set *keySet, stored []byte, err error) {
 	if cfg.File != "" && len(cfg.Keys) > 0 {
 		stored, _ = cfg.FS.ReadFile(cfg.File) // the keys work without notes
