@@ -94,7 +94,12 @@ func New(cfg Config, now time.Duration) *Core {
 
 // Step handles an input that happened at now. The Output is valid until the next Step.
 func (c *Core) Step(now time.Duration, in Input) *Output {
-	c.now = max(now, c.now)
+	passed := max(now-c.now, 0)
+	c.now += passed
+	if late, ok := in.(Late); ok {
+		passed -= late.Gap
+	}
+	c.bePatient(passed)
 	c.out.reset()
 	switch in := in.(type) {
 	case Tick:

@@ -72,9 +72,11 @@
 // somebody can dial it. The same holds for a member whose address refuses although it has
 // just sent news of itself: a firewall refuses, and its process is alive.
 //
-// A process that was held up waits longer before it accuses others of silence, and does
-// not listen to SWIM for a while: what held it up, such as a machine that is short of CPU
-// time, may hold up others as well.
+// The time in which a process was held up counts against nobody. What held it up, such as a
+// machine that is short of CPU time, may hold up others as well. So for as long again, and at
+// most for stallWithin, all its waits for others pass slowerBy times slower. And within
+// stallWithin it draws no conclusion from timeouts that it cannot stretch: those of SWIM, of
+// dials and of echoes.
 //
 // # Damping
 //

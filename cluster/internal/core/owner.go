@@ -19,7 +19,7 @@ type owner struct {
 	good     int           // ticks without trouble in a row
 	badSince time.Duration // since when most partners accuse it
 	stalled  time.Duration // when this process last did not run for a while
-	gap      time.Duration // for how long, at most stallWithin
+	patience time.Duration // how much longer time counts less for that reason, at most stallWithin
 	denied   time.Duration // when it last refuted that it is gone
 	votes    []vote        // the newest vote of each partner on this peer
 	wentAt   time.Duration // when the first of wentOut members went out of rotation
@@ -139,7 +139,7 @@ func (c *Core) told(rec *Rec, from ID) {
 	if c.tryReturn() {
 		return
 	}
-	if cause == Overdue && o.stalled > 0 && c.now-o.stalled < stallWithin {
+	if cause == Overdue && c.heldUp() {
 		c.edit(s, func() { s.Cause = Stalled })
 	} else if cause == Overdue && !c.cutOff {
 		c.edit(s, func() { s.Cause = Mute })

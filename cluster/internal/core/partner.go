@@ -141,7 +141,7 @@ func (c *Core) dialled(id ID, result DialResult) {
 			c.say(r, Refuses)
 		}
 	case TimedOut:
-		if c.hears(r) {
+		if c.hears(r) && !c.heldUp() {
 			c.noRoute(r)
 		}
 	}
@@ -233,7 +233,7 @@ func (c *Core) readLinks(links []Link) {
 		}
 		w := r.watch
 		w.out = l.Out
-		if l.Out && l.Pending <= hopelessAfter && !c.cutOff {
+		if l.Out && l.Pending <= hopelessAfter && !c.cutOff && !c.heldUp() {
 			average(&w.held, l.Pending > stalledAfter)
 		}
 		if l.Heard > w.heard {
@@ -285,7 +285,7 @@ func (c *Core) listen() {
 	renewed := 0
 	for _, r := range c.partners { // partners change at the end of a Step only
 		w := r.watch
-		if c.now-max(w.heard, w.since) > silentAfter+c.patience() {
+		if c.now-max(w.heard, w.since) > silentAfter {
 			c.say(r, Silent)
 		}
 		if w.says.accuses() && !c.cutOff && c.now-w.told > renewEvery && renewed < watchWidth {
@@ -298,9 +298,29 @@ func (c *Core) listen() {
 // late handles a time in which this process did not run: others were not silent then, and
 // it was not healthy.
 func (c *Core) late(gap time.Duration) {
+	c.forgive(gap)
+	c.own.clean = min(c.own.clean+gap, c.now)
+	c.own.patience = min(c.own.patience+gap, stallWithin)
+	c.own.stalled = c.now
+	c.out.Stalled = gap
+}
+
+// bePatient handles a time in which this process ran. After it was held up, most of that
+// time does not count either, for as long again. What held it up, such as a busy machine,
+// may hold up others, too. Without this a cluster that is short of CPU time accuses healthy
+// members, and the votes and the dials to new partners keep it short of CPU time.
+func (c *Core) bePatient(passed time.Duration) {
+	if passed = min(passed, c.own.patience); passed > 0 {
+		c.own.patience -= passed
+		c.forgive(passed - passed/slowerBy)
+	}
+}
+
+// forgive takes a time out of all waits for others.
+func (c *Core) forgive(d time.Duration) {
 	forgive := func(at *time.Duration) {
 		if *at > 0 {
-			*at = min(*at+gap, c.now)
+			*at = min(*at+d, c.now)
 		}
 	}
 	for _, r := range c.partners {
@@ -318,24 +338,12 @@ func (c *Core) late(gap time.Duration) {
 		forgive(&r.pendingAt)
 	}
 	forgive(&c.cutAt)
-	forgive(&c.own.clean)
 	forgive(&c.contacts.acked)
-	forgive(&c.contacts.at)
-	c.own.gap = max(c.patience(), min(gap, stallWithin))
-	c.own.stalled = c.now
-	c.out.Stalled = gap
+	forgive(&c.contacts.at) // so it also dials fewer of the lost members
 }
 
-// patience returns how much longer than silentAfter a partner may be silent: as long as
-// this process was last held up itself. What held it up, such as a busy machine, may hold
-// up others, too. Without this a cluster that is short of CPU time accuses healthy members,
-// and the votes keep it short of CPU time.
-func (c *Core) patience() time.Duration {
-	if c.now-c.own.stalled >= stallWithin {
-		return 0
-	}
-	return c.own.gap
-}
+// heldUp reports whether this process was held up within stallWithin.
+func (c *Core) heldUp() bool { return c.own.stalled > 0 && c.now-c.own.stalled < stallWithin }
 
 // renew repeats an accusation. Once a silent member is suspect, only that member needs it:
 // it waits for the end of the accusations. The other partners are asked again before the

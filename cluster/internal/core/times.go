@@ -93,8 +93,8 @@ const (
 	denyEvery = time.Second
 
 	// stallWithin is how soon after this process did not run an accusation is attributed
-	// to that: the silence until it was noticed, a vote and its answer. For as long it is
-	// patient with others, and never by more than that.
+	// to that: the silence until it was noticed, a vote and its answer. For at most as long
+	// it is patient with others.
 	stallWithin = 3 * time.Second
 
 	// stalledAfter is when a beat without an echo counts as delayed: more than TCP's
@@ -180,6 +180,9 @@ const (
 )
 
 const (
+	// slowerBy is how much slower time counts for a peer that is patient: as much as the
+	// local health multiplier of Lifeguard stretches the timeouts of SWIM.
+	slowerBy = 8
 	// watchWidth is how many members a peer watches on either side of it on the ring. Six
 	// partners still have a majority if two of them are dead.
 	watchWidth = 3

@@ -442,13 +442,13 @@ func TestLate(t *testing.T) {
 			t.Errorf("member %d was heard in %v", p.ID, p.watch.heard-r.now)
 		}
 	}
-	r.wait(stallWithin - 100*time.Millisecond)
+	r.wait(stallWithin + time.Second)
 	for _, p := range r.partners {
 		if p.watch.says.accuses() {
 			t.Errorf("accuses %d of this peer's own silence", p.ID)
 		}
 	}
-	r.wait(200 * time.Millisecond)
+	r.wait(400 * time.Millisecond)
 	for _, p := range r.partners {
 		if p.watch.says != Silent {
 			t.Errorf("says %v of %d, want that it is silent", p.watch.says, p.ID)

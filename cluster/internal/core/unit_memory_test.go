@@ -83,8 +83,8 @@ func TestAbsenceAddsUp(t *testing.T) {
 	r.wait(time.Second)
 	r.now += time.Hour
 	r.step(Late{Gap: time.Hour})
-	r.wait(time.Second)
-	if got, want := r.Memories(), memoryOf(t, "5 a 9 failed", r.cfg.ForgetAfter-58*time.Second); !slices.Equal(got, []Memory{want}) {
+	r.wait(stallWithin + time.Second)
+	if got, want := r.Memories(), memoryOf(t, "5 a 9 failed", r.cfg.ForgetAfter-58*time.Second+stallWithin/slowerBy); !slices.Equal(got, []Memory{want}) {
 		t.Errorf("remembers %v, want %v", got, want)
 	}
 	reported := 0

@@ -612,9 +612,10 @@ func TestWaitsPauseWhileHeldUp(t *testing.T) {
 		r.now += time.Minute
 		r.step(Late{Gap: time.Minute})
 		r.tickNow()
+		r.wait(tt.wait)
 		first := r.shows(r.about.ID)
-		if r.wait(tt.wait); first != "alive" || r.shows(r.about.ID) != tt.want {
-			t.Errorf("%s: shown %q and after %v %q, want alive and %q", tt.why, first, tt.wait, r.shows(r.about.ID), tt.want)
+		if r.wait(min(slowerBy*tt.wait, stallWithin)); first != "alive" || r.shows(r.about.ID) != tt.want {
+			t.Errorf("%s: shown %q after %v and then %q, want alive and %q", tt.why, first, tt.wait, r.shows(r.about.ID), tt.want)
 		}
 	}
 }
@@ -634,6 +635,45 @@ func TestHeldUpIsNeitherCutOffNorBlind(t *testing.T) {
 		if s := r.Stats(); s.CutOff || s.Blind || r.heardPartners() != heard {
 			t.Errorf("heard %d: cut off %v, blind %v, hears %d", heard, s.CutOff, s.Blind, r.heardPartners())
 		}
+	}
+}
+
+// For a peer that is held up again and again time counts an eighth, and only while it runs. So it
+// is slow to accuse, but does in the end.
+func TestShortOfCPUTime(t *testing.T) {
+	r := newRig(t, 4)
+	r.quiet[r.about.ID] = true
+	ticks := 0
+	for ; r.about.watch.says != Silent && ticks < 100; ticks++ {
+		r.now += time.Second
+		r.step(Late{Gap: time.Second})
+		r.wait(TickEvery)
+	}
+	if want := int(slowerBy*silentAfter/TickEvery) + 1; ticks != want {
+		t.Errorf("accuses after %d ticks, want %d", ticks, want)
+	}
+}
+
+// The clock of a dial does not stop while this peer is held up, so its timeout proves nothing.
+func TestHeldUpBlamesNoRoute(t *testing.T) {
+	for wait, want := range map[time.Duration]Evidence{0: Hears, stallWithin: NoRoute} {
+		r := newRig(t, 4)
+		r.wait(2 * redialAfter)
+		r.step(Late{Gap: time.Second})
+		r.wait(wait)
+		r.about.watch.proven = false
+		if r.step(Dialled{Peer: r.about.ID, Result: TimedOut}); r.about.watch.says != want {
+			t.Errorf("%v later: says %v, want %v", wait, r.about.watch.says, want)
+		}
+	}
+}
+
+// Nor does the clock of an echo.
+func TestHeldUpLosesNoPackets(t *testing.T) {
+	r := newRig(t, 4)
+	r.step(Late{Gap: time.Second})
+	if r.step(Tick{Links: []Link{{Peer: r.about.ID, Out: true, Pending: time.Second}}}); r.about.watch.held != 0 {
+		t.Errorf("%d/1024 of its heartbeats count as delayed, want none", r.about.watch.held)
 	}
 }
 

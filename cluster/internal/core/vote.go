@@ -110,7 +110,7 @@ func (c *Core) vote(r *row, ask bool) {
 // held up does not: such answers would keep a busy machine busy.
 func (c *Core) answer(r *row, asker ID) {
 	says := c.ownVote(r)
-	if says == Hears && c.patience() == 0 && c.now-r.answered >= crashWait/2 {
+	if says == Hears && !c.heldUp() && c.now-r.answered >= crashWait/2 {
 		r.answered = c.now
 		c.sendVote(r, says, false)
 		if slices.ContainsFunc(c.partnersOf(nil, r), func(p *row) bool { return p.ID == asker }) {
@@ -262,7 +262,7 @@ func (c *Core) insist(r *row) {
 // Missing answers prove nothing.
 func (c *Core) judgeSwim(r *row, t tally) {
 	switch {
-	case c.own.out || c.patience() > 0: // SWIM's messages may be lost or late as well: leave it to others
+	case c.own.out || c.heldUp(): // SWIM's messages may be lost or late as well: leave it to others
 	case !r.swimAsked:
 		r.swimAsked, r.swimAt = true, c.now
 		c.ask(r)
