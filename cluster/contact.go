@@ -36,7 +36,7 @@ func (c *Cluster) contactAll(addrs []netip.AddrPort) error {
 		switch {
 		case c.isSelf(a):
 			errs[i] = errSelf
-		case !c.isLive(a):
+		case !c.isMember(a, Alive):
 			wg.Go(func() {
 				slots <- struct{}{}
 				defer func() { <-slots }()
@@ -55,19 +55,22 @@ func (c *Cluster) contactAll(addrs []netip.AddrPort) error {
 }
 
 // alone reports whether no other member is alive.
-func (c *Cluster) alone() bool {
+func (c *Cluster) alone() bool { return c.othersAlive() == 0 }
+
+// othersAlive counts the other members that are alive.
+func (c *Cluster) othersAlive() (n int) {
 	for _, m := range c.View().Members {
 		if !m.Self && m.State == Alive {
-			return false
+			n++
 		}
 	}
-	return true
+	return n
 }
 
-// isLive reports whether addr is that of another member that is alive.
-func (c *Cluster) isLive(addr netip.AddrPort) bool {
+// isMember reports whether addr is that of another member in this state.
+func (c *Cluster) isMember(addr netip.AddrPort, state State) bool {
 	return slices.ContainsFunc(c.View().Members, func(m Member) bool {
-		return m.Addr == addr && !m.Self && m.State == Alive
+		return m.Addr == addr && !m.Self && m.State == state
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 type names struct {
 	mu    sync.Mutex
 	addrs map[string][]netip.Addr
+	asked atomic.Int64
 }
 
 // set has name stand for the addresses of the hosts i.
@@ -33,6 +35,7 @@ func (n *names) set(name string, i ...int) {
 }
 
 func (n *names) LookupNetIP(_ context.Context, _, host string) ([]netip.Addr, error) {
+	n.asked.Add(1)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if addrs, ok := n.addrs[host]; ok {
@@ -134,6 +137,38 @@ func TestOwnAddressAmongTheSeeds(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A seed that is down is tried ten times a second by all members together, however many they are.
+func TestMembersShareTheTriesOfASeed(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		dns := &names{}
+		w.group(40, func(c *cluster.Config) { c.Resolver, c.Seeds = dns, []string{"down"} })
+		time.Sleep(10 * time.Second)
+		dns.asked.Store(0)
+		time.Sleep(20 * time.Second)
+		if n := dns.asked.Load(); n < 160 || n > 250 {
+			t.Errorf("%d tries in 20 s, want about 200", n)
+		}
+	})
+}
+
+// A seed that is a suspect member is left to its partners.
+func TestSuspectSeedIsNotTried(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		ps := w.group(5)
+		w.net.Isolate(ps[4].host)
+		w.within(3*time.Second, "it is suspect", func() bool { return ps[0].View().Count(cluster.Suspect) == 1 })
+		if err := ps[0].SetSeeds([]string{ip(4)}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(100 * time.Millisecond)
+		if err := ps[0].Stats().Seeds[0].Err; err == nil || !strings.Contains(err.Error(), "is suspect") {
+			t.Errorf("the seed's error is %v, want that it is suspect", err)
+		}
+		w.net.Heal()
+		w.within(10*time.Second, "the seed has answered", func() bool { return ps[0].Stats().Seeds[0].Err == nil })
+	})
 }
 
 // The name of a seed is the resolver's of Config, and asked anew each time.

@@ -19,9 +19,12 @@ import (
 const (
 	seedFirst   = 250 * time.Millisecond // after the first failure; doubles up to seedMost
 	seedMost    = 2 * time.Second        // between two tries of a seed that does not answer
+	seedShare   = 100 * time.Millisecond // for each live member, if that is longer: all of them try the same seed
 	seedsLogged = time.Second            // after the first failure, so that one line tells of all
 	seedRecheck = 30 * time.Second       // between two tries of a seed that answered, which may stand for other peers by then
 )
+
+var errSeedSuspect = errors.New("the member at this address is suspect")
 
 // SeedStat is the state of one configured seed.
 type SeedStat struct {
@@ -218,6 +221,7 @@ func (c *Cluster) seedsDue(now time.Time) time.Duration {
 
 // seedTried records the result of a try, and schedules the next one.
 func (c *Cluster) seedTried(s *seedState, err error) {
+	most := min(max(seedMost, time.Duration(c.othersAlive())*seedShare), seedRecheck)
 	l := c.seeds
 	l.mu.Lock()
 	now := time.Now()
@@ -226,7 +230,7 @@ func (c *Cluster) seedTried(s *seedState, err error) {
 	if err == nil {
 		s.backoff, s.lastOK, s.next = 0, c.cfg.Now(), now.Add(jitter(seedRecheck))
 	} else {
-		s.backoff = min(max(2*s.backoff, seedFirst), seedMost)
+		s.backoff = min(max(2*s.backoff, seedFirst), most)
 		s.next = now.Add(jitter(s.backoff))
 	}
 	news = news && !errors.Is(err, ErrClosed)
@@ -246,13 +250,20 @@ func (c *Cluster) seedTried(s *seedState, err error) {
 func jitter(d time.Duration) time.Duration { return d*3/4 + rand.N(d/2+1) }
 
 // trySeed exchanges tables with the peers at a seed's addresses that are no live members
-// yet.
+// yet. A suspect is left to its partners: if it is short of CPU time, an exchange with each
+// member would keep it so.
 func (c *Cluster) trySeed(s address.Seed) error {
 	ctx, cancel := context.WithTimeout(c.port.Context(), resolveFor)
 	defer cancel()
 	addrs, err := s.Resolve(ctx, c.cfg.Resolver)
 	if err != nil {
 		return err
+	}
+	if !c.alone() {
+		addrs = slices.DeleteFunc(slices.Clone(addrs), func(a netip.AddrPort) bool { return c.isMember(a, Suspect) })
+		if len(addrs) == 0 {
+			return errSeedSuspect
+		}
 	}
 	return c.contactAll(addrs)
 }

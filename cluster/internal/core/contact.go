@@ -14,7 +14,7 @@ type contacts struct {
 	since   time.Duration // when joined became true
 	tokens  int           // a token bucket for dials; one costs tokenCost
 	at      time.Duration // when contactDue last ran
-	turn    int           // index of the next absent one to dial in turn
+	turn    int           // index of the next absent one to dial in turn, modulo their number
 	latest  bool          // the last dial went to the one that was heard last
 	wanted  []ID          // members to exchange tables with in the next tick
 	memory  []memory      // peers of an earlier run, not seen since
@@ -250,7 +250,7 @@ func (c *Core) nextAbsent() (next absent, ok bool) {
 		switch a, due := c.absentAt(rows, at); {
 		case !due:
 		case !t.latest:
-			t.turn = (at + 1) % n
+			t.turn += i + 1
 			return a, true
 		case !ok || a.heard > next.heard:
 			next, ok = a, true

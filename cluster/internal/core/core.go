@@ -88,6 +88,7 @@ func New(cfg Config, now time.Duration) *Core {
 	r.body, r.data, r.number = cfg.Body, cfg.Data, rec.Number
 	c.self = r
 	c.contacts.start(now)
+	c.contacts.turn = int(r.place % maxLive) // or all would dial the same one at the same time
 	c.show(r)
 	return c
 }
