@@ -88,7 +88,9 @@ func runDev(inv *invocation) error {
 	}
 	if addr == "" {
 		env, _ := agent.ReadConfig(agent.Sources{Environ: inv.environ}) // only the address counts here
-		addr = env.HTTP.Addr
+		if checkLoopback(env.HTTP.Addr) == nil {                        // any other is meant for a real agent
+			addr = env.HTTP.Addr
+		}
 	}
 	if addr == "" {
 		addr = api.DefaultAddr
@@ -103,9 +105,11 @@ func runDev(inv *invocation) error {
 	if err != nil {
 		return fmt.Errorf("dev: %w", err)
 	}
-	d.settle(devSettles)
+	if !d.settle(devSettles) {
+		inv.note("the peers do not all see one another and Redis yet")
+	}
 	inv.welcome(d)
-	left := 0
+	running := slices.Clone(d.agents)
 	gone := d.gone()
 	for {
 		select {
@@ -115,10 +119,12 @@ func runDev(inv *invocation) error {
 			}
 			inv.note("ending")
 			return inv.end(sigs, d)
-		case <-gone:
-			if left++; left == nodes {
+		case left := <-gone:
+			running = slices.DeleteFunc(running, func(a *agent.Agent) bool { return a == left })
+			if len(running) == 0 {
 				return inv.end(sigs, d)
 			}
+			inv.note("a peer has left; ask one of the others with --addr %s", running[0].HTTPAddr())
 		}
 	}
 }
@@ -188,11 +194,11 @@ func startDev(nodes int, addr string, logger hclog.Logger) (*devCluster, error) 
 	return d, nil
 }
 
-// gone returns a channel that receives a value for every agent that was told to leave.
-func (d *devCluster) gone() <-chan struct{} {
-	out := make(chan struct{}, len(d.agents))
+// gone returns a channel that receives every agent that was told to leave.
+func (d *devCluster) gone() <-chan *agent.Agent {
+	out := make(chan *agent.Agent, len(d.agents))
 	for _, a := range d.agents {
-		go func() { <-a.Done(); out <- struct{}{} }() // ends with the process
+		go func() { <-a.Done(); out <- a }() // ends with the process
 	}
 	return out
 }
