@@ -3,6 +3,7 @@ package testcluster
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +12,8 @@ import (
 	"sync"
 	"testing"
 )
+
+const peerCommand = "github.com/peerhq/peer/cmd/peer"
 
 var built struct {
 	once sync.Once
@@ -31,7 +34,8 @@ func Binary(t testing.TB) string {
 			return
 		}
 		built.path = filepath.Join(built.dir, "peer")
-		out, err := exec.Command("go", "build", "-o", built.path, "github.com/peerhq/peer/cmd/peer").CombinedOutput()
+		readSources()
+		out, err := exec.Command("go", "build", "-o", built.path, peerCommand).CombinedOutput()
 		if err != nil {
 			built.err = fmt.Errorf("build peer: %w\n%s", err, out)
 		}
@@ -40,6 +44,13 @@ func Binary(t testing.TB) string {
 		t.Fatal(built.err)
 	}
 	return built.path
+}
+
+// readSources reads the directories of the command, which a test does not link. Otherwise go test
+// would keep a cached result after they have changed.
+func readSources() {
+	dir, _ := exec.Command("go", "list", "-f", "{{.Dir}}", peerCommand).Output() // the build reports errors
+	filepath.WalkDir(strings.TrimSpace(string(dir)), func(string, fs.DirEntry, error) error { return nil })
 }
 
 // RemoveBinary removes what Binary has built.

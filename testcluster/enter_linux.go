@@ -3,6 +3,7 @@ package testcluster
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"runtime"
 
 	"golang.org/x/sys/unix"
@@ -22,3 +23,6 @@ func enter(namespace string) error {
 	}
 	return nil
 }
+
+// endWithParent makes the kernel kill cmd when the thread that starts it ends.
+func endWithParent(cmd *exec.Cmd) { cmd.SysProcAttr = &unix.SysProcAttr{Pdeathsig: unix.SIGKILL} }

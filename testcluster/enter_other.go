@@ -2,6 +2,11 @@
 
 package testcluster
 
-import "errors"
+import (
+	"errors"
+	"os/exec"
+)
 
 func enter(string) error { return errors.New("network namespaces need Linux") }
+
+func endWithParent(*exec.Cmd) {}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -145,14 +146,10 @@ func (h *processHost) start(n *Node, s Spec) (*api.Client, error) {
 	cmd := h.command(args...)
 	cmd.Env = append(append(cleanEnv(), "PEER_HTTP_ADDR=none"), s.Env...)
 	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
+	ended, err := startProcess(cmd)
+	if err != nil {
 		return nil, err
 	}
-	ended := make(chan struct{})
-	go func() {
-		cmd.Wait()
-		close(ended)
-	}()
 	h.cmd, h.ended = cmd, ended
 
 	client, err := api.NewClient("unix://" + h.socket())
@@ -176,7 +173,25 @@ func (h *processHost) start(n *Node, s Spec) (*api.Client, error) {
 	}
 }
 
+// startProcess starts cmd and returns a channel that is closed when it has ended. On Linux it
+// does not outlive this process, even if a timeout ends the test without its cleanup.
+func startProcess(cmd *exec.Cmd) (chan struct{}, error) {
+	started, ended := make(chan error), make(chan struct{})
+	go func() {
+		defer close(ended)
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		endWithParent(cmd)
+		started <- cmd.Start()
+		cmd.Wait()
+	}()
+	return ended, <-started
+}
+
 func (h *processHost) signal(s os.Signal) {
+	if h.cmd == nil {
+		h.t.Fatal("the peer has not been started")
+	}
 	if err := h.cmd.Process.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		h.t.Errorf("signal %d: %v", h.cmd.Process.Pid, err)
 	}
@@ -203,6 +218,9 @@ func (h *processHost) left() error {
 func (h *processHost) kill() {
 	h.signal(syscall.SIGKILL)
 	<-h.ended
+	if h.cmd.ProcessState.ExitCode() > 0 {
+		h.t.Errorf("the peer had ended by itself, with %v:\n%s", h.cmd.ProcessState, h.logs())
+	}
 }
 
 func (h *processHost) powerOff() {

@@ -45,13 +45,17 @@ func (r *recorder) follow(ctx context.Context, cancel context.CancelFunc, n *Nod
 	client, name := n.client, n.Name
 	r.wg.Go(func() {
 		defer close(done)
+		var failure error
 		for e, err := range client.Follow(ctx, api.EventID{}) {
-			if err != nil {
+			if failure = err; err != nil {
 				continue
 			}
 			r.mu.Lock()
 			r.seen = append(r.seen, Seen{time.Now(), name, e})
 			r.mu.Unlock()
+		}
+		if ctx.Err() == nil {
+			n.w.Errorf("the events of %s have ended: %v", name, failure)
 		}
 	})
 	return func() {
@@ -131,11 +135,11 @@ func (w *World) Told(since time.Time, by []*Node, kind, name string, within time
 
 // Unharmed fails the test if a peer has reported another one as suspect or failed since a
 // time. It ignores reports about and by the nodes in except. In real time it also ignores
-// a short suspicion, which a busy machine can cause.
+// a short suspicion, which a busy machine can cause. It fails if events are missing.
 func (w *World) Unharmed(since time.Time, except ...*Node) {
 	w.Helper()
 	harmed := w.Events(since, func(s Seen) bool {
-		if s.Event.Type != "suspect" && s.Event.Type != "failed" {
+		if s.Event.Type != "suspect" && s.Event.Type != "failed" && s.Event.Type != api.EventReset {
 			return false
 		}
 		return !slices.ContainsFunc(except, func(n *Node) bool { return s.About(n.Name) || s.By == n.Name })

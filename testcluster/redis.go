@@ -48,7 +48,8 @@ type RedisServer struct {
 	t     testing.TB
 	args  []string
 	dir   string
-	cmd   *exec.Cmd // nil when embedded or killed
+	cmd   *exec.Cmd     // nil when embedded or killed
+	ended chan struct{} // closed when cmd has ended
 	mini  atomic.Pointer[miniredis.Miniredis]
 	proxy *proxy
 }
@@ -185,7 +186,7 @@ func (r *RedisServer) start() {
 	args := append([]string{"--port", "0", "--unixsocket", r.socket(), "--save", "", "--appendonly", "no", "--dir", r.dir}, r.args...)
 	cmd := exec.Command("redis-server", args...)
 	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
+	if r.ended, err = startProcess(cmd); err != nil {
 		r.t.Fatalf("start redis-server: %v", err)
 	}
 	r.cmd = cmd
@@ -207,7 +208,7 @@ func (r *RedisServer) stop() {
 	}
 	if r.cmd != nil {
 		r.cmd.Process.Kill()
-		r.cmd.Wait()
+		<-r.ended
 		r.cmd = nil
 	}
 }
