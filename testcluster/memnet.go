@@ -79,6 +79,34 @@ func (n *Net) SetLink(from, to *Host, l Link) {
 	n.links[pair{from.addr, to.addr}] = l
 }
 
+// changeLink changes the link from one host to another by f, and keeps the rest of it.
+func (n *Net) changeLink(from, to *Host, f func(*Link)) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	p := pair{from.addr, to.addr}
+	l := n.linkOf(p)
+	f(&l)
+	n.links[p] = l
+}
+
+// resetLink makes the link from one host to another the default one again.
+func (n *Net) resetLink(from, to *Host) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	delete(n.links, pair{from.addr, to.addr})
+}
+
+// changeLinks changes all links by f.
+func (n *Net) changeLinks(f func(*Link)) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	f(&n.link)
+	for p, l := range n.links {
+		f(&l)
+		n.links[p] = l
+	}
+}
+
 // Cut drops all packets between the hosts in a and those in b.
 func (n *Net) Cut(a, b []*Host) {
 	n.CutOneWay(a, b)
@@ -109,17 +137,10 @@ func (n *Net) Isolate(h *Host) {
 // Heal undoes every Cut, CutOneWay and Isolate, and clears Refuse,
 // BlockUDP, BlockNew and MTU of every link. Loss and latency stay as they were set.
 func (n *Net) Heal() {
+	n.changeLinks(func(l *Link) { l.Refuse, l.BlockUDP, l.BlockNew, l.MTU = false, false, false, 0 })
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.cuts)
-	healed := func(l Link) Link {
-		l.Refuse, l.BlockUDP, l.BlockNew, l.MTU = false, false, false, 0
-		return l
-	}
-	n.link = healed(n.link)
-	for p, l := range n.links {
-		n.links[p] = healed(l)
-	}
 	for _, h := range n.hosts {
 		h.isolated = false
 	}

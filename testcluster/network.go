@@ -17,9 +17,7 @@ import (
 func (w *World) BlockUDP() {
 	switch m := w.machines.(type) {
 	case *virtual:
-		link := Wire
-		link.BlockUDP = true
-		m.net.SetDefault(link)
+		m.net.changeLinks(func(l *Link) { l.BlockUDP = true })
 	case *namespaces:
 		m.blockUDP()
 	default:
@@ -33,9 +31,7 @@ func (w *World) BlockUDP() {
 func (w *World) LoseLong(size int) {
 	switch m := w.machines.(type) {
 	case *virtual:
-		link := Wire
-		link.MTU = size
-		m.net.SetDefault(link)
+		m.net.changeLinks(func(l *Link) { l.MTU = size })
 	case *namespaces:
 		m.change(func() { m.cuts = append(m.cuts, fmt.Sprintf("ether type ip ip length > %d drop", size)) })
 	default:
@@ -61,10 +57,9 @@ func (w *World) Lose(from, to []*Node, share float64) {
 func (w *World) Reject(a, b *Node) {
 	switch m := w.machines.(type) {
 	case *virtual:
-		wall := Wire
-		wall.Refuse = true
-		m.net.SetLink(a.Host(), b.Host(), wall)
-		m.net.SetLink(b.Host(), a.Host(), wall)
+		wall := func(l *Link) { l.Refuse = true }
+		m.change(a.Host(), b.Host(), wall)
+		m.change(b.Host(), a.Host(), wall)
 	case *namespaces:
 		m.reject(a, b)
 		m.reject(b, a)

@@ -38,11 +38,11 @@ func Virtual(t *testing.T, scenario func(*World)) {
 }
 
 type virtual struct {
-	t     testing.TB
-	net   *Net
-	hosts int
-	lossy [][2]*Host // from and to
-	names nameServer
+	t       testing.TB
+	net     *Net
+	hosts   int
+	changed [][2]*Host // from and to
+	names   nameServer
 }
 
 // Net is the simulated network, nil in other worlds.
@@ -87,19 +87,22 @@ func (v *virtual) isolate(n *Node)      { v.net.Isolate(n.Host()) }
 
 func (v *virtual) heal() {
 	v.net.Heal()
-	for _, l := range v.lossy {
-		v.net.SetLink(l[0], l[1], Wire)
+	for _, p := range v.changed {
+		v.net.resetLink(p[0], p[1])
 	}
-	v.lossy = nil
+	v.changed = nil
+}
+
+// change changes the link from one host to another until heal.
+func (v *virtual) change(from, to *Host, f func(*Link)) {
+	v.net.changeLink(from, to, f)
+	v.changed = append(v.changed, [2]*Host{from, to})
 }
 
 func (v *virtual) lose(from, to []*Node, share float64) {
-	link := Wire
-	link.Loss = share
 	for _, f := range hostsOf(from) {
 		for _, t := range hostsOf(to) {
-			v.net.SetLink(f, t, link)
-			v.lossy = append(v.lossy, [2]*Host{f, t})
+			v.change(f, t, func(l *Link) { l.Loss = share })
 		}
 	}
 }
@@ -127,6 +130,7 @@ func (h *virtualHost) addr() string { return h.Host.String() + ":7946" }
 
 func (h *virtualHost) start(n *Node, s Spec) (*api.Client, error) {
 	h.Restart()
+	h.files = cmp.Or(s.FS, h.files)
 	cfg := s.config(n.w)
 	cfg.Bind = cmp.Or(s.Bind, h.addr())
 	cfg.Insecure = s.KeyFile == ""
