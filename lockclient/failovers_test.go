@@ -57,7 +57,10 @@ func TestCommandsOverFailovers(t *testing.T) {
 			entered(reload, 3*i+3)
 			p.rejoin()
 		}
+		if n := office.Entries(); n != 1 {
+			t.Errorf("%d leaders, want one throughout", n)
+		}
 		slices.Sort(delays)
-		t.Logf("%d leaders; watch went on after %v (median), %v (p90), %v (most)", office.Entries(), delays[50], delays[90], delays[99])
+		t.Logf("watch went on after %v (median), %v (p90), %v (most)", delays[50], delays[90], delays[99])
 	})
 }

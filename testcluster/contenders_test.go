@@ -3,7 +3,10 @@ package testcluster_test
 import (
 	"errors"
 	"math/rand/v2"
+	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -16,6 +19,7 @@ type contenders struct {
 	w       *World
 	nodes   []*Node
 	section *testcluster.Section
+	dir     string // has a file for each way on which a contender has entered
 	r       *rand.Rand
 	loops   []*exec.Cmd
 }
@@ -23,6 +27,18 @@ type contenders struct {
 // contendedTTL is shorter than a stay in the section, so that a holder that is not stopped
 // in time meets the next one.
 const contendedTTL = 3 * time.Second
+
+var ways = []string{"through an agent", "directly"}
+
+// bothWays fails the test if one way never led to the lock. Waiters are served in order, so
+// that is no chance after a few entries each.
+func (c *contenders) bothWays() {
+	for _, way := range ways {
+		if _, err := os.Stat(filepath.Join(c.dir, way)); err != nil && c.section.Entries() >= 3*len(c.nodes) {
+			c.w.Errorf("nobody has entered %s", way)
+		}
+	}
+}
 
 // round replaces all contenders, since their hosts may have moved, and breaks the Redis for a
 // while. The lock must change hands before and after that.
@@ -32,7 +48,9 @@ func (c *contenders) round() {
 	}
 	c.kill()
 	for i, n := range c.nodes {
-		lock := n.Command(c.section.Args(2*contendedTTL, "lock", "--ttl", contendedTTL.String(), "soak")...)
+		args := c.section.Args(2*contendedTTL, "lock", "--ttl", contendedTTL.String(), "soak")
+		args = slices.Insert(args, slices.Index(args, "--")+1, "sh", "-c", `: >"$0"; exec "$@"`, filepath.Join(c.dir, ways[i%2]))
+		lock := n.Command(args...)
 		loop := exec.Command("sh", append([]string{"-c", `while kill -0 $PPID; do "$0" "$@"; sleep 1; done`}, lock.Args...)...)
 		loop.Env, loop.SysProcAttr = lock.Env, &syscall.SysProcAttr{Setpgid: true}
 		if i%2 == 0 {

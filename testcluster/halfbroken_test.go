@@ -123,6 +123,9 @@ func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 			}
 		}
 	}
+	if want := (n - len(sick)) * len(sick); 3*len(sick) < n && len(about) != want {
+		w.Errorf("a sick one has left the rotation of a healthy one in %d cases, want %d: %v", len(about), want, about)
+	}
 	most, all := 0, 0
 	for _, k := range about {
 		most, all = max(most, k), all+k

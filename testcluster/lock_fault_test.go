@@ -30,10 +30,11 @@ type history struct {
 	mu      sync.Mutex
 	beliefs []*belief // in the order of their beginning
 	errs    []error
+	stay    atomic.Bool // the next holder stays until it has lost the lock
 }
 
 // contend takes the lock again and again until ctx is done.
-func (h *history) contend(ctx context.Context, c *lockclient.Client, by string, hold time.Duration) {
+func (h *history) contend(ctx context.Context, c *lockclient.Client, by string, hold time.Duration, exact bool) {
 	for ctx.Err() == nil {
 		l, err := c.Acquire(ctx, "demo")
 		if err != nil {
@@ -49,14 +50,18 @@ func (h *history) contend(ctx context.Context, c *lockclient.Client, by string, 
 		h.mu.Lock()
 		h.beliefs = append(h.beliefs, b)
 		h.mu.Unlock()
+		stay := hold
+		if h.stay.Swap(false) {
+			stay = time.Minute
+		}
 		select {
-		case <-time.After(hold):
+		case <-time.After(stay):
 		case <-l.Lost():
 		case <-ctx.Done():
 		}
 		till := time.Now()
-		if d := l.Deadline(); d.Before(till) {
-			till = d
+		if d := l.Deadline(); d.Before(till) && !exact {
+			till = d // a busy machine wakes a holder late
 		}
 		h.mu.Lock()
 		b.till, b.lost = till, l.Err()
@@ -125,7 +130,7 @@ func TestLockUnderRedisFaults(t *testing.T) {
 		for _, by := range []string{"p0", "p1", "p2"} {
 			n := w.Place(Spec{Name: by})
 			c := lockClient(w, lockclient.Config{Node: by, TTL: ttl, Dial: n.Dial})
-			wg.Go(func() { h.contend(ctx, c, by, hold) })
+			wg.Go(func() { h.contend(ctx, c, by, hold, w.Name == "virtual") })
 		}
 		granted := func(what string, within time.Duration) {
 			w.Helper()
@@ -137,8 +142,18 @@ func TestLockUnderRedisFaults(t *testing.T) {
 				return nil
 			})
 		}
+		stay := func() {
+			h.stay.Store(true)
+			w.Eventually(ttl, "a holder stays", func() error {
+				if h.stay.Load() {
+					return errors.New("none has entered")
+				}
+				return nil
+			})
+		}
 		granted("at first", 3*time.Second)
 
+		stay()
 		r.Stall()
 		w.Sleep(2 * ttl)
 		r.Heal()
@@ -149,11 +164,13 @@ func TestLockUnderRedisFaults(t *testing.T) {
 		r.Heal()
 		granted("after a cut", 3*ttl)
 
+		stay()
 		r.Pause()
 		w.Sleep(2 * ttl)
 		r.Resume()
 		granted("after a pause", 3*ttl)
 
+		stay()
 		r.Kill()
 		w.Sleep(ttl)
 		r.RestartEmpty()

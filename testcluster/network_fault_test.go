@@ -29,11 +29,7 @@ func TestOneWayDrop(t *testing.T) {
 		} else {
 			w.Sleep(20 * time.Second)
 		}
-		failed := w.Events(start, func(s testcluster.Seen) bool { return s.Event.Type == "failed" })
-		if len(failed) > 0 {
-			w.Errorf("what one loses on the way to another made %d verdicts, first %v", len(failed), failed[0])
-		}
-		w.Unharmed(start, nodes[1], nodes[4])
+		w.Unharmed(start)
 		w.Heal()
 		w.Whole(nodes, 3*time.Second)
 	}, hosts)

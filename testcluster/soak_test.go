@@ -71,7 +71,8 @@ var mishaps = []mishap{
 		return w.Heal
 	}},
 	{name: "one way", lasts: 3 * time.Minute, do: func(w *World, nodes []*Node, r *rand.Rand) func() {
-		w.CutOneWay([]*Node{pick(nodes, r)}, []*Node{pick(nodes, r)})
+		from := pick(nodes, r)
+		w.CutOneWay([]*Node{from}, []*Node{pick(testcluster.Without(nodes, from), r)})
 		return w.Heal
 	}},
 	{name: "loss", sim: true, lasts: 3 * time.Minute, do: wire(func(l *testcluster.Link) { l.Loss = 0.15 })},
@@ -225,9 +226,10 @@ func TestSoakOfProcesses(t *testing.T) {
 		}
 		w.Whole(nodes, 10*time.Second)
 		w.Logf("seed %d", seed)
-		c := &contenders{w: w, nodes: nodes, section: testcluster.NewSection(t), r: rand.New(rand.NewPCG(seed, 1))}
+		c := &contenders{w: w, nodes: nodes, section: testcluster.NewSection(t), dir: t.TempDir(), r: rand.New(rand.NewPCG(seed, 1))}
 		defer c.kill()
 		faults := soak(w, nodes, seed, lasts, c.round)
+		c.bothWays()
 		w.Logf("seed %d: %d faults in %v, %d times in the critical section", seed, faults, lasts, c.section.Entries())
 	})
 }
