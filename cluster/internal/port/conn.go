@@ -149,8 +149,8 @@ func (c *guardedConn) readAll(first []byte) error {
 	return err
 }
 
-// decrypt decrypts the message of type kind that was read, and begins at start. The
-// answer will be encrypted with the same key.
+// decrypt decrypts and checks the message of type kind that was read, and begins at start.
+// The answer will be encrypted with the same key.
 func (c *guardedConn) decrypt(kind byte, start int) error {
 	keys := c.g.keys
 	if kind != msgEncrypted {
@@ -179,7 +179,11 @@ func (c *guardedConn) decrypt(kind byte, start int) error {
 	if !keys.Fresh(sealed[start+5:]) {
 		return errRepeated
 	}
-	c.plain, c.by = plain, by
+	inner := intake{whole: plain, pos: start, limits: c.g.limits}
+	if _, err := inner.message(); err != nil {
+		return err
+	}
+	c.plain, c.by = plain[:inner.pos], by
 	if c.source.IsValid() {
 		c.seal = by
 	}

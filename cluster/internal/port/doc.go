@@ -4,8 +4,8 @@
 // It implements memberlist's transport. The first byte of a stream or datagram tells
 // which protocol it belongs to: memberlist's begin with a label, an encryption header or
 // a message type, ours with WatchMagic. Ours go to Config.Watch and Config.WatchPacket. A
-// memberlist stream is read and checked completely before memberlist gets it, because
-// memberlist allocates as much memory as a stream claims to need (see intake.go). The
+// stream or datagram is checked completely before memberlist gets it, because
+// memberlist allocates as much memory as a message claims to need (see intake.go). The
 // number of streams is bounded, and so is their memory. The source that has most loses a
 // stream first, so a stranger needs several addresses to displace a member: 40 if the table
 // has 100 KB (see guard.go).

@@ -1,7 +1,6 @@
 package port
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -229,15 +228,14 @@ func errorMessage(why string) []byte {
 
 // errorText returns the text of an error message, "" if b is none.
 func errorText(b []byte) string {
-	in := &intake{r: bytes.NewReader(b), hold: func(int) error { return nil }}
+	in := &intake{whole: b}
 	if kind, err := in.readByte(); err != nil || kind != msgError {
 		return ""
 	}
 	why := ""
-	defer in.drop()
-	_ = in.fields(func(name string, v packed) {
-		if name == "Error" && v.kind == packedBytes {
-			why = string(in.last(v.size))
+	_ = in.fields(func(key, v packed) {
+		if in.text(key) == "Error" && v.kind == packedBytes {
+			why = in.text(v)
 		}
 	})
 	return why

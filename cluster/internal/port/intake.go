@@ -1,11 +1,10 @@
 package port
 
 import (
-	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 )
 
@@ -14,21 +13,26 @@ import (
 // read and checked here completely, and memory is allocated only for bytes that have
 // arrived.
 //
-// Plain messages are parsed as MessagePack. Of encrypted ones only the length can be
-// checked; a peer that can encrypt is trusted with the rest.
+// Its MessagePack decoder is as trusting: 16 bytes make it allocate 4 GiB. So one rule holds
+// for datagrams and streams, plain or decrypted: memberlist gets only what was parsed here.
 
 // The first byte of a memberlist message is its type.
 const (
-	msgPing      = 0
-	msgAck       = 2
-	msgPushPull  = 6
-	msgCompound  = 7
-	msgUser      = 8
-	msgCompress  = 9
-	msgEncrypted = 10
-	msgCRC       = 12
-	msgError     = 13
-	msgLabel     = 244
+	msgPing         = 0
+	msgIndirectPing = 1
+	msgAck          = 2
+	msgSuspect      = 3
+	msgAlive        = 4
+	msgDead         = 5
+	msgPushPull     = 6
+	msgCompound     = 7
+	msgUser         = 8
+	msgCompress     = 9
+	msgEncrypted    = 10
+	msgNack         = 11
+	msgCRC          = 12
+	msgError        = 13
+	msgLabel        = 244
 )
 
 const (
@@ -38,14 +42,18 @@ const (
 	maxSmall     = 4 << 10 // bytes of a ping, its answer, an error
 )
 
-var errIntake = errors.New("malformed message")
+var (
+	errIntake = errors.New("malformed message")
+	errCutOff = fmt.Errorf("%w: cut off", errIntake)
+)
 
 // limits are Config.MaxNodes and Config.MaxFrame.
 type limits struct{ nodes, frame uint64 }
 
 // intake reads and checks one message. It is not safe for concurrent use.
 type intake struct {
-	r      io.Reader
+	r      io.Reader // nil if the message is in whole
+	whole  []byte    // a message that is in memory already; it needs neither hold nor drop
 	limits limits
 	hold   func(total int) error // asks for permission to store total bytes
 	kept   []*chunk              // the bytes received
@@ -67,6 +75,12 @@ func (in *intake) more(n int) error {
 	want := in.pos + n
 	if want > maxMessage+maxSmall {
 		return fmt.Errorf("%w: %d bytes, more than any peer sends", errIntake, want)
+	}
+	if in.r == nil {
+		if want > len(in.whole) {
+			return errCutOff
+		}
+		return nil
 	}
 	for in.size < want {
 		if in.size == len(in.kept)*chunkSize {
@@ -98,21 +112,29 @@ func (in *intake) drop() {
 	in.kept, in.size, in.pos = nil, 0, 0
 }
 
+// from returns some of the received bytes from offset at on, at least one.
+func (in *intake) from(at int) []byte {
+	if in.r == nil {
+		return in.whole[at:]
+	}
+	return in.kept[at/chunkSize][at%chunkSize:]
+}
+
 // copyAt copies parsed bytes from offset at on to b, and returns how many.
 func (in *intake) copyAt(b []byte, at int) (n int) {
 	for n < len(b) && at < in.pos {
-		from := in.kept[at/chunkSize][at%chunkSize:]
+		from := in.from(at)
 		got := copy(b[n:], from[:min(len(from), in.pos-at)])
 		n, at = n+got, at+got
 	}
 	return n
 }
 
-// last returns a copy of the last n bytes that were parsed.
-func (in *intake) last(n int) []byte {
-	b := make([]byte, n)
-	in.copyAt(b, in.pos-n)
-	return b
+// text returns the content of v, which is of kind packedBytes.
+func (in *intake) text(v packed) string {
+	b := make([]byte, v.size)
+	in.copyAt(b, v.at)
+	return string(b)
 }
 
 // skip receives the next n bytes and moves past them.
@@ -124,19 +146,11 @@ func (in *intake) skip(n int) error {
 	return nil
 }
 
-// take returns a copy of the next n bytes; n must be small.
-func (in *intake) take(n int) ([]byte, error) {
-	if err := in.skip(n); err != nil {
-		return nil, err
-	}
-	return in.last(n), nil
-}
-
 func (in *intake) readByte() (byte, error) {
 	if err := in.skip(1); err != nil {
 		return 0, err
 	}
-	return in.kept[(in.pos-1)/chunkSize][(in.pos-1)%chunkSize], nil
+	return in.from(in.pos - 1)[0], nil
 }
 
 // label reads the label before a message, "" if there is none.
@@ -156,8 +170,11 @@ func (in *intake) label() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	label, err := in.take(int(size))
-	return string(label), err
+	label, err := in.bytes(uint64(size))
+	if err != nil {
+		return "", err
+	}
+	return in.text(label), nil
 }
 
 // peek returns the next byte without moving past it.
@@ -178,11 +195,10 @@ func (in *intake) message() (byte, error) {
 	start := in.pos
 	switch kind {
 	case msgEncrypted:
-		size, err := in.take(4)
+		n, err := in.uint(4)
 		if err != nil {
 			return kind, err
 		}
-		n := binary.BigEndian.Uint32(size)
 		if n > maxMessage {
 			return kind, fmt.Errorf("%w: it claims %d bytes, more than any peer sends", errIntake, n)
 		}
@@ -200,7 +216,7 @@ func (in *intake) message() (byte, error) {
 		}
 		return kind, in.skip(int(n))
 	case msgPing, msgAck, msgError:
-		if err := in.fields(func(string, packed) {}); err != nil {
+		if err := in.skipFields(); err != nil {
 			return kind, err
 		}
 		if in.pos-start > maxSmall {
@@ -223,7 +239,7 @@ func (in *intake) pushPull() error {
 	}
 	for range h["Nodes"] {
 		start := in.pos
-		if err := in.fields(func(string, packed) {}); err != nil {
+		if err := in.skipFields(); err != nil {
 			return err
 		}
 		if in.pos-start < minNode {
@@ -235,8 +251,7 @@ func (in *intake) pushPull() error {
 
 // userState returns the user state of a push/pull, nil for any other message.
 func userState(b []byte) []byte {
-	in := &intake{r: bytes.NewReader(b), hold: func(int) error { return nil }}
-	defer in.drop()
+	in := &intake{whole: b}
 	if _, err := in.label(); err != nil {
 		return nil
 	}
@@ -256,11 +271,9 @@ func userState(b []byte) []byte {
 func (in *intake) header(names ...string) (map[string]uint64, error) {
 	h := make(map[string]uint64, len(names))
 	var bad error
-	err := in.fields(func(name string, v packed) {
-		known := false
-		for _, n := range names {
-			known = known || n == name
-		}
+	err := in.fields(func(key, v packed) {
+		name := in.text(key)
+		known := slices.Contains(names, name)
 		if _, twice := h[name]; !known || twice || v.kind != packedNumber || v.number > 1<<32 {
 			bad = fmt.Errorf("%w: header", errIntake)
 			return

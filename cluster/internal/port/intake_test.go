@@ -159,52 +159,58 @@ func TestIntakeRefuses(t *testing.T) {
 	}
 }
 
-func FuzzIntake(f *testing.F) {
-	f.Add(state(3, 20))
-	f.Add(append([]byte("\xf4\x01l"), packed1(msgPing, pingBody{1, "x"})...))
-	f.Add(append(packed1(msgUser, userHeader{3}), "abc"...))
-	f.Add(append(binary.BigEndian.AppendUint32([]byte{msgEncrypted}, 4), "abcd"...))
-	f.Add(packed1(msgPushPull, stateHeader{Nodes: 1_000_000}))
-	f.Add([]byte{msgPushPull, 0xdf, 0xff, 0xff, 0xff, 0xff})
-	f.Fuzz(func(t *testing.T, b []byte) {
-		held := 0
-		in := &intake{r: bytes.NewReader(b), limits: testLimits, hold: func(n int) error { held = n; return nil }}
-		defer in.drop()
-		_, err := in.label()
-		if err == nil {
-			_, err = in.message()
-		}
-		if held > len(b)+chunkSize {
-			t.Errorf("%d bytes kept of %d", held, len(b))
-		}
-		if err == nil && (in.pos > len(b) || in.pos > maxMessage+maxSmall) {
-			t.Errorf("took %d bytes out of %d", in.pos, len(b))
-		}
-		if errorText(b) != "" && b[0] != msgError {
-			t.Errorf("an error of type %d", b[0])
-		}
-		_ = checkPacket(b)
-	})
+// honestDatagrams returns one of each kind that memberlist sends, without the label.
+func honestDatagrams() [][]byte {
+	type fields = map[string]any
+	addr := []byte{10, 0, 0, 2}
+	ping := packed1(msgPing, pingBody{1 << 31, "x"})
+	alive := packed1(msgAlive, fields{"Incarnation": 1, "Node": "y", "Addr": addr, "Port": 7946, "Meta": nil, "Vsn": []byte{1, 5, 2, 0, 0, 0}})
+	suspect := packed1(msgSuspect, fields{"Incarnation": 1, "Node": "y", "From": "z"})
+	dead := packed1(msgDead, fields{"Incarnation": 2, "Node": "y", "From": "z"})
+	user := []byte{msgUser, 0xc9, 0xff}
+	return [][]byte{
+		ping, alive, suspect, dead, user,
+		packed1(msgIndirectPing, fields{"SeqNo": 1, "Target": addr, "Port": 7946, "Node": "y", "Nack": true}),
+		packed1(msgAck, ackBody{1, make([]byte, 1300)}),
+		packed1(msgNack, fields{"SeqNo": 1}),
+		checksummed(ping),
+		checksummed(compound(ping, alive, suspect, dead, user)),
+	}
 }
 
 func TestCheckPacket(t *testing.T) {
-	ping := packed1(msgPing, pingBody{1, "x"})
-	bomb := packed1(msgCompress, ackBody{0, make([]byte, 10)})
-	two := func(a, b []byte) []byte {
-		out := []byte{msgCompound, 2, byte(len(a) >> 8), byte(len(a)), byte(len(b) >> 8), byte(len(b))}
-		return append(append(out, a...), b...)
-	}
-	crc := func(b []byte) []byte { return append([]byte{msgCRC, 1, 2, 3, 4}, b...) }
-	label := func(b []byte) []byte { return append([]byte{msgLabel, 2, 'a', 'b'}, b...) }
-	for _, b := range [][]byte{ping, two(ping, ping), crc(ping), label(crc(two(ping, ping))), {}, {msgLabel}, {msgLabel, 200}, {msgCompound}, {msgCompound, 255}, {msgCRC}, {0}, {1, 2, 3}} {
+	for _, b := range honestDatagrams() {
 		if err := checkPacket(b); err != nil {
 			t.Errorf("%x: %v", b, err)
 		}
+		if n := testing.AllocsPerRun(100, func() { _ = checkPacket(b) }); n > 0 {
+			t.Errorf("%x: %v allocations", b, n)
+		}
 	}
-	for _, b := range [][]byte{bomb, two(ping, bomb), two(bomb, ping), crc(bomb), label(bomb), label(crc(two(ping, bomb))), two(ping, two(ping, bomb))} {
+	ping := packed1(msgPing, pingBody{1, "x"})
+	bomb := packed1(msgCompress, ackBody{0, make([]byte, 10)})
+	for _, b := range [][]byte{
+		{},
+		{msgCompound},
+		{msgCompound, 255},
+		{msgCRC},
+		{msgPing},
+		{1, 2, 3},
+		ping[:len(ping)-1], labelled(ping),
+		bomb, checksummed(bomb), checksummed(checksummed(ping)), compound(ping, bomb), compound(bomb, ping),
+		compound(ping, nil), compound(ping, ping), compound(compound(ping)), compound(checksummed(ping)),
+	} {
 		if err := checkPacket(b); !errors.Is(err, errIntake) {
 			t.Errorf("%x passed: %v", b, err)
 		}
+	}
+}
+
+func BenchmarkCheckPacket(b *testing.B) {
+	ping := checksummed(packed1(msgPing, pingBody{1 << 31, "p1#0000000000000005"}))
+	b.ReportAllocs()
+	for b.Loop() {
+		_ = checkPacket(ping)
 	}
 }
 

@@ -16,14 +16,14 @@ const (
 
 // packed is one MessagePack value.
 type packed struct {
-	kind   packedKind
-	number uint64
-	size   int // of packedBytes
+	kind     packedKind
+	number   uint64
+	at, size int // of packedBytes: where they are in the message
 }
 
 // fields reads a map from strings to plain values, which is how memberlist encodes a
-// struct, and calls see for each field.
-func (in *intake) fields(see func(name string, v packed)) error {
+// struct, and calls see for each field. It allocates nothing.
+func (in *intake) fields(see func(key, v packed)) error {
 	b, err := in.readByte()
 	if err != nil {
 		return err
@@ -38,21 +38,20 @@ func (in *intake) fields(see func(name string, v packed)) error {
 		if err != nil {
 			return err
 		}
-		if key.kind != packedBytes || key.size == 0 || key.size > 64 {
-			return fmt.Errorf("%w: field name", errIntake)
-		}
-		name := string(in.last(key.size))
-		if in.pos-at > 2+key.size {
+		if key.kind != packedBytes || key.size == 0 || key.size > 64 || in.pos-at > 2+key.size {
 			return fmt.Errorf("%w: field name", errIntake)
 		}
 		v, err := in.value()
 		if err != nil {
 			return err
 		}
-		see(name, v)
+		see(key, v)
 	}
 	return nil
 }
+
+// skipFields checks the fields of a struct and moves past them.
+func (in *intake) skipFields() error { return in.fields(func(_, _ packed) {}) }
 
 // value reads one plain value. It rejects lists, maps, floats and extensions, which
 // memberlist does not use within a struct.
@@ -105,13 +104,13 @@ func (in *intake) value() (packed, error) {
 }
 
 func (in *intake) uint(size int) (uint64, error) {
-	b, err := in.take(size)
-	if err != nil {
-		return 0, err
-	}
 	var n uint64
-	for _, x := range b {
-		n = n<<8 | uint64(x)
+	for range size {
+		b, err := in.readByte()
+		if err != nil {
+			return 0, err
+		}
+		n = n<<8 | uint64(b)
 	}
 	return n, nil
 }
@@ -120,5 +119,6 @@ func (in *intake) bytes(n uint64) (packed, error) {
 	if n > maxSmall {
 		return packed{}, fmt.Errorf("%w: a value of %d bytes", errIntake, n)
 	}
-	return packed{kind: packedBytes, size: int(n)}, in.skip(int(n))
+	v := packed{kind: packedBytes, at: in.pos, size: int(n)}
+	return v, in.skip(int(n))
 }

@@ -64,8 +64,10 @@ func (p *Port) readPackets() {
 		from := net.UDPAddrFromAddrPort(source)
 		// openPacket copies, because memberlist keeps parts of the datagram.
 		b, err := p.openPacket(buf[:n], source)
-		if err == nil {
-			err = checkPacket(b)
+		_, message, label := cutLabel(b)
+		ours := label == p.cfg.Label // memberlist logs and drops the others unread
+		if err == nil && ours {
+			err = checkPacket(message)
 		}
 		if errors.Is(err, errRepeated) {
 			continue // networks repeat datagrams, too
@@ -78,7 +80,7 @@ func (p *Port) readPackets() {
 			p.log.Printf("[ERR] memberlist: failed to receive: %v %s", err, memberlist.LogAddress(from))
 			continue
 		}
-		if _, message, label := cutLabel(b); label == p.cfg.Label && len(message) > 0 && message[0] == msgUser && p.cfg.Urgent(message[1:]) {
+		if ours && message[0] == msgUser && p.cfg.Urgent(message[1:]) {
 			continue
 		}
 		select {
@@ -148,42 +150,52 @@ func (p *Port) WriteToAddress(b []byte, addr memberlist.Address) (time.Time, err
 	return p.WriteTo(b, addr.Addr)
 }
 
-// checkPacket returns an error if memberlist must not get the datagram b. It refuses
-// compressed ones, which peers do not send: 60 KB of them unpack to 40 MB. An encrypted
-// datagram begins with 0 or 1 and passes.
+// checkPacket returns an error if memberlist must not get b, a decrypted datagram without
+// its label. It accepts only what peers send: an optional checksum, then one message or a
+// compound of messages. It allocates nothing for those.
 func checkPacket(b []byte) error {
-	if len(b) > 1 && b[0] == msgLabel {
-		b = b[min(len(b), 2+int(b[1])):]
-	}
-	if len(b) > 5 && b[0] == msgCRC {
+	if len(b) >= 5 && b[0] == msgCRC {
 		b = b[5:]
 	}
-	if len(b) == 0 {
-		return nil
+	if len(b) == 0 || b[0] != msgCompound {
+		return checkPart(b, true)
 	}
-	switch b[0] {
-	case msgCompress:
-		return fmt.Errorf("%w: compressed", errIntake)
-	case msgCompound:
-		return checkCompound(b[1:])
+	if len(b) < 2 || len(b) < 2+2*int(b[1]) {
+		return errCutOff
 	}
-	return nil
-}
-
-func checkCompound(b []byte) error {
-	if len(b) < 1 || len(b) < 1+2*int(b[0]) {
-		return nil // memberlist logs it as malformed
-	}
-	sizes, parts := b[1:1+2*int(b[0])], b[1+2*int(b[0]):]
-	for ; len(sizes) > 0; sizes = sizes[2:] {
-		n := int(binary.BigEndian.Uint16(sizes))
+	count := int(b[1])
+	sizes, parts := b[2:], b[2+2*count:]
+	for i := range count {
+		n := int(binary.BigEndian.Uint16(sizes[2*i:]))
 		if n > len(parts) {
-			return nil
+			return errCutOff
 		}
-		if n > 0 && (parts[0] == msgCompress || parts[0] == msgCompound) {
-			return fmt.Errorf("%w: type %d within a compound", errIntake, parts[0])
+		if err := checkPart(parts[:n], i == 0); err != nil {
+			return err
 		}
 		parts = parts[n:]
 	}
 	return nil
+}
+
+// checkPart checks one message of a datagram. Only the first may be a ping, so that a
+// datagram gets one answer and not 255. Compressed messages are refused: 60 KB of them unpack
+// to 40 MB.
+func checkPart(b []byte, first bool) error {
+	if len(b) == 0 {
+		return errCutOff
+	}
+	switch b[0] {
+	case msgUser:
+		return nil // memberlist does not decode it
+	case msgPing, msgIndirectPing:
+		if !first {
+			return fmt.Errorf("%w: a ping behind another message", errIntake)
+		}
+	case msgAck, msgNack, msgSuspect, msgAlive, msgDead:
+	default:
+		return fmt.Errorf("%w: type %d", errIntake, b[0])
+	}
+	in := intake{whole: b, pos: 1}
+	return in.skipFields()
 }

@@ -1,0 +1,265 @@
+package port
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"hash/crc32"
+	"net"
+	"net/netip"
+	"runtime/metrics"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+)
+
+// The tests of this file send a stranger's bytes through a port to a real memberlist.
+
+var (
+	targetAddr   = netip.MustParseAddrPort("10.0.0.1:7946")
+	strangerAddr = netip.MustParseAddrPort("10.0.0.66:7946")
+)
+
+// stranger is the network of one port, in memory, with a stranger at the other end.
+type stranger struct {
+	net.PacketConn // nil: the port uses the methods of packetConn
+
+	datagrams chan []byte
+	streams   chan []byte
+	answer    []byte      // to each stream that the port opens
+	sent      chan []byte // the datagrams from the port
+	closed    context.Context
+	close     context.CancelFunc
+}
+
+func (s *stranger) ListenPacket(netip.AddrPort) (net.PacketConn, error) { return s, nil }
+func (s *stranger) Listen(netip.AddrPort) (net.Listener, error)         { return s, nil }
+func (s *stranger) Addr() net.Addr                                      { return net.TCPAddrFromAddrPort(targetAddr) }
+func (s *stranger) Close() error                                        { s.close(); return nil }
+
+func (s *stranger) Dial(context.Context, netip.AddrPort) (net.Conn, error) {
+	return recording{r: bytes.NewReader(s.answer)}, nil
+}
+
+func (s *stranger) Accept() (net.Conn, error) {
+	select {
+	case b := <-s.streams:
+		return recording{r: bytes.NewReader(b)}, nil
+	case <-s.closed.Done():
+		return nil, net.ErrClosed
+	}
+}
+
+func (s *stranger) ReadFromUDPAddrPort(buf []byte) (int, netip.AddrPort, error) {
+	select {
+	case b := <-s.datagrams:
+		return copy(buf, b), strangerAddr, nil
+	case <-s.closed.Done():
+		return 0, netip.AddrPort{}, net.ErrClosed
+	}
+}
+
+func (s *stranger) WriteToUDPAddrPort(b []byte, _ netip.AddrPort) (int, error) {
+	select {
+	case s.sent <- b:
+	default:
+	}
+	return len(b), nil
+}
+
+// recording is a stream that plays r and discards what is written.
+type recording struct {
+	net.Conn
+	r *bytes.Reader
+}
+
+func (c recording) Read(b []byte) (int, error)    { return c.r.Read(b) }
+func (recording) Write(b []byte) (int, error)     { return len(b), nil }
+func (recording) Close() error                    { return nil }
+func (recording) SetDeadline(time.Time) error     { return nil }
+func (recording) SetReadDeadline(time.Time) error { return nil }
+func (recording) RemoteAddr() net.Addr            { return net.TCPAddrFromAddrPort(strangerAddr) }
+
+// target is a memberlist behind a port with the label "peer". It needs a bubble.
+type target struct {
+	*stranger
+	keys *struct{ Sealer } // may be replaced between two messages
+	ml   *memberlist.Memberlist
+}
+
+func newTarget(t *testing.T) *target {
+	t.Helper()
+	s := &stranger{datagrams: make(chan []byte), streams: make(chan []byte), sent: make(chan []byte, 8)}
+	s.closed, s.close = context.WithCancel(context.Background())
+	keys := &struct{ Sealer }{plainText{}}
+	p, err := Open(Config{Network: s, Bind: targetAddr, Label: "peer", Keys: keys, MaxNodes: testNodes, MaxFrame: testFrame})
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg := memberlist.DefaultLANConfig()
+	cfg.Name, cfg.Label, cfg.Transport, cfg.Logger = "x", "peer", p, p.Logger()
+	cfg.AdvertiseAddr, cfg.EnableCompression = targetAddr.Addr().String(), false
+	cfg.ProbeInterval, cfg.GossipInterval, cfg.PushPullInterval = 0, 0, 0 // it only answers
+	ml, err := memberlist.Create(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.Serve()
+	t.Cleanup(func() {
+		time.Sleep(time.Minute) // for the timers of suspicions and indirect pings
+		_ = ml.Shutdown()
+		if n := len(p.guard.streams); n > 0 || p.guard.held != 0 {
+			t.Errorf("%d streams and %d bytes are still held", n, p.guard.held)
+		}
+	})
+	return &target{s, keys, ml}
+}
+
+func allocated() int {
+	s := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
+	metrics.Read(s)
+	return int(s[0].Value.Uint64())
+}
+
+// attack sends b as a datagram, as a stream and as the answer to a join: as it is, with the
+// right label and checksum, and encrypted. It fails the test if the cost is out of
+// proportion.
+func attack(t *testing.T, b []byte) {
+	t.Helper()
+	_, message, _ := cutLabel(b)
+	if len(message) >= 5 && message[0] == msgCRC {
+		message = checksummed(message[5:])
+	}
+	head := []byte("\xf4\x04peer")
+	key := newAES(t, '1')
+	key.old = true // so that the port looks for the sender in a push/pull
+	keyed := aesKeys{keys: []*aesKey{key}}
+	plain, sealed := slices.Concat(head, message), sealStream(key, message, "peer")
+	// The runtime counts small objects late, by up to a megabyte or so. memberlist makes a
+	// decoder of some kilobytes for each part of a compound, which takes four bytes.
+	most := 2<<20 + 2<<10*len(b)
+
+	synctest.Test(t, func(t *testing.T) {
+		x := newTarget(t)
+		for _, way := range []struct {
+			name                     string
+			keys                     Sealer
+			datagram, stream, answer []byte
+		}{
+			{"as it is", plainText{}, b, b, nil},
+			{"labelled", plainText{}, plain, plain, message},
+			{"without the key", keyed, plain, plain, message},
+			{"encrypted", keyed, key.Seal(slices.Clone(head), message, []byte("peer")), slices.Concat(head, sealed), sealed},
+		} {
+			x.keys.Sealer, x.answer = way.keys, way.answer
+			try := func(how string, send func()) {
+				before := allocated()
+				send()
+				synctest.Wait()
+				if got := allocated() - before; got > most {
+					t.Errorf("%s, %s: %d bytes allocate %d MiB", how, way.name, len(b), got>>20)
+				}
+				if len(x.sent) > 1 {
+					t.Errorf("%s, %s: more than one datagram in reply", how, way.name)
+				}
+				for len(x.sent) > 0 {
+					<-x.sent
+				}
+			}
+			try("datagram", func() { x.datagrams <- way.datagram })
+			try("stream", func() { x.streams <- way.stream })
+			if way.answer != nil {
+				try("answer", func() { _, _ = x.ml.Join([]string{strangerAddr.String()}) })
+			}
+		}
+	})
+}
+
+func checksummed(b []byte) []byte {
+	return append(binary.BigEndian.AppendUint32([]byte{msgCRC}, crc32.ChecksumIEEE(b)), b...)
+}
+
+func compound(parts ...[]byte) []byte {
+	b := []byte{msgCompound, byte(len(parts))}
+	for _, p := range parts {
+		b = binary.BigEndian.AppendUint16(b, uint16(len(p)))
+	}
+	return append(b, slices.Concat(parts...)...)
+}
+
+// claim returns a message of this kind whose only field is an extension that claims 64 MiB.
+func claim(kind byte) []byte { return append([]byte{kind}, "\x81\xa1x\xc9\x04\x00\x00\x00\xff"...) }
+
+// greedy are short messages that ask for much.
+var greedy = []struct {
+	name string
+	b    []byte
+}{
+	{"a time of 4 GiB", []byte("\xf4\x04peer\x00\x81\xa1x\xc9\xff\xff\xff\xff\xff")},
+	{"an indirect ping", claim(msgIndirectPing)},
+	{"an ack", claim(msgAck)},
+	{"a nack", claim(msgNack)},
+	{"a suspicion", claim(msgSuspect)},
+	{"an announcement", claim(msgAlive)},
+	{"a verdict", claim(msgDead)},
+	{"an error", claim(msgError)},
+	{"the header of a push/pull", claim(msgPushPull)},
+	{"a node", append(packed1(msgPushPull, stateHeader{Nodes: 1}), claim(0)[1:]...)},
+	{"behind a checksum", checksummed(claim(msgPing))},
+	{"in a compound", compound([]byte{msgUser}, claim(msgPing))},
+	{"in a compound that is cut off", compound(claim(msgPing), []byte{msgUser, 0})[:2+4+10+1]},
+	{"compressed", claim(msgCompress)},
+	{"a string", []byte("\x00\x81\xa4Node\xdb\x04\x00\x00\x00")},
+	{"a field name", []byte("\x00\x81\xdb\x04\x00\x00\x00")},
+	{"bytes", []byte("\x02\x81\xa7Payload\xc6\x04\x00\x00\x00")},
+	{"a list", []byte("\x02\x81\xa7Payload\xdd\x04\x00\x00\x00")},
+	{"a map", []byte("\x00\x81\xa1x\xdf\x04\x00\x00\x00")},
+	{"lists in lists", append([]byte("\x00\x81\xa1x"), bytes.Repeat([]byte{0x91}, 2000)...)},
+	{"a million nodes", packed1(msgPushPull, stateHeader{Nodes: 1_000_000})},
+	{"a state of 20 MiB", packed1(msgPushPull, stateHeader{UserStateLen: 20 << 20})},
+	{"a user message of 20 MiB", packed1(msgUser, userHeader{20 << 20})},
+	{"255 pings", compound(slices.Repeat([][]byte{{msgPing, 0x80}}, 255)...)},
+	{"255 indirect pings", compound(slices.Repeat([][]byte{packed1(msgIndirectPing, map[string][]byte{"Target": {10, 0, 0, 9}})}, 255)...)},
+}
+
+func TestGreedyMessagesCostLittle(t *testing.T) {
+	for _, tt := range greedy {
+		t.Run(tt.name, func(t *testing.T) { attack(t, tt.b) })
+	}
+}
+
+// FuzzIntake is all that a stranger, or a peer with the key, can send to memberlist.
+func FuzzIntake(f *testing.F) {
+	for _, tt := range greedy {
+		f.Add(tt.b)
+	}
+	for _, b := range honestDatagrams() {
+		f.Add(b)
+	}
+	f.Add(state(3, 20))
+	f.Add(append(packed1(msgUser, userHeader{3}), "abc"...))
+	f.Add(append(binary.BigEndian.AppendUint32([]byte{msgEncrypted}, 4), "abcd"...))
+	f.Add(errorMessage(refusedKey))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		held := 0
+		in := &intake{r: bytes.NewReader(b), limits: testLimits, hold: func(n int) error { held = n; return nil }}
+		defer in.drop()
+		_, err := in.label()
+		if err == nil {
+			_, err = in.message()
+		}
+		if held > len(b)+chunkSize {
+			t.Errorf("%d bytes kept of %d", held, len(b))
+		}
+		if err == nil && (in.pos > len(b) || in.pos > maxMessage+maxSmall) {
+			t.Errorf("took %d bytes out of %d", in.pos, len(b))
+		}
+		if errorText(b) != "" && b[0] != msgError {
+			t.Errorf("an error of type %d", b[0])
+		}
+		attack(t, b)
+	})
+}
