@@ -180,7 +180,7 @@ func (d delegate) GetBroadcasts(overhead, limit int) [][]byte {
 func (d delegate) LocalState(bool) []byte { return d.c.localState() }
 
 // MergeRemoteState is called after memberlist has merged the node list.
-func (d delegate) MergeRemoteState(buf []byte, _ bool) { d.c.mergeState(bytes.Clone(buf)) }
+func (d delegate) MergeRemoteState(buf []byte, _ bool) { d.c.mergeState(buf) }
 
 // AckPayload is called in the receive path to answer a ping.
 func (d delegate) AckPayload() []byte { return d.c.ack.Load().append(nil, d.c.now()) }

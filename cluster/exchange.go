@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"slices"
 	"time"
 
@@ -180,7 +181,8 @@ func (c *Cluster) localState() []byte {
 	return b
 }
 
-// mergeState handles the other half of a push/pull as one input.
+// mergeState handles the other half of a push/pull as one input. It copies each frame, so
+// that a frame which is kept does not keep the megabytes around it.
 func (c *Cluster) mergeState(b []byte) {
 	var all []core.Input
 	for len(b) > 0 {
@@ -189,7 +191,7 @@ func (c *Cluster) mergeState(b []byte) {
 			c.logger.Debug("dropped malformed gossip", "err", err)
 			break
 		}
-		if in := c.readFrame(frame); in != nil {
+		if in := c.readFrame(bytes.Clone(frame)); in != nil {
 			all = append(all, in)
 		}
 		b = rest

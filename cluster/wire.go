@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hashicorp/memberlist"
+
 	"github.com/peerhq/peer/cluster/internal/core"
 	"github.com/peerhq/peer/cluster/internal/text"
 )
@@ -135,7 +137,7 @@ func appendMeta(b []byte) []byte { return append(b, wireMin, wireMax) }
 
 // parseMeta returns the highest wire version that both peers speak.
 func parseMeta(b []byte) (version byte, err error) {
-	if len(b) < 2 || b[0] == 0 || b[0] > b[1] {
+	if len(b) < 2 || len(b) > memberlist.MetaMaxSize || b[0] == 0 || b[0] > b[1] {
 		return 0, fmt.Errorf("%w: meta", core.ErrWire)
 	}
 	if b[0] > wireMax || b[1] < wireMin {
@@ -275,7 +277,7 @@ func decodeRecord(b []byte) (record, error) {
 	if err := r.validate(); err != nil {
 		return record{}, fmt.Errorf("%w: record: %s", core.ErrWire, text.Safe(err.Error()))
 	}
-	return r, nil
+	return r.clone(), nil // a list that the JSON has twice keeps the room of the longer one
 }
 
 // appendFrame appends a frame to the user state of a push/pull.

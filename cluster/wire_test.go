@@ -333,6 +333,7 @@ func TestAckCutShort(t *testing.T) {
 func FuzzAck(f *testing.F) {
 	f.Add(golden(f, "ack"))
 	f.Add(make([]byte, 8))
+	f.Add((&ack{beats: goldenBeats, loads: []core.Beat{{Peer: 9, Count: 850}, {Peer: 10, Count: 1, Age: time.Second}}}).append(nil, 0))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		a, err := parseAck(b)
 		if err != nil {
@@ -342,7 +343,7 @@ func FuzzAck(f *testing.F) {
 			return
 		}
 		again, err := parseAck(a.append(nil, 0))
-		if again.hash != a.hash || !slices.Equal(again.beats, a.beats) || err != nil {
+		if again.hash != a.hash || !slices.Equal(again.beats, a.beats) || !slices.Equal(again.loads, a.loads) || err != nil {
 			t.Errorf("again: %v, %v, want %v", again, err, a)
 		}
 	})
@@ -518,11 +519,88 @@ func TestEarlierReleasesReadRecords(t *testing.T) {
 	}
 }
 
+// fullRecord is a valid record with every field.
+const fullRecord = `{"tags":{"zone":"b"},"draining":true,"drain_reason":"why",` +
+	`"services":[{"id":"w1","name":"web","addr":"::1","port":80,"tags":["x"],"weight":7,"health":"critical","meta":{"k":"v"},"drain_reason":"why"}],` +
+	`"more_services":[{"name":"My_Shop"}],"calls":[{"n":1,"name":"deploy","payload":"v2","sent":5,"tags":{"a":"b"}},{"n":2,"name":"all"}]}`
+
+// hostileRecords returns fullRecord with a control character in each of its strings in turn.
+func hostileRecords() (out [][]byte) {
+	for i := range len(fullRecord) - 1 {
+		if fullRecord[i] == '"' && unicode.IsLetter(rune(fullRecord[i+1])) {
+			out = append(out, []byte(fullRecord[:i+1]+`\u001b`+fullRecord[i+1:]))
+		}
+	}
+	return out
+}
+
+// twice returns a valid record whose lists first have n elements and then one.
+func twice(n int) []byte {
+	list := func(of string) string { return "[" + strings.Repeat(of+",", n-1) + of + "]" }
+	return []byte(`{"services":` + list("{}") + `,"services":[{"name":"a","tags":` + list(`""`) + `,"tags":["x"]}],` +
+		`"calls":` + list("{}") + `,"calls":[{"n":1,"name":"a"}]}`)
+}
+
+// roomy reports whether s holds more memory than rounding explains.
+func roomy[T any](s []T) bool { return cap(s) > 2*len(s)+32 }
+
+// checkRecord fails the test unless r is safe to show and to keep.
+func checkRecord(t *testing.T, r record) {
+	t.Helper()
+	shown := func(what, s string, most int) {
+		if len(s) > most || strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {
+			t.Errorf("%s of %d bytes: %.100q", what, len(s), s)
+		}
+	}
+	tags := func(what string, m map[string]string) {
+		if len(m) > maxTags {
+			t.Errorf("%s: %d entries", what, len(m))
+		}
+		for k, v := range m {
+			shown("key in "+what, k, maxTagKeyBytes)
+			shown("value in "+what, v, maxTagValueBytes)
+		}
+	}
+	tags("tags", r.Tags)
+	shown("reason", r.DrainReason, maxReason)
+	if roomy(r.Services) || roomy(r.Calls) || len(r.Calls) > maxCalls {
+		t.Errorf("room for %d services and %d calls, with %d and %d in it", cap(r.Services), cap(r.Calls), len(r.Services), len(r.Calls))
+	}
+	seen := map[string]bool{}
+	for _, s := range r.Services {
+		shown("name", s.Name, maxText)
+		shown("id", s.ID, maxText)
+		shown("address", s.Addr, maxText)
+		shown("reason of a service", s.DrainReason, maxReason)
+		tags("meta", s.Meta)
+		for _, tag := range s.Tags {
+			shown("tag of a service", tag, maxText)
+		}
+		if roomy(s.Tags) || len(s.Tags) > maxServiceTags {
+			t.Errorf("room for %d tags of a service, with %d in it", cap(s.Tags), len(s.Tags))
+		}
+		if s.Name == "" || seen[s.Key()] || s.Local || !knownHealth(s.Health) || s.Weight < 0 || s.Weight > maxWeight {
+			t.Errorf("service %+v", s)
+		}
+		seen[s.Key()] = true
+	}
+	for _, c := range r.Calls {
+		shown("name of a call", c.Name, core.MaxName)
+		tags("tags of a call", c.Tags)
+		if len(c.Payload) > maxPayloadBytes || !utf8.ValidString(c.Payload) {
+			t.Errorf("payload %.100q", c.Payload)
+		}
+	}
+}
+
 func FuzzRecord(f *testing.F) {
 	f.Add(golden(f, "record")[10:])
-	f.Add([]byte(`{"tags":{"zone":"a"},"services":[{"name":"web","port":80,"tags":["x"],"meta":{"k":"v"}}]}`))
+	f.Add([]byte(fullRecord))
+	f.Add(twice(50))
+	for _, b := range hostileRecords() {
+		f.Add(b)
+	}
 	f.Add([]byte(`{"tags":{"zone":"\u001b\u202e"}}`))
-	f.Add([]byte(`{"services":[{"addr":"::1","health":"critical","weight":7,"name":"a"}]}`))
 	f.Add([]byte(`[[[[[[[[`))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := decodeRecord(b)
@@ -532,26 +610,17 @@ func FuzzRecord(f *testing.F) {
 			}
 			return
 		}
-		if len(r.Tags) > maxTags {
-			t.Errorf("%d tags", len(r.Tags))
-		}
-		printable := func(s string) bool { return !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) }
-		for k, v := range r.Tags {
-			if !clean(k) || !printable(v) {
-				t.Errorf("tag %q: %q", k, v)
-			}
-		}
-		for _, s := range r.Services {
-			if !printable(s.Name+strings.Join(s.Tags, "")) || !printable(s.Addr) || !knownHealth(s.Health) {
-				t.Errorf("service %+v", s)
-			}
-		}
+		checkRecord(t, r)
 		body, err := encodeRecord(r)
 		if err != nil {
 			return // larger once written out
 		}
-		if again, err := decodeRecord(body); err != nil || len(again.Tags) != len(r.Tags) || len(again.Services) != len(r.Services) {
+		again, err := decodeRecord(body)
+		if err != nil || len(again.Tags) != len(r.Tags) || len(again.Services) != len(r.Services) || len(again.Calls) != len(r.Calls) {
 			t.Errorf("again: %+v, %v, want %+v", again, err, r)
+		}
+		if same, _ := encodeRecord(again); !bytes.Equal(same, body) {
+			t.Errorf("again: %s, want %s", same, body)
 		}
 	})
 }
