@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"context"
+	"crypto/rand"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/peerhq/peer/cluster/internal/core"
 	"github.com/peerhq/peer/cluster/internal/keys"
+	"github.com/peerhq/peer/cluster/internal/text"
 )
 
 // A reach tests which ways between this peer and another are open. It sends questions
@@ -39,6 +42,8 @@ const (
 	byUDP  way = "udp"
 	byLong way = "long" // by UDP, in a datagram of longestDatagram bytes
 )
+
+func (w way) known() bool { return w == byTCP || w == byUDP || w == byLong }
 
 // Reach is the result of Cluster.Reach for one member.
 type Reach struct {
@@ -86,20 +91,22 @@ type reply struct {
 // reaches are the running tests of members, by ID.
 type reaches struct {
 	mu   sync.Mutex
-	last uint64
 	open map[uint64]chan reply
 }
 
+// begin opens a test. Its ID is random, so that only those who see a question can reply.
 func (r *reaches) begin() (id uint64, replies chan reply) {
+	var b [8]byte
+	_, _ = rand.Read(b[:]) // never fails
+	id = binary.BigEndian.Uint64(b[:])
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.last++
 	if r.open == nil {
 		r.open = map[uint64]chan reply{}
 	}
 	replies = make(chan reply, 4*reachTries)
-	r.open[r.last] = replies
-	return r.last, replies
+	r.open[id] = replies
+	return id, replies
 }
 
 func (r *reaches) end(id uint64) {
@@ -255,12 +262,18 @@ func (c *Cluster) takeReach(b []byte) error {
 		if err := json.Unmarshal(b[1:], &a); err != nil {
 			return errors.Join(core.ErrWire, err)
 		}
+		if a.Key != text.Safe(a.Key) { // it is shown to people
+			return fmt.Errorf("%w: fingerprint in a reply", core.ErrWire)
+		}
 		c.reaches.take(a)
 		return nil
 	}
 	var q question
 	if err := json.Unmarshal(b[1:], &q); err != nil {
 		return errors.Join(core.ErrWire, err)
+	}
+	if !q.Way.known() { // the replies repeat it
+		return fmt.Errorf("%w: way of a question", core.ErrWire)
 	}
 	taken := c.cfg.Now().UnixNano()
 	select {
@@ -287,7 +300,7 @@ func (c *Cluster) replyReach(q question, taken int64) {
 	}
 	done := map[way]bool{}
 	for _, w := range q.Back {
-		if done[w] || w != byTCP && w != byUDP && w != byLong {
+		if done[w] || !w.known() {
 			continue
 		}
 		done[w] = true
