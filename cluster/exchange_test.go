@@ -219,6 +219,7 @@ func TestNotifyAlive(t *testing.T) {
 		{"no port", alive(p2, "10.0.0.2", 0, good), "address"},
 		{"loopback, from another host", alive(p2, "127.0.0.1", 7946, good), "member p2"},
 		{"no meta", alive(p2, "10.0.0.2", 7946, nil), "meta"},
+		{"more meta than memberlist sends", alive(p2, "10.0.0.2", 7946, append(appendMeta(nil), make([]byte, memberlist.MetaMaxSize)...)), "meta"},
 		{"a later wire alone", alive(p2, "10.0.0.2", 7946, []byte{9, 9}), "upgrade the older of the two"},
 		{"protocol 5 alone", alive(p2, "10.0.0.2", 7946, good, 5, 5, 5, 0, 0, 0), "protocol versions"},
 		{"protocol 1 alone", alive(p2, "10.0.0.2", 7946, good, 1, 1, 1, 0, 0, 0), "protocol versions"},
@@ -288,76 +289,6 @@ func TestManyDepartedKeepNobodyOut(t *testing.T) {
 	if left := v.Count(Left); left > 4_100 || left < 4_000 {
 		t.Errorf("%d that left are remembered, want about 4,096", left)
 	}
-}
-
-// forgery fails the test unless c is sound after whatever a stranger sent.
-func forgery(t *testing.T, c *Cluster, most int) {
-	t.Helper()
-	v := c.View()
-	self := v.Lookup("self")
-	ours := slices.IndexFunc(self, func(m Member) bool { return m.Self })
-	if ours < 0 || self[ours].State != Alive || self[ours].Addr != netip.MustParseAddrPort("10.0.0.7:7946") || len(self[ours].Tags) != 0 {
-		t.Fatalf("self became %+v", self)
-	}
-	if len(v.Members) > most {
-		t.Errorf("%d members, want at most %d", len(v.Members), most)
-	}
-	for _, m := range v.Members {
-		if !clean(m.Name) || !clean(m.Version) || !core.Usable(m.Addr) || m.Instance == 0 {
-			t.Errorf("member %+v", m)
-		}
-		for k, s := range m.Tags {
-			if !clean(k) || strings.ContainsRune(s, '\x1b') {
-				t.Errorf("tag %q: %q", k, s)
-			}
-		}
-	}
-	if rec, ok := c.core.Lookup(core.ID(stillSelf)); !ok || rec.Epoch > 1<<40 {
-		t.Errorf("own record became %+v", rec)
-	}
-}
-
-// FuzzFrame is one message, by datagram or stream.
-func FuzzFrame(f *testing.F) {
-	for _, name := range []string{"record", "empty record", "beats"} {
-		f.Add(golden(f, name))
-	}
-	f.Add(core.AppendRecs(nil, core.FrameNews, core.ID(p1), goldenTable()))
-	f.Add(core.Vote{About: core.ID(stillSelf), From: core.ID(stillID(1)), Epoch: 1, Seq: 2, Says: core.Silent, Ask: true}.Append(nil))
-	f.Add(core.Number{Peer: core.ID(stillSelf), Number: 1 << 39}.Append(nil))
-	f.Add(core.Want{From: core.ID(p1), Owner: core.ID(stillSelf)}.Append(nil))
-	f.Add(recordFrame(core.ID(stillSelf), 99, []byte(`{"tags":{"zone":"forged"}}`)))
-	gone := stillRec(1)
-	gone.ID, gone.State = core.ID(stillSelf), core.Replaced
-	f.Add(core.AppendRecs(nil, core.FrameNews, core.ID(p1), []core.Rec{gone}))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		c := stillOf(t, 3)
-		c.owned(func() { delegate{c, c.instance()}.NotifyMsg(b) })
-		forgery(t, c, 3+len(b)/16)
-	})
-}
-
-// FuzzState is the other half of a push/pull, frames and all.
-func FuzzState(f *testing.F) {
-	c := stillOf(f, 3)
-	c.owned(func() { f.Add(c.localState()) })
-	f.Add(golden(f, "state"))
-	state := []byte(nil)
-	for _, frame := range [][]byte{
-		core.AppendRecs(nil, core.FrameTable, core.ID(stillSelf), goldenTable()),
-		recordFrame(core.ID(p1), 2, []byte(`{"tags":{"zone":"b"}}`)),
-		recordFrame(core.ID(stillSelf), 99, []byte(`{"tags":{"zone":"forged"}}`)),
-		appendBeats([]byte{frameBeats}, []core.Beat{{Peer: core.ID(p1), Count: 77, Age: time.Second}, {Peer: core.ID(stillSelf), Count: maxCount}}, 0),
-	} {
-		f.Add(appendFrame(nil, frame))
-		state = appendFrame(state, frame)
-	}
-	f.Add(state)
-	f.Fuzz(func(t *testing.T, b []byte) {
-		c := stillOf(t, 3)
-		c.owned(func() { delegate{c, c.instance()}.MergeRemoteState(b, true) })
-		forgery(t, c, 3+len(b)/16)
-	})
 }
 
 func FuzzNotifyAlive(f *testing.F) {

@@ -1,0 +1,268 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/peerhq/peer/cluster/internal/core"
+	"github.com/peerhq/peer/cluster/internal/port"
+)
+
+// The tests of this file send forged frames to a still cluster.
+
+// sink is a network on which nothing arrives, and no stream can be opened. It records the
+// datagrams that are sent.
+type sink struct {
+	net.PacketConn // nil: the port is not served
+	port           *port.Port
+	ml             *memberlist.Memberlist
+
+	mu      sync.Mutex
+	longest int // bytes of a datagram
+}
+
+func newSink(tb testing.TB) *sink {
+	tb.Helper()
+	s := &sink{}
+	var err error
+	if s.port, err = port.Open(port.Config{Network: s, Label: "peer"}); err != nil {
+		tb.Fatal(err)
+	}
+	cfg := memberlist.DefaultLANConfig()
+	cfg.Label, cfg.Transport, cfg.Logger = "peer", s.port, s.port.Logger()
+	cfg.AdvertiseAddr, cfg.EnableCompression = "10.0.0.7", false
+	cfg.ProbeInterval, cfg.GossipInterval, cfg.PushPullInterval = 0, 0, 0
+	if s.ml, err = memberlist.Create(cfg); err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(func() { _ = s.ml.Shutdown() })
+	return s
+}
+
+func (s *sink) ListenPacket(netip.AddrPort) (net.PacketConn, error)    { return s, nil }
+func (s *sink) Listen(netip.AddrPort) (net.Listener, error)            { return s, nil }
+func (s *sink) Dial(context.Context, netip.AddrPort) (net.Conn, error) { return nil, net.ErrClosed }
+func (s *sink) Accept() (net.Conn, error)                              { return nil, net.ErrClosed }
+func (s *sink) Addr() net.Addr                                         { return &net.TCPAddr{Port: 7946} }
+func (s *sink) Close() error                                           { return nil }
+
+func (s *sink) WriteTo(b []byte, _ net.Addr) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.longest = max(s.longest, len(b))
+	return len(b), nil
+}
+
+// forge passes b to a cluster of three that answers into s, as one frame or as the state of
+// a push/pull. It checks the cluster at once and again later, and returns it.
+func (s *sink) forge(t *testing.T, b []byte, state bool) *Cluster {
+	t.Helper()
+	c := stillOf(t, 3)
+	c.port, c.session.Load().ml, c.answers, s.longest = s.port, s.ml, make(chan struct{}, 16), 0
+	c.cfg.OnTold = func(_ Instance, body []byte) {
+		if len(body) > maxTold || roomy(body) {
+			t.Errorf("told %d bytes with room for %d", len(body), cap(body))
+		}
+	}
+	replies := make(chan reply, 1)
+	c.reaches.open = map[uint64]chan reply{7: replies}
+	c.owned(func() {
+		if d := (delegate{c, c.instance()}); state {
+			d.MergeRemoteState(b, true)
+		} else {
+			d.NotifyMsg(b)
+		}
+		c.wg.Wait()
+	})
+	if s.longest > longestDatagram {
+		t.Errorf("%d bytes are answered with a datagram of %d", len(b), s.longest)
+	}
+	if len(replies) > 0 {
+		var r Reach
+		if r.take(<-replies); !clean(r.Key) || r.RTT < 0 {
+			t.Errorf("reach with key %.100q and RTT %v", r.Key, r.RTT)
+		}
+	}
+	forgery(t, c, 3+len(b)/16)
+	c.pass(10 * time.Second)
+	forgery(t, c, 3+len(b)/16)
+	return c
+}
+
+// pass moves the clock of a still cluster forward by d, tick by tick.
+func (c *Cluster) pass(d time.Duration) {
+	for end := c.now() + d; c.now() < end; {
+		c.started = c.started.Add(-c.tick(c.now()))
+	}
+	c.settle()
+}
+
+// forgery fails the test unless c is sound after whatever a stranger sent.
+func forgery(t *testing.T, c *Cluster, most int) {
+	t.Helper()
+	v := c.View()
+	self := v.Lookup("self")
+	ours := slices.IndexFunc(self, func(m Member) bool { return m.Self })
+	if ours < 0 || self[ours].State != Alive || self[ours].Addr != netip.MustParseAddrPort("10.0.0.7:7946") ||
+		len(self[ours].Tags)+len(self[ours].Services) != 0 || self[ours].Draining {
+		t.Fatalf("self became %+v", self)
+	}
+	if len(v.Members) > most {
+		t.Errorf("%d members, want at most %d", len(v.Members), most)
+	}
+	for _, m := range v.Members {
+		if !clean(m.Name) || !clean(m.Version) || !core.Usable(m.Addr) || m.Instance == 0 {
+			t.Errorf("member %+v", m)
+		}
+		checkRecord(t, record{Tags: m.Tags, Services: m.Services, DrainReason: m.DrainReason})
+		if _, body := c.core.Body(core.ID(m.Instance)); roomy(body) {
+			t.Errorf("a record of %d bytes keeps %d", len(body), cap(body))
+		}
+	}
+	for _, e := range c.queue {
+		if e.Type == Called {
+			checkRecord(t, record{Calls: []Call{e.Call}})
+		}
+	}
+	if rec, ok := c.core.Lookup(core.ID(stillSelf)); !ok || rec.Epoch > 1<<40 {
+		t.Errorf("own record became %+v", rec)
+	}
+}
+
+func questionFrame(w string) []byte {
+	return fmt.Appendf(nil, `Q{"from":%d,"id":1,"way":"%s","back":["udp","long","tcp"],"sent":5}`, stillID(1), w)
+}
+
+// forgedFrames returns the seeds of FuzzFrame and FuzzState.
+func forgedFrames() [][]byte {
+	self, known := core.ID(stillSelf), core.ID(stillID(1))
+	gone := stillRec(1)
+	gone.ID, gone.State = self, core.Replaced
+	return [][]byte{
+		core.AppendRecs(nil, core.FrameTable, self, goldenTable()),
+		recordFrame(known, 20, []byte(fullRecord)),
+		slices.Concat([]byte{frameTold}, recordFrame(known, 0, nil)[1:9], recordFrame(self, 0, nil)[1:9], []byte("word")),
+		questionFrame("udp"),
+		questionFrame(strings.Repeat("<", 250)),
+		[]byte(`q{"id":7,"way":"udp","back":"tcp","sent":1,"taken":2,"replied":3,"key":"0123456789abcdef","report":{}}`),
+		[]byte(`q{"id":7,"key":"\u001b[2J"}`),
+		recordFrame(known, 21, twice(50)),
+		recordFrame(known, 22, []byte(`{"tags":{"zone":"\u001b"}}`)),
+		recordFrame(self, 99, []byte(`{"tags":{"zone":"forged"}}`)),
+		core.AppendRecs(nil, core.FrameNews, core.ID(p1), goldenTable()),
+		core.Vote{About: self, From: known, Epoch: 1, Seq: 2, Says: core.Silent, Ask: true}.Append(nil),
+		core.Number{Peer: self, Number: 1 << 39}.Append(nil),
+		core.Number{Peer: known, Number: 30}.Append(nil),
+		core.Want{From: known, Owner: self}.Append(nil),
+		appendBeats([]byte{frameBeats}, []core.Beat{{Peer: known, Count: 77, Age: time.Second}, {Peer: self, Count: maxCount}}, 0),
+		core.AppendRecs(nil, core.FrameNews, core.ID(p1), []core.Rec{gone}),
+	}
+}
+
+// FuzzFrame is one message, by datagram or stream.
+func FuzzFrame(f *testing.F) {
+	for _, name := range []string{"record", "empty record", "beats"} {
+		f.Add(golden(f, name))
+	}
+	for _, frame := range forgedFrames() {
+		f.Add(frame)
+	}
+	s := newSink(f)
+	f.Fuzz(func(t *testing.T, b []byte) { s.forge(t, b, false) })
+}
+
+// FuzzState is the other half of a push/pull, frames and all.
+func FuzzState(f *testing.F) {
+	c := stillOf(f, 3)
+	c.owned(func() { f.Add(c.localState()) })
+	f.Add(golden(f, "state"))
+	var state []byte
+	for _, frame := range forgedFrames() {
+		f.Add(appendFrame(nil, frame))
+		state = appendFrame(state, frame)
+	}
+	f.Add(state)
+	s := newSink(f)
+	f.Fuzz(func(t *testing.T, b []byte) { s.forge(t, b, true) })
+}
+
+// The checks of FuzzFrame and FuzzState prove nothing unless their seeds are accepted.
+func TestForgedSeedsAreAccepted(t *testing.T) {
+	s := newSink(t)
+	c := s.forge(t, recordFrame(core.ID(stillID(1)), 20, []byte(fullRecord)), false)
+	if m := c.View().Lookup("host-00001")[0]; m.Tags["zone"] != "b" || len(m.Services) != 2 {
+		t.Errorf("the record is not shown: %+v", m)
+	}
+	if !slices.ContainsFunc(c.queue, func(e Event) bool { return e.Type == Called }) {
+		t.Error("no call is announced")
+	}
+	if s.forge(t, questionFrame("udp"), false); s.longest == 0 {
+		t.Error("the question is not answered")
+	}
+}
+
+func TestRecordsKeepOnlyTheirContent(t *testing.T) {
+	heap := func() int {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC() // the second one empties the pools
+		runtime.ReadMemStats(&m)
+		return int(m.HeapAlloc)
+	}
+	for _, tt := range []struct {
+		name         string
+		before, body []byte
+	}{
+		{"at the end of a long push/pull", appendFrame(nil, bytes.Repeat([]byte{'~'}, 4_000_000)), []byte(`{"tags":{"a":"b"}}`)},
+		{"with each list twice", nil, twice(7000)},
+	} {
+		const n = 10
+		c := stillOf(t, 1+n)
+		before := heap()
+		for i := range n {
+			state := appendFrame(slices.Clone(tt.before), recordFrame(core.ID(stillID(1+i)), 2, tt.body))
+			delegate{c, c.instance()}.MergeRemoteState(state, false)
+			c.settle()
+		}
+		if each := (heap() - before) / n; each > 2*maxRecord {
+			t.Errorf("%s: a record of %d bytes keeps %d", tt.name, len(tt.body), each)
+		}
+		if number, _ := c.core.Body(core.ID(stillID(n))); number != 2 {
+			t.Errorf("%s: the record is not accepted", tt.name)
+		}
+	}
+}
+
+func TestReachEchoesNothing(t *testing.T) {
+	s := newSink(t)
+	b := questionFrame(strings.Repeat("<", 60_000))
+	c := s.forge(t, b, false)
+	if err := c.takeReach(b); !errors.Is(err, core.ErrWire) || s.longest > 0 {
+		t.Errorf("got %v, want the question dropped", err)
+	}
+}
+
+func TestReachRepliesCannotBeGuessed(t *testing.T) {
+	c := still(t)
+	seen, _ := c.reaches.begin() // the stranger is one of the members that are asked
+	_, replies := c.reaches.begin()
+	for i := range uint64(100) {
+		c.readFrame(fmt.Appendf(nil, `q{"id":%d}`, i))
+		c.readFrame(fmt.Appendf(nil, `q{"id":%d}`, seen+i))
+	}
+	if len(replies) > 0 {
+		t.Error("a guessed reply is taken")
+	}
+}
