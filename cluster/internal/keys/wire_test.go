@@ -3,9 +3,12 @@ package keys
 import (
 	"bytes"
 	"encoding/hex"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 	"unicode"
 	"unicode/utf8"
 )
@@ -45,13 +48,72 @@ func TestFramesStay(t *testing.T) {
 	}
 }
 
+// takeSigned gives body to a keyring as each kind of frame. Without a signature, or with that
+// of an unknown or old key, the keys must stay. With any signature a primary key must remain.
+func takeSigned(t *testing.T, body []byte) {
+	p := newParty(t, "ab", 1, 2, 3)
+	r := p.rings["a"]
+	if _, err := r.apply(command{op: opUse, epoch: 1, grace: 3600, key: bytes.Repeat([]byte{2}, 32)}); err != nil {
+		t.Fatal(err)
+	}
+	r.mu.Lock()
+	r.pending[1] = &pendingCommand{answers: map[uint64]*answer{member("b").Instance: nil}}
+	r.mu.Unlock()
+	const before = "a=2,1*,3 b=1,2,3"
+	take := func(fill byte) {
+		for _, kind := range []byte{FrameCommand, FrameAnswer, FrameProgress} {
+			frame := append([]byte{kind}, body...)
+			if fill > 0 {
+				frame = append(frame, sign(bytes.Repeat([]byte{fill}, 32), "peer", frame)...)
+			}
+			_ = r.Take(frame)
+		}
+		synctest.Wait()
+	}
+	for _, fill := range []byte{0, 9, 1} {
+		take(fill)
+		p.want(t, before)
+	}
+	take(2)
+	for range 2 { // before and after a short grace
+		set := r.set.Load()
+		if len(set.keys) == 0 || set.keys[0].Old() || r.TakesPlain() {
+			t.Fatalf("no primary key remains: %s", p.keys())
+		}
+		if cmd, _ := parseCommand(body); cmd.op != opUse && cmd.op != opRotate && set.keys[0].raw[0] != 2 {
+			t.Fatalf("the primary key has changed: %s", p.keys())
+		}
+		if all := slices.Sorted(slices.Values(set.fingerprints())); len(slices.Compact(all)) != len(set.keys) {
+			t.Fatalf("a key is there twice: %s", p.keys())
+		}
+		if _, _, err := r.Open(netip.AddrPort{}, nil, r.Sends(netip.AddrPort{}).Seal(nil, body, nil), nil); err != nil {
+			t.Fatalf("it cannot read what it sends: %v", err)
+		}
+		time.Sleep(3 * tick)
+	}
+}
+
 func FuzzKeyFrames(f *testing.F) {
 	f.Add(command{id: 1, from: p1, epoch: 5, op: opRotate, grace: 9, key: make([]byte, 32)}.encode()[1:])
 	f.Add(command{op: opRemove, key: []byte("0123456789abcdef")}.encode()[1:])
 	f.Add(answer{id: 1, from: p1, failed: true, fingerprints: []string{"0123456789abcdef"}, text: "no\x1b"}.encode()[1:])
 	f.Add(answer{id: 1, from: p1, failed: true, later: 5, text: "no"}.encode()[1:])
 	f.Add(progress{p1, stageSend, "0123456789abcdef"}.encode()[1:])
+	from := member("b").Instance
+	for _, op := range []operation{opInstall, opUse, opRotate} {
+		for fill := range byte(4) {
+			f.Add(command{id: 1, from: from, epoch: 5, op: op, grace: 1, key: bytes.Repeat([]byte{1 + fill}, 32)}.encode()[1:])
+		}
+	}
+	for fill := range byte(3) {
+		k, _ := newKey(bytes.Repeat([]byte{1 + fill}, 32))
+		f.Add(command{id: 1, from: from, epoch: 5, op: opRemove, key: []byte(k.fingerprint)}.encode()[1:])
+	}
+	f.Add(command{id: 1, from: from, epoch: 1, op: opList}.encode()[1:])
+	f.Add(answer{id: 1, from: from, failed: true, later: 5, text: "no"}.encode()[1:])
+	f.Add(progress{from, stageAccept, "0123456789abcdef"}.encode()[1:])
 	f.Fuzz(func(t *testing.T, b []byte) {
+		synctest.Test(t, func(t *testing.T) { takeSigned(t, b) })
 		if cmd, err := parseCommand(b); err == nil && !bytes.Equal(cmd.encode()[1:], b) {
 			t.Errorf("command %+v of %x", cmd, b)
 		}
