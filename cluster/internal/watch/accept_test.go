@@ -1,0 +1,166 @@
+package watch
+
+import (
+	"bytes"
+	"encoding/binary"
+	"io"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// The steps of a script of FuzzAccept. Each is followed by one byte, its argument.
+const (
+	stepFrame          = iota // a signed frame of this type, in two pieces
+	stepForgedFrame           // a frame of this type without the right MAC
+	stepDatagram              // a signed datagram with this number
+	stepForgedDatagram        // the ID of the stream and the rest of the script, cut to this length
+	stepWait                  // this many tenths of a second
+	steps
+)
+
+// FuzzAccept dials a Watcher with any hello, and plays a script on the stream. signs is how
+// many of the two messages of the handshake are signed. Only what is signed may have an effect.
+func FuzzAccept(f *testing.F) {
+	unsigned := func(edit func(*hello)) []byte {
+		h := goldenHello
+		edit(&h)
+		b := h.encode(&goldenKey)
+		return b[1 : len(b)-macSize]
+	}
+	good := unsigned(func(*hello) {})
+	for signs := range byte(3) {
+		f.Add(good, signs, []byte{stepFrame, frameBeat, stepFrame, frameEcho, stepWait, 20, stepFrame, '?', stepFrame, Leaving})
+	}
+	f.Add(good, byte(2), []byte{stepForgedFrame, Leaving, stepDatagram, 1})
+	f.Add(good, byte(2), []byte{stepDatagram, 2, stepDatagram, 2, stepDatagram, 1, stepFrame, Goodbye, stepDatagram, 3})
+	f.Add(good, byte(2), append([]byte{stepForgedDatagram, 8, stepForgedDatagram, datagramSize}, bytes.Repeat([]byte{stepWait}, 12)...))
+	f.Add(unsigned(func(h *hello) { h.kind = kindProbe }), byte(2), []byte{})
+	f.Add(unsigned(func(h *hello) { h.want++ }), byte(2), []byte{})
+	f.Add(unsigned(func(h *hello) { h.versions = [2]byte{8, 9} }), byte(2), []byte{})
+	f.Fuzz(func(t *testing.T, hi []byte, signs byte, script []byte) {
+		synctest.Test(t, func(t *testing.T) {
+			var wg sync.WaitGroup
+			defer wg.Wait()
+			a := newAcceptor()
+			defer a.Close()
+			conn, other := net.Pipe()
+			defer conn.Close()
+			wg.Go(func() { a.Accept(other) })
+
+			sent := append([]byte{Magic}, hi...)
+			if signs > 0 {
+				sent = append(sent, goldenKey.mac("hello", sent)...)
+			}
+			wg.Go(func() { _, _ = conn.Write(sent[1:]) })
+			got, err := readMessage(conn, replyBody)
+			h, _, refused := parseHello(sent, []secret{goldenKey})
+			if refused != nil {
+				if got != nil {
+					t.Errorf("a stranger is answered with %x", got)
+				}
+				a.want(t)
+				return
+			}
+			r, wrong := parseReply(got, &goldenKey, sent)
+			if err != nil || wrong != nil {
+				t.Fatalf("reply %x: %v, %v", got, err, wrong)
+			}
+			confirm := make([]byte, macSize)
+			if signs > 1 {
+				confirm = goldenKey.mac("confirm", sent, got)
+			}
+			_, _ = conn.Write(confirm)
+			if signs < 2 || h.kind != kindWatch || h.want != goldenHello.want || h.versions[0] > Version || h.versions[1] < Version {
+				a.want(t)
+				return
+			}
+			a.want(t, Up)
+			wg.Go(func() { _, _ = io.Copy(io.Discard, conn) })
+			a.play(t, newStream(conn, true, &goldenKey, h.nonce, r.nonce), script)
+		})
+	})
+}
+
+// acceptor is a Watcher with the golden key that records what it does.
+type acceptor struct {
+	*Watcher
+	echoes int // datagrams that it sent
+
+	mu     sync.Mutex
+	events []Kind // without Heard
+}
+
+func newAcceptor() *acceptor {
+	a := &acceptor{}
+	a.Watcher = New(Config{
+		Self: goldenHello.want, Label: "golden",
+		Keys: func(netip.AddrPort) [][]byte { return [][]byte{[]byte("0123456789abcdef0123456789abcdef")} },
+		Know: func(uint64) bool { return true },
+		Send: func([]byte, netip.AddrPort) { a.echoes++ },
+		On: func(e Event) {
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			if e.Kind != Heard {
+				a.events = append(a.events, e.Kind)
+			}
+		},
+	})
+	return a
+}
+
+// want fails the test unless these are the events since the last call.
+func (a *acceptor) want(t *testing.T, kinds ...Kind) {
+	t.Helper()
+	synctest.Wait()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !slices.Equal(a.events, kinds) {
+		t.Fatalf("events %v, want %v", a.events, kinds)
+	}
+	a.events = nil
+}
+
+// play carries out script on s, the dialler's end of an open stream, and checks a after each
+// step.
+func (a *acceptor) play(t *testing.T, s *stream, script []byte) {
+	t.Helper()
+	open, heard, newest, echoes := true, time.Now(), byte(0), 0
+	for ; len(script) >= 2; script = script[2:] {
+		var events []Kind
+		switch arg := script[1]; script[0] % steps {
+		case stepFrame:
+			frame, cut := s.sealer.append(nil, arg), len(script)%frameSize
+			_, _ = s.conn.Write(frame[:cut])
+			_, _ = s.conn.Write(frame[cut:])
+			if open && arg == Leaving {
+				events = []Kind{Left}
+			}
+			open, heard = open && arg != Leaving && arg != Goodbye, time.Now()
+		case stepForgedFrame:
+			frame := make([]byte, frameSize)
+			copy(frame, script[1:])
+			_, _ = s.conn.Write(frame)
+			open = false
+		case stepDatagram:
+			a.Packet(s.datagrams.encode(uint32(arg)), netip.AddrPort{})
+			if open && arg > newest {
+				heard, newest, echoes = time.Now(), arg, echoes+1
+			}
+		case stepForgedDatagram:
+			b := append(binary.BigEndian.AppendUint32([]byte{Magic}, s.datagrams.id), script[2:]...)
+			a.Packet(slices.Clip(b[:min(len(b), int(arg))]), netip.AddrPort{})
+		case stepWait:
+			time.Sleep(time.Duration(arg) * time.Second / 10)
+		}
+		a.want(t, events...)
+		links := a.Links(nil)
+		if open != (len(links) == 1) || open && !links[0].Heard.Equal(heard) || a.echoes != echoes {
+			t.Fatalf("after %x: %+v and %d echoes, want open %v, heard at %v and %d echoes", script[:2], links, a.echoes, open, heard, echoes)
+		}
+	}
+}
