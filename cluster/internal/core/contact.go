@@ -250,7 +250,7 @@ func (c *Core) nextAbsent() (next absent, ok bool) {
 		switch a, due := c.absentAt(rows, at); {
 		case !due:
 		case !t.latest:
-			t.turn += i + 1
+			t.turn = (t.turn + i + 1) % (1 << 30)
 			return a, true
 		case !ok || a.heard > next.heard:
 			next, ok = a, true

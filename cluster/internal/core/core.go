@@ -21,6 +21,7 @@ type Core struct {
 	cfg     Config
 	started time.Duration // when New was called
 	now     time.Duration
+	ticked  time.Duration // the last Tick, later by the time for which this process has been held up since
 	self    *row
 	own     owner
 	rng     rng
@@ -78,7 +79,7 @@ type Stats struct {
 func New(cfg Config, now time.Duration) *Core {
 	cfg.ForgetAfter = min(cfg.ForgetAfter, maxAge)
 	c := &Core{
-		cfg: cfg, started: now, now: now, rng: rng(cfg.Seed | 1),
+		cfg: cfg, started: now, now: now, ticked: now, rng: rng(cfg.Seed | 1),
 		rows: map[ID]*row{}, names: map[string]*row{}, addrs: map[netip.AddrPort]*row{}, heirs: map[ID][]*row{}, expires: never,
 	}
 	rec := cfg.Self
@@ -95,12 +96,7 @@ func New(cfg Config, now time.Duration) *Core {
 
 // Step handles an input that happened at now. The Output is valid until the next Step.
 func (c *Core) Step(now time.Duration, in Input) *Output {
-	passed := max(now-c.now, 0)
-	c.now += passed
-	if late, ok := in.(Late); ok {
-		passed -= late.Gap
-	}
-	c.bePatient(passed)
+	c.now = max(now, c.now)
 	c.out.reset()
 	switch in := in.(type) {
 	case Tick:
@@ -167,6 +163,7 @@ func (o *Output) reset() {
 }
 
 func (c *Core) tick(links []Link) {
+	c.bePatient()
 	c.readLinks(links)
 	c.retell()
 	c.listen()

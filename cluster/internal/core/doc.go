@@ -74,7 +74,7 @@
 //
 // The time in which a process was held up counts against nobody. What held it up, such as a
 // machine that is short of CPU time, may hold up others as well. So for as long again, and at
-// most for stallWithin, all its waits for others pass slowerBy times slower. And within
+// most for stallWithin, its waits for heartbeats and votes pass slowerBy times slower. And within
 // stallWithin it draws no conclusion from timeouts that it cannot stretch: those of SWIM, of
 // dials and of echoes.
 //

@@ -299,18 +299,25 @@ func (c *Core) listen() {
 // it was not healthy.
 func (c *Core) late(gap time.Duration) {
 	c.forgive(gap)
-	c.own.clean = min(c.own.clean+gap, c.now)
+	for _, r := range c.hot {
+		for i := range r.votes {
+			c.postpone(&r.votes[i].at, gap)
+		}
+	}
+	c.postpone(&c.own.clean, gap)
+	c.postpone(&c.ticked, gap)
 	c.own.patience = min(c.own.patience+gap, stallWithin)
 	c.own.stalled = c.now
 	c.out.Stalled = gap
 }
 
-// bePatient handles a time in which this process ran. After it was held up, most of that
+// bePatient handles the time since the last tick. After this process was held up, most of that
 // time does not count either, for as long again. What held it up, such as a busy machine,
 // may hold up others, too. Without this a cluster that is short of CPU time accuses healthy
 // members, and the votes and the dials to new partners keep it short of CPU time.
-func (c *Core) bePatient(passed time.Duration) {
-	if passed = min(passed, c.own.patience); passed > 0 {
+func (c *Core) bePatient() {
+	passed := min(c.now-c.ticked, c.own.patience)
+	if c.ticked = c.now; passed > 0 {
 		c.own.patience -= passed
 		c.forgive(passed - passed/slowerBy)
 	}
@@ -318,11 +325,7 @@ func (c *Core) bePatient(passed time.Duration) {
 
 // forgive takes a time out of all waits for others.
 func (c *Core) forgive(d time.Duration) {
-	forgive := func(at *time.Duration) {
-		if *at > 0 {
-			*at = min(*at+d, c.now)
-		}
-	}
+	forgive := func(at *time.Duration) { c.postpone(at, d) }
 	for _, r := range c.partners {
 		forgive(&r.watch.heard)
 		forgive(&r.watch.since)
@@ -330,9 +333,6 @@ func (c *Core) forgive(d time.Duration) {
 		forgive(&r.watch.acked)
 	}
 	for _, r := range c.hot {
-		for i := range r.votes {
-			forgive(&r.votes[i].at)
-		}
 		forgive(&r.refusedAt)
 		forgive(&r.accusedAt)
 		forgive(&r.pendingAt)
@@ -340,6 +340,13 @@ func (c *Core) forgive(d time.Duration) {
 	forgive(&c.cutAt)
 	forgive(&c.contacts.acked)
 	forgive(&c.contacts.at) // so it also dials fewer of the lost members
+}
+
+// postpone makes a past time later by d, unless it is 0.
+func (c *Core) postpone(at *time.Duration, d time.Duration) {
+	if *at > 0 {
+		*at = min(*at+d, c.now)
+	}
 }
 
 // heldUp reports whether this process was held up within stallWithin.

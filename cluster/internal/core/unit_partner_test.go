@@ -639,15 +639,20 @@ func TestHeldUpIsNeitherCutOffNorBlind(t *testing.T) {
 }
 
 // For a peer that is held up again and again time counts an eighth, and only while it runs. So it
-// is slow to accuse, but does in the end.
+// is slow to accuse, but does in the end. Long before that it stops saying that it hears.
 func TestShortOfCPUTime(t *testing.T) {
 	r := newRig(t, 4)
 	r.quiet[r.about.ID] = true
 	ticks := 0
 	for ; r.about.watch.says != Silent && ticks < 100; ticks++ {
-		r.now += time.Second
+		r.now += TickEvery + 100*time.Millisecond
+		r.step(Beats{}) // an input that came before the tick, when that was due already
+		r.now += 900 * time.Millisecond
 		r.step(Late{Gap: time.Second})
-		r.wait(TickEvery)
+		r.tickNow()
+		if ticks == 4 && r.ownVote(r.about) != Nothing {
+			t.Errorf("says %v after six seconds, want nothing", r.ownVote(r.about))
+		}
 	}
 	if want := int(slowerBy*silentAfter/TickEvery) + 1; ticks != want {
 		t.Errorf("accuses after %d ticks, want %d", ticks, want)

@@ -79,12 +79,13 @@ func (c *Core) count(r *row) (t tally) {
 	return t
 }
 
-// ownVote returns this peer's own vote on r.
+// ownVote returns this peer's own vote on r. A peer that is held up is slow to accuse, but it
+// does not contradict others with an old sign of life.
 func (c *Core) ownVote(r *row) Evidence {
 	switch w := r.watch; {
 	case w == nil:
 		return Nothing
-	case w.says == Hears && !c.hears(r):
+	case w.says == Hears && (!c.hears(r) || c.now-r.beatAt > silentAfter+stallWithin):
 		return Nothing
 	default:
 		return w.says
