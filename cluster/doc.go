@@ -62,6 +62,7 @@
 // four times in each view, and no healthy member is accused because of it. This holds
 // while few members fail at once. Several half-broken ones may get a healthy one suspected
 // for a moment, and when most hosts lose power it takes up to 5 s until all are out.
+// Peers that are short of CPU time take longer, rather than accuse healthy members.
 //
 // A View changes only together with an event. Up to 200 members each change has its own
 // View at once. In larger clusters changes of a short time share one: 20 a second with

@@ -156,18 +156,20 @@ func TestMembersShareTheTriesOfASeed(t *testing.T) {
 // A seed that is a suspect member is left to its partners.
 func TestSuspectSeedIsNotTried(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		ps := w.group(5)
+		dns := &names{}
+		ps := w.group(5, func(c *cluster.Config) { c.Resolver = dns })
 		w.net.Isolate(ps[4].host)
 		w.within(3*time.Second, "it is suspect", func() bool { return ps[0].View().Count(cluster.Suspect) == 1 })
-		if err := ps[0].SetSeeds([]string{ip(4)}); err != nil {
+		dns.set("both", 0, 4)
+		if err := ps[0].SetSeeds([]string{"both"}); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(100 * time.Millisecond)
-		if err := ps[0].Stats().Seeds[0].Err; err == nil || !strings.Contains(err.Error(), "is suspect") {
-			t.Errorf("the seed's error is %v, want that it is suspect", err)
+		time.Sleep(2500 * time.Millisecond)
+		if n, s := dns.asked.Load(), ps[0].Stats().Seeds[0]; n != 2 || s.Err != nil || !s.LastOK.IsZero() {
+			t.Errorf("looked up %d times, want twice, and no result: %+v", n, s)
 		}
 		w.net.Heal()
-		w.within(10*time.Second, "the seed has answered", func() bool { return ps[0].Stats().Seeds[0].Err == nil })
+		w.within(10*time.Second, "the seed has answered", func() bool { return !ps[0].Stats().Seeds[0].LastOK.IsZero() })
 	})
 }
 

@@ -24,7 +24,8 @@ const (
 	seedRecheck = 30 * time.Second       // between two tries of a seed that answered, which may stand for other peers by then
 )
 
-var errSeedSuspect = errors.New("the member at this address is suspect")
+// errNotTried leaves the result of the last try as it is.
+var errNotTried = errors.New("the member at this address is suspect")
 
 // SeedStat is the state of one configured seed.
 type SeedStat struct {
@@ -225,6 +226,11 @@ func (c *Cluster) seedTried(s *seedState, err error) {
 	l := c.seeds
 	l.mu.Lock()
 	now := time.Now()
+	if errors.Is(err, errNotTried) {
+		s.busy, s.next = false, now.Add(jitter(most))
+		l.mu.Unlock()
+		return
+	}
 	news := s.tried.IsZero() || !address.SameFailure(s.lastErr, err) // log only changes
 	s.busy, s.tried, s.lastErr = false, now, err
 	if err == nil {
@@ -259,11 +265,12 @@ func (c *Cluster) trySeed(s address.Seed) error {
 	if err != nil {
 		return err
 	}
-	if !c.alone() {
-		addrs = slices.DeleteFunc(slices.Clone(addrs), func(a netip.AddrPort) bool { return c.isMember(a, Suspect) })
-		if len(addrs) == 0 {
-			return errSeedSuspect
-		}
+	if c.alone() {
+		return c.contactAll(addrs)
 	}
-	return c.contactAll(addrs)
+	rest := slices.DeleteFunc(slices.Clone(addrs), func(a netip.AddrPort) bool { return c.isMember(a, Suspect) })
+	if len(rest) < len(addrs) && !slices.ContainsFunc(rest, func(a netip.AddrPort) bool { return !c.isSelf(a) }) {
+		return errNotTried
+	}
+	return c.contactAll(rest)
 }
