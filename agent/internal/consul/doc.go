@@ -16,7 +16,7 @@
 // over the fields of the answer). Round trips between other nodes are not known here, so
 // near sorts only for this agent's own node; as in Consul, an unknown one changes nothing.
 // A parameter that would change the meaning of the answer
-// and is not supported here is refused.
+// and is not supported here is refused. So is a filter with very large regular expressions.
 //
 // X-Consul-Index is never 0 and never falls, not even after a restart. It rises only when
 // the requested answer changes: a client that waits for healthy web servers is not woken

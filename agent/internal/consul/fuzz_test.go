@@ -7,19 +7,24 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"regexp/syntax"
+	"runtime"
 	"slices"
 	"strconv"
 	"testing"
+
+	"github.com/hashicorp/go-bexpr"
 
 	"github.com/peerhq/peer/agent/internal/consul"
 )
 
 // Whatever is asked for, the answer is JSON with an index, or a line of text that
-// says what is wrong with it.
+// says what is wrong with it. Neither costs much.
 func FuzzRead(f *testing.F) {
 	for _, s := range []string{
 		"catalog/services", "health/service/web?passing&tag=v1&near=_agent&index=7&wait=10s", "catalog/service/web?node-meta=a:b&dc=peer",
 		"health/state/any?index=18446744073709551615", "catalog/node/a?wait=-1s", "kv/a?raw", "health/service/%2e%2e?passing=%zz", "x?index=1&index=2", "health/service/web?tag=;",
+		"catalog/nodes?dc=east", "catalog/nodes?filter=" + url.QueryEscape(bomb),
 	} {
 		f.Add(s)
 	}
@@ -34,6 +39,7 @@ func FuzzFilter(f *testing.F) {
 	for _, s := range []string{
 		`Service.Port == 81 and not "v1" in Service.Tags`, `(Node.Meta.zone != z0 or ServiceName is empty)`, `Checks.Status matches "^p"`,
 		`Meta["k"] == v`, `ServicePort == -1.5`, "Status not contains `x`", `Name matches "("`, "((((((((((", `a == "`,
+		bomb, `Node matches "^(a|b+){2,90}$" or not Node not matches "(?i)[[:alpha:]]{100,}"`, `Node matches "(.?.?){1000}"`,
 	} {
 		f.Add(s)
 	}
@@ -47,6 +53,33 @@ func FuzzFilter(f *testing.F) {
 	})
 }
 
+// maxAllocated bounds the bytes that one read of a tiny cluster allocates.
+const maxAllocated = 64 << 20
+
+// instructions compiles the regular expressions of a parsed filter, and returns their size.
+func instructions(t *testing.T, tree any) int {
+	switch e := tree.(type) {
+	case *bexpr.UnaryExpression:
+		return instructions(t, e.Operand)
+	case *bexpr.BinaryExpression:
+		return instructions(t, e.Left) + instructions(t, e.Right)
+	case *bexpr.MatchExpression:
+		if e.Operator != bexpr.MatchMatches && e.Operator != bexpr.MatchNotMatches {
+			return 0
+		}
+		re, err := syntax.Parse(e.Value.Raw, syntax.Perl)
+		if err != nil {
+			t.Fatal(err)
+		}
+		prog, err := syntax.Compile(re.Simplify())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return len(prog.Inst)
+	}
+	return 0
+}
+
 // checkRead gets s, below /v1/, without waiting for a change.
 func checkRead(t *testing.T, h http.Handler, s string) {
 	u, err := url.Parse("/v1/" + s)
@@ -57,12 +90,27 @@ func checkRead(t *testing.T, h http.Handler, s string) {
 	cancel()
 	req := (&http.Request{Method: http.MethodGet, URL: u, Header: http.Header{}, Host: "localhost"}).WithContext(gone)
 	w := httptest.NewRecorder()
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
 	h.ServeHTTP(w, req)
+	runtime.ReadMemStats(&after)
+	if n := after.TotalAlloc - before.TotalAlloc; n > maxAllocated {
+		t.Errorf("%q: allocates %d MB", s, n>>20)
+	}
+	if dc := u.Query().Get("dc"); w.Code == http.StatusInternalServerError && (dc == "" || dc == "peer") {
+		t.Errorf("%q: 500 %s", s, w.Body) // Consul's status for another datacenter, and for nothing else
+	}
 	switch w.Code {
 	case http.StatusOK:
 		index, err := strconv.ParseUint(w.Header().Get("X-Consul-Index"), 10, 64)
 		if err != nil || index == 0 || !json.Valid(w.Body.Bytes()) {
 			t.Errorf("%q: index %d, %v: %s", s, index, err, w.Body)
+		}
+		if filter := u.Query().Get("filter"); filter != "" {
+			tree, _ := bexpr.Parse("", []byte(filter))
+			if n := instructions(t, tree); n > 1000 {
+				t.Errorf("%q: runs %d instructions for each byte of a field", s, n)
+			}
 		}
 	case http.StatusBadRequest, http.StatusNotFound, http.StatusInternalServerError, http.StatusNotImplemented:
 		if b := w.Body.Bytes(); len(b) < 5 || slices.Index(b, '\n') != len(b)-1 {

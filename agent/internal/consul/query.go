@@ -33,11 +33,6 @@ type query struct {
 	matches  *bexpr.Evaluator // go-bexpr must have Consul's version: later ones treat lists differently
 }
 
-// maxFilterSteps bounds the time for parsing a filter to about 30 ms. Each level of
-// parentheses multiplies the time by five, and the parser cannot be interrupted. Five
-// levels fit.
-const maxFilterSteps = 200_000
-
 // unsupported parameters change the meaning of an answer, and are refused.
 var unsupported = []string{"peer", "sg", "next-token", "kind"}
 
@@ -83,10 +78,7 @@ func parseQuery(r *http.Request, datacenter string, item any) (query, error) {
 		if item == nil {
 			return q, refuse(http.StatusBadRequest, "Invalid query: there is nothing to filter at %s", r.URL.Path)
 		}
-		if _, err = bexpr.Parse("", []byte(q.filter), bexpr.MaxExpressions(maxFilterSteps)); err == nil {
-			q.matches, err = bexpr.CreateEvaluatorForType(q.filter, nil, item)
-		}
-		if err != nil {
+		if q.matches, err = newFilter(q.filter, item); err != nil {
 			return q, refuse(http.StatusBadRequest, "Failed to create filter: %v", err)
 		}
 	}

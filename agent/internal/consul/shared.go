@@ -14,11 +14,11 @@ type topic struct {
 	key string
 	// Guarded by handler.mu.
 	readers int
+	stop    func() // stops the goroutine that waits for changes; nil: there is none
 
-	mu       sync.Mutex // held while the answer is built
+	mu       sync.Mutex // held while the answer is built, so never taken with handler.mu held
 	made     made
 	replaced chan struct{} // closed when the answer gets another index
-	stop     func()        // stops the goroutine that waits for changes; nil: there is none
 }
 
 // made is an encoded answer.
@@ -56,20 +56,20 @@ func (h *handler) leave(t *topic) {
 		return
 	}
 	delete(h.topics, t.key)
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	if t.stop != nil {
 		t.stop()
 	}
 }
 
 // answer returns the current answer, and a channel that is closed when the answer gets
-// another index.
+// another index. It does not catch up with changes that happen while it builds the answer:
+// they may never end.
 func (h *handler) answer(t *topic) (made, <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	stale := t.made.body == nil || t.changed == nil // then only reading shows a change
-	for stale || t.changed != nil && t.changed(canceled, t.made.source) == nil {
+	// Without t.changed only reading shows a change.
+	stale := t.made.body == nil || t.changed == nil || t.changed(canceled, t.made.source) == nil
+	for stale {
 		a := t.read()
 		m := made{body: encode(a.doc), source: a.source}
 		var ok bool
@@ -104,15 +104,15 @@ func (h *handler) wait(ctx context.Context, t *topic, index uint64) made {
 // follow starts a goroutine, unless there is one, that updates t's answer after each
 // change until the last client leaves.
 func (h *handler) follow(t *topic) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	if t.stop != nil {
 		return
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	t.stop = stop
 	go func() {
-		for {
+		for ctx.Err() == nil {
 			m, _ := h.answer(t)
 			if t.changed(ctx, m.source) != nil {
 				return

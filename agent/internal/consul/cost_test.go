@@ -1,0 +1,88 @@
+package consul_test
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/peerhq/peer/agent/internal/consul"
+	"github.com/peerhq/peer/testcluster"
+)
+
+// bomb has 500 bytes, and compiles to half a million instructions.
+var bomb = `ID matches "(?:` + strings.Repeat(".?", 250) + `){1000}!"`
+
+func TestFilterSizeIsBounded(t *testing.T) {
+	h := consul.New(newFake(), room)
+	for _, tt := range []struct {
+		name, filter string
+		want         int
+	}{
+		{"an id", `ID matches "^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$"`, 200},
+		{"a host name", `Node matches "^[a-z0-9-]{1,63}[.][a-z0-9-]{1,63}$"`, 200},
+		{"a list of names", `Node matches "^(` + strings.Repeat("web-17|db-4|", 50) + `a)$"`, 200},
+		{"a long value that is no pattern", `Node == "` + strings.Repeat("x", 5000) + `"`, 200},
+		{"a repetition", bomb, 400},
+		{"a negated one", `Node == a or not ID not matches "(.?.?){1000}"`, 400},
+		{"many small ones", strings.Repeat(`ID matches "(.?){100}!" or `, 20) + "Node == a", 400},
+		{"a class that is slow to parse", `ID matches "(?i)[` + strings.Repeat("B-\U0001e942", 500) + `]"`, 400},
+	} {
+		began := time.Now()
+		if r := ask(t, h, "catalog/nodes?filter="+url.QueryEscape(tt.filter)); r.status != tt.want {
+			t.Errorf("%s: got %d after %v, want %d: %.100s", tt.name, r.status, time.Since(began), tt.want, r.body)
+		}
+	}
+}
+
+// hooked is a source that calls reading whenever its nodes have been read.
+type hooked struct {
+	*fake
+	reading func()
+}
+
+func (h hooked) Nodes() ([]consul.Node, uint64) {
+	defer h.reading()
+	return h.fake.Nodes()
+}
+
+// The last client of an answer leaves while that answer is built.
+func TestSlowAnswerStallsNoOther(t *testing.T) {
+	testcluster.Bubble(t, func(t *testing.T) {
+		f, slow := newFake(), false
+		h := consul.New(hooked{f, func() {
+			if slow {
+				time.Sleep(time.Minute)
+			}
+		}}, room)
+		path := ask(t, h, "catalog/nodes").at("catalog/nodes?wait=1s")
+		began := time.Now()
+		var wg sync.WaitGroup
+		wg.Go(func() { ask(t, h, path) })
+		synctest.Wait()
+		slow = true
+		f.set("web", f.on(0, nil))
+		wg.Wait() // hangs if the client waits for a mutex: then virtual time stands still
+		ask(t, h, "catalog/services")
+		if d := time.Since(began); d > 2*time.Second {
+			t.Errorf("another read was answered after %v", d)
+		}
+		time.Sleep(time.Minute) // until the answer is built
+	})
+}
+
+// A cluster may change faster than an answer is built.
+func TestAnswerIsBuiltOnce(t *testing.T) {
+	f, reads := newFake(), 0
+	h := consul.New(hooked{f, func() {
+		if reads++; reads < 1000 {
+			f.set("web", f.on(0, nil))
+		}
+	}}, room)
+	if r := ask(t, h, "catalog/nodes"); r.status != http.StatusOK || reads != 1 {
+		t.Errorf("got %d after %d reads, want 200 after one", r.status, reads)
+	}
+}

@@ -1,0 +1,75 @@
+package consul
+
+import (
+	"fmt"
+	"regexp/syntax"
+
+	"github.com/hashicorp/go-bexpr"
+)
+
+// Neither parsing a filter nor applying it can be interrupted, so both are bounded before
+// they begin.
+const (
+	// maxFilterSteps bounds the time for parsing a filter to about 30 ms. Each level of
+	// parentheses multiplies the time by five. Five levels fit.
+	maxFilterSteps = 200_000
+	// maxPatterns bounds all regular expressions of a filter together, see patternsSize. A
+	// match may run each instruction for each byte of a field. A UUID needs about 100.
+	maxPatterns = 1000
+)
+
+// newFilter compiles a filter for values of the type of item.
+func newFilter(text string, item any) (*bexpr.Evaluator, error) {
+	tree, err := bexpr.Parse("", []byte(text), bexpr.MaxExpressions(maxFilterSteps))
+	if err != nil {
+		return nil, err
+	}
+	if patternsSize(tree, maxPatterns) > maxPatterns {
+		return nil, fmt.Errorf("its regular expressions are too large: shorten them to %d bytes, and write * or + for large counts such as {500}", maxPatterns)
+	}
+	return bexpr.CreateEvaluatorForType(text, nil, item)
+}
+
+// patternsSize returns the size of the regular expressions in a parsed filter, or any size
+// above limit. The size of each is its bytes or its instructions, whichever are more.
+func patternsSize(tree any, limit int) int {
+	switch e := tree.(type) {
+	case *bexpr.UnaryExpression:
+		return patternsSize(e.Operand, limit)
+	case *bexpr.BinaryExpression:
+		n := patternsSize(e.Left, limit)
+		return n + patternsSize(e.Right, limit-n)
+	case *bexpr.MatchExpression:
+		if e.Operator != bexpr.MatchMatches && e.Operator != bexpr.MatchNotMatches {
+			return 0
+		}
+		n := len(e.Value.Raw)
+		if n > limit { // do not parse it: a range of characters that ignores case takes milliseconds
+			return n
+		}
+		re, err := syntax.Parse(e.Value.Raw, syntax.Perl)
+		if err != nil {
+			return n // bexpr reports it
+		}
+		return max(n, instructions(re)+2) // each program also has one to fail and one to match
+	}
+	return 0
+}
+
+// instructions returns how many instructions re compiles to, at most. Compiling it to find
+// out could take hundreds of megabytes.
+func instructions(re *syntax.Regexp) int {
+	n := 0
+	for _, sub := range re.Sub {
+		n += instructions(sub)
+	}
+	switch re.Op {
+	case syntax.OpLiteral:
+		return len(re.Rune)
+	case syntax.OpConcat:
+		return n
+	case syntax.OpRepeat:
+		return (n+1)*max(re.Min, re.Max, 1) + 1
+	}
+	return n + len(re.Sub) + 1
+}
