@@ -16,6 +16,9 @@ import (
 const (
 	minUDP = 512  // bytes that every client accepts (RFC 1035)
 	maxUDP = 1232 // bytes that practically no path fragments (DNS flag day 2020)
+	// maxName is the length of the longest name with its final dot: 255 bytes in a message
+	// (RFC 1035).
+	maxName = 254
 	// maxAnswers is how many of the shortest records fit into the largest message, 64 KB.
 	maxAnswers = dns.MaxMsgSize / 16
 )
@@ -203,13 +206,16 @@ func (s *Server) service(m *dns.Msg, q dns.Question, name string, size int, clie
 }
 
 // encodable reports whether name can be in a record. If one cannot, the whole message fails.
+// IsDomainName alone accepts names that are too long for clients, and some with a backslash
+// that cannot be packed. The library takes a backslash for an escape, so such a name would
+// not arrive as it is anyway.
 func encodable(name string) bool {
 	_, ok := dns.IsDomainName(name)
-	return ok
+	return ok && len(dns.Fqdn(name)) <= maxName && !strings.Contains(name, `\`)
 }
 
-// misnamed reports whether t has a host name that cannot be encoded. Members with another
-// version may announce such a name.
+// misnamed reports whether t has a host name that cannot be encoded. Any member may
+// announce such a name.
 func misnamed(t Target) bool { return t.Addr != "" && !encodable(t.Addr) }
 
 // byHostName reports whether t has a host name, and no IP address.

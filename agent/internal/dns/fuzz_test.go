@@ -1,6 +1,9 @@
 package dns_test
 
 import (
+	"net/netip"
+	"slices"
+	"strings"
 	"testing"
 
 	mdns "github.com/miekg/dns"
@@ -8,27 +11,83 @@ import (
 	"github.com/peerhq/peer/agent/internal/dns"
 )
 
-// Whatever is asked, the answer can be sent, and over UDP in a packet that no path breaks up.
+// joined is a world with one more member, which runs every service and has every address.
+type joined struct {
+	*world
+	node, addr string
+}
+
+func (j joined) Service(name, tag, kind string) ([]dns.Target, bool) {
+	live, _ := j.world.Service(name, tag, kind)
+	return append(live, dns.Target{Node: j.node, IP: netip.MustParseAddr("10.0.0.7"), Addr: j.addr, Port: 80}), true
+}
+
+func (j joined) Names(ip netip.Addr) []string { return append(j.world.Names(ip), j.node+".node") }
+
+// received returns the answer of s to req as a client reads it.
+func received(t *testing.T, s *dns.Server, req *mdns.Msg, udp bool) *mdns.Msg {
+	t.Helper()
+	b, err := s.Answer(req, udp).Pack()
+	if err != nil || udp && len(b) > 1232 {
+		t.Fatalf("%v: sends %d bytes, %v", req.Question, len(b), err)
+	}
+	m := new(mdns.Msg)
+	if err := m.Unpack(b); err != nil {
+		t.Fatalf("%v: the client cannot read the answer: %v", req.Question, err)
+	}
+	return m
+}
+
+// hostOf returns a host name of n bytes.
+func hostOf(n int) string { return strings.Repeat("abcdefgh.", 30)[:n-1] + "z" }
+
+func TestOneNameSpoilsNoAnswer(t *testing.T) {
+	for _, tt := range []struct {
+		node, addr string
+		want       int // SRV records, of which two are those of other members
+	}{
+		{"c", `\a\`, 2},
+		{"c", `a\`, 2},
+		{"c", hostOf(253), 3},
+		{"c", hostOf(253) + ".", 3},
+		{"c", hostOf(254), 2},
+		{`c\`, "", 3},
+		{hostOf(244), "", 3},
+	} {
+		t.Run("", func(t *testing.T) {
+			s := dns.Unserved(joined{new(world), tt.node, tt.addr})
+			if m := received(t, s, new(mdns.Msg).SetQuestion("web.service.peer.", mdns.TypeSRV), false); len(m.Answer) != tt.want {
+				t.Errorf("%q at %q: got %s, want %d records", tt.node, tt.addr, shown(m), tt.want)
+			}
+		})
+	}
+}
+
+// Whatever is asked, and whatever name and address a member announces, the client gets an
+// answer to its question, and over UDP in a packet that no path breaks up.
 func FuzzAnswer(f *testing.F) {
-	for _, name := range []string{"web.service.peer.", "canary.web.service.peer.", "_web._tcp.service.peer.", "a.node.peer.", "PEER.", "large.service.peer.", "odd.service.peer.", "0a000001.addr.peer.", "1.0.0.10.in-addr.arpa.", `\000.node.peer.`} {
+	for _, name := range []string{"web.service.peer.", "canary.web.service.peer.", "_web._tcp.service.peer.", "a.node.peer.", "PEER.", "large.service.peer.", "odd.service.peer.", "down.service.peer.", "0a000001.addr.peer.", "1.0.0.10.in-addr.arpa.", `\000.node.peer.`} {
 		for _, qtype := range []uint16{mdns.TypeA, mdns.TypeANY} {
 			b, err := new(mdns.Msg).SetQuestion(name, qtype).SetEdns0(4096, true).Pack()
 			if err != nil {
 				f.Fatal(err)
 			}
-			f.Add(b)
+			f.Add(b, "c", "")
+			f.Add(b, `c\`, `\a\`)
+			f.Add(b, hostOf(244), hostOf(254))
+			f.Add(b, "c", "fe80::1%eth0")
 		}
 	}
-	s := dns.Unserved(new(world))
-	f.Fuzz(func(t *testing.T, b []byte) {
+	f.Fuzz(func(t *testing.T, b []byte, node, addr string) {
 		req := new(mdns.Msg)
 		if req.Unpack(b) != nil {
 			return
 		}
+		s := dns.Unserved(joined{new(world), node, addr})
 		for _, udp := range []bool{true, false} {
-			m, err := s.Answer(req, udp).Pack()
-			if err != nil || udp && len(m) > 1232 {
-				t.Errorf("%v: %d bytes, %v", req, len(m), err)
+			m := received(t, s, req, udp)
+			if !m.Response || m.Id != req.Id || !slices.Equal(m.Question, req.Question[:min(len(req.Question), 1)]) {
+				t.Errorf("asked %v, got %v", req, m)
 			}
 		}
 	})
