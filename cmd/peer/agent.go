@@ -161,6 +161,9 @@ func (inv *invocation) logger(c agent.LogConfig) hclog.Logger {
 		Output:     inv.stderr,
 		JSONFormat: c.Format == "json",
 	}
+	if o.JSONFormat {
+		o.Output = jsonWriter{inv.stderr}
+	}
 	if inv.colour(inv.stderr) {
 		o.Color = hclog.ForceColor // AutoColor needs an *os.File
 	}

@@ -44,7 +44,7 @@ func runLeave(inv *invocation) error {
 		now, err := c.Status(inv)
 		_, unreachable := errors.AsType[*api.UnreachableError](err)
 		if gone := unreachable && !errors.Is(err, os.ErrDeadlineExceeded); gone || err == nil && now.Node.Instance != before.Node.Instance {
-			_, err := fmt.Fprintln(inv.stdout, before.Node.Name+" has left")
+			_, err := fmt.Fprintln(inv.stdout, cell(before.Node.Name), "has left")
 			return err
 		}
 		if time.Now().After(end) {

@@ -42,7 +42,7 @@ goes back to the configured level after that time, or when a reload changes log.
 			if err != nil {
 				return err
 			}
-			text := "the agent logs at level " + string(l.Level)
+			text := "the agent logs at level " + cell(string(l.Level))
 			if l.ForMS > 0 {
 				text += " for " + shortMS(l.ForMS)
 			}

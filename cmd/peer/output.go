@@ -51,7 +51,7 @@ func (inv *invocation) format() (format, error) {
 
 func toJSON(v any) (string, error) {
 	b, err := json.Marshal(v)
-	return string(b), err
+	return string(escapeJSON(b)), err
 }
 
 // document is an answer that can be printed in every format.
@@ -65,7 +65,7 @@ type document struct {
 func (inv *invocation) print(f format, d document) error {
 	switch f.kind {
 	case "json":
-		return inv.printBody(d.body)
+		return inv.printBody(escapeJSON(d.body))
 	case "jsonl", "template":
 		return inv.printItems(f, d)
 	case "name":
@@ -98,7 +98,7 @@ func (inv *invocation) printItems(f format, d document) error {
 	for _, item := range items {
 		var out bytes.Buffer
 		if f.kind == "jsonl" {
-			if err := json.Compact(&out, item); err != nil {
+			if err := json.Compact(&out, escapeJSON(item)); err != nil {
 				return err
 			}
 		} else {

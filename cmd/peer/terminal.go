@@ -1,10 +1,13 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"os"
 	"strings"
 	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
 
 	"github.com/mattn/go-isatty"
 )
@@ -42,18 +45,47 @@ const (
 	styleEnd    = "\x1b[0m"
 )
 
+// hidden reports whether r controls a terminal or is invisible, or stands for a byte that
+// is not UTF-8 and may do so.
+func hidden(r rune) bool {
+	return unicode.IsControl(r) || unicode.Is(unicode.Cf, r) || r == unicode.ReplacementChar
+}
+
 // clean removes control characters from s, except newline and tab. Text from other hosts
 // must not control the terminal.
 func clean(s string) string {
 	return strings.Map(func(r rune) rune {
-		switch {
-		case r == '\n' || r == '\t':
-			return r
-		case unicode.IsControl(r), unicode.Is(unicode.Cf, r), r == unicode.ReplacementChar:
+		if hidden(r) && r != '\n' && r != '\t' {
 			return -1
 		}
 		return r
 	}, s)
+}
+
+// escapeJSON is clean for JSON: it writes the characters as \uXXXX, which keeps the value.
+// In valid JSON they occur only in strings, and those below a space are escaped already.
+func escapeJSON(b []byte) []byte {
+	out := make([]byte, 0, len(b))
+	for _, r := range string(b) {
+		if r < ' ' || !hidden(r) {
+			out = utf8.AppendRune(out, r)
+			continue
+		}
+		for _, unit := range utf16.AppendRune(nil, r) {
+			out = fmt.Appendf(out, `\u%04x`, unit)
+		}
+	}
+	return out
+}
+
+// jsonWriter applies escapeJSON to each write, which must be whole lines of JSON.
+type jsonWriter struct{ to io.Writer }
+
+func (w jsonWriter) Write(b []byte) (int, error) {
+	if _, err := w.to.Write(escapeJSON(b)); err != nil {
+		return 0, err
+	}
+	return len(b), nil
 }
 
 // cell returns s as a cell of a table: clean, in one line, without tabs, and "-" if it is
