@@ -15,7 +15,7 @@ const (
 	// direct is the most bytes without a reply that a caller writes itself: they fit into
 	// any socket buffer, so the caller is not blocked.
 	direct = 8 << 10
-	// keepBuffer is the largest buffer that an idle connection keeps.
+	// keepBuffer is the largest buffer that a connection keeps for later use.
 	keepBuffer = 64 << 10
 )
 
@@ -25,7 +25,8 @@ type pipe struct {
 	conn    net.Conn
 	born    time.Time
 	several atomic.Bool // its Mux has other connections
-	in      []byte      // received and not parsed; used only by the caller that reads
+	in      []byte      // received and not delivered; used only by the caller that reads
+	parser  parser      // of in
 
 	mu          sync.Mutex
 	calls       []*Call // commands without a reply, in the order in which they were sent
@@ -230,8 +231,8 @@ func (p *pipe) read(c *Call, ctx context.Context, grace time.Duration) {
 		}
 	}
 	p.reader = nil
-	if len(p.calls) == 0 && cap(p.in) > keepBuffer {
-		p.in = nil
+	if p.err != nil {
+		p.in, p.parser = nil, parser{}
 	}
 	p.ensureReader()
 }
@@ -272,9 +273,17 @@ func (p *pipe) readOnce() error {
 // caller holds p.mu.
 func (p *pipe) deliver() error {
 	rest := p.in
-	defer func() { p.in = p.in[:copy(p.in, rest)] }()
+	defer func() {
+		switch {
+		case len(rest) == len(p.in):
+		case cap(p.in) > keepBuffer:
+			p.in = append([]byte(nil), rest...)
+		default:
+			p.in = p.in[:copy(p.in, rest)]
+		}
+	}()
 	for len(rest) > 0 {
-		reply, n, err := parse(rest)
+		reply, n, err := p.parser.parse(rest)
 		if n == 0 || err != nil {
 			return err
 		}
