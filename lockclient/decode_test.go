@@ -2,6 +2,8 @@ package lockclient
 
 import (
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/quick"
@@ -26,30 +28,68 @@ func FuzzDecodeAnswer(f *testing.F) {
 	})
 }
 
+// What beat.lua writes is read as it was meant, and what is read survives being written.
 func FuzzDecodeBeat(f *testing.F) {
 	f.Add("250 4 1,2,0 a/b/1|4|99|{}", 3)
+	f.Add(`250 4 -1,7 a/b/1|4|99|{"cmd":"a b"}`, 2)
 	f.Add("-2 0 0 ", 1)
 	f.Add("1 1 , ", 2)
+	encode := func(answers []answer) string {
+		var positions []string
+		for _, a := range answers {
+			positions = append(positions, strconv.Itoa(a.position))
+		}
+		a := answers[0]
+		ms := a.pttl.Milliseconds()
+		if a.pttl < 0 {
+			ms = -1
+		}
+		return fmt.Sprintf("%d %d %s %s", ms, a.fence, strings.Join(positions, ","), a.holder)
+	}
 	f.Fuzz(func(t *testing.T, s string, n int) {
-		answers, ok := decodeBeat(s, n)
-		if ok && len(answers) != n {
-			t.Errorf("%q: %d answers for %d", s, len(answers), n)
+		made := answer{position: max(n, -1), pttl: time.Second, fence: uint64(n), holder: s}
+		other := made
+		other.position = 3
+		cases := [][]answer{{made, other}}
+		if answers, ok := decodeBeat(s, n); ok {
+			if len(answers) != n {
+				t.Fatalf("%q: %d answers for %d", s, len(answers), n)
+			}
+			cases = append(cases, answers)
+		}
+		for _, want := range cases {
+			if got, ok := decodeBeat(encode(want), len(want)); !ok || !slices.Equal(got, want) {
+				t.Errorf("%q: got %+v, %v, want %+v", encode(want), got, ok, want)
+			}
 		}
 	})
 }
 
+// Any text survives as a command, and a value that is read survives being written.
 func FuzzDecodeValue(f *testing.F) {
-	f.Add(`a/b/1|4|99|{"node":"a","pid":1,"cmd":"x","ttl_ms":5}`)
+	f.Add(`a/b/1|4|99|{"node":"a","pid":1,"cmd":"x|y","ttl_ms":5,"shared":true,"via":"agent"}`)
 	f.Add("|||")
 	f.Add("a|1|2|{]")
 	f.Add(`%ZZ/b|1|2|{"ttl_ms":-5}`)
 	f.Fuzz(func(t *testing.T, s string) {
-		v, ok := decodeValue(s)
-		if ok && (v.ttl < 0 || strings.Contains(v.id, "|")) {
-			t.Errorf("%q: got %+v", s, v)
-		}
-		_ = v.holder.String()
 		decodeWaiter("a/b/1", s)
+		made := Holder{Node: "n", PID: 7, Command: string([]rune(s)), Via: "agent", Since: time.UnixMilli(99).UTC()}
+		cases := []value{{id: "a/b/1", fence: 4, holder: made, ttl: time.Second, shared: true}}
+		if v, ok := decodeValue(s); ok {
+			_ = v.holder.String()
+			v.holder.Node = string([]rune(v.holder.Node)) // one from the id need not be UTF-8, as JSON is
+			cases = append(cases, v)
+		}
+		for _, want := range cases {
+			h := want.holder
+			meta := Config{Node: h.Node, PID: h.PID, Command: h.Command}.meta(want.ttl, want.shared, h.Via)
+			if got, ok := decodeValue(encodeValue(want.id, want.fence, h.Since.UnixMilli(), meta)); !ok || got != want || got.ttl < 0 {
+				t.Errorf("%q: got %+v, %v, want %+v", s, got, ok, want)
+			}
+			if w, ok := decodeWaiter(want.id, "9|5|P|x|ch|"+meta); !ok || w != (Waiter{Node: h.Node, PID: h.PID, Command: h.Command, Shared: want.shared}) {
+				t.Errorf("%q as a waiter: got %+v, %v, want %+v", s, w, ok, want)
+			}
+		}
 	})
 }
 
