@@ -2,13 +2,16 @@ package api_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
@@ -49,30 +52,26 @@ func TestEventsDecode(t *testing.T) {
 	}
 }
 
+// A stream has the same events however it is cut into reads, and whatever came before it.
 func FuzzEventsDecode(f *testing.F) {
 	f.Add("data: {\"seq\":1}\n\n")
 	f.Add("id: 1\nevent: x\ndata: {}\n\n: c\n\n")
+	f.Add("data: {\"seq\":\r\ndata:2}\r\n\r\ndata: nonsense\n\n")
+	decode := func(r io.Reader) (out []string) {
+		for e, err := range api.DecodeEvents(r, func() {}) {
+			b, _ := json.Marshal(e) // a time that cannot be written gives nothing, each time
+			out = append(out, fmt.Sprint(string(b), err))
+		}
+		return out
+	}
 	f.Fuzz(func(t *testing.T, stream string) {
-		c, err := api.NewClient("h:1", api.WithDialer(func(context.Context, string, string) (net.Conn, error) {
-			client, server := net.Pipe()
-			go func() {
-				defer server.Close()
-				go io.Copy(io.Discard, server)
-				fmt.Fprintf(server, "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nConnection: close\r\n\r\n%s", stream)
-			}()
-			return client, nil
-		}))
-		if err != nil {
-			t.Fatal(err)
+		want := decode(strings.NewReader(stream))
+		if got := decode(iotest.OneByteReader(strings.NewReader(stream))); !slices.Equal(got, want) {
+			t.Errorf("%q byte by byte: got %q, want %q", stream, got, want)
 		}
-		n := 0
-		for _, err := range c.Events(t.Context(), api.EventID{}) {
-			if n++; err != nil {
-				break
-			}
-		}
-		if n > len(stream)+1 { // and an error
-			t.Errorf("%d events out of %d bytes", n, len(stream))
+		const first = "data: {\"seq\":7,\"text\":\"first\"}\n\n"
+		if got := decode(strings.NewReader(first + stream)); len(got) == 0 || !slices.Equal(got[1:], want) {
+			t.Errorf("%q after another event: got %q, want that and %q", stream, got, want)
 		}
 	})
 }

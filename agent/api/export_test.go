@@ -1,0 +1,4 @@
+package api
+
+// DecodeEvents reads server-sent events.
+var DecodeEvents = decodeEvents
