@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -93,7 +94,7 @@ func FuzzQuery(f *testing.F) {
 // FuzzHost checks that no Host header but a known name or a loopback address is
 // let in, however it is written.
 func FuzzHost(f *testing.F) {
-	for _, s := range []string{"localhost", "127.0.0.1:80", "[::1]", "evil", "localhost.evil", "evil:7980", "[::ffff:127.0.0.1]:1", "127.1", "0", "127.0.0.1.", "[", "]:", "localhost:80:80", "LOCALHOST."} {
+	for _, s := range []string{"localhost", "127.0.0.1:80", "[::1]", "evil", "localhost.evil", "evil:7980", "[::ffff:127.0.0.1]:1", "127.1", "0", "127.0.0.1.", "[", "]:", "localhost:80:80", "LOCALHOST.", "127.evil.com", "[2001:db8::1]"} {
 		f.Add(s)
 	}
 	l, err := newHostList("10.0.0.1:7980", []string{"peer.example"})
@@ -109,9 +110,9 @@ func FuzzHost(f *testing.F) {
 		if err != nil {
 			return // no browser sends it
 		}
-		switch name := strings.TrimSuffix(strings.ToLower(u.Hostname()), "."); {
-		case name == "localhost", name == "10.0.0.1", name == "peer.example", strings.HasPrefix(name, "127."), strings.HasSuffix(name, ":1"), strings.Contains(name, ":ffff:127."), strings.HasPrefix(name, "::ffff:7f"):
-		default:
+		name := strings.TrimSuffix(strings.ToLower(u.Hostname()), ".")
+		ip, _ := netip.ParseAddr(name)
+		if !ip.IsLoopback() && !slices.Contains([]string{"localhost", "10.0.0.1", "peer.example"}, name) {
 			t.Errorf("host %q was let in", host)
 		}
 	})

@@ -1,0 +1,240 @@
+package httpapi_test
+
+import (
+	"bufio"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/httpapi"
+)
+
+// A right is what a caller may do, as `peer help security` says.
+type right int
+
+const (
+	mayProbe right = iota
+	mayRead
+	mayUse
+	mayOperate
+)
+
+// FuzzRequest sends any request, from callers who do not have the token. The agent does not
+// panic, says what is wrong, and does nothing that the caller has no right to.
+func FuzzRequest(f *testing.F) {
+	token, group := []byte(rand.Text()), new(4343)
+	callers := []struct {
+		socket bool
+		cfg    httpapi.Config
+		may    right
+	}{
+		{false, httpapi.Config{Access: httpapi.Access{Open: true}}, mayOperate},
+		{false, httpapi.Config{}, mayUse},
+		{false, httpapi.Config{Access: httpapi.Access{UserGroup: group}}, mayRead},
+		{false, httpapi.Config{Token: token}, mayProbe},
+		{true, httpapi.Config{Token: token}, mayUse},
+		{true, httpapi.Config{Access: httpapi.Access{OperatorGroup: group, UserGroup: group}}, mayRead},
+	}
+	a := &witness{fakeAgent: newFakeAgent()}
+	a.services = twoServices()
+	a.emit(api.EventJoined, "b joined")
+	var servers []*httpapi.Server
+	for i, c := range callers {
+		all := parts(a)
+		all.Process, c.cfg.TCP = a, newMemListener()
+		s, err := httpapi.Start(c.cfg, all)
+		if err != nil {
+			f.Fatal(err)
+		}
+		f.Cleanup(func() { _ = s.Close(context.Background()) })
+		servers = append(servers, s)
+		for _, r := range seedRequests() {
+			f.Add(uint8(i), r[0], r[1])
+		}
+	}
+	f.Fuzz(func(t *testing.T, who uint8, head, body string) {
+		i := int(who) % len(callers)
+		r, err := http.ReadRequest(bufio.NewReader(strings.NewReader(fmt.Sprintf("%s\nContent-Length: %d\n\n%s", head, len(body), body))))
+		if err != nil {
+			return // net/http refuses it
+		}
+		may := callers[i].may
+		if reads := r.Method == http.MethodGet || r.Method == http.MethodHead; !callers[i].socket && fromPage(r, reads) {
+			may = min(may, mayRead)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond) // ends streams and waits
+		defer cancel()
+		w := patient{httptest.NewRecorder()}
+		a.needed = mayProbe
+		servers[i].ServeStranger(w, r.WithContext(ctx), callers[i].socket)
+
+		var p api.Problem
+		switch probe := r.URL.Path == "/livez" || r.URL.Path == "/readyz"; {
+		case a.needed > may, w.Code < 400 && may == mayProbe && !probe:
+			t.Errorf("caller %d was served without the right: %q %q: %d", i, head, body, w.Code)
+		case w.Code == http.StatusInternalServerError:
+			t.Errorf("caller %d: %q %q: 500 %s", i, head, body, w.Body)
+		case w.Header().Get("Content-Type") == "application/problem+json" && (json.Unmarshal(w.Body.Bytes(), &p) != nil || p.Detail == ""):
+			t.Errorf("caller %d: %q %q: %d %s", i, head, body, w.Code, w.Body)
+		}
+	})
+}
+
+// fromPage reports whether a foreign web page could have made a browser send r.
+func fromPage(r *http.Request, reads bool) bool {
+	if origin := r.Header.Get("Origin"); origin != "" {
+		if u, err := url.Parse(origin); err != nil || !strings.EqualFold(u.Host, r.Host) {
+			return true
+		}
+	} else if !reads && r.Header.Get("Sec-Fetch-Site") == "cross-site" {
+		return true
+	}
+	return !reads && !strings.Contains(strings.ToLower(r.Header.Get("Content-Type")), "application/json")
+}
+
+// seedRequests returns the head and the body of a valid request for each route, and of some
+// odd requests.
+func seedRequests() (out [][2]string) {
+	add := func(line, body string, headers ...string) {
+		headers = append(headers, "Host: localhost", "Content-Type: application/json")
+		out = append(out, [2]string{line + " HTTP/1.1\n" + strings.Join(headers, "\n"), body})
+	}
+	bodies := map[string]string{
+		"POST /v1/next/report":           `{"name":"b","ok":true}`,
+		"POST /v1/services/web/outcomes": `{"instances":[{"node":"b","id":"web","requests":3}]}`,
+		"PUT /v1/services/web":           `{"port":80}`,
+		"PUT /v1/services/web/load":      `{"load":0.5}`,
+		"PUT /v1/services/web/drain":     `{"draining":true}`,
+		"PUT /v1/drain":                  `{"draining":true}`,
+		"PATCH /v1/tags":                 `{"set":{"a":"b"}}`,
+		"POST /v1/locks/web/renew":       `{"lease":"x"}`,
+		"DELETE /v1/locks/web":           `{"lease":"x"}`,
+		"POST /v1/events":                `{"name":"deploy"}`,
+		"POST /v1/join":                  `{"addrs":["10.0.0.2"]}`,
+		"POST /v1/keyring":               `{"op":"rotate"}`,
+		"PUT /v1/log-level":              `{"level":"info"}`,
+	}
+	variable := regexp.MustCompile(`\{[a-z.]*\}`)
+	for _, pattern := range slices.Sorted(maps.Keys(httpapi.RouteLevels())) {
+		line := variable.ReplaceAllString(strings.TrimSuffix(pattern, "{$}"), "web")
+		add(line, bodies[line])
+	}
+	add("DELETE /v1/locks/%2F?force=true", "")
+	add("POST /v1/locks/../hold", `{"ttl_ms":1000}`)
+	add("POST /v1/locks/../../v1/leave", "")
+	add("POST /livez/../v1/leave", "")
+	add("POST /v1/leave", "", "Authorization: Bearer x")
+	add("POST /v1/leave", "", "Authorization: Basic eDp4")
+	add("POST /v1/leave", "", "Origin: http://evil.example")
+	add("POST /v1/leave", "", "Origin: http://localhost", "Sec-Fetch-Site: same-origin")
+	add("POST /v1/leave", "", "Sec-Fetch-Site: cross-site", "Sec-Fetch-Mode: navigate", "Sec-Fetch-Dest: document")
+	add("POST /v1/leave", "", "Content-Type: text/plain")
+	add("GET /v1/events?since=0", "", "Accept: text/event-stream", "Last-Event-ID: this.1")
+	add("GET /v1/next?service=web&count=2", "", "Accept: text/plain;q=0.9, */*")
+	add("GET /v1/members?index=4&wait=1m", "")
+	add("HEAD /metrics", "", "Accept: application/openmetrics-text", "Accept-Encoding: gzip")
+	return out
+}
+
+// patient is a recorder that accepts deadlines, as a connection does.
+type patient struct{ *httptest.ResponseRecorder }
+
+func (patient) SetWriteDeadline(time.Time) error { return nil }
+
+// witness is an agent that changes nothing. It notes the highest right that its calls need.
+type witness struct {
+	*fakeAgent
+	needed right
+}
+
+func (a *witness) needs(r right) error {
+	a.needed = max(a.needed, r)
+	return nil
+}
+
+func (a *witness) Report(api.NextReport) error         { return a.needs(mayRead) }
+func (a *witness) Outcomes(string, api.Outcomes) error { return a.needs(mayRead) }
+
+func (a *witness) Register(context.Context, string, api.Registration) error { return a.needs(mayUse) }
+
+func (a *witness) Deregister(context.Context, string) error { return a.needs(mayUse) }
+
+func (a *witness) Pass(context.Context, string, api.PassRequest) error { return a.needs(mayUse) }
+
+func (a *witness) Load(context.Context, string, api.LoadRequest) error { return a.needs(mayUse) }
+
+func (a *witness) AcquireLock(context.Context, string, api.LockRequest) (api.Lease, error) {
+	return api.Lease{}, a.needs(mayUse)
+}
+
+func (a *witness) RenewLock(context.Context, string, api.LeaseRequest) (api.Lease, error) {
+	return api.Lease{}, a.needs(mayUse)
+}
+
+func (a *witness) ReleaseLock(context.Context, string, api.LeaseRequest) (api.Released, error) {
+	return api.Released{}, a.needs(mayUse)
+}
+
+func (a *witness) HoldLock(_ context.Context, _ string, _ api.LockRequest, tell func(api.HoldEvent) error) error {
+	_ = tell(api.HoldEvent{}) // a recorder does not fail
+	return a.needs(mayUse)
+}
+
+func (a *witness) ForceReleaseLock(context.Context, string) (api.Released, error) {
+	return api.Released{}, a.needs(mayOperate)
+}
+
+func (a *witness) ChangeTags(context.Context, api.TagsRequest) (api.Tags, error) {
+	return api.Tags{}, a.needs(mayOperate)
+}
+
+func (a *witness) Drain(context.Context, string, api.DrainRequest) (api.Drain, error) {
+	return api.Drain{}, a.needs(mayOperate)
+}
+
+func (a *witness) Send(context.Context, api.SendRequest) (api.Sent, error) {
+	return api.Sent{}, a.needs(mayOperate)
+}
+
+func (a *witness) Join(_ context.Context, addrs []string) api.JoinResult {
+	_ = a.needs(mayOperate)
+	return api.JoinResult{Joined: addrs}
+}
+
+func (a *witness) ChangeKeyring(context.Context, api.KeyringRequest) (api.Keyring, error) {
+	return api.Keyring{}, a.needs(mayOperate)
+}
+
+func (a *witness) Forget(string) (api.Forgotten, error) { return api.Forgotten{}, a.needs(mayOperate) }
+func (a *witness) Leave() error                         { return a.needs(mayOperate) }
+
+func (a *witness) Reload(context.Context) (api.Reload, error) {
+	return api.Reload{}, a.needs(mayOperate)
+}
+
+func (a *witness) SetLogLevel(l api.LogLevel) (api.LogLevel, error) { return l, a.needs(mayOperate) }
+
+func (a *witness) SettingsYAML() ([]byte, error)             { return nil, a.needs(mayOperate) }
+func (a *witness) LogsChanged(context.Context, uint64) error { return a.needs(mayOperate) }
+func (a *witness) Profiling() bool                           { return false }
+
+func (a *witness) Settings() api.Settings {
+	_ = a.needs(mayOperate)
+	return api.Settings{}
+}
+
+func (a *witness) Logs(uint64) ([]api.LogLine, uint64) {
+	_ = a.needs(mayOperate)
+	return nil, 0
+}
