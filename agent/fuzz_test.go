@@ -1,12 +1,14 @@
 package agent_test
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
 	"io"
 	"net"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -17,24 +19,24 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// FuzzBodies sends any body to the routes that take one: what is wrong with it is the
-// caller's fault, and the answer says how to mend it.
+// FuzzBodies sends any body to the routes that take one: the agent answers, what is wrong
+// with the body is the caller's fault, and the answer says how to mend it. LOCK stands for
+// a lock that is free, or that is held with the lease LEASE when it is renewed.
 func FuzzBodies(f *testing.F) {
-	routes := []string{
-		"POST /v1/services/web/outcomes", "POST /v1/next/report", "PUT /v1/services/web/load", "PUT /v1/services/web/pass",
-		"PUT /v1/services/new", "PUT /v1/services/web/drain", "PUT /v1/drain", "PATCH /v1/tags", "POST /v1/events",
-		"POST /v1/locks/a", "POST /v1/locks/a/renew", "POST /v1/locks/a/hold", "PUT /v1/log-level",
-	}
-	for i, body := range []string{
-		`{"instances":[{"node":"a","id":"web","requests":30,"failed":1}]}`,
-		`{"name":"a","service":"web","id":"web","ok":true,"latency_ms":1e308}`,
-		`{"load":0.7}`, `{"health":"warning","output":"slow"}`,
-		`{"port":80,"tags":["x"],"checks":[{"http":"http://127.0.0.1:1/","interval":"1s"}],"meta":{"a":"b"}}`,
-		`{"draining":true,"reason":"kernel"}`, `{"draining":true,"reason":"kernel"}`, `{"set":{"zone":"x"},"unset":["y"]}`,
-		`{"name":"deploy","payload":"v2","tags":{"zone":"x"}}`, `{"ttl_ms":1000,"wait_ms":1,"at_least_ms":1}`, `{"lease":"x"}`,
-		`{"ttl_ms":1000,"wait_ms":1}`, `{"level":"error","for_ms":10}`, `null`, `[]`, `{"a":`, `{"load":-1}`, `{"ttl_ms":-1}`,
-	} {
-		f.Add(uint8(i%len(routes)), body)
+	routes := []struct{ route, valid string }{
+		{"POST /v1/services/web/outcomes", `{"instances":[{"node":"a","id":"web","requests":30,"failed":1}]}`},
+		{"POST /v1/next/report", `{"name":"a","service":"web","id":"web","ok":true,"latency_ms":1.5}`},
+		{"PUT /v1/services/web/load", `{"load":0.7}`},
+		{"PUT /v1/services/web/pass", `{"health":"warning","output":"slow"}`},
+		{"PUT /v1/services/new", `{"port":80,"tags":["x"],"checks":[{"http":"http://127.0.0.1:1/","interval_ms":10000}],"meta":{"a":"b"}}`},
+		{"PUT /v1/services/web/drain", `{"draining":true,"reason":"kernel"}`},
+		{"PUT /v1/drain", `{"draining":true,"reason":"kernel"}`},
+		{"PATCH /v1/tags", `{"set":{"zone":"x"},"unset":["y"]}`},
+		{"POST /v1/events", `{"name":"deploy","payload":"v2","tags":{"zone":"x"}}`},
+		{"POST /v1/locks/LOCK", `{"ttl_ms":60000,"wait_ms":1,"at_least_ms":1}`},
+		{"POST /v1/locks/LOCK/renew", `{"lease":"LEASE","at_least_ms":1}`},
+		{"POST /v1/locks/LOCK/hold", `{"ttl_ms":60000,"wait_ms":60000}`},
+		{"PUT /v1/log-level", `{"level":"error","for_ms":10}`},
 	}
 	redis := miniredis.RunT(f)
 	c := agent.DefaultConfig()
@@ -50,29 +52,64 @@ func FuzzBodies(f *testing.F) {
 	h := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "unix", c.HTTP.Socket)
 	}}}
-	f.Fuzz(func(t *testing.T, route uint8, body string) {
-		method, path, _ := strings.Cut(routes[int(route)%len(routes)], " ")
-		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond) // a lock may be waited for
+	// send returns the status and the first line of the answer: a hold has no end.
+	send := func(t testing.TB, route, body string) (int, []byte) {
+		method, path, _ := strings.Cut(route, " ")
+		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second) // no request has a reason to wait
 		defer cancel()
 		req, err := http.NewRequestWithContext(ctx, method, "http://agent"+path, strings.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}
 		res, err := h.Do(req)
-		if errors.Is(err, context.DeadlineExceeded) {
-			return
-		}
 		if err != nil {
-			t.Fatal(err)
+			t.Fatalf("%s %q: %v", route, body, err)
 		}
 		defer res.Body.Close()
-		if res.StatusCode < 300 {
+		line, err := bufio.NewReader(res.Body).ReadBytes('\n')
+		if err != nil && err != io.EOF {
+			t.Fatalf("%s %q: %v", route, body, err)
+		}
+		return res.StatusCode, line
+	}
+	locks := 0
+	try := func(t testing.TB, route, body string) (int, []byte) {
+		if strings.Contains(route, "LOCK") {
+			locks++
+			name := strconv.Itoa(locks)
+			route = strings.Replace(route, "LOCK", name, 1)
+			defer redis.FlushAll()
+			defer send(t, "DELETE /v1/locks/"+name+"?force=true", "")
+		}
+		if acquire, ok := strings.CutSuffix(route, "/renew"); ok {
+			var l api.Lease
+			if code, answer := send(t, acquire, `{"ttl_ms":60000}`); json.Unmarshal(answer, &l) != nil || l.Lease == "" {
+				t.Fatalf("%s: %d %s", acquire, code, answer)
+			}
+			body = strings.ReplaceAll(body, "LEASE", l.Lease)
+		}
+		return send(t, route, body)
+	}
+	for i, r := range routes {
+		if code, answer := try(f, r.route, r.valid); code >= 300 {
+			f.Errorf("the seed for %s is not valid: %d %s", r.route, code, answer)
+		}
+		for _, body := range []string{r.valid, `null`, `[]`, `{"a":`} {
+			f.Add(uint8(i), body)
+		}
+	}
+	f.Add(uint8(1), `{"name":"a","service":"web","id":"web","ok":true,"latency_ms":1e308}`)
+	f.Add(uint8(2), `{"load":-1}`)
+	f.Add(uint8(9), `{"ttl_ms":-1}`)
+	f.Fuzz(func(t *testing.T, i uint8, body string) {
+		route := routes[int(i)%len(routes)].route
+		code, answer := try(t, route, body)
+		if code < 300 {
 			return
 		}
-		answer, _ := io.ReadAll(res.Body)
 		var p api.Problem
-		if err := json.Unmarshal(answer, &p); err != nil || p.Detail == "" || p.Fix == "" || res.StatusCode >= 500 && res.StatusCode != 503 {
-			t.Errorf("%s %s %q: %d %s", method, path, body, res.StatusCode, answer)
+		if err := json.Unmarshal(answer, &p); err != nil || p.Detail == "" || p.Fix == "" || code >= 500 && code != 503 {
+			t.Errorf("%s %q: %d %s", route, body, code, answer)
 		}
 	})
 }
