@@ -87,7 +87,10 @@ func hostOnly(s string) string {
 	if host, port, err := net.SplitHostPort(s); err == nil && strings.Trim(port, "0123456789") == "" {
 		return host
 	}
-	return strings.Trim(s, "[]")
+	if strings.HasPrefix(s, "[") && strings.HasSuffix(s, "]") {
+		return s[1 : len(s)-1]
+	}
+	return s
 }
 
 // foldHost makes equal names compare equal: lower case, without the final dot.
