@@ -133,6 +133,9 @@ func (c *Core) ack(in Ack) {
 		return
 	}
 	r.beatAt = c.now
+	if c.doubt > 0 {
+		c.show(r)
+	}
 	if r.watch != nil {
 		r.watch.acked = c.now
 	}
@@ -195,8 +198,7 @@ func (c *Core) contactDue() {
 	t.wanted = t.wanted[:0]
 	// Tables are compared by the answers to pings. There are none while UDP is blocked, and
 	// before SWIM has met anybody at this address.
-	if i := slices.IndexFunc(c.partners, c.mustMeet); i >= 0 {
-		r := c.partners[i]
+	if r := c.toMeet(); r != nil {
 		t.blind = c.now + c.rng.jitter(blindEvery)
 		t.greet.tried(c, lastRetry)
 		c.out.Contacts = append(c.out.Contacts, Contact{Peer: r.ID, Addr: r.Addr})
@@ -212,6 +214,17 @@ func (c *Core) contactDue() {
 		a.retry.tried(c, a.most)
 		c.out.Contacts = append(c.out.Contacts, Contact{Peer: a.id, Addr: a.addr})
 	}
+}
+
+// toMeet returns a partner that this peer must meet, nil if there is none. They take turns,
+// because this peer may be unable to dial some.
+func (c *Core) toMeet() *row {
+	for i := range c.partners {
+		if r := c.partners[(c.contacts.greet.tries+i)%len(c.partners)]; c.mustMeet(r) {
+			return r
+		}
+	}
+	return nil
 }
 
 // mustMeet reports whether to exchange tables with the partner r although no answer to a

@@ -45,16 +45,16 @@ func failedRecs(n int) (recs []Rec) {
 	return recs
 }
 
-// At a new address no ping tells whose table differs, so a peer exchanges tables with a
-// partner until one answers.
+// At a new address no ping tells whose table differs, so a peer exchanges tables with its
+// partners until one answers.
 func TestExchangeAtNewAddress(t *testing.T) {
 	r := newRig(t, 7)
 	if got := r.contacted(time.Second); len(got) > 0 {
 		t.Errorf("contacts %v, want nobody", got)
 	}
 	r.step(Move{ID: r.self.ID + 1<<40, Addr: recOf(99).Addr})
-	if got := r.contacted(time.Second); len(got) != 1 {
-		t.Errorf("contacts %v, want one partner", got)
+	if got := r.contacted(time.Second); len(got) != 3 || total(got) != 3 {
+		t.Errorf("contacts %v, want three partners in turn", got)
 	}
 	r.step(Table{From: r.about.ID})
 	if got := r.contacted(5 * time.Second); len(got) > 0 {
@@ -462,8 +462,8 @@ func TestBlind(t *testing.T) {
 	if n := total(r.contacted(time.Second)); n != 1 || !r.Stats().Blind {
 		t.Errorf("%d exchanges after %v, blind %v, want 1 and true", n, blindAfter, r.Stats().Blind)
 	}
-	if n := total(r.contacted(2 * time.Minute)); n < 3 || n > 5 {
-		t.Errorf("%d exchanges in two minutes, want one in %v", n, blindEvery)
+	if got := r.contacted(2 * time.Minute); len(got) < 3 || len(got) > 5 || total(got) != len(got) {
+		t.Errorf("exchanges in two minutes: %v, want one in %v, each with another partner", got, blindEvery)
 	}
 }
 

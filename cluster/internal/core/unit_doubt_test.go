@@ -332,6 +332,18 @@ func TestCutOffEnds(t *testing.T) {
 	}
 }
 
+// The answer to a ping ends the doubt about its sender at once.
+func TestAckEndsADoubt(t *testing.T) {
+	r := newRig(t, 200)
+	far := r.along(100).ID
+	r.hearOnly(r.along(1))
+	r.wait(silentAfter + 2*TickEvery)
+	before := r.shows(far)
+	if r.step(Ack{Peer: far, Hash: r.Hash()}); before != "suspect overdue" || r.shows(far) != "alive" {
+		t.Errorf("shown %q and then %q, want suspect and then alive", before, r.shows(far))
+	}
+}
+
 // Unanswered pings show that UDP is blocked only while partners are heard.
 func TestCutOffIsNotBlind(t *testing.T) {
 	for _, heard := range []bool{true, false} {
