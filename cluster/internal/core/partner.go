@@ -236,6 +236,7 @@ func (c *Core) readLinks(links []Link) {
 		if l.Out && l.Pending <= hopelessAfter && !c.cutOff && !c.heldUp() {
 			average(&w.held, l.Pending > stalledAfter)
 		}
+		r.beatAt = max(r.beatAt, l.Heard) // w.heard may be later: see forgive
 		if l.Heard > w.heard {
 			c.heard(r, l.Heard)
 		}
@@ -300,8 +301,10 @@ func (c *Core) listen() {
 func (c *Core) late(gap time.Duration) {
 	c.forgive(gap)
 	for _, r := range c.hot {
-		for i := range r.votes {
-			c.postpone(&r.votes[i].at, gap)
+		for i, v := range r.votes {
+			if v.says.accuses() { // patience does not keep these
+				c.postpone(&r.votes[i].at, gap)
+			}
 		}
 	}
 	c.postpone(&c.own.clean, gap)
@@ -333,6 +336,11 @@ func (c *Core) forgive(d time.Duration) {
 		forgive(&r.watch.acked)
 	}
 	for _, r := range c.hot {
+		for i, v := range r.votes {
+			if !v.says.accuses() {
+				forgive(&r.votes[i].at)
+			}
+		}
 		forgive(&r.refusedAt)
 		forgive(&r.accusedAt)
 		forgive(&r.pendingAt)

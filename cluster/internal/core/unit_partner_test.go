@@ -659,6 +659,24 @@ func TestShortOfCPUTime(t *testing.T) {
 	}
 }
 
+// A peer that is held up again and again knows what speaks for a member as long as it waits:
+// its heartbeats, and the votes of those that hear it.
+func TestShortOfCPUTimeKeepsTheDefence(t *testing.T) {
+	r := newRig(t, 7)
+	r.votes("hhs...")
+	r.quiet[r.about.ID] = true
+	r.step(Late{Gap: time.Second})
+	r.step(Heard{Peer: r.about.ID})
+	for range 30 {
+		r.now += TickEvery + time.Second
+		r.step(Late{Gap: time.Second})
+		r.step(Tick{Links: []Link{{Peer: r.about.ID, Heard: r.now - time.Second}}})
+	}
+	if got := r.count(r.about); got.hear != 2 || got.accuse != 0 {
+		t.Errorf("%+v, want that it is heard by this peer and another, and no accusation left", got)
+	}
+}
+
 // The clock of a dial does not stop while this peer is held up, so its timeout proves nothing.
 func TestHeldUpBlamesNoRoute(t *testing.T) {
 	for wait, want := range map[time.Duration]Evidence{0: Hears, stallWithin: NoRoute} {
