@@ -1,17 +1,22 @@
 // Mutate changes a package in small ways, one at a time, and prints the changes that
 // its tests let pass:
 //
-//	go run .ci/mutate.go [-n 40] [-seed 1] [-at REGEXP] PACKAGE [-test.run=REGEXP ...]
+//	go run .ci/mutate.go [-n 40] [-seed 1] [-at REGEXP] PACKAGE [TESTFLAG... [then TESTFLAG...]...]
 //
 // Such a change is not tested, or the code is not needed, or there is no difference. The
-// files themselves stay as they are. All changes to Go are compiled into one test binary,
-// in which MUTANT chooses one; each change to a Lua script needs its own.
+// files themselves stay as they are. The tests are compiled once, with all changes to Go, of
+// which MUTANT chooses one. An embedded Lua script is overwritten in that binary (not
+// on macOS, which checks its signature).
+//
+// The flags after "then" are for another run, which only the survivors get: name the fast
+// tests first, as in `-test.run=Fast then -test.run=Slow`.
 //
 // A changed guard may kill other processes or fork without end: run it in a namespace of its
 // own, with `unshare --pid --fork --mount-proc`.
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -57,9 +62,12 @@ var operators = map[token.Token]struct{ helper, other string }{
 // A mutant is one change, between two lines of a file.
 type mutant struct {
 	id, first, last int
+	column          int
 	file, change    string
 	edits           []edit
 }
+
+func (m *mutant) place() string { return fmt.Sprintf("%s:%d:%d:", m.file, m.first, m.column) }
 
 // An edit replaces bytes of a file. Of several at the same place those with the lower
 // order come first: the end of inner expressions, then the beginning of outer ones.
@@ -88,7 +96,7 @@ func inGo(file string, src []byte, id int) (found []*mutant) {
 	add := func(n ast.Node, change, before, after string, more ...edit) {
 		from, to := at(n.Pos()), at(n.End())
 		m := &mutant{id: id, file: file, first: fset.Position(n.Pos()).Line, last: fset.Position(n.End()).Line}
-		m.change = fmt.Sprintf(change, src[from:to])
+		m.column, m.change = fset.Position(n.Pos()).Column, fmt.Sprintf(change, src[from:to])
 		m.edits = append(more, edit{from, from, id, before}, edit{to, to, -id, after})
 		found = append(found, m)
 		id++
@@ -173,13 +181,32 @@ func inLua(file string, src []byte, id int) (found []*mutant) {
 			}
 			if !strings.HasPrefix(strings.TrimSpace(line), "--") {
 				change := fmt.Sprintf("%s: %q → %q", strings.TrimSpace(line), was, to)
-				found = append(found, &mutant{id, i + 1, i + 1, file, change, []edit{{offset + t[0], offset + t[1], 0, to}}})
+				found = append(found, &mutant{id, i + 1, i + 1, t[0] + 1, file, change, []edit{{offset + t[0], offset + t[1], 0, to}}})
 				id++
 			}
 		}
 		offset += len(line)
 	}
 	return found
+}
+
+// padded returns a script with newlines added up to the length that all its mutants fit in:
+// a change adds at most one byte to the source.
+func padded(script, source []byte) []byte {
+	return slices.Concat(script, bytes.Repeat([]byte("\n"), len(source)+1-len(script)))
+}
+
+// patch writes text to the file binary at each place where compiled has old.
+func patch(binary string, compiled, old, text []byte) {
+	f, err := os.OpenFile(binary, os.O_WRONLY, 0)
+	check(err)
+	for rest, found := compiled, true; found; {
+		if _, rest, found = bytes.Cut(rest, old); found {
+			_, err = f.WriteAt(text, int64(len(compiled)-len(rest)-len(old)))
+			check(err)
+		}
+	}
+	check(f.Close())
 }
 
 func check(err error) {
@@ -192,7 +219,7 @@ func main() {
 	log.SetFlags(0)
 	n := flag.Int("n", 40, "how many changes to try")
 	seed := flag.Uint64("seed", 1, "which ones")
-	place := flag.String("at", "", "only where file.go:line: matches this `regexp`")
+	place := flag.String("at", "", "only where file:line:column: matches this `regexp`")
 	flag.Parse()
 
 	var pkg struct {
@@ -218,11 +245,12 @@ func main() {
 		all = append(all, find(name, sources[name], len(all)+1)...)
 	}
 	at := regexp.MustCompile(*place)
-	all = slices.DeleteFunc(all, func(m *mutant) bool { return !at.MatchString(fmt.Sprintf("%s:%d:", m.file, m.first)) })
+	all = slices.DeleteFunc(all, func(m *mutant) bool { return !at.MatchString(m.place()) })
 	rand.New(rand.NewPCG(*seed, 0)).Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 
 	// build compiles the tests with these changes and returns what the compiler says.
 	binary := filepath.Join(tmp, "test")
+	isLua := func(m *mutant) bool { return filepath.Ext(m.file) == ".lua" }
 	build := func(mutants []*mutant) string {
 		edits := map[string][]edit{}
 		for _, m := range mutants {
@@ -230,31 +258,24 @@ func main() {
 		}
 		replace := map[string]string{filepath.Join(pkg.Dir, "mutants.go"): filepath.Join(tmp, "mutants.go")}
 		check(os.WriteFile(filepath.Join(tmp, "mutants.go"), fmt.Appendf(nil, helpers, pkg.Name), 0o600))
-		for name, e := range edits {
+		for name, src := range sources {
+			text := apply(src, edits[name])
+			if filepath.Ext(name) == ".lua" {
+				text = padded(text, src)
+			}
 			replace[filepath.Join(pkg.Dir, name)] = filepath.Join(tmp, name)
-			check(os.WriteFile(filepath.Join(tmp, name), apply(sources[name], e), 0o600))
+			check(os.WriteFile(filepath.Join(tmp, name), text, 0o600))
 		}
 		overlay, _ := json.Marshal(map[string]any{"Replace": replace})
 		check(os.WriteFile(filepath.Join(tmp, "overlay.json"), overlay, 0o600))
-		out, err := exec.Command("go", "test", "-c", "-vet=off", "-gcflags=-e", "-overlay", filepath.Join(tmp, "overlay.json"), "-o", binary, flag.Arg(0)).CombinedOutput()
+		out, err := exec.Command("go", "test", "-c", "-vet=off", "-gcflags=-e", "-ldflags=-s -w", "-overlay", filepath.Join(tmp, "overlay.json"), "-o", binary, flag.Arg(0)).CombinedOutput()
 		if err != nil {
 			return string(out)
 		}
 		return ""
 	}
-	limit := 10 * time.Minute
-	// passes runs the tests with one change, or with none.
-	passes := func(id int) bool {
-		ctx, cancel := context.WithTimeout(context.Background(), limit)
-		defer cancel()
-		c := exec.CommandContext(ctx, binary, append([]string{"-test.failfast"}, flag.Args()[1:]...)...)
-		c.Dir, c.Env = pkg.Dir, append(os.Environ(), fmt.Sprint("MUTANT=", id))
-		c.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // a change may signal its own group
-		return c.Run() == nil
-	}
 
 	// Without types some changes to Go do not compile: others take their place.
-	isLua := func(m *mutant) bool { return filepath.Ext(m.file) == ".lua" }
 	var chosen, inBinary []*mutant
 	for {
 		chosen = all[:min(*n, len(all))]
@@ -274,24 +295,48 @@ func main() {
 			log.Fatal(errors)
 		}
 	}
-	began := time.Now()
-	if !passes(0) {
-		log.Fatal("the tests fail without any change")
-	}
-	limit = 3*time.Since(began) + 5*time.Second // some changes make a loop endless
+	compiled, err := os.ReadFile(binary)
+	check(err)
 
-	survived := 0
-	slices.SortFunc(chosen, func(a, b *mutant) int { return a.id - b.id }) // Go before Lua
-	for _, m := range chosen {
-		if isLua(m) {
-			if errors := build([]*mutant{m}); errors != "" {
-				log.Fatal(errors)
-			}
+	// passes runs the tests with one change, or with the zero mutant.
+	passes := func(m *mutant, args []string, limit time.Duration) bool {
+		if src := sources[m.file]; isLua(m) {
+			was := padded(src, src)
+			patch(binary, compiled, was, padded(apply(src, m.edits), src))
+			defer patch(binary, compiled, was, was)
 		}
-		if passes(m.id) {
-			survived++
-			fmt.Printf("%s:%d: %s\n", m.file, m.first, m.change)
+		ctx, cancel := context.WithTimeout(context.Background(), limit)
+		defer cancel()
+		c := exec.CommandContext(ctx, binary, append([]string{"-test.failfast"}, args...)...)
+		c.Dir, c.Env = pkg.Dir, append(os.Environ(), fmt.Sprint("MUTANT=", m.id), "TMPDIR="+tmp)
+		c.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // a change may signal its own group
+		check(c.Start())
+		defer syscall.Kill(-c.Process.Pid, syscall.SIGKILL) // servers that the tests have left
+		return c.Wait() == nil
+	}
+
+	runs := [][]string{nil}
+	for _, arg := range flag.Args()[1:] {
+		if arg == "then" {
+			runs = append(runs, nil)
+		} else {
+			runs[len(runs)-1] = append(runs[len(runs)-1], arg)
 		}
 	}
-	fmt.Printf("%d of %d changes survived\n", survived, len(chosen))
+	survivors := slices.SortedFunc(slices.Values(chosen), func(a, b *mutant) int { return a.id - b.id })
+	for i, args := range runs {
+		began := time.Now()
+		if !passes(&mutant{}, args, 10*time.Minute) {
+			log.Fatal("the tests fail without any change")
+		}
+		limit := 3*time.Since(began) + 5*time.Second // some changes make a loop endless
+		survivors = slices.DeleteFunc(survivors, func(m *mutant) bool {
+			survived := passes(m, args, limit)
+			if survived && i == len(runs)-1 {
+				fmt.Println(m.place(), m.change)
+			}
+			return !survived
+		})
+		fmt.Printf("%d of %d changes survived %s\n", len(survivors), len(chosen), strings.Join(args, " "))
+	}
 }
