@@ -77,6 +77,7 @@
 //	an answer is lost                            asked again; no hold that nobody knows of  TestLostReply, TestCancelCrossesGrant,
 //	                                             the place and the shared hold stay         TestResentKeepsItsPlace,
 //	                                                                                        TestResentTakesOneSlot
+//	the answer to a release is lost              released; "cut", and not a loss            TestResentReleaseIsNoLoss
 //	an answer comes late                         kept while a round trip is less than a     TestSlow, TestOneRoundTrip,
 //	                                             third of the time to live; waiters stay    TestHandedOverFarAway,
 //	                                                                                        TestLateGrantKeepsItsPlace,

@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"sync"
 	"time"
 )
 
 // releaseGrace is how long Release continues after its context is done.
 const releaseGrace = 2 * time.Second
+
+// errAnswerLost: a release was sent again, and did not find the lock.
+var errAnswerLost = fmt.Errorf("the lock is no longer held, but the answer to its release was lost: %w", io.ErrUnexpectedEOF)
 
 // A Lock is held until it is released or lost. Its methods are safe for concurrent use.
 //
@@ -181,8 +185,9 @@ func (l *Lock) lose(reason error, tidy bool) {
 // is done, Release continues for up to two seconds. Later calls return the result of the
 // first.
 //
-// If the connection breaks after Redis has released the lock, and before its answer, the
-// result is a *LostError too: the second attempt cannot tell that from a loss.
+// If the connection breaks before the answer, Release tries again. If the lock is gone by
+// then, the result is an *UnavailableError too: the first attempt has probably released it,
+// but only its answer could have told that from a loss.
 func (l *Lock) Release(ctx context.Context) error {
 	l.release.Do(func() { l.releaseErr = l.releaseNow(ctx) })
 	return l.releaseErr
@@ -214,10 +219,14 @@ func (l *Lock) releaseNow(ctx context.Context) error {
 	} else if !errors.Is(err, ErrClosed) {
 		l.c.withdraw(l.r, left.last)
 	}
+	gone := errors.Is(err, ErrExpired) || errors.Is(err, ErrStolen)
+	if gone && left.again {
+		gone, err = false, explain(l.c.addr, errAnswerLost)
+	}
 	switch {
 	case err == nil:
 		l.c.events.send(l.event(LockReleased, nil))
-	case errors.Is(err, ErrExpired), errors.Is(err, ErrStolen):
+	case gone:
 		if errors.Is(err, ErrExpired) && time.Until(l.Deadline()) > 0 {
 			err = ErrDeleted
 		}

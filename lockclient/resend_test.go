@@ -95,6 +95,43 @@ func TestResentTakesOneSlot(t *testing.T) {
 	})
 }
 
+// A release runs, its answer is lost, and it is sent again. That the lock is gone then proves
+// no loss. It proves no success either: a lock that was deleted before looks the same.
+func TestResentReleaseIsNoLoss(t *testing.T) {
+	for _, story := range []string{"alone", "shared", "handed over", "deleted"} {
+		t.Run(story, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, w world) {
+				lose := &loser{meanwhile: func() {}} // there is an answer, so the release has run
+				a, b := w.client("a", lose.on), w.client("b")
+				var opts []lockclient.Option
+				if story == "shared" {
+					opts = append(opts, lockclient.Shared())
+				}
+				hold(t, a, "warm", opts...).Release(t.Context())
+				l := hold(t, a, "demo", opts...)
+				switch story {
+				case "handed over":
+					later(t, b, "demo")
+				case "deleted":
+					w.admin().Del(t.Context(), "peer:{demo}")
+				}
+				lose.armed.Store(true)
+				err := l.Release(t.Context())
+				var u *lockclient.UnavailableError
+				if errors.Is(err, lockclient.ErrLost) || !errors.As(err, &u) || u.Cause != lockclient.CauseCut {
+					t.Errorf("got %v, want %q and no loss", err, lockclient.CauseCut)
+				}
+				if s := a.Stats(); s.Lost != 0 || !s.Up {
+					t.Errorf("got %+v, want Redis up and nothing lost", s)
+				}
+				if h := inspect(b).Holder; (h != nil) != (story == "handed over") || h != nil && h.Node != "b" {
+					t.Errorf("held by %v after the release", h)
+				}
+			})
+		})
+	}
+}
+
 // inspect returns what c sees of the lock demo, nothing after an error.
 func inspect(c *lockclient.Client) lockclient.Info {
 	info, _ := c.Inspect(context.Background(), "demo")
