@@ -140,7 +140,7 @@ func decodeWaiter(id, record string) (Waiter, bool) {
 
 // A message is sent to a process through its channel.
 type message struct {
-	kind  string // "grant" or "lost"
+	kind  string // "grant", "lost", or "ask": the end of the hold has moved
 	id    string // of the request
 	fence uint64
 	since int64 // server ms
@@ -150,7 +150,7 @@ type message struct {
 
 func decodeMessage(payload string) (message, bool) {
 	f := strings.SplitN(payload, " ", 6)
-	if len(f) != 6 || f[0] != "grant" && f[0] != "lost" {
+	if len(f) != 6 || f[0] != "grant" && f[0] != "lost" && f[0] != "ask" {
 		return message{}, false
 	}
 	fence, ok := decodeFence(f[2])

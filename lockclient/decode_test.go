@@ -96,10 +96,11 @@ func FuzzDecodeValue(f *testing.F) {
 func FuzzDecodeMessage(f *testing.F) {
 	f.Add("grant a/b/1 5 6 7 peer:{demo}")
 	f.Add("lost a/b/1 5 0 0 peer:{a b}")
+	f.Add("ask a/b/1 5 0 0 peer:{demo}")
 	f.Add("grant     ")
 	f.Fuzz(func(t *testing.T, s string) {
 		m, ok := decodeMessage(s)
-		if ok && (m.fence == 0 || m.claim < 0 || m.kind != "grant" && m.kind != "lost") {
+		if ok && (m.fence == 0 || m.claim < 0 || m.kind != "grant" && m.kind != "lost" && m.kind != "ask") {
 			t.Errorf("%q: got %+v", s, m)
 		}
 		if name, ok := nameOf("peer:", m.key); ok && checkName(name) != nil {

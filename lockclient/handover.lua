@@ -20,10 +20,13 @@
 local function tell(ear, channel, message)
   return redis.call((ear == 'P' or ear == 'p') and 'PUBLISH' or 'SPUBLISH', channel, message) > 0
 end
+local function tell_waiter(id, message)
+  local ear, channel = string.match(redis.call('HGET', KEYS[4], id) or '', '^%d+|%d+|(%a)|%w+|(.*)|[^|]*$')
+  return ear and tell(ear, channel, message)
+end
 local function nobody_hears()
   for _, id in ipairs(redis.call('ZRANGE', KEYS[3], 0, -1)) do
-    local ear, channel = string.match(redis.call('HGET', KEYS[4], id) or '', '^%d+|%d+|(%a)|%w+|(.*)|[^|]*$')
-    if ear and tell(ear, channel, '') then return false end
+    if tell_waiter(id, '') then return false end
   end
   return true
 end

@@ -12,9 +12,7 @@ const MaxAtLeast = 7 * 24 * time.Hour
 // AtLeast keeps l locked until d after its grant, also if it is released earlier. So a
 // short job that many hosts start by slightly different clocks runs only once. Redis
 // keeps the lock; this process may end. A lock that is lost, or whose host dies, is not
-// kept. If d ends before the time to live, those who waited before the release notice that
-// only with their next heartbeat, up to 30 s later. AtLeast returns ErrBadTTL if d is greater
-// than MaxAtLeast or l is shared.
+// kept. AtLeast returns ErrBadTTL if d is greater than MaxAtLeast or l is shared.
 func (l *Lock) AtLeast(d time.Duration) error {
 	if d < 0 || d > MaxAtLeast || l.r.limit != limitAlone {
 		return fmt.Errorf("keep lock %q for %v: %w: a lock that is held alone is kept for 0 to %v", l.r.name, d, ErrBadTTL, MaxAtLeast)

@@ -59,6 +59,32 @@ func TestAtLeast(t *testing.T) {
 	})
 }
 
+// Those who waited before the release get the lock when it is no longer kept, and not with
+// their next heartbeat: the first of them, or the second if the first is gone.
+func TestAtLeastEndsBeforeTheTTL(t *testing.T) {
+	for _, gone := range []bool{false, true} {
+		inBubble(t, func(t *testing.T, w world) {
+			const keep = 3 * time.Second
+			w.ttl = time.Hour
+			began := time.Now()
+			l := kept(t, w.client("a"), "demo", keep)
+			next, second := later(t, w.client("b"), "demo"), later(t, w.client("c"), "demo")
+			time.Sleep(time.Second) // all listen
+			if gone {
+				w.host("b").Crash()
+				next = second
+			}
+			if err := l.Release(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			won := within(t, w.ttl, "the next", next)
+			if took := won.at.Sub(began); won.err != nil || took < keep || took > keep+20*time.Millisecond {
+				t.Errorf("first waiter gone %v: got it after %v, %v, want after %v", gone, took, won.err, keep)
+			}
+		})
+	}
+}
+
 // A renewal that arrives after the release does not shorten it.
 func TestAtLeastOutlivesALateRenewal(t *testing.T) {
 	inBubble(t, func(t *testing.T, w world) {

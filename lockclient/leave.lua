@@ -21,10 +21,15 @@ if held then
   if string.sub(held, 1, #id + 2) == '=' .. id .. '|' then return 1 end -- kept before
   if string.sub(held, 1, #id + 1) ~= id .. '|' then return -1 end
   local keep = tonumber(ARGV[3]) -- no longer than that, should the clock have been set back
-  local left = math.min(keep, string.match(held, '|%d+|(%d+)|') + keep - now)
+  local fence, since = string.match(held, '|(%d+)|(%d+)|')
+  local left = math.min(keep, since + keep - now)
   if left > 0 then
     -- Under another id, so that a renewal on its way does not change when it ends.
     redis.call('SET', KEYS[1], '=' .. held, 'PX', string.format('%.0f', left))
+    -- The first two waiters have a timer for the end of the hold, which has just moved.
+    for _, waiter in ipairs(redis.call('ZRANGE', KEYS[3], 0, 1)) do
+      tell_waiter(waiter, 'ask ' .. waiter .. ' ' .. fence .. ' 0 0 ' .. KEYS[1])
+    end
     return 1
   end
   redis.call('DEL', KEYS[1])

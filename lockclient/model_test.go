@@ -5,9 +5,9 @@ package lockclient_test
 // in ticks. A call is sent, runs on the server in one step, and is answered; any
 // step of another, and any tick, may come between.
 //
-// The model leaves out shared holds, replicas that are waited for, and more than
-// one call of a client at a time. A failover loses what one script did, right after
-// that script; a replica that is further behind is as one that lost all.
+// The model leaves out shared holds, Lock.AtLeast, replicas that are waited for, and
+// more than one call of a client at a time. A failover loses what one script did, right
+// after that script; a replica that is further behind is as one that lost all.
 
 const (
 	modelClients = 3

@@ -19,6 +19,8 @@ func (c *Client) receive(payload string) {
 		l = r.lock
 	case m.kind == "lost":
 		r.forced = m.fence
+	case m.kind == "ask":
+		r.askAgain()
 	case m.fence > r.fence:
 		r.grant = &m
 		r.signal()
