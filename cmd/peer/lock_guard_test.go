@@ -103,8 +103,12 @@ func TestLockGuardKeepsSecrets(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = p.Process.Kill()
-	start()
+	next := start()
 	number(t, dir+"/command") // after ten minutes, without a guard that knows
+	// The guard of a killed peer would outlive the test, and try to reach its Redis.
+	_ = next.Process.Signal(syscall.SIGTERM)
+	next.code()
+	eventually(t, "the first guard ends", func() bool { return !runs(guard) })
 }
 
 // The next in line has its guard already, that guard ends with it, and is not missed
