@@ -365,8 +365,11 @@ func (s *supervisor) pause() time.Duration {
 		return tick
 	}
 	next := s.term
+	if s.stopping {
+		next = s.deadline
+	}
 	if s.stopping || s.clearing {
-		next = s.killAt
+		next = min(next, s.killAt)
 	}
 	// At most a second, because timers do not count the time of a suspension, and clock
 	// does.
