@@ -17,8 +17,8 @@ import (
 // name must call Main.
 const Name = "lock-guard"
 
-// pipesVar is the environment variable with the guard's descriptors. It is removed from
-// the command's environment.
+// pipesVar is the environment variable with the guard's descriptors. The command does not
+// get it, because its environment comes with the order to run.
 const pipesVar = "PEER_LOCK_GUARD_PIPES"
 
 // firstPipe are the lowest descriptors to try for the guard's pipes. They are greater
@@ -91,10 +91,8 @@ func duplicate(from uintptr) (fd int, err error) {
 // Config.Conn, -1 without one. The command must not inherit the pipes: as long as it had
 // a copy, the guard would not notice the holder's death.
 func pipes() (orders, reports *os.File, conn int, err error) {
-	v := os.Getenv(pipesVar)
-	os.Unsetenv(pipesVar)
 	var fds []int
-	for s := range strings.SplitSeq(v, ",") {
+	for s := range strings.SplitSeq(os.Getenv(pipesVar), ",") {
 		fd, err := strconv.Atoi(s)
 		if err != nil {
 			return nil, nil, 0, errByHand

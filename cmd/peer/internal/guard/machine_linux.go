@@ -181,10 +181,9 @@ func processes() map[int][]process {
 // descendants returns the descendants of this process, without those children that were
 // started before since, and theirs. Children that a live one forks meanwhile may be missing.
 func descendants(since uint64) []process {
-	byParent := processes()
-	self := os.Getpid()
-	old := func(p process) bool { return p.parent == self && p.started < since }
-	out := slices.DeleteFunc(byParent[self], old)
+	byParent := processes(listProc, readProcess)
+	old := func(p process) bool { return p.started < since }
+	out := slices.DeleteFunc(byParent[os.Getpid()], old)
 	for i := 0; i < len(out); i++ {
 		out = append(out, byParent[out[i].pid]...)
 	}

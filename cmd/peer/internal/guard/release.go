@@ -23,9 +23,7 @@ type holdReleaser struct {
 
 func newHoldReleaser() *holdReleaser {
 	h := &holdReleaser{dead: make(chan struct{}), asked: make(chan os.Signal, 1)}
-	if !signal.Ignored(syscall.SIGTERM) {
-		signal.Notify(h.asked, syscall.SIGTERM)
-	}
+	signal.Notify(h.asked, syscall.SIGTERM)
 	return h
 }
 

@@ -305,7 +305,7 @@ func (s *supervisor) finished(ws syscall.WaitStatus) {
 		s.tty.restoreModes()
 	}
 	s.sendReport(r)
-	if s.stopping || !s.cmd.All && s.onlyDaemons() {
+	if s.stopping {
 		return
 	}
 	s.clearing, s.stopAll = true, s.cmd.All
