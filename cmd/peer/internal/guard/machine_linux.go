@@ -143,28 +143,34 @@ func readProcess(name string) (p process, ok bool) {
 	return p, true
 }
 
+// listProc returns the names in /proc.
+func listProc() []string {
+	d, err := os.Open("/proc")
+	if err != nil {
+		return nil
+	}
+	defer d.Close()
+	names, _ := d.Readdirnames(-1)
+	return names
+}
+
 // maxListings bounds how often processes lists /proc on a host that forks without a pause.
 const maxListings = 1000
 
 // processes returns all processes by their parents. One that has ended before it was read
-// may have forked after /proc was listed, so then it lists /proc again.
-func processes() map[int][]process {
+// may have forked after /proc was listed, so then it lists /proc again. Its arguments are
+// listProc and readProcess, except in tests.
+func processes(list func() []string, lookup func(name string) (process, bool)) map[int][]process {
 	byParent := make(map[int][]process)
 	read := make(map[string]bool)
 	for i, again := 0, true; again && i < maxListings; i++ {
-		d, err := os.Open("/proc")
-		if err != nil {
-			break
-		}
-		names, _ := d.Readdirnames(-1)
-		d.Close()
 		again = false
-		for _, name := range names {
+		for _, name := range list() {
 			if read[name] || name[0] > '9' {
 				continue
 			}
 			read[name] = true
-			p, ok := readProcess(name)
+			p, ok := lookup(name)
 			if ok {
 				byParent[p.parent] = append(byParent[p.parent], p)
 			} else if pid, err := strconv.Atoi(name); err == nil {

@@ -1,0 +1,121 @@
+package guard
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// headlessVar makes the test binary end its main thread, but not its other threads.
+const headlessVar = "GUARD_TEST_HEADLESS"
+
+func init() { // only init is sure to run on the main thread
+	if os.Getenv(headlessVar) != "" {
+		_, _, _ = syscall.RawSyscall(syscall.SYS_EXIT, 0, 0, 0)
+	}
+}
+
+// A process whose main thread has ended looks like a zombie, but it may still work.
+func TestZombies(t *testing.T) {
+	cmd := exec.Command(os.Args[0])
+	cmd.Env = append(os.Environ(), headlessVar+"=1")
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = cmd.Process.Kill(); _ = cmd.Wait() }()
+	pid := cmd.Process.Pid
+	for end := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
+		if b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)); strings.Contains(string(b), "State:\tZ") {
+			break
+		}
+		if time.Now().After(end) {
+			t.Fatal("the main thread does not end")
+		}
+	}
+	if !slices.Contains(outside(nobody, true), pid) {
+		t.Error("a process with threads counts as dead")
+	}
+	if slices.Contains(outside(syscall.Getpgrp(), true), pid) {
+		t.Error("it counts as outside its own group")
+	}
+	_ = cmd.Process.Kill()
+	_ = unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil)
+	if slices.Contains(outside(nobody, true), pid) {
+		t.Error("a zombie counts as alive")
+	}
+}
+
+// Start times are in ticks, so a command may have the same one as its guard.
+func TestDescendantsSince(t *testing.T) {
+	cmd := exec.Command("true")
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer cmd.Wait()
+	for later, want := range []bool{true, false} {
+		found := descendants(startOf(cmd.Process.Pid) + uint64(later))
+		if got := slices.ContainsFunc(found, func(p process) bool { return p.pid == cmd.Process.Pid }); got != want {
+			t.Errorf("since %d ticks after its start: got %v, want %v", later, got, want)
+		}
+	}
+}
+
+// Processes fork and end while /proc is read. Each listing is a line of "PID<PARENT", with
+// "z" after a zombie; a PID alone has ended before it is read. The guard is process 1.
+func TestProcessesThatChange(t *testing.T) {
+	for name, c := range map[string]struct {
+		listings []string
+		want     []int // the guard's children
+	}{
+		"nothing changes":          {[]string{"self 5<1 6<5 97<1"}, []int{5, 97}},
+		"forked and reaped":        {[]string{"5 7<2", "6<1 7<2"}, []int{6}},
+		"forked and a zombie":      {[]string{"5<1z", "5<1z 6<1"}, []int{5, 6}},
+		"twice":                    {[]string{"4<1 5", "4<1 6", "4<1 7<1"}, []int{4, 7}},
+		"process IDs have wrapped": {[]string{"5<30000 30000", "5<1"}, []int{5}},
+	} {
+		var now map[string]process
+		listed := 0
+		list := func() (names []string) {
+			if listed++; listed > len(c.listings) {
+				return nil
+			}
+			now = map[string]process{}
+			for word := range strings.FieldsSeq(c.listings[listed-1]) {
+				name, parent, ok := strings.Cut(strings.TrimSuffix(word, "z"), "<")
+				if names = append(names, name); ok {
+					p := process{dead: strings.HasSuffix(word, "z")}
+					p.pid, _ = strconv.Atoi(name)
+					p.parent, _ = strconv.Atoi(parent)
+					now[name] = p
+				}
+			}
+			return names
+		}
+		var got []int
+		for _, p := range processes(list, func(name string) (process, bool) { p, ok := now[name]; return p, ok })[1] {
+			got = append(got, p.pid)
+		}
+		if !slices.Equal(got, c.want) || listed != len(c.listings) {
+			t.Errorf("%s: got %v after %d listings, want %v after %d", name, got, listed, c.want, len(c.listings))
+		}
+	}
+}
+
+func TestProcessesNeverRest(t *testing.T) {
+	listed := 0
+	processes(
+		func() []string { listed++; return []string{strconv.Itoa(min(listed, 2*maxListings))} },
+		func(string) (process, bool) { return process{}, false },
+	)
+	if listed != maxListings {
+		t.Errorf("got %d listings, want %d", listed, maxListings)
+	}
+}
