@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"syscall"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -43,13 +42,9 @@ func clock() int64 {
 // replaceFile makes fd a copy of from.
 func replaceFile(from, fd int) error { return unix.Dup3(from, fd, 0) }
 
-// nameProcess sets the name of this process for ps and pkill.
-func nameProcess(name string) {
-	b, err := unix.BytePtrFromString(name)
-	if err == nil {
-		_ = unix.Prctl(unix.PR_SET_NAME, uintptr(unsafe.Pointer(b)), 0, 0, 0)
-	}
-}
+// nameProcess sets the name of this process for ps and pkill. PR_SET_NAME would name the
+// calling thread, which may not be the main one.
+func nameProcess(name string) { _ = os.WriteFile("/proc/self/comm", []byte(name), 0) }
 
 // becomeSubreaper makes orphaned descendants children of this process.
 func becomeSubreaper() error { return unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) }
