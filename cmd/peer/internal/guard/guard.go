@@ -146,7 +146,9 @@ func (g *Guard) Kill() {
 	}
 	g.Stop(time.Now())
 	g.killGroup()
-	_ = syscall.Kill(g.pid, syscall.SIGCONT) // a stopped guard could not kill other descendants
+	// A stopped guard may see the command's end before the order, and then spare daemons.
+	killBelow(g.pid)
+	_ = syscall.Kill(g.pid, syscall.SIGCONT)
 }
 
 func (g *Guard) killGroup() {

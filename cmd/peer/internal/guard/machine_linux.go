@@ -101,6 +101,15 @@ func killDescendants(since uint64) {
 	}
 }
 
+// killBelow kills the descendants of a child of this process.
+func killBelow(child int) {
+	for _, p := range families(func(p process) bool { return p.pid != child }) {
+		if p.pid != child {
+			_ = syscall.Kill(p.pid, syscall.SIGKILL)
+		}
+	}
+}
+
 type process struct {
 	pid, parent, group, session int
 	started                     uint64 // in ticks since boot
@@ -182,9 +191,13 @@ func processes(list func() []string, lookup func(name string) (process, bool)) m
 // descendants returns the descendants of this process, without those children that were
 // started before since, and theirs. Children that a live one forks meanwhile may be missing.
 func descendants(since uint64) []process {
+	return families(func(p process) bool { return p.started < since })
+}
+
+// families returns the children of this process except those to skip, and their descendants.
+func families(skip func(child process) bool) []process {
 	byParent := processes(listProc, readProcess)
-	old := func(p process) bool { return p.started < since }
-	out := slices.DeleteFunc(byParent[os.Getpid()], old)
+	out := slices.DeleteFunc(byParent[os.Getpid()], skip)
 	for i := 0; i < len(out); i++ {
 		out = append(out, byParent[out[i].pid]...)
 	}

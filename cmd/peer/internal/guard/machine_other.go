@@ -42,4 +42,6 @@ func outside(int, bool) []int { return nil }
 
 func killDescendants(uint64) { time.Sleep(tick) }
 
+func killBelow(int) {}
+
 func startOf(int) uint64 { return 0 }
