@@ -371,6 +371,16 @@ func TestLockTerminalInTheBackground(t *testing.T) {
 	s.code()
 }
 
+// A COMMAND that is continued by bg leaves the terminal to the shell.
+func TestLockTerminalContinuedInTheBackground(t *testing.T) {
+	s := shell(t, testcluster.StartAnyRedis(t))
+	s.enter(`peer lock demo -- sh -c 'kill -TSTP $$; read -r l </proc/self/stat; set -- ${l##*\) }; echo "foreground=$(($3 == $6))"'` + "\n")
+	s.expect("Stopped")
+	s.enter("bg; wait; exit\n")
+	s.expect("foreground=0")
+	s.code()
+}
+
 // ^Z stops the whole job. A shell waits for the script that it started, not for peer.
 func TestLockTerminalSuspendScript(t *testing.T) {
 	script := filepath.Join(t.TempDir(), "deploy")
