@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"bytes"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -53,11 +54,13 @@ func TestMain(m *testing.M) {
 	if v := os.Getenv(holderVar); v != "" {
 		os.Exit(holder(v))
 	}
+	_ = flag.Set("test.parallel", "8") // the parallel tests only sleep
 	os.Exit(m.Run())
 }
 
 // holder runs a script under a guard: "LEASE GRACE SCRIPT". It renews for ever,
-// prints how the command ended, and passes every signal on.
+// prints how the command ended, and passes signals on. USR2 makes it stop the command. It
+// continues a suspended command, and then sends it WINCH and USR1.
 func holder(spec string) int {
 	f := strings.SplitN(spec, " ", 3)
 	lease, err1 := time.ParseDuration(f[0])
@@ -67,7 +70,7 @@ func holder(spec string) int {
 		return 1
 	}
 	sigs := make(chan os.Signal, 8)
-	signal.Notify(sigs, syscall.SIGTERM, syscall.SIGINT, syscall.SIGUSR1)
+	signal.Notify(sigs, syscall.SIGTERM, syscall.SIGINT, syscall.SIGUSR1, syscall.SIGUSR2)
 	os.Unsetenv(holderVar)
 	g, err := guard.Start(guard.Config{
 		Title: "test", Path: "/bin/sh", Args: []string{"sh", "-c", f[2]},
@@ -83,23 +86,37 @@ func holder(spec string) int {
 		case <-renew.C:
 			g.Extend(deadlines(lease, grace))
 		case s := <-sigs:
-			g.Signal(s.(syscall.Signal))
+			if s == syscall.SIGUSR2 {
+				g.Stop(time.Time{})
+			} else {
+				g.Signal(s.(syscall.Signal))
+			}
+		case <-g.Suspended():
+			fmt.Printf("suspended%s\n", terminalState())
+			g.Signal(syscall.SIGCONT)
+			g.Signal(syscall.SIGWINCH)
+			g.Signal(syscall.SIGUSR1)
 		case <-g.Done():
 			r, err := g.Result()
-			fmt.Printf("ended code=%d stopped=%v err=%v\n", r.Code, r.Stopped, err)
+			fmt.Printf("ended code=%d stopped=%v defied=%v err=%v%s\n", r.Code, r.Stopped, r.Defied, err, terminalState())
 			return 0
 		}
+	}
+}
+
+// config runs a shell script with a lease of a minute.
+func config(t *testing.T, script string) guard.Config {
+	return guard.Config{
+		Title: t.Name(), Path: "/bin/sh", Args: []string{"sh", "-c", script},
+		Env: append(os.Environ(), "DIR="+t.TempDir()), Grace: time.Second,
+		Deadlines: deadlines(time.Minute, time.Second),
 	}
 }
 
 // run starts a shell script under a guard of this process.
 func run(t *testing.T, script string, change func(*guard.Config)) (*guard.Guard, error) {
 	t.Helper()
-	cfg := guard.Config{
-		Title: t.Name(), Path: "/bin/sh", Args: []string{"sh", "-c", script},
-		Env: append(os.Environ(), "DIR="+t.TempDir()), Grace: time.Second,
-		Deadlines: deadlines(time.Minute, time.Second),
-	}
+	cfg := config(t, script)
 	if change != nil {
 		change(&cfg)
 	}
@@ -167,7 +184,8 @@ func TestStdin(t *testing.T) {
 
 // A guard that stops its command closes the connection, though the holder has it open.
 func TestConn(t *testing.T) {
-	for script, want := range map[string]string{"exit 0": "open", "sleep 60": ""} {
+	const inherits = "readlink /proc/$$/fd/[1-9]?* | grep -q socket"
+	for script, want := range map[string]string{inherits: "open", "sleep 60": ""} {
 		fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 		if err != nil {
 			t.Fatal(err)
@@ -182,7 +200,9 @@ func TestConn(t *testing.T) {
 		if want == "" {
 			g.Stop(time.Now())
 		}
-		result(t, g)
+		if r := result(t, g); script == inherits && r.Code != 0 {
+			t.Error("the command has no copy of the connection")
+		}
 		_, _ = near.WriteString("open")
 		near.Close()
 		if got, _ := io.ReadAll(far); string(got) != want {
@@ -211,8 +231,8 @@ func TestCannotStart(t *testing.T) {
 	}
 	none, ahead := guard.Config{Title: "\x00"}, new(guard.Ahead) // no process can have that argument
 	ahead.Prepare(none)
-	if _, err := ahead.Start(none); err == nil {
-		t.Error("started without a guard")
+	if _, err := ahead.Start(none); !errors.Is(err, syscall.EINVAL) {
+		t.Errorf("without a guard: got %v, want EINVAL", err)
 	}
 }
 
@@ -367,20 +387,21 @@ func TestOneTERM(t *testing.T) {
 	}
 }
 
-// Signals to the guard itself neither end nor stop it, and do not reach the command.
+// Signals to the guard itself neither end nor stop it, and do not reach the command. Outside
+// a unit they do not replace the holder's signal.
 func TestSignalsToTheGuard(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "out")
-	g, err := run(t, "echo ready >"+out+"; while test -e "+out+"; do sleep 0.01; done; exit 4", nil)
+	g, err := run(t, "trap 'exit 4' USR2; echo ready >"+out+"; while :; do sleep 0.01; done", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	await(t, out, "ready\n")
 	pid := parentOf(t, g.Group())
-	for _, sig := range []syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGTSTP} {
+	for _, sig := range []syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGTSTP, syscall.SIGUSR2} {
 		_ = syscall.Kill(pid, sig)
 	}
 	time.Sleep(100 * time.Millisecond) // for harm to show
-	_ = os.Remove(out)
+	g.Signal(syscall.SIGUSR2)
 	if r := result(t, g); r.Code != 4 || r.Stopped {
 		t.Errorf("got %+v, want code 4", r)
 	}
@@ -547,6 +568,7 @@ func TestClearsUpBehindTheCommand(t *testing.T) {
 // timeout(1) and shells with job control move their children to another group. These are no
 // daemons: they would go on with the work beside the next holder.
 func TestClearsUpOtherGroups(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	g, err := run(t, `timeout 60 sh -c 'trap "" TERM; echo $$ >$D/work; while :; do sleep 0.02; done' &
 		timeout 60 sh -c 'trap "echo >$D/term; exit" TERM; echo >$D/ready; while :; do sleep 0.02; done' &
@@ -712,6 +734,25 @@ func await(t *testing.T, path, want string) {
 		}
 	}
 	t.Fatalf("%s: got %q, want %q", path, b, want)
+}
+
+func eventually(t *testing.T, what string, ok func() bool) {
+	t.Helper()
+	for end := time.Now().Add(10 * time.Second); !ok(); time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("timed out: %s", what)
+		}
+	}
+}
+
+// suspend stops a process and waits until it is stopped.
+func suspend(t *testing.T, pid int) {
+	t.Helper()
+	_ = syscall.Kill(pid, syscall.SIGSTOP)
+	eventually(t, "the process is stopped", func() bool {
+		b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+		return bytes.Contains(b, []byte("State:\tT"))
+	})
 }
 
 func pidIn(t *testing.T, path string) int {

@@ -1,0 +1,182 @@
+//go:build linux
+
+package guard_test
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strconv"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/cmd/peer/internal/guard"
+	"github.com/peerhq/peer/lockclient"
+)
+
+// Start uses the waiting guard, also if that is stopped, and replaces it if it is dead.
+// Close then has nothing to end.
+func TestAheadStart(t *testing.T) {
+	t.Parallel()
+	for sig, same := range map[syscall.Signal]bool{syscall.SIGSTOP: true, syscall.SIGKILL: false} {
+		ahead, cfg := new(guard.Ahead), config(t, "exec sleep 60")
+		ahead.Prepare(cfg)
+		waiting := guardOf(t)
+		_ = syscall.Kill(waiting, sig)
+		var g *guard.Guard
+		var err error
+		returns(t, "Start", func() { g, err = ahead.Start(cfg) })
+		if err != nil {
+			t.Fatalf("%v: %v", sig, err)
+		}
+		if got := parentOf(t, g.Group()); (got == waiting) != same {
+			t.Errorf("%v: the guard is %d, the waiting one was %d", sig, got, waiting)
+		}
+		returns(t, "Close", ahead.Close)
+		g.Signal(syscall.SIGTERM)
+		if r := result(t, g); r.Signal != syscall.SIGTERM {
+			t.Errorf("%v: got %+v, want SIGTERM", sig, r)
+		}
+	}
+}
+
+// A holder such as `peer elect --restart` starts guards for months.
+func TestNothingLeaks(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // the collector would close forgotten files
+	start := func(change func(*guard.Config)) {
+		if g, err := run(t, "exit 0", change); err == nil {
+			returns(t, "Dismiss", g.Dismiss)
+		}
+	}
+	descriptors := func() int { fds, _ := os.ReadDir("/proc/self/fd"); return len(fds) }
+	start(nil) // Go opens its poller
+	for name, use := range map[string]func(){
+		"ended":      func() { start(func(c *guard.Config) { c.Conn, _ = os.Stderr.SyscallConn() }) },
+		"no command": func() { start(func(c *guard.Config) { c.Path = "/absent" }) },
+		"no guard":   func() { start(func(c *guard.Config) { c.Title = "\x00" }) },
+		"no descriptors": func() {
+			cfg := config(t, "exit 0")
+			cfg.Conn, _ = os.Stderr.SyscallConn()
+			for free := range 7 { // two pipes, and copies of two ends and of Conn
+				withDescriptors(free, func() {
+					if _, err := guard.Start(cfg); !errors.Is(err, syscall.EMFILE) {
+						t.Errorf("%d descriptors: got %v, want EMFILE", free, err)
+					}
+				})
+			}
+		},
+		"closed": func() {
+			ahead := new(guard.Ahead)
+			ahead.Prepare(config(t, ""))
+			returns(t, "Close", ahead.Close)
+		},
+	} {
+		fds, pids, goroutines := descriptors(), children(), runtime.NumGoroutine()
+		use()
+		eventually(t, name+": the goroutines end", func() bool { return runtime.NumGoroutine() <= goroutines })
+		if got := descriptors(); got > fds {
+			t.Errorf("%s: got %d descriptors, want %d", name, got, fds)
+		}
+		if left := slices.DeleteFunc(children(), func(pid string) bool { return slices.Contains(pids, pid) }); len(left) > 0 {
+			t.Errorf("%s: children %q are left", name, left)
+		}
+	}
+}
+
+// withDescriptors calls f while this process can open only so many descriptors.
+func withDescriptors(free int, f func()) {
+	var old syscall.Rlimit
+	_ = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &old)
+	_ = syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: 90, Max: old.Max})
+	defer syscall.Setrlimit(syscall.RLIMIT_NOFILE, &old)
+	var taken []int
+	for fd, err := syscall.Dup(2); err == nil; fd, err = syscall.Dup(2) {
+		taken = append(taken, fd)
+	}
+	for i, fd := range slices.Backward(taken) {
+		if i < len(taken)-free {
+			defer syscall.Close(fd)
+		} else {
+			syscall.Close(fd)
+		}
+	}
+	f()
+}
+
+// someHold returns a hold that no Redis knows.
+func someHold(t *testing.T) (h lockclient.Handle) {
+	if err := json.Unmarshal([]byte(`{"name":"demo"}`), &h); err != nil {
+		t.Fatal(err)
+	}
+	return h
+}
+
+// Close ends a guard that has a hold, too. The next Prepare starts a new guard.
+func TestAheadAfterClose(t *testing.T) {
+	ahead, cfg := new(guard.Ahead), config(t, "")
+	cfg.Hold = someHold(t)
+	for range 2 {
+		ahead.Prepare(cfg)
+		guardOf(t)
+		returns(t, "Close", ahead.Close)
+	}
+}
+
+// A guard with a hold outlives its command, because the holder may still die before it
+// releases the lock. Dismiss ends it, also if it is stopped.
+func TestDismiss(t *testing.T) {
+	g, err := run(t, "exit 3", func(c *guard.Config) { c.Hold = someHold(t) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r := result(t, g); r.Code != 3 {
+		t.Errorf("got %+v, want code 3", r)
+	}
+	g.Extend(deadlines(time.Minute, time.Second))
+	time.Sleep(50 * time.Millisecond) // for harm to show
+	pid := guardOf(t)
+	suspend(t, pid)
+	returns(t, "Dismiss", g.Dismiss)
+	if err := syscall.Kill(pid, 0); !errors.Is(err, syscall.ESRCH) {
+		t.Errorf("the guard is not reaped: %v", err)
+	}
+}
+
+// Dismiss waits for the command, and then ends the guard.
+func TestDismissEarly(t *testing.T) {
+	g, err := run(t, "sleep 0.05", func(c *guard.Config) { c.Hold = someHold(t) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	returns(t, "Dismiss", g.Dismiss)
+}
+
+// guardOf returns the live guard that has the test's name as its title.
+func guardOf(t *testing.T) (pid int) {
+	t.Helper()
+	eventually(t, "a guard runs", func() bool {
+		for _, child := range children() {
+			if b, _ := os.ReadFile("/proc/" + child + "/cmdline"); string(b) == guard.Name+"\x00"+t.Name()+"\x00" {
+				pid, _ = strconv.Atoi(child)
+			}
+		}
+		return pid != 0
+	})
+	return pid
+}
+
+// returns calls f, and fails the test if f blocks.
+func returns(t *testing.T, name string, f func()) {
+	t.Helper()
+	done := make(chan struct{})
+	go func() { defer close(done); f() }()
+	select {
+	case <-done:
+	case <-time.After(20 * time.Second):
+		t.Fatalf("%s does not return", name)
+	}
+}

@@ -1,0 +1,182 @@
+//go:build linux
+
+package guard
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// nobody is greater than any process ID.
+const nobody = 1 << 30
+
+// The guard wakes when a signal is due, and polls only what nothing reports.
+func TestPause(t *testing.T) {
+	const past, far = 0, 1 << 62
+	for name, c := range map[string]struct {
+		s    supervisor
+		want time.Duration
+	}{
+		"running":             {supervisor{term: far, deadline: far}, time.Second},
+		"TERM is due":         {supervisor{term: past, deadline: far, killAt: far}, tick},
+		"a signal is held":    {supervisor{term: far, deadline: far, held: map[syscall.Signal]int64{syscall.SIGHUP: 1}}, tick},
+		"stopping":            {supervisor{stopping: true, stopAll: true, term: past, deadline: far, killAt: far}, time.Second},
+		"stopping, KILL due":  {supervisor{stopping: true, stopAll: true, term: far, deadline: far, killAt: past}, tick},
+		"stopping, deadline":  {supervisor{stopping: true, stopAll: true, term: past, deadline: past, killAt: far}, tick},
+		"clearing a session":  {supervisor{ended: true, clearing: true, term: far, deadline: far, killAt: far}, tick},
+		"clearing all":        {supervisor{ended: true, clearing: true, stopAll: true, term: far, deadline: far, killAt: far}, time.Second},
+		"clearing, KILL due":  {supervisor{ended: true, clearing: true, stopAll: true, term: far, deadline: far, killAt: past}, tick},
+		"clearing, TERM due":  {supervisor{ended: true, clearing: true, stopAll: true, term: past, deadline: far, killAt: far}, tick},
+		"KILL is not allowed": {supervisor{ended: true, clearing: true, defied: true, term: far, deadline: far, killAt: past}, 250 * time.Millisecond},
+	} {
+		if got := c.s.pause(); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+// In a unit the holder's signal is held back, and dropped if the guard has just got its own.
+func TestPassHeld(t *testing.T) {
+	const term, hup = syscall.SIGTERM, syscall.SIGHUP
+	for name, c := range map[string]struct {
+		sig  syscall.Signal
+		ago  time.Duration // since the guard got sig; 0 means never
+		term string
+	}{
+		"TERM to the holder":        {term, 0, "sent"},
+		"TERM to the unit":          {term, 1, "got"},
+		"TERM to the unit long ago": {term, 2 * copyWithin, "sent"},
+		"HUP to the holder":         {hup, 0, "none"},
+		"HUP to the unit":           {hup, 1, "none"},
+	} {
+		at, own := clock(), int64(0)
+		if c.ago > 0 {
+			own = at - int64(c.ago)
+		}
+		s := supervisor{pgid: nobody, got: map[syscall.Signal]int64{c.sig: own}, held: map[syscall.Signal]int64{c.sig: at}}
+		for ; len(s.held) > 0; time.Sleep(time.Millisecond) {
+			if clock() > at+int64(10*time.Second) {
+				t.Fatalf("%s: it is still held", name)
+			}
+			s.passHeld()
+		}
+		if !map[string]bool{"sent": s.termed >= at+int64(together), "got": s.termed == own, "none": s.termed == 0}[c.term] {
+			t.Errorf("%s: got TERM at %d, own signal at %d, held at %d, want %s", name, s.termed, own, at, c.term)
+		}
+	}
+}
+
+// The guard cannot tell whether systemd has sent a signal that it does not catch.
+func TestOnlyCaughtSignalsAreHeld(t *testing.T) {
+	s := supervisor{pgid: nobody, inUnit: true, held: map[syscall.Signal]int64{}}
+	if s.pass(syscall.SIGCONT); len(s.held) > 0 {
+		t.Errorf("got %v held, want none", s.held)
+	}
+}
+
+// What a command leaves gets TERM, unless it has got one within the grace.
+func TestSecondTERM(t *testing.T) {
+	now := clock()
+	for name, c := range map[string]struct {
+		termed int64
+		grace  time.Duration
+		want   bool
+	}{
+		"never":    {0, time.Duration(2 * now), true},
+		"recently": {now, time.Duration(now), false},
+		"long ago": {now / 2, time.Duration(now / 4), true},
+	} {
+		s := supervisor{pgid: nobody, reports: json.NewEncoder(io.Discard), cmd: runOrder{Grace: c.grace}, termed: c.termed}
+		s.finished(0)
+		if got := s.termed != c.termed; got != c.want {
+			t.Errorf("%s: got TERM: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+// The guard announces a command before it starts it, so that the holder never starts it twice.
+func TestReports(t *testing.T) {
+	for kind, want := range map[string][]string{
+		orderRun:     {reportStarting, reportStarted, reportEnded},
+		orderDismiss: {"exit status 1"},
+		orderWait:    {"exit status 1"}, // and then the holder dies
+	} {
+		s, err := prepare(Config{Env: os.Environ()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.orders.Close()
+		defer s.reports.Close()
+		never := onClock(time.Time{})
+		send(s.orders, order{Kind: kind, Term: never, Kill: never, Run: &runOrder{Path: []byte("/bin/true"), Args: bytesOf([]string{"true"})}})
+		if kind == orderWait {
+			s.orders.Close()
+		}
+		defer time.AfterFunc(20*time.Second, func() { _ = syscall.Kill(s.pid, syscall.SIGKILL) }).Stop()
+		var got []string
+		in := bufio.NewReader(s.reports)
+		for r, err := read[report](in); err == nil; r, err = read[report](in) {
+			got = append(got, r.Kind)
+		}
+		if err := wait(s.pid); err != nil {
+			got = append(got, err.Error())
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", kind, got, want)
+		}
+	}
+}
+
+// Kill also reaches other sessions without the guard's help. Here a shell stands for the guard.
+func TestKillReachesDaemons(t *testing.T) {
+	cmd := exec.Command("sh", "-c", `setsid sh -c 'echo; exec sleep 20' & wait $!`)
+	out, _ := cmd.StdoutPipe()
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	_, _ = out.Read(make([]byte, 1))
+	other := exec.Command("sleep", "20")
+	if err := other.Start(); err != nil {
+		t.Fatal(err)
+	}
+	g := Guard{pid: cmd.Process.Pid, orders: (*os.File)(nil)}
+	g.Kill()
+	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 137 {
+		t.Errorf("got %v, want the shell to report a killed daemon", err)
+	}
+	_ = other.Process.Signal(syscall.SIGTERM)
+	if err := other.Wait(); fmt.Sprint(err) != "signal: terminated" {
+		t.Errorf("another child: got %v, want it alive until TERM", err)
+	}
+}
+
+// Kill gives the order, but does not rely on it.
+func TestKillNeedsNoGuard(t *testing.T) {
+	cmd := exec.Command("sleep", "20")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	in, orders, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer in.Close()
+	g := Guard{pid: nobody, pgid: cmd.Process.Pid, orders: orders}
+	g.Kill()
+	orders.Close()
+	if o, _ := read[order](bufio.NewReader(in)); o.Kind != orderStop || o.Kill > clock() {
+		t.Errorf("got %+v, want an order to kill now", o)
+	}
+	if cmd.Wait() == nil {
+		t.Error("the command was not killed")
+	}
+}

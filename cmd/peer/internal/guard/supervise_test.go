@@ -1,0 +1,183 @@
+//go:build linux
+
+package guard_test
+
+import (
+	"bufio"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/cmd/peer/internal/guard"
+	"github.com/peerhq/peer/lockclient"
+)
+
+// patient starts a script with an hour of lease and of grace, so that no timer ends it. The
+// script has dir as $D.
+func patient(t *testing.T, script string, all bool) (g *guard.Guard, dir string) {
+	t.Helper()
+	dir = t.TempDir()
+	g, err := run(t, script, func(c *guard.Config) {
+		c.Env, c.Grace, c.Deadlines, c.All = append(c.Env, "D="+dir), time.Hour, deadlines(time.Hour, time.Second), all
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return g, dir
+}
+
+// leftover is a script that ends with code 5. It leaves a process that ignores TERM, whose
+// ID is in $D/left. A prefix such as "setsid" applies to that process.
+const leftover = ` sh -c 'trap "" TERM; echo $$ >$D/left; exec sleep 60' & until test -s $D/left; do sleep 0.01; done; exit 5`
+
+func reaped(t *testing.T, pid int) {
+	t.Helper()
+	eventually(t, "the process is reaped", func() bool { return syscall.Kill(pid, 0) != nil })
+}
+
+func TestNoDeadlines(t *testing.T) {
+	g, err := run(t, "exit 4", func(c *guard.Config) { c.Deadlines = lockclient.Deadlines{} })
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r := result(t, g); r != (guard.Result{Code: 4}) {
+		t.Errorf("got %+v, want code 4", r)
+	}
+}
+
+// The guard reaps orphans too. Their exit codes are not the command's.
+func TestOrphanEndsFirst(t *testing.T) {
+	g, _ := patient(t, `orphan=$(sh -c 'sleep 0.01; exit 9' & echo $!); while test -e /proc/$orphan; do sleep 0.01; done; exit 4`, false)
+	if r := result(t, g); r != (guard.Result{Code: 4}) {
+		t.Errorf("got %+v, want code 4", r)
+	}
+}
+
+// A stopped guard must not keep a command alive: Kill and a new deadline continue it.
+func TestGuardStopped(t *testing.T) {
+	for name, end := range map[string]func(*guard.Guard){
+		"Kill":   (*guard.Guard).Kill,
+		"Extend": func(g *guard.Guard) { g.Extend(deadlines(0, 0)) },
+	} {
+		g, dir := patient(t, family, false)
+		f := familyOf{pidIn(t, dir+"/command"), pidIn(t, dir+"/child"), pidIn(t, dir+"/far")}
+		pid := guardOf(t)
+		t.Cleanup(func() { _ = syscall.Kill(pid, syscall.SIGCONT) })
+		suspend(t, pid)
+		end(g)
+		if r := result(t, g); r.Code != 137 {
+			t.Errorf("%s: got %+v, want it killed", name, r)
+		}
+		expectGone(t, f, time.Now().Add(10*time.Second))
+	}
+}
+
+// A stopped process is continued, so that it can handle TERM.
+func TestTERMReachesAStoppedGroup(t *testing.T) {
+	const stopped = `sh -c 'trap "echo >$D/term; exit" TERM; echo $$ >$D/pid; while :; do sleep 0.01; done' &`
+	for _, ends := range []bool{false, true} {
+		g, dir := patient(t, stopped+`trap exit USR1; trap '' TERM; echo >$D/ready; wait`, false)
+		await(t, dir+"/ready", "\n")
+		suspend(t, pidIn(t, dir+"/pid"))
+		if ends {
+			_ = syscall.Kill(g.Group(), syscall.SIGUSR1)
+		} else {
+			g.Stop(time.Time{})
+		}
+		await(t, dir+"/term", "\n")
+	}
+}
+
+// Without a terminal a command that stops concerns neither the guard nor the holder.
+func TestSuspendedWithoutATerminal(t *testing.T) {
+	const script = `{ until grep -q 'State:.T' /proc/$$/status; do sleep 0.01; done; sleep 0.05; kill -CONT $$; } & kill -TTIN $$; exit 4`
+	if out, err := holderAfter(t, "exec setsid", script).Output(); !strings.HasPrefix(string(out), "ended code=4 ") {
+		t.Errorf("got %q, %v, want code 4", out, err)
+	}
+}
+
+// A stop includes the daemons, also if the command itself ends at the first TERM.
+func TestStopOutlastsTheCommand(t *testing.T) {
+	g, dir := patient(t, `setsid sh -c 'trap "" TERM; echo $$ >$D/daemon; exec sleep 60' & wait`, false)
+	daemon := pidIn(t, dir+"/daemon")
+	g.Stop(time.Now().Add(200 * time.Millisecond))
+	if r := result(t, g); !r.Stopped || r.Defied || alive(daemon) {
+		t.Errorf("got %+v, daemon alive: %v, want it killed", r, alive(daemon))
+	}
+}
+
+func TestAllStopsDaemons(t *testing.T) {
+	g, dir := patient(t, `setsid sh -c 'echo $$ >$D/daemon; exec sleep 60' & until test -s $D/daemon; do sleep 0.01; done`, true)
+	if r := result(t, g); r != (guard.Result{}) || alive(pidIn(t, dir+"/daemon")) {
+		t.Errorf("got %+v, want code 0 and a dead daemon", r)
+	}
+}
+
+// The deadline also applies to what a command has left, however long the grace is.
+func TestDeadlineOfALeftover(t *testing.T) {
+	for prefix, all := range map[string]bool{"": false, "setsid": true} {
+		g, dir := patient(t, prefix+leftover, all)
+		left := pidIn(t, dir+"/left")
+		reaped(t, g.Group())
+		g.Extend(deadlines(0, 0))
+		if r := result(t, g); r.Code != 5 || !r.Stopped || alive(left) {
+			t.Errorf("%q: got %+v, alive: %v, want code 5 and a stop", prefix, r, alive(left))
+		}
+	}
+}
+
+// The holder takes over if the guard dies while it waits for a leftover.
+func TestGuardKilledAfterTheCommand(t *testing.T) {
+	g, dir := patient(t, `sh -c 'trap "echo >$D/term" TERM; echo $$ >$D/left; while :; do sleep 0.01; done' 2>/dev/null &
+		until test -s $D/left; do sleep 0.01; done; exit 5`, false)
+	await(t, dir+"/term", "\n") // the guard reports the end before it sends TERM
+	_ = syscall.Kill(guardOf(t), syscall.SIGKILL)
+	if r, err := g.Result(); r.Code != 5 || err == nil || alive(pidIn(t, dir+"/left")) {
+		t.Errorf("got %+v, %v, want code 5, an error and a dead leftover", r, err)
+	}
+}
+
+// The kernel kills the command if neither the holder nor the guard can.
+func TestHolderAndGuardKilled(t *testing.T) {
+	cmd, f, _ := startHolder(t, "1m", "10s")
+	suspend(t, cmd.Process.Pid)
+	_ = syscall.Kill(parentOf(t, f.command), syscall.SIGKILL)
+	eventually(t, "the command is dead", func() bool { return !alive(f.command) })
+	_ = cmd.Process.Signal(syscall.SIGCONT) // it kills the rest
+	_ = cmd.Wait()
+}
+
+// The guard says once that it cannot kill a leftover of another user, and waits for it. The
+// leftover is in the command's group (+m) or in its own (-m).
+func TestLeftoverOfAnotherUser(t *testing.T) {
+	if _, err := exec.LookPath("setpriv"); err != nil || os.Geteuid() != 0 {
+		t.Skip("needs root and setpriv")
+	}
+	for _, jobs := range []string{"+m", "-m"} {
+		// Without CAP_KILL root, too, may not kill a process of another user.
+		cmd := holderAfter(t, "exec setpriv --bounding-set -kill",
+			`setpriv --reuid 65534 --clear-groups bash -c 'set `+jobs+`; { read <&3; echo last words; } &' 3<&0`)
+		in, _ := cmd.StdinPipe()
+		pipe, _ := cmd.StdoutPipe()
+		cmd.Stderr = cmd.Stdout
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		out := bufio.NewReader(pipe)
+		var warning string
+		returns(t, "reading the warning", func() { warning, _ = out.ReadString('\n') })
+		in.Close()
+		rest, _ := io.ReadAll(out)
+		_ = cmd.Wait()
+		if !strings.Contains(warning, "another user and cannot be stopped: it goes on even if the lock is lost") {
+			t.Errorf("%s: got %q, want a warning", jobs, warning)
+		}
+		if want := "last words\nended code=0 stopped=false defied=true err=<nil>\n"; string(rest) != want {
+			t.Errorf("%s: then got %q, want %q", jobs, rest, want)
+		}
+	}
+}
