@@ -19,7 +19,7 @@ import (
 
 // TestLargeCluster takes real agents, each in its own namespace, through all that is
 // expensive in a large cluster. PEER_TEST_LONG=1 makes them 100, and PEER_TEST_AGENTS any
-// number. Two cores are too few for the partition of 300: see README.md.
+// number.
 func TestLargeCluster(t *testing.T) {
 	agents, services, locks, waiters, old := 8, 60, 300, 60, ""
 	if long() {
@@ -27,12 +27,8 @@ func TestLargeCluster(t *testing.T) {
 	} else {
 		t.Parallel()
 	}
-	if n, err := strconv.Atoi(os.Getenv("PEER_TEST_AGENTS")); err == nil {
-		agents = n
-	}
 	testcluster.Namespaces(t, func(w *World) {
-		c := &largeCluster{World: w, patience: 10*time.Second + time.Duration(agents)*200*ms}
-		c.start(agents)
+		c := startLarge(w, agents)
 		c.idle()
 		c.register(services)
 		c.lock(locks, waiters)
@@ -42,6 +38,25 @@ func TestLargeCluster(t *testing.T) {
 		c.cutInHalves()
 		c.idle()
 	})
+}
+
+// TestLargePartition is only the last step of TestLargeCluster. With some hundred agents on
+// two cores it is a test of overload: they must calm down by themselves.
+func TestLargePartition(t *testing.T) {
+	if !long() {
+		t.Skip("takes minutes: PEER_TEST_LONG=1")
+	}
+	testcluster.Namespaces(t, func(w *World) { startLarge(w, 100).cutInHalves() })
+}
+
+// startLarge starts so many agents, or as many as PEER_TEST_AGENTS says.
+func startLarge(w *World, agents int) *largeCluster {
+	if n, err := strconv.Atoi(os.Getenv("PEER_TEST_AGENTS")); err == nil {
+		agents = n
+	}
+	c := &largeCluster{World: w, patience: 10*time.Second + time.Duration(agents)*200*ms}
+	c.start(agents)
+	return c
 }
 
 // largeCluster has the steps of TestLargeCluster.
@@ -216,16 +231,17 @@ func (c *largeCluster) restartAll() {
 
 func (c *largeCluster) cutInHalves() {
 	half := len(c.nodes) / 2
+	patience := c.patience + time.Duration(half*half)*5*ms // each view changes for each member of the other half
 	start := time.Now()
 	c.Cut(c.nodes[:half], c.nodes[half:])
-	c.Whole(c.nodes[:half], c.patience)
-	c.Whole(c.nodes[half:], c.patience)
+	c.Whole(c.nodes[:half], patience)
+	c.Whole(c.nodes[half:], patience)
 	c.Logf("cut in halves: each has only itself in rotation after %v", time.Since(start))
 	if long() {
 		c.Sleep(time.Minute - time.Since(start))
 	}
 	c.Heal()
-	c.Logf("whole %v after the network was back", c.Whole(c.nodes, c.patience))
+	c.Logf("whole %v after the network was back", c.Whole(c.nodes, patience))
 	c.ForgetEvents()
 }
 
