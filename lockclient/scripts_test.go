@@ -123,29 +123,30 @@ func (s *story) step(t *testing.T, step string) []string {
 // describeKeys returns a line for each of storyKeys, with its value and its time to live.
 func describeKeys(m *miniredis.Miniredis) (lines []string) {
 	for _, key := range storyKeys {
-		line := key + ":"
+		var line strings.Builder
+		line.WriteString(key + ":")
 		switch m.Type(key) {
 		case "string":
 			value, _ := m.Get(key)
-			line += " " + value
+			line.WriteString(" " + value)
 		case "zset":
 			members, _ := m.ZMembers(key)
 			for _, member := range members {
 				score, _ := m.ZScore(key, member)
-				line += " " + member + "@" + strconv.FormatFloat(score, 'f', -1, 64)
+				line.WriteString(" " + member + "@" + strconv.FormatFloat(score, 'f', -1, 64))
 			}
 		case "hash":
 			fields, _ := m.HKeys(key)
 			for _, field := range fields {
-				line += " " + field + "=" + m.HGet(key, field)
+				line.WriteString(" " + field + "=" + m.HGet(key, field))
 			}
 		default:
-			line += " gone"
+			line.WriteString(" gone")
 		}
 		if ttl := m.TTL(key); ttl != 0 {
-			line += " for " + ttl.String()
+			line.WriteString(" for " + ttl.String())
 		}
-		lines = append(lines, line)
+		lines = append(lines, line.String())
 	}
 	return lines
 }
