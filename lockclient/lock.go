@@ -187,7 +187,7 @@ func (l *Lock) lose(reason error, tidy bool) {
 //
 // If the connection breaks before the answer, Release tries again. If the lock is gone by
 // then, the result is an *UnavailableError too: the first attempt has probably released it,
-// but only its answer could have told that from a loss.
+// but only its answer could have told that from a loss. A lease that had ended is a loss.
 func (l *Lock) Release(ctx context.Context) error {
 	l.release.Do(func() { l.releaseErr = l.releaseNow(ctx) })
 	return l.releaseErr
@@ -199,6 +199,9 @@ func (l *Lock) releaseNow(ctx context.Context) error {
 		defer l.mu.Unlock()
 		return l.err
 	}
+	// Only then can a release that has worked look like a loss when it is repeated: the lease was
+	// not over, and Redis was not to keep the lock for longer.
+	mayBeOurs := l.until.after(now()) && time.Since(l.begun)+l.r.ttl >= l.atLeast
 	l.state = stateReleased
 	l.err = ErrReleased
 	l.r.keep = l.atLeast
@@ -220,7 +223,7 @@ func (l *Lock) releaseNow(ctx context.Context) error {
 		l.c.withdraw(l.r, left.last)
 	}
 	gone := errors.Is(err, ErrExpired) || errors.Is(err, ErrStolen)
-	if gone && left.again {
+	if gone && left.again && mayBeOurs {
 		gone, err = false, explain(l.c.addr, errAnswerLost)
 	}
 	switch {

@@ -132,6 +132,24 @@ func TestResentReleaseIsNoLoss(t *testing.T) {
 	}
 }
 
+// A lock that is kept is still there after its release. If it is not, it was lost.
+func TestResentReleaseOfAKeptLock(t *testing.T) {
+	inBubble(t, func(t *testing.T, w world) {
+		lose := &loser{meanwhile: func() {}}
+		a := w.client("a", lose.on)
+		warm := hold(t, a, "warm")
+		warm.AtLeast(time.Hour)
+		warm.Release(t.Context())
+		l := hold(t, a, "demo")
+		l.AtLeast(time.Hour)
+		w.admin().Del(t.Context(), "peer:{demo}")
+		lose.armed.Store(true)
+		if err := l.Release(t.Context()); !errors.Is(err, lockclient.ErrLost) {
+			t.Errorf("got %v, want a loss", err)
+		}
+	})
+}
+
 // inspect returns what c sees of the lock demo, nothing after an error.
 func inspect(c *lockclient.Client) lockclient.Info {
 	info, _ := c.Inspect(context.Background(), "demo")
