@@ -102,7 +102,7 @@ func (inv *invocation) runHolding(held hold, call lockCall, sigs chan os.Signal)
 			return withCode(exitLost, fmt.Errorf("%s: %w; COMMAND had ended by itself", inv.verb.name, le))
 		}
 		if err != nil {
-			inv.note("%v; it expires within %v", err, call.ttl)
+			inv.note("%v; if it is still held, it expires within %v", err, call.ttl)
 		}
 	}
 	if lost || res.Stopped {
@@ -243,9 +243,14 @@ func (inv *invocation) follow(held hold, deadline time.Time, call lockCall, g *g
 		}
 		if lost && !time.Now().Before(kill) {
 			g.Kill() // in case the guard is stopped
+			kill = time.Now().Add(killAgain)
 		}
 	}
 }
+
+// killAgain is how often COMMAND is killed while something of it is left. Each time reads all
+// processes of the host.
+const killAgain = 250 * time.Millisecond
 
 // stopJob calls first and stops this process with the rest of its job, because the
 // terminal has stopped COMMAND with s (^Z). The shell waits for all of them, such as the

@@ -145,9 +145,9 @@ func (g *Guard) Kill() {
 	default:
 	}
 	g.Stop(time.Now())
-	g.killGroup()
 	// A stopped guard may see the command's end before the order, and then spare daemons.
 	killBelow(g.pid)
+	g.killGroup()
 	_ = syscall.Kill(g.pid, syscall.SIGCONT)
 }
 

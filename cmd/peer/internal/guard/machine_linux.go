@@ -101,11 +101,17 @@ func killDescendants(since uint64) {
 	}
 }
 
-// killBelow kills the descendants of a child of this process.
+// killBelow kills the descendants of a child of this process, also those that they fork
+// meanwhile.
 func killBelow(child int) {
-	for _, p := range families(func(p process) bool { return p.pid != child }) {
-		if p.pid != child {
-			_ = syscall.Kill(p.pid, syscall.SIGKILL)
+	seen := map[int]bool{child: true}
+	for i, again := 0, true; again && i < 10; i++ { // one that may not be killed can fork for ever
+		again = false
+		for _, p := range families(func(p process) bool { return p.pid != child }) {
+			if !seen[p.pid] {
+				seen[p.pid] = true
+				again = syscall.Kill(p.pid, syscall.SIGKILL) == nil || again
+			}
 		}
 	}
 }

@@ -5,7 +5,6 @@ package guard_test
 import (
 	"bufio"
 	"io"
-	"os"
 	"os/exec"
 	"strings"
 	"syscall"
@@ -154,8 +153,8 @@ func TestHolderAndGuardKilled(t *testing.T) {
 // The guard says once that it cannot kill a leftover of another user, and waits for it. The
 // leftover is in the command's group (+m) or in its own (-m).
 func TestLeftoverOfAnotherUser(t *testing.T) {
-	if _, err := exec.LookPath("setpriv"); err != nil || os.Geteuid() != 0 {
-		t.Skip("needs root and setpriv")
+	if err := exec.Command("setpriv", "--bounding-set", "-kill", "--reuid", "65534", "--clear-groups", "true").Run(); err != nil {
+		t.Skip("needs root and setpriv: ", err)
 	}
 	for _, jobs := range []string{"+m", "-m"} {
 		// Without CAP_KILL root, too, may not kill a process of another user.
