@@ -54,6 +54,7 @@
 //	rolling restart                         V P    TestRollingRestart
 //	rolling upgrade under locks, and back   P      TestUpgradeAndBack
 //	many agents, services, locks, waiters   P      TestLargeCluster
+//	a partition of many, short of CPU time  P      TestLargePartition
 //	a service fails, hangs or is slow       V L    TestGrayFailure in package agent/balance
 //	wrong or missing gossip key             V L P  TestGossipKeys
 //	key rotation, one absent, under load    V L    TestRotate… in package cluster
