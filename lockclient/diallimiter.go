@@ -9,15 +9,21 @@ import (
 	"time"
 )
 
-// A dialLimiter limits failing dials to about one a second for the whole client. Dials
+// A dialLimiter limits failing dials to about one a second for the whole client, or for each
+// node of a Cluster: a dead one must not use up the dials to the one that replaces it. Dials
 // beyond that fail at once with the last error.
 type dialLimiter struct {
 	failing atomic.Bool // true from failed until answered
 
 	mu      sync.Mutex
-	tokens  float64
-	refill  time.Time
+	buckets map[string]bucket // by node
 	lastErr error
+}
+
+// A bucket has the tokens for dials, as of a time.
+type bucket struct {
+	tokens float64
+	at     time.Time
 }
 
 const (
@@ -25,8 +31,9 @@ const (
 	dialRate  = 1.0 // further ones a second
 )
 
-func (d *dialLimiter) dial(ctx context.Context, dial func() (net.Conn, error)) (net.Conn, error) {
-	if err := d.enter(time.Now()); err != nil {
+// dial calls dial unless the limit is reached. node is empty except in a Cluster.
+func (d *dialLimiter) dial(ctx context.Context, node string, dial func() (net.Conn, error)) (net.Conn, error) {
+	if err := d.enter(node, time.Now()); err != nil {
 		return nil, err
 	}
 	conn, err := dial()
@@ -37,18 +44,21 @@ func (d *dialLimiter) dial(ctx context.Context, dial func() (net.Conn, error)) (
 }
 
 // enter takes a token, or returns the last error if there is none.
-func (d *dialLimiter) enter(now time.Time) error {
+func (d *dialLimiter) enter(node string, now time.Time) error {
 	if !d.failing.Load() {
 		return nil
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.tokens = min(dialBurst, d.tokens+dialRate*now.Sub(d.refill).Seconds())
-	d.refill = now
-	if d.tokens < 1 {
+	b, ok := d.buckets[node]
+	if !ok {
+		b = d.buckets[""]
+	}
+	tokens := min(dialBurst, b.tokens+dialRate*now.Sub(b.at).Seconds())
+	if tokens < 1 {
 		return d.lastErr
 	}
-	d.tokens--
+	d.buckets[node] = bucket{tokens - 1, now}
 	return nil
 }
 
@@ -57,7 +67,7 @@ func (d *dialLimiter) failed(err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.failing.Load() {
-		d.tokens, d.refill = dialBurst-1, time.Now()
+		d.buckets = map[string]bucket{"": {dialBurst - 1, time.Now()}}
 	}
 	d.lastErr = err
 	d.failing.Store(true)

@@ -95,7 +95,11 @@ func connect(life context.Context, cfg Config, dials *dialLimiter, primary *prim
 		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
 		defer context.AfterFunc(p.life, cancel)()
-		conn, err := dials.dial(ctx, func() (net.Conn, error) {
+		node := ""
+		if opt.IsClusterMode {
+			node = addr
+		}
+		conn, err := dials.dial(ctx, node, func() (net.Conn, error) {
 			conn, err := dial(ctx, network, addr)
 			if err != nil {
 				return nil, err
