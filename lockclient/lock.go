@@ -199,8 +199,8 @@ func (l *Lock) releaseNow(ctx context.Context) error {
 		defer l.mu.Unlock()
 		return l.err
 	}
-	// Only then can a release that has worked look like a loss when it is repeated: the lease was
-	// not over, and Redis was not to keep the lock for longer.
+	// If a repeated release finds no lock, the first one may have removed it. That cannot be so
+	// if the lease was over already, or if Redis was to keep the lock for longer.
 	mayBeOurs := l.until.after(now()) && time.Since(l.begun)+l.r.ttl >= l.atLeast
 	l.state = stateReleased
 	l.err = ErrReleased

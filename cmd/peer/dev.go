@@ -88,7 +88,8 @@ func runDev(inv *invocation) error {
 	}
 	if addr == "" {
 		env, _ := agent.ReadConfig(agent.Sources{Environ: inv.environ}) // only the address counts here
-		if checkLoopback(env.HTTP.Addr) == nil {                        // any other is meant for a real agent
+		// An address that is not on loopback is meant for a real agent.
+		if checkLoopback(env.HTTP.Addr) == nil {
 			addr = env.HTTP.Addr
 		}
 	}

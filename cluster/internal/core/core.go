@@ -21,7 +21,7 @@ type Core struct {
 	cfg     Config
 	started time.Duration // when New was called
 	now     time.Duration
-	ticked  time.Duration // the last Tick, later by the time for which this process has been held up since
+	ticked  time.Duration // when the last Tick was, plus the gaps of Late since
 	self    *row
 	own     owner
 	rng     rng

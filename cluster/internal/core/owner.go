@@ -19,7 +19,7 @@ type owner struct {
 	good     int           // ticks without trouble in a row
 	badSince time.Duration // since when most partners accuse it
 	stalled  time.Duration // when this process last did not run for a while
-	patience time.Duration // how much longer time counts less for that reason, at most stallWithin
+	patience time.Duration // for how long its waits still pass slower, at most stallWithin
 	denied   time.Duration // when it last refuted that it is gone
 	votes    []vote        // the newest vote of each partner on this peer
 	wentAt   time.Duration // when the first of wentOut members went out of rotation

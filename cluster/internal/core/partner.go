@@ -314,10 +314,10 @@ func (c *Core) late(gap time.Duration) {
 	c.out.Stalled = gap
 }
 
-// bePatient handles the time since the last tick. After this process was held up, most of that
-// time does not count either, for as long again. What held it up, such as a busy machine,
-// may hold up others, too. Without this a cluster that is short of CPU time accuses healthy
-// members, and the votes and the dials to new partners keep it short of CPU time.
+// bePatient forgives most of the time since the last tick, while this peer has patience left.
+// It gets as much as it was held up, because a busy machine may hold up others, too.
+// Without this a cluster that is short of CPU time accuses healthy members, and the votes and
+// the dials to new partners keep it short of CPU time.
 func (c *Core) bePatient() {
 	passed := min(c.now-c.ticked, c.own.patience)
 	if c.ticked = c.now; passed > 0 {

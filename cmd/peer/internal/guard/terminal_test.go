@@ -29,7 +29,7 @@ func inTerminal(t *testing.T, prefix, grace, script string) string {
 	t.Helper()
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
-		t.Skip(err)
+		t.Skip("needs a pseudo-terminal: ", err)
 	}
 	defer master.Close()
 	_ = unix.IoctlSetPointerInt(int(master.Fd()), unix.TIOCSPTLCK, 0)
