@@ -30,6 +30,10 @@ func TestFilterSizeIsBounded(t *testing.T) {
 		{"a negated one", `Node == a or not ID not matches "(.?.?){1000}"`, 400},
 		{"many small ones", strings.Repeat(`ID matches "(.?){100}!" or `, 20) + "Node == a", 400},
 		{"a class that is slow to parse", `ID matches "(?i)[` + strings.Repeat("B-\U0001e942", 500) + `]"`, 400},
+		{"a short one", `ID matches "(?si)[` + strings.Repeat("B-\U0001e942", 5) + `]"`, 400},
+		{"a short one with escapes", "ID matches `(?i:[" + strings.Repeat(`B-\x{1e942}`, 5) + "])`", 400},
+		{"other scripts", `Node matches "(?i)^[а-яα-ω一-龥]+$"`, 200},
+		{"names in another script", `Node matches "` + strings.Repeat("web-東京|", 20) + `a"`, 200},
 	} {
 		began := time.Now()
 		if r := ask(t, h, "catalog/nodes?filter="+url.QueryEscape(tt.filter)); r.status != tt.want {

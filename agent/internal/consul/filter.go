@@ -2,6 +2,7 @@ package consul
 
 import (
 	"fmt"
+	"regexp"
 	"regexp/syntax"
 
 	"github.com/hashicorp/go-bexpr"
@@ -16,6 +17,14 @@ const (
 	// maxPatterns bounds all regular expressions of a filter together, see patternsSize. A
 	// match may run each instruction for each byte of a field. A UUID needs about 100.
 	maxPatterns = 1000
+	// wideRangeSize is what a range such as [a-\x{1ffff}] adds to the size if case is ignored.
+	// Parsing it visits each character, which takes up to 3 ms.
+	wideRangeSize = 200
+)
+
+var (
+	ignoresCase = regexp.MustCompile(`\(\?[msU]*i`)
+	wideRange   = regexp.MustCompile(`-(\\x\{|[^\x00-\x{7ff}])`)
 )
 
 // newFilter compiles a filter for values of the type of item.
@@ -25,7 +34,7 @@ func newFilter(text string, item any) (*bexpr.Evaluator, error) {
 		return nil, err
 	}
 	if patternsSize(tree, maxPatterns) > maxPatterns {
-		return nil, fmt.Errorf("its regular expressions are too large: shorten them to %d bytes, and write * or + for large counts such as {500}", maxPatterns)
+		return nil, fmt.Errorf("its regular expressions are too large: shorten them to %d bytes, write * or + for large counts such as {500}, and use (?i) with few ranges beyond ASCII", maxPatterns)
 	}
 	return bexpr.CreateEvaluatorForType(text, nil, item)
 }
@@ -44,7 +53,10 @@ func patternsSize(tree any, limit int) int {
 			return 0
 		}
 		n := len(e.Value.Raw)
-		if n > limit { // do not parse it: a range of characters that ignores case takes milliseconds
+		if ignoresCase.MatchString(e.Value.Raw) {
+			n += wideRangeSize * len(wideRange.FindAllStringIndex(e.Value.Raw, limit/wideRangeSize+1))
+		}
+		if n > limit { // do not parse it
 			return n
 		}
 		re, err := syntax.Parse(e.Value.Raw, syntax.Perl)
