@@ -145,9 +145,8 @@ func (g *Guard) Kill() {
 	default:
 	}
 	g.Stop(time.Now())
-	// A stopped guard may see the command's end before the order, and then spare daemons.
+	g.killGroup() // first, because finding the others takes time
 	killBelow(g.pid)
-	g.killGroup()
 	_ = syscall.Kill(g.pid, syscall.SIGCONT)
 }
 

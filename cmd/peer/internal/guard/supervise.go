@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strconv"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -86,7 +87,8 @@ const tick = 5 * time.Millisecond
 
 func (s *supervisor) run(in *os.File) error {
 	Catch(s.own, caught...)
-	lines := bufio.NewReader(in)
+	box := &inbox{file: in}
+	lines := bufio.NewReader(box)
 	if err := s.awaitRun(lines); err != nil {
 		return err
 	}
@@ -125,22 +127,12 @@ func (s *supervisor) run(in *os.File) error {
 			}
 			s.handleOrder(o)
 		case c := <-children:
+			s.catchUp(box, orders) // the command may have been killed after an order to stop
 			s.handleChild(c)
 		case sig := <-s.own:
 			s.got[sig.(syscall.Signal)] = clock()
 		case <-timer.C:
-			// If this process did not run for a while, there may be unread orders with new
-			// deadlines.
-			for unread := true; unread; {
-				select {
-				case o, ok := <-orders:
-					if unread = ok; ok {
-						s.handleOrder(o)
-					}
-				case <-time.After(time.Millisecond):
-					unread = false
-				}
-			}
+			s.catchUp(box, orders) // there may be new deadlines
 		}
 		timer.Stop()
 		s.passHeld()
@@ -155,6 +147,50 @@ func (s *supervisor) run(in *os.File) error {
 	}
 	s.finishHold(orders)
 	return nil
+}
+
+// catchUp handles all orders that have been sent so far. If this process did not run for a
+// while, it learns of them and of later events at once, and in any order.
+func (s *supervisor) catchUp(box *inbox, orders <-chan order) {
+	for orders != nil && !box.empty() {
+		select {
+		case o, ok := <-orders:
+			if !ok {
+				return
+			}
+			s.handleOrder(o)
+		case <-time.After(100 * time.Microsecond): // the reader is about to wait again
+		}
+	}
+}
+
+// An inbox is the pipe with the orders. Its one reader passes on all that it has before it
+// reads again.
+type inbox struct {
+	file    *os.File
+	waiting atomic.Bool // the reader has nothing, and takes nothing
+}
+
+func (b *inbox) Read(p []byte) (int, error) {
+	b.waiting.Store(true)
+	for !b.readable(-1) {
+		time.Sleep(tick)
+	}
+	b.waiting.Store(false)
+	return b.file.Read(p)
+}
+
+// empty reports whether all orders that were sent before the call have been passed on.
+func (b *inbox) empty() bool { return !b.readable(0) && b.waiting.Load() }
+
+// readable waits up to ms milliseconds, -1 for ever, until a read would not block.
+func (b *inbox) readable(ms int) bool {
+	for {
+		n, err := unix.Poll([]unix.PollFd{{Fd: int32(b.file.Fd()), Events: unix.POLLIN}}, ms)
+		if !errors.Is(err, syscall.EINTR) {
+			return n > 0
+		}
+	}
 }
 
 // awaitRun reads orders until there is a command to run. If the holder dies first, it

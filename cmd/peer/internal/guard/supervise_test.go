@@ -75,6 +75,25 @@ func TestGuardStopped(t *testing.T) {
 	}
 }
 
+// A guard that was stopped finds the order and the end of the command at once. Daemons are
+// spared only if the command has ended by itself.
+func TestOrderComesBeforeTheKill(t *testing.T) {
+	for range 10 {
+		g, dir := patient(t, family, false)
+		f := familyOf{pidIn(t, dir+"/command"), pidIn(t, dir+"/child"), pidIn(t, dir+"/far")}
+		pid := guardOf(t)
+		suspend(t, pid)
+		g.Stop(time.Now())
+		_ = syscall.Kill(-g.Group(), syscall.SIGKILL)
+		time.Sleep(10 * time.Millisecond) // until they are dead
+		_ = syscall.Kill(pid, syscall.SIGCONT)
+		if r := result(t, g); r.Code != 137 || !r.Stopped {
+			t.Errorf("got %+v, want it stopped and killed", r)
+		}
+		expectGone(t, f, time.Now().Add(time.Second))
+	}
+}
+
 // A stopped process is continued, so that it can handle TERM.
 func TestTERMReachesAStoppedGroup(t *testing.T) {
 	const stopped = `sh -c 'trap "echo >$D/term; exit" TERM; echo $$ >$D/pid; while :; do sleep 0.01; done' &`
