@@ -194,14 +194,12 @@ func (l *Lock) Release(ctx context.Context) error {
 }
 
 func (l *Lock) releaseNow(ctx context.Context) error {
+	l.checkExpiry()
 	l.mu.Lock()
 	if l.state == stateLost {
 		defer l.mu.Unlock()
 		return l.err
 	}
-	// If a repeated release finds no lock, the first one may have removed it. That cannot be so
-	// if the lease was over already, or if Redis was to keep the lock for longer.
-	mayBeOurs := l.until.after(now()) && time.Since(l.begun)+l.r.ttl >= l.atLeast
 	l.state = stateReleased
 	l.err = ErrReleased
 	l.r.keep = l.atLeast
@@ -223,7 +221,10 @@ func (l *Lock) releaseNow(ctx context.Context) error {
 		l.c.withdraw(l.r, left.last)
 	}
 	gone := errors.Is(err, ErrExpired) || errors.Is(err, ErrStolen)
-	if gone && left.again && mayBeOurs {
+	// If a repeated release finds no lock, the first one may have removed it, unless Redis must
+	// still keep it. The grant is at most this old:
+	age := min(time.Since(l.r.began), time.Since(l.begun)+l.r.ttl)
+	if gone && left.again && age >= l.r.keep {
 		gone, err = false, explain(l.c.addr, errAnswerLost)
 	}
 	switch {

@@ -132,20 +132,52 @@ func TestResentReleaseIsNoLoss(t *testing.T) {
 	}
 }
 
-// A lock that is kept is still there after its release. If it is not, it was lost.
+// A lock that is kept is still there after its release. If it is gone before its time, it
+// was lost.
 func TestResentReleaseOfAKeptLock(t *testing.T) {
+	for _, tt := range []struct {
+		ttl, waited, keep, resent time.Duration
+		deleted                   bool
+	}{
+		{ttl: 15 * time.Second, keep: time.Hour, deleted: true},
+		{ttl: 15 * time.Second, keep: 10 * time.Second, deleted: true},
+		{ttl: 15 * time.Second, waited: time.Minute, keep: 30 * time.Second, deleted: true},
+		{ttl: time.Second, keep: 1500 * time.Millisecond, resent: 1800 * time.Millisecond},
+	} {
+		inBubble(t, func(t *testing.T, w world) {
+			w.ttl = tt.ttl
+			lose := &loser{meanwhile: func() { time.Sleep(tt.resent) }}
+			a := w.client("a", lose.on)
+			warm := hold(t, a, "warm")
+			warm.AtLeast(time.Hour)
+			warm.Release(t.Context())
+			before := hold(t, w.client("b"), "demo")
+			time.AfterFunc(tt.waited, func() { before.Release(context.Background()) })
+			l := must[*lockclient.Lock](t)(a.Acquire(t.Context(), "demo"))
+			l.AtLeast(tt.keep)
+			if tt.deleted {
+				w.admin().Del(t.Context(), "peer:{demo}")
+			}
+			lose.armed.Store(true)
+			if err := l.Release(t.Context()); err == nil || errors.Is(err, lockclient.ErrLost) != tt.deleted {
+				t.Errorf("%+v: got %v", tt, err)
+			}
+		})
+	}
+}
+
+// A process that was suspended may release a lock before its timer tells it of the loss.
+func TestReleaseAfterTheLease(t *testing.T) {
 	inBubble(t, func(t *testing.T, w world) {
-		lose := &loser{meanwhile: func() {}}
-		a := w.client("a", lose.on)
-		warm := hold(t, a, "warm")
-		warm.AtLeast(time.Hour)
-		warm.Release(t.Context())
+		a := w.client("a")
 		l := hold(t, a, "demo")
-		l.AtLeast(time.Hour)
-		w.admin().Del(t.Context(), "peer:{demo}")
-		lose.armed.Store(true)
-		if err := l.Release(t.Context()); !errors.Is(err, lockclient.ErrLost) {
-			t.Errorf("got %v, want a loss", err)
+		l.Oversleep()
+		if err := l.Release(t.Context()); !errors.Is(err, lockclient.ErrLost) || !errors.Is(err, lockclient.ErrExpired) {
+			t.Errorf("got %v, want it expired", err)
+		}
+		a.Close()
+		if h := inspect(w.client("b")).Holder; h != nil {
+			t.Errorf("still held by %v", h)
 		}
 	})
 }

@@ -199,10 +199,10 @@ func (inv *invocation) release(held hold) error {
 		return held.Release(inv) // sends no request
 	}
 	timeout := min(lastTry, time.Until(held.Deadlines(0).Hold))
-	err := fmt.Errorf("release lock %q: no answer within %v", held.Name(), lastTry)
-	if timeout <= 0 {
-		return err
+	if timeout <= 0 { // this process was suspended, and its timers have not fired yet
+		return &lockclient.LostError{Name: held.Name(), Fence: held.Fence(), Reason: lockclient.ErrExpired}
 	}
+	err := fmt.Errorf("release lock %q: no answer within %v", held.Name(), lastTry)
 	answer := make(chan error, 1)
 	go func() { answer <- held.Release(context.WithoutCancel(inv)) }()
 	select {
