@@ -35,6 +35,7 @@ type Client struct {
 	servers   sync.Map              // *server by its *redis.Client
 	timeout   time.Duration         // of a call to Redis
 	located   atomic.Bool           // the slots of the Cluster have been read
+	locates   atomic.Int64          // further reads of them, see locateFirst
 	opening   sync.Mutex            // held while a server is added
 	unplugged bool                  // no more connections are made; guarded by opening
 	dials     *dialLimiter

@@ -1,6 +1,7 @@
 package lockclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -9,14 +10,14 @@ import (
 	"time"
 )
 
-// A dialLimiter limits failing dials to about one a second for the whole client, or for each
-// node of a Cluster: a dead one must not use up the dials to the one that replaces it. Dials
-// beyond that fail at once with the last error.
+// A dialLimiter limits failing dials to about one a second for each address: a dead Sentinel
+// or node of a Cluster must not use up the dials to a live one. Dials beyond that fail at
+// once with the last error of that address, or else of any.
 type dialLimiter struct {
 	failing atomic.Bool // true from failed until answered
 
 	mu      sync.Mutex
-	buckets map[string]bucket // by node
+	buckets map[string]bucket // by address; "" has what each begins with
 	lastErr error
 }
 
@@ -24,6 +25,7 @@ type dialLimiter struct {
 type bucket struct {
 	tokens float64
 	at     time.Time
+	err    error // of the last dial
 }
 
 const (
@@ -31,43 +33,67 @@ const (
 	dialRate  = 1.0 // further ones a second
 )
 
-// dial calls dial unless the limit is reached. node is empty except in a Cluster.
-func (d *dialLimiter) dial(ctx context.Context, node string, dial func() (net.Conn, error)) (net.Conn, error) {
-	if err := d.enter(node, time.Now()); err != nil {
+// dial calls dial unless the limit is reached.
+func (d *dialLimiter) dial(ctx context.Context, addr string, dial func() (net.Conn, error)) (net.Conn, error) {
+	if err := d.enter(addr, time.Now()); err != nil {
 		return nil, err
 	}
 	conn, err := dial()
 	if err != nil && !errors.Is(ctx.Err(), context.Canceled) {
 		d.failed(err)
+		d.note(addr, err)
+	} else if err == nil {
+		d.note(addr, nil)
 	}
 	return conn, err
 }
 
+// note records how a dial to addr has ended.
+func (d *dialLimiter) note(addr string, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.failing.Load() {
+		b := d.bucket(addr)
+		b.err = err
+		d.buckets[addr] = b
+	}
+}
+
+// bucket returns the bucket of addr. The caller holds d.mu.
+func (d *dialLimiter) bucket(addr string) bucket {
+	if b, ok := d.buckets[addr]; ok {
+		return b
+	}
+	return d.buckets[""]
+}
+
 // enter takes a token, or returns the last error if there is none.
-func (d *dialLimiter) enter(node string, now time.Time) error {
+func (d *dialLimiter) enter(addr string, now time.Time) error {
 	if !d.failing.Load() {
 		return nil
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	b, ok := d.buckets[node]
-	if !ok {
-		b = d.buckets[""]
-	}
+	b := d.bucket(addr)
 	tokens := min(dialBurst, b.tokens+dialRate*now.Sub(b.at).Seconds())
 	if tokens < 1 {
-		return d.lastErr
+		return cmp.Or(b.err, d.lastErr)
 	}
-	d.buckets[node] = bucket{tokens - 1, now}
+	d.buckets[addr] = bucket{tokens - 1, now, b.err}
 	return nil
 }
 
 // failed starts the limit. It is called when a dial or the handshake after it has failed.
 func (d *dialLimiter) failed(err error) {
+	// go-redis joins the errors of all Sentinels, and each may be lastErr. Keeping them all
+	// would multiply its size at each call. The slowest one is the most likely to have dialled.
+	if each := sentinelErrors(err); len(each) > 0 {
+		err = each[len(each)-1]
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.failing.Load() {
-		d.buckets = map[string]bucket{"": {dialBurst - 1, time.Now()}}
+		d.buckets = map[string]bucket{"": {tokens: dialBurst - 1, at: time.Now()}}
 	}
 	d.lastErr = err
 	d.failing.Store(true)

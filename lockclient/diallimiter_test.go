@@ -1,10 +1,28 @@
 package lockclient
 
 import (
+	"io"
+	"net"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 )
+
+// A dial that is not allowed fails like the last one to its own address.
+func TestLimitedDialsFailLikeTheirAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var d dialLimiter
+		for range 10 {
+			for addr, want := range map[string]error{"down": syscall.ECONNREFUSED, "other": &handshakeError{io.EOF}} {
+				_, err := d.dial(t.Context(), addr, func() (net.Conn, error) { return nil, want })
+				if err.Error() != want.Error() {
+					t.Fatalf("%s: got %v, want %v", addr, err, want)
+				}
+			}
+		}
+	})
+}
 
 // A dead node of a Cluster uses up its own dials only.
 func TestDialsAreLimitedForEachNode(t *testing.T) {

@@ -46,10 +46,14 @@
 // fence still increases, and the first holder stops at its deadline. Config.WaitReplicas
 // makes that less likely, not impossible.
 //
-// The client asks one Sentinel each second which server is the primary. If a partition
-// leaves the client alone with that Sentinel and the old primary, it stays there, and two
-// clients may hold the lock until the partition ends. Set min-replicas-to-write: then
-// such a primary grants nothing.
+// The client asks one Sentinel each second which server is the primary, the same one as long
+// as it answers. If a partition cuts that Sentinel and the old primary off from the other
+// Sentinels, the client stays with them, even if it reaches all. Then two clients may hold
+// the lock until the partition ends. Set min-replicas-to-write: then such a primary grants
+// nothing.
+//
+// Sentinels, and the nodes of a Cluster when asked for its slots, must answer within a second.
+// Otherwise the client asks another one. So neither works with a round trip of a second.
 //
 // A Redis that restarts without its data forgets its grants. A holder learns of that as
 // soon as Redis can be reached, and stops at its deadline in any case.
@@ -162,8 +166,8 @@
 // waiters it sends a heartbeat every half claim, one call for all waiters of a lock. A
 // lock is renewed when less than two thirds of its time to live are left. Renewals have
 // their own connection, so that no load delays them, and those that are due at about the
-// same time share one round trip. While Redis is down, a client dials about once a
-// second.
+// same time share one round trip. While Redis is down, a client dials each address
+// about once a second.
 //
 // All other calls use one connection to each server, see internal/conn: calls that are
 // made at the same time are sent with one write, and a context ends only its own caller's

@@ -156,6 +156,9 @@ func explain(addr string, err error) error {
 	if errors.Is(err, redis.ErrClosed) || errors.Is(err, conn.ErrClosed) {
 		return ErrClosed
 	}
+	if each := sentinelErrors(err); len(each) > 0 {
+		return explainSentinels(addr, each)
+	}
 	u = &UnavailableError{Addr: addr, Cause: CauseOther, Err: err}
 	if said, ok := replyIn(err); ok {
 		u.Cause, u.Fix, u.Err = refused(err, said)

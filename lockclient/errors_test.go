@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -226,6 +228,33 @@ func TestPasswordChanges(t *testing.T) {
 	if won := within(t, 10*time.Second, "the waiter", next); won.err != nil {
 		t.Error(won.err)
 	}
+}
+
+// While all Sentinels are down, each is dialled once a second, and the error stays short.
+func TestSentinelsDown(t *testing.T) {
+	inBubble(t, func(t *testing.T, w world) {
+		dials := map[string]*atomic.Int64{"s1:26379": {}, "s2:26379": {}, "s3:26379": {}}
+		c := w.client("a", func(cfg *lockclient.Config) {
+			cfg.URL = "redis+sentinel://s1,s2,s3/main"
+			cfg.Dial = func(_ context.Context, _, addr string) (net.Conn, error) {
+				dials[addr].Add(1)
+				return nil, syscall.ECONNREFUSED
+			}
+		})
+		for range 1200 {
+			_, err := c.TryAcquire(t.Context(), "demo")
+			var u *lockclient.UnavailableError
+			if !errors.As(err, &u) || u.Cause != lockclient.CauseRefused || len(u.Err.Error()) > 500 {
+				t.Fatalf("got %d bytes, want it refused: %.600v", len(fmt.Sprint(err)), err)
+			}
+			time.Sleep(50 * time.Millisecond)
+		}
+		for addr, n := range dials {
+			if n.Load() < 60 || n.Load() > 65 {
+				t.Errorf("%d dials to %s in a minute", n.Load(), addr)
+			}
+		}
+	})
 }
 
 // Redis is down for a minute: errors at once, few dials, waiters stay.

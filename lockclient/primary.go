@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"strings"
 	"sync"
 	"time"
 
@@ -28,6 +29,37 @@ const (
 type primaryAt string
 
 func (a primaryAt) Error() string { return "the primary is at " + string(a) }
+
+// sentinelErrors returns the error of each Sentinel, the fastest first, if err says that none
+// has named the primary.
+func sentinelErrors(err error) []error {
+	var joined interface{ Unwrap() []error }
+	if !errors.As(err, &joined) || !strings.HasPrefix(err.Error(), "redis: all sentinels") {
+		return nil
+	}
+	return joined.Unwrap()
+}
+
+// explainSentinels is explain for the errors of all Sentinels. One Sentinel is enough, so it
+// prefers the error of one that may come back.
+func explainSentinels(addr string, each []error) (explained error) {
+	for _, err := range each {
+		u, ok := errors.AsType[*UnavailableError](explain(addr, err))
+		if !ok {
+			return ErrClosed
+		}
+		if !u.permanent() && !u.replied() {
+			return u
+		}
+		if errors.Is(err, redis.Nil) {
+			u.Err, u.Fix = &connRefusal{"the Sentinel knows no primary of this name"}, "check the name in the redis url"
+		}
+		if explained == nil || permanent(explained) {
+			explained = u
+		}
+	}
+	return explained
+}
 
 // A primary closes every connection to a server that the Sentinels no longer name as the
 // primary. After a failover the old one may be reachable and grant locks, as long as no

@@ -19,6 +19,9 @@ const (
 	// shorter timeout would fail for round trips that a lock survives.
 	minCallTimeout = 5 * time.Second
 	maxCallTimeout = 30 * time.Second
+	// guideTimeout is how long a server may be silent that is only asked where the primary is:
+	// a Sentinel, or a node of a Cluster. Others know it too, but go-redis waits for this one.
+	guideTimeout = time.Second
 	// readSlots is how often a client reads which primaries a Cluster has. The pings of an
 	// idle client cause that too, so its first call after a failover goes to the new primary.
 	readSlots = pingEvery
@@ -83,6 +86,8 @@ func connect(life context.Context, cfg Config, dials *dialLimiter, primary *prim
 		p, ok := ctx.Value(purposeKey{}).(*purpose)
 		if !ok {
 			p = &purpose{life: life}
+		} else if opt.MasterName != "" && network != toPrimary {
+			p = &purpose{life: p.life} // Sentinels are dialled side by side, and are not what p asks for
 		}
 		lives := []context.Context{p.life}
 		switch network {
@@ -95,11 +100,7 @@ func connect(life context.Context, cfg Config, dials *dialLimiter, primary *prim
 		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
 		defer context.AfterFunc(p.life, cancel)()
-		node := ""
-		if opt.IsClusterMode {
-			node = addr
-		}
-		conn, err := dials.dial(ctx, node, func() (net.Conn, error) {
+		conn, err := dials.dial(ctx, addr, func() (net.Conn, error) {
 			conn, err := dial(ctx, network, addr)
 			if err != nil {
 				return nil, err
@@ -143,14 +144,21 @@ func connect(life context.Context, cfg Config, dials *dialLimiter, primary *prim
 	if opt.IsClusterMode {
 		cluster := opt.Cluster()
 		cluster.ClusterStateReloadInterval = readSlots
-		return redis.NewClusterClient(cluster), opt.ReadTimeout, address(opt), nil
+		cluster.DisableRoutingPolicies = true // they ask random nodes for COMMAND before a redirection
+		nodes := redis.NewClusterClient(cluster)
+		nodes.OnNewNode(func(node *redis.Client) { node.AddHook(slotsHook{node.WithTimeout(guideTimeout), dials}) })
+		return nodes, opt.ReadTimeout, address(opt), nil
 	}
-	rdb = redis.NewUniversalClient(opt)
-	if node, ok := rdb.(*redis.Client); ok && opt.MasterName != "" {
-		primary.of = node
-		node.AddHook(primary)
+	if opt.MasterName == "" {
+		return redis.NewClient(opt.Simple()), opt.ReadTimeout, address(opt), nil
 	}
-	return rdb, opt.ReadTimeout, address(opt), nil
+	failover := opt.Failover()
+	primary.of = redis.NewFailoverClient(failover)
+	primary.of.AddHook(primary)
+	// go-redis has copied the options for the primary, and reads those for a Sentinel later.
+	failover.DialTimeout, failover.ReadTimeout, failover.WriteTimeout = 2*guideTimeout, guideTimeout, guideTimeout
+	failover.OnConnect = nil
+	return primary.of, opt.ReadTimeout, address(opt), nil
 }
 
 // A failedConn stands for a failed dial: each use returns its error.

@@ -2,6 +2,7 @@ package lockclient_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -28,20 +29,28 @@ func startPair(t testing.TB) *pair {
 	p := &pair{t: t, primary: startRedis(t)}
 	host, port, _ := net.SplitHostPort(p.primary.addr)
 	p.replica = startRedis(t, "--replicaof", host, port)
-	p.sentinel = startRedis(t) // a plain one first: this is how its address is found free
-	conf := filepath.Join(p.sentinel.dir, "sentinel.conf")
-	p.sentinel.kill()
+	p.sentinel = startSentinel(t, p.primary)
+	p.inStep()
+	return p
+}
+
+// startSentinel starts a Sentinel that knows primary as main.
+func startSentinel(t testing.TB, primary *redisServer) *redisServer {
+	t.Helper()
+	host, port, _ := net.SplitHostPort(primary.addr)
+	s := startRedis(t) // a plain one first: this is how its address is found free
+	conf := filepath.Join(s.dir, "sentinel.conf")
+	s.kill()
 	lines := fmt.Sprintf("sentinel monitor main %s %s 1\nsentinel down-after-milliseconds main 60000\nsentinel failover-timeout main 3000\n", host, port)
 	if err := os.WriteFile(conf, []byte(lines), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, sentinelPort, _ := net.SplitHostPort(p.sentinel.addr)
-	p.sentinel.raw = []string{conf, "--sentinel", "--port", sentinelPort, "--bind", "127.0.0.1", "--dir", p.sentinel.dir}
-	if err := p.sentinel.start(); err != nil {
+	_, sentinelPort, _ := net.SplitHostPort(s.addr)
+	s.raw = []string{conf, "--sentinel", "--port", sentinelPort, "--bind", "127.0.0.1", "--dir", s.dir}
+	if err := s.start(); err != nil {
 		t.Fatal(err)
 	}
-	p.inStep()
-	return p
+	return s
 }
 
 func (p *pair) url() string { return "redis+sentinel://" + p.sentinel.addr + "/main" }
@@ -327,4 +336,70 @@ func TestSentinelHistory(t *testing.T) {
 	}
 	t.Logf("%d holds outlived their primary, the last by %v", overlaps, time.Duration(last))
 	h.check(t, s.model(), faults, 4)
+}
+
+// lookouts starts three Sentinels for the primary, which never fail it over, and returns them
+// and their URL.
+func lookouts(t *testing.T, primary *redisServer) (sentinels []*redisServer, url string) {
+	var addrs []string
+	for range 3 {
+		s := startSentinel(t, primary)
+		sentinels, addrs = append(sentinels, s), append(addrs, s.addr)
+	}
+	return sentinels, "redis+sentinel://" + strings.Join(addrs, ",") + "/main"
+}
+
+// A Sentinel that accepts connections and never answers delays a client for seconds, not for
+// a time to live. Each is frozen in turn, so one of them is the one that the old client asks.
+func TestSentinelFrozen(t *testing.T) {
+	t.Parallel()
+	primary := startRedis(t)
+	sentinels, url := lookouts(t, primary)
+	at := func(cfg *lockclient.Config) { cfg.URL, cfg.TTL = url, time.Minute }
+	old := primary.client(t, at)
+	hold(t, old, "demo")
+	for i, s := range sentinels {
+		_ = s.cmd.Process.Signal(syscall.SIGSTOP)
+		primary.do("CLIENT", "KILL", "TYPE", "normal")
+		for j, c := range []*lockclient.Client{old, primary.client(t, at)} {
+			ctx, cancel := context.WithTimeout(t.Context(), 25*time.Second)
+			if _, err := c.Acquire(ctx, fmt.Sprint(i, j)); err != nil {
+				t.Errorf("Sentinel %d, client %d: %v", i, j, err)
+			}
+			cancel()
+		}
+		_ = s.cmd.Process.Signal(syscall.SIGCONT)
+	}
+}
+
+// QuietAfterStart is about the primary. A Sentinel keeps no locks.
+func TestSentinelMayJustHaveStarted(t *testing.T) {
+	t.Parallel()
+	primary := startRedis(t)
+	time.Sleep(4 * time.Second)
+	url := "redis+sentinel://" + startSentinel(t, primary).addr + "/main"
+	hold(t, primary.client(t, func(cfg *lockclient.Config) { cfg.URL, cfg.QuietAfterStart = url, 3*time.Second }), "demo")
+}
+
+// If no Sentinel helps, the error is permanent only if that of each one is.
+func TestSentinelsDiffer(t *testing.T) {
+	t.Parallel()
+	primary := startRedis(t)
+	sentinels, url := lookouts(t, primary)
+	expect := func(url string, cause lockclient.Cause, says string) {
+		t.Helper()
+		_, err := primary.client(t, func(cfg *lockclient.Config) { cfg.URL = url }).TryAcquire(t.Context(), "demo")
+		var u *lockclient.UnavailableError
+		if !errors.As(err, &u) || u.Cause != cause || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "\n") {
+			t.Errorf("got %v, want %q and %q in one line", err, cause, says)
+		}
+	}
+	expect(url+"ly", lockclient.CauseOther, "check the name")
+	if !primary.since("6.2") {
+		return // a Sentinel has no users
+	}
+	url += "?sentinel_username=nobody&sentinel_password=SECRET"
+	expect(url, lockclient.CausePassword, "")
+	sentinels[1].kill()
+	expect(url, lockclient.CauseRefused, "")
 }

@@ -29,16 +29,14 @@ func (c *Client) server(ctx context.Context, key string) (*server, error) {
 	case *redis.Client:
 		return c.serverOf(rdb), nil
 	case *redis.ClusterClient:
-		locate := func(ctx context.Context) (*redis.Client, error) { return rdb.MasterForKey(ctx, key) }
 		if c.located.Load() {
-			node, err := locate(ctx)
+			node, err := rdb.MasterForKey(ctx, key)
 			if err != nil {
 				return nil, err
 			}
 			return c.serverOf(node), nil
 		}
-		// The first call must wait until the slots are read.
-		node, _, err := detach(c, ctx, locate)
+		node, err := c.locateFirst(ctx, rdb, key)
 		if err != nil {
 			return nil, err
 		}

@@ -1,11 +1,13 @@
 package lockclient_test
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -188,5 +190,54 @@ func TestClusterFailover(t *testing.T) {
 	}
 	if _, err := idle.TryAcquire(t.Context(), "other"); err != nil {
 		t.Error(err)
+	}
+}
+
+// A seed whose host is dead does not delay the first call until its dial has timed out.
+func TestClusterSeedWithoutPower(t *testing.T) {
+	t.Parallel()
+	s := inCluster(t)
+	for i := range 8 { // the seeds are asked in a random order
+		c := s.old.client(t, func(cfg *lockclient.Config) {
+			cfg.URL, cfg.TTL = s.url, time.Minute
+			cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				if addr == s.next.addr {
+					<-ctx.Done()
+					return nil, ctx.Err()
+				}
+				return new(net.Dialer).DialContext(ctx, network, addr)
+			}
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), 4900*time.Millisecond)
+		if _, err := c.TryAcquire(ctx, fmt.Sprint(i)); err != nil {
+			t.Error(err)
+		}
+		cancel()
+	}
+}
+
+// A primary that is frozen does not keep its clients from learning of its successor.
+func TestClusterPrimaryFrozen(t *testing.T) {
+	t.Parallel()
+	s := inCluster(t)
+	var clients []*lockclient.Client
+	for range 6 { // each asks the nodes in its own order
+		c := s.client(t, time.Minute)
+		if _, err := c.Inspect(t.Context(), "demo"); err != nil {
+			t.Fatal(err)
+		}
+		clients = append(clients, c)
+	}
+	_ = s.old.cmd.Process.Signal(syscall.SIGSTOP)
+	defer s.old.kill()
+	s.next.do("CLUSTER", "FAILOVER", "TAKEOVER")
+	s.next.await("cluster_state:ok", "CLUSTER", "INFO")
+	time.Sleep(10 * time.Second)
+	for i, c := range clients {
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		if _, err := c.TryAcquire(ctx, fmt.Sprint(i)); err != nil {
+			t.Error(err)
+		}
+		cancel()
 	}
 }
