@@ -316,8 +316,8 @@ func FuzzNotifyAlive(f *testing.F) {
 			d.NotifyUpdate(n)
 			d.NotifyPingComplete(n, time.Millisecond, meta)
 		})
-		forgery(t, c, 3) // SWIM alone makes no member
+		forgery(t, c, nil) // SWIM alone makes no member
 		c.owned(func() { d.NotifyLeave(n) })
-		forgery(t, c, 3)
+		forgery(t, c, nil)
 	})
 }

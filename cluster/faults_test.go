@@ -536,3 +536,47 @@ func TestOldSessionHasNoVerdicts(t *testing.T) {
 		}
 	})
 }
+
+// The verdict that nobody can dial a member is refuted by the partners that have dialled it.
+func TestForgedUnreachable(t *testing.T) {
+	eachWay(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
+		ps := w.group(4, edit)
+		settle()
+		victim := ps[1].Self()
+		rec := core.Rec{
+			ID: core.ID(victim.Instance), Name: victim.Name, Addr: victim.Addr, Epoch: 1, State: core.Suspect, Cause: core.Unreachable,
+			Number: 1, WireMin: 2, WireMax: 2,
+		}
+		a := w.attacker()
+		for _, p := range ps {
+			a.send(p, labelled("peer", core.AppendRecs([]byte{wireUser}, core.FrameNews, core.ID(ps[2].Self().Instance), []core.Rec{rec})))
+		}
+		time.Sleep(50 * time.Millisecond)
+		w.within(2*time.Second, "it is back", func() bool {
+			return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 4 })
+		})
+	})
+}
+
+// A member refutes that it was replaced by naming the other instance as its predecessor. It
+// can name only one, so against a second, earlier one it becomes a new instance.
+func TestForgedHeirs(t *testing.T) {
+	eachWay(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
+		ps := w.group(4, edit)
+		settle()
+		a := w.attacker()
+		for _, id := range []core.ID{5, 1} {
+			rec := core.Rec{
+				ID: id, Prev: core.ID(ps[1].Self().Instance), Name: fmt.Sprint("heir", uint64(id)), Epoch: 1, State: core.Alive,
+				Addr: netip.AddrPortFrom(ps[1].Self().Addr.Addr(), uint16(9000+id)), Number: 1, WireMin: 2, WireMax: 2,
+			}
+			for _, p := range ps {
+				a.send(p, labelled("peer", core.AppendRecs([]byte{wireUser}, core.FrameNews, core.ID(ps[2].Self().Instance), []core.Rec{rec})))
+			}
+			time.Sleep(time.Minute)
+			if !all(ps, func(p *peer) bool { return stateOf(p, "p01") == "alive" }) {
+				t.Fatalf("after instance %d it is %q", id, stateOf(ps[0], "p01"))
+			}
+		}
+	})
+}

@@ -95,9 +95,9 @@ func (s *sink) forge(t *testing.T, b []byte, state bool) *Cluster {
 			t.Errorf("reach with key %.100q and RTT %v", r.Key, r.RTT)
 		}
 	}
-	forgery(t, c, 3+len(b)/16)
+	forgery(t, c, b)
 	c.pass(10 * time.Second)
-	forgery(t, c, 3+len(b)/16)
+	forgery(t, c, b)
 	return c
 }
 
@@ -109,17 +109,20 @@ func (c *Cluster) pass(d time.Duration) {
 	c.settle()
 }
 
-// forgery fails the test unless c is sound after whatever a stranger sent.
-func forgery(t *testing.T, c *Cluster, most int) {
+// forgery fails the test unless c is sound after a stranger sent b.
+func forgery(t *testing.T, c *Cluster, b []byte) {
 	t.Helper()
 	v := c.View()
 	self := v.Lookup("self")
 	ours := slices.IndexFunc(self, func(m Member) bool { return m.Self })
-	if ours < 0 || self[ours].State != Alive || self[ours].Addr != netip.MustParseAddrPort("10.0.0.7:7946") ||
+	rec, ok := c.core.Lookup(core.ID(stillSelf))
+	// It refutes a verdict at once, unless that takes a partner who dials it, or it has relapsed.
+	waits := rec.State == core.Suspect && (bytes.Contains(b, []byte{byte(core.Suspect), byte(core.Unreachable)}) || rec.Level > 0)
+	if ours < 0 || self[ours].State != Alive && !waits || self[ours].Addr != netip.MustParseAddrPort("10.0.0.7:7946") ||
 		len(self[ours].Tags)+len(self[ours].Services) != 0 || self[ours].Draining {
 		t.Fatalf("self became %+v", self)
 	}
-	if len(v.Members) > most {
+	if most := 3 + len(b)/16; len(v.Members) > most {
 		t.Errorf("%d members, want at most %d", len(v.Members), most)
 	}
 	for _, m := range v.Members {
@@ -136,7 +139,7 @@ func forgery(t *testing.T, c *Cluster, most int) {
 			checkRecord(t, record{Calls: []Call{e.Call}})
 		}
 	}
-	if rec, ok := c.core.Lookup(core.ID(stillSelf)); !ok || rec.Epoch > 1<<40 {
+	if !ok || rec.Epoch > 1<<40 {
 		t.Errorf("own record became %+v", rec)
 	}
 }

@@ -12,7 +12,7 @@ func (Move) input() {}
 
 // Spent reports whether this instance is of no use any more, and needs a Move. A forged record
 // may have used up its epochs or record numbers, so that it can refute nothing. Or a peer with
-// another name has the same ID.
+// another name has the same ID. Or it cannot refute that it was replaced.
 func (c *Core) Spent() bool {
 	return c.self.Epoch == maxEpoch || c.self.number == maxNumber || c.own.twin
 }

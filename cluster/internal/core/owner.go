@@ -166,6 +166,7 @@ func (c *Core) refuteReplaced() bool {
 	for _, r := range c.heirs[s.ID] {
 		if r.replaces(s) {
 			heir = max(heir, r.ID)
+			c.own.twin = c.own.twin || r.ID < s.Prev // it cannot name both
 		}
 	}
 	if heir == s.Prev {

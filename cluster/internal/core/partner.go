@@ -191,6 +191,10 @@ func (c *Core) heard(r *row, at time.Duration) {
 	}
 	if r.State == Suspect && c.now-r.told >= tellEvery {
 		c.tell(r)
+		// r cannot refute that nobody can dial it. A partner that has dialled it can.
+		if r.Cause == Unreachable && w.proven && c.count(r).noRoute == 0 {
+			c.vote(r, false)
+		}
 	}
 	if c.cutOff {
 		c.setCutOff(false)
