@@ -232,12 +232,18 @@ func TestClusterPrimaryFrozen(t *testing.T) {
 	defer s.old.kill()
 	s.next.do("CLUSTER", "FAILOVER", "TAKEOVER")
 	s.next.await("cluster_state:ok", "CLUSTER", "INFO")
-	time.Sleep(10 * time.Second)
+	deadline := time.Now().Add(15 * time.Second) // half of the timeout of a call
 	for i, c := range clients {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		if _, err := c.TryAcquire(ctx, fmt.Sprint(i)); err != nil {
-			t.Error(err)
+		for try := 0; ; try++ {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			_, err := c.TryAcquire(ctx, fmt.Sprint(i, " ", try))
+			cancel()
+			if err == nil {
+				break
+			}
+			if time.Now().After(deadline) {
+				t.Fatal(err)
+			}
 		}
-		cancel()
 	}
 }
