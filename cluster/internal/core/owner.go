@@ -28,7 +28,7 @@ type owner struct {
 	whole    bool          // so many were alive again since this peer returned
 	split    time.Duration // when the network broke between it and others, 0 if never
 	noRoute  bool          // its address cannot be dialled, by the last votes
-	twin     bool          // another peer has its ID
+	twin     bool          // another peer has its ID, or claims its place and cannot be refuted
 	again    int           // in how many ticks its record is announced again, 0 if not
 }
 
