@@ -97,6 +97,9 @@ type value struct {
 	shared bool
 }
 
+// maxSince is a time in the year 9999, in Unix ms. JSON has no later years.
+const maxSince = 253_400_000_000_000
+
 func decodeValue(s string) (value, bool) {
 	f := strings.SplitN(s, "|", 4)
 	if len(f) != 4 {
@@ -109,7 +112,7 @@ func decodeValue(s string) (value, bool) {
 	}
 	v := value{id: f[0], fence: fence}
 	v.holder, v.ttl, v.shared = decodeMeta(v.id, f[3])
-	v.holder.Since = time.UnixMilli(since).UTC()
+	v.holder.Since = time.UnixMilli(min(max(since, 0), maxSince)).UTC()
 	return v, true
 }
 

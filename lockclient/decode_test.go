@@ -17,6 +17,15 @@ func FuzzDecodeAnswer(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
+		n := len(s) + 1
+		for text, want := range map[string]answer{
+			fmt.Sprintf("1 %d %d", n, n+1):                       {held: true, fence: uint64(n), since: int64(n + 1)},
+			fmt.Sprintf("0 %d %d %d %d %s", n, n+1, n+2, n+3, s): {position: n, pttl: time.Duration(n+1) * time.Millisecond, place: strconv.Itoa(n + 2), fence: uint64(n + 3), holder: s},
+		} {
+			if got, ok := decodeAnswer(text); !ok || got != want {
+				t.Errorf("%q: got %+v, %v, want %+v", text, got, ok, want)
+			}
+		}
 		a, ok := decodeAnswer(s)
 		switch {
 		case !ok:
@@ -69,6 +78,8 @@ func FuzzDecodeBeat(f *testing.F) {
 func FuzzDecodeValue(f *testing.F) {
 	f.Add(`a/b/1|4|99|{"node":"a","pid":1,"cmd":"x|y","ttl_ms":5,"shared":true,"via":"agent"}`)
 	f.Add("|||")
+	f.Add("a/b/1|1|253402300800000|{}")
+	f.Add("a/b/1|1|-99999999999999|{}")
 	f.Add("a|1|2|{]")
 	f.Add(`%ZZ/b|1|2|{"ttl_ms":-5}`)
 	f.Fuzz(func(t *testing.T, s string) {
@@ -77,6 +88,9 @@ func FuzzDecodeValue(f *testing.F) {
 		cases := []value{{id: "a/b/1", fence: 4, holder: made, ttl: time.Second, shared: true}}
 		if v, ok := decodeValue(s); ok {
 			_ = v.holder.String()
+			if _, err := v.holder.Since.MarshalJSON(); err != nil {
+				t.Errorf("%q: %v", s, err)
+			}
 			v.holder.Node = string([]rune(v.holder.Node)) // one from the id need not be UTF-8, as JSON is
 			cases = append(cases, v)
 		}
@@ -106,6 +120,11 @@ func FuzzDecodeMessage(f *testing.F) {
 		if name, ok := nameOf("peer:", m.key); ok && checkName(name) != nil {
 			t.Errorf("%q: bad name %q", s, name)
 		}
+		want := message{kind: "grant", id: "a/b/1", fence: 5, since: 6, claim: 7 * time.Millisecond, key: lockKeys("peer:", s)[0]}
+		got, ok := decodeMessage("grant a/b/1 5 6 7 " + want.key)
+		if name, named := nameOf("peer:", got.key); !ok || got != want || named != (checkName(s) == nil) || named && name != s {
+			t.Errorf("a grant of %q: got %+v, %v, for %q, %v", s, got, ok, name, named)
+		}
 	})
 }
 
@@ -114,6 +133,13 @@ func FuzzDecodeInfo(f *testing.F) {
 	f.Add("x", int64(-1), "", int64(-1), "", "")
 	f.Add("1", int64(1<<62), "", int64(-1), "", "")
 	f.Fuzz(func(t *testing.T, fence string, holders int64, v string, pttl int64, id, record string) {
+		h := int(uint64(holders) % 3)
+		whole := append([]any{fence, int64(h)}, []any{"a/b/1|4|99|{\"ttl_ms\":5}", int64(20), v, pttl}[:2*h]...)
+		info, ok := decodeInfo("demo", append(whole, id, record, "last/d/2", "9|5|P|x|ch|{}"))
+		if w := len(info.Waiters); !ok || len(info.Holders) != h || w == 0 || info.Waiters[w-1] != (Waiter{Node: "last", Position: w}) ||
+			h > 0 && (info.Holder.Node != "a" || info.TTL != 5*time.Millisecond || info.ExpiresIn != 20*time.Millisecond) {
+			t.Errorf("%d holders and two waiters: got %+v, %v", h, info, ok)
+		}
 		for _, reply := range [][]any{
 			{fence, holders, v, pttl, id, record},
 			{fence, holders, v, pttl},

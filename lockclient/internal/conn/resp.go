@@ -164,6 +164,9 @@ func parseItem(b []byte) (item any, size, n int, err error) {
 	}
 	end := n + int(number)
 	if end+2 <= len(b) {
+		if string(b[end:end+2]) != "\r\n" {
+			return nil, 0, 0, errProtocol
+		}
 		item = string(b[n:end])
 	}
 	return item, 0, end + 2, nil

@@ -30,7 +30,7 @@ func TestParse(t *testing.T) {
 			}
 		}
 	}
-	for _, in := range []string{"HTTP/1.1 400\r\n", "\r\n", "$x\r\n", "$-2\r\n", "*99999999999\r\n", ":\r\n", strings.Repeat("*1\r\n", 9)} {
+	for _, in := range []string{"HTTP/1.1 400\r\n", "\r\n", "$x\r\n", "$1\r\nxYZ", "$-2\r\n", "*99999999999\r\n", ":\r\n", strings.Repeat("*1\r\n", 9)} {
 		if _, _, err := parse([]byte(in)); err == nil {
 			t.Errorf("%q is taken for a reply of Redis", in)
 		}
@@ -45,8 +45,11 @@ func FuzzParse(f *testing.F) {
 	f.Add([]byte("*3\r\n*0\r\n*2\r\n-ERR\r\n$-1\r\n$2\r\n\r\n\r\n+next\r\n"))
 	f.Add([]byte("*500000000\r\n:1\r\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
+		if got, _, err := parse(appendCommand(nil, []any{b, ""})); err != nil || !reflect.DeepEqual(got, []any{string(b), ""}) {
+			t.Fatalf("%q in a list: got %#v, %v", b, got, err)
+		}
 		want, n, wantErr := parse(b)
-		if n < 0 || n > len(b) {
+		if n < 0 || n > len(b) || n > 0 && !strings.HasSuffix(string(b[:n]), "\r\n") {
 			t.Fatalf("%q: %d bytes of %d", b, n, len(b))
 		}
 		var p parser
