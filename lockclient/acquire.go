@@ -216,7 +216,7 @@ func (c *Client) pause(ctx context.Context, attempt int) bool {
 	select {
 	case <-t.C:
 		return true
-	case <-c.primary.replaced():
+	case <-c.sentinels.replaced():
 		return true
 	case <-ctx.Done():
 	case <-c.life.Done():

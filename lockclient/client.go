@@ -22,8 +22,8 @@ const closeGrace = 2 * time.Second
 // Its goroutines: one that pings Redis, one that calls OnEvent if that is set, one that
 // follows the primary if there are Sentinels or pings all primaries of a Cluster, two for
 // each subscription (from the first waiter on), and short-lived ones: for connections, for
-// renewals, for the heartbeats of waiters, and to release what nobody waits for any more.
-// Close waits for all.
+// renewals, for questions to Sentinels, for the heartbeats of waiters, and to release what
+// nobody waits for any more. Close waits for all.
 type Client struct {
 	cfg       Config
 	addr      string
@@ -39,7 +39,7 @@ type Client struct {
 	opening   sync.Mutex            // held while a server is added
 	unplugged bool                  // no more connections are made; guarded by opening
 	dials     *dialLimiter
-	primary   *primary
+	sentinels *sentinels // nil without Sentinel
 	timers    timers
 	loading   atomic.Bool // scripts are being preloaded
 	events    *events
@@ -74,31 +74,28 @@ func Start(cfg Config) (*Client, error) {
 	if _, err := io.ReadFull(cfg.Rand, instance[:]); err != nil {
 		return nil, fmt.Errorf("start lock client: draw an instance: %w", err)
 	}
-	dials, primary := &dialLimiter{}, &primary{}
 	dialled, hangUp := context.WithCancel(context.Background())
-	rdb, timeout, addr, err := connect(dialled, cfg, dials, primary)
-	if err != nil {
+	c := &Client{
+		cfg: cfg, id: escapeNode(cfg.Node) + "/" + hex.EncodeToString(instance[:]), meta: cfg.meta(cfg.TTL, false, ""),
+		ttlMS: strconv.FormatInt(cfg.TTL.Milliseconds(), 10),
+		dials: &dialLimiter{}, hangUp: hangUp, closed: make(chan struct{}),
+		requests: map[string]*request{}, queues: map[string]*queue{}, channels: map[string]*channel{}, subscribers: map[*redis.Client]*subscriber{},
+	}
+	if err := c.connect(dialled); err != nil {
 		hangUp()
 		return nil, fmt.Errorf("start lock client: %w", err)
-	}
-	c := &Client{
-		cfg: cfg, addr: addr, id: escapeNode(cfg.Node) + "/" + hex.EncodeToString(instance[:]), meta: cfg.meta(cfg.TTL, false, ""),
-		ttlMS: strconv.FormatInt(cfg.TTL.Milliseconds(), 10),
-		rdb:   rdb, timeout: timeout, dials: dials, primary: primary, hangUp: hangUp, closed: make(chan struct{}),
-		requests: map[string]*request{}, queues: map[string]*queue{}, channels: map[string]*channel{}, subscribers: map[*redis.Client]*subscriber{},
 	}
 	c.timers.wake = c.wake
 	c.health.troubled.Store(true)
 	c.health.answered.Store(math.MinInt64 / 2)
 	c.life, c.end = context.WithCancel(context.Background())
-	_, c.clustered = rdb.(*redis.ClusterClient)
 	c.events = startEvents(cfg.OnEvent)
 	c.background(c.watchHealth)
 	if c.clustered {
 		c.background(c.watchPrimaries)
 	}
-	if primary.of != nil {
-		c.background(func() { primary.follow(c.life, dials) })
+	if c.sentinels != nil {
+		c.background(func() { c.sentinels.follow(c.life) })
 	}
 	return c, nil
 }
@@ -186,8 +183,8 @@ func (c *Client) Close() error {
 // Abandon ends the client like the death of its process: it closes the connections
 // without releasing a lock or leaving a queue, and calls OnEvent no more. The locks are
 // lost here at once, with ErrClosed as the reason, but Redis keeps them and the waiters
-// until they expire. It returns when the last goroutine has ended. It is meant for tests;
-// a program calls Close.
+// until they expire. It returns when the last goroutine has ended. It is meant for tests,
+// and to cut short a Close that is running.
 func (c *Client) Abandon() {
 	c.events.mute()
 	c.disconnect() // first, so that nothing more is sent

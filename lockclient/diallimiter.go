@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// A dialLimiter limits failing dials to about one a second for each address: a dead Sentinel
-// or node of a Cluster must not use up the dials to a live one. Dials beyond that fail at
+// A dialLimiter limits failing dials to about one a second for each address: a dead
+// node of a Cluster must not use up the dials to a live one. Dials beyond that fail at
 // once with the last error of that address, or else of any.
 type dialLimiter struct {
 	failing atomic.Bool // true from failed until answered
@@ -85,11 +85,6 @@ func (d *dialLimiter) enter(addr string, now time.Time) error {
 
 // failed starts the limit. It is called when a dial or the handshake after it has failed.
 func (d *dialLimiter) failed(err error) {
-	// go-redis joins the errors of all Sentinels, and each may be lastErr. Keeping them all
-	// would multiply its size at each call. The slowest one is the most likely to have dialled.
-	if each := sentinelErrors(err); len(each) > 0 {
-		err = each[len(each)-1]
-	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.failing.Load() {

@@ -46,14 +46,15 @@
 // fence still increases, and the first holder stops at its deadline. Config.WaitReplicas
 // makes that less likely, not impossible.
 //
-// The client asks one Sentinel each second which server is the primary, the same one as long
-// as it answers. If a partition cuts that Sentinel and the old primary off from the other
-// Sentinels, the client stays with them, even if it reaches all. Then two clients may hold
-// the lock until the partition ends. Set min-replicas-to-write: then such a primary grants
+// The client asks all Sentinels in its URL which server is the primary, each second and before
+// each dial, and follows the answer with the highest epoch. So list them all: it turns to the
+// others that they know only when none of these answers, until one has caught up. If a partition
+// leaves a client with an old primary and no Sentinel that knows of the failover, two clients may
+// hold the lock until the partition ends. Set min-replicas-to-write: then such a primary grants
 // nothing.
 //
-// Sentinels, and the nodes of a Cluster when asked for its slots, must answer within a second.
-// Otherwise the client asks another one. So neither works with a round trip of a second.
+// The nodes of a Cluster must tell its slots within a second, or the client asks another one.
+// So a Cluster does not work with a round trip of a second.
 //
 // A Redis that restarts without its data forgets its grants. A holder learns of that as
 // soon as Redis can be reached, and stops at its deadline in any case.
@@ -126,6 +127,7 @@
 //	 Cluster                                     those who find the new primary late
 //	failover, the grant was missed               told by the deadline; the fence rises;     TestSentinelFailover,
 //	                                             granted again within seconds               TestSentinelHistory
+//	a Sentinel has missed the failover           the others are believed                    TestSentinelStale
 //	failover, but the old primary goes on        left for the new one within seconds        TestSentinelOldPrimaryGoesOn
 //	 and can be reached
 //	a Cluster loses a primary, and promotes its   kept if that ends in time                  TestClusterFailover
@@ -184,7 +186,7 @@
 //	    +publish +subscribe +scan +select
 //
 // On a Cluster also +spublish +ssubscribe +cluster|slots +asking. With WaitReplicas also +wait.
-// With QuietAfterStart also +info. A Sentinel's user needs &* +subscribe +ping
+// With QuietAfterStart also +info. A Sentinel's user needs +sentinel|master
 // +sentinel|get-master-addr-by-name +sentinel|sentinels. Redis 6.0 has no rights for
 // channels: leave out what begins with &. +scan is for List, +select for a database
 // number in the URL, +script|load saves a round trip after a restart.

@@ -156,8 +156,8 @@ func explain(addr string, err error) error {
 	if errors.Is(err, redis.ErrClosed) || errors.Is(err, conn.ErrClosed) {
 		return ErrClosed
 	}
-	if each := sentinelErrors(err); len(each) > 0 {
-		return explainSentinels(addr, each)
+	if all, ok := errors.AsType[*sentinelsError](err); ok {
+		return all.explain(addr)
 	}
 	u = &UnavailableError{Addr: addr, Cause: CauseOther, Err: err}
 	if said, ok := replyIn(err); ok {

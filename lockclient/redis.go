@@ -19,9 +19,9 @@ const (
 	// shorter timeout would fail for round trips that a lock survives.
 	minCallTimeout = 5 * time.Second
 	maxCallTimeout = 30 * time.Second
-	// guideTimeout is how long a server may be silent that is only asked where the primary is:
-	// a Sentinel, or a node of a Cluster. Others know it too, but go-redis waits for this one.
-	guideTimeout = time.Second
+	// slotsTimeout is how long a node of a Cluster may be silent when it is asked for the slots.
+	// Others know them too, but go-redis waits for this one.
+	slotsTimeout = time.Second
 	// readSlots is how often a client reads which primaries a Cluster has. The pings of an
 	// idle client cause that too, so its first call after a failover goes to the new primary.
 	readSlots = pingEvery
@@ -68,62 +68,84 @@ func options(cfg Config) (*redis.UniversalOptions, error) {
 	opt.ConnMaxIdleTime = time.Minute // before a firewall forgets them
 	opt.ReadBufferSize, opt.WriteBufferSize = 4<<10, 4<<10
 	opt.DisableIdentity = true
-	opt.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
+	opt.MaintNotificationsConfig = noNotifications()
 	return opt, nil
 }
 
-// connect returns the go-redis client that finds and dials the Redis of cfg, without
-// using the network. Connections end with life at the latest, because go-redis dials with
-// its own context.
-func connect(life context.Context, cfg Config, dials *dialLimiter, primary *primary) (rdb redis.UniversalClient, timeout time.Duration, addr string, err error) {
+func noNotifications() *maintnotifications.Config {
+	return &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
+}
+
+// connect sets c.rdb to the go-redis client that finds and dials the Redis, without using the
+// network. Connections end with life at the latest, because go-redis dials with its own context.
+func (c *Client) connect(life context.Context) error {
 	silenceLogger()
-	opt, err := options(cfg)
+	opt, err := options(c.cfg)
 	if err != nil {
-		return nil, 0, "", err
+		return err
 	}
-	dial, tlsConfig := cfg.Dial, opt.TLSConfig
-	opt.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+	c.addr, c.timeout, c.clustered = address(opt), opt.ReadTimeout, opt.IsClusterMode
+	way := transport{c.cfg.Dial, opt.TLSConfig}
+	opt.TLSConfig = nil // the transport does the handshake
+	if opt.MasterName != "" {
+		template := *opt.Simple()
+		template.Username, template.Password, template.CredentialsProvider = opt.SentinelUsername, opt.SentinelPassword, nil
+		template.DB, template.PoolSize = 0, 1
+		template.ReadTimeout, template.WriteTimeout = minCallTimeout, minCallTimeout
+		template.Dialer = dialer(life, func(ctx context.Context, _ *purpose, network, addr string) (net.Conn, error) {
+			return way.open(ctx, network, addr, life)
+		})
+		c.sentinels = newSentinels(life, opt.MasterName, opt.Addrs, func(addr string) *redis.Client {
+			one := template
+			one.Addr, one.MaintNotificationsConfig = addr, noNotifications()
+			return redis.NewClient(&one)
+		}, c.dials)
+		opt.DialTimeout *= 2 // a dial of the primary begins with a question
+	}
+	opt.Dialer = dialer(life, func(ctx context.Context, p *purpose, network, addr string) (net.Conn, error) {
+		dial := func(ctx context.Context, addr string, lives ...context.Context) (net.Conn, error) {
+			return c.dials.dial(ctx, addr, func() (net.Conn, error) { return way.open(ctx, network, addr, lives...) })
+		}
+		if c.sentinels == nil {
+			return dial(ctx, addr, p.life)
+		}
+		return c.sentinels.dial(ctx, func(ctx context.Context, primary term) (net.Conn, error) {
+			return dial(ctx, primary.addr, p.life, primary)
+		})
+	})
+	if holdOff := c.cfg.QuietAfterStart; holdOff > 0 {
+		// Renewals are allowed: they do not recreate a lost lock.
+		opt.OnConnect = func(ctx context.Context, cn *redis.Conn) error {
+			if p, ok := ctx.Value(purposeKey{}).(*purpose); ok && p.renewal {
+				return nil
+			}
+			return refuseJustStarted(ctx, cn, holdOff, c.dials)
+		}
+	}
+	if !c.clustered {
+		c.rdb = redis.NewClient(opt.Simple())
+		return nil
+	}
+	cluster := opt.Cluster()
+	cluster.ClusterStateReloadInterval = readSlots
+	cluster.DisableRoutingPolicies = true // they ask random nodes for COMMAND before a redirection
+	nodes := redis.NewClusterClient(cluster)
+	nodes.OnNewNode(func(node *redis.Client) { node.AddHook(slotsHook{node.WithTimeout(slotsTimeout), c.dials}) })
+	c.rdb = nodes
+	return nil
+}
+
+// dialer turns dial into a dialer for go-redis. A connection without a purpose ends with life.
+func dialer(life context.Context, dial func(ctx context.Context, p *purpose, network, addr string) (net.Conn, error)) func(context.Context, string, string) (net.Conn, error) {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		p, ok := ctx.Value(purposeKey{}).(*purpose)
 		if !ok {
 			p = &purpose{life: life}
-		} else if opt.MasterName != "" && network != toPrimary {
-			p = &purpose{life: p.life} // Sentinels are dialled side by side, and are not what p asks for
 		}
-		lives := []context.Context{p.life}
-		switch network {
-		case toPrimary:
-			network = "tcp"
-			lives = append(lives, primary.term(life, addr))
-		case whereIsPrimary:
-			return nil, primaryAt(addr)
-		}
-		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		defer context.AfterFunc(p.life, cancel)()
-		conn, err := dials.dial(ctx, addr, func() (net.Conn, error) {
-			conn, err := dial(ctx, network, addr)
-			if err != nil {
-				return nil, err
-			}
-			conn = newGreetedConn(conn, lives...)
-			if tlsConfig != nil {
-				cfg := tlsConfig
-				if cfg.ServerName == "" {
-					cfg = cfg.Clone()
-					cfg.ServerName, _, _ = net.SplitHostPort(addr)
-				}
-				secure := tls.Client(conn, cfg)
-				if err := secure.HandshakeContext(ctx); err != nil {
-					conn.Close()
-					if _, said := replyIn(err); said {
-						return nil, err
-					}
-					return nil, &handshakeError{err}
-				}
-				conn = secure
-			}
-			return conn, nil
-		})
+		conn, err := dial(ctx, p, network, addr)
 		if err != nil {
 			// After an error go-redis's pool would start to dial by itself.
 			return failedConn{err}, nil
@@ -131,34 +153,40 @@ func connect(life context.Context, cfg Config, dials *dialLimiter, primary *prim
 		p.conn = conn
 		return conn, nil
 	}
-	opt.TLSConfig = nil // the dialer does the handshake
-	if holdOff := cfg.QuietAfterStart; holdOff > 0 {
-		// Renewals are allowed: they do not recreate a lost lock.
-		opt.OnConnect = func(ctx context.Context, cn *redis.Conn) error {
-			if p, ok := ctx.Value(purposeKey{}).(*purpose); ok && p.renewal {
-				return nil
-			}
-			return refuseJustStarted(ctx, cn, holdOff, dials)
+}
+
+// A transport is the way to all servers of one Redis.
+type transport struct {
+	dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	tls  *tls.Config // nil without TLS
+}
+
+// open returns a connection to addr, which is closed when one of lives ends.
+func (t transport) open(ctx context.Context, network, addr string, lives ...context.Context) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	conn, err := t.dial(ctx, network, addr)
+	if err != nil {
+		return nil, err
+	}
+	conn = newGreetedConn(conn, lives...)
+	cfg := t.tls
+	if cfg == nil {
+		return conn, nil
+	}
+	if cfg.ServerName == "" {
+		cfg = cfg.Clone()
+		cfg.ServerName, _, _ = net.SplitHostPort(addr)
+	}
+	secure := tls.Client(conn, cfg)
+	if err := secure.HandshakeContext(ctx); err != nil {
+		conn.Close()
+		if _, said := replyIn(err); said {
+			return nil, err
 		}
+		return nil, &handshakeError{err}
 	}
-	if opt.IsClusterMode {
-		cluster := opt.Cluster()
-		cluster.ClusterStateReloadInterval = readSlots
-		cluster.DisableRoutingPolicies = true // they ask random nodes for COMMAND before a redirection
-		nodes := redis.NewClusterClient(cluster)
-		nodes.OnNewNode(func(node *redis.Client) { node.AddHook(slotsHook{node.WithTimeout(guideTimeout), dials}) })
-		return nodes, opt.ReadTimeout, address(opt), nil
-	}
-	if opt.MasterName == "" {
-		return redis.NewClient(opt.Simple()), opt.ReadTimeout, address(opt), nil
-	}
-	failover := opt.Failover()
-	primary.of = redis.NewFailoverClient(failover)
-	primary.of.AddHook(primary)
-	// go-redis has copied the options for the primary, and reads those for a Sentinel later.
-	failover.DialTimeout, failover.ReadTimeout, failover.WriteTimeout = 2*guideTimeout, guideTimeout, guideTimeout
-	failover.OnConnect = nil
-	return primary.of, opt.ReadTimeout, address(opt), nil
+	return secure, nil
 }
 
 // A failedConn stands for a failed dial: each use returns its error.

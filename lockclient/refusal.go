@@ -63,6 +63,7 @@ var replies = []struct {
 	{"MOVED", CauseOther, "it is one node of a Cluster", "write redis+cluster:// in the redis url"},
 	{"TRYAGAIN", CauseOther, "the Cluster is moving the lock to another node", "wait until its slot has moved; held locks stay"},
 	{"CLUSTERDOWN", CauseOther, "the Cluster does not serve all its slots", "see CLUSTER INFO there"},
+	{"ERR No such master", CauseOther, "the Sentinel knows no primary of this name", "check the name in the redis url"},
 	{"BUSY", CauseOther, "it is busy with another program's script", "wait, or send it SCRIPT KILL"},
 }
 

@@ -19,7 +19,16 @@ var ErrNotReplicated = errors.New("lock not replicated")
 // connection.
 func (c *Client) confirm(ctx context.Context, l *Lock) error {
 	_, ended, err := detach(c, ctx, func(ctx context.Context) (struct{}, error) {
-		return struct{}{}, c.confirmOn(ctx, l)
+		srv, err := c.server(ctx, l.r.keys[0])
+		if err != nil {
+			return struct{}{}, explain(c.addr, err)
+		}
+		// go-redis cannot tell that an idle connection with TLS is closed, as after a failover.
+		for idle := srv.node.PoolStats().IdleConns; ; idle-- {
+			if err = c.confirmOn(ctx, srv, l); idle == 0 || !broken(err) {
+				return struct{}{}, err
+			}
+		}
 	})
 	if err != nil {
 		l.abandon(ended)
@@ -27,18 +36,14 @@ func (c *Client) confirm(ctx context.Context, l *Lock) error {
 	return err
 }
 
-func (c *Client) confirmOn(ctx context.Context, l *Lock) error {
-	srv, err := c.server(ctx, l.r.keys[0])
-	if err != nil {
-		return explain(c.addr, err)
-	}
+func (c *Client) confirmOn(ctx context.Context, srv *server, l *Lock) error {
 	conn := srv.node.Conn() // a separate one, because WAIT blocks the commands after it
 	defer conn.Close()
 	sent := now()
 	s, args := l.renewal()
 	args[1] = &s.hash
 	cmd := redis.NewCmd(ctx, args...)
-	err = conn.Process(ctx, cmd)
+	err := conn.Process(ctx, cmd)
 	if redis.HasErrorPrefix(err, "NOSCRIPT") {
 		cmd = redis.NewCmd(ctx, s.withSource(args)...)
 		err = conn.Process(ctx, cmd)

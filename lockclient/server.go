@@ -149,6 +149,9 @@ func (c *Client) disconnect() {
 		return true
 	})
 	c.rdb.Close()
+	if c.sentinels != nil {
+		c.sentinels.close()
+	}
 }
 
 // callPatience is how long a reply may be missing before a new connection is dialled: the
