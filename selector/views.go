@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strconv"
 )
 
 // Where returns a selector of the peers of s for which match returns true, with the
@@ -20,7 +21,8 @@ func (s *Selector[T]) Where(name string, match func(T) bool) *Selector[T] {
 	} else if outer != nil {
 		both = func(p T) bool { return outer(p) && match(p) }
 	}
-	return s.roster.derive(s.name+"\x00where "+name, s.policy, both)
+	// With its length, no name can pass for a chain of two.
+	return s.roster.derive(s.name+" where "+strconv.Itoa(len(name))+":"+name, s.policy, both)
 }
 
 // With returns a selector of the peers of s with the policy p. Like Where it may be
@@ -29,7 +31,7 @@ func (s *Selector[T]) With(p Policy) *Selector[T] {
 	if p == s.policy {
 		return s
 	}
-	return s.roster.derive(s.name+"\x00with "+p.String(), p, s.match)
+	return s.roster.derive(s.name+" with "+p.String(), p, s.match)
 }
 
 // keep is how many derived selectors are remembered by name.

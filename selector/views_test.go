@@ -30,6 +30,11 @@ func TestWhere(t *testing.T) {
 	if outer := s.Where("above 4", func(p string) bool { return p > "p4" }); outer == both {
 		t.Error("one name under two selectors gives one selector")
 	}
+	for _, glue := range []string{"", "\x00", "\x00where ", " where ", " where 7:"} {
+		if s.Where("even"+glue+"above 4", nil) == both {
+			t.Errorf("one name with %q gives the selector of two", glue)
+		}
+	}
 
 	// After Set returns, new peers are handed out, and those that have gone are not.
 	s.Set([]string{"p2", "p12", "p6", "p1"})
