@@ -66,6 +66,8 @@ type Cluster struct {
 	leaving    chan struct{} // closed by Leave
 	answers    chan struct{} // semaphore for records and replies being sent
 	unsaved    chan struct{} // signals that the data directory is out of date
+	saved      chan struct{} // closed when runSaver has ended; nil if it has not started
+	unawaited  atomic.Bool   // Close has given up on runSaver: the directory may be another peer's by now
 	junior     chan struct{} // signals that a peer that started earlier is to have this peer's name
 
 	finalContents atomic.Pointer[datadir.Contents] // saved to the data directory by Close
@@ -203,7 +205,8 @@ func (c *Cluster) open(inst Instance, remembered datadir.Contents, body []byte) 
 		c.out.run(func(n *memberlist.Node, b []byte) error { return c.session.Load().ml.SendBestEffort(n, b) })
 	})
 	c.wg.Go(c.followSeeds)
-	c.wg.Go(c.runSaver)
+	c.saved = make(chan struct{})
+	go c.runSaver()
 	c.wg.Go(c.followAddress)
 	return nil
 }
@@ -356,7 +359,8 @@ func (c *Cluster) Forget(name string) (err error) {
 }
 
 // Close ends everything at once. Others see this peer fail, unless Leave was called
-// before. It may be called more than once, but not from OnEvent.
+// before. It may be called more than once, but not from OnEvent. It waits at most 2 s for a disk
+// that hangs.
 func (c *Cluster) Close() error {
 	if last, ok := c.snapshot(); ok {
 		c.finalContents.CompareAndSwap(nil, &last)
@@ -377,6 +381,7 @@ func (c *Cluster) Close() error {
 		c.out.close()
 	}
 	c.wg.Wait()
+	c.awaitSaver()
 	c.lines.close()
 	return err
 }

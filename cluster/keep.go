@@ -22,6 +22,10 @@ const (
 	saveAgain = 30 * time.Second
 	// saveAbsence is how often the time of absence of members is saved.
 	saveAbsence = 10 * time.Minute
+	// saveHangs is when a write that has not ended is reported, and lastSave how long Close
+	// waits for one.
+	saveHangs = 10 * time.Second
+	lastSave  = 2 * time.Second
 )
 
 // unsaved is the warning about a data directory that cannot be written.
@@ -67,12 +71,25 @@ func (e Event) changesSaved() bool {
 	return e.Type == Forgot || kept(e.Before) != kept(e.Member)
 }
 
+// awaitSaver waits for the last write.
+func (c *Cluster) awaitSaver() {
+	if c.saved == nil || c.unawaited.Load() {
+		return
+	}
+	select {
+	case <-c.saved:
+	case <-time.After(lastSave):
+		c.unawaited.Store(true)
+		c.logger.Warn(unsaved, "err", datadir.ErrHangs, "fix", datadir.Fix(datadir.ErrHangs))
+	}
+}
+
 // runSaver saves the members to the data directory: shortly after each change, every
 // saveAbsence, and once more in Close.
 func (c *Cluster) runSaver() {
+	defer close(c.saved)
 	var failing bool
-	save := func(s datadir.Contents) {
-		err := c.dir.Save(s)
+	report := func(err error) {
 		if (err != nil) != failing {
 			failing = err != nil
 			if failing {
@@ -84,6 +101,17 @@ func (c *Cluster) runSaver() {
 		c.mu.Lock()
 		c.saveErr = err
 		c.mu.Unlock()
+	}
+	save := func(s datadir.Contents) {
+		done := make(chan error, 1)
+		go func() { done <- c.dir.Save(s) }()
+		select {
+		case err := <-done:
+			report(err)
+		case <-time.After(saveHangs):
+			report(datadir.ErrHangs)
+			report(<-done)
+		}
 	}
 	var rested time.Time // when the next write may begin
 	var saved int        // members at the last write
@@ -98,7 +126,7 @@ func (c *Cluster) runSaver() {
 	}
 	update()
 	defer func() {
-		if last := c.finalContents.Load(); last != nil {
+		if last := c.finalContents.Load(); last != nil && !c.unawaited.Load() {
 			save(*last)
 		}
 	}()

@@ -110,6 +110,23 @@ func TestWritesGoOnAfterOneThatHung(t *testing.T) {
 	})
 }
 
+func TestHangingDiskIsReportedAndNotAwaited(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		disk := &slowFS{MemFS: new(testcluster.MemFS)}
+		a := w.start("a", 0, inDir(disk))
+		time.Sleep(time.Second)
+		disk.takes.Store(int64(time.Minute))
+		w.start("b", 1, seeds(0))
+		w.within(15*time.Second, "a warns", func() bool { return strings.Contains(dataDirWarning(a), "does not answer") })
+		began := time.Now()
+		a.Close()
+		if took := time.Since(began); took > 2*time.Second {
+			t.Errorf("closed after %v", took)
+		}
+		time.Sleep(2 * time.Minute) // the writes end
+	})
+}
+
 // The file has no tags, so that a change of them is no reason to write it. A member at a
 // new address is one.
 func TestOnlyWhatIsKeptIsWritten(t *testing.T) {

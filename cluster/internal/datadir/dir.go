@@ -102,11 +102,16 @@ func (d *Dir) replace(data []byte) error {
 	return err
 }
 
+// ErrHangs stands for a write that does not end.
+var ErrHangs = errors.New("the disk does not answer")
+
 // Fix returns what to do about an error of Save.
 func Fix(err error) string {
 	switch {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return "free space on its file system"
+	case errors.Is(err, ErrHangs):
+		return "check the disk or mount of the data dir"
 	}
 	return "make it a directory that this process may write to, or name another with --data-dir"
 }
