@@ -259,17 +259,23 @@ func TestWireVersions(t *testing.T) {
 	}
 }
 
-func FuzzMeta(f *testing.F) {
-	f.Add(appendMeta(nil))
-	f.Add([]byte{1, 255, 9})
-	f.Add([]byte{3, 3})
-	f.Add([]byte{0, 0})
-	f.Fuzz(func(t *testing.T, b []byte) {
-		v, err := parseMeta(b)
-		if err == nil && (v < wireMin || v > wireMax || v < b[0] || v > b[1]) {
-			t.Errorf("%x: agreed on version %d", b, v)
+// Only the first two bytes and the length of a meta matter, so all can be tried.
+func TestEveryMeta(t *testing.T) {
+	b := make([]byte, memberlist.MetaMaxSize+1)
+	for pair := range 1 << 16 {
+		b[0], b[1] = byte(pair>>8), byte(pair)
+		var common byte // the highest version that both speak
+		for v := byte(wireMin); v <= wireMax; v++ {
+			if 0 < b[0] && b[0] <= v && v <= b[1] {
+				common = v
+			}
 		}
-	})
+		for n, want := range map[int]byte{0: 0, 1: 0, 2: common, len(b) - 1: common, len(b): 0} {
+			if got, err := parseMeta(b[:n]); got != want || (err == nil) != (want != 0) {
+				t.Fatalf("%x in %d bytes: got %d, %v, want %d", b[:2], n, got, err, want)
+			}
+		}
+	}
 }
 
 func TestBeatsRoundTrip(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"net"
 	"os"
@@ -166,11 +167,20 @@ func TestFramesInTheirOrder(t *testing.T) {
 	}
 }
 
+// flipped returns b with one bit changed, which depends on b.
+func flipped(b []byte) []byte {
+	b = bytes.Clone(b)
+	bit := int(crc32.ChecksumIEEE(b) % uint32(8*len(b)))
+	b[bit/8] ^= 1 << (bit % 8)
+	return b
+}
+
 // FuzzHello feeds what a stranger sends, and the same as a peer would sign it.
 func FuzzHello(f *testing.F) {
 	whole := goldenHello.encode(&goldenKey)
 	f.Add(whole)
 	f.Add(lengthen(whole, []byte("and more"), &goldenKey, "hello"))
+	f.Add(whole[:len(whole)-macSize])
 	f.Add([]byte{Magic, 1, 1, 0xff, 0xff})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) == 0 {
@@ -184,9 +194,15 @@ func FuzzHello(f *testing.F) {
 			t.Fatalf("got %v, %v, %v", h, by, err)
 		}
 		signed := append(bytes.Clone(b), goldenKey.mac("hello", b)...)
-		h, _, err = parseHello(signed, []secret{{}, goldenKey})
+		h, by, err = parseHello(signed, []secret{{}, goldenKey})
 		if err != nil {
 			return
+		}
+		if *by != goldenKey {
+			t.Fatal("signed by another key")
+		}
+		if _, _, err := parseHello(flipped(signed), []secret{goldenKey}); err == nil {
+			t.Fatalf("%x is taken", flipped(signed))
 		}
 		again, _, err := parseHello(h.encode(&goldenKey), []secret{goldenKey})
 		if err != nil || again != h {
@@ -201,6 +217,7 @@ func FuzzReply(f *testing.F) {
 	whole := goldenReply.encode(&goldenKey, to)
 	f.Add(whole)
 	f.Add(lengthen(whole, []byte("and more"), &goldenKey, "reply", to))
+	f.Add(whole[:len(whole)-macSize])
 	f.Add([]byte{0, 1, 1, 0, 24})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if m, err := readMessage(bytes.NewReader(b), replyBody); err == nil && len(m) > headSize+maxBody+macSize {
@@ -209,9 +226,16 @@ func FuzzReply(f *testing.F) {
 		if r, err := parseReply(b, &goldenKey, to); err != nil && r != (reply{}) {
 			t.Fatalf("got %v, %v", r, err)
 		}
-		r, err := parseReply(append(bytes.Clone(b), goldenKey.mac("reply", to, b)...), &goldenKey, to)
+		signed := append(bytes.Clone(b), goldenKey.mac("reply", to, b)...)
+		r, err := parseReply(signed, &goldenKey, to)
 		if err != nil {
 			return
+		}
+		_, changed := parseReply(flipped(signed), &goldenKey, to)
+		_, otherKey := parseReply(signed, &secret{}, to)
+		_, otherHello := parseReply(signed, &goldenKey, flipped(to))
+		if changed == nil || otherKey == nil || otherHello == nil {
+			t.Fatalf("%x with a changed bit: %v, another key: %v, another hello: %v", signed, changed, otherKey, otherHello)
 		}
 		again, err := parseReply(r.encode(&goldenKey, to), &goldenKey, to)
 		if err != nil || again != r {
