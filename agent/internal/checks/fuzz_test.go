@@ -22,8 +22,7 @@ func FuzzServingStatus(f *testing.F) {
 		return b
 	}
 	field := func(number, v uint64) []byte { return binary.AppendUvarint(binary.AppendUvarint(nil, number<<3), v) }
-	f.Fuzz(func(t *testing.T, b []byte, v uint64) {
-		servingStatus(framed(b)) // random bytes rarely begin with their own length
+	check := func(t *testing.T, b []byte, v uint64) {
 		status, ok := servingStatus(b)
 		if !ok {
 			return
@@ -35,11 +34,18 @@ func FuzzServingStatus(f *testing.F) {
 		if got, ok := servingStatus(framed(fields, field(1, v))); !ok || got != v {
 			t.Errorf("%q, then status %d: got %d, %v", b, v, got, ok)
 		}
-		if got, ok := servingStatus(framed(fields, field(2+v>>8, v))); !ok || got != status {
+		if got, ok := servingStatus(framed(fields, field(2+v>>36, v), []byte("\x12\x01x"))); !ok || got != status {
 			t.Errorf("%q, then another field: got %d, %v, want %d", b, got, ok, status)
 		}
 		if last := field(1, v); !refused(framed(fields, last[:len(last)-1])) || !refused(b[:len(b)-1]) {
 			t.Errorf("%q is accepted with an end that is cut off", b)
+		}
+	}
+	f.Fuzz(func(t *testing.T, b []byte, v uint64) {
+		check(t, b, v)
+		check(t, framed(b), v) // random bytes rarely begin with their own length
+		if refused(framed(field(1, v))) {
+			t.Errorf("status %d is refused", v)
 		}
 	})
 }

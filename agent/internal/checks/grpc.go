@@ -11,6 +11,8 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+
+	"google.golang.org/protobuf/encoding/protowire"
 )
 
 // The gRPC health protocol is one call with one string, answered by one number. It is
@@ -94,18 +96,15 @@ func servingStatus(b []byte) (uint64, bool) {
 	b = b[5:]
 	var status uint64
 	for len(b) > 0 {
-		key, n := binary.Uvarint(b)
-		if n <= 0 || key&7 != 0 { // the message has only fields of type varint
+		field, kind, n := protowire.ConsumeField(b)
+		if n < 0 || field == 1 && kind != protowire.VarintType {
 			return 0, false
 		}
-		v, m := binary.Uvarint(b[n:])
-		if m <= 0 {
-			return 0, false
+		if field == 1 { // later versions may add others
+			_, _, tag := protowire.ConsumeTag(b)
+			status, _ = protowire.ConsumeVarint(b[tag:])
 		}
-		if key>>3 == 1 {
-			status = v
-		}
-		b = b[n+m:]
+		b = b[n:]
 	}
 	return status, true
 }
