@@ -3,10 +3,15 @@ package httpapi
 import (
 	"net/netip"
 	"net/url"
+	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
+
+	"golang.org/x/net/http/httpguts"
 )
 
 func TestWildcard(t *testing.T) {
@@ -39,7 +44,7 @@ func FuzzQuery(f *testing.F) {
 	for _, s := range []string{
 		"", "state=alive,left&tag=a:b:c&name=n*&index=3&wait=5s", "count=3&exclude=a,b&exclude=c&policy=p&key=k&service=s",
 		"since=18446744073709551615", "verbose", "%zz", "a=1;b=2", "count=-1", "count=9999999999999999999", "tag=:", "wait=1e9h&index=0",
-		"tag=a:b&tag=a:b", "index=%00", "name=" + strings.Repeat("*", 500),
+		"tag=a:b&tag=a:b", "index=%00", "name=" + strings.Repeat("*", 500), "explain&service_tag=a,b", "name=a?n*l*t",
 	} {
 		f.Add(s)
 	}
@@ -66,7 +71,14 @@ func FuzzQuery(f *testing.F) {
 					t.Fatalf("state %q", s)
 				}
 			}
-			wildcard(mf.name, "a name to hold against")
+			if len(mf.name) < 100 && utf8.ValidString(mf.name) {
+				re := regexp.MustCompile("(?s)^" + strings.NewReplacer(`\\`, `\\`, `\*`, ".*", `\?`, ".").Replace(regexp.QuoteMeta(mf.name)) + "$")
+				for _, name := range []string{"a name to hold against", "aab", strings.ReplaceAll(mf.name, "*", "a*")} {
+					if got := wildcard(mf.name, name); got != re.MatchString(name) {
+						t.Fatalf("wildcard(%q, %q) = %v", mf.name, name, got)
+					}
+				}
+			}
 		} else if p.Fix == "" {
 			t.Fatalf("no fix: %+v", p)
 		}
@@ -74,11 +86,11 @@ func FuzzQuery(f *testing.F) {
 			if n.Count < 1 || n.Count > maxCount {
 				t.Fatalf("count %d", n.Count)
 			}
-			again, p := parseQuery(n.Values().Encode(), []string{"service", "policy", "key", "tag", "exclude", "count"})
+			again, p := parseQuery(n.Values().Encode(), all)
 			if p != nil {
 				t.Fatalf("%q does not parse again: %+v", n.Values().Encode(), p)
 			}
-			if m, p := again.next(); p != nil || m.Count != n.Count || m.Key != n.Key || len(m.Tags) != len(n.Tags) || !slices.Equal(m.Exclude, n.Exclude) {
+			if m, p := again.next(); p != nil || !reflect.DeepEqual(m, n) {
 				t.Fatalf("%+v became %+v, %v", n, m, p)
 			}
 		}
@@ -102,7 +114,7 @@ func FuzzHost(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, host string) {
-		if !l.allows(host, nil) || host == "" {
+		if !l.allows(host, nil) || host == "" || !httpguts.ValidHostHeader(host) { // net/http refuses the last
 			return
 		}
 		// A browser that resolves this name must end up at ourselves.

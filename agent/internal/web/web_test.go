@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -28,7 +29,7 @@ func snapshot(s string) web.Snapshot {
 	return web.Snapshot{
 		Status: api.Status{
 			AsOf:     asOf,
-			Verdict:  api.Verdict{Text: s, Reasons: []string{s}},
+			Verdict:  api.Verdict{Text: s, Reasons: []string{s + "1"}},
 			Node:     api.StatusNode{Name: s, Instance: s, Addr: s, HTTPAddr: s, Version: s, Mode: "dev", State: api.Phase(s), StartedAt: ago},
 			Cluster:  api.StatusCluster{Label: s, Size: 3, Alive: 1, Encrypted: true, KeyFingerprint: s, Seeds: []api.StatusSeed{{Addr: s, LastError: s}, {Addr: s, LastOKAt: &ago}}, Unseen: []api.StatusUnseen{{Name: s, Addr: s, AbsentMS: 3000, Since: ago}}},
 			Locks:    api.StatusLocks{Backend: api.LockBackend{Kind: "redis", Addr: s, LastError: s, LatencyMS: &ms}},
@@ -37,11 +38,12 @@ func snapshot(s string) web.Snapshot {
 			Events:   api.StatusEvents{Seq: 1},
 		},
 		Members: api.Members{Members: []api.Member{
-			{Name: s, Instance: s, Addr: s, State: api.State(s), Cause: api.Cause(s), Since: ago, Version: s, RTTMS: &ms, Tags: map[string]string{s: s}, Services: []api.Service{{Name: s, Health: api.ServiceHealth(s)}}},
+			{Name: s, Instance: s, Addr: s, State: api.State(s), Cause: api.Cause(s + "1"), Since: ago, Version: s, RTTMS: &ms, Tags: map[string]string{s: s}, Services: []api.Service{{Name: s, Health: api.ServiceHealth(s)}}},
 			{Name: s, Self: true, State: "alive"},
 		}},
 		Services: api.Services{Services: []api.ServiceGroup{{Name: s, Instances: []api.ServiceInstance{
 			{Node: s, ID: s + "-2", Addr: s, Health: api.ServiceHealth(s), State: api.State(s), Draining: true, DrainReason: s},
+			{Node: s, ID: s + "-3", Addr: s, Health: "passing", State: "alive", Draining: true, DrainReason: s},
 		}}}},
 		Locks: api.Locks{Locks: []api.Lock{
 			{Name: s, Holder: &api.LockHolder{Node: s, Command: s, Since: &ago}, Waiters: []api.LockWaiter{{Node: s}}},
@@ -51,9 +53,11 @@ func snapshot(s string) web.Snapshot {
 	}
 }
 
+var newPage = sync.OnceValues(web.New)
+
 func render(t testing.TB, s web.Snapshot) string {
 	t.Helper()
-	p, err := web.New()
+	p, err := newPage()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,6 +67,8 @@ func render(t testing.TB, s web.Snapshot) string {
 	}
 	return b.String()
 }
+
+var ownLink = regexp.MustCompile(`^(#|/$|/[^/\\])`)
 
 // shape lists the elements of a document, and the names of their attributes:
 // all that text must not be able to change.
@@ -74,6 +80,9 @@ func shape(t testing.TB, doc string) []string {
 	}
 	var out []string
 	for n := range root.Descendants() {
+		if n.Type == html.TextNode && strings.ContainsAny(n.Data, "\a\x1b\u200b\u202e\ufeff") {
+			t.Errorf("a hidden character in %q", n.Data)
+		}
 		if n.Type != html.ElementNode {
 			continue
 		}
@@ -81,7 +90,7 @@ func shape(t testing.TB, doc string) []string {
 		s.WriteString(n.Data)
 		for _, a := range n.Attr {
 			s.WriteString(" " + a.Key)
-			if a.Key == "href" && !strings.HasPrefix(a.Val, "/") && !strings.HasPrefix(a.Val, "#") {
+			if a.Key == "href" && !ownLink.MatchString(a.Val) {
 				t.Errorf("a link to %q", a.Val)
 			}
 		}
@@ -96,7 +105,7 @@ func FuzzRender(f *testing.F) {
 	}
 	want := shape(f, render(f, snapshot("a")))
 	f.Fuzz(func(t *testing.T, s string) {
-		if s == "" || s == "alive" || s == "left" || s == "suspect" || s == "failed" {
+		if s == "" || s == "alive" || s == "left" || s == "suspect" || s == "failed" || s == "unseen" {
 			return // these mean something
 		}
 		got := shape(t, render(t, snapshot(s)))
