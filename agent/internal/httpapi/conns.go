@@ -4,10 +4,12 @@ import (
 	"container/list"
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/peerhq/peer/agent/internal/shares"
@@ -20,7 +22,8 @@ import (
 // of them, delays a probe for long.
 //
 // A connection is not closed while the agent works for it, within minIdle, or while the
-// agent has not read all that it sent. If no connection can be closed, new ones wait.
+// agent has not read all that it sent. If no connection can be closed, new ones wait, and
+// the next request is the last on its connection. So busy clients take turns.
 // Connections that wait for a change or a lock, or hold a lock, do not count: they have
 // limits of their own.
 type connLimiter struct {
@@ -29,6 +32,7 @@ type connLimiter struct {
 	local   bool // a unix socket
 	blocked *shares.Pool
 	metrics *metrics
+	wanted  atomic.Bool // a new connection waits, and no other has been told to end
 
 	mu     sync.Mutex
 	room   *sync.Cond
@@ -53,9 +57,11 @@ func (l *connLimiter) Accept() (net.Conn, error) {
 	l.mu.Lock()
 	for l.open >= l.max && !l.closed {
 		if !l.evict() {
+			l.wanted.Store(true)
 			l.room.Wait()
 		}
 	}
+	l.wanted.Store(false)
 	if l.closed {
 		l.mu.Unlock()
 		nc.Close()
@@ -119,6 +125,7 @@ type conn struct {
 	limiter *connLimiter
 	caller  Caller      // without its level, which each request determines
 	reading atomic.Bool // a Read is in progress
+	silent  atomic.Bool // TCP has given up: the client may not know that the connection has ended
 	// Guarded by limiter.mu.
 	place     *list.Element // in limiter.idle, nil while the agent works for the client
 	idleSince time.Time     // when place was set
@@ -132,7 +139,11 @@ type conn struct {
 func (c *conn) Read(b []byte) (int, error) {
 	c.reading.Store(true)
 	defer c.reading.Store(false)
-	return c.Conn.Read(b)
+	n, err := c.Conn.Read(b)
+	if errors.Is(err, syscall.ETIMEDOUT) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH) {
+		c.silent.Store(true)
+	}
+	return n, err
 }
 
 // Write writes to the connection, which is idle while the client does not read.

@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"os"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
@@ -158,7 +160,14 @@ func (s *Server) serveRelease(w http.ResponseWriter, r *http.Request, q query) {
 	writeJSON(w, out)
 }
 
-// serveHold holds a lock for as long as the client's connection is open.
+const (
+	// maxUnread is well below what Linux buffers for a unix socket, in bytes: about 80 lines.
+	maxUnread = 64 << 10
+	// maxUnacknowledged is more than a round trip and a delayed acknowledgement.
+	maxUnacknowledged = time.Second
+)
+
+// serveHold holds a lock for as long as the client's connection is open, and its host answers.
 func (s *Server) serveHold(w http.ResponseWriter, r *http.Request, _ query) {
 	req, p := lockRequest(r)
 	if p != nil {
@@ -167,8 +176,22 @@ func (s *Server) serveHold(w http.ResponseWriter, r *http.Request, _ query) {
 	}
 	defer s.exempt(r)()
 	st := &stream{w: w, rc: http.NewResponseController(w), lines: true}
-	begun := false
+	c, begun := connOf(r.Context()), false
+	var behind int      // what was unsent after the last line
+	var moved time.Time // when the client was last seen to take some of that
 	tell := func(e api.HoldEvent) error {
+		n := unsent(c.Conn)
+		if n == 0 || n < behind {
+			moved = time.Now()
+		}
+		switch behind = n; {
+		case e.Type != api.HoldHeld:
+		case !c.limiter.local && time.Since(moved) > maxUnacknowledged:
+			return syscall.EAGAIN // its host may be dead, and TCP would try for a quarter of an hour
+		case c.limiter.local && n > maxUnread:
+			return nil // the process lives, and does not read: a full socket would end its hold
+		}
+		defer func() { behind = unsent(c.Conn) }()
 		if !begun {
 			begun = true
 			w.Header().Set("Content-Type", "application/x-ndjson")
@@ -185,7 +208,15 @@ func (s *Server) serveHold(w http.ResponseWriter, r *http.Request, _ query) {
 		st.buf.Write(append(raw, '\n'))
 		return st.flush()
 	}
-	err := s.agent.Locks.HoldLock(r.Context(), r.PathValue("name"), req, tell)
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(r.Context()))
+	defer cancel(nil)
+	defer context.AfterFunc(r.Context(), func() {
+		if c.silent.Load() {
+			cancel(os.ErrDeadlineExceeded) // the client may work until its deadline
+		}
+		cancel(context.Cause(r.Context()))
+	})()
+	err := s.agent.Locks.HoldLock(ctx, r.PathValue("name"), req, tell)
 	switch {
 	case err == nil:
 	case !begun:

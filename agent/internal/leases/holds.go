@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
@@ -20,7 +21,8 @@ const waitingEvery = 15 * time.Second
 // of the client's connection, is done. It calls tell for every change of the place in the
 // queue, when the lock is acquired, after every renewal with the new expiry, and when the
 // lock is lost. Calls of tell do not overlap; tell may block, and returns an error when
-// the client does not receive the event.
+// the client does not receive the event. syscall.EAGAIN says that an earlier renewal is still
+// on its way: then the hold ends at the last expiry that was told, unless the client catches up.
 //
 // hold returns an error only if it did not get the lock.
 func (t *Table) hold(ctx context.Context, name string, q lockQuery, tell func(api.HoldEvent) error) error {
@@ -58,6 +60,8 @@ func (t *Table) hold(ctx context.Context, name string, q lockQuery, tell func(ap
 			if until := l.Deadline(); until.After(told) {
 				if err = say(api.HoldEvent{Type: api.HoldHeld, ExpiresInMS: left(until)}); err == nil {
 					told = until
+				} else if errors.Is(err, syscall.EAGAIN) && time.Now().Before(told) {
+					err = nil
 				}
 			}
 		case <-l.Context().Done():
@@ -77,12 +81,14 @@ func (t *Table) hold(ctx context.Context, name string, q lockQuery, tell func(ap
 		}
 		next.Stop()
 	}
-	if errors.Is(err, os.ErrDeadlineExceeded) {
+	silent := errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, syscall.EAGAIN)
+	if silent {
 		// The client does not read, but it may still work: it knows that the lock is held
 		// until told.
 		t.outlast(l, told)
+		t.logger.Warn("a hold ends, because its client does not answer", "lock", name, "fence", l.Fence())
 	}
-	if t.stopped.Err() != nil && ctx.Err() == nil && time.Now().Before(told) {
+	if t.stopped.Err() != nil && (silent || ctx.Err() == nil) && time.Now().Before(told) {
 		l.Abandon() // the agent ends before the client has stopped its work
 	}
 	t.giveBack(l)

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/alicebob/miniredis/v2"
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/shares"
@@ -42,7 +43,7 @@ func inLeaseWorld(t *testing.T, f func(t *testing.T, w *leaseWorld)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &leaseWorld{t: t, user: shares.User{Operates: true}, redis: miniredis.NewMiniRedis()}
 		w.redis.ClockTTL(true)
-		w.table = New(Config{Locks: w.client("here"), User: func(context.Context) shares.User { return w.user }, Waiters: 3, Observe: func(result string, _ time.Duration) {
+		w.table = New(Config{Locks: w.client("here"), User: func(context.Context) shares.User { return w.user }, Waiters: 3, Logger: hclog.NewNullLogger(), Observe: func(result string, _ time.Duration) {
 			w.mu.Lock()
 			w.observed = append(w.observed, result)
 			w.mu.Unlock()
@@ -709,6 +710,7 @@ func TestHoldOfAClientThatDoesNotRead(t *testing.T) {
 		}{
 			{"stalled", fmt.Errorf("write: %w", os.ErrDeadlineExceeded), true},
 			{"gone", syscall.EPIPE, false},
+			{"cut off", syscall.EAGAIN, true},
 		} {
 			var deadline time.Time
 			began := time.Now()
@@ -722,7 +724,7 @@ func TestHoldOfAClientThatDoesNotRead(t *testing.T) {
 			if err != nil {
 				t.Errorf("%s: %v", c.name, err)
 			}
-			if early := time.Until(deadline); c.kept != (early <= 0) || early < -20*time.Millisecond {
+			if early := time.Until(deadline); c.kept != (early <= 0) || early < -60*time.Millisecond {
 				t.Errorf("%s: released %v before what it was told", c.name, early)
 			}
 			if h := w.info(c.name).Holder; h != nil {

@@ -1,0 +1,72 @@
+package agent_test
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2"
+	"golang.org/x/sys/unix"
+
+	"github.com/peerhq/peer/agent"
+)
+
+// The lock ends soon, but not while the client may still work. By itself TCP would take a quarter
+// of an hour, or with keep-alives give up too early.
+func TestHoldOfAHostWithoutPower(t *testing.T) {
+	t.Parallel()
+	for name, keepAlive := range map[string]net.KeepAliveConfig{
+		"retransmissions": {},
+		"keep-alives":     {Enable: true, Idle: time.Second, Interval: time.Second, Count: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			const ttl = 7 * time.Second
+			redis := miniredis.RunT(t) // its keys do not expire
+			a := start(t, func(c *agent.Config) {
+				c.Redis.URL = "redis://" + redis.Addr()
+				c.Seams.Listen = func(ctx context.Context, network, addr string) (net.Listener, error) {
+					return (&net.ListenConfig{KeepAliveConfig: keepAlive}).Listen(ctx, network, addr)
+				}
+			})
+			c, err := net.Dial("tcp", a.HTTPAddr())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			asked, body := time.Now(), fmt.Sprintf(`{"ttl_ms":%d}`, ttl.Milliseconds())
+			fmt.Fprintf(c, "POST /v1/locks/demo/hold HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
+			for lines := bufio.NewScanner(c); !strings.Contains(lines.Text(), `"acquired"`); {
+				if !lines.Scan() {
+					t.Fatal("not acquired: ", lines.Err())
+				}
+			}
+			deafen(t, c)
+			eventually(t, "the lock is free", func() bool { return !redis.Exists("peer:{demo}") })
+			if d := time.Since(asked); d < ttl*9/10 {
+				t.Errorf("released after %v, when the client may still work", d)
+			}
+		})
+	}
+}
+
+// deafen makes the kernel drop all packets for c.
+func deafen(t *testing.T, c net.Conn) {
+	t.Helper()
+	raw, err := c.(syscall.Conn).SyscallConn()
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = raw.Control(func(fd uintptr) {
+		dropAll := &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
+		err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, dropAll)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
