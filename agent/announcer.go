@@ -31,7 +31,9 @@ type announcer struct {
 }
 
 func newAnnouncer(r *registry, c *cluster.Cluster, logger hclog.Logger) *announcer {
-	return &announcer{registry: r, cluster: c, logger: logger, kick: make(chan struct{}, 1), end: make(chan struct{}), ended: make(chan struct{})}
+	a := &announcer{registry: r, cluster: c, logger: logger, kick: make(chan struct{}, 1), end: make(chan struct{}), ended: make(chan struct{})}
+	r.callKeep = a.changed
+	return a
 }
 
 // changed requests an announcement. It does not block.
@@ -46,12 +48,14 @@ func (a *announcer) run() {
 	defer close(a.ended)
 	for {
 		var again <-chan time.Time
-		if !a.registry.keep() {
+		if err := a.registry.keep(); errors.Is(err, errDiskHangs) {
+			again = time.After(time.Second) // the late write may bring what was refused
+		} else if err != nil {
 			again = time.After(keepAgain)
 		}
 		select {
 		case <-a.end:
-			a.registry.keep()
+			_ = a.registry.keep() // reported with the change
 			return
 		case <-again:
 			continue

@@ -106,15 +106,37 @@ func (d *diagnosis) checkPorts(ctx context.Context, c Config) {
 	}
 }
 
+// probingDisk allows one probe at a time: each that hangs costs a thread.
+var probingDisk = make(chan struct{}, 1)
+
 // checkDataDir tests whether the data dir is writable.
 func (d *diagnosis) checkDataDir(dir string) {
 	if dir == "" {
 		return
 	}
-	f, err := os.CreateTemp(dir, ".doctor-*")
-	if err == nil {
-		_, err = f.Write(make([]byte, 4096)) // an empty file would succeed on a full disk
-		err = errors.Join(err, f.Sync(), f.Close(), os.Remove(f.Name()))
+	done := make(chan error, 1)
+	probe := func() {
+		defer func() { <-probingDisk }()
+		f, err := os.CreateTemp(dir, ".doctor-*")
+		if err == nil {
+			_, err = f.Write(make([]byte, 4096)) // an empty file would succeed on a full disk
+			err = errors.Join(err, f.Sync(), f.Close(), os.Remove(f.Name()))
+		}
+		done <- err
+	}
+	err, late := errDiskHangs, time.After(diskPatience)
+	select {
+	case probingDisk <- struct{}{}:
+		go probe()
+		select {
+		case err = <-done:
+		case <-late:
+		}
+	case <-late:
+	}
+	if errors.Is(err, errDiskHangs) {
+		d.find("settings", "data_dir", err.Error(), "check the disk or mount of "+dir)
+		return
 	}
 	if err != nil {
 		fix := "make " + dir + " a directory that the agent's user can write to"

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -206,6 +207,50 @@ func TestFullDiskIsTriedAgain(t *testing.T) {
 			t.Errorf("stored: %s, %v, want the drain", kept, err)
 		}
 	})
+}
+
+// A hanging disk writes no registrations until back is closed.
+type hanging struct {
+	*faulty
+	back chan struct{}
+}
+
+func (h hanging) WriteFile(name string, data []byte) error {
+	if strings.HasSuffix(name, "services.json") {
+		<-h.back
+	}
+	return h.faulty.WriteFile(name, data)
+}
+
+// A registration is refused, and does not stay in the file. A drain takes effect.
+func TestDiskHangs(t *testing.T) {
+	t.Parallel()
+	for _, drain := range []bool{false, true} {
+		t.Run(fmt.Sprint("drain=", drain), func(t *testing.T) {
+			t.Parallel()
+			disk := hanging{&faulty{files: map[string][]byte{}}, make(chan struct{})}
+			a := start(t, func(c *agent.Config) { c.DataDir, c.Seams.FS = "/data", disk })
+			back := sync.OnceFunc(func() { close(disk.back) })
+			defer back()
+			c := client(t, a)
+			if err := c.Register(t.Context(), "web", api.Registration{Port: 1}); kindOf(err) != "500 not-kept" {
+				t.Fatalf("got %v", err)
+			}
+			if drain {
+				if err := c.Drain(t.Context(), "", "disk"); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if m, err := c.Member(t.Context(), "a"); err != nil || m.Eligible == drain {
+				t.Errorf("eligible %v, %v", m.Eligible, err)
+			}
+			back()
+			eventually(t, "the file is set right", func() bool {
+				kept := disk.file("services.json")
+				return kept != "" && !strings.Contains(kept, "web") && strings.Contains(kept, "drained") == drain
+			})
+		})
+	}
 }
 
 // A host stays drained when its tags no longer fit beside those of a new configuration, and

@@ -211,6 +211,7 @@ func TestAddressesAreReachable(t *testing.T) {
 		{a, api.Registration{Addr: "10.0.0.1:80"}, "no address of a host"},
 		{a, api.Registration{Addr: "[::1]"}, "no address of a host"},
 		{a, api.Registration{Addr: "http://x"}, "no address of a host"},
+		{a, api.Registration{Addr: "fe80::1%eth0", Local: true}, "without %"},
 		{a, api.Registration{Addr: "224.0.0.1"}, "no address of a host"},
 		{a, api.Registration{Addr: "127.0.0.1", Local: true}, ""},
 		{a, api.Registration{Addr: "db_1.Example.net."}, ""},

@@ -2,6 +2,7 @@ package agent_test
 
 import (
 	"context"
+	"iter"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster"
 )
 
 // killWorld is an agent with a lease, a held stream and a waiting one, and a
@@ -142,4 +144,26 @@ func TestStopReleasesLocks(t *testing.T) {
 		t.Errorf("%d wait after the stop", n)
 	}
 	w.agent.Kill() // nothing is left to do
+}
+
+// A client that does not end its hold, a lease to be kept, and its withdrawal would each take two
+// seconds. The peer command exits before five.
+func TestStopWhileRedisIsSilent(t *testing.T) {
+	testcluster.Virtual(t, func(w *testcluster.World) {
+		redis := w.StartRedis()
+		n := w.Start(testcluster.Spec{Name: "a", Redis: true})
+		c := n.Client()
+		if _, err := c.Acquire(w.Context(), "lease", api.LockOptions{TTL: time.Minute, AtLeast: time.Hour}); err != nil {
+			t.Fatal(err)
+		}
+		next, stop := iter.Pull2(c.Hold(w.Context(), "stream", api.LockOptions{TTL: time.Minute}))
+		defer stop()
+		next()
+		redis.Stall()
+		began := time.Now()
+		n.Stop()
+		if took := time.Since(began); took > 4500*time.Millisecond {
+			t.Errorf("stopped after %v", took)
+		}
+	})
 }

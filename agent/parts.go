@@ -202,10 +202,15 @@ func (a *Agent) startLocks() (err error) {
 	return nil
 }
 
+// lastLocks is how long an agent that stops spends on its locks: a silent Redis must not use
+// up the time for the goodbye. What is left then expires.
+const lastLocks = 3 * time.Second
+
 func (a *Agent) stopLocks(context.Context) error {
 	if a.locks == nil {
 		return nil
 	}
+	defer time.AfterFunc(lastLocks, a.locks.Abandon).Stop()
 	a.leases.Close()
 	return a.locks.Close()
 }

@@ -22,15 +22,16 @@ import (
 // registry guards what this host announces, runs the checks of its services, and stores
 // what changes while the agent runs.
 type registry struct {
-	checks  *checks.Checker
-	logger  hclog.Logger
-	warning string // about what could not be restored from the file at the start
+	checks   *checks.Checker
+	logger   hclog.Logger
+	callKeep func() // has keep called soon; set with the announcer
+	warning  string // about what could not be restored from the file at the start
 
 	host atomic.Pointer[host] // its content never changes
 
 	mu     sync.Mutex // held during a change
 	file   keptFile
-	unkept bool // the last change could not be stored
+	unkept bool // the file may differ from host
 }
 
 // claimWait is how long an agent waits for another one to end that has its data dir.
@@ -61,7 +62,7 @@ func (a *Agent) openRegistry(fixed []service) {
 // newRegistry returns a registry with the services in fixed, which are those of the
 // configuration, and what is stored in c's data dir.
 func newRegistry(c Config, fixed []service, logger hclog.Logger) *registry {
-	r := &registry{logger: logger, file: keptFile{fs: c.Seams.FS, node: c.Name}}
+	r := &registry{logger: logger, callKeep: func() {}, file: keptFile{fs: c.Seams.FS, node: c.Name}}
 	if r.file.fs == nil {
 		r.file.fs = cluster.Disk()
 	}
@@ -166,6 +167,10 @@ func (r *registry) change(lossy bool, f func(h *host) error) error {
 		err = nil // an earlier change is not stored yet
 	}
 	if err != nil && !(lossy && errors.Is(err, errNotKept)) {
+		if errors.Is(err, errDiskHangs) { // what is refused may still reach the file
+			r.unkept = true
+			r.callKeep()
+		}
 		return err
 	}
 	r.host.Store(next)
@@ -178,16 +183,18 @@ func (r *registry) change(lossy bool, f func(h *host) error) error {
 	return errors.Join(err, r.check(next))
 }
 
-// keep stores the last change if that was not possible before. It reports whether all is
-// stored.
-func (r *registry) keep() bool {
+// keep stores the last change if that was not possible before. Its error says why it still is not.
+func (r *registry) keep() (err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.unkept && r.file.write(r.host.Load().kept()) == nil {
+	if !r.unkept {
+		return nil
+	}
+	if err = r.file.write(r.host.Load().kept()); err == nil {
 		r.unkept = false
 		r.logger.Info("all changes are stored again")
 	}
-	return !r.unkept
+	return err
 }
 
 // watch starts the checks. It is called once, before services can be registered or

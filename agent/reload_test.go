@@ -369,6 +369,30 @@ func TestReloadOfAnEmptiedFile(t *testing.T) {
 	}
 }
 
+// conf.d counts without the default file, and so does a default file that comes later.
+func TestOptionalFile(t *testing.T) {
+	dir := t.TempDir()
+	src := agent.Sources{File: filepath.Join(dir, "peer.yaml"), Optional: true}
+	if err := os.Mkdir(filepath.Join(dir, "conf.d"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	put(t, filepath.Join(dir, "conf.d", "1.yaml"), "tags: {x: '1'}\n")
+	without, err := agent.Load(src)
+	if err != nil || without.Config.Tags["x"] != "1" {
+		t.Fatalf("tags %v, %v", without.Config.Tags, err)
+	}
+	put(t, src.File, "tags: {y: '2'}\n")
+	if c, err := without.Config.Reload(); err != nil || len(c.Tags) != 2 {
+		t.Errorf("with a new file: tags %v, %v", c.Tags, err)
+	}
+	if err := os.Remove(src.File); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := without.Config.Reload(); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the file has gone: got %v", err)
+	}
+}
+
 // A reload that opened a pipe could wait forever for a writer, and so could the agent's end.
 func TestReloadOpensNoPipe(t *testing.T) {
 	dir := t.TempDir()
@@ -505,6 +529,18 @@ func TestReloadAfterAFileHasMoved(t *testing.T) {
 	put(t, filepath.Join(dir, "conf.d", "2.yaml"), "tags: {x: '2'}\nredis: {password_file: "+is+"}\n")
 	if out, err := a.Reload(t.Context()); err != nil || len(out.NeedsRestart) != 1 {
 		t.Errorf("got %+v, %v; want tags applied, and a restart for redis.password_file", out, err)
+	}
+}
+
+// The lock client reads the password for each connection.
+func TestNewRedisPasswordNeedsNoRestart(t *testing.T) {
+	dir := t.TempDir()
+	file := filepath.Join(dir, "password")
+	put(t, file, "secret\n")
+	a, _ := startFile(t, dir, "redis: {url: 'redis://127.0.0.1:1', password_file: "+file+"}\n")
+	put(t, file, "another\n")
+	if out, err := a.Reload(t.Context()); err != nil || len(out.NeedsRestart) > 0 {
+		t.Errorf("a restart for %v, %v", out.NeedsRestart, err)
 	}
 }
 

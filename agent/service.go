@@ -138,10 +138,12 @@ func (s service) registration() api.Registration {
 // cluster runs on this host (alone), loopback addresses are allowed.
 func reachable(s cluster.Service, alone bool) error {
 	ip, err := netip.ParseAddr(s.Addr)
-	ip = ip.Unmap()
+	zoned, ip := ip.Zone() != "", ip.Unmap()
 	switch {
 	case err != nil && s.Addr != "" && !isHostName(s.Addr), ip.IsMulticast(), ip == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
 		return fmt.Errorf("service %q: %q is no address of a host: write 192.0.2.1, 2001:db8::1 or db.example.com, without a port", clip(s.Name), clip(s.Addr))
+	case zoned:
+		return fmt.Errorf("service %q: %q names an interface of this host, which balancers and other hosts cannot use: write an address without %%", clip(s.Name), clip(s.Addr))
 	case err == nil && ip.IsUnspecified():
 		return fmt.Errorf("service %q: %s is where it listens, and no address to reach it at: leave the address out for this host's own, or name one of this host's", clip(s.Name), s.Addr)
 	case s.Addr != "" && isLoopback(strings.TrimSuffix(s.Addr, ".")) && !s.Local && !alone:

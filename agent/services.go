@@ -30,6 +30,11 @@ func (a served) Register(ctx context.Context, name string, r api.Registration) e
 		case known && old.fixed:
 			return errFixed
 		}
+		if named := h.keys(key); !known && named != nil { // routes would take the id before that name
+			if err := admit(caller, key, h.owner(h.services[named[0]])); err != nil {
+				return err
+			}
+		}
 		s.owner = old.owner
 		if s.owner = h.owner(s); s.owner == nil { // an operator's change does not change the owner
 			s.owner = ownerOf(caller)
@@ -142,7 +147,7 @@ func serviceProblem(name string, err error) error {
 			"register it with a ttl if it should report its health itself")
 	case errors.Is(err, errNotKept):
 		return api.NewProblem(http.StatusInternalServerError, api.KindNotKept, oneLine(err),
-			"free space in the agent's data dir, or correct its permissions; nothing was changed")
+			"check the disk of the agent's data dir: free space, permissions; nothing was changed")
 	}
 	return badService(err)
 }

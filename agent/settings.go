@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/goccy/go-yaml"
 
@@ -18,6 +19,8 @@ import (
 type Sources struct {
 	// File is the path of peer.yaml; conf.d beside it is read too. Empty: no file.
 	File string
+	// Optional says that File may be missing. conf.d is read even then.
+	Optional bool
 	// Environ has the environment variables as KEY=VALUE. An empty value counts as unset.
 	Environ []string
 	// Flags has the values given on the command line, by the name of the flag.
@@ -91,15 +94,25 @@ func Load(src Sources) (Effective, error) {
 	if e.Config.Bind == "" {
 		e.Config.Bind = cluster.DefaultBind(e.Config.EncryptFile != "")
 	}
-	first, _ := os.Stat(src.File)
+	var existed, filled atomic.Bool // what src.File has been at some time
+	note := func(fi os.FileInfo, err error) (os.FileInfo, error) {
+		if err == nil {
+			existed.Store(true)
+			filled.CompareAndSwap(false, fi.Size() > 0)
+		}
+		return fi, err
+	}
+	_, _ = note(os.Stat(src.File))
 	e.Config.Reload = func() (Config, error) {
-		switch fi, err := os.Stat(src.File); {
+		switch fi, err := note(os.Stat(src.File)); {
 		case err != nil: // Load says so, if there should be a file
 		case !fi.Mode().IsRegular():
 			return Config{}, fmt.Errorf("the settings came from %s, %w: restart the agent, or use a regular file", src.File, errReadOnce)
-		case fi.Size() == 0 && first != nil && first.Size() > 0:
+		case fi.Size() == 0 && filled.Load():
 			return Config{}, fmt.Errorf("%s is empty now, as after a write to a full disk: write it again; if it is right, put a comment into it", src.File)
 		}
+		src := src
+		src.Optional = src.Optional && !existed.Load() // a file that has gone is a mistake
 		again, err := Load(src)
 		return again.Config, err
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster"
 )
 
@@ -50,6 +51,12 @@ func TestAddressChangesWhileRunning(t *testing.T) {
 		w.Whole(all, 10*time.Second)
 		if now := w.Status(moved).Node; now.PID != before.PID || !now.StartedAt.Equal(before.StartedAt) {
 			w.Errorf("it was %+v and is %+v, want the same process", before, now)
+		}
+		for e, err := range moved.Client().Events(w.Context(), api.EventID{Instance: w.Status(moved).Events.Instance}) {
+			if err != nil || e.Type == api.EventReset || e.Instance != w.Status(moved).Events.Instance {
+				w.Errorf("the first event is %+v, %v, and the status has %+v", e, err, w.Status(moved).Events)
+			}
+			break
 		}
 		w.Unharmed(start, moved)
 	}, kernel)

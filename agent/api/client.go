@@ -17,7 +17,7 @@ type Client struct {
 	addr    address
 	http    *http.Client
 	dial    dialFunc
-	token   string
+	token   *token
 	spare   bool // the token comes from WithSpareToken
 	timeout time.Duration
 }
@@ -27,6 +27,7 @@ type Option func(*options)
 
 type options struct {
 	token   string
+	file    string // that has the token, if any
 	spare   bool
 	timeout time.Duration
 	tls     *tls.Config
@@ -36,7 +37,7 @@ type options struct {
 // WithToken sends a bearer token with every request. If the agent refuses the token, the
 // request fails, even if the unix socket would accept this user.
 func WithToken(token string) Option {
-	return func(o *options) { o.token, o.spare = token, false }
+	return func(o *options) { o.token, o.file, o.spare = token, "", false }
 }
 
 // WithSpareToken is like WithToken, but if the agent refuses the token, the client
@@ -44,7 +45,7 @@ func WithToken(token string) Option {
 // choose, such as the one in the agent's settings, which may have changed since the agent
 // started.
 func WithSpareToken(token string) Option {
-	return func(o *options) { o.token, o.spare = token, true }
+	return func(o *options) { o.token, o.file, o.spare = token, "", true }
 }
 
 // WithTimeout bounds one request, from the dial to the last byte of the answer. The wait
@@ -94,7 +95,7 @@ func NewClient(addr string, opts ...Option) (*Client, error) {
 	return &Client{
 		addr:    a,
 		dial:    o.dial,
-		token:   o.token,
+		token:   &token{text: o.token, file: o.file},
 		spare:   o.spare,
 		timeout: o.timeout,
 		http: &http.Client{

@@ -129,6 +129,37 @@ func TestRequests(t *testing.T) {
 	}
 }
 
+func TestNewTokenInTheFile(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "token")
+	write := func(token string) {
+		if err := os.WriteFile(file, []byte(token), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("old")
+	opts, err := api.Credentials{TokenFile: file}.Options()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		got = append(got, r.Header.Get("Authorization"))
+		w.WriteHeader(http.StatusUnauthorized)
+	}))
+	client, err := api.NewClient(agent.URL, opts...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, token := range []string{"", "new", "new"} { // it is empty while it is written
+		write(token)
+		_ = client.Forget(t.Context(), "x")
+	}
+	agent.Close()
+	if want := "Bearer old, Bearer old, Bearer new"; strings.Join(got, ", ") != want {
+		t.Errorf("the agent gets %q, want %s", got, want)
+	}
+}
+
 func TestTokenFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "token")
 	for _, tt := range []struct{ content, want string }{

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync"
 	"unicode/utf8"
 )
 
@@ -33,22 +34,16 @@ func CredentialsOf(getenv func(string) string) Credentials {
 	return Credentials{TokenFile: getenv(EnvTokenFile), CAFile: getenv(EnvCAFile), CertFile: getenv(EnvCertFile), KeyFile: getenv(EnvKeyFile)}
 }
 
-// Options reads the files and returns the options for NewClient.
+// Options reads the files and returns the options for NewClient. When the agent refuses the
+// token, that request fails, and the client reads the token's file again for the next.
 func (c Credentials) Options() ([]Option, error) {
 	var opts []Option
 	if c.TokenFile != "" {
-		b, err := os.ReadFile(c.TokenFile)
+		token, err := readToken(c.TokenFile)
 		if err != nil {
-			return nil, fmt.Errorf("read the agent's token: %w", err)
+			return nil, err
 		}
-		token := strings.TrimSpace(strings.TrimPrefix(string(b), "\ufeff")) // a byte order mark
-		if token == "" {
-			return nil, fmt.Errorf("read the agent's token: %s is empty", c.TokenFile)
-		}
-		if !utf8.ValidString(token) {
-			return nil, fmt.Errorf("read the agent's token: %s is not UTF-8: save it as UTF-8", c.TokenFile)
-		}
-		opts = append(opts, WithToken(token))
+		opts = append(opts, func(o *options) { o.token, o.file, o.spare = token, c.TokenFile, false })
 	}
 	if c.CAFile == "" && c.CertFile == "" && c.KeyFile == "" {
 		return opts, nil
@@ -75,4 +70,45 @@ func (c Credentials) Options() ([]Option, error) {
 		conf.Certificates = []tls.Certificate{cert}
 	}
 	return append(opts, WithTLS(conf)), nil
+}
+
+func readToken(file string) (string, error) {
+	b, err := os.ReadFile(file)
+	if err != nil {
+		return "", fmt.Errorf("read the agent's token: %w", err)
+	}
+	token := strings.TrimSpace(strings.TrimPrefix(string(b), "\ufeff")) // a byte order mark
+	if token == "" {
+		return "", fmt.Errorf("read the agent's token: %s is empty", file)
+	}
+	if !utf8.ValidString(token) {
+		return "", fmt.Errorf("read the agent's token: %s is not UTF-8: save it as UTF-8", file)
+	}
+	return token, nil
+}
+
+// A token is the bearer token of a client.
+type token struct {
+	file string // empty if it is not from a file
+
+	mu   sync.Mutex
+	text string
+}
+
+func (t *token) get() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.text
+}
+
+// reread takes the token that the file has now, if any. A pipe is read only once.
+func (t *token) reread() {
+	if fi, err := os.Stat(t.file); err != nil || !fi.Mode().IsRegular() {
+		return
+	}
+	if text, err := readToken(t.file); err == nil {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.text = text
+	}
 }

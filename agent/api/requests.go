@@ -256,12 +256,15 @@ func (c *Client) send(ctx context.Context, method, path string, query url.Values
 	if method != http.MethodGet && method != http.MethodHead {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	if c.token != "" {
-		req.Header.Set("Authorization", "Bearer "+c.token)
+	if token := c.token.get(); token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
 	}
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return nil, err
+	}
+	if resp.StatusCode == http.StatusUnauthorized {
+		c.token.reread()
 	}
 	if other := c.retryAtSocket(resp); other != nil {
 		resp.Body.Close()

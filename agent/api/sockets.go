@@ -76,7 +76,7 @@ func (c *Client) retryAtSocket(refused *http.Response) *http.Response {
 	switch refused.StatusCode {
 	case http.StatusForbidden:
 	case http.StatusUnauthorized:
-		if c.token != "" && !c.spare {
+		if c.token.get() != "" && !c.spare {
 			return nil // tell the caller that its token is wrong
 		}
 	default:

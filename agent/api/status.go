@@ -168,6 +168,9 @@ const (
 type StatusEvents struct {
 	Seq    uint64 `json:"seq"`
 	Oldest uint64 `json:"oldest"`
+	// Instance is that of the events. Unlike that of the node, it stays when the agent takes a
+	// new address. Earlier versions leave it out.
+	Instance string `json:"instance,omitempty"`
 }
 
 // Warning is a problem that an operator should know, with its fix.

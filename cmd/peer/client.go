@@ -174,11 +174,8 @@ func socketAddr(socket string) string {
 // agentFile reads the configuration file of this host's agent, for the settings that a
 // client needs. flag is the value of --config. Without a file it returns a zero Config.
 func (p *program) agentFile(flag string) (agent.Config, error) {
-	path := p.configPath(flag)
-	if path == "" {
-		return agent.Config{}, nil
-	}
-	return agent.ReadConfig(agent.Sources{File: path})
+	path, optional := p.configPath(flag)
+	return agent.ReadConfig(agent.Sources{File: path, Optional: optional})
 }
 
 // agentAddr returns the best address of the agent with that configuration: its socket,

@@ -39,7 +39,7 @@ func flagsOf(paths ...string) []cli.Flag {
 // sources returns the sources of the settings: file, environment and flags.
 func (inv *invocation) sources() agent.Sources {
 	src := agent.Sources{Environ: inv.environ, Flags: map[string][]string{}}
-	src.File = inv.configPath(inv.flag("config"))
+	src.File, src.Optional = inv.configPath(inv.flag("config"))
 	for _, s := range agent.Settings() {
 		switch {
 		case s.Flag == "" || !inv.has(s.Flag):
@@ -84,18 +84,15 @@ func (inv *invocation) settings() (agent.Config, error) {
 
 // configPath returns the path of the configuration file, or "" if there is none, as with
 // /dev/null. flag is the value of --config.
-func (p *program) configPath(flag string) string {
+func (p *program) configPath(flag string) (path string, optional bool) {
 	switch path := cmp.Or(readFrom(flag), p.env("PEER_CONFIG")); path {
 	case "":
+		return defaultConfig, true // even if this user may not see it
 	case os.DevNull:
-		return ""
+		return "", false
 	default:
-		return path
+		return path, false
 	}
-	if _, err := os.Stat(defaultConfig); errors.Is(err, fs.ErrNotExist) {
-		return ""
-	}
-	return defaultConfig // even if this user may not see it
 }
 
 // readFrom converts the path "-" to that of standard input.

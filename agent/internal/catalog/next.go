@@ -78,7 +78,7 @@ func (c *Catalog) matching(q api.NextQuery, policy selector.Policy) *selector.Se
 	}
 	for _, k := range slices.Sorted(maps.Keys(q.Tags)) {
 		v := q.Tags[k]
-		s = s.Where("tag="+k+":"+v, func(e *Endpoint) bool { return e.Member.Tags[k] == v })
+		s = s.Where("tag="+k+":"+v, func(e *Endpoint) bool { return hasTag(e.Member.Tags, k, v) })
 	}
 	for _, t := range slices.Compact(slices.Sorted(slices.Values(q.ServiceTags))) {
 		s = s.Where("service_tag="+t, func(e *Endpoint) bool { return slices.Contains(e.Service.Tags, t) })
@@ -87,6 +87,12 @@ func (c *Catalog) matching(q api.NextQuery, policy selector.Policy) *selector.Se
 		s = s.With(policy)
 	}
 	return s
+}
+
+// hasTag tells a tag with an empty value from one that is missing.
+func hasTag(tags map[string]string, key, value string) bool {
+	got, ok := tags[key]
+	return ok && got == value
 }
 
 func nextPeer(e *Endpoint, tier selector.Tier) api.NextPeer {

@@ -103,7 +103,7 @@ func (e *Endpoint) misses(q api.NextQuery) string {
 		return "excluded"
 	}
 	for _, k := range slices.Sorted(maps.Keys(q.Tags)) {
-		if e.Member.Tags[k] != q.Tags[k] {
+		if !hasTag(e.Member.Tags, k, q.Tags[k]) {
 			return "without tag " + k + ":" + q.Tags[k]
 		}
 	}

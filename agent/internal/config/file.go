@@ -30,8 +30,9 @@ import (
 //
 // It is strict: every unknown key and every value of the wrong type is a Mistake with
 // its place and, if possible, a suggestion.
-func (l *loader) readFiles(path string) {
-	if !l.readFile(path) {
+func (l *loader) readFiles(path string, optional bool) {
+	_, err := os.Stat(path)
+	if absent := optional && errors.Is(err, fs.ErrNotExist); !absent && !l.readFile(path) {
 		return
 	}
 	more, err := confD(filepath.Join(filepath.Dir(path), "conf.d"))

@@ -15,6 +15,8 @@ import (
 type Sources struct {
 	// File is the path of peer.yaml; conf.d beside it is read too. Empty: no file.
 	File string
+	// Optional says that File may be missing.
+	Optional bool
 	// Environ has the environment variables as KEY=VALUE. An empty value counts as unset.
 	Environ []string
 	// Flags has the values given on the command line, by the name of the flag.
@@ -45,7 +47,7 @@ func (l *loader) add(err error) {
 func Load(src Sources, into any) (*Effective, error) {
 	l := &loader{Effective: &Effective{into: reflect.ValueOf(into).Elem(), origins: Origins{}}}
 	if src.File != "" {
-		l.readFiles(src.File)
+		l.readFiles(src.File, src.Optional)
 	}
 	environ := variables(src.Environ)
 	for path, v := range fields(l.into) {

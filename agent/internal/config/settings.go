@@ -70,7 +70,7 @@ var Settings = []Setting{
 
 	{Path: "redis.url", Flag: "redis", Help: "keep locks in the Redis at `URL`; no password in it, see PEER_REDIS_URL", Unset: "no locks", Example: "redis://10.0.0.9:6379", Check: redisURL, Replaces: redisLogin, Redact: lockclient.RedactURL},
 	{Path: "redis.username", Help: "`NAME` to log in with", Example: "peer"},
-	{Path: "redis.password_file", Help: "its password, in a `FILE` that only its owner can read", Example: "/etc/peer/redis.password", Check: secretFile, File: true},
+	{Path: "redis.password_file", Help: "its password, in a `FILE` that only its owner can read", Example: "/etc/peer/redis.password", Check: secretFile},
 	{Path: "redis.prefix", Help: "`TEXT` that every key begins with", Default: "peer:", Check: redisPrefix},
 	{Path: "redis.wait_replicas", Flag: "wait-replicas", Help: "grant a lock only when `N` replicas of the Redis have it", Default: "0", Check: notNegative},
 	{Path: "redis.quiet_after_start", Help: "grant no locks for this `TIME` after the Redis has started; use the same value on all hosts", Default: "0s"},

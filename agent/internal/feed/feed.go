@@ -105,7 +105,7 @@ func (f *Feed) Last() api.EventID {
 func (f *Feed) Status() api.StatusEvents {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	out := api.StatusEvents{Seq: f.seq}
+	out := api.StatusEvents{Seq: f.seq, Instance: f.instance}
 	if len(f.events) > 0 {
 		out.Oldest = f.events[0].Seq
 	}

@@ -24,6 +24,12 @@ func (s *Server) serveDoctor(w http.ResponseWriter, r *http.Request, q query) {
 		writeProblem(w, r, p)
 		return
 	}
+	back, ok := Waiting(r) // for its turn, and for other members
+	if !ok {
+		writeProblem(w, r, api.NewProblem(http.StatusServiceUnavailable, api.KindTooManyStreams, "too many requests wait already", "ask again later, or raise http.read_waiters"))
+		return
+	}
+	defer back()
 	ctx, cancel := context.WithTimeout(r.Context(), doctorTimeout)
 	defer cancel()
 	d, err := s.agent.Doctor.Diagnose(ctx, name)

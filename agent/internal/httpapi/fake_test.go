@@ -175,7 +175,10 @@ func (a *fakeAgent) Ready() (bool, []api.Check) {
 
 func (a *fakeAgent) Live() error { return a.live }
 
-func (a *fakeAgent) Diagnose(_ context.Context, name string) (api.Diagnosis, error) {
+func (a *fakeAgent) Diagnose(ctx context.Context, name string) (api.Diagnosis, error) {
+	if name == "silent" {
+		<-ctx.Done()
+	}
 	if name == "nobody" {
 		return api.Diagnosis{}, api.NewProblem(404, api.KindNoMember, "nobody is called "+name, "")
 	}

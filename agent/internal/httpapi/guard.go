@@ -53,6 +53,9 @@ func (s *Server) handler() http.Handler {
 		defer s.recoverPanic(rec, r)
 
 		s.setHeaders(w.Header())
+		if c.limiter.wanted.CompareAndSwap(true, false) {
+			w.Header().Set("Connection", "close")
+		}
 		if s.cfg.SocketPath != "" && !c.limiter.local {
 			w.Header().Set(api.SocketHeader, s.cfg.SocketPath)
 		}

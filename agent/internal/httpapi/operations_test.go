@@ -46,7 +46,7 @@ var operations = map[string]operation{
 	"GET /v1/doctor": {
 		id: "doctor", summary: "What is wrong with the cluster, this host and the shared Redis, found out by trying", answer: api.Diagnosis{},
 		more:  "It takes a second when all is well, and up to half a minute.",
-		fails: []api.Kind{api.KindNoMember, api.KindStopping},
+		fails: []api.Kind{api.KindNoMember, api.KindStopping, api.KindTooManyStreams},
 	},
 	"GET /v1/members": {id: "members", summary: "The members, sorted by name", answer: api.Members{}, fails: []api.Kind{api.KindTooManyStreams}},
 	"GET /v1/members/{name}": {
@@ -129,7 +129,7 @@ var operations = map[string]operation{
 	},
 	"POST /v1/locks/{name}/hold": {
 		id: "holdLock", summary: "Hold a lock for as long as the connection lives",
-		more: "A stream of lines. Closing the connection releases the lock, or leaves the queue.",
+		more: "A stream of lines. Closing the connection releases the lock, or leaves the queue. So does a host that acknowledges no line until the last one has expired.",
 		body: api.LockRequest{}, answer: api.HoldEvent{}, types: []string{typeLines},
 		fails: lockFails(api.KindLockHeld, api.KindTooManyStreams, api.KindStopping),
 	},

@@ -273,6 +273,53 @@ func TestIdleConnectionsGiveWay(t *testing.T) {
 	})
 }
 
+func TestDiagnosesGiveWay(t *testing.T) {
+	testcluster.Bubble(t, func(t *testing.T) {
+		e := start(t, newFakeAgent())
+		for range 256 {
+			_, r := e.raw("GET /v1/doctor?name=silent HTTP/1.1\r\nHost: localhost\r\n\r\n")
+			go io.Copy(io.Discard, r)
+		}
+		time.Sleep(time.Second)
+		began := time.Now()
+		if got := e.get("/livez"); got.code != 200 || time.Since(began) > 0 {
+			t.Errorf("got %d after %v", got.code, time.Since(began))
+		}
+	})
+}
+
+func TestBusyConnectionsGiveWay(t *testing.T) {
+	testcluster.Bubble(t, func(t *testing.T) {
+		e := start(t, newFakeAgent())
+		const request = "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n"
+		var clients sync.WaitGroup
+		for range 256 {
+			c, r := e.raw(request)
+			clients.Go(func() {
+				for range 40 {
+					resp, err := http.ReadResponse(r, nil)
+					if err != nil {
+						t.Errorf("a request is cut off: %v", err)
+						return
+					}
+					_, _ = io.Copy(io.Discard, resp.Body)
+					if resp.Close {
+						return
+					}
+					time.Sleep(50 * time.Millisecond)
+					_, _ = io.WriteString(c, request)
+				}
+			})
+		}
+		time.Sleep(time.Second + time.Millisecond)
+		began := time.Now()
+		if got := e.get("/livez"); got.code != 200 || time.Since(began) > 50*time.Millisecond {
+			t.Errorf("among busy ones: %d after %v", got.code, time.Since(began))
+		}
+		clients.Wait()
+	})
+}
+
 // One that has just sent the first part of a request is not idle.
 func TestABodyMayFollowItsHeader(t *testing.T) {
 	testcluster.Bubble(t, func(t *testing.T) {
