@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -33,6 +34,8 @@ output begins with an event called reset.`,
 			peer events
 			# everything that the agent remembers, and no more
 			peer events --since 0 --no-follow -o jsonl
+			# the members that changed; other events have no member
+			peer events --no-follow -o template='{{with index . "member"}}{{.name}} {{.state}}{{end}}'
 			# what came since the last line of a file, also when the agent was restarted
 			peer events --since "$(tail -n1 log | jq -r '"\(.instance).\(.seq)"')" --no-follow -o jsonl >>log`,
 		exits: []int{exitUnavailable, exitRefused, exitSignal},
@@ -69,7 +72,7 @@ func runEvents(inv *invocation) error {
 		since.Seq = last - recentEvents
 	}
 	if inv.cli.Bool("no-follow") {
-		ours := since.Instance == "" || since.Instance == status.Node.Instance
+		ours := since.Instance == "" || since.Instance == lastEvent(status).Instance
 		if ours && since.Seq == last {
 			return nil
 		}
@@ -100,6 +103,11 @@ func runEvents(inv *invocation) error {
 		}
 	}
 	return inv.Err()
+}
+
+// lastEvent returns the ID of the agent's newest event.
+func lastEvent(s api.Status) api.EventID {
+	return api.EventID{Instance: cmp.Or(s.Events.Instance, s.Node.Instance), Seq: s.Events.Seq}
 }
 
 func (inv *invocation) printEvent(f format, e api.Event) error {

@@ -409,6 +409,28 @@ func TestExampleNginx(t *testing.T) {
 	w.code()
 }
 
+func TestNginxUpstreams(t *testing.T) {
+	t.Parallel()
+	tool(t, "jq")
+	dir := t.TempDir()
+	script, file := example(t, dir, "nginx/reload-nginx"), filepath.Join(dir, "web.conf")
+	for _, tt := range []struct{ name, instances, want string }{
+		{"a warning beside another", `{"addr":"10.0.0.1","health":"warning"},{"addr":"10.0.0.2","health":""}`, "10.0.0.2"},
+		{"a zone", `{"addr":"fe80::1%eth0"},{"addr":"::2"}`, "[::2]"},
+		{"only a warning", `{"addr":"10.0.0.1","health":"warning"}`, "10.0.0.1"},
+		{"no name resolves", `{"addr":"lost.invalid"}`, "10.0.0.1"},
+		{"nobody", ``, "127.0.0.1"},
+	} {
+		cmd := exec.Command(script, file)
+		cmd.Env = append(os.Environ(), "NGINX_COMMAND=true", "PEER_WATCH_SERVICE=web")
+		cmd.Stdin = strings.NewReader(`{"instances":[` + tt.instances + `]}`)
+		out, _ := cmd.CombinedOutput()
+		if got, _ := os.ReadFile(file); strings.Count(string(got), "server ") != 1 || !strings.Contains(string(got), "server "+tt.want+":") {
+			t.Errorf("%s: got %s, want only %s; it said %s", tt.name, got, tt.want, out)
+		}
+	}
+}
+
 // Each host restarts web once, while the other one is in rotation.
 func TestExampleRollingRestart(t *testing.T) {
 	t.Parallel()
@@ -652,6 +674,9 @@ func TestRollingRestartAsksFirst(t *testing.T) {
 	if !restarts(os.Getenv("PATH")) {
 		t.Error("an instance that is out is not restarted")
 	}
+	if _, out, _ := runHere(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr()}, "services", "-o", "json", "web"); !strings.Contains(out, `"draining":true`) {
+		t.Errorf("the operator's drain has ended: %s", out)
+	}
 	// An agent that has not joined yet lists no services, but drains.
 	syscall.ForkLock.RLock() // see example
 	err := os.WriteFile(filepath.Join(dir, "peer"), []byte("#!/bin/sh\ntest $1 != services || exit 69\n"), 0o700)
@@ -665,7 +690,7 @@ func TestRollingRestartAsksFirst(t *testing.T) {
 	drain(t, startAgent(t, "b", func(c *agent.Config) { c.Join = []string{a.GossipAddr()}; web.runsWeb(c) }), false)
 	eventually(t, "b is seen draining", func() bool {
 		_, out, _ := runHere(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr()}, "services", "-o", "json", "web")
-		return strings.Contains(out, `"draining":true`)
+		return strings.Count(out, `"draining":true`) == 2
 	})
 	if restarts(os.Getenv("PATH")) {
 		t.Error("restarted while another instance is out")

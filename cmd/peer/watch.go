@@ -20,7 +20,8 @@ when one comes, goes, becomes healthy or unhealthy, drains, or gets another addr
 weight, tag or meta. COMMAND reads the instances from its standard input, as JSON in the
 form of GET /v1/services/{name}. PEER_WATCH_SERVICE is the name, and PEER_WATCH_LIVE the
 number of instances. A SERVICE that runs nowhere is an empty list. With --all the list
-includes instances that are out of rotation, and their changes count too.
+includes instances that are out of rotation, and their changes count too. Instances whose
+health is warning are always in the list: use them only if no other is left.
 
 Changes that happen while COMMAND runs, or waits to run, lead to one more run with the
 newest list. With --lock NAME it holds the lock NAME during each run, as ` + "`peer lock`" + `
@@ -55,7 +56,7 @@ stopped; daemons in a session of their own are not.`,
 			# what would COMMAND get?
 			peer watch --once web -- cat
 			# as a systemd unit: Restart=always, ExecStart=
-			peer watch web -- sh -c 'jq -r ".instances[]|\"\(.addr):\(.port)\"" >/run/web.list'`,
+			peer watch web -- sh -c 'jq -r ".instances[]|\"\(.addr):\(.port)\"" >/run/web.new && mv /run/web.new /run/web.list'`,
 		exits:   []int{exitUnavailable, exitLost, exitRefused, exitConfig, exitNotRunnable, exitNotFound, exitSignal},
 		ends:    "with --once COMMAND's own",
 		group:   groupAsk,

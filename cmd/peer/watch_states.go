@@ -261,10 +261,11 @@ func followEvents(ctx context.Context, c *api.Client, name string, start time.Ti
 	if !yield(began, nil) {
 		return
 	}
-	for e, err := range c.Follow(ctx, api.EventID{Instance: status.Node.Instance}) {
+	last := lastEvent(status)
+	for e, err := range c.Follow(ctx, api.EventID{Instance: last.Instance}) {
 		take := func(s *states) error {
 			if e.User != nil && e.User.Name == name {
-				known := e.Instance == status.Node.Instance && e.Seq <= status.Events.Seq
+				known := e.Instance == last.Instance && e.Seq <= last.Seq
 				age := time.Duration(e.User.AgeMS) * time.Millisecond
 				if known { // for later events the clock may have been set back since
 					age += max(status.AsOf.Sub(e.At), 0)
