@@ -18,6 +18,10 @@ var bomb = `ID matches "(?:` + strings.Repeat(".?", 250) + `){1000}!"`
 
 func TestFilterSizeIsBounded(t *testing.T) {
 	h := consul.New(newFake(), room)
+	var optional strings.Builder
+	for r := rune(0x100); r < 0x248; r++ {
+		optional.WriteString(string(r) + "?")
+	}
 	for _, tt := range []struct {
 		name, filter string
 		want         int
@@ -32,6 +36,9 @@ func TestFilterSizeIsBounded(t *testing.T) {
 		{"a class that is slow to parse", `ID matches "(?i)[` + strings.Repeat("B-\U0001e942", 500) + `]"`, 400},
 		{"a short one", `ID matches "(?si)[` + strings.Repeat("B-\U0001e942", 5) + `]"`, 400},
 		{"a short one with escapes", "ID matches `(?i:[" + strings.Repeat(`B-\x{1e942}`, 5) + "])`", 400},
+		{"letters", "Node matches `^\\pL+$`", 200},
+		{"a large class, repeated", "Node matches `^\\pL{490}$`", 400},
+		{"many characters that may be left out", "Node matches `^" + optional.String() + "$`", 400},
 		{"other scripts", `Node matches "(?i)^[а-яα-ω一-龥]+$"`, 200},
 		{"names in another script", `Node matches "` + strings.Repeat("web-東京|", 20) + `a"`, 200},
 	} {

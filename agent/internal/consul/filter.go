@@ -20,6 +20,9 @@ const (
 	// wideRangeSize is what a range such as [a-\x{1ffff}] adds to the size if case is ignored.
 	// Parsing it visits each character, which takes up to 3 ms.
 	wideRangeSize = 200
+	// runesPerInstruction is how many different characters and ends of ranges an instruction is
+	// charged for. In an anchored pattern each may get a table of all; \pL alone has 1,300.
+	runesPerInstruction = 50
 )
 
 var (
@@ -34,7 +37,7 @@ func newFilter(text string, item any) (*bexpr.Evaluator, error) {
 		return nil, err
 	}
 	if patternsSize(tree, maxPatterns) > maxPatterns {
-		return nil, fmt.Errorf("its regular expressions are too large: shorten them to %d bytes, write * or + for large counts such as {500}, and use (?i) with few ranges beyond ASCII", maxPatterns)
+		return nil, fmt.Errorf("its regular expressions are too large: shorten them to %d bytes, write * or + for large counts such as {500}, keep those with classes such as \\pL very short, and use (?i) with few ranges beyond ASCII", maxPatterns)
 	}
 	return bexpr.CreateEvaluatorForType(text, nil, item)
 }
@@ -63,9 +66,22 @@ func patternsSize(tree any, limit int) int {
 		if err != nil {
 			return n // bexpr reports it
 		}
-		return max(n, instructions(re)+2) // each program also has one to fail and one to match
+		size := instructions(re) + 2 // each program also has one to fail and one to match
+		runes := map[rune]bool{}
+		collectRunes(re, runes)
+		return max(n, size, size*len(runes)/runesPerInstruction)
 	}
 	return 0
+}
+
+// collectRunes adds the characters in re, and the ends of its ranges, to runes.
+func collectRunes(re *syntax.Regexp, runes map[rune]bool) {
+	for _, r := range re.Rune {
+		runes[r] = true
+	}
+	for _, sub := range re.Sub {
+		collectRunes(sub, runes)
+	}
 }
 
 // instructions returns how many instructions re compiles to, at most. Compiling it to find
