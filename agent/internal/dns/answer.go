@@ -198,10 +198,14 @@ func (s *Server) service(m *dns.Msg, q dns.Question, name string, size int, clie
 		if s.targets(m, q, live); m.Len() <= size {
 			return true
 		}
+		if m.Extra = opt; m.Len() <= size { // clients can query the addresses of the targets
+			return true
+		}
 	}
 	m.Answer, m.Extra = nil, opt
+	client = s.source.Self() + " " + client // on most hosts it is 127.0.0.1
 	s.targets(m, q, steady(live, client)[:min(len(live), maxAnswers)])
-	m.Extra = opt // clients can query the addresses of the targets; so more targets fit
+	m.Extra = opt
 	return true
 }
 

@@ -1,6 +1,7 @@
 package dns_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -18,7 +19,10 @@ import (
 
 // world is a Source: web on a and b, uneven with very different weights, v6 on c, far at
 // another address, large on 1,000 hosts, down known and live nowhere.
-type world struct{ turn atomic.Int64 }
+type world struct {
+	turn atomic.Int64
+	self string // default: a
+}
 
 func (w *world) Settled() error { return nil }
 
@@ -45,9 +49,9 @@ func (w *world) Service(name, tag, _ string) ([]dns.Target, bool) {
 		return []dns.Target{{Node: "a", IP: a.IP, Addr: "10.9.9.9", Port: 80}, {Node: "b", IP: b.IP, Addr: "db.example.net", Port: 5432}}, true
 	case name == "named":
 		return []dns.Target{{Node: "a", IP: a.IP, Addr: "db.example.net", Port: 5432}, {Node: "b", IP: b.IP, Addr: "db2.example.net", Port: 5432}}, true
-	case name == "large", name == "huge":
+	case name == "ten", name == "large", name == "huge":
 		var all []dns.Target
-		for i := range map[string]int{"large": 1000, "huge": 10_000}[name] {
+		for i := range map[string]int{"ten": 10, "large": 1000, "huge": 10_000}[name] {
 			all = append(all, dns.Target{Node: fmt.Sprintf("host-%d", i), IP: netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}), Port: 80, Weight: 1})
 		}
 		all[0].Weight = 2
@@ -69,7 +73,7 @@ func (w *world) Node(name string) (netip.Addr, bool, bool) {
 	return netip.Addr{}, false, false
 }
 
-func (w *world) Self() string { return "a" }
+func (w *world) Self() string { return cmp.Or(w.self, "a") }
 
 func (w *world) Datacenter() string { return "DC1" }
 
@@ -80,7 +84,9 @@ func (w *world) Names(ip netip.Addr) []string {
 	return nil
 }
 
-func serve(t testing.TB) string {
+func serve(t testing.TB) string { return serveWorld(t, new(world)) }
+
+func serveWorld(t testing.TB, w *world) string {
 	t.Helper()
 	tcp, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -90,7 +96,7 @@ func serve(t testing.TB) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := dns.Start(dns.Config{UDP: udp, TCP: tcp}, new(world))
+	s, err := dns.Start(dns.Config{UDP: udp, TCP: tcp}, w)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -241,6 +247,25 @@ func TestRotation(t *testing.T) {
 	}
 	if first["10.0.0.1"] != 5 || first["10.0.0.2"] != 5 {
 		t.Errorf("first of ten answers: %v", first)
+	}
+}
+
+// Two answers begin differently: whole ones that have no room for addresses, and cut ones of two
+// hosts, although each client is 127.0.0.1.
+func TestLargeAnswersSpread(t *testing.T) {
+	a := serve(t)
+	for name, other := range map[string]string{"ten": a, "large": serveWorld(t, &world{self: "b"})} {
+		var first []string
+		for _, addr := range []string{a, other} {
+			m, err := exchange(new(mdns.Msg).SetQuestion(name+".service.peer.", mdns.TypeSRV), "udp", addr)
+			if err != nil || m.Truncated != (name == "large") || len(m.Extra) > 0 {
+				t.Fatal(m, err)
+			}
+			first = append(first, m.Answer[0].String())
+		}
+		if first[0] == first[1] {
+			t.Errorf("%s: both begin with %s", name, first[0])
+		}
 	}
 }
 
