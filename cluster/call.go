@@ -31,6 +31,9 @@ type Call struct {
 	Payload string            `json:"payload,omitempty"` // at most 512 bytes of text
 	Tags    map[string]string `json:"tags,omitempty"`
 
+	// From is the instance that sent it; 0 if that has an earlier version. A sender that takes
+	// a new address repeats its calls as a new instance, with the same From and Number.
+	From Instance `json:"from,omitempty"`
 	// Sent is when it was sent, in milliseconds after the start of the sending instance; 0
 	// if it has an earlier version.
 	Sent int64 `json:"sent,omitempty"`
@@ -60,7 +63,7 @@ func (c *Call) validate() error {
 // that starts within a minute, if this peer still runs then. Call fails with
 // ErrCalls after 32 calls in a minute, and if name, payload or tags are invalid.
 func (c *Cluster) Call(name, payload string, tags map[string]string) (number uint64, err error) {
-	call := Call{Name: name, Payload: payload, Tags: maps.Clone(tags)}
+	call := Call{From: c.instance(), Name: name, Payload: payload, Tags: maps.Clone(tags)}
 	if err := call.validate(); err != nil {
 		return 0, err
 	}

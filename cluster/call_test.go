@@ -40,6 +40,34 @@ func TestAgeOfACall(t *testing.T) {
 	})
 }
 
+// A sender with a new address repeats its calls, so that they can be recognized.
+func TestCallBeforeAMove(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		ps := w.group(3)
+		from := ps[1].Self().Instance
+		if _, err := ps[1].Call("deploy", "v1", nil); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+		if err := ps[1].NewSession(); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second)
+		calls := 0
+		for _, e := range ps[2].events() {
+			if e.Type != cluster.Called {
+				continue
+			}
+			if calls++; e.Call.From != from || e.Call.Number != 1 {
+				t.Errorf("call %d of %v, want 1 of %v", e.Call.Number, e.Call.From, from)
+			}
+		}
+		if calls != 2 {
+			t.Errorf("%d events, want one from each instance", calls)
+		}
+	})
+}
+
 // An event arrives although its sender leaves at once, also in a record that must be fetched.
 func TestCallBeforeLeave(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {

@@ -59,7 +59,7 @@ func (e Event) ID() EventID { return EventID{e.Instance, e.Seq} }
 // UserEvent is an event that an operator or a program has sent to all members. The event's
 // Member is the one that sent it.
 type UserEvent struct {
-	ID      string `json:"id"` // the same on every member; a member may repeat an event only after a restart
+	ID      string `json:"id"` // the same on every member; a member may repeat an event after its own restart, or when the sender has taken a new address
 	Name    string `json:"name"`
 	Payload string `json:"payload"`
 	AgeMS   int64  `json:"age_ms"` // how long before At it was sent, at least; great if this agent was cut off or has just joined

@@ -9,6 +9,15 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
+func TestIDOfAUserEvent(t *testing.T) {
+	for from, want := range map[cluster.Instance]string{0: "0000000000000002.7", 1: "0000000000000001.7"} {
+		e := feed.Member(cluster.Event{Type: cluster.Called, Member: cluster.Member{Instance: 2}, Call: cluster.Call{From: from, Number: 7}})
+		if e.User.ID != want {
+			t.Errorf("from %v: got %s, want %s", from, e.User.ID, want)
+		}
+	}
+}
+
 func TestWhatChanged(t *testing.T) {
 	was := cluster.Member{
 		Name: "b", Addr: netip.MustParseAddrPort("10.0.0.2:7946"), State: cluster.Alive, Version: "1.0.0",
