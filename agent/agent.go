@@ -76,6 +76,8 @@ type Agent struct {
 	leave  sync.Once
 
 	diagnosing chan struct{} // semaphore: one Diagnose at a time
+	probing    diskQueue     // of diagnoses, for the data dir
+	rereading  diskQueue     // and for the settings
 }
 
 // stopTimeout is how long a graceful stop may take.

@@ -364,14 +364,14 @@ func (a *Agent) report() []byte {
 // settings.
 func (a *Agent) checkHost(ctx context.Context, d *diagnosis) {
 	if a.cfg.Seams.FS == nil {
-		d.checkDataDir(a.cfg.DataDir)
+		d.checkDataDir(&a.probing, a.cfg.DataDir)
 	}
 	switch {
 	case a.cfg.Reload == nil: // a Go program made the settings
 	case !httpapi.CallerOf(ctx).Operates():
 		d.note("settings", "not checked: only operators may do this")
 	default:
-		next, err := a.reread()
+		next, err := a.reread(&a.rereading)
 		d.checkSettings(err, "correct it, and run `peer reload`; the agent still runs, but would not come back after a restart")
 		if was, is := a.cfg.locks().Keyspace(), next.locks().Keyspace(); err == nil && was != is {
 			d.find("settings", "redis_changed", fmt.Sprintf("since the agent started, its locks have moved in the settings from %s to %s: this host still uses the old ones", cmp.Or(was, "none"), cmp.Or(is, "none")),

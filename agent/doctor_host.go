@@ -49,7 +49,7 @@ func Diagnose(ctx context.Context, src Sources) api.Diagnosis {
 	if _, err := os.Stat(e.Config.DataDir); e.Config.DataDir != "" && errors.Is(err, fs.ErrNotExist) {
 		d.note("data_dir", "%s does not exist yet: the agent creates it", e.Config.DataDir)
 	} else {
-		d.checkDataDir(e.Config.DataDir)
+		d.checkDataDir(new(diskQueue), e.Config.DataDir)
 	}
 	d.tryRedis(ctx, e.Config)
 	return d.Diagnosis
@@ -106,36 +106,21 @@ func (d *diagnosis) checkPorts(ctx context.Context, c Config) {
 	}
 }
 
-// probingDisk allows one probe at a time: each that hangs costs a thread.
-var probingDisk = make(chan struct{}, 1)
-
 // checkDataDir tests whether the data dir is writable.
-func (d *diagnosis) checkDataDir(dir string) {
+func (d *diagnosis) checkDataDir(disk *diskQueue, dir string) {
 	if dir == "" {
 		return
 	}
-	done := make(chan error, 1)
-	probe := func() {
-		defer func() { <-probingDisk }()
+	err := disk.do(diskPatience, func() error {
 		f, err := os.CreateTemp(dir, ".doctor-*")
-		if err == nil {
-			_, err = f.Write(make([]byte, 4096)) // an empty file would succeed on a full disk
-			err = errors.Join(err, f.Sync(), f.Close(), os.Remove(f.Name()))
+		if err != nil {
+			return err
 		}
-		done <- err
-	}
-	err, late := errDiskHangs, time.After(diskPatience)
-	select {
-	case probingDisk <- struct{}{}:
-		go probe()
-		select {
-		case err = <-done:
-		case <-late:
-		}
-	case <-late:
-	}
+		_, err = f.Write(make([]byte, 4096)) // an empty file would succeed on a full disk
+		return errors.Join(err, f.Sync(), f.Close(), os.Remove(f.Name()))
+	})
 	if errors.Is(err, errDiskHangs) {
-		d.find("settings", "data_dir", err.Error(), "check the disk or mount of "+dir)
+		d.find("settings", "data_dir", "cannot write to data_dir: "+err.Error(), "check the disk or mount of "+dir)
 		return
 	}
 	if err != nil {

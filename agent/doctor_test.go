@@ -3,6 +3,7 @@ package agent_test
 import (
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -32,6 +33,25 @@ func TestDoctorTellsOperatorsOfSettings(t *testing.T) {
 		if silent := slices.ContainsFunc(d.Notes, func(n api.Note) bool { return n.About == "settings" }); silent == (want == 1) {
 			t.Errorf("%s: notes %+v", addr, d.Notes)
 		}
+	}
+}
+
+func TestSettingsOnADiskThatHangs(t *testing.T) {
+	t.Parallel()
+	back := make(chan struct{})
+	defer close(back)
+	a := start(t, func(c *agent.Config) {
+		c.Reload = func() (agent.Config, error) { <-back; return agent.Config{}, os.ErrNotExist }
+	})
+	if _, err := a.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "the disk does not answer") {
+		t.Errorf("reload: got %v", err)
+	}
+	c, err := api.NewClient("unix://" + a.Socket())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if d, err := c.Doctor(t.Context(), ""); err != nil || !strings.Contains(fmt.Sprint(d.Findings), "the disk does not answer") {
+		t.Errorf("doctor: got %+v, %v", d.Findings, err)
 	}
 }
 

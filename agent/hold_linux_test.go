@@ -4,7 +4,9 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"io"
 	"net"
+	"net/http"
 	"strings"
 	"syscall"
 	"testing"
@@ -14,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/agent/api"
 )
 
 // The lock ends soon, but not while the client may still work. By itself TCP would take a quarter
@@ -53,6 +56,36 @@ func TestHoldOfAHostWithoutPower(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestEventsOfAHostWithoutPower(t *testing.T) {
+	t.Parallel()
+	a := start(t, func(*agent.Config) {})
+	c, err := net.Dial("tcp", a.HTTPAddr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	fmt.Fprint(c, "GET /v1/events HTTP/1.1\r\nHost: localhost\r\n\r\n")
+	if _, err := bufio.NewReader(c).ReadString('\n'); err != nil {
+		t.Fatal(err)
+	}
+	deafen(t, c)
+	operator, n := client(t, a), 0
+	eventually(t, "the stream has ended", func() bool {
+		time.Sleep(500 * time.Millisecond)
+		n++
+		if _, err := operator.ChangeTags(t.Context(), api.TagsRequest{Set: map[string]string{"n": fmt.Sprint(n)}}); err != nil {
+			t.Fatal(err)
+		}
+		resp, err := http.Get("http://" + a.HTTPAddr() + "/metrics")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		metrics, _ := io.ReadAll(resp.Body)
+		return strings.Contains(string(metrics), "peer_http_streams 0")
+	})
 }
 
 // deafen makes the kernel drop all packets for c.

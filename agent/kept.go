@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"time"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cluster"
@@ -20,8 +19,7 @@ type keptFile struct {
 	path     string // empty: nothing is stored
 	node     string // the name of this peer
 	unusable bool   // it could not be read, and was not moved away yet
-
-	writing chan error // gets the result of a write that has taken too long; nil if there is none
+	disk     diskQueue
 }
 
 const (
@@ -106,34 +104,17 @@ func (f *keptFile) setAside() (string, error) {
 	return aside, err
 }
 
-// diskPatience is how long the disk may take. Meanwhile this host announces no changes.
-const diskPatience = 3 * time.Second
-
-var errDiskHangs = fmt.Errorf("%w: the disk has not answered within %v", errNotKept, diskPatience)
-
 // write writes the file, unless it has the same content already. Its error is errNotKept.
 // After errDiskHangs the content may still arrive, and until then each write fails soon.
 func (f *keptFile) write(kept keptServices) error {
 	if f.path == "" {
 		return nil
 	}
-	if f.writing != nil {
-		select {
-		case <-f.writing:
-			f.writing = nil
-		case <-time.After(diskPatience / 30):
-			return errDiskHangs
-		}
+	err := f.disk.do(diskPatience, func() error { return f.store(kept) })
+	if errors.Is(err, errDiskHangs) {
+		return fmt.Errorf("%w: %w", errNotKept, err)
 	}
-	done := make(chan error, 1)
-	go func() { done <- f.store(kept) }()
-	select {
-	case err := <-done:
-		return err
-	case <-time.After(diskPatience):
-		f.writing = done
-		return errDiskHangs
-	}
+	return err
 }
 
 // store is write without a limit of time.

@@ -25,6 +25,8 @@ type reloading struct {
 	mu       sync.Mutex      // held during a reload
 	contents config.Contents // of the files that the settings in force name
 
+	reading diskQueue
+
 	failed atomic.Bool  // the last reload failed
 	last   atomic.Int64 // time of the last successful reload or of the start, in Unix nanoseconds
 }
@@ -38,7 +40,7 @@ func (a *Agent) Reload(ctx context.Context) (api.Reload, error) {
 	if a.cfg.Reload == nil {
 		return api.Reload{}, api.NewProblem(http.StatusConflict, api.KindNotReloadable, "the settings of this agent come from a program such as `peer dev`", "change them in that program, or run `peer agent`, which reads peer.yaml")
 	}
-	next, err := a.reread()
+	next, err := a.reread(&r.reading)
 	var out config.Changes
 	if err == nil {
 		out, err = a.take(ctx, next)
@@ -63,9 +65,22 @@ func (a *Agent) Reload(ctx context.Context) (api.Reload, error) {
 	return api.Reload{Applied: out.Applied, Unchanged: out.Unchanged, NeedsRestart: out.NeedsRestart}, nil
 }
 
-// reread reads the settings with which this agent would start again. Another gossip key
-// than that of the other members is a mistake in them.
-func (a *Agent) reread() (Config, error) {
+// reread reads the settings with which this agent would start again.
+func (a *Agent) reread(disk *diskQueue) (Config, error) {
+	var next Config
+	err := disk.do(2*diskPatience, func() (err error) {
+		next, err = a.readSettings()
+		return err
+	})
+	if errors.Is(err, errDiskHangs) {
+		return Config{}, fmt.Errorf("read the settings and the files that they name: %w", err)
+	}
+	return next, err
+}
+
+// readSettings is reread without a limit of time. Another gossip key than that of the other
+// members is a mistake in the settings.
+func (a *Agent) readSettings() (Config, error) {
 	next, err := a.cfg.Reload()
 	if err != nil || len(a.cluster.View().Members) < 2 {
 		return next, err

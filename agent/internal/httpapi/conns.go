@@ -140,10 +140,16 @@ func (c *conn) Read(b []byte) (int, error) {
 	c.reading.Store(true)
 	defer c.reading.Store(false)
 	n, err := c.Conn.Read(b)
-	if errors.Is(err, syscall.ETIMEDOUT) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH) {
+	return n, c.note(err)
+}
+
+// note returns err, and sets c.silent unless the client has ended the connection. When TCP
+// gives up, the error is that of the last ICMP message, if there was one.
+func (c *conn) note(err error) error {
+	if e, ok := errors.AsType[syscall.Errno](err); ok && e != syscall.ECONNRESET && e != syscall.EPIPE {
 		c.silent.Store(true)
 	}
-	return n, err
+	return err
 }
 
 // Write writes to the connection, which is idle while the client does not read.
@@ -163,7 +169,8 @@ func (c *conn) Write(b []byte) (int, error) {
 			c.markBusy()
 		}
 	}()
-	return c.Conn.Write(b)
+	n, err := c.Conn.Write(b)
+	return n, c.note(err)
 }
 
 // served reports whether the client waits for the agent, which still has to read or to

@@ -9,6 +9,7 @@ import (
 	"mime"
 	"net/http"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
@@ -36,7 +37,7 @@ func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request, q query) {
 	}
 	defer s.streams.Give(user)
 
-	st := &stream{w: w, rc: http.NewResponseController(w), lines: wantsLines(r)}
+	st := newStream(w, r, wantsLines(r))
 	w.Header().Set("Vary", "Accept")
 	w.Header().Set("X-Accel-Buffering", "no") // a proxy must not hold events back
 	if st.lines {
@@ -105,6 +106,28 @@ type stream struct {
 	rc    *http.ResponseController
 	lines bool
 	buf   bytes.Buffer
+
+	conn   *conn
+	behind int       // bytes that were not acknowledged at the last look
+	moved  time.Time // when the client was last seen to acknowledge some
+}
+
+func newStream(w http.ResponseWriter, r *http.Request, lines bool) *stream {
+	return &stream{w: w, rc: http.NewResponseController(w), lines: lines, conn: connOf(r.Context()), moved: time.Now()}
+}
+
+// silence returns for how long the client's host has acknowledged nothing of what was written.
+// Writes to a dead host succeed, and TCP would try for a quarter of an hour.
+func (st *stream) silence() time.Duration {
+	if st.conn.limiter.local {
+		return 0
+	}
+	n := unsent(st.conn.Conn)
+	if n == 0 || n < st.behind {
+		st.moved = time.Now()
+	}
+	st.behind = n
+	return time.Since(st.moved)
 }
 
 // follow writes the events after since until ctx is done or a write fails.
@@ -143,6 +166,10 @@ func (st *stream) follow(ctx context.Context, f Feed, since api.EventID) error {
 // flush writes the buffered events. The client must accept them within streamTimeout,
 // or flush returns an error.
 func (st *stream) flush() error {
+	if st.silence() > streamTimeout {
+		return fmt.Errorf("write event stream: the host does not answer: %w", syscall.EAGAIN)
+	}
+	defer st.silence() // notes how much this has added
 	if err := st.rc.SetWriteDeadline(time.Now().Add(streamTimeout)); err != nil {
 		return fmt.Errorf("set deadline of event stream: %w", err)
 	}

@@ -175,23 +175,16 @@ func (s *Server) serveHold(w http.ResponseWriter, r *http.Request, _ query) {
 		return
 	}
 	defer s.exempt(r)()
-	st := &stream{w: w, rc: http.NewResponseController(w), lines: true}
-	c, begun := connOf(r.Context()), false
-	var behind int      // what was unsent after the last line
-	var moved time.Time // when the client was last seen to take some of that
+	st := newStream(w, r, true)
+	c, begun := st.conn, false
 	tell := func(e api.HoldEvent) error {
-		n := unsent(c.Conn)
-		if n == 0 || n < behind {
-			moved = time.Now()
-		}
-		switch behind = n; {
+		switch {
 		case e.Type != api.HoldHeld:
-		case !c.limiter.local && time.Since(moved) > maxUnacknowledged:
-			return syscall.EAGAIN // its host may be dead, and TCP would try for a quarter of an hour
-		case c.limiter.local && n > maxUnread:
+		case st.silence() > maxUnacknowledged:
+			return syscall.EAGAIN // its host may be dead
+		case c.limiter.local && unsent(c.Conn) > maxUnread:
 			return nil // the process lives, and does not read: a full socket would end its hold
 		}
-		defer func() { behind = unsent(c.Conn) }()
 		if !begun {
 			begun = true
 			w.Header().Set("Content-Type", "application/x-ndjson")
@@ -206,7 +199,10 @@ func (s *Server) serveHold(w http.ResponseWriter, r *http.Request, _ query) {
 			panic(fmt.Errorf("encode hold: %w", err))
 		}
 		st.buf.Write(append(raw, '\n'))
-		return st.flush()
+		if err = st.flush(); err != nil && c.silent.Load() {
+			return os.ErrDeadlineExceeded
+		}
+		return err
 	}
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(r.Context()))
 	defer cancel(nil)

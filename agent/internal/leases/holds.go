@@ -21,8 +21,9 @@ const waitingEvery = 15 * time.Second
 // of the client's connection, is done. It calls tell for every change of the place in the
 // queue, when the lock is acquired, after every renewal with the new expiry, and when the
 // lock is lost. Calls of tell do not overlap; tell may block, and returns an error when
-// the client does not receive the event. syscall.EAGAIN says that an earlier renewal is still
-// on its way: then the hold ends at the last expiry that was told, unless the client catches up.
+// the client does not receive the event. syscall.EAGAIN says that nothing was sent, because
+// earlier events are still on their way: then the hold ends at the last expiry that was
+// told, unless the client catches up.
 //
 // hold returns an error only if it did not get the lock.
 func (t *Table) hold(ctx context.Context, name string, q lockQuery, tell func(api.HoldEvent) error) error {
@@ -82,10 +83,12 @@ func (t *Table) hold(ctx context.Context, name string, q lockQuery, tell func(ap
 		next.Stop()
 	}
 	silent := errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, syscall.EAGAIN)
-	if silent {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
 		// The client does not read, but it may still work: it knows that the lock is held
 		// until told.
 		t.outlast(l, told)
+	}
+	if silent {
 		t.logger.Warn("a hold ends, because its client does not answer", "lock", name, "fence", l.Fence())
 	}
 	if t.stopped.Err() != nil && (silent || ctx.Err() == nil) && time.Now().Before(told) {
