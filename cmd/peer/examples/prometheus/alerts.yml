@@ -17,14 +17,26 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster }}: {{ $value }} members are failed or have not come back."
 
+      # One suspect host is no split. A third of all is: a host that reaches both sides keeps them from failing.
       - alert: PeerClusterSplit
         expr: >-
-          max by (cluster) (peer_members{state="alive"}) != min by (cluster) (peer_members{state="alive"})
-          or count by (cluster) (peer_members{state="alive"}) > max by (cluster) (peer_members{state="alive"})
+          max by (cluster) (sum without (state) (peer_members{state=~"alive|suspect"}))
+          != min by (cluster) (sum without (state) (peer_members{state=~"alive|suspect"}))
+          or count by (cluster) (peer_members{state="alive"})
+          > max by (cluster) (sum without (state) (peer_members{state=~"alive|suspect"}))
+          or max by (cluster) (peer_members{state="suspect"} > 1) * 3
+          > count by (cluster) (peer_members{state="alive"})
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "Cluster {{ $labels.cluster }}: agents disagree on who is alive: the network may be split."
+
+      - alert: PeerMemberSuspect
+        expr: max by (cluster) (peer_members{state="suspect"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Cluster {{ $labels.cluster }}: {{ $value }} members are suspect, and out of rotation."
 
       - alert: PeerServiceDown
         expr: max by (cluster) (peer_services_down) > 0

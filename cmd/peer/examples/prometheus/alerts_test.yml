@@ -48,6 +48,34 @@ tests:
           - exp_labels: {severity: critical, cluster: east}
             exp_annotations: {summary: "Cluster east: agents disagree on who is alive: the network may be split."}
 
+  - name: two halves, and a host that reaches both
+    interval: 1m
+    input_series:
+      - {series: 'peer_members{cluster="east", state="alive", instance="a"}', values: 3x20}
+      - {series: 'peer_members{cluster="east", state="suspect", instance="a"}', values: 2x20}
+      - {series: 'peer_members{cluster="east", state="alive", instance="b"}', values: 5x20}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: PeerClusterSplit
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: east}
+            exp_annotations: {summary: "Cluster east: agents disagree on who is alive: the network may be split."}
+
+  - name: one host loses packets
+    interval: 1m
+    input_series:
+      - {series: 'peer_members{cluster="east", state="alive", instance="a"}', values: 1x20}
+      - {series: 'peer_members{cluster="east", state="suspect", instance="a"}', values: 1x20}
+      - {series: 'peer_members{cluster="east", state="alive", instance="b"}', values: 2x20}
+      - {series: 'peer_members{cluster="east", state="suspect", instance="b"}', values: 0x20}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: PeerClusterSplit}
+      - eval_time: 15m
+        alertname: PeerMemberSuspect
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: east}
+            exp_annotations: {summary: "Cluster east: 1 members are suspect, and out of rotation."}
+
   - name: everything goes wrong at 10m
     interval: 1m
     input_series:
