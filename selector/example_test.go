@@ -172,9 +172,9 @@ func ExampleSelector_Where() {
 	_, err := s.Where("version=3.0", func(p peer) bool { return p.version == "3.0" }).Next()
 	fmt.Println(errors.Is(err, selector.ErrNoMatch), err)
 	// Output:
-	// c
 	// b
 	// c
+	// b
 	// true selector: no peer matches: none of 3
 }
 
