@@ -255,9 +255,6 @@ var errNoClaim = errors.New("the answer of the Sentinel has no address or no epo
 // ask carries out the last question to one.
 func (s *sentinels) ask(one *sentinel, names bool) {
 	says, others, err := s.query(one.rdb, names)
-	if broken(err) { // the connection may be from before a restart
-		says, others, err = s.query(one.rdb, names)
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	one.last.ended, one.last.err, one.failing = true, err, err != nil

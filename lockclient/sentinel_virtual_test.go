@@ -203,7 +203,7 @@ func TestSilentSentinelsAreNotAwaitedAgain(t *testing.T) {
 		c := w.listing(2)
 		time.Sleep(time.Minute + 500*time.Millisecond) // between two questions
 		w.a.Reset()
-		w.sentinels[1].Reset() // and one that has closed its connection is asked again
+		w.sentinels[1].Reset() // nor does one whose connection breaks
 		if took := w.uses(c, w.a); took > 10*time.Millisecond {
 			t.Errorf("took %v", took)
 		}
