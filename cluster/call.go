@@ -1,9 +1,11 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -31,8 +33,8 @@ type Call struct {
 	Payload string            `json:"payload,omitempty"` // at most 512 bytes of text
 	Tags    map[string]string `json:"tags,omitempty"`
 
-	// From is the instance that sent it; 0 if that has an earlier version. A sender that takes
-	// a new address repeats its calls as a new instance, with the same From and Number.
+	// From is 0, unless the sender has become a new instance since, as with a new address. It
+	// repeats its calls then, with the same Number and the first instance as From.
 	From Instance `json:"from,omitempty"`
 	// Sent is when it was sent, in milliseconds after the start of the sending instance; 0
 	// if it has an earlier version.
@@ -63,7 +65,7 @@ func (c *Call) validate() error {
 // that starts within a minute, if this peer still runs then. Call fails with
 // ErrCalls after 32 calls in a minute, and if name, payload or tags are invalid.
 func (c *Cluster) Call(name, payload string, tags map[string]string) (number uint64, err error) {
-	call := Call{From: c.instance(), Name: name, Payload: payload, Tags: maps.Clone(tags)}
+	call := Call{Name: name, Payload: payload, Tags: maps.Clone(tags)}
 	if err := call.validate(); err != nil {
 		return 0, err
 	}
@@ -89,6 +91,20 @@ func (c *Cluster) endCalls(now time.Duration) {
 		}
 		if len(r.Calls) > 0 {
 			c.callsEnd = r.Calls[0].until
+		}
+	})
+}
+
+// signCalls names this instance in its calls, before another one takes them over. Always doing
+// so would halve the number of calls that fit into a broadcast.
+func (c *Cluster) signCalls(self Instance) {
+	if c.callsEnd == 0 {
+		return
+	}
+	_ = c.amend(func(r *record) { // it drops calls that do not fit
+		r.Calls = slices.Clone(r.Calls)
+		for i := range r.Calls {
+			r.Calls[i].From = cmp.Or(r.Calls[i].From, self)
 		}
 	})
 }

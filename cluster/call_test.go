@@ -58,8 +58,12 @@ func TestCallBeforeAMove(t *testing.T) {
 			if e.Type != cluster.Called {
 				continue
 			}
-			if calls++; e.Call.From != from || e.Call.Number != 1 {
-				t.Errorf("call %d of %v, want 1 of %v", e.Call.Number, e.Call.From, from)
+			want := from
+			if calls++; calls == 1 {
+				want = 0 // it takes room
+			}
+			if e.Call.From != want || e.Call.Number != 1 {
+				t.Errorf("call %d from %v, want 1 from %v", e.Call.Number, e.Call.From, want)
 			}
 		}
 		if calls != 2 {

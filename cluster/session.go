@@ -166,6 +166,7 @@ func (c *Cluster) move(ip netip.Addr, senior Instance) error {
 	default:
 		c.logger.Warn("another peer has drawn the same instance, or somebody forged a record of this one: continuing as a new instance", "fix", "if this repeats, encrypt gossip or change its key")
 	}
+	c.ask(func(*core.Core) { c.signCalls(old.instance) })
 	if err := c.endSession(); err != nil {
 		c.logger.Debug("end the session at the old address", "err", err)
 	}
