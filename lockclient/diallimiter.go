@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// A dialLimiter limits failing dials to about one a second for each address: a dead
-// node of a Cluster must not use up the dials to a live one. Dials beyond that fail at
-// once with the last error of that address, or else of any.
+// A dialLimiter limits failing dials to about one a second for each address: a dead node of a
+// Cluster must not use up the dials to a live one. Dials beyond that fail at once with the last
+// error of that address, or else of any.
 type dialLimiter struct {
 	failing atomic.Bool // true from failed until answered
 

@@ -66,11 +66,11 @@ func newTerm(addr string) term {
 type sentinel struct {
 	rdb       *redis.Client
 	last      *question // nil before the first
-	failing   bool      // the last question that has ended
+	failing   bool      // its last question ended with an error
 	says      claim
 	changed   time.Time // when it began to say so; zero if it never said anything else
 	heard     time.Time // when it last answered
-	gaveNames time.Time // when it last named the other Sentinels
+	gaveNames time.Time // when it last named the other Sentinels, or has failed since
 }
 
 // A claim is what a Sentinel knows of the primary.
