@@ -36,9 +36,9 @@ type Config struct {
 	// Subset is how many instances of Service this program uses, to limit the number of
 	// connections in a large fleet. Each host uses other instances, and each instance is
 	// used by about the same number of hosts; few change when an instance or host is
-	// added or removed. Instances that Policy and zones prefer come first. That
-	// holds if every member calls the service; otherwise the load is about as even as with
-	// random subsets, and with few callers some instances get none. Default: all.
+	// added or removed. Instances that Policy and zones prefer come first. The load is
+	// that even only if every member calls the service: with few callers, some instances
+	// get no requests. Default: all.
 	Subset int
 	// Seed determines the order of turns. Default: random, so that the clients of a
 	// service have different orders.
