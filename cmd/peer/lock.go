@@ -40,13 +40,12 @@ count as ^C and ^\. INT, TERM, HUP or QUIT while waiting ends the wait, and COMM
 starts. When COMMAND ends, the processes that it has left running are stopped before the
 lock is released; daemons in a session of their own are not.
 
-peer renews the lock after each third of --ttl. If the lock is lost all the same,
-because the Redis does not answer or somebody released it by force, COMMAND and all its
-descendants are stopped before another process can get the lock: TERM comes --grace
-before the lock expires, and KILL when it expires. This also holds when peer itself is
-killed, stopped or suspended, but not when lock-guard is stopped together with it. It
-does not hold for processes of another user either: write ` + "`sudo peer lock …`" + `, not sudo in
-COMMAND.
+peer renews the lock after each third of --ttl. If the Redis does not answer, COMMAND and
+all its descendants are stopped before another process can get the lock: TERM comes
+--grace before the lock expires, and KILL when it expires. This also holds when peer
+itself is killed, stopped or suspended, but not when lock-guard is stopped together with
+it. It does not hold for processes of another user either: write ` + "`sudo peer lock …`" + `, not
+sudo in COMMAND.
 
 If somebody else may already hold the lock, COMMAND gets TERM at once, and KILL at most
 250 ms later, whatever --grace says. peer notices a release by force at once. It notices
