@@ -147,6 +147,7 @@ func (l *Lock) Valid() bool {
 // Err returns nil while the lock is held, and then why it no longer is: ErrReleased or a
 // *LostError.
 func (l *Lock) Err() error {
+	l.checkExpiry()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.err

@@ -182,6 +182,24 @@ func TestReleaseAfterTheLease(t *testing.T) {
 	})
 }
 
+// Whichever method is called first after a suspension knows of the loss.
+func TestAskedAfterTheLease(t *testing.T) {
+	inBubble(t, func(t *testing.T, w world) {
+		a := w.client("a")
+		for method, knows := range map[string]func(*lockclient.Lock) bool{
+			"Valid":   func(l *lockclient.Lock) bool { return !l.Valid() },
+			"Err":     func(l *lockclient.Lock) bool { return errors.Is(l.Err(), lockclient.ErrExpired) },
+			"Context": func(l *lockclient.Lock) bool { return l.Context().Err() != nil },
+		} {
+			l := hold(t, a, method)
+			l.Oversleep()
+			if !knows(l) {
+				t.Errorf("%s says that the lock is held", method)
+			}
+		}
+	})
+}
+
 // inspect returns what c sees of the lock demo, nothing after an error.
 func inspect(c *lockclient.Client) lockclient.Info {
 	info, _ := c.Inspect(context.Background(), "demo")
