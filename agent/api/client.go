@@ -10,9 +10,8 @@ import (
 
 // Client sends requests to one agent. It is safe for concurrent use. It starts no
 // goroutines except those of net/http. Errors of its methods are a *Problem (the agent
-// refused), an
-// *UnreachableError (no agent answered, or something else did) or that of the caller's
-// context.
+// refused), an *UnreachableError (no agent answered, or something else did) or that of the
+// caller's context.
 type Client struct {
 	addr    address
 	http    *http.Client

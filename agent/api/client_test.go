@@ -237,10 +237,16 @@ func TestProblemsAndStrangers(t *testing.T) {
 		"half an answer":  answer(200, "application/json", `{"schema":`),
 	} {
 		c := served(t, h)
-		_, err := c.Status(t.Context())
-		var u *api.UnreachableError
-		if !errors.As(err, &u) || !strings.Contains(err.Error(), "not a peer agent") || !strings.Contains(err.Error(), "PEER_HTTP_ADDR") {
-			t.Errorf("%s: got %v", name, err)
+		errs := map[string]error{}
+		_, errs["Status"] = c.Status(t.Context())
+		_, errs["ChangeTags"] = c.ChangeTags(t.Context(), api.TagsRequest{})
+		_, errs["Send"] = c.Send(t.Context(), api.SendRequest{})
+		_, errs["ChangeKeyring"] = c.ChangeKeyring(t.Context(), api.KeyringRequest{})
+		for method, err := range errs {
+			var u *api.UnreachableError
+			if !errors.As(err, &u) || !strings.Contains(err.Error(), "not a peer agent") || !strings.Contains(err.Error(), "PEER_HTTP_ADDR") {
+				t.Errorf("%s, %s: got %v", method, name, err)
+			}
 		}
 	}
 	res := `{"type":"urn:peer:error:join-failed","title":"no address answered","status":502,"joined":[],"errors":[{"addr":"h:1","error":"refused"}]}`

@@ -2,8 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"net/http"
 )
 
@@ -94,29 +92,13 @@ func (c *Client) Tags(ctx context.Context) (Tags, error) {
 // ChangeTags sets and unsets tags of the agent's host. The changes take precedence over
 // its configuration.
 func (c *Client) ChangeTags(ctx context.Context, r TagsRequest) (Tags, error) {
-	var out Tags
-	raw, err := c.write(ctx, http.MethodPatch, "/v1/tags", nil, r, 0)
-	if err != nil {
-		return out, err
-	}
-	if err := json.Unmarshal(raw, &out); err != nil {
-		return out, fmt.Errorf("read tags: %w", err)
-	}
-	return out, nil
+	return ask[Tags](ctx, c, http.MethodPatch, "/v1/tags", nil, r, 0)
 }
 
-// Send sends an event to the cluster. Every member gets it at least once, also one that
-// starts within a minute afterwards.
+// Send sends an event to the cluster. Every member that is in touch with the agent within
+// the next minute gets it at least once, also one that starts in that time.
 func (c *Client) Send(ctx context.Context, r SendRequest) (Sent, error) {
-	var out Sent
-	raw, err := c.write(ctx, http.MethodPost, "/v1/events", nil, r, 0)
-	if err != nil {
-		return out, err
-	}
-	if err := json.Unmarshal(raw, &out); err != nil {
-		return out, fmt.Errorf("read what was sent: %w", err)
-	}
-	return out, nil
+	return ask[Sent](ctx, c, http.MethodPost, "/v1/events", nil, r, 0)
 }
 
 // Drain takes a service of the agent's host, or the whole host if service is empty, out of

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"time"
 )
@@ -44,7 +43,7 @@ type KeyringOp string
 
 // The changes of a keyring.
 const (
-	KeyringRotate  KeyringOp = "rotate"  // add a key, encrypt with it and remove the others
+	KeyringRotate  KeyringOp = "rotate"  // add a key and encrypt with it; the others are accepted for key_grace
 	KeyringInstall KeyringOp = "install" // add a key
 	KeyringUse     KeyringOp = "use"     // encrypt with an installed key
 	KeyringRemove  KeyringOp = "remove"  // remove a key
@@ -65,14 +64,5 @@ func (c *Client) Keyring(ctx context.Context) (Keyring, error) {
 // ChangeKeyring changes the gossip keys of every member. If some members did not make the
 // change, the answer names them, and there is no error.
 func (c *Client) ChangeKeyring(ctx context.Context, r KeyringRequest) (Keyring, error) {
-	body, err := json.Marshal(r)
-	if err != nil {
-		return Keyring{}, err
-	}
-	answer, err := c.Raw(ctx, http.MethodPost, "/v1/keyring", nil, body)
-	if err != nil {
-		return Keyring{}, err
-	}
-	var k Keyring
-	return k, json.Unmarshal(answer, &k)
+	return ask[Keyring](ctx, c, http.MethodPost, "/v1/keyring", nil, r, 0)
 }

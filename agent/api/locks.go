@@ -3,8 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"fmt"
 	"net/http"
 	"net/url"
 	"os"
@@ -34,8 +32,9 @@ type LockRequest struct {
 // lock.
 //
 // The lease is valid for ElapsedMS plus ExpiresInMS from the time just before the client
-// sent the request, by the client's own clock. Until then no other client can have the
-// lock, however long the wait or the answer took.
+// sent the request, by the client's own clock. Until then the lock does not expire, however
+// long the wait or the answer took. It may still be released by force, or lost by Redis: the next
+// renewal tells that, and a resource that checks Fence is safe meanwhile.
 type Lease struct {
 	Schema      string `json:"schema"`
 	Name        string `json:"name"`
@@ -158,14 +157,10 @@ func (c *Client) KeepAtLeast(ctx context.Context, l Lease, d time.Duration) (Lea
 }
 
 func (c *Client) lease(ctx context.Context, path string, body any, wait time.Duration) (Lease, error) {
-	var l Lease
 	sent := time.Now()
-	raw, err := c.write(ctx, http.MethodPost, path, nil, body, wait)
+	l, err := ask[Lease](ctx, c, http.MethodPost, path, nil, body, wait)
 	if err != nil {
 		return l, err
-	}
-	if err := json.Unmarshal(raw, &l); err != nil {
-		return l, c.foreign("an answer of another form than an agent's")
 	}
 	l.Deadline = sent.Add(time.Duration(l.ElapsedMS+l.ExpiresInMS) * time.Millisecond)
 	return l, nil
@@ -182,25 +177,5 @@ func (c *Client) Release(ctx context.Context, l Lease) error {
 // wakes the next waiter. If nobody holds the lock, the error is a *Problem of kind
 // KindNoLock.
 func (c *Client) ForceRelease(ctx context.Context, name string) (Released, error) {
-	var out Released
-	raw, err := c.write(ctx, http.MethodDelete, lockPath(name), url.Values{"force": {"true"}}, nil, 0)
-	if err != nil {
-		return out, err
-	}
-	if err := json.Unmarshal(raw, &out); err != nil {
-		return out, c.foreign("an answer of another form than an agent's")
-	}
-	return out, nil
-}
-
-// write sends a request with body as JSON, or without a body if it is nil.
-func (c *Client) write(ctx context.Context, method, path string, query url.Values, body any, wait time.Duration) ([]byte, error) {
-	var raw []byte
-	if body != nil {
-		var err error
-		if raw, err = json.Marshal(body); err != nil {
-			return nil, fmt.Errorf("encode request: %w", err)
-		}
-	}
-	return c.do(ctx, method, path, query, raw, wait)
+	return ask[Released](ctx, c, http.MethodDelete, lockPath(name), url.Values{"force": {"true"}}, nil, 0)
 }

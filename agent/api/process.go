@@ -2,8 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -82,12 +80,12 @@ func (c *Client) Settings(ctx context.Context) (Settings, error) {
 // Reload makes the agent read its settings again. If they have mistakes, the error is a
 // *Problem of kind KindBadSettings, and nothing is changed.
 func (c *Client) Reload(ctx context.Context) (Reload, error) {
-	return change[Reload](ctx, c, http.MethodPost, "/v1/reload", struct{}{})
+	return ask[Reload](ctx, c, http.MethodPost, "/v1/reload", nil, struct{}{}, 0)
 }
 
 // SetLogLevel changes the agent's log level.
 func (c *Client) SetLogLevel(ctx context.Context, l LogLevel) (LogLevel, error) {
-	return change[LogLevel](ctx, c, http.MethodPut, "/v1/log-level", l)
+	return ask[LogLevel](ctx, c, http.MethodPut, "/v1/log-level", nil, l, 0)
 }
 
 // Logs returns the newest lines of the agent's log.
@@ -99,21 +97,4 @@ func (c *Client) Logs(ctx context.Context, q LogsQuery) (Logs, error) {
 		v.Set("wait", q.Wait.String())
 	}
 	return get[Logs](ctx, c, "/v1/logs", v, q.Wait)
-}
-
-// change sends body and decodes the answer.
-func change[T any](ctx context.Context, c *Client, method, path string, body any) (T, error) {
-	var out T
-	b, err := json.Marshal(body)
-	if err != nil {
-		return out, fmt.Errorf("encode request: %w", err)
-	}
-	raw, err := c.Raw(ctx, method, path, nil, b)
-	if err != nil {
-		return out, err
-	}
-	if err := json.Unmarshal(raw, &out); err != nil {
-		return out, c.foreign("an answer that is not JSON: " + err.Error())
-	}
-	return out, nil
 }

@@ -198,8 +198,13 @@ func PathSegment(name string) string {
 }
 
 func get[T any](ctx context.Context, c *Client, path string, query url.Values, wait time.Duration) (T, error) {
+	return ask[T](ctx, c, http.MethodGet, path, query, nil, wait)
+}
+
+// ask is write, and decodes the answer.
+func ask[T any](ctx context.Context, c *Client, method, path string, query url.Values, body any, wait time.Duration) (T, error) {
 	var out T
-	raw, err := c.do(ctx, http.MethodGet, path, query, nil, wait)
+	raw, err := c.write(ctx, method, path, query, body, wait)
 	if err != nil {
 		return out, err
 	}
@@ -207,6 +212,18 @@ func get[T any](ctx context.Context, c *Client, path string, query url.Values, w
 		return out, c.foreign("an answer of another form than an agent's")
 	}
 	return out, nil
+}
+
+// write sends a request with body as JSON, or without a body if it is nil.
+func (c *Client) write(ctx context.Context, method, path string, query url.Values, body any, wait time.Duration) ([]byte, error) {
+	var raw []byte
+	if body != nil {
+		var err error
+		if raw, err = json.Marshal(body); err != nil {
+			return nil, fmt.Errorf("encode request: %w", err)
+		}
+	}
+	return c.do(ctx, method, path, query, raw, wait)
 }
 
 func (c *Client) do(ctx context.Context, method, path string, query url.Values, body []byte, wait time.Duration) ([]byte, error) {
