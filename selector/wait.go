@@ -8,6 +8,9 @@ import (
 // NextWait is like Next, but waits until there is a peer. If ctx is done first, the error
 // wraps that of Next and the cause of ctx.
 func (s *Selector[T]) NextWait(ctx context.Context) (T, error) {
+	if p, err := s.Next(); err == nil {
+		return p, nil // without the lock that changes takes
+	}
 	for {
 		changed := s.roster.changes()
 		p, err := s.Next()
