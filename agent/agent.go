@@ -230,9 +230,10 @@ func (a *Agent) GossipAddr() string { return a.cluster.Self().Addr.String() }
 // then exit.
 func (a *Agent) Done() <-chan struct{} { return a.asked }
 
-// Stop leaves the cluster gracefully: the agent becomes not ready, releases its locks,
-// announces that it leaves, and closes. It takes at most 5 s, or until ctx is done, and
-// may be called more than once.
+// Stop leaves the cluster gracefully: the agent becomes not ready, tells the clients that
+// hold locks through it, announces that it leaves, and closes. A lock that its client has not
+// given back stays until it expires. Stop takes up to 5 s, longer if a write of the key file
+// hangs; ctx can shorten the goodbye and the wait for clients. It may be called more than once.
 func (a *Agent) Stop(ctx context.Context) error {
 	if a.ended.CompareAndSwap(false, true) {
 		a.err = a.stop(ctx)

@@ -37,7 +37,7 @@ var (
 	descHealth     = desc("gossip_health_score", "memberlist's local health: 0 is best.")
 	descEncrypted  = desc("gossip_encrypted", "1 when gossip is encrypted.")
 	descAge        = desc("heartbeat_age_seconds", "Age of the oldest heartbeat among the alive members.")
-	descAgeLimit   = desc("heartbeat_limit_seconds", "Age at which a member counts as overdue.")
+	descAgeLimit   = desc("heartbeat_limit_seconds", "Heartbeat age that a healthy cluster of this size does not reach.")
 	descEvents     = desc("events_total", "Events since the start.")
 	descSuspicions = desc("suspicions_total", "How often a member left rotation, as this peer sees it.")
 	descFlaps      = desc("flaps_total", "How often a member came back into rotation, as this peer sees it.")

@@ -38,7 +38,7 @@ type CheckConfig struct {
 	GRPC     string        `yaml:"grpc"`     // HOST:PORT or HOST:PORT/SERVICE
 	TTL      time.Duration `yaml:"ttl"`      // the service reports its health itself, at least this often
 	Interval time.Duration `yaml:"interval"` // default 10s
-	Timeout  time.Duration `yaml:"timeout"`  // default 5s
+	Timeout  time.Duration `yaml:"timeout"`  // default 5s, or Interval if that is less
 	Rise     int           `yaml:"rise"`     // good results in a row; default 2
 	Fall     int           `yaml:"fall"`     // bad results in a row; default 3
 }

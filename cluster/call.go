@@ -61,9 +61,10 @@ func (c *Call) validate() error {
 }
 
 // Call sends a user event to all members with the given tags, including this one, and
-// returns its number. Each of them gets an Event of type Called at least once, also one
-// that starts within a minute, if this peer still runs then. Call fails with
-// ErrCalls after 32 calls in a minute, and if name, payload or tags are invalid.
+// returns its number. Each of them that is in touch with this peer within the next minute gets
+// an Event of type Called at least once, also one that starts in that time. New tags or
+// services that need its room end that minute early. Call fails with ErrCalls after 32 calls
+// in a minute, and if name, payload or tags are invalid.
 func (c *Cluster) Call(name, payload string, tags map[string]string) (number uint64, err error) {
 	call := Call{Name: name, Payload: payload, Tags: maps.Clone(tags)}
 	if err := call.validate(); err != nil {

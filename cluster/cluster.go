@@ -359,8 +359,8 @@ func (c *Cluster) Forget(name string) (err error) {
 }
 
 // Close ends everything at once. Others see this peer fail, unless Leave was called
-// before. It may be called more than once, but not from OnEvent. It waits at most 2 s for a disk
-// that hangs.
+// before. It may be called more than once, but not from OnEvent. If the disk hangs, it waits 2 s
+// for DataDir, and without a limit for a write of KeyFile.
 func (c *Cluster) Close() error {
 	if last, ok := c.snapshot(); ok {
 		c.finalContents.CompareAndSwap(nil, &last)

@@ -16,9 +16,9 @@
 //   - Two speeds of failure detection. A crash is noticed in milliseconds and silence in
 //     less than two seconds, and both are easily reverted. The final verdict is slow and
 //     sure.
-//   - A cluster that reunites after a partition of any length: every seed, resolved anew,
-//     and every lost member are tried for as long as the peer runs, and with the data
-//     directory also after a restart.
+//   - A cluster that reunites after a partition of any length: every seed is resolved anew
+//     and tried for as long as the peer runs. Lost members are tried for twice
+//     Config.ForgetAfter, and with the data directory also after a restart.
 //   - Tags and services of up to 64 KiB for each member.
 //   - Heartbeat ages and round-trip times of all members.
 //   - Gossip keys that can be changed while it runs: see Rotate.
@@ -64,9 +64,9 @@
 // for a moment, and when most hosts lose power it takes up to 5 s until all are out.
 // Peers that are short of CPU time take longer, rather than accuse healthy members.
 //
-// A View changes only together with an event. Up to 200 members each change has its own
-// View at once. In larger clusters changes of a short time share one: 20 a second with
-// 10,000 members.
+// A View changes only together with an event. Up to 200 members a change is published at
+// once, in one View with those that arrived together with it. In larger clusters changes of a
+// short time share one: 20 a second with 10,000 members.
 //
 // With a gossip key, strangers can neither read nor forge gossip nor exhaust the memory.
 // Without one, anybody who reaches the port can read and forge, and a forged record of a
@@ -91,5 +91,6 @@
 // publishes one View, and lets other goroutines send, dial and exchange tables. It never
 // waits for memberlist, a callback or the log, and at most 20 ms for a peer that does not
 // read its stream. So a slow OnEvent or a blocked log delays no verdict. The
-// documentation of Cluster lists its goroutines. Close waits for all of them.
+// documentation of Cluster lists its goroutines. Close waits for all of them, except for
+// a log or a data directory that hangs.
 package cluster

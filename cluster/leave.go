@@ -19,9 +19,9 @@ const exchangeMost = 250 * time.Millisecond
 const fetchWithin = 500 * time.Millisecond
 
 // Leave announces to everybody that this peer leaves, so that they show it as left at
-// once. It returns when that is sent, or when ctx is done. The peer keeps answering until
-// Close, but cannot join again. Right after a Call it first waits up to half a second, so that
-// the others get the event.
+// once. It returns when that is sent, or within a second after ctx is done. The peer keeps
+// answering until Close, but cannot join again. Right after a Call it first waits up to half a
+// second, so that the others get the event.
 func (c *Cluster) Leave(ctx context.Context) error {
 	c.mu.Lock()
 	if c.left || c.closed {

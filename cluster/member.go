@@ -171,7 +171,7 @@ const (
 
 // Event is one change of the View.
 type Event struct {
-	Seq    uint64 // the Index of the View that first shows it
+	Seq    uint64 // Views with this Index or a greater one have the change
 	Type   EventType
 	At     time.Time
 	Member Member        // as it is after the change

@@ -58,7 +58,7 @@ type Config struct {
 	// TTL is how long a lock remains held after its holder has died. Default: 15 s.
 	TTL time.Duration
 	// WaitReplicas is how many replicas must confirm a grant. If they do not within a
-	// quarter of the time to live, the lock is released and the error is
+	// quarter of the time to live, at least 100 ms, the lock is released and the error is
 	// ErrNotReplicated. This makes it less likely that a failover loses a grant, but not
 	// impossible: a replica that did not confirm may be promoted. It costs two round
 	// trips. Default: 0.

@@ -17,8 +17,9 @@
 // A holder learns of a loss in time. It counts the time to live from before it sent its
 // request, and subtracts one percent, at least 2 ms. So by its own monotonic clock it
 // stops before Redis can give the lock to the next client, whatever the network does
-// during a renewal. A late answer does not revive a lost lock. After a process was
-// stopped, or a machine suspended (on Linux), the context is done.
+// during a renewal. A late answer does not revive a lost lock. If a process was stopped
+// beyond its deadline, the context ends as soon as it runs again. After a machine was suspended
+// (on Linux) that takes up to about two seconds, but Valid knows at once.
 //
 // Each grant has a fence, a number greater than that of every earlier grant of this lock.
 // This is also true after Redis lost its data or a failover lost a grant, unless the

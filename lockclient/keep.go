@@ -25,7 +25,8 @@ func (l *Lock) AtLeast(d time.Duration) error {
 
 // Abandon ends l here as if this process had died: l is lost, with ErrClosed as the reason,
 // but Redis keeps it until it expires, or as long as AtLeast says. It is for a process that
-// holds l for another one, which may still work. It waits for Redis at most two seconds.
+// holds l for another one, which may still work. It waits for Redis at most two seconds. If
+// AtLeast outlasts the lease, l counts as released instead.
 func (l *Lock) Abandon() {
 	l.mu.Lock()
 	longer := l.begun.Add(l.atLeast).After(l.until.t)

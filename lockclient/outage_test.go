@@ -9,7 +9,7 @@ import (
 	"github.com/peerhq/peer/testcluster"
 )
 
-// The manual promises that a command outlives an outage of Redis that is shorter than half the
+// The manual promises that a command outlives an outage of Redis that lasts nearly half the
 // time to live minus its grace. At worst the outage begins when a renewal is due, after a third,
 // and ends just after an attempt, so that the next one may come a sixth later.
 func TestHoldersOutliveAnOutage(t *testing.T) {

@@ -19,7 +19,7 @@
 // inserted at a random place. At the end it would never get a turn if it came and went
 // faster than a rotation.
 //
-// Under [RoundRobin], as long as no peer cools down:
+// Under [RoundRobin], as long as all peers are live, without zones and slow start:
 //
 //   - A peer waits for at most N turns, plus one for each peer that joins meanwhile.
 //   - The numbers of turns of any two peers differ by at most one if no peer joins or leaves.
@@ -47,7 +47,7 @@
 // is known to work.
 //
 // [Fastest] also avoids peers that are slow or fail now and then. If one of ten servers
-// answers 200 ms late, takes three times as long or fails a third of its requests, the
+// answers 200 ms late, takes three times as long or fails 30 % of its requests, the
 // 99th percentile of the latency rises by less than a sixth.
 //
 // # Filters and policies
@@ -62,7 +62,7 @@
 // # Concurrency
 //
 // All methods of [Selector] may be called from any goroutine. On the selector that New
-// returned, a pick never waits for a lock, and under RoundRobin it is one atomic
+// returned, a pick that finds a peer waits for no lock, and under RoundRobin it is one atomic
 // addition. No turn is given twice or lost when Set runs at the same time. If many
 // goroutines pick without a pause, give each its own [Cursor]. With thousands of peers,
 // use [Selector.Change] instead of Set.

@@ -12,7 +12,7 @@ const (
 	// RoundRobin gives each peer the same number of turns. It ignores weights.
 	RoundRobin Policy = iota
 	// Weighted gives turns in proportion to [Config].Weight, evenly spaced: a peer with
-	// twice the weight gets twice as many turns, but not two in a row.
+	// twice the weight gets twice as many turns, as far apart as the weights allow.
 	Weighted
 	// LeastLoaded draws two peers by weight and picks the one with less load for its
 	// weight. The load is the number of turns of [Selector.Take] without a [Turn.Done],
@@ -29,8 +29,8 @@ const (
 	// quarter or 250 µs above the shortest one.
 	Nearest
 	// Fastest draws three peers by weight and picks the one that will probably answer
-	// first. It uses the latencies and failures reported in the last 10 s and the number
-	// of unfinished turns, so use [Selector.Take] and [Turn.Done].
+	// first. It uses the latencies and failures reported, most of all in the last 10 s, and
+	// the number of unfinished turns, so use [Selector.Take] and [Turn.Done].
 	Fastest
 )
 

@@ -33,7 +33,8 @@ func New[T any](cfg Config[T]) *Selector[T] {
 }
 
 // Next returns the next peer. The error is ErrNoPeers if there are no peers, or a
-// *NoMatchError if there are, but none for this selector. Next does not allocate.
+// *NoMatchError if there are, but none for this selector. Next does not allocate, except
+// when it renews the rotation, as at the end of a cool-down.
 func (s *Selector[T]) Next() (T, error) {
 	// This is take, twice: for equal turns, and for turns by weight.
 	r := s.ring.Load()

@@ -155,7 +155,7 @@ type ServiceCheck struct {
 	GRPC       string `json:"grpc,omitempty"`        // HOST:PORT or HOST:PORT/SERVICE
 	TTLMS      int64  `json:"ttl_ms,omitempty"`      // how long a report of the service is valid; see PassRequest
 	IntervalMS int64  `json:"interval_ms,omitempty"` // default 10,000
-	TimeoutMS  int64  `json:"timeout_ms,omitempty"`  // default 5,000
+	TimeoutMS  int64  `json:"timeout_ms,omitempty"`  // default 5,000, or the interval if that is less
 	Rise       int    `json:"rise,omitempty"`        // default 2
 	Fall       int    `json:"fall,omitempty"`        // default 3
 }

@@ -76,7 +76,7 @@ type StatusCluster struct {
 	HealthScore       int          `json:"health_score"` // memberlist's awareness: 0 is best
 	Encrypted         bool         `json:"encrypted"`
 	KeyFingerprint    string       `json:"key_fingerprint"`      // "" without a key; never the key
-	HeartbeatLimitMS  int64        `json:"heartbeat_limit_ms"`   // a member with an older heartbeat is overdue
+	HeartbeatLimitMS  int64        `json:"heartbeat_limit_ms"`   // a healthy cluster has no older heartbeat; it decides nothing
 	HeartbeatMaxAgeMS int64        `json:"heartbeat_max_age_ms"` // of the alive members
 	Seeds             []StatusSeed `json:"seeds"`
 

@@ -31,7 +31,7 @@ type Config struct {
 
 	// Policy picks among the peers in rotation. Default: round robin. Weights come from
 	// the services. Round-trip times, for Nearest, are measured from the agent and at
-	// most Wait old.
+	// most twice Wait old.
 	Policy selector.Policy
 	// Subset is how many instances of Service this program uses, to limit the number of
 	// connections in a large fleet. Each host uses other instances, and each instance is
@@ -51,7 +51,7 @@ type Config struct {
 	// Watch or the agent starts. If the agent has none, all zones are equal.
 	Home string
 	// Tune, if not nil, may change the selector's configuration, such as Cooldown,
-	// SlowStart or the rule for Self.
+	// SlowStart (5 s here) or the rule for Self.
 	Tune func(*selector.Config[*Peer])
 
 	// OnChange, if not nil, is called with the first view, with each view whose peers

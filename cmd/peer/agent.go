@@ -36,7 +36,7 @@ other hosts are alive. It answers on a local HTTP endpoint; all other commands, 
 status page and the metrics use it. The log goes to standard error.
 
 Flags take precedence over environment variables, these over peer.yaml and the files in
-conf.d beside it, and these over the defaults. Every setting has a variable that is
+conf.d beside it, and these over the defaults. Every setting but services has a variable,
 named after its path in the file: http.addr is PEER_HTTP_ADDR. An empty variable counts
 as unset. Other commands also read PEER_HTTP_ADDR, to find the agent. There it may be a
 URL or the path of a socket; the agent itself uses only HOST:PORT. ` + "`peer config show`" + `
@@ -45,7 +45,7 @@ prints the resulting settings, and ` + "`peer config validate`" + ` checks them.
 Without a gossip key the agent listens on loopback only. If a seed or the Redis does not
 answer, the agent starts all the same, reports it in its status, and keeps trying.
 
-On SIGTERM and SIGINT it releases its locks, tells the other members that it leaves, and
+On SIGTERM and SIGINT it gives up its locks, tells the other members that it leaves, and
 ends within five seconds. A second signal ends it at once. On SIGHUP it reads its
 settings again, like ` + "`peer reload`" + `. Under systemd it supports Type=notify and
 notify-reload.`,

@@ -14,7 +14,8 @@ func electVerb() *verb {
 Start this on every host: COMMAND runs on one of them, the leader. When the leader ends,
 is killed, or loses its host or its connection to the Redis, the next host takes over,
 in the order in which they were started. By then COMMAND is dead on the old one, with
-all processes that it started.
+all processes that it started; ` + "`peer help lock` and `peer help install`" + ` have the
+exceptions.
 
 An election is a lock that its winner keeps. ` + "`peer locks NAME`" + ` shows the leader and the
 hosts that wait, and ` + "`peer lock NAME`" + ` waits in the same queue. COMMAND is run and
@@ -26,7 +27,8 @@ not answer, this command waits for it.
 Without --restart this command ends with COMMAND, and with its exit code, or with 76 if
 the host stops being the leader. Let a supervisor such as systemd restart it. With
 --restart it takes part again by itself, after a pause that gives the other hosts a
-chance. Then it ends only when COMMAND ends with 0 or cannot be run, or on a signal.`,
+chance. Then it ends only when COMMAND ends with 0 or cannot be run, if the settings
+are wrong, or on a signal.`,
 		examples: `
 			# one scheduler among all hosts, forever
 			peer elect --restart scheduler -- /usr/local/bin/scheduler

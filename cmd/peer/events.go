@@ -23,12 +23,12 @@ func eventsVerb() *verb {
 Prints one line for each event: members that join, fail or leave, locks that are taken
 through this agent, released or lost, and a Redis that stops or starts to answer. It
 begins with the last ten events, or with those after --since, and continues until you
-interrupt it. If the connection breaks it reconnects, and misses nothing.
+interrupt it. If the connection breaks it reconnects, and goes on after the last event.
 
 With -o json or jsonl each line is one event as JSON. seq counts the events since the
-agent started, and instance identifies this start. INSTANCE.SEQ is an ID that stays
-valid when the agent restarts. If the agent no longer has all events after it, the
-output begins with an event called reset.`,
+agent started, and instance identifies this start. INSTANCE.SEQ is an ID for --since. If
+the agent no longer has all events after it, as after its restart, an event called reset
+comes first.`,
 		examples: `
 			# watch
 			peer events

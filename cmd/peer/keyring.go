@@ -64,7 +64,7 @@ can repeat it with the same FILE. If a member cannot write its key file, the com
 fails: that member would restart with the old key.`,
 		examples: `
 			peer keyring rotate`,
-		exits: []int{exitUnavailable, exitRefused},
+		exits: []int{exitUnavailable, exitRefused, exitConfig},
 		flags: clientFlags(outputFlag()),
 		max:   1,
 		run: func(inv *invocation) error {
@@ -96,7 +96,7 @@ can store later keys. The command lists the members that still lack the key. Tho
 are absent are not waited for: install it there when they are back.`,
 		examples: `
 			peer keyring install /var/lib/peer/gossip.key`,
-		exits: []int{exitUnavailable, exitRefused},
+		exits: []int{exitUnavailable, exitRefused, exitConfig},
 		flags: clientFlags(outputFlag()),
 		min:   1, max: 1,
 		run: func(inv *invocation) error {

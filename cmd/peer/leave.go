@@ -15,9 +15,10 @@ func leaveVerb() *verb {
 		form:  "[--addr ADDR]",
 		short: "stop the agent, and tell the others that it leaves",
 		long: `
-The agent releases its locks, tells the other members that it leaves, and ends. They
+The agent gives up its locks, tells the other members that it leaves, and ends. They
 show it as left, not as failed. SIGTERM does the same. The command returns when the
-agent has closed its ports, which takes up to five seconds.`,
+agent has closed its ports, which takes up to five seconds. A lock that the agent holds
+for a client stays until that client gives it back, or it expires.`,
 		examples: `
 			peer leave`,
 		exits: []int{exitUnavailable, exitRefused},

@@ -48,8 +48,9 @@ it. It does not hold for processes of another user either: write ` + "`sudo peer
 sudo in COMMAND.
 
 If somebody else may already hold the lock, COMMAND gets TERM at once, and KILL at most
-250 ms later, whatever --grace says. peer notices a release by force at once. It notices
-a deleted key or an emptied Redis when a waiter gets the lock, or at its next renewal.
+250 ms later, whatever --grace says. While it can reach the Redis, peer notices a release
+by force at once. It notices a deleted key or an emptied Redis when a waiter gets the
+lock, or at its next renewal.
 
 A second process called lock-guard watches peer and COMMAND. When peer is killed with
 -9, lock-guard stops COMMAND, with TERM and --grace later KILL, and releases the lock.

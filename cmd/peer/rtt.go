@@ -16,7 +16,7 @@ func rttVerb() *verb {
 		long: `
 Lists the round trip time from this agent to each live member, shortest first, as
 measured by the pings of the gossip. In a cluster of N members there is a new value
-about every N seconds. Members without a value come last.
+about every 2N seconds. Members without a value come last.
 
 NAME may contain * and ?. With -o json it prints the body of GET /v1/members, unchanged.`,
 		examples: `

@@ -20,8 +20,9 @@ func unlockVerb() *verb {
 		short: "release a lock by force",
 		long: `
 Takes the lock NAME from its holder, and gives it to the next process that waits. The
-holder is told at once, and stops its COMMAND. But for a moment both may run; a resource
-that checks the fencing token refuses the old one.
+holder is told at once, and stops its COMMAND. But both may run for half a second, or for
+up to --ttl if the holder is stopped or cannot reach the Redis. A resource that checks
+the fencing token refuses the old one.
 
 You do not need this after a crash: the lock of a dead process expires by itself.
 

@@ -19,9 +19,9 @@ Runs COMMAND at the start, and again whenever the healthy instances of SERVICE c
 when one comes, goes, becomes healthy or unhealthy, drains, or gets another address,
 weight, tag or meta. COMMAND reads the instances from its standard input, as JSON in the
 form of GET /v1/services/{name}. PEER_WATCH_SERVICE is the name, and PEER_WATCH_LIVE the
-number of instances. A SERVICE that runs nowhere is an empty list. With --all the list
-includes instances that are out of rotation, and their changes count too. Instances whose
-health is warning are always in the list: use them only if no other is left.
+number of instances in rotation. A SERVICE that runs nowhere is an empty list. With --all
+the list includes instances that are out of rotation, and their changes count too.
+Instances whose health is warning count as healthy: use them only if no other is left.
 
 Changes that happen while COMMAND runs, or waits to run, lead to one more run with the
 newest list. With --lock NAME it holds the lock NAME during each run, as ` + "`peer lock`" + `
@@ -30,9 +30,10 @@ of up to DURATION before each run but the first. If COMMAND restarts the agent, 
 --redis too: a lock that the agent holds ends with the agent, so that COMMAND would be
 stopped, and repeated for ever.
 
-If COMMAND fails it is run again with the newest list, after a pause of one second that
-doubles up to a minute. While the agent does not answer, no new run becomes due. While
-the Redis does not answer, runs with --lock wait. Both are errors only with --once.
+If COMMAND fails it is run again with the newest list, after a random pause of up to a
+second, which doubles up to a minute. While the agent does not answer, no new run becomes
+due. While the Redis does not answer, runs with --lock wait. Both are errors only with
+--once.
 After a restart of the agent, peer watch waits until the agent has joined. If the agent
 refuses to report changes, for example because of a new token, the exit code is 77.
 
