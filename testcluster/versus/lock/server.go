@@ -23,7 +23,7 @@ type server struct {
 	addr  string
 	cmd   *exec.Cmd
 	dir   string
-	admin *redis.Client
+	admin *redis.Client // has one connection, so that those of the products can be counted
 }
 
 // startServer starts one on a loopback port that is free. The port may be taken
@@ -66,7 +66,7 @@ func tryServer(ctx context.Context) (*server, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start redis-server: %w", err)
 	}
-	s := &server{addr: addr, cmd: cmd, dir: dir, admin: redis.NewClient(&redis.Options{Addr: addr, MaxRetries: -1})}
+	s := &server{addr: addr, cmd: cmd, dir: dir, admin: redis.NewClient(&redis.Options{Addr: addr, MaxRetries: -1, PoolSize: 1})}
 	for end := time.Now().Add(10 * time.Second); ; {
 		// Whoever answers must be the one that was started.
 		info, err := s.admin.InfoMap(ctx, "server").Result()
