@@ -65,8 +65,8 @@ func (l *Lock) Deadlines(grace time.Duration) Deadlines {
 	return l.lease.Deadlines(time.Now(), grace)
 }
 
-// Deadline returns until when the lock does not expire. Each renewal moves it. A loss or a
-// release does not: see Valid.
+// Deadline returns the earliest time at which the lock can expire. Each renewal moves it. A
+// loss or a release does not: see Valid.
 func (l *Lock) Deadline() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()

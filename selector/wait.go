@@ -9,7 +9,7 @@ import (
 // wraps that of Next and the cause of ctx.
 func (s *Selector[T]) NextWait(ctx context.Context) (T, error) {
 	if p, err := s.Next(); err == nil {
-		return p, nil // without the lock that changes takes
+		return p, nil // a pick must not wait for the mutex in changes
 	}
 	for {
 		changed := s.roster.changes()

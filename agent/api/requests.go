@@ -201,7 +201,7 @@ func get[T any](ctx context.Context, c *Client, path string, query url.Values, w
 	return ask[T](ctx, c, http.MethodGet, path, query, nil, wait)
 }
 
-// ask is write, and decodes the answer.
+// ask sends a request as write does, and decodes the answer.
 func ask[T any](ctx context.Context, c *Client, method, path string, query url.Values, body any, wait time.Duration) (T, error) {
 	var out T
 	raw, err := c.write(ctx, method, path, query, body, wait)

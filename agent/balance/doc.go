@@ -30,8 +30,9 @@
 // and after a restart only when [Config].Settle has passed. See
 // [api.Client.FollowService].
 //
-// A Watch needs one waiting request at the agent, which allows 10,000 of them, half of
-// that to one user who is no operator. If there are more, the Watch polls every few seconds.
+// A Watch needs one waiting request at the agent, which allows 10,000 of them. A user
+// other than an operator may have half of these. Beyond that, the Watch polls every few
+// seconds.
 //
 // A picked peer may still fail to answer: the agent notices a crash within milliseconds,
 // but a silent host only after about two seconds.

@@ -61,7 +61,7 @@ func logsVerb() *verb {
 		form:  "[-f] [--level LEVEL] [-o FORMAT] [--addr ADDR]",
 		short: "show the newest lines of the agent's log",
 		long: `
-Prints up to a thousand lines of the log, which the agent keeps in memory, oldest
+Prints the newest lines of the log, which the agent keeps in memory: up to 1,000, oldest
 first. With -f it continues with new lines until you interrupt it. It shows only what
 the agent logs at its current level: see ` + "`peer log-level`" + `.`,
 		examples: `

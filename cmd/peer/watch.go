@@ -34,6 +34,7 @@ If COMMAND fails it is run again with the newest list, after a random pause of u
 second, which doubles up to a minute. While the agent does not answer, no new run becomes
 due. While the Redis does not answer, runs with --lock wait. Both are errors only with
 --once.
+
 After a restart of the agent, peer watch waits until the agent has joined. If the agent
 refuses to report changes, for example because of a new token, the exit code is 77.
 
