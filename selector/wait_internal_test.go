@@ -1,0 +1,26 @@
+package selector
+
+import (
+	"testing"
+	"time"
+)
+
+func TestNextWaitDoesNotWaitForSet(t *testing.T) {
+	s := New(Config[string]{ID: func(name string) string { return name }})
+	s.Set([]string{"anna"})
+	s.roster.mu.Lock() // as a Set that takes long
+	defer s.roster.mu.Unlock()
+	picked := make(chan string, 1)
+	go func() {
+		name, _ := s.NextWait(t.Context())
+		picked <- name
+	}()
+	select {
+	case name := <-picked:
+		if name != "anna" {
+			t.Errorf("got %q, want anna", name)
+		}
+	case <-time.After(20 * time.Second):
+		t.Error("NextWait waits for Set although there is a peer")
+	}
+}
