@@ -2,6 +2,7 @@ package keys
 
 import (
 	"bytes"
+	"crypto/subtle"
 	"net/netip"
 	"testing"
 	"testing/synctest"
@@ -138,4 +139,48 @@ func BenchmarkFresh(b *testing.B) {
 			b.Fatal("refused")
 		}
 	}
+}
+
+// FuzzOpen uses the input as a message, as changes to a recorded one, and as a series of
+// nonces. Only the unchanged recording is opened, and no nonce is fresh twice.
+func FuzzOpen(f *testing.F) {
+	cfg := Config{Keys: [][]byte{bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 16)}}
+	r, err := New(cfg)
+	if err != nil {
+		f.Fatal(err)
+	}
+	const label = "peer"
+	recorded := r.set.Load().keys[1].Seal(nil, []byte("message"), []byte(label))
+	f.Add([]byte{}, label)
+	f.Add([]byte{}, "other")
+	f.Add([]byte{formatVersion}, label)
+	f.Add(append([]byte{formatVersion}, make([]byte, 3*nonceSize)...), label)
+	f.Fuzz(func(t *testing.T, b []byte, ad string) {
+		open := func(sealed []byte) (string, error) {
+			message, _, err := r.Open(netip.AddrPort{}, []byte("head "), sealed, []byte(ad))
+			return string(message), err
+		}
+		if got, err := open(b); err == nil {
+			t.Fatalf("%x is opened: %q", b, got)
+		}
+		changed := append(bytes.Clone(recorded), b[min(len(b), len(recorded)):]...)
+		subtle.XORBytes(changed, recorded, b)
+		got, err := open(changed)
+		if want := bytes.Equal(changed, recorded) && ad == label; want != (err == nil) || want && got != "head message" {
+			t.Fatalf("changed by %x, with the label %q: got %q, %v", b, ad, got, err)
+		}
+
+		clear(r.history.seen)
+		senders, seen := map[sender]bool{}, map[[nonceSize]byte]bool{}
+		for range 2 {
+			for rest := b; len(rest) >= nonceSize; rest = rest[nonceSize:] {
+				nonce := [nonceSize]byte(rest)
+				fresh := r.Fresh(append([]byte{formatVersion}, nonce[:]...))
+				if fresh && seen[nonce] || !fresh && !senders[sender(rest)] {
+					t.Fatalf("%x: %x is fresh: %v", b, nonce, fresh)
+				}
+				senders[sender(rest)], seen[nonce] = true, true
+			}
+		}
+	})
 }
