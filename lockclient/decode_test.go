@@ -1,6 +1,7 @@
 package lockclient
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -10,39 +11,51 @@ import (
 	"time"
 )
 
-func FuzzDecodeAnswer(f *testing.F) {
+// FuzzDecodeText gives any text to all that reads a text of Redis: the answers of the
+// scripts, the value of a lock, error replies and INFO.
+func FuzzDecodeText(f *testing.F) {
 	for _, s := range []string{
 		"", "1", "1 5 6", "0 1 250 17 4 a/b/1|4|99|{}", "0 0 -1 0 0 ", "0 -1 0 0 0 x", "1 99999999999999999999 1", "0 1 2", "2 1 2",
+		`250 4 -1,7 a/b/1|4|99|{"cmd":"a b"}`, "-2 0 0,0 ", "1 1 , ",
+		`a/b/1|4|99|{"node":"a","pid":1,"cmd":"x|y","ttl_ms":5,"shared":true,"via":"agent"}`,
+		"|||", "a/b/1|1|253402300800000|{}", "a/b/1|1|-99999999999999|{}", "a|1|2|{]", `%ZZ/b|1|2|{"ttl_ms":-5}`,
+		"NOPERM User a has no permissions to run the 'eval' command", "ERR unknown command 'x'",
+		"ERR Error running script (call to f_1): @user_script:1: -OOM x", "READONLY x script: 1a, on @user_script:3.",
+		"uptime_in_seconds:4294967295\r\nrole:master\r\nslave0:ip=::1,port=1,state=online,lag=9223372037\r\n",
 	} {
-		f.Add(s)
+		f.Add(s, 2)
 	}
-	f.Fuzz(func(t *testing.T, s string) {
-		n := len(s) + 1
-		for text, want := range map[string]answer{
-			fmt.Sprintf("1 %d %d", n, n+1):                       {held: true, fence: uint64(n), since: int64(n + 1)},
-			fmt.Sprintf("0 %d %d %d %d %s", n, n+1, n+2, n+3, s): {position: n, pttl: time.Duration(n+1) * time.Millisecond, place: strconv.Itoa(n + 2), fence: uint64(n + 3), holder: s},
-		} {
-			if got, ok := decodeAnswer(text); !ok || got != want {
-				t.Errorf("%q: got %+v, %v, want %+v", text, got, ok, want)
-			}
-		}
-		a, ok := decodeAnswer(s)
-		switch {
-		case !ok:
-		case a.held && a.fence == 0:
-			t.Errorf("%q: held without a fence", s)
-		case a.position < 0, a.pttl > MaxAtLeast:
-			t.Errorf("%q: got %+v", s, a)
-		}
+	f.Fuzz(func(t *testing.T, s string, n int) {
+		checkAnswer(t, s)
+		checkBeat(t, s, n)
+		checkValue(t, s)
+		checkRefusal(t, s)
+		checkServerInfo(t, s)
 	})
 }
 
+func checkAnswer(t *testing.T, s string) {
+	n := len(s) + 1
+	for text, want := range map[string]answer{
+		fmt.Sprintf("1 %d %d", n, n+1):                       {held: true, fence: uint64(n), since: int64(n + 1)},
+		fmt.Sprintf("0 %d %d %d %d %s", n, n+1, n+2, n+3, s): {position: n, pttl: time.Duration(n+1) * time.Millisecond, place: strconv.Itoa(n + 2), fence: uint64(n + 3), holder: s},
+	} {
+		if got, ok := decodeAnswer(text); !ok || got != want {
+			t.Errorf("%q: got %+v, %v, want %+v", text, got, ok, want)
+		}
+	}
+	a, ok := decodeAnswer(s)
+	switch {
+	case !ok:
+	case a.held && a.fence == 0:
+		t.Errorf("%q: held without a fence", s)
+	case a.position < 0, a.pttl > MaxAtLeast:
+		t.Errorf("%q: got %+v", s, a)
+	}
+}
+
 // What beat.lua writes is read as it was meant, and what is read survives being written.
-func FuzzDecodeBeat(f *testing.F) {
-	f.Add("250 4 1,2,0 a/b/1|4|99|{}", 3)
-	f.Add(`250 4 -1,7 a/b/1|4|99|{"cmd":"a b"}`, 2)
-	f.Add("-2 0 0 ", 1)
-	f.Add("1 1 , ", 2)
+func checkBeat(t *testing.T, s string, n int) {
 	encode := func(answers []answer) string {
 		var positions []string
 		for _, a := range answers {
@@ -55,56 +68,74 @@ func FuzzDecodeBeat(f *testing.F) {
 		}
 		return fmt.Sprintf("%d %d %s %s", ms, a.fence, strings.Join(positions, ","), a.holder)
 	}
-	f.Fuzz(func(t *testing.T, s string, n int) {
-		made := answer{position: max(n, -1), pttl: time.Second, fence: uint64(n), holder: s}
-		other := made
-		other.position = 3
-		cases := [][]answer{{made, other}}
-		if answers, ok := decodeBeat(s, n); ok {
-			if len(answers) != n {
-				t.Fatalf("%q: %d answers for %d", s, len(answers), n)
-			}
-			cases = append(cases, answers)
+	made := answer{position: max(n, -1), pttl: time.Second, fence: uint64(n), holder: s}
+	other := made
+	other.position = 3
+	cases := [][]answer{{made, other}}
+	if answers, ok := decodeBeat(s, n); ok {
+		if len(answers) != n {
+			t.Fatalf("%q: %d answers for %d", s, len(answers), n)
 		}
-		for _, want := range cases {
-			if got, ok := decodeBeat(encode(want), len(want)); !ok || !slices.Equal(got, want) {
-				t.Errorf("%q: got %+v, %v, want %+v", encode(want), got, ok, want)
-			}
+		cases = append(cases, answers)
+	}
+	for _, want := range cases {
+		if got, ok := decodeBeat(encode(want), len(want)); !ok || !slices.Equal(got, want) {
+			t.Errorf("%q: got %+v, %v, want %+v", encode(want), got, ok, want)
 		}
-	})
+	}
 }
 
 // Any text survives as a command, and a value that is read survives being written.
-func FuzzDecodeValue(f *testing.F) {
-	f.Add(`a/b/1|4|99|{"node":"a","pid":1,"cmd":"x|y","ttl_ms":5,"shared":true,"via":"agent"}`)
-	f.Add("|||")
-	f.Add("a/b/1|1|253402300800000|{}")
-	f.Add("a/b/1|1|-99999999999999|{}")
-	f.Add("a|1|2|{]")
-	f.Add(`%ZZ/b|1|2|{"ttl_ms":-5}`)
-	f.Fuzz(func(t *testing.T, s string) {
-		decodeWaiter("a/b/1", s)
-		made := Holder{Node: "n", PID: 7, Command: string([]rune(s)), Via: "agent", Since: time.UnixMilli(99).UTC()}
-		cases := []value{{id: "a/b/1", fence: 4, holder: made, ttl: time.Second, shared: true}}
-		if v, ok := decodeValue(s); ok {
-			_ = v.holder.String()
-			if _, err := v.holder.Since.MarshalJSON(); err != nil {
-				t.Errorf("%q: %v", s, err)
-			}
-			v.holder.Node = string([]rune(v.holder.Node)) // one from the id need not be UTF-8, as JSON is
-			cases = append(cases, v)
+func checkValue(t *testing.T, s string) {
+	decodeWaiter("a/b/1", s)
+	made := Holder{Node: "n", PID: 7, Command: string([]rune(s)), Via: "agent", Since: time.UnixMilli(99).UTC()}
+	cases := []value{{id: "a/b/1", fence: 4, holder: made, ttl: time.Second, shared: true}}
+	if v, ok := decodeValue(s); ok {
+		_ = v.holder.String()
+		if _, err := v.holder.Since.MarshalJSON(); err != nil {
+			t.Errorf("%q: %v", s, err)
 		}
-		for _, want := range cases {
-			h := want.holder
-			meta := Config{Node: h.Node, PID: h.PID, Command: h.Command}.meta(want.ttl, want.shared, h.Via)
-			if got, ok := decodeValue(encodeValue(want.id, want.fence, h.Since.UnixMilli(), meta)); !ok || got != want || got.ttl < 0 {
-				t.Errorf("%q: got %+v, %v, want %+v", s, got, ok, want)
-			}
-			if w, ok := decodeWaiter(want.id, "9|5|P|x|ch|"+meta); !ok || w != (Waiter{Node: h.Node, PID: h.PID, Command: h.Command, Shared: want.shared}) {
-				t.Errorf("%q as a waiter: got %+v, %v, want %+v", s, w, ok, want)
-			}
+		v.holder.Node = string([]rune(v.holder.Node)) // one from the id need not be UTF-8, as JSON is
+		cases = append(cases, v)
+	}
+	for _, want := range cases {
+		h := want.holder
+		meta := Config{Node: h.Node, PID: h.PID, Command: h.Command}.meta(want.ttl, want.shared, h.Via)
+		if got, ok := decodeValue(encodeValue(want.id, want.fence, h.Since.UnixMilli(), meta)); !ok || got != want || got.ttl < 0 {
+			t.Errorf("%q: got %+v, %v, want %+v", s, got, ok, want)
 		}
-	})
+		if w, ok := decodeWaiter(want.id, "9|5|P|x|ch|"+meta); !ok || w != (Waiter{Node: h.Node, PID: h.PID, Command: h.Command, Shared: want.shared}) {
+			t.Errorf("%q as a waiter: got %+v, %v, want %+v", s, w, ok, want)
+		}
+	}
+}
+
+// An error reply keeps its error, and one with a known cause names a fix. The first word
+// decides, whatever follows it.
+func checkRefusal(t *testing.T, s string) {
+	said := errors.New(s)
+	if cause, fix, err := refused(said, s); !errors.Is(err, said) || cause != CauseOther && fix == "" {
+		t.Errorf("%q: got %v, %q, %v", s, cause, fix, err)
+	}
+	if cause, _, _ := refused(said, "WRONGPASS "+s); cause != CausePassword {
+		t.Errorf("WRONGPASS %q: got %v", s, cause)
+	}
+}
+
+// INFO gives no negative time, and no field that was not asked for.
+func checkServerInfo(t *testing.T, s string) {
+	if up, ok := uptime(s); ok && up < 0 {
+		t.Errorf("%q: up for %v", s, up)
+	}
+	for _, r := range replicasOf(s) {
+		if r.Lag < 0 {
+			t.Errorf("%q: got %+v", s, r)
+		}
+	}
+	got := factsOf(s + "\r\nrole:slave\r\nother:x\r\n")
+	if got["role"] != "slave" || got["other"] != "" {
+		t.Errorf("%q: got %v", s, got)
+	}
 }
 
 func FuzzDecodeMessage(f *testing.F) {

@@ -150,7 +150,7 @@ var replicaLine = regexp.MustCompile(`(?m)^slave\d+:ip=([^,]*),port=(\d+),.*\bla
 
 func replicasOf(info string) (out []Replica) {
 	for _, m := range replicaLine.FindAllStringSubmatch(info, -1) {
-		lag, _ := strconv.Atoi(m[3]) // digits
+		lag, _ := strconv.ParseUint(m[3], 10, 32) // digits; too many give the greatest value
 		out = append(out, Replica{Addr: net.JoinHostPort(m[1], m[2]), Lag: time.Duration(lag) * time.Second})
 	}
 	return out
