@@ -1,19 +1,27 @@
 package checks
 
 import (
+	"bytes"
+	"context"
 	"encoding/binary"
 	"io"
+	"net"
+	"net/http"
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 )
 
-// Whatever a gRPC server answers, only a whole message counts. In it the last field 1 is
-// the status, and other fields change nothing.
-func FuzzServingStatus(f *testing.F) {
+// FuzzProbe gives a check any answer, over HTTP and over gRPC. Of gRPC only a whole message
+// counts. In it the last field 1 is the status, and other fields change nothing.
+func FuzzProbe(f *testing.F) {
 	for _, s := range []string{
 		"", "\x00\x00\x00\x00\x00", "\x00\x00\x00\x00\x02\x08\x01", "\x01\x00\x00\x00\x02\x08\x01", "\x00\xff\xff\xff\xff\x08\x01",
 		"\x00\x00\x00\x00\x04\x08\x01\x10\x02", "\x00\x00\x00\x00\x03\x0a\x01x", "\x00\x00\x00\x00\x02\x08\x80",
 		"\x00\x00\x00\x00\x0c\x08\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01",
+		"HTTP/1.1 200 OK\r\n\r\n", "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.0 429 x\r\n\r\n", "HTTP/1.1 301\r\nLocation: /\r\n\r\n",
+		"HTTP/1.1 200 OK\r\nContent-Length: tls: secret\r\n\r\n", "HTTP/1.1 200 OK\r\nTransfer-Encoding: x509: secret\r\n\r\n",
 	} {
 		f.Add([]byte(s), uint64(2))
 	}
@@ -42,6 +50,9 @@ func FuzzServingStatus(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, b []byte, v uint64) {
+		checkHTTP(t, b)
+		checkGRPC(t, b, "0")
+		checkGRPC(t, framed(field(1, 1)), string(b))
 		check(t, b, v)
 		check(t, framed(b), v) // random bytes rarely begin with their own length
 		if refused(framed(field(1, v))) {
@@ -53,4 +64,42 @@ func FuzzServingStatus(f *testing.F) {
 func refused(b []byte) bool {
 	_, ok := servingStatus(b)
 	return !ok
+}
+
+// canned is a connection to a target that has answered already.
+type canned struct {
+	net.Conn
+	answer io.Reader
+}
+
+func (c canned) Read(b []byte) (int, error)  { return c.answer.Read(b) }
+func (c canned) Write(b []byte) (int, error) { return len(b), nil }
+func (c canned) Close() error                { return nil }
+
+var (
+	status2xx = regexp.MustCompile(`(?m)^HTTP/\d\.\d +2\d\d\b`)
+	ownWords  = regexp.MustCompile(`^(answers \d+ [A-Za-z' -]*(; a check does not follow redirects)?|the target does not speak HTTP|the connection broke before an answer)$`)
+)
+
+// Only a status of 2xx passes. The output, which all users may read, has no text of the target.
+func checkHTTP(t *testing.T, answer []byte) {
+	c := &Checker{cfg: Config{Dial: func(context.Context, string, string) (net.Conn, error) {
+		return canned{answer: bytes.NewReader(answer)}, nil
+	}}}
+	health, output := c.probeHTTP(context.Background(), "http://target/")
+	if health == Passing && !status2xx.Match(answer) || !ownWords.MatchString(output) {
+		t.Errorf("%q: got %s, %q", answer, health, output)
+	}
+}
+
+// Only SERVING with a status of 0 passes.
+func checkGRPC(t *testing.T, body []byte, status string) {
+	health, output := grpcHealth(&http.Response{
+		StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(body)),
+		Header: http.Header{"Content-Type": {"application/grpc"}}, Trailer: http.Header{"Grpc-Status": {status}},
+	}, "web")
+	n, ok := servingStatus(body)
+	if want := ok && n == 1 && len(body) <= maxReply && status != "" && strings.Trim(status, "0") == ""; want != (health == Passing) {
+		t.Errorf("%q with status %q: got %s, %q", body, status, health, output)
+	}
 }

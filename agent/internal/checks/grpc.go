@@ -54,6 +54,11 @@ func (c *Checker) probeGRPC(ctx context.Context, target string) (health, output 
 		return Critical, why(err)
 	}
 	defer resp.Body.Close()
+	return grpcHealth(resp, service)
+}
+
+// grpcHealth reads the answer to a check of service.
+func grpcHealth(resp *http.Response, service string) (health, output string) {
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxReply+1))
 	switch {
 	case err != nil:

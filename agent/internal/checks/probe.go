@@ -105,7 +105,7 @@ func exchange(conn net.Conn, req *http.Request) (int, error) {
 	}
 }
 
-// why describes err in one line, without data from the target.
+// why describes err in one line, without data from the target except its certificate.
 func why(err error) string {
 	var dns *net.DNSError
 	var op *net.OpError
@@ -124,7 +124,7 @@ func why(err error) string {
 		return op.Op + ": " + op.Err.Error()
 	case strings.Contains(err.Error(), "malformed"):
 		return "the target does not speak HTTP"
-	case strings.Contains(err.Error(), "tls:"), strings.Contains(err.Error(), "x509:"):
+	case strings.HasPrefix(err.Error(), "tls:"): // only at the start: other errors quote the target
 		return err.Error()
 	}
 	return "the connection broke before an answer"
