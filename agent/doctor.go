@@ -338,8 +338,13 @@ type report struct {
 	RedisMark uint64 `json:"redis_mark,omitempty"` // see lockclient.Client.Marked; 0 if unknown
 }
 
+// reportOf returns the report in r. ok is false unless it can be read and passed on: Go reads
+// times that it cannot write.
 func reportOf(r cluster.Reach) (out report, ok bool) {
 	err := json.Unmarshal(r.Report, &out)
+	if err == nil {
+		_, err = json.Marshal(out)
+	}
 	return out, err == nil && out.Schema == api.SchemaStatus
 }
 
@@ -369,7 +374,7 @@ func (a *Agent) checkHost(ctx context.Context, d *diagnosis) {
 	switch {
 	case a.cfg.Reload == nil: // a Go program made the settings
 	case !httpapi.CallerOf(ctx).Operates():
-		d.note("settings", "not checked: only operators may do this")
+		d.note("settings", "not checked: only operators may do this; run `peer doctor` as one, at the unix socket or with the token")
 	default:
 		next, err := a.reread(&a.rereading)
 		d.checkSettings(err, "correct it, and run `peer reload`; the agent still runs, but would not come back after a restart")

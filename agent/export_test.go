@@ -25,6 +25,21 @@ func DrainThere(disk cluster.FS, dir string) (stop func()) {
 	return a.close
 }
 
+// Examined returns the diagnosis of a if the member b, which is in reach, sends report.
+func Examined(a *Agent, report []byte) api.Diagnosis {
+	r := cluster.Reach{
+		Member: cluster.Member{Name: "b", State: cluster.Alive, Version: a.cfg.Version}, Report: report,
+		Asked: true, Answered: true, ToTCP: true, FromTCP: true, ToUDP: true, FromUDP: true, Long: true,
+	}
+	d := &diagnosis{}
+	a.compareRedis(d, []cluster.Reach{r}, 5, 6)
+	d.Members = append(d.Members, a.checkWays(d, api.Status{}, r, clocks{}))
+	return d.Diagnosis
+}
+
+// Tell passes body to a as a report of its own callers.
+func Tell(a *Agent, body []byte) { a.told(a.cluster.Self().Instance, body) }
+
 // The rules of the status, which need no agent.
 var (
 	Verdict     = verdict

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/callers"
 )
 
 // FuzzBodies sends any body to the routes that take one: the agent answers, what is wrong
@@ -110,6 +112,65 @@ func FuzzBodies(f *testing.F) {
 		var p api.Problem
 		if err := json.Unmarshal(answer, &p); err != nil || p.Detail == "" || p.Fix == "" || code >= 500 && code != 503 {
 			t.Errorf("%s %q: %d %s", route, body, code, answer)
+		}
+	})
+}
+
+// FuzzReports gives an agent any report of another member: about its status, for `peer
+// doctor`, and about the results of its callers. The first says nothing about other members,
+// and spoils no diagnosis. The second does not outweigh three other hosts.
+func FuzzReports(f *testing.F) {
+	c := agent.DefaultConfig()
+	c.Name, c.Bind, c.HTTP.Addr, c.HTTP.Socket, c.Log.Level = "a", "127.0.0.1:0", "127.0.0.1:0", "none", "error"
+	c.Services = []agent.ServiceConfig{{Name: "web", Port: 80}}
+	a, err := agent.Start(c)
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Cleanup(func() { _ = a.Stop(context.Background()) })
+	status, err := json.Marshal(a.Status(context.Background()))
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(status)
+	for _, s := range []string{
+		`"redis_mark":9,"warnings":[{"code":"x","text":"y"}]`, `"locks":{"backend":{"kind":"redis","last_error":"x"}}`,
+		`"as_of":"2000-01-01T00:00:00+24:00"`, // Go reads this time, and cannot write it
+	} {
+		f.Add([]byte(`{"schema":"` + api.SchemaStatus + `",` + s + `}`))
+	}
+	f.Add([]byte(`{"key":"web","here":{"n":1e12,"e":1e12},"others":{"n":1e12,"e":0}}`))
+	f.Add([]byte(`{"key":"web","here":{"n":1e12,"e":0},"others":{"n":1e12,"e":1e12}}`))
+	f.Add([]byte(`{"key":"web","here":{"n":1e308,"e":-1}}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		d := agent.Examined(a, body)
+		if _, err := json.Marshal(d); err != nil {
+			t.Errorf("%q: the diagnosis cannot be sent: %v", body, err)
+		}
+		for _, x := range d.Findings {
+			if !slices.Equal(x.About, []string{"b"}) {
+				t.Errorf("%q: %+v", body, x)
+			}
+		}
+
+		agent.Tell(a, body)
+		var r callers.Report
+		if json.Unmarshal(body, &r) != nil {
+			return
+		}
+		for _, failed := range []float64{0, 100} {
+			var j callers.Judge
+			why := ""
+			for range 3 {
+				_ = j.Hear("forger", r) // nonsense is refused
+				for _, host := range []string{"x", "y", "z"} {
+					_ = j.Hear(host, callers.Report{Here: callers.Count{Requests: 100, Failed: failed}, Others: callers.Count{Requests: 100}})
+				}
+				why = j.Tick(true)
+			}
+			if (why != "") != (failed > 0) {
+				t.Errorf("%q, while %v %% fail for three hosts: %q", body, failed, why)
+			}
 		}
 	})
 }
