@@ -84,9 +84,9 @@ func TestMemberOfTwoWithOneName(t *testing.T) {
 		t.Errorf("got %+v, want the one that is handed out", m)
 	}
 	a.change(func(a *fakeAgent) {
-		a.members.Members = []api.Member{{Name: "sp ace/ü%"}, {Name: ".."}}
+		a.members.Members = []api.Member{{Name: "sp ace/ü%"}, {Name: ".."}, {Name: "/"}}
 	})
-	for _, escaped := range []string{"sp%20ace%2F%C3%BC%25", "%2E%2E"} {
+	for _, escaped := range []string{"sp%20ace%2F%C3%BC%25", "%2E%2E", "%2F"} {
 		decode[api.Member](t, e.get("/v1/members/"+escaped))
 	}
 }

@@ -41,7 +41,7 @@ func TestRefusals(t *testing.T) {
 		{"unknown path", "GET /v1/membres", "", nil, 404, "not-found", "did you mean /v1/members?"},
 		{"unknown path far off", "GET /wp-login.php", "", nil, 404, "not-found", "/openapi.json"},
 		{"unclean path", "GET /v1//members", "", nil, 404, "not-found", ""},
-		{"dots", "GET /v1/members/..", "", nil, 404, "not-found", ""},
+		{"dots", "GET /v1/status/..", "", nil, 404, "not-found", ""},
 		{"trailing slash", "GET /v1/members/", "", nil, 404, "not-found", "did you mean /v1/members?"},
 		{"wrong method", "POST /v1/members", "", []string{js}, 405, "method-not-allowed", "use GET, HEAD"},
 		{"wrong method for a write", "GET /v1/join", "", nil, 405, "method-not-allowed", "use POST"},

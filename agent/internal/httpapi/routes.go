@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/url"
 	"path"
+	"regexp"
 	"strings"
 
 	"github.com/peerhq/peer/agent/api"
@@ -133,16 +134,19 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request, pattern string) {
 	writeProblem(w, r, api.NewProblem(http.StatusNotFound, api.KindNotFound, "there is no "+quotePath(r.URL), fix))
 }
 
-// slashName replaces the lock name "/" in a path, because the mux treats the segment
-// %2F as the end of a path. No lock name contains a NUL byte.
+// slashName replaces the name "/" in a path, because the mux treats the segment %2F as
+// the end of a path. No name contains a NUL byte.
 const slashName = "\x00/"
 
-// nameSegments escapes the segments ., .. and %2F under /v1/locks/, where they are
-// lock names. Without it the mux would resolve the dots as directories; some
+// named matches the paths that have the name of something after their second segment.
+var named = regexp.MustCompile(`^/v1/(locks|services|members)/`)
+
+// nameSegments escapes the segments ., .. and %2F in these paths, where they are
+// names. Without it the mux would resolve the dots as directories; some
 // clients escape them already, others do not.
 func nameSegments(u *url.URL) {
 	escaped := u.EscapedPath()
-	if !strings.HasPrefix(escaped, "/v1/locks/") {
+	if !named.MatchString(escaped) {
 		return
 	}
 	segments := strings.Split(escaped, "/")
