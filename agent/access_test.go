@@ -3,6 +3,7 @@ package agent_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -48,20 +49,7 @@ func TestRegistrationsHaveOwners(t *testing.T) {
 		return string(out)
 	}
 	const alice, bob = 61001, 61002
-	overTCP := func(a *agent.Agent) *api.Client {
-		c, err := api.NewClient(a.HTTPAddr(), api.WithDialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
-			if network == "unix" {
-				return nil, errors.New("not this way")
-			}
-			return new(net.Dialer).DialContext(ctx, network, addr)
-		}))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(c.Close)
-		return c
-	}
-	if err := overTCP(a).Register(t.Context(), "open", api.Registration{Port: 1}); err != nil {
+	if err := overTCP(t, a).Register(t.Context(), "open", api.Registration{Port: 1}); err != nil {
 		t.Fatal(err)
 	}
 	expect := func(what, got, want string) {
@@ -83,14 +71,22 @@ func TestRegistrationsHaveOwners(t *testing.T) {
 	expect("alice registers another one", as(alice, "PUT", "web/2"), "200")
 	expect("alice registers with an id", as(alice, "PUT", "db/db-1"), "200")
 	expect("bob takes its name as an id", as(bob, "PUT", "evil/db"), "403")
+	expect("bob takes its id as a name", as(bob, "PUT", "db-1/x"), "409")
+	expect("root takes its id as a name", as(0, "PUT", "db-1/x"), "409")
+	expect("alice may", as(alice, "PUT", "db-1/x"), "200")
+	expect("alice takes that back", as(alice, "DELETE", "x"), "200")
+	expect("bob takes what is the same in DNS", as(bob, "PUT", "Web"), "403")
+	expect("bob does so with what is configured", as(bob, "PUT", "FIXED"), "403")
+	expect("bob registers the id /", as(bob, "PUT", "odd//"), "200")
+	expect("root removes it", as(0, "DELETE", "%2F"), "200")
 	expect("alice takes it back by its name", as(alice, "DELETE", "db"), "200")
 	expect("root adds one of alice's", as(0, "PUT", "web/3"), "200")
 	expect("alice takes it back", as(alice, "DELETE", "3"), "200")
 	expect("alice takes the other one back", as(alice, "DELETE", "2"), "200")
-	if err := overTCP(a).Register(t.Context(), "web", api.Registration{ID: "evil", Port: 1}); kindOf(err) != "403 not-allowed" {
+	if err := overTCP(t, a).Register(t.Context(), "web", api.Registration{ID: "evil", Port: 1}); kindOf(err) != "403 not-allowed" {
 		t.Errorf("nobody in particular joins alice's: got %v", err)
 	}
-	if err := overTCP(a).Deregister(t.Context(), "web"); err == nil || !strings.Contains(err.Error(), "over TCP does not say which user") {
+	if err := overTCP(t, a).Deregister(t.Context(), "web"); err == nil || !strings.Contains(err.Error(), "over TCP does not say which user") {
 		t.Errorf("nobody in particular deregisters: got %v", err)
 	}
 	expect("bob deregisters nobody's", as(bob, "DELETE", "open"), "200")
@@ -115,6 +111,56 @@ func TestRegistrationsHaveOwners(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect("bob replaces what came with the token", as(bob, "PUT", "own"), "403")
+}
+
+// Whatever other users register, half of the room is left to operators.
+func TestUsersLeaveRoomForOperators(t *testing.T) {
+	long := strings.Repeat("x", 250)
+	var tags []string
+	for i := range 16 {
+		tags = append(tags, fmt.Sprint(i, long))
+	}
+	for _, tt := range []struct {
+		local bool
+		fit   int // of 4 KB each
+	}{{false, 7}, {true, 60}} {
+		a := start(t, nil)
+		user := overTCP(t, a)
+		r := api.Registration{Port: 1, Tags: tags, Local: tt.local}
+		n := 0
+		var err error
+		for ; n < 200; n++ {
+			if err = user.Register(t.Context(), fmt.Sprint("s", n), r); err != nil {
+				break
+			}
+		}
+		if n != tt.fit || !strings.Contains(fmt.Sprint(err), "have taken their half") {
+			t.Errorf("local %v: %d fit, want %d; then %v", tt.local, n, tt.fit, err)
+		}
+		if err := user.Register(t.Context(), "s0", r); err != nil {
+			t.Errorf("local %v: the same again: %v", tt.local, err)
+		}
+		for i := range tt.fit {
+			if err := client(t, a).Register(t.Context(), fmt.Sprint("own", i), r); err != nil {
+				t.Fatalf("local %v: service %d of an operator: %v", tt.local, i, err)
+			}
+		}
+	}
+}
+
+// overTCP returns a client that the agent does not know.
+func overTCP(t *testing.T, a *agent.Agent) *api.Client {
+	c, err := api.NewClient(a.HTTPAddr(), api.WithDialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if network == "unix" {
+			return nil, errors.New("not this way")
+		}
+		return new(net.Dialer).DialContext(ctx, network, addr)
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c
 }
 
 // What TCP refuses is asked again at the socket, where the agent knows the user.

@@ -23,9 +23,10 @@ type keptFile struct {
 }
 
 const (
-	keptName   = "services.json"
-	schemaKept = "peer.kept-services/v1"
-	maxKept    = 1 << 20 // bytes
+	keptName      = "services.json"
+	schemaKept    = "peer.kept-services/v1"
+	maxKept       = 1 << 20     // bytes
+	maxRegistered = maxKept / 2 // of these for registrations
 )
 
 // keptServices is the content of the file.
@@ -75,8 +76,8 @@ func (k keptServices) encode() ([]byte, error) {
 // room returns an error if the registrations leave no room in the file for tags and drains.
 func (k keptServices) room() error {
 	data, err := k.encode()
-	if err == nil && len(data) > maxKept/2 {
-		err = fmt.Errorf("all registrations of this host would take %d bytes, and %d fit: use fewer or shorter checks", len(data), maxKept/2)
+	if err == nil && len(data) > maxRegistered {
+		err = fmt.Errorf("all registrations of this host would take %d bytes, and %d fit: use fewer or shorter checks", len(data), maxRegistered)
 	}
 	return err
 }

@@ -1,20 +1,26 @@
 package agent
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
+	"slices"
+	"strings"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/httpapi"
+	"github.com/peerhq/peer/cluster"
 )
 
 // A service, with all instances of its name on this host, belongs to the user who
-// registered it first. Only that user and operators may replace or remove instances, or
-// add new ones. Services in the configuration, and those registered with the token,
-// belong to the agent's own user. A service that was registered over TCP without the
-// token belongs to nobody, and everybody may change it, until a user registers it again
-// at the unix socket.
+// registered it first. As in DNS, upper and lower case are the same. Only that user and
+// operators may replace or remove instances, or add new ones. Services in the
+// configuration, and those registered with the token, belong to the agent's own user. A
+// service that was registered over TCP without the token belongs to nobody, and everybody
+// may change it, until a user registers it again at the unix socket.
 
 // ownerOf returns the owner of a new registration by c, or nil if the user is unknown.
 func ownerOf(c httpapi.Caller) *int {
@@ -36,9 +42,9 @@ func (h *host) owner(s service) *int {
 		return s.owner
 	}
 	var owner *int
-	for _, key := range h.keys(s.announced.Name) {
+	for _, key := range slices.Sorted(maps.Keys(h.services)) {
 		switch other := h.services[key]; {
-		case other.announced.Name != s.announced.Name: // another service, whose id is this name
+		case !strings.EqualFold(other.announced.Name, s.announced.Name):
 		case other.fixed:
 			own := os.Geteuid()
 			return &own
@@ -57,6 +63,32 @@ func admit(c httpapi.Caller, name string, owner *int) error {
 	}
 	return &ownedError{name, *owner, c}
 }
+
+// usersRecord is half of the bytes that a host can announce, see cluster.ValidateRecord.
+const usersRecord = 32 << 10
+
+// usersShare returns how much the services of users take of the half that they may have:
+// of what the host announces, or of its stored registrations. 1 is all of it. Users are all
+// but root and the agent's own.
+func (h *host) usersShare() float64 {
+	var kept keptServices
+	var announced []cluster.Service
+	for _, s := range h.services {
+		if s.fixed || s.owner != nil && (*s.owner == 0 || *s.owner == os.Geteuid()) {
+			continue
+		}
+		kept.Services = append(kept.Services, keptService{s.announced.Name, s.owner, s.registration()})
+		if !s.announced.Local {
+			announced = append(announced, s.announced)
+		}
+	}
+	// If these fail, so does the change.
+	file, _ := kept.encode()
+	record, _ := json.Marshal(announced)
+	return max(float64(len(file))/(maxRegistered/2), float64(len(record))/usersRecord)
+}
+
+var errUsersShare = errors.New("users who are not operators have taken their half of the room for this host's services")
 
 // ownedError says that the service belongs to another user.
 type ownedError struct {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"reflect"
 	"strings"
 
 	"github.com/peerhq/peer/agent/api"
@@ -30,7 +31,11 @@ func (a served) Register(ctx context.Context, name string, r api.Registration) e
 		case known && old.fixed:
 			return errFixed
 		}
-		if named := h.keys(key); !known && named != nil { // routes would take the id before that name
+		// Routes take an id before a name, so one user's id must not be another's name.
+		if other, is := h.services[name]; !known && is && other.announced.Name != name && !reflect.DeepEqual(h.owner(other), ownerOf(caller)) {
+			return &shadowedError{name, other.announced.Name}
+		}
+		if named := h.keys(key); !known && named != nil {
 			if err := admit(caller, key, h.owner(h.services[named[0]])); err != nil {
 				return err
 			}
@@ -39,9 +44,13 @@ func (a served) Register(ctx context.Context, name string, r api.Registration) e
 		if s.owner = h.owner(s); s.owner == nil { // an operator's change does not change the owner
 			s.owner = ownerOf(caller)
 		}
+		before := h.usersShare()
 		h.services[key] = s
 		if err := admit(caller, name, s.owner); err != nil {
 			return err
+		}
+		if !caller.Operates() && h.usersShare() > max(before, 1) {
+			return errUsersShare
 		}
 		return h.kept().room()
 	})
@@ -80,6 +89,13 @@ func (a *Agent) register(ctx context.Context, key string, f func(*host) error) e
 type takenError struct{ by string }
 
 func (e *takenError) Error() string { return "the id is that of the service " + e.by }
+
+// shadowedError says that the name of a new service is the id of another user's service.
+type shadowedError struct{ name, by string }
+
+func (e *shadowedError) Error() string {
+	return fmt.Sprintf("the name %q is the id of the service %q of this host", clip(e.name), clip(e.by))
+}
 
 // Pass sets the health that a service with a TTL check reports. name is as in Deregister.
 // It returns when this agent's members show it.
@@ -126,8 +142,11 @@ func serviceProblem(name string, err error) error {
 	name = clip(name)
 	var owned *ownedError
 	var taken *takenError
+	var shadowed *shadowedError
 	var many *manyError
 	switch {
+	case errors.As(err, &shadowed):
+		return api.NewProblem(http.StatusConflict, api.KindServiceID, shadowed.Error(), "give that service another id, or this one another name")
 	case errors.As(err, &taken):
 		return api.NewProblem(http.StatusConflict, api.KindServiceID, fmt.Sprintf("the id %q belongs to the service %q of this host", name, clip(taken.by)),
 			"give this one another id: `peer services register NAME --id ID`, or id in the body")
@@ -136,6 +155,8 @@ func serviceProblem(name string, err error) error {
 			"name one by its id: "+clip(strings.Join(many.keys, ", ")))
 	case errors.As(err, &owned):
 		return owned.problem()
+	case errors.Is(err, errUsersShare):
+		return api.NewProblem(http.StatusForbidden, api.KindNotAllowed, err.Error(), "deregister some, or register this one as an operator")
 	case errors.Is(err, errNoService), errors.Is(err, checks.ErrUnknown):
 		return api.NewProblem(http.StatusNotFound, api.KindNoService, fmt.Sprintf("no service %q is registered on this host", name),
 			"see `peer services --local` for those of this host; another host's are changed by its own agent")
