@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"errors"
+	"net"
 	"strings"
 
 	"github.com/peerhq/peer/agent/api"
@@ -45,6 +47,9 @@ func (a *Agent) checkGossip(cs cluster.Stats) api.Check {
 // seedTrouble shortens the error of a seed to its first clause, without address and fix.
 // The list of seeds in the status has the whole error.
 func seedTrouble(err error) string {
+	if dns, ok := errors.AsType[*net.DNSError](err); ok {
+		return dns.Err
+	}
 	text := oneLine(err)
 	for _, verb := range []string{"join ", "resolve seed "} {
 		if rest, ok := strings.CutPrefix(text, verb); ok {

@@ -3,6 +3,7 @@ package agent_test
 import (
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"sync/atomic"
@@ -106,7 +107,7 @@ func TestEventsAndExplanations(t *testing.T) {
 func TestJoined(t *testing.T) {
 	itself := errors.New("it leads back to this peer itself: give the address of another one")
 	refused := errors.New("join 10.0.0.2:7946: connection refused: no agent listens there")
-	unknown := errors.New(`resolve seed "host-c": no such host: check the name`)
+	unknown := fmt.Errorf(`resolve seed "host-c": %w`, &net.DNSError{Err: "no such host", Name: "host-c", Server: "10.0.0.53:53"})
 	many := errors.New("64 addresses, none answers; first: join 10.0.0.2:7946: no answer")
 	seeds := func(errs ...error) (out []cluster.SeedStat) {
 		for i, err := range errs {
