@@ -41,7 +41,7 @@ With -o json it prints the body of GET /v1/next, unchanged.`,
 		flags: clientFlags(
 			&cli.StringFlag{Name: "policy", Usage: "choose by `POLICY` (default: each in turn)"},
 			&cli.StringFlag{Name: "key", Usage: "for the policy by_key: the same `KEY` gives the same peer"},
-			&cli.StringSliceFlag{Name: "tag", Usage: "only peers with the tag `K=V`; several: all of them"},
+			&cli.StringSliceFlag{Name: "tag", Usage: "only on hosts with the tag `K=V` (see peer tags; not a tag of the service); several: all of them"},
 			&cli.StringSliceFlag{Name: "exclude", Usage: "not the peer `NAME`"},
 			&cli.BoolFlag{Name: "explain", Usage: "show the order, and why somebody is left out; takes no turn"},
 			&cli.IntFlag{Name: "count", Usage: "print `N` different peers (default 1)", Value: 1},
@@ -65,6 +65,9 @@ func runNext(inv *invocation) error {
 	}
 	if q.Count < 1 {
 		return inv.usage("--count %d: want 1 or more", q.Count)
+	}
+	if q.Policy == api.PolicyByKey && !inv.has("key") {
+		return inv.usage("the policy by_key needs --key")
 	}
 	if q.Tags, err = inv.tags(); err != nil {
 		return err

@@ -102,9 +102,12 @@ func runServices(inv *invocation) error {
 		})
 	}
 	if err == nil && len(doc.Services) == 0 {
-		if q.Eligible {
+		switch {
+		case q.Eligible:
 			inv.note("no instance in rotation matches; without --eligible you see all, with their health")
-		} else {
+		case q.Tag != "":
+			inv.note("no service matches; --tag is about tags of services, and `peer members --wide` shows those of hosts")
+		default:
 			inv.note("no service matches; announce one with `peer services register`")
 		}
 		return withCode(exitNo, nil)
@@ -169,7 +172,7 @@ func drawServices(t *table, doc api.Services, wide, local bool) {
 func registerVerb() *verb {
 	return &verb{
 		name:  "register",
-		form:  "NAME --port PORT [--id ID] [--check URL | --ttl DURATION] [--tag TAG] [--weight N] [--meta K=V] [--at HOST | --local] [--addr ADDR]",
+		form:  "NAME --port PORT [--id ID] [--check URL | --ttl DURATION] [--tag TAG] [--weight N] [--meta K=V] [--at HOST] [--local] [--addr ADDR]",
 		short: "register a service of this host",
 		long: `
 Announces the service NAME, which runs on the agent's host, to the whole cluster. It
@@ -201,7 +204,7 @@ reports its health itself, with ` + "`peer services pass NAME`" + `.`,
 			&cli.IntFlag{Name: "weight", Usage: "its share `N` of the turns, with policies such as weighted; round_robin ignores it", Value: 1},
 			&cli.StringSliceFlag{Name: "meta", Usage: "add the metadata `K=V`"},
 			&cli.StringFlag{Name: "at", Usage: "it listens at `HOST` (default: the agent's own address)"},
-			&cli.BoolFlag{Name: "local", Usage: "announce it on this host only; its address may be 127.0.0.1"},
+			&cli.BoolFlag{Name: "local", Usage: "announce it on this host only; then --at may be 127.0.0.1"},
 			&cli.BoolFlag{Name: "draining", Usage: "register it as drained"}),
 		min: 1, max: 1,
 		run: runRegister,

@@ -104,7 +104,7 @@ func (e *Endpoint) misses(q api.NextQuery) string {
 	}
 	for _, k := range slices.Sorted(maps.Keys(q.Tags)) {
 		if !hasTag(e.Member.Tags, k, q.Tags[k]) {
-			return "without tag " + k + ":" + q.Tags[k]
+			return "without the host tag " + k + ":" + q.Tags[k]
 		}
 	}
 	for _, t := range q.ServiceTags {

@@ -31,9 +31,9 @@ func TestNobody(t *testing.T) {
 		want string
 	}{
 		{api.NextQuery{Exclude: all}, "members: 995 excluded (n001, n002, n003 and 992 more), 5 failed (n000, n996, n997 and 2 more)"},
-		{api.NextQuery{Tags: map[string]string{"zone": "b"}, Exclude: all[:2]}, "members: 994 without tag zone:b (n002, n003, n004 and 991 more), 5 failed (n000, n996, n997 and 2 more), 1 excluded (n001)"},
+		{api.NextQuery{Tags: map[string]string{"zone": "b"}, Exclude: all[:2]}, "members: 994 without the host tag zone:b (n002, n003, n004 and 991 more), 5 failed (n000, n996, n997 and 2 more), 1 excluded (n001)"},
 		{api.NextQuery{Service: "web", ServiceTags: []string{"v2"}}, "instances of web: 4 draining (n004, n005, n006 and 1 more), 2 critical (n001, n003), 1 failed (n000), 1 without service tag v2 (n002)"},
-		{api.NextQuery{Tags: map[string]string{"canary": ""}}, "members: 995 without tag canary: (n001, n002, n003 and 992 more), 5 failed (n000, n996, n997 and 2 more)"},
+		{api.NextQuery{Tags: map[string]string{"canary": ""}}, "members: 995 without the host tag canary: (n001, n002, n003 and 992 more), 5 failed (n000, n996, n997 and 2 more)"},
 		{api.NextQuery{Service: "db"}, "995 peers are live, none has service db"},
 	} {
 		var p *api.Problem
