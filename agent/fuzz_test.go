@@ -118,7 +118,7 @@ func FuzzBodies(f *testing.F) {
 
 // FuzzReports gives an agent any report of another member: about its status, for `peer
 // doctor`, and about the results of its callers. The first says nothing about other members,
-// and spoils no diagnosis. The second does not outweigh three other hosts.
+// and spoils no diagnosis. The second does not outweigh four other hosts.
 func FuzzReports(f *testing.F) {
 	c := agent.DefaultConfig()
 	c.Name, c.Bind, c.HTTP.Addr, c.HTTP.Socket, c.Log.Level = "a", "127.0.0.1:0", "127.0.0.1:0", "none", "error"
@@ -132,44 +132,47 @@ func FuzzReports(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add(status)
-	for _, s := range []string{
-		`"redis_mark":9,"warnings":[{"code":"x","text":"y"}]`, `"locks":{"backend":{"kind":"redis","last_error":"x"}}`,
-		`"as_of":"2000-01-01T00:00:00+24:00"`, // Go reads this time, and cannot write it
-	} {
-		f.Add([]byte(`{"schema":"` + api.SchemaStatus + `",` + s + `}`))
-	}
-	f.Add([]byte(`{"key":"web","here":{"n":1e12,"e":1e12},"others":{"n":1e12,"e":0}}`))
-	f.Add([]byte(`{"key":"web","here":{"n":1e12,"e":0},"others":{"n":1e12,"e":1e12}}`))
-	f.Add([]byte(`{"key":"web","here":{"n":1e308,"e":-1}}`))
-	f.Fuzz(func(t *testing.T, body []byte) {
-		d := agent.Examined(a, body)
-		if _, err := json.Marshal(d); err != nil {
-			t.Errorf("%q: the diagnosis cannot be sent: %v", body, err)
+	f.Add(status, "2000-01-01T00:00:00.5Z", 100.0, 10.0, 100.0, 1.0)
+	f.Add([]byte(`{"key":"web","here":{"n":9,"e":1}}`), "2000-01-01T00:00:00+24:00", 1e12, 1e12, 1e12, 0.0) // Go reads this time, and cannot write it
+	f.Add([]byte(`null`), "dev", 1e12, 0.0, 1e12, 1e12)
+	f.Add([]byte(`{"key":1}`), "", 1e308, -1.0, 0.0, 0.0)
+	// Random bytes are rarely a report, so text and the numbers go into well-formed ones.
+	f.Fuzz(func(t *testing.T, body []byte, text string, here, hereFailed, others, othersFailed float64) {
+		quoted, _ := json.Marshal(text)
+		made := func(fields string) []byte {
+			return []byte(`{"schema":"` + api.SchemaStatus + `",` + strings.ReplaceAll(fields, "TEXT", string(quoted)) + `}`)
 		}
-		for _, x := range d.Findings {
-			if !slices.Equal(x.About, []string{"b"}) {
-				t.Errorf("%q: %+v", body, x)
+		for _, report := range [][]byte{
+			body, made(`"as_of":TEXT`),
+			made(`"redis_mark":9,"warnings":[{"code":TEXT,"text":TEXT}],"locks":{"backend":{"kind":"redis","last_error":TEXT}}`),
+		} {
+			d := agent.Examined(a, report)
+			if _, err := json.Marshal(d); err != nil {
+				t.Errorf("%q: the diagnosis cannot be sent: %v", report, err)
+			}
+			for _, x := range d.Findings {
+				if !slices.Equal(x.About, []string{"b"}) {
+					t.Errorf("%q: %+v", report, x)
+				}
 			}
 		}
 
+		r := callers.Report{Key: "web", Here: callers.Count{Requests: here, Failed: hereFailed}, Others: callers.Count{Requests: others, Failed: othersFailed}}
+		told, _ := json.Marshal(r) // nothing for NaN
+		agent.Tell(a, told)
 		agent.Tell(a, body)
-		var r callers.Report
-		if json.Unmarshal(body, &r) != nil {
-			return
-		}
 		for _, failed := range []float64{0, 100} {
 			var j callers.Judge
 			why := ""
 			for range 3 {
 				_ = j.Hear("forger", r) // nonsense is refused
-				for _, host := range []string{"x", "y", "z"} {
+				for _, host := range []string{"w", "x", "y", "z"} {
 					_ = j.Hear(host, callers.Report{Here: callers.Count{Requests: 100, Failed: failed}, Others: callers.Count{Requests: 100}})
 				}
 				why = j.Tick(true)
 			}
 			if (why != "") != (failed > 0) {
-				t.Errorf("%q, while %v %% fail for three hosts: %q", body, failed, why)
+				t.Errorf("%+v, while %v %% fail for four hosts: %q", r, failed, why)
 			}
 		}
 	})
