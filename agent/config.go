@@ -39,6 +39,8 @@ type Config struct {
 	Insecure    bool              `yaml:"gossip_insecure"`
 	ForgetAfter time.Duration     `yaml:"forget_after"` // how long failed members are remembered; default 72h
 	KeyGrace    time.Duration     `yaml:"key_grace"`    // how long an old gossip key still lets absent members rejoin; default 72h
+	AloneAfter  time.Duration     `yaml:"alone_after"`  // when an agent that finds no other member is ready as a cluster of one; default: never
+	Ephemeral   bool              `yaml:"ephemeral"`    // the name will not return: all forget it a minute after it has failed or left
 	Redis       RedisConfig       `yaml:"redis"`
 	Tags        map[string]string `yaml:"tags"`
 	Services    []ServiceConfig   `yaml:"services"` // of this host
@@ -373,6 +375,7 @@ func (c Config) cluster(r resolved) cluster.Config {
 		Version:     c.Version,
 		ForgetAfter: c.ForgetAfter,
 		KeyGrace:    c.KeyGrace,
+		Ephemeral:   c.Ephemeral,
 		Network:     c.Seams.Network,
 		FS:          c.Seams.FS,
 		Resolver:    c.Seams.Resolver,

@@ -42,6 +42,8 @@ var Settings = []Setting{
 	{Path: "bind", Flag: "bind", Help: "gossip at `HOST:PORT`, UDP and TCP", Unset: "127.0.0.1:7946; with a key 0.0.0.0:7946", Example: "0.0.0.0:7946", Check: bind},
 	{Path: "advertise", Flag: "advertise", Help: "tell others to reach this peer at `HOST[:PORT]`", Unset: "found from the routes", Example: "10.0.0.1:7946", Check: advertise},
 	{Path: "join", Flag: "join", Help: "join the cluster through `HOST[:PORT]`, and keep trying", Example: "[peer-1, peer-2]", Check: seed, Live: true},
+	{Path: "alone_after", Flag: "alone-after", Help: "be ready as a cluster of one if no other member is found within `DURATION`, and keep trying the seeds", Unset: "never", Example: "10s"},
+	{Path: "ephemeral", Flag: "ephemeral", Help: "this name will not return: all forget it a minute after it has failed or left", Default: "false"},
 	{Path: "encrypt_file", Flag: "encrypt-file", Help: "read the gossip key from `FILE` (see peer keygen)", Example: "/var/lib/peer/gossip.key", Check: keyFile},
 	{Path: "gossip_insecure", Flag: "gossip-insecure", Help: "allow bind beyond loopback without a key, on a network you trust", Default: "false"},
 	{Path: "data_dir", Flag: "data-dir", Help: "remember all members in `DIR`, to find them again after a full outage without seeds", Example: "/var/lib/peer"},
