@@ -5,15 +5,15 @@
 //	web, err := balance.Start(balance.Config{Service: "web"})
 //	...
 //	defer web.Close()
-//	peer, err := web.Next() // peer.HostPort() is where to connect
+//	peer, err := web.NextWait(ctx) // peer.HostPort() is where to connect
 //
 // or, with retries to other peers:
 //
 //	client := http.Client{Transport: balance.NewTransport(web)}
 //	resp, err := client.Get("http://web/")
 //
-// It imports only agent/api, selector and the standard library. The resolver for gRPC, in
-// grpcresolver, is a separate module.
+// It imports only agent/api, selector and the standard library. The resolver for gRPC is
+// package grpcresolver.
 //
 // # The view
 //

@@ -33,8 +33,9 @@ type Watch struct {
 }
 
 // Start returns a Watch that follows the service in cfg. The error says what is wrong
-// with cfg. It is not an error if the agent does not answer: then there are no peers
-// until it does, and View says why.
+// with cfg. Start does not wait for the agent, and it is not an error if that does not
+// answer: there are no peers until it does, and View says why. Ready, NextWait and
+// Transport wait for its first answer.
 func Start(cfg Config) (*Watch, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
@@ -125,7 +126,8 @@ func (w *Watch) Ready(ctx context.Context) error {
 	}
 }
 
-// Next picks the next peer. If there is none, the error is a *NoPeersError.
+// Next picks the next peer, and never waits. If there is none, as right after Start, the
+// error is a *NoPeersError.
 func (w *Watch) Next() (*Peer, error) {
 	p, err := w.peers.Next()
 	if err != nil {

@@ -21,7 +21,7 @@
 // gRPC keeps the last list. If there has not been one yet, RPCs fail with the agent's
 // error.
 //
-// It is a separate module, so that package balance does not depend on gRPC.
+// No other package of this module imports gRPC: only programs that import this one build it.
 package grpcresolver
 
 import (
