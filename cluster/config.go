@@ -63,7 +63,9 @@ type Config struct {
 	// earlier run that were not seen since, only the time in which this peer runs counts.
 	// Default: 72 h.
 	ForgetAfter time.Duration
-	// Ephemeral says that Name will not return, as that of a pod of a Deployment.
+	// Ephemeral says that Name will not return, as that of a pod of a Deployment. All
+	// members forget this peer a minute after it has failed or left, and none stores it in
+	// its DataDir. If it was only cut off, it still rejoins.
 	Ephemeral bool
 	// Logger receives the lines of this package and memberlist from one goroutine. While
 	// it blocks, 1,024 lines wait and further ones are dropped, see Stats.LogDropped.

@@ -69,6 +69,9 @@ type Member struct {
 	Draining    bool
 	DrainReason string
 
+	// Ephemeral: its name will not return, see Config.Ephemeral.
+	Ephemeral bool
+
 	// Shadowed marks the later of two live instances with one name. It is shown, but not
 	// eligible.
 	Shadowed bool

@@ -100,7 +100,8 @@
 // An operator may forget a name that is shown as gone or is only remembered. A record in
 // state Forgotten announces this to everybody, and an instance that is still alive
 // refutes it. One that failed is forgotten after Config.ForgetAfter. Forgotten ones are
-// still dialled now and then, for as long again: they may be behind a partition.
+// still dialled now and then, for as long again: they may be behind a partition. An
+// ephemeral one is forgotten after ephemeralFor, and is not remembered over a restart.
 //
 // Epochs and record numbers are bounded. If somebody forges a record with the last one, its
 // instance cannot refute that. It continues as a new instance, which replaces the old one.

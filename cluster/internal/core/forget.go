@@ -1,5 +1,7 @@
 package core
 
+import "slices"
+
 // An operator forgets a member by the record state Forgotten. It spreads as other states
 // do, and an instance that is still alive refutes it with a higher epoch.
 
@@ -8,6 +10,11 @@ package core
 // alive.
 func (r *row) departed() bool {
 	return r.State == Failed || r.State == Left || r.shown && r.seen.gone()
+}
+
+// nameInUse reports whether an instance of this name is neither forgotten nor replaced.
+func (c *Core) nameInUse(name string) bool {
+	return slices.ContainsFunc(c.named(name), func(r *row) bool { return r.State <= Left })
 }
 
 // Departed reports whether name is known, and whether all its instances are gone.

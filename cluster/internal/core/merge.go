@@ -327,26 +327,46 @@ func (c *Core) keep(s State) time.Duration {
 	return c.cfg.ForgetAfter
 }
 
+// expiry returns when sweep is due to forget or drop r, never if r may be alive.
+func (c *Core) expiry(r *row) time.Duration {
+	ephemeral := r.Ephemeral() && r != c.self
+	switch {
+	case ephemeral && (r.State == Failed || r.State == Left):
+		return r.since + min(ephemeralFor, c.cfg.ForgetAfter)
+	case r.State.gone():
+		return r.since + c.keep(r.State)
+	case ephemeral && r.departed(): // only shown as failed: the last survivor reaches no verdict
+		return r.from + ephemeralFor
+	}
+	return never
+}
+
 // sweep drops the instances whose time to be remembered is over, and the oldest ones if
 // there are more than maxGone. It forgets a failed one first, as an operator would: it may
 // be on the other side of a partition.
 func (c *Core) sweep() {
 	var gone []*row
 	for _, r := range c.byID {
-		if r.State.gone() {
+		if c.expiry(r) != never {
 			gone = append(gone, r)
 		}
 	}
 	slices.SortStableFunc(gone, func(a, b *row) int { return cmp.Compare(a.since, b.since) })
 	c.expires = never
 	for i, r := range gone {
-		switch at := r.since + c.keep(r.State); {
-		case len(gone)-i > maxGone || at <= c.now && r.State != Failed:
+		switch at := c.expiry(r); {
+		case len(gone)-i > maxGone && r.State.gone():
 			c.drop(r)
-		case at <= c.now:
-			c.edit(r, func() { r.State, r.Cause = Forgotten, NoCause })
-		default:
+		case at > c.now:
 			c.expires = min(c.expires, at)
+		case r.State <= Failed:
+			c.edit(r, func() { r.State, r.Cause = Forgotten, NoCause })
+		case r.State == Left && r.Ephemeral():
+			// Members that do not know the flag would bring a dropped record back. All
+			// versions hide a replaced instance, do not dial it, and drop it after replacedFor.
+			c.edit(r, func() { r.State = Replaced })
+		default:
+			c.drop(r)
 		}
 	}
 }

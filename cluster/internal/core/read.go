@@ -35,11 +35,11 @@ func (c *Core) Body(id ID) (number uint64, body []byte) {
 }
 
 // Memories returns the peers to remember over a restart: every other member that is
-// shown, and those of an earlier run that were not seen since.
+// shown and not ephemeral, and those of an earlier run that were not seen since.
 func (c *Core) Memories() []Memory {
 	out := c.unseen()
 	for _, r := range c.byID {
-		if r == c.self || !r.shown {
+		if r == c.self || !r.shown || r.Ephemeral() {
 			continue
 		}
 		m := Memory{ID: r.ID, Name: r.Name, Addr: r.Addr, Left: r.State == Left}

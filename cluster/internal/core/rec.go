@@ -51,8 +51,14 @@ type Rec struct {
 	Version string        // of its binary
 	WireMin uint8         // the oldest and the newest wire version that it speaks
 	WireMax uint8
-	Ext     []byte // fields that a later version added; they are forwarded
+	Ext     []byte // a byte of flags, then fields of later versions; all versions forward them
 }
+
+// flagEphemeral is a bit of the first byte of Rec.Ext.
+const flagEphemeral = 1
+
+// Ephemeral reports whether the instance has said that its name will not return.
+func (r *Rec) Ephemeral() bool { return len(r.Ext) > 0 && r.Ext[0]&flagEphemeral != 0 }
 
 // worse reports whether r wins over o.
 func (r *Rec) worse(o *Rec) bool {

@@ -122,7 +122,7 @@ func (c *Core) moved(r *row, from, to State) {
 		c.gone++
 	}
 	if to.gone() {
-		c.expires = min(c.expires, r.since+c.keep(to))
+		c.expires = min(c.expires, c.expiry(r))
 	}
 	if from == Alive {
 		c.alive--
@@ -287,8 +287,8 @@ func (c *Core) show(r *row) {
 			s, why = Suspect, Unreachable // for this peer alone: other partners hear it
 		}
 	}
-	if r == c.self && c.cutOff && s == Suspect {
-		s, why = Alive, NoCause // a peer that is cut off can still select itself
+	if r == c.self && s == Suspect && (c.cutOff || why == Deaf && len(c.ring) == 1) {
+		s, why = Alive, NoCause // a peer that is cut off can still select itself, also once it has forgotten all others
 	}
 	visible := s <= Left && !r.hidden
 	switch {
@@ -297,7 +297,7 @@ func (c *Core) show(r *row) {
 	case !visible:
 		r.shown = false
 		kind := Replaces
-		if r.State == Forgotten || c.rows[r.ID] == nil {
+		if r.State == Forgotten || c.rows[r.ID] == nil || r.Ephemeral() && !c.nameInUse(r.Name) {
 			kind = Dropped
 		}
 		c.out.Changes = append(c.out.Changes, Change{Kind: kind, Peer: r.ID, From: r.seen, To: r.seen, Why: r.why})
@@ -324,6 +324,7 @@ func (c *Core) show(r *row) {
 			c.log(level, "member changed", "member", r.Name, "addr", r.Addr, "state", s, "cause", why)
 		}
 		r.seen, r.why = s, why
+		c.expires = min(c.expires, c.expiry(r))
 		kind := Changed
 		if s == from {
 			kind = Updated

@@ -24,7 +24,7 @@ var update = flag.Bool("update", false, "rewrite the expected output in testdata
 //	start n6 name=n3 seed=n1,n2 one starts; also: fresh (no data directory),
 //	                            back=1h (the clock went back), noroute,
 //	                            keep=1m (ForgetAfter), copy=n1 (with a copy of
-//	                            its data directory)
+//	                            its data directory), ephemeral
 //	kill, poweroff, leave n3    one ends
 //	pause n2 3s                 one is stopped and runs again
 //	cut n1 n2 | n3              nothing passes either way
@@ -111,6 +111,8 @@ func (s *scenario) do(line string) string {
 				}
 			case "fresh":
 				o.fresh = true
+			case "ephemeral":
+				o.ephemeral = true
 			case "noroute":
 				noRoute = true
 			case "back":

@@ -248,6 +248,8 @@ type startOptions struct {
 	back  time.Duration // the wall clock went back
 	keep  time.Duration // ForgetAfter, 72h unless given
 
+	ephemeral bool
+
 	copied *simHost // whose data directory this one got a copy of
 }
 
@@ -289,7 +291,7 @@ func (w *world) start(h *simHost, o startOptions) *simProc {
 	h.disk.name, h.disk.last, h.disk.seeds = name, id, o.seeds
 	p.core = New(Config{
 		Self:        Rec{ID: id, Prev: prev, Name: name, Addr: h.addr, Version: "1", WireMin: simWire, WireMax: simWire},
-		ForgetAfter: cmp.Or(o.keep, simForget), Seed: w.rng.next(),
+		ForgetAfter: cmp.Or(o.keep, simForget), Ephemeral: o.ephemeral, Seed: w.rng.next(),
 	}, w.now)
 	w.note(1, uint64(id))
 	p.carryOut(p.core.First())

@@ -156,6 +156,10 @@ const (
 	// partition may have forgotten each other, and nothing else would reunite them.
 	forgottenRetry = time.Minute
 
+	// ephemeralFor is how long an ephemeral member is shown after it has failed or left:
+	// long enough to be seen by a person, and by a scrape of the metrics.
+	ephemeralFor = time.Minute
+
 	// fetchAfter is how long after its announcement a record may arrive before its owner
 	// is asked for it. The interval doubles up to exchangeMost, and asking continues
 	// while the owner may answer.
