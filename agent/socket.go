@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -38,7 +39,7 @@ func (a *Agent) listenSocket() (net.Listener, string, error) {
 	}
 	var errs []error
 	for _, dir := range api.SocketDirs() {
-		if err := os.MkdirAll(dir, 0o755); err != nil {
+		if err := makeSocketDir(dir); err != nil {
 			errs = append(errs, err)
 			continue
 		}
@@ -59,6 +60,17 @@ func (a *Agent) listenSocket() (net.Listener, string, error) {
 	}
 	a.logger.Warn("no unix socket: operators need a token", "err", oneLine(errors.Join(errs...)), "fix", "choose a path with --socket")
 	return nil, "", nil
+}
+
+// makeSocketDir creates dir, one of api.SocketDirs, unless another user is faster.
+func makeSocketDir(dir string) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	if !slices.Contains(api.SocketDirs(), dir) {
+		return fmt.Errorf("another user controls %s", dir)
+	}
+	return nil
 }
 
 // listenAt opens the unix socket at path, and replaces one that a crashed agent has left.
@@ -97,7 +109,7 @@ const socketEvery = 2 * time.Second
 // as a job that cleans /run or /tmp. Otherwise nobody could connect until a restart.
 type lastingSocket struct {
 	path   string
-	listen func(path string) (net.Listener, error)
+	listen func() (net.Listener, error) // creates the directory too
 	logger hclog.Logger
 
 	mu     sync.Mutex
@@ -109,10 +121,16 @@ type lastingSocket struct {
 // lasting returns l as a lastingSocket. It returns other listeners, which tests use, as
 // they are.
 func (a *Agent) lasting(l net.Listener, path string) net.Listener {
-	if u, ok := l.(*net.UnixListener); ok {
-		return &lastingSocket{path: path, listen: a.listenAt, logger: a.logger, now: u}
+	u, ok := l.(*net.UnixListener)
+	if !ok {
+		return l
 	}
-	return l
+	return &lastingSocket{path: path, logger: a.logger, now: u, listen: func() (net.Listener, error) {
+		if err := makeSocketDir(filepath.Dir(path)); err != nil && a.cfg.HTTP.Socket == SocketAuto {
+			return nil, err
+		}
+		return a.listenAt(path) // which reports a missing directory
+	}}
 }
 
 // Accept returns the next connection. Between connections it looks after the socket.
@@ -140,8 +158,7 @@ func (s *lastingSocket) restore() {
 	if s.closed {
 		return
 	}
-	_ = os.MkdirAll(filepath.Dir(s.path), 0o755) // listen reports why it is missing
-	l, err := s.listen(s.path)
+	l, err := s.listen()
 	if err != nil {
 		if s.err == nil {
 			s.logger.Warn("somebody deleted the unix socket, and it cannot be created again", "socket", s.path, "err", err, "fix", "restart this agent")

@@ -3,12 +3,14 @@ package api
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -18,26 +20,73 @@ import (
 // socket.
 const SocketHeader = "X-Peer-Socket"
 
+// userDirName is the name of a user's directory in a place that all users share.
+const userDirName = "peer-uid%d"
+
 // SocketDirs returns the default directories for the unix socket of this host's agent,
-// peer.sock: first that of the system, then that of the user, for an agent that may not
-// write to the first. There are none on Windows, where a socket does not report the user
-// of its peer.
+// peer.sock: first that of the system, then those of the user, for an agent that may not
+// write to the first. It leaves out those that another user controls. There are none on
+// Windows, where a socket does not report the user of its peer.
 func SocketDirs() []string {
-	if runtime.GOOS == "windows" {
+	system := "/var/run/peer"
+	switch runtime.GOOS {
+	case "windows":
 		return nil
+	case "linux":
+		system = "/run/peer"
 	}
-	dirs := []string{"/run/peer"}
-	user := os.Getenv("XDG_RUNTIME_DIR")
-	if runtime.GOOS != "linux" {
-		dirs[0] = "/var/run/peer"
-		if user == "" && runtime.GOOS == "darwin" {
-			user = os.Getenv("TMPDIR") // on macOS it belongs to the user
+	return append([]string{system}, slices.DeleteFunc(userDirs(), func(dir string) bool {
+		return errors.Is(checkDir(dir), errForeignDir)
+	})...)
+}
+
+// userDirs returns the directories for the socket of this user's agent. Those after the first
+// are the same under su, sudo and cron as in a login session.
+func userDirs() (dirs []string) {
+	add := func(parent, name string) {
+		if dir := filepath.Join(parent, name); filepath.IsAbs(parent) && dir != "/run/peer" && !slices.Contains(dirs, dir) {
+			dirs = append(dirs, dir)
 		}
 	}
-	if filepath.IsAbs(user) {
-		dirs = append(dirs, filepath.Join(user, "peer"))
+	add(os.Getenv("XDG_RUNTIME_DIR"), "peer")
+	if runtime.GOOS == "darwin" {
+		add(os.Getenv("TMPDIR"), "peer") // on macOS it belongs to the user
 	}
+	name := fmt.Sprintf(userDirName, os.Geteuid())
+	add("/tmp", name)
+	if runtime.GOOS == "linux" {
+		add("/dev/shm", name) // writable in a container with a read-only root
+	}
+	host, _ := os.Hostname() // a home may be shared by many hosts
+	add(os.Getenv("HOME"), ".peer-"+host)
+	add(fmt.Sprintf("/run/user/%d", os.Geteuid()), "peer") // for an agent that had XDG_RUNTIME_DIR
 	return dirs
+}
+
+var errForeignDir = errors.New("another user controls the socket's directory, and could pose as the agent")
+
+// checkDir returns an error if dir is a user's default directory that is missing, or in which
+// another user could have put a socket. Other directories are the choice of whoever names them.
+func checkDir(dir string) error {
+	var user int
+	_, err := fmt.Sscanf(filepath.Base(dir), userDirName, &user)
+	shared := err == nil && filepath.Base(dir) == fmt.Sprintf(userDirName, user)
+	if !shared {
+		if user = os.Geteuid(); !slices.Contains(userDirs(), dir) {
+			return nil
+		}
+	}
+	fi, err := os.Lstat(dir)
+	if err != nil {
+		return err
+	}
+	if parent, err := os.Stat(filepath.Dir(dir)); err == nil && user == 0 && !shared {
+		user = owner(parent) // sudo has kept the environment of its caller
+	}
+	if !fi.IsDir() || fi.Mode()&0o022 != 0 || owner(fi) != user && owner(fi) != 0 {
+		return errForeignDir
+	}
+	return nil
 }
 
 // dialFunc has the type of net.Dialer.DialContext.
@@ -46,6 +95,9 @@ type dialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 // dialSocket connects to the unix socket at path. While more clients connect than the system
 // queues for the agent, it tries again, for up to dialTimeout.
 func dialSocket(ctx context.Context, dial dialFunc, path string) (net.Conn, error) {
+	if err := checkDir(filepath.Dir(path)); err != nil {
+		return nil, &net.OpError{Op: "dial", Net: "unix", Err: err}
+	}
 	for end := time.Now().Add(dialTimeout); ; time.Sleep(5 * time.Millisecond) {
 		c, err := dial(ctx, "unix", path)
 		if !errors.Is(err, syscall.EAGAIN) || ctx.Err() != nil || time.Now().After(end) {
@@ -83,11 +135,13 @@ func (c *Client) retryAtSocket(refused *http.Response) *http.Response {
 		return nil
 	}
 	// An address without a port or with a path belongs to a proxy.
-	base := c.addr.base
+	base, again := c.addr.base, req.Clone(req.Context())
+	if c.addr.local { // the agent of another user, or of another environment
+		base.Host, again.Host = DefaultAddr, DefaultAddr
+	}
 	if !strings.HasPrefix(path, "/") || !isLoopback(base.Hostname()) || base.Port() == "" || base.Path != "" {
 		return nil
 	}
-	again := req.Clone(req.Context())
 	again.URL.Scheme = "http"
 	if req.GetBody != nil {
 		body, err := req.GetBody()

@@ -1,0 +1,11 @@
+//go:build unix
+
+package api
+
+import (
+	"io/fs"
+	"syscall"
+)
+
+// owner returns the id of the user who owns a file.
+func owner(fi fs.FileInfo) int { return int(fi.Sys().(*syscall.Stat_t).Uid) }
