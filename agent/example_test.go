@@ -18,6 +18,10 @@ func Example() {
 	cfg.Name = "anna"
 	cfg.Bind, cfg.HTTP.Addr = "127.0.0.1:0", "127.0.0.1:0" // any free ports
 	cfg.Services = []agent.ServiceConfig{{Name: "web", Port: 8080}}
+	if err := cfg.WaitForNetwork(context.Background()); err != nil { // for a program that starts at boot
+		fmt.Println(err)
+		return
+	}
 	a, err := agent.Start(cfg)
 	if err != nil {
 		fmt.Println(err)

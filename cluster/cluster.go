@@ -51,7 +51,7 @@ type Cluster struct {
 	broadcasts *memberlist.TransmitLimitedQueue
 	out        *outbox
 	seeds      *seedList
-	chooser    address.Chooser
+	chooser    chooser
 	nodes      nodes
 	reaches    reaches
 	loads      loads
@@ -178,9 +178,16 @@ func (c *Cluster) open(inst Instance, remembered datadir.Contents, body []byte) 
 	if err != nil {
 		return err
 	}
-	if err := c.chooseAddress(inst, bind.Addr()); err != nil {
+	var members []netip.Addr
+	for _, p := range remembered.Peers {
+		members = append(members, p.Addr.Addr())
+	}
+	if err := c.chooseAddress(inst, bind.Addr(), members); err != nil {
 		_ = c.port.Shutdown()
 		return err
+	}
+	for _, w := range c.keyWarnings(c.keys.Status()) {
+		c.logger.Warn(w.Text, "fix", w.Fix)
 	}
 	c.core = core.New(core.Config{
 		Self: core.Rec{
@@ -208,29 +215,6 @@ func (c *Cluster) open(inst Instance, remembered datadir.Contents, body []byte) 
 	c.saved = make(chan struct{})
 	go c.runSaver()
 	c.wg.Go(c.followAddress)
-	return nil
-}
-
-// chooseAddress chooses the address to advertise, and stores it in a first session.
-func (c *Cluster) chooseAddress(inst Instance, bind netip.Addr) error {
-	host, number, err := address.SplitAdvertise(c.cfg.Advertise)
-	if err != nil {
-		return err
-	}
-	c.chooser = address.Chooser{Bind: bind, Advertise: host, Resolver: c.cfg.Resolver, Peers: c.seeds.addrs()}
-	choice, err := c.chooser.Choose(context.Background())
-	if err != nil {
-		return err
-	}
-	if number == 0 {
-		number = c.port.Addr().Port()
-	}
-	addr := netip.AddrPortFrom(choice.Addr, number)
-	c.session.Store(&session{instance: inst, addr: addr})
-	c.warnAddress(choice)
-	for _, w := range c.keyWarnings(c.keys.Status()) {
-		c.logger.Warn(w.Text, "fix", w.Fix)
-	}
 	return nil
 }
 

@@ -115,6 +115,9 @@ func (c *Cluster) exchange(addr netip.AddrPort) error {
 		return ErrClosed
 	}
 	if own := c.advertised(); own.Addr().IsLoopback() && !addr.Addr().IsLoopback() {
+		if c.chooser.Automatic() {
+			return fmt.Errorf("this host has no route to %s yet", addr.Addr())
+		}
 		return fmt.Errorf("this peer advertises %s, which reaches nobody at %s: %s", own.Addr(), addr, c.addressFix())
 	}
 	c.exchanges.Add(1)

@@ -317,11 +317,11 @@ func ExampleCluster_Tell() {
 // A program checks its settings before it replaces a running member.
 func ExampleConfig_Validate() {
 	cfg := cluster.Config{Name: "anna", Bind: cluster.DefaultBind(false), Seeds: []string{"10.0.0.1:7946", "dns+peers.lan"}}
-	fmt.Println(cfg.Bind, cfg.Validate())
+	fmt.Println(cfg.Bind, cfg.Validate(), cfg.MissingAddress(context.Background()))
 	fmt.Println(cluster.ParseBind("localhost:7946"))
 	fmt.Println(cluster.ValidateSeed("dnssrv+_peer._tcp.lan"), cluster.ValidateReason("new kernel"))
 	// Output:
-	// 127.0.0.1:7946 <nil>
+	// 127.0.0.1:7946 <nil> <nil>
 	// 127.0.0.1:7946 <nil>
 	// <nil> <nil>
 }

@@ -143,7 +143,9 @@ func (c *Cluster) usable(recs []core.Rec) []core.Rec {
 			return true
 		}
 		if err := address.Refuse(r.Addr, own); err != nil {
-			c.warnRefused(r.Name, err)
+			if r.State < core.Failed { // not the instance that a member was before it had an address
+				c.warnRefused(r.Name, err)
+			}
 			return true
 		}
 		return false

@@ -45,6 +45,7 @@ type seedList struct {
 
 type seedState struct {
 	seed    address.Seed
+	addrs   []netip.Addr // what it last resolved to
 	tried   time.Time
 	next    time.Time
 	backoff time.Duration
@@ -63,16 +64,33 @@ func newSeedList(seeds []address.Seed) *seedList {
 	return l
 }
 
-// addrs returns the seeds that are IP addresses.
-func (l *seedList) addrs() (out []netip.Addr) {
+// addrs returns the addresses of the seeds that have answered, and those of all seeds.
+func (l *seedList) addrs() (answered, all []netip.Addr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.list {
-		if a := s.seed.Addr(); a.IsValid() {
-			out = append(out, a.Unmap())
+		if all = append(all, s.addrs...); !s.lastOK.IsZero() {
+			answered = append(answered, s.addrs...)
 		}
 	}
-	return out
+	return answered, all
+}
+
+// resolve resolves s, and reports whether its addresses have changed. After an error it keeps
+// the ones that it had.
+func (l *seedList) resolve(ctx context.Context, s *seedState, r Resolver) (addrs []netip.AddrPort, changed bool, err error) {
+	if addrs, err = s.seed.Resolve(ctx, r); err != nil {
+		return nil, false, err
+	}
+	var ips []netip.Addr
+	for _, a := range addrs {
+		ips = append(ips, a.Addr())
+	}
+	slices.SortFunc(ips, netip.Addr.Compare)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	changed, s.addrs = !slices.Equal(s.addrs, ips), ips
+	return addrs, changed, nil
 }
 
 // replace replaces the list. Seeds that were in the old list keep their state.
@@ -212,7 +230,7 @@ func (c *Cluster) seedsDue(now time.Time) time.Duration {
 		}
 		s.busy = true
 		c.spawn(func() {
-			err := c.trySeed(s.seed)
+			err := c.trySeed(s)
 			c.seedTried(s, err)
 			l.kick()
 		})
@@ -258,13 +276,14 @@ func jitter(d time.Duration) time.Duration { return d*3/4 + rand.N(d/2+1) }
 // trySeed exchanges tables with the peers at a seed's addresses that are no live members
 // yet. A suspect is left to its partners: if it is short of CPU time, an exchange with each
 // member would keep it so.
-func (c *Cluster) trySeed(s address.Seed) error {
+func (c *Cluster) trySeed(s *seedState) error {
 	ctx, cancel := context.WithTimeout(c.port.Context(), resolveFor)
 	defer cancel()
-	addrs, err := s.Resolve(ctx, c.cfg.Resolver)
+	addrs, changed, err := c.seeds.resolve(ctx, s, c.cfg.Resolver)
 	if err != nil {
 		return err
 	}
+	c.checkAddressBeforeJoin(changed)
 	if c.alone() {
 		return c.contactAll(addrs)
 	}

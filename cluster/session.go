@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
@@ -9,7 +8,6 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/peerhq/peer/cluster/internal/address"
 	"github.com/peerhq/peer/cluster/internal/core"
 	"github.com/peerhq/peer/cluster/internal/keys"
 	"github.com/peerhq/peer/cluster/internal/port"
@@ -24,8 +22,7 @@ import (
 // its name.
 
 const (
-	// addressEvery is how often the host's addresses are compared, which takes
-	// microseconds.
+	// addressEvery is how often the address to advertise is chosen again.
 	addressEvery = 3 * time.Second
 	// greetings is how many members a new session exchanges tables with at once.
 	greetings = 3
@@ -126,21 +123,12 @@ func (c *Cluster) followAddress() {
 		case <-junior:
 			junior = nil // at most one session in addressEvery: records can be forged
 		}
-		choice, changed, err := c.chooser.Again(c.port.Context())
-		if err != nil {
-			c.logger.Debug("look for the address to advertise", "err", err)
-		}
-		c.warnAddress(choice)
 		var spent bool
 		var senior core.ID
 		c.ask(func(k *core.Core) { spent, senior = k.Spent(), k.Senior() })
-		if !changed && !spent && senior == 0 {
-			continue
-		}
-		if err := c.move(choice.Addr, Instance(senior)); err != nil {
-			c.logger.Error("continue as a new instance", "addr", choice.Addr.String(), "err", err, "fix", "restart this agent")
-			return
-		}
+		c.chooser.mu.Lock()
+		c.checkAddress(spent, Instance(senior))
+		c.chooser.mu.Unlock()
 	}
 }
 
@@ -191,28 +179,3 @@ func (c *Cluster) move(ip netip.Addr, senior Instance) error {
 	return nil
 }
 
-// warnAddress replaces the warning about the chosen address.
-func (c *Cluster) warnAddress(choice address.Choice) {
-	c.warn("advertise", choice.Warning, cmp.Or(choice.Fix, adviseAdvertise))
-}
-
-// addressFix returns what to do if others cannot reach this peer's address.
-func (c *Cluster) addressFix() string {
-	if bind, err := address.ParseBind(c.cfg.Bind); err == nil && bind.Addr().IsLoopback() {
-		fix := "it listens on its own host only: start it without a loopback --bind"
-		if !c.keys.Status().Encrypted {
-			fix += ", and with the cluster's gossip key (--encrypt-file)"
-		}
-		return fix
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, w := range c.warnings {
-		if w.Code == "advertise" {
-			return w.Fix
-		}
-	}
-	return adviseAdvertise
-}
-
-const adviseAdvertise = "give --advertise the address at which others reach this host"

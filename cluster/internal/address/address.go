@@ -2,8 +2,8 @@
 // advertises, and those of its seeds.
 //
 // ParseBind, SplitAdvertise and ParseSeed parse settings without DNS. A Chooser chooses
-// the address to advertise, and checks it again for the life of the peer, because an
-// address may appear after the start (DHCP), change or disappear. A Seed is resolved anew
+// the address to advertise, again and again for the life of the peer, because addresses,
+// routes and names appear after the start, change or disappear. A Seed is resolved anew
 // each time. Refuse checks the address that another peer announces. Several combines many
 // errors into a short one.
 //
@@ -17,12 +17,21 @@
 package address
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 )
 
 // DefaultPort is the gossip port, UDP and TCP.
 const DefaultPort = 7946
+
+// MissingError means that a setting is not wrong, but stands for no address yet.
+type MissingError struct{ error }
+
+func (e MissingError) Unwrap() error { return e.error }
+
+// IsMissing reports whether err has a MissingError.
+func IsMissing(err error) bool { return errors.As(err, new(MissingError)) }
 
 // Refuse returns why a peer that advertises own cannot dial the address that another peer
 // announces, nil if it can. A loopback address reaches only its own host, so it is

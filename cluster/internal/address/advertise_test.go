@@ -12,32 +12,38 @@ import (
 // machine is a Host in a table.
 type machine struct {
 	ifaces []Interface
-	route  netip.Addr // zero: none
-	broken error      // of Addrs and Interfaces
+	links  []netip.Prefix
+	routes []netip.Addr // sources of the default routes
+	broken error        // of Addrs and Interfaces
 
 	listed, routed int // how often it was asked
 }
 
-// machineOf reads "eth0 10.0.0.5, lo 127.0.0.1" and the source of the default
-// route, "" for none.
-func machineOf(t testing.TB, ifaces, route string) *machine {
+// machineOf reads "eth0 10.0.0.5/24, lo 127.0.0.1" and the sources of the default routes.
+func machineOf(t testing.TB, ifaces, routes string) *machine {
 	t.Helper()
 	m := &machine{}
-	m.set(ifaces, route)
+	m.set(ifaces, routes)
 	return m
 }
 
-func (m *machine) set(ifaces, route string) {
-	m.ifaces, m.route = nil, netip.Addr{}
+func (m *machine) set(ifaces, routes string) {
+	m.ifaces, m.links, m.routes = nil, nil, addrs(routes)
 	for part := range strings.SplitSeq(ifaces, ",") {
-		name, addr, ok := strings.Cut(strings.TrimSpace(part), " ")
-		if ok {
+		if name, addr, ok := strings.Cut(strings.TrimSpace(part), " "); ok {
+			if link, err := netip.ParsePrefix(addr); err == nil {
+				m.links, addr = append(m.links, link), link.Addr().String()
+			}
 			m.ifaces = append(m.ifaces, Interface{Name: name, Addr: netip.MustParseAddr(addr)})
 		}
 	}
-	if route != "" {
-		m.route = netip.MustParseAddr(route)
+}
+
+func addrs(s string) (out []netip.Addr) {
+	for f := range strings.FieldsSeq(s) {
+		out = append(out, netip.MustParseAddr(f))
 	}
+	return out
 }
 
 func (m *machine) Addrs() ([]netip.Addr, error) {
@@ -50,12 +56,76 @@ func (m *machine) Addrs() ([]netip.Addr, error) {
 
 func (m *machine) Interfaces() ([]Interface, error) { m.listed++; return m.ifaces, m.broken }
 
-func (m *machine) Route(netip.Addr) (netip.Addr, error) {
+func (m *machine) Source(to netip.Addr) netip.Addr {
 	m.routed++
-	if !m.route.IsValid() {
-		return netip.Addr{}, errors.New("network is unreachable")
+	for _, link := range m.links {
+		if link.Contains(to) {
+			return link.Addr()
+		}
 	}
-	return m.route, nil
+	for _, source := range m.routes {
+		if source.Is4() == to.Is4() {
+			return source
+		}
+	}
+	return netip.Addr{}
+}
+
+func TestChooseLeadsToThePeers(t *testing.T) {
+	const two = "lo 127.0.0.1/8, eth0 192.168.1.20/24, tailscale0 100.101.0.1/24"
+	const pod = "lo 127.0.0.1/8, v4if0 169.254.172.11/22, eth0 2001:db8::1/64"
+	for _, tt := range []struct {
+		name, ifaces, routes string
+		peers                Peers
+		want                 string
+	}{
+		{"overlay", two, "192.168.1.20", Peers{Seeds: addrs("100.101.0.2")}, "100.101.0.1"},
+		{"its own name is loopback", two, "192.168.1.20", Peers{Seeds: addrs("127.0.1.1 100.101.0.2")}, "100.101.0.1"},
+		{"its own name is the LAN", two, "192.168.1.20", Peers{Seeds: addrs("192.168.1.20 100.101.0.2")}, "100.101.0.1"},
+		{"it is the only seed", two, "192.168.1.20", Peers{Seeds: addrs("100.101.0.1")}, "100.101.0.1"},
+		{"it is the only seed, as loopback", two, "192.168.1.20", Peers{Seeds: addrs("127.0.1.1"), Alive: addrs("100.101.0.2")}, "100.101.0.1"},
+		{"most seeds", two, "192.168.1.20", Peers{Seeds: addrs("10.9.9.9 100.101.0.2 100.101.0.3")}, "100.101.0.1"},
+		{"dead seeds", two, "192.168.1.20", Peers{Seeds: addrs("10.9.9.8 10.9.9.9 100.101.0.2"), Answered: addrs("100.101.0.2")}, "100.101.0.1"},
+		{"seeds before members", two, "192.168.1.20", Peers{Seeds: addrs("100.101.0.2"), Alive: addrs("192.168.2.20 192.168.3.20")}, "100.101.0.1"},
+		{"live members before others", two, "192.168.1.20", Peers{Alive: addrs("100.101.0.2"), Members: addrs("100.101.0.2 10.9.9.8 10.9.9.9")}, "100.101.0.1"},
+		{"remembered members", two, "192.168.1.20", Peers{Members: addrs("100.101.0.2")}, "100.101.0.1"},
+		{"IPv6 pod", pod, "169.254.172.11 2001:db8::1", Peers{Seeds: addrs("2001:db8::1 2001:db8::2")}, "2001:db8::1"},
+		{"IPv6 pod, seeds of both versions", pod, "169.254.172.11 2001:db8::1", Peers{Seeds: addrs("10.0.0.2 10.0.0.3 2001:db8::2")}, "2001:db8::1"},
+		{"IPv6 seeds, private IPv4", "eth0 10.0.0.5/24, eth0 2001:db8::1/64", "10.0.0.5", Peers{Seeds: addrs("2001:db8::2")}, "2001:db8::1"},
+		{"both versions", "eth0 fd00::5/64, eth0 10.0.0.5/24", "", Peers{Seeds: addrs("fd00::2 fd00::3 10.0.0.2")}, "10.0.0.5"},
+		{"public seeds", "eth0 203.0.113.5, eth1 10.0.0.5/24", "203.0.113.5", Peers{Seeds: addrs("198.51.100.2")}, "203.0.113.5"},
+		{"seeds in containers", "eth0 10.0.0.5, docker0 172.17.0.1/16", "10.0.0.5", Peers{Seeds: addrs("172.17.0.2")}, "172.17.0.1"},
+		{"a virtual address of every host", "eth0 10.0.0.5, kube-ipvs0 10.96.0.9/32", "10.0.0.5", Peers{Seeds: addrs("10.96.0.9")}, "10.0.0.5"},
+	} {
+		for _, bind := range addrs("0.0.0.0 ::") {
+			c := Chooser{Bind: bind, Host: machineOf(t, tt.ifaces, tt.routes)}
+			if got, err := c.Choose(t.Context(), tt.peers); err != nil || got != (Choice{Addr: netip.MustParseAddr(tt.want)}) {
+				t.Errorf("%s, bound to %s: got %+v, %v, want %s", tt.name, bind, got, err, tt.want)
+			}
+		}
+	}
+}
+
+// Only what the network may still bring is waited for.
+func TestMissing(t *testing.T) {
+	for in, want := range map[string]bool{
+		`{{ GetInterfaceIP "nosuch0" }}`:                         true,
+		`{{ GetAllInterfaces | offset 99999 | attr "address" }}`: true,
+		`{{ "fe80::1" }}`:                                        true,
+		"not-yet":                                                true,
+		`{{ GetAllInterfaces | include "nme" "eth0" | attr "address" }}`: false,
+		`{{ "10.0.0.1 10.0.0.2" }}`:                                      false,
+		`{{ NoSuch }}`:                                                   false,
+		"fe80::1":                                                        false,
+	} {
+		c := Chooser{Bind: netip.IPv4Unspecified(), Advertise: in, Resolver: &fakeDNS{}}
+		if _, err := c.Choose(t.Context(), Peers{}); err == nil || IsMissing(err) != want {
+			t.Errorf("advertise %s: %v, want missing %v", in, err, want)
+		}
+		if _, err := ParseBind(in + ":7946"); isTemplate(in) && IsMissing(err) != want {
+			t.Errorf("bind %s: %v, want missing %v", in, err, want)
+		}
+	}
 }
 
 func TestChooseAdvertise(t *testing.T) {
@@ -69,39 +139,40 @@ func TestChooseAdvertise(t *testing.T) {
 
 		{"usual", "0.0.0.0", lo + "eth0 10.0.0.5", "10.0.0.5", "10.0.0.5", ""},
 		{"route decides", "0.0.0.0", lo + "eth0 10.0.0.5, eth1 192.168.0.5, docker0 172.17.0.1", "192.168.0.5", "192.168.0.5", ""},
-		{"mapped route", "0.0.0.0", lo + "eth0 10.0.0.5, eth1 192.168.0.5", "::ffff:192.168.0.5", "192.168.0.5", ""},
+		{"route over a bridge", "0.0.0.0", lo + "docker0 172.17.0.1, br-lan 192.168.0.5", "192.168.0.5", "192.168.0.5", ""},
+		{"IPv6 pod", "::", lo + "v4if0 169.254.172.11, eth0 2001:db8::1", "169.254.172.11 2001:db8::1", "2001:db8::1", "a guess"},
 		{"any, IPv4 first", "::", lo + "eth0 fd00::5, eth0 10.0.0.5", "10.0.0.5", "10.0.0.5", ""},
-		{"any, IPv4 first without a route", "::", lo + "eth0 fd00::5, eth0 10.0.0.5", "", "10.0.0.5", "one of several"},
+		{"any, IPv4 first without a route", "::", lo + "eth0 fd00::5, eth0 10.0.0.5", "", "10.0.0.5", "a guess"},
 		{"any, IPv6 only", "::", lo + "eth0 fd00::5", "fd00::5", "fd00::5", ""},
 		{"carrier space", "0.0.0.0", lo + "eth0 100.64.0.5", "100.64.0.5", "100.64.0.5", ""},
 
 		{"public and private", "0.0.0.0", lo + "eth0 203.0.113.5, eth1 10.0.0.5", "203.0.113.5", "10.0.0.5", ""},
 		{"no route, private", "0.0.0.0", lo + "eth0 10.0.0.5", "", "10.0.0.5", ""},
-		{"several private", "0.0.0.0", lo + "eth1 10.0.0.5, eth2 10.1.0.5, eth0 203.0.113.5", "203.0.113.5", "10.0.0.5", "one of several|--advertise ADDR|eth1 10.0.0.5, eth2 10.1.0.5, eth0 203.0.113.5"},
-		{"overlay beside public", "0.0.0.0", lo + "tailscale0 100.100.0.5, eth0 203.0.113.5", "203.0.113.5", "100.100.0.5", "overlays|--advertise ADDR|eth0 203.0.113.5"},
-		{"LAN before overlay", "0.0.0.0", lo + "tailscale0 100.100.0.5, eth1 10.0.0.5", "", "10.0.0.5", "one of several"},
+		{"several private", "0.0.0.0", lo + "eth1 10.0.0.5, eth2 10.1.0.5, eth0 203.0.113.5", "203.0.113.5", "10.0.0.5", "a guess|eth1 10.0.0.5, eth2 10.1.0.5, eth0 203.0.113.5"},
+		{"overlay beside public", "0.0.0.0", lo + "tailscale0 100.100.0.5, eth0 203.0.113.5", "203.0.113.5", "100.100.0.5", "a guess|eth0 203.0.113.5"},
+		{"LAN before overlay", "0.0.0.0", lo + "tailscale0 100.100.0.5, eth1 10.0.0.5", "", "10.0.0.5", "a guess"},
 
-		{"public", "0.0.0.0", lo + "eth0 203.0.113.5", "203.0.113.5", "203.0.113.5", "203.0.113.5, the source of the default route|for want of a private address|--advertise ADDR|candidates: eth0 203.0.113.5"},
-		{"public with Docker", "0.0.0.0", lo + "docker0 172.17.0.1, br-12ab 172.18.0.1, eth0 203.0.113.5", "203.0.113.5", "203.0.113.5", "--advertise ADDR|candidates: eth0 203.0.113.5, docker0 172.17.0.1"},
+		{"public", "0.0.0.0", lo + "eth0 203.0.113.5", "203.0.113.5", "203.0.113.5", "203.0.113.5, a guess|candidates: eth0 203.0.113.5"},
+		{"public with Docker", "0.0.0.0", lo + "docker0 172.17.0.1, br-12ab 172.18.0.1, eth0 203.0.113.5", "203.0.113.5", "203.0.113.5", "candidates: eth0 203.0.113.5, docker0 172.17.0.1"},
 		{"public IPv6", "::", lo + "eth0 2001:db8::5, eth0 fe80::1", "2001:db8::5", "2001:db8::5", "candidates: eth0 2001:db8::5"},
-		{"public, interfaces unknown", "0.0.0.0", "", "203.0.113.5", "203.0.113.5", "--advertise ADDR"},
-		{"public, no route", "0.0.0.0", lo + "eth0 203.0.113.5", "", "203.0.113.5", "and a default route|--advertise"},
-		{"link-local is better than nothing", "0.0.0.0", lo + "eth0 169.254.3.4", "", "169.254.3.4", "--advertise"},
-		{"Docker is better than nothing", "0.0.0.0", lo + "docker0 172.17.0.1", "", "172.17.0.1", "--advertise"},
-		{"IPv4 bind, IPv6 host", "0.0.0.0", lo + "eth0 fd00::5", "fd00::5", "127.0.0.1", "of IPv6 only|--bind [::]:7946|eth0 fd00::5"},
+		{"public, interfaces unknown", "0.0.0.0", "", "203.0.113.5", "203.0.113.5", "a guess"},
+		{"public, no route", "0.0.0.0", lo + "eth0 203.0.113.5", "", "203.0.113.5", "a guess"},
+		{"link-local is better than nothing", "0.0.0.0", lo + "eth0 169.254.3.4", "", "169.254.3.4", "a guess"},
+		{"Docker is better than nothing", "0.0.0.0", lo + "docker0 172.17.0.1", "", "172.17.0.1", "a guess"},
+		{"IPv4 bind, IPv6 host", "0.0.0.0", lo + "eth0 fd00::5", "fd00::5", "fd00::5", ""},
 
-		{"loopback only", "0.0.0.0", lo, "", "127.0.0.1", "only peers on this host|--advertise ADDR|network is unreachable"},
+		{"loopback only", "0.0.0.0", lo, "", "127.0.0.1", "waiting|only peers on this host"},
 		{"loopback only, any", "::", lo + "eth0 fe80::1", "", "127.0.0.1", "only peers on this host"},
 		{"IPv6 loopback only", "::", "lo ::1", "", "::1", "only peers on this host"},
 		{"loopback route", "0.0.0.0", lo, "127.0.0.1", "127.0.0.1", "only peers on this host"},
 		{"nothing at all", "0.0.0.0", "", "", "127.0.0.1", "only peers on this host"},
 	} {
 		c := Chooser{Bind: netip.MustParseAddr(tt.bind), Host: machineOf(t, tt.ifaces, tt.route)}
-		got, err := c.Choose(t.Context())
+		got, err := c.Choose(t.Context(), Peers{})
 		if err != nil || got.Addr.String() != tt.want {
 			t.Errorf("%s: got %s, %v, want %s", tt.name, got.Addr, err, tt.want)
 		}
-		checkWarning(t, tt.name, strings.TrimSpace(got.Warning+" "+got.Fix), tt.warning)
+		checkWarning(t, tt.name, got.Warning, tt.warning)
 	}
 }
 
@@ -122,7 +193,7 @@ func checkWarning(t testing.TB, name, got, want string) {
 func TestChooseStartsWhateverTheHostAnswers(t *testing.T) {
 	broken := errors.New("netlink: permission denied")
 	c := Chooser{Bind: netip.IPv4Unspecified(), Host: &machine{broken: broken}}
-	got, err := c.Choose(t.Context())
+	got, err := c.Choose(t.Context(), Peers{})
 	if err != nil || got.Addr.String() != "127.0.0.1" || !strings.Contains(got.Warning, broken.Error()) {
 		t.Errorf("%+v, %v", got, err)
 	}
@@ -131,10 +202,10 @@ func TestChooseStartsWhateverTheHostAnswers(t *testing.T) {
 // A port that is bound to a link-local address has no address for others.
 func TestChooseRefusesALinkLocalBind(t *testing.T) {
 	c := Chooser{Bind: netip.MustParseAddr("fe80::1%eth0")}
-	_, err := c.Choose(t.Context())
+	_, err := c.Choose(t.Context(), Peers{})
 	wantErr(t, "link-local bind", err, "bind fe80::1%eth0|--advertise|--bind")
 	c.Advertise = "2001:db8::7"
-	got, err := c.Choose(t.Context())
+	got, err := c.Choose(t.Context(), Peers{})
 	wantErr(t, "with an advertised address", err, "")
 	checkWarning(t, "with an advertised address", got.Warning, "forwards|--bind")
 }
@@ -152,7 +223,7 @@ func TestChooseAdvertiseExplicit(t *testing.T) {
 
 		{"127.0.0.1", "0.0.0.0", "127.0.0.1", "only peers on this host", ""},
 		{"10.0.0.7", "127.0.0.1", "10.0.0.7", "set --bind", ""},
-		{"2001:db8::7", "0.0.0.0", "2001:db8::7", "other IP version|[::]", ""},
+		{"2001:db8::7", "0.0.0.0", "2001:db8::7", "", ""},
 		{"10.0.0.7", "2001:db8::1", "10.0.0.7", "other IP version", ""},
 
 		{"fe80::1%eth0", "::", "", "", `advertise "fe80::1%eth0"|zone|--advertise`},
@@ -162,7 +233,7 @@ func TestChooseAdvertiseExplicit(t *testing.T) {
 		{"0.0.0.0", "0.0.0.0", "", "", `advertise "0.0.0.0"|no host's address`},
 		{"::", "::", "", "", "no host's address"},
 		{"224.0.0.1", "0.0.0.0", "", "", "no host's address"},
-		{"{{ GetInterfaceIP }", "0.0.0.0", "", "", "advertise|parse template"},
+		{"{{ GetInterfaceIP }", "0.0.0.0", "", "", "advertise|template"},
 		{"{{ NoSuchFunc }}", "0.0.0.0", "", "", "NoSuchFunc"},
 		{`{{ GetInterfaceIP "nosuch0" }}`, "0.0.0.0", "", "", "advertise|nosuch0"},
 		{`{{ "" }}`, "0.0.0.0", "", "", "gives no address"},
@@ -171,7 +242,7 @@ func TestChooseAdvertiseExplicit(t *testing.T) {
 	} {
 		m := &machine{}
 		c := Chooser{Bind: netip.MustParseAddr(tt.bind), Advertise: tt.in, Host: m}
-		got, err := c.Choose(t.Context())
+		got, err := c.Choose(t.Context(), Peers{})
 		wantErr(t, tt.in, err, tt.err)
 		if err == nil && got.Addr.String() != tt.want {
 			t.Errorf("%s: got %s, want %s", tt.in, got.Addr, tt.want)
@@ -236,7 +307,7 @@ func TestThisHost(t *testing.T) {
 	for _, bind := range []string{"0.0.0.0", "::"} {
 		// With or without a network, it starts, at an address of this host.
 		c := Chooser{Bind: netip.MustParseAddr(bind)}
-		got, err := c.Choose(t.Context())
+		got, err := c.Choose(t.Context(), Peers{})
 		if err != nil {
 			t.Fatalf("%s: %v", bind, err)
 		}
@@ -246,22 +317,20 @@ func TestThisHost(t *testing.T) {
 		} else {
 			l.Close()
 		}
-		if again, changed, err := c.Again(t.Context()); changed || err != nil || again != got {
-			t.Errorf("bound to %s: a moment later %+v, %v, %v", bind, again, changed, err)
+		if again, err := c.Choose(t.Context(), Peers{}); err != nil || again != got {
+			t.Errorf("bound to %s: a moment later %+v, %v", bind, again, err)
 		}
 	}
 }
 
-// BenchmarkAgain is what the question costs while nothing changes.
-func BenchmarkAgain(b *testing.B) {
+// BenchmarkChoose is what a choice costs while nothing changes.
+func BenchmarkChoose(b *testing.B) {
 	c := Chooser{Bind: netip.IPv4Unspecified()}
-	if _, err := c.Choose(b.Context()); err != nil {
-		b.Fatal(err)
-	}
+	peers := Peers{Seeds: addrs("192.0.2.1 192.0.2.2 192.0.2.3")}
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, changed, err := c.Again(b.Context()); changed || err != nil {
-			b.Fatal(changed, err)
+		if _, err := c.Choose(b.Context(), peers); err != nil {
+			b.Fatal(err)
 		}
 	}
 }
@@ -279,8 +348,8 @@ func TestRouteToPeers(t *testing.T) {
 		}
 		tried++
 		// A host reaches its own address from that address.
-		if got, err := (thisHost{[]netip.Addr{netip.MustParseAddr("127.0.0.1"), a}}).Route(netip.IPv4Unspecified()); got != a || err != nil {
-			t.Errorf("to %v: from %v, %v", a, got, err)
+		if got := (thisHost{}).Source(a); got != a {
+			t.Errorf("to %v: from %v", a, got)
 		}
 	}
 	if tried == 0 {

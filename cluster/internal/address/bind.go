@@ -11,7 +11,7 @@ import (
 
 // ParseBind parses the address of the gossip port, HOST:PORT. HOST is an IP address of
 // this host (IPv6 in brackets), localhost, a go-sockaddr template, or empty for every
-// IPv4 address. Other names are refused, because they may stand for another host or
+// address. Other names are refused, because they may stand for another host or
 // several addresses. A link-local IPv6 address needs its zone, as in [fe80::1%eth0]:PORT.
 // Port 0 chooses a free port.
 func ParseBind(s string) (netip.AddrPort, error) {
@@ -44,11 +44,11 @@ func ParseBind(s string) (netip.AddrPort, error) {
 	case strings.EqualFold(host, "localhost"):
 		addr = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 	case host == "*":
-		return bad("give 0.0.0.0:%d for every IPv4 address, [::]:%d for IPv6 too", port, port)
+		return bad("give 0.0.0.0:%d or [::]:%d for every address", port, port)
 	case isTemplate(host):
 		ip, err := expandTemplate(host)
 		if err != nil {
-			return bad("%v", err)
+			return netip.AddrPort{}, fmt.Errorf("bind %s: %w", text.Quote(s), err)
 		}
 		addr = ip
 	default:

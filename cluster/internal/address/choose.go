@@ -14,16 +14,28 @@ type Interface struct {
 	Addr netip.Addr
 }
 
-func (i Interface) String() string { return fmt.Sprintf("%s %s", i.Name, i.Addr) }
+func (i Interface) String() string { return strings.TrimSpace(i.Name + " " + i.Addr.String()) }
 
 // Choice is the address to advertise.
 type Choice struct {
 	Addr    netip.Addr
 	Warning string // for an operator, if the address may be wrong; otherwise ""
-	Fix     string // what to do about Warning, if not to set --advertise
-
-	rank rank
 }
+
+// Peers are the known addresses of the cluster. They may include this host's own.
+type Peers struct {
+	Answered []netip.Addr // of seeds at which another member has answered
+	Seeds    []netip.Addr // of all seeds
+	Alive    []netip.Addr // of the other members that are alive
+	Members  []netip.Addr // of all other members
+}
+
+// maxRoutes is how many routes are looked up for one list of peers and one IP version. Each
+// takes four system calls, every few seconds.
+const maxRoutes = 8
+
+// internet has the addresses of a root name server: only a default route leads there.
+var internet = []netip.Addr{netip.MustParseAddr("198.41.0.4"), netip.MustParseAddr("2001:503:ba3e::2:30")}
 
 // rank orders addresses by how likely other hosts can reach them, the best first.
 type rank int
@@ -32,11 +44,125 @@ const (
 	rankPrivate rank = iota
 	rankShared       // RFC 6598: carriers, clouds, overlays
 	rankPublic
-	// The ranks below are makeshifts: better than no address.
+	// The ranks below are last resorts.
 	rankLinkLocal
 	rankInternal // leads to containers of this host
 	rankLoopback
 )
+
+var sharedSpace = netip.MustParsePrefix("100.64.0.0/10")
+
+// candidate is an address that this host could advertise.
+type candidate struct {
+	Interface
+	rank   rank
+	routes int // to how many of the addresses in question it leads
+}
+
+// candidates returns the addresses of this host that others could dial, each with the number
+// of addresses in to for which it is the source.
+func (c *Chooser) candidates(to []netip.Addr) []candidate {
+	var all []candidate
+	for _, i := range c.ifaces {
+		all = append(all, candidate{Interface: i})
+	}
+	asked := map[bool]int{}
+	for _, a := range slices.Compact(slices.SortedFunc(slices.Values(to), netip.Addr.Compare)) {
+		if asked[a.Is4()]++; asked[a.Is4()] > maxRoutes {
+			continue
+		}
+		source := c.host().Source(a)
+		if !source.IsValid() || source.IsLoopback() {
+			continue
+		}
+		i := slices.IndexFunc(all, func(k candidate) bool { return k.Addr == source })
+		if i < 0 { // a sandbox may hide the interfaces
+			i, all = len(all), append(all, candidate{Interface: Interface{Addr: source}})
+		}
+		all[i].routes++
+	}
+	for i, k := range all {
+		all[i].rank = rankOf(k.Interface)
+	}
+	return slices.DeleteFunc(all, func(k candidate) bool { return whyNotDialable(k.Addr) != "" })
+}
+
+// choose returns the address to advertise for a port that is bound to a wildcard: the one
+// that leads to most peers, in the first list that has a route to any. Seeds come before
+// members because somebody has configured them, while a member's address may be a guess.
+func (c *Chooser) choose(p Peers) Choice {
+	// A seed that is this host tells where the others look for it, unless it is a name that
+	// only this host maps to loopback, or a virtual address that every host has.
+	own := func(a netip.Addr) bool { return a.IsLoopback() || slices.Contains(c.addrs, a) }
+	others := func(all []netip.Addr) []netip.Addr { return slices.DeleteFunc(slices.Clone(all), own) }
+	self := slices.DeleteFunc(slices.Clone(p.Seeds), func(a netip.Addr) bool {
+		return !slices.ContainsFunc(c.ifaces, func(i Interface) bool { return i.Addr == a && rankOf(i) < rankLinkLocal })
+	})
+	for _, to := range [][]netip.Addr{others(p.Answered), others(p.Seeds), self, others(p.Alive), others(p.Members)} {
+		if all := slices.DeleteFunc(c.candidates(to), func(k candidate) bool { return k.routes == 0 }); len(all) > 0 {
+			return Choice{Addr: slices.MinFunc(all, func(a, b candidate) int {
+				return cmp.Or(compareKind(a, b), b.routes-a.routes, first(a.Addr == c.last.Addr, b.Addr == c.last.Addr), int(a.rank-b.rank))
+			}).Addr}
+		}
+	}
+	// No route to any peer: an address that is lost for a while usually comes back.
+	if len(others(p.Members)) > 0 && c.last.Addr.IsValid() && !c.last.Addr.IsLoopback() {
+		return c.last
+	}
+	return c.guess()
+}
+
+// guess returns the address to advertise while no peer tells which one is right: a private
+// one before a public one, and among those the one of the default route.
+func (c *Chooser) guess() Choice {
+	all := c.candidates(internet)
+	for i, k := range all {
+		if k.routes > 0 { // whatever its interface is called
+			if all[i].rank = rankOf(Interface{Addr: k.Addr}); all[i].rank == rankShared {
+				all[i].rank = rankPrivate
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(a, b candidate) int {
+		return cmp.Or(first(a.rank < rankLoopback, b.rank < rankLoopback), compareKind(a, b), int(a.rank-b.rank), b.routes-a.routes)
+	})
+	all = append(all, candidate{Interface: Interface{Addr: netip.AddrFrom4([4]byte{127, 0, 0, 1})}, rank: rankLoopback})
+	best := all[0]
+	if best.rank == rankLoopback {
+		warning := fmt.Sprintf("waiting for this host to get an address: until then it advertises %s, which only peers on this host can reach", best.Addr)
+		if c.trouble != nil {
+			warning += fmt.Sprintf(" (%v)", c.trouble)
+		}
+		return Choice{Addr: best.Addr, Warning: warning}
+	}
+	if best.rank == rankPrivate && (best.routes > 0 || all[1].rank > rankShared) {
+		return Choice{Addr: best.Addr}
+	}
+	var names []string
+	for _, k := range all[:min(len(all), 8)] {
+		if k.rank < rankLoopback {
+			names = append(names, k.String())
+		}
+	}
+	return Choice{Addr: best.Addr, Warning: fmt.Sprintf("advertising %s, a guess until there is a route to a seed or a member; candidates: %s", best.Addr, strings.Join(names, ", "))}
+}
+
+// compareKind puts last resorts last, and otherwise IPv4 before IPv6, so that hosts with
+// both versions agree on one.
+func compareKind(a, b candidate) int {
+	return cmp.Or(first(a.rank < rankLinkLocal, b.rank < rankLinkLocal), first(a.Addr.Is4(), b.Addr.Is4()))
+}
+
+// first orders true before false.
+func first(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
+}
 
 func rankOf(i Interface) rank {
 	switch {
@@ -54,100 +180,6 @@ func rankOf(i Interface) rank {
 	return rankPublic
 }
 
-// choose returns the address to advertise for a port that is bound to a wildcard. all are
-// the addresses of the host, source is the source address of its default route, and
-// trouble is the error in finding either. It prefers source if that is private, then
-// another private address, then source, then any other address.
-func choose(bind netip.Addr, all []Interface, source netip.Addr, trouble error) Choice {
-	source = source.Unmap()
-	if !source.IsValid() || !hears(bind, source) || source.IsLoopback() || source.IsUnspecified() || linkLocal6(source) {
-		source = netip.Addr{}
-	}
-	route := Interface{Name: "default route", Addr: source}
-	var private, usable, loopback, unheard []Interface
-	for _, i := range all {
-		i.Addr = i.Addr.Unmap()
-		if i.Addr == source {
-			route.Name = i.Name
-		}
-		switch {
-		case !i.Addr.IsValid() || i.Addr.IsUnspecified() || i.Addr.IsMulticast():
-		case !hears(bind, i.Addr):
-			if !i.Addr.IsLoopback() && !linkLocal6(i.Addr) {
-				unheard = append(unheard, i)
-			}
-		case i.Addr.IsLoopback():
-			loopback = append(loopback, i)
-		case linkLocal6(i.Addr): // useless to others without a zone
-		default:
-			usable = append(usable, i)
-			if isPrivate(i.Addr) && !isInternal(i.Name) {
-				private = append(private, i)
-			}
-		}
-	}
-	for _, list := range [][]Interface{private, usable, loopback} {
-		slices.SortStableFunc(list, func(a, b Interface) int {
-			return cmp.Or(cmp.Compare(preference(a), preference(b)), cmp.Compare(a.Addr.BitLen(), b.Addr.BitLen()))
-		})
-	}
-
-	const another = "choose another with --advertise ADDR"
-	at := func(i Interface, warning string) Choice {
-		return Choice{Addr: i.Addr, Warning: warning, rank: rankOf(i)}
-	}
-	switch {
-	case source.IsValid() && isPrivate(source):
-		return at(route, "")
-	case len(private) == 1 && preference(private[0]) == 0:
-		return at(private[0], "")
-	case len(private) > 0:
-		why := "one of several private addresses"
-		if len(private) == 1 {
-			why = "an address as overlays and carriers give it"
-		}
-		return at(private[0], fmt.Sprintf("bound to %s and advertising %s (%s), %s: %s; candidates: %s",
-			bind, private[0].Addr, private[0].Name, why, another, list(usable)))
-	case source.IsValid():
-		if len(usable) == 0 {
-			usable = []Interface{route}
-		}
-		return at(route, fmt.Sprintf("bound to %s and advertising %s, the source of the default route, for want of a private address: %s, or set --bind; candidates: %s",
-			bind, source, another, list(usable)))
-	case len(usable) > 0:
-		return at(usable[0], fmt.Sprintf("bound to %s and advertising %s (%s), for want of a private address and a default route: %s; candidates: %s",
-			bind, usable[0].Addr, usable[0].Name, another, list(usable)))
-	}
-	last := Interface{Addr: netip.AddrFrom4([4]byte{127, 0, 0, 1})}
-	if len(loopback) > 0 {
-		last = loopback[0]
-	}
-	warning, fix := fmt.Sprintf("bound to %s and advertising %s: this host has no other address, so only peers on this host can reach it; when it has one, restart, or set it with --advertise ADDR", bind, last.Addr), ""
-	if len(unheard) > 0 {
-		warning = fmt.Sprintf("bound to %s and advertising %s: a port bound to IPv4 does not hear this host's addresses, which are of IPv6 only, so only peers on this host can reach it; candidates: %s", bind, last.Addr, list(unheard))
-		fix = fmt.Sprintf("set --bind [::]:%d, which hears IPv6 too", DefaultPort)
-	}
-	if trouble != nil {
-		warning += fmt.Sprintf(" (%s)", strings.ReplaceAll(trouble.Error(), "\n", "; "))
-	}
-	choice := at(last, warning)
-	choice.Fix = fix
-	return choice
-}
-
-// hears reports whether a socket bound to bind can receive packets to a, judging by the IP
-// versions: [::] receives both.
-func hears(bind, a netip.Addr) bool {
-	if bind.Is4() {
-		return a.Is4()
-	}
-	return bind.IsUnspecified() || a.Is6()
-}
-
-var sharedSpace = netip.MustParsePrefix("100.64.0.0/10") // RFC 6598: carriers, clouds, overlays
-
-func isPrivate(a netip.Addr) bool { return a.IsPrivate() || sharedSpace.Contains(a) }
-
 // isInternal reports whether an interface usually leads only to containers or virtual
 // machines of this host. Its address is often the same on every host.
 func isInternal(iface string) bool {
@@ -157,29 +189,4 @@ func isInternal(iface string) bool {
 		}
 	}
 	return false
-}
-
-// preference orders candidates, the best first. Unlike rankOf it treats public and
-// private addresses alike.
-func preference(i Interface) int {
-	switch r := rankOf(i); r {
-	case rankPrivate, rankPublic:
-		return 0
-	default:
-		return int(r)
-	}
-}
-
-// list returns at most eight candidates as text for an operator.
-func list(cs []Interface) string {
-	const most = 8
-	parts := make([]string, 0, most+1)
-	for i, c := range cs {
-		if i == most {
-			parts = append(parts, fmt.Sprintf("and %d more", len(cs)-most))
-			break
-		}
-		parts = append(parts, c.String())
-	}
-	return strings.Join(parts, ", ")
 }

@@ -1,35 +1,28 @@
 package address
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 )
 
-// Host tells a Chooser the addresses of a machine.
+// Host tells a Chooser the addresses and routes of a machine.
 type Host interface {
 	// Addrs returns the addresses of all interfaces. It is called every few seconds.
 	Addrs() ([]netip.Addr, error)
-	// Interfaces returns the addresses of the interfaces that are up, with
-	// their names.
+	// Interfaces returns the addresses of the interfaces that are up, with their names. It
+	// is slow on a host with hundreds of containers.
 	Interfaces() ([]Interface, error)
-	// Route returns the source address of packets to other peers if their addresses are
-	// known, or else to the Internet, over IPv4 if bind allows it, otherwise over IPv6. It
-	// sends no packet.
-	Route(bind netip.Addr) (netip.Addr, error)
+	// Source returns the source address of packets to an address, or the zero Addr if there
+	// is no route. It sends no packet.
+	Source(to netip.Addr) netip.Addr
 }
 
-// thisHost has the addresses of other peers, if they are known.
-type thisHost struct{ peers []netip.Addr }
+type thisHost struct{}
 
 func (thisHost) Addrs() ([]netip.Addr, error) {
 	addrs, err := net.InterfaceAddrs()
-	if err != nil {
-		return nil, fmt.Errorf("list the interfaces' addresses: %w", err)
-	}
-	return ips(addrs), nil
+	return ips(addrs), err
 }
 
 func (thisHost) Interfaces() ([]Interface, error) {
@@ -42,10 +35,7 @@ func (thisHost) Interfaces() ([]Interface, error) {
 		if i.Flags&net.FlagUp == 0 {
 			continue
 		}
-		addrs, err := i.Addrs()
-		if err != nil {
-			continue // the interface has disappeared
-		}
+		addrs, _ := i.Addrs() // fails if the interface has disappeared
 		for _, a := range ips(addrs) {
 			out = append(out, Interface{Name: i.Name, Addr: a})
 		}
@@ -66,23 +56,11 @@ func ips(addrs []net.Addr) []netip.Addr {
 	return out
 }
 
-// rootServers are root name servers: no host has a special route to them.
-var rootServers = []netip.Addr{netip.MustParseAddr("198.41.0.4"), netip.MustParseAddr("2001:503:ba3e::2:30")}
-
-func (h thisHost) Route(bind netip.Addr) (netip.Addr, error) {
-	var errs []error
-	for _, to := range slices.Concat(h.peers, rootServers) {
-		if to.IsLoopback() || bind.Unmap().Is4() && !to.Is4() {
-			continue
-		}
-		c, err := net.Dial("udp", netip.AddrPortFrom(to, 53).String())
-		if err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		local := c.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
-		c.Close() //nolint:errcheck // nothing was written
-		return local, nil
+func (thisHost) Source(to netip.Addr) netip.Addr {
+	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(to, DefaultPort)))
+	if err != nil {
+		return netip.Addr{}
 	}
-	return netip.Addr{}, fmt.Errorf("find the default route: %w", errors.Join(errs...))
+	defer c.Close()
+	return c.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
 }

@@ -38,9 +38,6 @@ type Seed struct {
 	port uint16
 }
 
-// Addr returns the address of a seed that is an IP address, or the zero Addr.
-func (s Seed) Addr() netip.Addr { return s.addr }
-
 // String returns s as it was configured.
 func (s Seed) String() string { return s.text }
 

@@ -3,10 +3,12 @@ package address
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/netip"
 	"strings"
 	texttemplate "text/template"
 
+	"github.com/hashicorp/go-sockaddr"
 	"github.com/hashicorp/go-sockaddr/template"
 
 	"github.com/peerhq/peer/cluster/internal/text"
@@ -14,24 +16,44 @@ import (
 
 func isTemplate(s string) bool { return strings.Contains(s, "{{") }
 
-// parseTemplate returns an error if the go-sockaddr template s is wrong on every host.
-func parseTemplate(s string) error {
-	_, err := texttemplate.New("address").
+// parseTemplate parses the go-sockaddr template s. An error means that it is wrong on every
+// host.
+func parseTemplate(s string) (*texttemplate.Template, error) {
+	return texttemplate.New("address").Option("missingkey=error").
 		Funcs(template.SourceFuncs).Funcs(template.SortFuncs).Funcs(template.FilterFuncs).Funcs(template.HelperFuncs).
-		Parse(s)
-	return err
+		Funcs(texttemplate.FuncMap{ // the two that fail for want of a route or an address
+			"GetDefaultInterfaces": func() (sockaddr.IfAddrs, error) { return orMissing(sockaddr.GetDefaultInterfaces()) },
+			"offset": func(n int, in sockaddr.IfAddrs) (sockaddr.IfAddrs, error) {
+				return orMissing(sockaddr.OffsetIfAddrs(n, in))
+			},
+		}).Parse(s)
+}
+
+func orMissing(addrs sockaddr.IfAddrs, err error) (sockaddr.IfAddrs, error) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the program ip is not installed
+		err = MissingError{err}
+	}
+	return addrs, err
 }
 
 // expandTemplate returns the address that the go-sockaddr template s gives on this host.
 func expandTemplate(s string) (netip.Addr, error) {
-	out, err := template.Parse(s)
+	t, err := parseTemplate(s)
 	if err != nil {
 		return netip.Addr{}, err
 	}
-	fields := strings.Fields(out)
+	all, err := sockaddr.GetAllInterfaces()
+	if err != nil {
+		return netip.Addr{}, fmt.Errorf("list the interfaces: %w", err)
+	}
+	var out strings.Builder
+	if err := t.Execute(&out, all); err != nil {
+		return netip.Addr{}, err
+	}
+	fields := strings.Fields(out.String())
 	switch len(fields) {
 	case 0:
-		return netip.Addr{}, errors.New("the template gives no address on this host: check the interface that it names, or give an IP address")
+		return netip.Addr{}, MissingError{errors.New("the template gives no address on this host: check the interface that it names, or give an IP address")}
 	case 1:
 	default:
 		return netip.Addr{}, fmt.Errorf("the template gives %d addresses (%s): narrow it to one, such as with | limit 1", len(fields), strings.Join(fields, ", "))
@@ -39,6 +61,9 @@ func expandTemplate(s string) (netip.Addr, error) {
 	ip, err := netip.ParseAddr(fields[0])
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("the template gives %s, which is no IP address: end it with | attr \"address\"", text.Quote(fields[0]))
+	}
+	if linkLocal6(ip) && ip.Zone() == "" { // which an interface has before any other
+		return netip.Addr{}, MissingError{errors.New(whyNotDialable(ip))}
 	}
 	return ip.Unmap(), nil
 }

@@ -1,0 +1,49 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"syscall"
+	"time"
+)
+
+// networkEvery is how often WaitForNetwork looks again.
+const networkEvery = 500 * time.Millisecond
+
+// WaitForNetwork waits until this host has the addresses that c listens on, and until
+// Advertise stands for an address: Start fails before that. It logs what is missing once a
+// minute. Its only error is that of ctx.
+func (c Config) WaitForNetwork(ctx context.Context) error {
+	c = c.withDefaults()
+	for try := 0; ; try++ {
+		err := c.missingAddress(ctx)
+		if err == nil || ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if try%int(time.Minute/networkEvery) == 0 && c.Seams.Logger != nil {
+			c.Seams.Logger.Warn("waiting for the network", "missing", err, "fix", "if it will not come, correct that setting and restart the agent")
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(networkEvery):
+		}
+	}
+}
+
+// missingAddress returns the first address of c that does not exist yet, as an error.
+func (c Config) missingAddress(ctx context.Context) error {
+	for _, s := range [][2]string{{"http.addr", c.HTTP.Addr}, {"dns.addr", c.DNS.Addr}, {"consul.addr", c.Consul.Addr}} {
+		host, _, err := net.SplitHostPort(s[1])
+		if err != nil { // it is not set
+			continue
+		}
+		if l, err := c.Seams.Listen(ctx, "tcp", net.JoinHostPort(host, "0")); err == nil {
+			l.Close()
+		} else if errors.Is(err, syscall.EADDRNOTAVAIL) || errors.As(err, new(*net.DNSError)) {
+			return fmt.Errorf("%s %s: this host has no address %s", s[0], s[1], host)
+		}
+	}
+	return c.cluster(resolved{}).MissingAddress(ctx)
+}

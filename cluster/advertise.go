@@ -1,0 +1,150 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/peerhq/peer/cluster/internal/address"
+)
+
+const (
+	// firstLookup is how long Start waits for the names of the seeds. Those that take longer
+	// correct the address before they are contacted.
+	firstLookup = 250 * time.Millisecond
+	// addressFresh is how long a choice serves further seeds: hundreds may be due at once.
+	addressFresh = 200 * time.Millisecond
+
+	adviseAdvertise = "give --advertise the address at which others reach this host"
+)
+
+// chooser chooses the address to advertise.
+type chooser struct {
+	mu sync.Mutex // held from a choice until the session has its address
+	address.Chooser
+	checked time.Time
+}
+
+// validateBind accepts a template that gives no address yet. It refuses an unencrypted gossip
+// port beyond loopback: one forged packet poisons memberlist's table, and a few hundred
+// connections exhaust its memory.
+func (c Config) validateBind() error {
+	bind, err := address.ParseBind(c.Bind)
+	switch {
+	case err != nil && !address.IsMissing(err):
+		return err
+	case len(c.Keys) > 0 || c.Insecure || bind.Addr().IsLoopback():
+		return nil
+	}
+	return fmt.Errorf("bind %s without a gossip key: anybody who reaches the port could forge members; make a key with `peer keygen` and give it with --encrypt-file, or bind 127.0.0.1, or pass --gossip-insecure on a network you trust", c.Bind)
+}
+
+// MissingAddress returns why Start would fail only because the network is not there yet: Bind
+// is not an address of this host, a template gives no address, or the name in Advertise does
+// not resolve. A program that starts at boot can wait until it returns nil. Other mistakes
+// are left to Validate and Start.
+func (c Config) MissingAddress(ctx context.Context) error {
+	c = c.withDefaults()
+	bind, err := address.ParseBind(c.Bind)
+	if err == nil {
+		if l, err := c.Network.Listen(netip.AddrPortFrom(bind.Addr(), 0)); err == nil {
+			l.Close()
+		} else if errors.Is(err, syscall.EADDRNOTAVAIL) {
+			return fmt.Errorf("bind %s: this host has no address %s", bind, bind.Addr())
+		}
+		if host, _, _ := address.SplitAdvertise(c.Advertise); host != "" {
+			_, err = (&address.Chooser{Bind: bind.Addr(), Advertise: host, Resolver: c.Resolver}).Choose(ctx, address.Peers{})
+		}
+	}
+	if address.IsMissing(err) {
+		return err
+	}
+	return nil
+}
+
+// chooseAddress chooses the address to advertise, and stores it in a first session.
+func (c *Cluster) chooseAddress(inst Instance, bind netip.Addr, members []netip.Addr) error {
+	host, number, err := address.SplitAdvertise(c.cfg.Advertise)
+	if err != nil {
+		return err
+	}
+	c.chooser.Chooser = address.Chooser{Bind: bind, Advertise: host, Resolver: c.cfg.Resolver}
+	if c.chooser.Automatic() {
+		ctx, cancel := context.WithTimeout(context.Background(), firstLookup)
+		defer cancel()
+		var wg sync.WaitGroup
+		for _, s := range c.seeds.list {
+			wg.Go(func() { _, _, _ = c.seeds.resolve(ctx, s, c.cfg.Resolver) }) // trySeed reports errors
+		}
+		wg.Wait()
+	}
+	_, seeds := c.seeds.addrs()
+	choice, err := c.chooser.Choose(context.Background(), address.Peers{Seeds: seeds, Members: members})
+	if err != nil {
+		return err
+	}
+	if number == 0 {
+		number = c.port.Addr().Port()
+	}
+	c.session.Store(&session{instance: inst, addr: netip.AddrPortFrom(choice.Addr, number)})
+	c.warn("advertise", choice.Warning, adviseAdvertise)
+	return nil
+}
+
+// checkAddress chooses the address again. It starts a new session if that has changed, if the
+// instance is spent, or if it must be greater than senior. The caller holds c.chooser.mu.
+func (c *Cluster) checkAddress(spent bool, senior Instance) {
+	var p address.Peers
+	if c.chooser.Automatic() {
+		p.Answered, p.Seeds = c.seeds.addrs()
+		for _, m := range c.View().Members {
+			if m.Self {
+				continue
+			}
+			if p.Members = append(p.Members, m.Addr.Addr()); m.State == Alive {
+				p.Alive = append(p.Alive, m.Addr.Addr())
+			}
+		}
+	}
+	c.chooser.checked = time.Now()
+	choice, err := c.chooser.Choose(c.port.Context(), p)
+	if err != nil {
+		c.logger.Debug("look for the address to advertise", "err", err)
+	}
+	c.warn("advertise", choice.Warning, adviseAdvertise)
+	if choice.Addr == c.advertised().Addr() && !spent && senior == 0 {
+		return
+	}
+	if err := c.move(choice.Addr, senior); err != nil {
+		c.logger.Error("continue as a new instance", "addr", choice.Addr.String(), "err", err, "fix", "restart this agent")
+	}
+}
+
+// checkAddressBeforeJoin keeps a seed from being told a guess that a new route, or the new
+// addresses of that seed, have just proved wrong.
+func (c *Cluster) checkAddressBeforeJoin(seedChanged bool) {
+	if !c.chooser.Automatic() {
+		return
+	}
+	c.chooser.mu.Lock()
+	defer c.chooser.mu.Unlock()
+	if seedChanged || time.Since(c.chooser.checked) >= addressFresh {
+		c.checkAddress(false, 0)
+	}
+}
+
+// addressFix returns what to do if others cannot reach this peer's address.
+func (c *Cluster) addressFix() string {
+	if !c.chooser.Bind.IsLoopback() {
+		return adviseAdvertise
+	}
+	fix := "it listens on its own host only: start it without a loopback --bind"
+	if !c.keys.Status().Encrypted {
+		fix += ", and with the cluster's gossip key (--encrypt-file)"
+	}
+	return fix
+}
