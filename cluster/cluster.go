@@ -195,7 +195,7 @@ func (c *Cluster) open(inst Instance, remembered datadir.Contents, body []byte) 
 			WireMin: wireMin, WireMax: wireMax,
 		},
 		Body: body, Data: c.cfg.record().clone(),
-		ForgetAfter: c.cfg.ForgetAfter, Seed: uint64(inst),
+		ForgetAfter: c.cfg.ForgetAfter, Ephemeral: c.cfg.Ephemeral, Seed: uint64(inst),
 	}, c.now())
 	c.carryOut(c.core.First())
 	c.carryOut(c.core.Step(c.now(), recall(remembered)))
