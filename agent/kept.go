@@ -83,18 +83,23 @@ func (k keptServices) room() error {
 }
 
 func decodeKept(data []byte) (keptServices, error) {
-	var kept keptServices
 	if len(data) > maxKept {
-		return kept, fmt.Errorf("has %d bytes, more than an agent writes", len(data))
+		return keptServices{}, fmt.Errorf("has %d bytes, more than an agent writes", len(data))
 	}
-	d := json.NewDecoder(bytes.NewReader(data))
-	if err := d.Decode(&kept); err != nil {
-		return kept, fmt.Errorf("is damaged: %w", err)
+	var kept struct {
+		keptServices
+		Draining []string `json:"draining"` // the drained services of the configuration, as release f41f255 stores them
+	}
+	if err := json.NewDecoder(bytes.NewReader(data)).Decode(&kept); err != nil {
+		return keptServices{}, fmt.Errorf("is damaged: %w", err)
 	}
 	if kept.Schema != schemaKept {
-		return kept, fmt.Errorf("has the schema %q, but this agent reads %s", clip(kept.Schema), schemaKept)
+		return keptServices{}, fmt.Errorf("has the schema %q, but this agent reads %s", clip(kept.Schema), schemaKept)
 	}
-	return kept, nil
+	for _, name := range kept.Draining {
+		kept.ByName = with(kept.ByName, name, "")
+	}
+	return kept.keptServices, nil
 }
 
 // setAside renames an unusable file, and returns its new name.
