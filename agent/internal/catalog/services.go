@@ -12,12 +12,17 @@ func (c *Catalog) Services() (api.Services, error) {
 	if err := c.cfg.Settled(); err != nil {
 		return api.Services{}, err
 	}
+	return c.Known(), nil
+}
+
+// Known is like Services, but answers also before the agent has joined.
+func (c *Catalog) Known() api.Services {
 	s := c.State()
 	out := api.Services{Schema: api.SchemaServices, SeenBy: c.cfg.Name, Index: s.Index, AsOf: c.cfg.Now().UTC(), Services: []api.ServiceGroup{}}
 	for _, x := range s.Services {
 		out.Services = append(out.Services, c.group(x))
 	}
-	return out, nil
+	return out
 }
 
 // Service returns the service called name, or what has changed of it since that index, if

@@ -1,0 +1,211 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/feed"
+)
+
+// This file keeps programs compiling that were written against release f41f255. The methods
+// act as an operator of the agent. Their replacements are methods of an api.Client for
+// Agent.Socket.
+
+// DefaultHTTPAddr is where the local HTTP endpoint listens.
+//
+// Deprecated: Use [api.DefaultAddr].
+const DefaultHTTPAddr = api.DefaultAddr
+
+// Mode says what kind of process an agent runs in.
+//
+// Deprecated: Use [api.Mode].
+type Mode = api.Mode
+
+// The modes of an agent.
+//
+// Deprecated: Use [api.ModeAgent] and [api.ModeDev].
+const (
+	ModeAgent = api.ModeAgent
+	ModeDev   = api.ModeDev
+)
+
+// ReadConfigFile reads peer.yaml at path and conf.d beside it, without defaults.
+//
+// Deprecated: Use [ReadConfig] or [Load].
+func ReadConfigFile(path string) (Config, error) {
+	if path == "" { // ReadConfig would read nothing, and succeed
+		return Config{}, errors.New("read configuration: the path is empty")
+	}
+	return ReadConfig(Sources{File: path})
+}
+
+// Name returns the name of this member.
+//
+// Deprecated: Use Node.Name of [Agent.Status].
+func (a *Agent) Name() string { return a.cfg.Name }
+
+// Live returns why this process should be restarted, or nil.
+//
+// Deprecated: Use [api.Client.Live].
+func (a *Agent) Live() error { return served{a}.Live() }
+
+// MembersChanged returns when the index of the members is above index.
+//
+// Deprecated: Use [api.Client.FollowMembers].
+func (a *Agent) MembersChanged(ctx context.Context, index uint64) error {
+	return served{a}.MembersChanged(ctx, index)
+}
+
+// Events returns the events after the one numbered since, and waits until there is one.
+//
+// Deprecated: Use [api.Client.Events].
+func (a *Agent) Events(ctx context.Context, since uint64) ([]api.Event, error) {
+	events, err := a.feed.Events(ctx, api.EventID{Seq: since})
+	if errors.Is(err, feed.ErrClosed) {
+		err = context.Canceled
+	}
+	return slices.Clone(events), err
+}
+
+// Join dials each of addrs once and returns the results.
+//
+// Deprecated: Use [api.Client.Join].
+func (a *Agent) Join(ctx context.Context, addrs []string) api.JoinResult {
+	return served{a}.Join(ctx, addrs)
+}
+
+// Leave starts a graceful leave and returns at once. Done is closed when it has finished.
+//
+// Deprecated: Use [Agent.Stop].
+func (a *Agent) Leave() error { return served{a}.Leave() }
+
+// Forget removes a member that is failed or left, from the whole cluster.
+//
+// Deprecated: Use [api.Client.Forget].
+func (a *Agent) Forget(name string) error {
+	_, err := served{a}.Forget(name)
+	return err
+}
+
+// Keyring asks every member which gossip keys it has.
+//
+// Deprecated: Use [api.Client.Keyring].
+func (a *Agent) Keyring(ctx context.Context) (api.Keyring, error) { return served{a}.Keyring(ctx) }
+
+// ChangeKeyring changes the gossip keys of every member.
+//
+// Deprecated: Use [api.Client.ChangeKeyring].
+func (a *Agent) ChangeKeyring(ctx context.Context, q api.KeyringRequest) (api.Keyring, error) {
+	return served{a}.ChangeKeyring(ctx, q)
+}
+
+// Register adds a service of this host, or replaces it.
+//
+// Deprecated: Use [api.Client.Register].
+func (a *Agent) Register(ctx context.Context, name string, r api.Registration) error {
+	return served{a}.Register(ctx, name, r)
+}
+
+// Deregister removes a service that was registered while the agent runs.
+//
+// Deprecated: Use [api.Client.Deregister].
+func (a *Agent) Deregister(ctx context.Context, name string) error {
+	return served{a}.Deregister(ctx, name)
+}
+
+// Pass sets the health of a service with a TTL check.
+//
+// Deprecated: Use [api.Client.Pass].
+func (a *Agent) Pass(ctx context.Context, name string, p api.PassRequest) error {
+	return served{a}.Pass(ctx, name, p)
+}
+
+// Drain takes a service of this host out of rotation, or puts it back.
+//
+// Deprecated: Use [api.Client.Drain] and [api.Client.Undrain].
+func (a *Agent) Drain(ctx context.Context, name string, draining bool) error {
+	if name == "" { // served.Drain would drain the host
+		return serviceProblem(name, errNoService)
+	}
+	_, err := served{a}.Drain(ctx, name, api.DrainRequest{Draining: draining})
+	return err
+}
+
+// Services returns the services that this agent knows, also before it has joined.
+//
+// Deprecated: Use [api.Client.Services].
+func (a *Agent) Services() api.Services { return a.catalog.Known() }
+
+// ServiceIndex returns the index of the service called name, or of all if name is empty.
+//
+// Deprecated: Use the Index in the result of [api.Client.Service].
+func (a *Agent) ServiceIndex(name string) uint64 { return a.catalog.State().Since(name) }
+
+// ServicesChanged returns when ServiceIndex(name) is no longer index.
+//
+// Deprecated: Use [api.Client.FollowService].
+func (a *Agent) ServicesChanged(ctx context.Context, name string, index uint64) error {
+	return a.catalog.ServicesChanged(ctx, name, index)
+}
+
+// Next selects peers.
+//
+// Deprecated: Use [api.Client.Next].
+func (a *Agent) Next(q api.NextQuery) (api.Next, error) { return a.catalog.Next(q) }
+
+// Report records the outcome of a request to a peer that Next returned.
+//
+// Deprecated: Use [api.Client.Report].
+func (a *Agent) Report(r api.NextReport) error { return a.catalog.Report(r) }
+
+// Locks returns all locks that are held or waited for.
+//
+// Deprecated: Use [api.Client.Locks].
+func (a *Agent) Locks(ctx context.Context) (api.Locks, error) {
+	return a.leases.Locks(ctx, "", math.MaxInt)
+}
+
+// Lock returns the holder and the waiters of one lock.
+//
+// Deprecated: Use [api.Client.Lock].
+func (a *Agent) Lock(ctx context.Context, name string) (api.Lock, error) {
+	return a.leases.Lock(ctx, name)
+}
+
+// AcquireLock takes a lock whose lease the caller must renew.
+//
+// Deprecated: Use [api.Client.Acquire].
+func (a *Agent) AcquireLock(ctx context.Context, name string, r api.LockRequest) (api.Lease, error) {
+	return a.leases.AcquireLock(ctx, name, r)
+}
+
+// RenewLock extends a lease to its whole time to live.
+//
+// Deprecated: Use [api.Client.Renew].
+func (a *Agent) RenewLock(ctx context.Context, name, lease string) (api.Lease, error) {
+	return a.leases.RenewLock(ctx, name, api.LeaseRequest{Lease: lease})
+}
+
+// ReleaseLock releases a lease.
+//
+// Deprecated: Use [api.Client.Release].
+func (a *Agent) ReleaseLock(ctx context.Context, name, lease string) (api.Released, error) {
+	return a.leases.ReleaseLock(ctx, name, api.LeaseRequest{Lease: lease})
+}
+
+// HoldLock holds a lock until ctx is done, and calls tell for each of its events.
+//
+// Deprecated: Use [api.Client.Hold].
+func (a *Agent) HoldLock(ctx context.Context, name string, r api.LockRequest, tell func(api.HoldEvent) error) error {
+	return a.leases.HoldLock(ctx, name, r, tell)
+}
+
+// ForceReleaseLock releases a lock whoever holds it.
+//
+// Deprecated: Use [api.Client.ForceRelease].
+func (a *Agent) ForceReleaseLock(ctx context.Context, name string) (api.Released, error) {
+	return a.leases.ForceReleaseLock(ctx, name)
+}

@@ -1,0 +1,169 @@
+package agent_test
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster"
+)
+
+// wantKind fails unless err is a problem of that kind, or nil if kind is empty.
+func wantKind(t *testing.T, what string, err error, kind api.Kind) {
+	t.Helper()
+	if p, ok := errors.AsType[*api.Problem](err); (err == nil) != (kind == "") || err != nil && (!ok || p.Kind() != kind) {
+		t.Fatalf("%s: got %v, want the problem %q", what, err, kind)
+	}
+}
+
+func TestDeprecatedSettings(t *testing.T) {
+	if d := agent.DefaultConfig(); d.HTTP.Addr != agent.DefaultHTTPAddr || d.Mode != agent.ModeAgent || agent.ModeDev != agent.Mode("dev") {
+		t.Errorf("the defaults are %s and %s", d.HTTP.Addr, d.Mode)
+	}
+	t.Setenv("PEER_CLUSTER", "ignored")
+	dir := t.TempDir()
+	file := filepath.Join(dir, "peer.yaml")
+	if err := errors.Join(
+		os.WriteFile(file, []byte("name: a\njoin: [b]\n"), 0o600),
+		os.Mkdir(filepath.Join(dir, "conf.d"), 0o700),
+		os.WriteFile(filepath.Join(dir, "conf.d", "more.yml"), []byte("name: z\njoin: [c]\n"), 0o600),
+	); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := agent.ReadConfigFile(file); err != nil || !reflect.DeepEqual(got, agent.Config{Name: "z", Join: []string{"b", "c"}}) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+	for _, path := range []string{"", file + ".missing"} {
+		if _, err := agent.ReadConfigFile(path); err == nil {
+			t.Errorf("%q is read", path)
+		}
+	}
+}
+
+func TestDeprecatedMembers(t *testing.T) {
+	ctx := t.Context()
+	keyed := func(name string) *agent.Agent {
+		file := filepath.Join(t.TempDir(), "key")
+		if err := os.WriteFile(file, []byte("MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return start(t, func(c *agent.Config) { c.Name, c.EncryptFile = name, file })
+	}
+	a, b := keyed("a"), keyed("b")
+	if a.Name() != "a" || a.Live() != nil {
+		t.Errorf("name %q, liveness %v", a.Name(), a.Live())
+	}
+
+	rotated, err := a.ChangeKeyring(ctx, api.KeyringRequest{Op: api.KeyringInstall, Key: "ZmVkY2JhOTg3NjU0MzIxMGZlZGNiYTk4NzY1NDMyMTA="})
+	wantKind(t, "install a key", err, "")
+	if ring, err := a.Keyring(ctx); err != nil || len(ring.Keys) != 2 || ring.Keys[1].Fingerprint != rotated.Fingerprint {
+		t.Errorf("the keyring is %+v, %v, want %s as its second key", ring, err, rotated.Fingerprint)
+	}
+
+	index := a.Members().Index
+	if r := a.Join(ctx, []string{b.GossipAddr()}); len(r.Joined) != 1 {
+		t.Fatalf("join: %+v", r)
+	}
+	if err := a.MembersChanged(ctx, index); err != nil || a.Members().Index <= index {
+		t.Errorf("after the join: index %d as before, %v", index, err)
+	}
+	var since uint64
+	eventually(t, "an event tells of b", func() bool {
+		events, err := a.Events(ctx, since)
+		if err != nil || events[0].Seq != since+1 {
+			t.Fatalf("events after %d: %+v, %v", since, events, err)
+		}
+		since = events[len(events)-1].Seq
+		return slices.ContainsFunc(events, func(e api.Event) bool { return e.Member != nil && e.Member.Name == "b" })
+	})
+
+	wantKind(t, "forget a live member", a.Forget("b"), api.KindLiving)
+	wantKind(t, "leave", b.Leave(), "")
+	<-b.Done()
+	eventually(t, "b is forgotten", func() bool { return a.Forget("b") == nil })
+	wantKind(t, "forget it again", a.Forget("b"), api.KindNoMember)
+
+	wantKind(t, "stop", a.Stop(ctx), "")
+	if _, err := a.Events(ctx, a.Status(ctx).Events.Seq); !errors.Is(err, context.Canceled) {
+		t.Errorf("events of a stopped agent: %v, want context.Canceled", err)
+	}
+}
+
+func TestDeprecatedServices(t *testing.T) {
+	ctx, a := t.Context(), start(t, nil)
+	index := a.ServiceIndex("web")
+	wantKind(t, "register", a.Register(ctx, "web", api.Registration{Port: 80, Check: &api.ServiceCheck{TTLMS: 3_600_000}}), "")
+	if err := a.ServicesChanged(ctx, "web", index); err != nil || a.ServiceIndex("web") == index {
+		t.Errorf("after the registration: index %d as before, %v", index, err)
+	}
+	for _, step := range []struct {
+		name     string
+		do       func() error
+		kind     api.Kind
+		selected bool
+	}{
+		{"pass", func() error { return a.Pass(ctx, "web", api.PassRequest{}) }, "", true},
+		{"report", func() error { return a.Report(api.NextReport{Name: "a", Service: "web", OK: true}) }, "", true},
+		{"report of nobody", func() error { return a.Report(api.NextReport{Name: "nobody"}) }, api.KindNoMember, true},
+		{"drain", func() error { return a.Drain(ctx, "web", true) }, "", false},
+		{"undrain", func() error { return a.Drain(ctx, "web", false) }, "", true},
+		{"drain without a name", func() error { return a.Drain(ctx, "", true) }, api.KindNoService, true},
+		{"deregister", func() error { return a.Deregister(ctx, "web") }, "", false},
+	} {
+		wantKind(t, step.name, step.do(), step.kind)
+		if next, err := a.Next(api.NextQuery{Service: "web"}); (err == nil) != step.selected {
+			t.Errorf("after %s: got %+v, %v", step.name, next, err)
+		}
+	}
+
+	// Services has no error, so it must answer before the agent has joined.
+	lone := start(t, func(c *agent.Config) {
+		gone := start(t, nil)
+		wantKind(t, "stop", gone.Stop(ctx), "")
+		c.Name, c.Join, c.Services = "lone", []string{gone.GossipAddr()}, []agent.ServiceConfig{{Name: "db", Port: 5432}}
+	})
+	if got := lone.Services().Services; len(got) != 1 || got[0].Name != "db" {
+		t.Errorf("before the join: %+v, want db", got)
+	}
+}
+
+func TestDeprecatedLocks(t *testing.T) {
+	ctx := t.Context()
+	_, err := start(t, nil).Locks(ctx)
+	wantKind(t, "without Redis", err, api.KindNoRedis)
+
+	redis := testcluster.StartRedis(t)
+	a := start(t, func(c *agent.Config) { c.Redis.URL = "redis://" + redis.Addr() })
+	lease, err := a.AcquireLock(ctx, "x", api.LockRequest{})
+	wantKind(t, "acquire", err, "")
+	if renewed, err := a.RenewLock(ctx, "x", lease.Lease); err != nil || renewed.Fence != lease.Fence {
+		t.Errorf("renew: %+v, %v", renewed, err)
+	}
+	if l, err := a.Lock(ctx, "x"); err != nil || l.Fence != lease.Fence {
+		t.Errorf("lock: %+v, %v", l, err)
+	}
+
+	events, ended := make(chan api.HoldEvent, 100), make(chan error)
+	go func() {
+		ended <- a.HoldLock(ctx, "y", api.LockRequest{}, func(e api.HoldEvent) error { events <- e; return nil })
+	}()
+	held := <-events
+	if all, err := a.Locks(ctx); err != nil || len(all.Locks) != 2 {
+		t.Errorf("locks: %+v, %v, want x and y", all, err)
+	}
+	if r, err := a.ForceReleaseLock(ctx, "y"); err != nil || r.Fence != held.Fence {
+		t.Errorf("release by force: %+v, %v, want the fence %d", r, err, held.Fence)
+	}
+	wantKind(t, "hold", <-ended, "")
+
+	_, err = a.ReleaseLock(ctx, "x", lease.Lease)
+	wantKind(t, "release", err, "")
+	_, err = a.Lock(ctx, "x")
+	wantKind(t, "a free lock", err, api.KindNoLock)
+}
