@@ -41,13 +41,18 @@ restart of the agent.`,
 			if err := inv.drain(api.DrainRequest{Draining: true, Reason: inv.flag("reason")}); err != nil {
 				return err
 			}
-			select {
-			case <-time.After(inv.cli.Duration("wait")):
-				return nil
-			case <-inv.Done():
-				return inv.Err()
-			}
+			return inv.waitAfterDrain()
 		},
+	}
+}
+
+// waitAfterDrain waits for as long as --wait says.
+func (inv *invocation) waitAfterDrain() error {
+	select {
+	case <-time.After(inv.cli.Duration("wait")):
+		return nil
+	case <-inv.Done():
+		return inv.Err()
 	}
 }
 

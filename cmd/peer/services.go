@@ -50,7 +50,7 @@ line. ` + "`peer help discovery`" + ` explains services from the beginning.`,
 			outputFlag("addr (HOST:PORT)")),
 		max:   1,
 		run:   runServices,
-		verbs: []*verb{registerVerb(), deregisterVerb(), passVerb(), loadVerb()},
+		verbs: []*verb{registerVerb(), deregisterVerb(), passVerb(), loadVerb(), servicesDrainVerb()},
 	}
 }
 
