@@ -24,6 +24,10 @@ const (
 	misfitShown = 2 * time.Minute // how long there is a warning after a refusal; lost members are dialled more often
 )
 
+// seedSlotFor is how long an address of a seed keeps the next one waiting. After all pods were
+// replaced DNS lists silent addresses, and a dial's timeout for each 16 of them would add up to 8 s.
+const seedSlotFor = 100 * time.Millisecond
+
 var errSelf = errors.New("it leads back to this peer itself: give the address of another one")
 
 // contactAll exchanges tables with the peers at addrs that are not live members. It fails
@@ -39,7 +43,9 @@ func (c *Cluster) contactAll(addrs []netip.AddrPort) error {
 		case !c.isMember(a, Alive):
 			wg.Go(func() {
 				slots <- struct{}{}
-				defer func() { <-slots }()
+				release := sync.OnceFunc(func() { <-slots })
+				defer release()
+				defer time.AfterFunc(seedSlotFor, release).Stop()
 				errs[i] = c.exchange(a)
 			})
 		}
