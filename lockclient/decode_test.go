@@ -3,6 +3,7 @@ package lockclient
 import (
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -244,6 +245,10 @@ func TestParseURL(t *testing.T) {
 		"redis+cluster://a/1":           "",
 		"redis+other://a":               "",
 		"unix://host/path":              "",
+		"redis:a:1":                     "",
+		"redis://a:1/0#note":            "a:1",
+		"unix:///run/redis@1/sock":      "/run/redis@1/sock",
+		"redis+cluster://a,password=x":  "",
 		"unix://":                       "",
 		"127.0.0.1:6379":                "",
 
@@ -256,6 +261,33 @@ func TestParseURL(t *testing.T) {
 		}
 		if got != want || err == nil && strings.Contains(got, "secret") {
 			t.Errorf("%q: got %q, %v, want %q", raw, got, err, want)
+		}
+	}
+}
+
+// A password that is not escaped is either read whole, or the URL is refused without a part of it.
+func TestPasswordInURL(t *testing.T) {
+	forms := map[string]string{
+		"redis://:%s@h:1/0": "h:1", "rediss://u:%s@h:1": "h:1", "redis+cluster://:%s@h:1,i:1": "h:1,i:1",
+		"redis+sentinel://:%s@h:1/m": "m of h:1", "redis+sentinel://h:1/m?sentinel_password=%s": "m of h:1", "unix://:%s@/s": "/s",
+	}
+	for form, addr := range forms {
+		for _, between := range []string{"#", "?", "/", "@", "%", " ", "&", ";", ":", ",", "=", "?%", "?;", "?x=", "@/", "@#", "@?", "/#", "/0#", "/m#"} {
+			password := "4711" + between + "Zebra"
+			for _, written := range []string{password, strings.ReplaceAll(url.QueryEscape(password), "+", "%20")} {
+				raw := fmt.Sprintf(form, written)
+				opt, err := parseURL(raw)
+				shown, secret := RedactURL(raw)
+				if out := fmt.Sprint(shown, err); !secret || strings.Contains(out, "4711") || strings.Contains(out, "Zebra") {
+					t.Errorf("%s: shown as %q (secret: %v), error %v", raw, shown, secret, err)
+				}
+				if err != nil && written != password {
+					t.Errorf("%s: %v", raw, err)
+				}
+				if err == nil && (address(opt) != addr || opt.Password+opt.SentinelPassword != password) {
+					t.Errorf("%s: dials %s with %q", raw, address(opt), opt.Password+opt.SentinelPassword)
+				}
+			}
 		}
 	}
 }
@@ -277,6 +309,8 @@ func TestRedactURL(t *testing.T) {
 		"redis+sentinel://a/m?sentinel_username=s":       "redis+sentinel://a/m?sentinel_username=s false",
 		"redis+cluster://u:CANARY@[::1]:7000,[::2]:7001": "redis+cluster://u@[::1]:7000,[::2]:7001 true",
 		"unix://u:CANARY@/run/redis.sock?db=1":           "unix://u@/run/redis.sock?db=1 true",
+		"redis://:CANARY":                                "(malformed, not shown) false",
+		"a:6380,password=CANARY":                         "(malformed, not shown) false",
 		"ftp://a":                                        "ftp://a false",
 		"":                                               " false",
 	} {

@@ -1,25 +1,36 @@
 package lockclient
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/redis/go-redis/v9"
 )
 
-// parseURL parses Config.URL. Its errors do not contain the URL, which may have a
+var errMalformed = errors.New("it is malformed: use redis://:PASSWORD@HOST:PORT, and in a password write # ? / % & ; and a space as %23 %3F %2F %25 %26 %3B and %20, or use a password file")
+
+// parseURL parses Config.URL. Its errors contain no part of the URL, which may have a
 // password.
 func parseURL(raw string) (*redis.UniversalOptions, error) {
 	raw, hosts := takeHosts(raw)
 	u, err := url.Parse(raw)
-	if err != nil {
-		return nil, errors.New("it is malformed: use redis://host:port")
+	if err != nil || u.Opaque != "" {
+		return nil, errMalformed
+	}
+	// A #, ? or / in a password ends the hosts early: its beginning would be dialled.
+	query, err := url.ParseQuery(u.RawQuery)
+	if err != nil || strings.Contains(u.Fragment, "@") || strings.Contains(raw, "#") && query.Has(sentinelPassword) ||
+		strings.Contains(u.Path, "@") && (u.Scheme != "unix" || u.User != nil && strings.Contains(u.Path, "@/")) {
+		return nil, errMalformed
 	}
 	scheme, kind, _ := strings.Cut(u.Scheme, "+")
 	opt := &redis.UniversalOptions{IsClusterMode: kind == "cluster"}
@@ -34,23 +45,20 @@ func parseURL(raw string) (*redis.UniversalOptions, error) {
 			return nil, errors.New("it names no socket: use unix:///path/to/redis.sock")
 		}
 		opt.Addrs = []string{u.Path}
-		return opt, parseDB(opt, u.Query().Get("db"), u.Query(), "db")
+		return opt, parseDB(opt, query.Get("db"), query, "db")
 	case scheme != "redis" && scheme != "rediss" || !slices.Contains([]string{"", "sentinel", "cluster"}, kind):
 		return nil, errors.New("unknown scheme: use redis://, rediss:// or unix://, or one of the first two with +sentinel or +cluster")
 	case scheme == "rediss":
 		opt.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
 	path := strings.Trim(u.Path, "/")
-	if strings.Contains(path, "@") {
-		return nil, errors.New("there is an @ behind the hosts: write a / in a password as %2F")
-	}
 	if kind == "sentinel" {
 		port = "26379"
 		opt.MasterName, path, _ = strings.Cut(path, "/")
 		if opt.MasterName == "" {
 			return nil, errors.New("it names no primary: use redis+sentinel://host1,host2/NAME")
 		}
-		opt.SentinelUsername, opt.SentinelPassword = u.Query().Get("sentinel_username"), u.Query().Get(sentinelPassword)
+		opt.SentinelUsername, opt.SentinelPassword = query.Get("sentinel_username"), query.Get(sentinelPassword)
 	}
 	for host := range strings.SplitSeq(hosts, ",") {
 		addr, err := hostPort(host, port)
@@ -65,19 +73,19 @@ func parseURL(raw string) (*redis.UniversalOptions, error) {
 	case kind == "cluster" && path != "":
 		return nil, errors.New("a cluster has no databases to choose from")
 	case kind == "sentinel":
-		return opt, parseDB(opt, path, u.Query(), "sentinel_username", sentinelPassword)
+		return opt, parseDB(opt, path, query, "sentinel_username", sentinelPassword)
 	}
-	return opt, parseDB(opt, path, u.Query())
+	return opt, parseDB(opt, path, query)
 }
 
 // RedactURL returns a URL in any form of Config.URL without its passwords, and whether it
 // had any. If it does not parse and may contain a password, nothing of it is shown.
 func RedactURL(raw string) (shown string, secret bool) {
 	if _, err := parseURL(raw); err != nil {
-		if strings.ContainsAny(raw, "@?") {
-			return "(malformed, not shown)", true
+		if harmless().MatchString(raw) {
+			return raw, false
 		}
-		return raw, false
+		return "(malformed, not shown)", strings.ContainsAny(raw, "@?")
 	}
 	rest, hosts := takeHosts(raw)
 	u, err := url.Parse(rest)
@@ -103,6 +111,11 @@ func RedactURL(raw string) (shown string, secret bool) {
 	return shown, secret
 }
 
+// harmless matches what has no room for a password: a scheme, a host, a port and a path.
+var harmless = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^([\w+]+://)?([\w.-]+(:\d{1,5})?)?(/[\w./-]*)?$`)
+})
+
 // sentinelPassword is the only secret parameter.
 const sentinelPassword = "sentinel_password"
 
@@ -126,7 +139,7 @@ func hostPort(host, port string) (string, error) {
 	if err != nil {
 		h, p = strings.TrimSuffix(strings.TrimPrefix(host, "["), "]"), port
 	}
-	if n, err := strconv.ParseUint(p, 10, 16); err != nil || n == 0 || strings.Contains(h, ":") && net.ParseIP(h) == nil {
+	if n, err := strconv.ParseUint(p, 10, 16); err != nil || n == 0 || strings.ContainsAny(h, ":=") && net.ParseIP(h) == nil {
 		return "", errors.New("bad host or port: use host:port, port from 1 to 65535")
 	}
 	if h == "" {
@@ -146,7 +159,7 @@ func parseDB(opt *redis.UniversalOptions, db string, query url.Values, known ...
 	}
 	for name := range query {
 		if !slices.Contains(known, name) {
-			return fmt.Errorf("unknown parameter %q", name)
+			return fmt.Errorf("it has an unknown parameter (known: %s); in a password write ? as %%3F and & as %%26", cmp.Or(strings.Join(known, ", "), "none"))
 		}
 	}
 	return nil

@@ -126,5 +126,8 @@ func checkPort(p string) error {
 }
 
 func badAddress(s string, err error) error {
+	if strings.Contains(s, "@") || strings.Contains(s, "password=") { // such as the URL of Redis
+		s, err = "…", errors.New("it has a user or password")
+	}
 	return fmt.Errorf("parse agent address %q: %w; write HOST:PORT, http://HOST:PORT, https://HOST:PORT or unix:///PATH", s, err)
 }
