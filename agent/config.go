@@ -58,7 +58,8 @@ type Config struct {
 	// settings cannot be reloaded.
 	Reload func() (Config, error) `yaml:"-"`
 	// origins says where Load found the settings; nil if Load did not make this Config.
-	origins config.Origins `yaml:"-"`
+	origins  config.Origins    `yaml:"-"`
+	warnings []*config.Warning `yaml:"-"`
 }
 
 // HTTPConfig is the local endpoint.

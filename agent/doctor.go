@@ -377,7 +377,7 @@ func (a *Agent) checkHost(ctx context.Context, d *diagnosis) {
 		d.note("settings", "not checked: only operators may do this; run `peer doctor` as one, at the unix socket or with the token")
 	default:
 		next, err := a.reread(&a.rereading)
-		d.checkSettings(err, "correct it, and run `peer reload`; the agent still runs, but would not come back after a restart")
+		d.checkSettings(next, err, "correct it, and run `peer reload`; the agent still runs, but would not come back after a restart")
 		if was, is := a.cfg.locks().Keyspace(), next.locks().Keyspace(); err == nil && was != is {
 			d.find("settings", "redis_changed", fmt.Sprintf("since the agent started, its locks have moved in the settings from %s to %s: this host still uses the old ones", cmp.Or(was, "none"), cmp.Or(is, "none")),
 				"restart the agent; `peer help locking` tells how to move to another Redis")

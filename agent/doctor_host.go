@@ -44,7 +44,7 @@ func Diagnose(ctx context.Context, src Sources) api.Diagnosis {
 		who = "user " + u.Username
 	}
 	d.note("agent", "settings, ports, files and Redis are checked as %s", who)
-	d.checkSettings(err, "correct it, and run `peer config validate`; an agent would not start")
+	d.checkSettings(e.Config, err, "correct it, and run `peer config validate`; an agent would not start")
 	d.checkPorts(ctx, e.Config)
 	if _, err := os.Stat(e.Config.DataDir); e.Config.DataDir != "" && errors.Is(err, fs.ErrNotExist) {
 		d.note("data_dir", "%s does not exist yet: the agent creates it", e.Config.DataDir)
@@ -55,8 +55,11 @@ func Diagnose(ctx context.Context, src Sources) api.Diagnosis {
 	return d.Diagnosis
 }
 
-// checkSettings adds findings for err, the mistakes in the settings.
-func (d *diagnosis) checkSettings(err error, fix string) {
+// checkSettings adds findings for the warnings about c, and for err, its mistakes.
+func (d *diagnosis) checkSettings(c Config, err error, fix string) {
+	for _, w := range c.Warnings() {
+		d.find("settings", "settings_warning", w, "correct it, and run `peer config validate --strict`")
+	}
 	switch {
 	case errors.Is(err, errReadOnce):
 	case err == nil:
@@ -93,7 +96,10 @@ func (d *diagnosis) checkPorts(ctx context.Context, c Config) {
 		}
 		d.find("settings", "port", fmt.Sprintf("%s: cannot listen on %s %s: %v", path, network, addr, err), "`ss -lnp` shows which process uses a port: stop it, or choose another address")
 	}
-	if bind, err := cluster.ParseBind(c.Bind); err == nil { // else checkSettings has a finding
+	if err := c.cluster(resolved{}).MissingAddress(ctx); err != nil {
+		free = false
+		d.find("settings", "port", "an agent would wait for the network: "+err.Error(), "bring the interface up, or correct the setting")
+	} else if bind, err := cluster.ParseBind(c.Bind); err == nil { // else checkSettings has a finding
 		try("bind", "tcp", bind.String())
 		try("bind", "udp", bind.String())
 	}

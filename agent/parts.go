@@ -37,6 +37,7 @@ func (a *Agent) parts(r resolved) []part {
 	var hc httpapi.Config
 	return []part{
 		{start: a.keepLog, stop: func(context.Context) error { a.forgetLog(); return nil }},
+		{start: func() error { a.logWarnings(a.cfg); return nil }, stop: func(context.Context) error { return nil }},
 		{
 			// The listeners open first, so that a port in use is an error before the agent
 			// joins the cluster. The endpoint stops last, and reports until then that the

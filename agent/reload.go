@@ -41,6 +41,7 @@ func (a *Agent) Reload(ctx context.Context) (api.Reload, error) {
 		return api.Reload{}, api.NewProblem(http.StatusConflict, api.KindNotReloadable, "the settings of this agent come from a program such as `peer dev`", "change them in that program, or run `peer agent`, which reads peer.yaml")
 	}
 	next, err := a.reread(&r.reading)
+	a.logWarnings(next)
 	var out config.Changes
 	if err == nil {
 		out, err = a.take(ctx, next)
@@ -62,7 +63,14 @@ func (a *Agent) Reload(ctx context.Context) (api.Reload, error) {
 	if len(out.NeedsRestart) > 0 {
 		a.logger.Warn("some settings need a restart", "settings", strings.Join(out.NeedsRestart, " "))
 	}
-	return api.Reload{Applied: out.Applied, Unchanged: out.Unchanged, NeedsRestart: out.NeedsRestart}, nil
+	return api.Reload{Applied: out.Applied, Unchanged: out.Unchanged, NeedsRestart: out.NeedsRestart, Warnings: next.Warnings()}, nil
+}
+
+// logWarnings logs the warnings about c.
+func (a *Agent) logWarnings(c Config) {
+	for _, w := range c.Warnings() {
+		a.logger.Warn("a setting may not be what was meant", "warning", w)
+	}
 }
 
 // reread reads the settings with which this agent would start again.

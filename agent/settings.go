@@ -55,10 +55,14 @@ var settings = sync.OnceValue(func() []Setting {
 })
 
 // StrayVariables returns a warning for every variable in environ that looks like a
-// misspelt setting.
-func StrayVariables(environ []string) []string {
-	return config.Stray(environ, "CONFIG", "HTTP_CA_FILE", "HTTP_CERT_FILE", "HTTP_KEY_FILE")
-}
+// misspelt setting. Config.Warnings includes them.
+func StrayVariables(environ []string) []string { return config.Describe(config.Stray(environ)) }
+
+// Warnings returns what Load or ReadConfig found to be valid but probably not meant, such as quotes
+// that are part of a value: a line each, with its place and fix. With paths, such as redis or
+// http.addr, it returns only those about these settings. An agent logs them when it starts and
+// reloads.
+func (c Config) Warnings(paths ...string) []string { return config.Describe(c.warnings, paths...) }
 
 // SampleConfig returns a peer.yaml that has every setting in a comment.
 func SampleConfig() string { return config.Sample() }
@@ -67,6 +71,7 @@ func SampleConfig() string { return config.Sample() }
 type Effective struct {
 	Config Config // defaults included
 	Values []Value
+	Files  []string // that were read: those with settings, in order, and those that the settings name
 }
 
 // Value is the value of one setting.
@@ -116,7 +121,8 @@ func Load(src Sources) (Effective, error) {
 		again, err := Load(src)
 		return again.Config, err
 	}
-	e.Config.origins = from.Origins()
+	e.Config.origins, e.Config.warnings = from.Origins(), from.Warnings
+	e.Files = append(from.Files, config.NamedFiles(e.Config)...)
 	for _, v := range config.Values(e.Config, e.Config.origins) {
 		e.Values = append(e.Values, Value(v))
 	}
@@ -130,7 +136,7 @@ var errReadOnce = errors.New("which can be read only once")
 func (e Effective) YAML() ([]byte, error) { return e.Config.yaml() }
 
 func (c Config) yaml() ([]byte, error) {
-	config.Fill(&c) // Load refuses a 0 that stands for a default
+	config.Fill(&c) // Load warns of a 0 that stands for a default
 	config.Redact(&c)
 	return yaml.Marshal(c)
 }
@@ -139,6 +145,7 @@ func (c Config) yaml() ([]byte, error) {
 // is for programs that use a few of an agent's settings and may not read its files.
 func ReadConfig(src Sources) (Config, error) {
 	var c Config
-	_, err := config.Load(config.Sources(src), &c)
+	from, err := config.Load(config.Sources(src), &c)
+	c.warnings = from.Warnings
 	return c, err
 }

@@ -103,15 +103,13 @@ func TestConfigFileMistakes(t *testing.T) {
 		{"ready: {require_redis: yes please}\n", `ready.require_redis: "yes please": want true or false`},
 		{"forget_after: 3 days\n", `peer.yaml:1:15: forget_after: "3 days": want a duration such as 500ms, 10s or 72h`},
 		{"forget_after: -1s\n", `want a duration`},
-		{"key_grace: 0s\n", `peer.yaml:1:12: key_grace: must be above 0: leave it out for the default, 72h`},
-		{"http: {lock_waiters: 0}\n", `http.lock_waiters: must be above 0: leave it out for the default, 1000`},
 		{"name: a\nname: b\n", `peer.yaml:2:1: mapping key "name" already defined`},
 		{"name: 'a\n", `peer.yaml:1:7: `},
 		{"name: a\n---\nname: b\n", `a second document`},
 		{"name: a\n---\n---\nname: b\n", `a second document`},
 		{"---\n# from a template\n---\nbogus: 1\n", `bogus`},
 		{"- a\n", `:1:1: want a mapping of settings, not a list`},
-		{"name: *x\n", `name: an alias; write the value out`},
+		{"name: *x\n", `peer.yaml:1:7: the alias "*x" has no anchor before it`},
 		{"a\n", `:1:1: want a mapping of settings, not "a"`},
 		{"redis: {password: x}\n", `unknown key "redis.password"; did you mean "redis.password_file"?`},
 		{"http:\n  cert_file: x\n", `unknown key "http.cert_file"; did you mean "http.tls.cert_file"?`},
@@ -226,6 +224,7 @@ func TestMistakesShowNoPassword(t *testing.T) {
 		"redis: redis://u:CANARY@h:1\n", "redis: {url: [redis://u:CANARY@h]}\n", "redis: {url: 'redis://u:CANARY@h:x'}\n", "http: redis://u:CAN/ARY@h:1\n",
 		"log: {level: 'redis://:CANARY@h'}\n", "forget_after: redis+sentinel://h/m?sentinel_password=CANARY\n", "join: redis://:CANARY@h\n",
 		"redis: {url: 'redis://:CANARY@h'\n", "redis: {url: redis://:CANARY@h}: x\n", "redis:\n  url: redis://:CANARY@h\n   x: y\n", "redis: {url: 'redis+x://:CANARY@h'}\n",
+		"redis: {url: redis://:x,CANARY@h}\n", "redis: redis://:CANARY #x@h\n", "redis: {url: 'redis://:1?CANARY@h'}\n",
 	} {
 		_, err := agent.Load(agent.Sources{File: write(t, map[string]string{"peer.yaml": text})})
 		if err == nil || strings.Contains(err.Error(), "CANARY") || strings.Contains(err.Error(), "ARY@") {

@@ -26,7 +26,8 @@ type Reload struct {
 	Schema       string   `json:"schema"`
 	Applied      []string `json:"applied"` // changed and in force
 	Unchanged    []string `json:"unchanged"`
-	NeedsRestart []string `json:"needs_restart"` // changed, but in force only after a restart
+	NeedsRestart []string `json:"needs_restart"`      // changed, but in force only after a restart
+	Warnings     []string `json:"warnings,omitempty"` // valid but probably not meant, each with its place and fix
 }
 
 // Level is the severity of a line of the log.

@@ -23,23 +23,20 @@ Works with the settings that ` + "`peer agent`" + ` would use with the same flag
 		verbs: []*verb{
 			{
 				name:  "validate",
-				form:  "[FLAGS of peer agent]",
+				form:  "[--strict] [FLAGS of peer agent]",
 				short: "check the settings for mistakes",
 				long: `
 Reads flags, environment variables and files as ` + "`peer agent`" + ` does, including the key and
-password files that they name, and prints all mistakes. It does not test ports and
-networks: ` + "`peer doctor`" + ` does.`,
+password files that they name, and prints all mistakes, or else the files that it has
+read. It does not test ports and networks: ` + "`peer doctor`" + ` does.
+
+What is valid but probably not meant, such as ${VAR} in a value or a file in conf.d that
+is not read, is a warning on standard error. It fails only with --strict.`,
 				examples: `
-					peer config validate --config /etc/peer/peer.yaml`,
+					peer config validate --strict --config /etc/peer/peer.yaml`,
 				exits: []int{exitConfig},
-				flags: flagsOf(),
-				run: func(inv *invocation) error {
-					if _, err := inv.load(); err != nil {
-						return err
-					}
-					_, err := fmt.Fprintln(inv.stdout, "the settings are valid")
-					return err
-				},
+				flags: append([]cli.Flag{&cli.BoolFlag{Name: "strict", Usage: "fail on warnings too"}}, flagsOf()...),
+				run:   runConfigValidate,
 			},
 			{
 				name:  "show",
@@ -93,6 +90,26 @@ it writes them to this file, unless it exists; - is standard output.`,
 	}
 }
 
+func runConfigValidate(inv *invocation) error {
+	e, err := inv.load()
+	if err != nil {
+		return err
+	}
+	warnings := e.Config.Warnings()
+	inv.warnOf(warnings)
+	answer := "the settings are valid\n"
+	if len(warnings) > 0 && inv.cli.Bool("strict") {
+		answer, err = "", withCode(exitConfig, errors.New("the settings have warnings, which --strict does not allow"))
+	}
+	for _, file := range e.Files {
+		answer += "read " + clean(file) + "\n"
+	}
+	if len(e.Files) == 0 {
+		answer += "no file was read\n"
+	}
+	return errors.Join(inv.printBody([]byte(answer)), err)
+}
+
 // runConfigShow prints the settings even if some have mistakes, to help to find these.
 func runConfigShow(inv *invocation) error {
 	if err := inv.onlyWith("running", clientFlags(), flagsOf()); err != nil {
@@ -106,6 +123,9 @@ func runConfigShow(inv *invocation) error {
 		return inv.printRunning(f)
 	}
 	e, wrong := inv.load()
+	if wrong == nil {
+		inv.warnOf(e.Config.Warnings())
+	}
 	if f.kind == "yaml" || !inv.has("output") && !inv.cli.Bool("origin") {
 		b, err := e.YAML()
 		if err == nil {

@@ -35,6 +35,9 @@ func (inv *invocation) hostParts(e agent.Effective, wrong error) []part {
 			for _, v := range e.Values {
 				fmt.Fprintf(&b, "%s: %s  # %s\n", v.Path, v.Text, v.From)
 			}
+			for _, w := range e.Config.Warnings() {
+				fmt.Fprintf(&b, "warning: %s\n", w)
+			}
 			if wrong != nil {
 				fmt.Fprintf(&b, "\nwrong:\n%v\n", wrong)
 			}
@@ -147,7 +150,7 @@ func kernelFiles(names ...string) ([]byte, error) {
 // match other text.
 const shortestSecret = 4
 
-var passwordsOfURL = regexp.MustCompile(`://[^/@]*?:([^/@]+)@|sentinel_password=([^&]+)`)
+var passwordsOfURL = regexp.MustCompile(`://[^/@]*?:([^/?]+)@|sentinel_password=([^&]+)`)
 
 // secretsOf returns the secrets in the settings, in all encodings in which they may
 // appear. The parts should not contain any; redacting them is a precaution, for example

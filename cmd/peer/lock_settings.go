@@ -25,6 +25,7 @@ func (inv *invocation) redis(set func(*lockclient.Config)) (*lockclient.Client, 
 		return nil, nil
 	}
 	all, err := inv.settings()
+	inv.warnOf(all.Warnings("redis", "name"))
 	if err != nil {
 		return nil, err
 	}

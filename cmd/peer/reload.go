@@ -40,6 +40,7 @@ func runReload(inv *invocation) error {
 	if err != nil {
 		return err
 	}
+	inv.warnOf(r.Warnings)
 	return inv.print(f, document{body: body, names: r.Applied, table: func(t *table, wide bool) {
 		add := func(style, what string, paths []string) {
 			if len(paths) > 0 {

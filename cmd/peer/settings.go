@@ -55,16 +55,21 @@ func (inv *invocation) sources() agent.Sources {
 }
 
 // load returns the settings that `peer agent` would start with. The error has all
-// mistakes and exit code 78.
+// mistakes and exit code 78. Warnings are printed only with an error, which they may explain.
 func (inv *invocation) load() (agent.Effective, error) {
-	for _, line := range agent.StrayVariables(inv.environ) {
-		inv.note("warning: %s", line)
-	}
 	e, err := agent.Load(inv.sources())
 	if err != nil {
+		inv.warnOf(e.Config.Warnings())
 		return e, withCode(exitConfig, err)
 	}
 	return e, nil
+}
+
+// warnOf prints warnings about the settings.
+func (inv *invocation) warnOf(warnings []string) {
+	for _, w := range warnings {
+		inv.note("warning: %s", w)
+	}
 }
 
 // settings returns the agent's settings for verbs that need only a few of them. If the

@@ -7,8 +7,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-
-	"github.com/peerhq/peer/internal/spell"
 )
 
 // Sources are where settings come from. Later ones take precedence.
@@ -25,12 +23,16 @@ type Sources struct {
 
 // Effective has the settings that Load has read, with their origins.
 type Effective struct {
+	Warnings []*Warning // sorted by place
+	Files    []string   // that had settings, in order
+
 	into    reflect.Value
 	origins Origins
 }
 
 type loader struct {
 	*Effective
+	dir  string // of peer.yaml
 	errs []error
 }
 
@@ -61,16 +63,23 @@ func Load(src Sources, into any) (*Effective, error) {
 				values = commas(values)
 			}
 			l.set(s, v, values, Origin{Name: s.Variable()})
+			l.inspectAll(Origin{Name: s.Variable()}, path, values, v)
 		}
 		if values := src.Flags[s.Flag]; s.Flag != "" && values != nil {
 			if v.Kind() == reflect.Slice {
 				values = commas(values)
 			}
 			l.set(s, v, values, Origin{Name: "--" + s.Flag})
+			l.inspectAll(Origin{Name: "--" + s.Flag}, path, values, v)
 			l.add(l.inArgv(*s, values))
 		}
-		l.add(l.zero(*s, v))
+		l.inspectZero(s, v)
 	}
+	if environ["PEER_REDIS_URL_CUT"] == "" { // else `peer lock` has removed the password
+		l.inspectLogin()
+	}
+	l.Warnings = append(l.Warnings, Stray(src.Environ)...)
+	slices.SortStableFunc(l.Warnings, func(a, b *Warning) int { return a.At.compare(b.At) })
 	return l.Effective, errors.Join(l.errs...)
 }
 
@@ -97,15 +106,6 @@ func (l *loader) set(s *Setting, v reflect.Value, values []string, from Origin) 
 			delete(l.origins, p)
 		}
 	}
-}
-
-// zero refuses a number that was set to 0 if Fill would replace it.
-func (l *loader) zero(s Setting, v reflect.Value) error {
-	at, set := l.origins[s.Path]
-	if !set || !v.CanInt() || !v.IsZero() || s.Default == "" || s.Default[0] == '0' || l.wrong(s.Path) {
-		return nil
-	}
-	return &Mistake{Path: s.Path, At: at, Err: fmt.Errorf("must be above 0: leave it out for the default, %s", s.Default)}
 }
 
 // wrong reports whether the setting at path has a mistake already.
@@ -150,26 +150,4 @@ func valueOf(c reflect.Value, path string) reflect.Value {
 		}
 	}
 	panic("no setting " + path)
-}
-
-// Stray returns a warning for every variable that looks like a misspelt setting. others
-// are the known variables that are not settings, without the prefix PEER_.
-func Stray(environ []string, others ...string) []string {
-	const prefix = "PEER_"
-	known := slices.Clone(others)
-	for _, s := range Settings {
-		known = append(known, strings.TrimPrefix(s.Variable(), prefix))
-	}
-	var out []string
-	for _, kv := range environ {
-		k, v, _ := strings.Cut(kv, "=")
-		name, ours := strings.CutPrefix(k, prefix)
-		if !ours || v == "" || slices.Contains(known, name) {
-			continue
-		}
-		if near := spell.Nearest(name, known); near != "" {
-			out = append(out, fmt.Sprintf("the variable %s sets nothing; did you mean %s%s?", k, prefix, near))
-		}
-	}
-	return out
 }

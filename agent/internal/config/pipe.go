@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"io"
 	"os"
 	"sync"
@@ -10,12 +11,9 @@ import (
 // piped has what pipes gave when they were read last, by their path.
 var piped sync.Map
 
-// readAgain is os.ReadFile, but a pipe that is at its end gives what it gave before. Commands
-// and reloads read the settings again, and must not get the defaults then.
+// readAgain reads a file of at most maxFileSize. A pipe that is at its end gives what it gave
+// before: commands and reloads read the settings again, and must not get the defaults then.
 func readAgain(path string) ([]byte, error) {
-	if fi, err := os.Stat(path); err != nil || fi.Mode().IsRegular() {
-		return os.ReadFile(path)
-	}
 	before, again := piped.Load(path)
 	flag := os.O_RDONLY
 	if again {
@@ -26,13 +24,20 @@ func readAgain(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	data, err := io.ReadAll(f)
-	switch {
-	case err != nil:
-		return nil, err
-	case again && len(data) == 0:
-		return before.([]byte), nil
+	var data []byte
+	if !again || len(before.([]byte)) <= maxFileSize { // else the pipe has only the rest
+		if data, err = io.ReadAll(io.LimitReader(f, maxFileSize+1)); err != nil {
+			return nil, err
+		}
 	}
-	piped.Store(path, data)
+	if fi, err := f.Stat(); err == nil && !fi.Mode().IsRegular() {
+		if again && len(data) == 0 {
+			data = before.([]byte)
+		}
+		piped.Store(path, data)
+	}
+	if len(data) > maxFileSize {
+		return nil, fmt.Errorf("%s: %w", path, errTooLarge)
+	}
 	return data, nil
 }

@@ -40,9 +40,9 @@ var Settings = []Setting{
 	{Path: "zone_tag", Help: "prefer peers that have the same tag `NAME` as this one", Unset: "none", Example: "zone"},
 
 	{Path: "bind", Flag: "bind", Help: "gossip at `HOST:PORT`, UDP and TCP", Unset: "127.0.0.1:7946; with a key 0.0.0.0:7946", Example: "0.0.0.0:7946", Check: bind},
-	{Path: "advertise", Flag: "advertise", Help: "tell others to reach this peer at `HOST[:PORT]`", Unset: "found from the routes", Example: "10.0.0.1:7946", Check: advertise},
+	{Path: "advertise", Flag: "advertise", Help: "tell others to reach this peer at `HOST[:PORT]`", Unset: "the address that leads to the seeds", Example: "10.0.0.1:7946", Check: advertise},
 	{Path: "join", Flag: "join", Help: "join the cluster through `HOST[:PORT]`, and keep trying", Example: "[peer-1, peer-2]", Check: seed, Live: true},
-	{Path: "alone_after", Flag: "alone-after", Help: "be ready as a cluster of one if no other member is found within `DURATION`, and keep trying the seeds", Unset: "never", Example: "10s"},
+	{Path: "alone_after", Flag: "alone-after", Help: "be ready alone if no other member is found within `DURATION`, and keep trying the seeds", Unset: "never", Example: "10s"},
 	{Path: "ephemeral", Flag: "ephemeral", Help: "this name will not return: all forget it a minute after it has failed or left", Default: "false"},
 	{Path: "encrypt_file", Flag: "encrypt-file", Help: "read the gossip key from `FILE` (see peer keygen)", Example: "/var/lib/peer/gossip.key", Check: keyFile},
 	{Path: "gossip_insecure", Flag: "gossip-insecure", Help: "allow bind beyond loopback without a key, on a network you trust", Default: "false"},
@@ -51,7 +51,7 @@ var Settings = []Setting{
 	{Path: "key_grace", Help: "for how long an old gossip key still lets absent members rejoin, a `TIME`", Default: "72h"},
 
 	{Path: "http.addr", Flag: "http", Help: "local endpoint and page at `HOST:PORT`, or none", Default: "127.0.0.1:7980", Check: orNone(hostPort), Foreign: clientAddress},
-	{Path: "http.socket", Flag: "socket", Help: "local endpoint at the unix socket `PATH` too, or none", Unset: "/run/peer/peer.sock, else $XDG_RUNTIME_DIR/peer/peer.sock", Example: "/run/peer/peer.sock", Check: socketPath},
+	{Path: "http.socket", Flag: "socket", Help: "local endpoint at the unix socket `PATH` too, or none", Unset: "/run/peer/peer.sock, else peer.sock in $XDG_RUNTIME_DIR/peer or /tmp/peer-uidUID", Example: "/run/peer/peer.sock", Check: socketPath},
 	{Path: "http.token_file", Help: "token that requests over TCP need, in a `FILE` that only its owner can read", Example: "/etc/peer/http.token", Check: secretFile, Live: true, File: true},
 	{Path: "http.allowed_hosts", Help: "further host `NAME` that requests may use, beside localhost and the address", Example: "[peer.example.net]", Check: httpapi.ValidateHost, Live: true},
 	{Path: "http.insecure", Flag: "http-insecure", Help: "allow the endpoint beyond loopback without token and TLS, on a network you trust", Default: "false"},

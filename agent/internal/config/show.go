@@ -61,6 +61,17 @@ func Values(c any, origins Origins) []Value {
 	return out
 }
 
+// NamedFiles returns the files that the settings in the struct c name.
+func NamedFiles(c any) []string {
+	var out []string
+	for path, v := range fields(reflect.ValueOf(c)) {
+		if strings.HasSuffix(path, "_file") && !v.IsZero() {
+			out = append(out, v.String())
+		}
+	}
+	return out
+}
+
 // Redact removes the secrets from the struct that into points to.
 func Redact(into any) {
 	for path, v := range fields(reflect.ValueOf(into).Elem()) {

@@ -1,0 +1,204 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/peerhq/peer/internal/spell"
+)
+
+// fail adds a Mistake at n about the setting at path, which may be empty.
+func (l *loader) fail(n *node, path, format string, a ...any) {
+	l.add(&Mistake{Path: path, At: n.at, Err: fmt.Errorf(format, a...)})
+}
+
+// plainTags are the YAML tags that ask for nothing but the value as it is written.
+var plainTags = []string{"", "!!str", "!!int", "!!float", "!!bool", "!!null", "!!seq", "!!map"}
+
+// decode decodes n, the value at path, into v. The YAML library's own decoder stops at the first
+// mistake; this one reports all of them.
+func (l *loader) decode(n *node, path string, v reflect.Value) {
+	if !slices.Contains(plainTags, n.tag) {
+		l.warn(n.at, path, "the YAML tag %s is ignored: write the value itself, in quotes if it begins with !", quote(n.tag))
+	}
+	if n.kind == null {
+		l.null(n, path, v)
+		return
+	}
+	l.origins[path] = n.at
+	if v.Kind() == reflect.Pointer { // distinguishes a missing value from zero
+		v.Set(reflect.New(v.Type().Elem()))
+		v = v.Elem()
+	}
+	switch v.Kind() {
+	case reflect.Struct:
+		l.fields(n, path, v)
+	case reflect.Map:
+		l.entries(n, path, v)
+	case reflect.Slice:
+		l.items(n, path, v)
+	default:
+		l.scalar(n, path, v)
+	}
+}
+
+const (
+	emptyCheck  = "it is empty, so it checks nothing and never takes the service out of rotation: complete it, or remove it"
+	notReplaced = "an empty value does not remove what an earlier file has set: remove it there"
+)
+
+// null warns where a key without a value, which sets nothing, was probably meant to do more.
+func (l *loader) null(n *node, path string, v reflect.Value) {
+	switch {
+	case path == "":
+	case strings.HasSuffix(path, "].check"), strings.HasSuffix(path, "].checks"):
+		l.warn(n.at, path, emptyCheck)
+	case !v.IsZero():
+		l.warn(n.at, path, notReplaced)
+	case find(path) != nil && v.Kind() != reflect.Slice && v.Kind() != reflect.Map:
+		l.warn(n.at, path, "it has no value, so it sets nothing: give one, or remove the key")
+	}
+}
+
+// fields decodes a mapping into a struct.
+func (l *loader) fields(n *node, path string, v reflect.Value) {
+	if n.kind != mapping {
+		l.fail(n, path, "want a mapping of settings, not %s", n)
+		return
+	}
+	var names []string
+	for f := range v.Type().Fields() {
+		names = append(names, fieldName(f))
+	}
+	before := len(l.errs)
+	for i, key := range n.keys {
+		switch field := slices.Index(names, key.text); {
+		case field >= 0 && key.text != "":
+			l.decode(n.values[i], join(path, key.text), v.Field(field))
+		case path == "" && strings.HasPrefix(key.text, "x-"): // a place for anchors
+		default:
+			l.unknown(key, path, names)
+		}
+	}
+	switch {
+	case !strings.Contains(path, "].") || !v.IsZero() || len(l.errs) > before:
+	case n.hasKey("http") && n.hasKey("ttl"): // as the first release's `config show` prints no check
+		l.warn(n.at, path, emptyCheck)
+	default:
+		l.fail(n, path, "it sets nothing; set a value, or leave it out")
+	}
+}
+
+// unknown adds a Mistake for a key that the group at path does not have. names are the keys
+// that it has.
+func (l *loader) unknown(key *node, path string, names []string) {
+	name := key.text
+	text, meant := fmt.Sprintf("unknown key %q", join(path, name)), ""
+	if near := spell.Nearest(name, names); near != "" {
+		meant = join(path, near)
+	} else {
+		meant = elsewhere(path, name)
+	}
+	if meant != "" {
+		text += fmt.Sprintf("; did you mean %q?", meant)
+	}
+	if strings.Contains(name, "@") { // it may have a part of a password
+		text = "an unknown key that looks like a part of a URL: put the URL in quotes, after a colon and a space"
+	}
+	l.add(&Mistake{At: key.at, Meant: cmp.Or(meant, join(path, name)), Err: errors.New(text)})
+}
+
+// elsewhere suggests a setting for an unknown key: cert_file or tls_cert_file in http is
+// http.tls.cert_file. It returns "" unless exactly one setting fits.
+func elsewhere(path, name string) string {
+	if strings.Contains(path, "[") {
+		return "" // an entry of a list, such as services: the table does not have its keys
+	}
+	for _, group := range []string{path, ""} {
+		var found []string
+		for _, s := range Settings {
+			rest, ok := strings.CutPrefix(s.Path, group)
+			rest = strings.TrimPrefix(rest, ".")
+			if ok && (strings.HasSuffix(rest, "."+name) || strings.ReplaceAll(rest, ".", "_") == name) {
+				found = append(found, s.Path)
+			}
+		}
+		if len(found) == 1 {
+			return found[0]
+		}
+	}
+	return ""
+}
+
+// entries decodes a mapping into a map and keeps the map's other entries.
+func (l *loader) entries(n *node, path string, v reflect.Value) {
+	if n.kind != mapping {
+		l.fail(n, path, "want a mapping, not %s", n)
+		return
+	}
+	if v.IsNil() {
+		v.Set(reflect.MakeMap(v.Type()))
+	}
+	if len(n.keys) == 0 && v.Len() > 0 {
+		l.warn(n.at, path, notReplaced)
+	}
+	for i, key := range n.keys {
+		e := reflect.New(v.Type().Elem()).Elem()
+		l.decode(n.values[i], join(path, key.text), e)
+		v.SetMapIndex(reflect.ValueOf(key.text), e)
+	}
+}
+
+// items appends the values of a list to a slice. A scalar counts as a list of one.
+func (l *loader) items(n *node, path string, v reflect.Value) {
+	values := n.values
+	switch {
+	case n.kind == scalar && !structs(v):
+		if strings.Contains(n.text, ",") && n.tag == "" {
+			l.warn(n.at, path, "commas do not separate values here, so this is one: write a list, such as [a, b]")
+		}
+		values = []*node{{kind: scalar, at: n.at, text: n.text}}
+		if n.tag == "!!str" {
+			values[0].tag = n.tag
+		}
+	case n.kind != list:
+		l.fail(n, path, "want a list, not %s", n)
+		return
+	case len(values) == 0 && v.Len() > 0:
+		l.warn(n.at, path, notReplaced)
+	}
+	for _, item := range values {
+		e := reflect.New(v.Type().Elem()).Elem()
+		l.decode(item, fmt.Sprintf("%s[%d]", path, v.Len()), e)
+		v.Set(reflect.Append(v, e))
+	}
+}
+
+func (l *loader) scalar(n *node, path string, v reflect.Value) {
+	if n.kind != scalar {
+		l.fail(n, path, "want one value, not %s", n)
+		return
+	}
+	if strings.ContainsRune(n.text, utf8.RuneError) { // the parser has replaced what is not UTF-8
+		l.fail(n, path, "%s has a character that is not UTF-8: save the file as UTF-8", n)
+		return
+	}
+	if err := parse(v, n.text); err != nil {
+		l.fail(n, path, "%w", err)
+	}
+	if n.tag != "!!str" && !l.inspect(n.at, path, n.text, v) {
+		l.inspectRelative(n.at, path, n.text)
+	}
+}
+
+func join(path, name string) string {
+	if path == "" {
+		return name
+	}
+	return path + "." + name
+}

@@ -1,0 +1,181 @@
+package config
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/peerhq/peer/internal/spell"
+)
+
+// The rules for what is valid, but probably not what was meant. Values are never changed: a host
+// with another reading of the same text would have another cluster or other locks. No warning
+// repeats a value, which may be secret.
+
+// Warning is something that is in force as it was typed, but probably not as it was meant.
+type Warning = Mistake
+
+func (l *loader) warn(at Origin, path, format string, a ...any) {
+	l.Warnings = append(l.Warnings, &Warning{Path: path, At: at, Err: fmt.Errorf(format, a...)})
+}
+
+// A rule says what is suspicious about a typed value.
+type rule struct {
+	applies func(path string, at Origin) bool // nil: everywhere
+	pattern *regexp.Regexp
+	text    string
+}
+
+// rules are tried in order; the first that matches counts.
+var rules = sync.OnceValue(func() []rule {
+	re := regexp.MustCompile
+	outsideFiles := func(_ string, at Origin) bool { return at.Line == 0 }
+	noTemplates := func(path string, _ Origin) bool { return path != "advertise" && path != "bind" }
+	noFreeText := func(path string, _ Origin) bool { return find(path) != nil || strings.HasPrefix(path, "join[") }
+	only := func(setting string) func(string, Origin) bool {
+		return func(path string, _ Origin) bool { return within(path, setting) }
+	}
+	const expand = ", which peer does not expand: write the value itself"
+	return []rule{
+		{nil, re(`^[\s\pZ]|[\s\pZ]$|[\x{200b}\x{2060}\x{feff}]`), "it has white space or a line end around it, or an invisible character, which is part of the value: remove it"},
+		{outsideFiles, re(`^# |\s#`), "what looks like a comment is part of the value: put comments on lines of their own"},
+		{nil, re(`^\\?["'“”„‘’]`), "the quotes are part of the value: remove them"},
+		{nil, re("\\$\\{[A-Za-z_]|\\$\\([A-Za-z_]|\\$[A-Z_][A-Z0-9_]+\\b|^\\$[a-z]|%[A-Z_]{3,}%|^`.+`$"), "it has a variable or a command" + expand},
+		{noTemplates, re(`\{\{.*\}\}|<%.*%>|^<[\w -]+>$`), "it has a placeholder of a template" + expand},
+		{nil, re(`^~[\w.-]*/|^~$`), "it begins with ~, which peer does not expand: write the whole path"},
+		{outsideFiles, re(`^--[a-z]`), "its value looks like a flag: give the value that is missing before it"},
+		{noFreeText, re(`^(?i:none|null|nil|undefined|off|false|disabled)$`), "this word does not turn the setting off: leave the setting out"},
+		{only("tags"), re(`[,;\s][\w.-]+=`), "what looks like several tags is the value of one: repeat --tag for each, and separate them by commas in PEER_TAGS"},
+		{only("redis.url"), re(`^rediss?://([^/]*@)?(:\d+)?(/|$)`), "it names no host, so localhost is used: write the host"},
+		{only("redis.url"), re(`#`), "what follows # is ignored: remove it"},
+		{only("redis.url"), re(`[?&]sentinel_password=[^&]*\+`), "a + in sentinel_password stands for a space: write + as %2B, and a space as %20"},
+	}
+})
+
+// inspect warns if text, typed for v at path, is suspicious, and reports whether it is.
+func (l *loader) inspect(at Origin, path, text string, v reflect.Value) bool {
+	if v.Kind() == reflect.Bool || text == "none" && (path == "http.addr" || path == "http.socket") {
+		return false
+	}
+	for _, r := range rules() {
+		if (r.applies == nil || r.applies(path, at)) && r.pattern.MatchString(text) {
+			if at.Line > 0 {
+				r.text += " (if it is meant so, write !!str before it)"
+			}
+			l.warn(at, path, "%s", r.text)
+			return true
+		}
+	}
+	return false
+}
+
+// inspectAll inspects the values of a flag or a variable, up to the first that is suspicious.
+func (l *loader) inspectAll(at Origin, path string, values []string, v reflect.Value) {
+	for _, text := range values {
+		path := path
+		if key, value, ok := strings.Cut(text, "="); ok && v.Kind() == reflect.Map {
+			path, text = join(path, key), value
+		}
+		if l.inspect(at, path, text, v) {
+			return
+		}
+	}
+}
+
+// isPath reports whether text is a path as the value of the setting at path.
+func isPath(path, text string) bool {
+	return text != "" && find(path) != nil &&
+		(strings.HasSuffix(path, "_file") || strings.HasSuffix(path, "_dir") || path == "http.socket" && text != "auto" && text != "none")
+}
+
+// inspectRelative warns of a relative path in a file, unless it leads to the same place from
+// peer.yaml as from the working directory.
+func (l *loader) inspectRelative(at Origin, path, text string) {
+	if !isPath(path, text) || filepath.IsAbs(text) {
+		return
+	}
+	here, _ := os.Stat(".")
+	if there, _ := os.Stat(l.dir); !os.SameFile(here, there) {
+		l.warn(at, path, "a relative path begins at the working directory, not at this file: write the whole path")
+	}
+}
+
+// inspectZero warns of a 0 or an empty text that Fill will replace.
+func (l *loader) inspectZero(s *Setting, v reflect.Value) {
+	at, set := l.origins[s.Path]
+	if !set || !v.IsZero() || s.Default == "" || s.Default == text(v) || l.wrong(s.Path) {
+		return
+	}
+	l.warn(at, s.Path, "%q stands for the default, %q: leave the setting out, or give another value", text(v), s.Default)
+}
+
+// inspectLogin warns of a URL with a user and no password, as in redis://PASSWORD@host.
+func (l *loader) inspectLogin() {
+	url := l.value("redis.url").String()
+	_, rest, _ := strings.Cut(url, "://")
+	user, _, found := strings.Cut(rest, "@")
+	if found && user != "" && !strings.ContainsAny(user, ":/") && l.value("redis.password_file").IsZero() {
+		l.warn(l.origins["redis.url"], "redis.url", "it has a user but no password, so nobody logs in: write redis://:PASSWORD@HOST, or set redis.password_file")
+	}
+}
+
+const variablePrefix = "PEER_"
+
+// otherVariables matches the variables that are not meant as settings: those of clients, those
+// that peer sets for a COMMAND, and those that Kubernetes sets for a Service called peer or
+// peer-NAME.
+var otherVariables = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^PEER_((CONFIG|HTTP_(CA|CERT|KEY)_FILE|REDIS_URL_CUT)=|(LOCK|EVENT|WATCH|TEST)_|\w*(SERVICE_(HOST|PORT)|PORT_\d+_(TCP|UDP)|PORT=(tcp|udp)://))`)
+})
+
+// Stray returns a warning for every variable that looks like a setting and is none: it is spelt
+// like one, or has a word that the name of a setting or a flag begins with.
+func Stray(environ []string) []*Warning {
+	known := []string{"CONFIG", "HTTP_CA_FILE", "HTTP_CERT_FILE", "HTTP_KEY_FILE"}
+	paths := map[string]string{} // of the setting that a name or a word suggests
+	words := map[string]bool{"SEED": true, "SEEDS": true}
+	for _, s := range Settings {
+		name := strings.TrimPrefix(s.Variable(), variablePrefix)
+		flag := strings.ToUpper(strings.ReplaceAll(s.Flag, "-", "_"))
+		known, paths[name], paths[flag] = append(known, name), s.Path, s.Path
+		first, _, _ := strings.Cut(name, "_")
+		words[first], words[flag] = true, flag != ""
+	}
+	var out []*Warning
+	for _, kv := range environ {
+		k, v, _ := strings.Cut(kv, "=")
+		name, ours := strings.CutPrefix(strings.ToUpper(strings.TrimSpace(k)), variablePrefix)
+		if !ours || name == "" || v == "" || k == variablePrefix+name && slices.Contains(known, name) || otherVariables().MatchString(kv) {
+			continue
+		}
+		meant, fix := paths[name], "`peer help configuration` lists the settings"
+		if near := spell.Nearest(name, known); meant == "" && near != "" {
+			meant, fix = paths[near], "did you mean "+variablePrefix+near+"?"
+		} else if meant != "" {
+			fix = "did you mean " + find(meant).Variable() + "?"
+		} else if !words[name] && !slices.ContainsFunc(strings.Split(name, "_"), func(w string) bool { return words[w] }) {
+			continue
+		}
+		if meant == "" {
+			meant = strings.ToLower(strings.ReplaceAll(name, "_", "."))
+		}
+		out = append(out, &Warning{Meant: meant, Err: fmt.Errorf("the variable %s sets nothing; %s", k, fix)})
+	}
+	return out
+}
+
+// Describe returns the warnings about the settings or groups at paths, or else all, a line each.
+func Describe(warnings []*Warning, paths ...string) []string {
+	var out []string
+	for _, w := range warnings {
+		if len(paths) == 0 || slices.ContainsFunc(paths, func(p string) bool { return within(w.Path, p) || within(w.Meant, p) }) {
+			out = append(out, w.Error())
+		}
+	}
+	return out
+}

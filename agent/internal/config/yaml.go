@@ -1,0 +1,195 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/goccy/go-yaml"
+	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/parser"
+	"github.com/goccy/go-yaml/token"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+)
+
+// node is a YAML value whose aliases and merge keys are resolved. Aliases share their nodes.
+type node struct {
+	kind   nodeKind
+	at     Origin  // of a mapping: that of its first key
+	tag    string  // such as !!str
+	text   string  // of a scalar, as it is written, so that 007 stays 007
+	keys   []*node // of a mapping
+	values []*node // of a mapping or a list
+
+	size, depth int // in bytes and levels, with aliases written out
+}
+
+type nodeKind int
+
+const (
+	null nodeKind = iota
+	scalar
+	list
+	mapping
+)
+
+// String describes n for an error.
+func (n *node) String() string {
+	return [...]string{null: "nothing", scalar: quote(n.text), list: "a list", mapping: "a mapping"}[n.kind]
+}
+
+func (n *node) hasKey(name string) bool {
+	return slices.ContainsFunc(n.keys, func(k *node) bool { return k.text == name })
+}
+
+// parseYAML returns the document in data, which is nil if there is none.
+func parseYAML(file string, data []byte) (*node, error) {
+	// Some editors begin a file with a byte order mark, and PowerShell writes UTF-16.
+	data, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	tokens, err := tokenize(file, string(data))
+	if err != nil {
+		return nil, err
+	}
+	// The parser would silently drop the rest of the file at a --- that follows another one.
+	tree, err := parser.Parse(slices.CompactFunc(tokens, func(a, b *token.Token) bool {
+		return a.Type == token.DocumentHeaderType && b.Type == token.DocumentHeaderType
+	}), 0)
+	if err != nil {
+		return nil, syntaxError(file, err)
+	}
+	r := resolver{file: file, anchors: map[string]*node{}, size: len(data)}
+	var root *node
+	for _, doc := range tree.Docs {
+		if doc.Body == nil || doc.Body.Type() == ast.DirectiveType {
+			continue
+		}
+		n := r.resolve(doc.Body)
+		if root != nil {
+			r.fail(n.at, errors.New("a second document; a file may have only one"))
+			break
+		}
+		root = n
+	}
+	switch {
+	case root != nil && root.depth > maxDepth:
+		return nil, fmt.Errorf("%s: with its aliases written out, %w", file, errTooDeep)
+	case r.size > maxFileSize:
+		return nil, fmt.Errorf("%s: with its aliases written out, %w", file, errTooLarge)
+	}
+	return root, errors.Join(r.errs...)
+}
+
+func syntaxError(file string, err error) error {
+	if ye, ok := errors.AsType[yaml.Error](err); ok && ye.GetToken() != nil && ye.GetToken().Position != nil {
+		text := ye.GetMessage()
+		if strings.Contains(text, "'\t'") {
+			text = "a tab, which YAML does not allow here: indent with spaces"
+		}
+		return fmt.Errorf("%s: %s", position(file, ye.GetToken()), text)
+	}
+	text, _, _ := strings.Cut(err.Error(), "\n")
+	return fmt.Errorf("%s: %s", file, text)
+}
+
+func position(file string, t *token.Token) Origin {
+	if t == nil || t.Position == nil {
+		return Origin{Name: file}
+	}
+	return Origin{file, t.Position.Line, t.Position.Column}
+}
+
+// resolver converts the parser's syntax tree to nodes.
+type resolver struct {
+	file    string
+	anchors map[string]*node // complete nodes only, so there are no cycles
+	size    int              // of the file, with the aliases so far written out
+	errs    []error
+}
+
+func (r *resolver) fail(at Origin, err error) { r.errs = append(r.errs, &Mistake{At: at, Err: err}) }
+
+func (r *resolver) resolve(from ast.Node) *node {
+	if from == nil {
+		return &node{at: Origin{Name: r.file}}
+	}
+	n := &node{at: position(r.file, from.GetToken())}
+	switch from := from.(type) {
+	case *ast.AnchorNode:
+		n = r.resolve(from.Value)
+		r.anchors[from.Name.GetToken().Value] = n
+		return n
+	case *ast.AliasNode:
+		name := from.Value.GetToken().Value
+		target := r.anchors[name]
+		switch {
+		case target == nil:
+			r.fail(n.at, fmt.Errorf("the alias %s has no anchor before it in this file: define the anchor, or put a value that begins with * in quotes", quote("*"+name)))
+		case r.size <= maxFileSize:
+			r.size += target.size
+			return target
+		}
+	case *ast.TagNode:
+		*n = *r.resolve(from.Value)
+		n.tag = from.Start.Value
+		return n
+	case *ast.MappingKeyNode:
+		return r.resolve(from.Value)
+	case *ast.NullNode:
+		n.text = "null" // as a key
+	case *ast.LiteralNode:
+		n.kind, n.text = scalar, from.Value.Value
+	case *ast.SequenceNode:
+		n.kind = list
+		for _, v := range from.Values {
+			n.values = append(n.values, r.resolve(v))
+		}
+	case ast.MapNode:
+		r.mapping(n, from)
+	default:
+		n.kind, n.text = scalar, from.GetToken().Value
+	}
+	n.size = len(n.text) + len(", ")
+	for _, child := range slices.Concat(n.keys, n.values) {
+		n.size, n.depth = n.size+child.size, max(n.depth, child.depth+1)
+	}
+	return n
+}
+
+// mapping fills n. Its own keys take precedence over merged ones, and these in their order.
+func (r *resolver) mapping(n *node, from ast.MapNode) {
+	n.kind = mapping
+	var merged []*node
+	has := map[string]bool{}
+	add := func(key, value *node) {
+		has[key.text], n.keys, n.values = true, append(n.keys, key), append(n.values, value)
+	}
+	for it := from.MapRange(); it.Next(); {
+		key, value := r.resolve(it.Key()), r.resolve(it.Value())
+		if len(n.keys)+len(merged) == 0 {
+			n.at = key.at
+		}
+		switch {
+		case !it.Key().IsMergeKey():
+			add(key, value)
+		case value.kind == list:
+			merged = append(merged, value.values...)
+		default:
+			merged = append(merged, value)
+		}
+	}
+	for _, m := range merged {
+		if m.kind != mapping && m.kind != null {
+			r.fail(n.at, fmt.Errorf("<< merges mappings, not %s", m))
+		}
+		for i, key := range m.keys {
+			if !has[key.text] {
+				add(key, m.values[i])
+			}
+		}
+	}
+}
