@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/netip"
 	"path/filepath"
+	"strings"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cluster"
@@ -41,6 +43,20 @@ type keptService struct {
 	Name  string `json:"name"`
 	Owner *int   `json:"owner_uid,omitempty"`
 	api.Registration
+}
+
+// migrate corrects an address that release f41f255 accepted, and that would now cost the
+// registration. It returns what it has changed, or "".
+func (k *keptService) migrate(alone bool) string {
+	if ip, _ := netip.ParseAddr(k.Addr); ip.Unmap().IsUnspecified() {
+		k.Addr = ""
+		return "it is announced at this host's own address"
+	}
+	if isLoopback(strings.TrimSuffix(k.Addr, ".")) && !k.Local && !alone {
+		k.Local = true
+		return "it is announced on this host only"
+	}
+	return ""
 }
 
 var errNotKept = errors.New("cannot write to the data dir")

@@ -8,14 +8,39 @@ import (
 	"github.com/peerhq/peer/agent"
 )
 
-// Release f41f255 wrote the file after `peer services drain` of fixed, which is in its
-// configuration, and of batch, which was registered.
-func TestDrainsOfFirstRelease(t *testing.T) {
+// dataDirOfFirstRelease returns a copy of what the binary of f41f255 wrote. Its configuration
+// had the services fixed and spare. web, batch, cache (at 127.0.0.1) and wildcard (at 0.0.0.0)
+// were registered, and fixed and batch were drained.
+func dataDirOfFirstRelease(t *testing.T) string {
+	t.Helper()
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS("testdata/f41f255")); err != nil {
 		t.Fatal(err)
 	}
-	ctx := t.Context()
+	return dir
+}
+
+func TestAddressesOfFirstRelease(t *testing.T) {
+	for advertise, want := range map[string]map[string]bool{ // by service: on this host only
+		"":          {"web": false, "batch": false, "wildcard": false, "cache": false}, // the whole cluster is on this host
+		"127.0.0.1": {"web": false, "batch": false, "wildcard": false, "cache": true},
+	} {
+		a := start(t, func(c *agent.Config) { c.DataDir, c.Advertise = dataDirOfFirstRelease(t), advertise })
+		got := map[string]bool{}
+		for _, s := range agent.ServicesOf(a).Services {
+			i := s.Instances[0]
+			if got[s.Name] = i.Local.HostOnly; i.Addr != "127.0.0.1" {
+				t.Errorf("advertise %q: %s is at %s", advertise, s.Name, i.Addr)
+			}
+		}
+		if !maps.Equal(got, want) {
+			t.Errorf("advertise %q: got %v, want %v", advertise, got, want)
+		}
+	}
+}
+
+func TestDrainsOfFirstRelease(t *testing.T) {
+	ctx, dir := t.Context(), dataDirOfFirstRelease(t)
 	for _, step := range []struct {
 		name  string
 		fixed bool // it is drained at this start
@@ -32,7 +57,7 @@ func TestDrainsOfFirstRelease(t *testing.T) {
 		for _, s := range a.Members().Members[0].Services {
 			got[s.Name] = s.Draining
 		}
-		if want := map[string]bool{"fixed": step.fixed, "spare": false, "batch": true, "web": false}; !maps.Equal(got, want) {
+		if want := map[string]bool{"fixed": step.fixed, "spare": false, "batch": true, "web": false, "cache": false, "wildcard": false}; !maps.Equal(got, want) {
 			t.Errorf("drained after %s: %v, want %v", step.name, got, want)
 		}
 		if err := step.then(a); err != nil {

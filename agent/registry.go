@@ -107,6 +107,9 @@ func (r *registry) restore(h *host) (warnings []string) {
 	}
 	var lost []string
 	for _, k := range kept.Services {
+		if change := k.migrate(h.alone); change != "" {
+			r.logger.Warn("other hosts cannot use the stored address of a service: "+change, "service", clip(k.Name))
+		}
 		if err := h.restore(k); err != nil {
 			r.logger.Warn("a kept registration is dropped", "service", clip(k.Name), "err", oneLine(err))
 			lost = append(lost, fmt.Sprintf("%q (%s)", clip(k.Name), oneLine(err)))
