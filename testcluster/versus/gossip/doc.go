@@ -1,8 +1,7 @@
 // Command gossip measures peer beside serf: the same faults, done to real agents
 // of both, one after the other in one run, on network namespaces in which there
 // is nothing else. It prints a table with a line for each thing that was
-// measured: ours, serf's, their ratio, the bar that ours has to meet, and
-// whether it does.
+// measured: peer's figure, serf's, and their ratio.
 //
 //	cd testcluster/versus
 //	go run ./gossip                    # everything, an hour and a quarter

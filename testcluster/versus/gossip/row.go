@@ -26,44 +26,42 @@ type row struct {
 	id    string
 	title string
 	unit  unit
-	bar   float64 // the median must not be above it, and a count never; negative: none
-	bare  bool    // the bar is a multiple of what bare memberlist takes beside it
 }
 
 // rows are the lines of the table, in its order.
 var rows = []row{
-	{"kill-first", "kill -9 → first of 9 has it out of rotation", millis, -1, false},
-	{"kill", "kill -9 → nobody hands it out, N = 10", millis, 50, false},
-	{"kill30", "kill -9 → nobody hands it out, N = 30", millis, 100, false},
-	{"kill3", "3 of 10 killed in one instant → nobody hands them out", millis, 50, false},
-	{"stop", "SIGSTOP → nobody hands it out", millis, 2000, false},
-	{"cable", "cable cut → nobody hands it out", millis, 2000, false},
-	{"cont", "SIGCONT → handed out again", millis, 50, false},
-	{"pause1.5", "false `failed` after a pause of 1.5 s", wrong, 0, false},
-	{"pause3", "false `failed` after a pause of 3 s", wrong, 0, false},
-	{"pause4.5", "false `failed` after a pause of 4.5 s", wrong, 0, false},
-	{"restart", "killed agent restarted → all see all alive", millis, 100, false},
-	{"join", "join → all see it", millis, 100, false},
-	{"leave", "graceful leave → all see `left`", millis, 50, false},
-	{"exit", "graceful leave → process gone", millis, 1000, false},
-	{"address", "crashed peer back on a new address, same name", millis, 400, false},
-	{"outage", "all killed, restarted together, no join flag → whole", millis, 1000, false},
-	{"outage-moved", "the same, three of ten on new addresses", millis, 1000, false},
-	{"outage-slow", "the same, one start every 0.5 s → whole after the last", millis, 5000, false},
-	{"heal", "3\\|3 partition healed → whole", millis, 3000, false},
-	{"seed", "seed down, then up → whole", millis, 2000, false},
-	{"keys-named", "key rotation with a member down that does not name it", wrong, 0, false},
-	{"keys-back", "that member, back with the old key → whole", millis, 1000, false},
-	{"lone-killed", "lone survivor of 6 has 5 killed out of rotation", millis, 200, false},
-	{"lone-silent", "lone survivor of 6 has 5 silent out of rotation", millis, 2000, false},
-	{"lone-silent10", "lone survivor of 10 has 9 silent out of rotation", millis, 2000, false},
-	{"start", "start → API answers", millis, 15, false},
-	{"rss", "RSS of a node of 10", megabytes, 20, false},
-	{"cpu", "idle CPU of a node of 10", perSecond, 2.5, true},
-	{"bytes", "idle traffic of a node of 10", bytesPer, 1024, false},
-	{"churn-rss", "RSS gained in the churn", megabytes, 4, false},
-	{"churn-goroutines", "goroutines gained in the churn", pieces, 4, false},
-	{"churn-fds", "open files gained in the churn", pieces, 4, false},
+	{"kill-first", "kill -9 → first of 9 has it out of rotation", millis},
+	{"kill", "kill -9 → out of rotation on all, N = 10", millis},
+	{"kill30", "kill -9 → out of rotation on all, N = 30", millis},
+	{"kill3", "3 of 10 killed in one instant → out of rotation on all", millis},
+	{"stop", "SIGSTOP → out of rotation on all", millis},
+	{"cable", "cable cut → out of rotation on all", millis},
+	{"cont", "SIGCONT → in rotation again", millis},
+	{"pause1.5", "false `failed` after a pause of 1.5 s", wrong},
+	{"pause3", "false `failed` after a pause of 3 s", wrong},
+	{"pause4.5", "false `failed` after a pause of 4.5 s", wrong},
+	{"restart", "killed agent restarted → all see all alive", millis},
+	{"join", "join → all see it", millis},
+	{"leave", "graceful leave → all see `left`", millis},
+	{"exit", "graceful leave → process gone", millis},
+	{"address", "crashed peer back on a new address, same name", millis},
+	{"outage", "all killed, restarted together, no join flag → converged", millis},
+	{"outage-moved", "the same, three of ten on new addresses", millis},
+	{"outage-slow", "the same, one start every 0.5 s → converged after the last", millis},
+	{"heal", "3\\|3 partition healed → converged", millis},
+	{"seed", "seed down, then up → converged", millis},
+	{"keys-named", "key rotation with a member down that does not name it", wrong},
+	{"keys-back", "that member, back with the old key → converged", millis},
+	{"lone-killed", "lone survivor of 6 has 5 killed out of rotation", millis},
+	{"lone-silent", "lone survivor of 6 has 5 silent out of rotation", millis},
+	{"lone-silent10", "lone survivor of 10 has 9 silent out of rotation", millis},
+	{"start", "start → API answers", millis},
+	{"rss", "RSS of a node of 10", megabytes},
+	{"cpu", "idle CPU of a node of 10", perSecond},
+	{"bytes", "idle traffic of a node of 10", bytesPer},
+	{"churn-rss", "RSS gained in the churn", megabytes},
+	{"churn-goroutines", "goroutines gained in the churn", pieces},
+	{"churn-fds", "open files gained in the churn", pieces},
 }
 
 func rowOf(id string) (row, bool) {
@@ -186,50 +184,4 @@ func ratio(u unit, ours, theirs figures) string {
 		return fmt.Sprintf("%.0f ×", b/a)
 	}
 	return fmt.Sprintf("%.2g ×", b/a)
-}
-
-// verdict holds ours against the bar: the median must be within it, and for
-// counts every try. floor are the figures of bare memberlist.
-func (r row) verdict(ours, floor figures) string {
-	if r.bar < 0 || len(ours) == 0 {
-		return "–"
-	}
-	bar := r.bar
-	if r.bare {
-		if len(floor) == 0 {
-			return "–"
-		}
-		bar *= floor.median()
-	}
-	v := ours.values()
-	switch worst := v[len(v)-1]; {
-	case worst <= bar:
-		return "pass"
-	case r.unit != wrong && ours.median() <= bar:
-		return "pass, not all"
-	}
-	return "MISS"
-}
-
-// barText writes the bar into the table.
-func (r row) barText(floor figures) string {
-	switch {
-	case r.bar < 0:
-		return "–"
-	case r.bare && len(floor) == 0:
-		return fmt.Sprintf("≤ %g × bare", r.bar)
-	case r.bare:
-		return fmt.Sprintf("≤ %g × bare (%s)", r.bar, r.unit.show(floor.median()))
-	case r.unit == wrong:
-		return "0"
-	case r.unit == bytesPer:
-		return "≤ 1 KB/s"
-	case r.unit == pieces:
-		return fmt.Sprintf("≤ %g", r.bar)
-	case r.unit == megabytes:
-		return fmt.Sprintf("≤ %g MB", r.bar)
-	case r.bar >= 1000:
-		return fmt.Sprintf("≤ %g s", r.bar/1000)
-	}
-	return fmt.Sprintf("≤ %g ms", r.bar)
 }

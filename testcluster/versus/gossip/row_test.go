@@ -47,31 +47,6 @@ func TestCells(t *testing.T) {
 	}
 }
 
-func TestVerdicts(t *testing.T) {
-	for _, c := range []struct {
-		id          string
-		ours, floor figures
-		want        string
-	}{
-		{"kill", ms(20, 30, 50), nil, "pass"},
-		{"kill", ms(20, 30, 51), nil, "pass, not all"},
-		{"kill", ms(20, 51, 52), nil, "MISS"},
-		{"kill", ms(20, 30, -60000), nil, "pass, not all"},
-		{"kill", nil, nil, "–"},
-		{"kill-first", ms(20), nil, "–"},
-		{"pause3", ms(0, 0, 0), nil, "pass"},
-		{"pause3", ms(0, 0, 1), nil, "MISS"},
-		{"cpu", ms(3), ms(1.3), "pass"},
-		{"cpu", ms(3), ms(1.1), "MISS"},
-		{"cpu", ms(3), nil, "–"},
-	} {
-		r, _ := rowOf(c.id)
-		if got := r.verdict(c.ours, c.floor); got != c.want {
-			t.Errorf("%s of %v over %v: got %q, want %q", c.id, c.ours, c.floor, got, c.want)
-		}
-	}
-}
-
 func TestRatios(t *testing.T) {
 	for _, c := range []struct {
 		ours, serf figures

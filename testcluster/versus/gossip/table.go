@@ -89,16 +89,17 @@ func (t *table) load(file string) error {
 
 // print writes the table: the rows named, or all that have figures.
 func (t *table) print(w io.Writer, ids []string, md bool) {
-	lines := [][]string{{"", "ours", "serf", "serf / ours", "our bar", ""}}
+	lines := [][]string{{"", "ours", "serf", "serf / ours"}}
 	for _, r := range rows {
 		f := t.of[r.id]
 		if len(f) == 0 || len(ids) > 0 && !slices.Contains(ids, r.id) {
 			continue
 		}
-		lines = append(lines, []string{
-			r.title, f["ours"].cell(r.unit), f["serf"].cell(r.unit),
-			ratio(r.unit, f["ours"], f["serf"]), r.barText(f["bare"]), r.verdict(f["ours"], f["bare"]),
-		})
+		title := r.title
+		if floor := f["bare"]; len(floor) > 0 {
+			title += "; bare memberlist: " + r.unit.show(floor.median())
+		}
+		lines = append(lines, []string{title, f["ours"].cell(r.unit), f["serf"].cell(r.unit), ratio(r.unit, f["ours"], f["serf"])})
 	}
 	t.printLines(w, lines, md)
 }
@@ -109,8 +110,8 @@ func (t *table) printLines(w io.Writer, lines [][]string, md bool) {
 		return
 	}
 	slices.Sort(t.loads)
-	head := fmt.Sprintf("peer %s beside serf %s; median (least..most, how many); %d cores, load average %.1f..%.1f",
-		t.built.revision, t.built.serfVersion, cores(), t.loads[0], t.loads[len(t.loads)-1])
+	head := fmt.Sprintf("peer beside serf %s; median (least..most, how many); %d cores, load average %.1f..%.1f",
+		t.built.serfVersion, cores(), t.loads[0], t.loads[len(t.loads)-1])
 	if md {
 		printMarkdown(w, head, lines)
 		return

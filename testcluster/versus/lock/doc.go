@@ -1,8 +1,8 @@
 // Command lock measures the lock of package lockclient beside those of other
 // libraries, all against one real redis-server in one run, in turn. It prints a
 // table with a line for each thing that was measured: ours, the others, the
-// least that a lock without any promise costs (raw), how many times that ours
-// takes, the bar that ours has to meet, and whether it does.
+// least that a lock without any promise costs (raw), and the ratio of ours
+// to that.
 //
 //	cd testcluster/versus
 //	go run ./lock                        # everything, about five minutes

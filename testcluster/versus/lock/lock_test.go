@@ -51,32 +51,6 @@ func TestCells(t *testing.T) {
 	}
 }
 
-func TestVerdicts(t *testing.T) {
-	for _, c := range []struct {
-		id        string
-		ours, raw figures
-		want      string
-	}{
-		{"pair-p50", of(60, 62), of(52, 52), "pass"},
-		{"pair-p50", of(60, 70, 61), of(52, 52, 52), "pass, not all"},
-		{"pair-p50", of(70), of(52), "MISS"},
-		{"pair-p50", of(70), nil, "–"},
-		{"ops", of(30), of(20), "pass"},
-		{"ops", of(29), of(20), "MISS"},
-		{"jain", of(0.99), nil, "pass"},
-		{"jain", of(0.98), nil, "MISS"},
-		{"told", of(0.1), nil, "pass"},
-		{"told", of(0), nil, "MISS"},
-		{"told", figures{{never: "no signal"}}, nil, "MISS"},
-		{"calls", of(2), nil, "–"},
-	} {
-		r, _ := rowOf(c.id)
-		if got := r.verdict(c.ours, c.raw); got != c.want {
-			t.Errorf("%s of %v over %v: got %q, want %q", c.id, c.ours, c.raw, got, c.want)
-		}
-	}
-}
-
 // Each row is yielded by one scenario, and scenarios yield rows only.
 func TestRowsHaveScenarios(t *testing.T) {
 	yielded := map[string]int{}

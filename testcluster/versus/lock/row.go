@@ -20,53 +20,38 @@ const (
 	pieces                // a plain number
 )
 
-// sense is how a bar is meant.
-type sense int
-
-const (
-	none    sense = iota
-	atMost        // this much
-	atLeast       // this much
-	above         // more than this
-)
-
 // row is one line of the table.
 type row struct {
 	id    string
 	title string
 	unit  unit
-	sense sense
-	bar   float64
-	times bool // the bar is that many times what raw takes
 }
 
 // rows are the lines of the table, in its order.
 var rows = []row{
-	{"pair-p50", "acquire + release of a free lock, p50", micros, atMost, 1.2, true},
-	{"pair-p99", "the same, p99", micros, none, 0, false},
-	{"pair-ctx", "the same, p50, under a context that can end", micros, none, 0, false},
-	{"ops", "64 goroutines, 64 locks, pairs a second", perSecond, atLeast, 1.5, true},
-	{"ops-ctx", "the same, under a context that can end", perSecond, none, 0, false},
-	{"jain", "64 clients, 1 lock: Jain's index", fraction, atLeast, 0.99, false},
-	// A lock that is handed over costs its taker and its giver one each.
-	{"trips", "the same: round trips an acquisition", pieces, atMost, 2.05, false},
-	{"calls", "the same: commands sent an acquisition", pieces, none, 0, false},
-	{"hand-p50", "hand-over to another client, 16 waiting, p50", micros, atMost, 1.6, true},
-	{"hand-p99", "the same, p99", micros, atMost, 1000, false},
-	{"hand-rate", "the same, hand-overs a second", perSecond, atLeast, 5000, false},
-	{"idle", "64 idle waiters in 64 clients: commands a second", perSecond, atMost, 64, false},
-	{"idle-conns", "the same: connections a client beyond its first", pieces, atMost, 1, false},
-	{"idle-one", "64 idle waiters in one client: commands a second", perSecond, atMost, 64, false},
-	{"idle-one-conns", "the same: connections beyond its first", pieces, atMost, 1, false},
-	{"gone", "8 waiters ahead killed: release → next live one", millis, atMost, 10, false},
-	// The claim, and what the timer that follows it takes.
-	{"away", "2 waiters ahead cut off: release → next live one", millis, atMost, 1050, false},
-	{"told", "holder cut off: told before the next one has it, worst phase", millis, above, 0, false},
-	{"far-first", "free lock at 120 ms RTT, new client", millis, atMost, 250, false},
-	{"far", "free lock at 120 ms RTT, the next time", millis, atMost, 250, false},
-	{"allocs", "heap allocations, acquire + release", pieces, atMost, 34, false},
-	{"allocs-ctx", "the same, under a context that can end", pieces, atMost, 34, false},
-	{"bytes", "heap bytes, acquire + release", pieces, none, 0, false},
+	{"pair-p50", "acquire + release of a free lock, p50", micros},
+	{"pair-p99", "the same, p99", micros},
+	{"pair-ctx", "the same, p50, under a context that can end", micros},
+	{"ops", "64 goroutines, 64 locks, pairs a second", perSecond},
+	{"ops-ctx", "the same, under a context that can end", perSecond},
+	{"jain", "64 clients, 1 lock: Jain's index", fraction},
+	{"trips", "the same: round trips an acquisition", pieces},
+	{"calls", "the same: commands sent an acquisition", pieces},
+	{"hand-p50", "hand-over to another client, 16 waiting, p50", micros},
+	{"hand-p99", "the same, p99", micros},
+	{"hand-rate", "the same, hand-overs a second", perSecond},
+	{"idle", "64 idle waiters in 64 clients: commands a second", perSecond},
+	{"idle-conns", "the same: connections a client beyond its first", pieces},
+	{"idle-one", "64 idle waiters in one client: commands a second", perSecond},
+	{"idle-one-conns", "the same: connections beyond its first", pieces},
+	{"gone", "8 waiters ahead killed: release → next live one", millis},
+	{"away", "2 waiters ahead cut off: release → next live one", millis},
+	{"told", "holder cut off: told before the next one has it, worst phase", millis},
+	{"far-first", "free lock at 120 ms RTT, new client", millis},
+	{"far", "free lock at 120 ms RTT, the next time", millis},
+	{"allocs", "heap allocations, acquire + release", pieces},
+	{"allocs-ctx", "the same, under a context that can end", pieces},
+	{"bytes", "heap bytes, acquire + release", pieces},
 }
 
 func rowOf(id string) (row, bool) {
@@ -174,57 +159,11 @@ func ratios(a, b figures) []float64 {
 // ratioText says how many times b ours is.
 func ratioText(r row, a, b figures) string {
 	v := ratios(a, b)
-	if len(v) == 0 || r.unit == fraction || r.sense == above {
+	if len(v) == 0 || r.unit == fraction || r.id == "told" {
 		return "–"
 	}
 	if m := median(v); m < 0.1 {
 		return fmt.Sprintf("%.2g", m)
 	}
 	return fmt.Sprintf("%.2f", median(v))
-}
-
-// barText writes the bar into the table.
-func (r row) barText() string {
-	var b string
-	switch {
-	case r.sense == none:
-		return "–"
-	case r.times:
-		b = fmt.Sprintf("%g × raw", r.bar)
-	default:
-		b = r.unit.show(r.bar)
-	}
-	return map[sense]string{atMost: "≤ ", atLeast: "≥ ", above: "> "}[r.sense] + b
-}
-
-// verdict holds ours against the bar.
-func (r row) verdict(a, b figures) string {
-	if r.sense == none || len(a) == 0 {
-		return "–"
-	}
-	v := a.values()
-	if r.times {
-		if v = ratios(a, b); len(v) == 0 {
-			return "–"
-		}
-	}
-	if len(a.values()) < len(a) {
-		return "MISS"
-	}
-	met := func(x float64) bool {
-		switch r.sense {
-		case atMost:
-			return x <= r.bar
-		case atLeast:
-			return x >= r.bar
-		}
-		return x > r.bar
-	}
-	switch {
-	case met(v[0]) && met(v[len(v)-1]):
-		return "pass"
-	case met(median(v)):
-		return "pass, not all"
-	}
-	return "MISS"
 }

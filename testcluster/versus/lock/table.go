@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -44,7 +43,7 @@ func (t *table) print(w io.Writer, md bool) {
 	for _, p := range products {
 		head = append(head, strings.TrimSpace(p.name+" "+version(p)))
 	}
-	lines := [][]string{append(head, "ours ÷ raw", "our bar", "")}
+	lines := [][]string{append(head, "ours ÷ raw")}
 	for _, r := range rows {
 		f := t.of[r.id]
 		if len(f) == 0 {
@@ -54,7 +53,7 @@ func (t *table) print(w io.Writer, md bool) {
 		for _, p := range products {
 			line = append(line, f[p.name].cell(r.unit))
 		}
-		lines = append(lines, append(line, ratioText(r, f[ours], f[raw]), r.barText(), r.verdict(f[ours], f[raw])))
+		lines = append(lines, append(line, ratioText(r, f[ours], f[raw])))
 	}
 	if len(lines) == 1 {
 		return
@@ -95,16 +94,8 @@ func text(w io.Writer, lines [][]string) {
 	tw.Flush()
 }
 
-// version is that of p's module in this program; of ours the commit, if this
-// runs in a repository.
+// version is that of p's module in this program.
 func version(p product) string {
-	if p.name == ours {
-		out, err := exec.Command("git", "describe", "--always", "--dirty", "--abbrev=8").Output()
-		if err != nil {
-			return ""
-		}
-		return strings.TrimSpace(string(out))
-	}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return ""

@@ -80,8 +80,8 @@ func run(args []string) error {
 	picks := measurePicks(s)
 	updates := measureUpdates(s)
 	churns := measureQuality(s)
-	fmt.Printf("peer %s, grpc %s, go-kit %s, kratos %s, consistent %s, maglev %s; %d cores, load average %.1f..%.1f\n",
-		revision(), version("google.golang.org/grpc"), version("github.com/go-kit/kit"), version("github.com/go-kratos/kratos/v2"),
+	fmt.Printf("grpc %s, go-kit %s, kratos %s, consistent %s, maglev %s; %d cores, load average %.1f..%.1f\n",
+		version("google.golang.org/grpc"), version("github.com/go-kit/kit"), version("github.com/go-kratos/kratos/v2"),
 		version("github.com/buraksezer/consistent"), version("github.com/kkdai/maglev"), runtime.NumCPU(), before, load())
 	s.print(os.Stdout, picks)
 	s.print(os.Stdout, updates)

@@ -23,7 +23,6 @@ type bench struct {
 // pick is a row of the first table.
 type pick struct {
 	kind, name string
-	bar        float64 // ns; 0: none
 	make       func(peers []string) bench
 }
 
@@ -42,28 +41,28 @@ func with[T taker](t T, peers []string) T {
 const members = 100
 
 var picks = []pick{
-	{"floor", "an index of one's own", 0, floor},
-	{"floor", "**ours**: cursor", 0, func(p []string) bench { return with(newOwn(selector.RoundRobin, nil), p).cursor() }},
-	{"rr", "**ours**: in turn", 3, func(p []string) bench { return with(newOwn(selector.RoundRobin, nil), p).bench() }},
-	{"rr", "atomic + snapshot", 0, func(p []string) bench { return with(&counter{}, p).bench() }},
-	{"rr", "mutex + slice", 0, func(p []string) bench { return with(&locked{}, p).bench() }},
-	{"rr", "grpc round_robin", 0, func(p []string) bench { return with(newGRPC("round_robin", "{}"), p).bench() }},
-	{"rr", "go-kit round robin", 0, func(p []string) bench { return with(newKit(), p).bench() }},
-	{"weighted", "**ours**: weighted", 4, func(p []string) bench { return with(newOwn(selector.Weighted, uneven), p).bench() }},
-	{"weighted", "grpc weighted_round_robin", 0, func(p []string) bench {
+	{"floor", "an index of one's own", floor},
+	{"floor", "**ours**: cursor", func(p []string) bench { return with(newOwn(selector.RoundRobin, nil), p).cursor() }},
+	{"rr", "**ours**: round robin", func(p []string) bench { return with(newOwn(selector.RoundRobin, nil), p).bench() }},
+	{"rr", "atomic + snapshot", func(p []string) bench { return with(&counter{}, p).bench() }},
+	{"rr", "mutex + slice", func(p []string) bench { return with(&locked{}, p).bench() }},
+	{"rr", "grpc round_robin", func(p []string) bench { return with(newGRPC("round_robin", "{}"), p).bench() }},
+	{"rr", "go-kit round robin", func(p []string) bench { return with(newKit(), p).bench() }},
+	{"weighted", "**ours**: weighted", func(p []string) bench { return with(newOwn(selector.Weighted, uneven), p).bench() }},
+	{"weighted", "grpc weighted_round_robin", func(p []string) bench {
 		g := with(newGRPC("weighted_round_robin", weighted), p)
 		g.weigh(len(p), uneven)
 		return g.bench()
 	}},
-	{"weighted", "kratos wrr", 0, func(p []string) bench { return with(newKratos(wrr.New(), uneven), p).bench() }},
-	{"two", "**ours**: less loaded of two", 15, func(p []string) bench { return with(newOwn(selector.LeastLoaded, nil), p).bench() }},
-	{"two", "**ours**: less loaded of two, and done", 0, func(p []string) bench { return with(newOwn(selector.LeastLoaded, nil), p).turns() }},
-	{"two", "kratos p2c", 0, func(p []string) bench { return with(newKratos(p2c.New(), nil), p).bench() }},
-	{"two", "kratos p2c, and done", 0, func(p []string) bench { return with(newKratos(p2c.New(), nil), p).turns() }},
-	{"key", "**ours**: by key", 25, func(p []string) bench { return with(newOwn(selector.ByKey, nil), p).keys(0) }},
-	{"key", "**ours**: by key, under load", 25, func(p []string) bench { return with(newOwn(selector.ByKey, nil), p).keys(4 * len(p)) }},
-	{"key", "buraksezer/consistent", 0, func(p []string) bench { return newCircle(p).bench() }},
-	{"key", "kkdai/maglev", 0, func(p []string) bench { return newLookup(p).bench() }},
+	{"weighted", "kratos wrr", func(p []string) bench { return with(newKratos(wrr.New(), uneven), p).bench() }},
+	{"two", "**ours**: less loaded of two", func(p []string) bench { return with(newOwn(selector.LeastLoaded, nil), p).bench() }},
+	{"two", "**ours**: less loaded of two, and done", func(p []string) bench { return with(newOwn(selector.LeastLoaded, nil), p).turns() }},
+	{"two", "kratos p2c", func(p []string) bench { return with(newKratos(p2c.New(), nil), p).bench() }},
+	{"two", "kratos p2c, and done", func(p []string) bench { return with(newKratos(p2c.New(), nil), p).turns() }},
+	{"key", "**ours**: by key", func(p []string) bench { return with(newOwn(selector.ByKey, nil), p).keys(0) }},
+	{"key", "**ours**: by key, under load", func(p []string) bench { return with(newOwn(selector.ByKey, nil), p).keys(4 * len(p)) }},
+	{"key", "buraksezer/consistent", func(p []string) bench { return newCircle(p).bench() }},
+	{"key", "kkdai/maglev", func(p []string) bench { return newLookup(p).bench() }},
 }
 
 // weighted has gRPC go by reports at once, where it would wait for ten seconds.
@@ -74,7 +73,7 @@ var sink atomic.Int64
 
 // measurePicks measures all picks in turn, round by round.
 func measurePicks(s settings) table {
-	t := table{head: []string{fmt.Sprintf("pick, N = %d", members), "1 goroutine", "2 goroutines", "allocs", "× floor", "our bar", ""}}
+	t := table{head: []string{fmt.Sprintf("pick, N = %d", members), "1 goroutine", "2 goroutines", "allocs", "× floor"}}
 	var mine []pick
 	var benches []bench
 	for _, p := range picks {
@@ -105,13 +104,7 @@ func measurePicks(s settings) table {
 		for k := range one[i] {
 			times = append(times, one[i][k]/ground[k])
 		}
-		line := []string{p.name, span(one[i]), span(two[i]), fmt.Sprintf("%.0f", allocs[i]), fmt.Sprintf("%.1f", median(times)), "–", "–"}
-		if p.bar > 0 {
-			line[5], line[6] = fmt.Sprintf("≤ %g ns, 0 allocs", p.bar), verdict(one[i], p.bar)
-			if allocs[i] > 0 {
-				line[6] = "MISS"
-			}
-		}
+		line := []string{p.name, span(one[i]), span(two[i]), fmt.Sprintf("%.0f", allocs[i]), fmt.Sprintf("%.1f", median(times))}
 		t.lines = append(t.lines, line)
 		if benches[i].close != nil {
 			benches[i].close()

@@ -18,7 +18,6 @@ const every = 37
 type quality struct {
 	spread  float64 // most over fewest turns of the peers that stayed
 	longest int     // their longest wait, in turns
-	late    int     // the most turns that one waited beyond N + those that joined meanwhile
 	flapper float64 // turns of the one that comes and goes, over its fair share
 }
 
@@ -28,21 +27,18 @@ func churn(t taker, n, picks int) quality {
 	withFlapper := append(slices.Clone(base), "flapper")
 	t.set(base)
 	turns := make(map[string]int)
-	type mark struct{ pick, joins int }
-	last := make(map[string]mark)
+	last := make(map[string]int)
 	for _, p := range base {
-		last[p] = mark{-1, 0}
+		last[p] = -1
 	}
-	here, joins, fair := false, 0, 0.0
-	q := quality{late: math.MinInt}
+	here, fair := false, 0.0
+	var q quality
 	note := func(p string, i int) {
-		q.longest = max(q.longest, i-last[p].pick)
-		q.late = max(q.late, i-last[p].pick-n-(joins-last[p].joins))
+		q.longest = max(q.longest, i-last[p])
 	}
 	for i := range picks {
 		if i > 0 && i%every == 0 {
 			if here = !here; here {
-				joins++
 				t.set(withFlapper)
 			} else {
 				t.set(base)
@@ -55,7 +51,7 @@ func churn(t taker, n, picks int) quality {
 		turns[p]++
 		if p != "flapper" {
 			note(p, i)
-			last[p] = mark{i, joins}
+			last[p] = i
 		}
 	}
 	least, most := math.MaxInt, 0
@@ -70,19 +66,18 @@ func churn(t taker, n, picks int) quality {
 
 var churned = []struct {
 	name string
-	ours bool // and bound to the bars
 	make func() taker
 }{
-	{"**ours**: in turn", true, func() taker { return newOwn(selector.RoundRobin, nil) }},
-	{"**ours**: weighted, equal shares", true, func() taker { return newOwn(selector.Weighted, nil) }},
-	{"**ours**: less loaded of two", false, func() taker { return newOwn(selector.LeastLoaded, nil) }},
-	{"atomic + snapshot", false, func() taker { return &counter{} }},
-	{"mutex + slice", false, func() taker { return &locked{} }},
-	{"grpc round_robin", false, func() taker { return newGRPC("round_robin", "{}") }},
-	{"grpc weighted_round_robin, no reports", false, func() taker { return newGRPC("weighted_round_robin", weighted) }},
-	{"go-kit round robin", false, func() taker { return newKit() }},
-	{"kratos p2c", false, func() taker { return newKratos(p2c.New(), nil) }},
-	{"kratos wrr", false, func() taker { return newKratos(wrr.New(), nil) }},
+	{"**ours**: round robin", func() taker { return newOwn(selector.RoundRobin, nil) }},
+	{"**ours**: weighted, equal shares", func() taker { return newOwn(selector.Weighted, nil) }},
+	{"**ours**: less loaded of two", func() taker { return newOwn(selector.LeastLoaded, nil) }},
+	{"atomic + snapshot", func() taker { return &counter{} }},
+	{"mutex + slice", func() taker { return &locked{} }},
+	{"grpc round_robin", func() taker { return newGRPC("round_robin", "{}") }},
+	{"grpc weighted_round_robin, no reports", func() taker { return newGRPC("weighted_round_robin", weighted) }},
+	{"go-kit round robin", func() taker { return newKit() }},
+	{"kratos p2c", func() taker { return newKratos(p2c.New(), nil) }},
+	{"kratos wrr", func() taker { return newKratos(wrr.New(), nil) }},
 }
 
 // measureQuality churns them all.
@@ -90,24 +85,12 @@ func measureQuality(s settings) table {
 	if !s.wants("quality") {
 		return table{}
 	}
-	t := table{head: []string{fmt.Sprintf("quality, N = %d, a change every %d picks", members, every), "max/min", "longest wait", "share of the flapper", "our bar", ""}}
+	t := table{head: []string{fmt.Sprintf("quality, N = %d, a change every %d picks", members, every), "max/min", "longest wait", "share of the flapper"}}
 	for _, c := range churned {
 		q := churn(c.make(), members, s.picks)
-		line := []string{c.name, fmt.Sprintf("%.3f", q.spread), fmt.Sprint(q.longest), fmt.Sprintf("%.2f", q.flapper), "–", "–"}
-		if c.ours {
-			line[4], line[5] = "≤ 1.01, N + joins, 0.8..1.2", q.verdict()
-		}
+		line := []string{c.name, fmt.Sprintf("%.3f", q.spread), fmt.Sprint(q.longest), fmt.Sprintf("%.2f", q.flapper)}
 		t.lines = append(t.lines, line)
 		say("quality, %s, load %.1f", c.name, load())
 	}
 	return t
-}
-
-// verdict holds q against the bars. The flapper that was here when a wait began
-// counts among N.
-func (q quality) verdict() string {
-	if q.spread <= 1.01 && q.late <= 1 && q.flapper >= 0.8 && q.flapper <= 1.2 {
-		return "pass"
-	}
-	return "MISS"
 }

@@ -64,7 +64,7 @@ var contestants = []struct {
 }{
 	{"ours: fastest", func(t *testing.T, s *sim.Service) http.RoundTripper { return ours(t, s, selector.Fastest) }},
 	{"ours: least loaded", func(t *testing.T, s *sim.Service) http.RoundTripper { return ours(t, s, selector.LeastLoaded) }},
-	{"ours: in turn", func(t *testing.T, s *sim.Service) http.RoundTripper { return ours(t, s, selector.RoundRobin) }},
+	{"ours: round robin", func(t *testing.T, s *sim.Service) http.RoundTripper { return ours(t, s, selector.RoundRobin) }},
 	{"random of two", ofTwo},
 	{"kratos p2c", kratosOfTwo},
 	{"grpc weighted_round_robin", weightedRoundRobin},
@@ -160,7 +160,7 @@ var experiments = []struct {
 	sim.Fault
 	instances int
 }{
-	{sim.Fault{Name: "all are well"}, 10},
+	{sim.Fault{Name: "all are healthy"}, 10},
 	{sim.Fault{Name: "one of ten answers 200 ms late", Sick: 1, Late: 200 * time.Millisecond}, 10},
 	{sim.Fault{Name: "one of ten is 3 times as slow", Sick: 1, Slower: 3}, 10},
 	{sim.Fault{Name: "one of ten is overloaded by others", Sick: 1, Taken: 3}, 10},

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -69,17 +68,6 @@ func strip(s string) string {
 // median of v; the upper of two.
 func median(v []float64) float64 { return slices.Sorted(slices.Values(v))[len(v)/2] }
 
-// verdict holds figures against a bar: the median must be within it.
-func verdict(v []float64, bar float64) string {
-	switch {
-	case slices.Max(v) <= bar:
-		return "pass"
-	case median(v) <= bar:
-		return "pass, not all"
-	}
-	return "MISS"
-}
-
 // version is that of a module in this program.
 func version(module string) string {
 	info, ok := debug.ReadBuildInfo()
@@ -92,15 +80,6 @@ func version(module string) string {
 		}
 	}
 	return "unknown"
-}
-
-// revision is the commit of ours, if this runs in a repository.
-func revision() string {
-	out, err := exec.Command("git", "describe", "--always", "--dirty", "--abbrev=8").Output()
-	if err != nil {
-		return "unknown revision"
-	}
-	return strings.TrimSpace(string(out))
 }
 
 // load is the machine's load average of the last minute, 0 where it is unknown.

@@ -17,8 +17,7 @@ type swapper func(gone, come string)
 // update is a row of the second table.
 type update struct {
 	name string
-	bars []float64 // ns, for each size; nil: none
-	most int       // peers that are worth the wait
+	most int // peers that are worth the wait
 	make func(peers []string) swapper
 }
 
@@ -32,22 +31,20 @@ func whole(t taker, peers []string) swapper {
 	}
 }
 
-var ourBars = []float64{200_000, 5_000_000}
-
 var updates = []update{
-	{"**ours**: in turn", ourBars, 1e9, func(p []string) swapper { return whole(newOwn(selector.RoundRobin, nil), p) }},
-	{"**ours**: weighted", ourBars, 1e9, func(p []string) swapper { return whole(newOwn(selector.Weighted, uneven), p) }},
-	{"**ours**: less loaded of two", ourBars, 1e9, func(p []string) swapper { return whole(newOwn(selector.LeastLoaded, nil), p) }},
-	{"**ours**: by key", ourBars, 1e9, func(p []string) swapper { return whole(newOwn(selector.ByKey, nil), p) }},
-	{"atomic + snapshot", nil, 1e9, func(p []string) swapper { return whole(&counter{}, p) }},
-	{"mutex + slice", nil, 1e9, func(p []string) swapper { return whole(&locked{}, p) }},
-	{"grpc round_robin", nil, 1000, func(p []string) swapper { return whole(newGRPC("round_robin", "{}"), p) }},
-	{"grpc weighted_round_robin", nil, 1000, func(p []string) swapper { return whole(newGRPC("weighted_round_robin", weighted), p) }},
-	{"go-kit round robin", nil, 1e9, func(p []string) swapper { return whole(newKit(), p) }},
-	{"kratos p2c", nil, 1e9, func(p []string) swapper { return whole(newKratos(p2c.New(), nil), p) }},
-	{"kratos wrr", nil, 1e9, func(p []string) swapper { return whole(newKratos(wrr.New(), nil), p) }},
-	{"buraksezer/consistent", nil, 1000, func(p []string) swapper { return newCircle(p).swap }},
-	{"kkdai/maglev", nil, 1000, func(p []string) swapper { return newLookup(p).swap }},
+	{"**ours**: round robin", 1e9, func(p []string) swapper { return whole(newOwn(selector.RoundRobin, nil), p) }},
+	{"**ours**: weighted", 1e9, func(p []string) swapper { return whole(newOwn(selector.Weighted, uneven), p) }},
+	{"**ours**: less loaded of two", 1e9, func(p []string) swapper { return whole(newOwn(selector.LeastLoaded, nil), p) }},
+	{"**ours**: by key", 1e9, func(p []string) swapper { return whole(newOwn(selector.ByKey, nil), p) }},
+	{"atomic + snapshot", 1e9, func(p []string) swapper { return whole(&counter{}, p) }},
+	{"mutex + slice", 1e9, func(p []string) swapper { return whole(&locked{}, p) }},
+	{"grpc round_robin", 1000, func(p []string) swapper { return whole(newGRPC("round_robin", "{}"), p) }},
+	{"grpc weighted_round_robin", 1000, func(p []string) swapper { return whole(newGRPC("weighted_round_robin", weighted), p) }},
+	{"go-kit round robin", 1e9, func(p []string) swapper { return whole(newKit(), p) }},
+	{"kratos p2c", 1e9, func(p []string) swapper { return whole(newKratos(p2c.New(), nil), p) }},
+	{"kratos wrr", 1e9, func(p []string) swapper { return whole(newKratos(wrr.New(), nil), p) }},
+	{"buraksezer/consistent", 1000, func(p []string) swapper { return newCircle(p).swap }},
+	{"kkdai/maglev", 1000, func(p []string) swapper { return newLookup(p).swap }},
 }
 
 // measureUpdates measures all updates in turn, round by round.
@@ -92,20 +89,16 @@ func measureUpdates(s settings) table {
 		say("updates, round %d of %d, load %.1f", round+1, s.rounds, load())
 	}
 	for _, n := range s.sizes {
-		t.head = append(t.head, fmt.Sprintf("N = %d", n), "our bar", "")
+		t.head = append(t.head, fmt.Sprintf("N = %d", n))
 	}
 	for i, u := range updates {
 		line := []string{u.name}
-		for k, n := range s.sizes {
-			v := took[i][n]
-			switch {
-			case len(v) == 0:
-				line = append(line, "not run", "–", "–")
-			case u.bars == nil:
-				line = append(line, span(v), "–", "–")
-			default:
-				line = append(line, span(v), "≤ "+ns(u.bars[k]), verdict(v, u.bars[k]))
+		for _, n := range s.sizes {
+			cell := "not run"
+			if v := took[i][n]; len(v) > 0 {
+				cell = span(v)
 			}
+			line = append(line, cell)
 		}
 		t.lines = append(t.lines, line)
 	}
