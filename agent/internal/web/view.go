@@ -52,11 +52,11 @@ type Moment struct {
 	Text string `json:"text"`
 }
 
-// Verdict is the sentence at the top.
+// Verdict is the headline, one short statement, and the reasons for it.
 type Verdict struct {
 	State   string   `json:"state"` // ok or bad
 	Text    string   `json:"text"`
-	Reasons []Reason `json:"reasons"` // those that are not in Text
+	Reasons []Reason `json:"reasons"`
 }
 
 // Reason is one reason of the verdict.
@@ -95,7 +95,7 @@ func NewView(s Snapshot) View {
 	now := st.AsOf
 	v := View{
 		Title:    title(st),
-		Verdict:  verdict(st.Verdict),
+		Verdict:  verdict(st),
 		Node:     plain(st.Node.Name),
 		Label:    plain(st.Cluster.Label),
 		Dev:      st.Node.Mode == api.ModeDev,
@@ -131,16 +131,19 @@ func title(st api.Status) string {
 // maxReasons bounds the list of reasons below the verdict.
 const maxReasons = 12
 
-func verdict(v api.Verdict) Verdict {
-	out := Verdict{State: "ok", Text: plain(v.Text), Reasons: []Reason{}}
-	if !v.OK {
-		out.State = "bad"
+func verdict(st api.Status) Verdict {
+	out := Verdict{State: "ok", Text: "The cluster is healthy", Reasons: []Reason{}}
+	switch {
+	case !st.Verdict.OK:
+		out.State, out.Text = "bad", "The cluster needs attention"
+	case st.Cluster.Size == 1:
+		out.Text = "This agent runs alone"
 	}
-	left := slices.DeleteFunc(slices.Clone(v.Reasons), func(r string) bool { return strings.Contains("; "+v.Text+"; ", "; "+r+"; ") })
-	for i, r := range left[:min(maxReasons, len(left))] {
+	reasons := st.Verdict.Reasons
+	for i, r := range reasons[:min(maxReasons, len(reasons))] {
 		out.Reasons = append(out.Reasons, Reason{Key: key(i, r), Text: plain(r)})
 	}
-	if more := len(left) - maxReasons; more > 0 {
+	if more := len(reasons) - maxReasons; more > 0 {
 		out.Reasons = append(out.Reasons, Reason{Key: "more", Text: fmt.Sprintf("%d more: see below", more)})
 	}
 	return out
@@ -165,11 +168,11 @@ func counts(c api.StatusCluster) []Count {
 
 // facts are the figures beside the counts.
 func facts(st api.Status) []Fact {
-	handed := Fact{Key: "handed out", Value: plural(st.Selector.Eligible, "peer"), Note: "in turn, by the selector"}
+	rotation := Fact{Key: "in rotation", Value: plural(st.Selector.Eligible, "member"), Note: "for load balancing"}
 	if st.Selector.Eligible == 0 {
-		handed.Tone = "bad"
+		rotation.Tone = "bad"
 	}
-	return []Fact{handed, lockFact(st.Locks), redisFact(st.Locks.Backend), gossipFact(st.Cluster)}
+	return []Fact{rotation, lockFact(st.Locks), redisFact(st.Locks.Backend), gossipFact(st.Cluster)}
 }
 
 func lockFact(l api.StatusLocks) Fact {
@@ -197,7 +200,7 @@ func redisFact(b api.LockBackend) Fact {
 }
 
 func gossipFact(c api.StatusCluster) Fact {
-	f := Fact{Key: "gossip", Value: "well", Note: "in plain text"}
+	f := Fact{Key: "gossip", Value: "healthy", Note: "in plain text"}
 	if c.HealthScore > 0 {
 		f.Value, f.Tone = fmt.Sprintf("strained (%d)", c.HealthScore), "bad"
 	}

@@ -294,19 +294,35 @@ func TestViewOfADampedPeer(t *testing.T) {
 	}
 }
 
-// The list below the verdict does not repeat it, and does not push the tables away.
-func TestReasonsThatTheVerdictLeavesOut(t *testing.T) {
-	v := api.Verdict{Text: "1 of 41 peers alive; h0 failed; h1 failed; h2 failed; and 37 more"}
+// The headline is one short statement. Its reasons are below it, and do not push the
+// tables away.
+func TestHeadline(t *testing.T) {
+	var failed []string
 	for i := range 40 {
-		v.Reasons = append(v.Reasons, fmt.Sprintf("h%d failed", i))
+		failed = append(failed, fmt.Sprintf("h%d failed", i))
 	}
-	got := web.NewView(web.Snapshot{Status: api.Status{Verdict: v}}).Verdict.Reasons
-	if len(got) != 13 || got[0].Text != "h3 failed" || got[12].Text != "25 more: see below" {
-		t.Errorf("got %+v", got)
-	}
-	v = api.Verdict{Text: "1 of 3 peers alive; db-1 failed; locks ok", Reasons: []string{"db-1 failed", "b-1 failed"}}
-	if got := web.NewView(web.Snapshot{Status: api.Status{Verdict: v}}).Verdict.Reasons; len(got) != 1 || got[0].Text != "b-1 failed" {
-		t.Errorf("got %+v, want b-1 alone", got)
+	for _, c := range []struct {
+		size           int
+		reasons, below []string
+		want           string
+	}{
+		{3, nil, nil, "The cluster is healthy"},
+		{1, nil, nil, "This agent runs alone"},
+		{1, []string{"no seed answers"}, []string{"no seed answers"}, "The cluster needs attention"},
+		{3, failed[:2], failed[:2], "The cluster needs attention"},
+		{41, failed, append(failed[:12:12], "28 more: see below"), "The cluster needs attention"},
+	} {
+		got := web.NewView(web.Snapshot{Status: api.Status{
+			Cluster: api.StatusCluster{Size: c.size},
+			Verdict: api.Verdict{OK: c.reasons == nil, Text: "what peer status prints; " + strings.Join(c.reasons, "; "), Reasons: c.reasons},
+		}}).Verdict
+		var below []string
+		for _, r := range got.Reasons {
+			below = append(below, r.Text)
+		}
+		if got.Text != c.want || !slices.Equal(below, c.below) {
+			t.Errorf("%d members, %d reasons: got %q over %q, want %q over %q", c.size, len(c.reasons), got.Text, below, c.want, c.below)
+		}
 	}
 }
 
