@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/peerhq/peer/selector"
 )
 
 // ErrClosed is the cause when a Watch is closed during a wait for its first view.
@@ -30,6 +32,9 @@ func (e *NoPeersError) Error() string {
 	switch {
 	case e.Age < 0:
 		s += "the agent has not answered yet"
+		if e.Agent == nil && e.Err == selector.ErrNoPeers { // the caller did not wait
+			s += "; Ready and NextWait wait for it"
+		}
 	case e.Known == 0:
 		s += "none is known"
 	default:

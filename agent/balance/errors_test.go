@@ -1,0 +1,31 @@
+package balance_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent/balance"
+	"github.com/peerhq/peer/selector"
+)
+
+// A call of Next right after Start fails. Its error has the fix, and no other error has it.
+func TestErrorSaysHowToWait(t *testing.T) {
+	waited := fmt.Errorf("%w: %w", selector.ErrNoPeers, context.DeadlineExceeded)
+	for name, c := range map[string]struct {
+		err  balance.NoPeersError
+		want bool
+	}{
+		"too early":     {balance.NoPeersError{Age: -1, Err: selector.ErrNoPeers}, true},
+		"has waited":    {balance.NoPeersError{Age: -1, Err: waited}, false},
+		"agent is down": {balance.NoPeersError{Age: -1, Err: selector.ErrNoPeers, Agent: errors.New("refused")}, false},
+		"no instance":   {balance.NoPeersError{Age: time.Second, Err: selector.ErrNoPeers}, false},
+	} {
+		if got := c.err.Error(); strings.Contains(got, "NextWait") != c.want {
+			t.Errorf("%s: got %q; want NextWait in it: %v", name, got, c.want)
+		}
+	}
+}
