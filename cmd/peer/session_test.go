@@ -240,7 +240,7 @@ func (s *session) checkReadme(golden string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(b), "\n## Who may go in\n")
+	_, section, _ := strings.Cut(string(b), "\n## Distributed locks and leader election\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	_, shown, _ := strings.Cut(section, "```console\n")
 	shown, _, _ = strings.Cut(shown, "```")
