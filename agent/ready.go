@@ -10,6 +10,10 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
+// Live returns why this process should be restarted, or nil: see [cluster.Cluster.Live].
+// It does not depend on other members, on Redis or on the disk.
+func (a served) Live() error { return a.cluster.Live() }
+
 // Ready reports whether this agent should get work, with the result of each check.
 func (a *Agent) Ready() (bool, []api.Check) {
 	checks := a.checkReady(a.cluster.View(), a.cluster.Stats())
@@ -26,7 +30,7 @@ func ready(checks []api.Check) bool {
 }
 
 func (a *Agent) checkReady(v *cluster.View, cs cluster.Stats) []api.Check {
-	return []api.Check{a.checkGossip(cs), checkJoined(v, cs), a.checkRedis()}
+	return []api.Check{a.checkGossip(cs), checkJoined(v, cs, a.aloneDue()), a.checkRedis()}
 }
 
 func (a *Agent) checkGossip(cs cluster.Stats) api.Check {

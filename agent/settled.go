@@ -21,16 +21,22 @@ func (a *Agent) settled() error {
 	if a.joined.Load() {
 		return nil
 	}
-	if c := checkJoined(a.cluster.View(), a.cluster.Stats()); c.Status == api.CheckFail {
+	if c := checkJoined(a.cluster.View(), a.cluster.Stats(), a.aloneDue()); c.Status == api.CheckFail {
 		return api.NewProblem(http.StatusServiceUnavailable, api.KindNotJoined, c.Text, "wait, or see `peer status` for what keeps it from joining")
 	}
 	a.joined.Store(true) // it does not become false again, even if all others fail
 	return nil
 }
 
+// aloneDue reports whether alone_after has passed.
+func (a *Agent) aloneDue() bool {
+	return a.cfg.AloneAfter > 0 && time.Since(a.started) >= a.cfg.AloneAfter
+}
+
 // checkJoined passes once this peer has exchanged members with another one. It also
 // passes for a peer without seeds that remembers no members: it is alone on purpose.
-func checkJoined(v *cluster.View, cs cluster.Stats) api.Check {
+// With aloneDue it never fails.
+func checkJoined(v *cluster.View, cs cluster.Stats, aloneDue bool) api.Check {
 	c := api.Check{Name: "joined", Status: api.CheckFail}
 	answered := false
 	var failures []string
@@ -47,10 +53,15 @@ func checkJoined(v *cluster.View, cs cluster.Stats) api.Check {
 	switch n := len(cs.Seeds); {
 	case cs.Joined:
 		c.Status, c.Text = api.CheckPass, fmt.Sprintf("%d peers known", len(v.Members))
-	case answered:
+	case answered && !aloneDue:
 		c.Text = "a seed has answered; what it knows of the others is on its way"
 	case n == 0 && len(missing) == 0:
 		c.Status, c.Text = api.CheckPass, "alone, and told of no seeds"
+	case aloneDue && misfit >= 0:
+		w := cs.Warnings[misfit]
+		c.Status, c.Text = api.CheckWarn, fmt.Sprintf("alone, because another member refuses this one: %s: %s", w.Text, w.Fix)
+	case aloneDue:
+		c.Status, c.Text = api.CheckPass, "alone: no other member was found within alone_after; the search goes on"
 	case n == 0 && misfit >= 0:
 		w := cs.Warnings[misfit]
 		c.Text = fmt.Sprintf("none of %d remembered peers accepts this one: %s: %s", len(missing), w.Text, w.Fix)

@@ -201,10 +201,6 @@ func (a *Agent) logDropped(cs cluster.Stats) uint64 {
 	return n
 }
 
-// Live returns why this process should be restarted, or nil. It is always nil: a process
-// that answers is alive, whatever the state of other peers and of Redis.
-func (a served) Live() error { return nil }
-
 // oneLine returns the text of err without line breaks.
 func oneLine(err error) string { return strings.Join(strings.Fields(err.Error()), " ") }
 

@@ -132,10 +132,18 @@ func TestJoined(t *testing.T) {
 		{cluster.Stats{Seeds: seeds(unknown, many, nil)}, "fail", "none of 3 seeds answers: s1:7946: no such host; s2:7946: 64 addresses, none answers"},
 		{cluster.Stats{Seeds: seeds(refused, refused, refused, refused, refused)}, "fail", "none of 5 seeds answers: s1:7946: connection refused; s2:7946: connection refused; s3:7946: connection refused; and 2 more"},
 	} {
-		got := agent.CheckJoined(&cluster.View{Members: make([]cluster.Member, 1)}, tt.stats)
+		got := agent.CheckJoined(&cluster.View{Members: make([]cluster.Member, 1)}, tt.stats, false)
 		if got.Status != tt.status || got.Text != tt.want {
 			t.Errorf("got  %s %q\nwant %s %q", got.Status, got.Text, tt.status, tt.want)
 		}
+		if got := agent.CheckJoined(&cluster.View{}, tt.stats, true); got.Status != api.CheckPass {
+			t.Errorf("%q after alone_after: got %s %q, want pass", tt.want, got.Status, got.Text)
+		}
+	}
+	wrongKey := cluster.Stats{Seeds: seeds(refused), Warnings: []cluster.Warning{{Code: "misfit", Text: "its key differs", Fix: "copy it"}}}
+	want := api.Check{Name: "joined", Status: api.CheckWarn, Text: "alone, because another member refuses this one: its key differs: copy it"}
+	if got := agent.CheckJoined(&cluster.View{}, wrongKey, true); got != want {
+		t.Errorf("got  %+v\nwant %+v", got, want)
 	}
 }
 

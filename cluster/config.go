@@ -28,7 +28,7 @@ type Config struct {
 	// 127.0.0.1:7946 without.
 	Bind string
 	// Advertise is the address that others use: HOST, HOST:PORT or a go-sockaddr
-	// template. Default: chosen from Bind and the routes of this host.
+	// template. Default: Bind, or for a wildcard the address that leads to Seeds.
 	Advertise string
 	// Insecure allows to bind beyond loopback without a key.
 	Insecure bool
@@ -188,13 +188,7 @@ func (c Config) Validate() error {
 	if _, _, err := address.SplitAdvertise(c.Advertise); err != nil {
 		errs = append(errs, err)
 	}
-	bind, err := address.ParseBind(c.Bind)
-	if err != nil {
-		errs = append(errs, err)
-	} else if err := c.checkExposure(bind); err != nil {
-		errs = append(errs, err)
-	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, c.validateBind())...)
 }
 
 // ValidateSeed returns an error if Start would not accept the seed s. Valid seeds are
@@ -203,13 +197,4 @@ func (c Config) Validate() error {
 func ValidateSeed(s string) error {
 	_, err := address.ParseSeed(s, address.DefaultPort)
 	return err
-}
-
-// checkExposure refuses an unencrypted gossip port beyond loopback: one forged packet
-// poisons memberlist's table, and a few hundred connections exhaust its memory.
-func (c Config) checkExposure(bind netip.AddrPort) error {
-	if len(c.Keys) > 0 || c.Insecure || bind.Addr().IsLoopback() {
-		return nil
-	}
-	return fmt.Errorf("bind %s without a gossip key: anybody who reaches the port could forge members; make a key with `peer keygen` and give it with --encrypt-file, or bind 127.0.0.1, or pass --gossip-insecure on a network you trust", bind)
 }

@@ -43,12 +43,13 @@ URL or the path of a socket; the agent itself uses only HOST:PORT. ` + "`peer co
 prints the resulting settings, and ` + "`peer config validate`" + ` checks them.
 
 Without a gossip key the agent listens on loopback only. If a seed or the Redis does not
-answer, the agent starts all the same, reports it in its status, and keeps trying.
+answer, the agent starts all the same, reports it in its status, and keeps trying. It
+waits for an address that this host does not have yet.
 
 On SIGTERM and SIGINT it gives up its locks, tells the other members that it leaves, and
 ends within five seconds. A second signal ends it at once. On SIGHUP it reads its
-settings again, like ` + "`peer reload`" + `. Under systemd it supports Type=notify and
-notify-reload.`,
+settings again, like ` + "`peer reload`" + `. Under systemd it supports Type=notify,
+notify-reload and WatchdogSec.`,
 		examples: `
 			# one agent, alone
 			peer agent
@@ -86,6 +87,9 @@ func runAgent(inv *invocation) error {
 	defer stderr.close()
 	cfg.Seams.Logger = inv.logger(cfg.Log)
 	cfg.Seams.LogDropped = stderr.dropped.Load
+	if !waitForNetwork(inv, cfg, sigs) {
+		return nil
+	}
 	a, err := agent.Start(cfg)
 	if err != nil {
 		return fmt.Errorf("start agent: %w", err)
@@ -94,6 +98,7 @@ func runAgent(inv *invocation) error {
 		cfg.Seams.Logger.Info("some promises are weaker on this system", "system", runtime.GOOS, "see", "peer help install")
 	}
 	notifySystemd(cfg.Seams.Logger, daemon.SdNotifyReady)
+	defer feedWatchdog(cfg.Seams.Logger, a.Live)()
 	defer time.AfterFunc(startLasts, func() {
 		if err := returnPages(); err != nil {
 			cfg.Seams.Logger.Debug("cannot return the memory of the start", "err", err)

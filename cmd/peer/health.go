@@ -17,25 +17,27 @@ const healthWithin = 3 * time.Second
 func healthVerb() *verb {
 	return &verb{
 		name:  "health",
-		form:  "[--ready] [-o FORMAT] [--addr ADDR]",
+		form:  "[--ready] [--docker] [-o FORMAT] [--addr ADDR]",
 		short: "is the agent alive? for HEALTHCHECK and supervisors",
 		long: `
-Tells by its exit code whether the agent is live: 0 means yes, 2 means no. An agent that
-is not live should be restarted. With --ready it tells whether the agent is ready for
-work, which also depends on its cluster. An agent that does not answer within three
-seconds is neither live nor ready.
+Tells by its exit code whether the agent is live: 0 means yes, 2 means no. An agent is
+not live if its membership loop has been stuck for 30 s, and should then be restarted.
+Other members, Redis and the disk play no part in that. With --ready it tells whether the
+agent is ready for work, which also depends on its cluster. An agent that does not answer
+within three seconds is neither live nor ready.
 
 It needs no configuration and no shell, so it works in a container that has only this
 binary.`,
 		examples: `
 			# in a Dockerfile
-			HEALTHCHECK --interval=10s CMD ["peer", "health"]
+			HEALTHCHECK --interval=10s CMD ["peer", "health", "--docker"]
 			# wait until the agent has joined
 			until peer health --ready; do sleep 1; done`,
 		exits: []int{exitNo},
 		group: groupAsk,
 		flags: clientFlags(
 			&cli.BoolFlag{Name: "ready", Usage: "ask whether the agent is ready for work"},
+			&cli.BoolFlag{Name: "docker", Usage: "exit with 1 instead of 2, which Docker's HEALTHCHECK reserves"},
 			outputFlag()),
 		run: runHealth,
 	}
@@ -76,8 +78,11 @@ func runHealth(inv *invocation) error {
 		return err
 	}
 	err = inv.print(f, document{body: append(body, '\n'), names: names, table: func(t *table, _ bool) { t.add(styleNone, line) }})
-	if err == nil && !h.OK {
-		return withCode(exitNo, nil)
+	switch {
+	case err != nil || h.OK:
+		return err
+	case inv.cli.Bool("docker"):
+		return withCode(exitError, nil)
 	}
-	return err
+	return withCode(exitNo, nil)
 }

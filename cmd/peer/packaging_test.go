@@ -27,7 +27,7 @@ func TestUnit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, line := range []string{"Type=notify", "TimeoutStopSec=10s", "RestartPreventExitStatus=64 78", "NoNewPrivileges=yes", "RuntimeDirectoryMode=0755", "RuntimeDirectoryPreserve=yes", "StartLimitIntervalSec=0"} {
+	for _, line := range []string{"Type=notify", "TimeoutStopSec=10s", "WatchdogSec=60s", "RestartPreventExitStatus=64 78", "NoNewPrivileges=yes", "RuntimeDirectoryMode=0755", "RuntimeDirectoryPreserve=yes", "StartLimitIntervalSec=0"} {
 		if !strings.Contains(string(unit), "\n"+line+"\n") {
 			t.Errorf("no line %s", line)
 		}

@@ -12,6 +12,6 @@ COPY --from=build /image /
 USER 65532:65532
 ENV PATH=/usr/bin PEER_DATA_DIR=/var/lib/peer
 VOLUME /var/lib/peer
-HEALTHCHECK --interval=10s CMD ["peer", "health"]
+HEALTHCHECK --interval=10s CMD ["peer", "health", "--docker"]
 ENTRYPOINT ["peer"]
 CMD ["agent"]

@@ -1,0 +1,34 @@
+package cluster
+
+import (
+	"fmt"
+	"time"
+)
+
+const (
+	// stuckAfter is how long the membership loop, which turns at least once a second, may
+	// stand still. By then the other members have long declared this one failed.
+	stuckAfter = 30 * time.Second
+	// After the whole process was paused, the caller of Live may wake before the loop does.
+	// So Live looks several times. It counts looks, not time: a pause uses up only one.
+	liveLooks = 10
+	liveEvery = 100 * time.Millisecond
+)
+
+// Live returns an error if the membership loop has been stuck for 30 s, which only a restart
+// fixes. It then takes a second. The loop waits for no disk, network, logger or callback,
+// so none of these can cause the error. Nor can a pause of the process, or Close.
+func (c *Cluster) Live() error {
+	var idle time.Duration
+	for range liveLooks {
+		if idle = c.now() - c.ack.Load().at; idle < stuckAfter { // each turn calls publishAck
+			return nil
+		}
+		select {
+		case <-c.ownerEnded:
+			return nil
+		case <-time.After(liveEvery):
+		}
+	}
+	return fmt.Errorf("the membership loop has been stuck for %s: restart this agent", idle.Round(time.Second))
+}

@@ -1,0 +1,45 @@
+package cluster
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/peerhq/peer/cluster/internal/core"
+)
+
+func TestLive(t *testing.T) {
+	for _, tt := range []struct {
+		name         string
+		blocked, ask time.Duration // both from the same instant
+		want         string
+	}{
+		{"idle", 0, time.Hour, ""},
+		{"held up briefly", time.Hour, 25 * time.Second, ""},
+		{"stuck", time.Hour, 40 * time.Second, "the membership loop has been stuck for 41s: restart this agent"},
+		{"wakes from a pause after the caller", time.Hour, time.Hour - 500*time.Millisecond, ""},
+		{"runs again", time.Minute, 2 * time.Minute, ""},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := still(t)
+				c.ownerEnded = make(chan struct{})
+				go c.runOwner()
+				c.submit(input{do: func(*core.Core) { time.Sleep(tt.blocked) }})
+				time.Sleep(tt.ask)
+				got := ""
+				if err := c.Live(); err != nil {
+					got = err.Error()
+				}
+				if got != tt.want {
+					t.Errorf("got %q, want %q", got, tt.want)
+				}
+				close(c.closing)
+				time.Sleep(2 * time.Hour)
+				if err := c.Live(); err != nil {
+					t.Errorf("after Close: %v", err)
+				}
+			})
+		})
+	}
+}
