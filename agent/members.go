@@ -47,7 +47,7 @@ func apiMember(m cluster.Member, now, asOf time.Time) api.Member {
 		State: api.State(m.State), Cause: api.Cause(m.Cause), Since: asOf.Add(-now.Sub(m.Since)).UTC(),
 		HeartbeatAgeMS: max(now.Sub(m.Heartbeat()), 0).Milliseconds(), RTTMS: millis(m.RTT()),
 		Flaps: m.Flaps, Version: m.Version, Tags: m.Tags, Services: []api.Service{}, Eligible: m.Eligible(),
-		Draining: m.Draining, DrainReason: m.DrainReason,
+		Draining: m.Draining, DrainReason: m.DrainReason, Ephemeral: m.Ephemeral,
 	}
 	if m.Self {
 		out.HeartbeatAgeMS = 0

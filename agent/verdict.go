@@ -74,6 +74,7 @@ func trouble(m cluster.Member, now time.Time) string {
 	since := brief(now.Sub(m.Since))
 	why := describe.Cause(api.State(m.State), api.Cause(m.Cause), m.Addr.String())
 	switch {
+	case m.State == cluster.Failed && m.Ephemeral: // nobody waits for it
 	case m.State == cluster.Failed:
 		return fmt.Sprintf("%s failed (%s) for %s", m.Name, why, since)
 	case m.State == cluster.Suspect && m.Self:

@@ -56,7 +56,7 @@ type Drain struct {
 	StillOut string `json:"still_out"`
 }
 
-// Forgotten answers POST /v1/members/{name}/forget.
+// Forgotten answers POST /v1/members/{name}/forget and POST /v1/forget-failed.
 type Forgotten struct {
 	Schema  string            `json:"schema"`
 	Members []ForgottenMember `json:"members"`

@@ -125,6 +125,12 @@ func (c *Client) Forget(ctx context.Context, name string) error {
 	return err
 }
 
+// ForgetFailed removes all members that are failed, left or unseen from the whole cluster,
+// and returns them. It is no error if there are none.
+func (c *Client) ForgetFailed(ctx context.Context) (Forgotten, error) {
+	return ask[Forgotten](ctx, c, http.MethodPost, "/v1/forget-failed", nil, struct{}{}, 0)
+}
+
 // Next picks peers. If no peer is live, the error is a *Problem of kind KindNoPeers, and
 // if none matches q, of kind KindNoMatch.
 func (c *Client) Next(ctx context.Context, q NextQuery) (Next, error) {

@@ -62,6 +62,8 @@ type Member struct {
 	Eligible       bool              `json:"eligible"`
 	Draining       bool              `json:"draining"`     // an operator has taken it out of rotation
 	DrainReason    string            `json:"drain_reason"` // for people
+	// Ephemeral: it is forgotten a minute after it has failed or left.
+	Ephemeral bool `json:"ephemeral,omitempty"`
 }
 
 // Service is a service on the host of a member.

@@ -88,6 +88,30 @@ func (s *Server) serveForget(w http.ResponseWriter, r *http.Request, _ query) {
 	writeJSON(w, f)
 }
 
+func (s *Server) serveForgetFailed(w http.ResponseWriter, r *http.Request, _ query) {
+	if p := readBody(r, &struct{}{}); p != nil {
+		writeProblem(w, r, p)
+		return
+	}
+	all := api.Forgotten{Schema: api.SchemaForgotten, Members: []api.ForgottenMember{}}
+	for _, m := range s.agent.View.Members().Members {
+		if m.State == api.StateAlive || m.State == api.StateSuspect {
+			continue
+		}
+		f, err := s.agent.Admin.Forget(m.Name)
+		if err != nil {
+			p := asProblem(err, http.StatusConflict, api.KindNotPossible, "ask another agent")
+			if p.Kind() == api.KindNoMember || p.Kind() == api.KindLiving { // forgotten meanwhile, or back
+				continue
+			}
+			writeProblem(w, r, p)
+			return
+		}
+		all.Members = append(all.Members, f.Members...)
+	}
+	writeJSON(w, all)
+}
+
 func (s *Server) serveLeave(w http.ResponseWriter, r *http.Request, _ query) {
 	if p := readBody(r, &struct{}{}); p != nil {
 		writeProblem(w, r, p)

@@ -57,6 +57,9 @@ var operations = map[string]operation{
 		id: "forget", summary: "Drop a member that is failed, left, or remembered and not seen since the start, for the whole cluster", answer: api.Forgotten{},
 		fails: []api.Kind{api.KindNoMember, api.KindLiving},
 	},
+	"POST /v1/forget-failed": {
+		id: "forgetFailed", summary: "Drop all members that are failed, left, or remembered and not seen since the start, for the whole cluster", answer: api.Forgotten{},
+	},
 	"GET /v1/next": {
 		id: "next", summary: "Take a turn: the next live peers", answer: api.Next{}, types: []string{typeJSON, typeText},
 		fails: []api.Kind{api.KindNoPeers, api.KindNoMatch},

@@ -65,6 +65,7 @@ var routes = []route{
 	{"POST /v1/events", levelOperate, nil, (*Server).serveSend},
 
 	{"POST /v1/join", levelOperate, nil, (*Server).serveJoin},
+	{"POST /v1/forget-failed", levelOperate, nil, (*Server).serveForgetFailed},
 	{"POST /v1/leave", levelOperate, nil, (*Server).serveLeave},
 	{"GET /v1/keyring", levelRead, nil, (*Server).serveKeyring},
 	{"POST /v1/keyring", levelOperate, nil, (*Server).serveChangeKeyring},
