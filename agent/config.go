@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -14,8 +13,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -23,6 +20,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/config"
 	"github.com/peerhq/peer/agent/internal/httpapi"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/secret"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -199,7 +197,8 @@ func (c Config) resolve() (r resolved, err error) {
 		found.add("bind", cluster.Config{Name: "x", Bind: c.Bind, Keys: r.keys, Insecure: cc.Insecure}.Validate())
 	}
 	if c.HTTP.TokenFile != "" && !found.at("http.token_file") {
-		r.token, err = readSecret(c.HTTP.TokenFile)
+		token, err := secret.Token(c.HTTP.TokenFile)
+		r.token = []byte(token)
 		found.add("http.token_file", err)
 	}
 	if !found.at("http") {
@@ -340,25 +339,6 @@ func isLoopback(host string) bool {
 	}
 	ip, err := netip.ParseAddr(host)
 	return err == nil && ip.IsLoopback()
-}
-
-// readSecret reads a secret of one line.
-func readSecret(path string) ([]byte, error) {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	b = bytes.TrimSpace(bytes.TrimPrefix(b, []byte("\ufeff"))) // a byte order mark
-	if len(b) == 0 {
-		return nil, fmt.Errorf("%s is empty", path)
-	}
-	if !utf8.Valid(b) {
-		return nil, fmt.Errorf("%s is not UTF-8: save it as UTF-8", path)
-	}
-	if bytes.ContainsFunc(b, unicode.IsControl) {
-		return nil, fmt.Errorf("%s has more than one line, or control characters: write only the secret into it", path)
-	}
-	return b, nil
 }
 
 func (c Config) cluster(r resolved) cluster.Config {

@@ -63,9 +63,9 @@ var (
 
 // ReadKeyFile returns the gossip keys in the file at path. The first one encrypts, all
 // decrypt. The file has one key on each line, in base64, of 16, 24 or 32 bytes; '#'
-// begins a comment. A file that others than its owner may read is refused, and so is one
-// without a key or with anything else in it. The error tells how to fix it, and never
-// quotes the content.
+// begins a comment. A file that other users may read is refused (`peer help security` has
+// the rule), and so is one without a key or with anything else in it. The error tells how to
+// fix it, and never quotes the content.
 func ReadKeyFile(path string) ([][]byte, error) { return keys.ReadFile(path) }
 
 // NewKey returns a new gossip key of 32 bytes from random, as a line for ReadKeyFile

@@ -6,11 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime"
-	"strings"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"github.com/peerhq/peer/internal/secret"
 )
 
 // contents are the contents of the files in a Config. They are read only once, because a
@@ -50,13 +47,10 @@ func (f *contents) readTLS(c Config) (err error) {
 	if c.CertFile == "" {
 		return nil
 	}
-	if err := private(c.KeyFile); err != nil {
-		return fmt.Errorf("read redis key: %w", err)
-	}
 	if f.Cert, err = os.ReadFile(c.CertFile); err != nil {
 		return fmt.Errorf("read redis certificate: %w", err)
 	}
-	if f.Key, err = os.ReadFile(c.KeyFile); err != nil {
+	if f.Key, err = secret.Read(c.KeyFile); err != nil {
 		return fmt.Errorf("read redis key: %w", err)
 	}
 	return nil
@@ -84,19 +78,10 @@ func (f *contents) readPassword(file string) error {
 	if f.read || file == "" {
 		return nil
 	}
-	err := private(file)
+	password, err := secret.Password(file)
 	if err != nil {
 		return fmt.Errorf("read redis password: %w", err)
 	}
-	b, err := os.ReadFile(file)
-	if err != nil {
-		return fmt.Errorf("read redis password: %w", err)
-	}
-	// Editors on Windows write a byte order mark, and PowerShell UTF-16.
-	if b, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), b); err != nil {
-		return fmt.Errorf("read redis password: %w", err)
-	}
-	password := strings.TrimSuffix(strings.TrimSuffix(string(b), "\n"), "\r")
 	f.Password = &password
 	return nil
 }
@@ -109,17 +94,4 @@ func newest(file, old string) string {
 		return old
 	}
 	return *now.Password
-}
-
-// private returns an error if others than its owner may read the file. On Windows the
-// mode does not tell who may.
-func private(file string) error {
-	info, err := os.Stat(file)
-	if err != nil {
-		return err
-	}
-	if info.Mode().Perm()&0o077 != 0 && runtime.GOOS != "windows" {
-		return fmt.Errorf("%s may be read by others: chmod 600 %[1]s", file)
-	}
-	return nil
 }

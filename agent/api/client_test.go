@@ -166,7 +166,8 @@ func TestTokenFile(t *testing.T) {
 		{"tok\n", ""},
 		{"\ufefftok\r\n", ""},
 		{" \n", "is empty"},
-		{"\xff\xfet\x00o\x00k\x00", "save it as UTF-8"},
+		{"\xff\xfet\x00o\x00k\x00", ""},
+		{"t\xf6k", "save it as UTF-8"},
 	} {
 		if err := os.WriteFile(file, []byte(tt.content), 0o600); err != nil {
 			t.Fatal(err)

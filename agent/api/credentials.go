@@ -5,9 +5,9 @@ import (
 	"crypto/x509"
 	"fmt"
 	"os"
-	"strings"
 	"sync"
-	"unicode/utf8"
+
+	"github.com/peerhq/peer/internal/secret"
 )
 
 // Credentials has the paths of the files with a client's credentials. The zero value is
@@ -39,9 +39,9 @@ func CredentialsOf(getenv func(string) string) Credentials {
 func (c Credentials) Options() ([]Option, error) {
 	var opts []Option
 	if c.TokenFile != "" {
-		token, err := readToken(c.TokenFile)
+		token, err := secret.Token(c.TokenFile)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("read the agent's token: %w", err)
 		}
 		opts = append(opts, func(o *options) { o.token, o.file, o.spare = token, c.TokenFile, false })
 	}
@@ -72,21 +72,6 @@ func (c Credentials) Options() ([]Option, error) {
 	return append(opts, WithTLS(conf)), nil
 }
 
-func readToken(file string) (string, error) {
-	b, err := os.ReadFile(file)
-	if err != nil {
-		return "", fmt.Errorf("read the agent's token: %w", err)
-	}
-	token := strings.TrimSpace(strings.TrimPrefix(string(b), "\ufeff")) // a byte order mark
-	if token == "" {
-		return "", fmt.Errorf("read the agent's token: %s is empty", file)
-	}
-	if !utf8.ValidString(token) {
-		return "", fmt.Errorf("read the agent's token: %s is not UTF-8: save it as UTF-8", file)
-	}
-	return token, nil
-}
-
 // A token is the bearer token of a client.
 type token struct {
 	file string // empty if it is not from a file
@@ -106,7 +91,7 @@ func (t *token) reread() {
 	if fi, err := os.Stat(t.file); err != nil || !fi.Mode().IsRegular() {
 		return
 	}
-	if text, err := readToken(t.file); err == nil {
+	if text, err := secret.Token(t.file); err == nil {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.text = text

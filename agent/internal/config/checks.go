@@ -13,6 +13,7 @@ import (
 
 	"github.com/peerhq/peer/agent/internal/dns"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/secret"
 	"github.com/peerhq/peer/internal/spell"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -154,18 +155,9 @@ func irregular(path string) error {
 
 // secretFile checks that the file at path is readable, private and not empty.
 func secretFile(path string) error {
-	if err := readable(path); err != nil {
-		return err
-	}
-	fi, err := os.Stat(path)
-	if err != nil {
-		return err
-	}
-	if !private(fi) {
-		return fmt.Errorf("%s may be read by others (mode %04o): chmod 600 %s", path, fi.Mode().Perm(), path)
-	}
-	if fi.Size() == 0 {
+	b, err := secret.ReadRegular(path)
+	if err == nil && len(b) == 0 {
 		return errors.New(path + " is empty")
 	}
-	return nil
+	return err
 }

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/peerhq/peer/internal/secret"
 )
 
 // readFiles reads peer.yaml at path, and then every *.yaml and *.yml in the directory
@@ -103,7 +105,7 @@ func setAside(name string) bool {
 // exposed returns a Mistake for each secret in a file that is not private.
 func (l *loader) exposed(file string) error {
 	fi, err := os.Stat(file)
-	if err != nil || private(fi) {
+	if err != nil || secret.Exposed(file) == nil {
 		return err
 	}
 	var errs []error
@@ -112,7 +114,7 @@ func (l *loader) exposed(file string) error {
 		if s.Redact == nil || at.Name != file {
 			continue
 		}
-		if _, secret := s.Redact(l.value(s.Path).String()); secret {
+		if _, hidden := s.Redact(l.value(s.Path).String()); hidden {
 			errs = append(errs, &Mistake{Path: s.Path, At: at, Err: fmt.Errorf(
 				"it has a password, and others may read this file (mode %04o): chmod 600 %s, or put the password into a separate file", fi.Mode().Perm(), file)})
 		}

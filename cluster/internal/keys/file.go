@@ -6,12 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"runtime"
-	"syscall"
+	"io/fs"
+	"unicode/utf8"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"github.com/peerhq/peer/internal/secret"
 )
 
 const (
@@ -26,33 +24,13 @@ const (
 
 // ReadFile returns the gossip keys in the file at path. The first one encrypts, all
 // decrypt. The file has one key on each line, in base64, of 16, 24 or 32 bytes; '#'
-// begins a comment. A file that others than its owner may read is refused, and so is one
-// without a key or with anything else in it. The error tells how to fix it, and never
-// quotes the content.
+// begins a comment. A file that is not private is refused, and so is one without a key or
+// with anything else in it. The error tells how to fix it, and never quotes the content.
 func ReadFile(path string) ([][]byte, error) {
-	// O_NONBLOCK: to open a named pipe would otherwise wait for a writer.
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
-	if err != nil {
-		if errors.Is(err, os.ErrNotExist) {
-			return nil, fmt.Errorf("read key file: %w: copy another member's key file to it; only for a new cluster make one with: peer keygen -o %s", err, path)
-		}
-		return nil, fmt.Errorf("read key file: %w", err)
+	data, err := secret.ReadRegular(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("read key file: %w: copy another member's key file to it; only for a new cluster make one with: peer keygen -o %s", err, path)
 	}
-	defer f.Close() //nolint:errcheck // opened for reading
-
-	// Stat the open file, not the path, which could be replaced in between.
-	info, err := f.Stat()
-	if err != nil {
-		return nil, fmt.Errorf("read key file: %w", err)
-	}
-	if !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("read key file %s: it is not a regular file: name a file with one base64 key a line", path)
-	}
-	// On Windows the mode does not tell who may read the file.
-	if m := info.Mode().Perm(); m&0o077 != 0 && runtime.GOOS != "windows" {
-		return nil, fmt.Errorf("read key file %s: others than its owner may open it (mode %#o): chmod 600 %s", path, m, path)
-	}
-	data, err := io.ReadAll(io.LimitReader(f, maxKeyFileBytes+1))
 	if err != nil {
 		return nil, fmt.Errorf("read key file: %w", err)
 	}
@@ -81,13 +59,8 @@ func parseKeys(data []byte) ([][]byte, error) {
 	}
 	var keys [][]byte
 	var errs []error
-	// PowerShell writes UTF-16: peer keygen > gossip.key
-	data, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
-	if err != nil {
-		return nil, err
-	}
 	number := 0
-	for line := range bytes.Lines(data) {
+	for line := range bytes.Lines(secret.Decode(data)) {
 		number++
 		line, _, _ = bytes.Cut(line, []byte("#"))
 		line = bytes.TrimSpace(line)
@@ -106,6 +79,8 @@ func parseKeys(data []byte) ([][]byte, error) {
 		}
 	}
 	switch {
+	case len(errs) > 0 && len(data) == newKeyBytes && !utf8.Valid(data):
+		return nil, errors.New("it holds the key's raw bytes, not its base64 line: in a Kubernetes Secret put the line under stringData, not data")
 	case len(errs) > 0:
 		return nil, errors.Join(errs...)
 	case len(keys) == 0:

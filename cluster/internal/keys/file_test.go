@@ -71,7 +71,8 @@ func TestReadFileRefuses(t *testing.T) {
 		mode          os.FileMode
 		want          string
 	}{
-		{"group may read", good, 0o640, "mode 0640|chmod 600 "},
+		{"group may write", good, 0o660, "mode 0660|chmod 600 "},
+		{"decoded once too often", strings.Repeat("\x9c", 32), 0o600, "raw bytes|stringData"},
 		{"others may read", good, 0o604, "chmod 600 "},
 		{"others may write", good, 0o602, "chmod 600 "},
 		{"empty", "", 0o600, "no key|another member's key file|peer keygen"},
