@@ -23,6 +23,10 @@ func (a served) ChangeKeyring(ctx context.Context, q api.KeyringRequest) (api.Ke
 		// Leave out err, which could quote the key.
 		return api.Keyring{}, api.NewProblem(http.StatusBadRequest, api.KindBadRequest, "key is not base64", "send a line that peer keygen prints")
 	}
+	if (q.Op == api.KeyringRotate || q.Op == api.KeyringUse) && a.cfg.EncryptFile == "" && a.cluster.Stats().Encrypted {
+		return api.Keyring{}, api.NewProblem(http.StatusConflict, api.KindKeysKept,
+			"this agent was started without a key file, and would be locked out at its next restart", "restart it with encrypt_file, then repeat the command")
+	}
 	var r cluster.KeyReport
 	switch q.Op {
 	case api.KeyringRotate:

@@ -127,7 +127,7 @@ func (c *Cluster) keyWarnings(s keys.Status) []Warning {
 	if s.FileErr != nil {
 		out = append(out, Warning{
 			Code: "key_file", Text: "the gossip keys have changed and the key file has not: " + s.FileErr.Error(),
-			Fix: "let this user write " + c.cfg.KeyFile + " and its directory, or free space there: it is tried again every 30 seconds",
+			Fix: "let this user write " + c.cfg.KeyFile + " and its directory, or free space there: it is tried again every 30 seconds; into a read-only file put the keys in force (`peer help keys`)",
 		})
 	}
 	return out

@@ -110,8 +110,9 @@ func (c *Cluster) RemoveKey(ctx context.Context, fingerprint string) (KeyReport,
 // Rotate makes every member encrypt with key, and accept the previous keys for
 // Config.KeyGrace, so that absent members can return. If key is empty, a random one is
 // used. It may be repeated: that changes nothing at members that succeeded before. It
-// fails with ErrPlainGossip or ErrSwitching. If ctx ends, it takes up to 3 s to finish the
-// rotation or to take it back.
+// fails with ErrPlainGossip or ErrSwitching. With Config.KeyFile it also fails, and changes
+// nothing, if a member cannot store the key; so does UseKey. If ctx ends, it takes up to 3 s
+// to finish the rotation or to take it back.
 func (c *Cluster) Rotate(ctx context.Context, key []byte) (KeyReport, error) {
 	return keyReport(c.keys.Rotate(ctx, key))
 }

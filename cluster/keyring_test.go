@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"bytes"
 	"context"
+	"encoding/base64"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -627,6 +629,78 @@ func TestKeyFileThatCanNotBeWritten(t *testing.T) {
 		if !slices.ContainsFunc(bad.Stats().Warnings, func(w cluster.Warning) bool { return w.Code == "key_file" }) {
 			t.Error("no warning")
 		}
+	})
+}
+
+// readOnly is a file system that an agent cannot write, as a Secret of Kubernetes.
+type readOnly struct{ cluster.FS }
+
+func (readOnly) WriteFile(string, []byte) error { return syscall.EROFS }
+
+func TestRotationWithReadOnlyKeyFile(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		own, mounted := filepath.Join(t.TempDir(), "key"), filepath.Join(t.TempDir(), "key")
+		mount := func(keys ...[]byte) {
+			var text string
+			for _, k := range keys {
+				text += base64.StdEncoding.EncodeToString(k) + "\n"
+			}
+			if err := os.WriteFile(mounted, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		mount(testKey)
+		ps := []*peer{
+			w.start("p00", 0, keyedByFile(t, own, testKey)),
+			w.start("p01", 1, seeds(0), func(c *cluster.Config) {
+				c.Keys, c.KeyFile, c.FS = [][]byte{testKey}, mounted, readOnly{cluster.Disk()}
+			}),
+		}
+		w.within(5*time.Second, "all see all", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 2 }) })
+		want := func(when, keys string, warned bool) {
+			t.Helper()
+			if keysOf(ps[0]) != keys || keysOf(ps[1]) != keys {
+				t.Errorf("%s: keys %q and %q, want %q", when, keysOf(ps[0]), keysOf(ps[1]), keys)
+			}
+			if got := slices.ContainsFunc(ps[1].Stats().Warnings, func(w cluster.Warning) bool { return w.Code == "key_file" }); got != warned {
+				t.Errorf("%s: warning about the key file: %v", when, got)
+			}
+		}
+		refused := func(when string, err error) {
+			t.Helper()
+			if err == nil || !strings.Contains(err.Error(), "p01 would be locked out") || !strings.Contains(err.Error(), "read-only") {
+				t.Errorf("%s: %v", when, err)
+			}
+		}
+		for _, p := range ps {
+			_, err := p.Rotate(t.Context(), newKey)
+			refused("rotate", err)
+			want("after a refused rotation", "7", false)
+		}
+		if keys, err := cluster.ReadKeyFile(own); err != nil || len(keys) != 1 || !bytes.Equal(keys[0], testKey) {
+			t.Errorf("the file that can be written has %d keys, %v", len(keys), err)
+		}
+
+		mount(testKey, newKey) // a restart would encrypt with the old one
+		if _, err := ps[0].InstallKey(t.Context(), newKey); err != nil {
+			t.Fatal(err)
+		}
+		_, err := ps[0].UseKey(t.Context(), cluster.Fingerprint(newKey))
+		refused("use", err)
+		want("after a refused use", "7 9", true)
+
+		mount(newKey, testKey)
+		r, err := ps[0].Rotate(t.Context(), newKey)
+		rotated(t, r, err, 2)
+		want("with the new key first in the file", "9 7*", false)
+
+		if _, err := ps[0].RemoveKey(t.Context(), cluster.Fingerprint(testKey)); err != nil {
+			t.Fatal(err)
+		}
+		want("with a removed key in the file", "9", true)
+		mount(newKey)
+		time.Sleep(time.Minute)
+		want("in the end", "9", false)
 	})
 }
 

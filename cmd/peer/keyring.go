@@ -60,8 +60,10 @@ first one in FILE (- is standard input), or a new random one.
 
 The old key remains valid for decryption for 72 hours (key_grace). So members that are
 absent now can come back with it, and then get the new key. The command lists them. You
-can repeat it with the same FILE. If a member cannot write its key file, the command
-fails: that member would restart with the old key.`,
+can repeat it with the same FILE.
+
+If a member cannot write its key file, the command fails and changes nothing. Where key
+files are read-only, put the new key first into them, and give such a file as FILE.`,
 		examples: `
 			peer keyring rotate`,
 		exits: []int{exitUnavailable, exitRefused, exitConfig},

@@ -58,6 +58,8 @@ const (
 	answerIn = 3 * time.Second
 
 	epochRandomBits = 10 // order two commands of the same millisecond
+
+	readOnlyFix = "Where key files are read-only, put the new key first into them, and then rotate to that file: see `peer help keys`"
 )
 
 // refusal is the error of a member that refused a command.
@@ -90,7 +92,7 @@ func (r *Keyring) Install(ctx context.Context, key []byte) (Report, error) {
 
 // Use makes every member encrypt with the installed key that has this fingerprint. The
 // previous key is accepted for another Config.Grace. It fails with ErrPlain, ErrSwitching
-// or ErrUnknown.
+// or ErrUnknown, and as Rotate does if a member cannot store the key.
 func (r *Keyring) Use(ctx context.Context, fingerprint string) (Report, error) {
 	set, err := r.encryptedSet()
 	if err != nil {
@@ -100,7 +102,7 @@ func (r *Keyring) Use(ctx context.Context, fingerprint string) (Report, error) {
 	if i < 0 {
 		return Report{}, ErrUnknown
 	}
-	return r.command(ctx, opUse, set.keys[i].Key, r.cfg.Grace)
+	return r.promote(ctx, opUse, set.keys[i].Key, set)
 }
 
 // Remove removes the key with this fingerprint from every member. A member that has no
@@ -128,8 +130,9 @@ func (r *Keyring) Remove(ctx context.Context, fingerprint string) (Report, error
 // Rotate makes every member encrypt with key, and accept the previous keys for
 // Config.Grace, so that absent members can return. If key is empty, a random one is used.
 // It may be repeated: that changes nothing at members that succeeded before. It fails
-// with ErrPlain or ErrSwitching. If ctx ends, it takes up to 3 s to finish the rotation or
-// to take it back.
+// with ErrPlain or ErrSwitching. If this peer has a key file, it also fails, and changes
+// nothing, unless every member that answers can restart with the key. If ctx ends, it takes
+// up to 3 s to finish the rotation or to take it back.
 func (r *Keyring) Rotate(ctx context.Context, key []byte) (Report, error) {
 	was, err := r.encryptedSet()
 	if err != nil {
@@ -144,8 +147,14 @@ func (r *Keyring) Rotate(ctx context.Context, key []byte) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
+	return r.promote(ctx, opRotate, k, was)
+}
+
+// promote makes k the primary key of every member, with op. was is the set before.
+func (r *Keyring) promote(ctx context.Context, op operation, k *Key, was *keySet) (Report, error) {
 	// First everybody must be able to decrypt with the new key. A member that does not
-	// answer gets it later; one that refuses would be excluded.
+	// answer gets it later; one that refuses would be excluded, and so would, at its next
+	// restart, one that cannot store it.
 	report, err := r.command(ctx, opInstall, k, 0)
 	if err == nil && report.refused() != nil && ctx.Err() == nil {
 		// This peer may have missed the last change of keys. Its epoch is known now.
@@ -155,6 +164,11 @@ func (r *Keyring) Rotate(ctx context.Context, key []byte) (Report, error) {
 		return report, err
 	}
 	err = context.Cause(ctx)
+	// A program that gives its peers no key files stores the keys itself.
+	if i := slices.IndexFunc(report.Members, func(m Outcome) bool { return m.Note != "" }); i >= 0 && r.cfg.File != "" {
+		m := report.Members[i]
+		err = fmt.Errorf("because %s would be locked out at its next restart: %s. %s", m.Name, m.Note, readOnlyFix)
+	}
 	if m := report.refused(); m != nil {
 		err = fmt.Errorf("%s did not take it: %w", m.Name, m.Err)
 	}
@@ -166,7 +180,7 @@ func (r *Keyring) Rotate(ctx context.Context, key []byte) (Report, error) {
 		}
 		return report, fmt.Errorf("nothing is encrypted with the new key yet, %w", err)
 	}
-	return r.command(ctx, opRotate, k, r.cfg.Grace)
+	return r.command(ctx, op, k, r.cfg.Grace)
 }
 
 // List asks every member which keys it has. Without encryption it asks only this peer.
@@ -259,6 +273,7 @@ func (r *Keyring) apply(cmd command) (note string, err error) {
 		return "", &lateError{set.epoch}
 	}
 	next := set
+	var installed *Key
 	switch cmd.op {
 	case opInstall, opUse, opRotate:
 		k, err := newKey(cmd.key)
@@ -272,7 +287,7 @@ func (r *Keyring) apply(cmd command) (note string, err error) {
 			return "", fmt.Errorf("refused: it has %d keys, which is the limit: remove old ones", len(set.keys))
 		}
 		if cmd.op == opInstall {
-			next = set.with(k)
+			next, installed = set.with(k), k
 		} else {
 			next = set.using(k, r.cfg.Now().Add(time.Duration(cmd.grace)*time.Second), cmd.op == opRotate)
 		}
@@ -284,5 +299,5 @@ func (r *Keyring) apply(cmd command) (note string, err error) {
 	}
 	next = next.clone()
 	next.epoch = cmd.epoch
-	return r.change(next), nil
+	return r.change(next, installed), nil
 }

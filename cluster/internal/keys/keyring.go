@@ -315,7 +315,7 @@ func (r *Keyring) expire() {
 	if replaced, err := r.fileReplaced(); replaced || err != nil {
 		r.set.Store(next)
 	} else {
-		r.change(next)
+		r.change(next, nil)
 	}
 	for _, k := range set.keys {
 		if next.find(k.fingerprint) < 0 {
@@ -324,16 +324,16 @@ func (r *Keyring) expire() {
 	}
 }
 
-// change puts next in force and saves it. note tells what needs attention. The caller
-// holds r.changing.
-func (r *Keyring) change(next *keySet) (note string) {
+// change puts next in force and saves it, see save. note tells what needs attention. The
+// caller holds r.changing.
+func (r *Keyring) change(next *keySet, installed *Key) (note string) {
 	old := r.set.Load()
 	if next.equal(old) {
 		return r.note()
 	}
 	// Keys that cannot be saved are still in force until a restart.
 	r.set.Store(next)
-	fault := r.save(next)
+	fault := r.save(next, installed)
 	r.mu.Lock()
 	if next.stage != old.stage || next.stage == stageAccept {
 		r.staged = time.Now()

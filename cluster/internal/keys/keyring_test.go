@@ -368,11 +368,11 @@ func TestCommandsAfterAClockAhead(t *testing.T) {
 		}
 		p.want(t, "a=3,2*,1* b=3,2*,1* c=3,2*")
 		d := p.start(t, "d", 3)
-		if r, err := d.Use(t.Context(), key(t, 3).fingerprint); err != nil || !strings.Contains(outcomes(r), "a!refused: a later change of keys has reached it before, try again") {
-			t.Errorf("use: %v, %s", err, outcomes(r))
+		if r, err := d.Install(t.Context(), key(t, 3).raw); err != nil || !strings.Contains(outcomes(r), "a!refused: a later change of keys has reached it before, try again") {
+			t.Errorf("install: %v, %s", err, outcomes(r))
 		}
 		if r, err := d.Use(t.Context(), key(t, 3).fingerprint); err != nil || outcomes(r) != "a b c d" {
-			t.Errorf("use again: %v, %s", err, outcomes(r))
+			t.Errorf("use: %v, %s", err, outcomes(r))
 		}
 	})
 }

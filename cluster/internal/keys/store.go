@@ -2,11 +2,13 @@ package keys
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -85,8 +87,10 @@ func firstKeys(cfg Config) (set *keySet, stored []byte, err error) {
 	return set.at(cfg.Now()), stored, nil
 }
 
-// save writes the key file, if there is one. The caller holds r.changing.
-func (r *Keyring) save(set *keySet) error {
+// save writes the key file, if there is one. installed is a key that may become the primary
+// one next, or nil. A file that cannot be written is good enough if an operator has put that
+// key, or else the primary one, first into it. The caller holds r.changing.
+func (r *Keyring) save(set *keySet, installed *Key) error {
 	if r.cfg.File == "" {
 		return nil
 	}
@@ -99,13 +103,24 @@ func (r *Keyring) save(set *keySet) error {
 	err := r.cfg.FS.WriteFile(path, data)
 	if err == nil {
 		r.stored = data
-	} else if left, err := r.cfg.FS.ReadFile(r.cfg.File); err == nil {
+	} else if left, readErr := r.cfg.FS.ReadFile(r.cfg.File); readErr == nil {
 		r.stored = left
+		if suffices(left, set, cmp.Or(installed, set.keys[0].Key)) {
+			err = nil
+		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.fileErr, r.written = err, time.Now()
 	return err
+}
+
+// suffices reports whether the key file with this content begins with first, and has no key
+// that set lacks: a restart would bring that one back.
+func suffices(data []byte, set *keySet, first *Key) bool {
+	keys, err := parseKeys(data)
+	return err == nil && bytes.Equal(keys[0], first.raw) &&
+		!slices.ContainsFunc(keys, func(k []byte) bool { return set.find(Fingerprint(k)) < 0 })
 }
 
 // fileReplaced reports whether an operator has replaced the key file, for example because a
@@ -142,7 +157,7 @@ func (r *Keyring) repeatSave(now time.Time) bool {
 		r.fileErr = nil
 		return true
 	}
-	if r.save(r.set.Load()) != nil {
+	if r.save(r.set.Load(), nil) != nil {
 		return false
 	}
 	r.cfg.Logger.Info("the key file is up to date again")

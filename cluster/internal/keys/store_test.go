@@ -57,6 +57,7 @@ func (d *smallDisk) WriteFile(_ string, data []byte) error {
 	return nil
 }
 
+// The disk fills up in the middle of a rotation, or the key comes by a handoff.
 func TestFullDiskIsTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &smallDisk{}
@@ -67,7 +68,7 @@ func TestFullDiskIsTriedAgain(t *testing.T) {
 		}
 		r.Start()
 		defer r.Close()
-		if _, err := r.Rotate(t.Context(), key(t, 2).raw); err != nil {
+		if _, err := r.command(t.Context(), opRotate, key(t, 2), r.cfg.Grace); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(10 * time.Minute) // the first key is gone, so nothing else wakes the process
@@ -89,7 +90,7 @@ func TestFullDiskIsTriedAgain(t *testing.T) {
 		}
 
 		disk.full.Store(true)
-		if _, err := r.Rotate(t.Context(), key(t, 3).raw); err != nil {
+		if _, err := r.command(t.Context(), opRotate, key(t, 3), r.cfg.Grace); err != nil {
 			t.Fatal(err)
 		}
 		disk.data.Store("the operator's")
@@ -120,7 +121,7 @@ func TestUnreadableFileIsTriedAgain(t *testing.T) {
 		disk := &smallDisk{}
 		r := onDisk(t, disk, guest{&party{}, member("a")})
 		disk.broken.Store(true)
-		if _, err := r.Rotate(t.Context(), key(t, 2).raw); err != nil {
+		if _, err := r.command(t.Context(), opRotate, key(t, 2), r.cfg.Grace); err != nil {
 			t.Fatal(err)
 		}
 		disk.broken.Store(false)

@@ -65,7 +65,7 @@ func (r *Keyring) installFirst(k *Key) (note string, err error) {
 	switch {
 	case len(set.keys) > 0 && set.keys[0].fingerprint == k.fingerprint:
 	case len(set.keys) == 0 || set.stage == stageAccept:
-		note = r.change(&keySet{keys: []heldKey{{Key: k}}, stage: stageAccept})
+		note = r.change(&keySet{keys: []heldKey{{Key: k}}, stage: stageAccept}, k)
 		r.cfg.Logger.Info("gossip is being switched to encryption", "key", k.fingerprint)
 	default:
 		err = fmt.Errorf("%w; it began with another key, of fingerprint %s", ErrSwitching, set.keys[0].fingerprint)
@@ -129,7 +129,7 @@ func (r *Keyring) step(set *keySet) *keySet {
 	if r.set.Load() != set {
 		return set
 	}
-	r.change(next)
+	r.change(next, nil)
 	return next
 }
 
