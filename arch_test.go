@@ -91,7 +91,14 @@ var arrows = []struct {
 		"balance light",
 		"agent/balance imports agent/api, selector and the standard library only: programs that ask for a peer import it, and must not get an agent, a gossip port or a Redis client with it",
 		func(e edge) bool {
-			return e.in("agent/balance") && !e.test() && !e.standard() && !e.ours("agent/balance", "agent/api", "selector")
+			return e.in("agent/balance") && !e.in("agent/balance/grpcresolver") && !e.test() && !e.standard() && !e.ours("agent/balance", "agent/api", "selector")
+		},
+	},
+	{
+		"gRPC in one package",
+		"only the resolver imports gRPC, and nothing imports the resolver: the binary and programs that use balance must not pay for it",
+		func(e edge) bool {
+			return (e.of("google.golang.org/grpc") || e.ours("agent/balance/grpcresolver")) && !e.in("agent/balance/grpcresolver")
 		},
 	},
 	{
@@ -218,7 +225,7 @@ func TestArrowsBite(t *testing.T) {
 		{"cluster/internal/core/core.go", "sync", "core pure"},
 		{"cluster/internal/core/core.go", module + "/cluster/internal/text", "core pure"},
 		{"cluster/internal/core/sim_test.go", "math/rand/v2", ""},
-		{"selector/bench_test.go", "google.golang.org/grpc", "selector alone"},
+		{"selector/bench_test.go", "google.golang.org/grpc", "selector alone, gRPC in one package"},
 		{"selector/ring.go", "sync/atomic", ""},
 		{"agent/api/client.go", module + "/cluster", "api a leaf"},
 		{"agent/api/client.go", "github.com/hashicorp/go-hclog", "api a leaf"},
@@ -227,7 +234,9 @@ func TestArrowsBite(t *testing.T) {
 		{"agent/balance/watch.go", module + "/agent/api", ""},
 		{"agent/balance/watch.go", module + "/selector", ""},
 		{"agent/balance/watch.go", module + "/agent", "balance light"},
-		{"agent/balance/watch.go", "google.golang.org/grpc", "balance light"},
+		{"agent/balance/watch.go", "google.golang.org/grpc", "balance light, gRPC in one package"},
+		{"agent/balance/grpcresolver/resolver.go", "google.golang.org/grpc", ""},
+		{"cmd/peer/main.go", module + "/agent/balance/grpcresolver", "gRPC in one package"},
 		{"agent/balance/watch_test.go", module + "/testcluster", ""},
 		{"agent/internal/consul/handler.go", module + "/agent/api", "Consul's shapes alone"},
 		{"agent/internal/consul/handler.go", "net/http", ""},
