@@ -9,14 +9,17 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // Namespaces runs a scenario with real binaries. Each has its own network namespace,
 // address and /etc/hosts. A bridge with nft rules joins them. It needs root, ip and nft;
 // without them the scenario is skipped, or fails if PEER_TEST_REQUIRE names netns. Its
-// Redis is on a host of its own.
+// Redis is on a host of its own. It is a slow test, see package slow.
 func Namespaces(t *testing.T, scenario func(*World)) {
 	t.Helper()
+	slow.Test(t)
 	if os.Geteuid() != 0 {
 		Unavailable(t, "netns", "network namespaces need root")
 	}

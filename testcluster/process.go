@@ -17,12 +17,15 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // Processes runs a scenario with real binaries on free ports of 127.0.0.1, and with a
-// real redis-server if there is one. Its hosts cannot be switched off or isolated.
+// real redis-server if there is one. Its hosts cannot be switched off or isolated. It is
+// a slow test, see package slow.
 func Processes(t *testing.T, scenario func(*World)) {
 	t.Helper()
+	slow.Test(t)
 	Binary(t)
 	w := &World{TB: t, Name: "processes", machines: processes{t, ShortDir(t)}}
 	t.Cleanup(w.end)
