@@ -121,6 +121,7 @@ func Load(src Sources) (Effective, error) {
 		again, err := Load(src)
 		return again.Config, err
 	}
+	from.InspectPassword()
 	e.Config.origins, e.Config.warnings = from.Origins(), from.Warnings
 	e.Files = append(from.Files, config.NamedFiles(e.Config)...)
 	for _, v := range config.Values(e.Config, e.Config.origins) {

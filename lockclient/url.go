@@ -23,7 +23,7 @@ var errMalformed = errors.New("it is malformed: use redis://:PASSWORD@HOST:PORT,
 func parseURL(raw string) (*redis.UniversalOptions, error) {
 	raw, hosts := takeHosts(raw)
 	u, err := url.Parse(raw)
-	if err != nil || u.Opaque != "" {
+	if err != nil {
 		return nil, errMalformed
 	}
 	// A #, ? or / in a password ends the hosts early: its beginning would be dialled.
@@ -46,7 +46,7 @@ func parseURL(raw string) (*redis.UniversalOptions, error) {
 		}
 		opt.Addrs = []string{u.Path}
 		return opt, parseDB(opt, query.Get("db"), query, "db")
-	case scheme != "redis" && scheme != "rediss" || !slices.Contains([]string{"", "sentinel", "cluster"}, kind):
+	case u.Opaque != "", scheme != "redis" && scheme != "rediss" || !slices.Contains([]string{"", "sentinel", "cluster"}, kind):
 		return nil, errors.New("unknown scheme: use redis://, rediss:// or unix://, or one of the first two with +sentinel or +cluster")
 	case scheme == "rediss":
 		opt.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12}

@@ -107,6 +107,9 @@ func (l *loader) unknown(key *node, path string, names []string) {
 	if meant != "" {
 		text += fmt.Sprintf("; did you mean %q?", meant)
 	}
+	if group, rest, _ := strings.Cut(name, "."); slices.Contains(names, group) && meant == "" {
+		text += fmt.Sprintf("; write %q on a line below %q, indented", rest+":", group+":")
+	}
 	if strings.Contains(name, "@") { // it may have a part of a password
 		text = "an unknown key that looks like a part of a URL: put the URL in quotes, after a colon and a space"
 	}

@@ -11,19 +11,22 @@ import (
 
 // The limits of one file. The YAML parser has none. Its memory grows with the square of the
 // depth and with the length of a key times the values below it, and its time with the square of
-// the keys in a mapping. Valid settings are 5 levels deep, and have at most 64 tags.
+// the keys in a mapping. Valid settings are 5 levels deep, and have at most 64 tags and some 500
+// services.
 const (
 	maxFileSize = 1 << 20
 	maxDepth    = 32
 	maxKeys     = 4096
-	maxKeySize  = 1024 // YAML's own limit
+	maxKeySize  = 1024    // YAML's own limit
+	maxTokens   = 250_000 // the parser takes 600 bytes for each
 )
 
 var (
-	errTooLarge    = errors.New("the file is larger than the limit of 1 MiB")
-	errTooDeep     = fmt.Errorf("the file is nested deeper than the limit of %d levels", maxDepth)
-	errTooManyKeys = fmt.Errorf("a mapping has more than the limit of %d keys", maxKeys)
-	errKeyTooLong  = fmt.Errorf("a key is longer than the limit of %d bytes", maxKeySize)
+	errTooLarge      = errors.New("the file is larger than the limit of 1 MiB")
+	errTooDeep       = fmt.Errorf("the file is nested deeper than the limit of %d levels", maxDepth)
+	errTooManyKeys   = fmt.Errorf("a mapping has more than the limit of %d keys", maxKeys)
+	errTooManyTokens = fmt.Errorf("the file has more than the limit of %d keys, values and punctuation marks", maxTokens)
+	errKeyTooLong    = fmt.Errorf("a key is longer than the limit of %d bytes", maxKeySize)
 )
 
 // tokenize returns the tokens of text without comments, if they are within the limits. The lexer
@@ -98,6 +101,8 @@ func exceeds(tokens token.Tokens) (*token.Token, error) {
 			return t, errTooDeep
 		case top().keys > maxKeys:
 			return t, errTooManyKeys
+		case i == maxTokens:
+			return t, errTooManyTokens
 		}
 	}
 	return nil, nil

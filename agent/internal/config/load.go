@@ -23,7 +23,7 @@ type Sources struct {
 
 // Effective has the settings that Load has read, with their origins.
 type Effective struct {
-	Warnings []*Warning // sorted by place
+	Warnings []*Warning // those of Load are sorted by place
 	Files    []string   // that had settings, in order
 
 	into    reflect.Value

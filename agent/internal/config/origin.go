@@ -46,11 +46,12 @@ func (o Origins) of(path string) Origin {
 // place. It drops mistakes that only follow from a setting that could not be read.
 func (o Origins) Locate(err error) error {
 	found := Mistakes("", err)
+	reading := slices.DeleteFunc(slices.Clone(found), func(m *Mistake) bool { return m.At == Origin{} })
 	var out []*Mistake
 	for _, m := range found {
 		if m.At != (Origin{}) || m.Path == "" {
 			out = append(out, m)
-		} else if !slices.ContainsFunc(found, func(read *Mistake) bool { return o.follows(m, read) }) {
+		} else if !slices.ContainsFunc(reading, func(read *Mistake) bool { return o.follows(m, read) }) {
 			out = append(out, &Mistake{Path: m.Path, Err: m.Err, At: o.of(m.Path)})
 		}
 	}
@@ -63,7 +64,7 @@ func (o Origins) Locate(err error) error {
 // contains the other, unless the setting was also given, and read, at another place.
 func (o Origins) follows(m, read *Mistake) bool {
 	path := cmp.Or(read.Path, read.Meant)
-	if read.At == (Origin{}) || path == "" {
+	if path == "" {
 		return false
 	}
 	inner := path

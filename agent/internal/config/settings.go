@@ -52,14 +52,14 @@ var Settings = []Setting{
 
 	{Path: "http.addr", Flag: "http", Help: "local endpoint and page at `HOST:PORT`, or none", Default: "127.0.0.1:7980", Check: orNone(hostPort), Foreign: clientAddress},
 	{Path: "http.socket", Flag: "socket", Help: "local endpoint at the unix socket `PATH` too, or none", Unset: "/run/peer/peer.sock, else peer.sock in $XDG_RUNTIME_DIR/peer or /tmp/peer-uidUID", Example: "/run/peer/peer.sock", Check: socketPath},
-	{Path: "http.token_file", Help: "token that requests over TCP need, in a `FILE` that only its owner can read", Example: "/etc/peer/http.token", Check: secretFile, Live: true, File: true},
+	{Path: "http.token_file", Help: "token that requests over TCP need, in a private `FILE`", Example: "/etc/peer/http.token", Check: secretFile, Live: true, File: true},
 	{Path: "http.allowed_hosts", Help: "further host `NAME` that requests may use, beside localhost and the address", Example: "[peer.example.net]", Check: httpapi.ValidateHost, Live: true},
 	{Path: "http.insecure", Flag: "http-insecure", Help: "allow the endpoint beyond loopback without token and TLS, on a network you trust", Default: "false"},
 	{Path: "http.pprof", Help: "serve Go's profiles to operators at the unix socket, under /debug/pprof/", Default: "false", Live: true},
 	{Path: "http.lock_waiters", Help: "how many clients may wait for a lock through this agent at one time, a `NUMBER`", Default: "1000", Check: waiters},
 	{Path: "http.read_waiters", Help: "how many reads may wait for a change at one time, a `NUMBER`, for each of HTTP and Consul", Default: "10000", Check: waiters},
 	{Path: "http.tls.cert_file", Help: "serve the endpoint over TLS with the certificate in `FILE`", Example: "/etc/peer/tls.crt", Check: readable, Live: true, File: true},
-	{Path: "http.tls.key_file", Help: "the key of that certificate, in a `FILE` that only its owner can read", Example: "/etc/peer/tls.key", Check: secretFile, Live: true, File: true},
+	{Path: "http.tls.key_file", Help: "the key of that certificate, in a private `FILE`", Example: "/etc/peer/tls.key", Check: secretFile, Live: true, File: true},
 	{Path: "http.tls.client_ca_file", Help: "require client certificates that a CA in `FILE` has signed", Example: "/etc/peer/clients.pem", Check: readable, Live: true, File: true},
 
 	{Path: "services", Help: "the services of this host; or use peer services register", Example: servicesExample, Live: true},
@@ -72,13 +72,13 @@ var Settings = []Setting{
 
 	{Path: "redis.url", Flag: "redis", Help: "keep locks in the Redis at `URL`; no password in it, see PEER_REDIS_URL", Unset: "no locks", Example: "redis://10.0.0.9:6379", Check: redisURL, Replaces: redisLogin, Redact: lockclient.RedactURL},
 	{Path: "redis.username", Help: "`NAME` to log in with", Example: "peer"},
-	{Path: "redis.password_file", Help: "its password, in a `FILE` that only its owner can read", Example: "/etc/peer/redis.password", Check: secretFile},
+	{Path: "redis.password_file", Help: "its password, in a private `FILE`", Example: "/etc/peer/redis.password", Check: secretFile},
 	{Path: "redis.prefix", Help: "`TEXT` that every key begins with", Default: "peer:", Check: redisPrefix},
 	{Path: "redis.wait_replicas", Flag: "wait-replicas", Help: "grant a lock only when `N` replicas of the Redis have it", Default: "0", Check: notNegative},
 	{Path: "redis.quiet_after_start", Help: "grant no locks for this `TIME` after the Redis has started; use the same value on all hosts", Default: "0s"},
 	{Path: "redis.tls.ca_file", Help: "CA of the Redis's certificate, for a rediss:// URL, in `FILE`", Unset: "the system's authorities", Example: "/etc/peer/redis-ca.pem", Check: readable, File: true},
 	{Path: "redis.tls.cert_file", Help: "client certificate in `FILE`, if the Redis requires one", Example: "/etc/peer/redis.crt", Check: readable, File: true},
-	{Path: "redis.tls.key_file", Help: "the key of that certificate, in a `FILE` that only its owner can read", Example: "/etc/peer/redis.key", Check: secretFile, File: true},
+	{Path: "redis.tls.key_file", Help: "the key of that certificate, in a private `FILE`", Example: "/etc/peer/redis.key", Check: secretFile, File: true},
 
 	{Path: "ready.require_redis", Help: "report not ready while the Redis is down", Default: "false", Live: true},
 

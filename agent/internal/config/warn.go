@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/peerhq/peer/internal/secret"
 	"github.com/peerhq/peer/internal/spell"
 )
 
@@ -20,8 +21,8 @@ import (
 // Warning is something that is in force as it was typed, but probably not as it was meant.
 type Warning = Mistake
 
-func (l *loader) warn(at Origin, path, format string, a ...any) {
-	l.Warnings = append(l.Warnings, &Warning{Path: path, At: at, Err: fmt.Errorf(format, a...)})
+func (e *Effective) warn(at Origin, path, format string, a ...any) {
+	e.Warnings = append(e.Warnings, &Warning{Path: path, At: at, Err: fmt.Errorf(format, a...)})
 }
 
 // A rule says what is suspicious about a typed value.
@@ -121,6 +122,19 @@ func (l *loader) inspectLogin() {
 	user, _, found := strings.Cut(rest, "@")
 	if found && user != "" && !strings.ContainsAny(user, ":/") && l.value("redis.password_file").IsZero() {
 		l.warn(l.origins["redis.url"], "redis.url", "it has a user but no password, so nobody logs in: write redis://:PASSWORD@HOST, or set redis.password_file")
+	}
+}
+
+// InspectPassword warns of spaces around the password in redis.password_file. Load does not, because
+// most of its callers have no need to read secrets.
+func (e *Effective) InspectPassword() {
+	const path = "redis.password_file"
+	file := e.value(path).String()
+	if readable(file) != nil {
+		return
+	}
+	if password, _ := secret.Password(file); password != strings.Trim(password, " \t") {
+		e.warn(e.origins[path], path, "the spaces around the password in this file are part of it: remove them, unless they belong to it")
 	}
 }
 

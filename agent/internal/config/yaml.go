@@ -10,8 +10,8 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+
+	"github.com/peerhq/peer/internal/secret"
 )
 
 // node is a YAML value whose aliases and merge keys are resolved. Aliases share their nodes.
@@ -46,12 +46,8 @@ func (n *node) hasKey(name string) bool {
 
 // parseYAML returns the document in data, which is nil if there is none.
 func parseYAML(file string, data []byte) (*node, error) {
-	// Some editors begin a file with a byte order mark, and PowerShell writes UTF-16.
-	data, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
-	}
-	tokens, err := tokenize(file, string(data))
+	text := string(secret.Decode(data))
+	tokens, err := tokenize(file, text)
 	if err != nil {
 		return nil, err
 	}
@@ -60,9 +56,9 @@ func parseYAML(file string, data []byte) (*node, error) {
 		return a.Type == token.DocumentHeaderType && b.Type == token.DocumentHeaderType
 	}), 0)
 	if err != nil {
-		return nil, syntaxError(file, err)
+		return nil, syntaxError(file, text, err)
 	}
-	r := resolver{file: file, anchors: map[string]*node{}, size: len(data)}
+	r := resolver{file: file, anchors: map[string]*node{}, size: len(text)}
 	var root *node
 	for _, doc := range tree.Docs {
 		if doc.Body == nil || doc.Body.Type() == ast.DirectiveType {
@@ -80,20 +76,33 @@ func parseYAML(file string, data []byte) (*node, error) {
 		return nil, fmt.Errorf("%s: with its aliases written out, %w", file, errTooDeep)
 	case r.size > maxFileSize:
 		return nil, fmt.Errorf("%s: with its aliases written out, %w", file, errTooLarge)
+	case r.errs != nil:
+		return nil, errors.Join(r.errs...)
 	}
-	return root, errors.Join(r.errs...)
+	return root, nil
 }
 
-func syntaxError(file string, err error) error {
-	if ye, ok := errors.AsType[yaml.Error](err); ok && ye.GetToken() != nil && ye.GetToken().Position != nil {
-		text := ye.GetMessage()
-		if strings.Contains(text, "'\t'") {
-			text = "a tab, which YAML does not allow here: indent with spaces"
-		}
-		return fmt.Errorf("%s: %s", position(file, ye.GetToken()), text)
+// syntaxError returns the parser's error about text. It never quotes the line, which may have a
+// password.
+func syntaxError(file, text string, err error) error {
+	ye, ok := errors.AsType[yaml.Error](err)
+	if !ok {
+		first, _, _ := strings.Cut(err.Error(), "\n")
+		return fmt.Errorf("%s: %s", file, first)
 	}
-	text, _, _ := strings.Cut(err.Error(), "\n")
-	return fmt.Errorf("%s: %s", file, text)
+	at, message, line := position(file, ye.GetToken()), ye.GetMessage(), ""
+	if lines := strings.Split(text, "\n"); at.Line > 0 && at.Line <= len(lines) {
+		line = lines[at.Line-1]
+	}
+	switch {
+	case strings.Contains(message, "'\t'"):
+		message = "a tab, which YAML does not allow here: indent with spaces"
+	case strings.Contains(line, "\u00a0"):
+		message += "; the line has a no-break space: type a plain one"
+	case strings.Contains(line, "${"), strings.Contains(line, "{{"):
+		message += "; peer expands no variables or templates: write the value itself"
+	}
+	return fmt.Errorf("%s: %s", at, message)
 }
 
 func position(file string, t *token.Token) Origin {

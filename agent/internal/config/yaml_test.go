@@ -10,6 +10,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/internal/config"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // Each file means the same as its plain form.
@@ -63,6 +64,10 @@ func TestRefusedYAML(t *testing.T) {
 		{"tags: &t {a: *t}", `the alias "*t" has no anchor`},
 		{"name: &n a\ntags:\n  <<: *n", `3:3: << merges mappings, not "a"`},
 		{"x-a: &a {prot: 1}\nservices:\n- <<: *a", `1:10: unknown key "services[0].prot"`},
+		{"http.addr: x", `write "addr:" on a line below "http:"`},
+		{"name: a\ntags: {a: ${A}}", "2:12: ',' or '}' must be specified; peer expands no variables"},
+		{"cluster: {{ stage }}", "peer expands no variables or templates"},
+		{"name:\u00a0a\ncluster: b", "a no-break space"},
 		{"http: {x-a: 1}", `unknown key "http.x-a"`},
 		{"%YAML 1.2\n---\nname: a\n---\nname: b", "a second document"},
 		{"name: a\n" + strings.Repeat("#", 1<<20-7), large},
@@ -87,6 +92,14 @@ func TestRefusedYAML(t *testing.T) {
 				t.Errorf("%.60q: %.200v, with %d MiB; want %s", c.yaml, err, mb, c.want)
 			}
 		}
+	}
+}
+
+func TestTooManyTokens(t *testing.T) {
+	slow.Test(t)
+	_, _, _, err := input{yaml: "join: [" + strings.Repeat("a,", 125_000) + "]"}.load(t)
+	if !strings.Contains(fmt.Sprint(err), "limit of 250000 keys, values") {
+		t.Errorf("got %v", err)
 	}
 }
 
