@@ -178,4 +178,3 @@ func (c *Cluster) move(ip netip.Addr, senior Instance) error {
 	c.seeds.kick()
 	return nil
 }
-

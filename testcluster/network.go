@@ -93,6 +93,18 @@ func (n *Node) GiveAddress() {
 	ns.must(run(fmt.Sprintf("ip -n %s addr add %s/16 dev eth0", h.namespace, h.ip)))
 }
 
+// GiveLAN gives n's host a second network with the default route, which leads to no other
+// host.
+func (n *Node) GiveLAN() {
+	ns, h := n.kernel()
+	for _, args := range []string{
+		"link add lan0 type veth peer name lan1", "addr add 192.168.1.20/24 dev lan0",
+		"link set lan0 up", "link set lan1 up", "route add default via 192.168.1.1",
+	} {
+		ns.must(run("ip -n " + h.namespace + " " + args))
+	}
+}
+
 // StaticARP tells each host the Ethernet addresses of all hosts that exist now. Otherwise the
 // bridge copies each request to every host, which takes a fifth of the machine with 300, and
 // Linux by default has room for the answers of only 32 hosts.

@@ -1,0 +1,33 @@
+package testcluster_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+// The default route leads elsewhere, and the seed's name resolves only after the start. The
+// seed is never told the guess.
+func TestSeedNameOnSecondNetwork(t *testing.T) {
+	slow.Test(t)
+	in(t, func(w *World) {
+		seed := w.Start(Spec{Name: "seed"})
+		late := w.Start(Spec{Name: "late", Bind: anyAddress})
+		late.Stop()
+		late.GiveLAN()
+		start := time.Now()
+		late.Restart(func(s *Spec) { s.Join = []string{"seed.invalid"} })
+		if addr := w.Status(late).Node.Addr; addr != "192.168.1.20:7946" {
+			w.Fatalf("it guesses %s, want the address of the default route", addr)
+		}
+		w.Resolve("seed.invalid", seed)
+		seenAt(w, []*Node{seed}, late, 30*time.Second)
+		for _, s := range w.Events(start, func(s testcluster.Seen) bool { return s.By == seed.Name && s.About(late.Name) }) {
+			if s.Event.Member.Addr != late.Addr() {
+				w.Errorf("the seed was told %s: %v", s.Event.Member.Addr, s)
+			}
+		}
+	}, kernel)
+}
