@@ -22,7 +22,7 @@ var manualFiles embed.FS
 
 // topics are the names of the pages, in the order in which a new user needs them.
 var topics = []string{
-	"start", "install", "configuration", "network", "security", "membership", "keys", "discovery", "balancing", "locking", "http",
+	"start", "install", "kubernetes", "configuration", "network", "security", "membership", "keys", "discovery", "balancing", "locking", "http",
 	"troubleshooting", "alerts", "metrics", "capacity", "upgrading", "declined",
 }
 

@@ -1,0 +1,12 @@
+# The seed: a name with the address of every pod. No traffic passes through it.
+apiVersion: v1
+kind: Service
+metadata:
+  name: peer-gossip
+spec:
+  clusterIP: None
+  # A pod is ready when it has joined, so pods must find each other before that.
+  publishNotReadyAddresses: true
+  ports:
+    - name: gossip
+      port: 7946

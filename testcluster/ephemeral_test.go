@@ -1,0 +1,192 @@
+package testcluster_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+// podSeed is the name of the headless Service of the example for Kubernetes.
+const podSeed = "peer-gossip"
+
+// startPods starts n agents with the settings of that example. DNS does not know them yet.
+func startPods(w *World, prefix string, n int) (pods []*Node) {
+	for i := range n {
+		pods = append(pods, w.Start(Spec{Name: fmt.Sprint(prefix, i), Join: []string{"dns+" + podSeed}, Config: func(c *agent.Config) {
+			c.Ephemeral, c.AloneAfter, c.DataDir = true, 15*time.Second, ""
+		}}))
+	}
+	return pods
+}
+
+// complaint returns what the status of any of nodes holds against its cluster.
+func complaint(w *World, nodes []*Node) error {
+	unexpected := func(w api.Warning) bool { return w.Code != "gossip_unencrypted" }
+	for _, n := range nodes {
+		if s := w.Status(n); !s.Verdict.OK || slices.ContainsFunc(s.Warnings, unexpected) {
+			return fmt.Errorf("%s says %q, and warns of %v", n.Name, s.Verdict.Text, s.Warnings)
+		}
+	}
+	return nil
+}
+
+func TestFirstPodIsReadyAlone(t *testing.T) {
+	testcluster.Virtual(t, func(w *World) {
+		first := startPods(w, "first", 1)
+		w.Resolve(podSeed, first...)
+		patient := w.Start(Spec{Name: "patient", Join: []string{"nobody"}})
+		want := func(n *Node, ready bool) {
+			w.Helper()
+			h, err := n.Client().Ready(w.Context())
+			_, unsettled := n.Client().Next(w.Context(), api.NextQuery{})
+			if err != nil || h.OK != ready || (unsettled == nil) != ready {
+				w.Errorf("%s: got %+v, %v, %v, want ready %v", n.Name, h, err, unsettled, ready)
+			}
+		}
+		w.Sleep(14900 * time.Millisecond)
+		want(first[0], false)
+		w.Sleep(100 * time.Millisecond)
+		want(first[0], true)
+		if err := complaint(w, first); err != nil {
+			w.Error(err)
+		}
+		w.Sleep(time.Minute)
+		want(patient, false)
+		// Only the first pod can make the contact: the other one has no seed.
+		both := append(first, w.Start(Spec{Name: "second"}))
+		w.Resolve(podSeed, both...)
+		w.Whole(both, 3*time.Second)
+	})
+}
+
+// The old addresses are silent, and DNS lags: a dial to each of them runs into its timeout.
+func TestAllPodsReplaced(t *testing.T) {
+	slow.Test(t)
+	for _, tt := range []struct {
+		old, new int
+		lag      time.Duration
+	}{
+		{3, 3, 10 * time.Millisecond},
+		{3, 3, 31 * time.Second},
+		{64, 8, 10 * time.Millisecond},
+		{64, 8, 21 * time.Second},
+	} {
+		t.Run(fmt.Sprintf("%d by %d, DNS %v late", tt.old, tt.new, tt.lag), func(t *testing.T) {
+			testcluster.Virtual(t, func(w *World) {
+				var old []*Node
+				for i := range tt.old {
+					old = append(old, w.Place(Spec{Name: fmt.Sprint("old", i)}))
+					old[i].Host().PowerOff()
+				}
+				w.Resolve(podSeed, old...)
+				pods := startPods(w, "new", tt.new)
+				w.Sleep(tt.lag)
+				w.Resolve(podSeed, pods...)
+				w.Logf("converged after %v", w.Whole(pods, 5*time.Second))
+				w.Eventually(time.Second, "no complaint", func() error { return complaint(w, pods) })
+			})
+		})
+	}
+}
+
+func TestScaleDown(t *testing.T) {
+	slow.Test(t)
+	for _, tt := range []struct {
+		name string
+		keep int
+		end  func(*Node)
+	}{
+		{"stopped", 2, (*Node).Stop},
+		{"killed", 2, (*Node).Kill},
+		{"silent", 3, (*Node).PowerOff},
+		{"silent but one", 1, (*Node).PowerOff},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			testcluster.Virtual(t, func(w *World) {
+				pods := startPods(w, "pod", 5)
+				w.Resolve(podSeed, pods...)
+				w.Whole(pods, 5*time.Second)
+				w.Sleep(5 * time.Second)
+				start, rest := time.Now(), pods[:tt.keep]
+				for _, n := range pods[tt.keep:] {
+					tt.end(n)
+				}
+				w.Resolve(podSeed, rest...)
+				w.Sleep(45 * time.Second)
+				if m, err := rest[0].Client().Member(w.Context(), "pod4"); err != nil || !m.Ephemeral || m.Eligible {
+					w.Errorf("after 45 s: %+v, %v", m, err)
+				}
+				if err := complaint(w, rest); err != nil && tt.keep > 1 { // the last one may be cut off
+					w.Errorf("after 45 s: %v", err)
+				}
+				w.Sleep(5*time.Minute - time.Since(start))
+				if err := complaint(w, rest); err != nil {
+					w.Error(err)
+				}
+				for _, n := range rest {
+					if all, err := w.Members(n); err != nil || len(all) != tt.keep {
+						w.Errorf("%s lists %v, %v", n.Name, all, err)
+					}
+				}
+				told := w.Events(start, func(s testcluster.Seen) bool { return s.By == "pod0" && s.Event.Type == api.EventForgotten })
+				if len(told) != len(pods)-tt.keep {
+					w.Errorf("got the events %v, want one for each pod that has gone", told)
+				}
+			})
+		})
+	}
+}
+
+func TestPodsRejoinAfterPartition(t *testing.T) {
+	slow.Test(t)
+	testcluster.Virtual(t, func(w *World) {
+		pods := startPods(w, "pod", 4)
+		w.Resolve(podSeed, pods...)
+		w.Whole(pods, 5*time.Second)
+		w.Cut(pods[:2], pods[2:])
+		w.AllSee(pods[:2], "pod3", "not at all", 2*time.Minute)
+		w.Sleep(3 * time.Minute)
+		w.Heal()
+		w.Logf("converged after %v", w.Whole(pods, 40*time.Second))
+	})
+}
+
+func TestForgetFailed(t *testing.T) {
+	testcluster.Virtual(t, func(w *World) {
+		nodes := w.StartMany(5)
+		w.Whole(nodes, 5*time.Second)
+		w.Sleep(2 * time.Second)
+		nodes[2].Kill()
+		nodes[3].Stop()
+		w.AllSee(nodes[:2], "p2", "failed", 5*time.Second)
+		nodes[4].Pause()
+		w.AllSee(nodes[:2], "p4", "suspect", 5*time.Second)
+		for _, want := range [][]string{{"p2 failed", "p3 left"}, nil} {
+			f, err := nodes[1].Client().ForgetFailed(w.Context())
+			var got []string
+			for _, m := range f.Members {
+				got = append(got, m.Name+" "+string(m.State))
+			}
+			if err != nil || !slices.Equal(got, want) {
+				w.Errorf("got %q, %v, want %q", got, err, want)
+			}
+		}
+		nodes[4].Resume()
+		rest := testcluster.Without(nodes, nodes[2], nodes[3])
+		w.Eventually(10*time.Second, "all have forgotten them", func() error {
+			for _, n := range rest {
+				if all, err := w.Members(n); err != nil || len(all) != len(rest) {
+					return errors.Join(err, fmt.Errorf("%s lists %v", n.Name, all))
+				}
+			}
+			return complaint(w, nodes[:2])
+		})
+	})
+}
