@@ -18,6 +18,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/secret"
 	"github.com/urfave/cli/v2"
 )
 
@@ -56,8 +57,10 @@ func (inv *invocation) client(opts ...api.Option) (*api.Client, error) {
 		// Where there is a unix socket, nobody needs the token of the file. Another user may
 		// listen at the agent's TCP address while the agent is down, and would get it.
 		socket := cfg.HTTP.Socket != "none" && len(api.SocketDirs()) > 0
-		if b, err := os.ReadFile(cfg.HTTP.TokenFile); err == nil && files.TokenFile == "" && !socket {
-			shown = append(shown, api.WithSpareToken(strings.TrimSpace(string(b))))
+		if files.TokenFile == "" && !socket {
+			if token, err := secret.Token(cfg.HTTP.TokenFile); err == nil {
+				shown = append(shown, api.WithSpareToken(token))
+			}
 		}
 	}
 	c, err := api.NewClient(addr, append(shown, opts...)...)
@@ -93,8 +96,8 @@ func (inv *invocation) credentials() (files api.Credentials, shown []api.Option,
 		inv.piped = shown
 	case inv.verb.name == "reload" && !inv.has("token-file") && files.TokenFile != "":
 		// The variable is the agent's setting too, and the agent may still have the old token.
-		b, _ := os.ReadFile(files.TokenFile)
-		shown = append(shown, api.WithSpareToken(strings.TrimSpace(string(b))))
+		token, _ := secret.Token(files.TokenFile)
+		shown = append(shown, api.WithSpareToken(token))
 	}
 	return files, shown, err
 }
