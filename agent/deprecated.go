@@ -47,11 +47,6 @@ func ReadConfigFile(path string) (Config, error) {
 // Deprecated: Use Node.Name of [Agent.Status].
 func (a *Agent) Name() string { return a.cfg.Name }
 
-// Live returns why this process should be restarted, or nil.
-//
-// Deprecated: Use [api.Client.Live].
-func (a *Agent) Live() error { return served{a}.Live() }
-
 // MembersChanged returns when the index of the members is above index.
 //
 // Deprecated: Use [api.Client.FollowMembers].

@@ -12,7 +12,7 @@ import (
 
 // Live returns why this process should be restarted, or nil: see [cluster.Cluster.Live].
 // It does not depend on other members, on Redis or on the disk.
-func (a served) Live() error { return a.cluster.Live() }
+func (a *Agent) Live() error { return a.cluster.Live() }
 
 // Ready reports whether this agent should get work, with the result of each check.
 func (a *Agent) Ready() (bool, []api.Check) {
