@@ -23,7 +23,7 @@ import (
 func TestLargeCluster(t *testing.T) {
 	agents, services, locks, waiters, old := 8, 60, 300, 60, ""
 	if long() {
-		agents, services, locks, waiters, old = 100, 1000, 10_000, 1000, earlier(t, before)
+		agents, services, locks, waiters, old = 100, 1000, 10_000, 1000, testcluster.LastRelease().Binary(t)
 	} else {
 		t.Parallel()
 	}

@@ -13,53 +13,26 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// before is the commit that upgrades come from, and go back to: the last one whose
-// binary people may run.
-const before = "2fe5f33901592566ae790685420e5bf7c034a7d6"
-
-// earlier builds the binary of an earlier commit, and keeps it in the user's cache directory.
-func earlier(t *testing.T, commit string) string {
-	t.Helper()
-	dir := testcluster.ShortDir(t)
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		cache = dir
-	}
-	binary := filepath.Join(cache, "peer-test", commit, "peer")
-	if exec.Command(binary, "version").Run() == nil {
-		return binary
-	}
-	git := func(args ...string) error { return exec.Command("git", append([]string{"-C", ".."}, args...)...).Run() }
-	if git("cat-file", "-e", commit+"^{commit}") != nil {
-		testcluster.Unavailable(t, "history", "the history of this tree has no commit "+commit+": no earlier binary can be built")
-	}
-	if err := git("archive", "--output", filepath.Join(dir, "tree.tar"), commit); err != nil {
-		t.Fatal(err)
-	}
-	for _, line := range []string{"tar -xf tree.tar", `go build -o "$0" ./cmd/peer`} {
-		cmd := exec.Command("sh", "-c", line, binary)
-		cmd.Dir = dir
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", line, err, out)
-		}
-	}
-	return binary
-}
-
-// Three hosts are upgraded one after the other, and go back in the same way. Nobody
+// Three hosts of the last release are upgraded one after the other, and go back. Nobody
 // takes a member for failed meanwhile, services and locks stay known to all, and those
 // who wait for a lock get it in their order, whatever they run. Through every restart one
 // lock is held and another process waits for it.
 func TestUpgradeAndBack(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
-	old := earlier(t, before)
+	old := testcluster.LastRelease().Binary(t)
 	testcluster.Processes(t, func(w *World) {
 		w.StartRedis()
+		key := filepath.Join(testcluster.ShortDir(t), "gossip.key")
+		if out, err := exec.Command(old, "keygen", "-o", key).CombinedOutput(); err != nil {
+			w.Fatalf("peer keygen: %v\n%s", err, out)
+		}
 		var nodes []*Node
 		for _, name := range []string{"p0", "p1", "p2"} {
-			s := Spec{Name: name, Redis: true, Binary: old, Tags: map[string]string{"on": name}}
+			s := Spec{Name: name, Redis: true, Binary: old, KeyFile: key, Tags: map[string]string{"on": name}}
 			if len(nodes) > 0 {
 				s.Join = []string{nodes[0].Addr()}
 			}

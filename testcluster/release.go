@@ -1,0 +1,81 @@
+package testcluster
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// A Release is a version of peer that people run.
+type Release struct{ Name, Commit string }
+
+// Releases lists all releases, the oldest first. testcluster/compat checks that this tree
+// still offers what each of them did.
+var Releases = []Release{
+	{"f41f255", "f41f255cf5942bc7288539604c6aacf1ee95a2b1"},
+	{"74e1a44", "74e1a443fd470477b40437144df294c49aa0b42c"},
+}
+
+// LastRelease returns the release that upgrades come from, and go back to.
+func LastRelease() Release { return Releases[len(Releases)-1] }
+
+// Source returns a directory with the source of r. Without r in the history of this tree the
+// test is skipped, or fails if PEER_TEST_REQUIRE names history.
+func (r Release) Source(t testing.TB) string {
+	t.Helper()
+	return r.cached(t, "src", func(path string) {
+		top, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
+		if err != nil || exec.Command("git", "cat-file", "-e", r.Commit+"^{commit}").Run() != nil {
+			Unavailable(t, "history", "the history of this tree lacks the release "+r.Name+": run git fetch --unshallow")
+		}
+		runIn(t, strings.TrimSpace(string(top)), "git", "archive", "--prefix", "src/", "--output", path+".tar", r.Commit)
+		runIn(t, filepath.Dir(path), "tar", "-xf", path+".tar")
+	})
+}
+
+// Binary returns the path of the peer binary of r, which it builds from [Release.Source].
+func (r Release) Binary(t testing.TB) string {
+	t.Helper()
+	return r.cached(t, "peer", func(path string) {
+		runIn(t, r.Source(t), "go", "build", "-buildvcs=false", "-o", path, "./cmd/peer")
+	})
+}
+
+// cached returns the path of name in the user's cache directory, and calls create if it is not
+// there. It appears by a rename, because the tests of several packages may ask at once.
+func (r Release) cached(t testing.TB, name string, create func(path string)) string {
+	t.Helper()
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		cache = t.TempDir()
+	}
+	dir := filepath.Join(cache, "peer-test", r.Commit)
+	path := filepath.Join(dir, name)
+	if _, err := os.Stat(path); err == nil {
+		return path
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	scratch, err := os.MkdirTemp(dir, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(scratch)
+	create(filepath.Join(scratch, name))
+	if err := os.Rename(filepath.Join(scratch, name), path); err != nil && !os.IsExist(err) {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func runIn(t testing.TB, dir string, line ...string) {
+	t.Helper()
+	cmd := exec.Command(line[0], line[1:]...)
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", cmd, err, out)
+	}
+}
