@@ -1,0 +1,138 @@
+package compat_test
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/peerhq/peer/testcluster"
+)
+
+var (
+	helpCommand  = regexp.MustCompile(`(?m)^  ([a-z][a-z-]*) `)
+	helpFlag     = regexp.MustCompile(`(?m)^  (--?[\w-]+(?:, --?[\w-]+)*)( \S+)?  .*`)
+	helpVariable = regexp.MustCompile(`\$PEER_\w+`)
+	helpExitCode = regexp.MustCompile(`(?m)^  (\d+)  `)
+	envVariable  = regexp.MustCompile(`(?m)^PEER_\w+`)
+)
+
+func describeCLI(t *testing.T, p peer, release string) facts {
+	f := facts{}
+	for _, m := range helpCommand.FindAllStringSubmatch(p.must(t, nil, "help"), -1) {
+		f.addCommand(t, p, m[1])
+	}
+	// A deprecated command may be missing from the lists.
+	for subject := range readFacts(t, filepath.Join(release, "cli.txt")) {
+		if command, ok := strings.CutPrefix(subject, "command "); ok {
+			f.addCommand(t, p, command)
+		}
+	}
+	f.addScript(t, p)
+	return f
+}
+
+// addCommand adds what the help of a command and of its subcommands declares, if it is one.
+func (f facts) addCommand(t *testing.T, p peer, command string) {
+	if _, done := f["command "+command]; done {
+		return
+	}
+	help := p.run(t, nil, strings.Fields("help "+command)...).stdout
+	if !strings.HasPrefix(help, "peer "+command+":") {
+		return
+	}
+	f.add("command " + command)
+	for _, m := range helpExitCode.FindAllStringSubmatch(help, -1) {
+		f.add("command "+command, "exit code "+m[1])
+	}
+	for _, m := range helpFlag.FindAllStringSubmatch(help, -1) {
+		properties := append(helpVariable.FindAllString(m[0], -1), "with a value")
+		if m[2] == "" {
+			properties[len(properties)-1] = "without a value"
+		}
+		if strings.HasSuffix(m[0], "repeatable") {
+			properties = append(properties, "repeatable")
+		}
+		for name := range strings.SplitSeq(m[1], ", ") {
+			f.add("flag "+command+" "+name, properties...)
+		}
+	}
+	for _, m := range helpCommand.FindAllStringSubmatch(help, -1) {
+		if m[1] != "peer" { // an example
+			f.addCommand(t, p, command+" "+m[1])
+		}
+	}
+}
+
+// script is run from top to bottom, beside one agent with the service web.
+const script = `version -o json
+status -o json
+health
+members -o json
+members a -o json
+members -o name
+members nobody
+services -o json
+services web -o json
+services -o addr web
+services nothing
+next web
+next web -o json
+next --policy by_key --key k web
+next nothing
+rtt -o json
+keyring list -o json
+tags set rack=r1
+tags -o json
+tags unset rack
+services register job --port 81 --ttl 1m --tag x --meta k=v --weight 2
+services pass job
+services drain job
+services drain --off job
+drain --service job
+undrain --service job
+services deregister job
+services deregister job
+event deploy v1
+forget a
+lock x -- env
+lock x -- false
+lock x -- ./missing
+elect x -- env
+locks -o json
+locks free
+watch --once web -- env
+watch --once web -- cat
+log-level info
+reload`
+
+// addScript adds what a script sees: exit codes, output, and the variables of COMMAND.
+func (f facts) addScript(t *testing.T, p peer) {
+	redis := "redis://" + testcluster.StartAnyRedis(t).Addr()
+	a := p.start(t, p.agentDir(t, "services: [{name: web, port: 80, addr: 192.0.2.1}]"), "a", "127.0.0.1", "--redis", redis)
+	a.await("GET /readyz")
+	a.await("GET /v1/next?service=web")
+	a.await("GET /v1/locks")
+	for line := range strings.SplitSeq(script, "\n") {
+		r := p.run(t, append(a.env, "PEER_REDIS_URL="+redis), strings.Fields(line)...)
+		subject := "run " + line
+		if f[subject] != nil {
+			subject += " (again)"
+		}
+		if r.code == 64 { // this version does not have it
+			continue
+		}
+		f.add(subject, fmt.Sprint("exit code ", r.code))
+		switch {
+		case strings.HasSuffix(line, " env"):
+			for _, name := range envVariable.FindAllString(r.stdout, -1) {
+				f.add(subject, "sets "+name)
+			}
+		case strings.HasSuffix(line, " json"), strings.HasSuffix(line, " cat"):
+			f.addShape("output of "+line+" $", decode(r.stdout), 1) // the part http has the rest
+		case strings.HasPrefix(line, "next"), strings.Contains(line, " -o "):
+			f.add(subject, fmt.Sprintf("prints %q", r.stdout))
+		}
+	}
+}

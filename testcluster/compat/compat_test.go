@@ -1,0 +1,237 @@
+// Package compat_test checks the two promises to the users of every release in
+// [testcluster.Releases]: what a program used keeps working, and what was stored opens whole.
+// It knows only what users know: the binary, HTTP, and the exported Go API.
+//
+// Each part describes a binary as facts, one to a line: a subject and its properties,
+// separated by tabs. The facts of a release were recorded once, from its own binary, in
+// testdata/RELEASE/PART.txt. This tree may add facts and properties, and must lose none.
+//
+//	cli     commands, flags and exit codes; the output that scripts read
+//	config  settings and variables, their defaults, and the release's own peer.yaml
+//	http    routes, parameters, fields, status codes and metrics; Consul's API and DNS
+//	stored  a data directory, a key file and Redis keys that the release wrote
+//	go      the public packages, which apidiff compares with the source of the release
+//
+// testdata/accepted.txt lists the breaks that cannot be repaired, with the reasons.
+// TestUpgradeAndBack in testcluster runs the last release and this tree in one cluster.
+//
+// To check:
+//
+//	PEER_TEST_SLOW=1 go test ./testcluster/compat
+//
+// After a release, add it to [testcluster.Releases], extend the tables of this package by
+// what is new in it, record it (this needs redis-server), and commit testdata/NAME:
+//
+//	go test ./testcluster/compat -run Record -record NAME
+package compat_test
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+var record = flag.String("record", "", "record the release with this `name` in testdata")
+
+func TestMain(m *testing.M) {
+	code := m.Run()
+	testcluster.RemoveBinary()
+	os.Exit(code)
+}
+
+// parts describe a binary, given the directory in testdata of the release to compare it with.
+var parts = map[string]func(t *testing.T, p peer, release string) facts{
+	"cli":    describeCLI,
+	"config": describeConfig,
+	"http":   describeHTTP,
+	"stored": describeStored,
+}
+
+func TestReleases(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	today := peer(testcluster.Binary(t))
+	for _, r := range testcluster.Releases {
+		for part, describe := range parts {
+			t.Run(r.Name+"/"+part, func(t *testing.T) {
+				t.Parallel()
+				dir := filepath.Join("testdata", r.Name)
+				was := readFacts(t, filepath.Join(dir, part+".txt"))
+				if len(was) == 0 {
+					t.Fatalf("nothing is recorded: run go test ./testcluster/compat -run Record -record %s", r.Name)
+				}
+				judge(t, r.Name, part, was.lostIn(describe(t, today, dir)))
+			})
+		}
+	}
+}
+
+func TestRecord(t *testing.T) {
+	if *record == "" {
+		t.Skip("-record NAME records a release")
+	}
+	i := slices.IndexFunc(testcluster.Releases, func(r testcluster.Release) bool { return r.Name == *record })
+	if i < 0 {
+		t.Fatalf("add %s to testcluster.Releases first", *record)
+	}
+	p, dir := peer(testcluster.Releases[i].Binary(t)), filepath.Join("testdata", *record)
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		t.Fatalf("%v: a release is recorded once; to do it again, remove the directory", err)
+	}
+	recordConfig(t, p, dir)
+	recordDataDir(t, p, dir)
+	recordRedis(t, p, dir)
+	for part, describe := range parts {
+		t.Run(part, func(t *testing.T) {
+			writeFile(t, filepath.Join(dir, part+".txt"), describe(t, p, dir).String())
+		})
+	}
+}
+
+// facts are the properties of each subject.
+type facts map[string][]string
+
+func (f facts) add(subject string, properties ...string) {
+	all := append(f[subject], properties...)
+	slices.Sort(all)
+	f[subject] = slices.Compact(all)
+}
+
+func (f facts) String() string {
+	var b strings.Builder
+	for _, subject := range slices.Sorted(maps.Keys(f)) {
+		fmt.Fprintln(&b, strings.Join(append([]string{subject}, f[subject]...), "\t"))
+	}
+	return b.String()
+}
+
+// readFacts returns no facts if there is no such file.
+func readFacts(t *testing.T, path string) facts {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil && !os.IsNotExist(err) {
+		t.Fatal(err)
+	}
+	f := facts{}
+	for line := range strings.Lines(string(text)) {
+		columns := strings.Split(strings.TrimRight(line, "\r\n"), "\t")
+		f.add(columns[0], columns[1:]...)
+	}
+	return f
+}
+
+// requires begins a property that is a demand on the user: it may go, and must not come.
+const requires = "requires "
+
+// lostIn returns the breaks, each with what there is in its place.
+func (f facts) lostIn(now facts) map[string]string {
+	breaks := map[string]string{}
+	for subject, properties := range f {
+		has, ok := now[subject]
+		if !ok {
+			breaks[subject+": removed"] = ""
+			continue
+		}
+		for _, p := range properties {
+			if !slices.Contains(has, p) && !strings.HasPrefix(p, requires) {
+				breaks[subject+": no longer "+p] = "\n\tnow: " + strings.Join(has, ", ")
+			}
+		}
+		for _, p := range has {
+			if !slices.Contains(properties, p) && strings.HasPrefix(p, requires) {
+				breaks[subject+": now "+p] = ""
+			}
+		}
+	}
+	return breaks
+}
+
+// judge fails the test unless the breaks are exactly the accepted ones.
+func judge(t *testing.T, release, part string, breaks map[string]string) {
+	t.Helper()
+	for _, complaint := range compare(readFile(t, "testdata/accepted.txt"), release+" "+part+" ", breaks) {
+		t.Error(complaint)
+	}
+}
+
+func compare(accepted, prefix string, breaks map[string]string) (complaints []string) {
+	breaks = maps.Clone(breaks)
+	for line := range strings.Lines(accepted) {
+		if b, ok := strings.CutPrefix(strings.TrimSpace(line), prefix); ok {
+			if _, ok := breaks[b]; !ok {
+				complaints = append(complaints, "not a break, so remove it from testdata/accepted.txt: "+prefix+b)
+			}
+			delete(breaks, b)
+		}
+	}
+	for _, b := range slices.Sorted(maps.Keys(breaks)) {
+		complaints = append(complaints, "BREAK "+prefix+b+breaks[b])
+	}
+	return complaints
+}
+
+func TestCompare(t *testing.T) {
+	was := facts{"flag a": {"requires x"}, "field b": {"always", "string"}}
+	for _, c := range []struct {
+		name, accepted string
+		now            facts
+		want           string
+	}{
+		{"additions", "", facts{"flag a": {"x"}, "flag c": nil, "field b": {"always", "not null", "string"}}, ""},
+		{"removed", "", facts{"field b": {"always", "string"}}, "BREAK v1 cli flag a: removed"},
+		{"changed", "", facts{"flag a": nil, "field b": {"always", "integer"}}, "BREAK v1 cli field b: no longer string\n\tnow: always, integer"},
+		{"demanded", "", facts{"flag a": {"requires y"}, "field b": {"always", "string"}}, "BREAK v1 cli flag a: now requires y"},
+		{"accepted", "v1 cli flag a: removed\n", facts{"field b": {"always", "string"}}, ""},
+		{"accepted for another release", "v0 cli flag a: removed\n", facts{"field b": {"always", "string"}}, "BREAK v1 cli flag a: removed"},
+		{"repaired", "v1 cli flag a: removed\n", was, "not a break, so remove it from testdata/accepted.txt: v1 cli flag a: removed"},
+	} {
+		if got := strings.Join(compare(c.accepted, "v1 cli ", was.lostIn(c.now)), "\n"); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+// Each paragraph of the list begins with a reason, and each entry is one that judge looks at.
+func TestAcceptedBreaksHaveReasons(t *testing.T) {
+	for paragraph := range strings.SplitSeq(readFile(t, "testdata/accepted.txt"), "\n\n") {
+		if !strings.HasPrefix(paragraph, "# ") {
+			t.Errorf("no reason is given for\n%s", paragraph)
+		}
+		for line := range strings.Lines(paragraph) {
+			release, rest, _ := strings.Cut(line, " ")
+			part, _, _ := strings.Cut(rest, " ")
+			known := slices.ContainsFunc(testcluster.Releases, func(r testcluster.Release) bool { return r.Name == release })
+			if release != "#" && (!known || part != "go" && parts[part] == nil) {
+				t.Errorf("want RELEASE PART BREAK, got %s", line)
+			}
+		}
+	}
+}
+
+func readFile(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+func writeFile(t *testing.T, path, text string) string {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}

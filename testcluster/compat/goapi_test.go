@@ -1,0 +1,84 @@
+package compat_test
+
+import (
+	"io/fs"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+const top = "../.."
+
+// Each package is loaded in its own directory, so that it does not matter which module has it.
+func TestGoAPI(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	apidiff := strings.TrimSpace(output(t, top, "go", "tool", "-modfile=.tools/apidiff.mod", "-n", "apidiff"))
+	export := func(t *testing.T, dir string) string {
+		file := filepath.Join(t.TempDir(), "api")
+		output(t, dir, apidiff, "-w", file, ".")
+		return file
+	}
+	today := map[string]string{}
+	for _, pkg := range publicPackages(t, top) {
+		today[pkg] = export(t, filepath.Join(top, pkg))
+	}
+	for _, r := range testcluster.Releases {
+		t.Run(r.Name, func(t *testing.T) {
+			source, breaks := r.Source(t), map[string]string{}
+			for _, pkg := range publicPackages(t, source) {
+				if today[pkg] == "" {
+					breaks[pkg+": removed"] = ""
+					continue
+				}
+				report := output(t, top, apidiff, "-incompatible", export(t, filepath.Join(source, pkg)), today[pkg])
+				for line := range strings.Lines(report) {
+					line = strings.ReplaceAll(strings.TrimSpace(line), "github.com/peerhq/peer/", "")
+					breaks[pkg+" "+strings.TrimPrefix(line, "- ")] = ""
+				}
+			}
+			judge(t, r.Name, "go", breaks)
+		})
+	}
+}
+
+// notPublic matches the names of directories about which nothing is promised.
+var notPublic = regexp.MustCompile(`^(clienttest|cmd|internal|testcluster|testdata|[._].+)$`)
+
+func publicPackages(t *testing.T, root string) (dirs []string) {
+	err := fs.WalkDir(os.DirFS(root), ".", func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && notPublic.MatchString(d.Name()):
+			return fs.SkipDir
+		case strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go") && !slices.Contains(dirs, path.Dir(name)):
+			dirs = append(dirs, path.Dir(name))
+		}
+		return nil
+	})
+	if err != nil || len(dirs) == 0 {
+		t.Fatalf("no packages in %s: %v", root, err)
+	}
+	return dirs
+}
+
+func output(t *testing.T, dir string, line ...string) string {
+	t.Helper()
+	var stderr strings.Builder
+	cmd := exec.Command(line[0], line[1:]...)
+	cmd.Dir, cmd.Stderr = dir, &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s in %s: %v\n%s", cmd, dir, err, &stderr)
+	}
+	return string(out)
+}

@@ -1,0 +1,216 @@
+package compat_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/peerhq/peer/testcluster"
+)
+
+// storedConfig keeps members and old keys for a century, so that test data does not expire.
+const storedConfig = `forget_after: 876000h
+key_grace: 876000h
+tags: {role: web, old: x}
+services: [{name: fixed, port: 70}, {name: spare, port: 71}]
+`
+
+// storedIP is the address in stored files. Agents dial the members that they remember, and no
+// other test listens here.
+const storedIP = "127.77.0.1"
+
+// recordDataDir keeps the files of an agent that has stored all it can, and is then killed.
+func recordDataDir(t *testing.T, p peer, release string) {
+	dir, other := p.agentDir(t, storedConfig), p.agentDir(t, "tags: {role: db}")
+	writeFile(t, filepath.Join(other, "gossip.key"), readFile(t, filepath.Join(dir, "gossip.key")))
+	a := p.start(t, dir, "a", storedIP)
+	p.start(t, other, "b", storedIP, "--join", a.gossip)
+	a.await("GET /v1/members/b")
+	a.await(`PUT /v1/services/web {"port":80,"addr":"192.0.2.1","tags":["v1","v2"],"weight":7,"meta":{"k":"é \"v\""}}`)
+	a.await(`PUT /v1/services/job {"port":81,"check":{"ttl_ms":60000}}`)
+	a.await(`PUT /v1/services/db {"port":82,"check":{"tcp":"` + storedIP + `:82","interval_ms":5000,"rise":1}}`)
+	a.await(`PUT /v1/services/new {"port":83,"draining":true}`)
+	a.await(`PUT /v1/services/fixed/drain {"draining":true}`)
+	a.await(`PUT /v1/services/db/drain {"draining":true}`)
+	// Not every release has these.
+	a.ask(`PUT /v1/services/web {"id":"web-2","port":84,"local":true,"checks":[{"ttl_ms":60000},{"http":"http://` + storedIP + `:84/"}]}`)
+	a.ask(`PUT /v1/services/job/drain {"draining":true,"reason":"migration"}`)
+	a.ask(`PATCH /v1/tags {"set":{"rack":"r2","role":"db"},"unset":["old"]}`)
+	a.ask(`PUT /v1/drain {"draining":true,"reason":"new kernel"}`)
+	p.must(t, a.env, "keyring", "rotate")
+	if !eventually(func() bool {
+		members, _ := os.ReadFile(filepath.Join(dir, "data", "members.json"))
+		return strings.Contains(string(members), `"b"`)
+	}) {
+		t.Fatal("members.json does not name the other member")
+	}
+	a.kill()
+	copyFiles(t, dir, filepath.Join(release, "agent"))
+}
+
+// copyFiles gives the copies the modes of private files, which git does not keep.
+func copyFiles(t *testing.T, from, to string) {
+	err := fs.WalkDir(os.DirFS(from), ".", func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.Type().IsRegular() {
+			writeFile(t, filepath.Join(to, path), readFile(t, filepath.Join(from, path)))
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// heldLock has characters that need escaping in a key.
+const heldLock = "a{b}%/é c"
+
+// A redisDump is the content of a Redis at one time.
+type redisDump struct {
+	Time     time.Time
+	Commands [][]string
+}
+
+// recordRedis keeps the keys of a held lock with two waiters, of one that --at-least keeps, and
+// of a released one.
+func recordRedis(t *testing.T, p peer, release string) {
+	addr := testcluster.StartRedis(t).Addr()
+	env, path := []string{"PEER_REDIS_URL=redis://" + addr}, "/v1/locks/"+url.PathEscape(heldLock)
+	a := p.start(t, p.agentDir(t, "{}"), "a", storedIP, "--redis", "redis://"+addr)
+	a.await("POST " + path + ` {"ttl_ms":300000,"command":"backup","pid":7}`)
+	for n := range 2 {
+		p.spawn(t, append(env, "PEER_NAME=b"), "lock", "--ttl", "2m", heldLock, "--", "true")
+		if !eventually(func() bool { return len(list(at(a.ask("GET "+path).json, "waiters"))) > n }) {
+			t.Fatal("a waiter is not listed")
+		}
+	}
+	p.must(t, env, "lock", "released", "--", "true")
+	p.run(t, append(env, "PEER_NAME=b"), "lock", "--at-least", "5m", "nightly", "--", "true") // not in every release
+
+	ctx, rdb, dump := t.Context(), redis.NewClient(&redis.Options{Addr: addr}), redisDump{Time: time.Now().UTC()}
+	defer rdb.Close()
+	add := func(command ...string) { dump.Commands = append(dump.Commands, command) }
+	for _, key := range rdb.Keys(ctx, "*").Val() {
+		switch kind := rdb.Type(ctx, key).Val(); kind {
+		case "string":
+			add("SET", key, rdb.Get(ctx, key).Val())
+		case "hash":
+			for field, value := range rdb.HGetAll(ctx, key).Val() {
+				add("HSET", key, field, value)
+			}
+		case "zset":
+			for _, z := range rdb.ZRangeWithScores(ctx, key, 0, -1).Val() {
+				add("ZADD", key, strconv.FormatFloat(z.Score, 'f', -1, 64), fmt.Sprint(z.Member))
+			}
+		default:
+			t.Fatalf("%s is a %s: add that type here", key, kind)
+		}
+		if ttl := rdb.PTTL(ctx, key).Val(); ttl > 0 {
+			add("PEXPIRE", key, fmt.Sprint(ttl.Milliseconds()))
+		}
+	}
+	text, err := json.MarshalIndent(dump, "", "\t")
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeFile(t, filepath.Join(release, "redis.json"), string(text)+"\n")
+}
+
+// restoreRedis starts a Redis whose clock stands a minute before the time of the dump. So no
+// waiter has expired, and the next fence follows from the stored one and not from the clock.
+func restoreRedis(t *testing.T, release string) (addr string) {
+	var dump redisDump
+	if err := json.Unmarshal([]byte(readFile(t, filepath.Join(release, "redis.json"))), &dump); err != nil {
+		t.Fatal(err)
+	}
+	server := miniredis.RunT(t)
+	server.SetTime(dump.Time.Add(-time.Minute))
+	rdb := redis.NewClient(&redis.Options{Addr: server.Addr()})
+	defer rdb.Close()
+	for _, command := range dump.Commands {
+		var args []any
+		for _, arg := range command {
+			args = append(args, arg)
+		}
+		if err := rdb.Do(t.Context(), args...).Err(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return server.Addr()
+}
+
+func describeStored(t *testing.T, p peer, release string) facts {
+	f, dir, redisURL := facts{}, t.TempDir(), "redis://"+restoreRedis(t, release)
+	copyFiles(t, filepath.Join(release, "agent"), dir)
+
+	a := p.start(t, dir, "a", storedIP, "--redis", redisURL)
+	f.addMembersAndKeys("", a)
+	for _, lock := range list(at(a.await("GET /v1/locks").json, "locks")) {
+		subject := fmt.Sprint("lock ", at(lock, "name"))
+		f.addValues(subject, lock, "fence", "ttl_ms", "holder.node", "holder.pid", "holder.command", "holder.since")
+		for _, waiter := range list(at(lock, "waiters")) {
+			f.addValues(fmt.Sprint(subject, " waiter ", at(waiter, "position")), waiter, "node", "pid")
+		}
+	}
+	for _, name := range []string{heldLock, "nightly", "released"} {
+		got := a.ask("POST /v1/locks/" + url.PathEscape(name) + ` {"wait_ms":0}`)
+		f.add("taking the lock "+name, fmt.Sprint("status ", got.status))
+		if name == "released" {
+			f.addValues("taking the lock "+name, got.json, "fence")
+		}
+	}
+
+	// A change makes the agent write the files in its own format, which must lose nothing.
+	a.await(`PUT /v1/services/extra {"port":90}`)
+	p.must(t, a.env, "leave")
+	eventually(func() bool { return a.ask("GET /livez").status == 0 })
+	a.kill()
+	a = p.start(t, dir, "a", storedIP)
+	f.addMembersAndKeys(" after a restart", a)
+	a.ask("POST /v1/members/b/forget") // an agent lists no services while it waits for a member
+	f.addServices("", a)
+
+	// The drain of the host hides those of its services.
+	if a.ask(`PUT /v1/drain {"draining":false}`).status == 200 {
+		f.addServices(" after undrain", a)
+	}
+	return f
+}
+
+func (f facts) addServices(when string, a *agent) {
+	for _, service := range list(at(a.await("GET /v1/services").json, "services")) {
+		for _, i := range list(at(service, "instances")) {
+			name := fmt.Sprint(at(service, "name"))
+			if id, _ := at(i, "id").(string); id != "" && id != name {
+				name += "/" + id
+			}
+			f.addValues("service "+name+when, i, "node", "addr", "port", "tags", "weight", "meta", "draining",
+				"drain_reason", "local.host_only", "local.check.kind", "local.check.target")
+			for n, check := range list(at(i, "local", "checks")) {
+				f.addValues(fmt.Sprint("service ", name, " check ", n, when), check, "kind", "target")
+			}
+		}
+	}
+}
+
+func (f facts) addMembersAndKeys(when string, a *agent) {
+	for _, m := range list(at(a.await("GET /v1/members").json, "members")) {
+		if name := at(m, "name"); name == "a" {
+			f.addValues("member a"+when, m, "tags", "draining", "drain_reason")
+		} else {
+			f.addValues(fmt.Sprint("member ", name, when), m, "addr")
+		}
+	}
+	for _, key := range list(at(a.await("GET /v1/keyring").json, "keys")) {
+		f.addValues(fmt.Sprint("key ", at(key, "fingerprint"), when), key, "primary", "until")
+	}
+}
