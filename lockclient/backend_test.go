@@ -532,7 +532,7 @@ func TestTLSFiles(t *testing.T) {
 		"go together":        {URL: "rediss://" + addr, CertFile: cert},
 		"no such file":       {URL: "rediss://" + addr, CAFile: filepath.Join(dir, "none.pem")},
 		"no certificate":     {URL: "rediss://" + addr, CAFile: key},
-		"may be read":        {URL: "rediss://" + addr, CertFile: cert, KeyFile: open},
+		"open to other users":        {URL: "rediss://" + addr, CertFile: cert, KeyFile: open},
 		"redis certificate:": {URL: "rediss://" + addr, CertFile: key, KeyFile: key},
 	} {
 		if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), want) {
