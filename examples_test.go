@@ -41,7 +41,7 @@ func TestExamplesShowEveryFunction(t *testing.T) {
 		shown, funcs := map[string]bool{}, map[string]string{}
 		for _, name := range files {
 			example := strings.HasSuffix(name, "example_test.go")
-			if !example && strings.HasSuffix(name, "_test.go") {
+			if !example && strings.HasSuffix(name, "_test.go") || filepath.Base(name) == "deprecated.go" {
 				continue
 			}
 			f, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)

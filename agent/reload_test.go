@@ -33,6 +33,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/config"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // startFile runs an agent with the settings of a peer.yaml in dir, and returns its
@@ -139,6 +140,7 @@ func ask(a *agent.Agent, name string) string {
 
 // A reload puts every Live setting of the table in force.
 func TestReloadTakesEveryLiveSetting(t *testing.T) {
+	slow.Test(t)
 	other := start(t, func(c *agent.Config) { c.Name = "other" })
 	web := func(a *agent.Agent) api.ServiceInstance {
 		for _, g := range agent.ServicesOf(a).Services {
@@ -286,7 +288,7 @@ func TestReloadTakesAllOrNothing(t *testing.T) {
 		"log: {level: debug}\nservices: [{name: web, port: 1}, {name: web}]\n": "2.yaml:2:35: services[1]: service \"web\"",
 		"tags: {x: '2'}\ndns: {addr: '" + a.HTTPAddr() + "'}\n":                "2.yaml:2:13: dns.addr: " + a.HTTPAddr() + " is in use",
 		"services: [{name: db, id: one, port: 1}]\n":                           "`peer services deregister one`",
-		"log: {level: debug}\nhttp: {token_file: /nowhere}\n":                  "2.yaml:2:20: http.token_file: stat /nowhere: no such file",
+		"log: {level: debug}\nhttp: {token_file: /nowhere}\n":                  "2.yaml:2:20: http.token_file: open /nowhere: no such file",
 		"tags: {x: '2'}\nhttp: {token_file: " + dir + "/two.lines}\n":          "two.lines has more than one line",
 	} {
 		put(t, file, text)

@@ -308,10 +308,13 @@ func ExampleClient_FollowMembers() {
 	fmt.Println(errors.As(err, &p) && p.Kind() == api.KindJoinFailed)
 	err = client.Forget(ctx, "anna")
 	fmt.Println(errors.As(err, &p) && p.Kind() == api.KindLiving)
+	_, err = client.ForgetFailed(ctx) // there is none, which is no error
+	fmt.Println(err)
 	// Output:
 	// anna alive
 	// true
 	// true
+	// <nil>
 }
 
 // What a monitor asks an agent.
