@@ -15,6 +15,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // A registration belongs to the user who made it, also after a restart.
@@ -115,6 +116,7 @@ func TestRegistrationsHaveOwners(t *testing.T) {
 
 // Whatever other users register, half of the room is left to operators.
 func TestUsersLeaveRoomForOperators(t *testing.T) {
+	slow.Test(t)
 	long := strings.Repeat("x", 250)
 	var tags []string
 	for i := range 16 {
@@ -231,6 +233,7 @@ func TestLongSocketPath(t *testing.T) {
 
 // A job that cleans /run or /tmp may delete the socket, or its directory as well.
 func TestSocketIsDeleted(t *testing.T) {
+	slow.Test(t)
 	dir := filepath.Join(testcluster.ShortDir(t), "run")
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // What is wrong with the settings, which name files, is for operators: a request over plain
@@ -37,6 +38,7 @@ func TestDoctorTellsOperatorsOfSettings(t *testing.T) {
 }
 
 func TestSettingsOnADiskThatHangs(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	back := make(chan struct{})
 	defer close(back)
@@ -129,6 +131,7 @@ func TestDoctorOfAMisfit(t *testing.T) {
 
 // Before gossip is encrypted no key can be sent, so a rotation is no advice.
 func TestDoctorOfAMissingKey(t *testing.T) {
+	slow.Test(t)
 	b := start(t, func(c *agent.Config) { c.Name = "b" })
 	a := start(t, func(c *agent.Config) { c.Join = []string{b.Status(t.Context()).Node.Addr} })
 	eventually(t, "a knows b", func() bool { return len(a.Members().Members) == 2 })

@@ -17,6 +17,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // The lock ends soon, but not while the client may still work. By itself TCP would take a quarter
@@ -59,6 +60,7 @@ func TestHoldOfAHostWithoutPower(t *testing.T) {
 }
 
 func TestEventsOfAHostWithoutPower(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	a := start(t, func(*agent.Config) {})
 	c, err := net.Dial("tcp", a.HTTPAddr())

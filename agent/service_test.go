@@ -14,6 +14,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // Every mistake in the services of a file is reported at once, those of form
@@ -403,6 +404,7 @@ func TestRegistrationsFitTheirFile(t *testing.T) {
 
 // Two agents with one data dir do not take over each other's services.
 func TestTwoAgentsOnOneDataDir(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	dir := t.TempDir()
 	inDir := func(c *agent.Config) { c.DataDir = dir }

@@ -6,10 +6,12 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // A member that joins within a minute gets an event, and learns how old it is.
 func TestAgeOfACall(t *testing.T) {
+	slow.Test(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(8)
 		time.Sleep(10 * time.Minute)

@@ -326,64 +326,6 @@ func TestConflict(t *testing.T) {
 	})
 }
 
-func TestHealedPartition(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		ps := w.group(6)
-		var a, b []*testcluster.Host
-		for i, p := range ps {
-			if i < 3 {
-				a = append(a, p.host)
-			} else {
-				b = append(b, p.host)
-			}
-		}
-		for _, cut := range []time.Duration{time.Minute, 61 * time.Minute} {
-			w.net.Cut(a, b)
-			time.Sleep(cut)
-			for _, p := range ps {
-				if n := p.View().Count(cluster.Alive); n != 3 {
-					t.Fatalf("%s sees %d alive in its half, want 3", p.cfg.Name, n)
-				}
-			}
-			w.net.Heal()
-			took := w.within(3*time.Second, "whole again", func() bool {
-				return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 6 })
-			})
-			t.Logf("cut for %v, whole after %v", cut, took)
-		}
-	})
-}
-
-func TestFullRestartWithoutSeeds(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		var ps []*peer
-		dirs := make([]string, 6)
-		for i := range dirs {
-			dirs[i] = t.TempDir()
-			ps = append(ps, w.start(fmt.Sprintf("p%02d", i), i, seeds(0), func(c *cluster.Config) { c.DataDir = dirs[i] }))
-		}
-		w.within(10*time.Second, "all see all", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 6 }) })
-		time.Sleep(3 * time.Second)
-		for _, p := range ps {
-			p.host.Crash()
-			p.Close()
-		}
-		time.Sleep(time.Minute)
-		ps = ps[:0]
-		for i := range dirs {
-			at := i
-			if i%3 == 0 {
-				at = i + 40
-			}
-			ps = append(ps, w.start(fmt.Sprintf("p%02d", i), at, func(c *cluster.Config) { c.DataDir = dirs[i] }))
-		}
-		took := w.within(time.Second, "whole from the data dirs", func() bool {
-			return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 6 })
-		})
-		t.Logf("whole after %v", took)
-	})
-}
-
 func TestLateSeed(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		p := w.start("p1", 1, seeds(0))

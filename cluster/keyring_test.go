@@ -20,6 +20,7 @@ import (
 
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 var (
@@ -65,6 +66,7 @@ func rotated(t *testing.T, r cluster.KeyReport, err error, members int, absent .
 }
 
 func TestRotate(t *testing.T) {
+	slow.Test(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(10, keyed(testKey), graceOf(10*time.Minute))
 		settle()
@@ -112,6 +114,7 @@ func TestRotate(t *testing.T) {
 
 // Rotation again and again while tags change, peers come and datagrams are lost.
 func TestRotateUnderLoad(t *testing.T) {
+	slow.Test(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(10, keyed(testKey))
 		settle()
@@ -423,6 +426,7 @@ func TestSealing(t *testing.T) {
 
 // Members that are cut off while the others switch, two with the key and one without.
 func TestSealingWhileSomeAreAway(t *testing.T) {
+	slow.Test(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(8)
 		settle()
@@ -760,6 +764,7 @@ func TestAbsentComesBackWithoutUDP(t *testing.T) {
 
 // Over the real network, with one that is down while the key changes.
 func TestRotateOnLoopback(t *testing.T) {
+	slow.Test(t)
 	cs := onLoopback(t, 4, keyed(testKey))
 	cs[3].Close()
 	waitReal(t, "it is gone", func() bool {
@@ -815,6 +820,7 @@ func (l doorListener) Accept() (net.Conn, error) {
 // A member that has only a removed key is excluded, also if its streams are open. The streams
 // of the others are replaced, and nobody suspects them.
 func TestRemovedKeyExcludes(t *testing.T) {
+	slow.Test(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(4, keyed(testKey))
 		door := &closable{}

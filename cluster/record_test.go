@@ -11,6 +11,7 @@ import (
 
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // tagsOf returns n tags with values of size bytes that begin with mark.
@@ -44,6 +45,7 @@ func seen(ps []*peer, name string, tags map[string]string, services []cluster.Se
 // What fits a datagram is broadcast, what does not is fetched; both are seen by
 // all within a second.
 func TestRecordsSpread(t *testing.T) {
+	slow.Test(t)
 	for _, tt := range []struct {
 		name     string
 		tags     func(mark string) map[string]string

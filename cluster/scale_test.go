@@ -9,6 +9,7 @@ import (
 
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 func long() bool { return os.Getenv("PEER_TEST_LONG") != "" }
@@ -19,6 +20,7 @@ func long() bool { return os.Getenv("PEER_TEST_LONG") != "" }
 //
 //	PEER_TEST_LONG=1 go test -run TestScale -v -timeout 2h ./cluster
 func TestScale(t *testing.T) {
+	slow.Test(t)
 	sizes := []int{8, 32, 72} // beyond 64 nobody tells everybody
 	switch {
 	case long():

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // names is a resolver that knows addresses by name.
@@ -141,6 +142,7 @@ func TestOwnAddressAmongTheSeeds(t *testing.T) {
 
 // A seed that is down is tried ten times a second by all members together, however many they are.
 func TestMembersShareTheTriesOfASeed(t *testing.T) {
+	slow.Test(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		dns := &names{}
 		w.group(40, func(c *cluster.Config) { c.Resolver, c.Seeds = dns, []string{"down"} })

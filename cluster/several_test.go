@@ -9,6 +9,7 @@ import (
 
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // Several that die in one instant are partners of one another, and the ring
@@ -16,6 +17,7 @@ import (
 // stream to it and has no word against it. In whatever order the notices come,
 // that must not look like a living member's friends.
 func TestSeveralCrashInAnyOrder(t *testing.T) {
+	slow.Test(t)
 	worst := time.Duration(0)
 	for seed := range uint64(30) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

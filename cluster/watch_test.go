@@ -9,6 +9,7 @@ import (
 
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // gone says whether o no longer hands out name.
@@ -32,6 +33,7 @@ func blamed(ps []*peer, but ...string) []string {
 func settle() { time.Sleep(5 * time.Second) }
 
 func TestCrash(t *testing.T) {
+	slow.Test(t)
 	for _, test := range []struct{ n, dead int }{{2, 1}, {3, 1}, {5, 1}, {10, 1}, {10, 3}, {32, 1}, {32, 8}} {
 		t.Run(fmt.Sprintf("%d of %d", test.dead, test.n), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
@@ -133,6 +135,7 @@ func TestCutStreamsChangeNothing(t *testing.T) {
 }
 
 func TestRejectingFirewallBetweenOnePair(t *testing.T) {
+	slow.Test(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(10)
 		settle()
@@ -196,6 +199,7 @@ func shared(ps []*peer, n int) string {
 }
 
 func TestLoss(t *testing.T) {
+	slow.Test(t)
 	for _, test := range []struct {
 		loss   float64
 		views  int // changes of single views that are let pass

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // useAll takes two clients of one Redis through everything a lock does.
@@ -76,6 +77,7 @@ func useAll(t *testing.T, a, b *lockclient.Client) {
 }
 
 func TestTLS(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	dir := t.TempDir()
 	roots := certificate(t, dir)
@@ -223,6 +225,7 @@ func limited(t *testing.T, rights []any, servers ...*redisServer) func(*lockclie
 
 // Options that need more rights work with those, and say so without.
 func TestRightsOfOptions(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	for _, tt := range []struct {
 		lead   string
@@ -342,6 +345,7 @@ func TestRightsForEveryURL(t *testing.T) {
 }
 
 func TestCluster(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	nodes := threePrimaries(t)
 	at := func(cfg *lockclient.Config) { cfg.URL = "redis+cluster://" + nodes[0].addr + "," + nodes[1].addr }
@@ -421,6 +425,7 @@ func threePrimaries(t *testing.T) []*redisServer {
 
 // When one primary of a Cluster is dead, its address is named, although other locks work.
 func TestDeadPrimaryIsNamed(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	nodes := threePrimaries(t)
 	for _, n := range nodes {
@@ -528,12 +533,12 @@ func TestTLSFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, cfg := range map[string]lockclient.Config{
-		"write rediss://":    {URL: "redis://" + addr, CAFile: cert},
-		"go together":        {URL: "rediss://" + addr, CertFile: cert},
-		"no such file":       {URL: "rediss://" + addr, CAFile: filepath.Join(dir, "none.pem")},
-		"no certificate":     {URL: "rediss://" + addr, CAFile: key},
-		"open to other users":        {URL: "rediss://" + addr, CertFile: cert, KeyFile: open},
-		"redis certificate:": {URL: "rediss://" + addr, CertFile: key, KeyFile: key},
+		"write rediss://":     {URL: "redis://" + addr, CAFile: cert},
+		"go together":         {URL: "rediss://" + addr, CertFile: cert},
+		"no such file":        {URL: "rediss://" + addr, CAFile: filepath.Join(dir, "none.pem")},
+		"no certificate":      {URL: "rediss://" + addr, CAFile: key},
+		"open to other users": {URL: "rediss://" + addr, CertFile: cert, KeyFile: open},
+		"redis certificate:":  {URL: "rediss://" + addr, CertFile: key, KeyFile: key},
 	} {
 		if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // A world is a Redis that can be broken, and hosts to reach it from.
@@ -99,6 +100,7 @@ func inWorlds(t *testing.T, f func(t *testing.T, w world)) {
 	t.Run("bubble", func(t *testing.T) { inBubble(t, f) })
 	t.Parallel()
 	t.Run("redis", func(t *testing.T) {
+		slow.Test(t)
 		t.Parallel()
 		f(t, world{t: t, redis: testcluster.StartRedis(t), ttl: 1500 * time.Millisecond, slack: 300 * time.Millisecond})
 	})
@@ -109,6 +111,7 @@ func inWorlds(t *testing.T, f func(t *testing.T, w world)) {
 func inEveryWorld(t *testing.T, f func(t *testing.T, w world)) {
 	inWorlds(t, f)
 	t.Run("embedded", func(t *testing.T) {
+		slow.Test(t)
 		t.Parallel()
 		m := miniredis.RunT(t)
 		m.ClockTTL(true)

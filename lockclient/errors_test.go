@@ -18,6 +18,7 @@ import (
 
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // TestUnavailable: each thing that can be wrong has a cause and a fix of its
@@ -162,6 +163,7 @@ func TestRefusals(t *testing.T) {
 
 // A wrong password is never shown, and never tried often.
 func TestWrongPassword(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	s := startRedis(t, "--requirepass", "secret")
 	file := filepath.Join(t.TempDir(), "password")

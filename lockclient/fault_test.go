@@ -14,6 +14,7 @@ import (
 
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // A won is what an Acquire in the background came to.
@@ -191,6 +192,7 @@ func TestRestartedEmpty(t *testing.T) {
 // Redis is back at once, without its data, and in a quiet period grants nothing
 // that may still be held.
 func TestQuietAfterStart(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	w := world{t: t, redis: testcluster.StartRedis(t), ttl: 2 * time.Second}
 	quiet := func(cfg *lockclient.Config) { cfg.QuietAfterStart = w.ttl }
@@ -425,6 +427,7 @@ func TestHungRedisGrantsToNobody(t *testing.T) {
 
 // A time to live of a day is handed over like any other.
 func TestLongTTL(t *testing.T) {
+	slow.Test(t)
 	inBubble(t, func(t *testing.T, w world) {
 		a, b := w.client("a"), w.client("b")
 		day := lockclient.WithTTL(lockclient.MaxTTL)
@@ -445,6 +448,7 @@ func TestLongTTL(t *testing.T) {
 
 // Something accepts connections and ends them at once: no storm comes of it.
 func TestCutAtOnce(t *testing.T) {
+	slow.Test(t)
 	inBubble(t, func(t *testing.T, w world) {
 		var dials atomic.Int64
 		c := w.client("a", func(cfg *lockclient.Config) {

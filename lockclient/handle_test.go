@@ -15,6 +15,7 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // passed is what another process makes of h.
@@ -113,6 +114,7 @@ func TestHandleEnds(t *testing.T) {
 // Redis is away when the holder dies: tried again until it is back, and no longer
 // than the hold can last.
 func TestHandleWithoutRedis(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartRedis(t)
 	w := world{t: t, redis: r, ttl: time.Minute}

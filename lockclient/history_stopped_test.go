@@ -17,6 +17,7 @@ import (
 
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // contenderTTL is how long the locks of contenders live.
@@ -97,6 +98,7 @@ func startContender(t *testing.T, h *history, url string, id int) (cmd *exec.Cmd
 // Processes that contend are stopped, one after the other, for up to twice the
 // time to live, whatever they are at.
 func TestHistoryOfStoppedProcesses(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartRedis(t)
 	h := &history{start: time.Now().Round(0)} // without its monotonic part

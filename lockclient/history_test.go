@@ -16,6 +16,7 @@ import (
 
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // A hold as its holder sees it is two operations: it begins somewhere between
@@ -239,6 +240,7 @@ func (h *history) check(t *testing.T, model porcupine.Model, faults []string, en
 
 // Random faults for ten minutes of virtual time, again and again.
 func TestHistoryVirtual(t *testing.T) {
+	slow.Test(t)
 	runs := 2
 	if os.Getenv("PEER_TEST_LONG") != "" {
 		runs = 20
@@ -253,6 +255,7 @@ func TestHistoryVirtual(t *testing.T) {
 // The same for a while of real time; and with a quiet period, against a Redis that
 // is back at once without what it knew.
 func TestHistoryReal(t *testing.T) {
+	slow.Test(t)
 	length := 15 * time.Second
 	if testing.Short() {
 		length = 5 * time.Second

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // TestModelInvariants breaks the model, to see that each invariant can fail.
@@ -77,6 +78,7 @@ var scriptBugs = []scriptBug{
 
 // TestModelScriptBugs plants bugs in the scripts: the traces find each.
 func TestModelScriptBugs(t *testing.T) {
+	slow.Test(t)
 	if testcluster.RaceDetector {
 		t.Skip("the search takes a minute under the race detector")
 	}

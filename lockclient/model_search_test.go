@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // The tests of the model take some seconds by default. By the environment they
@@ -318,6 +319,7 @@ var modelSearches = sync.OnceValue(func() []*modelSearch {
 })
 
 func TestModel(t *testing.T) {
+	slow.Test(t)
 	if testcluster.RaceDetector {
 		t.Skip("the race detector finds nothing in what has one goroutine, and slows it tenfold")
 	}

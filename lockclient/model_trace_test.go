@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // What a tick is on a server. The clock stands between ticks, so that fences and
@@ -328,6 +329,7 @@ var modelTraces = sync.OnceValues(func() (witnesses, random []*modelTrace) {
 
 // TestModelTraces replays traces of the model on the scripts, on both servers.
 func TestModelTraces(t *testing.T) {
+	slow.Test(t)
 	if testcluster.RaceDetector {
 		t.Skip("the search takes a minute under the race detector")
 	}

@@ -12,11 +12,13 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // What becomes of a lock that is held and waited for when Redis begins to refuse,
 // and when it no longer does. Nothing of it is a storm.
 func TestRefusedWhileHeld(t *testing.T) {
+	slow.Test(t)
 	const ttl = 3 * time.Second // a renewal may take two of them
 	for _, tt := range []struct {
 		name         string
@@ -153,6 +155,7 @@ func commandsSoFar(info any) int {
 // A Redis that reads its data is there, and says so; holders and waiters then
 // goes on where it was when that takes less than the time to live.
 func TestLoading(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	s := startRedis(t)
 	s.need("6.2") // for a delay while loading
@@ -207,6 +210,7 @@ func TestLoading(t *testing.T) {
 // CLIENT KILL, of one kind of connection or of all, again and again, costs nobody
 // the lock, the place or the word that it is its turn.
 func TestClientsKilled(t *testing.T) {
+	slow.Test(t)
 	for _, kind := range []string{"normal", "pubsub", "both"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()

@@ -16,6 +16,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // A pair is a primary and its replica, and the Sentinel that promotes the one
@@ -125,6 +126,7 @@ func (p *pair) rejoin() {
 // A replica that missed the grant is promoted: the holder is told by its
 // deadline, the fence rises, and the next gets the lock soon.
 func TestSentinelFailover(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	p := startPair(t)
 	const ttl = 3 * time.Second
@@ -167,6 +169,7 @@ func TestSentinelFailover(t *testing.T) {
 // After a failover the old primary is within reach and still writable, for no Sentinel
 // can tell it to be a replica: everybody goes to the new one all the same.
 func TestSentinelOldPrimaryGoesOn(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	p := startPair(t)
 	const ttl = 4 * time.Second
@@ -273,6 +276,7 @@ func (s succession) forgotten(fence uint64, o operation) bool {
 // Clients contend while primaries are killed, at times with a replica that missed
 // what they last did.
 func TestSentinelHistory(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	const ttl = 2 * time.Second
 	p := startPair(t)
@@ -374,6 +378,7 @@ func TestSentinelFrozen(t *testing.T) {
 
 // QuietAfterStart is about the primary. A Sentinel keeps no locks.
 func TestSentinelMayJustHaveStarted(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	primary := startRedis(t)
 	time.Sleep(4 * time.Second)
@@ -406,6 +411,7 @@ func TestSentinelsDiffer(t *testing.T) {
 
 // One of three Sentinels dies with the primary, and the other two agree on a failover.
 func TestSentinelsElect(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	p := startPair(t)
 	all := []*redisServer{p.sentinel, startSentinel(t, p.primary), startSentinel(t, p.primary)}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 func TestMain(m *testing.M) {
@@ -58,6 +59,7 @@ func holder(url string) {
 
 // A holder is stopped for three times its time to live, and goes on.
 func TestHolderStopped(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	s := startRedis(t)
 	cmd := exec.Command(os.Args[0])
@@ -116,6 +118,7 @@ func TestHolderStopped(t *testing.T) {
 
 // As many replicas as asked for must have confirmed a grant.
 func TestWaitReplicas(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	primary := startRedis(t)
 	one := func(cfg *lockclient.Config) { cfg.WaitReplicas, cfg.TTL = 1, 8*time.Second }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // An address is one behind which a proxy, a virtual IP or DNS puts the present primary.
@@ -117,6 +118,7 @@ func inCluster(t *testing.T) *switchover {
 // After a switchover the waiters get the lock one after the other, and soon.
 // The first call of a client that was idle works.
 func TestSwitchover(t *testing.T) {
+	slow.Test(t)
 	for name, start := range map[string]func(*testing.T) *switchover{"address": behindAddress, "cluster": inCluster} {
 		for _, pause := range []time.Duration{0, 50 * time.Millisecond, 3 * time.Second} {
 			t.Run(fmt.Sprint(name, " ", pause), func(t *testing.T) {
@@ -174,6 +176,7 @@ func TestSwitchover(t *testing.T) {
 // When a primary of a Cluster is dead, clients go to the replica that replaces it, and keep
 // their locks.
 func TestClusterFailover(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	s := inCluster(t)
 	const ttl = 9 * time.Second
@@ -195,6 +198,7 @@ func TestClusterFailover(t *testing.T) {
 
 // A seed whose host is dead does not delay the first call until its dial has timed out.
 func TestClusterSeedWithoutPower(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	s := inCluster(t)
 	for i := range 8 { // the seeds are asked in a random order
@@ -218,6 +222,7 @@ func TestClusterSeedWithoutPower(t *testing.T) {
 
 // A primary that is frozen does not keep its clients from learning of its successor.
 func TestClusterPrimaryFrozen(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	s := inCluster(t)
 	var clients []*lockclient.Client

@@ -8,10 +8,12 @@ import (
 
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // A wait that took too long knows that the lock is held, or that Redis is silent.
 func TestTimeUp(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartRedis(t)
 	t.Cleanup(r.Heal)

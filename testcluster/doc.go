@@ -17,8 +17,8 @@
 //
 // These are the faults that peer survives, with their tests: in virtual time (V), over
 // loopback (L), or with real binaries, mostly in network namespaces (P; p if only with
-// PEER_TEST_LONG=1). Run one with go test -run NAME -v and its package; it prints
-// measurements. More tests of locks are in package lockclient. README.md has the results of
+// PEER_TEST_LONG=1). Run one with PEER_TEST_SLOW=1 go test -run NAME -v and its package; it
+// prints measurements. More tests of locks are in package lockclient. README.md has the results of
 // the long runs.
 //
 //	kill -9; three of ten at once           V L P  TestKilledPeerIsNeverHandedOutAgain, TestThreeOfTenKilledInOneInstant

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 func TestOneJoinsManySeeIt(t *testing.T) {
@@ -31,6 +32,7 @@ func TestOneJoinsManySeeIt(t *testing.T) {
 }
 
 func TestManyJoinAtOnce(t *testing.T) {
+	slow.Test(t)
 	tests := []struct {
 		n      int
 		spread time.Duration

@@ -21,6 +21,7 @@ import (
 	"golang.org/x/net/nettest"
 
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 const ms = time.Millisecond
@@ -120,6 +121,7 @@ func took(t testing.TB, start time.Time, d time.Duration) {
 }
 
 func TestConnConformance(t *testing.T) {
+	slow.Test(t)
 	// In real time: these tests use wall-clock races on purpose.
 	for _, link := range []testcluster.Link{{}, {Latency: 100 * time.Microsecond, Jitter: 100 * time.Microsecond}} {
 		t.Run(fmt.Sprint(link.Latency), func(t *testing.T) {

@@ -6,12 +6,14 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // Most hosts lose their power in one instant. Those that are left have lost most
 // of the ones they watch, and those that watch them; they must find all the same
 // that the others are gone.
 func TestMostLosePower(t *testing.T) {
+	slow.Test(t)
 	for _, tt := range []struct{ n, left int }{{10, 1}, {10, 3}, {20, 4}, {64, 4}} {
 		t.Run(fmt.Sprintf("members=%d,left=%d", tt.n, tt.left), func(t *testing.T) {
 			if tt.n > 20 && testcluster.RaceDetector {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 type (
@@ -34,6 +35,7 @@ func in(t *testing.T, scenario func(*World), worlds map[string]world) {
 	for _, name := range []string{"loopback", "namespaces"} {
 		if run, ok := worlds[name]; ok {
 			t.Run(name, func(t *testing.T) {
+				slow.Test(t)
 				t.Parallel()
 				run(t, scenario)
 			})
@@ -183,6 +185,7 @@ func TestSilentPeer(t *testing.T) {
 }
 
 func TestStoppedPeerComesBack(t *testing.T) {
+	slow.Test(t)
 	for _, stop := range []time.Duration{2 * time.Second, 4500 * ms, 30 * time.Second, time.Hour} {
 		t.Run(stop.String(), func(t *testing.T) {
 			in(t, func(w *World) { stopped(w, stop) }, andLong(virtual))
@@ -273,6 +276,9 @@ func TestHealedPartition(t *testing.T) {
 	}{{8, 10 * time.Second}, {8, time.Minute}, {32, time.Minute}, {8, span(65*time.Minute, 24*time.Hour)}}
 	for _, tt := range cuts {
 		t.Run(fmt.Sprintf("members=%d,cut=%v", tt.n, tt.cut), func(t *testing.T) {
+			if tt.n > 8 || tt.cut > time.Minute {
+				slow.Test(t)
+			}
 			in(t, func(w *World) {
 				nodes := w.StartMany(tt.n)
 				w.Whole(nodes, 5*time.Second)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // A mishap is one fault of the soak and how to undo it.
@@ -188,6 +189,7 @@ func (o *operators) known(w *World, nodes []*Node) error {
 // PEER_TEST_SEED replays a list of faults, which is not the same run: what happens
 // at one instant comes in any order.
 func TestSoak(t *testing.T) {
+	slow.Test(t)
 	lasts := span(time.Hour, 7*24*time.Hour)
 	in(t, func(w *World) {
 		seed := soakSeed(w)

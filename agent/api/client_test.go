@@ -22,6 +22,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 func TestAddresses(t *testing.T) {
@@ -385,6 +386,7 @@ func TestFullSocketQueue(t *testing.T) {
 // A caller that works between events, and never past a Deadline, is not told that it
 // holds a lock which Hold itself has given up.
 func TestHoldAfterItsOwnCancel(t *testing.T) {
+	slow.Test(t)
 	var released atomic.Bool
 	c := served(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)

@@ -16,6 +16,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/balance"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // busyWeb is six hosts. Each runs an HTTP server as an instance of web, and calls web.
@@ -110,6 +111,7 @@ func unavailableFor(share float64) http.HandlerFunc {
 // An instance that fails its callers while its agent beats is out for all hosts within five
 // seconds, and comes back.
 func TestGrayFailure(t *testing.T) {
+	slow.Test(t)
 	for name, fault := range map[string]http.HandlerFunc{
 		"errors":             unavailableFor(1),
 		"half errors":        unavailableFor(0.5),
@@ -143,6 +145,7 @@ func TestGrayFailure(t *testing.T) {
 
 // When all instances fail alike, none is taken out.
 func TestBrownOutIsNoGrayFailure(t *testing.T) {
+	slow.Test(t)
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		withBusyWeb(w, func(b *busyWeb) {
 			for _, share := range []float64{0, 0.5, 1} {

@@ -12,12 +12,14 @@ import (
 
 	"github.com/peerhq/peer/selector"
 	"github.com/peerhq/peer/testcluster/sim"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // Of requests of which three in two hundred wait 200 ms for no reason of their own, the 99th
 // percentile is that of the others, for less than 2 % more requests. When the servers
 // have more to do than they can, nothing is sent twice.
 func TestHedge(t *testing.T) {
+	slow.Test(t)
 	held := sim.Fault{Name: "some are held up", Sick: 10, Late: 200 * time.Millisecond, Seldom: 0.015}
 	for _, c := range []struct {
 		load  float64

@@ -9,6 +9,7 @@ import (
 	"github.com/peerhq/peer/selector"
 	"github.com/peerhq/peer/testcluster"
 	"github.com/peerhq/peer/testcluster/sim"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // meet returns what 30 programs meet that send requests by Transports with a policy: so
@@ -50,6 +51,7 @@ func meetAt(t *testing.T, load float64, p selector.Policy, hedge bool, fault sim
 // Programs whose policy is Fastest hardly feel one sick instance of ten, and turn neither
 // to one of the others nor to retries for it.
 func TestOneSickInstance(t *testing.T) {
+	slow.Test(t)
 	base := meet(t, selector.Fastest, sim.Fault{Name: "all are well"})
 	late := sim.Fault{Name: "one answers 200 ms late", Sick: 1, Late: 200 * time.Millisecond}
 	for _, f := range []sim.Fault{
@@ -70,6 +72,7 @@ func TestOneSickInstance(t *testing.T) {
 
 // When all are sick nobody is blamed, and the instances see a tenth more requests at most.
 func TestAllInstancesSick(t *testing.T) {
+	slow.Test(t)
 	for _, f := range []sim.Fault{
 		{Name: "all are 1.3 times as slow", Sick: 10, Slower: 1.3},
 		{Name: "all fail 50 %", Sick: 10, Errors: 0.5},

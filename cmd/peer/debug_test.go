@@ -20,11 +20,13 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // The bundle has all that its manifest lists, and no secret of the settings, not even one
 // that somebody has sent as an event. Without an agent it has what the host knows.
 func TestDebug(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	dir := testcluster.ShortDir(t)
 	put := func(name, text string) string {
@@ -111,6 +113,7 @@ services: [{name: web, port: 1, check: {http: "http://127.0.0.1:1/healthz?api_ke
 
 // An agent whose status hangs is one of which the goroutines are wanted most.
 func TestDebugOfAStuckAgent(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	var asked atomic.Bool
 	stuck := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

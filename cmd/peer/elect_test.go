@@ -18,6 +18,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // peerElect prepares `peer elect ARGS` on r.
@@ -116,6 +117,7 @@ func TestElectStopsDaemons(t *testing.T) {
 }
 
 func TestElectStandsAgainAfterAFailure(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartAnyRedis(t)
 	d := newDiary(t)
@@ -158,6 +160,7 @@ func TestElectLeavesOthersTheirTurn(t *testing.T) {
 }
 
 func TestElectOutlivesRedis(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartAnyRedis(t)
 	d := newDiary(t)
@@ -226,6 +229,7 @@ func TestElectOutlivesPassword(t *testing.T) {
 // then the first one's COMMAND is dead, with all that it has started, though it
 // does not want to stop.
 func TestElectElsewhereWhenLost(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartAnyRedis(t)
 	way := newRelay(t, r.Addr())
@@ -375,6 +379,7 @@ func TestElectRefuses(t *testing.T) {
 // One that the agent elects after it had refused to, and that is killed, is gone before
 // another leads.
 func TestElectLeadsAloneAfterARefusal(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartRedis(t)
 	c := lockClient(t, r)

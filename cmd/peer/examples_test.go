@@ -27,6 +27,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // A backend is a web server whose health a test sets. It answers with its name,
@@ -220,6 +221,7 @@ func haproxyExample(t testing.TB, agentDNS, addr string, values ...string) (cfg 
 }
 
 func TestExampleHAProxy(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	haproxy := tool(t, "haproxy")
 	at, a, b := twoBackends(t, func(c *agent.Config) { c.DNS.Addr = "127.0.0.1:0" })
@@ -245,6 +247,7 @@ func TestExampleHAProxy(t *testing.T) {
 
 // A service that nobody has registered any more gets no more traffic.
 func TestExampleHAProxyLastInstance(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	haproxy := tool(t, "haproxy")
 	b := startBackend(t, "b")
@@ -270,6 +273,7 @@ func TestExampleHAProxyLastInstance(t *testing.T) {
 // No request fails while HAProxy reloads, nor while the agent is away, or back but not joined
 // yet.
 func TestExampleHAProxyReloads(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	haproxy := tool(t, "haproxy")
 	at, _, _ := twoBackends(t, func(c *agent.Config) { c.DNS.Addr = freeAddr() })
@@ -310,6 +314,7 @@ func TestExampleHAProxyReloads(t *testing.T) {
 
 // The example has every instance in rotation, and keeps it there, at any size.
 func TestExampleHAProxyAtSize(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	haproxy := tool(t, "haproxy")
 	for _, n := range []int{5, 20, 200, 500} {
@@ -346,6 +351,7 @@ func TestExampleHAProxyAtSize(t *testing.T) {
 }
 
 func TestExampleTraefik(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	traefik := tool(t, "traefik")
 	a, b := startBackend(t, "a"), startBackend(t, "b")
@@ -373,6 +379,7 @@ func TestExampleTraefik(t *testing.T) {
 }
 
 func TestExampleNginx(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	nginx := tool(t, "nginx")
 	tool(t, "jq")
@@ -410,6 +417,7 @@ func TestExampleNginx(t *testing.T) {
 }
 
 func TestNginxUpstreams(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	tool(t, "jq")
 	dir := t.TempDir()
@@ -433,6 +441,7 @@ func TestNginxUpstreams(t *testing.T) {
 
 // Each host restarts web once, while the other one is in rotation.
 func TestExampleRollingRestart(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	tool(t, "curl")
 	r := testcluster.StartAnyRedis(t)
@@ -556,6 +565,7 @@ func startPrometheus(t *testing.T, cfg string) (addr string) {
 }
 
 func TestExamplePrometheus(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	tool(t, "prometheus")
 	at, _, b := twoBackends(t, func(*agent.Config) {})
@@ -592,6 +602,7 @@ func TestExamplePrometheusAsFromConsul(t *testing.T) {
 
 // Each alert fires in a test of its own, and none when all is well.
 func TestExampleAlerts(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	cmd := exec.Command(tool(t, "promtool"), "test", "rules", "alerts_test.yml")
 	cmd.Dir = "examples/prometheus"
@@ -602,6 +613,7 @@ func TestExampleAlerts(t *testing.T) {
 
 // Every query of the dashboard has an answer in a real Prometheus that scrapes an agent.
 func TestExampleDashboard(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	tool(t, "prometheus")
 	r := testcluster.StartAnyRedis(t)

@@ -15,6 +15,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // lockAgent runs an agent with this Redis and returns its socket, where `peer lock` asks it
@@ -60,6 +61,7 @@ func needLanguages(t testing.TB) {
 // A shell with curl, a Python program and peer lock take one lock in turn, in the
 // order in which they asked.
 func TestOneLockInThreeLanguages(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	needLanguages(t)
 	r := testcluster.StartAnyRedis(t)
@@ -120,6 +122,7 @@ func TestOneLockInThreeLanguages(t *testing.T) {
 // Whoever holds a lock over HTTP and is killed has lost it: with its connection,
 // or when its lease runs out.
 func TestKilledOverHTTP(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	needLanguages(t)
 	r := testcluster.StartAnyRedis(t)
@@ -152,6 +155,7 @@ func TestKilledOverHTTP(t *testing.T) {
 
 // Whoever loses it is told, and stops its work.
 func TestTakenByForceOverHTTP(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	needLanguages(t)
 	r := testcluster.StartAnyRedis(t)
@@ -187,6 +191,7 @@ func TestTakenByForceOverHTTP(t *testing.T) {
 // One set of names for the command line, the routes of the agent and Go: what one
 // takes, the others see and take away.
 func TestLockNamesInEveryFace(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartAnyRedis(t)
 	addr := httpAgent(t, r)

@@ -23,6 +23,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // through has p use the agent at addr, and no Redis.
@@ -63,6 +64,7 @@ const nobody = 65534
 // A user who may read the name of the Redis and not its password gets the same locks
 // as one who may, and everybody sees which way they went.
 func TestLockWithoutThePassword(t *testing.T) {
+	slow.Test(t)
 	if os.Geteuid() != 0 {
 		t.Skip("another user can be had by root only")
 	}
@@ -139,6 +141,7 @@ func TestLockWithoutThePassword(t *testing.T) {
 // All processes of a host take a lock in the same Redis, that of the agent, also when the
 // file names another one since the agent started.
 func TestLockWhereTheAgentDoes(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	ofFile, ofAgent := testcluster.StartAnyRedis(t), testcluster.StartAnyRedis(t)
 	a := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + ofAgent.Addr() })
@@ -242,6 +245,7 @@ var agentEnds = map[string]func(a *agent.Agent){
 
 // When the agent ends, politely or not, COMMAND is dead before the next one begins.
 func TestLockOutlivesNoAgent(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartRedis(t)
 	c := lockClient(t, r)
@@ -267,6 +271,7 @@ func TestLockOutlivesNoAgent(t *testing.T) {
 
 // A waiter outlives a restart of the agent.
 func TestWaitOutlivesTheAgent(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartRedis(t)
 	c := lockClient(t, r)
@@ -320,6 +325,7 @@ func TestWaitForStoppingAgent(t *testing.T) {
 
 // Peer and its guard are both killed: a child that goes on keeps the lock.
 func TestLockKeptByAnOrphan(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartRedis(t)
 	c := lockClient(t, r)

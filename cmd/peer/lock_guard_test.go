@@ -14,6 +14,7 @@ import (
 
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // guardOf returns the guard process of a peer.
@@ -158,6 +159,7 @@ func TestLockGuardAhead(t *testing.T) {
 // A guard that somebody stopped goes on with the next renewal, and COMMAND ends as if nothing
 // had been.
 func TestLockGuardStopped(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	p := peerLock(t, testcluster.StartRedis(t), "--ttl", "4s", "--grace", "100ms", "demo", "--", "sh", "-c", "sleep 5; echo done").start()
 	guard := guardOf(t, p.Process.Pid)
@@ -196,6 +198,7 @@ func TestLockKilledInTheGrant(t *testing.T) {
 // A COMMAND of another user cannot be killed: peer says so at once and only once, and not that
 // it was stopped.
 func TestLockDefied(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	setpriv, err := exec.LookPath("setpriv")
 	if os.Geteuid() != 0 || err != nil {

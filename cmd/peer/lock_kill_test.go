@@ -17,6 +17,7 @@ import (
 
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // What a kill -9 costs. A holder runs a COMMAND with descendants, another peer
@@ -73,6 +74,7 @@ var moments = []struct {
 }
 
 func TestKills(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	rounds, _ := strconv.Atoi(os.Getenv(killsVar))
 	for name, start := range map[string]func(testing.TB) *testcluster.RedisServer{

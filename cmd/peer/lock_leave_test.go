@@ -12,10 +12,12 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // A waiter that is told to stop does so, whatever is wrong with Redis.
 func TestLockSignalWhileWaitingForASickRedis(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	for _, c := range []struct {
 		name string
@@ -52,6 +54,7 @@ func TestLockSignalWhileWaitingForASickRedis(t *testing.T) {
 // What was handed over is renewed like any other, for longer than its first
 // lease and than a whole one.
 func TestLockHandedOverLasts(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartAnyRedis(t)
 	client := lockClient(t, r)
@@ -72,6 +75,7 @@ func TestLockHandedOverLasts(t *testing.T) {
 // A lock that is renewed while its COMMAND starts has a longer deadline than the
 // guard was given, and the guard is told so at once.
 func TestLockRenewedWhileItStarts(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	held, err := lockClient(t, testcluster.StartAnyRedis(t)).Acquire(t.Context(), "demo")
 	if err != nil {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // A process is `peer lock …`, run as a process of its own.
@@ -203,7 +204,7 @@ func TestLockCommandSees(t *testing.T) {
 		if !strings.Contains(p.out.String(), "MY_PASSWORD=mine\n") {
 			t.Error("a variable that is not ours was taken out")
 		}
-		if p.errOut.String() != "err\n" {
+		if p.errOut.String() != "peer lock: warning: the variable PEER_REDIS_PASSWORD sets nothing; did you mean PEER_REDIS_PASSWORD_FILE?\nerr\n" {
 			t.Errorf("stderr %q", &p.errOut)
 		}
 	}
@@ -215,6 +216,7 @@ func TestLockCommandSees(t *testing.T) {
 // A lock that waits for the COMMAND that it is part of says so. A daemon that has outlived
 // such a COMMAND waits for others as usual.
 func TestLockWithinItself(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartAnyRedis(t)
 	addr := lockAgent(t, r)
@@ -258,6 +260,7 @@ func TestLockPasswordFromPipe(t *testing.T) {
 }
 
 func TestLockNotObtained(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartAnyRedis(t)
 	held, err := lockClient(t, r).Acquire(context.Background(), "demo", lockclient.WithCommand("backup"))
@@ -334,6 +337,7 @@ func TestLockRedisOutOfReach(t *testing.T) {
 // A Redis that does not answer is no holder: nobody skips the work in silence, and
 // nobody waits long to hear of it.
 func TestLockSilentRedisIsNotHeld(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartAnyRedis(t)
 	r.Stall()
@@ -540,6 +544,7 @@ func next(t *testing.T, r *testcluster.RedisServer, pids []int) *process {
 // Whatever happens to the holder, COMMAND and all that it has started are dead
 // before the next holder begins.
 func TestLockDeadBeforeTheNext(t *testing.T) {
+	slow.Test(t)
 	for _, c := range []struct {
 		name string
 		hurt func(p *process, r *testcluster.RedisServer)
@@ -650,6 +655,7 @@ func TestLockHandedOverIsWhole(t *testing.T) {
 
 // TERM comes a grace before the deadline, so that COMMAND can put things right.
 func TestLockLostTermFirst(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartAnyRedis(t)
 	out := filepath.Join(t.TempDir(), "out")
@@ -717,6 +723,7 @@ func TestLockKnownLossIsShort(t *testing.T) {
 // A caller that waits for the exit code does not wait for a Redis that is gone: not when
 // the lock was lost, nor when COMMAND has ended by itself.
 func TestLockEndsWithoutRedis(t *testing.T) {
+	slow.Test(t)
 	for script, want := range map[string]int{
 		`echo >"$0/ready"; while :; do touch "$0/last"; sleep 0.02; done`: exitLost,
 		`echo >"$0/ready"; sleep 1; touch "$0/last"; exit 3`:              3,

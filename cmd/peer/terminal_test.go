@@ -17,6 +17,8 @@ import (
 
 	"github.com/peerhq/peer/testcluster"
 	"golang.org/x/sys/unix"
+
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // A screen is a terminal with a process in it, as a person sees it.
@@ -457,6 +459,7 @@ func TestElectTerminalSuspendBetween(t *testing.T) {
 }
 
 func TestLockTerminalSuspendedTooLong(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	s := shell(t, testcluster.StartAnyRedis(t))
 	// It starts nothing: a shell that does so at the very moment of ^Z (dash, by

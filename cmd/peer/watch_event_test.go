@@ -16,6 +16,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // followed waits until somebody follows a's events.
@@ -134,6 +135,7 @@ func TestWatchEventsOfARestartedAgent(t *testing.T) {
 
 // The first event may come when the Redis is away.
 func TestWatchEventsOutliveRedis(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartAnyRedis(t)
 	a := startAgent(t, "a", nil)
@@ -194,6 +196,7 @@ func TestWatchMembers(t *testing.T) {
 
 // An agent that joins the cluster later gets the events of the last minute.
 func TestWatchEventsOfALateJoin(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	a, b := startAgent(t, "a", nil), startAgent(t, "b", nil)
 	sendEvent(t, a, "deploy", "v1")

@@ -23,6 +23,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 func agentClient(t testing.TB, a *agent.Agent) *api.Client {
@@ -241,6 +242,7 @@ func TestWatchCoalesces(t *testing.T) {
 
 // A COMMAND that fails is run again until it does not, with what is then.
 func TestWatchRunsAgain(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	a := startAgent(t, "a", nil)
 	register(t, a, 8000)
@@ -315,6 +317,7 @@ func TestWatchKeepsItsPlace(t *testing.T) {
 // Without the Redis nobody holds the lock, and COMMAND waits: one that runs is
 // stopped, and run again when the Redis is back.
 func TestWatchOutlivesRedis(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartAnyRedis(t)
 	a := startAgent(t, "a", nil)
@@ -578,6 +581,7 @@ func TestWatchAfterANewToken(t *testing.T) {
 
 // After a refusal it reads the settings again, which may have a new password.
 func TestWatchOutlivesPassword(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartRedis(t, "--requirepass", "new")
 	a, dir := startAgent(t, "a", nil), t.TempDir()

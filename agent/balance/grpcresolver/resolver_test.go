@@ -23,6 +23,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/balance"
 	"github.com/peerhq/peer/agent/balance/grpcresolver"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 const roundRobin = `{"loadBalancingConfig":[{"round_robin":{}}]}`
@@ -210,6 +211,7 @@ func TestServersComeAndGo(t *testing.T) {
 // While the agent restarts RPCs go on as before, and after it changes are seen
 // again.
 func TestAgentRestarts(t *testing.T) {
+	slow.Test(t)
 	a := newHost(t, "a", false)
 	b, c := newHost(t, "b", true, a), newHost(t, "c", true, a)
 	a.cfg.Join = []string{b.agent.GossipAddr()}

@@ -15,6 +15,7 @@ import (
 	mdns "github.com/miekg/dns"
 
 	"github.com/peerhq/peer/agent/internal/dns"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // world is a Source: web on a and b, uneven with very different weights, v6 on c, far at
@@ -378,6 +379,7 @@ func (l tightListener) Accept() (net.Conn, error) {
 
 // A client that does not read its answers does not keep the server from closing.
 func TestCloseWithAClientThatDoesNotRead(t *testing.T) {
+	slow.Test(t)
 	tcp, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -22,6 +22,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/httpapi"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // browser starts a headless Chromium, or skips where there is none.
@@ -214,6 +215,7 @@ const drawn = `[...document.querySelectorAll("title, .top, main *")]
 const rowState = `document.querySelector('#members-table [title="b"]')?.closest("tr").dataset.state`
 
 func TestPageInABrowser(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	b := browser(t)
 

@@ -17,6 +17,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/httpapi"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // calls records what was asked of the fake agent's services.
@@ -332,6 +333,7 @@ func TestPrometheusSDWithLikeKeys(t *testing.T) {
 
 // What Prometheus itself makes of it.
 func TestPromtoolReadsSD(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {

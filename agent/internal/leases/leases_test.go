@@ -22,6 +22,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/shares"
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // leaseWorld is a table of leases on an embedded Redis, in virtual time.
@@ -306,6 +307,7 @@ func TestLeaseWaits(t *testing.T) {
 }
 
 func TestLeasesAreBounded(t *testing.T) {
+	slow.Test(t)
 	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
 		ctx := t.Context()
 		var all []api.Lease

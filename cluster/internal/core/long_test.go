@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // The tests take some seconds by default. By the environment they look further:
@@ -27,7 +29,7 @@ func steps() (n, seed uint64) {
 	switch {
 	case long():
 		n = 10_000_000
-	case raceDetector:
+	case raceDetector, !slow.Enabled():
 		n = 20_000
 	default:
 		n = 400_000

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 var update = flag.Bool("update", false, "rewrite the expected output in testdata")
@@ -669,6 +671,9 @@ func TestScenarios(t *testing.T) {
 			blocks := parseScenario(string(text))
 			if first := commands(blocks[0].head)[0]; raceDetector && len(first) > len("start 9") || strings.HasSuffix(first, "00") && !long() {
 				t.Skip("large: see long_test.go")
+			}
+			if len(commands(blocks[0].head)[0]) > len("start 9") { // ten members or more
+				slow.Test(t)
 			}
 			s := newScenario(1)
 			if testing.Verbose() && os.Getenv("PEER_SIM_LOG") != "" {

@@ -22,6 +22,7 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // holderVar makes the test binary a holder: a process of its own that guards a
@@ -454,6 +455,7 @@ func TestSignalToAUnitBeforeTheCommand(t *testing.T) {
 
 // TERM at deadline - grace, KILL at the deadline, and nothing of it afterwards.
 func TestDeadline(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	out := filepath.Join(t.TempDir(), "out")
 	d := deadlines(6*time.Second, 3*time.Second)
@@ -488,6 +490,7 @@ func TestDeadline(t *testing.T) {
 }
 
 func TestExtendedDeadlineLetsItRun(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	g, err := run(t, "sleep 4; exit 4", func(c *guard.Config) {
 		c.Deadlines, c.Grace = deadlines(3*time.Second, 100*time.Millisecond), 100*time.Millisecond
@@ -682,6 +685,7 @@ func TestHolderGroupKilled(t *testing.T) {
 }
 
 func TestHolderStopped(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	cmd, f, _ := startHolder(t, "4s", "200ms")
 	at := time.Now()
