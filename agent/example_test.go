@@ -57,6 +57,9 @@ func ExampleLoad() {
 		fmt.Println(err) // all mistakes, each with its place and fix
 		return
 	}
+	for _, w := range e.Config.Warnings() { // valid, but probably not meant
+		fmt.Println(w)
+	}
 	for _, v := range e.Values {
 		if v.Path == "name" || v.Path == "bind" {
 			fmt.Println(v.Path, v.Text, "from", v.From)
@@ -88,6 +91,9 @@ func ExampleAgent_DNSAddr() {
 		return
 	}
 	defer a.Stop(context.Background())
+	if err := a.Live(); err != nil {
+		fmt.Println(err)
+	}
 	if ok, checks := a.Ready(); !ok {
 		fmt.Println(checks)
 	}

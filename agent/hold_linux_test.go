@@ -23,6 +23,7 @@ import (
 // The lock ends soon, but not while the client may still work. By itself TCP would take a quarter
 // of an hour, or with keep-alives give up too early.
 func TestHoldOfAHostWithoutPower(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	for name, keepAlive := range map[string]net.KeepAliveConfig{
 		"retransmissions": {},

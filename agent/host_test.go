@@ -14,6 +14,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 func tagLine(tags api.Tags) string {
@@ -224,6 +225,7 @@ func (h hanging) WriteFile(name string, data []byte) error {
 
 // A registration is refused, and does not stay in the file. A drain takes effect.
 func TestDiskHangs(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	for _, drain := range []bool{false, true} {
 		t.Run(fmt.Sprint("drain=", drain), func(t *testing.T) {

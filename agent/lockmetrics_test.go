@@ -16,6 +16,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // sample reads one sample of the text format.
@@ -140,6 +141,7 @@ func TestLocksShow(t *testing.T) {
 // A Redis that answers every question with a refusal keeps no locks: nothing says
 // that they are ok, until one is granted again.
 func TestRefusingRedisIsDown(t *testing.T) {
+	slow.Test(t)
 	m := miniredis.RunT(t)
 	a := start(t, func(c *agent.Config) { c.Redis.URL = "redis://" + m.Addr() })
 	ctx := t.Context()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // misfits are peers that can not join, and what they are told.
@@ -74,6 +75,7 @@ func check(t *testing.T, err error, want []string) {
 }
 
 func TestMisfitsAreToldWhy(t *testing.T) {
+	slow.Test(t)
 	for _, tt := range misfits {
 		t.Run(tt.name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {

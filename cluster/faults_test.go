@@ -16,6 +16,7 @@ import (
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/cluster/internal/core"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 func forgetAfter(d time.Duration) func(*cluster.Config) {
@@ -262,6 +263,7 @@ func TestReplayedStreamsMoveNothing(t *testing.T) {
 // What a stranger makes gossip say of a member is undone by that member within
 // seconds, and with a key nobody believes it.
 func TestForgedVerdictsAreUndone(t *testing.T) {
+	slow.Test(t)
 	for _, state := range []core.State{core.Suspect, core.Failed, core.Left, core.Forgotten, core.Replaced} {
 		t.Run(state.String(), func(t *testing.T) {
 			eachWay(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {

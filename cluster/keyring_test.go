@@ -144,6 +144,7 @@ func TestRotateUnderLoad(t *testing.T) {
 }
 
 func TestRotateWithOneAbsent(t *testing.T) {
+	slow.Test(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5, keyed(testKey), graceOf(24*time.Minute))
 		settle()
@@ -479,6 +480,7 @@ func TestSealingWhileSomeAreAway(t *testing.T) {
 
 // A member that restarts with the key too early does not hold up the others.
 func TestSealingWithARestart(t *testing.T) {
+	slow.Test(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5)
 		settle()

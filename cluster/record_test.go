@@ -239,6 +239,7 @@ func TestRecordsThatDoNotFit(t *testing.T) {
 
 // A host can always be drained, and its services can always fail, however many there are.
 func TestDrainFits(t *testing.T) {
+	slow.Test(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		var all []cluster.Service
 		for {

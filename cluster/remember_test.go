@@ -12,6 +12,7 @@ import (
 
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // dataDirWarning returns what p says is wrong with its data dir.
@@ -249,6 +250,7 @@ func TestAbsentPeerIsForgottenByRunningTime(t *testing.T) {
 // A peer that is only remembered is forgotten by everybody at once, also by one that
 // was down meanwhile, and a reader that waits for a change hears of it.
 func TestUnseenPeerIsForgottenEverywhere(t *testing.T) {
+	slow.Test(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		var disks []*testcluster.MemFS
 		var ps []*peer

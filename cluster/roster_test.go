@@ -6,12 +6,14 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // TestPassedBy lets gossip pass some by: while a newcomer is announced not one
 // packet reaches them, for less time than makes UDP count as blocked. They must
 // find out for themselves, long before memberlist's own exchange is due.
 func TestPassedBy(t *testing.T) {
+	slow.Test(t)
 	const n, deaf = 40, 16
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(n)

@@ -231,6 +231,7 @@ func TestLoss(t *testing.T) {
 }
 
 func TestLoneSurvivor(t *testing.T) {
+	slow.Test(t)
 	for _, n := range []int{6, 10, 20} {
 		for _, how := range []string{"killed", "silent"} {
 			t.Run(fmt.Sprintf("%d %s", n, how), func(t *testing.T) {

@@ -252,6 +252,7 @@ func TestRightsOfOptions(t *testing.T) {
 
 // The rights in the documentation are enough, and none of them is too much.
 func TestMinimalRights(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	rule := minimalRights(t)
 	s := startRedis(t)

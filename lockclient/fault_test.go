@@ -578,6 +578,7 @@ func TestTryFindsAWaiter(t *testing.T) {
 // Redis forgets a queue that nobody looks after, and not one in which somebody waits for
 // hours.
 func TestWaitsForHours(t *testing.T) {
+	slow.Test(t)
 	inBubble(t, func(t *testing.T, w world) {
 		a, long := w.client("a"), lockclient.WithTTL(81*time.Second) // no beat comes two hours later
 		hold(t, a, "demo", long)

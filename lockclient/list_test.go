@@ -12,6 +12,7 @@ import (
 
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // fill puts n locks where they are held, as clients would leave them.
@@ -32,6 +33,7 @@ func fill(t *testing.T, rdb *redis.Client, n int) {
 
 // Five thousand locks are listed in few round trips: each takes 20 ms here.
 func TestListInFewRoundTrips(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	w := world{t: t, redis: testcluster.StartRedis(t), ttl: time.Minute}
 	fill(t, w.admin(), 5000)

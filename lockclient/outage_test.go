@@ -7,12 +7,14 @@ import (
 
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // The manual promises that a command outlives an outage of Redis that lasts nearly half the
 // time to live minus its grace. At worst the outage begins when a renewal is due, after a third,
 // and ends just after an attempt, so that the next one may come a sixth later.
 func TestHoldersOutliveAnOutage(t *testing.T) {
+	slow.Test(t)
 	for name, begin := range map[string]func(testcluster.Redis) (end func()){
 		"refused": func(r testcluster.Redis) func() { r.Cut(); return r.Heal },
 		"silent":  func(r testcluster.Redis) func() { r.Stall(); return r.Heal },

@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // refusedWith acquires demo, which is refused at once with that cause and words.
@@ -38,6 +39,7 @@ func refusedWith(t *testing.T, c *lockclient.Client, cause lockclient.Cause, wor
 // A Redis that is full of clients says so; it does not look like a connection that
 // breaks.
 func TestTooManyClients(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	s := startRedis(t, "--maxclients", "3")
 	var others []net.Conn

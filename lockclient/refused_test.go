@@ -293,6 +293,7 @@ func TestFlushed(t *testing.T) {
 // A client that nobody uses knows from the start that its Redis grants no locks, and
 // hears when it does.
 func TestIdleClientOfReplica(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	s := startRedis(t, "--replicaof", "127.0.0.1", "1")
 	c := s.client(t)

@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // A process that holds many locks renews them together: far away from Redis, one
 // round trip for each would take longer than they live.
 func TestManyRenewedFarAway(t *testing.T) {
+	slow.Test(t)
 	inBubble(t, func(t *testing.T, w world) {
 		const holds = 300
 		c := w.client("a")

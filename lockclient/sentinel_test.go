@@ -439,6 +439,7 @@ func TestSentinelsElect(t *testing.T) {
 
 // Closed connections in go-redis's pool cost no grant, also if it cannot see their sockets.
 func TestWaitReplicasAfterACut(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	p := startPair(t)
 	c := p.primary.client(t, func(cfg *lockclient.Config) {

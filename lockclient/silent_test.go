@@ -11,6 +11,7 @@ import (
 
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // A firewall can forget connections: what is written to them is lost, nothing arrives, and
@@ -171,6 +172,7 @@ func TestCallsWithDeadConnections(t *testing.T) {
 
 // A Redis that is slow or stalls gets few new connections.
 func TestSlowGetsFewConnections(t *testing.T) {
+	slow.Test(t)
 	for rtt, limit := range map[time.Duration]int{time.Second: 0, 2500 * time.Millisecond: 4, 4 * time.Second: 6, 0: 150} {
 		t.Run(rtt.String(), func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w world) {

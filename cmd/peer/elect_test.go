@@ -199,6 +199,7 @@ func TestElectOutlivesRedis(t *testing.T) {
 // With --restart a refused password ends nothing: on some hosts the file changes before the
 // Redis does.
 func TestElectOutlivesPassword(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartRedis(t, "--requirepass", "new")
 	file := filepath.Join(t.TempDir(), "peer.yaml")
@@ -327,6 +328,7 @@ func (w *relay) cut() {
 }
 
 func TestElectHeedsSignals(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartAnyRedis(t)
 	d := newDiary(t)

@@ -223,6 +223,7 @@ func TestLockDefied(t *testing.T) {
 // The guard of a killed peer tries to release the lock for as long as that may be held. It does
 // not keep the output of COMMAND open meanwhile, and TERM makes it give up.
 func TestGuardReleasesWithoutRedis(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartRedis(t)
 	t.Cleanup(r.Heal)

@@ -749,6 +749,7 @@ func TestLockEndsWithoutRedis(t *testing.T) {
 
 // A reader of peer's own messages that is gone ends nothing.
 func TestLockStderrClosed(t *testing.T) {
+	slow.Test(t)
 	r := testcluster.StartAnyRedis(t)
 	out := filepath.Join(t.TempDir(), "out")
 	pr, pw, err := os.Pipe()

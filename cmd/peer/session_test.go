@@ -16,6 +16,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 )
 
 var update = flag.Bool("update", false, "write golden files anew")
@@ -204,6 +205,7 @@ func (s *session) normal() string {
 
 // What people see who lock on the command line. README.md shows pieces of it.
 func TestLockSession(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	s := newSession(t)
 	script, err := os.ReadFile("testdata/session/lock.session")

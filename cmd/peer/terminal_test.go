@@ -168,6 +168,7 @@ func TestLockTerminalCommandReads(t *testing.T) {
 // COMMAND has the terminal before it does anything: a person that presses ^Z at its first
 // word means it.
 func TestLockTerminalFromTheStart(t *testing.T) {
+	slow.Test(t)
 	s := shell(t, testcluster.StartAnyRedis(t))
 	const n = 40
 	// Of what follows the name in brackets, the 3rd is its group, the 6th that
@@ -222,6 +223,7 @@ func TestLockTerminalInterrupt(t *testing.T) {
 
 // ^C ends the script or the loop that runs peer, as it would without peer.
 func TestTerminalInterruptEndsScript(t *testing.T) {
+	slow.Test(t)
 	r := testcluster.StartAnyRedis(t)
 	held, err := lockClient(t, r).Acquire(t.Context(), "held")
 	if err != nil {
@@ -292,6 +294,7 @@ func TestLockTerminalShowsTheQueue(t *testing.T) {
 
 // A waiter is told that the Redis is gone, and keeps its place.
 func TestLockTerminalRedisGone(t *testing.T) {
+	slow.Test(t)
 	r := testcluster.StartAnyRedis(t)
 	c := lockClient(t, r)
 	held, err := c.Acquire(context.Background(), "demo")
@@ -514,6 +517,7 @@ func TestLockTerminalClosed(t *testing.T) {
 // and when peer is killed then, COMMAND and its children are dead before the next
 // one begins.
 func TestLockTerminalClosedOnStubbornCommand(t *testing.T) {
+	slow.Test(t)
 	r := testcluster.StartAnyRedis(t)
 	dir := t.TempDir()
 	s := open(t, peerLock(t, r, "--ttl", "4s", "--grace", "1s", "demo", "--", "sh", "-c", stubborn, dir).Cmd)

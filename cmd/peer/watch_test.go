@@ -259,6 +259,7 @@ func TestWatchRunsAgain(t *testing.T) {
 
 // Of a fleet that shares a lock one at a time runs COMMAND.
 func TestWatchOneHostAtATime(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartAnyRedis(t)
 	a := startAgent(t, "a", nil)
@@ -351,6 +352,7 @@ func TestWatchOutlivesRedis(t *testing.T) {
 
 // An agent that is started again, alone at first, empties no list.
 func TestWatchStaysWithWhatItKnows(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	b := startAgent(t, "b", nil)
 	register(t, b, 8000)
@@ -441,6 +443,7 @@ func TestWatchHeedsSignals(t *testing.T) {
 }
 
 func TestWatchOnce(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	r := testcluster.StartAnyRedis(t)
 	a := startAgent(t, "a", nil)
