@@ -41,7 +41,7 @@ func coreOf(n int) (*Core, []Link, time.Duration) {
 		c.Step(now, Record{Peer: recOf(i).ID, Number: 1, Body: []byte("tags")})
 	}
 	var links []Link
-	for _, r := range c.partners {
+	for _, r := range c.watches.partners {
 		links = append(links, Link{Peer: r.ID, Heard: now, Out: true})
 		c.Step(now, Up{Peer: r.ID, Out: true})
 	}
@@ -83,7 +83,7 @@ func idle(c *Core, links []Link, now time.Duration) time.Duration {
 func BenchmarkIdleTick(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c, links, now := coreOf(n)
-		c.contacts.blind = 1 << 60 // pings are answered all the time
+		c.repair.blind = 1 << 60 // pings are answered all the time
 		for b.Loop() {
 			now = idle(c, links, now)
 		}
@@ -100,10 +100,10 @@ func BenchmarkTickBesideGone(b *testing.B) {
 			c.Step(now, News{From: recOf(1).ID, Recs: []Rec{rec}})
 		}
 		var links []Link
-		for _, r := range c.partners {
+		for _, r := range c.watches.partners {
 			links = append(links, Link{Peer: r.ID, Out: true})
 		}
-		c.contacts.blind = 1 << 60
+		c.repair.blind = 1 << 60
 		for b.Loop() {
 			now = idle(c, links, now)
 		}
@@ -113,10 +113,10 @@ func BenchmarkTickBesideGone(b *testing.B) {
 func BenchmarkVote(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c, _, now := coreOf(n)
-		about := c.partners[0]
-		from := c.partnersOf(nil, about)[0]
+		about := c.watches.partners[0]
+		from := c.watches.partnersOf(nil, about)[0]
 		if from == c.self {
-			from = c.partnersOf(nil, about)[1]
+			from = c.watches.partnersOf(nil, about)[1]
 		}
 		seq := uint64(0)
 		for b.Loop() {
@@ -132,9 +132,9 @@ func BenchmarkVote(b *testing.B) {
 func BenchmarkDeathAndReturn(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c, _, now := coreOf(n)
-		about := c.partners[0]
+		about := c.watches.partners[0]
 		var voters []ID
-		for _, p := range c.partnersOf(nil, about) {
+		for _, p := range c.watches.partnersOf(nil, about) {
 			if p != c.self {
 				voters = append(voters, p.ID)
 			}
@@ -151,7 +151,7 @@ func BenchmarkDeathAndReturn(b *testing.B) {
 			if about.State != Failed {
 				b.Fatalf("state %v, want failed", about.State)
 			}
-			rec := c.export(about)
+			rec := c.table.export(about)
 			rec.Epoch, rec.State, rec.Cause = rec.Epoch+1, Alive, NoCause
 			c.Step(now, News{From: about.ID, Recs: []Rec{rec}})
 			c.Step(now, Up{Peer: about.ID, Out: true})
@@ -164,11 +164,11 @@ func BenchmarkDeathAndReturn(b *testing.B) {
 func BenchmarkFarDeathAndReturn(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c, _, now := coreOf(n)
-		r := c.byID[n/2]
+		r := c.table.byID[n/2]
 		for r.watch != nil || r == c.self {
-			r = c.byID[(int(r.ID-firstID)+1)%n]
+			r = c.table.byID[(int(r.ID-firstID)+1)%n]
 		}
-		recs := []Rec{c.export(r)}
+		recs := []Rec{c.table.export(r)}
 		for b.Loop() {
 			now += time.Second
 			recs[0].State, recs[0].Cause = Failed, Crashed
@@ -225,7 +225,7 @@ func BenchmarkOwnOutage(b *testing.B) {
 		c, _, now := coreOf(n)
 		for b.Loop() {
 			now += relapseWithin
-			rec := c.export(c.self)
+			rec := c.table.export(c.self)
 			rec.State, rec.Cause = Suspect, Overdue
 			c.Step(now, News{From: recOf(1).ID, Recs: []Rec{rec}})
 		}

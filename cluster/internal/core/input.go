@@ -84,6 +84,12 @@ type (
 	Remembered struct{ Peers []Memory }
 )
 
+// Move makes this peer continue as another instance, at this address or another.
+type Move struct {
+	ID   ID
+	Addr netip.AddrPort
+}
+
 // Link is the state of the watch streams to and from one partner.
 type Link struct {
 	Peer  ID
@@ -118,22 +124,42 @@ type Memory struct {
 	Absent time.Duration // how long this peer has run without seeing it
 }
 
-func (Tick) input()       {}
-func (Late) input()       {}
-func (Up) input()         {}
-func (Heard) input()      {}
-func (SaidLeave) input()  {}
-func (Broke) input()      {}
-func (Dialled) input()    {}
-func (Swim) input()       {}
-func (Ack) input()        {}
-func (Beats) input()      {}
-func (VoteIn) input()     {}
-func (News) input()       {}
-func (Table) input()      {}
-func (Record) input()     {}
-func (Number) input()     {}
-func (SetRecord) input()  {}
-func (Leave) input()      {}
-func (Forget) input()     {}
+func (Move) input() {}
+
+func (Tick) input() {}
+
+func (Late) input() {}
+
+func (Up) input() {}
+
+func (Heard) input() {}
+
+func (SaidLeave) input() {}
+
+func (Broke) input() {}
+
+func (Dialled) input() {}
+
+func (Swim) input() {}
+
+func (Ack) input() {}
+
+func (Beats) input() {}
+
+func (VoteIn) input() {}
+
+func (News) input() {}
+
+func (Table) input() {}
+
+func (Record) input() {}
+
+func (Number) input() {}
+
+func (SetRecord) input() {}
+
+func (Leave) input() {}
+
+func (Forget) input() {}
+
 func (Remembered) input() {}

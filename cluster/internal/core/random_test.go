@@ -206,7 +206,7 @@ func playFaults(seed uint64, lines []string) (steps uint64, broken string) {
 	}
 	for _, p := range w.running() {
 		holders := map[string]int{}
-		for _, r := range p.core.byID {
+		for _, r := range p.core.table.byID {
 			if i, ok := p.core.Shown(r.ID); ok && i.Shown == Alive && !i.Shadowed {
 				holders[r.Name]++
 				if holders[r.Name] > 1 {
@@ -261,9 +261,9 @@ func shrink(seed uint64, lines []string, broken string) ([]string, string) {
 // check checks what must hold of a core after every step.
 func (c *Core) check() string {
 	hash, live, alive, gone, ring := uint64(0), 0, 0, 0, 0
-	for i, r := range c.byID {
+	for i, r := range c.table.byID {
 		hash += r.sum()
-		if i > 0 && c.byID[i-1].ID >= r.ID || c.rows[r.ID] != r {
+		if i > 0 && c.table.byID[i-1].ID >= r.ID || c.table.rows[r.ID] != r {
 			return "the rows are not in order"
 		}
 		if r.State == Alive {
@@ -271,7 +271,7 @@ func (c *Core) check() string {
 		}
 		if r.State.gone() {
 			gone++
-			if slices.Contains(c.ring, r) {
+			if slices.Contains(c.table.ring, r) {
 				return "a departed one is on the ring"
 			}
 			if r.watch != nil && c.self.State != Left {
@@ -280,23 +280,23 @@ func (c *Core) check() string {
 		} else {
 			live++
 			ring++
-			if !slices.Contains(c.ring, r) {
+			if !slices.Contains(c.table.ring, r) {
 				return "a live one is not on the ring"
 			}
 		}
-		if !slices.Contains(c.named(r.Name), r) || !c.hasAddr(r) {
+		if !slices.Contains(c.table.named(r.Name), r) || !c.hasAddr(r) {
 			return "a row is missing in an index"
 		}
 		if len(r.votes) > maxVotes {
 			return "too many votes"
 		}
-		if r.hot != slices.Contains(c.hot, r) {
+		if r.hot != slices.Contains(c.table.hot, r) {
 			return "hot is wrong"
 		}
 		if len(r.votes) > 0 && !r.hot && !r.State.gone() {
 			return "votes that nobody will look at"
 		}
-		if (r.watch != nil) != slices.Contains(c.partners, r) {
+		if (r.watch != nil) != slices.Contains(c.watches.partners, r) {
 			return "a watch without a partner"
 		}
 		if w := r.watch; w != nil && w.dialing && c.now-w.dialed > time.Minute {
@@ -304,13 +304,13 @@ func (c *Core) check() string {
 		}
 	}
 	switch {
-	case hash != c.hash:
+	case hash != c.table.hash:
 		return "the hash is wrong"
-	case live != ring || alive != c.alive || gone != c.gone || ring != len(c.ring) || len(c.rows) != len(c.byID):
-		return fmt.Sprintf("the counts are wrong: live %d %d, gone %d %d, ring %d %d", live, ring, gone, c.gone, ring, len(c.ring))
-	case len(c.own.votes) > maxVotes || len(c.retellings) > maxRetellings || len(c.contacts.order) > maxUnknown || len(c.contacts.order) != len(c.contacts.unknown):
+	case live != ring || alive != c.table.alive || gone != c.table.gone || ring != len(c.table.ring) || len(c.table.rows) != len(c.table.byID):
+		return fmt.Sprintf("the counts are wrong: live %d %d, gone %d %d, ring %d %d", live, ring, gone, c.table.gone, ring, len(c.table.ring))
+	case len(c.own.votes) > maxVotes || len(c.spread.retellings) > maxRetellings || len(c.repair.order) > maxUnknown || len(c.repair.order) != len(c.repair.unknown):
 		return "a queue is too long"
-	case len(c.partners) > 4*walkLimit:
+	case len(c.watches.partners) > 4*walkLimit:
 		return "too many partners"
 	case c.self.State >= Failed && c.self.State != Left:
 		return "this peer holds itself " + c.self.State.String()
@@ -325,7 +325,7 @@ func (s *scenario) differences() string {
 		var texts []string
 		for _, p := range s.viewers() {
 			text := "nothing"
-			if r := p.core.rows[o.id]; r != nil {
+			if r := p.core.table.rows[o.id]; r != nil {
 				text = fmt.Sprintf("%d %v %v #%d", r.Epoch, r.State, r.Cause, r.Rec.Number)
 			}
 			texts = append(texts, p.h.label+": "+text)
@@ -342,7 +342,7 @@ func (s *scenario) differences() string {
 }
 
 func (c *Core) hasAddr(r *row) bool {
-	for o := c.addrs[r.Addr]; o != nil; o = o.nextAddr {
+	for o := c.table.addrs[r.Addr]; o != nil; o = o.nextAddr {
 		if o == r {
 			return true
 		}

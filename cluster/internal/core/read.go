@@ -3,7 +3,88 @@ package core
 import (
 	"net/netip"
 	"slices"
+	"time"
 )
+
+// Info is one instance as users see it.
+type Info struct {
+	Rec
+	Shown    State         // Alive, Suspect, Failed or Left
+	Why      Cause         // of Shown
+	Since    time.Duration // when Shown last changed, on the clock of Step
+	Body     []byte
+	Data     any
+	Number   uint64
+	Conflict bool // another live instance has its name
+	Shadowed bool // that one started earlier, so this one is not eligible
+	Self     bool // this peer
+}
+
+// Shown returns the instance id as users see it; ok is false if it is not shown.
+func (c *Core) Shown(id ID) (i Info, ok bool) {
+	r := c.table.rows[id]
+	if r == nil || !r.shown {
+		return Info{}, false
+	}
+	return Info{
+		Rec: r.Rec, Shown: r.seen, Why: r.why, Since: r.from, Body: r.body, Data: r.data, Number: r.number,
+		Conflict: r.conflict, Shadowed: r.shadowed, Self: r == c.self,
+	}, true
+}
+
+// Table appends the whole table to dst, beginning with this peer. A member whose record
+// says alive but for which this peer cannot vouch has a Cause there.
+func (c *Core) Table(dst []Rec) []Rec {
+	dst = append(dst, c.table.export(c.self))
+	for _, r := range c.table.byID {
+		if r == c.self {
+			continue
+		}
+		rec := c.table.export(r)
+		if r.State == Alive && !c.watches.vouched(r) {
+			rec.Cause = Overdue
+		}
+		dst = append(dst, rec)
+	}
+	return dst
+}
+
+// Hash returns the hash of the table.
+func (c *Core) Hash() uint64 { return c.table.hash }
+
+// Departed reports whether name is known, and whether all its instances are gone.
+func (c *Core) Departed(name string) (known, gone bool) {
+	gone = true
+	for _, r := range c.table.named(name) {
+		if r.shown {
+			known, gone = true, gone && r != c.self && r.departed()
+		}
+	}
+	return known || c.repair.remembers(name), gone
+}
+
+// Spent reports whether this instance is of no use any more, and needs a Move. A forged record
+// may have used up its epochs or record numbers, so that it can refute nothing. Or a peer with
+// another name has the same ID. Or it cannot refute that it was replaced.
+func (c *Core) Spent() bool {
+	return c.self.Epoch == maxEpoch || c.self.number == maxNumber || c.own.twin
+}
+
+// Senior returns the latest of the live instances that have this peer's name, compare
+// greater, and yet have run for longer, 0 if there is none: a clock was wrong. The earliest
+// instance of a name is eligible, so this peer takes the name from it until a Move to an
+// instance that compares greater still.
+func (c *Core) Senior() (last ID) {
+	if !c.self.conflict {
+		return 0
+	}
+	for _, r := range c.table.named(c.self.Name) {
+		if r.State == Alive && r.ID > c.self.ID && r.since < c.started {
+			last = max(last, r.ID)
+		}
+	}
+	return last
+}
 
 // Self returns this peer's own instance.
 func (c *Core) Self() ID { return c.self.ID }
@@ -12,23 +93,23 @@ func (c *Core) Self() ID { return c.self.ID }
 // peer, and has the tags and services of all members that may be alive, or recordsMost
 // has passed.
 func (c *Core) Whole() bool {
-	t := &c.contacts
+	t := &c.repair
 	return t.joined && (c.now-t.since > recordsMost ||
-		!slices.ContainsFunc(c.byID, func(r *row) bool { return !r.State.gone() && r.Rec.Number > r.number }))
+		!slices.ContainsFunc(c.table.byID, func(r *row) bool { return !r.State.gone() && r.Rec.Number > r.number }))
 }
 
 // Lookup returns the record of id; ok is false if id is not in the table.
 func (c *Core) Lookup(id ID) (Rec, bool) {
-	r := c.rows[id]
+	r := c.table.rows[id]
 	if r == nil {
 		return Rec{}, false
 	}
-	return c.export(r), true
+	return c.table.export(r), true
 }
 
 // Body returns the newest tags and services of id, and their number, 0 if there are none.
 func (c *Core) Body(id ID) (number uint64, body []byte) {
-	if r := c.rows[id]; r != nil {
+	if r := c.table.rows[id]; r != nil {
 		return r.number, r.body
 	}
 	return 0, nil
@@ -37,8 +118,8 @@ func (c *Core) Body(id ID) (number uint64, body []byte) {
 // Memories returns the peers to remember over a restart: every other member that is
 // shown and not ephemeral, and those of an earlier run that were not seen since.
 func (c *Core) Memories() []Memory {
-	out := c.unseen()
-	for _, r := range c.byID {
+	out := c.repair.unseen()
+	for _, r := range c.table.byID {
 		if r == c.self || !r.shown || r.Ephemeral() {
 			continue
 		}
@@ -51,23 +132,6 @@ func (c *Core) Memories() []Memory {
 	return out
 }
 
-// unseen returns the peers of an earlier run that have not been seen since.
-func (c *Core) unseen() []Memory {
-	out := make([]Memory, 0, len(c.contacts.memory))
-	for _, m := range c.contacts.memory {
-		if seen, forgotten := c.recalls(m.Memory); !seen && !forgotten {
-			out = append(out, m.Memory)
-		}
-	}
-	return out
-}
-
 // Usable reports whether addr can be the address of another host. Addresses that
 // strangers announce are checked with it.
 func Usable(addr netip.AddrPort) bool { return usable(addr) }
-
-// blind reports whether partners are heard on their streams while no ping is answered:
-// UDP is blocked.
-func (c *Core) blind() bool {
-	return c.now-c.contacts.acked > blindAfter && slices.ContainsFunc(c.partners, c.hears)
-}

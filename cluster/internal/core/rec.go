@@ -36,6 +36,19 @@ const (
 	Deaf              // it hears nobody
 )
 
+// Evidence is what a partner says of a member. Values from Silent on accuse it.
+type Evidence uint8
+
+const (
+	Nothing Evidence = iota
+	Hears            // it heard the member within silentAfter
+	Silent           // it did not
+	NoRoute          // it hears the member but cannot dial its address
+	Refuses          // the member's address refuses, or another instance answers there
+)
+
+func (e Evidence) accuses() bool { return e >= Silent }
+
 // Rec is the record of an instance, which members exchange.
 type Rec struct {
 	ID      ID

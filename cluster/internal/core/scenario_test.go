@@ -290,7 +290,7 @@ func (s *scenario) hosts(words []string) []*simHost {
 			out = append(out, s.w.hosts...)
 		case word == "ring3" || word == "ring1": // neighbours on the ring
 			if s.ring == nil { // as it was at first
-				for _, r := range s.w.hosts[0].proc.core.ring {
+				for _, r := range s.w.hosts[0].proc.core.table.ring {
 					s.ring = append(s.ring, s.w.proc(r.ID).h)
 				}
 			}
@@ -367,7 +367,7 @@ func (s *scenario) holds(what string, hosts []*simHost) bool {
 	switch what {
 	case "agree":
 		for _, p := range viewers {
-			if p.core.hash != viewers[0].core.hash || p.view() != viewers[0].view() {
+			if p.core.table.hash != viewers[0].core.table.hash || p.view() != viewers[0].view() {
 				return false
 			}
 		}
@@ -376,7 +376,7 @@ func (s *scenario) holds(what string, hosts []*simHost) bool {
 		running := s.w.running()
 		for _, p := range viewers {
 			n := 0
-			for _, r := range p.core.byID {
+			for _, r := range p.core.table.byID {
 				if r.shown && r.seen == Alive {
 					if o := s.w.proc(r.ID); o == nil || o.gone || p.h.cut[o.h.index] {
 						return false
@@ -534,7 +534,7 @@ func (s *scenario) views() string {
 	for _, p := range s.viewers() {
 		alive, rest := []*simHost{}, []string{}
 		for _, h := range s.w.hosts { // in the order of hosts
-			for _, r := range p.core.byID {
+			for _, r := range p.core.table.byID {
 				o := s.w.proc(r.ID)
 				i, ok := p.core.Shown(r.ID)
 				if !ok || o.h != h {
@@ -619,7 +619,7 @@ func (s *scenario) holder(name string) string {
 	for _, p := range s.viewers() {
 		label := "nobody"
 		n := 0
-		for _, r := range p.core.named(name) {
+		for _, r := range p.core.table.named(name) {
 			if i, ok := p.core.Shown(r.ID); ok && i.Shown == Alive && !i.Shadowed {
 				label = s.w.proc(r.ID).h.label
 				n++

@@ -428,7 +428,7 @@ func (p *simProc) carryOut(out *Output) {
 	for _, ct := range out.Contacts {
 		p.exchange(ct.Addr)
 	}
-	w.note(3, uint64(len(out.Changes)), uint64(len(out.Sends)), uint64(len(out.Dials)), p.core.hash)
+	w.note(3, uint64(len(out.Changes)), uint64(len(out.Sends)), uint64(len(out.Dials)), p.core.table.hash)
 	if w.verbose != nil {
 		for _, l := range out.Logs {
 			w.verbose("%12v %-4s %v %s %v", w.now, p.h.label, l.Level, l.Text, l.Args)
@@ -611,7 +611,7 @@ func (w *world) readdress(h *simHost) {
 	p.swim = newSwim(p)
 	p.step(Move{ID: p.id, Addr: h.addr})
 	greeted := 0
-	for _, r := range p.core.byID {
+	for _, r := range p.core.table.byID {
 		if r != p.core.self && r.State == Alive && greeted < 3 {
 			greeted++
 			p.exchange(r.Addr)
@@ -651,7 +651,7 @@ func (p *simProc) send(s Send) {
 		p.swim.spread(deliver)
 	}
 	for _, id := range s.To {
-		r := p.core.rows[id]
+		r := p.core.table.rows[id]
 		if r == nil {
 			w.breach("%s sends to %d, which it does not know", p.h.label, id)
 			continue
@@ -687,7 +687,7 @@ func (p *simProc) packed(m Message) func(*simProc) {
 			}
 		}
 	case RecordOf:
-		r := p.core.rows[m.Peer]
+		r := p.core.table.rows[m.Peer]
 		rec := Record{Peer: m.Peer, Number: r.number, Body: slices.Clone(r.body)}
 		return func(o *simProc) { o.step(rec) }
 	}
@@ -709,7 +709,7 @@ func must(err error) {
 // view is all that p shows, as a text to compare.
 func (p *simProc) view() string {
 	var b strings.Builder
-	for _, r := range p.core.byID {
+	for _, r := range p.core.table.byID {
 		if i, ok := p.core.Shown(r.ID); ok {
 			fmt.Fprintf(&b, "%d %v %v %v;", i.ID, i.Shown, i.Shadowed, i.Conflict)
 		}

@@ -11,7 +11,7 @@ func TestVerdictIsToldToAll(t *testing.T) {
 	for state, cause := range map[State]Cause{Suspect: Overdue, Failed: Crashed} {
 		r := newRig(t, directSends)
 		r.out.reset()
-		r.verdict(r.about, state, cause)
+		r.voting.verdict(r.about, state, cause)
 		if len(r.out.Sends) != 1 || !r.out.Sends[0].Gossip {
 			t.Fatalf("%v: sends %+v, want one message, also for gossip", state, r.out.Sends)
 		}
@@ -57,10 +57,10 @@ func TestNewsIsPassedOn(t *testing.T) {
 		{"a suspect in a small cluster", directSends, true, Suspect, false, none, true, none},
 	} {
 		r := newRig(t, tt.members)
-		about := r.ring[slices.IndexFunc(r.ring, func(o *row) bool {
-			return o != r.self && slices.Contains(r.around(nil, o), r.self) == tt.neighbour
+		about := r.table.ring[slices.IndexFunc(r.table.ring, func(o *row) bool {
+			return o != r.self && slices.Contains(r.watches.around(nil, o), r.self) == tt.neighbour
 		})]
-		rec := r.export(about)
+		rec := r.table.export(about)
 		rec.Epoch, rec.State = rec.Epoch+1, tt.state
 		tells := func(do func()) (n int, gossip bool) {
 			r.sends = nil
@@ -77,9 +77,9 @@ func TestNewsIsPassedOn(t *testing.T) {
 			t.Errorf("%s: told %d at once, gossip %v, want %s, %v", tt.why, told, gossip, tt.told, tt.gossip)
 		}
 		if tt.fails {
-			other := r.around(nil, about)
+			other := r.watches.around(nil, about)
 			o := other[slices.IndexFunc(other, func(o *row) bool { return o != r.self })]
-			r.edit(o, func() { o.State = Failed })
+			r.table.edit(o, func() { o.State = Failed })
 		}
 		r.now += TickEvery
 		if later, _ := tells(r.tickNow); amount(later) != tt.later {
@@ -94,7 +94,7 @@ func TestNewsIsPassedOn(t *testing.T) {
 // learn announces s, as parseRec reads it, about each of ids. The sender is that member.
 func (r *rig) learn(s string, ids ...ID) {
 	for _, id := range ids {
-		rec, in := r.export(r.rows[id]), parseRec(r.t, s)
+		rec, in := r.table.export(r.table.rows[id]), parseRec(r.t, s)
 		rec.Epoch, rec.State, rec.Cause = in.Epoch, in.State, in.Cause
 		r.step(News{From: id, Recs: []Rec{rec}})
 	}
@@ -102,7 +102,7 @@ func (r *rig) learn(s string, ids ...ID) {
 
 // along returns the member so many places after this peer on the ring, or before it.
 func (r *rig) along(places int) *row {
-	return r.ring[(slices.Index(r.ring, r.self)+places+len(r.ring))%len(r.ring)]
+	return r.table.ring[(slices.Index(r.table.ring, r.self)+places+len(r.table.ring))%len(r.table.ring)]
 }
 
 // toldOf returns the receivers of all news of id since the last call.
@@ -153,7 +153,7 @@ func TestSharesOfTheAbsent(t *testing.T) {
 // A peer that is out of rotation still tells its share: it may have made the verdict.
 func TestSuspectTellsItsShare(t *testing.T) {
 	r := newRig(t, 2*directSends)
-	r.Core.suspectSelf(Lossy)
+	r.Core.own.suspectSelf(Lossy)
 	id := r.along(1).ID
 	if r.learn("1 left", id); len(r.toldOf(id)) == 0 {
 		t.Error("it tells nobody")
@@ -170,7 +170,7 @@ func TestRetellingEnds(t *testing.T) {
 		{"the verdict is new", func(r *rig) { r.wait(massWithin - TickEvery) }, true},
 		{"it is old", func(r *rig) { r.wait(massWithin + TickEvery) }, false},
 		{"the member is back", func(r *rig) { r.learn("2 alive", r.about.ID) }, false},
-		{"the member is dropped", func(r *rig) { r.drop(r.about) }, false},
+		{"the member is dropped", func(r *rig) { r.identity.drop(r.about) }, false},
 	} {
 		r := newRig(t, 2*directSends)
 		r.about = r.along(1)
@@ -188,7 +188,7 @@ func TestRetellingEnds(t *testing.T) {
 // The ring may shrink to nothing while shares are still to be taken over.
 func TestRetellingOnAShrunkenRing(t *testing.T) {
 	r := newRig(t, directSends+2)
-	for len(r.ring) > 1 {
+	for len(r.table.ring) > 1 {
 		r.learn("1 left", r.along(1).ID)
 	}
 	r.sends = nil
@@ -205,12 +205,12 @@ func TestRetellingOnAShrunkenRing(t *testing.T) {
 // However many verdicts arrive, only so many are kept for retelling.
 func TestRetellingsAreBounded(t *testing.T) {
 	r := newRig(t, 2*directSends)
-	rec := r.export(r.along(directSends))
+	rec := r.table.export(r.along(directSends))
 	for range maxRetellings + 1 {
 		rec.Epoch, rec.State, rec.Cause = rec.Epoch+1, Suspect, Deaf
 		r.Step(r.now, News{From: rec.ID, Recs: []Rec{rec}})
 	}
-	if got := len(r.retellings); got != maxRetellings {
+	if got := len(r.spread.retellings); got != maxRetellings {
 		t.Errorf("%d are kept, want %d", got, maxRetellings)
 	}
 }

@@ -13,7 +13,7 @@ func (r *rig) contacted(d time.Duration) map[ID]int {
 	for end := r.now + d; r.now < end; {
 		r.now += TickEvery
 		var links []Link
-		for _, p := range r.partners {
+		for _, p := range r.watches.partners {
 			l := Link{Peer: p.ID, Out: true}
 			if !r.quiet[p.ID] {
 				l.Heard = r.now
@@ -66,7 +66,7 @@ func TestExchangeAtNewAddress(t *testing.T) {
 func TestExchangeAtNewAddressBacksOff(t *testing.T) {
 	r := newRig(t, 7)
 	r.step(Move{ID: r.self.ID + 1<<40, Addr: recOf(99).Addr})
-	silent := r.partners[0].ID
+	silent := r.watches.partners[0].ID
 	r.quiet[silent] = true
 	if got := r.contacted(10 * time.Second); total(got) < 6 || total(got) > 10 || got[silent] > 0 {
 		t.Errorf("contacts %v in 10 s, want about 8 times, and never %d", got, silent)
@@ -83,16 +83,16 @@ func TestWhoIsLookedFor(t *testing.T) {
 	}{
 		{"nobody is lost", []string{"5 a 1 alive"}, nil, nil},
 		{"a failed member", []string{"5 a 1 failed"}, nil, []ID{5}},
-		{"a suspect that SWIM holds dead", []string{"5 a 1 suspect"}, func(r *rig) { r.rows[5].Level = 1; r.step(Swim{Peer: 5, Dead: true}) }, []ID{5}},
+		{"a suspect that SWIM holds dead", []string{"5 a 1 suspect"}, func(r *rig) { r.table.rows[5].Level = 1; r.step(Swim{Peer: 5, Dead: true}) }, []ID{5}},
 		{"a suspect alone is not", []string{"5 a 1 suspect"}, nil, nil},
 		{"nor one that left", []string{"5 a 1 left"}, nil, nil},
 		{"one that was forgotten", []string{"5 a 1 forgotten"}, nil, []ID{5}},
 		{"nor one whose address another has", []string{"5 a 1 alive", "6 b 1 failed prev 5"}, func(r *rig) {
-			r.edit(r.rows[5], func() { r.rows[5].State, r.rows[5].Epoch, r.rows[5].Prev = Alive, 2, 6 })
+			r.table.edit(r.table.rows[5], func() { r.table.rows[5].State, r.table.rows[5].Epoch, r.table.rows[5].Prev = Alive, 2, 6 })
 		}, nil},
 		{"nobody, when this peer has left", []string{"5 a 1 failed"}, func(r *rig) { r.step(Leave{}) }, nil},
 		{"all that may return, when this peer is cut off", []string{"5 a 1 left", "6 b 2 replaced"}, func(r *rig) {
-			for _, p := range r.partners {
+			for _, p := range r.watches.partners {
 				r.quiet[p.ID] = true
 				p.watch.heard, p.watch.since = 0, 0
 			}
@@ -139,7 +139,7 @@ func TestWhoIsLookedFor(t *testing.T) {
 				recs = append(recs, parseMember(t, s))
 			}
 			r.step(News{Recs: recs})
-			for id, row := range r.rows { // the new ones have just begun to be watched
+			for id, row := range r.table.rows { // the new ones have just begun to be watched
 				if row.watch != nil && id < 100 {
 					row.watch.since = never / 2
 					if row.State == Suspect { // the other partners hear it
@@ -177,7 +177,7 @@ func TestLookingIsBounded(t *testing.T) {
 
 	// The other side of a partition, heard after the 150 died, does not wait for them.
 	for _, rec := range recs[70:72] {
-		r.rows[rec.ID].beatAt = r.now
+		r.table.rows[rec.ID].beatAt = r.now
 	}
 	got = r.contacted(10 * time.Second)
 	for _, rec := range recs[70:72] {
@@ -247,7 +247,7 @@ func TestUnknownIsDialledAFewTimes(t *testing.T) {
 	if early > 0 || first < 2 || first > 3 || first+later != unknownTries {
 		t.Errorf("%d dials too early, %d in the first second and %d later, want 0, 2 or 3, and %d in all", early, first, later, unknownTries)
 	}
-	if n := len(r.contacts.unknown); n > 0 {
+	if n := len(r.repair.unknown); n > 0 {
 		t.Errorf("%d still take up room", n)
 	}
 }
@@ -344,7 +344,7 @@ func TestHash(t *testing.T) {
 	r.now += 100 * time.Hour
 	r.tickNow()
 	var sum uint64
-	for _, row := range r.byID {
+	for _, row := range r.table.byID {
 		sum += row.sum()
 	}
 	if r.Hash() != sum {
@@ -357,11 +357,11 @@ func checkIndexes(t testing.TB, c *Core) {
 	t.Helper()
 	gone, names, addrs, heirs := 0, 0, 0, 0
 	var ring, missing []ID
-	if len(c.touched) > 0 {
-		t.Errorf("%d rows wait to be settled after a Step", len(c.touched))
+	if len(c.table.touched) > 0 {
+		t.Errorf("%d rows wait to be settled after a Step", len(c.table.touched))
 	}
-	for i, r := range c.byID {
-		if c.rows[r.ID] != r || i > 0 && c.byID[i-1].ID >= r.ID {
+	for i, r := range c.table.byID {
+		if c.table.rows[r.ID] != r || i > 0 && c.table.byID[i-1].ID >= r.ID {
 			t.Errorf("row %d is out of place", r.ID)
 		}
 		if r.State.gone() {
@@ -377,19 +377,19 @@ func checkIndexes(t testing.TB, c *Core) {
 			heirs++
 		}
 	}
-	for _, r := range c.names {
+	for _, r := range c.table.names {
 		for ; r != nil; r = r.nextName {
 			names++
 		}
 	}
-	for a, r := range c.addrs {
+	for a, r := range c.table.addrs {
 		for ; r != nil; r = r.nextAddr {
 			if addrs++; r.Addr != a {
 				t.Errorf("row %d is under another address", r.ID)
 			}
 		}
 	}
-	for _, h := range c.heirs {
+	for _, h := range c.table.heirs {
 		heirs -= len(h)
 	}
 	ids := func(rows []*row) (out []ID) {
@@ -399,12 +399,12 @@ func checkIndexes(t testing.TB, c *Core) {
 		slices.Sort(out)
 		return out
 	}
-	n := len(c.rows)
-	if gone != c.gone || names != n || addrs != n || heirs != 0 || len(c.byID) != n {
-		t.Errorf("%d rows: gone %d and %d, %d by name, %d by address, %d heirs too few", n, gone, c.gone, names, addrs, heirs)
+	n := len(c.table.rows)
+	if gone != c.table.gone || names != n || addrs != n || heirs != 0 || len(c.table.byID) != n {
+		t.Errorf("%d rows: gone %d and %d, %d by name, %d by address, %d heirs too few", n, gone, c.table.gone, names, addrs, heirs)
 	}
-	if !slices.Equal(ids(c.ring), ring) || !slices.Equal(ids(c.missing), missing) {
-		t.Errorf("ring %v, want %v; missing %v, want %v", ids(c.ring), ring, ids(c.missing), missing)
+	if !slices.Equal(ids(c.table.ring), ring) || !slices.Equal(ids(c.table.missing), missing) {
+		t.Errorf("ring %v, want %v; missing %v, want %v", ids(c.table.ring), ring, ids(c.table.missing), missing)
 	}
 }
 
@@ -430,8 +430,8 @@ func TestIndexesFollow(t *testing.T) {
 		r.tickNow()
 		checkIndexes(t, r.Core)
 	}
-	if r.gone != 0 {
-		t.Errorf("%d departed after their time", r.gone)
+	if r.table.gone != 0 {
+		t.Errorf("%d departed after their time", r.table.gone)
 	}
 }
 
@@ -439,7 +439,7 @@ func TestIndexesFollow(t *testing.T) {
 // what the others say of it.
 func TestBlindToSome(t *testing.T) {
 	r := newRig(t, 4)
-	r.contacts.blind = 0
+	r.repair.blind = 0
 	got := map[ID]int{}
 	for range 12 {
 		r.step(Ack{Peer: r.about.ID, Hash: r.Hash()})
@@ -455,7 +455,7 @@ func TestBlindToSome(t *testing.T) {
 // When UDP is blocked, nobody answers a ping: tables are exchanged all the same.
 func TestBlind(t *testing.T) {
 	r := newRig(t, 20)
-	r.contacts.acked, r.contacts.blind = r.now, 0
+	r.repair.acked, r.repair.blind = r.now, 0
 	if got := r.contacted(blindAfter); len(got) != 0 {
 		t.Errorf("exchanges with %v too soon", got)
 	}
@@ -470,7 +470,7 @@ func TestBlind(t *testing.T) {
 // While all partners answer pings and the tables are equal, none are exchanged.
 func TestNotBlind(t *testing.T) {
 	r := newRig(t, 3)
-	r.contacts.blind = 0
+	r.repair.blind = 0
 	for i := range 30 {
 		r.step(Ack{Peer: recOf(1 + i%2).ID, Hash: r.Hash()})
 		if got := r.contacted(2 * time.Second); len(got) > 0 || r.Stats().Blind {
@@ -535,7 +535,7 @@ func TestUnknownIsBounded(t *testing.T) {
 	for i := range 2 * (maxUnknown + 10) {
 		r.step(Swim{Peer: ID(2000 + i/2), Addr: recOf(9).Addr}) // each is told of twice
 	}
-	if n, m := len(r.contacts.order), len(r.contacts.unknown); n != maxUnknown || m != n {
+	if n, m := len(r.repair.order), len(r.repair.unknown); n != maxUnknown || m != n {
 		t.Errorf("keeps %d and %d, want %d", n, m, maxUnknown)
 	}
 	if n, most := total(r.contacted(10*time.Second)), retryBurst+10*retryRate; n > most {

@@ -81,7 +81,7 @@ func TestSaidLeave(t *testing.T) {
 func TestOwnWordInATable(t *testing.T) {
 	for says, want := range map[string]State{"1 suspect overdue": Alive, "1 suspect stalled": Suspect, "1 failed deaf": Alive} {
 		r := newRig(t, 3)
-		rec, in := r.export(r.about), parseRec(t, says)
+		rec, in := r.table.export(r.about), parseRec(t, says)
 		rec.State, rec.Cause = in.State, in.Cause
 		if r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}}); r.about.State != want {
 			t.Errorf("%s: got %v, want %v", says, r.about.State, want)
@@ -113,7 +113,7 @@ func TestWhoIsToldOfThisPeer(t *testing.T) {
 func TestPartnersAreToldOfThisPeer(t *testing.T) {
 	r := newRig(t, 2*selfSends)
 	to := r.step(SetRecord{}).Sends[0].To
-	for _, p := range r.partners {
+	for _, p := range r.watches.partners {
 		if !slices.Contains(to, p.ID) {
 			t.Errorf("partner %d is not told", p.ID)
 		}

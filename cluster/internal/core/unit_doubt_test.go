@@ -9,7 +9,7 @@ import (
 
 // hearOnly makes all members quiet but these.
 func (r *rig) hearOnly(heard ...*row) {
-	for _, o := range r.byID {
+	for _, o := range r.table.byID {
 		r.quiet[o.ID] = !slices.Contains(heard, o)
 	}
 }
@@ -45,13 +45,13 @@ func TestDoubt(t *testing.T) {
 	other := newRig(t, 2)
 	other.step(Table{From: recOf(1).ID, Recs: r.Table(nil)})
 	for id, want := range map[ID]State{heard: Alive, dead: Suspect} {
-		if o := other.rows[id]; o == nil || o.State != want {
+		if o := other.table.rows[id]; o == nil || o.State != want {
 			t.Errorf("who learns %d from that table has it %v, want %v", id, o, want)
 		}
 	}
 	clear(r.quiet)
 	r.wait(2 * TickEvery)
-	if in, _ := r.Shown(dead); in.Shown != Alive || r.doubt != 0 {
+	if in, _ := r.Shown(dead); in.Shown != Alive || r.confidence.doubt != 0 {
 		t.Errorf("shown %v when all are heard again", in.Shown)
 	}
 }
@@ -72,10 +72,10 @@ func TestDoubtBeginsAtAThird(t *testing.T) {
 		{50, 4, false},
 	} {
 		r := newRig(t, tt.members)
-		r.hearOnly(r.partners[:tt.heard]...)
+		r.hearOnly(r.watches.partners[:tt.heard]...)
 		r.wait(silentAfter + 4*TickEvery)
-		if got := r.doubt > 0; got != tt.want {
-			t.Errorf("%d of %d partners heard: in doubt %v, want %v", tt.heard, len(r.partners), got, tt.want)
+		if got := r.confidence.doubt > 0; got != tt.want {
+			t.Errorf("%d of %d partners heard: in doubt %v, want %v", tt.heard, len(r.watches.partners), got, tt.want)
 		}
 	}
 }
@@ -85,12 +85,12 @@ func TestDoubtBeginsAtAThird(t *testing.T) {
 func TestRefusalsCauseNoDoubt(t *testing.T) {
 	r := newRig(t, 7)
 	for i := 3; i < 7; i++ {
-		r.about = r.rows[recOf(i).ID]
+		r.about = r.table.rows[recOf(i).ID]
 		r.votes("rhh")
 	}
 	r.wait(silentAfter + 2*TickEvery)
-	if r.doubt > 0 || len(r.partners) != 6 {
-		t.Errorf("in doubt %v with %d partners, want no doubt with 6", r.doubt > 0, len(r.partners))
+	if r.confidence.doubt > 0 || len(r.watches.partners) != 6 {
+		t.Errorf("in doubt %v with %d partners, want no doubt with 6", r.confidence.doubt > 0, len(r.watches.partners))
 	}
 }
 
@@ -111,7 +111,7 @@ func TestNewcomerWaitsForItsPartners(t *testing.T) {
 		r.step(Table{From: recOf(1).ID, Recs: tableOf(tt.members)})
 		r.hearOnly()
 		r.wait(tt.wait)
-		if doubt := r.doubt > 0; doubt != tt.doubt || r.Stats().CutOff != tt.cutOff {
+		if doubt := r.confidence.doubt > 0; doubt != tt.doubt || r.Stats().CutOff != tt.cutOff {
 			t.Errorf("%+v: in doubt %v, cut off %v", tt, doubt, r.Stats().CutOff)
 		}
 	}
@@ -169,7 +169,7 @@ func TestDoubtEnds(t *testing.T) {
 			}
 		}
 		r.wait(TickEvery)
-		if got := r.doubt == 0; got != ends {
+		if got := r.confidence.doubt == 0; got != ends {
 			t.Errorf("%s: ends %v, want %v", partners, got, ends)
 		}
 	}
@@ -179,7 +179,7 @@ func TestDoubtEnds(t *testing.T) {
 // even with a majority.
 func TestDoubtWaitsLonger(t *testing.T) {
 	r := newRig(t, 7)
-	r.hearOnly(r.rows[recOf(1).ID], r.rows[recOf(2).ID])
+	r.hearOnly(r.table.rows[recOf(1).ID], r.table.rows[recOf(2).ID])
 	r.wait(silentAfter + TickEvery)
 	r.votes("ssss..")
 	if r.wait(doubtWait - 50*time.Millisecond); r.about.State != Alive {
@@ -197,7 +197,7 @@ func TestCutOff(t *testing.T) {
 		r.quiet[recOf(i).ID] = true
 	}
 	r.wait(silentAfter - 50*time.Millisecond)
-	if r.cutOff {
+	if r.confidence.cutOff {
 		t.Fatal("cut off before the silence is over")
 	}
 	r.sends = nil
@@ -248,7 +248,7 @@ func TestCutOffForLong(t *testing.T) {
 		for i := 1; i < members; i++ {
 			in, _ := r.Shown(recOf(i).ID)
 			if got := verdict(in.Shown, in.Why); got != want {
-				t.Fatalf("cut off for %v: member %d is shown %q, want %q", r.now-r.cutAt, i, got, want)
+				t.Fatalf("cut off for %v: member %d is shown %q, want %q", r.now-r.confidence.cutAt, i, got, want)
 			}
 		}
 		r.now += 3 * time.Second
@@ -263,8 +263,8 @@ func TestCutOffBelievesSwim(t *testing.T) {
 	r.hearOnly()
 	r.wait(silentAfter + TickEvery)
 	r.step(Swim{Peer: far, Dead: true})
-	if got := r.shows(far); got != "failed unreachable" || r.rows[far].State != Alive {
-		t.Errorf("shown %q, in the table %v, want failed unreachable and alive", got, r.rows[far].State)
+	if got := r.shows(far); got != "failed unreachable" || r.table.rows[far].State != Alive {
+		t.Errorf("shown %q, in the table %v, want failed unreachable and alive", got, r.table.rows[far].State)
 	}
 }
 
@@ -279,8 +279,8 @@ func TestCutOffDecidesNothing(t *testing.T) {
 		for i := 1; i < members-1; i++ {
 			r.ballot(Vote{From: recOf(i).ID, Says: Silent, Ask: true})
 		}
-		if r.wait(doubtWait); r.about.State != Alive || !r.cutOff {
-			t.Errorf("%d members: cut off %v, the member is %v in the table, want alive", members, r.cutOff, r.about.State)
+		if r.wait(doubtWait); r.about.State != Alive || !r.confidence.cutOff {
+			t.Errorf("%d members: cut off %v, the member is %v in the table, want alive", members, r.confidence.cutOff, r.about.State)
 		}
 		if got := r.sentVotes(); len(got) > 0 {
 			t.Errorf("%d members: votes %+v", members, got)
@@ -373,8 +373,8 @@ func TestDoubtBeginsAgain(t *testing.T) {
 		}
 		r.wait(time.Second)
 		r.step(Beats{[]Beat{{Peer: far, Count: 1}}})
-		if got := r.shows(far); got != "alive" || r.doubt == 0 {
-			t.Fatalf("%s: shown %q, in doubt %v, want alive and in doubt", why, got, r.doubt > 0)
+		if got := r.shows(far); got != "alive" || r.confidence.doubt == 0 {
+			t.Fatalf("%s: shown %q, in doubt %v, want alive and in doubt", why, got, r.confidence.doubt > 0)
 		}
 		r.hearOnly(last...)
 		r.wait(silentAfter + TickEvery)

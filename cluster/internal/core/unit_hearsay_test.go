@@ -8,7 +8,7 @@ import (
 
 // hear announces s, as parseRec reads it, about the member in question.
 func (r *rig) hear(from ID, s string, change ...func(*Rec)) *Output {
-	rec, in := r.export(r.about), parseRec(r.t, s)
+	rec, in := r.table.export(r.about), parseRec(r.t, s)
 	rec.Epoch, rec.State, rec.Cause = in.Epoch, in.State, in.Cause
 	for _, f := range change {
 		f(&rec)
@@ -29,8 +29,8 @@ func TestHearsay(t *testing.T) {
 		{"a suspicion that somebody vouches for", nothing, other, "1 suspect overdue", true},
 		{"one that nobody vouches for", nothing, 0, "1 suspect overdue", false},
 		{"this peer misses the member too", func(r *rig) { r.says(Silent) }, 0, "1 suspect overdue", true},
-		{"it misses some others", func(r *rig) { r.silent = watchWidth }, 0, "1 suspect overdue", false},
-		{"it misses many others", func(r *rig) { r.silent = watchWidth + 1 }, 0, "1 suspect overdue", true},
+		{"it misses some others", func(r *rig) { r.confidence.silent = watchWidth }, 0, "1 suspect overdue", false},
+		{"it misses many others", func(r *rig) { r.confidence.silent = watchWidth + 1 }, 0, "1 suspect overdue", true},
 		{"an address that nobody can dial", nothing, 0, "1 suspect unreachable", true},
 		{"a crash", nothing, other, "1 failed crashed", true},
 		{"a silent failure of one in rotation", nothing, other, "1 failed unreachable", false},
@@ -61,8 +61,8 @@ func TestVouching(t *testing.T) {
 	} {
 		r := newRig(t, 7)
 		r.apply(parseRec(t, tt.rec))
-		r.doubt, r.few = tt.doubt, tt.few
-		if got := r.newsOf(r.about).From == r.self.ID; got != tt.vouches {
+		r.confidence.doubt, r.confidence.few = tt.doubt, tt.few
+		if got := r.spread.newsOf(r.about).From == r.self.ID; got != tt.vouches {
 			t.Errorf("%+v: vouches %v", tt, got)
 		}
 	}
@@ -74,7 +74,7 @@ func TestPendingVerdict(t *testing.T) {
 	r := newRig(t, 7)
 	r.says(Nothing)
 	table := func(s string) {
-		rec, in := r.export(r.about), parseRec(t, s)
+		rec, in := r.table.export(r.about), parseRec(t, s)
 		rec.State, rec.Cause = in.State, in.Cause
 		r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
 	}
@@ -115,7 +115,7 @@ func TestPendingVerdictAndOtherNews(t *testing.T) {
 	} {
 		r := newRig(t, 7)
 		r.says(Nothing)
-		rec, in := r.export(r.about), parseRec(t, tt.table)
+		rec, in := r.table.export(r.about), parseRec(t, tt.table)
 		rec.State, rec.Cause = in.State, in.Cause
 		r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
 		tt.then(r)
@@ -135,8 +135,8 @@ func TestRefusalAfterNews(t *testing.T) {
 		rec.Epoch, r.quiet[rec.ID] = 2, true
 		r.step(News{From: rec.ID, Recs: []Rec{rec}})
 		r.step(Dialled{Peer: rec.ID, Result: Refused})
-		if r.wait(2 * crashWait); r.rows[rec.ID].State != Alive {
-			t.Errorf("%s: got %v, want alive", why, r.rows[rec.ID].State)
+		if r.wait(2 * crashWait); r.table.rows[rec.ID].State != Alive {
+			t.Errorf("%s: got %v, want alive", why, r.table.rows[rec.ID].State)
 		}
 	}
 }
@@ -188,8 +188,8 @@ func TestEpochVoidsEvidence(t *testing.T) {
 		r.vote(1, Silent)
 		r.hear(r.about.ID, "2 alive")
 		r.tickNow()
-		if a := r.about; r.ownVote(a) != want || len(a.votes) > 0 || a.accusedAt != 0 || a.refusedAt != 0 {
-			t.Errorf("after %v it says %v, want %v; %d votes, accused at %v", said, r.ownVote(a), want, len(a.votes), a.accusedAt)
+		if a := r.about; r.watches.ownVote(a) != want || len(a.votes) > 0 || a.accusedAt != 0 || a.refusedAt != 0 {
+			t.Errorf("after %v it says %v, want %v; %d votes, accused at %v", said, r.watches.ownVote(a), want, len(a.votes), a.accusedAt)
 		}
 	}
 }
@@ -242,7 +242,7 @@ func TestInsist(t *testing.T) {
 // Two accusers need longer if this peer is out of rotation itself.
 func TestOutOfRotationWaitsLonger(t *testing.T) {
 	r := newRig(t, 7)
-	r.own.out, r.own.need, r.own.clean = true, time.Hour, r.now
+	r.own.outage, r.own.need, r.own.clean = true, time.Hour, r.now
 	r.votes("ss....")
 	r.wait(doubtWait - 50*time.Millisecond)
 	if r.about.State != Alive {

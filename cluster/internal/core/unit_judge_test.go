@@ -26,8 +26,8 @@ type rig struct {
 
 func newRig(t testing.TB, members int) *rig {
 	c, _, now := coreOf(members)
-	c.contacts.blind = 1 << 60
-	return &rig{Core: c, t: t, now: now, about: c.rows[recOf(members-1).ID], quiet: map[ID]bool{}}
+	c.repair.blind = 1 << 60
+	return &rig{Core: c, t: t, now: now, about: c.table.rows[recOf(members-1).ID], quiet: map[ID]bool{}}
 }
 
 // newLoneRig returns a rig whose core has not met anybody yet.
@@ -54,7 +54,7 @@ func (r *rig) wait(d time.Duration) {
 
 func (r *rig) tickNow() {
 	var links []Link
-	for _, p := range r.partners {
+	for _, p := range r.watches.partners {
 		l := Link{Peer: p.ID, Out: true}
 		if !r.quiet[p.ID] {
 			l.Heard = r.now
@@ -199,7 +199,7 @@ func TestVotesCount(t *testing.T) {
 		{"it counts once the member raised it", func(r *rig) {
 			v(r, 1, 2, 1, Silent)
 			v(r, 2, 1, 1, Silent)
-			rec := r.export(r.about)
+			rec := r.table.export(r.about)
 			rec.Epoch = 2
 			r.step(News{From: rec.ID, Recs: []Rec{rec}})
 		}, "1 0"},
@@ -214,7 +214,7 @@ func TestVotesCount(t *testing.T) {
 			r.says(Nothing)
 			tt.do(r)
 			r.Core.now = r.now
-			c := r.count(r.about)
+			c := r.voting.count(r.about)
 			if got := fmt.Sprint(c.accuse, c.hear); got != tt.want {
 				t.Errorf("accuse, hear: got %s, want %s", got, tt.want)
 			}
@@ -241,7 +241,7 @@ func TestOldestVoteMakesRoom(t *testing.T) {
 func TestVoteOfAnotherEpoch(t *testing.T) {
 	for _, epoch := range []uint64{1, 3} {
 		r := newRig(t, 7)
-		rec := r.export(r.about)
+		rec := r.table.export(r.about)
 		rec.Epoch, rec.State, rec.Cause = 2, Suspect, Overdue
 		r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
 		r.sends = nil
@@ -367,7 +367,7 @@ func TestAnswer(t *testing.T) {
 // the member nor all of the votes.
 func TestOnlyPartnersDecide(t *testing.T) {
 	r := newRig(t, 40)
-	for _, o := range r.ring {
+	for _, o := range r.table.ring {
 		if o != r.self && o.watch == nil {
 			r.about = o
 		}
@@ -384,7 +384,7 @@ func TestOnlyPartnersDecide(t *testing.T) {
 // However many partners are silent, a tick renews a few accusations only.
 func TestRenewals(t *testing.T) {
 	r := newRig(t, 8)
-	for _, p := range r.partners[1:] {
+	for _, p := range r.watches.partners[1:] {
 		r.quiet[p.ID] = true
 	}
 	r.wait(5 * time.Second)
@@ -436,20 +436,20 @@ func TestLate(t *testing.T) {
 	if out.Stalled != gap {
 		t.Errorf("stalled %v, want %v", out.Stalled, gap)
 	}
-	for _, p := range r.partners {
+	for _, p := range r.watches.partners {
 		r.quiet[p.ID] = true
 		if p.watch.heard > r.now {
 			t.Errorf("member %d was heard in %v", p.ID, p.watch.heard-r.now)
 		}
 	}
 	r.wait(stallWithin + time.Second)
-	for _, p := range r.partners {
+	for _, p := range r.watches.partners {
 		if p.watch.says.accuses() {
 			t.Errorf("accuses %d of this peer's own silence", p.ID)
 		}
 	}
 	r.wait(400 * time.Millisecond)
-	for _, p := range r.partners {
+	for _, p := range r.watches.partners {
 		if p.watch.says != Silent {
 			t.Errorf("says %v of %d, want that it is silent", p.watch.says, p.ID)
 		}
@@ -465,16 +465,16 @@ func TestVerdictEndsTheDoubt(t *testing.T) {
 		t.Fatalf("state %v, want failed", r.about.State)
 	}
 	r.wait(100 * time.Millisecond)
-	if len(r.hot) != 0 {
-		t.Errorf("%d rows are looked at in each tick, want none", len(r.hot))
+	if len(r.table.hot) != 0 {
+		t.Errorf("%d rows are looked at in each tick, want none", len(r.table.hot))
 	}
-	rec := r.export(r.about)
+	rec := r.table.export(r.about)
 	rec.Epoch, rec.State, rec.Cause = 2, Alive, NoCause
 	r.step(News{From: rec.ID, Recs: []Rec{rec}})
 	if got := verdict(r.about.State, r.about.Cause); got != "alive" {
 		t.Errorf("it contradicts: got %q, want alive", got)
 	}
-	if n := r.count(r.about); n.accuse != 0 {
+	if n := r.voting.count(r.about); n.accuse != 0 {
 		t.Errorf("%d accuse it still", n.accuse)
 	}
 }
@@ -501,7 +501,7 @@ func TestLossyPeerNeedsAMajority(t *testing.T) {
 	for accusers, want := range map[int]State{3: Alive, 4: Suspect} {
 		r := newRig(t, 7)
 		r.votes("ss")
-		r.Core.suspectSelf(Lossy)
+		r.Core.own.suspectSelf(Lossy)
 		r.now += doubtWait
 		for i := 1; i < accusers; i++ {
 			r.vote(i, Silent)
@@ -535,7 +535,7 @@ func TestSwimAndOtherNews(t *testing.T) {
 		{"the partners suspect the member", func(r *rig) { r.hear(recOf(1).ID, "1 suspect overdue") }, "1 failed unreachable"},
 		{"the member reports its own trouble", func(r *rig) { r.hear(r.about.ID, "1 suspect lossy") }, "1 suspect lossy"},
 		{"a new epoch needs a new wait", func(r *rig) { r.hear(r.about.ID, "2 alive"); r.vote(1, Silent) }, "2 alive"},
-		{"this peer is out of rotation", func(r *rig) { r.own.out, r.own.need, r.own.clean = true, time.Hour, r.now }, "1 alive"},
+		{"this peer is out of rotation", func(r *rig) { r.own.outage, r.own.need, r.own.clean = true, time.Hour, r.now }, "1 alive"},
 		{"this peer was held up", func(r *rig) { r.step(Late{Gap: time.Second}) }, "1 alive"},
 	} {
 		r := newRig(t, 7)

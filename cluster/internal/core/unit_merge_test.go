@@ -37,7 +37,7 @@ func formatRec(r *Rec) string {
 // apply makes rec what the row of the member says, as if it had always been so.
 func (r *rig) apply(rec Rec) {
 	if rec.worse(&r.about.Rec) {
-		full := r.export(r.about)
+		full := r.table.export(r.about)
 		full.Epoch, full.State, full.Cause = rec.Epoch, rec.State, rec.Cause
 		r.step(News{From: full.ID, Recs: []Rec{full}})
 	}
@@ -102,7 +102,7 @@ func TestMerge(t *testing.T) {
 				r.about.watch.heard, r.about.watch.since = 0, r.now-silentAfter/2
 				r.quiet[r.about.ID] = true
 			}
-			rec, from := r.export(r.about), recOf(1).ID
+			rec, from := r.table.export(r.about), recOf(1).ID
 			in := parseRec(t, tt.got)
 			if in.Epoch > rec.Epoch {
 				rec.Level++
@@ -142,7 +142,7 @@ func TestOutOfDateNewsIsAnswered(t *testing.T) {
 	}{{recOf(1).ID, true}, {recOf(6).ID, false}, {0, false}} {
 		r := newRig(t, 7)
 		r.apply(parseRec(t, "2 alive"))
-		rec := r.export(r.about)
+		rec := r.table.export(r.about)
 		rec.Epoch, rec.State, rec.Cause = 1, Suspect, Overdue
 		r.step(News{From: tt.from, Recs: []Rec{rec}})
 		if got := newsTo(r.sends, tt.from, rec.ID) != nil; got != tt.want {
@@ -289,10 +289,10 @@ func TestVoteOnAnUnknownMember(t *testing.T) {
 // A member is remembered from when it went, not from when this peer learned of it.
 func TestAge(t *testing.T) {
 	r := newRig(t, 7)
-	rec := r.export(r.about)
+	rec := r.table.export(r.about)
 	rec.State, rec.Age = Left, time.Hour
 	r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
-	if got := r.export(r.about).Age; got != time.Hour {
+	if got := r.table.export(r.about).Age; got != time.Hour {
 		t.Errorf("gone for %v, want an hour", got)
 	}
 	in, _ := r.Shown(rec.ID)
@@ -307,7 +307,7 @@ func TestAgeOutlastsTheCause(t *testing.T) {
 	r.hear(recOf(1).ID, "1 suspect overdue")
 	r.wait(time.Second)
 	r.hear(r.about.ID, "1 suspect mute", func(rec *Rec) { rec.Age = 0 })
-	if got := r.export(r.about).Age; got != time.Second {
+	if got := r.table.export(r.about).Age; got != time.Second {
 		t.Errorf("suspect for %v, want a second", got)
 	}
 }
@@ -431,19 +431,19 @@ func TestSweep(t *testing.T) {
 		r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
 		r.now += keep - time.Second
 		r.tickNow()
-		if r.rows[rec.ID] == nil {
+		if r.table.rows[rec.ID] == nil {
 			t.Errorf("%v: dropped too soon", state)
 		}
 		r.now += time.Second
 		r.tickNow()
-		if r.rows[rec.ID] != nil || r.gone != 0 {
+		if r.table.rows[rec.ID] != nil || r.table.gone != 0 {
 			t.Errorf("%v: not dropped", state)
 		}
 		if _, ok := r.Shown(rec.ID); ok {
 			t.Errorf("%v: shown still", state)
 		}
-		if r.expires != never {
-			t.Errorf("%v: looked for again at %v", state, r.expires)
+		if r.table.expires != never {
+			t.Errorf("%v: looked for again at %v", state, r.table.expires)
 		}
 	}
 }
@@ -457,13 +457,13 @@ func TestFailedAreForgotten(t *testing.T) {
 	for _, want := range []State{Forgotten, 0} {
 		r.now += 72*time.Hour - time.Second
 		r.tickNow()
-		if got := r.rows[rec.ID]; got == nil || got.State == want {
+		if got := r.table.rows[rec.ID]; got == nil || got.State == want {
 			t.Fatalf("%+v a second too soon, want %v later", got, want)
 		}
 		r.now += time.Second
 		r.tickNow()
 		got := State(0)
-		if row := r.rows[rec.ID]; row != nil {
+		if row := r.table.rows[rec.ID]; row != nil {
 			got = row.State
 		}
 		if _, shown := r.Shown(rec.ID); got != want || shown {
@@ -483,8 +483,8 @@ func TestTableIsBounded(t *testing.T) {
 		recs = append(recs, rec)
 	}
 	r.step(Table{From: recOf(1).ID, Recs: recs})
-	if r.gone != maxGone {
-		t.Fatalf("%d are gone, want %d", r.gone, maxGone)
+	if r.table.gone != maxGone {
+		t.Fatalf("%d are gone, want %d", r.table.gone, maxGone)
 	}
 	other := recOf(90)
 	other.State = Left
@@ -492,13 +492,13 @@ func TestTableIsBounded(t *testing.T) {
 		t.Errorf("one more in the table of another changed %+v", out.Changes)
 	}
 	for i := range 3 {
-		rec := r.export(r.rows[recOf(1+i).ID])
+		rec := r.table.export(r.table.rows[recOf(1+i).ID])
 		rec.State = Left
 		r.step(News{From: rec.ID, Recs: []Rec{rec}})
 	}
 	r.tickNow()
-	if r.gone != maxGone || r.rows[recOf(1).ID] == nil || r.rows[recs[maxGone-1].ID] != nil {
-		t.Errorf("%d are gone, want the %d latest", r.gone, maxGone)
+	if r.table.gone != maxGone || r.table.rows[recOf(1).ID] == nil || r.table.rows[recs[maxGone-1].ID] != nil {
+		t.Errorf("%d are gone, want the %d latest", r.table.gone, maxGone)
 	}
 }
 
@@ -511,12 +511,12 @@ func TestRingIsBounded(t *testing.T) {
 	rec.State = Failed
 	r.step(News{Recs: []Rec{rec}})
 	r.learn("2 alive", rec.ID)
-	if got := len(r.ring); got != maxLive {
+	if got := len(r.table.ring); got != maxLive {
 		t.Errorf("%d members on the ring, want %d", got, maxLive)
 	}
 	r.learn("2 left", rec.ID)
 	r.learn("2 suspect deaf", recOf(1).ID)
-	if a, b := r.rows[rec.ID].State, r.rows[recOf(1).ID].State; a != Left || b != Suspect {
+	if a, b := r.table.rows[rec.ID].State, r.table.rows[recOf(1).ID].State; a != Left || b != Suspect {
 		t.Errorf("news that needs no room: got %v and %v, want left and suspect", a, b)
 	}
 }
@@ -533,8 +533,8 @@ func TestBeats(t *testing.T) {
 	if beat(5, time.Second) != 1 || beat(5, 0) != 0 || beat(4, 0) != 0 || beat(6, 2*time.Second) != 0 {
 		t.Error("a heartbeat that is no news counts")
 	}
-	if beat(7, -time.Hour); r.rows[id].beatAt > r.now {
-		t.Errorf("heard in %v", r.rows[id].beatAt-r.now)
+	if beat(7, -time.Hour); r.table.rows[id].beatAt > r.now {
+		t.Errorf("heard in %v", r.table.rows[id].beatAt-r.now)
 	}
 	if got := r.Digest(nil, r.now); len(got) != 2 || got[0].Peer != r.self.ID || got[1].Count != 7 {
 		t.Errorf("sends on %v", got)

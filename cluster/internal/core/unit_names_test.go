@@ -100,7 +100,7 @@ func TestNames(t *testing.T) {
 						}
 					}
 					var got []string
-					for _, row := range r.byID {
+					for _, row := range r.table.byID {
 						in, ok := r.Shown(row.ID)
 						if row.ID < 1000 && ok != shown[row.ID] {
 							t.Errorf("order %v: shown %v, and the changes say %v", order, ok, shown[row.ID])
@@ -133,7 +133,7 @@ func TestReplacedAndAlive(t *testing.T) {
 		for range 20 {
 			now += denyEvery / 4
 			c.Step(now, News{From: other.ID, Recs: []Rec{other}})
-			replaced := c.export(c.self)
+			replaced := c.table.export(c.self)
 			replaced.State = Replaced
 			c.Step(now, News{From: other.ID, Recs: []Rec{replaced}})
 		}
@@ -246,7 +246,7 @@ func TestForget(t *testing.T) {
 		r.step(Forget{Name: name})
 	}
 	for id, want := range map[ID]State{5: Forgotten, 6: Forgotten, 7: Failed, 8: Alive, 9: Suspect, r.self.ID: Alive} {
-		if got := r.rows[id].State; got != want {
+		if got := r.table.rows[id].State; got != want {
 			t.Errorf("%d: got %v, want %v", id, got, want)
 		}
 	}

@@ -13,7 +13,7 @@ func newStartedRig(t testing.TB, members int) *rig {
 	const now = time.Millisecond
 	r := &rig{Core: New(Config{Self: recOf(0), ForgetAfter: time.Hour, Seed: 1}, now), t: t, now: now, quiet: map[ID]bool{}}
 	r.step(Table{From: recOf(1).ID, Recs: tableOf(members)})
-	for _, p := range r.partners {
+	for _, p := range r.watches.partners {
 		r.step(Record{Peer: p.ID, Number: 1})
 		r.step(Up{Peer: p.ID, Out: true})
 	}
@@ -49,7 +49,7 @@ func (r *rig) undergo(story string) {
 		case verdicts[word] != "":
 			r.tells(fmt.Sprint(r.self.Epoch, " ", verdicts[word]))
 		case word[0] == '-' || word[0] == '+':
-			rec := r.export(r.rows[recOf(int(word[1]-'0')).ID])
+			rec := r.table.export(r.table.rows[recOf(int(word[1]-'0')).ID])
 			rec.State, rec.Cause, rec.Age = Failed, Crashed, 0
 			if word[0] == '+' {
 				rec.Epoch, rec.State, rec.Cause = rec.Epoch+1, Alive, NoCause
@@ -65,7 +65,7 @@ func (r *rig) undergo(story string) {
 		case word == "dialled":
 			r.step(Up{Peer: recOf(1).ID})
 		case verb == "miss" || word == "deaf":
-			for i := 1; i < len(r.byID) && (i <= n || word == "deaf"); i++ {
+			for i := 1; i < len(r.table.byID) && (i <= n || word == "deaf"); i++ {
 				r.quiet[recOf(i).ID] = true
 			}
 		case word == "hear":
@@ -88,7 +88,7 @@ func (r *rig) holdUp(n int, d time.Duration) {
 	for end := r.now + d; r.now < end; {
 		r.now += TickEvery
 		var links []Link
-		for i, p := range r.partners {
+		for i, p := range r.watches.partners {
 			l := Link{Peer: p.ID, Heard: r.now, Out: p.watch.succ}
 			if i < n {
 				l.Pending, l.Heard = stalledAfter+1, r.now-BeatEvery-stalledAfter-1

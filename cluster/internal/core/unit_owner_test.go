@@ -8,7 +8,7 @@ import (
 
 // tells lets another say of this peer what s says.
 func (r *rig) tells(s string) {
-	rec := r.export(r.self)
+	rec := r.table.export(r.self)
 	in := parseRec(r.t, s)
 	rec.Epoch, rec.State, rec.Cause, rec.Age = in.Epoch, in.State, in.Cause, 0
 	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
@@ -94,7 +94,7 @@ func TestToldByItself(t *testing.T) {
 	r := newRig(t, 7)
 	r.tells("1 suspect unreachable")
 	r.sends = nil
-	r.step(News{From: r.self.ID, Recs: []Rec{r.export(r.self)}})
+	r.step(News{From: r.self.ID, Recs: []Rec{r.table.export(r.self)}})
 	if len(r.sends) > 0 {
 		t.Errorf("it answers itself: %+v", r.sends)
 	}
@@ -113,7 +113,7 @@ func TestToldOfWhatStands(t *testing.T) {
 	}
 
 	o := newRig(t, 7) // one that missed the verdict
-	out := o.export(o.about)
+	out := o.table.export(o.about)
 	out.State, out.Cause = Suspect, Unreachable
 	o.step(Table{From: recOf(1).ID, Recs: []Rec{out}})
 	if o.about.State != Alive || newsTo(o.sends, o.about.ID, o.about.ID) == nil {
@@ -129,7 +129,7 @@ func TestToldOfWhatStands(t *testing.T) {
 func TestDamping(t *testing.T) {
 	r := newRig(t, 7)
 	for relapse, want := range []time.Duration{0, cleanFirst, 2 * cleanFirst, 4 * cleanFirst, 8 * cleanFirst, cleanMost, cleanMost} {
-		rec := r.export(r.self)
+		rec := r.table.export(r.self)
 		rec.State, rec.Cause = Suspect, Overdue
 		r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
 		want = min(want, cleanMost)
@@ -204,7 +204,7 @@ func TestStallsDoNotHeal(t *testing.T) {
 	r.tells("1 suspect overdue")
 	r.wait(splitWithin + time.Second)
 	stall(2 * relapseWithin)
-	rec := r.export(r.self)
+	rec := r.table.export(r.self)
 	rec.State, rec.Cause, rec.Age = Suspect, Overdue, 2*relapseWithin-silentAfter
 	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
 	if d := r.Stats().Damped; d != cleanFirst {
@@ -221,7 +221,7 @@ func TestStallsDoNotHeal(t *testing.T) {
 // Nor is it one in which nobody was heard.
 func TestStalledWhenCutOff(t *testing.T) {
 	r := newRig(t, 7)
-	for _, p := range r.partners {
+	for _, p := range r.watches.partners {
 		r.quiet[p.ID] = true
 	}
 	r.wait(5 * time.Second)
@@ -250,13 +250,13 @@ func TestLeave(t *testing.T) {
 		}
 	}
 	r.sends = nil
-	for _, p := range slices.Clone(r.partners) {
+	for _, p := range slices.Clone(r.watches.partners) {
 		r.quiet[p.ID] = true
 	}
 	r.wait(3 * silentAfter)
 	r.step(Leave{})
-	if len(r.sends) != 0 || r.cutOff {
-		t.Errorf("sends %v after it left, cut off %v", r.sends, r.cutOff)
+	if len(r.sends) != 0 || r.confidence.cutOff {
+		t.Errorf("sends %v after it left, cut off %v", r.sends, r.confidence.cutOff)
 	}
 }
 
@@ -279,7 +279,7 @@ func TestLeaveInTheLastEpoch(t *testing.T) {
 // Whoever waits to come back does not wait for a partner that is out for good.
 func TestBackWithoutTheDead(t *testing.T) {
 	r := newRig(t, 3)
-	rec := r.export(r.about)
+	rec := r.table.export(r.about)
 	rec.State, rec.Cause = Suspect, Overdue
 	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
 	r.quiet[r.about.ID] = true

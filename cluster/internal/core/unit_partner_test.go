@@ -12,11 +12,11 @@ import (
 func TestPartners(t *testing.T) {
 	for _, n := range []int{1, 2, 3, 4, 7, 8, 50} {
 		c, _, _ := coreOf(n)
-		if want := min(n-1, 2*watchWidth); len(c.partners) != want {
-			t.Errorf("%d members: %d partners, want %d", n, len(c.partners), want)
+		if want := min(n-1, 2*watchWidth); len(c.watches.partners) != want {
+			t.Errorf("%d members: %d partners, want %d", n, len(c.watches.partners), want)
 		}
 		succ := 0
-		for _, p := range c.partners {
+		for _, p := range c.watches.partners {
 			if p.watch.succ {
 				succ++
 			}
@@ -26,27 +26,27 @@ func TestPartners(t *testing.T) {
 		}
 	}
 	c, _, now := coreOf(50)
-	before := slices.Clone(c.partners)
-	rec := c.export(before[0])
+	before := slices.Clone(c.watches.partners)
+	rec := c.table.export(before[0])
 	rec.State, rec.Cause = Suspect, Deaf
 	c.Step(now, News{From: rec.ID, Recs: []Rec{rec}})
-	c.ringMoved = true // a suspect alone moves nothing: the next change of the ring does
+	c.table.ringMoved = true // a suspect alone moves nothing: the next change of the ring does
 	c.Step(now, Tick{})
-	if len(c.partners) != len(before)+1 || !slices.Contains(c.partners, before[0]) {
-		t.Errorf("%d partners beside a suspect, want one more than %d", len(c.partners), len(before))
+	if len(c.watches.partners) != len(before)+1 || !slices.Contains(c.watches.partners, before[0]) {
+		t.Errorf("%d partners beside a suspect, want one more than %d", len(c.watches.partners), len(before))
 	}
 }
 
 // For each partner that does not answer one more is watched beyond.
 func TestWatchBeyondTheSilent(t *testing.T) {
 	r := newRig(t, 50)
-	before := len(r.partners)
-	for _, p := range r.partners[:2] {
+	before := len(r.watches.partners)
+	for _, p := range r.watches.partners[:2] {
 		r.quiet[p.ID] = true
 	}
 	r.wait(silentAfter + TickEvery)
-	if got := len(r.partners); r.silent != 2 || got != before+2 {
-		t.Errorf("%d silent, %d partners, want 2 and %d", r.silent, got, before+2)
+	if got := len(r.watches.partners); r.confidence.silent != 2 || got != before+2 {
+		t.Errorf("%d silent, %d partners, want 2 and %d", r.confidence.silent, got, before+2)
 	}
 }
 
@@ -57,12 +57,12 @@ func TestPartnersAreMutual(t *testing.T) {
 		for i := range n {
 			c := New(Config{Self: recOf(i), Seed: uint64(i)}, time.Hour)
 			c.Step(time.Hour, Table{From: 1, Recs: tableOf(n)})
-			for _, p := range c.partners {
+			for _, p := range c.watches.partners {
 				watches[c.self.ID] = append(watches[c.self.ID], p.ID)
 			}
 			slices.Sort(watches[c.self.ID])
-			for _, r := range c.byID {
-				decides := slices.Contains(c.partnersOf(nil, r), c.self)
+			for _, r := range c.table.byID {
+				decides := slices.Contains(c.watches.partnersOf(nil, r), c.self)
 				if decides != (r.watch != nil) {
 					t.Errorf("%d members: %d decides on %d %v, watches it %v", n, c.self.ID, r.ID, decides, r.watch != nil)
 				}
@@ -81,14 +81,14 @@ func TestPartnersAreMutual(t *testing.T) {
 // Whoever is no partner any more is said goodbye to, and one that is gone too.
 func TestUnwatch(t *testing.T) {
 	r := newRig(t, 7)
-	rec := r.export(r.about)
+	rec := r.table.export(r.about)
 	rec.State = Left
 	out := r.step(News{From: rec.ID, Recs: []Rec{rec}})
 	if len(out.Closes) != 1 || out.Closes[0] != (Close{Peer: rec.ID}) {
 		t.Errorf("closes %v, want both streams of the one that left", out.Closes)
 	}
-	if len(r.partners) != 5 || r.about.watch != nil {
-		t.Errorf("%d partners, want 5", len(r.partners))
+	if len(r.watches.partners) != 5 || r.about.watch != nil {
+		t.Errorf("%d partners, want 5", len(r.watches.partners))
 	}
 }
 
@@ -96,18 +96,18 @@ func TestUnwatch(t *testing.T) {
 // end of the old ones, and one that nobody wants any more is not dialled.
 func TestWatchAnew(t *testing.T) {
 	r := newRig(t, 7)
-	p := r.partners[0]
+	p := r.watches.partners[0]
 	p.watch.dialing = false
 	dials := func() bool {
 		return slices.ContainsFunc(r.out.Dials, func(d Dial) bool { return d.Peer == p.ID && !d.Probe })
 	}
 	r.out.reset()
-	r.unwatch(p)
-	r.followRing()
+	r.watches.unwatch(p)
+	r.detector.followRing()
 	if !dials() || !p.watch.dialing || len(r.out.Closes) != 1 {
 		t.Errorf("dials %v, closes %v, want both for %v", r.out.Dials, r.out.Closes, p.ID)
 	}
-	if r.unwatch(p); dials() {
+	if r.watches.unwatch(p); dials() {
 		t.Error("dials a member that it no longer watches")
 	}
 }
@@ -150,14 +150,14 @@ func TestUp(t *testing.T) {
 	}
 	r.about.watch.proven, r.about.watch.dialing, r.dials = false, false, nil
 	r.step(Up{Peer: r.about.ID})
-	if r.about.watch.says != Hears || !r.hears(r.about) {
+	if r.about.watch.says != Hears || !r.watches.hears(r.about) {
 		t.Errorf("says %v, want that it hears it", r.about.watch.says)
 	}
 	if len(r.dials) != 1 {
 		t.Errorf("dials %v, want it back", r.dials)
 	}
 	// One that is held for gone is told so, and may contradict.
-	rec := r.export(r.about)
+	rec := r.table.export(r.about)
 	rec.State, rec.Cause = Failed, Crashed
 	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
 	r.sends = nil
@@ -175,7 +175,7 @@ func TestBroke(t *testing.T) {
 	r.now += 10 * time.Millisecond
 	r.step(Broke{Peer: r.about.ID})
 	r.step(Tick{Links: []Link{{Peer: r.about.ID, Heard: before}}})
-	if r.hears(r.about) {
+	if r.watches.hears(r.about) {
 		t.Error("hears it by what came before the stream broke")
 	}
 	r.step(Dialled{Peer: r.about.ID, Result: Refused})
@@ -213,7 +213,7 @@ func TestRenewedAccusations(t *testing.T) {
 	r := newRig(t, 7)
 	r.quiet[r.about.ID] = true
 	r.wait(silentAfter + TickEvery)
-	rec := r.export(r.about)
+	rec := r.table.export(r.about)
 	rec.State, rec.Cause = Suspect, Overdue
 	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
 	r.wait(TickEvery)
@@ -233,7 +233,7 @@ func TestRenewedAccusations(t *testing.T) {
 // A suspect that is heard is told what is held of it, not in each beat.
 func TestTellTheSuspect(t *testing.T) {
 	r := newRig(t, 4)
-	rec := r.export(r.about)
+	rec := r.table.export(r.about)
 	rec.State, rec.Cause = Suspect, Overdue
 	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
 	r.sends = nil
@@ -277,13 +277,13 @@ func TestShare(t *testing.T) {
 	for i := range n {
 		c := New(Config{Self: recOf(i), Seed: 1}, time.Hour)
 		c.Step(time.Hour, Table{From: 1, Recs: tableOf(n)})
-		about = c.rows[recOf(7).ID]
-		if !slices.Contains(c.partnersOf(nil, about), c.self) {
+		about = c.table.rows[recOf(7).ID]
+		if !slices.Contains(c.watches.partnersOf(nil, about), c.self) {
 			continue
 		}
 		deciders[c.self.ID] = true
 		c.out.reset()
-		c.verdict(about, Failed, Crashed)
+		c.voting.verdict(about, Failed, Crashed)
 		s := c.out.Sends[0]
 		if !s.Gossip {
 			t.Error("gossip does not repeat it")
@@ -374,7 +374,7 @@ func (r *rig) happens(story string) {
 		for end := r.now + d; r.now < end; {
 			r.now += 50 * time.Millisecond
 			var links []Link
-			for _, p := range r.partners {
+			for _, p := range r.watches.partners {
 				switch {
 				case p != r.about || !is["quiet"] && !is["unlinked"]:
 					links = append(links, Link{Peer: p.ID, Heard: r.now, Out: p != r.about || !is["closed"]})
@@ -468,7 +468,7 @@ func TestRedialsTakeTurns(t *testing.T) {
 			r.step(Dialled{Peer: d.Peer, Result: TimedOut})
 		}
 	}
-	for _, p := range r.partners {
+	for _, p := range r.watches.partners {
 		if got := r.dialsTo(p); len(got) != 1 {
 			t.Errorf("%d is dialled %q, want once", p.ID, got)
 		}
@@ -532,7 +532,7 @@ func TestWhoGetsARenewal(t *testing.T) {
 func TestNewPartnerIsNotHeardAtTheStart(t *testing.T) {
 	c := New(Config{Self: recOf(0)}, 0)
 	c.Step(time.Millisecond, Table{From: recOf(1).ID, Recs: tableOf(4)})
-	if n := c.heardPartners(); n != 0 {
+	if n := c.watches.heardPartners(); n != 0 {
 		t.Errorf("hears %d partners, want none", n)
 	}
 }
@@ -581,7 +581,7 @@ func TestWhichDelaysAreLoss(t *testing.T) {
 		for range 2 * lossyTicks {
 			r.now += TickEvery
 			var links []Link
-			for _, p := range r.partners {
+			for _, p := range r.watches.partners {
 				links = append(links, Link{Peer: p.ID, Heard: r.now - tt.ago, Pending: tt.pending, Out: tt.out})
 			}
 			r.step(Tick{Links: links})
@@ -626,14 +626,14 @@ func TestHeldUpIsNeitherCutOffNorBlind(t *testing.T) {
 	for _, heard := range []int{0, 3} {
 		r := newLoneRig(t)
 		r.step(Table{From: recOf(1).ID, Recs: tableOf(4)})
-		for _, p := range r.partners[:heard] {
+		for _, p := range r.watches.partners[:heard] {
 			r.step(Heard{Peer: p.ID})
 		}
 		r.now += time.Minute
 		r.step(Late{Gap: time.Minute})
 		r.step(Tick{})
-		if s := r.Stats(); s.CutOff || s.Blind || r.heardPartners() != heard {
-			t.Errorf("heard %d: cut off %v, blind %v, hears %d", heard, s.CutOff, s.Blind, r.heardPartners())
+		if s := r.Stats(); s.CutOff || s.Blind || r.watches.heardPartners() != heard {
+			t.Errorf("heard %d: cut off %v, blind %v, hears %d", heard, s.CutOff, s.Blind, r.watches.heardPartners())
 		}
 	}
 }
@@ -650,8 +650,8 @@ func TestShortOfCPUTime(t *testing.T) {
 		r.now += 900 * time.Millisecond
 		r.step(Late{Gap: time.Second})
 		r.tickNow()
-		if ticks == 4 && r.ownVote(r.about) != Nothing {
-			t.Errorf("says %v after six seconds, want nothing", r.ownVote(r.about))
+		if ticks == 4 && r.watches.ownVote(r.about) != Nothing {
+			t.Errorf("says %v after six seconds, want nothing", r.watches.ownVote(r.about))
 		}
 	}
 	if want := int(slowerBy*silentAfter/TickEvery) + 1; ticks != want {
@@ -672,7 +672,7 @@ func TestShortOfCPUTimeKeepsTheDefence(t *testing.T) {
 		r.step(Late{Gap: time.Second})
 		r.step(Tick{Links: []Link{{Peer: r.about.ID, Heard: r.now - time.Second}}})
 	}
-	if got := r.count(r.about); got.hear != 2 || got.accuse != 0 {
+	if got := r.voting.count(r.about); got.hear != 2 || got.accuse != 0 {
 		t.Errorf("%+v, want that it is heard by this peer and another, and no accusation left", got)
 	}
 }

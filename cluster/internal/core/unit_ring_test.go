@@ -129,7 +129,7 @@ func TestReachIsBounded(t *testing.T) {
 			t.Errorf("at the limit on side %d: got %s, want %s", side, got, want)
 		}
 	}
-	if asked := r.partnersOf(nil, r.along(1)); !slices.Equal(asked, []*row{r.self}) {
+	if asked := r.watches.partnersOf(nil, r.along(1)); !slices.Equal(asked, []*row{r.self}) {
 		t.Errorf("%d members decide on the next one, want this peer alone", len(asked))
 	}
 }
@@ -169,7 +169,7 @@ func TestPartnersWithoutAVoteAreNotWaitedFor(t *testing.T) {
 		r := newRig(t, 7)
 		r.now += time.Second
 		for i := 1; i <= 3; i++ {
-			disable(r, r.rows[recOf(i).ID])
+			disable(r, r.table.rows[recOf(i).ID])
 		}
 		r.votes("r...r.")
 		if r.about.State != Failed {

@@ -95,7 +95,7 @@ func TestWhatIsShown(t *testing.T) {
 		{"a suspect that hears others does not select itself", func(r *rig) { r.tells("1 suspect unreachable") }, "suspect unreachable", "alive"},
 		{"a member that is heard again shows at once, even if it was never accused", func(r *rig) {
 			r.step(Late{Gap: stallWithin})
-			r.hearOnly(r.rows[recOf(1).ID])
+			r.hearOnly(r.table.rows[recOf(1).ID])
 			r.wait(silentAfter + TickEvery)
 			r.step(Heard{Peer: r.about.ID})
 		}, "alive", "alive"},
@@ -152,13 +152,13 @@ func TestOldFailuresAreNoSplit(t *testing.T) {
 func TestRowsLeaveNothingBehind(t *testing.T) {
 	r := newRig(t, 4)
 	r.votes("hhh")
-	if len(r.hot) != 1 {
-		t.Errorf("%d rows are looked at in each tick after two votes on one, want 1", len(r.hot))
+	if len(r.table.hot) != 1 {
+		t.Errorf("%d rows are looked at in each tick after two votes on one, want 1", len(r.table.hot))
 	}
 	r.hear(r.about.ID, "2 left", func(rec *Rec) { rec.Prev = 77 })
 	r.now += r.cfg.ForgetAfter
 	r.tickNow()
-	if len(r.rows) != 3 || len(r.names) != 3 || len(r.addrs) != 3 || len(r.heirs) != 0 {
-		t.Errorf("%d rows, %d names, %d addresses, %d predecessors, want 3, 3, 3, 0", len(r.rows), len(r.names), len(r.addrs), len(r.heirs))
+	if len(r.table.rows) != 3 || len(r.table.names) != 3 || len(r.table.addrs) != 3 || len(r.table.heirs) != 0 {
+		t.Errorf("%d rows, %d names, %d addresses, %d predecessors, want 3, 3, 3, 0", len(r.table.rows), len(r.table.names), len(r.table.addrs), len(r.table.heirs))
 	}
 }

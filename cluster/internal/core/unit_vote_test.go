@@ -47,7 +47,7 @@ func TestVotesFromAfar(t *testing.T) {
 		far := r.along(20).ID
 		r.learn(tt.voter, far)
 		r.ballot(Vote{From: far, Epoch: tt.epoch, Says: Silent})
-		n := r.count(r.about)
+		n := r.voting.count(r.about)
 		if got := fmt.Sprint(n.all, n.accuse, n.witness); got != tt.want {
 			t.Errorf("%s votes in epoch %d: got %s, want %s", tt.voter, tt.epoch, got, tt.want)
 		}

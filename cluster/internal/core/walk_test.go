@@ -159,7 +159,7 @@ func (w *cluster) tick() {
 			continue
 		}
 		var links []Link
-		for _, p := range c.partners {
+		for _, p := range c.watches.partners {
 			if w.cores[index(p.ID)] != nil {
 				links = append(links, Link{Peer: p.ID, Heard: w.now, Out: true})
 			}
@@ -182,10 +182,10 @@ func (w *cluster) wrongly(i, j int, f func(c *Core, r *row)) {
 	w.do(i, func(c *Core) *Output {
 		c.now = w.now
 		c.out.reset()
-		if r := c.rows[(firstID + ID(j))]; r.watch != nil {
+		if r := c.table.rows[(firstID + ID(j))]; r.watch != nil {
 			f(c, r)
 		}
-		c.settle()
+		c.identity.settle()
 		return &c.out
 	})
 }
@@ -226,10 +226,10 @@ func (w *cluster) actions(f func(what func() string, next *cluster) bool) {
 	_ = try(say("tick"), w.left.ticks, func(b *budget) *uint8 { return &b.ticks }, (*cluster).tick) &&
 		try(say("0 crashes"), w.left.crashes, func(b *budget) *uint8 { return &b.crashes }, func(n *cluster) { n.crash(0) }) &&
 		try(say("1 does not hear 2"), w.left.accusations, func(b *budget) *uint8 { return &b.accusations }, func(n *cluster) {
-			n.wrongly(1, 2, func(c *Core, r *row) { c.say(r, Silent) })
+			n.wrongly(1, 2, func(c *Core, r *row) { c.detector.say(r, Silent) })
 		}) &&
 		try(say("1 takes 2 out"), w.left.verdicts, func(b *budget) *uint8 { return &b.verdicts }, func(n *cluster) {
-			n.wrongly(1, 2, func(c *Core, r *row) { c.verdict(r, Failed, Crashed) })
+			n.wrongly(1, 2, func(c *Core, r *row) { c.voting.verdict(r, Failed, Crashed) })
 		})
 }
 
@@ -240,9 +240,9 @@ func (w *cluster) check(before *cluster) error {
 			continue
 		}
 		eligible := map[string]int{}
-		for _, r := range c.byID {
+		for _, r := range c.table.byID {
 			j := index(r.ID)
-			switch old := before.cores[i].rows[r.ID]; {
+			switch old := before.cores[i].table.rows[r.ID]; {
 			case old.worse(&r.Rec):
 				return fmt.Errorf("%d goes back from %s to %s about %d", i, formatRec(&old.Rec), formatRec(&r.Rec), j)
 			case r.Epoch > w.epochs[j]:
@@ -260,10 +260,10 @@ func (w *cluster) check(before *cluster) error {
 		}
 		// A Step ends with all names and addresses settled, and its hash in step.
 		var sum uint64
-		for _, r := range c.byID {
+		for _, r := range c.table.byID {
 			sum += r.sum()
 		}
-		if sum != c.hash || len(c.touched) != 0 {
+		if sum != c.table.hash || len(c.table.touched) != 0 {
 			return fmt.Errorf("%d has its hash out of step", i)
 		}
 	}
@@ -469,15 +469,15 @@ func (k *walker) hash(w *cluster) uint64 {
 		if flag(c == nil); c == nil {
 			continue
 		}
-		num(c.seq, c.hash)
-		flag(c.cutOff)
+		num(c.voting.seq, c.table.hash)
+		flag(c.confidence.cutOff)
 		o := &c.own
 		num(uint64(o.level), uint64(o.trouble), uint64(o.good))
 		when(o.raised, o.clean, o.badSince, o.denied)
 		b = binary.AppendVarint(b, int64(o.need))
-		flag(o.out, o.blame)
+		flag(o.outage, o.blame)
 		votes(o.votes)
-		for _, r := range c.byID {
+		for _, r := range c.table.byID {
 			rec(&r.Rec)
 			flag(r.hot, r.shown, r.swimDead, r.hidden, r.conflict, r.shadowed, r.pendingAt > 0, r.watch != nil)
 			num(uint64(r.seen), uint64(r.why))
@@ -533,15 +533,16 @@ func (w *cluster) clone() *cluster {
 // clone returns a copy of c that shares nothing that changes.
 func (c *Core) clone() *Core {
 	n := *c
+	n.connect()
 	n.out = Output{}
-	rows := make([]row, len(c.byID))
-	n.byID = make([]*row, len(c.byID))
-	n.rows = make(map[ID]*row, len(c.byID))
+	rows := make([]row, len(c.table.byID))
+	n.table.byID = make([]*row, len(c.table.byID))
+	n.table.rows = make(map[ID]*row, len(c.table.byID))
 	to := func(r *row) *row {
 		if r == nil {
 			return nil
 		}
-		at, _ := slices.BinarySearchFunc(c.byID, r.ID, compareID)
+		at, _ := slices.BinarySearchFunc(c.table.byID, r.ID, compareID)
 		return &rows[at]
 	}
 	all := func(rs []*row) []*row {
@@ -551,7 +552,7 @@ func (c *Core) clone() *Core {
 		}
 		return out
 	}
-	for i, r := range c.byID {
+	for i, r := range c.table.byID {
 		m := &rows[i]
 		*m = *r
 		m.votes = slices.Clone(r.votes)
@@ -560,13 +561,13 @@ func (c *Core) clone() *Core {
 			watch := *r.watch
 			m.watch = &watch
 		}
-		n.byID[i], n.rows[m.ID] = m, m
+		n.table.byID[i], n.table.rows[m.ID] = m, m
 	}
 	n.self = to(c.self)
-	n.ring, n.missing, n.partners, n.hot, n.touched = all(c.ring), all(c.missing), all(c.partners), all(c.hot), all(c.touched)
-	n.names, n.addrs, n.heirs = copied(c.names, to), copied(c.addrs, to), copied(c.heirs, all)
+	n.table.ring, n.table.missing, n.watches.partners, n.table.hot, n.table.touched = all(c.table.ring), all(c.table.missing), all(c.watches.partners), all(c.table.hot), all(c.table.touched)
+	n.table.names, n.table.addrs, n.table.heirs = copied(c.table.names, to), copied(c.table.addrs, to), copied(c.table.heirs, all)
 	n.own.votes = slices.Clone(c.own.votes)
-	t := &n.contacts
+	t := &n.repair
 	t.wanted, t.memory, t.order = slices.Clone(t.wanted), slices.Clone(t.memory), slices.Clone(t.order)
 	t.unknown = copied(t.unknown, func(u *unknown) *unknown { v := *u; return &v })
 	return &n

@@ -1,0 +1,229 @@
+package core
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// crashWait is how long partners may take to contradict a refused connection: a few
+	// round trips within one site.
+	crashWait = 100 * time.Millisecond
+
+	// silenceWait is how long partners may take to contradict silence: one tick, because
+	// they may be about to notice it themselves, and a few round trips.
+	silenceWait = 300 * time.Millisecond
+
+	// doubtWait is how long partners may take to contradict a peer that is out of
+	// rotation itself: if it loses four of five packets, one of five answers arrives.
+	doubtWait = 2 * time.Second
+
+	// askWait is how long a member and its partners may take to contradict a verdict of
+	// SWIM or of a table exchange: three tries of the answer.
+	askWait = time.Second
+
+	// buryAfter is how long a suspect must be silent before its partners declare it
+	// failed without SWIM's verdict. That verdict is late when most members are dead,
+	// because each of them delays SWIM's next ping. buryAfter is several times what SWIM
+	// normally takes.
+	buryAfter = 30 * time.Second
+
+	// askAgain is how often partners are asked again while they disagree with SWIM.
+	// Together with askWait it is less than voteLife; otherwise the last answers would
+	// expire before the next ones arrive.
+	askAgain = 3 * time.Second
+
+	// unheardFor is how long a member that was damped must be silent before SWIM's
+	// verdict on it counts. Until then it may be half broken, and would alternate between
+	// failed and suspect. (sim)
+	unheardFor = 60 * time.Second
+)
+
+// judge decides on r by the votes of its partners. Only a partner of r does so: others do
+// not hear r, and one mistaken vote would decide.
+func (vt *voting) judge(r *row) {
+	if r == vt.self || r.State.gone() || vt.self.State == Left {
+		return
+	}
+	r.votes = slices.DeleteFunc(r.votes, func(v vote) bool { return v.epoch < r.Epoch || vt.now-v.at >= voteLife })
+	t := vt.count(r)
+	vt.judgePending(r, t)
+	if r.State.gone() || r.watch == nil {
+		return
+	}
+	if t.crash > 0 {
+		if r.refusedAt == 0 {
+			r.refusedAt = vt.now
+		}
+		if 2*t.crash > t.all || vt.now-r.refusedAt >= crashWait && t.crash > t.hear+t.noRoute {
+			vt.verdict(r, Failed, Crashed)
+			return
+		}
+	} else {
+		r.refusedAt = 0
+	}
+	if t.accuse < 2 {
+		r.accusedAt = 0
+	} else if r.accusedAt == 0 {
+		r.accusedAt = vt.now
+	}
+	// Two accusers suffice if nobody hears r. A peer that is out of rotation, or hears
+	// few partners, waits longer: the votes that it can count are no majority.
+	wait := silenceWait
+	if vt.own.outage || vt.confidence.few > 0 {
+		wait = doubtWait
+	}
+	unheard := vt.watches.ownVote(r).accuses() && r.accusedAt > 0 && vt.now-r.accusedAt >= wait && t.hear == 0 && vt.own.trouble == NoCause
+	if r.State == Alive && (2*t.accuse > t.all && vt.confidence.few == 0 || unheard) {
+		cause := Overdue
+		if t.noRoute > 0 {
+			cause = Unreachable
+		}
+		vt.verdict(r, Suspect, cause)
+	}
+	if r.swimDead || r.State == Suspect && vt.now-r.since >= buryAfter {
+		vt.judgeSwim(r, t)
+	}
+	vt.view.show(r)
+}
+
+// insist asks the partners of r again in each tick until there is a decision: answers may
+// be lost.
+func (vt *voting) insist(r *row) {
+	if w := r.watch; w != nil && r.State == Alive && r.accusedAt > 0 && !vt.confidence.cutOff && w.told < vt.now {
+		w.told = vt.now
+		vt.ask(r)
+	}
+}
+
+// swim handles SWIM's opinion of an instance.
+func (vt *voting) swim(in Swim) {
+	if in.Peer == vt.self.ID {
+		return
+	}
+	r := vt.table.rows[in.Peer]
+	if r == nil {
+		vt.repair.heardOf(in.Peer, in.Addr, in.Dead, vt.now)
+		return
+	}
+	if r.swimDead != in.Dead {
+		r.swimDead, r.swimAt, r.swimAsked = in.Dead, vt.now, false
+		vt.table.schedule(r)
+		vt.judge(r)
+		vt.view.show(r)
+	}
+}
+
+// judgeSwim decides on r after SWIM declared it dead, or after r was suspect for
+// buryAfter. Another partner must say that it does not hear r, and none that it does.
+// Missing answers prove nothing.
+func (vt *voting) judgeSwim(r *row, t tally) {
+	switch {
+	case vt.own.outage || vt.confidence.heldUp(): // SWIM's messages may be lost or late as well: leave it to others
+	case !r.swimAsked:
+		r.swimAsked, r.swimAt = true, vt.now
+		vt.ask(r)
+	case vt.now-r.swimAt < askWait:
+	case t.hear == 0 && t.noRoute == 0 && (t.witness > 0 || t.all == 1 && t.accuse == 1) && (r.Level == 0 && !r.ownWord() || vt.now-r.beatAt >= unheardFor):
+		vt.verdict(r, Failed, Unreachable)
+	case vt.now-r.swimAt >= askAgain:
+		r.swimAt = vt.now
+		vt.ask(r)
+		if t.hear > 0 { // SWIM is wrong; a table exchange corrects it
+			vt.repair.want(r)
+		}
+	}
+}
+
+// verdict changes the state of r to a worse one, and announces it to everybody.
+func (vt *voting) verdict(r *row, s State, cause Cause) {
+	if vt.confidence.cutOff && cause != Crashed {
+		return
+	}
+	rec := Rec{Epoch: r.Epoch, State: s, Cause: cause}
+	if !rec.worse(&r.Rec) {
+		return
+	}
+	vt.spread.announceWith(r, func() { vt.table.edit(r, func() { r.State, r.Cause = s, cause }) })
+}
+
+// confirm tells r the verdict rec from a table exchange, and waits for its answer.
+func (vt *voting) confirm(r *row, rec *Rec) {
+	if r.pendingAt > 0 && !rec.worse(r.pending) {
+		return
+	}
+	if r.pendingAt == 0 {
+		r.pendingAt = vt.now
+		vt.ask(r)
+	}
+	pending := *rec
+	r.pending = &pending
+	vt.spread.send([]ID{r.ID}, News{From: vt.self.ID, Recs: []Rec{pending}})
+	vt.table.schedule(r)
+}
+
+// judgePending decides on a verdict from a table exchange after askWait.
+func (vt *voting) judgePending(r *row, t tally) {
+	if r.pendingAt == 0 || vt.now-r.pendingAt < askWait {
+		return
+	}
+	p := r.pending
+	r.pending, r.pendingAt = nil, 0
+	if t.hear > 0 && t.hear >= t.accuse {
+		return // its partners hear it, so its answer will come, or another exchange
+	}
+	if p.worse(&r.Rec) {
+		vt.adopt(r, p)
+	}
+}
+
+// adopt updates r from rec.
+func (vt *voting) adopt(r *row, rec *Rec) {
+	raised, from := rec.Epoch > r.Epoch, r.Addr
+	if raised && r.State == Alive && rec.State == Alive {
+		vt.own.went(vt.now, vt.table.alive) // and it is back already
+	}
+	news := raised && (r.Version != rec.Version || r.Addr != rec.Addr)
+	vt.table.edit(r, func() {
+		if r.State != rec.State {
+			r.since = vt.now - rec.Age
+		}
+		r.Epoch, r.State, r.Cause = rec.Epoch, rec.State, rec.Cause
+		if raised {
+			r.Prev, r.Addr, r.Level, r.Version = rec.Prev, rec.Addr, rec.Level, rec.Version
+			r.WireMin, r.WireMax, r.Ext = rec.WireMin, rec.WireMax, rec.Ext
+		}
+	})
+	r.pendingAt = 0
+	if raised {
+		r.spoke = vt.now
+		vt.voidEvidence(r)
+		vt.table.schedule(r) // SWIM may still hold it dead
+		vt.meta.lacks(r)
+	}
+	if r.Addr != from && r.watch != nil {
+		r.watch.proven = false
+		vt.watches.dial(r)
+	}
+	if news {
+		vt.view.updated(r)
+	}
+}
+
+// voidEvidence removes the evidence against r from before it raised its epoch.
+func (vt *voting) voidEvidence(r *row) {
+	r.votes = slices.DeleteFunc(r.votes, func(v vote) bool { return v.epoch < r.Epoch })
+	r.refusedAt, r.accusedAt, r.pendingAt, r.told = 0, 0, 0, 0
+	r.swimAsked = false
+	if w := r.watch; w != nil {
+		switch {
+		case w.says == NoRoute: // a new epoch does not make its address reachable
+			w.told = 0
+		case w.says.accuses():
+			w.says, w.heard = Nothing, 0
+		}
+		if w.heard == 0 {
+			w.since = vt.now
+		}
+	}
+}

@@ -1,0 +1,221 @@
+package core
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// voteLife is how long a vote counts. Its sender renews it every renewEvery, so one
+	// renewal may be lost.
+	voteLife   = 5 * time.Second
+	renewEvery = 2 * time.Second
+
+	// maxVotes bounds the votes on one member.
+	maxVotes = 16
+)
+
+// voting exchanges evidence with the other partners of a member, and reaches verdicts.
+type voting struct {
+	*env
+	table      *table
+	confidence *confidence
+	watches    *watchSet
+	view       *view
+	spread     *spreader
+	repair     *repairer
+	meta       *metadata
+	own        *selfState
+
+	seq uint64 // of this peer's votes
+}
+
+// vote is what another partner said of a member.
+type vote struct {
+	from  ID
+	says  Evidence
+	epoch uint64 // of the accused member
+	seq   uint64
+	at    time.Duration
+}
+
+// counts reports whether v counts at now for a member in this epoch. A vote may arrive
+// before the record that raised the epoch; then it counts once that record is here.
+func (v *vote) counts(epoch uint64, now time.Duration) bool {
+	return v.epoch == epoch && now-v.at < voteLife
+}
+
+// tally counts the votes on a member.
+type tally struct {
+	all     int // partners, and others that voted
+	accuse  int
+	witness int // of accuse, without this peer's vote
+	crash   int // of accuse, those that say Refuses
+	hear    int
+	noRoute int // of accuse, those that say NoRoute
+}
+
+func (t *tally) add(e Evidence) {
+	switch {
+	case e == Hears:
+		t.hear++
+	case e.accuses():
+		t.accuse++
+		if e == Refuses {
+			t.crash++
+		}
+		if e == NoRoute {
+			t.noRoute++
+		}
+	}
+}
+
+func (t *tally) witnesses(e Evidence) {
+	if e.accuses() {
+		t.witness++
+	}
+}
+
+// voteOf returns the index of the vote of id, -1 if there is none.
+func (r *row) voteOf(id ID) int {
+	return slices.IndexFunc(r.votes, func(v vote) bool { return v.from == id })
+}
+
+// renew repeats an accusation. Once a silent member is suspect, only that member needs it:
+// it waits for the end of the accusations. The other partners are asked again before the
+// next verdict.
+func (vt *voting) renew(r *row) {
+	if r.State == Alive || r.watch.says != Silent {
+		vt.vote(r, true)
+		return
+	}
+	vt.seq++
+	r.watch.told = vt.now
+	vt.spread.send([]ID{r.ID}, Vote{About: r.ID, From: vt.self.ID, Epoch: r.Epoch, Seq: vt.seq, Says: r.watch.says, Ask: true})
+}
+
+// count counts the votes on r. A partner whose own address refuses this peer is left out:
+// it cannot vote, and waiting for it would only delay the decision.
+func (vt *voting) count(r *row) (t tally) {
+	var scratch [2 * watchWidth]*row
+	partners := vt.watches.voters(scratch[:0], r)
+	for _, p := range partners {
+		t.all++
+		if p == vt.self {
+			t.add(vt.watches.ownVote(r))
+			continue
+		}
+		if i := r.voteOf(p.ID); i >= 0 && r.votes[i].counts(r.Epoch, vt.now) {
+			t.add(r.votes[i].says)
+			t.witnesses(r.votes[i].says)
+		}
+	}
+	for _, v := range r.votes { // votes of members that are no partners of r any more
+		if v.counts(r.Epoch, vt.now) && !slices.ContainsFunc(partners, func(p *row) bool { return p.ID == v.from }) {
+			if p := vt.table.rows[v.from]; p != nil && p.State == Alive {
+				t.all++
+				t.add(v.says)
+				t.witnesses(v.says)
+			}
+		}
+	}
+	return t
+}
+
+// vote sends this peer's vote on its partner r to the other partners of r, and to r.
+func (vt *voting) vote(r *row, ask bool) {
+	if vt.self.State == Left {
+		return
+	}
+	r.watch.told = vt.now
+	vt.sendVote(r, r.watch.says, ask)
+}
+
+// answer sends this peer's vote on r to asker. If this peer hears r, it also tells the
+// other partners from time to time, so that mistaken votes do not decide. A peer that was
+// held up does not: such answers would keep a busy machine busy.
+func (vt *voting) answer(r *row, asker ID) {
+	says := vt.watches.ownVote(r)
+	if says == Hears && !vt.confidence.heldUp() && vt.now-r.answered >= crashWait/2 {
+		r.answered = vt.now
+		vt.sendVote(r, says, false)
+		if slices.ContainsFunc(vt.watches.partnersOf(nil, r), func(p *row) bool { return p.ID == asker }) {
+			return
+		}
+	}
+	if says != Nothing && !vt.confidence.cutOff {
+		vt.seq++
+		vt.spread.send([]ID{asker}, Vote{About: r.ID, From: vt.self.ID, Epoch: r.Epoch, Seq: vt.seq, Says: says})
+	}
+}
+
+func (vt *voting) sendVote(r *row, says Evidence, ask bool) {
+	vt.seq++
+	to := make([]ID, 0, 2*watchWidth+1)
+	for _, p := range vt.watches.partnersOf(nil, r) {
+		if p != vt.self {
+			to = append(to, p.ID)
+		}
+	}
+	to = append(to, r.ID)
+	vt.spread.send(to, Vote{About: r.ID, From: vt.self.ID, Epoch: r.Epoch, Seq: vt.seq, Says: says, Ask: ask})
+}
+
+// takeVote handles the vote of another member.
+func (vt *voting) takeVote(v Vote) {
+	if v.From == vt.self.ID || v.Says > Refuses {
+		return
+	}
+	if v.About == vt.self.ID {
+		vt.own.accusedBy(v)
+		return
+	}
+	r := vt.table.rows[v.About]
+	if r == nil {
+		if from := vt.table.other(v.From); from != nil && vt.now >= vt.repair.next {
+			vt.repair.exchange(from) // it knows more than this peer, and waits for its answer
+		}
+		return
+	}
+	// One side has missed that r raised its epoch, or that r is gone. If it is the
+	// sender, this tells it; if it is this peer, the sender answers.
+	if v.Epoch != r.Epoch || v.Ask && r.State.gone() {
+		vt.spread.send([]ID{v.From}, News{From: vt.self.ID, Recs: []Rec{vt.table.export(r)}})
+	}
+	if v.Epoch < r.Epoch || v.Epoch == r.Epoch && r.State.gone() {
+		return
+	}
+	if v.Says != Nothing {
+		vt.store(r, v)
+	}
+	if v.Says == Refuses && r.watch != nil && !r.watch.says.accuses() && !r.watch.dialing && vt.now-r.watch.dialed > redialAfter/4 {
+		vt.watches.dial(r) // one accusation is enough to check it
+	}
+	if v.Ask {
+		vt.answer(r, v.From)
+	}
+	vt.judge(r)
+}
+
+// store keeps the newest vote of each member on r, and at most maxVotes of them.
+func (vt *voting) store(r *row, v Vote) {
+	i := r.voteOf(v.From)
+	switch {
+	case i < 0 && len(r.votes) < maxVotes:
+		r.votes = append(r.votes, vote{v.From, v.Says, v.Epoch, v.Seq, vt.now})
+	case i < 0:
+		oldest := 0
+		for j, o := range r.votes {
+			if o.at < r.votes[oldest].at {
+				oldest = j
+			}
+		}
+		r.votes[oldest] = vote{v.From, v.Says, v.Epoch, v.Seq, vt.now}
+	case v.Seq > r.votes[i].seq:
+		r.votes[i] = vote{v.From, v.Says, v.Epoch, v.Seq, vt.now}
+	}
+	vt.table.schedule(r)
+}
+
+// ask asks the partners of r whether they hear it.
+func (vt *voting) ask(r *row) { vt.sendVote(r, vt.watches.ownVote(r), true) }

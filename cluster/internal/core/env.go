@@ -1,0 +1,63 @@
+package core
+
+import (
+	"time"
+)
+
+const (
+	// TickEvery is how often the owner steps the core with a Tick. Silence is noticed at
+	// most one tick late, and five wake-ups a second cost an idle agent less CPU time
+	// than its packets.
+	TickEvery = 200 * time.Millisecond
+
+	// never is later than all times.
+	never = time.Duration(1<<63 - 1)
+
+	// directSends is the size up to which each member that decides something tells all
+	// others. In a larger cluster neighbours share that work.
+	directSends = 64
+)
+
+// env is what all parts share: the clock, the random numbers and the Output of the present Step.
+type env struct {
+	cfg        Config
+	started    time.Duration // when New was called
+	now        time.Duration
+	self       *row // this peer
+	firstTable bool // the input is this peer's first table: its records are new only to this peer
+	rng        rng
+	out        Output
+}
+
+func (e *env) log(level LogLevel, text string, args ...any) {
+	e.out.Logs = append(e.out.Logs, Log{level, text, args})
+}
+
+// postpone makes a past time later by d, unless it is 0.
+func (e *env) postpone(at *time.Duration, d time.Duration) {
+	if *at > 0 {
+		*at = min(*at+d, e.now)
+	}
+}
+
+func (o *Output) reset() {
+	o.Changes, o.Sends, o.Dials, o.Closes = o.Changes[:0], o.Sends[:0], o.Dials[:0], o.Closes[:0]
+	o.Contacts, o.Heard, o.Logs, o.Stalled = o.Contacts[:0], o.Heard[:0], o.Logs[:0], 0
+	o.Forgotten = o.Forgotten[:0]
+}
+
+// rng is a splitmix64 generator, seeded so that a run can be replayed.
+type rng uint64
+
+func (r *rng) next() uint64 {
+	*r += 0x9e3779b97f4a7c15
+	z := uint64(*r)
+	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
+	z = (z ^ z>>27) * 0x94d049bb133111eb
+	return z ^ z>>31
+}
+
+// jitter returns a random duration between 3/4 and 5/4 of d.
+func (r *rng) jitter(d time.Duration) time.Duration {
+	return d*3/4 + time.Duration(r.next()%uint64(d/2+1))
+}

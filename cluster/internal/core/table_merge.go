@@ -1,0 +1,136 @@
+package core
+
+// merger takes in the records that other members send.
+type merger struct {
+	*env
+	table      *table
+	confidence *confidence
+	watches    *watchSet
+	spread     *spreader
+	repair     *repairer
+	meta       *metadata
+	own        *selfState
+	voting     *voting
+}
+
+// takeNews handles announced records. It ignores this peer's own news, which it may send
+// to an earlier instance at its own address: an answer would cause the next one.
+func (mg *merger) takeNews(in News) {
+	if in.From == mg.self.ID {
+		return
+	}
+	for i := range in.Recs {
+		rec := &in.Recs[i]
+		mg.merge(rec, !mg.needsConfirmation(rec, in.From), in.From)
+	}
+}
+
+// needsConfirmation reports whether an announced verdict may come from the far side of a broken
+// network, where a few hosts take all others for dead.
+func (mg *merger) needsConfirmation(rec *Rec, from ID) bool {
+	switch r := mg.table.rows[rec.ID]; {
+	case r == nil || r.State != Alive || r.ID == from || mg.watches.ownVote(r).accuses():
+		return false
+	case rec.overdue():
+		return from == 0 && mg.confidence.silent <= watchWidth // if most had died, this peer would miss many too
+	}
+	return rec.State == Failed && rec.Cause == Unreachable // it would have been suspect first
+}
+
+// takeTable handles the table of another peer.
+func (mg *merger) takeTable(in Table) {
+	if in.From == mg.self.ID {
+		mg.own.twin = mg.own.twin || len(in.Recs) > 0 && in.Recs[0].Name != mg.self.Name
+		return
+	}
+	mg.firstTable = !mg.repair.joined
+	mg.repair.met(in.From)
+	if mg.firstTable && len(in.Recs) > directSends {
+		mg.table.grow(len(in.Recs))
+		mg.log(LogInfo, "many members joined", "count", len(in.Recs))
+	}
+	for i := range in.Recs {
+		rec := &in.Recs[i]
+		if rec.State == Alive && rec.Cause != NoCause {
+			if mg.table.rows[rec.ID] == nil {
+				rec.State = Suspect
+			} else {
+				rec.Cause = NoCause
+			}
+		}
+		mg.merge(rec, rec.ID == in.From, in.From)
+	}
+	if mg.firstTable {
+		mg.spread.announceSelf()
+		mg.spread.sendRecord() // otherwise each member would ask for it
+	}
+}
+
+// merge handles one record. fresh means that it was just decided, or comes from its
+// owner, and is not hearsay.
+func (mg *merger) merge(rec *Rec, fresh bool, from ID) {
+	if rec.ID == mg.self.ID {
+		mg.own.refute(rec, from)
+		return
+	}
+	r := mg.table.rows[rec.ID]
+	switch {
+	case r == nil:
+		mg.admit(rec)
+		if r = mg.table.rows[rec.ID]; r == nil {
+			return
+		}
+		if fresh {
+			r.spoke = mg.now
+		}
+		if from != rec.ID && r.State == Alive && !mg.firstTable && len(mg.table.ring) <= directSends {
+			mg.spread.send([]ID{r.ID}, News{From: mg.self.ID, Recs: []Rec{mg.table.export(mg.self)}}) // r may not know this peer either
+		}
+		return
+	case rec.Number > r.Rec.Number:
+		mg.meta.announced(r, rec.Number)
+	}
+	// Two peers have drawn this ID: tell the one that is reached by it. That message has no
+	// sender, so that it causes no further one.
+	if rec.Name != r.Name && from != 0 {
+		mg.spread.send([]ID{r.ID}, News{Recs: []Rec{*rec, mg.table.export(r)}})
+	}
+	final := rec.State >= Left && (rec.State != Forgotten || r.State != Alive) // the far side of a partition forgets live members
+	switch {
+	case !rec.worse(&r.Rec):
+		if fresh && from != 0 && from != rec.ID && r.Epoch > rec.Epoch {
+			mg.spread.send([]ID{from}, News{From: mg.self.ID, Recs: []Rec{mg.table.export(r)}}) // the sender has missed that r raised its epoch
+		}
+	case r.State.gone() && !rec.State.gone() && len(mg.table.ring) >= maxLive: // no room, as in admit
+	case fresh || rec.ownWord() || final || r.State >= rec.State:
+		mg.voting.adopt(r, rec)
+		if fresh {
+			mg.spread.passOn(r)
+		}
+		if len(r.votes) > 0 { // they arrived before rec
+			mg.voting.judge(r)
+		}
+	default:
+		mg.voting.confirm(r, rec)
+	}
+}
+
+// admit adds a row for a record of an unknown instance, in the state that the record
+// gives.
+func (mg *merger) admit(rec *Rec) {
+	if rec.State.gone() {
+		// This peer may have dropped it already, a little earlier than others.
+		if keep := mg.table.keep(rec.State); rec.Age >= keep-keep/16 || mg.table.gone >= maxGone {
+			return
+		}
+	} else if len(mg.table.ring) >= maxLive {
+		return
+	}
+	r := mg.table.insert(*rec)
+	mg.repair.drop(rec.ID)
+	mg.meta.announced(r, rec.Number)
+	r.beatAt = mg.now
+	if rec.State == Alive {
+		mg.spread.handOn(r)
+	}
+}

@@ -1,0 +1,128 @@
+package core
+
+import (
+	"bytes"
+	"time"
+)
+
+// The tags and services of a member do not fit into a Rec. Their owner numbers them, and
+// its Rec carries the newest number. A small record is sent to everybody; a member that
+// lacks the newest number asks the owner. The core does not interpret the content.
+
+// maxNumber bounds record numbers, which strangers may forge.
+const maxNumber = 1 << 40
+
+const (
+	// fetchAfter is how long after its announcement a record may arrive before its owner
+	// is asked for it. The interval doubles up to exchangeMost, and asking continues
+	// while the owner may answer.
+	fetchAfter = 100 * time.Millisecond
+
+	// recordsMost is how long after its first table a peer waits for the members'
+	// records. Most arrive with the table. The others are requested after fetchAfter, and
+	// again after twice and four times that.
+	recordsMost = time.Second
+
+	// fetchBurst is how many records are requested in one tick, so that a new member in a
+	// cluster of thousands is not flooded with answers.
+	fetchBurst = 64
+)
+
+// metadata keeps the tags and services of the members up to date.
+type metadata struct {
+	*env
+	table  *table
+	view   *view
+	spread *spreader
+	repair *repairer
+
+	fetches int // records requested in this tick
+}
+
+// fetch is the state of a request for a member's record.
+type fetch struct {
+	due  time.Duration // when to ask its owner next, 0 if nothing is missing
+	wait time.Duration // until the request after that
+}
+
+// announced handles the announcement that r has a record of this number.
+func (md *metadata) announced(r *row, number uint64) {
+	if number > maxNumber {
+		return
+	}
+	if number > r.Rec.Number {
+		md.table.edit(r, func() { r.Rec.Number = number })
+	}
+	md.lacks(r)
+}
+
+// lacks schedules a request for r's record if this peer lacks the newest one and r can
+// answer. It must be called whenever either may have become true.
+func (md *metadata) lacks(r *row) {
+	if r.Rec.Number > r.number && r.fetch.due == 0 && !r.State.gone() {
+		r.fetch = fetch{due: md.now + md.rng.jitter(fetchAfter), wait: fetchAfter}
+		md.table.schedule(r)
+	}
+}
+
+// fetchDue asks for r's record if it is due.
+func (md *metadata) fetchDue(r *row) {
+	f := &r.fetch
+	switch {
+	case f.due == 0 || md.now < f.due:
+	case r.State.gone():
+		*f = fetch{}
+	case md.fetches == fetchBurst: // the next tick goes on
+	default:
+		md.fetches++
+		f.wait = min(2*f.wait, exchangeMost)
+		f.due = md.now + md.rng.jitter(f.wait)
+		md.spread.send([]ID{r.ID}, Want{From: md.self.ID, Owner: r.ID})
+	}
+}
+
+// take handles a received record.
+func (md *metadata) take(in Record) {
+	r := md.table.rows[in.Peer]
+	switch {
+	case r == nil || in.Number > maxNumber:
+		return
+	case r == md.self:
+		if in.Number > r.number || in.Number == r.number && !bytes.Equal(in.Body, r.body) {
+			md.log(LogWarn, "somebody spread a record in this peer's name: contradicting it")
+			md.publish(in.Number + 1)
+		}
+		return
+	case in.Number <= r.number:
+		return
+	}
+	news := r.number > 0 || len(in.Body) > 0
+	md.table.edit(r, func() { r.Rec.Number = max(r.Rec.Number, in.Number) })
+	r.number, r.body, r.data = in.Number, in.Body, in.Data
+	if r.number >= r.Rec.Number {
+		r.fetch = fetch{}
+	}
+	if news {
+		md.view.updated(r)
+	}
+	// Gossip reaches the members that the owner did not reach. A newcomer receives the
+	// records of all, which are news to nobody else.
+	if t := md.repair; t.joined && md.now-t.since > recordsMost {
+		md.out.Sends = append(md.out.Sends, Send{Gossip: true, Msg: RecordOf{Peer: r.ID}})
+	}
+}
+
+// set changes this peer's own record.
+func (md *metadata) set(in SetRecord) {
+	md.self.body, md.self.data = in.Body, in.Data
+	md.publish(md.self.number + 1)
+	md.view.updated(md.self)
+}
+
+// publish gives this peer's record the number n, and sends it to everybody.
+func (md *metadata) publish(n uint64) {
+	s := md.self
+	md.table.edit(s, func() { s.Rec.Number = min(n, maxNumber) })
+	s.number = s.Rec.Number
+	md.spread.sendRecord()
+}

@@ -1,0 +1,69 @@
+package core
+
+import (
+	"time"
+)
+
+// row is what this peer knows of one instance.
+type row struct {
+	Rec
+	place uint64        // position on the ring
+	since time.Duration // when State last changed
+	hot   bool          // it is in Core.hot
+	shown bool          // it is in the list that is shown
+	seen  State         // the state that is shown
+	why   Cause         // the cause that is shown
+	from  time.Duration // since when seen is shown
+
+	swimDead  bool          // SWIM holds it dead
+	swimAt    time.Duration // when SWIM's opinion changed, or the partners were last asked
+	swimAsked bool          // the partners were asked whether SWIM is right
+	beat      uint64        // the highest heartbeat counter
+	began     time.Duration // when the peer started, at the latest, according to that heartbeat
+	beatAt    time.Duration // the last sign of life
+	spoke     time.Duration // when it last sent news of itself
+	number    uint64        // the number of body
+	body      []byte        // its tags and services
+	data      any           // the same, decoded
+	fetch     fetch
+	watch     *watch        // nil unless it is a partner
+	votes     []vote        // of others on it
+	refusedAt time.Duration // when the first partner said Refuses, 0 if none does
+	accusedAt time.Duration // when the second partner accused it, 0 if fewer do
+	pending   *Rec          // a verdict from a table exchange that it may still refute
+	pendingAt time.Duration // when pending arrived, 0 if there is none
+	told      time.Duration // when it was last told that it is out of rotation
+	answered  time.Duration // when this peer last said that it hears it
+	conflict  bool          // another live instance has its name
+	shadowed  bool          // that one started earlier, so this one is not eligible
+	hidden    bool          // a newer instance of its name is shown instead
+	retry     retry
+	nextName  *row // the next row of the same name, in whatever case
+	nextAddr  *row // the next row of the same address
+}
+
+// doubtful reports whether a decision on r may become due by time alone.
+func (r *row) doubtful() bool {
+	return !r.State.gone() && (len(r.votes) > 0 || r.pendingAt > 0 || r.swimDead || r.watch != nil && r.watch.says.accuses())
+}
+
+// open reports whether a decision on r, or a request for its record, will be due soon.
+func (r *row) open() bool { return r.doubtful() || r.fetch.due > 0 }
+
+// sum is the part of r in the hash of the table. Tables with equal hashes hold the same
+// records.
+func (r *row) sum() uint64 {
+	x := uint64(r.ID)
+	x = mix(x ^ r.Epoch<<8 ^ uint64(r.State)<<4 ^ uint64(r.Cause))
+	return mix(x ^ r.Number<<8 ^ uint64(r.Level))
+}
+
+// An operator forgets a member by the record state Forgotten. It spreads as other states
+// do, and an instance that is still alive refutes it with a higher epoch.
+
+// departed reports whether an operator may forget r. What is shown to the operator counts
+// too: a peer that is cut off shows members as failed while their records still say
+// alive.
+func (r *row) departed() bool {
+	return r.State == Failed || r.State == Left || r.shown && r.seen.gone()
+}
