@@ -148,7 +148,7 @@ func Start(cfg Config) (*Cluster, error) {
 		RetransmitMult: retransmitMult,
 		NumNodes:       func() int { return max(len(c.View().Members), 10) }, // with few nodes memberlist's random choice misses some
 	}
-	c.out = newOutbox(c.broadcasts)
+	c.out = newOutbox()
 	c.warn("data_dir", warning, fix)
 	if err := c.open(inst, remembered, body); err != nil {
 		c.lines.close()

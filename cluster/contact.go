@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cluster/internal/address"
+	"github.com/peerhq/peer/cluster/internal/core"
 	"github.com/peerhq/peer/cluster/internal/port"
 )
 
@@ -89,9 +91,10 @@ func (c *Cluster) isSelf(addr netip.AddrPort) bool {
 		bound.Addr().IsUnspecified() && addr.Addr().IsLoopback())
 }
 
-// contactLater exchanges tables with the peer at addr on a goroutine, unless maxContacts
-// are running. The core asks again if it still misses the peer.
-func (c *Cluster) contactLater(addr netip.AddrPort) {
+// contactLater carries out t on a goroutine, unless maxContacts are running. The core asks again
+// if it still misses the peer.
+func (c *Cluster) contactLater(t core.Contact) {
+	addr := t.Addr
 	c.mu.Lock()
 	_, busy := c.contacting[addr]
 	if busy || len(c.contacting) >= maxContacts || c.isSelf(addr) {
@@ -107,12 +110,48 @@ func (c *Cluster) contactLater(addr netip.AddrPort) {
 	}
 	if !c.spawn(func() {
 		defer done()
-		if err := c.exchange(addr); err != nil {
+		err := c.identify(t)
+		if err == nil {
+			err = c.exchange(addr)
+		}
+		if err != nil {
 			c.logger.Debug("exchange tables", "addr", addr.String(), "err", err)
 		}
 	}) {
 		done()
 	}
+}
+
+var errUnrelated = errors.New("a member of another cluster has this address now")
+
+// identify checks that the peer at the address of a lost member is of this cluster, without
+// changing anything there.
+func (c *Cluster) identify(t core.Contact) error {
+	if t.Lost == "" {
+		return nil
+	}
+	state, err := c.port.Pull(t.Addr)
+	if err != nil {
+		return c.noteMisfit(err)
+	}
+	frame, _, err := cutFrame(state)
+	if err != nil || frame[0] != core.FrameTable {
+		return errUnrelated
+	}
+	table, err := core.ParseTable(frame[1:])
+	related := false
+	if c.ask(func(k *core.Core) { related = k.Related(t.Lost, table.Recs) }); !related {
+		return cmp.Or(err, errUnrelated)
+	}
+	return nil
+}
+
+// noteMisfit records err if it is a refusal because of a key or label, and returns it.
+func (c *Cluster) noteMisfit(err error) error {
+	if m, ok := errors.AsType[*port.Misfit](err); ok {
+		c.misfit.Store(&refusedHere{m, time.Now()})
+	}
+	return err
 }
 
 // exchange exchanges tables with the peer at addr: a push/pull, memberlist's Join.
@@ -131,11 +170,7 @@ func (c *Cluster) exchange(addr netip.AddrPort) error {
 	a := c.port.Attempt()
 	defer a.Done()
 	if _, err := c.session.Load().ml.Join([]string{a.Name + "/" + addr.String()}); err != nil {
-		err = a.Explain(addr, err)
-		if m, ok := errors.AsType[*port.Misfit](err); ok {
-			c.misfit.Store(&refusedHere{m, time.Now()})
-		}
-		return err
+		return c.noteMisfit(a.Explain(addr, err))
 	}
 	if stateOwner(a.State()) == c.instance() {
 		return errSelf

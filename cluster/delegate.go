@@ -148,16 +148,12 @@ func (d delegate) reportSwim(n *memberlist.Node, dead bool) {
 	if err != nil {
 		return
 	}
-	addr, err := nodeAddr(n)
-	if err != nil {
-		return
-	}
 	if dead {
 		d.c.nodes.remove(inst)
 	} else {
 		d.c.nodes.add(inst)
 	}
-	d.c.step(core.Swim{Peer: core.ID(inst), Addr: addr, Dead: dead})
+	d.c.step(core.Swim{Peer: core.ID(inst), Dead: dead})
 }
 
 // NodeMeta is called when memberlist announces this peer.

@@ -33,38 +33,27 @@ func (c *Cluster) address(ids []core.ID) []destination {
 	return out
 }
 
-// encode returns m as a frame, nil for an unknown type. Only the owner of the core calls
-// it.
-func (c *Cluster) encode(m core.Message) []byte {
+// encode returns m as frames that fit into a datagram each. Only the owner of the core calls it.
+func (c *Cluster) encode(m core.Message) [][]byte {
 	switch m := m.(type) {
 	case core.Vote:
-		return m.Append(nil)
+		return [][]byte{m.Append(nil)}
 	case core.News:
-		return core.AppendRecs(nil, core.FrameNews, m.From, m.Recs)
+		frame := core.AppendRecs(nil, core.FrameNews, m.From, m.Recs)
+		if half := len(m.Recs) / 2; len(frame) > packedMost && half > 0 {
+			return append(c.encode(core.News{From: m.From, Recs: m.Recs[:half]}), c.encode(core.News{From: m.From, Recs: m.Recs[half:]})...)
+		}
+		return [][]byte{frame}
 	case core.Want:
-		return m.Append(nil)
+		return [][]byte{m.Append(nil)}
 	case core.RecordOf:
 		number, body := c.core.Body(m.Peer)
 		if len(body) > broadcastRecord {
-			return core.Number{Peer: m.Peer, Number: number}.Append(nil)
+			return [][]byte{core.Number{Peer: m.Peer, Number: number}.Append(nil)}
 		}
-		return recordFrame(m.Peer, number, body)
+		return [][]byte{recordFrame(m.Peer, number, body)}
 	}
 	return nil
-}
-
-// owner returns the key of m in the gossip queue: a later message with the same key
-// replaces an earlier one.
-func owner(m core.Message) string {
-	switch m := m.(type) {
-	case core.News:
-		if len(m.Recs) > 0 {
-			return "news " + Instance(m.Recs[0].ID).String()
-		}
-	case core.RecordOf:
-		return "record " + Instance(m.Peer).String()
-	}
-	return ""
 }
 
 // urgent handles votes and news without memberlist, whose goroutines would cost most of

@@ -78,10 +78,12 @@ func (k keyMembers) Tell(to []keys.Member, frame []byte) {
 	for _, m := range to {
 		all = append(all, destination{nodeName(m.Name, Instance(m.Instance)), m.Addr})
 	}
-	k.c.out.send(all, false, frame, "")
+	k.c.out.send(all, frame)
 }
 
-func (k keyMembers) Broadcast(owner string, frame []byte) { k.c.out.send(nil, true, frame, owner) }
+func (k keyMembers) Broadcast(owner string, frame []byte) {
+	k.c.broadcasts.QueueBroadcast(broadcast{owner: owner, frame: frame})
+}
 
 func (k keyMembers) Send(ctx context.Context, to keys.Member, frame []byte, key *keys.Key) error {
 	return k.c.port.Send(ctx, to.Addr, frame, key)

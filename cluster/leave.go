@@ -7,7 +7,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 )
 
-// leaveMost is how long memberlist may take to spread that this peer leaves: three of its
+// leaveMost is how long memberlist may take to spread that this peer leaves: one of its
 // gossip rounds. This package's own message has arrived by then.
 const leaveMost = 600 * time.Millisecond
 

@@ -40,25 +40,16 @@ type outbox struct {
 	queue  []message
 	busy   bool
 	closed bool
-
-	gossip *memberlist.TransmitLimitedQueue
 }
 
-func newOutbox(gossip *memberlist.TransmitLimitedQueue) *outbox {
-	o := &outbox{gossip: gossip}
+func newOutbox() *outbox {
+	o := &outbox{}
 	o.cond = sync.NewCond(&o.mu)
 	return o
 }
 
-// send queues frame for each of to, and if gossip is true for gossip: there it replaces
-// an earlier frame of the same owner.
-func (o *outbox) send(to []destination, gossip bool, frame []byte, owner string) {
-	if frame == nil {
-		return
-	}
-	if gossip {
-		o.gossip.QueueBroadcast(broadcast{owner: owner, frame: frame}) // it has its own lock and calls nothing back
-	}
+// send queues frame for each of to.
+func (o *outbox) send(to []destination, frame []byte) {
 	if len(to) == 0 {
 		return
 	}

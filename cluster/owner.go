@@ -141,6 +141,9 @@ func (c *Cluster) handle(in input) {
 	if in.do != nil {
 		in.do(c.core)
 	}
+	if news, ok := in.in.(core.News); ok && c.core.Foreign(news) {
+		return
+	}
 	if in.in != nil {
 		c.carryOut(c.core.Step(c.now(), in.in))
 	}
@@ -166,7 +169,10 @@ func (c *Cluster) carryOut(out *core.Output) {
 		c.forgotten(m)
 	}
 	for _, s := range out.Sends {
-		c.out.send(c.address(s.To), s.Gossip, c.encode(s.Msg), owner(s.Msg))
+		to := c.address(s.To)
+		for _, frame := range c.encode(s.Msg) {
+			c.out.send(to, frame)
+		}
 	}
 	for _, cl := range out.Closes {
 		if cl.OnlyOut {
@@ -179,7 +185,7 @@ func (c *Cluster) carryOut(out *core.Output) {
 		c.session.Load().watch.Dial(uint64(d.Peer), d.Addr, d.Probe)
 	}
 	for _, t := range out.Contacts {
-		c.contactLater(t.Addr)
+		c.contactLater(t)
 	}
 	for _, l := range out.Logs {
 		switch l.Level {

@@ -64,6 +64,9 @@ func (c *Cluster) startSession(inst Instance, addr netip.AddrPort) error {
 	// confirm it: the core asks the partners before it believes the verdict.
 	m.ProbeInterval, m.SuspicionMult = 2*time.Second, 2
 	m.RetransmitMult = retransmitMult
+	// Its gossip carries only SWIM's own news. At the default of 200 ms that was much of what a
+	// partition cost.
+	m.GossipInterval = 500 * time.Millisecond
 	m.Name = nodeName(c.cfg.Name, inst)
 	m.Label = c.cfg.Label
 	m.Transport = sharedPort{c.port}
@@ -173,7 +176,7 @@ func (c *Cluster) move(ip netip.Addr, senior Instance) error {
 	}
 	rand.Shuffle(len(to), func(i, j int) { to[i], to[j] = to[j], to[i] })
 	for _, a := range to[:min(len(to), greetings)] {
-		c.contactLater(a)
+		c.contactLater(core.Contact{Addr: a})
 	}
 	c.seeds.kick()
 	return nil

@@ -35,7 +35,7 @@ func still(tb testing.TB) *Cluster {
 	}
 	c.logger = c.cfg.Logger
 	c.broadcasts = &memberlist.TransmitLimitedQueue{RetransmitMult: 4, NumNodes: func() int { return len(c.View().Members) }}
-	c.out = newOutbox(c.broadcasts)
+	c.out = newOutbox()
 	idle := watch.New(watch.Config{})
 	idle.Close() // it dials nobody
 	c.session.Store(&session{instance: stillSelf, addr: netip.MustParseAddrPort("10.0.0.7:7946"), watch: idle})
@@ -126,7 +126,7 @@ func (c *Cluster) learn(n int) {
 	recs := make([]core.Rec, 0, n-1)
 	for i := 1; i < n; i++ {
 		recs = append(recs, stillRec(i))
-		all = append(all, core.Swim{Peer: core.ID(stillID(i)), Addr: stillAddr(i)})
+		all = append(all, core.Swim{Peer: core.ID(stillID(i))})
 	}
 	if n > 1 {
 		all = append(all, core.Table{From: recs[0].ID, Recs: recs})

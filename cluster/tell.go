@@ -18,7 +18,7 @@ func (c *Cluster) Tell(m Member, body []byte) error {
 	}
 	frame := binary.BigEndian.AppendUint64([]byte{frameTold}, uint64(c.instance()))
 	frame = binary.BigEndian.AppendUint64(frame, uint64(m.Instance)) // nobody else takes it, should it be recorded
-	c.out.send([]destination{{nodeName(m.Name, m.Instance), m.Addr}}, false, append(frame, body...), "")
+	c.out.send([]destination{{nodeName(m.Name, m.Instance), m.Addr}}, append(frame, body...))
 	return nil
 }
 

@@ -26,6 +26,7 @@ type Core struct {
 	spread     spreader
 	beats      heartbeats
 	repair     repairer
+	search     searcher
 	meta       metadata
 	own        selfState
 	voting     voting
@@ -38,7 +39,7 @@ type Core struct {
 // comes back to its caller.
 func (c *Core) connect() {
 	e, tb, cf, ws, vw, sp := &c.env, &c.table, &c.confidence, &c.watches, &c.view, &c.spread
-	rp, md, me, vt := &c.repair, &c.meta, &c.own, &c.voting
+	rp, sr, md, me, vt := &c.repair, &c.search, &c.meta, &c.own, &c.voting
 	hb, mg, dt, nm := &c.beats, &c.merger, &c.detector, &c.identity
 	tb.env, tb.onMissing = e, c.missing
 	cf.env = e
@@ -47,12 +48,13 @@ func (c *Core) connect() {
 	sp.env, sp.table, sp.confidence, sp.watches = e, tb, cf, ws
 	hb.env, hb.table, hb.confidence, hb.view = e, tb, cf, vw
 	rp.env, rp.table, rp.confidence, rp.watches, rp.view, rp.beats = e, tb, cf, ws, vw, hb
-	md.env, md.table, md.view, md.spread, md.repair = e, tb, vw, sp, rp
+	sr.env, sr.table, sr.confidence, sr.repair = e, tb, cf, rp
+	md.env, md.table, md.view, md.spread = e, tb, vw, sp
 	me.env, me.table, me.confidence, me.watches, me.spread, me.meta = e, tb, cf, ws, sp, md
 	vt.env, vt.table, vt.confidence, vt.watches, vt.view, vt.spread, vt.repair, vt.meta, vt.own = e, tb, cf, ws, vw, sp, rp, md, me
 	mg.env, mg.table, mg.confidence, mg.watches, mg.spread, mg.repair, mg.meta, mg.own, mg.voting = e, tb, cf, ws, sp, rp, md, me, vt
-	dt.env, dt.table, dt.confidence, dt.watches, dt.view, dt.spread, dt.repair, dt.own, dt.voting = e, tb, cf, ws, vw, sp, rp, me, vt
-	nm.env, nm.table, nm.confidence, nm.watches, nm.view, nm.spread, nm.repair, nm.own = e, tb, cf, ws, vw, sp, rp, me
+	dt.env, dt.table, dt.confidence, dt.watches, dt.view, dt.spread, dt.repair, dt.search, dt.own, dt.voting = e, tb, cf, ws, vw, sp, rp, sr, me, vt
+	nm.env, nm.table, nm.confidence, nm.watches, nm.view, nm.spread, nm.repair, nm.search, nm.own = e, tb, cf, ws, vw, sp, rp, sr, me
 }
 
 // missing tells repair and damping that r, which was in the state from, is no longer in rotation.
@@ -94,8 +96,9 @@ func New(cfg Config, now time.Duration) *Core {
 	r := c.table.insert(rec)
 	r.body, r.data, r.number = cfg.Body, cfg.Data, rec.Number
 	c.self = r
-	c.repair.start(now)
-	c.repair.turn = int(r.place % maxLive) // or all would dial the same one at the same time
+	c.repair.acked, c.repair.wait = now, differsFor
+	c.search.at, c.search.next = now, now-searchBurst*searchEvery
+	c.search.turn = int(r.place % maxLive) // or all would dial the same one at the same time
 	c.view.show(r)
 	return c
 }
@@ -130,9 +133,12 @@ func (c *Core) Step(now time.Duration, in Input) *Output {
 	case Beats:
 		c.beats.take(in.Beats)
 	case VoteIn:
+		c.spread.tellFailed(in.Vote.From)
 		c.voting.takeVote(in.Vote)
 	case News:
+		c.confidence.heardFrom(in.From)
 		c.merger.takeNews(in)
+		c.spread.tellFailed(in.From)
 	case Table:
 		c.merger.takeTable(in)
 	case Record:
@@ -150,11 +156,12 @@ func (c *Core) Step(now time.Duration, in Input) *Output {
 	case Forget:
 		c.identity.forget(in.Name)
 	case Remembered:
-		c.repair.remember(in.Peers)
+		c.search.remember(in.Peers)
 	}
 	for c.identity.settle(); c.table.ringMoved; c.identity.settle() {
 		c.detector.followRing() // a member that is no longer watched may be shown differently
 	}
+	c.spread.flush()
 	c.firstTable = false
 	return &c.out
 }
@@ -165,7 +172,7 @@ func (c *Core) First() *Output { return &c.out }
 func (c *Core) tick(links []Link) {
 	c.detector.applyLocalHealth()
 	c.detector.readLinks(links)
-	c.spread.retell()
+	c.spread.replay()
 	c.detector.listen()
 	c.meta.fetches = 0
 	for i := 0; i < len(c.table.hot); i++ { // judge may append rows, but removes none
@@ -178,7 +185,8 @@ func (c *Core) tick(links []Link) {
 	}
 	c.table.hot = slices.DeleteFunc(c.table.hot, func(r *row) bool { r.hot = r.open(); return !r.hot })
 	c.own.check()
-	c.repair.contactDue()
+	c.repair.tick()
+	c.search.tick()
 	if c.now >= c.table.expires || c.table.gone > maxGone {
 		c.identity.sweep()
 	}
@@ -186,7 +194,9 @@ func (c *Core) tick(links []Link) {
 
 // Open reports whether a decision or a request will be due soon. Then a Tick is due every
 // TickEvery.
-func (c *Core) Open() bool { return slices.ContainsFunc(c.table.hot, (*row).open) }
+func (c *Core) Open() bool {
+	return len(c.spread.queue) > 0 || slices.ContainsFunc(c.table.hot, (*row).open)
+}
 
 // Stats returns the present figures.
 func (c *Core) Stats() Stats {
@@ -194,6 +204,6 @@ func (c *Core) Stats() Stats {
 	s.CutOff, s.Blind, s.Trouble, s.Damped = c.confidence.cutOff, c.repair.udpBlocked(), c.self.Cause, c.own.damped(c.now)
 	s.Partners, s.Known = len(c.watches.partners), len(c.table.byID)
 	s.Joined = c.repair.joined
-	s.Unseen = slices.DeleteFunc(c.repair.unseen(), func(m Memory) bool { return m.Name == c.self.Name }) // nobody misses a duplicate
+	s.Unseen = slices.DeleteFunc(c.search.unseen(), func(m Memory) bool { return m.Name == c.self.Name }) // nobody misses a duplicate
 	return s
 }

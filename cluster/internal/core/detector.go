@@ -31,6 +31,7 @@ type detector struct {
 	view       *view
 	spread     *spreader
 	repair     *repairer
+	search     *searcher
 	own        *selfState
 	voting     *voting
 }

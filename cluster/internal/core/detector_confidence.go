@@ -14,6 +14,11 @@ const (
 	// slowerBy is how much slower time counts for a peer that is patient: as much as the
 	// local health multiplier of Lifeguard stretches the timeouts of SWIM.
 	slowerBy = 8
+
+	// rollCall is how many random members a peer asks when most of its partners are late. If
+	// half of the cluster is in reach, fewer than four answer once in a hundred times, and it
+	// asks again.
+	rollCall = 16
 )
 
 // confidence is how far this peer can trust its own observations.
@@ -29,6 +34,40 @@ type confidence struct {
 	stalled  time.Duration // when this process last did not run for a while
 	patience time.Duration // for how long its waits still pass slower, at most stallWithin
 	ticked   time.Duration // when the last Tick was, plus the gaps of Late since
+
+	called  time.Duration          // when the last roll call was
+	senders [watchWidth + 1]sender // of the latest news, the newest first
+}
+
+type sender struct {
+	id ID
+	at time.Duration
+}
+
+// degraded reports whether the votes that this peer can count may be too few: it hears few
+// partners, or is out of rotation itself.
+func (cf *confidence) degraded() bool { return cf.few > 0 || cf.self.State != Alive }
+
+// doubts reports whether this peer cannot tell which members are alive.
+func (cf *confidence) doubts() bool { return cf.few > 0 || cf.doubt > 0 }
+
+// heardFrom records that news of the member id has arrived.
+func (cf *confidence) heardFrom(id ID) {
+	if id == 0 {
+		return
+	}
+	at := 0
+	for at < watchWidth && cf.senders[at].id != id {
+		at++
+	}
+	copy(cf.senders[1:at+1], cf.senders[:at])
+	cf.senders[0] = sender{id, cf.now}
+}
+
+// inTouch reports whether more than watchWidth members have sent news within d.
+func (cf *confidence) inTouch(d time.Duration) bool {
+	last := cf.senders[watchWidth]
+	return last.id != 0 && cf.now-last.at <= d
 }
 
 // heldUp reports whether this process was held up within stallWithin.
@@ -62,6 +101,11 @@ func (dt *detector) countHeard() {
 	if !anybody { // nobody could answer a ping, so silence does not mean that UDP is blocked
 		dt.repair.acked = dt.now
 	}
+	if len(dt.table.ring) > rollCall {
+		if dt.callRoll(); dt.confidence.inTouch(doubtWait) { // only its part of the ring is gone
+			heard, anybody = all, true
+		}
+	}
 	dt.updateDoubt(all > 2 && 3*heard <= min(all, 3*watchWidth))
 	switch { // being cut off ends in heard, or here when all others are known to be gone
 	case !anybody && silent > 1:
@@ -72,6 +116,28 @@ func (dt *detector) countHeard() {
 	if dt.confidence.cutOff && !dt.confidence.cutLong && dt.now-dt.confidence.cutAt >= buryAfter {
 		dt.confidence.cutLong = true
 		dt.view.showAll()
+	}
+}
+
+// callRoll asks random members for a sign of life when most partners are late. In a large
+// partition some members have all their partners on the other side.
+func (dt *detector) callRoll() {
+	timely, late := 0, 0
+	for _, r := range dt.watches.partners {
+		if w := r.watch; dt.now-max(w.heard, w.since) > redialAfter {
+			late++
+		} else if w.heard > 0 {
+			timely++
+		}
+	}
+	cf := dt.confidence
+	if timely > watchWidth || late < max(2*timely, 1) || cf.cutOff || dt.now-cf.called < silenceWait || cf.inTouch(redialAfter) {
+		return
+	}
+	cf.called = dt.now
+	for _, id := range dt.watches.sample(nil, rollCall) {
+		// Every version answers an accusation in an old epoch with its present record.
+		dt.spread.send([]ID{id}, Vote{About: id, From: dt.self.ID, Says: Silent})
 	}
 }
 
@@ -89,6 +155,9 @@ func (dt *detector) updateDoubt(few bool) {
 	}
 	if dt.confidence.few == 0 && dt.confidence.doubt > 0 && !dt.confidence.cutOff && !slices.ContainsFunc(dt.watches.partners, func(r *row) bool { return r.State == Alive && !dt.watches.hears(r) }) {
 		dt.setDoubt(0)
+		if r := dt.watches.nearest(1); r != nil { // it may have missed news
+			dt.repair.want(r)
+		}
 	}
 }
 
@@ -112,7 +181,7 @@ func (dt *detector) setCutOff(cut bool) {
 	}
 	dt.view.showAll()
 	if !cut {
-		dt.repair.retryAll()
+		dt.search.restart()
 		for _, r := range dt.watches.partners {
 			if !dt.watches.hears(r) && !r.watch.dialing {
 				dt.watches.dial(r)
@@ -172,5 +241,5 @@ func (dt *detector) extendDeadlines(d time.Duration) {
 	}
 	forgive(&dt.confidence.cutAt)
 	forgive(&dt.repair.acked)
-	forgive(&dt.repair.at) // so it also dials fewer of the lost members
+	forgive(&dt.search.at)
 }

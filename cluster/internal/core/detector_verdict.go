@@ -70,11 +70,13 @@ func (vt *voting) judge(r *row) {
 	// Two accusers suffice if nobody hears r. A peer that is out of rotation, or hears
 	// few partners, waits longer: the votes that it can count are no majority.
 	wait := silenceWait
-	if vt.own.outage || vt.confidence.few > 0 {
+	if vt.confidence.degraded() {
 		wait = doubtWait
 	}
 	unheard := vt.watches.ownVote(r).accuses() && r.accusedAt > 0 && vt.now-r.accusedAt >= wait && t.hear == 0 && vt.own.trouble == NoCause
-	if r.State == Alive && (2*t.accuse > t.all && vt.confidence.few == 0 || unheard) {
+	// Among suspects one vote could be a majority.
+	majority := 2*t.accuse > t.all && t.accuse >= min(2, vt.table.alive-1) && vt.confidence.few == 0
+	if r.State == Alive && (majority || unheard) {
 		cause := Overdue
 		if t.noRoute > 0 {
 			cause = Unreachable
@@ -98,15 +100,7 @@ func (vt *voting) insist(r *row) {
 
 // swim handles SWIM's opinion of an instance.
 func (vt *voting) swim(in Swim) {
-	if in.Peer == vt.self.ID {
-		return
-	}
-	r := vt.table.rows[in.Peer]
-	if r == nil {
-		vt.repair.heardOf(in.Peer, in.Addr, in.Dead, vt.now)
-		return
-	}
-	if r.swimDead != in.Dead {
+	if r := vt.table.other(in.Peer); r != nil && r.swimDead != in.Dead {
 		r.swimDead, r.swimAt, r.swimAsked = in.Dead, vt.now, false
 		vt.table.schedule(r)
 		vt.judge(r)
@@ -119,7 +113,7 @@ func (vt *voting) swim(in Swim) {
 // Missing answers prove nothing.
 func (vt *voting) judgeSwim(r *row, t tally) {
 	switch {
-	case vt.own.outage || vt.confidence.heldUp(): // SWIM's messages may be lost or late as well: leave it to others
+	case vt.self.State != Alive || vt.confidence.heldUp(): // SWIM's messages may be lost or late as well: leave it to others
 	case !r.swimAsked:
 		r.swimAsked, r.swimAt = true, vt.now
 		vt.ask(r)
@@ -144,17 +138,20 @@ func (vt *voting) verdict(r *row, s State, cause Cause) {
 	if !rec.worse(&r.Rec) {
 		return
 	}
-	vt.spread.announceWith(r, func() { vt.table.edit(r, func() { r.State, r.Cause = s, cause }) })
+	vt.table.edit(r, func() { r.State, r.Cause = s, cause })
+	vt.spread.announce(r)
 }
 
-// confirm tells r the verdict rec from a table exchange, and waits for its answer.
-func (vt *voting) confirm(r *row, rec *Rec) {
+// confirm tells r the verdict rec, which may be outdated, and waits for its answer. With ask it
+// also asks the partners of r.
+func (vt *voting) confirm(r *row, rec *Rec, ask bool) {
 	if r.pendingAt > 0 && !rec.worse(r.pending) {
 		return
 	}
 	if r.pendingAt == 0 {
-		r.pendingAt = vt.now
-		vt.ask(r)
+		if r.pendingAt = vt.now; ask {
+			vt.ask(r)
+		}
 	}
 	pending := *rec
 	r.pending = &pending

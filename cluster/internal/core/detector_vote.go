@@ -180,7 +180,7 @@ func (vt *voting) takeVote(v Vote) {
 	// One side has missed that r raised its epoch, or that r is gone. If it is the
 	// sender, this tells it; if it is this peer, the sender answers.
 	if v.Epoch != r.Epoch || v.Ask && r.State.gone() {
-		vt.spread.send([]ID{v.From}, News{From: vt.self.ID, Recs: []Rec{vt.table.export(r)}})
+		vt.spread.correct(v.From, r)
 	}
 	if v.Epoch < r.Epoch || v.Epoch == r.Epoch && r.State.gone() {
 		return

@@ -60,24 +60,29 @@ type watchSet struct {
 	dialTurn int // index in partners of the next one to redial
 }
 
-// around appends to dst the next watchWidth members with a vote on either side of r's
-// place on the ring. r need not be on the ring.
-func (ws *watchSet) around(dst []*row, r *row) []*row {
-	at, _ := slices.BinarySearchFunc(ws.table.ring, r, compareRing)
-	n := len(ws.table.ring)
-	for _, step := range []int{1, -1} {
-		for i, found := 0, 0; i < min(n, walkLimit) && found < watchWidth; i++ {
-			o := ws.table.ring[(at+i)%n]
-			if step < 0 {
-				o = ws.table.ring[(at-1-i+n)%n]
-			}
-			if o != r && (o == ws.self || ws.hasVote(o)) {
-				dst = append(dst, o)
-				found++
-			}
+// nearest returns the nearest partner in one direction that is heard, nil if there is none.
+func (ws *watchSet) nearest(step int) *row {
+	ring := ws.table.ring
+	at, _ := slices.BinarySearchFunc(ring, ws.self, compareRing)
+	for i, n := 1, len(ring); i < n && i <= walkLimit; i++ {
+		if o := ring[((at+i*step)%n+n)%n]; ws.hears(o) {
+			return o
 		}
 	}
-	return dst
+	return nil
+}
+
+// sample fills to up to n members with random ones that are in rotation, and that this peer does
+// not accuse. It may find fewer if they are rare.
+func (ws *watchSet) sample(to []ID, n int) []ID {
+	ring := ws.table.ring
+	for try := 0; try < 16*n && len(to) < n && len(ring) > 0; try++ {
+		o := ring[ws.rng.next()%uint64(len(ring))]
+		if o != ws.self && o.State == Alive && !ws.ownVote(o).accuses() && !slices.Contains(to, o.ID) {
+			to = append(to, o.ID)
+		}
+	}
+	return to
 }
 
 // vouched reports whether this peer is sure that r is alive: it does not doubt its view,

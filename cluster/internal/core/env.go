@@ -12,10 +12,6 @@ const (
 
 	// never is later than all times.
 	never = time.Duration(1<<63 - 1)
-
-	// directSends is the size up to which each member that decides something tells all
-	// others. In a larger cluster neighbours share that work.
-	directSends = 64
 )
 
 // env is what all parts share: the clock, the random numbers and the Output of the present Step.

@@ -35,7 +35,6 @@ type (
 	// Swim is memberlist's opinion of an instance.
 	Swim struct {
 		Peer ID
-		Addr netip.AddrPort
 		Dead bool
 	}
 	// Ack is the answer of Peer to a ping.

@@ -37,6 +37,7 @@ func (n *network) latency() time.Duration {
 
 // datagram sends one to whoever is at the address when it arrives.
 func (n *network) datagram(from *simHost, to netip.AddrPort, deliver func(*simProc)) {
+	n.w.packets++
 	h := n.w.byAddr[to]
 	if h == nil || h.noRoute {
 		return
@@ -81,7 +82,8 @@ type simStream struct {
 	want   ID // whom the dialer expects
 	target *simHost
 	ends   [2]simEnd
-	done   bool // the dial has a result
+	done   bool   // the dial has a result
+	lost   string // the dialler only fetches the table, in search of this member
 }
 
 // simEnd is one end of a stream, and what it sends.
@@ -127,9 +129,12 @@ func (p *simProc) dial(d Dial) {
 
 func (p *simProc) exchange(addr netip.AddrPort) { p.connect(exchangeStream, 0, addr) }
 
+func (p *simProc) contact(c Contact) { p.connect(exchangeStream, 0, c.Addr).lost = c.Lost }
+
 // connect begins a stream.
-func (p *simProc) connect(kind streamKind, want ID, addr netip.AddrPort) {
+func (p *simProc) connect(kind streamKind, want ID, addr netip.AddrPort) *simStream {
 	w := p.w
+	w.dials[addr]++
 	st := &simStream{w: w, kind: kind, want: want, target: w.byAddr[addr]}
 	st.ends[0] = simEnd{p: p, h: p.h, rto: rtoFirst}
 	p.streams = append(p.streams, st)
@@ -144,9 +149,10 @@ func (p *simProc) connect(kind streamKind, want ID, addr netip.AddrPort) {
 			st.shut(0, false)
 			p.do(func() { st.result(TimedOut) })()
 		})
-		return
+		return st
 	}
 	st.syn(synAgain)
+	return st
 }
 
 func (st *simStream) syn(again time.Duration) {
@@ -429,7 +435,11 @@ func (st *simStream) read(j int, m simMsg) {
 		if j == 1 {
 			st.write(j, simMsg{'t', p.tables()})
 		}
-		p.takeTables(m.data.(tables))
+		if st.lost == "" {
+			p.takeTables(m.data.(tables))
+		} else if in, _ := ParseTable(m.data.(tables).frame[1:]); j == 0 && p.core.Related(st.lost, in.Recs) {
+			p.exchange(st.target.addr)
+		}
 		if j == 0 {
 			st.done = true
 			st.shut(j, true)

@@ -39,11 +39,10 @@ type Change struct {
 	Why  Cause
 }
 
-// Send is one message, to send to each of To. If Gossip is true, gossip spreads it to all.
+// Send is one message, to send to each of To.
 type Send struct {
-	To     []ID
-	Gossip bool
-	Msg    Message
+	To  []ID
+	Msg Message
 }
 
 // Message is Vote, News, Number, Want or RecordOf.
@@ -87,8 +86,11 @@ type Close struct {
 
 // Contact asks for a table exchange with Addr.
 type Contact struct {
-	Peer ID // 0 if unknown
+	Peer ID
 	Addr netip.AddrPort
+	// Lost is the name of Peer if this is a search for it. Then the caller first fetches the
+	// table at Addr, and exchanges tables only if that is Related.
+	Lost string
 }
 
 // Log is one log line. Args are alternating keys and values.

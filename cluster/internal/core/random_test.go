@@ -308,7 +308,7 @@ func (c *Core) check() string {
 		return "the hash is wrong"
 	case live != ring || alive != c.table.alive || gone != c.table.gone || ring != len(c.table.ring) || len(c.table.rows) != len(c.table.byID):
 		return fmt.Sprintf("the counts are wrong: live %d %d, gone %d %d, ring %d %d", live, ring, gone, c.table.gone, ring, len(c.table.ring))
-	case len(c.own.votes) > maxVotes || len(c.spread.retellings) > maxRetellings || len(c.repair.order) > maxUnknown || len(c.repair.order) != len(c.repair.unknown):
+	case len(c.own.votes) > maxVotes || len(c.spread.queue) > len(c.table.byID):
 		return "a queue is too long"
 	case len(c.watches.partners) > 4*walkLimit:
 		return "too many partners"

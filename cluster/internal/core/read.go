@@ -60,7 +60,7 @@ func (c *Core) Departed(name string) (known, gone bool) {
 			known, gone = true, gone && r != c.self && r.departed()
 		}
 	}
-	return known || c.repair.remembers(name), gone
+	return known || c.search.remembers(name), gone
 }
 
 // Spent reports whether this instance is of no use any more, and needs a Move. A forged record
@@ -118,7 +118,7 @@ func (c *Core) Body(id ID) (number uint64, body []byte) {
 // Memories returns the peers to remember over a restart: every other member that is
 // shown and not ephemeral, and those of an earlier run that were not seen since.
 func (c *Core) Memories() []Memory {
-	out := c.repair.unseen()
+	out := c.search.unseen()
 	for _, r := range c.table.byID {
 		if r == c.self || !r.shown || r.Ephemeral() {
 			continue

@@ -97,7 +97,7 @@ func (me *selfState) damped(now time.Duration) time.Duration {
 func (me *selfState) accusedBy(v Vote) {
 	if v.Epoch < me.self.Epoch {
 		if me.self.State != Left && v.Says.accuses() {
-			me.spread.send([]ID{v.From}, News{From: me.self.ID, Recs: []Rec{me.table.export(me.self)}})
+			me.spread.correct(v.From, me.self)
 		}
 		return
 	}
@@ -138,7 +138,7 @@ func (me *selfState) refute(rec *Rec, from ID) {
 	s := me.self
 	if s.State == Left {
 		if from != 0 && rec.State < Left {
-			me.spread.send([]ID{from}, News{From: s.ID, Recs: []Rec{me.table.export(s)}})
+			me.spread.correct(from, s)
 		}
 		return
 	}
@@ -153,7 +153,7 @@ func (me *selfState) refute(rec *Rec, from ID) {
 		// A member that got an old verdict in a table exchange asks whether it still
 		// holds. Answer with the present record.
 		if from != 0 && rec.State > Alive {
-			me.spread.send([]ID{from}, News{From: s.ID, Recs: []Rec{me.table.export(s)}})
+			me.spread.correct(from, s)
 		}
 		return
 	}
@@ -188,6 +188,9 @@ func (me *selfState) refute(rec *Rec, from ID) {
 	}
 	me.table.edit(s, func() { s.Epoch, s.State, s.Cause = epoch, Suspect, cause })
 	if me.tryReturn() {
+		if r := me.table.other(from); r != nil && r.watch == nil { // it may be across a partition, and failed here
+			me.spread.correct(from, s)
+		}
 		return
 	}
 	if cause == Overdue && me.confidence.heldUp() {
@@ -200,7 +203,7 @@ func (me *selfState) refute(rec *Rec, from ID) {
 	} else {
 		me.log(LogWarn, "this peer was taken out of rotation", "cause", s.Cause)
 	}
-	me.spread.announceSelf()
+	me.spread.announce(me.self)
 }
 
 // refuteReplaced refutes that another instance replaced this peer: it names the other one
@@ -292,7 +295,7 @@ func (me *selfState) raise(epoch uint64, s State, cause Cause) {
 		self.Epoch, self.State, self.Cause, self.Level = nextEpoch(epoch), s, cause, me.level
 	})
 	me.votes = me.votes[:0]
-	me.spread.announceSelf()
+	me.spread.announce(me.self)
 }
 
 // suspectSelf takes this peer out of rotation for a cause that it noticed itself. It
@@ -307,7 +310,7 @@ func (me *selfState) suspectSelf(cause Cause) {
 	}
 	me.table.edit(me.self, func() { me.self.State, me.self.Cause = Suspect, cause })
 	me.log(LogWarn, "this peer takes itself out of rotation", "cause", cause)
-	me.spread.announceSelf()
+	me.spread.announce(me.self)
 }
 
 // check checks in each tick what is wrong with this peer, and whether it may return
@@ -315,11 +318,6 @@ func (me *selfState) suspectSelf(cause Cause) {
 func (me *selfState) check() {
 	if me.self.State == Left {
 		return
-	}
-	if me.spread.again > 0 {
-		if me.spread.again--; me.spread.again == 0 {
-			me.spread.send(me.spread.everybody(), News{From: me.self.ID, Recs: []Rec{me.table.export(me.self)}})
-		}
 	}
 	me.votes = slices.DeleteFunc(me.votes, func(a vote) bool { return me.now-a.at >= voteLife })
 	trouble := me.diagnose()
@@ -398,7 +396,7 @@ func (me *selfState) leave() {
 	}
 	me.outage = false // there is no return from here
 	me.table.edit(s, func() { s.Epoch, s.State, s.Cause = nextEpoch(s.Epoch), Left, NoCause })
-	me.spread.announceSelf()
+	me.spread.broadcast(me.spread.newsOf(s))
 }
 
 // nextEpoch returns the epoch after e. The last one is followed by itself: nobody accepts a

@@ -26,10 +26,12 @@ type world struct {
 
 	trace   uint64 // a hash of all that happened
 	steps   uint64
-	second  time.Duration // the one that stormAt counts
-	stormAt uint64        // the step at which there were too many in it
-	version uint64        // grows with every change of what is shown
-	sends   uint64        // core messages
+	second  time.Duration          // the one that stormAt counts
+	stormAt uint64                 // the step at which there were too many in it
+	version uint64                 // grows with every change of what is shown
+	sends   uint64                 // core messages
+	packets uint64                 // datagrams, also those of SWIM
+	dials   map[netip.AddrPort]int // by the address that is dialled
 	starts  uint64
 	moves   int // hosts that got another address
 	history []shownChange
@@ -63,7 +65,7 @@ type shownChange struct {
 const stormSteps = 5_000
 
 func newWorld(seed uint64) *world {
-	w := &world{rng: rng(seed*0x9e3779b97f4a7c15 + 1), byAddr: map[netip.AddrPort]*simHost{}, byID: map[ID]*simProc{}, trace: seed}
+	w := &world{rng: rng(seed*0x9e3779b97f4a7c15 + 1), byAddr: map[netip.AddrPort]*simHost{}, byID: map[ID]*simProc{}, dials: map[netip.AddrPort]int{}, trace: seed}
 	w.net.w = w
 	return w
 }
@@ -426,7 +428,7 @@ func (p *simProc) carryOut(out *Output) {
 		p.dial(d)
 	}
 	for _, ct := range out.Contacts {
-		p.exchange(ct.Addr)
+		p.contact(ct)
 	}
 	w.note(3, uint64(len(out.Changes)), uint64(len(out.Sends)), uint64(len(out.Dials)), p.core.table.hash)
 	if w.verbose != nil {
@@ -647,9 +649,6 @@ func (p *simProc) send(s Send) {
 	p.sends++
 	w.sends++
 	deliver := p.packed(s.Msg)
-	if s.Gossip {
-		p.swim.spread(deliver)
-	}
 	for _, id := range s.To {
 		r := p.core.table.rows[id]
 		if r == nil {
@@ -675,8 +674,9 @@ func (p *simProc) packed(m Message) func(*simProc) {
 		return func(o *simProc) {
 			n, err := ParseNews(b[1:])
 			must(err)
-			n.Recs = sound(n.Recs)
-			o.step(n)
+			if n.Recs = sound(n.Recs); !o.core.Foreign(n) {
+				o.step(n)
+			}
 		}
 	case Number:
 		return func(o *simProc) { o.step(m) }

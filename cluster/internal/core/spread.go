@@ -5,38 +5,33 @@ import (
 	"time"
 )
 
+// Whoever changes a record sends it to everybody, unless many members may be doing the same: in
+// a large cluster verdicts and returns go only to those concerned. Whoever makes or learns of a
+// change also relays it, once, to a few others. That floods it through the cluster, also when
+// packets are lost, and costs each member the same however many changes there are.
+
 const (
-	// repeatTicks is after how many ticks a peer sends its record to everybody again:
-	// gossip has reached most members by then, and the others would find out by comparing
-	// tables, which takes seconds.
-	repeatTicks = 3
+	// directSends is the size up to which every change is sent to all members at once. A
+	// partition makes each member decide on several others, which is N² datagrams.
+	directSends = 64
+	// selfSends is how many members a peer tells of its own start, end, tags and services.
+	// Only one member sends these datagrams.
+	selfSends = 1024
 
-	// selfSends is how many members a peer tells about itself: only one member sends these
-	// datagrams.
-	selfSends = 512
-
-	// toldBy is how many partners tell each member of a large cluster about a verdict:
-	// one may be dead too, or its datagram lost.
-	toldBy = 2
-
-	// maxRetellings bounds the verdicts whose tellers may turn out to have failed.
-	maxRetellings = 1_024
+	// A batch goes to the nearest partner on either side, which reaches every member of a
+	// ring, and to relayFanout random members, which takes log N hops.
+	relayFanout = 2
+	// relayBurst batches may follow one another at once, so that a single change is not
+	// delayed. After that there is one in relayEvery.
+	relayBurst = 3
+	relayEvery = 500 * time.Millisecond
+	// batchRecs is how many records of the usual 50 bytes fit into a datagram. The caller
+	// splits a batch of longer ones.
+	batchRecs = 24
+	// replayFor is how long a change is repeated to a new neighbour: as long as the ring may
+	// take to close after a partition.
+	replayFor = 10 * time.Second
 )
-
-// News of a member must reach everybody. Everybody hands it on by gossip, once, so that it
-// also gets through when packets are lost. That takes up to a second, so it is told directly
-// as well. In a small cluster whoever decides something tells all others. In a large one the
-// neighbours of a member that must leave rotation share this work: each member is told by
-// two of them, those that a hash of the pair puts first. When many members fail at once, some
-// of the neighbours have failed too, and nobody knows that yet. As soon as that is known, the
-// present neighbours take over their shares.
-
-// retelling is a verdict whose tellers may turn out to have failed.
-type retelling struct {
-	about   *row
-	tellers []*row
-	at      time.Duration
-}
 
 // spreader decides who is told of a change.
 type spreader struct {
@@ -45,147 +40,149 @@ type spreader struct {
 	confidence *confidence
 	watches    *watchSet
 
-	retellings []retelling // verdicts of the last massWithin
-	again      int         // in how many ticks this peer's record is announced again, 0 if not
+	queue      []*row        // changed since the last batch
+	paced      time.Duration // when all relayBurst batches are available again
+	neighbours [2]*row       // the nearest partners that were heard at the last tick
 }
 
-// announceWith changes r by change and announces it.
-func (sp *spreader) announceWith(r *row, change func()) {
-	change()
-	r.told = sp.now
-	to := append(sp.firstShare(r), r.ID)
-	sp.out.Sends = append(sp.out.Sends, Send{To: to, Gossip: true, Msg: sp.newsOf(r)})
-}
-
-// passOn spreads news of r that this peer was told.
-func (sp *spreader) passOn(r *row) {
+// announce spreads a change of r that this peer has made.
+func (sp *spreader) announce(r *row) {
 	var to []ID
-	if r.State > Alive && len(sp.table.ring) > directSends {
-		to = sp.firstShare(r)
-	}
-	sp.out.Sends = append(sp.out.Sends, Send{To: to, Gossip: true, Msg: sp.newsOf(r)})
-}
-
-// newsOf returns the announcement of r. A peer that hears few partners does not vouch for a
-// suspicion: it may belong to a group into which no packet gets.
-func (sp *spreader) newsOf(r *row) News {
-	news := News{From: sp.self.ID, Recs: []Rec{sp.table.export(r)}}
-	if r.overdue() && (sp.confidence.doubt > 0 || sp.confidence.few > 0) {
-		news.From = 0
-	}
-	return news
-}
-
-// firstShare returns the members that this peer tells about r at once.
-func (sp *spreader) firstShare(r *row) (to []ID) {
-	if len(sp.table.ring) <= directSends {
-		for _, o := range sp.table.ring {
-			if o != sp.self && o != r {
-				to = append(to, o.ID)
-			}
+	switch {
+	case sp.table.alive+len(sp.table.missing) <= directSends:
+		to = sp.everybody(r == sp.self)
+	case r == sp.self:
+		for _, p := range sp.watches.partners {
+			to = append(to, p.ID)
 		}
-		return to
 	}
-	tellers := sp.watches.around(make([]*row, 0, 2*watchWidth), r)
-	if len(sp.retellings) < maxRetellings {
-		sp.retellings = append(sp.retellings, retelling{r, tellers, sp.now})
+	if r != sp.self && !slices.Contains(to, r.ID) {
+		to = append(to, r.ID)
 	}
-	return sp.share(r, tellers, nil)
+	r.told = sp.now
+	sp.sendRows(to, r)
+	sp.relay(r)
 }
 
-// retell takes over the shares of tellers that turned out to have failed since the last
-// tick.
-func (sp *spreader) retell() {
-	sp.retellings = slices.DeleteFunc(sp.retellings, func(t retelling) bool {
-		return sp.now-t.at > massWithin || sp.table.rows[t.about.ID] != t.about || t.about.State == Alive
-	})
-	for i := range sp.retellings {
-		t := &sp.retellings[i]
-		tellers := sp.watches.around(nil, t.about)
-		sp.send(sp.share(t.about, tellers, t.tellers), sp.newsOf(t.about))
-		t.tellers = tellers
-	}
+// broadcast sends m, which is about this peer, to everybody, whatever the size of the cluster.
+func (sp *spreader) broadcast(m Message) {
+	sp.send(sp.everybody(false), m)
+	sp.relay(sp.self)
 }
 
-// share returns the members that this peer must tell about r if tellers share the work,
-// without those that it has told when the tellers were others.
-func (sp *spreader) share(r *row, tellers, before []*row) (to []ID) {
-	if !slices.Contains(tellers, sp.self) || slices.Equal(tellers, before) {
-		return nil
-	}
-	for _, o := range sp.table.ring {
-		if o != sp.self && o != r && sp.tells(tellers, o) && !sp.tells(before, o) {
-			to = append(to, o.ID)
+// everybody returns the members that may be alive, at most selfSends, and with failed those
+// too: they may be the other side of a partition that has just healed.
+func (sp *spreader) everybody(failed bool) []ID {
+	to := make([]ID, 0, min(len(sp.table.byID), selfSends))
+	for _, r := range sp.table.byID {
+		if r != sp.self && len(to) < selfSends && (r.State.onRing() || failed && r.State == Failed) {
+			to = append(to, r.ID)
 		}
 	}
 	return to
 }
 
-// tells reports whether this peer is one of the tellers that must tell o.
-func (sp *spreader) tells(tellers []*row, o *row) bool {
-	before, mine, one := 0, mix(sp.self.place^o.place), false
-	for _, p := range tellers {
-		one = one || p == sp.self
-		if mix(p.place^o.place) > mine {
-			before++
+// relay queues the record of r for the next batch. Those in a first table are new only to this
+// peer.
+func (sp *spreader) relay(r *row) {
+	if sp.firstTable && r != sp.self {
+		return
+	}
+	if r.relayed = max(sp.now, 1); !r.queued {
+		r.queued = true
+		sp.queue = append(sp.queue, r)
+	}
+}
+
+// flush sends the next batch if it is due.
+func (sp *spreader) flush() {
+	if len(sp.queue) == 0 || sp.paced-sp.now > (relayBurst-1)*relayEvery {
+		return
+	}
+	sp.paced = max(sp.paced, sp.now) + relayEvery
+	for _, r := range sp.queue {
+		r.queued = false
+	}
+	var to []ID
+	for _, step := range []int{1, -1} {
+		if o := sp.watches.nearest(step); o != nil && !slices.Contains(to, o.ID) {
+			to = append(to, o.ID)
 		}
 	}
-	return one && before < toldBy
+	sp.sendRows(sp.watches.sample(to, 2+relayFanout), sp.queue...)
+	sp.queue = sp.queue[:0]
 }
+
+// replay sends a new neighbour the recent changes: the batches with them may have gone to dead
+// members. One that has just returned gets no verdicts, which may be about its own side of a
+// partition.
+func (sp *spreader) replay() {
+	if sp.self.State == Left {
+		return
+	}
+	for side, step := range []int{1, -1} {
+		o := sp.watches.nearest(step)
+		if o == sp.neighbours[side] {
+			continue
+		}
+		if sp.neighbours[side] = o; o == nil {
+			continue
+		}
+		returned := o.State != Alive || o.Epoch > 1 && sp.now-o.spoke < replayFor
+		var recent []*row
+		for _, r := range sp.table.byID {
+			if r.relayed > 0 && sp.now-r.relayed <= replayFor && (r.State == Alive || !returned) {
+				recent = append(recent, r)
+			}
+		}
+		sp.sendRows([]ID{o.ID}, recent...)
+	}
+}
+
+// sendRows sends the records of rows as news. A peer that doubts its view does not vouch for
+// suspicions: it may belong to a group into which no packet gets.
+func (sp *spreader) sendRows(to []ID, rows ...*row) {
+	var vouched, unvouched []Rec
+	for _, r := range rows {
+		if r.overdue() && sp.confidence.doubts() {
+			unvouched = append(unvouched, sp.table.export(r))
+		} else {
+			vouched = append(vouched, sp.table.export(r))
+		}
+	}
+	for recs := range slices.Chunk(vouched, batchRecs) {
+		sp.send(slices.Clone(to), News{From: sp.self.ID, Recs: recs})
+	}
+	for recs := range slices.Chunk(unvouched, batchRecs) {
+		sp.send(slices.Clone(to), News{Recs: recs})
+	}
+}
+
+// newsOf returns the record of r as news.
+func (sp *spreader) newsOf(r *row) News {
+	return News{From: sp.self.ID, Recs: []Rec{sp.table.export(r)}}
+}
+
+// correct sends the record of r to a member that has shown an older one.
+func (sp *spreader) correct(to ID, r *row) { sp.send([]ID{to}, sp.newsOf(r)) }
 
 // tell sends r its own record, so that r can refute it.
 func (sp *spreader) tell(r *row) {
 	r.told = sp.now
-	sp.send([]ID{r.ID}, News{From: sp.self.ID, Recs: []Rec{sp.table.export(r)}})
+	sp.correct(r.ID, r)
 }
 
-// everybody returns the members to which this peer announces itself, at most selfSends:
-// the nearest on the ring, and then the failed ones, because they may just have come back.
-func (sp *spreader) everybody() []ID {
-	to := make([]ID, 0, min(len(sp.table.byID), selfSends))
-	at, _ := slices.BinarySearchFunc(sp.table.ring, sp.self, compareRing)
-	if len(sp.table.ring) > selfSends { // half of them on either side
-		at += len(sp.table.ring) - selfSends/2
-	}
-	for i := range sp.table.ring {
-		if r := sp.table.ring[(at+i)%len(sp.table.ring)]; r != sp.self && len(to) < selfSends {
-			to = append(to, r.ID)
-		}
-	}
-	for _, r := range sp.table.missing {
-		if r.State == Failed && len(to) < selfSends {
-			to = append(to, r.ID)
-		}
-	}
-	return to
-}
-
-// handOn spreads the record of a new member by gossip: that member tells only those that
-// it knows, and others may join at the same time. Records in a first table are new only
-// to this peer.
-func (sp *spreader) handOn(r *row) {
-	if !sp.firstTable {
-		sp.out.Sends = append(sp.out.Sends, Send{Gossip: true, Msg: News{Recs: []Rec{sp.table.export(r)}}})
+// tellFailed tells the sender of a message its record, if that says failed.
+func (sp *spreader) tellFailed(sender ID) {
+	if r := sp.table.other(sender); r != nil && r.State == Failed && sp.now-r.told >= tellEvery {
+		sp.tell(r)
 	}
 }
 
-// announceSelf sends this peer's record to everybody.
-func (sp *spreader) announceSelf() {
-	sp.again = repeatTicks
-	sp.out.Sends = append(sp.out.Sends, Send{To: sp.everybody(), Gossip: true, Msg: News{From: sp.self.ID, Recs: []Rec{sp.table.export(sp.self)}}})
-}
-
-// sendRecord sends this peer's record to everybody.
-func (sp *spreader) sendRecord() {
-	sp.again = repeatTicks
-	sp.out.Sends = append(sp.out.Sends, Send{To: sp.everybody(), Gossip: true, Msg: RecordOf{Peer: sp.self.ID}})
-}
-
-// send sends m to the given members, leaving out those that are unknown: messages of
-// strangers may name any ID.
+// send sends m to the given members, leaving out those that are unknown: an unauthenticated
+// sender may name any ID.
 func (sp *spreader) send(to []ID, m Message) {
-	if to = slices.DeleteFunc(to, func(id ID) bool { return sp.table.rows[id] == nil }); len(to) == 0 {
-		return
+	if to = slices.DeleteFunc(to, func(id ID) bool { return sp.table.rows[id] == nil }); len(to) > 0 {
+		sp.out.Sends = append(sp.out.Sends, Send{To: to, Msg: m})
 	}
-	sp.out.Sends = append(sp.out.Sends, Send{To: to, Msg: m})
 }

@@ -47,7 +47,7 @@ const (
 
 // broadcast is one item in the queue of gossip.
 type broadcast struct {
-	about   ID // 0 for messages of the core
+	about   ID
 	deliver func(*simProc)
 	sent    int
 }
@@ -55,7 +55,7 @@ type broadcast struct {
 const (
 	probeEvery   = 2 * time.Second
 	probeWait    = 500 * time.Millisecond
-	gossipEvery  = 200 * time.Millisecond
+	gossipEvery  = 500 * time.Millisecond
 	gossipTo     = 3
 	gossipSize   = 12
 	gossipToDead = 30 * time.Second
@@ -100,7 +100,7 @@ func (s *swimNode) take(st swimState) {
 		if st.state >= swimDead {
 			m.died = p.w.now
 		}
-		p.step(Swim{Peer: st.id, Addr: st.addr, Dead: st.state >= swimDead})
+		p.step(Swim{Peer: st.id, Dead: st.state >= swimDead})
 		return
 	case st.state == swimAlive:
 		if st.inc <= m.inc {
@@ -125,10 +125,10 @@ func (s *swimNode) take(st swimState) {
 	case st.state >= swimDead:
 		m.died = p.w.now
 		if was < swimDead {
-			p.step(Swim{Peer: m.id, Addr: m.addr, Dead: true})
+			p.step(Swim{Peer: m.id, Dead: true})
 		}
 	case was >= swimDead:
-		p.step(Swim{Peer: m.id, Addr: m.addr, Dead: false})
+		p.step(Swim{Peer: m.id, Dead: false})
 	}
 }
 
@@ -136,11 +136,6 @@ func (s *swimNode) take(st swimState) {
 func (s *swimNode) tell(st swimState) {
 	s.queue = slices.DeleteFunc(s.queue, func(b *broadcast) bool { return b.about == st.id })
 	s.queue = append(s.queue, &broadcast{about: st.id, deliver: func(o *simProc) { o.swim.take(st) }})
-}
-
-// spread queues a message of the core.
-func (s *swimNode) spread(deliver func(*simProc)) {
-	s.queue = append(s.queue, &broadcast{deliver: deliver})
 }
 
 func (s *swimNode) leave() {

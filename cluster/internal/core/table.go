@@ -42,6 +42,7 @@ type table struct {
 	gone    int                     // rows that are out of the ring
 	expires time.Duration           // when the first of them is dropped
 	hash    uint64
+	changed time.Duration // when hash last changed
 
 	hot       []*row // on which time alone may decide; each tick checks them
 	touched   []*row // changed by this input; identity.settle checks them
@@ -153,7 +154,7 @@ func (tb *table) insert(rec Rec) *row {
 	tb.warnCase(r)
 	tb.address(r)
 	tb.inherit(r)
-	tb.hash += r.sum()
+	tb.hash, tb.changed = tb.hash+r.sum(), tb.now
 	tb.moved(r, 0, r.State)
 	tb.touched = append(tb.touched, r)
 	return r
@@ -243,9 +244,10 @@ func (tb *table) disinherit(r *row, prev ID) {
 // edit changes r by f, and updates all that depends on it.
 func (tb *table) edit(r *row, f func()) {
 	state, addr, prev, since := r.State, r.Addr, r.Prev, r.since
-	tb.hash -= r.sum()
-	f()
-	tb.hash += r.sum()
+	sum := r.sum()
+	if f(); r.sum() != sum {
+		tb.hash, tb.changed = tb.hash-sum+r.sum(), tb.now
+	}
 	if r.Addr != addr {
 		tb.unaddress(r, addr)
 		tb.address(r)

@@ -14,6 +14,7 @@ type identity struct {
 	view       *view
 	spread     *spreader
 	repair     *repairer
+	search     *searcher
 	own        *selfState
 }
 
@@ -32,7 +33,7 @@ func (r *row) replaces(o *row) bool {
 // forget drops the departed instances of a name on all members, also those that are only
 // remembered from an earlier run, here or elsewhere.
 func (nm *identity) forget(name string) {
-	for _, m := range nm.repair.memory {
+	for _, m := range nm.search.memory {
 		if m.Name == name && nm.table.rows[m.ID] == nil {
 			nm.table.insert(Rec{ // others accept only records with wire versions that they speak
 				ID: m.ID, Name: m.Name, Addr: m.Addr, Epoch: 1, State: Failed, Cause: Unreachable,
@@ -42,10 +43,11 @@ func (nm *identity) forget(name string) {
 	}
 	for _, r := range nm.table.named(name) {
 		if r != nm.self && r.departed() {
-			nm.spread.announceWith(r, func() { nm.table.edit(r, func() { r.State, r.Cause = Forgotten, NoCause }) })
+			nm.table.edit(r, func() { r.State, r.Cause = Forgotten, NoCause })
+			nm.spread.announce(r)
 		}
 	}
-	nm.repair.recollect(0)
+	nm.search.recollect(0)
 }
 
 // sweep drops the instances whose time to be remembered is over, and the oldest ones if
@@ -99,11 +101,11 @@ func (nm *identity) move(in Move) {
 	rec.Epoch, rec.State, rec.Cause, rec.Level, rec.Number, rec.Age = 1, Alive, NoCause, 0, 1, 0
 	r := nm.table.insert(rec)
 	r.number, r.body, r.data = 1, old.body, old.data
-	nm.self, nm.own.health, nm.spread.again = r, health{}, 0
+	nm.self, nm.own.health = r, health{}
 	nm.confidence.cutOff, nm.confidence.stalled, nm.confidence.patience = false, 0, 0
 	nm.repair.greeted, nm.repair.greet = false, retry{}
 	nm.replace(old, r)
-	nm.spread.announceSelf()
+	nm.spread.broadcast(nm.spread.newsOf(r))
 }
 
 // settle updates names and what is shown after all changes of a Step. It looks at whole

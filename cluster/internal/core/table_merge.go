@@ -21,7 +21,9 @@ func (mg *merger) takeNews(in News) {
 	}
 	for i := range in.Recs {
 		rec := &in.Recs[i]
-		mg.merge(rec, !mg.needsConfirmation(rec, in.From), in.From)
+		if r := mg.merge(rec, !mg.needsConfirmation(rec, in.From), in.From); r != nil {
+			mg.voting.confirm(r, rec, true)
+		}
 	}
 }
 
@@ -49,6 +51,10 @@ func (mg *merger) takeTable(in Table) {
 		mg.table.grow(len(in.Recs))
 		mg.log(LogInfo, "many members joined", "count", len(in.Recs))
 	}
+	// The table of the other side of a partition accuses half of the members. They are told,
+	// and refute it; votes on all of them would cost more than the rest of the healing.
+	sender := mg.table.rows[in.From]
+	farSide, accused := sender != nil && sender.State != Alive, 0
 	for i := range in.Recs {
 		rec := &in.Recs[i]
 		if rec.State == Alive && rec.Cause != NoCause {
@@ -58,35 +64,34 @@ func (mg *merger) takeTable(in Table) {
 				rec.Cause = NoCause
 			}
 		}
-		mg.merge(rec, rec.ID == in.From, in.From)
+		r := mg.merge(rec, rec.ID == in.From, in.From)
+		if r == nil {
+			continue
+		}
+		if accused++; accused > watchWidth && farSide {
+			mg.spread.send([]ID{r.ID}, News{From: mg.self.ID, Recs: []Rec{*rec}})
+		} else {
+			mg.voting.confirm(r, rec, accused <= watchWidth)
+		}
 	}
 	if mg.firstTable {
-		mg.spread.announceSelf()
-		mg.spread.sendRecord() // otherwise each member would ask for it
+		mg.spread.broadcast(mg.spread.newsOf(mg.self))
+		mg.spread.broadcast(RecordOf{Peer: mg.self.ID}) // otherwise each member would ask for it
 	}
 }
 
-// merge handles one record. fresh means that it was just decided, or comes from its
-// owner, and is not hearsay.
-func (mg *merger) merge(rec *Rec, fresh bool, from ID) {
+// merge handles one record. fresh means that it was just decided, or comes from its owner. If
+// it is a verdict that must be confirmed first, merge returns the row of its subject.
+func (mg *merger) merge(rec *Rec, fresh bool, from ID) (unconfirmed *row) {
 	if rec.ID == mg.self.ID {
 		mg.own.refute(rec, from)
-		return
+		return nil
 	}
 	r := mg.table.rows[rec.ID]
 	switch {
 	case r == nil:
-		mg.admit(rec)
-		if r = mg.table.rows[rec.ID]; r == nil {
-			return
-		}
-		if fresh {
-			r.spoke = mg.now
-		}
-		if from != rec.ID && r.State == Alive && !mg.firstTable && len(mg.table.ring) <= directSends {
-			mg.spread.send([]ID{r.ID}, News{From: mg.self.ID, Recs: []Rec{mg.table.export(mg.self)}}) // r may not know this peer either
-		}
-		return
+		mg.admit(rec, fresh)
+		return nil
 	case rec.Number > r.Rec.Number:
 		mg.meta.announced(r, rec.Number)
 	}
@@ -99,25 +104,26 @@ func (mg *merger) merge(rec *Rec, fresh bool, from ID) {
 	switch {
 	case !rec.worse(&r.Rec):
 		if fresh && from != 0 && from != rec.ID && r.Epoch > rec.Epoch {
-			mg.spread.send([]ID{from}, News{From: mg.self.ID, Recs: []Rec{mg.table.export(r)}}) // the sender has missed that r raised its epoch
+			mg.spread.correct(from, r)
 		}
 	case r.State.gone() && !rec.State.gone() && len(mg.table.ring) >= maxLive: // no room, as in admit
 	case fresh || rec.ownWord() || final || r.State >= rec.State:
 		mg.voting.adopt(r, rec)
-		if fresh {
-			mg.spread.passOn(r)
+		if fresh || rec.State == Alive {
+			mg.spread.relay(r)
 		}
 		if len(r.votes) > 0 { // they arrived before rec
 			mg.voting.judge(r)
 		}
 	default:
-		mg.voting.confirm(r, rec)
+		return r
 	}
+	return nil
 }
 
 // admit adds a row for a record of an unknown instance, in the state that the record
 // gives.
-func (mg *merger) admit(rec *Rec) {
+func (mg *merger) admit(rec *Rec, fresh bool) {
 	if rec.State.gone() {
 		// This peer may have dropped it already, a little earlier than others.
 		if keep := mg.table.keep(rec.State); rec.Age >= keep-keep/16 || mg.table.gone >= maxGone {
@@ -127,10 +133,12 @@ func (mg *merger) admit(rec *Rec) {
 		return
 	}
 	r := mg.table.insert(*rec)
-	mg.repair.drop(rec.ID)
 	mg.meta.announced(r, rec.Number)
 	r.beatAt = mg.now
+	if fresh {
+		r.spoke = mg.now
+	}
 	if rec.State == Alive {
-		mg.spread.handOn(r)
+		mg.spread.relay(r)
 	}
 }

@@ -34,7 +34,6 @@ type metadata struct {
 	table  *table
 	view   *view
 	spread *spreader
-	repair *repairer
 
 	fetches int // records requested in this tick
 }
@@ -52,6 +51,7 @@ func (md *metadata) announced(r *row, number uint64) {
 	}
 	if number > r.Rec.Number {
 		md.table.edit(r, func() { r.Rec.Number = number })
+		md.spread.relay(r)
 	}
 	md.lacks(r)
 }
@@ -97,18 +97,13 @@ func (md *metadata) take(in Record) {
 		return
 	}
 	news := r.number > 0 || len(in.Body) > 0
-	md.table.edit(r, func() { r.Rec.Number = max(r.Rec.Number, in.Number) })
+	md.announced(r, in.Number)
 	r.number, r.body, r.data = in.Number, in.Body, in.Data
 	if r.number >= r.Rec.Number {
 		r.fetch = fetch{}
 	}
 	if news {
 		md.view.updated(r)
-	}
-	// Gossip reaches the members that the owner did not reach. A newcomer receives the
-	// records of all, which are news to nobody else.
-	if t := md.repair; t.joined && md.now-t.since > recordsMost {
-		md.out.Sends = append(md.out.Sends, Send{Gossip: true, Msg: RecordOf{Peer: r.ID}})
 	}
 }
 
@@ -124,5 +119,5 @@ func (md *metadata) publish(n uint64) {
 	s := md.self
 	md.table.edit(s, func() { s.Rec.Number = min(n, maxNumber) })
 	s.number = s.Rec.Number
-	md.spread.sendRecord()
+	md.spread.broadcast(RecordOf{Peer: s.ID})
 }

@@ -38,8 +38,10 @@ type row struct {
 	shadowed  bool          // that one started earlier, so this one is not eligible
 	hidden    bool          // a newer instance of its name is shown instead
 	retry     retry
-	nextName  *row // the next row of the same name, in whatever case
-	nextAddr  *row // the next row of the same address
+	relayed   time.Duration // when its last change was queued for a batch, 0 if never
+	queued    bool          // it is in spreader.queue
+	nextName  *row          // the next row of the same name, in whatever case
+	nextAddr  *row          // the next row of the same address
 }
 
 // doubtful reports whether a decision on r may become due by time alone.

@@ -53,7 +53,7 @@ func TestExchangeAtNewAddress(t *testing.T) {
 		t.Errorf("contacts %v, want nobody", got)
 	}
 	r.step(Move{ID: r.self.ID + 1<<40, Addr: recOf(99).Addr})
-	if got := r.contacted(time.Second); len(got) != 3 || total(got) != 3 {
+	if got := r.contacted(time.Second + 2*TickEvery); len(got) != 3 || total(got) != 3 {
 		t.Errorf("contacts %v, want three partners in turn", got)
 	}
 	r.step(Table{From: r.about.ID})
@@ -97,25 +97,7 @@ func TestWhoIsLookedFor(t *testing.T) {
 				p.watch.heard, p.watch.since = 0, 0
 			}
 		}, []ID{recOf(1).ID, recOf(2).ID}},
-		{"one that SWIM alone knows", nil, func(r *rig) { r.step(Swim{Peer: 5, Addr: recOf(9).Addr}) }, []ID{5}},
-		{"not once SWIM holds it dead", nil, func(r *rig) {
-			r.step(Swim{Peer: 5, Addr: recOf(9).Addr})
-			r.step(Swim{Peer: 5, Addr: recOf(9).Addr, Dead: true})
-		}, nil},
-		{"again once SWIM takes that back, and others all the time", nil, func(r *rig) {
-			r.step(Swim{Peer: 5, Addr: recOf(9).Addr})
-			r.step(Swim{Peer: 6, Addr: recOf(8).Addr})
-			r.step(Swim{Peer: 5, Addr: recOf(9).Addr, Dead: true})
-			r.step(Swim{Peer: 5, Addr: recOf(9).Addr})
-		}, []ID{5, 6}},
-		{"not once it has sent its table", nil, func(r *rig) {
-			r.step(Swim{Peer: 5, Addr: recOf(9).Addr})
-			r.step(Table{From: 5})
-		}, nil},
-		{"nor once its record has arrived", nil, func(r *rig) {
-			r.step(Swim{Peer: recOf(9).ID, Addr: recOf(9).Addr})
-			r.step(News{Recs: []Rec{recOf(9)}})
-		}, nil},
+		{"nor one that SWIM alone knows: it may be of another cluster", nil, func(r *rig) { r.step(Swim{Peer: 5}) }, nil},
 		{"one of an earlier run", nil, func(r *rig) {
 			r.step(Remembered{[]Memory{{ID: 5, Name: "a", Addr: recOf(9).Addr}}})
 		}, []ID{5}},
@@ -167,9 +149,9 @@ func TestLookingIsBounded(t *testing.T) {
 	r := newRig(t, 3)
 	recs := failedRecs(150)
 	r.step(News{Recs: recs})
-	got := r.contacted(150 * time.Second)
-	if n, most := total(got), retryBurst+150*retryRate; n > most || n < most-retryRate {
-		t.Errorf("%d dials in 150 s, want about %d", n, most)
+	got := r.contacted(180 * time.Second)
+	if n, most := total(got), searchBurst+int(180*time.Second/searchEvery)+1; n > most || n < most-2 {
+		t.Errorf("%d dials in 180 s, want about %d", n, most)
 	}
 	if len(got) != 150 {
 		t.Errorf("%d of 150 had their turn", len(got))
@@ -196,8 +178,8 @@ func TestLookingIsBounded(t *testing.T) {
 	}
 }
 
-// If SWIM holds a partner dead that is heard, tables are exchanged with it every askAgain.
-// The dials to lost members do not crowd that out, and one limit holds for both.
+// If SWIM holds a partner dead that is heard, tables are exchanged with it. The dials to lost
+// members do not crowd that out.
 func TestSwimIsCorrectedBesideLostMembers(t *testing.T) {
 	for phase := range 5 { // the ticks in which the bucket gains a whole number of tokens
 		r := newRig(t, 3)
@@ -205,8 +187,8 @@ func TestSwimIsCorrectedBesideLostMembers(t *testing.T) {
 		r.contacted(time.Second + time.Duration(phase)*TickEvery)
 		r.step(Swim{Peer: r.about.ID, Dead: true})
 		got := r.contacted(10 * askAgain)
-		if n, most := got[r.about.ID], 30*retryRate+1; n != 10 || total(got) > most {
-			t.Errorf("phase %d: %d exchanges with it and %d in all, want 10 and at most %d", phase, n, total(got), most)
+		if n, most := got[r.about.ID], int(10*askAgain/searchEvery)+11; n < 5 || total(got) > most {
+			t.Errorf("phase %d: %d exchanges with it and %d in all, want at least 5 and at most %d", phase, n, total(got), most)
 		}
 	}
 }
@@ -235,20 +217,6 @@ func TestForgottenAreDialledRarely(t *testing.T) {
 	r.step(Table{From: 5})
 	if n := r.contacted(time.Second)[5]; n < 2 {
 		t.Errorf("%d dials in the second after its table, want at least 2", n)
-	}
-}
-
-// An instance that only SWIM knows has differsFor to announce itself. Then it is dialled
-// a few times, with pauses.
-func TestUnknownIsDialledAFewTimes(t *testing.T) {
-	r := newRig(t, 3)
-	r.step(Swim{Peer: 5, Addr: recOf(9).Addr})
-	early, first, later := r.contacted(differsFor - TickEvery)[5], r.contacted(time.Second)[5], r.contacted(time.Minute)[5]
-	if early > 0 || first < 2 || first > 3 || first+later != unknownTries {
-		t.Errorf("%d dials too early, %d in the first second and %d later, want 0, 2 or 3, and %d in all", early, first, later, unknownTries)
-	}
-	if n := len(r.repair.unknown); n > 0 {
-		t.Errorf("%d still take up room", n)
 	}
 }
 
@@ -526,19 +494,5 @@ func TestUnseenIsForgottenByName(t *testing.T) {
 	}
 	if out := r.step(Tick{}); len(out.Forgotten) != 1 || out.Forgotten[0].Name != "a" {
 		t.Errorf("told of %v, want a", out.Forgotten)
-	}
-}
-
-// Whoever makes up instances cannot fill the memory, or cause a flood of dials.
-func TestUnknownIsBounded(t *testing.T) {
-	r := newRig(t, 3)
-	for i := range 2 * (maxUnknown + 10) {
-		r.step(Swim{Peer: ID(2000 + i/2), Addr: recOf(9).Addr}) // each is told of twice
-	}
-	if n, m := len(r.repair.order), len(r.repair.unknown); n != maxUnknown || m != n {
-		t.Errorf("keeps %d and %d, want %d", n, m, maxUnknown)
-	}
-	if n, most := total(r.contacted(10*time.Second)), retryBurst+10*retryRate; n > most {
-		t.Errorf("%d dials in 10 s, want at most %d", n, most)
 	}
 }

@@ -89,15 +89,14 @@ func TestOwnWordInATable(t *testing.T) {
 	}
 }
 
-// A peer sends its record to the members that may be alive and to failed ones, each once
-// and at most to selfSends.
+// A peer sends its record to the members that may be alive, each once and at most to selfSends.
 func TestWhoIsToldOfThisPeer(t *testing.T) {
 	r := newRig(t, 2)
 	for _, s := range []string{"5 a 1 suspect", "6 b 2 failed", "7 c 3 left", "8 d 4 forgotten"} {
 		r.step(News{Recs: []Rec{parseMember(t, s)}})
 	}
 	to := r.step(SetRecord{}).Sends[0].To
-	if got, want := slices.Sorted(slices.Values(to)), []ID{5, 6, recOf(1).ID}; !slices.Equal(got, want) {
+	if got, want := slices.Sorted(slices.Values(to)), []ID{5, recOf(1).ID}; !slices.Equal(got, want) {
 		t.Errorf("tells %v, want %v", got, want)
 	}
 
@@ -106,17 +105,6 @@ func TestWhoIsToldOfThisPeer(t *testing.T) {
 	to = r.step(SetRecord{}).Sends[0].To
 	if len(to) != selfSends || slices.Contains(to, 6) {
 		t.Errorf("tells %d in a large cluster, want %d that are alive", len(to), selfSends)
-	}
-}
-
-// In a cluster that is too large to tell everybody, a peer tells all its partners.
-func TestPartnersAreToldOfThisPeer(t *testing.T) {
-	r := newRig(t, 2*selfSends)
-	to := r.step(SetRecord{}).Sends[0].To
-	for _, p := range r.watches.partners {
-		if !slices.Contains(to, p.ID) {
-			t.Errorf("partner %d is not told", p.ID)
-		}
 	}
 }
 

@@ -62,7 +62,9 @@ func TestVouching(t *testing.T) {
 		r := newRig(t, 7)
 		r.apply(parseRec(t, tt.rec))
 		r.confidence.doubt, r.confidence.few = tt.doubt, tt.few
-		if got := r.spread.newsOf(r.about).From == r.self.ID; got != tt.vouches {
+		r.out.reset()
+		r.spread.sendRows([]ID{recOf(1).ID}, r.about)
+		if got := r.out.Sends[0].Msg.(News).From == r.self.ID; got != tt.vouches {
 			t.Errorf("%+v: vouches %v", tt, got)
 		}
 	}
@@ -242,7 +244,7 @@ func TestInsist(t *testing.T) {
 // Two accusers need longer if this peer is out of rotation itself.
 func TestOutOfRotationWaitsLonger(t *testing.T) {
 	r := newRig(t, 7)
-	r.own.outage, r.own.need, r.own.clean = true, time.Hour, r.now
+	r.sitOut()
 	r.votes("ss....")
 	r.wait(doubtWait - 50*time.Millisecond)
 	if r.about.State != Alive {

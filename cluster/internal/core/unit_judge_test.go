@@ -535,7 +535,7 @@ func TestSwimAndOtherNews(t *testing.T) {
 		{"the partners suspect the member", func(r *rig) { r.hear(recOf(1).ID, "1 suspect overdue") }, "1 failed unreachable"},
 		{"the member reports its own trouble", func(r *rig) { r.hear(r.about.ID, "1 suspect lossy") }, "1 suspect lossy"},
 		{"a new epoch needs a new wait", func(r *rig) { r.hear(r.about.ID, "2 alive"); r.vote(1, Silent) }, "2 alive"},
-		{"this peer is out of rotation", func(r *rig) { r.own.outage, r.own.need, r.own.clean = true, time.Hour, r.now }, "1 alive"},
+		{"this peer is out of rotation", func(r *rig) { r.sitOut() }, "1 alive"},
 		{"this peer was held up", func(r *rig) { r.step(Late{Gap: time.Second}) }, "1 alive"},
 	} {
 		r := newRig(t, 7)

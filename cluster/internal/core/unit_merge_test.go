@@ -160,13 +160,13 @@ func TestKnownNewsEndsHere(t *testing.T) {
 	}
 }
 
-// A table is no announcement. What it says of known or departed members is not handed on,
+// A table is no announcement. Its verdicts are not handed on,
 // and its sender gets this peer's table anyway.
 func TestTableCausesNoNews(t *testing.T) {
 	for _, tt := range []struct {
 		member int
 		rec    string
-	}{{6, "1 suspect overdue"}, {6, "3 alive"}, {6, "2 left"}, {50, "1 left"}, {50, "1 suspect overdue"}} {
+	}{{6, "1 suspect overdue"}, {6, "2 left"}, {50, "1 left"}, {50, "1 suspect overdue"}} {
 		r := newRig(t, 7)
 		r.apply(parseRec(t, "2 alive"))
 		rec, in := recOf(tt.member), parseRec(t, tt.rec)
@@ -185,10 +185,10 @@ func TestFirstTable(t *testing.T) {
 		if out := r.step(Table{From: recOf(1).ID, Recs: tableOf(members)}); len(out.Logs) != lines {
 			t.Errorf("%d members: %d log lines, want %d", members, len(out.Logs), lines)
 		}
-		if len(r.sends) != 2 {
-			t.Errorf("%d members: %d messages, want its news and its tags", members, len(r.sends))
+		if len(r.sends) != 3 {
+			t.Errorf("%d members: %d messages, want its news, its tags and a batch", members, len(r.sends))
 		}
-		if got := r.toldOf(r.self.ID); len(got) != members-1 {
+		if got := r.sends[0].To; len(got) != members-1 {
 			t.Errorf("%d members: announces itself to %v, want each of the others once", members, got)
 		}
 		if out := r.step(Table{From: recOf(1).ID, Recs: tableOf(members)}); len(out.Logs) > 0 {
@@ -351,38 +351,6 @@ func TestAdmit(t *testing.T) {
 	}
 }
 
-// Two that join by a third at the same time do not know of each other. The first to hear
-// of the other says so to it; one that spoke itself knows already.
-func TestNewcomersMeet(t *testing.T) {
-	for _, tt := range []struct {
-		how  string
-		from ID
-		want bool
-	}{
-		{"gossip", 0, true},
-		{"the table of a third", recOf(1).ID, true},
-		{"its own word", recOf(50).ID, false},
-		{"its own table", recOf(50).ID, false},
-	} {
-		r := newRig(t, 7)
-		r.step(Table{From: recOf(1).ID}) // not the first: that one is answered by an announcement to all
-		r.sends = nil
-		rec := recOf(50)
-		rec.Epoch, rec.State = 1, Alive
-		if strings.Contains(tt.how, "table") {
-			r.step(Table{From: tt.from, Recs: []Rec{rec}})
-		} else {
-			r.step(News{From: tt.from, Recs: []Rec{rec}})
-		}
-		if got := newsTo(r.sends, rec.ID, r.self.ID) != nil; got != tt.want {
-			t.Errorf("%s: greeted %v, want %v", tt.how, got, tt.want)
-		}
-		if !slices.ContainsFunc(r.sends, func(s Send) bool { return s.Gossip }) {
-			t.Errorf("%s: not handed on", tt.how)
-		}
-	}
-}
-
 // A new member whose tags and services do not follow is asked for them.
 func TestNewMemberIsAskedForItsRecord(t *testing.T) {
 	r := newRig(t, 3)
@@ -390,17 +358,6 @@ func TestNewMemberIsAskedForItsRecord(t *testing.T) {
 	r.wait(2 * fetchAfter)
 	if !slices.ContainsFunc(r.sends, func(s Send) bool { return s.Msg == Want{From: r.self.ID, Owner: recOf(3).ID} }) {
 		t.Errorf("sends %+v, want a request", r.sends)
-	}
-}
-
-// In a large cluster a newcomer is not greeted: all would do so.
-func TestNoGreetingInALargeCluster(t *testing.T) {
-	for members, want := range map[int]bool{directSends - 1: true, directSends: false} {
-		r := newRig(t, members)
-		r.step(News{Recs: []Rec{recOf(members)}})
-		if got := newsTo(r.sends, recOf(members).ID, r.self.ID) != nil; got != want {
-			t.Errorf("%d members: greeted %v, want %v", members, got, want)
-		}
 	}
 }
 

@@ -14,6 +14,12 @@ func (r *rig) tells(s string) {
 	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
 }
 
+// sitOut takes this peer out of rotation for an hour.
+func (r *rig) sitOut() {
+	r.table.edit(r.self, func() { r.self.State, r.self.Cause = Suspect, Overdue })
+	r.own.outage, r.own.need, r.own.clean = true, time.Hour, r.now
+}
+
 // Each row is what this peer is told of itself, one after the other, and what it
 // says of itself then.
 func TestTold(t *testing.T) {
@@ -342,20 +348,4 @@ func (r *rig) miss(n int, d time.Duration) {
 	}
 	r.wait(d)
 	clear(r.quiet)
-}
-
-// A peer sends news of itself to everybody once more, after repeatTicks.
-func TestOwnNewsIsRepeated(t *testing.T) {
-	for _, in := range []Input{News{Recs: []Rec{{ID: recOf(0).ID, Name: recOf(0).Name, Epoch: 1, State: Suspect}}}, SetRecord{}} {
-		r := newRig(t, 7)
-		r.wait(time.Second)
-		r.step(in)
-		for tick := 1; tick <= 3*repeatTicks; tick++ {
-			r.sends = nil
-			r.wait(50 * time.Millisecond)
-			if got := newsTo(r.sends, recOf(3).ID, r.self.ID) != nil; got != (tick == repeatTicks) {
-				t.Errorf("%T, tick %d: sent %v", in, tick, got)
-			}
-		}
-	}
 }

@@ -267,45 +267,6 @@ func TestUnreachableForMeAlone(t *testing.T) {
 	}
 }
 
-// In a large cluster the partners share out whom they tell: together they tell
-// everybody, and gossip repeats it.
-func TestShare(t *testing.T) {
-	const n = 200
-	told := map[ID]int{}
-	deciders := map[ID]bool{}
-	var about *row
-	for i := range n {
-		c := New(Config{Self: recOf(i), Seed: 1}, time.Hour)
-		c.Step(time.Hour, Table{From: 1, Recs: tableOf(n)})
-		about = c.table.rows[recOf(7).ID]
-		if !slices.Contains(c.watches.partnersOf(nil, about), c.self) {
-			continue
-		}
-		deciders[c.self.ID] = true
-		c.out.reset()
-		c.voting.verdict(about, Failed, Crashed)
-		s := c.out.Sends[0]
-		if !s.Gossip {
-			t.Error("gossip does not repeat it")
-		}
-		for _, id := range s.To {
-			told[id]++
-		}
-	}
-	for i := range n {
-		id := recOf(i).ID
-		if told[id] == 0 && !deciders[id] {
-			t.Errorf("%d is told by nobody", id)
-		}
-		if id != about.ID && !deciders[id] && told[id] != toldBy {
-			t.Errorf("%d is told %d times, want by %d", id, told[id], toldBy)
-		}
-	}
-	if told[about.ID] != 2*watchWidth {
-		t.Errorf("the member itself is told %d times, want by all its partners", told[about.ID])
-	}
-}
-
 // Hostile and unlikely inputs harm nobody.
 func TestUnlikelyInputs(t *testing.T) {
 	r := newRig(t, 4)

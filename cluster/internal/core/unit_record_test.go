@@ -1,7 +1,6 @@
 package core
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -130,28 +129,6 @@ func TestRecordIsAnUpdate(t *testing.T) {
 	}
 }
 
-// A record is handed on by gossip, but not by a newcomer, which receives those of all.
-func TestRecordIsHandedOn(t *testing.T) {
-	rec := recOf(1)
-	for _, tt := range []struct {
-		why   string
-		met   Input
-		after time.Duration
-		want  bool
-	}{
-		{"before its first table", News{Recs: []Rec{rec}}, time.Minute, false},
-		{"soon after it", Table{From: rec.ID, Recs: []Rec{rec}}, recordsMost / 2, false},
-		{"later", Table{From: rec.ID, Recs: []Rec{rec}}, 2 * recordsMost, true},
-	} {
-		c := New(Config{Self: recOf(0)}, time.Hour)
-		c.Step(time.Hour, tt.met)
-		out := c.Step(time.Hour+tt.after, Record{Peer: rec.ID, Number: 1})
-		if got := slices.ContainsFunc(out.Sends, func(s Send) bool { return s.Gossip && s.Msg == RecordOf{Peer: rec.ID} }); got != tt.want {
-			t.Errorf("%s: handed on %v, want %v", tt.why, got, tt.want)
-		}
-	}
-}
-
 // Whoever spreads a record in this peer's name is contradicted.
 func TestForgedRecord(t *testing.T) {
 	for why, tt := range map[string]struct {
@@ -193,8 +170,8 @@ func TestSetRecord(t *testing.T) {
 	if in.Number != 2 || string(in.Body) != "new" || in.Data != 7 {
 		t.Errorf("shown %d %q %v, want 2 new 7", in.Number, in.Body, in.Data)
 	}
-	if len(out.Changes) != 1 || out.Changes[0].Kind != Updated || len(out.Sends) != 1 || len(out.Sends[0].To) != 2 {
-		t.Errorf("changes %v, sends %v, want one each, to the two others", out.Changes, out.Sends)
+	if len(out.Changes) != 1 || out.Changes[0].Kind != Updated || len(out.Sends) != 2 || len(out.Sends[0].To) != 2 {
+		t.Errorf("changes %v, sends %v, want one change, and its record and a batch to the two others", out.Changes, out.Sends)
 	}
 }
 

@@ -567,9 +567,8 @@ func (c *Core) clone() *Core {
 	n.table.ring, n.table.missing, n.watches.partners, n.table.hot, n.table.touched = all(c.table.ring), all(c.table.missing), all(c.watches.partners), all(c.table.hot), all(c.table.touched)
 	n.table.names, n.table.addrs, n.table.heirs = copied(c.table.names, to), copied(c.table.addrs, to), copied(c.table.heirs, all)
 	n.own.votes = slices.Clone(c.own.votes)
-	t := &n.repair
-	t.wanted, t.memory, t.order = slices.Clone(t.wanted), slices.Clone(t.memory), slices.Clone(t.order)
-	t.unknown = copied(t.unknown, func(u *unknown) *unknown { v := *u; return &v })
+	n.spread.queue, n.spread.neighbours = all(c.spread.queue), [2]*row{to(c.spread.neighbours[0]), to(c.spread.neighbours[1])}
+	n.search.memory = slices.Clone(c.search.memory)
 	return &n
 }
 

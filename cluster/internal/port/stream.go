@@ -1,6 +1,7 @@
 package port
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -122,6 +123,30 @@ func (p *Port) Send(ctx context.Context, addr netip.AddrPort, frame []byte, key 
 	head := append([]byte{msgLabel, byte(len(p.cfg.Label))}, p.cfg.Label...)
 	_, err = conn.Write(append(head, sealStream(key, userMessage(frame), p.cfg.Label)...))
 	return err
+}
+
+// Pull returns the user state of the peer at addr. It sends a push/pull without nodes and state,
+// so that peer learns nothing. The error is that of Attempt.Explain.
+func (p *Port) Pull(addr netip.AddrPort) ([]byte, error) {
+	a := p.Attempt()
+	defer a.Done()
+	conn, err := p.DialAddressTimeout(memberlist.Address{Addr: addr.String(), Name: a.Name}, maxDial)
+	if err != nil {
+		return nil, a.Explain(addr, err)
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(readTimeout))
+	if err = memberlist.AddLabelHeaderToStream(conn, p.cfg.Label); err == nil {
+		_, err = conn.Write([]byte{msgPushPull, 0x80}) // an empty header
+	}
+	var answer []byte
+	if err == nil {
+		answer, err = io.ReadAll(conn)
+	}
+	if state := userState(answer); state != nil {
+		return state, nil
+	}
+	return nil, a.Explain(addr, cmp.Or(err, errIntake))
 }
 
 // userMessage encodes frame as memberlist's user message.

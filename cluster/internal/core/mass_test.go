@@ -1,0 +1,82 @@
+package core
+
+import (
+	"fmt"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+// cost is what a phase of a partition took.
+type cost struct {
+	took             time.Duration
+	datagrams, dials int // for each member, until 5 s after the views had converged
+}
+
+// partition cuts n members in halves and heals them. It also returns how often one was shown
+// as out of rotation in its own half.
+func partition(t *testing.T, n int) (cut, heal cost, wronged int) {
+	s := newScenario(max(firstSeed(), 1))
+	w := s.w
+	s.do("start " + strconv.Itoa(n))
+	s.do("run 20s")
+	s.do("mark")
+	phase := func(command string) (c cost) {
+		packets := w.packets
+		clear(w.dials)
+		s.do(command)
+		took, ok := w.until(time.Minute, func() bool { return s.holds("whole", nil) })
+		if !ok {
+			t.Fatalf("%s: not converged", command)
+		}
+		w.run(5 * time.Second)
+		for _, d := range w.dials {
+			c.dials += d
+		}
+		return cost{took, int(w.packets-packets) / n, c.dials / n}
+	}
+	cut = phase(fmt.Sprintf("cut n1-n%d | n%d-n%d", n/2, n/2+1, n))
+	heal = phase("heal")
+	for _, ch := range w.history[s.marked:] {
+		if o := w.proc(ch.about); ch.from == Alive && ch.to > Alive && (o.h.index < n/2) == (ch.viewer.h.index < n/2) {
+			wronged++
+		}
+	}
+	t.Logf("%d members: cut %+v, heal %+v, wronged %d", n, cut, heal, wronged)
+	return cut, heal, wronged
+}
+
+// What a partition costs each member does not grow with the cluster.
+func TestPartitionCostIsBounded(t *testing.T) {
+	slow.Test(t)
+	if raceDetector {
+		t.Skip("large: see long_test.go")
+	}
+	smallCut, smallHeal, smallWronged := partition(t, 50)
+	cut, heal, wronged := partition(t, 200)
+	if small, large := smallCut.datagrams+smallHeal.datagrams, cut.datagrams+heal.datagrams; 2*large > 3*small {
+		t.Errorf("%d datagrams a member among 200, %d among 50: want at most 1.5 times as many", large, small)
+	}
+	if wronged += smallWronged; cut.took > 8*time.Second || heal.took > 8*time.Second || wronged > 0 {
+		t.Errorf("noticed after %v, healed after %v, %d false suspicions: want 8 s and none", cut.took, heal.took, wronged)
+	}
+}
+
+// All members together dial a failed host at most twice a second, from the start.
+func TestMembersShareTheSearch(t *testing.T) {
+	slow.Test(t)
+	if raceDetector {
+		t.Skip("large: see long_test.go")
+	}
+	s := newScenario(1)
+	for _, line := range []string{"start 100", "run 20s", "kill n7", "run 1s"} {
+		s.do(line)
+	}
+	clear(s.w.dials)
+	s.do("run 100s")
+	if n := s.w.dials[s.w.host("n7").addr]; n < 100 || n > 200 {
+		t.Errorf("%d dials in 100 s, want 100 to 200", n)
+	}
+}
