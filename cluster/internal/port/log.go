@@ -1,7 +1,8 @@
 package port
 
 import (
-	stdlog "log"
+	"errors"
+	"io"
 	"net"
 	"net/netip"
 	"strings"
@@ -32,6 +33,7 @@ type memberlistRule struct {
 
 const (
 	wrongKey   = "gossip dropped: sent without this cluster's key; give all peers the same key file"
+	noKey      = "gossip dropped: it is encrypted and this peer has no key; give it the cluster's key file"
 	wrongLabel = "gossip dropped: it belongs to a cluster with another label"
 	badGossip  = "gossip dropped: malformed"
 	badMember  = "announcement dropped"
@@ -76,7 +78,7 @@ var memberlistRules = []memberlistRule{
 	{"Decrypt packet failed", hclog.Warn, wrongKey},
 	{"failed to receive: no installed keys", hclog.Warn, wrongKey},
 	{"failed to receive: encryption is configured but", hclog.Warn, wrongKey},
-	{"failed to receive: remote state is encrypted", hclog.Warn, "gossip dropped: it is encrypted and this peer has no key; give it the cluster's key file"},
+	{"failed to receive: remote state is encrypted", hclog.Warn, noKey},
 	{"failed to receive: unsupported encryption", hclog.Warn, wrongKey},
 	{"failed to receive: payload is too small", hclog.Warn, wrongKey},
 	{"failed to receive: cannot decrypt", hclog.Warn, wrongKey},
@@ -120,18 +122,18 @@ var memberlistRules = []memberlistRule{
 	{"Was able to connect to", hclog.Warn, "gossip over UDP fails while TCP works: open UDP on the gossip port in both directions"},
 }
 
-// newMemberlistLogger returns a logger for memberlist.Config.Logger that writes to log
+// newMemberlistWriter returns the output of memberlist.Config.Logger, which writes to log
 // with corrected levels. Warnings that strangers can cause are limited to one a minute
 // for each source, which tells how many were suppressed, and text from strangers cannot
 // forge a line. Suppressed lines are logged at trace level. now is the clock for the
 // minutes; it must be safe for concurrent use.
-func newMemberlistLogger(log hclog.Logger, now func() time.Time) *stdlog.Logger {
-	return stdlog.New(&memberlistWriter{
+func newMemberlistWriter(log hclog.Logger, now func() time.Time) *memberlistWriter {
+	return &memberlistWriter{
 		log:     log,
 		now:     now,
 		sources: limiter[netip.Addr]{most: maxLogSources},
 		kinds:   limiter[string]{most: maxLogKinds},
-	}, "", 0)
+	}
 }
 
 // memberlistWriter handles one line for each Write.
@@ -146,10 +148,29 @@ type memberlistWriter struct {
 
 // Write logs the one line in p. It never fails.
 func (w *memberlistWriter) Write(p []byte) (int, error) {
-	line := parseMemberlistLine(p)
+	w.write(parseMemberlistLine(p))
+	return len(p), nil
+}
+
+// refused logs why the port has dropped a datagram or a stream.
+func (w *memberlistWriter) refused(from netip.AddrPort, err error) {
+	line := memberlistLine{level: hclog.Warn, message: badGossip, err: tidy([]byte(err.Error())), from: from}
+	_, broken := errors.AsType[net.Error](err)
+	switch {
+	case errors.Is(err, errSealed), errors.Is(err, errPlain):
+		line.message = wrongKey
+	case errors.Is(err, errNoKey):
+		line.message = noKey
+	case broken, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF): // its sender died, or was too slow
+		line.level, line.message = hclog.Debug, "gossip stream ended early"
+	}
+	w.write(line)
+}
+
+func (w *memberlistWriter) write(line memberlistLine) {
 	if line.level < hclog.Warn {
 		w.log.Log(line.level, line.message, line.args(0)...)
-		return len(p), nil
+		return
 	}
 	now := w.now()
 	w.mu.Lock()
@@ -170,7 +191,6 @@ func (w *memberlistWriter) Write(p []byte) (int, error) {
 	default:
 		w.log.Warn(line.message, line.args(suppressed)...)
 	}
-	return len(p), nil
 }
 
 // memberlistLine is a parsed line.

@@ -6,6 +6,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	stdlog "log"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -383,4 +384,8 @@ func sourceOfFunc(f any) string {
 	pc := reflect.ValueOf(f).Pointer()
 	file, _ := runtime.FuncForPC(pc).FileLine(pc)
 	return file
+}
+
+func newMemberlistLogger(to hclog.Logger, now func() time.Time) *stdlog.Logger {
+	return stdlog.New(newMemberlistWriter(to, now), "", 0)
 }

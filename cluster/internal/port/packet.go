@@ -61,7 +61,6 @@ func (p *Port) readPackets() {
 			p.cfg.WatchPacket(buf[:n], source)
 			continue
 		}
-		from := net.UDPAddrFromAddrPort(source)
 		// openPacket copies, because memberlist keeps parts of the datagram.
 		b, err := p.openPacket(buf[:n], source)
 		_, message, label := cutLabel(b)
@@ -72,19 +71,15 @@ func (p *Port) readPackets() {
 		if errors.Is(err, errRepeated) {
 			continue // networks repeat datagrams, too
 		}
-		if errors.Is(err, errSealed) {
-			p.log.Printf("[ERR] memberlist: Decrypt packet failed: %v %s", err, memberlist.LogAddress(from))
-			continue
-		}
 		if err != nil {
-			p.log.Printf("[ERR] memberlist: failed to receive: %v %s", err, memberlist.LogAddress(from))
+			p.log.refused(source, err)
 			continue
 		}
 		if ours && message[0] == msgUser && p.cfg.Urgent(message[1:]) {
 			continue
 		}
 		select {
-		case p.packets <- &memberlist.Packet{Buf: b, From: from, Timestamp: at}:
+		case p.packets <- &memberlist.Packet{Buf: b, From: net.UDPAddrFromAddrPort(source), Timestamp: at}:
 		case <-p.life.Done():
 			return
 		}

@@ -32,7 +32,7 @@ type Port struct {
 	listener net.Listener
 	packets  chan *memberlist.Packet
 	streams  chan net.Conn
-	log      *stdlog.Logger // for lines in memberlist's format
+	log      *memberlistWriter
 	guard    *guard
 	traces   sync.Map      // *trace by the name of an attempt to join
 	joins    atomic.Uint64 // counts Attempts, for their names
@@ -52,7 +52,7 @@ func Open(cfg Config) (*Port, error) {
 		cfg:     cfg,
 		packets: make(chan *memberlist.Packet),
 		streams: make(chan net.Conn),
-		log:     newMemberlistLogger(cfg.Logger, time.Now),
+		log:     newMemberlistWriter(cfg.Logger, time.Now),
 		guard:   newGuard(cfg),
 	}
 	for try := 1; ; try++ {
@@ -108,7 +108,7 @@ func (p *Port) Serve() {
 func (p *Port) Addr() netip.AddrPort { return p.listener.Addr().(*net.TCPAddr).AddrPort() }
 
 // Logger returns the logger for memberlist.Config.
-func (p *Port) Logger() *stdlog.Logger { return p.log }
+func (p *Port) Logger() *stdlog.Logger { return stdlog.New(p.log, "", 0) }
 
 // Context returns a context that Shutdown cancels.
 func (p *Port) Context() context.Context { return p.life }

@@ -14,7 +14,7 @@ import (
 // errRepeated is returned for a message that was recorded and sent again.
 var errRepeated = errors.New("sent before")
 
-// The texts are memberlist's: memberlistRules match them.
+// Why a message is refused for its key, in the words of memberlist.
 var (
 	errSealed = errors.New("no installed keys could decrypt the message")
 	errPlain  = errors.New("encryption is configured but remote state is not encrypted")

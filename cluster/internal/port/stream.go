@@ -52,7 +52,8 @@ func (p *Port) route(c *guardedConn) {
 	}
 	if err == nil {
 		if err = c.readAll(first[:]); err != nil && !errors.Is(err, errEvicted) {
-			p.log.Printf("[ERR] memberlist: failed to receive: %v %s", err, memberlist.LogConn(c))
+			from, _ := netip.ParseAddrPort(c.RemoteAddr().String())
+			p.log.refused(from, err)
 		}
 	}
 	if !stop() || err != nil {
