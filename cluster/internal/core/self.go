@@ -66,6 +66,7 @@ type selfState struct {
 type health struct {
 	level    uint8         // how many outages counted, at most 8
 	raised   time.Duration // when it last returned to rotation, 0 if never
+	began    time.Duration // when its last outage began, 0 if never
 	clean    time.Duration // since when it has been healthy
 	outage   bool          // it is out of rotation, and may return
 	need     time.Duration // how long it must be healthy before it returns
@@ -198,7 +199,7 @@ func (me *selfState) refute(rec *Rec, from ID) {
 	} else if cause == Overdue && !me.confidence.cutOff {
 		me.table.edit(s, func() { s.Cause = Mute })
 	}
-	if me.need > 0 {
+	if me.blame && me.need > 0 {
 		me.log(LogWarn, "this peer was taken out of rotation again: it comes back when all is well for a while", "cause", s.Cause, "need", me.need)
 	} else {
 		me.log(LogWarn, "this peer was taken out of rotation", "cause", s.Cause)
@@ -234,6 +235,13 @@ func (me *selfState) refuteReplaced() bool {
 // given time.
 func (me *selfState) beginOutage(at time.Duration) {
 	me.outage, me.clean = true, me.now
+	// A peer returns as soon as it is told, which may be before its fault is over. What is said
+	// of it within silentAfter is another sign of that fault: new silence takes longer.
+	if left := me.began + silentAfter - me.now; me.began > 0 && left > 0 {
+		me.blame, me.need = false, left
+		return
+	}
+	me.began = me.now
 	split := me.split > 0 && (at-me.split).Abs() <= splitWithin
 	// If one member connects two halves of a broken network, each return is too early, and
 	// must not be free. A peer that hears nobody is in no such half, and one that heard all

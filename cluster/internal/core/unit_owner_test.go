@@ -8,6 +8,7 @@ import (
 
 // tells lets another say of this peer what s says.
 func (r *rig) tells(s string) {
+	r.own.began = 0 // however soon, it is another outage
 	rec := r.table.export(r.self)
 	in := parseRec(r.t, s)
 	rec.Epoch, rec.State, rec.Cause, rec.Age = in.Epoch, in.State, in.Cause, 0
@@ -158,6 +159,24 @@ func TestDamping(t *testing.T) {
 	r.tells(formatRec(&Rec{Epoch: r.self.Epoch, State: Suspect, Cause: Overdue}))
 	if r.self.State != Alive {
 		t.Error("after a long time in rotation the return is not free")
+	}
+}
+
+// Verdicts that follow one another within silentAfter are signs of one outage.
+func TestOneOutageCountsOnce(t *testing.T) {
+	for gap, relapse := range map[time.Duration]bool{time.Millisecond: false, time.Second: false, silentAfter: true} {
+		r := newRig(t, 7)
+		r.tells("1 failed crashed")
+		r.wait(gap)
+		rec := r.table.export(r.self)
+		rec.State, rec.Cause, rec.Age = Failed, Crashed, 0
+		r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
+		if r.self.State == Alive {
+			t.Errorf("after %v: back at once, while its fault may last", gap)
+		}
+		if r.wait(silentAfter); (r.self.State != Alive) != relapse || r.own.level != 1 {
+			t.Errorf("after %v: %v with %d outages, want a relapse: %v", gap, r.self.State, r.own.level, relapse)
+		}
 	}
 }
 
