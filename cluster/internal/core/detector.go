@@ -10,7 +10,7 @@ const (
 	tellEvery = time.Second
 
 	// stalledAfter is when a beat without an echo counts as delayed: more than TCP's
-	// first retransmission and a round trip.
+	// first retransmission.
 	stalledAfter = 250 * time.Millisecond
 
 	// hopelessAfter is when a beat without an echo no longer indicates lost packets, but

@@ -78,7 +78,7 @@ func (cf *confidence) heldUp() bool { return cf.stalled > 0 && cf.now-cf.stalled
 
 // countHeard counts the partners that are heard, and updates cutOff and doubt.
 func (dt *detector) countHeard() {
-	silent, heard, all := 0, 0, 0
+	silent, heard, all, opening := 0, 0, 0, 0
 	anybody := false
 	for _, r := range dt.watches.partners { // followRing changes partners, but only at the end of a Step
 		w := r.watch
@@ -92,6 +92,8 @@ func (dt *detector) countHeard() {
 			all++
 			if hears {
 				heard++
+			} else if quiet <= silentAfter { // a new stream takes two round trips, maybe long ones
+				opening++
 			}
 		}
 	}
@@ -106,6 +108,7 @@ func (dt *detector) countHeard() {
 			heard, anybody = all, true
 		}
 	}
+	all -= opening
 	dt.updateDoubt(all > 2 && 3*heard <= min(all, 3*watchWidth))
 	switch { // being cut off ends in heard, or here when all others are known to be gone
 	case !anybody && silent > 1:

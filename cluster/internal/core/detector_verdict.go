@@ -108,17 +108,20 @@ func (vt *voting) swim(in Swim) {
 	}
 }
 
-// judgeSwim decides on r after SWIM declared it dead, or after r was suspect for
-// buryAfter. Another partner must say that it does not hear r, and none that it does.
-// Missing answers prove nothing.
+// judgeSwim decides on r after SWIM declared it dead, or after r was suspect for buryAfter. The
+// partners are asked. The verdict stands if one of them, or this peer, misses r and nobody hears
+// it. A member in rotation becomes suspect first, so that all take one way to failed.
 func (vt *voting) judgeSwim(r *row, t tally) {
+	missed := t.accuse > 0 && t.hear == 0 && t.noRoute == 0
 	switch {
 	case vt.self.State != Alive || vt.confidence.heldUp(): // SWIM's messages may be lost or late as well: leave it to others
 	case !r.swimAsked:
 		r.swimAsked, r.swimAt = true, vt.now
 		vt.ask(r)
 	case vt.now-r.swimAt < askWait:
-	case t.hear == 0 && t.noRoute == 0 && (t.witness > 0 || t.all == 1 && t.accuse == 1) && (r.Level == 0 && !r.ownWord() || vt.now-r.beatAt >= unheardFor):
+	case missed && r.State == Alive:
+		vt.verdict(r, Suspect, Overdue)
+	case missed && (r.Level == 0 && !r.ownWord() || vt.now-r.beatAt >= unheardFor):
 		vt.verdict(r, Failed, Unreachable)
 	case vt.now-r.swimAt >= askAgain:
 		r.swimAt = vt.now

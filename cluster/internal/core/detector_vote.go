@@ -49,7 +49,6 @@ func (v *vote) counts(epoch uint64, now time.Duration) bool {
 type tally struct {
 	all     int // partners, and others that voted
 	accuse  int
-	witness int // of accuse, without this peer's vote
 	crash   int // of accuse, those that say Refuses
 	hear    int
 	noRoute int // of accuse, those that say NoRoute
@@ -67,12 +66,6 @@ func (t *tally) add(e Evidence) {
 		if e == NoRoute {
 			t.noRoute++
 		}
-	}
-}
-
-func (t *tally) witnesses(e Evidence) {
-	if e.accuses() {
-		t.witness++
 	}
 }
 
@@ -107,7 +100,6 @@ func (vt *voting) count(r *row) (t tally) {
 		}
 		if i := r.voteOf(p.ID); i >= 0 && r.votes[i].counts(r.Epoch, vt.now) {
 			t.add(r.votes[i].says)
-			t.witnesses(r.votes[i].says)
 		}
 	}
 	for _, v := range r.votes { // votes of members that are no partners of r any more
@@ -115,7 +107,6 @@ func (vt *voting) count(r *row) (t tally) {
 			if p := vt.table.rows[v.from]; p != nil && p.State == Alive {
 				t.all++
 				t.add(v.says)
-				t.witnesses(v.says)
 			}
 		}
 	}

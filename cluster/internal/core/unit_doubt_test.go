@@ -73,7 +73,7 @@ func TestDoubtBeginsAtAThird(t *testing.T) {
 	} {
 		r := newRig(t, tt.members)
 		r.hearOnly(r.watches.partners[:tt.heard]...)
-		r.wait(silentAfter + 4*TickEvery)
+		r.wait(2*silentAfter + 4*TickEvery) // the further partners get time to answer
 		if got := r.confidence.doubt > 0; got != tt.want {
 			t.Errorf("%d of %d partners heard: in doubt %v, want %v", tt.heard, len(r.watches.partners), got, tt.want)
 		}
@@ -102,7 +102,7 @@ func TestNewcomerWaitsForItsPartners(t *testing.T) {
 		doubt, cutOff bool
 	}{
 		{7, silentAfter - redialAfter, false, false},
-		{7, silentAfter, true, false},
+		{7, silentAfter, false, false},
 		{7, silentAfter + TickEvery, true, true},
 		{3, silentAfter, false, false}, // two partners are too few to speak of a third
 		{3, silentAfter + TickEvery, true, true},

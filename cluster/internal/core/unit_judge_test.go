@@ -293,16 +293,17 @@ func TestJudgeSwim(t *testing.T) {
 		want       string
 	}{
 		{"the partners are asked first", ".s....", 0, 0, askWait - 50*time.Millisecond, "alive"},
-		{"and another does not hear it either", ".s....", 0, 0, askWait, "failed unreachable"},
+		{"and another does not hear it either", ".s....", 0, 0, askWait, "suspect overdue"},
+		{"from there it fails", ".s....", 0, 0, askWait + TickEvery, "failed unreachable"},
 		{"that nobody answers proves nothing", "......", 0, 0, 3 * askAgain, "alive"},
-		{"nor does this peer's own silence", "s.....", 0, 0, 3 * askAgain, "alive"},
-		{"unless it has no other partner", "s", 0, 0, askWait, "failed unreachable"},
+		{"this peer's own silence is enough: the answers may be blocked", "s.....", 0, 0, askWait + TickEvery, "failed unreachable"},
+		{"it has no other partner", "s", 0, 0, askWait, "failed unreachable"},
 		{"a single partner that says nothing proves nothing", ".", 0, 0, askWait, "alive"},
 		{"somebody hears it and cannot dial it", ".sn...", 0, 0, askWait, "alive"},
 		{"somebody hears it", ".sh...", 0, 0, askWait, "alive"},
 		{"this peer hears it", "hs....", 0, 0, 3 * askAgain, "alive"},
-		{"it was damped, and was heard of late", ".s....", 1, 0, askWait, "alive"},
-		{"it was damped, and not heard of for long", ".s....", 1, unheardFor, askWait, "failed unreachable"},
+		{"it was damped, and was heard of late", ".s....", 1, 0, askWait + TickEvery, "suspect overdue"},
+		{"it was damped, and not heard of for long", ".s....", 1, unheardFor, askWait + TickEvery, "failed unreachable"},
 	} {
 		t.Run(tt.why, func(t *testing.T) {
 			r := newRig(t, len(tt.votes)+1)
@@ -530,7 +531,7 @@ func TestSwimAndOtherNews(t *testing.T) {
 		then func(r *rig)
 		want string
 	}{
-		{"SWIM repeats itself", func(r *rig) { r.step(Swim{Peer: r.about.ID, Dead: true}) }, "1 failed unreachable"},
+		{"SWIM repeats itself", func(r *rig) { r.step(Swim{Peer: r.about.ID, Dead: true}) }, "1 suspect overdue"},
 		{"SWIM takes it back", func(r *rig) { r.step(Swim{Peer: r.about.ID}) }, "1 alive"},
 		{"the partners suspect the member", func(r *rig) { r.hear(recOf(1).ID, "1 suspect overdue") }, "1 failed unreachable"},
 		{"the member reports its own trouble", func(r *rig) { r.hear(r.about.ID, "1 suspect lossy") }, "1 suspect lossy"},

@@ -35,12 +35,12 @@ func TestVotesFromAfar(t *testing.T) {
 	for _, tt := range []struct {
 		voter string
 		epoch uint64
-		want  string // all, accuse, witness
+		want  string // all, accuse
 	}{
-		{"1 alive", 1, "7 1 1"},
-		{"1 alive", 2, "6 0 0"},
-		{"1 suspect deaf", 1, "6 0 0"},
-		{"1 left", 1, "6 0 0"},
+		{"1 alive", 1, "7 1"},
+		{"1 alive", 2, "6 0"},
+		{"1 suspect deaf", 1, "6 0"},
+		{"1 left", 1, "6 0"},
 	} {
 		r := newRig(t, 40)
 		r.about = r.along(1)
@@ -48,7 +48,7 @@ func TestVotesFromAfar(t *testing.T) {
 		r.learn(tt.voter, far)
 		r.ballot(Vote{From: far, Epoch: tt.epoch, Says: Silent})
 		n := r.voting.count(r.about)
-		if got := fmt.Sprint(n.all, n.accuse, n.witness); got != tt.want {
+		if got := fmt.Sprint(n.all, n.accuse); got != tt.want {
 			t.Errorf("%s votes in epoch %d: got %s, want %s", tt.voter, tt.epoch, got, tt.want)
 		}
 	}
