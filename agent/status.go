@@ -35,7 +35,7 @@ func (a *Agent) Status(context.Context) api.Status {
 			HealthScore: cs.HealthScore, Encrypted: cs.Encrypted, KeyFingerprint: cs.KeyFingerprint,
 			HeartbeatLimitMS: cs.HeartbeatLimit.Milliseconds(), HeartbeatMaxAgeMS: cs.HeartbeatMax.Milliseconds(),
 			Seeds: []api.StatusSeed{}, Unseen: unseen(cs.Unseen, started), TableEntries: cs.TableEntries,
-			Suspicions: cs.Suspicions, Flaps: cs.Flaps, Stalls: cs.Stalls, StalledMS: cs.StalledFor.Milliseconds(),
+			Suspicions: cs.Suspicions, Flaps: cs.Flaps, MessagesDropped: cs.MessagesDropped, Stalls: cs.Stalls, StalledMS: cs.StalledFor.Milliseconds(),
 		},
 		Services: api.StatusServices{Down: []string{}, Drained: []string{}},
 		Locks:    a.lockStatus(),

@@ -50,6 +50,7 @@ type Cluster struct {
 	dir        *datadir.Dir
 	broadcasts *memberlist.TransmitLimitedQueue
 	out        *outbox
+	fallback   fallback
 	seeds      *seedList
 	chooser    chooser
 	nodes      nodes
@@ -90,11 +91,16 @@ type Cluster struct {
 	keysDue   time.Duration    // when the keys of the watch streams are checked next
 	published time.Duration    // when the last View was
 	publishAt <-chan time.Time // nil unless a View is due later
+	beatsDue  time.Duration    // when heartbeats are next sent over TCP
+	udpWorked time.Duration    // when UDP was last not blocked
+	asksTCP   bool             // its record says so
 	linksRead []watch.Link
 	links     []core.Link
 
-	wg        sync.WaitGroup
-	exchanges atomic.Int32 // in progress
+	wg            sync.WaitGroup
+	exchanges     atomic.Int32  // in progress
+	dropped       atomic.Uint64 // messages for which a queue had no room
+	eventsDropped atomic.Uint64
 
 	moving sync.Mutex // held while the session changes or ends
 
@@ -208,9 +214,7 @@ func (c *Cluster) open(inst Instance, remembered datadir.Contents, body []byte) 
 	c.keys.Start()
 	c.wg.Go(c.runOwner)
 	c.wg.Go(c.dispatch)
-	c.wg.Go(func() {
-		c.out.run(func(n *memberlist.Node, b []byte) error { return c.session.Load().ml.SendBestEffort(n, b) })
-	})
+	c.wg.Go(func() { c.out.run(c.deliver) })
 	c.wg.Go(c.followSeeds)
 	c.saved = make(chan struct{})
 	go c.runSaver()

@@ -73,7 +73,8 @@ type Config struct {
 	Logger hclog.Logger
 	// OnEvent is called with every event, in order, and the newest View, which shows it.
 	// It is called from one goroutine of the cluster, possibly before Start has returned.
-	// It may block, but must not call Close or Leave. Default: none.
+	// It may block, but must not call Close or Leave. While it blocks, 65,536 events wait, and
+	// older ones are dropped: Event.Seq has a gap then, see Stats.EventsDropped. Default: none.
 	OnEvent func(Event, *View)
 	// OnTold is called with each message that another member sends to this one with Tell,
 	// from the goroutines that receive packets. It must not block. Default: messages are

@@ -58,7 +58,7 @@ func (c *Cluster) encode(m core.Message) [][]byte {
 
 // urgent handles votes and news without memberlist, whose goroutines would cost most of
 // the time when many members go at once. If the owner's queue is full, the message is
-// dropped, as a datagram may be.
+// dropped and counted.
 func (c *Cluster) urgent(b []byte) bool {
 	if len(b) == 0 || b[0] != core.FrameVote && b[0] != core.FrameNews {
 		return false
@@ -67,6 +67,7 @@ func (c *Cluster) urgent(b []byte) bool {
 		select {
 		case c.inputs <- input{in: in}:
 		default:
+			c.dropped.Add(1)
 		}
 	}
 	return true
@@ -105,8 +106,10 @@ func (c *Cluster) readFrame(b []byte) core.Input {
 	case frameRecord:
 		in, err = parseRecord(b[1:])
 	case frameBeats:
-		var beats []core.Beat
+		var beats, loads []core.Beat
 		beats, err = parseBeats(b[1:])
+		beats, loads = cutLoads(beats)
+		c.loads.merge(loads, c.now())
 		in = core.Beats{Beats: beats}
 	case keys.FrameCommand, keys.FrameAnswer, keys.FrameProgress:
 		err = c.keys.Take(b)

@@ -33,7 +33,8 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	c.mu.Unlock()
 	c.keys.Leave()
 	c.awaitCalls(ctx)
-	c.awaitExchanges()
+	// The other side of an exchange may know this peer by now, and must learn that it leaves.
+	waitWhile(exchangeMost, func() bool { return c.exchanges.Load() > 0 })
 	alone := c.alone()
 	c.ask(func(k *core.Core) {
 		c.carryOut(k.Step(c.now(), core.Leave{}))
@@ -48,7 +49,9 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	if d, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, max(time.Until(d), time.Millisecond))
 	}
+	end := time.Now().Add(timeout)
 	c.session.Load().leave(timeout)
+	waitWhile(time.Until(end), c.fallback.sending)
 	return nil
 }
 
@@ -76,10 +79,9 @@ func (c *Cluster) awaitCalls(ctx context.Context) {
 	}
 }
 
-// awaitExchanges waits until no exchange of tables is in progress, at most exchangeMost:
-// the other side may know this peer by now, and must learn that it leaves.
-func (c *Cluster) awaitExchanges() {
-	for end := time.Now().Add(exchangeMost); c.exchanges.Load() > 0 && time.Now().Before(end); {
-		time.Sleep(exchangeMost / 50)
+// waitWhile waits until busy is false, at most d.
+func waitWhile(d time.Duration, busy func() bool) {
+	for end := time.Now().Add(d); busy() && time.Now().Before(end); {
+		time.Sleep(5 * time.Millisecond)
 	}
 }

@@ -3,6 +3,8 @@ package cluster
 import (
 	"net/netip"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/memberlist"
 
@@ -10,8 +12,8 @@ import (
 )
 
 // outbox sends the messages of the core's owner. It accepts any number without blocking,
-// and one goroutine sends them. If the network is too slow, the oldest are dropped: they
-// are datagrams, which may be lost anyway. News for one member that waits together goes in
+// and one goroutine sends them. If the network is too slow, the oldest are dropped and
+// counted. News for one member that waits together goes in
 // one datagram: so a busy host sends fewer.
 
 const (
@@ -40,6 +42,8 @@ type outbox struct {
 	queue  []message
 	busy   bool
 	closed bool
+
+	dropped atomic.Uint64
 }
 
 func newOutbox() *outbox {
@@ -59,6 +63,7 @@ func (o *outbox) send(to []destination, frame []byte) {
 		return
 	}
 	if len(o.queue) >= outboxMost {
+		o.dropped.Add(uint64(len(o.queue[0].to)))
 		o.queue = o.queue[1:]
 	}
 	o.queue = append(o.queue, message{to, frame})
@@ -66,7 +71,7 @@ func (o *outbox) send(to []destination, frame []byte) {
 }
 
 // run sends queued messages until close.
-func (o *outbox) run(send func(*memberlist.Node, []byte) error) {
+func (o *outbox) run(send func(destination, []byte)) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for {
@@ -82,9 +87,55 @@ func (o *outbox) run(send func(*memberlist.Node, []byte) error) {
 		o.queue, o.busy = nil, true
 		o.mu.Unlock()
 		for _, d := range pack(batch) {
-			_ = send(d.to.node(), d.frame) // it may be lost
+			send(d.to, d.frame)
 		}
 		o.mu.Lock()
+	}
+}
+
+// deliver sends frame as a datagram, and over TCP where that may not arrive. Either may be lost.
+func (c *Cluster) deliver(to destination, frame []byte) {
+	stream := c.fallback.needed(to.addr)
+	if !stream || frame[0] != frameTold { // the others do no harm if they arrive twice
+		_ = c.session.Load().ml.SendBestEffort(to.node(), frame)
+	}
+	if !stream {
+		return
+	}
+	switch start, ok := c.fallback.put(to.addr, frame); {
+	case !ok:
+		c.dropped.Add(1)
+	case start:
+		c.spawn(func() {
+			var err error
+			for frame := c.fallback.next(to.addr, false); frame != nil; frame = c.fallback.next(to.addr, err != nil) {
+				err = c.session.Load().ml.SendReliable(to.node(), frame)
+			}
+		})
+	}
+}
+
+// route finds the partners at which UDP is blocked. It exchanges tables with new ones, since news
+// has been lost, and sends all of them what its pings would bring. Only the owner of the core
+// calls it.
+func (c *Cluster) route(now time.Duration) {
+	blocked, fresh := c.fallback.learn(c.linksRead, func(peer uint64) (destination, bool) {
+		rec, ok := c.core.Lookup(core.ID(peer))
+		return destination{nodeName(rec.Name, Instance(peer)), rec.Addr}, ok
+	})
+	if !c.fallback.everywhere() {
+		c.udpWorked = now
+	}
+	if ask := now-c.udpWorked >= askTCPAfter; ask != c.asksTCP {
+		c.asksTCP = ask
+		_ = c.amend(func(r *record) { r.NoUDP = ask }) // if it does not fit, the partners still relay
+	}
+	if len(fresh) > 0 {
+		c.contactLater(core.Contact{Addr: fresh[0].addr})
+	}
+	if len(blocked) > 0 && now >= c.beatsDue {
+		c.beatsDue = now + fallbackBeats
+		c.out.send(blocked, append([]byte{frameBeats}, c.ack.Load().append(nil, now)[8:]...)) // without the hash
 	}
 }
 

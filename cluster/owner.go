@@ -130,6 +130,7 @@ func (c *Cluster) tick(now time.Duration) time.Duration {
 	}
 	links := c.readLinks()
 	c.pace.checkLinks(now, links)
+	c.route(now)
 	c.carryOut(c.core.Step(now, core.Tick{Links: links}))
 	c.endCalls(now)
 	return c.pace.next(now)

@@ -18,6 +18,10 @@ import (
 // every change is visible at once.
 const publishGap = 5 * time.Microsecond
 
+// maxEvents bounds the events that wait for OnEvent. The largest table causes half as many at
+// once.
+const maxEvents = 1 << 16
+
 // change applies one change from the core to the table, and emits its event.
 func (c *Cluster) change(ch core.Change) {
 	id := Instance(ch.Peer)
@@ -27,6 +31,7 @@ func (c *Cluster) change(ch core.Change) {
 		if !known {
 			return
 		}
+		c.fallback.ask(old.Addr, false)
 		delete(c.table, id)
 		delete(c.pulses, ch.Peer)
 		c.changed = append(c.changed, key{old.Name, id})
@@ -61,6 +66,7 @@ func (c *Cluster) change(ch core.Change) {
 	c.changed = append(c.changed, key{m.Name, id})
 	c.emit(Event{Type: t, Member: m, Before: old})
 	if r, ok := i.Data.(record); ok {
+		c.fallback.ask(m.Addr, r.NoUDP && ch.To < core.Failed)
 		c.emitCalls(m, r)
 	}
 }
@@ -158,6 +164,11 @@ func (c *Cluster) publish() {
 	c.joined.CompareAndSwap(false, c.core.Whole())
 	c.mu.Lock()
 	c.queue = append(c.queue, c.pending...)
+	if n := len(c.queue) - maxEvents; n > 0 {
+		clear(c.queue[:n])
+		c.queue = c.queue[n:]
+		c.eventsDropped.Add(uint64(n))
+	}
 	news := c.news
 	c.news = make(chan struct{})
 	c.mu.Unlock()

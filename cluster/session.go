@@ -63,6 +63,7 @@ func (c *Cluster) startSession(inst Instance, addr netip.AddrPort) error {
 	// suspicion lasts as long as with LAN timing, 4 s for ten members. Nobody has to
 	// confirm it: the core asks the partners before it believes the verdict.
 	m.ProbeInterval, m.SuspicionMult = 2*time.Second, 2
+	m.ProbeTimeout = time.Second // a later ack brings neither heartbeats nor loads, and some links take 600 ms
 	m.RetransmitMult = retransmitMult
 	// Its gossip carries only SWIM's own news. At the default of 200 ms that was much of what a
 	// partition cost.

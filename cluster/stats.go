@@ -35,19 +35,21 @@ type Stats struct {
 	HeartbeatMax   time.Duration // the greatest heartbeat age of the members that are alive
 	Joined         bool          // another peer has answered, and the View shows its members with tags and services
 	CutOff         bool          // no partner answers: this peer is cut off, or the last one alive
-	UDPBlocked     bool          // peers answer by TCP, but none by UDP
+	UDPBlocked     bool          // peers answer by TCP, but most or all not by UDP
 	Seeds          []SeedStat
 	Warnings       []Warning
 
-	Suspicions   uint64        // how often a member left rotation in this peer's view
-	Flaps        uint64        // how often one returned
-	Stalls       uint64        // how often this process did not run for a second or more
-	StalledFor   time.Duration // the sum of these times
-	LogDropped   uint64        // log lines dropped because Config.Logger was too slow
-	Damped       time.Duration // how long this peer stays out of rotation from now, after a relapse
-	Trouble      Cause         // what is wrong with this peer; CauseNone if nothing is
-	Unseen       []Remembered  // members of an earlier run, not seen since this start
-	TableEntries int           // known instances, including those that failed or left
+	Suspicions      uint64        // how often a member left rotation in this peer's view
+	Flaps           uint64        // how often one returned
+	Stalls          uint64        // how often this process did not run for a second or more
+	StalledFor      time.Duration // the sum of these times
+	LogDropped      uint64        // log lines dropped because Config.Logger was too slow
+	MessagesDropped uint64        // votes and news, sent or received, for which a queue had no room
+	EventsDropped   uint64        // events dropped because Config.OnEvent was too slow
+	Damped          time.Duration // how long this peer stays out of rotation from now, after a relapse
+	Trouble         Cause         // what is wrong with this peer; CauseNone if nothing is
+	Unseen          []Remembered  // members of an earlier run, not seen since this start
+	TableEntries    int           // known instances, including those that failed or left
 }
 
 // stallShown is how long there is a warning after a stall.
@@ -62,6 +64,7 @@ func (c *Cluster) Stats() Stats {
 		HealthScore: c.session.Load().ml.GetHealthScore(), HeartbeatLimit: heartbeatLimit(len(v.Members)),
 		Seeds:  c.seeds.stats(),
 		Stalls: uint64(c.stalls.Load()), StalledFor: time.Duration(c.stalledFor.Load()), LogDropped: c.lines.dropped.Load(),
+		MessagesDropped: c.dropped.Load() + c.out.dropped.Load(), EventsDropped: c.eventsDropped.Load(),
 	}
 	now := time.Now()
 	for _, m := range v.Members {
@@ -72,7 +75,7 @@ func (c *Cluster) Stats() Stats {
 	var k core.Stats
 	c.ask(func(o *core.Core) { k = o.Stats() })
 	s.Joined = c.joined.Load()
-	s.CutOff, s.UDPBlocked, s.Suspicions, s.Flaps, s.Damped = k.CutOff, k.Blind, k.Suspicions, k.Flaps, k.Damped
+	s.CutOff, s.UDPBlocked, s.Suspicions, s.Flaps, s.Damped = k.CutOff, k.Blind || c.fallback.everywhere() && !k.CutOff, k.Suspicions, k.Flaps, k.Damped
 	s.Trouble, s.TableEntries = Cause(k.Trouble.String()), k.Known
 	for _, m := range k.Unseen {
 		s.Unseen = append(s.Unseen, Remembered{Name: m.Name, Instance: Instance(m.ID), Addr: m.Addr, Left: m.Left, Absent: m.Absent})
@@ -99,7 +102,7 @@ func (c *Cluster) ownWarnings(s Stats, k core.Stats) (out []Warning) {
 	number := c.advertised().Port()
 	if s.UDPBlocked && k.Trouble != core.Unreachable { // in that case UDP replies cannot arrive either
 		out = append(out, Warning{
-			Code: "udp_blocked", Text: "other peers answer by TCP but none by UDP: gossip is slow and its verdicts are late",
+			Code: "udp_blocked", Text: "other peers answer by TCP but not by UDP: gossip falls back to TCP, with a connection for each message",
 			Fix: fmt.Sprintf("let UDP through to and from port %d, as TCP is", number),
 		})
 	}

@@ -30,7 +30,7 @@ import (
 //
 //	'R' record    instance, number, JSON
 //	'C' told      instance, instance that it is for, message of one's agent to the other's
-//	'B' beats     instance, counter, age in tenths of a second; repeated
+//	'B' beats     instance, counter, age in tenths of a second; repeated; then loads as in an ack
 //	'Q' question  JSON: which ways between two members are open? see reach.go
 //	'q' reply     JSON
 //
@@ -68,6 +68,8 @@ type record struct {
 	DrainReason string `json:"drain_reason,omitempty"`
 
 	Calls []Call `json:"calls,omitempty"` // of the last minute, the oldest first
+
+	NoUDP bool `json:"no_udp,omitempty"` // it asks for messages over TCP
 }
 
 // recordBody is the JSON form of a record. The first releases reject a record with
@@ -169,10 +171,16 @@ func parseAck(b []byte) (a ack, err error) {
 	}
 	a.hash = binary.BigEndian.Uint64(b)
 	a.beats, err = parseBeats(b[8:])
-	if i := slices.IndexFunc(a.beats, func(b core.Beat) bool { return b.Peer == 0 }); i >= 0 {
-		a.beats, a.loads = a.beats[:i], a.beats[i+1:]
-	}
+	a.beats, a.loads = cutLoads(a.beats)
 	return a, err
+}
+
+// cutLoads splits off the loads, which follow a heartbeat of instance 0.
+func cutLoads(all []core.Beat) (beats, loads []core.Beat) {
+	if i := slices.IndexFunc(all, func(b core.Beat) bool { return b.Peer == 0 }); i >= 0 {
+		return all[:i], all[i+1:]
+	}
+	return all, nil
 }
 
 const beatUnit = 100 * time.Millisecond

@@ -83,12 +83,13 @@ type StatusCluster struct {
 	// Unseen are the members that the agent remembers but has not seen since it started,
 	// without those that had left, sorted by name. In GET /v1/members they have
 	// StateUnseen.
-	Unseen       []StatusUnseen `json:"unseen"`
-	Suspicions   uint64         `json:"suspicions"`    // how often a member left rotation, as seen here
-	Flaps        uint64         `json:"flaps"`         // how often a member came back into rotation
-	Stalls       uint64         `json:"stalls"`        // how often this process did not run for a second or more
-	StalledMS    int64          `json:"stalled_ms"`    // total duration of the stalls
-	TableEntries int            `json:"table_entries"` // known instances, including those that left
+	Unseen          []StatusUnseen `json:"unseen"`
+	Suspicions      uint64         `json:"suspicions"`                 // how often a member left rotation, as seen here
+	Flaps           uint64         `json:"flaps"`                      // how often a member came back into rotation
+	MessagesDropped uint64         `json:"messages_dropped,omitempty"` // gossip messages for which a queue of this agent had no room
+	Stalls          uint64         `json:"stalls"`                     // how often this process did not run for a second or more
+	StalledMS       int64          `json:"stalled_ms"`                 // total duration of the stalls
+	TableEntries    int            `json:"table_entries"`              // known instances, including those that left
 }
 
 // StatusUnseen is a member that the agent remembers but has not seen since it started.

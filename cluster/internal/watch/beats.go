@@ -17,6 +17,9 @@ const (
 	// repeatAfter is when a heartbeat that was sent as a datagram alone is repeated on
 	// the stream: as early as TCP would have retransmitted it.
 	repeatAfter = 150 * time.Millisecond
+	// blockedAfter is how many heartbeats in a row must be echoed on the stream alone before
+	// UDP counts as blocked. Where one packet in ten is lost, that is wrong for one beat in 150.
+	blockedAfter = 3
 )
 
 // beats records the heartbeats that one side sent on a stream, numbered from 1, and their
@@ -26,6 +29,7 @@ type beats struct {
 	sent     uint32
 	answered uint32            // the newest that was echoed
 	at       [maxPending]int64 // when heartbeat n was sent, at n%maxPending, in ns since Watcher.start
+	rtt      int64             // the shortest time that an echo has taken, 0 before the first
 
 	datagram uint32 // the newest whose datagram was echoed
 	inARow   int    // how many datagrams in a row were echoed
@@ -74,25 +78,47 @@ func (b *beats) addToStream() bool {
 }
 
 // echo records an echo from the stream.
-func (b *beats) echo() {
+func (b *beats) echo(now int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.echoed < b.written {
 		b.echoed++
-		b.answered = max(b.answered, b.onStream[b.echoed%maxPending])
+		b.answer(b.onStream[b.echoed%maxPending], now)
 	}
 }
 
 // echoOf records the echo of heartbeat n from a datagram.
-func (b *beats) echoOf(n uint32) {
+func (b *beats) echoOf(n uint32, now int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if n <= b.sent {
-		b.datagram, b.answered = max(b.datagram, n), max(b.answered, n)
+		b.datagram = max(b.datagram, n)
+		b.answer(n, now)
 	}
 }
 
-// pending returns the age of the oldest heartbeat without an echo, 0 if all are echoed.
+// answer records that heartbeat n has been echoed. The caller holds b.mu.
+func (b *beats) answer(n uint32, now int64) {
+	if n <= b.answered {
+		return
+	}
+	b.answered = n
+	if took := now - b.at[n%maxPending]; b.rtt == 0 || took < b.rtt {
+		b.rtt = max(took, 1)
+	}
+}
+
+// udp reports whether the datagrams of the last heartbeats were echoed, and whether only their
+// copies on the stream were. At first it reports neither.
+func (b *beats) udp() (works, blocked bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	blocked = b.answered-b.datagram >= blockedAfter || b.datagram == 0 && b.answered > 1
+	return b.datagram > 0 && !blocked, blocked
+}
+
+// pending returns for how long the oldest echo is overdue, 0 if all have come. The round trip is
+// taken off, so that a long way does not look like lost packets.
 func (b *beats) pending(now int64) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -100,5 +126,5 @@ func (b *beats) pending(now int64) time.Duration {
 		return 0
 	}
 	// Never 0 here, even for a heartbeat sent at now.
-	return time.Duration(max(now-b.at[(b.answered+1)%maxPending], 1))
+	return time.Duration(max(now-b.at[(b.answered+1)%maxPending]-b.rtt, 1))
 }

@@ -66,7 +66,7 @@ func (w *Watcher) Packet(b []byte, from netip.AddrPort) {
 	}
 	s.datagrams.seen = n
 	if s.out {
-		s.beats.echoOf(n)
+		s.beats.echoOf(n, w.now())
 	} else {
 		w.cfg.Send(s.datagrams.encode(n), from)
 	}

@@ -58,8 +58,9 @@ type Event struct {
 
 // Link is the state of the streams to and from one peer.
 type Link struct {
-	Peer    uint64
-	Heard   time.Time     // when the last authenticated byte arrived, on either stream or as a datagram
-	Pending time.Duration // age of the oldest heartbeat without an echo; 0 if there is none
-	Out, In bool          // which streams are open: dialled by this side, accepted by it
+	Peer       uint64
+	Heard      time.Time     // when the last authenticated byte arrived, on either stream or as a datagram
+	Pending    time.Duration // age of the oldest heartbeat without an echo, less a round trip; 0 if there is none
+	Out, In    bool          // which streams are open: dialled by this side, accepted by it
+	UDP, NoUDP bool          // heartbeats of this side are echoed as datagrams, or on the stream only; at first neither
 }

@@ -236,7 +236,7 @@ func (w *Watcher) frames(s *stream) (Kind, error) {
 					return Broke, errStalled
 				}
 			case frameEcho:
-				s.beats.echo()
+				s.beats.echo(w.now())
 			case Goodbye:
 				return 0, nil
 			case Leaving:

@@ -163,6 +163,7 @@ func (w *Watcher) Links(dst []Link) []Link {
 		l := Link{Peer: p.id, Heard: w.start.Add(time.Duration(p.heard.Load())), Out: p.out != nil, In: p.in != nil}
 		if l.Out {
 			l.Pending = p.out.beats.pending(now)
+			l.UDP, l.NoUDP = p.out.beats.udp()
 		}
 		dst = append(dst, l)
 	}
