@@ -647,11 +647,11 @@ func TestRotationWithReadOnlyKeyFile(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		own, mounted := filepath.Join(t.TempDir(), "key"), filepath.Join(t.TempDir(), "key")
 		mount := func(keys ...[]byte) {
-			var text string
+			var text strings.Builder
 			for _, k := range keys {
-				text += base64.StdEncoding.EncodeToString(k) + "\n"
+				text.WriteString(base64.StdEncoding.EncodeToString(k) + "\n")
 			}
-			if err := os.WriteFile(mounted, []byte(text), 0o600); err != nil {
+			if err := os.WriteFile(mounted, []byte(text.String()), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}
