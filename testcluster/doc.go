@@ -53,6 +53,7 @@
 //	UDP blocked, TCP open                   V P    TestUDPBlocked
 //	rolling restart                         V P    TestRollingRestart
 //	rolling upgrade under locks, and back   P      TestUpgradeAndBack
+//	half are of the last release: 10, 70    P, p   TestMixedVersions, TestMixedVersionsLarge
 //	many agents, services, locks, waiters   P      TestLargeCluster
 //	a partition of many, short of CPU time  P      TestLargePartition
 //	a service fails, hangs or is slow       V L    TestGrayFailure in package agent/balance

@@ -1,0 +1,141 @@
+package testcluster_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+// Half of the agents are of the last release. Whichever version a change or a failure
+// concerns, the agents of both learn of it. Above 64 members news spreads by other rules,
+// hence the second size.
+func TestMixedVersions(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	testcluster.Namespaces(t, func(w *World) { mixedVersions(w, 10) })
+}
+
+func TestMixedVersionsLarge(t *testing.T) {
+	if !long() {
+		t.Skip("takes minutes: PEER_TEST_LONG=1")
+	}
+	testcluster.Namespaces(t, func(w *World) { mixedVersions(w, 70) })
+}
+
+func mixedVersions(w *World, agents int) {
+	c := mixedCluster{World: w, patience: 2 * testcluster.Detection(agents)}
+	nodes := c.start(agents)
+	// Each pair has one agent of either version, and no seed.
+	tagged, killed, silent := nodes[2:4], nodes[4:6], nodes[6:8]
+
+	for _, n := range tagged {
+		c.tag(n, "changed")
+		c.await("a tag of "+n.Name+" is known", nodes, []*Node{n}, hasTag("changed"))
+	}
+
+	for _, n := range killed {
+		n.Kill()
+		c.await(n.Name+", killed, is failed", testcluster.Without(nodes, n), []*Node{n}, isFailed)
+		n.Restart(nil)
+		c.await(n.Name+" is back", nodes, nodes, inRotation)
+	}
+
+	rest := nodes
+	for _, n := range silent {
+		n.PowerOff()
+		rest = testcluster.Without(rest, n)
+		c.await(n.Name+", switched off, is out of rotation", rest, []*Node{n}, outOfRotation)
+	}
+	c.await("both are failed", rest, silent, isFailed)
+	for _, n := range silent {
+		n.Restart(nil)
+	}
+	c.await("both are back", nodes, nodes, inRotation)
+	w.Unharmed(time.Time{}, slices.Concat(killed, silent)...)
+
+	left, right := nodes[:agents/2], nodes[agents/2:]
+	w.Cut(left, right)
+	c.await("cut: the right half is out of rotation", left, right, outOfRotation)
+	c.await("the left half is out of rotation", right, left, outOfRotation)
+	apart := slices.Concat(tagged, nodes[agents-2:]) // either version in either half
+	for _, n := range apart {
+		c.tag(n, "apart")
+	}
+	if long() { // the halves must then find each other again
+		c.await("the right half is failed", left, right, isFailed)
+		c.await("the left half is failed", right, left, isFailed)
+	}
+	c.await("the left half has itself in rotation", left, left, inRotation)
+	c.await("the right half has itself in rotation", right, right, inRotation)
+	w.Heal()
+	c.await("healed: all are in rotation", nodes, nodes, inRotation)
+	c.await("tags that changed during the cut are known", nodes, apart, hasTag("apart"))
+}
+
+// mixedCluster has the steps of mixedVersions.
+type mixedCluster struct {
+	*World
+	patience time.Duration // for one step; speed is not what is tested
+}
+
+// start starts agents of the two versions alternately. Each version joins through each.
+func (c mixedCluster) start(agents int) []*Node {
+	key, old := keyFile(c.World, 'a'), testcluster.LastRelease().Binary(c.TB)
+	var nodes []*Node
+	for i := range agents {
+		s := Spec{Name: fmt.Sprint("new", i), KeyFile: key, Env: []string{"GOMAXPROCS=1"}}
+		if i%2 == 0 {
+			s.Name, s.Binary = fmt.Sprint("old", i), old
+		}
+		if i > 0 {
+			s.Join = []string{nodes[i/2%2].Addr()}
+		}
+		nodes = append(nodes, c.Place(s))
+	}
+	c.StaticARP()
+	for _, n := range nodes {
+		n.Restart(nil)
+	}
+	c.await("converged", nodes, nodes, inRotation)
+	return nodes
+}
+
+func (c mixedCluster) tag(n *Node, value string) {
+	c.Helper()
+	if _, err := n.Client().ChangeTags(c.Context(), api.TagsRequest{Set: map[string]string{"step": value}}); err != nil {
+		c.Fatalf("set a tag of %s: %v", n.Name, err)
+	}
+}
+
+// await waits until each of by has seen all of about as wanted, and logs how long that took.
+func (c mixedCluster) await(what string, by, about []*Node, want func(api.Member) bool) {
+	c.Helper()
+	took := c.Eventually(c.patience, what, func() error {
+		for ; len(by) > 0; by = by[1:] {
+			members, err := c.Members(by[0])
+			if err != nil {
+				return err
+			}
+			for _, n := range about {
+				if m, known := members[n.Name]; !known || !want(m) {
+					return fmt.Errorf("%s sees %s as %+v", by[0].Name, n.Name, m)
+				}
+			}
+		}
+		return nil
+	})
+	c.Logf("%7.2f s  %s", took.Seconds(), what)
+}
+
+func inRotation(m api.Member) bool    { return m.State == api.StateAlive && m.Eligible }
+func outOfRotation(m api.Member) bool { return !m.Eligible && m.State != api.StateAlive }
+func isFailed(m api.Member) bool      { return !m.Eligible && m.State == api.StateFailed }
+
+func hasTag(value string) func(api.Member) bool {
+	return func(m api.Member) bool { return m.Tags["step"] == value }
+}
