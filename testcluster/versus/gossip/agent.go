@@ -40,9 +40,6 @@ func (l *lab) start(s spec) (*agent, error) {
 	if err != nil {
 		return nil, err
 	}
-	if h := l.hosts[s.Host]; h != nil {
-		h.enter(cmd)
-	}
 	a := &agent{
 		spec: s, cmd: cmd, viewer: l.product.watch(s), exited: make(chan struct{}),
 		logFile: filepath.Join(l.job.Dir, s.Name+".log"), mark: l.product.failedMark(),
@@ -56,7 +53,7 @@ func (l *lab) start(s spec) (*agent, error) {
 	cmd.Env = append(cmd.Env, "PATH="+os.Getenv("PATH"), "HOME="+l.job.Dir)
 	cmd.Env = append(cmd.Env, l.job.Env...)
 	a.begun = time.Now()
-	if err := cmd.Start(); err != nil {
+	if err := l.hosts[s.Host].inside(cmd.Start); err != nil {
 		return nil, fmt.Errorf("start %s: %w", s.Name, err)
 	}
 	go func() {

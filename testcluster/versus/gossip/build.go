@@ -5,10 +5,12 @@ package main
 import (
 	"bytes"
 	"context"
+	"debug/buildinfo"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -24,33 +26,41 @@ type binaries struct {
 	serfVersion      string
 }
 
-// build makes them, as one builds for a release: serf from its module, ours from
-// the module that this one replaces, with the versions of its own go.mod. peer
-// names one that was built before, commit one to build instead of the tree as
-// it is.
-func build(ctx context.Context, dir, peer, commit string) (binaries, error) {
-	b := binaries{ours: peer, serf: filepath.Join(dir, "serf"), bare: filepath.Join(dir, "bare")}
+// build makes those that the run needs and that the flags do not name, as one builds
+// for a release: serf from its module, ours from the module that this one replaces,
+// with the versions of its own go.mod.
+func build(ctx context.Context, dir string, s settings) (binaries, error) {
+	b := binaries{ours: s.peer, serf: s.serf, bare: filepath.Join(dir, "bare")}
+	if b.serf == "" && slices.Contains(s.products, "serf") {
+		b.serf = filepath.Join(dir, "serf")
+		if err := goBuild(ctx, ".", b.serf, serfModule+"/cmd/serf"); err != nil {
+			return b, fmt.Errorf("build serf (run this in testcluster/versus): %w", err)
+		}
+	}
+	if b.serf != "" {
+		info, err := buildinfo.ReadFile(b.serf)
+		if err != nil {
+			return b, fmt.Errorf("read the version of serf: %w", err)
+		}
+		b.serfVersion = info.Main.Version
+	}
+	if len(s.mass) == 0 {
+		if err := goBuild(ctx, ".", b.bare, module+"/testcluster/versus/bare"); err != nil {
+			return b, fmt.Errorf("build bare memberlist (run this in testcluster/versus): %w", err)
+		}
+	}
+	if s.peer != "" {
+		b.revision = filepath.Base(s.peer)
+		return b, nil
+	}
 	root, err := command(ctx, "go", "list", "-m", "-f", "{{.Dir}}", module)
 	if err != nil {
 		return b, fmt.Errorf("find the source of peer (run this in testcluster/versus): %w", err)
 	}
-	if b.serfVersion, err = command(ctx, "go", "list", "-m", "-f", "{{.Version}}", serfModule); err != nil {
-		return b, err
-	}
-	if err := goBuild(ctx, ".", b.serf, serfModule+"/cmd/serf"); err != nil {
-		return b, err
-	}
-	if err := goBuild(ctx, ".", b.bare, module+"/testcluster/versus/bare"); err != nil {
-		return b, err
-	}
-	if peer != "" {
-		b.revision = filepath.Base(peer)
-		return b, nil
-	}
 	b.ours = filepath.Join(dir, "peer")
-	if commit != "" {
+	if s.at != "" {
 		source := filepath.Join(dir, "source")
-		if b.revision, err = checkOut(ctx, root, commit, source); err != nil {
+		if b.revision, err = checkOut(ctx, root, s.at, source); err != nil {
 			return b, err
 		}
 		return b, goBuild(ctx, source, b.ours, "./cmd/peer")

@@ -11,6 +11,7 @@
 //	go run ./gossip -rows churn-rss    # ten minutes of trouble, not in the usual run
 //	go run ./gossip -sizes 3,10,30,100 -plot size.svg
 //	go run ./gossip -broken 2m         # a half-broken host, beside bare memberlist too
+//	go run ./gossip -mass 50,200       # start, partition and healing of many agents
 //
 // It also draws what package cluster measures of larger, simulated clusters:
 //
@@ -44,12 +45,15 @@
 // process from the kernel's clock for it, the traffic from the counters of the
 // loopback interface, headers included.
 //
+// With -mass, reading every view all the time would be most of the load. One agent
+// at a time is asked for its number of members; ../README.md has the method.
+//
 // # What it needs
 //
 // Linux, the go tool, and root, or a kernel that lets users make namespaces;
-// the rows cable and heal also need ip (iproute2) and nft (nftables). It
-// listens only inside its namespaces. When it ends, however it ends, the kernel
-// ends what runs in there, and the namespaces with it.
+// the rows cable and heal, -broken and -mass also need ip (iproute2) and nft
+// (nftables). It listens only inside its namespaces. When it ends, however it
+// ends, the kernel ends what runs in there, and the namespaces with it.
 //
 // Figures depend on the machine, and on what else runs on it: the load is
 // printed with them.

@@ -9,9 +9,12 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // host is a network namespace of one agent: a veth pair leads from it to the
@@ -120,11 +123,32 @@ func hold(in io.Reader, out io.Writer) error {
 	return err
 }
 
-// enter makes cmd run on the host.
-func (h *host) enter(cmd *exec.Cmd) {
-	cmd.Args = append([]string{"enter", "/proc/" + strconv.Itoa(h.holder.Process.Pid) + "/ns/net", cmd.Path}, cmd.Args[1:]...)
-	cmd.Path = "/proc/self/exe"
-	cmd.Env = append(cmd.Env, insideEnv+"="+partEnter)
+// inside calls start on the host, so that the processes that it starts run there. On a nil
+// host they stay in the worker's namespace.
+func (h *host) inside(start func() error) error {
+	if h == nil {
+		return start()
+	}
+	runtime.LockOSThread() // a namespace is a thread's, and its children inherit it
+	defer runtime.UnlockOSThread()
+	home, err := os.Open("/proc/thread-self/ns/net")
+	if err != nil {
+		return fmt.Errorf("open namespace: %w", err)
+	}
+	defer home.Close()
+	there, err := os.Open("/proc/" + strconv.Itoa(h.holder.Process.Pid) + "/ns/net")
+	if err != nil {
+		return fmt.Errorf("open namespace: %w", err)
+	}
+	defer there.Close()
+	if err := unix.Setns(int(there.Fd()), unix.CLONE_NEWNET); err != nil {
+		return fmt.Errorf("enter namespace: %w", err)
+	}
+	err = start()
+	if err := unix.Setns(int(home.Fd()), unix.CLONE_NEWNET); err != nil {
+		panic(fmt.Errorf("leave namespace: %w", err)) // the thread must not run anything else
+	}
+	return err
 }
 
 // cut drops everything between any of a and any of b, silently, as a broken

@@ -35,6 +35,7 @@ type job struct {
 	Churn    time.Duration
 	Fault    string // of a half-broken host
 	Broken   time.Duration
+	Dials    time.Duration // how long the dials to a failed host are counted
 	Limit    time.Duration // of the whole job
 }
 

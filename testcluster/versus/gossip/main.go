@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -39,10 +40,12 @@ type settings struct {
 	products  []string
 	n, slow   int
 	sizes     []int
+	mass      []int
 	plot      string
 	simulated string
 	md, list  bool
 	peer      string
+	serf      string
 	at        string
 	keep      string
 	save      string
@@ -53,7 +56,7 @@ type settings struct {
 
 func parse(args []string) (settings, error) {
 	var s settings
-	var ids, products, sizes string
+	var ids, products, sizes, mass string
 	f := flag.NewFlagSet("gossip", flag.ContinueOnError)
 	f.Usage = func() {
 		fmt.Fprint(f.Output(), "gossip measures peer beside serf, ten real agents each, and prints a table.\n\n"+
@@ -64,13 +67,16 @@ func parse(args []string) (settings, error) {
 	f.StringVar(&products, "products", "ours,serf", "measure only these `PRODUCTS`, comma-separated")
 	f.BoolVar(&s.list, "list", false, "list the rows and end")
 	f.IntVar(&s.n, "n", 5, "take `N` figures of each row that is quick to measure")
-	f.IntVar(&s.slow, "slow", 3, "take `N` figures of each row that needs a cluster, and minutes, of its own")
+	f.IntVar(&s.slow, "slow", 3, "take `N` figures of each row that needs a cluster, and minutes, of its own, and of -mass")
 	f.StringVar(&sizes, "sizes", "", "measure clusters of these `SIZES` instead of rows, comma-separated, such as 3,10,30,100")
 	f.StringVar(&s.plot, "plot", "", "draw the figures of -sizes to `FILE`, an SVG")
 	f.StringVar(&s.simulated, "simulated", "", "measure nothing, but draw the output of go test in `FILE` to -plot")
 	f.DurationVar(&s.job.Broken, "broken", 0, "measure a half-broken host for `D`, with each fault, instead of rows")
+	f.StringVar(&mass, "mass", "", "measure the start, a partition and its healing in clusters of these `SIZES` instead of rows, such as 50,200")
+	f.DurationVar(&s.job.Dials, "dials", 15*time.Second, "with -mass, count the dials to a failed host for `D`; 0 leaves that out")
 	f.BoolVar(&s.md, "md", false, "print Markdown")
 	f.StringVar(&s.peer, "peer", "", "measure the peer binary `FILE` instead of building one")
+	f.StringVar(&s.serf, "serf", "", "measure the serf binary `FILE` instead of building one")
 	f.StringVar(&s.at, "at", "", "measure the peer of `COMMIT` instead of the tree as it is")
 	f.BoolVar(&s.encrypt, "encrypt", false, "give both a gossip key")
 	f.BoolVar(&s.job.Debug, "debug", false, "have agents log everything")
@@ -103,6 +109,19 @@ func parse(args []string) (settings, error) {
 		} else if sizes != "" {
 			errs = append(errs, fmt.Errorf("-sizes: %q is not a number from 2 to 1000", n))
 		}
+	}
+	for n := range strings.SplitSeq(mass, ",") {
+		if size, err := strconv.Atoi(n); err == nil && 4 <= size && size <= 1000 && size%2 == 0 {
+			s.mass = append(s.mass, size)
+		} else if mass != "" {
+			errs = append(errs, fmt.Errorf("-mass: %q is not an even number from 4 to 1000", n))
+		}
+	}
+	if mass != "" && (ids != "" || sizes != "" || s.job.Broken > 0) {
+		errs = append(errs, errors.New("-mass excludes -rows, -sizes and -broken"))
+	}
+	if s.job.Dials < 0 {
+		errs = append(errs, errors.New("-dials must be 0 or more"))
 	}
 	s.products = strings.Split(products, ",")
 	for _, p := range s.products {
@@ -154,7 +173,7 @@ func run(ctx context.Context, args []string) error {
 		s.job.Key = newKey()
 	}
 	say("building")
-	b, err := build(ctx, dir, s.peer, s.at)
+	b, err := build(ctx, dir, s)
 	if err != nil {
 		return err
 	}
@@ -172,6 +191,10 @@ func run(ctx context.Context, args []string) error {
 		}
 		return err
 	}
+	if len(s.mass) > 0 {
+		t.printLines(os.Stdout, t.massLines(s.mass), s.md)
+		return err
+	}
 	if s.job.Broken > 0 {
 		t.printLines(os.Stdout, t.brokenLines(), s.md)
 		return err
@@ -186,9 +209,9 @@ func measure(ctx context.Context, s settings, b binaries, dir string, t *table) 
 	if s.keep != "" {
 		dir = s.keep
 	}
-	failed := measureSizes(ctx, s, b, dir, t) + measureBroken(ctx, s, b, dir, t)
+	failed := measureSizes(ctx, s, b, dir, t) + measureBroken(ctx, s, b, dir, t) + measureMass(ctx, s, b, dir, t)
 	for _, sc := range scenarios {
-		if len(s.sizes) > 0 || s.job.Broken > 0 || !sc.wanted(s.rows) {
+		if len(s.sizes) > 0 || len(s.mass) > 0 || s.job.Broken > 0 || !sc.wanted(s.rows) {
 			continue
 		}
 		want := s.n
@@ -242,7 +265,7 @@ func do(ctx context.Context, s settings, jobs []job, together bool, t *table) in
 			if s.save != "" {
 				err = errors.Join(err, t.save(s.save, j.Product, samples))
 			}
-			say("%s, %s: %s (%v, load %.1f)", j.Scenario, j.Product, brief(samples), time.Since(begun).Round(time.Second), load())
+			say("%s, %s: %s (%v, load %.1f)", j.Scenario, j.Product, cmp.Or(brief(samples), "ended"), time.Since(begun).Round(time.Second), load())
 			if err != nil {
 				failed++
 				if ctx.Err() == nil {

@@ -47,6 +47,8 @@ type product interface {
 	rotate(ctx context.Context, s spec, key string) ([]string, error)
 	// failedMark is what a line of its log holds when it calls a member failed.
 	failedMark() string
+	// aliveMark is what a line that change matches holds when the member is in rotation.
+	aliveMark() string
 	// change matches what its log says when the state of a member is another. The first
 	// group is the member's name.
 	change() string
@@ -58,6 +60,8 @@ type viewer interface {
 	// can tell of changes waits for one, a second at the most, unless fresh is set;
 	// the others answer at once.
 	view(ctx context.Context, of string, fresh bool) (view, error)
+	// count returns how many members are alive, at less cost than view.
+	count(ctx context.Context) (int, error)
 	// waits says whether view waits for changes.
 	waits() bool
 	// close ends the connections; the viewer stays usable.

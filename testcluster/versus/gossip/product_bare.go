@@ -18,6 +18,7 @@ type bareAgent struct{ binary string }
 
 func (p bareAgent) name() string       { return "bare" }
 func (p bareAgent) failedMark() string { return "bare: gone:" }
+func (p bareAgent) aliveMark() string  { return "bare: joined:" }
 func (p bareAgent) change() string     { return `bare: (?:joined|gone): (\S+)` }
 
 func (p bareAgent) command(s spec) (*exec.Cmd, error) {
@@ -49,6 +50,11 @@ type bareViewer struct {
 
 func (v *bareViewer) waits() bool { return false }
 func (v *bareViewer) close()      { v.http.CloseIdleConnections() }
+
+func (v *bareViewer) count(ctx context.Context) (int, error) {
+	members, err := v.view(ctx, "", true)
+	return len(members), err
+}
 
 func (v *bareViewer) view(ctx context.Context, _ string, _ bool) (view, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, v.url, nil)

@@ -21,6 +21,7 @@ type peerAgent struct{ binary, dir string }
 
 func (p peerAgent) name() string       { return "ours" }
 func (p peerAgent) failedMark() string { return "state=failed" }
+func (p peerAgent) aliveMark() string  { return "state=alive" }
 func (p peerAgent) change() string     { return `member changed: member=(\S+)` }
 
 func (p peerAgent) command(s spec) (*exec.Cmd, error) {
@@ -94,6 +95,11 @@ type peerViewer struct {
 
 func (v *peerViewer) waits() bool { return true }
 func (v *peerViewer) close()      { v.client.Close() }
+
+func (v *peerViewer) count(ctx context.Context) (int, error) {
+	s, err := v.client.Status(ctx)
+	return s.Cluster.Alive, err
+}
 
 func (v *peerViewer) view(ctx context.Context, of string, fresh bool) (view, error) {
 	q := api.MembersQuery{Name: of}

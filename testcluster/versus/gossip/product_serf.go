@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/hashicorp/serf/client"
@@ -21,6 +22,7 @@ type serfAgent struct{ binary, dir string }
 
 func (p serfAgent) name() string       { return "serf" }
 func (p serfAgent) failedMark() string { return "EventMemberFailed:" }
+func (p serfAgent) aliveMark() string  { return "EventMemberJoin:" }
 func (p serfAgent) change() string     { return `EventMember(?:Join|Failed): (\S+)` }
 
 func (p serfAgent) command(s spec) (*exec.Cmd, error) {
@@ -85,16 +87,41 @@ func (v *serfViewer) close() {
 	}
 }
 
-func (v *serfViewer) view(ctx context.Context, of string, _ bool) (view, error) {
-	if err := ctx.Err(); err != nil {
-		return nil, err
+func (v *serfViewer) connect(ctx context.Context) error {
+	if err := ctx.Err(); err != nil || v.client != nil {
+		return err
 	}
-	if v.client == nil {
-		c, err := client.ClientFromConfig(&client.Config{Addr: v.addr, Timeout: 2 * time.Second})
+	c, err := client.ClientFromConfig(&client.Config{Addr: v.addr, Timeout: 2 * time.Second})
+	if err != nil {
+		return err
+	}
+	v.client = c
+	return nil
+}
+
+func (v *serfViewer) count(ctx context.Context) (int, error) {
+	if err := v.connect(ctx); err != nil {
+		return 0, err
+	}
+	stats, err := v.client.Stats()
+	if err != nil {
+		v.close()
+		return 0, err
+	}
+	count := 0
+	for name, sign := range map[string]int{"members": 1, "failed": -1, "left": -1} {
+		n, err := strconv.Atoi(stats["serf"][name])
 		if err != nil {
-			return nil, err
+			return 0, fmt.Errorf("read serf's count of %s: %w", name, err)
 		}
-		v.client = c
+		count += sign * n
+	}
+	return count, nil
+}
+
+func (v *serfViewer) view(ctx context.Context, of string, _ bool) (view, error) {
+	if err := v.connect(ctx); err != nil {
+		return nil, err
 	}
 	members, err := v.client.MembersFiltered(nil, "", of)
 	if err != nil {

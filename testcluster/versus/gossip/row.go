@@ -19,6 +19,7 @@ const (
 	perSecond             // milliseconds of CPU a second
 	bytesPer              // bytes a second
 	pieces                // a plain number
+	dialsPer              // dials a second
 )
 
 // row is one line of the table.
@@ -89,6 +90,8 @@ func (u unit) show(v float64) string {
 		return fmt.Sprintf("%.2f ms/s", v)
 	case bytesPer:
 		return fmt.Sprintf("%.0f B/s", v)
+	case dialsPer:
+		return fmt.Sprintf("%.1f dials/s", v)
 	}
 	return fmt.Sprintf("%.0f", v)
 }

@@ -91,6 +91,10 @@ func TestFlags(t *testing.T) {
 		{"-products consul", `no product "consul"`},
 		{"-n 0", "-n and -slow"},
 		{"-at HEAD -peer ./peer", "exclude each other"},
+		{"-mass 50,200 -slow 1 -dials 0", ""},
+		{"-mass 51", "not an even number"},
+		{"-mass 50 -rows kill", "-mass excludes"},
+		{"-mass 50 -dials -1s", "-dials must"},
 		{"kill", `unknown argument "kill"`},
 	} {
 		_, err := parse(strings.Fields(c.args))

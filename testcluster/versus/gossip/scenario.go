@@ -32,6 +32,7 @@ func init() {
 		{name: "nothing", run: func(*lab) error { return nil }, extra: true},
 		{name: "size", run: sized, perRun: 1, extra: true, limit: 10 * time.Minute},   // see -sizes
 		{name: "broken", run: broken, perRun: 1, extra: true, limit: 5 * time.Minute}, // see -broken
+		{name: "mass", run: mass, perRun: 1, extra: true, limit: 5 * massLimit},       // see -mass
 		{name: "start", rows: []string{"start"}, run: starts, perRun: 10, limit: time.Minute},
 		{name: "life", rows: []string{"kill-first", "kill", "stop", "cont", "restart", "join", "leave", "exit"}, run: life, perRun: 5, limit: 8 * time.Minute},
 		{name: "crowd", rows: []string{"kill30"}, run: crowd, perRun: 3, limit: 6 * time.Minute},

@@ -110,8 +110,12 @@ func (t *table) printLines(w io.Writer, lines [][]string, md bool) {
 		return
 	}
 	slices.Sort(t.loads)
-	head := fmt.Sprintf("peer beside serf %s; median (least..most, how many); %d cores, load average %.1f..%.1f",
-		t.built.serfVersion, cores(), t.loads[0], t.loads[len(t.loads)-1])
+	who := "peer"
+	if t.built.serfVersion != "" {
+		who += " beside serf " + t.built.serfVersion
+	}
+	head := fmt.Sprintf("%s; median (least..most, how many); %d cores, load average %.1f..%.1f",
+		who, cores(), t.loads[0], t.loads[len(t.loads)-1])
 	if md {
 		printMarkdown(w, head, lines)
 		return

@@ -11,7 +11,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,7 +31,6 @@ const insideEnv = "PEER_VERSUS_INSIDE"
 const (
 	partWorker = "worker" // the job comes on stdin, samples go to stdout
 	partHold   = "hold"   // hold a namespace
-	partEnter  = "enter"  // enter a namespace and become another program
 )
 
 // runWorker does a job in namespaces of its own and returns its samples as they
@@ -106,8 +104,6 @@ func inside(part string) int {
 		err = work(os.Stdin, os.Stdout)
 	case partHold:
 		err = hold(os.Stdin, os.Stdout)
-	case partEnter:
-		err = enter(os.Args[1], os.Args[2:])
 	default:
 		err = fmt.Errorf("no part %q", part)
 	}
@@ -195,20 +191,6 @@ func linkUp(name string) error {
 		return fmt.Errorf("bring %s up: %w", name, err)
 	}
 	return nil
-}
-
-// enter moves into the network namespace at path and becomes argv.
-func enter(path string, argv []string) error {
-	runtime.LockOSThread() // a namespace is a thread's; exec keeps that of the caller
-	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return fmt.Errorf("open namespace: %w", err)
-	}
-	if err := unix.Setns(fd, unix.CLONE_NEWNET); err != nil {
-		return fmt.Errorf("enter namespace: %w", err)
-	}
-	env := slices.DeleteFunc(os.Environ(), func(kv string) bool { return strings.HasPrefix(kv, insideEnv+"=") })
-	return fmt.Errorf("become %s: %w", argv[0], unix.Exec(argv[0], argv, env))
 }
 
 // sane is checked before anything runs: a job that cannot work is told at once.

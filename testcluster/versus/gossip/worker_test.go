@@ -126,10 +126,10 @@ func twoHosts(l *lab) error {
 	ask := func() string {
 		// Nobody listens, so a host that is reached refuses.
 		cmd := exec.Command("/bin/sh", "-c", fmt.Sprintf("timeout 1 bash -c 'echo > /dev/tcp/%s/9' 2>&1", specs[1].Host))
-		l.hosts[specs[0].Host].enter(cmd)
-		cmd.Env = append(cmd.Env, "PATH="+os.Getenv("PATH"))
-		out, _ := cmd.CombinedOutput()
-		if strings.Contains(string(out), "refused") {
+		var out strings.Builder
+		cmd.Stdout = &out
+		_ = l.hosts[specs[0].Host].inside(cmd.Run) // it fails either way
+		if strings.Contains(out.String(), "refused") {
 			return "reached"
 		}
 		return "silent"

@@ -1,0 +1,336 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+)
+
+const (
+	// massLimit is how long the agents get for each event. The slowest that was seen took
+	// two minutes, with 300 agents on two cores.
+	massLimit = 200 * time.Second
+	// aftermath is how long costs are still counted after all views are right. Gossip
+	// repeats a message for some seconds.
+	aftermath = 5 * time.Second
+	// sweepEvery is the pause after a view that is not right yet.
+	sweepEvery = 50 * time.Millisecond
+)
+
+// massRows are the figures of one size. Their samples have the size in the name of the row,
+// as in cut@200.
+var massRows = []row{
+	{"grown", "started one after the other → converged", millis},
+	{"cut", "cut in halves → noticed by all", millis},
+	{"cut-datagrams", "cut: datagrams an agent", pieces},
+	{"cut-dials", "cut: TCP dials an agent", pieces},
+	{"cut-cpu", "cut: CPU time an agent", millis},
+	{"cut-wronged", "cut: own half taken out of rotation, all views", pieces},
+	{"heal", "network back → converged", millis},
+	{"heal-datagrams", "heal: datagrams an agent", pieces},
+	{"heal-dials", "heal: TCP dials an agent", pieces},
+	{"heal-cpu", "heal: CPU time an agent", millis},
+	{"heal-wronged", "heal: own half taken out of rotation, all views", pieces},
+	{"redials", "dials to one failed host, from all", dialsPer},
+}
+
+// massRun is one cluster on its way through the mass events.
+type massRun struct {
+	*lab
+	net    *halves
+	agents []*agent
+	read   map[*agent]int // bytes of its log that were counted
+}
+
+// mass starts job.Agents one after the other, cuts them in halves, heals the cut, and
+// switches one host off.
+func mass(l *lab) error {
+	net, err := newHalves(l, l.job.Agents)
+	if err != nil {
+		return err
+	}
+	m := &massRun{lab: l, net: net, read: map[*agent]int{}}
+	if err := m.startAll(); err != nil {
+		return err
+	}
+	if err := m.event("cut", net.cut, len(m.agents)/2); err != nil {
+		return err
+	}
+	if err := m.event("heal", l.mend, len(m.agents)); err != nil {
+		return err
+	}
+	if l.job.Dials == 0 {
+		return nil
+	}
+	return m.redials()
+}
+
+// startAll starts each agent when the one before it has joined.
+func (m *massRun) startAll() error {
+	from := time.Now()
+	for i, s := range m.net.specs {
+		a, err := m.start(s)
+		if err != nil {
+			return err
+		}
+		m.agents = append(m.agents, a)
+		for !m.sees(i + 1)(a) {
+			if time.Since(from) > massLimit {
+				return m.timed("grown", reached{})
+			}
+			if err := m.pause(a, pollEvery); err != nil {
+				return err
+			}
+		}
+	}
+	r, err := m.sweep(from, m.agents, m.sees(len(m.agents)))
+	if err != nil {
+		return err
+	}
+	if err := m.timed("grown", r); err != nil {
+		return err
+	}
+	if err := m.wait(aftermath); err != nil {
+		return err
+	}
+	_, _, err = m.removals() // those of the start are not part of the cut
+	return err
+}
+
+// event changes the network, and reports the time and the costs until every agent has
+// want members in rotation.
+func (m *massRun) event(id string, change func() error, want int) error {
+	before, err := m.costs()
+	if err != nil {
+		return err
+	}
+	from := time.Now()
+	if err := change(); err != nil {
+		return err
+	}
+	r, err := m.sweep(from, m.agents, m.sees(want))
+	if err != nil {
+		return err
+	}
+	if err := m.timed(id, r); err != nil {
+		return err
+	}
+	if err := m.wait(aftermath); err != nil {
+		return err
+	}
+	after, err := m.costs()
+	if err != nil {
+		return err
+	}
+	own, other, err := m.removals()
+	if err != nil {
+		return err
+	}
+	// A count of 0 must not come from a log that is incomplete, or has another format.
+	if due := len(m.agents) * (len(m.agents) - want); other < due {
+		return fmt.Errorf("%s: the logs have %d of %d removals of the other half, so they cannot be counted", id, other, due)
+	}
+	n := float64(len(m.agents))
+	m.figure(id+"-datagrams", float64(after.datagrams-before.datagrams)/n)
+	m.figure(id+"-dials", float64(after.dials-before.dials)/n)
+	m.figure(id+"-cpu", (after.cpu-before.cpu).Seconds()*1000/n)
+	m.figure(id+"-wronged", float64(own))
+	m.note("%s: CPU time of all agents %v, of the observer %v", id,
+		(after.cpu - before.cpu).Round(time.Millisecond), (after.observer - before.observer).Round(time.Millisecond))
+	return nil
+}
+
+// redials switches a host off, and counts the dials to it from when all call it failed.
+func (m *massRun) redials() error {
+	rest, victim := m.agents[:len(m.agents)-1], m.agents[len(m.agents)-1]
+	if err := m.net.unplugLast(); err != nil {
+		return err
+	}
+	r, err := m.sweep(kill(victim), rest, func(a *agent) bool {
+		v, err := a.viewer.view(m.ctx, victim.Name, true)
+		return err == nil && v.state(victim.Name, victim.Host) == failed
+	})
+	if err != nil {
+		return err
+	}
+	if !r.ok {
+		return fmt.Errorf("%s is not failed in all views %v after it was switched off", victim.Name, massLimit)
+	}
+	before, err := m.net.dialsToLast()
+	if err != nil {
+		return err
+	}
+	if err := m.wait(m.job.Dials); err != nil {
+		return err
+	}
+	after, err := m.net.dialsToLast()
+	if err != nil {
+		return err
+	}
+	m.figure("redials", float64(after-before)/m.job.Dials.Seconds())
+	return nil
+}
+
+// sees returns whether an agent has n members in rotation.
+func (m *massRun) sees(n int) func(*agent) bool {
+	return func(a *agent) bool {
+		got, err := a.viewer.count(m.ctx)
+		return err == nil && got == n
+	}
+}
+
+// sweep waits until holds is true of all agents. Unlike until it asks one agent at a time,
+// and stays with it until it is right, so that reading hundreds does not become the load.
+// The time is that at the end of a pass, if the next pass finds all of them still right.
+func (m *massRun) sweep(from time.Time, agents []*agent, holds func(*agent) bool) (reached, error) {
+	var last time.Duration
+	for {
+		waited := false
+		for _, a := range agents {
+			for !holds(a) {
+				waited = true
+				if time.Since(from) > massLimit {
+					return reached{}, nil
+				}
+				if err := m.pause(a, sweepEvery); err != nil {
+					return reached{}, err
+				}
+			}
+		}
+		if !waited && last > 0 {
+			return reached{all: last, ok: true}, nil
+		}
+		last = time.Since(from)
+	}
+}
+
+// pause waits for d before a is asked again, unless a has ended.
+func (m *massRun) pause(a *agent, d time.Duration) error {
+	if !a.running() {
+		return fmt.Errorf("%s has ended: -keep keeps its log", a.Name)
+	}
+	return m.wait(d)
+}
+
+// timed reports the time of an event. One that did not finish ends the run: the next would
+// start from another state.
+func (m *massRun) timed(id string, r reached) error {
+	m.reached(massRow(id, m.job.Agents), r, massLimit)
+	if !r.ok {
+		return fmt.Errorf("%s: not finished after %v; members in rotation, by view: %v", id, massLimit, m.sizes(m.agents))
+	}
+	m.note("%s: %s", id, millis.show(r.all.Seconds()*1000))
+	return nil
+}
+
+func (m *massRun) figure(id string, v float64) {
+	m.report(sample{Row: massRow(id, m.job.Agents), Value: v})
+}
+
+func massRow(id string, agents int) string { return id + "@" + strconv.Itoa(agents) }
+
+// costs are what all agents have used so far, and the observer.
+type costs struct {
+	datagrams, dials int
+	cpu, observer    time.Duration
+}
+
+func (m *massRun) costs() (c costs, err error) {
+	for _, a := range m.agents {
+		cpu, err := a.cpu()
+		if err != nil {
+			return c, err
+		}
+		c.cpu += cpu
+	}
+	var self syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &self); err != nil {
+		return c, fmt.Errorf("read own CPU time: %w", err)
+	}
+	c.observer = time.Duration(self.Utime.Nano() + self.Stime.Nano())
+	c.datagrams, c.dials, err = m.net.sent()
+	return c, err
+}
+
+// removals counts how often, since the last call, an agent has taken a member of its own
+// half out of rotation, and how often one of the other.
+func (m *massRun) removals() (own, other int, err error) {
+	for _, a := range m.agents {
+		b, err := os.ReadFile(a.logFile)
+		if err != nil {
+			return 0, 0, fmt.Errorf("read log: %w", err)
+		}
+		log := string(b[:strings.LastIndexByte(string(b), '\n')+1])
+		if strings.Contains(log[m.read[a]:], "log lines dropped") {
+			m.note("%s has dropped lines of its log: removals may be missing", a.Name)
+		}
+		for _, name := range removed(m.product, log, m.read[a]) {
+			if m.net.half[name] == m.net.half[a.Name] {
+				own++
+			} else {
+				other++
+			}
+		}
+		m.read[a] = len(log)
+	}
+	return own, other, nil
+}
+
+// removed returns the name of a member for each time that it leaves the rotation in log,
+// from offset on. Suspect and then failed is one time.
+func removed(p product, log string, offset int) (names []string) {
+	change := regexp.MustCompile(p.change())
+	out := map[string]bool{}
+	for line := range strings.Lines(log) {
+		if match := change.FindStringSubmatch(line); match != nil {
+			name, isOut := match[1], !strings.Contains(line, p.aliveMark())
+			if isOut && !out[name] && offset <= 0 {
+				names = append(names, name)
+			}
+			out[name] = isOut
+		}
+		offset -= len(line)
+	}
+	return names
+}
+
+// measureMass does the runs of each size, product by product in turn, and returns how many failed.
+func measureMass(ctx context.Context, s settings, b binaries, dir string, t *table) int {
+	failed := 0
+	for _, n := range s.mass {
+		for run := range s.slow {
+			for _, p := range s.products {
+				j := s.job
+				j.Scenario, j.Product, j.Binary, j.Agents = "mass", p, b.of(p), n
+				j.Env = []string{"GOMAXPROCS=1"} // they share the cores
+				j.Limit = 5*massLimit + j.Dials
+				j.Dir = filepath.Join(dir, fmt.Sprintf("mass-%s-%d-%d", p, n, run))
+				if ctx.Err() == nil {
+					failed += do(ctx, s, []job{j}, false, t)
+				}
+			}
+		}
+	}
+	return failed
+}
+
+// massLines returns a table with a line for each size and figure.
+func (t *table) massLines(sizes []int) [][]string {
+	lines := [][]string{{"agents", "", "ours", "serf", "serf / ours"}}
+	for _, n := range sizes {
+		for _, r := range massRows {
+			if f := t.of[massRow(r.id, n)]; len(f) > 0 {
+				lines = append(lines, []string{strconv.Itoa(n), r.title, f["ours"].cell(r.unit), f["serf"].cell(r.unit), ratio(r.unit, f["ours"], f["serf"])})
+			}
+		}
+	}
+	return lines
+}
