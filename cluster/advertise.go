@@ -67,41 +67,41 @@ func (c Config) MissingAddress(ctx context.Context) error {
 }
 
 // chooseAddress chooses the address to advertise, and stores it in a first session.
-func (c *Cluster) chooseAddress(inst Instance, bind netip.Addr, members []netip.Addr) error {
-	host, number, err := address.SplitAdvertise(c.cfg.Advertise)
+func (ss *sessions) chooseAddress(inst Instance, bind netip.Addr, members []netip.Addr) error {
+	host, number, err := address.SplitAdvertise(ss.cfg.Advertise)
 	if err != nil {
 		return err
 	}
-	c.chooser.Chooser = address.Chooser{Bind: bind, Advertise: host, Resolver: c.cfg.Resolver}
-	if c.chooser.Automatic() {
+	ss.chooser.Chooser = address.Chooser{Bind: bind, Advertise: host, Resolver: ss.cfg.Resolver}
+	if ss.chooser.Automatic() {
 		ctx, cancel := context.WithTimeout(context.Background(), firstLookup)
 		defer cancel()
 		var wg sync.WaitGroup
-		for _, s := range c.seeds.list {
-			wg.Go(func() { _, _, _ = c.seeds.resolve(ctx, s, c.cfg.Resolver) }) // trySeed reports errors
+		for _, s := range ss.joiner.seeds.list {
+			wg.Go(func() { _, _, _ = ss.joiner.seeds.resolve(ctx, s, ss.cfg.Resolver) }) // trySeed reports errors
 		}
 		wg.Wait()
 	}
-	_, seeds := c.seeds.addrs()
-	choice, err := c.chooser.Choose(context.Background(), address.Peers{Seeds: seeds, Members: members})
+	_, seeds := ss.joiner.seeds.addrs()
+	choice, err := ss.chooser.Choose(context.Background(), address.Peers{Seeds: seeds, Members: members})
 	if err != nil {
 		return err
 	}
 	if number == 0 {
-		number = c.port.Addr().Port()
+		number = ss.port.Addr().Port()
 	}
-	c.session.Store(&session{instance: inst, addr: netip.AddrPortFrom(choice.Addr, number)})
-	c.warn("advertise", choice.Warning, adviseAdvertise)
+	ss.session.Store(&session{instance: inst, addr: netip.AddrPortFrom(choice.Addr, number)})
+	ss.warn("advertise", choice.Warning, adviseAdvertise)
 	return nil
 }
 
 // checkAddress chooses the address again. It starts a new session if that has changed, if the
 // instance is spent, or if it must be greater than senior. The caller holds c.chooser.mu.
-func (c *Cluster) checkAddress(spent bool, senior Instance) {
+func (ss *sessions) checkAddress(spent bool, senior Instance) {
 	var p address.Peers
-	if c.chooser.Automatic() {
-		p.Answered, p.Seeds = c.seeds.addrs()
-		for _, m := range c.View().Members {
+	if ss.chooser.Automatic() {
+		p.Answered, p.Seeds = ss.joiner.seeds.addrs()
+		for _, m := range ss.view.Load().Members {
 			if m.Self {
 				continue
 			}
@@ -110,40 +110,40 @@ func (c *Cluster) checkAddress(spent bool, senior Instance) {
 			}
 		}
 	}
-	c.chooser.checked = time.Now()
-	choice, err := c.chooser.Choose(c.port.Context(), p)
+	ss.chooser.checked = time.Now()
+	choice, err := ss.chooser.Choose(ss.port.Context(), p)
 	if err != nil {
-		c.logger.Debug("look for the address to advertise", "err", err)
+		ss.logger.Debug("look for the address to advertise", "err", err)
 	}
-	c.warn("advertise", choice.Warning, adviseAdvertise)
-	if choice.Addr == c.advertised().Addr() && !spent && senior == 0 {
+	ss.warn("advertise", choice.Warning, adviseAdvertise)
+	if choice.Addr == ss.advertised().Addr() && !spent && senior == 0 {
 		return
 	}
-	if err := c.move(choice.Addr, senior); err != nil {
-		c.logger.Error("continue as a new instance", "addr", choice.Addr.String(), "err", err, "fix", "restart this agent")
+	if err := ss.move(choice.Addr, senior); err != nil {
+		ss.logger.Error("continue as a new instance", "addr", choice.Addr.String(), "err", err, "fix", "restart this agent")
 	}
 }
 
 // checkAddressBeforeJoin keeps a seed from being told a guess that a new route, or the new
 // addresses of that seed, have just proved wrong.
-func (c *Cluster) checkAddressBeforeJoin(seedChanged bool) {
-	if !c.chooser.Automatic() {
+func (ss *sessions) checkAddressBeforeJoin(seedChanged bool) {
+	if !ss.chooser.Automatic() {
 		return
 	}
-	c.chooser.mu.Lock()
-	defer c.chooser.mu.Unlock()
-	if seedChanged || time.Since(c.chooser.checked) >= addressFresh {
-		c.checkAddress(false, 0)
+	ss.chooser.mu.Lock()
+	defer ss.chooser.mu.Unlock()
+	if seedChanged || time.Since(ss.chooser.checked) >= addressFresh {
+		ss.checkAddress(false, 0)
 	}
 }
 
 // addressFix returns what to do if others cannot reach this peer's address.
-func (c *Cluster) addressFix() string {
-	if !c.chooser.Bind.IsLoopback() {
+func (ss *sessions) addressFix() string {
+	if !ss.chooser.Bind.IsLoopback() {
 		return adviseAdvertise
 	}
 	fix := "it listens on its own host only: start it without a loopback --bind"
-	if !c.keys.Status().Encrypted {
+	if !ss.keys.Status().Encrypted {
 		fix += ", and with the cluster's gossip key (--encrypt-file)"
 	}
 	return fix

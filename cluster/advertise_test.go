@@ -4,19 +4,17 @@ import (
 	"net/netip"
 	"testing"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/peerhq/peer/cluster/internal/core"
 )
 
 // A member that got its address late was an instance on loopback before, which is no fault.
 func TestNoWarningAboutAnEarlierLoopbackAddress(t *testing.T) {
 	for state, warnings := range map[core.State]int{core.Alive: 1, core.Failed: 0, core.Left: 0} {
-		c := &Cluster{logger: hclog.NewNullLogger(), refusals: map[string]string{}}
+		c := newCluster(Config{}.withDefaults(), nil)
 		c.session.Store(&session{addr: netip.MustParseAddrPort("10.0.0.1:7946")})
 		rec := core.Rec{Name: "late", State: state, Addr: netip.MustParseAddrPort("127.0.0.1:7946"), WireMin: wireMin, WireMax: wireMax}
-		if kept := c.usable([]core.Rec{rec}); len(kept) > 0 || len(c.refusals) != warnings {
-			t.Errorf("%v: kept %v, warned %v, want %d warnings", state, kept, c.refusals, warnings)
+		if kept := c.receiver.usable([]core.Rec{rec}); len(kept) > 0 || len(c.receiver.refusals) != warnings {
+			t.Errorf("%v: kept %v, warned %v, want %d warnings", state, kept, c.receiver.refusals, warnings)
 		}
 	}
 }

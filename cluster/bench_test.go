@@ -41,10 +41,10 @@ func benchEvents(b *testing.B, together int) {
 			} else {
 				rec.Epoch, rec.State, rec.Cause = rec.Epoch+1, core.Alive, core.NoCause
 			}
-			c.handle(input{in: core.News{From: rec.ID, Recs: []core.Rec{*rec}}})
+			c.owner.handle(input{in: core.News{From: rec.ID, Recs: []core.Rec{*rec}}})
 			if k++; k%together == 0 {
 				c.settle()
-				c.queue = c.queue[:0]
+				c.publisher.queue = c.publisher.queue[:0]
 			}
 		}
 		if v := c.View(); len(v.Members) != n {
@@ -59,10 +59,10 @@ func BenchmarkOneJoin(b *testing.B) {
 		c := stillOf(b, n)
 		for b.Loop() {
 			rec := stillRec(n)
-			c.step(core.News{From: rec.ID, Recs: []core.Rec{rec}})
+			c.owner.step(core.News{From: rec.ID, Recs: []core.Rec{rec}})
 			c.settle()
 			n++
-			c.queue = c.queue[:0]
+			c.publisher.queue = c.publisher.queue[:0]
 		}
 	})
 }
@@ -95,7 +95,7 @@ func BenchmarkLearn(b *testing.B) {
 			}
 			runtime.ReadMemStats(&after)
 			peak = after.HeapAlloc - before.HeapAlloc
-			c.queue = nil
+			c.publisher.queue = nil
 			runtime.GC()
 			runtime.ReadMemStats(&after)
 			kept = after.HeapAlloc - before.HeapAlloc
@@ -141,7 +141,7 @@ func BenchmarkDigest(b *testing.B) {
 			for i := range beats {
 				beats[i].Count++
 			}
-			c.step(core.Ack{Peer: core.ID(stillID(1)), Hash: c.core.Hash(), Beats: beats})
+			c.owner.step(core.Ack{Peer: core.ID(stillID(1)), Hash: c.owner.core.Hash(), Beats: beats})
 			c.settle()
 		}
 	})
@@ -163,7 +163,7 @@ func BenchmarkLocalState(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c := stillOf(b, n)
 		for b.Loop() {
-			c.owned(func() { c.localState() })
+			c.owned(func() { c.receiver.localState() })
 		}
 	})
 }
@@ -173,10 +173,10 @@ func BenchmarkMergeEqual(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		_, state := joined(n)
 		c := still(b)
-		c.mergeState(state)
+		c.receiver.mergeState(state)
 		c.settle()
 		for b.Loop() {
-			c.mergeState(state)
+			c.receiver.mergeState(state)
 			c.settle()
 		}
 	})

@@ -70,39 +70,39 @@ func (c *Cluster) Call(name, payload string, tags map[string]string) (number uin
 	if err := call.validate(); err != nil {
 		return 0, err
 	}
-	err = c.announce(func(r *record) {
-		c.calls++
+	err = c.announcer.announce(func(r *record) {
+		c.announcer.calls++
 		now := c.now()
-		call.Number, call.Sent, call.until = c.calls, now.Milliseconds(), now+callKept
+		call.Number, call.Sent, call.until = c.announcer.calls, now.Milliseconds(), now+callKept
 		r.Calls = append(r.Calls, call)
-		c.callsEnd, c.fetched = r.Calls[0].until, now+fetchWithin
+		c.announcer.callsEnd, c.announcer.fetched = r.Calls[0].until, now+fetchWithin
 	})
 	return call.Number, err
 }
 
 // endCalls removes this peer's calls from its record after a minute.
-func (c *Cluster) endCalls(now time.Duration) {
-	if c.callsEnd == 0 || now < c.callsEnd {
+func (an *announcer) endCalls(now time.Duration) {
+	if an.callsEnd == 0 || now < an.callsEnd {
 		return
 	}
-	c.callsEnd = 0
-	_ = c.amend(func(r *record) {
+	an.callsEnd = 0
+	_ = an.amend(func(r *record) {
 		for len(r.Calls) > 0 && r.Calls[0].until <= now {
 			r.Calls = r.Calls[1:]
 		}
 		if len(r.Calls) > 0 {
-			c.callsEnd = r.Calls[0].until
+			an.callsEnd = r.Calls[0].until
 		}
 	})
 }
 
 // signCalls names this instance in its calls, before another one takes them over. Always doing
 // so would halve the number of calls that fit into a broadcast.
-func (c *Cluster) signCalls(self Instance) {
-	if c.callsEnd == 0 {
+func (an *announcer) signCalls(self Instance) {
+	if an.callsEnd == 0 {
 		return
 	}
-	_ = c.amend(func(r *record) { // it drops calls that do not fit
+	_ = an.amend(func(r *record) { // it drops calls that do not fit
 		r.Calls = slices.Clone(r.Calls)
 		for i := range r.Calls {
 			r.Calls[i].From = cmp.Or(r.Calls[i].From, self)
@@ -112,22 +112,22 @@ func (c *Cluster) signCalls(self Instance) {
 
 // emitCalls emits an event for each new call in m's record. Before this peer has joined
 // it ignores records of members that are failed or left: they may be a day old.
-func (c *Cluster) emitCalls(m Member, r record) {
+func (pb *publisher) emitCalls(m Member, r record) {
 	if len(r.Calls) == 0 {
 		return
 	}
-	p := c.pulses[core.ID(m.Instance)]
-	mine := c.table[c.instance()].Tags
+	p := pb.pulses[core.ID(m.Instance)]
+	mine := pb.table[pb.instance()].Tags
 	for _, call := range r.Calls {
 		if call.Number <= p.called {
 			continue
 		}
 		p.called = call.Number
 		if call.Sent > 0 {
-			call.Age = max(0, c.now()-c.core.Began(core.ID(m.Instance))-time.Duration(call.Sent)*time.Millisecond)
+			call.Age = max(0, pb.now()-pb.owner.core.Began(core.ID(m.Instance))-time.Duration(call.Sent)*time.Millisecond)
 		}
-		if (m.State == Alive || m.State == Suspect || c.joined.Load()) && hasTags(mine, call.Tags) {
-			c.emit(Event{Type: Called, Member: m, Before: m, Call: call})
+		if (m.State == Alive || m.State == Suspect || pb.joined.Load()) && hasTags(mine, call.Tags) {
+			pb.emit(Event{Type: Called, Member: m, Before: m, Call: call})
 		}
 	}
 }

@@ -153,7 +153,7 @@ func (d delegate) reportSwim(n *memberlist.Node, dead bool) {
 	} else {
 		d.c.nodes.add(inst)
 	}
-	d.c.step(core.Swim{Peer: core.ID(inst), Dead: dead})
+	d.c.owner.step(core.Swim{Peer: core.ID(inst), Dead: dead})
 }
 
 // NodeMeta is called when memberlist announces this peer.
@@ -162,8 +162,8 @@ func (d delegate) NodeMeta(int) []byte { return appendMeta(nil) }
 // NotifyMsg is called from the packet goroutine and from stream goroutines. memberlist
 // reuses buf.
 func (d delegate) NotifyMsg(buf []byte) {
-	if in := d.c.readFrame(bytes.Clone(buf)); in != nil {
-		d.c.step(in)
+	if in := d.c.receiver.readFrame(bytes.Clone(buf)); in != nil {
+		d.c.owner.step(in)
 	}
 }
 
@@ -173,13 +173,13 @@ func (d delegate) GetBroadcasts(overhead, limit int) [][]byte {
 }
 
 // LocalState returns this peer's half of a push/pull.
-func (d delegate) LocalState(bool) []byte { return d.c.localState() }
+func (d delegate) LocalState(bool) []byte { return d.c.receiver.localState() }
 
 // MergeRemoteState is called after memberlist has merged the node list.
-func (d delegate) MergeRemoteState(buf []byte, _ bool) { d.c.mergeState(buf) }
+func (d delegate) MergeRemoteState(buf []byte, _ bool) { d.c.receiver.mergeState(buf) }
 
 // AckPayload is called in the receive path to answer a ping.
-func (d delegate) AckPayload() []byte { return d.c.ack.Load().append(nil, d.c.now()) }
+func (d delegate) AckPayload() []byte { return d.c.receiver.ack.Load().append(nil, d.c.now()) }
 
 // NotifyPingComplete is called by the prober for every ack that arrived by UDP.
 func (d delegate) NotifyPingComplete(n *memberlist.Node, rtt time.Duration, payload []byte) {
@@ -195,8 +195,8 @@ func (d delegate) NotifyPingComplete(n *memberlist.Node, rtt time.Duration, payl
 	}
 	c.loads.merge(a.loads, c.now())
 	id := core.ID(inst)
-	c.submit(input{in: core.Ack{Peer: id, Hash: a.hash, Beats: a.beats}, do: func(*core.Core) {
-		if p := c.pulses[id]; p != nil {
+	c.owner.submit(input{in: core.Ack{Peer: id, Hash: a.hash, Beats: a.beats}, do: func(*core.Core) {
+		if p := c.publisher.pulses[id]; p != nil {
 			p.rtt.Store(int64(max(rtt, 1)))
 		}
 	}})

@@ -16,21 +16,21 @@ import (
 func TestStateGoesAcross(t *testing.T) {
 	a := stillOf(t, 20)
 	body := []byte(`{"tags":{"zone":"b"}}`)
-	a.step(core.Record{Peer: core.ID(stillID(3)), Number: 4, Body: body, Data: record{Tags: map[string]string{"zone": "b"}}})
-	a.step(core.Beats{Beats: []core.Beat{{Peer: core.ID(stillID(5)), Count: 77, Age: time.Second}}})
+	a.owner.step(core.Record{Peer: core.ID(stillID(3)), Number: 4, Body: body, Data: record{Tags: map[string]string{"zone": "b"}}})
+	a.owner.step(core.Beats{Beats: []core.Beat{{Peer: core.ID(stillID(5)), Count: 77, Age: time.Second}}})
 	a.settle()
 	var state []byte
-	a.owned(func() { state = a.localState() })
+	a.owned(func() { state = a.receiver.localState() })
 
 	b := still(t)
 	moved := stillSelf + 1
 	b.session.Store(&session{instance: moved, addr: netip.MustParseAddrPort("10.0.0.8:7946"), watch: b.session.Load().watch})
-	b.core = core.New(core.Config{
+	b.owner.core = core.New(core.Config{
 		Self: core.Rec{ID: core.ID(moved), Name: "other", Addr: b.advertised(), WireMin: wireMin, WireMax: wireMax}, ForgetAfter: time.Hour,
 	}, b.now())
-	b.table, b.shown, b.changed = map[Instance]Member{}, nil, nil
-	b.carryOut(b.core.First())
-	b.mergeState(state)
+	b.publisher.table, b.publisher.shown, b.publisher.changed = map[Instance]Member{}, nil, nil
+	b.owner.carryOut(b.owner.core.First())
+	b.receiver.mergeState(state)
 	b.settle()
 	if got := len(b.View().Members); got != 21 {
 		t.Fatalf("%d members came across, want 21: %v", got, b.View().Members)
@@ -63,15 +63,15 @@ func TestLaterFramesAreLeftAlone(t *testing.T) {
 	} {
 		state = appendFrame(state, frame)
 	}
-	c.mergeState(state)
+	c.receiver.mergeState(state)
 	c.settle()
 	if m := c.View().Lookup("host-00009"); len(m) != 1 || m[0].Tags["zone"] != "c" {
 		t.Errorf("got %+v", m)
 	}
-	if rec, _ := c.core.Lookup(core.ID(stillID(9))); string(rec.Ext) != "of a later version" {
+	if rec, _ := c.owner.core.Lookup(core.ID(stillID(9))); string(rec.Ext) != "of a later version" {
 		t.Errorf("passed on with %q", rec.Ext)
 	}
-	if rec, _ := c.core.Lookup(core.ID(stillID(1))); rec.Number != 8 {
+	if rec, _ := c.owner.core.Lookup(core.ID(stillID(1))); rec.Number != 8 {
 		t.Errorf("number %d, want 8", rec.Number)
 	}
 }
@@ -97,7 +97,7 @@ func TestBrokenFramesSpoilThemselvesAlone(t *testing.T) {
 	} {
 		state = appendFrame(state, frame)
 	}
-	c.mergeState(append(state, 0x85)) // and one that is cut off
+	c.receiver.mergeState(append(state, 0x85)) // and one that is cut off
 	c.settle()
 	var names []string
 	for _, m := range c.View().Members {
@@ -148,12 +148,12 @@ func TestViewsStaySorted(t *testing.T) {
 		gone, back, late := stillRec(1+i), stillRec(60-i), stillRec(1+i)
 		gone.State = core.Left
 		late.ID, late.Addr = late.ID+1, stillAddr(200+i) // a second start of the name, elsewhere
-		c.step(core.News{From: gone.ID, Recs: []core.Rec{back, gone, late}})
+		c.owner.step(core.News{From: gone.ID, Recs: []core.Rec{back, gone, late}})
 		if i%3 == 0 {
 			c.settle()
 		}
 		if i%7 == 0 {
-			c.step(core.Forget{Name: stillRec(1 + i/2).Name})
+			c.owner.step(core.Forget{Name: stillRec(1 + i/2).Name})
 		}
 	}
 	c.settle()
@@ -167,12 +167,12 @@ func TestViewsStaySorted(t *testing.T) {
 			t.Errorf("%s stands twice", m.Name)
 		}
 		seen[m.Instance] = true
-		if i, ok := c.core.Shown(core.ID(m.Instance)); !ok || stateOf(i.Shown) != m.State {
+		if i, ok := c.owner.core.Shown(core.ID(m.Instance)); !ok || stateOf(i.Shown) != m.State {
 			t.Errorf("%s is shown as %s, want %v", m.Name, m.State, i.Shown)
 		}
 	}
-	if len(v.Members) != len(c.table) {
-		t.Errorf("%d members, want %d", len(v.Members), len(c.table))
+	if len(v.Members) != len(c.publisher.table) {
+		t.Errorf("%d members, want %d", len(v.Members), len(c.publisher.table))
 	}
 	if len(before.Members) != len(old) || !slices.EqualFunc(before.Members, old, func(a, b Member) bool { return a.Instance == b.Instance && a.State == b.State }) {
 		t.Error("a View that was published has changed")

@@ -70,14 +70,14 @@ func (s *sink) WriteTo(b []byte, _ net.Addr) (int, error) {
 func (s *sink) forge(t *testing.T, b []byte, state bool) *Cluster {
 	t.Helper()
 	c := stillOf(t, 3)
-	c.port, c.session.Load().ml, c.answers, s.longest = s.port, s.ml, make(chan struct{}, 16), 0
+	c.port, c.session.Load().ml, c.receiver.answers, s.longest = s.port, s.ml, make(chan struct{}, 16), 0
 	c.cfg.OnTold = func(_ Instance, body []byte) {
 		if len(body) > maxTold || roomy(body) {
 			t.Errorf("told %d bytes with room for %d", len(body), cap(body))
 		}
 	}
 	replies := make(chan reply, 1)
-	c.reaches.open = map[uint64]chan reply{7: replies}
+	c.prober.reaches.open = map[uint64]chan reply{7: replies}
 	c.owned(func() {
 		if d := (delegate{c, c.instance()}); state {
 			d.MergeRemoteState(b, true)
@@ -104,7 +104,7 @@ func (s *sink) forge(t *testing.T, b []byte, state bool) *Cluster {
 // pass moves the clock of a still cluster forward by d, tick by tick.
 func (c *Cluster) pass(d time.Duration) {
 	for end := c.now() + d; c.now() < end; {
-		c.started = c.started.Add(-c.tick(c.now()))
+		c.started = c.started.Add(-c.owner.tick(c.now()))
 	}
 	c.settle()
 }
@@ -115,7 +115,7 @@ func forgery(t *testing.T, c *Cluster, b []byte) {
 	v := c.View()
 	self := v.Lookup("self")
 	ours := slices.IndexFunc(self, func(m Member) bool { return m.Self })
-	rec, ok := c.core.Lookup(core.ID(stillSelf))
+	rec, ok := c.owner.core.Lookup(core.ID(stillSelf))
 	// It refutes a verdict at once, unless that takes a partner who dials it, or it has relapsed.
 	waits := rec.State == core.Suspect && (bytes.Contains(b, []byte{byte(core.Suspect), byte(core.Unreachable)}) || rec.Level > 0)
 	if ours < 0 || self[ours].State != Alive && !waits || self[ours].Addr != netip.MustParseAddrPort("10.0.0.7:7946") ||
@@ -130,11 +130,11 @@ func forgery(t *testing.T, c *Cluster, b []byte) {
 			t.Errorf("member %+v", m)
 		}
 		checkRecord(t, record{Tags: m.Tags, Services: m.Services, DrainReason: m.DrainReason})
-		if _, body := c.core.Body(core.ID(m.Instance)); roomy(body) {
+		if _, body := c.owner.core.Body(core.ID(m.Instance)); roomy(body) {
 			t.Errorf("a record of %d bytes keeps %d", len(body), cap(body))
 		}
 	}
-	for _, e := range c.queue {
+	for _, e := range c.publisher.queue {
 		if e.Type == Called {
 			checkRecord(t, record{Calls: []Call{e.Call}})
 		}
@@ -189,7 +189,7 @@ func FuzzFrame(f *testing.F) {
 // FuzzState is the other half of a push/pull, frames and all.
 func FuzzState(f *testing.F) {
 	c := stillOf(f, 3)
-	c.owned(func() { f.Add(c.localState()) })
+	c.owned(func() { f.Add(c.receiver.localState()) })
 	f.Add(golden(f, "state"))
 	var state []byte
 	for _, frame := range forgedFrames() {
@@ -208,7 +208,7 @@ func TestForgedSeedsAreAccepted(t *testing.T) {
 	if m := c.View().Lookup("host-00001")[0]; m.Tags["zone"] != "b" || len(m.Services) != 2 {
 		t.Errorf("the record is not shown: %+v", m)
 	}
-	if !slices.ContainsFunc(c.queue, func(e Event) bool { return e.Type == Called }) {
+	if !slices.ContainsFunc(c.publisher.queue, func(e Event) bool { return e.Type == Called }) {
 		t.Error("no call is announced")
 	}
 	if s.forge(t, questionFrame("udp"), false); s.longest == 0 {
@@ -242,7 +242,7 @@ func TestRecordsKeepOnlyTheirContent(t *testing.T) {
 		if each := (heap() - before) / n; each > 2*maxRecord {
 			t.Errorf("%s: a record of %d bytes keeps %d", tt.name, len(tt.body), each)
 		}
-		if number, _ := c.core.Body(core.ID(stillID(n))); number != 2 {
+		if number, _ := c.owner.core.Body(core.ID(stillID(n))); number != 2 {
 			t.Errorf("%s: the record is not accepted", tt.name)
 		}
 	}
@@ -252,18 +252,18 @@ func TestReachEchoesNothing(t *testing.T) {
 	s := newSink(t)
 	b := questionFrame(strings.Repeat("<", 60_000))
 	c := s.forge(t, b, false)
-	if err := c.takeReach(b); !errors.Is(err, core.ErrWire) || s.longest > 0 {
+	if err := c.prober.takeReach(b); !errors.Is(err, core.ErrWire) || s.longest > 0 {
 		t.Errorf("got %v, want the question dropped", err)
 	}
 }
 
 func TestReachRepliesCannotBeGuessed(t *testing.T) {
 	c := still(t)
-	seen, _ := c.reaches.begin() // the stranger is one of the members that are asked
-	_, replies := c.reaches.begin()
+	seen, _ := c.prober.reaches.begin() // the stranger is one of the members that are asked
+	_, replies := c.prober.reaches.begin()
 	for i := range uint64(100) {
-		c.readFrame(fmt.Appendf(nil, `q{"id":%d}`, i))
-		c.readFrame(fmt.Appendf(nil, `q{"id":%d}`, seen+i))
+		c.receiver.readFrame(fmt.Appendf(nil, `q{"id":%d}`, i))
+		c.receiver.readFrame(fmt.Appendf(nil, `q{"id":%d}`, seen+i))
 	}
 	if len(replies) > 0 {
 		t.Error("a guessed reply is taken")

@@ -78,7 +78,7 @@ func (k keyMembers) Tell(to []keys.Member, frame []byte) {
 	for _, m := range to {
 		all = append(all, destination{nodeName(m.Name, Instance(m.Instance)), m.Addr})
 	}
-	k.c.out.send(all, frame)
+	k.c.sender.out.send(all, frame)
 }
 
 func (k keyMembers) Broadcast(owner string, frame []byte) {

@@ -32,16 +32,16 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	close(c.leaving)
 	c.mu.Unlock()
 	c.keys.Leave()
-	c.awaitCalls(ctx)
+	c.announcer.awaitCalls(ctx)
 	// The other side of an exchange may know this peer by now, and must learn that it leaves.
-	waitWhile(exchangeMost, func() bool { return c.exchanges.Load() > 0 })
+	waitWhile(exchangeMost, func() bool { return c.joiner.exchanges.Load() > 0 })
 	alone := c.alone()
-	c.ask(func(k *core.Core) {
-		c.carryOut(k.Step(c.now(), core.Leave{}))
-		c.publishNow()
+	c.owner.ask(func(k *core.Core) {
+		c.owner.carryOut(k.Step(c.now(), core.Leave{}))
+		c.publisher.publishNow()
 	})
 	c.session.Load().watch.Leave()
-	c.out.flush()
+	c.sender.out.flush()
 	if alone {
 		return nil
 	}
@@ -51,7 +51,7 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	}
 	end := time.Now().Add(timeout)
 	c.session.Load().leave(timeout)
-	waitWhile(time.Until(end), c.fallback.sending)
+	waitWhile(time.Until(end), c.sender.fallback.sending)
 	return nil
 }
 
@@ -67,15 +67,15 @@ func (s *session) leave(timeout time.Duration) {
 }
 
 // awaitCalls waits until the others can have this peer's last call.
-func (c *Cluster) awaitCalls(ctx context.Context) {
+func (an *announcer) awaitCalls(ctx context.Context) {
 	var wait time.Duration
-	if c.ask(func(*core.Core) { wait = c.fetched - c.now() }); wait <= 0 || c.alone() {
+	if an.owner.ask(func(*core.Core) { wait = an.fetched - an.now() }); wait <= 0 || an.alone() {
 		return
 	}
 	select {
 	case <-time.After(wait):
 	case <-ctx.Done():
-	case <-c.closing:
+	case <-an.closing:
 	}
 }
 

@@ -21,11 +21,11 @@ const (
 func (c *Cluster) Live() error {
 	var idle time.Duration
 	for range liveLooks {
-		if idle = c.now() - c.ack.Load().at; idle < stuckAfter { // each turn calls publishAck
+		if idle = c.now() - c.receiver.ack.Load().at; idle < stuckAfter { // each turn calls publishAck
 			return nil
 		}
 		select {
-		case <-c.ownerEnded:
+		case <-c.owner.ended:
 			return nil
 		case <-time.After(liveEvery):
 		}

@@ -36,7 +36,7 @@ func TestSendWhileMoving(t *testing.T) {
 		}
 	}()
 	for i := range 50 {
-		if err := a.move(netip.AddrFrom4([4]byte{127, 0, 0, byte(2 + i%2)}), 0); err != nil {
+		if err := a.sessions.move(netip.AddrFrom4([4]byte{127, 0, 0, byte(2 + i%2)}), 0); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * time.Millisecond)
@@ -46,4 +46,4 @@ func TestSendWhileMoving(t *testing.T) {
 }
 
 // NewSession starts a new session at the same address, as followAddress does.
-func (c *Cluster) NewSession() error { return c.move(c.advertised().Addr(), 0) }
+func (c *Cluster) NewSession() error { return c.sessions.move(c.advertised().Addr(), 0) }

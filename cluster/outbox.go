@@ -4,7 +4,6 @@ import (
 	"net/netip"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/memberlist"
 
@@ -93,52 +92,6 @@ func (o *outbox) run(send func(destination, []byte)) {
 	}
 }
 
-// deliver sends frame as a datagram, and over TCP where that may not arrive. Either may be lost.
-func (c *Cluster) deliver(to destination, frame []byte) {
-	stream := c.fallback.needed(to.addr)
-	if !stream || frame[0] != frameTold { // the others do no harm if they arrive twice
-		_ = c.session.Load().ml.SendBestEffort(to.node(), frame)
-	}
-	if !stream {
-		return
-	}
-	switch start, ok := c.fallback.put(to.addr, frame); {
-	case !ok:
-		c.dropped.Add(1)
-	case start:
-		c.spawn(func() {
-			var err error
-			for frame := c.fallback.next(to.addr, false); frame != nil; frame = c.fallback.next(to.addr, err != nil) {
-				err = c.session.Load().ml.SendReliable(to.node(), frame)
-			}
-		})
-	}
-}
-
-// route finds the partners at which UDP is blocked. It exchanges tables with new ones, since news
-// has been lost, and sends all of them what its pings would bring. Only the owner of the core
-// calls it.
-func (c *Cluster) route(now time.Duration) {
-	blocked, fresh := c.fallback.learn(c.linksRead, func(peer uint64) (destination, bool) {
-		rec, ok := c.core.Lookup(core.ID(peer))
-		return destination{nodeName(rec.Name, Instance(peer)), rec.Addr}, ok
-	})
-	if !c.fallback.everywhere() {
-		c.udpWorked = now
-	}
-	if ask := now-c.udpWorked >= askTCPAfter; ask != c.asksTCP {
-		c.asksTCP = ask
-		_ = c.amend(func(r *record) { r.NoUDP = ask }) // if it does not fit, the partners still relay
-	}
-	if len(fresh) > 0 {
-		c.contactLater(core.Contact{Addr: fresh[0].addr})
-	}
-	if len(blocked) > 0 && now >= c.beatsDue {
-		c.beatsDue = now + fallbackBeats
-		c.out.send(blocked, append([]byte{frameBeats}, c.ack.Load().append(nil, now)[8:]...)) // without the hash
-	}
-}
-
 type datagram struct {
 	to    destination
 	frame []byte
@@ -187,9 +140,12 @@ type broadcast struct {
 	frame []byte
 }
 
-func (b broadcast) Name() string    { return b.owner }
+func (b broadcast) Name() string { return b.owner }
+
 func (b broadcast) Message() []byte { return b.frame }
-func (b broadcast) Finished()       {}
+
+func (b broadcast) Finished() {}
+
 func (b broadcast) Invalidates(o memberlist.Broadcast) bool {
 	n, ok := o.(memberlist.NamedBroadcast)
 	return ok && n.Name() == b.owner

@@ -1,15 +1,12 @@
 package cluster
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/peerhq/peer/cluster/internal/core"
 	"github.com/peerhq/peer/cluster/internal/watch"
 )
-
-// One goroutine owns the core. Everything else sends it inputs through a bounded queue
-// and reads what it publishes. It never calls memberlist, a callback, the log or the
-// network directly: other goroutines send, dial and exchange tables.
 
 const (
 	// inputQueue bounds the inputs that wait for the owner. When it is full, senders
@@ -23,6 +20,30 @@ const (
 	keysEvery = 5 * time.Second
 )
 
+// owner is the one goroutine that uses the core. Everything else sends it inputs through a
+// bounded queue and reads what it publishes. It never calls memberlist, a callback, the log or
+// the network directly: other goroutines send, dial and exchange tables.
+type owner struct {
+	*env
+	publisher *publisher
+	announcer *announcer
+	joiner    *joiner
+	sessions  *sessions
+	sender    *sender
+
+	inputs chan input
+	ended  chan struct{} // closed when run has ended
+
+	stalls, stalledFor, lastStall atomic.Int64 // see stalled
+
+	// Used only by its goroutine.
+	core      *core.Core
+	pace      pace
+	keysDue   time.Duration // when the keys of the watch streams are checked next
+	linksRead []watch.Link
+	links     []core.Link
+}
+
 // input is a task for the owner. Unset fields are skipped.
 type input struct {
 	in   core.Input
@@ -32,28 +53,28 @@ type input struct {
 
 // submit sends in to the owner, and waits while its queue is full. It reports false if
 // the cluster is closed.
-func (c *Cluster) submit(in input) bool {
+func (o *owner) submit(in input) bool {
 	select {
-	case c.inputs <- in:
+	case o.inputs <- in:
 		return true
-	case <-c.closing:
+	case <-o.closing:
 		return false
 	}
 }
 
 // step lets the owner step the core with in.
-func (c *Cluster) step(in core.Input) { c.submit(input{in: in}) }
+func (o *owner) step(in core.Input) { o.submit(input{in: in}) }
 
 // ask runs f on the owner's goroutine and waits for it. It reports false if the cluster
 // is closed; then f does not run.
-func (c *Cluster) ask(f func(*core.Core)) bool {
+func (o *owner) ask(f func(*core.Core)) bool {
 	done := make(chan struct{})
-	if !c.submit(input{do: func(k *core.Core) { f(k); close(done) }}) {
+	if !o.submit(input{do: func(k *core.Core) { f(k); close(done) }}) {
 		return false
 	}
 	select {
 	case <-done:
-	case <-c.ownerEnded:
+	case <-o.ended:
 		select {
 		case <-done:
 		default:
@@ -63,42 +84,39 @@ func (c *Cluster) ask(f func(*core.Core)) bool {
 	return true
 }
 
-// now returns the time on the core's clock, since Start.
-func (c *Cluster) now() time.Duration { return time.Since(c.started) }
-
-// runOwner handles inputs and ticks until the cluster is closed.
-func (c *Cluster) runOwner() {
-	defer close(c.ownerEnded)
-	c.pace = newPace(c.now())
+// run handles inputs and ticks until the cluster is closed.
+func (o *owner) run() {
+	defer close(o.ended)
+	o.pace = newPace(o.now())
 	tick := time.NewTimer(core.TickEvery)
 	defer tick.Stop()
 	for {
 		select {
-		case <-c.closing:
+		case <-o.closing:
 			return
-		case in := <-c.inputs:
-			c.handle(in)
+		case in := <-o.inputs:
+			o.handle(in)
 			for n := 1; n < inputBatch; n++ {
 				select {
-				case in := <-c.inputs:
-					c.handle(in)
+				case in := <-o.inputs:
+					o.handle(in)
 					continue
 				default:
 				}
 				break
 			}
-			if wait := c.pace.sooner(c.now()); wait > 0 {
+			if wait := o.pace.sooner(o.now()); wait > 0 {
 				tick.Reset(wait)
 			}
 		case <-tick.C:
-			tick.Reset(c.tick(c.now()))
-		case <-c.publishAt:
-			c.publishAt = nil
+			tick.Reset(o.tick(o.now()))
+		case <-o.publisher.due:
+			o.publisher.due = nil
 		}
-		c.publish()
-		if c.core.Senior() != 0 {
+		o.publisher.publish()
+		if o.core.Senior() != 0 {
 			select {
-			case c.junior <- struct{}{}:
+			case o.sessions.junior <- struct{}{}:
 			default:
 			}
 		}
@@ -107,130 +125,130 @@ func (c *Cluster) runOwner() {
 
 // noticeLate tells the core if this process did not run for a while, before it handles
 // inputs that waited meanwhile. The silence of others in that time proves nothing.
-func (c *Cluster) noticeLate() {
-	now := c.now()
-	if late := now - c.pace.due; late > core.TickEvery {
-		c.pace.due = now
-		c.carryOut(c.core.Step(now, core.Late{Gap: late}))
+func (o *owner) noticeLate() {
+	now := o.now()
+	if late := now - o.pace.due; late > core.TickEvery {
+		o.pace.due = now
+		o.carryOut(o.core.Step(now, core.Late{Gap: late}))
 	}
 }
 
 // tick sends heartbeats if they are due, steps the core with a Tick, and returns the time
 // until the next tick.
-func (c *Cluster) tick(now time.Duration) time.Duration {
-	c.noticeLate()
-	if w := c.session.Load().watch; c.pace.beats(now, time.Now()) {
+func (o *owner) tick(now time.Duration) time.Duration {
+	o.noticeLate()
+	if w := o.session.Load().watch; o.pace.beats(now, time.Now()) {
 		w.Beat()
 	} else {
 		w.Repeat()
 	}
-	if now >= c.keysDue {
-		c.keysDue = now + keysEvery
-		c.session.Load().watch.CheckKeys()
+	if now >= o.keysDue {
+		o.keysDue = now + keysEvery
+		o.session.Load().watch.CheckKeys()
 	}
-	links := c.readLinks()
-	c.pace.checkLinks(now, links)
-	c.route(now)
-	c.carryOut(c.core.Step(now, core.Tick{Links: links}))
-	c.endCalls(now)
-	return c.pace.next(now)
+	links := o.readLinks()
+	o.pace.checkLinks(now, links)
+	o.sender.route(now)
+	o.carryOut(o.core.Step(now, core.Tick{Links: links}))
+	o.announcer.endCalls(now)
+	return o.pace.next(now)
 }
 
 // handle carries out one input.
-func (c *Cluster) handle(in input) {
-	c.noticeLate()
+func (o *owner) handle(in input) {
+	o.noticeLate()
 	if in.do != nil {
-		in.do(c.core)
+		in.do(o.core)
 	}
-	if news, ok := in.in.(core.News); ok && c.core.Foreign(news) {
+	if news, ok := in.in.(core.News); ok && o.core.Foreign(news) {
 		return
 	}
 	if in.in != nil {
-		c.carryOut(c.core.Step(c.now(), in.in))
+		o.carryOut(o.core.Step(o.now(), in.in))
 	}
 	for _, one := range in.many {
-		c.carryOut(c.core.Step(c.now(), one))
+		o.carryOut(o.core.Step(o.now(), one))
 	}
 }
 
 // carryOut carries out an Output of the core.
-func (c *Cluster) carryOut(out *core.Output) {
-	if active(out) || c.core.Open() {
-		c.pace.busy = c.now()
+func (o *owner) carryOut(out *core.Output) {
+	if active(out) || o.core.Open() {
+		o.pace.busy = o.now()
 	}
 	for _, b := range out.Heard {
-		if p := c.pulses[b.Peer]; p != nil {
+		if p := o.publisher.pulses[b.Peer]; p != nil {
 			p.touch(b.Age)
 		}
 	}
 	for _, ch := range out.Changes {
-		c.change(ch)
+		o.publisher.change(ch)
 	}
 	for _, m := range out.Forgotten {
-		c.forgotten(m)
+		o.publisher.forgotten(m)
 	}
 	for _, s := range out.Sends {
-		to := c.address(s.To)
-		for _, frame := range c.encode(s.Msg) {
-			c.out.send(to, frame)
+		to := o.sender.address(s.To)
+		for _, frame := range o.sender.encode(s.Msg) {
+			o.sender.out.send(to, frame)
 		}
 	}
 	for _, cl := range out.Closes {
 		if cl.OnlyOut {
-			c.session.Load().watch.HangOut(uint64(cl.Peer))
+			o.session.Load().watch.HangOut(uint64(cl.Peer))
 		} else {
-			c.session.Load().watch.Hang(uint64(cl.Peer), watch.Goodbye)
+			o.session.Load().watch.Hang(uint64(cl.Peer), watch.Goodbye)
 		}
 	}
 	for _, d := range out.Dials {
-		c.session.Load().watch.Dial(uint64(d.Peer), d.Addr, d.Probe)
+		o.session.Load().watch.Dial(uint64(d.Peer), d.Addr, d.Probe)
 	}
 	for _, t := range out.Contacts {
-		c.contactLater(t)
+		o.joiner.contactLater(t)
 	}
 	for _, l := range out.Logs {
 		switch l.Level {
 		case core.LogWarn:
-			c.logger.Warn(l.Text, l.Args...)
+			o.logger.Warn(l.Text, l.Args...)
 		case core.LogInfo:
-			c.logger.Info(l.Text, l.Args...)
+			o.logger.Info(l.Text, l.Args...)
 		}
 	}
 	if out.Stalled >= stallWarning {
-		c.stalled(out.Stalled)
+		o.stalled(out.Stalled)
 	}
 }
 
 // stalled reports that this process did not run for a while, in the log, in Stats and as
 // an event.
-func (c *Cluster) stalled(took time.Duration) {
-	c.stalls.Add(1)
-	c.stalledFor.Add(int64(took))
-	c.lastStall.Store(int64(c.now()))
-	c.logger.Warn("this host or process was held up: others may have taken it out of rotation",
+func (o *owner) stalled(took time.Duration) {
+	o.stalls.Add(1)
+	o.stalledFor.Add(int64(took))
+	o.lastStall.Store(int64(o.now()))
+	o.logger.Warn("this host or process was held up: others may have taken it out of rotation",
 		"took", took.String(), "fix", adviseStall)
-	self := c.table[c.instance()]
-	c.changed = append(c.changed, key{self.Name, self.Instance})
-	c.emit(Event{Type: Stalled, Member: self, Before: self, Took: took})
+	self := o.publisher.table[o.instance()]
+	o.publisher.changed = append(o.publisher.changed, key{self.Name, self.Instance})
+	o.publisher.emit(Event{Type: Stalled, Member: self, Before: self, Took: took})
 }
 
 // onWatchEvent sends an event of the watch streams to the core.
-func (c *Cluster) onWatchEvent(e watch.Event) {
+func (o *owner) onWatchEvent(e watch.Event) {
 	id := core.ID(e.Peer)
 	switch e.Kind {
 	case watch.Up:
-		c.step(core.Up{Peer: id, Out: e.Out})
+		o.step(core.Up{Peer: id, Out: e.Out})
 	case watch.Heard:
-		c.step(core.Heard{Peer: id})
+		o.step(core.Heard{Peer: id})
 	case watch.Broke:
-		c.step(core.Broke{Peer: id})
+		o.step(core.Broke{Peer: id})
 	case watch.Refused:
-		c.step(core.Dialled{Peer: id, Result: core.Refused})
+		o.step(core.Dialled{Peer: id, Result: core.Refused})
 	case watch.Failed:
-		c.step(core.Dialled{Peer: id, Result: core.TimedOut})
+		o.step(core.Dialled{Peer: id, Result: core.TimedOut})
 	case watch.Answered:
-		c.step(core.Dialled{Peer: id, Result: core.Answered})
+		o.step(core.Dialled{Peer: id, Result: core.Answered})
 	case watch.Left:
-		c.step(core.SaidLeave{Peer: id})
+		o.step(core.SaidLeave{Peer: id})
 	}
 }

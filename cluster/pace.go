@@ -95,21 +95,21 @@ func active(out *core.Output) bool {
 }
 
 // readLinks returns the state of the watch streams, on the core's clock.
-func (c *Cluster) readLinks() []core.Link {
-	c.linksRead = c.session.Load().watch.Links(c.linksRead[:0])
-	c.links = c.links[:0]
-	for _, l := range c.linksRead {
-		c.links = append(c.links, c.link(l))
+func (o *owner) readLinks() []core.Link {
+	o.linksRead = o.session.Load().watch.Links(o.linksRead[:0])
+	o.links = o.links[:0]
+	for _, l := range o.linksRead {
+		o.links = append(o.links, o.link(l))
 	}
-	return c.links
+	return o.links
 }
 
 // link converts l to the core's clock, and records its heartbeat.
-func (c *Cluster) link(l watch.Link) core.Link {
+func (o *owner) link(l watch.Link) core.Link {
 	heard := time.Duration(0)
 	if !l.Heard.IsZero() {
-		heard = l.Heard.Sub(c.started)
-		if p := c.pulses[core.ID(l.Peer)]; p != nil {
+		heard = l.Heard.Sub(o.started)
+		if p := o.publisher.pulses[core.ID(l.Peer)]; p != nil {
 			p.touch(heard)
 		}
 	}

@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/peerhq/peer/cluster/internal/core"
 	"github.com/peerhq/peer/cluster/internal/text"
 )
-
-// This file publishes what the owner knows: first the View, then its events, so that the
-// View shows an event before OnEvent is called.
 
 // publishGap is the least time between two Views for each member: copying a View of
 // 10,000 members takes a millisecond, and 20 a second are enough. In a small cluster
@@ -22,29 +21,65 @@ const publishGap = 5 * time.Microsecond
 // once.
 const maxEvents = 1 << 16
 
+// publisher shows what the owner knows: first the View, then its events, so that the View shows
+// an event before OnEvent is called.
+type publisher struct {
+	*env
+	owner    *owner
+	joiner   *joiner
+	receiver *receiver
+	sender   *sender
+	saver    *saver
+
+	joined atomic.Bool   // see Stats.Joined
+	lost   atomic.Uint64 // events for which queue had no room
+
+	// Used only by the owner of the core.
+	table     map[Instance]Member
+	pulses    map[core.ID]*pulse
+	index     uint64
+	pending   []Event
+	shown     []Member         // the members of the last View; immutable
+	changed   []key            // the members that have changed since the last View
+	silent    bool             // a change since the last event has no event of its own
+	published time.Duration    // when the last View was
+	due       <-chan time.Time // nil unless a View is due later
+
+	mu    sync.Mutex
+	news  chan struct{} // closed, and replaced, when a View is published
+	queue []Event
+}
+
+// next returns a channel that is closed when the next View is published.
+func (pb *publisher) next() <-chan struct{} {
+	pb.mu.Lock()
+	defer pb.mu.Unlock()
+	return pb.news
+}
+
 // change applies one change from the core to the table, and emits its event.
-func (c *Cluster) change(ch core.Change) {
+func (pb *publisher) change(ch core.Change) {
 	id := Instance(ch.Peer)
-	i, shown := c.core.Shown(ch.Peer)
+	i, shown := pb.owner.core.Shown(ch.Peer)
 	if !shown {
-		old, known := c.table[id]
+		old, known := pb.table[id]
 		if !known {
 			return
 		}
-		c.fallback.ask(old.Addr, false)
-		delete(c.table, id)
-		delete(c.pulses, ch.Peer)
-		c.changed = append(c.changed, key{old.Name, id})
+		pb.sender.fallback.ask(old.Addr, false)
+		delete(pb.table, id)
+		delete(pb.pulses, ch.Peer)
+		pb.changed = append(pb.changed, key{old.Name, id})
 		if ch.Kind == core.Dropped {
-			c.emit(Event{Type: Forgot, Member: old, Before: old})
+			pb.emit(Event{Type: Forgot, Member: old, Before: old})
 		} else {
-			c.silent = true // the event about the new instance is enough
+			pb.silent = true // the event about the new instance is enough
 		}
 		return
 	}
-	m := c.member(i)
+	m := pb.member(i)
 	m.State, m.Cause = stateOf(ch.To), causeOf(ch.To, ch.Why, i.Conflict)
-	old := c.table[id]
+	old := pb.table[id]
 	m.Flaps = old.Flaps
 	t := Updated
 	switch {
@@ -61,35 +96,35 @@ func (c *Cluster) change(ch core.Change) {
 		t = Returned
 		m.Flaps++
 	}
-	m.Index = c.index + 1
-	c.table[id] = m
-	c.changed = append(c.changed, key{m.Name, id})
-	c.emit(Event{Type: t, Member: m, Before: old})
+	m.Index = pb.index + 1
+	pb.table[id] = m
+	pb.changed = append(pb.changed, key{m.Name, id})
+	pb.emit(Event{Type: t, Member: m, Before: old})
 	if r, ok := i.Data.(record); ok {
-		c.fallback.ask(m.Addr, r.NoUDP && ch.To < core.Failed)
-		c.emitCalls(m, r)
+		pb.sender.fallback.ask(m.Addr, r.NoUDP && ch.To < core.Failed)
+		pb.emitCalls(m, r)
 	}
 }
 
 // forgotten emits an event for a peer of an earlier run that is no longer looked for. No
 // View shows that peer, but the Index changes for those who wait.
-func (c *Cluster) forgotten(m core.Memory) {
+func (pb *publisher) forgotten(m core.Memory) {
 	old := Member{Name: m.Name, Instance: Instance(m.ID), Addr: m.Addr, Tags: noTags}
-	c.changed = append(c.changed, key{old.Name, old.Instance})
-	c.emit(Event{Type: Forgot, Member: old, Before: old})
+	pb.changed = append(pb.changed, key{old.Name, old.Instance})
+	pb.emit(Event{Type: Forgot, Member: old, Before: old})
 }
 
 // member converts i to a Member.
-func (c *Cluster) member(i core.Info) Member {
-	p := c.pulses[i.ID]
+func (pb *publisher) member(i core.Info) Member {
+	p := pb.pulses[i.ID]
 	if p == nil {
-		p = newPulse(c.started, i.Since)
-		p.loads = &c.loads
-		c.pulses[i.ID] = p
+		p = newPulse(pb.started, i.Since)
+		p.loads = &pb.loads
+		pb.pulses[i.ID] = p
 	}
 	m := Member{
 		Name: i.Name, Instance: Instance(i.ID), Addr: i.Addr, Self: i.Self,
-		State: stateOf(i.Shown), Cause: causeOf(i.Shown, i.Why, i.Conflict), Since: c.started.Add(i.Since),
+		State: stateOf(i.Shown), Cause: causeOf(i.Shown, i.Why, i.Conflict), Since: pb.started.Add(i.Since),
 		Version: text.Safe(i.Version), Ephemeral: i.Ephemeral(), Shadowed: i.Shadowed, pulse: p, Tags: noTags,
 	}
 	if r, ok := i.Data.(record); ok {
@@ -126,62 +161,62 @@ func causeOf(s core.State, why core.Cause, conflict bool) Cause {
 }
 
 // emit numbers and queues an event. Only the owner of the core calls it.
-func (c *Cluster) emit(e Event) {
-	c.index++
-	c.silent = false
-	e.Seq, e.At = c.index, c.cfg.Now()
-	c.pending = append(c.pending, e)
+func (pb *publisher) emit(e Event) {
+	pb.index++
+	pb.silent = false
+	e.Seq, e.At = pb.index, pb.cfg.Now()
+	pb.pending = append(pb.pending, e)
 }
 
 // publishNow is publish without a delay, for a change that a caller will look for at once.
-func (c *Cluster) publishNow() {
-	c.publishAt, c.published = nil, c.now()-time.Hour
-	c.publish()
+func (pb *publisher) publishNow() {
+	pb.due, pb.published = nil, pb.now()-time.Hour
+	pb.publish()
 }
 
 // publish publishes a new View if members have changed. In a large cluster it may delay
 // that, see publishGap.
-func (c *Cluster) publish() {
-	c.publishAck()
-	if len(c.changed) == 0 {
-		c.joined.CompareAndSwap(false, c.core.Whole())
+func (pb *publisher) publish() {
+	pb.receiver.publishAck()
+	if len(pb.changed) == 0 {
+		pb.joined.CompareAndSwap(false, pb.owner.core.Whole())
 		return
 	}
-	if c.publishAt != nil {
+	if pb.due != nil {
 		return
 	}
-	gap := time.Duration(len(c.table)) * publishGap
-	if wait := c.published + gap - c.now(); wait > 0 && gap > time.Millisecond {
-		c.publishAt = time.After(wait)
+	gap := time.Duration(len(pb.table)) * publishGap
+	if wait := pb.published + gap - pb.now(); wait > 0 && gap > time.Millisecond {
+		pb.due = time.After(wait)
 		return
 	}
-	c.published = c.now()
-	if c.silent { // each new View needs an event
-		self := c.table[Instance(c.core.Self())]
-		c.emit(Event{Type: Updated, Member: self, Before: self})
+	pb.published = pb.now()
+	if pb.silent { // each new View needs an event
+		self := pb.table[Instance(pb.owner.core.Self())]
+		pb.emit(Event{Type: Updated, Member: self, Before: self})
 	}
-	c.view.Store(&View{Index: c.index, Members: c.members()})
-	c.joined.CompareAndSwap(false, c.core.Whole())
-	c.mu.Lock()
-	c.queue = append(c.queue, c.pending...)
-	if n := len(c.queue) - maxEvents; n > 0 {
-		clear(c.queue[:n])
-		c.queue = c.queue[n:]
-		c.eventsDropped.Add(uint64(n))
+	pb.view.Store(&View{Index: pb.index, Members: pb.members()})
+	pb.joined.CompareAndSwap(false, pb.owner.core.Whole())
+	pb.mu.Lock()
+	pb.queue = append(pb.queue, pb.pending...)
+	if n := len(pb.queue) - maxEvents; n > 0 {
+		clear(pb.queue[:n])
+		pb.queue = pb.queue[n:]
+		pb.lost.Add(uint64(n))
 	}
-	news := c.news
-	c.news = make(chan struct{})
-	c.mu.Unlock()
+	news := pb.news
+	pb.news = make(chan struct{})
+	pb.mu.Unlock()
 	close(news)
-	unsaved := slices.ContainsFunc(c.pending, Event.changesSaved)
-	clear(c.pending) // release members that are gone
-	c.pending = c.pending[:0]
-	c.seeds.kick()
+	unsaved := slices.ContainsFunc(pb.pending, Event.changesSaved)
+	clear(pb.pending) // release members that are gone
+	pb.pending = pb.pending[:0]
+	pb.joiner.seeds.kick()
 	if !unsaved {
 		return
 	}
 	select {
-	case c.unsaved <- struct{}{}:
+	case pb.saver.unsaved <- struct{}{}:
 	default:
 	}
 }
@@ -198,27 +233,27 @@ func compareKey(a, b key) int {
 
 // members returns the members of the next View: those of the last one with the changes
 // since. Only the changes are sorted.
-func (c *Cluster) members() []Member {
-	slices.SortFunc(c.changed, compareKey)
-	old := c.shown
-	c.shown = make([]Member, 0, len(c.table))
-	for _, k := range slices.Compact(c.changed) {
+func (pb *publisher) members() []Member {
+	slices.SortFunc(pb.changed, compareKey)
+	old := pb.shown
+	pb.shown = make([]Member, 0, len(pb.table))
+	for _, k := range slices.Compact(pb.changed) {
 		at, found := slices.BinarySearchFunc(old, k, func(m Member, k key) int { return compareKey(key{m.Name, m.Instance}, k) })
-		c.shown = append(c.shown, old[:at]...)
-		if m, ok := c.table[k.instance]; ok {
-			c.shown = append(c.shown, m)
+		pb.shown = append(pb.shown, old[:at]...)
+		if m, ok := pb.table[k.instance]; ok {
+			pb.shown = append(pb.shown, m)
 		}
 		if found {
 			at++
 		}
 		old = old[at:]
 	}
-	c.shown = append(c.shown, old...)
-	if cap(c.changed) > changedKept {
-		c.changed = nil
+	pb.shown = append(pb.shown, old...)
+	if cap(pb.changed) > changedKept {
+		pb.changed = nil
 	}
-	c.changed = c.changed[:0]
-	return c.shown
+	pb.changed = pb.changed[:0]
+	return pb.shown
 }
 
 // changedKept bounds the capacity of Cluster.changed that is kept for reuse.
@@ -226,15 +261,21 @@ const changedKept = 1024
 
 // dispatch calls OnEvent for each event, in order, until the cluster is closed and none
 // is left.
-func (c *Cluster) dispatch() {
+func (pb *publisher) dispatch() {
 	for {
-		c.mu.Lock()
-		batch, news, last := c.queue, c.news, c.closed
-		c.queue = nil
-		c.mu.Unlock()
+		last := false
+		select {
+		case <-pb.closing:
+			last = true
+		default:
+		}
+		pb.mu.Lock()
+		batch, news := pb.queue, pb.news
+		pb.queue = nil
+		pb.mu.Unlock()
 		for _, e := range batch {
-			if c.cfg.OnEvent != nil {
-				c.cfg.OnEvent(e, c.View())
+			if pb.cfg.OnEvent != nil {
+				pb.cfg.OnEvent(e, pb.view.Load())
 			}
 		}
 		if len(batch) > 0 {
@@ -245,7 +286,7 @@ func (c *Cluster) dispatch() {
 		}
 		select {
 		case <-news:
-		case <-c.closing:
+		case <-pb.closing:
 		}
 	}
 }

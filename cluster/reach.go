@@ -88,6 +88,16 @@ type reply struct {
 	heard time.Time // when it arrived, by our clock
 }
 
+// prober asks and answers the questions of a reach.
+type prober struct {
+	*env
+	owner    *owner
+	receiver *receiver
+	sender   *sender
+
+	reaches reaches
+}
+
 // reaches are the running tests of members, by ID.
 type reaches struct {
 	mu   sync.Mutex
@@ -140,7 +150,7 @@ func (c *Cluster) Reach(ctx context.Context, members []Member) []Reach {
 		wg.Go(func() {
 			defer func() { <-slots }()
 			if ctx.Err() == nil {
-				out[i] = c.reach(ctx, m)
+				out[i] = c.prober.reach(ctx, m)
 			}
 		})
 	}
@@ -148,15 +158,15 @@ func (c *Cluster) Reach(ctx context.Context, members []Member) []Reach {
 	return out
 }
 
-func (c *Cluster) reach(ctx context.Context, m Member) Reach {
+func (pr *prober) reach(ctx context.Context, m Member) Reach {
 	ctx, cancel := context.WithTimeout(ctx, reachFor)
 	defer cancel()
-	id, replies := c.reaches.begin()
-	defer c.reaches.end(id)
+	id, replies := pr.reaches.begin()
+	defer pr.reaches.end(id)
 	to := destination{nodeName(m.Name, m.Instance), m.Addr}
 	ask := func(w way, back ...way) error {
-		return c.sendReach(to, w, frameReach, func(pad string) any {
-			return question{From: c.instance(), ID: id, Way: w, Back: back, Sent: c.cfg.Now().UnixNano(), Pad: pad}
+		return pr.sendReach(to, w, frameReach, func(pad string) any {
+			return question{From: pr.instance(), ID: id, Way: w, Back: back, Sent: pr.cfg.Now().UnixNano(), Pad: pad}
 		})
 	}
 	r := Reach{Member: m, Asked: true}
@@ -165,7 +175,7 @@ func (c *Cluster) reach(ctx context.Context, m Member) Reach {
 	defer again.Stop()
 	for try := 0; ; try++ {
 		if try%reachStream == 0 && !(r.ToTCP && r.FromTCP) {
-			c.spawn(func() { // beside earlier ones, whose first packets may be lost
+			pr.spawn(func() { // beside earlier ones, whose first packets may be lost
 				select {
 				case streams <- ask(byTCP, byUDP, byTCP):
 				case <-ctx.Done():
@@ -228,7 +238,7 @@ func (r *Reach) take(a reply) {
 
 // sendReach sends the JSON of body(pad) as a frame of this kind. pad fills a long
 // datagram.
-func (c *Cluster) sendReach(to destination, w way, kind byte, body func(pad string) any) error {
+func (pr *prober) sendReach(to destination, w way, kind byte, body func(pad string) any) error {
 	encode := func(pad string) ([]byte, error) {
 		b, err := json.Marshal(body(pad))
 		return append([]byte{kind}, b...), err
@@ -236,15 +246,15 @@ func (c *Cluster) sendReach(to destination, w way, kind byte, body func(pad stri
 	frame, err := encode("")
 	if err == nil && w == byLong {
 		// memberlist adds a type byte, and the port a label and encryption.
-		room := longestDatagram - keys.Overhead - len(c.cfg.Label) - 3 - len(frame) - len(`,"pad":""`)
+		room := longestDatagram - keys.Overhead - len(pr.cfg.Label) - 3 - len(frame) - len(`,"pad":""`)
 		frame, err = encode(strings.Repeat("-", max(room, 1)))
 	}
 	if err != nil {
 		return fmt.Errorf("encode: %w", err)
 	}
-	ml := c.session.Load().ml
+	ml := pr.session.Load().ml
 	if w == byTCP {
-		a := c.port.Attempt()
+		a := pr.port.Attempt()
 		defer a.Done()
 		to.name = a.Name
 		if err := ml.SendReliable(to.node(), frame); err != nil {
@@ -256,16 +266,16 @@ func (c *Cluster) sendReach(to destination, w way, kind byte, body func(pad stri
 }
 
 // takeReach handles a question or a reply. It is called in the receive path.
-func (c *Cluster) takeReach(b []byte) error {
+func (pr *prober) takeReach(b []byte) error {
 	if b[0] == frameReached {
-		a := reply{heard: c.cfg.Now()}
+		a := reply{heard: pr.cfg.Now()}
 		if err := json.Unmarshal(b[1:], &a); err != nil {
 			return errors.Join(core.ErrWire, err)
 		}
 		if a.Key != text.Safe(a.Key) { // it is shown to people
 			return fmt.Errorf("%w: fingerprint in a reply", core.ErrWire)
 		}
-		c.reaches.take(a)
+		pr.reaches.take(a)
 		return nil
 	}
 	var q question
@@ -275,26 +285,26 @@ func (c *Cluster) takeReach(b []byte) error {
 	if !q.Way.known() { // the replies repeat it
 		return fmt.Errorf("%w: way of a question", core.ErrWire)
 	}
-	taken := c.cfg.Now().UnixNano()
+	taken := pr.cfg.Now().UnixNano()
 	select {
-	case c.answers <- struct{}{}:
+	case pr.receiver.answers <- struct{}{}:
 	default:
 		return nil // busy; the member asks again
 	}
-	if !c.spawn(func() {
-		defer func() { <-c.answers }()
-		c.replyReach(q, taken)
+	if !pr.spawn(func() {
+		defer func() { <-pr.receiver.answers }()
+		pr.replyReach(q, taken)
 	}) {
-		<-c.answers
+		<-pr.receiver.answers
 	}
 	return nil
 }
 
 // replyReach replies to a question. It only sends to the address that the asking member
 // advertises.
-func (c *Cluster) replyReach(q question, taken int64) {
+func (pr *prober) replyReach(q question, taken int64) {
 	var to []destination
-	c.ask(func(*core.Core) { to = c.address([]core.ID{core.ID(q.From)}) })
+	pr.owner.ask(func(*core.Core) { to = pr.sender.address([]core.ID{core.ID(q.From)}) })
 	if len(to) == 0 || to[0].addr == (netip.AddrPort{}) {
 		return
 	}
@@ -305,16 +315,16 @@ func (c *Cluster) replyReach(q question, taken int64) {
 		}
 		done[w] = true
 		var report json.RawMessage
-		if w == byTCP && c.cfg.Report != nil {
-			report = c.cfg.Report()
+		if w == byTCP && pr.cfg.Report != nil {
+			report = pr.cfg.Report()
 		}
-		if err := c.sendReach(to[0], w, frameReached, func(pad string) any {
+		if err := pr.sendReach(to[0], w, frameReached, func(pad string) any {
 			return reply{
-				ID: q.ID, Way: q.Way, Back: w, Sent: q.Sent, Taken: taken, Replied: c.cfg.Now().UnixNano(),
-				Key: c.keys.Status().Primary, Report: report, Pad: pad,
+				ID: q.ID, Way: q.Way, Back: w, Sent: q.Sent, Taken: taken, Replied: pr.cfg.Now().UnixNano(),
+				Key: pr.keys.Status().Primary, Report: report, Pad: pad,
 			}
 		}); err != nil {
-			c.logger.Debug("reply to a question for the ways", "member", to[0].name, "addr", to[0].addr.String(), "err", err)
+			pr.logger.Debug("reply to a question for the ways", "member", to[0].name, "addr", to[0].addr.String(), "err", err)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/peerhq/peer/cluster/internal/core"
@@ -31,6 +32,19 @@ const (
 // unsaved is the warning about a data directory that cannot be written.
 const unsaved = "members are not kept, and a full outage would not heal without seeds"
 
+// saver keeps the members in the data directory.
+type saver struct {
+	*env
+	owner *owner
+
+	dir       *datadir.Dir
+	unsaved   chan struct{}                    // signals that the data directory is out of date
+	saved     chan struct{}                    // closed when run has ended; nil if it has not started
+	unawaited atomic.Bool                      // Close has given up on run: the directory may be another peer's by now
+	final     atomic.Pointer[datadir.Contents] // saved by Close
+	err       error                            // of the last write; guarded by env.mu
+}
+
 // recall returns the peers of an earlier run for the core.
 func recall(s datadir.Contents) core.Remembered {
 	var out core.Remembered
@@ -42,9 +56,9 @@ func recall(s datadir.Contents) core.Remembered {
 
 // snapshot returns the contents for the data directory; ok is false if the cluster is
 // closed.
-func (c *Cluster) snapshot() (s datadir.Contents, ok bool) {
-	s.Self = uint64(c.instance())
-	ok = c.ask(func(k *core.Core) {
+func (sv *saver) snapshot() (s datadir.Contents, ok bool) {
+	s.Self = uint64(sv.instance())
+	ok = sv.owner.ask(func(k *core.Core) {
 		for _, m := range k.Memories() {
 			state := Alive
 			switch {
@@ -71,40 +85,40 @@ func (e Event) changesSaved() bool {
 	return e.Type == Forgot || kept(e.Before) != kept(e.Member)
 }
 
-// awaitSaver waits for the last write.
-func (c *Cluster) awaitSaver() {
-	if c.saved == nil || c.unawaited.Load() {
+// wait waits for the last write.
+func (sv *saver) wait() {
+	if sv.saved == nil || sv.unawaited.Load() {
 		return
 	}
 	select {
-	case <-c.saved:
+	case <-sv.saved:
 	case <-time.After(lastSave):
-		c.unawaited.Store(true)
-		c.logger.Warn(unsaved, "err", datadir.ErrHangs, "fix", datadir.Fix(datadir.ErrHangs))
+		sv.unawaited.Store(true)
+		sv.logger.Warn(unsaved, "err", datadir.ErrHangs, "fix", datadir.Fix(datadir.ErrHangs))
 	}
 }
 
-// runSaver saves the members to the data directory: shortly after each change, every
+// run saves the members to the data directory: shortly after each change, every
 // saveAbsence, and once more in Close.
-func (c *Cluster) runSaver() {
-	defer close(c.saved)
+func (sv *saver) run() {
+	defer close(sv.saved)
 	var failing bool
 	report := func(err error) {
 		if (err != nil) != failing {
 			failing = err != nil
 			if failing {
-				c.logger.Warn(unsaved, "err", err, "fix", datadir.Fix(err))
+				sv.logger.Warn(unsaved, "err", err, "fix", datadir.Fix(err))
 			} else {
-				c.logger.Info("members are kept again")
+				sv.logger.Info("members are kept again")
 			}
 		}
-		c.mu.Lock()
-		c.saveErr = err
-		c.mu.Unlock()
+		sv.mu.Lock()
+		sv.err = err
+		sv.mu.Unlock()
 	}
 	save := func(s datadir.Contents) {
 		done := make(chan error, 1)
-		go func() { done <- c.dir.Save(s) }()
+		go func() { done <- sv.dir.Save(s) }()
 		select {
 		case err := <-done:
 			report(err)
@@ -117,8 +131,8 @@ func (c *Cluster) runSaver() {
 	var saved int        // members at the last write
 	update := func() {
 		began := time.Now()
-		saved = len(c.View().Members)
-		if s, ok := c.snapshot(); ok {
+		saved = len(sv.view.Load().Members)
+		if s, ok := sv.snapshot(); ok {
 			save(s)
 		}
 		ended := time.Now()
@@ -126,7 +140,7 @@ func (c *Cluster) runSaver() {
 	}
 	update()
 	defer func() {
-		if last := c.finalContents.Load(); last != nil && !c.unawaited.Load() {
+		if last := sv.final.Load(); last != nil && !sv.unawaited.Load() {
 			save(*last)
 		}
 	}()
@@ -135,11 +149,11 @@ func (c *Cluster) runSaver() {
 	var due time.Time // of the next write after a change, zero if nothing has changed
 	for {
 		select {
-		case <-c.closing:
+		case <-sv.closing:
 			return
-		case <-c.unsaved:
+		case <-sv.unsaved:
 			next := time.Now().Add(saveAfter)
-			if len(c.View().Members) < 2*saved && next.Before(rested) {
+			if len(sv.view.Load().Members) < 2*saved && next.Before(rested) {
 				next = rested
 			}
 			if due.IsZero() || next.Before(due) {

@@ -146,8 +146,8 @@ func (c *Cluster) SetSeeds(seeds []string) error {
 	if err != nil {
 		return err
 	}
-	c.seeds.replace(list)
-	c.seeds.kick()
+	c.joiner.seeds.replace(list)
+	c.joiner.seeds.kick()
 	return nil
 }
 
@@ -164,31 +164,31 @@ func parseSeeds(seeds []string) ([]address.Seed, error) {
 }
 
 // followSeeds tries the seeds that are due until Leave or Close.
-func (c *Cluster) followSeeds() {
+func (j *joiner) followSeeds() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		select {
-		case <-c.closing:
+		case <-j.closing:
 			return
-		case <-c.leaving:
+		case <-j.leaving:
 			return
-		case <-c.seeds.wake:
+		case <-j.seeds.wake:
 		case <-timer.C:
 		}
-		timer.Reset(c.seedsDue(time.Now()))
+		timer.Reset(j.seedsDue(time.Now()))
 	}
 }
 
 // logFailedSeeds waits for seedsLogged and writes one line about all seeds that have
 // failed by then, because hundreds may be down at once.
-func (c *Cluster) logFailedSeeds() {
+func (j *joiner) logFailedSeeds() {
 	select {
-	case <-c.closing:
+	case <-j.closing:
 		return
 	case <-time.After(seedsLogged):
 	}
-	l := c.seeds
+	l := j.seeds
 	l.mu.Lock()
 	l.logging = false
 	var failed []string
@@ -204,16 +204,16 @@ func (c *Cluster) logFailedSeeds() {
 	switch n := len(failed); n {
 	case 0:
 	case 1:
-		c.logger.Warn("seed does not answer, trying on", "seed", failed[0], "err", first)
+		j.logger.Warn("seed does not answer, trying on", "seed", failed[0], "err", first)
 	default:
-		c.logger.Warn("seeds do not answer, trying on", "count", n, "seeds", strings.Join(failed[:min(3, n)], ", "), "err", first)
+		j.logger.Warn("seeds do not answer, trying on", "count", n, "seeds", strings.Join(failed[:min(3, n)], ", "), "err", first)
 	}
 }
 
 // seedsDue tries the seeds that are due, and returns the time until the next one is.
-func (c *Cluster) seedsDue(now time.Time) time.Duration {
-	alone := c.alone()
-	l := c.seeds
+func (j *joiner) seedsDue(now time.Time) time.Duration {
+	alone := j.alone()
+	l := j.seeds
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	wait := time.Minute
@@ -229,9 +229,9 @@ func (c *Cluster) seedsDue(now time.Time) time.Duration {
 			continue
 		}
 		s.busy = true
-		c.spawn(func() {
-			err := c.trySeed(s)
-			c.seedTried(s, err)
+		j.spawn(func() {
+			err := j.trySeed(s)
+			j.seedTried(s, err)
 			l.kick()
 		})
 	}
@@ -239,9 +239,9 @@ func (c *Cluster) seedsDue(now time.Time) time.Duration {
 }
 
 // seedTried records the result of a try, and schedules the next one.
-func (c *Cluster) seedTried(s *seedState, err error) {
-	most := min(max(seedMost, time.Duration(c.othersAlive())*seedShare), seedRecheck)
-	l := c.seeds
+func (j *joiner) seedTried(s *seedState, err error) {
+	most := min(max(seedMost, time.Duration(j.othersAlive())*seedShare), seedRecheck)
+	l := j.seeds
 	l.mu.Lock()
 	now := time.Now()
 	if errors.Is(err, errNotTried) {
@@ -252,7 +252,7 @@ func (c *Cluster) seedTried(s *seedState, err error) {
 	news := s.tried.IsZero() || !address.SameFailure(s.lastErr, err) // log only changes
 	s.busy, s.tried, s.lastErr = false, now, err
 	if err == nil {
-		s.backoff, s.lastOK, s.next = 0, c.cfg.Now(), now.Add(jitter(seedRecheck))
+		s.backoff, s.lastOK, s.next = 0, j.cfg.Now(), now.Add(jitter(seedRecheck))
 	} else {
 		s.backoff = min(max(2*s.backoff, seedFirst), most)
 		s.next = now.Add(jitter(s.backoff))
@@ -263,10 +263,10 @@ func (c *Cluster) seedTried(s *seedState, err error) {
 	l.logging = l.logging || start
 	l.mu.Unlock()
 	if start {
-		c.spawn(c.logFailedSeeds)
+		j.spawn(j.logFailedSeeds)
 	}
 	if news && err == nil {
-		c.logger.Info("seed answered", "seed", s.seed.String())
+		j.logger.Info("seed answered", "seed", s.seed.String())
 	}
 }
 
@@ -276,20 +276,20 @@ func jitter(d time.Duration) time.Duration { return d*3/4 + rand.N(d/2+1) }
 // trySeed exchanges tables with the peers at a seed's addresses that are no live members
 // yet. A suspect is left to its partners: if it is short of CPU time, an exchange with each
 // member would keep it so.
-func (c *Cluster) trySeed(s *seedState) error {
-	ctx, cancel := context.WithTimeout(c.port.Context(), resolveFor)
+func (j *joiner) trySeed(s *seedState) error {
+	ctx, cancel := context.WithTimeout(j.port.Context(), resolveFor)
 	defer cancel()
-	addrs, changed, err := c.seeds.resolve(ctx, s, c.cfg.Resolver)
+	addrs, changed, err := j.seeds.resolve(ctx, s, j.cfg.Resolver)
 	if err != nil {
 		return err
 	}
-	c.checkAddressBeforeJoin(changed)
-	if c.alone() {
-		return c.contactAll(addrs)
+	j.sessions.checkAddressBeforeJoin(changed)
+	if j.alone() {
+		return j.contactAll(addrs)
 	}
-	rest := slices.DeleteFunc(slices.Clone(addrs), func(a netip.AddrPort) bool { return c.isMember(a, Suspect) })
-	if len(rest) < len(addrs) && !slices.ContainsFunc(rest, func(a netip.AddrPort) bool { return !c.isSelf(a) }) {
+	rest := slices.DeleteFunc(slices.Clone(addrs), func(a netip.AddrPort) bool { return j.isMember(a, Suspect) })
+	if len(rest) < len(addrs) && !slices.ContainsFunc(rest, func(a netip.AddrPort) bool { return !j.isSelf(a) }) {
 		return errNotTried
 	}
-	return c.contactAll(rest)
+	return j.contactAll(rest)
 }

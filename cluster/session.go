@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -42,22 +43,33 @@ type session struct {
 	watch    *watch.Watcher
 }
 
-func (c *Cluster) advertised() netip.AddrPort { return c.session.Load().addr }
-func (c *Cluster) instance() Instance         { return c.session.Load().instance }
+// sessions starts and ends the sessions of this peer, and chooses their address.
+type sessions struct {
+	*env
+	owner     *owner
+	publisher *publisher
+	announcer *announcer
+	joiner    *joiner
+	delegate  func(Instance) delegate
 
-// startSession starts a session and makes it the present one. The previous one must have
+	chooser chooser
+	junior  chan struct{} // signals that a peer that started earlier is to have this peer's name
+	moving  sync.Mutex    // held while the session changes or ends
+}
+
+// start starts a session and makes it the present one. The previous one must have
 // ended.
-func (c *Cluster) startSession(inst Instance, addr netip.AddrPort) error {
+func (ss *sessions) start(inst Instance, addr netip.AddrPort) error {
 	s := &session{instance: inst, addr: addr}
 	s.watch = watch.New(watch.Config{
-		Self: uint64(inst), Label: c.cfg.Label, Keys: c.keys.Secrets, Versions: [2]byte{wireMin, wireMax},
-		Dial: c.cfg.Network.Dial, Send: c.port.SendWatch, Know: c.knows, On: c.onWatchEvent, Logger: c.logger.Named("watch"),
+		Self: uint64(inst), Label: ss.cfg.Label, Keys: ss.keys.Secrets, Versions: [2]byte{wireMin, wireMax},
+		Dial: ss.cfg.Network.Dial, Send: ss.port.SendWatch, Know: ss.owner.knows, On: ss.owner.onWatchEvent, Logger: ss.logger.Named("watch"),
 	})
-	if old := c.session.Load(); old != nil {
+	if old := ss.session.Load(); old != nil {
 		s.ml = old.ml // takes what is sent until there is a new one
 	}
-	c.session.Store(s)
-	d := delegate{c, inst}
+	ss.session.Store(s)
+	d := ss.delegate(inst)
 	m := memberlist.DefaultLANConfig()
 	// Partners notice silence long before SWIM, so SWIM need not ping every second. A
 	// suspicion lasts as long as with LAN timing, 4 s for ten members. Nobody has to
@@ -68,22 +80,22 @@ func (c *Cluster) startSession(inst Instance, addr netip.AddrPort) error {
 	// Its gossip carries only SWIM's own news. At the default of 200 ms that was much of what a
 	// partition cost.
 	m.GossipInterval = 500 * time.Millisecond
-	m.Name = nodeName(c.cfg.Name, inst)
-	m.Label = c.cfg.Label
-	m.Transport = sharedPort{c.port}
+	m.Name = nodeName(ss.cfg.Name, inst)
+	m.Label = ss.cfg.Label
+	m.Transport = sharedPort{ss.port}
 	m.BindAddr, m.BindPort = addr.Addr().String(), int(addr.Port())
 	m.AdvertiseAddr, m.AdvertisePort = m.BindAddr, m.BindPort
 	m.PushPullInterval = 0      // the core exchanges tables when they differ
 	m.EnableCompression = false // LZW allocates 78 KB for each packet, and our packets are small
 	m.Delegate, m.Events, m.Alive, m.Merge, m.Ping = d, d, d, d, d
-	m.Logger = c.port.Logger()
+	m.Logger = ss.port.Logger()
 	m.UDPBufferSize -= keys.Overhead // the port encrypts
 	ml, err := memberlist.Create(m)
 	if err != nil {
 		s.watch.Close()
 		return fmt.Errorf("start gossip: %w", err)
 	}
-	c.session.Store(&session{instance: inst, addr: addr, ml: ml, watch: s.watch})
+	ss.session.Store(&session{instance: inst, addr: addr, ml: ml, watch: s.watch})
 	return nil
 }
 
@@ -93,18 +105,18 @@ type sharedPort struct{ *port.Port }
 
 func (sharedPort) Shutdown() error { return nil }
 
-// endSession ends the present session.
-func (c *Cluster) endSession() error {
-	s := c.session.Load()
+// end ends the present session.
+func (ss *sessions) end() error {
+	s := ss.session.Load()
 	err := s.ml.Shutdown()
 	s.watch.Close()
 	return err
 }
 
 // shutdown ends the present session and closes the port.
-func (c *Cluster) shutdown() error {
-	err := c.endSession()
-	if e := c.port.Shutdown(); err == nil {
+func (ss *sessions) shutdown() error {
+	err := ss.end()
+	if e := ss.port.Shutdown(); err == nil {
 		err = e
 	}
 	return err
@@ -112,73 +124,73 @@ func (c *Cluster) shutdown() error {
 
 // followAddress starts a new session until Leave or Close: whenever this host's address has
 // changed, its instance is spent, or a peer that started earlier is to have its name.
-func (c *Cluster) followAddress() {
+func (ss *sessions) followAddress() {
 	t := time.NewTicker(addressEvery)
 	defer t.Stop()
-	junior := c.junior
+	junior := ss.junior
 	for {
 		select {
-		case <-c.closing:
+		case <-ss.closing:
 			return
-		case <-c.leaving:
+		case <-ss.leaving:
 			return
 		case <-t.C:
-			junior = c.junior
+			junior = ss.junior
 		case <-junior:
 			junior = nil // at most one session in addressEvery: records can be forged
 		}
 		var spent bool
 		var senior core.ID
-		c.ask(func(k *core.Core) { spent, senior = k.Spent(), k.Senior() })
-		c.chooser.mu.Lock()
-		c.checkAddress(spent, Instance(senior))
-		c.chooser.mu.Unlock()
+		ss.owner.ask(func(k *core.Core) { spent, senior = k.Spent(), k.Senior() })
+		ss.chooser.mu.Lock()
+		ss.checkAddress(spent, Instance(senior))
+		ss.chooser.mu.Unlock()
 	}
 }
 
 // move starts a new session at the address ip, as an instance that is greater than the
 // present one and than senior.
-func (c *Cluster) move(ip netip.Addr, senior Instance) error {
-	c.moving.Lock()
-	defer c.moving.Unlock()
-	if c.isLeaving() {
+func (ss *sessions) move(ip netip.Addr, senior Instance) error {
+	ss.moving.Lock()
+	defer ss.moving.Unlock()
+	if ss.isLeaving() {
 		return nil
 	}
-	old := c.session.Load()
+	old := ss.session.Load()
 	addr := netip.AddrPortFrom(ip, old.addr.Port())
-	inst, err := newInstance(c.cfg.Now(), max(old.instance, senior), c.cfg.Rand)
+	inst, err := newInstance(ss.cfg.Now(), max(old.instance, senior), ss.cfg.Rand)
 	if err != nil {
 		return err
 	}
 	switch {
 	case addr != old.addr:
-		c.logger.Warn("the address of this host has changed, taking the new one", "addr", addr.String(), "old", old.addr.String())
+		ss.logger.Warn("the address of this host has changed, taking the new one", "addr", addr.String(), "old", old.addr.String())
 	case senior != 0:
-		c.logger.Warn("another peer with this name started earlier, by a clock that differs: leaving the name to it", "fix", "rename one of them")
+		ss.logger.Warn("another peer with this name started earlier, by a clock that differs: leaving the name to it", "fix", "rename one of them")
 	default:
-		c.logger.Warn("another peer has drawn the same instance, or somebody forged a record of this one: continuing as a new instance", "fix", "if this repeats, encrypt gossip or change its key")
+		ss.logger.Warn("another peer has drawn the same instance, or somebody forged a record of this one: continuing as a new instance", "fix", "if this repeats, encrypt gossip or change its key")
 	}
-	c.ask(func(*core.Core) { c.signCalls(old.instance) })
-	if err := c.endSession(); err != nil {
-		c.logger.Debug("end the session at the old address", "err", err)
+	ss.owner.ask(func(*core.Core) { ss.announcer.signCalls(old.instance) })
+	if err := ss.end(); err != nil {
+		ss.logger.Debug("end the session at the old address", "err", err)
 	}
-	if err := c.startSession(inst, addr); err != nil {
+	if err := ss.start(inst, addr); err != nil {
 		return err
 	}
 	var to []netip.AddrPort
-	c.ask(func(k *core.Core) {
-		c.carryOut(k.Step(c.now(), core.Move{ID: core.ID(inst), Addr: addr}))
-		c.publish()
+	ss.owner.ask(func(k *core.Core) {
+		ss.owner.carryOut(k.Step(ss.now(), core.Move{ID: core.ID(inst), Addr: addr}))
+		ss.publisher.publish()
 	})
-	for _, m := range c.View().Members {
+	for _, m := range ss.view.Load().Members {
 		if !m.Self && m.State == Alive {
 			to = append(to, m.Addr)
 		}
 	}
 	rand.Shuffle(len(to), func(i, j int) { to[i], to[j] = to[j], to[i] })
 	for _, a := range to[:min(len(to), greetings)] {
-		c.contactLater(core.Contact{Addr: a})
+		ss.joiner.contactLater(core.Contact{Addr: a})
 	}
-	c.seeds.kick()
+	ss.joiner.seeds.kick()
 	return nil
 }

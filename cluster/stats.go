@@ -62,9 +62,9 @@ func (c *Cluster) Stats() Stats {
 	s := Stats{
 		Label: c.cfg.Label, Encrypted: held.Encrypted, KeyFingerprint: held.Primary,
 		HealthScore: c.session.Load().ml.GetHealthScore(), HeartbeatLimit: heartbeatLimit(len(v.Members)),
-		Seeds:  c.seeds.stats(),
-		Stalls: uint64(c.stalls.Load()), StalledFor: time.Duration(c.stalledFor.Load()), LogDropped: c.lines.dropped.Load(),
-		MessagesDropped: c.dropped.Load() + c.out.dropped.Load(), EventsDropped: c.eventsDropped.Load(),
+		Seeds:  c.joiner.seeds.stats(),
+		Stalls: uint64(c.owner.stalls.Load()), StalledFor: time.Duration(c.owner.stalledFor.Load()), LogDropped: c.lines.dropped.Load(),
+		MessagesDropped: c.dropped.Load() + c.sender.out.dropped.Load(), EventsDropped: c.publisher.lost.Load(),
 	}
 	now := time.Now()
 	for _, m := range v.Members {
@@ -73,18 +73,18 @@ func (c *Cluster) Stats() Stats {
 		}
 	}
 	var k core.Stats
-	c.ask(func(o *core.Core) { k = o.Stats() })
-	s.Joined = c.joined.Load()
-	s.CutOff, s.UDPBlocked, s.Suspicions, s.Flaps, s.Damped = k.CutOff, k.Blind || c.fallback.everywhere() && !k.CutOff, k.Suspicions, k.Flaps, k.Damped
+	c.owner.ask(func(o *core.Core) { k = o.Stats() })
+	s.Joined = c.publisher.joined.Load()
+	s.CutOff, s.UDPBlocked, s.Suspicions, s.Flaps, s.Damped = k.CutOff, k.Blind || c.sender.fallback.everywhere() && !k.CutOff, k.Suspicions, k.Flaps, k.Damped
 	s.Trouble, s.TableEntries = Cause(k.Trouble.String()), k.Known
 	for _, m := range k.Unseen {
 		s.Unseen = append(s.Unseen, Remembered{Name: m.Name, Instance: Instance(m.ID), Addr: m.Addr, Left: m.Left, Absent: m.Absent})
 	}
 	c.mu.Lock()
 	s.Warnings = append(s.Warnings, c.warnings...)
-	saveErr := c.saveErr
+	saveErr := c.saver.err
 	c.mu.Unlock()
-	if w, ok := c.misfitWarning(held.Primary); ok {
+	if w, ok := c.joiner.misfitWarning(held.Primary); ok {
 		s.Warnings = append(s.Warnings, w)
 	}
 	s.Warnings = append(s.Warnings, c.keyWarnings(held)...)
@@ -136,7 +136,7 @@ func (c *Cluster) ownWarnings(s Stats, k core.Stats) (out []Warning) {
 			Fix: "look for a suspended machine, a starved CPU or a network that comes and goes",
 		})
 	}
-	if at := time.Duration(c.lastStall.Load()); at > 0 && c.now()-at < stallShown {
+	if at := time.Duration(c.owner.lastStall.Load()); at > 0 && c.now()-at < stallShown {
 		out = append(out, Warning{
 			Code: "stalled", Text: fmt.Sprintf("this host or process was held up for %s in all (stalls: %d)", s.StalledFor.Round(100*time.Millisecond), s.Stalls),
 			Fix: adviseStall,

@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/memberlist"
-
 	"github.com/peerhq/peer/cluster/internal/core"
 	"github.com/peerhq/peer/cluster/internal/watch"
 )
@@ -21,21 +19,12 @@ const stillSelf = Instance(7) << instanceRandomBits
 // settle and owned.
 func still(tb testing.TB) *Cluster {
 	tb.Helper()
-	c := &Cluster{
-		cfg: Config{Name: "self", Version: "1.2.3"}.withDefaults(), started: time.Now().Add(-time.Hour),
-		inputs: make(chan input, inputQueue), closing: make(chan struct{}), leaving: make(chan struct{}),
-		answers: make(chan struct{}), // no slot: nobody is answered
-		seeds:   newSeedList(nil),
-		nodes:   nodes{in: map[Instance]struct{}{}}, pulses: map[core.ID]*pulse{},
-		table:    map[Instance]Member{},
-		refusals: map[string]string{}, contacting: map[netip.AddrPort]struct{}{}, news: make(chan struct{}),
+	c := newCluster(Config{Name: "self", Version: "1.2.3"}.withDefaults(), nil)
+	c.started = time.Now().Add(-time.Hour)
+	c.receiver.answers = make(chan struct{}) // no slot: nobody is answered
+	for i := range maxContacts {             // no room: nobody is dialled
+		c.joiner.contacting[stillAddr(1<<20+i)] = struct{}{}
 	}
-	for i := range maxContacts { // no room: nobody is dialled
-		c.contacting[stillAddr(1<<20+i)] = struct{}{}
-	}
-	c.logger = c.cfg.Logger
-	c.broadcasts = &memberlist.TransmitLimitedQueue{RetransmitMult: 4, NumNodes: func() int { return len(c.View().Members) }}
-	c.out = newOutbox()
 	idle := watch.New(watch.Config{})
 	idle.Close() // it dials nobody
 	c.session.Store(&session{instance: stillSelf, addr: netip.MustParseAddrPort("10.0.0.7:7946"), watch: idle})
@@ -43,15 +32,15 @@ func still(tb testing.TB) *Cluster {
 	if c.keys, err = c.newKeyring(); err != nil {
 		tb.Fatal(err)
 	}
-	c.core = core.New(core.Config{
+	c.owner.core = core.New(core.Config{
 		Self: core.Rec{
 			ID: core.ID(stillSelf), Name: c.cfg.Name, Addr: c.advertised(), Version: c.cfg.Version,
 			WireMin: wireMin, WireMax: wireMax,
 		},
 		Body: []byte("{}"), Data: record{}, ForgetAfter: c.cfg.ForgetAfter, Seed: uint64(stillSelf),
 	}, c.now())
-	c.carryOut(c.core.First())
-	c.publish()
+	c.owner.carryOut(c.owner.core.First())
+	c.publisher.publish()
 	return c
 }
 
@@ -59,16 +48,16 @@ func still(tb testing.TB) *Cluster {
 func (c *Cluster) settle() {
 	for {
 		select {
-		case in := <-c.inputs:
-			c.handle(in)
+		case in := <-c.owner.inputs:
+			c.owner.handle(in)
 			continue
 		default:
 		}
 		break
 	}
-	c.published, c.publishAt = 0, nil
-	c.publish()
-	c.out.empty()
+	c.publisher.published, c.publisher.due = 0, nil
+	c.publisher.publish()
+	c.sender.out.empty()
 }
 
 // owned runs f while the test takes the owner's place.
@@ -80,8 +69,8 @@ func (c *Cluster) owned(f func()) {
 	}()
 	for {
 		select {
-		case in := <-c.inputs:
-			c.handle(in)
+		case in := <-c.owner.inputs:
+			c.owner.handle(in)
 		case <-done:
 			c.settle()
 			return
@@ -131,7 +120,7 @@ func (c *Cluster) learn(n int) {
 	if n > 1 {
 		all = append(all, core.Table{From: recs[0].ID, Recs: recs})
 	}
-	c.handle(input{many: all})
+	c.owner.handle(input{many: all})
 	c.settle()
-	c.queue = nil
+	c.publisher.queue = nil
 }

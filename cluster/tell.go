@@ -18,17 +18,17 @@ func (c *Cluster) Tell(m Member, body []byte) error {
 	}
 	frame := binary.BigEndian.AppendUint64([]byte{frameTold}, uint64(c.instance()))
 	frame = binary.BigEndian.AppendUint64(frame, uint64(m.Instance)) // nobody else takes it, should it be recorded
-	c.out.send([]destination{{nodeName(m.Name, m.Instance), m.Addr}}, append(frame, body...))
+	c.sender.out.send([]destination{{nodeName(m.Name, m.Instance), m.Addr}}, append(frame, body...))
 	return nil
 }
 
 // told handles a message of another member's Tell.
-func (c *Cluster) told(b []byte) error {
+func (rc *receiver) told(b []byte) error {
 	if len(b) < 16 || len(b) > 16+maxTold {
 		return fmt.Errorf("%w: word of a member", core.ErrWire)
 	}
-	if to := Instance(binary.BigEndian.Uint64(b[8:])); c.cfg.OnTold != nil && to == c.instance() {
-		c.cfg.OnTold(Instance(binary.BigEndian.Uint64(b)), b[16:])
+	if to := Instance(binary.BigEndian.Uint64(b[8:])); rc.cfg.OnTold != nil && to == rc.instance() {
+		rc.cfg.OnTold(Instance(binary.BigEndian.Uint64(b)), b[16:])
 	}
 	return nil
 }

@@ -141,13 +141,13 @@ func TestGoldenWireIsRead(t *testing.T) {
 		t.Errorf("ack: got %+v, %v", a, err)
 	}
 	c := still(t)
-	if in, ok := c.readFrame(golden(t, "record")).(core.Record); !ok || in.Peer != core.ID(p1) || in.Number != 12 || !reflect.DeepEqual(in.Data, goldenRecord()) {
+	if in, ok := c.receiver.readFrame(golden(t, "record")).(core.Record); !ok || in.Peer != core.ID(p1) || in.Number != 12 || !reflect.DeepEqual(in.Data, goldenRecord()) {
 		t.Errorf("record: got %+v", in)
 	}
-	if in, ok := c.readFrame(golden(t, "beats")).(core.Beats); !ok || !slices.Equal(in.Beats, goldenBeats) {
+	if in, ok := c.receiver.readFrame(golden(t, "beats")).(core.Beats); !ok || !slices.Equal(in.Beats, goldenBeats) {
 		t.Errorf("beats: got %+v", in)
 	}
-	c.mergeState(golden(t, "state"))
+	c.receiver.mergeState(golden(t, "state"))
 	c.settle()
 	ms := c.View().Lookup("host-00001")
 	if len(ms) != 1 || ms[0].State != Suspect || ms[0].Cause != CauseLossy || ms[0].Addr != stillAddr(1) || len(c.View().Members) != 3 {
@@ -203,7 +203,7 @@ func FuzzNodeName(f *testing.F) {
 // A cluster of which nobody speaks a version of this peer has not answered, though it may
 // have heard of this peer.
 func TestMergeNeedsAVersionInCommon(t *testing.T) {
-	d := delegate{c: &Cluster{cfg: Config{Name: "self"}}}
+	d := delegate{c: newCluster(Config{Name: "self"}, nil)}
 	node := func(name string, version byte) *memberlist.Node {
 		return &memberlist.Node{Name: nodeName(name, 1), Meta: []byte{version, version}}
 	}
@@ -392,12 +392,12 @@ func TestRecordOfALaterVersion(t *testing.T) {
 		t.Errorf("got %+v", r)
 	}
 	c := stillOf(t, 3)
-	c.step(c.readFrame(recordFrame(core.ID(stillID(1)), 2, body)))
+	c.owner.step(c.receiver.readFrame(recordFrame(core.ID(stillID(1)), 2, body)))
 	c.settle()
 	if m := c.View().Lookup("host-00001")[0]; m.Tags["a"] != "b" || len(m.Services) != 2 {
 		t.Errorf("shown: %+v", m)
 	}
-	if n, held := c.core.Body(core.ID(stillID(1))); n != 2 || !bytes.Equal(held, body) {
+	if n, held := c.owner.core.Body(core.ID(stillID(1))); n != 2 || !bytes.Equal(held, body) {
 		t.Errorf("passed on: number %d, %s", n, held)
 	}
 }

@@ -1,0 +1,104 @@
+package cluster
+
+import (
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/peerhq/peer/cluster/internal/keys"
+	"github.com/peerhq/peer/cluster/internal/port"
+)
+
+// env is what all parts of a Cluster share. It is safe for concurrent use.
+type env struct {
+	cfg     Config
+	logger  hclog.Logger
+	lines   *logQueue
+	started time.Time
+	port    *port.Port
+	keys    *keys.Keyring
+	session atomic.Pointer[session]
+	view    atomic.Pointer[View]
+	loads   loads
+	dropped atomic.Uint64 // messages for which a queue had no room
+
+	closing chan struct{} // closed by Close
+	leaving chan struct{} // closed by Leave
+	wg      sync.WaitGroup
+
+	mu       sync.Mutex
+	warnings []Warning
+	closed   bool
+	left     bool
+}
+
+// warn replaces the warning with this code, and logs a new one. An empty text removes it.
+func (e *env) warn(code, text, fix string) {
+	w := Warning{Code: code, Text: text, Fix: fix}
+	e.mu.Lock()
+	known := slices.Contains(e.warnings, w)
+	e.warnings = slices.DeleteFunc(e.warnings, func(w Warning) bool { return w.Code == code })
+	if text != "" {
+		e.warnings = append(e.warnings, w)
+	}
+	e.mu.Unlock()
+	if text != "" && !known {
+		e.logger.Warn(text, "fix", fix)
+	}
+}
+
+// spawn runs f on a goroutine that Close waits for. It reports false after Close.
+func (e *env) spawn(f func()) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if !e.closed {
+		e.wg.Go(f)
+	}
+	return !e.closed
+}
+
+func (e *env) isLeaving() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.left || e.closed
+}
+
+// alone reports whether no other member is alive.
+func (e *env) alone() bool { return e.othersAlive() == 0 }
+
+// othersAlive counts the other members that are alive.
+func (e *env) othersAlive() (n int) {
+	for _, m := range e.view.Load().Members {
+		if !m.Self && m.State == Alive {
+			n++
+		}
+	}
+	return n
+}
+
+// isMember reports whether addr is that of another member in this state.
+func (e *env) isMember(addr netip.AddrPort, state State) bool {
+	return slices.ContainsFunc(e.view.Load().Members, func(m Member) bool {
+		return m.Addr == addr && !m.Self && m.State == state
+	})
+}
+
+func (e *env) isSelf(addr netip.AddrPort) bool {
+	if addr == e.advertised() {
+		return true
+	}
+	bound := e.port.Addr()
+	return addr.Port() == bound.Port() && (addr.Addr() == bound.Addr().Unmap() ||
+		bound.Addr().IsUnspecified() && addr.Addr().IsLoopback())
+}
+
+// now returns the time on the core's clock, since Start.
+func (e *env) now() time.Duration { return time.Since(e.started) }
+
+func (e *env) advertised() netip.AddrPort { return e.session.Load().addr }
+
+func (e *env) instance() Instance { return e.session.Load().instance }
