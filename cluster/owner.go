@@ -9,6 +9,8 @@ import (
 )
 
 const (
+	// earlyNews is how many messages are kept that overtake the first table.
+	earlyNews = 64
 	// inputQueue bounds the inputs that wait for the owner. When it is full, senders
 	// block, and so does memberlist.
 	inputQueue = 4096
@@ -39,6 +41,7 @@ type owner struct {
 	// Used only by its goroutine.
 	core      *core.Core
 	pace      pace
+	early     []core.News   // came before the table of the seed, which tells whether it is from this cluster
 	keysDue   time.Duration // when the keys of the watch streams are checked next
 	linksRead []watch.Link
 	links     []core.Link
@@ -161,6 +164,9 @@ func (o *owner) handle(in input) {
 		in.do(o.core)
 	}
 	if news, ok := in.in.(core.News); ok && o.core.Foreign(news) {
+		if len(o.early) < earlyNews && !o.publisher.joined.Load() {
+			o.early = append(o.early, news)
+		}
 		return
 	}
 	if in.in != nil {
@@ -168,6 +174,14 @@ func (o *owner) handle(in input) {
 	}
 	for _, one := range in.many {
 		o.carryOut(o.core.Step(o.now(), one))
+	}
+	if len(in.many) > 0 {
+		for _, news := range o.early {
+			if !o.core.Foreign(news) {
+				o.carryOut(o.core.Step(o.now(), news))
+			}
+		}
+		o.early = nil
 	}
 }
 

@@ -35,8 +35,7 @@ type Core struct {
 	identity   identity
 }
 
-// connect gives each part those that it calls. All of them stand above it in Core, so no call
-// comes back to its caller.
+// connect gives each part those that it calls.
 func (c *Core) connect() {
 	e, tb, cf, ws, vw, sp := &c.env, &c.table, &c.confidence, &c.watches, &c.view, &c.spread
 	rp, sr, md, me, vt := &c.repair, &c.search, &c.meta, &c.own, &c.voting

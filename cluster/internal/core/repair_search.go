@@ -239,6 +239,6 @@ func (c *Core) Related(lost string, recs []Rec) bool {
 // this address before. Such news must not be passed to Step. A peer that joins announces itself
 // only to members that have just been alive.
 func (c *Core) Foreign(news News) bool {
-	joins := len(news.Recs) == 1 && news.Recs[0].ID == news.From && news.Recs[0].Epoch == 1 && news.Recs[0].State == Alive
+	joins := slices.ContainsFunc(news.Recs, func(r Rec) bool { return r.ID == news.From && r.Epoch == 1 && r.State == Alive })
 	return !joins && !c.search.knows(news.From) && !c.Related("", news.Recs)
 }
