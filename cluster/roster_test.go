@@ -29,7 +29,7 @@ func TestPassedBy(t *testing.T) {
 		for _, p := range ps[:deaf] {
 			w.net.SetLink(late.host, p.host, testcluster.Link{Latency: time.Millisecond, BlockUDP: true})
 		}
-		time.Sleep(10 * time.Second)
+		time.Sleep(time.Second)
 		knows := func(p *peer) bool { return stateOf(p, "late") == "alive" }
 		if !all(ps[deaf:], knows) {
 			t.Error("somebody who hears gossip does not know the newcomer")

@@ -65,7 +65,10 @@ func (rp *repairer) ack(in Ack) {
 	rp.acked = rp.now
 	rp.beats.take(in.Beats)
 	r := rp.table.other(in.Peer)
-	if r == nil {
+	if r == nil { // SWIM knows more members. A neighbour is asked, since this one may be of another cluster.
+		if r = rp.watches.nearest(1); r != nil {
+			rp.compare(r, in.Hash)
+		}
 		return
 	}
 	r.beatAt = rp.now
@@ -76,7 +79,12 @@ func (rp *repairer) ack(in Ack) {
 		r.watch.acked = rp.now
 	}
 	rp.out.Heard = append(rp.out.Heard, Beat{Peer: r.ID, Count: r.beat, Age: rp.now})
-	if in.Hash == rp.table.hash {
+	rp.compare(r, in.Hash)
+}
+
+// compare exchanges tables with r when the hashes of others have differed for differsFor.
+func (rp *repairer) compare(r *row, hash uint64) {
+	if hash == rp.table.hash {
 		rp.differs, rp.wait, rp.next = 0, differsFor, min(rp.next, rp.now+differsFor)
 		return
 	}

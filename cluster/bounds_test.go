@@ -1,0 +1,48 @@
+package cluster
+
+import (
+	"testing"
+
+	"github.com/peerhq/peer/cluster/internal/core"
+)
+
+func TestEventsBehindABlockedCallbackAreBounded(t *testing.T) {
+	c := still(t) // nobody takes its events
+	pb := c.publisher
+	self := c.Self()
+	for len(pb.queue)+len(pb.pending) < maxEvents+7 {
+		pb.emit(Event{Type: Updated, Member: self, Before: self})
+	}
+	pb.changed = append(pb.changed, key{self.Name, self.Instance})
+	c.settle()
+	if len(pb.queue) != maxEvents || pb.lost.Load() != 7 {
+		t.Fatalf("%d events wait and %d were dropped, want %d and 7", len(pb.queue), pb.lost.Load(), maxEvents)
+	}
+	if last := pb.queue[maxEvents-1].Seq; last != c.View().Index {
+		t.Errorf("the last event is %d, want the newest, %d", last, c.View().Index)
+	}
+}
+
+func TestDroppedNewsIsCounted(t *testing.T) {
+	c := still(t)
+	news := core.AppendRecs(nil, core.FrameNews, stillRec(1).ID, []core.Rec{stillRec(1)})
+	for range inputQueue + 3 {
+		c.receiver.urgent(news)
+	}
+	if got := c.dropped.Load(); got != 3 {
+		t.Errorf("%d counted as dropped, want 3", got)
+	}
+}
+
+func TestNewsThatOvertakesTheFirstTable(t *testing.T) {
+	c := still(t)
+	for from, about := range map[int]int{1: 5, 8: 9} { // 8 is of another cluster
+		c.owner.handle(input{in: core.News{From: stillRec(from).ID, Recs: []core.Rec{stillRec(about)}}})
+	}
+	c.owner.handle(input{many: []core.Input{core.Table{From: stillRec(1).ID, Recs: []core.Rec{stillRec(1)}}}})
+	for i, want := range map[int]bool{1: true, 5: true, 9: false} {
+		if _, known := c.owner.core.Lookup(stillRec(i).ID); known != want {
+			t.Errorf("member %d is known: %v, want %v", i, known, want)
+		}
+	}
+}
