@@ -25,28 +25,121 @@
 //   - The cause of every failed join, and warnings in Stats about problems of this peer
 //     itself.
 //
-// # The rules
+// # Records
 //
-// Package internal/core implements the rules as a state machine, and its documentation
-// has them in full. In short:
+// Each start of a peer is an instance with a record. Records of one instance are
+// ordered by epoch, and within an epoch by state: alive, suspect, failed, left,
+// forgotten, replaced. The greater record wins, no matter who sends it and in which order
+// records arrive. Any member may report that an instance is worse off than its record
+// shows. Only the instance itself can refute that, with a record of a higher epoch. So
+// members that exchange their tables end up with equal tables, and a timeout or a lost
+// message has no lasting effect.
 //
-//  1. Each start of a peer has a record with an epoch and a state. Of two records
-//     the one with the higher epoch wins, and within an epoch the worse state.
-//  2. Any member may report that another one is worse off. Only the member itself
-//     can refute that, with a higher epoch.
-//  3. Six members, its neighbours on a ring, watch each member over streams. They
-//     accuse it, or confirm that they hear it.
-//  4. A majority of the six decides at once. Otherwise they are asked, and decide
-//     if more of them accuse the member than hear it.
-//  5. The verdict is announced to everybody. Nothing else takes a member out of
-//     every view, except for rules 6 and 7.
-//  6. SWIM's verdict counts if the members that were asked do not hear the member.
-//  7. A member that notices its own trouble announces it first, and is believed.
-//  8. A member returns at once the first time. After a relapse it must be healthy
-//     for longer each time.
-//  9. Members whose tables differ exchange them until they are equal. A verdict
-//     that may be outdated is first sent to the member that it concerns.
-//  10. What is uncertain is never final: a timeout proves nothing for good.
+// # Verdicts
+//
+// The members that may be alive form a ring, ordered by a hash of their instance. The three
+// members on either side of a member are its partners: they exchange heartbeats with it over
+// watch streams. A suspect, or a member whose address refuses this peer, is watched too but does
+// not count as one of the three. For each partner that does not answer, this peer watches one
+// more member beyond it. So the survivors on both sides of a row of dead members find each other.
+// A partner that has not heard a member for 1.6 s accuses it, and tells the other partners. A
+// partner that hears the member says so when asked, and when it hears the member again while
+// others doubt. What a partner heard before a stream broke no longer counts.
+//
+//   - Suspect: a majority of all partners decides at once. Two accusers decide after 300 ms, in
+//     which they ask repeatedly and no partner says that it hears the member. A member that
+//     notices its own trouble announces it, and is believed: it hears nobody, it loses packets,
+//     or nobody hears it.
+//   - Failed, crashed: the address of the member refuses connections. A majority decides at once,
+//     and otherwise one accuser after 100 ms, as long as accusers outnumber the partners that hear
+//     the member. Partners whose own address refuses this peer are not waited for.
+//   - Failed, unreachable: memberlist has declared the member dead, or it has been suspect for
+//     30 s. The partners are asked, and the verdict stands unless one of them hears the member.
+//     So memberlist is the floor: only fresh evidence overrules it. A member in rotation becomes
+//     suspect first. One that was damped, or announced its trouble, must be unheard for a minute.
+//
+// A member that is heard but that nobody can dial is suspect, never failed, until somebody can
+// dial it. The same holds for a member whose address refuses although it has just sent news of
+// itself: a firewall refuses, and its process is alive.
+//
+// A verdict in a table exchange may be outdated. If it accuses a member that is alive here, this
+// peer tells that member first. The verdict counts if the member confirms it, or gives no answer
+// within a second. What a member says of itself counts at once. An unknown member is added in the
+// state that the table gives, or as suspect if the sender of the table does not vouch for it. Two
+// kinds of news get the same treatment, because hosts that hear only one another make them about
+// all others: the suspicions of a peer that doubts its view, while this peer misses few partners,
+// and the silent failure of a member that was not suspect here. If the table of a member that was
+// lost accuses more than three, the others are only told.
+//
+// # Confidence
+//
+// A peer doubts its view when it hears no partner, or at most three and at most a third of those
+// that it watches. It may be cut off, or most members may have died. Above 16 members it first
+// asks 16 random ones: if four answer, only its part of the ring is gone. A peer in doubt shows
+// each member as suspect until it has a new sign of life from it, and stops doubting once it hears
+// all its partners that are in rotation. That changes only its own view, and its tables do not
+// vouch for the members that it doubts. While it hears few partners, or is out of rotation itself,
+// two accusers decide only after 2 s. A peer that hears nobody accuses nobody, and one that is out
+// of rotation leaves memberlist's verdicts to others.
+//
+// The time in which a process was held up counts against nobody. What held it up may hold up
+// others as well. So for as long again, and at most for 3 s, its waits for heartbeats and votes
+// pass eight times slower. And for 3 s it draws no conclusion from timeouts that it cannot stretch:
+// those of memberlist, of dials and of echoes.
+//
+// # Spreading
+//
+// Whoever makes or learns of a change relays it once, in a batch, to its nearest partner on either
+// side and to two random members. Three batches may follow at once, then two a second. So a member
+// sends the same number of datagrams however many others fail. A new neighbour gets the changes of
+// the last 10 s. For speed the author of a change also sends it to everybody: up to 64 members any
+// change, and above that only its own start, end, tags and services.
+//
+// The answer to each ping carries a hash of the table. Members whose hashes have differed for a
+// second exchange their tables, as do those whose pings are not answered, every 30 s.
+//
+// Heartbeats show at which partners UDP is blocked. To those, messages go over TCP. If it is
+// blocked at most partners they go over TCP to all, and the record of this peer asks all others to
+// do the same.
+//
+// # Lost members
+//
+// Failed members and those of an earlier run are dialled for as long as they are remembered. Up to
+// eight members in rotation each dials one in 600 ms. Above that all together do. Whoever answers
+// there first shows its table, and is merged only if that has an instance which is known here, or
+// is the lost member alone. News from an unknown sender about unknown members is dropped, unless
+// the sender joins. So a reused address does not join two clusters. A seed is trusted as it is.
+//
+// # Damping
+//
+// A member that was taken out of rotation returns at once the first time. If it is taken out again
+// within five minutes, it must be healthy for 30 s before it returns, twice as long with each
+// relapse. Signs of an outage that come within 1.6 s of the first are the same outage. One in
+// which a third of the ring went out at the same time does not count: then the network broke
+// between them. Nor does an outage between two members that have no other partner. A member that
+// sees nobody in rotation does not wait. The member itself measures this time, because only it may
+// raise its epoch, and so all views agree.
+//
+// # Names
+//
+// A later start at the same address replaces the earlier one, and so does a start that
+// names its predecessor. Of several live instances with one name the earliest is
+// eligible, and all are marked as conflicting. Both follow from the set of records alone.
+// Instances are ordered by the clocks of their hosts. If one of these was wrong, a newcomer
+// may compare as the earlier one. It notices that the other has run for longer, and
+// continues as a later instance.
+//
+// An operator may forget a name that is shown as gone or is only remembered. A record in
+// the state forgotten announces this to everybody, and an instance that is still alive
+// refutes it. One that failed is forgotten after Config.ForgetAfter. Forgotten ones are
+// still dialled now and then, for as long again: they may be behind a partition. An
+// ephemeral one is forgotten after a minute, and is not remembered over a restart.
+//
+// Epochs and record numbers are bounded. If somebody forges a record with the last one, its
+// instance cannot refute that. It continues as a new instance, which replaces the old one.
+// So do two peers with different names that have the same ID. Of a thousand that start in
+// the same millisecond, or from copies of one data directory with an earlier clock, two do
+// in one case of nine.
 //
 // # What it promises, and what not
 //
