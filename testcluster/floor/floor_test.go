@@ -1,0 +1,253 @@
+package floor
+
+import (
+	"cmp"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+// lan is the latency of a link, one way, unless the environment has another.
+const lan = time.Millisecond
+
+// environment is a network that operators have, for as long as the cluster runs.
+type environment struct {
+	name      string
+	dropUDP   func(from, to int) bool // by machine
+	rejectUDP bool                    // sending a datagram fails with EPERM
+	reject    bool                    // a partition resets streams, and a dial to a dead host fails with EHOSTUNREACH
+	proxy     bool                    // see machine.forward
+	nat       bool                    // each member advertises a mapped port, and sends from a third one
+	mtu       int                     // longer datagrams are lost
+	latency   time.Duration
+}
+
+func (e environment) delay() time.Duration { return cmp.Or(e.latency, lan) }
+
+// lacksUDP reports whether machine i gets an answer by UDP from no other.
+func (e environment) lacksUDP(i int) bool {
+	for j := range size {
+		if j != i && !e.rejectUDP && (e.dropUDP == nil || !e.dropUDP(i, j) && !e.dropUDP(j, i)) {
+			return false
+		}
+	}
+	return true
+}
+
+func everywhere(int, int) bool { return true }
+
+var environments = []environment{
+	{name: "plain"},
+	{name: "no UDP", dropUDP: everywhere},
+	{name: "no UDP at it", dropUDP: func(from, to int) bool { return from == subject || to == subject }},
+	{name: "no UDP at another", dropUDP: func(from, to int) bool { return from == bystander || to == bystander }},
+	{name: "no UDP to it", dropUDP: func(_, to int) bool { return to == subject }},
+	{name: "no UDP from it", dropUDP: func(from, _ int) bool { return from == subject }},
+	{name: "UDP rejected", rejectUDP: true},
+	{name: "rejecting router", reject: true},
+	{name: "proxy", proxy: true},
+	{name: "proxy, no UDP", proxy: true, dropUDP: everywhere},
+	{name: "NAT", nat: true},
+	{name: "MTU 576", mtu: 576 - 28}, // less the headers of IP and UDP
+	{name: "300 ms", latency: 300 * time.Millisecond},
+}
+
+// scenario is a fault or a change, with the conclusions that the members must reach.
+type scenario struct {
+	name     string
+	run      func(*world)
+	bounds   []bound
+	peerOnly bool // memberlist has nothing like it
+}
+
+// bound is the latest time of a conclusion: what timers take, and so many one-way trips.
+type bound struct {
+	conclusion string
+	timers     time.Duration
+	trips      int
+}
+
+func (b bound) in(e environment) time.Duration { return b.timers + time.Duration(b.trips)*e.delay() }
+
+// A silent member is out within the 2 s that the manual promises. It is failed after two
+// rounds of memberlist's probes and a suspicion. A change needs no timer.
+var (
+	silent = bound{"out", 2 * time.Second, 10}
+	failed = bound{"failed", 20 * time.Second, 10}
+	known  = bound{"known", 0, 10}
+)
+
+var scenarios = []scenario{
+	{name: "kill -9", run: kill, bounds: []bound{{"out", 0, 20}, {"failed", 0, 20}}},
+	{name: "power loss", run: powerLoss, bounds: []bound{silent, failed}},
+	{name: "pause", run: pause, bounds: []bound{silent, {"back", 2 * time.Second, 10}}},
+	{name: "partition", run: partition, bounds: []bound{{"out", 5 * time.Second, 10}, {"back", 5 * time.Second, 10}}},
+	{name: "short partition", run: shortPartition, bounds: []bound{{"back", 5 * time.Second, 10}}},
+	{name: "leave", run: leave, bounds: []bound{{"left", 0, 10}}},
+	{name: "new address", run: restart, bounds: []bound{{"moved", 2 * time.Second, 20}}},
+	{name: "join", run: join, bounds: []bound{{"known", time.Second, 20}}},
+	{name: "tags", run: announce(tags, "blue"), bounds: []bound{known}},
+	{name: "services, 600 B", run: announce(services, noise(600)), bounds: []bound{known}, peerOnly: true},
+	{name: "services, 10 kB", run: announce(services, noise(10_000)), bounds: []bound{{"known", time.Second, 20}}, peerOnly: true},
+	{name: "drain", run: announce(drain, "reboot"), bounds: []bound{known}},
+	{name: "event", run: announce(event, "v2"), bounds: []bound{known}},
+	{name: "message", run: announce(message, "hello"), bounds: []bound{known}},
+	{name: "load", run: announce(load, "0.5"), bounds: []bound{{"known", 15 * time.Second, 10}}, peerOnly: true},
+	{name: "warning", run: diagnose, peerOnly: true},
+}
+
+// boundsIn returns the bounds of s in env. They are the same everywhere, unless the network
+// hides what a fast path needs.
+func (s scenario) boundsIn(env environment) []bound {
+	switch {
+	case env.proxy && s.name == "kill -9": // no dial is refused, so a crash looks like silence
+		return []bound{silent, failed}
+	case env.mtu > 0 && s.name == "services, 600 B": // the datagram is lost, and repair follows
+		return []bound{{"known", 2 * time.Second, 10}}
+	}
+	return s.bounds
+}
+
+// knownFailures are the cells, as "environment/scenario", in which peer is wrong, with the
+// cause. The test fails if one of them passes.
+var knownFailures = map[string]string{
+	"no UDP to it/message": "a member that receives no datagrams cannot tell that its own arrive, so Tell waits for a TCP handshake",
+}
+
+func TestFloor(t *testing.T) {
+	slow.Test(t)
+	defer debug.SetGCPercent(debug.SetGCPercent(400)) // the heap is small
+	envs := environments
+	if testcluster.RaceDetector {
+		envs = envs[1:2] // no UDP: the most goroutines take part
+	}
+	results := map[string]cell{}
+	for _, env := range envs {
+		t.Run(env.name, func(t *testing.T) {
+			for _, s := range scenarios {
+				t.Run(s.name, func(t *testing.T) {
+					key := env.name + "/" + s.name
+					c := runCell(t, env, s)
+					results[key] = c
+					faults := strings.Join(c.faults(env, s), "\n")
+					switch cause, listed := knownFailures[key]; {
+					case listed && faults == "":
+						t.Error("passes: remove it from knownFailures")
+					case listed:
+						t.Skipf("known failure: %s\n%s", cause, faults)
+					case faults != "":
+						t.Error(faults)
+					}
+				})
+			}
+		})
+	}
+	if testing.Verbose() {
+		fmt.Print(table(envs, results))
+	}
+}
+
+// cell has the runs of one scenario in one environment.
+type cell struct{ peer, bare runs }
+
+type runs []outcome
+
+// median returns the median time of a conclusion, and false if no run has looked for it.
+func (r runs) median(conclusion string) (time.Duration, bool) {
+	var times []time.Duration
+	for _, o := range r {
+		if d, ok := o.times[conclusion]; ok {
+			times = append(times, d)
+		}
+	}
+	if len(times) == 0 {
+		return 0, false
+	}
+	slices.Sort(times)
+	return times[len(times)/2], true
+}
+
+// runCell runs s once with peers and once with memberlist. Both draw random numbers, so
+// memberlist may win by luck: then the medians of more runs decide.
+func runCell(t *testing.T, env environment, s scenario) (c cell) {
+	for len(c.peer)%2 == 0 || len(c.peer) < 9 && len(c.later(s)) > 0 {
+		c.peer = append(c.peer, play(t, env, s, false))
+		if s.peerOnly {
+			break
+		}
+		c.bare = append(c.bare, play(t, env, s, true))
+	}
+	return c
+}
+
+// later lists the conclusions that peer reaches later than memberlist.
+func (c cell) later(s scenario) (out []string) {
+	for _, b := range s.bounds {
+		ours, _ := c.peer.median(b.conclusion)
+		if theirs, ok := c.bare.median(b.conclusion); ok && ours > theirs {
+			out = append(out, fmt.Sprintf("%s: after %s, memberlist after %s (medians of %d)", b.conclusion, short(ours), short(theirs), len(c.peer)))
+		}
+	}
+	return out
+}
+
+// faults lists what is wrong in the first bad run of peer, and where memberlist is sooner.
+func (c cell) faults(env environment, s scenario) (out []string) {
+	for _, o := range c.peer {
+		out = slices.Clone(o.wrong)
+		for _, b := range s.boundsIn(env) {
+			if d := o.times[b.conclusion]; d > b.in(env) {
+				out = append(out, fmt.Sprintf("%s: after %s, want at most %v", b.conclusion, short(d), b.in(env)))
+			}
+		}
+		if len(out) > 0 {
+			break
+		}
+	}
+	return append(out, c.later(s)...)
+}
+
+// table returns the times in Markdown, as "peer / memberlist".
+func table(envs []environment, results map[string]cell) string {
+	var out strings.Builder
+	out.WriteString("| |")
+	for _, env := range envs {
+		fmt.Fprintf(&out, " %s |", env.name)
+	}
+	out.WriteString("\n|" + strings.Repeat("---|", len(envs)+1) + "\n")
+	for _, s := range scenarios {
+		for _, b := range s.bounds {
+			label := s.name
+			if len(s.bounds) > 1 {
+				label += ": " + b.conclusion
+			}
+			fmt.Fprintf(&out, "| %s |", label)
+			for _, env := range envs {
+				c := results[env.name+"/"+s.name]
+				if d, ok := c.peer.median(b.conclusion); ok {
+					out.WriteString(" " + short(d))
+				}
+				if d, ok := c.bare.median(b.conclusion); ok {
+					out.WriteString(" / " + short(d))
+				}
+				out.WriteString(" |")
+			}
+			out.WriteString("\n")
+		}
+	}
+	return out.String()
+}
+
+// short returns d in seconds, with about two digits.
+func short(d time.Duration) string {
+	if d == never {
+		return ">" + short(patience)
+	}
+	return fmt.Sprintf("%.2g", d.Seconds())
+}

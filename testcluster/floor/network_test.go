@@ -1,0 +1,172 @@
+package floor
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/peerhq/peer/testcluster"
+)
+
+const gossipPort = 7946
+
+// machine is a simulated host with the middleboxes that its environment puts before it. It
+// is a cluster.Network.
+type machine struct {
+	*testcluster.Host
+	w      *world
+	bind   netip.AddrPort
+	public netip.AddrPort    // what it advertises
+	masked netip.AddrPort    // the source of its datagrams, as others see it
+	proxy  *testcluster.Host // takes the streams to public; nil without a proxy
+}
+
+func newMachine(w *world, i int) *machine {
+	ip := func(subnet byte) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, subnet, byte(i + 1)}) }
+	m := &machine{Host: w.net.Host(ip(0).String()), w: w, bind: netip.AddrPortFrom(ip(0), gossipPort)}
+	m.public, m.masked = m.bind, m.bind
+	if w.env.nat {
+		m.public, m.masked = netip.AddrPortFrom(ip(1), uint16(30000+i)), netip.AddrPortFrom(ip(1), uint16(40000+i))
+	}
+	if w.env.proxy {
+		m.proxy = w.net.Host(ip(2).String())
+		l, err := m.proxy.Listen(netip.AddrPortFrom(ip(2), gossipPort))
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		w.wg.Go(func() {
+			for {
+				conn, err := l.Accept()
+				if err != nil {
+					return
+				}
+				w.wg.Go(func() { m.forward(conn) })
+			}
+		})
+	}
+	return m
+}
+
+// hosts returns the hosts that a partition keeps together.
+func (m *machine) hosts() []*testcluster.Host {
+	if m.proxy != nil {
+		return []*testcluster.Host{m.Host, m.proxy}
+	}
+	return []*testcluster.Host{m.Host}
+}
+
+// forward is a TCP proxy on a host of its own. It has accepted front before it knows whether
+// the member is there, and closes it if not.
+func (m *machine) forward(front net.Conn) {
+	defer front.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	back, err := m.proxy.Dial(ctx, m.bind)
+	if err != nil {
+		return
+	}
+	m.w.wg.Go(func() {
+		defer back.Close()
+		_, _ = io.CopyBuffer(back, front, make([]byte, 1024))
+	})
+	_, _ = io.CopyBuffer(front, back, make([]byte, 1024))
+}
+
+// find returns the machine for which match is true, or nil.
+func (w *world) find(match func(*machine) bool) *machine {
+	for _, m := range w.machines {
+		if match(m) {
+			return m
+		}
+	}
+	return nil
+}
+
+func (m *machine) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
+	to := m.w.find(func(o *machine) bool { return o.public == addr })
+	if to == nil || m.w.env.reject && m.w.off.Load() == to {
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: os.NewSyscallError("connect", syscall.EHOSTUNREACH)}
+	}
+	target := to.bind
+	if to.proxy != nil {
+		target = netip.AddrPortFrom(to.proxy.Addr(), gossipPort)
+	}
+	conn, err := m.Host.Dial(ctx, target)
+	if err != nil {
+		return nil, err
+	}
+	return translated{conn, addr}, nil
+}
+
+func (m *machine) Listen(addr netip.AddrPort) (net.Listener, error) {
+	l, err := m.Host.Listen(addr)
+	if err != nil {
+		return nil, err
+	}
+	return listener{l, m.w}, nil
+}
+
+func (m *machine) ListenPacket(addr netip.AddrPort) (net.PacketConn, error) {
+	p, err := m.Host.ListenPacket(addr)
+	if err != nil {
+		return nil, err
+	}
+	return packetConn{p, m.w}, nil
+}
+
+// translated is a stream whose remote address has passed a NAT.
+type translated struct {
+	net.Conn
+	remote netip.AddrPort
+}
+
+func (c translated) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remote) }
+
+type listener struct {
+	net.Listener
+	w *world
+}
+
+func (l listener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	from := conn.RemoteAddr().(*net.TCPAddr).AddrPort()
+	if m := l.w.find(func(m *machine) bool { return m.Addr() == from.Addr() }); m != nil {
+		from = netip.AddrPortFrom(m.public.Addr(), from.Port())
+	}
+	return translated{conn, from}, nil
+}
+
+type packetConn struct {
+	net.PacketConn
+	w *world
+}
+
+func (p packetConn) ReadFrom(b []byte) (int, net.Addr, error) {
+	n, from, err := p.PacketConn.ReadFrom(b)
+	if err != nil {
+		return 0, nil, err
+	}
+	source := from.(*net.UDPAddr).AddrPort()
+	return n, net.UDPAddrFromAddrPort(p.w.find(func(m *machine) bool { return m.bind == source }).masked), nil
+}
+
+func (p packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
+	// Only the sender's own firewall shows: ICMP errors do not reach an unconnected socket.
+	if p.w.env.rejectUDP {
+		return 0, &net.OpError{Op: "write", Net: "udp", Addr: addr, Err: os.NewSyscallError("sendto", syscall.EPERM)}
+	}
+	target := addr.(*net.UDPAddr).AddrPort()
+	target = netip.AddrPortFrom(target.Addr().Unmap(), target.Port())
+	to := p.w.find(func(m *machine) bool { return m.public == target || m.masked == target })
+	if to == nil {
+		return len(b), nil
+	}
+	return p.PacketConn.WriteTo(b, net.UDPAddrFromAddrPort(to.bind))
+}
