@@ -406,3 +406,26 @@ func TestNamedTestsExist(t *testing.T) {
 		}
 	}
 }
+
+// A type of cluster has at most 40 methods: one with more does several jobs.
+func TestTypesAreSmall(t *testing.T) {
+	methods := map[string]int{}
+	err := filepath.WalkDir("cluster", func(file string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(file, ".go") || strings.HasSuffix(file, "_test.go") {
+			return err
+		}
+		text, err := os.ReadFile(file)
+		for _, m := range regexp.MustCompile(`(?m)^func \((?:\w+ )?\*?(\w+)`).FindAllSubmatch(text, -1) {
+			methods[filepath.Dir(file)+"."+string(m[1])]++
+		}
+		return err
+	})
+	if err != nil || methods["cluster.Cluster"] == 0 {
+		t.Fatalf("found no methods of Cluster: %v", err)
+	}
+	for name, n := range methods {
+		if n > 40 {
+			t.Errorf("%s has %d methods.\nMove some, with their fields, into a type of their own.", name, n)
+		}
+	}
+}

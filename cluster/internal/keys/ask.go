@@ -21,41 +21,50 @@ const (
 	sendTakes   = 30 * time.Millisecond
 )
 
-// pendingCommand is a command that waits for answers. It is guarded by Keyring.mu.
+// pendingCommand is a command that waits for answers. It is guarded by asker.mu.
 type pendingCommand struct {
 	answers map[uint64]*answer // by instance, for each member that was asked; nil until it answers
 	faults  map[uint64]error   // by instance, why it was not reached; nil if one attempt succeeded
 	news    chan struct{}      // signals a new answer
 }
 
+// asker sends commands to other members, and collects their answers.
+type asker struct {
+	ring *Keyring
+
+	mu      sync.Mutex
+	pending map[uint64]*pendingCommand
+	latest  uint64 // the highest epoch of another member that refused a command
+}
+
 // ask sends cmd, signed and encrypted with by, to each of targets, and again to those
 // that do not answer. It returns one Outcome for each when all have answered or ctx is
 // done.
-func (r *Keyring) ask(ctx context.Context, cmd command, by *Key, targets []Member) []Outcome {
+func (as *asker) ask(ctx context.Context, cmd command, by *Key, targets []Member) []Outcome {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(r.life, cancel)()
+	defer context.AfterFunc(as.ring.life, cancel)()
 	q := &pendingCommand{answers: map[uint64]*answer{}, faults: map[uint64]error{}, news: make(chan struct{}, 1)}
 	for _, m := range targets {
 		q.answers[m.Instance] = nil
 	}
-	cmd.id = r.addPending(q)
-	defer r.removePending(cmd.id)
-	frame := r.signFrame(by, cmd.encode())
+	cmd.id = as.addPending(q)
+	defer as.removePending(cmd.id)
+	frame := as.ring.signFrame(by, cmd.encode())
 
 	var sends sync.WaitGroup
 	slots := make(chan struct{}, sendsAtOnce)
-	for rest := targets; len(rest) > 0 && ctx.Err() == nil; rest = r.missing(q, targets) {
+	for rest := targets; len(rest) > 0 && ctx.Err() == nil; rest = as.missing(q, targets) {
 		for _, m := range rest {
 			slots <- struct{}{}
 			sends.Go(func() {
 				free := sync.OnceFunc(func() { <-slots })
 				defer free()
 				defer time.AfterFunc(sendTakes, free).Stop()
-				r.sent(q, m, r.cfg.Members.Send(ctx, m, frame, by))
+				as.sent(q, m, as.ring.cfg.Members.Send(ctx, m, frame, by))
 			})
 		}
-		for again := time.After(resendAfter); len(r.missing(q, targets)) > 0; {
+		for again := time.After(resendAfter); len(as.missing(q, targets)) > 0; {
 			select {
 			case <-q.news:
 				continue
@@ -64,28 +73,28 @@ func (r *Keyring) ask(ctx context.Context, cmd command, by *Key, targets []Membe
 			}
 			break
 		}
-		if r.ending() {
+		if as.ring.ending() {
 			break
 		}
 	}
 	cancel()
 	sends.Wait()
-	return r.outcomes(q, cmd.op, targets)
+	return as.outcomes(q, cmd.op, targets)
 }
 
 // sent records the result of an attempt to send q's command to m.
-func (r *Keyring) sent(q *pendingCommand, m Member, err error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (as *asker) sent(q *pendingCommand, m Member, err error) {
+	as.mu.Lock()
+	defer as.mu.Unlock()
 	if _, tried := q.faults[m.Instance]; !tried || err == nil {
 		q.faults[m.Instance] = err
 	}
 }
 
 // outcomes returns what is known of each of targets.
-func (r *Keyring) outcomes(q *pendingCommand, op operation, targets []Member) (out []Outcome) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (as *asker) outcomes(q *pendingCommand, op operation, targets []Member) (out []Outcome) {
+	as.mu.Lock()
+	defer as.mu.Unlock()
 	for _, m := range targets {
 		o := Outcome{Name: m.Name, Addr: m.Addr}
 		switch a := q.answers[m.Instance]; {
@@ -106,9 +115,9 @@ func (r *Keyring) outcomes(q *pendingCommand, op operation, targets []Member) (o
 }
 
 // missing returns the targets that have not answered.
-func (r *Keyring) missing(q *pendingCommand, targets []Member) (out []Member) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (as *asker) missing(q *pendingCommand, targets []Member) (out []Member) {
+	as.mu.Lock()
+	defer as.mu.Unlock()
 	for _, m := range targets {
 		if q.answers[m.Instance] == nil {
 			out = append(out, m)
@@ -117,21 +126,21 @@ func (r *Keyring) missing(q *pendingCommand, targets []Member) (out []Member) {
 	return out
 }
 
-func (r *Keyring) addPending(q *pendingCommand) uint64 {
-	id := r.random() | 1
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for r.pending[id] != nil {
+func (as *asker) addPending(q *pendingCommand) uint64 {
+	id := as.ring.random() | 1
+	as.mu.Lock()
+	defer as.mu.Unlock()
+	for as.pending[id] != nil {
 		id += 2
 	}
-	r.pending[id] = q
+	as.pending[id] = q
 	return id
 }
 
-func (r *Keyring) removePending(id uint64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.pending, id)
+func (as *asker) removePending(id uint64) {
+	as.mu.Lock()
+	defer as.mu.Unlock()
+	delete(as.pending, id)
 }
 
 // takeCommand checks a command from another member, and carries it out on a goroutine.
@@ -179,8 +188,8 @@ func (r *Keyring) handleCommand(to Member, cmd command, by *Key) {
 }
 
 // takeAnswer records the answer of a member.
-func (r *Keyring) takeAnswer(b []byte) error {
-	body, _, err := r.verifyFrame(b) // signed with the key of the command, which may just have become old
+func (as *asker) takeAnswer(b []byte) error {
+	body, _, err := as.ring.verifyFrame(b) // signed with the key of the command, which may just have become old
 	if err != nil {
 		return err
 	}
@@ -188,9 +197,9 @@ func (r *Keyring) takeAnswer(b []byte) error {
 	if err != nil {
 		return err
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	q := r.pending[a.id]
+	as.mu.Lock()
+	defer as.mu.Unlock()
+	q := as.pending[a.id]
 	if q == nil {
 		return nil
 	}
@@ -198,7 +207,7 @@ func (r *Keyring) takeAnswer(b []byte) error {
 		return nil
 	}
 	q.answers[a.from] = &a
-	r.latest = max(r.latest, a.later)
+	as.latest = max(as.latest, a.later)
 	select {
 	case q.news <- struct{}{}:
 	default:

@@ -85,7 +85,7 @@ func (r *Keyring) Install(ctx context.Context, key []byte) (Report, error) {
 	}
 	set := r.set.Load()
 	if len(set.keys) == 0 || set.stage != stageStrict {
-		return r.beginSwitch(ctx, k)
+		return r.switcher.begin(ctx, k)
 	}
 	return r.command(ctx, opInstall, k, 0)
 }
@@ -187,7 +187,7 @@ func (r *Keyring) promote(ctx context.Context, op operation, k *Key, was *keySet
 func (r *Keyring) List(ctx context.Context) (Report, error) {
 	set := r.set.Load()
 	if len(set.keys) == 0 || set.stage != stageStrict {
-		return Report{Members: []Outcome{r.ownOutcome()}, Absent: r.lacking()}, nil
+		return Report{Members: []Outcome{r.ownOutcome()}, Absent: r.switcher.lacking()}, nil
 	}
 	return r.command(ctx, opList, set.keys[0].Key, 0)
 }
@@ -242,7 +242,7 @@ func (r *Keyring) command(ctx context.Context, op operation, k *Key, grace time.
 	targets := r.cfg.Members.Live()
 	report.Absent = r.cfg.Members.Absent()
 	// Send it with the previous primary key, which every member that is up to date has.
-	report.Members = append(r.ask(ctx, cmd, was.keys[0].Key, targets), own)
+	report.Members = append(r.asker.ask(ctx, cmd, was.keys[0].Key, targets), own)
 	slices.SortFunc(report.Members, func(a, b Outcome) int { return cmp.Compare(a.Name, b.Name) })
 	if op != opList {
 		r.cfg.Logger.Info("gossip keys changed", "key", k.fingerprint, "members", len(report.Members), "absent", len(report.Absent))
@@ -253,9 +253,9 @@ func (r *Keyring) command(ctx context.Context, op operation, k *Key, grace time.
 // nextEpoch returns the epoch of a command that is given now. It is the time, unless a
 // later one is known: this clock may be behind that of the last command.
 func (r *Keyring) nextEpoch(set *keySet) uint64 {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return max(uint64(r.cfg.Now().UnixMilli())<<epochRandomBits|r.random()>>(64-epochRandomBits), set.epoch+1, r.latest+1)
+	r.asker.mu.Lock()
+	defer r.asker.mu.Unlock()
+	return max(uint64(r.cfg.Now().UnixMilli())<<epochRandomBits|r.random()>>(64-epochRandomBits), set.epoch+1, r.asker.latest+1)
 }
 
 // apply carries out cmd at this peer. note tells what needs attention.

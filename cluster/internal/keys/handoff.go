@@ -2,6 +2,7 @@ package keys
 
 import (
 	"net/netip"
+	"sync"
 	"time"
 )
 
@@ -12,6 +13,14 @@ const (
 	handoffEvery = 5 * time.Second // to one member
 	maxHandoffs  = 10_000          // remembered at a time, because sources can be forged
 )
+
+// handoffs hands the new key to members that come with an old one.
+type handoffs struct {
+	ring *Keyring
+
+	mu      sync.Mutex
+	claimed map[source]time.Time // when each sender was last claimed
+}
 
 // source is the sender of a message with an old key. Either field may be zero.
 type source struct {
@@ -24,68 +33,68 @@ type source struct {
 // and either may be zero. It does not block.
 func (r *Keyring) Stale(fingerprint string, from netip.AddrPort, instance uint64) {
 	s := source{from, instance}
-	if !r.claim(s) {
+	if !r.handoffs.claim(s) {
 		return
 	}
 	r.spawn(func() {
 		// The first message of a new member is processed only after this call.
 		for range 3 {
-			if m, ok := r.sender(s); ok {
-				r.handOff(m, fingerprint)
+			if m, ok := r.handoffs.sender(s); ok {
+				r.handoffs.handOff(m, fingerprint)
 				return
 			}
 			if !r.sleep(resendAfter / 10) {
 				return
 			}
 		}
-		r.unclaim(s)
+		r.handoffs.unclaim(s)
 	})
 }
 
 // sender returns the member that sent a message.
-func (r *Keyring) sender(s source) (Member, bool) {
+func (ho *handoffs) sender(s source) (Member, bool) {
 	if s.instance != 0 {
-		return r.cfg.Members.Instance(s.instance)
+		return ho.ring.cfg.Members.Instance(s.instance)
 	}
-	return r.cfg.Members.At(s.addr)
+	return ho.ring.cfg.Members.At(s.addr)
 }
 
 // handOff sends m the primary key, encrypted with the old key of this fingerprint.
-func (r *Keyring) handOff(m Member, fingerprint string) {
-	set := r.set.Load()
+func (ho *handoffs) handOff(m Member, fingerprint string) {
+	set := ho.ring.set.Load()
 	i := set.find(fingerprint)
 	if i < 0 || !set.keys[i].Old() {
 		return
 	}
 	by := set.keys[i].Key
-	left := max(0, set.keys[i].until.Sub(r.cfg.Now()))
+	left := max(0, set.keys[i].until.Sub(ho.ring.cfg.Now()))
 	cmd := command{
-		from: r.cfg.Members.Self().Instance, epoch: set.epoch, op: opRotate, key: set.keys[0].raw, grace: uint32(left / time.Second),
+		from: ho.ring.cfg.Members.Self().Instance, epoch: set.epoch, op: opRotate, key: set.keys[0].raw, grace: uint32(left / time.Second),
 	}
-	if err := r.cfg.Members.Send(r.life, m, r.signFrame(by, cmd.encode()), by); err != nil {
-		r.cfg.Logger.Debug("hand over the new gossip key", "member", m.Name, "addr", m.Addr.String(), "err", err)
+	if err := ho.ring.cfg.Members.Send(ho.ring.life, m, ho.ring.signFrame(by, cmd.encode()), by); err != nil {
+		ho.ring.cfg.Logger.Debug("hand over the new gossip key", "member", m.Name, "addr", m.Addr.String(), "err", err)
 		return
 	}
-	r.cfg.Logger.Info("handed the new gossip key to a member that came with the old one", "member", m.Name, "addr", m.Addr.String(), "key", set.keys[0].fingerprint)
+	ho.ring.cfg.Logger.Info("handed the new gossip key to a member that came with the old one", "member", m.Name, "addr", m.Addr.String(), "key", set.keys[0].fingerprint)
 }
 
 // claim reports whether s was not claimed within handoffEvery, and if so claims it.
-func (r *Keyring) claim(s source) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (ho *handoffs) claim(s source) bool {
+	ho.mu.Lock()
+	defer ho.mu.Unlock()
 	now := time.Now()
-	if at, ok := r.handoffs[s]; ok && now.Sub(at) < handoffEvery {
+	if at, ok := ho.claimed[s]; ok && now.Sub(at) < handoffEvery {
 		return false
 	}
-	if len(r.handoffs) > maxHandoffs {
-		clear(r.handoffs)
+	if len(ho.claimed) > maxHandoffs {
+		clear(ho.claimed)
 	}
-	r.handoffs[s] = now
+	ho.claimed[s] = now
 	return true
 }
 
-func (r *Keyring) unclaim(s source) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.handoffs, s)
+func (ho *handoffs) unclaim(s source) {
+	ho.mu.Lock()
+	defer ho.mu.Unlock()
+	delete(ho.claimed, s)
 }

@@ -92,21 +92,20 @@ type Keyring struct {
 	wg      sync.WaitGroup
 	history history
 
+	asker    asker
+	switcher switcher
+	handoffs handoffs
+	file     keyStore
+
 	// changing is held while keys change and the key file is written. It is locked before mu.
 	changing sync.Mutex
-	stored   []byte // the key file as this peer has last read or written it
 
-	mu       sync.Mutex
-	pending  map[uint64]*pendingCommand
-	latest   uint64                      // the highest epoch of another member that refused a command
-	staged   time.Time                   // when the stage of the switch to encryption began
-	fileErr  error                       // of the last write of the key file, nil if it succeeded
-	written  time.Time                   // when that write ended
-	reached  map[uint64]progress         // of the switch to encryption, by instance
-	sealed   map[netip.AddrPort]struct{} // the sources whose last datagram was encrypted, during that switch
-	handoffs map[source]time.Time        // when each sender was last claimed
-	left     bool
-	closed   bool
+	mu      sync.Mutex
+	staged  time.Time // when the stage of the switch to encryption began
+	fileErr error     // of the last write of the key file, nil if it succeeded
+	written time.Time // when that write ended
+	left    bool
+	closed  bool
 }
 
 // New returns a Keyring that can encrypt and decrypt. It starts no goroutine.
@@ -125,16 +124,15 @@ func New(cfg Config) (*Keyring, error) {
 		return nil, err
 	}
 	r := &Keyring{
-		cfg:      cfg,
-		stored:   stored,
-		leaving:  make(chan struct{}),
-		changed:  make(chan struct{}, 1),
-		pending:  map[uint64]*pendingCommand{},
-		reached:  map[uint64]progress{},
-		sealed:   map[netip.AddrPort]struct{}{},
-		handoffs: map[source]time.Time{},
-		history:  history{seen: map[sender]*times{}},
+		cfg:     cfg,
+		leaving: make(chan struct{}),
+		changed: make(chan struct{}, 1),
+		history: history{seen: map[sender]*times{}},
 	}
+	r.asker = asker{ring: r, pending: map[uint64]*pendingCommand{}}
+	r.switcher = switcher{ring: r, reached: map[uint64]progress{}, sealed: map[netip.AddrPort]struct{}{}}
+	r.handoffs = handoffs{ring: r, claimed: map[source]time.Time{}}
+	r.file = keyStore{ring: r, stored: stored}
 	r.set.Store(set)
 	r.life, r.end = context.WithCancel(context.Background())
 	return r, nil
@@ -201,7 +199,7 @@ func (r *Keyring) Status() Status {
 	long := time.Since(r.staged) > stageLong
 	r.mu.Unlock()
 	if s.Switching && long {
-		s.Stalled = r.behind()
+		s.Stalled = r.switcher.behind()
 	}
 	return s
 }
@@ -225,7 +223,7 @@ type Cipher = interface {
 // Sends returns the key to encrypt with what is sent to the peer at to, nil for plain text.
 func (r *Keyring) Sends(to netip.AddrPort) Cipher {
 	set := r.set.Load()
-	if set.sends(r.isSealed(set, to)) == nil {
+	if set.sends(r.switcher.isSealed(set, to)) == nil {
 		return nil
 	}
 	return &set.keys[0] // no copy, because this runs for every packet
@@ -241,7 +239,7 @@ func (r *Keyring) Open(from netip.AddrPort, head, sealed, ad []byte) (message []
 	set := r.set.Load()
 	message, k, err := set.open(head, sealed, ad)
 	if set.stage == stageAccept && from.IsValid() {
-		r.setSealed(from, err == nil)
+		r.switcher.setSealed(from, err == nil)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -259,9 +257,9 @@ func (r *Keyring) Take(b []byte) error {
 	case FrameCommand:
 		return r.takeCommand(b)
 	case FrameAnswer:
-		return r.takeAnswer(b)
+		return r.asker.takeAnswer(b)
 	case FrameProgress:
-		return r.takeProgress(b)
+		return r.switcher.takeProgress(b)
 	}
 	return errWire
 }
@@ -280,8 +278,8 @@ func (r *Keyring) loop() {
 		case <-t.C:
 		}
 		r.expire()
-		r.advance(time.Now())
-		saved := r.repeatSave(time.Now())
+		r.switcher.advance(time.Now())
+		saved := r.file.repeatSave(time.Now())
 		switch {
 		case !r.settled(time.Now()):
 			t.Reset(tick)
@@ -312,7 +310,7 @@ func (r *Keyring) expire() {
 	if next.equal(set) {
 		return
 	}
-	if replaced, err := r.fileReplaced(); replaced || err != nil {
+	if replaced, err := r.file.replaced(); replaced || err != nil {
 		r.set.Store(next)
 	} else {
 		r.change(next, nil)
@@ -333,7 +331,7 @@ func (r *Keyring) change(next *keySet, installed *Key) (note string) {
 	}
 	// Keys that cannot be saved are still in force until a restart.
 	r.set.Store(next)
-	fault := r.save(next, installed)
+	fault := r.file.save(next, installed)
 	r.mu.Lock()
 	if next.stage != old.stage || next.stage == stageAccept {
 		r.staged = time.Now()

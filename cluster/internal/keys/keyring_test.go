@@ -358,7 +358,7 @@ func TestCommandsAfterAClockAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newParty(t, "ab", 1)
 		a := p.rings["a"]
-		a.latest = a.nextEpoch(a.set.Load()) + uint64(time.Hour/time.Millisecond)<<epochRandomBits
+		a.asker.latest = a.nextEpoch(a.set.Load()) + uint64(time.Hour/time.Millisecond)<<epochRandomBits
 		if err := second(a.Rotate(t.Context(), key(t, 2).raw)); err != nil {
 			t.Fatal(err)
 		}
@@ -570,7 +570,7 @@ func TestAnswersOfOthersDoNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newParty(t, "ab", 1).rings["a"]
 		q := &pendingCommand{answers: map[uint64]*answer{member("b").Instance: nil}, news: make(chan struct{}, 1)}
-		id := a.addPending(q)
+		id := a.asker.addPending(q)
 		for _, from := range []string{"c", "b"} {
 			if err := a.Take(a.signFrame(key(t, 1), answer{id: id, from: member(from).Instance}.encode())); err != nil {
 				t.Error(err)

@@ -22,7 +22,7 @@ func sign(raw []byte, label string, frame []byte) []byte {
 // separates clusters but proves nothing.
 func (r *Keyring) Secrets(to netip.AddrPort) [][]byte {
 	set := r.set.Load()
-	return set.signers(r.isSealed(set, to))
+	return set.signers(r.switcher.isSealed(set, to))
 }
 
 var errOldKey = fmt.Errorf("%w: keys: not signed with a key in force", errWire)

@@ -87,31 +87,37 @@ func firstKeys(cfg Config) (set *keySet, stored []byte, err error) {
 	return set.at(cfg.Now()), stored, nil
 }
 
+// keyStore keeps the key file up to date. It is used while Keyring.changing is held.
+type keyStore struct {
+	ring   *Keyring
+	stored []byte // as this peer has last read or written it
+}
+
 // save writes the key file, if there is one. installed is a key that may become the primary
 // one next, or nil. A file that cannot be written is good enough if an operator has put that
 // key, or else the primary one, first into it. The caller holds r.changing.
-func (r *Keyring) save(set *keySet, installed *Key) error {
-	if r.cfg.File == "" {
+func (kf *keyStore) save(set *keySet, installed *Key) error {
+	if kf.ring.cfg.File == "" {
 		return nil
 	}
-	path := r.cfg.File
+	path := kf.ring.cfg.File
 	// Replace the target of a symbolic link, not the link.
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real
 	}
-	data := encodeKeys(set, r.cfg.Now())
-	err := r.cfg.FS.WriteFile(path, data)
+	data := encodeKeys(set, kf.ring.cfg.Now())
+	err := kf.ring.cfg.FS.WriteFile(path, data)
 	if err == nil {
-		r.stored = data
-	} else if left, readErr := r.cfg.FS.ReadFile(r.cfg.File); readErr == nil {
-		r.stored = left
+		kf.stored = data
+	} else if left, readErr := kf.ring.cfg.FS.ReadFile(kf.ring.cfg.File); readErr == nil {
+		kf.stored = left
 		if suffices(left, set, cmp.Or(installed, set.keys[0].Key)) {
 			err = nil
 		}
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.fileErr, r.written = err, time.Now()
+	kf.ring.mu.Lock()
+	defer kf.ring.mu.Unlock()
+	kf.ring.fileErr, kf.ring.written = err, time.Now()
 	return err
 }
 
@@ -123,43 +129,43 @@ func suffices(data []byte, set *keySet, first *Key) bool {
 		!slices.ContainsFunc(keys, func(k []byte) bool { return set.find(Fingerprint(k)) < 0 })
 }
 
-// fileReplaced reports whether an operator has replaced the key file, for example because a
+// replaced reports whether an operator has replaced the key file, for example because a
 // key leaked. Only a change of keys overwrites such a file. The caller holds r.changing.
-func (r *Keyring) fileReplaced() (bool, error) {
-	if r.cfg.File == "" {
+func (kf *keyStore) replaced() (bool, error) {
+	if kf.ring.cfg.File == "" {
 		return false, nil
 	}
-	data, err := r.cfg.FS.ReadFile(r.cfg.File)
+	data, err := kf.ring.cfg.FS.ReadFile(kf.ring.cfg.File)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
-	return err == nil && !bytes.Equal(data, r.stored), err
+	return err == nil && !bytes.Equal(data, kf.stored), err
 }
 
 // repeatSave writes the key file again if the last write failed, saveAgain after that.
 // It reports whether nothing is left to write.
-func (r *Keyring) repeatSave(now time.Time) bool {
-	r.changing.Lock()
-	defer r.changing.Unlock()
-	r.mu.Lock()
-	failed, due := r.fileErr != nil, now.Sub(r.written) >= saveAgain
-	r.mu.Unlock()
+func (kf *keyStore) repeatSave(now time.Time) bool {
+	kf.ring.changing.Lock()
+	defer kf.ring.changing.Unlock()
+	kf.ring.mu.Lock()
+	failed, due := kf.ring.fileErr != nil, now.Sub(kf.ring.written) >= saveAgain
+	kf.ring.mu.Unlock()
 	if !failed || !due {
 		return !failed
 	}
-	switch replaced, err := r.fileReplaced(); {
+	switch replaced, err := kf.replaced(); {
 	case err != nil:
 		return false
 	case replaced:
-		r.cfg.Logger.Warn("the key file was replaced, and stays as it is", "fix", "`peer doctor` says whether it has the key in force")
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.fileErr = nil
+		kf.ring.cfg.Logger.Warn("the key file was replaced, and stays as it is", "fix", "`peer doctor` says whether it has the key in force")
+		kf.ring.mu.Lock()
+		defer kf.ring.mu.Unlock()
+		kf.ring.fileErr = nil
 		return true
 	}
-	if r.save(r.set.Load(), nil) != nil {
+	if kf.save(kf.ring.set.Load(), nil) != nil {
 		return false
 	}
-	r.cfg.Logger.Info("the key file is up to date again")
+	kf.ring.cfg.Logger.Info("the key file is up to date again")
 	return true
 }

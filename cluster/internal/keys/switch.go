@@ -32,41 +32,48 @@ const (
 	maxReached = 10_000
 )
 
-// beginSwitch begins the switch to encryption at this peer. It waits up to stageHear to
+// switcher takes a cluster from plain text to encryption. The lock of ring guards its fields.
+type switcher struct {
+	ring    *Keyring
+	reached map[uint64]progress         // by instance
+	sealed  map[netip.AddrPort]struct{} // the sources whose last datagram was encrypted
+}
+
+// begin begins the switch to encryption at this peer. It waits up to stageHear to
 // learn which members have the key already.
-func (r *Keyring) beginSwitch(ctx context.Context, k *Key) (Report, error) {
+func (sw *switcher) begin(ctx context.Context, k *Key) (Report, error) {
 	report := Report{Fingerprint: k.fingerprint}
-	note, err := r.installFirst(k)
-	own := r.ownOutcome()
+	note, err := sw.installFirst(k)
+	own := sw.ring.ownOutcome()
 	own.Note = note
 	report.Members = append(report.Members, own)
 	if err != nil {
 		return report, err
 	}
-	for end := time.Now().Add(stageHear); len(r.behind()) > 0 && time.Now().Before(end) && ctx.Err() == nil && r.sleep(stageHear/20); {
+	for end := time.Now().Add(stageHear); len(sw.behind()) > 0 && time.Now().Before(end) && ctx.Err() == nil && sw.ring.sleep(stageHear/20); {
 	}
-	report.Absent = r.lacking()
+	report.Absent = sw.lacking()
 	return report, nil
 }
 
 // lacking returns the sorted names of the members that may lack the key.
-func (r *Keyring) lacking() []string {
-	out := append(r.behind(), r.cfg.Members.Absent()...)
+func (sw *switcher) lacking() []string {
+	out := append(sw.behind(), sw.ring.cfg.Members.Absent()...)
 	slices.Sort(out)
 	return out
 }
 
 // installFirst installs k as this peer's first key. Until all members have the same one it
 // replaces another, which was the wrong one: nothing is encrypted with it yet.
-func (r *Keyring) installFirst(k *Key) (note string, err error) {
-	r.changing.Lock()
-	defer r.changing.Unlock()
-	set := r.set.Load()
+func (sw *switcher) installFirst(k *Key) (note string, err error) {
+	sw.ring.changing.Lock()
+	defer sw.ring.changing.Unlock()
+	set := sw.ring.set.Load()
 	switch {
 	case len(set.keys) > 0 && set.keys[0].fingerprint == k.fingerprint:
 	case len(set.keys) == 0 || set.stage == stageAccept:
-		note = r.change(&keySet{keys: []heldKey{{Key: k}}, stage: stageAccept}, k)
-		r.cfg.Logger.Info("gossip is being switched to encryption", "key", k.fingerprint)
+		note = sw.ring.change(&keySet{keys: []heldKey{{Key: k}}, stage: stageAccept}, k)
+		sw.ring.cfg.Logger.Info("gossip is being switched to encryption", "key", k.fingerprint)
 	default:
 		err = fmt.Errorf("%w; it began with another key, of fingerprint %s", ErrSwitching, set.keys[0].fingerprint)
 	}
@@ -75,14 +82,14 @@ func (r *Keyring) installFirst(k *Key) (note string, err error) {
 
 // behind returns the sorted names of the live members that have not reached this peer's
 // stage.
-func (r *Keyring) behind() []string {
-	live := r.cfg.Members.Live()
-	set := r.set.Load()
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (sw *switcher) behind() []string {
+	live := sw.ring.cfg.Members.Live()
+	set := sw.ring.set.Load()
+	sw.ring.mu.Lock()
+	defer sw.ring.mu.Unlock()
 	var out []string
 	for _, m := range live {
-		if !r.reached[m.Instance].reached(set) {
+		if !sw.reached[m.Instance].reached(set) {
 			out = append(out, m.Name)
 		}
 	}
@@ -100,61 +107,61 @@ func (p progress) reached(set *keySet) bool {
 
 // advance enters the next stage if all members have reached the present one, and
 // announces this peer's stage. Only loop calls it.
-func (r *Keyring) advance(now time.Time) {
-	set := r.set.Load()
-	r.mu.Lock()
-	staged := r.staged
-	r.mu.Unlock()
+func (sw *switcher) advance(now time.Time) {
+	set := sw.ring.set.Load()
+	sw.ring.mu.Lock()
+	staged := sw.ring.staged
+	sw.ring.mu.Unlock()
 	if staged.IsZero() || set.stage == stageStrict && now.Sub(staged) > stageTalk {
 		return
 	}
-	if set.stage != stageStrict && now.Sub(staged) > stageDwell && len(r.behind()) == 0 {
-		set = r.step(set)
+	if set.stage != stageStrict && now.Sub(staged) > stageDwell && len(sw.behind()) == 0 {
+		set = sw.step(set)
 		if set.stage == stageStrict {
-			r.cfg.Logger.Info("gossip is encrypted, plain text is refused from now on", "key", set.keys[0].fingerprint)
+			sw.ring.cfg.Logger.Info("gossip is encrypted, plain text is refused from now on", "key", set.keys[0].fingerprint)
 		}
 	}
-	r.tellProgress(set)
+	sw.tellProgress(set)
 }
 
 // step enters the stage after set's, unless the keys have changed, and returns the set in
 // force.
-func (r *Keyring) step(set *keySet) *keySet {
+func (sw *switcher) step(set *keySet) *keySet {
 	next := set.clone()
 	if next.stage = stageSend; set.stage == stageSend {
 		next.stage = stageStrict
 	}
-	r.changing.Lock()
-	defer r.changing.Unlock()
-	if r.set.Load() != set {
+	sw.ring.changing.Lock()
+	defer sw.ring.changing.Unlock()
+	if sw.ring.set.Load() != set {
 		return set
 	}
-	r.change(next, nil)
+	sw.ring.change(next, nil)
 	return next
 }
 
 // tellProgress announces this peer's stage.
-func (r *Keyring) tellProgress(set *keySet) {
-	if r.ending() {
+func (sw *switcher) tellProgress(set *keySet) {
+	if sw.ring.ending() {
 		return
 	}
-	frame := r.progressFrame(set)
-	live := r.cfg.Members.Live()
-	r.cfg.Members.Tell(live[:min(len(live), direct)], frame)
+	frame := sw.progressFrame(set)
+	live := sw.ring.cfg.Members.Live()
+	sw.ring.cfg.Members.Tell(live[:min(len(live), direct)], frame)
 	if len(live) >= direct {
-		r.cfg.Members.Broadcast(progressOwner(r.cfg.Members.Self().Instance), frame)
+		sw.ring.cfg.Members.Broadcast(progressOwner(sw.ring.cfg.Members.Self().Instance), frame)
 	}
 }
 
 // progressFrame returns the frame that tells this peer's stage.
-func (r *Keyring) progressFrame(set *keySet) []byte {
+func (sw *switcher) progressFrame(set *keySet) []byte {
 	k := set.keys[0]
-	return r.signFrame(k.Key, progress{r.cfg.Members.Self().Instance, set.stage, k.fingerprint}.encode())
+	return sw.ring.signFrame(k.Key, progress{sw.ring.cfg.Members.Self().Instance, set.stage, k.fingerprint}.encode())
 }
 
 // takeProgress records the stage of another member.
-func (r *Keyring) takeProgress(b []byte) error {
-	body, _, err := r.verifyFrame(b)
+func (sw *switcher) takeProgress(b []byte) error {
+	body, _, err := sw.ring.verifyFrame(b)
 	if err != nil {
 		return nil //nolint:nilerr // this peer does not have the key yet
 	}
@@ -162,29 +169,29 @@ func (r *Keyring) takeProgress(b []byte) error {
 	if err != nil {
 		return err
 	}
-	from, ok := r.cfg.Members.Instance(p.from)
+	from, ok := sw.ring.cfg.Members.Instance(p.from)
 	if !ok {
 		return nil
 	}
-	set := r.set.Load()
-	r.mu.Lock()
-	old := r.reached[p.from]
-	done := set.stage == stageStrict && time.Since(r.staged) > stageTalk
-	r.mu.Unlock()
-	if done && p.stage != stageStrict && r.claim(source{instance: p.from}) {
-		r.cfg.Members.Tell([]Member{from}, r.progressFrame(set))
+	set := sw.ring.set.Load()
+	sw.ring.mu.Lock()
+	old := sw.reached[p.from]
+	done := set.stage == stageStrict && time.Since(sw.ring.staged) > stageTalk
+	sw.ring.mu.Unlock()
+	if done && p.stage != stageStrict && sw.ring.handoffs.claim(source{instance: p.from}) {
+		sw.ring.cfg.Members.Tell([]Member{from}, sw.progressFrame(set))
 	}
 	if old == p || old.rank() > p.rank() {
 		return nil
 	}
-	r.mu.Lock()
-	if len(r.reached) >= maxReached {
-		clear(r.reached) // members announce it again within a second
+	sw.ring.mu.Lock()
+	if len(sw.reached) >= maxReached {
+		clear(sw.reached) // members announce it again within a second
 	}
-	r.reached[p.from] = p
-	r.mu.Unlock()
-	if len(r.cfg.Members.Live()) >= direct {
-		r.cfg.Members.Broadcast(progressOwner(p.from), b)
+	sw.reached[p.from] = p
+	sw.ring.mu.Unlock()
+	if len(sw.ring.cfg.Members.Live()) >= direct {
+		sw.ring.cfg.Members.Broadcast(progressOwner(p.from), b)
 	}
 	return nil
 }
@@ -206,25 +213,25 @@ func (p progress) rank() int {
 
 // isSealed reports whether the last datagram from the peer at addr was encrypted. It is
 // false except in stageAccept, which alone makes a difference.
-func (r *Keyring) isSealed(set *keySet, addr netip.AddrPort) bool {
+func (sw *switcher) isSealed(set *keySet, addr netip.AddrPort) bool {
 	if set.stage != stageAccept {
 		return false
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	_, ok := r.sealed[addr]
+	sw.ring.mu.Lock()
+	defer sw.ring.mu.Unlock()
+	_, ok := sw.sealed[addr]
 	return ok
 }
 
-func (r *Keyring) setSealed(addr netip.AddrPort, sealed bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (sw *switcher) setSealed(addr netip.AddrPort, sealed bool) {
+	sw.ring.mu.Lock()
+	defer sw.ring.mu.Unlock()
 	if !sealed {
-		delete(r.sealed, addr)
+		delete(sw.sealed, addr)
 		return
 	}
-	if len(r.sealed) >= maxReached {
-		clear(r.sealed) // each is noted again with its next datagram
+	if len(sw.sealed) >= maxReached {
+		clear(sw.sealed) // each is noted again with its next datagram
 	}
-	r.sealed[addr] = struct{}{}
+	sw.sealed[addr] = struct{}{}
 }

@@ -56,9 +56,9 @@ func takeSigned(t *testing.T, body []byte) {
 	if _, err := r.apply(command{op: opUse, epoch: 1, grace: 3600, key: bytes.Repeat([]byte{2}, 32)}); err != nil {
 		t.Fatal(err)
 	}
-	r.mu.Lock()
-	r.pending[1] = &pendingCommand{answers: map[uint64]*answer{member("b").Instance: nil}}
-	r.mu.Unlock()
+	r.asker.mu.Lock()
+	r.asker.pending[1] = &pendingCommand{answers: map[uint64]*answer{member("b").Instance: nil}}
+	r.asker.mu.Unlock()
 	const before = "a=2,1*,3 b=1,2,3"
 	take := func(fill byte) {
 		for _, kind := range []byte{FrameCommand, FrameAnswer, FrameProgress} {
