@@ -181,7 +181,7 @@ func (a *Agent) checkMembers(ctx context.Context, d *diagnosis, s api.Status, me
 			slowest = max(slowest, r.RTT)
 		}
 	}
-	if len(ways) > 0 {
+	if sound > 0 {
 		d.note("members", "%d of %d others answer over UDP and TCP in both directions, within %v", sound, len(ways), slowest.Round(10*time.Microsecond))
 	}
 }
