@@ -44,7 +44,8 @@
 // more member beyond it. So the survivors on both sides of a row of dead members find each other.
 // A partner that has not heard a member for 1.6 s accuses it, and tells the other partners. A
 // partner that hears the member says so when asked, and when it hears the member again while
-// others doubt. What a partner heard before a stream broke no longer counts.
+// others doubt. What a partner heard before a stream broke no longer counts. A member that has
+// just returned gets twice as long to open a new stream.
 //
 //   - Suspect: a majority of all partners decides at once. Two accusers decide after 300 ms, in
 //     which they ask repeatedly and no partner says that it hears the member. A member that
@@ -68,8 +69,9 @@
 // state that the table gives, or as suspect if the sender of the table does not vouch for it. Two
 // kinds of news get the same treatment, because hosts that hear only one another make them about
 // all others: the suspicions of a peer that doubts its view, while this peer misses few partners,
-// and the silent failure of a member that was not suspect here. If the table of a member that was
-// lost accuses more than three, the others are only told.
+// and the failure of a member that was not suspect here, unless it crashed. A crash is doubted too
+// if this peer hears the member and the sender has just returned. If the table of a member that
+// was lost accuses more than three, the others are only told.
 //
 // # Confidence
 //

@@ -233,7 +233,9 @@ func (dt *detector) listen() {
 	renewed := 0
 	for _, r := range dt.watches.partners { // partners change at the end of a Step only
 		w := r.watch
-		if dt.now-max(w.heard, w.since) > silentAfter {
+		// A member that has just returned needs a new stream: a redial and two round trips.
+		opening := w.heard == 0 && r.Epoch > 1 && r.direct > w.broke && dt.now-r.direct <= 2*silentAfter
+		if dt.now-max(w.heard, w.since) > silentAfter && !opening {
 			dt.say(r, Silent)
 		}
 		if w.says.accuses() && !dt.confidence.cutOff && dt.now-w.told > renewEvery && renewed < watchWidth {

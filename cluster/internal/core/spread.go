@@ -128,7 +128,7 @@ func (sp *spreader) replay() {
 		if sp.neighbours[side] = o; o == nil {
 			continue
 		}
-		returned := o.State != Alive || o.Epoch > 1 && sp.now-o.spoke < replayFor
+		returned := o.returning(sp.now)
 		var recent []*row
 		for _, r := range sp.table.byID {
 			if r.relayed > 0 && sp.now-r.relayed <= replayFor && (r.State == Alive || !returned) {

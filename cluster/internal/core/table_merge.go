@@ -30,13 +30,18 @@ func (mg *merger) takeNews(in News) {
 // needsConfirmation reports whether an announced verdict may come from the far side of a broken
 // network, where a few hosts take all others for dead.
 func (mg *merger) needsConfirmation(rec *Rec, from ID) bool {
-	switch r := mg.table.rows[rec.ID]; {
+	r := mg.table.rows[rec.ID]
+	switch {
 	case r == nil || r.State != Alive || r.ID == from || mg.watches.ownVote(r).accuses():
 		return false
 	case rec.overdue():
 		return from == 0 && mg.confidence.silent <= watchWidth // if most had died, this peer would miss many too
 	}
-	return rec.State == Failed && rec.Cause == Unreachable // it would have been suspect first
+	// A silent member would have been suspect first. A sender that has just returned may have
+	// taken a firewall that rejects for a crash.
+	o := mg.table.rows[from]
+	returned := o != nil && o.returning(mg.now)
+	return rec.State == Failed && (rec.Cause == Unreachable || returned && mg.watches.hears(r))
 }
 
 // takeTable handles the table of another peer.
@@ -99,6 +104,9 @@ func (mg *merger) merge(rec *Rec, fresh bool, from ID) (unconfirmed *row) {
 	// sender, so that it causes no further one.
 	if rec.Name != r.Name && from != 0 {
 		mg.spread.send([]ID{r.ID}, News{Recs: []Rec{*rec, mg.table.export(r)}})
+	}
+	if from == rec.ID && rec.State == Alive && (rec.Epoch > r.Epoch || rec.Epoch == r.Epoch && r.direct < r.spoke) {
+		r.direct = mg.now
 	}
 	final := rec.State >= Left && (rec.State != Forgotten || r.State != Alive) // the far side of a partition forgets live members
 	switch {

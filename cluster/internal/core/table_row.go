@@ -15,6 +15,7 @@ type row struct {
 	why   Cause         // the cause that is shown
 	from  time.Duration // since when seen is shown
 
+	direct    time.Duration // when it first told this peer its present epoch itself
 	swimDead  bool          // SWIM holds it dead
 	swimAt    time.Duration // when SWIM's opinion changed, or the partners were last asked
 	swimAsked bool          // the partners were asked whether SWIM is right
@@ -68,4 +69,10 @@ func (r *row) sum() uint64 {
 // alive.
 func (r *row) departed() bool {
 	return r.State == Failed || r.State == Left || r.shown && r.seen.gone()
+}
+
+// returning reports whether r is out of rotation or has just come back, so that it may have been
+// on the other side of a partition.
+func (r *row) returning(now time.Duration) bool {
+	return r.State != Alive || r.Epoch > 1 && now-r.spoke < replayFor
 }
