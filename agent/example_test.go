@@ -43,9 +43,7 @@ func Example() {
 // A program that takes the settings of its agent from peer.yaml, variables and flags.
 func ExampleLoad() {
 	environ := []string{"PEER_NAME=anna", "PEER_REDSI_URL=redis://10.0.0.9"} // or os.Environ()
-	for _, warning := range agent.StrayVariables(environ) {
-		fmt.Println(warning != "")
-	}
+	fmt.Println(len(agent.StrayVariables(environ)), "variable is unknown")
 	flags := map[string][]string{}
 	for _, s := range agent.Settings() { // each has a flag, a variable and a description
 		if s.Flag == "bind" {
@@ -69,7 +67,8 @@ func ExampleLoad() {
 	file, err := e.YAML() // the same settings as a peer.yaml, without passwords
 	fmt.Println(len(file) > 0, err)
 	// Output:
-	// true
+	// 1 variable is unknown
+	// the variable PEER_REDSI_URL sets nothing; did you mean PEER_REDIS_URL?
 	// name anna from PEER_NAME
 	// bind 127.0.0.1:7946 from --bind
 	// true <nil>

@@ -67,10 +67,12 @@ func TestKubernetesExample(t *testing.T) {
 		await("converged", sees(old[0], "old0:alive old1:alive old2:alive"))
 
 		// All are replaced at once. DNS lags, and the old addresses are silent.
-		var pods []*pod
-		for i, p := range old {
+		for _, p := range old {
 			check(t, run("ip -n "+k.ns.name+" link set "+p.veth+" down"))
 			p.signal(os.Kill)
+		}
+		var pods []*pod
+		for i := range old {
 			pods = append(pods, k.create(fmt.Sprint("new", i)))
 		}
 		await("live", passes(pods[2], c.LivenessProbe))
