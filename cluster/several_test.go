@@ -63,3 +63,32 @@ func TestSeveralCrashInAnyOrder(t *testing.T) {
 	}
 	t.Logf("slowest %v", worst)
 }
+
+// Peers that join at the same time are missing from one another's first tables. News must
+// reach them all, without waiting for tables to be compared.
+func TestSeveralJoinAtOnce(t *testing.T) {
+	slow.Test(t)
+	for seed := range uint64(20) {
+		testcluster.Bubble(t, func(t *testing.T) {
+			w := &world{
+				t: t, peers: map[string]*peer{},
+				net: testcluster.NewNet(seed, testcluster.Link{Latency: time.Millisecond, Jitter: 12 * time.Millisecond}),
+			}
+			defer func() {
+				for _, p := range w.peers {
+					p.Close()
+				}
+				time.Sleep(2 * time.Minute)
+			}()
+			var ps []*peer
+			for i := range 16 {
+				ps = append(ps, w.start(fmt.Sprintf("p%02d", i), i, seeds(0)))
+				time.Sleep(time.Duration(seed) * time.Millisecond / 2)
+			}
+			took := w.within(3*time.Second, "all see all", func() bool {
+				return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == len(ps) })
+			})
+			t.Logf("all saw all after %v", took)
+		})
+	}
+}

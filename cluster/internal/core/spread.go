@@ -83,9 +83,9 @@ func (sp *spreader) everybody(failed bool) []ID {
 }
 
 // relay queues the record of r for the next batch. Those in a first table are new only to this
-// peer.
+// peer, unless they are still spreading: others may join at the same time.
 func (sp *spreader) relay(r *row) {
-	if sp.firstTable && r != sp.self {
+	if sp.firstTable && r != sp.self && sp.now-r.since > differsFor {
 		return
 	}
 	if r.relayed = max(sp.now, 1); !r.queued {
