@@ -102,7 +102,7 @@
 //
 // Heartbeats show at which partners UDP is blocked. To those, messages go over TCP. If it is
 // blocked at most partners they go over TCP to all, and the record of this peer asks all others to
-// do the same.
+// do the same. A peer that was held up within 10 s finds no new blocks: its datagrams may be late.
 //
 // # Lost members
 //

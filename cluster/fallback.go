@@ -18,6 +18,9 @@ const (
 	// askTCPAfter is how long UDP must be blocked before a member asks all others for TCP. Lost
 	// packets look the same for a moment.
 	askTCPAfter = 3 * time.Second
+	// busyFor is how long after this process ran late missing datagrams prove nothing. Hosts that
+	// are short of CPU time read them late, and a connection for each message would cost more.
+	busyFor = 10 * time.Second
 )
 
 // fallback sends over TCP what cannot be sent as a datagram. The heartbeats tell where that is
@@ -32,15 +35,15 @@ type fallback struct {
 }
 
 // learn updates the routes from the watch streams, and returns the partners at which UDP is
-// blocked, and those of them at which that is new.
-func (f *fallback) learn(links []watch.Link, find func(peer uint64) (destination, bool)) (blocked, fresh []destination) {
+// blocked, and those of them at which that is new. A busy peer finds no new ones.
+func (f *fallback) learn(links []watch.Link, busy bool, find func(peer uint64) (destination, bool)) (blocked, fresh []destination) {
 	dialled := 0
 	for _, l := range links {
 		if l.Out {
 			dialled++
 		}
 		if l.NoUDP {
-			if d, ok := find(l.Peer); ok {
+			if d, ok := find(l.Peer); ok && (!busy || f.needed(d.addr)) {
 				blocked = append(blocked, d)
 			}
 		}

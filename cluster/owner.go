@@ -41,6 +41,7 @@ type owner struct {
 	// Used only by its goroutine.
 	core      *core.Core
 	pace      pace
+	heldUp    time.Duration // when this process last ran late, 0 if never
 	early     []core.News   // came before the table of the seed, which tells whether it is from this cluster
 	keysDue   time.Duration // when the keys of the watch streams are checked next
 	linksRead []watch.Link
@@ -131,7 +132,7 @@ func (o *owner) run() {
 func (o *owner) noticeLate() {
 	now := o.now()
 	if late := now - o.pace.due; late > core.TickEvery {
-		o.pace.due = now
+		o.pace.due, o.heldUp = now, now
 		o.carryOut(o.core.Step(now, core.Late{Gap: late}))
 	}
 }

@@ -86,7 +86,8 @@ func (sd *sender) deliver(to destination, frame []byte) {
 // has been lost, and sends all of them what its pings would bring. Only the owner of the core
 // calls it.
 func (sd *sender) route(now time.Duration) {
-	blocked, fresh := sd.fallback.learn(sd.owner.linksRead, func(peer uint64) (destination, bool) {
+	busy := sd.owner.heldUp > 0 && now-sd.owner.heldUp < busyFor
+	blocked, fresh := sd.fallback.learn(sd.owner.linksRead, busy, func(peer uint64) (destination, bool) {
 		rec, ok := sd.owner.core.Lookup(core.ID(peer))
 		return destination{nodeName(rec.Name, Instance(peer)), rec.Addr}, ok
 	})

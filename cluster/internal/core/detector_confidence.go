@@ -134,7 +134,11 @@ func (dt *detector) callRoll() {
 		}
 	}
 	cf := dt.confidence
-	if timely > watchWidth || late < max(2*timely, 1) || cf.cutOff || dt.now-cf.called < silenceWait || cf.inTouch(redialAfter) {
+	wait := silenceWait
+	if cf.heldUp() { // the answers are late, not lost
+		wait = stallWithin
+	}
+	if timely > watchWidth || late < max(2*timely, 1) || cf.cutOff || dt.now-cf.called < wait || cf.inTouch(redialAfter) {
 		return
 	}
 	cf.called = dt.now
