@@ -108,7 +108,9 @@ func (dt *detector) countHeard() {
 			heard, anybody = all, true
 		}
 	}
-	all -= opening
+	if silent == 0 { // otherwise they are watched in place of dead ones
+		all -= opening
+	}
 	dt.updateDoubt(all > 2 && 3*heard <= min(all, 3*watchWidth))
 	switch { // being cut off ends in heard, or here when all others are known to be gone
 	case !anybody && silent > 1:

@@ -73,7 +73,7 @@ func TestDoubtBeginsAtAThird(t *testing.T) {
 	} {
 		r := newRig(t, tt.members)
 		r.hearOnly(r.watches.partners[:tt.heard]...)
-		r.wait(2*silentAfter + 4*TickEvery) // the further partners get time to answer
+		r.wait(silentAfter + 4*TickEvery)
 		if got := r.confidence.doubt > 0; got != tt.want {
 			t.Errorf("%d of %d partners heard: in doubt %v, want %v", tt.heard, len(r.watches.partners), got, tt.want)
 		}

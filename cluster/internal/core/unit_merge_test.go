@@ -177,12 +177,36 @@ func TestTableCausesNoNews(t *testing.T) {
 	}
 }
 
+// Members that have just joined may be missing from the first tables of others.
+func TestFirstTableHandsOnWhatIsFresh(t *testing.T) {
+	r := newLoneRig(t)
+	recs := tableOf(7)
+	for i := range recs {
+		recs[i].Age = time.Minute
+	}
+	recs[3].Age = 0
+	r.step(Table{From: recOf(1).ID, Recs: recs})
+	var relayed []ID
+	for _, rec := range r.sends[len(r.sends)-1].Msg.(News).Recs {
+		if rec.ID != r.self.ID {
+			relayed = append(relayed, rec.ID)
+		}
+	}
+	if len(relayed) != 1 || relayed[0] != recs[3].ID {
+		t.Errorf("hands on %v, want only %v", relayed, recs[3].ID)
+	}
+}
+
 // After its first table a peer announces itself to all in one message, and hands on
 // nothing of the others. It logs a large cluster in one line, once.
 func TestFirstTable(t *testing.T) {
 	for members, lines := range map[int]int{7: 6, directSends: directSends - 1, directSends + 1: 1} {
 		r := newLoneRig(t)
-		if out := r.step(Table{From: recOf(1).ID, Recs: tableOf(members)}); len(out.Logs) != lines {
+		recs := tableOf(members)
+		for i := range recs {
+			recs[i].Age = time.Minute
+		}
+		if out := r.step(Table{From: recOf(1).ID, Recs: recs}); len(out.Logs) != lines {
 			t.Errorf("%d members: %d log lines, want %d", members, len(out.Logs), lines)
 		}
 		if len(r.sends) != 3 {
