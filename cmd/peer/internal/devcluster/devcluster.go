@@ -57,13 +57,14 @@ func Start(nodes int, addr, version string, logger hclog.Logger) (*Cluster, erro
 	return d, nil
 }
 
-// Settle waits until every agent sees all others and can take locks, so that the user's
-// first command works. It returns false after limit.
+// Settle waits until every agent is ready, sees all others and can take locks, so that the
+// user's first command works. It returns false after limit.
 func (d *Cluster) Settle(limit time.Duration) bool {
 	for end := time.Now().Add(limit); ; time.Sleep(5 * time.Millisecond) {
 		whole := !slices.ContainsFunc(d.Agents, func(a *agent.Agent) bool {
 			s := a.Status(context.Background())
-			return s.Cluster.Alive != len(d.Agents) || !s.Locks.Backend.Up
+			ready, _ := a.Ready()
+			return !ready || s.Cluster.Alive != len(d.Agents) || !s.Locks.Backend.Up
 		})
 		if whole || time.Now().After(end) {
 			return whole
