@@ -44,14 +44,14 @@ func TestMain(m *testing.M) {
 	})
 }
 
-// heedSignals undoes what a shell does to what it runs in the background, which
-// every process started here would inherit: to be deaf for ^C. The processes
+// heedSignals stops ignoring the signals that nohup, or a shell's background job,
+// ignores: every process started here would inherit that. The processes
 // themselves (peer, lock-guard) are left as they are started.
 func heedSignals() {
 	if !strings.HasSuffix(os.Args[0], ".test") {
 		return
 	}
-	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGQUIT} {
+	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGQUIT, syscall.SIGHUP} {
 		if signal.Ignored(s) {
 			signal.Notify(make(chan os.Signal, 1), s)
 		}
