@@ -125,7 +125,7 @@ func stateOf(m api.Member, known bool) string {
 }
 
 // Whole waits until each of nodes sees exactly all of them alive, and returns
-// how long that took.
+// how long that took. Then it waits until they have joined, and so hand out peers.
 func (w *World) Whole(nodes []*Node, within time.Duration) time.Duration {
 	w.Helper()
 	todo := slices.Clone(nodes)
@@ -143,6 +143,9 @@ func (w *World) Whole(nodes []*Node, within time.Duration) time.Duration {
 		return nil
 	})
 	for _, n := range nodes {
+		if len(nodes) > 1 {
+			w.joined(n)
+		}
 		all, err := w.Members(n)
 		if err != nil {
 			w.Fatal(err)
@@ -154,6 +157,24 @@ func (w *World) Whole(nodes []*Node, within time.Duration) time.Duration {
 		}
 	}
 	return took
+}
+
+// joined waits until n has joined. An agent shows a member before it has its tags and
+// services, and waits for those for up to a second.
+func (w *World) joined(n *Node) {
+	w.Helper()
+	w.Eventually(5*time.Second, n.Name+" has joined", func() error {
+		s, err := n.client.Status(w.Context())
+		if err != nil {
+			return err
+		}
+		for _, c := range s.Checks {
+			if c.Name == "joined" && c.Status == api.CheckFail {
+				return errors.New(c.Text)
+			}
+		}
+		return nil
+	})
 }
 
 // Turn picks the next peer at by and returns its name, or "" if no peer is live.

@@ -102,10 +102,6 @@ func TestJoinIsSeenByAll(t *testing.T) {
 				}
 				return nil
 			})
-			w.Eventually(5*time.Second, "it hands out turns", func() error {
-				_, err := n.Client().Raw(w.Context(), "GET", "/v1/next", nil, nil)
-				return err
-			})
 			w.Rotation(n, nodes)
 		}
 		for _, n := range nodes {
