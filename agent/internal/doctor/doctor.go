@@ -102,6 +102,7 @@ func (dr *Doctor) Stop() { dr.stop() }
 type diagnosis struct {
 	mu sync.Mutex
 	api.Diagnosis
+	redisFails bool // no lock can be taken from this host
 }
 
 func (d *diagnosis) find(about, code, text, fix string) {
@@ -167,7 +168,7 @@ func (dr *Doctor) Diagnose(ctx context.Context, name string) (api.Diagnosis, err
 		d.checkStatus(s, dr.cfg.Cluster.Stats().Seeds, members)
 	}
 	wg.Wait()
-	if d.Redis != nil && d.Redis.Addr != "" && d.Redis.RoundTripMS == nil { // the Redis fails here too: report it once
+	if d.redisFails { // here too: report it once
 		d.Findings = slices.DeleteFunc(d.Findings, func(f api.Finding) bool { return f.Code == redisThere })
 	}
 	if name == "" && !s.Verdict.OK && len(d.Findings) == 0 {

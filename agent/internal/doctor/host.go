@@ -168,6 +168,7 @@ func (d *diagnosis) tryRedis(ctx context.Context, c lockclient.Config) {
 	s, err := lockclient.Examine(ctx, c)
 	d.mu.Lock()
 	d.Redis = &api.RedisOutcome{Addr: s.Addr, RoundTripMS: text.Millis(s.RoundTrip), Facts: s.Facts}
+	d.redisFails = err != nil
 	d.mu.Unlock()
 	var u *lockclient.UnavailableError
 	switch {
