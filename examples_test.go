@@ -50,7 +50,8 @@ func TestExamplesShowEveryFunction(t *testing.T) {
 		if err != nil || len(files) == 0 {
 			t.Fatalf("%s: %d files, %v", dir, len(files), err)
 		}
-		shown, funcs := map[string]bool{}, map[string]string{}
+		shown := map[string]bool{}
+		funcs := map[string]string{}
 		for _, name := range files {
 			example := strings.HasSuffix(name, "example_test.go")
 			if !example && strings.HasSuffix(name, "_test.go") || filepath.Base(name) == "deprecated.go" {

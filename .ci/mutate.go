@@ -95,9 +95,11 @@ func inGo(file string, src []byte, id int) (found []*mutant) {
 	check(err)
 	at := func(p token.Pos) int { return fset.Position(p).Offset }
 	add := func(n ast.Node, change, before, after string, more ...edit) {
-		from, to := at(n.Pos()), at(n.End())
+		from := at(n.Pos())
+		to := at(n.End())
 		m := &mutant{id: id, file: file, first: fset.Position(n.Pos()).Line, last: fset.Position(n.End()).Line}
-		m.column, m.change = fset.Position(n.Pos()).Column, fmt.Sprintf(change, src[from:to])
+		m.column = fset.Position(n.Pos()).Column
+		m.change = fmt.Sprintf(change, src[from:to])
 		m.edits = append(more, edit{from, from, id, before}, edit{to, to, -id, after})
 		found = append(found, m)
 		id++
@@ -178,7 +180,8 @@ func inLua(file string, src []byte, id int) (found []*mutant) {
 			if n, err := strconv.Atoi(was); err == nil {
 				to = strconv.Itoa(n + 1)
 			} else if !ok {
-				was, to = strings.TrimSpace(was), ""
+				was = strings.TrimSpace(was)
+				to = ""
 			}
 			if !strings.HasPrefix(strings.TrimSpace(line), "--") {
 				change := fmt.Sprintf("%s: %q → %q", strings.TrimSpace(line), was, to)

@@ -32,7 +32,8 @@ func TestRegistrationsHaveOwners(t *testing.T) {
 	socket := filepath.Join(testenv.ShortDir(t), "s")
 	os.Chmod(filepath.Dir(socket), 0o755)
 	edit := func(c *agent.Config) {
-		c.DataDir, c.HTTP.Socket = data, socket
+		c.DataDir = data
+		c.HTTP.Socket = socket
 		c.Services = []agent.ServiceConfig{{Name: "fixed", Port: 1}}
 	}
 	a := start(t, edit)
@@ -171,7 +172,8 @@ func overTCP(t *testing.T, a *agent.Agent) *api.Client {
 // Another agent's socket is no way round.
 func TestOperatorOverLoopback(t *testing.T) {
 	t.Parallel()
-	a, b := start(t, nil), start(t, func(c *agent.Config) { c.Name = "b" })
+	a := start(t, nil)
+	b := start(t, func(c *agent.Config) { c.Name = "b" })
 	if got := kindOf(client(t, a).Forget(t.Context(), "x")); got != "404 no-such-member" {
 		t.Errorf("got %s", got)
 	}

@@ -23,7 +23,10 @@ func TestMain(m *testing.M) {
 func start(t *testing.T, edit func(*agent.Config)) *agent.Agent {
 	t.Helper()
 	c := agent.DefaultConfig()
-	c.Name, c.Bind, c.HTTP.Addr, c.Version = "a", "127.0.0.1:0", "127.0.0.1:0", "1.2.3"
+	c.Name = "a"
+	c.Bind = "127.0.0.1:0"
+	c.HTTP.Addr = "127.0.0.1:0"
+	c.Version = "1.2.3"
 	c.HTTP.Socket = filepath.Join(testenv.ShortDir(t), "peer.sock")
 	if edit != nil {
 		edit(&c)
@@ -82,13 +85,17 @@ func threeAgents(t *testing.T, host string) {
 	_ = l.Close()
 	on := func(name string, join ...string) *agent.Agent {
 		return start(t, func(c *agent.Config) {
-			c.Name, c.Bind, c.HTTP.Addr, c.Join = name, host+":0", host+":0", join
+			c.Name = name
+			c.Bind = host + ":0"
+			c.HTTP.Addr = host + ":0"
+			c.Join = join
 		})
 	}
 	a := on("a")
 	b := on("b", a.GossipAddr())
 	c := on("c", a.GossipAddr())
-	ca, cb := client(t, a), client(t, b)
+	ca := client(t, a)
+	cb := client(t, b)
 	eventually(t, "a and b see three", func() bool {
 		sa, erra := ca.Status(t.Context())
 		sb, errb := cb.Status(t.Context())

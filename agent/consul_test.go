@@ -151,7 +151,10 @@ func TestConsulToken(t *testing.T) {
 	if err := os.WriteFile(file, []byte("secret\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	a := start(t, func(c *agent.Config) { c.Consul.Addr, c.HTTP.TokenFile = "127.0.0.1:0", file })
+	a := start(t, func(c *agent.Config) {
+		c.Consul.Addr = "127.0.0.1:0"
+		c.HTTP.TokenFile = file
+	})
 	for header, want := range map[string]int{"": 403, "X-Consul-Token: secret": 200, "X-Consul-Token: other": 403, "Authorization: Bearer secret": 200} {
 		status, _, _ := consulGet(t, a, "catalog/services", func(r *http.Request) {
 			if k, v, ok := strings.Cut(header, ": "); ok {
@@ -235,7 +238,8 @@ func consulPut(t *testing.T, a *agent.Agent, path, body string) string {
 func TestConsulWritesHaveLevelsAndOwners(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
-		c.Consul.Addr, c.Services = "127.0.0.1:0", []agent.ServiceConfig{{Name: "fixed", Port: 1, Check: agent.CheckConfig{TTL: time.Hour}}}
+		c.Consul.Addr = "127.0.0.1:0"
+		c.Services = []agent.ServiceConfig{{Name: "fixed", Port: 1, Check: agent.CheckConfig{TTL: time.Hour}}}
 	})
 	ttl := &api.ServiceCheck{TTLMS: 3_600_000}
 	err := errors.Join(
@@ -287,7 +291,8 @@ func TestConsulMaintenanceWithToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := start(t, func(c *agent.Config) {
-		c.Consul.Addr, c.HTTP.TokenFile = "127.0.0.1:0", file
+		c.Consul.Addr = "127.0.0.1:0"
+		c.HTTP.TokenFile = file
 		c.Services = []agent.ServiceConfig{{Name: "web", Port: 1}, {Name: "web", ID: "web-2", Port: 2}}
 	})
 	for _, tt := range []struct {
@@ -304,7 +309,10 @@ func TestConsulMaintenanceWithToken(t *testing.T) {
 func TestConsulRegistrationSurvivesARestart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	edit := func(c *agent.Config) { c.Consul.Addr, c.DataDir = "127.0.0.1:0", dir }
+	edit := func(c *agent.Config) {
+		c.Consul.Addr = "127.0.0.1:0"
+		c.DataDir = dir
+	}
 	a := start(t, edit)
 	consulPut(t, a, "service/register", `{"Name":"web","Port":80,"Checks":[{"CheckID":"alive","Name":"Alive","Notes":"n","TTL":"1h"},{"TTL":"1h"}]}`)
 	consulPut(t, a, "check/warn/alive?note=slow", "")

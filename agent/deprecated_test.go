@@ -54,9 +54,13 @@ func TestDeprecatedMembers(t *testing.T) {
 		if err := os.WriteFile(file, []byte("MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		return start(t, func(c *agent.Config) { c.Name, c.EncryptFile = name, file })
+		return start(t, func(c *agent.Config) {
+			c.Name = name
+			c.EncryptFile = file
+		})
 	}
-	a, b := keyed("a"), keyed("b")
+	a := keyed("a")
+	b := keyed("b")
 	if a.Name() != "a" || a.Live() != nil {
 		t.Errorf("name %q, liveness %v", a.Name(), a.Live())
 	}
@@ -98,7 +102,8 @@ func TestDeprecatedMembers(t *testing.T) {
 
 func TestDeprecatedServices(t *testing.T) {
 	t.Parallel()
-	ctx, a := t.Context(), start(t, nil)
+	ctx := t.Context()
+	a := start(t, nil)
 	index := a.ServiceIndex("web")
 	wantKind(t, "register", a.Register(ctx, "web", api.Registration{Port: 80, Check: &api.ServiceCheck{TTLMS: 3_600_000}}), "")
 	if err := a.ServicesChanged(ctx, "web", index); err != nil || a.ServiceIndex("web") == index {
@@ -152,7 +157,8 @@ func TestDeprecatedLocks(t *testing.T) {
 		t.Errorf("lock: %+v, %v", l, err)
 	}
 
-	events, ended := make(chan api.HoldEvent, 100), make(chan error)
+	events := make(chan api.HoldEvent, 100)
+	ended := make(chan error)
 	go func() {
 		ended <- a.HoldLock(ctx, "y", api.LockRequest{}, func(e api.HoldEvent) error { events <- e; return nil })
 	}()

@@ -233,7 +233,9 @@ func (n names) Node(name string) (ip netip.Addr, live, known bool) {
 		}
 		known = true
 		if m.Live() && (!live || m.Instance < first) { // even if it is draining
-			ip, live, first = m.Addr.Addr(), true, m.Instance
+			ip = m.Addr.Addr()
+			live = true
+			first = m.Instance
 		}
 	}
 	return ip, live, known

@@ -114,7 +114,8 @@ func resolving(t *testing.T, addr, resolvConf string, limit int) *agent.Agent {
 	}
 	dnsmasq(t, site, "host-record=files.example.net,192.0.2.9\nlocal=/example.net/\n")
 	return start(t, func(c *agent.Config) {
-		c.Name, c.DNS = "a.rack1", agent.DNSConfig{Addr: addr, ARecordLimit: limit}
+		c.Name = "a.rack1"
+		c.DNS = agent.DNSConfig{Addr: addr, ARecordLimit: limit}
 		c.Services = []agent.ServiceConfig{
 			{Name: "web", Port: 80, Addr: "10.1.0.1", Tags: []string{"v1.2", "blue"}},
 			{Name: "shop", Port: 81, Addr: "web.service.peer"},

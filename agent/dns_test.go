@@ -18,7 +18,8 @@ import (
 func TestDNS(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
-		c.DNS.Addr, c.Cluster = "127.0.0.1:0", "east"
+		c.DNS.Addr = "127.0.0.1:0"
+		c.Cluster = "east"
 		c.Services = []agent.ServiceConfig{{Name: "web", Port: 80, Tags: []string{"canary"}}}
 	})
 	b := start(t, func(c *agent.Config) {
@@ -161,7 +162,8 @@ func TestDNSRotation(t *testing.T) {
 	if len(first) != 2 {
 		t.Errorf("first address of 40 look-ups (A and AAAA): %v", first)
 	}
-	turns, c := map[string]int{}, client(t, a)
+	turns := map[string]int{}
+	c := client(t, a)
 	for range 40 {
 		n, err := c.Next(t.Context(), api.NextQuery{Service: "web"})
 		if err != nil {

@@ -102,7 +102,11 @@ func TestDoctorOfAMisfit(t *testing.T) {
 		t.Fatal(err)
 	}
 	named := func(name string, join ...string) func(*agent.Config) {
-		return func(c *agent.Config) { c.Name, c.EncryptFile, c.Join = name, key, join }
+		return func(c *agent.Config) {
+			c.Name = name
+			c.EncryptFile = key
+			c.Join = join
+		}
 	}
 	b := start(t, named("b"))
 	seed := b.Status(t.Context()).Node.Addr

@@ -70,7 +70,8 @@ func TestCandidatesSeeOneAnother(t *testing.T) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 10*time.Second)
 		jobs := api.Candidacy{Shards: 4, Service: &api.ElectedService{Name: "jobs", Port: 9000}}
-		a, b := stand(w, nodes[0], "a/b", jobs), stand(w, nodes[1], "a/b", jobs)
+		a := stand(w, nodes[0], "a/b", jobs)
+		b := stand(w, nodes[1], "a/b", jobs)
 		b.Own([]api.Owned{{Shard: 3, Fence: 7}, {Shard: 1, Fence: 9}})
 		const both = "p0[], p1[{1 9} {3 7}]"
 		becomes(w, 100*time.Millisecond, both, candidates(a))
@@ -112,7 +113,8 @@ func TestOnlyTheHigherFenceLeads(t *testing.T) {
 		for i := range 5 { // the records are too large for a datagram
 			db.Service.Tags = append(db.Service.Tags, fmt.Sprint(i, strings.Repeat("x", 250)))
 		}
-		old, next := stand(w, nodes[0], "db", db), stand(w, nodes[1], "db", db)
+		old := stand(w, nodes[0], "db", db)
+		next := stand(w, nodes[1], "db", db)
 		old.Own([]api.Owned{{Fence: 1}})
 		becomes(w, 50*time.Millisecond, "p0@1 p0@1 p0@1", leaders(w, nodes...))
 
@@ -216,7 +218,8 @@ func TestCandidatesOfUsers(t *testing.T) {
 		}
 		return err
 	}
-	root, user := operator(a), overTCP(t, a)
+	root := operator(a)
+	user := overTCP(t, a)
 	if err := errors.Join(stand(root, "db", "db", 0), root.Register(t.Context(), "web", api.Registration{Port: 1}), stand(user, "jobs", "jobs", 256)); err != nil {
 		t.Fatal(err)
 	}

@@ -69,7 +69,9 @@ func (e *endpoint) listen(r resolved) error {
 		return err
 	}
 	if l != nil {
-		hc.Socket, hc.SocketPath, e.socket = e.lasting(l, path), path, path
+		hc.Socket = e.lasting(l, path)
+		hc.SocketPath = path
+		e.socket = path
 	}
 	return nil
 }

@@ -77,7 +77,9 @@ func ExampleLoad() {
 // A program without an agent finds a service by DNS or by Consul's API.
 func ExampleAgent_DNSAddr() {
 	cfg := agent.DefaultConfig()
-	cfg.Name, cfg.Bind, cfg.HTTP.Addr = "anna", "127.0.0.1:0", "127.0.0.1:0"
+	cfg.Name = "anna"
+	cfg.Bind = "127.0.0.1:0"
+	cfg.HTTP.Addr = "127.0.0.1:0"
 	cfg.DNS.Addr, cfg.Consul.Addr = "127.0.0.1:0", "127.0.0.1:0"
 	cfg.Services = []agent.ServiceConfig{{Name: "web", Port: 8080}}
 	if err := cfg.Validate(); err != nil { // Start does so too
@@ -122,7 +124,10 @@ func ExampleAgent_DNSAddr() {
 func ExampleAgent_Kill() {
 	start := func(name string, join ...string) *agent.Agent {
 		cfg := agent.DefaultConfig()
-		cfg.Name, cfg.Bind, cfg.HTTP.Addr, cfg.Join = name, "127.0.0.1:0", "127.0.0.1:0", join
+		cfg.Name = name
+		cfg.Bind = "127.0.0.1:0"
+		cfg.HTTP.Addr = "127.0.0.1:0"
+		cfg.Join = join
 		a, err := agent.Start(cfg)
 		if err != nil {
 			panic(err)
@@ -198,7 +203,9 @@ func ExampleAgent_Done() {
 	}
 	defer os.RemoveAll(dir)
 	cfg := agent.DefaultConfig()
-	cfg.Name, cfg.Bind, cfg.HTTP.Addr = "anna", "127.0.0.1:0", "none"
+	cfg.Name = "anna"
+	cfg.Bind = "127.0.0.1:0"
+	cfg.HTTP.Addr = "none"
 	cfg.HTTP.Socket = filepath.Join(dir, "peer.sock")             // where operators are known by their user
 	cfg.Reload = func() (agent.Config, error) { return cfg, nil } // Load sets it
 	a, err := agent.Start(cfg)

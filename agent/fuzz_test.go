@@ -43,7 +43,8 @@ func FuzzBodies(f *testing.F) {
 	redis := miniredis.RunT(f)
 	c := agent.DefaultConfig()
 	c.Name, c.Bind, c.HTTP.Addr, c.HTTP.Socket = "a", "127.0.0.1:0", "127.0.0.1:0", f.TempDir()+"/s"
-	c.Redis.URL, c.Log.Level = "redis://"+redis.Addr(), "error"
+	c.Redis.URL = "redis://" + redis.Addr()
+	c.Log.Level = "error"
 	c.Services = []agent.ServiceConfig{{Name: "web", Port: 80, Check: agent.CheckConfig{TTL: time.Hour}}}
 	c.Seams.CheckDial = func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("no network here") }
 	a, err := agent.Start(c)
@@ -120,7 +121,11 @@ func FuzzBodies(f *testing.F) {
 // does not outweigh four other hosts.
 func FuzzOutcomeReports(f *testing.F) {
 	c := agent.DefaultConfig()
-	c.Name, c.Bind, c.HTTP.Addr, c.HTTP.Socket, c.Log.Level = "a", "127.0.0.1:0", "127.0.0.1:0", "none", "error"
+	c.Name = "a"
+	c.Bind = "127.0.0.1:0"
+	c.HTTP.Addr = "127.0.0.1:0"
+	c.HTTP.Socket = "none"
+	c.Log.Level = "error"
 	c.Services = []agent.ServiceConfig{{Name: "web", Port: 80}}
 	a, err := agent.Start(c)
 	if err != nil {

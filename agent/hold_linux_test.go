@@ -44,7 +44,8 @@ func TestHoldOfAHostWithoutPower(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer c.Close()
-			asked, body := time.Now(), fmt.Sprintf(`{"ttl_ms":%d}`, ttl.Milliseconds())
+			asked := time.Now()
+			body := fmt.Sprintf(`{"ttl_ms":%d}`, ttl.Milliseconds())
 			fmt.Fprintf(c, "POST /v1/locks/demo/hold HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 			for lines := bufio.NewScanner(c); !strings.Contains(lines.Text(), `"acquired"`); {
 				if !lines.Scan() {
@@ -74,7 +75,8 @@ func TestEventsOfAHostWithoutPower(t *testing.T) {
 		t.Fatal(err)
 	}
 	deafen(t, c)
-	operator, n := client(t, a), 0
+	operator := client(t, a)
+	n := 0
 	eventually(t, "the stream has ended", func() bool {
 		time.Sleep(500 * time.Millisecond)
 		n++

@@ -35,7 +35,8 @@ func TestTagsAtRunTime(t *testing.T) {
 	disk := &faulty{files: map[string][]byte{}}
 	begin := func(rack string) *agent.Agent {
 		return start(t, func(c *agent.Config) {
-			c.DataDir, c.Seams.FS = "/data", disk
+			c.DataDir = "/data"
+			c.Seams.FS = disk
 			c.Tags = map[string]string{"role": "web", "rack": rack}
 		})
 	}
@@ -95,12 +96,14 @@ func TestDrainAHost(t *testing.T) {
 	begin := func() *agent.Agent {
 		return start(t, func(c *agent.Config) {
 			c.Name, c.Join = "b", []string{a.GossipAddr()}
-			c.DataDir, c.Seams.FS = "/data", disk
+			c.DataDir = "/data"
+			c.Seams.FS = disk
 			c.Services = []agent.ServiceConfig{{Name: "web", Port: 80}}
 		})
 	}
 	b := begin()
-	ca, cb := client(t, a), client(t, b)
+	ca := client(t, a)
+	cb := client(t, b)
 	ctx := t.Context()
 	// sees says whether a hands b out, and by how many instances of web.
 	sees := func() string {
@@ -151,7 +154,10 @@ func TestDrainAHost(t *testing.T) {
 func TestDrainWithAFullDisk(t *testing.T) {
 	t.Parallel()
 	disk := &faulty{files: map[string][]byte{}}
-	a := start(t, func(c *agent.Config) { c.DataDir, c.Seams.FS = "/data", disk })
+	a := start(t, func(c *agent.Config) {
+		c.DataDir = "/data"
+		c.Seams.FS = disk
+	})
 	c := client(t, a)
 	ctx := t.Context()
 	register := func(port uint16) string {
@@ -193,7 +199,10 @@ func TestDrainWithAFullDisk(t *testing.T) {
 	if err := a.Stop(ctx); err != nil {
 		t.Fatal(err)
 	}
-	a = start(t, func(c *agent.Config) { c.DataDir, c.Seams.FS = "/data", disk })
+	a = start(t, func(c *agent.Config) {
+		c.DataDir = "/data"
+		c.Seams.FS = disk
+	})
 	if m, err := client(t, a).Member(ctx, "a"); err != nil || !m.Draining {
 		t.Errorf("after a restart: %+v, %v, want it drained", m, err)
 	}
@@ -220,7 +229,10 @@ func TestDiskHangs(t *testing.T) {
 		t.Run(fmt.Sprint("drain=", drain), func(t *testing.T) {
 			t.Parallel()
 			disk := hanging{&faulty{files: map[string][]byte{}}, make(chan struct{})}
-			a := start(t, func(c *agent.Config) { c.DataDir, c.Seams.FS = "/data", disk })
+			a := start(t, func(c *agent.Config) {
+				c.DataDir = "/data"
+				c.Seams.FS = disk
+			})
 			back := sync.OnceFunc(func() { close(disk.back) })
 			defer back()
 			c := client(t, a)
@@ -258,7 +270,9 @@ func TestDrainOutlivesTags(t *testing.T) {
 	}
 	begin := func(configured int) *agent.Agent {
 		return start(t, func(c *agent.Config) {
-			c.Tags, c.DataDir, c.Seams.FS = tags("configured", configured), "/data", disk
+			c.Tags = tags("configured", configured)
+			c.DataDir = "/data"
+			c.Seams.FS = disk
 		})
 	}
 	a := begin(0)

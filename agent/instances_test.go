@@ -25,7 +25,9 @@ func TestTwoInstancesOnOneHost(t *testing.T) {
 		c.Name, c.Join = "b", []string{a.GossipAddr()}
 		c.DNS.Addr, c.Consul.Addr = "127.0.0.1:0", "127.0.0.1:0"
 	})
-	ca, cb, ctx := client(t, a), client(t, b), t.Context()
+	ca := client(t, a)
+	cb := client(t, b)
+	ctx := t.Context()
 	tag := "traefik.http.routers.web.rule=Host(`a.example`, `b.example`)"
 	if err := ca.Register(ctx, "web", api.Registration{ID: "web-2", Port: 81, Tags: []string{tag, "v2"}}); err != nil {
 		t.Fatal(err)
@@ -35,7 +37,8 @@ func TestTwoInstancesOnOneHost(t *testing.T) {
 		return err == nil && len(g.Instances) == 2 && g.Instances[0].ID == "web" && g.Instances[1].ID == "web-2" && slices.Contains(g.Tags, tag)
 	})
 	turns := func(q api.NextQuery) string {
-		q.Service, q.Count = "web", 5
+		q.Service = "web"
+		q.Count = 5
 		n, err := cb.Next(ctx, q)
 		if err != nil {
 			return kindOf(err)
@@ -94,7 +97,8 @@ func TestTwoInstancesOnOneHost(t *testing.T) {
 // A name stands for an instance where there is one.
 func TestWhichInstance(t *testing.T) {
 	t.Parallel()
-	c, ctx := client(t, start(t, nil)), t.Context()
+	c := client(t, start(t, nil))
+	ctx := t.Context()
 	for _, id := range []string{"db-1", "db-2"} {
 		r := api.Registration{ID: id, Port: 1, Check: &api.ServiceCheck{TTLMS: 60_000}, Checks: []api.ServiceCheck{{TTLMS: 30_000}}}
 		if err := c.Register(ctx, "db", r); err != nil {
@@ -120,7 +124,8 @@ func TestWhichInstance(t *testing.T) {
 // To drain a service does not drain another one whose id is its name, nor end its drain.
 func TestDrainNameBeforeID(t *testing.T) {
 	t.Parallel()
-	c, ctx := client(t, start(t, nil)), t.Context()
+	c := client(t, start(t, nil))
+	ctx := t.Context()
 	for id, name := range map[string]string{"web": "api", "web-1": "web", "web-2": "web"} {
 		if err := c.Register(ctx, name, api.Registration{ID: id, Port: 1}); err != nil {
 			t.Fatal(err)
@@ -262,7 +267,8 @@ func TestRoomForWhatBefalls(t *testing.T) {
 	a := start(t, nil)
 	c := client(t, a)
 	ctx := t.Context()
-	n, check := 0, &api.ServiceCheck{TCP: "127.0.0.1:1", IntervalMS: 60_000}
+	n := 0
+	check := &api.ServiceCheck{TCP: "127.0.0.1:1", IntervalMS: 60_000}
 	for ; ; n++ {
 		r := api.Registration{ID: fmt.Sprint("m", n), Port: 80, Tags: []string{strings.Repeat("x", 250), strings.Repeat("y", 250)}, Check: check}
 		if err := c.Register(ctx, "many", r); err != nil {
@@ -300,7 +306,8 @@ func TestDrainByName(t *testing.T) {
 		{"+web-1 +web-2 drain:web-1 -web-1 +web-1 +web-3", 2},
 	} {
 		t.Run(tt.steps, func(t *testing.T) {
-			c, ctx := client(t, start(t, nil)), t.Context()
+			c := client(t, start(t, nil))
+			ctx := t.Context()
 			for step := range strings.FieldsSeq(tt.steps) {
 				var err error
 				switch verb, id, _ := strings.Cut(step, ":"); {

@@ -26,7 +26,10 @@ func TestAddressesOfFirstRelease(t *testing.T) {
 		"":          {"web": false, "batch": false, "wildcard": false, "cache": false}, // the whole cluster is on this host
 		"127.0.0.1": {"web": false, "batch": false, "wildcard": false, "cache": true},
 	} {
-		a := start(t, func(c *agent.Config) { c.DataDir, c.Advertise = dataDirOfFirstRelease(t), advertise })
+		a := start(t, func(c *agent.Config) {
+			c.DataDir = dataDirOfFirstRelease(t)
+			c.Advertise = advertise
+		})
 		got := map[string]bool{}
 		for _, s := range agent.ServicesOf(a).Services {
 			i := s.Instances[0]
@@ -42,7 +45,8 @@ func TestAddressesOfFirstRelease(t *testing.T) {
 
 func TestDrainsOfFirstRelease(t *testing.T) {
 	t.Parallel()
-	ctx, dir := t.Context(), dataDirOfFirstRelease(t)
+	ctx := t.Context()
+	dir := dataDirOfFirstRelease(t)
 	for _, step := range []struct {
 		name  string
 		fixed bool // it is drained at this start
@@ -53,7 +57,8 @@ func TestDrainsOfFirstRelease(t *testing.T) {
 		{"the end of the drain", false, func(*agent.Agent) error { return nil }},
 	} {
 		a := start(t, func(c *agent.Config) {
-			c.DataDir, c.Services = dir, []agent.ServiceConfig{{Name: "fixed", Port: 70}, {Name: "spare", Port: 71}}
+			c.DataDir = dir
+			c.Services = []agent.ServiceConfig{{Name: "fixed", Port: 70}, {Name: "spare", Port: 71}}
 		})
 		got := map[string]bool{}
 		for _, s := range a.Members().Members[0].Services {

@@ -182,7 +182,8 @@ func TestPageShowsLocksOfOtherHosts(t *testing.T) {
 	r := testredis.StartAny(t)
 	a := start(t, func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() })
 	b := start(t, func(c *agent.Config) { c.Name, c.Redis.URL = "b", "redis://"+r.Addr() })
-	ca, cb := client(t, a), client(t, b)
+	ca := client(t, a)
+	cb := client(t, b)
 	ctx := t.Context()
 	page := func() string {
 		raw, err := ca.Raw(ctx, "GET", "/page.json", nil, nil)

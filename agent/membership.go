@@ -42,8 +42,13 @@ type membership struct {
 // start starts the gossip with what r has to announce. report answers other members' diagnoses.
 func (n *membership) start(cc cluster.Config, r *registry.Registry, report func() []byte) (err error) {
 	own := r.Announcement()
-	cc.Tags, cc.Services, cc.Draining, cc.DrainReason = own.Tags, own.Services, own.Draining, own.Reason
-	cc.Logger, cc.Report, cc.Answers = n.logger.Named("gossip"), report, true
+	cc.Tags = own.Tags
+	cc.Services = own.Services
+	cc.Draining = own.Draining
+	cc.DrainReason = own.Reason
+	cc.Logger = n.logger.Named("gossip")
+	cc.Report = report
+	cc.Answers = true
 	ready := make(chan struct{}) // closed when the fields are set
 	cc.OnTold = func(from cluster.Instance, body []byte) {
 		select {
@@ -123,7 +128,8 @@ func (n *membership) checkGossip(cs cluster.Stats) api.Check {
 	c := api.Check{Name: "gossip", Status: api.CheckWarn}
 	switch phase := n.phase.Load().(api.Phase); {
 	case phase != api.PhaseAlive:
-		c.Status, c.Text = api.CheckFail, "this peer is "+string(phase)
+		c.Status = api.CheckFail
+		c.Text = "this peer is " + string(phase)
 	case cs.CutOff:
 		c.Text = "no partner answers: this peer is cut off, or the last one"
 	case cs.UDPBlocked:

@@ -103,7 +103,9 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descDown, float64(len(s.Services.Down)), s.Cluster.Label)
 	var shards, unowned, owned, conflicts int
 	for _, set := range election.Sets(c.node.resolver.View()) {
-		shards, unowned, conflicts = shards+len(set.Shards), unowned+len(set.Unowned), conflicts+len(set.Conflicts)
+		shards = shards + len(set.Shards)
+		unowned = unowned + len(set.Unowned)
+		conflicts = conflicts + len(set.Conflicts)
 		for _, h := range set.Hosts {
 			if h.Node == s.Node.Name {
 				owned += h.Owned

@@ -53,8 +53,14 @@ func TestWaitForNetwork(t *testing.T) {
 		{"nothing", func(*agent.Config) {}, 0, 0},
 		{"bind 10.0.0.5:7946", func(c *agent.Config) { c.Bind = "10.0.0.5:7946" }, up, 2},
 		{"lookup me.test", func(c *agent.Config) { c.Advertise = "me.test" }, up, 2},
-		{"http.addr 10.0.0.5:7980", func(c *agent.Config) { c.HTTP.Addr, c.HTTP.Insecure = "10.0.0.5:7980", true }, up, 2},
-		{"dns.addr 10.0.0.5:53", func(c *agent.Config) { c.DNS.Addr, c.DNS.Insecure = "10.0.0.5:53", true }, up, 2},
+		{"http.addr 10.0.0.5:7980", func(c *agent.Config) {
+			c.HTTP.Addr = "10.0.0.5:7980"
+			c.HTTP.Insecure = true
+		}, up, 2},
+		{"dns.addr 10.0.0.5:53", func(c *agent.Config) {
+			c.DNS.Addr = "10.0.0.5:53"
+			c.DNS.Insecure = true
+		}, up, 2},
 		{"nosuch0", func(c *agent.Config) { c.Bind = `{{ GetInterfaceIP "nosuch0" }}:7946` }, patience, 3},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -62,7 +68,8 @@ func TestWaitForNetwork(t *testing.T) {
 			began := time.Now()
 			network := lateNetwork{up: began.Add(up)}
 			c := agent.DefaultConfig()
-			c.Name, c.Insecure = "a", true
+			c.Name = "a"
+			c.Insecure = true
 			c.Seams.Network, c.Seams.Resolver, c.Seams.Logger = network, network, hclog.New(&hclog.LoggerOptions{Output: &log})
 			c.Seams.Listen = func(_ context.Context, _, addr string) (net.Listener, error) {
 				return network.Listen(netip.MustParseAddrPort(addr))

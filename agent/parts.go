@@ -64,7 +64,8 @@ func (a *Agent) parts(r resolved) []part {
 				if a.consul != nil {
 					metrics = append(metrics, a.consul.Metrics())
 				}
-				b, n := apiBackend{a.node, a.monitor, a.settings, a.log, a.life}, a.node
+				b := apiBackend{a.node, a.monitor, a.settings, a.log, a.life}
+				n := a.node
 				return a.settings.serve(a.consul, httpapi.Agent{
 					View: b, Host: b, Admin: b, Process: b, Metrics: metrics, Doctor: a.monitor.doctor, NameWarnings: a.dns.nameWarnings,
 					ZoneTag: a.cfg.ZoneTag,

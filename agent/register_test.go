@@ -21,7 +21,8 @@ import (
 func TestReadsSeeRegistrations(t *testing.T) {
 	t.Parallel()
 	a := start(t, nil)
-	c, ctx := operator(a), t.Context()
+	c := operator(a)
+	ctx := t.Context()
 	for i := range 20 {
 		name := fmt.Sprint("s", i)
 		if err := c.Register(ctx, name, api.Registration{Port: 80}); err != nil {
@@ -90,7 +91,8 @@ func BenchmarkRegister(b *testing.B) {
 			b.Fatal(err)
 		}
 		defer a.Kill()
-		c, began := operator(a), time.Now()
+		c := operator(a)
+		began := time.Now()
 		for i := range n {
 			r := api.Registration{Port: uint16(8000 + i), Tags: []string{"v1"}, Check: &api.ServiceCheck{TTLMS: 60_000}}
 			if err := c.Register(b.Context(), fmt.Sprint("service-", i), r); err != nil {

@@ -130,7 +130,8 @@ func (r *reloader) readSettings() (Config, error) {
 	if err != nil || len(r.node.cluster.View().Members) < 2 {
 		return next, err
 	}
-	theirs, ours := r.node.cluster.Stats().KeyFingerprint, ""
+	theirs := r.node.cluster.Stats().KeyFingerprint
+	ours := ""
 	if next.EncryptFile != "" {
 		keys, err := cluster.ReadKeyFile(next.EncryptFile)
 		if err != nil {
@@ -209,7 +210,8 @@ func (r *reloader) inForce() (Config, config.Origins) {
 	maps.Copy(origins, c.origins)
 	runtime := config.Origin{Name: string(api.OriginRuntime)}
 	if level, ok := r.log.runtime(); ok {
-		c.Log.Level, origins["log.level"] = level, runtime
+		c.Log.Level = level
+		origins["log.level"] = runtime
 	}
 	c.Tags = map[string]string{}
 	for _, t := range r.node.registry.Tags().Tags {

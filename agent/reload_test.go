@@ -519,7 +519,10 @@ func TestProfiles(t *testing.T) {
 	t.Parallel()
 	for pprof, want := range map[bool]string{false: "403 Forbidden", true: "200 OK"} {
 		socket := filepath.Join(t.TempDir(), "s")
-		a := start(t, func(c *agent.Config) { c.HTTP.Socket, c.HTTP.Pprof = socket, pprof })
+		a := start(t, func(c *agent.Config) {
+			c.HTTP.Socket = socket
+			c.HTTP.Pprof = pprof
+		})
 		client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", socket)
 		}}}
@@ -547,7 +550,8 @@ func TestProfiles(t *testing.T) {
 func TestReloadAfterAFileHasMoved(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	was, is := filepath.Join(dir, "old.password"), filepath.Join(dir, "new.password")
+	was := filepath.Join(dir, "old.password")
+	is := filepath.Join(dir, "new.password")
 	put(t, was, "secret\n")
 	a, _ := startFile(t, dir, "redis: {url: 'redis://127.0.0.1:1', password_file: "+was+"}\n")
 	if err := os.Rename(was, is); err != nil {

@@ -75,7 +75,8 @@ func (c Config) services() ([]registry.Service, error) {
 	seen := map[string]bool{}
 	checkIDs := map[string]bool{} // a report through Consul's API names only the check
 	for i, sc := range c.Services {
-		path, s := fmt.Sprintf("services[%d]", i), sc.record()
+		path := fmt.Sprintf("services[%d]", i)
+		s := sc.record()
 		for _, e := range s.Validate(c.alone()) {
 			errs = append(errs, config.Wrong(path+sc.path(e), e))
 		}

@@ -155,12 +155,14 @@ func TestNothingIsRegisteredByHalf(t *testing.T) {
 	t.Parallel()
 	disk := &faulty{files: map[string][]byte{}}
 	a := start(t, func(c *agent.Config) {
-		c.DataDir, c.Seams.FS = "/data", disk
+		c.DataDir = "/data"
+		c.Seams.FS = disk
 		c.Services = []agent.ServiceConfig{{Name: "fixed", Port: 1}}
 	})
 	c := client(t, a)
 	ctx := t.Context()
-	zero, huge := 0, 1_000_000_000
+	zero := 0
+	huge := 1_000_000_000
 	shown := func() string {
 		doc, err := c.Services(ctx, api.ServicesQuery{})
 		if err != nil {
@@ -218,7 +220,10 @@ func TestUnusableRegistrations(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{"", "{", "[]", `{"schema":"peer.kept-services/v9"}`, "\x00\x01", `{"schema":"peer.kept-services/v1","services":[{"name":"web","port":"x"}]}`} {
 		disk := &faulty{files: map[string][]byte{"services.json": []byte(text)}}
-		a := start(t, func(c *agent.Config) { c.DataDir, c.Seams.FS = "/data", disk })
+		a := start(t, func(c *agent.Config) {
+			c.DataDir = "/data"
+			c.Seams.FS = disk
+		})
 		if disk.file("services.json.unused") != text {
 			t.Errorf("%q is not set aside", text)
 		}
@@ -234,21 +239,32 @@ func TestUnusableRegistrations(t *testing.T) {
 		if err := a.Stop(context.Background()); err != nil {
 			t.Error(err)
 		}
-		again := start(t, func(c *agent.Config) { c.DataDir, c.Seams.FS = "/data", disk })
+		again := start(t, func(c *agent.Config) {
+			c.DataDir = "/data"
+			c.Seams.FS = disk
+		})
 		if g, err := client(t, again).Service(t.Context(), "web", api.ServicesQuery{}); err != nil || g.Eligible != 1 {
 			t.Errorf("after a restart: %+v, %v", g, err)
 		}
 	}
 	// The file came here in a copy of another host's disk.
 	disk := &faulty{files: map[string][]byte{}}
-	original := start(t, func(c *agent.Config) { c.Name, c.DataDir, c.Seams.FS = "original", "/data", disk })
+	original := start(t, func(c *agent.Config) {
+		c.Name = "original"
+		c.DataDir = "/data"
+		c.Seams.FS = disk
+	})
 	if err := client(t, original).Register(t.Context(), "web", api.Registration{Port: 80}); err != nil {
 		t.Error(err)
 	}
 	if err := client(t, original).Drain(t.Context(), "", "backup"); err != nil {
 		t.Error(err)
 	}
-	clone := start(t, func(c *agent.Config) { c.Name, c.DataDir, c.Seams.FS = "clone", "/data", disk })
+	clone := start(t, func(c *agent.Config) {
+		c.Name = "clone"
+		c.DataDir = "/data"
+		c.Seams.FS = disk
+	})
 	if m := clone.Members().Members[0]; len(m.Services) != 0 || m.Draining {
 		t.Errorf("the clone announces %+v", m)
 	}
@@ -257,7 +273,10 @@ func TestUnusableRegistrations(t *testing.T) {
 	}
 	// One entry that makes no sense does not take the others along.
 	disk = &faulty{files: map[string][]byte{"services.json": []byte(`{"schema":"peer.kept-services/v1","services":[{"name":" web","port":1},{"name":"db","port":2}]}`)}}
-	a := start(t, func(c *agent.Config) { c.DataDir, c.Seams.FS = "/data", disk })
+	a := start(t, func(c *agent.Config) {
+		c.DataDir = "/data"
+		c.Seams.FS = disk
+	})
 	if doc, err := client(t, a).Services(t.Context(), api.ServicesQuery{}); err != nil || len(doc.Services) != 1 || doc.Services[0].Name != "db" {
 		t.Errorf("%+v", doc.Services)
 	}
@@ -277,7 +296,8 @@ func TestTurnsOfAService(t *testing.T) {
 		c.Name, c.Join = "b", []string{a.GossipAddr()}
 		c.Services = []agent.ServiceConfig{{Name: "web", Port: 81, Weight: &two}}
 	})
-	ca, cb := client(t, a), client(t, b)
+	ca := client(t, a)
+	cb := client(t, b)
 	ctx := t.Context()
 	turns := func(n int, q api.NextQuery) string {
 		t.Helper()
@@ -365,7 +385,10 @@ func TestTurnsOfAService(t *testing.T) {
 func TestRegistrationsFitTheirFile(t *testing.T) {
 	t.Parallel()
 	disk := &faulty{files: map[string][]byte{}}
-	inDir := func(c *agent.Config) { c.DataDir, c.Seams.FS = "/data", disk }
+	inDir := func(c *agent.Config) {
+		c.DataDir = "/data"
+		c.Seams.FS = disk
+	}
 	a := start(t, inDir)
 	c := client(t, a)
 	if err := c.Drain(t.Context(), "", "maintenance"); err != nil {

@@ -123,7 +123,8 @@ func Load(src Sources) (Effective, error) {
 		return again.Config, err
 	}
 	from.InspectPassword()
-	e.Config.origins, e.Config.warnings = from.Origins(), from.Warnings
+	e.Config.origins = from.Origins()
+	e.Config.warnings = from.Warnings
 	e.Files = append(from.Files, config.NamedFiles(e.Config)...)
 	for _, v := range config.Values(e.Config, e.Config.origins) {
 		e.Values = append(e.Values, Value(v))

@@ -52,18 +52,22 @@ func checkJoined(v *cluster.View, cs cluster.Stats, aloneDue bool) api.Check {
 	misfit := slices.IndexFunc(cs.Warnings, func(w cluster.Warning) bool { return w.Code == doctor.Misfit })
 	switch n := len(cs.Seeds); {
 	case cs.Joined:
-		c.Status, c.Text = api.CheckPass, fmt.Sprintf("%d peers known", len(v.Members))
+		c.Status = api.CheckPass
+		c.Text = fmt.Sprintf("%d peers known", len(v.Members))
 	case answered && !aloneDue:
 		c.Text = "a seed has answered; what it knows of the others is on its way"
 	case v.Count(cluster.Alive) > 1 && !aloneDue:
 		c.Text = "other members are known; their services are on their way"
 	case n == 0 && len(missing) == 0:
-		c.Status, c.Text = api.CheckPass, "alone, and told of no seeds"
+		c.Status = api.CheckPass
+		c.Text = "alone, and told of no seeds"
 	case aloneDue && misfit >= 0:
 		w := cs.Warnings[misfit]
-		c.Status, c.Text = api.CheckWarn, fmt.Sprintf("alone, because another member refuses this one: %s: %s", w.Text, w.Fix)
+		c.Status = api.CheckWarn
+		c.Text = fmt.Sprintf("alone, because another member refuses this one: %s: %s", w.Text, w.Fix)
 	case aloneDue:
-		c.Status, c.Text = api.CheckPass, "alone: no other member was found within alone_after; the search goes on"
+		c.Status = api.CheckPass
+		c.Text = "alone: no other member was found within alone_after; the search goes on"
 	case n == 0 && misfit >= 0:
 		w := cs.Warnings[misfit]
 		c.Text = fmt.Sprintf("none of %d remembered peers accepts this one: %s: %s", len(missing), w.Text, w.Fix)

@@ -80,7 +80,8 @@ func TestNoReaderBeforeTheJoin(t *testing.T) {
 	after := map[string]string{"dns": "NOERROR 2", "dns node": "NOERROR 0", "consul": "200 2"}
 	for name, read := range readers {
 		if before[name] == "" {
-			before[name], after[name] = "503 not-joined", "2"
+			before[name] = "503 not-joined"
+			after[name] = "2"
 		}
 		if got := read(); got != before[name] {
 			t.Errorf("%s before the join: %s, want %s", name, got, before[name])

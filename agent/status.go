@@ -69,7 +69,8 @@ func (o *monitor) status(plain election.Found) api.Status {
 	v := o.node.cluster.View()
 	cs := o.node.cluster.Stats()
 	self := o.node.cluster.Self()
-	now, started := time.Now(), o.node.startedAt()
+	now := time.Now()
+	started := o.node.startedAt()
 	s := api.Status{
 		Schema: api.SchemaStatus,
 		AsOf:   o.cfg.Seams.Now().UTC(),

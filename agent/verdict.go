@@ -22,7 +22,8 @@ const maxReasons = 3
 // peer, of the members in v, unseen members, stalled elections, services that are
 // down, split locks, and failed checks.
 func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
-	reasons, drained := []string{}, []string{}
+	reasons := []string{}
+	drained := []string{}
 	for _, m := range v.Members {
 		if m.Draining && m.Live() {
 			drained = append(drained, describe.Drain(m.Name+" draining", m.DrainReason))

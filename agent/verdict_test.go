@@ -30,7 +30,8 @@ func itself(m cluster.Member) cluster.Member {
 }
 
 func shadowed(m cluster.Member) cluster.Member {
-	m.Cause, m.Shadowed = cluster.CauseConflict, true
+	m.Cause = cluster.CauseConflict
+	m.Shadowed = true
 	return m
 }
 
@@ -42,7 +43,8 @@ func remembered(names ...string) (out []cluster.Remembered) {
 }
 
 func TestVerdict(t *testing.T) {
-	a, b := itself(in("a", cluster.Alive, "")), in("b", cluster.Alive, "")
+	a := itself(in("a", cluster.Alive, ""))
+	b := in("b", cluster.Alive, "")
 	for _, tt := range []struct {
 		members []cluster.Member
 		unseen  []cluster.Remembered
@@ -205,7 +207,10 @@ func TestNamesThatDifferInCaseOnly(t *testing.T) {
 func TestRestartTellsWhoIsMissing(t *testing.T) {
 	t.Parallel()
 	disk := &faulty{files: map[string][]byte{}}
-	kept := func(c *agent.Config) { c.DataDir, c.Seams.FS = "/data", disk }
+	kept := func(c *agent.Config) {
+		c.DataDir = "/data"
+		c.Seams.FS = disk
+	}
 	a := start(t, kept)
 	b := start(t, func(c *agent.Config) { c.Name, c.Join = "b", []string{a.GossipAddr()} })
 	c := start(t, func(c *agent.Config) { c.Name, c.Join = "c", []string{a.GossipAddr()} })

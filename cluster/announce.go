@@ -31,7 +31,10 @@ func (c *Cluster) SetServices(services []Service) error {
 // SetDraining sets whether other members send new work to this peer and its services; see
 // SetTags. The reason is shown to people and has at most 200 bytes.
 func (c *Cluster) SetDraining(draining bool, reason string) error {
-	return c.announcer.announce(func(r *record) { r.Draining, r.DrainReason = draining, reason })
+	return c.announcer.announce(func(r *record) {
+		r.Draining = draining
+		r.DrainReason = reason
+	})
 }
 
 // announce changes this peer's own record and sends it to everybody. It returns when the

@@ -8,7 +8,8 @@ import (
 
 // A member asks those with a tag, and one of them answers with more than a datagram holds.
 func ExampleCluster_Ask() {
-	answers, calls := make(chan []byte, 1), make(chan cluster.Event, 1)
+	answers := make(chan []byte, 1)
+	calls := make(chan cluster.Event, 1)
 	anna, err := cluster.Start(cluster.Config{
 		Name: "anna", Bind: "127.0.0.1:0", Answers: true,
 		OnTold: func(_ cluster.Instance, body []byte) { answers <- body },

@@ -39,9 +39,12 @@ func benchEvents(b *testing.B, together int) {
 		for b.Loop() {
 			rec := &recs[k%together]
 			if rec.State == core.Alive {
-				rec.State, rec.Cause = core.Failed, core.Crashed
+				rec.State = core.Failed
+				rec.Cause = core.Crashed
 			} else {
-				rec.Epoch, rec.State, rec.Cause = rec.Epoch+1, core.Alive, core.NoCause
+				rec.Epoch = rec.Epoch + 1
+				rec.State = core.Alive
+				rec.Cause = core.NoCause
 			}
 			c.owner.handle(input{in: core.News{From: rec.ID, Recs: []core.Rec{*rec}}})
 			if k++; k%together == 0 {

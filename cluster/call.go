@@ -57,7 +57,8 @@ func (c *Cluster) Call(name, payload string, tags map[string]string) (number uin
 
 // Ask is like Call with the Name, Payload and Tags of call, and sends its Ticket and WaitMS too.
 func (c *Cluster) Ask(call Call) (number uint64, err error) {
-	call.Tags, call.From = maps.Clone(call.Tags), 0
+	call.Tags = maps.Clone(call.Tags)
+	call.From = 0
 	if err := call.validate(); err != nil {
 		return 0, err
 	}

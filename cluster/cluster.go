@@ -65,7 +65,11 @@ func newCluster(cfg Config, seeds []address.Seed) *Cluster {
 	sd := &sender{env: e, out: newOutbox()}
 	sv := &saver{env: e, owner: o, unsaved: make(chan struct{}, 1)}
 	pr := newProber(rc)
-	o.publisher, o.announcer, o.joiner, o.sessions, o.sender = pb, an, j, ss, sd
+	o.publisher = pb
+	o.announcer = an
+	o.joiner = j
+	o.sessions = ss
+	o.sender = sd
 	pb.fallback = &sd.fallback
 	pb.onView = func(unsaved bool) {
 		j.Kick()
@@ -73,7 +77,8 @@ func newCluster(cfg Config, seeds []address.Seed) *Cluster {
 			sv.outdated()
 		}
 	}
-	ss.joiner, rc.prober = j, pr
+	ss.joiner = j
+	rc.prober = pr
 	c := &Cluster{
 		env: e, owner: o, publisher: pb, announcer: an, sessions: ss, joiner: j, receiver: rc, sender: sd, saver: sv, prober: pr,
 		nodes: nodes{in: map[Instance]struct{}{}},

@@ -29,7 +29,9 @@ func TestStateGoesAcross(t *testing.T) {
 	b.owner.own(core.New(core.Config{
 		Self: core.Rec{ID: core.ID(moved), Name: "other", Addr: b.advertised(), WireMin: wire.MinVersion, WireMax: wire.MaxVersion}, ForgetAfter: time.Hour,
 	}, b.now()))
-	b.publisher.table, b.publisher.shown, b.publisher.changed = map[Instance]Member{}, nil, nil
+	b.publisher.table = map[Instance]Member{}
+	b.publisher.shown = nil
+	b.publisher.changed = nil
 	b.owner.carryOut(b.owner.core.First())
 	b.receiver.mergeState(state)
 	b.settle()
@@ -81,9 +83,12 @@ func TestLaterFramesAreLeftAlone(t *testing.T) {
 // alone.
 func TestBrokenFramesSpoilThemselvesAlone(t *testing.T) {
 	c := stillOf(t, 3)
-	evil, later, lonely := stillRec(6), stillRec(7), stillRec(8)
+	evil := stillRec(6)
+	later := stillRec(7)
+	lonely := stillRec(8)
 	evil.Name = "p\x1b[2J"
-	later.WireMin, later.WireMax = wire.MaxVersion+1, wire.MaxVersion+1
+	later.WireMin = wire.MaxVersion + 1
+	later.WireMax = wire.MaxVersion + 1
 	lonely.Addr = netip.MustParseAddrPort("127.0.0.1:7946")
 	good := stillRec(9)
 	good.Version = "1.0\x1b[2J\u202e"
@@ -125,7 +130,10 @@ func TestTagsAndServicesAreCopied(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	tags["a"], services[0].Name, services[0].Tags[0], services[0].Meta["k"] = "changed", "changed", "changed", "changed"
+	tags["a"] = "changed"
+	services[0].Name = "changed"
+	services[0].Tags[0] = "changed"
+	services[0].Meta["k"] = "changed"
 	m := c.Self()
 	if m.Tags["a"] != "1" || m.Services[0].Name != "web" || m.Services[0].Tags[0] != "v1" || m.Services[0].Meta["k"] != "v" {
 		t.Errorf("the View shows what the caller changed afterwards: %v %+v", m.Tags, m.Services)
@@ -146,7 +154,9 @@ func TestViewsStaySorted(t *testing.T) {
 	before := c.View()
 	old := slices.Clone(before.Members)
 	for i := range 40 {
-		gone, back, late := stillRec(1+i), stillRec(60-i), stillRec(1+i)
+		gone := stillRec(1 + i)
+		back := stillRec(60 - i)
+		late := stillRec(1 + i)
 		gone.State = core.Left
 		late.ID, late.Addr = late.ID+1, stillAddr(200+i) // a second start of the name, elsewhere
 		c.owner.step(core.News{From: gone.ID, Recs: []core.Rec{back, gone, late}})
@@ -271,7 +281,8 @@ func TestManyDepartedKeepNobodyOut(t *testing.T) {
 	recs := make([]core.Rec, 0, n)
 	for i := 1; i <= n; i++ {
 		rec := stillRec(i)
-		rec.State, rec.Age = core.Left, time.Duration(n-i)*time.Second
+		rec.State = core.Left
+		rec.Age = time.Duration(n-i) * time.Second
 		recs = append(recs, rec)
 	}
 	late := stillRec(n + 1)

@@ -464,7 +464,8 @@ func TestRecordedGossipMovesNothing(t *testing.T) {
 		}
 		w.within(time.Second, "told", func() bool { return told.Load() == 3 })
 		tap.mu.Lock()
-		datagrams, streams := tap.datagrams, tap.streams
+		datagrams := tap.datagrams
+		streams := tap.streams
 		tap.mu.Unlock()
 
 		time.Sleep(time.Minute)

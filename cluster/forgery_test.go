@@ -45,8 +45,11 @@ func newSink(tb testing.TB) *sink {
 	}
 	cfg := memberlist.DefaultLANConfig()
 	cfg.Label, cfg.Transport, cfg.Logger = "peer", s.port, s.port.Logger()
-	cfg.AdvertiseAddr, cfg.EnableCompression = "10.0.0.7", false
-	cfg.ProbeInterval, cfg.GossipInterval, cfg.PushPullInterval = 0, 0, 0
+	cfg.AdvertiseAddr = "10.0.0.7"
+	cfg.EnableCompression = false
+	cfg.ProbeInterval = 0
+	cfg.GossipInterval = 0
+	cfg.PushPullInterval = 0
 	if s.ml, err = memberlist.Create(cfg); err != nil {
 		tb.Fatal(err)
 	}
@@ -73,7 +76,10 @@ func (s *sink) WriteTo(b []byte, _ net.Addr) (int, error) {
 func (s *sink) forge(t *testing.T, b []byte, state bool) *Cluster {
 	t.Helper()
 	c := stillOf(t, 3)
-	c.port, c.session.Load().ml, c.receiver.answers, s.longest = s.port, s.ml, make(chan struct{}, 16), 0
+	c.port = s.port
+	c.session.Load().ml = s.ml
+	c.receiver.answers = make(chan struct{}, 16)
+	s.longest = 0
 	c.cfg.OnTold = func(_ Instance, body []byte) {
 		if len(body) > userevent.MaxStreamed || roomy(body) {
 			t.Errorf("told %d bytes with room for %d", len(body), cap(body))
@@ -145,9 +151,11 @@ func questionFrame(w string) []byte {
 
 // forgedFrames returns the seeds of FuzzFrame and FuzzState.
 func forgedFrames() [][]byte {
-	self, known := core.ID(stillSelf), core.ID(stillID(1))
+	self := core.ID(stillSelf)
+	known := core.ID(stillID(1))
 	gone := stillRec(1)
-	gone.ID, gone.State = self, core.Replaced
+	gone.ID = self
+	gone.State = core.Replaced
 	return [][]byte{
 		core.AppendRecs(nil, core.FrameTable, self, goldenTable()),
 		wire.RecordFrame(known, 20, []byte(fullRecord)),

@@ -67,7 +67,8 @@ func (k keyMembers) At(addr netip.AddrPort) (keys.Member, bool) {
 func (k keyMembers) newest(fits func(Member) bool) (out keys.Member, ok bool) {
 	for _, m := range k.c.View().Members {
 		if !m.Self && fits(m) && uint64(m.Instance) > out.Instance {
-			out, ok = keyMember(m), true
+			out = keyMember(m)
+			ok = true
 		}
 	}
 	return out, ok
@@ -112,7 +113,8 @@ func (c *Cluster) keyWarnings(s keys.Status) []Warning {
 	case len(names) > 0:
 		more := ""
 		if n := len(names) - 10; n > 0 {
-			names, more = names[:10], fmt.Sprintf(" and %d more", n)
+			names = names[:10]
+			more = fmt.Sprintf(" and %d more", n)
 		}
 		out = append(out, Warning{
 			Code: "gossip_sealing", Text: "gossip is not encrypted yet: the key is missing at " + strings.Join(names, ", ") + more,

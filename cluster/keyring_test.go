@@ -560,7 +560,8 @@ func TestForgedKeyCommands(t *testing.T) {
 
 func keyedByFile(t *testing.T, path string, keys ...[]byte) func(*cluster.Config) {
 	return func(c *cluster.Config) {
-		c.Keys, c.KeyFile = keys, path
+		c.Keys = keys
+		c.KeyFile = path
 		if keys == nil {
 			var err error
 			if c.Keys, err = cluster.ReadKeyFile(path); err != nil {
@@ -645,7 +646,8 @@ func (readOnly) WriteFile(string, []byte) error { return syscall.EROFS }
 
 func TestRotationWithReadOnlyKeyFile(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		own, mounted := filepath.Join(t.TempDir(), "key"), filepath.Join(t.TempDir(), "key")
+		own := filepath.Join(t.TempDir(), "key")
+		mounted := filepath.Join(t.TempDir(), "key")
 		mount := func(keys ...[]byte) {
 			var text strings.Builder
 			for _, k := range keys {

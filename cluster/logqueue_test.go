@@ -105,7 +105,8 @@ func TestLogQueueKeepsWhatWasSaid(t *testing.T) {
 		err := &fickle{text: "before"}
 		args := []any{"err", err, "n", 1}
 		log.Named("sub").With("member", "a").Info("said", args...)
-		err.text, args[3] = "after", 2
+		err.text = "after"
+		args[3] = 2
 		log.Debug("unseen", "err", errors.New("never made"))
 		log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Warn}).Print("standard\n")
 		close(out.free)

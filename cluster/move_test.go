@@ -22,7 +22,8 @@ func TestSendWhileMoving(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 	}
 	to := a.View().Lookup("b")[0]
-	done, ended := make(chan struct{}), make(chan struct{})
+	done := make(chan struct{})
+	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		for {

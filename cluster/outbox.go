@@ -87,7 +87,8 @@ func (o *outbox) run(send func(destination, []byte)) {
 			return
 		}
 		batch := o.queue
-		o.queue, o.busy = nil, true
+		o.queue = nil
+		o.busy = true
 		o.mu.Unlock()
 		for _, d := range pack(batch) {
 			send(d.to, d.frame)

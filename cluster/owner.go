@@ -141,7 +141,8 @@ func (o *owner) run() {
 func (o *owner) noticeLate() {
 	now := o.now()
 	if late := now - o.pace.due; late > core.TickEvery {
-		o.pace.due, o.heldUp = now, now
+		o.pace.due = now
+		o.heldUp = now
 		o.carryOut(o.core.Step(now, core.Late{Gap: late}))
 	}
 }

@@ -15,7 +15,8 @@ func (p *pace) run(from, d, ahead time.Duration, links []core.Link) (ticks, beat
 		ticks++
 		if p.beats(now, time.Unix(0, int64(now+ahead))) {
 			beats++
-			beatGap, lastBeat = max(beatGap, now-lastBeat), now
+			beatGap = max(beatGap, now-lastBeat)
+			lastBeat = now
 			for i := range links {
 				links[i].Heard = now
 			}

@@ -334,7 +334,8 @@ func TestForgedDead(t *testing.T) {
 		settle()
 		a := w.attacker()
 		before := views(ps)
-		victim, other := ps[1].Self(), ps[2].Self()
+		victim := ps[1].Self()
+		other := ps[2].Self()
 		for _, kind := range []byte{wireSuspect, wireDead} {
 			for _, incarnation := range []uint32{1, math.MaxUint32 - 1, math.MaxUint32} {
 				for _, p := range ps {

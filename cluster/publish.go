@@ -138,7 +138,9 @@ func (pb *publisher) member(i core.Info) Member {
 		Version: text.Safe(i.Version), Ephemeral: i.Ephemeral(), Answers: i.Answers(), Shadowed: i.Shadowed, pulse: p, Tags: noTags,
 	}
 	if r, ok := i.Data.(record); ok {
-		m.Services, m.Draining, m.DrainReason = r.Services, r.Draining, r.DrainReason
+		m.Services = r.Services
+		m.Draining = r.Draining
+		m.DrainReason = r.DrainReason
 		m.Candidates = r.Candidates
 		if r.Tags != nil {
 			m.Tags = r.Tags
@@ -234,7 +236,8 @@ func (pb *publisher) checkJoined() {
 
 // publishAck prepares the payload of the next acks.
 func (pb *publisher) publishAck() {
-	old, now := pb.ack.Load(), pb.now()
+	old := pb.ack.Load()
+	now := pb.now()
 	if old != nil && old.Hash == pb.core.Hash() && now-old.At < ackEvery {
 		return
 	}
@@ -290,7 +293,8 @@ func (pb *publisher) dispatch() {
 		default:
 		}
 		pb.mu.Lock()
-		batch, news := pb.queue, pb.news
+		batch := pb.queue
+		news := pb.news
 		pb.queue = nil
 		pb.mu.Unlock()
 		for _, e := range batch {

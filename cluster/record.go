@@ -118,7 +118,8 @@ func encodeRecord(r record) ([]byte, error) {
 	if err == nil && len(b) > wire.MaxRecord {
 		r.Services = slices.Clone(r.Services)
 		for i := range r.Services {
-			r.Services[i].DrainReason, r.Services[i].Failing = "", false
+			r.Services[i].DrainReason = ""
+			r.Services[i].Failing = false
 		}
 		r.Candidates = withoutReasons(r.Candidates)
 		b, err = json.Marshal(r.body())

@@ -63,8 +63,10 @@ func TestRecordsSpread(t *testing.T) {
 				settle()
 				var worst time.Duration
 				for i := range 10 {
-					p, mark := ps[i], fmt.Sprintf("m%d-", i)
-					tags, services := tt.tags(mark), tt.services(mark)
+					p := ps[i]
+					mark := fmt.Sprintf("m%d-", i)
+					tags := tt.tags(mark)
+					services := tt.services(mark)
 					start := time.Now()
 					if err := p.SetTags(tags); err != nil {
 						t.Fatal(err)
@@ -261,7 +263,9 @@ func TestDrainFits(t *testing.T) {
 		}
 		reason := strings.Repeat("<", 200)
 		for i := range all {
-			all[i].Health, all[i].Draining, all[i].DrainReason = "critical", true, reason
+			all[i].Health = "critical"
+			all[i].Draining = true
+			all[i].DrainReason = reason
 		}
 		if err := ps[0].SetServices(all); err != nil {
 			t.Fatal(err)

@@ -26,7 +26,10 @@ func dataDirWarning(p *peer) string {
 }
 
 func inDir(fs cluster.FS) func(*cluster.Config) {
-	return func(c *cluster.Config) { c.DataDir, c.FS = "/data", fs }
+	return func(c *cluster.Config) {
+		c.DataDir = "/data"
+		c.FS = fs
+	}
 }
 
 // Hosts may be made from the image of one that runs, and their clocks may be behind the
@@ -269,7 +272,8 @@ func TestUnseenPeerIsForgottenEverywhere(t *testing.T) {
 			}
 			return names
 		}
-		a, b := w.start("a", 0, inDir(disks[0])), w.start("b", 1, inDir(disks[1]))
+		a := w.start("a", 0, inDir(disks[0]))
+		b := w.start("b", 1, inDir(disks[1]))
 		w.within(10*time.Second, "the two have met", func() bool { return unseen(a) == "gone late " && unseen(b) == "gone late " })
 		before := map[*peer]uint64{a: a.View().Index, b: b.View().Index}
 		if err := a.Forget("gone"); err != nil {

@@ -86,9 +86,11 @@ func scale(t *testing.T, w *world, n int) {
 		}
 		return some
 	}
-	limit, passed := 100*time.Millisecond, 0
+	limit := 100 * time.Millisecond
+	passed := 0
 	if n > 17 { // more than a newcomer talks to at once: gossip brings it to the others
-		limit, passed = wide*time.Second, 1
+		limit = wide * time.Second
+		passed = 1
 	}
 	took = w.within(limit, "everybody but one at most knows the newcomer", func() bool { return unaware() <= passed })
 	// Whom gossip passes by hears of it from the next few acks.

@@ -78,14 +78,16 @@ func (l *logLines) about(word string) []string {
 // attempt and not one each record.
 func TestSeedNameWithManyDeadRecords(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		dns, dead := &names{}, make([]int, 250)
+		dns := &names{}
+		dead := make([]int, 250)
 		for i := range dead {
 			dead[i] = 300 + i
 		}
 		dns.set("stale", dead...)
 		log := &logLines{}
 		p := w.start("a", 0, func(c *cluster.Config) {
-			c.Resolver, c.Seeds = dns, []string{"stale"}
+			c.Resolver = dns
+			c.Seeds = []string{"stale"}
 			c.Logger = hclog.New(&hclog.LoggerOptions{Output: log})
 		})
 		time.Sleep(time.Minute)
@@ -145,7 +147,10 @@ func TestMembersShareTheTriesOfASeed(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		dns := &names{}
-		w.group(40, func(c *cluster.Config) { c.Resolver, c.Seeds = dns, []string{"down"} })
+		w.group(40, func(c *cluster.Config) {
+			c.Resolver = dns
+			c.Seeds = []string{"down"}
+		})
 		time.Sleep(10 * time.Second)
 		dns.asked.Store(0)
 		time.Sleep(20 * time.Second)
@@ -180,7 +185,10 @@ func TestSeedIsLookedUpByTheResolverOfConfig(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		dns := &names{}
 		dns.set("seed", 9)
-		p := w.start("a", 0, func(c *cluster.Config) { c.Resolver, c.Seeds = dns, []string{"seed"} })
+		p := w.start("a", 0, func(c *cluster.Config) {
+			c.Resolver = dns
+			c.Seeds = []string{"seed"}
+		})
 		time.Sleep(5 * time.Second)
 		w.start("b", 1)
 		dns.set("seed", 1)

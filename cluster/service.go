@@ -61,7 +61,9 @@ func ValidateRecordWith(tags map[string]string, services []Service, candidates [
 	services = slices.Clone(services)
 	for i := range services {
 		s := &services[i]
-		s.Health, s.Draining, s.DrainReason = "critical", true, ""
+		s.Health = "critical"
+		s.Draining = true
+		s.DrainReason = ""
 	}
 	_, err := encodeRecord(record{Tags: tags, Services: services, Candidates: candidates, Draining: true, DrainReason: strings.Repeat("<", maxReason)})
 	return err

@@ -71,8 +71,13 @@ func (ss *sessions) start(inst Instance, addr netip.AddrPort) error {
 	m.Label = ss.cfg.Label
 	m.Transport = sharedPort{ss.port}
 	m.BindAddr, m.BindPort = addr.Addr().String(), int(addr.Port())
-	m.AdvertiseAddr, m.AdvertisePort = m.BindAddr, m.BindPort
-	m.Delegate, m.Events, m.Alive, m.Merge, m.Ping = d, d, d, d, d
+	m.AdvertiseAddr = m.BindAddr
+	m.AdvertisePort = m.BindPort
+	m.Delegate = d
+	m.Events = d
+	m.Alive = d
+	m.Merge = d
+	m.Ping = d
 	m.Logger = ss.port.Logger()
 	ml, err := memberlist.Create(m)
 	if err != nil {

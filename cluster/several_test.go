@@ -37,7 +37,8 @@ func TestSeveralCrashInAnyOrder(t *testing.T) {
 				settle()
 				r := rand.New(rand.NewPCG(seed, 0))
 				r.Shuffle(len(ps), func(i, j int) { ps[i], ps[j] = ps[j], ps[i] })
-				dead, rest := ps[:3], ps[3:]
+				dead := ps[:3]
+				rest := ps[3:]
 				for _, p := range dead {
 					p.host.Crash()
 				}

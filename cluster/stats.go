@@ -76,7 +76,8 @@ func (c *Cluster) Stats() Stats {
 	c.owner.ask(func(o *core.Core) { k = o.Stats() })
 	s.Joined = c.publisher.joined.Load()
 	s.CutOff, s.UDPBlocked, s.Suspicions, s.Flaps, s.Damped = k.CutOff, k.Blind || c.sender.fallback.everywhere() && !k.CutOff, k.Suspicions, k.Flaps, k.Damped
-	s.Trouble, s.TableEntries = Cause(k.Trouble.String()), k.Known
+	s.Trouble = Cause(k.Trouble.String())
+	s.TableEntries = k.Known
 	for _, m := range k.Unseen {
 		s.Unseen = append(s.Unseen, Remembered{Name: m.Name, Instance: Instance(m.ID), Addr: m.Addr, Left: m.Left, Absent: m.Absent})
 	}

@@ -60,7 +60,8 @@ func (c *Cluster) settle() {
 		}
 		break
 	}
-	c.publisher.published, c.publisher.due = 0, nil
+	c.publisher.published = 0
+	c.publisher.due = nil
 	c.publisher.publish()
 	c.sender.out.empty()
 }

@@ -139,7 +139,8 @@ func TestRejectingFirewallBetweenOnePair(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(10)
 		settle()
-		a, b := ps[2], ps[5]
+		a := ps[2]
+		b := ps[5]
 		w.net.SetLink(a.host, b.host, memnet.Link{Refuse: true, Latency: time.Millisecond})
 		w.net.SetLink(b.host, a.host, memnet.Link{Refuse: true, Latency: time.Millisecond})
 		time.Sleep(5 * time.Minute)

@@ -48,8 +48,14 @@ var goldenBeats = []core.Beat{{Peer: 7, Count: 900}, {Peer: 1 << 40, Count: 1, A
 // goldenTable is two records: one of all fields, and one of the least.
 func goldenTable() []core.Rec {
 	first := stillRec(1)
-	first.Prev, first.Epoch, first.State, first.Cause, first.Level = 9, 300, core.Suspect, core.Lossy, 2
-	first.Number, first.Age, first.Ext = 12, time.Minute, []byte{0xaa}
+	first.Prev = 9
+	first.Epoch = 300
+	first.State = core.Suspect
+	first.Cause = core.Lossy
+	first.Level = 2
+	first.Number = 12
+	first.Age = time.Minute
+	first.Ext = []byte{0xaa}
 	second := stillRec(2)
 	second.Version = ""
 	return []core.Rec{first, second}
@@ -208,7 +214,9 @@ func TestMergeNeedsAVersionInCommon(t *testing.T) {
 	node := func(name string, version byte) *memberlist.Node {
 		return &memberlist.Node{Name: nodeName(name, 1), Meta: []byte{version, version}}
 	}
-	self, ours, later := node("self", wire.MaxVersion), node("a", wire.MaxVersion), node("b", wire.MaxVersion+1)
+	self := node("self", wire.MaxVersion)
+	ours := node("a", wire.MaxVersion)
+	later := node("b", wire.MaxVersion+1)
 	namesake := node("self", wire.MaxVersion+1)
 	for _, tt := range []struct {
 		all  []*memberlist.Node
@@ -403,7 +411,8 @@ func TestEarlierReleasesReadRecords(t *testing.T) {
 
 // v0.3.0 refuses a record with a tag of more than 255 bytes. It is sent the service without it.
 func TestLongTagsAreSentApart(t *testing.T) {
-	short, long := strings.Repeat("s", 255), strings.Repeat("l", 256)
+	short := strings.Repeat("s", 255)
+	long := strings.Repeat("l", 256)
 	r := record{Services: []Service{
 		{Name: "api", Tags: []string{long}, TaggedAddresses: map[string]TaggedAddress{"grpc": {"grpc://a:1", 1}}},
 		{Name: "web", ID: "web-1", Tags: []string{"a", long, short, strings.Repeat("m", maxServiceTag), "z"}},

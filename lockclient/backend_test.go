@@ -60,7 +60,8 @@ func useAll(t *testing.T, a, b *lockclient.Client) {
 	lost = lostAt(l)
 	must[lockclient.Info](t)(b.ForceRelease(ctx, "young"))
 	within(t, time.Minute, "the loss of a young hold", lost)
-	r1, r2 := hold(t, a, "shared", lockclient.Shared()), hold(t, b, "shared", lockclient.Shared())
+	r1 := hold(t, a, "shared", lockclient.Shared())
+	r2 := hold(t, b, "shared", lockclient.Shared())
 	if _, err := a.TryAcquire(ctx, "shared"); !errors.Is(err, lockclient.ErrHeld) {
 		t.Errorf("got %v, want ErrHeld", err)
 	}
@@ -220,7 +221,10 @@ func limited(t *testing.T, rights []any, servers ...*redisServer) func(*lockclie
 	if err := os.WriteFile(file, []byte("\ufeffSECRET\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return func(cfg *lockclient.Config) { cfg.Username, cfg.PasswordFile = "peer", file }
+	return func(cfg *lockclient.Config) {
+		cfg.Username = "peer"
+		cfg.PasswordFile = file
+	}
 }
 
 // Options that need more rights work with those, and say so without.
@@ -232,7 +236,10 @@ func TestRightsOfOptions(t *testing.T) {
 		change func(*lockclient.Config)
 		works  error
 	}{
-		{"With WaitReplicas also", func(cfg *lockclient.Config) { cfg.WaitReplicas, cfg.TTL = 1, 8*time.Second }, lockclient.ErrNotReplicated},
+		{"With WaitReplicas also", func(cfg *lockclient.Config) {
+			cfg.WaitReplicas = 1
+			cfg.TTL = 8 * time.Second
+		}, lockclient.ErrNotReplicated},
 		{"With QuietAfterStart also", func(cfg *lockclient.Config) { cfg.QuietAfterStart = time.Millisecond }, nil},
 	} {
 		s := startRedis(t)
@@ -327,13 +334,17 @@ func TestRightsForEveryURL(t *testing.T) {
 	} {
 		at := func(cfg *lockclient.Config) { cfg.URL = url }
 		if strings.HasPrefix(url, "rediss") {
-			at = func(cfg *lockclient.Config) { cfg.URL, cfg.TLS = url, &tls.Config{RootCAs: roots} }
+			at = func(cfg *lockclient.Config) {
+				cfg.URL = url
+				cfg.TLS = &tls.Config{RootCAs: roots}
+			}
 		}
 		change := []func(*lockclient.Config){at}
 		if !strings.Contains(url, "SECRET") {
 			change = append(change, user)
 		}
-		a, b := s.client(t, change...), s.client(t, change...)
+		a := s.client(t, change...)
+		b := s.client(t, change...)
 		l := hold(t, a, "demo")
 		next := later(t, b, "demo")
 		if err := l.Release(t.Context()); err != nil {
@@ -405,7 +416,8 @@ func threePrimaries(t *testing.T) []*redisServer {
 	}
 	nodes[0].need("7.0") // for sharded channels
 	for i, n := range nodes {
-		from, to := i*16384/3, (i+1)*16384/3-1
+		from := i * 16384 / 3
+		to := (i+1)*16384/3 - 1
 		n.do("CLUSTER", "ADDSLOTSRANGE", from, to)
 		host, port, _ := net.SplitHostPort(nodes[0].addr)
 		if i > 0 {
@@ -437,7 +449,8 @@ func TestDeadPrimaryIsNamed(t *testing.T) {
 	}
 	slot := nodes[0].do("CLUSTER", "KEYSLOT", "peer doctor").(int64) // of the test lock
 	mine := int(slot) * 3 / 16384
-	works, dead := nodes[mine], nodes[(mine+1)%3]
+	works := nodes[mine]
+	dead := nodes[(mine+1)%3]
 	at := func(cfg *lockclient.Config) { cfg.URL = "redis+cluster://" + works.addr }
 	var mu sync.Mutex
 	var down []lockclient.Event
@@ -483,7 +496,8 @@ func keptWhileMoved(t *testing.T, nodes []*redisServer, c *lockclient.Client) {
 		key := "peer:{" + l.Name() + "}"
 		slot := nodes[0].do("CLUSTER", "KEYSLOT", key)
 		from := slices.IndexFunc(nodes, func(n *redisServer) bool { return n.do("CLUSTER", "COUNTKEYSINSLOT", slot) != int64(0) })
-		old, next := nodes[from], nodes[(from+1)%len(nodes)]
+		old := nodes[from]
+		next := nodes[(from+1)%len(nodes)]
 		next.do("CLUSTER", "SETSLOT", slot, "IMPORTING", old.do("CLUSTER", "MYID"))
 		old.do("CLUSTER", "SETSLOT", slot, "MIGRATING", next.do("CLUSTER", "MYID"))
 		host, port, _ := net.SplitHostPort(next.addr)
@@ -515,16 +529,23 @@ func TestTLSFiles(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	certificate(t, dir)
-	cert, key := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
+	cert := filepath.Join(dir, "cert.pem")
+	key := filepath.Join(dir, "key.pem")
 	addr := freeAddr(t, false)
 	_, port, _ := net.SplitHostPort(addr)
 	s := startRedis(t, "--tls-port", port, "--tls-auth-clients", "yes",
 		"--tls-cert-file", cert, "--tls-key-file", key, "--tls-ca-cert-file", cert)
 	both := func(cfg *lockclient.Config) {
-		cfg.URL, cfg.CAFile, cfg.CertFile, cfg.KeyFile = "rediss://"+addr, cert, cert, key
+		cfg.URL = "rediss://" + addr
+		cfg.CAFile = cert
+		cfg.CertFile = cert
+		cfg.KeyFile = key
 	}
 	hold(t, s.client(t, both), "demo").Release(t.Context())
-	c := s.client(t, func(cfg *lockclient.Config) { cfg.URL, cfg.CAFile = "rediss://"+addr, cert })
+	c := s.client(t, func(cfg *lockclient.Config) {
+		cfg.URL = "rediss://" + addr
+		cfg.CAFile = cert
+	})
 	if _, err := c.TryAcquire(t.Context(), "demo"); !errors.Is(err, lockclient.ErrUnavailable) {
 		t.Errorf("without a certificate of its own: got %v, want ErrUnavailable", err)
 	}

@@ -14,7 +14,8 @@ import (
 // whose key is spoiled gets its own error.
 func TestBatch(t *testing.T) {
 	inWorlds(t, func(t *testing.T, w world) {
-		c, admin := w.client("a"), w.admin()
+		c := w.client("a")
+		admin := w.admin()
 		must[struct{}](t)(struct{}{}, hold(t, c, "warm").Release(t.Context()))
 		const n, spoiled, long = 40, 33, 5 * time.Minute
 		must[int64](t)(admin.RPush(t.Context(), fmt.Sprintf("peer:{demo%d}:f", spoiled), "x").Result())

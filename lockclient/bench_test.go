@@ -145,7 +145,8 @@ func handover(b *testing.B, clients int) {
 				if l.Fence() <= fence {
 					violations++
 				}
-				fence, last = l.Fence(), g
+				fence = l.Fence()
+				last = g
 				counts[g]++
 				n++
 				over := n >= b.N

@@ -59,7 +59,9 @@ func (c *Client) open() (err error) {
 	c.id = script.EscapeNode(c.cfg.Node) + "/" + hex.EncodeToString(instance[:])
 	c.meta = c.cfg.meta().Encode()
 	cfg := c.cfg.backend()
-	cfg.OnMessage, cfg.OnChannel, cfg.OnHealth = c.requests.receive, c.requests.channelChanged, c.healthChanged
+	cfg.OnMessage = c.requests.receive
+	cfg.OnChannel = c.requests.channelChanged
+	cfg.OnHealth = c.healthChanged
 	cfg.Probe = func() { _, _ = c.Mark(c.store.life) }
 	if c.store.Backend, err = backend.Open(cfg); err != nil {
 		return err

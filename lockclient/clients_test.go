@@ -212,7 +212,8 @@ func testOwnClients(t *testing.T, kinds []clientKind, uses []clientUse) {
 				t.Run(kind.name+"/"+use.name, func(t *testing.T) {
 					cfg := lockclient.Config{Prefix: fmt.Sprint(kind.name, i, ":"), TTL: 3 * time.Minute, WaitReplicas: use.wait}
 					own := func() *lockclient.Client {
-						cfg, options := cfg, use.options
+						cfg := cfg
+						options := use.options
 						rdb := kind.open(&options)
 						t.Cleanup(func() { rdb.Close() })
 						if use.hook != "" {

@@ -22,7 +22,8 @@ func TestClusterNodeHangs(t *testing.T) {
 	}
 	var downs atomic.Int64
 	c := nodes[0].client(t, func(cfg *lockclient.Config) {
-		cfg.URL, cfg.TTL = "redis+cluster://"+nodes[0].addr, 3*time.Second
+		cfg.URL = "redis+cluster://" + nodes[0].addr
+		cfg.TTL = 3 * time.Second
 		cfg.OnEvent = func(e lockclient.Event) {
 			if e.Type == lockclient.RedisDown {
 				downs.Add(1)
@@ -34,7 +35,8 @@ func TestClusterNodeHangs(t *testing.T) {
 			t.Fatalf("an idle client is not up after its first ping: %+v", c.Stats())
 		}
 	}
-	from, to := nodes[0], nodes[1]
+	from := nodes[0]
+	to := nodes[1]
 	var locks []*lockclient.Lock // all at from
 	for i := 0; len(locks) < 4; i++ {
 		if name := fmt.Sprint("demo", i); from.do("CLUSTER", "KEYSLOT", name).(int64) < 16384/3 {

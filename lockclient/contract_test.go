@@ -53,7 +53,8 @@ func (w world) client(name string, change ...func(*lockclient.Config)) *lockclie
 // half a minute, one minute and half a minute.
 func (w world) calm() world {
 	if w.net == nil {
-		w.ttl, w.slack = 3*time.Minute, 20*time.Second
+		w.ttl = 3 * time.Minute
+		w.slack = 20 * time.Second
 	}
 	return w
 }
@@ -143,7 +144,8 @@ func TestAcquireRelease(t *testing.T) {
 	inEveryWorld(t, func(t *testing.T, w world) {
 		w = w.calm()
 		ctx := t.Context()
-		a, b := w.client("a"), w.client("b")
+		a := w.client("a")
+		b := w.client("b")
 		l := must[*lockclient.Lock](t)(a.Acquire(ctx, "demo"))
 		if l.Fence() == 0 || !l.Valid() || l.Name() != "demo" {
 			t.Errorf("got fence %d, valid %v, name %q, want a fence, true, demo", l.Fence(), l.Valid(), l.Name())
@@ -176,7 +178,9 @@ func TestWaitersInOrder(t *testing.T) {
 	inEveryWorld(t, func(t *testing.T, w world) {
 		w = w.calm()
 		ctx := t.Context()
-		a, b, c := w.client("a"), w.client("b"), w.client("c")
+		a := w.client("a")
+		b := w.client("b")
+		c := w.client("c")
 		l := must[*lockclient.Lock](t)(a.Acquire(ctx, "demo"))
 		got := make(chan string, 4)
 		locks := make(chan *lockclient.Lock, 4)

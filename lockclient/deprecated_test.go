@@ -8,7 +8,8 @@ import (
 func TestDeprecatedByHand(t *testing.T) {
 	inBubble(t, func(t *testing.T, w world) {
 		c := w.client("a")
-		automatic, manual := hold(t, c, "automatic"), hold(t, c, "manual")
+		automatic := hold(t, c, "automatic")
+		manual := hold(t, c, "manual")
 		manual.ByHand()
 		time.Sleep(w.ttl + time.Second)
 		if !automatic.Valid() || manual.Valid() {

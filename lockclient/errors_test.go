@@ -179,7 +179,8 @@ func TestWrongPassword(t *testing.T) {
 			return new(net.Dialer).DialContext(ctx, network, addr)
 		}
 	})
-	start, asked := time.Now(), 0
+	start := time.Now()
+	asked := 0
 	for time.Since(start) < 3*time.Second {
 		_, err := c.TryAcquire(t.Context(), "demo")
 		var u *lockclient.UnavailableError
@@ -215,7 +216,10 @@ func TestPasswordChanges(t *testing.T) {
 	if err := os.WriteFile(file, []byte("old\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c := s.client(t, func(cfg *lockclient.Config) { cfg.Username, cfg.PasswordFile = "locker", file })
+	c := s.client(t, func(cfg *lockclient.Config) {
+		cfg.Username = "locker"
+		cfg.PasswordFile = file
+	})
 	held := hold(t, c, "demo")
 	next := later(t, c, "demo")
 	s.do("ACL", "SETUSER", "locker", ">new")
@@ -328,7 +332,8 @@ func TestCutHandshake(t *testing.T) {
 				var isDown atomic.Bool
 				var open sync.Map
 				c := w.client("a", func(cfg *lockclient.Config) {
-					cfg.URL, cfg.TLS = "rediss://127.0.0.1", &tls.Config{RootCAs: roots}
+					cfg.URL = "rediss://127.0.0.1"
+					cfg.TLS = &tls.Config{RootCAs: roots}
 					cfg.Dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
 						here, there := net.Pipe()
 						if isDown.Load() {

@@ -75,7 +75,8 @@ func (e *events) loop() {
 	defer close(e.done)
 	for range e.wake {
 		e.mu.Lock()
-		queue, stopped := e.queue, e.stopped
+		queue := e.queue
+		stopped := e.stopped
 		e.queue = nil
 		e.mu.Unlock()
 		for _, ev := range queue {
@@ -91,7 +92,8 @@ func (e *events) loop() {
 func (e *events) mute() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.stopped, e.queue = true, nil
+	e.stopped = true
+	e.queue = nil
 }
 
 // stop delivers the events that were sent, and returns when the goroutine has ended.

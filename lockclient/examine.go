@@ -49,7 +49,8 @@ var facts = []string{
 // need. Over new connections it pings all primaries, acquires a test lock, waits for it,
 // hands it over and releases it. The error tells why locks do not work, and where.
 func Examine(ctx context.Context, cfg Config) (Server, error) {
-	cfg.OnEvent, cfg.Logger = nil, nil
+	cfg.OnEvent = nil
+	cfg.Logger = nil
 	c, err := Start(cfg)
 	if err != nil {
 		return Server{}, err
@@ -116,7 +117,8 @@ func (c *Client) tryLock(ctx context.Context) error {
 		return err
 	}
 	defer first.Release(ctx)
-	queued, done := make(chan struct{}, 1), make(chan error, 1)
+	queued := make(chan struct{}, 1)
+	done := make(chan error, 1)
 	go func() {
 		second, err := c.Acquire(ctx, testLock, WithTTL(testLockTTL), OnWait(func(Waiting) {
 			select {

@@ -20,7 +20,8 @@ func TestCommandsOverFailovers(t *testing.T) {
 	slow.Long(t)
 	p := startPair(t)
 	hosts := startAgents(t, 3)
-	office, reload := testenv.NewSection(t), testenv.NewSection(t)
+	office := testenv.NewSection(t)
+	reload := testenv.NewSection(t)
 	for _, h := range hosts {
 		for _, args := range [][]string{
 			office.Args(time.Hour, "elect", "--restart", "--redis", p.url(), "office"),

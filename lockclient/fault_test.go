@@ -28,7 +28,8 @@ type won struct {
 // later acquires name in the background and returns when it is in the queue.
 func later(t testing.TB, c *lockclient.Client, name string, opts ...lockclient.Option) <-chan won {
 	t.Helper()
-	queued, got := make(chan struct{}, 100), make(chan won, 1)
+	queued := make(chan struct{}, 100)
+	got := make(chan won, 1)
 	go func() {
 		opts := append(opts, lockclient.OnWait(func(lockclient.Waiting) { queued <- struct{}{} }))
 		l, err := c.Acquire(context.Background(), name, opts...)
@@ -70,7 +71,8 @@ func within[T any](t testing.TB, d time.Duration, what string, ch <-chan T) T {
 
 // lostAt reports when l was lost.
 func lostAt(l *lockclient.Lock) <-chan time.Time {
-	ch, lost := make(chan time.Time, 1), l.Lost()
+	ch := make(chan time.Time, 1)
+	lost := l.Lost()
 	go func() {
 		<-lost
 		ch <- time.Now()
@@ -93,7 +95,8 @@ func TestToldBeforeTheNext(t *testing.T) {
 	for phase := range 12 {
 		t.Run(fmt.Sprintf("phase=%d", phase), func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w world) {
-				a, b := w.client("a"), w.client("b")
+				a := w.client("a")
+				b := w.client("b")
 				l := hold(t, a, "demo")
 				next := later(t, b, "demo")
 				time.Sleep(w.ttl + w.ttl*time.Duration(phase)/24)
@@ -135,7 +138,8 @@ func TestToldBeforeTheNext(t *testing.T) {
 // Redis does not answer for twice the time to live.
 func TestStalled(t *testing.T) {
 	inWorlds(t, func(t *testing.T, w world) {
-		a, b := w.client("a"), w.client("b")
+		a := w.client("a")
+		b := w.client("b")
 		l := hold(t, a, "demo")
 		next := later(t, b, "demo")
 		lost := lostAt(l)
@@ -163,9 +167,12 @@ func TestStalled(t *testing.T) {
 // Redis is killed, stays away, and comes back without its data.
 func TestRestartedEmpty(t *testing.T) {
 	inWorlds(t, func(t *testing.T, w world) {
-		a, b, c := w.client("a"), w.client("b"), w.client("c")
+		a := w.client("a")
+		b := w.client("b")
+		c := w.client("c")
 		l := hold(t, a, "demo")
-		first, second := later(t, b, "demo"), later(t, c, "demo")
+		first := later(t, b, "demo")
+		second := later(t, c, "demo")
 		lost := lostAt(l)
 		w.redis.Kill()
 		within(t, 2*w.ttl, "the loss", lost)
@@ -197,7 +204,8 @@ func TestQuietAfterStart(t *testing.T) {
 	t.Parallel()
 	w := world{t: t, redis: testredis.Start(t), ttl: 2 * time.Second}
 	quiet := func(cfg *lockclient.Config) { cfg.QuietAfterStart = w.ttl }
-	a, b := w.client("a", quiet), w.client("b", quiet)
+	a := w.client("a", quiet)
+	b := w.client("b", quiet)
 	// However long Redis has been up by now.
 	longer := func(cfg *lockclient.Config) { cfg.QuietAfterStart = time.Hour }
 	_, err := w.client("c", longer).TryAcquire(t.Context(), "demo")
@@ -247,7 +255,8 @@ func TestClockOfRedisSet(t *testing.T) {
 		t.Run(by.String(), func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w world) {
 				mini := w.redis.(*testredis.Simulated).Mini()
-				a, b := w.client("a"), w.client("b")
+				a := w.client("a")
+				b := w.client("b")
 				l := hold(t, a, "demo")
 				fence := l.Fence()
 				l.Release(t.Context())
@@ -293,7 +302,9 @@ func TestConnectionsReset(t *testing.T) {
 		// The resets go on for longer than the time to live, and than a claim of
 		// those who wait: a third of theirs.
 		wait := lockclient.WithTTL(3 * w.ttl)
-		a, b, c := w.client("a"), w.client("b"), w.client("c")
+		a := w.client("a")
+		b := w.client("b")
+		c := w.client("c")
 		l := hold(t, a, "demo")
 		first := later(t, b, "demo", wait)
 		second := later(t, c, "demo", wait)
@@ -385,7 +396,8 @@ func TestOneRoundTrip(t *testing.T) {
 // The answer is lost on its way: nothing stays behind that nobody knows of.
 func TestLostReply(t *testing.T) {
 	inBubble(t, func(t *testing.T, w world) {
-		a, b := w.client("a"), w.client("b")
+		a := w.client("a")
+		b := w.client("b")
 		hold(t, a, "warm").Release(t.Context())
 		redis := w.net.Host("10.0.0.1")
 		w.net.CutOneWay([]*memnet.Host{redis}, []*memnet.Host{w.host("a")})
@@ -411,7 +423,8 @@ func TestLostReply(t *testing.T) {
 // because of a request that was given up long ago.
 func TestHungRedisGrantsToNobody(t *testing.T) {
 	inWorlds(t, func(t *testing.T, w world) {
-		a, b := w.client("a"), w.client("b")
+		a := w.client("a")
+		b := w.client("b")
 		hold(t, a, "warm").Release(t.Context())
 		w.redis.Pause()
 		if _, err := a.Acquire(t.Context(), "demo"); err == nil {
@@ -430,7 +443,8 @@ func TestHungRedisGrantsToNobody(t *testing.T) {
 func TestLongTTL(t *testing.T) {
 	slow.Simulation(t)
 	inBubble(t, func(t *testing.T, w world) {
-		a, b := w.client("a"), w.client("b")
+		a := w.client("a")
+		b := w.client("b")
 		day := lockclient.WithTTL(lockclient.MaxTTL)
 		l := hold(t, a, "demo", day)
 		next := later(t, b, "demo", day)
@@ -478,7 +492,10 @@ func TestCutAtOnce(t *testing.T) {
 // The process of a holder is gone, and that of the waiter next in line.
 func TestProcessesGone(t *testing.T) {
 	inBubble(t, func(t *testing.T, w world) {
-		a, b, c, d := w.client("a"), w.client("b"), w.client("c"), w.client("d")
+		a := w.client("a")
+		b := w.client("b")
+		c := w.client("c")
+		d := w.client("d")
 		l := hold(t, a, "demo")
 		later(t, b, "demo")
 		third := later(t, c, "demo")
@@ -504,7 +521,9 @@ func TestProcessesGone(t *testing.T) {
 // A waiter that is cut off costs those behind it its claim, not more.
 func TestWaiterCutOff(t *testing.T) {
 	inBubble(t, func(t *testing.T, w world) {
-		a, b, c := w.client("a"), w.client("b"), w.client("c")
+		a := w.client("a")
+		b := w.client("b")
+		c := w.client("c")
 		l := hold(t, a, "demo")
 		second := later(t, b, "demo")
 		third := later(t, c, "demo")
@@ -528,7 +547,9 @@ func TestWaiterCutOff(t *testing.T) {
 // A waiter that has been cut off for longer than its claim costs nothing.
 func TestWaiterLongCutOff(t *testing.T) {
 	inBubble(t, func(t *testing.T, w world) {
-		a, b, c := w.client("a"), w.client("b"), w.client("c")
+		a := w.client("a")
+		b := w.client("b")
+		c := w.client("c")
 		l := hold(t, a, "demo")
 		later(t, b, "demo")
 		third := later(t, c, "demo")
@@ -548,7 +569,9 @@ func TestWaiterLongCutOff(t *testing.T) {
 // its claim only.
 func TestWriterCutOff(t *testing.T) {
 	inBubble(t, func(t *testing.T, w world) {
-		a, b, c := w.client("a"), w.client("b"), w.client("c")
+		a := w.client("a")
+		b := w.client("b")
+		c := w.client("c")
 		hold(t, a, "demo", lockclient.Shared())
 		later(t, b, "demo")
 		third := later(t, c, "demo", lockclient.Shared())
@@ -563,7 +586,10 @@ func TestWriterCutOff(t *testing.T) {
 // A try that finds a free slot, and somebody who waits for it, lets that one in.
 func TestTryFindsAWaiter(t *testing.T) {
 	inBubble(t, func(t *testing.T, w world) {
-		a, b, c, one := w.client("a"), w.client("b"), w.client("c"), lockclient.Slots(1)
+		a := w.client("a")
+		b := w.client("b")
+		c := w.client("c")
+		one := lockclient.Slots(1)
 		hold(t, a, "demo", one, lockclient.WithTTL(2*time.Second))
 		later(t, b, "demo", one)
 		time.Sleep(100 * time.Millisecond)
@@ -618,7 +644,8 @@ func TestStaleGrant(t *testing.T) {
 
 func staleGrant(t *testing.T, w world, opts ...lockclient.Option) {
 	w = w.calm()
-	a, b := w.client("a"), w.client("b")
+	a := w.client("a")
+	b := w.client("b")
 	l := hold(t, a, "demo", opts...)
 	next := later(t, b, "demo")
 	admin := w.admin()
@@ -694,7 +721,8 @@ func TestKeyTampered(t *testing.T) {
 func TestScriptsFlushed(t *testing.T) {
 	inWorlds(t, func(t *testing.T, w world) {
 		w = w.steady()
-		a, b := w.client("a"), w.client("b")
+		a := w.client("a")
+		b := w.client("b")
 		l := hold(t, a, "demo")
 		next := later(t, b, "demo")
 		admin := w.admin()
@@ -720,7 +748,9 @@ func TestScriptsFlushed(t *testing.T) {
 func TestForceRelease(t *testing.T) {
 	inWorlds(t, func(t *testing.T, w world) {
 		w = w.calm()
-		a, b, c := w.client("a"), w.client("b"), w.client("c")
+		a := w.client("a")
+		b := w.client("b")
+		c := w.client("c")
 		if _, err := c.ForceRelease(t.Context(), "demo"); !errors.Is(err, lockclient.ErrNotHeld) {
 			t.Errorf("got %v, want ErrNotHeld", err)
 		}
@@ -757,7 +787,9 @@ func TestForceRelease(t *testing.T) {
 // A release by force whose reply is lost is not repeated: it would hit the next holder.
 func TestForceReleaseOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, w world) {
-		a, b, c := w.client("a"), w.client("b"), w.client("c")
+		a := w.client("a")
+		b := w.client("b")
+		c := w.client("c")
 		_, _ = c.ForceRelease(t.Context(), "warm")
 		hold(t, a, "demo")
 		next := later(t, b, "demo")
@@ -781,7 +813,9 @@ func TestForceReleaseOnce(t *testing.T) {
 // All who share a lock are told when it is taken by force.
 func TestForceReleaseShared(t *testing.T) {
 	inBubble(t, func(t *testing.T, w world) {
-		a, b, c := w.client("a"), w.client("b"), w.client("c")
+		a := w.client("a")
+		b := w.client("b")
+		c := w.client("c")
 		lost := []<-chan time.Time{lostAt(hold(t, a, "demo", lockclient.Shared())), lostAt(hold(t, b, "demo", lockclient.Shared()))}
 		next := later(t, c, "demo")
 		time.Sleep(time.Second) // all listen

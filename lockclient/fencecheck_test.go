@@ -30,7 +30,8 @@ var steps = []struct {
 
 func TestFenceCheckLua(t *testing.T) {
 	inEveryWorld(t, func(t *testing.T, w world) {
-		c, check := w.admin(), redis.NewScript(lockclient.FenceCheckLua)
+		c := w.admin()
+		check := redis.NewScript(lockclient.FenceCheckLua)
 		last := ""
 		for i, s := range steps {
 			value := fmt.Sprint("write ", i)

@@ -25,7 +25,9 @@ func TestForeignLock(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inWorlds(t, func(t *testing.T, w world) {
 				w = w.steady()
-				ctx, admin, c := t.Context(), w.admin(), w.client("a")
+				ctx := t.Context()
+				admin := w.admin()
+				c := w.client("a")
 				must[[]redis.Cmder](t)(admin.TxPipelined(ctx, func(p redis.Pipeliner) error {
 					put(ctx, p)
 					return p.PExpire(ctx, key, time.Hour).Err()

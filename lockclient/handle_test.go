@@ -65,7 +65,8 @@ func TestHandle(t *testing.T) {
 			h := passed(t, l.Handle())
 			a.Abandon()
 			next := later(t, w.client("b"), shape)
-			dead, released := make(chan struct{}), make(chan error, 1)
+			dead := make(chan struct{})
+			released := make(chan error, 1)
 			go func() { released <- h.Release(t.Context(), dead) }()
 			select {
 			case <-next:
@@ -119,7 +120,8 @@ func TestHandleWithoutRedis(t *testing.T) {
 	t.Parallel()
 	r := testredis.Start(t)
 	w := world{t: t, redis: r, ttl: time.Minute}
-	a, b := w.client("a"), w.client("b")
+	a := w.client("a")
+	b := w.client("b")
 	h := passed(t, hold(t, a, "demo").Handle())
 	short := passed(t, hold(t, a, "short", lockclient.WithTTL(time.Second)).Handle())
 	a.Abandon()
@@ -151,7 +153,9 @@ func TestHandleTakesItsSecrets(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	certificate(t, dir)
-	cert, key, password := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"), filepath.Join(dir, "password")
+	cert := filepath.Join(dir, "cert.pem")
+	key := filepath.Join(dir, "key.pem")
+	password := filepath.Join(dir, "password")
 	if err := os.WriteFile(password, []byte("hush-file\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -164,7 +168,11 @@ func TestHandleTakesItsSecrets(t *testing.T) {
 		{URL: "rediss://ann:hush-url@" + addr},
 		{URL: "rediss://x:wrong@" + addr, Username: "ann", PasswordFile: password},
 	} {
-		cfg.CAFile, cfg.CertFile, cfg.KeyFile, cfg.Prefix, cfg.Node = cert, cert, key, "p:", "a"
+		cfg.CAFile = cert
+		cfg.CertFile = cert
+		cfg.KeyFile = key
+		cfg.Prefix = "p:"
+		cfg.Node = "a"
 		a := must[*lockclient.Client](t)(lockclient.Start(cfg))
 		h := passed(t, hold(t, a, "demo").Handle())
 		a.Abandon()

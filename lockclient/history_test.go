@@ -50,7 +50,8 @@ var exclusion = porcupine.Model{
 	Partition: byKey,
 	Init:      func() any { return turns{} },
 	Step: func(state, input, _ any) (bool, any) {
-		s, o := state.(turns), input.(operation)
+		s := state.(turns)
+		o := input.(operation)
 		if o.begin {
 			return s.holder == 0 && o.fence > s.fence, turns{holder: o.client, fence: o.fence}
 		}
@@ -114,7 +115,8 @@ func work(ctx context.Context, ttl time.Duration, c *lockclient.Client, id int, 
 				add(o, call, time.Now())
 			}
 		case <-l.Lost():
-			told, end := time.Now(), l.Deadline()
+			told := time.Now()
+			end := l.Deadline()
 			if end.After(told) {
 				end = told
 			}

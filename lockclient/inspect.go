@@ -74,8 +74,10 @@ func infoOf(name string, s script.State) Info {
 		if i == 0 {
 			info.Holder, info.TTL, info.ExpiresIn = &holder, h.TTL(), h.ExpiresIn
 		}
-		info.Holders, info.Shared = append(info.Holders, holder), h.Shared
-		info.Holds, info.Slots = append(info.Holds, Hold{holder, h.Fence, h.TTL(), h.ExpiresIn}), max(info.Slots, h.Slots)
+		info.Holders = append(info.Holders, holder)
+		info.Shared = h.Shared
+		info.Holds = append(info.Holds, Hold{holder, h.Fence, h.TTL(), h.ExpiresIn})
+		info.Slots = max(info.Slots, h.Slots)
 	}
 	for i, w := range s.Waiters {
 		info.Waiters = append(info.Waiters, Waiter{Node: w.Node, PID: w.PID, Command: w.Command, Shared: w.Shared, Position: i + 1})

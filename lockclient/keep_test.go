@@ -37,7 +37,8 @@ func TestAtLeast(t *testing.T) {
 			},
 		} {
 			began := time.Now()
-			a, b := w.client("a"), w.client("b")
+			a := w.client("a")
+			b := w.client("b")
 			l := kept(t, a, name, keep)
 			if err := release(l, a); err != nil {
 				t.Errorf("%s: release: %v", name, err)
@@ -67,7 +68,8 @@ func TestAtLeastEndsBeforeTheTTL(t *testing.T) {
 			w.ttl = time.Hour
 			began := time.Now()
 			l := kept(t, w.client("a"), "demo", keep)
-			next, second := later(t, w.client("b"), "demo"), later(t, w.client("c"), "demo")
+			next := later(t, w.client("b"), "demo")
+			second := later(t, w.client("c"), "demo")
 			time.Sleep(time.Second) // all listen
 			if gone {
 				w.host("b").Crash()
@@ -88,7 +90,8 @@ func TestAtLeastEndsBeforeTheTTL(t *testing.T) {
 func TestAtLeastOutlivesALateRenewal(t *testing.T) {
 	inBubble(t, func(t *testing.T, w world) {
 		renew := source(t, "renew.lua", nil)
-		a, rdb := w.client("a"), w.admin()
+		a := w.client("a")
+		rdb := w.admin()
 		l := kept(t, a, "demo", time.Hour)
 		const key = "peer:{demo}"
 		id, _, _ := strings.Cut(rdb.Get(t.Context(), key).Val(), "|")
@@ -107,7 +110,8 @@ func TestAtLeastOutlivesALateRenewal(t *testing.T) {
 // One that was held for longer is free at once.
 func TestAtLeastIsOver(t *testing.T) {
 	inEveryWorld(t, func(t *testing.T, w world) {
-		a, b := w.client("a"), w.client("b")
+		a := w.client("a")
+		b := w.client("b")
 		l := kept(t, a, "long", 50*time.Millisecond)
 		time.Sleep(60 * time.Millisecond)
 		if err := l.Release(t.Context()); err != nil {
@@ -128,7 +132,8 @@ func TestAtLeastIsOver(t *testing.T) {
 // The time is in Redis before the work begins, so it needs neither a release nor a live holder.
 func TestAtLeastIsStoredBeforeTheWork(t *testing.T) {
 	inBubble(t, func(t *testing.T, w world) {
-		a, b := w.client("a"), w.client("b")
+		a := w.client("a")
+		b := w.client("b")
 		l := hold(t, a, "demo")
 		w.refuse("BUSY Redis is busy running a script")
 		time.AfterFunc(2*time.Second, func() { w.refuse("") })

@@ -20,7 +20,9 @@ import (
 // it when answers come in time again, before those who came later.
 func TestLateGrantKeepsItsPlace(t *testing.T) {
 	inBubble(t, func(t *testing.T, w world) {
-		a, b, c := w.client("a"), w.client("b"), w.client("c")
+		a := w.client("a")
+		b := w.client("b")
+		c := w.client("c")
 		short := lockclient.WithTTL(time.Second)
 		l := hold(t, a, "demo")
 		next := later(t, b, "demo", short)
@@ -53,7 +55,8 @@ func TestHandedOverFarAway(t *testing.T) {
 	for _, rtt := range []time.Duration{200 * time.Millisecond, 600 * time.Millisecond, time.Second, 1250 * time.Millisecond, 2 * time.Second} {
 		t.Run(rtt.String(), func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w world) {
-				a, b := w.client("a"), w.client("b")
+				a := w.client("a")
+				b := w.client("b")
 				long := lockclient.WithTTL(lockclient.DefaultTTL)
 				w.redis.Slow(rtt)
 				for phase := time.Duration(0); phase < 6*time.Second; phase += 230 * time.Millisecond {
@@ -87,7 +90,9 @@ func TestHandedOverFarAway(t *testing.T) {
 // later, and gets its turn.
 func TestListensAgainAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, w world) {
-		a, b, c := w.client("a"), w.client("b"), w.client("c")
+		a := w.client("a")
+		b := w.client("b")
+		c := w.client("c")
 		long := lockclient.WithTTL(10 * time.Minute)
 		l := hold(t, a, "demo", long)
 		first := later(t, b, "demo", long)
@@ -135,7 +140,8 @@ func TestForcedAtOnce(t *testing.T) {
 	for _, listens := range []bool{false, true} {
 		t.Run(fmt.Sprintf("listens=%v", listens), func(t *testing.T) {
 			inWorlds(t, func(t *testing.T, w world) {
-				a, b := w.client("a"), w.client("b")
+				a := w.client("a")
+				b := w.client("b")
 				long := lockclient.WithTTL(10 * time.Minute)
 				if listens {
 					hold(t, a, "other", long)

@@ -201,7 +201,8 @@ func TestContextIsOver(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	why := errors.New("changed my mind")
 	cancel(why)
-	before, running := commands(t, s), runtime.NumGoroutine()
+	before := commands(t, s)
+	running := runtime.NumGoroutine()
 	const n = 5000
 	for i := range n {
 		take := c.Acquire

@@ -95,7 +95,8 @@ func TestPage(t *testing.T) {
 		fill(t, w.admin(), 25)
 		c := w.client("a")
 		var got []string
-		after, pages := "", 0
+		after := ""
+		pages := 0
 		for {
 			infos, next, err := c.Page(t.Context(), after, 10)
 			if err != nil || len(infos) > 10 {

@@ -253,7 +253,8 @@ func (l *Lock) releaseNow(ctx context.Context) error {
 func (l *Lock) event(t EventType, reason error) Event {
 	e := Event{Type: t, Name: l.r.name, Fence: l.fence, Took: time.Since(l.begun)}
 	if reason != nil {
-		e.Reason, e.Err = reason.Error(), reason
+		e.Reason = reason.Error()
+		e.Err = reason
 	}
 	return e
 }

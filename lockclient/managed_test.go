@@ -233,7 +233,8 @@ func TestManaged(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	startRedis(t).need("7.0")
-	byAddress, byName := t.TempDir(), t.TempDir()
+	byAddress := t.TempDir()
+	byName := t.TempDir()
 	certificate(t, byAddress)
 	certificateForName(t, byName, "redis.test")
 	primary := startSecure(t, byAddress)
@@ -259,7 +260,8 @@ func TestManaged(t *testing.T) {
 		}
 		sentinel.run("ACL SETUSER", a.name, "on >OTHER", a.sentinel)
 	}
-	password, sentinelPassword := putPrivate(t, byAddress+"/password", "SECRET\n"), putPrivate(t, byAddress+"/sentinel", "OTHER\n")
+	password := putPrivate(t, byAddress+"/password", "SECRET\n")
+	sentinelPassword := putPrivate(t, byAddress+"/sentinel", "OTHER\n")
 
 	plain := func(addr string) func(string, *tls.Config) redis.UniversalClient {
 		return func(user string, c *tls.Config) redis.UniversalClient {
@@ -288,9 +290,14 @@ func TestManaged(t *testing.T) {
 			test := func(t *testing.T) {
 				useEveryFeature(t, func(right string) lockclient.Config {
 					cfg := filesIn(d.certs)
-					cfg.URL, cfg.ServerName, cfg.Prefix, cfg.Username, cfg.PasswordFile = d.url, d.serverName, prefix, a.name+right, password
+					cfg.URL = d.url
+					cfg.ServerName = d.serverName
+					cfg.Prefix = prefix
+					cfg.Username = a.name + right
+					cfg.PasswordFile = password
 					if d.name == "sentinel" {
-						cfg.URL, cfg.SentinelPasswordFile = d.url+"?sentinel_username="+a.name, sentinelPassword
+						cfg.URL = d.url + "?sentinel_username=" + a.name
+						cfg.SentinelPasswordFile = sentinelPassword
 					}
 					return cfg
 				})
@@ -300,7 +307,8 @@ func TestManaged(t *testing.T) {
 				secure := &tls.Config{Certificates: []tls.Certificate{cert}, RootCAs: x509.NewCertPool(), ServerName: d.serverName}
 				secure.RootCAs.AddCert(cert.Leaf)
 				useEveryFeature(t, func(right string) lockclient.Config {
-					rdb, scripts := d.own(a.name+right, secure), new(scriptCounter)
+					rdb := d.own(a.name+right, secure)
+					scripts := new(scriptCounter)
 					rdb.AddHook(scripts)
 					t.Cleanup(func() { // after the Close of its users
 						if err := rdb.Ping(context.Background()).Err(); err != nil || scripts.Load() == 0 {
@@ -327,7 +335,9 @@ func TestManaged(t *testing.T) {
 	}
 
 	cfg := filesIn(byName)
-	cfg.URL, cfg.Username, cfg.PasswordFile = "rediss+cluster://"+nodes[0].tlsAddr, "manual", password
+	cfg.URL = "rediss+cluster://" + nodes[0].tlsAddr
+	cfg.Username = "manual"
+	cfg.PasswordFile = password
 	var u *lockclient.UnavailableError
 	if _, err := lockclient.Examine(t.Context(), cfg); !errors.As(err, &u) || u.Cause != lockclient.CauseTLS {
 		t.Errorf("a certificate for a name, without ServerName: got %v, want %q", err, lockclient.CauseTLS)
@@ -336,8 +346,10 @@ func TestManaged(t *testing.T) {
 
 // useEveryFeature uses clients of config, whose argument names an extra right: "-wait", "-quiet" or none.
 func useEveryFeature(t *testing.T, config func(right string) lockclient.Config) {
-	ctx, cfg := t.Context(), config("")
-	a, b := started(t, cfg), started(t, cfg)
+	ctx := t.Context()
+	cfg := config("")
+	a := started(t, cfg)
+	b := started(t, cfg)
 	check := func(what string, err, want error) {
 		t.Helper()
 		if !errors.Is(err, want) {

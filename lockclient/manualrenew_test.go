@@ -13,10 +13,12 @@ import (
 func TestManualRenewal(t *testing.T) {
 	inWorlds(t, func(t *testing.T, w world) {
 		if w.net == nil {
-			w.ttl, w.slack = 4*time.Second, 20*time.Second
+			w.ttl = 4 * time.Second
+			w.slack = 20 * time.Second
 		}
 		ctx := t.Context()
-		a, b := w.client("a"), w.client("b")
+		a := w.client("a")
+		b := w.client("b")
 		l := must[*lockclient.Lock](t)(a.Acquire(ctx, "demo", lockclient.WithPID(4242)))
 		l.DisableAutoRenew()
 		if h := must[lockclient.Info](t)(b.Inspect(ctx, "demo")).Holder; h == nil || h.PID != 4242 || h.Command != "test" {
@@ -76,7 +78,8 @@ func TestManualRenewalBesideOthers(t *testing.T) {
 func TestManualRenewalInTrouble(t *testing.T) {
 	inWorlds(t, func(t *testing.T, w world) {
 		ctx := t.Context()
-		a, b := w.client("a"), w.client("b")
+		a := w.client("a")
+		b := w.client("b")
 		long := lockclient.WithTTL(time.Minute)
 		l := must[*lockclient.Lock](t)(a.Acquire(ctx, "demo", long))
 		l.DisableAutoRenew()

@@ -86,10 +86,12 @@ func TestModelScriptBugs(t *testing.T) {
 		t.Log("no redis-server on the PATH: this test uses an embedded Redis instead")
 	}
 	s := newReplayServer(t, embedded)
-	caught, chance := 0, 0
+	caught := 0
+	chance := 0
 	for _, bug := range scriptBugs {
 		s.load(t, &bug)
-		n, differ := 0, error(nil)
+		n := 0
+		differ := error(nil)
 		for _, r := range append(witnesses[:len(witnesses):len(witnesses)], random...) {
 			n++
 			if differ = s.replay(r); differ != nil {

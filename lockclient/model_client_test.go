@@ -22,12 +22,21 @@ func (c *modelClient) end() {
 func (c *modelCall) timed() bool { return c.script != callRelease && c.script != callLeave }
 
 func (c modelCall) abandoned() modelCall {
-	c.age, c.again = 0, false
+	c.age = 0
+	c.again = false
 	return c
 }
 
 func (c *modelClient) leave() {
-	c.phase, c.belief, c.fence, c.asked, c.known, c.place, c.excuse, c.again, c.renewed = phaseLeave, 0, 0, 0, 0, 0, 0, false, false
+	c.phase = phaseLeave
+	c.belief = 0
+	c.fence = 0
+	c.asked = 0
+	c.known = 0
+	c.place = 0
+	c.excuse = 0
+	c.again = false
+	c.renewed = false
 }
 
 func (m *model) tick(s *modelState) {
@@ -35,7 +44,8 @@ func (m *model) tick(s *modelState) {
 	v.now += modelJump
 	if v.ttl > 0 {
 		if v.ttl--; v.ttl == 0 {
-			v.holder, v.fence = 0, 0
+			v.holder = 0
+			v.fence = 0
 		}
 	}
 	for i := range v.queue {
@@ -133,13 +143,16 @@ func (m *model) answer(s *modelState, c *modelClient, i int, e *modelEffect) {
 				e.fail("an answer tells another place than one before")
 			}
 			c.phase = phaseWait
-			c.place, c.known, c.asked = a.gotPlace, a.gotFence, min(a.age, m.claim)
+			c.place = a.gotPlace
+			c.known = a.gotFence
+			c.asked = min(a.age, m.claim)
 		}
 	case callBeat:
 		if a.got == 0 {
 			c.again = true
 		} else {
-			c.known, c.asked = a.gotFence, min(a.age, m.claim)
+			c.known = a.gotFence
+			c.asked = min(a.age, m.claim)
 		}
 	case callRenew:
 		switch {
@@ -161,8 +174,13 @@ func (m *model) answer(s *modelState, c *modelClient, i int, e *modelEffect) {
 }
 
 func (m *model) hold(c *modelClient, fence uint16, belief uint8) {
-	c.phase, c.belief, c.fence = phaseHold, belief, fence
-	c.again, c.place, c.known, c.asked = false, 0, 0, 0
+	c.phase = phaseHold
+	c.belief = belief
+	c.fence = fence
+	c.again = false
+	c.place = 0
+	c.known = 0
+	c.asked = 0
 }
 
 // hear has c read what was said to it first.

@@ -282,7 +282,8 @@ func (b *replayBatch) pass(ctx context.Context, tick bool, micros int64) error {
 func (b *replayBatch) run(ctx context.Context, i int) {
 	m := &b.r.moments[i]
 	e := &m.effect
-	keys, shadow := traceKeys(traceKey), traceKeys("shadow")
+	keys := traceKeys(traceKey)
+	shadow := traceKeys("shadow")
 	if e.failover {
 		b.pipe.EvalSha(ctx, b.s.hashes["copy"], slices.Concat(keys, shadow))
 	}

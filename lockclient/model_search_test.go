@@ -65,7 +65,8 @@ func (m *modelScale) put(v *uint16) {
 // nothing else are the same.
 func (m *model) rename(s *modelState) {
 	m.forget(s)
-	fences, places := modelScale{now: s.srv.now}, modelScale{now: s.srv.now, exact: true}
+	fences := modelScale{now: s.srv.now}
+	places := modelScale{now: s.srv.now, exact: true}
 	m.numbers(s, fences.see, places.see)
 	m.numbers(s, fences.put, places.put)
 	s.srv.now = modelNow
@@ -195,7 +196,8 @@ func (m *model) search(limit int) *modelSearch {
 	r := &modelSearch{m: m, witnesses: map[modelClass][]modelStep{}}
 	seed := maphash.MakeSeed()
 	known := make(map[uint64]int32, min(limit, 1<<16))
-	steps, orders := m.steps(), m.orders()
+	steps := m.steps()
+	orders := m.orders()
 	var turned modelState
 	s := m.start()
 	m.rename(&s)
@@ -242,7 +244,8 @@ func (m *model) search(limit int) *modelSearch {
 					following = append(following, next)
 				}
 				if more && a == fair {
-					r.nodes[at].fair, r.nodes[at].tick = to, a.op == opTick
+					r.nodes[at].fair = to
+					r.nodes[at].tick = a.op == opTick
 				}
 			}
 		}
@@ -282,7 +285,8 @@ func (r *modelSearch) settle() {
 	var way []int32
 	for i := range r.nodes {
 		way = way[:0]
-		at, n := int32(i), 0
+		at := int32(i)
+		n := 0
 		for at >= 0 && ticks[at] == unknown {
 			ticks[at] = underway
 			way = append(way, at)

@@ -80,7 +80,8 @@ func (m *model) apply(s *modelState, a modelStep, next *modelState, e *modelEffe
 		return false
 	}
 	*next = *s
-	e.call.script, e.wrong = callNone, ""
+	e.call.script = callNone
+	e.wrong = ""
 	if chance {
 		next.faults--
 	}
@@ -201,7 +202,11 @@ func (m *model) take(s *modelState, c *modelClient, a modelStep, e *modelEffect)
 	case opRenew:
 		m.send(s, i, callRenew)
 	case opRelease:
-		c.phase, c.belief, c.fence, c.excuse, c.renewed = phaseRelease, 0, 0, 0, false
+		c.phase = phaseRelease
+		c.belief = 0
+		c.fence = 0
+		c.excuse = 0
+		c.renewed = false
 		m.send(s, i, callRelease)
 	case opLeave:
 		m.send(s, i, callLeave)
@@ -209,7 +214,10 @@ func (m *model) take(s *modelState, c *modelClient, a modelStep, e *modelEffect)
 			c.call.id = c.stray
 		}
 	case opResend:
-		c.call.answered, c.call.got, c.call.gotFence, c.call.gotPlace = false, 0, 0, 0
+		c.call.answered = false
+		c.call.got = 0
+		c.call.gotFence = 0
+		c.call.gotPlace = 0
 	case opGiveUp:
 		m.giveUp(s, c)
 	case opCrash:
@@ -222,7 +230,8 @@ func (m *model) take(s *modelState, c *modelClient, a modelStep, e *modelEffect)
 		if a.op == opBreakHalf {
 			c.ear = earHalf
 		}
-		c.msgs, c.nmsgs = [3]modelMessage{}, 0
+		c.msgs = [3]modelMessage{}
+		c.nmsgs = 0
 	case opCancel:
 		c.leave()
 	}

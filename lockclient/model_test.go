@@ -197,7 +197,8 @@ func (m *model) publish(s *modelState, msg modelMessage, e *modelEffect) {
 func (m *model) nextFence(s *modelState, e *modelEffect) uint16 {
 	f := s.srv.now
 	if s.srv.last >= f {
-		f, e.risen = s.srv.last+1, true
+		f = s.srv.last + 1
+		e.risen = true
 		if m.bug == bugFenceNotRaised {
 			f--
 		}
@@ -212,7 +213,9 @@ func (m *model) grant(s *modelState, id uint8, fence uint16, ttl uint8, e *model
 		e.fail("a fence did not rise")
 	}
 	s.top = max(s.top, fence)
-	s.srv.holder, s.srv.fence, s.srv.ttl = id, fence, ttl
+	s.srv.holder = id
+	s.srv.fence = fence
+	s.srv.ttl = ttl
 	e.granted = id
 }
 
@@ -228,7 +231,8 @@ func (v *modelServer) first() uint8 {
 }
 
 func (v *modelServer) position(id uint8) int {
-	n, p := 1, v.queue[id-1].place
+	n := 1
+	p := v.queue[id-1].place
 	if p == 0 {
 		return 0
 	}
@@ -285,7 +289,9 @@ func (m *model) run(s *modelState, c *modelCall, e *modelEffect) {
 		held := v.holder != 0
 		switch {
 		case v.holder == c.id:
-			v.holder, v.fence, v.ttl = 0, 0, 0
+			v.holder = 0
+			v.fence = 0
+			v.ttl = 0
 			m.handOver(s, 0, e)
 			c.got = 1
 		case held:
@@ -300,7 +306,8 @@ func (m *model) run(s *modelState, c *modelCall, e *modelEffect) {
 		checked = false
 		switch {
 		case v.holder == c.id || m.bug == bugRenewTakesAny && v.holder != 0:
-			v.ttl, c.got = m.ttl, 1
+			v.ttl = m.ttl
+			c.got = 1
 			// renew.lua asks for the id, not for the fence.
 			if o := &s.clients[m.client(c.id)]; o.fence == v.fence {
 				o.excuse = 0
@@ -315,7 +322,8 @@ func (m *model) run(s *modelState, c *modelCall, e *modelEffect) {
 			m.handOver(s, 0, e)
 		}
 		if w := &v.queue[c.id-1]; w.place != 0 {
-			w.left, w.loud = m.claim, c.loud
+			w.left = m.claim
+			w.loud = c.loud
 		}
 		e.position = v.position(c.id)
 		c.got = int16(e.position)
@@ -325,17 +333,23 @@ func (m *model) run(s *modelState, c *modelCall, e *modelEffect) {
 		}
 	case callForce:
 		if v.holder != 0 {
-			e.holder, e.fence, e.ttl = v.holder, v.fence, v.ttl
+			e.holder = v.holder
+			e.fence = v.fence
+			e.ttl = v.ttl
 			if v.holder != modelNobody {
 				s.clients[m.client(v.holder)].forgive(v.fence)
 				m.publish(s, modelMessage{fence: v.fence, id: v.holder, lost: true}, e)
 			}
-			v.holder, v.fence, v.ttl = 0, 0, 0
+			v.holder = 0
+			v.fence = 0
+			v.ttl = 0
 		}
 		m.handOver(s, 0, e)
 	}
 	if c.script != callForce {
-		e.holder, e.ttl, e.fence = v.holder, v.ttl, c.gotFence
+		e.holder = v.holder
+		e.ttl = v.ttl
+		e.fence = c.gotFence
 	}
 	c.answered = true
 	e.call = *c
@@ -360,7 +374,10 @@ func (m *model) run(s *modelState, c *modelCall, e *modelEffect) {
 // acquire is acquire.lua.
 func (m *model) acquire(s *modelState, c *modelCall, e *modelEffect) {
 	v := &s.srv
-	held := func() { c.got, c.gotFence = 1, v.fence }
+	held := func() {
+		c.got = 1
+		c.gotFence = v.fence
+	}
 	switch {
 	case v.holder == 0 && v.first() == 0 && c.place > v.lastAt:
 		// The data was lost: those who waited before it get a moment to ask, too.
@@ -408,7 +425,8 @@ func (m *model) acquire(s *modelState, c *modelCall, e *modelEffect) {
 	if c.script == callAcquire {
 		e.position = v.position(c.id)
 	}
-	c.got, c.gotFence = 0, v.fence
+	c.got = 0
+	c.gotFence = v.fence
 }
 
 // release is release.lua; it reports whether it freed the lock.
@@ -422,7 +440,9 @@ func (m *model) release(s *modelState, c *modelCall, e *modelEffect) bool {
 		c.got = -1
 		return false
 	}
-	v.holder, v.fence, v.ttl = 0, 0, 0
+	v.holder = 0
+	v.fence = 0
+	v.ttl = 0
 	if m.bug != bugReleaseCallsNobody {
 		m.handOver(s, 0, e)
 	}

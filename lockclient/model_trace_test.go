@@ -128,7 +128,8 @@ func (w modelWords) ear(loud bool) string {
 }
 
 func (w modelWords) args(e *modelEffect) []string {
-	ttl, claim := strconv.Itoa(int(w.m.ttl)*tickMillis), strconv.Itoa(int(w.m.claim)*tickMillis)
+	ttl := strconv.Itoa(int(w.m.ttl) * tickMillis)
+	claim := strconv.Itoa(int(w.m.claim) * tickMillis)
 	c := &e.call
 	switch c.script {
 	case callAcquire:
@@ -178,9 +179,11 @@ func (w modelWords) pushes(e *modelEffect) []string {
 		if !p.heard {
 			continue
 		}
-		kind, rest := "grant", w.since(p.fence)+" "+strconv.Itoa(int(w.m.claim)*tickMillis)
+		kind := "grant"
+		rest := w.since(p.fence) + " " + strconv.Itoa(int(w.m.claim)*tickMillis)
 		if p.lost {
-			kind, rest = "lost", "0 0"
+			kind = "lost"
+			rest = "0 0"
 		}
 		out = append(out, traceChannel+w.node(p.id)+" "+kind+" "+w.id(p.id)+" "+w.number(p.fence)+" "+rest+" "+traceKey)
 	}
@@ -304,7 +307,8 @@ var modelTraces = sync.OnceValues(func() (witnesses, random []*modelTrace) {
 		witnesses = append(witnesses, found...)
 	}
 	sort.SliceStable(witnesses, func(i, j int) bool {
-		a, b := witnesses[i], witnesses[j]
+		a := witnesses[i]
+		b := witnesses[j]
 		if len(a.steps) != len(b.steps) {
 			return len(a.steps) < len(b.steps)
 		}
@@ -314,7 +318,8 @@ var modelTraces = sync.OnceValues(func() (witnesses, random []*modelTrace) {
 	for i := range modelEnv("PEER_MODEL_TRACES", 300) {
 		c := modelConfig{clients: 3, attempts: 2, faults: 3, ttl: 2, claim: 1}
 		if i%2 == 1 {
-			c.ttl, c.claim = 3, 2
+			c.ttl = 3
+			c.claim = 2
 		}
 		m := &model{c}
 		t, err := m.play(fmt.Sprintf("random trace %d", i), m.walk(rnd, 60))
@@ -344,7 +349,9 @@ func TestModelTraces(t *testing.T) {
 		t.Run(server, func(t *testing.T) {
 			s := newReplayServer(t, server == "embedded")
 			s.load(t, nil)
-			began, steps, all := time.Now(), 0, all
+			began := time.Now()
+			steps := 0
+			all := all
 			if s.mini != nil {
 				all = all[:len(witnesses)+len(random)/5] // it takes ten times as long
 			}

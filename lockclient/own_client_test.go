@@ -76,7 +76,9 @@ func own(t *testing.T, w world) func(*lockclient.Config) {
 			Addr: w.redis.Addr(), Dialer: cfg.Dial, MaxRetries: 10, MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 		})
 		t.Cleanup(func() { rdb.Close() })
-		cfg.Redis, cfg.URL, cfg.Dial = rdb, "", nil
+		cfg.Redis = rdb
+		cfg.URL = ""
+		cfg.Dial = nil
 	}
 }
 
@@ -119,7 +121,8 @@ func TestOwnClientWithDeadConnections(t *testing.T) {
 }
 
 func TestOwnClientIsChecked(t *testing.T) {
-	rdb, ring := redis.NewClient(&redis.Options{Addr: "db.test:1", DB: 2}), redis.NewRing(&redis.RingOptions{})
+	rdb := redis.NewClient(&redis.Options{Addr: "db.test:1", DB: 2})
+	ring := redis.NewRing(&redis.RingOptions{})
 	defer rdb.Close()
 	defer ring.Close()
 	for want, cfg := range map[string]lockclient.Config{

@@ -174,7 +174,8 @@ func TestHolderWithOneConnection(t *testing.T) {
 // A replica that has no data yet must not make a holder believe that its lock is gone.
 func TestOnlyAPrimaryTellsOfALoss(t *testing.T) {
 	t.Parallel()
-	primary, replica := startRedis(t), startRedis(t, "--replicaof", "127.0.0.1", "1")
+	primary := startRedis(t)
+	replica := startRedis(t, "--replicaof", "127.0.0.1", "1")
 	for _, opts := range [][]lockclient.Option{nil, {lockclient.Shared()}} {
 		addr := atomic.Value{}
 		addr.Store(primary.addr)

@@ -31,7 +31,9 @@ type queue struct {
 }
 
 func (rs *requests) init(c *Client) {
-	rs.c, rs.byID, rs.queues = c, map[string]*request{}, map[string]*queue{}
+	rs.c = c
+	rs.byID = map[string]*request{}
+	rs.queues = map[string]*queue{}
 	if keys := script.KeysOf(c.cfg.Prefix, ""); !c.store.Sharded() {
 		rs.channel = c.store.UseChannel(keys.Channel(false, c.id))
 	}
@@ -182,11 +184,13 @@ const foreignPoll = 100 * time.Millisecond
 // queued records the answers for waiters of one lock to a call sent at sent, and sets the timer for
 // their next heartbeat.
 func (rs *requests) queued(sent lease.Moment, waiters []*request, answers []script.Answer) {
-	now, foreign := lease.Now(), answers[0].Foreign()
+	now := lease.Now()
+	foreign := answers[0].Foreign()
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for i, r := range waiters {
-		a, before := answers[i], r.waiter.Place
+		a := answers[i]
+		before := r.waiter.Place
 		switch {
 		case a.Position == 0: // it was granted the lock, or forgotten
 			r.askAgain()
@@ -230,7 +234,8 @@ func (rs *requests) beat(q *queue) {
 	rs.mu.Lock()
 	for _, r := range slices.Backward(q.waiters) {
 		if _, ok := r.waiter.BeatIn(lease.Moment{}); ok {
-			waiters, holder = append(waiters, r), r.waiter.Place.Holder
+			waiters = append(waiters, r)
+			holder = r.waiter.Place.Holder
 		}
 	}
 	rs.mu.Unlock()
@@ -252,7 +257,8 @@ func (rs *requests) beat(q *queue) {
 }
 
 func (rs *requests) beatFor(waiters []*request, holder string) error {
-	first, ids := waiters[0], make([]string, len(waiters))
+	first := waiters[0]
+	ids := make([]string, len(waiters))
 	for i, r := range waiters {
 		ids[i] = r.ID
 	}

@@ -108,7 +108,8 @@ func TestForeignValue(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inWorlds(t, func(t *testing.T, w world) {
 				w = w.steady()
-				a, b := w.client("a"), w.client("b")
+				a := w.client("a")
+				b := w.client("b")
 				hold(t, a, "demo")
 				next := later(t, b, "demo")
 				if err := put(t.Context(), w); err != nil {

@@ -66,7 +66,8 @@ func TestRefusedWhileHeld(t *testing.T) {
 					}
 				}
 			}
-			a, b := s.client(t, short), s.client(t, short)
+			a := s.client(t, short)
+			b := s.client(t, short)
 			l := hold(t, a, "demo")
 			next := later(t, b, "demo")
 			lost := l.Lost()
@@ -160,7 +161,9 @@ func TestLoading(t *testing.T) {
 	s := startRedis(t)
 	s.need("6.2") // for a delay while loading
 	long := func(cfg *lockclient.Config) { cfg.TTL = time.Minute }
-	a, b, c := s.client(t, long), s.client(t, long), s.client(t, long)
+	a := s.client(t, long)
+	b := s.client(t, long)
+	c := s.client(t, long)
 	l := hold(t, a, "demo")
 	next := later(t, b, "demo")
 	const keys = 400
@@ -219,9 +222,12 @@ func TestClientsKilled(t *testing.T) {
 			// those who wait: a third of theirs.
 			const ttl = 3 * time.Second
 			wait := lockclient.WithTTL(3 * ttl)
-			a, b, c := s.client(t), s.client(t), s.client(t)
+			a := s.client(t)
+			b := s.client(t)
+			c := s.client(t)
 			l := hold(t, a, "demo", lockclient.WithTTL(ttl))
-			first, second := later(t, b, "demo", wait), later(t, c, "demo", wait)
+			first := later(t, b, "demo", wait)
+			second := later(t, c, "demo", wait)
 			for range 10 {
 				for _, k := range []string{"normal", "pubsub"} {
 					if kind == k || kind == "both" {
@@ -255,9 +261,12 @@ func TestClientsKilled(t *testing.T) {
 func TestFlushed(t *testing.T) {
 	inWorlds(t, func(t *testing.T, w world) {
 		w = w.steady()
-		a, b, c := w.client("a"), w.client("b"), w.client("c")
+		a := w.client("a")
+		b := w.client("b")
+		c := w.client("c")
 		l := hold(t, a, "demo")
-		first, second := later(t, b, "demo"), later(t, c, "demo")
+		first := later(t, b, "demo")
+		second := later(t, c, "demo")
 		time.Sleep(w.ttl / 2)
 		lost := lostAt(l)
 		flushed := time.Now()

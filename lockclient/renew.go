@@ -62,7 +62,8 @@ func (rn *renewer) tick(l *Lock, early time.Duration) (renew bool) {
 func (rn *renewer) send(ctx context.Context, locks []*Lock, cmds []backend.Command) (last error) {
 	// The first has the shortest time to live. A third of that is left between its renewal
 	// and TERM to a command, which is enough for three connections.
-	sent, patience := lease.Now(), locks[0].r.TTL/8
+	sent := lease.Now()
+	patience := locks[0].r.TTL / 8
 	for i, r := range rn.c.store.DoUrgent(ctx, cmds, patience) {
 		if r.Err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			r.Err = rn.c.timedOut(r.Err)
@@ -96,7 +97,10 @@ func (rn *renewer) answered(l *Lock, sent lease.Moment, err error) error {
 func (rn *renewer) now(ctx context.Context, l *Lock, call script.Call) error {
 	var may bool
 	var until time.Time
-	switch held := l.update(func(h *lease.Holder) { may, until = ctx.Err() == nil && h.Renew(), h.Until.Time }); {
+	switch held := l.update(func(h *lease.Holder) {
+		may = ctx.Err() == nil && h.Renew()
+		until = h.Until.Time
+	}); {
 	case !held:
 		return l.Err()
 	case !may:
@@ -127,7 +131,8 @@ const longestWait = time.Second
 
 // replicate waits until enough replicas know the grant of l.
 func (rn *renewer) replicate(ctx context.Context, l *Lock) error {
-	want, patience := rn.c.cfg.WaitReplicas, max(l.r.TTL/4, 100*time.Millisecond)
+	want := rn.c.cfg.WaitReplicas
+	patience := max(l.r.TTL/4, 100*time.Millisecond)
 	for end := time.Now().Add(patience); ; {
 		sent := lease.Now()
 		r, n := rn.c.store.Replicate(ctx, backend.Command(l.r.Renew(l.value)), want, min(time.Until(end), longestWait))

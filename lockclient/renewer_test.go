@@ -51,7 +51,8 @@ func TestManyRenewedFarAway(t *testing.T) {
 func TestHandedOverIsWholeSoon(t *testing.T) {
 	inBubble(t, func(t *testing.T, w world) {
 		short := lockclient.WithTTL(3 * time.Second) // handed over for a second
-		a, b := w.client("a"), w.client("b")
+		a := w.client("a")
+		b := w.client("b")
 		for i := range 3 {
 			l := hold(t, a, "demo", short)
 			next := later(t, b, "demo", short)

@@ -60,7 +60,9 @@ type request struct {
 // newRequest returns a new request, or an error if name or an option is invalid.
 func (c *Client) newRequest(name string, wait bool, opts []Option) (*request, error) {
 	r := &request{began: time.Now(), name: name, who: c.cfg.meta()}
-	r.TTL, r.Limit, r.Meta = c.cfg.TTL, script.Exclusive, c.meta
+	r.TTL = c.cfg.TTL
+	r.Limit = script.Exclusive
+	r.Meta = c.meta
 	for _, o := range opts {
 		o(r)
 	}
@@ -76,7 +78,8 @@ func (c *Client) newRequest(name string, wait bool, opts []Option) (*request, er
 	r.Keys = script.KeysOf(c.cfg.Prefix, name)
 	r.ID = string(strconv.AppendUint(append(append(make([]byte, 0, 96), c.id...), '/'), c.seq.Add(1), 10)) + r.resumeTag
 	if wait {
-		r.Claim, r.wake = lease.Claim(r.TTL), make(chan struct{}, 1)
+		r.Claim = lease.Claim(r.TTL)
+		r.wake = make(chan struct{}, 1)
 		r.waiter.Claim = r.Claim
 	}
 	return r, nil
@@ -141,12 +144,20 @@ func Via(who string) Option { return func(r *request) { r.who.Via = who } }
 // Shared makes the lock shared, as by readers: it is compatible with other shared
 // holders, and excludes exclusive ones. All wait in one queue, so an exclusive waiter
 // does not wait for readers that come later.
-func Shared() Option { return func(r *request) { r.Limit, r.who.Slots = script.Unlimited, -1 } }
+func Shared() Option {
+	return func(r *request) {
+		r.Limit = script.Unlimited
+		r.who.Slots = -1
+	}
+}
 
 // Slots makes the lock a semaphore: at most n clients hold it at the same time. All
 // clients of one semaphore should use the same n: each is let in by its own. See Strict.
 func Slots(n int) Option {
-	return func(r *request) { r.Limit, r.who.Slots = max(n, 1), max(n, 1) }
+	return func(r *request) {
+		r.Limit = max(n, 1)
+		r.who.Slots = max(n, 1)
+	}
 }
 
 // Strict makes a call with Slots or Shared fail with a *SlotsError if the holders or waiters

@@ -21,7 +21,8 @@ import (
 func TestResentKeepsItsPlace(t *testing.T) {
 	inEveryWorld(t, func(t *testing.T, w world) {
 		w = w.calm()
-		a, c := w.client("a"), w.client("c")
+		a := w.client("a")
+		c := w.client("c")
 		l := hold(t, a, "demo")
 		var behind <-chan won
 		lose := &loser{meanwhile: func() {
@@ -102,7 +103,8 @@ func TestResentReleaseIsNoLoss(t *testing.T) {
 		t.Run(story, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w world) {
 				lose := &loser{meanwhile: func() {}} // there is an answer, so the release has run
-				a, b := w.client("a", lose.on), w.client("b")
+				a := w.client("a", lose.on)
+				b := w.client("b")
 				var opts []lockclient.Option
 				if story == "shared" {
 					opts = append(opts, lockclient.Shared())

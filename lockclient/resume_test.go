@@ -81,7 +81,8 @@ func TestResumeKept(t *testing.T) {
 func TestResumeBesideTheFirstClient(t *testing.T) {
 	inBubble(t, func(t *testing.T, w world) {
 		ctx := t.Context()
-		first, next := w.client("first"), w.client("next")
+		first := w.client("first")
+		next := w.client("next")
 		l, err := first.Acquire(ctx, "k", lockclient.Resumable("secret"))
 		if err != nil {
 			t.Fatal(err)

@@ -136,8 +136,12 @@ func TestSentinelFailover(t *testing.T) {
 		p.sentinel.do(append([]any{"ACL", "SETUSER", "looker", "on", ">SECRET"}, rights...)...)
 		url += "?sentinel_username=looker&sentinel_password=SECRET"
 	}
-	at := func(cfg *lockclient.Config) { cfg.URL, cfg.TTL = url, ttl }
-	a, b := p.primary.client(t, at), p.primary.client(t, at)
+	at := func(cfg *lockclient.Config) {
+		cfg.URL = url
+		cfg.TTL = ttl
+	}
+	a := p.primary.client(t, at)
+	b := p.primary.client(t, at)
 	useAll(t, a, b)
 	p.deafen()
 	l := hold(t, a, "demo")
@@ -174,8 +178,12 @@ func TestSentinelOldPrimaryGoesOn(t *testing.T) {
 	p := startPair(t)
 	// Up to two renewals are due before one reaches the new primary, and the news takes 2 s.
 	const ttl = 12 * time.Second
-	at := func(cfg *lockclient.Config) { cfg.URL, cfg.TTL = p.url(), ttl }
-	a, b := p.primary.client(t, at), p.primary.client(t, at)
+	at := func(cfg *lockclient.Config) {
+		cfg.URL = p.url()
+		cfg.TTL = ttl
+	}
+	a := p.primary.client(t, at)
+	b := p.primary.client(t, at)
 	l := hold(t, a, "demo")
 	next := later(t, b, "demo")
 	time.Sleep(ttl / 2) // both have subscribed, and a has renewed
@@ -235,7 +243,8 @@ func (s succession) model() porcupine.Model {
 		Partition: byKey,
 		Init:      func() any { return heirs{} },
 		Step: func(state, input, _ any) (bool, any) {
-			h, o := state.(heirs), input.(operation)
+			h := state.(heirs)
+			o := input.(operation)
 			if !o.begin {
 				for i, f := range h.fences {
 					if f == o.fence {
@@ -256,7 +265,8 @@ func (s succession) model() porcupine.Model {
 			if free < 0 || o.fence <= h.last {
 				return false, state
 			}
-			h.fences[free], h.last = o.fence, o.fence
+			h.fences[free] = o.fence
+			h.last = o.fence
 			return true, h
 		},
 		DescribeOperation: func(input, _ any) string { return fmt.Sprintf("%+v", input) },
@@ -286,7 +296,10 @@ func TestSentinelHistory(t *testing.T) {
 	defer stop()
 	ended := make(chan struct{}, 5)
 	for i := range cap(ended) {
-		c := p.primary.client(t, func(cfg *lockclient.Config) { cfg.URL, cfg.TTL = p.url(), ttl })
+		c := p.primary.client(t, func(cfg *lockclient.Config) {
+			cfg.URL = p.url()
+			cfg.TTL = ttl
+		})
 		go func() {
 			defer func() { ended <- struct{}{} }()
 			work(ctx, ttl, c, i+1, []string{"k", "l"}, h.add, func(err error) { t.Error(err) })
@@ -360,7 +373,10 @@ func TestSentinelFrozen(t *testing.T) {
 	t.Parallel()
 	primary := startRedis(t)
 	sentinels, url := lookouts(t, primary)
-	at := func(cfg *lockclient.Config) { cfg.URL, cfg.TTL = url, time.Minute }
+	at := func(cfg *lockclient.Config) {
+		cfg.URL = url
+		cfg.TTL = time.Minute
+	}
 	old := primary.client(t, at)
 	hold(t, old, "demo")
 	for i, s := range sentinels {
@@ -384,7 +400,10 @@ func TestSentinelMayJustHaveStarted(t *testing.T) {
 	primary := startRedis(t)
 	time.Sleep(4 * time.Second)
 	url := "redis+sentinel://" + startSentinel(t, primary).addr + "/main"
-	hold(t, primary.client(t, func(cfg *lockclient.Config) { cfg.URL, cfg.QuietAfterStart = url, 3*time.Second }), "demo")
+	hold(t, primary.client(t, func(cfg *lockclient.Config) {
+		cfg.URL = url
+		cfg.QuietAfterStart = 3 * time.Second
+	}), "demo")
 }
 
 // If no Sentinel helps, the error is permanent only if that of each one is.
@@ -424,7 +443,10 @@ func TestSentinelsElect(t *testing.T) {
 		})
 	}
 	// The URL names only the Sentinel that dies.
-	c := p.primary.client(t, func(cfg *lockclient.Config) { cfg.URL, cfg.TTL = p.url(), 5*time.Minute })
+	c := p.primary.client(t, func(cfg *lockclient.Config) {
+		cfg.URL = p.url()
+		cfg.TTL = 5 * time.Minute
+	})
 	l := hold(t, c, "demo")
 	p.await("the replica has the lock", func() bool { return fmt.Sprint(p.replica.do("EXISTS", "peer:{demo}")) == "1" })
 	p.sentinel.kill()
@@ -444,7 +466,9 @@ func TestWaitReplicasAfterACut(t *testing.T) {
 	t.Parallel()
 	p := startPair(t)
 	c := p.primary.client(t, func(cfg *lockclient.Config) {
-		cfg.URL, cfg.WaitReplicas, cfg.TTL = p.url(), 1, time.Minute
+		cfg.URL = p.url()
+		cfg.WaitReplicas = 1
+		cfg.TTL = time.Minute
 		cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 			return struct{ net.Conn }{conn}, err
@@ -458,7 +482,8 @@ func TestWaitReplicasAfterACut(t *testing.T) {
 // One Sentinel has missed a failover, and its primary still grants locks.
 func TestSentinelStale(t *testing.T) {
 	t.Parallel()
-	old, primary := startRedis(t), startRedis(t)
+	old := startRedis(t)
+	primary := startRedis(t)
 	stale := startSentinel(t, old)
 	const epoch = "sentinel config-epoch main 1"
 	url := "redis+sentinel://" + stale.addr + "," + startSentinel(t, primary, epoch).addr + "," + startSentinel(t, primary, epoch).addr + "/main"

@@ -81,7 +81,8 @@ func (w *watched) name(primary *testredis.Simulated, epoch int, some ...int) {
 	for _, i := range some {
 		p := w.sentinels[i]
 		p.mu.Lock()
-		p.primary, p.epoch = primary.Addr(), epoch
+		p.primary = primary.Addr()
+		p.epoch = epoch
 		p.mu.Unlock()
 	}
 }
@@ -90,7 +91,8 @@ func (w *watched) name(primary *testredis.Simulated, epoch int, some ...int) {
 func (w *watched) questions() (n [3]int) {
 	for i, p := range w.sentinels {
 		p.mu.Lock()
-		n[i], p.asked = p.asked, 0
+		n[i] = p.asked
+		p.asked = 0
 		p.mu.Unlock()
 	}
 	return n

@@ -143,7 +143,9 @@ func settle(w world, d time.Duration, ok func() bool) {
 func TestSharedHoldsLast(t *testing.T) {
 	inWorlds(t, func(t *testing.T, w world) {
 		w = w.steady()
-		a, b, two := w.client("a"), w.client("b"), lockclient.Slots(2)
+		a := w.client("a")
+		b := w.client("b")
+		two := lockclient.Slots(2)
 		kept := hold(t, a, "demo", two, lockclient.WithTTL(time.Hour))
 		gone := hold(t, b, "demo", two)
 		next := later(t, a, "demo", two)
@@ -227,7 +229,8 @@ func TestCancelWhileWaiting(t *testing.T) {
 	for _, after := range []time.Duration{0, 100 * time.Microsecond, 300 * time.Microsecond, time.Millisecond, 3 * time.Millisecond, time.Second, 4 * time.Second} {
 		t.Run(fmt.Sprint(after), func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w world) {
-				a, b := w.client("a"), w.client("b")
+				a := w.client("a")
+				b := w.client("b")
 				l := hold(t, a, "demo")
 				ctx, cancel := context.WithTimeoutCause(t.Context(), after, errors.New("had enough"))
 				defer cancel()
@@ -262,7 +265,8 @@ func TestCancelCrossesGrant(t *testing.T) {
 		}
 		t.Run(fmt.Sprintf("%v shared=%v", after, opts != nil), func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w world) {
-				a, b := w.client("a"), w.client("b")
+				a := w.client("a")
+				b := w.client("b")
 				l := hold(t, a, "demo")
 				ctx, cancel := context.WithCancel(t.Context())
 				got := make(chan won, 1)
@@ -291,8 +295,10 @@ func TestCancelCrossesGrant(t *testing.T) {
 func TestClose(t *testing.T) {
 	inWorlds(t, func(t *testing.T, w world) {
 		w = w.calm()
-		a, b := w.client("a"), w.client("b")
-		l, s := hold(t, a, "demo"), hold(t, a, "shared", lockclient.Shared())
+		a := w.client("a")
+		b := w.client("b")
+		l := hold(t, a, "demo")
+		s := hold(t, a, "shared", lockclient.Shared())
 		theirs := hold(t, b, "theirs")
 		waiting := later(t, a, "theirs")
 		next := later(t, b, "demo")
@@ -393,7 +399,8 @@ func TestEvents(t *testing.T) {
 			}
 		})
 		time.Sleep(time.Second)
-		a, b := hold(t, c, "a"), hold(t, c, "b")
+		a := hold(t, c, "a")
+		b := hold(t, c, "b")
 		time.Sleep(time.Second)
 		a.Release(t.Context())
 		w.redis.Stall()

@@ -54,7 +54,8 @@ func (f *firewall) forget(d time.Duration) {
 	for _, c := range f.conns {
 		c.forgotten.Store(true)
 	}
-	f.until, f.dials = time.Now().Add(d), 0
+	f.until = time.Now().Add(d)
+	f.dials = 0
 }
 
 func (f *firewall) dialled() int {

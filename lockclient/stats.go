@@ -30,7 +30,8 @@ type counts struct {
 
 // Stats returns the present figures. It does not call Redis.
 func (c *Client) Stats() Stats {
-	h, n := c.store.Health(), &c.counts
+	h := c.store.Health()
+	n := &c.counts
 	s := Stats{
 		Addr: c.store.Addr, Up: h.Up, Latency: h.Latency, LastError: unavailable(h.Err, ""),
 		Acquired: n.acquired.Load(), Lost: n.lost.Load(),

@@ -121,7 +121,10 @@ func TestWaitReplicas(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	primary := startRedis(t)
-	one := func(cfg *lockclient.Config) { cfg.WaitReplicas, cfg.TTL = 1, 8*time.Second }
+	one := func(cfg *lockclient.Config) {
+		cfg.WaitReplicas = 1
+		cfg.TTL = 8 * time.Second
+	}
 	c := primary.client(t, one)
 	start := time.Now()
 	_, err := c.Acquire(t.Context(), "demo")

@@ -64,7 +64,10 @@ type switchover struct {
 
 func (s *switchover) client(t *testing.T, ttl time.Duration) *lockclient.Client {
 	t.Helper()
-	return s.old.client(t, func(cfg *lockclient.Config) { cfg.URL, cfg.TTL = s.url, ttl })
+	return s.old.client(t, func(cfg *lockclient.Config) {
+		cfg.URL = s.url
+		cfg.TTL = ttl
+	})
 }
 
 // await waits for what processes of their own do.
@@ -99,7 +102,8 @@ func inCluster(t *testing.T) *switchover {
 	node := func() *redisServer {
 		return startRedis(t, "--cluster-enabled", "yes", "--cluster-config-file", "nodes.conf", "--cluster-node-timeout", "60000")
 	}
-	old, next := node(), node()
+	old := node()
+	next := node()
 	old.need("7.0") // for sharded channels
 	old.do("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
 	host, port, _ := net.SplitHostPort(old.addr)
@@ -181,7 +185,8 @@ func TestClusterFailover(t *testing.T) {
 	t.Parallel()
 	s := inCluster(t)
 	const ttl = 9 * time.Second
-	c, idle := s.client(t, ttl), s.client(t, ttl)
+	c := s.client(t, ttl)
+	idle := s.client(t, ttl)
 	l := hold(t, c, "demo")
 	hold(t, idle, "other").Release(t.Context())
 	s.next.await("[peer:{other}:f]", "KEYS", "peer:{other}*") // the replica has the release, and all before it
@@ -204,7 +209,8 @@ func TestClusterSeedWithoutPower(t *testing.T) {
 	s := inCluster(t)
 	for i := range 8 { // the seeds are asked in a random order
 		c := s.old.client(t, func(cfg *lockclient.Config) {
-			cfg.URL, cfg.TTL = s.url, time.Minute
+			cfg.URL = s.url
+			cfg.TTL = time.Minute
 			cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 				if addr == s.next.addr {
 					<-ctx.Done()

@@ -18,7 +18,8 @@ func TestTimeUp(t *testing.T) {
 	r := testredis.Start(t)
 	t.Cleanup(r.Heal)
 	w := world{t: t, redis: r, ttl: 3 * time.Second}
-	a, b := w.client("a"), w.client("b")
+	a := w.client("a")
+	b := w.client("b")
 	hold(t, a, "demo", lockclient.WithTTL(time.Minute))
 	enough := errors.New("enough")
 	wait := func(c *lockclient.Client, after time.Duration, opts ...lockclient.Option) error {
@@ -37,7 +38,8 @@ func TestTimeUp(t *testing.T) {
 	}
 
 	// Its last answer is older than a claim when time is up.
-	silent, waits := make(chan error, 1), make(chan lockclient.Waiting, 9)
+	silent := make(chan error, 1)
+	waits := make(chan lockclient.Waiting, 9)
 	go func() { silent <- wait(b, 3*time.Second, lockclient.OnWait(func(w lockclient.Waiting) { waits <- w })) }()
 	within(t, 20*time.Second, "the first answer", waits)
 	r.Stall()

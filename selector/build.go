@@ -114,9 +114,11 @@ func (b *builder[T]) weave(stay, joined []*place[T]) []*place[T] {
 	out := make([]*place[T], 0, len(stay)+len(joined))
 	for len(stay) > 0 && len(joined) > 0 {
 		if b.rand.IntN(len(stay)+len(joined)) < len(joined) {
-			out, joined = append(out, joined[0]), joined[1:]
+			out = append(out, joined[0])
+			joined = joined[1:]
 		} else {
-			out, stay = append(out, stay[0]), stay[1:]
+			out = append(out, stay[0])
+			stay = stay[1:]
 		}
 	}
 	return append(append(out, stay...), joined...)
@@ -162,10 +164,12 @@ func (r *ring[T]) list() []int {
 	}
 	n := 0
 	for _, p := range r.places[:r.pool] {
-		p.first, p.seen = n, 0
+		p.first = n
+		p.seen = 0
 		n += p.count
 	}
-	out, at := make([]int, n), r.position()
+	out := make([]int, n)
+	at := r.position()
 	for k := range r.slots {
 		pos := r.wrap(at, k)
 		p := r.places[r.slots[pos]]

@@ -106,7 +106,9 @@ func (b *builder[T]) edit(old *ring[T], e edit[T]) (next *ring[T], from int, fol
 		next.slots = nil
 	}
 	n := len(next.places)
-	next.pool, next.live, next.cool = n, n, n
+	next.pool = n
+	next.live = n
+	next.cool = n
 	next.gone = n - next.size
 	if b.policy == ByKey {
 		next.keys = x.layKeys(old, next, left)

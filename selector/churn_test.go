@@ -56,7 +56,8 @@ func churnAll(t *testing.T, policy selector.Policy, n, steps int) {
 		for i := range n + rnd.IntN(3) {
 			if rnd.IntN(8) > 0 {
 				b := backend{fmt.Sprint("b", i), rnd.IntN(5), fmt.Sprint("z", rnd.IntN(2)), rnd.IntN(6) == 0, rnd.IntN(9)}
-				peers, now[b.name] = append(peers, b), b
+				peers = append(peers, b)
+				now[b.name] = b
 			}
 		}
 		rnd.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
@@ -87,9 +88,11 @@ func churnAll(t *testing.T, policy selector.Policy, n, steps int) {
 	set()
 	var hand []selector.Turn[backend]
 	for range steps {
-		x, filtered := s, false
+		x := s
+		filtered := false
 		if rnd.IntN(2) == 0 {
-			x, filtered = w, true
+			x = w
+			filtered = true
 		}
 		switch rnd.IntN(9) {
 		case 0:
@@ -110,14 +113,16 @@ func churnAll(t *testing.T, policy selector.Policy, n, steps int) {
 			}
 			hand = hand[:0]
 		case 4:
-			seen, last := map[string]bool{}, selector.Live
+			seen := map[string]bool{}
+			last := selector.Live
 			want := selector.Want{Key: fmt.Sprint("k", rnd.IntN(50)), Exclude: []string{"b1", "b7"}}
 			for b, tier := range x.Order(want) {
 				check(x, b, nil, filtered)
 				if seen[b.name] || tier < last || slices.Contains(want.Exclude, b.name) {
 					t.Fatalf("order yields %s of tier %v after %v, twice: %v", b.name, tier, last, seen[b.name])
 				}
-				seen[b.name], last = true, tier
+				seen[b.name] = true
+				last = tier
 			}
 			excluded := 0
 			for _, id := range want.Exclude {

@@ -187,7 +187,8 @@ func probesOf(key string) (a, b uint64) {
 // owner returns the peer that key belongs to.
 func (c *circle) owner(key string) int {
 	a, b := probesOf(key)
-	p, q := c.first(a), c.first(b)
+	p := c.first(a)
+	q := c.first(b)
 	if q.position()-b < p.position()-a {
 		p = q
 	}
@@ -227,10 +228,12 @@ func (c *circle) walk(key string) walk {
 // step returns the next peer. Peers have several points and so come again; all
 // have come once each probe has gone round.
 func (w *walk) step() int {
-	k, least := 0, ^uint64(0)
+	k := 0
+	least := ^uint64(0)
 	for i, s := range w.next {
 		if way := w.circle.point(s).position() - w.probes[i]; way < least {
-			k, least = i, way
+			k = i
+			least = way
 		}
 	}
 	s := w.next[k]

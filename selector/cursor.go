@@ -60,8 +60,11 @@ func (c *Cursor[T]) next() (T, error) {
 // was next, or of the first after it that is still there. By weight that is the
 // next mark on the circle, where marks stay.
 func (c *Cursor[T]) move(to *ring[T]) {
-	old, at := c.ring, c.at
-	c.ring, c.at, c.quick = to, 0, to.quick
+	old := c.ring
+	at := c.at
+	c.ring = to
+	c.at = 0
+	c.quick = to.quick
 	if to.size == 0 || old.size == 0 {
 		return
 	}

@@ -23,7 +23,8 @@ func TestCursor(t *testing.T) {
 		base := backends(append(repeat(10, 1), repeat(10, 3)...)...)
 		s.Set(base)
 		// Others pick and peers come and go; the cursor's own turns are fair.
-		turns, last := map[string]int{}, map[string]int{}
+		turns := map[string]int{}
+		last := map[string]int{}
 		for i := range 40_000 {
 			if i%7 == 0 {
 				s.Set(append(slices.Clone(base), backend{name: fmt.Sprint("x", i%5), weight: 2}))
@@ -38,13 +39,15 @@ func TestCursor(t *testing.T) {
 			turns[p.name]++
 			last[p.name] = i
 		}
-		least, most := 1e9, 0.0
+		least := 1e9
+		most := 0.0
 		for _, b := range base {
 			x := float64(turns[b.name])
 			if policy == selector.Weighted {
 				x /= float64(b.weight)
 			}
-			least, most = min(least, x), max(most, x)
+			least = min(least, x)
+			most = max(most, x)
 		}
 		if most/least > 1.15 {
 			t.Errorf("%v: got most/fewest turns %.3f for a cursor, want about 1", policy, most/least)
@@ -105,7 +108,8 @@ func TestCursorFollowsWeights(t *testing.T) {
 	s := weighted("me", backends(1, 1, 1))
 	c := s.Cursor()
 	for _, weights := range [][]int{{5, 2, 1}, {1, 1, 1}, {5, 7, 6}, {1, 2, 1}} {
-		peers, turns := backends(weights...), map[string]int{}
+		peers := backends(weights...)
+		turns := map[string]int{}
 		for range weights[0] + weights[1] + weights[2] {
 			s.Set(peers)
 			p, _ := c.Next()
@@ -139,7 +143,8 @@ func TestCursorSeesTimePass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := ofStrings("me")
 		s.Set([]string{"a", "b", "c"})
-		c, w := s.Cursor(), s.Where("not c", func(p string) bool { return p != "c" }).Cursor()
+		c := s.Cursor()
+		w := s.Where("not c", func(p string) bool { return p != "c" }).Cursor()
 		seen := func(c *selector.Cursor[string]) int {
 			got := map[string]bool{}
 			for range 9 {

@@ -92,7 +92,8 @@ func (r *ring[T]) upcoming(exclude []string) (at int, t uint64, _ []string) {
 
 // shares returns what part of a caller's turns, or of the keys, each peer gets.
 func (r *ring[T]) shares(exclude []string) []float64 {
-	out, sum := make([]float64, len(r.peers)), 0.0
+	out := make([]float64, len(r.peers))
+	sum := 0.0
 	for i := range r.rotation(0) {
 		switch {
 		case r.excludes(i, exclude):
@@ -125,7 +126,8 @@ func (r *ring[T]) shares(exclude []string) []float64 {
 
 // why says in words why peer i of r is where it is. The caller holds roster.mu.
 func (s *Selector[T]) why(r *ring[T], i int, now time.Duration) string {
-	c, x := r.places[i].seat, s.roster
+	c := r.places[i].seat
+	x := s.roster
 	switch r.tier(i) {
 	case Cooling:
 		failed := "a failed request"

@@ -74,7 +74,9 @@ func ofLetters(cfg selector.Config[string], peers string) *selector.Selector[str
 	for p := range strings.FieldsSeq(peers) {
 		weights[p[:1]] = int(p[1] - '0')
 	}
-	cfg.ID, cfg.Seed, cfg.Weight = itself, "me", func(p string) int { return weights[p] }
+	cfg.ID = itself
+	cfg.Seed = "me"
+	cfg.Weight = func(p string) int { return weights[p] }
 	s := selector.New(cfg)
 	s.Set(slices.Collect(maps.Keys(weights)))
 	return s

@@ -14,7 +14,8 @@ func (b *builder[T]) muster(old, next *ring[T]) (pool, rest []*place[T]) {
 	x := b.roster
 	now := x.now()
 	for _, p := range old.places {
-		p.seat.here, p.seat.build = p, x.builds
+		p.seat.here = p
+		p.seat.build = x.builds
 	}
 	var tiers [3][]*place[T]
 	tiers[Live] = make([]*place[T], 0, len(x.seats))
@@ -110,9 +111,11 @@ func (x *roster[T]) homeFirst(fit []*place[T], home int) (pool, rest []*place[T]
 	var atRate, awayRate float64
 	for _, p := range fit {
 		if p.seat.zone == x.cfg.Home {
-			at, atRate = append(at, p), atRate+p.rate
+			at = append(at, p)
+			atRate = atRate + p.rate
 		} else {
-			away, awayRate = append(away, p), awayRate+p.rate
+			away = append(away, p)
+			awayRate = awayRate + p.rate
 		}
 	}
 	enough := x.cfg.HomeEnough

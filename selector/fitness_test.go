@@ -336,7 +336,8 @@ func TestSlowStart(t *testing.T) {
 		c := s.Cursor()
 		last := 0.0
 		for sec := range 12 {
-			got, ofCursor := share(s.Next), share(c.Next)
+			got := share(s.Next)
+			ofCursor := share(c.Next)
 			weight := min(1, 0.1+0.09*float64(sec))
 			want := 10 * weight / (9 + weight)
 			if math.Abs(got-want) > 0.03 || got < last-0.01 {
@@ -601,7 +602,10 @@ func TestAccidentsByVolume(t *testing.T) {
 // What an excluded peer would get falls on all others alike, not on its neighbour: by
 // turns and by lot, by weight, and also outside the rotation, when nobody in it is left.
 func TestExcludedPassesToAll(t *testing.T) {
-	zones := func(c *selector.Config[backend]) { c.Zone, c.Home = func(b backend) string { return b.zone }, "here" }
+	zones := func(c *selector.Config[backend]) {
+		c.Zone = func(b backend) string { return b.zone }
+		c.Home = "here"
+	}
 	for name, c := range map[string]struct {
 		policy  selector.Policy
 		tune    func(*selector.Config[backend])
@@ -629,7 +633,8 @@ func TestExcludedPassesToAll(t *testing.T) {
 			peers := backends(c.weights...)
 			peers[0].zone = "here"
 			s.Set(peers)
-			taken, ordered := make(map[string]int), make(map[string]int)
+			taken := make(map[string]int)
+			ordered := make(map[string]int)
 			for i := range 2400 {
 				turn, err := s.Take(selector.Want{Exclude: c.exclude, Key: fmt.Sprint(i)})
 				if err != nil {

@@ -33,7 +33,8 @@ func (s *Selector[T]) byKey(r *ring[T], key string, exclude []string) int {
 	if r.pool == 0 {
 		return -1
 	}
-	owner, load := r.keys.owner(key), s.load.Load()
+	owner := r.keys.owner(key)
+	load := s.load.Load()
 	if len(exclude) == 0 && (load <= 0 || r.room(owner, load)) {
 		return owner
 	}
@@ -73,7 +74,8 @@ func (r *ring[T]) room(i int, load int64) bool {
 func (r *ring[T]) onCircle(key string, exclude []string) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		if r.pool > 0 {
-			seen, w := newBits(r.pool), r.keys.walk(key)
+			seen := newBits(r.pool)
+			w := r.keys.walk(key)
 			for left := r.pool - r.gone; left > 0; {
 				if i := w.step(); seen.add(i) {
 					if !r.excludes(i, exclude) && !yield(i) {
@@ -121,13 +123,15 @@ func (x *roster[T]) layKeys(old, next *ring[T], left []*place[T]) *circle {
 	for i := range next.rotation(0) {
 		p := next.places[i]
 		give(p, min(max(1, int(pointsEach*float64(p.seat.weight)/unit)), 100*pointsEach))
-		shares[i], peers[p.seat.number] = uint32(p.points), uint32(i)
+		shares[i] = uint32(p.points)
+		peers[p.seat.number] = uint32(i)
 	}
 	was := old.keys
 	if was == nil {
 		was = &circle{}
 	}
 	c := was.with(gone, come)
-	c.peers, c.shares = peers, shares
+	c.peers = peers
+	c.shares = shares
 	return c
 }

@@ -154,9 +154,11 @@ func TestKeysSpread(t *testing.T) {
 		for _, p := range owners(t, s, names("user:", keys)) {
 			shares[p] += float64(n) / keys
 		}
-		least, most := 2.0, 0.0
+		least := 2.0
+		most := 0.0
 		for _, x := range shares {
-			least, most = min(least, x), max(most, x)
+			least = min(least, x)
+			most = max(most, x)
 		}
 		t.Logf("%d peers have %.2f to %.2f of their share", n, least, most)
 		if len(shares) != n || least < 0.85 || most > 1.15 {
@@ -259,7 +261,8 @@ func TestKeysAreTheSameInEveryRelease(t *testing.T) {
 func TestWeightedKeysMoveLittleAmongThousands(t *testing.T) {
 	s := selector.New(selector.Config[string]{ID: itself, Policy: selector.ByKey, Weight: func(string) int { return 6 }})
 	s.Set(names("p", 1060))
-	keys, gone := names("key", 100), names("p", 50)
+	keys := names("key", 100)
+	gone := names("p", 50)
 	before := owners(t, s, keys)
 	s.Change(nil, gone)
 	for key, p := range owners(t, s, keys) {

@@ -34,7 +34,8 @@ func (s *Selector[T]) SetLoads(load func(T) (float64, bool)) {
 	x := s.roster
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	told, all := make([]float64, len(x.seats)), []float64{}
+	told := make([]float64, len(x.seats))
+	all := []float64{}
 	for i, c := range x.all() {
 		l, ok := load(c.peer)
 		if !ok || !(l >= 0) || math.IsInf(l, 1) {
@@ -50,7 +51,8 @@ func (s *Selector[T]) SetLoads(load func(T) (float64, bool)) {
 	slices.Sort(all)
 	median := all[len(all)/2]
 	for i, c := range x.all() {
-		l, far := told[i], 0.0
+		l := told[i]
+		far := 0.0
 		switch {
 		case l < 0:
 			l = median

@@ -134,7 +134,8 @@ func (tr trial) run(t *testing.T) (out outcome) {
 		}
 
 		var took []time.Duration
-		failed, total := 0, 0
+		failed := 0
+		total := 0
 		waiting := map[int]time.Duration{} // since when
 		var try func(s *selector.Selector[string], began time.Duration, tried []string)
 		try = func(s *selector.Selector[string], began time.Duration, tried []string) {

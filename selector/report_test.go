@@ -47,7 +47,8 @@ func play(t testing.TB, s *selector.Selector[string], script string) {
 func picksAfter(t *testing.T, cfg selector.Config[string], peers, script string) (picked string) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		cfg.ID, cfg.Seed = itself, "me"
+		cfg.ID = itself
+		cfg.Seed = "me"
 		s := selector.New(cfg)
 		s.Set(strings.Split(peers, ""))
 		view := s.Where("all", nil)

@@ -28,7 +28,8 @@ func TestHandOver(t *testing.T) {
 		}
 		for before := range 8 {
 			for during := range 30 {
-				calm, s := start(), start()
+				calm := start()
+				s := start()
 				var want, got []string
 				turns := func(s *Selector[string], to *[]string, n int) {
 					for i := range n {
@@ -92,7 +93,8 @@ func handOverChange(t *testing.T, build func(*builder[string], *ring[string], ed
 					}
 					return out
 				}
-				calm, s := start(), start()
+				calm := start()
+				s := start()
 				want := turns(calm, before+during)
 				calm.Change(nil, strings.Split(gone, ""))
 				want += turns(calm, 10)

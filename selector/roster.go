@@ -154,7 +154,8 @@ func (x *roster[T]) all() []*seat[T] {
 	if x.moved {
 		slices.SortFunc(x.joined, byRank)
 		x.members = slices.DeleteFunc(merge(x.members, x.joined, byRank), hasLeft)
-		x.joined, x.moved = nil, false
+		x.joined = nil
+		x.moved = false
 	}
 	return x.members
 }
@@ -166,20 +167,23 @@ func (x *roster[T]) join(id string, slow bool, now time.Duration) *seat[T] {
 		c.joined = now
 	}
 	if n := len(x.free); n > 0 {
-		c.number, x.free = x.free[n-1], x.free[:n-1]
+		c.number = x.free[n-1]
+		x.free = x.free[:n-1]
 	} else {
 		c.number = x.numbers
 		x.numbers++
 	}
 	x.seats[id] = c
-	x.joined, x.moved = append(x.joined, c), true
+	x.joined = append(x.joined, c)
+	x.moved = true
 	return c
 }
 
 func (x *roster[T]) leave(c *seat[T]) {
 	delete(x.seats, c.id)
 	x.free = append(x.free, c.number)
-	c.left, x.moved = true, true
+	c.left = true
+	x.moved = true
 }
 
 func hasLeft[T any](c *seat[T]) bool { return c.left }
@@ -196,9 +200,11 @@ func merge[E any](a, b []E, order func(E, E) int) []E {
 	out := make([]E, 0, len(a)+len(b))
 	for len(a) > 0 && len(b) > 0 {
 		if order(b[0], a[0]) < 0 {
-			out, b = append(out, b[0]), b[1:]
+			out = append(out, b[0])
+			b = b[1:]
 		} else {
-			out, a = append(out, a[0]), a[1:]
+			out = append(out, a[0])
+			a = a[1:]
 		}
 	}
 	return append(append(out, a...), b...)

@@ -14,7 +14,8 @@ import (
 
 // subsets returns how many clients each peer has, and who uses whom.
 func subsets(peers, clients []string, k int) (load map[string]int, pairs map[string]bool) {
-	load, pairs = map[string]int{}, map[string]bool{}
+	load = map[string]int{}
+	pairs = map[string]bool{}
 	for _, c := range clients {
 		for _, p := range selector.Subset(peers, itself, clients, c, k) {
 			load[p]++
@@ -53,7 +54,8 @@ func TestSubset(t *testing.T) {
 		{200, 20, 5, 1.15, 0.05},
 		{10, 100, 20, 1.5, 0.12}, // the mean is two; a client that goes is a tenth of all
 	} {
-		peers, clients := names("p", c.peers), names("c", c.clients)
+		peers := names("p", c.peers)
+		clients := names("c", c.clients)
 		load, pairs := subsets(peers, clients, c.k)
 		mean := float64(c.clients*c.k) / float64(c.peers)
 		top := 0
@@ -80,7 +82,8 @@ func TestSubset(t *testing.T) {
 // A client that asks for all peers, or for none, gets all. The order in which peers and
 // clients are known, and whether a client knows of itself, change nothing.
 func TestSubsetEdges(t *testing.T) {
-	peers, clients := names("p", 10), names("c", 7)
+	peers := names("p", 10)
+	clients := names("c", 7)
 	for _, k := range []int{-1, 0, 10, 11} {
 		if got := selector.Subset(peers, itself, clients, "c0", k); !slices.Equal(got, peers) {
 			t.Errorf("k = %d: got %q", k, got)
@@ -135,7 +138,8 @@ func TestSubsetIsBounded(t *testing.T) {
 
 func BenchmarkSubset(b *testing.B) {
 	for _, n := range []int{100, 1000} {
-		peers, clients := names("p", n), names("c", n)
+		peers := names("p", n)
+		clients := names("c", n)
 		b.Run(fmt.Sprintf("peers=%d/clients=%d/k=20", n, n), func(b *testing.B) {
 			for b.Loop() {
 				selector.Subset(peers, itself, clients, "c7", 20)

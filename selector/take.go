@@ -29,7 +29,8 @@ type Turn[T any] struct {
 // until [Turn.Done] or [Turn.Cancel]. The turns of excluded peers are spread over all
 // others. If all are excluded, the error is a *NoMatchError.
 func (s *Selector[T]) Take(w Want) (Turn[T], error) {
-	r, i := s.fresh(), 0
+	r := s.fresh()
+	i := 0
 	if s.keyed(w) {
 		i = s.byKey(r, w.Key, w.Exclude)
 	} else {
@@ -145,7 +146,8 @@ func (s *Selector[T]) chosen(r *ring[T], t uint64, exclude []string) int {
 	if s.policy == Fastest {
 		return s.fastest(r, exclude, a, b, draw(fold(lots, mulC), r.size))
 	}
-	i, j := r.owner(a), r.owner(b)
+	i := r.owner(a)
+	j := r.owner(b)
 	if r.excludes(i, exclude) || !r.excludes(j, exclude) && r.work(j) < r.work(i) && !s.roster.failsMore(r.places[j].seat, r.places[i].seat) {
 		a = b
 	}
@@ -166,7 +168,9 @@ func (s *Selector[T]) fastest(r *ring[T], exclude []string, at ...int) int {
 		}
 		c := r.places[i].seat
 		if cost := x.cost(c, r.inHand(i), now); cost < least && (leader == nil || !x.failsMore(c, leader)) {
-			best, least, leader = at, cost, c
+			best = at
+			least = cost
+			leader = c
 		}
 	}
 	return best

@@ -15,7 +15,8 @@ import (
 // The 256 most recently used selectors are kept. An older one still works for callers
 // that have it.
 func (s *Selector[T]) Where(name string, match func(T) bool) *Selector[T] {
-	both, outer := match, s.builder.match
+	both := match
+	outer := s.builder.match
 	if match == nil {
 		both = outer
 	} else if outer != nil {

@@ -75,10 +75,12 @@ func TestWhereKeepsItsPlace(t *testing.T) {
 		}
 		turns[p]++
 	}
-	least, most := 10_000, 0
+	least := 10_000
+	most := 0
 	for _, p := range base {
 		if even(p) {
-			least, most = min(least, turns[p]), max(most, turns[p])
+			least = min(least, turns[p])
+			most = max(most, turns[p])
 		}
 	}
 	if least == 0 || float64(most)/float64(least) > 1.02 {

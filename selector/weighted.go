@@ -13,7 +13,8 @@ func slotsLimit(n int) int { return max(4096, 8*n) }
 // positions in one period. It says whether all are alike; then each has one.
 func ration[T any](pool []*place[T]) (even bool) {
 	even = true
-	sum, divisor := 0.0, uint64(0)
+	sum := 0.0
+	divisor := uint64(0)
 	for _, p := range pool {
 		even = even && p.rate == pool[0].rate
 		sum += p.rate

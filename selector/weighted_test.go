@@ -75,7 +75,8 @@ func TestWeightedIsExactAndSmooth(t *testing.T) {
 		{10, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1},
 		append(repeat(50, 1), repeat(50, 3)...),
 	} {
-		sum, common := 0, 0
+		sum := 0
+		common := 0
 		for _, w := range weights {
 			sum += w
 			for a, b := common, w; ; a, b = b, a%b {
@@ -87,7 +88,8 @@ func TestWeightedIsExactAndSmooth(t *testing.T) {
 		}
 		period := sum / common
 		s := weighted("me", backends(weights...))
-		last, gap := make(map[string]int), make(map[string]int)
+		last := make(map[string]int)
+		gap := make(map[string]int)
 		turns := make(map[string]int)
 		for i := range 10 * period {
 			p, err := s.Next()
@@ -178,10 +180,12 @@ func TestWeightedUnderChurn(t *testing.T) {
 		}
 		turns[p.name]++
 	}
-	least, most := math.Inf(1), 0.0
+	least := math.Inf(1)
+	most := 0.0
 	for _, b := range base {
 		x := float64(turns[b.name]) / float64(b.weight)
-		least, most = min(least, x), max(most, x)
+		least = min(least, x)
+		most = max(most, x)
 	}
 	if most/least > 1.01 {
 		t.Errorf("got most/fewest turns for a weight %.4f, want at most 1.01", most/least)
@@ -358,9 +362,11 @@ func TestDrawsDoNotRepeat(t *testing.T) {
 			turns[p] += n
 		}
 	}
-	least, most := 15_000, 0
+	least := 15_000
+	most := 0
 	for _, b := range peers {
-		least, most = min(least, turns[b.name]), max(most, turns[b.name])
+		least = min(least, turns[b.name])
+		most = max(most, turns[b.name])
 	}
 	// 300 each, with a deviation of 17: neither far off nor all the same.
 	if least < 200 || most > 400 || most-least < 30 {

@@ -38,7 +38,8 @@ func handle(w *World, n *Node, name string, took time.Duration, code int, output
 // answersTo sends an event from n, and returns the results by member and how long they took.
 func answersTo(w *World, n *Node, r api.SendRequest, wait time.Duration) (map[string]api.Answer, time.Duration) {
 	w.Helper()
-	began, got := time.Now(), map[string]api.Answer{}
+	began := time.Now()
+	got := map[string]api.Answer{}
 	for a, err := range n.Client().SendAndWait(w.Context(), r, wait) {
 		if err != nil {
 			w.Fatal(err)

@@ -14,7 +14,8 @@ func (n *Node) Run(args ...string) (stdout, stderr string, code int) {
 	n.w.Helper()
 	var out, errOut strings.Builder
 	cmd := n.Command(args...)
-	cmd.Stdout, cmd.Stderr = &out, &errOut
+	cmd.Stdout = &out
+	cmd.Stderr = &errOut
 	err := cmd.Run()
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) {

@@ -52,7 +52,8 @@ func (c *contenders) round() {
 		args = slices.Insert(args, slices.Index(args, "--")+1, "sh", "-c", `: >"$0"; exec "$@"`, filepath.Join(c.dir, ways[i%2]))
 		lock := n.Command(args...)
 		loop := exec.Command("sh", append([]string{"-c", `while kill -0 $PPID; do "$0" "$@"; sleep 1; done`}, lock.Args...)...)
-		loop.Env, loop.SysProcAttr = lock.Env, &syscall.SysProcAttr{Setpgid: true}
+		loop.Env = lock.Env
+		loop.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 		if i%2 == 0 {
 			loop.Env = append(loop.Env, "PEER_REDIS_URL=")
 		}

@@ -195,7 +195,8 @@ func keyFile(w *World, fill rune) string {
 
 func TestGossipKeys(t *testing.T) {
 	in(t, func(w *World) {
-		right, wrong := keyFile(w, 'a'), keyFile(w, 'b')
+		right := keyFile(w, 'a')
+		wrong := keyFile(w, 'b')
 		nodes := []*Node{w.Start(Spec{Name: "p0", KeyFile: right})}
 		nodes = append(nodes, w.Start(Spec{Name: "p1", KeyFile: right, Join: []string{nodes[0].Addr()}}))
 		w.Whole(nodes, 3*time.Second)

@@ -33,7 +33,8 @@ func TestDoctorBehindItsOwnFirewall(t *testing.T) {
 		p := w.StartMany(3)
 		w.Whole(p, 5*time.Second)
 		closed := memnet.Wire
-		closed.BlockNew, closed.BlockUDP = true, true
+		closed.BlockNew = true
+		closed.BlockUDP = true
 		for _, o := range p[1:] {
 			w.Net().SetLink(o.Host(), p[0].Host(), closed)
 		}
@@ -55,7 +56,9 @@ func TestDoctorNamesFaults(t *testing.T) {
 		change(&l)
 		return l
 	}
-	blockUDP, blockNew, short := link(func(l *memnet.Link) { l.BlockUDP = true }), link(func(l *memnet.Link) { l.BlockNew = true }), link(func(l *memnet.Link) { l.MTU = 1300 })
+	blockUDP := link(func(l *memnet.Link) { l.BlockUDP = true })
+	blockNew := link(func(l *memnet.Link) { l.BlockNew = true })
+	short := link(func(l *memnet.Link) { l.MTU = 1300 })
 	to := func(l memnet.Link) func(*testcluster.World, []*testcluster.Node) {
 		return func(w *testcluster.World, p []*testcluster.Node) { w.Net().SetLink(p[0].Host(), p[1].Host(), l) }
 	}
@@ -63,7 +66,8 @@ func TestDoctorNamesFaults(t *testing.T) {
 		return func(w *testcluster.World, p []*testcluster.Node) { w.Net().SetLink(p[1].Host(), p[0].Host(), l) }
 	}
 	refuse := link(func(l *memnet.Link) { l.Refuse = true })
-	keys, strange := keyFiles(t), filepath.Join(t.TempDir(), "strange")
+	keys := keyFiles(t)
+	strange := filepath.Join(t.TempDir(), "strange")
 	if key, err := cluster.NewKey(strings.NewReader(strings.Repeat("z", 64))); err != nil {
 		t.Fatal(err)
 	} else if err := os.WriteFile(strange, []byte(key+"\n"), 0o600); err != nil {
@@ -262,7 +266,8 @@ func TestDoctorOfTheBinary(t *testing.T) {
 				break
 			}
 		}
-		data, moved := filepath.Join(filepath.Dir(file), "data"), filepath.Join(filepath.Dir(file), "moved")
+		data := filepath.Join(filepath.Dir(file), "data")
+		moved := filepath.Join(filepath.Dir(file), "moved")
 		rdb := redis.NewClient(&redis.Options{Addr: server.Addr()})
 		defer rdb.Close()
 		do := func(args ...any) func() {
@@ -399,7 +404,9 @@ func TestDoctorOfAnotherWire(t *testing.T) {
 		port := testenv.FreePort()
 		m.BindPort, _ = strconv.Atoi(port)
 		m.BindAddr, m.Label, m.Name = "127.0.0.1", "peer", "later#"+cluster.Instance(1<<40).String()
-		m.Delegate, m.LogOutput, m.EnableCompression = later{}, io.Discard, false
+		m.Delegate = later{}
+		m.LogOutput = io.Discard
+		m.EnableCompression = false
 		ml, err := memberlist.Create(m)
 		if err != nil {
 			w.Fatal(err)

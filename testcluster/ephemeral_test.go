@@ -20,7 +20,9 @@ const podSeed = "peer-gossip"
 func startPods(w *World, prefix string, n int) (pods []*Node) {
 	for i := range n {
 		pods = append(pods, w.Start(Spec{Name: fmt.Sprint(prefix, i), Join: []string{"dns+" + podSeed}, Config: func(c *agent.Config) {
-			c.Ephemeral, c.AloneAfter, c.DataDir = true, 15*time.Second, ""
+			c.Ephemeral = true
+			c.AloneAfter = 15 * time.Second
+			c.DataDir = ""
 		}}))
 	}
 	return pods
@@ -114,7 +116,8 @@ func TestScaleDown(t *testing.T) {
 				w.Resolve(podSeed, pods...)
 				w.Whole(pods, 5*time.Second)
 				w.Sleep(5 * time.Second)
-				start, rest := time.Now(), pods[:tt.keep]
+				start := time.Now()
+				rest := pods[:tt.keep]
 				for _, n := range pods[tt.keep:] {
 					tt.end(n)
 				}

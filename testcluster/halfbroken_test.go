@@ -65,7 +65,8 @@ func TestDeafRack(t *testing.T) {
 	in(t, func(w *World) {
 		nodes := w.StartMany(16)
 		w.Whole(nodes, 10*time.Second)
-		rack, rest := nodes[13:], nodes[:13]
+		rack := nodes[13:]
+		rest := nodes[:13]
 		start := time.Now()
 		for range 2 {
 			w.Sleep(25 * time.Second)
@@ -129,9 +130,11 @@ func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 	if want := (n - len(sick)) * len(sick); 3*len(sick) < n && len(about) != want {
 		w.Errorf("a sick one has left the rotation of a healthy one in %d cases, want %d: %v", len(about), want, about)
 	}
-	most, all := 0, 0
+	most := 0
+	all := 0
 	for _, k := range about {
-		most, all = max(most, k), all+k
+		most = max(most, k)
+		all = all + k
 	}
 	w.Logf("%s: %d changes of state about %d, at most %d in one view, %d about healthy ones", f.name, all, len(sick), most, healthy)
 	if most > statesAbout {

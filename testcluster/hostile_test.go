@@ -46,7 +46,8 @@ func TestGossipPortUnderAttack(t *testing.T) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 5*time.Second)
 		start := time.Now()
-		evil, to := w.Place(Spec{Name: "evil"}), nodes[0].Addr()
+		evil := w.Place(Spec{Name: "evil"})
+		to := nodes[0].Addr()
 		bounded(w, nodes[0], 50, func() {
 			for _, b := range [][]byte{forgedAlive("mallory#00000000000000ff"), {4}, slices.Repeat([]byte{255}, 1400)} {
 				sendFrom(w, evil, "udp", to, labelled("peer", b))

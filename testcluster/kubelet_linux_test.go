@@ -155,14 +155,18 @@ type kubelet struct {
 // serveDNS answers for a headless Service with the pods in k.listed.
 func (k *kubelet) serveDNS(service manifest) {
 	const zone = podNamespace + ".svc.cluster.local."
-	name, port := service.Metadata.Name+"."+zone, service.Spec.Ports[0]
+	name := service.Metadata.Name + "." + zone
+	port := service.Spec.Ports[0]
 	k.listed.Store(new([]*pod))
 	ip, veth := k.ns.plug()
 	conn := must(testenv.Inside(k.ns.name+veth, func() (net.PacketConn, error) { return net.ListenPacket("udp", ip+":53") }))(k.t)
 	k.t.Cleanup(func() { conn.Close() })
 	go dns.ActivateAndServe(nil, conn, dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
-		m, asked := new(dns.Msg).SetReply(q), q.Question[0]
-		m.Authoritative, m.Compress, m.Rcode = true, true, dns.RcodeNameError
+		m := new(dns.Msg).SetReply(q)
+		asked := q.Question[0]
+		m.Authoritative = true
+		m.Compress = true
+		m.Rcode = dns.RcodeNameError
 		for _, p := range *k.listed.Load() {
 			for _, text := range []string{
 				name + " A " + p.ip,
@@ -196,12 +200,16 @@ type pod struct {
 
 // create makes the namespace and the volumes of a pod, and starts its container.
 func (k *kubelet) create(name string) *pod {
-	t, c, user, root := k.t, k.spec.Containers[0], k.spec.SecurityContext, k.image.root
+	t := k.t
+	c := k.spec.Containers[0]
+	user := k.spec.SecurityContext
+	root := k.image.root
 	p := &pod{name: name, log: must(os.Create(filepath.Join(k.ns.dir, name+".log")))(t)}
 	p.ip, p.veth = k.ns.plug()
 
 	fields := map[string]string{"metadata.name": name, "metadata.namespace": podNamespace, "status.podIP": p.ip}
-	env, references := slices.Clone(k.image.env), []string{}
+	env := slices.Clone(k.image.env)
+	references := []string{}
 	for _, e := range c.Env {
 		value := cmp.Or(e.Value, fields[e.ValueFrom.FieldRef.FieldPath])
 		env, references = append(env, e.Name+"="+value), append(references, "$("+e.Name+")", value)
@@ -218,7 +226,8 @@ func (k *kubelet) create(name string) *pod {
 	}
 	mount("/proc", "/proc", "rw")
 	for _, v := range k.spec.Volumes {
-		dir, options := filepath.Join(k.ns.dir, name+"-"+v.Name), "rw"
+		dir := filepath.Join(k.ns.dir, name+"-"+v.Name)
+		options := "rw"
 		check(t, os.Mkdir(dir, 0o777), os.Chown(dir, 0, user.FSGroup), os.Chmod(dir, 0o777|fs.ModeSetgid))
 		if v.Secret != nil {
 			const version = "..2026_01_02_03_04_05.1"
@@ -251,7 +260,8 @@ func (k *kubelet) create(name string) *pod {
 // start starts the container.
 func (p *pod) start(t *testing.T) {
 	p.cmd = p.command(p.args...)
-	p.cmd.Stdout, p.cmd.Stderr = p.log, p.log
+	p.cmd.Stdout = p.log
+	p.cmd.Stderr = p.log
 	p.ended = must(testenv.StartProcess(p.cmd))(t)
 }
 

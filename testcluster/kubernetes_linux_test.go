@@ -19,7 +19,8 @@ func TestKubernetesExample(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	base := render(t, "../cmd/peer/examples/kubernetes")
-	service, template := base["Service"], base["Deployment"].Spec.Template
+	service := base["Service"]
+	template := base["Deployment"].Spec.Template
 	c := template.Spec.Containers[0]
 	if s := service.Spec; s.ClusterIP != "None" || !s.PublishNotReadyAddresses || fmt.Sprint(s.Selector) != fmt.Sprint(template.Metadata.Labels) {
 		t.Fatalf("the Service does not list all pods: %+v", s)

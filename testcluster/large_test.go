@@ -23,7 +23,11 @@ import (
 // number.
 func TestLargeCluster(t *testing.T) {
 	slow.Full(t)
-	agents, services, locks, waiters, old := 8, 60, 300, 60, ""
+	agents := 8
+	services := 60
+	locks := 300
+	waiters := 60
+	old := ""
 	if long() {
 		agents, services, locks, waiters, old = 100, 1000, 10_000, 1000, testcluster.LastRelease().Binary(t)
 	} else {
@@ -189,7 +193,8 @@ func (c *largeCluster) lock(locks, waiters int) {
 // killQuarter kills a quarter at once, and brings them back with another binary.
 func (c *largeCluster) killQuarter(binary string) {
 	left := len(c.nodes) * 3 / 4
-	rest, victims := c.nodes[:left], c.nodes[left:]
+	rest := c.nodes[:left]
+	victims := c.nodes[left:]
 	c.Sleep(3 * time.Second) // until the last step costs no more CPU time
 	// The first deaths keep the machine so busy that a loop here would take seconds.
 	kill := fmt.Sprint("kill -9 ", strings.Trim(fmt.Sprint(pids(c.World, victims...)), "[]"))

@@ -210,7 +210,8 @@ func TestLockUnderRedisFaults(t *testing.T) {
 func TestHolderIsStoppedAndGoesOn(t *testing.T) {
 	in(t, func(w *World) {
 		const ttl = 2 * time.Second
-		a, b := w.Place(Spec{Name: "p0"}), w.Place(Spec{Name: "p1"})
+		a := w.Place(Spec{Name: "p0"})
+		b := w.Place(Spec{Name: "p1"})
 		first := lockClient(w, lockclient.Config{Node: "p0", TTL: ttl, Dial: a.Dial})
 		second := lockClient(w, lockclient.Config{Node: "p1", TTL: ttl, Dial: b.Dial})
 		old, err := first.Acquire(w.Context(), "demo")

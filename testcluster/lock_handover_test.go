@@ -91,7 +91,8 @@ func TestLockHandOver(t *testing.T) {
 // lockClient is a program that takes locks in the world's Redis.
 func lockClient(w *World, cfg lockclient.Config) *lockclient.Client {
 	w.Helper()
-	cfg.URL, cfg.Command = "redis://"+w.StartRedis().Addr(), "test"
+	cfg.URL = "redis://" + w.StartRedis().Addr()
+	cfg.Command = "test"
 	c, err := lockclient.Start(cfg)
 	if err != nil {
 		w.Fatal(err)

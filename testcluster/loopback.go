@@ -36,10 +36,12 @@ type loopback struct {
 func (l *loopback) host(n *Node) host {
 	h := &loopbackHost{t: l.t, port: testenv.FreePort()}
 	if old, ok := n.host.(*loopbackHost); ok {
-		h.dir, h.log = old.dir, old.log
+		h.dir = old.dir
+		h.log = old.log
 	} else {
 		l.hosts++
-		h.dir, h.log = filepath.Join(l.dir, strconv.Itoa(l.hosts)), new(logBuffer)
+		h.dir = filepath.Join(l.dir, strconv.Itoa(l.hosts))
+		h.log = new(logBuffer)
 	}
 	return h
 }

@@ -32,7 +32,9 @@ func mixedVersions(w *World, agents int) {
 	c := mixedCluster{World: w, patience: 2 * testcluster.Detection(agents)}
 	nodes := c.start(agents)
 	// Each pair has one agent of either version, and no seed.
-	tagged, killed, silent := nodes[2:4], nodes[4:6], nodes[6:8]
+	tagged := nodes[2:4]
+	killed := nodes[4:6]
+	silent := nodes[6:8]
 
 	for _, n := range tagged {
 		c.tag(n, "changed")
@@ -67,7 +69,8 @@ func mixedVersions(w *World, agents int) {
 	c.await("both are back", nodes, nodes, inRotation)
 	w.Unharmed(time.Time{}, slices.Concat(killed, silent)...)
 
-	left, right := nodes[:agents/2], nodes[agents/2:]
+	left := nodes[:agents/2]
+	right := nodes[agents/2:]
 	w.Cut(left, right)
 	c.await("cut: the right half is out of rotation", left, right, outOfRotation)
 	c.await("the left half is out of rotation", right, left, outOfRotation)
@@ -94,12 +97,14 @@ type mixedCluster struct {
 
 // start starts agents of the two versions alternately. Each version joins through each.
 func (c mixedCluster) start(agents int) []*Node {
-	key, old := keyFile(c.World, 'a'), testcluster.LastRelease().Binary(c.TB)
+	key := keyFile(c.World, 'a')
+	old := testcluster.LastRelease().Binary(c.TB)
 	var nodes []*Node
 	for i := range agents {
 		s := Spec{Name: fmt.Sprint("new", i), KeyFile: key, Env: []string{"GOMAXPROCS=1"}}
 		if i%2 == 0 {
-			s.Name, s.Binary = fmt.Sprint("old", i), old
+			s.Name = fmt.Sprint("old", i)
+			s.Binary = old
 		}
 		if i > 0 {
 			s.Join = []string{nodes[i/2%2].Addr()}

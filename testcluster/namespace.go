@@ -109,7 +109,8 @@ func (ns *namespaces) plug() (ip, port string) {
 func (ns *namespaces) host(n *Node) host {
 	h := newProcessHost(ns.t, ns.dir, n)
 	h.ip, h.veth = ns.plug()
-	h.port, h.namespace = "7946", ns.name+h.veth
+	h.port = "7946"
+	h.namespace = ns.name + h.veth
 	if err := os.WriteFile(h.hosts(), []byte("127.0.0.1 localhost\n"), 0o600); err != nil {
 		ns.t.Fatal(err)
 	}
@@ -180,7 +181,10 @@ func (ns *namespaces) lonely(h *processHost) []string {
 }
 
 func (ns *namespaces) heal() {
-	ns.change(func() { ns.cuts, ns.lone = nil, nil })
+	ns.change(func() {
+		ns.cuts = nil
+		ns.lone = nil
+	})
 	for _, wall := range ns.walls {
 		ns.must(nft(wall, "flush ruleset"))
 	}

@@ -159,7 +159,8 @@ func TestRejectingFirewallBetweenAPair(t *testing.T) {
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(3 * time.Second)
 		start := time.Now()
-		a, b := nodes[2], nodes[5]
+		a := nodes[2]
+		b := nodes[5]
 		w.Reject(a, b)
 		a.ResetStreams()
 		w.Sleep(2 * time.Minute)
@@ -213,7 +214,8 @@ func TestSlowQuarter(t *testing.T) {
 		nodes := w.StartMany(32)
 		w.Whole(nodes, 10*time.Second)
 		w.Sleep(10 * time.Second)
-		slow, healthy := nodes[24:], nodes[:24]
+		slow := nodes[24:]
+		healthy := nodes[:24]
 		during := span(time.Minute, 3*time.Minute)
 		start := time.Now()
 		for time.Since(start) < during {

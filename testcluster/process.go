@@ -138,12 +138,14 @@ func (h *processHost) start(n *Node, s Spec) (*api.Client, error) {
 	defer log.Close()
 	cmd := h.command(args...)
 	cmd.Env = append(append(testenv.CleanEnv(), "PEER_HTTP_ADDR=none"), s.Env...)
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	ended, err := testenv.StartProcess(cmd)
 	if err != nil {
 		return nil, err
 	}
-	h.cmd, h.ended = cmd, ended
+	h.cmd = cmd
+	h.ended = ended
 
 	client, err := api.NewClient("unix://" + h.socket())
 	if err != nil {

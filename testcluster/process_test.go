@@ -214,7 +214,8 @@ func TestLogThatTakesNothing(t *testing.T) {
 		addr := "127.0.0.1:" + testenv.FreePort()
 		c := exec.Command(testenv.Binary(t), "agent", "--name", "deaf", "--bind", "127.0.0.1:"+testenv.FreePort(),
 			"--http", addr, "--socket", "none", "--data-dir", w.TempDir(), "--join", other.Addr())
-		c.Stdout, c.Stderr = full, full
+		c.Stdout = full
+		c.Stderr = full
 		start := time.Now()
 		if err := c.Start(); err != nil {
 			w.Fatal(err)

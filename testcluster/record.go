@@ -42,7 +42,8 @@ type recorder struct {
 // ends that and waits.
 func (r *recorder) follow(ctx context.Context, cancel context.CancelFunc, n *Node) context.CancelFunc {
 	done := make(chan struct{})
-	client, name := n.client, n.Name
+	client := n.client
+	name := n.Name
 	r.wg.Go(func() {
 		defer close(done)
 		var failure error

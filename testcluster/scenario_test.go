@@ -255,7 +255,8 @@ func TestGracefulLeave(t *testing.T) {
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(500 * ms)
 
-		leaver, rest := nodes[4], nodes[:4]
+		leaver := nodes[4]
+		rest := nodes[:4]
 		start := time.Now()
 		leaver.Stop()
 		w.Logf("a polite stop took %v", time.Since(start))
@@ -263,7 +264,8 @@ func TestGracefulLeave(t *testing.T) {
 		w.Logf("seen as left everywhere after %v", took)
 
 		// Asked for over HTTP it is no different.
-		second, rest2 := rest[3], rest[:3]
+		second := rest[3]
+		rest2 := rest[:3]
 		again := time.Now()
 		second.Leave()
 		// It waits 100 ms, so that the answer gets through.
@@ -299,7 +301,8 @@ func TestHealedPartition(t *testing.T) {
 				nodes := w.StartMany(tt.n)
 				w.Whole(nodes, 5*time.Second)
 				w.Sleep(5 * time.Second)
-				a, b := nodes[:tt.n/2], nodes[tt.n/2:]
+				a := nodes[:tt.n/2]
+				b := nodes[tt.n/2:]
 				start := time.Now()
 				w.Cut(a, b)
 				for _, half := range [][]*Node{a, b} { // some have all their partners on the other side
@@ -342,7 +345,8 @@ func TestHealedCut(t *testing.T) {
 		nodes := w.StartMany(size)
 		w.Whole(nodes, 10*time.Second)
 		w.Sleep(2 * time.Second)
-		a, b := nodes[:2*size/5], nodes[2*size/5:]
+		a := nodes[:2*size/5]
+		b := nodes[2*size/5:]
 		w.Cut(a, b)
 		took := w.Eventually(gone(size), "each side has buried the other", func() error {
 			for _, n := range nodes {

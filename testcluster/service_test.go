@@ -123,7 +123,8 @@ func TestRegistrationsAreKept(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 5*time.Second)
-		a, b := nodes[0], nodes[1]
+		a := nodes[0]
+		b := nodes[1]
 		ctx := w.Context()
 		three := 3
 		if err := b.Client().Register(ctx, "web", api.Registration{Port: 8080, Weight: &three, Tags: []string{"canary"}}); err != nil {

@@ -162,7 +162,8 @@ func TestShardsMove(t *testing.T) {
 			}
 			testcluster.Virtual(t, func(w *World) {
 				f, nodes := newFarm(w, size.shards, size.hosts)
-				last, share := nodes[size.hosts-1], (size.shards+size.hosts-1)/size.hosts
+				last := nodes[size.hosts-1]
+				share := (size.shards + size.hosts - 1) / size.hosts
 				rest := testcluster.Without(nodes, last)
 				f.stand(rest...)
 				f.even(time.Now(), rest, 5*time.Second)

@@ -79,7 +79,10 @@ var mishaps = []mishap{
 		return w.Heal
 	}},
 	{name: "loss", sim: true, lasts: 3 * time.Minute, do: wire(func(l *memnet.Link) { l.Loss = 0.15 })},
-	{name: "slowness", sim: true, lasts: 3 * time.Minute, do: wire(func(l *memnet.Link) { l.Latency, l.Jitter = 80*ms, 80*ms })},
+	{name: "slowness", sim: true, lasts: 3 * time.Minute, do: wire(func(l *memnet.Link) {
+		l.Latency = 80 * ms
+		l.Jitter = 80 * ms
+	})},
 	{name: "streams reset", sim: true, lasts: time.Second, do: func(_ *World, nodes []*Node, r *rand.Rand) func() {
 		pick(nodes, r).Host().ResetStreams()
 		return func() {}
@@ -146,7 +149,8 @@ func (o *operators) change(w *World, n *Node) error {
 	ctx, cancel := context.WithTimeout(w.Context(), time.Second)
 	defer cancel()
 	o.turn++
-	o.wanted[n.Name], o.unclear[n.Name] = o.turn, true
+	o.wanted[n.Name] = o.turn
+	o.unclear[n.Name] = true
 	c := n.Client()
 	_, err := c.ChangeTags(ctx, api.TagsRequest{Set: map[string]string{"turn": strconv.Itoa(o.turn)}})
 	if err == nil {

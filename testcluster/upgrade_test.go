@@ -141,7 +141,8 @@ func (q *queue) end() {
 	if err != nil {
 		q.w.Fatal(err)
 	}
-	lines, last := strings.Split(strings.TrimSpace(string(log)), "\n"), uint64(0)
+	lines := strings.Split(strings.TrimSpace(string(log)), "\n")
+	last := uint64(0)
 	if len(lines) != 2*len(q.peers) {
 		q.w.Fatalf("%d held the lock, and wrote\n%s", len(q.peers), log)
 	}

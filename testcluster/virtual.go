@@ -69,7 +69,8 @@ func (v *virtual) host(n *Node) host {
 	h := &virtualHost{Host: v.net.Host(fmt.Sprintf("10.0.%d.%d", v.hosts/250, 1+v.hosts%250))}
 	h.files = n.spec.FS
 	if old, ok := n.host.(*virtualHost); ok {
-		h.files, h.log = old.files, old.log
+		h.files = old.files
+		h.log = old.log
 	}
 	if h.files == nil {
 		h.files = new(memfs.FS)
@@ -162,7 +163,10 @@ func (h *virtualHost) start(n *Node, s Spec) (*api.Client, error) {
 // config returns the configuration that all in-process worlds have in common.
 func (s Spec) config(w *World) agent.Config {
 	cfg := agent.DefaultConfig()
-	cfg.Name, cfg.Join, cfg.Tags, cfg.Version = s.Name, s.Join, s.Tags, "test"
+	cfg.Name = s.Name
+	cfg.Join = s.Join
+	cfg.Tags = s.Tags
+	cfg.Version = "test"
 	cfg.Advertise, cfg.EncryptFile, cfg.Cluster = s.Advertise, s.KeyFile, cmp.Or(s.Cluster, cfg.Cluster)
 	if s.Redis {
 		cfg.Redis.URL = "redis://" + w.StartRedis().Addr()

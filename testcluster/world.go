@@ -145,7 +145,8 @@ func (n *Node) TryStart() error {
 	if err != nil {
 		return err
 	}
-	n.client, n.up = client, true
+	n.client = client
+	n.up = true
 	ctx, cancel := context.WithCancel(n.w.Context())
 	n.follow = n.w.record.follow(ctx, cancel, n)
 	return nil

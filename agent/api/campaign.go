@@ -164,7 +164,8 @@ func (s *Campaign) stream(caller context.Context, legacy bool) error {
 		raw, _ := io.ReadAll(io.LimitReader(resp.Body, maxEventLine))
 		err := c.refused(resp, raw)
 		if p, ok := errors.AsType[*Problem](err); ok && p.Kind() == KindNotFound {
-			p.Detail, p.Fix = "this agent is too old for elections with services, shards or drains", "upgrade it"
+			p.Detail = "this agent is too old for elections with services, shards or drains"
+			p.Fix = "upgrade it"
 		}
 		return err
 	}

@@ -82,7 +82,8 @@ func TestRequests(t *testing.T) {
 	var body string
 	c := served(t, func(w http.ResponseWriter, r *http.Request) {
 		raw, _ := io.ReadAll(r.Body)
-		got, body = r, string(raw)
+		got = r
+		body = string(raw)
 		io.WriteString(w, `{"joined":["x"],"index":7,"name":"n","fence":18446744073709551615}`)
 	}, api.WithToken("tok"))
 	ctx := t.Context()

@@ -44,7 +44,12 @@ func (c Credentials) Options() ([]Option, error) {
 			return nil, fmt.Errorf("read the agent's token: %w", err)
 		}
 		source, _ := os.Stat(c.TokenFile) // after an error: nil
-		opts = append(opts, func(o *options) { o.token, o.file, o.source, o.spare = token, c.TokenFile, source, false })
+		opts = append(opts, func(o *options) {
+			o.token = token
+			o.file = c.TokenFile
+			o.source = source
+			o.spare = false
+		})
 	}
 	if c.CAFile == "" && c.CertFile == "" && c.KeyFile == "" {
 		return opts, nil

@@ -32,7 +32,8 @@ func startAgent() (socket string, stop func()) {
 	}
 	cfg := agent.DefaultConfig()
 	cfg.Name, cfg.Bind, cfg.Redis.URL = "anna", "127.0.0.1:0", "redis://:example@"+redis.Addr()
-	cfg.HTTP.Addr, cfg.HTTP.Socket = "none", filepath.Join(dir, "peer.sock")
+	cfg.HTTP.Addr = "none"
+	cfg.HTTP.Socket = filepath.Join(dir, "peer.sock")
 	a, err := agent.Start(cfg)
 	if err != nil {
 		panic(err)

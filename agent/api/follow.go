@@ -64,12 +64,14 @@ func (c *Client) FollowService(ctx context.Context, name string, q ServicesQuery
 		old   bool      // the agent has an earlier version, which does not send changes only
 	)
 	return follow(ctx, c, o, func(ctx context.Context, index uint64, wait time.Duration) (ServiceGroup, error) {
-		q.Index, q.Wait = index, wait
+		q.Index = index
+		q.Wait = wait
 		q.Changes = !old && index != 0 && index == last.Index && time.Since(whole) < o.Wait
 		g, err := c.Service(ctx, name, q)
 		var p *Problem
 		if q.Changes && errors.As(err, &p) && p.Kind() == KindBadRequest {
-			old, q.Changes = true, false
+			old = true
+			q.Changes = false
 			g, err = c.Service(ctx, name, q)
 		}
 		switch {
@@ -93,7 +95,8 @@ func (c *Client) FollowService(ctx context.Context, name string, q ServicesQuery
 // FollowMembers is like FollowService, for the members.
 func (c *Client) FollowMembers(ctx context.Context, q MembersQuery, o FollowOptions) iter.Seq2[Members, error] {
 	return follow(ctx, c, o, func(ctx context.Context, index uint64, wait time.Duration) (Members, error) {
-		q.Index, q.Wait = index, wait
+		q.Index = index
+		q.Wait = wait
 		m, err := c.Members(ctx, q)
 		if err == nil && m.Schema != SchemaMembers {
 			err = c.foreign("a list of members without its schema")
@@ -297,7 +300,10 @@ func (f *follower[T]) take(ctx context.Context, doc T) error {
 			return nil
 		}
 	}
-	f.any, f.last, f.doubted, f.settled = true, live, false, time.Time{}
+	f.any = true
+	f.last = live
+	f.doubted = false
+	f.settled = time.Time{}
 	if !f.yield(doc, nil) {
 		return errStopped
 	}

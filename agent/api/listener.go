@@ -51,7 +51,8 @@ func mayHaveToken(uid int, file fs.FileInfo) bool {
 	if dir, err := os.Stat(linuxSocketDir); err == nil && uid == owner(dir) {
 		return true // only root can create it
 	}
-	id, named := strconv.Itoa(uid), os.Getenv(EnvAgentUser)
+	id := strconv.Itoa(uid)
+	named := os.Getenv(EnvAgentUser)
 	u, err := user.LookupId(id)
 	if err != nil {
 		return named == id

@@ -73,12 +73,14 @@ func findSocket(local, remote netip.AddrPort) (socket, bool) {
 	}
 	defer syscall.Close(fd)
 
-	host, msg := binary.NativeEndian, make([]byte, header+56)
+	host := binary.NativeEndian
+	msg := make([]byte, header+56)
 	host.PutUint32(msg, uint32(len(msg)))
 	host.PutUint16(msg[4:], sockDiagByFamily)
 	host.PutUint16(msg[6:], syscall.NLM_F_REQUEST)
 	req := msg[header:]
-	req[0], req[1] = syscall.AF_INET6, syscall.IPPROTO_TCP
+	req[0] = syscall.AF_INET6
+	req[1] = syscall.IPPROTO_TCP
 	if local.Addr().Unmap().Is4() {
 		req[0] = syscall.AF_INET
 	}

@@ -55,7 +55,8 @@ type squat struct {
 func (s squat) gets(t *testing.T, opts ...api.Option) (bool, error) {
 	t.Helper()
 	if s.listen == "" {
-		s.listen, s.dial = "127.0.0.1", "127.0.0.1"
+		s.listen = "127.0.0.1"
+		s.dial = "127.0.0.1"
 	}
 	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) (err error) {
 		if s.control != nil {
@@ -72,7 +73,8 @@ func (s squat) gets(t *testing.T, opts ...api.Option) (bool, error) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	accepted, got := make(chan struct{}), make(chan bool, 1)
+	accepted := make(chan struct{})
+	got := make(chan bool, 1)
 	serve := func() {
 		var c net.Conn
 		var err error

@@ -127,7 +127,8 @@ func dialLocal(dial dialFunc) dialFunc {
 // agent at that socket refuses it. It returns nil if there is nothing to retry or the
 // retry fails.
 func (c *Client) retryAtSocket(refused *http.Response) *http.Response {
-	path, req := refused.Header.Get(SocketHeader), refused.Request
+	path := refused.Header.Get(SocketHeader)
+	req := refused.Request
 	switch refused.StatusCode {
 	case http.StatusForbidden:
 	case http.StatusUnauthorized:

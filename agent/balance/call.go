@@ -89,7 +89,8 @@ func (c *call) first() (selector.Turn[*Peer], error) {
 	want := c.want()
 	for began := time.Now(); ; {
 		// Read these before the pick, since a view may arrive meanwhile.
-		updated, wait := *c.w.updated.Load(), c.t.Wait
+		updated := *c.w.updated.Load()
+		wait := c.t.Wait
 		if c.w.view.Load().Changed.IsZero() {
 			wait = max(wait, firstWait)
 		}
@@ -157,7 +158,8 @@ func (c *call) try(turn selector.Turn[*Peer]) (*http.Response, Try) {
 	body, err := c.body.next()
 	if err != nil {
 		turn.Cancel()
-		try.Err, try.ours = fmt.Errorf("rewind the request's body: %w", err), true
+		try.Err = fmt.Errorf("rewind the request's body: %w", err)
+		try.ours = true
 		return nil, try
 	}
 	ctx, cancel := c.context()
@@ -180,7 +182,8 @@ func (c *call) try(turn selector.Turn[*Peer]) (*http.Response, Try) {
 		if err == nil {
 			resp.Body.Close()
 		}
-		resp, err = nil, errTryTimeout
+		resp = nil
+		err = errTryTimeout
 	}
 	if err != nil {
 		try.Err = explain(ctx, err)

@@ -60,7 +60,8 @@ func (t *town) flip(i int) uint64 {
 	if m.Services[0].Health == health {
 		health = "passing"
 	}
-	m.Index, m.Services = v.Index, []cluster.Service{{Name: "web", Port: 80, Health: health}}
+	m.Index = v.Index
+	m.Services = []cluster.Service{{Name: "web", Port: 80, Health: health}}
 	t.view = v
 	close(t.changed)
 	t.changed = make(chan struct{})

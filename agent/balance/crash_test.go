@@ -38,7 +38,8 @@ func TestNoRequestFails(t *testing.T) {
 		base := &http.Transport{DialContext: program.DialContext}
 		w.Cleanup(base.CloseIdleConnections)
 		tr := balance.NewTransport(web)
-		tr.Base, tr.TryTimeout = base, 250*time.Millisecond
+		tr.Base = base
+		tr.TryTimeout = 250 * time.Millisecond
 		client := http.Client{Transport: tr}
 
 		back := func(n *testcluster.Node) func() {

@@ -30,7 +30,9 @@ func webServers() (agentAddr string, programs []*httptest.Server, stop func()) {
 		n, _ := strconv.ParseUint(port, 10, 16)
 
 		cfg := agent.DefaultConfig()
-		cfg.Name, cfg.Bind, cfg.HTTP.Addr = name, "127.0.0.1:0", "127.0.0.1:0"
+		cfg.Name = name
+		cfg.Bind = "127.0.0.1:0"
+		cfg.HTTP.Addr = "127.0.0.1:0"
 		cfg.Services = []agent.ServiceConfig{{Name: "web", Port: uint16(n)}}
 		if len(agents) > 0 {
 			cfg.Join = []string{agents[0].GossipAddr()}

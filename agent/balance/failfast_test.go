@@ -63,7 +63,8 @@ func TestFastFailureAttractsNoRequests(t *testing.T) {
 					status := http.StatusOK
 					if broken.Load() && r.URL.Host == "10.1.0.2:80" {
 						if got.Add(1); fails {
-							status, took = fault.status, float64(100*time.Microsecond)
+							status = fault.status
+							took = float64(100 * time.Microsecond)
 						}
 					}
 					if time.Sleep(time.Duration(took)); status == 0 {

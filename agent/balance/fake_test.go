@@ -94,7 +94,9 @@ func (a *fakeAgent) all() []string {
 func (a *fakeAgent) restart(instance string, index uint64, peers ...string) {
 	a.down()
 	a.mu.Lock()
-	a.instance, a.index, a.peers = instance, index, peers
+	a.instance = instance
+	a.index = index
+	a.peers = peers
 	a.mu.Unlock()
 	a.up()
 }

@@ -43,7 +43,8 @@ func (w *Watch) follow(ctx context.Context) {
 
 // service updates the view and the selector from g.
 func (f *follower) service(ctx context.Context, g api.ServiceGroup) {
-	v, old := View{Index: g.Index, Known: len(g.Instances)}, f.view.Load()
+	v := View{Index: g.Index, Known: len(g.Instances)}
+	old := f.view.Load()
 	defer f.inFlight.update(g.Instances) // when the failed ones are out of rotation
 	if f.cfg.Policy == Owner {
 		v.Peers, _ = f.cfg.ofInstances(g.Instances, f.home)
@@ -120,7 +121,8 @@ func (f *follower) meet(ctx context.Context, st api.Status) error {
 		}
 		f.home = m.Tags[f.cfg.ZoneTag]
 	}
-	f.instance, f.name = st.Node.Instance, st.Node.Name
+	f.instance = st.Node.Instance
+	f.name = st.Node.Name
 	return nil
 }
 

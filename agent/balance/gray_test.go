@@ -57,7 +57,8 @@ func withBusyWeb(w *testcluster.World, f func(*busyWeb)) {
 	for _, n := range b.nodes {
 		tr := balance.NewTransport(start(w.TB, balance.Config{Service: "web", Client: n.Client()}, nil))
 		tr.OwnBudget()
-		tr.Base, tr.TryTimeout = &http.Transport{DialContext: n.Dial}, 500*time.Millisecond
+		tr.Base = &http.Transport{DialContext: n.Dial}
+		tr.TryTimeout = 500 * time.Millisecond
 		running.Go(func() {
 			for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
 				running.Go(func() {

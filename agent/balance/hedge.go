@@ -131,7 +131,8 @@ func (c *call) hedged(turn selector.Turn[*Peer]) (*http.Response, Try) {
 	start := func(turn selector.Turn[*Peer], tried ...Try) *leg {
 		l := &leg{leash: newLeash(c.req.Context())}
 		own := *c
-		own.leash, own.tried = l.leash, tried
+		own.leash = l.leash
+		own.tried = tried
 		go func() {
 			l.resp, l.try = own.try(turn)
 			ended <- l
@@ -153,7 +154,8 @@ func (c *call) hedged(turn selector.Turn[*Peer]) (*http.Response, Try) {
 	if second != nil && !got.good() {
 		c.tried = append(c.tried, got.try)
 		got.drop()
-		got, second = <-ended, nil
+		got = <-ended
+		second = nil
 	}
 	if got.good() {
 		c.w.pace.note(time.Since(began))

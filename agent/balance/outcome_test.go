@@ -151,7 +151,8 @@ func TestClientTimeout(t *testing.T) {
 		if !errors.As(err, &timeout) || !timeout.Timeout() {
 			t.Errorf("got %v", err)
 		}
-		f.tr.TryTimeout, c.Timeout = time.Second, 0
+		f.tr.TryTimeout = time.Second
+		c.Timeout = 0
 		_, err = c.Get("http://web/")
 		if !errors.As(err, &timeout) || !timeout.Timeout() {
 			t.Errorf("got %v", err)

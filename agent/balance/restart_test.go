@@ -144,7 +144,12 @@ func TestIndexOfAnEarlierStart(t *testing.T) {
 		var once sync.Once
 		a.change(func() {
 			a.spoil = func(w http.ResponseWriter, r *http.Request) bool {
-				once.Do(func() { a.change(func() { a.instance, a.peers = "2", []string{"c"} }) })
+				once.Do(func() {
+					a.change(func() {
+						a.instance = "2"
+						a.peers = []string{"c"}
+					})
+				})
 				return false
 			}
 			a.index++

@@ -36,7 +36,8 @@ func meetAt(t *testing.T, load float64, p selector.Policy, hedge bool, fault sim
 			}
 			tr := balance.NewTransport(w)
 			tr.OwnBudget()
-			tr.Base, tr.Hedge = service, hedge
+			tr.Base = service
+			tr.Hedge = hedge
 			programs = append(programs, tr)
 		}
 		out = service.Run(programs, load, fault)

@@ -50,7 +50,8 @@ func Start(cfg Config) (*Watch, error) {
 		if err != nil {
 			return nil, fmt.Errorf("start watch: %w", err)
 		}
-		w.client, w.owned = c, true
+		w.client = c
+		w.owned = true
 	}
 	w.read = cfg.selector()
 	w.peers = selector.New(w.read)

@@ -254,9 +254,15 @@ func TestChoice(t *testing.T) {
 		if got := turns(func(c *balance.Config) { c.Policy = selector.ByKey }); !strings.Contains(got, ":6]") {
 			t.Errorf("by key: %s", got)
 		}
-		expect(t, "by zone", turns(func(c *balance.Config) { c.ZoneTag, c.Home = "zone", "z-c" }), "map[c:6]")
+		expect(t, "by zone", turns(func(c *balance.Config) {
+			c.ZoneTag = "zone"
+			c.Home = "z-c"
+		}), "map[c:6]")
 		expect(t, "tuned", turns(func(c *balance.Config) {
-			c.Tune = func(s *selector.Config[*balance.Peer]) { s.Self, s.SelfRule = "a", selector.SelfNever }
+			c.Tune = func(s *selector.Config[*balance.Peer]) {
+				s.Self = "a"
+				s.SelfRule = selector.SelfNever
+			}
 		}), "map[b:3 c:3]")
 	})
 }

@@ -51,7 +51,8 @@ func TestAssign(t *testing.T) {
 		size := []struct{ shards, hosts int }{{1, 3}, {12, 3}, {64, 5}, {7, 12}, {64, 30}, {1000, 30}}[seed%6]
 		f := &fleet{shards: size.shards}
 		for step := range size.hosts + 10 {
-			before, gone := shard.Assign(f.shards, f.candidates), shard.None
+			before := shard.Assign(f.shards, f.candidates)
+			gone := shard.None
 			ids := func(indexes []int) (out []string) {
 				for _, i := range indexes {
 					out = append(out, append([]api.Candidate{{}}, f.candidates...)[i+1].ID)
@@ -66,7 +67,8 @@ func TestAssign(t *testing.T) {
 			case rng.IntN(2) == 0 && !slices.ContainsFunc(f.candidates, func(c api.Candidate) bool { return c.Draining }):
 				f.candidates[at].Draining, gone = true, at
 			default:
-				f.candidates, gone = slices.Delete(f.candidates, at, at+1), at
+				f.candidates = slices.Delete(f.candidates, at, at+1)
+				gone = at
 			}
 			a := shard.Assign(f.shards, f.candidates)
 			var moving []int

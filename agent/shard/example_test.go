@@ -62,7 +62,9 @@ func hostWithRedis() (client *api.Client, redisURL string, stop func()) {
 		log.Fatal(err)
 	}
 	cfg := agent.DefaultConfig()
-	cfg.Name, cfg.Bind, cfg.HTTP.Addr = "host-a", "127.0.0.1:0", "127.0.0.1:0"
+	cfg.Name = "host-a"
+	cfg.Bind = "127.0.0.1:0"
+	cfg.HTTP.Addr = "127.0.0.1:0"
 	a, err := agent.Start(cfg)
 	if err != nil {
 		log.Fatal(err)

@@ -210,7 +210,9 @@ func (g *Group) Owner(key string) (o Owner, ok bool) {
 		return o, false
 	}
 	c := &p.Candidates[h]
-	o.Node, o.Addr, o.Self = c.Node, c.Addr, h == p.Self
+	o.Node = c.Node
+	o.Addr = c.Addr
+	o.Self = h == p.Self
 	if at := slices.IndexFunc(c.Owned, func(x api.Owned) bool { return x.Shard == o.Shard }); at >= 0 {
 		o.Fence = c.Owned[at].Fence
 	}

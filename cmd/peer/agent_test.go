@@ -192,7 +192,8 @@ func TestAgentAddr(t *testing.T) {
 		{"other", dir + "/new", elsewhere, "unix://" + dir + "/new"},
 	} {
 		cfg := agent.Config{Name: c.name}
-		cfg.HTTP.Addr, cfg.HTTP.Socket = c.addr, c.socket
+		cfg.HTTP.Addr = c.addr
+		cfg.HTTP.Socket = c.socket
 		if c.addr != elsewhere {
 			cfg.HTTP.TLS.CertFile = "cert.pem"
 		}

@@ -45,7 +45,8 @@ func TestCheckHeadersStaySecret(t *testing.T) {
 	}
 	ca := put("ca.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: target.Certificate().Raw})))
 	other := startAgent(t, "other", func(*agent.Config) {})
-	addr, consul := freeAddr(), freeAddr()
+	addr := freeAddr()
+	consul := freeAddr()
 	env := append(os.Environ(), "PEER_CONFIG="+put("peer.yaml", fmt.Sprintf(`
 name: checked
 bind: %s
@@ -60,7 +61,8 @@ services:
 	said := map[string]string{}
 	run := func(args ...string) string {
 		cmd := exec.Command("peer", args...)
-		cmd.Env, cmd.Dir = env, dir
+		cmd.Env = env
+		cmd.Dir = dir
 		out, _ := cmd.CombinedOutput() // the errors are part of it
 		said[fmt.Sprint("peer ", args)] = string(out)
 		return string(out)
@@ -88,7 +90,8 @@ services:
 	start := func(log string) (stop func()) {
 		var b bytes.Buffer
 		cmd := exec.CommandContext(t.Context(), "peer", "agent", "--log-level", "trace")
-		cmd.Env, cmd.Stderr = env, &b
+		cmd.Env = env
+		cmd.Stderr = &b
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}

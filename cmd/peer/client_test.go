@@ -54,7 +54,10 @@ func runHere(t testing.TB, env []string, args ...string) (code int, stdout, stde
 // HEALTHCHECK and ExecReload have the environment of the agent.
 func TestHealthInTheEnvironmentOfAnAgentWithTLS(t *testing.T) {
 	cert, key := putCert(t, t.TempDir())
-	a := startAgent(t, "a", func(c *agent.Config) { c.HTTP.TLS.CertFile, c.HTTP.TLS.KeyFile = cert, key })
+	a := startAgent(t, "a", func(c *agent.Config) {
+		c.HTTP.TLS.CertFile = cert
+		c.HTTP.TLS.KeyFile = key
+	})
 	env := []string{"PEER_HTTP_ADDR=" + a.HTTPAddr(), "PEER_HTTP_SOCKET=" + a.Socket(), "PEER_HTTP_TLS_CERT_FILE=" + cert, "PEER_HTTP_TLS_KEY_FILE=" + key}
 	if code, out, said := runHere(t, env, "health"); code != 0 {
 		t.Errorf("code %d: %s%s", code, out, said)

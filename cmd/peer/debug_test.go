@@ -47,7 +47,10 @@ services: [{name: web, port: 1, check: {http: "http://127.0.0.1:1/healthz?api_ke
 	peer := func(args ...string) (stdout, stderr string, err error) {
 		var out, errOut bytes.Buffer
 		cmd := exec.Command("peer", args...)
-		cmd.Env, cmd.Dir, cmd.Stdout, cmd.Stderr = env, dir, &out, &errOut
+		cmd.Env = env
+		cmd.Dir = dir
+		cmd.Stdout = &out
+		cmd.Stderr = &errOut
 		err = cmd.Run()
 		return out.String(), errOut.String(), err
 	}

@@ -56,7 +56,8 @@ func newElectorate(t *testing.T, hosts ...string) *electorate {
 
 func (e *electorate) startAgent(host, socket string) {
 	e.agents[host] = startAgent(e, host, func(c *agent.Config) {
-		c.Redis.URL, c.DNS.Addr = "redis://"+e.redis.Addr(), "127.0.0.1:0"
+		c.Redis.URL = "redis://" + e.redis.Addr()
+		c.DNS.Addr = "127.0.0.1:0"
 		if socket != "" {
 			c.HTTP.Socket = socket
 		}
@@ -176,7 +177,8 @@ func TestElectShards(t *testing.T) {
 func TestExampleLeaderBehindHAProxy(t *testing.T) {
 	slow.Full(t)
 	e := newElectorate(t, "a", "b")
-	haproxy, locks := tool(t, "haproxy"), lockClient(t, e.redis)
+	haproxy := tool(t, "haproxy")
+	locks := lockClient(t, e.redis)
 	stand := func(host string) *process {
 		return e.stand(host, "--service=web", fmt.Sprint("--port=", startBackend(t, host).port))
 	}

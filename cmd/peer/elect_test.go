@@ -58,7 +58,8 @@ func TestElectOneAfterTheOther(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
-	pids, fences := newDiary(t), newDiary(t)
+	pids := newDiary(t)
+	fences := newDiary(t)
 	var all []*process
 	for i := range 3 {
 		all = append(all, peerElect(t, r, "--ttl", "1m", "--grace", "100ms", "chief", "--", "sh", "-c",

@@ -74,7 +74,10 @@ func TestExampleRollingRestartOfTwo(t *testing.T) {
 	t.Parallel()
 	tool(t, "curl")
 	r := testredis.StartAny(t)
-	c, web, began, dir := lockClient(t, r), startBackend(t, "web"), newDiary(t), t.TempDir()
+	c := lockClient(t, r)
+	web := startBackend(t, "web")
+	began := newDiary(t)
+	dir := t.TempDir()
 	restart := putFile(t, dir, "restart", `echo $1 >>`+began.path+`; until test -e "$0.$1"; do sleep 0.1; done`)
 	var seeds []string
 	var sockets [][]string
@@ -98,7 +101,8 @@ func TestExampleRollingRestartOfTwo(t *testing.T) {
 		t.Fatal(text)
 	}
 	for back := range 4 {
-		out, waiting := min(2, 4-back), max(2-back, 0)
+		out := min(2, 4-back)
+		waiting := max(2-back, 0)
 		eventually(t, fmt.Sprintf("%d are back, %d restart and %d wait", back, out, waiting), func() bool {
 			return len(began.lines()) == back+out && len(inspect(t, c, "restart-web").Waiters) == waiting && inRotation(4-out)
 		})

@@ -130,7 +130,8 @@ func startTool(t testing.TB, path string, args ...string) *process {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.Stdout, p.Stderr = log, log
+	p.Stdout = log
+	p.Stderr = log
 	p.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	t.Cleanup(func() {
 		log.Close()
@@ -278,7 +279,8 @@ func TestExampleHAProxyReloads(t *testing.T) {
 	t.Parallel()
 	haproxy := tool(t, "haproxy")
 	at, _, _ := twoBackends(t, func(c *agent.Config) { c.DNS.Addr = freeAddr() })
-	addr, dns := freeAddr(), at.DNSAddr()
+	addr := freeAddr()
+	dns := at.DNSAddr()
 	cfg, ask := haproxyExample(t, dns, addr, " 1s", " 100ms") // ten times as many lookups
 	dir := filepath.Dir(cfg)
 	startTool(t, haproxy, "-W", "-db", "-p", filepath.Join(dir, "haproxy.pid"), "-f", cfg)
@@ -355,13 +357,19 @@ func TestExampleTraefik(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	traefik := tool(t, "traefik")
-	a, b := startBackend(t, "a"), startBackend(t, "b")
+	a := startBackend(t, "a")
+	b := startBackend(t, "b")
 	other := startAgent(t, "b", b.runsWeb)
 	consul := freeAddr()
 	begin := func() *agent.Agent {
-		return startAgent(t, "a", func(c *agent.Config) { c.Join, c.Consul.Addr = []string{other.GossipAddr()}, consul; a.runsWeb(c) })
+		return startAgent(t, "a", func(c *agent.Config) {
+			c.Join = []string{other.GossipAddr()}
+			c.Consul.Addr = consul
+			a.runsWeb(c)
+		})
 	}
-	at, addr := begin(), freeAddr()
+	at := begin()
+	addr := freeAddr()
 	cfg := example(t, t.TempDir(), "traefik/traefik.yaml", "127.0.0.1:8500", consul, "127.0.0.1:8000", addr, "{{ .Name }}.localhost", "127.0.0.1")
 	startTool(t, traefik, "--configFile="+cfg)
 	follows(t, addr, b)
@@ -422,7 +430,8 @@ func TestNginxUpstreams(t *testing.T) {
 	t.Parallel()
 	tool(t, "jq")
 	dir := t.TempDir()
-	script, file := example(t, dir, "nginx/reload-nginx"), filepath.Join(dir, "web.conf")
+	script := example(t, dir, "nginx/reload-nginx")
+	file := filepath.Join(dir, "web.conf")
 	for _, tt := range []struct{ name, instances, want string }{
 		{"a warning beside another", `{"addr":"10.0.0.1","health":"warning"},{"addr":"10.0.0.2","health":""}`, "10.0.0.2"},
 		{"a zone", `{"addr":"fe80::1%eth0"},{"addr":"::2"}`, "[::2]"},
@@ -446,11 +455,13 @@ func TestExampleRollingRestart(t *testing.T) {
 	t.Parallel()
 	tool(t, "curl")
 	r := testredis.StartAny(t)
-	a, b := startBackend(t, "a"), startBackend(t, "b")
+	a := startBackend(t, "a")
+	b := startBackend(t, "b")
 	at := startAgent(t, "a", a.runsWeb)
 	other := startAgent(t, "b", func(c *agent.Config) { c.Join = []string{at.GossipAddr()}; b.runsWeb(c) })
 	dir := t.TempDir()
-	restart, runs := filepath.Join(dir, "restart"), filepath.Join(dir, "runs")
+	restart := filepath.Join(dir, "restart")
+	runs := filepath.Join(dir, "runs")
 	if err := os.WriteFile(restart, []byte("#!/bin/sh\npeer services --eligible -o addr web >>"+runs+"\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -619,7 +630,10 @@ func TestExampleDashboard(t *testing.T) {
 	t.Parallel()
 	tool(t, "prometheus")
 	r := testredis.StartAny(t)
-	at := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL, c.DNS.Addr = "redis://"+r.Addr(), "127.0.0.1:0" })
+	at := startAgent(t, "a", func(c *agent.Config) {
+		c.Redis.URL = "redis://" + r.Addr()
+		c.DNS.Addr = "127.0.0.1:0"
+	})
 	cfg := filepath.Join(t.TempDir(), "prometheus.yml")
 	text := fmt.Sprintf("global: {scrape_interval: 1s}\nscrape_configs: [{job_name: peer-agent, static_configs: [{targets: [%q]}]}]\n", at.HTTPAddr())
 	if err := os.WriteFile(cfg, []byte(text), 0o600); err != nil {

@@ -36,12 +36,15 @@ func httpAgent(t testing.TB, r *testredis.Server) string {
 // script prepares a program that holds a lock over HTTP, in the language args[0].
 func script(t testing.TB, addr string, args ...string) *process {
 	t.Helper()
-	program, file := "sh", "testdata/http/lock.sh"
+	program := "sh"
+	file := "testdata/http/lock.sh"
 	switch args[0] {
 	case "python":
-		program, file = "python3", "examples/http-lock/lock.py"
+		program = "python3"
+		file = "examples/http-lock/lock.py"
 	case "node":
-		program, file = "node", "examples/http-lock/lock.mjs"
+		program = "node"
+		file = "examples/http-lock/lock.mjs"
 	}
 	p := peerLock(t, nil)
 	path, err := exec.LookPath(program)
@@ -251,14 +254,19 @@ func TestLeaseEndsWithItsProcess(t *testing.T) {
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
 	dir := t.TempDir()
-	startAgent(t, "a", func(c *agent.Config) { c.Redis.URL, c.HTTP.Socket = "redis://"+r.Addr(), dir+"/s" })
+	startAgent(t, "a", func(c *agent.Config) {
+		c.Redis.URL = "redis://" + r.Addr()
+		c.HTTP.Socket = dir + "/s"
+	})
 	p := peerLock(t, nil)
 	path, err := exec.LookPath("sh")
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.Path, p.Args = path, []string{"sh", "-c", `lease=$(curl -sS --fail --unix-socket "$0/s" -d '{"ttl_ms":600000,"pid":'$$'}' http://localhost/v1/locks/demo) && echo $$ >"$0/pid"; sleep 60`, dir}
-	p.Stdout, p.Stderr = nil, nil
+	p.Path = path
+	p.Args = []string{"sh", "-c", `lease=$(curl -sS --fail --unix-socket "$0/s" -d '{"ttl_ms":600000,"pid":'$$'}' http://localhost/v1/locks/demo) && echo $$ >"$0/pid"; sleep 60`, dir}
+	p.Stdout = nil
+	p.Stderr = nil
 	p.start()
 	number(t, dir+"/pid")
 	time.Sleep(300 * time.Millisecond) // curl is gone: time for a wrong release to show

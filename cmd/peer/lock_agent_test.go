@@ -55,7 +55,8 @@ func (p *process) as(uid uint32) *process {
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	p.Path, p.Dir = filepath.Join(dir, "peer"), "/"
+	p.Path = filepath.Join(dir, "peer")
+	p.Dir = "/"
 	p.SysProcAttr.Credential = &syscall.Credential{Uid: uid, Gid: uid}
 	return p
 }
@@ -144,7 +145,8 @@ func TestLockWithoutThePassword(t *testing.T) {
 func TestLockWhereTheAgentDoes(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	ofFile, ofAgent := testredis.StartAny(t), testredis.StartAny(t)
+	ofFile := testredis.StartAny(t)
+	ofAgent := testredis.StartAny(t)
 	a := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + ofAgent.Addr() })
 	file := emptyFile(t)
 	write := func(name string) {
@@ -282,7 +284,10 @@ func TestWaitOutlivesTheAgent(t *testing.T) {
 			t.Fatal(err)
 		}
 		addr := freeAddr()
-		config := func(c *agent.Config) { c.Redis.URL, c.HTTP.Addr = "redis://"+r.Addr(), addr }
+		config := func(c *agent.Config) {
+			c.Redis.URL = "redis://" + r.Addr()
+			c.HTTP.Addr = addr
+		}
 		a := startAgent(t, "a", config)
 		waiters := func() int { return len(inspect(t, c, name).Waiters) }
 		p := peerLock(t, nil, "--wait", "1m", name, "--", "echo", "ran").through(a.HTTPAddr()).start()
@@ -332,7 +337,8 @@ func TestLockKeptByAnOrphan(t *testing.T) {
 	c := lockClient(t, r)
 	file := filepath.Join(t.TempDir(), "pid")
 	p := peerLock(t, nil, "--ttl", "3s", "demo", "--", "sh", "-c", `sh -c 'echo $$ >"$0"; exec sleep 60' "$0" & wait`, file).through(lockAgent(t, r))
-	p.Stdout, p.Stderr = nil, nil
+	p.Stdout = nil
+	p.Stderr = nil
 	p.start()
 	child := number(t, file)
 	p.suspend() // else it kills the child when its guard is dead

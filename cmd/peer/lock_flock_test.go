@@ -95,7 +95,9 @@ func TestCommandRunsAsUnderFlock(t *testing.T) {
 					c.want = c.flock
 				}
 				p := peerLock(t, r)
-				p.Path, p.Args, p.Dir = "/bin/sh", []string{"sh", "-c", c.line + "; echo $?"}, dir
+				p.Path = "/bin/sh"
+				p.Args = []string{"sh", "-c", c.line + "; echo $?"}
+				p.Dir = dir
 				p.Env = append(p.Env, "RUN="+run)
 				p.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // no terminal, as under cron
 				if p.run(); strings.TrimSuffix(p.out.String(), "\n") != c.want {

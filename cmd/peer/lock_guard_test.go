@@ -48,9 +48,11 @@ func TestLockStoppedIsNotDead(t *testing.T) {
 	c := lockClient(t, r)
 	dir := t.TempDir()
 	p := peerLock(t, r, "--ttl", "1m", "demo", "--", "sh", "-c", `echo $$ >"$0/command"; until test -e "$0/end"; do sleep 0.02; done`, dir)
-	p.Stdout, p.Stderr = nil, nil
+	p.Stdout = nil
+	p.Stderr = nil
 	p.start()
-	command, guard := number(t, dir+"/command"), guardOf(t, p.Process.Pid)
+	command := number(t, dir+"/command")
+	guard := guardOf(t, p.Process.Pid)
 	p.suspend()
 	if err := os.WriteFile(dir+"/end", nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -82,7 +84,8 @@ func TestLockGuardKeepsSecrets(t *testing.T) {
 	start := func() *process {
 		p := peerLock(t, nil, "--ttl", "10m", "demo", "--", "sh", "-c", `env >"$0/env"; echo $$ >"$0/command"; exec sleep 60`, dir)
 		p.Env = append(p.Env, "PEER_REDIS_URL=redis://:"+secret+"@"+r.Addr())
-		p.Stdout, p.Stderr = nil, nil
+		p.Stdout = nil
+		p.Stderr = nil
 		return p.start()
 	}
 	p := start()

@@ -20,7 +20,8 @@ func TestSlots(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	socket, c, d := "unix://"+lockAgent(t, r), lockClient(t, r), newDiary(t)
-	direct, agent := "--redis=redis://"+r.Addr(), "--addr="+socket
+	direct := "--redis=redis://" + r.Addr()
+	agent := "--addr=" + socket
 	command := func(args ...string) *process {
 		p := peerLock(t, nil)
 		p.Args = append([]string{"peer"}, args...)

@@ -65,7 +65,8 @@ func peerLock(t testing.TB, r *testredis.Server, args ...string) *process {
 	if r != nil {
 		p.Env = append(p.Env, "PEER_REDIS_URL=redis://"+r.Addr())
 	}
-	p.Stdout, p.Stderr = &p.out, &p.errOut
+	p.Stdout = &p.out
+	p.Stderr = &p.errOut
 	p.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	p.WaitDelay = 5 * time.Second
 	return p
@@ -728,7 +729,8 @@ func TestLockKnownLossIsShort(t *testing.T) {
 	r := testredis.StartAny(t)
 	dir := t.TempDir()
 	p := peerLock(t, r, "--ttl", "10m", "--grace", "4m", "demo", "--", "sh", "-c", stubborn, dir)
-	p.Stdout, p.Stderr = nil, nil
+	p.Stdout = nil
+	p.Stderr = nil
 	p.start()
 	pid := number(t, dir+"/command")
 	t.Cleanup(func() { _ = syscall.Kill(pid, syscall.SIGKILL) })

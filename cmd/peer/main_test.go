@@ -142,7 +142,8 @@ func cmdExits(ts *testscript.TestScript, neg bool, args []string) {
 	err = ts.Exec(args[1], args[2:]...)
 	var ee *exec.ExitError
 	if errors.As(err, &ee) {
-		got, err = ee.ExitCode(), nil
+		got = ee.ExitCode()
+		err = nil
 	}
 	ts.Check(err)
 	if got != want {
@@ -276,9 +277,11 @@ func cmdMode(ts *testscript.TestScript, _ bool, args []string) {
 // the manual, as they stand, but with $WORK in place of /usr/local/bin.
 func cmdExamples(ts *testscript.TestScript, _ bool, names []string) {
 	for _, name := range names {
-		text, indent := "", "    peer "
+		text := ""
+		indent := "    peer "
 		if v := cmdline.Find(cli.App().Commands, name); v != nil {
-			text, indent = v.Examples, "peer "
+			text = v.Examples
+			indent = "peer "
 		} else if page, ok := manual.Page(name); ok {
 			text = page
 		}
@@ -347,7 +350,9 @@ func emptyFile(t testing.TB) string {
 func startAgent(t testing.TB, name string, edit func(*agent.Config)) *agent.Agent {
 	t.Helper()
 	c := agent.DefaultConfig()
-	c.Name, c.Bind, c.HTTP.Addr = name, "127.0.0.1:0", "127.0.0.1:0"
+	c.Name = name
+	c.Bind = "127.0.0.1:0"
+	c.HTTP.Addr = "127.0.0.1:0"
 	dir, err := os.MkdirTemp("", "peer") // t.TempDir is too long for a socket
 	if err != nil {
 		t.Fatal(err)

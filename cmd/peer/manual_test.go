@@ -57,7 +57,8 @@ var (
 func commandLines(page string) (blocks, text []string) {
 	find := func(line string) (out []string) {
 		for m := peerWord.FindStringSubmatch(line); m != nil; m = peerWord.FindStringSubmatch(line) {
-			out, line = append(out, m[1]), m[1]
+			out = append(out, m[1])
+			line = m[1]
 		}
 		return out
 	}
@@ -80,22 +81,28 @@ func commandLines(page string) (blocks, text []string) {
 // shellWords splits the first command of a line of shell.
 func shellWords(line string) (words []string) {
 	line = substitution.ReplaceAllString(line, "1")
-	quote, word, open := rune(0), "", false
+	quote := rune(0)
+	word := ""
+	open := false
 	for _, r := range line + "\n" {
 		switch {
 		case quote != 0 && r == quote:
 			quote = 0
 		case quote == 0 && (r == '\'' || r == '"'):
-			quote, open = r, true
+			quote = r
+			open = true
 		case quote == 0 && strings.ContainsRune(" \n;&|<>)#", r):
 			if open {
-				words, word, open = append(words, word), "", false
+				words = append(words, word)
+				word = ""
+				open = false
 			}
 			if r != ' ' {
 				return words
 			}
 		default:
-			word, open = word+string(r), true
+			word = word + string(r)
+			open = true
 		}
 	}
 	return words
@@ -159,7 +166,9 @@ func misunderstood(t *testing.T, words []string, whole bool) string {
 			asks := v.Flag("addr") != nil && !v.RunsCommand && !slices.Contains([]string{"debug", "doctor", "top"}, v.Name)
 			switch {
 			case !whole && v.Name != "help":
-				v.RunsCommand, v.Args, v.Run = false, []cmdline.Arg{{Optional: true, Repeats: true}}, func(*cmdline.Call) error { return nil }
+				v.RunsCommand = false
+				v.Args = []cmdline.Arg{{Optional: true, Repeats: true}}
+				v.Run = func(*cmdline.Call) error { return nil }
 			case v.Run != nil && v.Name != "help" && !asks:
 				v.Run = func(inv *cmdline.Call) error {
 					if v.RunsCommand && !slices.Contains(inv.Args, "--") {
@@ -215,7 +224,8 @@ func TestMetricsInTheManual(t *testing.T) {
 		return slices.Compact(out)
 	}
 	page, _ := manual.Page("metrics")
-	have, told := names(string(body), `(?m)^# TYPE (peer_\w+)`), names(page, "`(peer_\\w+)`")
+	have := names(string(body), `(?m)^# TYPE (peer_\w+)`)
+	told := names(page, "`(peer_\\w+)`")
 	if len(have) < 30 || !slices.Equal(have, told) {
 		t.Errorf("an agent has\n%s\nthe manual\n%s", strings.Join(have, "\n"), strings.Join(told, "\n"))
 	}

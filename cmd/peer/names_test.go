@@ -260,7 +260,8 @@ func dnsShows(t *testing.T, a *agent.Agent, e entry) bool {
 	}
 	// leads reports whether the name has the address of e, or is its host name or an alias of it.
 	leads := func(name string) bool {
-		want, qtype := dns.Fqdn(e.addr()), dns.TypeA
+		want := dns.Fqdn(e.addr())
+		qtype := dns.TypeA
 		if ip, err := netip.ParseAddr(e.addr()); err == nil {
 			if want = ip.Unmap().String(); ip.Unmap().Is6() {
 				qtype = dns.TypeAAAA

@@ -35,7 +35,8 @@ func TestNoSecretIsShown(t *testing.T) {
 		"PEER_HTTP_TOKEN_FILE="+put("token", "CANARY-3\n"), "PEER_ENCRYPT_FILE="+put("key", key+"\n"))
 	var log bytes.Buffer
 	agent := exec.Command("peer", "agent", "--name", "solo", "--bind", "127.0.0.1:0", "--http", "127.0.0.1:0", "--log-level", "trace")
-	agent.Env, agent.Stderr = env, &log
+	agent.Env = env
+	agent.Stderr = &log
 	if err := agent.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -84,7 +84,8 @@ func (s *session) start(host, command string) {
 	cmd := exec.Command("sh", "-c", line)
 	cmd.Dir = s.dir
 	cmd.Env = append(slices.Clone(s.env), "PEER_NAME="+host)
-	s.screen[host], s.told[host] = open(s.t, cmd), 0
+	s.screen[host] = open(s.t, cmd)
+	s.told[host] = 0
 	s.last = host
 	fmt.Fprintf(&s.out, "%s$ %s\n", host, command)
 }
@@ -246,14 +247,16 @@ func (s *session) checkReadme(golden string) {
 	section, _, _ = strings.Cut(section, "\n## ")
 	_, shown, _ := strings.Cut(section, "```console\n")
 	shown, _, _ = strings.Cut(shown, "```")
-	rest, n := "\n"+golden, 0
+	rest := "\n" + golden
+	n := 0
 	for line := range strings.Lines(shown) {
 		_, after, ok := strings.Cut(rest, "\n"+line)
 		if !ok {
 			t.Errorf("README.md shows a line that the session does not have there: %s", line)
 			continue
 		}
-		rest, n = "\n"+after, n+1
+		rest = "\n" + after
+		n = n + 1
 	}
 	if n < 10 {
 		t.Errorf("README.md shows %d lines of the session", n)

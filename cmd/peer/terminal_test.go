@@ -60,7 +60,9 @@ func open(t testing.TB, cmd *exec.Cmd) *screen {
 		t.Fatal(err)
 	}
 	defer tty.Close()
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = tty, tty, tty
+	cmd.Stdin = tty
+	cmd.Stdout = tty
+	cmd.Stderr = tty
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -193,7 +195,8 @@ func TestLockTerminalIsGivenBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := peerLock(t, testredis.StartAny(t))
-	p.Path, p.Args = "/bin/sh", []string{"sh", "-c", `peer lock demo -- "$0"; echo "code=$?"; read x; echo "got:$x"`, bad}
+	p.Path = "/bin/sh"
+	p.Args = []string{"sh", "-c", `peer lock demo -- "$0"; echo "code=$?"; read x; echo "got:$x"`, bad}
 	s := open(t, p.Cmd)
 	s.expect("code=127")
 	s.enter("hello\n")
@@ -335,7 +338,8 @@ func shell(t *testing.T, r *testredis.Server) *screen {
 		testenv.Unavailable(t, "bash", err.Error())
 	}
 	p := peerLock(t, r)
-	p.Path, p.Args = bash, []string{"bash", "--norc", "--noprofile", "-i"}
+	p.Path = bash
+	p.Args = []string{"bash", "--norc", "--noprofile", "-i"}
 	p.Env = append(p.Env, "PS1=$ ", "TERM=dumb", "HISTFILE=")
 	s := open(t, p.Cmd)
 	s.expect("$ ")
@@ -424,7 +428,8 @@ func TestLockTerminalSuspendScript(t *testing.T) {
 func TestLockTerminalSuspendWithoutShell(t *testing.T) {
 	t.Parallel()
 	p := peerLock(t, testredis.StartAny(t))
-	p.Path, p.Args = "/bin/sh", []string{"sh", "-c", `peer lock demo -- sh -c 'echo ready; read x; echo "got:$x"'; echo "code=$?"`}
+	p.Path = "/bin/sh"
+	p.Args = []string{"sh", "-c", `peer lock demo -- sh -c 'echo ready; read x; echo "got:$x"'; echo "code=$?"`}
 	s := open(t, p.Cmd)
 	s.expect("ready")
 	s.enter(keySuspend)

@@ -227,7 +227,8 @@ func TestWatchMembers(t *testing.T) {
 		var got []byte
 		eventually(t, fmt.Sprintf("runs are %q", want), func() bool { got, _ = os.ReadFile(runs); return string(got) == want })
 	}
-	one, two := `1 "name":"a"`+"\n", `2 "name":"a""name":"b"`+"\n"
+	one := `1 "name":"a"` + "\n"
+	two := `2 "name":"a""name":"b"` + "\n"
 	lines(one)
 	b := startAgent(t, "b", func(c *agent.Config) { c.Join = []string{a.GossipAddr()} })
 	lines(one + two)
@@ -241,7 +242,8 @@ func TestWatchMembers(t *testing.T) {
 func TestWatchEventsOfALateJoin(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	a, b := startAgent(t, "a", nil), startAgent(t, "b", nil)
+	a := startAgent(t, "a", nil)
+	b := startAgent(t, "b", nil)
 	sendEvent(t, a, "deploy", "v1")
 	time.Sleep(4 * time.Second) // the age of an event is exact to a second or two
 	in := newInputs(t)

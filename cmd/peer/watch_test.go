@@ -298,7 +298,8 @@ func TestWatchOutlivesRedis(t *testing.T) {
 	r := testredis.StartAny(t)
 	a := startAgent(t, "a", nil)
 	register(t, a, 8000)
-	in, pids := newInputs(t), newDiary(t)
+	in := newInputs(t)
+	pids := newDiary(t)
 	gate := filepath.Join(t.TempDir(), "gate")
 	p := peerWatch(t, a, r, "--lock", "reload", "--ttl", "2s", "--grace", "100ms", "web", "--", "sh", "-c",
 		`test -e "$2"; gate=$?; cat >>"$0"; echo $$ >>"$1"; test $gate != 0 || exec sleep 1000`, in.path, pids.path, gate)
@@ -333,7 +334,10 @@ func TestWatchStaysWithWhatItKnows(t *testing.T) {
 	register(t, b, 8000)
 	addr := freeAddr()
 	begin := func(seed string) *agent.Agent {
-		return startAgent(t, "a", func(c *agent.Config) { c.HTTP.Addr, c.Join = addr, []string{seed} })
+		return startAgent(t, "a", func(c *agent.Config) {
+			c.HTTP.Addr = addr
+			c.Join = []string{seed}
+		})
 	}
 	a := begin(b.GossipAddr())
 	in := newInputs(t)
@@ -508,8 +512,10 @@ func TestWatchBeforeAnAgentWithTLS(t *testing.T) {
 	defer func() { t.Log(&p.errOut) }()
 	eventually(t, "it waits", func() bool { return strings.Contains(p.errOut.String(), "until it answers") })
 	startAgent(t, "a", func(c *agent.Config) {
-		c.HTTP.Addr, c.HTTP.Socket = addr, dir+"/peer/peer.sock"
-		c.HTTP.TLS.CertFile, c.HTTP.TLS.KeyFile = cert, key
+		c.HTTP.Addr = addr
+		c.HTTP.Socket = dir + "/peer/peer.sock"
+		c.HTTP.TLS.CertFile = cert
+		c.HTTP.TLS.KeyFile = key
 	})
 	eventually(t, "COMMAND is run", func() bool { _, err := os.Stat(dir + "/ran"); return err == nil })
 }
@@ -517,10 +523,14 @@ func TestWatchBeforeAnAgentWithTLS(t *testing.T) {
 // After the token has changed, a watch ends, so that its supervisor starts it with the new one.
 func TestWatchAfterANewToken(t *testing.T) {
 	t.Parallel()
-	dir, addr := t.TempDir(), freeAddr()
+	dir := t.TempDir()
+	addr := freeAddr()
 	token := putFile(t, dir, "token", "old-old-old-old-old-old-old-old-old\n")
 	begin := func() *agent.Agent {
-		return startAgent(t, "a", func(c *agent.Config) { c.HTTP.Addr, c.HTTP.TokenFile = addr, token })
+		return startAgent(t, "a", func(c *agent.Config) {
+			c.HTTP.Addr = addr
+			c.HTTP.TokenFile = token
+		})
 	}
 	a := begin()
 	in := newInputs(t)
@@ -544,7 +554,8 @@ func TestWatchOutlivesPassword(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.Start(t, "--requirepass", "new")
-	a, dir := startAgent(t, "a", nil), t.TempDir()
+	a := startAgent(t, "a", nil)
+	dir := t.TempDir()
 	write := func(password string) string {
 		return putFile(t, dir, "peer.yaml", fmt.Sprintf(`{http: {addr: %q, socket: none}, redis: {url: "redis://:%s@%s"}}`, a.HTTPAddr(), password, r.Addr()))
 	}

@@ -71,7 +71,8 @@ func TestWatchdogIsFedOnlyWhileLive(t *testing.T) {
 // An agent is live without its seed and its Redis.
 func TestAgentFeedsWatchdog(t *testing.T) {
 	next := watchdog(t, "40000")
-	dir, nobody := testenv.ShortDir(t), "127.0.0.1:"+testenv.FreePort()
+	dir := testenv.ShortDir(t)
+	nobody := "127.0.0.1:" + testenv.FreePort()
 	cmd := exec.Command("peer", "agent", "--bind", "127.0.0.1:0", "--http", "none", "--socket", dir+"/s", "--join", nobody, "--redis", "redis://"+nobody)
 	cmd.Env = append(os.Environ(), "PEER_CONFIG="+emptyFile(t))
 	if err := cmd.Start(); err != nil {

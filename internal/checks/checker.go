@@ -367,7 +367,8 @@ func (k *check) observe(health, output string) bool {
 		return k.become(health, output)
 	case health == k.status.Health:
 		k.streak = 0
-		k.status.Checked, k.status.Output = time.Now(), output
+		k.status.Checked = time.Now()
+		k.status.Output = output
 		return false
 	}
 	better := rank(health) < rank(k.status.Health)
@@ -395,11 +396,13 @@ func (k *check) observe(health, output string) bool {
 func (k *check) become(health, output string) bool {
 	now := time.Now()
 	k.streak = 0
-	k.status.Checked, k.status.Output = now, output
+	k.status.Checked = now
+	k.status.Output = output
 	if k.status.Health == health {
 		return false
 	}
-	k.status.Health, k.status.Since = health, now
+	k.status.Health = health
+	k.status.Since = now
 	return true
 }
 

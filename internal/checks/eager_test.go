@@ -13,7 +13,8 @@ import (
 func TestEager(t *testing.T) {
 	for _, starts := range []time.Duration{0, 50 * time.Millisecond, 4 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
-			up, probes := time.Now().Add(starts), make(chan struct{}, 100)
+			up := time.Now().Add(starts)
+			probes := make(chan struct{}, 100)
 			c := Start(Config{Dial: func(context.Context, string, string) (net.Conn, error) {
 				if time.Now().Before(up) {
 					return nil, errors.New("refused")

@@ -34,7 +34,8 @@ func TestGRPC(t *testing.T) {
 		asked <- service
 		w.Header().Set("Content-Type", "application/grpc")
 		w.Header().Set("Trailer", "Grpc-Status")
-		answer, code := "", "0"
+		answer := ""
+		code := "0"
 		switch service {
 		case "":
 			answer = "\x00\x00\x00\x00\x02\x08\x01"

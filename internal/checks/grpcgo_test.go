@@ -41,8 +41,10 @@ func TestGRPCGo(t *testing.T) {
 		return l.Addr().String()
 	}
 	cfg, ca := certificate(t, time.Hour, "web")
-	plain, secure := serve(), serve(grpc.Creds(credentials.NewTLS(cfg)))
-	token, both := http.Header{"Authorization": {"Bearer a"}}, http.Header{"Authorization": {"Bearer a"}, "Host": {"web"}}
+	plain := serve()
+	secure := serve(grpc.Creds(credentials.NewTLS(cfg)))
+	token := http.Header{"Authorization": {"Bearer a"}}
+	both := http.Header{"Authorization": {"Bearer a"}, "Host": {"web"}}
 
 	expect(t, checks.Spec{GRPC: plain, Header: both}, "passing serving")
 	expect(t, checks.Spec{GRPC: plain + "/shop.Cart", Header: both}, "critical not serving")

@@ -94,7 +94,8 @@ func (c *Checker) send(s Spec, req *http.Request, read func(*http.Response) erro
 	}
 	defer raw.Close()
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
-	conn, http2 := raw, s.GRPC != ""
+	conn := raw
+	http2 := s.GRPC != ""
 	if req.URL.Scheme == "https" {
 		var secure *tls.Conn
 		if secure, err = s.handshake(ctx, raw, req.URL.Hostname()); err != nil {

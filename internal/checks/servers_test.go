@@ -72,7 +72,8 @@ func expect(t *testing.T, s checks.Spec, want ...string) {
 	t.Helper()
 	c := checks.Start(checks.Config{})
 	defer c.Close()
-	s.Eager, s.Timeout = true, time.Minute
+	s.Eager = true
+	s.Timeout = time.Minute
 	if err := c.Set("web", s); err != nil {
 		t.Fatal(err)
 	}
@@ -121,7 +122,8 @@ func TestRequest(t *testing.T) {
 				"host": {"shop.example"}, "accept": {"text/plain"}, "User-Agent": {"mine"}, "x-a": {" 1", "2"}, "Content-Length": {"9"}, "Connection": {"upgrade"},
 			}},
 		} {
-			s.HTTP, s.TLSSkipVerify = url+"/a?b", true
+			s.HTTP = url + "/a?b"
+			s.TLSSkipVerify = true
 			if expect(t, s, "passing answers 200"); t.Failed() {
 				return
 			}
@@ -207,8 +209,10 @@ func TestTLSErrorsNameTheFix(t *testing.T) {
 	old, oldCA := certificate(t, -time.Hour, "web")
 	nameless, _ := certificate(t, time.Hour)
 	mutual := cfg.Clone()
-	mutual.ClientAuth, mutual.MaxVersion = tls.RequireAnyClientCert, tls.VersionTLS12
-	url, plain := serve(t, cfg, fine), serve(t, nil, fine)
+	mutual.ClientAuth = tls.RequireAnyClientCert
+	mutual.MaxVersion = tls.VersionTLS12
+	url := serve(t, cfg, fine)
+	plain := serve(t, nil, fine)
 	down := serve(t, cfg, func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "http://"+r.Host, http.StatusFound) })
 
 	expect(t, spec{HTTP: url, TLSServerName: "web", CAFile: ca}, "passing")
@@ -297,7 +301,8 @@ http {
 func TestPython(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	dir, port := t.TempDir(), testenv.FreePort()
+	dir := t.TempDir()
+	port := testenv.FreePort()
 	if err := os.Mkdir(filepath.Join(dir, "health"), 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -163,7 +163,8 @@ func validatePort(p string) error {
 
 // validateHeader quotes no value, and no invalid name, which may be a whole line with a secret.
 func validateHeader(h http.Header) error {
-	size, hosts := 0, 0
+	size := 0
+	hosts := 0
 	for _, name := range slices.Sorted(maps.Keys(h)) {
 		values := h[name]
 		if name == "" || !visible(name, separators) {

@@ -9,14 +9,16 @@ import "strings"
 // ones. If no word is near enough, Nearest returns the shortest one that begins with
 // misspelt, such as password_file for password.
 func Nearest(misspelt string, words []string) string {
-	best, found := 1+min(max(1, len(misspelt)/3), 3), ""
+	best := 1 + min(max(1, len(misspelt)/3), 3)
+	found := ""
 	for _, w := range words {
 		if len(w) < 2 || max(len(w)-len(misspelt), len(misspelt)-len(w)) >= best {
 			continue
 		}
 		d := edits(misspelt, w)
 		if d < best || found != "" && d == best && len(w) == len(misspelt) {
-			best, found = d, w
+			best = d
+			found = w
 		}
 	}
 	if found == "" && len(misspelt) > 2 {
@@ -32,7 +34,8 @@ func Nearest(misspelt string, words []string) string {
 // edits returns the distance between a and b in letters that are inserted, deleted,
 // changed or swapped with their neighbour (optimal string alignment).
 func edits(a, b string) int {
-	before, last := make([]int, len(b)+1), make([]int, len(b)+1)
+	before := make([]int, len(b)+1)
+	last := make([]int, len(b)+1)
 	for j := range last {
 		last[j] = j
 	}
@@ -49,7 +52,8 @@ func edits(a, b string) int {
 				row[j+1] = min(row[j+1], before[j-1]+1)
 			}
 		}
-		before, last = last, row
+		before = last
+		last = row
 	}
 	return last[len(b)]
 }

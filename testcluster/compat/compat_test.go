@@ -84,7 +84,8 @@ func TestRecord(t *testing.T) {
 	if i < 0 {
 		t.Fatalf("add %s to testcluster.Releases first", *record)
 	}
-	p, dir := peer(testcluster.Releases[i].Binary(t)), filepath.Join("testdata", *record)
+	p := peer(testcluster.Releases[i].Binary(t))
+	dir := filepath.Join("testdata", *record)
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatalf("%v: a release is recorded once; to do it again, remove the directory", err)
 	}

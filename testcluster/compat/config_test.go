@@ -63,7 +63,8 @@ func recordConfig(t *testing.T, p peer, release string) {
 }
 
 func describeConfig(t *testing.T, p peer, release string) facts {
-	f, file := facts{}, filepath.Join(t.TempDir(), "peer.yaml")
+	f := facts{}
+	file := filepath.Join(t.TempDir(), "peer.yaml")
 	defaults := settings(t, p, nil)
 	for _, name := range slices.Sorted(maps.Keys(defaults)) {
 		setting, variable := "setting "+name, "PEER_"+strings.ToUpper(strings.ReplaceAll(name, ".", "_"))

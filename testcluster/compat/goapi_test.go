@@ -33,7 +33,8 @@ func TestGoAPI(t *testing.T) {
 	}
 	for _, r := range testcluster.Releases {
 		t.Run(r.Name, func(t *testing.T) {
-			source, breaks := r.Source(t), map[string]string{}
+			source := r.Source(t)
+			breaks := map[string]string{}
 			for _, pkg := range publicPackages(t, source) {
 				if today[pkg] == "" {
 					breaks[pkg+": removed"] = ""
@@ -75,7 +76,8 @@ func output(t *testing.T, dir string, line ...string) string {
 	t.Helper()
 	var stderr strings.Builder
 	cmd := exec.Command(line[0], line[1:]...)
-	cmd.Dir, cmd.Stderr = dir, &stderr
+	cmd.Dir = dir
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("%s in %s: %v\n%s", cmd, dir, err, &stderr)

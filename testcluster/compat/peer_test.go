@@ -43,7 +43,9 @@ func (p peer) run(t *testing.T, env []string, args ...string) result {
 	defer cancel()
 	var stdout, stderr strings.Builder
 	cmd := p.command(ctx, env, args...)
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &stdout, &stderr, time.Second
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
+	cmd.WaitDelay = time.Second
 	if err := cmd.Run(); cmd.ProcessState == nil || ctx.Err() != nil {
 		t.Fatalf("%s: %v\n%s", cmd, err, &stderr)
 	}
@@ -66,7 +68,8 @@ func (p peer) spawn(t *testing.T, env []string, args ...string) (kill func()) {
 	var log strings.Builder
 	ctx, cancel := context.WithCancel(t.Context())
 	cmd := p.command(ctx, env, args...)
-	cmd.Stderr, cmd.WaitDelay = &log, time.Second
+	cmd.Stderr = &log
+	cmd.WaitDelay = time.Second
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -32,7 +32,8 @@ const storedIP = "127.77.0.1"
 
 // recordDataDir keeps the files of an agent that has stored all it can, and is then killed.
 func recordDataDir(t *testing.T, p peer, release string) {
-	dir, other := p.agentDir(t, storedConfig), p.agentDir(t, "tags: {role: db}")
+	dir := p.agentDir(t, storedConfig)
+	other := p.agentDir(t, "tags: {role: db}")
 	writeFile(t, filepath.Join(other, "gossip.key"), readFile(t, filepath.Join(dir, "gossip.key")))
 	a := p.start(t, dir, "a", storedIP)
 	p.start(t, other, "b", storedIP, "--join", a.gossip)
@@ -140,7 +141,8 @@ type redisDump struct {
 // a released one, of a semaphore and of a shared lock.
 func recordRedis(t *testing.T, p peer, release string) {
 	addr := testredis.Start(t).Addr()
-	env, path := []string{"PEER_REDIS_URL=redis://" + addr}, "/v1/locks/"+url.PathEscape(heldLock)
+	env := []string{"PEER_REDIS_URL=redis://" + addr}
+	path := "/v1/locks/" + url.PathEscape(heldLock)
 	a := p.start(t, p.agentDir(t, "{}"), "a", storedIP, "--redis", "redis://"+addr)
 	a.await("POST " + path + ` {"ttl_ms":300000,"command":"backup","pid":7}`)
 	for n := range 2 {
@@ -158,7 +160,9 @@ func recordRedis(t *testing.T, p peer, release string) {
 		}
 	}
 
-	ctx, rdb, dump := t.Context(), redis.NewClient(&redis.Options{Addr: addr}), redisDump{Time: time.Now().UTC()}
+	ctx := t.Context()
+	rdb := redis.NewClient(&redis.Options{Addr: addr})
+	dump := redisDump{Time: time.Now().UTC()}
 	defer rdb.Close()
 	add := func(command ...string) { dump.Commands = append(dump.Commands, command) }
 	for _, key := range rdb.Keys(ctx, "*").Val() {
@@ -211,7 +215,9 @@ func restoreRedis(t *testing.T, release string) (addr string) {
 }
 
 func describeStored(t *testing.T, p peer, release string) facts {
-	f, dir, redisURL := facts{}, t.TempDir(), "redis://"+restoreRedis(t, release)
+	f := facts{}
+	dir := t.TempDir()
+	redisURL := "redis://" + restoreRedis(t, release)
 	copyFiles(t, filepath.Join(release, "agent"), dir)
 	renewReports(t, dir)
 

@@ -39,8 +39,13 @@ func startBare(w *world, i int, name string, seeds []string) (member, error) {
 	}
 	cfg := memberlist.DefaultLANConfig()
 	b := &bare{nodes: map[string]node{}, received: map[kind]string{}}
-	b.queue.RetransmitMult, b.queue.NumNodes = cfg.RetransmitMult, func() int { return size }
-	cfg.Name, cfg.Transport, cfg.Delegate, cfg.Events, cfg.LogOutput = name, tr, b, b, io.Discard
+	b.queue.RetransmitMult = cfg.RetransmitMult
+	b.queue.NumNodes = func() int { return size }
+	cfg.Name = name
+	cfg.Transport = tr
+	cfg.Delegate = b
+	cfg.Events = b
+	cfg.LogOutput = io.Discard
 	cfg.EnableCompression = false // it changes no time here, and costs a third of the test's CPU
 	if os.Getenv("PEER_TEST_LOG") != "" {
 		cfg.LogOutput = os.Stderr
@@ -106,7 +111,8 @@ func (b *bare) NodeMeta(int) []byte {
 func (b *bare) NotifyMsg(msg []byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	k, value := kind(msg[0]), string(msg[1:])
+	k := kind(msg[0])
+	value := string(msg[1:])
 	if k == event && b.received[k] != value {
 		b.queue.QueueBroadcast(broadcast(msg))
 	}

@@ -28,7 +28,8 @@ type machine struct {
 func newMachine(w *world, i int) *machine {
 	ip := func(subnet byte) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, subnet, byte(i + 1)}) }
 	m := &machine{Host: w.net.Host(ip(0).String()), w: w, bind: netip.AddrPortFrom(ip(0), gossipPort)}
-	m.public, m.masked = m.bind, m.bind
+	m.public = m.bind
+	m.masked = m.bind
 	if w.env.nat {
 		m.public, m.masked = netip.AddrPortFrom(ip(1), uint16(30000+i)), netip.AddrPortFrom(ip(1), uint16(40000+i))
 	}

@@ -23,7 +23,8 @@ type peer struct {
 }
 
 func startPeer(w *world, i int, name string, seeds []string) (member, error) {
-	p, m := &peer{}, w.machines[i]
+	p := &peer{}
+	m := w.machines[i]
 	cfg := cluster.Config{
 		Name: name, Bind: m.bind.String(), Advertise: m.public.String(), Seeds: seeds,
 		Keys: [][]byte{bytes.Repeat([]byte{1}, 32)}, Network: m, Rand: memnet.Rand,

@@ -55,7 +55,8 @@ func split(w *world) {
 		switch {
 		case !apart(from, to):
 		case w.env.reject:
-			l.Refuse, l.BlockUDP = true, true
+			l.Refuse = true
+			l.BlockUDP = true
 		default:
 			l.Loss = 1
 		}

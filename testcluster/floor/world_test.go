@@ -178,7 +178,8 @@ func (w *world) affect(machines ...int) {
 func (w *world) noteOut(observer string, m cluster.Member) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	a, b := slices.Contains(w.affected, observer), slices.Contains(w.affected, m.Name)
+	a := slices.Contains(w.affected, observer)
+	b := slices.Contains(w.affected, m.Name)
 	if a == b && !(a && observer == m.Name) {
 		w.wrong = append(w.wrong, fmt.Sprintf("%s shows the healthy %s as %s (%s)", observer, m.Name, m.State, m.Cause))
 	}

@@ -141,7 +141,12 @@ func (n *Net) Isolate(h *Host) {
 // Heal undoes every Cut, CutOneWay and Isolate, and clears Refuse,
 // BlockUDP, BlockNew and MTU of every link. Loss and latency stay as they were set.
 func (n *Net) Heal() {
-	n.ChangeLinks(func(l *Link) { l.Refuse, l.BlockUDP, l.BlockNew, l.MTU = false, false, false, 0 })
+	n.ChangeLinks(func(l *Link) {
+		l.Refuse = false
+		l.BlockUDP = false
+		l.BlockNew = false
+		l.MTU = 0
+	})
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.cuts)
@@ -165,7 +170,8 @@ func (n *Net) send(from, to netip.Addr, stream bool) fate {
 	}
 	p := pair{from, to}
 	l := n.linkOf(p)
-	src, dst := n.hosts[from], n.hosts[to]
+	src := n.hosts[from]
+	dst := n.hosts[to]
 	switch {
 	case src == nil || dst == nil || src.isolated || dst.isolated || src.state == hostOff || dst.state == hostOff:
 		return fate{lost: true}

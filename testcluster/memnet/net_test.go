@@ -137,7 +137,8 @@ func TestConnConformance(t *testing.T) {
 func TestDatagramLatency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a, b := two(memnet.Link{Latency: 3 * ms})
-		from, to := packets(t, a, 7), packets(t, b, 7)
+		from := packets(t, a, 7)
+		to := packets(t, b, 7)
 		start := time.Now()
 		send(t, from, to, "one")
 		buf := make([]byte, 2)
@@ -156,8 +157,12 @@ func TestDatagramJitterAndLossFollowTheSeed(t *testing.T) {
 	run := func(seed uint64, noise bool) (got []string) {
 		synctest.Test(t, func(t *testing.T) {
 			n := memnet.New(seed, memnet.Link{Loss: 0.3, Latency: ms, Jitter: 2 * ms})
-			a, b, c := n.Host("10.0.0.1"), n.Host("10.0.0.2"), n.Host("10.0.0.3")
-			from, to, other := packets(t, a, 7), packets(t, b, 7), packets(t, c, 7)
+			a := n.Host("10.0.0.1")
+			b := n.Host("10.0.0.2")
+			c := n.Host("10.0.0.3")
+			from := packets(t, a, 7)
+			to := packets(t, b, 7)
+			other := packets(t, c, 7)
 			for i := range 1000 {
 				send(t, from, to, fmt.Sprint(i))
 				if noise {
@@ -185,7 +190,8 @@ func TestDatagramJitterAndLossFollowTheSeed(t *testing.T) {
 func TestDatagramQueueIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a, b := two(memnet.Link{})
-		from, to := packets(t, a, 7), packets(t, b, 7)
+		from := packets(t, a, 7)
+		to := packets(t, b, 7)
 		big := strings.Repeat("x", 64<<10-100)
 		for range 100 {
 			send(t, from, to, big)
@@ -492,7 +498,8 @@ func TestRefuseCutsStreams(t *testing.T) {
 		if _, err := s.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Logf("receiver: %v", err)
 		}
-		from, to := packets(t, a, 7), packets(t, b, 7)
+		from := packets(t, a, 7)
+		to := packets(t, b, 7)
 		send(t, from, to, "datagrams pass")
 		if len(received(to, time.Second)) != 1 {
 			t.Error("a datagram did not pass a firewall that refuses streams")
@@ -529,7 +536,8 @@ func TestResetStreams(t *testing.T) {
 func TestPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a, b := two(memnet.Link{Latency: ms})
-		pa, pb := packets(t, a, 7), packets(t, b, 7)
+		pa := packets(t, a, 7)
+		pb := packets(t, b, 7)
 		client, server := connect(t, a, b)
 		l := listen(t, b)
 

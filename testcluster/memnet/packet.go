@@ -71,7 +71,8 @@ func (p *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
 	}
 	to := netip.AddrPortFrom(u.AddrPort().Addr().Unmap(), u.AddrPort().Port())
 
-	h, n := p.host, p.host.n
+	h := p.host
+	n := p.host.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for h.paused && !p.closed {
@@ -130,7 +131,8 @@ func (p *packetConn) Close() error {
 // close frees the address. The caller holds n.mu.
 func (p *packetConn) close() {
 	p.closed = true
-	p.queue, p.size = nil, 0
+	p.queue = nil
+	p.size = 0
 	p.read.stop()
 	delete(p.host.packets, p.addr)
 	p.changed.Broadcast()

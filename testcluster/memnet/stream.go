@@ -233,13 +233,16 @@ func (c *stream) reset(err error) {
 
 // forget drops what c would still send, and c from its host.
 func (c *stream) forget() {
-	c.queue, c.wire, c.unacked = nil, nil, 0
+	c.queue = nil
+	c.wire = nil
+	c.unacked = 0
 	for _, t := range []*time.Timer{c.waiting, c.arriving} {
 		if t != nil {
 			t.Stop()
 		}
 	}
-	c.waiting, c.arriving = nil, nil
+	c.waiting = nil
+	c.arriving = nil
 	c.shut = true
 	delete(c.host.streams, c)
 }
@@ -284,7 +287,8 @@ func (c *stream) pump() {
 			c.n.after(f.delay, func() { c.reset(syscall.ECONNRESET) })
 			return
 		}
-		c.rto, c.retries = firstRTO, 0
+		c.rto = firstRTO
+		c.retries = 0
 		c.queue = c.queue[1:]
 		s.at = time.Now().Add(f.delay)
 		if s.at.Before(c.lastArrival) {

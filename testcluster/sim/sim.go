@@ -67,7 +67,8 @@ func New(n int) *Service {
 		for range workers {
 			x.free <- struct{}{}
 		}
-		s.Addrs, s.instances[addr] = append(s.Addrs, addr), x
+		s.Addrs = append(s.Addrs, addr)
+		s.instances[addr] = x
 	}
 	return s
 }
@@ -87,7 +88,8 @@ func (s *Service) RoundTrip(r *http.Request) (*http.Response, error) {
 	s.mu.Unlock()
 	status := http.StatusOK
 	if refuse {
-		status, took = http.StatusServiceUnavailable, 0
+		status = http.StatusServiceUnavailable
+		took = 0
 		time.Sleep(time.Millisecond)
 	} else {
 		<-x.free
@@ -219,13 +221,16 @@ func (s *Service) Run(clients []http.RoundTripper, load float64, fault Fault) Ou
 			}
 		})
 	}
-	tries, most, well := 0, 0, 0
+	tries := 0
+	most := 0
+	well := 0
 	s.mu.Lock()
 	for i, addr := range s.Addrs {
 		n := s.instances[addr].requests
 		tries += n
 		if i >= fault.Sick || fault.Sick == len(s.Addrs) {
-			most, well = max(most, n), well+n
+			most = max(most, n)
+			well = well + n
 		}
 	}
 	s.mu.Unlock()

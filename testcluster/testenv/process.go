@@ -22,7 +22,8 @@ func ShortDir(t testing.TB) string {
 // StartProcess starts cmd and returns a channel that is closed when it has ended. On Linux it
 // does not outlive this process, even if a timeout ends the test without its cleanup.
 func StartProcess(cmd *exec.Cmd) (chan struct{}, error) {
-	started, ended := make(chan error), make(chan struct{})
+	started := make(chan error)
+	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		runtime.LockOSThread()

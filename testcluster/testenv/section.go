@@ -38,7 +38,8 @@ func (s *Section) Args(d time.Duration, peer ...string) []string {
 func (s *Section) Entries() int {
 	s.t.Helper()
 	log, _ := os.ReadFile(s.log) // missing before the first entry
-	entries, last := 0, uint64(0)
+	entries := 0
+	last := uint64(0)
 	for line := range strings.Lines(string(log)) {
 		line, whole := strings.CutSuffix(line, "\n")
 		if !whole {
@@ -48,7 +49,8 @@ func (s *Section) Entries() int {
 		if err != nil || fence <= last {
 			s.t.Fatalf("critical section: %s after fence %d", line, last)
 		}
-		entries, last = entries+1, fence
+		entries = entries + 1
+		last = fence
 	}
 	return entries
 }

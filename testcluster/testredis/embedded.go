@@ -46,7 +46,8 @@ func (r *Simulated) start() {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	server, done := r.mini.Server(), make(chan struct{})
+	server := r.mini.Server()
+	done := make(chan struct{})
 	r.done = done
 	go func() {
 		defer close(done)

@@ -48,7 +48,8 @@ func (p *proxy) listen() (net.Listener, error) {
 // move makes a proxy that nobody uses yet listen at addr in a network namespace.
 func (p *proxy) move(namespace, addr string) {
 	p.cut()
-	p.namespace, p.addr = namespace, addr
+	p.namespace = namespace
+	p.addr = addr
 	p.heal()
 }
 
@@ -149,7 +150,8 @@ func (p *proxy) wait(due time.Time, done <-chan struct{}) bool {
 	}
 	for {
 		p.mu.Lock()
-		stalled, changed := p.stalled, p.changed
+		stalled := p.stalled
+		changed := p.changed
 		p.mu.Unlock()
 		if !stalled {
 			return true
@@ -195,7 +197,8 @@ func (p *proxy) cut() {
 func (p *proxy) heal() {
 	p.t.Helper()
 	p.change(func() {
-		p.stalled, p.delay = false, 0
+		p.stalled = false
+		p.delay = 0
 		if p.l != nil || p.closed {
 			return
 		}

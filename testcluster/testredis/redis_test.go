@@ -33,7 +33,8 @@ func redisClient(t testing.TB, addr string, dial dialFunc, patience time.Duratio
 
 // testRedisFaults is the contract of a Redis, the same for all.
 func testRedisFaults(t *testing.T, r testredis.Redis, dial dialFunc) {
-	c, brief := redisClient(t, r.Addr(), dial, 10*time.Second), redisClient(t, r.Addr(), dial, 300*time.Millisecond)
+	c := redisClient(t, r.Addr(), dial, 10*time.Second)
+	brief := redisClient(t, r.Addr(), dial, 300*time.Millisecond)
 	ctx := t.Context()
 	set := func(want string) error {
 		t.Helper()

@@ -194,7 +194,8 @@ func (r *Server) start() {
 	defer log.Close()
 	args := append([]string{"--port", "0", "--unixsocket", r.socket(), "--save", "", "--appendonly", "no", "--dir", r.dir}, r.args...)
 	cmd := exec.Command("redis-server", args...)
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	if r.ended, err = testenv.StartProcess(cmd); err != nil {
 		r.t.Fatalf("start redis-server: %v", err)
 	}

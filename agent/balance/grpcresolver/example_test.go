@@ -76,7 +76,9 @@ func grpcServer() (agentAddr string, stop func()) {
 	go func() { _ = s.Serve(l) }()
 
 	cfg := agent.DefaultConfig()
-	cfg.Name, cfg.Bind, cfg.HTTP.Addr = "anna", "127.0.0.1:0", "127.0.0.1:0"
+	cfg.Name = "anna"
+	cfg.Bind = "127.0.0.1:0"
+	cfg.HTTP.Addr = "127.0.0.1:0"
 	cfg.Services = []agent.ServiceConfig{{Name: "greeter", Port: uint16(l.Addr().(*net.TCPAddr).Port)}}
 	a, err := agent.Start(cfg)
 	if err != nil {

@@ -99,7 +99,8 @@ func parse(u url.URL, cfg balance.Config) (balance.Config, error) {
 		return cfg, errors.New("it carries a user; an agent knows only tokens, of a balance.Config's Client")
 	}
 	if u.Host != "" {
-		cfg.Agent, cfg.Client = u.Host, nil
+		cfg.Agent = u.Host
+		cfg.Client = nil
 	}
 	q, err := url.ParseQuery(u.RawQuery)
 	if err != nil {

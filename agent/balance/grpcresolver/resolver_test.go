@@ -43,7 +43,9 @@ type host struct {
 func newHost(t testing.TB, name string, serves bool, seeds ...*host) *host {
 	t.Helper()
 	h := &host{t: t, cfg: agent.DefaultConfig()}
-	h.cfg.Name, h.cfg.Bind, h.cfg.HTTP.Addr = name, "127.0.0.1:0", "127.0.0.1:0"
+	h.cfg.Name = name
+	h.cfg.Bind = "127.0.0.1:0"
+	h.cfg.HTTP.Addr = "127.0.0.1:0"
 	h.cfg.HTTP.Socket = filepath.Join(t.TempDir(), "peer.sock")
 	for _, s := range seeds {
 		h.cfg.Join = append(h.cfg.Join, s.agent.GossipAddr())
@@ -160,7 +162,8 @@ func answers(t testing.TB, conn *grpc.ClientConn, want ...*host) {
 // Servers come and go under the stock balancer, all of them too, and come back.
 func TestServersComeAndGo(t *testing.T) {
 	a := newHost(t, "a", false)
-	b, c := newHost(t, "b", true, a), newHost(t, "c", true, a)
+	b := newHost(t, "b", true, a)
+	c := newHost(t, "c", true, a)
 	conn := dial(t, a, "peer:///web")
 	answers(t, conn, b, c)
 
@@ -214,7 +217,8 @@ func TestServersComeAndGo(t *testing.T) {
 func TestAgentRestarts(t *testing.T) {
 	slow.Test(t)
 	a := newHost(t, "a", false)
-	b, c := newHost(t, "b", true, a), newHost(t, "c", true, a)
+	b := newHost(t, "b", true, a)
+	c := newHost(t, "c", true, a)
 	a.cfg.Join = []string{b.agent.GossipAddr()}
 	conn := dial(t, a, "peer:///web")
 	answers(t, conn, b, c)

@@ -48,7 +48,8 @@ func TestOperatorsTakeNoShare(t *testing.T) {
 
 // What is given back is free again, and leaves nothing behind.
 func TestPlacesComeBack(t *testing.T) {
-	p, u := NewPool(2), User{UID: 1000}
+	p := NewPool(2)
+	u := User{UID: 1000}
 	for range 3 {
 		if !p.Take(u) || p.Take(u) {
 			t.Fatal("one user gets one place of two")

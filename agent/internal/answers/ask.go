@@ -37,14 +37,16 @@ func (x *Exchange) Ask(ctx context.Context, r api.SendRequest, wait time.Duratio
 	q := &query{answers: make(chan message, maxUnread), changed: make(chan struct{}, 1)}
 	x.mu.Lock()
 	x.ticket++
-	call.Ticket, x.queries[x.ticket] = x.ticket, q
+	call.Ticket = x.ticket
+	x.queries[x.ticket] = q
 	x.mu.Unlock()
 	defer func() {
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		delete(x.queries, call.Ticket)
 	}()
-	began, deadline := time.Now(), time.After(wait)
+	began := time.Now()
+	deadline := time.After(wait)
 	number, err := x.cluster.Ask(call)
 	if err != nil {
 		return err
@@ -111,11 +113,13 @@ func (m message) answer() api.Answer {
 	a := api.Answer{Status: api.AnswerNoHandler, Output: string(m.output), Truncated: m.Truncated}
 	switch m.Outcome {
 	case exited:
-		a.Status, a.ExitCode = api.AnswerExited, new(int(m.ExitCode))
+		a.Status = api.AnswerExited
+		a.ExitCode = new(int(m.ExitCode))
 	case abandoned:
 		a.Detail = "a handler has stopped or skipped the event"
 	case overloaded:
-		a.Status, a.Detail = api.AnswerUnsupported, "too many events wait for its handlers"
+		a.Status = api.AnswerUnsupported
+		a.Detail = "too many events wait for its handlers"
 	}
 	return a
 }

@@ -74,7 +74,8 @@ func (p *pending) add(r api.AnswerRequest) {
 		a.Outcome = exited
 	}
 	if room := api.MaxOutput - len(a.output); len(r.Output) > room {
-		r.Output, a.Truncated = strings.ToValidUTF8(r.Output[:room], ""), true
+		r.Output = strings.ToValidUTF8(r.Output[:room], "")
+		a.Truncated = true
 	}
 	a.output = append(a.output, r.Output...)
 	if delete(p.running, r.Handler); len(p.running) == 0 {

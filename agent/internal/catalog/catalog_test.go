@@ -106,12 +106,14 @@ func TestDifferencesAddUp(t *testing.T) {
 			w.set(m)
 		}
 		w.publish()
-		now, fresh := c.State(), w.catalog().State()
+		now := c.State()
+		fresh := w.catalog().State()
 		if got, want := draw(now), draw(fresh); got != want {
 			t.Fatalf("step %d:\ngot  %s\nwant %s", step, got, want)
 		}
 		for _, name := range []string{"api", "db", "web"} {
-			a, b := old.Find(name), now.Find(name)
+			a := old.Find(name)
+			b := now.Find(name)
 			if a == nil || b == nil {
 				continue
 			}
@@ -138,7 +140,8 @@ func reread(t *testing.T, c *catalog.Catalog, name string, before api.ServiceGro
 		stay := slices.DeleteFunc(before.Instances, func(i api.ServiceInstance) bool { return slices.Contains(got.Nodes, i.Node) })
 		got.Instances = append(stay, got.Instances...)
 		slices.SortStableFunc(got.Instances, func(a, b api.ServiceInstance) int { return strings.Compare(a.Node, b.Node) })
-		got.Since, got.Nodes = 0, nil
+		got.Since = 0
+		got.Nodes = nil
 	}
 	want, err := c.Service(name, 0)
 	if err != nil || !reflect.DeepEqual(got, want) {

@@ -20,7 +20,9 @@ func (c *Catalog) nobody(q api.NextQuery) error {
 		return api.KindNoPeers.Problem("members known: "+tally(s.Find(""), api.NextQuery{}),
 			"start more peers, or see `peer members` for why they are not alive"+waysBack(s.Find("")))
 	}
-	x, what, fix := s.Find(q.Service), "members", "see `peer members --wide` for tags and services"
+	x := s.Find(q.Service)
+	what := "members"
+	fix := "see `peer members --wide` for tags and services"
 	if x == nil {
 		return api.KindNoMatch.Problem(fmt.Sprintf("%d peers are live, none has service %.80s", live, q.Service),
 			"see `peer services` for those that run somewhere")

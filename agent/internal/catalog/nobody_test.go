@@ -82,7 +82,10 @@ func TestWaysBack(t *testing.T) {
 	} {
 		w := newTown()
 		m := tt.member
-		m.Name, m.Instance, m.State, m.Self = "a", 1, cluster.Alive, true
+		m.Name = "a"
+		m.Instance = 1
+		m.State = cluster.Alive
+		m.Self = true
 		w.set(m)
 		w.set(cluster.Member{Name: "b", Instance: 2, State: cluster.Alive})
 		w.publish()

@@ -103,7 +103,8 @@ func (l *loader) fields(n *node, path string, v reflect.Value) {
 // that it has.
 func (l *loader) unknown(key *node, path string, names []string) {
 	name := key.text
-	text, meant := fmt.Sprintf("unknown key %q", join(path, name)), ""
+	text := fmt.Sprintf("unknown key %q", join(path, name))
+	meant := ""
 	if near := spell.Nearest(name, names); near != "" {
 		meant = join(path, near)
 	} else {

@@ -93,7 +93,8 @@ func (l *loader) readConfD(dir string) {
 		l.add(unreadable(err))
 	}
 	for _, e := range entries {
-		file, ext := filepath.Join(dir, e.Name()), filepath.Ext(e.Name())
+		file := filepath.Join(dir, e.Name())
+		ext := filepath.Ext(e.Name())
 		switch fi, err := os.Stat(file); {
 		case setAside(e.Name()):
 		case e.IsDir():

@@ -32,7 +32,8 @@ func (n needs) counts(err error, text []byte) bool {
 		return !n.onlyServices(text)
 	}
 	written := m.Path + m.Key // one of them is empty
-	group, key := "", written
+	group := ""
+	key := written
 	if i := strings.LastIndexByte(written, '.'); i >= 0 {
 		group = written[:i]
 		key = written[i+1:]

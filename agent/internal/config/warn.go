@@ -82,7 +82,8 @@ func (l *loader) inspectAll(at Origin, path string, values []string, v reflect.V
 	for _, text := range values {
 		path := path
 		if key, value, ok := strings.Cut(text, "="); ok && v.Kind() == reflect.Map {
-			path, text = join(path, key), value
+			path = join(path, key)
+			text = value
 		}
 		if l.inspect(at, path, text, v) {
 			return
@@ -159,9 +160,12 @@ func Stray(environ []string) []*Warning {
 	for _, s := range Settings {
 		name := strings.TrimPrefix(s.Variable(), variablePrefix)
 		flag := strings.ToUpper(strings.ReplaceAll(s.Flag, "-", "_"))
-		known, paths[name], paths[flag] = append(known, name), s.Path, s.Path
+		known = append(known, name)
+		paths[name] = s.Path
+		paths[flag] = s.Path
 		first, _, _ := strings.Cut(name, "_")
-		words[first], words[flag] = true, flag != ""
+		words[first] = true
+		words[flag] = flag != ""
 	}
 	var out []*Warning
 	for _, kv := range environ {
@@ -170,9 +174,11 @@ func Stray(environ []string) []*Warning {
 		if !ours || name == "" || v == "" || k == variablePrefix+name && slices.Contains(known, name) || otherVariables().MatchString(kv) {
 			continue
 		}
-		meant, fix := paths[name], "`peer help configuration` lists the settings"
+		meant := paths[name]
+		fix := "`peer help configuration` lists the settings"
 		if near := spell.Nearest(name, known); meant == "" && near != "" {
-			meant, fix = paths[near], "did you mean "+variablePrefix+near+"?"
+			meant = paths[near]
+			fix = "did you mean " + variablePrefix + near + "?"
 		} else if meant != "" {
 			fix = "did you mean " + find(meant).Variable() + "?"
 		} else if !words[name] && !slices.ContainsFunc(strings.Split(name, "_"), func(w string) bool { return words[w] }) {

@@ -95,7 +95,9 @@ func syntaxError(file, text string, err error) error {
 		first, _, _ := strings.Cut(err.Error(), "\n")
 		return fmt.Errorf("%s: %s", file, first)
 	}
-	at, message, line := position(file, ye.GetToken()), ye.GetMessage(), ""
+	at := position(file, ye.GetToken())
+	message := ye.GetMessage()
+	line := ""
 	if lines := strings.Split(text, "\n"); at.Line > 0 && at.Line <= len(lines) {
 		line = lines[at.Line-1]
 	}
@@ -156,7 +158,8 @@ func (r *resolver) resolve(from ast.Node) *node {
 	case *ast.NullNode:
 		n.text = "null" // as a key
 	case *ast.LiteralNode:
-		n.kind, n.text = scalar, from.Value.Value
+		n.kind = scalar
+		n.text = from.Value.Value
 	case *ast.SequenceNode:
 		n.kind = list
 		for _, v := range from.Values {
@@ -169,7 +172,8 @@ func (r *resolver) resolve(from ast.Node) *node {
 	}
 	n.size = len(n.text) + len(", ")
 	for _, child := range slices.Concat(n.keys, n.values) {
-		n.size, n.depth = n.size+child.size, max(n.depth, child.depth+1)
+		n.size = n.size + child.size
+		n.depth = max(n.depth, child.depth+1)
 	}
 	return n
 }
@@ -183,7 +187,8 @@ func (r *resolver) mapping(n *node, from ast.MapNode) {
 		has[key.text], n.keys, n.values = true, append(n.keys, key), append(n.values, value)
 	}
 	for it := from.MapRange(); it.Next(); {
-		key, value := r.resolve(it.Key()), r.resolve(it.Value())
+		key := r.resolve(it.Key())
+		value := r.resolve(it.Value())
 		if len(n.keys)+len(merged) == 0 {
 			n.at = key.at
 		}

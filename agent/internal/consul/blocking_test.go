@@ -174,7 +174,8 @@ func TestFollowersMissNothing(t *testing.T) {
 					if r.index < before.index {
 						t.Errorf("%s: from %d back to %d", path, before.index, r.index)
 					}
-					before, last[n] = r, r.body
+					before = r
+					last[n] = r.body
 					time.Sleep(time.Duration(rand.IntN(3)) * time.Millisecond)
 				}
 			})

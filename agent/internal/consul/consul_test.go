@@ -28,9 +28,16 @@ func compact(t *testing.T, s string) string {
 func TestShapes(t *testing.T) {
 	f := newFake()
 	f.set("web",
-		f.on(0, func(i *consul.Instance) { i.Tags, i.Weight, i.Health = []string{"v1"}, 3, "passing" }),
+		f.on(0, func(i *consul.Instance) {
+			i.Tags = []string{"v1"}
+			i.Weight = 3
+			i.Health = "passing"
+		}),
 		f.on(1, func(i *consul.Instance) {
-			i.Addr, i.Meta, i.Drain.On, i.Node.Fault = "10.9.9.9", map[string]string{"k": "v"}, true, "the peer is suspect"
+			i.Addr = "10.9.9.9"
+			i.Meta = map[string]string{"k": "v"}
+			i.Drain.On = true
+			i.Node.Fault = "the peer is suspect"
 		}))
 	h := handlerOf(f, room)
 	const nodeA = `"ID":"e568eafb-7631-b02f-059a-6e373200970d","Node":"a","Address":"10.0.0.1","Datacenter":"peer","TaggedAddresses":{"lan":"10.0.0.1","lan_ipv4":"10.0.0.1","wan":"10.0.0.1","wan_ipv4":"10.0.0.1"}`
@@ -217,9 +224,15 @@ func TestRefusals(t *testing.T) {
 func TestFilter(t *testing.T) {
 	f := newFake()
 	f.set("web",
-		f.on(0, func(i *consul.Instance) { i.Tags, i.Health, i.Port = []string{"v1"}, "passing", 81 }),
+		f.on(0, func(i *consul.Instance) {
+			i.Tags = []string{"v1"}
+			i.Health = "passing"
+			i.Port = 81
+		}),
 		f.on(1, func(i *consul.Instance) {
-			i.Tags, i.Health, i.Meta = []string{"v2"}, "critical", map[string]string{"k": "v"}
+			i.Tags = []string{"v2"}
+			i.Health = "critical"
+			i.Meta = map[string]string{"k": "v"}
 		}))
 	f.set("db", f.on(0, nil))
 	h := handlerOf(f, room)
@@ -257,7 +270,8 @@ func TestFilter(t *testing.T) {
 // agent show its own services.
 func TestNodesOfOneName(t *testing.T) {
 	f := newFake()
-	f.nodes[0].Fault, f.nodes[1].Name = "another live peer has its name", "a"
+	f.nodes[0].Fault = "another live peer has its name"
+	f.nodes[1].Name = "a"
 	f.set("mine", f.on(0, func(i *consul.Instance) { i.ID = "mine" }))
 	f.set("other", f.on(1, func(i *consul.Instance) { i.ID = "other" }))
 	h := handlerOf(f, room)

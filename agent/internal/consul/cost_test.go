@@ -63,7 +63,8 @@ func (h hooked) Nodes() ([]consul.Node, uint64) {
 // The last client of an answer leaves while that answer is built.
 func TestSlowAnswerStallsNoOther(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		f, slow := newFake(), false
+		f := newFake()
+		slow := false
 		h := handlerOf(hooked{f, func() {
 			if slow {
 				time.Sleep(time.Minute)
@@ -87,7 +88,8 @@ func TestSlowAnswerStallsNoOther(t *testing.T) {
 
 // A cluster may change faster than an answer is built.
 func TestAnswerIsBuiltOnce(t *testing.T) {
-	f, reads := newFake(), 0
+	f := newFake()
+	reads := 0
 	h := handlerOf(hooked{f, func() {
 		if reads++; reads < 1000 {
 			f.set("web", f.on(0, nil))

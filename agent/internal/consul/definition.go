@@ -50,7 +50,8 @@ func (d *decoder) object(data []byte, into any) error {
 	known := map[string]json.RawMessage{}
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		joined := strings.ReplaceAll(key, "_", "")
-		name, value := strings.ToLower(joined), strings.ToLower(strings.Join(strings.Fields(string(all[key])), ""))
+		name := strings.ToLower(joined)
+		value := strings.ToLower(strings.Join(strings.Fields(string(all[key])), ""))
 		switch {
 		case slices.Contains(unset, value):
 		case name == "namespace" || name == "partition":
@@ -108,7 +109,12 @@ func (d *decoder) service(data []byte) (s registry.Service, err error) {
 	if def.Weights.Warning != 1 {
 		d.ignored = append(d.ignored, "Weights.Warning")
 	}
-	s.ID, s.Name, s.Addr, s.Port, s.Meta, s.Weight = def.ID, def.Name, def.Address, def.Port, def.Meta, def.Weights.Passing
+	s.ID = def.ID
+	s.Name = def.Name
+	s.Addr = def.Address
+	s.Port = def.Port
+	s.Meta = def.Meta
+	s.Weight = def.Weights.Passing
 	s.TaggedAddresses = d.taggedAddresses(def.TaggedAddresses)
 	for _, tag := range def.Tags { // programs that split a list at commas send "" and " b"
 		if tag = strings.TrimSpace(tag); tag != "" {
@@ -187,22 +193,27 @@ func (c checkDefinition) addTo(s *registry.Service, id string) error {
 	}
 	if c.TTL == 0 {
 		k.Interval, k.Timeout = max(time.Duration(c.Interval), minInterval), cmp.Or(time.Duration(c.Timeout), defaultTimeout)
-		k.Rise, k.Fall = max(c.SuccessBeforePassing, 1), max(c.FailuresBeforeCritical, 1)
+		k.Rise = max(c.SuccessBeforePassing, 1)
+		k.Fall = max(c.FailuresBeforeCritical, 1)
 	}
 	k.GRPCUseTLS = c.GRPCUseTLS && c.GRPC != ""
 	if k.GRPCUseTLS || strings.HasPrefix(strings.ToLower(c.HTTP), "https:") {
-		k.TLSSkipVerify, k.TLSServerName = c.TLSSkipVerify, c.TLSServerName
+		k.TLSSkipVerify = c.TLSSkipVerify
+		k.TLSServerName = c.TLSServerName
 	}
 	if c.HTTP != "" {
 		maps.DeleteFunc(c.Header, func(_ string, values []string) bool { return len(values) == 0 })
-		k.Header, k.Method, k.DisableRedirects = c.Header, c.Method, c.DisableRedirects
+		k.Header = c.Header
+		k.Method = c.Method
+		k.DisableRedirects = c.DisableRedirects
 		if u, err := url.Parse(c.HTTP); err == nil && u.User != nil { // the URL is shown, headers are not
 			r := http.Request{Header: http.Header{}}
 			password, _ := u.User.Password()
 			r.SetBasicAuth(u.User.Username(), password)
 			maps.Copy(r.Header, c.Header)
 			u.User = nil
-			k.HTTP, k.Header = u.String(), r.Header
+			k.HTTP = u.String()
+			k.Header = r.Header
 		}
 	}
 	if c.DeregisterCriticalServiceAfter > 0 {

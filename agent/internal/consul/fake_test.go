@@ -85,7 +85,8 @@ func (f *fake) at(service string) uint64 {
 func (f *fake) wait(ctx context.Context, now func() uint64, index uint64) error {
 	for {
 		f.mu.Lock()
-		at, changed := now(), f.changed
+		at := now()
+		changed := f.changed
 		f.mu.Unlock()
 		if at != index {
 			return nil
@@ -137,7 +138,8 @@ func (f *fake) Instances(service string) ([]consul.Instance, uint64) {
 	f.reads++
 	out := slices.Clone(f.services[service])
 	for i := range out {
-		out[i].ID, out[i].Service = cmp.Or(out[i].ID, service), service
+		out[i].ID = cmp.Or(out[i].ID, service)
+		out[i].Service = service
 	}
 	return out, f.at(service)
 }

@@ -46,7 +46,10 @@ func FuzzFilter(f *testing.F) {
 		f.Add(s)
 	}
 	source := newFake()
-	source.set("web", source.on(0, nil), source.on(1, func(i *consul.Instance) { i.Tags, i.Meta = []string{"v1"}, map[string]string{"k": "v"} }))
+	source.set("web", source.on(0, nil), source.on(1, func(i *consul.Instance) {
+		i.Tags = []string{"v1"}
+		i.Meta = map[string]string{"k": "v"}
+	}))
 	h := handlerOf(source, room)
 	f.Fuzz(func(t *testing.T, filter string) {
 		for _, p := range []string{"health/service/web", "health/state/any", "catalog/service/web", "catalog/nodes", "agent/members"} {

@@ -126,7 +126,8 @@ func fail(w http.ResponseWriter, err error) {
 		switch p.Kind() {
 		case api.KindUnauthorized: // Consul's clients take 401 for "ACLs are disabled"
 			w.Header().Del("WWW-Authenticate")
-			status, text = http.StatusForbidden, "Permission denied: "+p.Detail+"; give the client the token in the agent's http.token_file (X-Consul-Token)"
+			status = http.StatusForbidden
+			text = "Permission denied: " + p.Detail + "; give the client the token in the agent's http.token_file (X-Consul-Token)"
 		case api.KindBadRequest: // its fix is about the agent's own API
 			text = p.Detail
 		}

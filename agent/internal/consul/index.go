@@ -53,7 +53,8 @@ func (x *indexer) of(key string, answer, basis []byte, source uint64) (uint64, b
 	}
 	k.source = source
 	if k.sum != sum {
-		k.sum, k.index = sum, max(source, k.index+1)
+		k.sum = sum
+		k.index = max(source, k.index+1)
 	}
 	return k.index, true
 }

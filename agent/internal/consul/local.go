@@ -51,9 +51,13 @@ func (h *handler) localChecks(i Instance) []check {
 	}
 	out := i.maintenance()
 	for n, id := range checkIDs(s) {
-		c, k, st := i.check(), s.Checks[n], statuses[n]
+		c := i.check()
+		k := s.Checks[n]
+		st := statuses[n]
 		c.CheckID, c.Name, c.Notes = id, cmp.Or(k.Name, c.Name), k.Notes
-		c.Type, c.Status, c.Output = st.Kind, st.Health, st.Output
+		c.Type = st.Kind
+		c.Status = st.Health
+		c.Output = st.Output
 		out = append(out, c)
 	}
 	return out
@@ -77,7 +81,8 @@ func worse(a, b string) string {
 // Load balancers read its status code: that of the worst check of the instances on this host.
 func (h *handler) agentHealth(byID bool) serveFunc {
 	return func(w http.ResponseWriter, r *http.Request, q query) error {
-		all, worst := []localHealth{}, passing
+		all := []localHealth{}
+		worst := passing
 		for _, i := range h.source.On(h.me()) {
 			if byID && i.ID != q.name || !byID && i.Service != q.name {
 				continue
@@ -94,7 +99,8 @@ func (h *handler) agentHealth(byID bool) serveFunc {
 		status := http.StatusServiceUnavailable
 		switch {
 		case len(all) == 0:
-			status, worst = http.StatusNotFound, "no such service on this host"
+			status = http.StatusNotFound
+			worst = "no such service on this host"
 		case worst == passing:
 			status = http.StatusOK
 		case worst == warning:

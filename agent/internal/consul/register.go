@@ -55,7 +55,8 @@ func (h Host) register(r *http.Request, q query) error {
 	first := false
 	err = h.Registry.Update(r.Context(), s.Key(), func(old *registry.Service) (registry.Service, error) {
 		if first = old == nil; !first && !replace {
-			s.Draining, s.DrainReason = old.Draining, old.DrainReason
+			s.Draining = old.Draining
+			s.DrainReason = old.DrainReason
 			s.Checks = append(without(*old, checkIDs(s)...), s.Checks...)
 		}
 		return s, h.unique(s)
@@ -187,7 +188,8 @@ func (h Host) serviceMaintenance(r *http.Request, q query) error {
 	}
 	if !s.Fixed {
 		err := h.update(r, q.name, func(s *registry.Service) error {
-			s.Draining, s.DrainReason = drain.Draining, drain.Reason
+			s.Draining = drain.Draining
+			s.DrainReason = drain.Reason
 			return nil
 		})
 		if err != nil || drain.Draining || !h.Registry.Drained(s) {

@@ -142,7 +142,8 @@ func TestWriteFromAnotherHost(t *testing.T) {
 		{"192.0.2.1:1", access.Operate, false, 200},
 	} {
 		ctx := access.WithCaller(t.Context(), access.Caller{Level: tt.level})
-		w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodPut, "/v1/agent/service/register", strings.NewReader(`{"Name":"a","Port":1}`))
+		w := httptest.NewRecorder()
+		r := httptest.NewRequestWithContext(ctx, http.MethodPut, "/v1/agent/service/register", strings.NewReader(`{"Name":"a","Port":1}`))
 		r.RemoteAddr = tt.from
 		consul.New(newFake(), consul.Host{Registry: newHost(t).Registry, Insecure: tt.insecure}, room).Handler.ServeHTTP(w, r)
 		if w.Code != tt.want {
@@ -172,7 +173,8 @@ func FuzzRegister(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body string) {
 		testenv.Bubble(t, func(t *testing.T) {
 			h := newHost(t)
-			got, services := h.put("service/register", body), h.Services()
+			got := h.put("service/register", body)
+			services := h.Services()
 			whole := got == "200 " && len(services) == 1 && len(h.Checks().All(services[0].Key())) == len(services[0].Checks)
 			if !whole && (!strings.HasPrefix(got, "400 ") || strings.Count(got, "\n") != 1 || len(services) > 0) {
 				t.Errorf("got %q, and %+v", got, services)

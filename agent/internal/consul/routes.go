@@ -93,9 +93,11 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (h *handler) serve(w http.ResponseWriter, r *http.Request) error {
 	rt, name := h.find(r.URL.Path)
-	allow, allowed := "PUT", r.Method == http.MethodPut
+	allow := "PUT"
+	allowed := r.Method == http.MethodPut
 	if rt.level == access.Read {
-		allow, allowed = "GET, HEAD", r.Method == http.MethodGet || r.Method == http.MethodHead
+		allow = "GET, HEAD"
+		allowed = r.Method == http.MethodGet || r.Method == http.MethodHead
 	}
 	switch {
 	case rt.serve == nil:

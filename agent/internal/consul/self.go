@@ -28,7 +28,8 @@ func (n Node) gossip() string {
 // self serves /v1/agent/self, with the fields that clients use, above all the datacenter.
 func (h *handler) self(query) reading {
 	return unblocking(func() any {
-		n, dc := h.me(), h.source.Datacenter()
+		n := h.me()
+		dc := h.source.Datacenter()
 		return map[string]any{
 			"Config": map[string]any{
 				"Datacenter": dc, "PrimaryDatacenter": dc, "NodeName": n.Name, "NodeID": nodeID(dc, n.Name),

@@ -112,7 +112,8 @@ func address(ip netip.Addr) string {
 }
 
 func (h *handler) node(n Node) node {
-	dc, addr := h.source.Datacenter(), address(n.IP)
+	dc := h.source.Datacenter()
+	addr := address(n.IP)
 	family := "_ipv6"
 	if n.IP.Unmap().Is4() {
 		family = "_ipv4"
@@ -131,7 +132,8 @@ func (i Instance) service() service {
 }
 
 func (h *handler) listed(i Instance) listed {
-	n, s := h.node(i.Node), i.service()
+	n := h.node(i.Node)
+	s := i.service()
 	return listed{
 		ID: n.ID, Node: n.Node, Address: n.Address, Datacenter: n.Datacenter, TaggedAddresses: n.TaggedAddresses, NodeMeta: n.Meta,
 		ServiceID: s.ID, ServiceName: s.Service, ServiceTags: s.Tags, ServiceAddress: s.Address, ServiceWeights: s.Weights,
@@ -154,7 +156,8 @@ func (n Node) checks() []check {
 		ServiceTags: []string{},
 	}
 	if n.Fault != "" {
-		c.Status, c.Output = critical, n.Fault
+		c.Status = critical
+		c.Output = n.Fault
 	}
 	return append([]check{c}, n.maintenance()...)
 }

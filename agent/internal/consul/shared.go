@@ -80,7 +80,8 @@ func (h *handler) answer(t *topic) (made, <-chan struct{}) {
 			close(t.replaced)
 			t.replaced = make(chan struct{})
 		}
-		t.made, stale = m, false
+		t.made = m
+		stale = false
 	}
 	return t.made, t.replaced
 }

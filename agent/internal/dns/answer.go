@@ -83,7 +83,8 @@ func (z *zone) fill(m *dns.Msg, q dns.Question) (extra []dns.RR) {
 
 // fail makes m a SERVFAIL, with a reason for clients that speak EDNS (RFC 8914).
 func fail(m *dns.Msg, code uint16, reason string) {
-	m.Rcode, m.Answer = dns.RcodeServerFailure, nil
+	m.Rcode = dns.RcodeServerFailure
+	m.Answer = nil
 	if opt := m.IsEdns0(); opt != nil {
 		opt.Option = append(opt.Option, &dns.EDNS0_EDE{InfoCode: code, ExtraText: reason})
 	}

@@ -428,7 +428,8 @@ func TestRounds(t *testing.T) {
 		all = append(all, slices.Repeat([]dns.Target{{Addr: "fd00::1"}}, c.v6)...)
 		const each = 400
 		var rounds dns.Rounds
-		first, turn := map[string]int{}, 0
+		first := map[string]int{}
+		turn := 0
 		for query := range each * c.v4 * c.stride {
 			order := slices.Concat(all[turn:], all[:turn])
 			if query%c.stride == 0 {

@@ -70,7 +70,8 @@ func (z *zone) locations(name string, live []Target) (r records) {
 	scale := scaleOf(live)
 	ports := map[string][]uint16{} // of the hosts so far
 	for _, t := range live {
-		host, ip := dns.Fqdn(t.Addr), t.Address()
+		host := dns.Fqdn(t.Addr)
+		ip := t.Address()
 		if ip == t.IP.Unmap() {
 			host = z.nodeName(t.Node, ip)
 		} else if ip.IsValid() {

@@ -14,7 +14,8 @@ type scale struct {
 }
 
 func scaleOf(live []Target) scale {
-	divisor, largest := 0, 0
+	divisor := 0
+	largest := 0
 	for _, t := range live {
 		divisor = gcd(divisor, t.boundedWeight())
 		largest = max(largest, t.boundedWeight())

@@ -40,9 +40,11 @@ func checkClock(d *diagnosis, name string, ahead, unsure time.Duration, only str
 	if ahead < 0 {
 		way = "behind"
 	}
-	than, fix := "most others", "synchronize the clock of that host with NTP"
+	than := "most others"
+	fix := "synchronize the clock of that host with NTP"
 	if only != "" {
-		than, fix = "that of "+only, "synchronize the clocks of both hosts with NTP"
+		than = "that of " + only
+		fix = "synchronize the clocks of both hosts with NTP"
 	}
 	d.find(name, "clock", fmt.Sprintf("its clock is %s %s %s", text.Brief(ahead.Abs()), way, than), fix+"; `timedatectl` shows the state")
 }

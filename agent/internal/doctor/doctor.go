@@ -149,7 +149,8 @@ func (dr *Doctor) Diagnose(ctx context.Context, name string) (api.Diagnosis, err
 	case <-ctx.Done():
 		return api.Diagnosis{}, fmt.Errorf("another diagnosis is still running: %w", context.Cause(ctx))
 	}
-	s, members := dr.cfg.Status(ctx), dr.cfg.Members().Members
+	s := dr.cfg.Status(ctx)
+	members := dr.cfg.Members().Members
 	if name != "" {
 		members = slices.DeleteFunc(members, func(m api.Member) bool { return m.Name != name })
 		if len(members) == 0 {
@@ -388,7 +389,11 @@ func (dr *Doctor) Report() []byte {
 	s := report{dr.cfg.Summary(), dr.redisMark(context.Background(), (*lockclient.Client).Marked)}
 	b, err := json.Marshal(s)
 	if err == nil && len(b) > maxReport {
-		s.Cluster.Seeds, s.Cluster.Unseen, s.Services.Down, s.Services.Drained, s.Verdict.Reasons = nil, nil, nil, nil, nil
+		s.Cluster.Seeds = nil
+		s.Cluster.Unseen = nil
+		s.Services.Down = nil
+		s.Services.Drained = nil
+		s.Verdict.Reasons = nil
 		s.Elections.Stalled = nil
 		b, err = json.Marshal(s)
 	}

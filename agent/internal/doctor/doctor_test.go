@@ -63,7 +63,8 @@ func TestJoinErrors(t *testing.T) {
 		t.Cleanup(func() { _ = c.Close() })
 		return c
 	}
-	a, b := start("a"), start("b")
+	a := start("a")
+	b := start("b")
 	for _, c := range []struct {
 		addr, cause, brief string
 		misfit             bool

@@ -72,7 +72,8 @@ func (dr *Doctor) watchSplits(ctx context.Context) {
 			return
 		case <-time.After(splitEvery - rand.N(splitEvery/4)): // marks are times: no two agents in step
 		}
-		peers, before := successors(dr.cfg.Cluster.View()), known
+		peers := successors(dr.cfg.Cluster.View())
+		before := known
 		known = map[cluster.Instance]*comparison{}
 		var due []cluster.Member
 		for _, m := range peers {
@@ -106,7 +107,8 @@ func (c *comparison) update(r cluster.Reach, m marks, self, keyspace string) {
 		c.strikes++
 		c.warning = splitWarning(r.Member.Name, theirs, self, keyspace)
 	}
-	c.next, c.pause = time.Now().Add(c.pause), min(2*c.pause, splitRarely)
+	c.next = time.Now().Add(c.pause)
+	c.pause = min(2*c.pause, splitRarely)
 }
 
 // Warnings returns the members that were found to have other locks than this agent.

@@ -57,7 +57,9 @@ func NewEntry(name string, c api.Candidacy) (*Entry, error) {
 	if n := e.size() * len(strings.Join(s.Tags, "")); n > maxRecord {
 		return nil, fmt.Errorf("the tags of %d instances take %d bytes, at most %d fit: announce fewer or shorter ones", e.size(), n, maxRecord)
 	}
-	e.Service, e.Port, e.tags = s.Name, uint16(s.Port), s.Tags
+	e.Service = s.Name
+	e.Port = uint16(s.Port)
+	e.tags = s.Tags
 	if err := cluster.ValidateRecord(nil, []cluster.Service{e.instance(cluster.Claim{Shard: e.size() - 1})}); err != nil || s.Check == "" {
 		return e, err
 	}

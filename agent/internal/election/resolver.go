@@ -82,7 +82,9 @@ func (r *Resolver) resolve(v *cluster.View) *cluster.View {
 			}
 		}
 	}
-	out, superseded, edited := v, map[claimKey]bool{}, map[cluster.Instance]edit{}
+	out := v
+	superseded := map[claimKey]bool{}
+	edited := map[cluster.Instance]edit{}
 	for i := range v.Members {
 		m := &v.Members[i]
 		var hidden []claimKey
@@ -111,7 +113,8 @@ func (r *Resolver) resolve(v *cluster.View) *cluster.View {
 		edited[m.Instance] = e
 		out.Members[i] = e.apply(*m)
 	}
-	r.superseded, r.edited = superseded, edited
+	r.superseded = superseded
+	r.edited = edited
 	return out
 }
 

@@ -50,7 +50,8 @@ func (f *Feed) Add(e api.Event) {
 		return
 	}
 	f.seq++
-	e.Seq, e.Instance = f.seq, f.instance
+	e.Seq = f.seq
+	e.Instance = f.instance
 	if e.At.IsZero() {
 		e.At = f.now()
 	}
@@ -71,7 +72,10 @@ func (f *Feed) Add(e api.Event) {
 func (f *Feed) Events(ctx context.Context, since api.EventID) ([]api.Event, error) {
 	for {
 		f.mu.Lock()
-		events, seq, more, closed := f.events, f.seq, f.more, f.closed
+		events := f.events
+		seq := f.seq
+		more := f.more
+		closed := f.closed
 		f.mu.Unlock()
 		before := seq - uint64(len(events)) // number of the last event that is no longer kept
 		switch {

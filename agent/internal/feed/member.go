@@ -64,7 +64,8 @@ func changes(a, b cluster.Member) (changed []api.Changed, text string) {
 			told = append(told, what...)
 		}
 	}
-	was, is := a.Cause == cluster.CauseConflict, b.Cause == cluster.CauseConflict
+	was := a.Cause == cluster.CauseConflict
+	is := b.Cause == cluster.CauseConflict
 	if a.Shadowed != b.Shadowed || was != is {
 		now := "the only live peer of its name"
 		if is {
@@ -141,7 +142,8 @@ func serviceChanges(a, b []cluster.Service) (out []string) {
 		gone[a[i].Key()] = &a[i]
 	}
 	for i := range b {
-		old, s := gone[b[i].Key()], &b[i]
+		old := gone[b[i].Key()]
+		s := &b[i]
 		if delete(gone, s.Key()); reflect.DeepEqual(old, s) {
 			continue
 		}

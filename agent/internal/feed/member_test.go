@@ -36,10 +36,15 @@ func TestWhatChanged(t *testing.T) {
 			m.Services = []cluster.Service{{Name: "api", Draining: true}, {Name: "db"}, {Name: "web", Health: "critical"}}
 		}, "[services] b changed: service api is draining, new service db, service web is critical"},
 		{func(m *cluster.Member) { m.Services = []cluster.Service{{Name: "api"}, {Name: "web"}} }, "[services] b changed: service web is not checked any more"},
-		{func(m *cluster.Member) { m.Cause, m.Shadowed = cluster.CauseConflict, true }, "[conflict] b changed: one of several live peers of its name"},
+		{func(m *cluster.Member) {
+			m.Cause = cluster.CauseConflict
+			m.Shadowed = true
+		}, "[conflict] b changed: one of several live peers of its name"},
 		{func(m *cluster.Member) { m.Cause = cluster.CauseUnreachable }, "[] "}, // of the same state
 		{func(m *cluster.Member) {
-			m.Version, m.Tags, m.Services = "1.1.0", nil, []cluster.Service{{Name: "api", Port: 1}}
+			m.Version = "1.1.0"
+			m.Tags = nil
+			m.Services = []cluster.Service{{Name: "api", Port: 1}}
 		}, "[version tags services] b changed: version 1.1.0, no tag role, no tag zone, service api and 1 more"},
 	} {
 		m := was

@@ -244,7 +244,8 @@ func TestProbes(t *testing.T) {
 		{"/readyz?verbose", false, nil, 503, "[+]gossip: listens\n[-]joined: 0 of 2 seeds answered\n[!]redis: time-out\nnot ready\n"},
 	}
 	for _, tt := range tests {
-		a.ready, a.live = tt.ready, tt.live
+		a.ready = tt.ready
+		a.live = tt.live
 		got := e.get(tt.target)
 		if got.code != tt.code || got.body != tt.body {
 			t.Errorf("%s (ready %v, live %v): %d %q, want %d %q", tt.target, tt.ready, tt.live, got.code, got.body, tt.code, tt.body)
@@ -259,7 +260,8 @@ func TestProbes(t *testing.T) {
 func TestHeadHasTheHeadersAndNoBody(t *testing.T) {
 	e := start(t, newFakeAgent())
 	for _, target := range []string{"/", "/livez", "/readyz", "/v1/status", "/v1/members", "/v1/locks", "/v1/events", "/metrics", "/openapi.json", "/nope"} {
-		get, head := answer{}, e.ask(e.http, http.MethodHead, target, "")
+		get := answer{}
+		head := e.ask(e.http, http.MethodHead, target, "")
 		if target != "/v1/events" {
 			get = e.get(target)
 			if get.code != head.code || get.header.Get("Content-Type") != head.header.Get("Content-Type") {

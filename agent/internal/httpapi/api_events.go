@@ -136,10 +136,12 @@ func (a eventsAPI) takeStream(r *request) (give func(), err error) {
 // Last-Event-ID, which is newer than ?since in its URL and therefore wins. Without
 // either the stream begins with the next event.
 func (a eventsAPI) startOf(r *request) api.EventID {
-	text, fix := r.query.one("since"), "write since=42, or the id of an event"
+	text := r.query.one("since")
+	fix := "write since=42, or the id of an event"
 	id := r.Header.Get("Last-Event-ID")
 	if id != "" {
-		text, fix = id, "send the id of an event as Last-Event-ID"
+		text = id
+		fix = "send the id of an event as Last-Event-ID"
 	} else if !r.query.Has("since") {
 		return a.feed.Last()
 	}

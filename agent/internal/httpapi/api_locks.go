@@ -40,7 +40,8 @@ type locksAPI struct {
 }
 
 func (a *locksAPI) list(r *request) (any, error) {
-	after, limit := r.query.one("after"), r.query.number("limit", maxLocks)
+	after := r.query.one("after")
+	limit := r.query.number("limit", maxLocks)
 	if limit == 0 || limit > maxLocks {
 		r.query.fail(fmt.Sprintf("write limit=1 to %d", maxLocks), "limit %d is out of bounds", limit)
 	}
@@ -149,7 +150,8 @@ func (a *locksAPI) hold(r *request) (any, error) {
 		return nil, err
 	}
 	defer a.exempt(r)()
-	c, st := r.conn(), newStream(r, typeLines)
+	c := r.conn()
+	st := newStream(r, typeLines)
 	st.last = true
 	tell := func(e api.HoldEvent) error {
 		if e.Resumable {

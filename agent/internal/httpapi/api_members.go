@@ -204,20 +204,25 @@ func (f memberFilter) lets(m api.Member) bool {
 // wildcard matches s against a pattern in which * stands for any characters and ? for
 // any single one. It backtracks only to the last star, so its time is bounded.
 func wildcard(pattern, s string) bool {
-	p, i := []rune(pattern), 0
-	t, j := []rune(s), 0
-	star, mark := -1, 0
+	p := []rune(pattern)
+	i := 0
+	t := []rune(s)
+	j := 0
+	star := -1
+	mark := 0
 	for j < len(t) {
 		switch {
 		case i < len(p) && p[i] == '*':
-			star, mark = i, j
+			star = i
+			mark = j
 			i++
 		case i < len(p) && (p[i] == '?' || p[i] == t[j]):
 			i++
 			j++
 		case star >= 0:
 			mark++
-			i, j = star+1, mark
+			i = star + 1
+			j = mark
 		default:
 			return false
 		}

@@ -13,7 +13,8 @@ import (
 type nextAPI struct{ picker Picker }
 
 func (a nextAPI) pick(r *request) (any, error) {
-	nq, text := r.query.next(), wantsText(r)
+	nq := r.query.next()
+	text := wantsText(r)
 	if r.query.err != nil {
 		return nil, r.query.err
 	}

@@ -83,7 +83,8 @@ func checkLevel(level string) error {
 }
 
 func (a processAPI) logs(r *request) (any, error) {
-	b, level := r.query.blocking(), cmp.Or(r.query.one("level"), "trace")
+	b := r.query.blocking()
+	level := cmp.Or(r.query.one("level"), "trace")
 	if err := cmp.Or(r.query.err, checkLevel(level)); err != nil {
 		return nil, err
 	}

@@ -17,7 +17,8 @@ type servicesAPI struct {
 }
 
 func (a servicesAPI) list(r *request) (any, error) {
-	f, b := r.query.serviceFilter(), r.query.blocking()
+	f := r.query.serviceFilter()
+	b := r.query.blocking()
 	if r.query.err != nil {
 		return nil, r.query.err
 	}
@@ -39,7 +40,10 @@ func (a servicesAPI) list(r *request) (any, error) {
 }
 
 func (a servicesAPI) get(r *request) (any, error) {
-	name, f, since, b := r.name(), r.query.serviceFilter(), r.query.changesSince(), r.query.blocking()
+	name := r.name()
+	f := r.query.serviceFilter()
+	since := r.query.changesSince()
+	b := r.query.blocking()
 	if r.query.err != nil {
 		return nil, r.query.err
 	}

@@ -84,7 +84,8 @@ type probe struct {
 // answer returns 200 or 503, with lines of text or, for clients that prefer it,
 // JSON. A failed check is not an error here, so the answer is no problem document.
 func (p probe) answer(r *request) (any, error) {
-	verbose, status := r.query.flag("verbose"), http.StatusOK
+	verbose := r.query.flag("verbose")
+	status := http.StatusOK
 	if !p.ok {
 		status = http.StatusServiceUnavailable
 	}

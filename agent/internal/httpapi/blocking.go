@@ -107,7 +107,8 @@ func (s *sharedAnswers) about(what string) *sharedAnswer {
 // answer returns the document or error of read, and sets its index. Requests with ?index
 // share an answer that is recent and newer than their index.
 func (s *sharedAnswers) answer(r *request, read func() (doc any, index uint64, err error)) (any, error) {
-	a, q := &sharedAnswer{}, r.query
+	a := &sharedAnswer{}
+	q := r.query
 	if q.Has("index") {
 		others := maps.Clone(q.Values)
 		if !q.Has("changes") { // the answer depends on index only with changes

@@ -104,7 +104,8 @@ func (a *fakeAgent) Members() api.Members {
 func (a *fakeAgent) await(ctx context.Context, done func() bool) error {
 	for {
 		a.mu.Lock()
-		ok, changed := done(), a.changed
+		ok := done()
+		changed := a.changed
 		a.mu.Unlock()
 		if ok {
 			return nil

@@ -36,7 +36,8 @@ const (
 // FuzzRequest sends any request, from callers who do not have the token. The agent does not
 // panic, says what is wrong, and does nothing that the caller has no right to.
 func FuzzRequest(f *testing.F) {
-	token, group := []byte(rand.Text()), new(4343)
+	token := []byte(rand.Text())
+	group := new(4343)
 	callers := []struct {
 		socket bool
 		policy httpserver.Policy

@@ -105,7 +105,8 @@ func document(t *testing.T) []byte {
 	g := &generator{t: t, comments: map[string]string{}, words: map[string][]word{}, schemas: map[string]*schema{}, types: map[string]reflect.Type{}}
 	g.read(".", "../../api")
 	paths := map[string]object{}
-	ids, described := map[string]bool{}, maps.Clone(operations)
+	ids := map[string]bool{}
+	described := maps.Clone(operations)
 	for _, rt := range allRoutes {
 		op, ok := operations[rt.pattern]
 		if !ok || ids[op.id] {
@@ -222,7 +223,8 @@ func (g *generator) responses(rt route, op operation) object {
 	}
 	// add adds a response, with the headers that its status and the route imply.
 	add := func(status int, text string, content object) {
-		response, names := object{"description": text, "content": content}, []string{}
+		response := object{"description": text, "content": content}
+		names := []string{}
 		if slices.Contains(rt.params, "index") && (status == http.StatusOK || status == http.StatusNotFound) {
 			names = append(names, "X-Peer-Index")
 		}

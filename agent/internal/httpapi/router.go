@@ -107,7 +107,8 @@ func nameSegments(u *url.URL) {
 	}
 	raw := strings.Join(segments, "/")
 	if path, err := url.PathUnescape(raw); err == nil {
-		u.Path, u.RawPath = path, raw
+		u.Path = path
+		u.RawPath = raw
 	}
 }
 

@@ -341,7 +341,8 @@ func TestPrometheusSDWithLikeKeys(t *testing.T) {
 	for i := range a.services.Services {
 		for j := range a.services.Services[i].Instances {
 			both := map[string]string{"rack-id": "dash", "rack_id": "underscore"}
-			a.services.Services[i].Instances[j].NodeTags, a.services.Services[i].Instances[j].Meta = both, both
+			a.services.Services[i].Instances[j].NodeTags = both
+			a.services.Services[i].Instances[j].Meta = both
 		}
 	}
 	e := start(t, a)

@@ -31,7 +31,9 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 		panic(http.ErrAbortHandler)
 	}
 	defer s.requests.leave()
-	c, rec, rt := ConnOf(r.Context()), &recorder{ResponseWriter: w}, s.api.Route(r)
+	c := ConnOf(r.Context())
+	rec := &recorder{ResponseWriter: w}
+	rt := s.api.Route(r)
 	c.begin() // connState calls c.end when the answer is sent
 	var err error
 	if r.ContentLength != 0 {
@@ -88,7 +90,9 @@ func (s *Server) setHeaders(h http.Header) {
 // admit determines the caller of r, which arrived on c for a route of level l. It
 // returns r with the caller in its context, or the reason to refuse it.
 func (s *Server) admit(w http.ResponseWriter, r *http.Request, l access.Level, c *Conn) (*http.Request, error) {
-	ctx, p, caller := r.Context(), s.policy.Load(), c.caller
+	ctx := r.Context()
+	p := s.policy.Load()
+	caller := c.caller
 	caller.Level = p.access.LevelOf(caller)
 	given := s.tokenOf(r)
 	proven := p.isToken(given)
@@ -156,7 +160,8 @@ func (s *Server) tokenOf(r *http.Request) string {
 // isToken reports whether given is the agent's token. It compares hashes, so that
 // the time it takes does not reveal the token's length.
 func (p *policy) isToken(given string) bool {
-	want, got := sha256.Sum256(p.token), sha256.Sum256([]byte(given))
+	want := sha256.Sum256(p.token)
+	got := sha256.Sum256([]byte(given))
 	return len(p.token) > 0 && subtle.ConstantTimeCompare(want[:], got[:]) == 1
 }
 

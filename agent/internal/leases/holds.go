@@ -51,7 +51,8 @@ func (t *Table) hold(ctx context.Context, name string, q lockQuery, tell func(ap
 	if err := t.admit(ctx, id, l, u, q); err != nil {
 		return err
 	}
-	told, failure := l.Deadline(), ""
+	told := l.Deadline()
+	failure := ""
 	if err = context.Cause(ctx); err == nil {
 		err = say(api.HoldEvent{Type: api.HoldAcquired, Fence: l.Fence(), Lease: id, TTLMS: q.ttl.Milliseconds(), ExpiresInMS: left(told), Resumable: q.resumable})
 	}
@@ -62,13 +63,15 @@ func (t *Table) hold(ctx context.Context, name string, q lockQuery, tell func(ap
 		next := time.NewTimer(untilRenewed(told, q.ttl))
 		select {
 		case <-next.C:
-			until, why := l.Deadline(), ""
+			until := l.Deadline()
+			why := ""
 			if !until.After(told) { // the client stops before the lock is lost, so it must know now
 				why = text.OneLine(l.RenewErr())
 			}
 			if until.After(told) || why != "" && why != failure {
 				if err = say(api.HoldEvent{Type: api.HoldHeld, ExpiresInMS: left(until), Reason: why}); err == nil {
-					told, failure = until, why
+					told = until
+					failure = why
 				} else if errors.Is(err, syscall.EAGAIN) && time.Now().Before(told) {
 					err = nil
 				}

@@ -658,7 +658,9 @@ func TestHold(t *testing.T) {
 		}
 		time.AfterFunc(20*time.Second, func() { _ = first.Release(ctx) })
 		conn, leave := context.WithCancel(ctx)
-		began, deadline, good := time.Now(), time.Time{}, time.Duration(0)
+		began := time.Now()
+		deadline := time.Time{}
+		good := time.Duration(0)
 		var told []api.HoldEventType
 		held := 0
 		err = w.table.hold(conn, "demo", lockQuery{ttl: 3 * time.Second, wait: forever, command: "c"}, func(e api.HoldEvent) error {

@@ -50,7 +50,8 @@ func lockError(name string, err error) error {
 
 // redisProblem returns a problem that says why Redis failed, with a fix.
 func redisProblem(err error) error {
-	detail, fix := text.OneLine(err), "see `peer status` for the Redis that this agent uses"
+	detail := text.OneLine(err)
+	fix := "see `peer status` for the Redis that this agent uses"
 	var u *lockclient.UnavailableError
 	if errors.As(err, &u) {
 		detail = text.OneLine(fmt.Errorf("redis %s: %s: %w", u.Addr, u.Cause, u.Err))

@@ -38,7 +38,8 @@ func readLockRequest(r api.LockRequest, wait time.Duration) (lockQuery, error) {
 	q := lockQuery{ttl: lockclient.DefaultTTL, wait: wait, command: cmp.Or(shownCommand(r.Command), "http"), pid: r.PID, process: r.Process}
 	q.resumable = r.Resumable
 	if r.TTLMS != nil {
-		low, high := lockclient.MinTTL.Milliseconds(), lockclient.MaxTTL.Milliseconds()
+		low := lockclient.MinTTL.Milliseconds()
+		high := lockclient.MaxTTL.Milliseconds()
 		if *r.TTLMS < low || *r.TTLMS > high {
 			return q, badLockRequest(fmt.Sprintf("write ttl_ms from %d to %d, or leave it out for %d", low, high, lockclient.DefaultTTL.Milliseconds()),
 				"ttl_ms %d is out of bounds", *r.TTLMS)

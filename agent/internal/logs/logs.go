@@ -75,7 +75,8 @@ func (r *Ring) After(seq uint64) ([]api.LogLine, uint64) {
 func (r *Ring) Wait(ctx context.Context, seq uint64) error {
 	for {
 		r.mu.Lock()
-		now, more := r.seq, r.more
+		now := r.seq
+		more := r.more
 		r.mu.Unlock()
 		if now != seq {
 			return nil

@@ -116,7 +116,8 @@ func (d *Detector) record(from cluster.Instance, r Report) {
 
 // judge returns the services of this host that are ejected, with the reason by key.
 func (d *Detector) judge() map[string]string {
-	self, ejected := d.cfg.Cluster.Self(), map[string]string{}
+	self := d.cfg.Cluster.Self()
+	ejected := map[string]string{}
 	d.judgesMu.Lock()
 	idle := len(d.judges) == 0
 	d.judgesMu.Unlock()

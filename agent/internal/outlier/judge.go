@@ -97,7 +97,9 @@ func (j *Judge) Hear(host string, r Report) error {
 func (j *Judge) Tick(mayGo bool) string {
 	if j.out > 0 {
 		if j.out--; j.out == 0 || !mayGo {
-			j.out, j.well, j.why = 0, 0, ""
+			j.out = 0
+			j.well = 0
+			j.why = ""
 		}
 		return j.why
 	}
@@ -109,7 +111,10 @@ func (j *Judge) Tick(mayGo bool) string {
 		j.lasts = 0
 	} else if j.lasts++; j.lasts >= leastLasts && mayGo {
 		j.next = min(max(2*j.next, outFirst), outMost)
-		j.why, j.out, j.lasts, j.hosts = why, j.next, 0, nil
+		j.why = why
+		j.out = j.next
+		j.lasts = 0
+		j.hosts = nil
 	}
 	for host, h := range j.hosts {
 		for _, c := range []*Count{&h.Here, &h.Others} {
@@ -138,7 +143,8 @@ func (j *Judge) fault() string {
 			others = append(others, h.Others)
 		}
 	}
-	all, rest := pool(here, fewRequests), pool(others, 0)
+	all := pool(here, fewRequests)
+	rest := pool(others, 0)
 	if all.Failed < leastFailed || len(here) < leastHosts || 2*see <= len(here) ||
 		all.share() < math.Max(leastShare, leastWorse*rest.share()) || rest.Requests == 0 {
 		return ""

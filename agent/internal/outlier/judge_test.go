@@ -49,9 +49,11 @@ func TestJudge(t *testing.T) {
 				var j outlier.Judge
 				for second := 1; second <= 600; second++ {
 					for h := range c.hosts {
-						here, others := c.here, c.others
+						here := c.here
+						others := c.others
 						if h < c.broken {
-							here, others = 1, 1
+							here = 1
+							others = 1
 						}
 						if err := j.Hear(string(rune('a'+h)), outlier.Report{Here: fail(rate, here), Others: fail(9*rate, others)}); err != nil {
 							t.Fatal(err)

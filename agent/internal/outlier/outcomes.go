@@ -63,7 +63,8 @@ func (d *Detector) count(e *catalog.Endpoint, n Count) {
 func (d *Detector) takeCounts() (out map[string]map[*catalog.Endpoint]Count) {
 	d.countsMu.Lock()
 	defer d.countsMu.Unlock()
-	out, d.counts = d.counts, nil
+	out = d.counts
+	d.counts = nil
 	return out
 }
 
@@ -74,13 +75,15 @@ func canEject(s *catalog.Service, on cluster.Instance, key string) bool {
 		return false
 	}
 	all, eligible, failing, first := 0, 0, 0, 0 // first: that fail and come before it
-	passed, fails := false, false
+	passed := false
+	fails := false
 	for _, e := range s.Endpoints {
 		switch {
 		case !e.Member.Live():
 			continue
 		case e.Member.Instance == on && e.Service.Key() == key:
-			passed, fails = true, e.Service.Failing
+			passed = true
+			fails = e.Service.Failing
 		case e.Eligible():
 			eligible++
 		case e.Service.Failing:

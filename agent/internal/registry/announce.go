@@ -118,7 +118,9 @@ func (a *announcer) announce() bool {
 	}
 	r := a.registry
 	defer a.announced.Store(a.changes.Load())
-	self, n, h := a.cluster.Self(), r.Announcement(), r.host.Load()
+	self := a.cluster.Self()
+	n := r.Announcement()
+	h := r.host.Load()
 	elected := election.Announce(h.candidates, func(name string, c cluster.Claim) bool { return a.resolver.Superseded(self.Instance, name, c) })
 	for i, c := range elected.Candidates {
 		_, drained := h.over.ByName[c.Service]

@@ -61,7 +61,8 @@ func (el Elections) Stand(ctx context.Context, name string, c api.Candidacy, tel
 			return nil
 		})
 	}()
-	last, told := api.Election{}, time.Now()
+	last := api.Election{}
+	told := time.Now()
 	for r.host.Load().candidate(name, c.ID) == e {
 		v := r.announcer.resolver.View()
 		if el.mayRestart(c, v) {
@@ -164,7 +165,8 @@ func (h *host) elects(name string) bool {
 
 // stand adds e, if caller may and there is room for all its shards. The error is an *api.Problem.
 func (h *host) stand(caller access.Caller, e *election.Entry) error {
-	old, before := h.candidate(e.Election, e.ID), h.usersShare()
+	old := h.candidate(e.Election, e.ID)
+	before := h.usersShare()
 	for _, other := range h.candidates { // with a higher fence it could hide the other's instances
 		if err := admit(caller, e.Election, other.Owner); err != nil && other.Election == e.Election {
 			return err

@@ -134,7 +134,8 @@ const (
 // fits returns an error if the tags, drains, services and candidates cannot be announced
 // together. It leaves out the services, each of which is valid, while there is room to spare.
 func (h *host) fits() error {
-	tags, reserved := h.over.apply(h.tags), election.Reserve(h.candidates)
+	tags := h.over.apply(h.tags)
+	reserved := election.Reserve(h.candidates)
 	size := hostReserve + jsonSize(tags)
 	for _, e := range h.services {
 		size += e.size + serviceReserve
@@ -152,9 +153,12 @@ func (h *host) fits() error {
 func (h *host) announced(e *entry) cluster.Service {
 	s := e.Service.Service
 	if reason, ok := h.over.drained(s); ok {
-		s.Draining, s.DrainReason = true, reason
+		s.Draining = true
+		s.DrainReason = reason
 	} else if why, ok := h.failing[s.Key()]; ok && !s.Draining {
-		s.Draining, s.DrainReason, s.Failing = true, why, true
+		s.Draining = true
+		s.DrainReason = why
+		s.Failing = true
 	}
 	return s
 }

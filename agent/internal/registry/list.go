@@ -22,7 +22,8 @@ func (r *Registry) Spellings(name string) (out []string) {
 // StillDrained names the services and instances that are drained by themselves, also those that
 // are not registered now, and says how they come back. It returns "" if there are none.
 func (r *Registry) StillDrained() string {
-	h, reasons := r.host.Load(), map[string]string{}
+	h := r.host.Load()
+	reasons := map[string]string{}
 	for _, e := range h.services {
 		if e.Draining {
 			reasons[e.Key()] = e.DrainReason

@@ -70,7 +70,9 @@ func (e *entry) untilExpiry(c *checks.Checker) time.Duration {
 // time until the next. Nobody would register one of the configuration again: it is only left out
 // of the Announcement, and returns when its checks pass.
 func (m *maintainer) expire() time.Duration {
-	r, next, withdrawn := m.registry, never, map[string]bool{}
+	r := m.registry
+	next := never
+	withdrawn := map[string]bool{}
 	var expired []*entry
 	for _, e := range r.host.Load().services {
 		switch left := e.untilExpiry(r.checks); {

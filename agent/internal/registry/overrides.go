@@ -89,10 +89,12 @@ func (r *Registry) Tags() api.Tags {
 	for _, k := range slices.Compact(keys) {
 		t := api.Tag{Key: k, Origin: api.OriginConfig}
 		if v, ok := h.tags[k]; ok {
-			t.Value, t.Configured = &v, &v
+			t.Value = &v
+			t.Configured = &v
 		}
 		if v, ok := h.over.Tags[k]; ok {
-			t.Value, t.Origin = v, api.OriginRuntime
+			t.Value = v
+			t.Origin = api.OriginRuntime
 		}
 		out.Tags = append(out.Tags, t)
 	}
@@ -199,7 +201,8 @@ func (h *host) drainService(name string, instances []*entry, q api.DrainRequest)
 // drainInstance starts or ends the drain of the instance with that key. It can be ended while
 // nothing is registered with that key.
 func (h *host) drainInstance(key string, q api.DrainRequest) error {
-	e, o := h.find(key), &h.over
+	e := h.find(key)
+	o := &h.over
 	switch _, was := o.Drains[key]; {
 	case e == nil && (q.Draining || !was):
 		return NoService(key)
@@ -219,7 +222,8 @@ func (h *host) drainInstance(key string, q api.DrainRequest) error {
 // endOwnDrain ends the drain with which e was registered.
 func (h *host) endOwnDrain(e *entry) {
 	if s := e.Service; s.Draining {
-		s.Draining, s.DrainReason = false, ""
+		s.Draining = false
+		s.DrainReason = ""
 		h.put(newEntry(s))
 	}
 }

@@ -73,10 +73,12 @@ func (h *host) usersShare() float64 {
 	self := os.Geteuid()
 	privileged := func(owner *int) bool { return owner != nil && (*owner == 0 || *owner == self) }
 	reserved := election.Reserve(slices.DeleteFunc(slices.Clone(h.candidates), func(e *election.Entry) bool { return privileged(e.Owner) }))
-	stored, announced := 0, jsonSize(reserved.Instances)+jsonSize(reserved.Candidates)
+	stored := 0
+	announced := jsonSize(reserved.Instances) + jsonSize(reserved.Candidates)
 	for _, e := range h.services {
 		if !e.Fixed && !privileged(e.Owner) {
-			stored, announced = stored+len(e.stored), announced+e.size
+			stored = stored + len(e.stored)
+			announced = announced + e.size
 		}
 	}
 	return max(float64(stored)/(maxRegistered/2), float64(announced)/(maxRecord/2))

@@ -44,7 +44,8 @@ func (r *Registry) Update(ctx context.Context, key string, f func(old *Service) 
 // register adds s, which is valid, if caller may and there is room in the state file.
 func (h *host) register(caller access.Caller, s Service) error {
 	key := s.Key()
-	s.Fixed, s.Owner = false, nil
+	s.Fixed = false
+	s.Owner = nil
 	for _, k := range s.Checks {
 		if what := k.OperatorOnly(); what != "" && !caller.Operates() {
 			return api.KindNotAllowed.Problem("only operators may register a check with "+what,

@@ -127,7 +127,8 @@ func (r *Registry) claimDir(dir string, logger hclog.Logger) bool {
 
 // Start begins to announce changes to c, which was started with the Announcement.
 func (r *Registry) Start(c *cluster.Cluster, resolver *election.Resolver) {
-	r.announcer.cluster, r.announcer.resolver = c, resolver
+	r.announcer.cluster = c
+	r.announcer.resolver = resolver
 	r.announcer.setRunning(true)
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -185,7 +186,8 @@ func (r *Registry) restore(h *host) (warnings []string) {
 		lost := "tags"
 		h.over.Tags = nil // a drained host must stay drained, whatever its tags
 		if h.fits() != nil {
-			h.over, lost = overrides{}, "tags and drains"
+			h.over = overrides{}
+			lost = "tags and drains"
 		}
 		warnings = append(warnings, fmt.Sprintf("%s: %s that were set while the agent ran are lost: %s", path, lost, text.OneLine(err)))
 	}
@@ -275,11 +277,13 @@ func (r *Registry) edit(f func(*host) error) error {
 // publish puts next in the place of old, and sets the checks of the services that differ.
 func (r *Registry) publish(old, next *host) {
 	r.host.Store(next)
-	was, is := old.services, next.services
+	was := old.services
+	is := next.services
 	for len(was)+len(is) > 0 { // both are sorted
 		switch {
 		case len(was) > 0 && len(is) > 0 && was[0] == is[0]:
-			was, is = was[1:], is[1:]
+			was = was[1:]
+			is = is[1:]
 		case len(is) == 0 || len(was) > 0 && was[0].Key() < is[0].Key():
 			_ = r.checks.Set(was[0].Key()) // cannot fail without specs
 			was = was[1:]

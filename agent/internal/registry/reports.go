@@ -97,6 +97,7 @@ func (f *reportFile) store(r *Registry, all bool) time.Duration {
 	} else if !f.failed {
 		r.logger.Warn("the reports of services with a ttl are not stored: a restart may lose them", "err", text.OneLine(err))
 	}
-	f.tried, f.failed = time.Now(), err != nil
+	f.tried = time.Now()
+	f.failed = err != nil
 	return reportsEvery
 }

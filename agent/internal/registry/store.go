@@ -105,7 +105,8 @@ func (k storedService) service() Service {
 	s := FromAPI(k.Name, api.Registration{
 		ID: k.ID, Port: k.Port, Addr: k.Addr, Tags: k.Tags, Weight: k.Weight, Meta: k.Meta, Draining: k.Draining, Local: k.Local, ExpireAfterMS: k.ExpireAfterMS,
 	})
-	s.Owner, s.DrainReason = k.Owner, k.DrainReason
+	s.Owner = k.Owner
+	s.DrainReason = k.DrainReason
 	s.TaggedAddresses = k.TaggedAddresses
 	if k.Check != nil {
 		s.Checks = append(s.Checks, k.Check.spec())
@@ -135,7 +136,8 @@ func encodeService(s Service) (data []byte, schema string) {
 		schema = schemaV3
 	}
 	if len(k.Checks) > 0 {
-		k.Check, k.Checks = &k.Checks[0], k.Checks[1:]
+		k.Check = &k.Checks[0]
+		k.Checks = k.Checks[1:]
 	}
 	data, _ = json.MarshalIndent(k, "    ", "  ") // of strings and integers
 	return append([]byte("\n    "), data...), schema
@@ -234,7 +236,8 @@ func (f *stateFile) owns(st state) bool {
 // takeBack restores the file that was set aside, if this member has its name again. With swap,
 // the present file is set aside in its place.
 func (f *stateFile) takeBack(swap bool) bool {
-	aside, spare := f.path+asideSuffix, f.path+".swap"
+	aside := f.path + asideSuffix
+	spare := f.path + ".swap"
 	if st, _, err := f.load(aside); err != nil || st.Node == "" || st.Node != f.node {
 		return false
 	}

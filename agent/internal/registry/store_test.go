@@ -46,7 +46,8 @@ func TestFilesOfReleases(t *testing.T) {
 		written := r.file.encode(nil, r.host.Load())
 		before, _ := decode(data)
 		after, err := decode(written)
-		before.Node, before.Draining = "a", nil
+		before.Node = "a"
+		before.Draining = nil
 		if err != nil || len(before.Services) < 2 || !reflect.DeepEqual(after, before) || r.Warnings() != nil {
 			t.Errorf("%s: got %s, %v, %v", release, written, err, r.Warnings())
 		}
@@ -62,8 +63,11 @@ func TestNewKeysAreStored(t *testing.T) {
 	const url = "https://127.0.0.1:1/"
 	check := func(k checks.Spec) func(*Service) { return func(s *Service) { s.Checks = append(s.Checks, k) } }
 	for name, edit := range map[string]func(*Service){
-		"expire_after":      func(s *Service) { s.ExpireAfter = time.Hour },
-		"drain_reason":      func(s *Service) { s.Draining, s.DrainReason = true, "backup" },
+		"expire_after": func(s *Service) { s.ExpireAfter = time.Hour },
+		"drain_reason": func(s *Service) {
+			s.Draining = true
+			s.DrainReason = "backup"
+		},
 		"header":            check(checks.Spec{HTTP: url, Header: map[string][]string{"Authorization": {"Bearer secret"}}}),
 		"method":            check(checks.Spec{HTTP: url, Method: "HEAD"}),
 		"disable_redirects": check(checks.Spec{HTTP: url, DisableRedirects: true}),
@@ -74,7 +78,8 @@ func TestNewKeysAreStored(t *testing.T) {
 		"notes":             check(checks.Spec{TTL: time.Hour, ID: "c", Name: "alive", Notes: "by cron"}),
 	} {
 		t.Run(name, func(t *testing.T) {
-			disk, s := newDisk(), ttl("web", time.Minute)
+			disk := newDisk()
+			s := ttl("web", time.Minute)
 			edit(&s)
 			mustRegister(t, open(t, disk), s)
 			if got := disk.file(stateName); !strings.Contains(got, schemaV2) || !strings.Contains(got, `"`+name) {
@@ -102,7 +107,9 @@ func TestSchemaV3(t *testing.T) {
 		"a tagged address": func(s *Service) { s.TaggedAddresses = map[string]cluster.TaggedAddress{"wan": {Address: "a", Port: 1}} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			disk, s, other := newDisk(), ttl("api", time.Minute), ttl("web", time.Minute)
+			disk := newDisk()
+			s := ttl("api", time.Minute)
+			other := ttl("web", time.Minute)
 			edit(&s)
 			other.ExpireAfter = time.Hour
 			other.Tags = []string{strings.Repeat("t", 255)}
@@ -175,7 +182,8 @@ func TestRoomIsThatOfTheCluster(t *testing.T) {
 
 func TestChecksForOperatorsOnly(t *testing.T) {
 	user := access.WithCaller(t.Context(), access.Caller{Known: true, UID: 4242, Level: access.Use})
-	r, reg := open(t, newDisk()), api.Registration{Port: 1, Check: &api.ServiceCheck{HTTP: "http://127.0.0.1:1/", Method: "POST"}}
+	r := open(t, newDisk())
+	reg := api.Registration{Port: 1, Check: &api.ServiceCheck{HTTP: "http://127.0.0.1:1/", Method: "POST"}}
 	if p, ok := errors.AsType[*api.Problem](r.Register(user, "web", reg)); !ok || p.Kind() != api.KindNotAllowed || r.Services() != nil {
 		t.Errorf("a user: got %v", p)
 	}

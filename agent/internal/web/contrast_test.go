@@ -9,7 +9,8 @@ import (
 // contrast returns the ratio of two colours by WCAG 2.
 func contrast(t *testing.T, a, b string) float64 {
 	t.Helper()
-	x, y := luminance(t, a), luminance(t, b)
+	x := luminance(t, a)
+	y := luminance(t, b)
 	return (max(x, y) + 0.05) / (min(x, y) + 0.05)
 }
 

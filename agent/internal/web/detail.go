@@ -278,7 +278,10 @@ func (d *Detail) addShards(s Snapshot, set api.ShardSet) {
 	var rows []Row
 	for _, shard := range set.Shards {
 		l := locks[shard.Shard]
-		state, owner, since, fence := "failed", text("no owner"), "", ""
+		state := "failed"
+		owner := text("no owner")
+		since := ""
+		fence := ""
 		if shard.Node != "" {
 			state = "alive"
 			owner = link(KindMember, shard.Node)
@@ -342,7 +345,9 @@ func (d *Detail) addRuns(s Snapshot, runs []api.Run) {
 	now := s.Status.AsOf
 	var rows []Row
 	for _, r := range runs {
-		name, host, took := Cell{}, Cell{}, ""
+		name := Cell{}
+		host := Cell{}
+		took := ""
 		if r.Name != s.Query.Name || s.Query.Kind == KindMember {
 			name = link(KindLock, r.Name)
 		}

@@ -170,12 +170,14 @@ func member(m api.Member, st api.Status, now time.Time) Member {
 
 // service describes a service, and returns the Kind of its Tag.
 func service(s api.Service) (text, kind string) {
-	text, kind = describe.Instance(s.Name, s.ID), "service"
+	text = describe.Instance(s.Name, s.ID)
+	kind = "service"
 	if s.Port != 0 {
 		text += ":" + strconv.Itoa(int(s.Port))
 	}
 	if s.Health != "" && s.Health != api.HealthPassing {
-		text, kind = text+" "+string(s.Health), "unwell"
+		text = text + " " + string(s.Health)
+		kind = "unwell"
 	}
 	if s.Health == api.HealthWarning {
 		kind = "standby"

@@ -7,21 +7,26 @@ import (
 
 // natural compares names in natural sort order: web-2 comes before web-10.
 func natural(a, b string) int {
-	x, y := a, b
+	x := a
+	y := b
 	for x != "" && y != "" {
-		m, n := digits(x), digits(y)
+		m := digits(x)
+		n := digits(y)
 		if m > 0 && n > 0 {
-			p, q := strings.TrimLeft(x[:m], "0"), strings.TrimLeft(y[:n], "0")
+			p := strings.TrimLeft(x[:m], "0")
+			q := strings.TrimLeft(y[:n], "0")
 			if c := cmp.Or(cmp.Compare(len(p), len(q)), cmp.Compare(p, q)); c != 0 {
 				return c
 			}
-			x, y = x[m:], y[n:]
+			x = x[m:]
+			y = y[n:]
 			continue
 		}
 		if x[0] != y[0] {
 			return cmp.Compare(x[0], y[0])
 		}
-		x, y = x[1:], y[1:]
+		x = x[1:]
+		y = y[1:]
 	}
 	return cmp.Or(cmp.Compare(len(x), len(y)), cmp.Compare(a, b)) // 01 and 1 are different names
 }

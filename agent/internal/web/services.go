@@ -87,7 +87,8 @@ func serviceRow(g api.ServiceGroup, f filter) Service {
 		Rotation:  fmt.Sprintf("%d of %d in rotation", turns.n, len(g.Instances)),
 		Instances: make([]Instance, 0, len(g.Instances)),
 	}
-	unchecked, drained := 0, 0
+	unchecked := 0
+	drained := 0
 	for n, i := range g.Instances {
 		words, kind := condition(i)
 		if turns.takes(i) && !turns.even {
@@ -188,16 +189,20 @@ func condition(i api.ServiceInstance) (words []string, kind string) {
 	}
 	kind = "service"
 	if i.Draining {
-		words, kind = append(words, describe.Drain("draining", i.DrainReason)), "standby"
+		words = append(words, describe.Drain("draining", i.DrainReason))
+		kind = "standby"
 	}
 	switch i.Health {
 	case api.HealthCritical:
-		words, kind = append(words, "critical"), "unwell"
+		words = append(words, "critical")
+		kind = "unwell"
 	case api.HealthWarning:
-		words, kind = append(words, "warning"), "standby"
+		words = append(words, "warning")
+		kind = "standby"
 	}
 	if !i.Eligible && len(words) == 0 { // another live peer has its host's name
-		words, kind = append(words, "name conflict"), "unwell"
+		words = append(words, "name conflict")
+		kind = "unwell"
 	}
 	return words, kind
 }

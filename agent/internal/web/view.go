@@ -177,7 +177,8 @@ func verdict(st api.Status) Verdict {
 	out := Verdict{State: "ok", Text: "The cluster is healthy", Reasons: []Reason{}}
 	switch {
 	case !st.Verdict.OK:
-		out.State, out.Text = "bad", "The cluster needs attention"
+		out.State = "bad"
+		out.Text = "The cluster needs attention"
 	case st.Cluster.Size == 1:
 		out.Text = "This agent runs alone"
 	}
@@ -225,9 +226,11 @@ func redisFact(b api.LockBackend) Fact {
 	f := Fact{Key: "redis", Note: plain(b.Addr)}
 	switch {
 	case b.Kind == api.BackendNone:
-		f.Value, f.Note = "not set up", "locks need one: redis.url"
+		f.Value = "not set up"
+		f.Note = "locks need one: redis.url"
 	case !b.Up:
-		f.Value, f.Tone = "down", "bad"
+		f.Value = "down"
+		f.Tone = "bad"
 		f.Note = cmp.Or(plain(b.LastError), f.Note)
 	default:
 		f.Value = "up"
@@ -244,7 +247,8 @@ func redisFact(b api.LockBackend) Fact {
 func gossipFact(c api.StatusCluster) Fact {
 	f := Fact{Key: "gossip", Value: "healthy", Note: "in plain text"}
 	if c.HealthScore > 0 {
-		f.Value, f.Tone = fmt.Sprintf("strained (%d)", c.HealthScore), "bad"
+		f.Value = fmt.Sprintf("strained (%d)", c.HealthScore)
+		f.Tone = "bad"
 	}
 	if c.Encrypted {
 		f.Note = strings.TrimSpace("encrypted " + plain(c.KeyFingerprint))
@@ -310,7 +314,8 @@ func seeds(ss []api.StatusSeed, now time.Time) []Seed {
 		answered := ""
 		if s.LastOKAt != nil {
 			answered = "answered " + ago(now, *s.LastOKAt)
-			out[i].State, out[i].Text = "pass", answered
+			out[i].State = "pass"
+			out[i].Text = answered
 		}
 		if s.LastError != "" {
 			out[i].State, out[i].Text = "fail", plain(s.LastError)

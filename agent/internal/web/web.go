@@ -66,7 +66,8 @@ func New() (*Pages, error) {
 			return nil, fmt.Errorf("read page asset: %w", err)
 		}
 		sum := sha256.Sum256(body)
-		base, ext := path.Base(name), path.Ext(name)
+		base := path.Base(name)
+		ext := path.Ext(name)
 		full := strings.TrimSuffix(base, ext) + "." + hex.EncodeToString(sum[:6]) + ext
 		p.assets[full] = Asset{Type: assetTypes[ext], Body: body}
 		hashed[base] = AssetPrefix + full

@@ -248,8 +248,15 @@ func TestTurnsOfServices(t *testing.T) {
 	well := func(*api.ServiceInstance) {}
 	unchecked := func(i *api.ServiceInstance) { i.Health = "" }
 	warns := func(i *api.ServiceInstance) { i.Health = api.HealthWarning }
-	critical := func(i *api.ServiceInstance) { i.Eligible, i.Health = false, api.HealthCritical }
-	drains := func(i *api.ServiceInstance) { i.Eligible, i.Draining, i.DrainReason = false, true, "new kernel" }
+	critical := func(i *api.ServiceInstance) {
+		i.Eligible = false
+		i.Health = api.HealthCritical
+	}
+	drains := func(i *api.ServiceInstance) {
+		i.Eligible = false
+		i.Draining = true
+		i.DrainReason = "new kernel"
+	}
 	for _, tt := range []struct {
 		name      string
 		instances []api.ServiceInstance
@@ -258,13 +265,19 @@ func TestTurnsOfServices(t *testing.T) {
 		{"all well", []api.ServiceInstance{with("a10", well), with("a9", well)}, "alive 2 of 2 in rotation (): a9, a10"},
 		{"one", []api.ServiceInstance{with("a", unchecked)}, "alive 1 of 1 in rotation (no health check): a"},
 		{"by weight", []api.ServiceInstance{
-			with("a", func(i *api.ServiceInstance) { i.Weight, i.ID = 3, "web-2" }), with("b", unchecked), with("c", warns),
+			with("a", func(i *api.ServiceInstance) {
+				i.Weight = 3
+				i.ID = "web-2"
+			}), with("b", unchecked), with("c", warns),
 		}, "suspect 2 of 3 in rotation (percentages by weight, 1 without a health check): c warning!, a (web-2) 75 %, b 25 %"},
 		{"all kinds", []api.ServiceInstance{
 			with("a", well),
 			with("b", drains),
 			with("c", critical),
-			with("d", func(i *api.ServiceInstance) { i.Eligible, i.State = false, api.StateFailed }),
+			with("d", func(i *api.ServiceInstance) {
+				i.Eligible = false
+				i.State = api.StateFailed
+			}),
 			with("e", func(i *api.ServiceInstance) { i.Eligible = false }),
 			with("f", func(i *api.ServiceInstance) { drains(i); critical(i) }),
 		}, "suspect 1 of 6 in rotation (): c critical!!, d host failed!!, e name conflict!!, f draining (new kernel) critical!!, b draining (new kernel)!, a"},

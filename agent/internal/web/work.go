@@ -234,12 +234,14 @@ func hostLane(node, state, note string) Lane {
 }
 
 func candidateLane(h api.ShardHost, shards int) Lane {
-	state, note := "alive", "owns "+strconv.Itoa(h.Owned)
+	state := "alive"
+	note := "owns " + strconv.Itoa(h.Owned)
 	switch {
 	case h.State != api.StateAlive && h.State != "": // the host of a plain election need not be a member
 		return hostLane(h.Node, plain(string(h.State)), "host "+string(h.State))
 	case h.Owned == 0:
-		state, note = "left", "standby"
+		state = "left"
+		note = "standby"
 	case shards == 1:
 		note = "leads"
 	}

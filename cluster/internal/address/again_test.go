@@ -11,7 +11,8 @@ import (
 
 // A choice follows the host, and is not given up for a passing trouble.
 func TestChooseAgain(t *testing.T) {
-	seed, member := Peers{Seeds: addrs("10.0.0.1")}, Peers{Members: addrs("10.0.0.1")}
+	seed := Peers{Seeds: addrs("10.0.0.1")}
+	member := Peers{Members: addrs("10.0.0.1")}
 	for _, tt := range []struct {
 		name  string
 		peers Peers
@@ -66,7 +67,8 @@ func TestAgainIsCheap(t *testing.T) {
 		if _, err := c.Choose(t.Context(), Peers{}); err != nil {
 			t.Fatal(err)
 		}
-		m.listed, m.routed = 0, 0
+		m.listed = 0
+		m.routed = 0
 		for range 10 {
 			if _, err := c.Choose(t.Context(), many); err != nil {
 				t.Errorf("%+v: %v", tt, err)

@@ -92,7 +92,8 @@ func splitHostPort(s string) (host, port string, ok bool) {
 	if i < 0 {
 		return "", "", false
 	}
-	host, port = s[:i], s[i+1:]
+	host = s[:i]
+	port = s[i+1:]
 	if inner, found := strings.CutPrefix(host, "["); found {
 		host, ok = strings.CutSuffix(inner, "]")
 		return host, port, ok

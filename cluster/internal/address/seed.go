@@ -46,9 +46,11 @@ func (s Seed) String() string { return s.text }
 // Without a port it uses defaultPort. It does not use DNS.
 func ParseSeed(s string, defaultPort uint16) (Seed, error) {
 	out := Seed{text: s, port: defaultPort}
-	rest, scheme := s, ""
+	rest := s
+	scheme := ""
 	if before, after, ok := strings.Cut(s, "+"); ok {
-		scheme, rest = before, after
+		scheme = before
+		rest = after
 	}
 	switch {
 	case s == "":
@@ -79,7 +81,8 @@ func ParseSeed(s string, defaultPort uint16) (Seed, error) {
 		if err != nil || port == 0 {
 			return Seed{}, badSeed(s, fmt.Sprintf("port %s: give one from 1 to 65535", text.Quote(p)))
 		}
-		host, out.port = h, uint16(port)
+		host = h
+		out.port = uint16(port)
 	} else if strings.Contains(rest, ":") {
 		return Seed{}, badSeed(s, "it does not parse: give HOST:PORT, and an IPv6 address with a port as [ADDRESS]:PORT")
 	}

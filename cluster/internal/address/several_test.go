@@ -48,7 +48,8 @@ func TestSeveralOfFew(t *testing.T) {
 
 func TestSameFailure(t *testing.T) {
 	dead := deadAddresses(70)
-	none, later := Several("addresses, none answers", dead[:64]), Several("addresses, none answers", dead[5:])
+	none := Several("addresses, none answers", dead[:64])
+	later := Several("addresses, none answers", dead[5:])
 	for _, tt := range []struct {
 		name string
 		a, b error

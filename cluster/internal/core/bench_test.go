@@ -96,7 +96,8 @@ func BenchmarkTickBesideGone(b *testing.B) {
 		c, _, now := coreOf(n)
 		for i := range min(150, n/2) {
 			rec := recOf(n - 1 - i)
-			rec.State, rec.Cause = Failed, Crashed
+			rec.State = Failed
+			rec.Cause = Crashed
 			c.Step(now, News{From: recOf(1).ID, Recs: []Rec{rec}})
 		}
 		var links []Link
@@ -152,7 +153,9 @@ func BenchmarkDeathAndReturn(b *testing.B) {
 				b.Fatalf("state %v, want failed", about.State)
 			}
 			rec := c.table.export(about)
-			rec.Epoch, rec.State, rec.Cause = rec.Epoch+1, Alive, NoCause
+			rec.Epoch = rec.Epoch + 1
+			rec.State = Alive
+			rec.Cause = NoCause
 			c.Step(now, News{From: about.ID, Recs: []Rec{rec}})
 			c.Step(now, Up{Peer: about.ID, Out: true})
 		}
@@ -171,10 +174,12 @@ func BenchmarkFarDeathAndReturn(b *testing.B) {
 		recs := []Rec{c.table.export(r)}
 		for b.Loop() {
 			now += time.Second
-			recs[0].State, recs[0].Cause = Failed, Crashed
+			recs[0].State = Failed
+			recs[0].Cause = Crashed
 			c.Step(now, News{From: recOf(1).ID, Recs: recs})
 			recs[0].Epoch++
-			recs[0].State, recs[0].Cause = Alive, NoCause
+			recs[0].State = Alive
+			recs[0].Cause = NoCause
 			c.Step(now, News{From: r.ID, Recs: recs})
 		}
 	})
@@ -226,7 +231,8 @@ func BenchmarkOwnOutage(b *testing.B) {
 		for b.Loop() {
 			now += relapseWithin
 			rec := c.table.export(c.self)
-			rec.State, rec.Cause = Suspect, Overdue
+			rec.State = Suspect
+			rec.Cause = Overdue
 			c.Step(now, News{From: recOf(1).ID, Recs: []Rec{rec}})
 		}
 	})

@@ -38,23 +38,97 @@ type Core struct {
 
 // connect gives each part those that it calls.
 func (c *Core) connect() {
-	e, tb, cf, ws, vw, sp := &c.env, &c.table, &c.confidence, &c.watches, &c.view, &c.spread
-	rp, sr, md, me, vt := &c.repair, &c.search, &c.meta, &c.own, &c.voting
-	hb, mg, dt, nm := &c.beats, &c.merger, &c.detector, &c.identity
-	tb.env, tb.onMissing = e, c.missing
+	e := &c.env
+	tb := &c.table
+	cf := &c.confidence
+	ws := &c.watches
+	vw := &c.view
+	sp := &c.spread
+	rp := &c.repair
+	sr := &c.search
+	md := &c.meta
+	me := &c.own
+	vt := &c.voting
+	hb := &c.beats
+	mg := &c.merger
+	dt := &c.detector
+	nm := &c.identity
+	tb.env = e
+	tb.onMissing = c.missing
 	cf.env = e
-	ws.env, ws.table, ws.confidence = e, tb, cf
-	vw.env, vw.table, vw.confidence, vw.watches = e, tb, cf, ws
-	sp.env, sp.table, sp.confidence, sp.watches = e, tb, cf, ws
-	hb.env, hb.table, hb.confidence, hb.view = e, tb, cf, vw
-	rp.env, rp.table, rp.confidence, rp.watches, rp.view, rp.beats = e, tb, cf, ws, vw, hb
-	sr.env, sr.table, sr.confidence, sr.repair = e, tb, cf, rp
-	md.env, md.table, md.view, md.watches, md.spread = e, tb, vw, ws, sp
-	me.env, me.table, me.confidence, me.watches, me.spread, me.meta = e, tb, cf, ws, sp, md
-	vt.env, vt.table, vt.confidence, vt.watches, vt.view, vt.spread, vt.repair, vt.meta, vt.own = e, tb, cf, ws, vw, sp, rp, md, me
-	mg.env, mg.table, mg.confidence, mg.watches, mg.spread, mg.repair, mg.meta, mg.own, mg.voting = e, tb, cf, ws, sp, rp, md, me, vt
-	dt.env, dt.table, dt.confidence, dt.watches, dt.view, dt.spread, dt.repair, dt.search, dt.own, dt.voting = e, tb, cf, ws, vw, sp, rp, sr, me, vt
-	nm.env, nm.table, nm.confidence, nm.watches, nm.view, nm.spread, nm.repair, nm.search, nm.own = e, tb, cf, ws, vw, sp, rp, sr, me
+	ws.env = e
+	ws.table = tb
+	ws.confidence = cf
+	vw.env = e
+	vw.table = tb
+	vw.confidence = cf
+	vw.watches = ws
+	sp.env = e
+	sp.table = tb
+	sp.confidence = cf
+	sp.watches = ws
+	hb.env = e
+	hb.table = tb
+	hb.confidence = cf
+	hb.view = vw
+	rp.env = e
+	rp.table = tb
+	rp.confidence = cf
+	rp.watches = ws
+	rp.view = vw
+	rp.beats = hb
+	sr.env = e
+	sr.table = tb
+	sr.confidence = cf
+	sr.repair = rp
+	md.env = e
+	md.table = tb
+	md.view = vw
+	md.watches = ws
+	md.spread = sp
+	me.env = e
+	me.table = tb
+	me.confidence = cf
+	me.watches = ws
+	me.spread = sp
+	me.meta = md
+	vt.env = e
+	vt.table = tb
+	vt.confidence = cf
+	vt.watches = ws
+	vt.view = vw
+	vt.spread = sp
+	vt.repair = rp
+	vt.meta = md
+	vt.own = me
+	mg.env = e
+	mg.table = tb
+	mg.confidence = cf
+	mg.watches = ws
+	mg.spread = sp
+	mg.repair = rp
+	mg.meta = md
+	mg.own = me
+	mg.voting = vt
+	dt.env = e
+	dt.table = tb
+	dt.confidence = cf
+	dt.watches = ws
+	dt.view = vw
+	dt.spread = sp
+	dt.repair = rp
+	dt.search = sr
+	dt.own = me
+	dt.voting = vt
+	nm.env = e
+	nm.table = tb
+	nm.confidence = cf
+	nm.watches = ws
+	nm.view = vw
+	nm.spread = sp
+	nm.repair = rp
+	nm.search = sr
+	nm.own = me
 }
 
 // missing tells repair and damping that r, which was in the state from, is no longer in rotation.
@@ -88,7 +162,9 @@ func New(cfg Config, now time.Duration) *Core {
 	c := &Core{env: env{cfg: cfg, started: now, now: now, rng: rng(cfg.Seed | 1)}, table: newTable(), confidence: confidence{ticked: now}}
 	c.connect()
 	rec := cfg.Self
-	rec.Epoch, rec.State, rec.Number = max(rec.Epoch, 1), Alive, max(rec.Number, 1)
+	rec.Epoch = max(rec.Epoch, 1)
+	rec.State = Alive
+	rec.Number = max(rec.Number, 1)
 	rec.Version = rec.Version[:min(len(rec.Version), MaxVersion)] // others refuse a longer one
 	var flags byte
 	if cfg.Ephemeral {
@@ -101,7 +177,9 @@ func New(cfg Config, now time.Duration) *Core {
 		rec.Ext = []byte{flags}
 	}
 	r := c.table.insert(rec)
-	r.body, r.data, r.number = cfg.Body, cfg.Data, rec.Number
+	r.body = cfg.Body
+	r.data = cfg.Data
+	r.number = rec.Number
 	c.self = r
 	c.repair.start()
 	c.search.start()
@@ -126,7 +204,10 @@ func (c *Core) Step(now time.Duration, in Input) *Output {
 		}
 	case SaidLeave:
 		if r := c.table.other(in.Peer); r != nil && r.State < Left {
-			c.table.edit(r, func() { r.State, r.Cause = Left, NoCause })
+			c.table.edit(r, func() {
+				r.State = Left
+				r.Cause = NoCause
+			})
 		}
 	case Broke:
 		c.detector.broke(in.Peer)
@@ -209,7 +290,8 @@ func (c *Core) Open() bool {
 func (c *Core) Stats() Stats {
 	s := c.view.stats
 	s.CutOff, s.Blind, s.Trouble, s.Damped = c.confidence.cutOff, c.repair.udpBlocked(), c.self.Cause, c.own.damped(c.now)
-	s.Partners, s.Known = len(c.watches.partners), len(c.table.byID)
+	s.Partners = len(c.watches.partners)
+	s.Known = len(c.table.byID)
 	s.Joined = c.repair.joined
 	s.Unseen = slices.DeleteFunc(c.search.unseen(), func(m Memory) bool { return m.Name == c.self.Name }) // nobody misses a duplicate
 	return s

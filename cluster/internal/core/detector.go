@@ -77,7 +77,8 @@ func (dt *detector) up(id ID, out bool) {
 		return
 	}
 	if out {
-		w.proven, w.dialing = true, false
+		w.proven = true
+		w.dialing = false
 	} else {
 		dt.own.dialledByPartner()
 	}
@@ -170,7 +171,8 @@ func (dt *detector) say(r *row, e Evidence) {
 		return
 	}
 	old := w.says
-	w.says, w.at = e, dt.now
+	w.says = e
+	w.at = dt.now
 	if e == Refuses || old == Refuses {
 		dt.table.moveRing()
 	}

@@ -51,7 +51,8 @@ func (c *Core) Beats(dst []Beat, now time.Duration, most int) []Beat {
 
 func (hb *heartbeats) digest(dst []Beat, now time.Duration, most int) []Beat {
 	dst = append(dst, Beat{Peer: hb.self.ID, Count: uint64(now/time.Second) + 1})
-	i, n := 0, len(hb.table.byID)
+	i := 0
+	n := len(hb.table.byID)
 	for ; i < n && len(dst) < most; i++ {
 		r := hb.table.byID[(hb.turn+i)%n]
 		if r != hb.self && !r.State.gone() && r.beat > 0 {

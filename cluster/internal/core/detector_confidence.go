@@ -24,7 +24,10 @@ const (
 
 // countHeard counts the partners that are heard, and updates cutOff and doubt.
 func (dt *detector) countHeard() {
-	silent, heard, all, opening := 0, 0, 0, 0
+	silent := 0
+	heard := 0
+	all := 0
+	opening := 0
 	anybody := false
 	for _, r := range dt.watches.partners { // followRing changes partners, but only at the end of a Step
 		w := r.watch
@@ -75,7 +78,8 @@ func (dt *detector) countHeard() {
 // callRoll asks random members for a sign of life when few partners are heard, and already when
 // most are late. In a large partition some members have all their partners on the other side.
 func (dt *detector) callRoll(few bool) {
-	timely, late := 0, 0
+	timely := 0
+	late := 0
 	for _, r := range dt.watches.partners {
 		if w := r.watch; dt.now-max(w.heard, w.since) > redialAfter {
 			late++

@@ -66,7 +66,9 @@ func (vt *voting) insist(r *row) {
 // swim handles SWIM's opinion of an instance.
 func (vt *voting) swim(in Swim) {
 	if r := vt.table.other(in.Peer); r != nil && r.swimDead != in.Dead {
-		r.swimDead, r.swimAt, r.swimAsked = in.Dead, vt.now, false
+		r.swimDead = in.Dead
+		r.swimAt = vt.now
+		r.swimAsked = false
 		vt.table.schedule(r)
 		vt.judge(r)
 		vt.view.show(r)
@@ -81,7 +83,8 @@ func (vt *voting) judgeSwim(r *row, t tally) {
 	switch {
 	case vt.self.State != Alive || vt.confidence.heldUp(): // SWIM's messages may be lost or late as well: leave it to others
 	case !r.swimAsked:
-		r.swimAsked, r.swimAt = true, vt.now
+		r.swimAsked = true
+		r.swimAt = vt.now
 		vt.ask(r)
 	case vt.now-r.swimAt < askWait:
 	case r.State == Alive && r.watch.says.accuses() && vt.now-r.watch.at < askWait: // the accusation has asked them anew
@@ -107,7 +110,10 @@ func (vt *voting) verdict(r *row, s State, cause Cause) {
 	if !rec.worse(&r.Rec) {
 		return
 	}
-	vt.table.edit(r, func() { r.State, r.Cause = s, cause })
+	vt.table.edit(r, func() {
+		r.State = s
+		r.Cause = cause
+	})
 	vt.spread.announce(r)
 }
 
@@ -134,7 +140,8 @@ func (vt *voting) judgePending(r *row, t tally) {
 		return
 	}
 	p := r.pending
-	r.pending, r.pendingAt = nil, 0
+	r.pending = nil
+	r.pendingAt = 0
 	if t.hear > 0 && t.hear >= t.accuse {
 		return // its partners hear it, so its answer will come, or another exchange
 	}
@@ -145,7 +152,8 @@ func (vt *voting) judgePending(r *row, t tally) {
 
 // adopt updates r from rec.
 func (vt *voting) adopt(r *row, rec *Rec) {
-	raised, from := rec.Epoch > r.Epoch, r.Addr
+	raised := rec.Epoch > r.Epoch
+	from := r.Addr
 	if raised && r.State == Alive && rec.State == Alive {
 		vt.own.went(vt.now, vt.table.alive) // and it is back already
 	}
@@ -154,10 +162,17 @@ func (vt *voting) adopt(r *row, rec *Rec) {
 		if r.State != rec.State {
 			r.since = vt.now - rec.Age
 		}
-		r.Epoch, r.State, r.Cause = rec.Epoch, rec.State, rec.Cause
+		r.Epoch = rec.Epoch
+		r.State = rec.State
+		r.Cause = rec.Cause
 		if raised {
-			r.Prev, r.Addr, r.Level, r.Version = rec.Prev, rec.Addr, rec.Level, rec.Version
-			r.WireMin, r.WireMax, r.Ext = rec.WireMin, rec.WireMax, rec.Ext
+			r.Prev = rec.Prev
+			r.Addr = rec.Addr
+			r.Level = rec.Level
+			r.Version = rec.Version
+			r.WireMin = rec.WireMin
+			r.WireMax = rec.WireMax
+			r.Ext = rec.Ext
 		}
 	})
 	r.pendingAt = 0
@@ -179,14 +194,18 @@ func (vt *voting) adopt(r *row, rec *Rec) {
 // voidEvidence removes the evidence against r from before it raised its epoch.
 func (vt *voting) voidEvidence(r *row) {
 	r.votes = slices.DeleteFunc(r.votes, func(v vote) bool { return v.epoch < r.Epoch })
-	r.refusedAt, r.accusedAt, r.pendingAt, r.told = 0, 0, 0, 0
+	r.refusedAt = 0
+	r.accusedAt = 0
+	r.pendingAt = 0
+	r.told = 0
 	r.swimAsked = false
 	if w := r.watch; w != nil {
 		switch {
 		case w.says == NoRoute: // a new epoch does not make its address reachable
 			w.told = 0
 		case w.says.accuses():
-			w.says, w.heard = Nothing, 0
+			w.says = Nothing
+			w.heard = 0
 		}
 		if w.heard == 0 {
 			w.since = vt.now

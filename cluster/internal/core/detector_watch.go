@@ -81,7 +81,8 @@ func (ws *watchSet) vouched(r *row) bool {
 // ones were slow, the fault might be its neighbours'.
 func (ws *watchSet) lossy(limit int) bool {
 	var links [2][4 * watchWidth]int
-	held, late := links[0][:0], links[1][:0]
+	held := links[0][:0]
+	late := links[1][:0]
 	for _, r := range ws.partners {
 		if r.watch.succ {
 			held = append(held, r.watch.held)
@@ -125,7 +126,8 @@ func (ws *watchSet) hang(r *row, onlyOut bool) {
 // dial asks for a stream to r, or only for a probe if r is to dial this peer.
 func (ws *watchSet) dial(r *row) {
 	w := r.watch
-	w.dialing, w.dialed = true, ws.now
+	w.dialing = true
+	w.dialed = ws.now
 	ws.out.Dials = append(ws.out.Dials, Dial{Peer: r.ID, Addr: r.Addr, Probe: !w.succ})
 }
 
@@ -211,7 +213,8 @@ func (ws *watchSet) voters(dst []*row, r *row) []*row {
 	if !found {
 		return dst
 	}
-	n, first := len(ws.table.ring), len(dst)
+	n := len(ws.table.ring)
+	first := len(dst)
 	for i := 1; i <= watchWidth && i < n; i++ {
 		for _, o := range []*row{ws.table.ring[(at+i)%n], ws.table.ring[(at-i+n)%n]} {
 			if (o == ws.self || ws.hasVote(o)) && !slices.Contains(dst[first:], o) {
@@ -230,7 +233,8 @@ func (ws *watchSet) partnersOf(dst []*row, r *row) []*row {
 	if !found {
 		return dst
 	}
-	n, first := len(ws.table.ring), len(dst)
+	n := len(ws.table.ring)
+	first := len(dst)
 	for _, step := range []int{1, -1} {
 		for i, voters, answer := 1, 0, 0; i < n && i <= walkLimit && answer < watchWidth; i++ {
 			o := ws.table.ring[((at+i*step)%n+n)%n]

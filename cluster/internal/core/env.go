@@ -32,8 +32,14 @@ func (e *env) postpone(at *time.Duration, d time.Duration) {
 }
 
 func (o *Output) reset() {
-	o.Changes, o.Sends, o.Dials, o.Closes = o.Changes[:0], o.Sends[:0], o.Dials[:0], o.Closes[:0]
-	o.Contacts, o.Heard, o.Logs, o.Stalled = o.Contacts[:0], o.Heard[:0], o.Logs[:0], 0
+	o.Changes = o.Changes[:0]
+	o.Sends = o.Sends[:0]
+	o.Dials = o.Dials[:0]
+	o.Closes = o.Closes[:0]
+	o.Contacts = o.Contacts[:0]
+	o.Heard = o.Heard[:0]
+	o.Logs = o.Logs[:0]
+	o.Stalled = 0
 	o.Forgotten = o.Forgotten[:0]
 }
 

@@ -156,7 +156,9 @@ func (p *simProc) connect(kind streamKind, want ID, addr netip.AddrPort) *simStr
 }
 
 func (st *simStream) syn(again time.Duration) {
-	w, a, h := st.w, &st.ends[0], st.target
+	w := st.w
+	a := &st.ends[0]
+	h := st.target
 	if a.closed || a.open || a.vanished {
 		return
 	}
@@ -167,7 +169,10 @@ func (st *simStream) syn(again time.Duration) {
 }
 
 func (st *simStream) synArrives() {
-	w, a, b, h := st.w, &st.ends[0], &st.ends[1], st.target
+	w := st.w
+	a := &st.ends[0]
+	b := &st.ends[1]
+	h := st.target
 	switch {
 	case !h.on:
 		return
@@ -238,7 +243,9 @@ func (st *simStream) push(i int, m simMsg) {
 
 // transmit sends all from a message on in one packet.
 func (st *simStream) transmit(i, from int) {
-	w, e, o := st.w, &st.ends[i], &st.ends[1-i]
+	w := st.w
+	e := &st.ends[i]
+	o := &st.ends[1-i]
 	if e.vanished || o.h == nil || !w.net.passes(e.h, o.h) {
 		return
 	}
@@ -270,7 +277,9 @@ func (st *simStream) arm(i int) {
 
 // arrive takes in a packet at side j, in its kernel.
 func (st *simStream) arrive(j, from, to int) {
-	w, e, o := st.w, &st.ends[j], &st.ends[1-j]
+	w := st.w
+	e := &st.ends[j]
+	o := &st.ends[1-j]
 	if !e.h.on {
 		return
 	}
@@ -353,7 +362,8 @@ func withoutStream(all []*simStream, st *simStream) []*simStream {
 
 // ended tells the process of a side that the stream is over.
 func (st *simStream) ended(i int) {
-	e, o := &st.ends[i], &st.ends[1-i]
+	e := &st.ends[i]
+	o := &st.ends[1-i]
 	p := e.p
 	p.streams = withoutStream(p.streams, st)
 	if i == 0 && !st.done {
@@ -398,12 +408,14 @@ func (st *simStream) read(j int, m simMsg) {
 		}
 		st.write(j, simMsg{'o', nil})
 		if st.kind == watchStream {
-			e.up, e.heard = true, p.w.now
+			e.up = true
+			e.heard = p.w.now
 			st.supersede(j)
 			p.step(Up{Peer: m.data.(ID)})
 		}
 	case 'o':
-		e.up, e.heard = true, p.w.now
+		e.up = true
+		e.heard = p.w.now
 		if st.kind == probeStream {
 			st.result(Answered)
 			st.shut(j, true)
@@ -515,7 +527,8 @@ func (p *simProc) links() []Link {
 		if st.kind != watchStream || !e.up {
 			continue
 		}
-		peer, pending := st.ends[1-i].p.id, time.Duration(0)
+		peer := st.ends[1-i].p.id
+		pending := time.Duration(0)
 		if len(e.echoes) > 0 {
 			pending = p.w.now - e.echoes[0]
 		}
@@ -525,7 +538,9 @@ func (p *simProc) links() []Link {
 			continue
 		}
 		l := &out[at]
-		l.Heard, l.Pending, l.Out = max(l.Heard, e.heard), max(l.Pending, pending), l.Out || i == 0
+		l.Heard = max(l.Heard, e.heard)
+		l.Pending = max(l.Pending, pending)
+		l.Out = l.Out || i == 0
 	}
 	return out
 }

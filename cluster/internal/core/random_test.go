@@ -21,7 +21,8 @@ func TestRandomFaults(t *testing.T) {
 	slow.WithoutRace(t)
 	steps, seed := steps()
 	failed := 0
-	first, done := seed, uint64(0)
+	first := seed
+	done := uint64(0)
 	for ; done < steps && failed < 3; seed++ {
 		lines := randomFaults(seed)
 		n, broken := playFaults(seed, lines)
@@ -136,7 +137,8 @@ func playFaults(seed uint64, lines []string) (steps uint64, broken string) {
 	w := s.w
 	defer func() {
 		if p := recover(); p != nil {
-			steps, broken = max(w.steps, 1), fmt.Sprint("panic: ", p)
+			steps = max(w.steps, 1)
+			broken = fmt.Sprint("panic: ", p)
 		}
 	}()
 	fail := func(format string, args ...any) (uint64, string) {
@@ -237,7 +239,9 @@ func shrink(seed uint64, lines []string, broken string) ([]string, string) {
 			less := slices.Delete(slices.Clone(lines), i, i+1)
 			tries++
 			if _, b := playFaults(seed, less); b != "" {
-				lines, broken, again = less, b, true
+				lines = less
+				broken = b
+				again = true
 			}
 		}
 		for i, l := range lines {
@@ -254,7 +258,9 @@ func shrink(seed uint64, lines []string, broken string) ([]string, string) {
 			less[i] = strings.Join(f, " ")
 			tries++
 			if _, b := playFaults(seed, less); b != "" {
-				lines, broken, again = less, b, true
+				lines = less
+				broken = b
+				again = true
 			}
 		}
 	}
@@ -263,7 +269,11 @@ func shrink(seed uint64, lines []string, broken string) ([]string, string) {
 
 // check checks what must hold of a core after every step.
 func (c *Core) check() string {
-	hash, live, alive, gone, ring := uint64(0), 0, 0, 0, 0
+	hash := uint64(0)
+	live := 0
+	alive := 0
+	gone := 0
+	ring := 0
 	for i, r := range c.table.byID {
 		hash += r.sum()
 		if i > 0 && c.table.byID[i-1].ID >= r.ID || c.table.rows[r.ID] != r {

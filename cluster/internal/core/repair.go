@@ -47,7 +47,8 @@ func (rp *repairer) extendDeadlines(d time.Duration) { rp.postpone(&rp.acked, d)
 // met records an exchange of tables with from.
 func (rp *repairer) met(from ID) {
 	if !rp.joined {
-		rp.joined, rp.since = true, rp.now
+		rp.joined = true
+		rp.since = rp.now
 	}
 	rp.greeted = true
 	if r := rp.table.rows[from]; r != nil {
@@ -84,7 +85,9 @@ func (rp *repairer) ack(in Ack) {
 // compare exchanges tables with r when the hashes of others have differed for differsFor.
 func (rp *repairer) compare(r *row, hash uint64) {
 	if hash == rp.table.hash {
-		rp.differs, rp.wait, rp.next = 0, differsFor, min(rp.next, rp.now+differsFor)
+		rp.differs = 0
+		rp.wait = differsFor
+		rp.next = min(rp.next, rp.now+differsFor)
 		return
 	}
 	if rp.differs == 0 {

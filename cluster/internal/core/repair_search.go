@@ -104,7 +104,8 @@ func (sr *searcher) tick() {
 		return
 	}
 	sr.recollect(passed)
-	pause, longest := func() time.Duration { return searchEvery }, searchEvery
+	pause := func() time.Duration { return searchEvery }
+	longest := searchEvery
 	shared := sr.table.alive > searchAlone && !sr.confidence.cutOff
 	searches := 1
 	if shared {
@@ -188,7 +189,8 @@ func (sr *searcher) nextAbsent() (next absent, ok bool) {
 			sr.turn = (sr.turn + i + 1) % (1 << 30)
 			return a, true
 		case !ok || a.heard > next.heard:
-			next, ok = a, true
+			next = a
+			ok = true
 		}
 	}
 	return next, ok

@@ -172,7 +172,8 @@ func (s *scenario) do(line string) string {
 	case "refuse":
 		for _, h := range s.hosts(f[1:]) {
 			for _, o := range s.hosts(f[1:]) {
-				h.refuse[o.index], h.cut[o.index] = o != h, o != h
+				h.refuse[o.index] = o != h
+				h.cut[o.index] = o != h
 			}
 		}
 	case "readdress":
@@ -207,9 +208,14 @@ func (s *scenario) do(line string) string {
 	case "cpu":
 		w.cpu = span(f[1])
 	case "heal":
-		w.net.loss, w.cpu = 0, 0
+		w.net.loss = 0
+		w.cpu = 0
 		for _, h := range w.hosts {
-			h.lossIn, h.lossOut, h.noRoute, h.noLink, h.wall = 0, 0, false, false, false
+			h.lossIn = 0
+			h.lossOut = 0
+			h.noRoute = false
+			h.noLink = false
+			h.wall = false
 			clear(h.cut)
 			clear(h.refuse)
 		}
@@ -478,7 +484,8 @@ func (s *scenario) most(line string, n int, but bool, hosts []*simHost) string {
 func (s *scenario) worst(but bool, hosts []*simHost) (int, string) {
 	type pair struct{ viewer, about *simProc }
 	counts := map[pair]int{}
-	worst, where := 0, ""
+	worst := 0
+	where := ""
 	for _, ch := range s.w.history[s.marked:] {
 		o := s.w.proc(ch.about)
 		if ch.kind != Changed || o == nil || o == ch.viewer || slices.Contains(hosts, o.h) == but {
@@ -490,7 +497,8 @@ func (s *scenario) worst(but bool, hosts []*simHost) (int, string) {
 		k := pair{ch.viewer, o}
 		counts[k]++
 		if counts[k] > worst {
-			worst, where = counts[k], ch.viewer.h.label+" of "+o.h.label
+			worst = counts[k]
+			where = ch.viewer.h.label + " of " + o.h.label
 		}
 	}
 	return worst, where
@@ -532,7 +540,8 @@ func (s *scenario) views() string {
 	var texts []string
 	var who [][]*simHost
 	for _, p := range s.viewers() {
-		alive, rest := []*simHost{}, []string{}
+		alive := []*simHost{}
+		rest := []string{}
 		for _, h := range s.w.hosts { // in the order of hosts
 			for _, r := range p.core.table.byID {
 				o := s.w.proc(r.ID)

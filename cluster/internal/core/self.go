@@ -101,9 +101,14 @@ func (me *selfState) refute(rec *Rec, from ID) {
 	if rec.State == Failed {
 		// The partners of a failed member no longer watch it, so nobody would see it
 		// recover. A higher epoch puts it back on the ring, as a suspect.
-		epoch, cause = nextEpoch(epoch), Overdue
+		epoch = nextEpoch(epoch)
+		cause = Overdue
 	}
-	me.table.edit(s, func() { s.Epoch, s.State, s.Cause = epoch, Suspect, cause })
+	me.table.edit(s, func() {
+		s.Epoch = epoch
+		s.State = Suspect
+		s.Cause = cause
+	})
 	if me.tryReturn() {
 		if r := me.table.other(from); r != nil && r.watch == nil { // it may be across a partition, and failed here
 			me.spread.correct(from, s)
@@ -151,7 +156,10 @@ func (me *selfState) refuteReplaced() bool {
 func (me *selfState) raise(epoch uint64, s State, cause Cause) {
 	self := me.self
 	me.table.edit(self, func() {
-		self.Epoch, self.State, self.Cause, self.Level = nextEpoch(epoch), s, cause, me.level
+		self.Epoch = nextEpoch(epoch)
+		self.State = s
+		self.Cause = cause
+		self.Level = me.level
 	})
 	me.votes = me.votes[:0]
 	me.spread.announce(me.self)
@@ -164,7 +172,11 @@ func (me *selfState) leave() {
 		return
 	}
 	me.outage = false // there is no return from here
-	me.table.edit(s, func() { s.Epoch, s.State, s.Cause = nextEpoch(s.Epoch), Left, NoCause })
+	me.table.edit(s, func() {
+		s.Epoch = nextEpoch(s.Epoch)
+		s.State = Left
+		s.Cause = NoCause
+	})
 	me.spread.broadcast(me.spread.newsOf(s))
 }
 

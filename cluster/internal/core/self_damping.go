@@ -19,12 +19,14 @@ func (me *selfState) heldUpFor(gap time.Duration) { me.postpone(&me.clean, gap) 
 // beginOutage begins an outage of this peer. The others took it out of rotation at the
 // given time.
 func (me *selfState) beginOutage(at time.Duration) {
-	me.outage, me.clean = true, me.now
+	me.outage = true
+	me.clean = me.now
 	me.recovered = false
 	// A peer returns as soon as it is told, which may be before its fault is over. What is said
 	// of it within silentAfter is another sign of that fault: new silence takes longer.
 	if left := me.began + silentAfter - me.now; me.began > 0 && left > 0 {
-		me.blame, me.need = false, left
+		me.blame = false
+		me.need = left
 		return
 	}
 	me.began = me.now
@@ -58,14 +60,17 @@ func (me *selfState) relapse() {
 // that was cut off learns this only when it hears the others again.
 func (me *selfState) went(now time.Duration, alive int) {
 	if now-me.wentAt > massWithin {
-		me.wentAt, me.wentOut, me.wentOf = now, 0, alive
+		me.wentAt = now
+		me.wentOut = 0
+		me.wentOf = alive
 	}
 	if me.wentOut++; me.wentOut < 2 || 3*me.wentOut < me.wentOf-1 {
 		return
 	}
 	me.split = now
 	if me.blame && !me.early && now-me.clean <= splitWithin { // only now it shows that the last outage was no relapse
-		me.blame, me.need = false, 0
+		me.blame = false
+		me.need = 0
 		if !me.outage {
 			me.level--
 		}
@@ -83,7 +88,8 @@ func (me *selfState) tryReturn() bool {
 	if me.blame {
 		me.level = min(me.level+1, 8)
 	}
-	me.raised, me.whole = me.now, false
+	me.raised = me.now
+	me.whole = false
 	if me.need > 0 {
 		me.log(LogInfo, "this peer is back in rotation", "took", me.need)
 	}
@@ -100,7 +106,8 @@ func (me *selfState) healthy() bool {
 // rotation. Partners out of rotation do not count: they may be dead for good, and this peer would
 // never return.
 func (me *selfState) hearsMost() bool {
-	heard, all := 0, 0
+	heard := 0
+	all := 0
 	for _, r := range me.watches.partners {
 		if r.State == Alive {
 			all++

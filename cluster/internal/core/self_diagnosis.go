@@ -101,12 +101,14 @@ func (me *selfState) check() {
 		if me.trouble != trouble {
 			me.suspectSelf(trouble)
 		}
-		me.good, me.clean = 0, me.now
+		me.good = 0
+		me.clean = me.now
 	case me.trouble != NoCause:
 		if me.good++; me.good >= recoverTicks {
 			me.endTrouble()
 			for _, r := range me.watches.partners {
-				r.watch.held, r.watch.late = 0, 0
+				r.watch.held = 0
+				r.watch.late = 0
 			}
 		}
 	}
@@ -165,7 +167,10 @@ func (me *selfState) suspectSelf(cause Cause) {
 	if me.self.Cause >= cause {
 		return
 	}
-	me.table.edit(me.self, func() { me.self.State, me.self.Cause = Suspect, cause })
+	me.table.edit(me.self, func() {
+		me.self.State = Suspect
+		me.self.Cause = cause
+	})
 	me.log(LogWarn, "this peer takes itself out of rotation", "cause", cause)
 	me.spread.announce(me.self)
 }

@@ -133,14 +133,17 @@ func (w *world) run(d time.Duration) {
 // until lets time pass until ok holds, for at most d, and says for how long. ok is
 // asked whenever something that is shown changed.
 func (w *world) until(d time.Duration, ok func() bool) (time.Duration, bool) {
-	begin, end := w.now, w.now+d
+	begin := w.now
+	end := w.now + d
 	if ok() {
 		return 0, true
 	}
-	seen, look := w.version, w.now
+	seen := w.version
+	look := w.now
 	for w.next(end) {
 		if w.version != seen || w.now-look > 100*time.Millisecond {
-			seen, look = w.version, w.now
+			seen = w.version
+			look = w.now
 			if ok() {
 				return w.now - begin, true
 			}
@@ -288,9 +291,12 @@ func (w *world) start(h *simHost, o startOptions) *simProc {
 	}
 	p := &simProc{w: w, h: h, name: name, id: id, born: w.now}
 	w.add(p)
-	h.proc, h.last = p, p
+	h.proc = p
+	h.last = p
 	w.disturb()
-	h.disk.name, h.disk.last, h.disk.seeds = name, id, o.seeds
+	h.disk.name = name
+	h.disk.last = id
+	h.disk.seeds = o.seeds
 	p.core = New(Config{
 		Self:        Rec{ID: id, Prev: prev, Name: name, Addr: h.addr, Version: "1", WireMin: simWire, WireMax: simWire},
 		ForgetAfter: cmp.Or(o.keep, simForget), Ephemeral: o.ephemeral, Seed: w.rng.next(),
@@ -378,7 +384,8 @@ func (p *simProc) step(in Input) {
 func (p *simProc) feed(in Input) {
 	w := p.w
 	if w.steps++; w.now >= w.second {
-		w.second, w.stormAt = w.now+time.Second, w.steps+stormSteps+stormSteps*uint64(len(w.hosts)*len(w.hosts))/10
+		w.second = w.now + time.Second
+		w.stormAt = w.steps + stormSteps + stormSteps*uint64(len(w.hosts)*len(w.hosts))/10
 	}
 	if w.steps == w.stormAt {
 		panic(fmt.Sprintf("a storm of messages at %v: %s gets %+v", w.now, p.h.label, in))
@@ -444,7 +451,8 @@ func (p *simProc) changed(ch Change) {
 	w.version++
 	sc := shownChange{at: w.now, viewer: p, about: ch.Peer, kind: ch.Kind, from: ch.From}
 	if i, ok := p.core.Shown(ch.Peer); ok {
-		sc.to, sc.cause = i.Shown, i.Why
+		sc.to = i.Shown
+		sc.cause = i.Why
 	}
 	if o := w.proc(ch.Peer); o != nil {
 		w.checkChange(p, o, sc)
@@ -504,7 +512,8 @@ func (w *world) running() []*simProc {
 
 // end ends p. Its kernel says goodbye to nobody in its name.
 func (p *simProc) end() {
-	p.gone, p.died = true, p.w.now
+	p.gone = true
+	p.died = p.w.now
 	p.w.disturb()
 	p.inbox = nil
 	p.h.disk.peers = p.core.Memories()
@@ -600,7 +609,9 @@ func (w *world) readdress(h *simHost) {
 	for _, st := range old.streams {
 		st.ends[st.side(old)].vanished = true
 	}
-	old.gone, old.died, old.streams = true, w.now, nil
+	old.gone = true
+	old.died = w.now
+	old.streams = nil
 	w.starts++
 	p := &simProc{w: w, h: h, name: old.name, id: old.id + 1, core: old.core, born: w.now}
 	for w.proc(p.id) != nil {

@@ -110,7 +110,9 @@ func (s *swimNode) take(st swimState) {
 		return
 	}
 	was := m.state
-	m.state, m.inc, m.by = st.state, st.inc, st.by
+	m.state = st.state
+	m.inc = st.inc
+	m.by = st.by
 	m.suspected++
 	s.tell(m.swimState)
 	switch {
@@ -195,7 +197,8 @@ func (s *swimNode) gossip() {
 
 // probe pings the next member.
 func (s *swimNode) probe() {
-	w, p := s.p.w, s.p
+	w := s.p.w
+	p := s.p
 	w.after(probeEvery, p.do(s.probe))
 	var m *swimMember
 	for range s.members {
@@ -259,7 +262,8 @@ func (s *swimNode) ping(id ID, addr netip.AddrPort, direct bool, done func()) {
 		if o.id != id {
 			return
 		}
-		hash, beats := o.core.Hash(), o.core.Digest(nil, o.w.now)
+		hash := o.core.Hash()
+		beats := o.core.Digest(nil, o.w.now)
 		p.w.net.datagram(o.h, p.h.addr, func(back *simProc) {
 			if back != p {
 				return

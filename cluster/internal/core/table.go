@@ -178,7 +178,8 @@ func (tb *table) insert(rec Rec) *row {
 	tb.warnCase(r)
 	tb.address(r)
 	tb.inherit(r)
-	tb.hash, tb.changed = tb.hash+r.sum(), tb.now
+	tb.hash = tb.hash + r.sum()
+	tb.changed = tb.now
 	tb.moved(r, 0, r.State)
 	tb.touch(r)
 	return r
@@ -267,10 +268,14 @@ func (tb *table) disinherit(r *row, prev ID) {
 
 // edit changes r by f, and updates all that depends on it.
 func (tb *table) edit(r *row, f func()) {
-	state, addr, prev, since := r.State, r.Addr, r.Prev, r.since
+	state := r.State
+	addr := r.Addr
+	prev := r.Prev
+	since := r.since
 	sum := r.sum()
 	if f(); r.sum() != sum {
-		tb.hash, tb.changed = tb.hash-sum+r.sum(), tb.now
+		tb.hash = tb.hash - sum + r.sum()
+		tb.changed = tb.now
 	}
 	if r.Addr != addr {
 		tb.unaddress(r, addr)

@@ -43,7 +43,10 @@ func (nm *identity) forget(name string) {
 	}
 	for _, r := range nm.table.named(name) {
 		if r != nm.self && r.departed() {
-			nm.table.edit(r, func() { r.State, r.Cause = Forgotten, NoCause })
+			nm.table.edit(r, func() {
+				r.State = Forgotten
+				r.Cause = NoCause
+			})
 			nm.spread.announce(r)
 		}
 	}
@@ -69,7 +72,10 @@ func (nm *identity) sweep() {
 		case at > nm.now:
 			nm.table.noteExpiry(r)
 		case r.State <= Failed:
-			nm.table.edit(r, func() { r.State, r.Cause = Forgotten, NoCause })
+			nm.table.edit(r, func() {
+				r.State = Forgotten
+				r.Cause = NoCause
+			})
 		case r.State == Left && r.Ephemeral():
 			// Members that do not know the flag would bring a dropped record back. All
 			// versions hide a replaced instance, do not dial it, and drop it after replacedFor.
@@ -98,9 +104,16 @@ func (nm *identity) move(in Move) {
 	}
 	rec := old.Rec
 	rec.ID, rec.Prev, rec.Addr = in.ID, old.ID, in.Addr
-	rec.Epoch, rec.State, rec.Cause, rec.Level, rec.Number, rec.Age = 1, Alive, NoCause, 0, 1, 0
+	rec.Epoch = 1
+	rec.State = Alive
+	rec.Cause = NoCause
+	rec.Level = 0
+	rec.Number = 1
+	rec.Age = 0
 	r := nm.table.insert(rec)
-	r.number, r.body, r.data = 1, old.body, old.data
+	r.number = 1
+	r.body = old.body
+	r.data = old.data
 	nm.self = r
 	nm.own.moved()
 	nm.confidence.moved()
@@ -151,7 +164,10 @@ func (nm *identity) replace(o, heir *row) {
 		nm.own.refute(&rec, 0)
 		return
 	}
-	nm.table.edit(o, func() { o.State, o.Cause = Replaced, NoCause })
+	nm.table.edit(o, func() {
+		o.State = Replaced
+		o.Cause = NoCause
+	})
 	nm.spread.send([]ID{o.ID}, News{From: nm.self.ID, Recs: []Rec{nm.table.export(heir), nm.table.export(o)}})
 }
 
@@ -181,7 +197,9 @@ func (nm *identity) settleName(name string) {
 		if conflict && !r.conflict {
 			nm.log(LogWarn, "another live peer has the same name: rename one of them", "member", r.Name, "addr", r.Addr)
 		}
-		r.hidden, r.conflict, r.shadowed = hidden, conflict, shadowed
+		r.hidden = hidden
+		r.conflict = conflict
+		r.shadowed = shadowed
 		shown := r.shown
 		nm.view.show(r)
 		if news && shown {

@@ -65,7 +65,8 @@ func (mg *merger) takeTable(in Table) {
 	// The table of the other side of a partition accuses half of the members. They are told,
 	// and refute it; votes on all of them would cost more than the rest of the healing.
 	sender := mg.table.rows[in.From]
-	farSide, accused := sender != nil && sender.State != Alive, 0
+	farSide := sender != nil && sender.State != Alive
+	accused := 0
 	for i := range in.Recs {
 		rec := &in.Recs[i]
 		if rec.State == Alive && rec.Cause != NoCause {

@@ -119,7 +119,9 @@ func (md *metadata) take(in Record) {
 	}
 	news := r.number > 0 || len(in.Body) > 0
 	md.announced(r, in.Number)
-	r.number, r.body, r.data = in.Number, in.Body, in.Data
+	r.number = in.Number
+	r.body = in.Body
+	r.data = in.Data
 	r.patch = in.Patch
 	r.fetch = fetch{}
 	md.lacks(r)
@@ -130,7 +132,8 @@ func (md *metadata) take(in Record) {
 
 // set changes this peer's own record.
 func (md *metadata) set(in SetRecord) {
-	md.self.body, md.self.data = in.Body, in.Data
+	md.self.body = in.Body
+	md.self.data = in.Data
 	md.self.patch = in.Patch
 	md.publish(md.self.number + 1)
 	md.view.updated(md.self)

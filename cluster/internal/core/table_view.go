@@ -20,16 +20,19 @@ func (vw *view) showAll() {
 
 // show updates what is shown of r, and reports changes.
 func (vw *view) show(r *row) {
-	s, why := r.State, r.Cause
+	s := r.State
+	why := r.Cause
 	if s == Alive {
 		why = NoCause
 	}
 	if r != vw.self && !s.gone() {
 		switch {
 		case vw.confidence.cutOff && (r.swimDead || vw.confidence.cutLong):
-			s, why = Failed, Unreachable
+			s = Failed
+			why = Unreachable
 		case s == Alive && !vw.watches.vouched(r):
-			s, why = Suspect, Overdue
+			s = Suspect
+			why = Overdue
 		case s == Alive && r.watch != nil && r.watch.says == Refuses && vw.now-r.watch.at >= crashWait:
 			s, why = Suspect, Unreachable // for this peer alone: other partners hear it
 		}
@@ -49,7 +52,10 @@ func (vw *view) show(r *row) {
 		}
 		vw.out.Changes = append(vw.out.Changes, Change{Kind: kind, Peer: r.ID, From: r.seen, To: r.seen, Why: r.why})
 	case !r.shown:
-		r.shown, r.seen, r.why, r.from = true, s, why, r.since
+		r.shown = true
+		r.seen = s
+		r.why = why
+		r.from = r.since
 		vw.out.Changes = append(vw.out.Changes, Change{Kind: Joined, Peer: r.ID, To: s, Why: why})
 		if !vw.firstTable || len(vw.table.byID) <= directSends { // takeTable logs one line for many
 			vw.log(LogInfo, "member joined", "member", r.Name, "addr", r.Addr, "state", s)
@@ -70,7 +76,8 @@ func (vw *view) show(r *row) {
 			}
 			vw.log(level, "member changed", "member", r.Name, "addr", r.Addr, "state", s, "cause", why)
 		}
-		r.seen, r.why = s, why
+		r.seen = s
+		r.why = why
 		vw.table.noteExpiry(r)
 		kind := Changed
 		if s == from {

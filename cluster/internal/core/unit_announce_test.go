@@ -9,8 +9,11 @@ import (
 // learn announces s, as parseRec reads it, about each of ids. The sender is that member.
 func (r *rig) learn(s string, ids ...ID) {
 	for _, id := range ids {
-		rec, in := r.table.export(r.table.rows[id]), parseRec(r.t, s)
-		rec.Epoch, rec.State, rec.Cause = in.Epoch, in.State, in.Cause
+		rec := r.table.export(r.table.rows[id])
+		in := parseRec(r.t, s)
+		rec.Epoch = in.Epoch
+		rec.State = in.State
+		rec.Cause = in.Cause
 		r.step(News{From: id, Recs: []Rec{rec}})
 	}
 }
@@ -60,7 +63,8 @@ func TestChangesAreRelayed(t *testing.T) {
 	for why, change := range map[string]func(r *rig) (ID, Input){
 		"a verdict": func(r *rig) (ID, Input) {
 			rec := far(r)
-			rec.State, rec.Cause = Failed, Crashed
+			rec.State = Failed
+			rec.Cause = Crashed
 			return rec.ID, News{From: recOf(1).ID, Recs: []Rec{rec}}
 		},
 		"a return in a table": func(r *rig) (ID, Input) {
@@ -93,10 +97,12 @@ func TestBatchesArePaced(t *testing.T) {
 		r.now += 10 * time.Millisecond
 	}
 	r.wait(relayEvery)
-	batches, recs := 0, 0
+	batches := 0
+	recs := 0
 	for _, s := range r.sends {
 		if n, ok := s.Msg.(News); ok {
-			batches, recs = batches+1, recs+len(n.Recs)
+			batches = batches + 1
+			recs = recs + len(n.Recs)
 		}
 	}
 	if batches > relayBurst+3*2 || recs != 100 {
@@ -111,7 +117,8 @@ func TestReplay(t *testing.T) {
 		id, next := r.along(40).ID, r.along(2).ID
 		r.learn("1 failed crashed", id)
 		r.wait(after)
-		r.sends, r.quiet[r.along(1).ID] = nil, true
+		r.sends = nil
+		r.quiet[r.along(1).ID] = true
 		if r.wait(silentAfter + TickEvery); (newsTo(r.sends, next, id) != nil) != want {
 			t.Errorf("%v after the change: replayed %v, want %v", after, !want, want)
 		}

@@ -88,13 +88,18 @@ func TestWhoIsLookedFor(t *testing.T) {
 		{"nor one that left", []string{"5 a 1 left"}, nil, nil},
 		{"one that was forgotten", []string{"5 a 1 forgotten"}, nil, []ID{5}},
 		{"nor one whose address another has", []string{"5 a 1 alive", "6 b 1 failed prev 5"}, func(r *rig) {
-			r.table.edit(r.table.rows[5], func() { r.table.rows[5].State, r.table.rows[5].Epoch, r.table.rows[5].Prev = Alive, 2, 6 })
+			r.table.edit(r.table.rows[5], func() {
+				r.table.rows[5].State = Alive
+				r.table.rows[5].Epoch = 2
+				r.table.rows[5].Prev = 6
+			})
 		}, nil},
 		{"nobody, when this peer has left", []string{"5 a 1 failed"}, func(r *rig) { r.step(Leave{}) }, nil},
 		{"all that may return, when this peer is cut off", []string{"5 a 1 left", "6 b 2 replaced"}, func(r *rig) {
 			for _, p := range r.watches.partners {
 				r.quiet[p.ID] = true
-				p.watch.heard, p.watch.since = 0, 0
+				p.watch.heard = 0
+				p.watch.since = 0
 			}
 		}, []ID{recOf(1).ID, recOf(2).ID}},
 		{"nor one that SWIM alone knows: it may be of another cluster", nil, func(r *rig) { r.step(Swim{Peer: 5}) }, nil},
@@ -323,7 +328,10 @@ func TestHash(t *testing.T) {
 // Everything that is counted or indexed follows the rows.
 func checkIndexes(t testing.TB, c *Core) {
 	t.Helper()
-	gone, names, addrs, heirs := 0, 0, 0, 0
+	gone := 0
+	names := 0
+	addrs := 0
+	heirs := 0
 	var ring, missing []ID
 	if len(c.table.touched) > 0 {
 		t.Errorf("%d rows wait to be settled after a Step", len(c.table.touched))
@@ -423,7 +431,8 @@ func TestBlindToSome(t *testing.T) {
 // When UDP is blocked, nobody answers a ping: tables are exchanged all the same.
 func TestBlind(t *testing.T) {
 	r := newRig(t, 20)
-	r.repair.acked, r.repair.blind = r.now, 0
+	r.repair.acked = r.now
+	r.repair.blind = 0
 	if got := r.contacted(blindAfter); len(got) != 0 {
 		t.Errorf("exchanges with %v too soon", got)
 	}

@@ -38,7 +38,8 @@ func TestStatsOfTheTable(t *testing.T) {
 // for recordsMost after its first table, and for the newest ones for newestWithin.
 func TestWhole(t *testing.T) {
 	table := Table{From: recOf(1).ID, Recs: append(tableOf(2), failedRecs(1)...)}
-	tags, newer := Record{Peer: recOf(1).ID, Number: 1}, Number{Peer: recOf(1).ID, Number: 2}
+	tags := Record{Peer: recOf(1).ID, Number: 1}
+	newer := Number{Peer: recOf(1).ID, Number: 2}
 	for _, tt := range []struct {
 		why    string
 		inputs []Input
@@ -85,8 +86,10 @@ func TestSaidLeave(t *testing.T) {
 func TestOwnWordInATable(t *testing.T) {
 	for says, want := range map[string]State{"1 suspect overdue": Alive, "1 suspect stalled": Suspect, "1 failed deaf": Alive} {
 		r := newRig(t, 3)
-		rec, in := r.table.export(r.about), parseRec(t, says)
-		rec.State, rec.Cause = in.State, in.Cause
+		rec := r.table.export(r.about)
+		in := parseRec(t, says)
+		rec.State = in.State
+		rec.Cause = in.Cause
 		if r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}}); r.about.State != want {
 			t.Errorf("%s: got %v, want %v", says, r.about.State, want)
 		}

@@ -121,7 +121,10 @@ func TestNewcomerWaitsForItsPartners(t *testing.T) {
 // a sign of life to be shown as alive.
 func TestSignsOfLife(t *testing.T) {
 	r := newRig(t, 200)
-	heard, unproven, far, crashed := r.along(1), r.along(2), r.along(100), r.along(101)
+	heard := r.along(1)
+	unproven := r.along(2)
+	far := r.along(100)
+	crashed := r.along(101)
 	r.learn("1 failed crashed", crashed.ID)
 	want := func(why string, id ID, want string) {
 		t.Helper()

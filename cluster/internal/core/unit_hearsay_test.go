@@ -8,8 +8,11 @@ import (
 
 // hear announces s, as parseRec reads it, about the member in question.
 func (r *rig) hear(from ID, s string, change ...func(*Rec)) *Output {
-	rec, in := r.table.export(r.about), parseRec(r.t, s)
-	rec.Epoch, rec.State, rec.Cause = in.Epoch, in.State, in.Cause
+	rec := r.table.export(r.about)
+	in := parseRec(r.t, s)
+	rec.Epoch = in.Epoch
+	rec.State = in.State
+	rec.Cause = in.Cause
 	for _, f := range change {
 		f(&rec)
 	}
@@ -18,7 +21,8 @@ func (r *rig) hear(from ID, s string, change ...func(*Rec)) *Output {
 
 // Verdicts that may come from the far side of a broken network do not count at once.
 func TestHearsay(t *testing.T) {
-	other, nothing := recOf(1).ID, func(*rig) {}
+	other := recOf(1).ID
+	nothing := func(*rig) {}
 	for _, tt := range []struct {
 		why    string
 		before func(r *rig)
@@ -61,7 +65,8 @@ func TestVouching(t *testing.T) {
 	} {
 		r := newRig(t, 7)
 		r.apply(parseRec(t, tt.rec))
-		r.confidence.doubt, r.confidence.few = tt.doubt, tt.few
+		r.confidence.doubt = tt.doubt
+		r.confidence.few = tt.few
 		r.out.reset()
 		r.spread.sendRows([]ID{recOf(1).ID}, r.about)
 		if got := r.out.Sends[0].Msg.(News).From == r.self.ID; got != tt.vouches {
@@ -76,8 +81,10 @@ func TestPendingVerdict(t *testing.T) {
 	r := newRig(t, 7)
 	r.says(Nothing)
 	table := func(s string) {
-		rec, in := r.table.export(r.about), parseRec(t, s)
-		rec.State, rec.Cause = in.State, in.Cause
+		rec := r.table.export(r.about)
+		in := parseRec(t, s)
+		rec.State = in.State
+		rec.Cause = in.Cause
 		r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
 	}
 	table("1 suspect overdue")
@@ -117,8 +124,10 @@ func TestPendingVerdictAndOtherNews(t *testing.T) {
 	} {
 		r := newRig(t, 7)
 		r.says(Nothing)
-		rec, in := r.table.export(r.about), parseRec(t, tt.table)
-		rec.State, rec.Cause = in.State, in.Cause
+		rec := r.table.export(r.about)
+		in := parseRec(t, tt.table)
+		rec.State = in.State
+		rec.Cause = in.Cause
 		r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
 		tt.then(r)
 		r.wait(askWait)
@@ -134,7 +143,8 @@ func TestRefusalAfterNews(t *testing.T) {
 		r := newRig(t, 2)
 		r.says(Nothing)
 		r.wait(2 * silentAfter)
-		rec.Epoch, r.quiet[rec.ID] = 2, true
+		rec.Epoch = 2
+		r.quiet[rec.ID] = true
 		r.step(News{From: rec.ID, Recs: []Rec{rec}})
 		r.step(Dialled{Peer: rec.ID, Result: Refused})
 		if r.wait(2 * crashWait); r.table.rows[rec.ID].State != Alive {

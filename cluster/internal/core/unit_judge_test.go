@@ -74,14 +74,17 @@ func (r *rig) says(e Evidence) {
 		w.since = 0
 		r.step(Heard{Peer: r.about.ID})
 	case Silent:
-		w.heard, w.since = 1, 1
+		w.heard = 1
+		w.since = 1
 		r.tickNow()
 	case NoRoute:
-		w.proven, w.since = false, r.now-2*redialAfter
+		w.proven = false
+		w.since = r.now - 2*redialAfter
 		r.step(Heard{Peer: r.about.ID})
 		r.step(Dialled{Peer: r.about.ID, Result: TimedOut})
 	case Refuses:
-		w.heard, w.since = 0, r.now
+		w.heard = 0
+		w.since = r.now
 		r.step(Dialled{Peer: r.about.ID, Result: Refused})
 	}
 }
@@ -242,7 +245,9 @@ func TestVoteOfAnotherEpoch(t *testing.T) {
 	for _, epoch := range []uint64{1, 3} {
 		r := newRig(t, 7)
 		rec := r.table.export(r.about)
-		rec.Epoch, rec.State, rec.Cause = 2, Suspect, Overdue
+		rec.Epoch = 2
+		rec.State = Suspect
+		rec.Cause = Overdue
 		r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
 		r.sends = nil
 		r.step(VoteIn{Vote{About: rec.ID, From: recOf(1).ID, Epoch: epoch, Seq: 9, Says: Hears}})
@@ -307,7 +312,8 @@ func TestJudgeSwim(t *testing.T) {
 	} {
 		t.Run(tt.why, func(t *testing.T) {
 			r := newRig(t, len(tt.votes)+1)
-			r.about.Level, r.about.beatAt = tt.level, r.now-tt.heard
+			r.about.Level = tt.level
+			r.about.beatAt = r.now - tt.heard
 			r.votes(tt.votes)
 			r.sends = nil
 			r.step(Swim{Peer: r.about.ID, Dead: true})
@@ -470,7 +476,9 @@ func TestVerdictEndsTheDoubt(t *testing.T) {
 		t.Errorf("%d rows are looked at in each tick, want none", len(r.table.hot))
 	}
 	rec := r.table.export(r.about)
-	rec.Epoch, rec.State, rec.Cause = 2, Alive, NoCause
+	rec.Epoch = 2
+	rec.State = Alive
+	rec.Cause = NoCause
 	r.step(News{From: rec.ID, Recs: []Rec{rec}})
 	if got := verdict(r.about.State, r.about.Cause); got != "alive" {
 		t.Errorf("it contradicts: got %q, want alive", got)
@@ -574,7 +582,8 @@ func TestSwimVerdictOutlastsAReturn(t *testing.T) {
 	r.step(Swim{Peer: r.about.ID, Dead: true})
 	r.hear(recOf(1).ID, "1 failed crashed")
 	r.wait(TickEvery)
-	r.sends, r.quiet[r.about.ID] = nil, true
+	r.sends = nil
+	r.quiet[r.about.ID] = true
 	r.hear(r.about.ID, "2 alive")
 	if r.wait(TickEvery); !r.asked() {
 		t.Error("the partners are not asked")

@@ -38,7 +38,9 @@ func formatRec(r *Rec) string {
 func (r *rig) apply(rec Rec) {
 	if rec.worse(&r.about.Rec) {
 		full := r.table.export(r.about)
-		full.Epoch, full.State, full.Cause = rec.Epoch, rec.State, rec.Cause
+		full.Epoch = rec.Epoch
+		full.State = rec.State
+		full.Cause = rec.Cause
 		r.step(News{From: full.ID, Recs: []Rec{full}})
 	}
 	r.sends = nil
@@ -99,15 +101,19 @@ func TestMerge(t *testing.T) {
 			r := newRig(t, 7)
 			r.apply(parseRec(t, tt.have))
 			if !tt.heard && r.about.watch != nil { // silent for a while: nobody has decided yet
-				r.about.watch.heard, r.about.watch.since = 0, r.now-silentAfter/2
+				r.about.watch.heard = 0
+				r.about.watch.since = r.now - silentAfter/2
 				r.quiet[r.about.ID] = true
 			}
-			rec, from := r.table.export(r.about), recOf(1).ID
+			rec := r.table.export(r.about)
+			from := recOf(1).ID
 			in := parseRec(t, tt.got)
 			if in.Epoch > rec.Epoch {
 				rec.Level++
 			}
-			rec.Epoch, rec.State, rec.Cause = in.Epoch, in.State, in.Cause
+			rec.Epoch = in.Epoch
+			rec.State = in.State
+			rec.Cause = in.Cause
 			switch tt.how {
 			case "news":
 				r.step(News{From: from, Recs: []Rec{rec}})
@@ -143,7 +149,9 @@ func TestOutOfDateNewsIsAnswered(t *testing.T) {
 		r := newRig(t, 7)
 		r.apply(parseRec(t, "2 alive"))
 		rec := r.table.export(r.about)
-		rec.Epoch, rec.State, rec.Cause = 1, Suspect, Overdue
+		rec.Epoch = 1
+		rec.State = Suspect
+		rec.Cause = Overdue
 		r.step(News{From: tt.from, Recs: []Rec{rec}})
 		if got := newsTo(r.sends, tt.from, rec.ID) != nil; got != tt.want {
 			t.Errorf("news of %d: answered %v, want %v", tt.from, got, tt.want)
@@ -170,7 +178,9 @@ func TestTableCausesNoNews(t *testing.T) {
 		r := newRig(t, 7)
 		r.apply(parseRec(t, "2 alive"))
 		rec, in := recOf(tt.member), parseRec(t, tt.rec)
-		rec.Epoch, rec.State, rec.Cause = in.Epoch, in.State, in.Cause
+		rec.Epoch = in.Epoch
+		rec.State = in.State
+		rec.Cause = in.Cause
 		if out := r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}}); len(out.Sends) > 0 {
 			t.Errorf("member %d, %s: sends %+v", tt.member, tt.rec, out.Sends)
 		}
@@ -237,7 +247,8 @@ func TestOwnTable(t *testing.T) {
 // A table carries the newest record number that was announced, even if the record is still
 // missing here. Otherwise tables that were exchanged would still differ.
 func TestTableCarriesTheNewestNumber(t *testing.T) {
-	x, y := newRig(t, 3), newRig(t, 3)
+	x := newRig(t, 3)
+	y := newRig(t, 3)
 	x.step(Number{Peer: x.about.ID, Number: 5})
 	y.step(Table{From: recOf(1).ID, Recs: x.Table(nil)})
 	if x.Hash() != y.Hash() {
@@ -278,15 +289,18 @@ func TestTablesBecomeEqual(t *testing.T) {
 	}
 	for _, a := range states {
 		for _, b := range states {
-			x, y := newRig(t, 7), newRig(t, 7)
+			x := newRig(t, 7)
+			y := newRig(t, 7)
 			for r, s := range map[*rig]string{x: a, y: b} {
 				r.apply(parseRec(t, s))
 				if r.about.watch != nil {
-					r.about.watch.heard, r.about.watch.since = 0, r.now-silentAfter/2
+					r.about.watch.heard = 0
+					r.about.watch.since = r.now - silentAfter/2
 				}
 				r.quiet[r.about.ID] = true
 			}
-			tx, ty := x.Table(nil), y.Table(nil)
+			tx := x.Table(nil)
+			ty := y.Table(nil)
 			x.step(Table{From: recOf(1).ID, Recs: ty})
 			y.step(Table{From: recOf(1).ID, Recs: tx})
 			x.wait(askWait)
@@ -314,7 +328,8 @@ func TestVoteOnAnUnknownMember(t *testing.T) {
 func TestAge(t *testing.T) {
 	r := newRig(t, 7)
 	rec := r.table.export(r.about)
-	rec.State, rec.Age = Left, time.Hour
+	rec.State = Left
+	rec.Age = time.Hour
 	r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
 	if got := r.table.export(r.about).Age; got != time.Hour {
 		t.Errorf("gone for %v, want an hour", got)
@@ -358,7 +373,10 @@ func TestAdmit(t *testing.T) {
 		r := newRig(t, 7)
 		rec := recOf(50)
 		in := parseRec(t, tt.rec)
-		rec.Epoch, rec.State, rec.Cause, rec.Age = in.Epoch, in.State, in.Cause, tt.age
+		rec.Epoch = in.Epoch
+		rec.State = in.State
+		rec.Cause = in.Cause
+		rec.Age = tt.age
 		out := r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
 		for _, c := range out.Changes {
 			if c.Peer == rec.ID && c.Kind != Joined {
@@ -390,7 +408,8 @@ func TestSweepOneByOne(t *testing.T) {
 	r := newRig(t, 7)
 	recs := []Rec{recOf(50), recOf(51), recOf(52)}
 	for i, state := range []State{Left, Failed, Left} {
-		recs[i].State, recs[i].Age = state, time.Duration(3-i)*time.Hour
+		recs[i].State = state
+		recs[i].Age = time.Duration(3-i) * time.Hour
 	}
 	r.step(Table{From: recOf(1).ID, Recs: recs})
 	r.now += r.cfg.ForgetAfter - 4*time.Hour
@@ -460,7 +479,8 @@ func TestTableIsBounded(t *testing.T) {
 	var recs []Rec
 	for i := range maxGone {
 		rec := recOf(100 + i)
-		rec.State, rec.Age = Left, time.Duration(i+1)*time.Second
+		rec.State = Left
+		rec.Age = time.Duration(i+1) * time.Second
 		recs = append(recs, rec)
 	}
 	r.step(Table{From: recOf(1).ID, Recs: recs})
@@ -526,7 +546,8 @@ func TestBeats(t *testing.T) {
 // with its present age.
 func TestDigest(t *testing.T) {
 	r := newRig(t, 3)
-	early, left := recOf(9), recOf(1).ID
+	early := recOf(9)
+	left := recOf(1).ID
 	early.ID = r.self.ID - 1
 	r.step(News{From: early.ID, Recs: []Rec{early}})
 	r.now += time.Minute

@@ -100,7 +100,10 @@ func TestSenior(t *testing.T) {
 		r := newRig(t, 3)
 		young, rec := recOf(8), recOf(9) // with young there is a conflict in any case
 		young.Name = r.self.Name
-		rec.ID, rec.Name, rec.State, rec.Age = tt.id, r.self.Name, tt.state, tt.age
+		rec.ID = tt.id
+		rec.Name = r.self.Name
+		rec.State = tt.state
+		rec.Age = tt.age
 		r.step(News{From: recOf(1).ID, Recs: []Rec{young, rec}})
 		if got := r.Senior(); (got == tt.id) != tt.want || got != 0 && got != tt.id {
 			t.Errorf("%s: got %d", tt.why, got)

@@ -173,7 +173,8 @@ func TestToldWhoReplacedIt(t *testing.T) {
 func TestForgottenHeir(t *testing.T) {
 	r := newRig(t, 3)
 	heir := recOf(9)
-	heir.Prev, heir.State = r.self.ID, Forgotten
+	heir.Prev = r.self.ID
+	heir.State = Forgotten
 	r.step(News{Recs: []Rec{heir}})
 	r.tells("1 replaced")
 	if r.self.Prev != 0 {

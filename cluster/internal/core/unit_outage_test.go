@@ -50,9 +50,13 @@ func (r *rig) undergo(story string) {
 			r.tells(fmt.Sprint(r.self.Epoch, " ", verdicts[word]))
 		case word[0] == '-' || word[0] == '+':
 			rec := r.table.export(r.table.rows[recOf(int(word[1]-'0')).ID])
-			rec.State, rec.Cause, rec.Age = Failed, Crashed, 0
+			rec.State = Failed
+			rec.Cause = Crashed
+			rec.Age = 0
 			if word[0] == '+' {
-				rec.Epoch, rec.State, rec.Cause = rec.Epoch+1, Alive, NoCause
+				rec.Epoch = rec.Epoch + 1
+				rec.State = Alive
+				rec.Cause = NoCause
 			}
 			r.step(News{Recs: []Rec{rec}})
 		case verb == "bye":
@@ -91,7 +95,8 @@ func (r *rig) holdUp(n int, d time.Duration) {
 		for i, p := range r.watches.partners {
 			l := Link{Peer: p.ID, Heard: r.now, Out: p.watch.succ}
 			if i < n {
-				l.Pending, l.Heard = stalledAfter+1, r.now-BeatEvery-stalledAfter-1
+				l.Pending = stalledAfter + 1
+				l.Heard = r.now - BeatEvery - stalledAfter - 1
 			}
 			links = append(links, l)
 		}

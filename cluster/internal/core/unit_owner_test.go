@@ -11,14 +11,22 @@ func (r *rig) tells(s string) {
 	r.own.began = 0 // however soon, it is another outage
 	rec := r.table.export(r.self)
 	in := parseRec(r.t, s)
-	rec.Epoch, rec.State, rec.Cause, rec.Age = in.Epoch, in.State, in.Cause, 0
+	rec.Epoch = in.Epoch
+	rec.State = in.State
+	rec.Cause = in.Cause
+	rec.Age = 0
 	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
 }
 
 // sitOut takes this peer out of rotation for an hour.
 func (r *rig) sitOut() {
-	r.table.edit(r.self, func() { r.self.State, r.self.Cause = Suspect, Overdue })
-	r.own.outage, r.own.need, r.own.clean = true, time.Hour, r.now
+	r.table.edit(r.self, func() {
+		r.self.State = Suspect
+		r.self.Cause = Overdue
+	})
+	r.own.outage = true
+	r.own.need = time.Hour
+	r.own.clean = r.now
 }
 
 // Each row is what this peer is told of itself, one after the other, and what it
@@ -121,7 +129,8 @@ func TestToldOfWhatStands(t *testing.T) {
 
 	o := newRig(t, 7) // one that missed the verdict
 	out := o.table.export(o.about)
-	out.State, out.Cause = Suspect, Unreachable
+	out.State = Suspect
+	out.Cause = Unreachable
 	o.step(Table{From: recOf(1).ID, Recs: []Rec{out}})
 	if o.about.State != Alive || newsTo(o.sends, o.about.ID, o.about.ID) == nil {
 		t.Fatalf("%s, want it alive until it was asked", formatRec(&o.about.Rec))
@@ -137,7 +146,8 @@ func TestDamping(t *testing.T) {
 	r := newRig(t, 7)
 	for relapse, want := range []time.Duration{0, cleanFirst, 2 * cleanFirst, 4 * cleanFirst, 8 * cleanFirst, cleanMost, cleanMost} {
 		rec := r.table.export(r.self)
-		rec.State, rec.Cause = Suspect, Overdue
+		rec.State = Suspect
+		rec.Cause = Overdue
 		r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
 		want = min(want, cleanMost)
 		if want > 0 {
@@ -169,7 +179,9 @@ func TestOneOutageCountsOnce(t *testing.T) {
 		r.tells("1 failed crashed")
 		r.wait(gap)
 		rec := r.table.export(r.self)
-		rec.State, rec.Cause, rec.Age = Failed, Crashed, 0
+		rec.State = Failed
+		rec.Cause = Crashed
+		rec.Age = 0
 		r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
 		if r.self.State == Alive {
 			t.Errorf("after %v: back at once, while its fault may last", gap)
@@ -230,7 +242,9 @@ func TestStallsDoNotHeal(t *testing.T) {
 	r.wait(splitWithin + time.Second)
 	stall(2 * relapseWithin)
 	rec := r.table.export(r.self)
-	rec.State, rec.Cause, rec.Age = Suspect, Overdue, 2*relapseWithin-silentAfter
+	rec.State = Suspect
+	rec.Cause = Overdue
+	rec.Age = 2*relapseWithin - silentAfter
 	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
 	if d := r.Stats().Damped; d != cleanFirst {
 		t.Fatalf("damped for %v, want %v", d, cleanFirst)
@@ -305,7 +319,8 @@ func TestLeaveInTheLastEpoch(t *testing.T) {
 func TestBackWithoutTheDead(t *testing.T) {
 	r := newRig(t, 3)
 	rec := r.table.export(r.about)
-	rec.State, rec.Cause = Suspect, Overdue
+	rec.State = Suspect
+	rec.Cause = Overdue
 	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
 	r.quiet[r.about.ID] = true
 	r.tells("1 suspect overdue")

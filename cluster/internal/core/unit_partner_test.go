@@ -28,7 +28,8 @@ func TestPartners(t *testing.T) {
 	c, _, now := coreOf(50)
 	before := slices.Clone(c.watches.partners)
 	rec := c.table.export(before[0])
-	rec.State, rec.Cause = Suspect, Deaf
+	rec.State = Suspect
+	rec.Cause = Deaf
 	c.Step(now, News{From: rec.ID, Recs: []Rec{rec}})
 	c.table.ringMoved = true // a suspect alone moves nothing: the next change of the ring does
 	c.Step(now, Tick{})
@@ -148,7 +149,9 @@ func TestUp(t *testing.T) {
 	if r.about.watch.says != Silent {
 		t.Fatal("not silent")
 	}
-	r.about.watch.proven, r.about.watch.dialing, r.dials = false, false, nil
+	r.about.watch.proven = false
+	r.about.watch.dialing = false
+	r.dials = nil
 	r.step(Up{Peer: r.about.ID})
 	if r.about.watch.says != Hears || !r.watches.hears(r.about) {
 		t.Errorf("says %v, want that it hears it", r.about.watch.says)
@@ -158,7 +161,8 @@ func TestUp(t *testing.T) {
 	}
 	// One that is held for gone is told so, and may contradict.
 	rec := r.table.export(r.about)
-	rec.State, rec.Cause = Failed, Crashed
+	rec.State = Failed
+	rec.Cause = Crashed
 	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
 	r.sends = nil
 	r.step(Up{Peer: rec.ID})
@@ -214,7 +218,8 @@ func TestRenewedAccusations(t *testing.T) {
 	r.quiet[r.about.ID] = true
 	r.wait(silentAfter + TickEvery)
 	rec := r.table.export(r.about)
-	rec.State, rec.Cause = Suspect, Overdue
+	rec.State = Suspect
+	rec.Cause = Overdue
 	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
 	r.wait(TickEvery)
 	r.sends = nil
@@ -234,7 +239,8 @@ func TestRenewedAccusations(t *testing.T) {
 func TestTellTheSuspect(t *testing.T) {
 	r := newRig(t, 4)
 	rec := r.table.export(r.about)
-	rec.State, rec.Cause = Suspect, Overdue
+	rec.State = Suspect
+	rec.Cause = Overdue
 	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
 	r.sends = nil
 	r.wait(3 * tellEvery)

@@ -140,7 +140,8 @@ func TestRecordIsAnUpdate(t *testing.T) {
 		{"the first is empty", []string{""}, 0},
 		{"the tags are removed", []string{"a", ""}, 2},
 	} {
-		r, announced := newRig(t, 3), newRig(t, 3)
+		r := newRig(t, 3)
+		announced := newRig(t, 3)
 		rec := recOf(9)
 		r.step(News{Recs: []Rec{rec}})
 		got := 0
@@ -227,11 +228,16 @@ func TestNewcomerSendsItsRecord(t *testing.T) {
 func TestRecordOfOneThatWasFailed(t *testing.T) {
 	r := newRig(t, 3)
 	rec := recOf(1)
-	rec.Epoch, rec.State, rec.Cause, rec.Number = 1, Failed, Crashed, 1
+	rec.Epoch = 1
+	rec.State = Failed
+	rec.Cause = Crashed
+	rec.Number = 1
 	r.step(News{From: recOf(2).ID, Recs: []Rec{rec}})
 	rec.Number = 2
 	r.step(News{From: recOf(2).ID, Recs: []Rec{rec}}) // one that is gone cannot be asked
-	rec.Epoch, rec.State, rec.Cause = 2, Alive, NoCause
+	rec.Epoch = 2
+	rec.State = Alive
+	rec.Cause = NoCause
 	r.step(News{From: rec.ID, Recs: []Rec{rec}})
 	for _, within := range []time.Duration{time.Second, time.Minute, time.Minute} {
 		r.wait(within)

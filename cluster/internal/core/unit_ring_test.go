@@ -99,7 +99,8 @@ func TestPartnersAnswerBetweenBeats(t *testing.T) {
 func TestUsualPartnerTakesOverTheDial(t *testing.T) {
 	r := newRig(t, 30)
 	r.lineUp(-1, "q")
-	usual, next := r.along(-4), r.along(4)
+	usual := r.along(-4)
+	next := r.along(4)
 	left := []Rec{r.along(-1).Rec, r.along(1).Rec}
 	left[0].State, left[1].State = Left, Left
 	out := r.step(News{From: recOf(1).ID, Recs: left})

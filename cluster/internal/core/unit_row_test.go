@@ -9,9 +9,11 @@ import (
 // Each row is news of a member, the change that is reported, the line that is logged, and
 // the counters after it.
 func TestChangesAreReported(t *testing.T) {
-	info, warn := []LogLevel{LogInfo}, []LogLevel{LogWarn}
+	info := []LogLevel{LogInfo}
+	warn := []LogLevel{LogWarn}
 	r := newRig(t, 7)
-	id, since := r.about.ID, r.now
+	id := r.about.ID
+	since := r.now
 	for _, tt := range []struct {
 		news              string
 		want              Change

@@ -11,7 +11,8 @@ import (
 // v has one.
 func (r *rig) ballot(v Vote) *Output {
 	r.seq++
-	v.About, v.Seq = r.about.ID, r.seq
+	v.About = r.about.ID
+	v.Seq = r.seq
 	if v.Epoch == 0 {
 		v.Epoch = r.about.Epoch
 	}

@@ -76,7 +76,8 @@ func newCluster(n int, left budget) *cluster {
 			c.Step(w.now, Up{Peer: recs[j].ID, Out: true})
 		}
 		w.cores = append(w.cores, c)
-		w.alive[i], w.epochs[i] = 1<<1, 1
+		w.alive[i] = 1 << 1
+		w.epochs[i] = 1
 	}
 	return w
 }
@@ -138,7 +139,8 @@ func (w *cluster) deliver(e walkEvent) {
 		w.step(e.to, e.in)
 	case e.exchange:
 		if other != nil {
-			mine, its := c.Table(nil), other.Table(nil)
+			mine := c.Table(nil)
+			its := other.Table(nil)
 			w.step(e.to, Table{From: id(e.peer), Recs: its})
 			w.step(e.peer, Table{From: id(e.to), Recs: mine})
 		}
@@ -387,12 +389,14 @@ func TestWalk(t *testing.T) {
 		t.Run(fmt.Sprintf("%d cores", n), func(t *testing.T) {
 			k := &walker{seed: maphash.MakeSeed(), deadline: time.Now().Add(length)}
 			start := newCluster(n, budget{crashes: 1, accusations: 1, verdicts: 1, losses: 1, copies: 1, ticks: 2})
-			complete, states := 0, 0
+			complete := 0
+			states := 0
 			for depth := uint8(1); !k.over && depth < 60; depth++ {
 				k.seen = map[uint64]uint8{}
 				k.walk(start, depth)
 				if !k.over {
-					complete, states = int(depth), len(k.seen)
+					complete = int(depth)
+					states = len(k.seen)
 				}
 			}
 			if k.violation != nil {
@@ -561,7 +565,8 @@ func (c *Core) clone() *Core {
 			watch := *r.watch
 			m.watch = &watch
 		}
-		n.table.byID[i], n.table.rows[m.ID] = m, m
+		n.table.byID[i] = m
+		n.table.rows[m.ID] = m
 	}
 	n.self = to(c.self)
 	n.table.ring, n.table.missing, n.watches.partners, n.table.hot, n.table.touched = all(c.table.ring), all(c.table.missing), all(c.watches.partners), all(c.table.hot), all(c.table.touched)

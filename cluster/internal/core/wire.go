@@ -78,7 +78,10 @@ type reader struct {
 	err error
 }
 
-func (r *reader) fail() { r.err, r.b = ErrWire, nil }
+func (r *reader) fail() {
+	r.err = ErrWire
+	r.b = nil
+}
 
 func (r *reader) take(n int) []byte {
 	if n < 0 || n > len(r.b) {
@@ -163,7 +166,8 @@ func AppendRecs(b []byte, kind byte, from ID, recs []Rec) []byte {
 // JoinNews returns a FrameNews of at most most bytes with the records of two. It changes
 // neither of them. ok is false if they do not fit, or are from different senders.
 func JoinNews(a, b []byte, most int) (joined []byte, ok bool) {
-	sender, recs := b[:1+8], b[1+8:]
+	sender := b[:1+8]
+	recs := b[1+8:]
 	if len(a)+len(recs) > most || !bytes.HasPrefix(a, sender) {
 		return nil, false
 	}

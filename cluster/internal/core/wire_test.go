@@ -29,7 +29,10 @@ func frames() []struct {
 	frame []byte
 } {
 	six := sampleRec()
-	six.Addr, six.State, six.Cause, six.Ext = netip.MustParseAddrPort("[2001:db8::1]:1"), Left, NoCause, []byte{0xaa, 0xbb}
+	six.Addr = netip.MustParseAddrPort("[2001:db8::1]:1")
+	six.State = Left
+	six.Cause = NoCause
+	six.Ext = []byte{0xaa, 0xbb}
 	least := Rec{ID: 1, Name: "a", Addr: netip.MustParseAddrPort("10.0.0.1:1"), Epoch: 1, State: Alive}
 	return []struct {
 		name  string
@@ -68,7 +71,8 @@ func TestGoldenFrames(t *testing.T) {
 // What was written is read, and what is cut short is an error, wherever it is cut.
 func TestFramesRoundTrip(t *testing.T) {
 	for _, f := range frames() {
-		kind, b := f.frame[0], f.frame[1:]
+		kind := f.frame[0]
+		b := f.frame[1:]
 		read := func(b []byte) (again []byte, err error) {
 			switch kind {
 			case FrameVote:
@@ -221,7 +225,8 @@ func TestBoundsOfVotesAndNumbers(t *testing.T) {
 // nothing is written behind it.
 func TestJoinNews(t *testing.T) {
 	recs := tableOf(3)
-	a, b := AppendRecs(make([]byte, 0, 512), FrameNews, 1, recs[:1]), AppendRecs(nil, FrameNews, 1, recs[1:])
+	a := AppendRecs(make([]byte, 0, 512), FrameNews, 1, recs[:1])
+	b := AppendRecs(nil, FrameNews, 1, recs[1:])
 	want := AppendRecs(nil, FrameNews, 1, recs)
 	if got, ok := JoinNews(a, b, len(want)); !ok || !bytes.Equal(got, want) || &got[0] == &a[0] {
 		t.Errorf("%x, %v, want %x in a new buffer", got, ok, want)

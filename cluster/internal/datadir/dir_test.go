@@ -351,7 +351,8 @@ func TestDirNeverOverwritesABadFileItCannotSetAside(t *testing.T) {
 			if got, err := os.ReadFile(path); err != nil || string(got) != "precious" {
 				t.Fatalf("the bad file holds %q, %v", got, err)
 			}
-			tt.fault.rename, tt.fault.read = nil, nil
+			tt.fault.rename = nil
+			tt.fault.read = nil
 			if err := s.Save(sample()); err != nil {
 				t.Fatal(err)
 			}

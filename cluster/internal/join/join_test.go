@@ -84,7 +84,8 @@ func TestWhenASeedThatAnsweredIsTriedAgain(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			h, closing := &fakeHost{}, make(chan struct{})
+			h := &fakeHost{}
+			closing := make(chan struct{})
 			defer h.wg.Wait()
 			defer close(closing)
 			j := New(h, Config{Seeds: []address.Seed{seed}, Now: time.Now, Closing: closing, ErrClosed: errors.New("closed")})

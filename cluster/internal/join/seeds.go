@@ -268,7 +268,9 @@ func (j *Joiner) seedTried(s *seedState, err error) {
 		return
 	}
 	news := s.tried.IsZero() || !address.SameFailure(s.lastErr, err) // log only changes
-	s.busy, s.tried, s.lastErr = false, now, err
+	s.busy = false
+	s.tried = now
+	s.lastErr = err
 	if err == nil {
 		s.backoff, s.lastOK, s.next = 0, j.cfg.Now(), now.Add(jitter(seedRecheck))
 	} else {

@@ -99,9 +99,11 @@ func (as *asker) outcomes(q *pendingCommand, op operation, targets []Member) (ou
 		o := Outcome{Name: m.Name, Addr: m.Addr}
 		switch a := q.answers[m.Instance]; {
 		case a != nil && a.failed:
-			o.Keys, o.Err = a.fingerprints, &refusal{a.text}
+			o.Keys = a.fingerprints
+			o.Err = &refusal{a.text}
 		case a != nil:
-			o.Keys, o.Note = a.fingerprints, a.text
+			o.Keys = a.fingerprints
+			o.Note = a.text
 		case q.faults[m.Instance] != nil:
 			o.Err = fmt.Errorf("not reached: %w", q.faults[m.Instance])
 		case op == opUse || op == opRotate:

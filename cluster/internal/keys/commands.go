@@ -287,7 +287,8 @@ func (r *Keyring) apply(cmd command) (note string, err error) {
 			return "", fmt.Errorf("refused: it has %d keys, which is the limit: remove old ones", len(set.keys))
 		}
 		if cmd.op == opInstall {
-			next, installed = set.with(k), k
+			next = set.with(k)
+			installed = k
 		} else {
 			next = set.using(k, r.cfg.Now().Add(time.Duration(cmd.grace)*time.Second), cmd.op == opRotate)
 		}

@@ -33,7 +33,9 @@ func keyFile(t testing.TB, content string, mode os.FileMode) string {
 }
 
 func TestReadFile(t *testing.T) {
-	a, b, c := keyLine(t, 32, 'a'), keyLine(t, 16, 'b'), keyLine(t, 24, 'c')
+	a := keyLine(t, 32, 'a')
+	b := keyLine(t, 16, 'b')
+	c := keyLine(t, 24, 'c')
 	for _, tt := range []struct{ name, content, want string }{
 		{"one", a + "\n", "a"},
 		{"no newline", a, "a"},
@@ -61,7 +63,8 @@ func TestReadFile(t *testing.T) {
 }
 
 func TestReadFileRefuses(t *testing.T) {
-	good, secret := keyLine(t, 32, 'a'), keyLine(t, 32, 's')
+	good := keyLine(t, 32, 'a')
+	secret := keyLine(t, 32, 's')
 	var many strings.Builder
 	for i := range maxKeys + 1 {
 		many.WriteString(keyLine(t, 32, byte(i)) + "\n")
@@ -145,7 +148,8 @@ func TestDraw(t *testing.T) {
 }
 
 func TestFingerprint(t *testing.T) {
-	a, b := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
+	a := bytes.Repeat([]byte{1}, 32)
+	b := bytes.Repeat([]byte{2}, 32)
 	// The digits are shown to people who compare them across versions.
 	if got, want := Fingerprint(a), "dddea6e04e6ee51d"; got != want {
 		t.Errorf("got %s, want %s", got, want)

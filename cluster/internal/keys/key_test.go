@@ -50,7 +50,8 @@ func TestSeal(t *testing.T) {
 			}
 		}
 	}
-	a, b := key(t, 1).Seal(nil, []byte("m"), nil), key(t, 1).Seal(nil, []byte("m"), nil)
+	a := key(t, 1).Seal(nil, []byte("m"), nil)
+	b := key(t, 1).Seal(nil, []byte("m"), nil)
 	if bytes.Equal(a, b) {
 		t.Error("a nonce was used twice")
 	}

@@ -79,7 +79,8 @@ func (p *party) leave(name string) {
 // deliver hands frame to one peer; nil when it is away.
 func (p *party) deliver(name string, frame []byte) error {
 	p.mu.Lock()
-	r, away := p.rings[name], p.away[name]
+	r := p.rings[name]
+	away := p.away[name]
 	p.mu.Unlock()
 	if r == nil || away {
 		return errors.New("connection refused")
@@ -197,7 +198,8 @@ func outcomes(r Report) string {
 func TestCommands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newParty(t, "abc", 1)
-		a, ctx := p.rings["a"], t.Context()
+		a := p.rings["a"]
+		ctx := t.Context()
 		for _, step := range []struct {
 			what string
 			do   func() (Report, error)
@@ -613,7 +615,8 @@ func BenchmarkPacket(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	message, ad := make([]byte, 1000), []byte("peer")
+	message := make([]byte, 1000)
+	ad := []byte("peer")
 	buf := make([]byte, 0, 2000)
 	b.ReportAllocs()
 	for b.Loop() {

@@ -56,7 +56,8 @@ func newNonces() *nonces {
 
 func (n *nonces) draw() {
 	_, _ = rand.Read(n.sender[:]) // never fails
-	n.began, n.last = time.Now(), 0
+	n.began = time.Now()
+	n.last = 0
 }
 
 func (n *nonces) next() [nonceSize]byte {

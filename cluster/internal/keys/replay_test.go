@@ -18,7 +18,9 @@ func TestFresh(t *testing.T) {
 			}
 			return r
 		}
-		a, b, receiver := ring(), ring(), ring()
+		a := ring()
+		b := ring()
+		receiver := ring()
 		seal := func(r *Keyring) []byte { return r.Sends(netip.AddrPort{}).Seal(nil, []byte("m"), nil) }
 		take := func(name string, sealed []byte, want bool) {
 			t.Helper()
@@ -26,7 +28,10 @@ func TestFresh(t *testing.T) {
 				t.Errorf("%s: fresh %v, want %v", name, got, want)
 			}
 		}
-		first, second, third, late := seal(a), seal(a), seal(a), seal(a)
+		first := seal(a)
+		second := seal(a)
+		third := seal(a)
+		late := seal(a)
 		take("the first", first, true)
 		take("the first again", first, false)
 		take("one that overtook another", third, true)
@@ -171,7 +176,8 @@ func FuzzOpen(f *testing.F) {
 		}
 
 		clear(r.history.seen)
-		senders, seen := map[sender]bool{}, map[[nonceSize]byte]bool{}
+		senders := map[sender]bool{}
+		seen := map[[nonceSize]byte]bool{}
 		for range 2 {
 			for rest := b; len(rest) >= nonceSize; rest = rest[nonceSize:] {
 				nonce := [nonceSize]byte(rest)
@@ -179,7 +185,8 @@ func FuzzOpen(f *testing.F) {
 				if fresh && seen[nonce] || !fresh && !senders[sender(rest)] {
 					t.Fatalf("%x: %x is fresh: %v", b, nonce, fresh)
 				}
-				senders[sender(rest)], seen[nonce] = true, true
+				senders[sender(rest)] = true
+				seen[nonce] = true
 			}
 		}
 	})

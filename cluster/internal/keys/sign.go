@@ -38,7 +38,8 @@ func (r *Keyring) verifyFrame(b []byte) (body []byte, by heldKey, err error) {
 	if len(b) < 1+macSize {
 		return nil, heldKey{}, fmt.Errorf("%w: keys", errWire)
 	}
-	frame, mac := b[:len(b)-macSize], b[len(b)-macSize:]
+	frame := b[:len(b)-macSize]
+	mac := b[len(b)-macSize:]
 	for _, k := range r.set.Load().keys {
 		if hmac.Equal(mac, sign(k.raw, r.cfg.Label, frame)) {
 			return frame[1:], k, nil

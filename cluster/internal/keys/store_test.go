@@ -164,7 +164,8 @@ func (l losesAnswers) Send(ctx context.Context, to Member, frame []byte, key *Ke
 // The answer to a repeated command tells of the key file, as the first one did.
 func TestRepeatedAnswerHasTheNote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, disk := newParty(t, "b", 1), &smallDisk{}
+		p := newParty(t, "b", 1)
+		disk := &smallDisk{}
 		disk.full.Store(true)
 		p.rings["a"] = onDisk(t, disk, losesAnswers{guest{p, member("a")}, new(atomic.Int64)})
 		for _, change := range []func(context.Context, []byte) (Report, error){p.rings["b"].Install, p.rings["b"].Rotate} {

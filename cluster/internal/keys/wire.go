@@ -146,7 +146,9 @@ func parseAnswer(b []byte) (answer, error) {
 		return answer{}, fmt.Errorf("%w: answer about keys", errWire)
 	}
 	a := answer{id: binary.BigEndian.Uint64(b), from: binary.BigEndian.Uint64(b[8:]), failed: b[16] != answerDone}
-	late, n, b := b[16] == answerLate, int(b[17]), b[head:]
+	late := b[16] == answerLate
+	n := int(b[17])
+	b = b[head:]
 	least := fingerprintSize * n
 	if late {
 		least += 8
@@ -163,7 +165,8 @@ func parseAnswer(b []byte) (answer, error) {
 		b = b[fingerprintSize:]
 	}
 	if late {
-		a.later, b = binary.BigEndian.Uint64(b), b[8:]
+		a.later = binary.BigEndian.Uint64(b)
+		b = b[8:]
 	}
 	a.text = text.Safe(string(b))
 	return a, nil

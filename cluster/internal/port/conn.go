@@ -183,7 +183,8 @@ func (c *guardedConn) decrypt(kind byte, start int) error {
 	if _, err := inner.message(); err != nil {
 		return err
 	}
-	c.plain, c.by = plain[:inner.pos], by
+	c.plain = plain[:inner.pos]
+	c.by = by
 	if c.source.IsValid() {
 		c.seal = by
 	}

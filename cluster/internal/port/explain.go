@@ -109,7 +109,8 @@ func (t *trace) setDialled(err error) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.dialled, t.dialErr = true, err
+	t.dialled = true
+	t.dialErr = err
 }
 
 // keepState keeps the user state of message, the complete answer.
@@ -132,7 +133,8 @@ func (a *Attempt) State() []byte {
 func (t *trace) answered(in *intake, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.read, t.readErr = true, err
+	t.read = true
+	t.readErr = err
 	if len(in.kept) > 0 {
 		t.got = append([]byte(nil), in.kept[0][:min(in.size, tracedBytes)]...)
 	}

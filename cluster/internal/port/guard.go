@@ -103,7 +103,8 @@ func (g *guard) oldestOfLargest() *guardedConn {
 
 // evict closes c. The caller holds g.mu; closing a socket does not block.
 func (g *guard) evict(c *guardedConn) {
-	c.evicted, c.owed = true, c.held
+	c.evicted = true
+	c.owed = c.held
 	g.owed += c.held
 	g.forget(c)
 	c.Conn.Close()

@@ -109,7 +109,9 @@ func (in *intake) drop() {
 	for _, c := range in.kept {
 		chunks.Put(c)
 	}
-	in.kept, in.size, in.pos = nil, 0, 0
+	in.kept = nil
+	in.size = 0
+	in.pos = 0
 }
 
 // from returns some of the received bytes from offset at on, at least one.
@@ -125,7 +127,8 @@ func (in *intake) copyAt(b []byte, at int) (n int) {
 	for n < len(b) && at < in.pos {
 		from := in.from(at)
 		got := copy(b[n:], from[:min(len(from), in.pos-at)])
-		n, at = n+got, at+got
+		n = n + got
+		at = at + got
 	}
 	return n
 }

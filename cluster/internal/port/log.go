@@ -162,7 +162,8 @@ func (w *memberlistWriter) refused(from netip.AddrPort, err error) {
 	case errors.Is(err, errNoKey):
 		line.message = noKey
 	case broken, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF): // its sender died, or was too slow
-		line.level, line.message = hclog.Debug, "gossip stream ended early"
+		line.level = hclog.Debug
+		line.message = "gossip stream ended early"
 	}
 	w.write(line)
 }
@@ -243,7 +244,8 @@ func parseMemberlistLine(p []byte) memberlistLine {
 		}
 		l := memberlistLine{level: r.level, message: text, kind: r.text, from: from}
 		if r.message != "" {
-			l.message, l.err = r.message, text
+			l.message = r.message
+			l.err = text
 		}
 		return l
 	}

@@ -33,7 +33,8 @@ func (l *lockedBuffer) String() string {
 
 // A real memberlist on loopback, and one that may not join it.
 func TestRealStrangersAreOneLine(t *testing.T) {
-	key, other := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
+	key := bytes.Repeat([]byte{1}, 32)
+	other := bytes.Repeat([]byte{2}, 32)
 	for _, tt := range []struct {
 		name               string
 		ours, theirs       []byte
@@ -50,8 +51,13 @@ func TestRealStrangersAreOneLine(t *testing.T) {
 			var out lockedBuffer
 			node := func(name, label string, key []byte, l *log.Logger) *memberlist.Memberlist {
 				cfg := memberlist.DefaultLANConfig()
-				cfg.Name, cfg.Label, cfg.SecretKey, cfg.Logger = name, label, key, l
-				cfg.BindAddr, cfg.BindPort, cfg.AdvertisePort = "127.0.0.1", 0, 0
+				cfg.Name = name
+				cfg.Label = label
+				cfg.SecretKey = key
+				cfg.Logger = l
+				cfg.BindAddr = "127.0.0.1"
+				cfg.BindPort = 0
+				cfg.AdvertisePort = 0
 				cfg.TCPTimeout = 2 * time.Second
 				m, err := memberlist.Create(cfg)
 				if err != nil {

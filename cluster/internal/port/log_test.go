@@ -127,7 +127,8 @@ func TestEveryLineOfMemberlistHasARule(t *testing.T) {
 		"Error accepting TCP":          "of a transport that is not used",
 		"Error reading UDP":            "of a transport that is not used",
 	}
-	used, lines := map[string]bool{}, 0
+	used := map[string]bool{}
+	lines := 0
 	for _, f := range files {
 		if strings.HasSuffix(f, "_test.go") {
 			continue

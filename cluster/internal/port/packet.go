@@ -159,7 +159,8 @@ func checkPacket(b []byte) error {
 		return errCutOff
 	}
 	count := int(b[1])
-	sizes, parts := b[2:], b[2+2*count:]
+	sizes := b[2:]
+	parts := b[2+2*count:]
 	for i := range count {
 		n := int(binary.BigEndian.Uint16(sizes[2*i:]))
 		if n > len(parts) {

@@ -135,7 +135,8 @@ func TestOpenTakesBothHalvesOrNone(t *testing.T) {
 
 // Every way a message may go, with every pair of keys.
 func TestMessagesArrive(t *testing.T) {
-	one, two := newAES(t, '1'), newAES(t, '2')
+	one := newAES(t, '1')
+	two := newAES(t, '2')
 	old := newAES(t, '1')
 	old.old = true
 	for _, tt := range []struct {
@@ -259,7 +260,8 @@ func TestSend(t *testing.T) {
 
 // A stream of ours goes to Watch, which Shutdown waits for.
 func TestWatchStreams(t *testing.T) {
-	got, ended := make(chan string), make(chan struct{})
+	got := make(chan string)
+	ended := make(chan struct{})
 	var p *Port
 	p = openTest(t, func(c *Config) {
 		c.Watch = func(conn net.Conn) {
@@ -299,7 +301,8 @@ func TestWatchStreams(t *testing.T) {
 func TestAttemptsAreTheirOwn(t *testing.T) {
 	p := openTest(t, nil)
 	at := netip.MustParseAddrPort("127.0.0.1:1")
-	mine, other := p.Attempt(), p.Attempt()
+	mine := p.Attempt()
+	other := p.Attempt()
 	defer other.Done()
 	if mine.Name == other.Name || !strings.Contains(mine.Name, " ") {
 		t.Errorf("names %q and %q", mine.Name, other.Name)

@@ -102,7 +102,8 @@ func newTarget(t *testing.T) *target {
 	}
 	cfg := memberlist.DefaultLANConfig()
 	cfg.Name, cfg.Label, cfg.Transport, cfg.Logger = "x", "peer", p, p.Logger()
-	cfg.AdvertiseAddr, cfg.EnableCompression = targetAddr.Addr().String(), false
+	cfg.AdvertiseAddr = targetAddr.Addr().String()
+	cfg.EnableCompression = false
 	cfg.ProbeInterval, cfg.GossipInterval, cfg.PushPullInterval = 0, 0, 0 // it only answers
 	ml, err := memberlist.Create(cfg)
 	if err != nil {
@@ -138,7 +139,8 @@ func attack(t *testing.T, b []byte) {
 	key := newAES(t, '1')
 	key.old = true // so that the port looks for the sender in a push/pull
 	keyed := aesKeys{keys: []*aesKey{key}}
-	plain, sealed := slices.Concat(head, message), sealStream(key, message, "peer")
+	plain := slices.Concat(head, message)
+	sealed := sealStream(key, message, "peer")
 	// The runtime counts small objects late, by up to a megabyte or so. memberlist makes a
 	// decoder of some kilobytes for each part of a compound, which takes four bytes.
 	most := 2<<20 + 2<<10*len(b)
@@ -155,7 +157,8 @@ func attack(t *testing.T, b []byte) {
 			{"without the key", keyed, plain, plain, message},
 			{"encrypted", keyed, key.Seal(slices.Clone(head), message, []byte("peer")), slices.Concat(head, sealed), sealed},
 		} {
-			x.keys.Sealer, x.answer = way.keys, way.answer
+			x.keys.Sealer = way.keys
+			x.answer = way.answer
 			try := func(how string, send func()) {
 				before := allocated()
 				send()

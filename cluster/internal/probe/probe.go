@@ -240,7 +240,8 @@ func (pr *Prober) reach(ctx context.Context, to Target) Result {
 func (r *Result) take(a reply) {
 	switch a.Way {
 	case byTCP:
-		r.ToTCP, r.Err = true, nil
+		r.ToTCP = true
+		r.Err = nil
 	case byUDP, byLong:
 		r.ToUDP = true
 	}
@@ -254,11 +255,14 @@ func (r *Result) take(a reply) {
 	if a.Report != nil {
 		r.Report = a.Report
 	}
-	sent, taken, replied := time.Unix(0, a.Sent), time.Unix(0, a.Taken), time.Unix(0, a.Replied)
+	sent := time.Unix(0, a.Sent)
+	taken := time.Unix(0, a.Taken)
+	replied := time.Unix(0, a.Replied)
 	if rtt := max(a.heard.Sub(sent)-replied.Sub(taken), 0); !r.Answered || rtt < r.RTT {
 		r.RTT, r.Ahead = rtt, (taken.Sub(sent)+replied.Sub(a.heard))/2
 	}
-	r.Answered, r.Key = true, a.Key
+	r.Answered = true
+	r.Key = a.Key
 }
 
 // send sends the JSON of body(pad) as a frame of this kind. pad fills a long

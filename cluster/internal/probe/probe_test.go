@@ -37,7 +37,8 @@ func (e *end) Datagram(_ Target, frame []byte) error {
 
 func TestEachWayIsProvenByItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		here, there := &end{noUDP: true}, &end{}
+		here := &end{noUDP: true}
+		there := &end{}
 		there.other = New(here, Config{Now: time.Now})
 		here.other = New(there, Config{Now: func() time.Time { return time.Now().Add(time.Minute) }})
 		r := there.other.Reach(t.Context(), []Target{{}})[0]

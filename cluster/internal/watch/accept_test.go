@@ -129,12 +129,16 @@ func (a *acceptor) want(t *testing.T, kinds ...Kind) {
 // step.
 func (a *acceptor) play(t *testing.T, s *stream, script []byte) {
 	t.Helper()
-	open, heard, newest, echoes := true, time.Now(), byte(0), 0
+	open := true
+	heard := time.Now()
+	newest := byte(0)
+	echoes := 0
 	for ; len(script) >= 2; script = script[2:] {
 		var events []Kind
 		switch arg := script[1]; script[0] % steps {
 		case stepFrame:
-			frame, cut := s.sealer.append(nil, arg), len(script)%frameSize
+			frame := s.sealer.append(nil, arg)
+			cut := len(script) % frameSize
 			_, _ = s.conn.Write(frame[:cut])
 			_, _ = s.conn.Write(frame[cut:])
 			if open && arg == Leaving {
@@ -149,7 +153,9 @@ func (a *acceptor) play(t *testing.T, s *stream, script []byte) {
 		case stepDatagram:
 			a.Packet(s.datagrams.encode(uint32(arg)), netip.AddrPort{})
 			if open && arg > newest {
-				heard, newest, echoes = time.Now(), arg, echoes+1
+				heard = time.Now()
+				newest = arg
+				echoes = echoes + 1
 			}
 		case stepForgedDatagram:
 			b := append(binary.BigEndian.AppendUint32([]byte{Magic}, s.datagrams.id), script[2:]...)

@@ -151,7 +151,8 @@ func TestDatagramsOfStrangers(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b, fromA, fromB := w.pairWithDatagrams()
 		beatAndRepeat(3*time.Second, a, b)
-		heard, answers := b.link().Heard, len(fromB.said)
+		heard := b.link().Heard
+		answers := len(fromB.said)
 		for _, d := range fromA.said {
 			b.Packet(d, a.addr)
 			for i := range d {

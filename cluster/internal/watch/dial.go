@@ -177,7 +177,8 @@ func (w *Watcher) setConn(a *attempt, conn net.Conn) bool {
 func (w *Watcher) confirm(a *attempt) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	a.conn, a.confirmed = nil, !a.abandoned
+	a.conn = nil
+	a.confirmed = !a.abandoned
 	return a.confirmed
 }
 

@@ -218,7 +218,8 @@ func TestHalfWrittenFrames(t *testing.T) {
 // pipes joins two peers by net.Pipe, which holds nothing: a peer that does not
 // read holds up every write.
 func pipes(t *testing.T, on func(watch.Event)) (a, b *peer) {
-	a, b = &peer{id: 1}, &peer{id: 2}
+	a = &peer{id: 1}
+	b = &peer{id: 2}
 	b.Watcher = watch.New(watch.Config{Self: 2, Know: func(uint64) bool { return true }, On: on})
 	var wg sync.WaitGroup
 	a.Watcher = watch.New(watch.Config{Self: 1, On: a.on, Dial: func(context.Context, netip.AddrPort) (net.Conn, error) {

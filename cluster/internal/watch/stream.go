@@ -68,7 +68,8 @@ func newStream(conn net.Conn, out bool, k *secret, hello, reply nonce) *stream {
 	}); ok {
 		_ = c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: idleLimit, Interval: time.Second, Count: 3})
 	}
-	writes, reads := fromAcceptor, fromDialler
+	writes := fromAcceptor
+	reads := fromDialler
 	if out {
 		writes, reads = reads, writes
 	}

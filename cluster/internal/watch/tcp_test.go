@@ -81,7 +81,8 @@ func (p *peer) echoed(dst []watch.Link) []watch.Link {
 
 func TestLoopback(t *testing.T) {
 	ps := onLoopback(t, true, 1, 2)
-	a, b := ps[0], ps[1]
+	a := ps[0]
+	b := ps[1]
 	a.Dial(2, b.addr, true)
 	a.waitFor(t, watch.Answered)
 	a.Dial(2, b.addr, false)
@@ -120,7 +121,8 @@ func TestLoopbackRefuses(t *testing.T) {
 
 func TestLoopbackLeave(t *testing.T) {
 	ps := onLoopback(t, true, 1, 2)
-	a, b := ps[0], ps[1]
+	a := ps[0]
+	b := ps[1]
 	a.Dial(2, b.addr, false)
 	b.waitFor(t, watch.Up)
 	a.Leave()
@@ -134,7 +136,8 @@ func TestLoopbackLeave(t *testing.T) {
 func TestBeatAllocatesNothing(t *testing.T) {
 	for _, datagrams := range []bool{false, true} {
 		ps := onLoopback(t, datagrams, 1, 2)
-		a, b := ps[0], ps[1]
+		a := ps[0]
+		b := ps[1]
 		a.Dial(2, b.addr, false)
 		a.waitFor(t, watch.Up)
 		b.waitFor(t, watch.Up)

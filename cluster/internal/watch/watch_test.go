@@ -283,7 +283,8 @@ func TestOneStreamBreaks(t *testing.T) {
 
 func TestAnotherInstanceAnswers(t *testing.T) {
 	inWorld(t, func(w *world) {
-		a, b := w.peer(1), w.peer(2)
+		a := w.peer(1)
+		b := w.peer(2)
 		for _, probe := range []bool{false, true} {
 			a.Dial(9, b.addr, probe)
 			time.Sleep(100 * time.Millisecond)
@@ -301,7 +302,8 @@ func TestAnotherInstanceAnswers(t *testing.T) {
 
 func TestProbe(t *testing.T) {
 	inWorld(t, func(w *world) {
-		a, b := w.peer(1), w.peer(2)
+		a := w.peer(1)
+		b := w.peer(2)
 		a.Dial(2, b.addr, true)
 		time.Sleep(100 * time.Millisecond)
 		w.want("who asks", a.news(), "2 answered")
@@ -371,7 +373,8 @@ func TestLastWordIsOut(t *testing.T) {
 
 func TestWhoeverDialsALeaverIsTold(t *testing.T) {
 	inWorld(t, func(w *world) {
-		a, b := w.peer(1), w.peer(2)
+		a := w.peer(1)
+		b := w.peer(2)
 		b.Leave()
 		b.Dial(1, a.addr, false)
 		a.Dial(2, b.addr, false)
@@ -483,7 +486,8 @@ func TestKeys(t *testing.T) {
 		{"l:", "m:", false},
 	} {
 		inWorld(t, func(w *world) {
-			a, b := w.peer(1, keys(tt.a)), w.peer(2, keys(tt.b))
+			a := w.peer(1, keys(tt.a))
+			b := w.peer(2, keys(tt.b))
 			a.Dial(2, b.addr, false)
 			time.Sleep(2 * time.Second)
 			if tt.ok {
@@ -602,7 +606,8 @@ func TestHangGivesUpDials(t *testing.T) {
 func TestHangInTheHandshake(t *testing.T) {
 	for at := range 8 {
 		inWorld(t, func(w *world) {
-			a, b := w.peer(1), w.peer(2)
+			a := w.peer(1)
+			b := w.peer(2)
 			a.Dial(2, b.addr, false)
 			time.Sleep(time.Duration(at)*time.Millisecond + 500*time.Microsecond)
 			a.Hang(2, watch.Goodbye)

@@ -154,7 +154,8 @@ func (w *Watcher) standing() []*stream {
 
 // Links appends to dst one Link for each peer with a stream, ordered by ID.
 func (w *Watcher) Links(dst []Link) []Link {
-	now, first := w.now(), len(dst)
+	now := w.now()
+	first := len(dst)
 	w.mu.Lock()
 	for _, p := range w.peers {
 		if p.out == nil && p.in == nil {
@@ -180,7 +181,8 @@ func (w *Watcher) Strangers() uint64 { return w.strangers.Load() }
 func (w *Watcher) Hang(id uint64, last byte) {
 	w.hang(id, func(p *peer) []*stream {
 		both := []*stream{p.out, p.in}
-		p.out, p.in = nil, nil
+		p.out = nil
+		p.in = nil
 		return both
 	}, last, true)
 }
@@ -233,7 +235,8 @@ func (w *Watcher) Leave() {
 		given = append(given, p.abandonDials(true)...)
 		w.finish(p.out, Leaving, &said)
 		w.finish(p.in, Leaving, &said)
-		p.out, p.in = nil, nil
+		p.out = nil
+		p.in = nil
 		w.tidy(p)
 	}
 	w.mu.Unlock()

@@ -39,7 +39,8 @@ func newSocketWriter(conn net.Conn) *socketWriter {
 
 // write returns how many bytes of b were written. It is not safe for concurrent use.
 func (a *socketWriter) write(b []byte) int {
-	a.b, a.n = b, 0
+	a.b = b
+	a.n = 0
 	_ = a.raw.Write(a.do) // the reader gets the error too, and reports it
 	a.b = nil
 	return a.n

@@ -59,7 +59,8 @@ func TestWireVersions(t *testing.T) {
 func TestEveryMeta(t *testing.T) {
 	b := make([]byte, memberlist.MetaMaxSize+1)
 	for pair := range 1 << 16 {
-		b[0], b[1] = byte(pair>>8), byte(pair)
+		b[0] = byte(pair >> 8)
+		b[1] = byte(pair)
 		var common byte // the highest version that both speak
 		for v := byte(MinVersion); v <= MaxVersion; v++ {
 			if 0 < b[0] && b[0] <= v && v <= b[1] {

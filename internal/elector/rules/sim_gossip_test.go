@@ -75,7 +75,8 @@ func (w *world) regroup(h *host) {
 			continue
 		}
 		for _, pair := range [][2]*host{{h, other}, {other, h}} {
-			from, to := pair[0], pair[1]
+			from := pair[0]
+			to := pair[1]
 			if gossips(from, to) {
 				w.after(w.between(50*ms, time.Second), func() { w.send(from, to, from.agent.known[from]) })
 				continue

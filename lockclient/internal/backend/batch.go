@@ -152,17 +152,20 @@ func (s *Server) start(bt *batch) {
 // next returns the next batch of a lane, or nil if there is none or it must wait. The caller
 // holds s.mu.
 func (s *Server) next(l lane) *batch {
-	queue, flying := s.queues[l], 0
+	queue := s.queues[l]
+	flying := 0
 	for _, bt := range s.flying {
 		if bt.calls[0].lane == l {
 			flying++
 		}
 	}
-	n, most := len(queue), 1
+	n := len(queue)
+	most := 1
 	if l == urgent {
 		most = urgentAtOnce
 	} else if took := time.Duration(s.b.took.Load()); n >= fullBatch && took > 0 && took < busyRoundTrip {
-		n, most = fullBatch, fullAtOnce
+		n = fullBatch
+		most = fullAtOnce
 	}
 	if n == 0 || flying >= most || s.b.life.Err() != nil {
 		return nil
@@ -242,7 +245,8 @@ func (s *Server) run(ctx context.Context, bt *batch) *batch {
 
 	errs := make([]error, len(bt.cmds))
 	var noted, last error
-	wrote, demoted := false, false
+	wrote := false
+	demoted := false
 	for i, cmd := range bt.cmds {
 		c, err := bt.calls[i], cmd.Err()
 		if err != nil && !errors.Is(err, last) { // most often all have the same
@@ -360,7 +364,10 @@ func (s *Server) settle(c *call, bt *batch, value any, err error) {
 // end passes its result to c's caller. The caller holds the server's mutex.
 func (c *call) end(value any, err error) {
 	if !c.ended {
-		c.ended, c.batch, c.result.Value, c.result.Err = true, nil, value, err
+		c.ended = true
+		c.batch = nil
+		c.result.Value = value
+		c.result.Err = err
 		if c.done != nil {
 			c.done <- c
 		}
@@ -394,7 +401,9 @@ func (s *Server) explain(err error) error {
 	}
 	err = s.b.explain(addr, err)
 	if e, ok := errors.AsType[*Error](err); ok && e.Action == Redirect && s.addr == "" {
-		e.Action, e.Fix, e.text = Final, "write redis+cluster:// in the redis url", "it is one node of a Cluster"
+		e.Action = Final
+		e.Fix = "write redis+cluster:// in the redis url"
+		e.text = "it is one node of a Cluster"
 		if s.b.cfg.Redis != nil {
 			e.Fix = "give a redis.ClusterClient as Config.Redis"
 		}

@@ -124,8 +124,10 @@ func (b *Backend) DoUrgent(ctx context.Context, cmds []Command, patience time.Du
 
 func (b *Backend) doAll(ctx context.Context, cmds []Command, l lane, patience time.Duration) iter.Seq2[int, Result] {
 	return func(yield func(int, Result) bool) {
-		done, came := make(chan *call, len(cmds)), time.Now()
-		calls, byServer := make([]*call, len(cmds)), map[*Server][]*call{}
+		done := make(chan *call, len(cmds))
+		came := time.Now()
+		calls := make([]*call, len(cmds))
+		byServer := map[*Server][]*call{}
 		for i, cmd := range cmds {
 			c := &call{Command: cmd, lane: l, values: ctx, came: came, patience: patience, index: i, done: done}
 			if c.server, c.result.Err = b.serverFor(ctx, cmd.Key); c.server == nil {

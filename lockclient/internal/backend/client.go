@@ -24,21 +24,27 @@ func options(cfg Config) (*redis.UniversalOptions, error) {
 	case cfg.Files.Paths.SentinelPassword != "" && opt.MasterName == "":
 		return nil, errors.New("a password file for Sentinels is given, but the url names none: write redis+sentinel:// in it")
 	case cfg.TLS != nil && opt.TLSConfig != nil:
-		cfg.Files.Paths.CA, cfg.Files.Paths.Cert, cfg.Files.Paths.Key = "", "", ""
+		cfg.Files.Paths.CA = ""
+		cfg.Files.Paths.Cert = ""
+		cfg.Files.Paths.Key = ""
 		opt.TLSConfig = cfg.TLS
 	}
 	if cfg.Username != "" {
 		opt.Username = cfg.Username
 	}
 	opt.Protocol = 2 // RESP3 has nothing that is used here, and is slower to parse
-	opt.MaxRetries, opt.DialerRetries = -1, 1
+	opt.MaxRetries = -1
+	opt.DialerRetries = 1
 	opt.DialTimeout = 2 * dialTimeout // a dial of the primary may begin with a question to Sentinels
-	opt.ReadTimeout, opt.WriteTimeout, opt.PoolTimeout = cfg.Timeout, cfg.Timeout, cfg.Timeout
+	opt.ReadTimeout = cfg.Timeout
+	opt.WriteTimeout = cfg.Timeout
+	opt.PoolTimeout = cfg.Timeout
 	opt.PoolSize = 64                                     // more than all batches, WAITs and probes take, so that none waits
 	opt.PipelinePoolSize = -1                             // one pool, so that one connection is enough
 	opt.MaxIdleConns = fullAtOnce + waitsAtOnce + 1       // what a burst takes, and one for renewals
 	opt.PoolFIFO, opt.ConnMaxIdleTime = true, time.Minute // all are used, before a firewall forgets them
-	opt.ReadBufferSize, opt.WriteBufferSize = 8<<10, 16<<10
+	opt.ReadBufferSize = 8 << 10
+	opt.WriteBufferSize = 16 << 10
 	opt.DisableIdentity = true
 	opt.MaintNotificationsConfig = noNotifications()
 	return opt, cfg.Files.load(opt.TLSConfig != nil)
@@ -62,7 +68,10 @@ func credentials(f *Files, user, password string, file func(Contents) *string) f
 func (b *Backend) newClient() redis.UniversalClient {
 	cfg := &b.cfg
 	opt, _ := options(*cfg)
-	b.dialer.life, b.dialer.cfg, b.dialer.tls, opt.TLSConfig = b.life, cfg, opt.TLSConfig, nil
+	b.dialer.life = b.life
+	b.dialer.cfg = cfg
+	b.dialer.tls = opt.TLSConfig
+	opt.TLSConfig = nil
 	opt.CredentialsProvider = credentials(cfg.Files, opt.Username, opt.Password, func(c Contents) *string { return c.Password })
 	switch {
 	case opt.MasterName != "":
@@ -89,9 +98,13 @@ func (b *Backend) newClient() redis.UniversalClient {
 // newSentinelClient returns a client that dials whichever server the Sentinels name.
 func (b *Backend) newSentinelClient(opt *redis.UniversalOptions) *redis.Client {
 	one := *opt.Simple()
-	one.Username, one.Password = "", ""
+	one.Username = ""
+	one.Password = ""
 	one.CredentialsProvider = credentials(b.cfg.Files, opt.SentinelUsername, opt.SentinelPassword, func(c Contents) *string { return c.SentinelPassword })
-	one.DB, one.PoolSize, one.ReadTimeout, one.WriteTimeout = 0, 1, dialTimeout, dialTimeout
+	one.DB = 0
+	one.PoolSize = 1
+	one.ReadTimeout = dialTimeout
+	one.WriteTimeout = dialTimeout
 	one.Dialer = b.dialer.wrap(func(ctx context.Context, network, addr string) (net.Conn, error) {
 		return b.dialer.open(ctx, target{network: network, addr: addr, server: addr})
 	})

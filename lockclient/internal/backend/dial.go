@@ -97,7 +97,8 @@ func (d *dialer) open(ctx context.Context, to target) (net.Conn, error) {
 	s.host, _, _ = net.SplitHostPort(to.addr)
 	lives := []context.Context{d.life, to.life}
 	if use, ok := ctx.Value(exclusiveKey{}).(*exclusiveUse); ok {
-		lives, s.exclusive = append(lives, use.life), true
+		lives = append(lives, use.life)
+		s.exclusive = true
 	}
 	d.add(s, lives)
 	files := d.cfg.Files.newest()

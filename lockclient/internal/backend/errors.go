@@ -95,17 +95,27 @@ func explain(addr string, err error) error {
 	timeout, _ := errors.AsType[net.Error](err)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		e.Cause, e.Fix, e.harmless = CauseRefused, "is redis-server running there?", true
+		e.Cause = CauseRefused
+		e.Fix = "is redis-server running there?"
+		e.harmless = true
 	case errors.Is(err, os.ErrNotExist):
-		e.Cause, e.Fix, e.harmless = CauseRefused, "there is no such socket", true
+		e.Cause = CauseRefused
+		e.Fix = "there is no such socket"
+		e.harmless = true
 	case dns != nil && dns.IsNotFound:
-		e.Cause, e.Fix, e.harmless = CauseUnknown, "check the host in the redis url", true
+		e.Cause = CauseUnknown
+		e.Fix = "check the host in the redis url"
+		e.harmless = true
 	case errors.Is(err, redis.ErrPoolTimeout):
-		e.Cause, e.Fix = CauseTimeout, "the program uses all connections in the pool of Config.Redis: raise its PoolSize"
+		e.Cause = CauseTimeout
+		e.Fix = "the program uses all connections in the pool of Config.Redis: raise its PoolSize"
 	case errors.Is(err, context.DeadlineExceeded), timeout != nil && timeout.Timeout():
-		e.Cause, e.Fix = CauseTimeout, TimeoutFix
+		e.Cause = CauseTimeout
+		e.Fix = TimeoutFix
 	case isBroken(err):
-		e.Cause, e.Fix, e.broken = CauseCut, "Redis or something between closed the connection", !e.harmless
+		e.Cause = CauseCut
+		e.Fix = "Redis or something between closed the connection"
+		e.broken = !e.harmless
 	}
 	return e
 }
@@ -133,7 +143,8 @@ func (d *dialError) explain() error {
 	if !ok {
 		return err
 	}
-	e.harmless, e.broken = true, false
+	e.harmless = true
+	e.broken = false
 	_, otherName := errors.AsType[x509.HostnameError](d.err)
 	switch {
 	case e.replied:
@@ -141,9 +152,13 @@ func (d *dialError) explain() error {
 		e.Fix = d.announcer + " this address: it must be up, and reachable from this host"
 	case !d.handshake:
 	case otherName:
-		e.Cause, e.Action, e.Fix = CauseTLS, Final, "set redis.tls.server_name to a name in the certificate"
+		e.Cause = CauseTLS
+		e.Action = Final
+		e.Fix = "set redis.tls.server_name to a name in the certificate"
 	case e.Cause == CauseOther:
-		e.Cause, e.Action, e.Fix = CauseTLS, Final, "check that both sides speak TLS and trust the certificate"
+		e.Cause = CauseTLS
+		e.Action = Final
+		e.Fix = "check that both sides speak TLS and trust the certificate"
 	default:
 		e.Fix += "; does it speak TLS there?"
 	}

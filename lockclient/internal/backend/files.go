@@ -131,7 +131,8 @@ func (c *Contents) readPair(certPath, keyPath string) error {
 	if _, err := tls.X509KeyPair(cert, key); err != nil {
 		return err
 	}
-	c.Cert, c.Key = cert, key
+	c.Cert = cert
+	c.Key = key
 	return nil
 }
 

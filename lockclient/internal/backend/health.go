@@ -101,7 +101,9 @@ func (h *health) set(up bool, err error) {
 	defer h.notify.Unlock()
 	h.mu.Lock()
 	before := h.state
-	h.state.Known, h.state.Up, h.state.Err = true, up, err
+	h.state.Known = true
+	h.state.Up = up
+	h.state.Err = err
 	now := h.state
 	if h.fine.Store(err == nil); err != nil {
 		h.wrote.Store(false)
@@ -144,7 +146,8 @@ func (b *Backend) Ping(ctx context.Context) (time.Duration, error) {
 	if err != nil {
 		return 0, explain(b.Addr, err)
 	}
-	errs, took := make([]error, len(all)), make([]time.Duration, len(all))
+	errs := make([]error, len(all))
+	took := make([]time.Duration, len(all))
 	var wg sync.WaitGroup
 	for i, s := range all {
 		wg.Go(func() {
@@ -168,7 +171,8 @@ func (b *Backend) Ping(ctx context.Context) (time.Duration, error) {
 	}
 	b.health.mu.Lock()
 	defer b.health.mu.Unlock()
-	b.health.state.Latency, b.health.partErr = slices.Min(took), err
+	b.health.state.Latency = slices.Min(took)
+	b.health.partErr = err
 	return b.health.state.Latency, err
 }
 

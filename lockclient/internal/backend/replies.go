@@ -110,7 +110,10 @@ func refused(addr string, err error, said string) *Error {
 	}
 	if i >= 0 {
 		m := replies[i]
-		e.Cause, e.Fix, e.Action, e.harmless = m.cause, m.fix, m.action, true
+		e.Cause = m.cause
+		e.Fix = m.fix
+		e.Action = m.action
+		e.harmless = true
 		switch {
 		case m.cause == CausePermission:
 			e.text = rightOf(e.text)

@@ -38,7 +38,8 @@ func TestRefusalWords(t *testing.T) {
 		{"ERR this is new script: " + sha + ", on @user_script:115.", CauseOther, "ERR this is new"},
 	} {
 		err := refused("", errors.New(tt.said), tt.said)
-		cause, fix := err.Cause, err.Fix
+		cause := err.Cause
+		fix := err.Fix
 		if cause != tt.cause || err.Error() != tt.text {
 			t.Errorf("%s\n got %q: %q\nwant %q: %q", tt.said, cause, err, tt.cause, tt.text)
 		}

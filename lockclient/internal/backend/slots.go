@@ -96,7 +96,8 @@ func (h slotsHook) first() ([]redis.ClusterSlot, error) {
 		}
 		if len(others) > 0 {
 			addr := others[0]
-			others, open = others[1:], open+1
+			others = others[1:]
+			open = open + 1
 			h.b.tasks.Go(func() { answers <- h.ask(ctx, addr) })
 		}
 	}

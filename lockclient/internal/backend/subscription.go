@@ -194,7 +194,8 @@ func (s *subscriber) move() bool {
 	_, _ = s.b.primaries(s.b.life) // reads the slots
 	s.mu.Lock()
 	channels := s.mine
-	s.mine, s.added = map[string]*Channel{}, nil
+	s.mine = map[string]*Channel{}
+	s.added = nil
 	for name, ch := range channels {
 		if ch.users == 0 {
 			delete(s.channels, name)

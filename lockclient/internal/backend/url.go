@@ -141,7 +141,8 @@ func takeHosts(raw string) (rest, hosts string) {
 func hostPort(host, port string) (string, error) {
 	h, p, err := net.SplitHostPort(host)
 	if err != nil {
-		h, p = strings.TrimSuffix(strings.TrimPrefix(host, "["), "]"), port
+		h = strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")
+		p = port
 	}
 	if n, err := strconv.ParseUint(p, 10, 16); err != nil || n == 0 || strings.ContainsAny(h, ":=") && net.ParseIP(h) == nil {
 		return "", errors.New("bad host or port: use host:port, port from 1 to 65535")

@@ -94,7 +94,9 @@ func (h *Holder) Answered(now, sent Moment, err error, pause func(failures int) 
 // Extend records that a request which was sent at sent has renewed the lock.
 func (h *Holder) Extend(sent Moment) {
 	if until := sent.Add(Trusted(h.ttl)); until.After(h.Until) { // otherwise a later one was answered first
-		h.Sent, h.Span, h.Until = sent, h.ttl, until
+		h.Sent = sent
+		h.Span = h.ttl
+		h.Until = until
 		h.schedule()
 	}
 }

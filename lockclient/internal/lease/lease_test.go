@@ -30,7 +30,8 @@ func TestHolder(t *testing.T) {
 		{"an older answer", func() { h.Answered(at(6300), at(3000), nil, second) }, false, false, 9980, 17980},
 		{"by hand", func() { h.DisableAutoRenew(); h.RenewNow(at(6400)) }, false, false, 17980, 17980},
 	} {
-		renew, settled = false, false
+		renew = false
+		settled = false
 		if step.do(); renew != step.renew || settled != step.settled || !h.WakeAt().Equal(at(step.wake).Time) || h.Until != at(step.until) {
 			t.Fatalf("%s: renew %v, settled %v, wake at %v, until %v", step.what, renew, settled, h.WakeAt().Sub(at(0).Time), h.Until.Sub(at(0)))
 		}

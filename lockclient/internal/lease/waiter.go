@@ -43,7 +43,9 @@ func (w *Waiter) Queued(now, sent Moment, p Place) {
 		w.rtt = took
 	}
 	if w.Asked.IsZero() || sent.After(w.Asked) {
-		w.Asked, w.Place, w.expires = sent, p, Moment{}
+		w.Asked = sent
+		w.Place = p
+		w.expires = Moment{}
 		if p.ExpiresIn >= 0 {
 			w.expires = now.Add(p.ExpiresIn)
 		}
@@ -61,14 +63,19 @@ func (w *Waiter) Granted(g Grant) {
 }
 
 // AskAgain makes Next ask for the lock.
-func (w *Waiter) AskAgain() { w.again, w.asking = true, true }
+func (w *Waiter) AskAgain() {
+	w.again = true
+	w.asking = true
+}
 
 // Next returns a grant, which lasts for Claim from Asked on, or else whether to ask for the lock.
 // If too little of a grant is left for its first renewal, which may take a new connection, it
 // asks too: the answer grants a whole time to live.
 func (w *Waiter) Next(now Moment) (g Grant, ask bool) {
-	g, ask = w.grant, w.again
-	w.grant, w.again = Grant{}, false
+	g = w.grant
+	ask = w.again
+	w.grant = Grant{}
+	w.again = false
 	if g.Fence != 0 && w.Claim-now.Sub(w.Asked) <= max(w.Claim/4, SettleAfter+4*w.rtt) {
 		return Grant{}, true
 	}

@@ -49,7 +49,8 @@ func newHalves(l *lab, n int) (*halves, error) {
 		if i > 0 {
 			s.Seed = h.specs[0].Host
 		}
-		h.specs, h.half[s.Name] = append(h.specs, s), i%2
+		h.specs = append(h.specs, s)
+		h.half[s.Name] = i % 2
 	}
 	return h, nil
 }
@@ -104,7 +105,8 @@ func (h *halves) sent() (datagrams, dials int, err error) {
 		if err != nil {
 			return 0, 0, err
 		}
-		datagrams, dials = datagrams+udp, dials+tcp
+		datagrams = datagrams + udp
+		dials = dials + tcp
 	}
 	return datagrams, dials, nil
 }

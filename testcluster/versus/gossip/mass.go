@@ -150,7 +150,8 @@ func (m *massRun) event(id string, change func() error, want int) error {
 
 // redials switches a host off, and counts the dials to it from when all call it failed.
 func (m *massRun) redials() error {
-	rest, victim := m.agents[:len(m.agents)-1], m.agents[len(m.agents)-1]
+	rest := m.agents[:len(m.agents)-1]
+	victim := m.agents[len(m.agents)-1]
 	if err := m.net.unplugLast(); err != nil {
 		return err
 	}

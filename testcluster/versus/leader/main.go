@@ -54,7 +54,8 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	rows, errs := make([]string, len(products)), make([]error, len(products))
+	rows := make([]string, len(products))
+	errs := make([]error, len(products))
 	var wg sync.WaitGroup
 	for i, p := range products { // together, because they mostly sleep
 		wg.Go(func() { rows[i], errs[i] = row(ctx, p, *rounds) })

@@ -86,7 +86,8 @@ func (t *trial) port() string {
 // start starts a program in a process group of its own.
 func (t *trial) start(argv ...string) process {
 	cmd := exec.CommandContext(t.ctx, argv[0], argv[1:]...)
-	cmd.Stderr, cmd.SysProcAttr = t.log, &syscall.SysProcAttr{Setpgid: true}
+	cmd.Stderr = t.log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	out, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()

@@ -360,7 +360,8 @@ func (j *judge) probes() {
 			w.WriteHeader(http.StatusInternalServerError)
 		}
 	})
-	plain, secure := httptest.NewServer(app), httptest.NewTLSServer(app)
+	plain := httptest.NewServer(app)
+	secure := httptest.NewTLSServer(app)
 	defer plain.Close()
 	defer secure.Close()
 	_, port, _ := net.SplitHostPort(plain.Listener.Addr().String())

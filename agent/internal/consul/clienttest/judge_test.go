@@ -68,14 +68,19 @@ func newJudge(t *testing.T) *judge {
 	if err != nil {
 		testenv.Unavailable(t, "consul", "no consul to compare with: install it to run this test")
 	}
-	a := startWith(t, "n1", withToken(t), func(c *agent.Config) { c.Cluster, c.DNS.Addr, c.DNS.Domain = "dc1", "127.0.0.1:0", "consul" })
+	a := startWith(t, "n1", withToken(t), func(c *agent.Config) {
+		c.Cluster = "dc1"
+		c.DNS.Addr = "127.0.0.1:0"
+		c.DNS.Domain = "consul"
+	})
 	j := &judge{t: t, peer: endpoint{a.ConsulAddr(), a.DNSAddr()}, listed: listedDifferences(t), asked: map[string]int{}}
 	var self struct{ Config struct{ NodeID string } }
 	if _, body := j.peer.do(t, "GET", "agent/self", nil, ""); json.Unmarshal([]byte(body), &self) != nil {
 		t.Fatalf("agent/self: %s", body)
 	}
 
-	httpPort, dnsPort := testenv.FreePort(), testenv.FreePort()
+	httpPort := testenv.FreePort()
+	dnsPort := testenv.FreePort()
 	j.consul = endpoint{"127.0.0.1:" + httpPort, "127.0.0.1:" + dnsPort}
 	log, err := os.Create(filepath.Join(t.TempDir(), "consul.log"))
 	if err != nil {
@@ -87,7 +92,8 @@ func newJudge(t *testing.T) *judge {
 		"-hcl=disable_update_check = true", "-hcl=connect { enabled = false }",
 		fmt.Sprintf("-hcl=ports { http = %s, dns = %s, serf_lan = %s, server = %s, serf_wan = -1, grpc = -1 }",
 			httpPort, dnsPort, testenv.FreePort(), testenv.FreePort()))
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -285,7 +291,9 @@ func (d differences) foldChecks(doc any) any {
 				continue
 			}
 			c["CheckID"], c["Name"] = fmt.Sprint("service:", c["ServiceID"]), fmt.Sprintf("Service '%s' check", c["ServiceName"])
-			c["Notes"], c["Output"], c["Type"] = "", "", ""
+			c["Notes"] = ""
+			c["Output"] = ""
+			c["Type"] = ""
 			folded[c["ServiceID"]] = c
 		}
 		out = append(out, c)
@@ -390,7 +398,8 @@ func (e endpoint) lookup(name string, kind uint16) (out dnsAnswer) {
 func (j *judge) dig(name string, kind uint16, known map[string]string) {
 	j.t.Helper()
 	j.ask("dns", name+" "+dns.TypeToString[kind], func(found differences) {
-		theirs, ours := j.consul.lookup(name, kind), j.peer.lookup(name, kind)
+		theirs := j.consul.lookup(name, kind)
+		ours := j.peer.lookup(name, kind)
 		example := fmt.Sprintf("Consul %v, peer %v", theirs, ours)
 		if theirs.text != ours.text {
 			found[cmp.Or(known[ours.text], "other DNS answer")] = example

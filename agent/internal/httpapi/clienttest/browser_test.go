@@ -297,7 +297,9 @@ func TestPageInABrowser(t *testing.T) {
 		}
 		a.change(func(a *fakeAgent) {
 			l := lock
-			l.Holder, l.Fence, l.Waiters = &api.LockHolder{Node: "c", PID: 43}, 18, lock.Waiters[1:]
+			l.Holder = &api.LockHolder{Node: "c", PID: 43}
+			l.Fence = 18
+			l.Waiters = lock.Waiters[1:]
 			a.locks.Locks = []api.Lock{l}
 		})
 		until(t, ctx, "the next holder", rows+`.includes("18")`)
@@ -318,7 +320,9 @@ func TestPageInABrowser(t *testing.T) {
 			doc := twoServices()
 			doc.Services = doc.Services[1:]
 			i := &doc.Services[0].Instances[1]
-			i.Health, i.Eligible, i.Weight = api.HealthPassing, true, 3
+			i.Health = api.HealthPassing
+			i.Eligible = true
+			i.Weight = 3
 			a.services = doc
 		})
 		a.emit("updated", "web on c is well")
@@ -352,8 +356,12 @@ func TestPageInABrowser(t *testing.T) {
 				a.status.Node.Mode = "dev"
 			},
 			func(a *fakeAgent) { // and back
-				b, seq := busyAgent(), a.status.Events.Seq
-				a.status, a.members.Members, a.services, a.locks = b.status, b.members.Members, b.services, b.locks
+				b := busyAgent()
+				seq := a.status.Events.Seq
+				a.status = b.status
+				a.members.Members = b.members.Members
+				a.services = b.services
+				a.locks = b.locks
 				a.shards = b.shards
 				a.history = b.history
 				a.status.Events.Seq = seq
@@ -373,7 +381,10 @@ func TestPageInABrowser(t *testing.T) {
 		const evil = `"><img src=x onerror="window.pwned=1"><script>window.pwned=1</script>'{{.}}` + "\u202e\x00\n"
 		for i := range a.members.Members {
 			m := &a.members.Members[i]
-			m.Name, m.Version, m.Addr, m.Cause = evil+m.Name, evil, "javascript:window.pwned=1", evil
+			m.Name = evil + m.Name
+			m.Version = evil
+			m.Addr = "javascript:window.pwned=1"
+			m.Cause = evil
 			m.Tags = map[string]string{evil: evil}
 			m.Services = []api.Service{{Name: evil, Health: evil}}
 		}
@@ -382,7 +393,8 @@ func TestPageInABrowser(t *testing.T) {
 		a.history.Runs = []api.Run{{Name: evil, Node: evil, Started: a.status.AsOf, Outcome: api.RunLost, Reason: evil}}
 		a.status.Warnings = []api.Warning{{Code: evil, Text: evil, Fix: evil}}
 		a.status.Verdict = api.Verdict{Text: evil, Reasons: []string{evil}}
-		a.status.Cluster.Label, a.status.Node.Name = evil, evil
+		a.status.Cluster.Label = evil
+		a.status.Node.Name = evil
 		a.status.Cluster.Seeds = []api.StatusSeed{{Addr: evil, LastError: evil}}
 		a.status.Checks = []api.Check{{Name: evil, Status: evil, Text: evil}}
 		_, url := serveReal(t, a)
@@ -526,7 +538,10 @@ func TestPageInABrowser(t *testing.T) {
 		run(t, ctx, hurried(), chromedp.Navigate(url))
 		until(t, ctx, "live", `document.querySelector("#pulse").hasAttribute("data-live")`)
 		run(t, ctx, chromedp.Evaluate[chromedp.Void](`Object.defineProperty(document, "hidden", { value: true }); document.dispatchEvent(new Event("visibilitychange"))`))
-		a.change(func(a *fakeAgent) { a.status.Verdict.OK, a.status.Cluster.Alive = false, 2 })
+		a.change(func(a *fakeAgent) {
+			a.status.Verdict.OK = false
+			a.status.Cluster.Alive = 2
+		})
 		until(t, ctx, "the new verdict", `document.title === "✕ 2 of 3 alive · a"`)
 		stop, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
@@ -586,10 +601,14 @@ func crowdedAgent() *fakeAgent {
 func busyAgent() *fakeAgent {
 	a := newFakeAgent()
 	at := a.status.AsOf.Add(-90 * time.Second)
-	rtt, lat := 0.42, 1.5
-	a.members.Members[1].State, a.members.Members[1].Cause, a.members.Members[1].Eligible = "suspect", "overdue", false
+	rtt := 0.42
+	lat := 1.5
+	a.members.Members[1].State = "suspect"
+	a.members.Members[1].Cause = "overdue"
+	a.members.Members[1].Eligible = false
 	a.members.Members[1].HeartbeatAgeMS = 2100
-	a.members.Members[2].RTTMS, a.members.Members[2].Version = &rtt, "2.0.0"
+	a.members.Members[2].RTTMS = &rtt
+	a.members.Members[2].Version = "2.0.0"
 	a.members.Members[2].Services = []api.Service{{Name: "web", Port: 80, Health: "critical"}}
 	a.locks.Locks = []api.Lock{
 		{Name: "deploy", Fence: 7, TTLMS: 15000, Holder: &api.LockHolder{Node: "b", PID: 4, Command: "make", Since: &at}, Waiters: []api.LockWaiter{{Node: "a", PID: 1, Position: 1}, {Node: "c", Position: 2}}},

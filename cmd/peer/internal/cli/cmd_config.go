@@ -194,9 +194,11 @@ func printSettings(inv *invocation, f output.Format, s api.Settings, body []byte
 // set, and those in without if it is.
 func onlyWith(inv *invocation, name string, with, without []cmdline.Flag) error {
 	on := inv.Bool(name)
-	relation, refused := "needs", with
+	relation := "needs"
+	refused := with
 	if on {
-		relation, refused = "does not go with", without
+		relation = "does not go with"
+		refused = without
 	}
 	for _, f := range refused {
 		if flag := f.Name; flag != "config" && inv.Has(flag) {

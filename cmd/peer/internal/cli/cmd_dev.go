@@ -73,7 +73,9 @@ func runDev(inv *invocation) error {
 	signal.Notify(sigs, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer signal.Stop(sigs)
 
-	nodes, addr, level := inv.Int("nodes"), inv.Flag("http"), inv.Flag("log-level")
+	nodes := inv.Int("nodes")
+	addr := inv.Flag("http")
+	level := inv.Flag("log-level")
 	if nodes < 1 || nodes > maxDevNodes {
 		return exit.Usagef("--nodes %d: want 1 to %d", nodes, maxDevNodes)
 	}

@@ -91,7 +91,8 @@ func printAnswer(inv *invocation, f output.Format, a api.Answer, width int) erro
 	case "jsonl", "template":
 		return inv.PrintItem(f, a)
 	}
-	result, style := strings.ReplaceAll(string(a.Status), "_", " "), output.Bad
+	result := strings.ReplaceAll(string(a.Status), "_", " ")
+	style := output.Bad
 	if a.ExitCode != nil {
 		result = fmt.Sprintf("exit %d", *a.ExitCode)
 	}

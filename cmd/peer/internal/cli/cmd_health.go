@@ -53,7 +53,8 @@ func runHealth(inv *invocation) error {
 	word := "live"
 	ask := (*api.Client).Live
 	if inv.Bool("ready") {
-		word, ask = "ready", (*api.Client).Ready
+		word = "ready"
+		ask = (*api.Client).Ready
 	}
 	var h api.Health
 	c, err := inv.host.Client()
@@ -65,9 +66,11 @@ func runHealth(inv *invocation) error {
 	if err != nil {
 		h = api.Health{Checks: []api.Check{{Name: "agent", Status: api.CheckFail, Text: err.Error()}}}
 	}
-	line, names := word, []string{word}
+	line := word
+	names := []string{word}
 	if !h.OK {
-		line, names = "not "+word, nil
+		line = "not " + word
+		names = nil
 		for _, k := range h.Checks {
 			if k.Status == api.CheckFail {
 				line += "; " + k.Text

@@ -28,7 +28,8 @@ func helpCommand() *cmdline.Command {
 				_, err := io.WriteString(inv.Stdout, page)
 				return err
 			}
-			parent, all := "", App().Commands
+			parent := ""
+			all := App().Commands
 			var v *cmdline.Command
 			for _, word := range inv.Args {
 				if v = cmdline.Find(all, word); v == nil {
@@ -37,7 +38,8 @@ func helpCommand() *cmdline.Command {
 					}
 					return cmdline.Unknown(parent, word, all)
 				}
-				parent, all = parent+word+" ", v.Commands
+				parent = parent + word + " "
+				all = v.Commands
 			}
 			return inv.PrintBody([]byte(v.Help()))
 		}),

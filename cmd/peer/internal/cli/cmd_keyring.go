@@ -209,7 +209,8 @@ func printKeyring(inv *invocation, method string, change any) error {
 		Table: func(t *output.Table, wide bool) {
 			t.Header("NAME", "ENCRYPTS WITH", "ALSO DECRYPTS", "NOTE")
 			for _, m := range k.Members {
-				first, others := "plain text", ""
+				first := "plain text"
+				others := ""
 				if len(m.Keys) > 0 {
 					first, others = m.Keys[0], strings.Join(m.Keys[1:], " ")
 				}

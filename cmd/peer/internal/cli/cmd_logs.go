@@ -62,7 +62,8 @@ func runLogs(inv *invocation) error {
 		if !inv.Bool("follow") {
 			return nil
 		}
-		q.Index, q.Wait = l.Index, followLogs
+		q.Index = l.Index
+		q.Wait = followLogs
 	}
 }
 

@@ -105,7 +105,8 @@ func drawMembers(t *output.Table, m api.Members, wide bool) {
 	}
 	t.Header(head...)
 	for _, mm := range m.Members {
-		name, state := mm.Name, string(mm.State)
+		name := mm.Name
+		state := string(mm.State)
 		if mm.Self {
 			name += " *"
 		}

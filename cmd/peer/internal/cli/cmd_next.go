@@ -151,9 +151,12 @@ func drawStandings(t *output.Table, n api.Next, wide bool) {
 	}
 	t.Header(head...)
 	for _, x := range n.Explain {
-		turn, tier, style := "-", string(x.Tier), output.Faint
+		turn := "-"
+		tier := string(x.Tier)
+		style := output.Faint
 		if x.Rank >= 0 {
-			turn, style = strconv.Itoa(x.Rank+1), output.Plain
+			turn = strconv.Itoa(x.Rank + 1)
+			style = output.Plain
 		}
 		if tier == "" {
 			tier = "-"

@@ -121,7 +121,9 @@ func drawServices(t *output.Table, doc api.Services, wide, local bool) {
 	t.Header(head...)
 	for _, g := range doc.Services {
 		for _, i := range g.Instances {
-			node, health, style := i.Node, string(i.Health), output.Plain
+			node := i.Node
+			health := string(i.Health)
+			style := output.Plain
 			if i.Self {
 				node += " *"
 			}
@@ -130,7 +132,8 @@ func drawServices(t *output.Table, doc api.Services, wide, local bool) {
 			}
 			switch {
 			case i.State != api.StateAlive:
-				health, style = string(i.State), output.Bad
+				health = string(i.State)
+				style = output.Bad
 			case i.Health == api.HealthCritical:
 				style = output.Bad
 			case i.Health == api.HealthWarning || i.Draining:
@@ -144,14 +147,17 @@ func drawServices(t *output.Table, doc api.Services, wide, local bool) {
 				cells = append(cells, strconv.FormatBool(i.Eligible), string(i.State), pairs(i.Meta))
 			}
 			if local {
-				from, check, found := "", "-", "-"
+				from := ""
+				check := "-"
+				found := "-"
 				if i.Local != nil {
 					from = string(i.Local.Origin)
 					if i.Local.HostOnly {
 						from += ", this host only"
 					}
 					if k := i.Local.Check; k != nil {
-						check, found = string(k.Kind)+" "+k.Target, k.Output
+						check = string(k.Kind) + " " + k.Target
+						found = k.Output
 					}
 					if n := len(i.Local.Checks); n > 1 {
 						check += fmt.Sprintf(", worst of %d", n)

@@ -63,7 +63,8 @@ reports its health itself, with ` + "`peer services pass NAME`" + `.
 
 func runRegister(inv *invocation) error {
 	r := api.Registration{ID: inv.Flag("id"), Addr: inv.Flag("at"), Tags: inv.List("tag"), Draining: inv.Bool("draining"), Local: inv.Bool("local")}
-	port, weight := inv.Int("port"), inv.Int("weight")
+	port := inv.Int("port")
+	weight := inv.Int("weight")
 	if !inv.Has("port") {
 		return exit.Usagef("--port is missing")
 	}

@@ -53,7 +53,8 @@ func runShards(inv *invocation) error {
 	var doc output.Document
 	if len(inv.Args) == 0 {
 		doc.Body, err = inv.ask(http.MethodGet, "/v1/shards", nil, nil, &all)
-		doc.Items, doc.Table = "elections", func(t *output.Table, wide bool) { drawElections(t, all, wide) }
+		doc.Items = "elections"
+		doc.Table = func(t *output.Table, wide bool) { drawElections(t, all, wide) }
 		for _, set := range all.Elections {
 			doc.Names = append(doc.Names, set.Name)
 		}
@@ -61,7 +62,8 @@ func runShards(inv *invocation) error {
 		all.Elections = make([]api.ShardSet, 1)
 		set := &all.Elections[0]
 		doc.Body, err = inv.ask(http.MethodGet, "/v1/shards/"+api.PathSegment(inv.Args[0]), nil, nil, set)
-		doc.Items, doc.Table = "shards", func(t *output.Table, _ bool) { drawShards(t, *set) }
+		doc.Items = "shards"
+		doc.Table = func(t *output.Table, _ bool) { drawShards(t, *set) }
 		for _, s := range set.Shards {
 			doc.Names = append(doc.Names, s.Node)
 		}
@@ -102,7 +104,8 @@ func drawElections(t *output.Table, all api.Shards, wide bool) {
 			}
 			hosts = append(hosts, text)
 		}
-		list, style := output.Few(hosts), output.Plain
+		list := output.Few(hosts)
+		style := output.Plain
 		if wide {
 			list = strings.Join(hosts, ", ")
 		}

@@ -77,9 +77,11 @@ func ready(s api.Status) bool {
 }
 
 func drawStatus(t *output.Table, s api.Status, wide bool) {
-	mark, style := "ok", output.Good
+	mark := "ok"
+	style := output.Good
 	if !s.Verdict.OK {
-		mark, style = "NOT OK", output.Bad
+		mark = "NOT OK"
+		style = output.Bad
 	}
 	t.Add(style, mark, s.Verdict.Text)
 	t.Few(output.Bad, "because", furtherReasons(s.Verdict), wide)
@@ -120,7 +122,8 @@ func drawStatus(t *output.Table, s api.Status, wide bool) {
 	drawUnseen(t, cl.Unseen, wide)
 	drawSeeds(t, s, wide)
 	if n := s.Services.Known; n > 0 {
-		down, drained := s.Services.Down, s.Services.Drained
+		down := s.Services.Down
+		drained := s.Services.Drained
 		text := fmt.Sprintf("%d known, %d in rotation", n, n-len(down)-len(drained))
 		if len(down) > 0 {
 			text += "; without an instance in rotation: " + output.Few(down)

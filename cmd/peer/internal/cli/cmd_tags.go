@@ -109,9 +109,12 @@ const notKept = "this change is lost if the agent restarts now: it has no data d
 func drawTags(t *output.Table, tags []api.Tag) {
 	t.Header("KEY", "VALUE", "FROM", "CONFIGURED")
 	for _, tag := range tags {
-		value, configured, style := "(unset)", "-", output.Faint
+		value := "(unset)"
+		configured := "-"
+		style := output.Faint
 		if tag.Value != nil {
-			value, style = *tag.Value, output.Plain
+			value = *tag.Value
+			style = output.Plain
 		}
 		if tag.Configured != nil {
 			configured = *tag.Configured

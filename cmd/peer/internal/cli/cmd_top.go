@@ -131,7 +131,9 @@ func runTop(inv *invocation) error {
 func (t *top) run(ctx context.Context, c *api.Client) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	keys, looks, feed := make(chan tcell.Event), make(chan look), make(chan api.Event)
+	keys := make(chan tcell.Event)
+	looks := make(chan look)
+	feed := make(chan api.Event)
 	go t.screen.ChannelEvents(keys, ctx.Done())
 	go func() {
 		for e, err := range c.Follow(ctx, api.EventID{}) {
@@ -171,7 +173,8 @@ func (t *top) run(ctx context.Context, c *api.Client) {
 				return
 			}
 			if t.view != was {
-				t.rows, t.from = []output.Line{{Style: output.Faint, Text: "unknown"}}, 0
+				t.rows = []output.Line{{Style: output.Faint, Text: "unknown"}}
+				t.from = 0
 				ask()
 			}
 		case l := <-looks:
@@ -179,7 +182,8 @@ func (t *top) run(ctx context.Context, c *api.Client) {
 				continue // the user has changed the list
 			}
 			if l.err != nil { // keep the old data
-				l.status, l.rows = t.status, t.rows
+				l.status = t.status
+				l.rows = t.rows
 			}
 			t.look = l
 			again.Reset(topEvery)
@@ -266,7 +270,8 @@ func (t *top) draw() {
 		output.Cell(s.Node.Name), s.Cluster.Alive, s.Cluster.Suspect, s.Cluster.Failed, s.Cluster.Left, s.Services.Known, s.Locks.Held, s.Locks.Waiting)})
 	x := 0
 	for i, v := range topViews {
-		name, style := fmt.Sprintf(" %d %s ", i+1, v.name), tcell.StyleDefault
+		name := fmt.Sprintf(" %d %s ", i+1, v.name)
+		style := tcell.StyleDefault
 		if i == t.view {
 			style = style.Reverse(true)
 		}
@@ -278,7 +283,8 @@ func (t *top) draw() {
 		t.screen.PutStrStyled(x+2, 2, keys, t.style(output.Faint))
 	}
 
-	rows, room := t.rows, height-topHead
+	rows := t.rows
+	room := height - topHead
 	if topViews[t.view].draw == nil {
 		rows = slices.Clone(t.events)
 		slices.Reverse(rows) // the newest on top
@@ -294,7 +300,9 @@ func (t *top) draw() {
 	y := topHead
 	if len(rows) > 0 && rows[0].Style == output.Strong { // the header does not scroll
 		put(y, rows[0])
-		rows, y, room = rows[1:], y+1, room-1
+		rows = rows[1:]
+		y = y + 1
+		room = room - 1
 	}
 	room = max(0, room)
 	t.from = max(0, min(t.from, len(rows)-room))

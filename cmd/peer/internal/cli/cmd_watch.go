@@ -100,22 +100,26 @@ var eventName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
 func runWatch(inv *invocation) error {
 	j := newJob(inv)
-	j.Name, j.OnTimeout = inv.Flag("lock"), exit.Timeout
+	j.Name = inv.Flag("lock")
+	j.OnTimeout = exit.Timeout
 	o := runner.WatchOptions{
 		Members: inv.Bool("members"), Splay: inv.Duration("splay"), Once: inv.Bool("once"), Reply: inv.Bool("reply"),
 		Query:  api.ServicesQuery{Eligible: !inv.Bool("all"), Tag: inv.Flag("tag")},
 		Events: slices.Compact(slices.Sorted(slices.Values(inv.List("event")))), Attempts: inv.Int("attempts"),
 	}
 	// --members and --event replace SERVICE: insert a word in its place for beforeCommand.
-	what, full := "SERVICE", "the SERVICE"
+	what := "SERVICE"
+	full := "the SERVICE"
 	switch {
 	case o.Members && inv.Has("event"):
 		return exit.Usagef("--members and --event do not go together: start two")
 	case o.Members:
-		what, full = "--members", "--members"
+		what = "--members"
+		full = "--members"
 		inv.Args = slices.Insert(inv.Args, 0, what)
 	case inv.Has("event"):
-		what, full = "--event", "--event"
+		what = "--event"
+		full = "--event"
 		inv.Args = slices.Insert(inv.Args, 0, strings.Join(o.Events, ","))
 	}
 	var err error

@@ -33,7 +33,9 @@ func flagsOf(paths ...string) []cmdline.Flag {
 			continue
 		}
 		f := settingFlags[s.Path]
-		f.Name, f.Usage, f.Variable = s.Flag, s.Usage, s.Variable
+		f.Name = s.Flag
+		f.Usage = s.Usage
+		f.Variable = s.Variable
 		switch {
 		case s.List:
 			f.Kind = cmdline.List

@@ -124,7 +124,8 @@ func findCommand(inv *invocation, name string) (string, error) {
 			paths[i] = cmp.Or(dir, ".") + "/" + name
 		}
 	}
-	code, why := exit.NotFound, "was not found"
+	code := exit.NotFound
+	why := "was not found"
 	for _, path := range paths {
 		_, err := exec.LookPath(path)
 		if err == nil {

@@ -46,13 +46,16 @@ func (a *App) complete(ctx context.Context, p Process, words []string) {
 	if slices.Contains(words, "--") {
 		return
 	}
-	last, before := "", words
+	last := ""
+	before := words
 	if n := len(words); n > 0 {
-		last, before = words[n-1], words[:n-1]
+		last = words[n-1]
+		before = words[:n-1]
 	}
 	v := &Command{Commands: a.Commands}
 	for len(before) > 0 && Find(v.Commands, before[0]) != nil {
-		v, before = Find(v.Commands, before[0]), before[1:]
+		v = Find(v.Commands, before[0])
+		before = before[1:]
 	}
 	call := p.call(v, cli.NewContext(new(cli.App), new(flag.FlagSet), nil))
 	call.Context = ctx

@@ -19,7 +19,10 @@ import (
 )
 
 // The library has these as global variables; Run defines its own help and version flags.
-func init() { cli.HelpFlag, cli.VersionFlag = nil, nil }
+func init() {
+	cli.HelpFlag = nil
+	cli.VersionFlag = nil
+}
 
 // Run runs the command that words name. If they are wrong, the error is a *UsageError. The library
 // only separates flags and arguments; help, errors and exit codes are implemented here.

@@ -11,7 +11,8 @@ import (
 // could belong to either, and is refused. leaf is the command whose own commands the parser must
 // not see, because its argument has the name of one: `peer services -- register`.
 func flagsFirst(all []*Command, words []string) (out []string, leaf *Command) {
-	v, below := (*Command)(nil), all
+	v := (*Command)(nil)
+	below := all
 	var head, flags, args []string
 	for i := 0; i < len(words); i++ {
 		w := words[i]
@@ -22,7 +23,9 @@ func flagsFirst(all []*Command, words []string) (out []string, leaf *Command) {
 				return next.keepDashes(words, i+1), nil
 			}
 			head = append(append(head, flags...), w)
-			v, below, flags = next, next.Commands, nil
+			v = next
+			below = next.Commands
+			flags = nil
 		case v == nil:
 			return words, nil // the parser reports the error
 		case w == "--":

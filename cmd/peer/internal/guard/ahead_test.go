@@ -23,7 +23,8 @@ import (
 func TestAheadStart(t *testing.T) {
 	t.Parallel()
 	for sig, same := range map[syscall.Signal]bool{syscall.SIGSTOP: true, syscall.SIGKILL: false} {
-		ahead, cfg := new(guard.Ahead), config(t, "exec sleep 60")
+		ahead := new(guard.Ahead)
+		cfg := config(t, "exec sleep 60")
 		ahead.Prepare(cfg)
 		waiting := guardOf(t)
 		_ = syscall.Kill(waiting, sig)
@@ -75,7 +76,9 @@ func TestNothingLeaks(t *testing.T) {
 			returns(t, "Close", ahead.Close)
 		},
 	} {
-		fds, pids, goroutines := descriptors(), children(), runtime.NumGoroutine()
+		fds := descriptors()
+		pids := children()
+		goroutines := runtime.NumGoroutine()
 		use()
 		eventually(t, name+": the goroutines end", func() bool { return runtime.NumGoroutine() <= goroutines })
 		if got := descriptors(); got > fds {
@@ -118,7 +121,8 @@ func someHold(t *testing.T) (h lockclient.Handle) {
 // Close ends a guard that has a hold, too. The next Prepare starts a new guard.
 func TestAheadAfterClose(t *testing.T) {
 	t.Parallel()
-	ahead, cfg := new(guard.Ahead), config(t, "")
+	ahead := new(guard.Ahead)
+	cfg := config(t, "")
 	cfg.Hold = someHold(t)
 	for range 2 {
 		ahead.Prepare(cfg)

@@ -58,7 +58,8 @@ func startJob(cmd runOrder, attr *syscall.SysProcAttr) (job, error) {
 			_ = wait(attr.Pgid)
 		}()
 	}
-	path, args := string(cmd.Path), stringsOf(cmd.Args)
+	path := string(cmd.Path)
+	args := stringsOf(cmd.Args)
 	proc := &syscall.ProcAttr{Env: stringsOf(cmd.Env), Files: []uintptr{0, 1, 2}, Sys: attr}
 	pid, err := syscall.ForkExec(path, args, proc)
 	if errors.Is(err, syscall.ENOEXEC) && isText(path) { // a script without #!, see execvp(3)

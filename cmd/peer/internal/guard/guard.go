@@ -222,7 +222,8 @@ func (g *Guard) follow(in *bufio.Reader, reports io.Closer) {
 	defer close(g.ended)
 	defer reports.Close()
 	var res Result
-	ended, gone := false, false
+	ended := false
+	gone := false
 	for {
 		r, err := read[report](in)
 		if err != nil {
@@ -263,7 +264,8 @@ func (g *Guard) follow(in *bufio.Reader, reports io.Closer) {
 		_ = g.job.kill(syscall.SIGKILL)
 		killDescendants(started)
 		if !ended {
-			res.Code, res.Signal = 128+int(syscall.SIGKILL), syscall.SIGKILL
+			res.Code = 128 + int(syscall.SIGKILL)
+			res.Signal = syscall.SIGKILL
 		}
 		err = fmt.Errorf("the guard of the command died: %w", errOr(werr, io.ErrUnexpectedEOF))
 	}
@@ -273,7 +275,8 @@ func (g *Guard) follow(in *bufio.Reader, reports io.Closer) {
 // finish sets the result and closes done.
 func (g *Guard) finish(res Result, err error) {
 	g.mu.Lock()
-	g.result, g.err = res, err
+	g.result = res
+	g.err = err
 	g.mu.Unlock()
 	close(g.done)
 }

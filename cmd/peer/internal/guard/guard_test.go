@@ -197,7 +197,8 @@ func TestConn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		near, far := os.NewFile(uintptr(fds[0]), "near"), os.NewFile(uintptr(fds[1]), "far")
+		near := os.NewFile(uintptr(fds[0]), "near")
+		far := os.NewFile(uintptr(fds[1]), "far")
 		defer near.Close()
 		defer far.Close()
 		g, err := run(t, script, func(c *guard.Config) { c.Conn, _ = near.SyscallConn() })
@@ -322,7 +323,8 @@ func TestGuardDiesWhileItStarts(t *testing.T) {
 // One guard waits, however often it is prepared, and Close ends it even if it is stopped.
 func TestAheadIsOne(t *testing.T) {
 	before := children()
-	ahead, cfg := new(guard.Ahead), guard.Config{Title: t.Name(), Env: os.Environ()}
+	ahead := new(guard.Ahead)
+	cfg := guard.Config{Title: t.Name(), Env: os.Environ()}
 	ahead.Prepare(cfg)
 	ahead.Prepare(cfg)
 	guards := slices.DeleteFunc(children(), func(pid string) bool { return slices.Contains(before, pid) })
@@ -376,7 +378,8 @@ func TestOneTERM(t *testing.T) {
 	for _, unit := range []bool{false, true} {
 		dir := t.TempDir()
 		g, err := run(t, script, func(c *guard.Config) {
-			c.Env, c.Grace = append(c.Env, "DIR="+dir), 30*time.Second
+			c.Env = append(c.Env, "DIR="+dir)
+			c.Grace = 30 * time.Second
 			if unit {
 				c.Env = append(c.Env, fmt.Sprint("SYSTEMD_EXEC_PID=", os.Getpid()))
 			}
@@ -479,7 +482,8 @@ func TestDeadline(t *testing.T) {
 	d := deadlines(6*time.Second, 3*time.Second)
 	deadline := d.Hold
 	g, err := run(t, `trap 'date +%s.%N >>`+out+`' TERM; (trap '' TERM; sleep 60) & while :; do sleep 0.02; done`, func(c *guard.Config) {
-		c.Deadlines, c.Grace = d, 3*time.Second
+		c.Deadlines = d
+		c.Grace = 3 * time.Second
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -511,7 +515,8 @@ func TestExtendedDeadlineLetsItRun(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	g, err := run(t, "sleep 4; exit 4", func(c *guard.Config) {
-		c.Deadlines, c.Grace = deadlines(3*time.Second, 100*time.Millisecond), 100*time.Millisecond
+		c.Deadlines = deadlines(3*time.Second, 100*time.Millisecond)
+		c.Grace = 100 * time.Millisecond
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -549,7 +554,8 @@ func TestStopReachesTheStopped(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	g, err := run(t, `setsid sh -c 'trap "echo >$D/term; exit" TERM; echo $$ >$D/far; while :; do sleep 0.02; done' & trap '' TERM; wait`, func(c *guard.Config) {
-		c.Env, c.Grace = append(c.Env, "D="+dir), time.Minute
+		c.Env = append(c.Env, "D="+dir)
+		c.Grace = time.Minute
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -568,7 +574,8 @@ func TestClearsUpBehindTheCommand(t *testing.T) {
 		sh -c 'trap "sleep 0.1; echo >$D/cleared; exit" TERM; echo >$D/ready; while :; do sleep 0.02; done' &
 		setsid sh -c 'echo $$ >$D/daemon; exec sleep 60' >/dev/null 2>&1 &
 		until test -s $D/daemon && test -s $D/ready; do sleep 0.02; done; exit 5`, func(c *guard.Config) {
-		c.Env, c.Grace = append(c.Env, "D="+dir), 30*time.Second
+		c.Env = append(c.Env, "D="+dir)
+		c.Grace = 30 * time.Second
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -597,7 +604,8 @@ func TestClearsUpOtherGroups(t *testing.T) {
 	g, err := run(t, `timeout 60 sh -c 'trap "" TERM; echo $$ >$D/work; while :; do sleep 0.02; done' &
 		timeout 60 sh -c 'trap "echo >$D/term; exit" TERM; echo >$D/ready; while :; do sleep 0.02; done' &
 		until test -s $D/work && test -s $D/ready; do sleep 0.02; done`, func(c *guard.Config) {
-		c.Env, c.Grace = append(c.Env, "D="+dir), 2*time.Second
+		c.Env = append(c.Env, "D="+dir)
+		c.Grace = 2 * time.Second
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -616,7 +624,8 @@ func TestClearsUpBehindAFork(t *testing.T) {
 	dir := t.TempDir()
 	const relay = `trap '' TERM; echo >$D/ready; if [ $1 = 0 ]; then echo >$D/last; else sh -c "$0" "$0" $(($1 - 1)) & fi`
 	g, err := run(t, `bash -c 'set -m; sh -c "$RELAY" "$RELAY" 100 &'; until test -s $D/ready; do sleep 0.001; done`, func(c *guard.Config) {
-		c.Env, c.Grace = append(c.Env, "D="+dir, "RELAY="+relay), time.Minute
+		c.Env = append(c.Env, "D="+dir, "RELAY="+relay)
+		c.Grace = time.Minute
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -657,7 +666,8 @@ func startHolder(t *testing.T, lease, grace string) (*exec.Cmd, familyOf, *bytes
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), holderVar+"="+lease+" "+grace+" "+family, "D="+dir)
 	out := new(bytes.Buffer)
-	cmd.Stdout, cmd.Stderr = out, os.Stderr
+	cmd.Stdout = out
+	cmd.Stderr = os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.WaitDelay = time.Second
 	if err := cmd.Start(); err != nil {

@@ -57,7 +57,8 @@ func TestPassHeld(t *testing.T) {
 		"HUP to the holder":         {hup, 0, "none"},
 		"HUP to the unit":           {hup, 1, "none"},
 	} {
-		at, own := clock(), int64(0)
+		at := clock()
+		own := int64(0)
 		if c.ago > 0 {
 			own = at - int64(c.ago)
 		}

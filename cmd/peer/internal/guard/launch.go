@@ -122,7 +122,8 @@ func pipes() (orders, reports *os.File, conn int, err error) {
 		fds = append(fds, fd)
 	}
 	if conn = -1; len(fds) == 3 {
-		conn, fds = fds[2], fds[:2]
+		conn = fds[2]
+		fds = fds[:2]
 	}
 	if len(fds) != 2 {
 		return nil, nil, 0, errByHand

@@ -174,7 +174,9 @@ func (s *supervisor) awaitRun(lines *bufio.Reader) error {
 		case o.Kind == orderWait:
 			s.cmd = *o.Run
 		case o.Kind == orderRun:
-			s.cmd, s.term, s.deadline = *o.Run, o.Term, o.Kill
+			s.cmd = *o.Run
+			s.term = o.Term
+			s.deadline = o.Kill
 			return nil
 		default:
 			return errNoOrder
@@ -241,7 +243,8 @@ func reap(children chan<- child) {
 func (s *supervisor) handleOrder(o order) {
 	switch o.Kind {
 	case orderDeadline:
-		s.term, s.deadline = o.Term, o.Kill
+		s.term = o.Term
+		s.deadline = o.Kill
 	case orderStop:
 		s.stop(o.Kill)
 	case orderPlanned:
@@ -319,7 +322,8 @@ func (s *supervisor) finished(ws syscall.WaitStatus) {
 	if s.stopping {
 		return
 	}
-	s.clearing, s.stopAll = true, s.cmd.All
+	s.clearing = true
+	s.stopAll = s.cmd.All
 	s.killAt = clock() + int64(s.cmd.Grace)
 	s.terminate(true)
 }
@@ -339,7 +343,9 @@ func (s *supervisor) stop(kill int64) {
 		s.abandonPlan()
 		return
 	}
-	s.stopping, s.stopAll, s.killAt = true, true, at
+	s.stopping = true
+	s.stopAll = true
+	s.killAt = at
 	s.sendReport(report{Kind: reportStopping})
 	s.terminate(false)
 }

@@ -39,7 +39,9 @@ func inTerminal(t *testing.T, prefix, grace, script string) string {
 		t.Fatal(err)
 	}
 	cmd := holderWithGrace(t, prefix, grace, script)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = tty, tty, tty
+	cmd.Stdin = tty
+	cmd.Stdout = tty
+	cmd.Stderr = tty
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	err = cmd.Run()
 	tty.Close()

@@ -58,7 +58,8 @@ func Stop(ctx context.Context, s stopper, sigs <-chan os.Signal, out *output.Pri
 	defer cancel()
 	done := make(chan error, 1)
 	go func() { done <- s.Stop(ctx) }()
-	began, late := time.Now(), time.After(LeaveWithin+250*time.Millisecond)
+	began := time.Now()
+	late := time.After(LeaveWithin + 250*time.Millisecond)
 	for {
 		select {
 		case err := <-done:

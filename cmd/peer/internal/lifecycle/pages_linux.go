@@ -33,7 +33,8 @@ func ReturnPages() error {
 			continue
 		}
 		if start, end, ok := strings.Cut(f[0], "-"); ok {
-			from, to = 0, 0
+			from = 0
+			to = 0
 			if len(f) > 5 && !strings.Contains(f[1], "w") && strings.HasSuffix(s.Text(), " "+exe) {
 				a, errA := strconv.ParseUint(start, 16, 64)
 				b, errB := strconv.ParseUint(end, 16, 64)

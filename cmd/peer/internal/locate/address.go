@@ -71,7 +71,8 @@ func (l *Locator) agentFile() (agent.Config, error) {
 // which needs no token, or else its TCP address. It returns "" for the default addresses.
 // With http.addr none it returns a socket in any case: another user may listen at the port.
 func AgentAddr(cfg agent.Config) string {
-	addr, sockets := tcpAddr(cfg), defaultSockets(cfg.Name)
+	addr := tcpAddr(cfg)
+	sockets := defaultSockets(cfg.Name)
 	if cfg.HTTP.Addr == "none" && len(sockets) > 0 {
 		addr = sockets[max(0, slices.IndexFunc(sockets, func(s string) bool {
 			_, err := os.Stat(strings.TrimPrefix(s, "unix://"))

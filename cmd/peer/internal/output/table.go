@@ -105,7 +105,8 @@ func (t *Table) Lines() []Line {
 func Short(d time.Duration) string {
 	neg := ""
 	if d < 0 {
-		neg, d = "-", -d
+		neg = "-"
+		d = -d
 	}
 	switch {
 	case d < time.Second:

@@ -54,7 +54,8 @@ const awaitAgent = 3 * time.Second
 // take waits for the lock. An agent that has answered and then ends may be restarting, so
 // take waits for it too, and lines up anew.
 func (a agentLocks) take(ctx context.Context, j *Job) (Hold, error) {
-	end, wait := time.Now().Add(j.Wait), j.Wait
+	end := time.Now().Add(j.Wait)
+	wait := j.Wait
 	for answered := false; ; wait = max(time.Until(end), 0) {
 		h, err := a.ask(ctx, j, wait)
 		if err == nil {
@@ -138,7 +139,9 @@ func (a agentLocks) ask(ctx context.Context, j *Job, wait time.Duration) (*agent
 // waits is called when h's place in the queue changes, or why the lock cannot come.
 func (a agentLocks) waits(j *Job, h *agentHold, e api.HoldEvent) {
 	changed := e.Reason != h.reason
-	h.waited, h.position, h.reason = true, e.Position, e.Reason
+	h.waited = true
+	h.position = e.Position
+	h.reason = e.Reason
 	if changed {
 		j.showRetry("get", j.Name, errorOf(e.Reason))
 	}
@@ -167,7 +170,8 @@ func (a agentLocks) explain(j *Job, h *agentHold, err error) error {
 	case errors.As(err, &p) && p.Kind() == api.KindLockHeld:
 		held := &lockclient.HeldError{Name: j.Name, Holder: HolderOf(p.Holder)}
 		if j.Wait > 0 {
-			held.Position, held.Cause = h.position, errTimeUp
+			held.Position = h.position
+			held.Cause = errTimeUp
 		}
 		return held
 	case p != nil && p.Kind() == api.KindBadRequest && unknownKindOfLock(p):
@@ -285,7 +289,8 @@ func (h *agentHold) extend(e api.HoldEvent) {
 	now := time.Now()
 	h.lease = lockclient.Lease{Sent: now, TTL: e.Deadline.Sub(now)}
 	if e.Type == api.HoldAcquired {
-		h.fence, h.id = e.Fence, e.Lease
+		h.fence = e.Fence
+		h.id = e.Lease
 		h.resumable = e.Resumable
 	}
 }

@@ -173,7 +173,8 @@ func (j *Job) showKill(res guard.Result, stop elector.StopError) {
 	if j.shard {
 		what = output.Cell(j.Name) + ": " + what
 	}
-	timeout, flag := j.Grace, "--grace"
+	timeout := j.Grace
+	flag := "--grace"
 	if res.Planned {
 		timeout, flag = j.stopTimeout(stop)
 	}
@@ -207,9 +208,14 @@ func (j *Job) runFree(title string, ctl Control) error {
 
 // start starts COMMAND under a guard. It completes cfg.
 func (j *Job) start(cfg guard.Config, ctl Control) (*guard.Guard, error) {
-	cfg.Path, cfg.Args, cfg.Stdin, cfg.Grace, cfg.All = j.Path, j.Args, j.Stdin, j.Grace, j.All
+	cfg.Path = j.Path
+	cfg.Args = j.Args
+	cfg.Stdin = j.Stdin
+	cfg.Grace = j.Grace
+	cfg.All = j.All
 	cfg.Env = slices.Concat(j.Environ.Public(), cfg.Env, j.Env)
-	cfg.Output, cfg.NoTerminal = j.Output, ctl.Suspend == nil
+	cfg.Output = j.Output
+	cfg.NoTerminal = ctl.Suspend == nil
 	if err := j.connectOutput(&cfg); err != nil {
 		return nil, err
 	}
@@ -249,7 +255,8 @@ func (j *Job) Close() {
 
 // commandError returns the error for a COMMAND that has ended, with its exit code.
 func (j *Job) commandError(res guard.Result, err error) error {
-	by, typed := res.Signal, false
+	by := res.Signal
+	typed := false
 	if res.Foreground {
 		said := syscall.Signal(res.Code - 128) // also if COMMAND caught the signal
 		if typed = said == syscall.SIGINT || said == syscall.SIGQUIT; typed {
@@ -321,7 +328,8 @@ func (j *Job) release(held Hold) error {
 func (j *Job) follow(ctx context.Context, held Hold, known lockclient.Deadlines, g *guard.Guard, ctl Control) (lost, late, cancelled bool) {
 	look := time.NewTimer(j.lookPause(known, false))
 	defer look.Stop()
-	lose, done := held.Lost(), ctx.Done()
+	lose := held.Lost()
+	done := ctx.Done()
 	var kill time.Time // set when the lock is lost
 	var failure error  // of the first renewal, while they fail
 	for {
@@ -341,7 +349,8 @@ func (j *Job) follow(ctx context.Context, held Hold, known lockclient.Deadlines,
 				failure = err
 			}
 		case <-done:
-			cancelled, done = !lost, nil
+			cancelled = !lost
+			done = nil
 			timeout, _ := j.stopTimeout(stopOf(context.Cause(ctx)))
 			g.StopWithin(timeout, ctl.Terminated != nil && ctl.Terminated())
 		case <-lose:

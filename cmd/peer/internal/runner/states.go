@@ -99,7 +99,8 @@ func (s *states) put(st state) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	same := s.some && s.queue[0].key == st.key
-	s.some, s.queue = true, []state{st}
+	s.some = true
+	s.queue = []state{st}
 	if !same {
 		s.wake()
 	}
@@ -221,7 +222,8 @@ func (s *states) source(ctx context.Context, c *api.Client, o WatchOptions) iter
 					continue
 				}
 				if now, err := s.host.Client(); err == nil && now.Addr() != c.Addr() && s.host.UnreadHint() == "" {
-					c, moved = now, true
+					c = now
+					moved = true
 					break
 				}
 			}

@@ -90,7 +90,9 @@ func (w *watcher) run(ctx context.Context) error {
 				w.job.Out.Note("%s; event %s is given up after attempt %d", w.job.retryReason(err), now.key, runs)
 			}
 			runs = 0
-			known, failures, again = now.key, 0, nil
+			known = now.key
+			failures = 0
+			again = nil
 			w.states.done(now.key)
 		default:
 			pause := watchBackoff.Jittered(failures)
@@ -128,7 +130,8 @@ func (w *watcher) attempt(ctx context.Context, known string) (now state, ran boo
 			return now, false, err
 		}
 		defer out.w.Close()
-		j.Output, output = out.w, out.close
+		j.Output = out.w
+		output = out.close
 	}
 	defer j.Close()
 	var held Hold

@@ -32,7 +32,8 @@ func TestFeed(t *testing.T) {
 // What changes by itself, such as the load, does not run COMMAND again.
 func TestWatchIgnoresMeasurements(t *testing.T) {
 	t.Parallel()
-	one, other := 0.1, 0.2
+	one := 0.1
+	other := 0.2
 	first := api.ServiceInstance{Node: "a", Port: 80, Load: &one, RTTMS: &one, Local: &api.LocalService{}}
 	for change, edit := range map[string]func(*api.ServiceInstance){
 		"load":         func(i *api.ServiceInstance) { i.Load = &other },
