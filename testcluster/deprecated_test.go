@@ -1,0 +1,26 @@
+package testcluster
+
+import (
+	"bufio"
+	"io"
+	"testing"
+)
+
+// A test that uses the names of v0.3.0 still reaches a Redis over the simulated network.
+func TestDeprecatedNames(t *testing.T) {
+	Bubble(t, func(t *testing.T) {
+		network := NewNet(1, Wire)
+		redis := StartEmbedded(t, network.Host("10.0.0.1"))
+		conn, err := network.Host("10.0.0.2").DialContext(t.Context(), "tcp", redis.Addr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		if _, err := io.WriteString(conn, "*1\r\n$4\r\nPING\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		if reply, err := bufio.NewReader(conn).ReadString('\n'); reply != "+PONG\r\n" {
+			t.Errorf("got %q, %v; want PONG", reply, err)
+		}
+	})
+}
