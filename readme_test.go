@@ -25,8 +25,7 @@ import (
 
 // notRun are the README's lines that TestReadme leaves out, by their beginning, and why.
 var notRun = map[string]string{
-	"go test ./...":               "it would run this test again",
-	"a$ peer lock deploy -- sh -": "a session on four terminals, which TestLockSession in cmd/peer replays",
+	"go test ./...": "it would run this test again",
 }
 
 // daemons are the README's lines that do not end, by their beginning, each with a command
@@ -36,7 +35,7 @@ var daemons = map[string]string{
 	"peer agent ":           "peer health",
 	"peer watch ":           "grep 10.0.0.1 reload-nginx.ran",
 	"peer elect scheduler ": "test -e scheduler.ran",
-	"peer elect --shards ":  "true", // it waits for the agent; followReadme looks at it in the end
+	"peer elect --shards ":  "peer next --key anna mail | grep 10.0.0.1:90",
 }
 
 // readme is the code in README.md.
@@ -181,7 +180,7 @@ func TestReadme(t *testing.T) {
 
 // threeHosts makes this namespace host-a, and adds two more on a bridge.
 const threeHosts = `
-	mount --bind hosts /etc/hosts; mount -t tmpfs none /run; mount -t tmpfs none /var/lib
+	mount --bind hosts /etc/hosts; mount -t tmpfs none /run
 	echo host-a >/proc/sys/kernel/hostname
 	ip link set lo up; ip link add lan up type bridge; ip addr add 10.0.0.1/24 dev lan
 	n=2
@@ -192,9 +191,10 @@ const threeHosts = `
 		n=$((n + 1))
 	done`
 
-// onHost runs $LINE on the host $HOST.
+// onHost runs $LINE on the host $HOST, in a directory of its own with a copy of the gossip key.
 const onHost = `exec ip netns exec $HOST unshare --uts sh -ec '
-	echo $HOST >/proc/sys/kernel/hostname; mount -t tmpfs none /run; mount -t tmpfs none /var/lib; eval "$LINE"'`
+	echo $HOST >/proc/sys/kernel/hostname; mount -t tmpfs none /run; mkdir $HOST; cp -p gossip.key $HOST; cd $HOST
+	eval "$LINE"'`
 
 func followReadme(t *testing.T, dir string, r readme) {
 	if os.Getpid() != 1 {
@@ -234,7 +234,6 @@ func followReadme(t *testing.T, dir string, r readme) {
 		}
 	}
 	shell(t, dir, nil, "test -e deploy.sh.ran")
-	await(t, dir, command{line: "peer next --policy owner --key KEY mail | grep 10.0.0.1:90"})
 	if got, want := shell(t, dir, nil, "readme"), "10.0.0.1:8080\n200 OK\nREADY"; got != want {
 		t.Errorf("the Go code printed\n%s\nwant\n%s", got, want)
 	}

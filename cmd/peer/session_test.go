@@ -204,7 +204,7 @@ func (s *session) normal() string {
 	return sessionLease.ReplaceAllString(text, "${1}1s")
 }
 
-// What people see who lock on the command line. README.md shows pieces of it.
+// What people see who lock on the command line. The manual shows pieces of it.
 func TestLockSession(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -232,33 +232,31 @@ func TestLockSession(t *testing.T) {
 	if got != string(want) {
 		t.Errorf("it differs from %s, which -update writes anew. Got:\n%s", golden, got)
 	}
-	s.checkReadme(got)
+	s.checkManual(got)
 }
 
-// README.md shows lines of the session in their order.
-func (s *session) checkReadme(golden string) {
+// checkManual checks that the page on locking shows lines of the session in their order.
+func (s *session) checkManual(golden string) {
 	t := s.t
 	t.Helper()
-	b, err := os.ReadFile("../../README.md")
+	b, err := os.ReadFile("manual/locking.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(b), "\n## Distributed locks and leader election\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	_, shown, _ := strings.Cut(section, "```console\n")
+	_, shown, _ := strings.Cut(string(b), "```console\n")
 	shown, _, _ = strings.Cut(shown, "```")
 	rest := "\n" + golden
 	n := 0
 	for line := range strings.Lines(shown) {
 		_, after, ok := strings.Cut(rest, "\n"+line)
 		if !ok {
-			t.Errorf("README.md shows a line that the session does not have there: %s", line)
+			t.Errorf("locking.md shows a line that the session does not have there: %s", line)
 			continue
 		}
 		rest = "\n" + after
 		n = n + 1
 	}
 	if n < 10 {
-		t.Errorf("README.md shows %d lines of the session", n)
+		t.Errorf("locking.md shows %d lines of the session", n)
 	}
 }
