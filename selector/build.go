@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// A builder makes the rings of one selector. It is guarded by roster.mu; picks only read
+// A builder makes the rings of one selector. It is guarded by peerSet.mu; picks only read
 // the rings.
 type builder[T any] struct {
-	roster *roster[T]
+	roster *peerSet[T]
 	root   bool // of the selector that New returned
 	policy Policy
 	match  func(T) bool // nil matches all
@@ -16,7 +16,7 @@ type builder[T any] struct {
 }
 
 // rebuild publishes the rotation of s for the members as they are now, going on
-// from the one before. The caller holds roster.mu.
+// from the one before. The caller holds peerSet.mu.
 func (s *Selector[T]) rebuild() *ring[T] {
 	old := s.ring.Load()
 	next, from, follow := s.builder.build(old)
@@ -33,66 +33,66 @@ func (s *Selector[T]) publish(old, next *ring[T], from int, follow func(passed i
 
 // build makes the rotation that goes on from old, and what hand needs to know.
 func (b *builder[T]) build(old *ring[T]) (next *ring[T], from int, follow []int) {
-	x := b.roster
-	x.builds++
-	next = &ring[T]{version: x.version.Load(), known: len(x.seats)}
-	pool, rest := b.muster(old, next)
+	ps := b.roster
+	ps.builds++
+	next = &ring[T]{version: ps.version.Load(), known: len(ps.byID)}
+	pool, rest := b.classify(old, next)
 	for _, p := range pool {
-		p.pool = x.builds
+		p.pool = ps.builds
 	}
 
 	from = old.position()
 	stay := old.queue(from)
 	var left []*place[T]
 	for _, p := range stay {
-		if p.stays = x.builds; p.pool != x.builds {
+		if p.stays = ps.builds; p.pool != ps.builds {
 			left = append(left, p)
 		}
 	}
-	stay = slices.DeleteFunc(stay, func(p *place[T]) bool { return p.pool != x.builds })
+	stay = slices.DeleteFunc(stay, func(p *place[T]) bool { return p.pool != ps.builds })
 	var joined []*place[T]
 	for _, p := range pool {
-		if p.stays != x.builds {
+		if p.stays != ps.builds {
 			joined = append(joined, p)
 		}
 	}
 
 	next.pool = len(pool)
-	even := ration(pool)
+	even := allotPositions(pool)
 	if even {
 		next.size = len(pool)
-		next.places = b.weave(stay, joined)
+		next.places = b.interleave(stay, joined)
 	} else {
 		next.places = append(stay, joined...)
 	}
-	b.lay(next, append(next.places, rest...))
+	b.setPlaces(next, append(next.places, rest...))
 	if !even {
 		b.schedule(old, next, from, len(stay))
 	}
 	if b.policy == ByKey {
-		next.keys = x.layKeys(old, next, left)
+		next.keys = ps.buildHashRing(old, next, left)
 	}
 	if !b.root && old.size == 0 && next.size > 0 {
 		// Many views of few turns each would all begin with the first peer.
 		next.turn.Store(uint64(b.rand.IntN(next.size)))
 	}
-	b.ready(next)
-	return next, from, old.follow(next, from, x.builds)
+	b.setFastPaths(next)
+	return next, from, old.resumePositions(next, from, ps.builds)
 }
 
-// lay sets the peers of r.
-func (b *builder[T]) lay(r *ring[T], places []*place[T]) {
+// setPlaces sets the peers of r.
+func (b *builder[T]) setPlaces(r *ring[T], places []*place[T]) {
 	r.places, r.peers = places, make([]T, len(places), cap(places))
 	for i, p := range places {
 		r.peers[i], p.index = p.seat.peer, i
 		if b.root {
-			p.seat.first = p
+			p.seat.rootPlace = p
 		}
 	}
 }
 
-// ready sets what a rotation is picked from by.
-func (b *builder[T]) ready(r *ring[T]) {
+// setFastPaths sets what a rotation is picked from by.
+func (b *builder[T]) setFastPaths(r *ring[T]) {
 	if b.policy.draws() {
 		r.salt = b.rand.Uint64()
 	}
@@ -103,11 +103,11 @@ func (b *builder[T]) ready(r *ring[T]) {
 	}
 }
 
-// weave returns those that stay in their order, and among them the joined, each
+// interleave returns those that stay in their order, and among them the joined, each
 // interleaving as likely as any other. That makes a joiner's wait uniform over
 // the rotation, which is what gives a peer that comes and goes its fair share,
 // whatever its rhythm.
-func (b *builder[T]) weave(stay, joined []*place[T]) []*place[T] {
+func (b *builder[T]) interleave(stay, joined []*place[T]) []*place[T] {
 	if len(joined) == 0 {
 		return stay
 	}
@@ -134,12 +134,12 @@ func (r *ring[T]) queue(at int) []*place[T] {
 	return out
 }
 
-// follow returns, for each position of r from at on, the one in next that comes
+// resumePositions returns, for each position of r from at on, the one in next that comes
 // after the same turn of the same peer, as hand wants it.
-func (r *ring[T]) follow(next *ring[T], at int, build uint64) []int {
+func (r *ring[T]) resumePositions(next *ring[T], at int, build uint64) []int {
 	out := make([]int, r.size+1)
 	out[0] = next.position()
-	listed := next.list()
+	listed := next.positionsByPeer()
 	for k := range r.size {
 		p := r.places[r.owner(r.wrap(at, k))]
 		if p.pool != build {
@@ -156,9 +156,9 @@ func (r *ring[T]) follow(next *ring[T], at int, build uint64) []int {
 	return out
 }
 
-// list returns the positions of r grouped by peer, each group in the order of
+// positionsByPeer returns the positions of r grouped by peer, each group in the order of
 // the turns to come, or nil when each has one.
-func (r *ring[T]) list() []int {
+func (r *ring[T]) positionsByPeer() []int {
 	if r.slots == nil {
 		return nil
 	}

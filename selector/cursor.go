@@ -19,7 +19,7 @@ type Cursor[T any] struct {
 // follows later changes of the peers.
 func (s *Selector[T]) Cursor() *Cursor[T] {
 	c := &Cursor[T]{selector: s, ring: new(ring[T])}
-	c.move(s.fresh())
+	c.switchTo(s.fresh())
 	if n := c.ring.size; n > 0 {
 		c.at = rand.IntN(n)
 	}
@@ -38,12 +38,12 @@ func (c *Cursor[T]) Next() (T, error) {
 // next is Next at the end of a round, or when there is more to it than a turn.
 func (c *Cursor[T]) next() (T, error) {
 	if r := c.selector.fresh(); r != c.ring {
-		c.move(r)
+		c.switchTo(r)
 	}
 	r := c.ring
 	if r.size == 0 {
-		var nobody T
-		return nobody, r.none()
+		var zero T
+		return zero, r.none()
 	}
 	if c.at >= r.size {
 		c.at = 0
@@ -51,15 +51,15 @@ func (c *Cursor[T]) next() (T, error) {
 	at := c.at
 	c.at++
 	if r.cold {
-		at = c.selector.warm(r, at, rand.Uint64())
+		at = c.selector.applySlowStart(r, at, rand.Uint64())
 	}
 	return r.peers[r.owner(at)], nil
 }
 
-// move goes over to another rotation, to the next turn of the peer whose turn
+// switchTo goes over to another rotation, to the next turn of the peer whose turn
 // was next, or of the first after it that is still there. By weight that is the
 // next mark on the circle, where marks stay.
-func (c *Cursor[T]) move(to *ring[T]) {
+func (c *Cursor[T]) switchTo(to *ring[T]) {
 	old := c.ring
 	at := c.at
 	c.ring = to
@@ -72,10 +72,10 @@ func (c *Cursor[T]) move(to *ring[T]) {
 		at = 0
 	}
 	if old.counts != nil && to.counts != nil {
-		c.at = to.after(old.mark(at))
+		c.at = to.positionAfter(old.markBefore(at))
 		return
 	}
-	if i := to.turnOf(old.places[old.owner(at)]); i >= 0 { // as a rule it is still there
+	if i := to.positionOf(old.places[old.owner(at)]); i >= 0 { // as a rule it is still there
 		c.at = i
 		return
 	}
@@ -91,8 +91,8 @@ func (c *Cursor[T]) move(to *ring[T]) {
 	}
 }
 
-// turnOf returns the first position of p, -1 when it is not in the rotation.
-func (r *ring[T]) turnOf(p *place[T]) int {
+// positionOf returns the first position of p, -1 when it is not in the rotation.
+func (r *ring[T]) positionOf(p *place[T]) int {
 	for i := range r.size {
 		if r.places[r.owner(i)] == p {
 			return i

@@ -25,16 +25,16 @@ type Standing[T any] struct {
 // Fastest the next pick may be another one.
 func (s *Selector[T]) Explain(w Want) []Standing[T] {
 	r := s.fresh()
-	x := s.roster
-	x.mu.Lock()
-	defer x.mu.Unlock()
+	ps := s.roster
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
 	order := r.from(r.upcoming(w.Exclude))
 	if s.keyed(w) {
-		order = r.onCircle(w.Key, w.Exclude)
+		order = r.keyOrder(w.Key, w.Exclude)
 	}
-	now := x.now()
-	out := make([]Standing[T], 0, len(x.seats))
-	shown := make(map[*seat[T]]bool, len(r.places))
+	now := ps.now()
+	out := make([]Standing[T], 0, len(ps.byID))
+	shown := make(map[*peerState[T]]bool, len(r.places))
 	add := func(i int) *Standing[T] {
 		p := r.places[i]
 		shown[p.seat] = true
@@ -46,21 +46,21 @@ func (s *Selector[T]) Explain(w Want) []Standing[T] {
 	shares := r.shares(w.Exclude)
 	for i := range order {
 		st := add(i)
-		st.Rank, st.Share, st.Why = len(out)-1, shares[i], s.why(r, i, now)
+		st.Rank, st.Share, st.Why = len(out)-1, shares[i], s.reason(r, i, now)
 	}
 	for i := range r.from(0, 0, nil) {
 		if r.excludes(i, w.Exclude) {
 			add(i).Why = "excluded by the caller"
 		}
 	}
-	for _, c := range x.all() {
-		if shown[c] {
+	for _, state := range ps.all() {
+		if shown[state] {
 			continue
 		}
-		st := c.standing()
+		st := state.standing()
 		st.Tier = LastResort
 		st.Why = "does not match"
-		if c.id == x.cfg.Self && x.cfg.SelfRule == SelfNever {
+		if state.id == ps.cfg.Self && ps.cfg.SelfRule == SelfNever {
 			st.Why = "is this client itself, which is never handed out"
 		}
 		out = append(out, st)
@@ -68,13 +68,13 @@ func (s *Selector[T]) Explain(w Want) []Standing[T] {
 	return out
 }
 
-func (c *seat[T]) standing() Standing[T] {
+func (state *peerState[T]) standing() Standing[T] {
 	return Standing[T]{
-		Peer:    c.peer,
-		ID:      c.id,
+		Peer:    state.peer,
+		ID:      state.id,
 		Rank:    -1,
-		Latency: time.Duration(c.met.latency.mean()),
-		Strikes: int(c.met.strikes.Load()),
+		Latency: time.Duration(state.stats.latency.mean()),
+		Strikes: int(state.stats.consecutiveFailures.Load()),
 	}
 }
 
@@ -84,7 +84,7 @@ func (r *ring[T]) upcoming(exclude []string) (at int, t uint64, _ []string) {
 	if r.size == 0 {
 		return 0, t, exclude
 	}
-	for at = int(t % uint64(r.size)); r.others(exclude) && r.excludes(r.owner(at), exclude); at = r.wrap(at, 1) {
+	for at = int(t % uint64(r.size)); r.anyAllowed(exclude) && r.excludes(r.owner(at), exclude); at = r.wrap(at, 1) {
 		t++
 	}
 	return at, t, exclude
@@ -99,7 +99,7 @@ func (r *ring[T]) shares(exclude []string) []float64 {
 		case r.excludes(i, exclude):
 			continue
 		case r.keys != nil:
-			out[i] = float64(r.keys.shares[i])
+			out[i] = float64(r.keys.peerPoints[i])
 		case r.counts != nil:
 			out[i] = float64(r.counts[i])
 		default:
@@ -124,19 +124,19 @@ func (r *ring[T]) shares(exclude []string) []float64 {
 	return out
 }
 
-// why says in words why peer i of r is where it is. The caller holds roster.mu.
-func (s *Selector[T]) why(r *ring[T], i int, now time.Duration) string {
-	c := r.places[i].seat
-	x := s.roster
+// reason says in words why peer i of r is where it is. The caller holds peerSet.mu.
+func (s *Selector[T]) reason(r *ring[T], i int, now time.Duration) string {
+	state := r.places[i].seat
+	ps := s.roster
 	switch r.tier(i) {
 	case Cooling:
 		failed := "a failed request"
-		if n := c.met.strikes.Load(); n > 1 {
+		if n := state.stats.consecutiveFailures.Load(); n > 1 {
 			failed = fmt.Sprintf("%d failed requests in a row", n)
 		}
-		return fmt.Sprintf("cools down for %v after %s", (c.until - now).Round(time.Millisecond), failed)
+		return fmt.Sprintf("cools down for %v after %s", (state.coolUntil - now).Round(time.Millisecond), failed)
 	case LastResort:
-		if c.id == x.cfg.Self && x.cfg.SelfRule == SelfLast {
+		if state.id == ps.cfg.Self && ps.cfg.SelfRule == SelfLast {
 			return "is this client itself, the last resort"
 		}
 		return "stands by"
@@ -148,7 +148,7 @@ func (s *Selector[T]) why(r *ring[T], i int, now time.Duration) string {
 		return "live, but not at home"
 	}
 	switch {
-	case c.joined >= 0 && now-c.joined < x.cfg.SlowStart:
+	case state.joinedAt >= 0 && now-state.joinedAt < ps.cfg.SlowStart:
 		return "takes turns, slowly yet: it has just joined"
 	case s.policy == ByKey:
 		return "takes keys"

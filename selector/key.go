@@ -21,8 +21,8 @@ func (s *Selector[T]) NextFor(key string) (T, error) {
 	if i := s.byKey(r, key, nil); i >= 0 {
 		return r.peers[i], nil
 	}
-	var nobody T
-	return nobody, r.none()
+	var zero T
+	return zero, r.none()
 }
 
 // keyed says whether w is a question by key.
@@ -35,43 +35,43 @@ func (s *Selector[T]) byKey(r *ring[T], key string, exclude []string) int {
 	}
 	owner := r.keys.owner(key)
 	load := s.load.Load()
-	if len(exclude) == 0 && (load <= 0 || r.room(owner, load)) {
+	if len(exclude) == 0 && (load <= 0 || r.hasCapacity(owner, load)) {
 		return owner
 	}
-	full := -1 // the first that would do but for its load
+	overloaded := -1 // the first that would do but for its load
 	w := r.keys.walk(key)
-	for range probes * r.keys.all {
+	for range probes * r.keys.numPoints {
 		i := w.step()
 		if r.excludes(i, exclude) {
 			continue
 		}
-		if r.room(i, load) {
-			if full >= 0 && s.roster.failsMore(r.places[i].seat, r.places[full].seat) {
-				return full
+		if r.hasCapacity(i, load) {
+			if overloaded >= 0 && s.roster.failsMore(r.places[i].seat, r.places[overloaded].seat) {
+				return overloaded
 			}
 			return i
 		}
-		if full < 0 {
-			full = i
+		if overloaded < 0 {
+			overloaded = i
 		}
 	}
-	if full < 0 {
+	if overloaded < 0 {
 		for i := range r.rest(hash(keySeed, key), exclude) {
 			return i
 		}
 	}
-	return full
+	return overloaded
 }
 
-// room says whether peer i may have one more turn in hand when load are in hand
+// hasCapacity says whether peer i may have one more turn in hand when load are in hand
 // over all: whether with it it would stay within 5/4 of its share, rounded up.
-func (r *ring[T]) room(i int, load int64) bool {
-	return 4*int64(r.keys.all)*r.places[i].load.Load() < 5*(load+1)*int64(r.keys.shares[i])
+func (r *ring[T]) hasCapacity(i int, load int64) bool {
+	return 4*int64(r.keys.numPoints)*r.places[i].load.Load() < 5*(load+1)*int64(r.keys.peerPoints[i])
 }
 
-// onCircle yields the index of each peer once that is not excluded: those in the rotation
+// keyOrder yields the index of each peer once that is not excluded: those in the rotation
 // as their points come after that of key, then the others.
-func (r *ring[T]) onCircle(key string, exclude []string) iter.Seq[int] {
+func (r *ring[T]) keyOrder(key string, exclude []string) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		if r.pool > 0 {
 			seen := newBits(r.pool)
@@ -93,9 +93,9 @@ func (r *ring[T]) onCircle(key string, exclude []string) iter.Seq[int] {
 	}
 }
 
-// layKeys makes the circle of next from that of old, without the peers that left. The
-// caller holds x.mu.
-func (x *roster[T]) layKeys(old, next *ring[T], left []*place[T]) *circle {
+// buildHashRing makes the circle of next from that of old, without the peers that left. The
+// caller holds ps.mu.
+func (ps *peerSet[T]) buildHashRing(old, next *ring[T], left []*place[T]) *hashRing {
 	sum := 0.0
 	for i := range next.rotation(0) {
 		sum += float64(next.places[i].seat.weight)
@@ -104,34 +104,34 @@ func (x *roster[T]) layKeys(old, next *ring[T], left []*place[T]) *circle {
 	// when the mean weight passes 5.7, 45, 362 and so on.
 	mean := sum / float64(next.pool-next.gone)
 	unit := math.Exp2(3 * math.Floor((math.Log2(mean)+0.5)/3))
-	var gone []point
-	come := make([]point, 0, pointsEach*max(1, next.pool-old.pool))
-	give := func(p *place[T], points int) {
+	var removed []point
+	added := make([]point, 0, pointsPerPeer*max(1, next.pool-old.pool))
+	setPoints := func(p *place[T], points int) {
 		for k := points; k < p.points; k++ {
-			gone = append(gone, pointOf(p.seat.key, k, p.seat.number))
+			removed = append(removed, pointOf(p.seat.idHash, k, p.seat.number))
 		}
 		for k := p.points; k < points; k++ {
-			come = append(come, pointOf(p.seat.key, k, p.seat.number))
+			added = append(added, pointOf(p.seat.idHash, k, p.seat.number))
 		}
 		p.points = points
 	}
 	for _, p := range left {
-		give(p, 0)
+		setPoints(p, 0)
 	}
 	shares := make([]uint32, next.pool)
-	peers := make([]uint32, x.numbers)
+	peers := make([]uint32, ps.nextNumber)
 	for i := range next.rotation(0) {
 		p := next.places[i]
-		give(p, min(max(1, int(pointsEach*float64(p.seat.weight)/unit)), 100*pointsEach))
+		setPoints(p, min(max(1, int(pointsPerPeer*float64(p.seat.weight)/unit)), 100*pointsPerPeer))
 		shares[i] = uint32(p.points)
 		peers[p.seat.number] = uint32(i)
 	}
-	was := old.keys
-	if was == nil {
-		was = &circle{}
+	previous := old.keys
+	if previous == nil {
+		previous = &hashRing{}
 	}
-	c := was.with(gone, come)
-	c.peers = peers
-	c.shares = shares
+	c := previous.withChanges(removed, added)
+	c.peerIndex = peers
+	c.peerPoints = shares
 	return c
 }

@@ -9,13 +9,13 @@ import (
 // mark is a point on a circle of 2^64 steps that belongs to a peer: the weighted
 // rotation goes from mark to mark.
 type mark struct {
-	at  uint64
-	who uint32 // index among the peers
+	at   uint64
+	peer uint32 // index among the peers
 }
 
 // compareMarks orders them round the circle, and by who where they coincide.
 func compareMarks(a, b mark) int {
-	return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.who, b.who))
+	return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.peer, b.peer))
 }
 
 // sortMarks sorts marks that lie about evenly round the circle, in linear time:

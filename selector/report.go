@@ -25,13 +25,13 @@ import (
 // effect. At most [Config].MaxCooling of all peers cool down at a time, unless another
 // peer is known to work.
 func (s *Selector[T]) Report(peer T, err error, latency time.Duration) {
-	x := s.roster
-	id := x.cfg.ID(peer)
-	x.mu.Lock()
-	c := x.seats[id]
-	x.mu.Unlock()
-	if c != nil {
-		x.report(c, err, latency)
+	ps := s.roster
+	id := ps.cfg.ID(peer)
+	ps.mu.Lock()
+	state := ps.byID[id]
+	ps.mu.Unlock()
+	if state != nil {
+		ps.report(state, err, latency)
 	}
 }
 
@@ -43,142 +43,142 @@ func (s *Selector[T]) Tally(yield func(peer T, requests, failed int)) {
 		n, failed int64
 	}
 	var all []count
-	x := s.roster
-	x.mu.Lock()
-	for _, c := range x.all() {
-		failed := c.met.failed.Swap(0)
-		if n := c.met.requests.Swap(0); n > 0 {
-			all = append(all, count{c.peer, n, min(failed, n)})
+	ps := s.roster
+	ps.mu.Lock()
+	for _, state := range ps.all() {
+		failed := state.stats.failed.Swap(0)
+		if n := state.stats.requests.Swap(0); n > 0 {
+			all = append(all, count{state.peer, n, min(failed, n)})
 		}
 	}
-	x.mu.Unlock()
+	ps.mu.Unlock()
 	for _, c := range all {
 		yield(c.peer, int(c.n), int(c.failed))
 	}
 }
 
-func (x *roster[T]) report(c *seat[T], err error, latency time.Duration) {
-	now := max(x.now(), 1)
-	x.clock.Store(int64(now))
-	c.met.requests.Add(1)
-	c.met.count(err == nil)
+func (ps *peerSet[T]) report(state *peerState[T], err error, latency time.Duration) {
+	now := max(ps.now(), 1)
+	ps.clock.Store(int64(now))
+	state.stats.requests.Add(1)
+	state.stats.recordServed(err == nil)
 	if err != nil && !errors.Is(err, ErrRejected) {
-		c.met.failed.Add(1)
-		c.met.errors.add(1, now)
-		if x.cfg.Cooldown > 0 {
-			x.strike(c, now)
+		state.stats.failed.Add(1)
+		state.stats.errors.add(1, now)
+		if ps.cfg.Cooldown > 0 {
+			ps.recordFailure(state, now)
 		}
 		return
 	}
-	c.met.errors.add(0, now)
-	c.met.succeeded.Store(int64(now))
+	state.stats.errors.add(0, now)
+	state.stats.lastSuccess.Store(int64(now))
 	if latency > 0 {
 		took := float64(latency)
-		if x.latency.known() {
-			took = min(took, outlier*x.latency.mean())
+		if ps.latency.known() {
+			took = min(took, maxLatencyRatio*ps.latency.mean())
 		}
-		c.met.latency.add(took, now)
+		state.stats.latency.add(took, now)
 		if err == nil { // quick rejections must not make the usual latency look like overload
-			x.latency.add(took, now)
-			x.learn(now)
+			ps.latency.add(took, now)
+			ps.updateBaseline(now)
 		}
 	}
-	if c.met.strikes.Load() > 0 {
-		x.forgive(c, now)
+	if state.stats.consecutiveFailures.Load() > 0 {
+		ps.clearFailures(state, now)
 	}
 }
 
-// strike counts a failure and makes the peer cool down if it is no accident.
-func (x *roster[T]) strike(c *seat[T], now time.Duration) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.seats[c.id] != c || c.until > now {
+// recordFailure counts a failure and makes the peer cool down if it is no accident.
+func (ps *peerSet[T]) recordFailure(state *peerState[T], now time.Duration) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if ps.byID[state.id] != state || state.coolUntil > now {
 		return
 	}
-	n := c.met.strikes.Add(1)
-	if works := c.met.succeededWithin(memory, now); works && (x.strained() || c.met.accident(n, now)) {
+	n := state.stats.consecutiveFailures.Add(1)
+	if works := state.stats.succeededWithin(decayTime, now); works && (ps.strained() || state.stats.sporadic(n, now)) {
 		return
 	}
-	x.cooling = slices.DeleteFunc(x.cooling, func(c *seat[T]) bool { return c.until <= now })
-	most := int(x.cfg.MaxCooling * float64(len(x.seats)))
-	if len(x.cooling) >= most && !x.proven(now) {
-		x.release(most, now)
+	ps.cooling = slices.DeleteFunc(ps.cooling, func(state *peerState[T]) bool { return state.coolUntil <= now })
+	limit := int(ps.cfg.MaxCooling * float64(len(ps.byID)))
+	if len(ps.cooling) >= limit && !ps.anyHealthy(now) {
+		ps.releaseExcess(limit, now)
 		return
 	}
-	c.until = now + x.cfg.Cooldown<<min(c.rests, 5)
-	c.rests++
-	x.cooling = append(x.cooling, c)
-	x.version.Add(1)
-	x.first.rebuild()
+	state.coolUntil = now + ps.cfg.Cooldown<<min(state.cooldowns, 5)
+	state.cooldowns++
+	ps.cooling = append(ps.cooling, state)
+	ps.version.Add(1)
+	ps.root.rebuild()
 }
 
 // Strained reports whether the peers answer twice as slowly as usual, because they or the
 // servers behind them are overloaded. Then leave out requests that are not necessary.
 func (s *Selector[T]) Strained() bool { return s.roster.strained() }
 
-func (x *roster[T]) strained() bool { return x.latency.mean() > strain*x.usual.mean() }
+func (ps *peerSet[T]) strained() bool { return ps.latency.mean() > strainRatio*ps.baseline.mean() }
 
-// learn takes the latency as of now for the usual one: a lower one at once, and a higher
+// updateBaseline takes the latency as of now for the usual one: a lower one at once, and a higher
 // one over minutes.
-func (x *roster[T]) learn(now time.Duration) {
-	mean, usual := x.latency.mean(), x.usual.mean()
-	since := now - x.usual.last()
-	if few := x.latency.n.Load() < 100; few || mean < usual || since > habit {
-		since = habit
+func (ps *peerSet[T]) updateBaseline(now time.Duration) {
+	mean, usual := ps.latency.mean(), ps.baseline.mean()
+	since := now - ps.baseline.last()
+	if few := ps.latency.n.Load() < 100; few || mean < usual || since > baselineWindow {
+		since = baselineWindow
 	}
-	x.usual.set(usual+(mean-usual)*float64(since)/float64(habit), now)
+	ps.baseline.set(usual+(mean-usual)*float64(since)/float64(baselineWindow), now)
 }
 
 const (
-	// strain is how much slower than usual the peers answer when they have more to do
+	// strainRatio is how much slower than usual the peers answer when they have more to do
 	// than they can: at 85 % of what they can it is 1.4 times, and then it grows fast.
-	strain = 2
-	// habit is how long it takes until a latency is usual. It is longer than overload
+	strainRatio = 2
+	// baselineWindow is how long it takes until a latency is usual. It is longer than overload
 	// should last, and a lower latency is usual at once.
-	habit = 5 * time.Minute
+	baselineWindow = 5 * time.Minute
 )
 
-// release ends the cool-down of those that have cooled longest, until no more than
+// releaseExcess ends the cool-down of those that have cooled longest, until no more than
 // most are left: the one that was proven good, and carried their load, fails now
-// itself. The caller holds x.mu.
-func (x *roster[T]) release(most int, now time.Duration) {
-	if len(x.cooling) <= most {
+// itself. The caller holds ps.mu.
+func (ps *peerSet[T]) releaseExcess(limit int, now time.Duration) {
+	if len(ps.cooling) <= limit {
 		return
 	}
-	slices.SortFunc(x.cooling, func(a, b *seat[T]) int { return cmp.Compare(a.until, b.until) })
-	for _, c := range x.cooling[:len(x.cooling)-most] {
-		c.until = now
+	slices.SortFunc(ps.cooling, func(a, b *peerState[T]) int { return cmp.Compare(a.coolUntil, b.coolUntil) })
+	for _, state := range ps.cooling[:len(ps.cooling)-limit] {
+		state.coolUntil = now
 	}
-	x.cooling = slices.Delete(x.cooling, 0, len(x.cooling)-most)
-	x.version.Add(1)
-	x.first.rebuild()
+	ps.cooling = slices.Delete(ps.cooling, 0, len(ps.cooling)-limit)
+	ps.version.Add(1)
+	ps.root.rebuild()
 }
 
-// provenErrors is the share of errors below which a peer counts as proven good.
+// healthyErrorRate is the share of errors below which a peer counts as proven good.
 // When all err, none has so few.
-const provenErrors = 0.1
+const healthyErrorRate = 0.1
 
-// proven reports whether any peer is known to work. A peer whose last request failed is
-// not. The caller holds x.mu.
-func (x *roster[T]) proven(now time.Duration) bool {
-	return slices.ContainsFunc(x.all(), func(c *seat[T]) bool {
-		return c.met.strikes.Load() == 0 &&
-			c.met.succeededWithin(time.Second, now) && c.met.errors.mean() < provenErrors
+// anyHealthy reports whether any peer is known to work. A peer whose last request failed is
+// not. The caller holds ps.mu.
+func (ps *peerSet[T]) anyHealthy(now time.Duration) bool {
+	return slices.ContainsFunc(ps.all(), func(state *peerState[T]) bool {
+		return state.stats.consecutiveFailures.Load() == 0 &&
+			state.stats.succeededWithin(time.Second, now) && state.stats.errors.mean() < healthyErrorRate
 	})
 }
 
-// forgive ends a row of failures, and the cool-down with it.
-func (x *roster[T]) forgive(c *seat[T], now time.Duration) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	c.met.strikes.Store(0)
-	c.rests = 0
-	if c.until <= now {
+// clearFailures ends a row of failures, and the cool-down with it.
+func (ps *peerSet[T]) clearFailures(state *peerState[T], now time.Duration) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	state.stats.consecutiveFailures.Store(0)
+	state.cooldowns = 0
+	if state.coolUntil <= now {
 		return
 	}
-	c.until = 0
-	if x.seats[c.id] == c {
-		x.version.Add(1)
-		x.first.rebuild()
+	state.coolUntil = 0
+	if ps.byID[state.id] == state {
+		ps.version.Add(1)
+		ps.root.rebuild()
 	}
 }

@@ -65,10 +65,10 @@ func TestHandOver(t *testing.T) {
 
 // The same when peers come and go. Set and Change find the next turn in different ways.
 func TestHandOverChange(t *testing.T) {
-	t.Run("Change", func(t *testing.T) { handOverChange(t, (*builder[string]).edit) })
+	t.Run("Change", func(t *testing.T) { handOverChange(t, (*builder[string]).patch) })
 	t.Run("Set", func(t *testing.T) {
-		handOverChange(t, func(b *builder[string], old *ring[string], e edit[string]) (*ring[string], int, func(int) int) {
-			for _, c := range e.gone {
+		handOverChange(t, func(b *builder[string], old *ring[string], e delta[string]) (*ring[string], int, func(int) int) {
+			for _, c := range e.removed {
 				b.roster.leave(c)
 			}
 			next, from, follow := b.build(old)
@@ -77,7 +77,7 @@ func TestHandOverChange(t *testing.T) {
 	})
 }
 
-func handOverChange(t *testing.T, build func(*builder[string], *ring[string], edit[string]) (*ring[string], int, func(int) int)) {
+func handOverChange(t *testing.T, build func(*builder[string], *ring[string], delta[string]) (*ring[string], int, func(int) int)) {
 	for _, gone := range []string{"", "a", "b", "ac", "de", "abde", "eca"} {
 		for before := range 6 {
 			for during := range 12 {
@@ -100,15 +100,15 @@ func handOverChange(t *testing.T, build func(*builder[string], *ring[string], ed
 				want += turns(calm, 10)
 
 				got := turns(s, before)
-				var e edit[string]
+				var e delta[string]
 				for id := range strings.SplitSeq(gone, "") {
-					if c := s.roster.seats[id]; c != nil {
-						e.gone = append(e.gone, c)
+					if c := s.roster.byID[id]; c != nil {
+						e.removed = append(e.removed, c)
 					}
 				}
 				x := s.roster.join("x", false, 0) // it changes nothing between the others
-				s.roster.read(x, "x")
-				e.come = append(e.come, x)
+				s.roster.update(x, "x")
+				e.added = append(e.added, x)
 				old := s.ring.Load()
 				next, from, follow := build(&s.builder, old, e)
 				got += turns(s, during)
@@ -169,10 +169,10 @@ func TestAfterBillionsOfReports(t *testing.T) {
 func TestAfterBillionsOfFailures(t *testing.T) {
 	s := New(Config[string]{ID: func(p string) string { return p }})
 	s.Set([]string{"a", "b"})
-	met := &s.roster.seats["a"].met
-	met.strikes.Store(math.MaxInt32)
+	met := &s.roster.byID["a"].stats
+	met.consecutiveFailures.Store(math.MaxInt32)
 	s.Report("a", io.EOF, 0)
-	if n := met.strikes.Load(); n <= math.MaxInt32 {
+	if n := met.consecutiveFailures.Load(); n <= math.MaxInt32 {
 		t.Errorf("%d failures in a row", n)
 	}
 }
@@ -183,7 +183,7 @@ func TestSeatNumbersAreReused(t *testing.T) {
 	for i := range 10 {
 		s.Set([]string{fmt.Sprint(i)})
 	}
-	if n := s.roster.numbers; n != 2 {
+	if n := s.roster.nextNumber; n != 2 {
 		t.Errorf("got %d seat numbers for one peer and its successor, want 2", n)
 	}
 }

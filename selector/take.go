@@ -37,7 +37,7 @@ func (s *Selector[T]) Take(w Want) (Turn[T], error) {
 		var at int
 		var t uint64
 		r, at, t = s.choose(r, w.Exclude)
-		i = r.first(at, t, w.Exclude)
+		i = r.resolve(at, t, w.Exclude)
 	}
 	if i < 0 {
 		return Turn[T]{}, r.none()
@@ -70,7 +70,7 @@ func (s *Selector[T]) Order(w Want) iter.Seq2[T, Tier] {
 		r := s.fresh()
 		var order iter.Seq[int]
 		if s.keyed(w) {
-			order = r.onCircle(w.Key, w.Exclude)
+			order = r.keyOrder(w.Key, w.Exclude)
 		} else {
 			var at int
 			var t uint64
@@ -92,11 +92,11 @@ func (s *Selector[T]) Order(w Want) iter.Seq2[T, Tier] {
 func (s *Selector[T]) choose(r *ring[T], exclude []string) (_ *ring[T], at int, t uint64) {
 	for {
 		r, t = s.take(r)
-		at = s.chosen(r, t, exclude)
+		at = s.positionFor(r, t, exclude)
 		if r.cold {
-			at = s.warm(r, at, fold(t^mulA, mulC))
+			at = s.applySlowStart(r, at, fold(t^mulA, mulC))
 		}
-		if at < 0 || !r.excludes(r.owner(at), exclude) || !r.others(exclude) {
+		if at < 0 || !r.excludes(r.owner(at), exclude) || !r.anyAllowed(exclude) {
 			return r, at, t
 		}
 	}
@@ -106,29 +106,29 @@ func (s *Selector[T]) choose(r *ring[T], exclude []string) (_ *ring[T], at int, 
 // in a thousand gets that far.
 const maxPasses = 64
 
-// warm returns position at, unless the peer there has joined a moment ago and passes the
+// applySlowStart returns position at, unless the peer there has joined a moment ago and passes the
 // turn on: at first nine of ten, then ever fewer. The turn goes to a random position, whose
 // peer may pass it on too. So a new peer counts as a part of its weight.
-func (s *Selector[T]) warm(r *ring[T], at int, lots uint64) int {
-	x := s.roster
+func (s *Selector[T]) applySlowStart(r *ring[T], at int, random uint64) int {
+	ps := s.roster
 	for range maxPasses {
-		c := r.places[r.owner(at)].seat
-		if c.joined < 0 {
+		state := r.places[r.owner(at)].seat
+		if state.joinedAt < 0 {
 			break
 		}
-		age := x.now() - c.joined
-		if float64(lots>>11)/(1<<53) < 0.1+0.9*float64(age)/float64(x.cfg.SlowStart) {
+		age := ps.now() - state.joinedAt
+		if float64(random>>11)/(1<<53) < 0.1+0.9*float64(age)/float64(ps.cfg.SlowStart) {
 			break
 		}
-		at = draw(fold(lots, mulB), r.size)
-		lots = fold(lots^mulA, mulC)
+		at = draw(fold(random, mulB), r.size)
+		random = fold(random^mulA, mulC)
 	}
 	return at
 }
 
-// chosen returns the position that turn t of r falls on by the policy of s. Of several
+// positionFor returns the position that turn t of r falls on by the policy of s. Of several
 // that are drawn it is not that of an excluded peer, unless all are excluded.
-func (s *Selector[T]) chosen(r *ring[T], t uint64, exclude []string) int {
+func (s *Selector[T]) positionFor(r *ring[T], t uint64, exclude []string) int {
 	switch {
 	case r.size == 0:
 		return -1
@@ -137,18 +137,18 @@ func (s *Selector[T]) chosen(r *ring[T], t uint64, exclude []string) int {
 	}
 	// Drawn from the number of the turn: that costs less than a generator of
 	// random numbers, and gives the same picks for the same seed.
-	lots := fold(r.salt^t, mulB)
-	a := draw(lots, r.size)
+	random := fold(r.salt^t, mulB)
+	a := draw(random, r.size)
 	if s.policy == Random {
 		return a
 	}
-	b := r.wrap(a, 1+draw(lots<<32, r.size-1)) // another one, each as likely
+	b := r.wrap(a, 1+draw(random<<32, r.size-1)) // another one, each as likely
 	if s.policy == Fastest {
-		return s.fastest(r, exclude, a, b, draw(fold(lots, mulC), r.size))
+		return s.fastest(r, exclude, a, b, draw(fold(random, mulC), r.size))
 	}
 	i := r.owner(a)
 	j := r.owner(b)
-	if r.excludes(i, exclude) || !r.excludes(j, exclude) && r.work(j) < r.work(i) && !s.roster.failsMore(r.places[j].seat, r.places[i].seat) {
+	if r.excludes(i, exclude) || !r.excludes(j, exclude) && r.loadScore(j) < r.loadScore(i) && !s.roster.failsMore(r.places[j].seat, r.places[i].seat) {
 		a = b
 	}
 	return a
@@ -157,31 +157,31 @@ func (s *Selector[T]) chosen(r *ring[T], t uint64, exclude []string) int {
 // fastest returns the one of several positions whose peer has the least cost. A later
 // one does not win if it fails more.
 func (s *Selector[T]) fastest(r *ring[T], exclude []string, at ...int) int {
-	x := s.roster
-	now := time.Duration(x.clock.Load())
+	ps := s.roster
+	now := time.Duration(ps.clock.Load())
 	best, least := at[0], math.Inf(1)
-	var leader *seat[T] // at best
+	var bestPeer *peerState[T] // at best
 	for _, at := range at {
 		i := r.owner(at)
 		if r.excludes(i, exclude) {
 			continue
 		}
-		c := r.places[i].seat
-		if cost := x.cost(c, r.inHand(i), now); cost < least && (leader == nil || !x.failsMore(c, leader)) {
+		state := r.places[i].seat
+		if cost := ps.cost(state, r.inFlight(i), now); cost < least && (bestPeer == nil || !ps.failsMore(state, bestPeer)) {
 			best = at
 			least = cost
-			leader = c
+			bestPeer = state
 		}
 	}
 	return best
 }
 
 // draw makes a number below n of the first bits of lots.
-func draw(lots uint64, n int) int { return int((lots >> 32) * uint64(n) >> 32) }
+func draw(random uint64, n int) int { return int((random >> 32) * uint64(n) >> 32) }
 
-// inHand returns the turns of peer i in hand, for its share: one of twice the mean weight
+// inFlight returns the turns of peer i in hand, for its share: one of twice the mean weight
 // has half of what it has. Nothing else goes by weight here, as peers are drawn by it.
-func (r *ring[T]) inHand(i int) float64 {
+func (r *ring[T]) inFlight(i int) float64 {
 	n := float64(r.places[i].load.Load())
 	if r.counts != nil {
 		n *= float64(r.size) / float64(r.pool) / float64(r.counts[i])
@@ -189,11 +189,11 @@ func (r *ring[T]) inHand(i int) float64 {
 	return n
 }
 
-// work is the turns of peer i in hand, each of which takes the longer the busier the peer
+// loadScore is the turns of peer i in hand, each of which takes the longer the busier the peer
 // says it is, and what the next one would take on top.
-func (r *ring[T]) work(i int) float64 {
-	busy := r.places[i].seat.busy.load.get()
-	return r.inHand(i)*(1+busy) + busy
+func (r *ring[T]) loadScore(i int) float64 {
+	busy := r.places[i].seat.reported.load.get()
+	return r.inFlight(i)*(1+busy) + busy
 }
 
 // excludes says whether the caller does not want peer i.
@@ -201,8 +201,8 @@ func (r *ring[T]) excludes(i int, ids []string) bool {
 	return len(ids) > 0 && slices.Contains(ids, r.places[i].seat.id)
 }
 
-// others says whether any peer in the rotation is not excluded.
-func (r *ring[T]) others(exclude []string) bool {
+// anyAllowed says whether any peer in the rotation is not excluded.
+func (r *ring[T]) anyAllowed(exclude []string) bool {
 	for i := range r.rotation(0) {
 		if !r.excludes(i, exclude) {
 			return true
@@ -211,8 +211,8 @@ func (r *ring[T]) others(exclude []string) bool {
 	return false
 }
 
-// first returns the index of the peer that gets turn t, which fell on position at, or -1.
-func (r *ring[T]) first(at int, t uint64, exclude []string) int {
+// resolve returns the index of the peer that gets turn t, which fell on position at, or -1.
+func (r *ring[T]) resolve(at int, t uint64, exclude []string) int {
 	if at < 0 {
 		return -1
 	}

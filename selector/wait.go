@@ -26,11 +26,11 @@ func (s *Selector[T]) NextWait(ctx context.Context) (T, error) {
 }
 
 // changes returns a channel that the next Set or Change closes.
-func (x *roster[T]) changes() <-chan struct{} {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.changed == nil {
-		x.changed = make(chan struct{})
+func (ps *peerSet[T]) changes() <-chan struct{} {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if ps.changed == nil {
+		ps.changed = make(chan struct{})
 	}
-	return x.changed
+	return ps.changed
 }

@@ -13,12 +13,12 @@ import (
 //
 // A circle is never changed. The next one shares all of its pages in which no peer came
 // or went.
-type circle struct {
-	pages  []*page  // equal parts of the circle
-	shift  int      // leaves of a position its page
-	all    int      // points
-	peers  []uint32 // index among the peers, by seat number
-	shares []uint32 // points of each peer
+type hashRing struct {
+	pages      []*page  // equal parts of the circle
+	shift      int      // leaves of a position its page
+	numPoints  int      // points
+	peerIndex  []uint32 // index among the peers, by seat number
+	peerPoints []uint32 // points of each peer
 }
 
 // probes is how many places a key looks at, and pointsEach how many points a peer of
@@ -26,20 +26,20 @@ type circle struct {
 // 1/√(pointsEach·(2·probes-1)), which is 4 %: of a hundred, one has about a tenth more
 // than its share. With one probe it would take three times the points.
 const (
-	probes     = 2
-	pointsEach = 192
+	probes        = 2
+	pointsPerPeer = 192
 )
 
 // point is a position on the circle, whose last bits are the number of the seat that it
 // belongs to.
 type point uint64
 
-const seatBits = 24
+const numberBits = 24
 
 // position is where p lies. Every key has positions of the same kind.
-func (p point) position() uint64 { return uint64(p) &^ (1<<seatBits - 1) }
+func (p point) position() uint64 { return uint64(p) &^ (1<<numberBits - 1) }
 
-func (p point) seat() int { return int(p & (1<<seatBits - 1)) }
+func (p point) peerNumber() int { return int(p & (1<<numberBits - 1)) }
 
 // pointOf returns the k-th point of the peer with that key in the seat of that number.
 func pointOf(key uint64, k int, number uint32) point {
@@ -61,13 +61,13 @@ const (
 	pageSize = 48
 )
 
-func (c *circle) newPage(points []point) *page {
+func (c *hashRing) newPage(points []point) *page {
 	p := &page{}
 	c.fill(p, points)
 	return p
 }
 
-func (c *circle) fill(p *page, points []point) {
+func (c *hashRing) fill(p *page, points []point) {
 	p.points = points
 	i := 0
 	for part := range p.first {
@@ -79,45 +79,45 @@ func (c *circle) fill(p *page, points []point) {
 }
 
 // part is which part of its page position h lies in.
-func (c *circle) part(h uint64) int { return int(h << ((64 - c.shift) & 63) >> (64 - partBits)) }
+func (c *hashRing) part(h uint64) int { return int(h << ((64 - c.shift) & 63) >> (64 - partBits)) }
 
-// with returns the circle without the points of gone and with those of come.
-func (c *circle) with(gone, come []point) *circle {
-	next := &circle{shift: c.shift, all: c.all - len(gone) + len(come)}
-	if n := len(c.pages); next.all < n*pageSize/2 || next.all > n*pageSize*2 || len(gone)+len(come) > next.all/4 {
-		next.lay(c.pages, gone, come)
+// withChanges returns the circle without the points of gone and with those of come.
+func (c *hashRing) withChanges(removed, added []point) *hashRing {
+	next := &hashRing{shift: c.shift, numPoints: c.numPoints - len(removed) + len(added)}
+	if n := len(c.pages); next.numPoints < n*pageSize/2 || next.numPoints > n*pageSize*2 || len(removed)+len(added) > next.numPoints/4 {
+		next.repaginate(c.pages, removed, added)
 		return next
 	}
 	next.pages = slices.Clone(c.pages)
-	edit := func(at point, gone int, come ...point) {
+	edit := func(at point, removed int, added ...point) {
 		page := &next.pages[uint64(at)>>c.shift]
 		points := (*page).points
 		i, _ := slices.BinarySearch(points, at)
-		*page = c.newPage(slices.Concat(points[:i], come, points[i+gone:]))
+		*page = c.newPage(slices.Concat(points[:i], added, points[i+removed:]))
 	}
-	for _, p := range gone {
+	for _, p := range removed {
 		edit(p, 1)
 	}
-	for _, p := range come {
+	for _, p := range added {
 		edit(p, 0, p)
 	}
 	return next
 }
 
-// lay makes all pages of c anew, from those of the one before: it counts how many points
+// repaginate makes all pages of c anew, from those of the one before: it counts how many points
 // each has, and puts them side by side.
-func (c *circle) lay(old []*page, gone, come []point) {
-	slices.Sort(gone)
-	c.shift = 64 - max(1, bits.Len(uint(c.all/pageSize)))
+func (c *hashRing) repaginate(old []*page, removed, added []point) {
+	slices.Sort(removed)
+	c.shift = 64 - max(1, bits.Len(uint(c.numPoints/pageSize)))
 	each := func(yield func(point)) {
 		for _, page := range old {
 			for _, p := range page.points {
-				if _, left := slices.BinarySearch(gone, p); !left {
+				if _, left := slices.BinarySearch(removed, p); !left {
 					yield(p)
 				}
 			}
 		}
-		for _, p := range come {
+		for _, p := range added {
 			yield(p)
 		}
 	}
@@ -127,7 +127,7 @@ func (c *circle) lay(old []*page, gone, come []point) {
 	for i := range pages {
 		ends[i+1] += ends[i]
 	}
-	points := make([]point, c.all)
+	points := make([]point, c.numPoints)
 	each(func(p point) {
 		at := &ends[uint64(p)>>c.shift]
 		points[*at] = p
@@ -144,36 +144,36 @@ func (c *circle) lay(old []*page, gone, come []point) {
 	}
 }
 
-// spot is a point of a circle: the i-th of a page.
-type spot struct{ page, i int }
+// pointRef is a point of a circle: the i-th of a page.
+type pointRef struct{ page, i int }
 
 // find returns the first point at or after position h.
-func (c *circle) find(h uint64) spot {
-	s := spot{page: int(h >> c.shift)}
+func (c *hashRing) find(h uint64) pointRef {
+	s := pointRef{page: int(h >> c.shift)}
 	page := c.pages[s.page]
 	s.i = int(page.first[c.part(h)])
 	for s.i < len(page.points) && uint64(page.points[s.i]) < h {
 		s.i++
 	}
 	if s.i == len(page.points) {
-		return c.next(s)
+		return c.nextPageStart(s)
 	}
 	return s
 }
 
-// next returns the first point after the page of s.
-func (c *circle) next(s spot) spot {
+// nextPageStart returns the first point after the page of s.
+func (c *hashRing) nextPageStart(s pointRef) pointRef {
 	for {
 		if s.page++; s.page == len(c.pages) {
 			s.page = 0
 		}
 		if len(c.pages[s.page].points) > 0 {
-			return spot{page: s.page}
+			return pointRef{page: s.page}
 		}
 	}
 }
 
-func (c *circle) point(s spot) point { return c.pages[s.page].points[s.i] }
+func (c *hashRing) point(s pointRef) point { return c.pages[s.page].points[s.i] }
 
 // keySeed keeps the probes of keys apart from the points of peers so called.
 const keySeed = mulC
@@ -185,19 +185,19 @@ func probesOf(key string) (a, b uint64) {
 }
 
 // owner returns the peer that key belongs to.
-func (c *circle) owner(key string) int {
+func (c *hashRing) owner(key string) int {
 	a, b := probesOf(key)
-	p := c.first(a)
-	q := c.first(b)
+	p := c.firstPoint(a)
+	q := c.firstPoint(b)
 	if q.position()-b < p.position()-a {
 		p = q
 	}
-	return int(c.peers[p.seat()])
+	return int(c.peerIndex[p.peerNumber()])
 }
 
-// first is the point that find returns. It stands in the path of each pick: by way of
+// firstPoint is the point that find returns. It stands in the path of each pick: by way of
 // find a pick takes twice as long.
-func (c *circle) first(h uint64) point {
+func (c *hashRing) firstPoint(h uint64) point {
 	page := c.pages[h>>(c.shift&63)]
 	points := page.points
 	for i := int(page.first[c.part(h)]); i < len(points); i++ {
@@ -205,20 +205,20 @@ func (c *circle) first(h uint64) point {
 			return points[i]
 		}
 	}
-	return c.point(c.next(spot{page: int(h >> c.shift)}))
+	return c.point(c.nextPageStart(pointRef{page: int(h >> c.shift)}))
 }
 
-// walk goes over the points that follow the probes of a key, the closest first:
+// keyWalk goes over the points that follow the probes of a key, the closest first:
 // the peer that the key belongs to, then those to which it would go on.
-type walk struct {
-	circle *circle
+type keyWalk struct {
+	ring   *hashRing
 	probes [probes]uint64
-	next   [probes]spot
+	next   [probes]pointRef
 }
 
-func (c *circle) walk(key string) walk {
+func (c *hashRing) walk(key string) keyWalk {
 	a, b := probesOf(key)
-	w := walk{circle: c, probes: [probes]uint64{a, b}}
+	w := keyWalk{ring: c, probes: [probes]uint64{a, b}}
 	for i, h := range w.probes {
 		w.next[i] = c.find(h)
 	}
@@ -227,20 +227,20 @@ func (c *circle) walk(key string) walk {
 
 // step returns the next peer. Peers have several points and so come again; all
 // have come once each probe has gone round.
-func (w *walk) step() int {
+func (w *keyWalk) step() int {
 	k := 0
 	least := ^uint64(0)
 	for i, s := range w.next {
-		if way := w.circle.point(s).position() - w.probes[i]; way < least {
+		if distance := w.ring.point(s).position() - w.probes[i]; distance < least {
 			k = i
-			least = way
+			least = distance
 		}
 	}
 	s := w.next[k]
-	p := w.circle.point(s)
-	if s.i++; s.i == len(w.circle.pages[s.page].points) {
-		s = w.circle.next(s)
+	p := w.ring.point(s)
+	if s.i++; s.i == len(w.ring.pages[s.page].points) {
+		s = w.ring.nextPageStart(s)
 	}
 	w.next[k] = s
-	return int(w.circle.peers[p.seat()])
+	return int(w.ring.peerIndex[p.peerNumber()])
 }

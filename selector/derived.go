@@ -35,26 +35,26 @@ func (s *Selector[T]) With(p Policy) *Selector[T] {
 	return s.roster.derive(s.name+" with "+p.String(), p, s.builder.match)
 }
 
-// keep is how many derived selectors are remembered by name.
-const keep = 256
+// maxDerived is how many derived selectors are remembered by name.
+const maxDerived = 256
 
 // derive finds or makes the selector called name, and forgets the one that has
 // not been asked for longest when there are too many.
-func (x *roster[T]) derive(name string, p Policy, match func(T) bool) *Selector[T] {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	s := x.derived[name]
+func (ps *peerSet[T]) derive(name string, p Policy, match func(T) bool) *Selector[T] {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	s := ps.derived[name]
 	if s == nil {
-		if len(x.derived) >= keep {
-			oldest := slices.MinFunc(slices.Collect(maps.Values(x.derived)), func(a, b *Selector[T]) int {
+		if len(ps.derived) >= maxDerived {
+			oldest := slices.MinFunc(slices.Collect(maps.Values(ps.derived)), func(a, b *Selector[T]) int {
 				return cmp.Compare(a.asked, b.asked)
 			})
-			delete(x.derived, oldest.name)
+			delete(ps.derived, oldest.name)
 		}
-		s = x.selector(name, p, match)
-		x.derived[name] = s
+		s = ps.selector(name, p, match)
+		ps.derived[name] = s
 	}
-	x.asks++
-	s.asked = x.asks
+	ps.asks++
+	s.asked = ps.asks
 	return s
 }
