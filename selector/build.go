@@ -5,18 +5,21 @@ import (
 	"slices"
 )
 
-// A builder makes the rings of one selector. It is guarded by peerSet.mu; picks only read
-// the rings.
+// A builder builds the rings of one selector. A ring is an immutable snapshot of the rotation:
+// a cycle of positions, each of which belongs to a peer. A place is the entry of one peer,
+// which lasts from one ring to the next.
+//
+// A builder is guarded by peerSet.mu; picks only read the rings.
 type builder[T any] struct {
-	roster *peerSet[T]
-	root   bool // of the selector that New returned
+	roster *peerSet[T] // the peers to build from
+	root   bool        // the selector is the one that New returned
 	policy Policy
-	match  func(T) bool // nil matches all
+	match  func(T) bool // the filter; nil matches all peers
 	rand   *rand.Rand
 }
 
-// rebuild publishes the rotation of s for the members as they are now, going on
-// from the one before. The caller holds peerSet.mu.
+// rebuild builds and publishes a ring for the current peers, which continues the rotation of
+// the previous ring. The caller holds peerSet.mu.
 func (s *Selector[T]) rebuild() *ring[T] {
 	old := s.ring.Load()
 	next, from, follow := s.builder.build(old)
@@ -24,28 +27,32 @@ func (s *Selector[T]) rebuild() *ring[T] {
 	return next
 }
 
-// publish has next go on from old, as [ring.hand] does it.
+// publish replaces the ring old with next, without losing or repeating a turn. For from and
+// follow, see [ring.hand].
 func (s *Selector[T]) publish(old, next *ring[T], from int, follow func(passed int) int) {
 	old.hand(next, from, follow)
 	s.ring.Store(next)
 	old.heir.Store(nil)
 }
 
-// build makes the rotation that goes on from old, and what hand needs to know.
+// build returns the ring that continues the rotation of old. from is the position of old's next
+// turn. follow[k] is the position at which next resumes if concurrent picks have taken k more
+// turns from old.
 func (b *builder[T]) build(old *ring[T]) (next *ring[T], from int, follow []int) {
 	ps := b.roster
 	ps.builds++
 	next = &ring[T]{version: ps.version.Load(), known: len(ps.byID)}
 	pool, rest := b.classify(old, next)
 	for _, p := range pool {
-		p.pool = ps.builds
+		p.pool = ps.builds // marks p as in the new rotation
 	}
 
 	from = old.position()
 	stay := old.queue(from)
 	var left []*place[T]
 	for _, p := range stay {
-		if p.stays = ps.builds; p.pool != ps.builds {
+		p.stays = ps.builds // marks p as in the old rotation
+		if p.pool != ps.builds {
 			left = append(left, p)
 		}
 	}
@@ -73,25 +80,28 @@ func (b *builder[T]) build(old *ring[T]) (next *ring[T], from int, follow []int)
 		next.keys = ps.buildHashRing(old, next, left)
 	}
 	if !b.root && old.size == 0 && next.size > 0 {
-		// Many views of few turns each would all begin with the first peer.
+		// Start at a random position. Otherwise many derived selectors with few picks each
+		// would all favor the first peer.
 		next.turn.Store(uint64(b.rand.IntN(next.size)))
 	}
 	b.setFastPaths(next)
 	return next, from, old.resumePositions(next, from, ps.builds)
 }
 
-// setPlaces sets the peers of r.
+// setPlaces sets the places of r and the peers that correspond to them.
 func (b *builder[T]) setPlaces(r *ring[T], places []*place[T]) {
-	r.places, r.peers = places, make([]T, len(places), cap(places))
+	r.places = places
+	r.peers = make([]T, len(places), cap(places))
 	for i, p := range places {
-		r.peers[i], p.index = p.seat.peer, i
+		r.peers[i] = p.seat.peer
+		p.index = i
 		if b.root {
 			p.seat.rootPlace = p
 		}
 	}
 }
 
-// setFastPaths sets what a rotation is picked from by.
+// setFastPaths sets the fields that let a pick from r skip work, and the salt for random picks.
 func (b *builder[T]) setFastPaths(r *ring[T]) {
 	if b.policy.draws() {
 		r.salt = b.rand.Uint64()
@@ -103,10 +113,9 @@ func (b *builder[T]) setFastPaths(r *ring[T]) {
 	}
 }
 
-// interleave returns those that stay in their order, and among them the joined, each
-// interleaving as likely as any other. That makes a joiner's wait uniform over
-// the rotation, which is what gives a peer that comes and goes its fair share,
-// whatever its rhythm.
+// interleave merges joined into stay at random, keeping the order of both. Each interleaving is
+// equally likely. So a new peer's wait is uniform over the rotation, and a peer that comes and
+// goes gets its fair share whatever its timing.
 func (b *builder[T]) interleave(stay, joined []*place[T]) []*place[T] {
 	if len(joined) == 0 {
 		return stay
@@ -134,8 +143,8 @@ func (r *ring[T]) queue(at int) []*place[T] {
 	return out
 }
 
-// resumePositions returns, for each position of r from at on, the one in next that comes
-// after the same turn of the same peer, as hand wants it.
+// resumePositions returns, for each number of turns taken from r starting at position at, the
+// position at which next continues the rotation. build is the ID of next's build.
 func (r *ring[T]) resumePositions(next *ring[T], at int, build uint64) []int {
 	out := make([]int, r.size+1)
 	out[0] = next.position()
@@ -156,8 +165,9 @@ func (r *ring[T]) resumePositions(next *ring[T], at int, build uint64) []int {
 	return out
 }
 
-// positionsByPeer returns the positions of r grouped by peer, each group in the order of
-// the turns to come, or nil when each has one.
+// positionsByPeer returns the positions of r grouped by peer, each group in the order of its
+// upcoming turns. It sets place.first to the start of the peer's group. It returns nil if each
+// peer has one position.
 func (r *ring[T]) positionsByPeer() []int {
 	if r.slots == nil {
 		return nil

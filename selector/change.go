@@ -30,7 +30,7 @@ func (s *Selector[T]) Change(now []T, gone []string) {
 		ps.update(state, p)
 	}
 	if len(ps.joined) > len(ps.byID) {
-		ps.all() // forgets those that have left again
+		ps.all() // drops peers that have already left again, to bound ps.joined
 	}
 	ps.version.Add(1)
 	old := ps.root.ring.Load()
@@ -42,25 +42,40 @@ func (s *Selector[T]) Change(now []T, gone []string) {
 	ps.notifyWaiters()
 }
 
-// delta is what a Change does to a rotation.
+// delta lists the peers that one call of Change affects.
 type delta[T any] struct{ removed, updated, added []*peerState[T] }
 
-// patch makes the rotation that goes on from old after e, like build. It returns nil when
-// that takes more than to put some in or out: not all are live, or have one turn each. It
-// copies nothing but whose the turns are. So those that leave stay among the places and
-// peers until they are a fifth of them: then it is time to build anew.
-func (b *builder[T]) patch(old *ring[T], e delta[T]) (next *ring[T], from int, follow func(passed int) int) {
+// canPatch reports whether applying e to old only inserts and removes positions. That
+// requires all peers to be live and to have one position each.
+func (b *builder[T]) canPatch(old *ring[T], e delta[T]) bool {
 	ps := b.roster
-	if old.live != len(old.places) || old.counts != nil || old.gone > old.size/4 ||
-		old.due != 0 && ps.now() >= old.due || b.policy == Nearest || ps.cfg.Zone != nil ||
-		len(e.removed) >= old.size {
-		return nil, 0, nil
+	allLive := old.live == len(old.places)
+	weighted := old.counts != nil
+	tooManyStale := old.gone > old.size/4
+	expired := old.due != 0 && ps.now() >= old.due
+	byLocation := b.policy == Nearest || ps.cfg.Zone != nil
+	removesAll := len(e.removed) >= old.size
+	if !allLive || weighted || tooManyStale || expired || byLocation || removesAll {
+		return false
 	}
 	usesWeights := b.policy != RoundRobin && b.policy != ByKey
 	for _, state := range slices.Concat(e.removed, e.updated, e.added) {
-		if state.standby || state.id == ps.cfg.Self || usesWeights && float64(state.weight) != old.places[0].rate {
-			return nil, 0, nil
+		otherWeight := usesWeights && float64(state.weight) != old.places[0].rate
+		if state.standby || state.id == ps.cfg.Self || otherWeight {
+			return false
 		}
+	}
+	return true
+}
+
+// patch is a cheaper form of build: it returns the ring that results from applying e to old, or
+// nil if a full build is needed. It copies only the table that maps positions to peers. So
+// removed peers stay in ring.places and ring.peers as stale entries, until they are a fifth of
+// all entries and force a full build.
+func (b *builder[T]) patch(old *ring[T], e delta[T]) (next *ring[T], from int, follow func(passed int) int) {
+	ps := b.roster
+	if !b.canPatch(old, e) {
+		return nil, 0, nil
 	}
 
 	from = old.position()
@@ -68,13 +83,15 @@ func (b *builder[T]) patch(old *ring[T], e delta[T]) (next *ring[T], from int, f
 		version: ps.version.Load(), known: len(ps.byID), due: old.due, cold: old.cold,
 		places: old.places, peers: old.peers, slots: old.slotsFrom(from, len(e.added)),
 	}
-	// add appends to what old has, beyond its length: nobody reads there yet.
+	// add appends a peer and returns its index. The slices may share their arrays with old,
+	// which is safe because readers of old never look beyond its length.
 	add := func(state *peerState[T]) uint32 {
 		state.rootPlace.index = len(next.places)
-		next.places, next.peers = append(next.places, state.rootPlace), append(next.peers, state.peer)
+		next.places = append(next.places, state.rootPlace)
+		next.peers = append(next.peers, state.peer)
 		return uint32(state.rootPlace.index)
 	}
-	var removedAt, insertedAt []int // positions, each as of its turn
+	var removedAt, insertedAt []int // positions in next.slots at the time of each edit
 	var left []*place[T]
 	for _, state := range e.removed {
 		left = append(left, state.rootPlace)
@@ -98,7 +115,7 @@ func (b *builder[T]) patch(old *ring[T], e delta[T]) (next *ring[T], from int, f
 	}
 	next.size = len(next.slots)
 	if next.size <= maxFlatPeers {
-		places := make([]*place[T], next.size, next.size+8) // room for those of the next Change
+		places := make([]*place[T], next.size, next.size+8) // with room for the next Change
 		for i, k := range next.slots {
 			places[i] = next.places[k]
 		}
@@ -120,7 +137,7 @@ func (b *builder[T]) patch(old *ring[T], e delta[T]) (next *ring[T], from int, f
 				passed--
 			}
 		}
-		last := passed - 1 // the one that had the last turn, of those that stay
+		last := passed - 1 // position of the remaining peer that was picked last
 		for _, i := range insertedAt {
 			if i <= last {
 				last++
@@ -130,11 +147,12 @@ func (b *builder[T]) patch(old *ring[T], e delta[T]) (next *ring[T], from int, f
 	}
 }
 
-// maxFlatPeers is how many peers a Change still lays out in the order of their turns, as Set does:
-// a pick then takes a step less.
+// maxFlatPeers is the number of peers up to which Change stores them in rotation order, as Set
+// does. That saves each pick a lookup in ring.slots.
 const maxFlatPeers = 1000
 
-// slotsFrom returns whose the positions of r are from position at on, with room for more.
+// slotsFrom returns the peer index of each position of r, starting at position at. The result
+// has capacity for more additional positions.
 func (r *ring[T]) slotsFrom(at, more int) []uint32 {
 	out := make([]uint32, 0, r.size+more)
 	if r.slots != nil {

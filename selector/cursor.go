@@ -10,9 +10,9 @@ import "math/rand/v2"
 // Its methods must not be called by several goroutines at a time.
 type Cursor[T any] struct {
 	selector *Selector[T]
-	ring     *ring[T]
-	quick    []T // the peers, when their turns are equal and nothing falls due
-	at       int // position of the next turn
+	ring     *ring[T] // the snapshot of the rotation that at refers to
+	quick    []T      // ring.quick: the peers in order if the fast path applies, else empty
+	at       int      // position of the next turn
 }
 
 // Cursor returns a new cursor over the peers of s. It starts at a random place, and
@@ -35,7 +35,7 @@ func (c *Cursor[T]) Next() (T, error) {
 	return c.next()
 }
 
-// next is Next at the end of a round, or when there is more to it than a turn.
+// next is the slow path of Next: for the end of a round, a new ring, weights or slow start.
 func (c *Cursor[T]) next() (T, error) {
 	if r := c.selector.fresh(); r != c.ring {
 		c.switchTo(r)
@@ -56,9 +56,9 @@ func (c *Cursor[T]) next() (T, error) {
 	return r.peers[r.owner(at)], nil
 }
 
-// switchTo goes over to another rotation, to the next turn of the peer whose turn
-// was next, or of the first after it that is still there. By weight that is the
-// next mark on the circle, where marks stay.
+// switchTo moves the cursor to another ring without losing its place. It continues with the
+// peer that was next, or with the first later one that is still in the rotation. Between two
+// weighted rings it continues at the next mark, because marks survive a rebuild.
 func (c *Cursor[T]) switchTo(to *ring[T]) {
 	old := c.ring
 	at := c.at
@@ -75,7 +75,7 @@ func (c *Cursor[T]) switchTo(to *ring[T]) {
 		c.at = to.positionAfter(old.markBefore(at))
 		return
 	}
-	if i := to.positionOf(old.places[old.owner(at)]); i >= 0 { // as a rule it is still there
+	if i := to.positionOf(old.places[old.owner(at)]); i >= 0 { // the usual case
 		c.at = i
 		return
 	}
@@ -91,7 +91,7 @@ func (c *Cursor[T]) switchTo(to *ring[T]) {
 	}
 }
 
-// positionOf returns the first position of p, -1 when it is not in the rotation.
+// positionOf returns the first position of p, or -1 if p is not in the rotation.
 func (r *ring[T]) positionOf(p *place[T]) int {
 	for i := range r.size {
 		if r.places[r.owner(i)] == p {

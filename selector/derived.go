@@ -22,7 +22,7 @@ func (s *Selector[T]) Where(name string, match func(T) bool) *Selector[T] {
 	} else if outer != nil {
 		both = func(p T) bool { return outer(p) && match(p) }
 	}
-	// With its length, no name can pass for a chain of two.
+	// The length prefix keeps one name from colliding with a chain of two filters.
 	return s.roster.derive(s.name+" where "+strconv.Itoa(len(name))+":"+name, s.policy, both)
 }
 
@@ -35,11 +35,11 @@ func (s *Selector[T]) With(p Policy) *Selector[T] {
 	return s.roster.derive(s.name+" with "+p.String(), p, s.builder.match)
 }
 
-// maxDerived is how many derived selectors are remembered by name.
+// maxDerived is the number of derived selectors that are cached by name.
 const maxDerived = 256
 
-// derive finds or makes the selector called name, and forgets the one that has
-// not been asked for longest when there are too many.
+// derive returns the cached selector called name, or creates it. If the cache is full, it
+// evicts the least recently used selector.
 func (ps *peerSet[T]) derive(name string, p Policy, match func(T) bool) *Selector[T] {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()

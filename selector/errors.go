@@ -6,10 +6,10 @@ import (
 )
 
 var (
-	// ErrNoPeers: there are no peers.
+	// ErrNoPeers means that there are no peers.
 	ErrNoPeers = errors.New("selector: no peers")
-	// ErrNoMatch: there are peers, but none that may be picked. Such errors are
-	// *NoMatchErrors.
+	// ErrNoMatch means that there are peers, but none that may be picked. It is returned in a
+	// *NoMatchError.
 	ErrNoMatch = errors.New("selector: no peer matches")
 	// ErrRejected is for [Selector.Report] and [Turn.Done]: the peer answered with an error
 	// that may be the request's fault, such as "not found" or "too many requests". That counts
@@ -20,8 +20,8 @@ var (
 // NoMatchError says how many peers there are, and why none of them may be picked. It
 // unwraps to ErrNoMatch.
 type NoMatchError struct {
-	Peers    int // all
-	Matching int // those that match the filter and SelfRule; the caller excluded all of them
+	Peers    int // number of all peers
+	Matching int // peers that match the filter and SelfRule; the caller excluded them all
 }
 
 func (e *NoMatchError) Error() string {
@@ -33,7 +33,7 @@ func (e *NoMatchError) Error() string {
 
 func (e *NoMatchError) Unwrap() error { return ErrNoMatch }
 
-// none says why r has nobody to hand out.
+// none returns the error for a pick from r that found no peer.
 func (r *ring[T]) none() error {
 	if r.known == 0 {
 		return ErrNoPeers

@@ -13,7 +13,7 @@ type Standing[T any] struct {
 	// Rank is the position in the order of Selector.Order, from 0, or -1 if Order leaves
 	// the peer out.
 	Rank    int
-	Share   float64       // of the turns, 0 to 1; under ByKey of the keys
+	Share   float64       // share of the turns, or under ByKey of the keys; 0 to 1
 	Load    int           // unfinished turns
 	Latency time.Duration // moving average of the reported requests; 0 if there are none
 	Strikes int           // failures in a row
@@ -39,14 +39,17 @@ func (s *Selector[T]) Explain(w Want) []Standing[T] {
 		p := r.places[i]
 		shown[p.seat] = true
 		st := p.seat.standing()
-		st.Tier, st.Load = r.tier(i), int(p.load.Load())
+		st.Tier = r.tier(i)
+		st.Load = int(p.load.Load())
 		out = append(out, st)
 		return &out[len(out)-1]
 	}
 	shares := r.shares(w.Exclude)
 	for i := range order {
 		st := add(i)
-		st.Rank, st.Share, st.Why = len(out)-1, shares[i], s.reason(r, i, now)
+		st.Rank = len(out) - 1
+		st.Share = shares[i]
+		st.Why = s.reason(r, i, now)
 	}
 	for i := range r.from(0, 0, nil) {
 		if r.excludes(i, w.Exclude) {
@@ -78,19 +81,22 @@ func (state *peerState[T]) standing() Standing[T] {
 	}
 }
 
-// upcoming returns where the next turn of a caller falls, as from wants it.
+// upcoming returns the position and the number of the next turn whose peer is not excluded,
+// without taking the turn. Its results are the arguments for [ring.from].
 func (r *ring[T]) upcoming(exclude []string) (at int, t uint64, _ []string) {
 	t = r.turn.Load() &^ closed
 	if r.size == 0 {
 		return 0, t, exclude
 	}
-	for at = int(t % uint64(r.size)); r.anyAllowed(exclude) && r.excludes(r.owner(at), exclude); at = r.wrap(at, 1) {
+	at = int(t % uint64(r.size))
+	for r.anyAllowed(exclude) && r.excludes(r.owner(at), exclude) {
+		at = r.wrap(at, 1)
 		t++
 	}
 	return at, t, exclude
 }
 
-// shares returns what part of a caller's turns, or of the keys, each peer gets.
+// shares returns each peer's share of the turns or keys, by index in r.peers.
 func (r *ring[T]) shares(exclude []string) []float64 {
 	out := make([]float64, len(r.peers))
 	sum := 0.0
@@ -107,7 +113,8 @@ func (r *ring[T]) shares(exclude []string) []float64 {
 		}
 		sum += out[i]
 	}
-	if sum == 0 { // they go to the first tier of the others that is left
+	if sum == 0 {
+		// The whole rotation is excluded, so the best tier outside it gets the turns.
 		var tier Tier
 		for i := range r.rest(0, exclude) {
 			if sum > 0 && (r.tier(i) != tier || r.ordered(tier)) {
@@ -124,7 +131,7 @@ func (r *ring[T]) shares(exclude []string) []float64 {
 	return out
 }
 
-// reason says in words why peer i of r is where it is. The caller holds peerSet.mu.
+// reason returns Standing.Why for peer i of r. The caller holds peerSet.mu.
 func (s *Selector[T]) reason(r *ring[T], i int, now time.Duration) string {
 	state := r.places[i].seat
 	ps := s.roster

@@ -5,59 +5,58 @@ import (
 	"slices"
 )
 
-// circle says which peer a key belongs to: consistent hashing with more than one
-// probe (Appleton and O'Reilly, 2015). Each peer has some points on a circle of 2^64
-// steps, the same on every client; a key has [probes] of them, and belongs to the peer
-// whose point follows most closely on one. A peer that leaves gives up its keys to
-// many others, one that joins takes some from many, and no other key moves.
+// hashRing maps keys to peers by multi-probe consistent hashing (Appleton and O'Reilly, 2015).
+// Each peer has points on a ring of 2^64 positions, the same on every client. A key hashes to
+// [probes] positions, and belongs to the peer whose point follows one of them most closely. The
+// keys of a removed peer are spread over many others, a new peer takes keys from many, and no
+// other key moves.
 //
-// A circle is never changed. The next one shares all of its pages in which no peer came
-// or went.
+// A hashRing is immutable. Its successor shares all pages in which no point has changed.
 type hashRing struct {
-	pages      []*page  // equal parts of the circle
-	shift      int      // leaves of a position its page
-	numPoints  int      // points
-	peerIndex  []uint32 // index among the peers, by seat number
-	peerPoints []uint32 // points of each peer
+	pages      []*page  // equal ranges of the ring
+	shift      int      // position >> shift is the index of the page
+	numPoints  int      // in all pages
+	peerIndex  []uint32 // index in ring.peers, by peerState.number
+	peerPoints []uint32 // number of points, by index in ring.peers
 }
 
-// probes is how many places a key looks at, and pointsEach how many points a peer of
-// middling weight has. The shares of equal peers have a standard deviation of
-// 1/√(pointsEach·(2·probes-1)), which is 4 %: of a hundred, one has about a tenth more
-// than its share. With one probe it would take three times the points.
+// probes is the number of positions that a key hashes to, and pointsPerPeer the number of
+// points of a peer with a typical weight. The shares of equal peers have a standard deviation
+// of 1/√(pointsPerPeer·(2·probes-1)), which is 4 %: among a hundred peers, one has about a
+// tenth more than its share. One probe would need three times as many points.
 const (
 	probes        = 2
 	pointsPerPeer = 192
 )
 
-// point is a position on the circle, whose last bits are the number of the seat that it
-// belongs to.
+// point is a position on the ring. Its low numberBits bits hold the peerState.number of its
+// peer.
 type point uint64
 
 const numberBits = 24
 
-// position is where p lies. Every key has positions of the same kind.
+// position returns p without the peer's number. The probes of keys are masked in the same way.
 func (p point) position() uint64 { return uint64(p) &^ (1<<numberBits - 1) }
 
 func (p point) peerNumber() int { return int(p & (1<<numberBits - 1)) }
 
-// pointOf returns the k-th point of the peer with that key in the seat of that number.
+// pointOf returns the k-th point of the peer whose ID hashes to key and that has that number.
 func pointOf(key uint64, k int, number uint32) point {
 	return point(point(fold(key^mulA, uint64(k+1)*mulB)).position() | uint64(number))
 }
 
-// page is a part of the circle with its points, sorted. It is never changed.
+// page holds the sorted points in one range of the ring. It is immutable.
 type page struct {
-	// first[i] is the first point in the i-th of the equal parts of the page, or after it:
-	// from there it is a step or two to the one that is wanted.
+	// The page's range is divided into equal parts. first[i] is the index of the first point in
+	// or after part i, so that a search takes only a step or two from there.
 	first  [1 << partBits]uint8
 	points []point
 }
 
 const (
 	partBits = 5
-	// pageSize is how many points a page has on average, within a factor of two. With half
-	// of it a pick takes 8 % longer, and a Change among 10,000 peers 40 %.
+	// pageSize is the mean number of points in a page, within a factor of two. With half the
+	// size a pick takes 8 % longer, and a Change among 10,000 peers 40 % longer.
 	pageSize = 48
 )
 
@@ -67,6 +66,7 @@ func (c *hashRing) newPage(points []point) *page {
 	return p
 }
 
+// fill sets the points of p and computes its index p.first.
 func (c *hashRing) fill(p *page, points []point) {
 	p.points = points
 	i := 0
@@ -78,34 +78,42 @@ func (c *hashRing) fill(p *page, points []point) {
 	}
 }
 
-// part is which part of its page position h lies in.
-func (c *hashRing) part(h uint64) int { return int(h << ((64 - c.shift) & 63) >> (64 - partBits)) }
+// part returns the part of its page in which position h lies.
+func (c *hashRing) part(h uint64) int {
+	// The mask spares the compiler's check for shifts of 64 or more.
+	offsetInPage := h << ((64 - c.shift) & 63)
+	return int(offsetInPage >> (64 - partBits))
+}
 
-// withChanges returns the circle without the points of gone and with those of come.
+// withChanges returns a copy of c with points removed and added. The caller sets peerIndex and
+// peerPoints.
 func (c *hashRing) withChanges(removed, added []point) *hashRing {
 	next := &hashRing{shift: c.shift, numPoints: c.numPoints - len(removed) + len(added)}
-	if n := len(c.pages); next.numPoints < n*pageSize/2 || next.numPoints > n*pageSize*2 || len(removed)+len(added) > next.numPoints/4 {
+	idealPoints := len(c.pages) * pageSize
+	wrongPageCount := next.numPoints < idealPoints/2 || next.numPoints > idealPoints*2
+	manyChanges := len(removed)+len(added) > next.numPoints/4
+	if wrongPageCount || manyChanges {
 		next.repaginate(c.pages, removed, added)
 		return next
 	}
 	next.pages = slices.Clone(c.pages)
-	edit := func(at point, removed int, added ...point) {
+	splice := func(at point, deleteCount int, insert ...point) {
 		page := &next.pages[uint64(at)>>c.shift]
 		points := (*page).points
 		i, _ := slices.BinarySearch(points, at)
-		*page = c.newPage(slices.Concat(points[:i], added, points[i+removed:]))
+		*page = c.newPage(slices.Concat(points[:i], insert, points[i+deleteCount:]))
 	}
 	for _, p := range removed {
-		edit(p, 1)
+		splice(p, 1)
 	}
 	for _, p := range added {
-		edit(p, 0, p)
+		splice(p, 0, p)
 	}
 	return next
 }
 
-// repaginate makes all pages of c anew, from those of the one before: it counts how many points
-// each has, and puts them side by side.
+// repaginate builds all pages of c from the pages of the previous ring and the changes. It
+// distributes the points by a counting sort, so that all pages share one array.
 func (c *hashRing) repaginate(old []*page, removed, added []point) {
 	slices.Sort(removed)
 	c.shift = 64 - max(1, bits.Len(uint(c.numPoints/pageSize)))
@@ -144,7 +152,7 @@ func (c *hashRing) repaginate(old []*page, removed, added []point) {
 	}
 }
 
-// pointRef is a point of a circle: the i-th of a page.
+// pointRef locates a point: it is pages[page].points[i].
 type pointRef struct{ page, i int }
 
 // find returns the first point at or after position h.
@@ -161,10 +169,11 @@ func (c *hashRing) find(h uint64) pointRef {
 	return s
 }
 
-// nextPageStart returns the first point after the page of s.
+// nextPageStart returns the first point after the page of s, wrapping around at the end.
 func (c *hashRing) nextPageStart(s pointRef) pointRef {
 	for {
-		if s.page++; s.page == len(c.pages) {
+		s.page++
+		if s.page == len(c.pages) {
 			s.page = 0
 		}
 		if len(c.pages[s.page].points) > 0 {
@@ -175,7 +184,8 @@ func (c *hashRing) nextPageStart(s pointRef) pointRef {
 
 func (c *hashRing) point(s pointRef) point { return c.pages[s.page].points[s.i] }
 
-// keySeed keeps the probes of keys apart from the points of peers so called.
+// keySeed is the hash seed for keys. It differs from the seed for peer IDs, so that a key that
+// equals an ID is not related to that peer's points.
 const keySeed = mulC
 
 // probesOf returns the positions of a key.
@@ -184,7 +194,7 @@ func probesOf(key string) (a, b uint64) {
 	return point(h).position(), point(fold(h, mulB)).position()
 }
 
-// owner returns the peer that key belongs to.
+// owner returns the index in ring.peers of the peer that key belongs to.
 func (c *hashRing) owner(key string) int {
 	a, b := probesOf(key)
 	p := c.firstPoint(a)
@@ -195,8 +205,8 @@ func (c *hashRing) owner(key string) int {
 	return int(c.peerIndex[p.peerNumber()])
 }
 
-// firstPoint is the point that find returns. It stands in the path of each pick: by way of
-// find a pick takes twice as long.
+// firstPoint is a faster c.point(c.find(h)). It is on the path of each pick, which takes twice
+// as long with find.
 func (c *hashRing) firstPoint(h uint64) point {
 	page := c.pages[h>>(c.shift&63)]
 	points := page.points
@@ -208,8 +218,8 @@ func (c *hashRing) firstPoint(h uint64) point {
 	return c.point(c.nextPageStart(pointRef{page: int(h >> c.shift)}))
 }
 
-// keyWalk goes over the points that follow the probes of a key, the closest first:
-// the peer that the key belongs to, then those to which it would go on.
+// keyWalk iterates over the points that follow the probes of a key, the closest first. It
+// yields the key's owner, and then the peers that the key would fall back to.
 type keyWalk struct {
 	ring   *hashRing
 	probes [probes]uint64
@@ -225,8 +235,8 @@ func (c *hashRing) walk(key string) keyWalk {
 	return w
 }
 
-// step returns the next peer. Peers have several points and so come again; all
-// have come once each probe has gone round.
+// step returns the index of the next peer. A peer is returned once for each of its points. All
+// peers have been returned when each probe has gone around the ring.
 func (w *keyWalk) step() int {
 	k := 0
 	least := ^uint64(0)
@@ -238,7 +248,8 @@ func (w *keyWalk) step() int {
 	}
 	s := w.next[k]
 	p := w.ring.point(s)
-	if s.i++; s.i == len(w.ring.pages[s.page].points) {
+	s.i++
+	if s.i == len(w.ring.pages[s.page].points) {
 		s = w.ring.nextPageStart(s)
 	}
 	w.next[k] = s

@@ -25,20 +25,23 @@ func (s *Selector[T]) NextFor(key string) (T, error) {
 	return zero, r.none()
 }
 
-// keyed says whether w is a question by key.
+// keyed reports whether the pick for w goes by key.
 func (s *Selector[T]) keyed(w Want) bool { return s.policy == ByKey && w.Key != "" }
 
-// byKey returns the index of the peer for key that is not excluded, or -1.
+// byKey returns the index of the first peer for key that is not excluded and has capacity. It
+// falls back to an overloaded peer, then to a peer outside the rotation, and returns -1 if
+// there is none.
 func (s *Selector[T]) byKey(r *ring[T], key string, exclude []string) int {
 	if r.pool == 0 {
 		return -1
 	}
 	owner := r.keys.owner(key)
 	load := s.load.Load()
-	if len(exclude) == 0 && (load <= 0 || r.hasCapacity(owner, load)) {
+	ownerHasCapacity := load <= 0 || r.hasCapacity(owner, load)
+	if len(exclude) == 0 && ownerHasCapacity {
 		return owner
 	}
-	overloaded := -1 // the first that would do but for its load
+	overloaded := -1 // the first peer that was skipped only for its load
 	w := r.keys.walk(key)
 	for range probes * r.keys.numPoints {
 		i := w.step()
@@ -63,21 +66,26 @@ func (s *Selector[T]) byKey(r *ring[T], key string, exclude []string) int {
 	return overloaded
 }
 
-// hasCapacity says whether peer i may have one more turn in hand when load are in hand
-// over all: whether with it it would stay within 5/4 of its share, rounded up.
+// hasCapacity reports whether one more request keeps peer i within 5/4 of its share of the
+// requests in flight, rounded up. load is the number of requests in flight to all peers.
 func (r *ring[T]) hasCapacity(i int, load int64) bool {
-	return 4*int64(r.keys.numPoints)*r.places[i].load.Load() < 5*(load+1)*int64(r.keys.peerPoints[i])
+	peerLoad := r.places[i].load.Load()
+	peerPoints := int64(r.keys.peerPoints[i])
+	allPoints := int64(r.keys.numPoints)
+	// This is peerLoad < 5/4 * (load+1) * peerPoints/allPoints, without division.
+	return 4*allPoints*peerLoad < 5*(load+1)*peerPoints
 }
 
-// keyOrder yields the index of each peer once that is not excluded: those in the rotation
-// as their points come after that of key, then the others.
+// keyOrder yields the index of each peer that is not excluded, once: first the peers in the
+// rotation, in the order in which they follow key on the hash ring, and then the others.
 func (r *ring[T]) keyOrder(key string, exclude []string) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		if r.pool > 0 {
 			seen := newBits(r.pool)
 			w := r.keys.walk(key)
 			for left := r.pool - r.gone; left > 0; {
-				if i := w.step(); seen.add(i) {
+				i := w.step()
+				if isNew := seen.add(i); isNew {
 					if !r.excludes(i, exclude) && !yield(i) {
 						return
 					}
@@ -93,15 +101,16 @@ func (r *ring[T]) keyOrder(key string, exclude []string) iter.Seq[int] {
 	}
 }
 
-// buildHashRing makes the circle of next from that of old, without the peers that left. The
-// caller holds ps.mu.
+// buildHashRing returns the hash ring for next, derived from the hash ring of old. left lists
+// the peers that have left the rotation. The caller holds ps.mu.
 func (ps *peerSet[T]) buildHashRing(old, next *ring[T], left []*place[T]) *hashRing {
 	sum := 0.0
 	for i := range next.rotation(0) {
 		sum += float64(next.places[i].seat.weight)
 	}
-	// The keys of all peers move with the unit. So it is a power of eight, which changes only
-	// when the mean weight passes 5.7, 45, 362 and so on.
+	// unit is the weight that gets pointsPerPeer points. A change of it moves keys of all
+	// peers. So it is a power of eight, which changes only when the mean weight passes 5.7, 45,
+	// 362 and so on.
 	mean := sum / float64(next.pool-next.gone)
 	unit := math.Exp2(3 * math.Floor((math.Log2(mean)+0.5)/3))
 	var removed []point
@@ -122,7 +131,8 @@ func (ps *peerSet[T]) buildHashRing(old, next *ring[T], left []*place[T]) *hashR
 	peers := make([]uint32, ps.nextNumber)
 	for i := range next.rotation(0) {
 		p := next.places[i]
-		setPoints(p, min(max(1, int(pointsPerPeer*float64(p.seat.weight)/unit)), 100*pointsPerPeer))
+		points := int(pointsPerPeer * float64(p.seat.weight) / unit)
+		setPoints(p, min(max(1, points), 100*pointsPerPeer))
 		shares[i] = uint32(p.points)
 		peers[p.seat.number] = uint32(i)
 	}

@@ -6,15 +6,15 @@ import (
 	"sync/atomic"
 )
 
-// loadOutlierRatio is how many times the median a reported load must be to count under Fastest.
-// Followed more closely, all clients turn to the same idle peer at a time: in a simulation
-// at 85 % load a tenth of the requests failed by that.
+// loadOutlierRatio is the multiple of the median above which a reported load counts under
+// Fastest. If smaller differences count, all clients turn to the same idle peer at once: in a
+// simulation at 85 % load, that made a tenth of the requests fail.
 const loadOutlierRatio = 3
 
-// reportedLoad is what a peer says of itself.
+// reportedLoad is the load that a peer reports about itself, see [Selector.SetLoads].
 type reportedLoad struct {
-	load   atomicFloat // what it says, or the median of the others when it says nothing
-	excess atomicFloat // how many times the median it is, less one; 0 when that is not much
+	load   atomicFloat // the median of the other peers if this one reports none
+	excess atomicFloat // load/median - 1 if the load is an outlier, else 0
 }
 
 // atomicFloat is a float64 that is read without a lock.
@@ -38,7 +38,7 @@ func (s *Selector[T]) SetLoads(load func(T) (float64, bool)) {
 	valid := []float64{}
 	for i, state := range ps.all() {
 		l, ok := load(state.peer)
-		if !ok || !(l >= 0) || math.IsInf(l, 1) {
+		if !ok || !(l >= 0) || math.IsInf(l, 1) { // !(l >= 0) is also true for NaN
 			loads[i] = -1
 			continue
 		}
@@ -56,7 +56,7 @@ func (s *Selector[T]) SetLoads(load func(T) (float64, bool)) {
 		switch {
 		case l < 0:
 			l = median
-		case l > loadOutlierRatio*max(median, 0.1): // a tenth is next to idle
+		case l > loadOutlierRatio*max(median, 0.1): // a median below 0.1 is nearly idle
 			excess = l/max(median, 0.1) - 1
 		}
 		state.reported.load.set(l)

@@ -6,20 +6,20 @@ import (
 	"slices"
 )
 
-// mark is a point on a circle of 2^64 steps that belongs to a peer: the weighted
-// rotation goes from mark to mark.
+// mark is one turn of a peer in the weighted rotation. Marks lie on a circle of 2^64 steps, and
+// the rotation visits them in order.
 type mark struct {
-	at   uint64
-	peer uint32 // index among the peers
+	at   uint64 // position on the circle
+	peer uint32 // index in ring.peers
 }
 
-// compareMarks orders them round the circle, and by who where they coincide.
+// compareMarks orders marks by position, and then by peer.
 func compareMarks(a, b mark) int {
 	return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.peer, b.peer))
 }
 
-// sortMarks sorts marks that lie about evenly round the circle, in linear time:
-// each goes to the bucket of its first bits, and neighbours are put right after.
+// sortMarks sorts marks, in linear time if they are spread about evenly: a bucket sort by
+// position, followed by an insertion sort.
 func sortMarks(in []mark) []mark {
 	if len(in) < 2 {
 		return in
@@ -38,13 +38,14 @@ func sortMarks(in []mark) []mark {
 		out[starts[b]] = m
 		starts[b]++
 	}
-	// Most marks are where they belong; a few neighbours are not. Should they
-	// ever crowd in a few buckets, this is not the way.
+	// Only a few neighbors are still out of order. If the marks crowd into a few buckets, the
+	// insertion sort would be quadratic, so it gives way to a general sort.
 	moves := 0
 	for i := 1; i < len(out); i++ {
 		for j := i; j > 0 && compareMarks(out[j], out[j-1]) < 0; j-- {
 			out[j], out[j-1] = out[j-1], out[j]
-			if moves++; moves > 8*len(out) {
+			moves++
+			if moves > 8*len(out) {
 				slices.SortFunc(out, compareMarks)
 				return out
 			}
@@ -53,7 +54,7 @@ func sortMarks(in []mark) []mark {
 	return out
 }
 
-// bucket is which of n equal parts of the circle at lies in.
+// bucket returns in which of n equal parts of the circle the position at lies.
 func bucket(at, n uint64) uint64 {
 	b, _ := bits.Mul64(at, n)
 	return b

@@ -9,61 +9,63 @@ import (
 	"time"
 )
 
-// roster is who the peers are: what all selectors made from one another share.
+// peerSet holds the peers and their statistics. The selector that New returns (the root) shares
+// it with all selectors that Where and With derive from it.
 type peerSet[T any] struct {
 	cfg      Config[T]
 	seed     uint64
 	start    time.Time
-	version  atomic.Uint64 // moves when the members do, or who of them is cooling
-	latency  movingAverage // of all requests that succeeded
-	baseline movingAverage // the same over minutes
-	clock    atomic.Int64  // now, as of the last report: cheap to read
+	version  atomic.Uint64 // incremented when the peers change, or a cool-down begins or is cut short
+	latency  movingAverage // of all successful requests, in ns
+	baseline movingAverage // the usual latency in ns, see updateBaseline
+	clock    atomic.Int64  // the value of now at the last report; cheaper to read than the time
 
 	mu          sync.Mutex
 	byID        map[string]*peerState[T]
-	sorted      []*peerState[T] // the same, by rank, as all left them
-	joined      []*peerState[T] // since then
-	dirty       bool            // some have joined or left since then
-	setCalls    uint64          // how many there were
-	nextNumber  uint32          // of seats: all are below
-	freeNumbers []uint32        // those of seats that are no more
-	builds      uint64          // of rotations, to mark what belongs to one
-	cooling     []*peerState[T]
-	knownAtHome int           // peers known there, by SetHome
-	changed     chan struct{} // closed by the next Set; nil when nobody waits
-	root        *Selector[T]
-	derived     map[string]*Selector[T] // by name
-	asks        uint64                  // for one of these
+	sorted      []*peerState[T]         // the peers in rank order, as of the last call of all
+	joined      []*peerState[T]         // peers added since the last call of all
+	dirty       bool                    // peers were added or removed since the last call of all
+	setCalls    uint64                  // number of calls of Set
+	nextNumber  uint32                  // the lowest peerState.number that was never used
+	freeNumbers []uint32                // numbers of removed peers, for reuse
+	builds      uint64                  // number of ring builds; also the ID of the current build
+	cooling     []*peerState[T]         // peers in cool-down; may include expired ones
+	knownAtHome int                     // the argument of SetHome
+	changed     chan struct{}           // closed by the next Set or Change; nil without waiters
+	root        *Selector[T]            // the selector that New returned
+	derived     map[string]*Selector[T] // selectors from Where and With, by name
+	asks        uint64                  // number of lookups in derived; the clock for LRU eviction
 }
 
-// seat is one peer's membership, from the Set that first names it to the first
-// that does not.
+// peerState is the state of one peer, from the Set or Change that adds it to the one that
+// removes it. A peer that is added again gets a new peerState.
 type peerState[T any] struct {
 	id     string
-	idHash uint64 // the same on every client: where its keys are
+	idHash uint64 // the same on every client; determines the peer's points on the hash ring
 
-	stats    peerStats // needs no lock, nor does busy
+	stats    peerStats // stats and reported need no lock
 	reported reportedLoad
 
-	number uint32 // no other seat has it now
+	number uint32 // small and unique among the current peers
 
 	// The rest is guarded by peerSet.mu.
 	peer       T
-	rank       uint64 // orders the members, differently on each client
+	rank       uint64 // sort key of the peers; depends on the client's seed
 	weight     int
 	standby    bool
 	rtt        time.Duration
 	zone       string
-	lastSet    uint64        // the last that named it
-	left       bool          // it is no member any more
-	joinedAt   time.Duration // by peerSet.now; below 0 when not slowed
-	coolUntil  time.Duration // cooling
-	cooldowns  int           // how often it cooled down since its last success
-	rootPlace  *place[T]     // in the rotation of the first selector
-	buildPlace *place[T]     // of the rotation being built
-	build      uint64        // the one that here belongs to
+	lastSet    uint64        // peerSet.setCalls at the last Set that included the peer
+	left       bool          // the peer was removed
+	joinedAt   time.Duration // by peerSet.now; negative if slow start does not apply
+	coolUntil  time.Duration // end of the cool-down, by peerSet.now
+	cooldowns  int           // number of cool-downs since the last success
+	rootPlace  *place[T]     // the peer's entry in the root selector's ring
+	buildPlace *place[T]     // the peer's entry in the ring being built
+	build      uint64        // the build for which buildPlace is valid
 }
 
+// newRoster returns an empty peerSet.
 func newRoster[T any](cfg Config[T]) *peerSet[T] {
 	seed := rand.Uint64()
 	if cfg.Seed != "" {
@@ -78,14 +80,17 @@ func newRoster[T any](cfg Config[T]) *peerSet[T] {
 	}
 }
 
-// now counts from the start and does not step when the wall clock is set.
+// now returns the monotonic time since ps was created.
 func (ps *peerSet[T]) now() time.Duration { return time.Since(ps.start) }
 
-// selector makes one over x. An unnamed one is the first, which Set keeps up to
-// date; the others are made anew by the first pick after a change.
+// selector returns a new selector over ps. The empty name creates the root selector, which Set
+// rebuilds at once. The others are rebuilt by the first pick after a change.
 func (ps *peerSet[T]) selector(name string, p Policy, match func(T) bool) *Selector[T] {
 	s := &Selector[T]{roster: ps, name: name, policy: p}
-	s.builder = builder[T]{roster: ps, root: name == "", policy: p, match: match, rand: rand.New(rand.NewPCG(ps.seed, hash(ps.seed, name)))}
+	s.builder = builder[T]{
+		roster: ps, root: name == "", policy: p, match: match,
+		rand: rand.New(rand.NewPCG(ps.seed, hash(ps.seed, name))),
+	}
 	s.ring.Store(new(ring[T]))
 	if name == "" {
 		ps.root = s
@@ -118,7 +123,7 @@ func (s *Selector[T]) SetHome(known int) {
 	s.roster.knownAtHome = known
 }
 
-// notifyWaiters tells those that wait for a change. The caller holds ps.mu.
+// notifyWaiters wakes the callers of NextWait. The caller holds ps.mu.
 func (ps *peerSet[T]) notifyWaiters() {
 	if ps.changed != nil {
 		close(ps.changed)
@@ -126,8 +131,7 @@ func (ps *peerSet[T]) notifyWaiters() {
 	}
 }
 
-// replace finds or makes the seat of every peer, and unseats the others. The
-// caller holds ps.mu.
+// replace adds or updates each of peers, and removes all other peers. The caller holds ps.mu.
 func (ps *peerSet[T]) replace(peers []T) {
 	ps.setCalls++
 	now := ps.now()
@@ -149,7 +153,7 @@ func (ps *peerSet[T]) replace(peers []T) {
 	ps.cooling = slices.DeleteFunc(ps.cooling, hasLeft)
 }
 
-// all returns the members by rank. The caller holds ps.mu.
+// all returns the current peers, sorted by rank. The caller holds ps.mu.
 func (ps *peerSet[T]) all() []*peerState[T] {
 	if ps.dirty {
 		slices.SortFunc(ps.joined, byRank)
@@ -160,7 +164,7 @@ func (ps *peerSet[T]) all() []*peerState[T] {
 	return ps.sorted
 }
 
-// join makes the seat of a new peer, which starts slowly if slow.
+// join adds a peer. slowStart says whether Config.SlowStart applies to it.
 func (ps *peerSet[T]) join(id string, slowStart bool, now time.Duration) *peerState[T] {
 	state := &peerState[T]{id: id, idHash: hash(0, id), rank: hash(ps.seed, id), joinedAt: -1}
 	if slowStart && ps.cfg.SlowStart > 0 {
@@ -179,6 +183,7 @@ func (ps *peerSet[T]) join(id string, slowStart bool, now time.Duration) *peerSt
 	return state
 }
 
+// leave removes a peer. It stays in ps.sorted until the next call of all.
 func (ps *peerSet[T]) leave(state *peerState[T]) {
 	delete(ps.byID, state.id)
 	ps.freeNumbers = append(ps.freeNumbers, state.number)
@@ -210,14 +215,17 @@ func merge[E any](a, b []E, order func(E, E) int) []E {
 	return append(append(out, a...), b...)
 }
 
-// update takes what the rotation needs to know of a peer.
+// update stores p in state, with the attributes that the functions of Config return for it.
 func (ps *peerSet[T]) update(state *peerState[T], p T) {
 	state.peer = p
 	state.weight = 1
 	if ps.cfg.Weight != nil {
 		state.weight = ps.cfg.Weight(p)
 	}
-	state.standby = state.weight < 1 || ps.cfg.Standby != nil && ps.cfg.Standby(p)
+	state.standby = state.weight < 1
+	if !state.standby && ps.cfg.Standby != nil {
+		state.standby = ps.cfg.Standby(p)
+	}
 	state.weight = max(state.weight, 1)
 	if ps.cfg.RTT != nil {
 		state.rtt = ps.cfg.RTT(p)

@@ -62,25 +62,25 @@ func ParsePolicy(name string) (Policy, error) {
 type SelfRule int
 
 const (
-	// SelfIncluded: it is a peer like any other.
+	// SelfIncluded treats the client like any other peer.
 	SelfIncluded SelfRule = iota
-	// SelfLast: it is a last resort.
+	// SelfLast makes the client a last resort.
 	SelfLast
-	// SelfNever: it is never picked.
+	// SelfNever never picks the client.
 	SelfNever
 )
 
-// Tier says how fit a peer is. A peer is picked only if no peer of an earlier tier is
+// Tier is the priority class of a peer. A peer is picked only if no peer of an earlier tier is
 // left, or if the caller excludes all of them.
 type Tier int
 
 const (
-	// Live: nothing is known against it.
+	// Live is the tier of healthy peers.
 	Live Tier = iota
-	// Cooling: requests to it failed a short time ago, see [Selector.Report].
+	// Cooling is the tier of peers whose requests failed recently, see [Selector.Report].
 	Cooling
-	// LastResort: its weight is below 1, Config.Standby says so, or it is this client
-	// itself under SelfLast.
+	// LastResort is the tier of peers with a weight below 1, of peers for which Config.Standby
+	// returns true, and of the client itself under SelfLast.
 	LastResort
 )
 

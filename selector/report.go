@@ -57,8 +57,9 @@ func (s *Selector[T]) Tally(yield func(peer T, requests, failed int)) {
 	}
 }
 
+// report updates the statistics of a peer with one result, and starts or ends its cool-down.
 func (ps *peerSet[T]) report(state *peerState[T], err error, latency time.Duration) {
-	now := max(ps.now(), 1)
+	now := max(ps.now(), 1) // 0 means never in peerStats.lastSuccess
 	ps.clock.Store(int64(now))
 	state.stats.requests.Add(1)
 	state.stats.recordServed(err == nil)
@@ -88,7 +89,8 @@ func (ps *peerSet[T]) report(state *peerState[T], err error, latency time.Durati
 	}
 }
 
-// recordFailure counts a failure and makes the peer cool down if it is no accident.
+// recordFailure counts a consecutive failure, and starts a cool-down unless the failure may be
+// due to chance or overload, or too many peers are cooling down already.
 func (ps *peerSet[T]) recordFailure(state *peerState[T], now time.Duration) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -96,7 +98,8 @@ func (ps *peerSet[T]) recordFailure(state *peerState[T], now time.Duration) {
 		return
 	}
 	n := state.stats.consecutiveFailures.Add(1)
-	if works := state.stats.succeededWithin(decayTime, now); works && (ps.strained() || state.stats.sporadic(n, now)) {
+	succeededRecently := state.stats.succeededWithin(decayTime, now)
+	if succeededRecently && (ps.strained() || state.stats.sporadic(n, now)) {
 		return
 	}
 	ps.cooling = slices.DeleteFunc(ps.cooling, func(state *peerState[T]) bool { return state.coolUntil <= now })
@@ -105,7 +108,8 @@ func (ps *peerSet[T]) recordFailure(state *peerState[T], now time.Duration) {
 		ps.releaseExcess(limit, now)
 		return
 	}
-	state.coolUntil = now + ps.cfg.Cooldown<<min(state.cooldowns, 5)
+	doublings := min(state.cooldowns, 5)
+	state.coolUntil = now + ps.cfg.Cooldown<<doublings
 	state.cooldowns++
 	ps.cooling = append(ps.cooling, state)
 	ps.version.Add(1)
@@ -118,29 +122,31 @@ func (s *Selector[T]) Strained() bool { return s.roster.strained() }
 
 func (ps *peerSet[T]) strained() bool { return ps.latency.mean() > strainRatio*ps.baseline.mean() }
 
-// updateBaseline takes the latency as of now for the usual one: a lower one at once, and a higher
-// one over minutes.
+// updateBaseline moves the usual latency towards the current mean: at once if the mean is lower
+// or has few samples, and otherwise over baselineWindow.
 func (ps *peerSet[T]) updateBaseline(now time.Duration) {
-	mean, usual := ps.latency.mean(), ps.baseline.mean()
+	mean := ps.latency.mean()
+	usual := ps.baseline.mean()
 	since := now - ps.baseline.last()
-	if few := ps.latency.n.Load() < 100; few || mean < usual || since > baselineWindow {
+	fewSamples := ps.latency.n.Load() < 100
+	if fewSamples || mean < usual || since > baselineWindow {
 		since = baselineWindow
 	}
 	ps.baseline.set(usual+(mean-usual)*float64(since)/float64(baselineWindow), now)
 }
 
 const (
-	// strainRatio is how much slower than usual the peers answer when they have more to do
-	// than they can: at 85 % of what they can it is 1.4 times, and then it grows fast.
+	// strainRatio is the multiple of the usual latency above which the peers count as
+	// overloaded. At 85 % of their capacity the ratio is 1.4, and beyond that it grows fast.
 	strainRatio = 2
-	// baselineWindow is how long it takes until a latency is usual. It is longer than overload
-	// should last, and a lower latency is usual at once.
+	// baselineWindow is how long a higher latency takes to become the usual one. It is longer
+	// than an overload should last.
 	baselineWindow = 5 * time.Minute
 )
 
-// releaseExcess ends the cool-down of those that have cooled longest, until no more than
-// most are left: the one that was proven good, and carried their load, fails now
-// itself. The caller holds ps.mu.
+// releaseExcess ends the cool-downs that would expire first, until at most limit are left. The
+// limit may be exceeded while a healthy peer carries the load; this restores it when that peer
+// fails too. The caller holds ps.mu.
 func (ps *peerSet[T]) releaseExcess(limit int, now time.Duration) {
 	if len(ps.cooling) <= limit {
 		return
@@ -154,12 +160,12 @@ func (ps *peerSet[T]) releaseExcess(limit int, now time.Duration) {
 	ps.root.rebuild()
 }
 
-// healthyErrorRate is the share of errors below which a peer counts as proven good.
-// When all err, none has so few.
+// healthyErrorRate is the error rate below which a peer is known to work. When the fault
+// affects all peers, none has so low a rate.
 const healthyErrorRate = 0.1
 
-// anyHealthy reports whether any peer is known to work. A peer whose last request failed is
-// not. The caller holds ps.mu.
+// anyHealthy reports whether any peer is known to work: its last request succeeded, within the
+// last second, and its error rate is low. The caller holds ps.mu.
 func (ps *peerSet[T]) anyHealthy(now time.Duration) bool {
 	return slices.ContainsFunc(ps.all(), func(state *peerState[T]) bool {
 		return state.stats.consecutiveFailures.Load() == 0 &&
@@ -167,7 +173,7 @@ func (ps *peerSet[T]) anyHealthy(now time.Duration) bool {
 	})
 }
 
-// clearFailures ends a row of failures, and the cool-down with it.
+// clearFailures resets the peer's consecutive failures and ends its cool-down.
 func (ps *peerSet[T]) clearFailures(state *peerState[T], now time.Duration) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// subsetHeadroom is how much more than the mean a peer of a subset may get: a tenth. With
-// less, more clients move when one goes; with more, the load is less even.
+// subsetHeadroom is the fraction by which a peer's number of clients may exceed the mean. With
+// less, more clients move after a change; with more, the load is less even.
 const subsetHeadroom = 0.1
 
 // Subset returns the k peers that the client called self should use, so that not every
@@ -49,8 +49,8 @@ func Subset[T any](peers []T, id func(T) string, clients []string, self string, 
 			mine[m.peers[p]] = true
 		}
 	}
-	// In a small set the room that is left may be with peers that a client has already. It
-	// takes one that is full then.
+	// In a small set, only peers that the client already uses may have capacity left. The
+	// client then adds full peers, in its order of preference.
 	for own := (preferences{client: clientHashes[me]}); len(mine) < k; {
 		w, ok := own.nextCandidate(m.peers)
 		if !ok {
@@ -67,7 +67,7 @@ func Subset[T any](peers []T, id func(T) string, clients []string, self string, 
 	return out
 }
 
-// sortedHashes returns the hashes of names, sorted, each once.
+// sortedHashes returns the hashes of names, sorted and without duplicates.
 func sortedHashes(names []string) []uint64 {
 	out := make([]uint64, len(names))
 	for i, n := range names {
@@ -77,23 +77,24 @@ func sortedHashes(names []string) []uint64 {
 	return slices.Compact(out)
 }
 
-// matching is who uses whom, while it is being found.
+// matching is the state of the deferred acceptance algorithm that assigns clients to peers.
 type matching struct {
-	peers       []uint64
-	capacity    []int // clients of each peer
-	accepted    [][]proposal
-	preferences []preferences
+	peers       []uint64      // sorted hashes of the peers' IDs
+	capacity    []int         // maximum number of clients, by peer
+	accepted    [][]proposal  // by peer, best first
+	preferences []preferences // by client
 }
 
-// setCapacities sets how many clients each peer may have when there are pairs in all: the
-// mean and what is spare. Of a fraction some peers get one more, by their hash, so that
-// a mean that changes a little moves the limit of few.
+// setCapacities sets how many clients each peer may have, given the total number of client-peer
+// pairs: the mean plus the headroom. The hash of each peer decides whether a fraction is
+// rounded up, so that a small change of the mean changes few capacities.
 func (m *matching) setCapacities(pairs int) {
 	m.capacity = make([]int, len(m.peers))
 	for mean := (1 + subsetHeadroom) * float64(pairs) / float64(len(m.peers)); ; mean *= 1.01 {
 		sum := 0
 		for i, p := range m.peers {
-			m.capacity[i] = max(1, int(mean+float64(fold(p, mulC)>>11)/(1<<53)))
+			rounding := float64(fold(p, mulC)>>11) / (1 << 53) // uniform in [0, 1)
+			m.capacity[i] = max(1, int(mean+rounding))
 			sum += m.capacity[i]
 		}
 		if sum >= pairs {
@@ -102,32 +103,33 @@ func (m *matching) setCapacities(pairs int) {
 	}
 }
 
-// proposal is a client that a peer keeps: the lower its rank, the longer.
+// proposal is a client's request to use a peer. A full peer keeps the lowest ranks.
 type proposal struct {
 	rank   uint64
-	client int
+	client int // index in matching.preferences
 }
 
-// preferences is the order in which a client asks the peers, of which only the beginning
-// is sorted: few clients get far.
+// preferences is the order in which a client proposes to the peers. Only a prefix is computed,
+// because few clients need more.
 type preferences struct {
-	client uint64
-	ranked []candidate
-	next   int
+	client uint64      // hash of the client's name
+	ranked []candidate // the prefix computed so far
+	next   int         // index in ranked of the next peer to propose to
 }
 
+// candidate is a peer in a client's order of preference; a lower rank is better.
 type candidate struct {
 	rank uint64
-	peer int
+	peer int // index in matching.peers
 }
 
-// propose has client i ask one peer after the other until one keeps it, and then the
-// client that had to go in its place, and so on.
+// propose finds one more peer for client i: the client proposes to one peer after another until
+// one accepts. A client that is displaced by this goes on in the same way.
 func (m *matching) propose(i int) {
 	for i >= 0 {
 		w, ok := m.preferences[i].nextCandidate(m.peers)
 		if !ok {
-			return // where there is room left, it is with peers that it has already
+			return // only peers that the client already uses have capacity left
 		}
 		b := proposal{w.rank, i}
 		accepted := m.accepted[w.peer]
@@ -144,7 +146,7 @@ func (m *matching) propose(i int) {
 	}
 }
 
-// nextCandidate returns the next peer to ask.
+// nextCandidate returns the client's next preferred peer, or false if none is left.
 func (w *preferences) nextCandidate(peers []uint64) (candidate, bool) {
 	if w.next == len(peers) {
 		return candidate{}, false
@@ -156,8 +158,8 @@ func (w *preferences) nextCandidate(peers []uint64) (candidate, bool) {
 	return w.ranked[w.next-1], true
 }
 
-// rank finds the first peers of a client, about n: those whose rank is as low as that of
-// n among so many should be.
+// rank computes about the first n preferences. Ranks are uniform hashes, so it keeps the peers
+// whose rank is in the lowest n/len(peers) of the range.
 func (w *preferences) rank(peers []uint64, n int) {
 	limit := ^uint64(0)
 	if n < len(peers) {

@@ -85,10 +85,11 @@ func (s *Selector[T]) Order(w Want) iter.Seq2[T, Tier] {
 	}
 }
 
-// choose takes a turn and returns the position that the policy of s gives it, -1
-// when there is nobody, and its number. The ring may be a later one than r. When the peer
-// there is excluded it takes the next turn, until one falls on another peer, if any in the
-// rotation is left: the peer after an excluded one would get twice its share otherwise.
+// choose takes a turn from r, or from its successor if r was replaced meanwhile. It returns
+// that ring, the position that the policy selects (-1 if the ring is empty), and the number of
+// the turn. While the selected peer is excluded and another one in the rotation is not, it
+// takes further turns. Stepping to the next position instead would give the peer after an
+// excluded one twice its share.
 func (s *Selector[T]) choose(r *ring[T], exclude []string) (_ *ring[T], at int, t uint64) {
 	for {
 		r, t = s.take(r)
@@ -102,13 +103,13 @@ func (s *Selector[T]) choose(r *ring[T], exclude []string) (_ *ring[T], at int, 
 	}
 }
 
-// maxPasses bounds how often a turn is passed on. If all peers have just joined, one turn
-// in a thousand gets that far.
+// maxPasses bounds how often slow start passes one turn on. If all peers have just joined, one
+// turn in a thousand reaches the limit.
 const maxPasses = 64
 
-// applySlowStart returns position at, unless the peer there has joined a moment ago and passes the
-// turn on: at first nine of ten, then ever fewer. The turn goes to a random position, whose
-// peer may pass it on too. So a new peer counts as a part of its weight.
+// applySlowStart returns the position that gets a turn which fell on position at. A peer in
+// slow start passes turns on: at first nine of ten, then linearly fewer. Such a turn goes to a
+// random position, whose peer may pass it on too. random seeds these decisions.
 func (s *Selector[T]) applySlowStart(r *ring[T], at int, random uint64) int {
 	ps := s.roster
 	for range maxPasses {
@@ -117,7 +118,9 @@ func (s *Selector[T]) applySlowStart(r *ring[T], at int, random uint64) int {
 			break
 		}
 		age := ps.now() - state.joinedAt
-		if float64(random>>11)/(1<<53) < 0.1+0.9*float64(age)/float64(ps.cfg.SlowStart) {
+		acceptChance := 0.1 + 0.9*float64(age)/float64(ps.cfg.SlowStart)
+		uniform := float64(random>>11) / (1 << 53) // in [0, 1)
+		if uniform < acceptChance {
 			break
 		}
 		at = draw(fold(random, mulB), r.size)
@@ -126,8 +129,8 @@ func (s *Selector[T]) applySlowStart(r *ring[T], at int, random uint64) int {
 	return at
 }
 
-// positionFor returns the position that turn t of r falls on by the policy of s. Of several
-// that are drawn it is not that of an excluded peer, unless all are excluded.
+// positionFor returns the position that the policy of s selects for turn t of r, or -1 if r is
+// empty. Among several random candidates it prefers a peer that is not excluded.
 func (s *Selector[T]) positionFor(r *ring[T], t uint64, exclude []string) int {
 	switch {
 	case r.size == 0:
@@ -135,39 +138,46 @@ func (s *Selector[T]) positionFor(r *ring[T], t uint64, exclude []string) int {
 	case !s.policy.draws():
 		return int(t % uint64(r.size))
 	}
-	// Drawn from the number of the turn: that costs less than a generator of
-	// random numbers, and gives the same picks for the same seed.
+	// Hashing the turn's number is cheaper than a random number generator, and gives the same
+	// picks for the same seed.
 	random := fold(r.salt^t, mulB)
 	a := draw(random, r.size)
 	if s.policy == Random {
 		return a
 	}
-	b := r.wrap(a, 1+draw(random<<32, r.size-1)) // another one, each as likely
+	b := r.wrap(a, 1+draw(random<<32, r.size-1)) // uniform over the other positions
 	if s.policy == Fastest {
 		return s.fastest(r, exclude, a, b, draw(fold(random, mulC), r.size))
 	}
 	i := r.owner(a)
 	j := r.owner(b)
-	if r.excludes(i, exclude) || !r.excludes(j, exclude) && r.loadScore(j) < r.loadScore(i) && !s.roster.failsMore(r.places[j].seat, r.places[i].seat) {
-		a = b
+	if r.excludes(i, exclude) {
+		return b
+	}
+	lessLoaded := !r.excludes(j, exclude) && r.loadScore(j) < r.loadScore(i)
+	if lessLoaded && !s.roster.failsMore(r.places[j].seat, r.places[i].seat) {
+		return b
 	}
 	return a
 }
 
-// fastest returns the one of several positions whose peer has the least cost. A later
-// one does not win if it fails more.
+// fastest returns the position in at whose peer has the lowest expected cost. A later candidate
+// does not replace an earlier one if it fails more.
 func (s *Selector[T]) fastest(r *ring[T], exclude []string, at ...int) int {
 	ps := s.roster
 	now := time.Duration(ps.clock.Load())
-	best, least := at[0], math.Inf(1)
-	var bestPeer *peerState[T] // at best
+	best := at[0]
+	least := math.Inf(1)
+	var bestPeer *peerState[T]
 	for _, at := range at {
 		i := r.owner(at)
 		if r.excludes(i, exclude) {
 			continue
 		}
 		state := r.places[i].seat
-		if cost := ps.cost(state, r.inFlight(i), now); cost < least && (bestPeer == nil || !ps.failsMore(state, bestPeer)) {
+		cost := ps.cost(state, r.inFlight(i), now)
+		cheaper := cost < least
+		if cheaper && (bestPeer == nil || !ps.failsMore(state, bestPeer)) {
 			best = at
 			least = cost
 			bestPeer = state
@@ -176,11 +186,12 @@ func (s *Selector[T]) fastest(r *ring[T], exclude []string, at ...int) int {
 	return best
 }
 
-// draw makes a number below n of the first bits of lots.
+// draw maps the high 32 bits of random to a number in [0, n).
 func draw(random uint64, n int) int { return int((random >> 32) * uint64(n) >> 32) }
 
-// inFlight returns the turns of peer i in hand, for its share: one of twice the mean weight
-// has half of what it has. Nothing else goes by weight here, as peers are drawn by it.
+// inFlight returns the number of unfinished turns of peer i, divided by its weight relative to
+// the mean. Nothing else in the comparison is scaled, because candidates are already drawn by
+// weight.
 func (r *ring[T]) inFlight(i int) float64 {
 	n := float64(r.places[i].load.Load())
 	if r.counts != nil {
@@ -189,19 +200,19 @@ func (r *ring[T]) inFlight(i int) float64 {
 	return n
 }
 
-// loadScore is the turns of peer i in hand, each of which takes the longer the busier the peer
-// says it is, and what the next one would take on top.
+// loadScore returns the value that LeastLoaded minimizes: the requests in flight to peer i,
+// scaled up by the load that the peer reports, plus that load for the next request.
 func (r *ring[T]) loadScore(i int) float64 {
 	busy := r.places[i].seat.reported.load.get()
 	return r.inFlight(i)*(1+busy) + busy
 }
 
-// excludes says whether the caller does not want peer i.
+// excludes reports whether the ID of peer i is in ids.
 func (r *ring[T]) excludes(i int, ids []string) bool {
 	return len(ids) > 0 && slices.Contains(ids, r.places[i].seat.id)
 }
 
-// anyAllowed says whether any peer in the rotation is not excluded.
+// anyAllowed reports whether any peer in the rotation is not excluded.
 func (r *ring[T]) anyAllowed(exclude []string) bool {
 	for i := range r.rotation(0) {
 		if !r.excludes(i, exclude) {
@@ -211,7 +222,8 @@ func (r *ring[T]) anyAllowed(exclude []string) bool {
 	return false
 }
 
-// resolve returns the index of the peer that gets turn t, which fell on position at, or -1.
+// resolve returns the index of the peer for turn t, which fell on position at. If that peer is
+// excluded, it returns the first fallback peer that is not, or -1.
 func (r *ring[T]) resolve(at int, t uint64, exclude []string) int {
 	if at < 0 {
 		return -1

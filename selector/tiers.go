@@ -7,9 +7,10 @@ import (
 	"time"
 )
 
-// classify finds a place for every member that matches, and returns those that are
-// in the rotation, by rank, and the others in the order in which to try them
-// after. It sets the tiers of next and when it is due.
+// classify sorts the peers that match the filter into tiers, and returns their entries
+// (places), reusing the entries of old. pool holds the peers in the rotation, sorted by rank.
+// rest holds the fallback peers, in the order in which to try them. classify also sets the tier
+// boundaries of next and the time at which next must be rebuilt.
 func (b *builder[T]) classify(old, next *ring[T]) (pool, rest []*place[T]) {
 	ps := b.roster
 	now := ps.now()
@@ -82,15 +83,16 @@ func (b *builder[T]) classify(old, next *ring[T]) (pool, rest []*place[T]) {
 	return pool, rest
 }
 
-// dueBy notes that r must be made anew at t at the latest.
+// dueBy records that r must be rebuilt no later than t.
 func (r *ring[T]) dueBy(t time.Duration) {
 	if r.due == 0 || t < r.due {
 		r.due = t
 	}
 }
 
-// estimateHomePeers returns how many peers are at home of which home are set and match, if as large
-// a part of those that match is missing as of all.
+// estimateHomePeers estimates how many peers in the home zone match a filter, including the
+// failed ones that only SetHome counts. matching is the number of present peers that match. It
+// assumes that the same fraction is missing among them as in the whole zone.
 func (ps *peerSet[T]) estimateHomePeers(matching int) int {
 	present := 0
 	for _, state := range ps.all() {
@@ -101,21 +103,22 @@ func (ps *peerSet[T]) estimateHomePeers(matching int) int {
 	if ps.knownAtHome <= present || present == 0 {
 		return matching
 	}
-	return (matching*ps.knownAtHome + present - 1) / present
+	return (matching*ps.knownAtHome + present - 1) / present // rounded up
 }
 
-// splitByZone splits what is fit into those that take turns and those that come
-// after. home counts the peers at home whatever their tier.
+// splitByZone splits candidates into the rotation and the fallback peers, preferring the home
+// zone. home is the number of peers in that zone, in any tier. If too few candidates are at
+// home, all are in the rotation, with rates that give other zones the missing share.
 func (ps *peerSet[T]) splitByZone(candidates []*place[T], home int) (pool, rest []*place[T]) {
 	var local, remote []*place[T]
 	var localRate, remoteRate float64
 	for _, p := range candidates {
 		if p.seat.zone == ps.cfg.Home {
 			local = append(local, p)
-			localRate = localRate + p.rate
+			localRate += p.rate
 		} else {
 			remote = append(remote, p)
-			remoteRate = remoteRate + p.rate
+			remoteRate += p.rate
 		}
 	}
 	enough := ps.cfg.HomeEnough
@@ -134,12 +137,12 @@ func (ps *peerSet[T]) splitByZone(candidates []*place[T], home int) (pool, rest 
 	for _, p := range remote {
 		p.rate *= float64(enough-len(local)) * localRate
 	}
-	// By rank again, so that joiners are.
+	// Restore the rank order, which build relies on for new peers.
 	return merge(local, remote, func(a, b *place[T]) int { return byRank(a.seat, b.seat) }), nil
 }
 
-// splitByDistance splits what is fit by round trip: the nearest take turns, the others
-// come after in order.
+// splitByDistance splits candidates by round-trip time: the nearest form the rotation, and the
+// others are fallback peers, sorted by distance.
 func (ps *peerSet[T]) splitByDistance(candidates []*place[T], now time.Duration) (pool, rest []*place[T]) {
 	const unknown = math.MaxInt64
 	distanceOf := func(p *place[T]) time.Duration {
@@ -161,8 +164,10 @@ func (ps *peerSet[T]) splitByDistance(candidates []*place[T], now time.Duration)
 	}
 	margin := max(least/4, 250*time.Microsecond)
 	for _, p := range candidates {
-		// Where requests are all that measures, nobody is known who gets none.
-		if d := p.distance; d-least <= margin || d == unknown && ps.cfg.RTT == nil {
+		// Without Config.RTT only requests measure the distance, so a peer with an unknown
+		// distance must get some.
+		needsMeasuring := p.distance == unknown && ps.cfg.RTT == nil
+		if p.distance-least <= margin || needsMeasuring {
 			pool = append(pool, p)
 		} else {
 			rest = append(rest, p)

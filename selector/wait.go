@@ -9,7 +9,7 @@ import (
 // wraps that of Next and the cause of ctx.
 func (s *Selector[T]) NextWait(ctx context.Context) (T, error) {
 	if p, err := s.Next(); err == nil {
-		return p, nil // a pick must not wait for the mutex in changes
+		return p, nil // the fast path avoids the lock that peerSet.changes takes
 	}
 	for {
 		changed := s.roster.changes()

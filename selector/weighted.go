@@ -5,12 +5,13 @@ import (
 	"sort"
 )
 
-// slotsLimit bounds the positions of a weighted rotation of n peers: the memory
-// of it, and how far weights may lie apart.
+// slotsLimit returns the maximum number of positions in a weighted rotation of n peers. It
+// bounds the rotation's memory, and thereby the ratio between weights.
 func slotsLimit(n int) int { return max(4096, 8*n) }
 
-// allotPositions turns the rates of those in the rotation into whole numbers of
-// positions in one period. It says whether all are alike; then each has one.
+// allotPositions converts the rates of the peers in pool into whole numbers of positions per
+// rotation, in place.want. If all rates are equal, it sets nothing and returns true: each peer
+// then has one position.
 func allotPositions[T any](pool []*place[T]) (even bool) {
 	even = true
 	sum := 0.0
@@ -30,23 +31,25 @@ func allotPositions[T any](pool []*place[T]) (even bool) {
 	return false
 }
 
-// schedule gives the peers in next's rotation their positions: marks on a
-// circle, each peer's as far apart from one another as its share is small. A
-// peer that stays keeps its marks; when its share has changed, so has the
-// distance that is left to its next one, in proportion; one that is new starts
-// anywhere. The rotation goes on from where old stands.
+// schedule assigns the positions of the weighted ring next. Each peer has place.count evenly
+// spaced marks on a circle of 2^64 steps, the first at place.phase, and the rotation visits all
+// marks in order. It continues from position from of old.
+//
+// The first stay peers of next were also in old, and keep their marks. If the share of such a
+// peer has changed, the distance to its next mark is scaled in proportion. A new peer gets a
+// random phase.
 func (b *builder[T]) schedule(old, next *ring[T], from, stay int) {
 	at := old.markBefore(from)
 	n := 0
 	for k, p := range next.places[:next.pool] {
 		switch {
-		case k >= stay && stay > 0:
+		case k >= stay && stay > 0: // a new peer
 			p.phase = b.rand.Uint64()
-		case k >= stay:
+		case k >= stay: // all peers are new
 			p.phase = advance(at, evenOffset(k, next.pool, p.seat.rank), p.want)
-		case old.counts == nil:
+		case old.counts == nil: // the old ring was not weighted
 			p.phase = advance(at, evenOffset(k, stay, p.seat.rank), p.want)
-		case p.count != p.want:
+		case p.count != p.want: // the peer's share has changed
 			p.phase = advance(at, p.remaining(at), p.want)
 		}
 		p.count = p.want
@@ -69,7 +72,8 @@ func (b *builder[T]) schedule(old, next *ring[T], from, stay int) {
 	next.turn.Store(uint64(next.positionAfter(at)))
 }
 
-// markBefore is where on the circle the turn before position at fell.
+// markBefore returns the point on the circle of the turn before position at, or 0 if r is not
+// weighted.
 func (r *ring[T]) markBefore(at int) uint64 {
 	if r.counts == nil {
 		return 0
@@ -77,27 +81,28 @@ func (r *ring[T]) markBefore(at int) uint64 {
 	return r.marks[r.wrap(at, r.size-1)].at
 }
 
-// positionAfter is the position whose mark comes next after the point at of the circle.
+// positionAfter returns the position of the first mark after the point at on the circle.
 func (r *ring[T]) positionAfter(at uint64) int {
 	return sort.Search(r.size, func(i int) bool { return r.marks[i].at > at }) % r.size
 }
 
-// step is the distance from one mark of p to its next.
+// step returns the distance between two consecutive marks of p.
 func (p *place[T]) step() uint64 { return math.MaxUint64 / uint64(p.count) }
 
-// remaining is what is left of the way from one mark of p to its next, seen from at:
-// more than 0, and 1 when it has just had its turn.
+// remaining returns the distance from the point at to the next mark of p, as a fraction of p's
+// step. It is more than 0, and 1 if p has just had its turn.
 func (p *place[T]) remaining(at uint64) float64 {
-	next, step := p.phase, p.step()
+	next := p.phase
+	step := p.step()
 	if k := (at-p.phase)/step + 1; k < uint64(p.count) {
 		next += k * step
 	}
-	distance := next - at - 1 // of the whole circle, when it is 0 away
+	distance := next - at - 1 // one less, so that 0 wraps around to the whole circle
 	return min(1, (float64(distance)+1)/(1<<64)*float64(p.count))
 }
 
-// advance is the point that lies a part of the way between two of count marks
-// behind at.
+// advance returns the point that lies a fraction of one step after at, for a peer with count
+// marks.
 func advance(at uint64, fraction float64, count int) uint64 {
 	distance := fraction / float64(count) * (1 << 64)
 	if distance >= math.MaxUint64 {
@@ -106,8 +111,8 @@ func advance(at uint64, fraction float64, count int) uint64 {
 	return at + uint64(distance)
 }
 
-// evenOffset spreads n peers over the way between two marks; the rank of each keeps
-// their marks from falling together.
+// evenOffset returns the fraction of a step at which peer k of n starts, so that the peers are
+// spread evenly. A small jitter from rank keeps their marks from coinciding.
 func evenOffset(k, n int, rank uint64) float64 {
 	return (float64(k) + 0.5 + float64(rank)/(1<<66)) / float64(n)
 }
