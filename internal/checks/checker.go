@@ -52,10 +52,10 @@ type Status struct {
 // Goroutines: one per check, so that a target that does not answer delays no other check.
 // Close stops them and waits for them.
 type Checker struct {
-	cfg Config
-	ctx context.Context // done when Close begins
-	end context.CancelFunc
-	wg  sync.WaitGroup
+	cfg    Config
+	ctx    context.Context // done when Close begins
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
 
 	mu     sync.Mutex
 	checks map[string][]*check // of a service, in the order of Set
@@ -64,11 +64,11 @@ type Checker struct {
 
 // check is one check of a service. The Checker's mu guards status and streak.
 type check struct {
-	name   string
-	spec   Spec
-	ctx    context.Context
-	cancel context.CancelFunc
-	sign   chan struct{} // signals a call of Pass
+	name     string
+	spec     Spec
+	ctx      context.Context
+	cancel   context.CancelFunc
+	reported chan struct{} // signals a call of Pass
 
 	status Status
 	streak int // results in a row that are better than status.Health; negative if worse
@@ -86,7 +86,7 @@ func Start(cfg Config) *Checker {
 		cfg.Logger = hclog.NewNullLogger()
 	}
 	c := &Checker{cfg: cfg, checks: map[string][]*check{}}
-	c.ctx, c.end = context.WithCancel(context.Background())
+	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
 
@@ -106,22 +106,22 @@ func (c *Checker) Set(name string, specs ...Spec) error {
 	if c.closed {
 		return nil
 	}
-	before := c.checks[name]
-	old := before
-	var now []*check
+	previous := c.checks[name]
+	unmatched := previous
+	var current []*check
 	for _, s := range specs {
 		s = s.withDefaults()
-		if i := slices.IndexFunc(old, func(k *check) bool { return reflect.DeepEqual(k.spec, s) }); i >= 0 {
-			now = append(now, old[i])
-			old = slices.Concat(old[:i], old[i+1:])
+		if i := slices.IndexFunc(unmatched, func(chk *check) bool { return reflect.DeepEqual(chk.spec, s) }); i >= 0 {
+			current = append(current, unmatched[i])
+			unmatched = slices.Concat(unmatched[:i], unmatched[i+1:])
 		} else {
-			now = append(now, c.start(name, s, before))
+			current = append(current, c.start(name, s, previous))
 		}
 	}
-	for _, k := range old {
-		k.cancel()
+	for _, chk := range unmatched {
+		chk.cancel()
 	}
-	if c.checks[name] = now; len(now) == 0 {
+	if c.checks[name] = current; len(current) == 0 {
 		delete(c.checks, name)
 	}
 	return nil
@@ -129,25 +129,25 @@ func (c *Checker) Set(name string, specs ...Spec) error {
 
 // start starts a check of a service; before are the service's old checks. The caller holds
 // c.mu.
-func (c *Checker) start(name string, spec Spec, before []*check) *check {
-	k := &check{name: name, spec: spec, sign: make(chan struct{}, 1)}
-	k.ctx, k.cancel = context.WithCancel(c.ctx)
-	k.status = Status{Kind: spec.Kind(), Target: spec.Target(), Health: cmp.Or(spec.Initial, Critical), Output: "not checked yet", Since: time.Now()}
+func (c *Checker) start(name string, spec Spec, previous []*check) *check {
+	chk := &check{name: name, spec: spec, reported: make(chan struct{}, 1)}
+	chk.ctx, chk.cancel = context.WithCancel(c.ctx)
+	chk.status = Status{Kind: spec.Kind(), Target: spec.Target(), Health: cmp.Or(spec.Initial, Critical), Output: "not checked yet", Since: time.Now()}
 	if spec.TTL != 0 {
-		k.status.Output = "no report yet"
+		chk.status.Output = "no report yet"
 	}
 	var same []Status // of the same address and id
-	for _, b := range before {
+	for _, b := range previous {
 		if b.spec.address() == spec.address() && b.spec.ID == spec.ID {
 			same = append(same, b.status)
 		}
 	}
 	if len(same) > 0 && worst(same).Health != Critical {
-		k.status = worst(same)
-		k.status.Kind, k.status.Target = spec.Kind(), spec.Target()
+		chk.status = worst(same)
+		chk.status.Kind, chk.status.Target = spec.Kind(), spec.Target()
 	}
-	c.wg.Go(func() { c.watch(k) })
-	return k
+	c.wg.Go(func() { c.watch(chk) })
+	return chk
 }
 
 // Status returns the status of the worst check of the service called name, or false if it
@@ -165,8 +165,8 @@ func (c *Checker) All(name string) []Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var out []Status
-	for _, k := range c.checks[name] {
-		out = append(out, k.status)
+	for _, chk := range c.checks[name] {
+		out = append(out, chk.status)
 	}
 	return out
 }
@@ -197,33 +197,33 @@ func (c *Checker) report(name string, only int, health, output string, at time.T
 		c.mu.Unlock()
 		return ErrUnknown
 	}
-	ttl := false
+	hasTTLCheck := false
 	var changed []*check
-	for i, k := range c.checks[name] {
-		if k.spec.TTL == 0 || only >= 0 && i != only {
+	for i, chk := range c.checks[name] {
+		if chk.spec.TTL == 0 || only >= 0 && i != only {
 			continue
 		}
-		ttl = true
-		if age := time.Since(at); !at.IsZero() && (age < 0 || age >= k.spec.TTL || at.Before(k.status.Checked)) {
+		hasTTLCheck = true
+		if age := time.Since(at); !at.IsZero() && (age < 0 || age >= chk.spec.TTL || at.Before(chk.status.Checked)) {
 			continue
 		}
-		if k.become(health, output) {
-			changed = append(changed, k)
+		if chk.setHealth(health, output) {
+			changed = append(changed, chk)
 		}
 		if !at.IsZero() { // keeps the monotonic clock, so that a step of the wall clock changes nothing
-			k.status.Checked = k.status.Checked.Add(-time.Since(at))
+			chk.status.Checked = chk.status.Checked.Add(-time.Since(at))
 		}
 		select {
-		case k.sign <- struct{}{}:
+		case chk.reported <- struct{}{}:
 		default: // a signal is pending already
 		}
 	}
 	c.mu.Unlock()
-	if !ttl {
+	if !hasTTLCheck {
 		return ErrNotTTL
 	}
-	for _, k := range changed {
-		c.tell(k, health, output)
+	for _, chk := range changed {
+		c.notifyChange(chk, health, output)
 	}
 	return nil
 }
@@ -233,27 +233,27 @@ func (c *Checker) Close() {
 	c.mu.Lock()
 	c.closed = true
 	c.mu.Unlock()
-	c.end()
+	c.cancel()
 	c.wg.Wait()
 }
 
-func (c *Checker) watch(k *check) {
-	if k.spec.TTL != 0 {
-		c.watchTTL(k)
+func (c *Checker) watch(chk *check) {
+	if chk.spec.TTL != 0 {
+		c.watchTTL(chk)
 		return
 	}
 	// Probe soon: the service is out of rotation until the first result. But many checks are set
 	// together when an agent starts, so each gets a random delay that grows with their number.
-	wait := rand.N(min(k.spec.Interval/4, c.firstProbeWindow()) + 1)
-	starting, started := k.spec.Eager, time.Now()
+	wait := rand.N(min(chk.spec.Interval/4, c.firstProbeWindow()) + 1)
+	starting, started := chk.spec.Eager, time.Now()
 	if starting {
 		wait = 0
 	}
-	for sleep(k.ctx, wait) {
-		health, recorded := c.runProbe(k, starting)
+	for sleep(chk.ctx, wait) {
+		health, recorded := c.runProbe(chk, starting)
 		// A new random interval each time spreads the checks of hosts that started
 		// together.
-		wait = k.spec.Interval*9/10 + rand.N(k.spec.Interval/5+1) - time.Since(recorded)
+		wait = chk.spec.Interval*9/10 + rand.N(chk.spec.Interval/5+1) - time.Since(recorded)
 		if starting = starting && health == Critical; starting {
 			wait = min(wait, 10*time.Millisecond+time.Since(started)/8) // adds an eighth to the time of the start at most
 		}
@@ -270,15 +270,15 @@ func (c *Checker) firstProbeWindow() time.Duration {
 
 // runProbe probes once and records the result as soon as it is known. It returns the health, and
 // when it was recorded.
-func (c *Checker) runProbe(k *check, starting bool) (health string, recorded time.Time) {
+func (c *Checker) runProbe(chk *check, starting bool) (health string, recorded time.Time) {
 	began := time.Now()
 	var recordedOutput string
 	record := func(health, output string) {
-		c.take(k, health, output, time.Since(began), starting)
+		c.recordResult(chk, health, output, time.Since(began), starting)
 		recorded = time.Now()
 		recordedOutput = output
 	}
-	health, output := c.probe(k.ctx, k.spec, record)
+	health, output := c.probe(chk.ctx, chk.spec, record)
 	if recorded.IsZero() {
 		record(health, output)
 		return health, recorded
@@ -286,132 +286,132 @@ func (c *Checker) runProbe(k *check, starting bool) (health string, recorded tim
 	// The result counts once for Rise and Fall, so only its output is corrected.
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	k.status.Output = strings.Replace(k.status.Output, recordedOutput, output, 1)
+	chk.status.Output = strings.Replace(chk.status.Output, recordedOutput, output, 1)
 	return health, recorded
 }
 
-// take records the result of a probe, and reports a change of health. While the service is
+// recordResult records the result of a probe, and reports a change of health. While the service is
 // starting, Rise does not apply.
-func (c *Checker) take(k *check, health, output string, took time.Duration, starting bool) {
+func (c *Checker) recordResult(chk *check, health, output string, took time.Duration, starting bool) {
 	c.mu.Lock()
-	if k.ctx.Err() != nil {
+	if chk.ctx.Err() != nil {
 		c.mu.Unlock()
 		return
 	}
-	k.status.Took = took
-	first := k.status.Checked.IsZero()
-	changed := k.observe(health, output) || starting && k.become(health, output)
+	chk.status.Took = took
+	first := chk.status.Checked.IsZero()
+	changed := chk.observe(health, output) || starting && chk.setHealth(health, output)
 	c.mu.Unlock()
 	switch {
 	case changed:
-		c.tell(k, health, output)
+		c.notifyChange(chk, health, output)
 	case first: // the same health, but now with a reason
-		c.log(k, health, output)
+		c.log(chk, health, output)
 	}
 }
 
 // watchTTL makes a check of kind ttl critical when Pass was not called for the TTL.
-func (c *Checker) watchTTL(k *check) {
-	left := func() time.Duration {
+func (c *Checker) watchTTL(chk *check) {
+	remaining := func() time.Duration {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if k.status.Checked.IsZero() {
-			return k.spec.TTL
+		if chk.status.Checked.IsZero() {
+			return chk.spec.TTL
 		}
-		return k.spec.TTL - time.Since(k.status.Checked)
+		return chk.spec.TTL - time.Since(chk.status.Checked)
 	}
-	t := time.NewTimer(left())
+	t := time.NewTimer(remaining())
 	defer t.Stop()
 	for {
 		select {
-		case <-k.ctx.Done():
+		case <-chk.ctx.Done():
 			return
-		case <-k.sign:
-			t.Reset(left())
+		case <-chk.reported:
+			t.Reset(remaining())
 			continue
 		case <-t.C:
 		}
-		output := fmt.Sprintf("no report for %v", k.spec.TTL)
+		output := fmt.Sprintf("no report for %v", chk.spec.TTL)
 		c.mu.Lock()
 		// Pass may have been called just now, while the timer fired.
-		late := k.ctx.Err() == nil && (k.status.Checked.IsZero() || time.Since(k.status.Checked) >= k.spec.TTL)
-		changed := late && k.status.Health != Critical
-		if late {
-			k.status.Output = output
+		expired := chk.ctx.Err() == nil && (chk.status.Checked.IsZero() || time.Since(chk.status.Checked) >= chk.spec.TTL)
+		changed := expired && chk.status.Health != Critical
+		if expired {
+			chk.status.Output = output
 		}
 		if changed {
-			k.status.Health, k.status.Since = Critical, time.Now()
+			chk.status.Health, chk.status.Since = Critical, time.Now()
 		}
 		c.mu.Unlock()
 		if changed {
-			c.tell(k, Critical, output)
+			c.notifyChange(chk, Critical, output)
 		}
 	}
 }
 
-func (c *Checker) tell(k *check, health, output string) {
-	c.log(k, health, output)
-	c.cfg.OnChange(k.name)
+func (c *Checker) notifyChange(chk *check, health, output string) {
+	c.log(chk, health, output)
+	c.cfg.OnChange(chk.name)
 }
 
-func (c *Checker) log(k *check, health, output string) {
-	c.cfg.Logger.Info("health of a service", "service", k.name, "check", k.spec.Kind(), "state", health, "cause", output)
+func (c *Checker) log(chk *check, health, output string) {
+	c.cfg.Logger.Info("health of a service", "service", chk.name, "check", chk.spec.Kind(), "state", health, "cause", output)
 }
 
 // observe applies a result, with Rise and Fall, and reports whether the health changed.
 // The caller holds the Checker's mu.
-func (k *check) observe(health, output string) bool {
-	first := k.status.Checked.IsZero()
+func (chk *check) observe(health, output string) bool {
+	first := chk.status.Checked.IsZero()
 	switch {
 	case first:
-		return k.become(health, output)
-	case health == k.status.Health:
-		k.streak = 0
-		k.status.Checked = time.Now()
-		k.status.Output = output
+		return chk.setHealth(health, output)
+	case health == chk.status.Health:
+		chk.streak = 0
+		chk.status.Checked = time.Now()
+		chk.status.Output = output
 		return false
 	}
-	better := rank(health) < rank(k.status.Health)
-	if better != (k.streak > 0) {
-		k.streak = 0
+	better := severity(health) < severity(chk.status.Health)
+	if better != (chk.streak > 0) {
+		chk.streak = 0
 	}
-	need := k.spec.Fall
+	need := chk.spec.Fall
 	if better {
-		k.streak++
-		need = k.spec.Rise
+		chk.streak++
+		need = chk.spec.Rise
 	} else {
-		k.streak--
+		chk.streak--
 	}
-	n := max(k.streak, -k.streak)
+	n := max(chk.streak, -chk.streak)
 	if n >= need {
-		return k.become(health, output)
+		return chk.setHealth(health, output)
 	}
-	k.status.Checked = time.Now()
-	k.status.Output = fmt.Sprintf("%s (%d of %d)", output, n, need)
+	chk.status.Checked = time.Now()
+	chk.status.Output = fmt.Sprintf("%s (%d of %d)", output, n, need)
 	return false
 }
 
-// become sets the health and reports whether it changed. The caller holds the Checker's
+// setHealth sets the health and reports whether it changed. The caller holds the Checker's
 // mu.
-func (k *check) become(health, output string) bool {
+func (chk *check) setHealth(health, output string) bool {
 	now := time.Now()
-	k.streak = 0
-	k.status.Checked = now
-	k.status.Output = output
-	if k.status.Health == health {
+	chk.streak = 0
+	chk.status.Checked = now
+	chk.status.Output = output
+	if chk.status.Health == health {
 		return false
 	}
-	k.status.Health = health
-	k.status.Since = now
+	chk.status.Health = health
+	chk.status.Since = now
 	return true
 }
 
 // worst returns that of all, which are not none, with the worst health.
 func worst(all []Status) Status {
-	return slices.MaxFunc(all, func(a, b Status) int { return cmp.Compare(rank(a.Health), rank(b.Health)) })
+	return slices.MaxFunc(all, func(a, b Status) int { return cmp.Compare(severity(a.Health), severity(b.Health)) })
 }
 
-func rank(health string) int {
+func severity(health string) int {
 	switch health {
 	case Passing:
 		return 0

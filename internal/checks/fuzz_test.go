@@ -27,7 +27,7 @@ func FuzzProbe(f *testing.F) {
 		f.Add([]byte(s), uint64(2))
 	}
 	framed := func(parts ...[]byte) []byte {
-		return frame(slices.Concat(parts...))
+		return grpcFrame(slices.Concat(parts...))
 	}
 	field := func(number, v uint64) []byte { return binary.AppendUvarint(binary.AppendUvarint(nil, number<<3), v) }
 	check := func(t *testing.T, b []byte, v uint64) {

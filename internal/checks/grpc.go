@@ -20,8 +20,8 @@ import (
 // implemented here on the HTTP/2 of net/http, so that the agent does not depend on gRPC.
 // https://github.com/grpc/grpc/blob/master/doc/health-checking.md
 
-// frame returns msg as one gRPC message, uncompressed.
-func frame(msg []byte) []byte {
+// grpcFrame returns msg as one gRPC message, uncompressed.
+func grpcFrame(msg []byte) []byte {
 	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(msg))), msg...)
 }
 
@@ -38,14 +38,14 @@ func (c *Checker) probeGRPC(ctx context.Context, s Spec) (health, output string,
 	if s.GRPCUseTLS {
 		u.Scheme = "https"
 	}
-	req := s.request(ctx, http.MethodPost, u, http.Header{})
+	req := s.newRequest(ctx, http.MethodPost, u, http.Header{})
 	if net.ParseIP(s.TLSServerName) == nil {
 		req.Host = cmp.Or(req.Host, s.TLSServerName) // the authority, as gRPC's own clients send it
 	}
 	req.Header.Set("Content-Type", "application/grpc")
 	req.Header.Set("Te", "trailers")
 	req.Header.Set("Grpc-Timeout", fmt.Sprintf("%dm", s.Timeout.Milliseconds()))
-	req.Body = io.NopCloser(bytes.NewReader(frame(msg)))
+	req.Body = io.NopCloser(bytes.NewReader(grpcFrame(msg)))
 	err = c.send(s, req, func(resp *http.Response) error {
 		body, err := io.ReadAll(io.LimitReader(resp.Body, maxReply+1))
 		health, output = grpcHealth(resp, body, service)

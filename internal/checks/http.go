@@ -23,28 +23,28 @@ const (
 	// maxBody in a few milliseconds.
 	bodyWait = 100 * time.Millisecond
 
-	useHTTPS = "; if it speaks TLS, use https://"
+	useHTTPSHint = "; if it speaks TLS, use https://"
 )
 
 // probeHTTP calls early with the result if the final answer's body takes longer than bodyWait.
-func (c *Checker) probeHTTP(ctx context.Context, s Spec, early func(health, output string)) (health, output string, err error) {
+func (c *Checker) probeHTTP(ctx context.Context, s Spec, onEarlyResult func(health, output string)) (health, output string, err error) {
 	u, err := url.Parse(s.HTTP)
 	if err != nil {
 		return "", "", err
 	}
 	method := cmp.Or(strings.ToUpper(s.Method), http.MethodGet)
 	for redirects := 0; ; redirects++ {
-		req := s.request(ctx, method, u, http.Header{"Accept": {"*/*"}})
+		req := s.newRequest(ctx, method, u, http.Header{"Accept": {"*/*"}})
 		var code int
 		err := c.send(s, req, func(resp *http.Response) error {
 			code = resp.StatusCode
 			var hint string
-			health, hint, u = s.judge(req, resp, redirects)
+			health, hint, u = s.classifyResponse(req, resp, redirects)
 			status := fmt.Sprintf("answers %d %s", code, http.StatusText(code))
 			unfinished := status + ", but does not finish the body" + hint
 			bodyErr := discardBody(resp.Body, func() {
 				if u == nil {
-					early(health, unfinished)
+					onEarlyResult(health, unfinished)
 				}
 			})
 			output = status + hint
@@ -65,9 +65,9 @@ func (c *Checker) probeHTTP(ctx context.Context, s Spec, early func(health, outp
 	}
 }
 
-// judge returns the health that resp stands for, with a hint for the output, or else the URL to
+// classifyResponse returns the health that resp stands for, with a hint for the output, or else the URL to
 // request next.
-func (s Spec) judge(req *http.Request, resp *http.Response, redirects int) (health, hint string, next *url.URL) {
+func (s Spec) classifyResponse(req *http.Request, resp *http.Response, redirects int) (health, hint string, next *url.URL) {
 	code := resp.StatusCode
 	location := resp.Header.Get("Location")
 	switch {
@@ -76,7 +76,7 @@ func (s Spec) judge(req *http.Request, resp *http.Response, redirects int) (heal
 	case code == http.StatusTooManyRequests:
 		return Warning, "", nil
 	case code == http.StatusBadRequest && req.URL.Scheme == "http": // what TLS servers answer to plain text
-		return Critical, useHTTPS, nil
+		return Critical, useHTTPSHint, nil
 	case code < 300 || code >= 400 || location == "":
 		return Critical, "", nil
 	case s.DisableRedirects:
@@ -84,7 +84,7 @@ func (s Spec) judge(req *http.Request, resp *http.Response, redirects int) (heal
 	case redirects == maxRedirects:
 		return Critical, "; too many redirects", nil
 	}
-	next = redirect(req, location)
+	next = redirectTarget(req, location)
 	if next == nil {
 		return Critical, "; a check follows redirects on the same host and port only: check the final URL", nil
 	}
@@ -92,7 +92,7 @@ func (s Spec) judge(req *http.Request, resp *http.Response, redirects int) (heal
 }
 
 // discardBody reads body to its end or to maxBody. It calls slow if that takes longer than bodyWait.
-func discardBody(body io.Reader, slow func()) error {
+func discardBody(body io.Reader, onSlow func()) error {
 	done := make(chan error, 1)
 	go func() {
 		_, err := io.Copy(io.Discard, io.LimitReader(body, maxBody))
@@ -102,15 +102,15 @@ func discardBody(body io.Reader, slow func()) error {
 	case err := <-done:
 		return err
 	case <-time.After(bodyWait):
-		slow()
+		onSlow()
 		return <-done
 	}
 }
 
-// redirect returns the URL that a redirect of req to location leads to, or nil if that is on
+// redirectTarget returns the URL that a redirect of req to location leads to, or nil if that is on
 // another host or port, or gives up TLS. Servers build a location from the Host header, with
 // its port or with their own, so that name stands for the target too.
-func redirect(req *http.Request, location string) *url.URL {
+func redirectTarget(req *http.Request, location string) *url.URL {
 	from := req.URL
 	to, err := from.Parse(location)
 	if err != nil || to.Scheme != from.Scheme && to.Scheme != "https" || to.Host == "" {
@@ -139,7 +139,7 @@ func roundTripHTTP1(conn net.Conn, req *http.Request, read func(*http.Response) 
 	limit := &io.LimitedReader{R: conn, N: maxHeader}
 	r := bufio.NewReader(limit)
 	if start, _ := r.Peek(len("HTTP/")); !strings.HasPrefix("HTTP/", string(start)) {
-		return failure("the target does not speak HTTP")
+		return probeError("the target does not speak HTTP")
 	}
 	for {
 		resp, err := http.ReadResponse(r, req)

@@ -17,23 +17,23 @@ import (
 // maxHeader bounds the header of an answer, in bytes.
 const maxHeader = 64 << 10
 
-// failure is an error whose text is fit for a check's output: it has no data of the target
+// probeError is an error whose text is fit for a check's output: it has no data of the target
 // except from its certificate.
-type failure string
+type probeError string
 
-func (f failure) Error() string { return string(f) }
+func (f probeError) Error() string { return string(f) }
 
-func failuref(format string, a ...any) error { return failure(fmt.Sprintf(format, a...)) }
+func probeErrorf(format string, a ...any) error { return probeError(fmt.Sprintf(format, a...)) }
 
 // probe checks a target once. It returns at the latest after s.Timeout. If the health is known
 // long before the probe ends, it first calls early, once, with that health.
-func (c *Checker) probe(ctx context.Context, s Spec, early func(health, output string)) (health, output string) {
+func (c *Checker) probe(ctx context.Context, s Spec, onEarlyResult func(health, output string)) (health, output string) {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
 	var err error
 	switch {
 	case s.HTTP != "":
-		health, output, err = c.probeHTTP(ctx, s, early)
+		health, output, err = c.probeHTTP(ctx, s, onEarlyResult)
 	case s.GRPC != "":
 		health, output, err = c.probeGRPC(ctx, s)
 	default:
@@ -45,7 +45,7 @@ func (c *Checker) probe(ctx context.Context, s Spec, early func(health, output s
 	case ctx.Err() != nil:
 		return Critical, fmt.Sprintf("no answer within %v", s.Timeout)
 	}
-	return Critical, why(err)
+	return Critical, describeError(err)
 }
 
 func (c *Checker) probeTCP(ctx context.Context, s Spec) (health, output string, err error) {
@@ -57,8 +57,8 @@ func (c *Checker) probeTCP(ctx context.Context, s Spec) (health, output string, 
 	return Passing, "accepts connections", nil
 }
 
-// request returns a request for u with the headers of s, or else those in defaults.
-func (s Spec) request(ctx context.Context, method string, u *url.URL, defaults http.Header) *http.Request {
+// newRequest returns a request for u with the headers of s, or else those in defaults.
+func (s Spec) newRequest(ctx context.Context, method string, u *url.URL, defaults http.Header) *http.Request {
 	h := http.Header{}
 	for name, values := range s.Header {
 		for _, v := range values {
@@ -114,9 +114,9 @@ func (c *Checker) send(s Spec, req *http.Request, read func(*http.Response) erro
 		return err
 	}
 	if s.GRPC != "" {
-		return failure(why(err) + "; if it speaks TLS, set grpc_use_tls")
+		return probeError(describeError(err) + "; if it speaks TLS, set grpc_use_tls")
 	}
-	return failure(why(err) + useHTTPS)
+	return probeError(describeError(err) + useHTTPSHint)
 }
 
 // roundTripHTTP2 sends req over conn, with or without TLS.
@@ -138,9 +138,9 @@ func roundTripHTTP2(conn net.Conn, req *http.Request, read func(*http.Response) 
 	return read(resp)
 }
 
-// why describes err in one line. Errors of net/http may quote the target, and are not shown.
-func why(err error) string {
-	var f failure
+// describeError describes err in one line. Errors of net/http may quote the target, and are not shown.
+func describeError(err error) string {
+	var f probeError
 	var dns *net.DNSError
 	var op *net.OpError
 	switch {

@@ -40,7 +40,7 @@ func (e fieldError) Field() string { return e.field }
 // a method Field, which returns its key in peer.yaml. Validate reads no file.
 func (s Spec) Validate() error {
 	var errs []error
-	bad := func(field, format string, a ...any) { errs = append(errs, fieldError{field, fmt.Errorf(format, a...)}) }
+	addError := func(field, format string, a ...any) { errs = append(errs, fieldError{field, fmt.Errorf(format, a...)}) }
 	secure := s.GRPCUseTLS || strings.HasPrefix(strings.ToLower(s.HTTP), "https:")
 	const needsTLS = "it needs an https:// URL, or grpc with grpc_use_tls"
 	kinds := 0
@@ -50,9 +50,9 @@ func (s Spec) Validate() error {
 		}
 	}
 	if kinds != 1 {
-		bad("", "%d kinds of check: want exactly one of http, tcp, grpc and ttl", kinds)
+		addError("", "%d kinds of check: want exactly one of http, tcp, grpc and ttl", kinds)
 	}
-	for _, k := range []struct {
+	for _, option := range []struct {
 		field     string
 		set, fits bool
 		needs     string
@@ -69,35 +69,35 @@ func (s Spec) Validate() error {
 		{"tls_server_name", s.TLSServerName != "", secure, needsTLS, validateServerName(s.TLSServerName)},
 		{"ca_file", s.CAFile != "", secure, needsTLS, s.validateCAFile()},
 	} {
-		if k.set && !k.fits {
-			bad(k.field, "%s: %s", k.field, k.needs)
-		} else if k.set && k.err != nil {
-			bad(k.field, "%s: %w", k.field, k.err)
+		if option.set && !option.fits {
+			addError(option.field, "%s: %s", option.field, option.needs)
+		} else if option.set && option.err != nil {
+			addError(option.field, "%s: %w", option.field, option.err)
 		}
 	}
-	within := func(field string, d, low, high time.Duration) {
+	checkRange := func(field string, d, low, high time.Duration) {
 		if d != 0 && (d < low || d > high) {
-			bad(field, "%s %v: want %v to %v", field, d, low, high)
+			addError(field, "%s %v: want %v to %v", field, d, low, high)
 		}
 	}
-	within("ttl", s.TTL, minTTL, maxTTL)
+	checkRange("ttl", s.TTL, minTTL, maxTTL)
 	if s.TTL == 0 {
-		within("interval", s.Interval, MinInterval, MaxInterval)
-		within("timeout", s.Timeout, minTimeout, maxTimeout)
+		checkRange("interval", s.Interval, MinInterval, MaxInterval)
+		checkRange("timeout", s.Timeout, minTimeout, maxTimeout)
 	} else if s.Interval != 0 || s.Timeout != 0 || s.Rise != 0 || s.Fall != 0 {
-		bad("ttl", "interval, timeout, rise and fall do not go with ttl: the service reports its health itself")
+		addError("ttl", "interval, timeout, rise and fall do not go with ttl: the service reports its health itself")
 	}
 	if s.Rise < 0 || s.Rise > maxStreak {
-		bad("rise", "rise %d: want 1 to %d", s.Rise, maxStreak)
+		addError("rise", "rise %d: want 1 to %d", s.Rise, maxStreak)
 	}
 	if s.Fall < 0 || s.Fall > maxStreak {
-		bad("fall", "fall %d: want 1 to %d", s.Fall, maxStreak)
+		addError("fall", "fall %d: want 1 to %d", s.Fall, maxStreak)
 	}
 	if len(s.ID) > 255 || len(s.Name) > 255 || len(s.Notes) > 1000 {
-		bad("", "the id and the name may have 255 bytes each, and the notes 1000")
+		addError("", "the id and the name may have 255 bytes each, and the notes 1000")
 	}
 	if !slices.Contains([]string{"", Passing, Warning, Critical}, s.Initial) {
-		bad("", "initial status %.40q: want passing, warning or critical", s.Initial)
+		addError("", "initial status %.40q: want passing, warning or critical", s.Initial)
 	}
 	return errors.Join(errs...)
 }
@@ -140,7 +140,7 @@ func validateURL(s string) error {
 
 func validateGRPC(s string) error {
 	hostport, service, _ := strings.Cut(s, "/")
-	if len(service) > 200 || !visible(service, "") {
+	if len(service) > 200 || !isVisibleASCII(service, "") {
 		return fmt.Errorf("%q is not the name of a gRPC service", service)
 	}
 	return validateHostPort(hostport)
@@ -148,7 +148,7 @@ func validateGRPC(s string) error {
 
 func validateHostPort(s string) error {
 	host, port, err := net.SplitHostPort(s)
-	if err != nil || host == "" || len(host) > 253 || !visible(host, "/") {
+	if err != nil || host == "" || len(host) > 253 || !isVisibleASCII(host, "/") {
 		return fmt.Errorf("%q: want HOST:PORT, such as 127.0.0.1:5432", s)
 	}
 	return validatePort(port)
@@ -167,7 +167,7 @@ func validateHeader(h http.Header) error {
 	hosts := 0
 	for _, name := range slices.Sorted(maps.Keys(h)) {
 		values := h[name]
-		if name == "" || !visible(name, separators) {
+		if name == "" || !isVisibleASCII(name, separators) {
 			return errors.New("a name is empty, or has a space or a character such as ':' or '=': write NAME: VALUE")
 		}
 		switch name = http.CanonicalHeaderKey(name); {
@@ -176,7 +176,7 @@ func validateHeader(h http.Header) error {
 		case slices.Contains([]string{"Expect", "Te", "Trailer", "Transfer-Encoding", "Upgrade"}, name):
 			return fmt.Errorf("%s would change the protocol: remove it", name)
 		case name == "Host":
-			if hosts += len(values); hosts > 1 || values[0] == "" || !visible(values[0], `"#/<>?@\^{|}`+"`") {
+			if hosts += len(values); hosts > 1 || values[0] == "" || !isVisibleASCII(values[0], `"#/<>?@\^{|}`+"`") {
 				return errors.New("want one Host, such as shop.example or shop.example:8080")
 			}
 		}
@@ -194,14 +194,14 @@ func validateHeader(h http.Header) error {
 }
 
 func validateMethod(m string) error {
-	if len(m) > 40 || !visible(m, separators) || strings.EqualFold(m, http.MethodConnect) {
+	if len(m) > 40 || !isVisibleASCII(m, separators) || strings.EqualFold(m, http.MethodConnect) {
 		return fmt.Errorf("%.40q: want a method such as GET, HEAD or POST", m)
 	}
 	return nil
 }
 
 func validateServerName(name string) error {
-	if net.ParseIP(name) == nil && (len(name) > 253 || !visible(name, separators)) {
+	if net.ParseIP(name) == nil && (len(name) > 253 || !isVisibleASCII(name, separators)) {
 		return fmt.Errorf("%.80q: want a host name without a port, such as web.example.com", name)
 	}
 	return nil
@@ -220,7 +220,7 @@ func (s Spec) validateCAFile() error {
 // separators are the visible characters that a token of HTTP may not have (RFC 9110, 5.6.2).
 const separators = `"(),/:;<=>?@[\]{}`
 
-// visible reports whether s has only visible ASCII characters, and none of except.
-func visible(s, except string) bool {
+// isVisibleASCII reports whether s has only visible ASCII characters, and none of except.
+func isVisibleASCII(s, except string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r >= 0x7f }) && !strings.ContainsAny(s, except)
 }

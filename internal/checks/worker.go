@@ -14,7 +14,7 @@ import (
 
 // A WorkerURL is the check of an election's workers. It names the port of the leader or of shard 0;
 // that of shard i is higher by i.
-type WorkerURL struct{ first url.URL }
+type WorkerURL struct{ base url.URL }
 
 // ParseWorkerURL validates the check of an election with so many shards, or 0 for one leader.
 func ParseWorkerURL(text string, shards int) (*WorkerURL, error) {
@@ -28,7 +28,7 @@ func ParseWorkerURL(text string, shards int) (*WorkerURL, error) {
 	if shards > 1 && !portFits {
 		return nil, fmt.Errorf("check %.80q: name the port of shard 0, from 1 to %d; that of shard i is higher by i", text, highest)
 	}
-	w := &WorkerURL{first: *u}
+	w := &WorkerURL{base: *u}
 	if err := w.Spec(0).Validate(); err != nil {
 		return nil, fmt.Errorf("check: %w", err)
 	}
@@ -37,7 +37,7 @@ func ParseWorkerURL(text string, shards int) (*WorkerURL, error) {
 
 // Spec returns the check of one shard. A leader is shard 0.
 func (w *WorkerURL) Spec(shard int) Spec {
-	u := w.first
+	u := w.base
 	if port, _ := strconv.Atoi(u.Port()); shard > 0 {
 		u.Host = net.JoinHostPort(u.Hostname(), strconv.Itoa(port+shard))
 	}

@@ -25,17 +25,17 @@ type Candidate struct {
 
 	// events are results of calls. Each is run by the loop, which alone may use the fields
 	// from machine on.
-	events chan func(now time.Time)
-	ctx    context.Context // ends with the loop
-	calls  sync.WaitGroup
+	events     chan func(now time.Time)
+	ctx        context.Context // ends with the loop
+	goroutines sync.WaitGroup
 
-	machine         *rules.Machine
-	shards          []shard
-	roster, request *poster // nil without a Board
-	announced       *rules.Decision
-	rollout         rollout
-	ending          bool
-	err             error // why it ends; others may read it when done is closed
+	machine                     *rules.Machine
+	shards                      []shardResources
+	rosterPoster, requestPoster *poster // nil without a Board
+	lastDecision                *rules.Decision
+	rollout                     rollout
+	ending                      bool
+	err                         error // why it ends; others may read it when done is closed
 }
 
 // Start makes this process a candidate, until Stop or an error ends it. Of ctx only the values
@@ -53,7 +53,7 @@ func Start(ctx context.Context, cfg Config) (*Candidate, error) {
 		node:   view.Node,
 		done:   make(chan struct{}),
 		events: make(chan func(time.Time), 64),
-		shards: make([]shard, max(cfg.Shards, 1)),
+		shards: make([]shardResources, max(cfg.Shards, 1)),
 		machine: rules.New(rules.Config{
 			ID: cfg.ID, Shards: cfg.Shards, Announced: cfg.Announcer != nil, Service: cfg.Service, Semaphore: cfg.Semaphore,
 			Posts: cfg.Board != nil, Priority: cfg.Priority, YieldGap: cfg.YieldGap, Random: rand.Float64,
@@ -75,7 +75,7 @@ func (c *Candidate) Plan() *rules.Plan { return c.plan.Load() }
 
 // Stop begins to end the candidate: its workers are taken out of rotation and stopped, and then
 // their locks are released. Wait returns cause, unless the candidate was ending already.
-func (c *Candidate) Stop(cause error) { c.report(func(time.Time) { c.end(cause) }) }
+func (c *Candidate) Stop(cause error) { c.enqueue(func(time.Time) { c.end(cause) }) }
 
 // Retire takes the workers out of rotation, for a caller that is about to stop them itself. It
 // returns when the agent has dropped their instances, or after rules.WithdrawWithin.
@@ -83,8 +83,8 @@ func (c *Candidate) Retire() {
 	if !c.cfg.Service {
 		return
 	}
-	c.report(func(time.Time) { c.machine.Retire() })
-	inRotation := func(x api.Candidate) bool { return x.ID == c.cfg.ID && len(x.Owned) > 0 }
+	c.enqueue(func(time.Time) { c.machine.Retire() })
+	inRotation := func(other api.Candidate) bool { return other.ID == c.cfg.ID && len(other.Owned) > 0 }
 	ctx, cancel := context.WithTimeout(c.ctx, rules.WithdrawWithin)
 	defer cancel()
 	for slices.ContainsFunc(c.cfg.Announcer.Election().Candidates, inRotation) {
@@ -103,8 +103,8 @@ func (c *Candidate) Wait() error {
 	return c.err
 }
 
-// report has the loop run event. It drops event if the loop has ended.
-func (c *Candidate) report(event func(now time.Time)) {
+// enqueue has the loop run event. It drops event if the loop has ended.
+func (c *Candidate) enqueue(event func(now time.Time)) {
 	select {
 	case c.events <- event:
 	case <-c.ctx.Done():
@@ -121,7 +121,7 @@ func (c *Candidate) end(cause error) {
 
 func (c *Candidate) run(stop context.CancelFunc) {
 	defer close(c.done)
-	defer c.calls.Wait()
+	defer c.goroutines.Wait()
 	defer stop()
 	var changed <-chan struct{}
 	if c.cfg.Announcer != nil {
@@ -134,7 +134,7 @@ func (c *Candidate) run(stop context.CancelFunc) {
 	defer timer.Stop()
 	for {
 		d := c.machine.Step(time.Now())
-		c.carryOut(d)
+		c.apply(d)
 		if d.Done {
 			return
 		}
@@ -156,7 +156,7 @@ func (c *Candidate) run(stop context.CancelFunc) {
 }
 
 func (c *Candidate) readAgent(now time.Time) {
-	if c.ending && c.announced.Withdrawn {
+	if c.ending && c.lastDecision.Withdrawn {
 		return
 	}
 	c.machine.View(c.cfg.Announcer.Election())
@@ -176,12 +176,12 @@ func agentMayRestart(err error) bool {
 	return unreachable
 }
 
-func (c *Candidate) carryOut(d rules.Decision) {
+func (c *Candidate) apply(d rules.Decision) {
 	c.plan.Store(c.machine.Plan())
 	c.announce(d)
 	if c.cfg.Board != nil {
-		c.roster.want(d.Roster)
-		c.request.want(d.Request)
+		c.rosterPoster.setText(d.Roster)
+		c.requestPoster.setText(d.Request)
 	}
 	for _, a := range d.Actions {
 		switch a.Kind {
@@ -190,24 +190,24 @@ func (c *Candidate) carryOut(d rules.Decision) {
 		case rules.Cancel:
 			c.shards[a.Shard].cancel(context.Canceled)
 		case rules.Look:
-			c.look(a.Shard, a.WithRoster)
+			c.startQueueRead(a.Shard, a.WithRoster)
 		case rules.Start:
-			c.start(a.Shard)
+			c.startWorker(a.Shard)
 		case rules.Stop:
 			s := &c.shards[a.Shard]
 			s.cancel(&StopError{Reason: a.Text, Restart: s.restarting, Hung: s.hung})
 		case rules.Release:
 			c.release(a.Shard)
 		case rules.Tell:
-			c.tell(a.Shard, a.Text, a.GivesUp)
+			c.notify(a.Shard, a.Text, a.GivesUp)
 		}
 	}
 }
 
 // announce passes on what has changed since the last decision.
 func (c *Candidate) announce(d rules.Decision) {
-	last := c.announced
-	c.announced = &d
+	last := c.lastDecision
+	c.lastDecision = &d
 	switch {
 	case c.cfg.Announcer == nil, last != nil && last.Withdrawn:
 	case d.Withdrawn:
@@ -217,7 +217,7 @@ func (c *Candidate) announce(d rules.Decision) {
 	}
 }
 
-func (c *Candidate) tell(shard int, text string, givesUp bool) {
+func (c *Candidate) notify(shard int, text string, givesUp bool) {
 	note := Note{Shard: shard, Text: text, GivesUp: givesUp}
 	if shard != rules.None {
 		note.Lock = c.lockName(shard)

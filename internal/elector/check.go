@@ -31,10 +31,10 @@ func CheckInterval(interval, failAfter time.Duration) time.Duration {
 // ready at the first pass.
 func (c *Candidate) watchHealth(ctx context.Context, shard int, ready func()) {
 	check := c.cfg.Check
-	lastPass := time.Now() // or the start
-	passed := false        // ever
-	failures := 0          // in a row
-	told := false          // that the check fails
+	lastPass := time.Now()   // or the start
+	everPassed := false      // ever
+	consecutiveFailures := 0 // in a row
+	failureReported := false // that the check fails
 	for {
 		deadline := time.Time{}
 		if check.FailAfter > 0 {
@@ -45,33 +45,33 @@ func (c *Candidate) watchHealth(ctx context.Context, shard int, ready func()) {
 			return
 		}
 		switch {
-		case err == nil && told:
-			told = false
-			c.reportNote(shard, "its check passes again")
-		case err != nil && !told && (passed || time.Since(lastPass) >= check.Interval): // it may be starting
-			told = true
-			c.reportNote(shard, "its check fails: "+err.Error())
-			c.report(func(time.Time) { c.tellRolloutWaits(shard) })
+		case err == nil && failureReported:
+			failureReported = false
+			c.enqueueNote(shard, "its check passes again")
+		case err != nil && !failureReported && (everPassed || time.Since(lastPass) >= check.Interval): // it may be starting
+			failureReported = true
+			c.enqueueNote(shard, "its check fails: "+err.Error())
+			c.enqueue(func(time.Time) { c.notifyRolloutBlocked(shard) })
 		}
 		pause := check.Interval
 		if err == nil {
-			if !passed {
+			if !everPassed {
 				ready()
 			}
 			lastPass = time.Now()
 			deadline = lastPass.Add(check.FailAfter)
-			passed = true
-			failures = 0
+			everPassed = true
+			consecutiveFailures = 0
 		} else {
-			if !passed {
-				pause = min(pause, startingBackoff.Delay(failures))
+			if !everPassed {
+				pause = min(pause, startingBackoff.Delay(consecutiveFailures))
 			}
-			failures++
+			consecutiveFailures++
 		}
 		if check.FailAfter > 0 && time.Until(deadline) <= pause && err != nil {
 			if retry.Sleep(ctx, time.Until(deadline)) {
 				reason := fmt.Sprintf("its check has not passed for %v: %v", check.FailAfter, err)
-				c.report(func(now time.Time) {
+				c.enqueue(func(now time.Time) {
 					c.shards[shard].hung = true
 					c.haltRollout(shard, reason)
 					c.machine.Hung(now, shard, reason)
@@ -95,6 +95,6 @@ func probe(ctx context.Context, check *Check, shard int, deadline time.Time) err
 	return check.Probe(ctx, shard)
 }
 
-func (c *Candidate) reportNote(shard int, text string) {
-	c.report(func(time.Time) { c.tell(shard, text, false) })
+func (c *Candidate) enqueueNote(shard int, text string) {
+	c.enqueue(func(time.Time) { c.notify(shard, text, false) })
 }

@@ -20,15 +20,15 @@ var postBackoff = retry.Backoff{First: 250 * time.Millisecond, Max: time.Second}
 // A poster keeps one post in Redis, with the text that was last wanted. A new post is there before
 // the old one goes.
 type poster struct {
-	post    func(ctx context.Context, text string) (Lock, error)
-	posted  func(text string) // is told what the post says, or "" when there is none
-	failed  func(err error)
-	wanted  atomic.Pointer[string]
-	renew   atomic.Bool // post again even if the text is the same
-	changed chan struct{}
+	post     func(ctx context.Context, text string) (Lock, error)
+	onPosted func(text string) // is told what the post says, or "" when there is none
+	onError  func(err error)
+	wanted   atomic.Pointer[string]
+	force    atomic.Bool // post again even if the text is the same
+	changed  chan struct{}
 }
 
-func (p *poster) want(text string) {
+func (p *poster) setText(text string) {
 	if last := p.wanted.Swap(&text); last == nil || *last != text {
 		p.wake()
 	}
@@ -36,7 +36,7 @@ func (p *poster) want(text string) {
 
 // repost has the post made again, which shows whether Redis takes writes.
 func (p *poster) repost() {
-	p.renew.Store(true)
+	p.force.Store(true)
 	p.wake()
 }
 
@@ -71,36 +71,36 @@ func (p *poster) run(ctx context.Context) {
 			case <-p.changed:
 			case <-lost:
 				replace(nil, "")
-				p.posted("")
+				p.onPosted("")
 			}
 		} else if !retry.Sleep(ctx, postBackoff.Jittered(failures-1)) {
 			return
 		}
 		wanted := *p.wanted.Load()
-		again := p.renew.Swap(false) || failures > 0
+		again := p.force.Swap(false) || failures > 0
 		if wanted == text && !again {
 			continue
 		}
-		next, err := p.try(ctx, wanted)
+		next, err := p.tryPost(ctx, wanted)
 		if err != nil {
 			if held != nil && held.Err() != nil {
 				replace(nil, "")
-				p.posted("")
+				p.onPosted("")
 			}
 			if ctx.Err() == nil {
-				p.failed(err)
+				p.onError(err)
 			}
 			failures++
 			continue
 		}
 		failures = 0
-		p.posted(wanted) // a worker need not wait for the old post to go
+		p.onPosted(wanted) // a worker need not wait for the old post to go
 		replace(next, wanted)
 	}
 }
 
-// try makes a post. It returns no Lock for an empty text.
-func (p *poster) try(ctx context.Context, text string) (Lock, error) {
+// tryPost makes a post. It returns no Lock for an empty text.
+func (p *poster) tryPost(ctx context.Context, text string) (Lock, error) {
 	if text == "" {
 		return nil, nil
 	}

@@ -55,14 +55,14 @@ func (r *Redis) Inspect(ctx context.Context, name string) (api.Lock, error) {
 func (r *Redis) Post(ctx context.Context, name, node, text string, slots int) (Lock, error) {
 	opts := slices.Concat(withNode(r.opts, node), lockinfo.Sharing(slots, true), []lockclient.Option{lockclient.WithCommand(text)})
 	if r.postTTL.Load() == 0 {
-		first, err := r.try(ctx, name, opts)
+		first, err := r.tryAcquire(ctx, name, opts)
 		if err != nil {
 			return nil, err
 		}
 		defer first.Release(ctx) // it expires otherwise
 		r.postTTL.Store(int64(PostTTL(max(time.Until(first.Deadline()), lockclient.MinTTL))))
 	}
-	post, err := r.try(ctx, name, append(opts, lockclient.WithTTL(time.Duration(r.postTTL.Load()))))
+	post, err := r.tryAcquire(ctx, name, append(opts, lockclient.WithTTL(time.Duration(r.postTTL.Load()))))
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func (r *Redis) Post(ctx context.Context, name, node, text string, slots int) (L
 // SetTTL tells the time to live of the locks, which saves the first post two round trips.
 func (r *Redis) SetTTL(ttl time.Duration) { r.postTTL.Store(int64(PostTTL(ttl))) }
 
-func (r *Redis) try(ctx context.Context, name string, opts []lockclient.Option) (*lockclient.Lock, error) {
+func (r *Redis) tryAcquire(ctx context.Context, name string, opts []lockclient.Option) (*lockclient.Lock, error) {
 	lock, err := r.client.TryAcquire(ctx, name, opts...)
 	if _, differ := errors.AsType[*lockclient.SlotsError](err); differ {
 		return nil, fmt.Errorf("%w: %w", ErrSlotsDiffer, err)

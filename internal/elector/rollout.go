@@ -24,7 +24,7 @@ type rollout struct {
 // stopped when the check of the last has passed. If a new worker fails before that, the rest keep
 // running. A further call begins again, with the worker that is not ready, so that a second bad
 // release stops no second worker.
-func (c *Candidate) RestartWorkers() { c.report(c.beginRollout) }
+func (c *Candidate) RestartWorkers() { c.enqueue(c.beginRollout) }
 
 func (c *Candidate) beginRollout(now time.Time) {
 	r := &c.rollout
@@ -59,32 +59,34 @@ func (c *Candidate) restartNext(now time.Time) {
 	}
 	if r.active {
 		r.active = false
-		c.tell(rules.None, "the restart is complete", false)
+		c.notify(rules.None, "the restart is complete", false)
 	}
 }
 
-func (c *Candidate) awaits(shard int) bool { return c.rollout.active && c.rollout.shard == shard }
+func (c *Candidate) rolloutAwaits(shard int) bool {
+	return c.rollout.active && c.rollout.shard == shard
+}
 
 func (c *Candidate) workerReady(now time.Time, term *Term) {
-	if s := &c.shards[term.Shard]; c.awaits(term.Shard) && s.term == term && !s.restarting {
+	if s := &c.shards[term.Shard]; c.rolloutAwaits(term.Shard) && s.term == term && !s.restarting {
 		c.restartNext(now)
 	}
 }
 
 // haltRollout ends the rollout if it waits for the worker of shard, which will not get ready.
 func (c *Candidate) haltRollout(shard int, reason string) {
-	if !c.awaits(shard) {
+	if !c.rolloutAwaits(shard) {
 		return
 	}
 	if left := len(c.rollout.pending); left > 0 && !c.ending {
-		c.tell(shard, fmt.Sprintf("%s; the restart ends here, with %d not restarted", reason, left), false)
+		c.notify(shard, fmt.Sprintf("%s; the restart ends here, with %d not restarted", reason, left), false)
 	}
 	c.rollout = rollout{}
 }
 
-func (c *Candidate) tellRolloutWaits(shard int) {
-	if left := len(c.rollout.pending); left > 0 && c.awaits(shard) {
-		c.tell(shard, fmt.Sprintf("the restart of %d more waits until this check passes", left), false)
+func (c *Candidate) notifyRolloutBlocked(shard int) {
+	if left := len(c.rollout.pending); left > 0 && c.rolloutAwaits(shard) {
+		c.notify(shard, fmt.Sprintf("the restart of %d more waits until this check passes", left), false)
 	}
 }
 

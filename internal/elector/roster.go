@@ -24,49 +24,49 @@ const (
 func IsLeaderRoster(roster api.Lock) bool { return roster.Slots == rosterSlots }
 
 func (c *Candidate) startPosters() {
-	c.roster = &poster{
+	c.rosterPoster = &poster{
 		post: func(ctx context.Context, text string) (Lock, error) {
 			return c.cfg.Board.Post(ctx, api.RosterLock(c.cfg.Name), c.node, text, rosterSlots+c.cfg.Shards)
 		},
-		posted:  func(text string) { c.report(func(time.Time) { c.machine.Posted(text) }) },
-		failed:  c.rosterFailed,
-		changed: make(chan struct{}, 1),
+		onPosted: func(text string) { c.enqueue(func(time.Time) { c.machine.Posted(text) }) },
+		onError:  c.onRosterError,
+		changed:  make(chan struct{}, 1),
 	}
 	lastError := "" // only the poster's goroutine uses it
-	c.request = &poster{
+	c.requestPoster = &poster{
 		post: func(ctx context.Context, text string) (Lock, error) {
 			return c.cfg.Board.Post(ctx, api.RequestsLock(c.cfg.Name), c.node, text, 0)
 		},
-		posted: func(string) { lastError = "" },
-		failed: func(err error) {
+		onPosted: func(string) { lastError = "" },
+		onError: func(err error) {
 			if reason := c.cfg.Describe(err); reason != lastError {
 				lastError = reason
-				c.reportNote(rules.None, "its priority has no effect, retrying: "+reason)
+				c.enqueueNote(rules.None, "its priority has no effect, retrying: "+reason)
 			}
 		},
 		changed: make(chan struct{}, 1),
 	}
-	c.calls.Go(func() { c.roster.run(c.ctx) })
-	c.calls.Go(func() { c.request.run(c.ctx) })
+	c.goroutines.Go(func() { c.rosterPoster.run(c.ctx) })
+	c.goroutines.Go(func() { c.requestPoster.run(c.ctx) })
 	if c.cfg.Announcer != nil {
-		c.calls.Go(c.watchRoster)
+		c.goroutines.Go(c.watchRoster)
 	}
 }
 
-// rosterFailed reports why the roster has not taken a post.
-func (c *Candidate) rosterFailed(err error) {
+// onRosterError reports why the roster has not taken a post.
+func (c *Candidate) onRosterError(err error) {
 	if errors.Is(err, ErrSlotsDiffer) {
 		if roster, err := c.readRoster(); err == nil && roster.Holder != nil {
-			c.report(func(time.Time) { c.machine.PostRefused(roster.Slots-rosterSlots, roster.Holder.Node) })
+			c.enqueue(func(time.Time) { c.machine.PostRefused(roster.Slots-rosterSlots, roster.Holder.Node) })
 		}
 		return
 	}
 	if c.cfg.Announcer != nil && agentMayRestart(err) {
 		return // the post went through the agent, whose absence says nothing about Redis
 	}
-	c.report(func(time.Time) {
-		mayPass := c.cfg.Retryable(err) || errors.Is(err, context.DeadlineExceeded)
-		if !mayPass && c.cfg.Announcer != nil {
+	c.enqueue(func(time.Time) {
+		transient := c.cfg.Retryable(err) || errors.Is(err, context.DeadlineExceeded)
+		if !transient && c.cfg.Announcer != nil {
 			c.end(err)
 			return
 		}
@@ -87,10 +87,10 @@ func (c *Candidate) watchRoster() {
 	for retry.Sleep(c.ctx, rosterInterval+time.Duration(holders)*rosterPerHolder) {
 		roster, err := c.readRoster()
 		if err != nil {
-			c.roster.repost() // if that fails too, it says why
+			c.rosterPoster.repost() // if that fails too, it says why
 			continue
 		}
 		holders = len(roster.Holds())
-		c.report(func(now time.Time) { c.machine.RosterRead(now, roster) })
+		c.enqueue(func(now time.Time) { c.machine.RosterRead(now, roster) })
 	}
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/peerhq/peer/internal/elector/rules"
 )
 
-// lookTimeout bounds a look into a queue. The worker of a new holder may wait for one.
-const lookTimeout = time.Second
+// queueReadTimeout bounds a look into a queue. The worker of a new holder may wait for one.
+const queueReadTimeout = time.Second
 
-// shard is what the driver has for one shard.
-type shard struct {
+// shardResources is what the driver has for one shard.
+type shardResources struct {
 	cancel   context.CancelCauseFunc // of the wait, or of the worker
 	lock     Lock                    // nil unless it is held
 	released chan struct{}           // closed when its release begins
@@ -27,14 +27,14 @@ type shard struct {
 func (c *Candidate) acquire(i int) {
 	ctx, cancel := context.WithCancelCause(c.ctx)
 	c.shards[i].cancel = cancel
-	c.calls.Go(func() {
+	c.goroutines.Go(func() {
 		defer cancel(nil)
 		lock, err := c.cfg.Locker.Acquire(ctx, c.lockName(i), c.node)
 		cancelled := ctx.Err() != nil
-		c.report(func(now time.Time) {
+		c.enqueue(func(now time.Time) {
 			switch {
 			case err == nil:
-				c.granted(i, lock)
+				c.onGranted(i, lock)
 			case cancelled:
 				c.machine.NotGranted(now, i, "")
 			case c.cfg.Retryable(err):
@@ -47,19 +47,19 @@ func (c *Candidate) acquire(i int) {
 	})
 }
 
-func (c *Candidate) granted(i int, lock Lock) {
+func (c *Candidate) onGranted(i int, lock Lock) {
 	s := &c.shards[i]
 	released := make(chan struct{})
 	s.lock = lock
 	s.released = released
 	c.machine.Granted(i, lock.Fence())
-	c.calls.Go(func() {
+	c.goroutines.Go(func() {
 		select {
 		case <-released:
 			return
 		case <-lock.Lost():
 		}
-		c.report(func(time.Time) {
+		c.enqueue(func(time.Time) {
 			if s.released == released {
 				c.machine.LockLost(i)
 			}
@@ -71,18 +71,18 @@ func (c *Candidate) release(i int) {
 	s := &c.shards[i]
 	lock := s.lock
 	close(s.released)
-	*s = shard{}
+	*s = shardResources{}
 	c.haltRollout(i, "its lock is released")
-	c.calls.Go(func() {
+	c.goroutines.Go(func() {
 		_ = lock.Release(c.ctx) // it expires otherwise
-		c.report(func(now time.Time) { c.machine.Released(now, i) })
+		c.enqueue(func(now time.Time) { c.machine.Released(now, i) })
 	})
 }
 
-func (c *Candidate) look(i int, withRoster bool) {
-	c.calls.Go(func() {
+func (c *Candidate) startQueueRead(i int, withRoster bool) {
+	c.goroutines.Go(func() {
 		q, err := c.readQueue(i, withRoster)
-		c.report(func(now time.Time) { c.machine.Looked(now, i, q, c.describe(err)) })
+		c.enqueue(func(now time.Time) { c.machine.Looked(now, i, q, c.describe(err)) })
 	})
 }
 
@@ -96,7 +96,7 @@ func (c *Candidate) describe(err error) string {
 // readQueue reads what the rules need to find a successor. It reads no more than they can use: a
 // leader that is eligible looks each second, and mostly finds no request.
 func (c *Candidate) readQueue(i int, withRoster bool) (q rules.Queue, err error) {
-	ctx, cancel := context.WithTimeout(c.ctx, lookTimeout)
+	ctx, cancel := context.WithTimeout(c.ctx, queueReadTimeout)
 	defer cancel()
 	if c.cfg.Shards == 0 && c.cfg.Board != nil {
 		// Without the right to read requests, a leader still yields on a drain.
@@ -116,8 +116,8 @@ func (c *Candidate) readQueue(i int, withRoster bool) (q rules.Queue, err error)
 	return q, nil
 }
 
-// start runs a worker, and beside it the watchers that may end it.
-func (c *Candidate) start(i int) {
+// startWorker runs a worker, and beside it the watchers that may end it.
+func (c *Candidate) startWorker(i int) {
 	ctx, cancel := context.WithCancelCause(c.ctx)
 	s := &c.shards[i]
 	term := &Term{Shard: i, Name: c.lockName(i), Lock: s.lock}
@@ -126,11 +126,11 @@ func (c *Candidate) start(i int) {
 	s.term = term
 	s.restarting = false
 	s.hung = false
-	ready := func() { c.report(func(now time.Time) { c.workerReady(now, term) }) }
-	c.calls.Go(func() {
+	ready := func() { c.enqueue(func(now time.Time) { c.workerReady(now, term) }) }
+	c.goroutines.Go(func() {
 		var watchers sync.WaitGroup
 		if !c.cfg.RunWatchesLock {
-			watchers.Go(func() { cancelAtLoss(ctx, term.Lock, cancel) })
+			watchers.Go(func() { cancelOnLoss(ctx, term.Lock, cancel) })
 		}
 		if c.cfg.Check != nil {
 			watchers.Go(func() { c.watchHealth(ctx, i, ready) })
@@ -143,7 +143,7 @@ func (c *Candidate) start(i int) {
 		}
 		cancel(errTermOver)
 		watchers.Wait()
-		c.report(func(now time.Time) {
+		c.enqueue(func(now time.Time) {
 			if result.Final {
 				c.end(result.Err)
 				result.Outcome = rules.Stopped
@@ -159,7 +159,7 @@ func (c *Candidate) start(i int) {
 
 var errTermOver = errors.New("the worker has ended")
 
-func cancelAtLoss(ctx context.Context, lock Lock, cancel context.CancelCauseFunc) {
+func cancelOnLoss(ctx context.Context, lock Lock, cancel context.CancelCauseFunc) {
 	select {
 	case <-lock.Lost():
 		cancel(lock.Err())

@@ -16,11 +16,11 @@ import (
 	"syscall"
 )
 
-const dropIn = "in `systemctl edit peer` add under [Service]"
+const dropInHint = "in `systemctl edit peer` add under [Service]"
 
 // LowPort is the cause and the fix if a process may not listen on a port below 1024. An ambient
 // capability has no effect unless the bounding set, which the packaged unit empties, has it too.
-const LowPort = "a port below 1024 needs the capability CAP_NET_BIND_SERVICE: " + dropIn +
+const LowPort = "a port below 1024 needs the capability CAP_NET_BIND_SERVICE: " + dropInHint +
 	" both AmbientCapabilities=CAP_NET_BIND_SERVICE and CapabilityBoundingSet=CAP_NET_BIND_SERVICE, or choose a higher port"
 
 // PortFix returns LowPort if that explains err, an error of listening at addr. Otherwise it
@@ -36,17 +36,17 @@ func PortFix(addr string, err error) string {
 
 // ProtectHome returns the cause and the fix for a path in a home directory.
 func ProtectHome(path string) string {
-	return fmt.Sprintf("the unit's ProtectHome= hides %s: use a path in /etc/peer or /var/lib/peer, or %s ProtectHome=read-only", path, dropIn)
+	return fmt.Sprintf("the unit's ProtectHome= hides %s: use a path in /etc/peer or /var/lib/peer, or %s ProtectHome=read-only", path, dropInHint)
 }
 
 // PrivateTmp returns the cause and the fix for a path in /tmp or /var/tmp.
 func PrivateTmp(path string) string {
-	return fmt.Sprintf("the unit's PrivateTmp= gives the agent another %s: use a path in /etc/peer, /var/lib/peer or /run/peer, or %s PrivateTmp=no", path, dropIn)
+	return fmt.Sprintf("the unit's PrivateTmp= gives the agent another %s: use a path in /etc/peer, /var/lib/peer or /run/peer, or %s PrivateTmp=no", path, dropInHint)
 }
 
 // ProtectSystem returns the cause and the fix for a directory that is read-only.
 func ProtectSystem(dir string) string {
-	return fmt.Sprintf("the unit's ProtectSystem= makes %s read-only: create it for the agent's user, and %s ReadWritePaths=%[1]s", dir, dropIn)
+	return fmt.Sprintf("the unit's ProtectSystem= makes %s read-only: create it for the agent's user, and %s ReadWritePaths=%[1]s", dir, dropInHint)
 }
 
 // Fix returns the cause and the fix if the sandbox causes err, an error of using path. Otherwise
@@ -57,7 +57,7 @@ func Fix(path string, err error) string {
 	}
 	table, _ := os.ReadFile("/proc/self/mountinfo")
 	path, _ = filepath.Abs(path)
-	return fixIn(string(table), path, err)
+	return fixFromMounts(string(table), path, err)
 }
 
 // WriteFix is Fix for an error of package os about a write, which names its path.
@@ -72,8 +72,8 @@ func WriteFix(err error) string {
 	return Fix(filepath.Dir(e.Path), err)
 }
 
-// fixIn is Fix for a table as proc_pid_mountinfo(5) describes it, and an absolute path.
-func fixIn(table, path string, err error) string {
+// fixFromMounts is Fix for a table as proc_pid_mountinfo(5) describes it, and an absolute path.
+func fixFromMounts(table, path string, err error) string {
 	m := mountOf(table, path)
 	missing := errors.Is(err, fs.ErrNotExist)
 	readOnly := errors.Is(err, syscall.EROFS)

@@ -29,7 +29,7 @@ func TestOnlyTheSandboxIsBlamed(t *testing.T) {
 		{"/var/lib/peer", fs.ErrPermission, ""},
 		{"/broken/peer", syscall.EROFS, ""},
 	} {
-		if got := fixIn(table, tt.path, tt.err); got != tt.want {
+		if got := fixFromMounts(table, tt.path, tt.err); got != tt.want {
 			t.Errorf("%s, %v: got %q, want %q", tt.path, tt.err, got, tt.want)
 		}
 	}

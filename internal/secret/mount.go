@@ -6,17 +6,17 @@ import (
 	"strings"
 )
 
-// mounted reports whether a container runtime has mounted the file at path. Only Linux tells.
-func mounted(path string) bool {
+// isSecretMount reports whether a container runtime has mounted the file at path. Only Linux tells.
+func isSecretMount(path string) bool {
 	table, _ := os.ReadFile("/proc/self/mountinfo")
 	path, _ = filepath.Abs(path)
 	path, err := filepath.EvalSymlinks(path)
-	return err == nil && mountedIn(string(table), path)
+	return err == nil && isSecretMountIn(string(table), path)
 }
 
-// mountedIn is mounted for a table as proc_pid_mountinfo(5) describes it, and a path without
+// isSecretMountIn is mounted for a table as proc_pid_mountinfo(5) describes it, and a path without
 // links.
-func mountedIn(table, path string) (is bool) {
+func isSecretMountIn(table, path string) (isSecret bool) {
 	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 	deepest := ""
 	for line := range strings.Lines(table) {
@@ -31,7 +31,7 @@ func mountedIn(table, path string) (is bool) {
 		}
 		deepest = point // of two at one point the later one covers the earlier
 		inMemory := strings.HasPrefix(fileSystem, "tmpfs ") || strings.HasPrefix(fileSystem, "ramfs ")
-		is = point == path+"/" || inMemory && strings.HasPrefix(fields[5], "ro")
+		isSecret = point == path+"/" || inMemory && strings.HasPrefix(fields[5], "ro")
 	}
-	return is
+	return isSecret
 }

@@ -42,13 +42,13 @@ const maxBytes = 1 << 20
 func Exposed(path string) error {
 	fi, err := os.Stat(path)
 	if err != nil {
-		return explain(path, err)
+		return explainOpenError(path, err)
 	}
-	return exposed(path, fi)
+	return checkPrivate(path, fi)
 }
 
-func exposed(path string, fi fs.FileInfo) error {
-	if !fi.Mode().IsRegular() || privateMode(fi) || mounted(path) {
+func checkPrivate(path string, fi fs.FileInfo) error {
+	if !fi.Mode().IsRegular() || privateMode(fi) || isSecretMount(path) {
 		return nil
 	}
 	return fmt.Errorf("%s is open to other users (mode %04o): chmod 600 %[1]s", path, fi.Mode().Perm())
@@ -56,9 +56,9 @@ func exposed(path string, fi fs.FileInfo) error {
 
 // Read returns the text in a private file. It waits for the writer of a pipe.
 func Read(path string) ([]byte, error) {
-	b, fi, err := read(path)
+	b, fi, err := readFile(path)
 	if err == nil {
-		err = exposed(path, fi)
+		err = checkPrivate(path, fi)
 	}
 	if err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ func Password(path string) (string, error) {
 // Token returns the bearer token in a file: one line, without the white space around it, which
 // HTTP cannot carry. Whether the file is private matters to the server alone, which asks Exposed.
 func Token(path string) (string, error) {
-	b, _, err := read(path)
+	b, _, err := readFile(path)
 	b = bytes.TrimSpace(b)
 	switch {
 	case err != nil:
@@ -99,12 +99,12 @@ func Token(path string) (string, error) {
 	return string(b), nil
 }
 
-// read returns the text in a file and its mode. That is the mode of the open file: the path
+// readFile returns the text in a file and its mode. That is the mode of the open file: the path
 // may be replaced at any time.
-func read(path string) ([]byte, fs.FileInfo, error) {
+func readFile(path string) ([]byte, fs.FileInfo, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, nil, explain(path, err)
+		return nil, nil, explainOpenError(path, err)
 	}
 	defer f.Close()
 	fi, err := f.Stat()
@@ -121,8 +121,8 @@ func read(path string) ([]byte, fs.FileInfo, error) {
 	return Decode(b), fi, err
 }
 
-// explain adds the cause and the fix to the error of opening path.
-func explain(path string, err error) error {
+// explainOpenError adds the cause and the fix to the error of opening path.
+func explainOpenError(path string, err error) error {
 	if fix := sandbox.Fix(path, err); fix != "" {
 		return fmt.Errorf("%w: %s", err, fix)
 	}

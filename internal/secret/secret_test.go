@@ -14,7 +14,7 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-func write(t *testing.T, content string, mode fs.FileMode) string {
+func writeSecret(t *testing.T, content string, mode fs.FileMode) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
@@ -26,17 +26,17 @@ func write(t *testing.T, content string, mode fs.FileMode) string {
 	return path
 }
 
-type file struct {
+type fakeFileInfo struct {
 	fs.FileInfo
 	mode fs.FileMode
 	uid  uint32
 }
 
-func (f file) Mode() fs.FileMode { return f.mode }
-func (f file) Sys() any          { return &syscall.Stat_t{Uid: f.uid} }
+func (f fakeFileInfo) Mode() fs.FileMode { return f.mode }
+func (f fakeFileInfo) Sys() any          { return &syscall.Stat_t{Uid: f.uid} }
 
 func TestOwnersAndModes(t *testing.T) {
-	for f, want := range map[file]bool{
+	for f, want := range map[fakeFileInfo]bool{
 		{mode: 0o600, uid: 1000}: true,
 		{mode: 0o400, uid: 1000}: true,
 		{mode: 0o640, uid: 1000}: false,
@@ -73,7 +73,7 @@ func TestMounts(t *testing.T) {
 		"/tmp/key":                          false,
 		"/covered/key":                      false,
 	} {
-		if got := mountedIn(table, path); got != want {
+		if got := isSecretMountIn(table, path); got != want {
 			t.Errorf("%s: mounted is %v, want %v", path, got, want)
 		}
 	}
@@ -119,7 +119,7 @@ func TestContent(t *testing.T) {
 		{"caf\xe9", "caf\xe9", ""},
 		{"\n", "", ""},
 	} {
-		path := write(t, c.content, 0o600)
+		path := writeSecret(t, c.content, 0o600)
 		if got, err := Password(path); got != c.password || err != nil {
 			t.Errorf("%q: password %q, %v; want %q", c.content, got, err, c.password)
 		}
@@ -131,7 +131,7 @@ func TestContent(t *testing.T) {
 
 func TestErrorsNameTheFix(t *testing.T) {
 	dir := t.TempDir()
-	open := write(t, "CANARY", 0o644)
+	open := writeSecret(t, "CANARY", 0o644)
 	for _, err := range []error{
 		os.Symlink(open, dir+"/link"), os.Symlink("..data/key", dir+"/dangling"), syscall.Mkfifo(dir+"/pipe", 0o600),
 	} {
@@ -145,7 +145,7 @@ func TestErrorsNameTheFix(t *testing.T) {
 		dir + "/dangling": "a link to ..data/key, which is missing",
 		dir + "/pipe":     "use a regular file",
 		dir:               "name the file in it",
-		write(t, strings.Repeat("CANARY", maxBytes), 0o600): "larger than 1048576 bytes",
+		writeSecret(t, strings.Repeat("CANARY", maxBytes), 0o600): "larger than 1048576 bytes",
 	} {
 		b, err := ReadRegular(path)
 		if b != nil || err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "CANARY") {

@@ -9,15 +9,15 @@ import "strings"
 // ones. If no word is near enough, Nearest returns the shortest one that begins with
 // misspelt, such as password_file for password.
 func Nearest(misspelt string, words []string) string {
-	best := 1 + min(max(1, len(misspelt)/3), 3)
+	bestDistance := 1 + min(max(1, len(misspelt)/3), 3)
 	found := ""
 	for _, w := range words {
-		if len(w) < 2 || max(len(w)-len(misspelt), len(misspelt)-len(w)) >= best {
+		if len(w) < 2 || max(len(w)-len(misspelt), len(misspelt)-len(w)) >= bestDistance {
 			continue
 		}
-		d := edits(misspelt, w)
-		if d < best || found != "" && d == best && len(w) == len(misspelt) {
-			best = d
+		d := editDistance(misspelt, w)
+		if d < bestDistance || found != "" && d == bestDistance && len(w) == len(misspelt) {
+			bestDistance = d
 			found = w
 		}
 	}
@@ -31,29 +31,29 @@ func Nearest(misspelt string, words []string) string {
 	return found
 }
 
-// edits returns the distance between a and b in letters that are inserted, deleted,
+// editDistance returns the distance between a and b in letters that are inserted, deleted,
 // changed or swapped with their neighbour (optimal string alignment).
-func edits(a, b string) int {
-	before := make([]int, len(b)+1)
-	last := make([]int, len(b)+1)
-	for j := range last {
-		last[j] = j
+func editDistance(a, b string) int {
+	twoRowsUp := make([]int, len(b)+1)
+	prevRow := make([]int, len(b)+1)
+	for j := range prevRow {
+		prevRow[j] = j
 	}
 	for i := range len(a) {
 		row := make([]int, len(b)+1)
 		row[0] = i + 1
 		for j := range len(b) {
-			change := last[j]
+			change := prevRow[j]
 			if a[i] != b[j] {
 				change++
 			}
-			row[j+1] = min(change, last[j+1]+1, row[j]+1)
+			row[j+1] = min(change, prevRow[j+1]+1, row[j]+1)
 			if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] {
-				row[j+1] = min(row[j+1], before[j-1]+1)
+				row[j+1] = min(row[j+1], twoRowsUp[j-1]+1)
 			}
 		}
-		before = last
-		last = row
+		twoRowsUp = prevRow
+		prevRow = row
 	}
-	return last[len(b)]
+	return prevRow[len(b)]
 }

@@ -26,14 +26,14 @@ const (
 )
 
 // A Watch follows one election. Its zero value is ready for use.
-type Watch struct{ shards []shard }
+type Watch struct{ shards []shardState }
 
-type shard struct {
-	fence    uint64 // of the present claim; 0 without one
-	owner    string // the ID of its candidate
-	claimed  time.Time
-	doubted  time.Time       // zero while the shard works
-	suspects map[string]bool // the IDs of the candidates where it has failed during this doubt
+type shardState struct {
+	fence      uint64 // of the present claim; 0 without one
+	owner      string // the ID of its candidate
+	claimedAt  time.Time
+	doubtSince time.Time       // zero while the shard works
+	suspects   map[string]bool // the IDs of the candidates where it has failed during this doubt
 }
 
 // A Stall is the shards of an election that stand still.
@@ -47,7 +47,7 @@ type Stall struct {
 // a second.
 func (w *Watch) Observe(now time.Time, shards int, candidates []api.Candidate, unhealthy map[int]bool) Stall {
 	if len(w.shards) != max(shards, 1) {
-		w.shards = make([]shard, max(shards, 1))
+		w.shards = make([]shardState, max(shards, 1))
 	}
 	claims := make([]claim, len(w.shards))
 	for _, c := range candidates {
@@ -56,7 +56,7 @@ func (w *Watch) Observe(now time.Time, shards int, candidates []api.Candidate, u
 		}
 		for _, o := range c.Owned {
 			if !unhealthy[o.Shard] {
-				claims[o.Shard] = claim{c.ID, o.Fence, failing(c)}
+				claims[o.Shard] = claim{c.ID, o.Fence, isFailing(c)}
 			}
 		}
 		if c.State == nil {
@@ -64,30 +64,30 @@ func (w *Watch) Observe(now time.Time, shards int, candidates []api.Candidate, u
 		}
 		// Of several holders of slots the oldest has the best proof.
 		if slot := c.State.Slot; slot != 0 && (claims[0].fence == 0 || slot < claims[0].fence) {
-			claims[0] = claim{c.ID, slot, failing(c)}
+			claims[0] = claim{c.ID, slot, isFailing(c)}
 		}
 		for _, i := range c.State.Failing {
-			w.shards[i].suspect(c.ID)
+			w.shards[i].addSuspect(c.ID)
 		}
-		if shards == 0 && failing(c) {
-			w.shards[0].suspect(c.ID)
+		if shards == 0 && isFailing(c) {
+			w.shards[0].addSuspect(c.ID)
 		}
 	}
 	var out Stall
 	for i := range w.shards {
 		s := &w.shards[i]
-		if claims[i].fence != s.fence && s.endedWell(now, i, candidates) {
-			s.acquit()
+		if claims[i].fence != s.fence && s.endedHealthy(now, i, candidates) {
+			s.clearDoubt()
 		}
 		if !s.stalled(now, claims[i]) {
 			continue
 		}
 		out.Shards = append(out.Shards, i)
-		if out.Since.IsZero() || s.doubted.Before(out.Since) {
-			out.Since = s.doubted
+		if out.Since.IsZero() || s.doubtSince.Before(out.Since) {
+			out.Since = s.doubtSince
 		}
 	}
-	w.forgetGone(candidates)
+	w.pruneSuspects(candidates)
 	return out
 }
 
@@ -98,60 +98,60 @@ type claim struct {
 	failing   bool // the candidate says that its workers keep failing
 }
 
-func failing(c api.Candidate) bool {
+func isFailing(c api.Candidate) bool {
 	return c.State != nil && c.State.Ineligible == api.IneligibleFailing
 }
 
-func (s *shard) suspect(candidate string) {
+func (s *shardState) addSuspect(candidate string) {
 	if s.suspects == nil {
 		s.suspects = map[string]bool{}
 	}
 	s.suspects[candidate] = true
 }
 
-func (s *shard) acquit() {
-	s.doubted = time.Time{}
+func (s *shardState) clearDoubt() {
+	s.doubtSince = time.Time{}
 	s.suspects = nil
 }
 
-// endedWell reports whether the last claim to shard i, which has just ended, has proven itself by
+// endedHealthy reports whether the last claim to shard i, which has just ended, has proven itself by
 // the judgement of its own candidate. Repaired hosts pass a shard on as soon as that is so.
-func (s *shard) endedWell(now time.Time, i int, candidates []api.Candidate) bool {
+func (s *shardState) endedHealthy(now time.Time, i int, candidates []api.Candidate) bool {
 	const unobserved = 2 * time.Second // up to an interval at each end of the claim
-	content := func(c api.Candidate) bool {
-		return c.ID == s.owner && c.State != nil && !failing(c) && !slices.Contains(c.State.Failing, i)
+	ownerIsHealthy := func(c api.Candidate) bool {
+		return c.ID == s.owner && c.State != nil && !isFailing(c) && !slices.Contains(c.State.Failing, i)
 	}
-	return s.fence != 0 && now.Sub(s.claimed) >= Proof-unobserved && slices.ContainsFunc(candidates, content)
+	return s.fence != 0 && now.Sub(s.claimedAt) >= Proof-unobserved && slices.ContainsFunc(candidates, ownerIsHealthy)
 }
 
 // stalled records the present claim, and reports whether the shard is stalled.
-func (s *shard) stalled(now time.Time, c claim) bool {
+func (s *shardState) stalled(now time.Time, c claim) bool {
 	if c.fence != s.fence {
 		s.fence = c.fence
 		s.owner = c.candidate
-		s.claimed = now
+		s.claimedAt = now
 	}
 	if c.failing {
-		s.suspect(c.candidate)
+		s.addSuspect(c.candidate)
 	}
 	proof := Proof
 	if s.suspects[c.candidate] {
 		proof = SuspectProof
 	}
-	proven := now.Sub(s.claimed) >= proof
+	proven := now.Sub(s.claimedAt) >= proof
 	if c.fence != 0 && (proven || len(s.suspects) == 0) {
-		s.acquit()
+		s.clearDoubt()
 		return false
 	}
-	if s.doubted.IsZero() {
-		s.doubted = now
+	if s.doubtSince.IsZero() {
+		s.doubtSince = now
 	}
 	trusted := c.fence != 0 && !s.suspects[c.candidate]
-	return !trusted && now.Sub(s.doubted) >= After
+	return !trusted && now.Sub(s.doubtSince) >= After
 }
 
-// forgetGone drops the suspects that are no candidates any more, as after the deploy of a fix.
-func (w *Watch) forgetGone(candidates []api.Candidate) {
+// pruneSuspects drops the suspects that are no candidates any more, as after the deploy of a fix.
+func (w *Watch) pruneSuspects(candidates []api.Candidate) {
 	present := map[string]bool{}
 	for _, c := range candidates {
 		present[c.ID] = true
@@ -168,16 +168,18 @@ const plainAfter = 15 * time.Second
 // returns since when it stands still, or the zero time. Only candidates that keep failing can stall
 // it: any other that reaches Redis takes the lock.
 func Plain(now time.Time, lock, roster api.Lock) time.Time {
-	posts := slices.DeleteFunc(slices.Clone(roster.Holds()), func(h api.LockHold) bool { return h.Command != string(api.IneligibleFailing) })
-	fails := func(node string, pid int) bool {
-		return slices.ContainsFunc(posts, func(p api.LockHold) bool { return p.Node == node && p.PID == pid })
+	failingPosts := slices.DeleteFunc(slices.Clone(roster.Holds()), func(h api.LockHold) bool { return h.Command != string(api.IneligibleFailing) })
+	isFailingProcess := func(node string, pid int) bool {
+		return slices.ContainsFunc(failingPosts, func(p api.LockHold) bool { return p.Node == node && p.PID == pid })
 	}
-	works := func(h api.LockHold) bool { return !fails(h.Node, h.PID) || now.Sub(grantedAt(h)) >= SuspectProof }
-	isNext := func(w api.LockWaiter) bool { return !fails(w.Node, w.PID) }
-	if len(posts) == 0 || slices.ContainsFunc(lock.Holds(), works) || slices.ContainsFunc(lock.Waiters, isNext) {
+	isWorking := func(h api.LockHold) bool {
+		return !isFailingProcess(h.Node, h.PID) || now.Sub(grantedAt(h)) >= SuspectProof
+	}
+	canTakeOver := func(w api.LockWaiter) bool { return !isFailingProcess(w.Node, w.PID) }
+	if len(failingPosts) == 0 || slices.ContainsFunc(lock.Holds(), isWorking) || slices.ContainsFunc(lock.Waiters, canTakeOver) {
 		return time.Time{}
 	}
-	if since := grantedAt(posts[0]); now.Sub(since) >= plainAfter { // the oldest is first
+	if since := grantedAt(failingPosts[0]); now.Sub(since) >= plainAfter { // the oldest is first
 		return since
 	}
 	return time.Time{}

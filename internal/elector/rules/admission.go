@@ -16,10 +16,10 @@ const conflictPause = 5 * time.Second
 // admission is a candidate's place on the roster. The roster is a shared lock in Redis, which
 // refuses a holder that states another number of shards than the others.
 type admission struct {
-	posted   string // the text of the post; empty without one
-	ever     bool   // it has been on the roster
-	conflict string // why the roster refuses it; empty if it does not
-	failed   bool   // the last attempt to post ended with another error
+	posted     string // the text of the post; empty without one
+	everPosted bool   // it has been on the roster
+	conflict   string // why the roster refuses it; empty if it does not
+	postFailed bool   // the last attempt to post ended with another error
 }
 
 // rosterText returns what this candidate should have on the roster, or "" for nothing.
@@ -29,10 +29,10 @@ func (m *Machine) rosterText() string {
 		return ""
 	case m.failures.hostFailing: // also between its terms, so that agents see a crash loop
 		return Failing.String()
-	case !m.cfg.Announced && !m.shards[0].phase.holds():
+	case !m.cfg.Announced && !m.shards[0].phase.holdsLock():
 		return "" // the standby of a plain election costs Redis nothing but its place in the queue
 	}
-	return m.placement().String()
+	return m.assessHost().String()
 }
 
 // mayWait reports whether this candidate may join the queues of the locks.
@@ -40,7 +40,7 @@ func (m *Machine) mayWait() bool {
 	if !m.cfg.Posts || !m.cfg.Announced || !m.enabled(ruleRoster) {
 		return true
 	}
-	return m.admission.ever && m.admission.conflict == ""
+	return m.admission.everPosted && m.admission.conflict == ""
 }
 
 // mayStart reports whether a worker may start. A plain leader needs no more of Redis than its
@@ -49,7 +49,7 @@ func (m *Machine) mayStart() bool {
 	if !m.cfg.Posts || !m.enabled(ruleRoster) {
 		return true
 	}
-	return m.admission.posted != "" || (m.admission.failed && !m.cfg.Announced)
+	return m.admission.posted != "" || (m.admission.postFailed && !m.cfg.Announced)
 }
 
 // CountError returns why this candidate must end because of another one's number of shards, by
@@ -61,7 +61,7 @@ func (m *Machine) CountError() error {
 			continue
 		}
 		works := len(c.Owned) > 0
-		newcomer := !m.started || (works && m.cfg.Posts && !m.admission.ever)
+		newcomer := !m.started || (works && m.cfg.Posts && !m.admission.everPosted)
 		unguarded := c.State == nil || !m.cfg.Posts
 		older := c.Shards > 0 && m.cfg.Shards > 0 && c.ID < m.plan.Candidates[0].ID
 		if newcomer || (works && unguarded && older) {

@@ -28,27 +28,27 @@ func AssignByIndex(shards int, candidates []api.Candidate) Assignment {
 			standings[i] = Drained
 		}
 	}
-	s := newSpread(shards, candidates, standings)
-	return s.withBackups(s.keepLowest(s.holders, s.best(None)))
+	s := newAssigner(shards, candidates, standings)
+	return s.withBackups(s.keepLowest(s.holders, s.bestHosts(None)))
 }
 
 // assignByAge spreads shards evenly. A candidate with too many keeps its oldest, so a shard that
 // has come from a failing host is the first to go again.
 func assignByAge(shards int, candidates []api.Candidate, standings []Standing) Assignment {
-	s := newSpread(shards, candidates, standings)
-	return s.withBackups(s.keepOldest(s.best(None)))
+	s := newAssigner(shards, candidates, standings)
+	return s.withBackups(s.keepOldest(s.bestHosts(None)))
 }
 
-// A spread is the input of an assignment. Its hosts are indexes of candidates.
-type spread struct {
+// A assigner is the input of an assignment. Its hosts are indexes of candidates.
+type assigner struct {
 	standings []Standing // by host
 	seeds     []uint64   // by host
 	holders   []int      // by shard
 	fences    []uint64   // by shard
 }
 
-func newSpread(shards int, candidates []api.Candidate, standings []Standing) spread {
-	s := spread{standings: standings, holders: nobody(shards), fences: make([]uint64, shards)}
+func newAssigner(shards int, candidates []api.Candidate, standings []Standing) assigner {
+	s := assigner{standings: standings, holders: unassigned(shards), fences: make([]uint64, shards)}
 	for i, c := range candidates {
 		s.seeds = append(s.seeds, seedOf(c))
 		for _, o := range c.Owned {
@@ -61,10 +61,10 @@ func newSpread(shards int, candidates []api.Candidate, standings []Standing) spr
 	return s
 }
 
-func nobody(shards int) []int { return slices.Repeat([]int{None}, shards) }
+func unassigned(shards int) []int { return slices.Repeat([]int{None}, shards) }
 
-// best returns the hosts with the best standing, leaving out except.
-func (s spread) best(except int) []int {
+// bestHosts returns the hosts with the best standing, leaving out except.
+func (s assigner) bestHosts(except int) []int {
 	var hosts []int
 	for h, standing := range s.standings {
 		switch {
@@ -78,13 +78,13 @@ func (s spread) best(except int) []int {
 	return hosts
 }
 
-func (s spread) withBackups(owners []int) Assignment {
-	a := Assignment{Holder: s.holders, Owner: owners, Backup: nobody(len(owners))}
+func (s assigner) withBackups(owners []int) Assignment {
+	a := Assignment{Holder: s.holders, Owner: owners, Backup: unassigned(len(owners))}
 	for gone := range s.seeds {
 		if !slices.Contains(owners, gone) {
 			continue
 		}
-		for shard, next := range s.keepLowest(owners, s.best(gone)) {
+		for shard, next := range s.keepLowest(owners, s.bestHosts(gone)) {
 			if owners[shard] == gone {
 				a.Backup[shard] = next
 			}
@@ -94,8 +94,8 @@ func (s spread) withBackups(owners []int) Assignment {
 }
 
 // keepLowest gives each of hosts an equal quota. Holders keep their lowest shards up to it.
-func (s spread) keepLowest(holders, hosts []int) []int {
-	owners := nobody(len(holders))
+func (s assigner) keepLowest(holders, hosts []int) []int {
+	owners := unassigned(len(holders))
 	if len(hosts) == 0 {
 		return owners
 	}
@@ -127,8 +127,8 @@ func (s spread) keepLowest(holders, hosts []int) []int {
 
 // keepOldest gives each of hosts an equal quota. The oldest claims stay, up to the quota, and so
 // they also get the remainder.
-func (s spread) keepOldest(hosts []int) []int {
-	owners := nobody(len(s.holders))
+func (s assigner) keepOldest(hosts []int) []int {
+	owners := unassigned(len(s.holders))
 	if len(hosts) == 0 {
 		return owners
 	}
@@ -162,7 +162,7 @@ func (s spread) keepOldest(hosts []int) []int {
 
 // claimedByAge returns the shards that have a holder, the oldest first. A fence is the time of
 // its grant.
-func (s spread) claimedByAge() []int {
+func (s assigner) claimedByAge() []int {
 	var shards []int
 	for shard, h := range s.holders {
 		if h != None {
@@ -175,7 +175,7 @@ func (s spread) claimedByAge() []int {
 
 // fill gives each shard without an owner to the host with room that scores highest for it. This
 // is rendezvous hashing, so views that differ a little agree on most shards.
-func (s spread) fill(owners, hosts, room []int) []int {
+func (s assigner) fill(owners, hosts, room []int) []int {
 	for shard := range owners {
 		if owners[shard] != None {
 			continue

@@ -25,7 +25,7 @@ const (
 // View reports a view of the election from the agent, which is thus there.
 func (m *Machine) View(view api.Election) {
 	m.connectivity.view = view
-	m.connectivity.agentLost = time.Time{}
+	m.connectivity.agentLostAt = time.Time{}
 	m.planIsStale = true
 }
 
@@ -34,7 +34,7 @@ func (m *Machine) View(view api.Election) {
 func (m *Machine) AgentLost(now time.Time, reason string, mayRestart bool) {
 	c := &m.connectivity
 	if !c.agentAway() {
-		c.agentLost = now
+		c.agentLostAt = now
 	}
 	c.agentError = reason
 	c.agentMayRestart = mayRestart
@@ -43,18 +43,18 @@ func (m *Machine) AgentLost(now time.Time, reason string, mayRestart bool) {
 // Posted reports the text that this candidate now has on the roster, or "" if it has none.
 func (m *Machine) Posted(text string) {
 	m.admission.posted = text
-	m.admission.failed = false
+	m.admission.postFailed = false
 	if text != "" {
-		m.admission.ever = true
+		m.admission.everPosted = true
 		m.admission.conflict = ""
-		m.toldConflict = ""
+		m.lastConflictNote = ""
 		m.connectivity.redisError = ""
 	}
 }
 
 // PostFailed reports that Redis did not take a post for the roster, or could not be read.
 func (m *Machine) PostFailed(reason string) {
-	m.admission.failed = true
+	m.admission.postFailed = true
 	if m.cfg.Announced {
 		m.connectivity.redisError = reason
 	}
@@ -62,22 +62,24 @@ func (m *Machine) PostFailed(reason string) {
 
 // PostRefused reports that the roster has candidates with another number of shards.
 func (m *Machine) PostRefused(shards int, node string) {
-	m.admission.failed = false
+	m.admission.postFailed = false
 	m.connectivity.redisError = ""
 	m.admission.conflict = fmt.Sprintf("%v: %s here, %s on %s", ErrShardCount, CountText(m.cfg.Shards), CountText(shards), node)
 }
 
 // RosterRead reports a reading of the roster.
-func (m *Machine) RosterRead(now time.Time, roster api.Lock) { m.connectivity.sawRoster(now, roster) }
+func (m *Machine) RosterRead(now time.Time, roster api.Lock) {
+	m.connectivity.observeRoster(now, roster)
+}
 
 // Granted reports that the action Acquire has got the lock.
 func (m *Machine) Granted(shard int, fence uint64) {
 	s := &m.shards[shard]
 	s.phase = granted
 	s.fence = fence
-	s.looked = false
-	s.lookNow()
-	m.waitError = ""
+	s.queueWasRead = false
+	s.resetQueuePolling()
+	m.lastAcquireError = ""
 	m.planIsStale = true
 }
 
@@ -91,9 +93,9 @@ func (m *Machine) NotGranted(now time.Time, shard int, reason string) {
 	}
 	pause := m.jitter(acquirePause)
 	s.pausedUntil = now.Add(pause)
-	if reason != m.waitError {
-		m.waitError = reason
-		m.tell(None, "%s; retrying in %v", reason, rounded(pause))
+	if reason != m.lastAcquireError {
+		m.lastAcquireError = reason
+		m.notifyf(None, "%s; retrying in %v", reason, roundPause(pause))
 	}
 }
 
@@ -101,22 +103,22 @@ func (m *Machine) NotGranted(now time.Time, shard int, reason string) {
 func (m *Machine) Looked(now time.Time, shard int, q Queue, failure string) {
 	m.now = now
 	// The loss of the lock, or of the place on the roster, tells the same to all others.
-	mustYield := m.placement().Standing != Eligible && m.connectivity.redisError == ""
-	if failure != "" && failure != m.lookError && mustYield {
-		m.tell(None, "failed to look for a successor, retrying: %s", failure)
+	mustYield := m.assessHost().Standing != Eligible && m.connectivity.redisError == ""
+	if failure != "" && failure != m.lastQueueError && mustYield {
+		m.notifyf(None, "failed to look for a successor, retrying: %s", failure)
 	}
-	m.lookError = failure
+	m.lastQueueError = failure
 	s := &m.shards[shard]
-	s.looking = false
-	if s.lookedFence != s.fence {
+	s.readingQueue = false
+	if s.queueReadFence != s.fence {
 		return // it was for an earlier grant
 	}
-	s.looked = true
+	s.queueWasRead = true
 	s.queue = &q
-	s.lookAt = now.Add(lookBackoff.Delay(s.looks))
-	s.looks++
+	s.nextQueueRead = now.Add(queuePollBackoff.Delay(s.queueReads))
+	s.queueReads++
 	if m.isLeader() {
-		m.noteRequests(q.Requests)
+		m.trackRequests(q.Requests)
 	}
 }
 
@@ -135,7 +137,7 @@ func (m *Machine) Hung(now time.Time, shard int, reason string) {
 		return
 	}
 	// Unlike a crash, a hang has already cost the time of many restarts.
-	s.pause = m.pauseAfter(m.failures.record(now, shard, now.Sub(s.started), keepsFailing, reason))
+	s.pause = m.pauseAfter(m.failures.record(now, shard, now.Sub(s.started), failureThreshold, reason))
 	m.giveUp(shard, reason)
 }
 
@@ -145,7 +147,7 @@ func (m *Machine) Ended(now time.Time, shard int, outcome Outcome, reason string
 	m.planIsStale = true
 	s := &m.shards[shard]
 	wasRunning := s.phase == running
-	s.working = false
+	s.workerAlive = false
 	s.phase = ended
 	lasted := now.Sub(s.started)
 	switch {
@@ -154,64 +156,64 @@ func (m *Machine) Ended(now time.Time, shard int, outcome Outcome, reason string
 	case outcome == Stopped:
 	case outcome == Lost || s.lost:
 		s.lost = true
-		m.lostWorker(shard, reason)
+		m.handleLostWorker(shard, reason)
 	case !wasRunning:
 	case outcome == Exited && lasted >= stableAfter:
-		m.failures.proven(shard)
+		m.failures.markProven(shard)
 		m.restart(shard, reason)
 	default:
-		m.failedWorker(shard, lasted, reason)
+		m.handleFailedWorker(shard, lasted, reason)
 	}
 }
 
-func (m *Machine) lostWorker(shard int, reason string) {
+func (m *Machine) handleLostWorker(shard int, reason string) {
 	if !m.isLeader() {
-		m.tell(shard, "%s", reason)
+		m.notifyf(shard, "%s", reason)
 		return
 	}
 	s := &m.shards[shard]
 	s.pause = m.jitter(leaderBackoff.First)
-	m.tell(None, "%s; retrying in %v", reason, rounded(s.pause))
+	m.notifyf(None, "%s; retrying in %v", reason, roundPause(s.pause))
 }
 
-// failedWorker restarts a shard's worker in place after its first failure. A leader always gives
+// handleFailedWorker restarts a shard's worker in place after its first failure. A leader always gives
 // the next in the queue a chance.
-func (m *Machine) failedWorker(shard int, lasted time.Duration, reason string) {
+func (m *Machine) handleFailedWorker(shard int, lasted time.Duration, reason string) {
 	s := &m.shards[shard]
 	streak := m.failures.record(m.now, shard, lasted, 1, reason)
 	switch {
 	case m.isLeader():
 		s.pause = m.pauseAfter(streak)
-		m.tell(None, "%s; retrying in %v", reason, rounded(s.pause))
-	case streak.count < keepsFailing || !m.enabled(ruleLeaveFailing):
+		m.notifyf(None, "%s; retrying in %v", reason, roundPause(s.pause))
+	case streak.count < failureThreshold || !m.enabled(ruleLeaveFailing):
 		m.restart(shard, reason)
 	default:
 		s.pause = m.pauseAfter(streak)
-		m.tell(shard, "%s again; leaving it to others, or retrying in %v", reason, rounded(s.pause))
+		m.notifyf(shard, "%s again; leaving it to others, or retrying in %v", reason, roundPause(s.pause))
 	}
 }
 
 func (m *Machine) restart(shard int, reason string) {
-	m.tell(shard, "%s; restarting it", reason)
+	m.notifyf(shard, "%s; restarting it", reason)
 	m.withdraw(shard)
 	m.shards[shard].restart = true
 }
 
-func (m *Machine) pauseAfter(s *streak) time.Duration {
+func (m *Machine) pauseAfter(s *failureStreak) time.Duration {
 	if m.isLeader() {
-		return m.jitter(leaderBackoff.Delay(s.quick - 1))
+		return m.jitter(leaderBackoff.Delay(s.quickCount - 1))
 	}
-	return shardBackoff.Delay(s.quick - keepsFailing)
+	return shardBackoff.Delay(s.quickCount - failureThreshold)
 }
 
 // Released reports that the action Release has ended.
 func (m *Machine) Released(now time.Time, shard int) {
 	s := &m.shards[shard]
 	*s = shardState{
-		pausedUntil: now.Add(s.pause),
-		backupSince: now.Add(-backupAfter), // one that has just held the lock lines up at once
-		looking:     s.looking,
-		damping:     s.damping,
+		pausedUntil:  now.Add(s.pause),
+		backupSince:  now.Add(-backupAfter), // one that has just held the lock lines up at once
+		readingQueue: s.readingQueue,
+		damping:      s.damping,
 	}
 	m.planIsStale = true
 }
@@ -238,4 +240,4 @@ func (m *Machine) Leave() { m.leaving = true }
 
 func (m *Machine) jitter(d time.Duration) time.Duration { return retry.Jitter(d, m.cfg.Random()) }
 
-func rounded(d time.Duration) time.Duration { return d.Round(50 * time.Millisecond) }
+func roundPause(d time.Duration) time.Duration { return d.Round(50 * time.Millisecond) }

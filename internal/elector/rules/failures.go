@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	// keepsFailing is how many failures in a row make a candidate leave a shard to others.
-	keepsFailing = 2
+	// failureThreshold is how many failures in a row make a candidate leave a shard to others.
+	failureThreshold = 2
 	// stableAfter is how long a worker must run at least to prove that it works.
 	stableAfter = 10 * time.Second
-	// longestProof bounds the proof. A worker that fails once an hour does most of its work.
-	longestProof = time.Hour
+	// maxProofTime bounds the proof. A worker that fails once an hour does most of its work.
+	maxProofTime = time.Hour
 )
 
 var (
@@ -27,40 +27,40 @@ var (
 	trialBackoff = retry.Backoff{First: 10 * time.Second, Max: 5 * time.Minute}
 )
 
-// A streak is the failures in a row of one shard's workers on this host.
-type streak struct {
-	count   int
-	quick   int           // the latest of them that came before stableAfter; only these lengthen the pause
-	lasted  time.Duration // how long the last worker ran
-	trialAt time.Time     // from when the shard may be taken back from another host
-	retried bool          // it is being taken back, and no longer announced as failing
+// A failureStreak is the failures in a row of one shard's workers on this host.
+type failureStreak struct {
+	count      int
+	quickCount int           // the latest of them that came before stableAfter; only these lengthen the pause
+	lasted     time.Duration // how long the last worker ran
+	trialAt    time.Time     // from when the shard may be taken back from another host
+	retried    bool          // it is being taken back, and no longer announced as failing
 }
 
-// failures is what a candidate remembers of workers that have failed.
-type failures struct {
-	streaks    map[int]*streak // by shard
-	ofLeader   bool
+// failureTracker is what a candidate remembers of workers that have failed.
+type failureTracker struct {
+	streaks    map[int]*failureStreak // by shard
+	isLeader   bool
 	lastReason string
 	lastLasted time.Duration
 
-	hostFailing bool
-	since       time.Time // when hostFailing was set
-	trials      int       // since the host last proved itself
-	trialAt     time.Time // of the next one
-	trial       int       // the shard of the present one, or None
+	hostFailing  bool
+	failingSince time.Time // when hostFailing was set
+	trials       int       // since the host last proved itself
+	trialAt      time.Time // of the next one
+	trial        int       // the shard of the present one, or None
 }
 
 // record adds a failure, which counts weight times.
-func (f *failures) record(now time.Time, shard int, lasted time.Duration, weight int, reason string) *streak {
+func (f *failureTracker) record(now time.Time, shard int, lasted time.Duration, weight int, reason string) *failureStreak {
 	s := f.streaks[shard]
 	if s == nil {
-		s = new(streak)
+		s = new(failureStreak)
 		f.streaks[shard] = s
 	}
 	s.count += weight
-	s.quick++
+	s.quickCount++
 	if lasted >= stableAfter {
-		s.quick = 1
+		s.quickCount = 1
 	}
 	s.lasted = lasted
 	s.trialAt = now.Add(f.trialPause(s))
@@ -75,15 +75,15 @@ func (f *failures) record(now time.Time, shard int, lasted time.Duration, weight
 
 // trialPause returns the pause before work that has failed here is taken back. A leader's begins
 // with twice the life of the failed worker, so that hosts that fail slowly do not take turns.
-func (f *failures) trialPause(s *streak) time.Duration {
+func (f *failureTracker) trialPause(s *failureStreak) time.Duration {
 	backoff := trialBackoff
-	if f.ofLeader {
+	if f.isLeader {
 		backoff.First = min(max(2*s.lasted, backoff.First), backoff.Max)
 	}
-	return backoff.Delay(s.count - keepsFailing)
+	return backoff.Delay(s.count - failureThreshold)
 }
 
-func (f *failures) scheduleTrial(now time.Time) {
+func (f *failureTracker) scheduleTrial(now time.Time) {
 	f.trial = None
 	f.trialAt = now.Add(trialBackoff.Delay(f.trials))
 	f.trials++
@@ -91,16 +91,16 @@ func (f *failures) scheduleTrial(now time.Time) {
 
 // proofTime returns how long a worker of shard must run to prove that it works: twice as long as
 // the one that failed. So a worker that takes a minute to fail keeps failing too.
-func (f *failures) proofTime(shard int) time.Duration {
+func (f *failureTracker) proofTime(shard int) time.Duration {
 	lasted := f.lastLasted
 	if s := f.streaks[shard]; s != nil && (s.lasted > lasted || !f.hostFailing) {
 		lasted = s.lasted
 	}
-	return min(max(2*lasted, stableAfter), longestProof)
+	return min(max(2*lasted, stableAfter), maxProofTime)
 }
 
-// proven records that a worker of shard works. A failing host gets its share back.
-func (f *failures) proven(shard int) {
+// markProven records that a worker of shard works. A failing host gets its share back.
+func (f *failureTracker) markProven(shard int) {
 	delete(f.streaks, shard)
 	if f.hostFailing {
 		clear(f.streaks)
@@ -110,13 +110,13 @@ func (f *failures) proven(shard int) {
 	}
 }
 
-func (f *failures) keepsFailing(shard int) bool {
+func (f *failureTracker) keepsFailing(shard int) bool {
 	s := f.streaks[shard]
-	return s != nil && s.count >= keepsFailing && !s.retried
+	return s != nil && s.count >= failureThreshold && !s.retried
 }
 
 // failingShards returns the shards that keep failing here, in order.
-func (f *failures) failingShards() []int {
+func (f *failureTracker) failingShards() []int {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(f.streaks)), func(shard int) bool { return !f.keepsFailing(shard) })
 }
 
@@ -132,9 +132,9 @@ func (m *Machine) reviewFailures() {
 		s := &m.shards[i]
 		inDoubt := f.hostFailing || f.streaks[i] != nil
 		if s.phase == running && inDoubt && m.reached(m.provenAt(i)) {
-			f.proven(i)
+			f.markProven(i)
 		}
-		if s.phase.works() && f.streaks[i] == nil {
+		if s.phase.isActive() && f.streaks[i] == nil {
 			working = true
 		}
 	}
@@ -149,7 +149,7 @@ func (m *Machine) reviewFailures() {
 		m.chooseTrial(failing)
 	case len(failing) > 0 && !working && m.enabled(ruleFailingHost):
 		f.hostFailing = true
-		f.since = m.now
+		f.failingSince = m.now
 		f.scheduleTrial(m.now)
 	default:
 		m.retryOne(failing)
@@ -178,8 +178,8 @@ func (m *Machine) retryOne(failing []int) {
 // before its host began to fail proves nothing.
 func (m *Machine) provenAt(shard int) time.Time {
 	from := m.shards[shard].started
-	if m.failures.hostFailing && from.Before(m.failures.since) {
-		from = m.failures.since
+	if m.failures.hostFailing && from.Before(m.failures.failingSince) {
+		from = m.failures.failingSince
 	}
 	if !m.enabled(ruleSlowFailures) {
 		return from.Add(stableAfter)
@@ -198,12 +198,12 @@ func (m *Machine) reviewLeader() {
 // that has failed here and runs elsewhere, so a shard that fails everywhere disturbs no other.
 func (m *Machine) chooseTrial(failing []int) {
 	f := &m.failures
-	if m.placement().Standing != Eligible {
+	if m.assessHost().Standing != Eligible {
 		f.trial = None
 		return
 	}
 	// A worker that runs here is a trial already.
-	if f.trial != None || m.any(phase.works) || !m.reached(f.trialAt) {
+	if f.trial != None || m.anyShard(phase.isActive) || !m.reached(f.trialAt) {
 		return
 	}
 	if !m.enabled(ruleTrial) {

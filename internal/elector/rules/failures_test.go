@@ -12,7 +12,7 @@ func TestSlowLeaderFailureDelaysTheTrial(t *testing.T) {
 		time.Second: 10 * time.Second, 40 * time.Second: 80 * time.Second, time.Hour: 5 * time.Minute,
 	} {
 		f := New(Config{}, api.Election{}).failures
-		if got := f.record(simEpoch, 0, lasted, keepsFailing, "hung").trialAt.Sub(simEpoch); got != want {
+		if got := f.record(simEpoch, 0, lasted, failureThreshold, "hung").trialAt.Sub(simEpoch); got != want {
 			t.Errorf("after a life of %v the pause is %v, want %v", lasted, got, want)
 		}
 	}
@@ -24,7 +24,7 @@ func TestLegacyOwnerWaitsForItsTrial(t *testing.T) {
 		{ID: "1", Node: "a", Shards: 2},
 		{ID: "2", Node: "b", Shards: 2, Owned: []api.Owned{{Shard: 0, Fence: 1}, {Shard: 1, Fence: 2}}},
 	}})
-	due := m.failures.record(simEpoch, 1, time.Second, keepsFailing, "hung").trialAt
+	due := m.failures.record(simEpoch, 1, time.Second, failureThreshold, "hung").trialAt
 	m.Step(due.Add(-ms))
 	if m.shards[1].phase != idle {
 		t.Error("a waits for the shard before its trial is due")

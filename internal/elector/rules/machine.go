@@ -70,20 +70,20 @@ type Machine struct {
 	shards       []shardState
 	connectivity connectivity
 	admission    admission
-	failures     failures
+	failures     failureTracker
 
-	plan        *Plan
-	planIsStale bool
-	assessed    assessment // in the last step
+	plan           *Plan
+	planIsStale    bool
+	lastAssessment assessment // in the last step
 
-	requestsSince map[uint64]time.Time // by the fence of the post
-	nextYield     time.Time
-	started       bool // a step has been made
-	retired       bool
-	leaving       bool
+	requestFirstSeen map[uint64]time.Time // by the fence of the post
+	nextYield        time.Time
+	started          bool // a step has been made
+	retired          bool
+	leaving          bool
 
 	// What people were last told, so that each reason is told once.
-	waitError, lookError, toldConflict, toldAgent string
+	lastAcquireError, lastQueueError, lastConflictNote, lastAgentNote string
 
 	// The present step.
 	now     time.Time
@@ -99,9 +99,9 @@ func New(cfg Config, view api.Election) *Machine {
 		cfg:          cfg,
 		shards:       make([]shardState, max(cfg.Shards, 1)),
 		connectivity: connectivity{view: view},
-		failures:     failures{streaks: map[int]*streak{}, ofLeader: cfg.Shards == 0, trial: None},
+		failures:     failureTracker{streaks: map[int]*failureStreak{}, isLeader: cfg.Shards == 0, trial: None},
 	}
-	m.plan = newPlan(view.Candidates, m.inView(), true)
+	m.plan = newPlan(view.Candidates, m.selfInView(), true)
 	m.planIsStale = true
 	return m
 }
@@ -118,7 +118,7 @@ func (m *Machine) Step(now time.Time) Decision {
 	m.replan()
 	m.reviewFailures()
 	m.replan()
-	m.tellChanges()
+	m.notifyChanges()
 	for i := range m.shards {
 		m.stepShard(i)
 	}
@@ -128,11 +128,11 @@ func (m *Machine) Step(now time.Time) Decision {
 		Actions:   m.actions,
 		Claims:    m.claims(),
 		State:     m.state(),
-		Withdrawn: m.leaving && !m.any(phase.awaitsAgent),
+		Withdrawn: m.leaving && !m.anyShard(phase.needsAnnouncement),
 		Roster:    m.rosterText(),
 		Request:   m.requestText(),
 		Wake:      m.wake,
-		Done:      m.leaving && !m.any(func(p phase) bool { return p != idle }),
+		Done:      m.leaving && !m.anyShard(func(p phase) bool { return p != idle }),
 	}
 	m.actions = nil
 	return d
@@ -151,16 +151,16 @@ func (m *Machine) reached(t time.Time) bool {
 	return false
 }
 
-func (m *Machine) do(kind ActionKind, shard int) {
+func (m *Machine) addAction(kind ActionKind, shard int) {
 	m.actions = append(m.actions, Action{Kind: kind, Shard: shard})
 }
 
-func (m *Machine) tell(shard int, format string, args ...any) {
+func (m *Machine) notifyf(shard int, format string, args ...any) {
 	m.actions = append(m.actions, Action{Kind: Tell, Shard: shard, Text: fmt.Sprintf(format, args...)})
 }
 
-func (m *Machine) any(is func(phase) bool) bool {
-	return slices.ContainsFunc(m.shards, func(s shardState) bool { return is(s.phase) })
+func (m *Machine) anyShard(match func(phase) bool) bool {
+	return slices.ContainsFunc(m.shards, func(s shardState) bool { return match(s.phase) })
 }
 
 // claims returns the locks under which a worker runs that is not being stopped.
@@ -191,7 +191,7 @@ func (m *Machine) state() api.CandidateState {
 	if m.isLeader() {
 		return state
 	}
-	state.Failing = slices.DeleteFunc(m.failures.failingShards(), func(i int) bool { return m.shards[i].phase.works() })
+	state.Failing = slices.DeleteFunc(m.failures.failingShards(), func(i int) bool { return m.shards[i].phase.isActive() })
 	if m.failures.trial != None {
 		state.Trial = new(m.failures.trial)
 	}
@@ -208,7 +208,7 @@ func (m *Machine) requestText() string {
 
 // replan computes the plan again if anything that it depends on has changed.
 func (m *Machine) replan() {
-	self := m.inView()
+	self := m.selfInView()
 	if self.State != nil { // or the agent is of v0.3.0, and the others do not learn it
 		self.State = new(m.state())
 		self.Draining = self.Drained || self.State.Ineligible != ""
@@ -227,53 +227,53 @@ func (m *Machine) replan() {
 			s.damping = damping{}
 		}
 		if changed || before.ownerID(i) != m.plan.ownerID(i) {
-			s.lookNow()
+			s.resetQueuePolling()
 			m.wake = m.now
 		}
 	}
 }
 
-// tellChanges tells people what keeps this candidate from working, once for each reason.
-func (m *Machine) tellChanges() {
-	if c := m.admission.conflict; c != "" && c != m.toldConflict {
-		m.toldConflict = c
-		m.tell(None, "%s; waiting until the others have stopped", c)
+// notifyChanges tells people what keeps this candidate from working, once for each reason.
+func (m *Machine) notifyChanges() {
+	if c := m.admission.conflict; c != "" && c != m.lastConflictNote {
+		m.lastConflictNote = c
+		m.notifyf(None, "%s; waiting until the others have stopped", c)
 	}
-	m.tellAgent()
-	now := m.assess()
-	before := m.assessed
-	m.assessed = now
-	if now.Standing == before.Standing || m.leaving {
+	m.notifyAgentChange()
+	current := m.assess()
+	before := m.lastAssessment
+	m.lastAssessment = current
+	if current.Standing == before.Standing || m.leaving {
 		return
 	}
 	for i := range m.shards {
-		m.shards[i].lookNow()
+		m.shards[i].resetQueuePolling()
 	}
 	switch {
 	case !m.cfg.Announced && m.cfg.Priority == 0: // its standing has no effect that it does not tell
-	case now.Standing == Eligible:
-		m.tell(None, "this candidate is eligible again")
+	case current.Standing == Eligible:
+		m.notifyf(None, "this candidate is eligible again")
 	default:
-		m.tell(None, "this candidate works only if no better one waits: %s", now.reason)
+		m.notifyf(None, "this candidate works only if no better one waits: %s", current.reason)
 	}
 }
 
-// tellAgent tells people when the agent goes and returns. A restart goes through several errors,
+// notifyAgentChange tells people when the agent goes and returns. A restart goes through several errors,
 // none of which needs a fix, so these are told only when the agent stays away.
-func (m *Machine) tellAgent() {
+func (m *Machine) notifyAgentChange() {
 	c := &m.connectivity
 	var text string
 	switch {
-	case !c.agentAway() && m.toldAgent == "":
+	case !c.agentAway() && m.lastAgentNote == "":
 	case !c.agentAway():
 		text = "the agent announces this candidate again"
-	case c.agentMayRestart && !m.reached(c.agentLost.Add(AgentRestart)):
+	case c.agentMayRestart && !m.reached(c.agentLostAt.Add(AgentRestart)):
 		text = fmt.Sprintf("the agent is away; that counts as a drain if it lasts for %v", AgentRestart)
 	default:
 		text = "the agent does not announce this candidate, retrying: " + c.agentError
 	}
-	if text != m.toldAgent && !m.leaving {
-		m.tell(None, "%s", text)
+	if text != m.lastAgentNote && !m.leaving {
+		m.notifyf(None, "%s", text)
 	}
-	m.toldAgent = text
+	m.lastAgentNote = text
 }

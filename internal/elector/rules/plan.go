@@ -33,7 +33,7 @@ func newPlan(view []api.Candidate, self api.Candidate, oldestStay bool) *Plan {
 
 	switch {
 	case self.Shards == 0: // the queue chooses a leader
-		p.Assignment = Assignment{Holder: nobody(1), Owner: nobody(1), Backup: nobody(1)}
+		p.Assignment = Assignment{Holder: unassigned(1), Owner: unassigned(1), Backup: unassigned(1)}
 	case p.legacy:
 		p.Assignment = AssignByIndex(self.Shards, p.Candidates)
 	default:

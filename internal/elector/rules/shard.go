@@ -32,9 +32,9 @@ const (
 	releasing
 )
 
-func (p phase) holds() bool       { return p >= granted }
-func (p phase) works() bool       { return p == granted || p == running }
-func (p phase) awaitsAgent() bool { return p == running || p == withdrawing }
+func (p phase) holdsLock() bool         { return p >= granted }
+func (p phase) isActive() bool          { return p == granted || p == running }
+func (p phase) needsAnnouncement() bool { return p == running || p == withdrawing }
 
 // shardState is what a candidate knows of one shard.
 type shardState struct {
@@ -49,41 +49,41 @@ type shardState struct {
 	fence       uint64
 	lost        bool
 	started     time.Time     // of the worker
-	working     bool          // the worker has not ended
+	workerAlive bool          // the worker has not ended
 	withdrawnAt time.Time     // of the claim
 	restart     bool          // the worker starts again when the claim is withdrawn
 	stopReason  string        // or else it is stopped, for this reason
 	pause       time.Duration // follows the release
 
 	// Looks into the queue.
-	looking     bool
-	lookedFence uint64 // the grant for which the last look was made
-	looked      bool   // a look has ended since the grant
-	queue       *Queue // its result, until a step has used it
-	looks       int    // in a row, without a change of the plan
-	lookAt      time.Time
+	readingQueue   bool
+	queueReadFence uint64 // the grant for which the last look was made
+	queueWasRead   bool   // a look has ended since the grant
+	queue          *Queue // its result, until a step has used it
+	queueReads     int    // in a row, without a change of the plan
+	nextQueueRead  time.Time
 
-	turn    time.Time // booked for a yield; zero without one
+	yieldAt time.Time // booked for a yield; zero without one
 	damping damping
 }
 
-func (s *shardState) lookNow() {
-	s.looks = 0
-	s.lookAt = time.Time{}
+func (s *shardState) resetQueuePolling() {
+	s.queueReads = 0
+	s.nextQueueRead = time.Time{}
 }
 
 func (m *Machine) stepShard(i int) {
 	s := &m.shards[i]
 	switch s.phase {
 	case idle:
-		if m.wants(i) {
+		if m.shouldWait(i) {
 			s.phase = waiting
-			m.do(Acquire, i)
+			m.addAction(Acquire, i)
 		}
 	case waiting:
-		if !m.wants(i) {
+		if !m.shouldWait(i) {
 			s.phase = cancelling
-			m.do(Cancel, i)
+			m.addAction(Cancel, i)
 		}
 	case granted:
 		m.stepGranted(i)
@@ -98,8 +98,8 @@ func (m *Machine) stepShard(i int) {
 	}
 }
 
-// wants reports whether this candidate should be in the queue of a shard's lock.
-func (m *Machine) wants(i int) bool {
+// shouldWait reports whether this candidate should be in the queue of a shard's lock.
+func (m *Machine) shouldWait(i int) bool {
 	s := &m.shards[i]
 	open := m.isOpen(i)
 	backup := m.isBackup(i)
@@ -126,7 +126,7 @@ func (m *Machine) isOpen(i int) bool {
 	if m.isLeader() || !m.enabled(ruleOpenShards) {
 		return false
 	}
-	if m.connectivity.agentAway() && m.reached(m.connectivity.agentLost.Add(AgentRestart)) {
+	if m.connectivity.agentAway() && m.reached(m.connectivity.agentLostAt.Add(AgentRestart)) {
 		return true
 	}
 	if m.plan.Holder[i] != None {
@@ -170,8 +170,8 @@ func (m *Machine) stepGranted(i int) {
 		if !m.reached(s.damping.decideAfter) {
 			return
 		}
-		if !s.looked {
-			m.look(i)
+		if !s.queueWasRead {
+			m.readQueue(i)
 			return
 		}
 		if s.queue != nil && m.yieldReason(i, *s.queue) != "" {
@@ -189,12 +189,12 @@ func (m *Machine) start(i int) {
 	s := &m.shards[i]
 	s.phase = running
 	s.started = m.now
-	s.working = true
+	s.workerAlive = true
 	s.restart = false
 	s.queue = nil
 	m.planIsStale = true
 	m.wake = m.now // for the timers of a running worker
-	m.do(Start, i)
+	m.addAction(Start, i)
 }
 
 // stepRunning keeps the worker running, unless a better candidate waits.
@@ -222,36 +222,36 @@ func (m *Machine) stepRunning(i int) {
 			m.yield(i, reason)
 			return
 		}
-		s.turn = time.Time{}
+		s.yieldAt = time.Time{}
 	}
-	if m.reached(s.lookAt) {
-		m.look(i)
+	if m.reached(s.nextQueueRead) {
+		m.readQueue(i)
 	}
 }
 
 // yield gives a shard to a waiter, or books the next free turn for a new look.
 func (m *Machine) yield(i int, reason string) {
 	s := &m.shards[i]
-	if s.turn.IsZero() {
+	if s.yieldAt.IsZero() {
 		if m.nextYield.Before(m.now) {
 			m.nextYield = m.now
 		}
-		s.turn = m.nextYield
+		s.yieldAt = m.nextYield
 		m.nextYield = m.nextYield.Add(m.cfg.YieldGap)
 	}
-	if !m.reached(s.turn) {
-		s.lookAt = s.turn
+	if !m.reached(s.yieldAt) {
+		s.nextQueueRead = s.yieldAt
 		return
 	}
 	m.countYield(i)
 	m.giveUp(i, reason)
 }
 
-func (m *Machine) look(i int) {
+func (m *Machine) readQueue(i int) {
 	s := &m.shards[i]
-	if !s.looking {
-		s.looking = true
-		s.lookedFence = s.fence
+	if !s.readingQueue {
+		s.readingQueue = true
+		s.queueReadFence = s.fence
 		m.actions = append(m.actions, Action{Kind: Look, Shard: i, WithRoster: m.needsRoster(i)})
 	}
 }
@@ -275,12 +275,12 @@ func (m *Machine) withdraw(i int) {
 func (m *Machine) stepWithdrawing(i int) {
 	s := &m.shards[i]
 	inRotation := m.cfg.Service && !m.connectivity.agentAway() &&
-		slices.ContainsFunc(m.inView().Owned, func(o api.Owned) bool { return o.Shard == i })
+		slices.ContainsFunc(m.selfInView().Owned, func(o api.Owned) bool { return o.Shard == i })
 	if inRotation && !s.lost && !m.reached(s.withdrawnAt.Add(WithdrawWithin)) {
 		return
 	}
 	switch {
-	case s.working:
+	case s.workerAlive:
 		s.phase = stopping
 		m.actions = append(m.actions, Action{Kind: Stop, Shard: i, Text: s.stopReason})
 	case s.restart && !s.lost && !m.leaving && m.mayWait():
@@ -293,5 +293,5 @@ func (m *Machine) stepWithdrawing(i int) {
 func (m *Machine) release(i int) {
 	m.shards[i].phase = releasing
 	m.planIsStale = true
-	m.do(Release, i)
+	m.addAction(Release, i)
 }

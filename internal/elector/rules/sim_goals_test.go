@@ -232,7 +232,7 @@ func (j *judge) observe(shard int) {
 	runs := k != nil && !k.stopping
 	// A host's failure is known when a worker has failed there twice. An agent of v0.3.0 does
 	// not pass that on.
-	knownToFail := runs && k.sick && s.failures[k.process.host] >= keepsFailing && j.w.oldAgents == 0
+	knownToFail := runs && k.sick && s.failures[k.process.host] >= failureThreshold && j.w.oldAgents == 0
 	var g *goal
 	if !runs || knownToFail {
 		g = j.outageGoal(shard)
@@ -284,7 +284,7 @@ func (j *judge) started(k *worker) {
 	}
 	trial := k.process.decision.State.Trial
 	if s.yielded || k.process.host.priority > 0 || (trial != nil && *trial == k.shard) { // a host that is tried again has one more chance
-		s.failures[k.process.host] = min(s.failures[k.process.host], keepsFailing-1)
+		s.failures[k.process.host] = min(s.failures[k.process.host], failureThreshold-1)
 	}
 	s.yielded = false
 	judgeMove := func() {
@@ -374,7 +374,7 @@ func (j *judge) failed(k *worker) {
 	j.of(k.process).failed[k.shard] = true
 	j.shards[k.shard].failedAt = j.w.now
 	works := func(other *worker) bool { return other != nil && other != k && !other.stopping }
-	certain := k.process.host.hangs || j.shards[k.shard].failures[k.process.host] >= keepsFailing
+	certain := k.process.host.hangs || j.shards[k.shard].failures[k.process.host] >= failureThreshold
 	if certain && !slices.ContainsFunc(k.process.workers, works) {
 		j.of(k.process).knows = true
 	}
@@ -451,7 +451,7 @@ func (j *judge) settled() bool {
 func (j *judge) awaitRecovery() {
 	repaired := j.w.now
 	j.w.run(settleTime)
-	proofs := min(2*j.longestLife, longestProof)
+	proofs := min(2*j.longestLife, maxProofTime)
 	for stable := 0; stable < 3 && j.missed == nil; {
 		stable++
 		if !j.settled() {

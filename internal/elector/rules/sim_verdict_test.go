@@ -82,7 +82,7 @@ func (j *judge) standsStill(shard int) bool {
 	if k != nil && !k.stopping {
 		h := k.process.host
 		futile := k.sick && (h.hangs || w.failsAfter(h, shard) < stableAfter/2)
-		if !futile || s.failures[h] < keepsFailing || j.blind() {
+		if !futile || s.failures[h] < failureThreshold || j.blind() {
 			return false
 		}
 	}

@@ -78,24 +78,24 @@ const (
 type connectivity struct {
 	view api.Election // the last one; it stays while the agent is away
 
-	agentLost       time.Time // zero while the agent is there
+	agentLostAt     time.Time // zero while the agent is there
 	agentError      string
 	agentMayRestart bool // a restart would explain agentError
 
-	// inMinority is since when gossip has shown fewer than half of the hosts on the roster.
-	inMinority time.Time
-	isolated   bool // a later reading of the roster has confirmed that
+	// minoritySince is since when gossip has shown fewer than half of the hosts on the roster.
+	minoritySince time.Time
+	isolated      bool // a later reading of the roster has confirmed that
 
 	redisError string // empty while Redis works
 }
 
-func (c *connectivity) agentAway() bool { return !c.agentLost.IsZero() }
+func (c *connectivity) agentAway() bool { return !c.agentLostAt.IsZero() }
 
-// sawRoster compares the hosts that reach Redis with those that gossip shows.
-func (c *connectivity) sawRoster(now time.Time, roster api.Lock) {
+// observeRoster compares the hosts that reach Redis with those that gossip shows.
+func (c *connectivity) observeRoster(now time.Time, roster api.Lock) {
 	hosts := map[string]bool{}
 	for _, h := range roster.Holds() {
-		hosts[h.Node] = slices.ContainsFunc(c.view.Candidates, func(x api.Candidate) bool { return x.Node == h.Node })
+		hosts[h.Node] = slices.ContainsFunc(c.view.Candidates, func(candidate api.Candidate) bool { return candidate.Node == h.Node })
 	}
 	seen := 0
 	for _, inView := range hosts {
@@ -105,11 +105,11 @@ func (c *connectivity) sawRoster(now time.Time, roster api.Lock) {
 	}
 	switch {
 	case 2*seen >= len(hosts):
-		c.inMinority = time.Time{}
+		c.minoritySince = time.Time{}
 		c.isolated = false
-	case c.inMinority.IsZero():
-		c.inMinority = now
-	case now.Sub(c.inMinority) >= isolatedAfter:
+	case c.minoritySince.IsZero():
+		c.minoritySince = now
+	case now.Sub(c.minoritySince) >= isolatedAfter:
 		c.isolated = true
 	}
 }
@@ -120,15 +120,15 @@ type assessment struct {
 	reason string
 }
 
-// placement assesses this host without regard to its workers and Redis.
-func (m *Machine) placement() assessment {
+// assessHost assesses this host without regard to its workers and Redis.
+func (m *Machine) assessHost() assessment {
 	if !m.cfg.Announced {
 		return assessment{}
 	}
 	c := &m.connectivity
-	isDrained := drained(m.inView()) || slices.Contains(c.view.Draining, c.view.Node)
+	isDrained := drained(m.selfInView()) || slices.Contains(c.view.Draining, c.view.Node)
 	switch {
-	case c.agentAway() && (isDrained || m.reached(c.agentLost.Add(AgentRestart))):
+	case c.agentAway() && (isDrained || m.reached(c.agentLostAt.Add(AgentRestart))):
 		return assessment{Unreachable, "its agent does not announce it: " + c.agentError}
 	case c.isolated && m.cfg.Service && m.enabled(ruleIsolation):
 		return assessment{Unreachable, "gossip reaches fewer than half of the hosts with candidates"}
@@ -146,11 +146,11 @@ func (m *Machine) assess() assessment {
 	case m.failures.hostFailing:
 		return assessment{Failing, fmt.Sprintf("its workers keep failing (%s)", m.failures.lastReason)}
 	}
-	return m.placement()
+	return m.assessHost()
 }
 
-// inView returns this candidate as its agent last showed it.
-func (m *Machine) inView() api.Candidate {
+// selfInView returns this candidate as its agent last showed it.
+func (m *Machine) selfInView() api.Candidate {
 	view := m.connectivity.view
 	for _, c := range view.Candidates {
 		if c.ID == m.cfg.ID && c.Node == view.Node {

@@ -18,9 +18,9 @@ const (
 )
 
 var (
-	// lookBackoff is the time between two looks into the queue of a held lock. A successor needs a
+	// queuePollBackoff is the time between two looks into the queue of a held lock. A successor needs a
 	// round of gossip and a round trip to get there.
-	lookBackoff = retry.Backoff{First: 5 * time.Millisecond, Max: time.Second}
+	queuePollBackoff = retry.Backoff{First: 5 * time.Millisecond, Max: time.Second}
 	// passBackoff begins with the time in which gossip usually brings a claim.
 	passBackoff = retry.Backoff{First: 20 * time.Millisecond, Max: time.Second}
 	// yieldBackoff slows down two candidates that each take the other for the better one. That
@@ -40,7 +40,7 @@ func (m *Machine) holderStanding(shard int) assessment {
 	if m.cfg.Announced && m.failures.hostFailing && aboutToStart {
 		return assessment{Failing, "the workers here keep failing"}
 	}
-	return m.placement()
+	return m.assessHost()
 }
 
 // mayHaveSuccessor reports whether a look into the queue of a held lock could lead to a yield.
@@ -69,18 +69,18 @@ func (m *Machine) yieldReason(shard int, q Queue) string {
 	}
 	// The successor must find this candidate's standing on the roster, or it might yield back.
 	published := !m.cfg.Posts || m.admission.posted == m.rosterText()
-	damped := m.shards[shard].damping.holds(m.now)
+	damped := m.shards[shard].damping.blocksYield(m.now)
 	for _, w := range q.Lock.Waiters {
 		standing, known := q.Standing(w, m.connectivity.view, m.connectivity.agentAway())
 		// A leader's standby may run without --yield-on-drain, and so be unknown.
 		better := standing < own.Standing && (known || m.isLeader())
 		// Two that both post their standing agree on who is better.
-		agreed := slices.ContainsFunc(q.Roster.Holds(), func(post api.LockHold) bool { return post.Node == w.Node && post.PID == w.PID })
-		if better && published && (agreed || !damped) && m.enabled(ruleYieldToBetter) {
+		bothPosted := slices.ContainsFunc(q.Roster.Holds(), func(post api.LockHold) bool { return post.Node == w.Node && post.PID == w.PID })
+		if better && published && (bothPosted || !damped) && m.enabled(ruleYieldToBetter) {
 			return fmt.Sprintf("%s, and %s waits", own.reason, w.Node)
 		}
 		if m.isLeader() {
-			if reason := m.requestedBy(w, standing <= own.Standing, q); reason != "" {
+			if reason := m.requestedReason(w, standing <= own.Standing, q); reason != "" {
 				return reason
 			}
 			continue
@@ -106,40 +106,40 @@ func plannedReason(shard int, owner api.Candidate, asGood bool) string {
 	return ""
 }
 
-// requestedBy returns why the leader gives way to a waiter because of a handover or a priority, or
+// requestedReason returns why the leader gives way to a waiter because of a handover or a priority, or
 // "" if it does not.
-func (m *Machine) requestedBy(w api.LockWaiter, asGood bool, q Queue) string {
+func (m *Machine) requestedReason(w api.LockWaiter, asGood bool, q Queue) string {
 	s := &m.shards[0]
 	if !asGood {
 		return ""
 	}
 	if h, found := q.handover(); found && h.allows(w.Node) {
 		// The queue may reach the named member only after others, which pass the lock on.
-		inBetween := s.phase == granted && q.Lock.Holder != nil && !h.allows(q.Lock.Holder.Node)
-		if h.fence == s.fence || inBetween {
+		passingThrough := s.phase == granted && q.Lock.Holder != nil && !h.allows(q.Lock.Holder.Node)
+		if h.fence == s.fence || passingThrough {
 			return "an operator has asked for a handover"
 		}
 	}
 	priority, post := q.Priority(w.Node, w.PID)
 	// A leader that has not begun yet loses nothing by giving way at once.
-	settled := s.phase == granted || m.now.Sub(m.requestsSince[post]) >= PriorityAfter
+	settled := s.phase == granted || m.now.Sub(m.requestFirstSeen[post]) >= PriorityAfter
 	if priority > m.cfg.Priority && settled {
 		return fmt.Sprintf("%s waits with the priority %d", w.Node, priority)
 	}
 	return ""
 }
 
-// noteRequests remembers since when each post has been seen. The clock of Redis may differ from
+// trackRequests remembers since when each post has been seen. The clock of Redis may differ from
 // this one, so the time of the post does not tell that.
-func (m *Machine) noteRequests(requests api.Lock) {
+func (m *Machine) trackRequests(requests api.Lock) {
 	since := map[uint64]time.Time{}
 	for _, post := range requests.Holds() {
 		since[post.Fence] = m.now
-		if earlier, found := m.requestsSince[post.Fence]; found {
+		if earlier, found := m.requestFirstSeen[post.Fence]; found {
 			since[post.Fence] = earlier
 		}
 	}
-	m.requestsSince = since
+	m.requestFirstSeen = since
 }
 
 // damping counts how often a shard was yielded in a row, while no standing changed.
@@ -153,7 +153,7 @@ type damping struct {
 	decideAfter time.Time // when the lock comes back before, the views get until then to agree
 }
 
-func (d *damping) holds(now time.Time) bool {
+func (d *damping) blocksYield(now time.Time) bool {
 	passing := d.passes >= freeYields && now.Sub(d.decideAfter) < time.Second
 	return passing || now.Before(d.keepUntil)
 }

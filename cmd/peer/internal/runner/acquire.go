@@ -16,11 +16,11 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-var errTimeUp = errors.New("time is up")
+var errWaitTimeout = errors.New("time is up")
 
-// answerWithin is how long a Redis may take to answer with --wait 0. A TLS connection to
+// redisReplyTimeout is how long a Redis may take to answer with --wait 0. A TLS connection to
 // another continent takes one second.
-const answerWithin = 2 * time.Second
+const redisReplyTimeout = 2 * time.Second
 
 // Acquire waits for the lock until it gets it, a signal asks this process to end, or
 // --wait is over. Redis has stored --at-least when it returns. sigs may be nil.
@@ -35,9 +35,9 @@ func (j *Job) Acquire(ctx context.Context, locks Locker, sigs <-chan os.Signal) 
 	}
 	done := make(chan outcome, 1)
 	go func() {
-		lock, err := locks.take(ctx, j)
+		lock, err := locks.acquire(ctx, j)
 		if err == nil && j.AtLeast > 0 {
-			lock, err = j.keep(ctx, lock)
+			lock, err = j.storeAtLeast(ctx, lock)
 		}
 		done <- outcome{lock, err}
 	}()
@@ -45,11 +45,11 @@ func (j *Job) Acquire(ctx context.Context, locks Locker, sigs <-chan os.Signal) 
 	for interrupted == nil {
 		select {
 		case o := <-done:
-			return o.lock, j.notAcquired(o.err)
+			return o.lock, j.acquireError(o.err)
 		case <-ctx.Done():
-			interrupted = j.notAcquired(context.Cause(ctx))
+			interrupted = j.acquireError(context.Cause(ctx))
 		case s := <-sigs:
-			if endsWait(s) {
+			if interruptsWait(s) {
 				interrupted = exit.BySignal(s)
 			}
 		}
@@ -70,8 +70,8 @@ func (j *Job) Acquire(ctx context.Context, locks Locker, sigs <-chan os.Signal) 
 	return nil, interrupted
 }
 
-// keep stores --at-least for held. If that fails, or ctx ends first, it releases held.
-func (j *Job) keep(ctx context.Context, held Hold) (Hold, error) {
+// storeAtLeast stores --at-least for held. If that fails, or ctx ends first, it releases held.
+func (j *Job) storeAtLeast(ctx context.Context, held Hold) (Hold, error) {
 	stored := make(chan error, 1)
 	go func() { stored <- held.AtLeast(j.AtLeast) }() // ends with the lock
 	var err error
@@ -94,24 +94,24 @@ func (j *Job) keep(ctx context.Context, held Hold) (Hold, error) {
 // releaseUnused frees a lock under which COMMAND has not run, so that another host can run it.
 func (j *Job) releaseUnused(held Hold) {
 	if j.AtLeast > 0 {
-		within(lastTry, func() { _ = held.AtLeast(0) })
+		runWithTimeout(baseReleaseTimeout, func() { _ = held.AtLeast(0) })
 	}
 	_ = j.release(held)
 }
 
-// notAcquired converts an error of acquiring the lock to a message with an exit code.
+// acquireError converts an error of acquiring the lock to a message with an exit code.
 // --exit-on-timeout applies only if the lock is known to be held: if the Redis does not
 // answer, the hosts must not skip their work silently.
-func (j *Job) notAcquired(err error) error {
+func (j *Job) acquireError(err error) error {
 	if err == nil {
 		return nil
 	}
 	var held *lockclient.HeldError
 	var u *lockclient.UnavailableError
 	var slots *lockclient.SlotsError
-	var told *exit.Error
+	var exitErr *exit.Error
 	switch {
-	case errors.As(err, &told):
+	case errors.As(err, &exitErr):
 		return err
 	case errors.As(err, &slots):
 		return exit.With(exit.Config, fmt.Errorf("%s: %w: %s", j.Out.Name, slots, lockinfo.SlotsFix))
@@ -143,7 +143,7 @@ func (j *Job) showWaiting(name string, position int, holder lockclient.Holder) {
 		j.Out.Note("%s is held by the outer command that runs this one, so both may wait for ever: take the lock only once, or use another NAME", output.Cell(name))
 		return
 	}
-	if j.shard || !output.IsTerminal(j.Out.Stderr) {
+	if j.isShard || !output.IsTerminal(j.Out.Stderr) {
 		return
 	}
 	j.Out.Note("%s is held by %s; %s in line", output.Cell(name), output.Cell(holder.String()), ordinal(position))
@@ -162,7 +162,7 @@ func (j *Job) runsUnder(name string, holder lockclient.Holder) bool {
 // It prints nothing for a shard: their candidate says it once for all.
 func (j *Job) showRetry(action, name string, why error) {
 	j.unit.Blocked(why)
-	if j.shard {
+	if j.isShard {
 		return
 	}
 	if why == nil {

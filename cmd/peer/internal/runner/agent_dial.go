@@ -16,13 +16,13 @@ const agentDialTimeout = 2 * time.Second
 // there. A client falls back to TCP while the socket is missing, but over TCP the next agent would
 // not know the user, and any user can listen at the port of an agent that is away.
 type leaseDialer struct {
-	mu    sync.Mutex
-	first string // the network of the first connection
+	mu           sync.Mutex
+	firstNetwork string // the network of the first connection
 }
 
 func (d *leaseDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	d.mu.Lock()
-	first := d.first
+	first := d.firstNetwork
 	d.mu.Unlock()
 	if first == "unix" && network != first {
 		return nil, fmt.Errorf("the agent's socket: %w", fs.ErrNotExist)
@@ -31,8 +31,8 @@ func (d *leaseDialer) dial(ctx context.Context, network, addr string) (net.Conn,
 	conn, err := dialer.DialContext(ctx, network, addr)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err == nil && d.first == "" {
-		d.first = network
+	if err == nil && d.firstNetwork == "" {
+		d.firstNetwork = network
 	}
 	return conn, err
 }

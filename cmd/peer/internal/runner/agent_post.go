@@ -53,7 +53,7 @@ func (a AgentBoard) Post(ctx context.Context, name, _, text string, slots int) (
 		return nil, err
 	}
 	post := &agentPost{client: client, lease: lease, lost: make(chan struct{}), ended: make(chan struct{})}
-	post.life, post.end = context.WithCancelCause(context.WithoutCancel(ctx))
+	post.ctx, post.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	go post.renew(a.postTTL)
 	return post, nil
 }
@@ -62,8 +62,8 @@ func (a AgentBoard) Post(ctx context.Context, name, _, text string, slots int) (
 type agentPost struct {
 	client *api.Client
 	lease  api.Lease // as it was granted
-	life   context.Context
-	end    context.CancelCauseFunc
+	ctx    context.Context
+	cancel context.CancelCauseFunc
 	lost   chan struct{}
 	ended  chan struct{} // closed when the goroutine has ended
 }
@@ -73,8 +73,8 @@ func (p *agentPost) renew(ttl time.Duration) {
 	defer close(p.ended)
 	deadline := p.lease.Deadline
 	pause := ttl / 3
-	for retry.Sleep(p.life, pause) {
-		ctx, cancel := context.WithDeadline(p.life, deadline)
+	for retry.Sleep(p.ctx, pause) {
+		ctx, cancel := context.WithDeadline(p.ctx, deadline)
 		renewed, err := p.client.Renew(ctx, p.lease)
 		cancel()
 		problem, answered := errors.AsType[*api.Problem](err)
@@ -83,9 +83,9 @@ func (p *agentPost) renew(ttl time.Duration) {
 		case err == nil:
 			deadline = renewed.Deadline
 			pause = ttl / 3
-		case p.life.Err() != nil:
+		case p.ctx.Err() != nil:
 		case gone || !time.Now().Before(deadline):
-			p.end(err)
+			p.cancel(err)
 			close(p.lost)
 		default:
 			pause = min(ttl/10, time.Until(deadline))
@@ -97,11 +97,11 @@ func (p *agentPost) Fence() uint64 { return p.lease.Fence }
 
 func (p *agentPost) Lost() <-chan struct{} { return p.lost }
 
-func (p *agentPost) Err() error { return context.Cause(p.life) }
+func (p *agentPost) Err() error { return context.Cause(p.ctx) }
 
 func (p *agentPost) Release(ctx context.Context) error {
 	defer p.client.Close()
-	p.end(lockclient.ErrReleased)
+	p.cancel(lockclient.ErrReleased)
 	<-p.ended
 	return p.client.Release(ctx, p.lease)
 }

@@ -31,21 +31,21 @@ func Elect(ctx context.Context, host Host, j *Job, o ElectOptions) error {
 		prefixer = newPrefixer(j.Out)
 		defer awaitOutput(prefixer, sigs) // after the locks are released
 	}
-	j.joinUnit(o)
+	j.connectSystemd(o)
 	defer j.unit.Close()
-	lockers, err := openLockers(ctx, host, j)
+	lockers, err := openLockerPool(ctx, host, j)
 	if err != nil {
 		return err
 	}
-	defer within(leaveTimeout, lockers.close)
+	defer runWithTimeout(leaveTimeout, lockers.close)
 	if o.Shards > 0 { // they cannot share a standard input
 		if j.Stdin, err = os.Open(os.DevNull); err != nil {
 			return err
 		}
 		defer j.Stdin.Close()
 	}
-	locks := electionLocks{lockers: lockers, pattern: j, sharded: o.Shards > 0, prefixer: prefixer}
-	commands := newCommands(o, sigs)
+	locks := electionLocker{lockers: lockers, template: j, sharded: o.Shards > 0, prefixer: prefixer}
+	commands := newCommandRunner(o, sigs)
 	cfg := elector.Config{
 		Name: j.Name, ID: elector.NewID(), Shards: o.Shards, Service: o.Service != nil, Semaphore: j.Slots > 0,
 		Priority: o.Priority, YieldGap: yieldGap, Check: o.Check,
@@ -70,8 +70,8 @@ func Elect(ctx context.Context, host Host, j *Job, o ElectOptions) error {
 	return err
 }
 
-// joinUnit has this process speak for itself and for COMMAND to systemd, if that listens.
-func (j *Job) joinUnit(o ElectOptions) {
+// connectSystemd has this process speak for itself and for COMMAND to systemd, if that listens.
+func (j *Job) connectSystemd(o ElectOptions) {
 	unit, err := sdnotify.Start(j.Environ, sdnotify.Config{Election: j.Name, Shards: o.Shards, ReadyAtStart: o.ReadyAtStart})
 	if err != nil {
 		j.Out.Note("systemd hears COMMAND only with NotifyAccess=all: %v", err)
@@ -92,8 +92,8 @@ func awaitOutput(p *prefixer, sigs *Signals) {
 		select {
 		case <-written:
 			return
-		case s := <-sigs.c:
-			if endsWait(s) {
+		case s := <-sigs.received:
+			if interruptsWait(s) {
 				return
 			}
 		}
@@ -123,7 +123,7 @@ func (j *Job) campaign(ctx context.Context, host Host, candidacy api.Candidacy, 
 			j.Out.Note("waiting for the agent, which announces this candidate: %v", err)
 			j.unit.Blocked(fmt.Errorf("waiting for the agent: %w", err))
 		}
-		if s := rest(sigs.c, retryAgent); s != 0 {
+		if s := sleepUnlessSignaled(sigs.received, agentRetryInterval); s != 0 {
 			return nil, exit.BySignal(s)
 		}
 	}

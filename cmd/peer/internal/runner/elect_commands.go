@@ -19,12 +19,12 @@ import (
 	"github.com/peerhq/peer/internal/elector/rules"
 )
 
-// startsAtOnce bounds how many COMMANDs of shards are being started. More only slow one another
+// maxConcurrentStarts bounds how many COMMANDs of shards are being started. More only slow one another
 // down, and delay the renewals of all locks.
-const startsAtOnce = 4
+const maxConcurrentStarts = 4
 
-// commands runs the COMMANDs of a candidate, and passes signals on to them.
-type commands struct {
+// commandRunner runs the COMMANDs of a candidate, and passes signals on to them.
+type commandRunner struct {
 	options     ElectOptions
 	sigs        *Signals
 	starting    chan struct{} // has an element for each COMMAND that is being started
@@ -34,12 +34,12 @@ type commands struct {
 	running map[chan os.Signal]bool
 }
 
-func newCommands(o ElectOptions, sigs *Signals) *commands {
-	return &commands{options: o, sigs: sigs, starting: make(chan struct{}, startsAtOnce), running: map[chan os.Signal]bool{}}
+func newCommandRunner(o ElectOptions, sigs *Signals) *commandRunner {
+	return &commandRunner{options: o, sigs: sigs, starting: make(chan struct{}, maxConcurrentStarts), running: map[chan os.Signal]bool{}}
 }
 
-// leads reports whether the COMMAND of a leader runs.
-func (c *commands) leads() bool {
+// leaderRunning reports whether the COMMAND of a leader runs.
+func (c *commandRunner) leaderRunning() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.options.Shards == 0 && len(c.running) > 0
@@ -47,8 +47,8 @@ func (c *commands) leads() bool {
 
 // forward passes s on, and reports whether a COMMAND got it. Shards do not get the signals that end
 // a process: they are stopped instead.
-func (c *commands) forward(s os.Signal) bool {
-	if c.options.Shards > 0 && ends(s) {
+func (c *commandRunner) forward(s os.Signal) bool {
+	if c.options.Shards > 0 && isTerminating(s) {
 		return false
 	}
 	if c.options.OnHUP == HUPStops && s == syscall.SIGHUP {
@@ -58,7 +58,7 @@ func (c *commands) forward(s os.Signal) bool {
 }
 
 // broadcast sends s to each COMMAND, and reports whether there is one.
-func (c *commands) broadcast(s os.Signal) bool {
+func (c *commandRunner) broadcast(s os.Signal) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for signals := range c.running {
@@ -71,7 +71,7 @@ func (c *commands) broadcast(s os.Signal) bool {
 }
 
 // listen returns the channel with the signals for one COMMAND, until stop is called.
-func (c *commands) listen() (signals chan os.Signal, stop func()) {
+func (c *commandRunner) listen() (signals chan os.Signal, stop func()) {
 	signals = make(chan os.Signal, 16)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -84,21 +84,21 @@ func (c *commands) listen() (signals chan os.Signal, stop func()) {
 }
 
 // control completes the Control of one COMMAND.
-func (c *commands) control(ctl Control) Control {
+func (c *commandRunner) control(ctl Control) Control {
 	started := ctl.Started
 	ctl.Started = func() {
 		c.everStarted.Store(true)
 		started()
 	}
 	ctl.Terminated = c.sigs.terminated
-	ctl.RetryStart = c.startMayPass
+	ctl.RetryStart = c.isTransientStartError
 	return ctl
 }
 
-// startMayPass reports whether err is a failed start that a deploy may have caused, and this
+// isTransientStartError reports whether err is a failed start that a deploy may have caused, and this
 // candidate restarts its COMMANDs. The file was executable when this process began. If it still is
 // and has never run, the fault is a lasting one, such as a wrong #! line.
-func (c *commands) startMayPass(err error) bool {
+func (c *commandRunner) isTransientStartError(err error) bool {
 	failed, ok := errors.AsType[*guard.StartError](err)
 	restarts := c.options.Restart || c.options.Shards > 0 || c.options.OnHUP == HUPRestarts
 	if !ok || !restarts || failed.Code == exit.Lost {
@@ -112,7 +112,7 @@ func (c *commands) startMayPass(err error) bool {
 }
 
 // run runs COMMAND once.
-func (c *commands) run(ctx context.Context, term elector.Term) elector.Result {
+func (c *commandRunner) run(ctx context.Context, term elector.Term) elector.Result {
 	lock := term.Lock.(*jobLock)
 	defer lock.job.prefixed.flush(ctx)
 	if c.options.Shards == 0 {
@@ -121,7 +121,7 @@ func (c *commands) run(ctx context.Context, term elector.Term) elector.Result {
 	return c.runShard(ctx, lock, term.Shard)
 }
 
-func (c *commands) runLeader(ctx context.Context, lock *jobLock) elector.Result {
+func (c *commandRunner) runLeader(ctx context.Context, lock *jobLock) elector.Result {
 	j := lock.job
 	ctl := c.control(c.sigs.Foreground())
 	signals, stop := c.listen()
@@ -143,7 +143,7 @@ func (c *commands) runLeader(ctx context.Context, lock *jobLock) elector.Result 
 	return j.resultOf(err)
 }
 
-func (c *commands) runShard(ctx context.Context, lock *jobLock, shard int) elector.Result {
+func (c *commandRunner) runShard(ctx context.Context, lock *jobLock, shard int) elector.Result {
 	select {
 	case c.starting <- struct{}{}:
 	case <-ctx.Done():
@@ -173,7 +173,7 @@ func (j *Job) resultOf(err error) elector.Result {
 	switch {
 	case err == nil:
 		return elector.Result{Outcome: rules.Exited, Reason: j.retryReason(err)}
-	case !retryable(err, true) && !errors.As(err, new(passingError)):
+	case !retryable(err, true) && !errors.As(err, new(transientStartError)):
 		return elector.Result{Final: true, Err: err}
 	case code == exit.Lost && !byCommand:
 		return elector.Result{Outcome: rules.Lost, Reason: j.retryReason(err)}

@@ -13,7 +13,7 @@ import (
 // superviseCandidate handles the signals of this process until the candidate has ended. A leader's
 // COMMAND gets them all, and decides. Otherwise those that end a process stop the candidate.
 // --on-hup overrides both for SIGHUP.
-func superviseCandidate(ctx context.Context, candidate *elector.Candidate, commands *commands, sigs *Signals) error {
+func superviseCandidate(ctx context.Context, candidate *elector.Candidate, commands *commandRunner, sigs *Signals) error {
 	cancelled := ctx.Done()
 	for {
 		select {
@@ -28,11 +28,11 @@ func superviseCandidate(ctx context.Context, candidate *elector.Candidate, comma
 			} else {
 				commands.broadcast(syscall.SIGHUP)
 			}
-		case s := <-sigs.c:
-			if commands.leads() && s == syscall.SIGTERM {
+		case s := <-sigs.received:
+			if commands.leaderRunning() && s == syscall.SIGTERM {
 				candidate.Retire()
 			}
-			if !commands.forward(s) && endsWait(s) {
+			if !commands.forward(s) && interruptsWait(s) {
 				candidate.Stop(exit.BySignal(s))
 			}
 		}

@@ -36,11 +36,11 @@ func recordAtAgent(host Host) *recorder {
 			return err
 		}
 		defer client.Close()
-		r.Lease = held.(*agentHold).id
+		r.Lease = held.(*agentHold).leaseID
 		err = client.RecordRun(ctx, held.Name(), r)
 		p, refused := errors.AsType[*api.Problem](err)
-		mayPass := refused && (p.Status >= http.StatusInternalServerError || p.Kind() == api.KindNoLease)
-		if refused && !mayPass { // as by an agent of v0.3.0
+		transient := refused && (p.Status >= http.StatusInternalServerError || p.Kind() == api.KindNoLease)
+		if refused && !transient { // as by an agent of v0.3.0
 			return errNoHistory
 		}
 		return err
@@ -59,7 +59,7 @@ func (j *Job) runKind() lockclient.RunKind {
 	switch {
 	case j.Slots > 0 || j.Shared:
 		return lockclient.KindSlots
-	case j.shard:
+	case j.isShard:
 		return lockclient.KindShard
 	case j.elected:
 		return lockclient.KindLeader
@@ -94,8 +94,8 @@ func lostReport(why error) api.RunReport {
 
 // yieldedReport is the end of a run that was stopped for cause.
 func yieldedReport(cause error) api.RunReport {
-	report := api.RunReport{Outcome: api.RunYielded, Reason: stopOf(cause).Reason}
-	if stopOf(cause).Hung { // the reason may quote what COMMAND has answered
+	report := api.RunReport{Outcome: api.RunYielded, Reason: stopErrorOf(cause).Reason}
+	if stopErrorOf(cause).Hung { // the reason may quote what COMMAND has answered
 		report.Reason = "its check has not passed for the time of --failover-after"
 	}
 	return report

@@ -18,10 +18,10 @@ func Lock(ctx context.Context, host Host, j *Job) error {
 		return err
 	}
 	timeout := closeTimeout
-	defer func() { within(timeout, func() { _ = locks.Close() }) }()
+	defer func() { runWithTimeout(timeout, func() { _ = locks.Close() }) }()
 
 	defer j.Close()
-	held, err := j.Acquire(ctx, locks, sigs.c)
+	held, err := j.Acquire(ctx, locks, sigs.received)
 	if err != nil {
 		timeout = leaveTimeout
 		return err
@@ -30,10 +30,10 @@ func Lock(ctx context.Context, host Host, j *Job) error {
 }
 
 var (
-	// lastTry bounds the release of the lock, and closeTimeout the closing of connections
+	// baseReleaseTimeout bounds the release of the lock, and closeTimeout the closing of connections
 	// after it. Together they delay the exit by less than a second.
-	lastTry      = exitTimeout(600 * time.Millisecond)
-	closeTimeout = exitTimeout(300 * time.Millisecond)
+	baseReleaseTimeout = exitTimeout(600 * time.Millisecond)
+	closeTimeout       = exitTimeout(300 * time.Millisecond)
 	// leaveTimeout bounds leaving the queue after a signal. A waiter that could not leave
 	// does not block the others.
 	leaveTimeout = exitTimeout(500 * time.Millisecond)
@@ -49,8 +49,8 @@ func exitTimeout(d time.Duration) time.Duration {
 	return max(d, longer)
 }
 
-// within runs f and waits for it, but at most for d.
-func within(d time.Duration, f func()) {
+// runWithTimeout runs f and waits for it, but at most for d.
+func runWithTimeout(d time.Duration, f func()) {
 	done := make(chan struct{})
 	go func() { f(); close(done) }()
 	select {

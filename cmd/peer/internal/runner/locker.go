@@ -18,10 +18,10 @@ import (
 
 // Locker takes locks, directly in the Redis or through the agent of this host.
 type Locker interface {
-	// take gets j's lock and waits as j says. Shortly before its turn it prepares
+	// acquire gets j's lock and waits as j says. Shortly before its turn it prepares
 	// the guard (j.ahead). Its errors are those of package lockclient, or of the
 	// agent's client.
-	take(ctx context.Context, j *Job) (Hold, error)
+	acquire(ctx context.Context, j *Job) (Hold, error)
 	// Inspect returns the holders and waiters of the lock name.
 	Inspect(ctx context.Context, name string) (api.Lock, error)
 	elector.Board
@@ -46,15 +46,15 @@ type Hold interface {
 	Release(ctx context.Context) error
 }
 
-// tie makes sure that the lock is released when this process, the guard and the command
+// attachHold makes sure that the lock is released when this process, the guard and the command
 // have ended: either the guard releases it, or all three have the connection that holds
 // it.
-func tie(cfg *guard.Config, held Hold) {
+func attachHold(cfg *guard.Config, held Hold) {
 	switch h := held.(type) {
 	case *lockclient.Lock:
 		cfg.Hold = h.Handle()
 	case *agentHold:
-		cfg.Conn = h.line.raw
+		cfg.Conn = h.conn.raw
 	}
 }
 
@@ -73,30 +73,30 @@ func (j *Job) Locker(ctx context.Context, host Host) (Locker, error) {
 	case client == nil && j.NeedsRedis != nil:
 		return nil, j.NeedsRedis
 	case client == nil:
-		return agentLocks{NewAgentBoard(host, j.TTL), recordAtAgent(host)}, nil
+		return agentLocker{NewAgentBoard(host, j.TTL), recordAtAgent(host)}, nil
 	}
 	board := elector.NewRedis(client)
 	board.SetTTL(j.TTL)
-	return redisLocks{client, board, recordInRedis(client)}, nil
+	return redisLocker{client, board, recordInRedis(client)}, nil
 }
 
-// redisLocks takes locks directly in the Redis.
-type redisLocks struct {
+// redisLocker takes locks directly in the Redis.
+type redisLocker struct {
 	*lockclient.Client
 	board    *elector.Redis
 	recorder *recorder
 }
 
-func (r redisLocks) history() *recorder { return r.recorder }
+func (r redisLocker) history() *recorder { return r.recorder }
 
 // Close implements Locker.
-func (r redisLocks) Close() error {
+func (r redisLocker) Close() error {
 	r.recorder.close()
 	return r.Client.Close()
 }
 
-func (r redisLocks) take(ctx context.Context, j *Job) (Hold, error) {
-	l, err := r.ask(ctx, j)
+func (r redisLocker) acquire(ctx context.Context, j *Job) (Hold, error) {
+	l, err := r.acquireLock(ctx, j)
 	if err != nil {
 		return nil, err
 	}
@@ -104,22 +104,22 @@ func (r redisLocks) take(ctx context.Context, j *Job) (Hold, error) {
 }
 
 // Inspect implements Locker.
-func (r redisLocks) Inspect(ctx context.Context, name string) (api.Lock, error) {
+func (r redisLocker) Inspect(ctx context.Context, name string) (api.Lock, error) {
 	return r.board.Inspect(ctx, name)
 }
 
 // Post implements elector.Board.
-func (r redisLocks) Post(ctx context.Context, name, node, text string, slots int) (elector.Lock, error) {
+func (r redisLocker) Post(ctx context.Context, name, node, text string, slots int) (elector.Lock, error) {
 	return r.board.Post(ctx, name, node, text, slots)
 }
 
-// ask gets the lock. If --wait is shorter than a Redis may take to answer, it first tries
+// acquireLock gets the lock. If --wait is shorter than a Redis may take to answer, it first tries
 // without waiting: so a free lock is obtained, and a held lock and a Redis that does
 // not answer have different exit codes.
-func (r redisLocks) ask(ctx context.Context, j *Job) (*lockclient.Lock, error) {
+func (r redisLocker) acquireLock(ctx context.Context, j *Job) (*lockclient.Lock, error) {
 	onWait := lockclient.OnWait(func(w lockclient.Waiting) {
 		if w.Position <= 2 { // the lock may be granted before position 1 is reported
-			j.prepare(guard.Config{Hold: w.Handle()})
+			j.prepareGuard(guard.Config{Hold: w.Handle()})
 		}
 		j.showWaiting(j.Name, w.Position, w.Holder)
 	})
@@ -131,23 +131,23 @@ func (r redisLocks) ask(ctx context.Context, j *Job) (*lockclient.Lock, error) {
 	if j.Forever {
 		return r.Acquire(ctx, j.Name, opts...)
 	}
-	waiting, cancel := context.WithTimeoutCause(ctx, j.Wait, errTimeUp)
+	waitCtx, cancel := context.WithTimeoutCause(ctx, j.Wait, errWaitTimeout)
 	defer cancel()
-	var tried error
-	if j.Wait < answerWithin {
-		trying, cancel := context.WithTimeoutCause(ctx, answerWithin, errTimeUp)
+	var tryErr error
+	if j.Wait < redisReplyTimeout {
+		tryCtx, cancel := context.WithTimeoutCause(ctx, redisReplyTimeout, errWaitTimeout)
 		defer cancel()
-		l, err := r.TryAcquire(trying, j.Name, lockinfo.Sharing(j.Slots, j.Shared)...)
+		l, err := r.TryAcquire(tryCtx, j.Name, lockinfo.Sharing(j.Slots, j.Shared)...)
 		// A refusal may pass during the wait. A request that was cut may have got the lock.
 		u, ok := errors.AsType[*lockclient.UnavailableError](err)
-		refused := ok && u.Cause != lockclient.CauseCut && waiting.Err() == nil
-		if tried = err; !refused && !errors.Is(err, lockclient.ErrHeld) {
+		refused := ok && u.Cause != lockclient.CauseCut && waitCtx.Err() == nil
+		if tryErr = err; !refused && !errors.Is(err, lockclient.ErrHeld) {
 			return l, err
 		}
 	}
-	l, err := r.Acquire(waiting, j.Name, opts...)
-	if tried != nil && errors.Is(err, errTimeUp) && !errors.Is(err, lockclient.ErrHeld) {
-		return nil, tried
+	l, err := r.Acquire(waitCtx, j.Name, opts...)
+	if tryErr != nil && errors.Is(err, errWaitTimeout) && !errors.Is(err, lockclient.ErrHeld) {
+		return nil, tryErr
 	}
 	return l, err
 }

@@ -111,8 +111,8 @@ func (o *prefixedOutput) close() []*linePipe {
 	return pipes
 }
 
-// end is close, for good. o may be nil.
-func (o *prefixedOutput) end() {
+// shutdown is close, for good. o may be nil.
+func (o *prefixedOutput) shutdown() {
 	if o == nil {
 		return
 	}

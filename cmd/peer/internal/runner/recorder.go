@@ -16,20 +16,20 @@ import (
 const (
 	// reportTimeout bounds one attempt to write a report.
 	reportTimeout = 5 * time.Second
-	// reportFor is how long the end of a run is tried again. A lost lock is known just when Redis
+	// reportRetryWindow is how long the end of a run is tried again. A lost lock is known just when Redis
 	// does not answer.
-	reportFor = 10 * time.Minute
-	// reportEvery is how often a run that goes on is written again, so that it does not expire.
-	reportEvery = time.Hour
-	// maxUnwritten bounds the ends that wait for Redis: two for each shard of the largest election.
-	maxUnwritten = 2 * api.MaxShards
+	reportRetryWindow = 10 * time.Minute
+	// reportRefreshInterval is how often a run that goes on is written again, so that it does not expire.
+	reportRefreshInterval = time.Hour
+	// maxPendingEnds bounds the ends that wait for Redis: two for each shard of the largest election.
+	maxPendingEnds = 2 * api.MaxShards
 )
 
 var (
 	reportBackoff = retry.Backoff{First: time.Second, Max: time.Minute}
-	// lastReports bounds the wait for unwritten ends when the process exits. It is part of
+	// flushTimeout bounds the wait for unwritten ends when the process exits. It is part of
 	// closeTimeout. Redis also carries out a write whose answer comes too late.
-	lastReports = exitTimeout(200 * time.Millisecond)
+	flushTimeout = exitTimeout(200 * time.Millisecond)
 )
 
 // errNoHistory means that trying again is of no use.
@@ -38,15 +38,15 @@ var errNoHistory = errors.New("no history is kept")
 // A recorder writes runs to the history in the background. It tells nobody of a failure: the
 // history must neither stop a job nor make cron send a mail.
 type recorder struct {
-	send      func(ctx context.Context, held Hold, r api.RunReport) error
-	numbers   atomic.Uint64
-	unwritten atomic.Int32 // ends
-	writes    atomic.Uint64
-	closing   chan struct{}
+	send        func(ctx context.Context, held Hold, r api.RunReport) error
+	lastNumber  atomic.Uint64
+	pendingEnds atomic.Int32 // ends
+	writes      atomic.Uint64
+	closing     chan struct{}
 
-	mu     sync.Mutex // orders additions to ends before the wait for them
-	closed bool
-	ends   sync.WaitGroup
+	mu         sync.Mutex // orders additions to ends before the wait for them
+	closed     bool
+	endWriters sync.WaitGroup
 }
 
 func newRecorder(send func(context.Context, Hold, api.RunReport) error) *recorder {
@@ -55,18 +55,18 @@ func newRecorder(send func(context.Context, Hold, api.RunReport) error) *recorde
 
 // A recordedRun is one run of a COMMAND. None of its methods blocks, and those of nil do nothing.
 type recordedRun struct {
-	recorder *recorder
-	held     Hold
-	kind     string
-	number   uint64
-	began    time.Time
-	ended    chan struct{}
-	last     api.RunReport // set by end
+	recorder    *recorder
+	held        Hold
+	kind        string
+	number      uint64
+	began       time.Time
+	ended       chan struct{}
+	finalReport api.RunReport // set by end
 }
 
 // begin records that a run has begun. The caller calls end and then submit.
 func (r *recorder) begin(held Hold, kind string) *recordedRun {
-	run := &recordedRun{recorder: r, held: held, kind: kind, number: r.numbers.Add(1), began: time.Now(), ended: make(chan struct{})}
+	run := &recordedRun{recorder: r, held: held, kind: kind, number: r.lastNumber.Add(1), began: time.Now(), ended: make(chan struct{})}
 	go run.writeWhileRunning() // ends with the run, or its last attempt
 	return run
 }
@@ -77,8 +77,8 @@ func (run *recordedRun) end(report api.RunReport) {
 		return
 	}
 	close(run.ended)
-	run.last = report
-	run.last.LastedMS = time.Since(run.began).Milliseconds()
+	run.finalReport = report
+	run.finalReport.LastedMS = time.Since(run.began).Milliseconds()
 }
 
 // submit has the end written. It follows the release of the lock, which would otherwise wait behind
@@ -90,12 +90,12 @@ func (run *recordedRun) submit() {
 	r := run.recorder
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.closed || r.unwritten.Load() >= maxUnwritten {
+	if r.closed || r.pendingEnds.Load() >= maxPendingEnds {
 		return
 	}
-	r.unwritten.Add(1)
-	r.ends.Go(func() {
-		defer r.unwritten.Add(-1)
+	r.pendingEnds.Add(1)
+	r.endWriters.Go(func() {
+		defer r.pendingEnds.Add(-1)
 		run.writeEnd()
 	})
 }
@@ -115,7 +115,7 @@ func (run *recordedRun) write(report api.RunReport) error {
 
 func (run *recordedRun) writeWhileRunning() {
 	for failures := 0; ; {
-		pause := reportEvery
+		pause := reportRefreshInterval
 		if err := run.write(api.RunReport{}); err != nil && !errors.Is(err, errNoHistory) {
 			pause = reportBackoff.Jittered(failures)
 			failures++
@@ -129,14 +129,14 @@ func (run *recordedRun) writeWhileRunning() {
 }
 
 func (run *recordedRun) writeEnd() {
-	giveUp := time.Now().Add(reportFor)
+	giveUp := time.Now().Add(reportRetryWindow)
 	for failures := 0; time.Now().Before(giveUp); failures++ {
-		if err := run.write(run.last); err == nil || errors.Is(err, errNoHistory) {
+		if err := run.write(run.finalReport); err == nil || errors.Is(err, errNoHistory) {
 			return
 		}
 		select {
 		case <-run.recorder.closing:
-			_ = run.write(run.last) // Redis may be back
+			_ = run.write(run.finalReport) // Redis may be back
 			return
 		case <-time.After(reportBackoff.Jittered(failures)):
 		}
@@ -159,5 +159,5 @@ func (r *recorder) close() {
 		close(r.closing)
 	}
 	r.mu.Unlock()
-	within(lastReports, r.ends.Wait)
+	runWithTimeout(flushTimeout, r.endWriters.Wait)
 }

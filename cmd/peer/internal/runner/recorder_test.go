@@ -32,7 +32,7 @@ func TestEndIsWrittenWhenRedisReturns(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		run.end(api.RunReport{Outcome: api.RunLost})
 		run.submit()
-		time.Sleep(reportFor)
+		time.Sleep(reportRetryWindow)
 		r.close()
 		if len(written) != 1 || written[0].Outcome != api.RunLost || written[0].LastedMS != 10_000 || written[0].AgeMS < 60_000 {
 			t.Errorf("written: %+v", written)
@@ -54,7 +54,7 @@ func TestRedisThatHangsDelaysOnlyTheExit(t *testing.T) {
 			t.Errorf("the run was delayed by %v", took)
 		}
 		r.close()
-		if took := time.Since(began); took > lastReports {
+		if took := time.Since(began); took > flushTimeout {
 			t.Errorf("the exit was delayed by %v", took)
 		}
 		time.Sleep(3 * reportTimeout) // the last attempts end

@@ -17,7 +17,7 @@ func retryable(err error, ran bool) bool {
 		return code == exit.Unavailable || code == exit.Refused
 	}
 	cannotRun := !byCommand && (code == exit.NotRunnable || code == exit.NotFound)
-	return !typed(err) && !cannotRun
+	return !interruptedAtTerminal(err) && !cannotRun
 }
 
 // retryReason returns the reason to run COMMAND again, for a note.

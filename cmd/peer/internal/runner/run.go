@@ -44,9 +44,9 @@ type Control struct {
 func (j *Job) Run(ctx context.Context, held Hold, ctl Control) error {
 	ended := j.unit.Run(ctx, held.Name(), held.Fence())
 	defer ended()
-	g, deadlines, err := j.startUnder(ctx, held, ctl)
+	g, deadlines, err := j.startLocked(ctx, held, ctl)
 	if err != nil {
-		if !j.shard && !stopOf(err).Restart {
+		if !j.isShard && !stopErrorOf(err).Restart {
 			j.releaseUnused(held)
 		}
 		j.recordFailedStart(ctx, held, err)
@@ -55,20 +55,20 @@ func (j *Job) Run(ctx context.Context, held Hold, ctl Control) error {
 	defer g.Dismiss() // after the release: until then the guard must release the lock if this process dies
 	run := j.recordRun(held)
 	defer run.submit()
-	lost, late, cancelled := j.follow(ctx, held, deadlines, g, ctl)
+	lost, late, cancelled := j.supervise(ctx, held, deadlines, g, ctl)
 	res, gerr := g.Result()
 	switch {
 	case cancelled && (res.Planned || res.Stopped):
 		run.end(yieldedReport(context.Cause(ctx)))
 	case lost || res.Stopped:
-		run.end(lostReport(j.whyLost(held, lost, late)))
+		run.end(lostReport(j.lossReason(held, lost, late)))
 	default:
 		run.end(exitedReport(res, ctl))
 	}
-	j.showKill(res, stopOf(context.Cause(ctx)))
+	j.showKill(res, stopErrorOf(context.Cause(ctx)))
 	if cancelled && (res.Planned || res.Stopped) {
 		cause := context.Cause(ctx)
-		if !stopOf(cause).Restart {
+		if !stopErrorOf(cause).Restart {
 			_ = j.release(held)
 			return cause
 		}
@@ -76,7 +76,7 @@ func (j *Job) Run(ctx context.Context, held Hold, ctl Control) error {
 			return cause
 		}
 	}
-	if !lost && !res.Stopped && !j.shard {
+	if !lost && !res.Stopped && !j.isShard {
 		err := j.release(held)
 		if le, ok := errors.AsType[*lockclient.LostError](err); ok {
 			return exit.With(exit.Lost, fmt.Errorf("%s: %w; COMMAND had ended by itself", j.Out.Name, le))
@@ -86,7 +86,7 @@ func (j *Job) Run(ctx context.Context, held Hold, ctl Control) error {
 		}
 	}
 	if lost || res.Stopped {
-		why := j.whyLost(held, lost, late)
+		why := j.lossReason(held, lost, late)
 		j.release(held) // if COMMAND was stopped in time, the lock may still be held
 		end := "was stopped"
 		if res.Defied {
@@ -97,8 +97,8 @@ func (j *Job) Run(ctx context.Context, held Hold, ctl Control) error {
 	return j.commandError(res, gerr)
 }
 
-// whyLost returns why COMMAND was stopped at a loss. lost and late are results of follow.
-func (j *Job) whyLost(held Hold, lost, late bool) error {
+// lossReason returns why COMMAND was stopped at a loss. lost and late are results of follow.
+func (j *Job) lossReason(held Hold, lost, late bool) error {
 	why := held.Err()
 	// At the deadline the guard itself ends the connection to an agent.
 	if !lost || why == nil || errors.Is(why, lockclient.ErrReleased) || late && errors.Is(why, api.ErrHoldEnded) {
@@ -113,18 +113,18 @@ func (j *Job) whyLost(held Hold, lost, late bool) error {
 // A start that may pass is tried each startAgainAfter for startAgainFor, under the same lock. That
 // covers the copying of a large binary.
 const (
-	startAgainAfter = 100 * time.Millisecond
-	startAgainFor   = 2 * time.Second
+	startRetryInterval = 100 * time.Millisecond
+	startRetryWindow   = 2 * time.Second
 )
 
-// A passingError is a failed start whose cause may pass.
-type passingError struct{ error }
+// A transientStartError is a failed start whose cause may pass.
+type transientStartError struct{ error }
 
-func (e passingError) Unwrap() error { return e.error }
+func (e transientStartError) Unwrap() error { return e.error }
 
-// startUnder starts COMMAND under held. It also returns the deadlines that the guard knows.
-func (j *Job) startUnder(ctx context.Context, held Hold, ctl Control) (*guard.Guard, lockclient.Deadlines, error) {
-	for end := time.Now().Add(startAgainFor); ; retry.Sleep(ctx, startAgainAfter) {
+// startLocked starts COMMAND under held. It also returns the deadlines that the guard knows.
+func (j *Job) startLocked(ctx context.Context, held Hold, ctl Control) (*guard.Guard, lockclient.Deadlines, error) {
+	for end := time.Now().Add(startRetryWindow); ; retry.Sleep(ctx, startRetryInterval) {
 		held.TopUp(ctx)
 		deadlines := held.Deadlines(j.Grace)
 		if ctx.Err() != nil {
@@ -132,21 +132,21 @@ func (j *Job) startUnder(ctx context.Context, held Hold, ctl Control) (*guard.Gu
 		}
 		cfg := guard.Config{Title: j.Name, Deadlines: deadlines}
 		cfg.Env = []string{"PEER_LOCK_NAME=" + held.Name(), fmt.Sprintf("PEER_LOCK_FENCE=%d", held.Fence())}
-		tie(&cfg, held)
+		attachHold(&cfg, held)
 		g, err := j.start(cfg, ctl)
 		switch {
 		case err == nil:
 			return g, deadlines, nil
 		case ctl.RetryStart == nil || !ctl.RetryStart(err):
-			return nil, deadlines, j.notStarted(err)
+			return nil, deadlines, j.startError(err)
 		case time.Now().After(end):
-			return nil, deadlines, passingError{j.notStarted(err)}
+			return nil, deadlines, transientStartError{j.startError(err)}
 		}
 	}
 }
 
-// stopOf returns the stop by an election that err is, or the zero value.
-func stopOf(err error) elector.StopError {
+// stopErrorOf returns the stop by an election that err is, or the zero value.
+func stopErrorOf(err error) elector.StopError {
 	if stop, ok := errors.AsType[*elector.StopError](err); ok {
 		return *stop
 	}
@@ -166,12 +166,12 @@ func (j *Job) showKill(res guard.Result, stop elector.StopError) {
 	if !res.Killed {
 		return
 	}
-	what := "COMMAND"
+	subject := "COMMAND"
 	if res.Signal != syscall.SIGKILL {
-		what = "a process that COMMAND left"
+		subject = "a process that COMMAND left"
 	}
-	if j.shard {
-		what = output.Cell(j.Name) + ": " + what
+	if j.isShard {
+		subject = output.Cell(j.Name) + ": " + subject
 	}
 	timeout := j.Grace
 	flag := "--grace"
@@ -179,17 +179,17 @@ func (j *Job) showKill(res guard.Result, stop elector.StopError) {
 		timeout, flag = j.stopTimeout(stop)
 	}
 	if res.Stopped {
-		j.Out.Note("%s was killed: it had not ended after TERM when the lock ran out", what)
+		j.Out.Note("%s was killed: it had not ended after TERM when the lock ran out", subject)
 		return
 	}
-	j.Out.Note("%s was killed: it had not ended %v after TERM; %s sets that time", what, timeout, flag)
+	j.Out.Note("%s was killed: it had not ended %v after TERM; %s sets that time", subject, timeout, flag)
 }
 
-// runFree runs COMMAND without a lock.
-func (j *Job) runFree(title string, ctl Control) error {
+// runUnlocked runs COMMAND without a lock.
+func (j *Job) runUnlocked(title string, ctl Control) error {
 	g, err := j.start(guard.Config{Title: title}, ctl)
 	if err != nil {
-		return j.notStarted(err)
+		return j.startError(err)
 	}
 	for over := false; !over; {
 		select {
@@ -219,22 +219,22 @@ func (j *Job) start(cfg guard.Config, ctl Control) (*guard.Guard, error) {
 	if err := j.connectOutput(&cfg); err != nil {
 		return nil, err
 	}
-	g, err := j.ahead.Start(cfg)
+	g, err := j.guardAhead.Start(cfg)
 	if err == nil && ctl.Started != nil {
 		ctl.Started()
 	}
 	return g, err
 }
 
-// prepare starts COMMAND's guard in advance. It completes cfg. A shard gets none, so that waiting
+// prepareGuard starts COMMAND's guard in advance. It completes cfg. A shard gets none, so that waiting
 // for it costs no process.
-func (j *Job) prepare(cfg guard.Config) {
-	if j.shard {
+func (j *Job) prepareGuard(cfg guard.Config) {
+	if j.isShard {
 		return
 	}
 	cfg.Title, cfg.Env, cfg.Stdin, cfg.Output = j.Name, j.Environ.Public(), j.Stdin, j.Output
 	if j.connectOutput(&cfg) == nil { // otherwise start reports the error
-		j.ahead.Prepare(cfg)
+		j.guardAhead.Prepare(cfg)
 	}
 }
 
@@ -249,40 +249,40 @@ func (j *Job) connectOutput(cfg *guard.Config) (err error) {
 // Close ends the guard that Acquire has started in advance, unless Run has used it. The Job can
 // be used again, unless its output is prefixed.
 func (j *Job) Close() {
-	j.ahead.Close()
-	j.prefixed.end()
+	j.guardAhead.Close()
+	j.prefixed.shutdown()
 }
 
 // commandError returns the error for a COMMAND that has ended, with its exit code.
 func (j *Job) commandError(res guard.Result, err error) error {
-	by := res.Signal
+	sig := res.Signal
 	typed := false
 	if res.Foreground {
-		said := syscall.Signal(res.Code - 128) // also if COMMAND caught the signal
-		if typed = said == syscall.SIGINT || said == syscall.SIGQUIT; typed {
-			by = said
+		exitSignal := syscall.Signal(res.Code - 128) // also if COMMAND caught the signal
+		if typed = exitSignal == syscall.SIGINT || exitSignal == syscall.SIGQUIT; typed {
+			sig = exitSignal
 		}
 	}
 	switch {
 	case err != nil:
 		return exit.With(res.Code, fmt.Errorf("%s: %w", j.Out.Name, err))
-	case ends(by):
-		return &exit.Error{Code: res.Code, Signal: by, Typed: typed}
+	case isTerminating(sig):
+		return &exit.Error{Code: res.Code, Signal: sig, Typed: typed}
 	case res.Code != 0:
 		return exit.With(res.Code, nil)
 	}
 	return nil
 }
 
-// typed reports whether COMMAND ended because of ^C or ^\ at the terminal.
-func typed(err error) bool {
+// interruptedAtTerminal reports whether COMMAND ended because of ^C or ^\ at the terminal.
+func interruptedAtTerminal(err error) bool {
 	var ec *exit.Error
 	return errors.As(err, &ec) && ec.Typed
 }
 
-// notStarted returns the error for a COMMAND that could not be started, with its exit
+// startError returns the error for a COMMAND that could not be started, with its exit
 // code.
-func (j *Job) notStarted(err error) error {
+func (j *Job) startError(err error) error {
 	var se *guard.StartError
 	if errors.As(err, &se) {
 		return exit.With(se.Code, fmt.Errorf("%s: COMMAND %s cannot be run: %w", j.Out.Name, j.Args[0], se.Err))
@@ -296,12 +296,12 @@ func (j *Job) release(held Hold) error {
 	if held.Err() != nil {
 		return held.Release(context.Background()) // sends no request
 	}
-	patience := releaseTimeout(held)
-	timeout := min(patience, time.Until(held.Deadlines(0).Hold))
+	limit := releaseTimeout(held)
+	timeout := min(limit, time.Until(held.Deadlines(0).Hold))
 	if timeout <= 0 { // this process was suspended, and its timers have not fired yet
 		return &lockclient.LostError{Name: held.Name(), Fence: held.Fence(), Reason: lockclient.ErrExpired}
 	}
-	err := fmt.Errorf("release lock %q: no answer within %v", held.Name(), patience)
+	err := fmt.Errorf("release lock %q: no answer within %v", held.Name(), limit)
 	answer := make(chan error, 1)
 	written := j.recorder.written()
 	go func() { answer <- held.Release(context.Background()) }()
@@ -321,43 +321,43 @@ func (j *Job) release(held Hold) error {
 	return err
 }
 
-// follow waits until COMMAND and its descendants have ended. It passes new deadlines and
+// supervise waits until COMMAND and its descendants have ended. It passes new deadlines and
 // signals to the guard, and stops COMMAND if the lock is lost, which it reports, and
 // whether TERM was due by then. It also stops COMMAND when ctx ends. known are the deadlines
 // that the guard knows.
-func (j *Job) follow(ctx context.Context, held Hold, known lockclient.Deadlines, g *guard.Guard, ctl Control) (lost, late, cancelled bool) {
-	look := time.NewTimer(j.lookPause(known, false))
-	defer look.Stop()
-	lose := held.Lost()
+func (j *Job) supervise(ctx context.Context, held Hold, known lockclient.Deadlines, g *guard.Guard, ctl Control) (lost, late, cancelled bool) {
+	poll := time.NewTimer(j.pollInterval(known, false))
+	defer poll.Stop()
+	lockLost := held.Lost()
 	done := ctx.Done()
-	var kill time.Time // set when the lock is lost
-	var failure error  // of the first renewal, while they fail
+	var killAt time.Time // set when the lock is lost
+	var renewErr error   // of the first renewal, while they fail
 	for {
 		select {
 		case <-g.Done():
 			return lost, late, cancelled
-		case <-look.C:
+		case <-poll.C:
 			if d := held.Deadlines(j.Grace); !lost && !d.Hold.Equal(known.Hold) {
 				known = d
 				g.Extend(d)
 			}
-			look.Reset(j.lookPause(known, lost))
-			if err := held.RenewErr(); (failure != nil) != (err != nil) {
+			poll.Reset(j.pollInterval(known, lost))
+			if err := held.RenewErr(); (renewErr != nil) != (err != nil) {
 				if output.IsTerminal(j.Out.Stderr) { // cron would send a mail about a job that succeeds
-					j.showRenewal(failure, err)
+					j.showRenewal(renewErr, err)
 				}
-				failure = err
+				renewErr = err
 			}
 		case <-done:
 			cancelled = !lost
 			done = nil
-			timeout, _ := j.stopTimeout(stopOf(context.Cause(ctx)))
+			timeout, _ := j.stopTimeout(stopErrorOf(context.Cause(ctx)))
 			g.StopWithin(timeout, ctl.Terminated != nil && ctl.Terminated())
-		case <-lose:
-			lost, late, lose = true, time.Now().After(known.Term), nil
-			kill = held.Deadlines(j.Grace).Kill
-			g.Stop(kill)
-			look.Reset(j.lookPause(known, lost))
+		case <-lockLost:
+			lost, late, lockLost = true, time.Now().After(known.Term), nil
+			killAt = held.Deadlines(j.Grace).Kill
+			g.Stop(killAt)
+			poll.Reset(j.pollInterval(known, lost))
 		case s := <-ctl.Signals:
 			if s == syscall.SIGTERM && j.StopTimeout > 0 {
 				g.StopWithin(j.StopTimeout, true)
@@ -370,23 +370,23 @@ func (j *Job) follow(ctx context.Context, held Hold, known lockclient.Deadlines,
 				j.Out.Note("suspended; the lock %s is lost unless you continue within %s", output.Cell(j.Name), output.Short(left))
 			})
 		}
-		if lost && !time.Now().Before(kill) {
+		if lost && !time.Now().Before(killAt) {
 			g.Kill() // in case the guard is stopped
-			kill = time.Now().Add(killAgain)
+			killAt = time.Now().Add(killInterval)
 		}
 	}
 }
 
-// lookPause returns when follow looks for a renewal again. One process may have hundreds of
+// pollInterval returns when follow looks for a renewal again. One process may have hundreds of
 // shards, so these look often only when the guard's time for TERM is near.
-func (j *Job) lookPause(known lockclient.Deadlines, lost bool) time.Duration {
+func (j *Job) pollInterval(known lockclient.Deadlines, lost bool) time.Duration {
 	shortest := min(max(j.TTL/30, 5*time.Millisecond), 100*time.Millisecond)
-	if !j.shard || lost {
+	if !j.isShard || lost {
 		return shortest
 	}
 	return max(time.Until(known.Term)/3, shortest)
 }
 
-// killAgain is how often COMMAND is killed while something of it is left. Each time reads all
+// killInterval is how often COMMAND is killed while something of it is left. Each time reads all
 // processes of the host.
-const killAgain = 250 * time.Millisecond
+const killInterval = 250 * time.Millisecond

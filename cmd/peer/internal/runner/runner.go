@@ -54,15 +54,15 @@ type Job struct {
 	Out *output.Printer // for notes; its Name begins errors
 
 	member  string // the name of this host's member, if others look for it in the queue
-	shard   bool   // one of many in this process: its caller keeps the lock for the next COMMAND
+	isShard bool   // one of many in this process: its caller keeps the lock for the next COMMAND
 	elected bool   // a leader or a shard
 
 	recorder *recorder // of the Locker that has granted the lock
 
 	unit *sdnotify.Unit // nil unless `peer elect` runs under systemd
 
-	ahead    guard.Ahead     // starts COMMAND's guard in advance
-	prefixed *prefixedOutput // replaces Output, unless it is nil
+	guardAhead guard.Ahead     // starts COMMAND's guard in advance
+	prefixed   *prefixedOutput // replaces Output, unless it is nil
 }
 
 // commandName returns the name that others see for COMMAND, without its arguments.

@@ -24,20 +24,20 @@ const survivedAfter = 5 * time.Second
 
 // Signals are the signals that this process receives.
 type Signals struct {
-	c, caught chan os.Signal
-	hups      chan struct{} // has SIGHUP instead of c, if that does not end this process
+	received, caught chan os.Signal
+	hups             chan struct{} // has SIGHUP instead of c, if that does not end this process
 
-	mu        sync.Mutex
-	final     syscall.Signal // the last INT or TERM
-	ambiguous syscall.Signal // the last HUP or QUIT
-	arrived   time.Time      // of ambiguous
+	mu          sync.Mutex
+	terminating syscall.Signal // the last INT or TERM
+	ambiguous   syscall.Signal // the last HUP or QUIT
+	ambiguousAt time.Time      // of ambiguous
 }
 
 // CatchSignals catches the signals that are passed on to COMMAND, until the process ends.
 func CatchSignals() *Signals { return catchSignals("") }
 
 func catchSignals(onHUP OnHUP) *Signals {
-	s := &Signals{c: make(chan os.Signal, 16), caught: make(chan os.Signal, 16), hups: make(chan struct{}, 1)}
+	s := &Signals{received: make(chan os.Signal, 16), caught: make(chan os.Signal, 16), hups: make(chan struct{}, 1)}
 	guard.Catch(s.caught, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2)
 	guard.Catch(make(chan os.Signal, 1), syscall.SIGPIPE) // continue if the reader of stderr is gone
 	if onHUP != "" {
@@ -53,22 +53,22 @@ func catchSignals(onHUP OnHUP) *Signals {
 				}
 				continue
 			}
-			s.remember(sig.(syscall.Signal), time.Now())
-			s.c <- sig
+			s.record(sig.(syscall.Signal), time.Now())
+			s.received <- sig
 		}
 	}()
 	return s
 }
 
-func (s *Signals) remember(sig syscall.Signal, now time.Time) {
+func (s *Signals) record(sig syscall.Signal, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch sig {
 	case syscall.SIGINT, syscall.SIGTERM:
-		s.final = sig
+		s.terminating = sig
 	case syscall.SIGHUP, syscall.SIGQUIT:
 		s.ambiguous = sig
-		s.arrived = now
+		s.ambiguousAt = now
 	}
 }
 
@@ -78,13 +78,13 @@ func (s *Signals) remember(sig syscall.Signal, now time.Time) {
 func (s *Signals) Asked(err error) syscall.Signal {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.final != 0 {
-		return s.final
+	if s.terminating != 0 {
+		return s.terminating
 	}
 	_, stopped := errors.AsType[*elector.StopError](err)
 	end, ok := errors.AsType[*exit.Error](err)
 	diedOfIt := ok && end.Signal == s.ambiguous
-	endedSoon := !stopped && time.Since(s.arrived) < survivedAfter
+	endedSoon := !stopped && time.Since(s.ambiguousAt) < survivedAfter
 	if diedOfIt || endedSoon {
 		return s.ambiguous
 	}
@@ -95,7 +95,7 @@ func (s *Signals) Asked(err error) syscall.Signal {
 func (s *Signals) terminated() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.final == syscall.SIGTERM
+	return s.terminating == syscall.SIGTERM
 }
 
 // Foreground returns the Control for the only COMMAND of this process, which is about to start.
@@ -104,35 +104,35 @@ func (s *Signals) terminated() bool {
 func (s *Signals) Foreground() Control {
 	guard.Catch(s.caught, syscall.SIGCONT, syscall.SIGTSTP, syscall.SIGWINCH)
 	return Control{
-		Signals: s.c,
+		Signals: s.received,
 		// Writing to the terminal must not stop this process while COMMAND is in the foreground.
 		Started: func() { signal.Ignore(syscall.SIGTTOU) },
-		Suspend: stopJob,
+		Suspend: suspendJob,
 	}
 }
 
-func ends(s os.Signal) bool {
+func isTerminating(s os.Signal) bool {
 	return slices.Contains([]os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT}, s)
 }
 
-// endsWait reports whether s ends a wait during which no COMMAND runs. After the first
+// interruptsWait reports whether s ends a wait during which no COMMAND runs. After the first
 // COMMAND this process still catches ^Z, and must stop its job.
-func endsWait(s os.Signal) bool {
+func interruptsWait(s os.Signal) bool {
 	if s == syscall.SIGTSTP && hasShell() {
 		_ = syscall.Kill(0, syscall.SIGSTOP)
 	}
-	return ends(s)
+	return isTerminating(s)
 }
 
-// rest waits for d, or until a signal that ends this process, which it returns. It
+// sleepUnlessSignaled waits for d, or until a signal that ends this process, which it returns. It
 // ignores other signals.
-func rest(sigs <-chan os.Signal, d time.Duration) syscall.Signal {
+func sleepUnlessSignaled(sigs <-chan os.Signal, d time.Duration) syscall.Signal {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	for {
 		select {
 		case s := <-sigs:
-			if endsWait(s) {
+			if interruptsWait(s) {
 				return s.(syscall.Signal)
 			}
 		case <-t.C:
@@ -147,7 +147,7 @@ func rest(sigs <-chan os.Signal, d time.Duration) syscall.Signal {
 // true, COMMAND had the terminal, so the rest of this process's job gets the signal only
 // now.
 func EndBy(s syscall.Signal, typed bool) {
-	if !ends(s) || s == syscall.SIGQUIT && !typed || os.Getpid() == 1 { // the kernel protects process 1
+	if !isTerminating(s) || s == syscall.SIGQUIT && !typed || os.Getpid() == 1 { // the kernel protects process 1
 		return
 	}
 	if s == syscall.SIGQUIT {
@@ -165,16 +165,16 @@ func EndBy(s syscall.Signal, typed bool) {
 	}
 }
 
-// stopJob calls first and stops this process with the rest of its job, because the
+// suspendJob calls first and stops this process with the rest of its job, because the
 // terminal has stopped COMMAND with s (^Z). The shell waits for all of them, such as the
 // script that runs this process. If no shell could continue the job, stopJob continues
 // COMMAND instead.
-func stopJob(g *guard.Guard, s syscall.Signal, first func()) {
+func suspendJob(g *guard.Guard, s syscall.Signal, warn func()) {
 	if !hasShell() {
 		g.Signal(syscall.SIGCONT)
 		return
 	}
-	first()
+	warn()
 	stop := syscall.SIGSTOP
 	if s != syscall.SIGTSTP {
 		stop = syscall.SIGTTIN // COMMAND needs the terminal: spare those that ignore this, such as timeout
@@ -186,7 +186,7 @@ func stopJob(g *guard.Guard, s syscall.Signal, first func()) {
 // parent process is in another session, or if the job is the session's first, as with
 // `ssh -t HOST SCRIPT`.
 func hasShell() bool {
-	mine, err := unix.Getsid(0)
-	parents, perr := unix.Getsid(os.Getppid())
-	return err == nil && perr == nil && mine == parents && mine != syscall.Getpgrp()
+	session, err := unix.Getsid(0)
+	parentSession, perr := unix.Getsid(os.Getppid())
+	return err == nil && perr == nil && session == parentSession && session != syscall.Getpgrp()
 }

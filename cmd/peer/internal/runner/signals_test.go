@@ -30,7 +30,7 @@ func TestAsked(t *testing.T) {
 		"an end right after a signal": {syscall.SIGUSR1, 0, crashed, 0},
 	} {
 		var s Signals
-		s.remember(c.sig, time.Now().Add(-c.ago))
+		s.record(c.sig, time.Now().Add(-c.ago))
 		if got := s.Asked(c.end); got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}

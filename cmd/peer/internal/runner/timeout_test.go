@@ -23,7 +23,7 @@ type silentLocker struct {
 
 func (silentLocker) history() *recorder { return nil }
 
-func (l silentLocker) take(context.Context, *Job) (Hold, error) {
+func (l silentLocker) acquire(context.Context, *Job) (Hold, error) {
 	<-l.answer
 	return nil, context.Canceled
 }
@@ -60,7 +60,7 @@ func TestExitWithSilentRedis(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), "no answer") {
 				t.Errorf("lease %v: got %v, want no answer", lease, err)
 			}
-			within(closeTimeout, func() { <-t.Context().Done() })
+			runWithTimeout(closeTimeout, func() { <-t.Context().Done() })
 			if took := time.Since(began); took != want {
 				t.Errorf("lease %v: took %v, want %v", lease, took, want)
 			}

@@ -19,11 +19,11 @@ import (
 // watcher is a running `peer watch`.
 type watcher struct {
 	WatchOptions
-	job    *Job
-	host   Host
-	locks  *lockers // nil without a lock
-	states *states
-	sigs   *Signals
+	job      *Job
+	host     Host
+	locks    *lockerPool // nil without a lock
+	triggers *triggerQueue
+	sigs     *Signals
 }
 
 // Watch is `peer watch`: it runs COMMAND for each change or event, under a lock if j has a Name.
@@ -34,50 +34,50 @@ func Watch(ctx context.Context, host Host, j *Job, o WatchOptions) error {
 		return err
 	}
 	if j.Name != "" {
-		if w.locks, err = openLockers(ctx, host, j); err != nil {
+		if w.locks, err = openLockerPool(ctx, host, j); err != nil {
 			return err
 		}
-		defer within(closeTimeout, w.locks.close)
+		defer runWithTimeout(closeTimeout, w.locks.close)
 	}
-	w.states = watchStates(ctx, host, c, j.Out, o)
-	defer w.states.stop()
+	w.triggers = startTriggerQueue(ctx, host, c, j.Out, o)
+	defer w.triggers.stop()
 	return w.run(ctx)
 }
 
 // run runs COMMAND for each new state.
 func (w *watcher) run(ctx context.Context) error {
-	known := "" // key of the state for which COMMAND has succeeded
+	handledKey := "" // key of the state for which COMMAND has succeeded
 	failures := 0
 	runs := 0 // of COMMAND for this state; a failed wait for the lock is no run
-	var again <-chan time.Time
+	var retryTimer <-chan time.Time
 	for first := len(w.Events) == 0; ; { // an event does not count as the first run: it may come much later
 		select {
-		case <-w.states.changed:
-		case <-again:
-		case err := <-w.states.failed:
+		case <-w.triggers.changed:
+		case <-retryTimer:
+		case err := <-w.triggers.failed:
 			return err
-		case s := <-w.sigs.c:
-			if endsWait(s) {
+		case s := <-w.sigs.received:
+			if interruptsWait(s) {
 				return exit.BySignal(s)
 			}
 			continue
 		}
-		if now := w.states.newest().key; now == known || now == "" {
+		if current := w.triggers.next().key; current == handledKey || current == "" {
 			continue // it changed back, or COMMAND has run for it already
 		}
 		if !first && w.Splay > 0 {
-			if s := rest(w.sigs.c, rand.N(w.Splay)); s != 0 {
+			if s := sleepUnlessSignaled(w.sigs.received, rand.N(w.Splay)); s != 0 {
 				return exit.BySignal(s)
 			}
 		}
-		now, ran, err := w.attempt(ctx, known)
+		current, ran, err := w.attempt(ctx, handledKey)
 		if ran {
 			runs++
 		}
-		senderDecides := ran && now.handler != nil // it knows of the failure
+		senderDecides := ran && current.handler != nil // it knows of the failure
 		exhausted := w.Attempts > 0 && runs >= w.Attempts
 		switch s := w.sigs.Asked(err); {
-		case w.Once, typed(err):
+		case w.Once, interruptedAtTerminal(err):
 			return err
 		case s != 0:
 			return exit.BySignal(s)
@@ -85,23 +85,23 @@ func (w *watcher) run(ctx context.Context) error {
 			return err
 		case err == nil, senderDecides, exhausted:
 			if err != nil && senderDecides {
-				w.job.Out.Note("%s; event %s is not repeated", w.job.retryReason(err), now.key)
+				w.job.Out.Note("%s; event %s is not repeated", w.job.retryReason(err), current.key)
 			} else if err != nil {
-				w.job.Out.Note("%s; event %s is given up after attempt %d", w.job.retryReason(err), now.key, runs)
+				w.job.Out.Note("%s; event %s is given up after attempt %d", w.job.retryReason(err), current.key, runs)
 			}
 			runs = 0
-			known = now.key
+			handledKey = current.key
 			failures = 0
-			again = nil
-			w.states.done(now.key)
+			retryTimer = nil
+			w.triggers.done(current.key)
 		default:
 			pause := watchBackoff.Jittered(failures)
 			w.job.Out.Note("%s; retrying in %v", w.job.retryReason(err), pause.Round(100*time.Millisecond))
-			if n := w.states.waiting(); n > 0 && ran && w.Attempts == 0 {
-				w.job.Out.Note("events that wait behind the failing event %s: %d; with --attempts N it would be given up", now.key, n)
+			if n := w.triggers.waiting(); n > 0 && ran && w.Attempts == 0 {
+				w.job.Out.Note("events that wait behind the failing event %s: %d; with --attempts N it would be given up", current.key, n)
 			}
 			// After a failure even an unchanged state needs another run.
-			known, again = "", time.After(pause)
+			handledKey, retryTimer = "", time.After(pause)
 			failures++
 		}
 		first = first && !ran
@@ -114,20 +114,20 @@ var watchBackoff = retry.Backoff{First: time.Second, Max: time.Minute}
 // attempt runs COMMAND with the newest state, unless its key is known, and holds the lock
 // meanwhile if there is one. It answers a sender that waits, and returns the state and whether
 // COMMAND has run.
-func (w *watcher) attempt(ctx context.Context, known string) (now state, ran bool, err error) {
+func (w *watcher) attempt(ctx context.Context, handledKey string) (current trigger, ran bool, err error) {
 	reapDaemons()
 	j := w.job
-	in, err := openInput()
+	in, err := openStdinPipe()
 	if err != nil {
-		return now, false, err
+		return current, false, err
 	}
 	defer in.close()
 	j.Stdin = in.r
 	output := func() []byte { return nil }
 	if w.Reply {
-		out, err := openReply(j.Out.Stdout)
+		out, err := openReplyCapture(j.Out.Stdout)
 		if err != nil {
-			return now, false, err
+			return current, false, err
 		}
 		defer out.w.Close()
 		j.Output = out.w
@@ -136,37 +136,37 @@ func (w *watcher) attempt(ctx context.Context, known string) (now state, ran boo
 	defer j.Close()
 	var held Hold
 	if w.locks != nil {
-		locker := w.locks.use()
-		defer locker.done()
-		if held, err = j.Acquire(ctx, locker, w.sigs.c); err != nil {
-			w.locks.reopenAfter(err, locker)
-			return now, false, err
+		locker := w.locks.get()
+		defer locker.put()
+		if held, err = j.Acquire(ctx, locker, w.sigs.received); err != nil {
+			w.locks.reopenIfRefused(err, locker)
+			return current, false, err
 		}
 	}
-	now = w.states.newest()
-	if now.key == known {
+	current = w.triggers.next()
+	if current.key == handledKey {
 		if held != nil {
 			_ = j.release(held)
 		}
-		return now, false, nil
+		return current, false, nil
 	}
-	j.Env = now.env
-	in.feed(now.body)
+	j.Env = current.env
+	in.feed(current.body)
 	if held != nil {
 		err = j.Run(ctx, held, w.sigs.Foreground())
 	} else {
-		err = j.runFree(w.Service, w.sigs.Foreground())
+		err = j.runUnlocked(w.Service, w.sigs.Foreground())
 	}
-	if out := output(); now.handler != nil {
+	if out := output(); current.handler != nil {
 		code := exit.OK
 		if err != nil {
 			code, _ = exit.CodeOf(err)
 		}
-		if err := now.handler.Answer(ctx, now.key, code, out); err != nil {
-			j.Out.Note("event %s is not answered: %v", now.key, err)
+		if err := current.handler.Answer(ctx, current.key, code, out); err != nil {
+			j.Out.Note("event %s is not answered: %v", current.key, err)
 		}
 	}
-	return now, true, err
+	return current, true, err
 }
 
 // reapDaemons reaps daemons of earlier COMMANDs, which have become children of this
@@ -180,31 +180,31 @@ func reapDaemons() {
 	}
 }
 
-// input is the pipe from which COMMAND reads a state.
-type input struct {
-	r, w  *os.File
-	feeds sync.WaitGroup
+// stdinPipe is the pipe from which COMMAND reads a state.
+type stdinPipe struct {
+	r, w    *os.File
+	writers sync.WaitGroup
 }
 
-func openInput() (*input, error) {
+func openStdinPipe() (*stdinPipe, error) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		return nil, fmt.Errorf("open COMMAND's input: %w", err)
 	}
-	return &input{r: r, w: w}, nil
+	return &stdinPipe{r: r, w: w}, nil
 }
 
 // feed writes body and then ends the input.
-func (in *input) feed(body []byte) {
-	in.feeds.Go(func() {
+func (in *stdinPipe) feed(body []byte) {
+	in.writers.Go(func() {
 		_, _ = in.w.Write(body) // COMMAND need not read it
 		in.w.Close()
 	})
 }
 
 // close must be called when COMMAND has ended.
-func (in *input) close() {
+func (in *stdinPipe) close() {
 	in.r.Close()
 	in.w.Close() // ends a blocked Write
-	in.feeds.Wait()
+	in.writers.Wait()
 }

@@ -14,7 +14,7 @@ import (
 func TestFeed(t *testing.T) {
 	body := bytes.Repeat([]byte("x"), 1<<20)
 	for _, read := range []bool{true, false} {
-		in, err := openInput()
+		in, err := openStdinPipe()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -43,7 +43,7 @@ func TestWatchIgnoresMeasurements(t *testing.T) {
 		"port, runs":   func(i *api.ServiceInstance) { i.Port++ },
 		"weight, runs": func(i *api.ServiceInstance) { i.Weight++ },
 	} {
-		s := &states{changed: make(chan struct{}, 2)}
+		s := &triggerQueue{changed: make(chan struct{}, 2)}
 		second := first
 		edit(&second)
 		for _, i := range []api.ServiceInstance{first, second} {

@@ -16,23 +16,23 @@ import (
 // that it has started keeps the pipe open.
 const daemonWait = 500 * time.Millisecond
 
-// reply is the pipe to which COMMAND writes its output. All of it is passed on, until the last
+// replyCapture is the pipe to which COMMAND writes its output. All of it is passed on, until the last
 // writer has ended, and the beginning is kept for the answer.
-type reply struct {
+type replyCapture struct {
 	w     *os.File
-	to    io.Writer
+	dest  io.Writer
 	ended chan struct{}
 
-	mu   sync.Mutex
-	kept []byte
+	mu       sync.Mutex
+	captured []byte
 }
 
-func openReply(to io.Writer) (*reply, error) {
+func openReplyCapture(to io.Writer) (*replyCapture, error) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		return nil, fmt.Errorf("open COMMAND's output: %w", err)
 	}
-	rp := &reply{w: w, to: to, ended: make(chan struct{})}
+	rp := &replyCapture{w: w, dest: to, ended: make(chan struct{})}
 	go func() {
 		defer close(rp.ended)
 		defer r.Close()
@@ -42,18 +42,18 @@ func openReply(to io.Writer) (*reply, error) {
 }
 
 // Write keeps somewhat more than api.MaxOutput, from which the agent sees that it has to cut.
-func (rp *reply) Write(b []byte) (int, error) {
+func (rp *replyCapture) Write(b []byte) (int, error) {
 	rp.mu.Lock()
-	if len(rp.kept) <= api.MaxOutput {
-		rp.kept = append(rp.kept, b...)
+	if len(rp.captured) <= api.MaxOutput {
+		rp.captured = append(rp.captured, b...)
 	}
 	rp.mu.Unlock()
-	_, _ = rp.to.Write(b) // a full disk must not stop COMMAND
+	_, _ = rp.dest.Write(b) // a full disk must not stop COMMAND
 	return len(b), nil
 }
 
 // close returns the output. It must be called when COMMAND has ended.
-func (rp *reply) close() []byte {
+func (rp *replyCapture) close() []byte {
 	rp.w.Close()
 	select {
 	case <-rp.ended:
@@ -61,5 +61,5 @@ func (rp *reply) close() []byte {
 	}
 	rp.mu.Lock()
 	defer rp.mu.Unlock()
-	return rp.kept
+	return rp.captured
 }

@@ -10,14 +10,14 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 )
 
-// reopenGap is the least time between two readings of the settings. All shards of a process are
+// minReopenInterval is the least time between two readings of the settings. All shards of a process are
 // refused at about the same time.
-const reopenGap = 250 * time.Millisecond
+const minReopenInterval = 250 * time.Millisecond
 
-// lockers has the Locker of a process that runs for long. After a refusal it opens a new one,
+// lockerPool has the Locker of a process that runs for long. After a refusal it opens a new one,
 // because the settings may have a new password. The old one is closed when its last lock is
 // released: closing it earlier would release locks under which a COMMAND runs.
-type lockers struct {
+type lockerPool struct {
 	open    func() (Locker, error)
 	closing sync.WaitGroup
 
@@ -32,11 +32,11 @@ type sharedLocker struct {
 	users sync.WaitGroup
 }
 
-// done ends one use.
-func (s *sharedLocker) done() { s.users.Done() }
+// put ends one use.
+func (s *sharedLocker) put() { s.users.Done() }
 
-func openLockers(ctx context.Context, host Host, j *Job) (*lockers, error) {
-	l := &lockers{open: func() (Locker, error) { return j.Locker(ctx, host) }}
+func openLockerPool(ctx context.Context, host Host, j *Job) (*lockerPool, error) {
+	l := &lockerPool{open: func() (Locker, error) { return j.Locker(ctx, host) }}
 	first, err := l.open()
 	if err != nil {
 		return nil, err
@@ -45,16 +45,16 @@ func openLockers(ctx context.Context, host Host, j *Job) (*lockers, error) {
 	return l, nil
 }
 
-// use returns the present Locker, which stays open until its method done is called.
-func (l *lockers) use() *sharedLocker {
+// get returns the present Locker, which stays open until its method done is called.
+func (l *lockerPool) get() *sharedLocker {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.current.users.Add(1)
 	return l.current
 }
 
-// reopenAfter replaces used if err, an error of it, is a refusal.
-func (l *lockers) reopenAfter(err error, used *sharedLocker) {
+// reopenIfRefused replaces used if err, an error of it, is a refusal.
+func (l *lockerPool) reopenIfRefused(err error, used *sharedLocker) {
 	if code, _ := exit.CodeOf(err); code != exit.Refused || !l.mayReopen(used) {
 		return
 	}
@@ -72,10 +72,10 @@ func (l *lockers) reopenAfter(err error, used *sharedLocker) {
 	})
 }
 
-func (l *lockers) mayReopen(used *sharedLocker) bool {
+func (l *lockerPool) mayReopen(used *sharedLocker) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if used != l.current || time.Since(l.reopened) < reopenGap {
+	if used != l.current || time.Since(l.reopened) < minReopenInterval {
 		return false
 	}
 	l.reopened = time.Now()
@@ -83,7 +83,7 @@ func (l *lockers) mayReopen(used *sharedLocker) bool {
 }
 
 // close releases what is still held. No COMMAND may run any more.
-func (l *lockers) close() {
+func (l *lockerPool) close() {
 	l.mu.Lock()
 	current := l.current
 	l.mu.Unlock()

@@ -12,25 +12,25 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// electionLocks is the elector.Locker and elector.Board of `peer elect`. Its errors have their
+// electionLocker is the elector.Locker and elector.Board of `peer elect`. Its errors have their
 // exit codes.
-type electionLocks struct {
-	lockers  *lockers
-	pattern  *Job
+type electionLocker struct {
+	lockers  *lockerPool
+	template *Job
 	sharded  bool
 	prefixer *prefixer // nil without --prefix-output
 }
 
 // newJob returns the job for one attempt at a lock.
-func (l electionLocks) newJob(name, node string) *Job {
-	p := l.pattern
+func (l electionLocker) newJob(name, node string) *Job {
+	p := l.template
 	return &Job{
 		Name: name, Forever: true, TTL: p.TTL, Slots: p.Slots, Grace: p.Grace, StopTimeout: p.StopTimeout,
 		Path: p.Path, Args: p.Args, Environ: p.Environ, Stdin: p.Stdin, Out: p.Out,
-		All:    true, // a daemon would go on beside the next owner
-		member: node,
-		unit:   p.unit,
-		shard:  l.sharded,
+		All:     true, // a daemon would go on beside the next owner
+		member:  node,
+		unit:    p.unit,
+		isShard: l.sharded,
 
 		elected:   true,
 		NoHistory: p.NoHistory,
@@ -39,49 +39,49 @@ func (l electionLocks) newJob(name, node string) *Job {
 	}
 }
 
-func (l electionLocks) Acquire(ctx context.Context, name, node string) (elector.Lock, error) {
+func (l electionLocker) Acquire(ctx context.Context, name, node string) (elector.Lock, error) {
 	j := l.newJob(name, node)
-	locker := l.lockers.use()
+	locker := l.lockers.get()
 	held, err := j.Acquire(ctx, locker, nil)
 	if err != nil {
 		j.Close()
-		l.lockers.reopenAfter(err, locker)
-		locker.done()
+		l.lockers.reopenIfRefused(err, locker)
+		locker.put()
 		return nil, err
 	}
 	return &jobLock{Hold: held, job: j, locker: locker}, nil
 }
 
-func (l electionLocks) Inspect(ctx context.Context, name string) (api.Lock, error) {
-	locker := l.lockers.use()
-	defer locker.done()
+func (l electionLocker) Inspect(ctx context.Context, name string) (api.Lock, error) {
+	locker := l.lockers.get()
+	defer locker.put()
 	lock, err := locker.Inspect(ctx, name)
 	if err != nil {
-		return lock, l.failed(err, locker)
+		return lock, l.handleError(err, locker)
 	}
 	return lock, nil
 }
 
-func (l electionLocks) Post(ctx context.Context, name, node, text string, slots int) (elector.Lock, error) {
-	locker := l.lockers.use()
+func (l electionLocker) Post(ctx context.Context, name, node, text string, slots int) (elector.Lock, error) {
+	locker := l.lockers.get()
 	post, err := locker.Post(ctx, name, node, text, slots)
 	if err != nil {
-		defer locker.done()
+		defer locker.put()
 		if errors.Is(err, elector.ErrSlotsDiffer) {
 			return nil, err
 		}
-		return nil, l.failed(err, locker)
+		return nil, l.handleError(err, locker)
 	}
 	return &postLock{post, locker}, nil
 }
 
-// failed adds the exit code to an error of locker, and reads the settings again after a refusal.
-func (l electionLocks) failed(err error, locker *sharedLocker) error {
+// handleError adds the exit code to an error of locker, and reads the settings again after a refusal.
+func (l electionLocker) handleError(err error, locker *sharedLocker) error {
 	if errors.Is(err, lockclient.ErrHeld) { // somebody holds the name of a post exclusively
 		return exit.With(exit.Unavailable, err)
 	}
-	err = l.pattern.notAcquired(err)
-	l.lockers.reopenAfter(err, locker)
+	err = l.template.acquireError(err)
+	l.lockers.reopenIfRefused(err, locker)
 	return err
 }
 
@@ -94,7 +94,7 @@ type jobLock struct {
 
 // Release releases the lock, unless Job.Run has done so.
 func (l *jobLock) Release(context.Context) error {
-	defer l.locker.done()
+	defer l.locker.put()
 	defer l.job.Close()
 	return l.job.release(l.Hold)
 }
@@ -108,13 +108,13 @@ type postLock struct {
 // Release does not wait for a direct connection to Redis, whose Close releases the post too. So a
 // Redis that does not answer delays the exit only once.
 func (p *postLock) Release(ctx context.Context) error {
-	if _, direct := p.locker.Locker.(redisLocks); direct {
+	if _, direct := p.locker.Locker.(redisLocker); direct {
 		go func() {
-			defer p.locker.done()
+			defer p.locker.put()
 			_ = p.Lock.Release(context.WithoutCancel(ctx))
 		}()
 		return nil
 	}
-	defer p.locker.done()
+	defer p.locker.put()
 	return p.Lock.Release(ctx)
 }

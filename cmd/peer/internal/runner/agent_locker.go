@@ -23,57 +23,57 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// agentLocks takes locks through the agent of this host, which holds each lock for as
+// agentLocker takes locks through the agent of this host, which holds each lock for as
 // long as a connection is open. The guard and the command inherit that connection, so the
 // lock is released when the last of these processes has ended, however it ended.
 //
 // After a restart of the agent this process renews the lock through the next one. If it then
 // dies, the guard stops the command, and the lock expires.
-type agentLocks struct {
+type agentLocker struct {
 	AgentBoard
 	recorder *recorder
 }
 
-func (a agentLocks) history() *recorder { return a.recorder }
+func (a agentLocker) history() *recorder { return a.recorder }
 
-func (a agentLocks) Close() error {
+func (a agentLocker) Close() error {
 	a.recorder.close()
 	return nil
 }
 
-// agentAnswers is how long the agent may take in addition to the wait. It is longer than
+// agentReplyTimeout is how long the agent may take in addition to the wait. It is longer than
 // the agent's own time-out for the Redis.
-const agentAnswers = 2900 * time.Millisecond
+const agentReplyTimeout = 2900 * time.Millisecond
 
-// retryAgent is the pause before a waiter asks an agent again that has gone.
-const retryAgent = 250 * time.Millisecond
+// agentRetryInterval is the pause before a waiter asks an agent again that has gone.
+const agentRetryInterval = 250 * time.Millisecond
 
-// awaitAgent is how long a release waits for an agent that has gone. A restart takes a second or two.
-const awaitAgent = 3 * time.Second
+// agentRestartWait is how long a release waits for an agent that has gone. A restart takes a second or two.
+const agentRestartWait = 3 * time.Second
 
-// take waits for the lock. An agent that has answered and then ends may be restarting, so
+// acquire waits for the lock. An agent that has answered and then ends may be restarting, so
 // take waits for it too, and lines up anew.
-func (a agentLocks) take(ctx context.Context, j *Job) (Hold, error) {
-	end := time.Now().Add(j.Wait)
+func (a agentLocker) acquire(ctx context.Context, j *Job) (Hold, error) {
+	deadline := time.Now().Add(j.Wait)
 	wait := j.Wait
-	for answered := false; ; wait = max(time.Until(end), 0) {
-		h, err := a.ask(ctx, j, wait)
+	for everAnswered := false; ; wait = max(time.Until(deadline), 0) {
+		h, err := a.acquireOnce(ctx, j, wait)
 		if err == nil {
 			return h, nil
 		}
-		j.ahead.Close() // it has inherited the connection that ended
+		j.guardAhead.Close() // it has inherited the connection that ended
 		var p *api.Problem
-		answers := h.waited || errors.As(err, &p)
-		answered = answered || answers
-		if !answered || !agentGone(err) || !j.Forever && time.Until(end) < retryAgent {
-			return nil, a.explain(j, h, err)
+		answered := h.waited || errors.As(err, &p)
+		everAnswered = everAnswered || answered
+		if !everAnswered || !agentGone(err) || !j.Forever && time.Until(deadline) < agentRetryInterval {
+			return nil, a.convertError(j, h, err)
 		}
-		if answers {
+		if answered {
 			j.Out.Note("the agent at %s has ended: waiting for its return", h.client.Addr())
 			j.unit.Blocked(fmt.Errorf("waiting for the agent: %w", err))
 		}
 		select {
-		case <-time.After(retryAgent):
+		case <-time.After(agentRetryInterval):
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
@@ -87,9 +87,9 @@ func agentGone(err error) bool {
 	return errors.As(err, &unreachable) || errors.As(err, &p) && p.Kind() == api.KindStopping
 }
 
-// ask waits for the lock as long as the agent runs. The hold is returned also with an
+// acquireOnce waits for the lock as long as the agent runs. The hold is returned also with an
 // error.
-func (a agentLocks) ask(ctx context.Context, j *Job, wait time.Duration) (*agentHold, error) {
+func (a agentLocker) acquireOnce(ctx context.Context, j *Job, wait time.Duration) (*agentHold, error) {
 	h := &agentHold{name: j.Name, lost: make(chan struct{}), ended: make(chan struct{})}
 	var dialer leaseDialer
 	var err error
@@ -98,72 +98,72 @@ func (a agentLocks) ask(ctx context.Context, j *Job, wait time.Duration) (*agent
 		if err != nil {
 			return nil, err
 		}
-		line := &line{Conn: c}
-		line.raw, err = c.(syscall.Conn).SyscallConn()
+		conn := &inheritedConn{Conn: c}
+		conn.raw, err = c.(syscall.Conn).SyscallConn()
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		if h.id == "" { // the last connection before the grant is that of the hold
-			h.line.free()
-			h.line = line
-			line.kept = true
+		if h.leaseID == "" { // the last connection before the grant is that of the hold
+			h.conn.closeFully()
+			h.conn = conn
+			conn.keepOpen = true
 		}
-		return line, err
+		return conn, err
 	}))
 	if err != nil {
 		return h, err
 	}
 	o := api.LockOptions{TTL: j.TTL, Wait: wait, Command: j.commandName(), Slots: j.Slots, Shared: j.Shared, Resumable: true}
 	var stream context.Context // for the whole hold; ctx ends with the wait
-	stream, h.end = context.WithCancelCause(context.WithoutCancel(ctx))
+	stream, h.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	if !j.Forever {
 		o.Wait = cmp.Or(wait, -1)
-		late := time.AfterFunc(wait+agentAnswers, func() {
-			h.end(&api.UnreachableError{Addr: h.client.Addr(), Err: fmt.Errorf("no answer within %v", wait+agentAnswers)})
+		timeout := time.AfterFunc(wait+agentReplyTimeout, func() {
+			h.cancel(&api.UnreachableError{Addr: h.client.Addr(), Err: fmt.Errorf("no answer within %v", wait+agentReplyTimeout)})
 		})
-		defer late.Stop()
+		defer timeout.Stop()
 	}
-	got := make(chan error, 1)
-	go h.follow(stream, o, got, func(e api.HoldEvent) { a.waits(j, h, e) })
+	result := make(chan error, 1)
+	go h.readEvents(stream, o, result, func(e api.HoldEvent) { a.onWaitEvent(j, h, e) })
 	select {
-	case err = <-got:
+	case err = <-result:
 	case <-ctx.Done():
 		err = context.Cause(ctx)
 	}
 	if err != nil {
-		h.end(err)
+		h.cancel(err)
 		<-h.ended
 	}
 	return h, err
 }
 
-// waits is called when h's place in the queue changes, or why the lock cannot come.
-func (a agentLocks) waits(j *Job, h *agentHold, e api.HoldEvent) {
+// onWaitEvent is called when h's place in the queue changes, or why the lock cannot come.
+func (a agentLocker) onWaitEvent(j *Job, h *agentHold, e api.HoldEvent) {
 	changed := e.Reason != h.reason
 	h.waited = true
 	h.position = e.Position
 	h.reason = e.Reason
 	if changed {
-		j.showRetry("get", j.Name, errorOf(e.Reason))
+		j.showRetry("get", j.Name, reasonError(e.Reason))
 	}
 	if changed || e.Position == 0 {
 		return
 	}
 	if e.Position <= 2 {
-		j.prepare(guard.Config{Conn: h.line.raw})
+		j.prepareGuard(guard.Config{Conn: h.conn.raw})
 	}
 	j.showWaiting(j.Name, e.Position, HolderOf(e.Holder))
 }
 
-// errorOf returns the reason in an event as an error, nil if there is none.
-func errorOf(reason string) error {
+// reasonError returns the reason in an event as an error, nil if there is none.
+func reasonError(reason string) error {
 	if reason == "" {
 		return nil
 	}
 	return errors.New(reason)
 }
 
-// explain converts an error of the agent to that which the lock client would return.
-func (a agentLocks) explain(j *Job, h *agentHold, err error) error {
+// convertError converts an error of the agent to that which the lock client would return.
+func (a agentLocker) convertError(j *Job, h *agentHold, err error) error {
 	var p *api.Problem
 	var unreachable *api.UnreachableError
 	switch {
@@ -171,7 +171,7 @@ func (a agentLocks) explain(j *Job, h *agentHold, err error) error {
 		held := &lockclient.HeldError{Name: j.Name, Holder: HolderOf(p.Holder)}
 		if j.Wait > 0 {
 			held.Position = h.position
-			held.Cause = errTimeUp
+			held.Cause = errWaitTimeout
 		}
 		return held
 	case p != nil && p.Kind() == api.KindBadRequest && unknownKindOfLock(p):
@@ -189,29 +189,29 @@ func unknownKindOfLock(p *api.Problem) bool {
 	return strings.Contains(p.Detail, `unknown field "slots"`) || strings.Contains(p.Detail, `unknown field "shared"`)
 }
 
-// line is a connection whose Close also ends it for the processes that have inherited it.
-type line struct {
+// inheritedConn is a connection whose Close also ends it for the processes that have inherited it.
+type inheritedConn struct {
 	net.Conn
 	raw syscall.RawConn
-	// kept leaves the descriptor open until free. A resumed hold outlives its connection, and
+	// keepOpen leaves the descriptor open until free. A resumed hold outlives its connection, and
 	// a command that starts under it must still have something to inherit.
-	kept bool
+	keepOpen bool
 }
 
 // Close ends the connection.
-func (l *line) Close() error {
-	_ = l.raw.Control(func(fd uintptr) { _ = unix.Shutdown(int(fd), unix.SHUT_RDWR) })
-	if l.kept {
+func (c *inheritedConn) Close() error {
+	_ = c.raw.Control(func(fd uintptr) { _ = unix.Shutdown(int(fd), unix.SHUT_RDWR) })
+	if c.keepOpen {
 		return nil
 	}
-	return l.Conn.Close()
+	return c.Conn.Close()
 }
 
-// free closes l for good. l may be nil.
-func (l *line) free() {
-	if l != nil {
-		_ = l.Close()
-		_ = l.Conn.Close()
+// closeFully closes l for good. l may be nil.
+func (c *inheritedConn) closeFully() {
+	if c != nil {
+		_ = c.Close()
+		_ = c.Conn.Close()
 	}
 }
 
@@ -220,7 +220,7 @@ func (l *line) free() {
 type agentHold struct {
 	client *api.Client
 	name   string
-	end    context.CancelCauseFunc
+	cancel context.CancelCauseFunc
 	lost   chan struct{} // closed when the lock is lost
 	ended  chan struct{} // closed when the goroutine ends
 
@@ -230,9 +230,9 @@ type agentHold struct {
 	reason   string
 
 	mu       sync.Mutex // guards the fields below; line does not change once the lock is held
-	line     *line
+	conn     *inheritedConn
 	fence    uint64
-	id       string // of the lease
+	leaseID  string // of the lease
 	lease    lockclient.Lease
 	renewErr error
 	err      error
@@ -241,27 +241,27 @@ type agentHold struct {
 	atLeast   time.Duration
 }
 
-// follow reads the agent's events. It sends the result of the wait to got, once.
-func (h *agentHold) follow(ctx context.Context, o api.LockOptions, got chan<- error, waits func(api.HoldEvent)) {
+// readEvents reads the agent's events. It sends the result of the wait to got, once.
+func (h *agentHold) readEvents(ctx context.Context, o api.LockOptions, result chan<- error, onWait func(api.HoldEvent)) {
 	defer close(h.ended)
 	defer func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		h.line.free()
+		h.conn.closeFully()
 	}()
 	held := false
 	for e, err := range h.client.Hold(ctx, h.name, o) {
 		switch {
 		case err != nil && !held:
-			got <- err
+			result <- err
 			return
 		case err != nil:
-			h.lose(err)
+			h.markLost(err)
 			return
 		case e.Type == api.HoldWaiting:
-			waits(e)
+			onWait(e)
 		case e.Type == api.HoldLost:
-			h.lose(errors.New(e.Reason))
+			h.markLost(errors.New(e.Reason))
 			<-ctx.Done() // an agent that stops releases the lock when the connection ends
 			return
 		case e.Type == api.HoldReleased:
@@ -270,7 +270,7 @@ func (h *agentHold) follow(ctx context.Context, o api.LockOptions, got chan<- er
 			h.extend(e)
 			if !held {
 				held = true
-				got <- nil
+				result <- nil
 			}
 		}
 	}
@@ -279,7 +279,7 @@ func (h *agentHold) follow(ctx context.Context, o api.LockOptions, got chan<- er
 func (h *agentHold) extend(e api.HoldEvent) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.renewErr = errorOf(e.Reason)
+	h.renewErr = reasonError(e.Reason)
 	if e.Reason == api.ReasonNoAgent {
 		h.renewErr = errAgentAway
 	}
@@ -290,14 +290,14 @@ func (h *agentHold) extend(e api.HoldEvent) {
 	h.lease = lockclient.Lease{Sent: now, TTL: e.Deadline.Sub(now)}
 	if e.Type == api.HoldAcquired {
 		h.fence = e.Fence
-		h.id = e.Lease
+		h.leaseID = e.Lease
 		h.resumable = e.Resumable
 	}
 }
 
-// lose marks the lock as lost, unless it was released. A broken connection is a reason
+// markLost marks the lock as lost, unless it was released. A broken connection is a reason
 // too, unless the hold is resumed.
-func (h *agentHold) lose(reason error) {
+func (h *agentHold) markLost(reason error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.err != nil {
@@ -321,25 +321,25 @@ func (h *agentHold) AtLeast(d time.Duration) error {
 	h.mu.Lock()
 	h.atLeast = d
 	h.mu.Unlock()
-	_, err := h.acrossRestart(context.Background(), func(ctx context.Context, l api.Lease) error {
+	_, err := h.retryAcrossRestart(context.Background(), func(ctx context.Context, l api.Lease) error {
 		_, err := h.client.KeepAtLeast(ctx, l, d)
 		return err
 	})
 	return err
 }
 
-// acrossRestart calls send with the lease, and again for awaitAgent while the agent is gone.
-func (h *agentHold) acrossRestart(ctx context.Context, send func(context.Context, api.Lease) error) (repeated bool, err error) {
+// retryAcrossRestart calls send with the lease, and again for awaitAgent while the agent is gone.
+func (h *agentHold) retryAcrossRestart(ctx context.Context, send func(context.Context, api.Lease) error) (repeated bool, err error) {
 	h.mu.Lock()
-	lease := api.Lease{Name: h.name, Lease: h.id, Resumable: h.resumable}
+	lease := api.Lease{Name: h.name, Lease: h.leaseID, Resumable: h.resumable}
 	if h.resumable {
 		lease.AtLeast = h.atLeast
 	}
 	h.mu.Unlock()
-	for end := time.Now().Add(awaitAgent); ; repeated = true {
+	for end := time.Now().Add(agentRestartWait); ; repeated = true {
 		err = send(ctx, lease)
-		again := lease.Resumable && agentGone(err) && time.Until(end) > retryAgent
-		if !again || !retry.Sleep(ctx, retryAgent) {
+		again := lease.Resumable && agentGone(err) && time.Until(end) > agentRetryInterval
+		if !again || !retry.Sleep(ctx, agentRetryInterval) {
 			return repeated, err
 		}
 	}
@@ -348,19 +348,19 @@ func (h *agentHold) acrossRestart(ctx context.Context, send func(context.Context
 // releaseTimeout returns how long the release of held may take: longer while its agent may be restarting.
 func releaseTimeout(held Hold) time.Duration {
 	if h, ok := held.(*agentHold); ok && errors.Is(h.RenewErr(), errAgentAway) {
-		return max(lastTry, awaitAgent)
+		return max(baseReleaseTimeout, agentRestartWait)
 	}
-	return lastTry
+	return baseReleaseTimeout
 }
 
 // showRenewal prints that the renewals of j's lock have begun to fail with now, or have stopped
 // failing with before.
-func (j *Job) showRenewal(before, now error) {
-	if errors.Is(before, errAgentAway) && !j.shard {
+func (j *Job) showRenewal(previous, current error) {
+	if errors.Is(previous, errAgentAway) && !j.isShard {
 		j.Out.Note("the next agent has resumed %s", output.Cell(j.Name))
 		return
 	}
-	j.showRetry("renew", j.Name, now)
+	j.showRetry("renew", j.Name, current)
 }
 
 // errAgentAway is the RenewErr of a hold that waits for the next agent.
@@ -396,11 +396,11 @@ func (h *agentHold) Release(ctx context.Context) error {
 	}
 	h.mu.Unlock()
 	if err != nil {
-		h.end(err)
+		h.cancel(err)
 		return err
 	}
-	repeated, err := h.acrossRestart(ctx, h.client.Release)
-	h.end(lockclient.ErrReleased)
+	repeated, err := h.retryAcrossRestart(ctx, h.client.Release)
+	h.cancel(lockclient.ErrReleased)
 	var p *api.Problem
 	switch {
 	case repeated && agentGone(err):
