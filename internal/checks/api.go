@@ -7,7 +7,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// FromAPI converts the check of a registration. It does not validate it.
+// FromAPI converts the check of a service registration to a Spec, without validating it.
 func FromAPI(c api.ServiceCheck) Spec {
 	s := Spec{
 		HTTP: c.HTTP, TCP: c.TCP, GRPC: c.GRPC, TTL: Millis(c.TTLMS),
@@ -21,8 +21,8 @@ func FromAPI(c api.ServiceCheck) Spec {
 	return s
 }
 
-// API is the inverse of FromAPI. The result has the values of the headers: it is for the
-// state file, not for display.
+// API is the inverse of FromAPI. The result contains the header values, which are secrets: it is
+// for the state file, not for display.
 func (s Spec) API() api.ServiceCheck {
 	c := api.ServiceCheck{
 		HTTP: s.HTTP, TCP: s.TCP, GRPC: s.GRPC, TTLMS: s.TTL.Milliseconds(),
@@ -36,8 +36,8 @@ func (s Spec) API() api.ServiceCheck {
 	return c
 }
 
-// Millis converts a _ms field to a duration. A value that overflows becomes the longest
-// duration, which validation refuses.
+// Millis converts milliseconds, as in the API's _ms fields, to a duration. A value that overflows
+// becomes the longest duration, which validation refuses.
 func Millis(ms int64) time.Duration {
 	if ms > math.MaxInt64/int64(time.Millisecond) || ms < -math.MaxInt64/int64(time.Millisecond) {
 		return math.MaxInt64

@@ -41,9 +41,9 @@ type Status struct {
 	Kind, Target string
 	Health       string
 	Output       string        // the reason, in one line
-	Since        time.Time     // when Health began
+	Since        time.Time     // when Health last changed
 	Checked      time.Time     // when the last result came; zero before the first
-	Took         time.Duration // of the last probe
+	Took         time.Duration // the duration of the last probe
 }
 
 // Checker runs the checks of this host's services. All methods may be called from any
@@ -58,20 +58,20 @@ type Checker struct {
 	wg     sync.WaitGroup
 
 	mu     sync.Mutex
-	checks map[string][]*check // of a service, in the order of Set
+	checks map[string][]*check // by service name, in the order given to Set
 	closed bool
 }
 
 // check is one check of a service. The Checker's mu guards status and streak.
 type check struct {
-	name     string
+	name     string // the name of the service
 	spec     Spec
 	ctx      context.Context
 	cancel   context.CancelFunc
 	reported chan struct{} // signals a call of Pass
 
 	status Status
-	streak int // results in a row that are better than status.Health; negative if worse
+	streak int // consecutive results better than status.Health; negative if they are worse
 }
 
 // Start returns a Checker without checks.
@@ -90,11 +90,11 @@ func Start(cfg Config) *Checker {
 	return c
 }
 
-// Set replaces the checks of the service called name; without specs it has none. The
-// worst result of them counts. A check with an unchanged spec continues. A new check of
-// the same address and id as an old one starts with the old one's status, unless that is
-// critical: so a new interval does not take a service out of rotation. The error is that
-// of [Spec.Validate].
+// Set replaces the checks of the service called name; without specs it removes them. The service's
+// health is the worst result of its checks. A check with an unchanged spec keeps running. A new
+// check with the same address and ID as an old one inherits the old status, unless that is
+// critical, so that changing an interval does not take a service out of load balancing. Set returns
+// the error of [Spec.Validate] for an invalid spec.
 func (c *Checker) Set(name string, specs ...Spec) error {
 	for _, s := range specs {
 		if err := s.Validate(); err != nil {
@@ -121,13 +121,14 @@ func (c *Checker) Set(name string, specs ...Spec) error {
 	for _, chk := range unmatched {
 		chk.cancel()
 	}
-	if c.checks[name] = current; len(current) == 0 {
+	c.checks[name] = current
+	if len(current) == 0 {
 		delete(c.checks, name)
 	}
 	return nil
 }
 
-// start starts a check of a service; before are the service's old checks. The caller holds
+// start starts a check of a service. previous contains the service's old checks. The caller holds
 // c.mu.
 func (c *Checker) start(name string, spec Spec, previous []*check) *check {
 	chk := &check{name: name, spec: spec, reported: make(chan struct{}, 1)}
@@ -136,7 +137,7 @@ func (c *Checker) start(name string, spec Spec, previous []*check) *check {
 	if spec.TTL != 0 {
 		chk.status.Output = "no report yet"
 	}
-	var same []Status // of the same address and id
+	var same []Status // the statuses of old checks with the same address and ID
 	for _, b := range previous {
 		if b.spec.address() == spec.address() && b.spec.ID == spec.ID {
 			same = append(same, b.status)
@@ -144,7 +145,8 @@ func (c *Checker) start(name string, spec Spec, previous []*check) *check {
 	}
 	if len(same) > 0 && worst(same).Health != Critical {
 		chk.status = worst(same)
-		chk.status.Kind, chk.status.Target = spec.Kind(), spec.Target()
+		chk.status.Kind = spec.Kind()
+		chk.status.Target = spec.Target()
 	}
 	c.wg.Go(func() { c.watch(chk) })
 	return chk
@@ -177,20 +179,21 @@ func (c *Checker) Pass(name, health, output string) error {
 	return c.report(name, -1, health, output, time.Time{})
 }
 
-// PassOne is Pass for check i alone, in the order of Set.
+// PassOne is like Pass, but only for the check with index i in the order given to Set.
 func (c *Checker) PassOne(name string, i int, health, output string) error {
 	return c.report(name, i, health, output, time.Time{})
 }
 
-// Restore is PassOne for a report that was made at an earlier time, before a restart. It ignores
-// one that has lapsed, lies in the future, or is older than the check's last.
+// Restore is like PassOne, for a report that was made at an earlier time, before a restart. It
+// ignores a report that has expired, lies in the future, or is older than the check's last one.
 func (c *Checker) Restore(name string, i int, health, output string, at time.Time) {
 	if !at.IsZero() {
 		_ = c.report(name, i, health, output, at) // the checks may have changed since
 	}
 }
 
-// report applies a report to check only, or to all if that is negative. at is zero for a new one.
+// report applies a service's report to its TTL check with the index only, or to all its TTL checks
+// if only is negative. at is the time of a restored report, and zero for a new report.
 func (c *Checker) report(name string, only int, health, output string, at time.Time) error {
 	c.mu.Lock()
 	if len(c.checks[name]) <= max(only, 0) {
@@ -200,17 +203,22 @@ func (c *Checker) report(name string, only int, health, output string, at time.T
 	hasTTLCheck := false
 	var changed []*check
 	for i, chk := range c.checks[name] {
-		if chk.spec.TTL == 0 || only >= 0 && i != only {
+		selected := only < 0 || i == only
+		if chk.spec.TTL == 0 || !selected {
 			continue
 		}
 		hasTTLCheck = true
-		if age := time.Since(at); !at.IsZero() && (age < 0 || age >= chk.spec.TTL || at.Before(chk.status.Checked)) {
+		age := time.Since(at)
+		outdated := age < 0 || age >= chk.spec.TTL || at.Before(chk.status.Checked)
+		if !at.IsZero() && outdated {
 			continue
 		}
 		if chk.setHealth(health, output) {
 			changed = append(changed, chk)
 		}
-		if !at.IsZero() { // keeps the monotonic clock, so that a step of the wall clock changes nothing
+		// Subtracting the age keeps the monotonic clock reading, so a step of the wall clock has no
+		// effect.
+		if !at.IsZero() {
 			chk.status.Checked = chk.status.Checked.Add(-time.Since(at))
 		}
 		select {
@@ -237,6 +245,7 @@ func (c *Checker) Close() {
 	c.wg.Wait()
 }
 
+// watch runs one check until it is cancelled.
 func (c *Checker) watch(chk *check) {
 	if chk.spec.TTL != 0 {
 		c.watchTTL(chk)
@@ -245,7 +254,8 @@ func (c *Checker) watch(chk *check) {
 	// Probe soon: the service is out of rotation until the first result. But many checks are set
 	// together when an agent starts, so each gets a random delay that grows with their number.
 	wait := rand.N(min(chk.spec.Interval/4, c.firstProbeWindow()) + 1)
-	starting, started := chk.spec.Eager, time.Now()
+	starting := chk.spec.Eager
+	started := time.Now()
 	if starting {
 		wait = 0
 	}
@@ -253,9 +263,13 @@ func (c *Checker) watch(chk *check) {
 		health, recorded := c.runProbe(chk, starting)
 		// A new random interval each time spreads the checks of hosts that started
 		// together.
-		wait = chk.spec.Interval*9/10 + rand.N(chk.spec.Interval/5+1) - time.Since(recorded)
-		if starting = starting && health == Critical; starting {
-			wait = min(wait, 10*time.Millisecond+time.Since(started)/8) // adds an eighth to the time of the start at most
+		jittered := chk.spec.Interval*9/10 + rand.N(chk.spec.Interval/5+1) // ± 10 %
+		wait = jittered - time.Since(recorded)
+		starting = starting && health == Critical
+		if starting {
+			// This notices a started service with a delay of at most about an eighth of its startup
+			// time.
+			wait = min(wait, 10*time.Millisecond+time.Since(started)/8)
 		}
 	}
 }
@@ -300,7 +314,10 @@ func (c *Checker) recordResult(chk *check, health, output string, took time.Dura
 	}
 	chk.status.Took = took
 	first := chk.status.Checked.IsZero()
-	changed := chk.observe(health, output) || starting && chk.setHealth(health, output)
+	changed := chk.observe(health, output)
+	if !changed && starting {
+		changed = chk.setHealth(health, output)
+	}
 	c.mu.Unlock()
 	switch {
 	case changed:
@@ -340,7 +357,8 @@ func (c *Checker) watchTTL(chk *check) {
 			chk.status.Output = output
 		}
 		if changed {
-			chk.status.Health, chk.status.Since = Critical, time.Now()
+			chk.status.Health = Critical
+			chk.status.Since = time.Now()
 		}
 		c.mu.Unlock()
 		if changed {
@@ -406,11 +424,12 @@ func (chk *check) setHealth(health, output string) bool {
 	return true
 }
 
-// worst returns that of all, which are not none, with the worst health.
+// worst returns the status with the worst health. all must not be empty.
 func worst(all []Status) Status {
 	return slices.MaxFunc(all, func(a, b Status) int { return cmp.Compare(severity(a.Health), severity(b.Health)) })
 }
 
+// severity orders the health values; a higher result is worse.
 func severity(health string) int {
 	switch health {
 	case Passing:
@@ -421,7 +440,7 @@ func severity(health string) int {
 	return 2
 }
 
-// sleep returns false when ctx is done first.
+// sleep waits for d. It returns false if ctx ends first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

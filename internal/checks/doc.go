@@ -1,16 +1,16 @@
-// Package checks checks the health of the services on a peer's host: over HTTP, TCP or
-// gRPC, or by the service's own reports (TTL). It executes no commands.
+// Package checks runs the health checks of the services on this host: over HTTP, TCP or gRPC, or
+// from the service's own reports (TTL). It executes no commands.
 //
 // It knows nothing about gossip: a callback reports that the health of a service has
 // changed, and its receiver then reads the status.
 //
-// A target that is slow, silent, or sends garbage or endless data costs one connection for
-// the length of a timeout, and a bounded amount of memory. It delays no other check. Of a target's
-// answer only the status is shown, so that nobody can use a check to read data that only
-// this host can reach. Redirects are followed on the same host and port only. No status, log
-// line or error has the value of a header.
+// A target that is slow, silent, or sends garbage or endless data costs one connection for the
+// length of a timeout, and a bounded amount of memory. It delays no other check. Only the status of
+// a target's answer is shown, so a check cannot be used to read data that only this host can reach.
+// Redirects are followed on the same host and port only. No status, log line or error contains the
+// value of a header.
 //
-// Health is passing, warning or critical. A new check starts as critical, unless its Spec
-// says otherwise, and its first result sets the health. From then on the health improves after
-// Rise better results in a row, and worsens after Fall worse ones.
+// Health is passing, warning or critical. A new check starts as critical, unless its Spec says
+// otherwise, and its first result sets the health. From then on the health improves after Spec.Rise
+// consecutive better results, and worsens after Spec.Fall consecutive worse ones.
 package checks

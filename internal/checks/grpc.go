@@ -25,9 +25,10 @@ func grpcFrame(msg []byte) []byte {
 	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(msg))), msg...)
 }
 
-// maxReply bounds how much of an answer is read, in bytes. A right one has a few.
+// maxReply bounds how much of a response is read, in bytes. A valid response has only a few.
 const maxReply = 1 << 10
 
+// probeGRPC calls grpc.health.v1.Health/Check on the target.
 func (c *Checker) probeGRPC(ctx context.Context, s Spec) (health, output string, err error) {
 	hostport, service, _ := strings.Cut(s.GRPC, "/")
 	var msg []byte // HealthCheckRequest{service}
@@ -54,7 +55,7 @@ func (c *Checker) probeGRPC(ctx context.Context, s Spec) (health, output string,
 	return health, output, err
 }
 
-// grpcHealth reads the answer to a check of service.
+// grpcHealth converts the response to a check of service into a health and an output line.
 func grpcHealth(resp *http.Response, body []byte, service string) (health, output string) {
 	switch {
 	case resp.StatusCode != http.StatusOK:
@@ -93,17 +94,23 @@ func grpcHealth(resp *http.Response, body []byte, service string) (health, outpu
 // servingStatus decodes a HealthCheckResponse, whose field 1 is an enumeration. It returns
 // false if b is no such message.
 func servingStatus(b []byte) (uint64, bool) {
-	if len(b) < 5 || b[0] != 0 || uint64(binary.BigEndian.Uint32(b[1:5])) != uint64(len(b)-5) {
+	const prefixLen = 5 // a compression flag, and the length of the message in four bytes
+	if len(b) < prefixLen || b[0] != 0 {
 		return 0, false
 	}
-	b = b[5:]
+	length := binary.BigEndian.Uint32(b[1:prefixLen])
+	b = b[prefixLen:]
+	if uint64(length) != uint64(len(b)) {
+		return 0, false
+	}
 	var status uint64
 	for len(b) > 0 {
 		field, kind, n := protowire.ConsumeField(b)
-		if n < 0 || field == 1 && kind != protowire.VarintType {
+		wrongType := field == 1 && kind != protowire.VarintType
+		if n < 0 || wrongType {
 			return 0, false
 		}
-		if field == 1 { // later versions may add others
+		if field == 1 { // later versions of the protocol may add other fields
 			_, _, tag := protowire.ConsumeTag(b)
 			status, _ = protowire.ConsumeVarint(b[tag:])
 		}

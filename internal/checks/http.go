@@ -17,7 +17,7 @@ const (
 	// maxBody bounds how much of a body is read, in bytes. It is read only so that the server
 	// can finish writing it; the status alone decides.
 	maxBody      = 1 << 20
-	maxRedirects = 10 // as Go's client
+	maxRedirects = 10 // the same limit as in net/http's client
 
 	// bodyWait is how long a result waits for the end of the body. A local service sends
 	// maxBody in a few milliseconds.
@@ -26,7 +26,8 @@ const (
 	useHTTPSHint = "; if it speaks TLS, use https://"
 )
 
-// probeHTTP calls early with the result if the final answer's body takes longer than bodyWait.
+// probeHTTP performs an HTTP check, and follows redirects. It calls onEarlyResult if the body of
+// the final response takes longer than bodyWait.
 func (c *Checker) probeHTTP(ctx context.Context, s Spec, onEarlyResult func(health, output string)) (health, output string, err error) {
 	u, err := url.Parse(s.HTTP)
 	if err != nil {
@@ -65,8 +66,8 @@ func (c *Checker) probeHTTP(ctx context.Context, s Spec, onEarlyResult func(heal
 	}
 }
 
-// classifyResponse returns the health that resp stands for, with a hint for the output, or else the URL to
-// request next.
+// classifyResponse returns the health that resp indicates, with a hint for the output. For a
+// redirect that should be followed, it returns the next URL instead.
 func (s Spec) classifyResponse(req *http.Request, resp *http.Response, redirects int) (health, hint string, next *url.URL) {
 	code := resp.StatusCode
 	location := resp.Header.Get("Location")
@@ -75,7 +76,7 @@ func (s Spec) classifyResponse(req *http.Request, resp *http.Response, redirects
 		return Passing, "", nil
 	case code == http.StatusTooManyRequests:
 		return Warning, "", nil
-	case code == http.StatusBadRequest && req.URL.Scheme == "http": // what TLS servers answer to plain text
+	case code == http.StatusBadRequest && req.URL.Scheme == "http": // TLS servers answer plain HTTP with 400
 		return Critical, useHTTPSHint, nil
 	case code < 300 || code >= 400 || location == "":
 		return Critical, "", nil
@@ -91,7 +92,8 @@ func (s Spec) classifyResponse(req *http.Request, resp *http.Response, redirects
 	return "", "", next
 }
 
-// discardBody reads body to its end or to maxBody. It calls slow if that takes longer than bodyWait.
+// discardBody reads body to its end or to maxBody. It calls onSlow if that takes longer than
+// bodyWait.
 func discardBody(body io.Reader, onSlow func()) error {
 	done := make(chan error, 1)
 	go func() {
@@ -107,13 +109,16 @@ func discardBody(body io.Reader, onSlow func()) error {
 	}
 }
 
-// redirectTarget returns the URL that a redirect of req to location leads to, or nil if that is on
-// another host or port, or gives up TLS. Servers build a location from the Host header, with
-// its port or with their own, so that name stands for the target too.
+// redirectTarget resolves a redirect of req to location. It returns nil if the redirect leads to
+// another host or port, or from TLS to plain HTTP. Servers build a location from the Host header,
+// with the header's port or their own, so the name in that header also counts as the target.
 func redirectTarget(req *http.Request, location string) *url.URL {
 	from := req.URL
 	to, err := from.Parse(location)
-	if err != nil || to.Scheme != from.Scheme && to.Scheme != "https" || to.Host == "" {
+	if err != nil || to.Host == "" {
+		return nil
+	}
+	if to.Scheme != from.Scheme && to.Scheme != "https" {
 		return nil
 	}
 	named := &url.URL{Scheme: from.Scheme, Host: strings.ToLower(cmp.Or(req.Host, from.Host))}
@@ -123,8 +128,9 @@ func redirectTarget(req *http.Request, location string) *url.URL {
 	default:
 		return nil
 	}
-	if to.Host = from.Host; to.Scheme != from.Scheme {
-		to.Host = address(from) // not the default port of the new scheme
+	to.Host = from.Host
+	if to.Scheme != from.Scheme {
+		to.Host = address(from) // keep the port, instead of using the new scheme's default
 	}
 	return to
 }

@@ -14,19 +14,19 @@ import (
 	"syscall"
 )
 
-// maxHeader bounds the header of an answer, in bytes.
+// maxHeader bounds the header of a response, in bytes.
 const maxHeader = 64 << 10
 
-// probeError is an error whose text is fit for a check's output: it has no data of the target
-// except from its certificate.
+// probeError is an error whose text is safe to show as a check's output: it contains no data from
+// the target, except from its certificate.
 type probeError string
 
 func (f probeError) Error() string { return string(f) }
 
 func probeErrorf(format string, a ...any) error { return probeError(fmt.Sprintf(format, a...)) }
 
-// probe checks a target once. It returns at the latest after s.Timeout. If the health is known
-// long before the probe ends, it first calls early, once, with that health.
+// probe checks a target once, and returns within s.Timeout. If the health is known long before the
+// probe ends, probe first passes it to onEarlyResult, once.
 func (c *Checker) probe(ctx context.Context, s Spec, onEarlyResult func(health, output string)) (health, output string) {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
@@ -57,7 +57,8 @@ func (c *Checker) probeTCP(ctx context.Context, s Spec) (health, output string, 
 	return Passing, "accepts connections", nil
 }
 
-// newRequest returns a request for u with the headers of s, or else those in defaults.
+// newRequest returns a request for u with the headers of s. defaults supplies the headers that s
+// does not set.
 func (s Spec) newRequest(ctx context.Context, method string, u *url.URL, defaults http.Header) *http.Request {
 	h := http.Header{}
 	for name, values := range s.Header {
@@ -80,11 +81,12 @@ func (s Spec) newRequest(ctx context.Context, method string, u *url.URL, default
 
 // address returns the host and port of u.
 func address(u *url.URL) string {
-	return net.JoinHostPort(strings.ToLower(u.Hostname()), cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme]))
+	defaultPort := map[string]string{"http": "80", "https": "443"}[u.Scheme]
+	return net.JoinHostPort(strings.ToLower(u.Hostname()), cmp.Or(u.Port(), defaultPort))
 }
 
-// send sends req and calls read with the answer. Each request has a new connection: over an
-// old one a check would not notice that the service no longer listens. Proxy settings are
+// send sends req and calls read with the response. Each request uses a new connection, because over
+// an old one a check would not notice that the service no longer listens. Proxy settings are
 // ignored, because the service is local.
 func (c *Checker) send(s Spec, req *http.Request, read func(*http.Response) error) error {
 	ctx := req.Context()
@@ -102,14 +104,18 @@ func (c *Checker) send(s Spec, req *http.Request, read func(*http.Response) erro
 			return err
 		}
 		defer secure.Close() // servers log an error if close_notify is missing
-		conn, http2 = secure, secure.ConnectionState().NegotiatedProtocol == "h2"
+		conn = secure
+		http2 = secure.ConnectionState().NegotiatedProtocol == "h2"
 	}
 	roundTrip := roundTripHTTP1
 	if http2 {
 		roundTrip = roundTripHTTP2
 	}
 	answered := false
-	err = roundTrip(conn, req, func(resp *http.Response) error { answered = true; return read(resp) })
+	err = roundTrip(conn, req, func(resp *http.Response) error {
+		answered = true
+		return read(resp)
+	})
 	if err == nil || answered || req.URL.Scheme == "https" {
 		return err
 	}

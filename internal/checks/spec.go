@@ -33,27 +33,28 @@ type Spec struct {
 	// TTL is how long a report of the service itself is valid; see [Checker.Pass].
 	TTL time.Duration
 
-	Interval time.Duration // between two probes, ± 10 %; default 10 s
-	Timeout  time.Duration // of one probe; default 5 s, or Interval if that is less
-	Rise     int           // better results in a row that improve the health; default 2
-	Fall     int           // worse results in a row that worsen it; default 3
+	Interval time.Duration // time between two probes, ± 10 %; default 10 s
+	Timeout  time.Duration // limit for one probe; default 5 s, or Interval if that is less
+	Rise     int           // consecutive better results that improve the health; default 2
+	Fall     int           // consecutive worse results that worsen the health; default 3
 
-	Header           http.Header // of an HTTP or gRPC request; the values are secrets
-	Method           string      // of an HTTP request; default GET
-	DisableRedirects bool        // default: follow those on the same host and port
+	Header           http.Header // sent with an HTTP or gRPC probe; the values are secrets
+	Method           string      // the HTTP method; default GET
+	DisableRedirects bool        // by default, redirects on the same host and port are followed
 
 	GRPCUseTLS    bool
 	TLSSkipVerify bool   // accept any certificate
 	TLSServerName string // the name that the certificate must have; default: the target's host
 	CAFile        string // PEM certificates to trust instead of the system's; read for each probe
 
-	ID, Name, Notes string // labels that clients of Consul give
+	ID, Name, Notes string // labels set through the Consul-compatible API
 	Initial         string // the health before the first result; default critical
-	// ExpireAfter is like that of the service, but counts only while this check is critical.
+	// ExpireAfter is how long this check may stay critical before its service expires. It overrides
+	// the service's own setting. The caller enforces it, not the Checker.
 	ExpireAfter time.Duration
 
 	// Eager is for a service that starts together with its check: it is probed at once, and
-	// often until it is up. The first good result counts.
+	// frequently until it is up. The first good result sets the health, regardless of Rise.
 	Eager bool
 }
 
@@ -72,7 +73,7 @@ func (s Spec) Kind() string {
 	return ""
 }
 
-// Target returns the URL, address or TTL, for people.
+// Target returns the URL, address or TTL, for display.
 func (s Spec) Target() string {
 	if s.TTL != 0 {
 		return s.TTL.String()
@@ -92,6 +93,7 @@ func (s Spec) address() string {
 func (s Spec) withDefaults() Spec {
 	s.Interval = cmp.Or(s.Interval, DefaultInterval)
 	s.Timeout = cmp.Or(s.Timeout, min(DefaultTimeout, s.Interval))
-	s.Rise, s.Fall = cmp.Or(s.Rise, DefaultRise), cmp.Or(s.Fall, DefaultFall)
+	s.Rise = cmp.Or(s.Rise, DefaultRise)
+	s.Fall = cmp.Or(s.Fall, DefaultFall)
 	return s
 }

@@ -53,7 +53,7 @@ func ReadCAFile(path string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// explainTLS turns the error of a handshake into one that names the key that fixes it.
+// explainTLS converts a handshake error into a message that names the setting that fixes it.
 func (s Spec) explainTLS(err error) error {
 	const orSkip = ", or set tls_skip_verify"
 	var name x509.HostnameError

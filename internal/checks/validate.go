@@ -22,7 +22,7 @@ const (
 	maxTimeout  = time.Minute
 	minTTL      = time.Second
 	maxTTL      = 24 * time.Hour
-	maxStreak   = 100
+	maxStreak   = 100     // the largest Rise and Fall
 	maxTarget   = 2000    // bytes
 	maxHeaders  = 8 << 10 // bytes; many servers refuse more
 )
@@ -36,8 +36,8 @@ type fieldError struct {
 // Field returns the key in peer.yaml that is wrong, or "" for the check as a whole.
 func (e fieldError) Field() string { return e.field }
 
-// Validate returns all errors in s, joined. Each is one line without a header's value, and has
-// a method Field, which returns its key in peer.yaml. Validate reads no file.
+// Validate returns all errors in s, joined. Each error is one line, contains no header value, and
+// has a Field method that returns its key in peer.yaml. Validate reads no file.
 func (s Spec) Validate() error {
 	var errs []error
 	addError := func(field, format string, a ...any) { errs = append(errs, fieldError{field, fmt.Errorf(format, a...)}) }
@@ -53,10 +53,11 @@ func (s Spec) Validate() error {
 		addError("", "%d kinds of check: want exactly one of http, tcp, grpc and ttl", kinds)
 	}
 	for _, option := range []struct {
-		field     string
-		set, fits bool
-		needs     string
-		err       error
+		field string
+		set   bool   // the option is used
+		fits  bool   // the option applies to this kind of check
+		needs string // the message if it does not apply
+		err   error
 	}{
 		{"http", s.HTTP != "", true, "", validateURL(s.HTTP)},
 		{"tcp", s.TCP != "", true, "", validateHostPort(s.TCP)},
@@ -102,9 +103,10 @@ func (s Spec) Validate() error {
 	return errors.Join(errs...)
 }
 
-// OperatorOnly returns what in s only an operator may ask for, or "". The agent reads files and
-// sends requests with its own rights. So another user's check reads no file and changes nothing:
-// its method is safe, and no header overrides the method or unlocks a cloud's metadata service.
+// OperatorOnly names a setting of s that only an operator may use, or returns "". The agent reads
+// files and sends requests with its own privileges, so any other user's check must read no file and
+// change nothing: its method is safe, and no header overrides the method or unlocks a cloud's
+// metadata service.
 func (s Spec) OperatorOnly() string {
 	if s.CAFile != "" {
 		return "ca_file"
@@ -113,7 +115,8 @@ func (s Spec) OperatorOnly() string {
 		return "a method other than GET and HEAD"
 	}
 	for name := range s.Header {
-		if name = strings.ToLower(name); strings.Contains(name, "method") || strings.Contains(name, "metadata") {
+		name = strings.ToLower(name)
+		if strings.Contains(name, "method") || strings.Contains(name, "metadata") {
 			return `a header with "method" or "metadata" in its name`
 		}
 	}
@@ -161,7 +164,8 @@ func validatePort(p string) error {
 	return nil
 }
 
-// validateHeader quotes no value, and no invalid name, which may be a whole line with a secret.
+// validateHeader validates the headers of a check. Its errors quote neither a value nor an invalid
+// name, which may be a whole header line with a secret.
 func validateHeader(h http.Header) error {
 	size := 0
 	hosts := 0
@@ -170,18 +174,20 @@ func validateHeader(h http.Header) error {
 		if name == "" || !isVisibleASCII(name, separators) {
 			return errors.New("a name is empty, or has a space or a character such as ':' or '=': write NAME: VALUE")
 		}
-		switch name = http.CanonicalHeaderKey(name); {
+		name = http.CanonicalHeaderKey(name)
+		switch {
 		case len(values) == 0:
 			return fmt.Errorf("%.40s has no value", name)
 		case slices.Contains([]string{"Expect", "Te", "Trailer", "Transfer-Encoding", "Upgrade"}, name):
 			return fmt.Errorf("%s would change the protocol: remove it", name)
 		case name == "Host":
-			if hosts += len(values); hosts > 1 || values[0] == "" || !isVisibleASCII(values[0], `"#/<>?@\^{|}`+"`") {
+			hosts += len(values)
+			if hosts > 1 || values[0] == "" || !isVisibleASCII(values[0], `"#/<>?@\^{|}`+"`") {
 				return errors.New("want one Host, such as shop.example or shop.example:8080")
 			}
 		}
 		for _, v := range values {
-			if strings.ContainsFunc(v, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }) {
+			if strings.ContainsFunc(v, forbiddenInHeaderValue) {
 				return fmt.Errorf("the value of %.40s has a line end or another control character: remove it", name)
 			}
 			size += len(name) + len(v) + len(": \r\n")
@@ -191,6 +197,12 @@ func validateHeader(h http.Header) error {
 		return fmt.Errorf("%d bytes: want at most %d", size, maxHeaders)
 	}
 	return nil
+}
+
+// forbiddenInHeaderValue reports whether r is an ASCII control character other than a tab.
+func forbiddenInHeaderValue(r rune) bool {
+	isControl := r < ' ' || r == 0x7f
+	return isControl && r != '\t'
 }
 
 func validateMethod(m string) error {
@@ -217,7 +229,7 @@ func (s Spec) validateCAFile() error {
 	return nil
 }
 
-// separators are the visible characters that a token of HTTP may not have (RFC 9110, 5.6.2).
+// separators are the visible characters that an HTTP token may not contain (RFC 9110, 5.6.2).
 const separators = `"(),/:;<=>?@[\]{}`
 
 // isVisibleASCII reports whether s has only visible ASCII characters, and none of except.

@@ -12,11 +12,12 @@ import (
 	"strings"
 )
 
-// A WorkerURL is the check of an election's workers. It names the port of the leader or of shard 0;
-// that of shard i is higher by i.
+// A WorkerURL is the health check URL for the workers of an election. It contains the port of the
+// leader or of shard 0; shard i uses that port plus i.
 type WorkerURL struct{ base url.URL }
 
-// ParseWorkerURL validates the check of an election with so many shards, or 0 for one leader.
+// ParseWorkerURL parses and validates a health check URL. shards is the election's number of
+// shards, or 0 for a single leader.
 func ParseWorkerURL(text string, shards int) (*WorkerURL, error) {
 	u, err := url.Parse(text)
 	if err != nil || !slices.Contains([]string{"http", "https", "tcp", "grpc"}, u.Scheme) {

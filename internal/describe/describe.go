@@ -1,11 +1,12 @@
-// Package describe puts members and services into words, the same ones on the command
-// line, the status page and in the event feed. What the words mean is in package agent/api.
+// Package describe formats the states of members, services and locks for display, so that the
+// command line, the status page and the event feed use the same words. Package agent/api defines
+// the states.
 package describe
 
 import "github.com/peerhq/peer/agent/api"
 
-// Cause describes a cause, or returns "" if it says no more than state. It returns an
-// unknown cause as it is. addr is the member's advertised address.
+// Cause describes why a member is in a state, or returns "" if cause adds nothing to state. An
+// unknown cause is returned unchanged. addr is the member's advertised address.
 func Cause(state api.State, cause api.Cause, addr string) string {
 	if string(cause) == string(state) {
 		return ""
@@ -41,12 +42,12 @@ func State(state api.State, cause api.Cause, addr string) string {
 	return string(state) + " (" + why + ")"
 }
 
-// Drain returns what, followed by the reason of a drain if there is one.
-func Drain(what, reason string) string {
+// Drain returns label, followed by the reason for a drain in parentheses if there is one.
+func Drain(label, reason string) string {
 	if reason == "" {
-		return what
+		return label
 	}
-	return what + " (" + reason + ")"
+	return label + " (" + reason + ")"
 }
 
 // Instance returns the name of a service, followed by the id of the instance if that is

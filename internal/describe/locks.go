@@ -6,7 +6,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// Share says how the holder i, from 0, holds l: "exclusive", "shared" or "2 of 3".
+// Share describes the mode in which the holder with the zero-based index i holds the lock l:
+// "exclusive", "shared" or, for a semaphore, a slot such as "2 of 3".
 func Share(l api.Lock, i int) string {
 	switch {
 	case l.Slots > 0:

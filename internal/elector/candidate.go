@@ -19,27 +19,28 @@ import (
 // A Candidate takes part in one election. Its methods are safe for concurrent use.
 type Candidate struct {
 	cfg  Config
-	node string // this member; empty in a plain election
+	node string // this member's name; empty without an Announcer
 	plan atomic.Pointer[rules.Plan]
 	done chan struct{}
 
-	// events are results of calls. Each is run by the loop, which alone may use the fields
-	// from machine on.
+	// events carries the results of background calls to the event loop in run.
 	events     chan func(now time.Time)
-	ctx        context.Context // ends with the loop
+	ctx        context.Context // cancelled when the event loop ends
 	goroutines sync.WaitGroup
 
+	// Only the event loop may use the fields below.
 	machine                     *rules.Machine
 	shards                      []shardResources
 	rosterPoster, requestPoster *poster // nil without a Board
 	lastDecision                *rules.Decision
 	rollout                     rollout
 	ending                      bool
-	err                         error // why it ends; others may read it when done is closed
+	err                         error // why the candidate ends; readable by others once done is closed
 }
 
-// Start makes this process a candidate, until Stop or an error ends it. Of ctx only the values
-// count. Start fails with rules.ErrShardCount if gossip shows another number of shards.
+// Start makes this process a candidate, until Stop or an error ends it. Only the values of ctx are
+// used, not its cancellation. Start fails with rules.ErrShardCount if gossip shows candidates with
+// a different number of shards.
 func Start(ctx context.Context, cfg Config) (*Candidate, error) {
 	if len(api.RosterLock(cfg.Name)) > lockclient.MaxName {
 		cfg.Board = nil
@@ -70,15 +71,15 @@ func Start(ctx context.Context, cfg Config) (*Candidate, error) {
 	return c, nil
 }
 
-// Plan returns the present plan.
+// Plan returns the current assignment of shards.
 func (c *Candidate) Plan() *rules.Plan { return c.plan.Load() }
 
-// Stop begins to end the candidate: its workers are taken out of rotation and stopped, and then
-// their locks are released. Wait returns cause, unless the candidate was ending already.
+// Stop begins to shut the candidate down: its workers are taken out of load balancing and stopped,
+// and then their locks are released. Wait returns cause, unless the candidate was already ending.
 func (c *Candidate) Stop(cause error) { c.enqueue(func(time.Time) { c.end(cause) }) }
 
-// Retire takes the workers out of rotation, for a caller that is about to stop them itself. It
-// returns when the agent has dropped their instances, or after rules.WithdrawWithin.
+// Retire takes the workers out of load balancing, for a caller that is about to stop them itself.
+// It returns when the agent has dropped their instances, or after rules.WithdrawWithin.
 func (c *Candidate) Retire() {
 	if !c.cfg.Service {
 		return
@@ -103,7 +104,7 @@ func (c *Candidate) Wait() error {
 	return c.err
 }
 
-// enqueue has the loop run event. It drops event if the loop has ended.
+// enqueue passes event to the event loop, which calls it. It drops event if the loop has ended.
 func (c *Candidate) enqueue(event func(now time.Time)) {
 	select {
 	case c.events <- event:
@@ -111,6 +112,7 @@ func (c *Candidate) enqueue(event func(now time.Time)) {
 	}
 }
 
+// end starts the shutdown. The first cause wins.
 func (c *Candidate) end(cause error) {
 	if !c.ending {
 		c.ending = true
@@ -119,6 +121,8 @@ func (c *Candidate) end(cause error) {
 	}
 }
 
+// run is the event loop: it steps the state machine after each event or timer, and applies the
+// decision.
 func (c *Candidate) run(stop context.CancelFunc) {
 	defer close(c.done)
 	defer c.goroutines.Wait()
@@ -149,12 +153,13 @@ func (c *Candidate) run(stop context.CancelFunc) {
 		case event := <-c.events:
 			event(time.Now())
 		}
-		for range len(c.events) { // one step serves all that have come
+		for range len(c.events) { // one step handles all queued events
 			(<-c.events)(time.Now())
 		}
 	}
 }
 
+// readAgent passes the agent's latest view, or its error, to the state machine.
 func (c *Candidate) readAgent(now time.Time) {
 	if c.ending && c.lastDecision.Withdrawn {
 		return
@@ -167,7 +172,7 @@ func (c *Candidate) readAgent(now time.Time) {
 	}
 }
 
-// agentMayRestart reports whether err is one that an agent causes while it restarts.
+// agentMayRestart reports whether a restart of the agent would explain err.
 func agentMayRestart(err error) bool {
 	if p, ok := errors.AsType[*api.Problem](err); ok {
 		return p.Kind() == api.KindStopping || p.Kind() == api.KindNotJoined
@@ -176,6 +181,7 @@ func agentMayRestart(err error) bool {
 	return unreachable
 }
 
+// apply performs a decision of the state machine. It does not block.
 func (c *Candidate) apply(d rules.Decision) {
 	c.plan.Store(c.machine.Plan())
 	c.announce(d)
@@ -204,7 +210,7 @@ func (c *Candidate) apply(d rules.Decision) {
 	}
 }
 
-// announce passes on what has changed since the last decision.
+// announce updates the Announcer if the claims or the state have changed since the last decision.
 func (c *Candidate) announce(d rules.Decision) {
 	last := c.lastDecision
 	c.lastDecision = &d
@@ -227,12 +233,12 @@ func (c *Candidate) notify(shard int, text string, givesUp bool) {
 
 func (c *Candidate) lockName(shard int) string { return LockName(c.cfg.Name, c.cfg.Shards, shard) }
 
-// A StopError is the cause with which the context of a worker ends when the rules stop it. It
-// matches context.Canceled.
+// A StopError is the cause with which a worker's context is cancelled when the candidate decides to
+// stop the worker. It matches context.Canceled.
 type StopError struct {
 	Reason  string
 	Restart bool // the worker starts again, so Config.Run must not release the lock
-	Hung    bool // its check has not passed for too long, so the stop is not a planned one
+	Hung    bool // the health check has failed for too long, so the stop is unplanned
 }
 
 func (e *StopError) Error() string { return e.Reason }

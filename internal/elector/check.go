@@ -8,11 +8,11 @@ import (
 	"github.com/peerhq/peer/internal/retry"
 )
 
-// startingBackoff is the time between probes until the first has passed. A worker that has just
-// started does not listen yet.
+// startingBackoff is the time between probes until the first probe has passed. It is short, because
+// a worker that has just started is not listening yet.
 var startingBackoff = retry.Backoff{First: 50 * time.Millisecond, Max: time.Second}
 
-// defaultCheckInterval is that of the agent's checks.
+// defaultCheckInterval matches the default interval of the agent's health checks.
 const defaultCheckInterval = 10 * time.Second
 
 // CheckInterval returns interval, or its default if it is 0: short enough for three probes within
@@ -27,14 +27,14 @@ func CheckInterval(interval, failAfter time.Duration) time.Duration {
 	return defaultCheckInterval
 }
 
-// watchHealth probes a worker until ctx ends, or until it has not passed for too long. It calls
-// ready at the first pass.
+// watchHealth probes a worker until ctx ends, or until no probe has passed for Check.FailAfter, in
+// which case it reports the worker as hung. It calls ready when the first probe passes.
 func (c *Candidate) watchHealth(ctx context.Context, shard int, ready func()) {
 	check := c.cfg.Check
-	lastPass := time.Now()   // or the start
-	everPassed := false      // ever
-	consecutiveFailures := 0 // in a row
-	failureReported := false // that the check fails
+	lastPass := time.Now() // the worker's start counts as a pass
+	everPassed := false
+	consecutiveFailures := 0
+	failureReported := false
 	for {
 		deadline := time.Time{}
 		if check.FailAfter > 0 {
@@ -44,11 +44,12 @@ func (c *Candidate) watchHealth(ctx context.Context, shard int, ready func()) {
 		if ctx.Err() != nil {
 			return
 		}
+		stillStarting := !everPassed && time.Since(lastPass) < check.Interval
 		switch {
 		case err == nil && failureReported:
 			failureReported = false
 			c.enqueueNote(shard, "its check passes again")
-		case err != nil && !failureReported && (everPassed || time.Since(lastPass) >= check.Interval): // it may be starting
+		case err != nil && !failureReported && !stillStarting:
 			failureReported = true
 			c.enqueueNote(shard, "its check fails: "+err.Error())
 			c.enqueue(func(time.Time) { c.notifyRolloutBlocked(shard) })
@@ -85,7 +86,7 @@ func (c *Candidate) watchHealth(ctx context.Context, shard int, ready func()) {
 	}
 }
 
-// probe runs the check once, until the deadline unless that is zero.
+// probe runs the check once. A zero deadline means no deadline.
 func probe(ctx context.Context, check *Check, shard int, deadline time.Time) error {
 	if !deadline.IsZero() {
 		var cancel context.CancelFunc
@@ -95,6 +96,7 @@ func probe(ctx context.Context, check *Check, shard int, deadline time.Time) err
 	return check.Probe(ctx, shard)
 }
 
+// enqueueNote sends a message to the user from outside the event loop.
 func (c *Candidate) enqueueNote(shard int, text string) {
 	c.enqueue(func(time.Time) { c.notify(shard, text, false) })
 }

@@ -1,15 +1,15 @@
-// Package elector is the one engine of elections: for a leader, for slots and for shards, in the
-// command and in package agent/shard.
+// Package elector runs elections for a leader, for the slots of a semaphore and for shards. Both
+// `peer elect` and package agent/shard are built on it.
 //
-// Package rules decides. This package carries its decisions out, against a [Locker], an
-// [Announcer] and Config.Run, and reports the results back. One goroutine owns the rules; each
-// call that may block has its own.
+// Package rules makes the decisions. This package performs them, using a [Locker], an [Announcer]
+// and Config.Run, and reports the results back. One goroutine owns the state machine; each call
+// that may block runs in a goroutine of its own.
 //
 // The election NAME uses these locks:
 //
 //	NAME, or NAME/i      the leader, or shard i
-//	NAME/.candidates     the roster: shared, with a number of slots that stands for the number of shards
-//	NAME/.requests       priorities and handovers: shared
+//	NAME/.candidates     the roster of candidates: shared; its number of slots encodes the number of shards
+//	NAME/.requests       priorities and handover requests: shared
 package elector
 
 import (
@@ -23,35 +23,37 @@ import (
 	"github.com/peerhq/peer/internal/elector/rules"
 )
 
-// A Lock is a lock that is held.
+// A Lock is a held lock.
 type Lock interface {
 	Fence() uint64
 	Lost() <-chan struct{}
-	Err() error // why it is no longer held, or nil
+	Err() error // returns why the lock is no longer held, or nil
 	Release(ctx context.Context) error
 }
 
-// A Locker takes and reads locks. node is the member of the caller, or empty for the default.
+// A Locker acquires and inspects locks. node is the caller's member name, or empty for the default.
 type Locker interface {
 	Acquire(ctx context.Context, name, node string) (Lock, error)
 	Inspect(ctx context.Context, name string) (api.Lock, error)
 }
 
-// A Board takes posts. A post is a shared hold, whose text others read as its command.
+// A Board publishes posts. A post is a short text that other processes can read, stored as the
+// command of a hold on a shared lock.
 type Board interface {
-	// Post does not wait. slots is 0 for any number of holders. If the other holders state another
-	// number, the error wraps ErrSlotsDiffer. A post must outlast the locks of its process when
-	// that dies or loses Redis.
+	// Post publishes text on the lock name, without queueing. slots is the lock's maximum number of
+	// holders, or 0 for no limit. If the other holders use a different number, the error wraps
+	// ErrSlotsDiffer. A post must outlast the other locks of a process that dies or loses Redis.
 	Post(ctx context.Context, name, node, text string, slots int) (Lock, error)
 }
 
 // ErrSlotsDiffer means that a Board has refused a post because of its number of slots.
 var ErrSlotsDiffer = errors.New("the other holders state another number of slots")
 
-// An Announcer shows a candidate to the others, and them to it. An *api.Campaign is one.
+// An Announcer announces a candidate by gossip, and provides a view of the other candidates.
+// *api.Campaign implements it.
 type Announcer interface {
 	Election() api.Election
-	Err() error // why the candidate is not announced now, or nil
+	Err() error // returns why the candidate is currently not announced, or nil
 	Changed() <-chan struct{}
 	Announce(owned []api.Owned, state api.CandidateState)
 	Close()
@@ -60,64 +62,66 @@ type Announcer interface {
 // A Term is one run of a worker under a lock.
 type Term struct {
 	Shard int
-	Name  string // of the lock
+	Name  string // the name of the lock
 	Lock  Lock
 }
 
 // A Result says how a term has ended.
 type Result struct {
 	Outcome rules.Outcome
-	Reason  string // for people
+	Reason  string // shown to the user
 	// Final ends the candidate, with Err as its error.
 	Final bool
 	Err   error
 }
 
-// A Note tells people why a candidate waits, yields or retries.
+// A Note is a message to the user about why a candidate waits, yields or retries.
 type Note struct {
-	Shard   int    // rules.None if it is about the candidate
-	Lock    string // of Shard
+	Shard   int    // rules.None if the note is about the whole candidate
+	Lock    string // the name of the shard's lock
 	Text    string
 	GivesUp bool // Text is why the lock is given up
 }
 
-// A Check finds workers that hang.
+// A Check is a health check that detects hung workers.
 type Check struct {
 	// Probe returns nil if the worker of a shard is healthy. It must return when ctx ends.
 	Probe    func(ctx context.Context, shard int) error
-	Interval time.Duration // positive
+	Interval time.Duration // must be positive
 	// FailAfter is how long Probe may go without passing, from the start of the worker or the last
-	// pass, before the worker counts as failed. 0 is never.
+	// pass, before the worker counts as failed. 0 disables the limit.
 	FailAfter time.Duration
 }
 
 // Config configures a Candidate.
 type Config struct {
 	Name      string
-	ID        string // from NewID; the one that Announcer announces
-	Shards    int    // 0: one leader
-	Service   bool   // Announcer announces an instance for each claim
-	Semaphore bool   // Locker takes one of several slots
-	Priority  int
+	ID        string        // from NewID; must be the ID that Announcer announces
+	Shards    int           // 0 elects a single leader
+	Service   bool          // Announcer announces a service instance for each owned shard
+	Semaphore bool          // Locker takes one of several slots
+	Priority  int           // in a leader election, a higher priority displaces a lower one
 	YieldGap  time.Duration // see rules.Config
 
 	Locker    Locker
-	Board     Board     // nil: only gossip guards the number of shards
-	Announcer Announcer // nil for a plain election; the Candidate closes it
-	// Retryable reports whether an error of Locker or Board may pass. Any other ends the candidate.
+	Board     Board     // if nil, only gossip detects a differing number of shards
+	Announcer Announcer // nil for an election without an agent; the Candidate closes it
+	// Retryable reports whether an error of Locker or Board is transient. Any other error ends the
+	// candidate.
 	Retryable func(error) bool
-	// Describe returns such an error for people, the same for all shards.
+	// Describe formats a transient error for the user. The text must not depend on the shard.
 	Describe func(error) string
 
 	// Run does the work of a term. It must return when ctx ends.
 	Run func(ctx context.Context, t Term) Result
-	// RunWatchesLock says that Run stops at a loss by itself. Otherwise its context ends then.
+	// RunWatchesLock is true if Run stops on its own when the lock is lost. Otherwise the loss
+	// cancels Run's context.
 	RunWatchesLock bool
 	Check          *Check
 	Notify         func(Note) // must not block
 }
 
-// NewID returns an ID for a candidate. That of an older one sorts first.
+// NewID returns a new candidate ID. IDs sort by the time of their creation.
 func NewID() string { return strconv.FormatInt(time.Now().UnixMilli(), 36) + rand.Text()[:6] }
 
 // LockName returns the name of the lock of a shard, or of the leader if shards is 0.

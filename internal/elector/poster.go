@@ -9,32 +9,33 @@ import (
 )
 
 const (
-	// postTimeout bounds a post, and a reading of the roster.
+	// postTimeout bounds the writing of a post, and a read of the roster.
 	postTimeout = 3 * time.Second
-	// withdrawTimeout bounds the release of a post. It expires otherwise.
+	// withdrawTimeout bounds the release of a post. A post that is not released expires.
 	withdrawTimeout = 500 * time.Millisecond
 )
 
 var postBackoff = retry.Backoff{First: 250 * time.Millisecond, Max: time.Second}
 
-// A poster keeps one post in Redis, with the text that was last wanted. A new post is there before
-// the old one goes.
+// A poster keeps one post (a text stored as a hold on a shared lock, see Board) up to date in
+// Redis. It creates the new post before it releases the old one, so readers never see a gap.
 type poster struct {
 	post     func(ctx context.Context, text string) (Lock, error)
-	onPosted func(text string) // is told what the post says, or "" when there is none
+	onPosted func(text string) // called with the current text, or "" when there is no post
 	onError  func(err error)
-	wanted   atomic.Pointer[string]
-	force    atomic.Bool // post again even if the text is the same
+	wanted   atomic.Pointer[string] // the text that the post should have
+	force    atomic.Bool            // post again even if the text is the same
 	changed  chan struct{}
 }
 
+// setText sets the text of the post. An empty text removes the post.
 func (p *poster) setText(text string) {
 	if last := p.wanted.Swap(&text); last == nil || *last != text {
 		p.wake()
 	}
 }
 
-// repost has the post made again, which shows whether Redis takes writes.
+// repost writes the post again, which tests whether Redis accepts writes.
 func (p *poster) repost() {
 	p.force.Store(true)
 	p.wake()
@@ -47,6 +48,8 @@ func (p *poster) wake() {
 	}
 }
 
+// run keeps the post up to date until ctx ends, and then releases it. It retries failures with a
+// backoff, and replaces a lost post.
 func (p *poster) run(ctx context.Context) {
 	var held Lock
 	var lost <-chan struct{}
@@ -99,7 +102,7 @@ func (p *poster) run(ctx context.Context) {
 	}
 }
 
-// tryPost makes a post. It returns no Lock for an empty text.
+// tryPost makes one attempt to post text. It returns a nil Lock for an empty text.
 func (p *poster) tryPost(ctx context.Context, text string) (Lock, error) {
 	if text == "" {
 		return nil, nil
@@ -109,6 +112,7 @@ func (p *poster) tryPost(ctx context.Context, text string) (Lock, error) {
 	return p.post(ctx, text)
 }
 
+// withdraw releases a post, even if ctx has ended.
 func withdraw(ctx context.Context, post Lock) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
 	defer cancel()

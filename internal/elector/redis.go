@@ -13,15 +13,16 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// PostTTL returns the time to live of the posts of a candidate whose locks have ttl. A lock is
-// renewed when two thirds of its time are left, so a post outlasts every lock of its process.
+// PostTTL returns the TTL for the posts (see Board) of a candidate whose locks have ttl. A lease is
+// renewed when two thirds of its TTL are left, so a post with twice the TTL outlasts every lock of
+// its process.
 func PostTTL(ttl time.Duration) time.Duration { return min(2*ttl, lockclient.MaxTTL) }
 
-// Redis is a Locker and a Board on a direct connection to Redis.
+// Redis implements Locker and Board on a direct connection to Redis.
 type Redis struct {
 	client  *lockclient.Client
 	opts    []lockclient.Option
-	postTTL atomic.Int64 // 0 until the first post has shown the time to live of the locks
+	postTTL atomic.Int64 // a time.Duration; 0 until SetTTL or the first post sets it
 }
 
 // NewRedis returns a Redis that takes locks with these options.
@@ -55,12 +56,14 @@ func (r *Redis) Inspect(ctx context.Context, name string) (api.Lock, error) {
 func (r *Redis) Post(ctx context.Context, name, node, text string, slots int) (Lock, error) {
 	opts := slices.Concat(withNode(r.opts, node), lockinfo.Sharing(slots, true), []lockclient.Option{lockclient.WithCommand(text)})
 	if r.postTTL.Load() == 0 {
+		// The TTL of the locks is unknown, so a temporary hold is acquired to measure it.
 		first, err := r.tryAcquire(ctx, name, opts)
 		if err != nil {
 			return nil, err
 		}
-		defer first.Release(ctx) // it expires otherwise
-		r.postTTL.Store(int64(PostTTL(max(time.Until(first.Deadline()), lockclient.MinTTL))))
+		defer first.Release(ctx) // if the release fails, the hold expires
+		lockTTL := max(time.Until(first.Deadline()), lockclient.MinTTL)
+		r.postTTL.Store(int64(PostTTL(lockTTL)))
 	}
 	post, err := r.tryAcquire(ctx, name, append(opts, lockclient.WithTTL(time.Duration(r.postTTL.Load()))))
 	if err != nil {
@@ -69,7 +72,7 @@ func (r *Redis) Post(ctx context.Context, name, node, text string, slots int) (L
 	return post, nil
 }
 
-// SetTTL tells the time to live of the locks, which saves the first post two round trips.
+// SetTTL declares the TTL of the locks, which saves the first post two round trips.
 func (r *Redis) SetTTL(ttl time.Duration) { r.postTTL.Store(int64(PostTTL(ttl))) }
 
 func (r *Redis) tryAcquire(ctx context.Context, name string, opts []lockclient.Option) (*lockclient.Lock, error) {

@@ -9,21 +9,21 @@ import (
 	"github.com/peerhq/peer/internal/retry"
 )
 
-// settleTime is how long a restarted worker without a check must run to count as ready. A release
-// that cannot start mostly ends within it.
+// settleTime is how long a restarted worker without a health check must run to count as ready. A
+// broken version of a program usually exits within this time.
 const settleTime = time.Second
 
 // A rollout restarts the workers of this candidate one by one.
 type rollout struct {
 	active  bool
-	shard   int     // whose new worker is not ready yet
-	pending []*Term // that are still to be restarted
+	shard   int     // the shard whose new worker is not ready yet
+	pending []*Term // the workers that remain to be restarted
 }
 
-// RestartWorkers restarts the workers that run now one by one, each under its lock. The next one is
-// stopped when the check of the last has passed. If a new worker fails before that, the rest keep
-// running. A further call begins again, with the worker that is not ready, so that a second bad
-// release stops no second worker.
+// RestartWorkers performs a rolling restart of the running workers, each under its lock. The next
+// worker is stopped when the health check of the previous one has passed. If a new worker fails
+// before that, the remaining workers keep running. Another call starts over with the worker that is
+// not ready, so that a second bad deploy does not stop a second worker.
 func (c *Candidate) RestartWorkers() { c.enqueue(c.beginRollout) }
 
 func (c *Candidate) beginRollout(now time.Time) {
@@ -39,12 +39,12 @@ func (c *Candidate) beginRollout(now time.Time) {
 		}
 	}
 	if r.active && c.shards[r.shard].restarting {
-		return // its next worker is yet to start, and so is of the new release
+		return // the shard's next worker has not started yet, so it will run the new version
 	}
 	c.restartNext(now)
 }
 
-// restartNext restarts the next pending worker. It skips those that have ended meanwhile.
+// restartNext restarts the next pending worker. It skips workers that have ended in the meantime.
 func (c *Candidate) restartNext(now time.Time) {
 	r := &c.rollout
 	for len(r.pending) > 0 {
@@ -63,17 +63,20 @@ func (c *Candidate) restartNext(now time.Time) {
 	}
 }
 
+// rolloutAwaits reports whether the rollout is waiting for the worker of shard to become ready.
 func (c *Candidate) rolloutAwaits(shard int) bool {
 	return c.rollout.active && c.rollout.shard == shard
 }
 
+// workerReady continues the rollout if it was waiting for this worker.
 func (c *Candidate) workerReady(now time.Time, term *Term) {
 	if s := &c.shards[term.Shard]; c.rolloutAwaits(term.Shard) && s.term == term && !s.restarting {
 		c.restartNext(now)
 	}
 }
 
-// haltRollout ends the rollout if it waits for the worker of shard, which will not get ready.
+// haltRollout aborts the rollout if it is waiting for the worker of shard, which will not become
+// ready.
 func (c *Candidate) haltRollout(shard int, reason string) {
 	if !c.rolloutAwaits(shard) {
 		return
@@ -90,6 +93,7 @@ func (c *Candidate) notifyRolloutBlocked(shard int) {
 	}
 }
 
+// readyAfterSettling calls ready after settleTime, unless ctx ends first.
 func readyAfterSettling(ctx context.Context, ready func()) {
 	if retry.Sleep(ctx, settleTime) {
 		ready()

@@ -10,19 +10,23 @@ import (
 	"github.com/peerhq/peer/internal/retry"
 )
 
+// The roster is a shared lock in Redis on which each candidate posts its standing (whether it is
+// fit for work). It also ensures that all candidates use the same number of shards.
 const (
-	// rosterSlots plus the number of shards is the number of slots of the roster. Redis refuses a
-	// holder with another number, and no election has so many candidates that one would wait.
+	// The roster has rosterSlots slots plus one for each shard. Redis refuses a holder that states
+	// a different number, and no election has enough candidates to fill the slots.
 	rosterSlots = 1_000_000
-	// The roster is read each rosterInterval plus rosterPerHolder for each candidate, so that all
-	// together read at most 50 rosters a second.
+	// The time between two reads of the roster is rosterInterval plus rosterPerHolder for each
+	// candidate, so that all candidates together read it at most 50 times a second.
 	rosterInterval  = 2 * time.Second
 	rosterPerHolder = 20 * time.Millisecond
 )
 
-// IsLeaderRoster reports whether roster is that of an election without shards.
+// IsLeaderRoster reports whether roster belongs to an election without shards.
 func IsLeaderRoster(roster api.Lock) bool { return roster.Slots == rosterSlots }
 
+// startPosters starts the goroutines that keep this candidate's roster entry and priority request
+// in Redis and, with an Announcer, the goroutine that reads the roster.
 func (c *Candidate) startPosters() {
 	c.rosterPoster = &poster{
 		post: func(ctx context.Context, text string) (Lock, error) {
@@ -53,7 +57,8 @@ func (c *Candidate) startPosters() {
 	}
 }
 
-// onRosterError reports why the roster has not taken a post.
+// onRosterError passes a failed roster post to the state machine, or ends the candidate if the
+// error is permanent.
 func (c *Candidate) onRosterError(err error) {
 	if errors.Is(err, ErrSlotsDiffer) {
 		if roster, err := c.readRoster(); err == nil && roster.Holder != nil {
@@ -80,14 +85,14 @@ func (c *Candidate) readRoster() (api.Lock, error) {
 	return c.cfg.Locker.Inspect(ctx, api.RosterLock(c.cfg.Name))
 }
 
-// watchRoster reads the roster at intervals. That tells whether this candidate reaches Redis, and
-// whether gossip shows the others that do.
+// watchRoster reads the roster periodically. The reads show whether this candidate reaches Redis,
+// and whether gossip sees the other candidates that reach it.
 func (c *Candidate) watchRoster() {
 	holders := 0
 	for retry.Sleep(c.ctx, rosterInterval+time.Duration(holders)*rosterPerHolder) {
 		roster, err := c.readRoster()
 		if err != nil {
-			c.rosterPoster.repost() // if that fails too, it says why
+			c.rosterPoster.repost() // if the post fails too, onRosterError reports the cause
 			continue
 		}
 		holders = len(roster.Holds())

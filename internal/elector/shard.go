@@ -10,20 +10,23 @@ import (
 	"github.com/peerhq/peer/internal/elector/rules"
 )
 
-// queueReadTimeout bounds a look into a queue. The worker of a new holder may wait for one.
+// queueReadTimeout bounds a read of a lock's queue. The worker of a new holder may have to wait for
+// this read before it starts.
 const queueReadTimeout = time.Second
 
-// shardResources is what the driver has for one shard.
+// shardResources holds the lock and the worker of one shard. Only the event loop uses it.
 type shardResources struct {
-	cancel   context.CancelCauseFunc // of the wait, or of the worker
-	lock     Lock                    // nil unless it is held
-	released chan struct{}           // closed when its release begins
+	cancel   context.CancelCauseFunc // cancels the wait for the lock, or the worker
+	lock     Lock                    // nil unless the lock is held
+	released chan struct{}           // closed when the release of the lock begins
 
 	term       *Term // nil unless a worker runs
 	restarting bool  // the worker is being stopped for a restart
-	hung       bool  // the check of the worker has not passed for too long
+	hung       bool  // the worker's health check has failed for too long
 }
 
+// acquire waits for the lock of shard i in the background, and reports the result to the state
+// machine.
 func (c *Candidate) acquire(i int) {
 	ctx, cancel := context.WithCancelCause(c.ctx)
 	c.shards[i].cancel = cancel
@@ -47,6 +50,7 @@ func (c *Candidate) acquire(i int) {
 	})
 }
 
+// onGranted records a newly acquired lock, and watches for its loss until it is released.
 func (c *Candidate) onGranted(i int, lock Lock) {
 	s := &c.shards[i]
 	released := make(chan struct{})
@@ -67,6 +71,7 @@ func (c *Candidate) onGranted(i int, lock Lock) {
 	})
 }
 
+// release releases the lock of shard i in the background.
 func (c *Candidate) release(i int) {
 	s := &c.shards[i]
 	lock := s.lock
@@ -74,7 +79,7 @@ func (c *Candidate) release(i int) {
 	*s = shardResources{}
 	c.haltRollout(i, "its lock is released")
 	c.goroutines.Go(func() {
-		_ = lock.Release(c.ctx) // it expires otherwise
+		_ = lock.Release(c.ctx) // if the release fails, the lock expires
 		c.enqueue(func(now time.Time) { c.machine.Released(now, i) })
 	})
 }
@@ -93,13 +98,15 @@ func (c *Candidate) describe(err error) string {
 	return c.cfg.Describe(err)
 }
 
-// readQueue reads what the rules need to find a successor. It reads no more than they can use: a
-// leader that is eligible looks each second, and mostly finds no request.
+// readQueue reads the waiters, requests and roster that the state machine needs to find a
+// successor. It skips reads whose result would be unused: an eligible leader polls every second,
+// and usually finds no request.
 func (c *Candidate) readQueue(i int, withRoster bool) (q rules.Queue, err error) {
 	ctx, cancel := context.WithTimeout(c.ctx, queueReadTimeout)
 	defer cancel()
 	if c.cfg.Shards == 0 && c.cfg.Board != nil {
-		// Without the right to read requests, a leader still yields on a drain.
+		// An error does not stop the other reads: without the permission to read requests, a leader
+		// must still yield on a drain.
 		q.Requests, err = c.cfg.Locker.Inspect(ctx, api.RequestsLock(c.cfg.Name))
 		if len(q.Requests.Holds()) == 0 && !withRoster {
 			return q, err
@@ -116,7 +123,8 @@ func (c *Candidate) readQueue(i int, withRoster bool) (q rules.Queue, err error)
 	return q, nil
 }
 
-// startWorker runs a worker, and beside it the watchers that may end it.
+// startWorker runs the worker of shard i in the background, together with the goroutines that watch
+// its lock and its health.
 func (c *Candidate) startWorker(i int) {
 	ctx, cancel := context.WithCancelCause(c.ctx)
 	s := &c.shards[i]

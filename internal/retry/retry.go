@@ -1,4 +1,4 @@
-// Package retry has the backoff of all loops that try something again.
+// Package retry provides the exponential backoff that all retry loops use.
 package retry
 
 import (
@@ -7,12 +7,13 @@ import (
 	"time"
 )
 
-// A Backoff is a delay that doubles with each failure in a row, from First up to Max.
+// A Backoff is a delay that doubles with each consecutive failure, from First up to Max.
 type Backoff struct {
 	First, Max time.Duration
 }
 
-// Delay returns the delay after so many earlier failures in a row. With none it is First.
+// Delay returns the delay after the given number of earlier consecutive failures. For 0 it returns
+// First.
 func (b Backoff) Delay(earlierFailures int) time.Duration {
 	d := b.First
 	for range earlierFailures {

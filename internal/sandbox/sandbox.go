@@ -1,6 +1,7 @@
-// Package sandbox explains the errors that the sandbox of a systemd unit causes, and names the
-// line that lifts it. For a path it blames the sandbox only if the mounts of this process show it.
-// The package imports the standard library only, because agent/api uses it.
+// Package sandbox explains errors that the sandboxing options of a systemd unit cause, and names
+// the unit setting that fixes each. It blames the sandbox for a path only if the mount table of
+// this process confirms it. The package imports only the standard library, because agent/api uses
+// it.
 package sandbox
 
 import (
@@ -16,6 +17,7 @@ import (
 	"syscall"
 )
 
+// dropInHint begins the instruction for overriding a setting of the unit.
 const dropInHint = "in `systemctl edit peer` add under [Service]"
 
 // LowPort is the cause and the fix if a process may not listen on a port below 1024. An ambient
@@ -60,7 +62,8 @@ func Fix(path string, err error) string {
 	return fixFromMounts(string(table), path, err)
 }
 
-// WriteFix is Fix for an error of package os about a write, which names its path.
+// WriteFix is like Fix for a failed write. It takes the path from err, which must wrap an
+// *fs.PathError.
 func WriteFix(err error) string {
 	e, ok := errors.AsType[*fs.PathError](err)
 	switch {
@@ -72,7 +75,8 @@ func WriteFix(err error) string {
 	return Fix(filepath.Dir(e.Path), err)
 }
 
-// fixFromMounts is Fix for a table as proc_pid_mountinfo(5) describes it, and an absolute path.
+// fixFromMounts implements Fix for an absolute path, given a mount table in the format of
+// proc_pid_mountinfo(5).
 func fixFromMounts(table, path string, err error) string {
 	m := mountOf(table, path)
 	missing := errors.Is(err, fs.ErrNotExist)
@@ -102,22 +106,30 @@ func Within(path string, dirs ...string) bool {
 // InHome reports whether ProtectHome= applies to path.
 func InHome(path string) bool { return Within(path, "/home", "/root", "/run/user") }
 
+// A mount is one line of the mount table.
 type mount struct {
-	root, point string
-	// madeReadOnly says that only the mount is read-only. After an error of the disk the file
-	// system itself is.
+	root  string // the mounted directory, within its file system
+	point string // where it is mounted
+	// madeReadOnly is true if the mount is read-only but its file system is writable. After a disk
+	// error, in contrast, the file system itself is read-only.
 	madeReadOnly bool
 }
 
-// mountOf returns the mount that path is on. Of two at one point the later covers the earlier.
+// mountOf returns the mount that contains path. If two mounts have the same mount point, the later
+// one hides the earlier.
 func mountOf(table, path string) (m mount) {
 	for line := range strings.Lines(table) {
 		fields := strings.Fields(line)
 		if len(fields) < 9 || !Within(path, fields[4]) || len(fields[4]) < len(m.point) {
 			continue
 		}
-		fileSystem := fields[len(fields)-1]
-		m = mount{fields[3], fields[4], strings.HasPrefix(fields[5], "ro") && strings.HasPrefix(fileSystem, "rw")}
+		mountOptions := fields[5]
+		fileSystemOptions := fields[len(fields)-1]
+		m = mount{
+			root:         fields[3],
+			point:        fields[4],
+			madeReadOnly: strings.HasPrefix(mountOptions, "ro") && strings.HasPrefix(fileSystemOptions, "rw"),
+		}
 	}
 	return m
 }

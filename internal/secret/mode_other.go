@@ -4,4 +4,6 @@ package secret
 
 import "io/fs"
 
+// privateMode reports every file as private, because on these systems the mode bits do not say who
+// may read a file.
 func privateMode(fs.FileInfo) bool { return true }

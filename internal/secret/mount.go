@@ -6,7 +6,9 @@ import (
 	"strings"
 )
 
-// isSecretMount reports whether a container runtime has mounted the file at path. Only Linux tells.
+// isSecretMount reports whether the file at path looks like a secret that a container runtime has
+// mounted: it is a mount point itself, or lies on a read-only in-memory file system. The result is
+// always false outside Linux.
 func isSecretMount(path string) bool {
 	table, _ := os.ReadFile("/proc/self/mountinfo")
 	path, _ = filepath.Abs(path)
@@ -14,8 +16,8 @@ func isSecretMount(path string) bool {
 	return err == nil && isSecretMountIn(string(table), path)
 }
 
-// isSecretMountIn is mounted for a table as proc_pid_mountinfo(5) describes it, and a path without
-// links.
+// isSecretMountIn implements isSecretMount for a path without symbolic links, given a mount table
+// in the format of proc_pid_mountinfo(5).
 func isSecretMountIn(table, path string) (isSecret bool) {
 	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 	deepest := ""
@@ -29,9 +31,11 @@ func isSecretMountIn(table, path string) (isSecret bool) {
 		if !strings.HasPrefix(path+"/", point) || len(point) < len(deepest) {
 			continue
 		}
-		deepest = point // of two at one point the later one covers the earlier
+		deepest = point // at the same mount point, a later mount hides an earlier one
 		inMemory := strings.HasPrefix(fileSystem, "tmpfs ") || strings.HasPrefix(fileSystem, "ramfs ")
-		isSecret = point == path+"/" || inMemory && strings.HasPrefix(fields[5], "ro")
+		readOnlyInMemory := inMemory && strings.HasPrefix(fields[5], "ro")
+		isMountPoint := point == path+"/"
+		isSecret = isMountPoint || readOnlyInMemory
 	}
 	return isSecret
 }

@@ -1,11 +1,11 @@
-// Package secret is the one rule for files that hold secrets: gossip keys, tokens, passwords
-// and the keys of certificates.
+// Package secret reads files that hold secrets, and checks that they are private: gossip keys,
+// tokens, passwords and the keys of certificates.
 //
 // A file is private if one of these holds:
 //
 //   - Only its owner has access (0600, 0400).
-//   - It belongs to root, and besides root only its group may read it (0640, 0440). So a
-//     service user can read /etc/peer, and so systemd's credentials appear.
+//   - It belongs to root, and besides root only its group may read it (0640, 0440). This lets
+//     a service user read /etc/peer, and matches how systemd provides credentials.
 //   - A container runtime has mounted it, whatever its mode: it is on a read-only file system
 //     in memory (a Secret of Kubernetes, 0644; one of Docker Swarm, 0444), or it is a mount
 //     by itself (Docker Compose, subPath). Then the mount decides who sees it.
@@ -34,8 +34,8 @@ import (
 	"github.com/peerhq/peer/internal/sandbox"
 )
 
-// maxBytes bounds what is read by mistake, such as /dev/urandom. A key with a long chain of
-// certificates has some 20 KB.
+// maxBytes bounds the read if the path names the wrong file, such as /dev/urandom. A key with a
+// long chain of certificates has some 20 KB.
 const maxBytes = 1 << 20
 
 // Exposed returns an error if the file at path is not private, or cannot be found.
@@ -66,7 +66,7 @@ func Read(path string) ([]byte, error) {
 	return b, nil
 }
 
-// ReadRegular is Read for those who read the file again later. It refuses a pipe.
+// ReadRegular is like Read, for callers that read the file again later. It refuses a pipe.
 func ReadRegular(path string) ([]byte, error) {
 	if fi, err := os.Stat(path); err == nil && !fi.Mode().IsRegular() && !fi.IsDir() {
 		return nil, fmt.Errorf("%s is not a regular file, and can be read only once: use a regular file", path)
@@ -74,15 +74,16 @@ func ReadRegular(path string) ([]byte, error) {
 	return Read(path)
 }
 
-// Password returns the password in a private file, without the line ends around it. Spaces
-// belong to it.
+// Password returns the password in a private file, without the line ends around it. Spaces are part
+// of the password.
 func Password(path string) (string, error) {
 	b, err := Read(path)
 	return strings.Trim(string(b), "\r\n"), err
 }
 
-// Token returns the bearer token in a file: one line, without the white space around it, which
-// HTTP cannot carry. Whether the file is private matters to the server alone, which asks Exposed.
+// Token returns the bearer token in a file: one line, without the surrounding white space, which
+// HTTP cannot carry. It does not check that the file is private: only the server needs that, and
+// calls Exposed.
 func Token(path string) (string, error) {
 	b, _, err := readFile(path)
 	b = bytes.TrimSpace(b)
@@ -99,8 +100,8 @@ func Token(path string) (string, error) {
 	return string(b), nil
 }
 
-// readFile returns the text in a file and its mode. That is the mode of the open file: the path
-// may be replaced at any time.
+// readFile returns the decoded text of a file and its FileInfo. The FileInfo comes from the open
+// file, because the path may be replaced at any time.
 func readFile(path string) ([]byte, fs.FileInfo, error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -3,20 +3,23 @@ package spell
 
 import "strings"
 
-// Nearest returns the one of words that was probably meant by misspelt, or "". The word
-// may differ by one edit for every three letters, at most three. If two words are equally
-// near, one of the same length wins, because swapped letters are more common than lost
-// ones. If no word is near enough, Nearest returns the shortest one that begins with
-// misspelt, such as password_file for password.
+// Nearest returns the element of words that was probably meant by misspelt, or "". The word may
+// differ by one edit for every three letters, at most three. If two words are equally near, a word
+// as long as misspelt wins, because swapped letters are more common than lost ones. If no word is
+// near enough, Nearest returns the shortest word that begins with misspelt, such as password_file
+// for password.
 func Nearest(misspelt string, words []string) string {
-	bestDistance := 1 + min(max(1, len(misspelt)/3), 3)
+	maxEdits := min(max(1, len(misspelt)/3), 3)
+	bestDistance := maxEdits + 1
 	found := ""
 	for _, w := range words {
-		if len(w) < 2 || max(len(w)-len(misspelt), len(misspelt)-len(w)) >= bestDistance {
+		lengthDiff := max(len(w)-len(misspelt), len(misspelt)-len(w))
+		if len(w) < 2 || lengthDiff >= bestDistance {
 			continue
 		}
 		d := editDistance(misspelt, w)
-		if d < bestDistance || found != "" && d == bestDistance && len(w) == len(misspelt) {
+		winsTie := found != "" && d == bestDistance && len(w) == len(misspelt)
+		if d < bestDistance || winsTie {
 			bestDistance = d
 			found = w
 		}

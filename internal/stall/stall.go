@@ -1,9 +1,12 @@
-// Package stall decides whether the work of an election stands still. It has no goroutine, clock
-// or socket, so the checker of the elections runs it against all its faults.
+// Package stall detects stalled elections: a leader or shard that has had no working owner for too
+// long. It has no goroutine, clock or socket, so the simulation tests of package elector/rules can
+// run it against all their faults.
 //
-// A shard is in doubt from when it loses its owner, or its owner is known to fail, until one claim
-// has lasted long enough to prove itself. It is stalled when that takes longer than any ordinary
-// hand-over. A new owner ends a stall at once, unless the shard has failed there before.
+// A claim is a candidate's announcement that it owns a shard. A shard is in doubt from the time it
+// loses its owner, or its owner is known to be failing, until a claim has lasted long enough to
+// count as stable. The shard is stalled if the doubt lasts longer than any ordinary handover. A new
+// owner ends a stall at once, unless it is a suspect: a candidate where the shard has failed
+// before.
 package stall
 
 import (
@@ -15,13 +18,15 @@ import (
 )
 
 const (
-	// After is how long a shard may be in doubt. It is above the 20 s that a power loss costs with
-	// the default ttl, and leaves 5 s of 30 for gossip and the interval of observations.
+	// After is how long a shard may be in doubt before it is stalled. It exceeds the 20 s that a
+	// power loss costs with the default TTL, and leaves 5 s for gossip and the observation
+	// interval, so that a stall is reported within 30 s.
 	After = 25 * time.Second
-	// Proof is how long a claim must last to end a doubt, as a worker must to prove itself.
+	// Proof is how long a claim must last to end a doubt. It equals the time after which the
+	// elector considers a worker stable.
 	Proof = 10 * time.Second
-	// SuspectProof is that for a candidate whose workers have failed. It outlasts a hang that
-	// --failover-after 20s ends.
+	// SuspectProof replaces Proof for a candidate whose workers have failed. It outlasts a hang
+	// that --failover-after 20s ends.
 	SuspectProof = 25 * time.Second
 )
 
@@ -29,22 +34,22 @@ const (
 type Watch struct{ shards []shardState }
 
 type shardState struct {
-	fence      uint64 // of the present claim; 0 without one
-	owner      string // the ID of its candidate
+	fence      uint64 // the fence of the current claim; 0 without a claim
+	owner      string // the ID of the claiming candidate
 	claimedAt  time.Time
 	doubtSince time.Time       // zero while the shard works
 	suspects   map[string]bool // the IDs of the candidates where it has failed during this doubt
 }
 
-// A Stall is the shards of an election that stand still.
+// A Stall lists the stalled shards of an election.
 type Stall struct {
 	Shards []int
-	Since  time.Time // of the first of them
+	Since  time.Time // when the earliest of these shards came into doubt
 }
 
-// Observe takes the live candidates of an election with so many shards, 0 for a leader, and
-// returns what is stalled. unhealthy has the shards whose owner's check fails. Call it about once
-// a second.
+// Observe records the live candidates of an election, and returns the stalled shards. shards is the
+// number of shards, or 0 for a single leader. unhealthy contains the shards whose owner's health
+// check fails. Call Observe about once a second.
 func (w *Watch) Observe(now time.Time, shards int, candidates []api.Candidate, unhealthy map[int]bool) Stall {
 	if len(w.shards) != max(shards, 1) {
 		w.shards = make([]shardState, max(shards, 1))
@@ -62,8 +67,10 @@ func (w *Watch) Observe(now time.Time, shards int, candidates []api.Candidate, u
 		if c.State == nil {
 			continue
 		}
-		// Of several holders of slots the oldest has the best proof.
-		if slot := c.State.Slot; slot != 0 && (claims[0].fence == 0 || slot < claims[0].fence) {
+		// Among the holders of a semaphore's slots, the oldest is the best evidence of stable work.
+		slot := c.State.Slot
+		oldest := claims[0].fence == 0 || slot < claims[0].fence
+		if slot != 0 && oldest {
 			claims[0] = claim{c.ID, slot, isFailing(c)}
 		}
 		for _, i := range c.State.Failing {
@@ -91,7 +98,7 @@ func (w *Watch) Observe(now time.Time, shards int, candidates []api.Candidate, u
 	return out
 }
 
-// A claim is the owner of a shard. The zero value is none.
+// A claim identifies the announced owner of a shard. The zero value means no owner.
 type claim struct {
 	candidate string
 	fence     uint64
@@ -114,17 +121,18 @@ func (s *shardState) clearDoubt() {
 	s.suspects = nil
 }
 
-// endedHealthy reports whether the last claim to shard i, which has just ended, has proven itself by
-// the judgement of its own candidate. Repaired hosts pass a shard on as soon as that is so.
+// endedHealthy reports whether the claim to shard i that has just ended lasted long enough, and its
+// candidate reports no failure. This case matters because a recovered host passes a shard on as
+// soon as it considers the worker stable.
 func (s *shardState) endedHealthy(now time.Time, i int, candidates []api.Candidate) bool {
-	const unobserved = 2 * time.Second // up to an interval at each end of the claim
+	const unobserved = 2 * time.Second // up to one observation interval at each end of the claim
 	ownerIsHealthy := func(c api.Candidate) bool {
 		return c.ID == s.owner && c.State != nil && !isFailing(c) && !slices.Contains(c.State.Failing, i)
 	}
 	return s.fence != 0 && now.Sub(s.claimedAt) >= Proof-unobserved && slices.ContainsFunc(candidates, ownerIsHealthy)
 }
 
-// stalled records the present claim, and reports whether the shard is stalled.
+// stalled records the current claim, and reports whether the shard is stalled.
 func (s *shardState) stalled(now time.Time, c claim) bool {
 	if c.fence != s.fence {
 		s.fence = c.fence
@@ -150,7 +158,7 @@ func (s *shardState) stalled(now time.Time, c claim) bool {
 	return !trusted && now.Sub(s.doubtSince) >= After
 }
 
-// pruneSuspects drops the suspects that are no candidates any more, as after the deploy of a fix.
+// pruneSuspects drops the suspects that are no longer candidates, as after the deploy of a fix.
 func (w *Watch) pruneSuspects(candidates []api.Candidate) {
 	present := map[string]bool{}
 	for _, c := range candidates {
@@ -161,12 +169,14 @@ func (w *Watch) pruneSuspects(candidates []api.Candidate) {
 	}
 }
 
-// plainAfter is After, less the two failures that a candidate needs to know that it keeps failing.
+// plainAfter replaces After in Plain. It is shorter by the time of the two failures that a
+// candidate needs to know that it keeps failing.
 const plainAfter = 15 * time.Second
 
-// Plain judges an election that no agent announces from one reading of its lock and its roster. It
-// returns since when it stands still, or the zero time. Only candidates that keep failing can stall
-// it: any other that reaches Redis takes the lock.
+// Plain detects a stall in an election that no agent announces, from one reading of its lock and
+// its roster (the list of candidates in Redis). It returns when the stall began, or the zero time.
+// Only candidates that keep failing can stall such an election: any other candidate that reaches
+// Redis takes the lock.
 func Plain(now time.Time, lock, roster api.Lock) time.Time {
 	failingPosts := slices.DeleteFunc(slices.Clone(roster.Holds()), func(h api.LockHold) bool { return h.Command != string(api.IneligibleFailing) })
 	isFailingProcess := func(node string, pid int) bool {
@@ -185,5 +195,5 @@ func Plain(now time.Time, lock, roster api.Lock) time.Time {
 	return time.Time{}
 }
 
-// grantedAt returns the time in a fence, which is by the clock of Redis.
+// grantedAt returns when h was granted, by the clock of Redis. A fence is that time in µs.
 func grantedAt(h api.LockHold) time.Time { return time.UnixMicro(int64(h.Fence)) }

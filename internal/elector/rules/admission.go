@@ -6,31 +6,32 @@ import (
 	"time"
 )
 
-// ErrShardCount means that other candidates of this name have another number of shards.
+// ErrShardCount means that other candidates of this election use a different number of shards.
 var ErrShardCount = errors.New("candidates disagree about the number of shards")
 
-// conflictPause is how long a plain leader waits before it asks again whether shards of its name
-// still run.
+// conflictPause is how long a leader candidate without an agent waits before it checks again
+// whether a sharded election of the same name is still running.
 const conflictPause = 5 * time.Second
 
-// admission is a candidate's place on the roster. The roster is a shared lock in Redis, which
-// refuses a holder that states another number of shards than the others.
+// admission is the state of a candidate's entry (its post) on the roster. The roster is a shared
+// lock in Redis that lists the candidates. It refuses a candidate whose number of shards differs
+// from that of the current holders.
 type admission struct {
 	posted     string // the text of the post; empty without one
-	everPosted bool   // it has been on the roster
-	conflict   string // why the roster refuses it; empty if it does not
-	postFailed bool   // the last attempt to post ended with another error
+	everPosted bool   // the roster has admitted the candidate at least once
+	conflict   string // why the roster refuses the candidate, or empty
+	postFailed bool   // the last attempt to post failed for a reason other than a conflict
 }
 
-// rosterText returns what this candidate should have on the roster, or "" for nothing.
+// rosterText returns the text that this candidate should have on the roster, or "" for no entry.
 func (m *Machine) rosterText() string {
 	switch {
 	case !m.cfg.Posts:
 		return ""
-	case m.failures.hostFailing: // also between its terms, so that agents see a crash loop
+	case m.failures.hostFailing: // also without the lock, so that agents see a crash loop
 		return Failing.String()
 	case !m.cfg.Announced && !m.shards[0].phase.holdsLock():
-		return "" // the standby of a plain election costs Redis nothing but its place in the queue
+		return "" // a standby without an agent costs Redis only its place in the queue
 	}
 	return m.assessHost().String()
 }
@@ -43,8 +44,8 @@ func (m *Machine) mayWait() bool {
 	return m.admission.everPosted && m.admission.conflict == ""
 }
 
-// mayStart reports whether a worker may start. A plain leader needs no more of Redis than its
-// lock, so it also starts if it cannot post.
+// mayStart reports whether a worker may start. A leader without an agent needs only its lock from
+// Redis, so it starts even if posting to the roster has failed.
 func (m *Machine) mayStart() bool {
 	if !m.cfg.Posts || !m.enabled(ruleRoster) {
 		return true
@@ -52,9 +53,9 @@ func (m *Machine) mayStart() bool {
 	return m.admission.posted != "" || (m.admission.postFailed && !m.cfg.Announced)
 }
 
-// CountError returns why this candidate must end because of another one's number of shards, by
-// gossip, or nil. A newcomer is refused. A group that the roster has admitted ends only if it meets
-// an older one that the roster does not know.
+// CountError returns an error if this candidate must exit because gossip shows a candidate with a
+// different number of shards. A newcomer always exits. A candidate that the roster has admitted
+// exits only if it meets an older, working group that the roster does not guard.
 func (m *Machine) CountError() error {
 	for _, c := range m.connectivity.view.Candidates {
 		if c.Shards == m.cfg.Shards {
@@ -71,7 +72,7 @@ func (m *Machine) CountError() error {
 	return nil
 }
 
-// CountText returns a number of shards for a message.
+// CountText formats a number of shards for a message.
 func CountText(shards int) string {
 	if shards == 0 {
 		return "one leader"

@@ -8,19 +8,20 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// None is the index of no candidate, or of no shard.
+// None is the index that stands for no candidate or no shard.
 const None = -1
 
-// An Assignment has, for each shard, indexes of candidates or None.
+// An Assignment maps shards to candidates. Each slice is indexed by shard, and contains candidate
+// indexes or None.
 type Assignment struct {
-	Holder []int // announces it now; of several, the one with the highest fence
-	Owner  []int // should own it
-	Backup []int // should own it if Owner goes
+	Holder []int // the candidate that claims the shard now; of several, the highest fence wins
+	Owner  []int // the candidate that should own the shard
+	Backup []int // the candidate that should take over if Owner leaves
 }
 
-// AssignByIndex is the assignment of v0.3.0, which a group uses while it has a candidate of that
-// release. It knows only whether a candidate is draining, and a candidate with too many shards
-// keeps those with the lowest indexes.
+// AssignByIndex is the assignment algorithm of v0.3.0, which an election uses while it has a
+// candidate of that release. It considers only whether a candidate is draining, and a candidate
+// with too many shards keeps the shards with the lowest indexes.
 func AssignByIndex(shards int, candidates []api.Candidate) Assignment {
 	standings := make([]Standing, len(candidates))
 	for i, c := range candidates {
@@ -39,12 +40,12 @@ func assignByAge(shards int, candidates []api.Candidate, standings []Standing) A
 	return s.withBackups(s.keepOldest(s.bestHosts(None)))
 }
 
-// A assigner is the input of an assignment. Its hosts are indexes of candidates.
+// An assigner holds the input of an assignment. In its methods a host is the index of a candidate.
 type assigner struct {
 	standings []Standing // by host
-	seeds     []uint64   // by host
-	holders   []int      // by shard
-	fences    []uint64   // by shard
+	seeds     []uint64   // by host: the seed for rendezvous hashing
+	holders   []int      // by shard: the host that claims it, or None
+	fences    []uint64   // by shard: the fence of that claim
 }
 
 func newAssigner(shards int, candidates []api.Candidate, standings []Standing) assigner {
@@ -61,6 +62,7 @@ func newAssigner(shards int, candidates []api.Candidate, standings []Standing) a
 	return s
 }
 
+// unassigned returns a slice with None for each shard.
 func unassigned(shards int) []int { return slices.Repeat([]int{None}, shards) }
 
 // bestHosts returns the hosts with the best standing, leaving out except.
@@ -78,6 +80,8 @@ func (s assigner) bestHosts(except int) []int {
 	return hosts
 }
 
+// withBackups completes an Assignment. A shard's backup is the host that would get the shard if its
+// owner left.
 func (s assigner) withBackups(owners []int) Assignment {
 	a := Assignment{Holder: s.holders, Owner: owners, Backup: unassigned(len(owners))}
 	for gone := range s.seeds {
@@ -93,7 +97,8 @@ func (s assigner) withBackups(owners []int) Assignment {
 	return a
 }
 
-// keepLowest gives each of hosts an equal quota. Holders keep their lowest shards up to it.
+// keepLowest returns the owner of each shard. Each of hosts gets an equal quota, and a current
+// holder keeps its lowest-numbered shards up to the quota.
 func (s assigner) keepLowest(holders, hosts []int) []int {
 	owners := unassigned(len(holders))
 	if len(hosts) == 0 {
@@ -108,9 +113,11 @@ func (s assigner) keepLowest(holders, hosts []int) []int {
 	quota := len(holders) / len(hosts)
 	remainder := len(holders) % len(hosts)
 	room := make([]int, len(s.seeds))
-	for _, aboveQuota := range []bool{true, false} { // the remainder goes first to those who hold it
+	// The remainder goes first to the hosts that already hold more than the quota.
+	for _, aboveQuota := range []bool{true, false} {
 		for _, h := range hosts {
-			if (held[h] > quota) == aboveQuota {
+			holdsMore := held[h] > quota
+			if holdsMore == aboveQuota {
 				room[h] = quota + min(remainder, 1)
 				remainder = max(remainder-1, 0)
 			}
@@ -125,8 +132,8 @@ func (s assigner) keepLowest(holders, hosts []int) []int {
 	return s.fill(owners, hosts, room)
 }
 
-// keepOldest gives each of hosts an equal quota. The oldest claims stay, up to the quota, and so
-// they also get the remainder.
+// keepOldest returns the owner of each shard. Each of hosts gets an equal quota, and keeps its
+// oldest claims up to the quota. The remainder also goes to the oldest claims first.
 func (s assigner) keepOldest(hosts []int) []int {
 	owners := unassigned(len(s.holders))
 	if len(hosts) == 0 {
@@ -160,8 +167,8 @@ func (s assigner) keepOldest(hosts []int) []int {
 	return s.fill(owners, hosts, room)
 }
 
-// claimedByAge returns the shards that have a holder, the oldest first. A fence is the time of
-// its grant.
+// claimedByAge returns the shards that have a holder, oldest claim first. It sorts by fence, which
+// is the time at which the lock was granted.
 func (s assigner) claimedByAge() []int {
 	var shards []int
 	for shard, h := range s.holders {
@@ -173,8 +180,8 @@ func (s assigner) claimedByAge() []int {
 	return shards
 }
 
-// fill gives each shard without an owner to the host with room that scores highest for it. This
-// is rendezvous hashing, so views that differ a little agree on most shards.
+// fill gives each shard without an owner to the highest-scoring host that has room. This is
+// rendezvous hashing, so candidates with slightly different views agree on most shards.
 func (s assigner) fill(owners, hosts, room []int) []int {
 	for shard := range owners {
 		if owners[shard] != None {

@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/internal/retry"
 )
 
-// acquirePause is the longest pause after Redis has refused to put a candidate into a queue.
+// acquirePause is the maximum pause before a failed attempt to join a lock's queue is retried.
 const acquirePause = time.Second
 
 // An Outcome says how a worker has ended.
@@ -16,21 +16,21 @@ type Outcome int
 
 // The outcomes of a worker.
 const (
-	Exited  Outcome = iota // by itself, without an error
-	Failed                 // by itself, with an error
-	Stopped                // after the action Stop
-	Lost                   // because its lock was lost
+	Exited  Outcome = iota // the worker ended by itself, without an error
+	Failed                 // the worker ended by itself, with an error
+	Stopped                // the Stop action ended the worker
+	Lost                   // the worker was stopped because its lock was lost
 )
 
-// View reports a view of the election from the agent, which is thus there.
+// View records the agent's latest view of the election. It also marks the agent as available.
 func (m *Machine) View(view api.Election) {
 	m.connectivity.view = view
 	m.connectivity.agentLostAt = time.Time{}
 	m.planIsStale = true
 }
 
-// AgentLost reports that the agent does not announce this candidate. mayRestart says that a restart
-// of the agent would explain the reason.
+// AgentLost records that the agent no longer announces this candidate. mayRestart is true if a
+// restart of the agent would explain the reason.
 func (m *Machine) AgentLost(now time.Time, reason string, mayRestart bool) {
 	c := &m.connectivity
 	if !c.agentAway() {
@@ -40,7 +40,8 @@ func (m *Machine) AgentLost(now time.Time, reason string, mayRestart bool) {
 	c.agentMayRestart = mayRestart
 }
 
-// Posted reports the text that this candidate now has on the roster, or "" if it has none.
+// Posted records the text that this candidate now has on the roster (the list of candidates in
+// Redis), or "" if it has no entry.
 func (m *Machine) Posted(text string) {
 	m.admission.posted = text
 	m.admission.postFailed = false
@@ -52,7 +53,7 @@ func (m *Machine) Posted(text string) {
 	}
 }
 
-// PostFailed reports that Redis did not take a post for the roster, or could not be read.
+// PostFailed records that Redis failed to store the roster entry or to return the roster.
 func (m *Machine) PostFailed(reason string) {
 	m.admission.postFailed = true
 	if m.cfg.Announced {
@@ -60,19 +61,20 @@ func (m *Machine) PostFailed(reason string) {
 	}
 }
 
-// PostRefused reports that the roster has candidates with another number of shards.
+// PostRefused records that the roster refused this candidate, because the candidate on node uses a
+// different number of shards.
 func (m *Machine) PostRefused(shards int, node string) {
 	m.admission.postFailed = false
 	m.connectivity.redisError = ""
 	m.admission.conflict = fmt.Sprintf("%v: %s here, %s on %s", ErrShardCount, CountText(m.cfg.Shards), CountText(shards), node)
 }
 
-// RosterRead reports a reading of the roster.
+// RosterRead records the result of reading the roster.
 func (m *Machine) RosterRead(now time.Time, roster api.Lock) {
 	m.connectivity.observeRoster(now, roster)
 }
 
-// Granted reports that the action Acquire has got the lock.
+// Granted records that the Acquire action has obtained the lock.
 func (m *Machine) Granted(shard int, fence uint64) {
 	s := &m.shards[shard]
 	s.phase = granted
@@ -83,8 +85,8 @@ func (m *Machine) Granted(shard int, fence uint64) {
 	m.planIsStale = true
 }
 
-// NotGranted reports that the action Acquire has ended without the lock: because of Cancel if the
-// reason is empty, and otherwise because of an error that may pass.
+// NotGranted records that the Acquire action has ended without the lock. reason describes a
+// transient error, or is empty if the wait was cancelled.
 func (m *Machine) NotGranted(now time.Time, shard int, reason string) {
 	s := &m.shards[shard]
 	s.phase = idle
@@ -99,10 +101,12 @@ func (m *Machine) NotGranted(now time.Time, shard int, reason string) {
 	}
 }
 
-// Looked reports the result of the action Look. After a failure the Queue is empty.
+// Looked records the result of the Look action, which reads a lock's queue. If the read failed,
+// failure describes the error and q is empty.
 func (m *Machine) Looked(now time.Time, shard int, q Queue, failure string) {
 	m.now = now
-	// The loss of the lock, or of the place on the roster, tells the same to all others.
+	// Only a candidate that must yield reports a failed read. Other candidates learn of a Redis
+	// failure when they lose their lock or their roster entry.
 	mustYield := m.assessHost().Standing != Eligible && m.connectivity.redisError == ""
 	if failure != "" && failure != m.lastQueueError && mustYield {
 		m.notifyf(None, "failed to look for a successor, retrying: %s", failure)
@@ -111,7 +115,7 @@ func (m *Machine) Looked(now time.Time, shard int, q Queue, failure string) {
 	s := &m.shards[shard]
 	s.readingQueue = false
 	if s.queueReadFence != s.fence {
-		return // it was for an earlier grant
+		return // the read belongs to an earlier grant
 	}
 	s.queueWasRead = true
 	s.queue = &q
@@ -122,26 +126,26 @@ func (m *Machine) Looked(now time.Time, shard int, q Queue, failure string) {
 	}
 }
 
-// LockLost reports that the lock of a shard is lost. A worker under it is stopped by its driver.
+// LockLost records that the lock of a shard is lost. The driver stops the worker on its own.
 func (m *Machine) LockLost(shard int) {
 	s := &m.shards[shard]
 	s.lost = true
 	m.planIsStale = true
 }
 
-// Hung reports that the check of a running worker has not passed for too long.
+// Hung records that the health check of a running worker has been failing for too long.
 func (m *Machine) Hung(now time.Time, shard int, reason string) {
 	m.now = now
 	s := &m.shards[shard]
 	if s.phase != running {
 		return
 	}
-	// Unlike a crash, a hang has already cost the time of many restarts.
+	// A hang counts as repeated failures, because it has already cost the time of many restarts.
 	s.pause = m.pauseAfter(m.failures.record(now, shard, now.Sub(s.started), failureThreshold, reason))
 	m.giveUp(shard, reason)
 }
 
-// Ended reports that the worker of the action Start has ended. The reason is for people.
+// Ended records that a shard's worker has ended. The reason is shown to the user.
 func (m *Machine) Ended(now time.Time, shard int, outcome Outcome, reason string) {
 	m.now = now
 	m.planIsStale = true
@@ -166,6 +170,8 @@ func (m *Machine) Ended(now time.Time, shard int, outcome Outcome, reason string
 	}
 }
 
+// handleLostWorker tells the user that a worker has lost its lock. A leader pauses before it
+// campaigns again.
 func (m *Machine) handleLostWorker(shard int, reason string) {
 	if !m.isLeader() {
 		m.notifyf(shard, "%s", reason)
@@ -176,8 +182,9 @@ func (m *Machine) handleLostWorker(shard int, reason string) {
 	m.notifyf(None, "%s; retrying in %v", reason, roundPause(s.pause))
 }
 
-// handleFailedWorker restarts a shard's worker in place after its first failure. A leader always gives
-// the next in the queue a chance.
+// handleFailedWorker restarts a shard's worker under the same lock after its first failure, and
+// gives up the shard after repeated failures. A leader always gives up its lock, so that the next
+// candidate in the queue gets a chance.
 func (m *Machine) handleFailedWorker(shard int, lasted time.Duration, reason string) {
 	s := &m.shards[shard]
 	streak := m.failures.record(m.now, shard, lasted, 1, reason)
@@ -199,6 +206,7 @@ func (m *Machine) restart(shard int, reason string) {
 	m.shards[shard].restart = true
 }
 
+// pauseAfter returns how long to wait after the failures in s before requesting the lock again.
 func (m *Machine) pauseAfter(s *failureStreak) time.Duration {
 	if m.isLeader() {
 		return m.jitter(leaderBackoff.Delay(s.quickCount - 1))
@@ -206,20 +214,20 @@ func (m *Machine) pauseAfter(s *failureStreak) time.Duration {
 	return shardBackoff.Delay(s.quickCount - failureThreshold)
 }
 
-// Released reports that the action Release has ended.
+// Released records that the Release action has finished.
 func (m *Machine) Released(now time.Time, shard int) {
 	s := &m.shards[shard]
 	*s = shardState{
 		pausedUntil:  now.Add(s.pause),
-		backupSince:  now.Add(-backupAfter), // one that has just held the lock lines up at once
+		backupSince:  now.Add(-backupAfter), // the previous holder may queue as backup at once
 		readingQueue: s.readingQueue,
 		damping:      s.damping,
 	}
 	m.planIsStale = true
 }
 
-// Restart has a running worker stopped, and started again under the same lock. That is no failure.
-// It reports whether the worker was running.
+// Restart stops a running worker and starts it again under the same lock, which does not count as a
+// failure. It reports whether the worker was running.
 func (m *Machine) Restart(now time.Time, shard int) bool {
 	m.now = now
 	s := &m.shards[shard]
@@ -231,7 +239,7 @@ func (m *Machine) Restart(now time.Time, shard int) bool {
 	return true
 }
 
-// Retire takes the workers out of rotation for good, but lets them run.
+// Retire permanently takes the workers out of load balancing, but lets them run.
 func (m *Machine) Retire() { m.retired = true }
 
 // Leave makes the candidate stop its workers and release its locks. It has ended when Step

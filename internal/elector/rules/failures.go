@@ -9,48 +9,53 @@ import (
 )
 
 const (
-	// failureThreshold is how many failures in a row make a candidate leave a shard to others.
+	// failureThreshold is the number of consecutive failures after which a candidate leaves a shard
+	// to other candidates.
 	failureThreshold = 2
-	// stableAfter is how long a worker must run at least to prove that it works.
+	// stableAfter is the minimum time that a worker must run to count as stable ("proven").
 	stableAfter = 10 * time.Second
-	// maxProofTime bounds the proof. A worker that fails once an hour does most of its work.
+	// maxProofTime caps the time that a worker must run to count as stable. A worker that fails
+	// once an hour still does most of its work.
 	maxProofTime = time.Hour
 )
 
 var (
-	// shardBackoff and leaderBackoff are the pauses before a candidate asks for the lock again. A
-	// leader's is long enough for the next in the queue to be elected.
+	// shardBackoff and leaderBackoff are the pauses after a failure before a candidate requests the
+	// lock again. The leader's pause is long enough for the next waiter to be elected.
 	shardBackoff  = retry.Backoff{First: 250 * time.Millisecond, Max: 30 * time.Second}
 	leaderBackoff = retry.Backoff{First: time.Second, Max: 30 * time.Second}
-	// trialBackoff is the pause before a candidate takes work that has failed here back from a
-	// host where it runs. Each such trial interrupts a healthy worker.
+	// trialBackoff is the pause before a trial: a candidate takes a shard that has failed here back
+	// from the host where it now runs. Each trial interrupts a healthy worker.
 	trialBackoff = retry.Backoff{First: 10 * time.Second, Max: 5 * time.Minute}
 )
 
-// A failureStreak is the failures in a row of one shard's workers on this host.
+// A failureStreak records the consecutive failures of one shard's workers on this host.
 type failureStreak struct {
-	count      int
-	quickCount int           // the latest of them that came before stableAfter; only these lengthen the pause
+	count int
+	// quickCount counts the failures since the last worker that ran for stableAfter, including that
+	// worker's. Only these failures lengthen the pause.
+	quickCount int
 	lasted     time.Duration // how long the last worker ran
-	trialAt    time.Time     // from when the shard may be taken back from another host
-	retried    bool          // it is being taken back, and no longer announced as failing
+	trialAt    time.Time     // when the shard may be taken back from another host
+	retried    bool          // the shard is being taken back, and not announced as failing
 }
 
-// failureTracker is what a candidate remembers of workers that have failed.
+// failureTracker records the failures of this candidate's workers, and schedules the trials in
+// which a failing host shows that it has recovered.
 type failureTracker struct {
 	streaks    map[int]*failureStreak // by shard
-	isLeader   bool
+	isLeader   bool                   // the election has a single leader instead of shards
 	lastReason string
-	lastLasted time.Duration
+	lastLasted time.Duration // how long the last failed worker ran
 
-	hostFailing  bool
+	hostFailing  bool      // all workers on this host keep failing
 	failingSince time.Time // when hostFailing was set
-	trials       int       // since the host last proved itself
-	trialAt      time.Time // of the next one
-	trial        int       // the shard of the present one, or None
+	trials       int       // trials scheduled since the host last recovered
+	trialAt      time.Time // when the next trial is due
+	trial        int       // the shard of the current trial, or None
 }
 
-// record adds a failure, which counts weight times.
+// record adds a failure of a worker that ran for lasted. The failure counts weight times.
 func (f *failureTracker) record(now time.Time, shard int, lasted time.Duration, weight int, reason string) *failureStreak {
 	s := f.streaks[shard]
 	if s == nil {
@@ -73,8 +78,9 @@ func (f *failureTracker) record(now time.Time, shard int, lasted time.Duration, 
 	return s
 }
 
-// trialPause returns the pause before work that has failed here is taken back. A leader's begins
-// with twice the life of the failed worker, so that hosts that fail slowly do not take turns.
+// trialPause returns the pause before a shard that has failed here is taken back. For a leader it
+// starts at twice the run time of the failed worker, so that hosts whose workers fail slowly do not
+// keep displacing each other.
 func (f *failureTracker) trialPause(s *failureStreak) time.Duration {
 	backoff := trialBackoff
 	if f.isLeader {
@@ -89,8 +95,8 @@ func (f *failureTracker) scheduleTrial(now time.Time) {
 	f.trials++
 }
 
-// proofTime returns how long a worker of shard must run to prove that it works: twice as long as
-// the one that failed. So a worker that takes a minute to fail keeps failing too.
+// proofTime returns how long a worker of shard must run to count as stable: twice as long as the
+// worker that failed. So a worker that always fails after a minute also counts as failing.
 func (f *failureTracker) proofTime(shard int) time.Duration {
 	lasted := f.lastLasted
 	if s := f.streaks[shard]; s != nil && (s.lasted > lasted || !f.hostFailing) {
@@ -99,7 +105,8 @@ func (f *failureTracker) proofTime(shard int) time.Duration {
 	return min(max(2*lasted, stableAfter), maxProofTime)
 }
 
-// markProven records that a worker of shard works. A failing host gets its share back.
+// markProven records that a worker of shard is stable. A failing host gets its share of the shards
+// back.
 func (f *failureTracker) markProven(shard int) {
 	delete(f.streaks, shard)
 	if f.hostFailing {
@@ -120,8 +127,8 @@ func (f *failureTracker) failingShards() []int {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(f.streaks)), func(shard int) bool { return !f.keepsFailing(shard) })
 }
 
-// reviewFailures applies what follows from the time that has passed, and from where the failed
-// shards are now.
+// reviewFailures updates the failure state from the elapsed time and from the current holders of
+// the failed shards: it clears stable workers, marks the host as failing, or starts a trial.
 func (m *Machine) reviewFailures() {
 	f := &m.failures
 	if len(f.streaks) == 0 {
@@ -142,7 +149,7 @@ func (m *Machine) reviewFailures() {
 	switch {
 	case m.isLeader():
 		m.reviewLeader()
-	case m.plan.legacy: // the others would not grant a trial
+	case m.plan.legacy: // candidates of v0.3.0 would not grant a trial
 		f.hostFailing = false
 		f.trial = None
 	case f.hostFailing:
@@ -156,8 +163,8 @@ func (m *Machine) reviewFailures() {
 	}
 }
 
-// retryOne takes back a shard that has failed here and runs elsewhere, when that is due. It takes
-// one at a time, because the workers that run here may be about to fail as well.
+// retryOne takes back a shard that has failed here and runs elsewhere, once its trial is due. It
+// takes one shard at a time, because the workers that run here may be about to fail as well.
 func (m *Machine) retryOne(failing []int) {
 	f := &m.failures
 	for shard, s := range f.streaks {
@@ -168,14 +175,14 @@ func (m *Machine) retryOne(failing []int) {
 	for _, shard := range failing {
 		if s := f.streaks[shard]; m.plan.heldElsewhere(shard) && m.reached(s.trialAt) {
 			s.retried = true
-			m.wake = m.now // for the next one, if the plan leaves this one where it is
+			m.wake = m.now // step again for the next shard, in case the plan does not move this one
 			return
 		}
 	}
 }
 
-// provenAt returns when the running worker of a shard has proved that it works. How long it ran
-// before its host began to fail proves nothing.
+// provenAt returns when the running worker of a shard counts as stable. The time that it ran before
+// its host began to fail does not count.
 func (m *Machine) provenAt(shard int) time.Time {
 	from := m.shards[shard].started
 	if m.failures.hostFailing && from.Before(m.failures.failingSince) {
@@ -187,14 +194,14 @@ func (m *Machine) provenAt(shard int) time.Time {
 	return from.Add(m.failures.proofTime(shard))
 }
 
-// reviewLeader makes a candidate whose leader keeps failing ineligible for a while. There is no
-// other shard to prove itself on, so its trial is to be eligible again.
+// reviewLeader makes a candidate whose leader worker keeps failing ineligible for a while. There is
+// no other shard for a trial, so the candidate simply becomes eligible again afterwards.
 func (m *Machine) reviewLeader() {
 	f := &m.failures
 	f.hostFailing = f.keepsFailing(0) && !m.reached(f.streaks[0].trialAt)
 }
 
-// chooseTrial picks the shard on which a failing host proves itself, when that is due. It is one
+// chooseTrial picks the shard for a failing host's trial, once the trial is due. It picks a shard
 // that has failed here and runs elsewhere, so a shard that fails everywhere disturbs no other.
 func (m *Machine) chooseTrial(failing []int) {
 	f := &m.failures

@@ -11,57 +11,59 @@ import (
 // Config describes a candidate.
 type Config struct {
 	ID        string
-	Shards    int  // 0: one leader
-	Announced bool // an agent announces it; required with Shards
-	Service   bool // its workers are instances of a service
-	Semaphore bool // the lock has several holders, so none claims to be the owner
-	Posts     bool // it can use the roster and the requests in Redis
-	Priority  int  // of a leader
+	Shards    int  // 0 elects a single leader
+	Announced bool // an agent announces the candidate by gossip; required with Shards
+	Service   bool // the workers are instances of a service
+	Semaphore bool // the lock has several holders, so no holder claims to be the owner
+	Posts     bool // the candidate can post its standing and its priority in Redis
+	Priority  int  // in a leader election, a higher priority displaces a lower one
 
-	// YieldGap is the least time between two yields. It spreads the starts at the successors.
+	// YieldGap is the minimum time between two yields (voluntary releases of a shard). It spreads
+	// the starts of the workers at the successors.
 	YieldGap time.Duration
-	Random   func() float64 // from 0 to 1
+	Random   func() float64 // returns a number from 0 to 1, for jitter
 }
 
-// An ActionKind is something that the driver does for a shard.
+// An ActionKind is an operation that the driver performs for a shard.
 type ActionKind int
 
-// The kinds of actions, each with the methods by which its result is reported.
+// The kinds of actions. The names after a colon are the Machine methods that report the result.
 const (
 	Acquire ActionKind = iota // wait for the lock: Granted or NotGranted, and later LockLost
-	Cancel                    // end that wait; it may be granted all the same
-	Look                      // read the queue: Looked
+	Cancel                    // cancel the wait; the lock may still be granted
+	Look                      // read the lock's queue of waiters: Looked
 	Start                     // start the worker: Hung, Ended
 	Stop                      // stop the worker
 	Release                   // release the lock: Released
-	Tell                      // show Text to people; Shard may be None
+	Tell                      // show Text to the user; Shard may be None
 )
 
-// An Action is one thing for the driver to do.
+// An Action is one operation for the driver to perform.
 type Action struct {
 	Kind  ActionKind
 	Shard int
-	Text  string // for Tell, and the reason for Stop
+	Text  string // the message for Tell, or the reason for Stop
 
 	GivesUp    bool // for Tell: Text is why the shard is given up
-	WithRoster bool // for Look: read the roster too, if anybody waits
+	WithRoster bool // for Look: also read the roster if the queue is not empty
 }
 
 // A Decision is the result of a step.
 type Decision struct {
 	Actions []Action
 
-	// Claims and State are what the agent should announce, unless Withdrawn says that it should
-	// announce no candidate at all.
+	// The agent should announce Claims (the owned shards) and State by gossip. If Withdrawn is set,
+	// it should stop announcing the candidate.
 	Claims    []api.Owned
 	State     api.CandidateState
 	Withdrawn bool
 
-	// Roster and Request are the texts that the candidate should have posted, or empty.
+	// Roster and Request are the texts that the candidate should keep posted in Redis: its standing
+	// and its priority. An empty text means no post.
 	Roster, Request string
 
 	Wake time.Time // when the next step is due without an event; zero for never
-	Done bool      // after Leave: nothing runs, and nothing is held
+	Done bool      // Leave has finished: no worker runs, and no lock is held
 }
 
 // A Machine is the state of one candidate. It is not safe for concurrent use.
@@ -74,26 +76,27 @@ type Machine struct {
 
 	plan           *Plan
 	planIsStale    bool
-	lastAssessment assessment // in the last step
+	lastAssessment assessment // the assessment of the previous step
 
-	requestFirstSeen map[uint64]time.Time // by the fence of the post
-	nextYield        time.Time
-	started          bool // a step has been made
-	retired          bool
-	leaving          bool
+	requestFirstSeen map[uint64]time.Time // keyed by the fence of the request's post
+	nextYield        time.Time            // the earliest time that is free for another yield
+	started          bool                 // Step has been called
+	retired          bool                 // Retire has been called
+	leaving          bool                 // Leave has been called
 
-	// What people were last told, so that each reason is told once.
+	// These are the last messages shown to the user, kept so that none is repeated.
 	lastAcquireError, lastQueueError, lastConflictNote, lastAgentNote string
 
-	// The present step.
+	// These fields collect the state of the current step.
 	now     time.Time
 	wake    time.Time
 	actions []Action
 
-	disabled rule
+	disabled rule // the rules that a test has switched off
 }
 
-// New returns a candidate that holds nothing. view is the first of an announced candidate.
+// New returns a candidate that holds no lock. view is the agent's first view of the election, or
+// the zero value if no agent announces the candidate.
 func New(cfg Config, view api.Election) *Machine {
 	m := &Machine{
 		cfg:          cfg,
@@ -109,7 +112,8 @@ func New(cfg Config, view api.Election) *Machine {
 // Plan returns the plan of the last step.
 func (m *Machine) Plan() *Plan { return m.plan }
 
-// Step decides what follows from the events since the last step, and from the time.
+// Step returns the decision that follows from the current time and from the events reported since
+// the last step.
 func (m *Machine) Step(now time.Time) Decision {
 	m.now = now
 	m.wake = time.Time{}
@@ -140,7 +144,7 @@ func (m *Machine) Step(now time.Time) Decision {
 
 func (m *Machine) isLeader() bool { return m.cfg.Shards == 0 }
 
-// reached reports whether t has come. Otherwise it asks for a step at t.
+// reached reports whether the time t has come. If not, it schedules a step at t.
 func (m *Machine) reached(t time.Time) bool {
 	if !m.now.Before(t) {
 		return true
@@ -155,15 +159,17 @@ func (m *Machine) addAction(kind ActionKind, shard int) {
 	m.actions = append(m.actions, Action{Kind: kind, Shard: shard})
 }
 
+// notifyf adds an action that shows a message to the user.
 func (m *Machine) notifyf(shard int, format string, args ...any) {
 	m.actions = append(m.actions, Action{Kind: Tell, Shard: shard, Text: fmt.Sprintf(format, args...)})
 }
 
+// anyShard reports whether the phase of any shard satisfies match.
 func (m *Machine) anyShard(match func(phase) bool) bool {
 	return slices.ContainsFunc(m.shards, func(s shardState) bool { return match(s.phase) })
 }
 
-// claims returns the locks under which a worker runs that is not being stopped.
+// claims returns the shards to announce as owned: their worker runs and is not being stopped.
 func (m *Machine) claims() []api.Owned {
 	if m.cfg.Semaphore || m.retired {
 		return nil
@@ -177,10 +183,10 @@ func (m *Machine) claims() []api.Owned {
 	return owned
 }
 
-// state returns what the candidate announces of itself.
+// state returns the state that the candidate announces by gossip.
 func (m *Machine) state() api.CandidateState {
 	var state api.CandidateState
-	// The agent announces a drain itself, and sooner.
+	// A drain is left out, because the agent announces it itself, and sooner.
 	if a := m.assess(); a.Standing > Drained {
 		state.Ineligible = api.Ineligibility(a.String())
 		state.Reason = a.reason
@@ -198,6 +204,7 @@ func (m *Machine) state() api.CandidateState {
 	return state
 }
 
+// requestText returns the priority request to keep posted in Redis, or "" for none.
 func (m *Machine) requestText() string {
 	paused := m.now.Before(m.shards[0].pausedUntil)
 	if m.cfg.Priority == 0 || !m.cfg.Posts || m.leaving || paused || m.assess().Standing != Eligible {
@@ -206,10 +213,11 @@ func (m *Machine) requestText() string {
 	return fmt.Sprintf(priorityFormat, m.cfg.Priority)
 }
 
-// replan computes the plan again if anything that it depends on has changed.
+// replan recomputes the plan if any of its inputs has changed.
 func (m *Machine) replan() {
 	self := m.selfInView()
-	if self.State != nil { // or the agent is of v0.3.0, and the others do not learn it
+	// State is nil if the agent is of v0.3.0, which does not pass it on to other candidates.
+	if self.State != nil {
 		self.State = new(m.state())
 		self.Draining = self.Drained || self.State.Ineligible != ""
 	}
@@ -233,7 +241,7 @@ func (m *Machine) replan() {
 	}
 }
 
-// notifyChanges tells people what keeps this candidate from working, once for each reason.
+// notifyChanges tells the user why this candidate cannot work, once for each reason.
 func (m *Machine) notifyChanges() {
 	if c := m.admission.conflict; c != "" && c != m.lastConflictNote {
 		m.lastConflictNote = c
@@ -250,7 +258,7 @@ func (m *Machine) notifyChanges() {
 		m.shards[i].resetQueuePolling()
 	}
 	switch {
-	case !m.cfg.Announced && m.cfg.Priority == 0: // its standing has no effect that it does not tell
+	case !m.cfg.Announced && m.cfg.Priority == 0: // the standing has no effect worth a message
 	case current.Standing == Eligible:
 		m.notifyf(None, "this candidate is eligible again")
 	default:
@@ -258,8 +266,8 @@ func (m *Machine) notifyChanges() {
 	}
 }
 
-// notifyAgentChange tells people when the agent goes and returns. A restart goes through several errors,
-// none of which needs a fix, so these are told only when the agent stays away.
+// notifyAgentChange tells the user when the agent becomes unavailable and when it returns. A
+// restart causes several errors that need no fix, so errors are shown only if the agent stays away.
 func (m *Machine) notifyAgentChange() {
 	c := &m.connectivity
 	var text string

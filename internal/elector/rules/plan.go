@@ -7,19 +7,20 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// A Plan is a view of the candidates, and who should own what. Candidates with the same view
-// compute the same Plan. It does not change.
+// A Plan lists the candidates of an election and assigns the shards to them. Candidates with the
+// same view compute the same Plan. A Plan is immutable.
 type Plan struct {
 	Assignment
-	Candidates []api.Candidate // with this number of shards, sorted by ID
-	Self       int             // index in Candidates
+	Candidates []api.Candidate // all with the same number of shards as Self, sorted by ID
+	Self       int             // this candidate's index in Candidates
 
-	// legacy says that a candidate or its agent is of v0.3.0, and so announces no state.
+	// legacy is true if any candidate or its agent is of v0.3.0, and so announces no state.
 	legacy bool
 }
 
-// newPlan computes the plan for the candidates in a view. self replaces the view's own entry,
-// because the agent may not know its latest claims yet.
+// newPlan computes the plan for the candidates in a view. self replaces this candidate's entry in
+// the view, because the agent may not know its latest claims yet. oldestStay is false only in tests
+// that disable ruleOldestStay.
 func newPlan(view []api.Candidate, self api.Candidate, oldestStay bool) *Plan {
 	p := new(Plan)
 	for _, c := range view {
@@ -32,7 +33,7 @@ func newPlan(view []api.Candidate, self api.Candidate, oldestStay bool) *Plan {
 	p.legacy = slices.ContainsFunc(p.Candidates, func(c api.Candidate) bool { return c.State == nil })
 
 	switch {
-	case self.Shards == 0: // the queue chooses a leader
+	case self.Shards == 0: // a leader is chosen by the lock's queue, not by the plan
 		p.Assignment = Assignment{Holder: unassigned(1), Owner: unassigned(1), Backup: unassigned(1)}
 	case p.legacy:
 		p.Assignment = AssignByIndex(self.Shards, p.Candidates)
@@ -61,8 +62,8 @@ func (p *Plan) fails(candidate, shard int) bool {
 	return found
 }
 
-// avoidFailures gives each shard that fails at its owner to another candidate. The quotas do not
-// count that, so no other shard moves.
+// avoidFailures gives each shard that keeps failing at its owner to another candidate. These moves
+// do not count against the quotas, so no other shard moves.
 func (p *Plan) avoidFailures(standings []Standing) {
 	for shard, owner := range p.Owner {
 		if p.fails(owner, shard) {
@@ -72,9 +73,9 @@ func (p *Plan) avoidFailures(standings []Standing) {
 }
 
 // substitute returns the candidate with the best standing at which shard does not fail, or None.
-// That may be a failing host: a shard that fails everywhere makes a healthy host with no other
-// shard look like one. Among equals the holder comes first, then the backup, and then the highest
-// score.
+// The result may be a host that is marked as failing, because a shard that fails everywhere gives
+// that mark to a healthy host with no other shard. Ties go to the current holder, then to the
+// backup, and then to the highest hash score.
 func (p *Plan) substitute(shard int, standings []Standing) int {
 	preference := func(c int) int {
 		switch c {
@@ -103,8 +104,9 @@ func (p *Plan) substitute(shard int, standings []Standing) int {
 	})
 }
 
-// grantTrials gives each failing host the one shard on which it wants to prove itself. The
-// regular owner becomes the backup, and so has the shard back at once if the trial fails.
+// grantTrials gives each failing host the shard that it requests for a trial, a run that tests
+// whether the host has recovered. The regular owner becomes the backup, and so gets the shard back
+// at once if the trial fails.
 func (p *Plan) grantTrials() {
 	granted := map[int]bool{}
 	for i, c := range p.Candidates {
@@ -131,7 +133,7 @@ func (p *Plan) ownerID(shard int) string {
 	return p.Candidates[p.Owner[shard]].ID
 }
 
-// heldElsewhere reports whether another candidate announces shard.
+// heldElsewhere reports whether another candidate claims shard.
 func (p *Plan) heldElsewhere(shard int) bool {
 	return p.Holder[shard] != None && p.Holder[shard] != p.Self
 }

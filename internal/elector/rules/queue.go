@@ -8,38 +8,40 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// A Queue is a reading of Redis: who waits for a lock, and what the candidates have posted. A post
-// is a shared hold whose command is its text, so it ends with the process that made it.
+// A Queue is a snapshot from Redis of a lock's waiters and of the candidates' posts. A post is a
+// short text that a process publishes as the command of a shared lock hold, so it disappears with
+// the process.
 type Queue struct {
 	Lock     api.Lock
-	Roster   api.Lock // the standings; empty if it was not read
-	Requests api.Lock // priorities and handovers; empty if it was not read
+	Roster   api.Lock // posts with the candidates' standings; empty if not read
+	Requests api.Lock // posts with priorities and handover requests; empty if not read
 }
 
 const (
 	priorityFormat = "priority %d"
-	// handoverFormat has the fence of the leader that is to stop, and a checksum of the member that
-	// is to follow, or 0 for any. A member's name may be longer than a post.
+	// handoverFormat contains the fence of the leader that must step down, and a checksum of the
+	// successor's member name, or 0 for any successor. The name itself may be too long for a post.
 	handoverFormat = "handover %d %x"
 )
 
-// HandoverRequest returns the text of the post that asks the leader with this fence to stop. to is
-// the member that is to follow, or "" for any.
+// HandoverRequest returns the text of a post that asks the leader with this fence to step down. to
+// is the member name of the successor, or "" for any.
 func HandoverRequest(fence uint64, to string) string {
 	return fmt.Sprintf(handoverFormat, fence, checksum(to))
 }
 
 func checksum(node string) uint32 { return crc32.ChecksumIEEE([]byte(node)) }
 
-// A handover is an operator's request.
+// A handover is an operator's request that the leader step down.
 type handover struct {
-	fence uint64
-	to    uint32
+	fence uint64 // identifies the leader's lock grant
+	to    uint32 // the checksum of the successor's member name, or 0 for any
 }
 
+// allows reports whether the member node may be the successor.
 func (h handover) allows(node string) bool { return h.to == 0 || h.to == checksum(node) }
 
-// handover returns the newest request.
+// handover returns the newest handover request.
 func (q Queue) handover() (h handover, found bool) {
 	for _, post := range slices.Backward(q.Requests.Holds()) {
 		if _, err := fmt.Sscanf(post.Command, handoverFormat, &h.fence, &h.to); err == nil {
@@ -50,7 +52,7 @@ func (q Queue) handover() (h handover, found bool) {
 }
 
 // Priority returns the priority that a process has posted, and the fence of that post. Both are 0
-// without one.
+// if the process has posted no priority.
 func (q Queue) Priority(node string, pid int) (priority int, fence uint64) {
 	for _, post := range slices.Backward(q.Requests.Holds()) {
 		if post.Node != node || post.PID != pid {
@@ -63,9 +65,9 @@ func (q Queue) Priority(node string, pid int) (priority int, fence uint64) {
 	return 0, 0
 }
 
-// Standing returns the standing of a waiter: the worse of what it has posted and what gossip says
-// of its host. known is false if neither says anything. A stale view counts only for a waiter that
-// has posted nothing.
+// Standing returns the standing of a waiter: the worse of its roster post and its host's standing
+// in the gossip view. known is false if neither source mentions the waiter. A stale view is used
+// only for a waiter without a post.
 func (q Queue) Standing(w api.LockWaiter, view api.Election, stale bool) (standing Standing, known bool) {
 	for _, post := range q.Roster.Holds() { // the newest is last
 		if post.Node == w.Node && post.PID == w.PID {

@@ -1,19 +1,20 @@
 package rules
 
-// A rule is one that the checker takes out, to show that it notices.
+// A rule is a bit that identifies one behaviour of the Machine. The simulation tests disable one
+// rule at a time, to prove that they detect its absence. Outside tests all rules are enabled.
 type rule uint
 
 const (
-	ruleOpenShards    rule = 1 << iota // everybody waits for a shard that stays unowned
-	ruleOnlyToWaiters                  // a holder yields only to a candidate that waits
-	ruleYieldToBetter                  // an ineligible holder yields to a better waiter
-	ruleLeaveFailing                   // a shard that keeps failing is left to others
-	ruleSlowFailures                   // a failure counts however long it takes
+	ruleOpenShards    rule = 1 << iota // all candidates wait for a shard that stays unowned
+	ruleOnlyToWaiters                  // a lock holder yields only to a candidate that is in the lock's queue
+	ruleYieldToBetter                  // an ineligible lock holder yields to a fitter waiter
+	ruleLeaveFailing                   // a shard whose worker keeps failing is left to other candidates
+	ruleSlowFailures                   // a worker's failure counts even after a long run
 	ruleFailingHost                    // a host whose workers all fail is ineligible
-	ruleTrial                          // a failing host proves itself on one shard
+	ruleTrial                          // a failing host must succeed on one shard before it gets more
 	ruleOldestStay                     // a candidate with too many shards gives up its newest
-	ruleIsolation                      // a candidate with a service that others cannot find is ineligible
-	ruleRoster                         // only one number of shards works at a time
+	ruleIsolation                      // a service's candidate that is cut off from gossip is ineligible
+	ruleRoster                         // only candidates that agree on the number of shards run workers
 	ruleDamping                        // a shard that keeps coming back is yielded less often
 )
 

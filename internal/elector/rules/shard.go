@@ -8,25 +8,25 @@ import (
 )
 
 const (
-	// backupAfter lets the owner ask for a free lock before its backup does.
+	// backupAfter delays the backup, so that a shard's planned owner requests a free lock first.
 	backupAfter = 200 * time.Millisecond
 	// openAfter is how long a shard may be unowned before every candidate waits for it. A planned
-	// move takes a small part of that.
+	// move takes a small fraction of this time.
 	openAfter = time.Second
-	// WithdrawWithin bounds the wait until the agent has taken a worker out of rotation.
+	// WithdrawWithin bounds the wait until the agent has taken a worker out of load balancing.
 	WithdrawWithin = 250 * time.Millisecond
 )
 
-// A phase is how far a candidate is with one shard.
+// A phase is the stage of one shard's life cycle on this candidate.
 type phase int
 
 const (
 	idle        phase = iota
-	waiting           // in the queue of the lock
-	cancelling        // leaving that queue
-	granted           // holds the lock; the worker has not started
-	running           // the worker runs, and the shard is claimed
-	withdrawing       // the claim is taken back; the worker is stopped or restarted next
+	waiting           // the candidate is in the lock's queue
+	cancelling        // the candidate is leaving the queue
+	granted           // the lock is held; the worker has not started
+	running           // the worker runs, and the shard is claimed (announced as owned)
+	withdrawing       // the claim is withdrawn; the worker is stopped or restarted next
 	stopping          // the worker has been told to stop
 	ended             // the worker has ended; the lock is released next
 	releasing
@@ -36,42 +36,44 @@ func (p phase) holdsLock() bool         { return p >= granted }
 func (p phase) isActive() bool          { return p == granted || p == running }
 func (p phase) needsAnnouncement() bool { return p == running || p == withdrawing }
 
-// shardState is what a candidate knows of one shard.
+// shardState is the state of one shard on this candidate.
 type shardState struct {
 	phase phase
 
-	// While the lock is not held.
-	pausedUntil  time.Time
+	// These fields apply while the lock is not held.
+	pausedUntil  time.Time // the lock is not requested before this time
 	backupSince  time.Time // zero unless the plan makes this candidate the backup
 	unownedSince time.Time // zero while a candidate claims the shard
 
-	// While it is held.
+	// These fields apply while the lock is held.
 	fence       uint64
-	lost        bool
-	started     time.Time     // of the worker
+	lost        bool          // the lock has been lost
+	started     time.Time     // when the worker started
 	workerAlive bool          // the worker has not ended
-	withdrawnAt time.Time     // of the claim
-	restart     bool          // the worker starts again when the claim is withdrawn
-	stopReason  string        // or else it is stopped, for this reason
-	pause       time.Duration // follows the release
+	withdrawnAt time.Time     // when the claim was withdrawn
+	restart     bool          // start the worker again once the claim is withdrawn
+	stopReason  string        // why the worker is stopped
+	pause       time.Duration // how long to wait after the release before queueing again
 
-	// Looks into the queue.
+	// These fields track the holder's polling of the lock's queue for a successor.
 	readingQueue   bool
-	queueReadFence uint64 // the grant for which the last look was made
-	queueWasRead   bool   // a look has ended since the grant
-	queue          *Queue // its result, until a step has used it
-	queueReads     int    // in a row, without a change of the plan
+	queueReadFence uint64 // the fence of the grant under which the last read began
+	queueWasRead   bool   // a read has finished since the grant
+	queue          *Queue // the result of the last read, until a step has used it
+	queueReads     int    // reads since the last change of the plan, for the backoff
 	nextQueueRead  time.Time
 
-	yieldAt time.Time // booked for a yield; zero without one
+	yieldAt time.Time // the time reserved for yielding this shard, or zero
 	damping damping
 }
 
+// resetQueuePolling makes the next read of the queue due immediately.
 func (s *shardState) resetQueuePolling() {
 	s.queueReads = 0
 	s.nextQueueRead = time.Time{}
 }
 
+// stepShard advances shard i through its phases.
 func (m *Machine) stepShard(i int) {
 	s := &m.shards[i]
 	switch s.phase {
@@ -109,8 +111,9 @@ func (m *Machine) shouldWait(i int) bool {
 	return m.isLeader() || m.isOwner(i) || backup || open
 }
 
-// isOwner reports whether this candidate should wait for a shard as its owner. A plan with a
-// candidate of v0.3.0 knows no failures, so the owner itself waits until its trial is due.
+// isOwner reports whether this candidate should wait for a shard as its planned owner. A plan with
+// a candidate of v0.3.0 ignores failures, so an owner at which the shard keeps failing holds back
+// on its own until its trial is due.
 func (m *Machine) isOwner(i int) bool {
 	if m.plan.Owner[i] != m.plan.Self {
 		return false
@@ -119,8 +122,8 @@ func (m *Machine) isOwner(i int) bool {
 	return !isTrial || m.reached(m.failures.streaks[i].trialAt)
 }
 
-// isOpen reports whether every candidate should wait for a shard. A candidate that has lost its
-// agent cannot tell, and waits for all.
+// isOpen reports whether every candidate should wait for a shard, because it is unowned. A
+// candidate that has lost its agent cannot know that, and waits for all shards.
 func (m *Machine) isOpen(i int) bool {
 	s := &m.shards[i]
 	if m.isLeader() || !m.enabled(ruleOpenShards) {
@@ -229,7 +232,8 @@ func (m *Machine) stepRunning(i int) {
 	}
 }
 
-// yield gives a shard to a waiter, or books the next free turn for a new look.
+// yield gives up a shard for a waiter. Yields are YieldGap apart: if this one is not due yet, yield
+// reserves a time and has the queue read again then.
 func (m *Machine) yield(i int, reason string) {
 	s := &m.shards[i]
 	if s.yieldAt.IsZero() {
@@ -247,6 +251,7 @@ func (m *Machine) yield(i int, reason string) {
 	m.giveUp(i, reason)
 }
 
+// readQueue requests a read of the lock's queue, unless a read is in flight.
 func (m *Machine) readQueue(i int) {
 	s := &m.shards[i]
 	if !s.readingQueue {
@@ -256,7 +261,7 @@ func (m *Machine) readQueue(i int) {
 	}
 }
 
-// giveUp takes a running worker out of rotation, and has it stopped then.
+// giveUp takes a running worker out of load balancing. stepWithdrawing then stops it.
 func (m *Machine) giveUp(i int, reason string) {
 	m.actions = append(m.actions, Action{Kind: Tell, Shard: i, Text: reason, GivesUp: true})
 	m.withdraw(i)

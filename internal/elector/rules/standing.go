@@ -8,11 +8,11 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// A Standing says how fit a candidate is for work. A lower one is better.
+// A Standing ranks how fit a candidate is to run workers. A lower value is better.
 type Standing int
 
-// The standings, from the best to the worst. A drained host can still do the work and be found,
-// and one that cannot be found can still do the work.
+// The standings, from best to worst. A drained host can still do the work and be reached by
+// clients, and an unreachable host can at least do the work.
 const (
 	Eligible Standing = iota
 	Drained
@@ -21,7 +21,8 @@ const (
 	NoRedis
 )
 
-// standingNames are the words for the standings, in gossip and on the roster.
+// standingNames are the names of the standings in gossip and in the roster, the list of candidates
+// in Redis.
 var standingNames = []string{
 	Eligible:    "eligible",
 	Drained:     string(api.IneligibleDrained),
@@ -32,7 +33,8 @@ var standingNames = []string{
 
 func (s Standing) String() string { return standingNames[s] }
 
-// parseStanding reads the word for a standing. One of a later release counts as a drain.
+// parseStanding parses the name of a standing. An unknown name, which a later release may send,
+// counts as Drained.
 func parseStanding(name string) Standing {
 	if name == "" {
 		return Eligible
@@ -43,7 +45,7 @@ func parseStanding(name string) Standing {
 	return Drained
 }
 
-// announcedStanding returns the standing of a candidate by gossip.
+// announcedStanding returns the standing that c announces by gossip.
 func announcedStanding(c api.Candidate) Standing {
 	standing := Eligible
 	if drained(c) {
@@ -55,8 +57,8 @@ func announcedStanding(c api.Candidate) Standing {
 	return standing
 }
 
-// drained reports whether the host or the service of c is drained. For a candidate with a state,
-// Draining also has the other reasons.
+// drained reports whether the host or the service of c is drained. If c announces a State, its
+// Draining field also covers other kinds of ineligibility, so only Drained is reliable.
 func drained(c api.Candidate) bool {
 	if c.State == nil {
 		return c.Draining
@@ -68,30 +70,32 @@ const (
 	// AgentRestart is how long the agent may be away before that counts as a drain. A restart by
 	// a package or a supervisor takes a few seconds.
 	AgentRestart = 10 * time.Second
-	// isolatedAfter is as long, because a candidate cannot tell its own isolation from a restart of
-	// most other agents at once.
+	// isolatedAfter is how long gossip must show a minority of the hosts before a candidate counts
+	// as isolated. It equals AgentRestart, because a candidate cannot distinguish its own isolation
+	// from a simultaneous restart of most other agents.
 	isolatedAfter = AgentRestart
 )
 
-// connectivity is what a candidate knows of its ways to the agent, to the other candidates and to
-// Redis.
+// connectivity tracks whether a candidate can reach its agent, the other candidates and Redis.
 type connectivity struct {
-	view api.Election // the last one; it stays while the agent is away
+	view api.Election // the agent's latest view; kept while the agent is away
 
-	agentLostAt     time.Time // zero while the agent is there
+	agentLostAt     time.Time // zero while the agent is available
 	agentError      string
 	agentMayRestart bool // a restart would explain agentError
 
-	// minoritySince is since when gossip has shown fewer than half of the hosts on the roster.
+	// minoritySince is when gossip began to show fewer than half of the hosts on the roster, or
+	// zero.
 	minoritySince time.Time
-	isolated      bool // a later reading of the roster has confirmed that
+	isolated      bool // the minority has lasted for isolatedAfter
 
 	redisError string // empty while Redis works
 }
 
 func (c *connectivity) agentAway() bool { return !c.agentLostAt.IsZero() }
 
-// observeRoster compares the hosts that reach Redis with those that gossip shows.
+// observeRoster detects isolation: it compares the hosts on the roster, which all reach Redis, with
+// the hosts that gossip shows.
 func (c *connectivity) observeRoster(now time.Time, roster api.Lock) {
 	hosts := map[string]bool{}
 	for _, h := range roster.Holds() {
@@ -120,7 +124,7 @@ type assessment struct {
 	reason string
 }
 
-// assessHost assesses this host without regard to its workers and Redis.
+// assessHost returns the standing of this host, ignoring failed workers and Redis errors.
 func (m *Machine) assessHost() assessment {
 	if !m.cfg.Announced {
 		return assessment{}
@@ -138,7 +142,7 @@ func (m *Machine) assessHost() assessment {
 	return assessment{}
 }
 
-// assess returns the worst that is true of this candidate.
+// assess returns the worst standing that applies to this candidate.
 func (m *Machine) assess() assessment {
 	switch {
 	case m.connectivity.redisError != "":
@@ -149,7 +153,8 @@ func (m *Machine) assess() assessment {
 	return m.assessHost()
 }
 
-// selfInView returns this candidate as its agent last showed it.
+// selfInView returns this candidate's entry in the agent's latest view, or a minimal entry if the
+// view has none.
 func (m *Machine) selfInView() api.Candidate {
 	view := m.connectivity.view
 	for _, c := range view.Candidates {

@@ -11,30 +11,34 @@ import (
 
 const (
 	// PriorityAfter is how long a candidate must be eligible before it displaces a leader with a
-	// lower priority, so that a host that comes and goes does not take the work each time.
+	// lower priority, so that a flapping host does not take the leadership each time.
 	PriorityAfter = 10 * time.Second
-	// freeYields is how often a shard may be yielded and come back while no standing changes.
+	// freeYields is how often a shard may be yielded and come back, with no change of any
+	// candidate's standing, before further yields are delayed.
 	freeYields = 3
 )
 
 var (
-	// queuePollBackoff is the time between two looks into the queue of a held lock. A successor needs a
-	// round of gossip and a round trip to get there.
+	// queuePollBackoff is the time between two reads of a held lock's queue. A successor needs a
+	// round of gossip and a round trip to Redis to join the queue.
 	queuePollBackoff = retry.Backoff{First: 5 * time.Millisecond, Max: time.Second}
-	// passBackoff begins with the time in which gossip usually brings a claim.
+	// passBackoff delays the next decision after a lock was passed on unused. It starts at the time
+	// that gossip usually takes to deliver a claim.
 	passBackoff = retry.Backoff{First: 20 * time.Millisecond, Max: time.Second}
-	// yieldBackoff slows down two candidates that each take the other for the better one. That
-	// needs views that stay different, as with a candidate of v0.3.0 whose agent is away.
+	// yieldBackoff slows down two candidates that each consider the other the better one. This
+	// happens only while their views differ, as with a candidate of v0.3.0 whose agent is away.
 	yieldBackoff = retry.Backoff{First: 5 * time.Second, Max: 5 * time.Minute}
 )
 
-// needsRoster reports whether a look into the queue of a shard should also read the roster.
+// needsRoster reports whether a read of a shard's queue should also read the roster, on which the
+// waiters post their standings.
 func (m *Machine) needsRoster(shard int) bool {
 	return m.cfg.Posts && m.holderStanding(shard).Standing != Eligible
 }
 
-// holderStanding returns the standing by which this candidate compares itself with the waiters for
-// a shard. A worker that runs on a failing host stays: it soon fails too, or proves the host.
+// holderStanding returns the standing with which this candidate compares itself to the waiters for
+// a shard. A worker that already runs on a failing host is kept: it soon either fails too, or shows
+// that the host has recovered.
 func (m *Machine) holderStanding(shard int) assessment {
 	aboutToStart := m.shards[shard].phase == granted && m.failures.trial != shard
 	if m.cfg.Announced && m.failures.hostFailing && aboutToStart {
@@ -43,10 +47,10 @@ func (m *Machine) holderStanding(shard int) assessment {
 	return m.assessHost()
 }
 
-// mayHaveSuccessor reports whether a look into the queue of a held lock could lead to a yield.
+// mayHaveSuccessor reports whether reading the queue of a held lock could lead to a yield.
 func (m *Machine) mayHaveSuccessor(shard int) bool {
 	if m.isLeader() && m.cfg.Posts {
-		return true // a request may come at any time
+		return true // a handover or priority request may come at any time
 	}
 	return m.holderStanding(shard).Standing != Eligible || m.plannedSuccessor(shard) != None
 }
@@ -61,7 +65,8 @@ func (m *Machine) plannedSuccessor(shard int) int {
 	return owner
 }
 
-// yieldReason returns why a held lock goes to a waiter, or "" if it stays.
+// yieldReason returns why this candidate should yield a held lock to a waiter, or "" if it should
+// keep the lock.
 func (m *Machine) yieldReason(shard int, q Queue) string {
 	own := m.holderStanding(shard)
 	if !m.enabled(ruleOnlyToWaiters) && (own.Standing != Eligible || m.plannedSuccessor(shard) != None) {
@@ -74,9 +79,11 @@ func (m *Machine) yieldReason(shard int, q Queue) string {
 		standing, known := q.Standing(w, m.connectivity.view, m.connectivity.agentAway())
 		// A leader's standby may run without --yield-on-drain, and so be unknown.
 		better := standing < own.Standing && (known || m.isLeader())
-		// Two that both post their standing agree on who is better.
+		// Two candidates that both post their standing agree on which is better, so they need no
+		// damping.
 		bothPosted := slices.ContainsFunc(q.Roster.Holds(), func(post api.LockHold) bool { return post.Node == w.Node && post.PID == w.PID })
-		if better && published && (bothPosted || !damped) && m.enabled(ruleYieldToBetter) {
+		allowed := bothPosted || !damped
+		if better && published && allowed && m.enabled(ruleYieldToBetter) {
 			return fmt.Sprintf("%s, and %s waits", own.reason, w.Node)
 		}
 		if m.isLeader() {
@@ -94,7 +101,8 @@ func (m *Machine) yieldReason(shard int, q Queue) string {
 	return ""
 }
 
-// plannedReason returns why a shard goes to its planned owner, which waits, or "" if it stays.
+// plannedReason returns why a shard should move to its planned owner, which is waiting, or "" if it
+// should stay. asGood is true if the owner's standing is no worse than the holder's.
 func plannedReason(shard int, owner api.Candidate, asGood bool) string {
 	onTrial := owner.State != nil && owner.State.Trial != nil && *owner.State.Trial == shard
 	switch {
@@ -106,22 +114,22 @@ func plannedReason(shard int, owner api.Candidate, asGood bool) string {
 	return ""
 }
 
-// requestedReason returns why the leader gives way to a waiter because of a handover or a priority, or
-// "" if it does not.
+// requestedReason returns why a handover request or a higher priority makes the leader yield to the
+// waiter w, or "" if neither does.
 func (m *Machine) requestedReason(w api.LockWaiter, asGood bool, q Queue) string {
 	s := &m.shards[0]
 	if !asGood {
 		return ""
 	}
 	if h, found := q.handover(); found && h.allows(w.Node) {
-		// The queue may reach the named member only after others, which pass the lock on.
+		// Other candidates may be ahead of the named successor in the queue. They pass the lock on.
 		passingThrough := s.phase == granted && q.Lock.Holder != nil && !h.allows(q.Lock.Holder.Node)
 		if h.fence == s.fence || passingThrough {
 			return "an operator has asked for a handover"
 		}
 	}
 	priority, post := q.Priority(w.Node, w.PID)
-	// A leader that has not begun yet loses nothing by giving way at once.
+	// A leader whose worker has not started loses nothing by yielding at once.
 	settled := s.phase == granted || m.now.Sub(m.requestFirstSeen[post]) >= PriorityAfter
 	if priority > m.cfg.Priority && settled {
 		return fmt.Sprintf("%s waits with the priority %d", w.Node, priority)
@@ -129,8 +137,8 @@ func (m *Machine) requestedReason(w api.LockWaiter, asGood bool, q Queue) string
 	return ""
 }
 
-// trackRequests remembers since when each post has been seen. The clock of Redis may differ from
-// this one, so the time of the post does not tell that.
+// trackRequests records when each request was first seen. The post's own timestamp cannot be used,
+// because the clock of Redis may differ from the local one.
 func (m *Machine) trackRequests(requests api.Lock) {
 	since := map[uint64]time.Time{}
 	for _, post := range requests.Holds() {
@@ -142,17 +150,19 @@ func (m *Machine) trackRequests(requests api.Lock) {
 	m.requestFirstSeen = since
 }
 
-// damping counts how often a shard was yielded in a row, while no standing changed.
+// damping keeps a shard from bouncing between candidates. It counts the consecutive yields during
+// which no candidate's standing changed.
 type damping struct {
 	yields    int
-	keepUntil time.Time // the shard is not yielded before, except on request
+	keepUntil time.Time // before this time the shard is yielded only on request
 
-	// A lock that is passed on before its worker has started is counted apart: that stops no work,
-	// and mostly means that one view is a few milliseconds behind.
+	// A pass is a yield before the worker has started. Passes are counted separately: they
+	// interrupt no work, and mostly mean that one view is a few milliseconds behind.
 	passes      int
-	decideAfter time.Time // when the lock comes back before, the views get until then to agree
+	decideAfter time.Time // if the lock returns earlier, the decision waits for the views to agree
 }
 
+// blocksYield reports whether the shard has moved too often to be yielded now.
 func (d *damping) blocksYield(now time.Time) bool {
 	passing := d.passes >= freeYields && now.Sub(d.decideAfter) < time.Second
 	return passing || now.Before(d.keepUntil)
@@ -178,8 +188,8 @@ func (m *Machine) countYield(shard int) {
 	}
 }
 
-// standingsChanged reports whether two plans differ in their candidates, or in what these say of
-// themselves. Then a yield is no repetition.
+// standingsChanged reports whether two plans differ in their candidates, or in the states that the
+// candidates announce. After such a change a yield does not count as a repetition.
 func standingsChanged(before, after *Plan) bool {
 	return !slices.EqualFunc(before.Candidates, after.Candidates, func(a, b api.Candidate) bool {
 		return a.ID == b.ID && a.Draining == b.Draining && sameState(a.State, b.State)

@@ -18,13 +18,13 @@ import (
 
 var errWaitTimeout = errors.New("time is up")
 
-// redisReplyTimeout is how long a Redis may take to answer with --wait 0. A TLS connection to
-// another continent takes one second.
+// redisReplyTimeout is how long Redis may take to answer with --wait 0. A TLS connection to another
+// continent takes one second.
 const redisReplyTimeout = 2 * time.Second
 
-// Acquire waits for the lock until it gets it, a signal asks this process to end, or
-// --wait is over. Redis has stored --at-least when it returns. sigs may be nil.
-// The caller calls Close in the end.
+// Acquire waits until it gets the lock, a signal asks this process to exit, or --wait has elapsed.
+// On success, Redis has already stored the minimum hold time (--at-least). sigs may be nil. The
+// caller must call Close when it is done with the Job.
 func (j *Job) Acquire(ctx context.Context, locks Locker, sigs <-chan os.Signal) (Hold, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -70,10 +70,11 @@ func (j *Job) Acquire(ctx context.Context, locks Locker, sigs <-chan os.Signal) 
 	return nil, interrupted
 }
 
-// storeAtLeast stores --at-least for held. If that fails, or ctx ends first, it releases held.
+// storeAtLeast stores the minimum hold time (--at-least) of held in Redis. If that fails, or ctx
+// ends first, it releases held.
 func (j *Job) storeAtLeast(ctx context.Context, held Hold) (Hold, error) {
 	stored := make(chan error, 1)
-	go func() { stored <- held.AtLeast(j.AtLeast) }() // ends with the lock
+	go func() { stored <- held.AtLeast(j.AtLeast) }() // returns at the latest when the lock ends
 	var err error
 	select {
 	case err = <-stored:
@@ -99,9 +100,9 @@ func (j *Job) releaseUnused(held Hold) {
 	_ = j.release(held)
 }
 
-// acquireError converts an error of acquiring the lock to a message with an exit code.
-// --exit-on-timeout applies only if the lock is known to be held: if the Redis does not
-// answer, the hosts must not skip their work silently.
+// acquireError converts an error from acquiring the lock to a message with an exit code.
+// --exit-on-timeout applies only if the lock is known to be held: if Redis does not answer, the
+// hosts must not skip their work silently.
 func (j *Job) acquireError(err error) error {
 	if err == nil {
 		return nil
@@ -116,7 +117,7 @@ func (j *Job) acquireError(err error) error {
 	case errors.As(err, &slots):
 		return exit.With(exit.Config, fmt.Errorf("%s: %w: %s", j.Out.Name, slots, lockinfo.SlotsFix))
 	case errors.As(err, &held) && j.OnTimeout == exit.OK && !output.IsTerminal(j.Out.Stderr):
-		return exit.With(exit.OK, nil) // as it should be: cron would send a mail
+		return exit.With(exit.OK, nil) // the expected outcome; a message would make cron send a mail
 	case errors.As(err, &held) && held.Cause == nil:
 		return exit.With(j.OnTimeout, fmt.Errorf("%s: %s is held by %s", j.Out.Name, j.Name, held.Holder))
 	case errors.As(err, &held):
@@ -135,8 +136,8 @@ func (j *Job) acquireError(err error) error {
 	return fmt.Errorf("%s: %w", j.Out.Name, err)
 }
 
-// showWaiting prints the place in the queue, on a terminal only. It always prints that the
-// lock is held for the COMMAND that this process is part of.
+// showWaiting prints the position in the lock's queue, on a terminal only. It always warns if the
+// holder is an outer peer command that runs this process, which is a deadlock.
 func (j *Job) showWaiting(name string, position int, holder lockclient.Holder) {
 	j.unit.Behind(holder.String())
 	if j.runsUnder(name, holder) {
@@ -149,17 +150,19 @@ func (j *Job) showWaiting(name string, position int, holder lockclient.Holder) {
 	j.Out.Note("%s is held by %s; %s in line", output.Cell(name), output.Cell(holder.String()), ordinal(position))
 }
 
-// runsUnder reports whether this process is part of the COMMAND for which holder has the
-// lock. A daemon that has outlived its lock still has the variables, but an old fence. A
-// fence is the time of its grant in µs, unless the clock of the Redis was set back.
+// runsUnder reports whether this process descends from the COMMAND for which holder has the lock.
+// It compares the inherited fence with the time of the grant, because a daemon that has outlived
+// its lock still has the environment variables, but with an old fence. A fence is the time of its
+// grant in µs, unless the clock of Redis was set back.
 func (j *Job) runsUnder(name string, holder lockclient.Holder) bool {
 	return slices.ContainsFunc(j.Environ.EnclosingFences(name), func(fence int64) bool {
 		return holder.Since.UnixMilli() == fence/1000
 	})
 }
 
-// showRetry prints why a lock cannot be got or renewed for now, or with nil that this is over.
-// It prints nothing for a shard: their candidate says it once for all.
+// showRetry prints why a lock currently cannot be acquired or renewed or, if why is nil, that Redis
+// has recovered. It prints nothing for a shard, because the candidate reports the error once for
+// all shards.
 func (j *Job) showRetry(action, name string, why error) {
 	j.unit.Blocked(why)
 	if j.isShard {
@@ -172,6 +175,7 @@ func (j *Job) showRetry(action, name string, why error) {
 	j.Out.Note("cannot %s %s, retrying: %v", action, output.Cell(name), why)
 }
 
+// ordinal formats n as "1st", "2nd", "3rd" and so on.
 func ordinal(n int) string {
 	suffix := "th"
 	if n%100 < 11 || n%100 > 13 {

@@ -9,12 +9,13 @@ import (
 	"time"
 )
 
-// agentDialTimeout bounds a connection to the agent, which is usually on this host.
+// agentDialTimeout bounds connecting to the agent, which is usually on this host.
 const agentDialTimeout = 2 * time.Second
 
-// A leaseDialer connects to the agent for one lease. If it has begun at the unix socket, it stays
-// there. A client falls back to TCP while the socket is missing, but over TCP the next agent would
-// not know the user, and any user can listen at the port of an agent that is away.
+// A leaseDialer dials the agent for one lease. If its first connection used the Unix socket, it
+// refuses all other networks. The API client would fall back to TCP while the socket is missing,
+// but over TCP a restarted agent cannot identify the user, and any user can listen on the port of a
+// stopped agent.
 type leaseDialer struct {
 	mu           sync.Mutex
 	firstNetwork string // the network of the first connection

@@ -23,12 +23,12 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// agentLocker takes locks through the agent of this host, which holds each lock for as
-// long as a connection is open. The guard and the command inherit that connection, so the
-// lock is released when the last of these processes has ended, however it ended.
+// agentLocker acquires locks through the agent of this host, which holds each lock for as long as a
+// connection is open. COMMAND and its guard process inherit that connection, so the lock is
+// released when the last of these processes has ended, however it ended.
 //
-// After a restart of the agent this process renews the lock through the next one. If it then
-// dies, the guard stops the command, and the lock expires.
+// If the agent restarts, this process resumes the lock through the new agent. If this process dies
+// after that, the guard stops COMMAND, and the lock expires.
 type agentLocker struct {
 	AgentBoard
 	recorder *recorder
@@ -41,18 +41,19 @@ func (a agentLocker) Close() error {
 	return nil
 }
 
-// agentReplyTimeout is how long the agent may take in addition to the wait. It is longer than
-// the agent's own time-out for the Redis.
+// agentReplyTimeout is how long the agent may take to answer, in addition to the wait for the lock.
+// It is longer than the agent's own timeout for Redis.
 const agentReplyTimeout = 2900 * time.Millisecond
 
-// agentRetryInterval is the pause before a waiter asks an agent again that has gone.
+// agentRetryInterval is the pause between two attempts to reach an agent that has gone.
 const agentRetryInterval = 250 * time.Millisecond
 
-// agentRestartWait is how long a release waits for an agent that has gone. A restart takes a second or two.
+// agentRestartWait is how long a release waits for an agent that has gone. A restart takes a second
+// or two.
 const agentRestartWait = 3 * time.Second
 
-// acquire waits for the lock. An agent that has answered and then ends may be restarting, so
-// take waits for it too, and lines up anew.
+// acquire waits for the lock. If the agent goes away after it has answered, it may be restarting,
+// so acquire waits for it to return and then joins the queue again.
 func (a agentLocker) acquire(ctx context.Context, j *Job) (Hold, error) {
 	deadline := time.Now().Add(j.Wait)
 	wait := j.Wait
@@ -61,11 +62,12 @@ func (a agentLocker) acquire(ctx context.Context, j *Job) (Hold, error) {
 		if err == nil {
 			return h, nil
 		}
-		j.guardAhead.Close() // it has inherited the connection that ended
+		j.guardAhead.Close() // the prepared guard has inherited the dead connection
 		var p *api.Problem
 		answered := h.waited || errors.As(err, &p)
 		everAnswered = everAnswered || answered
-		if !everAnswered || !agentGone(err) || !j.Forever && time.Until(deadline) < agentRetryInterval {
+		outOfTime := !j.Forever && time.Until(deadline) < agentRetryInterval
+		if !everAnswered || !agentGone(err) || outOfTime {
 			return nil, a.convertError(j, h, err)
 		}
 		if answered {
@@ -84,11 +86,12 @@ func (a agentLocker) acquire(ctx context.Context, j *Job) (Hold, error) {
 func agentGone(err error) bool {
 	var p *api.Problem
 	var unreachable *api.UnreachableError
-	return errors.As(err, &unreachable) || errors.As(err, &p) && p.Kind() == api.KindStopping
+	stopping := errors.As(err, &p) && p.Kind() == api.KindStopping
+	return stopping || errors.As(err, &unreachable)
 }
 
-// acquireOnce waits for the lock as long as the agent runs. The hold is returned also with an
-// error.
+// acquireOnce waits for the lock with a single request, which fails if the agent ends. It returns a
+// non-nil hold even with an error, so that the caller can see how far the wait got.
 func (a agentLocker) acquireOnce(ctx context.Context, j *Job, wait time.Duration) (*agentHold, error) {
 	h := &agentHold{name: j.Name, lost: make(chan struct{}), ended: make(chan struct{})}
 	var dialer leaseDialer
@@ -102,7 +105,7 @@ func (a agentLocker) acquireOnce(ctx context.Context, j *Job, wait time.Duration
 		conn.raw, err = c.(syscall.Conn).SyscallConn()
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		if h.leaseID == "" { // the last connection before the grant is that of the hold
+		if h.leaseID == "" { // the last connection dialed before the grant carries the hold
 			h.conn.closeFully()
 			h.conn = conn
 			conn.keepOpen = true
@@ -113,7 +116,7 @@ func (a agentLocker) acquireOnce(ctx context.Context, j *Job, wait time.Duration
 		return h, err
 	}
 	o := api.LockOptions{TTL: j.TTL, Wait: wait, Command: j.commandName(), Slots: j.Slots, Shared: j.Shared, Resumable: true}
-	var stream context.Context // for the whole hold; ctx ends with the wait
+	var stream context.Context // lasts for the whole hold, whereas ctx ends with the wait
 	stream, h.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	if !j.Forever {
 		o.Wait = cmp.Or(wait, -1)
@@ -136,7 +139,8 @@ func (a agentLocker) acquireOnce(ctx context.Context, j *Job, wait time.Duration
 	return h, err
 }
 
-// onWaitEvent is called when h's place in the queue changes, or why the lock cannot come.
+// onWaitEvent handles a change of h's position in the queue, or of the error that delays the lock.
+// Near the front of the queue it starts the guard in advance.
 func (a agentLocker) onWaitEvent(j *Job, h *agentHold, e api.HoldEvent) {
 	changed := e.Reason != h.reason
 	h.waited = true
@@ -154,7 +158,7 @@ func (a agentLocker) onWaitEvent(j *Job, h *agentHold, e api.HoldEvent) {
 	j.showWaiting(j.Name, e.Position, HolderOf(e.Holder))
 }
 
-// reasonError returns the reason in an event as an error, nil if there is none.
+// reasonError converts the reason in an event to an error. It returns nil for an empty reason.
 func reasonError(reason string) error {
 	if reason == "" {
 		return nil
@@ -162,7 +166,7 @@ func reasonError(reason string) error {
 	return errors.New(reason)
 }
 
-// convertError converts an error of the agent to that which the lock client would return.
+// convertError converts an error of the agent to the error that package lockclient would return.
 func (a agentLocker) convertError(j *Job, h *agentHold, err error) error {
 	var p *api.Problem
 	var unreachable *api.UnreachableError
@@ -183,22 +187,22 @@ func (a agentLocker) convertError(j *Job, h *agentHold, err error) error {
 	return err
 }
 
-// unknownKindOfLock reports whether p is from an agent that predates semaphores and shared locks.
-// It has no kind of problem for that, and passes on the error of package json.
+// unknownKindOfLock reports whether p comes from an agent that predates semaphores and shared
+// locks. Such an agent has no error code for this case, and returns the error text of package json.
 func unknownKindOfLock(p *api.Problem) bool {
 	return strings.Contains(p.Detail, `unknown field "slots"`) || strings.Contains(p.Detail, `unknown field "shared"`)
 }
 
-// inheritedConn is a connection whose Close also ends it for the processes that have inherited it.
+// inheritedConn is a connection that child processes inherit. Close shuts it down for them too.
 type inheritedConn struct {
 	net.Conn
 	raw syscall.RawConn
-	// keepOpen leaves the descriptor open until free. A resumed hold outlives its connection, and
-	// a command that starts under it must still have something to inherit.
+	// keepOpen makes Close leave the descriptor open until closeFully. A resumed hold outlives its
+	// connection, and a COMMAND that starts under it still needs a descriptor to inherit.
 	keepOpen bool
 }
 
-// Close ends the connection.
+// Close shuts the connection down.
 func (c *inheritedConn) Close() error {
 	_ = c.raw.Control(func(fd uintptr) { _ = unix.Shutdown(int(fd), unix.SHUT_RDWR) })
 	if c.keepOpen {
@@ -207,7 +211,7 @@ func (c *inheritedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// closeFully closes l for good. l may be nil.
+// closeFully shuts the connection down and closes its descriptor. c may be nil.
 func (c *inheritedConn) closeFully() {
 	if c != nil {
 		_ = c.Close()
@@ -224,15 +228,16 @@ type agentHold struct {
 	lost   chan struct{} // closed when the lock is lost
 	ended  chan struct{} // closed when the goroutine ends
 
-	// From the last event of the wait. Others read them after the goroutine has ended.
+	// These fields come from the last event of the wait. Other goroutines may read them only after
+	// ended is closed.
 	waited   bool
 	position int
 	reason   string
 
-	mu       sync.Mutex // guards the fields below; line does not change once the lock is held
+	mu       sync.Mutex // guards the fields below; conn does not change once the lock is held
 	conn     *inheritedConn
 	fence    uint64
-	leaseID  string // of the lease
+	leaseID  string
 	lease    lockclient.Lease
 	renewErr error
 	err      error
@@ -241,7 +246,8 @@ type agentHold struct {
 	atLeast   time.Duration
 }
 
-// readEvents reads the agent's events. It sends the result of the wait to got, once.
+// readEvents reads the agent's events until the hold ends. It sends the outcome of the wait to
+// result, exactly once.
 func (h *agentHold) readEvents(ctx context.Context, o api.LockOptions, result chan<- error, onWait func(api.HoldEvent)) {
 	defer close(h.ended)
 	defer func() {
@@ -276,6 +282,7 @@ func (h *agentHold) readEvents(ctx context.Context, o api.LockOptions, result ch
 	}
 }
 
+// extend records a grant or a renewal of the lease, or the error of a failed renewal.
 func (h *agentHold) extend(e api.HoldEvent) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -295,8 +302,8 @@ func (h *agentHold) extend(e api.HoldEvent) {
 	}
 }
 
-// markLost marks the lock as lost, unless it was released. A broken connection is a reason
-// too, unless the hold is resumed.
+// markLost marks the lock as lost, unless it is already released or lost. A broken connection also
+// causes a loss, unless the hold is resumed.
 func (h *agentHold) markLost(reason error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -314,7 +321,7 @@ func (h *agentHold) Fence() uint64 { return h.fence }
 
 func (h *agentHold) Lost() <-chan struct{} { return h.lost }
 
-func (h *agentHold) TopUp(context.Context) {} // the agent does it
+func (h *agentHold) TopUp(context.Context) {} // the agent renews the lease
 
 // AtLeast keeps the lock held until d after its grant.
 func (h *agentHold) AtLeast(d time.Duration) error {
@@ -328,7 +335,8 @@ func (h *agentHold) AtLeast(d time.Duration) error {
 	return err
 }
 
-// retryAcrossRestart calls send with the lease, and again for awaitAgent while the agent is gone.
+// retryAcrossRestart calls send with the lease. If the lease is resumable and the agent is gone, it
+// retries for agentRestartWait. repeated is true if send was called more than once.
 func (h *agentHold) retryAcrossRestart(ctx context.Context, send func(context.Context, api.Lease) error) (repeated bool, err error) {
 	h.mu.Lock()
 	lease := api.Lease{Name: h.name, Lease: h.leaseID, Resumable: h.resumable}
@@ -353,8 +361,8 @@ func releaseTimeout(held Hold) time.Duration {
 	return baseReleaseTimeout
 }
 
-// showRenewal prints that the renewals of j's lock have begun to fail with now, or have stopped
-// failing with before.
+// showRenewal tells the user that renewals of the lock have begun to fail with the error current
+// or, if current is nil, have recovered from the error previous.
 func (j *Job) showRenewal(previous, current error) {
 	if errors.Is(previous, errAgentAway) && !j.isShard {
 		j.Out.Note("the next agent has resumed %s", output.Cell(j.Name))
@@ -363,17 +371,17 @@ func (j *Job) showRenewal(previous, current error) {
 	j.showRetry("renew", j.Name, current)
 }
 
-// errAgentAway is the RenewErr of a hold that waits for the next agent.
+// errAgentAway is the RenewErr of a hold that is waiting for the agent to restart.
 var errAgentAway = errors.New(api.ReasonNoAgent)
 
-// Deadlines is like that of lockclient.Lock.
+// Deadlines implements Hold.
 func (h *agentHold) Deadlines(grace time.Duration) lockclient.Deadlines {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.lease.Deadlines(time.Now(), grace)
 }
 
-// RenewErr returns why the agent could not renew the lock, if so.
+// RenewErr returns why the agent failed to renew the lock, or nil.
 func (h *agentHold) RenewErr() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -405,7 +413,7 @@ func (h *agentHold) Release(ctx context.Context) error {
 	switch {
 	case repeated && agentGone(err):
 		return fmt.Errorf("release lock %q: %w", h.name, errAgentAway)
-	case repeated && err != nil: // no loss: an attempt whose answer is missing may have released it
+	case repeated && err != nil: // not a loss: an unanswered attempt may have released the lock
 		return fmt.Errorf("release lock %q: %w", h.name, err)
 	case errors.As(err, &p) && p.Kind() == api.KindLockLost:
 		return &lockclient.LostError{Name: h.name, Fence: h.fence, Reason: errors.New(p.Detail)}

@@ -12,7 +12,8 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// An AgentBoard reads locks and takes posts through the agent of this host.
+// An AgentBoard inspects locks and publishes posts (texts stored as holds on a shared lock, see
+// elector.Board) through the agent of this host.
 type AgentBoard struct {
 	host    Host
 	postTTL time.Duration
@@ -37,8 +38,9 @@ func (a AgentBoard) Inspect(ctx context.Context, name string) (api.Lock, error) 
 	return lock, err
 }
 
-// Post implements elector.Board. A post is a lease, not a hold: the agent releases a hold when
-// this process dies, while its COMMANDs may still be stopping. It outlives a restart of the agent.
+// Post implements elector.Board. The post is a lease that this process renews, not a hold tied to a
+// connection: the agent would release such a hold as soon as this process dies, while its COMMANDs
+// may still be stopping. The lease also survives a restart of the agent.
 func (a AgentBoard) Post(ctx context.Context, name, _, text string, slots int) (elector.Lock, error) {
 	client, err := a.host.Client(api.WithDialer(new(leaseDialer).dial))
 	if err != nil {
@@ -58,17 +60,18 @@ func (a AgentBoard) Post(ctx context.Context, name, _, text string, slots int) (
 	return post, nil
 }
 
-// An agentPost is a lease that one goroutine renews.
+// An agentPost is the lease of a post. It implements elector.Lock, and one goroutine renews it.
 type agentPost struct {
 	client *api.Client
-	lease  api.Lease // as it was granted
-	ctx    context.Context
+	lease  api.Lease       // the lease as first granted; renewals do not update it
+	ctx    context.Context // cancelled when the lease is lost or released
 	cancel context.CancelCauseFunc
-	lost   chan struct{}
+	lost   chan struct{} // closed when the lease is lost
 	ended  chan struct{} // closed when the goroutine has ended
 }
 
-// renew renews the lease each third of ttl, and sooner after an error, until it is lost or released.
+// renew renews the lease every third of ttl, and sooner after an error, until the lease is lost or
+// released.
 func (p *agentPost) renew(ttl time.Duration) {
 	defer close(p.ended)
 	deadline := p.lease.Deadline

@@ -21,9 +21,9 @@ import (
 // one COMMAND and starting another takes about 20 ms of CPU time.
 const yieldGap = 40 * time.Millisecond
 
-// Elect is `peer elect`. A leader takes part until it has run COMMAND or, with --restart, again and
-// again; shards run until a signal. It waits for a Redis or an agent that does not answer: a
-// supervisor would give up after a few failures.
+// Elect implements `peer elect`. A leader candidate campaigns until it has run COMMAND once or,
+// with --restart, indefinitely. Shards run until a signal arrives. Elect waits for Redis or the
+// agent if they do not answer, because a supervisor would give up after a few failed starts.
 func Elect(ctx context.Context, host Host, j *Job, o ElectOptions) error {
 	sigs := catchSignals(o.OnHUP)
 	var prefixer *prefixer
@@ -38,7 +38,7 @@ func Elect(ctx context.Context, host Host, j *Job, o ElectOptions) error {
 		return err
 	}
 	defer runWithTimeout(leaveTimeout, lockers.close)
-	if o.Shards > 0 { // they cannot share a standard input
+	if o.Shards > 0 { // shards cannot share a standard input
 		if j.Stdin, err = os.Open(os.DevNull); err != nil {
 			return err
 		}
@@ -70,7 +70,8 @@ func Elect(ctx context.Context, host Host, j *Job, o ElectOptions) error {
 	return err
 }
 
-// connectSystemd has this process speak for itself and for COMMAND to systemd, if that listens.
+// connectSystemd starts sending notifications to systemd on behalf of this process and of COMMAND,
+// if the process runs in a unit with a notification socket.
 func (j *Job) connectSystemd(o ElectOptions) {
 	unit, err := sdnotify.Start(j.Environ, sdnotify.Config{Election: j.Name, Shards: o.Shards, ReadyAtStart: o.ReadyAtStart})
 	if err != nil {
@@ -80,11 +81,11 @@ func (j *Job) connectSystemd(o ElectOptions) {
 	j.Environ = unit.Environ(j.Environ)
 }
 
-// awaitOutput waits until all output of COMMANDs is written. If nobody reads it, a further signal
-// ends the wait.
+// awaitOutput waits until the output of all COMMANDs is written. A terminating signal ends the
+// wait, in case the output is blocked.
 func awaitOutput(p *prefixer, sigs *Signals) {
 	written := make(chan struct{})
-	go func() { // ends with the process otherwise
+	go func() { // if the output is blocked, this goroutine lasts until the process exits
 		defer close(written)
 		p.copying.Wait()
 	}()
@@ -100,8 +101,8 @@ func awaitOutput(p *prefixer, sigs *Signals) {
 	}
 }
 
-// campaign has the agent announce this process. It waits while the agent is away or has not joined
-// its cluster.
+// campaign asks the agent to announce this process as a candidate. It retries while the agent is
+// unavailable or has not joined its cluster.
 func (j *Job) campaign(ctx context.Context, host Host, candidacy api.Candidacy, sigs *Signals) (*api.Campaign, error) {
 	client, err := host.Client()
 	if err != nil {
@@ -129,6 +130,7 @@ func (j *Job) campaign(ctx context.Context, host Host, candidacy api.Candidacy, 
 	}
 }
 
+// showNote prints a message of the elector.
 func (j *Job) showNote(note elector.Note) {
 	switch {
 	case note.GivesUp:

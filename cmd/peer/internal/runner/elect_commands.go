@@ -19,19 +19,20 @@ import (
 	"github.com/peerhq/peer/internal/elector/rules"
 )
 
-// maxConcurrentStarts bounds how many COMMANDs of shards are being started. More only slow one another
-// down, and delay the renewals of all locks.
+// maxConcurrentStarts bounds how many COMMANDs of shards start at the same time. More would only
+// slow one another down, and delay the renewals of all locks.
 const maxConcurrentStarts = 4
 
-// commandRunner runs the COMMANDs of a candidate, and passes signals on to them.
+// commandRunner runs the COMMANDs of a candidate (the leader's, or one for each owned shard), and
+// forwards signals to them.
 type commandRunner struct {
 	options     ElectOptions
 	sigs        *Signals
-	starting    chan struct{} // has an element for each COMMAND that is being started
-	everStarted atomic.Bool   // a COMMAND has been started
+	starting    chan struct{} // a semaphore with maxConcurrentStarts slots
+	everStarted atomic.Bool   // at least one COMMAND has been started
 
 	mu      sync.Mutex
-	running map[chan os.Signal]bool
+	running map[chan os.Signal]bool // the signal channels of the running COMMANDs
 }
 
 func newCommandRunner(o ElectOptions, sigs *Signals) *commandRunner {
@@ -45,8 +46,8 @@ func (c *commandRunner) leaderRunning() bool {
 	return c.options.Shards == 0 && len(c.running) > 0
 }
 
-// forward passes s on, and reports whether a COMMAND got it. Shards do not get the signals that end
-// a process: they are stopped instead.
+// forward forwards s, and reports whether a COMMAND got it. Terminating signals are not forwarded
+// to shards, which get a planned stop instead.
 func (c *commandRunner) forward(s os.Signal) bool {
 	if c.options.Shards > 0 && isTerminating(s) {
 		return false
@@ -57,7 +58,7 @@ func (c *commandRunner) forward(s os.Signal) bool {
 	return c.broadcast(s)
 }
 
-// broadcast sends s to each COMMAND, and reports whether there is one.
+// broadcast sends s to each running COMMAND, and reports whether any is running.
 func (c *commandRunner) broadcast(s os.Signal) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -70,7 +71,7 @@ func (c *commandRunner) broadcast(s os.Signal) bool {
 	return len(c.running) > 0
 }
 
-// listen returns the channel with the signals for one COMMAND, until stop is called.
+// listen returns a channel that receives the signals for one COMMAND, until stop is called.
 func (c *commandRunner) listen() (signals chan os.Signal, stop func()) {
 	signals = make(chan os.Signal, 16)
 	c.mu.Lock()
@@ -83,7 +84,7 @@ func (c *commandRunner) listen() (signals chan os.Signal, stop func()) {
 	}
 }
 
-// control completes the Control of one COMMAND.
+// control returns ctl with the callbacks that all COMMANDs of the candidate share.
 func (c *commandRunner) control(ctl Control) Control {
 	started := ctl.Started
 	ctl.Started = func() {
@@ -95,9 +96,9 @@ func (c *commandRunner) control(ctl Control) Control {
 	return ctl
 }
 
-// isTransientStartError reports whether err is a failed start that a deploy may have caused, and this
-// candidate restarts its COMMANDs. The file was executable when this process began. If it still is
-// and has never run, the fault is a lasting one, such as a wrong #! line.
+// isTransientStartError reports whether err is a failure to start that a deploy may have caused,
+// and this candidate restarts its COMMANDs. The file was executable when this process began. If it
+// is still executable but has never run, the failure is permanent, such as a wrong #! line.
 func (c *commandRunner) isTransientStartError(err error) bool {
 	failed, ok := errors.AsType[*guard.StartError](err)
 	restarts := c.options.Restart || c.options.Shards > 0 || c.options.OnHUP == HUPRestarts
@@ -111,7 +112,7 @@ func (c *commandRunner) isTransientStartError(err error) bool {
 	return err != nil
 }
 
-// run runs COMMAND once.
+// run runs COMMAND once. It is the Run function of elector.Config.
 func (c *commandRunner) run(ctx context.Context, term elector.Term) elector.Result {
 	lock := term.Lock.(*jobLock)
 	defer lock.job.prefixed.flush(ctx)
@@ -167,7 +168,7 @@ func (c *commandRunner) runShard(ctx context.Context, lock *jobLock, shard int) 
 	return j.resultOf(err)
 }
 
-// resultOf returns what follows from the error of a COMMAND that may be run again.
+// resultOf converts the error of a COMMAND that may be restarted to a result for the elector.
 func (j *Job) resultOf(err error) elector.Result {
 	code, byCommand := exit.CodeOf(err)
 	switch {

@@ -12,11 +12,11 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// electionLocker is the elector.Locker and elector.Board of `peer elect`. Its errors have their
+// electionLocker implements elector.Locker and elector.Board for `peer elect`. Its errors carry
 // exit codes.
 type electionLocker struct {
 	lockers  *lockerPool
-	template *Job
+	template *Job // the settings that newJob copies
 	sharded  bool
 	prefixer *prefixer // nil without --prefix-output
 }
@@ -27,7 +27,7 @@ func (l electionLocker) newJob(name, node string) *Job {
 	return &Job{
 		Name: name, Forever: true, TTL: p.TTL, Slots: p.Slots, Grace: p.Grace, StopTimeout: p.StopTimeout,
 		Path: p.Path, Args: p.Args, Environ: p.Environ, Stdin: p.Stdin, Out: p.Out,
-		All:     true, // a daemon would go on beside the next owner
+		All:     true, // a surviving daemon would run alongside the lock's next owner
 		member:  node,
 		unit:    p.unit,
 		isShard: l.sharded,
@@ -75,9 +75,10 @@ func (l electionLocker) Post(ctx context.Context, name, node, text string, slots
 	return &postLock{post, locker}, nil
 }
 
-// handleError adds the exit code to an error of locker, and reads the settings again after a refusal.
+// handleError adds an exit code to an error of locker. If access was refused, it also reloads the
+// settings.
 func (l electionLocker) handleError(err error, locker *sharedLocker) error {
-	if errors.Is(err, lockclient.ErrHeld) { // somebody holds the name of a post exclusively
+	if errors.Is(err, lockclient.ErrHeld) { // another process holds the shared lock of the posts exclusively
 		return exit.With(exit.Unavailable, err)
 	}
 	err = l.template.acquireError(err)
@@ -99,14 +100,15 @@ func (l *jobLock) Release(context.Context) error {
 	return l.job.release(l.Hold)
 }
 
-// A postLock is a post that keeps its Locker open.
+// A postLock is a post (see elector.Board) that keeps its Locker open until it is released.
 type postLock struct {
 	elector.Lock
 	locker *sharedLocker
 }
 
-// Release does not wait for a direct connection to Redis, whose Close releases the post too. So a
-// Redis that does not answer delays the exit only once.
+// Release releases the post. On a direct connection to Redis it does not wait for the answer,
+// because closing the connection releases the post too. This way an unresponsive Redis delays the
+// exit only once.
 func (p *postLock) Release(ctx context.Context) error {
 	if _, direct := p.locker.Locker.(redisLocker); direct {
 		go func() {

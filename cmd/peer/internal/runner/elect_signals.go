@@ -10,9 +10,9 @@ import (
 	"github.com/peerhq/peer/internal/elector"
 )
 
-// superviseCandidate handles the signals of this process until the candidate has ended. A leader's
-// COMMAND gets them all, and decides. Otherwise those that end a process stop the candidate.
-// --on-hup overrides both for SIGHUP.
+// superviseCandidate handles the signals of this process until the candidate has ended. While a
+// leader's COMMAND runs, all signals are forwarded to it, and COMMAND decides whether to exit.
+// Otherwise a terminating signal stops the candidate. For SIGHUP, --on-hup overrides both rules.
 func superviseCandidate(ctx context.Context, candidate *elector.Candidate, commands *commandRunner, sigs *Signals) error {
 	cancelled := ctx.Done()
 	for {

@@ -40,14 +40,15 @@ func recordAtAgent(host Host) *recorder {
 		err = client.RecordRun(ctx, held.Name(), r)
 		p, refused := errors.AsType[*api.Problem](err)
 		transient := refused && (p.Status >= http.StatusInternalServerError || p.Kind() == api.KindNoLease)
-		if refused && !transient { // as by an agent of v0.3.0
+		if refused && !transient { // for example, an agent of v0.3.0 keeps no history
 			return errNoHistory
 		}
 		return err
 	})
 }
 
-// recordRun records that COMMAND begins under held. It returns nil if there is no history.
+// recordRun records in the run history that COMMAND starts under the lock held. It returns nil if
+// the history is disabled.
 func (j *Job) recordRun(held Hold) *recordedRun {
 	if j.NoHistory || j.recorder == nil {
 		return nil
@@ -69,7 +70,7 @@ func (j *Job) runKind() lockclient.RunKind {
 	return lockclient.KindJob
 }
 
-// recordFailedStart records a COMMAND that could not be run, if err says that.
+// recordFailedStart records a run whose COMMAND could not be started, unless ctx has ended.
 func (j *Job) recordFailedStart(ctx context.Context, held Hold, err error) {
 	if ctx.Err() != nil {
 		return
@@ -84,7 +85,7 @@ func (j *Job) recordFailedStart(ctx context.Context, held Hold, err error) {
 	run.submit()
 }
 
-// lostReport is the end of a run whose lock was lost.
+// lostReport returns the final report of a run whose lock was lost.
 func lostReport(why error) api.RunReport {
 	if lost, ok := errors.AsType[*lockclient.LostError](why); ok && lost.Reason != nil {
 		why = lost.Reason // the run has the name and the fence already
@@ -92,16 +93,16 @@ func lostReport(why error) api.RunReport {
 	return api.RunReport{Outcome: api.RunLost, Reason: why.Error()}
 }
 
-// yieldedReport is the end of a run that was stopped for cause.
+// yieldedReport returns the final report of a run that peer stopped because of cause.
 func yieldedReport(cause error) api.RunReport {
 	report := api.RunReport{Outcome: api.RunYielded, Reason: stopErrorOf(cause).Reason}
-	if stopErrorOf(cause).Hung { // the reason may quote what COMMAND has answered
+	if stopErrorOf(cause).Hung { // the reason may quote COMMAND's response, which must not be stored
 		report.Reason = "its check has not passed for the time of --failover-after"
 	}
 	return report
 }
 
-// exitedReport is the end of a run whose COMMAND has ended by itself, or by a signal.
+// exitedReport returns the final report of a run whose COMMAND exited or died of a signal.
 func exitedReport(res guard.Result, ctl Control) api.RunReport {
 	report := api.RunReport{Outcome: api.RunExited, ExitCode: res.Code}
 	switch {

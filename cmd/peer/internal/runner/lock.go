@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Lock is `peer lock`: it acquires the lock, runs COMMAND and releases the lock.
+// Lock implements `peer lock`: it acquires the lock, runs COMMAND and releases the lock.
 func Lock(ctx context.Context, host Host, j *Job) error {
 	sigs := CatchSignals()
 	defer signal.Stop(sigs.caught)
@@ -30,8 +30,8 @@ func Lock(ctx context.Context, host Host, j *Job) error {
 }
 
 var (
-	// baseReleaseTimeout bounds the release of the lock, and closeTimeout the closing of connections
-	// after it. Together they delay the exit by less than a second.
+	// baseReleaseTimeout bounds the release of the lock, and closeTimeout the closing of
+	// connections after it. Together they delay the exit by less than a second.
 	baseReleaseTimeout = exitTimeout(600 * time.Millisecond)
 	closeTimeout       = exitTimeout(300 * time.Millisecond)
 	// leaveTimeout bounds leaving the queue after a signal. A waiter that could not leave
@@ -49,10 +49,13 @@ func exitTimeout(d time.Duration) time.Duration {
 	return max(d, longer)
 }
 
-// runWithTimeout runs f and waits for it, but at most for d.
+// runWithTimeout runs f in a goroutine, and waits at most d for it to return.
 func runWithTimeout(d time.Duration, f func()) {
 	done := make(chan struct{})
-	go func() { f(); close(done) }()
+	go func() {
+		f()
+		close(done)
+	}()
 	select {
 	case <-done:
 	case <-time.After(d):

@@ -16,16 +16,17 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// Locker takes locks, directly in the Redis or through the agent of this host.
+// A Locker acquires locks, directly in Redis or through the agent of this host.
 type Locker interface {
-	// acquire gets j's lock and waits as j says. Shortly before its turn it prepares
-	// the guard (j.ahead). Its errors are those of package lockclient, or of the
+	// acquire acquires j's lock, and waits as long as j allows. Near the front of the queue it
+	// starts the guard process in advance. It returns the errors of package lockclient or of the
 	// agent's client.
 	acquire(ctx context.Context, j *Job) (Hold, error)
 	// Inspect returns the holders and waiters of the lock name.
 	Inspect(ctx context.Context, name string) (api.Lock, error)
 	elector.Board
-	// history returns the recorder for the runs under its locks. Close closes it.
+	// history returns the recorder for the runs under this Locker's locks. Close also closes the
+	// recorder.
 	history() *recorder
 	Close() error
 }
@@ -34,8 +35,10 @@ type Locker interface {
 type Hold interface {
 	Name() string
 	Fence() uint64
-	// Deadlines returns the current deadlines for a command with this grace.
+	// Deadlines returns when the lease ends, and when a command with this grace period must get
+	// SIGTERM and SIGKILL to be gone by then.
 	Deadlines(grace time.Duration) lockclient.Deadlines
+	// TopUp renews the lease unless more than two thirds of its TTL are left.
 	TopUp(ctx context.Context)
 	Lost() <-chan struct{}
 	Err() error
@@ -46,9 +49,9 @@ type Hold interface {
 	Release(ctx context.Context) error
 }
 
-// attachHold makes sure that the lock is released when this process, the guard and the command
-// have ended: either the guard releases it, or all three have the connection that holds
-// it.
+// attachHold configures the guard so that the lock is released once this process, the guard and
+// COMMAND have all ended. With direct Redis access the guard gets a handle to release the lock.
+// With the agent, all three processes share the connection that holds it.
 func attachHold(cfg *guard.Config, held Hold) {
 	switch h := held.(type) {
 	case *lockclient.Lock:
@@ -58,14 +61,15 @@ func attachHold(cfg *guard.Config, held Hold) {
 	}
 }
 
-// Locker returns the locker for j: direct if this user can read the settings of the
-// Redis, otherwise through the agent.
+// Locker returns a Locker for j. It uses Redis directly if this user can read the Redis settings,
+// and otherwise goes through the agent.
 func (j *Job) Locker(ctx context.Context, host Host) (Locker, error) {
 	if runtime.GOOS != "linux" && output.IsTerminal(j.Out.Stderr) {
 		j.Out.Note("on %s a child of COMMAND that starts its own session may outlive the lock, and so may COMMAND when the machine sleeps; see `peer help install`", runtime.GOOS)
 	}
 	client, err := host.Redis(ctx, func(c *lockclient.Config) {
-		c.TTL, c.Command = j.TTL, j.commandName()
+		c.TTL = j.TTL
+		c.Command = j.commandName()
 	})
 	switch {
 	case err != nil:
@@ -80,7 +84,7 @@ func (j *Job) Locker(ctx context.Context, host Host) (Locker, error) {
 	return redisLocker{client, board, recordInRedis(client)}, nil
 }
 
-// redisLocker takes locks directly in the Redis.
+// redisLocker acquires locks directly in Redis.
 type redisLocker struct {
 	*lockclient.Client
 	board    *elector.Redis
@@ -113,9 +117,9 @@ func (r redisLocker) Post(ctx context.Context, name, node, text string, slots in
 	return r.board.Post(ctx, name, node, text, slots)
 }
 
-// acquireLock gets the lock. If --wait is shorter than a Redis may take to answer, it first tries
-// without waiting: so a free lock is obtained, and a held lock and a Redis that does
-// not answer have different exit codes.
+// acquireLock acquires the lock. If --wait is shorter than Redis may take to answer, it first tries
+// without queueing and with a longer timeout. This way a free lock is always obtained, and a held
+// lock and an unresponsive Redis have different exit codes.
 func (r redisLocker) acquireLock(ctx context.Context, j *Job) (*lockclient.Lock, error) {
 	onWait := lockclient.OnWait(func(w lockclient.Waiting) {
 		if w.Position <= 2 { // the lock may be granted before position 1 is reported
@@ -138,10 +142,12 @@ func (r redisLocker) acquireLock(ctx context.Context, j *Job) (*lockclient.Lock,
 		tryCtx, cancel := context.WithTimeoutCause(ctx, redisReplyTimeout, errWaitTimeout)
 		defer cancel()
 		l, err := r.TryAcquire(tryCtx, j.Name, lockinfo.Sharing(j.Slots, j.Shared)...)
-		// A refusal may pass during the wait. A request that was cut may have got the lock.
+		// A refusal may go away during the wait. An interrupted request is not retried, because it
+		// may have acquired the lock.
 		u, ok := errors.AsType[*lockclient.UnavailableError](err)
 		refused := ok && u.Cause != lockclient.CauseCut && waitCtx.Err() == nil
-		if tryErr = err; !refused && !errors.Is(err, lockclient.ErrHeld) {
+		tryErr = err
+		if !refused && !errors.Is(err, lockclient.ErrHeld) {
 			return l, err
 		}
 	}

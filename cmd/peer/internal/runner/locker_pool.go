@@ -10,29 +10,30 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 )
 
-// minReopenInterval is the least time between two readings of the settings. All shards of a process are
-// refused at about the same time.
+// minReopenInterval is the minimum time between two reloads of the settings. It is needed because
+// Redis refuses all shards of a process at about the same time.
 const minReopenInterval = 250 * time.Millisecond
 
-// lockerPool has the Locker of a process that runs for long. After a refusal it opens a new one,
-// because the settings may have a new password. The old one is closed when its last lock is
-// released: closing it earlier would release locks under which a COMMAND runs.
+// A lockerPool provides the Locker of a long-running process. When Redis or the agent refuses
+// access, the pool opens a new Locker, because the settings may contain a new password. The old
+// Locker is closed when its last lock is released: closing it earlier would release locks under
+// which a COMMAND runs.
 type lockerPool struct {
 	open    func() (Locker, error)
-	closing sync.WaitGroup
+	closing sync.WaitGroup // the goroutines that close replaced Lockers
 
 	mu       sync.Mutex
 	current  *sharedLocker
 	reopened time.Time
 }
 
-// A sharedLocker is a Locker with the calls and locks that use it.
+// A sharedLocker is a reference-counted Locker. Each call in flight and each held lock is a user.
 type sharedLocker struct {
 	Locker
 	users sync.WaitGroup
 }
 
-// put ends one use.
+// put releases a reference obtained from lockerPool.get.
 func (s *sharedLocker) put() { s.users.Done() }
 
 func openLockerPool(ctx context.Context, host Host, j *Job) (*lockerPool, error) {
@@ -45,7 +46,7 @@ func openLockerPool(ctx context.Context, host Host, j *Job) (*lockerPool, error)
 	return l, nil
 }
 
-// get returns the present Locker, which stays open until its method done is called.
+// get returns the current Locker, which stays open until the caller calls its put method.
 func (l *lockerPool) get() *sharedLocker {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -53,14 +54,14 @@ func (l *lockerPool) get() *sharedLocker {
 	return l.current
 }
 
-// reopenIfRefused replaces used if err, an error of it, is a refusal.
+// reopenIfRefused replaces the Locker used if its error err says that access was refused.
 func (l *lockerPool) reopenIfRefused(err error, used *sharedLocker) {
 	if code, _ := exit.CodeOf(err); code != exit.Refused || !l.mayReopen(used) {
 		return
 	}
 	next, err := l.open()
 	if err != nil {
-		return // the refusal is told, and the next one tries again
+		return // the caller reports the refusal, and the next refusal tries again
 	}
 	l.mu.Lock()
 	old := l.current
@@ -72,6 +73,8 @@ func (l *lockerPool) reopenIfRefused(err error, used *sharedLocker) {
 	})
 }
 
+// mayReopen reports whether used is still current and minReopenInterval has passed. If so, it
+// starts the next interval.
 func (l *lockerPool) mayReopen(used *sharedLocker) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -82,7 +85,7 @@ func (l *lockerPool) mayReopen(used *sharedLocker) bool {
 	return true
 }
 
-// close releases what is still held. No COMMAND may run any more.
+// close closes all Lockers, which releases any remaining locks. No COMMAND may be running.
 func (l *lockerPool) close() {
 	l.mu.Lock()
 	current := l.current

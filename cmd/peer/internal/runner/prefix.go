@@ -18,24 +18,24 @@ import (
 const (
 	// maxLine bounds the memory for one stream of a COMMAND, in bytes. A longer line is split.
 	maxLine = 64 << 10
-	// After a COMMAND's end its pipes are read to their end. A process that could not be stopped
-	// may keep them open, so reading also ends after strayWait of silence, or after strayBytes,
-	// the largest size that a user can give a pipe on Linux.
+	// After COMMAND has ended, its pipes are read until EOF. A stray process that could not be
+	// stopped may keep them open, so reading also ends after strayWait without data, or after
+	// strayBytes, the largest pipe buffer that a user can set on Linux.
 	strayWait  = 500 * time.Millisecond
 	strayBytes = 1 << 20
 	// flushWait lets a slow reader take the last lines of a COMMAND before the next one starts.
 	flushWait = 5 * time.Second
 )
 
-// A prefixer copies the output of all COMMANDs of this process, for --prefix-output. A line is one
-// call of Write, and an *os.File does not mix such calls.
+// A prefixer copies the output of all COMMANDs of this process, with a prefix on each line, for
+// --prefix-output. Each line is one Write call, and an *os.File does not interleave such calls.
 type prefixer struct {
 	stdout, stderr io.Writer
 	copying        sync.WaitGroup
 }
 
 func newPrefixer(out *output.Printer) *prefixer {
-	if sameFile(out.Stdout, out.Stderr) { // the kernel would mix long lines of two descriptors
+	if sameFile(out.Stdout, out.Stderr) { // use one descriptor: the kernel would interleave long lines of two
 		return &prefixer{stdout: out.Stderr, stderr: out.Stderr}
 	}
 	return &prefixer{stdout: out.Stdout, stderr: out.Stderr}
@@ -61,8 +61,8 @@ func (p *prefixer) output(lock string) *prefixedOutput {
 	return &prefixedOutput{prefixer: p, prefix: output.Cell(lock) + ": "}
 }
 
-// A prefixedOutput is the standard output and error of a Job. Each run of COMMAND has new pipes,
-// whose end shows that a last line without a newline is complete.
+// A prefixedOutput is the standard output and error of a Job. Each run of COMMAND gets new pipes,
+// so that EOF completes a last line without a newline.
 type prefixedOutput struct {
 	prefixer *prefixer
 	prefix   string
@@ -73,11 +73,11 @@ type prefixedOutput struct {
 }
 
 // open returns the files to which COMMAND writes. They stay the same until close, because a guard
-// that is started ahead has inherited them.
+// process that was started in advance has inherited them.
 func (o *prefixedOutput) open() (stdout, stderr *os.File, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.ended { // a wait that was given up may still try to start a guard
+	if o.ended { // an abandoned wait for the lock may still try to start a guard
 		return nil, nil, os.ErrClosed
 	}
 	if o.pipes == nil {
@@ -95,8 +95,8 @@ func (o *prefixedOutput) open() (stdout, stderr *os.File, err error) {
 	return o.pipes[0].writer, o.pipes[1].writer, nil
 }
 
-// close closes the pipes after COMMAND's end, and returns them. What they hold is still copied.
-// o may be nil.
+// close closes the write ends of the pipes after COMMAND has ended, and returns the pipes. Their
+// buffered data is still copied. o may be nil.
 func (o *prefixedOutput) close() []*linePipe {
 	if o == nil {
 		return nil
@@ -111,7 +111,7 @@ func (o *prefixedOutput) close() []*linePipe {
 	return pipes
 }
 
-// shutdown is close, for good. o may be nil.
+// shutdown is like close, but also makes later calls of open fail. o may be nil.
 func (o *prefixedOutput) shutdown() {
 	if o == nil {
 		return
@@ -122,9 +122,9 @@ func (o *prefixedOutput) shutdown() {
 	o.close()
 }
 
-// flush is close, and waits until the output is written, ctx ends or flushWait is over. So the lines
-// of a restarted COMMAND follow those of the last one, and a blocked output delays no planned stop
-// and keeps no shard without its worker.
+// flush calls close, and waits until the output is written, ctx ends or flushWait has elapsed. The
+// wait keeps the lines of a restarted COMMAND behind the lines of the previous run. Its limits
+// ensure that a blocked output neither delays a planned stop nor leaves a shard without a worker.
 func (o *prefixedOutput) flush(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, flushWait)
 	defer cancel()
@@ -136,7 +136,7 @@ func (o *prefixedOutput) flush(ctx context.Context) {
 	}
 }
 
-// A linePipe is one stream of a COMMAND.
+// A linePipe carries one output stream of a COMMAND.
 type linePipe struct {
 	reader, writer *os.File
 	closed         atomic.Bool
@@ -161,10 +161,11 @@ func (p *prefixer) openPipe(to io.Writer, prefix string) (*linePipe, error) {
 func (p *linePipe) close() {
 	p.writer.Close()
 	p.closed.Store(true)
-	_ = p.reader.SetReadDeadline(time.Now().Add(strayWait)) // for a Read that has begun
+	_ = p.reader.SetReadDeadline(time.Now().Add(strayWait)) // also limits a Read that is already blocked
 }
 
-// Read renews the deadline each time, so that a slow output loses nothing.
+// Read reads from the pipe. After close it renews the deadline on each call, so that a slow
+// destination loses no data.
 func (p *linePipe) Read(b []byte) (int, error) {
 	if !p.closed.Load() {
 		return p.reader.Read(b)
@@ -178,7 +179,7 @@ func (p *linePipe) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// copyLines writes each line of from behind prefix, until from ends or fails.
+// copyLines copies each line of from to to, with prefix in front, until from ends or fails.
 func copyLines(to io.Writer, prefix string, from io.Reader) {
 	lines := bufio.NewScanner(from)
 	lines.Buffer(nil, maxLine+1)

@@ -16,35 +16,37 @@ import (
 const (
 	// reportTimeout bounds one attempt to write a report.
 	reportTimeout = 5 * time.Second
-	// reportRetryWindow is how long the end of a run is tried again. A lost lock is known just when Redis
-	// does not answer.
+	// reportRetryWindow is how long the final report of a run is retried. Retries matter, because a
+	// lock is usually lost exactly when Redis does not answer.
 	reportRetryWindow = 10 * time.Minute
-	// reportRefreshInterval is how often a run that goes on is written again, so that it does not expire.
+	// reportRefreshInterval is how often an ongoing run is written again, so that its record does
+	// not expire.
 	reportRefreshInterval = time.Hour
-	// maxPendingEnds bounds the ends that wait for Redis: two for each shard of the largest election.
+	// maxPendingEnds bounds the final reports that wait for Redis: two for each shard of the
+	// largest election.
 	maxPendingEnds = 2 * api.MaxShards
 )
 
 var (
 	reportBackoff = retry.Backoff{First: time.Second, Max: time.Minute}
-	// flushTimeout bounds the wait for unwritten ends when the process exits. It is part of
-	// closeTimeout. Redis also carries out a write whose answer comes too late.
+	// flushTimeout bounds the wait for pending final reports when the process exits. It is part of
+	// closeTimeout. Redis still performs a write whose answer arrives too late.
 	flushTimeout = exitTimeout(200 * time.Millisecond)
 )
 
-// errNoHistory means that trying again is of no use.
+// errNoHistory means that the history cannot be written, and that retrying will not help.
 var errNoHistory = errors.New("no history is kept")
 
-// A recorder writes runs to the history in the background. It tells nobody of a failure: the
-// history must neither stop a job nor make cron send a mail.
+// A recorder writes the runs of COMMAND to the history in the background. It never reports a
+// failure: the history must neither stop a job nor make cron send a mail.
 type recorder struct {
 	send        func(ctx context.Context, held Hold, r api.RunReport) error
-	lastNumber  atomic.Uint64
-	pendingEnds atomic.Int32 // ends
-	writes      atomic.Uint64
+	lastNumber  atomic.Uint64 // the sequence number of the latest run
+	pendingEnds atomic.Int32  // final reports that are not written yet
+	writes      atomic.Uint64 // successful writes
 	closing     chan struct{}
 
-	mu         sync.Mutex // orders additions to ends before the wait for them
+	mu         sync.Mutex // ensures that no goroutine joins endWriters once close waits for it
 	closed     bool
 	endWriters sync.WaitGroup
 }
@@ -53,7 +55,8 @@ func newRecorder(send func(context.Context, Hold, api.RunReport) error) *recorde
 	return &recorder{send: send, closing: make(chan struct{})}
 }
 
-// A recordedRun is one run of a COMMAND. None of its methods blocks, and those of nil do nothing.
+// A recordedRun is one run of a COMMAND. end and submit never block, and do nothing on a nil
+// receiver.
 type recordedRun struct {
 	recorder    *recorder
 	held        Hold
@@ -67,7 +70,7 @@ type recordedRun struct {
 // begin records that a run has begun. The caller calls end and then submit.
 func (r *recorder) begin(held Hold, kind string) *recordedRun {
 	run := &recordedRun{recorder: r, held: held, kind: kind, number: r.lastNumber.Add(1), began: time.Now(), ended: make(chan struct{})}
-	go run.writeWhileRunning() // ends with the run, or its last attempt
+	go run.writeWhileRunning() // returns once the run has ended and no write is in flight
 	return run
 }
 
@@ -81,8 +84,8 @@ func (run *recordedRun) end(report api.RunReport) {
 	run.finalReport.LastedMS = time.Since(run.began).Milliseconds()
 }
 
-// submit has the end written. It follows the release of the lock, which would otherwise wait behind
-// it for the connection to Redis.
+// submit writes the final report in the background. Call it after releasing the lock, because the
+// release would otherwise wait behind the report for the connection to Redis.
 func (run *recordedRun) submit() {
 	if run == nil {
 		return
@@ -113,6 +116,7 @@ func (run *recordedRun) write(report api.RunReport) error {
 	return err
 }
 
+// writeWhileRunning writes the record of the ongoing run, and refreshes it until the run ends.
 func (run *recordedRun) writeWhileRunning() {
 	for failures := 0; ; {
 		pause := reportRefreshInterval
@@ -128,6 +132,7 @@ func (run *recordedRun) writeWhileRunning() {
 	}
 }
 
+// writeEnd writes the final report, with retries for reportRetryWindow.
 func (run *recordedRun) writeEnd() {
 	giveUp := time.Now().Add(reportRetryWindow)
 	for failures := 0; time.Now().Before(giveUp); failures++ {
@@ -151,7 +156,7 @@ func (r *recorder) written() uint64 {
 	return r.writes.Load()
 }
 
-// close gives the unwritten ends a last chance.
+// close makes a last attempt to write the pending final reports, and waits up to flushTimeout.
 func (r *recorder) close() {
 	r.mu.Lock()
 	if !r.closed {

@@ -9,8 +9,9 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 )
 
-// retryable reports whether to try again after err, which came from COMMAND if it ran, and otherwise
-// from the wait for its lock. It returns false for errors that a person must fix, and after ^C.
+// retryable reports whether to try again after err. If ran is true, err comes from running COMMAND,
+// and otherwise from waiting for its lock. It returns false for errors that the user must fix, and
+// after ^C.
 func retryable(err error, ran bool) bool {
 	code, byCommand := exit.CodeOf(err)
 	if !ran {
@@ -20,7 +21,7 @@ func retryable(err error, ran bool) bool {
 	return !interruptedAtTerminal(err) && !cannotRun
 }
 
-// retryReason returns the reason to run COMMAND again, for a note.
+// retryReason describes err, the reason for a retry, for a message to the user.
 func (j *Job) retryReason(err error) string {
 	if err == nil {
 		return "COMMAND ended with 0"
@@ -28,5 +29,5 @@ func (j *Job) retryReason(err error) string {
 	if code, byCommand := exit.CodeOf(err); byCommand {
 		return fmt.Sprintf("COMMAND ended with %d", code)
 	}
-	return strings.TrimPrefix(err.Error(), j.Out.Name+": ") // a note begins with the name
+	return strings.TrimPrefix(err.Error(), j.Out.Name+": ") // Out.Note adds this prefix itself
 }

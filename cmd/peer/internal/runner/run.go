@@ -21,26 +21,29 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// Control connects a running COMMAND with this process. With the zero Control it gets no signals,
-// and never the terminal.
+// Control connects a running COMMAND to the signals and the terminal of this process. With the zero
+// Control, COMMAND gets neither.
 type Control struct {
-	Signals <-chan os.Signal // are passed on to COMMAND
-	Started func()           // is called when COMMAND runs
+	Signals <-chan os.Signal // signals to forward to COMMAND
+	Started func()           // called once COMMAND has started
 	// Suspend is called when the terminal has stopped COMMAND with s. It calls warn before it
 	// stops this process too. If it is nil, COMMAND does not get the terminal.
 	Suspend func(g *guard.Guard, s syscall.Signal, warn func())
-	// Terminated reports whether this process has got TERM, which COMMAND may get from the same
-	// sender. It may be nil.
+	// Terminated reports whether this process has received SIGTERM, which the same sender may also
+	// have sent to COMMAND. It may be nil.
 	Terminated func() bool
-	// RetryStart reports whether the cause of a failed start may pass. It may be nil.
+	// RetryStart reports whether a failure to start COMMAND is transient. It may be nil.
 	RetryStart func(error) bool
 }
 
-// Run runs COMMAND under held until it ends, the lock is lost, or ctx ends, and releases the lock
-// when nothing of COMMAND is left. When ctx ends, COMMAND gets TERM, and KILL after
-// StopTimeout; the error is then the cause of ctx, unless the lock was lost before. A shard keeps
-// its lock after a COMMAND that has ended by itself or could not be started, and so does any job
-// that is stopped for a restart.
+// Run runs COMMAND under the lock held until COMMAND ends, the lock is lost, or ctx ends. It
+// releases the lock once all processes of COMMAND are gone.
+//
+// When ctx ends, COMMAND gets SIGTERM, and SIGKILL after StopTimeout. Run then returns the cause of
+// ctx, unless the lock was lost first.
+//
+// A shard keeps its lock if COMMAND has ended by itself or could not be started. Any job keeps its
+// lock if it is stopped for a restart.
 func (j *Job) Run(ctx context.Context, held Hold, ctl Control) error {
 	ended := j.unit.Run(ctx, held.Name(), held.Fence())
 	defer ended()
@@ -52,13 +55,16 @@ func (j *Job) Run(ctx context.Context, held Hold, ctl Control) error {
 		j.recordFailedStart(ctx, held, err)
 		return err
 	}
-	defer g.Dismiss() // after the release: until then the guard must release the lock if this process dies
+	// The guard is dismissed only after the release: until then it must release the lock if this
+	// process dies.
+	defer g.Dismiss()
 	run := j.recordRun(held)
 	defer run.submit()
 	lost, late, cancelled := j.supervise(ctx, held, deadlines, g, ctl)
 	res, gerr := g.Result()
+	stoppedByContext := cancelled && (res.Planned || res.Stopped)
 	switch {
-	case cancelled && (res.Planned || res.Stopped):
+	case stoppedByContext:
 		run.end(yieldedReport(context.Cause(ctx)))
 	case lost || res.Stopped:
 		run.end(lostReport(j.lossReason(held, lost, late)))
@@ -66,7 +72,7 @@ func (j *Job) Run(ctx context.Context, held Hold, ctl Control) error {
 		run.end(exitedReport(res, ctl))
 	}
 	j.showKill(res, stopErrorOf(context.Cause(ctx)))
-	if cancelled && (res.Planned || res.Stopped) {
+	if stoppedByContext {
 		cause := context.Cause(ctx)
 		if !stopErrorOf(cause).Restart {
 			_ = j.release(held)
@@ -97,11 +103,14 @@ func (j *Job) Run(ctx context.Context, held Hold, ctl Control) error {
 	return j.commandError(res, gerr)
 }
 
-// lossReason returns why COMMAND was stopped at a loss. lost and late are results of follow.
+// lossReason returns the error for a COMMAND that was stopped because its lock was lost or about to
+// expire. lost and late are the results of supervise.
 func (j *Job) lossReason(held Hold, lost, late bool) error {
 	why := held.Err()
-	// At the deadline the guard itself ends the connection to an agent.
-	if !lost || why == nil || errors.Is(why, lockclient.ErrReleased) || late && errors.Is(why, api.ErrHoldEnded) {
+	// At the deadline the guard itself closes the connection to the agent, so a hold that ends late
+	// is a symptom of the failed renewal.
+	endedByGuard := late && errors.Is(why, api.ErrHoldEnded)
+	if !lost || why == nil || errors.Is(why, lockclient.ErrReleased) || endedByGuard {
 		why = fmt.Errorf("lock %q could not be renewed in time", j.Name)
 		if err := held.RenewErr(); err != nil {
 			why = fmt.Errorf("%w: %w", why, err)
@@ -110,19 +119,20 @@ func (j *Job) lossReason(held Hold, lost, late bool) error {
 	return why
 }
 
-// A start that may pass is tried each startAgainAfter for startAgainFor, under the same lock. That
-// covers the copying of a large binary.
+// A transient failure to start is retried every startRetryInterval for startRetryWindow, under the
+// same lock. The window covers the copying of a large binary.
 const (
 	startRetryInterval = 100 * time.Millisecond
 	startRetryWindow   = 2 * time.Second
 )
 
-// A transientStartError is a failed start whose cause may pass.
+// A transientStartError is a failure to start COMMAND that may go away, as during a deploy.
 type transientStartError struct{ error }
 
 func (e transientStartError) Unwrap() error { return e.error }
 
-// startLocked starts COMMAND under held. It also returns the deadlines that the guard knows.
+// startLocked starts COMMAND under the lock held. It also returns the deadlines that it passed to
+// the guard.
 func (j *Job) startLocked(ctx context.Context, held Hold, ctl Control) (*guard.Guard, lockclient.Deadlines, error) {
 	for end := time.Now().Add(startRetryWindow); ; retry.Sleep(ctx, startRetryInterval) {
 		held.TopUp(ctx)
@@ -145,7 +155,7 @@ func (j *Job) startLocked(ctx context.Context, held Hold, ctl Control) (*guard.G
 	}
 }
 
-// stopErrorOf returns the stop by an election that err is, or the zero value.
+// stopErrorOf returns the elector.StopError that err wraps, or the zero value.
 func stopErrorOf(err error) elector.StopError {
 	if stop, ok := errors.AsType[*elector.StopError](err); ok {
 		return *stop
@@ -153,7 +163,8 @@ func stopErrorOf(err error) elector.StopError {
 	return elector.StopError{}
 }
 
-// stopTimeout returns the time from TERM to KILL while the lock is held, and the flag that sets it.
+// stopTimeout returns the time from SIGTERM to SIGKILL while the lock is held, and the flag that
+// sets it.
 func (j *Job) stopTimeout(stop elector.StopError) (time.Duration, string) {
 	if stop.Hung {
 		return j.Grace, "--grace"
@@ -206,7 +217,7 @@ func (j *Job) runUnlocked(title string, ctl Control) error {
 	return j.commandError(res, err)
 }
 
-// start starts COMMAND under a guard. It completes cfg.
+// start fills in the job's part of cfg, and starts COMMAND under a guard process.
 func (j *Job) start(cfg guard.Config, ctl Control) (*guard.Guard, error) {
 	cfg.Path = j.Path
 	cfg.Args = j.Args
@@ -226,13 +237,16 @@ func (j *Job) start(cfg guard.Config, ctl Control) (*guard.Guard, error) {
 	return g, err
 }
 
-// prepareGuard starts COMMAND's guard in advance. It completes cfg. A shard gets none, so that waiting
-// for it costs no process.
+// prepareGuard fills in the job's part of cfg, and starts COMMAND's guard process in advance. It
+// does nothing for a shard, so that waiting for a shard costs no process.
 func (j *Job) prepareGuard(cfg guard.Config) {
 	if j.isShard {
 		return
 	}
-	cfg.Title, cfg.Env, cfg.Stdin, cfg.Output = j.Name, j.Environ.Public(), j.Stdin, j.Output
+	cfg.Title = j.Name
+	cfg.Env = j.Environ.Public()
+	cfg.Stdin = j.Stdin
+	cfg.Output = j.Output
 	if j.connectOutput(&cfg) == nil { // otherwise start reports the error
 		j.guardAhead.Prepare(cfg)
 	}
@@ -256,10 +270,12 @@ func (j *Job) Close() {
 // commandError returns the error for a COMMAND that has ended, with its exit code.
 func (j *Job) commandError(res guard.Result, err error) error {
 	sig := res.Signal
-	typed := false
+	typed := false // the signal was typed at the terminal
 	if res.Foreground {
-		exitSignal := syscall.Signal(res.Code - 128) // also if COMMAND caught the signal
-		if typed = exitSignal == syscall.SIGINT || exitSignal == syscall.SIGQUIT; typed {
+		// A COMMAND that catches a signal conventionally exits with 128 plus its number.
+		exitSignal := syscall.Signal(res.Code - 128)
+		typed = exitSignal == syscall.SIGINT || exitSignal == syscall.SIGQUIT
+		if typed {
 			sig = exitSignal
 		}
 	}
@@ -280,8 +296,7 @@ func interruptedAtTerminal(err error) bool {
 	return errors.As(err, &ec) && ec.Typed
 }
 
-// startError returns the error for a COMMAND that could not be started, with its exit
-// code.
+// startError returns the error for a COMMAND that could not be started, with its exit code.
 func (j *Job) startError(err error) error {
 	var se *guard.StartError
 	if errors.As(err, &se) {
@@ -313,7 +328,8 @@ func (j *Job) release(held Hold) error {
 	if j.recorder.written() == written {
 		return err
 	}
-	// Redis is slow, and the release has waited behind a report. That must not make it fail.
+	// Redis is slow, and the release was queued behind a write to the history. That write must not
+	// make the release fail, so wait once more.
 	select {
 	case err = <-answer:
 	case <-time.After(timeout):
@@ -321,17 +337,19 @@ func (j *Job) release(held Hold) error {
 	return err
 }
 
-// supervise waits until COMMAND and its descendants have ended. It passes new deadlines and
-// signals to the guard, and stops COMMAND if the lock is lost, which it reports, and
-// whether TERM was due by then. It also stops COMMAND when ctx ends. known are the deadlines
-// that the guard knows.
+// supervise waits until COMMAND and its descendants have ended. It forwards signals and renewed
+// deadlines to the guard, and stops COMMAND if the lock is lost or ctx ends. known contains the
+// deadlines that the guard already has.
+//
+// lost is true if the lock was lost, and late if the deadline for SIGTERM had passed by then.
+// cancelled is true if ctx ended while the lock was still held.
 func (j *Job) supervise(ctx context.Context, held Hold, known lockclient.Deadlines, g *guard.Guard, ctl Control) (lost, late, cancelled bool) {
 	poll := time.NewTimer(j.pollInterval(known, false))
 	defer poll.Stop()
 	lockLost := held.Lost()
 	done := ctx.Done()
 	var killAt time.Time // set when the lock is lost
-	var renewErr error   // of the first renewal, while they fail
+	var renewErr error   // the first error of the current series of failed renewals
 	for {
 		select {
 		case <-g.Done():
@@ -342,7 +360,10 @@ func (j *Job) supervise(ctx context.Context, held Hold, known lockclient.Deadlin
 				g.Extend(d)
 			}
 			poll.Reset(j.pollInterval(known, lost))
-			if err := held.RenewErr(); (renewErr != nil) != (err != nil) {
+			err := held.RenewErr()
+			wasFailing := renewErr != nil
+			isFailing := err != nil
+			if isFailing != wasFailing {
 				if output.IsTerminal(j.Out.Stderr) { // cron would send a mail about a job that succeeds
 					j.showRenewal(renewErr, err)
 				}
@@ -354,7 +375,9 @@ func (j *Job) supervise(ctx context.Context, held Hold, known lockclient.Deadlin
 			timeout, _ := j.stopTimeout(stopErrorOf(context.Cause(ctx)))
 			g.StopWithin(timeout, ctl.Terminated != nil && ctl.Terminated())
 		case <-lockLost:
-			lost, late, lockLost = true, time.Now().After(known.Term), nil
+			lost = true
+			late = time.Now().After(known.Term)
+			lockLost = nil
 			killAt = held.Deadlines(j.Grace).Kill
 			g.Stop(killAt)
 			poll.Reset(j.pollInterval(known, lost))
@@ -377,8 +400,8 @@ func (j *Job) supervise(ctx context.Context, held Hold, known lockclient.Deadlin
 	}
 }
 
-// pollInterval returns when follow looks for a renewal again. One process may have hundreds of
-// shards, so these look often only when the guard's time for TERM is near.
+// pollInterval returns the time until supervise next checks for a renewal. One process may have
+// hundreds of shards, so a shard polls often only when the guard's deadline for SIGTERM is near.
 func (j *Job) pollInterval(known lockclient.Deadlines, lost bool) time.Duration {
 	shortest := min(max(j.TTL/30, 5*time.Millisecond), 100*time.Millisecond)
 	if !j.isShard || lost {
@@ -387,6 +410,6 @@ func (j *Job) pollInterval(known lockclient.Deadlines, lost bool) time.Duration 
 	return max(time.Until(known.Term)/3, shortest)
 }
 
-// killInterval is how often COMMAND is killed while something of it is left. Each time reads all
-// processes of the host.
+// killInterval is the time between two SIGKILLs while processes of COMMAND remain. Each round scans
+// all processes of the host.
 const killInterval = 250 * time.Millisecond

@@ -1,11 +1,12 @@
-// Package runner runs a COMMAND under a lock, in an election, or on changes and events.
+// Package runner runs COMMAND, the program given on peer's command line, under a lock, in an
+// election, or in response to changes and events.
 //
-// Lock, Elect and Watch are the commands with these names; package elector has the rules of Elect.
-// They own the signals
-// and the terminal of the process. Job.Acquire and Job.Run, from which they are built, do not:
-// a process may run many jobs at once, and stop each by its context.
+// Lock, Elect and Watch implement `peer lock`, `peer elect` and `peer watch`. They take over the
+// signals and the terminal of the process. Their building blocks Job.Acquire and Job.Run do not: a
+// process may run many jobs at once, and stop each through its context. Package elector contains
+// the logic of elections, and package guard the helper process that supervises COMMAND.
 //
-// Errors have their exit code, see package exit.
+// Returned errors carry an exit code; see package exit.
 package runner
 
 import (
@@ -24,99 +25,101 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// A Job is a COMMAND, and the lock under which it runs. It serves one attempt at a time, and
-// must not be copied after its first use.
+// A Job is a COMMAND together with the lock under which it runs. It supports one attempt at a time,
+// and must not be copied after its first use.
 type Job struct {
-	Name       string // of the lock
-	Forever    bool   // wait without a limit
-	Wait       time.Duration
+	Name       string        // the name of the lock
+	Forever    bool          // wait for the lock without a time limit
+	Wait       time.Duration // how long to wait for the lock, unless Forever is set
 	TTL        time.Duration
-	AtLeast    time.Duration
-	Slots      int   // the most holders of a semaphore, or 0
-	Shared     bool  // any number of holders
-	OnTimeout  int   // the exit code if the lock is not obtained in time
-	NeedsRedis error // if set, the error where the agent would have to take the lock
-	NoHistory  bool  // record no run
+	AtLeast    time.Duration // the minimum time for which the lock stays held after its grant
+	Slots      int           // the maximum number of holders of a semaphore, or 0
+	Shared     bool          // the lock allows any number of holders
+	OnTimeout  int           // the exit code if the lock is not obtained in time
+	NeedsRedis error         // if set, returned instead of falling back to locking through the agent
+	NoHistory  bool          // do not record the runs in the history
 
-	Path    string // of the executable
+	Path    string // the path of the executable
 	Args    []string
-	Environ environ.List // of this process
-	Env     []string     // in addition to Environ
-	Stdin   *os.File     // nil: that of this process
-	Output  *os.File     // standard output and error; nil: those of this process
-	Grace   time.Duration
-	All     bool // stop all that COMMAND started when it ends, also daemons
+	Environ environ.List  // the environment of this process
+	Env     []string      // variables added to Environ
+	Stdin   *os.File      // if nil, COMMAND inherits standard input
+	Output  *os.File      // standard output and error; if nil, COMMAND inherits them
+	Grace   time.Duration // the time from SIGTERM to SIGKILL when the lock is lost
+	All     bool          // when COMMAND ends, stop all its descendants, including daemons
 
-	// StopTimeout is the time from TERM to KILL in a planned stop. With 0 that is Grace, and a TERM
-	// that is only passed on has no KILL.
+	// StopTimeout is the time from SIGTERM to SIGKILL in a planned stop. If it is 0, Grace applies,
+	// and a SIGTERM that is merely forwarded is never followed by SIGKILL.
 	StopTimeout time.Duration
 
-	Out *output.Printer // for notes; its Name begins errors
+	Out *output.Printer // prints messages to the user; its Name is the prefix of errors
 
-	member  string // the name of this host's member, if others look for it in the queue
-	isShard bool   // one of many in this process: its caller keeps the lock for the next COMMAND
-	elected bool   // a leader or a shard
+	member  string // this member's name, if other candidates look for it in the lock's queue
+	isShard bool   // the job runs one of many shards; the caller keeps the lock for the next run
+	elected bool   // the job runs a leader or a shard of an election
 
-	recorder *recorder // of the Locker that has granted the lock
+	recorder *recorder // writes the run history; comes from the Locker that granted the lock
 
 	unit *sdnotify.Unit // nil unless `peer elect` runs under systemd
 
-	guardAhead guard.Ahead     // starts COMMAND's guard in advance
-	prefixed   *prefixedOutput // replaces Output, unless it is nil
+	guardAhead guard.Ahead     // starts COMMAND's guard process in advance
+	prefixed   *prefixedOutput // if set, replaces Output
 }
 
-// commandName returns the name that others see for COMMAND, without its arguments.
+// commandName returns the base name of COMMAND, which is shown as the holder of the lock.
 func (j *Job) commandName() string { return filepath.Base(j.Args[0]) }
 
-// A Host finds the agent and Redis. A *locate.Locator is one.
+// A Host connects to this host's agent and to Redis. *locate.Locator implements it.
 type Host interface {
 	Client(opts ...api.Option) (*api.Client, error)
-	// Redis returns nil if the agent must take the locks.
+	// Redis returns a direct lock client, or nil if locks must be acquired through the agent.
 	Redis(ctx context.Context, set func(*lockclient.Config)) (*lockclient.Client, error)
-	// UnreadHint says why the agent's address may be another one, or nothing.
+	// UnreadHint returns a hint if the agent's address may be wrong because its settings could not
+	// be read, and otherwise "".
 	UnreadHint() string
 }
 
 // ElectOptions are the options of Elect.
 type ElectOptions struct {
 	Restart bool // retry when COMMAND fails or the lock is lost
-	Yield   bool // on a drained host, lead only while no undrained one waits
-	Shards  int  // 0: one leader
+	Yield   bool // on a drained host, lead only while no undrained candidate waits
+	Shards  int  // 0 elects a single leader
 	OnHUP   OnHUP
 
-	PrefixOutput bool // write each line of COMMAND whole, behind the name of its lock
-	ReadyAtStart bool // systemd need not wait for COMMAND's READY=1
+	PrefixOutput bool // prefix each line of COMMAND's output with the name of its lock
+	ReadyAtStart bool // report readiness to systemd without waiting for COMMAND's READY=1
 
-	Priority int                 // of a leader
-	Service  *api.ElectedService // of which the leader, or each shard, is an instance
-	Check    *elector.Check      // that this process runs itself, to find a COMMAND that hangs
+	Priority int                 // a higher priority displaces a lower one as leader
+	Service  *api.ElectedService // if set, the leader or each shard is an instance of this service
+	Check    *elector.Check      // if set, this process probes COMMAND to detect a hang
 }
 
-// OnHUP says what SIGHUP does to a candidate. With the zero value a leader's COMMAND gets it, and
-// any other candidate ends.
+// OnHUP selects how a candidate handles SIGHUP. With the zero value, a leader forwards it to
+// COMMAND, and any other candidate exits.
 type OnHUP string
 
 // The values of --on-hup.
 const (
 	HUPStops    OnHUP = "stop"    // the candidate ends after a planned stop
-	HUPForwards OnHUP = "forward" // each COMMAND gets it
+	HUPForwards OnHUP = "forward" // the signal is forwarded to each COMMAND
 	HUPRestarts OnHUP = "restart" // the COMMANDs are restarted one by one, under their locks
 )
 
-// WatchOptions says what Watch follows: Members, Events, or else Service.
+// WatchOptions are the options of Watch. It watches Events if set, otherwise Members if set, and
+// otherwise Service.
 type WatchOptions struct {
-	Service string // in any case the title of the guard
+	Service string // the service to watch; in every mode also the guard's process title
 	Query   api.ServicesQuery
 	Members bool
-	Events  []string // names, each once
-	Splay   time.Duration
-	Once    bool
-	Reply   bool // answers to Events have COMMAND's output
+	Events  []string      // event names, without duplicates
+	Splay   time.Duration // the maximum random delay before a run
+	Once    bool          // exit after the first run
+	Reply   bool          // include COMMAND's output in the answer to an event's sender
 
-	Attempts int // failures of COMMAND after which an event is given up; 0: never
+	Attempts int // the number of failed runs after which an event is dropped; 0 is unlimited
 }
 
-// HolderOf converts a holder from package api.
+// HolderOf converts a lock holder of package api to its lockclient form.
 func HolderOf(h *api.LockHolder) lockclient.Holder {
 	if h == nil {
 		return lockclient.Holder{}

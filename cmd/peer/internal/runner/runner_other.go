@@ -11,7 +11,8 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 )
 
-// Only on unix can package guard stop a COMMAND with all its descendants.
+// These stubs refuse to run a COMMAND, because package guard can stop a process with all its
+// descendants only on Unix.
 
 // Lock refuses to run on this system.
 func Lock(_ context.Context, _ Host, j *Job) error { return j.refuse() }

@@ -18,19 +18,21 @@ import (
 	"github.com/peerhq/peer/internal/elector"
 )
 
-// survivedAfter is how long a COMMAND must outlive HUP or QUIT to have taken it for something else
-// than a request to end, such as a reload or a dump of its threads. It is the default of --grace.
+// survivedAfter is how long a COMMAND must outlive SIGHUP or SIGQUIT for the signal to count as
+// handled, for example by a reload or a thread dump, rather than as a request to exit. It equals
+// the default of --grace.
 const survivedAfter = 5 * time.Second
 
-// Signals are the signals that this process receives.
+// Signals catches the signals of this process, and remembers the ones that ask it to exit.
 type Signals struct {
-	received, caught chan os.Signal
-	hups             chan struct{} // has SIGHUP instead of c, if that does not end this process
+	caught   chan os.Signal // filled by package signal
+	received chan os.Signal // the caught signals, after they have been recorded
+	hups     chan struct{}  // gets SIGHUP instead of received, if --on-hup makes it a reload
 
 	mu          sync.Mutex
-	terminating syscall.Signal // the last INT or TERM
-	ambiguous   syscall.Signal // the last HUP or QUIT
-	ambiguousAt time.Time      // of ambiguous
+	terminating syscall.Signal // the last SIGINT or SIGTERM
+	ambiguous   syscall.Signal // the last SIGHUP or SIGQUIT, which may or may not mean "exit"
+	ambiguousAt time.Time      // when ambiguous arrived
 }
 
 // CatchSignals catches the signals that are passed on to COMMAND, until the process ends.
@@ -72,9 +74,10 @@ func (s *Signals) record(sig syscall.Signal, now time.Time) {
 	}
 }
 
-// Asked returns the signal that asks this process to end, or 0, after a COMMAND has ended with err.
-// After such a signal COMMAND must not be started again. INT and TERM always count, because a
-// COMMAND may take any time to stop. HUP and QUIT count unless COMMAND has survived them.
+// Asked returns the signal that has asked this process to exit, or 0. err is the result of the
+// COMMAND that has just ended. After such a signal COMMAND must not be started again. SIGINT and
+// SIGTERM always count, because a COMMAND may take any time to stop. SIGHUP and SIGQUIT count
+// unless COMMAND has survived them.
 func (s *Signals) Asked(err error) syscall.Signal {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,7 +94,7 @@ func (s *Signals) Asked(err error) syscall.Signal {
 	return 0
 }
 
-// terminated reports whether this process has got TERM.
+// terminated reports whether this process has received SIGTERM.
 func (s *Signals) terminated() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -111,12 +114,13 @@ func (s *Signals) Foreground() Control {
 	}
 }
 
+// isTerminating reports whether s is a signal that asks a process to exit.
 func isTerminating(s os.Signal) bool {
 	return slices.Contains([]os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT}, s)
 }
 
-// interruptsWait reports whether s ends a wait during which no COMMAND runs. After the first
-// COMMAND this process still catches ^Z, and must stop its job.
+// interruptsWait reports whether s interrupts a wait during which no COMMAND runs. It also suspends
+// the process group on ^Z, because this process keeps catching SIGTSTP after its first COMMAND.
 func interruptsWait(s os.Signal) bool {
 	if s == syscall.SIGTSTP && hasShell() {
 		_ = syscall.Kill(0, syscall.SIGSTOP)
@@ -124,7 +128,7 @@ func interruptsWait(s os.Signal) bool {
 	return isTerminating(s)
 }
 
-// sleepUnlessSignaled waits for d, or until a signal that ends this process, which it returns. It
+// sleepUnlessSignaled sleeps for d and returns 0, or returns early with a terminating signal. It
 // ignores other signals.
 func sleepUnlessSignaled(sigs <-chan os.Signal, d time.Duration) syscall.Signal {
 	t := time.NewTimer(d)
@@ -141,13 +145,15 @@ func sleepUnlessSignaled(sigs <-chan os.Signal, d time.Duration) syscall.Signal 
 	}
 }
 
-// EndBy ends this process by s, one of those that ends accepts. After ^C the shell that
-// runs a script ends the script only if the interrupted program dies of the signal, and
-// systemd takes an exit code of 143 for a failure, but not a death by SIGTERM. If typed is
-// true, COMMAND had the terminal, so the rest of this process's job gets the signal only
-// now.
+// EndBy kills this process with s, if s is a terminating signal. An exit code would not do: after
+// ^C, a shell aborts a script only if the interrupted program dies of the signal, and systemd
+// treats the exit code 143 as a failure, but not a death by SIGTERM.
+//
+// typed is true if the signal was typed while COMMAND had the terminal. The rest of this process
+// group has then not seen the signal yet, and gets it too.
 func EndBy(s syscall.Signal, typed bool) {
-	if !isTerminating(s) || s == syscall.SIGQUIT && !typed || os.Getpid() == 1 { // the kernel protects process 1
+	untypedQuit := s == syscall.SIGQUIT && !typed
+	if !isTerminating(s) || untypedQuit || os.Getpid() == 1 { // the kernel protects process 1
 		return
 	}
 	if s == syscall.SIGQUIT {
@@ -161,14 +167,14 @@ func EndBy(s syscall.Signal, typed bool) {
 	}
 	_ = syscall.Kill(pid, s)
 	if !signal.Ignored(s) {
-		time.Sleep(time.Second) // it arrives at once, but maybe at another thread
+		time.Sleep(time.Second) // the signal is sent at once, but another thread may handle it
 	}
 }
 
-// suspendJob calls first and stops this process with the rest of its job, because the
-// terminal has stopped COMMAND with s (^Z). The shell waits for all of them, such as the
-// script that runs this process. If no shell could continue the job, stopJob continues
-// COMMAND instead.
+// suspendJob calls warn and then suspends this whole process group (the shell's job), because the
+// terminal has stopped COMMAND with s (^Z). The shell waits until every process of the job has
+// stopped, including a script that runs this process. If no shell could resume the job, suspendJob
+// resumes COMMAND instead.
 func suspendJob(g *guard.Guard, s syscall.Signal, warn func()) {
 	if !hasShell() {
 		g.Signal(syscall.SIGCONT)
@@ -177,14 +183,15 @@ func suspendJob(g *guard.Guard, s syscall.Signal, warn func()) {
 	warn()
 	stop := syscall.SIGSTOP
 	if s != syscall.SIGTSTP {
-		stop = syscall.SIGTTIN // COMMAND needs the terminal: spare those that ignore this, such as timeout
+		// COMMAND needs the terminal. SIGTTIN spares processes that ignore it, such as timeout.
+		stop = syscall.SIGTTIN
 	}
-	_ = syscall.Kill(0, stop) // all at once, because the shell continues them at once
+	_ = syscall.Kill(0, stop) // the whole group at once, because the shell resumes it at once
 }
 
-// hasShell reports whether a shell can continue this process after ^Z. None can if the
-// parent process is in another session, or if the job is the session's first, as with
-// `ssh -t HOST SCRIPT`.
+// hasShell reports whether a shell can resume this process after ^Z. There is no such shell if the
+// parent process is in another session, or if this process group leads the session, as with `ssh -t
+// HOST SCRIPT`.
 func hasShell() bool {
 	session, err := unix.Getsid(0)
 	parentSession, perr := unix.Getsid(os.Getppid())

@@ -16,7 +16,7 @@ import (
 	"github.com/peerhq/peer/internal/retry"
 )
 
-// watcher is a running `peer watch`.
+// watcher is the state of a running `peer watch`.
 type watcher struct {
 	WatchOptions
 	job      *Job
@@ -26,7 +26,8 @@ type watcher struct {
 	sigs     *Signals
 }
 
-// Watch is `peer watch`: it runs COMMAND for each change or event, under a lock if j has a Name.
+// Watch implements `peer watch`: it runs COMMAND for each change or event, under a lock if j has a
+// Name.
 func Watch(ctx context.Context, host Host, j *Job, o WatchOptions) error {
 	w := &watcher{WatchOptions: o, job: j, host: host, sigs: CatchSignals()}
 	c, err := host.Client()
@@ -44,13 +45,15 @@ func Watch(ctx context.Context, host Host, j *Job, o WatchOptions) error {
 	return w.run(ctx)
 }
 
-// run runs COMMAND for each new state.
+// run runs COMMAND for each new trigger (a changed snapshot or an event), and retries failed runs.
 func (w *watcher) run(ctx context.Context) error {
-	handledKey := "" // key of the state for which COMMAND has succeeded
+	handledKey := "" // the key of the last trigger that needs no further run
 	failures := 0
-	runs := 0 // of COMMAND for this state; a failed wait for the lock is no run
+	runs := 0 // runs of COMMAND for the current trigger; a failed wait for the lock does not count
 	var retryTimer <-chan time.Time
-	for first := len(w.Events) == 0; ; { // an event does not count as the first run: it may come much later
+	// The first run is not delayed, and a permanent error in it ends the watch. An event never
+	// counts as the first run, because it may come much later.
+	for first := len(w.Events) == 0; ; {
 		select {
 		case <-w.triggers.changed:
 		case <-retryTimer:
@@ -63,7 +66,7 @@ func (w *watcher) run(ctx context.Context) error {
 			continue
 		}
 		if current := w.triggers.next().key; current == handledKey || current == "" {
-			continue // it changed back, or COMMAND has run for it already
+			continue // the snapshot has changed back, or COMMAND has already run for it
 		}
 		if !first && w.Splay > 0 {
 			if s := sleepUnlessSignaled(w.sigs.received, rand.N(w.Splay)); s != 0 {
@@ -74,7 +77,7 @@ func (w *watcher) run(ctx context.Context) error {
 		if ran {
 			runs++
 		}
-		senderDecides := ran && current.handler != nil // it knows of the failure
+		senderDecides := ran && current.handler != nil // the sender has been told the result, and may resend
 		exhausted := w.Attempts > 0 && runs >= w.Attempts
 		switch s := w.sigs.Asked(err); {
 		case w.Once, interruptedAtTerminal(err):
@@ -100,8 +103,9 @@ func (w *watcher) run(ctx context.Context) error {
 			if n := w.triggers.waiting(); n > 0 && ran && w.Attempts == 0 {
 				w.job.Out.Note("events that wait behind the failing event %s: %d; with --attempts N it would be given up", current.key, n)
 			}
-			// After a failure even an unchanged state needs another run.
-			handledKey, retryTimer = "", time.After(pause)
+			// After a failure even an unchanged trigger needs another run.
+			handledKey = ""
+			retryTimer = time.After(pause)
 			failures++
 		}
 		first = first && !ran
@@ -111,9 +115,9 @@ func (w *watcher) run(ctx context.Context) error {
 // watchBackoff is the pause after COMMAND has failed.
 var watchBackoff = retry.Backoff{First: time.Second, Max: time.Minute}
 
-// attempt runs COMMAND with the newest state, unless its key is known, and holds the lock
-// meanwhile if there is one. It answers a sender that waits, and returns the state and whether
-// COMMAND has run.
+// attempt runs COMMAND for the next trigger, unless its key is handledKey. It holds the lock during
+// the run, if there is one, and answers an event's sender that is waiting. It returns the trigger
+// and whether COMMAND has run.
 func (w *watcher) attempt(ctx context.Context, handledKey string) (current trigger, ran bool, err error) {
 	reapDaemons()
 	j := w.job
@@ -180,7 +184,7 @@ func reapDaemons() {
 	}
 }
 
-// stdinPipe is the pipe from which COMMAND reads a state.
+// stdinPipe is the pipe from which COMMAND reads the body of a trigger.
 type stdinPipe struct {
 	r, w    *os.File
 	writers sync.WaitGroup
@@ -194,7 +198,7 @@ func openStdinPipe() (*stdinPipe, error) {
 	return &stdinPipe{r: r, w: w}, nil
 }
 
-// feed writes body and then ends the input.
+// feed writes body in the background, and then closes the write end.
 func (in *stdinPipe) feed(body []byte) {
 	in.writers.Go(func() {
 		_, _ = in.w.Write(body) // COMMAND need not read it

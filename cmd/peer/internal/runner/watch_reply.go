@@ -12,16 +12,17 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// daemonWait is how long after COMMAND's end its output is read for the answer, if a daemon
-// that it has started keeps the pipe open.
+// daemonWait is how long COMMAND's output is still read after COMMAND has ended, in case a daemon
+// that it started keeps the pipe open.
 const daemonWait = 500 * time.Millisecond
 
-// replyCapture is the pipe to which COMMAND writes its output. All of it is passed on, until the last
-// writer has ended, and the beginning is kept for the answer.
+// A replyCapture captures COMMAND's output for `peer watch --reply`. It copies all output to dest
+// until the last writer has closed the pipe, and keeps the beginning as the reply to the event's
+// sender.
 type replyCapture struct {
-	w     *os.File
+	w     *os.File // the write end of the pipe, for COMMAND
 	dest  io.Writer
-	ended chan struct{}
+	ended chan struct{} // closed when the copying has finished
 
 	mu       sync.Mutex
 	captured []byte
@@ -41,7 +42,8 @@ func openReplyCapture(to io.Writer) (*replyCapture, error) {
 	return rp, nil
 }
 
-// Write keeps somewhat more than api.MaxOutput, from which the agent sees that it has to cut.
+// Write captures slightly more than api.MaxOutput, so that the agent notices that it must truncate
+// the reply.
 func (rp *replyCapture) Write(b []byte) (int, error) {
 	rp.mu.Lock()
 	if len(rp.captured) <= api.MaxOutput {
@@ -52,7 +54,7 @@ func (rp *replyCapture) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// close returns the output. It must be called when COMMAND has ended.
+// close returns the captured output. It must be called after COMMAND has ended.
 func (rp *replyCapture) close() []byte {
 	rp.w.Close()
 	select {

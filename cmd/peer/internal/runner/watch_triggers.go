@@ -17,29 +17,31 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
-// joinWait is how long an agent at the start may take to join: --once then fails, and
-// without it a message says so.
+// joinWait is how long a watch waits at its start for the agent to join the cluster. After that
+// --once fails, and any other watch prints a message and keeps waiting.
 const joinWait = 10 * time.Second
 
-// statusRetryInterval is the pause before an agent that did not answer is asked for events again.
+// statusRetryInterval is the pause before a failed request for the agent's status is retried.
 const statusRetryInterval = time.Second
 
-// trigger is the input of one run of COMMAND: a list at one time, or an event.
+// A trigger is the input of one run of COMMAND: a snapshot of the members or of a service's
+// instances, or an event.
 type trigger struct {
-	key  string // COMMAND is run again only if it changes
-	body []byte // its standard input
+	key  string // identifies the trigger; COMMAND runs again only if the key changes
+	body []byte // COMMAND's standard input
 	env  []string
 
-	handler *api.Handler // of an event whose sender waits for an answer, else nil
+	handler *api.Handler // set for an event whose sender waits for an answer
 }
 
 // maxQueuedEvents is how many events may wait for COMMAND.
 const maxQueuedEvents = 64
 
-// triggerQueue follows a list or events, with its own goroutine. stop ends it.
+// A triggerQueue watches the agent in its own goroutine, and queues the triggers for COMMAND. stop
+// ends the goroutine.
 type triggerQueue struct {
-	changed chan struct{} // signals that newest has changed; capacity 1
-	failed  chan error    // receives the error if the agent refuses, or with --once does not answer
+	changed chan struct{} // signals that the result of next has changed; capacity 1
+	failed  chan error    // receives the error that ends the watch; see follow
 
 	host       Host
 	out        *output.Printer
@@ -48,18 +50,18 @@ type triggerQueue struct {
 	ended      chan struct{} // closed when the goroutine ends
 
 	mu            sync.Mutex
-	agentAnswered bool      // the agent has answered
-	queue         []trigger // of a list only the newest; of events all that wait for COMMAND
-	recentKeys    []string  // of the last events, to detect duplicates
+	agentAnswered bool      // the agent has answered at least once
+	queue         []trigger // the newest snapshot, or all events that wait for COMMAND
+	recentKeys    []string  // the keys of recent events, to detect duplicates
 }
 
-// agentStatus is the last reported state of the agent.
+// agentStatus is the agent's condition as reported to the user.
 type agentStatus int
 
 const (
 	agentHealthy agentStatus = iota
 	agentUnreachable
-	agentUnsettled
+	agentUnsettled // the agent answers, but has not finished joining the cluster
 )
 
 func startTriggerQueue(ctx context.Context, host Host, c *api.Client, out *output.Printer, o WatchOptions) *triggerQueue {
@@ -77,7 +79,7 @@ func (q *triggerQueue) stop() {
 	<-q.ended
 }
 
-// next returns the state for the next run of COMMAND, or the zero state.
+// next returns the trigger for the next run of COMMAND, or the zero trigger.
 func (q *triggerQueue) next() trigger {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -94,7 +96,7 @@ func (q *triggerQueue) waiting() int {
 	return max(len(q.queue)-1, 0)
 }
 
-// put replaces the state of the list.
+// put replaces the queued snapshot, and wakes the watcher if the key has changed.
 func (q *triggerQueue) put(t trigger) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -106,15 +108,17 @@ func (q *triggerQueue) put(t trigger) {
 	}
 }
 
-// add queues an event, unless it is past or a duplicate: after a restart an agent repeats
-// the last events. It reports whether COMMAND will never run for it.
+// add queues an event, unless it is past (sent before the watch began) or a duplicate: after a
+// restart an agent repeats its last events. skipped is true if the event is new but COMMAND will
+// never run for it.
 func (q *triggerQueue) add(t trigger, past bool) (skipped bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if slices.Contains(q.recentKeys, t.key) {
 		return false
 	}
-	if q.recentKeys = append(q.recentKeys, t.key); len(q.recentKeys) > 4*maxQueuedEvents {
+	q.recentKeys = append(q.recentKeys, t.key)
+	if len(q.recentKeys) > 4*maxQueuedEvents {
 		q.recentKeys = slices.Delete(q.recentKeys, 0, maxQueuedEvents)
 	}
 	if past {
@@ -124,20 +128,22 @@ func (q *triggerQueue) add(t trigger, past bool) (skipped bool) {
 		q.out.Note("%d events wait for COMMAND: event %s is dropped", maxQueuedEvents, t.key)
 		return true
 	}
-	if q.queue = append(q.queue, t); len(q.queue) == 1 { // otherwise done wakes, or a retry is due
+	q.queue = append(q.queue, t)
+	if len(q.queue) == 1 { // otherwise done wakes the watcher, or a retry is pending
 		q.wake()
 	}
 	return false
 }
 
-// done removes the event with that key from the queue after its last run.
+// done removes the event with this key from the queue after its last run. A snapshot stays queued.
 func (q *triggerQueue) done(key string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.recentKeys) == 0 || q.queue[0].key != key {
 		return
 	}
-	if q.queue = q.queue[1:]; len(q.queue) > 0 {
+	q.queue = q.queue[1:]
+	if len(q.queue) > 0 {
 		q.wake()
 	}
 }
@@ -155,8 +161,9 @@ func (q *triggerQueue) answered() bool {
 	return q.agentAnswered
 }
 
-// follow updates the states until ctx is done. An agent that does not answer is an error
-// only with --once, and before the first state; one that refuses is always an error.
+// follow fills the queue until ctx ends or an error is fatal. A refusal by the agent is always
+// fatal. Other errors are fatal only before the first answer: all of them with --once, and
+// otherwise the errors that waiting cannot fix.
 func (q *triggerQueue) follow(ctx context.Context, c *api.Client, o WatchOptions) {
 	began := time.Now()
 	var last error
@@ -167,13 +174,15 @@ func (q *triggerQueue) follow(ctx context.Context, c *api.Client, o WatchOptions
 		last = err
 		settling := errors.Is(err, api.ErrUnsettled)
 		code, _ := exit.CodeOf(err)
+		transient := settling || code == exit.Unavailable
+		fatalAtStart := o.Once || !transient
 		switch {
 		case err == nil:
 			q.reportStatus(agentHealthy, nil)
 		case ctx.Err() != nil:
 			return
 		case !q.answered() && settling && time.Since(began) < joinWait:
-		case code == exit.Refused, !q.answered() && (o.Once || !settling && code != exit.Unavailable):
+		case code == exit.Refused, !q.answered() && fatalAtStart:
 			q.failed <- err
 			return
 		case settling:
@@ -187,7 +196,7 @@ func (q *triggerQueue) follow(ctx context.Context, c *api.Client, o WatchOptions
 	}
 }
 
-// reportStatus prints a change of the agent's state.
+// reportStatus tells the user if the agent's status has changed.
 func (q *triggerQueue) reportStatus(status agentStatus, why error) {
 	if status == q.lastStatus {
 		return
@@ -206,13 +215,14 @@ func (q *triggerQueue) reportStatus(status agentStatus, why error) {
 	}
 }
 
-// source yields a function for each list or event that adds it to the states. Until the agent
-// has answered, it looks for its address again after each error: only a running agent shows
-// which socket it has.
+// source yields, for each snapshot or event, a function that adds it to the queue. Until the agent
+// has answered, source looks up the agent's address again after each error, because only a running
+// agent reveals which socket it uses.
 func (q *triggerQueue) source(ctx context.Context, c *api.Client, o WatchOptions) iter.Seq2[func(*triggerQueue) error, error] {
 	return func(yield func(func(*triggerQueue) error, error) bool) {
 		start := time.Now()
-		for waited, moved := false, true; moved; waited = true {
+		moved := true // the agent's address has changed
+		for waited := false; moved; waited = true {
 			moved = false
 			for apply, err := range sourceAt(ctx, c, o, start, waited) {
 				if !yield(apply, err) {
@@ -231,7 +241,8 @@ func (q *triggerQueue) source(ctx context.Context, c *api.Client, o WatchOptions
 	}
 }
 
-// sourceAt is source for one address. waited is true if no agent answered at start.
+// sourceAt is like source, for one agent address. waited is true if no agent answered at the time
+// start.
 func sourceAt(ctx context.Context, c *api.Client, o WatchOptions, start time.Time, waited bool) iter.Seq2[func(*triggerQueue) error, error] {
 	return func(yield func(func(*triggerQueue) error, error) bool) {
 		switch {
@@ -245,7 +256,9 @@ func sourceAt(ctx context.Context, c *api.Client, o WatchOptions, start time.Tim
 			}
 		default:
 			for g, err := range c.FollowService(ctx, o.Service, o.Query, api.FollowOptions{}) {
-				g.Since, g.Nodes = 0, nil // COMMAND reads all instances
+				// COMMAND always reads all instances, so clear the fields that describe a delta.
+				g.Since = 0
+				g.Nodes = nil
 				if !yield(func(q *triggerQueue) error { return q.putService(g) }, err) {
 					return
 				}
@@ -254,9 +267,9 @@ func sourceAt(ctx context.Context, c *api.Client, o WatchOptions, start time.Tim
 	}
 }
 
-// followEvents yields the events with these names. Those that were sent before the start are
-// marked as past: those that the agent knew then, and those that are older than start.
-// An agent learns of older events when it joins the cluster.
+// followEvents yields the events with these names. Events sent before the watch began are marked as
+// past: the events that the agent already had then, and any event older than start. An agent learns
+// of such older events when it joins the cluster.
 func followEvents(ctx context.Context, c *api.Client, names []string, start time.Time, waited bool, yield func(func(*triggerQueue) error, error) bool) {
 	markAnswered := func(q *triggerQueue) error {
 		q.mu.Lock()
@@ -301,10 +314,11 @@ func followEvents(ctx context.Context, c *api.Client, names []string, start time
 				handler := handlers[e.User.Name]
 				known := e.Instance == last.Instance && e.Seq <= last.Seq
 				age := time.Duration(e.User.AgeMS) * time.Millisecond
-				if known { // for later events the clock may have been set back since
+				if known { // not for later events: the clock may have been set back since
 					age += max(status.AsOf.Sub(e.At), 0)
 				}
-				past := known && !waited || age > time.Since(start)
+				knownAtStart := known && !waited
+				past := knownAtStart || age > time.Since(start)
 				t := trigger{key: e.User.ID, body: []byte(e.User.Payload), env: []string{
 					"PEER_EVENT_ID=" + e.User.ID, "PEER_EVENT_NAME=" + e.User.Name, "PEER_EVENT_FROM=" + e.Member.Name,
 				}}
@@ -312,7 +326,7 @@ func followEvents(ctx context.Context, c *api.Client, names []string, start time
 					t.handler = handler
 				}
 				if q.add(t, past) && t.handler != nil && !known {
-					_ = handler.Answer(ctx, t.key, -1, nil) // else the sender waits in vain
+					_ = handler.Answer(ctx, t.key, -1, nil) // otherwise the sender waits in vain
 				}
 			}
 			return nil
@@ -323,7 +337,8 @@ func followEvents(ctx context.Context, c *api.Client, names []string, start time
 	}
 }
 
-// putService puts g. Changes of loads, round-trip times and check results are ignored.
+// putService queues a snapshot of a service. Changes of loads, round-trip times and check results
+// do not trigger a run.
 func (q *triggerQueue) putService(g api.ServiceGroup) error {
 	live := 0
 	significant := make([]api.ServiceInstance, len(g.Instances))
@@ -339,7 +354,8 @@ func (q *triggerQueue) putService(g api.ServiceGroup) error {
 	return q.putList(g, significant, "PEER_WATCH_SERVICE="+g.Name, fmt.Sprintf("PEER_WATCH_LIVE=%d", live))
 }
 
-// putMembers puts m. Changes of heartbeats and round-trip times are ignored.
+// putMembers queues a snapshot of the members. Changes of heartbeats and round-trip times do not
+// trigger a run.
 func (q *triggerQueue) putMembers(m api.Members) error {
 	live := 0
 	significant := make([]api.Member, len(m.Members))
@@ -355,7 +371,8 @@ func (q *triggerQueue) putMembers(m api.Members) error {
 	return q.putList(m, significant, fmt.Sprintf("PEER_WATCH_LIVE=%d", live))
 }
 
-// putList puts doc. The state counts as changed when matters changes.
+// putList queues doc, as JSON, for COMMAND's standard input. Only a change of significant triggers
+// a run.
 func (q *triggerQueue) putList(doc, significant any, env ...string) error {
 	body, err := json.Marshal(doc)
 	if err != nil {
