@@ -373,7 +373,7 @@ func (c *Checker) notifyChange(chk *check, health, output string) {
 }
 
 func (c *Checker) log(chk *check, health, output string) {
-	c.cfg.Logger.Info("health of a service", "service", chk.name, "check", chk.spec.Kind(), "state", health, "cause", output)
+	c.cfg.Logger.Info("health check result", "service", chk.name, "check", chk.spec.Kind(), "state", health, "cause", output)
 }
 
 // observe applies a result, with Rise and Fall, and reports whether the health changed.

@@ -45,7 +45,7 @@ func (c *Candidate) startPosters() {
 		onError: func(err error) {
 			if reason := c.cfg.Describe(err); reason != lastError {
 				lastError = reason
-				c.enqueueNote(rules.None, "its priority has no effect, retrying: "+reason)
+				c.enqueueNote(rules.None, "failed to publish this candidate's priority, so it has no effect; retrying: "+reason)
 			}
 		},
 		changed: make(chan struct{}, 1),

@@ -75,7 +75,7 @@ func Elect(ctx context.Context, host Host, j *Job, o ElectOptions) error {
 func (j *Job) connectSystemd(o ElectOptions) {
 	unit, err := sdnotify.Start(j.Environ, sdnotify.Config{Election: j.Name, Shards: o.Shards, ReadyAtStart: o.ReadyAtStart})
 	if err != nil {
-		j.Out.Note("systemd hears COMMAND only with NotifyAccess=all: %v", err)
+		j.Out.Note("failed to relay COMMAND's notifications, so systemd gets them only with NotifyAccess=all: %v", err)
 	}
 	j.unit = unit
 	j.Environ = unit.Environ(j.Environ)

@@ -167,7 +167,7 @@ func (w *watcher) attempt(ctx context.Context, handledKey string) (current trigg
 			code, _ = exit.CodeOf(err)
 		}
 		if err := current.handler.Answer(ctx, current.key, code, out); err != nil {
-			j.Out.Note("event %s is not answered: %v", current.key, err)
+			j.Out.Note("failed to answer the sender of event %s: %v", current.key, err)
 		}
 	}
 	return current, true, err
