@@ -14,8 +14,8 @@ func TestNoWarningAboutAnEarlierLoopbackAddress(t *testing.T) {
 		c := newCluster(Config{}.withDefaults(), nil)
 		c.session.Store(&session{addr: netip.MustParseAddrPort("10.0.0.1:7946")})
 		rec := core.Rec{Name: "late", State: state, Addr: netip.MustParseAddrPort("127.0.0.1:7946"), WireMin: wire.MinVersion, WireMax: wire.MaxVersion}
-		if kept := c.receiver.usable([]core.Rec{rec}); len(kept) > 0 || len(c.receiver.refusals) != warnings {
-			t.Errorf("%v: kept %v, warned %v, want %d warnings", state, kept, c.receiver.refusals, warnings)
+		if kept := c.receiver.filterUsable([]core.Rec{rec}); len(kept) > 0 || len(c.receiver.addrWarnings) != warnings {
+			t.Errorf("%v: kept %v, warned %v, want %d warnings", state, kept, c.receiver.addrWarnings, warnings)
 		}
 	}
 }

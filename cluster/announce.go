@@ -9,7 +9,7 @@ import (
 // announcer changes the record of this peer. Only the owner of the core uses its fields.
 type announcer struct {
 	*env
-	owner     *owner
+	loop      *coreLoop
 	publisher *publisher
 
 	calls userevent.Outgoing
@@ -40,44 +40,44 @@ func (c *Cluster) SetDraining(draining bool, reason string) error {
 // announce changes this peer's own record and sends it to everybody. It returns when the
 // own View shows the change.
 func (an *announcer) announce(change func(*record)) (err error) {
-	if !an.owner.ask(func(*core.Core) { err = an.amend(change) }) {
+	if !an.loop.exec(func(*core.Core) { err = an.updateRecord(change) }) {
 		return ErrClosed
 	}
 	return err
 }
 
-// amend is announce for the goroutine that owns the core.
-func (an *announcer) amend(change func(*record)) error {
-	i, _ := an.owner.core.Shown(an.owner.core.Self())
-	r, _ := i.Data.(record)
-	calls := len(r.Calls)
+// updateRecord is announce for the goroutine that owns the core.
+func (an *announcer) updateRecord(change func(*record)) error {
+	info, _ := an.loop.core.Shown(an.loop.core.Self())
+	r, _ := info.Data.(record)
+	callsBefore := len(r.Calls)
 	change(&r)
 	r = r.clone()
 	if err := r.validate(); err != nil {
 		return err
 	}
 	body, err := encodeRecord(r)
-	if err != nil && len(r.Calls) <= calls {
+	if err != nil && len(r.Calls) <= callsBefore {
 		r.Calls = nil // all who were here have them
 		body, err = encodeRecord(r)
 	}
 	if err != nil {
 		return err
 	}
-	an.owner.carryOut(an.owner.core.Step(an.now(), core.SetRecord{Body: body, Data: r, Patch: records.Change(i.Body, body)}))
+	an.loop.apply(an.loop.core.Step(an.now(), core.SetRecord{Body: body, Data: r, Patch: records.Change(info.Body, body)}))
 	an.publisher.publishNow()
 	return nil
 }
 
 // newRecordServer returns the server for the records in the core of o.
-func newRecordServer(o *owner) *records.Server {
+func newRecordServer(lp *coreLoop) *records.Server {
 	return records.NewServer(records.Config{
-		Read:  func(f func(records.Table)) { o.ask(func(k *core.Core) { f(k) }) },
-		Spawn: func(f func()) { o.spawn(f) },
-		Send:  func(to core.Rec, frame []byte) { o.sender.out.send([]destination{destinationOf(to)}, frame) },
+		Read:  func(f func(records.Table)) { lp.exec(func(k *core.Core) { f(k) }) },
+		Spawn: func(f func()) { lp.spawn(f) },
+		Send:  func(to core.Rec, frame []byte) { lp.sender.outbox.send([]destination{destinationOf(to)}, frame) },
 		Stream: func(to core.Rec, frame []byte) {
-			if err := o.session.Load().ml.SendReliable(destinationOf(to).node(), frame); err != nil {
-				o.logger.Debug("answer for a record", "member", to.Name, "addr", to.Addr.String(), "err", err)
+			if err := lp.session.Load().ml.SendReliable(destinationOf(to).node(), frame); err != nil {
+				lp.logger.Debug("answer for a record", "member", to.Name, "addr", to.Addr.String(), "err", err)
 			}
 		},
 	})

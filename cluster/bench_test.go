@@ -46,7 +46,7 @@ func benchEvents(b *testing.B, together int) {
 				rec.State = core.Alive
 				rec.Cause = core.NoCause
 			}
-			c.owner.handle(input{in: core.News{From: rec.ID, Recs: []core.Rec{*rec}}})
+			c.loop.handle(task{input: core.News{From: rec.ID, Recs: []core.Rec{*rec}}})
 			if k++; k%together == 0 {
 				c.settle()
 				c.publisher.queue = c.publisher.queue[:0]
@@ -69,14 +69,14 @@ func BenchmarkHealth(b *testing.B) {
 		critical, _ := encodeRecord(record{Services: services})
 		patches := [2][]byte{records.Change(critical, passing), records.Change(passing, critical)}
 		number := uint64(2)
-		c.receiver.urgent(wire.RecordFrame(id, number, passing))
+		c.receiver.handleUrgent(wire.RecordFrame(id, number, passing))
 		for b.Loop() {
 			number++
-			c.receiver.urgent(wire.NumberFrame(core.Number{Peer: id, Number: number}, patches[number%2]))
+			c.receiver.handleUrgent(wire.NumberFrame(core.Number{Peer: id, Number: number}, patches[number%2]))
 			c.settle()
 			c.publisher.queue = c.publisher.queue[:0]
 		}
-		if held, _ := c.owner.core.Body(id); held != number {
+		if held, _ := c.loop.core.Body(id); held != number {
 			b.Fatalf("record %d, want %d", held, number)
 		}
 	})
@@ -88,7 +88,7 @@ func BenchmarkOneJoin(b *testing.B) {
 		c := stillOf(b, n)
 		for b.Loop() {
 			rec := stillRec(n)
-			c.owner.step(core.News{From: rec.ID, Recs: []core.Rec{rec}})
+			c.loop.step(core.News{From: rec.ID, Recs: []core.Rec{rec}})
 			c.settle()
 			n++
 			c.publisher.queue = c.publisher.queue[:0]
@@ -167,7 +167,7 @@ func BenchmarkDigest(b *testing.B) {
 			for i := range beats {
 				beats[i].Count++
 			}
-			c.owner.step(core.Ack{Peer: core.ID(stillID(1)), Hash: c.owner.core.Hash(), Beats: beats})
+			c.loop.step(core.Ack{Peer: core.ID(stillID(1)), Hash: c.loop.core.Hash(), Beats: beats})
 			c.settle()
 		}
 	})

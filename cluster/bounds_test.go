@@ -13,10 +13,10 @@ func TestEventsBehindABlockedCallbackAreBounded(t *testing.T) {
 	for len(pb.queue)+len(pb.pending) < maxEvents+7 {
 		pb.emit(Event{Type: Updated, Member: self, Before: self})
 	}
-	pb.changed = append(pb.changed, key{self.Name, self.Instance})
+	pb.changed = append(pb.changed, memberKey{self.Name, self.Instance})
 	c.settle()
-	if len(pb.queue) != maxEvents || pb.lost.Load() != 7 {
-		t.Fatalf("%d events wait and %d were dropped, want %d and 7", len(pb.queue), pb.lost.Load(), maxEvents)
+	if len(pb.queue) != maxEvents || pb.droppedEvents.Load() != 7 {
+		t.Fatalf("%d events wait and %d were dropped, want %d and 7", len(pb.queue), pb.droppedEvents.Load(), maxEvents)
 	}
 	if last := pb.queue[maxEvents-1].Seq; last != c.View().Index {
 		t.Errorf("the last event is %d, want the newest, %d", last, c.View().Index)
@@ -26,8 +26,8 @@ func TestEventsBehindABlockedCallbackAreBounded(t *testing.T) {
 func TestDroppedNewsIsCounted(t *testing.T) {
 	c := still(t)
 	news := core.AppendRecs(nil, core.FrameNews, stillRec(1).ID, []core.Rec{stillRec(1)})
-	for range inputQueue + 3 {
-		c.receiver.urgent(news)
+	for range inputQueueSize + 3 {
+		c.receiver.handleUrgent(news)
 	}
 	if got := c.dropped.Load(); got != 3 {
 		t.Errorf("%d counted as dropped, want 3", got)
@@ -37,11 +37,11 @@ func TestDroppedNewsIsCounted(t *testing.T) {
 func TestNewsThatOvertakesTheFirstTable(t *testing.T) {
 	c := still(t)
 	for from, about := range map[int]int{1: 5, 8: 9} { // 8 is of another cluster
-		c.owner.handle(input{in: core.News{From: stillRec(from).ID, Recs: []core.Rec{stillRec(about)}}})
+		c.loop.handle(task{input: core.News{From: stillRec(from).ID, Recs: []core.Rec{stillRec(about)}}})
 	}
-	c.owner.handle(input{many: []core.Input{core.Table{From: stillRec(1).ID, Recs: []core.Rec{stillRec(1)}}}})
+	c.loop.handle(task{batch: []core.Input{core.Table{From: stillRec(1).ID, Recs: []core.Rec{stillRec(1)}}}})
 	for i, want := range map[int]bool{1: true, 5: true, 9: false} {
-		if _, known := c.owner.core.Lookup(stillRec(i).ID); known != want {
+		if _, known := c.loop.core.Lookup(stillRec(i).ID); known != want {
 			t.Errorf("member %d is known: %v, want %v", i, known, want)
 		}
 	}

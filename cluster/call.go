@@ -70,12 +70,12 @@ func (c *Cluster) Ask(call Call) (number uint64, err error) {
 	return call.Number, err
 }
 
-// endCalls removes this peer's calls from its record after a minute.
-func (an *announcer) endCalls(now time.Duration) {
+// expireCalls removes this peer's calls from its record after a minute.
+func (an *announcer) expireCalls(now time.Duration) {
 	if !an.calls.Expire(now) {
 		return
 	}
-	_ = an.amend(func(r *record) {
+	_ = an.updateRecord(func(r *record) {
 		for len(r.Calls) > 0 && userevent.Ended(r.Calls[0].Sent, now) {
 			r.Calls = r.Calls[1:]
 		}
@@ -85,13 +85,13 @@ func (an *announcer) endCalls(now time.Duration) {
 	})
 }
 
-// signCalls names this instance in its calls, before another one takes them over. Always doing
+// setCallOrigin names this instance in its calls, before another one takes them over. Always doing
 // so would halve the number of calls that fit into a broadcast.
-func (an *announcer) signCalls(self Instance) {
+func (an *announcer) setCallOrigin(self Instance) {
 	if !an.calls.Kept() {
 		return
 	}
-	_ = an.amend(func(r *record) { // it drops calls that do not fit
+	_ = an.updateRecord(func(r *record) { // it drops calls that do not fit
 		r.Calls = slices.Clone(r.Calls)
 		for i := range r.Calls {
 			r.Calls[i].From = cmp.Or(r.Calls[i].From, self)
@@ -106,13 +106,13 @@ func (pb *publisher) emitCalls(m Member, r record) {
 		return
 	}
 	p := pb.pulses[core.ID(m.Instance)]
-	mine := pb.table[pb.instance()].Tags
+	ownTags := pb.table[pb.instance()].Tags
 	for _, call := range r.Calls {
 		if !p.calls.Take(call.Number) {
 			continue
 		}
 		call.Age = userevent.Age(call.Sent, pb.now()-pb.core.Began(core.ID(m.Instance)))
-		if (m.State == Alive || m.State == Suspect || pb.joined.Load()) && userevent.Addresses(call.Tags, mine) {
+		if (m.State == Alive || m.State == Suspect || pb.joined.Load()) && userevent.Addresses(call.Tags, ownTags) {
 			pb.emit(Event{Type: Called, Member: m, Before: m, Call: call})
 		}
 	}

@@ -164,8 +164,8 @@ func (c Candidate) Validate() error {
 
 // SetCandidates replaces this peer's candidates and its services in one change; see SetTags.
 func (c *Cluster) SetCandidates(candidates []Candidate, services []Service) error {
-	for _, x := range candidates {
-		if err := x.Validate(); err != nil {
+	for _, candidate := range candidates {
+		if err := candidate.Validate(); err != nil {
 			return err
 		}
 	}

@@ -37,7 +37,7 @@ var (
 // an effect.
 type Cluster struct {
 	*env
-	owner     *owner
+	loop      *coreLoop
 	publisher *publisher
 	announcer *announcer
 	sessions  *sessions
@@ -48,46 +48,46 @@ type Cluster struct {
 	prober    *probe.Prober
 
 	broadcasts *memberlist.TransmitLimitedQueue
-	nodes      nodes
+	nodes      nodeSet
 }
 
 // newCluster connects the parts of a cluster in which nothing runs yet.
 func newCluster(cfg Config, seeds []address.Seed) *Cluster {
 	e := &env{cfg: cfg, logger: cfg.Logger, started: time.Now(), closing: make(chan struct{}), leaving: make(chan struct{})}
-	o := &owner{env: e, inputs: make(chan input, inputQueue), ended: make(chan struct{})}
-	pb := &publisher{env: e, table: map[Instance]Member{}, pulses: map[core.ID]*pulse{}, news: make(chan struct{})}
-	an := &announcer{env: e, owner: o, publisher: pb}
-	ss := &sessions{env: e, owner: o, publisher: pb, announcer: an, junior: make(chan struct{}, 1)}
+	lp := &coreLoop{env: e, tasks: make(chan task, inputQueueSize), done: make(chan struct{})}
+	pb := &publisher{env: e, table: map[Instance]Member{}, pulses: map[core.ID]*pulse{}, viewChanged: make(chan struct{})}
+	an := &announcer{env: e, loop: lp, publisher: pb}
+	ss := &sessions{env: e, loop: lp, publisher: pb, announcer: an, nameConflict: make(chan struct{}, 1)}
 	j := join.New(joinHost{ss}, join.Config{
 		Seeds: seeds, Resolver: cfg.Resolver, Now: cfg.Now, Leaving: e.leaving, Closing: e.closing, ErrClosed: ErrClosed,
 	})
-	rc := &receiver{env: e, owner: o, server: newRecordServer(o), answers: make(chan struct{}, 16), refusals: map[string]string{}}
-	sd := &sender{env: e, out: newOutbox()}
-	sv := &saver{env: e, owner: o, unsaved: make(chan struct{}, 1)}
+	rc := &receiver{env: e, loop: lp, server: newRecordServer(lp), replySlots: make(chan struct{}, 16), addrWarnings: map[string]string{}}
+	sd := &sender{env: e, outbox: newOutbox()}
+	sv := &saver{env: e, loop: lp, dirty: make(chan struct{}, 1)}
 	pr := newProber(rc)
-	o.publisher = pb
-	o.announcer = an
-	o.joiner = j
-	o.sessions = ss
-	o.sender = sd
+	lp.publisher = pb
+	lp.announcer = an
+	lp.joiner = j
+	lp.sessions = ss
+	lp.sender = sd
 	pb.fallback = &sd.fallback
-	pb.onView = func(unsaved bool) {
+	pb.onView = func(needsSave bool) {
 		j.Kick()
-		if unsaved {
-			sv.outdated()
+		if needsSave {
+			sv.markDirty()
 		}
 	}
 	ss.joiner = j
 	rc.prober = pr
 	c := &Cluster{
-		env: e, owner: o, publisher: pb, announcer: an, sessions: ss, joiner: j, receiver: rc, sender: sd, saver: sv, prober: pr,
-		nodes: nodes{in: map[Instance]struct{}{}},
+		env: e, loop: lp, publisher: pb, announcer: an, sessions: ss, joiner: j, receiver: rc, sender: sd, saver: sv, prober: pr,
+		nodes: nodeSet{instances: map[Instance]struct{}{}},
 		broadcasts: &memberlist.TransmitLimitedQueue{
 			RetransmitMult: retransmitMult,
 			NumNodes:       func() int { return max(len(e.view.Load().Members), 10) }, // with few nodes memberlist's random choice misses some
 		},
 	}
-	ss.delegate = func(inst Instance) delegate { return delegate{c, inst} }
+	ss.newDelegate = func(inst Instance) delegate { return delegate{c, inst} }
 	return c
 }
 
@@ -118,11 +118,11 @@ func Start(cfg Config) (*Cluster, error) {
 	}
 	c := newCluster(cfg, seeds)
 	c.saver.dir, c.publisher.index = dir, uint64(inst.Started().UnixMilli())
-	c.lines = newLogQueue()
-	c.logger = c.lines.logger(cfg.Logger)
+	c.logQueue = newLogQueue()
+	c.logger = c.logQueue.logger(cfg.Logger)
 	c.warn("data_dir", warning, fix)
 	if err := c.open(inst, remembered, body); err != nil {
-		c.lines.close()
+		c.logQueue.close()
 		return nil, err
 	}
 	return c, nil
@@ -143,8 +143,8 @@ func (c *Cluster) open(inst Instance, remembered datadir.Contents, body []byte) 
 		MaxNodes: maxNodes, MaxFrame: wire.MaxRecord + 64,
 		Watch:       func(conn net.Conn) { c.session.Load().watch.Accept(conn) },
 		WatchPacket: func(b []byte, from netip.AddrPort) { c.session.Load().watch.Packet(b, from) },
-		Urgent:      c.receiver.urgent,
-		Stale:       c.staleKey, Logger: c.logger.Named("memberlist"),
+		Urgent:      c.receiver.handleUrgent,
+		Stale:       c.onStaleKey, Logger: c.logger.Named("memberlist"),
 	})
 	if err != nil {
 		return err
@@ -160,7 +160,7 @@ func (c *Cluster) open(inst Instance, remembered datadir.Contents, body []byte) 
 	for _, w := range c.keyWarnings(c.keys.Status()) {
 		c.logger.Warn(w.Text, "fix", w.Fix)
 	}
-	c.owner.own(core.New(core.Config{
+	c.loop.setCore(core.New(core.Config{
 		Self: core.Rec{
 			ID: core.ID(inst), Prev: core.ID(remembered.Self), Name: c.cfg.Name, Addr: c.advertised(), Version: c.cfg.Version,
 			WireMin: wire.MinVersion, WireMax: wire.MaxVersion,
@@ -168,8 +168,8 @@ func (c *Cluster) open(inst Instance, remembered datadir.Contents, body []byte) 
 		Body: body, Data: c.cfg.record().clone(),
 		ForgetAfter: c.cfg.ForgetAfter, Ephemeral: c.cfg.Ephemeral, Answers: c.cfg.Answers, Seed: uint64(inst),
 	}, c.now()))
-	c.owner.carryOut(c.owner.core.First())
-	c.owner.carryOut(c.owner.core.Step(c.now(), recall(remembered)))
+	c.loop.apply(c.loop.core.First())
+	c.loop.apply(c.loop.core.Step(c.now(), rememberedPeers(remembered)))
 	c.publisher.publish()
 	if err := c.sessions.start(inst, c.advertised()); err != nil {
 		_ = c.port.Shutdown()
@@ -177,19 +177,19 @@ func (c *Cluster) open(inst Instance, remembered datadir.Contents, body []byte) 
 	}
 	c.port.Serve()
 	c.keys.Start()
-	c.wg.Go(c.owner.run)
+	c.wg.Go(c.loop.run)
 	c.wg.Go(c.publisher.dispatch)
-	c.wg.Go(func() { c.sender.out.run(c.sender.deliver) })
+	c.wg.Go(func() { c.sender.outbox.run(c.sender.deliver) })
 	c.wg.Go(c.joiner.FollowSeeds)
-	c.saver.saved = make(chan struct{})
+	c.saver.done = make(chan struct{})
 	go c.saver.run()
 	c.wg.Go(c.sessions.followAddress)
 	return nil
 }
 
-// knows reports whether a watch stream from this instance may be kept.
-func (o *owner) knows(id uint64) (known bool) {
-	o.ask(func(k *core.Core) {
+// mayBeAlive reports whether a watch stream from this instance may be kept.
+func (lp *coreLoop) mayBeAlive(id uint64) (known bool) {
+	lp.exec(func(k *core.Core) {
 		rec, ok := k.Lookup(core.ID(id))
 		known = ok && rec.State < core.Failed
 	})
@@ -200,12 +200,12 @@ func (o *owner) knows(id uint64) (known bool) {
 // or ErrClosed if that happens first.
 func (c *Cluster) Changed(ctx context.Context, index uint64) error {
 	for {
-		news := c.publisher.next()
+		published := c.publisher.nextView()
 		if c.View().Index > index {
 			return nil
 		}
 		select {
-		case <-news:
+		case <-published:
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-c.closing:
@@ -227,14 +227,14 @@ func (c *Cluster) Self() Member {
 // Forget removes a member that is failed or left from this peer and all others. If it is
 // still alive it returns by itself. It fails with ErrUnknown, ErrLiving or ErrClosed.
 func (c *Cluster) Forget(name string) (err error) {
-	if !c.owner.ask(func(k *core.Core) {
+	if !c.loop.exec(func(k *core.Core) {
 		switch known, gone := k.Departed(name); {
 		case !known:
 			err = ErrUnknown
 		case !gone:
 			err = ErrLiving
 		default:
-			c.owner.carryOut(k.Step(c.now(), core.Forget{Name: name}))
+			c.loop.apply(k.Step(c.now(), core.Forget{Name: name}))
 			c.publisher.publishNow()
 		}
 	}) {
@@ -260,13 +260,13 @@ func (c *Cluster) Close() error {
 	var err error
 	if first {
 		c.keys.Close()
-		c.sessions.moving.Lock()
+		c.sessions.changeMu.Lock()
 		err = c.sessions.shutdown()
-		c.sessions.moving.Unlock()
-		c.sender.out.close()
+		c.sessions.changeMu.Unlock()
+		c.sender.outbox.close()
 	}
 	c.wg.Wait()
 	c.saver.wait()
-	c.lines.close()
+	c.logQueue.close()
 	return err
 }

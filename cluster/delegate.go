@@ -32,51 +32,51 @@ var (
 )
 
 var (
-	errCrowded  = errors.New("the table is full")
-	errForged   = errors.New("it contradicts what is known: forged, or two peers advertise one address")
-	errVersions = errors.New("its protocol versions would shut everybody else out")
+	errTableFull = errors.New("the table is full")
+	errForged    = errors.New("it contradicts what is known: forged, or two peers advertise one address")
+	errVersions  = errors.New("its protocol versions would shut everybody else out")
 )
 
 // maxNodes bounds memberlist's own table, because announcements may be forged.
 const maxNodes = 16_384
 
-// nodes is the set of instances in memberlist's table that it does not hold dead.
-type nodes struct {
-	mu sync.Mutex
-	in map[Instance]struct{}
+// nodeSet is the set of instances in memberlist's table that it does not hold dead.
+type nodeSet struct {
+	mu        sync.Mutex
+	instances map[Instance]struct{}
 }
 
-func (n *nodes) add(i Instance) {
+func (n *nodeSet) add(i Instance) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.in[i] = struct{}{}
+	n.instances[i] = struct{}{}
 }
 
-func (n *nodes) remove(i Instance) {
+func (n *nodeSet) remove(i Instance) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	delete(n.in, i)
+	delete(n.instances, i)
 }
 
-func (n *nodes) clear() {
+func (n *nodeSet) clear() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	clear(n.in)
+	clear(n.instances)
 }
 
-func (n *nodes) has(i Instance) bool {
+func (n *nodeSet) has(i Instance) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	_, ok := n.in[i]
+	_, ok := n.instances[i]
 	return ok
 }
 
-// roomFor reports whether i is in the set or may be added.
-func (n *nodes) roomFor(i Instance) bool {
+// hasRoomFor reports whether i is in the set or may be added.
+func (n *nodeSet) hasRoomFor(i Instance) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	_, known := n.in[i]
-	return known || len(n.in) < maxNodes
+	_, known := n.instances[i]
+	return known || len(n.instances) < maxNodes
 }
 
 // NotifyAlive refuses nodes whose name, metadata, address or versions are wrong.
@@ -106,8 +106,8 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 		return errForged
 	case inst > self && addr == c.advertised() && name != c.cfg.Name:
 		return errForged // that address is this peer's own
-	case !c.nodes.roomFor(inst):
-		return errCrowded
+	case !c.nodes.hasRoomFor(inst):
+		return errTableFull
 	}
 	return nil
 }
@@ -167,7 +167,7 @@ func (d delegate) reportSwim(n *memberlist.Node, dead bool) {
 	} else {
 		d.c.nodes.add(inst)
 	}
-	d.c.owner.step(core.Swim{Peer: core.ID(inst), Dead: dead})
+	d.c.loop.step(core.Swim{Peer: core.ID(inst), Dead: dead})
 }
 
 // NodeMeta is called when memberlist announces this peer.
@@ -177,7 +177,7 @@ func (d delegate) NodeMeta(int) []byte { return wire.AppendMeta(nil) }
 // reuses buf.
 func (d delegate) NotifyMsg(buf []byte) {
 	if in := d.c.receiver.readFrame(bytes.Clone(buf)); in != nil {
-		d.c.owner.step(in)
+		d.c.loop.step(in)
 	}
 }
 
@@ -209,7 +209,7 @@ func (d delegate) NotifyPingComplete(n *memberlist.Node, rtt time.Duration, payl
 	}
 	c.loads.merge(a.Loads, c.now())
 	id := core.ID(inst)
-	c.owner.submit(input{in: core.Ack{Peer: id, Hash: a.Hash, Beats: a.Beats}, do: func(*core.Core) {
+	c.loop.submit(task{input: core.Ack{Peer: id, Hash: a.Hash, Beats: a.Beats}, fn: func(*core.Core) {
 		if p := c.publisher.pulses[id]; p != nil {
 			p.rtt.Store(int64(max(rtt, 1)))
 		}

@@ -15,16 +15,16 @@ import (
 
 // env is what all parts of a Cluster share. It is safe for concurrent use.
 type env struct {
-	cfg     Config
-	logger  hclog.Logger
-	lines   *logQueue
-	started time.Time
-	port    *port.Port
-	keys    *keys.Keyring
-	session atomic.Pointer[session]
-	view    atomic.Pointer[View]
-	loads   loads
-	dropped atomic.Uint64 // messages for which a queue had no room
+	cfg      Config
+	logger   hclog.Logger
+	logQueue *logQueue
+	started  time.Time
+	port     *port.Port
+	keys     *keys.Keyring
+	session  atomic.Pointer[session]
+	view     atomic.Pointer[View]
+	loads    loadTable
+	dropped  atomic.Uint64 // messages for which a queue had no room
 
 	closing chan struct{} // closed by Close
 	leaving chan struct{} // closed by Leave

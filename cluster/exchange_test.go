@@ -17,8 +17,8 @@ import (
 func TestStateGoesAcross(t *testing.T) {
 	a := stillOf(t, 20)
 	body := []byte(`{"tags":{"zone":"b"}}`)
-	a.owner.step(core.Record{Peer: core.ID(stillID(3)), Number: 4, Body: body, Data: record{Tags: map[string]string{"zone": "b"}}})
-	a.owner.step(core.Beats{Beats: []core.Beat{{Peer: core.ID(stillID(5)), Count: 77, Age: time.Second}}})
+	a.loop.step(core.Record{Peer: core.ID(stillID(3)), Number: 4, Body: body, Data: record{Tags: map[string]string{"zone": "b"}}})
+	a.loop.step(core.Beats{Beats: []core.Beat{{Peer: core.ID(stillID(5)), Count: 77, Age: time.Second}}})
 	a.settle()
 	var state []byte
 	a.owned(func() { state = a.receiver.localState() })
@@ -26,13 +26,13 @@ func TestStateGoesAcross(t *testing.T) {
 	b := still(t)
 	moved := stillSelf + 1
 	b.session.Store(&session{instance: moved, addr: netip.MustParseAddrPort("10.0.0.8:7946"), watch: b.session.Load().watch})
-	b.owner.own(core.New(core.Config{
+	b.loop.setCore(core.New(core.Config{
 		Self: core.Rec{ID: core.ID(moved), Name: "other", Addr: b.advertised(), WireMin: wire.MinVersion, WireMax: wire.MaxVersion}, ForgetAfter: time.Hour,
 	}, b.now()))
 	b.publisher.table = map[Instance]Member{}
-	b.publisher.shown = nil
+	b.publisher.lastMembers = nil
 	b.publisher.changed = nil
-	b.owner.carryOut(b.owner.core.First())
+	b.loop.apply(b.loop.core.First())
 	b.receiver.mergeState(state)
 	b.settle()
 	if got := len(b.View().Members); got != 21 {
@@ -71,10 +71,10 @@ func TestLaterFramesAreLeftAlone(t *testing.T) {
 	if m := c.View().Lookup("host-00009"); len(m) != 1 || m[0].Tags["zone"] != "c" {
 		t.Errorf("got %+v", m)
 	}
-	if rec, _ := c.owner.core.Lookup(core.ID(stillID(9))); string(rec.Ext) != "of a later version" {
+	if rec, _ := c.loop.core.Lookup(core.ID(stillID(9))); string(rec.Ext) != "of a later version" {
 		t.Errorf("passed on with %q", rec.Ext)
 	}
-	if rec, _ := c.owner.core.Lookup(core.ID(stillID(1))); rec.Number != 8 {
+	if rec, _ := c.loop.core.Lookup(core.ID(stillID(1))); rec.Number != 8 {
 		t.Errorf("number %d, want 8", rec.Number)
 	}
 }
@@ -159,17 +159,17 @@ func TestViewsStaySorted(t *testing.T) {
 		late := stillRec(1 + i)
 		gone.State = core.Left
 		late.ID, late.Addr = late.ID+1, stillAddr(200+i) // a second start of the name, elsewhere
-		c.owner.step(core.News{From: gone.ID, Recs: []core.Rec{back, gone, late}})
+		c.loop.step(core.News{From: gone.ID, Recs: []core.Rec{back, gone, late}})
 		if i%3 == 0 {
 			c.settle()
 		}
 		if i%7 == 0 {
-			c.owner.step(core.Forget{Name: stillRec(1 + i/2).Name})
+			c.loop.step(core.Forget{Name: stillRec(1 + i/2).Name})
 		}
 	}
 	c.settle()
 	v := c.View()
-	if !slices.IsSortedFunc(v.Members, func(a, b Member) int { return compareKey(key{a.Name, a.Instance}, key{b.Name, b.Instance}) }) {
+	if !slices.IsSortedFunc(v.Members, func(a, b Member) int { return compareKey(memberKey{a.Name, a.Instance}, memberKey{b.Name, b.Instance}) }) {
 		t.Error("the View is not sorted")
 	}
 	seen := map[Instance]bool{}
@@ -178,7 +178,7 @@ func TestViewsStaySorted(t *testing.T) {
 			t.Errorf("%s stands twice", m.Name)
 		}
 		seen[m.Instance] = true
-		if i, ok := c.owner.core.Shown(core.ID(m.Instance)); !ok || stateOf(i.Shown) != m.State {
+		if i, ok := c.loop.core.Shown(core.ID(m.Instance)); !ok || stateOf(i.Shown) != m.State {
 			t.Errorf("%s is shown as %s, want %v", m.Name, m.State, i.Shown)
 		}
 	}
@@ -261,7 +261,7 @@ func TestNotifyAlive(t *testing.T) {
 		for i := 1; i < maxNodes; i++ {
 			c.nodes.add(Instance(100<<22 + i))
 		}
-		if err := d.NotifyAlive(alive(nodeName("p3", 3<<22), "10.0.0.3", 7946, good)); err != errCrowded {
+		if err := d.NotifyAlive(alive(nodeName("p3", 3<<22), "10.0.0.3", 7946, good)); err != errTableFull {
 			t.Errorf("one more than fit: got %v", err)
 		}
 		if err := d.NotifyAlive(known); err != nil {

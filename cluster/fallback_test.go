@@ -18,7 +18,7 @@ func TestBusyPeerFindsNoNewBlocks(t *testing.T) {
 		}
 		return out
 	}
-	var f fallback
+	var f tcpFallback
 	for i, step := range []struct {
 		silent         int
 		busy           bool
@@ -31,9 +31,9 @@ func TestBusyPeerFindsNoNewBlocks(t *testing.T) {
 		{3, false, 3, 2, true},
 		{0, true, 0, 0, false},
 	} {
-		blocked, fresh := f.learn(links(step.silent), step.busy, find)
-		if len(blocked) != step.blocked || len(fresh) != step.fresh || f.everywhere() != step.everywhere {
-			t.Errorf("step %d: %d blocked, %d of them new, everywhere %v; want %+v", i, len(blocked), len(fresh), f.everywhere(), step)
+		blocked, fresh := f.update(links(step.silent), step.busy, find)
+		if len(blocked) != step.blocked || len(fresh) != step.fresh || f.blockedEverywhere() != step.everywhere {
+			t.Errorf("step %d: %d blocked, %d of them new, everywhere %v; want %+v", i, len(blocked), len(fresh), f.blockedEverywhere(), step)
 		}
 	}
 }

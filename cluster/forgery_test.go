@@ -78,7 +78,7 @@ func (s *sink) forge(t *testing.T, b []byte, state bool) *Cluster {
 	c := stillOf(t, 3)
 	c.port = s.port
 	c.session.Load().ml = s.ml
-	c.receiver.answers = make(chan struct{}, 16)
+	c.receiver.replySlots = make(chan struct{}, 16)
 	s.longest = 0
 	c.cfg.OnTold = func(_ Instance, body []byte) {
 		if len(body) > userevent.MaxStreamed || roomy(body) {
@@ -105,7 +105,7 @@ func (s *sink) forge(t *testing.T, b []byte, state bool) *Cluster {
 // pass moves the clock of a still cluster forward by d, tick by tick.
 func (c *Cluster) pass(d time.Duration) {
 	for end := c.now() + d; c.now() < end; {
-		c.started = c.started.Add(-c.owner.tick(c.now()))
+		c.started = c.started.Add(-c.loop.tick(c.now()))
 	}
 	c.settle()
 }
@@ -116,7 +116,7 @@ func forgery(t *testing.T, c *Cluster, b []byte) {
 	v := c.View()
 	self := v.Lookup("self")
 	ours := slices.IndexFunc(self, func(m Member) bool { return m.Self })
-	rec, ok := c.owner.core.Lookup(core.ID(stillSelf))
+	rec, ok := c.loop.core.Lookup(core.ID(stillSelf))
 	// It refutes a verdict at once, unless that takes a partner who dials it, or it has relapsed.
 	waits := rec.State == core.Suspect && (bytes.Contains(b, []byte{byte(core.Suspect), byte(core.Unreachable)}) || rec.Level > 0)
 	if ours < 0 || self[ours].State != Alive && !waits || self[ours].Addr != netip.MustParseAddrPort("10.0.0.7:7946") ||
@@ -131,7 +131,7 @@ func forgery(t *testing.T, c *Cluster, b []byte) {
 			t.Errorf("member %+v", m)
 		}
 		checkRecord(t, record{Tags: m.Tags, Services: m.Services, DrainReason: m.DrainReason})
-		if _, body := c.owner.core.Body(core.ID(m.Instance)); roomy(body) {
+		if _, body := c.loop.core.Body(core.ID(m.Instance)); roomy(body) {
 			t.Errorf("a record of %d bytes keeps %d", len(body), cap(body))
 		}
 	}
@@ -245,7 +245,7 @@ func TestRecordsKeepOnlyTheirContent(t *testing.T) {
 		if each := (heap() - before) / n; each > 2*wire.MaxRecord {
 			t.Errorf("%s: a record of %d bytes keeps %d", tt.name, len(tt.body), each)
 		}
-		if number, _ := c.owner.core.Body(core.ID(stillID(n))); number != 2 {
+		if number, _ := c.loop.core.Body(core.ID(stillID(n))); number != 2 {
 			t.Errorf("%s: the record is not accepted", tt.name)
 		}
 	}

@@ -64,9 +64,9 @@ func (k keyMembers) At(addr netip.AddrPort) (keys.Member, bool) {
 }
 
 // newest returns the latest instance among the other members for which fits is true.
-func (k keyMembers) newest(fits func(Member) bool) (out keys.Member, ok bool) {
+func (k keyMembers) newest(match func(Member) bool) (out keys.Member, ok bool) {
 	for _, m := range k.c.View().Members {
-		if !m.Self && fits(m) && uint64(m.Instance) > out.Instance {
+		if !m.Self && match(m) && uint64(m.Instance) > out.Instance {
 			out = keyMember(m)
 			ok = true
 		}
@@ -79,7 +79,7 @@ func (k keyMembers) Tell(to []keys.Member, frame []byte) {
 	for _, m := range to {
 		all = append(all, destination{nodeName(m.Name, Instance(m.Instance)), m.Addr})
 	}
-	k.c.sender.out.send(all, frame)
+	k.c.sender.outbox.send(all, frame)
 }
 
 func (k keyMembers) Broadcast(owner string, frame []byte) {
@@ -90,15 +90,15 @@ func (k keyMembers) Send(ctx context.Context, to keys.Member, frame []byte, key 
 	return k.c.port.Send(ctx, to.Addr, frame, key)
 }
 
-// staleKey is called by the port for each message encrypted with a key that is being
+// onStaleKey is called by the port for each message encrypted with a key that is being
 // replaced.
-func (c *Cluster) staleKey(fingerprint string, from netip.AddrPort, state []byte) {
-	c.keys.Stale(fingerprint, from, uint64(stateOwner(state)))
+func (c *Cluster) onStaleKey(fingerprint string, from netip.AddrPort, state []byte) {
+	c.keys.Stale(fingerprint, from, uint64(stateSender(state)))
 }
 
-// stateOwner returns the instance that made this user state of a push/pull, zero if it is
+// stateSender returns the instance that made this user state of a push/pull, zero if it is
 // malformed. The beginning of the state is enough, because the table comes first.
-func stateOwner(state []byte) Instance {
+func stateSender(state []byte) Instance {
 	_, n := binary.Uvarint(state)
 	if n <= 0 || len(state) < n+9 || state[n] != core.FrameTable {
 		return 0

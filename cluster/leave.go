@@ -7,20 +7,20 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 )
 
-// leaveMost is how long a peer that leaves waits for its messages to members at which UDP is
+// leaveTimeout is how long a peer that leaves waits for its messages to members at which UDP is
 // blocked: a TCP handshake on a slow link.
-const leaveMost = 600 * time.Millisecond
+const leaveTimeout = 600 * time.Millisecond
 
 // leaveLinger is how long Leave waits for its messages to arrive, because whoever stops an agent
 // stops its services next. Within one site that is many round trips.
 const leaveLinger = 50 * time.Millisecond
 
-// leaveSends is how many members' memberlist a peer tells that it leaves. They gossip it to the
+// leaveFanout is how many members' memberlist a peer tells that it leaves. They gossip it to the
 // others, which only saves those a ping: the core has told everybody.
-const leaveSends = 64
+const leaveFanout = 64
 
-// exchangeMost is how long a peer that leaves waits for exchanges of tables in progress.
-const exchangeMost = 250 * time.Millisecond
+// exchangeWait is how long a peer that leaves waits for exchanges of tables in progress.
+const exchangeWait = 250 * time.Millisecond
 
 // Leave announces to everybody that this peer leaves, so that they show it as left at
 // once. It returns 50 ms after that is sent, or within a second after ctx is done. The peer keeps
@@ -38,28 +38,28 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	c.keys.Leave()
 	c.announcer.awaitCalls(ctx)
 	// The other side of an exchange may know this peer by now, and must learn that it leaves.
-	waitWhile(exchangeMost, c.joiner.Exchanging)
+	waitWhile(exchangeWait, c.joiner.Exchanging)
 	alone := c.alone()
-	c.owner.ask(func(k *core.Core) {
-		c.owner.carryOut(k.Step(c.now(), core.Leave{}))
+	c.loop.exec(func(k *core.Core) {
+		c.loop.apply(k.Step(c.now(), core.Leave{}))
 		c.publisher.publishNow()
 	})
 	c.session.Load().watch.Leave()
-	c.sender.out.flush()
+	c.sender.outbox.flush()
 	if alone {
 		return nil
 	}
-	timeout := leaveMost
+	timeout := leaveTimeout
 	if d, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, max(time.Until(d), time.Millisecond))
 	}
 	s := c.session.Load()
 	s.leave()
-	for _, addr := range c.sessions.sampleAlive(leaveSends) {
+	for _, addr := range c.sessions.sampleAlive(leaveFanout) {
 		c.port.SendLeave(nodeName(c.cfg.Name, s.instance), addr)
 	}
-	lingered := time.Now().Add(leaveLinger)
-	waitWhile(timeout, func() bool { return time.Now().Before(lingered) || c.sender.fallback.sending() })
+	lingerUntil := time.Now().Add(leaveLinger)
+	waitWhile(timeout, func() bool { return time.Now().Before(lingerUntil) || c.sender.fallback.sending() })
 	return nil
 }
 
@@ -78,7 +78,7 @@ func (s *session) leave() {
 // awaitCalls waits until the others can have this peer's last call.
 func (an *announcer) awaitCalls(ctx context.Context) {
 	var wait time.Duration
-	if an.owner.ask(func(*core.Core) { wait = an.calls.Fetched() - an.now() }); wait <= 0 || an.alone() {
+	if an.loop.exec(func(*core.Core) { wait = an.calls.Fetched() - an.now() }); wait <= 0 || an.alone() {
 		return
 	}
 	select {

@@ -10,7 +10,7 @@ import (
 
 func TestLoadsAreBounded(t *testing.T) {
 	const now = time.Hour
-	var l loads
+	var l loadTable
 	l.set(1, load{500, now})
 	l.merge([]core.Beat{{Peer: 1, Count: 9}, {Peer: 2, Count: 250, Age: time.Second}, {Peer: 3, Count: 1, Age: time.Minute}, {Peer: 4, Count: 1 << 39}}, now)
 	for id, want := range map[core.ID]float64{1: 0.5, 2: 0.25, 3: -1, 4: -1} {
@@ -28,14 +28,14 @@ func TestLoadsAreBounded(t *testing.T) {
 	if got, _ := l.get(2, now); got != 0.25 {
 		t.Errorf("an older load counts: %v", got)
 	}
-	for i := range 3 * loadsMost {
+	for i := range 3 * maxLoads {
 		l.merge([]core.Beat{{Peer: core.ID(100 + i), Count: 1}}, now)
 	}
-	if len(l.of) != loadsMost || len(l.digest(now)) > digestLoads {
-		t.Errorf("%d loads are kept, %d are sent", len(l.of), len(l.digest(now)))
+	if len(l.byID) != maxLoads || len(l.digest(now)) > maxLoadsPerAck {
+		t.Errorf("%d loads are kept, %d are sent", len(l.byID), len(l.digest(now)))
 	}
-	if _, ok := l.get(2, now+loadFor+time.Second); ok || len(l.digest(now+loadFor+time.Second)) != 0 || len(l.of) != 0 {
-		t.Errorf("%d old loads are kept", len(l.of))
+	if _, ok := l.get(2, now+loadTTL+time.Second); ok || len(l.digest(now+loadTTL+time.Second)) != 0 || len(l.byID) != 0 {
+		t.Errorf("%d old loads are kept", len(l.byID))
 	}
 	var c Cluster
 	for _, bad := range []float64{-1, math.NaN(), math.Inf(1), 1001} {

@@ -15,9 +15,9 @@ const (
 	// maxLogLines is how many lines wait for a slow reader of the log: as many as a
 	// thousand members cause when all change at once.
 	maxLogLines = 1024
-	// logDrain is how long Close waits for the lines that were logged before it. A
+	// logDrainTimeout is how long Close waits for the lines that were logged before it. A
 	// healthy reader takes a few milliseconds.
-	logDrain = 100 * time.Millisecond
+	logDrainTimeout = 100 * time.Millisecond
 )
 
 // logQueue writes log lines to Config.Logger on its own goroutine, so that a blocked log
@@ -52,7 +52,7 @@ func (q *logQueue) logger(to hclog.Logger) hclog.Logger { return queuedLogger{Lo
 
 func (q *logQueue) run() {
 	defer close(q.done)
-	told := uint64(0)
+	reported := uint64(0)
 	for {
 		var l logLine
 		select {
@@ -65,9 +65,9 @@ func (q *logQueue) run() {
 			return
 		}
 		l.write()
-		if n := q.dropped.Load(); n > told && len(q.lines) == 0 {
-			l.to.Warn("log lines dropped: the reader of the log does not keep up", "lines", n-told)
-			told = n
+		if n := q.dropped.Load(); n > reported && len(q.lines) == 0 {
+			l.to.Warn("log lines dropped: the reader of the log does not keep up", "lines", n-reported)
+			reported = n
 		}
 	}
 }
@@ -101,7 +101,7 @@ func (q *logQueue) put(l logLine) {
 // for that. If the log is blocked, the goroutine ends when its write returns.
 func (q *logQueue) close() {
 	q.once.Do(func() { close(q.closed) })
-	t := time.NewTimer(logDrain)
+	t := time.NewTimer(logDrainTimeout)
 	defer t.Stop()
 	select {
 	case <-q.done:

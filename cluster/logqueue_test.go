@@ -87,8 +87,8 @@ func TestLogQueueCloses(t *testing.T) {
 		q.logger(hclog.New(&hclog.LoggerOptions{Output: out})).Error("x")
 		start = time.Now()
 		q.close()
-		if took := time.Since(start); took != logDrain {
-			t.Errorf("close took %v with a reader that stalls, want %v", took, logDrain)
+		if took := time.Since(start); took != logDrainTimeout {
+			t.Errorf("close took %v with a reader that stalls, want %v", took, logDrainTimeout)
 		}
 		close(out.free)
 	})

@@ -16,8 +16,8 @@ import (
 // one datagram: so a busy host sends fewer.
 
 const (
-	outboxMost = 16_384 // messages that wait
-	packedMost = 1200   // bytes of news in one datagram
+	maxOutboxMessages = 16_384 // messages that wait
+	maxNewsBytes      = 1200   // bytes of news in one datagram
 )
 
 // destination is one instance of a peer, as memberlist addresses it.
@@ -40,11 +40,11 @@ type message struct {
 }
 
 type outbox struct {
-	mu     sync.Mutex
-	cond   *sync.Cond
-	queue  []message
-	busy   bool
-	closed bool
+	mu      sync.Mutex
+	cond    *sync.Cond
+	queue   []message
+	sending bool
+	closed  bool
 
 	dropped atomic.Uint64
 }
@@ -65,7 +65,7 @@ func (o *outbox) send(to []destination, frame []byte) {
 	if o.closed {
 		return
 	}
-	if len(o.queue) >= outboxMost {
+	if len(o.queue) >= maxOutboxMessages {
 		o.dropped.Add(uint64(len(o.queue[0].to)))
 		o.queue = o.queue[1:]
 	}
@@ -79,7 +79,7 @@ func (o *outbox) run(send func(destination, []byte)) {
 	defer o.mu.Unlock()
 	for {
 		for len(o.queue) == 0 && !o.closed {
-			o.busy = false
+			o.sending = false
 			o.cond.Broadcast()
 			o.cond.Wait()
 		}
@@ -88,7 +88,7 @@ func (o *outbox) run(send func(destination, []byte)) {
 		}
 		batch := o.queue
 		o.queue = nil
-		o.busy = true
+		o.sending = true
 		o.mu.Unlock()
 		for _, d := range pack(batch) {
 			send(d.to, d.frame)
@@ -104,17 +104,17 @@ type datagram struct {
 
 // pack returns the datagrams for batch, with the news for each destination together.
 func pack(batch []message) (out []datagram) {
-	news := map[destination]int{} // the last datagram with news for it
+	lastNews := map[destination]int{} // the last datagram with news for it
 	for _, m := range batch {
 		for _, d := range m.to {
 			if m.frame[0] == core.FrameNews {
-				if i, ok := news[d]; ok {
-					if joined, ok := core.JoinNews(out[i].frame, m.frame, packedMost); ok {
+				if i, ok := lastNews[d]; ok {
+					if joined, ok := core.JoinNews(out[i].frame, m.frame, maxNewsBytes); ok {
 						out[i].frame = joined
 						continue
 					}
 				}
-				news[d] = len(out)
+				lastNews[d] = len(out)
 			}
 			out = append(out, datagram{d, m.frame})
 		}
@@ -126,7 +126,7 @@ func pack(batch []message) (out []datagram) {
 func (o *outbox) flush() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for (len(o.queue) > 0 || o.busy) && !o.closed {
+	for (len(o.queue) > 0 || o.sending) && !o.closed {
 		o.cond.Wait()
 	}
 }

@@ -13,13 +13,13 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// publishGap is the least time between two Views for each member: copying a View of
+// publishGapPerMember is the least time between two Views for each member: copying a View of
 // 10,000 members takes a millisecond, and 20 a second are enough. In a small cluster
 // every change is visible at once.
-const publishGap = 5 * time.Microsecond
+const publishGapPerMember = 5 * time.Microsecond
 
-// ackEvery is how often the heartbeats in acks are refreshed.
-const ackEvery = time.Second
+// ackRefreshInterval is how often the heartbeats in acks are refreshed.
+const ackRefreshInterval = time.Second
 
 // maxEvents bounds the events that wait for OnEvent. The largest table causes half as many at
 // once.
@@ -29,115 +29,115 @@ const maxEvents = 1 << 16
 // an event before OnEvent is called.
 type publisher struct {
 	*env
-	fallback *fallback
+	fallback *tcpFallback
 	onView   func(unsaved bool) // called after each View; unsaved says that the data directory is outdated
 
-	ack    atomic.Pointer[wire.Ack]
-	joined atomic.Bool   // see Stats.Joined
-	lost   atomic.Uint64 // events for which queue had no room
+	ack           atomic.Pointer[wire.Ack]
+	joined        atomic.Bool   // see Stats.Joined
+	droppedEvents atomic.Uint64 // events for which queue had no room
 
 	// Used only by the owner of the core.
-	core      *core.Core
-	table     map[Instance]Member
-	pulses    map[core.ID]*pulse
-	index     uint64
-	pending   []Event
-	shown     []Member         // the members of the last View; immutable
-	changed   []key            // the members that have changed since the last View
-	silent    bool             // a change since the last event has no event of its own
-	published time.Duration    // when the last View was
-	due       <-chan time.Time // nil unless a View is due later
+	core        *core.Core
+	table       map[Instance]Member
+	pulses      map[core.ID]*pulse
+	index       uint64
+	pending     []Event
+	lastMembers []Member         // the members of the last View; immutable
+	changed     []memberKey      // the members that have changed since the last View
+	needsEvent  bool             // a change since the last event has no event of its own
+	publishedAt time.Duration    // when the last View was
+	delayed     <-chan time.Time // nil unless a View is due later
 
-	mu    sync.Mutex
-	news  chan struct{} // closed, and replaced, when a View is published
-	queue []Event
+	mu          sync.Mutex
+	viewChanged chan struct{} // closed, and replaced, when a View is published
+	queue       []Event
 }
 
-// next returns a channel that is closed when the next View is published.
-func (pb *publisher) next() <-chan struct{} {
+// nextView returns a channel that is closed when the next View is published.
+func (pb *publisher) nextView() <-chan struct{} {
 	pb.mu.Lock()
 	defer pb.mu.Unlock()
-	return pb.news
+	return pb.viewChanged
 }
 
-// change applies one change from the core to the table, and emits its event.
-func (pb *publisher) change(ch core.Change) {
+// applyChange applies one change from the core to the table, and emits its event.
+func (pb *publisher) applyChange(ch core.Change) {
 	id := Instance(ch.Peer)
-	i, shown := pb.core.Shown(ch.Peer)
+	info, shown := pb.core.Shown(ch.Peer)
 	if !shown {
 		old, known := pb.table[id]
 		if !known {
 			return
 		}
-		pb.fallback.ask(old.Addr, false)
+		pb.fallback.setTCPRequested(old.Addr, false)
 		delete(pb.table, id)
 		delete(pb.pulses, ch.Peer)
-		pb.changed = append(pb.changed, key{old.Name, id})
+		pb.changed = append(pb.changed, memberKey{old.Name, id})
 		if ch.Kind == core.Dropped {
 			pb.emit(Event{Type: Forgot, Member: old, Before: old})
 		} else {
-			pb.silent = true // the event about the new instance is enough
+			pb.needsEvent = true // the event about the new instance is enough
 		}
 		return
 	}
-	m := pb.member(i)
-	m.State, m.Cause = stateOf(ch.To), causeOf(ch.To, ch.Why, i.Conflict)
+	m := pb.member(info)
+	m.State, m.Cause = stateOf(ch.To), causeOf(ch.To, ch.Why, info.Conflict)
 	old := pb.table[id]
 	m.Flaps = old.Flaps
-	t := Updated
+	eventType := Updated
 	switch {
 	case ch.Kind == core.Joined && ch.To == core.Alive:
-		t = Joined
+		eventType = Joined
 	case ch.Kind == core.Updated:
 	case ch.To == core.Suspect:
-		t = Overdue
+		eventType = Overdue
 	case ch.To == core.Failed:
-		t = Fell
+		eventType = Fell
 	case ch.To == core.Left:
-		t = Departed
+		eventType = Departed
 	default:
-		t = Returned
+		eventType = Returned
 		m.Flaps++
 	}
 	m.Index = pb.index + 1
 	pb.table[id] = m
-	pb.changed = append(pb.changed, key{m.Name, id})
-	pb.emit(Event{Type: t, Member: m, Before: old})
-	if r, ok := i.Data.(record); ok {
-		pb.fallback.ask(m.Addr, r.NoUDP && ch.To < core.Failed)
+	pb.changed = append(pb.changed, memberKey{m.Name, id})
+	pb.emit(Event{Type: eventType, Member: m, Before: old})
+	if r, ok := info.Data.(record); ok {
+		pb.fallback.setTCPRequested(m.Addr, r.NoUDP && ch.To < core.Failed)
 		pb.emitCalls(m, r)
 	}
 }
 
-// forgotten emits an event for a peer of an earlier run that is no longer looked for. No
+// emitForgotten emits an event for a peer of an earlier run that is no longer looked for. No
 // View shows that peer, but the Index changes for those who wait.
-func (pb *publisher) forgotten(m core.Memory) {
+func (pb *publisher) emitForgotten(m core.Memory) {
 	old := Member{Name: m.Name, Instance: Instance(m.ID), Addr: m.Addr, Tags: noTags}
-	pb.changed = append(pb.changed, key{old.Name, old.Instance})
+	pb.changed = append(pb.changed, memberKey{old.Name, old.Instance})
 	pb.emit(Event{Type: Forgot, Member: old, Before: old})
 }
 
-// stalled emits the event that this process did not run for a while.
-func (pb *publisher) stalled(took time.Duration) {
+// emitStalled emits the event that this process did not run for a while.
+func (pb *publisher) emitStalled(took time.Duration) {
 	self := pb.table[pb.instance()]
-	pb.changed = append(pb.changed, key{self.Name, self.Instance})
+	pb.changed = append(pb.changed, memberKey{self.Name, self.Instance})
 	pb.emit(Event{Type: Stalled, Member: self, Before: self, Took: took})
 }
 
 // member converts i to a Member.
-func (pb *publisher) member(i core.Info) Member {
-	p := pb.pulses[i.ID]
+func (pb *publisher) member(info core.Info) Member {
+	p := pb.pulses[info.ID]
 	if p == nil {
-		p = newPulse(pb.started, i.Since)
+		p = newPulse(pb.started, info.Since)
 		p.loads = &pb.loads
-		pb.pulses[i.ID] = p
+		pb.pulses[info.ID] = p
 	}
 	m := Member{
-		Name: i.Name, Instance: Instance(i.ID), Addr: i.Addr, Self: i.Self,
-		State: stateOf(i.Shown), Cause: causeOf(i.Shown, i.Why, i.Conflict), Since: pb.started.Add(i.Since),
-		Version: text.Safe(i.Version), Ephemeral: i.Ephemeral(), Answers: i.Answers(), Shadowed: i.Shadowed, pulse: p, Tags: noTags,
+		Name: info.Name, Instance: Instance(info.ID), Addr: info.Addr, Self: info.Self,
+		State: stateOf(info.Shown), Cause: causeOf(info.Shown, info.Why, info.Conflict), Since: pb.started.Add(info.Since),
+		Version: text.Safe(info.Version), Ephemeral: info.Ephemeral(), Answers: info.Answers(), Shadowed: info.Shadowed, pulse: p, Tags: noTags,
 	}
-	if r, ok := i.Data.(record); ok {
+	if r, ok := info.Data.(record); ok {
 		m.Services = r.Services
 		m.Draining = r.Draining
 		m.DrainReason = r.DrainReason
@@ -176,14 +176,14 @@ func causeOf(s core.State, why core.Cause, conflict bool) Cause {
 // emit numbers and queues an event. Only the owner of the core calls it.
 func (pb *publisher) emit(e Event) {
 	pb.index++
-	pb.silent = false
+	pb.needsEvent = false
 	e.Seq, e.At = pb.index, pb.cfg.Now()
 	pb.pending = append(pb.pending, e)
 }
 
 // publishNow is publish without a delay, for a change that a caller will look for at once.
 func (pb *publisher) publishNow() {
-	pb.due, pb.published = nil, pb.now()-time.Hour
+	pb.delayed, pb.publishedAt = nil, pb.now()-time.Hour
 	pb.publish()
 }
 
@@ -195,36 +195,36 @@ func (pb *publisher) publish() {
 		pb.checkJoined()
 		return
 	}
-	if pb.due != nil {
+	if pb.delayed != nil {
 		return
 	}
-	gap := time.Duration(len(pb.table)) * publishGap
-	if wait := pb.published + gap - pb.now(); wait > 0 && gap > time.Millisecond {
-		pb.due = time.After(wait)
+	gap := time.Duration(len(pb.table)) * publishGapPerMember
+	if wait := pb.publishedAt + gap - pb.now(); wait > 0 && gap > time.Millisecond {
+		pb.delayed = time.After(wait)
 		return
 	}
-	pb.published = pb.now()
-	if pb.silent { // each new View needs an event
+	pb.publishedAt = pb.now()
+	if pb.needsEvent { // each new View needs an event
 		self := pb.table[Instance(pb.core.Self())]
 		pb.emit(Event{Type: Updated, Member: self, Before: self})
 	}
-	pb.view.Store(&View{Index: pb.index, Members: pb.members()})
+	pb.view.Store(&View{Index: pb.index, Members: pb.mergeMembers()})
 	pb.checkJoined()
 	pb.mu.Lock()
 	pb.queue = append(pb.queue, pb.pending...)
 	if n := len(pb.queue) - maxEvents; n > 0 {
 		clear(pb.queue[:n])
 		pb.queue = pb.queue[n:]
-		pb.lost.Add(uint64(n))
+		pb.droppedEvents.Add(uint64(n))
 	}
-	news := pb.news
-	pb.news = make(chan struct{})
+	published := pb.viewChanged
+	pb.viewChanged = make(chan struct{})
 	pb.mu.Unlock()
-	close(news)
-	unsaved := slices.ContainsFunc(pb.pending, Event.changesSaved)
+	close(published)
+	needsSave := slices.ContainsFunc(pb.pending, Event.needsSave)
 	clear(pb.pending) // release members that are gone
 	pb.pending = pb.pending[:0]
-	pb.onView(unsaved)
+	pb.onView(needsSave)
 }
 
 // checkJoined sets joined once the core knows its cluster. The View must show all changes.
@@ -238,63 +238,63 @@ func (pb *publisher) checkJoined() {
 func (pb *publisher) publishAck() {
 	old := pb.ack.Load()
 	now := pb.now()
-	if old != nil && old.Hash == pb.core.Hash() && now-old.At < ackEvery {
+	if old != nil && old.Hash == pb.core.Hash() && now-old.At < ackRefreshInterval {
 		return
 	}
 	pb.ack.Store(&wire.Ack{Hash: pb.core.Hash(), Beats: pb.core.Digest(nil, now), Loads: pb.loads.digest(now), At: now})
 }
 
-// key is what the members of a View are sorted by.
-type key struct {
+// memberKey is what the members of a View are sorted by.
+type memberKey struct {
 	name     string
 	instance Instance
 }
 
-func compareKey(a, b key) int {
+func compareKey(a, b memberKey) int {
 	return cmp.Or(strings.Compare(a.name, b.name), cmp.Compare(a.instance, b.instance))
 }
 
-// members returns the members of the next View: those of the last one with the changes
+// mergeMembers returns the members of the next View: those of the last one with the changes
 // since. Only the changes are sorted.
-func (pb *publisher) members() []Member {
+func (pb *publisher) mergeMembers() []Member {
 	slices.SortFunc(pb.changed, compareKey)
-	old := pb.shown
-	pb.shown = make([]Member, 0, len(pb.table))
+	old := pb.lastMembers
+	pb.lastMembers = make([]Member, 0, len(pb.table))
 	for _, k := range slices.Compact(pb.changed) {
-		at, found := slices.BinarySearchFunc(old, k, func(m Member, k key) int { return compareKey(key{m.Name, m.Instance}, k) })
-		pb.shown = append(pb.shown, old[:at]...)
+		at, found := slices.BinarySearchFunc(old, k, func(m Member, k memberKey) int { return compareKey(memberKey{m.Name, m.Instance}, k) })
+		pb.lastMembers = append(pb.lastMembers, old[:at]...)
 		if m, ok := pb.table[k.instance]; ok {
-			pb.shown = append(pb.shown, m)
+			pb.lastMembers = append(pb.lastMembers, m)
 		}
 		if found {
 			at++
 		}
 		old = old[at:]
 	}
-	pb.shown = append(pb.shown, old...)
-	if cap(pb.changed) > changedKept {
+	pb.lastMembers = append(pb.lastMembers, old...)
+	if cap(pb.changed) > maxChangedCapacity {
 		pb.changed = nil
 	}
 	pb.changed = pb.changed[:0]
-	return pb.shown
+	return pb.lastMembers
 }
 
-// changedKept bounds the capacity of Cluster.changed that is kept for reuse.
-const changedKept = 1024
+// maxChangedCapacity bounds the capacity of Cluster.changed that is kept for reuse.
+const maxChangedCapacity = 1024
 
 // dispatch calls OnEvent for each event, in order, until the cluster is closed and none
 // is left.
 func (pb *publisher) dispatch() {
 	for {
-		last := false
+		closed := false
 		select {
 		case <-pb.closing:
-			last = true
+			closed = true
 		default:
 		}
 		pb.mu.Lock()
 		batch := pb.queue
-		news := pb.news
+		published := pb.viewChanged
 		pb.queue = nil
 		pb.mu.Unlock()
 		for _, e := range batch {
@@ -305,11 +305,11 @@ func (pb *publisher) dispatch() {
 		if len(batch) > 0 {
 			continue
 		}
-		if last {
+		if closed {
 			return
 		}
 		select {
-		case <-news:
+		case <-published:
 		case <-pb.closing:
 		}
 	}

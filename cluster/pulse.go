@@ -10,26 +10,26 @@ import (
 // pulse is the part of a member that changes all the time: when its newest heartbeat was
 // sent, and its round-trip time. The owner writes it, and readers need no lock.
 type pulse struct {
-	heard atomic.Int64 // when the newest heartbeat was sent, in ns since base
-	rtt   atomic.Int64 // ns
-	base  time.Time
-	loads *loads // of the services of all members
+	lastHeartbeat atomic.Int64 // when the newest heartbeat was sent, in ns since base
+	rtt           atomic.Int64 // ns
+	base          time.Time
+	loads         *loadTable // of the services of all members
 
 	calls userevent.Incoming // used only by the owner
 }
 
 func newPulse(base time.Time, at time.Duration) *pulse {
 	p := &pulse{base: base}
-	p.heard.Store(int64(at))
+	p.lastHeartbeat.Store(int64(at))
 	return p
 }
 
-func (p *pulse) last() time.Time { return p.base.Add(time.Duration(p.heard.Load())) }
+func (p *pulse) last() time.Time { return p.base.Add(time.Duration(p.lastHeartbeat.Load())) }
 
 // touch records that a heartbeat was sent at a time since base.
 func (p *pulse) touch(at time.Duration) {
-	if int64(at) > p.heard.Load() {
-		p.heard.Store(int64(at))
+	if int64(at) > p.lastHeartbeat.Load() {
+		p.lastHeartbeat.Store(int64(at))
 	}
 }
 

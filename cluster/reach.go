@@ -71,7 +71,7 @@ func (h probeHost) Logger() hclog.Logger { return h.logger }
 
 func (h probeHost) Locate(id core.ID) (probe.Target, bool) {
 	var rec core.Rec
-	h.owner.ask(func(k *core.Core) { rec, _ = k.Lookup(id) })
+	h.loop.exec(func(k *core.Core) { rec, _ = k.Lookup(id) })
 	return probe.Target{Name: nodeName(rec.Name, Instance(id)), Addr: rec.Addr}, rec.Addr.IsValid()
 }
 
@@ -90,14 +90,14 @@ func (h probeHost) Datagram(to probe.Target, frame []byte) error {
 
 func (h probeHost) Answer(f func()) {
 	select {
-	case h.answers <- struct{}{}:
+	case h.replySlots <- struct{}{}:
 	default:
 		return
 	}
 	if !h.spawn(func() {
-		defer func() { <-h.answers }()
+		defer func() { <-h.replySlots }()
 		f()
 	}) {
-		<-h.answers
+		<-h.replySlots
 	}
 }

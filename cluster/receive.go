@@ -17,44 +17,44 @@ import (
 type receiver struct {
 	*env
 	prober *probe.Prober
-	owner  *owner
+	loop   *coreLoop
 	server *records.Server
 
-	answers chan struct{} // semaphore for replies being sent
+	replySlots chan struct{} // semaphore for replies being sent
 
-	mu       sync.Mutex
-	refusals map[string]string // by name, the last warning about an unusable address
+	mu           sync.Mutex
+	addrWarnings map[string]string // by name, the last warning about an unusable address
 }
 
-// urgent handles votes, news and records without memberlist, whose goroutines would cost most of
+// handleUrgent handles votes, news and records without memberlist, whose goroutines would cost most of
 // the time when many members go at once, and which hands on the newest datagram first: a patch
 // would overtake its base.
-func (rc *receiver) urgent(b []byte) bool {
+func (rc *receiver) handleUrgent(b []byte) bool {
 	if len(b) == 0 {
 		return false
 	}
 	switch b[0] {
 	case core.FrameVote, core.FrameNews, core.FrameNumber, core.FrameWant, wire.FrameRecord:
 		if in := rc.readFrame(b); in != nil {
-			rc.offer(input{in: in})
+			rc.trySubmit(task{input: in})
 		}
 		return true
 	}
 	return false
 }
 
-// offer sends in to the owner. If its queue is full, in is dropped and counted.
-func (rc *receiver) offer(in input) {
+// trySubmit sends in to the owner. If its queue is full, in is dropped and counted.
+func (rc *receiver) trySubmit(t task) {
 	select {
-	case rc.owner.inputs <- in:
+	case rc.loop.tasks <- t:
 	default:
 		rc.dropped.Add(1)
 	}
 }
 
-// takePatch steps the core with the record that patch builds, or else with its number alone. Only
+// applyPatch steps the core with the record that patch builds, or else with its number alone. Only
 // the owner of the core calls it.
-func (rc *receiver) takePatch(k *core.Core, n core.Number, patch []byte) {
+func (rc *receiver) applyPatch(k *core.Core, n core.Number, patch []byte) {
 	var in core.Input = n
 	if patched, ok := records.Patched(k, n, patch); ok {
 		if r, err := decodeRecord(patched.Body); err != nil {
@@ -64,7 +64,7 @@ func (rc *receiver) takePatch(k *core.Core, n core.Number, patch []byte) {
 			in = patched
 		}
 	}
-	rc.owner.carryOut(k.Step(rc.now(), in))
+	rc.loop.apply(k.Step(rc.now(), in))
 }
 
 // readFrame parses a frame and returns it as an input for the core, nil if it is for
@@ -83,25 +83,25 @@ func (rc *receiver) readFrame(b []byte) core.Input {
 	case core.FrameNews:
 		var n core.News
 		n, err = core.ParseNews(b[1:])
-		n.Recs = rc.usable(n.Recs)
+		n.Recs = rc.filterUsable(n.Recs)
 		in = n
 	case core.FrameTable:
 		var t core.Table
 		t, err = core.ParseTable(b[1:])
-		t.Recs = rc.usable(t.Recs)
+		t.Recs = rc.filterUsable(t.Recs)
 		in = t
 	case core.FrameNumber:
 		var n core.Number
 		var patch []byte
 		if n, patch, err = wire.ParseNumber(b[1:]); patch != nil {
-			rc.offer(input{do: func(k *core.Core) { rc.takePatch(k, n, patch) }})
+			rc.trySubmit(task{fn: func(k *core.Core) { rc.applyPatch(k, n, patch) }})
 		} else {
 			in = n
 		}
 	case core.FrameWant:
 		var w core.Want
 		if w, err = core.ParseWant(b[1:]); err == nil {
-			rc.offer(input{do: func(k *core.Core) { rc.server.Serve(k, w) }})
+			rc.trySubmit(task{fn: func(k *core.Core) { rc.server.Serve(k, w) }})
 		}
 	case wire.FrameRecord:
 		in, err = parseRecord(b[1:])
@@ -114,7 +114,7 @@ func (rc *receiver) readFrame(b []byte) core.Input {
 	case keys.FrameCommand, keys.FrameAnswer, keys.FrameProgress:
 		err = rc.keys.Take(b)
 	case wire.FrameTold:
-		err = rc.told(b[1:])
+		err = rc.handleDirectMessage(b[1:])
 	case wire.FrameReach, wire.FrameReached:
 		err = rc.prober.Take(b)
 	default: // from a later version
@@ -126,9 +126,9 @@ func (rc *receiver) readFrame(b []byte) core.Input {
 	return in
 }
 
-// usable removes records that no honest peer sends, or whose version or address this peer
+// filterUsable removes records that no honest peer sends, or whose version or address this peer
 // cannot use.
-func (rc *receiver) usable(recs []core.Rec) []core.Rec {
+func (rc *receiver) filterUsable(recs []core.Rec) []core.Rec {
 	own := rc.advertised()
 	return slices.DeleteFunc(recs, func(r core.Rec) bool {
 		if validateName(r.Name) != nil || r.WireMin > wire.MaxVersion || r.WireMax < wire.MinVersion {
@@ -136,7 +136,7 @@ func (rc *receiver) usable(recs []core.Rec) []core.Rec {
 		}
 		if err := address.Refuse(r.Addr, own); err != nil {
 			if r.State < core.Failed { // not the instance that a member was before it had an address
-				rc.warnRefused(r.Name, err)
+				rc.warnUnusableAddr(r.Name, err)
 			}
 			return true
 		}
@@ -144,14 +144,14 @@ func (rc *receiver) usable(recs []core.Rec) []core.Rec {
 	})
 }
 
-// warnRefused logs once that a member announces an unusable address.
-func (rc *receiver) warnRefused(name string, err error) {
+// warnUnusableAddr logs once that a member announces an unusable address.
+func (rc *receiver) warnUnusableAddr(name string, err error) {
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
-	if rc.refusals[name] == err.Error() || len(rc.refusals) > 1000 {
+	if rc.addrWarnings[name] == err.Error() || len(rc.addrWarnings) > 1000 {
 		return
 	}
-	rc.refusals[name] = err.Error()
+	rc.addrWarnings[name] = err.Error()
 	rc.logger.Warn("a member announces an address that cannot be used", "member", name, "err", err)
 }
 
@@ -159,7 +159,7 @@ func (rc *receiver) warnRefused(name string, err error) {
 // and services that fit, its own first.
 func (rc *receiver) localState() []byte {
 	var b []byte
-	rc.owner.ask(func(k *core.Core) {
+	rc.loop.exec(func(k *core.Core) {
 		recs := k.Table(nil)
 		b = wire.AppendFrame(nil, core.AppendRecs(nil, core.FrameTable, k.Self(), recs))
 		// The heartbeats come before the records, because they tell how old a call is.
@@ -185,6 +185,6 @@ func (rc *receiver) mergeState(b []byte) {
 		b = rest
 	}
 	if len(all) > 0 {
-		rc.owner.submit(input{many: all})
+		rc.loop.submit(task{batch: all})
 	}
 }

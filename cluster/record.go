@@ -41,8 +41,8 @@ type recordBody struct {
 	LongTags map[string][]string `json:"long_tags,omitempty"`
 }
 
-// firstServices is the most services that the first releases accept.
-const firstServices = 64
+// maxLegacyServices is the most services that the first releases accept.
+const maxLegacyServices = 64
 
 // maxShortTag is the length of the longest tag of a service that v0.3.0 accepts, in bytes.
 const maxShortTag = 255
@@ -89,7 +89,7 @@ func (r record) body() recordBody {
 		}
 		switch {
 		case s.Local:
-		case len(b.Services) == firstServices, names[s.Name], notLabel(s.Name), slices.ContainsFunc(s.Tags, notLabel):
+		case len(b.Services) == maxLegacyServices, names[s.Name], notLabel(s.Name), slices.ContainsFunc(s.Tags, notLabel):
 			b.More = append(b.More, s)
 		default:
 			names[s.Name] = true

@@ -9,44 +9,44 @@ import (
 )
 
 const (
-	// saveAfter is the delay after a change, so that one write saves several. It is
+	// saveDelay is the delay after a change, so that one write saves several. It is
 	// short, because a peer that is killed forgets what it has not saved: it would look
 	// for a member that left.
-	saveAfter = 50 * time.Millisecond
-	// saveRest bounds the time spent on writing while members change all the time: after
+	saveDelay = 50 * time.Millisecond
+	// savePauseFactor bounds the time spent on writing while members change all the time: after
 	// a write the next one waits saveRest times as long as it took. Writing 10,000
 	// members takes 80 ms, and a slow disk as long for three. So it does not wait if the
 	// members have doubled: a peer that is killed then still knows half of them.
-	saveRest = 50
-	// saveAgain is the delay before a failed write is repeated, and the longest rest: one
+	savePauseFactor = 50
+	// saveRetryInterval is the delay before a failed write is repeated, and the longest rest: one
 	// write that hung says nothing of the next.
-	saveAgain = 30 * time.Second
-	// saveAbsence is how often the time of absence of members is saved.
-	saveAbsence = 10 * time.Minute
-	// saveHangs is when a write that has not ended is reported, and lastSave how long Close
+	saveRetryInterval = 30 * time.Second
+	// saveInterval is how often the time of absence of members is saved.
+	saveInterval = 10 * time.Minute
+	// saveHangTimeout is when a write that has not ended is reported, and lastSave how long Close
 	// waits for one.
-	saveHangs = 10 * time.Second
-	lastSave  = 2 * time.Second
+	saveHangTimeout  = 10 * time.Second
+	finalSaveTimeout = 2 * time.Second
 )
 
-// unsaved is the warning about a data directory that cannot be written.
-const unsaved = "members are not kept, and a full outage would not heal without seeds"
+// saveFailedText is the warning about a data directory that cannot be written.
+const saveFailedText = "members are not kept, and a full outage would not heal without seeds"
 
 // saver keeps the members in the data directory.
 type saver struct {
 	*env
-	owner *owner
+	loop *coreLoop
 
 	dir       *datadir.Dir
-	unsaved   chan struct{}                    // signals that the data directory is out of date
-	saved     chan struct{}                    // closed when run has ended; nil if it has not started
-	unawaited atomic.Bool                      // Close has given up on run: the directory may be another peer's by now
+	dirty     chan struct{}                    // signals that the data directory is out of date
+	done      chan struct{}                    // closed when run has ended; nil if it has not started
+	abandoned atomic.Bool                      // Close has given up on run: the directory may be another peer's by now
 	final     atomic.Pointer[datadir.Contents] // saved by Close
 	err       error                            // of the last write; guarded by env.mu
 }
 
-// recall returns the peers of an earlier run for the core.
-func recall(s datadir.Contents) core.Remembered {
+// rememberedPeers returns the peers of an earlier run for the core.
+func rememberedPeers(s datadir.Contents) core.Remembered {
 	var out core.Remembered
 	for _, p := range s.Peers {
 		out.Peers = append(out.Peers, core.Memory{ID: core.ID(p.Instance), Name: p.Name, Addr: p.Addr, Left: p.State == string(Left), Absent: p.Absent})
@@ -58,7 +58,7 @@ func recall(s datadir.Contents) core.Remembered {
 // closed.
 func (sv *saver) snapshot() (s datadir.Contents, ok bool) {
 	s.Self = uint64(sv.instance())
-	ok = sv.owner.ask(func(k *core.Core) {
+	ok = sv.loop.exec(func(k *core.Core) {
 		for _, m := range k.Memories() {
 			state := Alive
 			switch {
@@ -74,40 +74,40 @@ func (sv *saver) snapshot() (s datadir.Contents, ok bool) {
 	return s, ok
 }
 
-// changesSaved reports whether e changes the contents of the data directory.
-func (e Event) changesSaved() bool {
-	kept := func(m Member) datadir.Peer {
+// needsSave reports whether e changes the contents of the data directory.
+func (e Event) needsSave() bool {
+	stored := func(m Member) datadir.Peer {
 		if m.State == Suspect {
 			m.State = Alive
 		}
 		return datadir.Peer{Name: m.Name, Instance: uint64(m.Instance), Addr: m.Addr, State: string(m.State)}
 	}
-	return e.Type == Forgot || kept(e.Before) != kept(e.Member)
+	return e.Type == Forgot || stored(e.Before) != stored(e.Member)
 }
 
 // wait waits for the last write.
 func (sv *saver) wait() {
-	if sv.saved == nil || sv.unawaited.Load() {
+	if sv.done == nil || sv.abandoned.Load() {
 		return
 	}
 	select {
-	case <-sv.saved:
-	case <-time.After(lastSave):
-		sv.unawaited.Store(true)
-		sv.logger.Warn(unsaved, "err", datadir.ErrHangs, "fix", datadir.Fix(datadir.ErrHangs))
+	case <-sv.done:
+	case <-time.After(finalSaveTimeout):
+		sv.abandoned.Store(true)
+		sv.logger.Warn(saveFailedText, "err", datadir.ErrHangs, "fix", datadir.Fix(datadir.ErrHangs))
 	}
 }
 
 // run saves the members to the data directory: shortly after each change, every
 // saveAbsence, and once more in Close.
 func (sv *saver) run() {
-	defer close(sv.saved)
+	defer close(sv.done)
 	var failing bool
 	report := func(err error) {
 		if (err != nil) != failing {
 			failing = err != nil
 			if failing {
-				sv.logger.Warn(unsaved, "err", err, "fix", datadir.Fix(err))
+				sv.logger.Warn(saveFailedText, "err", err, "fix", datadir.Fix(err))
 			} else {
 				sv.logger.Info("members are kept again")
 			}
@@ -122,39 +122,39 @@ func (sv *saver) run() {
 		select {
 		case err := <-done:
 			report(err)
-		case <-time.After(saveHangs):
+		case <-time.After(saveHangTimeout):
 			report(datadir.ErrHangs)
 			report(<-done)
 		}
 	}
-	var rested time.Time // when the next write may begin
-	var saved int        // members at the last write
+	var pauseUntil time.Time // when the next write may begin
+	var savedMembers int     // members at the last write
 	update := func() {
 		began := time.Now()
-		saved = len(sv.view.Load().Members)
+		savedMembers = len(sv.view.Load().Members)
 		if s, ok := sv.snapshot(); ok {
 			save(s)
 		}
 		ended := time.Now()
-		rested = ended.Add(min(saveRest*ended.Sub(began), saveAgain))
+		pauseUntil = ended.Add(min(savePauseFactor*ended.Sub(began), saveRetryInterval))
 	}
 	update()
 	defer func() {
-		if last := sv.final.Load(); last != nil && !sv.unawaited.Load() {
+		if last := sv.final.Load(); last != nil && !sv.abandoned.Load() {
 			save(*last)
 		}
 	}()
-	t := time.NewTimer(saveAbsence)
+	t := time.NewTimer(saveInterval)
 	defer t.Stop()
 	var due time.Time // of the next write after a change, zero if nothing has changed
 	for {
 		select {
 		case <-sv.closing:
 			return
-		case <-sv.unsaved:
-			next := time.Now().Add(saveAfter)
-			if len(sv.view.Load().Members) < 2*saved && next.Before(rested) {
-				next = rested
+		case <-sv.dirty:
+			next := time.Now().Add(saveDelay)
+			if len(sv.view.Load().Members) < 2*savedMembers && next.Before(pauseUntil) {
+				next = pauseUntil
 			}
 			if due.IsZero() || next.Before(due) {
 				due = next
@@ -164,18 +164,18 @@ func (sv *saver) run() {
 			due = time.Time{}
 			update()
 			if failing {
-				t.Reset(saveAgain)
+				t.Reset(saveRetryInterval)
 			} else {
-				t.Reset(saveAbsence)
+				t.Reset(saveInterval)
 			}
 		}
 	}
 }
 
-// outdated tells the saver that the members have changed. It does not block.
-func (sv *saver) outdated() {
+// markDirty tells the saver that the members have changed. It does not block.
+func (sv *saver) markDirty() {
 	select {
-	case sv.unsaved <- struct{}{}:
+	case sv.dirty <- struct{}{}:
 	default:
 	}
 }

@@ -13,17 +13,17 @@ import (
 // sender brings the messages of the core to other members.
 type sender struct {
 	*env
-	out      *outbox
-	fallback fallback
+	outbox   *outbox
+	fallback tcpFallback
 
 	// Used only by the owner of the core.
-	core      *core.Core
-	beatsDue  time.Duration // when heartbeats are next sent over TCP
-	udpWorked time.Duration // when UDP was last not blocked
+	core         *core.Core
+	nextTCPBeats time.Duration // when heartbeats are next sent over TCP
+	lastUDPOK    time.Duration // when UDP was last not blocked
 }
 
-// address returns the destinations for ids. Only the owner of the core calls it.
-func (sd *sender) address(ids []core.ID) []destination {
+// destinations returns the destinations for ids. Only the owner of the core calls it.
+func (sd *sender) destinations(ids []core.ID) []destination {
 	if len(ids) == 0 {
 		return nil
 	}
@@ -43,7 +43,7 @@ func (sd *sender) encode(m core.Message) [][]byte {
 		return [][]byte{m.Append(nil)}
 	case core.News:
 		frame := core.AppendRecs(nil, core.FrameNews, m.From, m.Recs)
-		if half := len(m.Recs) / 2; len(frame) > packedMost && half > 0 {
+		if half := len(m.Recs) / 2; len(frame) > maxNewsBytes && half > 0 {
 			return append(sd.encode(core.News{From: m.From, Recs: m.Recs[:half]}), sd.encode(core.News{From: m.From, Recs: m.Recs[half:]})...)
 		}
 		return [][]byte{frame}
@@ -57,43 +57,43 @@ func (sd *sender) encode(m core.Message) [][]byte {
 
 // deliver sends frame as a datagram, and over TCP where that may not arrive. Either may be lost.
 func (sd *sender) deliver(to destination, frame []byte) {
-	stream := sd.fallback.needed(to.addr)
-	if !stream || frame[0] != wire.FrameTold { // the others do no harm if they arrive twice
+	useTCP := sd.fallback.needed(to.addr)
+	if !useTCP || frame[0] != wire.FrameTold { // the others do no harm if they arrive twice
 		_ = sd.session.Load().ml.SendBestEffort(to.node(), frame)
 	}
-	if !stream {
+	if !useTCP {
 		return
 	}
-	switch start, ok := sd.fallback.put(to.addr, frame); {
+	switch start, ok := sd.fallback.enqueue(to.addr, frame); {
 	case !ok:
 		sd.dropped.Add(1)
 	case start:
 		sd.spawn(func() {
 			var err error
-			for frame := sd.fallback.next(to.addr, false); frame != nil; frame = sd.fallback.next(to.addr, err != nil) {
+			for frame := sd.fallback.dequeue(to.addr, false); frame != nil; frame = sd.fallback.dequeue(to.addr, err != nil) {
 				err = sd.session.Load().ml.SendReliable(to.node(), frame)
 			}
 		})
 	}
 }
 
-// route finds the partners at which UDP is blocked, and sends them what its pings would bring:
+// updateFallback finds the partners at which UDP is blocked, and sends them what its pings would bring:
 // the heartbeats in ack. It returns one at which that is new, if any, and whether others are to be
 // asked for TCP. Only the owner of the core calls it.
-func (sd *sender) route(now time.Duration, links []watch.Link, busy bool, ack *wire.Ack) (newly netip.AddrPort, askTCP bool) {
-	blocked, fresh := sd.fallback.learn(links, busy, func(peer uint64) (destination, bool) {
+func (sd *sender) updateFallback(now time.Duration, links []watch.Link, overloaded bool, ack *wire.Ack) (newAddr netip.AddrPort, requestTCP bool) {
+	blocked, newlyBlocked := sd.fallback.update(links, overloaded, func(peer uint64) (destination, bool) {
 		rec, ok := sd.core.Lookup(core.ID(peer))
 		return destinationOf(rec), ok
 	})
-	if !sd.fallback.everywhere() {
-		sd.udpWorked = now
+	if !sd.fallback.blockedEverywhere() {
+		sd.lastUDPOK = now
 	}
-	if len(blocked) > 0 && now >= sd.beatsDue {
-		sd.beatsDue = now + fallbackBeats
-		sd.out.send(blocked, append([]byte{wire.FrameBeats}, ack.Append(nil, now)[8:]...)) // without the hash
+	if len(blocked) > 0 && now >= sd.nextTCPBeats {
+		sd.nextTCPBeats = now + fallbackBeatInterval
+		sd.outbox.send(blocked, append([]byte{wire.FrameBeats}, ack.Append(nil, now)[8:]...)) // without the hash
 	}
-	if len(fresh) > 0 {
-		newly = fresh[0].addr
+	if len(newlyBlocked) > 0 {
+		newAddr = newlyBlocked[0].addr
 	}
-	return newly, now-sd.udpWorked >= askTCPAfter
+	return newAddr, now-sd.lastUDPOK >= requestTCPAfter
 }

@@ -24,10 +24,10 @@ import (
 // its name.
 
 const (
-	// addressEvery is how often the address to advertise is chosen again.
-	addressEvery = 3 * time.Second
-	// greetings is how many members a new session exchanges tables with at once.
-	greetings = 3
+	// addressCheckInterval is how often the address to advertise is chosen again.
+	addressCheckInterval = 3 * time.Second
+	// initialExchanges is how many members a new session exchanges tables with at once.
+	initialExchanges = 3
 )
 
 // session is this peer's present instance, with its address and connections.
@@ -41,15 +41,15 @@ type session struct {
 // sessions starts and ends the sessions of this peer, and chooses their address.
 type sessions struct {
 	*env
-	owner     *owner
-	publisher *publisher
-	announcer *announcer
-	joiner    *join.Joiner
-	delegate  func(Instance) delegate
+	loop        *coreLoop
+	publisher   *publisher
+	announcer   *announcer
+	joiner      *join.Joiner
+	newDelegate func(Instance) delegate
 
-	chooser chooser
-	junior  chan struct{} // signals that a peer that started earlier is to have this peer's name
-	moving  sync.Mutex    // held while the session changes or ends
+	chooser      chooser
+	nameConflict chan struct{} // signals that a peer that started earlier is to have this peer's name
+	changeMu     sync.Mutex    // held while the session changes or ends
 }
 
 // start starts a session and makes it the present one. The previous one must have
@@ -58,13 +58,13 @@ func (ss *sessions) start(inst Instance, addr netip.AddrPort) error {
 	s := &session{instance: inst, addr: addr}
 	s.watch = watch.New(watch.Config{
 		Self: uint64(inst), Label: ss.cfg.Label, Keys: ss.keys.Secrets, Versions: [2]byte{wire.MinVersion, wire.MaxVersion},
-		Dial: ss.cfg.Network.Dial, Send: ss.port.SendWatch, Know: ss.owner.knows, On: ss.owner.onWatchEvent, Logger: ss.logger.Named("watch"),
+		Dial: ss.cfg.Network.Dial, Send: ss.port.SendWatch, Know: ss.loop.mayBeAlive, On: ss.loop.onWatchEvent, Logger: ss.logger.Named("watch"),
 	})
 	if old := ss.session.Load(); old != nil {
 		s.ml = old.ml // takes what is sent until there is a new one
 	}
 	ss.session.Store(s)
-	d := ss.delegate(inst)
+	d := ss.newDelegate(inst)
 	d.c.nodes.clear()
 	m := swimConfig()
 	m.Name = nodeName(ss.cfg.Name, inst)
@@ -114,9 +114,9 @@ func (ss *sessions) shutdown() error {
 // followAddress starts a new session until Leave or Close: whenever this host's address has
 // changed, its instance is spent, or a peer that started earlier is to have its name.
 func (ss *sessions) followAddress() {
-	t := time.NewTicker(addressEvery)
+	t := time.NewTicker(addressCheckInterval)
 	defer t.Stop()
-	junior := ss.junior
+	nameConflict := ss.nameConflict
 	for {
 		select {
 		case <-ss.closing:
@@ -124,14 +124,14 @@ func (ss *sessions) followAddress() {
 		case <-ss.leaving:
 			return
 		case <-t.C:
-			junior = ss.junior
-			ss.delegate(ss.instance()).introduceMissing() // on this timer, because each wake-up costs an idle peer
-		case <-junior:
-			junior = nil // at most one session in addressEvery: records can be forged
+			nameConflict = ss.nameConflict
+			ss.newDelegate(ss.instance()).introduceMissing() // on this timer, because each wake-up costs an idle peer
+		case <-nameConflict:
+			nameConflict = nil // at most one session in addressEvery: records can be forged
 		}
 		var spent bool
 		var senior core.ID
-		ss.owner.ask(func(k *core.Core) { spent, senior = k.Spent(), k.Senior() })
+		ss.loop.exec(func(k *core.Core) { spent, senior = k.Spent(), k.Senior() })
 		ss.chooser.mu.Lock()
 		ss.checkAddress(spent, Instance(senior))
 		ss.chooser.mu.Unlock()
@@ -141,8 +141,8 @@ func (ss *sessions) followAddress() {
 // move starts a new session at the address ip, as an instance that is greater than the
 // present one and than senior.
 func (ss *sessions) move(ip netip.Addr, senior Instance) error {
-	ss.moving.Lock()
-	defer ss.moving.Unlock()
+	ss.changeMu.Lock()
+	defer ss.changeMu.Unlock()
 	if ss.isLeaving() {
 		return nil
 	}
@@ -160,18 +160,18 @@ func (ss *sessions) move(ip netip.Addr, senior Instance) error {
 	default:
 		ss.logger.Warn("another peer has drawn the same instance, or somebody forged a record of this one: continuing as a new instance", "fix", "if this repeats, encrypt gossip or change its key")
 	}
-	ss.owner.ask(func(*core.Core) { ss.announcer.signCalls(old.instance) })
+	ss.loop.exec(func(*core.Core) { ss.announcer.setCallOrigin(old.instance) })
 	if err := ss.end(); err != nil {
 		ss.logger.Debug("end the session at the old address", "err", err)
 	}
 	if err := ss.start(inst, addr); err != nil {
 		return err
 	}
-	ss.owner.ask(func(k *core.Core) {
-		ss.owner.carryOut(k.Step(ss.now(), core.Move{ID: core.ID(inst), Addr: addr}))
+	ss.loop.exec(func(k *core.Core) {
+		ss.loop.apply(k.Step(ss.now(), core.Move{ID: core.ID(inst), Addr: addr}))
 		ss.publisher.publish()
 	})
-	for _, a := range ss.sampleAlive(greetings) {
+	for _, a := range ss.sampleAlive(initialExchanges) {
 		ss.joiner.ContactLater(core.Contact{Addr: a})
 	}
 	ss.joiner.Kick()

@@ -52,19 +52,19 @@ type Stats struct {
 	TableEntries    int           // known instances, including those that failed or left
 }
 
-// stallShown is how long there is a warning after a stall.
-const stallShown = 5 * time.Minute
+// stallWarningTTL is how long there is a warning after a stall.
+const stallWarningTTL = 5 * time.Minute
 
 // Stats returns the present figures.
 func (c *Cluster) Stats() Stats {
 	v := c.View()
-	held := c.keys.Status()
+	keyStatus := c.keys.Status()
 	s := Stats{
-		Label: c.cfg.Label, Encrypted: held.Encrypted, KeyFingerprint: held.Primary,
+		Label: c.cfg.Label, Encrypted: keyStatus.Encrypted, KeyFingerprint: keyStatus.Primary,
 		HealthScore: c.session.Load().ml.GetHealthScore(), HeartbeatLimit: heartbeatLimit(len(v.Members)),
 		Seeds:  c.seedStats(),
-		Stalls: uint64(c.owner.stalls.Load()), StalledFor: time.Duration(c.owner.stalledFor.Load()), LogDropped: c.lines.dropped.Load(),
-		MessagesDropped: c.dropped.Load() + c.sender.out.dropped.Load(), EventsDropped: c.publisher.lost.Load(),
+		Stalls: uint64(c.loop.stalls.Load()), StalledFor: time.Duration(c.loop.stalledFor.Load()), LogDropped: c.logQueue.dropped.Load(),
+		MessagesDropped: c.dropped.Load() + c.sender.outbox.dropped.Load(), EventsDropped: c.publisher.droppedEvents.Load(),
 	}
 	now := time.Now()
 	for _, m := range v.Members {
@@ -72,50 +72,50 @@ func (c *Cluster) Stats() Stats {
 			s.HeartbeatMax = max(s.HeartbeatMax, now.Sub(m.Heartbeat()))
 		}
 	}
-	var k core.Stats
-	c.owner.ask(func(o *core.Core) { k = o.Stats() })
+	var coreStats core.Stats
+	c.loop.exec(func(o *core.Core) { coreStats = o.Stats() })
 	s.Joined = c.publisher.joined.Load()
-	s.CutOff, s.UDPBlocked, s.Suspicions, s.Flaps, s.Damped = k.CutOff, k.Blind || c.sender.fallback.everywhere() && !k.CutOff, k.Suspicions, k.Flaps, k.Damped
-	s.Trouble = Cause(k.Trouble.String())
-	s.TableEntries = k.Known
-	for _, m := range k.Unseen {
+	s.CutOff, s.UDPBlocked, s.Suspicions, s.Flaps, s.Damped = coreStats.CutOff, coreStats.Blind || c.sender.fallback.blockedEverywhere() && !coreStats.CutOff, coreStats.Suspicions, coreStats.Flaps, coreStats.Damped
+	s.Trouble = Cause(coreStats.Trouble.String())
+	s.TableEntries = coreStats.Known
+	for _, m := range coreStats.Unseen {
 		s.Unseen = append(s.Unseen, Remembered{Name: m.Name, Instance: Instance(m.ID), Addr: m.Addr, Left: m.Left, Absent: m.Absent})
 	}
 	c.mu.Lock()
 	s.Warnings = append(s.Warnings, c.warnings...)
 	saveErr := c.saver.err
 	c.mu.Unlock()
-	if m := c.joiner.Misfit(held.Primary != ""); m != nil {
+	if m := c.joiner.Misfit(keyStatus.Primary != ""); m != nil {
 		s.Warnings = append(s.Warnings, Warning{Code: "misfit", Text: m.Text, Fix: m.Fix})
 	}
-	s.Warnings = append(s.Warnings, c.keyWarnings(held)...)
-	s.Warnings = append(s.Warnings, c.ownWarnings(s, k)...)
+	s.Warnings = append(s.Warnings, c.keyWarnings(keyStatus)...)
+	s.Warnings = append(s.Warnings, c.ownWarnings(s, coreStats)...)
 	if saveErr != nil {
 		s.Warnings = append(s.Warnings, Warning{
-			Code: "data_dir", Text: unsaved + ": " + saveErr.Error(), Fix: datadir.Fix(saveErr),
+			Code: "data_dir", Text: saveFailedText + ": " + saveErr.Error(), Fix: datadir.Fix(saveErr),
 		})
 	}
 	return s
 }
 
 // ownWarnings returns the warnings about this peer itself.
-func (c *Cluster) ownWarnings(s Stats, k core.Stats) (out []Warning) {
-	number := c.advertised().Port()
-	if s.UDPBlocked && k.Trouble != core.Unreachable { // in that case UDP replies cannot arrive either
+func (c *Cluster) ownWarnings(s Stats, coreStats core.Stats) (out []Warning) {
+	gossipPort := c.advertised().Port()
+	if s.UDPBlocked && coreStats.Trouble != core.Unreachable { // in that case UDP replies cannot arrive either
 		out = append(out, Warning{
 			Code: "udp_blocked", Text: "other peers answer by TCP but not by UDP: gossip falls back to TCP, with a connection for each message",
-			Fix: fmt.Sprintf("let UDP through to and from port %d, as TCP is", number),
+			Fix: fmt.Sprintf("let UDP through to and from port %d, as TCP is", gossipPort),
 		})
 	}
 	wait := ""
-	if k.Damped > time.Second {
-		wait = fmt.Sprintf("; it comes back when all is well for %s", k.Damped.Round(time.Second))
+	if coreStats.Damped > time.Second {
+		wait = fmt.Sprintf("; it comes back when all is well for %s", coreStats.Damped.Round(time.Second))
 	}
-	switch k.Trouble {
+	switch coreStats.Trouble {
 	case core.Unreachable:
 		out = append(out, Warning{
 			Code: "address_unreachable", Text: fmt.Sprintf("other peers cannot dial this peer at %s, which it advertises", c.advertised()),
-			Fix: fmt.Sprintf("let TCP and UDP through to port %d, or give --advertise the address at which others reach this host", number),
+			Fix: fmt.Sprintf("let TCP and UDP through to port %d, or give --advertise the address at which others reach this host", gossipPort),
 		})
 	case core.Deaf:
 		out = append(out, Warning{
@@ -137,13 +137,13 @@ func (c *Cluster) ownWarnings(s Stats, k core.Stats) (out []Warning) {
 			Fix: "look for a suspended machine, a starved CPU or a network that comes and goes",
 		})
 	}
-	if at := time.Duration(c.owner.lastStall.Load()); at > 0 && c.now()-at < stallShown {
+	if at := time.Duration(c.loop.lastStall.Load()); at > 0 && c.now()-at < stallWarningTTL {
 		out = append(out, Warning{
 			Code: "stalled", Text: fmt.Sprintf("this host or process was held up for %s in all (stalls: %d)", s.StalledFor.Round(100*time.Millisecond), s.Stalls),
-			Fix: adviseStall,
+			Fix: stallFix,
 		})
 	}
 	return out
 }
 
-const adviseStall = "look for a suspended machine, a starved CPU or a stopped process"
+const stallFix = "look for a suspended machine, a starved CPU or a stopped process"

@@ -28,8 +28,8 @@ func still(tb testing.TB) *Cluster {
 	tb.Helper()
 	c := newCluster(Config{Name: "self", Version: "1.2.3"}.withDefaults(), nil)
 	c.started = time.Now().Add(-time.Hour)
-	c.receiver.answers = make(chan struct{}) // no slot: nobody is answered
-	c.owner.joiner = join.New(noDials{joinHost{c.sessions}}, join.Config{})
+	c.receiver.replySlots = make(chan struct{}) // no slot: nobody is answered
+	c.loop.joiner = join.New(noDials{joinHost{c.sessions}}, join.Config{})
 	idle := watch.New(watch.Config{})
 	idle.Close() // it dials nobody
 	c.session.Store(&session{instance: stillSelf, addr: netip.MustParseAddrPort("10.0.0.7:7946"), watch: idle})
@@ -37,14 +37,14 @@ func still(tb testing.TB) *Cluster {
 	if c.keys, err = c.newKeyring(); err != nil {
 		tb.Fatal(err)
 	}
-	c.owner.own(core.New(core.Config{
+	c.loop.setCore(core.New(core.Config{
 		Self: core.Rec{
 			ID: core.ID(stillSelf), Name: c.cfg.Name, Addr: c.advertised(), Version: c.cfg.Version,
 			WireMin: wire.MinVersion, WireMax: wire.MaxVersion,
 		},
 		Body: []byte("{}"), Data: record{}, ForgetAfter: c.cfg.ForgetAfter, Seed: uint64(stillSelf),
 	}, c.now()))
-	c.owner.carryOut(c.owner.core.First())
+	c.loop.apply(c.loop.core.First())
 	c.publisher.publish()
 	return c
 }
@@ -53,17 +53,17 @@ func still(tb testing.TB) *Cluster {
 func (c *Cluster) settle() {
 	for {
 		select {
-		case in := <-c.owner.inputs:
-			c.owner.handle(in)
+		case in := <-c.loop.tasks:
+			c.loop.handle(in)
 			continue
 		default:
 		}
 		break
 	}
-	c.publisher.published = 0
-	c.publisher.due = nil
+	c.publisher.publishedAt = 0
+	c.publisher.delayed = nil
 	c.publisher.publish()
-	c.sender.out.empty()
+	c.sender.outbox.empty()
 }
 
 // owned runs f while the test takes the owner's place.
@@ -75,8 +75,8 @@ func (c *Cluster) owned(f func()) {
 	}()
 	for {
 		select {
-		case in := <-c.owner.inputs:
-			c.owner.handle(in)
+		case in := <-c.loop.tasks:
+			c.loop.handle(in)
 		case <-done:
 			c.settle()
 			return
@@ -126,7 +126,7 @@ func (c *Cluster) learn(n int) {
 	if n > 1 {
 		all = append(all, core.Table{From: recs[0].ID, Recs: recs})
 	}
-	c.owner.handle(input{many: all})
+	c.loop.handle(task{batch: all})
 	c.settle()
 	c.publisher.queue = nil
 }

@@ -37,8 +37,8 @@ const (
 	// checksumSize is what memberlist adds to a datagram beyond its UDPBufferSize, in bytes.
 	checksumSize = 5
 
-	// introduceMost is how many members are introduced at once: half of memberlist's queue.
-	introduceMost = 512
+	// maxIntroductions is how many members are introduced at once: half of memberlist's queue.
+	maxIntroductions = 512
 )
 
 // swimConfig returns the settings of memberlist that are the same in each session.
@@ -75,8 +75,8 @@ func (d delegate) introduceMissing() {
 	// Those that memberlist goes on to hold dead must not use up the limit each time.
 	rand.Shuffle(len(missing), func(i, j int) { missing[i], missing[j] = missing[j], missing[i] })
 	var recs []core.Rec
-	c.owner.ask(func(k *core.Core) {
-		for _, id := range missing[:min(len(missing), introduceMost)] {
+	c.loop.exec(func(k *core.Core) {
+		for _, id := range missing[:min(len(missing), maxIntroductions)] {
 			if rec, ok := k.Lookup(id); ok && rec.State == core.Alive {
 				recs = append(recs, rec)
 			}

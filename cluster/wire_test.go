@@ -272,12 +272,12 @@ func TestRecordOfALaterVersion(t *testing.T) {
 		t.Errorf("got %+v", r)
 	}
 	c := stillOf(t, 3)
-	c.owner.step(c.receiver.readFrame(wire.RecordFrame(core.ID(stillID(1)), 2, body)))
+	c.loop.step(c.receiver.readFrame(wire.RecordFrame(core.ID(stillID(1)), 2, body)))
 	c.settle()
 	if m := c.View().Lookup("host-00001")[0]; m.Tags["a"] != "b" || len(m.Services) != 2 {
 		t.Errorf("shown: %+v", m)
 	}
-	if n, held := c.owner.core.Body(core.ID(stillID(1))); n != 2 || !bytes.Equal(held, body) {
+	if n, held := c.loop.core.Body(core.ID(stillID(1))); n != 2 || !bytes.Equal(held, body) {
 		t.Errorf("passed on: number %d, %s", n, held)
 	}
 }

@@ -43,7 +43,7 @@ func Refuse(announced, own netip.AddrPort) error {
 		return fmt.Errorf("%s is no host's address: start that peer with --advertise ADDR, an address that others reach", announced)
 	case announced.Port() == 0:
 		return fmt.Errorf("%s has no port: start that peer with --advertise ADDR:PORT", announced)
-	case linkLocal6(ip) || ip.Zone() != "":
+	case isLinkLocal6(ip) || ip.Zone() != "":
 		return fmt.Errorf("%s is a link-local address, which means something on one link only: start that peer with --advertise ADDR, an address that others reach", announced)
 	case ip.IsLoopback() && !own.Addr().Unmap().IsLoopback():
 		return fmt.Errorf("%s is a loopback address, which reaches only peers of its own host: start that peer with --advertise ADDR, an address that others reach", announced)

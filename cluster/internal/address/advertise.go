@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// lookupWithin is the timeout to resolve an advertised name.
-	lookupWithin = 5 * time.Second
-	// lookupEvery is how often an advertised name is resolved again while the host's own
+	// lookupTimeout is the timeout to resolve an advertised name.
+	lookupTimeout = 5 * time.Second
+	// lookupInterval is how often an advertised name is resolved again while the host's own
 	// addresses do not change: a common TTL of records that change.
-	lookupEvery = time.Minute
+	lookupInterval = time.Minute
 )
 
 // Chooser chooses the address that a peer advertises. Its exported fields must not change
@@ -34,12 +34,12 @@ type Chooser struct {
 	// Host tells the addresses of the machine. Default: this one.
 	Host Host
 
-	last    Choice
-	looked  time.Time    // when Advertise was last resolved
-	addrs   []netip.Addr // of the host, when they were last compared
-	ifaces  []Interface  // as of then
-	listed  time.Time    // when ifaces was read
-	trouble error        // of reading them
+	last       Choice
+	resolvedAt time.Time    // when Advertise was last resolved
+	hostAddrs  []netip.Addr // of the host, when they were last compared
+	ifaces     []Interface  // as of then
+	ifacesAt   time.Time    // when ifaces was read
+	ifacesErr  error        // of reading them
 }
 
 // Automatic reports whether the choice depends on the peers: nothing is configured, and the
@@ -56,18 +56,18 @@ func (c *Chooser) Choose(ctx context.Context, peers Peers) (Choice, error) {
 	switch bind := c.Bind.Unmap(); {
 	case c.Automatic():
 		// An interface can also go up or down with the addresses that it has.
-		if c.hostChanged() || time.Since(c.listed) >= lookupEvery {
-			c.ifaces, c.trouble = c.host().Interfaces()
-			c.listed = time.Now()
+		if c.hostChanged() || time.Since(c.ifacesAt) >= lookupInterval {
+			c.ifaces, c.ifacesErr = c.host().Interfaces()
+			c.ifacesAt = time.Now()
 		}
-		c.last = c.choose(peers)
-	case c.Advertise == "" && linkLocal6(bind):
+		c.last = c.chooseAutomatic(peers)
+	case c.Advertise == "" && isLinkLocal6(bind):
 		return c.last, fmt.Errorf("bind %s: other hosts cannot dial a link-local address: give --advertise an address that they reach, or --bind another", bind)
 	case c.Advertise == "":
 		c.last = Choice{Addr: bind}
-	case (isName(c.Advertise) || isTemplate(c.Advertise)) && c.hostChanged() || time.Since(c.looked) >= lookupEvery:
-		c.looked = time.Now()
-		choice, err := c.explicit(ctx, bind)
+	case (isName(c.Advertise) || isTemplate(c.Advertise)) && c.hostChanged() || time.Since(c.resolvedAt) >= lookupInterval:
+		c.resolvedAt = time.Now()
+		choice, err := c.chooseConfigured(ctx, bind)
 		if err != nil {
 			return c.last, err
 		}
@@ -80,20 +80,20 @@ func (c *Chooser) Choose(ctx context.Context, peers Peers) (Choice, error) {
 func (c *Chooser) hostChanged() bool {
 	addrs, _ := c.host().Addrs() // Interfaces fails too, and is reported
 	slices.SortFunc(addrs, netip.Addr.Compare)
-	changed := !slices.Equal(addrs, c.addrs)
-	c.addrs = addrs
+	changed := !slices.Equal(addrs, c.hostAddrs)
+	c.hostAddrs = addrs
 	return changed
 }
 
 func (c *Chooser) host() Host {
 	if c.Host == nil {
-		return thisHost{}
+		return localHost{}
 	}
 	return c.Host
 }
 
-// explicit returns the choice for a configured Advertise.
-func (c *Chooser) explicit(ctx context.Context, bind netip.Addr) (Choice, error) {
+// chooseConfigured returns the choice for a configured Advertise.
+func (c *Chooser) chooseConfigured(ctx context.Context, bind netip.Addr) (Choice, error) {
 	addr, err := c.resolve(ctx, bind)
 	if err != nil {
 		return Choice{}, fmt.Errorf("advertise %s: %w", text.Quote(c.Advertise), err)
@@ -105,7 +105,7 @@ func (c *Chooser) explicit(ctx context.Context, bind netip.Addr) (Choice, error)
 	switch {
 	case addr.IsLoopback() && !bind.IsLoopback():
 		warning = fmt.Sprintf("advertising %s: only peers on this host can reach it; give --advertise an address of this host that others reach", addr)
-	case bind.IsLoopback() && !addr.IsLoopback(), linkLocal6(bind):
+	case bind.IsLoopback() && !addr.IsLoopback(), isLinkLocal6(bind):
 		warning = fmt.Sprintf("advertising %s but bound to %s: others get through only if something forwards to it; else set --bind to the address, or 0.0.0.0", addr, bind)
 	case !bind.IsUnspecified() && bind.Is4() != addr.Is4():
 		warning = fmt.Sprintf("advertising %s but bound to %s, of the other IP version: others get through only if something translates; else set --bind to [::] or to the address", addr, bind)
@@ -127,11 +127,11 @@ func (c *Chooser) resolve(ctx context.Context, bind netip.Addr) (netip.Addr, err
 	if r == nil {
 		r = net.DefaultResolver
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupWithin)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	addrs, err := lookupHost(ctx, r, s, 0)
 	if err != nil {
-		return netip.Addr{}, MissingError{fmt.Errorf("%w%s", err, seedFix(err))}
+		return netip.Addr{}, MissingError{fmt.Errorf("%w%s", err, dnsFix(err))}
 	}
 	if len(addrs) == 0 {
 		return netip.Addr{}, MissingError{errors.New("the name has no usable address: give an IP address")}
@@ -169,7 +169,7 @@ func SplitAdvertise(s string) (host string, port uint16, err error) {
 			return "", 0, fmt.Errorf("advertise %s: %w", text.Quote(s), err)
 		}
 	} else if isName(host) {
-		if why := badHost(host); why != "" {
+		if why := whyInvalidHost(host); why != "" {
 			return "", 0, fmt.Errorf("advertise %s: %s", text.Quote(s), why)
 		}
 	}
@@ -183,7 +183,7 @@ func whyNotDialable(ip netip.Addr) string {
 		return fmt.Sprintf("%s is no host's address: give one at which the other peers reach this one", ip)
 	case ip.Zone() != "":
 		return "an address with a zone means something on this host only: give --advertise an address without one, at which the other peers reach this one"
-	case linkLocal6(ip):
+	case isLinkLocal6(ip):
 		return fmt.Sprintf("%s is a link-local address, which other hosts cannot dial: give --advertise another, at which they reach this one", ip)
 	}
 	return ""

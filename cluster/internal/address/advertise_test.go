@@ -293,11 +293,11 @@ func TestSplitAdvertise(t *testing.T) {
 }
 
 func TestThisHost(t *testing.T) {
-	all, err := (thisHost{}).Interfaces()
+	all, err := (localHost{}).Interfaces()
 	if err != nil {
 		t.Fatal(err)
 	}
-	addrs, err := (thisHost{}).Addrs()
+	addrs, err := (localHost{}).Addrs()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -339,7 +339,7 @@ func BenchmarkChoose(b *testing.B) {
 
 // The way to other peers may be another than that to the Internet.
 func TestRouteToPeers(t *testing.T) {
-	addrs, err := (thisHost{}).Addrs()
+	addrs, err := (localHost{}).Addrs()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -350,7 +350,7 @@ func TestRouteToPeers(t *testing.T) {
 		}
 		tried++
 		// A host reaches its own address from that address.
-		if got := (thisHost{}).Source(a); got != a {
+		if got := (localHost{}).Source(a); got != a {
 			t.Errorf("to %v: from %v", a, got)
 		}
 	}

@@ -63,16 +63,16 @@ func ParseBind(s string) (netip.AddrPort, error) {
 		return bad("%s is a multicast address: give one of this host's, or 0.0.0.0 for all", addr)
 	case text.Unprintable(addr.Zone()) >= 0:
 		return bad("its zone cannot be printed: give an interface's name after the %%")
-	case linkLocal6(addr) && addr.Zone() == "":
+	case isLinkLocal6(addr) && addr.Zone() == "":
 		return bad("%s is a link-local address, of which every interface has one: add its zone, as in [%s%%eth0]:%d, and set --advertise to an address that others reach", addr, addr, port)
-	case !linkLocal6(addr) && addr.Zone() != "":
+	case !isLinkLocal6(addr) && addr.Zone() != "":
 		return bad("only a link-local address has a zone: give [%s]:%d", addr.WithZone(""), port)
 	}
 	return netip.AddrPortFrom(addr, port), nil
 }
 
-// linkLocal6 reports whether a is an IPv6 address that is valid only on one link.
-func linkLocal6(a netip.Addr) bool { return a.Is6() && a.IsLinkLocalUnicast() }
+// isLinkLocal6 reports whether a is an IPv6 address that is valid only on one link.
+func isLinkLocal6(a netip.Addr) bool { return a.Is6() && a.IsLinkLocalUnicast() }
 
 // splitHostPort splits HOST:PORT. Unlike net.SplitHostPort it accepts a template, which
 // may contain colons and brackets.

@@ -34,8 +34,8 @@ type Peers struct {
 // takes four system calls, every few seconds.
 const maxRoutes = 8
 
-// internet has the addresses of a root name server: only a default route leads there.
-var internet = []netip.Addr{netip.MustParseAddr("198.41.0.4"), netip.MustParseAddr("2001:503:ba3e::2:30")}
+// internetAddrs has the addresses of a root name server: only a default route leads there.
+var internetAddrs = []netip.Addr{netip.MustParseAddr("198.41.0.4"), netip.MustParseAddr("2001:503:ba3e::2:30")}
 
 // rank orders addresses by how likely other hosts can reach them, the best first.
 type rank int
@@ -66,9 +66,9 @@ func (c *Chooser) candidates(to []netip.Addr) []candidate {
 	for _, i := range c.ifaces {
 		all = append(all, candidate{Interface: i})
 	}
-	asked := map[bool]int{}
+	lookups := map[bool]int{}
 	for _, a := range slices.Compact(slices.SortedFunc(slices.Values(to), netip.Addr.Compare)) {
-		if asked[a.Is4()]++; asked[a.Is4()] > maxRoutes {
+		if lookups[a.Is4()]++; lookups[a.Is4()] > maxRoutes {
 			continue
 		}
 		source := c.host().Source(a)
@@ -87,26 +87,26 @@ func (c *Chooser) candidates(to []netip.Addr) []candidate {
 	return slices.DeleteFunc(all, func(k candidate) bool { return whyNotDialable(k.Addr) != "" })
 }
 
-// choose returns the address to advertise for a port that is bound to a wildcard: the one
+// chooseAutomatic returns the address to advertise for a port that is bound to a wildcard: the one
 // that leads to most peers, in the first list that has a route to any. Seeds come before
 // members because somebody has configured them, while a member's address may be a guess.
-func (c *Chooser) choose(p Peers) Choice {
+func (c *Chooser) chooseAutomatic(p Peers) Choice {
 	// A seed that is this host tells where the others look for it, unless it is a name that
 	// only this host maps to loopback, or a virtual address that every host has.
-	own := func(a netip.Addr) bool { return a.IsLoopback() || slices.Contains(c.addrs, a) }
-	others := func(all []netip.Addr) []netip.Addr { return slices.DeleteFunc(slices.Clone(all), own) }
-	self := slices.DeleteFunc(slices.Clone(p.Seeds), func(a netip.Addr) bool {
+	isLocal := func(a netip.Addr) bool { return a.IsLoopback() || slices.Contains(c.hostAddrs, a) }
+	remote := func(all []netip.Addr) []netip.Addr { return slices.DeleteFunc(slices.Clone(all), isLocal) }
+	selfSeeds := slices.DeleteFunc(slices.Clone(p.Seeds), func(a netip.Addr) bool {
 		return !slices.ContainsFunc(c.ifaces, func(i Interface) bool { return i.Addr == a && rankOf(i) < rankLinkLocal })
 	})
-	for _, to := range [][]netip.Addr{others(p.Answered), others(p.Seeds), self, others(p.Alive), others(p.Members)} {
+	for _, to := range [][]netip.Addr{remote(p.Answered), remote(p.Seeds), selfSeeds, remote(p.Alive), remote(p.Members)} {
 		if all := slices.DeleteFunc(c.candidates(to), func(k candidate) bool { return k.routes == 0 }); len(all) > 0 {
 			return Choice{Addr: slices.MinFunc(all, func(a, b candidate) int {
-				return cmp.Or(compareKind(a, b), b.routes-a.routes, first(a.Addr == c.last.Addr, b.Addr == c.last.Addr), int(a.rank-b.rank))
+				return cmp.Or(compareKind(a, b), b.routes-a.routes, trueFirst(a.Addr == c.last.Addr, b.Addr == c.last.Addr), int(a.rank-b.rank))
 			}).Addr}
 		}
 	}
 	// No route to any peer: an address that is lost for a while usually comes back.
-	if len(others(p.Members)) > 0 && c.last.Addr.IsValid() && !c.last.Addr.IsLoopback() {
+	if len(remote(p.Members)) > 0 && c.last.Addr.IsValid() && !c.last.Addr.IsLoopback() {
 		return c.last
 	}
 	return c.guess()
@@ -115,7 +115,7 @@ func (c *Chooser) choose(p Peers) Choice {
 // guess returns the address to advertise while no peer tells which one is right: a private
 // one before a public one, and among those the one of the default route.
 func (c *Chooser) guess() Choice {
-	all := c.candidates(internet)
+	all := c.candidates(internetAddrs)
 	for i, k := range all {
 		if k.routes > 0 { // whatever its interface is called
 			if all[i].rank = rankOf(Interface{Addr: k.Addr}); all[i].rank == rankShared {
@@ -124,14 +124,14 @@ func (c *Chooser) guess() Choice {
 		}
 	}
 	slices.SortStableFunc(all, func(a, b candidate) int {
-		return cmp.Or(first(a.rank < rankLoopback, b.rank < rankLoopback), compareKind(a, b), int(a.rank-b.rank), b.routes-a.routes)
+		return cmp.Or(trueFirst(a.rank < rankLoopback, b.rank < rankLoopback), compareKind(a, b), int(a.rank-b.rank), b.routes-a.routes)
 	})
 	all = append(all, candidate{Interface: Interface{Addr: netip.AddrFrom4([4]byte{127, 0, 0, 1})}, rank: rankLoopback})
 	best := all[0]
 	if best.rank == rankLoopback {
 		warning := fmt.Sprintf("waiting for this host to get an address: until then it advertises %s, which only peers on this host can reach", best.Addr)
-		if c.trouble != nil {
-			warning += fmt.Sprintf(" (%v)", c.trouble)
+		if c.ifacesErr != nil {
+			warning += fmt.Sprintf(" (%v)", c.ifacesErr)
 		}
 		return Choice{Addr: best.Addr, Warning: warning}
 	}
@@ -150,11 +150,11 @@ func (c *Chooser) guess() Choice {
 // compareKind puts last resorts last, and otherwise IPv4 before IPv6, so that hosts with
 // both versions agree on one.
 func compareKind(a, b candidate) int {
-	return cmp.Or(first(a.rank < rankLinkLocal, b.rank < rankLinkLocal), first(a.Addr.Is4(), b.Addr.Is4()))
+	return cmp.Or(trueFirst(a.rank < rankLinkLocal, b.rank < rankLinkLocal), trueFirst(a.Addr.Is4(), b.Addr.Is4()))
 }
 
-// first orders true before false.
-func first(a, b bool) int {
+// trueFirst orders true before false.
+func trueFirst(a, b bool) int {
 	switch {
 	case a == b:
 		return 0

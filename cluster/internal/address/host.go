@@ -18,14 +18,14 @@ type Host interface {
 	Source(to netip.Addr) netip.Addr
 }
 
-type thisHost struct{}
+type localHost struct{}
 
-func (thisHost) Addrs() ([]netip.Addr, error) {
+func (localHost) Addrs() ([]netip.Addr, error) {
 	addrs, err := net.InterfaceAddrs()
-	return ips(addrs), err
+	return toNetipAddrs(addrs), err
 }
 
-func (thisHost) Interfaces() ([]Interface, error) {
+func (localHost) Interfaces() ([]Interface, error) {
 	ifaces, err := net.Interfaces()
 	if err != nil {
 		return nil, fmt.Errorf("list the interfaces: %w", err)
@@ -36,15 +36,15 @@ func (thisHost) Interfaces() ([]Interface, error) {
 			continue
 		}
 		addrs, _ := i.Addrs() // fails if the interface has disappeared
-		for _, a := range ips(addrs) {
+		for _, a := range toNetipAddrs(addrs) {
 			out = append(out, Interface{Name: i.Name, Addr: a})
 		}
 	}
 	return out, nil
 }
 
-// ips converts the addresses of an interface.
-func ips(addrs []net.Addr) []netip.Addr {
+// toNetipAddrs converts the addresses of an interface.
+func toNetipAddrs(addrs []net.Addr) []netip.Addr {
 	out := make([]netip.Addr, 0, len(addrs))
 	for _, a := range addrs {
 		if n, ok := a.(*net.IPNet); ok {
@@ -56,7 +56,7 @@ func ips(addrs []net.Addr) []netip.Addr {
 	return out
 }
 
-func (thisHost) Source(to netip.Addr) netip.Addr {
+func (localHost) Source(to netip.Addr) netip.Addr {
 	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(to, DefaultPort)))
 	if err != nil {
 		return netip.Addr{}

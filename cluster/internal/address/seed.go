@@ -20,7 +20,7 @@ const (
 	// A seed stands for at most so many addresses: one that answers is enough to join.
 	maxSeedAddrs = 64
 	// How many SRV targets are resolved at the same time.
-	srvLookups = 8
+	maxSRVLookups = 8
 )
 
 // Resolver resolves names; *net.Resolver implements it.
@@ -56,22 +56,22 @@ func ParseSeed(s string, defaultPort uint16) (Seed, error) {
 	case s == "":
 		return Seed{}, errors.New("seed is empty: give HOST, HOST:PORT, dns+HOST or dnssrv+NAME")
 	case strings.Contains(s, "://"):
-		return Seed{}, badSeed(s, "it is a URL: give HOST:PORT")
+		return Seed{}, seedError(s, "it is a URL: give HOST:PORT")
 	case scheme == "dnssrv":
 		if strings.Contains(rest, ":") {
-			return Seed{}, badSeed(s, "the SRV records give the port: remove it")
+			return Seed{}, seedError(s, "the SRV records give the port: remove it")
 		}
-		if why := badHost(rest); why != "" {
-			return Seed{}, badSeed(s, why)
+		if why := whyInvalidHost(rest); why != "" {
+			return Seed{}, seedError(s, why)
 		}
 		out.srv = rest
 		return out, nil
 	case scheme != "" && scheme != "dns":
-		return Seed{}, badSeed(s, fmt.Sprintf("%s+ is not known: use dns+HOST or dnssrv+NAME", text.Quote(scheme)))
+		return Seed{}, seedError(s, fmt.Sprintf("%s+ is not known: use dns+HOST or dnssrv+NAME", text.Quote(scheme)))
 	}
 
 	if ip, err := netip.ParseAddr(rest); err == nil {
-		return out.at(ip)
+		return out.withAddr(ip)
 	}
 	host := rest
 	if strings.HasPrefix(rest, "[") && strings.HasSuffix(rest, "]") {
@@ -79,37 +79,37 @@ func ParseSeed(s string, defaultPort uint16) (Seed, error) {
 	} else if h, p, err := net.SplitHostPort(rest); err == nil {
 		port, err := strconv.ParseUint(p, 10, 16)
 		if err != nil || port == 0 {
-			return Seed{}, badSeed(s, fmt.Sprintf("port %s: give one from 1 to 65535", text.Quote(p)))
+			return Seed{}, seedError(s, fmt.Sprintf("port %s: give one from 1 to 65535", text.Quote(p)))
 		}
 		host = h
 		out.port = uint16(port)
 	} else if strings.Contains(rest, ":") {
-		return Seed{}, badSeed(s, "it does not parse: give HOST:PORT, and an IPv6 address with a port as [ADDRESS]:PORT")
+		return Seed{}, seedError(s, "it does not parse: give HOST:PORT, and an IPv6 address with a port as [ADDRESS]:PORT")
 	}
 	if ip, err := netip.ParseAddr(host); err == nil {
-		return out.at(ip)
+		return out.withAddr(ip)
 	}
 	if strings.HasPrefix(rest, "[") {
-		return Seed{}, badSeed(s, "what stands in the brackets is not an IPv6 address")
+		return Seed{}, seedError(s, "what stands in the brackets is not an IPv6 address")
 	}
-	if why := badHost(host); why != "" {
-		return Seed{}, badSeed(s, why)
+	if why := whyInvalidHost(host); why != "" {
+		return Seed{}, seedError(s, why)
 	}
 	out.host = host
 	return out, nil
 }
 
-// at returns s with the address ip, or an error if other hosts cannot dial ip.
-func (s Seed) at(ip netip.Addr) (Seed, error) {
+// withAddr returns s with the address ip, or an error if other hosts cannot dial ip.
+func (s Seed) withAddr(ip netip.Addr) (Seed, error) {
 	ip = ip.Unmap()
 	if ip.IsUnspecified() || ip.IsMulticast() {
-		return Seed{}, badSeed(s.text, fmt.Sprintf("%s is no host's address: give the address of a peer", ip))
+		return Seed{}, seedError(s.text, fmt.Sprintf("%s is no host's address: give the address of a peer", ip))
 	}
 	if text.Unprintable(ip.Zone()) >= 0 {
-		return Seed{}, badSeed(s.text, "its zone cannot be printed, and an address with a zone is no seed: give --join an address that all hosts reach")
+		return Seed{}, seedError(s.text, "its zone cannot be printed, and an address with a zone is no seed: give --join an address that all hosts reach")
 	}
-	if linkLocal6(ip) || ip.Zone() != "" {
-		return Seed{}, badSeed(s.text, fmt.Sprintf("%s means something on one link of one host only: give --join a name, or an address that all hosts reach", ip))
+	if isLinkLocal6(ip) || ip.Zone() != "" {
+		return Seed{}, seedError(s.text, fmt.Sprintf("%s means something on one link of one host only: give --join a name, or an address that all hosts reach", ip))
 	}
 	s.addr = ip
 	return s, nil
@@ -129,7 +129,7 @@ func (s Seed) Resolve(ctx context.Context, r Resolver) ([]netip.AddrPort, error)
 		addrs, err = lookupHost(ctx, r, s.host, s.port)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("resolve seed %s: %w%s", text.Quote(s.text), err, seedFix(err))
+		return nil, fmt.Errorf("resolve seed %s: %w%s", text.Quote(s.text), err, dnsFix(err))
 	}
 	if len(addrs) == 0 {
 		return nil, fmt.Errorf("resolve seed %s: the name has no usable address: check its DNS records", text.Quote(s.text))
@@ -154,7 +154,7 @@ func lookupHost(ctx context.Context, r Resolver, host string, port uint16) ([]ne
 	addrs := make([]netip.AddrPort, 0, len(ips))
 	for _, ip := range ips {
 		ip = ip.Unmap()
-		if !ip.IsValid() || ip.IsUnspecified() || ip.IsMulticast() || linkLocal6(ip) || seen[ip] {
+		if !ip.IsValid() || ip.IsUnspecified() || ip.IsMulticast() || isLinkLocal6(ip) || seen[ip] {
 			continue
 		}
 		seen[ip] = true
@@ -175,14 +175,14 @@ func lookupSRV(ctx context.Context, r Resolver, name string) ([]netip.AddrPort, 
 	found := make([][]netip.AddrPort, len(records))
 	errs := make([]error, len(records))
 	var wg sync.WaitGroup
-	turn := make(chan struct{}, srvLookups)
+	slots := make(chan struct{}, maxSRVLookups)
 	for i, rec := range records {
 		if rec.Port == 0 || rec.Target == "" || rec.Target == "." { // RFC 2782: "." means that the service does not exist
 			continue
 		}
-		turn <- struct{}{}
+		slots <- struct{}{}
 		wg.Go(func() {
-			defer func() { <-turn }()
+			defer func() { <-slots }()
 			found[i], errs[i] = lookupHost(ctx, r, rec.Target, rec.Port)
 		})
 	}
@@ -190,8 +190,8 @@ func lookupSRV(ctx context.Context, r Resolver, name string) ([]netip.AddrPort, 
 
 	seen := make(map[netip.AddrPort]bool)
 	var addrs []netip.AddrPort
-	for _, of := range found {
-		for _, a := range of {
+	for _, targetAddrs := range found {
+		for _, a := range targetAddrs {
 			if !seen[a] {
 				seen[a] = true
 				addrs = append(addrs, a)
@@ -204,8 +204,8 @@ func lookupSRV(ctx context.Context, r Resolver, name string) ([]netip.AddrPort, 
 	return addrs, nil
 }
 
-// seedFix returns what to do about the error of a DNS query.
-func seedFix(err error) string {
+// dnsFix returns what to do about the error of a DNS query.
+func dnsFix(err error) string {
 	var dns *net.DNSError
 	switch {
 	case errors.As(err, &dns) && dns.IsNotFound:
@@ -216,10 +216,10 @@ func seedFix(err error) string {
 	return ""
 }
 
-func badSeed(s, why string) error { return fmt.Errorf("seed %s: %s", text.Quote(s), why) }
+func seedError(s, why string) error { return fmt.Errorf("seed %s: %s", text.Quote(s), why) }
 
-// badHost returns why h cannot be a host name, "" if it can.
-func badHost(h string) string {
+// whyInvalidHost returns why h cannot be a host name, "" if it can.
+func whyInvalidHost(h string) string {
 	if h == "" {
 		return "the host is missing: give HOST or HOST:PORT"
 	}

@@ -264,11 +264,11 @@ func TestSeedLooksTargetsUpInParallel(t *testing.T) {
 		if err != nil || len(addrs) != maxSeedAddrs || addrs[0].Addr().String() != "10.0.0.1" {
 			t.Errorf("%d addresses from %v, %v", len(addrs), addrs[:1], err)
 		}
-		if took := time.Since(start); took != time.Second+maxSeedAddrs/srvLookups*time.Second {
+		if took := time.Since(start); took != time.Second+maxSeedAddrs/maxSRVLookups*time.Second {
 			t.Errorf("took %s", took)
 		}
-		if dns.busiest != srvLookups {
-			t.Errorf("%d look-ups at a time, want %d", dns.busiest, srvLookups)
+		if dns.busiest != maxSRVLookups {
+			t.Errorf("%d look-ups at a time, want %d", dns.busiest, maxSRVLookups)
 		}
 	})
 }

@@ -22,14 +22,14 @@ func parseTemplate(s string) (*texttemplate.Template, error) {
 	return texttemplate.New("address").Option("missingkey=error").
 		Funcs(template.SourceFuncs).Funcs(template.SortFuncs).Funcs(template.FilterFuncs).Funcs(template.HelperFuncs).
 		Funcs(texttemplate.FuncMap{ // the two that fail for want of a route or an address
-			"GetDefaultInterfaces": func() (sockaddr.IfAddrs, error) { return orMissing(sockaddr.GetDefaultInterfaces()) },
+			"GetDefaultInterfaces": func() (sockaddr.IfAddrs, error) { return wrapMissing(sockaddr.GetDefaultInterfaces()) },
 			"offset": func(n int, in sockaddr.IfAddrs) (sockaddr.IfAddrs, error) {
-				return orMissing(sockaddr.OffsetIfAddrs(n, in))
+				return wrapMissing(sockaddr.OffsetIfAddrs(n, in))
 			},
 		}).Parse(s)
 }
 
-func orMissing(addrs sockaddr.IfAddrs, err error) (sockaddr.IfAddrs, error) {
+func wrapMissing(addrs sockaddr.IfAddrs, err error) (sockaddr.IfAddrs, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the program ip is not installed
 		err = MissingError{err}
 	}
@@ -62,7 +62,7 @@ func expandTemplate(s string) (netip.Addr, error) {
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("the template gives %s, which is no IP address: end it with | attr \"address\"", text.Quote(fields[0]))
 	}
-	if linkLocal6(ip) && ip.Zone() == "" { // which an interface has before any other
+	if isLinkLocal6(ip) && ip.Zone() == "" { // which an interface has before any other
 		return netip.Addr{}, MissingError{errors.New(whyNotDialable(ip))}
 	}
 	return ip.Unmap(), nil

@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	fileName = "members.json"
-	keptBad  = 3 // how many damaged files are kept
+	fileName        = "members.json"
+	maxDamagedFiles = 3 // how many damaged files are kept
 )
 
 // Dir is the data directory of one peer. Its methods are safe for concurrent use, and
 // wait for the disk.
 type Dir struct {
-	fs   FS
-	path string // of the file; empty if nothing is stored
-	made bool   // the directory exists
+	fs     FS
+	path   string // of the file; empty if nothing is stored
+	exists bool   // the directory exists
 
 	mu          sync.Mutex
 	replaceable bool // false if path has a damaged file that could not be moved aside
@@ -40,7 +40,7 @@ func Open(fsys FS, dir string) (*Dir, error) {
 	if errors.Is(err, syscall.ENOTDIR) {
 		return nil, fmt.Errorf("open data dir %s: it is, or lies below, a file: name a directory", dir)
 	}
-	d.made = err == nil
+	d.exists = err == nil
 	return d, nil
 }
 
@@ -48,7 +48,7 @@ func Open(fsys FS, dir string) (*Dir, error) {
 // are lost, it returns a warning and what to do about it. It writes nothing, except that
 // it moves a damaged file aside.
 func (d *Dir) Load() (c Contents, warning, fix string) {
-	if !d.made {
+	if !d.exists {
 		return Contents{}, "", ""
 	}
 	data, err := d.fs.ReadFile(d.path)
@@ -119,7 +119,7 @@ func Fix(err error) string {
 	return cmp.Or(sandbox.WriteFix(err), "make it a directory that this process may write to, or name another with --data-dir")
 }
 
-const stays = "; this warning stays until this peer restarts"
+const untilRestart = "; this warning stays until this peer restarts"
 
 // setAside renames the file, which is unusable because of why. It returns a warning about
 // that, and what to do.
@@ -130,9 +130,9 @@ func (d *Dir) setAside(why error) (warning, fix string) {
 	kept, err := d.rotate()
 	if err != nil {
 		d.replaceable = false
-		return fmt.Sprintf("%s; it could not be renamed (%v)", warning, cause(err)), "move it away, or make the directory writable" + stays
+		return fmt.Sprintf("%s; it could not be renamed (%v)", warning, cause(err)), "move it away, or make the directory writable" + untilRestart
 	}
-	return fmt.Sprintf("%s; it is kept as %s", warning, kept), "delete that file when nobody needs it any more" + stays
+	return fmt.Sprintf("%s; it is kept as %s", warning, kept), "delete that file when nobody needs it any more" + untilRestart
 }
 
 // rotate renames the file to the first name for damaged ones, and older ones to the next.
@@ -144,7 +144,7 @@ func (d *Dir) rotate() (string, error) {
 		}
 		return fmt.Sprintf("%s.bad.%d", d.path, i)
 	}
-	for i := keptBad - 1; i > 0; i-- {
+	for i := maxDamagedFiles - 1; i > 0; i-- {
 		if err := d.fs.Rename(name(i-1), name(i)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return "", err
 		}

@@ -103,7 +103,7 @@ func decode(data []byte) (c Contents, skipped int, err error) {
 	if err := json.Unmarshal(f.Payload, &payload); err != nil {
 		return Contents{}, 0, fmt.Errorf("%w (%v)", errDamaged, err)
 	}
-	c.Self, c.Prev = instance(payload.Self), instance(payload.Prev)
+	c.Self, c.Prev = decodeInstance(payload.Self), decodeInstance(payload.Prev)
 	for _, raw := range payload.Peers {
 		var e entry
 		if json.Unmarshal(raw, &e) != nil {
@@ -124,16 +124,16 @@ func decode(data []byte) (c Contents, skipped int, err error) {
 func (e entry) peer() (Peer, bool) {
 	inst, ok := parseInstance(e.Instance)
 	addr, err := netip.ParseAddrPort(e.Addr)
-	const most = int64(1<<63-1) / int64(time.Second)
-	if !ok || err != nil || e.Absent > most {
+	const maxAbsentSeconds = int64(1<<63-1) / int64(time.Second)
+	if !ok || err != nil || e.Absent > maxAbsentSeconds {
 		return Peer{}, false
 	}
 	p := Peer{Name: e.Name, Instance: inst, Addr: addr, State: e.State, Absent: time.Duration(e.Absent) * time.Second}
 	return p, p.valid()
 }
 
-// instance parses an instance, and returns 0 if it is missing or malformed.
-func instance(raw json.RawMessage) uint64 {
+// decodeInstance parses an instance, and returns 0 if it is missing or malformed.
+func decodeInstance(raw json.RawMessage) uint64 {
 	var s string
 	if json.Unmarshal(raw, &s) != nil {
 		return 0

@@ -16,16 +16,16 @@ import (
 )
 
 const (
-	maxContacts  = 16              // exchanges for the core at the same time
-	maxUnrelated = 256             // addresses that logUnrelated tells of
-	resolveFor   = 8 * time.Second // timeout to resolve a seed: a resolver asks its second server after five
-	seedsAtOnce  = 16              // addresses of one seed dialled at the same time
-	misfitShown  = 2 * time.Minute // how long there is a warning after a refusal; lost members are dialled more often
+	maxContacts        = 16              // exchanges for the core at the same time
+	maxUnrelatedLogs   = 256             // addresses that logUnrelated tells of
+	resolveTimeout     = 8 * time.Second // timeout to resolve a seed: a resolver asks its second server after five
+	maxSeedDials       = 16              // addresses of one seed dialled at the same time
+	mismatchWarningTTL = 2 * time.Minute // how long there is a warning after a refusal; lost members are dialled more often
 )
 
-// seedSlotFor is how long an address of a seed keeps the next one waiting. After all pods were
+// seedSlotTimeout is how long an address of a seed keeps the next one waiting. After all pods were
 // replaced DNS lists silent addresses, and a dial's timeout for each 16 of them would add up to 8 s.
-const seedSlotFor = 100 * time.Millisecond
+const seedSlotTimeout = 100 * time.Millisecond
 
 // ErrUnrelated is the result of Host.Identify for a peer that may be of another cluster.
 var ErrUnrelated = errors.New("a member of another cluster has this address now")
@@ -38,7 +38,7 @@ var ErrSelf error = &text.Explained{What: "it leads back to this peer itself", W
 func (j *Joiner) contactAll(addrs []netip.AddrPort) error {
 	errs := make([]error, len(addrs))
 	var wg sync.WaitGroup
-	slots := make(chan struct{}, seedsAtOnce)
+	slots := make(chan struct{}, maxSeedDials)
 	for i, a := range addrs {
 		switch {
 		case j.host.IsSelf(a):
@@ -48,7 +48,7 @@ func (j *Joiner) contactAll(addrs []netip.AddrPort) error {
 				slots <- struct{}{}
 				release := sync.OnceFunc(func() { <-slots })
 				defer release()
-				defer time.AfterFunc(seedSlotFor, release).Stop()
+				defer time.AfterFunc(seedSlotTimeout, release).Stop()
 				errs[i] = j.exchange(a)
 			})
 		}
@@ -65,8 +65,8 @@ func (j *Joiner) contactAll(addrs []netip.AddrPort) error {
 
 // ContactLater carries out t on a goroutine, unless maxContacts are running. The core asks again
 // if it still misses the peer.
-func (j *Joiner) ContactLater(t core.Contact) {
-	addr := t.Addr
+func (j *Joiner) ContactLater(contact core.Contact) {
+	addr := contact.Addr
 	j.mu.Lock()
 	_, busy := j.contacting[addr]
 	if busy || len(j.contacting) >= maxContacts || j.host.IsSelf(addr) {
@@ -82,7 +82,7 @@ func (j *Joiner) ContactLater(t core.Contact) {
 	}
 	if !j.host.Spawn(func() {
 		defer done()
-		err := j.identify(t)
+		err := j.identify(contact)
 		if err == nil {
 			err = j.exchange(addr)
 		}
@@ -95,37 +95,37 @@ func (j *Joiner) ContactLater(t core.Contact) {
 }
 
 // identify checks that the peer at the address of a lost member is of this cluster.
-func (j *Joiner) identify(t core.Contact) error {
-	if t.Lost == "" {
+func (j *Joiner) identify(contact core.Contact) error {
+	if contact.Lost == "" {
 		return nil
 	}
-	err := j.host.Identify(t)
+	err := j.host.Identify(contact)
 	if errors.Is(err, ErrUnrelated) {
 		// A seed is trusted, but its name may stand for another address by now. Its try tells.
-		j.hasten(0, func(s *seedState) bool { return slices.Contains(s.addrs, t.Addr) })
-		j.logUnrelated(t)
+		j.scheduleWithin(0, func(s *seedState) bool { return slices.Contains(s.addrs, contact.Addr) })
+		j.logUnrelated(contact)
 	}
-	return j.noteMisfit(err)
+	return j.recordMismatch(err)
 }
 
 // logUnrelated tells once for each address why the peer there is left alone.
-func (j *Joiner) logUnrelated(t core.Contact) {
+func (j *Joiner) logUnrelated(contact core.Contact) {
 	j.mu.Lock()
-	news := len(j.unrelated) < maxUnrelated && !slices.Contains(j.unrelated, t.Addr)
-	if news {
-		j.unrelated = append(j.unrelated, t.Addr)
+	first := len(j.unrelatedLogged) < maxUnrelatedLogs && !slices.Contains(j.unrelatedLogged, contact.Addr)
+	if first {
+		j.unrelatedLogged = append(j.unrelatedLogged, contact.Addr)
 	}
 	j.mu.Unlock()
-	if news {
+	if first {
 		j.host.Logger().Info("an unknown peer has the address of a lost member, and is joined only if that is a seed",
-			"member", t.Lost, "addr", t.Addr.String(), "fix", "if it belongs to this cluster, run peer join "+t.Addr.String())
+			"member", contact.Lost, "addr", contact.Addr.String(), "fix", "if it belongs to this cluster, run peer join "+contact.Addr.String())
 	}
 }
 
-// noteMisfit records err if it is a refusal because of a key or label, and returns it.
-func (j *Joiner) noteMisfit(err error) error {
+// recordMismatch records err if it is a refusal because of a key or label, and returns it.
+func (j *Joiner) recordMismatch(err error) error {
 	if m, ok := errors.AsType[*port.Misfit](err); ok {
-		j.misfit.Store(&refusedHere{m, time.Now()})
+		j.lastMismatch.Store(&mismatch{m, time.Now()})
 	}
 	return err
 }
@@ -137,14 +137,14 @@ func (j *Joiner) exchange(addr netip.AddrPort) error {
 	}
 	j.exchanges.Add(1)
 	defer j.exchanges.Add(-1)
-	return j.noteMisfit(j.host.Exchange(addr))
+	return j.recordMismatch(j.host.Exchange(addr))
 }
 
 // Exchanging reports whether an exchange of tables is in progress.
 func (j *Joiner) Exchanging() bool { return j.exchanges.Load() > 0 }
 
-// refusedHere is the last refusal because of a key or label.
-type refusedHere struct {
+// mismatch is the last refusal because of a key or label.
+type mismatch struct {
 	*port.Misfit
 	at time.Time
 }
@@ -153,23 +153,23 @@ type refusedHere struct {
 // others, nil if there is none. If this peer sees members, then the one that refused it differs,
 // unless this peer alone has no key.
 func (j *Joiner) Misfit(hasKey bool) *port.Misfit {
-	m := j.misfit.Load()
-	if m == nil || time.Since(m.at) > misfitShown || !(m.Keyless && !hasKey || j.alone()) {
+	m := j.lastMismatch.Load()
+	if m == nil || time.Since(m.at) > mismatchWarningTTL || !(m.Keyless && !hasKey || j.alone()) {
 		return nil
 	}
 	return m.Misfit
 }
 
 // Join exchanges tables once with the peers at a, which has the form of a seed.
-func (j *Joiner) Join(ctx context.Context, a string) error {
+func (j *Joiner) Join(ctx context.Context, seed string) error {
 	if j.host.IsLeaving() {
 		return j.cfg.ErrClosed
 	}
-	s, err := address.ParseSeed(a, address.DefaultPort)
+	s, err := address.ParseSeed(seed, address.DefaultPort)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, resolveFor)
+	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
 	addrs, err := s.Resolve(ctx, j.cfg.Resolver)
 	if err != nil {
@@ -177,7 +177,7 @@ func (j *Joiner) Join(ctx context.Context, a string) error {
 	}
 	if err := j.contactAll(addrs); err != nil {
 		if errors.Is(err, ErrSelf) {
-			return fmt.Errorf("%s is this peer itself: give the address of another one", a)
+			return fmt.Errorf("%s is this peer itself: give the address of another one", seed)
 		}
 		return err
 	}

@@ -61,13 +61,13 @@ type Joiner struct {
 	host Host
 	cfg  Config
 
-	seeds     *seedList
-	exchanges atomic.Int32 // in progress
-	misfit    atomic.Pointer[refusedHere]
+	seeds        *seedList
+	exchanges    atomic.Int32 // in progress
+	lastMismatch atomic.Pointer[mismatch]
 
-	mu         sync.Mutex
-	contacting map[netip.AddrPort]struct{}
-	unrelated  []netip.AddrPort // that were logged
+	mu              sync.Mutex
+	contacting      map[netip.AddrPort]struct{}
+	unrelatedLogged []netip.AddrPort // that were logged
 }
 
 // New returns a Joiner. It tries no seed before FollowSeeds.

@@ -72,7 +72,7 @@ func TestWhenASeedThatAnsweredIsTriedAgain(t *testing.T) {
 		wait  time.Duration
 		tried bool
 	}{
-		{"after seedRecheck", func(*Joiner) {}, seedRecheck * 5 / 4, true},
+		{"after seedRecheck", func(*Joiner) {}, seedRecheckInterval * 5 / 4, true},
 		{"an unrelated peer has its address", lost(seedAddr), 0, true},
 		{"an unrelated peer has another address", lost(otherAddr), 20 * time.Second, false},
 		{"its member has left", func(j *Joiner) { j.Left(seedAddr) }, 3 * time.Second, true},

@@ -18,11 +18,11 @@ import (
 // Seeds are resolved and tried again for as long as this peer runs.
 
 const (
-	seedFirst   = 250 * time.Millisecond // after the first failure; doubles up to seedMost
-	seedMost    = 2 * time.Second        // between two tries of a seed that does not answer
-	seedShare   = 100 * time.Millisecond // for each live member, if that is longer: all of them try the same seed
-	seedsLogged = time.Second            // after the first failure, so that one line tells of all
-	seedRecheck = 30 * time.Second       // between two tries of a seed that answered, which may stand for other peers by then
+	seedMinBackoff       = 250 * time.Millisecond // after the first failure; doubles up to seedMost
+	seedMaxBackoff       = 2 * time.Second        // between two tries of a seed that does not answer
+	seedBackoffPerMember = 100 * time.Millisecond // for each live member, if that is longer: all of them try the same seed
+	seedLogDelay         = time.Second            // after the first failure, so that one line tells of all
+	seedRecheckInterval  = 30 * time.Second       // between two tries of a seed that answered, which may stand for other peers by then
 )
 
 // errNotTried leaves the result of the last try as it is.
@@ -45,14 +45,14 @@ type seedList struct {
 }
 
 type seedState struct {
-	seed    address.Seed
-	addrs   []netip.AddrPort // what it last resolved to
-	tried   time.Time
-	next    time.Time
-	backoff time.Duration
-	busy    bool
-	lastOK  time.Time
-	lastErr error
+	seed     address.Seed
+	addrs    []netip.AddrPort // what it last resolved to
+	lastTry  time.Time
+	nextTry  time.Time
+	backoff  time.Duration
+	inFlight bool
+	lastOK   time.Time
+	lastErr  error
 
 	unlogged bool // lastErr is new and not logged yet
 }
@@ -126,8 +126,8 @@ func (j *Joiner) SetSeeds(seeds []address.Seed) {
 
 func (s *seedState) isSelf() bool { return errors.Is(s.lastErr, ErrSelf) }
 
-// others reports whether any seed may be another peer. The caller holds l.mu.
-func (l *seedList) others() bool {
+// hasRemoteSeed reports whether any seed may be another peer. The caller holds l.mu.
+func (l *seedList) hasRemoteSeed() bool {
 	return slices.ContainsFunc(l.list, func(s *seedState) bool { return !s.isSelf() })
 }
 
@@ -145,9 +145,9 @@ func (j *Joiner) Seeds() (out []SeedStat) {
 	l := j.seeds
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	others := l.others()
+	hasRemote := l.hasRemoteSeed()
 	for _, s := range l.list {
-		if others && s.isSelf() {
+		if hasRemote && s.isSelf() {
 			continue
 		}
 		out = append(out, SeedStat{Addr: s.seed.String(), LastOK: s.lastOK, Err: s.lastErr})
@@ -168,7 +168,7 @@ func (j *Joiner) FollowSeeds() {
 		case <-j.seeds.wake:
 		case <-timer.C:
 		}
-		timer.Reset(j.seedsDue(time.Now()))
+		timer.Reset(j.tryDueSeeds(time.Now()))
 	}
 }
 
@@ -178,7 +178,7 @@ func (j *Joiner) logFailedSeeds() {
 	select {
 	case <-j.cfg.Closing:
 		return
-	case <-time.After(seedsLogged):
+	case <-time.After(seedLogDelay):
 	}
 	l := j.seeds
 	l.mu.Lock()
@@ -186,7 +186,7 @@ func (j *Joiner) logFailedSeeds() {
 	var failed []string
 	var first error
 	for _, s := range l.list {
-		if s.unlogged && !(s.isSelf() && l.others()) { // all hosts may have the same list
+		if s.unlogged && !(s.isSelf() && l.hasRemoteSeed()) { // all hosts may have the same list
 			failed = append(failed, s.seed.String())
 			first = cmp.Or(first, s.lastErr)
 		}
@@ -202,37 +202,37 @@ func (j *Joiner) logFailedSeeds() {
 	}
 }
 
-// seedsDue tries the seeds that are due, and returns the time until the next one is.
-func (j *Joiner) seedsDue(now time.Time) time.Duration {
+// tryDueSeeds tries the seeds that are due, and returns the time until the next one is.
+func (j *Joiner) tryDueSeeds(now time.Time) time.Duration {
 	alone := j.alone()
 	l := j.seeds
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	wait := time.Minute
 	for _, s := range l.list {
-		if s.busy {
+		if s.inFlight {
 			continue
 		}
-		if again := s.tried.Add(seedMost); alone && s.next.After(again) {
-			s.next = again // it answered before, but no other member is left
+		if again := s.lastTry.Add(seedMaxBackoff); alone && s.nextTry.After(again) {
+			s.nextTry = again // it answered before, but no other member is left
 		}
-		if d := s.next.Sub(now); d > 0 {
+		if d := s.nextTry.Sub(now); d > 0 {
 			wait = min(wait, d)
 			continue
 		}
-		s.busy = true
+		s.inFlight = true
 		j.host.Spawn(func() {
 			err := j.trySeed(s)
-			j.seedTried(s, err)
+			j.recordTry(s, err)
 			j.Kick()
 		})
 	}
 	return wait
 }
 
-// retryMost returns the longest time between two tries of a seed that does not answer.
-func (j *Joiner) retryMost() time.Duration {
-	return min(max(seedMost, time.Duration(j.host.OthersAlive())*seedShare), seedRecheck)
+// maxBackoff returns the longest time between two tries of a seed that does not answer.
+func (j *Joiner) maxBackoff() time.Duration {
+	return min(max(seedMaxBackoff, time.Duration(j.host.OthersAlive())*seedBackoffPerMember), seedRecheckInterval)
 }
 
 // Left is called when the member at addr has left. Nobody searches for such a member, and a first
@@ -240,52 +240,52 @@ func (j *Joiner) retryMost() time.Duration {
 // seedRecheck. Each member draws its own time, and an ordinary restart is over before the first.
 func (j *Joiner) Left(addr netip.AddrPort) {
 	only := func(s *seedState) bool { return len(s.addrs) == 1 && s.addrs[0] == addr }
-	j.hasten(seedMost/2+rand.N(j.retryMost()), only)
+	j.scheduleWithin(seedMaxBackoff/2+rand.N(j.maxBackoff()), only)
 }
 
-// hasten makes the seeds that match due after at most wait.
-func (j *Joiner) hasten(wait time.Duration, match func(*seedState) bool) {
+// scheduleWithin makes the seeds that match due after at most wait.
+func (j *Joiner) scheduleWithin(wait time.Duration, match func(*seedState) bool) {
 	at := time.Now().Add(wait)
 	j.seeds.mu.Lock()
 	defer j.seeds.mu.Unlock()
 	for _, s := range j.seeds.list {
-		if match(s) && s.next.After(at) {
-			s.next = at
+		if match(s) && s.nextTry.After(at) {
+			s.nextTry = at
 			j.Kick()
 		}
 	}
 }
 
-// seedTried records the result of a try, and schedules the next one.
-func (j *Joiner) seedTried(s *seedState, err error) {
-	most := j.retryMost()
+// recordTry records the result of a try, and schedules the next one.
+func (j *Joiner) recordTry(s *seedState, err error) {
+	limit := j.maxBackoff()
 	l := j.seeds
 	l.mu.Lock()
 	now := time.Now()
 	if errors.Is(err, errNotTried) {
-		s.busy, s.next = false, now.Add(jitter(most))
+		s.inFlight, s.nextTry = false, now.Add(jitter(limit))
 		l.mu.Unlock()
 		return
 	}
-	news := s.tried.IsZero() || !address.SameFailure(s.lastErr, err) // log only changes
-	s.busy = false
-	s.tried = now
+	changed := s.lastTry.IsZero() || !address.SameFailure(s.lastErr, err) // log only changes
+	s.inFlight = false
+	s.lastTry = now
 	s.lastErr = err
 	if err == nil {
-		s.backoff, s.lastOK, s.next = 0, j.cfg.Now(), now.Add(jitter(seedRecheck))
+		s.backoff, s.lastOK, s.nextTry = 0, j.cfg.Now(), now.Add(jitter(seedRecheckInterval))
 	} else {
-		s.backoff = min(max(2*s.backoff, seedFirst), most)
-		s.next = now.Add(jitter(s.backoff))
+		s.backoff = min(max(2*s.backoff, seedMinBackoff), limit)
+		s.nextTry = now.Add(jitter(s.backoff))
 	}
-	news = news && !errors.Is(err, j.cfg.ErrClosed)
-	s.unlogged = err != nil && (news || s.unlogged)
-	start := s.unlogged && !l.logging
-	l.logging = l.logging || start
+	changed = changed && !errors.Is(err, j.cfg.ErrClosed)
+	s.unlogged = err != nil && (changed || s.unlogged)
+	startLogger := s.unlogged && !l.logging
+	l.logging = l.logging || startLogger
 	l.mu.Unlock()
-	if start {
+	if startLogger {
 		j.host.Spawn(j.logFailedSeeds)
 	}
-	if news && err == nil {
+	if changed && err == nil {
 		j.host.Logger().Info("seed answered", "seed", s.seed.String())
 	}
 }
@@ -297,7 +297,7 @@ func jitter(d time.Duration) time.Duration { return d*3/4 + rand.N(d/2+1) }
 // yet. A suspect is left to its partners: if it is short of CPU time, an exchange with each
 // member would keep it so.
 func (j *Joiner) trySeed(s *seedState) error {
-	ctx, cancel := context.WithTimeout(j.host.Context(), resolveFor)
+	ctx, cancel := context.WithTimeout(j.host.Context(), resolveTimeout)
 	defer cancel()
 	addrs, changed, err := j.seeds.resolve(ctx, s, j.cfg.Resolver)
 	if err != nil {

@@ -30,10 +30,10 @@ type Report struct {
 	Until  time.Time // zero if no key became old
 }
 
-// refused returns the first member that refused the command, nil if there is none.
-func (r Report) refused() *Outcome {
+// firstRefusal returns the first member that refused the command, nil if there is none.
+func (r Report) firstRefusal() *Outcome {
 	for _, m := range r.Members {
-		var why *refusal
+		var why *refusedError
 		if errors.As(m.Err, &why) {
 			return &m
 		}
@@ -53,24 +53,24 @@ var (
 )
 
 const (
-	// answerIn is for all members together. A rotation may ask them three times, and clients
+	// answerTimeout is for all members together. A rotation may ask them three times, and clients
 	// of the HTTP API wait for 10 s.
-	answerIn = 3 * time.Second
+	answerTimeout = 3 * time.Second
 
 	epochRandomBits = 10 // order two commands of the same millisecond
 
 	readOnlyFix = "Where key files are read-only, put the new key first into them, and then rotate to that file: see `peer help keys`"
 )
 
-// refusal is the error of a member that refused a command.
-type refusal struct{ why string }
+// refusedError is the error of a member that refused a command.
+type refusedError struct{ reason string }
 
-func (e *refusal) Error() string { return e.why }
+func (e *refusedError) Error() string { return e.reason }
 
-// lateError refuses a command because a later one was carried out before it.
-type lateError struct{ epoch uint64 } // of the later one
+// staleEpochError refuses a command because a later one was carried out before it.
+type staleEpochError struct{ epoch uint64 } // of the later one
 
-func (e *lateError) Error() string {
+func (e *staleEpochError) Error() string {
 	return "refused: a later change of keys has reached it before, try again"
 }
 
@@ -87,7 +87,7 @@ func (r *Keyring) Install(ctx context.Context, key []byte) (Report, error) {
 	if len(set.keys) == 0 || set.stage != stageStrict {
 		return r.switcher.begin(ctx, k)
 	}
-	return r.command(ctx, opInstall, k, 0)
+	return r.runCommand(ctx, opInstall, k, 0)
 }
 
 // Use makes every member encrypt with the installed key that has this fingerprint. The
@@ -124,7 +124,7 @@ func (r *Keyring) Remove(ctx context.Context, fingerprint string) (Report, error
 			return Report{}, ErrUnknown
 		}
 	}
-	return r.command(ctx, opRemove, &Key{fingerprint: fingerprint}, 0)
+	return r.runCommand(ctx, opRemove, &Key{fingerprint: fingerprint}, 0)
 }
 
 // Rotate makes every member encrypt with key, and accept the previous keys for
@@ -134,12 +134,12 @@ func (r *Keyring) Remove(ctx context.Context, fingerprint string) (Report, error
 // nothing, unless every member that answers can restart with the key. If ctx ends, it takes
 // up to 3 s to finish the rotation or to take it back.
 func (r *Keyring) Rotate(ctx context.Context, key []byte) (Report, error) {
-	was, err := r.encryptedSet()
+	before, err := r.encryptedSet()
 	if err != nil {
 		return Report{}, err
 	}
 	if len(key) == 0 {
-		if key, err = drawKey(r.cfg.Rand); err != nil {
+		if key, err = generateKey(r.cfg.Rand); err != nil {
 			return Report{}, err
 		}
 	}
@@ -147,18 +147,18 @@ func (r *Keyring) Rotate(ctx context.Context, key []byte) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	return r.promote(ctx, opRotate, k, was)
+	return r.promote(ctx, opRotate, k, before)
 }
 
 // promote makes k the primary key of every member, with op. was is the set before.
-func (r *Keyring) promote(ctx context.Context, op operation, k *Key, was *keySet) (Report, error) {
+func (r *Keyring) promote(ctx context.Context, op operation, k *Key, before *keySet) (Report, error) {
 	// First everybody must be able to decrypt with the new key. A member that does not
 	// answer gets it later; one that refuses would be excluded, and so would, at its next
 	// restart, one that cannot store it.
-	report, err := r.command(ctx, opInstall, k, 0)
-	if err == nil && report.refused() != nil && ctx.Err() == nil {
+	report, err := r.runCommand(ctx, opInstall, k, 0)
+	if err == nil && report.firstRefusal() != nil && ctx.Err() == nil {
 		// This peer may have missed the last change of keys. Its epoch is known now.
-		report, err = r.command(ctx, opInstall, k, 0)
+		report, err = r.runCommand(ctx, opInstall, k, 0)
 	}
 	if err != nil {
 		return report, err
@@ -169,27 +169,27 @@ func (r *Keyring) promote(ctx context.Context, op operation, k *Key, was *keySet
 		m := report.Members[i]
 		err = fmt.Errorf("because %s would be locked out at its next restart: %s. %s", m.Name, m.Note, readOnlyFix)
 	}
-	if m := report.refused(); m != nil {
+	if m := report.firstRefusal(); m != nil {
 		err = fmt.Errorf("%s did not take it: %w", m.Name, m.Err)
 	}
 	// The removal and the rotation must reach all members, even if the caller gives up.
 	ctx = context.WithoutCancel(ctx)
 	if err != nil {
-		if was.find(k.fingerprint) < 0 {
-			_, _ = r.command(ctx, opRemove, k, 0) // else repeated attempts would fill the keyrings
+		if before.find(k.fingerprint) < 0 {
+			_, _ = r.runCommand(ctx, opRemove, k, 0) // else repeated attempts would fill the keyrings
 		}
 		return report, fmt.Errorf("nothing is encrypted with the new key yet, %w", err)
 	}
-	return r.command(ctx, op, k, r.cfg.Grace)
+	return r.runCommand(ctx, op, k, r.cfg.Grace)
 }
 
 // List asks every member which keys it has. Without encryption it asks only this peer.
 func (r *Keyring) List(ctx context.Context) (Report, error) {
 	set := r.set.Load()
 	if len(set.keys) == 0 || set.stage != stageStrict {
-		return Report{Members: []Outcome{r.ownOutcome()}, Absent: r.switcher.lacking()}, nil
+		return Report{Members: []Outcome{r.ownOutcome()}, Absent: r.switcher.membersWithoutKey()}, nil
 	}
-	return r.command(ctx, opList, set.keys[0].Key, 0)
+	return r.runCommand(ctx, opList, set.keys[0].Key, 0)
 }
 
 // encryptedSet returns the keys in force, or an error if gossip is not encrypted.
@@ -209,18 +209,18 @@ func (r *Keyring) ownOutcome() Outcome {
 	return Outcome{Name: self.Name, Addr: self.Addr, Keys: r.set.Load().fingerprints()}
 }
 
-// command applies a command at this peer, and then at all others.
-func (r *Keyring) command(ctx context.Context, op operation, k *Key, grace time.Duration) (Report, error) {
+// runCommand applies a command at this peer, and then at all others.
+func (r *Keyring) runCommand(ctx context.Context, op operation, k *Key, grace time.Duration) (Report, error) {
 	if err := context.Cause(ctx); err != nil { // it would change this peer alone
 		return Report{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, answerIn)
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	was, err := r.encryptedSet()
+	before, err := r.encryptedSet()
 	if err != nil {
 		return Report{}, err
 	}
-	cmd := command{from: r.cfg.Members.Self().Instance, epoch: r.nextEpoch(was), op: op, grace: uint32(grace / time.Second), key: k.raw}
+	cmd := command{from: r.cfg.Members.Self().Instance, epoch: r.nextEpoch(before), op: op, grace: uint32(grace / time.Second), key: k.raw}
 	switch op {
 	case opRemove:
 		cmd.key = []byte(k.fingerprint)
@@ -242,7 +242,7 @@ func (r *Keyring) command(ctx context.Context, op operation, k *Key, grace time.
 	targets := r.cfg.Members.Live()
 	report.Absent = r.cfg.Members.Absent()
 	// Send it with the previous primary key, which every member that is up to date has.
-	report.Members = append(r.asker.ask(ctx, cmd, was.keys[0].Key, targets), own)
+	report.Members = append(r.requester.request(ctx, cmd, before.keys[0].Key, targets), own)
 	slices.SortFunc(report.Members, func(a, b Outcome) int { return cmp.Compare(a.Name, b.Name) })
 	if op != opList {
 		r.cfg.Logger.Info("gossip keys changed", "key", k.fingerprint, "members", len(report.Members), "absent", len(report.Absent))
@@ -253,9 +253,9 @@ func (r *Keyring) command(ctx context.Context, op operation, k *Key, grace time.
 // nextEpoch returns the epoch of a command that is given now. It is the time, unless a
 // later one is known: this clock may be behind that of the last command.
 func (r *Keyring) nextEpoch(set *keySet) uint64 {
-	r.asker.mu.Lock()
-	defer r.asker.mu.Unlock()
-	return max(uint64(r.cfg.Now().UnixMilli())<<epochRandomBits|r.random()>>(64-epochRandomBits), set.epoch+1, r.asker.latest+1)
+	r.requester.mu.Lock()
+	defer r.requester.mu.Unlock()
+	return max(uint64(r.cfg.Now().UnixMilli())<<epochRandomBits|r.random()>>(64-epochRandomBits), set.epoch+1, r.requester.highestEpoch+1)
 }
 
 // apply carries out cmd at this peer. note tells what needs attention.
@@ -263,14 +263,14 @@ func (r *Keyring) apply(cmd command) (note string, err error) {
 	if cmd.op == opList {
 		return "", nil
 	}
-	r.changing.Lock()
-	defer r.changing.Unlock()
+	r.changeMu.Lock()
+	defer r.changeMu.Unlock()
 	if cmd.repeated {
-		return r.note(), nil
+		return r.persistenceNote(), nil
 	}
-	set := r.set.Load().at(r.cfg.Now())
+	set := r.set.Load().withoutExpired(r.cfg.Now())
 	if cmd.epoch < set.epoch {
-		return "", &lateError{set.epoch}
+		return "", &staleEpochError{set.epoch}
 	}
 	next := set
 	var installed *Key
@@ -290,7 +290,7 @@ func (r *Keyring) apply(cmd command) (note string, err error) {
 			next = set.with(k)
 			installed = k
 		} else {
-			next = set.using(k, r.cfg.Now().Add(time.Duration(cmd.grace)*time.Second), cmd.op == opRotate)
+			next = set.withPrimary(k, r.cfg.Now().Add(time.Duration(cmd.grace)*time.Second), cmd.op == opRotate)
 		}
 	case opRemove:
 		if set.find(string(cmd.key)) == 0 {
@@ -300,5 +300,5 @@ func (r *Keyring) apply(cmd command) (note string, err error) {
 	}
 	next = next.clone()
 	next.epoch = cmd.epoch
-	return r.change(next, installed), nil
+	return r.commit(next, installed), nil
 }

@@ -18,9 +18,9 @@ const (
 	maxKeys         = 16        // a packet may have to be tried with each of them
 	maxKeyFileBytes = 64 * 1024 // room for maxKeys and many comments
 
-	// getKey is the fix for a file without a valid key. A new key would cut the host off
+	// missingKeyFix is the fix for a file without a valid key. A new key would cut the host off
 	// from an existing cluster.
-	getKey = "copy the line from another member's key file; only for a new cluster make one with: peer keygen"
+	missingKeyFix = "copy the line from another member's key file; only for a new cluster make one with: peer keygen"
 )
 
 // ReadFile returns the gossip keys in the file at path. The first one encrypts, all
@@ -45,7 +45,7 @@ func ReadFile(path string) ([][]byte, error) {
 // Draw returns a new gossip key of 32 bytes from random, as a line for ReadFile without
 // its newline.
 func Draw(random io.Reader) (string, error) {
-	key, err := drawKey(random)
+	key, err := generateKey(random)
 	if err != nil {
 		return "", err
 	}
@@ -85,7 +85,7 @@ func parseKeys(data []byte) ([][]byte, error) {
 	case len(errs) > 0:
 		return nil, errors.Join(errs...)
 	case len(keys) == 0:
-		return nil, errors.New("it holds no key: " + getKey)
+		return nil, errors.New("it holds no key: " + missingKeyFix)
 	case len(keys) > maxKeys:
 		return nil, fmt.Errorf("it holds %d keys: remove old ones, %d is the limit", len(keys), maxKeys)
 	}
@@ -96,7 +96,7 @@ func parseKey(line []byte) ([]byte, error) {
 	key, err := base64.StdEncoding.Strict().DecodeString(string(line))
 	if err != nil {
 		// Do not wrap err: it might quote the key.
-		return nil, errors.New("not a base64 key: " + getKey)
+		return nil, errors.New("not a base64 key: " + missingKeyFix)
 	}
 	switch len(key) {
 	case 16, 24, 32:
@@ -114,8 +114,8 @@ func containsKey(keys [][]byte, key []byte) bool {
 	return false
 }
 
-// drawKey returns a new gossip key.
-func drawKey(random io.Reader) ([]byte, error) {
+// generateKey returns a new gossip key.
+func generateKey(random io.Reader) ([]byte, error) {
 	key := make([]byte, newKeyBytes)
 	if _, err := io.ReadFull(random, key); err != nil {
 		return nil, fmt.Errorf("draw a key: %w", err)

@@ -10,8 +10,8 @@ import (
 // for a while, and members that hear it send it the new key.
 
 const (
-	handoffEvery = 5 * time.Second // to one member
-	maxHandoffs  = 10_000          // remembered at a time, because sources can be forged
+	handoffInterval = 5 * time.Second // to one member
+	maxHandoffs     = 10_000          // remembered at a time, because sources can be forged
 )
 
 // handoffs hands the new key to members that come with an old one.
@@ -66,12 +66,12 @@ func (ho *handoffs) handOff(m Member, fingerprint string) {
 	if i < 0 || !set.keys[i].Old() {
 		return
 	}
-	by := set.keys[i].Key
-	left := max(0, set.keys[i].until.Sub(ho.ring.cfg.Now()))
+	oldKey := set.keys[i].Key
+	graceLeft := max(0, set.keys[i].until.Sub(ho.ring.cfg.Now()))
 	cmd := command{
-		from: ho.ring.cfg.Members.Self().Instance, epoch: set.epoch, op: opRotate, key: set.keys[0].raw, grace: uint32(left / time.Second),
+		from: ho.ring.cfg.Members.Self().Instance, epoch: set.epoch, op: opRotate, key: set.keys[0].raw, grace: uint32(graceLeft / time.Second),
 	}
-	if err := ho.ring.cfg.Members.Send(ho.ring.life, m, ho.ring.signFrame(by, cmd.encode()), by); err != nil {
+	if err := ho.ring.cfg.Members.Send(ho.ring.ctx, m, ho.ring.signFrame(oldKey, cmd.encode()), oldKey); err != nil {
 		ho.ring.cfg.Logger.Debug("hand over the new gossip key", "member", m.Name, "addr", m.Addr.String(), "err", err)
 		return
 	}
@@ -83,7 +83,7 @@ func (ho *handoffs) claim(s source) bool {
 	ho.mu.Lock()
 	defer ho.mu.Unlock()
 	now := time.Now()
-	if at, ok := ho.claimed[s]; ok && now.Sub(at) < handoffEvery {
+	if at, ok := ho.claimed[s]; ok && now.Sub(at) < handoffInterval {
 		return false
 	}
 	if len(ho.claimed) > maxHandoffs {

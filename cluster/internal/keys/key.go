@@ -20,15 +20,15 @@ const (
 	Overhead = 1 + nonceSize + 16
 )
 
-// errSealed is returned if no key decrypts a message.
-var errSealed = errors.New("no installed key decrypts the message")
+// errNoKeyDecrypts is returned if no key decrypts a message.
+var errNoKeyDecrypts = errors.New("no installed key decrypts the message")
 
 // Key is one gossip key. Its methods are safe for concurrent use.
 type Key struct {
 	raw         []byte
 	fingerprint string
 	aead        cipher.AEAD
-	nonces      *nonces
+	nonces      *nonceSource
 }
 
 func newKey(raw []byte) (*Key, error) {
@@ -40,7 +40,7 @@ func newKey(raw []byte) (*Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Key{raw: append([]byte(nil), raw...), fingerprint: Fingerprint(raw), aead: aead, nonces: newNonces()}, nil
+	return &Key{raw: append([]byte(nil), raw...), fingerprint: Fingerprint(raw), aead: aead, nonces: newNonceSource()}, nil
 }
 
 // Seal appends the encrypted message to dst, authenticated together with ad.
@@ -54,7 +54,7 @@ func (k *Key) Seal(dst, message, ad []byte) []byte {
 // open decrypts sealed and appends the message to dst.
 func (k *Key) open(dst, sealed, ad []byte) ([]byte, error) {
 	if len(sealed) < Overhead || sealed[0] != formatVersion {
-		return nil, errSealed
+		return nil, errNoKeyDecrypts
 	}
 	return k.aead.Open(dst, sealed[1:1+nonceSize], sealed[1+nonceSize:], ad)
 }

@@ -64,7 +64,7 @@ func BenchmarkSeal(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		sealed := k.Seal(make([]byte, 0, 300), message, []byte("peer"))
-		if _, err := k.open(nil, sealed, []byte("peer")); errors.Is(err, errSealed) {
+		if _, err := k.open(nil, sealed, []byte("peer")); errors.Is(err, errNoKeyDecrypts) {
 			b.Fatal(err)
 		}
 	}

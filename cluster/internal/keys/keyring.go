@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	tick      = time.Second
-	saveAgain = 30 * time.Second // after a failed write of the key file
+	loopInterval      = time.Second
+	saveRetryInterval = 30 * time.Second // after a failed write of the key file
 
-	keyFileNote = "it was started without a key file: the change is lost when it restarts"
+	noKeyFileNote = "it was started without a key file: the change is lost when it restarts"
 )
 
 // Config configures a Keyring. New reads it; nothing can be changed later.
@@ -87,25 +87,25 @@ type Keyring struct {
 	set     atomic.Pointer[keySet]
 	leaving chan struct{}
 	changed chan struct{}   // signals that another set is in force
-	life    context.Context // canceled by Close
-	end     context.CancelFunc
+	ctx     context.Context // canceled by Close
+	cancel  context.CancelFunc
 	wg      sync.WaitGroup
-	history history
+	replays replayFilter
 
-	asker    asker
-	switcher switcher
-	handoffs handoffs
-	file     keyStore
+	requester requester
+	switcher  switcher
+	handoffs  handoffs
+	file      keyStore
 
-	// changing is held while keys change and the key file is written. It is locked before mu.
-	changing sync.Mutex
+	// changeMu is held while keys change and the key file is written. It is locked before mu.
+	changeMu sync.Mutex
 
-	mu      sync.Mutex
-	staged  time.Time // when the stage of the switch to encryption began
-	fileErr error     // of the last write of the key file, nil if it succeeded
-	written time.Time // when that write ended
-	left    bool
-	closed  bool
+	mu            sync.Mutex
+	stageStart    time.Time // when the stage of the switch to encryption began
+	fileErr       error     // of the last write of the key file, nil if it succeeded
+	fileWrittenAt time.Time // when that write ended
+	left          bool
+	closed        bool
 }
 
 // New returns a Keyring that can encrypt and decrypt. It starts no goroutine.
@@ -119,7 +119,7 @@ func New(cfg Config) (*Keyring, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
 	}
-	set, stored, err := firstKeys(cfg)
+	set, stored, err := initialKeys(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -127,14 +127,14 @@ func New(cfg Config) (*Keyring, error) {
 		cfg:     cfg,
 		leaving: make(chan struct{}),
 		changed: make(chan struct{}, 1),
-		history: history{seen: map[sender]*times{}},
+		replays: replayFilter{windows: map[senderID]*senderWindow{}},
 	}
-	r.asker = asker{ring: r, pending: map[uint64]*pendingCommand{}}
-	r.switcher = switcher{ring: r, reached: map[uint64]progress{}, sealed: map[netip.AddrPort]struct{}{}}
+	r.requester = requester{ring: r, pending: map[uint64]*pendingCommand{}}
+	r.switcher = switcher{ring: r, progress: map[uint64]progress{}, sealed: map[netip.AddrPort]struct{}{}}
 	r.handoffs = handoffs{ring: r, claimed: map[source]time.Time{}}
 	r.file = keyStore{ring: r, stored: stored}
 	r.set.Store(set)
-	r.life, r.end = context.WithCancel(context.Background())
+	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r, nil
 }
 
@@ -159,7 +159,7 @@ func (r *Keyring) Close() {
 	r.mu.Lock()
 	r.closed = true
 	r.mu.Unlock()
-	r.end()
+	r.cancel()
 	r.wg.Wait()
 }
 
@@ -196,10 +196,10 @@ func (r *Keyring) Status() Status {
 	s := Status{Primary: r.Primary(), Encrypted: len(set.keys) > 0 && set.stage == stageStrict, Switching: set.stage != stageStrict}
 	r.mu.Lock()
 	s.FileErr = r.fileErr
-	long := time.Since(r.staged) > stageLong
+	overdue := time.Since(r.stageStart) > stalledAfter
 	r.mu.Unlock()
-	if s.Switching && long {
-		s.Stalled = r.switcher.behind()
+	if s.Switching && overdue {
+		s.Stalled = r.switcher.laggingMembers()
 	}
 	return s
 }
@@ -223,19 +223,19 @@ type Cipher = interface {
 // Sends returns the key to encrypt with what is sent to the peer at to, nil for plain text.
 func (r *Keyring) Sends(to netip.AddrPort) Cipher {
 	set := r.set.Load()
-	if set.sends(r.switcher.isSealed(set, to)) == nil {
+	if set.sendKey(r.switcher.isSealed(set, to)) == nil {
 		return nil
 	}
 	return &set.keys[0] // no copy, because this runs for every packet
 }
 
 // TakesPlain reports whether plain text is accepted.
-func (r *Keyring) TakesPlain() bool { return r.set.Load().takesPlain() }
+func (r *Keyring) TakesPlain() bool { return r.set.Load().acceptsPlain() }
 
 // Open decrypts sealed, which was authenticated together with ad. It returns head
 // followed by the message, in a new slice, and the key that fitted. from is the source of a
 // datagram, and invalid for a stream.
-func (r *Keyring) Open(from netip.AddrPort, head, sealed, ad []byte) (message []byte, by Cipher, err error) {
+func (r *Keyring) Open(from netip.AddrPort, head, sealed, ad []byte) (message []byte, key Cipher, err error) {
 	set := r.set.Load()
 	message, k, err := set.open(head, sealed, ad)
 	if set.stage == stageAccept && from.IsValid() {
@@ -255,11 +255,11 @@ func (r *Keyring) Take(b []byte) error {
 	}
 	switch b[0] {
 	case FrameCommand:
-		return r.takeCommand(b)
+		return r.receiveCommand(b)
 	case FrameAnswer:
-		return r.asker.takeAnswer(b)
+		return r.requester.handleAnswer(b)
 	case FrameProgress:
-		return r.switcher.takeProgress(b)
+		return r.switcher.handleProgress(b)
 	}
 	return errWire
 }
@@ -268,52 +268,52 @@ func (r *Keyring) Take(b []byte) error {
 // key file. It sleeps while there is nothing to do, because waking an idle process costs CPU
 // time.
 func (r *Keyring) loop() {
-	t := time.NewTimer(tick)
+	t := time.NewTimer(loopInterval)
 	defer t.Stop()
 	for {
 		select {
-		case <-r.life.Done():
+		case <-r.ctx.Done():
 			return
 		case <-r.changed:
 		case <-t.C:
 		}
 		r.expire()
 		r.switcher.advance(time.Now())
-		saved := r.file.repeatSave(time.Now())
+		saved := r.file.retrySave(time.Now())
 		switch {
-		case !r.settled(time.Now()):
-			t.Reset(tick)
+		case !r.idle(time.Now()):
+			t.Reset(loopInterval)
 		case !saved:
-			t.Reset(saveAgain)
+			t.Reset(saveRetryInterval)
 		default:
 			t.Stop()
 		}
 	}
 }
 
-// settled reports whether there are no old keys and no switch in progress.
-func (r *Keyring) settled(now time.Time) bool {
+// idle reports whether there are no old keys and no switch in progress.
+func (r *Keyring) idle(now time.Time) bool {
 	set := r.set.Load()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return !slices.ContainsFunc(set.keys, func(k heldKey) bool { return k.Old() }) &&
-		(r.staged.IsZero() || set.stage == stageStrict && now.Sub(r.staged) > stageTalk)
+	return !slices.ContainsFunc(set.keys, func(k keyEntry) bool { return k.Old() }) &&
+		(r.stageStart.IsZero() || set.stage == stageStrict && now.Sub(r.stageStart) > finalAnnounceDuration)
 }
 
 // expire removes the old keys whose time is over. If they stay in the key file, they are
 // ignored at the next start.
 func (r *Keyring) expire() {
-	r.changing.Lock()
-	defer r.changing.Unlock()
+	r.changeMu.Lock()
+	defer r.changeMu.Unlock()
 	set := r.set.Load()
-	next := set.at(r.cfg.Now())
+	next := set.withoutExpired(r.cfg.Now())
 	if next.equal(set) {
 		return
 	}
 	if replaced, err := r.file.replaced(); replaced || err != nil {
 		r.set.Store(next)
 	} else {
-		r.change(next, nil)
+		r.commit(next, nil)
 	}
 	for _, k := range set.keys {
 		if next.find(k.fingerprint) < 0 {
@@ -322,40 +322,40 @@ func (r *Keyring) expire() {
 	}
 }
 
-// change puts next in force and saves it, see save. note tells what needs attention. The
+// commit puts next in force and saves it, see save. note tells what needs attention. The
 // caller holds r.changing.
-func (r *Keyring) change(next *keySet, installed *Key) (note string) {
+func (r *Keyring) commit(next *keySet, installed *Key) (note string) {
 	old := r.set.Load()
 	if next.equal(old) {
-		return r.note()
+		return r.persistenceNote()
 	}
 	// Keys that cannot be saved are still in force until a restart.
 	r.set.Store(next)
-	fault := r.file.save(next, installed)
+	saveErr := r.file.save(next, installed)
 	r.mu.Lock()
 	if next.stage != old.stage || next.stage == stageAccept {
-		r.staged = time.Now()
+		r.stageStart = time.Now()
 	}
 	r.mu.Unlock()
 	select {
 	case r.changed <- struct{}{}:
 	default:
 	}
-	if fault != nil {
-		r.cfg.Logger.Warn("gossip keys changed, but the key file did not", "err", fault)
+	if saveErr != nil {
+		r.cfg.Logger.Warn("gossip keys changed, but the key file did not", "err", saveErr)
 	}
-	return r.note()
+	return r.persistenceNote()
 }
 
-// note says why this peer would restart without the keys in force, if it would.
-func (r *Keyring) note() string {
+// persistenceNote says why this peer would restart without the keys in force, if it would.
+func (r *Keyring) persistenceNote() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
 	case r.fileErr != nil:
 		return "its key file was not rewritten: " + r.fileErr.Error()
 	case r.cfg.File == "":
-		return keyFileNote
+		return noKeyFileNote
 	}
 	return ""
 }
@@ -369,8 +369,8 @@ func (r *Keyring) spawn(f func()) {
 	}
 }
 
-// ending reports whether Leave or Close was called.
-func (r *Keyring) ending() bool {
+// stopping reports whether Leave or Close was called.
+func (r *Keyring) stopping() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.left || r.closed
@@ -383,7 +383,7 @@ func (r *Keyring) sleep(d time.Duration) bool {
 	select {
 	case <-t.C:
 		return true
-	case <-r.life.Done():
+	case <-r.ctx.Done():
 	case <-r.leaving:
 	}
 	return false

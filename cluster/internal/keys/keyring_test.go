@@ -360,7 +360,7 @@ func TestCommandsAfterAClockAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newParty(t, "ab", 1)
 		a := p.rings["a"]
-		a.asker.latest = a.nextEpoch(a.set.Load()) + uint64(time.Hour/time.Millisecond)<<epochRandomBits
+		a.requester.highestEpoch = a.nextEpoch(a.set.Load()) + uint64(time.Hour/time.Millisecond)<<epochRandomBits
 		if err := second(a.Rotate(t.Context(), key(t, 2).raw)); err != nil {
 			t.Fatal(err)
 		}
@@ -431,7 +431,7 @@ func TestHandoff(t *testing.T) {
 				if left := time.Until(c.Keys()[1].Until); left != 50*time.Minute {
 					t.Errorf("its old key stays for %v, want as long as the others'", left)
 				}
-				time.Sleep(handoffEvery)
+				time.Sleep(handoffInterval)
 				// By then it has it; whoever is asked with an unknown key sends nothing.
 				before = p.sent
 				p.rings["b"].Stale("0123456789abcdef", member("c").Addr, 0)
@@ -571,8 +571,8 @@ func TestCommandsAreNotReplayed(t *testing.T) {
 func TestAnswersOfOthersDoNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newParty(t, "ab", 1).rings["a"]
-		q := &pendingCommand{answers: map[uint64]*answer{member("b").Instance: nil}, news: make(chan struct{}, 1)}
-		id := a.asker.addPending(q)
+		q := &pendingCommand{answers: map[uint64]*answer{member("b").Instance: nil}, answered: make(chan struct{}, 1)}
+		id := a.requester.addPending(q)
 		for _, from := range []string{"c", "b"} {
 			if err := a.Take(a.signFrame(key(t, 1), answer{id: id, from: member(from).Instance}.encode())); err != nil {
 				t.Error(err)

@@ -26,73 +26,73 @@ const (
 	// replayWindow is how much later than the sender's newest message one may arrive. It
 	// exceeds the time for which the port waits for the end of a stream.
 	replayWindow = 30 * time.Second
-	// aheadMost is how far the times of messages may be ahead of the clock. The next message
+	// maxLead is how far the times of messages may be ahead of the clock. The next message
 	// takes up to a share of what is left of it, so that hundreds at once leave room for more.
-	aheadMost  = 10 * time.Second
-	aheadShare = 64
-	// senderLife is how long a sender keeps its name: 7 bytes of nanoseconds are 834 days.
-	senderLife = 800 * 24 * time.Hour
-	// maxTimes bounds the times that are remembered of one sender, and maxSenders the
+	maxLead     = 10 * time.Second
+	leadDivisor = 64
+	// senderIDLifetime is how long a sender keeps its name: 7 bytes of nanoseconds are 834 days.
+	senderIDLifetime = 800 * 24 * time.Hour
+	// maxTimestamps bounds the times that are remembered of one sender, and maxSenders the
 	// senders. Both are far more than occur.
-	maxTimes   = 1024
-	maxSenders = 1 << 16
+	maxTimestamps = 1024
+	maxSenders    = 1 << 16
 )
 
-type sender [5]byte
+type senderID [5]byte
 
-// nonces makes the nonces of one key.
-type nonces struct {
+// nonceSource makes the nonces of one key.
+type nonceSource struct {
 	mu     sync.Mutex
-	sender sender
+	sender senderID
 	began  time.Time
 	last   time.Duration // of the last message, since began
 }
 
-func newNonces() *nonces {
-	n := &nonces{}
-	n.draw()
+func newNonceSource() *nonceSource {
+	n := &nonceSource{}
+	n.reset()
 	return n
 }
 
-func (n *nonces) draw() {
+func (n *nonceSource) reset() {
 	_, _ = rand.Read(n.sender[:]) // never fails
 	n.began = time.Now()
 	n.last = 0
 }
 
-func (n *nonces) next() [nonceSize]byte {
+func (n *nonceSource) next() [nonceSize]byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	now := time.Now()
-	return n.after(now.Sub(n.began), now.Round(0).Sub(n.began.Round(0)))
+	return n.nextAt(now.Sub(n.began), now.Round(0).Sub(n.began.Round(0)))
 }
 
-// after returns the nonce of a message that is sent after the time ran of the monotonic clock
+// nextAt returns the nonce of a message that is sent after the time ran of the monotonic clock
 // and the time wall of the other one. If they differ, this machine may have been restored from
 // a snapshot, and has sent later messages already. Then it needs a new name.
-func (n *nonces) after(ran, wall time.Duration) (nonce [nonceSize]byte) {
-	if (wall-ran).Abs() > replayWindow || ran > senderLife {
-		n.draw()
-		ran = 0
+func (n *nonceSource) nextAt(monotonic, wall time.Duration) (nonce [nonceSize]byte) {
+	if (wall-monotonic).Abs() > replayWindow || monotonic > senderIDLifetime {
+		n.reset()
+		monotonic = 0
 	}
 	var random [4]byte
 	_, _ = rand.Read(random[:]) // never fails
-	n.last = max(n.last, ran)
-	most := max(ran+aheadMost-n.last, 0) / aheadShare
-	n.last += 1 + time.Duration(binary.BigEndian.Uint32(random[:]))%(most+1)
+	n.last = max(n.last, monotonic)
+	maxStep := max(monotonic+maxLead-n.last, 0) / leadDivisor
+	n.last += 1 + time.Duration(binary.BigEndian.Uint32(random[:]))%(maxStep+1)
 	binary.BigEndian.PutUint64(nonce[nonceSize-8:], uint64(n.last))
 	copy(nonce[:], n.sender[:])
 	return nonce
 }
 
-// history is what a receiver remembers of the messages that it has opened.
-type history struct {
-	mu   sync.Mutex
-	seen map[sender]*times
+// replayFilter is what a receiver remembers of the messages that it has opened.
+type replayFilter struct {
+	mu      sync.Mutex
+	windows map[senderID]*senderWindow
 }
 
-// times are those of one sender.
-type times struct {
+// senderWindow are those of one sender.
+type senderWindow struct {
 	seen  []time.Duration // sorted
 	floor time.Duration   // what is not later is refused
 }
@@ -101,39 +101,39 @@ type times struct {
 // much older than its sender's newest message. It must be called once for each message.
 func (r *Keyring) Fresh(sealed []byte) bool {
 	nonce := sealed[1 : 1+nonceSize]
-	from := sender(nonce)
+	from := senderID(nonce)
 	at := time.Duration(binary.BigEndian.Uint64(nonce[nonceSize-8:]) & (1<<56 - 1))
-	h := &r.history
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	t := h.seen[from]
-	if t == nil {
-		if len(h.seen) == maxSenders {
-			for old := range h.seen {
-				delete(h.seen, old)
+	filter := &r.replays
+	filter.mu.Lock()
+	defer filter.mu.Unlock()
+	w := filter.windows[from]
+	if w == nil {
+		if len(filter.windows) == maxSenders {
+			for old := range filter.windows {
+				delete(filter.windows, old)
 				break
 			}
 		}
-		t = &times{floor: at - replayWindow}
-		h.seen[from] = t
+		w = &senderWindow{floor: at - replayWindow}
+		filter.windows[from] = w
 	}
-	return t.add(at)
+	return w.add(at)
 }
 
 // add reports whether at is new.
-func (t *times) add(at time.Duration) bool {
-	i, found := slices.BinarySearch(t.seen, at)
-	if found || at <= t.floor {
+func (w *senderWindow) add(at time.Duration) bool {
+	i, found := slices.BinarySearch(w.seen, at)
+	if found || at <= w.floor {
 		return false
 	}
-	t.seen = slices.Insert(t.seen, i, at)
-	t.floor = max(t.floor, at-replayWindow)
-	if len(t.seen) == maxTimes {
-		t.floor = max(t.floor, t.seen[maxTimes/2])
+	w.seen = slices.Insert(w.seen, i, at)
+	w.floor = max(w.floor, at-replayWindow)
+	if len(w.seen) == maxTimestamps {
+		w.floor = max(w.floor, w.seen[maxTimestamps/2])
 	}
-	if len(t.seen) == min(cap(t.seen), maxTimes) { // before it grows
-		old, _ := slices.BinarySearch(t.seen, t.floor+1)
-		t.seen = slices.Delete(t.seen, 0, old)
+	if len(w.seen) == min(cap(w.seen), maxTimestamps) { // before it grows
+		old, _ := slices.BinarySearch(w.seen, w.floor+1)
+		w.seen = slices.Delete(w.seen, 0, old)
 	}
 	return true
 }

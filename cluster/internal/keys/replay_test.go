@@ -49,20 +49,20 @@ func TestFresh(t *testing.T) {
 
 		recorded := seal(a)
 		take("the one before many", recorded, true)
-		for range 10 * maxTimes {
+		for range 10 * maxTimestamps {
 			take("one of many", seal(a), true)
 		}
 		take("the one before many again", recorded, false)
 		take("a sender of before", seal(b), true)
-		for _, s := range receiver.history.seen {
-			if len(s.seen) > maxTimes {
+		for _, s := range receiver.replays.windows {
+			if len(s.seen) > maxTimestamps {
 				t.Errorf("%d times are remembered", len(s.seen))
 			}
 		}
 		for range maxSenders + 10 {
-			receiver.Fresh(newNonces().sealed())
+			receiver.Fresh(newNonceSource().sealed())
 		}
-		if n := len(receiver.history.seen); n != maxSenders {
+		if n := len(receiver.replays.windows); n != maxSenders {
 			t.Errorf("%d senders are remembered, want %d", n, maxSenders)
 		}
 	})
@@ -71,13 +71,13 @@ func TestFresh(t *testing.T) {
 // A machine that is restored from a snapshot continues at a time when it has sent already. Its
 // clock is set soon after.
 func TestSnapshotGetsNewName(t *testing.T) {
-	n := newNonces()
-	before := n.after(time.Hour, time.Hour+replayWindow)
-	if sender(before[:]) != n.sender {
+	n := newNonceSource()
+	before := n.nextAt(time.Hour, time.Hour+replayWindow)
+	if senderID(before[:]) != n.sender {
 		t.Error("a small step of the clock changes the name")
 	}
-	restored := n.after(time.Minute, time.Hour)
-	if sender(restored[:]) == sender(before[:]) {
+	restored := n.nextAt(time.Minute, time.Hour)
+	if senderID(restored[:]) == senderID(before[:]) {
 		t.Error("it has the same name")
 	}
 }
@@ -88,13 +88,13 @@ func TestCopiesUseOtherNonces(t *testing.T) {
 		name  string
 		every time.Duration
 	}{{"idle", 200 * time.Millisecond}, {"busy", 10 * time.Microsecond}} {
-		a := newNonces()
-		b := &nonces{sender: a.sender, began: a.began}
+		a := newNonceSource()
+		b := &nonceSource{sender: a.sender, began: a.began}
 		seen := map[[nonceSize]byte]bool{}
 		const messages = 500
 		for i := range time.Duration(messages) {
-			seen[a.after(i*tt.every, i*tt.every)] = true
-			seen[b.after(i*tt.every, i*tt.every)] = true
+			seen[a.nextAt(i*tt.every, i*tt.every)] = true
+			seen[b.nextAt(i*tt.every, i*tt.every)] = true
 		}
 		if repeated := 2*messages - len(seen); repeated > 1 { // one is possible
 			t.Errorf("%s: %d of %d nonces repeated", tt.name, repeated, messages)
@@ -105,29 +105,29 @@ func TestCopiesUseOtherNonces(t *testing.T) {
 // One process never repeats a nonce, however many messages it sends at once and however long
 // it runs.
 func TestNoncesRise(t *testing.T) {
-	n := newNonces()
-	last := n.after(0, 0)
+	n := newNonceSource()
+	last := n.nextAt(0, 0)
 	for range 20_000 {
-		next := n.after(0, 0)
+		next := n.nextAt(0, 0)
 		if bytes.Compare(last[:], next[:]) >= 0 {
 			t.Fatalf("%x after %x", next, last)
 		}
 		last = next
 	}
-	if n.last > aheadMost+time.Millisecond {
+	if n.last > maxLead+time.Millisecond {
 		t.Errorf("%v ahead of the clock", n.last)
 	}
 	name := n.sender
-	if last = n.after(senderLife, senderLife); sender(last[:]) != name {
+	if last = n.nextAt(senderIDLifetime, senderIDLifetime); senderID(last[:]) != name {
 		t.Error("another name before its time is over")
 	}
-	if last = n.after(senderLife+1, senderLife+1); sender(last[:]) == name {
+	if last = n.nextAt(senderIDLifetime+1, senderIDLifetime+1); senderID(last[:]) == name {
 		t.Error("the same name after its time is over")
 	}
 }
 
 // sealed returns what Fresh looks at of a message.
-func (n *nonces) sealed() []byte {
+func (n *nonceSource) sealed() []byte {
 	nonce := n.next()
 	return append([]byte{formatVersion}, nonce[:]...)
 }
@@ -137,7 +137,7 @@ func BenchmarkFresh(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	n := newNonces()
+	n := newNonceSource()
 	b.ReportAllocs()
 	for b.Loop() {
 		if !r.Fresh(n.sealed()) {
@@ -175,17 +175,17 @@ func FuzzOpen(f *testing.F) {
 			t.Fatalf("changed by %x, with the label %q: got %q, %v", b, ad, got, err)
 		}
 
-		clear(r.history.seen)
-		senders := map[sender]bool{}
+		clear(r.replays.windows)
+		senders := map[senderID]bool{}
 		seen := map[[nonceSize]byte]bool{}
 		for range 2 {
 			for rest := b; len(rest) >= nonceSize; rest = rest[nonceSize:] {
 				nonce := [nonceSize]byte(rest)
 				fresh := r.Fresh(append([]byte{formatVersion}, nonce[:]...))
-				if fresh && seen[nonce] || !fresh && !senders[sender(rest)] {
+				if fresh && seen[nonce] || !fresh && !senders[senderID(rest)] {
 					t.Fatalf("%x: %x is fresh: %v", b, nonce, fresh)
 				}
-				senders[sender(rest)] = true
+				senders[senderID(rest)] = true
 				seen[nonce] = true
 			}
 		}

@@ -9,13 +9,13 @@ import (
 // keySet is the set of gossip keys in force. It is immutable, so that packets read it
 // without a lock.
 type keySet struct {
-	keys  []heldKey // the first encrypts, all decrypt
-	epoch uint64    // of the last command; older ones are refused
-	stage stage     // of the switch to encryption
+	keys  []keyEntry // the first encrypts, all decrypt
+	epoch uint64     // of the last command; older ones are refused
+	stage stage      // of the switch to encryption
 }
 
-// heldKey is one key of a set.
-type heldKey struct {
+// keyEntry is one key of a set.
+type keyEntry struct {
 	*Key
 	// until is when an old key is removed. Until then members that use it are accepted,
 	// and get the new one. Zero for keys that are not old.
@@ -23,7 +23,7 @@ type heldKey struct {
 }
 
 // Old reports whether the key is being replaced.
-func (k heldKey) Old() bool { return !k.until.IsZero() }
+func (k keyEntry) Old() bool { return !k.until.IsZero() }
 
 // stage is the progress of a cluster that switches from plain text to encryption. A
 // member enters the next stage when all have reached its present one.
@@ -38,34 +38,34 @@ const (
 	stageSend
 )
 
-// sends returns the key to encrypt with, nil for plain text. sealed tells whether the
+// sendKey returns the key to encrypt with, nil for plain text. sealed tells whether the
 // receiver encrypts.
-func (s *keySet) sends(sealed bool) *Key {
+func (s *keySet) sendKey(sealed bool) *Key {
 	if len(s.keys) == 0 || s.stage == stageAccept && !sealed {
 		return nil
 	}
 	return s.keys[0].Key
 }
 
-// takesPlain reports whether plain text is accepted.
-func (s *keySet) takesPlain() bool { return len(s.keys) == 0 || s.stage != stageStrict }
+// acceptsPlain reports whether plain text is accepted.
+func (s *keySet) acceptsPlain() bool { return len(s.keys) == 0 || s.stage != stageStrict }
 
 // open decrypts sealed, which was authenticated together with ad. It returns head
 // followed by the message, in a new slice, and the key that fitted.
-func (s *keySet) open(head, sealed, ad []byte) (message []byte, by *heldKey, err error) {
+func (s *keySet) open(head, sealed, ad []byte) (message []byte, key *keyEntry, err error) {
 	// Not in place: a wrong key would overwrite what the next one needs.
-	room := append(make([]byte, 0, len(head)+len(sealed)), head...)
+	buf := append(make([]byte, 0, len(head)+len(sealed)), head...)
 	for i := range s.keys {
-		if message, err := s.keys[i].open(room, sealed, ad); err == nil {
+		if message, err := s.keys[i].open(buf, sealed, ad); err == nil {
 			return message, &s.keys[i], nil
 		}
 	}
-	return nil, nil, errSealed
+	return nil, nil, errNoKeyDecrypts
 }
 
 // find returns the index of the key with this fingerprint, -1 if there is none.
 func (s *keySet) find(fingerprint string) int {
-	return slices.IndexFunc(s.keys, func(k heldKey) bool { return k.fingerprint == fingerprint })
+	return slices.IndexFunc(s.keys, func(k keyEntry) bool { return k.fingerprint == fingerprint })
 }
 
 // fingerprints returns the fingerprints of all keys, in order.
@@ -77,9 +77,9 @@ func (s *keySet) fingerprints() []string {
 	return out
 }
 
-// signers returns the keys to sign and verify with; the first one signs. An empty key
+// signingKeys returns the keys to sign and verify with; the first one signs. An empty key
 // means that messages are signed without one. sealed tells whether the receiver encrypts.
-func (s *keySet) signers(sealed bool) [][]byte {
+func (s *keySet) signingKeys(sealed bool) [][]byte {
 	var raw [][]byte
 	for _, k := range s.keys {
 		raw = append(raw, k.raw)
@@ -102,13 +102,13 @@ func (s *keySet) with(k *Key) *keySet {
 		n.keys[i].until = time.Time{}
 		return n
 	}
-	n.keys = append(n.keys, heldKey{Key: k})
+	n.keys = append(n.keys, keyEntry{Key: k})
 	return n
 }
 
-// using returns s with k as primary key. The previous primary key, or if all is true
+// withPrimary returns s with k as primary key. The previous primary key, or if all is true
 // every other key, becomes old until the given time.
-func (s *keySet) using(k *Key, until time.Time, all bool) *keySet {
+func (s *keySet) withPrimary(k *Key, until time.Time, all bool) *keySet {
 	n := s.with(k)
 	first := n.find(k.fingerprint)
 	for i := range n.keys {
@@ -144,14 +144,14 @@ func (s *keySet) without(fingerprint string) *keySet {
 	return n
 }
 
-// at returns s without the old keys whose time is over at now.
-func (s *keySet) at(now time.Time) *keySet {
-	over := func(k heldKey) bool { return k.Old() && now.After(k.until) }
-	if len(s.keys) == 0 || !slices.ContainsFunc(s.keys[1:], over) {
+// withoutExpired returns s without the old keys whose time is over at now.
+func (s *keySet) withoutExpired(now time.Time) *keySet {
+	expired := func(k keyEntry) bool { return k.Old() && now.After(k.until) }
+	if len(s.keys) == 0 || !slices.ContainsFunc(s.keys[1:], expired) {
 		return s
 	}
 	n := s.clone()
-	n.keys = append(n.keys[:1:1], slices.DeleteFunc(n.keys[1:], over)...)
+	n.keys = append(n.keys[:1:1], slices.DeleteFunc(n.keys[1:], expired)...)
 	return n
 }
 
@@ -163,7 +163,7 @@ func (s *keySet) clone() *keySet {
 
 // equal reports whether s and o are the same in all fields.
 func (s *keySet) equal(o *keySet) bool {
-	return s.stage == o.stage && s.epoch == o.epoch && slices.EqualFunc(s.keys, o.keys, func(a, b heldKey) bool {
+	return s.stage == o.stage && s.epoch == o.epoch && slices.EqualFunc(s.keys, o.keys, func(a, b keyEntry) bool {
 		return bytes.Equal(a.raw, b.raw) && a.until.Equal(b.until)
 	})
 }

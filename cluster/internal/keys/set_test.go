@@ -26,19 +26,19 @@ func TestKeySet(t *testing.T) {
 		{"one", draw(a), "1"},
 		{"twice", draw(a.with(key(t, 1))), "1"},
 		{"two", draw(a.with(key(t, 2))), "1 2"},
-		{"used", draw(a.with(key(t, 2)).using(key(t, 2), later, false)), "2 1*"},
-		{"used at once", draw(a.using(key(t, 2), later, false)), "2 1*"},
-		{"used again", draw(a.using(key(t, 2), later, false).using(key(t, 2), later, false)), "2 1*"},
-		{"used and another installed", draw(a.with(key(t, 3)).using(key(t, 2), later, false)), "2 1* 3"},
-		{"rotated and another installed", draw(a.with(key(t, 3)).using(key(t, 2), later, true)), "2 1* 3*"},
-		{"back", draw(a.using(key(t, 2), later, true).using(key(t, 1), later, true)), "1 2*"},
-		{"an old one installed anew", draw(a.using(key(t, 2), later, true).with(key(t, 1))), "2 1"},
+		{"used", draw(a.with(key(t, 2)).withPrimary(key(t, 2), later, false)), "2 1*"},
+		{"used at once", draw(a.withPrimary(key(t, 2), later, false)), "2 1*"},
+		{"used again", draw(a.withPrimary(key(t, 2), later, false).withPrimary(key(t, 2), later, false)), "2 1*"},
+		{"used and another installed", draw(a.with(key(t, 3)).withPrimary(key(t, 2), later, false)), "2 1* 3"},
+		{"rotated and another installed", draw(a.with(key(t, 3)).withPrimary(key(t, 2), later, true)), "2 1* 3*"},
+		{"back", draw(a.withPrimary(key(t, 2), later, true).withPrimary(key(t, 1), later, true)), "1 2*"},
+		{"an old one installed anew", draw(a.withPrimary(key(t, 2), later, true).with(key(t, 1))), "2 1"},
 		{"removed", draw(a.with(key(t, 2)).without(key(t, 2).fingerprint)), "1"},
 		{"the first removed", draw(a.with(key(t, 2)).without(key(t, 1).fingerprint)), "1 2"},
 		{"none removed", draw((&keySet{}).without("x")), ""},
-		{"in time", draw(a.using(key(t, 2), later, true).at(now)), "2 1*"},
-		{"over", draw(a.using(key(t, 2), later, true).at(later.Add(time.Second))), "2"},
-		{"none", draw((&keySet{}).at(now)), ""},
+		{"in time", draw(a.withPrimary(key(t, 2), later, true).withoutExpired(now)), "2 1*"},
+		{"over", draw(a.withPrimary(key(t, 2), later, true).withoutExpired(later.Add(time.Second))), "2"},
+		{"none", draw((&keySet{}).withoutExpired(now)), ""},
 		{"unchanged", draw(a), "1"},
 	} {
 		if tt.got != tt.want {
@@ -52,11 +52,11 @@ func TestKeySet(t *testing.T) {
 	}{{stageStrict, true, false, 1}, {stageAccept, false, true, 2}, {stageSend, true, true, 2}} {
 		s := a.clone()
 		s.stage = tt.stage
-		if (s.sends(false) != nil) != tt.sends || s.takesPlain() != tt.takes || len(s.signers(false)) != tt.signers {
-			t.Errorf("stage %d: sends %v, takes plain %v, %d keys to verify with", tt.stage, s.sends(false) != nil, s.takesPlain(), len(s.signers(false)))
+		if (s.sendKey(false) != nil) != tt.sends || s.acceptsPlain() != tt.takes || len(s.signingKeys(false)) != tt.signers {
+			t.Errorf("stage %d: sends %v, takes plain %v, %d keys to verify with", tt.stage, s.sendKey(false) != nil, s.acceptsPlain(), len(s.signingKeys(false)))
 		}
 	}
-	if none := (&keySet{}); none.sends(false) != nil || !none.takesPlain() || len(none.signers(false)) != 1 {
+	if none := (&keySet{}); none.sendKey(false) != nil || !none.acceptsPlain() || len(none.signingKeys(false)) != 1 {
 		t.Error("without a key everything is plain")
 	}
 }

@@ -22,21 +22,21 @@ func sign(raw []byte, label string, frame []byte) []byte {
 // separates clusters but proves nothing.
 func (r *Keyring) Secrets(to netip.AddrPort) [][]byte {
 	set := r.set.Load()
-	return set.signers(r.switcher.isSealed(set, to))
+	return set.signingKeys(r.switcher.isSealed(set, to))
 }
 
 var errOldKey = fmt.Errorf("%w: keys: not signed with a key in force", errWire)
 
 // signFrame appends the MAC to a frame.
-func (r *Keyring) signFrame(by *Key, frame []byte) []byte {
-	return append(frame, sign(by.raw, r.cfg.Label, frame)...)
+func (r *Keyring) signFrame(key *Key, frame []byte) []byte {
+	return append(frame, sign(key.raw, r.cfg.Label, frame)...)
 }
 
 // verifyFrame checks the MAC of b. It returns the frame without its first byte and the
 // MAC, and the key that signed it.
-func (r *Keyring) verifyFrame(b []byte) (body []byte, by heldKey, err error) {
+func (r *Keyring) verifyFrame(b []byte) (body []byte, signer keyEntry, err error) {
 	if len(b) < 1+macSize {
-		return nil, heldKey{}, fmt.Errorf("%w: keys", errWire)
+		return nil, keyEntry{}, fmt.Errorf("%w: keys", errWire)
 	}
 	frame := b[:len(b)-macSize]
 	mac := b[len(b)-macSize:]
@@ -45,5 +45,5 @@ func (r *Keyring) verifyFrame(b []byte) (body []byte, by heldKey, err error) {
 			return frame[1:], k, nil
 		}
 	}
-	return nil, heldKey{}, errOldKey
+	return nil, keyEntry{}, errOldKey
 }

@@ -38,9 +38,9 @@ func encodeKeys(set *keySet, now time.Time) []byte {
 	return b.Bytes()
 }
 
-// keyNotes parses the comments of a key file: when old keys are removed, by fingerprint,
+// parseKeyComments parses the comments of a key file: when old keys are removed, by fingerprint,
 // and the epoch. It ignores other comments.
-func keyNotes(data []byte) (until map[string]time.Time, epoch uint64) {
+func parseKeyComments(data []byte) (until map[string]time.Time, epoch uint64) {
 	until = map[string]time.Time{}
 	for line := range strings.Lines(string(data[:min(len(data), maxKeyFileBytes)])) {
 		text, note, ok := strings.Cut(strings.TrimSpace(line), "#")
@@ -63,20 +63,20 @@ func keyNotes(data []byte) (until map[string]time.Time, epoch uint64) {
 	return until, epoch
 }
 
-// firstKeys returns the set to start with: cfg.Keys, with the notes in the key file.
+// initialKeys returns the set to start with: cfg.Keys, with the notes in the key file.
 // stored is the content of that file.
-func firstKeys(cfg Config) (set *keySet, stored []byte, err error) {
+func initialKeys(cfg Config) (set *keySet, stored []byte, err error) {
 	if cfg.File != "" && len(cfg.Keys) > 0 {
 		stored, _ = cfg.FS.ReadFile(cfg.File) // the keys work without notes
 	}
-	until, epoch := keyNotes(stored)
+	until, epoch := parseKeyComments(stored)
 	set = &keySet{epoch: epoch}
 	for i, raw := range cfg.Keys {
 		k, err := newKey(raw)
 		if err != nil {
 			return nil, nil, err
 		}
-		h := heldKey{Key: k}
+		h := keyEntry{Key: k}
 		if i > 0 {
 			h.until = until[k.fingerprint]
 		}
@@ -84,7 +84,7 @@ func firstKeys(cfg Config) (set *keySet, stored []byte, err error) {
 			set.keys = append(set.keys, h)
 		}
 	}
-	return set.at(cfg.Now()), stored, nil
+	return set.withoutExpired(cfg.Now()), stored, nil
 }
 
 // keyStore keeps the key file up to date. It is used while Keyring.changing is held.
@@ -96,34 +96,34 @@ type keyStore struct {
 // save writes the key file, if there is one. installed is a key that may become the primary
 // one next, or nil. A file that cannot be written is good enough if an operator has put that
 // key, or else the primary one, first into it. The caller holds r.changing.
-func (kf *keyStore) save(set *keySet, installed *Key) error {
-	if kf.ring.cfg.File == "" {
+func (ks *keyStore) save(set *keySet, installed *Key) error {
+	if ks.ring.cfg.File == "" {
 		return nil
 	}
-	path := kf.ring.cfg.File
+	path := ks.ring.cfg.File
 	// Replace the target of a symbolic link, not the link.
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real
 	}
-	data := encodeKeys(set, kf.ring.cfg.Now())
-	err := kf.ring.cfg.FS.WriteFile(path, data)
+	data := encodeKeys(set, ks.ring.cfg.Now())
+	err := ks.ring.cfg.FS.WriteFile(path, data)
 	if err == nil {
-		kf.stored = data
-	} else if left, readErr := kf.ring.cfg.FS.ReadFile(kf.ring.cfg.File); readErr == nil {
-		kf.stored = left
-		if suffices(left, set, cmp.Or(installed, set.keys[0].Key)) {
+		ks.stored = data
+	} else if current, readErr := ks.ring.cfg.FS.ReadFile(ks.ring.cfg.File); readErr == nil {
+		ks.stored = current
+		if fileSuffices(current, set, cmp.Or(installed, set.keys[0].Key)) {
 			err = nil
 		}
 	}
-	kf.ring.mu.Lock()
-	defer kf.ring.mu.Unlock()
-	kf.ring.fileErr, kf.ring.written = err, time.Now()
+	ks.ring.mu.Lock()
+	defer ks.ring.mu.Unlock()
+	ks.ring.fileErr, ks.ring.fileWrittenAt = err, time.Now()
 	return err
 }
 
-// suffices reports whether the key file with this content begins with first, and has no key
+// fileSuffices reports whether the key file with this content begins with first, and has no key
 // that set lacks: a restart would bring that one back.
-func suffices(data []byte, set *keySet, first *Key) bool {
+func fileSuffices(data []byte, set *keySet, first *Key) bool {
 	keys, err := parseKeys(data)
 	return err == nil && bytes.Equal(keys[0], first.raw) &&
 		!slices.ContainsFunc(keys, func(k []byte) bool { return set.find(Fingerprint(k)) < 0 })
@@ -131,41 +131,41 @@ func suffices(data []byte, set *keySet, first *Key) bool {
 
 // replaced reports whether an operator has replaced the key file, for example because a
 // key leaked. Only a change of keys overwrites such a file. The caller holds r.changing.
-func (kf *keyStore) replaced() (bool, error) {
-	if kf.ring.cfg.File == "" {
+func (ks *keyStore) replaced() (bool, error) {
+	if ks.ring.cfg.File == "" {
 		return false, nil
 	}
-	data, err := kf.ring.cfg.FS.ReadFile(kf.ring.cfg.File)
+	data, err := ks.ring.cfg.FS.ReadFile(ks.ring.cfg.File)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
-	return err == nil && !bytes.Equal(data, kf.stored), err
+	return err == nil && !bytes.Equal(data, ks.stored), err
 }
 
-// repeatSave writes the key file again if the last write failed, saveAgain after that.
+// retrySave writes the key file again if the last write failed, saveAgain after that.
 // It reports whether nothing is left to write.
-func (kf *keyStore) repeatSave(now time.Time) bool {
-	kf.ring.changing.Lock()
-	defer kf.ring.changing.Unlock()
-	kf.ring.mu.Lock()
-	failed, due := kf.ring.fileErr != nil, now.Sub(kf.ring.written) >= saveAgain
-	kf.ring.mu.Unlock()
+func (ks *keyStore) retrySave(now time.Time) bool {
+	ks.ring.changeMu.Lock()
+	defer ks.ring.changeMu.Unlock()
+	ks.ring.mu.Lock()
+	failed, due := ks.ring.fileErr != nil, now.Sub(ks.ring.fileWrittenAt) >= saveRetryInterval
+	ks.ring.mu.Unlock()
 	if !failed || !due {
 		return !failed
 	}
-	switch replaced, err := kf.replaced(); {
+	switch replaced, err := ks.replaced(); {
 	case err != nil:
 		return false
 	case replaced:
-		kf.ring.cfg.Logger.Warn("the key file was replaced, and stays as it is", "fix", "`peer doctor` says whether it has the key in force")
-		kf.ring.mu.Lock()
-		defer kf.ring.mu.Unlock()
-		kf.ring.fileErr = nil
+		ks.ring.cfg.Logger.Warn("the key file was replaced, and stays as it is", "fix", "`peer doctor` says whether it has the key in force")
+		ks.ring.mu.Lock()
+		defer ks.ring.mu.Unlock()
+		ks.ring.fileErr = nil
 		return true
 	}
-	if kf.save(kf.ring.set.Load(), nil) != nil {
+	if ks.save(ks.ring.set.Load(), nil) != nil {
 		return false
 	}
-	kf.ring.cfg.Logger.Info("the key file is up to date again")
+	ks.ring.cfg.Logger.Info("the key file is up to date again")
 	return true
 }

@@ -13,18 +13,18 @@ import (
 
 func TestKeyNotes(t *testing.T) {
 	until := time.Date(2026, 11, 27, 8, 0, 0, 0, time.UTC)
-	set := (&keySet{epoch: 1 << 51}).with(key(t, 1)).using(key(t, 2), until, true)
+	set := (&keySet{epoch: 1 << 51}).with(key(t, 1)).withPrimary(key(t, 2), until, true)
 	data := encodeKeys(set, until.Add(-time.Hour))
 	keys, err := parseKeys(data)
 	if err != nil || len(keys) != 2 || keys[0][0] != 2 || keys[1][0] != 1 {
 		t.Fatalf("%v, %v", keys, err)
 	}
-	ends, epoch := keyNotes(data)
+	ends, epoch := parseKeyComments(data)
 	if len(ends) != 1 || !ends[key(t, 1).fingerprint].Equal(until) || epoch != 1<<51 {
 		t.Errorf("got %v, %d", ends, epoch)
 	}
 	for _, s := range []string{"", "# until tomorrow", "# epoch", "# epoch -1", "# epoch 99999999999999999999", "x # until 2026-11-27T08:00:00Z", string(data[:50])} {
-		if ends, epoch := keyNotes([]byte(s)); len(ends) != 0 || epoch != 0 {
+		if ends, epoch := parseKeyComments([]byte(s)); len(ends) != 0 || epoch != 0 {
 			t.Errorf("%q: got %v, %d", s, ends, epoch)
 		}
 	}
@@ -68,7 +68,7 @@ func TestFullDiskIsTriedAgain(t *testing.T) {
 		}
 		r.Start()
 		defer r.Close()
-		if _, err := r.command(t.Context(), opRotate, key(t, 2), r.cfg.Grace); err != nil {
+		if _, err := r.runCommand(t.Context(), opRotate, key(t, 2), r.cfg.Grace); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(10 * time.Minute) // the first key is gone, so nothing else wakes the process
@@ -77,7 +77,7 @@ func TestFullDiskIsTriedAgain(t *testing.T) {
 			t.Errorf("error %v after %d writes", r.Status().FileErr, disk.writes.Load())
 		}
 		disk.full.Store(false)
-		time.Sleep(saveAgain + time.Second)
+		time.Sleep(saveRetryInterval + time.Second)
 		synctest.Wait()
 		if keys, err := parseKeys([]byte(disk.data.Load().(string))); err != nil || len(keys) != 1 || keys[0][0] != 2 || r.Status().FileErr != nil {
 			t.Errorf("keys %v, %v, status %v; want the second key in the file", keys, err, r.Status().FileErr)
@@ -90,12 +90,12 @@ func TestFullDiskIsTriedAgain(t *testing.T) {
 		}
 
 		disk.full.Store(true)
-		if _, err := r.command(t.Context(), opRotate, key(t, 3), r.cfg.Grace); err != nil {
+		if _, err := r.runCommand(t.Context(), opRotate, key(t, 3), r.cfg.Grace); err != nil {
 			t.Fatal(err)
 		}
 		disk.data.Store("the operator's")
 		disk.full.Store(false)
-		time.Sleep(2 * saveAgain)
+		time.Sleep(2 * saveRetryInterval)
 		if disk.data.Load() != "the operator's" || r.Status().FileErr != nil {
 			t.Errorf("a file that was replaced meanwhile is overwritten, or warned of: %v", r.Status().FileErr)
 		}
@@ -121,11 +121,11 @@ func TestUnreadableFileIsTriedAgain(t *testing.T) {
 		disk := &smallDisk{}
 		r := onDisk(t, disk, guest{&party{}, member("a")})
 		disk.broken.Store(true)
-		if _, err := r.command(t.Context(), opRotate, key(t, 2), r.cfg.Grace); err != nil {
+		if _, err := r.runCommand(t.Context(), opRotate, key(t, 2), r.cfg.Grace); err != nil {
 			t.Fatal(err)
 		}
 		disk.broken.Store(false)
-		time.Sleep(2 * saveAgain)
+		time.Sleep(2 * saveRetryInterval)
 		if keys, err := parseKeys([]byte(disk.data.Load().(string))); err != nil || keys[0][0] != 2 {
 			t.Errorf("keys %v, %v; want the second key first", keys, err)
 		}

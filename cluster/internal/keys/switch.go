@@ -20,24 +20,24 @@ import (
 // member that was restarted with the key too early.
 
 const (
-	stageDwell = 3 * time.Second  // the least time in each stage, so that new members are known
-	stageHear  = 3 * tick / 2     // how long Install waits for the progress of others
-	stageTalk  = time.Minute      // how long the last stage is announced
-	stageLong  = 30 * time.Second // after so long in a stage Status.Stalled names the members that are missing
+	minStageDuration      = 3 * time.Second      // the least time in each stage, so that new members are known
+	progressWait          = 3 * loopInterval / 2 // how long Install waits for the progress of others
+	finalAnnounceDuration = time.Minute          // how long the last stage is announced
+	stalledAfter          = 30 * time.Second     // after so long in a stage Status.Stalled names the members that are missing
 
-	// direct is how many live members a peer sends its progress to in each tick, in turn.
+	// progressFanout is how many live members a peer sends its progress to in each tick, in turn.
 	// Members of v0.3.0 always send theirs to the same ones, and need gossip for the others.
-	direct = 64
-	// maxReached bounds the remembered progress of members.
-	maxReached = 10_000
+	progressFanout = 64
+	// maxTrackedMembers bounds the remembered progress of members.
+	maxTrackedMembers = 10_000
 )
 
 // switcher takes a cluster from plain text to encryption. The lock of ring guards its fields.
 type switcher struct {
-	ring    *Keyring
-	reached map[uint64]progress         // by instance
-	sealed  map[netip.AddrPort]struct{} // the sources whose last datagram was encrypted
-	turn    int                         // index of the live member that is told next; used only by loop
+	ring     *Keyring
+	progress map[uint64]progress         // by instance
+	sealed   map[netip.AddrPort]struct{} // the sources whose last datagram was encrypted
+	cursor   int                         // index of the live member that is told next; used only by loop
 }
 
 // begin begins the switch to encryption at this peer. It waits up to stageHear to
@@ -51,15 +51,15 @@ func (sw *switcher) begin(ctx context.Context, k *Key) (Report, error) {
 	if err != nil {
 		return report, err
 	}
-	for end := time.Now().Add(stageHear); len(sw.behind()) > 0 && time.Now().Before(end) && ctx.Err() == nil && sw.ring.sleep(stageHear/20); {
+	for end := time.Now().Add(progressWait); len(sw.laggingMembers()) > 0 && time.Now().Before(end) && ctx.Err() == nil && sw.ring.sleep(progressWait/20); {
 	}
-	report.Absent = sw.lacking()
+	report.Absent = sw.membersWithoutKey()
 	return report, nil
 }
 
-// lacking returns the sorted names of the members that may lack the key.
-func (sw *switcher) lacking() []string {
-	out := append(sw.behind(), sw.ring.cfg.Members.Absent()...)
+// membersWithoutKey returns the sorted names of the members that may lack the key.
+func (sw *switcher) membersWithoutKey() []string {
+	out := append(sw.laggingMembers(), sw.ring.cfg.Members.Absent()...)
 	slices.Sort(out)
 	return out
 }
@@ -67,13 +67,13 @@ func (sw *switcher) lacking() []string {
 // installFirst installs k as this peer's first key. Until all members have the same one it
 // replaces another, which was the wrong one: nothing is encrypted with it yet.
 func (sw *switcher) installFirst(k *Key) (note string, err error) {
-	sw.ring.changing.Lock()
-	defer sw.ring.changing.Unlock()
+	sw.ring.changeMu.Lock()
+	defer sw.ring.changeMu.Unlock()
 	set := sw.ring.set.Load()
 	switch {
 	case len(set.keys) > 0 && set.keys[0].fingerprint == k.fingerprint:
 	case len(set.keys) == 0 || set.stage == stageAccept:
-		note = sw.ring.change(&keySet{keys: []heldKey{{Key: k}}, stage: stageAccept}, k)
+		note = sw.ring.commit(&keySet{keys: []keyEntry{{Key: k}}, stage: stageAccept}, k)
 		sw.ring.cfg.Logger.Info("gossip is being switched to encryption", "key", k.fingerprint)
 	default:
 		err = fmt.Errorf("%w; it began with another key, of fingerprint %s", ErrSwitching, set.keys[0].fingerprint)
@@ -81,16 +81,16 @@ func (sw *switcher) installFirst(k *Key) (note string, err error) {
 	return note, err
 }
 
-// behind returns the sorted names of the live members that have not reached this peer's
+// laggingMembers returns the sorted names of the live members that have not reached this peer's
 // stage.
-func (sw *switcher) behind() []string {
+func (sw *switcher) laggingMembers() []string {
 	live := sw.ring.cfg.Members.Live()
 	set := sw.ring.set.Load()
 	sw.ring.mu.Lock()
 	defer sw.ring.mu.Unlock()
 	var out []string
 	for _, m := range live {
-		if !sw.reached[m.Instance].reached(set) {
+		if !sw.progress[m.Instance].reached(set) {
 			out = append(out, m.Name)
 		}
 	}
@@ -111,51 +111,51 @@ func (p progress) reached(set *keySet) bool {
 func (sw *switcher) advance(now time.Time) {
 	set := sw.ring.set.Load()
 	sw.ring.mu.Lock()
-	staged := sw.ring.staged
+	stageStart := sw.ring.stageStart
 	sw.ring.mu.Unlock()
-	if staged.IsZero() || set.stage == stageStrict && now.Sub(staged) > stageTalk {
+	if stageStart.IsZero() || set.stage == stageStrict && now.Sub(stageStart) > finalAnnounceDuration {
 		return
 	}
-	if set.stage != stageStrict && now.Sub(staged) > stageDwell && len(sw.behind()) == 0 {
-		set = sw.step(set)
+	if set.stage != stageStrict && now.Sub(stageStart) > minStageDuration && len(sw.laggingMembers()) == 0 {
+		set = sw.nextStage(set)
 		if set.stage == stageStrict {
 			sw.ring.cfg.Logger.Info("gossip is encrypted, plain text is refused from now on", "key", set.keys[0].fingerprint)
 		}
 	}
-	sw.tellProgress(set)
+	sw.announceProgress(set)
 }
 
-// step enters the stage after set's, unless the keys have changed, and returns the set in
+// nextStage enters the stage after set's, unless the keys have changed, and returns the set in
 // force.
-func (sw *switcher) step(set *keySet) *keySet {
+func (sw *switcher) nextStage(set *keySet) *keySet {
 	next := set.clone()
 	if next.stage = stageSend; set.stage == stageSend {
 		next.stage = stageStrict
 	}
-	sw.ring.changing.Lock()
-	defer sw.ring.changing.Unlock()
+	sw.ring.changeMu.Lock()
+	defer sw.ring.changeMu.Unlock()
 	if sw.ring.set.Load() != set {
 		return set
 	}
-	sw.ring.change(next, nil)
+	sw.ring.commit(next, nil)
 	return next
 }
 
-// tellProgress announces this peer's stage.
-func (sw *switcher) tellProgress(set *keySet) {
-	if sw.ring.ending() {
+// announceProgress announces this peer's stage.
+func (sw *switcher) announceProgress(set *keySet) {
+	if sw.ring.stopping() {
 		return
 	}
 	frame := sw.progressFrame(set)
 	live := sw.ring.cfg.Members.Live()
-	to := make([]Member, min(len(live), direct))
+	to := make([]Member, min(len(live), progressFanout))
 	for i := range to {
-		sw.turn %= len(live)
-		to[i] = live[sw.turn]
-		sw.turn++
+		sw.cursor %= len(live)
+		to[i] = live[sw.cursor]
+		sw.cursor++
 	}
 	sw.ring.cfg.Members.Tell(to, frame)
-	if len(live) >= direct {
+	if len(live) >= progressFanout {
 		sw.ring.cfg.Members.Broadcast(progressOwner(sw.ring.cfg.Members.Self().Instance), frame)
 	}
 }
@@ -166,8 +166,8 @@ func (sw *switcher) progressFrame(set *keySet) []byte {
 	return sw.ring.signFrame(k.Key, progress{sw.ring.cfg.Members.Self().Instance, set.stage, k.fingerprint}.encode())
 }
 
-// takeProgress records the stage of another member.
-func (sw *switcher) takeProgress(b []byte) error {
+// handleProgress records the stage of another member.
+func (sw *switcher) handleProgress(b []byte) error {
 	body, _, err := sw.ring.verifyFrame(b)
 	if err != nil {
 		return nil //nolint:nilerr // this peer does not have the key yet
@@ -182,8 +182,8 @@ func (sw *switcher) takeProgress(b []byte) error {
 	}
 	set := sw.ring.set.Load()
 	sw.ring.mu.Lock()
-	old := sw.reached[p.from]
-	done := set.stage == stageStrict && time.Since(sw.ring.staged) > stageTalk
+	old := sw.progress[p.from]
+	done := set.stage == stageStrict && time.Since(sw.ring.stageStart) > finalAnnounceDuration
 	sw.ring.mu.Unlock()
 	if done && p.stage != stageStrict && sw.ring.handoffs.claim(source{instance: p.from}) {
 		sw.ring.cfg.Members.Tell([]Member{from}, sw.progressFrame(set))
@@ -192,12 +192,12 @@ func (sw *switcher) takeProgress(b []byte) error {
 		return nil
 	}
 	sw.ring.mu.Lock()
-	if len(sw.reached) >= maxReached {
-		clear(sw.reached) // members announce it again within a second
+	if len(sw.progress) >= maxTrackedMembers {
+		clear(sw.progress) // members announce it again within a second
 	}
-	sw.reached[p.from] = p
+	sw.progress[p.from] = p
 	sw.ring.mu.Unlock()
-	if len(sw.ring.cfg.Members.Live()) >= direct {
+	if len(sw.ring.cfg.Members.Live()) >= progressFanout {
 		sw.ring.cfg.Members.Broadcast(progressOwner(p.from), b)
 	}
 	return nil
@@ -237,7 +237,7 @@ func (sw *switcher) setSealed(addr netip.AddrPort, sealed bool) {
 		delete(sw.sealed, addr)
 		return
 	}
-	if len(sw.sealed) >= maxReached {
+	if len(sw.sealed) >= maxTrackedMembers {
 		clear(sw.sealed) // each is noted again with its next datagram
 	}
 	sw.sealed[addr] = struct{}{}

@@ -27,7 +27,7 @@ const (
 
 const (
 	fingerprintSize = 16 // hexadecimal digits
-	maxNote         = 200
+	maxAnswerText   = 200
 )
 
 var errWire = errors.New("malformed gossip")
@@ -59,7 +59,7 @@ type command struct {
 const (
 	answerDone byte = iota
 	answerRefused
-	answerLate // refused, because a later command has been carried out
+	answerStaleEpoch // refused, because a later command has been carried out
 )
 
 // answer is a FrameAnswer, before it is signed.
@@ -67,7 +67,7 @@ type answer struct {
 	id           uint64
 	from         uint64 // instance
 	failed       bool
-	later        uint64 // if it failed because of a later change of keys, the epoch of that; else 0
+	laterEpoch   uint64 // if it failed because of a later change of keys, the epoch of that; else 0
 	fingerprints []string
 	text         string
 }
@@ -125,8 +125,8 @@ func (a answer) encode() []byte {
 	b = binary.BigEndian.AppendUint64(b, a.from)
 	result := answerDone
 	switch {
-	case a.later != 0:
-		result = answerLate
+	case a.laterEpoch != 0:
+		result = answerStaleEpoch
 	case a.failed:
 		result = answerRefused
 	}
@@ -134,26 +134,26 @@ func (a answer) encode() []byte {
 	for _, p := range a.fingerprints {
 		b = append(b, p...)
 	}
-	if a.later != 0 {
-		b = binary.BigEndian.AppendUint64(b, a.later)
+	if a.laterEpoch != 0 {
+		b = binary.BigEndian.AppendUint64(b, a.laterEpoch)
 	}
-	return append(b, a.text[:min(len(a.text), maxNote)]...)
+	return append(b, a.text[:min(len(a.text), maxAnswerText)]...)
 }
 
 func parseAnswer(b []byte) (answer, error) {
 	const head = 8 + 8 + 2
-	if len(b) < head || b[16] > answerLate || b[17] > maxKeys {
+	if len(b) < head || b[16] > answerStaleEpoch || b[17] > maxKeys {
 		return answer{}, fmt.Errorf("%w: answer about keys", errWire)
 	}
 	a := answer{id: binary.BigEndian.Uint64(b), from: binary.BigEndian.Uint64(b[8:]), failed: b[16] != answerDone}
-	late := b[16] == answerLate
+	staleEpoch := b[16] == answerStaleEpoch
 	n := int(b[17])
 	b = b[head:]
-	least := fingerprintSize * n
-	if late {
-		least += 8
+	minSize := fingerprintSize * n
+	if staleEpoch {
+		minSize += 8
 	}
-	if len(b) < least || len(b) > least+maxNote {
+	if len(b) < minSize || len(b) > minSize+maxAnswerText {
 		return answer{}, fmt.Errorf("%w: answer about keys", errWire)
 	}
 	for range n {
@@ -164,17 +164,17 @@ func parseAnswer(b []byte) (answer, error) {
 		a.fingerprints = append(a.fingerprints, p)
 		b = b[fingerprintSize:]
 	}
-	if late {
-		a.later = binary.BigEndian.Uint64(b)
+	if staleEpoch {
+		a.laterEpoch = binary.BigEndian.Uint64(b)
 		b = b[8:]
 	}
 	a.text = text.Safe(string(b))
 	return a, nil
 }
 
-func (n progress) encode() []byte {
-	b := binary.BigEndian.AppendUint64([]byte{FrameProgress}, n.from)
-	return append(append(b, byte(n.stage)), n.fingerprint...)
+func (p progress) encode() []byte {
+	b := binary.BigEndian.AppendUint64([]byte{FrameProgress}, p.from)
+	return append(append(b, byte(p.stage)), p.fingerprint...)
 }
 
 func parseProgress(b []byte) (progress, error) {

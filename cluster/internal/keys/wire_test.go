@@ -35,7 +35,7 @@ func TestFramesStay(t *testing.T) {
 			"6b" + "0000000000000001" + "0000000000400000" + "01" + "01" + "30313233343536373839616263646566" + "6e6f",
 		},
 		{
-			answer{id: 1, from: p1, failed: true, later: 5, text: "no"}.encode(),
+			answer{id: 1, from: p1, failed: true, laterEpoch: 5, text: "no"}.encode(),
 			"6b" + "0000000000000001" + "0000000000400000" + "02" + "00" + "0000000000000005" + "6e6f",
 		},
 		{progress{p1, stageSend, "0123456789abcdef"}.encode(), "53" + "0000000000400000" + "02" + "30313233343536373839616263646566"},
@@ -56,9 +56,9 @@ func takeSigned(t *testing.T, body []byte) {
 	if _, err := r.apply(command{op: opUse, epoch: 1, grace: 3600, key: bytes.Repeat([]byte{2}, 32)}); err != nil {
 		t.Fatal(err)
 	}
-	r.asker.mu.Lock()
-	r.asker.pending[1] = &pendingCommand{answers: map[uint64]*answer{member("b").Instance: nil}}
-	r.asker.mu.Unlock()
+	r.requester.mu.Lock()
+	r.requester.pending[1] = &pendingCommand{answers: map[uint64]*answer{member("b").Instance: nil}}
+	r.requester.mu.Unlock()
 	const before = "a=2,1*,3 b=1,2,3"
 	take := func(fill byte) {
 		for _, kind := range []byte{FrameCommand, FrameAnswer, FrameProgress} {
@@ -89,7 +89,7 @@ func takeSigned(t *testing.T, body []byte) {
 		if _, _, err := r.Open(netip.AddrPort{}, nil, r.Sends(netip.AddrPort{}).Seal(nil, body, nil), nil); err != nil {
 			t.Fatalf("it cannot read what it sends: %v", err)
 		}
-		time.Sleep(3 * tick)
+		time.Sleep(3 * loopInterval)
 	}
 }
 
@@ -97,7 +97,7 @@ func FuzzKeyFrames(f *testing.F) {
 	f.Add(command{id: 1, from: p1, epoch: 5, op: opRotate, grace: 9, key: make([]byte, 32)}.encode()[1:])
 	f.Add(command{op: opRemove, key: []byte("0123456789abcdef")}.encode()[1:])
 	f.Add(answer{id: 1, from: p1, failed: true, fingerprints: []string{"0123456789abcdef"}, text: "no\x1b"}.encode()[1:])
-	f.Add(answer{id: 1, from: p1, failed: true, later: 5, text: "no"}.encode()[1:])
+	f.Add(answer{id: 1, from: p1, failed: true, laterEpoch: 5, text: "no"}.encode()[1:])
 	f.Add(progress{p1, stageSend, "0123456789abcdef"}.encode()[1:])
 	from := member("b").Instance
 	for _, op := range []operation{opInstall, opUse, opRotate} {
@@ -110,7 +110,7 @@ func FuzzKeyFrames(f *testing.F) {
 		f.Add(command{id: 1, from: from, epoch: 5, op: opRemove, key: []byte(k.fingerprint)}.encode()[1:])
 	}
 	f.Add(command{id: 1, from: from, epoch: 1, op: opList}.encode()[1:])
-	f.Add(answer{id: 1, from: from, failed: true, later: 5, text: "no"}.encode()[1:])
+	f.Add(answer{id: 1, from: from, failed: true, laterEpoch: 5, text: "no"}.encode()[1:])
 	f.Add(progress{from, stageAccept, "0123456789abcdef"}.encode()[1:])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		synctest.Test(t, func(t *testing.T) { takeSigned(t, b) })
@@ -121,8 +121,8 @@ func FuzzKeyFrames(f *testing.F) {
 			if len(a.fingerprints) > maxKeys || !clean(a.text) || !clean(strings.Join(a.fingerprints, "")) {
 				t.Errorf("answer %+v", a)
 			}
-			if again, err := parseAnswer(a.encode()[1:]); err != nil || !slices.Equal(again.fingerprints, a.fingerprints) || again.id != a.id || again.later != a.later {
-				if len(a.text) <= maxNote {
+			if again, err := parseAnswer(a.encode()[1:]); err != nil || !slices.Equal(again.fingerprints, a.fingerprints) || again.id != a.id || again.laterEpoch != a.laterEpoch {
+				if len(a.text) <= maxAnswerText {
 					t.Errorf("again: %+v, %v, want %+v", again, err, a)
 				}
 			}

@@ -24,27 +24,27 @@ import (
 )
 
 const (
-	reachFor    = 5 * time.Second        // timeout for one member: two dials and a lost packet
-	reachAgain  = 250 * time.Millisecond // between two datagrams of one kind
-	reachTries  = 6                      // datagrams of each length: with 10 % packet loss one member in 10⁵ wrongly seems unreachable
-	reachAll    = 20 * time.Second       // timeout for all members: HTTP clients wait half a minute
-	reachStream = 3                      // times reachAgain: between two streams, because a member may be busy
-	reachMost   = 64                     // members at the same time: each replies over a stream, and the port accepts 256
+	memberTimeout       = 5 * time.Second        // timeout for one member: two dials and a lost packet
+	retryInterval       = 250 * time.Millisecond // between two datagrams of one kind
+	datagramTries       = 6                      // datagrams of each length: with 10 % packet loss one member in 10⁵ wrongly seems unreachable
+	totalTimeout        = 20 * time.Second       // timeout for all members: HTTP clients wait half a minute
+	triesPerStream      = 3                      // times reachAgain: between two streams, because a member may be busy
+	maxConcurrentProbes = 64                     // members at the same time: each replies over a stream, and the port accepts 256
 
 	// LongestDatagram is the greatest length of gossip datagrams, in bytes.
 	LongestDatagram = 1400
 )
 
-// way is how a question or a reply is sent.
-type way string
+// transport is how a question or a reply is sent.
+type transport string
 
 const (
-	byTCP  way = "tcp"
-	byUDP  way = "udp"
-	byLong way = "long" // by UDP, in a datagram of LongestDatagram bytes
+	byTCP  transport = "tcp"
+	byUDP  transport = "udp"
+	byLong transport = "long" // by UDP, in a datagram of LongestDatagram bytes
 )
 
-func (w way) known() bool { return w == byTCP || w == byUDP || w == byLong }
+func (t transport) known() bool { return t == byTCP || t == byUDP || t == byLong }
 
 // Result tells which ways to one member are open.
 type Result struct {
@@ -65,19 +65,19 @@ type Result struct {
 	Report json.RawMessage
 }
 
-type question struct {
-	From core.ID `json:"from"`
-	ID   uint64  `json:"id"`
-	Way  way     `json:"way"`
-	Back []way   `json:"back"` // how to reply
-	Sent int64   `json:"sent"` // Unix time in ns, by the clock of From
-	Pad  string  `json:"pad,omitempty"`
+type request struct {
+	From core.ID     `json:"from"`
+	ID   uint64      `json:"id"`
+	Way  transport   `json:"way"`
+	Back []transport `json:"back"` // how to reply
+	Sent int64       `json:"sent"` // Unix time in ns, by the clock of From
+	Pad  string      `json:"pad,omitempty"`
 }
 
 type reply struct {
 	ID      uint64          `json:"id"`
-	Way     way             `json:"way"` // of the question
-	Back    way             `json:"back"`
+	Way     transport       `json:"way"` // of the question
+	Back    transport       `json:"back"`
 	Sent    int64           `json:"sent"`  // of the question
 	Taken   int64           `json:"taken"` // when the question arrived, by the clock of the member that replies
 	Replied int64           `json:"replied"`
@@ -85,7 +85,7 @@ type reply struct {
 	Report  json.RawMessage `json:"report,omitempty"`
 	Pad     string          `json:"pad,omitempty"`
 
-	heard time.Time // when it arrived, by our clock
+	receivedAt time.Time // when it arrived, by our clock
 }
 
 // Target is a member to which frames are sent.
@@ -122,61 +122,61 @@ type Config struct {
 type Prober struct {
 	host    Host
 	cfg     Config
-	reaches reaches
+	pending pendingProbes
 }
 
 // New returns a Prober.
 func New(host Host, cfg Config) *Prober { return &Prober{host: host, cfg: cfg} }
 
-// reaches are the running tests of members, by ID.
-type reaches struct {
-	mu   sync.Mutex
-	open map[uint64]chan reply
+// pendingProbes are the running tests of members, by ID.
+type pendingProbes struct {
+	mu      sync.Mutex
+	replies map[uint64]chan reply
 }
 
 // begin opens a test. Its ID is random, so that only those who see a question can reply.
-func (r *reaches) begin() (id uint64, replies chan reply) {
+func (p *pendingProbes) begin() (id uint64, replies chan reply) {
 	var b [8]byte
 	_, _ = rand.Read(b[:]) // never fails
 	id = binary.BigEndian.Uint64(b[:])
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.open == nil {
-		r.open = map[uint64]chan reply{}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.replies == nil {
+		p.replies = map[uint64]chan reply{}
 	}
-	replies = make(chan reply, 4*reachTries)
-	r.open[id] = replies
+	replies = make(chan reply, 4*datagramTries)
+	p.replies[id] = replies
 	return id, replies
 }
 
-func (r *reaches) end(id uint64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.open, id)
+func (p *pendingProbes) end(id uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.replies, id)
 }
 
-func (r *reaches) take(a reply) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (p *pendingProbes) deliver(rep reply) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	select {
-	case r.open[a.ID] <- a:
+	case p.replies[rep.ID] <- rep:
 	default: // the test has ended, or has too many replies
 	}
 }
 
 // Reach tests the ways to each of targets, and returns the results in their order.
 func (pr *Prober) Reach(ctx context.Context, targets []Target) []Result {
-	ctx, cancel := context.WithTimeout(ctx, reachAll)
+	ctx, cancel := context.WithTimeout(ctx, totalTimeout)
 	defer cancel()
 	out := make([]Result, len(targets))
-	slots := make(chan struct{}, reachMost)
+	slots := make(chan struct{}, maxConcurrentProbes)
 	var wg sync.WaitGroup
 	for i, to := range targets {
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
 			if ctx.Err() == nil {
-				out[i] = pr.reach(ctx, to)
+				out[i] = pr.probeMember(ctx, to)
 			}
 		})
 	}
@@ -184,48 +184,48 @@ func (pr *Prober) Reach(ctx context.Context, targets []Target) []Result {
 	return out
 }
 
-func (pr *Prober) reach(ctx context.Context, to Target) Result {
-	ctx, cancel := context.WithTimeout(ctx, reachFor)
+func (pr *Prober) probeMember(ctx context.Context, to Target) Result {
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
-	id, replies := pr.reaches.begin()
-	defer pr.reaches.end(id)
-	ask := func(w way, back ...way) error {
-		return pr.send(to, w, wire.FrameReach, func(pad string) any {
-			return question{From: pr.host.Self(), ID: id, Way: w, Back: back, Sent: pr.cfg.Now().UnixNano(), Pad: pad}
+	id, replies := pr.pending.begin()
+	defer pr.pending.end(id)
+	ask := func(via transport, back ...transport) error {
+		return pr.send(to, via, wire.FrameReach, func(pad string) any {
+			return request{From: pr.host.Self(), ID: id, Way: via, Back: back, Sent: pr.cfg.Now().UnixNano(), Pad: pad}
 		})
 	}
 	r := Result{Asked: true}
-	streams := make(chan error)
-	again := time.NewTicker(reachAgain)
-	defer again.Stop()
+	streamErrs := make(chan error)
+	retry := time.NewTicker(retryInterval)
+	defer retry.Stop()
 	for try := 0; ; try++ {
-		if try%reachStream == 0 && !(r.ToTCP && r.FromTCP) {
+		if try%triesPerStream == 0 && !(r.ToTCP && r.FromTCP) {
 			pr.host.Spawn(func() { // beside earlier ones, whose first packets may be lost
 				select {
-				case streams <- ask(byTCP, byUDP, byTCP):
+				case streamErrs <- ask(byTCP, byUDP, byTCP):
 				case <-ctx.Done():
 				}
 			})
 		}
-		if try < reachTries && !(r.FromTCP && r.ToUDP && r.FromUDP) {
-			back := []way{byUDP}
+		if try < datagramTries && !(r.FromTCP && r.ToUDP && r.FromUDP) {
+			back := []transport{byUDP}
 			if try > 0 { // streams may be blocked in one direction
 				back = append(back, byTCP)
 			}
 			_ = ask(byUDP, back...) // lost, as any datagram
 		}
-		if try < reachTries && !r.Long {
+		if try < datagramTries && !r.Long {
 			_ = ask(byLong, byLong)
 		}
 		for waiting := true; waiting; {
 			select {
-			case a := <-replies:
-				r.take(a)
-			case err := <-streams:
+			case rep := <-replies:
+				r.addReply(rep)
+			case err := <-streamErrs:
 				if !r.ToTCP {
 					r.Err = err
 				}
-			case <-again.C:
+			case <-retry.C:
 				waiting = false
 			case <-ctx.Done():
 				return r
@@ -237,50 +237,50 @@ func (pr *Prober) reach(ctx context.Context, to Target) Result {
 	}
 }
 
-func (r *Result) take(a reply) {
-	switch a.Way {
+func (r *Result) addReply(rep reply) {
+	switch rep.Way {
 	case byTCP:
 		r.ToTCP = true
 		r.Err = nil
 	case byUDP, byLong:
 		r.ToUDP = true
 	}
-	switch a.Back {
+	switch rep.Back {
 	case byTCP:
 		r.FromTCP = true
 	case byUDP, byLong:
 		r.FromUDP = true
 	}
-	r.Long = r.Long || a.Way == byLong && a.Back == byLong
-	if a.Report != nil {
-		r.Report = a.Report
+	r.Long = r.Long || rep.Way == byLong && rep.Back == byLong
+	if rep.Report != nil {
+		r.Report = rep.Report
 	}
-	sent := time.Unix(0, a.Sent)
-	taken := time.Unix(0, a.Taken)
-	replied := time.Unix(0, a.Replied)
-	if rtt := max(a.heard.Sub(sent)-replied.Sub(taken), 0); !r.Answered || rtt < r.RTT {
-		r.RTT, r.Ahead = rtt, (taken.Sub(sent)+replied.Sub(a.heard))/2
+	sent := time.Unix(0, rep.Sent)
+	received := time.Unix(0, rep.Taken)
+	replied := time.Unix(0, rep.Replied)
+	if rtt := max(rep.receivedAt.Sub(sent)-replied.Sub(received), 0); !r.Answered || rtt < r.RTT {
+		r.RTT, r.Ahead = rtt, (received.Sub(sent)+replied.Sub(rep.receivedAt))/2
 	}
 	r.Answered = true
-	r.Key = a.Key
+	r.Key = rep.Key
 }
 
 // send sends the JSON of body(pad) as a frame of this kind. pad fills a long
 // datagram.
-func (pr *Prober) send(to Target, w way, kind byte, body func(pad string) any) error {
+func (pr *Prober) send(to Target, via transport, kind byte, body func(pad string) any) error {
 	encode := func(pad string) ([]byte, error) {
 		b, err := json.Marshal(body(pad))
 		return append([]byte{kind}, b...), err
 	}
 	frame, err := encode("")
-	if err == nil && w == byLong {
+	if err == nil && via == byLong {
 		room := LongestDatagram - pr.cfg.Overhead - len(frame) - len(`,"pad":""`)
 		frame, err = encode(strings.Repeat("-", max(room, 1)))
 	}
 	if err != nil {
 		return fmt.Errorf("encode: %w", err)
 	}
-	if w == byTCP {
+	if via == byTCP {
 		return pr.host.Stream(to, frame)
 	}
 	return pr.host.Datagram(to, frame)
@@ -289,48 +289,48 @@ func (pr *Prober) send(to Target, w way, kind byte, body func(pad string) any) e
 // Take handles a question or a reply. It is called in the receive path.
 func (pr *Prober) Take(b []byte) error {
 	if b[0] == wire.FrameReached {
-		a := reply{heard: pr.cfg.Now()}
-		if err := json.Unmarshal(b[1:], &a); err != nil {
+		rep := reply{receivedAt: pr.cfg.Now()}
+		if err := json.Unmarshal(b[1:], &rep); err != nil {
 			return errors.Join(core.ErrWire, err)
 		}
-		if a.Key != text.Safe(a.Key) { // it is shown to people
+		if rep.Key != text.Safe(rep.Key) { // it is shown to people
 			return fmt.Errorf("%w: fingerprint in a reply", core.ErrWire)
 		}
-		pr.reaches.take(a)
+		pr.pending.deliver(rep)
 		return nil
 	}
-	var q question
-	if err := json.Unmarshal(b[1:], &q); err != nil {
+	var req request
+	if err := json.Unmarshal(b[1:], &req); err != nil {
 		return errors.Join(core.ErrWire, err)
 	}
-	if !q.Way.known() { // the replies repeat it
+	if !req.Way.known() { // the replies repeat it
 		return fmt.Errorf("%w: way of a question", core.ErrWire)
 	}
-	taken := pr.cfg.Now().UnixNano()
-	pr.host.Answer(func() { pr.reply(q, taken) })
+	received := pr.cfg.Now().UnixNano()
+	pr.host.Answer(func() { pr.reply(req, received) })
 	return nil
 }
 
 // reply replies to a question. It only sends to the address that the asking member
 // advertises.
-func (pr *Prober) reply(q question, taken int64) {
-	to, ok := pr.host.Locate(q.From)
+func (pr *Prober) reply(req request, received int64) {
+	to, ok := pr.host.Locate(req.From)
 	if !ok {
 		return
 	}
-	done := map[way]bool{}
-	for _, w := range q.Back {
-		if done[w] || !w.known() {
+	done := map[transport]bool{}
+	for _, via := range req.Back {
+		if done[via] || !via.known() {
 			continue
 		}
-		done[w] = true
+		done[via] = true
 		var report json.RawMessage
-		if w == byTCP && pr.cfg.Report != nil {
+		if via == byTCP && pr.cfg.Report != nil {
 			report = pr.cfg.Report()
 		}
-		if err := pr.send(to, w, wire.FrameReached, func(pad string) any {
+		if err := pr.send(to, via, wire.FrameReached, func(pad string) any {
 			return reply{
-				ID: q.ID, Way: q.Way, Back: w, Sent: q.Sent, Taken: taken, Replied: pr.cfg.Now().UnixNano(),
+				ID: req.ID, Way: req.Way, Back: via, Sent: req.Sent, Taken: received, Replied: pr.cfg.Now().UnixNano(),
 				Key: pr.host.Key(), Report: report, Pad: pad,
 			}
 		}); err != nil {

@@ -50,8 +50,8 @@ func TestEachWayIsProvenByItself(t *testing.T) {
 
 func TestReachRepliesCannotBeGuessed(t *testing.T) {
 	pr := New(&end{}, Config{Now: time.Now})
-	seen, _ := pr.reaches.begin() // the stranger is one of the members that are asked
-	_, replies := pr.reaches.begin()
+	seen, _ := pr.pending.begin() // the stranger is one of the members that are asked
+	_, replies := pr.pending.begin()
 	for i := range uint64(100) {
 		_ = pr.Take(fmt.Appendf(nil, `q{"id":%d}`, i))
 		_ = pr.Take(fmt.Appendf(nil, `q{"id":%d}`, seen+i))
@@ -68,12 +68,12 @@ func FuzzReply(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		pr := New(&end{}, Config{Now: time.Now})
 		replies := make(chan reply, 1)
-		pr.reaches.open = map[uint64]chan reply{7: replies}
+		pr.pending.replies = map[uint64]chan reply{7: replies}
 		if pr.Take(append([]byte{wire.FrameReached}, b...)) != nil || len(replies) == 0 {
 			return
 		}
 		var r Result
-		if r.take(<-replies); r.Key != text.Safe(r.Key) || r.RTT < 0 {
+		if r.addReply(<-replies); r.Key != text.Safe(r.Key) || r.RTT < 0 {
 			t.Errorf("a result with key %.100q and RTT %v", r.Key, r.RTT)
 		}
 	})

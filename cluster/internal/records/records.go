@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// datagramMost is the most bytes of a record or a patch in a datagram.
-	datagramMost = 1000
+	// maxDatagramBody is the most bytes of a record or a patch in a datagram.
+	maxDatagramBody = 1000
 	// StateMost is the most bytes of records in one push/pull.
 	StateMost = 256 << 10
 )
@@ -27,22 +27,22 @@ type Table interface {
 // Change returns the patch that is sent to everybody when this peer's record changes from before to
 // body. It is nil if body fits into a datagram itself, or if the patch does not.
 func Change(before, body []byte) []byte {
-	if len(body) <= datagramMost {
+	if len(body) <= maxDatagramBody {
 		return nil
 	}
-	return wire.Diff(before, body, datagramMost)
+	return wire.Diff(before, body, maxDatagramBody)
 }
 
 // Announcement returns the datagram that tells others of the record of id: a small record itself,
 // and otherwise its number, with a patch if one fits. Members of v0.3.0 ignore the patch, and ask.
 func Announcement(t Table, id core.ID) []byte {
 	number, body := t.Body(id)
-	if len(body) <= datagramMost {
+	if len(body) <= maxDatagramBody {
 		return wire.RecordFrame(id, number, body)
 	}
 	patch := t.Patch(id)
 	if patch == nil {
-		patch = wire.Diff(nil, body, datagramMost)
+		patch = wire.Diff(nil, body, maxDatagramBody)
 	}
 	return wire.NumberFrame(core.Number{Peer: id, Number: number}, patch)
 }
@@ -50,8 +50,8 @@ func Announcement(t Table, id core.ID) []byte {
 // Patched returns the record n, which patch builds from the one in t. It reports false if t has
 // that record already, or not the base of the patch.
 func Patched(t Table, n core.Number, patch []byte) (core.Record, bool) {
-	held, base := t.Body(n.Peer)
-	if _, known := t.Lookup(n.Peer); !known || n.Number <= held {
+	current, base := t.Body(n.Peer)
+	if _, known := t.Lookup(n.Peer); !known || n.Number <= current {
 		return core.Record{}, false
 	}
 	body, err := wire.Apply(base, patch)
@@ -59,7 +59,7 @@ func Patched(t Table, n core.Number, patch []byte) (core.Record, bool) {
 		return core.Record{}, false
 	}
 	in := core.Record{Peer: n.Peer, Number: n.Number, Body: body}
-	if len(patch) <= datagramMost {
+	if len(patch) <= maxDatagramBody {
 		in.Patch = slices.Clone(patch)
 	}
 	return in, true

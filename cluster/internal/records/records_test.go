@@ -105,14 +105,14 @@ func TestRequestsWait(t *testing.T) {
 	var n network
 	tb := table{number: 1, body: []byte("{}")}
 	s := n.server(tb)
-	for _, members := range []int{100, 2 * waitingMost} {
+	for _, members := range []int{100, 2 * maxQueuedRequests} {
 		n.streams = nil
 		for i := range 2 * members {
 			s.Serve(tb, core.Want{From: core.ID(i / 2), Owner: owner})
 		}
 		workers := len(n.spawned)
 		n.finish()
-		if workers != answerStreams || len(n.streams) != min(members, waitingMost) {
+		if workers != maxStreamWorkers || len(n.streams) != min(members, maxQueuedRequests) {
 			t.Errorf("%d members: %d answers by %d goroutines", members, len(n.streams), workers)
 		}
 	}
@@ -120,7 +120,7 @@ func TestRequestsWait(t *testing.T) {
 
 // Members of v0.3.0 read a small record, and the number of a large one.
 func TestAnnouncement(t *testing.T) {
-	if frame := Announcement(table{number: 5, body: noise(datagramMost)}, owner); frame[0] != wire.FrameRecord {
+	if frame := Announcement(table{number: 5, body: noise(maxDatagramBody)}, owner); frame[0] != wire.FrameRecord {
 		t.Errorf("a small record is announced as %.20q", frame)
 	}
 	before := table{number: 4, body: noise(5000)}

@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	// answerStreams is how many records are sent over streams at a time.
-	answerStreams = 16
-	// waitingMost bounds the requests that wait for a stream: two from each of 1,000 members.
-	waitingMost = 2048
+	// maxStreamWorkers is how many records are sent over streams at a time.
+	maxStreamWorkers = 16
+	// maxQueuedRequests bounds the requests that wait for a stream: two from each of 1,000 members.
+	maxQueuedRequests = 2048
 )
 
 // Config connects a Server to its peer.
@@ -32,16 +32,16 @@ type Server struct {
 	cfg Config
 
 	mu      sync.Mutex
-	waiting []core.Want
-	open    map[request]bool // waiting, or being answered
+	queue   []core.Want
+	pending map[requestKey]bool // waiting, or being answered
 	workers int
 }
 
-// request identifies a core.Want and its repetitions.
-type request struct{ from, owner core.ID }
+// requestKey identifies a core.Want and its repetitions.
+type requestKey struct{ from, owner core.ID }
 
 // NewServer returns a Server. It runs goroutines only while it sends over streams.
-func NewServer(cfg Config) *Server { return &Server{cfg: cfg, open: map[request]bool{}} }
+func NewServer(cfg Config) *Server { return &Server{cfg: cfg, pending: map[requestKey]bool{}} }
 
 // Serve answers w, unless t lacks the record too. The goroutine that owns t calls it, and is not
 // blocked.
@@ -64,12 +64,12 @@ func datagramFor(t Table, w core.Want) []byte {
 		return nil
 	}
 	number, body := t.Body(w.Owner)
-	if len(body) <= datagramMost {
+	if len(body) <= maxDatagramBody {
 		return wire.RecordFrame(w.Owner, number, body)
 	}
 	patch := t.Patch(w.Owner)
 	if patch == nil || w.Least != number { // the member lacks the base of that patch
-		patch = wire.Diff(nil, body, datagramMost)
+		patch = wire.Diff(nil, body, maxDatagramBody)
 	}
 	if patch == nil {
 		return nil
@@ -81,13 +81,13 @@ func datagramFor(t Table, w core.Want) []byte {
 func (s *Server) enqueue(w core.Want) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := request{w.From, w.Owner}
-	if s.open[r] || len(s.waiting) == waitingMost {
+	r := requestKey{w.From, w.Owner}
+	if s.pending[r] || len(s.queue) == maxQueuedRequests {
 		return false // the member asks again
 	}
-	s.open[r] = true
-	s.waiting = append(s.waiting, w)
-	if s.workers == answerStreams {
+	s.pending[r] = true
+	s.queue = append(s.queue, w)
+	if s.workers == maxStreamWorkers {
 		return false
 	}
 	s.workers++
@@ -98,13 +98,13 @@ func (s *Server) enqueue(w core.Want) bool {
 func (s *Server) work() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for len(s.waiting) > 0 {
-		w := s.waiting[0]
-		s.waiting = s.waiting[1:]
+	for len(s.queue) > 0 {
+		w := s.queue[0]
+		s.queue = s.queue[1:]
 		s.mu.Unlock()
 		s.stream(w)
 		s.mu.Lock()
-		delete(s.open, request{w.From, w.Owner})
+		delete(s.pending, requestKey{w.From, w.Owner})
 	}
 	s.workers--
 }

@@ -9,15 +9,15 @@ import (
 	"unicode/utf8"
 )
 
-// quoted is the most bytes of a text that Quote shows.
-const quoted = 40
+// maxQuotedBytes is the most bytes of a text that Quote shows.
+const maxQuotedBytes = 40
 
 // Quote returns s as a quoted string, cut off after 40 bytes with "…".
 func Quote(s string) string {
-	if len(s) <= quoted {
+	if len(s) <= maxQuotedBytes {
 		return fmt.Sprintf("%q", s)
 	}
-	return fmt.Sprintf("%q…", head(s, quoted))
+	return fmt.Sprintf("%q…", head(s, maxQuotedBytes))
 }
 
 // Line returns s on one line of at most n bytes. A longer line is cut off with "…".

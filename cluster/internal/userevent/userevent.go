@@ -18,10 +18,10 @@ const (
 	MaxKept    = 32  // events in one record
 	MaxPayload = 512 // bytes
 
-	keptFor = time.Minute
-	// fetchWithin is how long others take to fetch a record that is too large to be sent to all.
+	retention = time.Minute
+	// fetchDelay is how long others take to fetch a record that is too large to be sent to all.
 	// They do not fetch that of a member that has left.
-	fetchWithin = 500 * time.Millisecond
+	fetchDelay = 500 * time.Millisecond
 )
 
 // ValidatePayload returns every mistake in payload as one error.
@@ -49,41 +49,41 @@ func Addresses(want, have map[string]string) bool {
 // Outgoing numbers the events of this peer, and tells when they end. It is not safe for
 // concurrent use.
 type Outgoing struct {
-	count   uint64
-	ends    time.Duration // when the oldest event in the record ends, 0 if there is none
-	fetched time.Duration
+	count        uint64
+	oldestExpiry time.Duration // when the oldest event in the record ends, 0 if there is none
+	fetchedBy    time.Duration
 }
 
 // Add returns the number of a new event, and the time to send with it, in milliseconds.
 func (o *Outgoing) Add(now time.Duration) (number uint64, sent int64) {
 	o.count++
-	o.fetched = now + fetchWithin
+	o.fetchedBy = now + fetchDelay
 	return o.count, now.Milliseconds()
 }
 
 // Keep records when the oldest event in the record was sent.
-func (o *Outgoing) Keep(sent int64) { o.ends = end(sent) }
+func (o *Outgoing) Keep(sent int64) { o.oldestExpiry = expiry(sent) }
 
 // Kept reports whether the record may have events.
-func (o *Outgoing) Kept() bool { return o.ends != 0 }
+func (o *Outgoing) Kept() bool { return o.oldestExpiry != 0 }
 
 // Expire reports whether the oldest event has ended. The caller then removes those that have
 // Ended, and calls Keep if one is left.
 func (o *Outgoing) Expire(now time.Duration) bool {
-	if !o.Kept() || now < o.ends {
+	if !o.Kept() || now < o.oldestExpiry {
 		return false
 	}
-	o.ends = 0
+	o.oldestExpiry = 0
 	return true
 }
 
 // Fetched returns when the others have had the time to fetch the newest event.
-func (o *Outgoing) Fetched() time.Duration { return o.fetched }
+func (o *Outgoing) Fetched() time.Duration { return o.fetchedBy }
 
 // Ended reports whether an event of this peer is to be removed from its record.
-func Ended(sent int64, now time.Duration) bool { return end(sent) <= now }
+func Ended(sent int64, now time.Duration) bool { return expiry(sent) <= now }
 
-func end(sent int64) time.Duration { return time.Duration(sent)*time.Millisecond + keptFor }
+func expiry(sent int64) time.Duration { return time.Duration(sent)*time.Millisecond + retention }
 
 // Incoming tells the new events of one member from those that its record repeats. It is not safe
 // for concurrent use.

@@ -16,72 +16,74 @@ import (
 // without a base is a compressed record, and gives the same result with every base.
 
 const (
-	// minCopy is the length of the shortest copy, and of the keys by which copies are found.
-	minCopy = 8
-	// copyTries is how many earlier places with the same key are compared.
-	copyTries = 32
-	// keyBits is the size of the table of keys: 16 KB.
-	keyBits = 12
+	// minMatch is the length of the shortest copy, and of the keys by which copies are found.
+	minMatch = 8
+	// maxChainSteps is how many earlier places with the same key are compared.
+	maxChainSteps = 32
+	// hashBits is the size of the table of keys: 16 KB.
+	hashBits = 12
 )
 
 // Diff returns a patch from base to body, or nil if that takes more than most bytes.
-func Diff(base, body []byte, most int) []byte {
-	f := newFinder(slices.Concat(base, body))
+func Diff(base, body []byte, maxSize int) []byte {
+	f := newMatchFinder(slices.Concat(base, body))
 	patch := binary.BigEndian.AppendUint64(nil, xxhash.Sum64(body))
-	step := func(fresh []byte, length, distance int) {
-		patch = append(binary.AppendUvarint(patch, uint64(len(fresh))), fresh...)
+	step := func(literal []byte, length, distance int) {
+		patch = append(binary.AppendUvarint(patch, uint64(len(literal))), literal...)
 		patch = binary.AppendUvarint(patch, uint64(length))
 		patch = binary.AppendUvarint(patch, uint64(distance))
 	}
-	done := len(base) // of f.text
-	usual := len(base)
-	for at := done; at < len(f.text) && len(patch)+at-done <= most; {
-		length, distance := f.longest(at, usual)
-		if length < minCopy {
+	encoded := len(base) // of f.text
+	baseDistance := len(base)
+	for at := encoded; at < len(f.text) && len(patch)+at-encoded <= maxSize; {
+		length, distance := f.longestMatch(at, baseDistance)
+		if length < minMatch {
 			at++
 			continue
 		}
-		step(f.text[done:at], length, distance)
+		step(f.text[encoded:at], length, distance)
 		if distance > at-len(base) {
-			usual = distance
+			baseDistance = distance
 		}
 		at += length
-		done = at
+		encoded = at
 	}
-	if done < len(f.text) {
-		step(f.text[done:], 0, 0)
+	if encoded < len(f.text) {
+		step(f.text[encoded:], 0, 0)
 	}
-	if len(patch) > most {
+	if len(patch) > maxSize {
 		return nil
 	}
 	return patch
 }
 
-// finder finds repetitions in a text. Its places count from 1, so that 0 ends a chain.
-type finder struct {
+// matchFinder finds repetitions in a text. Its places count from 1, so that 0 ends a chain.
+type matchFinder struct {
 	text    []byte
-	indexed int                 // how many places are in the chains
-	last    [1 << keyBits]int32 // by key, the last place with it
-	earlier []int32             // for each place, the one before it with the same key
+	indexed int                  // how many places are in the chains
+	head    [1 << hashBits]int32 // by key, the last place with it
+	prev    []int32              // for each place, the one before it with the same key
 }
 
-func newFinder(text []byte) *finder { return &finder{text: text, earlier: make([]int32, len(text))} }
-
-func (f *finder) key(at int) uint64 {
-	return binary.LittleEndian.Uint64(f.text[at:]) * 0x9e3779b97f4a7c15 >> (64 - keyBits)
+func newMatchFinder(text []byte) *matchFinder {
+	return &matchFinder{text: text, prev: make([]int32, len(text))}
 }
 
-// longest returns the longest copy that it finds for the text from at on. It also tries the usual
+func (f *matchFinder) hash(at int) uint64 {
+	return binary.LittleEndian.Uint64(f.text[at:]) * 0x9e3779b97f4a7c15 >> (64 - hashBits)
+}
+
+// longestMatch returns the longest copy that it finds for the text from at on. It also tries the usual
 // distance, that of the last copy from the base: among hundreds of similar services the chain of a
 // key ends long before the right one.
-func (f *finder) longest(at, usual int) (length, distance int) {
-	if at+minCopy > len(f.text) {
+func (f *matchFinder) longestMatch(at, baseDistance int) (length, distance int) {
+	if at+minMatch > len(f.text) {
 		return 0, 0
 	}
 	for ; f.indexed < at; f.indexed++ {
-		key := f.key(f.indexed)
-		f.earlier[f.indexed] = f.last[key]
-		f.last[key] = int32(f.indexed + 1)
+		h := f.hash(f.indexed)
+		f.prev[f.indexed] = f.head[h]
+		f.head[h] = int32(f.indexed + 1)
 	}
 	try := func(from int) {
 		n := 0
@@ -93,13 +95,13 @@ func (f *finder) longest(at, usual int) (length, distance int) {
 			distance = at - from
 		}
 	}
-	if usual > 0 {
-		try(at - usual)
+	if baseDistance > 0 {
+		try(at - baseDistance)
 	}
-	place := f.last[f.key(at)]
-	for tries := 0; place > 0 && tries < copyTries; tries++ {
-		try(int(place - 1))
-		place = f.earlier[place-1]
+	pos := f.head[f.hash(at)]
+	for tries := 0; pos > 0 && tries < maxChainSteps; tries++ {
+		try(int(pos - 1))
+		pos = f.prev[pos-1]
 	}
 	return length, distance
 }
@@ -107,15 +109,15 @@ func (f *finder) longest(at, usual int) (length, distance int) {
 // Apply returns the record that patch builds from base. It fails if the patch is malformed, or was
 // made for another base.
 func Apply(base, patch []byte) ([]byte, error) {
-	bad := fmt.Errorf("%w: patch", core.ErrWire)
+	errBad := fmt.Errorf("%w: patch", core.ErrWire)
 	if len(patch) < 8 {
-		return nil, bad
+		return nil, errBad
 	}
 	steps := patch[8:]
 	// next reads a number of the steps, and returns -1 if it is malformed or greater than most.
-	next := func(most int) int {
+	next := func(limit int) int {
 		v, n := binary.Uvarint(steps)
-		if n <= 0 || v > uint64(most) {
+		if n <= 0 || v > uint64(limit) {
 			return -1
 		}
 		steps = steps[n:]
@@ -124,16 +126,16 @@ func Apply(base, patch []byte) ([]byte, error) {
 	text := slices.Clone(base)
 	room := func() int { return len(base) + MaxRecord - len(text) }
 	for len(steps) > 0 {
-		fresh := next(room())
-		if fresh < 0 || fresh > len(steps) {
-			return nil, bad
+		literalLen := next(room())
+		if literalLen < 0 || literalLen > len(steps) {
+			return nil, errBad
 		}
-		text = append(text, steps[:fresh]...)
-		steps = steps[fresh:]
+		text = append(text, steps[:literalLen]...)
+		steps = steps[literalLen:]
 		length := next(room())
 		distance := next(len(text))
 		if length < 0 || distance < 0 || distance == 0 && length > 0 {
-			return nil, bad
+			return nil, errBad
 		}
 		for length > 0 { // a copy may repeat what it has just added
 			n := min(length, distance)
@@ -143,7 +145,7 @@ func Apply(base, patch []byte) ([]byte, error) {
 	}
 	body := text[len(base):]
 	if xxhash.Sum64(body) != binary.BigEndian.Uint64(patch) {
-		return nil, bad
+		return nil, errBad
 	}
 	return slices.Clone(body), nil
 }

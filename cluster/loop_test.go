@@ -10,10 +10,10 @@ import (
 // by a warning.
 func TestStallIsTold(t *testing.T) {
 	c := stillOf(t, 3)
-	before, counted := c.View().Index, c.owner.stalls.Load()
+	before, counted := c.View().Index, c.loop.stalls.Load()
 	for _, held := range []time.Duration{500 * time.Millisecond, 3 * time.Second} {
-		c.owner.pace.due = c.now() - held
-		c.owner.noticeLate()
+		c.loop.schedule.nextTick = c.now() - held
+		c.loop.reportIfLate()
 	}
 	c.settle()
 	if len(c.publisher.queue) != 1 {
@@ -26,7 +26,7 @@ func TestStallIsTold(t *testing.T) {
 	if v := c.View(); v.Index != before+1 || e.Seq != v.Index || len(v.Members) != 3 {
 		t.Errorf("event %d, view %d, after view %d", e.Seq, v.Index, before)
 	}
-	if n := c.owner.stalls.Load() - counted; n != 1 {
+	if n := c.loop.stalls.Load() - counted; n != 1 {
 		t.Errorf("%d stalls counted", n)
 	}
 }

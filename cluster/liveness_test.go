@@ -23,9 +23,9 @@ func TestLive(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := still(t)
-				c.owner.ended = make(chan struct{})
-				go c.owner.run()
-				c.owner.submit(input{do: func(*core.Core) { time.Sleep(tt.blocked) }})
+				c.loop.done = make(chan struct{})
+				go c.loop.run()
+				c.loop.submit(task{fn: func(*core.Core) { time.Sleep(tt.blocked) }})
 				time.Sleep(tt.ask)
 				got := ""
 				if err := c.Live(); err != nil {

@@ -11,8 +11,8 @@ const (
 	stuckAfter = 30 * time.Second
 	// After the whole process was paused, the caller of Live may wake before the loop does.
 	// So Live looks several times. It counts looks, not time: a pause uses up only one.
-	liveLooks = 10
-	liveEvery = 100 * time.Millisecond
+	liveChecks        = 10
+	liveCheckInterval = 100 * time.Millisecond
 )
 
 // Live returns an error if the membership loop has been stuck for 30 s, which only a restart
@@ -20,14 +20,14 @@ const (
 // so none of these can cause the error. Nor can a pause of the process, or Close.
 func (c *Cluster) Live() error {
 	var idle time.Duration
-	for range liveLooks {
+	for range liveChecks {
 		if idle = c.now() - c.publisher.ack.Load().At; idle < stuckAfter { // each turn calls publishAck
 			return nil
 		}
 		select {
-		case <-c.owner.ended:
+		case <-c.loop.done:
 			return nil
-		case <-time.After(liveEvery):
+		case <-time.After(liveCheckInterval):
 		}
 	}
 	return fmt.Errorf("the membership loop has been stuck for %s: restart this agent", idle.Round(time.Second))

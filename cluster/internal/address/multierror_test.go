@@ -21,14 +21,14 @@ func TestSeveralIsShort(t *testing.T) {
 	const what = "addresses, none answers"
 	err := Several(what, deadAddresses(250))
 	wantErr(t, "250", err, "250 addresses, none answers; first: join 10.0.0.0:7946: no route to it")
-	if n := len(err.Error()); n > maxSeveral {
+	if n := len(err.Error()); n > maxMultiErrorBytes {
 		t.Errorf("%d bytes: %v", n, err)
 	}
 	if !errors.Is(err, syscall.EHOSTUNREACH) {
 		t.Errorf("%v hides its causes", err)
 	}
 	long := Several(what, []error{errors.New(strings.Repeat("é\n", 500)), errors.New("b")})
-	if n := len(long.Error()); n > maxSeveral || strings.Contains(long.Error(), "\n") {
+	if n := len(long.Error()); n > maxMultiErrorBytes || strings.Contains(long.Error(), "\n") {
 		t.Errorf("%d bytes: %q", n, long)
 	}
 }

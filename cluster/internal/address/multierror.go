@@ -6,43 +6,43 @@ import (
 	"github.com/peerhq/peer/cluster/internal/text"
 )
 
-// maxSeveral is the most bytes of the text of an error from Several.
-const maxSeveral = 200
+// maxMultiErrorBytes is the most bytes of the text of an error from Several.
+const maxMultiErrorBytes = 200
 
-// severalError combines several errors.
-type severalError struct {
-	what string
-	errs []error
+// multiError combines several errors.
+type multiError struct {
+	summary string
+	errs    []error
 }
 
 // Several combines errs into one short error: "64 addresses, none answers; first: …",
 // where what is "addresses, none answers". It ignores nil errors, returns nil if there
 // are no others, and returns a single one unchanged. errors.Is and errors.As find all
 // causes.
-func Several(what string, errs []error) error {
-	var some []error
+func Several(summary string, errs []error) error {
+	var nonNil []error
 	for _, err := range errs {
 		if err != nil {
-			some = append(some, err)
+			nonNil = append(nonNil, err)
 		}
 	}
-	switch len(some) {
+	switch len(nonNil) {
 	case 0:
 		return nil
 	case 1:
-		return some[0]
+		return nonNil[0]
 	}
-	return &severalError{what: what, errs: some}
+	return &multiError{summary: summary, errs: nonNil}
 }
 
-func (e *severalError) Error() string {
-	return text.Line(fmt.Sprintf("%d %s; first: %v", len(e.errs), e.what, e.errs[0]), maxSeveral)
+func (e *multiError) Error() string {
+	return text.Line(fmt.Sprintf("%d %s; first: %v", len(e.errs), e.summary, e.errs[0]), maxMultiErrorBytes)
 }
 
 // Brief leaves out the first error.
-func (e *severalError) Brief() string { return fmt.Sprintf("%d %s", len(e.errs), e.what) }
+func (e *multiError) Brief() string { return fmt.Sprintf("%d %s", len(e.errs), e.summary) }
 
-func (e *severalError) Unwrap() []error { return e.errs }
+func (e *multiError) Unwrap() []error { return e.errs }
 
 // SameFailure reports whether b tells an operator nothing new after a. Two errors of
 // Several are the same if their what is: which of many dead addresses fails first changes
@@ -51,10 +51,10 @@ func SameFailure(a, b error) bool {
 	if a == nil || b == nil {
 		return a == nil && b == nil
 	}
-	x, ok := a.(*severalError)
-	y, both := b.(*severalError)
-	if ok && both {
-		return x.what == y.what
+	multiA, okA := a.(*multiError)
+	multiB, okB := b.(*multiError)
+	if okA && okB {
+		return multiA.summary == multiB.summary
 	}
 	return a.Error() == b.Error()
 }

@@ -9,11 +9,11 @@ import (
 
 // run lets a pace tick for d, and returns how many ticks and beats that were and the
 // longest time between two of each. The clock is ahead of the start by ahead.
-func (p *pace) run(from, d, ahead time.Duration, links []core.Link) (ticks, beats int, tickGap, beatGap time.Duration) {
+func (s *tickSchedule) run(from, d, ahead time.Duration, links []core.Link) (ticks, beats int, tickGap, beatGap time.Duration) {
 	lastBeat := from
-	for now := p.due; now < from+d; {
+	for now := s.nextTick; now < from+d; {
 		ticks++
-		if p.beats(now, time.Unix(0, int64(now+ahead))) {
+		if s.beatDue(now, time.Unix(0, int64(now+ahead))) {
 			beats++
 			beatGap = max(beatGap, now-lastBeat)
 			lastBeat = now
@@ -21,8 +21,8 @@ func (p *pace) run(from, d, ahead time.Duration, links []core.Link) (ticks, beat
 				links[i].Heard = now
 			}
 		}
-		p.checkLinks(now, links)
-		wait := p.next(now)
+		s.checkLinks(now, links)
+		wait := s.scheduleNext(now)
 		tickGap = max(tickGap, wait)
 		now += wait
 	}
@@ -33,22 +33,22 @@ func (p *pace) run(from, d, ahead time.Duration, links []core.Link) (ticks, beat
 // whenever a peer started. Anything else brings back the quick ticks.
 func TestPace(t *testing.T) {
 	for _, ahead := range []time.Duration{0, 123 * time.Millisecond, time.Hour + 899*time.Millisecond} {
-		p := newPace(0)
+		p := newTickSchedule(0)
 		links := []core.Link{{Peer: 1}}
-		if _, _, tick, beat := p.run(0, calmAfter, ahead, links); tick > core.TickEvery || beat > core.BeatEvery+clockSlack {
+		if _, _, tick, beat := p.run(0, idleAfter, ahead, links); tick > core.TickEvery || beat > core.BeatEvery+clockSlack {
 			t.Errorf("ahead %v: after the start up to %v between ticks and %v between beats", ahead, tick, beat)
 		}
-		ticks, beats, _, beat := p.run(calmAfter, 90*time.Second, ahead, links)
-		if ticks < 198 || ticks > 203 || beats < 99 || beats > 102 || beat > calmBeat+clockSlack {
+		ticks, beats, _, beat := p.run(idleAfter, 90*time.Second, ahead, links)
+		if ticks < 198 || ticks > 203 || beats < 99 || beats > 102 || beat > idleBeatInterval+clockSlack {
 			t.Errorf("ahead %v: %d ticks and %d beats, up to %v apart, in 90 s", ahead, ticks, beats, beat)
 		}
-		if off := (p.beat + ahead) % calmBeat; off != 0 {
+		if off := (p.nextBeat + ahead) % idleBeatInterval; off != 0 {
 			t.Errorf("ahead %v: beats %v beside the common instant", ahead, off)
 		}
-		now := p.due
+		now := p.nextTick
 		links[0].Pending = beatSlack + 1
 		p.checkLinks(now, links)
-		if wait := p.next(now); wait > core.TickEvery {
+		if wait := p.scheduleNext(now); wait > core.TickEvery {
 			t.Errorf("ahead %v: next tick %v after a beat without its echo", ahead, wait)
 		}
 	}

@@ -13,7 +13,7 @@ func (c *Cluster) Tell(m Member, body []byte) error {
 	if len(body) > userevent.MaxDatagram {
 		return fmt.Errorf("%d bytes for a member, at most %d fit", len(body), userevent.MaxDatagram)
 	}
-	c.sender.out.send([]destination{{nodeName(m.Name, m.Instance), m.Addr}}, c.toldFrame(m, body))
+	c.sender.outbox.send([]destination{{nodeName(m.Name, m.Instance), m.Addr}}, c.directFrame(m, body))
 	return nil
 }
 
@@ -26,15 +26,15 @@ func (c *Cluster) Stream(m Member, body []byte) error {
 	case !m.Answers:
 		return fmt.Errorf("member %s does not announce that it takes answers", m.Name)
 	}
-	return c.session.Load().ml.SendReliable(destination{nodeName(m.Name, m.Instance), m.Addr}.node(), c.toldFrame(m, body))
+	return c.session.Load().ml.SendReliable(destination{nodeName(m.Name, m.Instance), m.Addr}.node(), c.directFrame(m, body))
 }
 
-func (c *Cluster) toldFrame(m Member, body []byte) []byte {
+func (c *Cluster) directFrame(m Member, body []byte) []byte {
 	return userevent.Answer{From: core.ID(c.instance()), To: core.ID(m.Instance), Body: body}.Frame()
 }
 
-// told handles a message of another member's Tell or Stream.
-func (rc *receiver) told(b []byte) error {
+// handleDirectMessage handles a message of another member's Tell or Stream.
+func (rc *receiver) handleDirectMessage(b []byte) error {
 	a, err := userevent.ParseAnswer(b)
 	if err == nil && rc.cfg.OnTold != nil && Instance(a.To) == rc.instance() {
 		rc.cfg.OnTold(Instance(a.From), a.Body)

@@ -44,7 +44,7 @@ func (j joinHost) Identify(t core.Contact) error {
 	}
 	table, err := core.ParseTable(frame[1:])
 	related := false
-	if j.owner.ask(func(k *core.Core) { related = k.Related(t.Lost, table.Recs) }); !related {
+	if j.loop.exec(func(k *core.Core) { related = k.Related(t.Lost, table.Recs) }); !related {
 		return cmp.Or(err, join.ErrUnrelated)
 	}
 	return nil
@@ -63,7 +63,7 @@ func (j joinHost) Exchange(addr netip.AddrPort) error {
 	if _, err := j.session.Load().ml.Join([]string{a.Name + "/" + addr.String()}); err != nil {
 		return a.Explain(addr, err)
 	}
-	if stateOwner(a.State()) == j.instance() {
+	if stateSender(a.State()) == j.instance() {
 		return join.ErrSelf
 	}
 	return nil

@@ -50,12 +50,12 @@ func CutLoads(all []core.Beat) (beats, loads []core.Beat) {
 const BeatUnit = 100 * time.Millisecond
 
 // AppendBeats appends beats whose Age was right wait ago.
-func AppendBeats(b []byte, beats []core.Beat, wait time.Duration) []byte {
-	for i, x := range beats {
-		b = binary.BigEndian.AppendUint64(b, uint64(x.Peer))
-		b = binary.AppendUvarint(b, x.Count)
-		age := x.Age + wait
-		if i == 0 && x.Age == 0 {
+func AppendBeats(b []byte, beats []core.Beat, elapsed time.Duration) []byte {
+	for i, beat := range beats {
+		b = binary.BigEndian.AppendUint64(b, uint64(beat.Peer))
+		b = binary.AppendUvarint(b, beat.Count)
+		age := beat.Age + elapsed
+		if i == 0 && beat.Age == 0 {
 			age = 0 // the sender's own heartbeat is always new
 		}
 		b = binary.AppendUvarint(b, uint64(max(age, 0)/BeatUnit))
@@ -70,10 +70,10 @@ func ParseBeats(b []byte) ([]core.Beat, error) {
 		if len(b) < 10 || len(out) == MaxBeats {
 			return nil, fmt.Errorf("%w: heartbeats", core.ErrWire)
 		}
-		x := core.Beat{Peer: core.ID(binary.BigEndian.Uint64(b))}
+		beat := core.Beat{Peer: core.ID(binary.BigEndian.Uint64(b))}
 		b = b[8:]
 		var n int
-		if x.Count, n = binary.Uvarint(b); n <= 0 || x.Count > MaxCount {
+		if beat.Count, n = binary.Uvarint(b); n <= 0 || beat.Count > MaxCount {
 			return nil, fmt.Errorf("%w: heartbeats", core.ErrWire)
 		}
 		b = b[n:]
@@ -82,8 +82,8 @@ func ParseBeats(b []byte) ([]core.Beat, error) {
 			return nil, fmt.Errorf("%w: heartbeats", core.ErrWire)
 		}
 		b = b[n:]
-		x.Age = time.Duration(min(age, 1<<32)) * BeatUnit
-		out = append(out, x)
+		beat.Age = time.Duration(min(age, 1<<32)) * BeatUnit
+		out = append(out, beat)
 	}
 	return out, nil
 }

@@ -1,0 +1,218 @@
+package keys
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+)
+
+// A command is sent to each member over its own stream, and each answers over another. No
+// attempt waits for an earlier one. That may be for a dead host, or have lost its first
+// packets, which the kernel repeats only after 1 and 3 s.
+
+const (
+	resendAfter = 700 * time.Millisecond // to members that have not answered
+
+	// maxConcurrentSends bounds the streams that are being opened, not counting those that have
+	// taken longer than sendTakes. So 1,000 members are asked within a second on any network.
+	maxConcurrentSends = 32
+	sendSlotTimeout    = 30 * time.Millisecond
+)
+
+// pendingCommand is a command that waits for answers. It is guarded by asker.mu.
+type pendingCommand struct {
+	answers  map[uint64]*answer // by instance, for each member that was asked; nil until it answers
+	sendErrs map[uint64]error   // by instance, why it was not reached; nil if one attempt succeeded
+	answered chan struct{}      // signals a new answer
+}
+
+// requester sends commands to other members, and collects their answers.
+type requester struct {
+	ring *Keyring
+
+	mu           sync.Mutex
+	pending      map[uint64]*pendingCommand
+	highestEpoch uint64 // the highest epoch of another member that refused a command
+}
+
+// request sends cmd, signed and encrypted with by, to each of targets, and again to those
+// that do not answer. It returns one Outcome for each when all have answered or ctx is
+// done.
+func (rq *requester) request(ctx context.Context, cmd command, key *Key, targets []Member) []Outcome {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(rq.ring.ctx, cancel)()
+	q := &pendingCommand{answers: map[uint64]*answer{}, sendErrs: map[uint64]error{}, answered: make(chan struct{}, 1)}
+	for _, m := range targets {
+		q.answers[m.Instance] = nil
+	}
+	cmd.id = rq.addPending(q)
+	defer rq.removePending(cmd.id)
+	frame := rq.ring.signFrame(key, cmd.encode())
+
+	var sends sync.WaitGroup
+	slots := make(chan struct{}, maxConcurrentSends)
+	for rest := targets; len(rest) > 0 && ctx.Err() == nil; rest = rq.unanswered(q, targets) {
+		for _, m := range rest {
+			slots <- struct{}{}
+			sends.Go(func() {
+				free := sync.OnceFunc(func() { <-slots })
+				defer free()
+				defer time.AfterFunc(sendSlotTimeout, free).Stop()
+				rq.recordSend(q, m, rq.ring.cfg.Members.Send(ctx, m, frame, key))
+			})
+		}
+		for again := time.After(resendAfter); len(rq.unanswered(q, targets)) > 0; {
+			select {
+			case <-q.answered:
+				continue
+			case <-again:
+			case <-ctx.Done():
+			}
+			break
+		}
+		if rq.ring.stopping() {
+			break
+		}
+	}
+	cancel()
+	sends.Wait()
+	return rq.outcomes(q, cmd.op, targets)
+}
+
+// recordSend records the result of an attempt to send q's command to m.
+func (rq *requester) recordSend(q *pendingCommand, m Member, err error) {
+	rq.mu.Lock()
+	defer rq.mu.Unlock()
+	if _, tried := q.sendErrs[m.Instance]; !tried || err == nil {
+		q.sendErrs[m.Instance] = err
+	}
+}
+
+// outcomes returns what is known of each of targets.
+func (rq *requester) outcomes(q *pendingCommand, op operation, targets []Member) (out []Outcome) {
+	rq.mu.Lock()
+	defer rq.mu.Unlock()
+	for _, m := range targets {
+		o := Outcome{Name: m.Name, Addr: m.Addr}
+		switch a := q.answers[m.Instance]; {
+		case a != nil && a.failed:
+			o.Keys = a.fingerprints
+			o.Err = &refusedError{a.text}
+		case a != nil:
+			o.Keys = a.fingerprints
+			o.Note = a.text
+		case q.sendErrs[m.Instance] != nil:
+			o.Err = fmt.Errorf("not reached: %w", q.sendErrs[m.Instance])
+		case op == opUse || op == opRotate:
+			o.Err = errors.New("no answer: it gets the key as soon as it is heard from")
+		default:
+			o.Err = errors.New("no answer: repeat the command when it is back")
+		}
+		out = append(out, o)
+	}
+	return out
+}
+
+// unanswered returns the targets that have not answered.
+func (rq *requester) unanswered(q *pendingCommand, targets []Member) (out []Member) {
+	rq.mu.Lock()
+	defer rq.mu.Unlock()
+	for _, m := range targets {
+		if q.answers[m.Instance] == nil {
+			out = append(out, m)
+		}
+	}
+	return out
+}
+
+func (rq *requester) addPending(q *pendingCommand) uint64 {
+	id := rq.ring.random() | 1
+	rq.mu.Lock()
+	defer rq.mu.Unlock()
+	for rq.pending[id] != nil {
+		id += 2
+	}
+	rq.pending[id] = q
+	return id
+}
+
+func (rq *requester) removePending(id uint64) {
+	rq.mu.Lock()
+	defer rq.mu.Unlock()
+	delete(rq.pending, id)
+}
+
+// receiveCommand checks a command from another member, and carries it out on a goroutine.
+func (r *Keyring) receiveCommand(b []byte) error {
+	body, key, err := r.verifyFrame(b)
+	if err != nil {
+		return err
+	}
+	cmd, err := parseCommand(body)
+	if err != nil {
+		return err
+	}
+	if key.Old() {
+		// It may be a repetition of the last command, whose answer was lost: answer again.
+		if cmd.epoch != r.set.Load().epoch {
+			return errOldKey
+		}
+		cmd.repeated = true
+	}
+	from, ok := r.cfg.Members.Instance(cmd.from)
+	if !ok {
+		return nil
+	}
+	r.spawn(func() { r.handleCommand(from, cmd, key.Key) })
+	return nil
+}
+
+// handleCommand applies cmd, and sends the result to the member to, with the key by.
+func (r *Keyring) handleCommand(to Member, cmd command, key *Key) {
+	a := answer{id: cmd.id, from: r.cfg.Members.Self().Instance}
+	note, err := r.apply(cmd)
+	if a.text = note; err != nil {
+		a.failed, a.text = true, err.Error()
+	}
+	if late, ok := errors.AsType[*staleEpochError](err); ok {
+		a.laterEpoch = late.epoch
+	}
+	a.fingerprints = r.set.Load().fingerprints()
+	if cmd.id == 0 {
+		return
+	}
+	if err := r.cfg.Members.Send(r.ctx, to, r.signFrame(key, a.encode()), key); err != nil {
+		r.cfg.Logger.Debug("answer about keys", "member", to.Name, "addr", to.Addr.String(), "err", err)
+	}
+}
+
+// handleAnswer records the answer of a member.
+func (rq *requester) handleAnswer(b []byte) error {
+	body, _, err := rq.ring.verifyFrame(b) // signed with the key of the command, which may just have become old
+	if err != nil {
+		return err
+	}
+	a, err := parseAnswer(body)
+	if err != nil {
+		return err
+	}
+	rq.mu.Lock()
+	defer rq.mu.Unlock()
+	q := rq.pending[a.id]
+	if q == nil {
+		return nil
+	}
+	if _, ok := q.answers[a.from]; !ok {
+		return nil
+	}
+	q.answers[a.from] = &a
+	rq.highestEpoch = max(rq.highestEpoch, a.laterEpoch)
+	select {
+	case q.answered <- struct{}{}:
+	default:
+	}
+	return nil
+}

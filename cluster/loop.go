@@ -1,0 +1,295 @@
+package cluster
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/peerhq/peer/cluster/internal/core"
+	"github.com/peerhq/peer/cluster/internal/join"
+	"github.com/peerhq/peer/cluster/internal/watch"
+)
+
+const (
+	// maxEarlyNews is how many messages are kept that overtake the first table.
+	maxEarlyNews = 64
+	// inputQueueSize bounds the inputs that wait for the owner. When it is full, senders
+	// block, and so does memberlist.
+	inputQueueSize = 4096
+	// maxInputBatch is the most inputs that are handled before the View is published.
+	maxInputBatch = 4096
+	// stallThreshold is how long this process must not have run for a warning.
+	stallThreshold = time.Second
+	// keyCheckInterval is how often the watch streams are compared with the keys in force.
+	keyCheckInterval = 5 * time.Second
+)
+
+// coreLoop is the one goroutine that uses the core. Everything else sends it inputs through a
+// bounded queue and reads what it publishes. It never calls memberlist, a callback, the log or
+// the network directly: other goroutines send, dial and exchange tables.
+type coreLoop struct {
+	*env
+	publisher *publisher
+	announcer *announcer
+	joiner    *join.Joiner
+	sessions  *sessions
+	sender    *sender
+
+	tasks chan task
+	done  chan struct{} // closed when run has ended
+
+	stalls, stalledFor, lastStall atomic.Int64 // see stalled
+
+	// Used only by its goroutine.
+	core         *core.Core
+	schedule     tickSchedule
+	lastLate     time.Duration // when this process last ran late, 0 if never
+	earlyNews    []core.News   // came before the table of the seed, which tells whether it is from this cluster
+	nextKeyCheck time.Duration // when the keys of the watch streams are checked next
+	requestsTCP  bool          // the record of this peer says so
+	watchLinks   []watch.Link
+	coreLinks    []core.Link
+}
+
+// task is a task for the owner. Unset fields are skipped.
+type task struct {
+	input core.Input
+	batch []core.Input
+	fn    func(*core.Core) // runs on the owner's goroutine; must not block
+}
+
+// setCore makes k the core of o and of the parts that read it.
+func (lp *coreLoop) setCore(k *core.Core) {
+	lp.core = k
+	lp.publisher.core = k
+	lp.sender.core = k
+}
+
+// submit sends in to the owner, and waits while its queue is full. It reports false if
+// the cluster is closed.
+func (lp *coreLoop) submit(t task) bool {
+	select {
+	case lp.tasks <- t:
+		return true
+	case <-lp.closing:
+		return false
+	}
+}
+
+// step lets the owner step the core with in.
+func (lp *coreLoop) step(in core.Input) { lp.submit(task{input: in}) }
+
+// exec runs f on the owner's goroutine and waits for it. It reports false if the cluster
+// is closed; then f does not run.
+func (lp *coreLoop) exec(f func(*core.Core)) bool {
+	finished := make(chan struct{})
+	if !lp.submit(task{fn: func(k *core.Core) { f(k); close(finished) }}) {
+		return false
+	}
+	select {
+	case <-finished:
+	case <-lp.done:
+		select {
+		case <-finished:
+		default:
+			return false
+		}
+	}
+	return true
+}
+
+// run handles inputs and ticks until the cluster is closed.
+func (lp *coreLoop) run() {
+	defer close(lp.done)
+	lp.schedule = newTickSchedule(lp.now())
+	tick := time.NewTimer(core.TickEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-lp.closing:
+			return
+		case t := <-lp.tasks:
+			lp.handle(t)
+			for n := 1; n < maxInputBatch; n++ {
+				select {
+				case t := <-lp.tasks:
+					lp.handle(t)
+					continue
+				default:
+				}
+				break
+			}
+			if wait := lp.schedule.reschedule(lp.now()); wait > 0 {
+				tick.Reset(wait)
+			}
+		case <-tick.C:
+			tick.Reset(lp.tick(lp.now()))
+		case <-lp.publisher.delayed:
+			lp.publisher.delayed = nil
+		}
+		lp.publisher.publish()
+		if lp.core.Senior() != 0 {
+			select {
+			case lp.sessions.nameConflict <- struct{}{}:
+			default:
+			}
+		}
+	}
+}
+
+// reportIfLate tells the core if this process did not run for a while, before it handles
+// inputs that waited meanwhile. The silence of others in that time proves nothing.
+func (lp *coreLoop) reportIfLate() {
+	now := lp.now()
+	if late := now - lp.schedule.nextTick; late > core.TickEvery {
+		lp.schedule.nextTick = now
+		lp.lastLate = now
+		lp.apply(lp.core.Step(now, core.Late{Gap: late}))
+	}
+}
+
+// tick sends heartbeats if they are due, steps the core with a Tick, and returns the time
+// until the next tick.
+func (lp *coreLoop) tick(now time.Duration) time.Duration {
+	lp.reportIfLate()
+	if w := lp.session.Load().watch; lp.schedule.beatDue(now, time.Now()) {
+		w.Beat()
+	} else {
+		w.Repeat()
+	}
+	if now >= lp.nextKeyCheck {
+		lp.nextKeyCheck = now + keyCheckInterval
+		lp.session.Load().watch.CheckKeys()
+	}
+	links := lp.readLinks()
+	lp.schedule.checkLinks(now, links)
+	lp.updateFallback(now)
+	lp.apply(lp.core.Step(now, core.Tick{Links: links}))
+	lp.announcer.expireCalls(now)
+	return lp.schedule.scheduleNext(now)
+}
+
+// updateFallback follows where UDP is blocked. It exchanges tables with a partner at which that is new,
+// since news has been lost.
+func (lp *coreLoop) updateFallback(now time.Duration) {
+	overloaded := lp.lastLate > 0 && now-lp.lastLate < overloadWindow
+	newlyBlocked, requestTCP := lp.sender.updateFallback(now, lp.watchLinks, overloaded, lp.publisher.ack.Load())
+	if requestTCP != lp.requestsTCP {
+		lp.requestsTCP = requestTCP
+		_ = lp.announcer.updateRecord(func(r *record) { r.NoUDP = requestTCP }) // if it does not fit, the partners still relay
+	}
+	if newlyBlocked.IsValid() {
+		lp.joiner.ContactLater(core.Contact{Addr: newlyBlocked})
+	}
+}
+
+// handle carries out one input.
+func (lp *coreLoop) handle(t task) {
+	lp.reportIfLate()
+	if t.fn != nil {
+		t.fn(lp.core)
+	}
+	if news, ok := t.input.(core.News); ok && lp.core.Foreign(news) {
+		if len(lp.earlyNews) < maxEarlyNews && !lp.publisher.joined.Load() {
+			lp.earlyNews = append(lp.earlyNews, news)
+		}
+		return
+	}
+	if t.input != nil {
+		lp.apply(lp.core.Step(lp.now(), t.input))
+	}
+	for _, one := range t.batch {
+		lp.apply(lp.core.Step(lp.now(), one))
+	}
+	if len(t.batch) > 0 {
+		for _, news := range lp.earlyNews {
+			if !lp.core.Foreign(news) {
+				lp.apply(lp.core.Step(lp.now(), news))
+			}
+		}
+		lp.earlyNews = nil
+	}
+}
+
+// apply carries out an Output of the core.
+func (lp *coreLoop) apply(out *core.Output) {
+	if hasActivity(out) || lp.core.Open() {
+		lp.schedule.lastActivity = lp.now()
+	}
+	for _, b := range out.Heard {
+		if p := lp.publisher.pulses[b.Peer]; p != nil {
+			p.touch(b.Age)
+		}
+	}
+	for _, ch := range out.Changes {
+		lp.publisher.applyChange(ch)
+		if ch.To == core.Left && ch.From != core.Left {
+			rec, _ := lp.core.Lookup(ch.Peer)
+			lp.joiner.Left(rec.Addr)
+		}
+	}
+	for _, m := range out.Forgotten {
+		lp.publisher.emitForgotten(m)
+	}
+	for _, s := range out.Sends {
+		to := lp.sender.destinations(s.To)
+		for _, frame := range lp.sender.encode(s.Msg) {
+			lp.sender.outbox.send(to, frame)
+		}
+	}
+	for _, cl := range out.Closes {
+		if cl.OnlyOut {
+			lp.session.Load().watch.HangOut(uint64(cl.Peer))
+		} else {
+			lp.session.Load().watch.Hang(uint64(cl.Peer), watch.Goodbye)
+		}
+	}
+	for _, d := range out.Dials {
+		lp.session.Load().watch.Dial(uint64(d.Peer), d.Addr, d.Probe)
+	}
+	for _, t := range out.Contacts {
+		lp.joiner.ContactLater(t)
+	}
+	for _, l := range out.Logs {
+		switch l.Level {
+		case core.LogWarn:
+			lp.logger.Warn(l.Text, l.Args...)
+		case core.LogInfo:
+			lp.logger.Info(l.Text, l.Args...)
+		}
+	}
+	if out.Stalled >= stallThreshold {
+		lp.reportStall(out.Stalled)
+	}
+}
+
+// reportStall reports that this process did not run for a while, in the log, in Stats and as
+// an event.
+func (lp *coreLoop) reportStall(took time.Duration) {
+	lp.stalls.Add(1)
+	lp.stalledFor.Add(int64(took))
+	lp.lastStall.Store(int64(lp.now()))
+	lp.logger.Warn("this host or process was held up: others may have taken it out of rotation",
+		"took", took.String(), "fix", stallFix)
+	lp.publisher.emitStalled(took)
+}
+
+// onWatchEvent sends an event of the watch streams to the core.
+func (lp *coreLoop) onWatchEvent(e watch.Event) {
+	id := core.ID(e.Peer)
+	switch e.Kind {
+	case watch.Up:
+		lp.step(core.Up{Peer: id, Out: e.Out})
+	case watch.Heard:
+		lp.step(core.Heard{Peer: id})
+	case watch.Broke:
+		lp.step(core.Broke{Peer: id})
+	case watch.Refused:
+		lp.step(core.Dialled{Peer: id, Result: core.Refused})
+	case watch.Failed:
+		lp.step(core.Dialled{Peer: id, Result: core.TimedOut})
+	case watch.Answered:
+		lp.step(core.Dialled{Peer: id, Result: core.Answered})
+	case watch.Left:
+		lp.step(core.SaidLeave{Peer: id})
+	}
+}

@@ -1,0 +1,117 @@
+package cluster
+
+import (
+	"time"
+
+	"github.com/peerhq/peer/cluster/internal/core"
+	"github.com/peerhq/peer/cluster/internal/watch"
+)
+
+// tickSchedule schedules the owner's ticks. Waking an idle process costs more than the tick
+// itself. So while nothing happens the owner ticks only with each heartbeat, and once
+// more when its echoes must have arrived. After the first sign of anything else it ticks
+// every core.TickEvery again, so that silence is noticed as early as ever.
+type tickSchedule struct {
+	nextBeat     time.Duration // when the next heartbeat is due
+	nextTick     time.Duration // when the next tick is due
+	lastActivity time.Duration // when something last happened
+}
+
+const (
+	// idleAfter is how long nothing must have happened before the owner ticks less:
+	// longer than the core repeats any message.
+	idleAfter = 10 * time.Second
+	// idleBeatInterval is the interval of heartbeats while nothing happens. With beatSlack it is
+	// a second, after which a silent partner is redialled.
+	idleBeatInterval = 900 * time.Millisecond
+	// clockSlack is how far the wall clock may be adjusted within an interval without
+	// causing a second heartbeat.
+	clockSlack = 10 * time.Millisecond
+	// beatSlack is how late a heartbeat or its echo may be before that counts as a sign
+	// of trouble.
+	beatSlack = 100 * time.Millisecond
+)
+
+func newTickSchedule(now time.Duration) tickSchedule {
+	return tickSchedule{nextBeat: now + core.TickEvery, nextTick: now + core.TickEvery, lastActivity: now}
+}
+
+// idle reports whether nothing has happened for calmAfter.
+func (s *tickSchedule) idle(now time.Duration) bool { return now-s.lastActivity >= idleAfter }
+
+// beatDue reports whether a heartbeat is due at now, and schedules the next one. All hosts
+// send at the same time, as far as their clocks agree. So a process that is awake to send
+// also receives the heartbeats of its partners, and is not woken by each. Heartbeats that
+// were missed while the process did not run are not repeated.
+func (s *tickSchedule) beatDue(now time.Duration, clock time.Time) bool {
+	if now < s.nextBeat {
+		return false
+	}
+	every := core.BeatEvery
+	if s.idle(now) {
+		every = idleBeatInterval
+	}
+	wait := every - time.Duration(clock.UnixNano())%every
+	if wait < clockSlack {
+		wait += every
+	}
+	s.nextBeat = now + wait
+	return true
+}
+
+// checkLinks looks for late heartbeats and echoes, which end the calm.
+func (s *tickSchedule) checkLinks(now time.Duration, links []core.Link) {
+	for _, l := range links {
+		if now-l.Heard > idleBeatInterval+beatSlack || l.Pending > beatSlack {
+			s.lastActivity = now
+			return
+		}
+	}
+}
+
+// scheduleNext schedules the tick after the one at now, and returns the time until then.
+func (s *tickSchedule) scheduleNext(now time.Duration) time.Duration {
+	s.nextTick = min(now+core.TickEvery, s.nextBeat)
+	if s.idle(now) && s.nextBeat-now < idleBeatInterval-core.TickEvery/2 { // the echoes have been checked
+		s.nextTick = s.nextBeat
+	}
+	return s.nextTick - now
+}
+
+// reschedule returns the time until the next tick if that had to be moved forward because
+// something has happened, otherwise 0.
+func (s *tickSchedule) reschedule(now time.Duration) time.Duration {
+	if s.idle(now) || s.nextTick <= now+core.TickEvery {
+		return 0
+	}
+	s.nextTick = now + core.TickEvery
+	return core.TickEvery
+}
+
+// hasActivity reports whether out has anything that a cluster without changes does not cause.
+// Looking for lost members is no change: it goes on for as long as they are remembered.
+func hasActivity(out *core.Output) bool {
+	return len(out.Changes)+len(out.Sends)+len(out.Dials)+len(out.Closes) > 0 || out.Stalled > 0
+}
+
+// readLinks returns the state of the watch streams, on the core's clock.
+func (lp *coreLoop) readLinks() []core.Link {
+	lp.watchLinks = lp.session.Load().watch.Links(lp.watchLinks[:0])
+	lp.coreLinks = lp.coreLinks[:0]
+	for _, l := range lp.watchLinks {
+		lp.coreLinks = append(lp.coreLinks, lp.convertLink(l))
+	}
+	return lp.coreLinks
+}
+
+// convertLink converts l to the core's clock, and records its heartbeat.
+func (lp *coreLoop) convertLink(l watch.Link) core.Link {
+	heard := time.Duration(0)
+	if !l.Heard.IsZero() {
+		heard = l.Heard.Sub(lp.started)
+		if p := lp.publisher.pulses[core.ID(l.Peer)]; p != nil {
+			p.touch(heard)
+		}
+	}
+	return core.Link{Peer: core.ID(l.Peer), Heard: heard, Pending: l.Pending, Out: l.Out}
+}
