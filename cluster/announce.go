@@ -6,7 +6,8 @@ import (
 	"github.com/peerhq/peer/cluster/internal/userevent"
 )
 
-// announcer changes the record of this peer. Only the owner of the core uses its fields.
+// announcer updates the local member's record: its tags, services, drain state and user events.
+// Only the core loop's goroutine uses its fields.
 type announcer struct {
 	*env
 	loop      *coreLoop
@@ -37,8 +38,8 @@ func (c *Cluster) SetDraining(draining bool, reason string) error {
 	})
 }
 
-// announce changes this peer's own record and sends it to everybody. It returns when the
-// own View shows the change.
+// announce applies change to the local record and broadcasts the result. It returns once the
+// local View shows the change.
 func (an *announcer) announce(change func(*record)) (err error) {
 	if !an.loop.exec(func(*core.Core) { err = an.updateRecord(change) }) {
 		return ErrClosed
@@ -46,7 +47,7 @@ func (an *announcer) announce(change func(*record)) (err error) {
 	return err
 }
 
-// updateRecord is announce for the goroutine that owns the core.
+// updateRecord does the work of announce. It must run on the core loop's goroutine.
 func (an *announcer) updateRecord(change func(*record)) error {
 	info, _ := an.loop.core.Shown(an.loop.core.Self())
 	r, _ := info.Data.(record)
@@ -58,7 +59,8 @@ func (an *announcer) updateRecord(change func(*record)) error {
 	}
 	body, err := encodeRecord(r)
 	if err != nil && len(r.Calls) <= callsBefore {
-		r.Calls = nil // all who were here have them
+		// Make room by dropping earlier user events; current members already have them.
+		r.Calls = nil
 		body, err = encodeRecord(r)
 	}
 	if err != nil {
@@ -69,7 +71,8 @@ func (an *announcer) updateRecord(change func(*record)) error {
 	return nil
 }
 
-// newRecordServer returns the server for the records in the core of o.
+// newRecordServer returns a server that answers other members' requests for the records in lp's
+// core.
 func newRecordServer(lp *coreLoop) *records.Server {
 	return records.NewServer(records.Config{
 		Read:  func(f func(records.Table)) { lp.exec(func(k *core.Core) { f(k) }) },

@@ -12,29 +12,31 @@ import (
 	"github.com/peerhq/peer/cluster/internal/userevent"
 )
 
-// ErrCalls is returned when this peer has made too many calls within a minute.
+// ErrCalls is returned when this peer has sent too many user events within a minute.
 var ErrCalls = fmt.Errorf("%d events were sent within the last minute, and more are not kept", userevent.MaxKept)
 
-// Call is a user event for all members, or for those that have all of Tags.
+// Call is a user event: a short message to all members, or to the members that have all of Tags.
 type Call struct {
-	Number  uint64            `json:"n"` // counts the calls of the sending instance
+	Number  uint64            `json:"n"` // sequence number, per sending instance
 	Name    string            `json:"name"`
 	Payload string            `json:"payload,omitempty"` // at most 512 bytes of text
 	Tags    map[string]string `json:"tags,omitempty"`
 
-	// Ticket is not 0 if the sender waits for answers, which name it. It waits for WaitMS
-	// milliseconds. Members without Member.Answers get the call, and ignore both.
+	// Ticket is nonzero if the sender waits for answers; each answer quotes the ticket. The
+	// sender waits for WaitMS milliseconds. Members without Member.Answers receive the call but
+	// ignore both fields.
 	Ticket uint64 `json:"ticket,omitempty"`
 	WaitMS int64  `json:"wait,omitempty"`
 
-	// From is 0, unless the sender has become a new instance since, as with a new address. It
-	// repeats its calls then, with the same Number and the first instance as From.
+	// From is the instance that first sent the call. It is 0 unless the sender has since become a
+	// new instance, for example after an address change. The new instance repeats the calls with
+	// the same Number.
 	From Instance `json:"from,omitempty"`
-	// Sent is when it was sent, in milliseconds after the start of the sending instance; 0
-	// if it has an earlier version.
+	// Sent is the time of sending, in milliseconds since the start of the sending instance. It is
+	// 0 if the sender runs an older release.
 	Sent int64 `json:"sent,omitempty"`
-	// Age is how long before the Event it was sent, at least. It may be 2 s more, and is 0 if
-	// unknown.
+	// Age is the minimum time between sending the call and delivering its Event. The true age may
+	// be up to 2 s more. Age is 0 if unknown.
 	Age time.Duration `json:"-"`
 }
 
@@ -46,11 +48,11 @@ func (c *Call) validate() error {
 	return errors.Join(append(errs, userevent.ValidatePayload(c.Payload), validateTags(c.Tags))...)
 }
 
-// Call sends a user event to all members with the given tags, including this one, and
-// returns its number. Each of them that is in touch with this peer within the next minute gets
-// an Event of type Called at least once, also one that starts in that time. New tags or
-// services that need its room end that minute early. Call fails with ErrCalls after 32 calls
-// in a minute, and if name, payload or tags are invalid.
+// Call sends a user event to all members with the given tags, including this one, and returns its
+// number. The event stays in this peer's record for a minute. Each matching member that is in
+// contact with this peer during that minute, even one that starts then, gets an Event of type
+// Called at least once. The event is dropped early if new tags or services need its space. Call
+// fails with ErrCalls after 32 calls in a minute, and fails if name, payload or tags are invalid.
 func (c *Cluster) Call(name, payload string, tags map[string]string) (number uint64, err error) {
 	return c.Ask(Call{Name: name, Payload: payload, Tags: tags})
 }
@@ -70,7 +72,7 @@ func (c *Cluster) Ask(call Call) (number uint64, err error) {
 	return call.Number, err
 }
 
-// expireCalls removes this peer's calls from its record after a minute.
+// expireCalls removes user events older than a minute from the local record.
 func (an *announcer) expireCalls(now time.Duration) {
 	if !an.calls.Expire(now) {
 		return
@@ -85,13 +87,13 @@ func (an *announcer) expireCalls(now time.Duration) {
 	})
 }
 
-// setCallOrigin names this instance in its calls, before another one takes them over. Always doing
-// so would halve the number of calls that fit into a broadcast.
+// setCallOrigin sets From on the pending calls, before a new instance takes over the record.
+// Setting it on every call would halve the number of calls that fit into a broadcast.
 func (an *announcer) setCallOrigin(self Instance) {
 	if !an.calls.Kept() {
 		return
 	}
-	_ = an.updateRecord(func(r *record) { // it drops calls that do not fit
+	_ = an.updateRecord(func(r *record) { // updateRecord drops calls that do not fit
 		r.Calls = slices.Clone(r.Calls)
 		for i := range r.Calls {
 			r.Calls[i].From = cmp.Or(r.Calls[i].From, self)
@@ -99,8 +101,8 @@ func (an *announcer) setCallOrigin(self Instance) {
 	})
 }
 
-// emitCalls emits an event for each new call in m's record. Before this peer has joined
-// it ignores records of members that are failed or left: they may be a day old.
+// emitCalls emits an event for each new call in m's record. Until this peer has joined, it
+// ignores the records of failed or left members, which may be a day old.
 func (pb *publisher) emitCalls(m Member, r record) {
 	if len(r.Calls) == 0 {
 		return
@@ -112,7 +114,8 @@ func (pb *publisher) emitCalls(m Member, r record) {
 			continue
 		}
 		call.Age = userevent.Age(call.Sent, pb.now()-pb.core.Began(core.ID(m.Instance)))
-		if (m.State == Alive || m.State == Suspect || pb.joined.Load()) && userevent.Addresses(call.Tags, ownTags) {
+		current := m.State == Alive || m.State == Suspect || pb.joined.Load()
+		if current && userevent.Addresses(call.Tags, ownTags) {
 			pb.emit(Event{Type: Called, Member: m, Before: m, Call: call})
 		}
 	}

@@ -12,37 +12,37 @@ import (
 	"github.com/peerhq/peer/cluster/internal/text"
 )
 
-// Candidate is a process on the host of a member that takes part in an election. The cluster
-// only carries it.
+// Candidate is a process on a member's host that campaigns in a leader election. This package
+// only gossips candidates; it does not run elections.
 type Candidate struct {
 	Election string `json:"election"`
 	ID       string `json:"id"`
-	Shards   int    `json:"shards,omitempty"`   // 0: a plain election, with the one shard 0
-	Service  string `json:"service,omitempty"`  // what it announces for the shards that it owns
-	Port     uint16 `json:"port,omitempty"`     // of Service for shard 0
-	Draining bool   `json:"draining,omitempty"` // Service is drained on its host, or State says that it is not eligible
-	Owned    Claims `json:"owned,omitempty"`
+	Shards   int    `json:"shards,omitempty"`   // number of shards; 0 means a plain election, with only shard 0
+	Service  string `json:"service,omitempty"`  // service announced for each shard that the candidate owns
+	Port     uint16 `json:"port,omitempty"`     // port of Service for shard 0
+	Draining bool   `json:"draining,omitempty"` // Service is drained on its host, or State.Ineligible is set
+	Owned    Claims `json:"owned,omitempty"`    // shards whose locks the candidate holds
 
 	State *CandidateState `json:"state,omitempty"` // nil if it announces none; members of v0.3.0 ignore it
 }
 
-// CandidateState is what a candidate says of itself.
+// CandidateState is the status that a candidate reports about itself.
 type CandidateState struct {
 	Drained    bool   `json:"drained,omitempty"`    // its service is drained on its host
-	Ineligible string `json:"ineligible,omitempty"` // a word; empty if it is eligible
-	Reason     string `json:"reason,omitempty"`     // for people; left out of a record that is full
-	Failing    []byte `json:"failing,omitempty"`    // bit i%8 of byte i/8 says that shard i keeps failing
-	Trial      *int   `json:"trial,omitempty"`      // the shard on which it wants to prove itself
-	Slot       uint64 `json:"slot,omitempty"`       // the fence of the slot under which it works, if the lock has several
+	Ineligible string `json:"ineligible,omitempty"` // short code that says why; empty if eligible
+	Reason     string `json:"reason,omitempty"`     // human-readable; omitted if the record is full
+	Failing    []byte `json:"failing,omitempty"`    // bitmap of shards that keep failing: shard i is bit i%8 of byte i/8
+	Trial      *int   `json:"trial,omitempty"`      // shard that it asks to run on trial, to show that it has recovered
+	Slot       uint64 `json:"slot,omitempty"`       // fencing token of its slot, if the lock has several slots
 }
 
-// The most bytes of the texts in a CandidateState.
+// Maximum lengths of CandidateState.Ineligible and CandidateState.Reason, in bytes.
 const (
 	MaxIneligible      = 24
 	MaxCandidateReason = 160
 )
 
-// validate returns the first error in the state of a candidate for so many shards.
+// validate returns the first error in s, given the number of shards in the election.
 func (s *CandidateState) validate(shards int) error {
 	switch {
 	case len(s.Ineligible) > MaxIneligible || strings.Trim(s.Ineligible, "abcdefghijklmnopqrstuvwxyz_") != "":
@@ -97,15 +97,16 @@ func withoutReasons(candidates []Candidate) []Candidate {
 // Claim says that a candidate holds the lock of a shard.
 type Claim struct {
 	Shard int
-	Fence uint64
+	Fence uint64 // fencing token of the lock
 }
 
-// MaxFence is the highest fence of a Claim: Redis's time in microseconds until the year 2255.
+// MaxFence is the highest fencing token of a Claim. Tokens are Redis's time in microseconds, so
+// this lasts until the year 2255.
 const MaxFence = 1<<53 - 1
 
-// Claims are sorted by shard. Their text is base64 of two varints for each: the differences
-// to the shard and to the fence before. 1,024 take at most 12 KiB, and about 5 KiB if they
-// were acquired within a second.
+// Claims is a list of claims, sorted by shard. Its text form is base64 of two varints per claim:
+// the shard and the fence, each as a delta from the previous claim. 1,024 claims take at most 12
+// KiB, and about 5 KiB if they were acquired within a second.
 type Claims []Claim
 
 // MarshalText implements [encoding.TextMarshaler].
@@ -130,12 +131,13 @@ func (cs *Claims) UnmarshalText(encoded []byte) error {
 			return errors.New("malformed claims")
 		}
 		last = Claim{last.Shard + int(shard), last.Fence + uint64(fence)}
-		*cs, b = append(*cs, last), b[n+m:]
+		*cs = append(*cs, last)
+		b = b[n+m:]
 	}
 	return err
 }
 
-// Validate returns the first mistake in c.
+// Validate returns the first error in c.
 func (c Candidate) Validate() error {
 	if err := validateText(c.Election, maxText); err != nil {
 		return fmt.Errorf("the name %q of the election %w", text.Safe(c.Election), err)

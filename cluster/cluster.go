@@ -30,11 +30,11 @@ var (
 // Cluster is the running membership of this peer, made by Start. All methods are safe for
 // concurrent use.
 //
-// Its goroutines: the owner of the core, one each for events, datagrams, seeds, the data
-// directory and the host's address, one for each table exchange and each record that is
-// sent, and those of the port, the keyring, the watch streams and the log. Close ends
-// them and waits. memberlist's own probes may outlive it by seconds; they no longer have
-// an effect.
+// A Cluster runs these goroutines: the core loop; one each to dispatch events, send datagrams,
+// retry seeds, save to the data directory and watch the host's address; one per table exchange
+// and per record being sent; and the goroutines of the port, the keyring, the watch streams and
+// the log queue. Close stops them and waits. memberlist's own probes may outlive Close by
+// seconds, but have no effect.
 type Cluster struct {
 	*env
 	loop      *coreLoop
@@ -51,7 +51,7 @@ type Cluster struct {
 	nodes      nodeSet
 }
 
-// newCluster connects the parts of a cluster in which nothing runs yet.
+// newCluster wires up the components of a Cluster. It starts no goroutine.
 func newCluster(cfg Config, seeds []address.Seed) *Cluster {
 	e := &env{cfg: cfg, logger: cfg.Logger, started: time.Now(), closing: make(chan struct{}), leaving: make(chan struct{})}
 	lp := &coreLoop{env: e, tasks: make(chan task, inputQueueSize), done: make(chan struct{})}
@@ -91,9 +91,9 @@ func newCluster(cfg Config, seeds []address.Seed) *Cluster {
 	return c
 }
 
-// Start makes this host a member: it binds the gossip port and runs until Close. If it
-// fails, for a mistake in cfg or a port that cannot be bound, nothing is left running. A
-// seed that does not answer is no failure: the peer runs alone and keeps trying.
+// Start makes this host a member: it binds the gossip port and runs until Close. If it fails,
+// because cfg is invalid or the port cannot be bound, nothing is left running. An unreachable
+// seed is not an error: the peer runs alone and keeps retrying.
 func Start(cfg Config) (*Cluster, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -117,7 +117,8 @@ func Start(cfg Config) (*Cluster, error) {
 		return nil, err
 	}
 	c := newCluster(cfg, seeds)
-	c.saver.dir, c.publisher.index = dir, uint64(inst.Started().UnixMilli())
+	c.saver.dir = dir
+	c.publisher.index = uint64(inst.Started().UnixMilli())
 	c.logQueue = newLogQueue()
 	c.logger = c.logQueue.logger(cfg.Logger)
 	c.warn("data_dir", warning, fix)
@@ -128,7 +129,8 @@ func Start(cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
-// open binds the port, creates the core and starts the goroutines.
+// open binds the port, creates the core and starts the goroutines. body is the encoded local
+// record.
 func (c *Cluster) open(inst Instance, remembered datadir.Contents, body []byte) error {
 	bind, err := address.ParseBind(c.cfg.Bind)
 	if err != nil {
@@ -187,7 +189,8 @@ func (c *Cluster) open(inst Instance, remembered datadir.Contents, body []byte) 
 	return nil
 }
 
-// mayBeAlive reports whether a watch stream from this instance may be kept.
+// mayBeAlive reports whether the instance id is known and alive or suspect. A watch stream is
+// kept only for such an instance.
 func (lp *coreLoop) mayBeAlive(id uint64) (known bool) {
 	lp.exec(func(k *core.Core) {
 		rec, ok := k.Lookup(core.ID(id))
@@ -224,10 +227,10 @@ func (c *Cluster) Self() Member {
 	return Member{}
 }
 
-// Forget removes a member that is failed or left from this peer and all others. If it is
-// still alive it returns by itself. It fails with ErrUnknown, ErrLiving or ErrClosed.
+// Forget removes a failed or left member from this peer and all others. A member that is in fact
+// still alive rejoins by itself. Forget fails with ErrUnknown, ErrLiving or ErrClosed.
 func (c *Cluster) Forget(name string) (err error) {
-	if !c.loop.exec(func(k *core.Core) {
+	ran := c.loop.exec(func(k *core.Core) {
 		switch known, gone := k.Departed(name); {
 		case !known:
 			err = ErrUnknown
@@ -237,15 +240,16 @@ func (c *Cluster) Forget(name string) (err error) {
 			c.loop.apply(k.Step(c.now(), core.Forget{Name: name}))
 			c.publisher.publishNow()
 		}
-	}) {
+	})
+	if !ran {
 		return ErrClosed
 	}
 	return err
 }
 
-// Close ends everything at once. Others see this peer fail, unless Leave was called
-// before. It may be called more than once, but not from OnEvent. If the disk hangs, it waits 2 s
-// for DataDir, and without a limit for a write of KeyFile.
+// Close stops the peer immediately. Other members see it as failed unless Leave was called first.
+// Close may be called more than once, but not from OnEvent. If the disk hangs, it waits 2 s for a
+// write to DataDir, and without limit for a write of KeyFile.
 func (c *Cluster) Close() error {
 	if last, ok := c.saver.snapshot(); ok {
 		c.saver.final.CompareAndSwap(nil, &last)

@@ -15,12 +15,12 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// delegate receives memberlist's callbacks. The event methods run with memberlist's table
-// locked, and the packet methods in its receive path. They copy what they need, wait only
-// for the owner's queue, and never call memberlist.
+// delegate receives memberlist's callbacks. The event methods run with memberlist's table locked,
+// and the packet methods in its receive path. So they copy their arguments, block only on the
+// core loop's queue, and never call memberlist.
 type delegate struct {
 	c       *Cluster
-	session Instance // whose memberlist calls
+	session Instance // the session whose memberlist makes the calls
 }
 
 var (
@@ -40,7 +40,7 @@ var (
 // maxNodes bounds memberlist's own table, because announcements may be forged.
 const maxNodes = 16_384
 
-// nodeSet is the set of instances in memberlist's table that it does not hold dead.
+// nodeSet mirrors the instances in memberlist's table that memberlist does not consider dead.
 type nodeSet struct {
 	mu        sync.Mutex
 	instances map[Instance]struct{}
@@ -79,9 +79,9 @@ func (n *nodeSet) hasRoomFor(i Instance) bool {
 	return known || len(n.instances) < maxNodes
 }
 
-// NotifyAlive refuses nodes whose name, metadata, address or versions are wrong.
-// memberlist would accept them, and a single announcement without versions would spoil
-// its table for ever; it drops those only if there is an AliveDelegate.
+// NotifyAlive rejects nodes with an invalid name, metadata, address or protocol versions.
+// memberlist would accept them. A single announcement without versions would corrupt its table
+// permanently, and it drops such announcements only if an AliveDelegate is set.
 func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	c := d.c
 	name, inst, err := parseNodeName(n.Name)
@@ -112,9 +112,9 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	return nil
 }
 
-// NotifyMerge fails an exchange of tables with a cluster whose members all speak
-// incompatible versions. Otherwise a seed of that cluster would count as answered. That it
-// has heard of this peer proves nothing.
+// NotifyMerge fails a push/pull with a cluster whose members all speak incompatible wire
+// versions. Otherwise a seed of that cluster would count as joined. An entry for this peer in the
+// remote table does not count as a compatible member.
 func (d delegate) NotifyMerge(all []*memberlist.Node) error {
 	var incompatible error
 	for _, n := range all {
@@ -127,8 +127,8 @@ func (d delegate) NotifyMerge(all []*memberlist.Node) error {
 	return incompatible
 }
 
-// compatible reports whether n's protocol versions allow those of all others. As long as
-// one member's do not, memberlist refuses every exchange in the whole cluster.
+// compatible reports whether n's memberlist protocol versions are compatible with ours. While the
+// table has one incompatible member, memberlist refuses every push/pull in the whole cluster.
 func compatible(n *memberlist.Node) bool {
 	const ours = memberlist.ProtocolVersion2Compatible
 	return n.PMin <= ours && ours <= n.PMax && n.PMin <= n.PCur && n.PCur <= memberlist.ProtocolVersionMax &&
@@ -153,10 +153,12 @@ func (d delegate) NotifyUpdate(n *memberlist.Node) { d.reportSwim(n, false) }
 // NotifyLeave is called with memberlist's table locked, for nodes that died or left.
 func (d delegate) NotifyLeave(n *memberlist.Node) { d.reportSwim(n, true) }
 
-// reportSwim sends memberlist's opinion of n to the core.
+// reportSwim tells the core whether memberlist's SWIM failure detector considers n dead.
 func (d delegate) reportSwim(n *memberlist.Node, dead bool) {
 	if d.session != d.c.instance() {
-		return // its timers still fire after Shutdown, and nothing would revoke their verdicts
+		// The timers of an old session's memberlist still fire after Shutdown, and nothing would
+		// revoke their verdicts.
+		return
 	}
 	_, inst, err := parseNodeName(n.Name)
 	if err != nil {
@@ -186,7 +188,7 @@ func (d delegate) GetBroadcasts(overhead, limit int) [][]byte {
 	return d.c.broadcasts.GetBroadcasts(overhead, limit)
 }
 
-// LocalState returns this peer's half of a push/pull.
+// LocalState returns the state that this peer sends in a push/pull.
 func (d delegate) LocalState(bool) []byte { return d.c.receiver.localState() }
 
 // MergeRemoteState is called after memberlist has merged the node list.
@@ -195,7 +197,8 @@ func (d delegate) MergeRemoteState(buf []byte, _ bool) { d.c.receiver.mergeState
 // AckPayload is called in the receive path to answer a ping.
 func (d delegate) AckPayload() []byte { return d.c.publisher.ack.Load().Append(nil, d.c.now()) }
 
-// NotifyPingComplete is called by the prober for every ack that arrived by UDP.
+// NotifyPingComplete is called for every ack that arrives over UDP. It records the round-trip
+// time and the heartbeats and loads in the payload.
 func (d delegate) NotifyPingComplete(n *memberlist.Node, rtt time.Duration, payload []byte) {
 	_, inst, err := parseNodeName(n.Name)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/userevent"
 )
 
-// Tell sends body, at most 1,024 bytes, to one member, which passes it to its
+// Tell sends body, at most 1,024 bytes, directly to one member, which passes it to its
 // Config.OnTold. It is sent as a datagram and may be lost.
 func (c *Cluster) Tell(m Member, body []byte) error {
 	if len(body) > userevent.MaxDatagram {
@@ -17,8 +17,8 @@ func (c *Cluster) Tell(m Member, body []byte) error {
 	return nil
 }
 
-// Stream is like Tell for up to 65,568 bytes, on a connection of its own. It returns when they
-// are written, which does not prove that m has taken them. m must have Member.Answers.
+// Stream is like Tell, but sends up to 65,568 bytes over a new TCP connection. It returns once
+// the bytes are written, which does not prove that m has received them. m.Answers must be true.
 func (c *Cluster) Stream(m Member, body []byte) error {
 	switch {
 	case len(body) > userevent.MaxStreamed:
@@ -33,7 +33,7 @@ func (c *Cluster) directFrame(m Member, body []byte) []byte {
 	return userevent.Answer{From: core.ID(c.instance()), To: core.ID(m.Instance), Body: body}.Frame()
 }
 
-// handleDirectMessage handles a message of another member's Tell or Stream.
+// handleDirectMessage passes a message from another member's Tell or Stream to Config.OnTold.
 func (rc *receiver) handleDirectMessage(b []byte) error {
 	a, err := userevent.ParseAnswer(b)
 	if err == nil && rc.cfg.OnTold != nil && Instance(a.To) == rc.instance() {

@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/port"
 )
 
-// env is what all parts of a Cluster share. It is safe for concurrent use.
+// env holds the state that all components of a Cluster share. It is safe for concurrent use.
 type env struct {
 	cfg      Config
 	logger   hclog.Logger
@@ -24,19 +24,19 @@ type env struct {
 	session  atomic.Pointer[session]
 	view     atomic.Pointer[View]
 	loads    loadTable
-	dropped  atomic.Uint64 // messages for which a queue had no room
+	dropped  atomic.Uint64 // counts messages dropped because a queue was full
 
 	closing chan struct{} // closed by Close
 	leaving chan struct{} // closed by Leave
 	wg      sync.WaitGroup
 
-	mu       sync.Mutex
+	mu       sync.Mutex // guards the fields below
 	warnings []Warning
 	closed   bool
 	left     bool
 }
 
-// warn replaces the warning with this code, and logs a new one. An empty text removes it.
+// warn sets the warning with this code, and logs it if it is new. An empty text clears it.
 func (e *env) warn(code, text, fix string) {
 	w := Warning{Code: code, Text: text, Fix: fix}
 	e.mu.Lock()
@@ -80,16 +80,18 @@ func (e *env) othersAlive() (n int) {
 	return n
 }
 
+// isSelf reports whether addr is known to be this peer's own gossip address.
 func (e *env) isSelf(addr netip.AddrPort) bool {
 	if addr == e.advertised() {
 		return true
 	}
 	bound := e.port.Addr()
-	return addr.Port() == bound.Port() && (addr.Addr() == bound.Addr().Unmap() ||
-		bound.Addr().IsUnspecified() && addr.Addr().IsLoopback())
+	viaWildcard := bound.Addr().IsUnspecified() && addr.Addr().IsLoopback()
+	sameHost := addr.Addr() == bound.Addr().Unmap() || viaWildcard
+	return sameHost && addr.Port() == bound.Port()
 }
 
-// now returns the time on the core's clock, since Start.
+// now returns the time since Start, which is the clock that the core uses.
 func (e *env) now() time.Duration { return time.Since(e.started) }
 
 func (e *env) advertised() netip.AddrPort { return e.session.Load().addr }

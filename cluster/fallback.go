@@ -10,52 +10,65 @@ import (
 )
 
 const (
-	// fallbackQueueSize bounds the messages that wait for one address. Each takes a connection.
+	// fallbackQueueSize bounds the messages queued for one address. Each needs its own
+	// connection.
 	fallbackQueueSize = 64
-	// fallbackBeatInterval is how often the heartbeats and loads that an ack would carry are sent over
-	// TCP instead: as often as memberlist pings.
+	// fallbackBeatInterval is how often the heartbeats and loads that an ack would carry are sent
+	// over TCP instead. It equals memberlist's probe interval.
 	fallbackBeatInterval = 2 * time.Second
-	// requestTCPAfter is how long UDP must be blocked before a member asks all others for TCP. Lost
-	// packets look the same for a moment.
+	// requestTCPAfter is how long UDP must be blocked before a member asks all others to use TCP.
+	// Over a shorter time, packet loss looks the same.
 	requestTCPAfter = 3 * time.Second
-	// overloadWindow is how long after this process ran late missing datagrams prove nothing. Hosts that
-	// are short of CPU time read them late, and a connection for each message would cost more.
+	// overloadWindow is how long missing datagrams are ignored after this process ran late. A
+	// host that is short of CPU reads datagrams late, and a connection per message would add to
+	// its load.
 	overloadWindow = 10 * time.Second
 )
 
-// tcpFallback sends over TCP what cannot be sent as a datagram. The heartbeats tell where that is
-// so: at single partners, or, if it is so at most of them, everywhere. Then the record of
-// this member says so too, because members that are no partners cannot tell.
+// tcpFallback tracks the members that UDP does not reach, and queues messages for them to be sent
+// over TCP. Heartbeats show whether UDP reaches each partner (a neighbour that this peer
+// watches). If it fails for most partners, UDP is assumed to be blocked everywhere. The local
+// record then requests TCP, because members that are not partners cannot detect the block.
 type tcpFallback struct {
 	mu           sync.Mutex
-	allBlocked   bool
-	blocked      []netip.AddrPort            // partners
-	tcpRequested map[netip.AddrPort]bool     // members whose records ask for TCP
+	allBlocked   bool                        // UDP is assumed to be blocked to every member
+	blocked      []netip.AddrPort            // partners that UDP does not reach
+	tcpRequested map[netip.AddrPort]bool     // members whose records request TCP
 	queues       map[netip.AddrPort][][]byte // an entry exists while a goroutine sends to its address
 }
 
-// update updates the routes from the watch streams, and returns the partners at which UDP is
-// blocked, and those of them at which that is new. A busy peer finds no new ones.
+// update recomputes the blocked partners from the state of the watch streams. It returns all
+// partners that UDP does not reach, and the ones that are newly blocked. While this peer is
+// overloaded, it marks no further partner as blocked. find looks up a partner's address.
 func (f *tcpFallback) update(links []watch.Link, overloaded bool, find func(peer uint64) (destination, bool)) (blocked, newlyBlocked []destination) {
 	dialled := 0
 	for _, l := range links {
 		if l.Out {
 			dialled++
 		}
-		if l.NoUDP {
-			if d, ok := find(l.Peer); ok && (!overloaded || f.needed(d.addr)) {
-				blocked = append(blocked, d)
-			}
+		if !l.NoUDP {
+			continue
+		}
+		d, ok := find(l.Peer)
+		if !ok {
+			continue
+		}
+		if !overloaded || f.needed(d.addr) {
+			blocked = append(blocked, d)
 		}
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	// New streams need some heartbeats to tell, and the partners change when it matters most.
-	f.allBlocked = 2*len(blocked) > dialled || f.allBlocked && !slices.ContainsFunc(links, func(l watch.Link) bool { return l.UDP })
+	// Stay in fallback until some link has working UDP: a new stream needs several heartbeats to
+	// detect a block, and partners change during failures, when delivery matters most.
+	mostBlocked := 2*len(blocked) > dialled
+	stillBlocked := f.allBlocked && !slices.ContainsFunc(links, func(l watch.Link) bool { return l.UDP })
+	f.allBlocked = mostBlocked || stillBlocked
 	previous := f.blocked
 	f.blocked = nil
 	for _, d := range blocked {
-		if f.blocked = append(f.blocked, d.addr); !slices.Contains(previous, d.addr) {
+		f.blocked = append(f.blocked, d.addr)
+		if !slices.Contains(previous, d.addr) {
 			newlyBlocked = append(newlyBlocked, d)
 		}
 	}
@@ -69,27 +82,28 @@ func (f *tcpFallback) blockedEverywhere() bool {
 	return f.allBlocked
 }
 
-// needed reports whether datagrams may not reach addr.
+// needed reports whether messages to addr must be sent over TCP.
 func (f *tcpFallback) needed(addr netip.AddrPort) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.allBlocked || f.tcpRequested[addr] || slices.Contains(f.blocked, addr)
 }
 
-// setTCPRequested records whether the member at addr asks for TCP.
+// setTCPRequested records whether the member at addr requests TCP.
 func (f *tcpFallback) setTCPRequested(addr netip.AddrPort, tcp bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.tcpRequested == nil {
 		f.tcpRequested = map[netip.AddrPort]bool{}
 	}
-	if delete(f.tcpRequested, addr); tcp {
+	delete(f.tcpRequested, addr)
+	if tcp {
 		f.tcpRequested[addr] = true
 	}
 }
 
-// enqueue queues frame for addr. ok is false if the queue is full. If start is true, the caller must
-// call next until that returns nil.
+// enqueue queues frame for addr. ok is false if the queue is full. If start is true, no goroutine
+// drains the queue yet, and the caller must call dequeue until it returns nil.
 func (f *tcpFallback) enqueue(addr netip.AddrPort, frame []byte) (start, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -104,8 +118,8 @@ func (f *tcpFallback) enqueue(addr netip.AddrPort, frame []byte) (start, ok bool
 	return !running, true
 }
 
-// dequeue returns the next frame for addr, nil if there is none. After a failure those that wait
-// are lost, as datagrams to a dead host are.
+// dequeue returns the next frame for addr, or nil if there is none. If the previous send failed,
+// it discards the queued frames, just as datagrams to a dead host are lost.
 func (f *tcpFallback) dequeue(addr netip.AddrPort, failed bool) []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -118,7 +132,7 @@ func (f *tcpFallback) dequeue(addr netip.AddrPort, failed bool) []byte {
 	return q[0]
 }
 
-// sending reports whether a message is on its way.
+// sending reports whether any message is queued or being sent.
 func (f *tcpFallback) sending() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// joinHost is the join.Host of a Cluster.
+// joinHost adapts a Cluster to the join.Host interface.
 type joinHost struct{ *sessions }
 
 func (j joinHost) OthersAlive() int                { return j.othersAlive() }
@@ -32,7 +32,8 @@ func (j joinHost) IsMember(addr netip.AddrPort, state core.State) bool {
 	})
 }
 
-// Identify fetches the table at the address of a lost member, and asks the core about it.
+// Identify fetches the member table from the address of a lost member, and checks that the peer
+// answering there belongs to this cluster.
 func (j joinHost) Identify(t core.Contact) error {
 	state, err := j.port.Pull(t.Addr)
 	if err != nil {
@@ -44,13 +45,14 @@ func (j joinHost) Identify(t core.Contact) error {
 	}
 	table, err := core.ParseTable(frame[1:])
 	related := false
-	if j.loop.exec(func(k *core.Core) { related = k.Related(t.Lost, table.Recs) }); !related {
+	j.loop.exec(func(k *core.Core) { related = k.Related(t.Lost, table.Recs) })
+	if !related {
 		return cmp.Or(err, join.ErrUnrelated)
 	}
 	return nil
 }
 
-// Exchange is a push/pull, memberlist's Join.
+// Exchange does a full state sync (memberlist's push/pull) with the peer at addr.
 func (j joinHost) Exchange(addr netip.AddrPort) error {
 	if own := j.advertised(); own.Addr().IsLoopback() && !addr.Addr().IsLoopback() {
 		if j.chooser.Automatic() {
@@ -75,9 +77,9 @@ type JoinOutcome struct {
 	Err  error // nil if another peer answered
 }
 
-// Join exchanges tables with the peers at addrs once, in parallel. The forms of an
-// address are those of Config.Seeds. It may be called until Leave or Close. Addresses
-// that do not answer are not tried again.
+// Join exchanges member tables once with the peers at addrs, in parallel. Addresses have the same
+// forms as Config.Seeds. Join may be called until Leave or Close. Addresses that do not answer
+// are not retried.
 func (c *Cluster) Join(ctx context.Context, addrs []string) []JoinOutcome {
 	out := make([]JoinOutcome, len(addrs))
 	var wg sync.WaitGroup

@@ -63,7 +63,7 @@ func (k keyMembers) At(addr netip.AddrPort) (keys.Member, bool) {
 	return k.newest(func(m Member) bool { return m.Addr == addr })
 }
 
-// newest returns the latest instance among the other members for which fits is true.
+// newest returns the latest instance among the other members that satisfy match.
 func (k keyMembers) newest(match func(Member) bool) (out keys.Member, ok bool) {
 	for _, m := range k.c.View().Members {
 		if !m.Self && match(m) && uint64(m.Instance) > out.Instance {
@@ -90,17 +90,18 @@ func (k keyMembers) Send(ctx context.Context, to keys.Member, frame []byte, key 
 	return k.c.port.Send(ctx, to.Addr, frame, key)
 }
 
-// onStaleKey is called by the port for each message encrypted with a key that is being
-// replaced.
+// onStaleKey is called by the port for each message encrypted with a key that is being replaced.
+// state is the user state if the message is a push/pull.
 func (c *Cluster) onStaleKey(fingerprint string, from netip.AddrPort, state []byte) {
 	c.keys.Stale(fingerprint, from, uint64(stateSender(state)))
 }
 
-// stateSender returns the instance that made this user state of a push/pull, zero if it is
-// malformed. The beginning of the state is enough, because the table comes first.
+// stateSender returns the instance that sent the user state of a push/pull, or zero if state is
+// malformed. A prefix of the state is enough, because the member table comes first.
 func stateSender(state []byte) Instance {
+	const headerSize = 1 + 8 // frame kind and sender
 	_, n := binary.Uvarint(state)
-	if n <= 0 || len(state) < n+9 || state[n] != core.FrameTable {
+	if n <= 0 || len(state) < n+headerSize || state[n] != core.FrameTable {
 		return 0
 	}
 	return Instance(binary.BigEndian.Uint64(state[n+1:]))

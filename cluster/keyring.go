@@ -15,27 +15,27 @@ import (
 type KeyInfo struct {
 	Fingerprint string
 	Primary     bool      // it is used to encrypt; the others only decrypt
-	Until       time.Time // when an old key is removed; zero for others
+	Until       time.Time // when a retired key is removed; zero for other keys
 }
 
 // KeyOutcome is the result of a key command at one member.
 type KeyOutcome struct {
 	Name string
 	Addr netip.AddrPort
-	Keys []string // fingerprints of its keys now, the primary first
+	Keys []string // fingerprints of the member's current keys, the primary first
 	Note string   // set if the command succeeded, but something needs attention
 	Err  error    // nil if the command succeeded
 }
 
 // KeyReport is the result of a key command to the whole cluster.
 type KeyReport struct {
-	Fingerprint string       // of the key that the command was about
-	Members     []KeyOutcome // this peer and all that are alive or suspect, by name
-	// Absent are the names of known members that were not reached because they are
-	// absent. They can return with the old key until Until. If gossip is not encrypted yet,
-	// they are all members that may lack the key.
+	Fingerprint string       // identifies the key that the command was about
+	Members     []KeyOutcome // this peer and all alive or suspect members, sorted by name
+	// Absent lists the known members that were not contacted because they are down. They can
+	// rejoin with the old key until Until. If gossip is not encrypted yet, it lists all members
+	// that may lack the key.
 	Absent []string
-	Until  time.Time // zero if no key became old
+	Until  time.Time // zero if no key was retired
 }
 
 // Err returns the errors of all members as one, nil if all succeeded.
@@ -50,14 +50,14 @@ func (r KeyReport) Err() error {
 }
 
 var (
-	// ErrPlainGossip: gossip is not encrypted, and keys are sent only over encrypted
+	// ErrPlainGossip means that gossip is not encrypted; keys are sent only over encrypted
 	// gossip.
 	ErrPlainGossip = keys.ErrPlain
-	// ErrUnknownKey: no installed key has that fingerprint.
+	// ErrUnknownKey means that no installed key has the given fingerprint.
 	ErrUnknownKey = keys.ErrUnknown
-	// ErrPrimaryKey: the key that is used to encrypt cannot be removed.
+	// ErrPrimaryKey is returned for an attempt to remove the key that encrypts.
 	ErrPrimaryKey = keys.ErrPrimary
-	// ErrSwitching: the cluster is being switched to encryption.
+	// ErrSwitching means that the cluster is still being switched to encryption.
 	ErrSwitching = keys.ErrSwitching
 )
 
@@ -76,7 +76,7 @@ func NewKey(random io.Reader) (string, error) { return keys.Draw(random) }
 // may be shown and logged.
 func Fingerprint(key []byte) string { return keys.Fingerprint(key) }
 
-// Keys returns the keys in force, the primary first.
+// Keys returns the installed keys, the primary first.
 func (c *Cluster) Keys() []KeyInfo {
 	var out []KeyInfo
 	for _, k := range c.keys.Keys() {
@@ -100,9 +100,8 @@ func (c *Cluster) UseKey(ctx context.Context, fingerprint string) (KeyReport, er
 	return keyReport(c.keys.Use(ctx, fingerprint))
 }
 
-// RemoveKey removes the key with this fingerprint from every member. A member that has no
-// other key is excluded. It fails with ErrPlainGossip, ErrSwitching, ErrUnknownKey or
-// ErrPrimaryKey.
+// RemoveKey removes the key with this fingerprint from every member. A member that has no other
+// key is locked out. It fails with ErrPlainGossip, ErrSwitching, ErrUnknownKey or ErrPrimaryKey.
 func (c *Cluster) RemoveKey(ctx context.Context, fingerprint string) (KeyReport, error) {
 	return keyReport(c.keys.Remove(ctx, fingerprint))
 }
@@ -112,7 +111,7 @@ func (c *Cluster) RemoveKey(ctx context.Context, fingerprint string) (KeyReport,
 // used. It may be repeated: that changes nothing at members that succeeded before. It
 // fails with ErrPlainGossip or ErrSwitching. With Config.KeyFile it also fails, and changes
 // nothing, if a member cannot store the key; so does UseKey. If ctx ends, it takes up to 3 s
-// to finish the rotation or to take it back.
+// to finish the rotation or to roll it back.
 func (c *Cluster) Rotate(ctx context.Context, key []byte) (KeyReport, error) {
 	return keyReport(c.keys.Rotate(ctx, key))
 }

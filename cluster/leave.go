@@ -7,25 +7,25 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 )
 
-// leaveTimeout is how long a peer that leaves waits for its messages to members at which UDP is
-// blocked: a TCP handshake on a slow link.
+// leaveTimeout is how long Leave waits for messages that are sent over TCP because UDP is
+// blocked. It allows for a TCP handshake on a slow link.
 const leaveTimeout = 600 * time.Millisecond
 
-// leaveLinger is how long Leave waits for its messages to arrive, because whoever stops an agent
-// stops its services next. Within one site that is many round trips.
+// leaveLinger is how long Leave waits for its messages to arrive, because an operator who stops
+// an agent stops its services next. Within one site that is many round trips.
 const leaveLinger = 50 * time.Millisecond
 
-// leaveFanout is how many members' memberlist a peer tells that it leaves. They gossip it to the
-// others, which only saves those a ping: the core has told everybody.
+// leaveFanout is how many members get a memberlist leave message directly. They gossip it to the
+// rest. That only saves a ping, because the core has already notified every member.
 const leaveFanout = 64
 
-// exchangeWait is how long a peer that leaves waits for exchanges of tables in progress.
+// exchangeWait is how long Leave waits for table exchanges in progress.
 const exchangeWait = 250 * time.Millisecond
 
-// Leave announces to everybody that this peer leaves, so that they show it as left at
-// once. It returns 50 ms after that is sent, or within a second after ctx is done. The peer keeps
-// answering until Close, but cannot join again. Right after a Call it first waits up to half a
-// second, so that the others get the event.
+// Leave announces to all members that this peer is leaving, so that they show it as left at once.
+// It returns 50 ms after the announcement is sent, or within a second after ctx is done. The peer
+// keeps answering until Close, but cannot join again. Right after a Call, Leave first waits up to
+// half a second so that the other members get the event.
 func (c *Cluster) Leave(ctx context.Context) error {
 	c.mu.Lock()
 	if c.left || c.closed {
@@ -63,9 +63,9 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	return nil
 }
 
-// leave keeps memberlist from refuting that this peer has left. It does not wait for memberlist's
-// gossip, which takes several rounds. It does nothing if the session has ended: memberlist panics
-// then, and a lock against that would make Close wait.
+// leave stops memberlist from refuting the news that this peer has left. It does not wait for
+// memberlist's gossip, which takes several rounds. If the session has ended, memberlist panics
+// and leave recovers; a lock to prevent that would make Close wait.
 func (s *session) leave() {
 	defer func() {
 		if p := recover(); p != nil && p != "leave after shutdown" {
@@ -75,10 +75,11 @@ func (s *session) leave() {
 	_ = s.ml.Leave(time.Nanosecond) // 0 would mean no timeout
 }
 
-// awaitCalls waits until the others can have this peer's last call.
+// awaitCalls waits until other members have had time to fetch this peer's last user event.
 func (an *announcer) awaitCalls(ctx context.Context) {
 	var wait time.Duration
-	if an.loop.exec(func(*core.Core) { wait = an.calls.Fetched() - an.now() }); wait <= 0 || an.alone() {
+	an.loop.exec(func(*core.Core) { wait = an.calls.Fetched() - an.now() })
+	if wait <= 0 || an.alone() {
 		return
 	}
 	select {
@@ -88,7 +89,7 @@ func (an *announcer) awaitCalls(ctx context.Context) {
 	}
 }
 
-// waitWhile waits until busy is false, at most d.
+// waitWhile polls until busy returns false, for at most d.
 func waitWhile(d time.Duration, busy func() bool) {
 	for end := time.Now().Add(d); busy() && time.Now().Before(end); {
 		time.Sleep(5 * time.Millisecond)

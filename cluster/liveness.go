@@ -6,22 +6,24 @@ import (
 )
 
 const (
-	// stuckAfter is how long the membership loop, which turns at least once a second, may
-	// stand still. By then the other members have long declared this one failed.
+	// stuckAfter is how long the core loop, which runs at least once a second, may make no
+	// progress. By then the other members have long declared this one failed.
 	stuckAfter = 30 * time.Second
-	// After the whole process was paused, the caller of Live may wake before the loop does.
-	// So Live looks several times. It counts looks, not time: a pause uses up only one.
+	// After the whole process was paused, the caller of Live may wake before the loop does, so
+	// Live checks several times. It counts checks rather than time, so a pause uses up only one.
 	liveChecks        = 10
 	liveCheckInterval = 100 * time.Millisecond
 )
 
-// Live returns an error if the membership loop has been stuck for 30 s, which only a restart
-// fixes. It then takes a second. The loop waits for no disk, network, logger or callback,
-// so none of these can cause the error. Nor can a pause of the process, or Close.
+// Live is a liveness check. It returns an error if the membership loop has been stuck for 30 s,
+// which only a restart fixes; in that case the call takes a second. The loop never waits for the
+// disk, the network, the logger or a callback, so none of these can cause the error. Nor can a
+// pause of the process, or Close.
 func (c *Cluster) Live() error {
 	var idle time.Duration
 	for range liveChecks {
-		if idle = c.now() - c.publisher.ack.Load().At; idle < stuckAfter { // each turn calls publishAck
+		idle = c.now() - c.publisher.ack.Load().At // every iteration of the loop calls publishAck
+		if idle < stuckAfter {
 			return nil
 		}
 		select {

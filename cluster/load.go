@@ -22,13 +22,13 @@ import (
 const (
 	// loadTTL is how long a load is valid after it was set.
 	loadTTL = 30 * time.Second
-	// maxLoads is the most loads that are remembered, and digestLoads the most that are
-	// sent with an ack. Each takes 12 bytes.
+	// maxLoads bounds the loads that are stored, and maxLoadsPerAck the loads that are sent with
+	// one ack. Each takes 12 bytes.
 	maxLoads       = 16_384
 	maxLoadsPerAck = 24
-	// maxLoad is the largest load; 1 is full capacity.
+	// maxLoad is the largest valid load; 1 is full capacity.
 	maxLoad   = 1000
-	loadScale = 1000 // a load is sent as a multiple of 1/loadParts
+	loadScale = 1000 // a load is sent as an integer, multiplied by loadScale
 )
 
 // ErrLoad is returned by SetLoad for a value out of range.
@@ -37,17 +37,17 @@ var ErrLoad = fmt.Errorf("want a number from 0, idle, over 1, as much as it can 
 // errNoSuchService is returned by SetLoad for a service that is not announced.
 var errNoSuchService = errors.New("this peer announces no such service")
 
-// loadTable are the known loads of services, by loadID.
+// loadTable holds the latest known load of each service, keyed by loadID.
 type loadTable struct {
 	mu        sync.Mutex
 	byID      map[core.ID]load
-	remoteIDs []core.ID // of other peers, in the order in which they are forwarded
-	localIDs  []core.ID // of this peer
-	cursor    int       // where in ids and own the next digest begins
+	remoteIDs []core.ID // services of other members, in the order in which they are forwarded
+	localIDs  []core.ID // services of this peer
+	cursor    int       // offset in both lists at which the next digest begins
 }
 
 type load struct {
-	value uint64        // times loadParts
+	value uint64        // the load multiplied by loadScale
 	setAt time.Duration // when it was set, on this peer's clock
 }
 
@@ -93,7 +93,8 @@ func (l *loadTable) merge(received []core.Beat, now time.Duration) {
 	for _, b := range received {
 		at := now - b.Age
 		old, known := l.byID[b.Peer]
-		if b.Age > loadTTL || b.Count > maxLoad*loadScale || known && at <= old.setAt+wire.BeatUnit || slices.Contains(l.localIDs, b.Peer) {
+		notNewer := known && at <= old.setAt+wire.BeatUnit
+		if b.Age > loadTTL || b.Count > maxLoad*loadScale || notNewer || slices.Contains(l.localIDs, b.Peer) {
 			continue
 		}
 		if !known {
@@ -106,8 +107,8 @@ func (l *loadTable) merge(received []core.Beat, now time.Duration) {
 	}
 }
 
-// digest returns the loads to send with the next ack, first this peer's own and then
-// others, in turn. It removes those that are no longer valid.
+// digest returns the loads to send with the next ack: local services first, then remote ones,
+// each in round-robin order. It also removes expired loads.
 func (l *loadTable) digest(now time.Duration) (out []core.Beat) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// maxLogLines is how many lines wait for a slow reader of the log: as many as a
-	// thousand members cause when all change at once.
+	// maxLogLines is how many lines are buffered for a slow log. A thousand members that all
+	// change at once cause that many.
 	maxLogLines = 1024
-	// logDrainTimeout is how long Close waits for the lines that were logged before it. A
-	// healthy reader takes a few milliseconds.
+	// logDrainTimeout is how long Close waits for the queued lines to be written. A healthy log
+	// takes a few milliseconds.
 	logDrainTimeout = 100 * time.Millisecond
 )
 
@@ -47,7 +47,7 @@ func newLogQueue() *logQueue {
 	return q
 }
 
-// logger returns a logger with the levels of to, whose lines are queued for to.
+// logger returns a logger that has the same level as to, and writes to it through the queue.
 func (q *logQueue) logger(to hclog.Logger) hclog.Logger { return queuedLogger{Logger: to, queue: q} }
 
 func (q *logQueue) run() {
@@ -58,7 +58,7 @@ func (q *logQueue) run() {
 		select {
 		case l = <-q.lines:
 		case <-q.closed:
-			// Write what was logged before close, and nothing after.
+			// Write only the lines that were queued before close.
 			for range len(q.lines) {
 				(<-q.lines).write()
 			}
@@ -97,7 +97,7 @@ func (q *logQueue) put(l logLine) {
 	}
 }
 
-// close ends the goroutine after it has written what was logged, and waits up to logDrain
+// close stops the goroutine once it has written the queued lines, and waits up to logDrainTimeout
 // for that. If the log is blocked, the goroutine ends when its write returns.
 func (q *logQueue) close() {
 	q.once.Do(func() { close(q.closed) })

@@ -10,22 +10,25 @@ import (
 )
 
 const (
-	// maxEarlyNews is how many messages are kept that overtake the first table.
+	// maxEarlyNews bounds the membership updates that are buffered because they arrived before
+	// the first member table.
 	maxEarlyNews = 64
-	// inputQueueSize bounds the inputs that wait for the owner. When it is full, senders
-	// block, and so does memberlist.
+	// inputQueueSize bounds the tasks queued for the loop. When the queue is full, senders block,
+	// including memberlist.
 	inputQueueSize = 4096
-	// maxInputBatch is the most inputs that are handled before the View is published.
+	// maxInputBatch is the maximum number of tasks handled before a View is published.
 	maxInputBatch = 4096
-	// stallThreshold is how long this process must not have run for a warning.
+	// stallThreshold is the shortest pause of this process that causes a warning.
 	stallThreshold = time.Second
-	// keyCheckInterval is how often the watch streams are compared with the keys in force.
+	// keyCheckInterval is how often the keys of the watch streams are checked against the
+	// keyring.
 	keyCheckInterval = 5 * time.Second
 )
 
-// coreLoop is the one goroutine that uses the core. Everything else sends it inputs through a
-// bounded queue and reads what it publishes. It never calls memberlist, a callback, the log or
-// the network directly: other goroutines send, dial and exchange tables.
+// coreLoop runs the only goroutine that uses the core, the membership state machine. Other
+// goroutines send it tasks through a bounded queue and read the Views that it publishes. It never
+// calls memberlist, a callback, the log or the network directly: other goroutines send, dial and
+// exchange tables.
 type coreLoop struct {
 	*env
 	publisher *publisher
@@ -37,35 +40,34 @@ type coreLoop struct {
 	tasks chan task
 	done  chan struct{} // closed when run has ended
 
-	stalls, stalledFor, lastStall atomic.Int64 // see stalled
+	stalls, stalledFor, lastStall atomic.Int64 // count, total duration and time of the last; see reportStall
 
-	// Used only by its goroutine.
+	// The fields below are used only by the loop's goroutine.
 	core         *core.Core
 	schedule     tickSchedule
 	lastLate     time.Duration // when this process last ran late, 0 if never
-	earlyNews    []core.News   // came before the table of the seed, which tells whether it is from this cluster
+	earlyNews    []core.News   // held until the seed's table shows that they are from this cluster
 	nextKeyCheck time.Duration // when the keys of the watch streams are checked next
-	requestsTCP  bool          // the record of this peer says so
-	watchLinks   []watch.Link
-	coreLinks    []core.Link
+	requestsTCP  bool          // the local record asks other members to use TCP
+	watchLinks   []watch.Link  // buffer reused by readLinks
+	coreLinks    []core.Link   // buffer reused by readLinks
 }
 
-// task is a task for the owner. Unset fields are skipped.
+// task is a unit of work for the loop. Unset fields are skipped.
 type task struct {
 	input core.Input
-	batch []core.Input
-	fn    func(*core.Core) // runs on the owner's goroutine; must not block
+	batch []core.Input     // the inputs from one push/pull
+	fn    func(*core.Core) // runs on the loop's goroutine; must not block
 }
 
-// setCore makes k the core of o and of the parts that read it.
+// setCore gives k to the loop and to the components that run on its goroutine.
 func (lp *coreLoop) setCore(k *core.Core) {
 	lp.core = k
 	lp.publisher.core = k
 	lp.sender.core = k
 }
 
-// submit sends in to the owner, and waits while its queue is full. It reports false if
-// the cluster is closed.
+// submit queues t, blocking while the queue is full. It reports false if the cluster is closed.
 func (lp *coreLoop) submit(t task) bool {
 	select {
 	case lp.tasks <- t:
@@ -75,11 +77,11 @@ func (lp *coreLoop) submit(t task) bool {
 	}
 }
 
-// step lets the owner step the core with in.
+// step queues one input for the core.
 func (lp *coreLoop) step(in core.Input) { lp.submit(task{input: in}) }
 
-// exec runs f on the owner's goroutine and waits for it. It reports false if the cluster
-// is closed; then f does not run.
+// exec runs f on the loop's goroutine and waits for it. It reports false, without running f, if
+// the cluster is closed.
 func (lp *coreLoop) exec(f func(*core.Core)) bool {
 	finished := make(chan struct{})
 	if !lp.submit(task{fn: func(k *core.Core) { f(k); close(finished) }}) {
@@ -97,7 +99,7 @@ func (lp *coreLoop) exec(f func(*core.Core)) bool {
 	return true
 }
 
-// run handles inputs and ticks until the cluster is closed.
+// run handles tasks and ticks until the cluster is closed.
 func (lp *coreLoop) run() {
 	defer close(lp.done)
 	lp.schedule = newTickSchedule(lp.now())
@@ -127,6 +129,8 @@ func (lp *coreLoop) run() {
 			lp.publisher.delayed = nil
 		}
 		lp.publisher.publish()
+		// Another instance with this peer's name has run for longer, so this peer must yield the
+		// name.
 		if lp.core.Senior() != 0 {
 			select {
 			case lp.sessions.nameConflict <- struct{}{}:
@@ -136,8 +140,8 @@ func (lp *coreLoop) run() {
 	}
 }
 
-// reportIfLate tells the core if this process did not run for a while, before it handles
-// inputs that waited meanwhile. The silence of others in that time proves nothing.
+// reportIfLate tells the core if this process was paused, before the core handles the inputs that
+// queued up meanwhile. Other members must not be blamed for silence during the pause.
 func (lp *coreLoop) reportIfLate() {
 	now := lp.now()
 	if late := now - lp.schedule.nextTick; late > core.TickEvery {
@@ -168,21 +172,22 @@ func (lp *coreLoop) tick(now time.Duration) time.Duration {
 	return lp.schedule.scheduleNext(now)
 }
 
-// updateFallback follows where UDP is blocked. It exchanges tables with a partner at which that is new,
-// since news has been lost.
+// updateFallback updates the TCP fallback from the watch streams. It exchanges tables with a
+// partner that UDP has just stopped reaching, because updates may have been lost.
 func (lp *coreLoop) updateFallback(now time.Duration) {
 	overloaded := lp.lastLate > 0 && now-lp.lastLate < overloadWindow
 	newlyBlocked, requestTCP := lp.sender.updateFallback(now, lp.watchLinks, overloaded, lp.publisher.ack.Load())
 	if requestTCP != lp.requestsTCP {
 		lp.requestsTCP = requestTCP
-		_ = lp.announcer.updateRecord(func(r *record) { r.NoUDP = requestTCP }) // if it does not fit, the partners still relay
+		// If the flag does not fit into the record, the partners still relay messages.
+		_ = lp.announcer.updateRecord(func(r *record) { r.NoUDP = requestTCP })
 	}
 	if newlyBlocked.IsValid() {
 		lp.joiner.ContactLater(core.Contact{Addr: newlyBlocked})
 	}
 }
 
-// handle carries out one input.
+// handle runs one task.
 func (lp *coreLoop) handle(t task) {
 	lp.reportIfLate()
 	if t.fn != nil {
@@ -210,7 +215,7 @@ func (lp *coreLoop) handle(t task) {
 	}
 }
 
-// apply carries out an Output of the core.
+// apply performs the actions that the core requests in out.
 func (lp *coreLoop) apply(out *core.Output) {
 	if hasActivity(out) || lp.core.Open() {
 		lp.schedule.lastActivity = lp.now()
@@ -262,8 +267,7 @@ func (lp *coreLoop) apply(out *core.Output) {
 	}
 }
 
-// reportStall reports that this process did not run for a while, in the log, in Stats and as
-// an event.
+// reportStall reports a pause of this process in the log, in Stats and as an event.
 func (lp *coreLoop) reportStall(took time.Duration) {
 	lp.stalls.Add(1)
 	lp.stalledFor.Add(int64(took))

@@ -10,14 +10,9 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 )
 
-// outbox sends the messages of the core's owner. It accepts any number without blocking,
-// and one goroutine sends them. If the network is too slow, the oldest are dropped and
-// counted. News for one member that waits together goes in
-// one datagram: so a busy host sends fewer.
-
 const (
-	maxOutboxMessages = 16_384 // messages that wait
-	maxNewsBytes      = 1200   // bytes of news in one datagram
+	maxOutboxMessages = 16_384 // bounds the queue of an outbox
+	maxNewsBytes      = 1200   // bounds the membership updates (news) packed into one datagram
 )
 
 // destination is one instance of a peer, as memberlist addresses it.
@@ -34,16 +29,21 @@ func (d destination) node() *memberlist.Node {
 	return &memberlist.Node{Name: d.name, Addr: d.addr.Addr().AsSlice(), Port: d.addr.Port()}
 }
 
+// message is a frame to send to each of several members.
 type message struct {
 	to    []destination
 	frame []byte
 }
 
+// outbox queues outgoing messages so that the core loop never blocks on the network. One
+// goroutine sends them. If the network is too slow, the oldest messages are dropped and counted.
+// Queued membership updates for the same member are packed into one datagram, so a busy host
+// sends fewer packets.
 type outbox struct {
 	mu      sync.Mutex
 	cond    *sync.Cond
 	queue   []message
-	sending bool
+	sending bool // run is sending a batch that it took from the queue
 	closed  bool
 
 	dropped atomic.Uint64
@@ -102,9 +102,9 @@ type datagram struct {
 	frame []byte
 }
 
-// pack returns the datagrams for batch, with the news for each destination together.
+// pack returns the datagrams for batch, merging the news frames for each destination.
 func pack(batch []message) (out []datagram) {
-	lastNews := map[destination]int{} // the last datagram with news for it
+	lastNews := map[destination]int{} // index in out of the last news datagram per destination
 	for _, m := range batch {
 		for _, d := range m.to {
 			if m.frame[0] == core.FrameNews {
@@ -126,10 +126,13 @@ func pack(batch []message) (out []datagram) {
 func (o *outbox) flush() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for (len(o.queue) > 0 || o.sending) && !o.closed {
+	for !o.closed && !o.drained() {
 		o.cond.Wait()
 	}
 }
+
+// drained reports whether no message is queued or being sent. The caller holds o.mu.
+func (o *outbox) drained() bool { return len(o.queue) == 0 && !o.sending }
 
 func (o *outbox) close() {
 	o.mu.Lock()
@@ -138,8 +141,8 @@ func (o *outbox) close() {
 	o.cond.Broadcast()
 }
 
-// broadcast is one frame in the gossip queue. It replaces an earlier one of the same
-// owner.
+// broadcast is one frame in memberlist's gossip queue. It replaces an earlier broadcast with the
+// same owner.
 type broadcast struct {
 	owner string
 	frame []byte

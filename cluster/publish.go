@@ -13,44 +13,46 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// publishGapPerMember is the least time between two Views for each member: copying a View of
-// 10,000 members takes a millisecond, and 20 a second are enough. In a small cluster
-// every change is visible at once.
+// publishGapPerMember times the number of members is the minimum time between two Views. Copying
+// a View of 10,000 members takes a millisecond, and 20 Views a second are enough. In a small
+// cluster every change is visible at once.
 const publishGapPerMember = 5 * time.Microsecond
 
 // ackRefreshInterval is how often the heartbeats in acks are refreshed.
 const ackRefreshInterval = time.Second
 
-// maxEvents bounds the events that wait for OnEvent. The largest table causes half as many at
+// maxEvents bounds the events queued for OnEvent. The largest member table causes half as many at
 // once.
 const maxEvents = 1 << 16
 
-// publisher shows what the owner knows: first the View, then its events, so that the View shows
-// an event before OnEvent is called.
+// publisher turns the core's changes into Views and Events. It stores a View before it queues the
+// events, so the View already shows a change when OnEvent is called.
 type publisher struct {
 	*env
 	fallback *tcpFallback
-	onView   func(unsaved bool) // called after each View; unsaved says that the data directory is outdated
+	// onView is called after each new View. needsSave means that the data directory is out of
+	// date.
+	onView func(needsSave bool)
 
-	ack           atomic.Pointer[wire.Ack]
-	joined        atomic.Bool   // see Stats.Joined
-	droppedEvents atomic.Uint64 // events for which queue had no room
+	ack           atomic.Pointer[wire.Ack] // payload for the acks of pings
+	joined        atomic.Bool              // see Stats.Joined
+	droppedEvents atomic.Uint64            // events dropped because the queue was full
 
-	// Used only by the owner of the core.
+	// These fields are used only on the core loop's goroutine.
 	core        *core.Core
 	table       map[Instance]Member
 	pulses      map[core.ID]*pulse
-	index       uint64
-	pending     []Event
+	index       uint64           // Seq of the last event
+	pending     []Event          // events since the last View
 	lastMembers []Member         // the members of the last View; immutable
 	changed     []memberKey      // the members that have changed since the last View
 	needsEvent  bool             // a change since the last event has no event of its own
-	publishedAt time.Duration    // when the last View was
-	delayed     <-chan time.Time // nil unless a View is due later
+	publishedAt time.Duration    // when the last View was published
+	delayed     <-chan time.Time // fires when a delayed View is due; otherwise nil
 
 	mu          sync.Mutex
 	viewChanged chan struct{} // closed, and replaced, when a View is published
-	queue       []Event
+	queue       []Event       // events waiting for OnEvent
 }
 
 // nextView returns a channel that is closed when the next View is published.
@@ -76,12 +78,13 @@ func (pb *publisher) applyChange(ch core.Change) {
 		if ch.Kind == core.Dropped {
 			pb.emit(Event{Type: Forgot, Member: old, Before: old})
 		} else {
-			pb.needsEvent = true // the event about the new instance is enough
+			pb.needsEvent = true // the event about the instance that replaces it is enough
 		}
 		return
 	}
 	m := pb.member(info)
-	m.State, m.Cause = stateOf(ch.To), causeOf(ch.To, ch.Why, info.Conflict)
+	m.State = stateOf(ch.To)
+	m.Cause = causeOf(ch.To, ch.Why, info.Conflict)
 	old := pb.table[id]
 	m.Flaps = old.Flaps
 	eventType := Updated
@@ -109,22 +112,23 @@ func (pb *publisher) applyChange(ch core.Change) {
 	}
 }
 
-// emitForgotten emits an event for a peer of an earlier run that is no longer looked for. No
-// View shows that peer, but the Index changes for those who wait.
+// emitForgotten emits an event for a member, remembered from an earlier run, that is no longer
+// searched for. No View contains that member, but the Index still advances to wake callers of
+// Changed.
 func (pb *publisher) emitForgotten(m core.Memory) {
 	old := Member{Name: m.Name, Instance: Instance(m.ID), Addr: m.Addr, Tags: noTags}
 	pb.changed = append(pb.changed, memberKey{old.Name, old.Instance})
 	pb.emit(Event{Type: Forgot, Member: old, Before: old})
 }
 
-// emitStalled emits the event that this process did not run for a while.
+// emitStalled emits the event for a pause of this process.
 func (pb *publisher) emitStalled(took time.Duration) {
 	self := pb.table[pb.instance()]
 	pb.changed = append(pb.changed, memberKey{self.Name, self.Instance})
 	pb.emit(Event{Type: Stalled, Member: self, Before: self, Took: took})
 }
 
-// member converts i to a Member.
+// member converts info to a Member.
 func (pb *publisher) member(info core.Info) Member {
 	p := pb.pulses[info.ID]
 	if p == nil {
@@ -173,22 +177,24 @@ func causeOf(s core.State, why core.Cause, conflict bool) Cause {
 	return Cause(why.String())
 }
 
-// emit numbers and queues an event. Only the owner of the core calls it.
+// emit numbers and queues an event. It must run on the core loop's goroutine.
 func (pb *publisher) emit(e Event) {
 	pb.index++
 	pb.needsEvent = false
-	e.Seq, e.At = pb.index, pb.cfg.Now()
+	e.Seq = pb.index
+	e.At = pb.cfg.Now()
 	pb.pending = append(pb.pending, e)
 }
 
-// publishNow is publish without a delay, for a change that a caller will look for at once.
+// publishNow publishes without rate limiting, for a change that a caller expects to see at once.
 func (pb *publisher) publishNow() {
-	pb.delayed, pb.publishedAt = nil, pb.now()-time.Hour
+	pb.delayed = nil
+	pb.publishedAt = pb.now() - time.Hour
 	pb.publish()
 }
 
-// publish publishes a new View if members have changed. In a large cluster it may delay
-// that, see publishGap.
+// publish publishes a new View if members have changed. In a large cluster it may delay the View;
+// see publishGapPerMember.
 func (pb *publisher) publish() {
 	pb.publishAck()
 	if len(pb.changed) == 0 {
@@ -227,7 +233,8 @@ func (pb *publisher) publish() {
 	pb.onView(needsSave)
 }
 
-// checkJoined sets joined once the core knows its cluster. The View must show all changes.
+// checkJoined sets joined once the core has synced with the cluster. Call it only when the View
+// shows all changes.
 func (pb *publisher) checkJoined() {
 	if !pb.joined.Load() {
 		pb.joined.Store(pb.core.Whole())
@@ -244,7 +251,7 @@ func (pb *publisher) publishAck() {
 	pb.ack.Store(&wire.Ack{Hash: pb.core.Hash(), Beats: pb.core.Digest(nil, now), Loads: pb.loads.digest(now), At: now})
 }
 
-// memberKey is what the members of a View are sorted by.
+// memberKey is the sort key of the members in a View.
 type memberKey struct {
 	name     string
 	instance Instance
@@ -254,8 +261,8 @@ func compareKey(a, b memberKey) int {
 	return cmp.Or(strings.Compare(a.name, b.name), cmp.Compare(a.instance, b.instance))
 }
 
-// mergeMembers returns the members of the next View: those of the last one with the changes
-// since. Only the changes are sorted.
+// mergeMembers returns the sorted members of the next View. It merges the changes into the last
+// View's members, so only the changes need sorting.
 func (pb *publisher) mergeMembers() []Member {
 	slices.SortFunc(pb.changed, compareKey)
 	old := pb.lastMembers
@@ -279,11 +286,11 @@ func (pb *publisher) mergeMembers() []Member {
 	return pb.lastMembers
 }
 
-// maxChangedCapacity bounds the capacity of Cluster.changed that is kept for reuse.
+// maxChangedCapacity bounds the capacity of publisher.changed that is kept for reuse.
 const maxChangedCapacity = 1024
 
-// dispatch calls OnEvent for each event, in order, until the cluster is closed and none
-// is left.
+// dispatch calls OnEvent for each event, in order, until the cluster is closed and the queue is
+// empty.
 func (pb *publisher) dispatch() {
 	for {
 		closed := false

@@ -7,15 +7,16 @@ import (
 	"github.com/peerhq/peer/cluster/internal/userevent"
 )
 
-// pulse is the part of a member that changes all the time: when its newest heartbeat was
-// sent, and its round-trip time. The owner writes it, and readers need no lock.
+// pulse holds the frequently changing data of a member, which is kept outside the immutable View:
+// the time of its latest heartbeat and its round-trip time. The core loop writes it, and readers
+// need no lock.
 type pulse struct {
 	lastHeartbeat atomic.Int64 // when the newest heartbeat was sent, in ns since base
 	rtt           atomic.Int64 // ns
-	base          time.Time
-	loads         *loadTable // of the services of all members
+	base          time.Time    // when the local Cluster started
+	loads         *loadTable   // shared by all members
 
-	calls userevent.Incoming // used only by the owner
+	calls userevent.Incoming // deduplicates user events; used only by the core loop
 }
 
 func newPulse(base time.Time, at time.Duration) *pulse {
@@ -24,9 +25,10 @@ func newPulse(base time.Time, at time.Duration) *pulse {
 	return p
 }
 
+// last returns when the member's latest heartbeat was sent.
 func (p *pulse) last() time.Time { return p.base.Add(time.Duration(p.lastHeartbeat.Load())) }
 
-// touch records that a heartbeat was sent at a time since base.
+// touch records a heartbeat that was sent at base+at, unless a later one is known.
 func (p *pulse) touch(at time.Duration) {
 	if int64(at) > p.lastHeartbeat.Load() {
 		p.lastHeartbeat.Store(int64(at))

@@ -16,26 +16,26 @@ import (
 // Reach is the result of Cluster.Reach for one member.
 type Reach struct {
 	Member Member
-	Err    error // why no stream to it could be opened
-	Asked  bool  // false if there was no time for it
+	Err    error // why no TCP connection to the member could be opened
+	Asked  bool  // false if time ran out before the member was probed
 
 	Answered bool // at least one reply arrived; otherwise the fields below are unknown
-	ToTCP    bool // a stream from here to there works
-	FromTCP  bool // a stream from there to here works
-	ToUDP    bool // the same for datagrams
-	FromUDP  bool
-	Long     bool // datagrams of the greatest length pass in both directions
+	ToTCP    bool // TCP from this peer to the member works
+	FromTCP  bool // TCP from the member to this peer works
+	ToUDP    bool // UDP from this peer to the member works
+	FromUDP  bool // UDP from the member to this peer works
+	Long     bool // datagrams of maximum size pass in both directions
 
-	RTT   time.Duration // of the fastest reply
+	RTT   time.Duration // round-trip time of the fastest reply
 	Ahead time.Duration // how far its wall clock is ahead of ours, with an error of up to RTT/2
 	Key   string        // fingerprint of its primary gossip key, "" if it has none
-	// Report is the result of its Config.Report.
+	// Report is the result of the member's Config.Report.
 	Report json.RawMessage
 }
 
-// Reach tests which ways between this peer and each of members are open. Members that
-// answer take a few round trips, others five seconds. It returns after at most 20 s;
-// Asked is false for members that were not tested by then.
+// Reach tests the network paths between this peer and each of members. A member that answers
+// takes a few round trips, any other five seconds. Reach returns after at most 20 s; Asked is
+// false for members that were not tested by then.
 func (c *Cluster) Reach(ctx context.Context, members []Member) []Reach {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -61,7 +61,7 @@ func newProber(rc *receiver) *probe.Prober {
 	return probe.New(probeHost{rc}, probe.Config{Now: rc.cfg.Now, Report: rc.cfg.Report, Overhead: overhead})
 }
 
-// probeHost is the probe.Host of a Cluster.
+// probeHost adapts a Cluster to the probe.Host interface.
 type probeHost struct{ *receiver }
 
 func (h probeHost) Self() core.ID        { return core.ID(h.instance()) }
@@ -88,16 +88,18 @@ func (h probeHost) Datagram(to probe.Target, frame []byte) error {
 	return h.session.Load().ml.SendBestEffort(destination{to.Name, to.Addr}.node(), frame)
 }
 
+// Answer runs f on a goroutine, or drops it if too many replies are in flight.
 func (h probeHost) Answer(f func()) {
 	select {
 	case h.replySlots <- struct{}{}:
 	default:
 		return
 	}
-	if !h.spawn(func() {
+	started := h.spawn(func() {
 		defer func() { <-h.replySlots }()
 		f()
-	}) {
+	})
+	if !started {
 		<-h.replySlots
 	}
 }

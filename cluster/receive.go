@@ -13,22 +13,24 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// receiver turns the frames and tables of other members into inputs of the core, and answers them.
+// receiver parses the frames and tables from other members into inputs for the core, and answers
+// their requests.
 type receiver struct {
 	*env
 	prober *probe.Prober
 	loop   *coreLoop
 	server *records.Server
 
-	replySlots chan struct{} // semaphore for replies being sent
+	replySlots chan struct{} // semaphore for probe replies in flight
 
 	mu           sync.Mutex
-	addrWarnings map[string]string // by name, the last warning about an unusable address
+	addrWarnings map[string]string // last warning about an unusable address, by member name
 }
 
-// handleUrgent handles votes, news and records without memberlist, whose goroutines would cost most of
-// the time when many members go at once, and which hands on the newest datagram first: a patch
-// would overtake its base.
+// handleUrgent handles votes, membership updates and records directly, and reports whether b was
+// such a frame. It bypasses memberlist for two reasons. memberlist's goroutines would dominate
+// the latency when many members fail at once. And memberlist delivers the newest datagram first,
+// so a patch would overtake the record that it is based on.
 func (rc *receiver) handleUrgent(b []byte) bool {
 	if len(b) == 0 {
 		return false
@@ -43,7 +45,7 @@ func (rc *receiver) handleUrgent(b []byte) bool {
 	return false
 }
 
-// trySubmit sends in to the owner. If its queue is full, in is dropped and counted.
+// trySubmit queues t for the core loop. If the queue is full, t is dropped and counted.
 func (rc *receiver) trySubmit(t task) {
 	select {
 	case rc.loop.tasks <- t:
@@ -52,8 +54,8 @@ func (rc *receiver) trySubmit(t task) {
 	}
 }
 
-// applyPatch steps the core with the record that patch builds, or else with its number alone. Only
-// the owner of the core calls it.
+// applyPatch gives the core the record that patch builds. If the patch cannot be applied, it
+// passes only the record's version number n. It must run on the core loop's goroutine.
 func (rc *receiver) applyPatch(k *core.Core, n core.Number, patch []byte) {
 	var in core.Input = n
 	if patched, ok := records.Patched(k, n, patch); ok {
@@ -67,8 +69,8 @@ func (rc *receiver) applyPatch(k *core.Core, n core.Number, patch []byte) {
 	rc.loop.apply(k.Step(rc.now(), in))
 }
 
-// readFrame parses a frame and returns it as an input for the core, nil if it is for
-// another part or malformed. It keeps b.
+// readFrame parses a frame and returns it as an input for the core. It returns nil if the frame
+// is malformed or is handled by another component. It retains b.
 func (rc *receiver) readFrame(b []byte) core.Input {
 	if len(b) == 0 {
 		return nil
@@ -93,14 +95,16 @@ func (rc *receiver) readFrame(b []byte) core.Input {
 	case core.FrameNumber:
 		var n core.Number
 		var patch []byte
-		if n, patch, err = wire.ParseNumber(b[1:]); patch != nil {
+		n, patch, err = wire.ParseNumber(b[1:])
+		if patch != nil {
 			rc.trySubmit(task{fn: func(k *core.Core) { rc.applyPatch(k, n, patch) }})
 		} else {
 			in = n
 		}
 	case core.FrameWant:
 		var w core.Want
-		if w, err = core.ParseWant(b[1:]); err == nil {
+		w, err = core.ParseWant(b[1:])
+		if err == nil {
 			rc.trySubmit(task{fn: func(k *core.Core) { rc.server.Serve(k, w) }})
 		}
 	case wire.FrameRecord:
@@ -117,7 +121,7 @@ func (rc *receiver) readFrame(b []byte) core.Input {
 		err = rc.handleDirectMessage(b[1:])
 	case wire.FrameReach, wire.FrameReached:
 		err = rc.prober.Take(b)
-	default: // from a later version
+	default: // ignore frames of a later version
 	}
 	if err != nil {
 		rc.logger.Debug("dropped malformed gossip", "err", err)
@@ -126,8 +130,8 @@ func (rc *receiver) readFrame(b []byte) core.Input {
 	return in
 }
 
-// filterUsable removes records that no honest peer sends, or whose version or address this peer
-// cannot use.
+// filterUsable removes the entries of recs that have an invalid name, an incompatible wire
+// version, or an address that this peer cannot dial.
 func (rc *receiver) filterUsable(recs []core.Rec) []core.Rec {
 	own := rc.advertised()
 	return slices.DeleteFunc(recs, func(r core.Rec) bool {
@@ -135,7 +139,8 @@ func (rc *receiver) filterUsable(recs []core.Rec) []core.Rec {
 			return true
 		}
 		if err := address.Refuse(r.Addr, own); err != nil {
-			if r.State < core.Failed { // not the instance that a member was before it had an address
+			// Do not warn about a dead instance: it may date from before its host had an address.
+			if r.State < core.Failed {
 				rc.warnUnusableAddr(r.Name, err)
 			}
 			return true
@@ -155,22 +160,23 @@ func (rc *receiver) warnUnusableAddr(name string, err error) {
 	rc.logger.Warn("a member announces an address that cannot be used", "member", name, "err", err)
 }
 
-// localState returns this peer's half of a push/pull: its table, heartbeats, and the tags
-// and services that fit, its own first.
+// localState returns the state that this peer sends in a push/pull: its member table, the
+// heartbeats, and as many records of tags and services as fit, its own first.
 func (rc *receiver) localState() []byte {
 	var b []byte
 	rc.loop.exec(func(k *core.Core) {
 		recs := k.Table(nil)
 		b = wire.AppendFrame(nil, core.AppendRecs(nil, core.FrameTable, k.Self(), recs))
-		// The heartbeats come before the records, because they tell how old a call is.
+		// The heartbeats precede the records, because the receiver needs them to compute the age
+		// of a user event.
 		b = wire.AppendFrame(b, wire.AppendBeats([]byte{wire.FrameBeats}, k.Beats(nil, rc.now(), wire.MaxBeats), 0))
 		b = records.AppendState(b, k, recs)
 	})
 	return b
 }
 
-// mergeState handles the other half of a push/pull as one input. It copies each frame, so
-// that a frame which is kept does not keep the megabytes around it.
+// mergeState submits the remote state of a push/pull to the core loop as one task. It copies each
+// frame, so that a retained frame does not pin the whole buffer, which may be megabytes.
 func (rc *receiver) mergeState(b []byte) {
 	var all []core.Input
 	for len(b) > 0 {

@@ -14,8 +14,8 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// record is what a member announces about itself besides its address. Its owner numbers
-// it, and the highest number wins.
+// record is the data that a member announces about itself besides its address. The member gives
+// each version a number, and the highest number wins.
 type record struct {
 	Tags     map[string]string `json:"tags,omitempty"`
 	Services []Service         `json:"services,omitempty"`
@@ -23,25 +23,25 @@ type record struct {
 	Draining    bool   `json:"draining,omitempty"`
 	DrainReason string `json:"drain_reason,omitempty"`
 
-	Calls []Call `json:"calls,omitempty"` // of the last minute, the oldest first
+	Calls []Call `json:"calls,omitempty"` // user events of the last minute, oldest first
 
 	Candidates []Candidate `json:"candidates,omitempty"`
 
-	NoUDP bool `json:"no_udp,omitempty"` // it asks for messages over TCP
+	NoUDP bool `json:"no_udp,omitempty"` // asks other members to send over TCP
 }
 
-// recordBody is the JSON form of a record. The first releases reject a record with
-// anything that they consider a mistake. So such services are sent under a key that they
-// do not know, and they see the rest.
+// recordBody is the JSON form of a record. Early releases reject a whole record if any service
+// fails their stricter validation. Such services are therefore sent in More, a field that those
+// releases ignore, so that they still see the rest.
 type recordBody struct {
 	record
 	More []Service `json:"more_services,omitempty"`
-	// LongTags has, by the key of a service, its tags that v0.3.0 would reject the record for. An
-	// empty string stands for the next of the service's other tags, so that the order is kept.
+	// LongTags holds the tags that are too long for v0.3.0, by service key. An empty string is a
+	// placeholder for the service's next short tag, which preserves the order.
 	LongTags map[string][]string `json:"long_tags,omitempty"`
 }
 
-// maxLegacyServices is the most services that the first releases accept.
+// maxLegacyServices is the maximum number of services that early releases accept.
 const maxLegacyServices = 64
 
 // maxShortTag is the length of the longest tag of a service that v0.3.0 accepts, in bytes.
@@ -76,8 +76,8 @@ func joinTags(short, long []string) (tags []string) {
 
 var dnsLabel = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
-// body returns r in the form that is sent. The first releases accept only one instance of
-// each service on a host, and only DNS labels as names and tags.
+// body returns r in its wire form. Early releases accept only one instance of each service on a
+// host, and only DNS labels as names and tags.
 func (r record) body() recordBody {
 	notLabel := func(s string) bool { return !dnsLabel.MatchString(s) }
 	b := recordBody{record: r, LongTags: map[string][]string{}}
@@ -99,7 +99,7 @@ func (r record) body() recordBody {
 	return b
 }
 
-// validate returns every mistake in r as one error.
+// validate returns all errors in r, joined.
 func (r record) validate() error {
 	errs := []error{validateTags(r.Tags), validateServices(r.Services), ValidateReason(r.DrainReason)}
 	if len(r.Calls) > userevent.MaxKept {
@@ -111,8 +111,8 @@ func (r record) validate() error {
 	return errors.Join(errs...)
 }
 
-// encodeRecord returns the JSON of this peer's own record, or an error if it is too
-// large. Why services are draining, or candidates not eligible, is left out if there is no room.
+// encodeRecord returns the JSON of the local record, or an error if it is too large. If space is
+// short, it first omits the drain reasons of services and the reasons of candidates.
 func encodeRecord(r record) ([]byte, error) {
 	b, err := json.Marshal(r.body())
 	if err == nil && len(b) > wire.MaxRecord {
@@ -133,9 +133,8 @@ func encodeRecord(r record) ([]byte, error) {
 	return b, nil
 }
 
-// decodeRecord parses the record of another member. Its error is short, however many
-// mistakes there are. A service with a health state of a later version counts as
-// unchecked.
+// decodeRecord parses the record of another member. Its error is short, however many fields are
+// invalid. A service with an unknown health state, from a later version, counts as unchecked.
 func decodeRecord(b []byte) (record, error) {
 	var body recordBody
 	if len(b) > wire.MaxRecord {
@@ -161,10 +160,12 @@ func decodeRecord(b []byte) (record, error) {
 	if err := r.validate(); err != nil {
 		return record{}, fmt.Errorf("%w: record: %s", core.ErrWire, text.Safe(err.Error()))
 	}
-	return r.clone(), nil // a list that the JSON has twice keeps the room of the longer one
+	// Clone to release spare capacity: if the JSON repeats a list, the slice keeps the capacity
+	// of the longer one.
+	return r.clone(), nil
 }
 
-// parseRecord parses a record frame after its first byte, with its JSON.
+// parseRecord parses a record frame without its first byte, and decodes the JSON in it.
 func parseRecord(b []byte) (core.Record, error) {
 	in, err := wire.ParseRecord(b)
 	if err != nil {
@@ -180,7 +181,8 @@ func (r record) clone() record {
 	r.Services = slices.Clone(r.Services)
 	for i := range r.Services {
 		s := &r.Services[i]
-		s.Tags, s.Meta = slices.Clone(s.Tags), maps.Clone(s.Meta)
+		s.Tags = slices.Clone(s.Tags)
+		s.Meta = maps.Clone(s.Meta)
 		s.TaggedAddresses = maps.Clone(s.TaggedAddresses)
 	}
 	r.Calls = slices.Clone(r.Calls)

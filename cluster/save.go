@@ -9,22 +9,23 @@ import (
 )
 
 const (
-	// saveDelay is the delay after a change, so that one write saves several. It is
-	// short, because a peer that is killed forgets what it has not saved: it would look
-	// for a member that left.
+	// saveDelay is the delay after a change, so that one write covers several changes. It is
+	// short because a killed peer loses unsaved changes, and would then search for a member that
+	// has left.
 	saveDelay = 50 * time.Millisecond
-	// savePauseFactor bounds the time spent on writing while members change all the time: after
-	// a write the next one waits saveRest times as long as it took. Writing 10,000
-	// members takes 80 ms, and a slow disk as long for three. So it does not wait if the
-	// members have doubled: a peer that is killed then still knows half of them.
+	// savePauseFactor bounds the time spent writing under constant churn: after a write, the
+	// saver pauses for this many times the write's duration. Writing 10,000 members takes 80 ms,
+	// and so does writing three to a slow disk. The pause is skipped if the number of members has
+	// doubled, so a killed peer still knows half of them.
 	savePauseFactor = 50
-	// saveRetryInterval is the delay before a failed write is repeated, and the longest rest: one
-	// write that hung says nothing of the next.
+	// saveRetryInterval is the delay before a failed write is retried. It also caps the pause,
+	// because one slow write does not predict the next.
 	saveRetryInterval = 30 * time.Second
-	// saveInterval is how often the time of absence of members is saved.
+	// saveInterval is how often the file is written without a change, to update how long each
+	// member has been absent.
 	saveInterval = 10 * time.Minute
-	// saveHangTimeout is when a write that has not ended is reported, and lastSave how long Close
-	// waits for one.
+	// saveHangTimeout is how long a write may take before it is reported as hung.
+	// finalSaveTimeout is how long Close waits for the last write.
 	saveHangTimeout  = 10 * time.Second
 	finalSaveTimeout = 2 * time.Second
 )
@@ -32,7 +33,8 @@ const (
 // saveFailedText is the warning about a data directory that cannot be written.
 const saveFailedText = "members are not kept, and a full outage would not heal without seeds"
 
-// saver keeps the members in the data directory.
+// saver persists the known members in the data directory, so that a restarted peer can rejoin
+// without seeds.
 type saver struct {
 	*env
 	loop *coreLoop
@@ -40,12 +42,12 @@ type saver struct {
 	dir       *datadir.Dir
 	dirty     chan struct{}                    // signals that the data directory is out of date
 	done      chan struct{}                    // closed when run has ended; nil if it has not started
-	abandoned atomic.Bool                      // Close has given up on run: the directory may be another peer's by now
-	final     atomic.Pointer[datadir.Contents] // saved by Close
-	err       error                            // of the last write; guarded by env.mu
+	abandoned atomic.Bool                      // Close stopped waiting; another peer may own the directory now
+	final     atomic.Pointer[datadir.Contents] // snapshot taken by Close, for the last write
+	err       error                            // result of the last write; guarded by env.mu
 }
 
-// rememberedPeers returns the peers of an earlier run for the core.
+// rememberedPeers converts the members saved by an earlier run to an input for the core.
 func rememberedPeers(s datadir.Contents) core.Remembered {
 	var out core.Remembered
 	for _, p := range s.Peers {
@@ -85,7 +87,7 @@ func (e Event) needsSave() bool {
 	return e.Type == Forgot || stored(e.Before) != stored(e.Member)
 }
 
-// wait waits for the last write.
+// wait waits up to finalSaveTimeout for the last write.
 func (sv *saver) wait() {
 	if sv.done == nil || sv.abandoned.Load() {
 		return
@@ -98,8 +100,8 @@ func (sv *saver) wait() {
 	}
 }
 
-// run saves the members to the data directory: shortly after each change, every
-// saveAbsence, and once more in Close.
+// run saves the members to the data directory: shortly after each change, every saveInterval, and
+// once more on Close.
 func (sv *saver) run() {
 	defer close(sv.done)
 	var failing bool
@@ -128,7 +130,7 @@ func (sv *saver) run() {
 		}
 	}
 	var pauseUntil time.Time // when the next write may begin
-	var savedMembers int     // members at the last write
+	var savedMembers int     // number of members at the last write
 	update := func() {
 		began := time.Now()
 		savedMembers = len(sv.view.Load().Members)
@@ -146,7 +148,7 @@ func (sv *saver) run() {
 	}()
 	t := time.NewTimer(saveInterval)
 	defer t.Stop()
-	var due time.Time // of the next write after a change, zero if nothing has changed
+	var due time.Time // time of the next write; zero if nothing has changed
 	for {
 		select {
 		case <-sv.closing:

@@ -7,22 +7,22 @@ import (
 	"github.com/peerhq/peer/cluster/internal/watch"
 )
 
-// tickSchedule schedules the owner's ticks. Waking an idle process costs more than the tick
-// itself. So while nothing happens the owner ticks only with each heartbeat, and once
-// more when its echoes must have arrived. After the first sign of anything else it ticks
-// every core.TickEvery again, so that silence is noticed as early as ever.
+// tickSchedule decides when the core loop ticks and sends heartbeats. Waking an idle process
+// costs more than the tick itself. So an idle loop ticks only for each heartbeat, and once more
+// when the echoes of that heartbeat are due. After any activity it ticks every core.TickEvery
+// again, so that failure detection is not delayed.
 type tickSchedule struct {
-	nextBeat     time.Duration // when the next heartbeat is due
+	nextBeat     time.Duration // all times are durations since Start
 	nextTick     time.Duration // when the next tick is due
 	lastActivity time.Duration // when something last happened
 }
 
 const (
-	// idleAfter is how long nothing must have happened before the owner ticks less:
+	// idleAfter is how long there must be no activity before the loop ticks less often. It is
 	// longer than the core repeats any message.
 	idleAfter = 10 * time.Second
-	// idleBeatInterval is the interval of heartbeats while nothing happens. With beatSlack it is
-	// a second, after which a silent partner is redialled.
+	// idleBeatInterval is the heartbeat interval while idle. Together with beatSlack it is one
+	// second, after which a silent partner is redialled.
 	idleBeatInterval = 900 * time.Millisecond
 	// clockSlack is how far the wall clock may be adjusted within an interval without
 	// causing a second heartbeat.
@@ -36,13 +36,13 @@ func newTickSchedule(now time.Duration) tickSchedule {
 	return tickSchedule{nextBeat: now + core.TickEvery, nextTick: now + core.TickEvery, lastActivity: now}
 }
 
-// idle reports whether nothing has happened for calmAfter.
+// idle reports whether there has been no activity for idleAfter.
 func (s *tickSchedule) idle(now time.Duration) bool { return now-s.lastActivity >= idleAfter }
 
-// beatDue reports whether a heartbeat is due at now, and schedules the next one. All hosts
-// send at the same time, as far as their clocks agree. So a process that is awake to send
-// also receives the heartbeats of its partners, and is not woken by each. Heartbeats that
-// were missed while the process did not run are not repeated.
+// beatDue reports whether a heartbeat is due at now, and if so schedules the next one. Heartbeats
+// are aligned to the wall clock, so all hosts send at about the same time. A process that wakes
+// to send then also receives its partners' heartbeats, instead of being woken by each. Heartbeats
+// that were missed during a pause of the process are skipped.
 func (s *tickSchedule) beatDue(now time.Duration, clock time.Time) bool {
 	if now < s.nextBeat {
 		return false
@@ -59,7 +59,7 @@ func (s *tickSchedule) beatDue(now time.Duration, clock time.Time) bool {
 	return true
 }
 
-// checkLinks looks for late heartbeats and echoes, which end the calm.
+// checkLinks counts a late heartbeat or echo as activity.
 func (s *tickSchedule) checkLinks(now time.Duration, links []core.Link) {
 	for _, l := range links {
 		if now-l.Heard > idleBeatInterval+beatSlack || l.Pending > beatSlack {
@@ -78,8 +78,8 @@ func (s *tickSchedule) scheduleNext(now time.Duration) time.Duration {
 	return s.nextTick - now
 }
 
-// reschedule returns the time until the next tick if that had to be moved forward because
-// something has happened, otherwise 0.
+// reschedule moves the next tick forward if activity has ended an idle period, and returns the
+// time until that tick. It returns 0 if the schedule is unchanged.
 func (s *tickSchedule) reschedule(now time.Duration) time.Duration {
 	if s.idle(now) || s.nextTick <= now+core.TickEvery {
 		return 0
@@ -88,8 +88,8 @@ func (s *tickSchedule) reschedule(now time.Duration) time.Duration {
 	return core.TickEvery
 }
 
-// hasActivity reports whether out has anything that a cluster without changes does not cause.
-// Looking for lost members is no change: it goes on for as long as they are remembered.
+// hasActivity reports whether out contains anything that does not occur in a stable cluster.
+// Searching for lost members does not count: it goes on for as long as they are remembered.
 func hasActivity(out *core.Output) bool {
 	return len(out.Changes)+len(out.Sends)+len(out.Dials)+len(out.Closes) > 0 || out.Stalled > 0
 }
@@ -104,7 +104,7 @@ func (lp *coreLoop) readLinks() []core.Link {
 	return lp.coreLinks
 }
 
-// convertLink converts l to the core's clock, and records its heartbeat.
+// convertLink converts l to the core's clock, and records the partner's latest heartbeat.
 func (lp *coreLoop) convertLink(l watch.Link) core.Link {
 	heard := time.Duration(0)
 	if !l.Heard.IsZero() {

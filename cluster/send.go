@@ -10,19 +10,20 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// sender brings the messages of the core to other members.
+// sender encodes the core's messages and sends them to other members.
 type sender struct {
 	*env
 	outbox   *outbox
 	fallback tcpFallback
 
-	// Used only by the owner of the core.
+	// These fields are used only on the core loop's goroutine.
 	core         *core.Core
 	nextTCPBeats time.Duration // when heartbeats are next sent over TCP
-	lastUDPOK    time.Duration // when UDP was last not blocked
+	lastUDPOK    time.Duration // last time at which UDP was not blocked everywhere
 }
 
-// destinations returns the destinations for ids. Only the owner of the core calls it.
+// destinations returns the addresses of the known instances among ids. It must run on the core
+// loop's goroutine.
 func (sd *sender) destinations(ids []core.ID) []destination {
 	if len(ids) == 0 {
 		return nil
@@ -36,7 +37,8 @@ func (sd *sender) destinations(ids []core.ID) []destination {
 	return out
 }
 
-// encode returns m as frames that fit into a datagram each. Only the owner of the core calls it.
+// encode returns m as frames that each fit into a datagram. It must run on the core loop's
+// goroutine.
 func (sd *sender) encode(m core.Message) [][]byte {
 	switch m := m.(type) {
 	case core.Vote:
@@ -55,16 +57,19 @@ func (sd *sender) encode(m core.Message) [][]byte {
 	return nil
 }
 
-// deliver sends frame as a datagram, and over TCP where that may not arrive. Either may be lost.
+// deliver sends frame as a datagram, and also over TCP if UDP to the member is blocked. Delivery
+// is best effort either way.
 func (sd *sender) deliver(to destination, frame []byte) {
 	useTCP := sd.fallback.needed(to.addr)
-	if !useTCP || frame[0] != wire.FrameTold { // the others do no harm if they arrive twice
+	// A direct message must not arrive twice; duplicates of other frames are harmless.
+	if !useTCP || frame[0] != wire.FrameTold {
 		_ = sd.session.Load().ml.SendBestEffort(to.node(), frame)
 	}
 	if !useTCP {
 		return
 	}
-	switch start, ok := sd.fallback.enqueue(to.addr, frame); {
+	start, ok := sd.fallback.enqueue(to.addr, frame)
+	switch {
 	case !ok:
 		sd.dropped.Add(1)
 	case start:
@@ -77,9 +82,10 @@ func (sd *sender) deliver(to destination, frame []byte) {
 	}
 }
 
-// updateFallback finds the partners at which UDP is blocked, and sends them what its pings would bring:
-// the heartbeats in ack. It returns one at which that is new, if any, and whether others are to be
-// asked for TCP. Only the owner of the core calls it.
+// updateFallback finds the partners that UDP does not reach, and periodically sends them the
+// heartbeats in ack over TCP, in place of the acks that they miss. It returns the address of one
+// newly blocked partner, if any, and whether the local record should request TCP. It must run on
+// the core loop's goroutine.
 func (sd *sender) updateFallback(now time.Duration, links []watch.Link, overloaded bool, ack *wire.Ack) (newAddr netip.AddrPort, requestTCP bool) {
 	blocked, newlyBlocked := sd.fallback.update(links, overloaded, func(peer uint64) (destination, bool) {
 		rec, ok := sd.core.Lookup(core.ID(peer))

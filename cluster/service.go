@@ -26,14 +26,14 @@ type Service struct {
 	// TaggedAddresses are further addresses by name, for clients that choose one themselves.
 	// Members of v0.3.0 do not see them, nor tags of more than 255 bytes.
 	TaggedAddresses map[string]TaggedAddress `json:"tagged_addresses,omitempty"`
-	// Draining: it completes its work and wants nothing new. DrainReason tells people
-	// why.
+	// Draining means that the service finishes its current work and takes no new work.
+	// DrainReason is a human-readable explanation.
 	Draining    bool   `json:"draining,omitempty"`
 	DrainReason string `json:"drain_reason,omitempty"`
-	// Failing: it is draining because agents report that requests to it fail.
+	// Failing means that the service is draining because agents report that requests to it fail.
 	Failing bool `json:"failing,omitempty"`
-	// Local: only programs on its own host can use it. It is never sent to others; only
-	// this peer's View has it.
+	// Local means that only programs on the same host can use the service. It is never gossiped,
+	// and appears only in this peer's View.
 	Local bool `json:"-"`
 }
 
@@ -46,14 +46,14 @@ type TaggedAddress struct {
 // Key returns the ID of s, or its Name if it has none.
 func (s Service) Key() string { return cmp.Or(s.ID, s.Name) }
 
-// ValidateRecord returns an error if tags and services cannot be announced together:
-// every mistake in them, or that they are too large. They must also fit when the host and
-// every service are draining and critical.
+// ValidateRecord returns an error if tags and services are invalid, listing every problem, or too
+// large to be announced together. They must still fit when the host and every service are
+// draining and critical.
 func ValidateRecord(tags map[string]string, services []Service) error {
 	return ValidateRecordWith(tags, services, nil)
 }
 
-// ValidateRecordWith is ValidateRecord with room for candidates.
+// ValidateRecordWith is like ValidateRecord, but also counts the space that candidates take.
 func ValidateRecordWith(tags map[string]string, services []Service, candidates []Candidate) error {
 	if err := errors.Join(validateTags(tags), validateServices(services)); err != nil {
 		return err
@@ -86,10 +86,10 @@ type fieldError struct {
 	error
 }
 
-// Field names it as a configuration file does: weight, tags[1], meta.key.
+// Field returns the field's path as written in a configuration file: weight, tags[1], meta.key.
 func (e fieldError) Field() string { return e.field }
 
-// validateServices returns every mistake in services as one error.
+// validateServices returns all errors in services, joined.
 func validateServices(services []Service) error {
 	var errs []error
 	seen := make(map[string]string, len(services))
@@ -122,7 +122,7 @@ func validateServices(services []Service) error {
 		if err := ValidateReason(s.DrainReason); err != nil {
 			bad("drain_reason", "%v", err)
 		}
-		for i, t := range s.Tags[:min(len(s.Tags), maxServiceTags)] { // an error for each of thousands helps nobody
+		for i, t := range s.Tags[:min(len(s.Tags), maxServiceTags)] { // bounds the number of errors
 			if err := validateText(t, maxServiceTag); err != nil {
 				bad(fmt.Sprintf("tags[%d]", i), "the tag %q %v", text.Safe(t), err)
 			}
@@ -138,7 +138,7 @@ func validateServices(services []Service) error {
 	return errors.Join(errs...)
 }
 
-// validateTaggedAddresses returns the first error in all.
+// validateTaggedAddresses returns the first error among the addresses.
 func validateTaggedAddresses(all map[string]TaggedAddress) error {
 	if len(all) == 0 {
 		return nil // most services have none, and sorting allocates
@@ -158,7 +158,8 @@ func validateTaggedAddresses(all map[string]TaggedAddress) error {
 	return nil
 }
 
-// validateText returns what is wrong with s as a name, ID or tag of at most limit bytes.
+// validateText checks s as a name, ID or tag of at most limit bytes. The error is a sentence
+// without its subject, such as "is empty".
 func validateText(s string, limit int) error {
 	switch {
 	case s == "":

@@ -16,24 +16,24 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// memberlist and the watch streams cannot change the instance or address of a peer. So
-// when the address of this host changes, the peer starts a session as a new instance. It
-// names the old instance as its predecessor, and replaces it everywhere. It does the same
-// when somebody forged the last record that its old instance can have, when another peer has
-// drawn the same instance, and when its instance must be later than that of another peer with
-// its name.
+// memberlist and the watch streams cannot change their identity or address while running. So the
+// peer starts a new session, as a new instance that replaces the old one on every member, when:
+//   - the address of this host changes,
+//   - a forged record has used up the old instance's version numbers,
+//   - another peer has generated the same instance ID, or
+//   - its instance must sort after an older peer that has the same name.
 
 const (
 	// addressCheckInterval is how often the address to advertise is chosen again.
 	addressCheckInterval = 3 * time.Second
-	// initialExchanges is how many members a new session exchanges tables with at once.
+	// initialExchanges is how many members a new session immediately exchanges tables with.
 	initialExchanges = 3
 )
 
-// session is this peer's present instance, with its address and connections.
+// session is this peer's current instance, with its address and connections.
 type session struct {
 	instance Instance
-	addr     netip.AddrPort // where others reach it
+	addr     netip.AddrPort // advertised address
 	ml       *memberlist.Memberlist
 	watch    *watch.Watcher
 }
@@ -48,12 +48,11 @@ type sessions struct {
 	newDelegate func(Instance) delegate
 
 	chooser      chooser
-	nameConflict chan struct{} // signals that a peer that started earlier is to have this peer's name
+	nameConflict chan struct{} // signals that an older peer has the same name
 	changeMu     sync.Mutex    // held while the session changes or ends
 }
 
-// start starts a session and makes it the present one. The previous one must have
-// ended.
+// start starts a session and makes it the current one. The previous session must have ended.
 func (ss *sessions) start(inst Instance, addr netip.AddrPort) error {
 	s := &session{instance: inst, addr: addr}
 	s.watch = watch.New(watch.Config{
@@ -61,7 +60,7 @@ func (ss *sessions) start(inst Instance, addr netip.AddrPort) error {
 		Dial: ss.cfg.Network.Dial, Send: ss.port.SendWatch, Know: ss.loop.mayBeAlive, On: ss.loop.onWatchEvent, Logger: ss.logger.Named("watch"),
 	})
 	if old := ss.session.Load(); old != nil {
-		s.ml = old.ml // takes what is sent until there is a new one
+		s.ml = old.ml // serves senders until the new memberlist exists
 	}
 	ss.session.Store(s)
 	d := ss.newDelegate(inst)
@@ -70,7 +69,8 @@ func (ss *sessions) start(inst Instance, addr netip.AddrPort) error {
 	m.Name = nodeName(ss.cfg.Name, inst)
 	m.Label = ss.cfg.Label
 	m.Transport = sharedPort{ss.port}
-	m.BindAddr, m.BindPort = addr.Addr().String(), int(addr.Port())
+	m.BindAddr = addr.Addr().String()
+	m.BindPort = int(addr.Port())
 	m.AdvertiseAddr = m.BindAddr
 	m.AdvertisePort = m.BindPort
 	m.Delegate = d
@@ -88,13 +88,13 @@ func (ss *sessions) start(inst Instance, addr netip.AddrPort) error {
 	return nil
 }
 
-// sharedPort is the port for a memberlist of one session. It stays open when the session
-// ends.
+// sharedPort wraps the gossip port as memberlist's transport. It ignores Shutdown, so that the
+// port stays open across sessions.
 type sharedPort struct{ *port.Port }
 
 func (sharedPort) Shutdown() error { return nil }
 
-// end ends the present session.
+// end ends the current session.
 func (ss *sessions) end() error {
 	s := ss.session.Load()
 	err := s.ml.Shutdown()
@@ -102,7 +102,7 @@ func (ss *sessions) end() error {
 	return err
 }
 
-// shutdown ends the present session and closes the port.
+// shutdown ends the current session and closes the port.
 func (ss *sessions) shutdown() error {
 	err := ss.end()
 	if e := ss.port.Shutdown(); err == nil {
@@ -111,8 +111,9 @@ func (ss *sessions) shutdown() error {
 	return err
 }
 
-// followAddress starts a new session until Leave or Close: whenever this host's address has
-// changed, its instance is spent, or a peer that started earlier is to have its name.
+// followAddress runs until Leave or Close. It starts a new session whenever this host's address
+// has changed, the instance has become unusable (see core.Core.Spent), or an older peer has the
+// same name.
 func (ss *sessions) followAddress() {
 	t := time.NewTicker(addressCheckInterval)
 	defer t.Stop()
@@ -125,21 +126,26 @@ func (ss *sessions) followAddress() {
 			return
 		case <-t.C:
 			nameConflict = ss.nameConflict
-			ss.newDelegate(ss.instance()).introduceMissing() // on this timer, because each wake-up costs an idle peer
+			// This shares the ticker, because every extra wake-up costs an idle peer CPU time.
+			ss.newDelegate(ss.instance()).introduceMissing()
 		case <-nameConflict:
-			nameConflict = nil // at most one session in addressEvery: records can be forged
+			// Handle at most one conflict per tick, because records can be forged.
+			nameConflict = nil
 		}
 		var spent bool
 		var senior core.ID
-		ss.loop.exec(func(k *core.Core) { spent, senior = k.Spent(), k.Senior() })
+		ss.loop.exec(func(k *core.Core) {
+			spent = k.Spent()
+			senior = k.Senior()
+		})
 		ss.chooser.mu.Lock()
 		ss.checkAddress(spent, Instance(senior))
 		ss.chooser.mu.Unlock()
 	}
 }
 
-// move starts a new session at the address ip, as an instance that is greater than the
-// present one and than senior.
+// move starts a new session at the address ip. The new instance sorts after the current one and
+// after senior, which is an older peer with the same name, or 0.
 func (ss *sessions) move(ip netip.Addr, senior Instance) error {
 	ss.changeMu.Lock()
 	defer ss.changeMu.Unlock()

@@ -25,13 +25,13 @@ type Remembered struct {
 	Absent   time.Duration // how long this peer has run without seeing it
 }
 
-// Stats are figures and warnings of a Cluster.
+// Stats contains the counters, state and warnings of a Cluster.
 type Stats struct {
 	Label          string
 	Encrypted      bool
-	KeyFingerprint string        // of the primary gossip key, "" if there is none
+	KeyFingerprint string        // identifies the primary gossip key; "" if there is none
 	HealthScore    int           // memberlist's local health, 0 is best
-	HeartbeatLimit time.Duration // a greater age than this is unusual
+	HeartbeatLimit time.Duration // heartbeat ages above this are unusual
 	HeartbeatMax   time.Duration // the greatest heartbeat age of the members that are alive
 	Joined         bool          // another peer has answered, and the View shows its members with tags and services
 	CutOff         bool          // no partner answers: this peer is cut off, or the last one alive
@@ -40,22 +40,22 @@ type Stats struct {
 	Warnings       []Warning
 
 	Suspicions      uint64        // how often a member left rotation in this peer's view
-	Flaps           uint64        // how often one returned
+	Flaps           uint64        // how often a member returned to rotation
 	Stalls          uint64        // how often this process did not run for a second or more
-	StalledFor      time.Duration // the sum of these times
+	StalledFor      time.Duration // total duration of the stalls
 	LogDropped      uint64        // log lines dropped because Config.Logger was too slow
-	MessagesDropped uint64        // votes and news, sent or received, for which a queue had no room
+	MessagesDropped uint64        // votes and updates, sent or received, dropped at a full queue
 	EventsDropped   uint64        // events dropped because Config.OnEvent was too slow
-	Damped          time.Duration // how long this peer stays out of rotation from now, after a relapse
-	Trouble         Cause         // what is wrong with this peer; CauseNone if nothing is
+	Damped          time.Duration // how much longer flap damping keeps this peer out of rotation
+	Trouble         Cause         // this peer's own problem; CauseNone if it is healthy
 	Unseen          []Remembered  // members of an earlier run, not seen since this start
 	TableEntries    int           // known instances, including those that failed or left
 }
 
-// stallWarningTTL is how long there is a warning after a stall.
+// stallWarningTTL is how long the warning about a stall is shown.
 const stallWarningTTL = 5 * time.Minute
 
-// Stats returns the present figures.
+// Stats returns the current statistics.
 func (c *Cluster) Stats() Stats {
 	v := c.View()
 	keyStatus := c.keys.Status()
@@ -75,7 +75,12 @@ func (c *Cluster) Stats() Stats {
 	var coreStats core.Stats
 	c.loop.exec(func(o *core.Core) { coreStats = o.Stats() })
 	s.Joined = c.publisher.joined.Load()
-	s.CutOff, s.UDPBlocked, s.Suspicions, s.Flaps, s.Damped = coreStats.CutOff, coreStats.Blind || c.sender.fallback.blockedEverywhere() && !coreStats.CutOff, coreStats.Suspicions, coreStats.Flaps, coreStats.Damped
+	s.CutOff = coreStats.CutOff
+	usesFallback := c.sender.fallback.blockedEverywhere() && !coreStats.CutOff
+	s.UDPBlocked = coreStats.Blind || usesFallback
+	s.Suspicions = coreStats.Suspicions
+	s.Flaps = coreStats.Flaps
+	s.Damped = coreStats.Damped
 	s.Trouble = Cause(coreStats.Trouble.String())
 	s.TableEntries = coreStats.Known
 	for _, m := range coreStats.Unseen {
@@ -101,7 +106,8 @@ func (c *Cluster) Stats() Stats {
 // ownWarnings returns the warnings about this peer itself.
 func (c *Cluster) ownWarnings(s Stats, coreStats core.Stats) (out []Warning) {
 	gossipPort := c.advertised().Port()
-	if s.UDPBlocked && coreStats.Trouble != core.Unreachable { // in that case UDP replies cannot arrive either
+	// An unreachable address also loses UDP replies, and has its own warning below.
+	if s.UDPBlocked && coreStats.Trouble != core.Unreachable {
 		out = append(out, Warning{
 			Code: "udp_blocked", Text: "other peers answer by TCP but not by UDP: gossip falls back to TCP, with a connection for each message",
 			Fix: fmt.Sprintf("let UDP through to and from port %d, as TCP is", gossipPort),

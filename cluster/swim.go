@@ -12,21 +12,23 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// memberlist's SWIM runs beside the core, as its floor. This file sets its pace, and keeps its
-// table complete.
+// memberlist's SWIM failure detector runs beside the core, as a slower backstop. This file
+// configures its timing and keeps its node table complete.
 
 const (
-	// probeInterval is twice that of a LAN, because partners notice silence long before SWIM.
+	// probeInterval is twice memberlist's LAN default, because the core's heartbeats detect
+	// failures long before SWIM does.
 	probeInterval = 2 * time.Second
-	// probeTimeout is how long an ack may take to bring heartbeats, loads and a round-trip time.
-	// Some links take 600 ms. A nack takes the timeouts of two members and a round trip. If it
-	// misses probeInterval, memberlist takes a dead neighbour for trouble of its own. That
-	// leaves 400 ms for the round trip, and 200 ms with a member of v0.3.0, which waits 1 s.
+	// probeTimeout is how long to wait for an ack, which carries heartbeats, loads and a
+	// round-trip time. Some links take 600 ms. The nack of an indirect probe takes two members'
+	// timeouts plus a round trip. If that exceeds probeInterval, memberlist blames a dead
+	// neighbour on its own local health. This value leaves 400 ms for the round trip, or 200 ms
+	// with a member of v0.3.0, which waits 1 s.
 	probeTimeout = 800 * time.Millisecond
 
-	// gossipInterval is the time between two datagrams of gossip; pings and acks carry some too.
-	// It bounds what memberlist repeats of the core's news: a newcomer gossips its whole table,
-	// and after a partition each member is suspected and refutes it.
+	// gossipInterval is the time between two gossip datagrams; pings and acks carry gossip too.
+	// It bounds the traffic with which memberlist duplicates the core's updates: a new member
+	// gossips its whole table, and after a partition every member refutes a suspicion.
 	gossipInterval = time.Second
 	// retransmitMult limits how often each member forwards a message: this number times the
 	// decimal digits of the member count. With 2, each of 300 members gets a message six
@@ -34,10 +36,12 @@ const (
 	// repair what gossip missed.
 	retransmitMult = 2
 
-	// checksumSize is what memberlist adds to a datagram beyond its UDPBufferSize, in bytes.
+	// checksumSize is the number of bytes that memberlist adds to a datagram beyond
+	// UDPBufferSize.
 	checksumSize = 5
 
-	// maxIntroductions is how many members are introduced at once: half of memberlist's queue.
+	// maxIntroductions is how many members introduceMissing adds at once: half of memberlist's
+	// queue.
 	maxIntroductions = 512
 )
 
@@ -46,8 +50,8 @@ func swimConfig() *memberlist.Config {
 	m := memberlist.DefaultLANConfig()
 	m.ProbeInterval = probeInterval
 	m.ProbeTimeout = probeTimeout
-	// A suspicion lasts as long as with LAN timing, 4 s for ten members. Nobody has to confirm
-	// it: the core asks the partners before it believes the verdict.
+	// A suspicion lasts as long as with LAN timing, 4 s for ten members. It needs no
+	// confirmations, because the core asks the member's partners before it accepts the verdict.
 	m.SuspicionMult = 2
 	m.GossipInterval = gossipInterval
 	m.GossipNodes = 1
@@ -58,9 +62,9 @@ func swimConfig() *memberlist.Config {
 	return m
 }
 
-// introduceMissing tells memberlist of the members in rotation that it lacks or holds dead, so that
-// it pings them. Its gossip misses some, and no exchange of tables follows if the core has missed
-// nothing.
+// introduceMissing tells memberlist about alive members that it does not know or considers dead,
+// so that it pings them. memberlist's gossip misses some members, and no push/pull repairs that
+// while the core's own table is complete.
 func (d delegate) introduceMissing() {
 	c := d.c
 	var missing []core.ID
@@ -72,7 +76,8 @@ func (d delegate) introduceMissing() {
 	if len(missing) == 0 {
 		return
 	}
-	// Those that memberlist goes on to hold dead must not use up the limit each time.
+	// Shuffle, so that members that memberlist keeps considering dead do not use up the limit
+	// every time.
 	rand.Shuffle(len(missing), func(i, j int) { missing[i], missing[j] = missing[j], missing[i] })
 	var recs []core.Rec
 	c.loop.exec(func(k *core.Core) {
@@ -88,8 +93,13 @@ func (d delegate) introduceMissing() {
 	}
 }
 
-// incarnationAt returns the incarnation with which a member is introduced in an epoch. Only the
-// member itself raises its epoch. So each time that it does, it also refutes one verdict of SWIM,
-// without gossip. The steps leave room for memberlist's own refutations, and the bound keeps a
-// forged epoch from using up the incarnations.
-func incarnationAt(epoch uint64) uint32 { return uint32(min(epoch-1, 1<<20))<<10 + 1 }
+// incarnationAt maps the epoch of a member (the core's incarnation number) to the memberlist
+// incarnation with which it is introduced. Only the member itself raises its epoch, so each raise
+// also refutes one SWIM verdict, without gossip.
+func incarnationAt(epoch uint64) uint32 {
+	const (
+		step     = 1 << 10 // leaves room for memberlist's own refutations
+		maxSteps = 1 << 20 // keeps a forged epoch from using up the incarnations
+	)
+	return uint32(min(epoch-1, maxSteps))*step + 1
+}

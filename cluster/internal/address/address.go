@@ -1,11 +1,10 @@
-// Package address determines addresses: the one that a peer binds, the one that it
-// advertises, and those of its seeds.
+// Package address determines a peer's bind address, its advertised address, and the addresses of
+// its seeds.
 //
-// ParseBind, SplitAdvertise and ParseSeed parse settings without DNS. A Chooser chooses
-// the address to advertise, again and again for the life of the peer, because addresses,
-// routes and names appear after the start, change or disappear. A Seed is resolved anew
-// each time. Refuse checks the address that another peer announces. Several combines many
-// errors into a short one.
+// ParseBind, SplitAdvertise and ParseSeed parse settings without DNS. A Chooser chooses the
+// address to advertise, repeatedly for the life of the peer, because addresses, routes and names
+// can appear, change or disappear after the start. A Seed is resolved anew each time. Refuse
+// checks the address that another peer announces. Several combines many errors into a short one.
 //
 // A wrong setting is an error that tells the fix. A host with unusual or missing
 // addresses still gets an address, with a warning. No error has more than one line. The
@@ -25,17 +24,17 @@ import (
 // DefaultPort is the gossip port, UDP and TCP.
 const DefaultPort = 7946
 
-// MissingError means that a setting is not wrong, but stands for no address yet.
+// MissingError means that a setting is valid but does not resolve to an address yet.
 type MissingError struct{ error }
 
 func (e MissingError) Unwrap() error { return e.error }
 
-// IsMissing reports whether err has a MissingError.
+// IsMissing reports whether err wraps a MissingError.
 func IsMissing(err error) bool { return errors.As(err, new(MissingError)) }
 
-// Refuse returns why a peer that advertises own cannot dial the address that another peer
-// announces, nil if it can. A loopback address reaches only its own host, so it is
-// accepted only by a peer that advertises one itself.
+// Refuse returns an error if the address that another peer announces cannot be dialled by a peer
+// that advertises own. A loopback address reaches only its own host, so it is accepted only if
+// own is a loopback address too.
 func Refuse(announced, own netip.AddrPort) error {
 	ip := announced.Addr().Unmap()
 	switch {

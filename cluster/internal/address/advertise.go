@@ -31,31 +31,31 @@ type Chooser struct {
 	Advertise string
 	// Resolver resolves Advertise if it is a name. Default: net.DefaultResolver.
 	Resolver Resolver
-	// Host tells the addresses of the machine. Default: this one.
+	// Host provides the addresses and routes of the machine. Default: the local machine.
 	Host Host
 
 	last       Choice
 	resolvedAt time.Time    // when Advertise was last resolved
-	hostAddrs  []netip.Addr // of the host, when they were last compared
-	ifaces     []Interface  // as of then
+	hostAddrs  []netip.Addr // the host's addresses at the last check
+	ifaces     []Interface  // cached result of Host.Interfaces
 	ifacesAt   time.Time    // when ifaces was read
-	ifacesErr  error        // of reading them
+	ifacesErr  error        // error from reading ifaces
 }
 
 // Automatic reports whether the choice depends on the peers: nothing is configured, and the
 // port is bound to a wildcard. Go opens such a port for IPv4 and IPv6 alike.
 func (c *Chooser) Automatic() bool { return c.Advertise == "" && c.Bind.IsUnspecified() }
 
-// Choose returns the address to advertise now, and is meant to be called every few seconds.
-// A configured address is used as it is, and so is a specific Bind; both are errors if
-// others cannot dial them. After an error it returns the last choice too.
+// Choose returns the address to advertise now, and is meant to be called every few seconds. A
+// configured address is used as it is, and so is a specific Bind; both are errors if other hosts
+// cannot dial them. With an error it also returns the previous choice.
 //
 // A template or name is evaluated again once a minute, and when the host's addresses have
 // changed. A name may take five seconds; all else takes less than a millisecond.
 func (c *Chooser) Choose(ctx context.Context, peers Peers) (Choice, error) {
 	switch bind := c.Bind.Unmap(); {
 	case c.Automatic():
-		// An interface can also go up or down with the addresses that it has.
+		// Also refresh periodically: an interface can go up or down without an address change.
 		if c.hostChanged() || time.Since(c.ifacesAt) >= lookupInterval {
 			c.ifaces, c.ifacesErr = c.host().Interfaces()
 			c.ifacesAt = time.Now()
@@ -65,7 +65,7 @@ func (c *Chooser) Choose(ctx context.Context, peers Peers) (Choice, error) {
 		return c.last, fmt.Errorf("bind %s: other hosts cannot dial a link-local address: give --advertise an address that they reach, or --bind another", bind)
 	case c.Advertise == "":
 		c.last = Choice{Addr: bind}
-	case (isName(c.Advertise) || isTemplate(c.Advertise)) && c.hostChanged() || time.Since(c.resolvedAt) >= lookupInterval:
+	case c.resolveDue():
 		c.resolvedAt = time.Now()
 		choice, err := c.chooseConfigured(ctx, bind)
 		if err != nil {
@@ -76,9 +76,18 @@ func (c *Chooser) Choose(ctx context.Context, peers Peers) (Choice, error) {
 	return c.last, nil
 }
 
+// resolveDue reports whether Advertise must be evaluated again.
+func (c *Chooser) resolveDue() bool {
+	dynamic := isName(c.Advertise) || isTemplate(c.Advertise)
+	if dynamic && c.hostChanged() {
+		return true
+	}
+	return time.Since(c.resolvedAt) >= lookupInterval
+}
+
 // hostChanged reports whether the host's addresses have changed since the last call.
 func (c *Chooser) hostChanged() bool {
-	addrs, _ := c.host().Addrs() // Interfaces fails too, and is reported
+	addrs, _ := c.host().Addrs() // if this fails, so does Interfaces, whose error is reported
 	slices.SortFunc(addrs, netip.Addr.Compare)
 	changed := !slices.Equal(addrs, c.hostAddrs)
 	c.hostAddrs = addrs
@@ -113,8 +122,8 @@ func (c *Chooser) chooseConfigured(ctx context.Context, bind netip.Addr) (Choice
 	return Choice{Addr: addr, Warning: warning}, nil
 }
 
-// resolve returns the address that Advertise stands for. If a name has several, it
-// returns the last choice if that is among them, otherwise one of the IP version of bind.
+// resolve returns the address that Advertise resolves to. If a name has several, it prefers the
+// previous choice, and then an address with the same IP version as bind.
 func (c *Chooser) resolve(ctx context.Context, bind netip.Addr) (netip.Addr, error) {
 	s := c.Advertise
 	if isTemplate(s) {
@@ -147,17 +156,21 @@ func (c *Chooser) resolve(ctx context.Context, bind netip.Addr) (netip.Addr, err
 	return addrs[0].Addr(), nil
 }
 
-// SplitAdvertise splits a configured advertise address into host and port, 0 if there is
-// none. host may be a template or a name, which is checked but not resolved. An address
-// that nobody can dial is an error.
+// SplitAdvertise splits a configured advertise address into host and port; port is 0 if there is
+// none. host may be a template or a name, which is checked but not resolved. An address that
+// other hosts cannot dial is an error.
 func SplitAdvertise(s string) (host string, port uint16, err error) {
 	host, p, ok := splitHostPort(s)
-	if !ok {
+	if ok {
+		port, ok = parsePort(p)
+		if !ok || port == 0 {
+			return "", 0, fmt.Errorf("advertise %s: port %s: give one from 1 to 65535", text.Quote(s), text.Quote(p))
+		}
+		if host == "" {
+			return "", 0, fmt.Errorf("advertise %s: the host is missing: give HOST or HOST:PORT", text.Quote(s))
+		}
+	} else {
 		host = s
-	} else if port, ok = parsePort(p); !ok || port == 0 {
-		return "", 0, fmt.Errorf("advertise %s: port %s: give one from 1 to 65535", text.Quote(s), text.Quote(p))
-	} else if host == "" {
-		return "", 0, fmt.Errorf("advertise %s: the host is missing: give HOST or HOST:PORT", text.Quote(s))
 	}
 	if ip, err := netip.ParseAddr(strings.Trim(host, "[]")); err == nil {
 		if why := whyNotDialable(ip.Unmap()); why != "" {

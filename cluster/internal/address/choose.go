@@ -24,17 +24,17 @@ type Choice struct {
 
 // Peers are the known addresses of the cluster. They may include this host's own.
 type Peers struct {
-	Answered []netip.Addr // of seeds at which another member has answered
-	Seeds    []netip.Addr // of all seeds
-	Alive    []netip.Addr // of the other members that are alive
-	Members  []netip.Addr // of all other members
+	Answered []netip.Addr // seeds at which another member has answered
+	Seeds    []netip.Addr // all seeds
+	Alive    []netip.Addr // other members that are alive
+	Members  []netip.Addr // all other members
 }
 
 // maxRoutes is how many routes are looked up for one list of peers and one IP version. Each
 // takes four system calls, every few seconds.
 const maxRoutes = 8
 
-// internetAddrs has the addresses of a root name server: only a default route leads there.
+// internetAddrs are the addresses of a root name server, used to find the default route.
 var internetAddrs = []netip.Addr{netip.MustParseAddr("198.41.0.4"), netip.MustParseAddr("2001:503:ba3e::2:30")}
 
 // rank orders addresses by how likely other hosts can reach them, the best first.
@@ -56,19 +56,20 @@ var sharedSpace = netip.MustParsePrefix("100.64.0.0/10")
 type candidate struct {
 	Interface
 	rank   rank
-	routes int // to how many of the addresses in question it leads
+	routes int // number of destinations for which it is the source address
 }
 
-// candidates returns the addresses of this host that others could dial, each with the number
-// of addresses in to for which it is the source.
+// candidates returns the addresses of this host that other hosts could dial, each with the number
+// of destinations in to that the kernel routes from it.
 func (c *Chooser) candidates(to []netip.Addr) []candidate {
 	var all []candidate
 	for _, i := range c.ifaces {
 		all = append(all, candidate{Interface: i})
 	}
-	lookups := map[bool]int{}
+	lookups := map[bool]int{} // number of route lookups, keyed by Is4
 	for _, a := range slices.Compact(slices.SortedFunc(slices.Values(to), netip.Addr.Compare)) {
-		if lookups[a.Is4()]++; lookups[a.Is4()] > maxRoutes {
+		lookups[a.Is4()]++
+		if lookups[a.Is4()] > maxRoutes {
 			continue
 		}
 		source := c.host().Source(a)
@@ -77,7 +78,8 @@ func (c *Chooser) candidates(to []netip.Addr) []candidate {
 		}
 		i := slices.IndexFunc(all, func(k candidate) bool { return k.Addr == source })
 		if i < 0 { // a sandbox may hide the interfaces
-			i, all = len(all), append(all, candidate{Interface: Interface{Addr: source}})
+			i = len(all)
+			all = append(all, candidate{Interface: Interface{Addr: source}})
 		}
 		all[i].routes++
 	}
@@ -87,12 +89,13 @@ func (c *Chooser) candidates(to []netip.Addr) []candidate {
 	return slices.DeleteFunc(all, func(k candidate) bool { return whyNotDialable(k.Addr) != "" })
 }
 
-// chooseAutomatic returns the address to advertise for a port that is bound to a wildcard: the one
-// that leads to most peers, in the first list that has a route to any. Seeds come before
-// members because somebody has configured them, while a member's address may be a guess.
+// chooseAutomatic returns the address to advertise for a port that is bound to a wildcard. It
+// takes the first list of peers to which this host has a route, and returns the source address
+// that reaches most of them. Seeds come before members because an operator configured them, while
+// a member's address may be a guess.
 func (c *Chooser) chooseAutomatic(p Peers) Choice {
-	// A seed that is this host tells where the others look for it, unless it is a name that
-	// only this host maps to loopback, or a virtual address that every host has.
+	// A seed that is this host shows the address at which other members look for it, unless it is
+	// a name that only this host maps to loopback, or a virtual address that every host has.
 	isLocal := func(a netip.Addr) bool { return a.IsLoopback() || slices.Contains(c.hostAddrs, a) }
 	remote := func(all []netip.Addr) []netip.Addr { return slices.DeleteFunc(slices.Clone(all), isLocal) }
 	selfSeeds := slices.DeleteFunc(slices.Clone(p.Seeds), func(a netip.Addr) bool {
@@ -105,20 +108,22 @@ func (c *Chooser) chooseAutomatic(p Peers) Choice {
 			}).Addr}
 		}
 	}
-	// No route to any peer: an address that is lost for a while usually comes back.
+	// There is no route to any peer. Keep the previous address, which usually comes back.
 	if len(remote(p.Members)) > 0 && c.last.Addr.IsValid() && !c.last.Addr.IsLoopback() {
 		return c.last
 	}
 	return c.guess()
 }
 
-// guess returns the address to advertise while no peer tells which one is right: a private
-// one before a public one, and among those the one of the default route.
+// guess returns the address to advertise while there is no route to any peer. It prefers a
+// private address to a public one, and then the address of the default route.
 func (c *Chooser) guess() Choice {
 	all := c.candidates(internetAddrs)
 	for i, k := range all {
-		if k.routes > 0 { // whatever its interface is called
-			if all[i].rank = rankOf(Interface{Addr: k.Addr}); all[i].rank == rankShared {
+		// The address of the default route is ranked without regard to its interface's name.
+		if k.routes > 0 {
+			all[i].rank = rankOf(Interface{Addr: k.Addr})
+			if all[i].rank == rankShared {
 				all[i].rank = rankPrivate
 			}
 		}
@@ -135,7 +140,8 @@ func (c *Chooser) guess() Choice {
 		}
 		return Choice{Addr: best.Addr, Warning: warning}
 	}
-	if best.rank == rankPrivate && (best.routes > 0 || all[1].rank > rankShared) {
+	unambiguous := best.routes > 0 || all[1].rank > rankShared
+	if best.rank == rankPrivate && unambiguous {
 		return Choice{Addr: best.Addr}
 	}
 	var names []string
@@ -153,7 +159,7 @@ func compareKind(a, b candidate) int {
 	return cmp.Or(trueFirst(a.rank < rankLinkLocal, b.rank < rankLinkLocal), trueFirst(a.Addr.Is4(), b.Addr.Is4()))
 }
 
-// trueFirst orders true before false.
+// trueFirst is a comparison function that orders true before false.
 func trueFirst(a, b bool) int {
 	switch {
 	case a == b:

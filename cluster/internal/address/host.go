@@ -6,7 +6,7 @@ import (
 	"net/netip"
 )
 
-// Host tells a Chooser the addresses and routes of a machine.
+// Host provides the addresses and routes of a machine to a Chooser.
 type Host interface {
 	// Addrs returns the addresses of all interfaces. It is called every few seconds.
 	Addrs() ([]netip.Addr, error)
@@ -18,6 +18,7 @@ type Host interface {
 	Source(to netip.Addr) netip.Addr
 }
 
+// localHost is the Host for the machine that this process runs on.
 type localHost struct{}
 
 func (localHost) Addrs() ([]netip.Addr, error) {
@@ -43,7 +44,7 @@ func (localHost) Interfaces() ([]Interface, error) {
 	return out, nil
 }
 
-// toNetipAddrs converts the addresses of an interface.
+// toNetipAddrs returns the IP addresses in addrs, with IPv4-mapped addresses unmapped.
 func toNetipAddrs(addrs []net.Addr) []netip.Addr {
 	out := make([]netip.Addr, 0, len(addrs))
 	for _, a := range addrs {

@@ -6,7 +6,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/text"
 )
 
-// maxMultiErrorBytes is the most bytes of the text of an error from Several.
+// maxMultiErrorBytes bounds the length of the message of an error from Several.
 const maxMultiErrorBytes = 200
 
 // multiError combines several errors.
@@ -15,9 +15,9 @@ type multiError struct {
 	errs    []error
 }
 
-// Several combines errs into one short error: "64 addresses, none answers; first: …",
-// where what is "addresses, none answers". It ignores nil errors, returns nil if there
-// are no others, and returns a single one unchanged. errors.Is and errors.As find all
+// Several combines errs into one error with a short message, such as "64 addresses, none answers;
+// first: …" for the summary "addresses, none answers". It ignores nil errors, returns nil if
+// there are no others, and returns a single error unchanged. errors.Is and errors.As find all
 // causes.
 func Several(summary string, errs []error) error {
 	var nonNil []error
@@ -39,14 +39,14 @@ func (e *multiError) Error() string {
 	return text.Line(fmt.Sprintf("%d %s; first: %v", len(e.errs), e.summary, e.errs[0]), maxMultiErrorBytes)
 }
 
-// Brief leaves out the first error.
+// Brief returns the message without the text of the first error.
 func (e *multiError) Brief() string { return fmt.Sprintf("%d %s", len(e.errs), e.summary) }
 
 func (e *multiError) Unwrap() []error { return e.errs }
 
-// SameFailure reports whether b tells an operator nothing new after a. Two errors of
-// Several are the same if their what is: which of many dead addresses fails first changes
-// with each attempt.
+// SameFailure reports whether a and b describe the same failure, so that b need not be logged
+// after a. Two errors from Several are the same if their summaries are equal, because the address
+// that fails first changes with each attempt.
 func SameFailure(a, b error) bool {
 	if a == nil || b == nil {
 		return a == nil && b == nil

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// A seed stands for at most so many addresses: one that answers is enough to join.
+	// maxSeedAddrs bounds the addresses of one seed; one that answers is enough to join.
 	maxSeedAddrs = 64
-	// How many SRV targets are resolved at the same time.
+	// maxSRVLookups bounds the SRV targets that are resolved concurrently.
 	maxSRVLookups = 8
 )
 
@@ -32,7 +32,7 @@ type Resolver interface {
 // Seed is a configured address through which to join the cluster.
 type Seed struct {
 	text string     // as it was configured
-	addr netip.Addr // of an IP literal; otherwise host or srv is set
+	addr netip.Addr // set for an IP literal; otherwise host or srv is set
 	host string
 	srv  string
 	port uint16
@@ -115,8 +115,8 @@ func (s Seed) withAddr(ip netip.Addr) (Seed, error) {
 	return s, nil
 }
 
-// Resolve returns the present addresses of s, at most 64, without duplicates. Nothing is
-// cached, so that changed records take effect at the next call.
+// Resolve returns the current addresses of s, at most 64, without duplicates. Nothing is cached,
+// so that changed DNS records take effect at the next call.
 func (s Seed) Resolve(ctx context.Context, r Resolver) ([]netip.AddrPort, error) {
 	var addrs []netip.AddrPort
 	var err error
@@ -204,7 +204,7 @@ func lookupSRV(ctx context.Context, r Resolver, name string) ([]netip.AddrPort, 
 	return addrs, nil
 }
 
-// dnsFix returns what to do about the error of a DNS query.
+// dnsFix returns advice to append to the error of a DNS query, or "" if there is none.
 func dnsFix(err error) string {
 	var dns *net.DNSError
 	switch {

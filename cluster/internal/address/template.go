@@ -16,12 +16,12 @@ import (
 
 func isTemplate(s string) bool { return strings.Contains(s, "{{") }
 
-// parseTemplate parses the go-sockaddr template s. An error means that it is wrong on every
+// parseTemplate parses the go-sockaddr template s. An error means that s is invalid on every
 // host.
 func parseTemplate(s string) (*texttemplate.Template, error) {
 	return texttemplate.New("address").Option("missingkey=error").
 		Funcs(template.SourceFuncs).Funcs(template.SortFuncs).Funcs(template.FilterFuncs).Funcs(template.HelperFuncs).
-		Funcs(texttemplate.FuncMap{ // the two that fail for want of a route or an address
+		Funcs(texttemplate.FuncMap{ // these two fail while a route or an address is missing
 			"GetDefaultInterfaces": func() (sockaddr.IfAddrs, error) { return wrapMissing(sockaddr.GetDefaultInterfaces()) },
 			"offset": func(n int, in sockaddr.IfAddrs) (sockaddr.IfAddrs, error) {
 				return wrapMissing(sockaddr.OffsetIfAddrs(n, in))
@@ -29,8 +29,10 @@ func parseTemplate(s string) (*texttemplate.Template, error) {
 		}).Parse(s)
 }
 
+// wrapMissing marks err as a MissingError, because waiting for the network may fix it. The
+// exception is fs.ErrNotExist, which means that the ip command is not installed.
 func wrapMissing(addrs sockaddr.IfAddrs, err error) (sockaddr.IfAddrs, error) {
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the program ip is not installed
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		err = MissingError{err}
 	}
 	return addrs, err
@@ -62,7 +64,8 @@ func expandTemplate(s string) (netip.Addr, error) {
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("the template gives %s, which is no IP address: end it with | attr \"address\"", text.Quote(fields[0]))
 	}
-	if isLinkLocal6(ip) && ip.Zone() == "" { // which an interface has before any other
+	// An interface gets its link-local address first, so a usable one may still follow.
+	if isLinkLocal6(ip) && ip.Zone() == "" {
 		return netip.Addr{}, MissingError{errors.New(whyNotDialable(ip))}
 	}
 	return ip.Unmap(), nil

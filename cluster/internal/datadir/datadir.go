@@ -1,11 +1,10 @@
-// Package datadir stores what outlives a restart of a peer: the members that it knew, and
-// the last of its own starts.
+// Package datadir stores the state that outlives a restart of a peer: the members that it knew,
+// and its own last instance ID.
 //
-// Open creates the directory, Load reads it and Save replaces its content. A damaged file
-// is moved aside, never overwritten, and never an error at the start, because a peer
-// without memory still has its seeds. A power cut leaves the old file or the new one. The
-// package does not know what the peers are doing now. It starts no goroutine and reads no
-// clock.
+// Open creates the directory, Load reads it and Save replaces its content. A damaged file is
+// moved aside, never overwritten, and never fails the start, because a peer can still join
+// through its seeds. A power cut leaves the old file or the new one. The package does not track
+// the current state of members. It starts no goroutine and reads no clock.
 //
 // # Absence
 //
@@ -50,11 +49,10 @@ import (
 )
 
 const (
-	// MaxPeers is the most peers that are stored, twice the largest cluster to expect.
+	// MaxPeers bounds the stored peers. It is twice the size of the largest expected cluster.
 	MaxPeers = 20_000
-	// MaxAbsent is the most absent peers that are stored. With autoscaling 139 names an
-	// hour come and go, and would pile up for three days. Any single one that answers
-	// knows all the others.
+	// MaxAbsent bounds the stored peers that are absent. With autoscaling, 139 names an hour come
+	// and go, and would pile up for three days. To rejoin, one peer that answers is enough.
 	MaxAbsent = 1_000
 
 	maxNameBytes  = 128
@@ -62,7 +60,7 @@ const (
 	maxZoneBytes  = 64
 )
 
-// Contents is what a peer remembers over a restart.
+// Contents is the state that a peer keeps across a restart.
 type Contents struct {
 	Self  uint64 // the instance that wrote this, 0 if there was none
 	Prev  uint64 // the instance before it, 0 if there was none
@@ -74,13 +72,12 @@ type Peer struct {
 	Name     string
 	Instance uint64
 	Addr     netip.AddrPort
-	State    string        // the last known one, a name of package cluster; another version may have others
+	State    string        // last known cluster.State; other versions may write other values
 	Absent   time.Duration // how long this peer ran without seeing it; Save rounds it down to seconds
 }
 
-// Bound returns the valid ones of peers, at most MaxPeers, of which at most MaxAbsent are
-// absent. It drops those first that have been absent for longest. It does not change
-// peers.
+// Bound returns a copy of peers without invalid entries, limited to MaxPeers in all and MaxAbsent
+// absent ones. It drops the longest absent peers first.
 func Bound(peers []Peer) []Peer {
 	out := slices.DeleteFunc(slices.Clone(peers), func(p Peer) bool { return !p.valid() })
 	slices.SortStableFunc(out, func(a, b Peer) int { return cmp.Compare(a.Absent, b.Absent) })

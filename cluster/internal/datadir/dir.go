@@ -14,14 +14,14 @@ import (
 
 const (
 	fileName        = "members.json"
-	maxDamagedFiles = 3 // how many damaged files are kept
+	maxDamagedFiles = 3 // older damaged files are overwritten
 )
 
 // Dir is the data directory of one peer. Its methods are safe for concurrent use, and
 // wait for the disk.
 type Dir struct {
 	fs     FS
-	path   string // of the file; empty if nothing is stored
+	path   string // path of members.json; empty if nothing is stored
 	exists bool   // the directory exists
 
 	mu          sync.Mutex
@@ -44,9 +44,9 @@ func Open(fsys FS, dir string) (*Dir, error) {
 	return d, nil
 }
 
-// Load returns the stored contents, which are empty at the first start. If some of them
-// are lost, it returns a warning and what to do about it. It writes nothing, except that
-// it moves a damaged file aside.
+// Load returns the stored contents, which are empty at the first start. If any data was lost, it
+// also returns a warning and advice on fixing it. It writes nothing, except that it moves a
+// damaged file aside.
 func (d *Dir) Load() (c Contents, warning, fix string) {
 	if !d.exists {
 		return Contents{}, "", ""
@@ -105,10 +105,10 @@ func (d *Dir) replace(data []byte) error {
 	return err
 }
 
-// ErrHangs stands for a write that does not end.
+// ErrHangs is reported for a write that does not return.
 var ErrHangs = errors.New("the disk does not answer")
 
-// Fix returns what to do about an error of Save.
+// Fix returns advice for an operator on an error of Save.
 func Fix(err error) string {
 	switch {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
@@ -121,8 +121,8 @@ func Fix(err error) string {
 
 const untilRestart = "; this warning stays until this peer restarts"
 
-// setAside renames the file, which is unusable because of why. It returns a warning about
-// that, and what to do.
+// setAside renames the file, which is unusable because of the error why. It returns a warning and
+// advice for an operator.
 func (d *Dir) setAside(why error) (warning, fix string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -135,8 +135,8 @@ func (d *Dir) setAside(why error) (warning, fix string) {
 	return fmt.Sprintf("%s; it is kept as %s", warning, kept), "delete that file when nobody needs it any more" + untilRestart
 }
 
-// rotate renames the file to the first name for damaged ones, and older ones to the next.
-// It returns that name. The caller holds d.mu.
+// rotate renames the file to members.json.bad, after shifting older damaged files to .bad.1 and
+// so on. It returns the new path. The caller holds d.mu.
 func (d *Dir) rotate() (string, error) {
 	name := func(i int) string {
 		if i == 0 {

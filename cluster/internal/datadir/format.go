@@ -21,7 +21,7 @@ const (
 
 var errDamaged = errors.New("is damaged")
 
-// file is the whole file. See the package documentation.
+// file is the top-level JSON object of members.json. See the package documentation.
 type file struct {
 	Version  int             `json:"version"`
 	Checksum string          `json:"checksum"`
@@ -94,8 +94,8 @@ func decode(data []byte) (c Contents, skipped int, err error) {
 	if sum, err := checksum(f.Version, f.Payload); err != nil || sum != f.Checksum {
 		return Contents{}, 0, fmt.Errorf("%w (its checksum does not fit)", errDamaged)
 	}
-	// The checksum is right, so fields that cannot be read are those of another version,
-	// and the rest can be used.
+	// The checksum matches, so any unreadable field was written by another version, and the rest
+	// can be used.
 	var payload struct {
 		Self, Prev json.RawMessage
 		Peers      []json.RawMessage
@@ -103,7 +103,8 @@ func decode(data []byte) (c Contents, skipped int, err error) {
 	if err := json.Unmarshal(f.Payload, &payload); err != nil {
 		return Contents{}, 0, fmt.Errorf("%w (%v)", errDamaged, err)
 	}
-	c.Self, c.Prev = decodeInstance(payload.Self), decodeInstance(payload.Prev)
+	c.Self = decodeInstance(payload.Self)
+	c.Prev = decodeInstance(payload.Prev)
 	for _, raw := range payload.Peers {
 		var e entry
 		if json.Unmarshal(raw, &e) != nil {
@@ -132,7 +133,7 @@ func (e entry) peer() (Peer, bool) {
 	return p, p.valid()
 }
 
-// decodeInstance parses an instance, and returns 0 if it is missing or malformed.
+// decodeInstance parses an instance ID from JSON, and returns 0 if it is missing or malformed.
 func decodeInstance(raw json.RawMessage) uint64 {
 	var s string
 	if json.Unmarshal(raw, &s) != nil {

@@ -4,5 +4,5 @@ package datadir
 
 import "os"
 
-// keepOwner does nothing: on this system a new file gets its rights from the directory.
+// keepOwner does nothing: on this system a new file inherits its permissions from the directory.
 func keepOwner(string, *os.File) {}

@@ -8,10 +8,10 @@ import (
 	"syscall"
 )
 
-// keepOwner gives f, which is to replace name, the owner of name, or of its directory if
-// there is no such file. Only root can: an agent that root runs once by hand leaves files
-// that the agent's own user can read. Where even root may not, as on some network file
-// systems, f stays as it is.
+// keepOwner gives f, which will replace the file name, the owner of that file, or of its
+// directory if the file does not exist. It acts only as root, so that an agent that is run once
+// as root leaves files that the agent's usual user can read. If chown fails, as on some network
+// file systems, f is unchanged.
 func keepOwner(name string, f *os.File) {
 	if os.Geteuid() != 0 {
 		return

@@ -16,21 +16,22 @@ import (
 )
 
 const (
-	maxContacts        = 16              // exchanges for the core at the same time
-	maxUnrelatedLogs   = 256             // addresses that logUnrelated tells of
-	resolveTimeout     = 8 * time.Second // timeout to resolve a seed: a resolver asks its second server after five
-	maxSeedDials       = 16              // addresses of one seed dialled at the same time
-	mismatchWarningTTL = 2 * time.Minute // how long there is a warning after a refusal; lost members are dialled more often
+	maxContacts        = 16              // concurrent exchanges started by ContactLater
+	maxUnrelatedLogs   = 256             // addresses that logUnrelated reports
+	resolveTimeout     = 8 * time.Second // per seed; a resolver tries its second server after 5 s
+	maxSeedDials       = 16              // addresses of one seed that are dialled concurrently
+	mismatchWarningTTL = 2 * time.Minute // longer than the interval at which lost members are dialled
 )
 
-// seedSlotTimeout is how long an address of a seed keeps the next one waiting. After all pods were
-// replaced DNS lists silent addresses, and a dial's timeout for each 16 of them would add up to 8 s.
+// seedSlotTimeout is how long a dial occupies one of the maxSeedDials slots. After all pods were
+// replaced, DNS lists dead addresses, and waiting out the dial timeout for each batch of 16 would
+// add up to 8 s.
 const seedSlotTimeout = 100 * time.Millisecond
 
-// ErrUnrelated is the result of Host.Identify for a peer that may be of another cluster.
+// ErrUnrelated is returned by Host.Identify for a peer that may belong to another cluster.
 var ErrUnrelated = errors.New("a member of another cluster has this address now")
 
-// ErrSelf is the result of an exchange in which this peer itself has answered.
+// ErrSelf is returned for an exchange that reached this peer itself.
 var ErrSelf error = &text.Explained{What: "it leads back to this peer itself", Why: "give the address of another one"}
 
 // contactAll exchanges tables with the peers at addrs that are not live members. It fails
@@ -63,8 +64,8 @@ func (j *Joiner) contactAll(addrs []netip.AddrPort) error {
 	return address.Several("addresses, none answers", errs)
 }
 
-// ContactLater carries out t on a goroutine, unless maxContacts are running. The core asks again
-// if it still misses the peer.
+// ContactLater exchanges tables with contact in the background. It drops the request if
+// maxContacts exchanges are running; the core asks again if it still needs the exchange.
 func (j *Joiner) ContactLater(contact core.Contact) {
 	addr := contact.Addr
 	j.mu.Lock()
@@ -80,7 +81,7 @@ func (j *Joiner) ContactLater(contact core.Contact) {
 		defer j.mu.Unlock()
 		delete(j.contacting, addr)
 	}
-	if !j.host.Spawn(func() {
+	started := j.host.Spawn(func() {
 		defer done()
 		err := j.identify(contact)
 		if err == nil {
@@ -89,26 +90,28 @@ func (j *Joiner) ContactLater(contact core.Contact) {
 		if err != nil {
 			j.host.Logger().Debug("exchange tables", "addr", addr.String(), "err", err)
 		}
-	}) {
+	})
+	if !started {
 		done()
 	}
 }
 
-// identify checks that the peer at the address of a lost member is of this cluster.
+// identify checks that the peer at the address of a lost member belongs to this cluster.
 func (j *Joiner) identify(contact core.Contact) error {
 	if contact.Lost == "" {
 		return nil
 	}
 	err := j.host.Identify(contact)
 	if errors.Is(err, ErrUnrelated) {
-		// A seed is trusted, but its name may stand for another address by now. Its try tells.
+		// A seed is trusted without this check, but its name may resolve to another address by
+		// now. So retry the seed instead of joining the address.
 		j.scheduleWithin(0, func(s *seedState) bool { return slices.Contains(s.addrs, contact.Addr) })
 		j.logUnrelated(contact)
 	}
 	return j.recordMismatch(err)
 }
 
-// logUnrelated tells once for each address why the peer there is left alone.
+// logUnrelated logs, once per address, why the peer there is not joined.
 func (j *Joiner) logUnrelated(contact core.Contact) {
 	j.mu.Lock()
 	first := len(j.unrelatedLogged) < maxUnrelatedLogs && !slices.Contains(j.unrelatedLogged, contact.Addr)
@@ -122,7 +125,7 @@ func (j *Joiner) logUnrelated(contact core.Contact) {
 	}
 }
 
-// recordMismatch records err if it is a refusal because of a key or label, and returns it.
+// recordMismatch records err if it is a refusal due to a different key or label. It returns err.
 func (j *Joiner) recordMismatch(err error) error {
 	if m, ok := errors.AsType[*port.Misfit](err); ok {
 		j.lastMismatch.Store(&mismatch{m, time.Now()})
@@ -143,24 +146,28 @@ func (j *Joiner) exchange(addr netip.AddrPort) error {
 // Exchanging reports whether an exchange of tables is in progress.
 func (j *Joiner) Exchanging() bool { return j.exchanges.Load() > 0 }
 
-// mismatch is the last refusal because of a key or label.
+// mismatch is a refusal due to a different gossip key or cluster label, with its time.
 type mismatch struct {
 	*port.Misfit
 	at time.Time
 }
 
-// Misfit returns the recent refusal that shows that this peer has another key or label than the
-// others, nil if there is none. If this peer sees members, then the one that refused it differs,
-// unless this peer alone has no key.
+// Misfit returns a recent refusal that shows that this peer has the wrong gossip key or cluster
+// label, or nil if there is none. If this peer sees other members, the refusing peer is taken to
+// be the misconfigured one, unless that peer has a key and this one has none.
 func (j *Joiner) Misfit(hasKey bool) *port.Misfit {
 	m := j.lastMismatch.Load()
-	if m == nil || time.Since(m.at) > mismatchWarningTTL || !(m.Keyless && !hasKey || j.alone()) {
+	if m == nil || time.Since(m.at) > mismatchWarningTTL {
+		return nil
+	}
+	lacksKey := m.Keyless && !hasKey
+	if !lacksKey && !j.alone() {
 		return nil
 	}
 	return m.Misfit
 }
 
-// Join exchanges tables once with the peers at a, which has the form of a seed.
+// Join resolves seed and exchanges tables once with the peers at its addresses.
 func (j *Joiner) Join(ctx context.Context, seed string) error {
 	if j.host.IsLeaving() {
 		return j.cfg.ErrClosed

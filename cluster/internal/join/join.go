@@ -1,6 +1,7 @@
-// Package join decides when and where this peer exchanges tables: with its seeds, for as long as
-// it runs, with the addresses that an operator gives, and with the members that the core names,
-// the lost ones among them. Its Host carries out each exchange.
+// Package join decides when and with whom this peer exchanges member tables (a full state sync,
+// memberlist's push/pull). It contacts the seeds for as long as the peer runs, addresses that an
+// operator gives, and members that the core asks for, including lost ones. A Host performs each
+// exchange.
 //
 // An attempt succeeds only if another peer answers: a seed that is this peer itself has not
 // answered.
@@ -19,29 +20,29 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 )
 
-// Host is the peer that joins. Its methods are called from many goroutines.
+// Host gives a Joiner access to the local peer. Its methods are called from many goroutines.
 type Host interface {
 	// OthersAlive counts the other members that are alive.
 	OthersAlive() int
-	// IsMember reports whether addr is that of another member in this state.
+	// IsMember reports whether another member in the given state has the address addr.
 	IsMember(addr netip.AddrPort, state core.State) bool
 	// IsSelf reports whether addr is known to lead to this peer.
 	IsSelf(addr netip.AddrPort) bool
-	// IsLeaving reports whether this peer leaves or is closed.
+	// IsLeaving reports whether this peer is leaving or closed.
 	IsLeaving() bool
 
-	// CheckAddress is called before a seed is told the address of this peer. seedChanged is
-	// true if the seed has new addresses.
+	// CheckAddress updates this peer's advertised address before a seed is contacted. seedChanged
+	// is true if the seed has new addresses.
 	CheckAddress(seedChanged bool)
-	// Identify returns nil if the peer at the address of a lost member is of this cluster, and
-	// ErrUnrelated if it is not. It changes nothing there.
+	// Identify returns nil if the peer at the address of a lost member belongs to this cluster,
+	// and ErrUnrelated if it does not. It does not change the remote peer's state.
 	Identify(t core.Contact) error
 	// Exchange exchanges tables with the peer at addr. It returns ErrSelf if that is this peer.
 	Exchange(addr netip.AddrPort) error
 
 	// Spawn runs f on a goroutine, or reports false if this peer is closed.
 	Spawn(f func()) bool
-	// Context ends when this peer is closed.
+	// Context returns a context that is canceled when this peer is closed.
 	Context() context.Context
 	Logger() hclog.Logger
 }
@@ -53,7 +54,7 @@ type Config struct {
 	Now       func() time.Time // the wall clock
 	Leaving   <-chan struct{}  // closed when this peer leaves
 	Closing   <-chan struct{}  // closed when this peer is closed
-	ErrClosed error            // the result of each attempt after either
+	ErrClosed error            // returned by attempts after leaving or closing
 }
 
 // Joiner starts the exchanges of one peer. It is safe for concurrent use.
@@ -62,12 +63,12 @@ type Joiner struct {
 	cfg  Config
 
 	seeds        *seedList
-	exchanges    atomic.Int32 // in progress
+	exchanges    atomic.Int32 // number of exchanges in progress
 	lastMismatch atomic.Pointer[mismatch]
 
 	mu              sync.Mutex
-	contacting      map[netip.AddrPort]struct{}
-	unrelatedLogged []netip.AddrPort // that were logged
+	contacting      map[netip.AddrPort]struct{} // addresses with a running ContactLater
+	unrelatedLogged []netip.AddrPort            // addresses that logUnrelated has reported
 }
 
 // New returns a Joiner. It tries no seed before FollowSeeds.

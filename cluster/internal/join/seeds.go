@@ -18,21 +18,21 @@ import (
 // Seeds are resolved and tried again for as long as this peer runs.
 
 const (
-	seedMinBackoff       = 250 * time.Millisecond // after the first failure; doubles up to seedMost
-	seedMaxBackoff       = 2 * time.Second        // between two tries of a seed that does not answer
-	seedBackoffPerMember = 100 * time.Millisecond // for each live member, if that is longer: all of them try the same seed
-	seedLogDelay         = time.Second            // after the first failure, so that one line tells of all
-	seedRecheckInterval  = 30 * time.Second       // between two tries of a seed that answered, which may stand for other peers by then
+	seedMinBackoff       = 250 * time.Millisecond // after the first failure; doubles up to seedMaxBackoff
+	seedMaxBackoff       = 2 * time.Second        // longest delay between retries in a small cluster
+	seedBackoffPerMember = 100 * time.Millisecond // raises that limit, because all members retry the same seed
+	seedLogDelay         = time.Second            // collects failures, so that one log line covers them all
+	seedRecheckInterval  = 30 * time.Second       // for a seed that answered; its name may resolve to other peers later
 )
 
-// errNotTried leaves the result of the last try as it is.
+// errNotTried means that a seed was skipped. The result of its previous try is kept.
 var errNotTried = errors.New("the member at this address is suspect")
 
 // SeedStat is the state of one configured seed.
 type SeedStat struct {
 	Addr   string
 	LastOK time.Time // when another peer last answered; zero if none has
-	Err    error     // of the last attempt, nil if it succeeded
+	Err    error     // error of the last attempt; nil if it succeeded
 }
 
 // seedList is the list of configured seeds.
@@ -41,12 +41,13 @@ type seedList struct {
 
 	mu      sync.Mutex
 	list    []*seedState
-	logging bool // logFailedSeeds runs
+	logging bool // logFailedSeeds is running
 }
 
+// seedState is the retry state of one seed. It is guarded by seedList.mu.
 type seedState struct {
 	seed     address.Seed
-	addrs    []netip.AddrPort // what it last resolved to
+	addrs    []netip.AddrPort // result of the last successful resolution
 	lastTry  time.Time
 	nextTry  time.Time
 	backoff  time.Duration
@@ -65,14 +66,15 @@ func newSeedList(seeds []address.Seed) *seedList {
 	return l
 }
 
-// SeedAddrs returns the addresses of the seeds that have answered, and those of all seeds.
+// SeedAddrs returns the resolved addresses of the seeds that have answered, and of all seeds.
 func (j *Joiner) SeedAddrs() (answered, all []netip.Addr) {
 	l := j.seeds
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.list {
 		for _, a := range s.addrs {
-			if all = append(all, a.Addr()); !s.lastOK.IsZero() {
+			all = append(all, a.Addr())
+			if !s.lastOK.IsZero() {
 				answered = append(answered, a.Addr())
 			}
 		}
@@ -80,7 +82,8 @@ func (j *Joiner) SeedAddrs() (answered, all []netip.Addr) {
 	return answered, all
 }
 
-// ResolveSeeds resolves all seeds, for SeedAddrs. Their tries report the errors.
+// ResolveSeeds resolves all seeds, for SeedAddrs. It ignores errors, which the next try of each
+// seed reports.
 func (j *Joiner) ResolveSeeds(ctx context.Context) {
 	j.seeds.mu.Lock()
 	list := j.seeds.list
@@ -92,8 +95,8 @@ func (j *Joiner) ResolveSeeds(ctx context.Context) {
 	wg.Wait()
 }
 
-// resolve resolves s, and reports whether its addresses have changed. After an error it keeps
-// the ones that it had.
+// resolve resolves s, and reports whether its addresses have changed. After an error s keeps its
+// previous addresses.
 func (l *seedList) resolve(ctx context.Context, s *seedState, r address.Resolver) (addrs []netip.AddrPort, changed bool, err error) {
 	if addrs, err = s.seed.Resolve(ctx, r); err != nil {
 		return nil, false, err
@@ -139,8 +142,8 @@ func (j *Joiner) Kick() {
 	}
 }
 
-// Seeds returns the state of the seeds. It omits those that are this peer itself, unless
-// there are no others, because all hosts may have the same list.
+// Seeds returns the state of the seeds. All hosts may share one list, so it omits seeds that lead
+// to this peer itself, unless there are no others.
 func (j *Joiner) Seeds() (out []SeedStat) {
 	l := j.seeds
 	l.mu.Lock()
@@ -186,7 +189,8 @@ func (j *Joiner) logFailedSeeds() {
 	var failed []string
 	var first error
 	for _, s := range l.list {
-		if s.unlogged && !(s.isSelf() && l.hasRemoteSeed()) { // all hosts may have the same list
+		hidden := s.isSelf() && l.hasRemoteSeed() // all hosts may have the same list
+		if s.unlogged && !hidden {
 			failed = append(failed, s.seed.String())
 			first = cmp.Or(first, s.lastErr)
 		}
@@ -202,7 +206,7 @@ func (j *Joiner) logFailedSeeds() {
 	}
 }
 
-// tryDueSeeds tries the seeds that are due, and returns the time until the next one is.
+// tryDueSeeds starts a try of each seed that is due, and returns the time until the next is due.
 func (j *Joiner) tryDueSeeds(now time.Time) time.Duration {
 	alone := j.alone()
 	l := j.seeds
@@ -235,15 +239,16 @@ func (j *Joiner) maxBackoff() time.Duration {
 	return min(max(seedMaxBackoff, time.Duration(j.host.OthersAlive())*seedBackoffPerMember), seedRecheckInterval)
 }
 
-// Left is called when the member at addr has left. Nobody searches for such a member, and a first
-// host that restarts has no seed of its own. So a seed that stands for addr alone does not wait for
-// seedRecheck. Each member draws its own time, and an ordinary restart is over before the first.
+// Left must be called when the member at addr has left. No member searches for a member that
+// left, and the first host of a cluster has no seed to rejoin through after a restart. So a seed
+// that resolves only to addr is retried before seedRecheckInterval. Each member picks a random
+// delay, whose minimum is longer than an ordinary restart.
 func (j *Joiner) Left(addr netip.AddrPort) {
 	only := func(s *seedState) bool { return len(s.addrs) == 1 && s.addrs[0] == addr }
 	j.scheduleWithin(seedMaxBackoff/2+rand.N(j.maxBackoff()), only)
 }
 
-// scheduleWithin makes the seeds that match due after at most wait.
+// scheduleWithin moves the next try of each matching seed to at most wait from now.
 func (j *Joiner) scheduleWithin(wait time.Duration, match func(*seedState) bool) {
 	at := time.Now().Add(wait)
 	j.seeds.mu.Lock()
@@ -263,7 +268,8 @@ func (j *Joiner) recordTry(s *seedState, err error) {
 	l.mu.Lock()
 	now := time.Now()
 	if errors.Is(err, errNotTried) {
-		s.inFlight, s.nextTry = false, now.Add(jitter(limit))
+		s.inFlight = false
+		s.nextTry = now.Add(jitter(limit))
 		l.mu.Unlock()
 		return
 	}
@@ -272,13 +278,16 @@ func (j *Joiner) recordTry(s *seedState, err error) {
 	s.lastTry = now
 	s.lastErr = err
 	if err == nil {
-		s.backoff, s.lastOK, s.nextTry = 0, j.cfg.Now(), now.Add(jitter(seedRecheckInterval))
+		s.backoff = 0
+		s.lastOK = j.cfg.Now()
+		s.nextTry = now.Add(jitter(seedRecheckInterval))
 	} else {
 		s.backoff = min(max(2*s.backoff, seedMinBackoff), limit)
 		s.nextTry = now.Add(jitter(s.backoff))
 	}
 	changed = changed && !errors.Is(err, j.cfg.ErrClosed)
-	s.unlogged = err != nil && (changed || s.unlogged)
+	needsLog := changed || s.unlogged
+	s.unlogged = err != nil && needsLog
 	startLogger := s.unlogged && !l.logging
 	l.logging = l.logging || startLogger
 	l.mu.Unlock()
@@ -293,9 +302,9 @@ func (j *Joiner) recordTry(s *seedState, err error) {
 // jitter returns a random duration between 3/4 and 5/4 of d.
 func jitter(d time.Duration) time.Duration { return d*3/4 + rand.N(d/2+1) }
 
-// trySeed exchanges tables with the peers at a seed's addresses that are no live members
-// yet. A suspect is left to its partners: if it is short of CPU time, an exchange with each
-// member would keep it so.
+// trySeed exchanges tables with the peers at a seed's addresses that are not live members yet. It
+// skips suspect members: if one is short of CPU, an exchange with every member would keep it
+// overloaded.
 func (j *Joiner) trySeed(s *seedState) error {
 	ctx, cancel := context.WithTimeout(j.host.Context(), resolveTimeout)
 	defer cancel()

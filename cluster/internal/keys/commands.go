@@ -14,20 +14,20 @@ import (
 type Outcome struct {
 	Name string
 	Addr netip.AddrPort
-	Keys []string // fingerprints of its keys now, the primary first
+	Keys []string // fingerprints of the member's current keys, the primary first
 	Note string   // set if the command succeeded, but something needs attention
 	Err  error    // nil if the command succeeded
 }
 
 // Report is the result of a command to the whole cluster.
 type Report struct {
-	Fingerprint string    // of the key that the command was about
-	Members     []Outcome // this peer and all live ones, by name
-	// Absent are the names of known members that were not reached because they are
-	// absent. They can return with the old key until Until. If gossip is not encrypted yet,
-	// they are all members that may lack the key.
+	Fingerprint string    // identifies the key that the command was about
+	Members     []Outcome // this peer and all live members, sorted by name
+	// Absent lists the known members that were not contacted because they are down. They can
+	// rejoin with the old key until Until. If gossip is not encrypted yet, it lists all members
+	// that may lack the key.
 	Absent []string
-	Until  time.Time // zero if no key became old
+	Until  time.Time // zero if no key was retired
 }
 
 // firstRefusal returns the first member that refused the command, nil if there is none.
@@ -42,22 +42,22 @@ func (r Report) firstRefusal() *Outcome {
 }
 
 var (
-	// ErrPlain: gossip is not encrypted, and keys are sent only over encrypted gossip.
+	// ErrPlain means that gossip is not encrypted; keys are sent only over encrypted gossip.
 	ErrPlain = errors.New("gossip is not encrypted, so no key can be sent over it: give every host the key file, and install it there with: peer keyring install")
-	// ErrUnknown: no installed key has that fingerprint.
+	// ErrUnknown means that no installed key has the given fingerprint.
 	ErrUnknown = errors.New("no installed key has this fingerprint")
-	// ErrPrimary: the key that is used to encrypt cannot be removed.
+	// ErrPrimary is returned for an attempt to remove the key that encrypts.
 	ErrPrimary = errors.New("this key encrypts: use another one first")
-	// ErrSwitching: the cluster is being switched to encryption.
+	// ErrSwitching means that the cluster is still being switched to encryption.
 	ErrSwitching = errors.New("gossip is just being switched to encryption: wait until status says that it is encrypted")
 )
 
 const (
-	// answerTimeout is for all members together. A rotation may ask them three times, and clients
-	// of the HTTP API wait for 10 s.
+	// answerTimeout is how long one command waits for the answers of all members. A rotation may
+	// send three commands, and clients of the HTTP API wait for 10 s.
 	answerTimeout = 3 * time.Second
 
-	epochRandomBits = 10 // order two commands of the same millisecond
+	epochRandomBits = 10 // random low bits of an epoch, which order commands of the same millisecond
 
 	readOnlyFix = "Where key files are read-only, put the new key first into them, and then rotate to that file: see `peer help keys`"
 )
@@ -67,8 +67,8 @@ type refusedError struct{ reason string }
 
 func (e *refusedError) Error() string { return e.reason }
 
-// staleEpochError refuses a command because a later one was carried out before it.
-type staleEpochError struct{ epoch uint64 } // of the later one
+// staleEpochError rejects a command because a later command has already been applied.
+type staleEpochError struct{ epoch uint64 } // the epoch is the later command's
 
 func (e *staleEpochError) Error() string {
 	return "refused: a later change of keys has reached it before, try again"
@@ -106,7 +106,7 @@ func (r *Keyring) Use(ctx context.Context, fingerprint string) (Report, error) {
 }
 
 // Remove removes the key with this fingerprint from every member. A member that has no
-// other key is excluded. It fails with ErrPlain, ErrSwitching, ErrUnknown or ErrPrimary.
+// other key is locked out. It fails with ErrPlain, ErrSwitching, ErrUnknown or ErrPrimary.
 func (r *Keyring) Remove(ctx context.Context, fingerprint string) (Report, error) {
 	set, err := r.encryptedSet()
 	if err != nil {
@@ -115,7 +115,7 @@ func (r *Keyring) Remove(ctx context.Context, fingerprint string) (Report, error
 	switch i := set.find(fingerprint); {
 	case i == 0:
 		return Report{}, ErrPrimary
-	case i < 0: // only others may have it
+	case i < 0: // this peer lacks the key, but other members may have it
 		all, err := r.List(ctx)
 		if err != nil {
 			return Report{}, err
@@ -132,7 +132,7 @@ func (r *Keyring) Remove(ctx context.Context, fingerprint string) (Report, error
 // It may be repeated: that changes nothing at members that succeeded before. It fails
 // with ErrPlain or ErrSwitching. If this peer has a key file, it also fails, and changes
 // nothing, unless every member that answers can restart with the key. If ctx ends, it takes
-// up to 3 s to finish the rotation or to take it back.
+// up to 3 s to finish the rotation or to roll it back.
 func (r *Keyring) Rotate(ctx context.Context, key []byte) (Report, error) {
 	before, err := r.encryptedSet()
 	if err != nil {
@@ -150,21 +150,23 @@ func (r *Keyring) Rotate(ctx context.Context, key []byte) (Report, error) {
 	return r.promote(ctx, opRotate, k, before)
 }
 
-// promote makes k the primary key of every member, with op. was is the set before.
+// promote makes k the primary key of every member; op is opUse or opRotate. before is this peer's
+// key set before the operation.
 func (r *Keyring) promote(ctx context.Context, op operation, k *Key, before *keySet) (Report, error) {
-	// First everybody must be able to decrypt with the new key. A member that does not
-	// answer gets it later; one that refuses would be excluded, and so would, at its next
-	// restart, one that cannot store it.
+	// First every member must be able to decrypt with the new key. A member that does not answer
+	// gets it later. A member that refuses it would be locked out, and so would, at its next
+	// restart, a member that cannot store it.
 	report, err := r.runCommand(ctx, opInstall, k, 0)
 	if err == nil && report.firstRefusal() != nil && ctx.Err() == nil {
-		// This peer may have missed the last change of keys. Its epoch is known now.
+		// This peer may have missed the last key change. The refusal carried its epoch, so retry.
 		report, err = r.runCommand(ctx, opInstall, k, 0)
 	}
 	if err != nil {
 		return report, err
 	}
 	err = context.Cause(ctx)
-	// A program that gives its peers no key files stores the keys itself.
+	// A note means that a member cannot store the key. Without a key file that is expected: the
+	// calling program stores the keys itself.
 	if i := slices.IndexFunc(report.Members, func(m Outcome) bool { return m.Note != "" }); i >= 0 && r.cfg.File != "" {
 		m := report.Members[i]
 		err = fmt.Errorf("because %s would be locked out at its next restart: %s. %s", m.Name, m.Note, readOnlyFix)
@@ -192,7 +194,7 @@ func (r *Keyring) List(ctx context.Context) (Report, error) {
 	return r.runCommand(ctx, opList, set.keys[0].Key, 0)
 }
 
-// encryptedSet returns the keys in force, or an error if gossip is not encrypted.
+// encryptedSet returns the current key set, or an error if gossip is not encrypted.
 func (r *Keyring) encryptedSet() (*keySet, error) {
 	set := r.set.Load()
 	switch {
@@ -209,9 +211,9 @@ func (r *Keyring) ownOutcome() Outcome {
 	return Outcome{Name: self.Name, Addr: self.Addr, Keys: r.set.Load().fingerprints()}
 }
 
-// runCommand applies a command at this peer, and then at all others.
+// runCommand applies a command at this peer, and then at all other live members.
 func (r *Keyring) runCommand(ctx context.Context, op operation, k *Key, grace time.Duration) (Report, error) {
-	if err := context.Cause(ctx); err != nil { // it would change this peer alone
+	if err := context.Cause(ctx); err != nil { // otherwise only this peer would change
 		return Report{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
@@ -234,9 +236,11 @@ func (r *Keyring) runCommand(ctx context.Context, op operation, k *Key, grace ti
 	}
 	own := r.ownOutcome()
 	own.Note = note
-	for _, k := range r.set.Load().keys {
-		if k.Old() && (op == opUse || op == opRotate) {
-			report.Until = k.until
+	if op == opUse || op == opRotate {
+		for _, k := range r.set.Load().keys {
+			if k.Old() {
+				report.Until = k.until
+			}
 		}
 	}
 	targets := r.cfg.Members.Live()
@@ -250,15 +254,17 @@ func (r *Keyring) runCommand(ctx context.Context, op operation, k *Key, grace ti
 	return report, nil
 }
 
-// nextEpoch returns the epoch of a command that is given now. It is the time, unless a
-// later one is known: this clock may be behind that of the last command.
+// nextEpoch returns the epoch for a new command. Epochs order commands. An epoch is the current
+// time, unless a later epoch is known: this host's clock may be behind the last sender's.
 func (r *Keyring) nextEpoch(set *keySet) uint64 {
 	r.requester.mu.Lock()
 	defer r.requester.mu.Unlock()
-	return max(uint64(r.cfg.Now().UnixMilli())<<epochRandomBits|r.random()>>(64-epochRandomBits), set.epoch+1, r.requester.highestEpoch+1)
+	millis := uint64(r.cfg.Now().UnixMilli())
+	tieBreaker := r.random() >> (64 - epochRandomBits)
+	return max(millis<<epochRandomBits|tieBreaker, set.epoch+1, r.requester.highestEpoch+1)
 }
 
-// apply carries out cmd at this peer. note tells what needs attention.
+// apply executes cmd at this peer. note is not empty if the change would not survive a restart.
 func (r *Keyring) apply(cmd command) (note string, err error) {
 	if cmd.op == opList {
 		return "", nil

@@ -1,5 +1,5 @@
-// Package keys holds the gossip keys of one peer: which are in force, the file that
-// stores them, and how they change on every peer while the cluster runs.
+// Package keys manages the gossip encryption keys of one peer: the installed keys, the file that
+// stores them, and key changes across the running cluster.
 //
 // It provides a Keyring, which encrypts and decrypts (it is the Sealer of package port)
 // and signs frames that must come from a holder of a key. Install, Use, Remove and Rotate
@@ -11,13 +11,13 @@
 // the new key from the members that hear it (see handoff.go). A cluster in plain text can
 // be switched to encryption while it runs (see switch.go).
 //
-// It promises that a recorded message is recognised when it is sent again, by everybody who
-// has heard its sender since (see replay.go). A recorded command has no effect at all: it has
-// an epoch, the time at which it was given, and an older one is refused. So is one signed
-// with an old key, which may have been replaced because it leaked. Key material never
-// appears in an error, a log line or a String. Members is called with no lock held.
+// It protects against replay: a recorded message is recognised when it is sent again, by every
+// member that has received a message from the same sender since (see replay.go). A replayed
+// command has no effect at all. Each command has an epoch, the time at which it was issued, and a
+// command with an older epoch is refused. So is a command signed with an old key, which may have
+// been replaced because it leaked. Key material never appears in an error, a log line or a
+// String. Members is called with no lock held.
 //
-// It does not know how members are found or which are alive: Members tells it. Two
-// rotations at the same moment are ordered by their epochs, and the earlier one fails
-// with an error.
+// The package does not track membership; the Members interface provides it. Two concurrent
+// rotations are ordered by their epochs, and the earlier one fails with an error.
 package keys

@@ -18,8 +18,8 @@ const (
 	maxKeys         = 16        // a packet may have to be tried with each of them
 	maxKeyFileBytes = 64 * 1024 // room for maxKeys and many comments
 
-	// missingKeyFix is the fix for a file without a valid key. A new key would cut the host off
-	// from an existing cluster.
+	// missingKeyFix is the advice for a file without a valid key. A new key would cut the host
+	// off from an existing cluster.
 	missingKeyFix = "copy the line from another member's key file; only for a new cluster make one with: peer keygen"
 )
 
@@ -42,8 +42,8 @@ func ReadFile(path string) ([][]byte, error) {
 	return keys, nil
 }
 
-// Draw returns a new gossip key of 32 bytes from random, as a line for ReadFile without
-// its newline.
+// Draw generates a gossip key of 32 bytes from random. It returns the key in base64, as a line
+// for ReadFile without the newline.
 func Draw(random io.Reader) (string, error) {
 	key, err := generateKey(random)
 	if err != nil {

@@ -6,20 +6,20 @@ import (
 	"time"
 )
 
-// A member that was absent when the key changed returns with the old one. It is accepted
-// for a while, and members that hear it send it the new key.
+// A member that was down during a key rotation comes back with the old key. That key is accepted
+// for a grace period, and members that receive a message encrypted with it send the new key.
 
 const (
-	handoffInterval = 5 * time.Second // to one member
-	maxHandoffs     = 10_000          // remembered at a time, because sources can be forged
+	handoffInterval = 5 * time.Second // minimum time between two handoffs to one member
+	maxHandoffs     = 10_000          // bounds the remembered senders, because source addresses can be forged
 )
 
-// handoffs hands the new key to members that come with an old one.
+// handoffs sends the new primary key to members that still use an old key.
 type handoffs struct {
 	ring *Keyring
 
 	mu      sync.Mutex
-	claimed map[source]time.Time // when each sender was last claimed
+	claimed map[source]time.Time // time of the last handoff per sender, for rate limiting
 }
 
 // source is the sender of a message with an old key. Either field may be zero.
@@ -28,16 +28,17 @@ type source struct {
 	instance uint64
 }
 
-// Stale must be called for each message encrypted with a key that is being replaced.
-// fingerprint identifies the key, from is the sender's address, and instance the sender,
-// and either may be zero. It does not block.
+// Stale must be called for each message encrypted with a key that is being replaced. It sends the
+// new key to the sender in the background, and does not block. fingerprint identifies the old
+// key. from and instance identify the sender, and either may be zero.
 func (r *Keyring) Stale(fingerprint string, from netip.AddrPort, instance uint64) {
 	s := source{from, instance}
 	if !r.handoffs.claim(s) {
 		return
 	}
 	r.spawn(func() {
-		// The first message of a new member is processed only after this call.
+		// Retry the lookup: a new member becomes known only after its first message has passed
+		// through this call.
 		for range 3 {
 			if m, ok := r.handoffs.sender(s); ok {
 				r.handoffs.handOff(m, fingerprint)
@@ -78,7 +79,8 @@ func (ho *handoffs) handOff(m Member, fingerprint string) {
 	ho.ring.cfg.Logger.Info("handed the new gossip key to a member that came with the old one", "member", m.Name, "addr", m.Addr.String(), "key", set.keys[0].fingerprint)
 }
 
-// claim reports whether s was not claimed within handoffEvery, and if so claims it.
+// claim reports whether a handoff to s is allowed now, and if so blocks further ones for
+// handoffInterval.
 func (ho *handoffs) claim(s source) bool {
 	ho.mu.Lock()
 	defer ho.mu.Unlock()

@@ -59,7 +59,7 @@ func (k *Key) open(dst, sealed, ad []byte) ([]byte, error) {
 	return k.aead.Open(dst, sealed[1:1+nonceSize], sealed[1+nonceSize:], ad)
 }
 
-// Overhead returns the constant of that name.
+// Overhead returns the number of bytes that Seal adds to a message.
 func (k *Key) Overhead() int { return Overhead }
 
 // Fingerprint identifies k without revealing it, see the function Fingerprint.

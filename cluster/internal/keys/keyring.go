@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	loopInterval      = time.Second
+	loopInterval      = time.Second      // while old keys remain or a switch to encryption is in progress
 	saveRetryInterval = 30 * time.Second // after a failed write of the key file
 
 	noKeyFileNote = "it was started without a key file: the change is lost when it restarts"
@@ -25,8 +25,8 @@ const (
 type Config struct {
 	// Label is the cluster's label, which signatures cover.
 	Label string
-	// Keys are in force at the start. The first encrypts, all decrypt. Default:
-	// none, which means plain text.
+	// Keys are the initial keys. The first encrypts, all decrypt. Default: none, which means
+	// plain text.
 	Keys [][]byte
 	// File is the file that Keys were read from. It is rewritten when they change.
 	// Default: none; changes are lost at a restart.
@@ -64,8 +64,7 @@ type Members interface {
 	At(addr netip.AddrPort) (Member, bool)
 	// Tell sends frame to each of to as a datagram, which may be lost.
 	Tell(to []Member, frame []byte)
-	// Broadcast spreads frame to everybody by gossip. It replaces an earlier frame of
-	// the same owner.
+	// Broadcast gossips frame to all members. It replaces a queued frame with the same owner.
 	Broadcast(owner string, frame []byte)
 	// Send sends frame to one member over a new stream, encrypted with key. Its error
 	// is meant for an operator.
@@ -80,13 +79,14 @@ type FS interface {
 
 // Keyring holds the keys of one peer. All methods are safe for concurrent use.
 //
-// Its goroutines: one that removes old keys, advances a switch to encryption and repeats
-// failed writes of the key file, and one for each received command and each key handoff. Close ends them and waits.
+// It runs one goroutine that removes old keys, advances a switch to encryption and retries failed
+// writes of the key file, and one goroutine per received command and per key handoff. Close stops
+// them and waits.
 type Keyring struct {
 	cfg     Config
 	set     atomic.Pointer[keySet]
 	leaving chan struct{}
-	changed chan struct{}   // signals that another set is in force
+	changed chan struct{}   // signals that set was replaced
 	ctx     context.Context // canceled by Close
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
@@ -102,7 +102,7 @@ type Keyring struct {
 
 	mu            sync.Mutex
 	stageStart    time.Time // when the stage of the switch to encryption began
-	fileErr       error     // of the last write of the key file, nil if it succeeded
+	fileErr       error     // error of the last write of the key file; nil if it succeeded
 	fileWrittenAt time.Time // when that write ended
 	left          bool
 	closed        bool
@@ -142,8 +142,8 @@ func New(cfg Config) (*Keyring, error) {
 // on.
 func (r *Keyring) Start() { r.spawn(r.loop) }
 
-// Leave stops what this peer does on its own; commands of others are still carried out.
-// It may be called more than once.
+// Leave stops this peer's own retries and announcements. Commands from other members are still
+// executed. Leave may be called more than once.
 func (r *Keyring) Leave() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -170,7 +170,7 @@ type Info struct {
 	Until       time.Time // when an old key is removed; zero for others
 }
 
-// Keys returns the keys in force, the primary first.
+// Keys returns the installed keys, the primary first.
 func (r *Keyring) Keys() []Info {
 	var out []Info
 	for i, k := range r.set.Load().keys {
@@ -184,13 +184,12 @@ type Status struct {
 	Encrypted bool   // plain text is neither sent nor accepted
 	Primary   string // fingerprint of the first key, "" if there is none
 	Switching bool   // gossip is being switched to encryption
-	// Stalled are the names of the members that the switch has waited for for more than
-	// 30 s.
+	// Stalled lists the members that have held up the switch for more than 30 s.
 	Stalled []string
-	FileErr error // of the last write of the key file, nil if it succeeded
+	FileErr error // error of the last write of the key file; nil if it succeeded
 }
 
-// Status returns the present state.
+// Status returns the current state.
 func (r *Keyring) Status() Status {
 	set := r.set.Load()
 	s := Status{Primary: r.Primary(), Encrypted: len(set.keys) > 0 && set.stage == stageStrict, Switching: set.stage != stageStrict}
@@ -220,7 +219,7 @@ type Cipher = interface {
 	Old() bool
 }
 
-// Sends returns the key to encrypt with what is sent to the peer at to, nil for plain text.
+// Sends returns the key that encrypts messages to the given address, or nil for plain text.
 func (r *Keyring) Sends(to netip.AddrPort) Cipher {
 	set := r.set.Load()
 	if set.sendKey(r.switcher.isSealed(set, to)) == nil {
@@ -232,9 +231,9 @@ func (r *Keyring) Sends(to netip.AddrPort) Cipher {
 // TakesPlain reports whether plain text is accepted.
 func (r *Keyring) TakesPlain() bool { return r.set.Load().acceptsPlain() }
 
-// Open decrypts sealed, which was authenticated together with ad. It returns head
-// followed by the message, in a new slice, and the key that fitted. from is the source of a
-// datagram, and invalid for a stream.
+// Open decrypts sealed, which was authenticated together with ad. It returns head followed by the
+// message, in a new slice, and the key that decrypted it. from is the source of a datagram, and
+// invalid for a stream.
 func (r *Keyring) Open(from netip.AddrPort, head, sealed, ad []byte) (message []byte, key Cipher, err error) {
 	set := r.set.Load()
 	message, k, err := set.open(head, sealed, ad)
@@ -247,8 +246,8 @@ func (r *Keyring) Open(from netip.AddrPort, head, sealed, ad []byte) (message []
 	return message, k, nil
 }
 
-// Take handles a received frame, which begins with one of the Frame constants. It does
-// not block, and keeps b. The error tells why the frame was dropped.
+// Take handles a received frame, which begins with one of the Frame constants. It does not block,
+// and retains b. The error says why the frame was dropped.
 func (r *Keyring) Take(b []byte) error {
 	if len(b) == 0 {
 		return errWire
@@ -296,12 +295,14 @@ func (r *Keyring) idle(now time.Time) bool {
 	set := r.set.Load()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return !slices.ContainsFunc(set.keys, func(k keyEntry) bool { return k.Old() }) &&
-		(r.stageStart.IsZero() || set.stage == stageStrict && now.Sub(r.stageStart) > finalAnnounceDuration)
+	hasOldKeys := slices.ContainsFunc(set.keys, func(k keyEntry) bool { return k.Old() })
+	switchOver := set.stage == stageStrict && now.Sub(r.stageStart) > finalAnnounceDuration
+	noSwitch := r.stageStart.IsZero() || switchOver
+	return !hasOldKeys && noSwitch
 }
 
-// expire removes the old keys whose time is over. If they stay in the key file, they are
-// ignored at the next start.
+// expire removes the old keys whose grace period has ended. If they stay in the key file, they
+// are ignored at the next start.
 func (r *Keyring) expire() {
 	r.changeMu.Lock()
 	defer r.changeMu.Unlock()
@@ -322,14 +323,14 @@ func (r *Keyring) expire() {
 	}
 }
 
-// commit puts next in force and saves it, see save. note tells what needs attention. The
-// caller holds r.changing.
+// commit makes next the current key set and saves it; see keyStore.save for installed. It returns
+// the persistenceNote. The caller holds r.changeMu.
 func (r *Keyring) commit(next *keySet, installed *Key) (note string) {
 	old := r.set.Load()
 	if next.equal(old) {
 		return r.persistenceNote()
 	}
-	// Keys that cannot be saved are still in force until a restart.
+	// Keys that cannot be saved still apply until a restart.
 	r.set.Store(next)
 	saveErr := r.file.save(next, installed)
 	r.mu.Lock()
@@ -347,7 +348,8 @@ func (r *Keyring) commit(next *keySet, installed *Key) (note string) {
 	return r.persistenceNote()
 }
 
-// persistenceNote says why this peer would restart without the keys in force, if it would.
+// persistenceNote returns why the current keys would be lost at a restart, or "" if they are
+// saved.
 func (r *Keyring) persistenceNote() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()

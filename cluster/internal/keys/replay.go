@@ -8,44 +8,46 @@ import (
 	"time"
 )
 
-// A recorded message must have no effect when somebody sends it again. So a nonce is not
-// random: it names the sender, and tells how long after the choice of that name it was sent.
-// A receiver remembers the latest of these times for each sender. No clocks are compared.
+// This file implements replay protection. A nonce is not random: it consists of a sender ID and a
+// timestamp, the time since that ID was generated. A receiver remembers the recent timestamps of
+// each sender and rejects repeats. The clocks of different hosts are never compared.
 //
-//	sender  5 random bytes, drawn for each start and each key
+//	sender  5 random bytes, generated for each start and each key
 //	time    7 bytes, nanoseconds, always rising by a random amount
 //
-// No nonce is used twice, because the time rises. Two copies of a running machine go on with
-// one name, and their timers fire at the same times. Because of the random amounts they choose
-// the same nonce only once in four months if each sends ten messages a second. The kernels of
-// copies draw different random numbers at once since Linux 5.18, and before it after minutes.
+// No nonce is used twice, because the timestamp always increases. Two clones of a running virtual
+// machine share one sender ID, and their timers fire at the same times. Because of the random
+// increments they choose the same nonce only once in four months if each sends ten messages a
+// second. The kernels of clones produce different random numbers at once since Linux 5.18, and
+// after minutes before that version.
 //
-// Earlier builds draw the whole nonce: each of their messages looks like that of a new sender.
+// Earlier builds use fully random nonces, so each of their messages appears to come from a new
+// sender.
 
 const (
-	// replayWindow is how much later than the sender's newest message one may arrive. It
-	// exceeds the time for which the port waits for the end of a stream.
+	// replayWindow is how much older than the sender's newest message a message may be and still
+	// be accepted. It exceeds the time for which the port waits for the end of a stream.
 	replayWindow = 30 * time.Second
-	// maxLead is how far the times of messages may be ahead of the clock. The next message
-	// takes up to a share of what is left of it, so that hundreds at once leave room for more.
+	// maxLead is how far timestamps may run ahead of the clock. Each message uses at most
+	// 1/leadDivisor of the remaining lead, so that a burst of hundreds leaves room for more.
 	maxLead     = 10 * time.Second
 	leadDivisor = 64
-	// senderIDLifetime is how long a sender keeps its name: 7 bytes of nanoseconds are 834 days.
+	// senderIDLifetime is how long a sender ID is used: 7 bytes of nanoseconds are 834 days.
 	senderIDLifetime = 800 * 24 * time.Hour
-	// maxTimestamps bounds the times that are remembered of one sender, and maxSenders the
-	// senders. Both are far more than occur.
+	// maxTimestamps bounds the timestamps remembered per sender, and maxSenders the senders. Both
+	// are far above normal use.
 	maxTimestamps = 1024
 	maxSenders    = 1 << 16
 )
 
 type senderID [5]byte
 
-// nonceSource makes the nonces of one key.
+// nonceSource generates the nonces for one key.
 type nonceSource struct {
 	mu     sync.Mutex
 	sender senderID
 	began  time.Time
-	last   time.Duration // of the last message, since began
+	last   time.Duration // timestamp of the last message, relative to began
 }
 
 func newNonceSource() *nonceSource {
@@ -54,6 +56,7 @@ func newNonceSource() *nonceSource {
 	return n
 }
 
+// reset generates a new sender ID and restarts the timestamps.
 func (n *nonceSource) reset() {
 	_, _ = rand.Read(n.sender[:]) // never fails
 	n.began = time.Now()
@@ -67,9 +70,9 @@ func (n *nonceSource) next() [nonceSize]byte {
 	return n.nextAt(now.Sub(n.began), now.Round(0).Sub(n.began.Round(0)))
 }
 
-// nextAt returns the nonce of a message that is sent after the time ran of the monotonic clock
-// and the time wall of the other one. If they differ, this machine may have been restored from
-// a snapshot, and has sent later messages already. Then it needs a new name.
+// nextAt returns the next nonce, given the time since n.began by the monotonic clock and by the
+// wall clock. If the two differ, this machine may have been restored from a snapshot and may
+// already have used later timestamps. It then switches to a new sender ID.
 func (n *nonceSource) nextAt(monotonic, wall time.Duration) (nonce [nonceSize]byte) {
 	if (wall-monotonic).Abs() > replayWindow || monotonic > senderIDLifetime {
 		n.reset()
@@ -85,16 +88,16 @@ func (n *nonceSource) nextAt(monotonic, wall time.Duration) (nonce [nonceSize]by
 	return nonce
 }
 
-// replayFilter is what a receiver remembers of the messages that it has opened.
+// replayFilter remembers the recent timestamps of each sender.
 type replayFilter struct {
 	mu      sync.Mutex
 	windows map[senderID]*senderWindow
 }
 
-// senderWindow are those of one sender.
+// senderWindow holds the timestamps that were recently received from one sender.
 type senderWindow struct {
 	seen  []time.Duration // sorted
-	floor time.Duration   // what is not later is refused
+	floor time.Duration   // timestamps at or below this are rejected
 }
 
 // Fresh reports whether sealed, which Open has opened, was not received before and is not
@@ -120,7 +123,7 @@ func (r *Keyring) Fresh(sealed []byte) bool {
 	return w.add(at)
 }
 
-// add reports whether at is new.
+// add records the timestamp at, and reports whether it is new and within the window.
 func (w *senderWindow) add(at time.Duration) bool {
 	i, found := slices.BinarySearch(w.seen, at)
 	if found || at <= w.floor {
@@ -131,7 +134,7 @@ func (w *senderWindow) add(at time.Duration) bool {
 	if len(w.seen) == maxTimestamps {
 		w.floor = max(w.floor, w.seen[maxTimestamps/2])
 	}
-	if len(w.seen) == min(cap(w.seen), maxTimestamps) { // before it grows
+	if len(w.seen) == min(cap(w.seen), maxTimestamps) { // prune instead of growing the slice
 		old, _ := slices.BinarySearch(w.seen, w.floor+1)
 		w.seen = slices.Delete(w.seen, 0, old)
 	}

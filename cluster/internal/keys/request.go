@@ -8,38 +8,37 @@ import (
 	"time"
 )
 
-// A command is sent to each member over its own stream, and each answers over another. No
-// attempt waits for an earlier one. That may be for a dead host, or have lost its first
-// packets, which the kernel repeats only after 1 and 3 s.
+// A key command is sent to each member over its own TCP stream, and each member answers over
+// another. A retry does not wait for the previous attempt, which may be dialling a dead host or
+// may have lost its first packets; the kernel retransmits those only after 1 and 3 s.
 
 const (
-	resendAfter = 700 * time.Millisecond // to members that have not answered
+	resendAfter = 700 * time.Millisecond // delay before a command is resent to members that have not answered
 
-	// maxConcurrentSends bounds the streams that are being opened, not counting those that have
-	// taken longer than sendTakes. So 1,000 members are asked within a second on any network.
+	// maxConcurrentSends bounds the streams being opened, not counting sends that have taken
+	// longer than sendSlotTimeout. So 1,000 members are contacted within a second on any network.
 	maxConcurrentSends = 32
 	sendSlotTimeout    = 30 * time.Millisecond
 )
 
-// pendingCommand is a command that waits for answers. It is guarded by asker.mu.
+// pendingCommand is a command that waits for answers. It is guarded by requester.mu.
 type pendingCommand struct {
 	answers  map[uint64]*answer // by instance, for each member that was asked; nil until it answers
-	sendErrs map[uint64]error   // by instance, why it was not reached; nil if one attempt succeeded
+	sendErrs map[uint64]error   // by instance; nil if any attempt to send succeeded
 	answered chan struct{}      // signals a new answer
 }
 
-// requester sends commands to other members, and collects their answers.
+// requester sends key commands to other members, and collects their answers.
 type requester struct {
 	ring *Keyring
 
 	mu           sync.Mutex
 	pending      map[uint64]*pendingCommand
-	highestEpoch uint64 // the highest epoch of another member that refused a command
+	highestEpoch uint64 // highest epoch reported by a member that refused a command as stale
 }
 
-// request sends cmd, signed and encrypted with by, to each of targets, and again to those
-// that do not answer. It returns one Outcome for each when all have answered or ctx is
-// done.
+// request sends cmd, signed and encrypted with key, to each of targets, and resends it until they
+// answer. It returns one Outcome per target when all have answered or ctx is done.
 func (rq *requester) request(ctx context.Context, cmd command, key *Key, targets []Member) []Outcome {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -91,7 +90,7 @@ func (rq *requester) recordSend(q *pendingCommand, m Member, err error) {
 	}
 }
 
-// outcomes returns what is known of each of targets.
+// outcomes returns the result of the command for each of targets.
 func (rq *requester) outcomes(q *pendingCommand, op operation, targets []Member) (out []Outcome) {
 	rq.mu.Lock()
 	defer rq.mu.Unlock()
@@ -128,6 +127,8 @@ func (rq *requester) unanswered(q *pendingCommand, targets []Member) (out []Memb
 	return out
 }
 
+// addPending registers q under a new random ID, which it returns. The ID is odd and so never 0,
+// which means that no answer is wanted.
 func (rq *requester) addPending(q *pendingCommand) uint64 {
 	id := rq.ring.random() | 1
 	rq.mu.Lock()
@@ -145,7 +146,7 @@ func (rq *requester) removePending(id uint64) {
 	delete(rq.pending, id)
 }
 
-// receiveCommand checks a command from another member, and carries it out on a goroutine.
+// receiveCommand verifies a command from another member, and runs it on a goroutine.
 func (r *Keyring) receiveCommand(b []byte) error {
 	body, key, err := r.verifyFrame(b)
 	if err != nil {
@@ -156,7 +157,8 @@ func (r *Keyring) receiveCommand(b []byte) error {
 		return err
 	}
 	if key.Old() {
-		// It may be a repetition of the last command, whose answer was lost: answer again.
+		// An old key is accepted only for a retry of the last command, whose answer may have been
+		// lost.
 		if cmd.epoch != r.set.Load().epoch {
 			return errOldKey
 		}
@@ -170,12 +172,15 @@ func (r *Keyring) receiveCommand(b []byte) error {
 	return nil
 }
 
-// handleCommand applies cmd, and sends the result to the member to, with the key by.
+// handleCommand applies cmd, and sends the result to the member to, signed and encrypted with
+// key.
 func (r *Keyring) handleCommand(to Member, cmd command, key *Key) {
 	a := answer{id: cmd.id, from: r.cfg.Members.Self().Instance}
 	note, err := r.apply(cmd)
-	if a.text = note; err != nil {
-		a.failed, a.text = true, err.Error()
+	a.text = note
+	if err != nil {
+		a.failed = true
+		a.text = err.Error()
 	}
 	if late, ok := errors.AsType[*staleEpochError](err); ok {
 		a.laterEpoch = late.epoch

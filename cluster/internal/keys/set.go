@@ -6,42 +6,45 @@ import (
 	"time"
 )
 
-// keySet is the set of gossip keys in force. It is immutable, so that packets read it
+// keySet is the set of installed gossip keys. It is immutable, so that the packet path reads it
 // without a lock.
 type keySet struct {
 	keys  []keyEntry // the first encrypts, all decrypt
-	epoch uint64     // of the last command; older ones are refused
-	stage stage      // of the switch to encryption
+	epoch uint64     // epoch of the last command; older commands are refused
+	stage stage      // progress of the switch to encryption
 }
 
 // keyEntry is one key of a set.
 type keyEntry struct {
 	*Key
-	// until is when an old key is removed. Until then members that use it are accepted,
-	// and get the new one. Zero for keys that are not old.
+	// until is when an old (retired) key is removed. Until then, members that use it are accepted
+	// and are sent the new key. It is zero for keys that are not old.
 	until time.Time
 }
 
 // Old reports whether the key is being replaced.
 func (k keyEntry) Old() bool { return !k.until.IsZero() }
 
-// stage is the progress of a cluster that switches from plain text to encryption. A
-// member enters the next stage when all have reached its present one.
+// stage is a step in the switch from plain text to encryption. A member enters the next stage
+// when all members have reached its current one.
 type stage byte
 
 const (
-	// stageStrict: no switch. With keys everything is encrypted, without keys nothing is.
+	// stageStrict means that no switch is in progress: with keys everything is encrypted, without
+	// keys nothing is.
 	stageStrict stage = iota
-	// stageAccept: accepts both, sends plain text, but encrypts for members that do so.
+	// stageAccept accepts both forms and sends plain text, except to members that already
+	// encrypt.
 	stageAccept
-	// stageSend: accepts both, sends encrypted.
+	// stageSend accepts both forms and sends encrypted messages.
 	stageSend
 )
 
-// sendKey returns the key to encrypt with, nil for plain text. sealed tells whether the
-// receiver encrypts.
+// sendKey returns the key to encrypt with, or nil for plain text. sealed is true if the receiver
+// already encrypts.
 func (s *keySet) sendKey(sealed bool) *Key {
-	if len(s.keys) == 0 || s.stage == stageAccept && !sealed {
+	stillPlain := s.stage == stageAccept && !sealed
+	if len(s.keys) == 0 || stillPlain {
 		return nil
 	}
 	return s.keys[0].Key
@@ -50,10 +53,11 @@ func (s *keySet) sendKey(sealed bool) *Key {
 // acceptsPlain reports whether plain text is accepted.
 func (s *keySet) acceptsPlain() bool { return len(s.keys) == 0 || s.stage != stageStrict }
 
-// open decrypts sealed, which was authenticated together with ad. It returns head
-// followed by the message, in a new slice, and the key that fitted.
+// open decrypts sealed, which was authenticated together with ad. It returns head followed by the
+// message, in a new slice, and the key that decrypted it.
 func (s *keySet) open(head, sealed, ad []byte) (message []byte, key *keyEntry, err error) {
-	// Not in place: a wrong key would overwrite what the next one needs.
+	// Do not decrypt in place: a wrong key would overwrite the ciphertext before the next is
+	// tried.
 	buf := append(make([]byte, 0, len(head)+len(sealed)), head...)
 	for i := range s.keys {
 		if message, err := s.keys[i].open(buf, sealed, ad); err == nil {
@@ -77,8 +81,8 @@ func (s *keySet) fingerprints() []string {
 	return out
 }
 
-// signingKeys returns the keys to sign and verify with; the first one signs. An empty key
-// means that messages are signed without one. sealed tells whether the receiver encrypts.
+// signingKeys returns the keys to sign and verify with; the first one signs. An empty key means
+// that messages are signed without a secret. sealed is true if the receiver already encrypts.
 func (s *keySet) signingKeys(sealed bool) [][]byte {
 	var raw [][]byte
 	for _, k := range s.keys {
@@ -95,7 +99,7 @@ func (s *keySet) signingKeys(sealed bool) [][]byte {
 	return raw
 }
 
-// with returns s with k appended if it is missing. An old key is no longer old then.
+// with returns a copy of s that contains k. If k is present as an old key, its expiry is cleared.
 func (s *keySet) with(k *Key) *keySet {
 	n := s.clone()
 	if i := n.find(k.fingerprint); i >= 0 {
@@ -112,7 +116,8 @@ func (s *keySet) withPrimary(k *Key, until time.Time, all bool) *keySet {
 	n := s.with(k)
 	first := n.find(k.fingerprint)
 	for i := range n.keys {
-		if i != first && !n.keys[i].Old() && (all || i == 0) {
+		replaced := all || i == 0
+		if replaced && i != first && !n.keys[i].Old() {
 			n.keys[i].until = until
 		}
 	}
@@ -121,11 +126,15 @@ func (s *keySet) withPrimary(k *Key, until time.Time, all bool) *keySet {
 	return n
 }
 
-// withRoom returns s, without the oldest of its old keys if it is full.
+// withRoom makes room for one more key: if s is full, it returns s without the old key that
+// expires first.
 func (s *keySet) withRoom() *keySet {
 	oldest := -1
 	for i, k := range s.keys {
-		if k.Old() && (oldest < 0 || !k.until.After(s.keys[oldest].until)) {
+		if !k.Old() {
+			continue
+		}
+		if oldest < 0 || !k.until.After(s.keys[oldest].until) {
 			oldest = i
 		}
 	}
@@ -144,7 +153,7 @@ func (s *keySet) without(fingerprint string) *keySet {
 	return n
 }
 
-// withoutExpired returns s without the old keys whose time is over at now.
+// withoutExpired returns s without the old keys whose grace period has ended at now.
 func (s *keySet) withoutExpired(now time.Time) *keySet {
 	expired := func(k keyEntry) bool { return k.Old() && now.After(k.until) }
 	if len(s.keys) == 0 || !slices.ContainsFunc(s.keys[1:], expired) {

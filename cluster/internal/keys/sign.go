@@ -17,9 +17,9 @@ func sign(raw []byte, label string, frame []byte) []byte {
 	return h.Sum(nil)[:macSize]
 }
 
-// Secrets returns the keys that a peer may sign with; the first one signs what is sent to
-// the peer at to. An empty key means that messages are signed with the label alone, which
-// separates clusters but proves nothing.
+// Secrets returns the keys that are valid for signatures. The first one signs messages to the
+// given address. An empty key means that messages are signed with the cluster label alone, which
+// separates clusters but does not authenticate.
 func (r *Keyring) Secrets(to netip.AddrPort) [][]byte {
 	set := r.set.Load()
 	return set.signingKeys(r.switcher.isSealed(set, to))

@@ -38,8 +38,8 @@ func encodeKeys(set *keySet, now time.Time) []byte {
 	return b.Bytes()
 }
 
-// parseKeyComments parses the comments of a key file: when old keys are removed, by fingerprint,
-// and the epoch. It ignores other comments.
+// parseKeyComments parses the comments of a key file. It returns the expiry of each old key, by
+// fingerprint, and the epoch of the last command. It ignores other comments.
 func parseKeyComments(data []byte) (until map[string]time.Time, epoch uint64) {
 	until = map[string]time.Time{}
 	for line := range strings.Lines(string(data[:min(len(data), maxKeyFileBytes)])) {
@@ -63,11 +63,11 @@ func parseKeyComments(data []byte) (until map[string]time.Time, epoch uint64) {
 	return until, epoch
 }
 
-// initialKeys returns the set to start with: cfg.Keys, with the notes in the key file.
-// stored is the content of that file.
+// initialKeys returns the key set to start with: cfg.Keys, with the expiry times and the epoch
+// from the comments in the key file. stored is the content of that file.
 func initialKeys(cfg Config) (set *keySet, stored []byte, err error) {
 	if cfg.File != "" && len(cfg.Keys) > 0 {
-		stored, _ = cfg.FS.ReadFile(cfg.File) // the keys work without notes
+		stored, _ = cfg.FS.ReadFile(cfg.File) // the keys work without the comments
 	}
 	until, epoch := parseKeyComments(stored)
 	set = &keySet{epoch: epoch}
@@ -90,12 +90,12 @@ func initialKeys(cfg Config) (set *keySet, stored []byte, err error) {
 // keyStore keeps the key file up to date. It is used while Keyring.changing is held.
 type keyStore struct {
 	ring   *Keyring
-	stored []byte // as this peer has last read or written it
+	stored []byte // content of the file when this peer last read or wrote it
 }
 
-// save writes the key file, if there is one. installed is a key that may become the primary
-// one next, or nil. A file that cannot be written is good enough if an operator has put that
-// key, or else the primary one, first into it. The caller holds r.changing.
+// save writes the key file, if there is one. installed is a key that may become the primary key
+// next, or nil. A failed write is not an error if an operator has already put that key, or else
+// the primary key, first in the file. The caller holds Keyring.changeMu.
 func (ks *keyStore) save(set *keySet, installed *Key) error {
 	if ks.ring.cfg.File == "" {
 		return nil
@@ -117,20 +117,21 @@ func (ks *keyStore) save(set *keySet, installed *Key) error {
 	}
 	ks.ring.mu.Lock()
 	defer ks.ring.mu.Unlock()
-	ks.ring.fileErr, ks.ring.fileWrittenAt = err, time.Now()
+	ks.ring.fileErr = err
+	ks.ring.fileWrittenAt = time.Now()
 	return err
 }
 
-// fileSuffices reports whether the key file with this content begins with first, and has no key
-// that set lacks: a restart would bring that one back.
+// fileSuffices reports whether the key file content data begins with the key first, and has no
+// key that set lacks. A restart would bring such a key back.
 func fileSuffices(data []byte, set *keySet, first *Key) bool {
 	keys, err := parseKeys(data)
 	return err == nil && bytes.Equal(keys[0], first.raw) &&
 		!slices.ContainsFunc(keys, func(k []byte) bool { return set.find(Fingerprint(k)) < 0 })
 }
 
-// replaced reports whether an operator has replaced the key file, for example because a
-// key leaked. Only a change of keys overwrites such a file. The caller holds r.changing.
+// replaced reports whether an operator has replaced the key file, for example because a key
+// leaked. Only a key command overwrites such a file. The caller holds Keyring.changeMu.
 func (ks *keyStore) replaced() (bool, error) {
 	if ks.ring.cfg.File == "" {
 		return false, nil
@@ -142,13 +143,14 @@ func (ks *keyStore) replaced() (bool, error) {
 	return err == nil && !bytes.Equal(data, ks.stored), err
 }
 
-// retrySave writes the key file again if the last write failed, saveAgain after that.
-// It reports whether nothing is left to write.
+// retrySave writes the key file again if the last write failed at least saveRetryInterval ago. It
+// reports whether nothing is left to write.
 func (ks *keyStore) retrySave(now time.Time) bool {
 	ks.ring.changeMu.Lock()
 	defer ks.ring.changeMu.Unlock()
 	ks.ring.mu.Lock()
-	failed, due := ks.ring.fileErr != nil, now.Sub(ks.ring.fileWrittenAt) >= saveRetryInterval
+	failed := ks.ring.fileErr != nil
+	due := now.Sub(ks.ring.fileWrittenAt) >= saveRetryInterval
 	ks.ring.mu.Unlock()
 	if !failed || !due {
 		return !failed

@@ -8,36 +8,37 @@ import (
 	"time"
 )
 
-// A cluster in plain text is switched to encryption while it runs. An operator installs
-// the key on each peer, because secrets must not be sent in plain text. A peer that has
-// the key accepts both forms and still sends plain text. When all have the key, they send
-// encrypted messages. When all do that, they refuse plain text. Each peer announces its
-// stage, signed with the key, so that strangers cannot influence the switch.
+// This file switches a running cluster from plain text to encryption. An operator installs the
+// key on each peer, because secrets must not be sent in plain text. A peer that has the key
+// accepts both forms and still sends plain text. When all members have the key, they send
+// encrypted messages. When all do that, they refuse plain text. Each peer announces its stage,
+// signed with the key, so that unauthenticated senders cannot influence the switch.
 //
-// Members that are absent are not waited for, because they may never return. One that comes
-// back during the switch finds members that refuse plain text. So a peer answers those that
-// send encrypted datagrams in the same way, and they tell it their stage. The same helps a
-// member that was restarted with the key too early.
+// The switch does not wait for absent members, because they may never return. One that comes back
+// during the switch finds members that refuse plain text. So a peer encrypts its messages to any
+// member that sends it encrypted datagrams, and those members tell it their stage. This also
+// helps a member that was restarted with the key too early.
 
 const (
-	minStageDuration      = 3 * time.Second      // the least time in each stage, so that new members are known
-	progressWait          = 3 * loopInterval / 2 // how long Install waits for the progress of others
-	finalAnnounceDuration = time.Minute          // how long the last stage is announced
-	stalledAfter          = 30 * time.Second     // after so long in a stage Status.Stalled names the members that are missing
+	minStageDuration      = 3 * time.Second      // gives new members time to become known
+	progressWait          = 3 * loopInterval / 2 // how long Install waits to hear other members' stages
+	finalAnnounceDuration = time.Minute          // how long the final stage is announced
+	stalledAfter          = 30 * time.Second     // time in one stage after which Status.Stalled is set
 
-	// progressFanout is how many live members a peer sends its progress to in each tick, in turn.
-	// Members of v0.3.0 always send theirs to the same ones, and need gossip for the others.
+	// progressFanout is how many live members a peer sends its stage to per loopInterval, in
+	// round-robin order. Members of v0.3.0 always send to the same members, and rely on gossip
+	// for the rest.
 	progressFanout = 64
-	// maxTrackedMembers bounds the remembered progress of members.
+	// maxTrackedMembers bounds the maps of a switcher.
 	maxTrackedMembers = 10_000
 )
 
-// switcher takes a cluster from plain text to encryption. The lock of ring guards its fields.
+// switcher moves a cluster from plain text to encryption. ring.mu guards its maps.
 type switcher struct {
 	ring     *Keyring
-	progress map[uint64]progress         // by instance
+	progress map[uint64]progress         // last announced stage, by instance
 	sealed   map[netip.AddrPort]struct{} // the sources whose last datagram was encrypted
-	cursor   int                         // index of the live member that is told next; used only by loop
+	cursor   int                         // round-robin position in the live members; used only by Keyring.loop
 }
 
 // begin begins the switch to encryption at this peer. It waits up to stageHear to
@@ -51,7 +52,11 @@ func (sw *switcher) begin(ctx context.Context, k *Key) (Report, error) {
 	if err != nil {
 		return report, err
 	}
-	for end := time.Now().Add(progressWait); len(sw.laggingMembers()) > 0 && time.Now().Before(end) && ctx.Err() == nil && sw.ring.sleep(progressWait/20); {
+	deadline := time.Now().Add(progressWait)
+	for len(sw.laggingMembers()) > 0 && time.Now().Before(deadline) && ctx.Err() == nil {
+		if !sw.ring.sleep(progressWait / 20) {
+			break
+		}
 	}
 	report.Absent = sw.membersWithoutKey()
 	return report, nil
@@ -64,8 +69,8 @@ func (sw *switcher) membersWithoutKey() []string {
 	return out
 }
 
-// installFirst installs k as this peer's first key. Until all members have the same one it
-// replaces another, which was the wrong one: nothing is encrypted with it yet.
+// installFirst installs k as this peer's first key. While the switch is in stageAccept, k
+// replaces a different key, which is assumed to be a mistake: nothing is encrypted with it yet.
 func (sw *switcher) installFirst(k *Key) (note string, err error) {
 	sw.ring.changeMu.Lock()
 	defer sw.ring.changeMu.Unlock()
@@ -106,14 +111,15 @@ func (p progress) reached(set *keySet) bool {
 	return set.stage == stageAccept || p.stage == stageSend || p.stage == stageStrict
 }
 
-// advance enters the next stage if all members have reached the present one, and
-// announces this peer's stage. Only loop calls it.
+// advance enters the next stage if all members have reached the current one, and announces this
+// peer's stage. Only Keyring.loop calls it.
 func (sw *switcher) advance(now time.Time) {
 	set := sw.ring.set.Load()
 	sw.ring.mu.Lock()
 	stageStart := sw.ring.stageStart
 	sw.ring.mu.Unlock()
-	if stageStart.IsZero() || set.stage == stageStrict && now.Sub(stageStart) > finalAnnounceDuration {
+	switchOver := set.stage == stageStrict && now.Sub(stageStart) > finalAnnounceDuration
+	if stageStart.IsZero() || switchOver {
 		return
 	}
 	if set.stage != stageStrict && now.Sub(stageStart) > minStageDuration && len(sw.laggingMembers()) == 0 {
@@ -125,11 +131,12 @@ func (sw *switcher) advance(now time.Time) {
 	sw.announceProgress(set)
 }
 
-// nextStage enters the stage after set's, unless the keys have changed, and returns the set in
-// force.
+// nextStage enters the stage after set's and returns the new key set. If the keys have changed
+// meanwhile, it returns set unchanged.
 func (sw *switcher) nextStage(set *keySet) *keySet {
 	next := set.clone()
-	if next.stage = stageSend; set.stage == stageSend {
+	next.stage = stageSend
+	if set.stage == stageSend {
 		next.stage = stageStrict
 	}
 	sw.ring.changeMu.Lock()
@@ -160,7 +167,7 @@ func (sw *switcher) announceProgress(set *keySet) {
 	}
 }
 
-// progressFrame returns the frame that tells this peer's stage.
+// progressFrame returns the signed frame that announces this peer's stage.
 func (sw *switcher) progressFrame(set *keySet) []byte {
 	k := set.keys[0]
 	return sw.ring.signFrame(k.Key, progress{sw.ring.cfg.Members.Self().Instance, set.stage, k.fingerprint}.encode())
@@ -203,6 +210,8 @@ func (sw *switcher) handleProgress(b []byte) error {
 	return nil
 }
 
+// progressOwner returns the name under which an instance's progress is broadcast, so that a newer
+// broadcast replaces an older one.
 func progressOwner(instance uint64) string { return fmt.Sprintf("encryption %016x", instance) }
 
 // rank orders the stages.
@@ -218,8 +227,8 @@ func (p progress) rank() int {
 	return 3
 }
 
-// isSealed reports whether the last datagram from the peer at addr was encrypted. It is
-// false except in stageAccept, which alone makes a difference.
+// isSealed reports whether the last datagram from the peer at addr was encrypted. That matters
+// only in stageAccept, so it returns false in other stages.
 func (sw *switcher) isSealed(set *keySet, addr netip.AddrPort) bool {
 	if set.stage != stageAccept {
 		return false
@@ -238,7 +247,7 @@ func (sw *switcher) setSealed(addr netip.AddrPort, sealed bool) {
 		return
 	}
 	if len(sw.sealed) >= maxTrackedMembers {
-		clear(sw.sealed) // each is noted again with its next datagram
+		clear(sw.sealed) // each sender is recorded again with its next datagram
 	}
 	sw.sealed[addr] = struct{}{}
 }

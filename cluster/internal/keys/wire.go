@@ -9,14 +9,14 @@ import (
 	"github.com/peerhq/peer/cluster/internal/text"
 )
 
-// The frames of this package, all signed with a key in force:
+// The frames of this package, all signed with an installed key:
 //
-//	command   {id, instance of the member that commands, epoch, op, grace in seconds, key}
-//	answer    {id, instance of the member that answers, result, fingerprints, epoch, text}
+//	command   {id, instance of the sender, epoch, op, grace in seconds, key}
+//	answer    {id, instance of the sender, result, fingerprints, epoch, text}
 //	progress  {instance, stage, fingerprint of the key that it encrypts with}
 //
 // Instances, IDs and epochs have 8 bytes in big endian, the grace has 4. An answer has an
-// epoch only if its result is answerLate.
+// epoch only if its result is answerStaleEpoch.
 
 // The first bytes of the frames for Keyring.Take.
 const (
@@ -26,13 +26,13 @@ const (
 )
 
 const (
-	fingerprintSize = 16 // hexadecimal digits
-	maxAnswerText   = 200
+	fingerprintSize = 16  // hexadecimal digits
+	maxAnswerText   = 200 // bytes
 )
 
 var errWire = errors.New("malformed gossip")
 
-// operation is what a command asks for.
+// operation is the action that a command requests.
 type operation byte
 
 const (
@@ -52,14 +52,14 @@ type command struct {
 	grace uint32 // seconds until old keys are removed
 	key   []byte // for opRemove its fingerprint
 
-	repeated bool // the receiver has carried it out already; not sent
+	repeated bool // the receiver has already applied the command; not sent on the wire
 }
 
 // The results in an answer.
 const (
 	answerDone byte = iota
 	answerRefused
-	answerStaleEpoch // refused, because a later command has been carried out
+	answerStaleEpoch // refused, because a later command has already been applied
 )
 
 // answer is a FrameAnswer, before it is signed.
@@ -67,9 +67,9 @@ type answer struct {
 	id           uint64
 	from         uint64 // instance
 	failed       bool
-	laterEpoch   uint64 // if it failed because of a later change of keys, the epoch of that; else 0
+	laterEpoch   uint64 // epoch of the later command, for answerStaleEpoch; otherwise 0
 	fingerprints []string
-	text         string
+	text         string // the error if failed is set, otherwise a note for the operator
 }
 
 // progress is the stage of a member in the switch to encryption. It is a FrameProgress

@@ -1,7 +1,7 @@
-// Package probe tests which ways between this peer and another are open. It sends questions
-// over UDP and over TCP. Each reply tells how its question and how the reply itself
-// travelled. It goes to the address that this peer advertises, as gossip does. A member
-// of an earlier release ignores the questions.
+// Package probe tests the network paths between this peer and another member. It sends requests
+// over UDP and over TCP. Each reply names the transport of the request and its own. Replies go to
+// the address that this peer advertises, as gossip does. A member of an earlier release ignores
+// the requests.
 package probe
 
 import (
@@ -24,18 +24,20 @@ import (
 )
 
 const (
-	memberTimeout       = 5 * time.Second        // timeout for one member: two dials and a lost packet
-	retryInterval       = 250 * time.Millisecond // between two datagrams of one kind
-	datagramTries       = 6                      // datagrams of each length: with 10 % packet loss one member in 10⁵ wrongly seems unreachable
-	totalTimeout        = 20 * time.Second       // timeout for all members: HTTP clients wait half a minute
-	triesPerStream      = 3                      // times reachAgain: between two streams, because a member may be busy
-	maxConcurrentProbes = 64                     // members at the same time: each replies over a stream, and the port accepts 256
+	memberTimeout = 5 * time.Second        // allows for two dials and a lost packet
+	retryInterval = 250 * time.Millisecond // between two datagrams of one kind
+	// datagramTries is the number of datagrams sent of each size. With 10 % packet loss, one
+	// member in 10⁵ wrongly seems unreachable.
+	datagramTries       = 6
+	totalTimeout        = 20 * time.Second // for all members; HTTP clients wait half a minute
+	triesPerStream      = 3                // TCP is retried less often than UDP, because a member may be busy
+	maxConcurrentProbes = 64               // each member replies over a stream, and the port accepts 256
 
-	// LongestDatagram is the greatest length of gossip datagrams, in bytes.
+	// LongestDatagram is the maximum size of a gossip datagram, in bytes.
 	LongestDatagram = 1400
 )
 
-// transport is how a question or a reply is sent.
+// transport is how a request or a reply is sent.
 type transport string
 
 const (
@@ -46,55 +48,57 @@ const (
 
 func (t transport) known() bool { return t == byTCP || t == byUDP || t == byLong }
 
-// Result tells which ways to one member are open.
+// Result describes which network paths to one member work.
 type Result struct {
-	Err   error // why no stream to it could be opened
-	Asked bool  // false if there was no time for it
+	Err   error // why no TCP connection to the member could be opened
+	Asked bool  // false if time ran out before the member was probed
 
 	Answered bool // at least one reply arrived; otherwise the fields below are unknown
-	ToTCP    bool // a stream from here to there works
-	FromTCP  bool // a stream from there to here works
-	ToUDP    bool // the same for datagrams
-	FromUDP  bool
-	Long     bool // datagrams of the greatest length pass in both directions
+	ToTCP    bool // TCP from this peer to the member works
+	FromTCP  bool // TCP from the member to this peer works
+	ToUDP    bool // UDP from this peer to the member works
+	FromUDP  bool // UDP from the member to this peer works
+	Long     bool // datagrams of maximum size pass in both directions
 
-	RTT   time.Duration // of the fastest reply
+	RTT   time.Duration // round-trip time of the fastest reply
 	Ahead time.Duration // how far its wall clock is ahead of ours, with an error of up to RTT/2
 	Key   string        // fingerprint of its primary gossip key, "" if it has none
-	// Report is the result of its Config.Report.
+	// Report is the result of the member's Config.Report.
 	Report json.RawMessage
 }
 
+// request is the JSON body of a wire.FrameReach.
 type request struct {
 	From core.ID     `json:"from"`
 	ID   uint64      `json:"id"`
-	Way  transport   `json:"way"`
-	Back []transport `json:"back"` // how to reply
-	Sent int64       `json:"sent"` // Unix time in ns, by the clock of From
-	Pad  string      `json:"pad,omitempty"`
+	Way  transport   `json:"way"`           // transport of this request
+	Back []transport `json:"back"`          // transports on which to reply
+	Sent int64       `json:"sent"`          // Unix time in ns, by the clock of From
+	Pad  string      `json:"pad,omitempty"` // fills a byLong datagram
 }
 
+// reply is the JSON body of a wire.FrameReached. Times are Unix time in ns.
 type reply struct {
 	ID      uint64          `json:"id"`
-	Way     transport       `json:"way"` // of the question
-	Back    transport       `json:"back"`
-	Sent    int64           `json:"sent"`  // of the question
-	Taken   int64           `json:"taken"` // when the question arrived, by the clock of the member that replies
-	Replied int64           `json:"replied"`
+	Way     transport       `json:"way"`     // transport of the request
+	Back    transport       `json:"back"`    // transport of this reply
+	Sent    int64           `json:"sent"`    // copied from the request
+	Taken   int64           `json:"taken"`   // when the request arrived, by the replier's clock
+	Replied int64           `json:"replied"` // when the reply was sent, by the replier's clock
 	Key     string          `json:"key,omitempty"`
 	Report  json.RawMessage `json:"report,omitempty"`
 	Pad     string          `json:"pad,omitempty"`
 
-	receivedAt time.Time // when it arrived, by our clock
+	receivedAt time.Time // by the local clock
 }
 
 // Target is a member to which frames are sent.
 type Target struct {
-	Name string // as the Host addresses it
+	Name string // the name by which the Host addresses the member
 	Addr netip.AddrPort
 }
 
-// Host is the peer that asks and answers. Its methods are called from many goroutines.
+// Host gives a Prober access to the local peer. Its methods are called from many goroutines.
 type Host interface {
 	Self() core.ID
 	// Key returns the fingerprint of the primary gossip key, "" if there is none.
@@ -104,8 +108,8 @@ type Host interface {
 	// Stream sends frame over TCP, and Datagram over UDP.
 	Stream(to Target, frame []byte) error
 	Datagram(to Target, frame []byte) error
-	// Spawn runs f on a goroutine, unless this peer is closed. Answer also drops f while too
-	// many answers are being sent: the member asks again.
+	// Spawn runs f on a goroutine, unless this peer is closed. Answer does the same, but drops f
+	// while too many replies are in flight; the requesting member retries.
 	Spawn(f func())
 	Answer(f func())
 	Logger() hclog.Logger
@@ -118,7 +122,8 @@ type Config struct {
 	Overhead int              // bytes that Host.Datagram adds to a frame
 }
 
-// Prober asks and answers the questions of one peer. It is safe for concurrent use.
+// Prober sends probe requests and replies to the requests of other members. It is safe for
+// concurrent use.
 type Prober struct {
 	host    Host
 	cfg     Config
@@ -128,13 +133,13 @@ type Prober struct {
 // New returns a Prober.
 func New(host Host, cfg Config) *Prober { return &Prober{host: host, cfg: cfg} }
 
-// pendingProbes are the running tests of members, by ID.
+// pendingProbes routes replies to the running probes, by probe ID.
 type pendingProbes struct {
 	mu      sync.Mutex
 	replies map[uint64]chan reply
 }
 
-// begin opens a test. Its ID is random, so that only those who see a question can reply.
+// begin registers a probe. Its ID is random, so that only a receiver of the request can reply.
 func (p *pendingProbes) begin() (id uint64, replies chan reply) {
 	var b [8]byte
 	_, _ = rand.Read(b[:]) // never fails
@@ -160,11 +165,11 @@ func (p *pendingProbes) deliver(rep reply) {
 	defer p.mu.Unlock()
 	select {
 	case p.replies[rep.ID] <- rep:
-	default: // the test has ended, or has too many replies
+	default: // the probe has ended, or has too many replies
 	}
 }
 
-// Reach tests the ways to each of targets, and returns the results in their order.
+// Reach probes each of targets, and returns the results in the same order.
 func (pr *Prober) Reach(ctx context.Context, targets []Target) []Result {
 	ctx, cancel := context.WithTimeout(ctx, totalTimeout)
 	defer cancel()
@@ -184,6 +189,7 @@ func (pr *Prober) Reach(ctx context.Context, targets []Target) []Result {
 	return out
 }
 
+// probeMember sends requests to one member until every path has worked or memberTimeout passes.
 func (pr *Prober) probeMember(ctx context.Context, to Target) Result {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
@@ -200,7 +206,7 @@ func (pr *Prober) probeMember(ctx context.Context, to Target) Result {
 	defer retry.Stop()
 	for try := 0; ; try++ {
 		if try%triesPerStream == 0 && !(r.ToTCP && r.FromTCP) {
-			pr.host.Spawn(func() { // beside earlier ones, whose first packets may be lost
+			pr.host.Spawn(func() { // do not wait for earlier dials, whose first packets may be lost
 				select {
 				case streamErrs <- ask(byTCP, byUDP, byTCP):
 				case <-ctx.Done():
@@ -212,7 +218,7 @@ func (pr *Prober) probeMember(ctx context.Context, to Target) Result {
 			if try > 0 { // streams may be blocked in one direction
 				back = append(back, byTCP)
 			}
-			_ = ask(byUDP, back...) // lost, as any datagram
+			_ = ask(byUDP, back...) // a failed send counts as a lost datagram
 		}
 		if try < datagramTries && !r.Long {
 			_ = ask(byLong, byLong)
@@ -237,6 +243,8 @@ func (pr *Prober) probeMember(ctx context.Context, to Target) Result {
 	}
 }
 
+// addReply records the paths that rep proves to work. It estimates the round-trip time and the
+// clock offset from the fastest reply, as NTP does.
 func (r *Result) addReply(rep reply) {
 	switch rep.Way {
 	case byTCP:
@@ -251,7 +259,9 @@ func (r *Result) addReply(rep reply) {
 	case byUDP, byLong:
 		r.FromUDP = true
 	}
-	r.Long = r.Long || rep.Way == byLong && rep.Back == byLong
+	if rep.Way == byLong && rep.Back == byLong {
+		r.Long = true
+	}
 	if rep.Report != nil {
 		r.Report = rep.Report
 	}
@@ -259,14 +269,15 @@ func (r *Result) addReply(rep reply) {
 	received := time.Unix(0, rep.Taken)
 	replied := time.Unix(0, rep.Replied)
 	if rtt := max(rep.receivedAt.Sub(sent)-replied.Sub(received), 0); !r.Answered || rtt < r.RTT {
-		r.RTT, r.Ahead = rtt, (received.Sub(sent)+replied.Sub(rep.receivedAt))/2
+		r.RTT = rtt
+		r.Ahead = (received.Sub(sent) + replied.Sub(rep.receivedAt)) / 2
 	}
 	r.Answered = true
 	r.Key = rep.Key
 }
 
-// send sends the JSON of body(pad) as a frame of this kind. pad fills a long
-// datagram.
+// send sends the JSON of body(pad) as a frame of the given kind. For byLong, pad fills the
+// datagram to LongestDatagram bytes; otherwise it is empty.
 func (pr *Prober) send(to Target, via transport, kind byte, body func(pad string) any) error {
 	encode := func(pad string) ([]byte, error) {
 		b, err := json.Marshal(body(pad))
@@ -286,14 +297,14 @@ func (pr *Prober) send(to Target, via transport, kind byte, body func(pad string
 	return pr.host.Datagram(to, frame)
 }
 
-// Take handles a question or a reply. It is called in the receive path.
+// Take handles a received request or reply frame. It is called in the receive path.
 func (pr *Prober) Take(b []byte) error {
 	if b[0] == wire.FrameReached {
 		rep := reply{receivedAt: pr.cfg.Now()}
 		if err := json.Unmarshal(b[1:], &rep); err != nil {
 			return errors.Join(core.ErrWire, err)
 		}
-		if rep.Key != text.Safe(rep.Key) { // it is shown to people
+		if rep.Key != text.Safe(rep.Key) { // the fingerprint is shown to users
 			return fmt.Errorf("%w: fingerprint in a reply", core.ErrWire)
 		}
 		pr.pending.deliver(rep)
@@ -303,7 +314,7 @@ func (pr *Prober) Take(b []byte) error {
 	if err := json.Unmarshal(b[1:], &req); err != nil {
 		return errors.Join(core.ErrWire, err)
 	}
-	if !req.Way.known() { // the replies repeat it
+	if !req.Way.known() { // replies echo this field
 		return fmt.Errorf("%w: way of a question", core.ErrWire)
 	}
 	received := pr.cfg.Now().UnixNano()
@@ -311,8 +322,8 @@ func (pr *Prober) Take(b []byte) error {
 	return nil
 }
 
-// reply replies to a question. It only sends to the address that the asking member
-// advertises.
+// reply answers req on each transport that it lists. It sends only to the address that the
+// requesting member advertises.
 func (pr *Prober) reply(req request, received int64) {
 	to, ok := pr.host.Locate(req.From)
 	if !ok {

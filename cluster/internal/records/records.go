@@ -1,6 +1,7 @@
-// Package records carries what members announce, their tags and services, from one member to
-// another. The core keeps the records and decides whom to tell and whom to ask. This package
-// turns its decisions into frames and streams, and does not read the records.
+// Package records transfers the record of a member, its tags and services, to other members. The
+// core stores the records, each with a version number, and decides which members to notify and to
+// ask. This package turns those decisions into datagrams and streams, and treats the content of a
+// record as opaque.
 package records
 
 import (
@@ -11,21 +12,21 @@ import (
 )
 
 const (
-	// maxDatagramBody is the most bytes of a record or a patch in a datagram.
+	// maxDatagramBody is the maximum size of a record or a patch in a datagram, in bytes.
 	maxDatagramBody = 1000
-	// StateMost is the most bytes of records in one push/pull.
+	// StateMost is the maximum total size of the records in one push/pull, in bytes.
 	StateMost = 256 << 10
 )
 
-// Table is what this package reads of a [core.Core].
+// Table is the part of [core.Core] that this package reads.
 type Table interface {
 	Lookup(core.ID) (core.Rec, bool)
 	Body(core.ID) (number uint64, body []byte)
 	Patch(core.ID) []byte
 }
 
-// Change returns the patch that is sent to everybody when this peer's record changes from before to
-// body. It is nil if body fits into a datagram itself, or if the patch does not.
+// Change returns the patch to broadcast when the local record changes from before to body. It
+// returns nil if body itself fits into a datagram, or if the patch does not.
 func Change(before, body []byte) []byte {
 	if len(body) <= maxDatagramBody {
 		return nil
@@ -33,8 +34,9 @@ func Change(before, body []byte) []byte {
 	return wire.Diff(before, body, maxDatagramBody)
 }
 
-// Announcement returns the datagram that tells others of the record of id: a small record itself,
-// and otherwise its number, with a patch if one fits. Members of v0.3.0 ignore the patch, and ask.
+// Announcement returns the datagram that announces the record of id. A small record is sent
+// whole. For a larger one it contains the version number, with a patch if one fits. Members of
+// v0.3.0 ignore the patch and request the record.
 func Announcement(t Table, id core.ID) []byte {
 	number, body := t.Body(id)
 	if len(body) <= maxDatagramBody {
@@ -47,8 +49,8 @@ func Announcement(t Table, id core.ID) []byte {
 	return wire.NumberFrame(core.Number{Peer: id, Number: number}, patch)
 }
 
-// Patched returns the record n, which patch builds from the one in t. It reports false if t has
-// that record already, or not the base of the patch.
+// Patched applies patch to the record in t and returns the result as version n. It reports false
+// if t already has that version, or lacks the base of the patch.
 func Patched(t Table, n core.Number, patch []byte) (core.Record, bool) {
 	current, base := t.Body(n.Peer)
 	if _, known := t.Lookup(n.Peer); !known || n.Number <= current {
@@ -65,8 +67,8 @@ func Patched(t Table, n core.Number, patch []byte) (core.Record, bool) {
 	return in, true
 }
 
-// AppendState appends to the state of a push/pull the records of those of members that may be
-// alive, as far as they fit.
+// AppendState appends the records of the alive and suspect members to the state of a push/pull,
+// up to StateMost bytes.
 func AppendState(state []byte, t Table, members []core.Rec) []byte {
 	size := 0
 	for _, r := range members {

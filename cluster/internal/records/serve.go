@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// maxStreamWorkers is how many records are sent over streams at a time.
+	// maxStreamWorkers bounds the records that are sent over TCP streams concurrently.
 	maxStreamWorkers = 16
 	// maxQueuedRequests bounds the requests that wait for a stream: two from each of 1,000 members.
 	maxQueuedRequests = 2048
@@ -32,19 +32,19 @@ type Server struct {
 	cfg Config
 
 	mu      sync.Mutex
-	queue   []core.Want
-	pending map[requestKey]bool // waiting, or being answered
+	queue   []core.Want         // requests that wait for a worker
+	pending map[requestKey]bool // requests that are queued or being answered
 	workers int
 }
 
-// requestKey identifies a core.Want and its repetitions.
+// requestKey identifies a request (a core.Want), so that retries are not queued twice.
 type requestKey struct{ from, owner core.ID }
 
 // NewServer returns a Server. It runs goroutines only while it sends over streams.
 func NewServer(cfg Config) *Server { return &Server{cfg: cfg, pending: map[requestKey]bool{}} }
 
-// Serve answers w, unless t lacks the record too. The goroutine that owns t calls it, and is not
-// blocked.
+// Serve answers the request w, unless t lacks the requested version too. It must be called on the
+// goroutine that owns t, and does not block.
 func (s *Server) Serve(t Table, w core.Want) {
 	to, known := t.Lookup(w.From)
 	number, _ := t.Body(w.Owner)
@@ -58,7 +58,7 @@ func (s *Server) Serve(t Table, w core.Want) {
 	}
 }
 
-// datagramFor returns the answer to w as a datagram, nil if it takes a stream.
+// datagramFor returns the answer to w as a datagram, or nil if the answer needs a stream.
 func datagramFor(t Table, w core.Want) []byte {
 	if w.Stream || !w.TakesPatches() {
 		return nil
@@ -77,7 +77,7 @@ func datagramFor(t Table, w core.Want) []byte {
 	return wire.NumberFrame(core.Number{Peer: w.Owner, Number: number}, patch)
 }
 
-// enqueue lets w wait for a stream, and reports whether that takes another worker.
+// enqueue queues w for a stream, and reports whether the caller must start another worker.
 func (s *Server) enqueue(w core.Want) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,7 +94,7 @@ func (s *Server) enqueue(w core.Want) bool {
 	return true
 }
 
-// work answers the requests that wait, until there is none.
+// work answers queued requests until the queue is empty.
 func (s *Server) work() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -109,7 +109,8 @@ func (s *Server) work() {
 	s.workers--
 }
 
-// stream sends the record that is the newest by now.
+// stream sends the latest version of the requested record over TCP, compressed if the requester
+// supports patches.
 func (s *Server) stream(w core.Want) {
 	var to core.Rec
 	var known bool

@@ -6,11 +6,11 @@ import (
 	"unicode/utf8"
 )
 
-// maxSafeBytes is the most bytes that Safe returns.
+// maxSafeBytes bounds the length of the result of Safe.
 const maxSafeBytes = 160
 
-// Safe makes a stranger's text safe to log: it returns at most 160 bytes of s, with a dot
-// for each character that cannot be printed, hides text or changes its direction.
+// Safe makes untrusted text safe to log. It returns at most 160 bytes of s, with a dot in place
+// of each character that cannot be printed, hides text or changes its direction.
 func Safe(s string) string {
 	if len(s) > maxSafeBytes {
 		s = s[:maxSafeBytes]

@@ -1,5 +1,4 @@
-// Package text prepares text from outside for errors and logs: quoted, short, on one
-// line.
+// Package text formats untrusted text for errors and logs: quoted, short and on one line.
 package text
 
 import (
@@ -9,7 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-// maxQuotedBytes is the most bytes of a text that Quote shows.
+// maxQuotedBytes is the length at which Quote cuts off its input.
 const maxQuotedBytes = 40
 
 // Quote returns s as a quoted string, cut off after 40 bytes with "…".
@@ -29,7 +28,8 @@ func Line(s string, n int) string {
 	return head(s, max(n-len("…"), 0)) + "…"
 }
 
-// head returns the first n bytes of s, which is longer, without a partial character.
+// head returns at most the first n bytes of s, without splitting a character. s must be longer
+// than n.
 func head(s string, n int) string {
 	for n > 0 && !utf8.RuneStart(s[n]) {
 		n--
@@ -55,7 +55,10 @@ func Unprintable(s string) int {
 
 // IsAlphanumeric reports whether r is an ASCII letter or digit.
 func IsAlphanumeric(r rune) bool {
-	return 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9'
+	lower := 'a' <= r && r <= 'z'
+	upper := 'A' <= r && r <= 'Z'
+	digit := '0' <= r && r <= '9'
+	return lower || upper || digit
 }
 
 // Explained is an error in two parts: what happened, in a few words, and its likely reason or fix.
@@ -63,11 +66,11 @@ type Explained struct{ What, Why string }
 
 func (e *Explained) Error() string { return e.What + ": " + e.Why }
 
-// Brief returns What.
+// Brief returns the short form of the error, without the reason.
 func (e *Explained) Brief() string { return e.What }
 
-// NameUnprintable names the first character of s that Unprintable finds, and its place, since the
-// user cannot see it. There must be one.
+// NameUnprintable describes the first unprintable character of s and its offset, because the user
+// cannot see it. s must contain such a character.
 func NameUnprintable(s string) string {
 	i := Unprintable(s)
 	r, _ := utf8.DecodeRuneInString(s[i:])

@@ -9,25 +9,25 @@ import (
 )
 
 const (
-	MaxDatagram = 1024                // bytes of an answer that must fit into one datagram
-	MaxStreamed = wire.MaxRecord + 32 // bytes of one on a stream: 64 KiB and a header
+	MaxDatagram = 1024                // maximum size of an answer in a datagram, in bytes
+	MaxStreamed = wire.MaxRecord + 32 // maximum size of an answer on a stream: 64 KiB and a header
 )
 
-// Answer is a message from one member to one other.
+// Answer is a direct message from one member to another, such as the answer to a user event.
 type Answer struct {
 	From core.ID
-	To   core.ID // nobody else takes it, should it be recorded
+	To   core.ID // other members ignore the message, so it cannot be replayed to them
 	Body []byte
 }
 
-// Frame returns a as it is sent.
+// Frame returns the wire encoding of a.
 func (a Answer) Frame() []byte {
 	frame := binary.BigEndian.AppendUint64([]byte{wire.FrameTold}, uint64(a.From))
 	frame = binary.BigEndian.AppendUint64(frame, uint64(a.To))
 	return append(frame, a.Body...)
 }
 
-// ParseAnswer parses what follows the first byte of a frame. Body is a part of b.
+// ParseAnswer parses a frame without its first byte. The returned Body aliases b.
 func ParseAnswer(b []byte) (Answer, error) {
 	if len(b) < 16 || len(b) > 16+MaxStreamed {
 		return Answer{}, fmt.Errorf("%w: word of a member", core.ErrWire)

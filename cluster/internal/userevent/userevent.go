@@ -1,8 +1,9 @@
-// Package userevent has the rules of user events and the frames of their answers, without I/O.
+// Package userevent implements the rules of user events and the encoding of their answers,
+// without I/O.
 //
-// A user event is a short message from an operator or a program to all members. It is part of
-// the record of the member that sends it, for a minute. So it reaches everybody as tags do, also a
-// member that was cut off or starts meanwhile, and needs no message of its own.
+// A user event is a short message from an operator or a program to all members. It stays in the
+// gossiped record of the sending member for a minute. So it spreads as tags do, reaches members
+// that were cut off or start in that time, and needs no message of its own.
 //
 // Times are on the core's clock, which counts from the start of this peer.
 package userevent
@@ -15,16 +16,16 @@ import (
 )
 
 const (
-	MaxKept    = 32  // events in one record
-	MaxPayload = 512 // bytes
+	MaxKept    = 32  // maximum number of events in one record
+	MaxPayload = 512 // maximum size of a payload, in bytes
 
-	retention = time.Minute
-	// fetchDelay is how long others take to fetch a record that is too large to be sent to all.
-	// They do not fetch that of a member that has left.
+	retention = time.Minute // how long an event stays in the record
+	// fetchDelay is how long other members take to fetch a record that is too large to broadcast.
+	// They do not fetch the record of a member that has left.
 	fetchDelay = 500 * time.Millisecond
 )
 
-// ValidatePayload returns every mistake in payload as one error.
+// ValidatePayload returns all errors in payload, joined.
 func ValidatePayload(payload string) error {
 	var errs []error
 	if len(payload) > MaxPayload {
@@ -36,7 +37,8 @@ func ValidatePayload(payload string) error {
 	return errors.Join(errs...)
 }
 
-// Addresses reports whether an event for the tags want is for a member with the tags have.
+// Addresses reports whether an event with the tag filter want applies to a member with the tags
+// have.
 func Addresses(want, have map[string]string) bool {
 	for k, v := range want {
 		if got, ok := have[k]; !ok || got != v {
@@ -46,29 +48,29 @@ func Addresses(want, have map[string]string) bool {
 	return true
 }
 
-// Outgoing numbers the events of this peer, and tells when they end. It is not safe for
-// concurrent use.
+// Outgoing numbers the events that this peer sends, and tracks when they expire. It is not safe
+// for concurrent use.
 type Outgoing struct {
 	count        uint64
-	oldestExpiry time.Duration // when the oldest event in the record ends, 0 if there is none
-	fetchedBy    time.Duration
+	oldestExpiry time.Duration // when the oldest event in the record expires; 0 if there is none
+	fetchedBy    time.Duration // see Fetched
 }
 
-// Add returns the number of a new event, and the time to send with it, in milliseconds.
+// Add returns the number of a new event, and its timestamp in milliseconds.
 func (o *Outgoing) Add(now time.Duration) (number uint64, sent int64) {
 	o.count++
 	o.fetchedBy = now + fetchDelay
 	return o.count, now.Milliseconds()
 }
 
-// Keep records when the oldest event in the record was sent.
+// Keep schedules the next expiry, given the timestamp of the oldest event in the record.
 func (o *Outgoing) Keep(sent int64) { o.oldestExpiry = expiry(sent) }
 
 // Kept reports whether the record may have events.
 func (o *Outgoing) Kept() bool { return o.oldestExpiry != 0 }
 
-// Expire reports whether the oldest event has ended. The caller then removes those that have
-// Ended, and calls Keep if one is left.
+// Expire reports whether the oldest event has expired. If so, the caller must remove the events
+// for which Ended is true, and call Keep if any remain.
 func (o *Outgoing) Expire(now time.Duration) bool {
 	if !o.Kept() || now < o.oldestExpiry {
 		return false
@@ -77,19 +79,19 @@ func (o *Outgoing) Expire(now time.Duration) bool {
 	return true
 }
 
-// Fetched returns when the others have had the time to fetch the newest event.
+// Fetched returns the time by which other members should have fetched the newest event.
 func (o *Outgoing) Fetched() time.Duration { return o.fetchedBy }
 
-// Ended reports whether an event of this peer is to be removed from its record.
+// Ended reports whether an event with the timestamp sent has expired.
 func Ended(sent int64, now time.Duration) bool { return expiry(sent) <= now }
 
 func expiry(sent int64) time.Duration { return time.Duration(sent)*time.Millisecond + retention }
 
-// Incoming tells the new events of one member from those that its record repeats. It is not safe
-// for concurrent use.
+// Incoming deduplicates the events of one member, which every version of its record repeats. It
+// is not safe for concurrent use.
 type Incoming struct{ last uint64 }
 
-// Take reports whether the event with this number is new.
+// Take reports whether the event with this number is new, and marks it as seen.
 func (in *Incoming) Take(number uint64) bool {
 	if number <= in.last {
 		return false
@@ -98,8 +100,8 @@ func (in *Incoming) Take(number uint64) bool {
 	return true
 }
 
-// Age returns how long ago an event was sent by a member that has run for uptime. It is 0 for an
-// event without a time, as earlier versions send it.
+// Age returns how long ago an event was sent, given its timestamp and the sender's uptime. It
+// returns 0 for an event without a timestamp, as earlier versions send.
 func Age(sent int64, uptime time.Duration) time.Duration {
 	if sent <= 0 {
 		return 0

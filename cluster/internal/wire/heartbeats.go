@@ -9,16 +9,15 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 )
 
-// Ack is the payload of the answer to a ping. At is when its heartbeats were read, on the
-// core's clock.
+// Ack is the payload of the answer to a ping.
 type Ack struct {
-	Hash  uint64
-	Beats []core.Beat
-	Loads []core.Beat // of services
-	At    time.Duration
+	Hash  uint64        // hash of the sender's member table
+	Beats []core.Beat   // recent heartbeats of members
+	Loads []core.Beat   // loads of services, encoded like heartbeats
+	At    time.Duration // when Beats and Loads were read, on the core's clock; not sent
 }
 
-// Append appends a as it is at the time now.
+// Append appends the encoding of a to b, with all ages advanced to now.
 func (a *Ack) Append(b []byte, now time.Duration) []byte {
 	b = AppendBeats(binary.BigEndian.AppendUint64(b, a.Hash), a.Beats, now-a.At)
 	if len(a.Loads) > 0 {
@@ -38,7 +37,8 @@ func ParseAck(b []byte) (a Ack, err error) {
 	return a, err
 }
 
-// CutLoads splits off the loads, which follow a heartbeat of instance 0.
+// CutLoads splits a parsed list into heartbeats and loads. An entry for instance 0 separates
+// them.
 func CutLoads(all []core.Beat) (beats, loads []core.Beat) {
 	if i := slices.IndexFunc(all, func(b core.Beat) bool { return b.Peer == 0 }); i >= 0 {
 		return all[:i], all[i+1:]
@@ -49,7 +49,7 @@ func CutLoads(all []core.Beat) (beats, loads []core.Beat) {
 // BeatUnit is the resolution of the age of a heartbeat.
 const BeatUnit = 100 * time.Millisecond
 
-// AppendBeats appends beats whose Age was right wait ago.
+// AppendBeats appends the encoding of beats to b, adding elapsed to each age.
 func AppendBeats(b []byte, beats []core.Beat, elapsed time.Duration) []byte {
 	for i, beat := range beats {
 		b = binary.BigEndian.AppendUint64(b, uint64(beat.Peer))
@@ -72,10 +72,11 @@ func ParseBeats(b []byte) ([]core.Beat, error) {
 		}
 		beat := core.Beat{Peer: core.ID(binary.BigEndian.Uint64(b))}
 		b = b[8:]
-		var n int
-		if beat.Count, n = binary.Uvarint(b); n <= 0 || beat.Count > MaxCount {
+		count, n := binary.Uvarint(b)
+		if n <= 0 || count > MaxCount {
 			return nil, fmt.Errorf("%w: heartbeats", core.ErrWire)
 		}
+		beat.Count = count
 		b = b[n:]
 		age, n := binary.Uvarint(b)
 		if n <= 0 {

@@ -10,21 +10,22 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 )
 
-// A patch builds a record from an earlier one, its base. It is the XXH64 of the result (8 bytes,
-// big endian) and a list of steps. A step is the length of some new bytes, those bytes, the length
-// of a copy, and how far back that copy starts in the base followed by the result so far. A patch
-// without a base is a compressed record, and gives the same result with every base.
+// A patch builds a record from an earlier version, its base, in the manner of LZ77. It consists
+// of the XXH64 of the result (8 bytes, big endian) and a list of steps. A step is the length of a
+// literal, the literal bytes, the length of a match to copy, and the distance back to that match
+// in the base followed by the result so far. A patch without a base is a compressed record, and
+// gives the same result with every base.
 
 const (
-	// minMatch is the length of the shortest copy, and of the keys by which copies are found.
+	// minMatch is the length of the shortest match, and the number of bytes hashed to find one.
 	minMatch = 8
-	// maxChainSteps is how many earlier places with the same key are compared.
+	// maxChainSteps is how many earlier positions with the same hash are compared.
 	maxChainSteps = 32
-	// hashBits is the size of the table of keys: 16 KB.
+	// hashBits sets the size of the hash table: 16 KB.
 	hashBits = 12
 )
 
-// Diff returns a patch from base to body, or nil if that takes more than most bytes.
+// Diff returns a patch from base to body, or nil if the patch would exceed maxSize bytes.
 func Diff(base, body []byte, maxSize int) []byte {
 	f := newMatchFinder(slices.Concat(base, body))
 	patch := binary.BigEndian.AppendUint64(nil, xxhash.Sum64(body))
@@ -33,7 +34,7 @@ func Diff(base, body []byte, maxSize int) []byte {
 		patch = binary.AppendUvarint(patch, uint64(length))
 		patch = binary.AppendUvarint(patch, uint64(distance))
 	}
-	encoded := len(base) // of f.text
+	encoded := len(base) // offset in f.text up to which the patch is complete
 	baseDistance := len(base)
 	for at := encoded; at < len(f.text) && len(patch)+at-encoded <= maxSize; {
 		length, distance := f.longestMatch(at, baseDistance)
@@ -57,12 +58,13 @@ func Diff(base, body []byte, maxSize int) []byte {
 	return patch
 }
 
-// matchFinder finds repetitions in a text. Its places count from 1, so that 0 ends a chain.
+// matchFinder finds repeated byte sequences in text with hash chains. Stored positions count from
+// 1, so that 0 ends a chain.
 type matchFinder struct {
 	text    []byte
-	indexed int                  // how many places are in the chains
-	head    [1 << hashBits]int32 // by key, the last place with it
-	prev    []int32              // for each place, the one before it with the same key
+	indexed int                  // number of positions in the chains
+	head    [1 << hashBits]int32 // latest position for each hash
+	prev    []int32              // for each position, the previous one with the same hash
 }
 
 func newMatchFinder(text []byte) *matchFinder {
@@ -73,9 +75,9 @@ func (f *matchFinder) hash(at int) uint64 {
 	return binary.LittleEndian.Uint64(f.text[at:]) * 0x9e3779b97f4a7c15 >> (64 - hashBits)
 }
 
-// longestMatch returns the longest copy that it finds for the text from at on. It also tries the usual
-// distance, that of the last copy from the base: among hundreds of similar services the chain of a
-// key ends long before the right one.
+// longestMatch returns the longest match that it finds for text[at:]. Besides the hash chain it
+// tries baseDistance, the distance of the last match in the base: among hundreds of similar
+// services, the search of the chain stops long before the right position.
 func (f *matchFinder) longestMatch(at, baseDistance int) (length, distance int) {
 	if at+minMatch > len(f.text) {
 		return 0, 0
@@ -114,7 +116,7 @@ func Apply(base, patch []byte) ([]byte, error) {
 		return nil, errBad
 	}
 	steps := patch[8:]
-	// next reads a number of the steps, and returns -1 if it is malformed or greater than most.
+	// next reads a uvarint from steps, and returns -1 if it is malformed or greater than limit.
 	next := func(limit int) int {
 		v, n := binary.Uvarint(steps)
 		if n <= 0 || v > uint64(limit) {
@@ -134,10 +136,11 @@ func Apply(base, patch []byte) ([]byte, error) {
 		steps = steps[literalLen:]
 		length := next(room())
 		distance := next(len(text))
-		if length < 0 || distance < 0 || distance == 0 && length > 0 {
+		noSource := distance == 0 && length > 0
+		if length < 0 || distance < 0 || noSource {
 			return nil, errBad
 		}
-		for length > 0 { // a copy may repeat what it has just added
+		for length > 0 { // a match may overlap the bytes that it appends
 			n := min(length, distance)
 			text = append(text, text[len(text)-distance:][:n]...)
 			length -= n
@@ -150,7 +153,7 @@ func Apply(base, patch []byte) ([]byte, error) {
 	return slices.Clone(body), nil
 }
 
-// NumberFrame returns the frame that announces the record n, with a patch for it unless that is nil.
+// NumberFrame returns the frame that announces the record version n, with patch unless it is nil.
 func NumberFrame(n core.Number, patch []byte) []byte {
 	if patch == nil {
 		return n.Append(nil)
@@ -158,12 +161,13 @@ func NumberFrame(n core.Number, patch []byte) []byte {
 	return AppendFrame(n.Append(nil), patch)
 }
 
-// ParseNumber parses such a frame after its first byte. The patch is a part of b, and nil if there is none.
+// ParseNumber parses a NumberFrame without its first byte. patch aliases b, and is nil if there
+// is none.
 func ParseNumber(b []byte) (n core.Number, patch []byte, err error) {
 	if n, err = core.ParseNumber(b); err != nil {
 		return n, nil, err
 	}
 	_, size := binary.Uvarint(b[8:])
-	patch, _, _ = CutFrame(b[8+size:]) // the number is of use without it
+	patch, _, _ = CutFrame(b[8+size:]) // the version number is useful even without a valid patch
 	return n, patch, nil
 }

@@ -7,14 +7,16 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 )
 
-// RecordFrame returns the frame for the record of i with this number.
+// RecordFrame returns the frame that carries a record (the JSON of a member's tags and services),
+// given the member's instance and the record's version number.
 func RecordFrame(i core.ID, number uint64, body []byte) []byte {
 	b := binary.BigEndian.AppendUint64([]byte{FrameRecord}, uint64(i))
 	b = binary.AppendUvarint(b, number)
 	return append(b, body...)
 }
 
-// ParseRecord parses a record frame after its first byte. It keeps b, and does not read the JSON.
+// ParseRecord parses a record frame without its first byte. The returned Body aliases b, and its
+// JSON is not decoded.
 func ParseRecord(b []byte) (core.Record, error) {
 	bad := fmt.Errorf("%w: record", core.ErrWire)
 	if len(b) < 9 {

@@ -1,5 +1,6 @@
-// Package wire has the formats of the messages inside memberlist's packets, under the port's
-// encryption. Package core has the frames of membership, package keys those of keys.
+// Package wire defines the formats of the messages inside memberlist's packets, before
+// encryption. Package core defines the membership frames, and package keys the frames for key
+// changes.
 //
 //	node name   NAME#INSTANCE
 //	node meta   the lowest and the highest wire version that the member speaks,
@@ -12,14 +13,14 @@
 //
 //	'R' record    instance, number, JSON
 //	'A' number    as in package core; then, preceded by its length, a patch for that record
-//	'C' told      instance, instance that it is for, message of one's agent to the other's
+//	'C' direct    sender's instance, receiver's instance, body
 //	'B' beats     instance, counter, age in tenths of a second; repeated; then loads as in an ack
-//	'Q' question  JSON: which ways between two members are open?
-//	'q' reply     JSON
+//	'Q' probe     JSON request that tests the network paths between two members
+//	'q' reply     JSON reply to a probe
 //
-// Numbers are uvarints, instances have 8 bytes in big endian. Frames of an unknown kind
-// are ignored, and so are bytes after the known fields. This package limits and checks
-// everything that strangers may send.
+// Numbers are uvarints, instances have 8 bytes in big endian. Frames of an unknown kind are
+// ignored, and so are bytes after the known fields. This package bounds and validates all input,
+// because senders may be unauthenticated.
 package wire
 
 import (
@@ -36,16 +37,16 @@ const (
 	MinVersion = 2
 	MaxVersion = 2
 
-	FrameRecord = 'R'
-	FrameBeats  = 'B'
+	FrameRecord = 'R' // a member's tags and services
+	FrameBeats  = 'B' // heartbeats and loads
 
-	FrameTold    = 'C'
-	FrameReach   = 'Q'
-	FrameReached = 'q'
+	FrameTold    = 'C' // a direct message to one member
+	FrameReach   = 'Q' // a probe request
+	FrameReached = 'q' // a probe reply
 
 	MaxRecord = 64 << 10 // bytes of JSON
 	MaxBeats  = 4096     // heartbeats in a push/pull
-	MaxCount  = 1 << 40  // of heartbeats and records
+	MaxCount  = 1 << 40  // bounds heartbeat counters and record numbers
 	maxMeta   = 512      // bytes; the limit of memberlist
 )
 
