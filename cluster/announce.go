@@ -80,7 +80,7 @@ func newRecordServer(lp *coreLoop) *records.Server {
 		Send:  func(to core.Rec, frame []byte) { lp.sender.outbox.send([]destination{destinationOf(to)}, frame) },
 		Stream: func(to core.Rec, frame []byte) {
 			if err := lp.session.Load().ml.SendReliable(destinationOf(to).node(), frame); err != nil {
-				lp.logger.Debug("answer for a record", "member", to.Name, "addr", to.Addr.String(), "err", err)
+				lp.logger.Debug("failed to send a requested record", "member", to.Name, "addr", to.Addr.String(), "err", err)
 			}
 		},
 	})

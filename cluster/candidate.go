@@ -155,7 +155,7 @@ func (c Candidate) Validate() error {
 		case i > 0 && o.Shard <= c.Owned[i-1].Shard:
 			return fmt.Errorf("shard %d: name each shard once", o.Shard)
 		case o.Fence == 0 || o.Fence > MaxFence:
-			return fmt.Errorf("shard %d has the fence %d: want that of its lock", o.Shard, o.Fence)
+			return fmt.Errorf("shard %d has the fence %d: want the fence of its lock", o.Shard, o.Fence)
 		}
 	}
 	if c.State != nil {

@@ -34,7 +34,7 @@ var (
 var (
 	errTableFull = errors.New("the table is full")
 	errForged    = errors.New("it contradicts what is known: forged, or two peers advertise one address")
-	errVersions  = errors.New("its protocol versions would shut everybody else out")
+	errVersions  = errors.New("its protocol versions are incompatible with the other members")
 )
 
 // maxNodes bounds memberlist's own table, because announcements may be forged.

@@ -58,7 +58,7 @@ func (j joinHost) Exchange(addr netip.AddrPort) error {
 		if j.chooser.Automatic() {
 			return fmt.Errorf("this host has no route to %s yet", addr.Addr())
 		}
-		return fmt.Errorf("this peer advertises %s, which reaches nobody at %s: %s", own.Addr(), addr, j.addressFix())
+		return fmt.Errorf("this peer advertises %s, which the peer at %s cannot reach: %s", own.Addr(), addr, j.addressFix())
 	}
 	a := j.port.Attempt()
 	defer a.Done()

@@ -32,7 +32,7 @@ const (
 )
 
 // ErrLoad is returned by SetLoad for a value out of range.
-var ErrLoad = fmt.Errorf("want a number from 0, idle, over 1, as much as it can do, to %d", maxLoad)
+var ErrLoad = fmt.Errorf("want a number from 0 to %d, where 0 is idle and 1 is as much as it can do", maxLoad)
 
 // errNoSuchService is returned by SetLoad for a service that is not announced.
 var errNoSuchService = errors.New("this peer announces no such service")

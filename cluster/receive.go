@@ -157,7 +157,7 @@ func (rc *receiver) warnUnusableAddr(name string, err error) {
 		return
 	}
 	rc.addrWarnings[name] = err.Error()
-	rc.logger.Warn("a member announces an address that cannot be used", "member", name, "err", err)
+	rc.logger.Warn("a member announces an address that cannot be used; ignoring the member", "member", name, "err", err)
 }
 
 // localState returns the state that this peer sends in a push/pull: its member table, the

@@ -31,7 +31,7 @@ const (
 )
 
 // saveFailedText is the warning about a data directory that cannot be written.
-const saveFailedText = "members are not kept, and a full outage would not heal without seeds"
+const saveFailedText = "failed to save the members, so the cluster would need seeds to recover from a full outage"
 
 // saver persists the known members in the data directory, so that a restarted peer can rejoin
 // without seeds.
@@ -111,7 +111,7 @@ func (sv *saver) run() {
 			if failing {
 				sv.logger.Warn(saveFailedText, "err", err, "fix", datadir.Fix(err))
 			} else {
-				sv.logger.Info("members are kept again")
+				sv.logger.Info("saving the members works again")
 			}
 		}
 		sv.mu.Lock()

@@ -162,13 +162,13 @@ func (ss *sessions) move(ip netip.Addr, senior Instance) error {
 	case addr != old.addr:
 		ss.logger.Warn("the address of this host has changed, taking the new one", "addr", addr.String(), "old", old.addr.String())
 	case senior != 0:
-		ss.logger.Warn("another peer with this name started earlier, by a clock that differs: leaving the name to it", "fix", "rename one of them")
+		ss.logger.Warn("another peer with this name started earlier, although the clocks disagree: leaving the name to it", "fix", "rename one of them")
 	default:
 		ss.logger.Warn("another peer has drawn the same instance, or somebody forged a record of this one: continuing as a new instance", "fix", "if this repeats, encrypt gossip or change its key")
 	}
 	ss.loop.exec(func(*core.Core) { ss.announcer.setCallOrigin(old.instance) })
 	if err := ss.end(); err != nil {
-		ss.logger.Debug("end the session at the old address", "err", err)
+		ss.logger.Debug("failed to end the session at the old address", "err", err)
 	}
 	if err := ss.start(inst, addr); err != nil {
 		return err

@@ -115,7 +115,7 @@ func (c *Cluster) ownWarnings(s Stats, coreStats core.Stats) (out []Warning) {
 	}
 	wait := ""
 	if coreStats.Damped > time.Second {
-		wait = fmt.Sprintf("; it comes back when all is well for %s", coreStats.Damped.Round(time.Second))
+		wait = fmt.Sprintf("; it comes back after being healthy for %s", coreStats.Damped.Round(time.Second))
 	}
 	switch coreStats.Trouble {
 	case core.Unreachable:
@@ -129,12 +129,12 @@ func (c *Cluster) ownWarnings(s Stats, coreStats core.Stats) (out []Warning) {
 		})
 	case core.Mute:
 		out = append(out, Warning{
-			Code: "not_heard", Text: "most of those that watch this peer do not hear it, though it hears them" + wait,
+			Code: "not_heard", Text: "most members that watch this peer do not hear it, though it hears them" + wait,
 			Fix: "look for packets that are lost on their way out of this host",
 		})
 	case core.Lossy:
 		out = append(out, Warning{
-			Code: "packets_lost", Text: "most of what this peer exchanges with those that watch it is lost or late" + wait,
+			Code: "packets_lost", Text: "most heartbeats between this peer and the members that watch it are lost or late" + wait,
 			Fix: "look for packets that are lost on this host's network",
 		})
 	case core.Stalled, core.Overdue:

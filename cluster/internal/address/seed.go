@@ -90,7 +90,7 @@ func ParseSeed(s string, defaultPort uint16) (Seed, error) {
 		return out.withAddr(ip)
 	}
 	if strings.HasPrefix(rest, "[") {
-		return Seed{}, seedError(s, "what stands in the brackets is not an IPv6 address")
+		return Seed{}, seedError(s, "the text in the brackets is not an IPv6 address")
 	}
 	if why := whyInvalidHost(host); why != "" {
 		return Seed{}, seedError(s, why)

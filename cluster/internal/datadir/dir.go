@@ -64,7 +64,7 @@ func (d *Dir) Load() (c Contents, warning, fix string) {
 	case err != nil:
 		warning, fix = d.setAside(err)
 	case skipped > 0:
-		warning = fmt.Sprintf("%s: %d entries make no sense and are forgotten", d.path, skipped)
+		warning = fmt.Sprintf("%s: %d entries are invalid and were skipped", d.path, skipped)
 		fix = "nothing to do if their members are seen again"
 	}
 	return c, warning, fix
@@ -126,13 +126,13 @@ const untilRestart = "; this warning stays until this peer restarts"
 func (d *Dir) setAside(why error) (warning, fix string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	warning = fmt.Sprintf("%s %v: this peer has forgotten whom it knew and finds the cluster by its seeds", d.path, why)
+	warning = fmt.Sprintf("%s %v: this peer has forgotten its members and finds the cluster by its seeds", d.path, why)
 	kept, err := d.rotate()
 	if err != nil {
 		d.replaceable = false
 		return fmt.Sprintf("%s; it could not be renamed (%v)", warning, cause(err)), "move it away, or make the directory writable" + untilRestart
 	}
-	return fmt.Sprintf("%s; it is kept as %s", warning, kept), "delete that file when nobody needs it any more" + untilRestart
+	return fmt.Sprintf("%s; it is kept as %s", warning, kept), "delete that file when it is no longer needed" + untilRestart
 }
 
 // rotate renames the file to members.json.bad, after shifting older damaged files to .bad.1 and

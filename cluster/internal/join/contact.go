@@ -88,7 +88,7 @@ func (j *Joiner) ContactLater(contact core.Contact) {
 			err = j.exchange(addr)
 		}
 		if err != nil {
-			j.host.Logger().Debug("exchange tables", "addr", addr.String(), "err", err)
+			j.host.Logger().Debug("failed to exchange member tables", "addr", addr.String(), "err", err)
 		}
 	})
 	if !started {

@@ -200,9 +200,9 @@ func (j *Joiner) logFailedSeeds() {
 	switch n := len(failed); n {
 	case 0:
 	case 1:
-		j.host.Logger().Warn("seed does not answer, trying on", "seed", failed[0], "err", first)
+		j.host.Logger().Warn("seed does not answer; retrying", "seed", failed[0], "err", first)
 	default:
-		j.host.Logger().Warn("seeds do not answer, trying on", "count", n, "seeds", strings.Join(failed[:min(3, n)], ", "), "err", first)
+		j.host.Logger().Warn("seeds do not answer; retrying", "count", n, "seeds", strings.Join(failed[:min(3, n)], ", "), "err", first)
 	}
 }
 

@@ -73,7 +73,7 @@ func (ho *handoffs) handOff(m Member, fingerprint string) {
 		from: ho.ring.cfg.Members.Self().Instance, epoch: set.epoch, op: opRotate, key: set.keys[0].raw, grace: uint32(graceLeft / time.Second),
 	}
 	if err := ho.ring.cfg.Members.Send(ho.ring.ctx, m, ho.ring.signFrame(oldKey, cmd.encode()), oldKey); err != nil {
-		ho.ring.cfg.Logger.Debug("hand over the new gossip key", "member", m.Name, "addr", m.Addr.String(), "err", err)
+		ho.ring.cfg.Logger.Debug("failed to send the new gossip key", "member", m.Name, "addr", m.Addr.String(), "err", err)
 		return
 	}
 	ho.ring.cfg.Logger.Info("handed the new gossip key to a member that came with the old one", "member", m.Name, "addr", m.Addr.String(), "key", set.keys[0].fingerprint)

@@ -343,7 +343,7 @@ func (r *Keyring) commit(next *keySet, installed *Key) (note string) {
 	default:
 	}
 	if saveErr != nil {
-		r.cfg.Logger.Warn("gossip keys changed, but the key file did not", "err", saveErr)
+		r.cfg.Logger.Warn("failed to write the key file; the changed gossip keys are lost at a restart unless a retry succeeds", "err", saveErr)
 	}
 	return r.persistenceNote()
 }

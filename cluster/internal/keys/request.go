@@ -190,7 +190,7 @@ func (r *Keyring) handleCommand(to Member, cmd command, key *Key) {
 		return
 	}
 	if err := r.cfg.Members.Send(r.ctx, to, r.signFrame(key, a.encode()), key); err != nil {
-		r.cfg.Logger.Debug("answer about keys", "member", to.Name, "addr", to.Addr.String(), "err", err)
+		r.cfg.Logger.Debug("failed to answer a key command", "member", to.Name, "addr", to.Addr.String(), "err", err)
 	}
 }
 

@@ -315,7 +315,7 @@ func (pr *Prober) Take(b []byte) error {
 		return errors.Join(core.ErrWire, err)
 	}
 	if !req.Way.known() { // replies echo this field
-		return fmt.Errorf("%w: way of a question", core.ErrWire)
+		return fmt.Errorf("%w: transport of a probe request", core.ErrWire)
 	}
 	received := pr.cfg.Now().UnixNano()
 	pr.host.Answer(func() { pr.reply(req, received) })
@@ -345,7 +345,7 @@ func (pr *Prober) reply(req request, received int64) {
 				Key: pr.host.Key(), Report: report, Pad: pad,
 			}
 		}); err != nil {
-			pr.host.Logger().Debug("reply to a question for the ways", "member", to.Name, "addr", to.Addr.String(), "err", err)
+			pr.host.Logger().Debug("failed to reply to a probe", "member", to.Name, "addr", to.Addr.String(), "err", err)
 		}
 	}
 }

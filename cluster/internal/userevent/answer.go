@@ -30,7 +30,7 @@ func (a Answer) Frame() []byte {
 // ParseAnswer parses a frame without its first byte. The returned Body aliases b.
 func ParseAnswer(b []byte) (Answer, error) {
 	if len(b) < 16 || len(b) > 16+MaxStreamed {
-		return Answer{}, fmt.Errorf("%w: word of a member", core.ErrWire)
+		return Answer{}, fmt.Errorf("%w: direct message", core.ErrWire)
 	}
 	return Answer{From: core.ID(binary.BigEndian.Uint64(b)), To: core.ID(binary.BigEndian.Uint64(b[8:])), Body: b[16:]}, nil
 }
