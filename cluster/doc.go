@@ -157,7 +157,7 @@
 // relapse. Signs of an outage that come within 1.6 s of the first are the same outage, unless they
 // end and come back. One in which a third of the ring went out at the same time does not count: then
 // the network broke between them. Nor does an outage between two members that have no other
-// partner. A member that sees nobody in rotation does not wait. The member itself measures this
+// partner. A member that sees no other in rotation does not wait. The member measures this
 // time, because only it may raise its epoch, and so all views agree.
 //
 // # Names

@@ -70,7 +70,7 @@ func (sw *switcher) membersWithoutKey() []string {
 }
 
 // installFirst installs k as this peer's first key. While the switch is in stageAccept, k
-// replaces a different key, which is assumed to be a mistake: nothing is encrypted with it yet.
+// replaces a different key, which is assumed to be wrong: nothing is encrypted with it yet.
 func (sw *switcher) installFirst(k *Key) (note string, err error) {
 	sw.ring.changeMu.Lock()
 	defer sw.ring.changeMu.Unlock()

@@ -50,7 +50,7 @@ type command struct {
 	epoch uint64
 	op    operation
 	grace uint32 // seconds until old keys are removed
-	key   []byte // for opRemove its fingerprint
+	key   []byte // the raw key, or its fingerprint for opRemove
 
 	repeated bool // the receiver has already applied the command; not sent on the wire
 }
