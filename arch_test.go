@@ -21,48 +21,48 @@ import (
 
 const module = "github.com/peerhq/peer"
 
-// edge is one import: in the Go file at path file, slashes and relative to the
+// importEdge is one import: in the Go file at path file, slashes and relative to the
 // top, of the package pkg.
-type edge struct{ file, pkg string }
+type importEdge struct{ file, pkg string }
 
-// in says whether e is in one of the directories, or below it.
-func (e edge) in(dirs ...string) bool {
+// inDir says whether e is in one of the directories, or below it.
+func (e importEdge) inDir(dirs ...string) bool {
 	return slices.ContainsFunc(dirs, func(r string) bool { return strings.HasPrefix(e.file, r+"/") })
 }
 
-// of says whether e imports one of the packages, or one below it.
-func (e edge) of(pkgs ...string) bool {
+// imports says whether e imports one of the packages, or one below it.
+func (e importEdge) imports(pkgs ...string) bool {
 	return slices.ContainsFunc(pkgs, func(p string) bool { return e.pkg == p || strings.HasPrefix(e.pkg, p+"/") })
 }
 
-// ours says whether e imports a package of this module in one of the directories, or
+// importsOwn says whether e imports a package of this module in one of the directories, or
 // below it.
-func (e edge) ours(dirs ...string) bool {
-	return slices.ContainsFunc(dirs, func(r string) bool { return e.of(module + "/" + r) })
+func (e importEdge) importsOwn(dirs ...string) bool {
+	return slices.ContainsFunc(dirs, func(r string) bool { return e.imports(module + "/" + r) })
 }
 
-func (e edge) test() bool { return strings.HasSuffix(e.file, "_test.go") }
+func (e importEdge) inTestFile() bool { return strings.HasSuffix(e.file, "_test.go") }
 
-// standard says whether e imports the standard library: its paths have no dot
+// importsStdlib says whether e imports the standard library: its paths have no dot
 // before the first slash.
-func (e edge) standard() bool {
+func (e importEdge) importsStdlib() bool {
 	first, _, _ := strings.Cut(e.pkg, "/")
 	return !strings.Contains(first, ".")
 }
 
-// arrows are what must not be imported, and why.
-var arrows = []struct {
+// importRules are what must not be imported, and why.
+var importRules = []struct {
 	name   string
 	why    string
-	broken func(edge) bool
+	broken func(importEdge) bool
 }{
 	{
 		"core packages apart",
 		"cluster, selector and lockclient never import one another, nor the agent that joins them: who is alive, whose turn and who may go in are three answers, each to be understood, tested and used without the others",
-		func(e edge) bool {
+		func(e importEdge) bool {
 			for _, dir := range []string{"cluster", "selector", "lockclient"} {
-				if e.in(dir) {
-					return e.of(module) && !e.ours(dir, "internal/secret", "internal/sandbox") && !(e.test() && e.ours("testcluster"))
+				if e.inDir(dir) {
+					return e.imports(module) && !e.importsOwn(dir, "internal/secret", "internal/sandbox") && !(e.inTestFile() && e.importsOwn("testcluster"))
 				}
 			}
 			return false
@@ -71,180 +71,186 @@ var arrows = []struct {
 	{
 		"cluster's packages apart",
 		"a package below cluster/internal imports neither cluster nor a package beside it, apart from text and the plain values of core and wire, and the seeds and refusals that join takes from address and port: cluster joins them, and each is understood and tested without the others",
-		func(e edge) bool {
-			return e.in("cluster/internal") && e.of(module) && !e.ours(path.Dir(e.file), "cluster/internal/text", "cluster/internal/core", "cluster/internal/wire", "internal/secret", "internal/sandbox") && !(e.test() && e.ours("testcluster")) &&
-				!(e.in("cluster/internal/join") && e.ours("cluster/internal/address", "cluster/internal/port"))
+		func(e importEdge) bool {
+			return e.inDir("cluster/internal") && e.imports(module) && !e.importsOwn(path.Dir(e.file), "cluster/internal/text", "cluster/internal/core", "cluster/internal/wire", "internal/secret", "internal/sandbox") && !(e.inTestFile() && e.importsOwn("testcluster")) &&
+				!(e.inDir("cluster/internal/join") && e.importsOwn("cluster/internal/address", "cluster/internal/port"))
 		},
 	},
 	{
 		"lockclient's layers apart",
 		"backend knows no lock, and lease and script know neither go-redis nor each other: lockclient joins them",
-		func(e edge) bool {
-			return e.in("lockclient/internal") && !e.test() && !e.standard() &&
-				!(e.in("lockclient/internal/backend") && (e.of("github.com/redis/go-redis") || e.ours("lockclient/internal/task", "internal/secret"))) &&
-				!e.of("golang.org/x/sys")
+		func(e importEdge) bool {
+			return e.inDir("lockclient/internal") && !e.inTestFile() && !e.importsStdlib() &&
+				!(e.inDir("lockclient/internal/backend") && (e.imports("github.com/redis/go-redis") || e.importsOwn("lockclient/internal/task", "internal/secret"))) &&
+				!e.imports("golang.org/x/sys")
 		},
 	},
 	{
 		"selector alone",
 		"selector is standard library only: programs import it to pick a peer in nanoseconds and must not pay for it in dependencies",
-		func(e edge) bool { return e.in("selector") && !e.standard() && !e.ours("selector", "testcluster/slow") },
+		func(e importEdge) bool {
+			return e.inDir("selector") && !e.importsStdlib() && !e.importsOwn("selector", "testcluster/slow")
+		},
 	},
 	{
 		"api a leaf",
 		"agent/api imports nothing but the standard library, and internal/secret, internal/sandbox and internal/retry, which do the same: any Go program imports it to talk to the agent beside it, without building an agent into itself",
-		func(e edge) bool {
-			return e.in("agent/api", "internal/secret", "internal/sandbox", "internal/retry") && !e.test() && !e.standard() && !e.ours("agent/api", "internal/secret", "internal/sandbox", "internal/retry")
+		func(e importEdge) bool {
+			return e.inDir("agent/api", "internal/secret", "internal/sandbox", "internal/retry") && !e.inTestFile() && !e.importsStdlib() && !e.importsOwn("agent/api", "internal/secret", "internal/sandbox", "internal/retry")
 		},
 	},
 	{
 		"balance light",
 		"agent/balance imports agent/api, selector and the standard library only: programs that ask for a peer import it, and must not get an agent, a gossip port or a Redis client with it",
-		func(e edge) bool {
-			return e.in("agent/balance") && !e.in("agent/balance/grpcresolver") && !e.test() && !e.standard() && !e.ours("agent/balance", "agent/api", "selector")
+		func(e importEdge) bool {
+			return e.inDir("agent/balance") && !e.inDir("agent/balance/grpcresolver") && !e.inTestFile() && !e.importsStdlib() && !e.importsOwn("agent/balance", "agent/api", "selector")
 		},
 	},
 	{
 		"gRPC in one package",
 		"only the resolver imports gRPC, and nothing imports the resolver: the binary and programs that use balance must not pay for it",
-		func(e edge) bool {
-			return (e.of("google.golang.org/grpc") || e.ours("agent/balance/grpcresolver")) && !e.in("agent/balance/grpcresolver") &&
-				!(e.test() && e.in("internal/checks")) // tested against a real server
+		func(e importEdge) bool {
+			return (e.imports("google.golang.org/grpc") || e.importsOwn("agent/balance/grpcresolver")) && !e.inDir("agent/balance/grpcresolver") &&
+				!(e.inTestFile() && e.inDir("internal/checks")) // tested against a real server
 		},
 	},
 	{
 		"Consul's shapes alone",
 		"agent/internal/consul writes through the registry, and knows neither gossip nor our own routes: what its clients read is fixed by others, and must not move when our own shapes do; the agent tells it what runs where",
-		func(e edge) bool {
+		func(e importEdge) bool {
 			allowed := []string{"agent/api", "agent/internal/access", "internal/checks", "agent/internal/consul", "agent/internal/httpserver", "agent/internal/registry"}
-			return e.in("agent/internal/consul") && !e.test() && !e.standard() && !slices.ContainsFunc(allowed, func(p string) bool { return e.ours(p) }) &&
-				!e.of("github.com/hashicorp/go-hclog") &&
-				!e.of("github.com/hashicorp/go-bexpr") // the language of ?filter=
+			return e.inDir("agent/internal/consul") && !e.inTestFile() && !e.importsStdlib() && !slices.ContainsFunc(allowed, func(p string) bool { return e.importsOwn(p) }) &&
+				!e.imports("github.com/hashicorp/go-hclog") &&
+				!e.imports("github.com/hashicorp/go-bexpr") // the language of ?filter=
 		},
 	},
 	{
 		"HTTP on top",
 		"only agent imports httpapi, and only agent and the two APIs import httpserver: rules learn of a caller from package access",
-		func(e edge) bool {
-			return e.ours("agent/internal/httpapi", "agent/internal/httpserver") && !e.test() && path.Dir(e.file) != "agent" && !e.in("agent/internal/httpapi", "agent/internal/consul")
+		func(e importEdge) bool {
+			return e.importsOwn("agent/internal/httpapi", "agent/internal/httpserver") && !e.inTestFile() && path.Dir(e.file) != "agent" && !e.inDir("agent/internal/httpapi", "agent/internal/consul")
 		},
 	},
 	{
 		"rules without HTTP",
 		"a package of rules returns an error of an api.Kind, and one table gives each kind its status: HTTP, Consul's API and Go programs get the same answer",
-		func(e edge) bool {
-			return e.of("net/http") && !e.test() && e.in("agent/internal") &&
-				!e.in("agent/internal/httpapi", "agent/internal/httpserver", "agent/internal/consul")
+		func(e importEdge) bool {
+			return e.imports("net/http") && !e.inTestFile() && e.inDir("agent/internal") &&
+				!e.inDir("agent/internal/httpapi", "agent/internal/httpserver", "agent/internal/consul")
 		},
 	},
 	{
 		"agent's parts apart",
 		"of the packages below agent only consul, which writes its record, imports registry, and none doctor or outlier: agent connects them, and each is understood and tested without the others",
-		func(e edge) bool {
-			return e.ours("agent/internal/registry", "agent/internal/doctor", "agent/internal/outlier") && !e.test() && path.Dir(e.file) != "agent" &&
-				!(e.in("agent/internal/consul") && e.ours("agent/internal/registry"))
+		func(e importEdge) bool {
+			return e.importsOwn("agent/internal/registry", "agent/internal/doctor", "agent/internal/outlier") && !e.inTestFile() && path.Dir(e.file) != "agent" &&
+				!(e.inDir("agent/internal/consul") && e.importsOwn("agent/internal/registry"))
 		},
 	},
 	{
 		"core pure",
 		"cluster/internal/core is a state machine over plain values: it reads no clock, draws no random number, opens no socket and starts nothing, so that a run is replayed from its inputs; what it may import is listed here",
-		func(e edge) bool {
-			return e.in("cluster/internal/core") && !e.test() && !slices.Contains(pure, e.pkg)
+		func(e importEdge) bool {
+			return e.inDir("cluster/internal/core") && !e.inTestFile() && !slices.Contains(pureImports, e.pkg)
 		},
 	},
 	{
 		"memberlist in two packages",
 		"only cluster and the port under it know memberlist: it hides states and races, and cluster's own table is what everybody else may trust; a test may play a stranger with it",
-		func(e edge) bool {
-			return e.of("github.com/hashicorp/memberlist") && path.Dir(e.file) != "cluster" && !e.in("cluster/internal/port") && !e.test()
+		func(e importEdge) bool {
+			return e.imports("github.com/hashicorp/memberlist") && path.Dir(e.file) != "cluster" && !e.inDir("cluster/internal/port") && !e.inTestFile()
 		},
 	},
 	{
 		"Redis in one package",
 		"only lockclient knows Redis: what a lock promises is kept in one place, beside its scripts. The command only turns off go-redis's global logger, which is not a library's to set",
-		func(e edge) bool {
+		func(e importEdge) bool {
 			if e.file == "cmd/peer/main.go" && e.pkg == "github.com/redis/go-redis/v9/logging" {
 				return false
 			}
-			return e.of("github.com/redis/go-redis") && !e.in("lockclient", "testcluster")
+			return e.imports("github.com/redis/go-redis") && !e.inDir("lockclient", "testcluster")
 		},
 	},
 	{
 		"embedded Redis for dev and tests",
 		"miniredis belongs to peer dev and to tests: no agent may stand on a Redis that dies with it",
-		func(e edge) bool {
-			return e.of("github.com/alicebob/miniredis") && !e.in("cmd/peer/internal/devcluster", "testcluster") && !e.test()
+		func(e importEdge) bool {
+			return e.imports("github.com/alicebob/miniredis") && !e.inDir("cmd/peer/internal/devcluster", "testcluster") && !e.inTestFile()
 		},
 	},
 	{
 		"flags in one package",
 		"only cmdline knows the parser of the command line: a setting is a field of the Config of the package that uses it",
-		func(e edge) bool { return e.of("github.com/urfave/cli") && !e.in("cmd/peer/internal/cmdline") },
+		func(e importEdge) bool {
+			return e.imports("github.com/urfave/cli") && !e.inDir("cmd/peer/internal/cmdline")
+		},
 	},
 	{
 		"commands on top",
 		"cli joins the packages beside it, and only it and main know the command line: the others take plain values and option structs",
-		func(e edge) bool {
-			return e.ours("cmd/peer/internal/cli", "cmd/peer/internal/cmdline") && e.in("cmd/peer/internal") && !e.in("cmd/peer/internal/cli") && !e.ours(path.Dir(e.file))
+		func(e importEdge) bool {
+			return e.importsOwn("cmd/peer/internal/cli", "cmd/peer/internal/cmdline") && e.inDir("cmd/peer/internal") && !e.inDir("cmd/peer/internal/cli") && !e.importsOwn(path.Dir(e.file))
 		},
 	},
 	{
 		"guard behind runner",
 		"only runner starts a COMMAND, so that each has the same guarantees",
-		func(e edge) bool {
-			return e.ours("cmd/peer/internal/guard") && e.in("cmd/peer/internal") && !e.in("cmd/peer/internal/runner", "cmd/peer/internal/guard")
+		func(e importEdge) bool {
+			return e.importsOwn("cmd/peer/internal/guard") && e.inDir("cmd/peer/internal") && !e.inDir("cmd/peer/internal/runner", "cmd/peer/internal/guard")
 		},
 	},
 	{
 		"testcluster for tests",
 		"testcluster is imported by tests only: nothing of the simulated world may reach the shipped binary",
-		func(e edge) bool { return e.ours("testcluster") && !e.in("testcluster") && !e.test() },
+		func(e importEdge) bool {
+			return e.importsOwn("testcluster") && !e.inDir("testcluster") && !e.inTestFile()
+		},
 	},
 	{
 		"fakes without the agent",
 		"the tests of cluster and lockclient, and the leaf packages below testcluster that they use, do not import testcluster itself, which links the agent: an edit of the agent must not compile, link and run them again",
-		func(e edge) bool {
-			leaf := e.in("testcluster/memnet", "testcluster/memfs", "testcluster/testenv", "testcluster/testredis", "testcluster/slow")
-			if leaf && e.ours("agent", "cluster", "lockclient") {
+		func(e importEdge) bool {
+			leaf := e.inDir("testcluster/memnet", "testcluster/memfs", "testcluster/testenv", "testcluster/testredis", "testcluster/slow")
+			if leaf && e.importsOwn("agent", "cluster", "lockclient") {
 				return true
 			}
-			return (leaf || e.in("cluster", "lockclient")) && e.pkg == module+"/testcluster"
+			return (leaf || e.inDir("cluster", "lockclient")) && e.pkg == module+"/testcluster"
 		},
 	},
 	{
 		"election rules pure",
 		"internal/elector/rules is a state machine over plain values, so that its checker runs the real rules: the driver in internal/elector has the locks, the agent and the goroutines",
-		func(e edge) bool {
-			return e.in("internal/elector/rules") && !e.test() && !slices.Contains(pure, e.pkg) && !e.of("hash") && !e.ours("agent/api", "internal/retry")
+		func(e importEdge) bool {
+			return e.inDir("internal/elector/rules") && !e.inTestFile() && !slices.Contains(pureImports, e.pkg) && !e.imports("hash") && !e.importsOwn("agent/api", "internal/retry")
 		},
 	},
 	{
 		"nothing above cmd",
 		"nobody imports cmd/peer: what two commands share lives in the package that it is about",
-		func(e edge) bool { return e.ours("cmd") && !e.in("cmd") },
+		func(e importEdge) bool { return e.importsOwn("cmd") && !e.inDir("cmd") },
 	},
 }
 
-// pure are the packages that cluster/internal/core may import: values and
+// pureImports are the packages that cluster/internal/core may import: values and
 // algorithms. Of time it uses durations, and of net addresses.
-var pure = []string{
+var pureImports = []string{
 	"bytes", "cmp", "encoding/binary", "errors", "fmt", "maps", "math", "math/bits", "net/netip", "slices", "strings", "time",
 }
 
-// vague are names of directories that do not say what a package provides.
-var vague = []string{"util", "utils", "pkg", "common", "helper", "helpers", "misc", "shared"}
+// vagueDirNames are names of directories that do not say what a package provides.
+var vagueDirNames = []string{"util", "utils", "pkg", "common", "helper", "helpers", "misc", "shared"}
 
 func TestArrows(t *testing.T) {
-	edges, dirs := survey(t, ".")
+	edges, dirs := scanImports(t, ".")
 	for _, e := range edges {
-		for _, a := range arrows {
+		for _, a := range importRules {
 			if a.broken(e) {
 				t.Errorf("%s imports %s.\n%s.", e.file, e.pkg, a.why)
 			}
 		}
 	}
 	for _, d := range dirs {
-		if slices.Contains(vague, path.Base(d)) {
+		if slices.Contains(vagueDirNames, path.Base(d)) {
 			t.Errorf("there is a directory %s.\nA package is named for what it provides; put what lies in %q into the package that uses it.", d, path.Base(d))
 		}
 	}
@@ -263,7 +269,7 @@ func TestPackagesAreListed(t *testing.T) {
 	for _, m := range regexp.MustCompile(`(?m)^([a-z]+(?:/[a-z]+)*)  +\S`).FindAllSubmatch(text, -1) {
 		listed = append(listed, string(m[1]))
 	}
-	edges, _ := survey(t, ".")
+	edges, _ := scanImports(t, ".")
 	for _, e := range edges {
 		if dir := path.Dir(e.file); dir != "." {
 			got = append(got, dir)
@@ -338,8 +344,8 @@ func TestArrowsBite(t *testing.T) {
 		{"agent/agent.go", module + "/cmd/peer", "nothing above cmd"},
 	} {
 		var got []string
-		for _, a := range arrows {
-			if a.broken(edge{c.file, c.pkg}) {
+		for _, a := range importRules {
+			if a.broken(importEdge{c.file, c.pkg}) {
 				got = append(got, a.name)
 			}
 		}
@@ -368,7 +374,7 @@ func TestCoreIsPure(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, s := range impure(t, name, string(src)) {
+		for _, s := range findImpurities(t, name, string(src)) {
 			t.Error(s)
 		}
 	}
@@ -385,15 +391,15 @@ func TestImpureBites(t *testing.T) {
 		{`var c chan int`, "channel"},
 		{`func f() { select {} }`, "select statement"},
 	} {
-		got := strings.Join(impure(t, "x.go", "package core\nimport \"time\"\n"+c.body), ", ")
+		got := strings.Join(findImpurities(t, "x.go", "package core\nimport \"time\"\n"+c.body), ", ")
 		if c.want == "" && got != "" || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", c.body, got, c.want)
 		}
 	}
 }
 
-// impure lists what the source of a file does that a state machine must not.
-func impure(t *testing.T, name, src string) (found []string) {
+// findImpurities lists what the source of a file does that a state machine must not.
+func findImpurities(t *testing.T, name, src string) (found []string) {
 	t.Helper()
 	set := token.NewFileSet()
 	f, err := parser.ParseFile(set, name, src, parser.SkipObjectResolution)
@@ -419,10 +425,10 @@ func impure(t *testing.T, name, src string) (found []string) {
 	return found
 }
 
-// survey reads the imports of every Go file below root, whatever system it is
+// scanImports reads the imports of every Go file below root, whatever system it is
 // for, and lists the directories. Modules of their own within
 // are not ours to judge.
-func survey(t *testing.T, root string) (edges []edge, dirs []string) {
+func scanImports(t *testing.T, root string) (edges []importEdge, dirs []string) {
 	t.Helper()
 	err := filepath.WalkDir(root, func(p string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -453,7 +459,7 @@ func survey(t *testing.T, root string) (edges []edge, dirs []string) {
 			if err != nil {
 				return err
 			}
-			edges = append(edges, edge{filepath.ToSlash(p), pkg})
+			edges = append(edges, importEdge{filepath.ToSlash(p), pkg})
 		}
 		return nil
 	})

@@ -37,7 +37,7 @@ func TestNoCodeMatchesErrorText(t *testing.T) {
 	}
 	err := filepath.WalkDir(".", func(file string, _ fs.DirEntry, err error) error {
 		file = filepath.ToSlash(file)
-		if err != nil || !strings.HasSuffix(file, ".go") || (edge{file: file}).test() || (edge{file: file}).in("testcluster", ".ci") || errorTextExempt[file] != "" {
+		if err != nil || !strings.HasSuffix(file, ".go") || (importEdge{file: file}).inTestFile() || (importEdge{file: file}).inDir("testcluster", ".ci") || errorTextExempt[file] != "" {
 			return err
 		}
 		text, err := os.ReadFile(file)

@@ -9,18 +9,18 @@ import (
 	"testing"
 )
 
-// public are the packages that other programs import. testcluster is for the tests of this
+// publicPackages are the packages that other programs import. testcluster is for the tests of this
 // module, which are its examples.
-var public = []string{"agent", "agent/api", "agent/balance", "agent/balance/grpcresolver", "agent/shard", "cluster", "lockclient", "selector"}
+var publicPackages = []string{"agent", "agent/api", "agent/balance", "agent/balance/grpcresolver", "agent/shard", "cluster", "lockclient", "selector"}
 
-// called are methods that fmt, errors, encoding/json and net/http call.
-var called = map[string]bool{
+// interfaceMethods are methods that fmt, errors, encoding/json and net/http call.
+var interfaceMethods = map[string]bool{
 	"Error": true, "Unwrap": true, "Timeout": true, "String": true, "MarshalJSON": true, "UnmarshalJSON": true, "RoundTrip": true,
 	"MarshalText": true, "UnmarshalText": true,
 }
 
-// unseen are functions that only peer itself and tests need, and why they are exported.
-var unseen = map[string]string{
+// exampleExempt are functions that only peer itself and tests need, and why they are exported.
+var exampleExempt = map[string]string{
 	"agent/api Client.Doctor":            "takes seconds; peer doctor shows it",
 	"agent/api Client.Events":            "is Follow without a retry",
 	"agent/api Client.Leave":             "stops the agent",
@@ -45,7 +45,7 @@ var unseen = map[string]string{
 // An example shows each exported function and method, so that a reader finds it in use. A
 // name that no example needs is perhaps one that nobody needs.
 func TestExamplesShowEveryFunction(t *testing.T) {
-	for _, dir := range public {
+	for _, dir := range publicPackages {
 		files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 		if err != nil || len(files) == 0 {
 			t.Fatalf("%s: %d files, %v", dir, len(files), err)
@@ -66,7 +66,7 @@ func TestExamplesShowEveryFunction(t *testing.T) {
 				case *ast.SelectorExpr:
 					shown[n.Sel.Name] = shown[n.Sel.Name] || example
 				case *ast.FuncDecl:
-					if on := receiver(n); !example && n.Name.IsExported() && (on == "" || ast.IsExported(on)) && !called[n.Name.Name] {
+					if on := receiver(n); !example && n.Name.IsExported() && (on == "" || ast.IsExported(on)) && !interfaceMethods[n.Name.Name] {
 						funcs[dir+" "+on+n.Name.Name] = n.Name.Name
 					}
 				}
@@ -74,7 +74,7 @@ func TestExamplesShowEveryFunction(t *testing.T) {
 			})
 		}
 		for full, name := range funcs {
-			switch why := unseen[full]; {
+			switch why := exampleExempt[full]; {
 			case !shown[name] && why == "":
 				t.Errorf("no example shows %s", full)
 			case shown[name] && why != "":

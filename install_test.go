@@ -37,7 +37,7 @@ func publish(t *testing.T, dir string) (env []string) {
 	}
 	repo := filepath.Join(dir, "peer.git")
 	config := fmt.Sprintf("[url %q]\ninsteadOf = https://%s\n[user]\nname = test\nemail = test@example.com\n", "file://"+repo, module)
-	write(t, filepath.Join(dir, "gitconfig"), config)
+	writeFile(t, filepath.Join(dir, "gitconfig"), config)
 
 	cache := shell(t, ".", nil, "go env GOMODCACHE")
 	proxies := strings.FieldsFunc(shell(t, ".", nil, "go env GOPROXY"), func(r rune) bool { return r == ',' || r == '|' })
@@ -76,14 +76,14 @@ func install(t *testing.T, dir string, r readme) {
 	if info := shell(t, dir, nil, "go version -m bin/peer"); !strings.Contains(info, "mod\t"+module+"\tv0.0.0-2001") || strings.Contains(info, "grpc") {
 		t.Errorf("want a binary of this checkout, without gRPC; got\n%s", info)
 	}
-	write(t, filepath.Join(app, "main.go"), r.program(t))
+	writeFile(t, filepath.Join(app, "main.go"), r.program(t))
 	shell(t, app, env, `go get .; go build -o "$GOBIN/readme" .`) // the program imports gRPC itself
 
-	all := module + "/" + strings.Join(public, " "+module+"/")
+	all := module + "/" + strings.Join(publicPackages, " "+module+"/")
 	shell(t, app, env, "go get "+all+"; go list -deps "+all) // go install has compiled them
 }
 
-func write(t *testing.T, file, text string) {
+func writeFile(t *testing.T, file, text string) {
 	t.Helper()
 	if err := os.WriteFile(file, []byte(text), 0o700); err != nil {
 		t.Fatal(err)

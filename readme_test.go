@@ -51,8 +51,8 @@ func (c command) installs() bool {
 	return strings.Contains(c.line, "go install ") || strings.HasPrefix(c.line, "go get ")
 }
 
-// in returns the value of the key in m with which c begins, or "".
-func (c command) in(m map[string]string) string {
+// lookupPrefix returns the value of the key in m with which c begins, or "".
+func (c command) lookupPrefix(m map[string]string) string {
 	for start, v := range m {
 		if strings.HasPrefix(c.line, start) {
 			return v
@@ -200,35 +200,35 @@ func followReadme(t *testing.T, dir string, r readme) {
 	if os.Getpid() != 1 {
 		t.Fatalf("%s is set, but this is not the test's own namespace", readmeDir)
 	}
-	write(t, filepath.Join(dir, "empty.yaml"), "")
-	write(t, filepath.Join(dir, "hosts"), "127.0.0.1 localhost\n10.0.0.1 host-a redis.lan\n10.0.0.2 host-b\n10.0.0.3 host-c\n")
+	writeFile(t, filepath.Join(dir, "empty.yaml"), "")
+	writeFile(t, filepath.Join(dir, "hosts"), "127.0.0.1 localhost\n10.0.0.1 host-a redis.lan\n10.0.0.2 host-b\n10.0.0.3 host-c\n")
 	for _, script := range []string{"deploy.sh", "reload-nginx", "scheduler"} {
-		write(t, filepath.Join(dir, script), "#!/bin/sh\ncat >$0.ran\n")
+		writeFile(t, filepath.Join(dir, script), "#!/bin/sh\ncat >$0.ran\n")
 	}
-	write(t, filepath.Join(dir, "worker"), "#!/bin/sh\nexec sleep 600\n")
+	writeFile(t, filepath.Join(dir, "worker"), "#!/bin/sh\nexec sleep 600\n")
 	shell(t, dir, nil, threeHosts)
 	serveRedisAndWeb(t)
 
 	for _, c := range r.commands {
-		if c.installs() || c.in(notRun) != "" {
+		if c.installs() || c.lookupPrefix(notRun) != "" {
 			continue
 		}
 		t.Log(c.line)
-		switch works := c.in(daemons); {
+		switch works := c.lookupPrefix(daemons); {
 		case strings.HasPrefix(c.line, "go run "): // in the clone, and on the agent's port
-			stop := daemon(t, ".", nil, c.line)
-			await(t, dir, command{line: works})
+			stop := startDaemon(t, ".", nil, c.line)
+			awaitCommand(t, dir, command{line: works})
 			stop()
-			await(t, dir, command{line: "! peer health"})
+			awaitCommand(t, dir, command{line: "! peer health"})
 		case works != "":
-			daemon(t, dir, nil, c.line)
+			startDaemon(t, dir, nil, c.line)
 			if strings.HasPrefix(c.line, "peer agent ") {
-				daemon(t, dir, []string{"HOST=host-b", "LINE=" + c.line}, onHost)
-				daemon(t, dir, []string{"HOST=host-c", "LINE=" + c.line}, onHost)
+				startDaemon(t, dir, []string{"HOST=host-b", "LINE=" + c.line}, onHost)
+				startDaemon(t, dir, []string{"HOST=host-c", "LINE=" + c.line}, onHost)
 			}
-			await(t, dir, command{line: works})
+			awaitCommand(t, dir, command{line: works})
 		case c.output != "":
-			await(t, dir, c)
+			awaitCommand(t, dir, c)
 		default:
 			shell(t, dir, nil, c.line)
 		}
@@ -258,8 +258,8 @@ func serveRedisAndWeb(t *testing.T) {
 	t.Cleanup(func() { web.Close(); redis.Close() })
 }
 
-// daemon starts a line of shell. It runs until stop, which is Ctrl-C, or the end of the test.
-func daemon(t *testing.T, dir string, env []string, line string) (stop func()) {
+// startDaemon starts a line of shell. It runs until stop, which is Ctrl-C, or the end of the test.
+func startDaemon(t *testing.T, dir string, env []string, line string) (stop func()) {
 	t.Helper()
 	cmd := exec.Command("sh", "-c", line)
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, append(os.Environ(), env...), os.Stdout, os.Stderr
@@ -273,13 +273,13 @@ func daemon(t *testing.T, dir string, env []string, line string) (stop func()) {
 	}
 }
 
-// varying matches what differs between two runs: durations, and the width of columns.
-var varying = regexp.MustCompile(`\s+(\d[\d.]*(µs|ms|s|m|h)\s+)*`)
+// varyingOutput matches what differs between two runs: durations, and the width of columns.
+var varyingOutput = regexp.MustCompile(`\s+(\d[\d.]*(µs|ms|s|m|h)\s+)*`)
 
-// await repeats c until it succeeds with its output, if it has one.
-func await(t *testing.T, dir string, c command) {
+// awaitCommand repeats c until it succeeds with its output, if it has one.
+func awaitCommand(t *testing.T, dir string, c command) {
 	t.Helper()
-	normal := func(s string) string { return varying.ReplaceAllString(strings.TrimSpace(s), " ") }
+	normal := func(s string) string { return varyingOutput.ReplaceAllString(strings.TrimSpace(s), " ") }
 	limit := 30 * time.Second
 	if c.output == "" {
 		limit = 5 * time.Minute // go run may have to compile

@@ -21,21 +21,21 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// target is a service to check; what it does with a connection can be changed.
-type target struct {
+// fakeTarget is a service to check; what it does with a connection can be changed.
+type fakeTarget struct {
 	mu    sync.Mutex
 	serve func(net.Conn) // nil: connection refused
 	dials []time.Time
 	wg    sync.WaitGroup
 }
 
-func (s *target) set(serve func(net.Conn)) {
+func (s *fakeTarget) set(serve func(net.Conn)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.serve = serve
 }
 
-func (s *target) dial(context.Context, string, string) (net.Conn, error) {
+func (s *fakeTarget) dial(context.Context, string, string) (net.Conn, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.dials = append(s.dials, time.Now())
@@ -51,8 +51,8 @@ func (s *target) dial(context.Context, string, string) (net.Conn, error) {
 	return a, nil
 }
 
-// says reads a request and sends text as it is.
-func says(text string) func(net.Conn) {
+// respondWith reads a request and sends text as it is.
+func respondWith(text string) func(net.Conn) {
 	return func(c net.Conn) {
 		if _, err := http.ReadRequest(bufio.NewReader(c)); err == nil {
 			_, _ = io.WriteString(c, text)
@@ -60,13 +60,13 @@ func says(text string) func(net.Conn) {
 	}
 }
 
-const ok = "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"
+const okResponse = "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"
 
-// run starts a checker of one service called web in a bubble.
-func run(t *testing.T, spec checks.Spec, serve func(net.Conn), test func(c *checks.Checker, s *target, changes *[]string)) {
+// withChecker starts a checker of one service called web in a bubble.
+func withChecker(t *testing.T, spec checks.Spec, serve func(net.Conn), test func(c *checks.Checker, s *fakeTarget, changes *[]string)) {
 	t.Helper()
 	testenv.Bubble(t, func(t *testing.T) {
-		s := &target{serve: serve}
+		s := &fakeTarget{serve: serve}
 		var mu sync.Mutex
 		var changes []string
 		var c *checks.Checker
@@ -85,7 +85,7 @@ func run(t *testing.T, spec checks.Spec, serve func(net.Conn), test func(c *chec
 	})
 }
 
-func health(t *testing.T, c *checks.Checker) checks.Status {
+func webStatus(t *testing.T, c *checks.Checker) checks.Status {
 	t.Helper()
 	synctest.Wait()
 	st, known := c.Status("web")
@@ -103,29 +103,29 @@ func TestAnswers(t *testing.T) {
 		want  string
 		text  string
 	}{
-		"200":             {httpSpec, says(ok), "passing", "answers 200"},
-		"204":             {httpSpec, says("HTTP/1.1 204 No Content\r\n\r\n"), "passing", "answers 204"},
-		"429":             {httpSpec, says("HTTP/1.1 429 Too Many Requests\r\nContent-Length: 0\r\n\r\n"), "warning", "answers 429"},
-		"500":             {httpSpec, says("HTTP/1.1 500 Oh\r\nContent-Length: 9\r\n\r\nsecret!!!"), "critical", "answers 500 Internal Server Error"},
-		"redirect":        {httpSpec, says("HTTP/1.1 302 Found\r\nLocation: http://secret.example/\r\nContent-Length: 0\r\n\r\n"), "critical", "same host and port only"},
-		"redirect loop":   {httpSpec, says("HTTP/1.1 302 Found\r\nLocation: /secret\r\n\r\n"), "critical", "too many redirects"},
-		"stalled body":    {httpSpec, stalls("HTTP/1.1 200 OK\r\n\r\n"), "passing", "answers 200 OK, but does not finish the body"},
-		"stalled 503":     {httpSpec, stalls("HTTP/1.1 503 Busy\r\n\r\n"), "critical", "answers 503"},
-		"garbage":         {httpSpec, says("SSH-2.0-OpenSSH_9.9\r\n"), "critical", "does not speak HTTP"},
+		"200":             {httpSpec, respondWith(okResponse), "passing", "answers 200"},
+		"204":             {httpSpec, respondWith("HTTP/1.1 204 No Content\r\n\r\n"), "passing", "answers 204"},
+		"429":             {httpSpec, respondWith("HTTP/1.1 429 Too Many Requests\r\nContent-Length: 0\r\n\r\n"), "warning", "answers 429"},
+		"500":             {httpSpec, respondWith("HTTP/1.1 500 Oh\r\nContent-Length: 9\r\n\r\nsecret!!!"), "critical", "answers 500 Internal Server Error"},
+		"redirect":        {httpSpec, respondWith("HTTP/1.1 302 Found\r\nLocation: http://secret.example/\r\nContent-Length: 0\r\n\r\n"), "critical", "same host and port only"},
+		"redirect loop":   {httpSpec, respondWith("HTTP/1.1 302 Found\r\nLocation: /secret\r\n\r\n"), "critical", "too many redirects"},
+		"stalled body":    {httpSpec, respondThenStall("HTTP/1.1 200 OK\r\n\r\n"), "passing", "answers 200 OK, but does not finish the body"},
+		"stalled 503":     {httpSpec, respondThenStall("HTTP/1.1 503 Busy\r\n\r\n"), "critical", "answers 503"},
+		"garbage":         {httpSpec, respondWith("SSH-2.0-OpenSSH_9.9\r\n"), "critical", "does not speak HTTP"},
 		"hangs up":        {httpSpec, func(net.Conn) {}, "critical", "broke"},
 		"refuses":         {httpSpec, nil, "critical", "connection refused"},
 		"silent":          {httpSpec, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }, "critical", "no answer within 500ms"},
-		"endless body":    {httpSpec, endless("HTTP/1.1 200 OK\r\n\r\n"), "passing", "answers 200"},
-		"endless headers": {httpSpec, endless("HTTP/1.1 200 OK\r\n"), "critical", "broke before an answer"},
+		"endless body":    {httpSpec, respondEndlessly("HTTP/1.1 200 OK\r\n\r\n"), "passing", "answers 200"},
+		"endless headers": {httpSpec, respondEndlessly("HTTP/1.1 200 OK\r\n"), "critical", "broke before an answer"},
 		"tcp":             {checks.Spec{TCP: "10.0.0.1:5432", Interval: time.Second}, func(net.Conn) {}, "passing", "accepts"},
 		"tcp refuses":     {checks.Spec{TCP: "10.0.0.1:5432", Interval: time.Second}, nil, "critical", "connection refused"},
-		"grpc garbage":    {checks.Spec{GRPC: "10.0.0.1:5432", Interval: time.Second}, endless("hello"), "critical", ""},
+		"grpc garbage":    {checks.Spec{GRPC: "10.0.0.1:5432", Interval: time.Second}, respondEndlessly("hello"), "critical", ""},
 		"grpc silent":     {checks.Spec{GRPC: "10.0.0.1:5432", Interval: time.Second}, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }, "critical", "no answer within 1s"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			run(t, c.spec, c.serve, func(k *checks.Checker, _ *target, _ *[]string) {
+			withChecker(t, c.spec, c.serve, func(k *checks.Checker, _ *fakeTarget, _ *[]string) {
 				time.Sleep(3 * time.Second)
-				st := health(t, k)
+				st := webStatus(t, k)
 				if st.Health != c.want || !strings.Contains(st.Output, c.text) || strings.Contains(st.Output, "secret") {
 					t.Errorf("got %s, %q; want %s, %q", st.Health, st.Output, c.want, c.text)
 				}
@@ -137,16 +137,16 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// stalls sends head and then nothing.
-func stalls(head string) func(net.Conn) {
+// respondThenStall sends head and then nothing.
+func respondThenStall(head string) func(net.Conn) {
 	return func(c net.Conn) {
-		says(head)(c)
+		respondWith(head)(c)
 		_, _ = io.Copy(io.Discard, c)
 	}
 }
 
-// endless sends head and then never stops.
-func endless(head string) func(net.Conn) {
+// respondEndlessly sends head and then never stops.
+func respondEndlessly(head string) func(net.Conn) {
 	return func(c net.Conn) {
 		r := bufio.NewReader(c)
 		_, _ = http.ReadRequest(r)
@@ -163,19 +163,19 @@ func endless(head string) func(net.Conn) {
 // is told once.
 func TestRiseAndFall(t *testing.T) {
 	spec := checks.Spec{HTTP: "http://10.0.0.1/", Interval: time.Second, Rise: 2, Fall: 3}
-	run(t, spec, says(ok), func(c *checks.Checker, s *target, changes *[]string) {
-		if st := health(t, c); st.Health != "critical" {
+	withChecker(t, spec, respondWith(okResponse), func(c *checks.Checker, s *fakeTarget, changes *[]string) {
+		if st := webStatus(t, c); st.Health != "critical" {
 			t.Errorf("before the first result: %s", st.Health)
 		}
 		time.Sleep(time.Second)
-		if st := health(t, c); st.Health != "passing" {
+		if st := webStatus(t, c); st.Health != "passing" {
 			t.Fatalf("after the first good result: %s", st.Health)
 		}
 		count := func() int { s.mu.Lock(); defer s.mu.Unlock(); return len(s.dials) }
 		until := func(want string) int {
 			before := count()
 			for range 1000 {
-				if st := health(t, c); st.Health == want {
+				if st := webStatus(t, c); st.Health == want {
 					return count() - before
 				}
 				time.Sleep(10 * time.Millisecond)
@@ -187,7 +187,7 @@ func TestRiseAndFall(t *testing.T) {
 		if n := until("critical"); n != 3 {
 			t.Errorf("fell after %d results, want 3", n)
 		}
-		s.set(says(ok))
+		s.set(respondWith(okResponse))
 		if n := until("passing"); n != 2 {
 			t.Errorf("rose after %d results, want 2", n)
 		}
@@ -196,11 +196,11 @@ func TestRiseAndFall(t *testing.T) {
 			s.set(nil)
 			for before := count(); count() < before+2; time.Sleep(10 * time.Millisecond) {
 			}
-			s.set(says(ok))
+			s.set(respondWith(okResponse))
 			for before := count(); count() < before+1; time.Sleep(10 * time.Millisecond) {
 			}
 		}
-		if st := health(t, c); st.Health != "passing" {
+		if st := webStatus(t, c); st.Health != "passing" {
 			t.Errorf("fell without three bad results in a row: %s", st.Health)
 		}
 		if got := fmt.Sprint(*changes); got != "[passing critical passing]" {
@@ -211,7 +211,7 @@ func TestRiseAndFall(t *testing.T) {
 
 func TestIntervalIsJittered(t *testing.T) {
 	spec := checks.Spec{TCP: "10.0.0.1:1", Interval: 10 * time.Second}
-	run(t, spec, func(net.Conn) {}, func(c *checks.Checker, s *target, _ *[]string) {
+	withChecker(t, spec, func(net.Conn) {}, func(c *checks.Checker, s *fakeTarget, _ *[]string) {
 		time.Sleep(10 * time.Minute)
 		synctest.Wait()
 		seen := map[time.Duration]bool{}
@@ -229,8 +229,8 @@ func TestIntervalIsJittered(t *testing.T) {
 }
 
 func TestTTL(t *testing.T) {
-	run(t, checks.Spec{TTL: 30 * time.Second}, nil, func(c *checks.Checker, _ *target, changes *[]string) {
-		if st := health(t, c); st.Health != "critical" || st.Output != "no report yet" {
+	withChecker(t, checks.Spec{TTL: 30 * time.Second}, nil, func(c *checks.Checker, _ *fakeTarget, changes *[]string) {
+		if st := webStatus(t, c); st.Health != "critical" || st.Output != "no report yet" {
 			t.Errorf("at first: %+v", st)
 		}
 		for range 10 {
@@ -238,18 +238,18 @@ func TestTTL(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(29 * time.Second)
-			if st := health(t, c); st.Health != "passing" || st.Output != "fine" {
+			if st := webStatus(t, c); st.Health != "passing" || st.Output != "fine" {
 				t.Fatalf("29 s after a sign of life: %+v", st)
 			}
 		}
 		time.Sleep(time.Second)
-		if st := health(t, c); st.Health != "critical" || st.Output != "no report for 30s" {
+		if st := webStatus(t, c); st.Health != "critical" || st.Output != "no report for 30s" {
 			t.Errorf("30 s after it: %+v", st)
 		}
 		if err := c.Pass("web", checks.Warning, "queue is long"); err != nil {
 			t.Fatal(err)
 		}
-		if st := health(t, c); st.Health != "warning" {
+		if st := webStatus(t, c); st.Health != "warning" {
 			t.Errorf("after a warning: %+v", st)
 		}
 		if got := fmt.Sprint(*changes); got != "[passing critical warning]" {
@@ -271,7 +271,7 @@ func TestTTL(t *testing.T) {
 // any more.
 func TestSilentTargetsDelayNoOtherCheck(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		web := &target{serve: func(net.Conn) {}}
+		web := &fakeTarget{serve: func(net.Conn) {}}
 		c := checks.Start(checks.Config{
 			Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 				if addr == "10.0.0.2:80" {
@@ -296,12 +296,12 @@ func TestSilentTargetsDelayNoOtherCheck(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
-		if st := health(t, c); st.Health != checks.Passing {
+		if st := webStatus(t, c); st.Health != checks.Passing {
 			t.Errorf("after a second: %+v", st)
 		}
 		web.set(nil)
 		time.Sleep(5 * time.Second)
-		if st := health(t, c); st.Health != checks.Critical {
+		if st := webStatus(t, c); st.Health != checks.Critical {
 			t.Errorf("5 s after it has gone: %+v", st)
 		}
 		_ = c.Set("s1")
@@ -316,19 +316,19 @@ func TestSilentTargetsDelayNoOtherCheck(t *testing.T) {
 
 func TestSetAgainKeepsAndReplaces(t *testing.T) {
 	spec := checks.Spec{TCP: "10.0.0.1:1", Interval: time.Second}
-	run(t, spec, func(net.Conn) {}, func(c *checks.Checker, _ *target, _ *[]string) {
+	withChecker(t, spec, func(net.Conn) {}, func(c *checks.Checker, _ *fakeTarget, _ *[]string) {
 		time.Sleep(time.Second)
 		if err := c.Set("web", spec); err != nil {
 			t.Fatal(err)
 		}
-		if st := health(t, c); st.Health != "passing" {
+		if st := webStatus(t, c); st.Health != "passing" {
 			t.Errorf("the same spec again: %s", st.Health)
 		}
 		spec.TCP = "10.0.0.1:2"
 		if err := c.Set("web", spec); err != nil {
 			t.Fatal(err)
 		}
-		if st := health(t, c); st.Health != "critical" || st.Target != "10.0.0.1:2" {
+		if st := webStatus(t, c); st.Health != "critical" || st.Target != "10.0.0.1:2" {
 			t.Errorf("another spec: %+v", st)
 		}
 	})
@@ -338,14 +338,14 @@ func TestSetAgainKeepsAndReplaces(t *testing.T) {
 // reload, nobody would be left until the first results.
 func TestChangedCheckKeepsTheHealth(t *testing.T) {
 	http := checks.Spec{HTTP: "http://10.0.0.1:80/healthz", Interval: time.Second}
-	run(t, http, says(ok), func(c *checks.Checker, s *target, changes *[]string) {
+	withChecker(t, http, respondWith(okResponse), func(c *checks.Checker, s *fakeTarget, changes *[]string) {
 		time.Sleep(time.Second)
 		set := func(spec checks.Spec, want string) {
 			t.Helper()
 			if err := c.Set("web", spec); err != nil {
 				t.Fatal(err)
 			}
-			if st := health(t, c); st.Health != want || st.Target != spec.Target() {
+			if st := webStatus(t, c); st.Health != want || st.Target != spec.Target() {
 				t.Errorf("%+v: got %+v, want %s", spec, st, want)
 			}
 		}
@@ -360,14 +360,14 @@ func TestChangedCheckKeepsTheHealth(t *testing.T) {
 			t.Errorf("told of %v", got)
 		}
 		// One that is unwell is back with the first good result of the new check.
-		s.set(says(ok))
+		s.set(respondWith(okResponse))
 		http.Interval = time.Minute
 		set(http, "critical")
 		time.Sleep(time.Second)
 		set(http, "passing")
 	})
 	// It does not take the health of a better one beside it.
-	run(t, checks.Spec{TCP: "10.0.0.1:80", Interval: time.Second}, says("HTTP/1.1 503 Busy\r\n\r\n"), func(c *checks.Checker, _ *target, _ *[]string) {
+	withChecker(t, checks.Spec{TCP: "10.0.0.1:80", Interval: time.Second}, respondWith("HTTP/1.1 503 Busy\r\n\r\n"), func(c *checks.Checker, _ *fakeTarget, _ *[]string) {
 		tcp := checks.Spec{TCP: "10.0.0.1:80", Interval: time.Second}
 		for _, every := range []time.Duration{time.Second, 2 * time.Second} {
 			http := checks.Spec{HTTP: "http://10.0.0.1:80/ready", Interval: every, Fall: 3}
@@ -376,13 +376,13 @@ func TestChangedCheckKeepsTheHealth(t *testing.T) {
 			}
 			for range 10 {
 				time.Sleep(time.Second)
-				if st := health(t, c); st.Health != "critical" {
+				if st := webStatus(t, c); st.Health != "critical" {
 					t.Fatalf("checked every %v: %s", every, st.Health)
 				}
 			}
 		}
 	})
-	run(t, checks.Spec{TTL: 30 * time.Second}, nil, func(c *checks.Checker, _ *target, _ *[]string) {
+	withChecker(t, checks.Spec{TTL: 30 * time.Second}, nil, func(c *checks.Checker, _ *fakeTarget, _ *[]string) {
 		if err := c.Pass("web", checks.Passing, "fine"); err != nil {
 			t.Fatal(err)
 		}
@@ -392,7 +392,7 @@ func TestChangedCheckKeepsTheHealth(t *testing.T) {
 		}
 		for _, want := range []string{"passing", "critical"} { // a minute after the sign of life
 			time.Sleep(39*time.Second + 500*time.Millisecond)
-			if st := health(t, c); st.Health != want {
+			if st := webStatus(t, c); st.Health != want {
 				t.Errorf("got %+v, want %s", st, want)
 			}
 		}
@@ -403,7 +403,7 @@ func TestChangedCheckKeepsTheHealth(t *testing.T) {
 func TestSeveralChecks(t *testing.T) {
 	tcp := checks.Spec{TCP: "10.0.0.1:1", Interval: time.Second, Rise: 1, Fall: 1}
 	ttl := checks.Spec{TTL: 10 * time.Second}
-	run(t, tcp, func(net.Conn) {}, func(c *checks.Checker, s *target, _ *[]string) {
+	withChecker(t, tcp, func(net.Conn) {}, func(c *checks.Checker, s *fakeTarget, _ *[]string) {
 		time.Sleep(time.Second)
 		if err := c.Set("web", tcp, ttl); err != nil {
 			t.Fatal(err)
@@ -436,7 +436,7 @@ func TestSeveralChecks(t *testing.T) {
 // A report may be for one check alone, and may come from before a restart.
 func TestReportsForOneCheck(t *testing.T) {
 	first := checks.Spec{TTL: time.Minute, ID: "a", Initial: checks.Passing}
-	run(t, first, nil, func(c *checks.Checker, _ *target, _ *[]string) {
+	withChecker(t, first, nil, func(c *checks.Checker, _ *fakeTarget, _ *[]string) {
 		want := func(when, want string) {
 			t.Helper()
 			synctest.Wait()
@@ -472,7 +472,7 @@ func TestReportsForOneCheck(t *testing.T) {
 func TestFirstResultIsLogged(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		var log bytes.Buffer
-		c := checks.Start(checks.Config{Dial: new(target).dial, Logger: hclog.New(&hclog.LoggerOptions{Output: &log})})
+		c := checks.Start(checks.Config{Dial: new(fakeTarget).dial, Logger: hclog.New(&hclog.LoggerOptions{Output: &log})})
 		if err := c.Set("web", checks.Spec{TCP: "10.0.0.1:5432", Interval: time.Second}); err != nil {
 			t.Fatal(err)
 		}

@@ -45,7 +45,7 @@ func FuzzProbe(f *testing.F) {
 		if got, ok := servingStatus(framed(fields, field(2+v>>36, v), []byte("\x12\x01x"))); !ok || got != status {
 			t.Errorf("%q, then another field: got %d, %v, want %d", b, got, ok, status)
 		}
-		if last := field(1, v); !refused(framed(fields, last[:len(last)-1])) || !refused(b[:len(b)-1]) {
+		if last := field(1, v); !isRejected(framed(fields, last[:len(last)-1])) || !isRejected(b[:len(b)-1]) {
 			t.Errorf("%q is accepted with an end that is cut off", b)
 		}
 	}
@@ -55,40 +55,40 @@ func FuzzProbe(f *testing.F) {
 		checkGRPC(t, framed(field(1, 1)), string(b))
 		check(t, b, v)
 		check(t, framed(b), v) // random bytes rarely begin with their own length
-		if refused(framed(field(1, v))) {
+		if isRejected(framed(field(1, v))) {
 			t.Errorf("status %d is refused", v)
 		}
 	})
 }
 
-func refused(b []byte) bool {
+func isRejected(b []byte) bool {
 	_, ok := servingStatus(b)
 	return !ok
 }
 
-// canned is a connection to a target that has answered already.
-type canned struct {
+// cannedConn is a connection to a target that has answered already.
+type cannedConn struct {
 	net.Conn
 	answer io.Reader
 }
 
-func (c canned) Read(b []byte) (int, error)  { return c.answer.Read(b) }
-func (c canned) Write(b []byte) (int, error) { return len(b), nil }
-func (c canned) Close() error                { return nil }
+func (c cannedConn) Read(b []byte) (int, error)  { return c.answer.Read(b) }
+func (c cannedConn) Write(b []byte) (int, error) { return len(b), nil }
+func (c cannedConn) Close() error                { return nil }
 
 var (
-	status2xx = regexp.MustCompile(`(?m)^HTTP/\d\.\d +2\d\d\b`)
-	ownWords  = regexp.MustCompile(`^(answers \d+ [A-Za-z' -]*(, but does not finish the body)?|the target does not speak HTTP|the connection broke before an answer)` +
+	status2xx     = regexp.MustCompile(`(?m)^HTTP/\d\.\d +2\d\d\b`)
+	allowedOutput = regexp.MustCompile(`^(answers \d+ [A-Za-z' -]*(, but does not finish the body)?|the target does not speak HTTP|the connection broke before an answer)` +
 		`(; if it speaks TLS, use https://|; too many redirects|; a check follows redirects on the same host and port only: check the final URL)?$`)
 )
 
 // Only a status of 2xx passes. The output, which all users may read, has no text of the target.
 func checkHTTP(t *testing.T, answer []byte) {
 	c := &Checker{cfg: Config{Dial: func(context.Context, string, string) (net.Conn, error) {
-		return canned{answer: bytes.NewReader(answer)}, nil
+		return cannedConn{answer: bytes.NewReader(answer)}, nil
 	}}}
 	health, output := c.probe(context.Background(), Spec{HTTP: "http://target/", Timeout: time.Hour}, func(string, string) {})
-	if health == Passing && !status2xx.Match(answer) || !ownWords.MatchString(output) {
+	if health == Passing && !status2xx.Match(answer) || !allowedOutput.MatchString(output) {
 		t.Errorf("%q: got %s, %q", answer, health, output)
 	}
 }

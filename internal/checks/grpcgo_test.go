@@ -40,19 +40,19 @@ func TestGRPCGo(t *testing.T) {
 		t.Cleanup(srv.Stop)
 		return l.Addr().String()
 	}
-	cfg, ca := certificate(t, time.Hour, "web")
+	cfg, ca := newCertificate(t, time.Hour, "web")
 	plain := serve()
 	secure := serve(grpc.Creds(credentials.NewTLS(cfg)))
 	token := http.Header{"Authorization": {"Bearer a"}}
 	both := http.Header{"Authorization": {"Bearer a"}, "Host": {"web"}}
 
-	expect(t, checks.Spec{GRPC: plain, Header: both}, "passing serving")
-	expect(t, checks.Spec{GRPC: plain + "/shop.Cart", Header: both}, "critical not serving")
-	expect(t, checks.Spec{GRPC: plain + "/x", Header: both}, `critical the gRPC server does not know the service "x"`)
-	expect(t, checks.Spec{GRPC: plain}, "critical", "credentials in header")
-	expect(t, checks.Spec{GRPC: plain, GRPCUseTLS: true}, "critical", "TLS")
-	expect(t, checks.Spec{GRPC: secure, Header: token, GRPCUseTLS: true, TLSServerName: "web", CAFile: ca}, "passing serving")
-	expect(t, checks.Spec{GRPC: secure, Header: both, GRPCUseTLS: true, TLSSkipVerify: true}, "passing serving")
-	expect(t, checks.Spec{GRPC: secure, GRPCUseTLS: true}, "critical", "set tls_server_name")
-	expect(t, checks.Spec{GRPC: secure}, "critical", "set grpc_use_tls")
+	expectProbe(t, checks.Spec{GRPC: plain, Header: both}, "passing serving")
+	expectProbe(t, checks.Spec{GRPC: plain + "/shop.Cart", Header: both}, "critical not serving")
+	expectProbe(t, checks.Spec{GRPC: plain + "/x", Header: both}, `critical the gRPC server does not know the service "x"`)
+	expectProbe(t, checks.Spec{GRPC: plain}, "critical", "credentials in header")
+	expectProbe(t, checks.Spec{GRPC: plain, GRPCUseTLS: true}, "critical", "TLS")
+	expectProbe(t, checks.Spec{GRPC: secure, Header: token, GRPCUseTLS: true, TLSServerName: "web", CAFile: ca}, "passing serving")
+	expectProbe(t, checks.Spec{GRPC: secure, Header: both, GRPCUseTLS: true, TLSSkipVerify: true}, "passing serving")
+	expectProbe(t, checks.Spec{GRPC: secure, GRPCUseTLS: true}, "critical", "set tls_server_name")
+	expectProbe(t, checks.Spec{GRPC: secure}, "critical", "set grpc_use_tls")
 }

@@ -35,18 +35,18 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// certificate returns a self-signed certificate for names that is valid for so much longer, and a
+// newCertificate returns a self-signed certificate for names that is valid for so much longer, and a
 // file with it and its key.
-func certificate(t *testing.T, valid time.Duration, names ...string) (*tls.Config, string) {
+func newCertificate(t *testing.T, valid time.Duration, names ...string) (*tls.Config, string) {
 	t.Helper()
 	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	c := &x509.Certificate{Subject: pkix.Name{CommonName: "web"}, DNSNames: names, NotBefore: time.Now().Add(-48 * time.Hour), NotAfter: time.Now().Add(valid)}
 	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(rand.Reader, c, c, key.Public(), key))})
 	text = append(text, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(key))})...)
-	return &tls.Config{Certificates: []tls.Certificate{must(tls.X509KeyPair(text, text))}}, write(t, "web.pem", string(text))
+	return &tls.Config{Certificates: []tls.Certificate{must(tls.X509KeyPair(text, text))}}, writeTempFile(t, "web.pem", string(text))
 }
 
-func write(t *testing.T, name, text string) string {
+func writeTempFile(t *testing.T, name, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -55,8 +55,8 @@ func write(t *testing.T, name, text string) string {
 	return path
 }
 
-// await returns the status of the service web as soon as done accepts it.
-func await(t *testing.T, c *checks.Checker, done func(checks.Status) bool) checks.Status {
+// awaitStatus returns the status of the service web as soon as done accepts it.
+func awaitStatus(t *testing.T, c *checks.Checker, done func(checks.Status) bool) checks.Status {
 	t.Helper()
 	for end := time.Now().Add(90 * time.Second); ; time.Sleep(2 * time.Millisecond) {
 		if st, _ := c.Status("web"); done(st) {
@@ -67,8 +67,8 @@ func await(t *testing.T, c *checks.Checker, done func(checks.Status) bool) check
 	}
 }
 
-// expect probes once over the real network. The result must have each of want.
-func expect(t *testing.T, s checks.Spec, want ...string) {
+// expectProbe probes once over the real network. The result must have each of want.
+func expectProbe(t *testing.T, s checks.Spec, want ...string) {
 	t.Helper()
 	c := checks.Start(checks.Config{})
 	defer c.Close()
@@ -77,7 +77,7 @@ func expect(t *testing.T, s checks.Spec, want ...string) {
 	if err := c.Set("web", s); err != nil {
 		t.Fatal(err)
 	}
-	st := await(t, c, func(st checks.Status) bool { return !st.Checked.IsZero() })
+	st := awaitStatus(t, c, func(st checks.Status) bool { return !st.Checked.IsZero() })
 	for _, w := range want {
 		if got := st.Health + " " + st.Output; !strings.Contains(got, w) {
 			t.Errorf("%+v:\ngot %q, want %q", s, got, w)
@@ -85,8 +85,8 @@ func expect(t *testing.T, s checks.Spec, want ...string) {
 	}
 }
 
-// serve returns the URL of a server for h, with TLS unless cfg is nil.
-func serve(t *testing.T, cfg *tls.Config, h http.HandlerFunc) string {
+// startServer returns the URL of a server for h, with TLS unless cfg is nil.
+func startServer(t *testing.T, cfg *tls.Config, h http.HandlerFunc) string {
 	srv := httptest.NewUnstartedServer(h)
 	srv.Config.ErrorLog = log.New(io.Discard, "", 0)
 	t.Cleanup(srv.Close)
@@ -98,16 +98,16 @@ func serve(t *testing.T, cfg *tls.Config, h http.HandlerFunc) string {
 	return srv.URL
 }
 
-func fine(http.ResponseWriter, *http.Request) {}
+func okHandler(http.ResponseWriter, *http.Request) {}
 
 func TestRequest(t *testing.T) {
 	t.Parallel()
-	cfg, _ := certificate(t, time.Hour, "web")
+	cfg, _ := newCertificate(t, time.Hour, "web")
 	h2 := cfg.Clone()
 	h2.NextProtos = []string{"h2"}
 	for proto, cfg := range map[string]*tls.Config{"HTTP/1.1 plain": nil, "HTTP/1.1 http/1.1": cfg, "HTTP/2.0 h2": h2} {
 		asked := make(chan string, 1)
-		url := serve(t, cfg, func(_ http.ResponseWriter, r *http.Request) {
+		url := startServer(t, cfg, func(_ http.ResponseWriter, r *http.Request) {
 			alpn := "plain"
 			if r.TLS != nil {
 				alpn = r.TLS.NegotiatedProtocol
@@ -124,7 +124,7 @@ func TestRequest(t *testing.T) {
 		} {
 			s.HTTP = url + "/a?b"
 			s.TLSSkipVerify = true
-			if expect(t, s, "passing answers 200"); t.Failed() {
+			if expectProbe(t, s, "passing answers 200"); t.Failed() {
 				return
 			}
 			if got := <-asked; got != proto+" "+want {
@@ -158,14 +158,14 @@ func TestRedirects(t *testing.T) {
 	} {
 		testenv.Bubble(t, func(t *testing.T) {
 			second := ""
-			s := &target{serve: func(conn net.Conn) {
+			s := &fakeTarget{serve: func(conn net.Conn) {
 				r := must(http.ReadRequest(bufio.NewReader(conn)))
 				if r.URL.Path == "/a" {
 					fmt.Fprintf(conn, "HTTP/1.1 %d x\r\nLocation: %s\r\n\r\n", c.code, c.location)
 					return
 				}
 				second = strings.TrimSpace(r.Method + " " + r.Host + r.RequestURI + " " + r.Header.Get("X-Key"))
-				fmt.Fprint(conn, ok)
+				fmt.Fprint(conn, okResponse)
 			}}
 			k := checks.Start(checks.Config{Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 				if addr != "10.0.0.1:8080" {
@@ -179,7 +179,7 @@ func TestRedirects(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Second)
-			if st := health(t, k); second != c.want || (st.Health == checks.Passing) != (c.want != "") {
+			if st := webStatus(t, k); second != c.want || (st.Health == checks.Passing) != (c.want != "") {
 				t.Errorf("%+v: got %q, %+v", c, second, st)
 			}
 		})
@@ -189,13 +189,13 @@ func TestRedirects(t *testing.T) {
 // A server can write a large body to its end, also if it begins late.
 func TestBodyIsRead(t *testing.T) {
 	var failed error
-	run(t, checks.Spec{HTTP: "http://10.0.0.1/"}, func(c net.Conn) {
-		says("HTTP/1.1 200 OK\r\nContent-Length: 1000000\r\n\r\n")(c)
+	withChecker(t, checks.Spec{HTTP: "http://10.0.0.1/"}, func(c net.Conn) {
+		respondWith("HTTP/1.1 200 OK\r\nContent-Length: 1000000\r\n\r\n")(c)
 		time.Sleep(time.Second)
 		_, failed = c.Write(make([]byte, 1e6))
-	}, func(c *checks.Checker, _ *target, _ *[]string) {
+	}, func(c *checks.Checker, _ *fakeTarget, _ *[]string) {
 		time.Sleep(2 * time.Second)
-		if st := health(t, c); failed != nil || st.Output != "answers 200 OK" {
+		if st := webStatus(t, c); failed != nil || st.Output != "answers 200 OK" {
 			t.Errorf("the server gets %v; %+v", failed, st)
 		}
 	})
@@ -204,51 +204,51 @@ func TestBodyIsRead(t *testing.T) {
 func TestTLSErrorsNameTheFix(t *testing.T) {
 	t.Parallel()
 	type spec = checks.Spec
-	cfg, ca := certificate(t, time.Hour, "web")
-	_, otherCA := certificate(t, time.Hour, "web")
-	old, oldCA := certificate(t, -time.Hour, "web")
-	nameless, _ := certificate(t, time.Hour)
+	cfg, ca := newCertificate(t, time.Hour, "web")
+	_, otherCA := newCertificate(t, time.Hour, "web")
+	old, oldCA := newCertificate(t, -time.Hour, "web")
+	nameless, _ := newCertificate(t, time.Hour)
 	mutual := cfg.Clone()
 	mutual.ClientAuth = tls.RequireAnyClientCert
 	mutual.MaxVersion = tls.VersionTLS12
-	url := serve(t, cfg, fine)
-	plain := serve(t, nil, fine)
-	down := serve(t, cfg, func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "http://"+r.Host, http.StatusFound) })
+	url := startServer(t, cfg, okHandler)
+	plain := startServer(t, nil, okHandler)
+	down := startServer(t, cfg, func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "http://"+r.Host, http.StatusFound) })
 
-	expect(t, spec{HTTP: url, TLSServerName: "web", CAFile: ca}, "passing")
-	expect(t, spec{HTTP: url, TLSSkipVerify: true}, "passing")
-	expect(t, spec{HTTP: url, CAFile: ca}, "critical", `is for "web", not for 127.0.0.1: set tls_server_name`)
-	expect(t, spec{HTTP: url, TLSServerName: "web", CAFile: otherCA}, "critical", "not trusted", "ca_file", "tls_skip_verify")
-	expect(t, spec{HTTP: url, CAFile: ca + "x"}, "critical ca_file", "must be able to read it")
-	expect(t, spec{HTTP: url, CAFile: t.TempDir()}, "critical ca_file", "not a regular file")
-	expect(t, spec{HTTP: url, CAFile: write(t, "a", "text")}, "critical ca_file", "no certificate")
-	expect(t, spec{HTTP: serve(t, old, fine), TLSServerName: "web", CAFile: oldCA}, "critical", "renew it")
-	expect(t, spec{HTTP: serve(t, nameless, fine), TLSServerName: "web"}, "critical", "no subject alternative name web")
-	expect(t, spec{HTTP: serve(t, mutual, fine), TLSSkipVerify: true}, "critical", "no client certificate")
-	expect(t, spec{HTTP: down, TLSSkipVerify: true}, "critical answers 302", "check the final URL")
-	expect(t, spec{HTTP: strings.Replace(url, "https", "http", 1)}, "critical", "use https://")
-	expect(t, spec{HTTP: strings.Replace(plain, "http", "https", 1)}, "critical", "use http://")
-	expect(t, spec{GRPC: strings.TrimPrefix(url, "https://"), GRPCUseTLS: true, TLSSkipVerify: true}, "critical", "ALPN h2")
+	expectProbe(t, spec{HTTP: url, TLSServerName: "web", CAFile: ca}, "passing")
+	expectProbe(t, spec{HTTP: url, TLSSkipVerify: true}, "passing")
+	expectProbe(t, spec{HTTP: url, CAFile: ca}, "critical", `is for "web", not for 127.0.0.1: set tls_server_name`)
+	expectProbe(t, spec{HTTP: url, TLSServerName: "web", CAFile: otherCA}, "critical", "not trusted", "ca_file", "tls_skip_verify")
+	expectProbe(t, spec{HTTP: url, CAFile: ca + "x"}, "critical ca_file", "must be able to read it")
+	expectProbe(t, spec{HTTP: url, CAFile: t.TempDir()}, "critical ca_file", "not a regular file")
+	expectProbe(t, spec{HTTP: url, CAFile: writeTempFile(t, "a", "text")}, "critical ca_file", "no certificate")
+	expectProbe(t, spec{HTTP: startServer(t, old, okHandler), TLSServerName: "web", CAFile: oldCA}, "critical", "renew it")
+	expectProbe(t, spec{HTTP: startServer(t, nameless, okHandler), TLSServerName: "web"}, "critical", "no subject alternative name web")
+	expectProbe(t, spec{HTTP: startServer(t, mutual, okHandler), TLSSkipVerify: true}, "critical", "no client certificate")
+	expectProbe(t, spec{HTTP: down, TLSSkipVerify: true}, "critical answers 302", "check the final URL")
+	expectProbe(t, spec{HTTP: strings.Replace(url, "https", "http", 1)}, "critical", "use https://")
+	expectProbe(t, spec{HTTP: strings.Replace(plain, "http", "https", 1)}, "critical", "use http://")
+	expectProbe(t, spec{GRPC: strings.TrimPrefix(url, "https://"), GRPCUseTLS: true, TLSSkipVerify: true}, "critical", "ALPN h2")
 }
 
 func TestRenewedCAFileIsUsed(t *testing.T) {
 	t.Parallel()
-	cfg, renewed := certificate(t, time.Hour, "web")
-	_, ca := certificate(t, time.Hour, "web")
+	cfg, renewed := newCertificate(t, time.Hour, "web")
+	_, ca := newCertificate(t, time.Hour, "web")
 	c := checks.Start(checks.Config{})
 	defer c.Close()
-	if err := c.Set("web", checks.Spec{HTTP: serve(t, cfg, fine), TLSServerName: "web", CAFile: ca, Eager: true}); err != nil {
+	if err := c.Set("web", checks.Spec{HTTP: startServer(t, cfg, okHandler), TLSServerName: "web", CAFile: ca, Eager: true}); err != nil {
 		t.Fatal(err)
 	}
-	await(t, c, func(st checks.Status) bool { return strings.Contains(st.Output, "not trusted") })
+	awaitStatus(t, c, func(st checks.Status) bool { return strings.Contains(st.Output, "not trusted") })
 	if err := os.Rename(renewed, ca); err != nil {
 		t.Fatal(err)
 	}
-	await(t, c, func(st checks.Status) bool { return st.Health == checks.Passing })
+	awaitStatus(t, c, func(st checks.Status) bool { return st.Health == checks.Passing })
 }
 
-// start runs a program until the test ends, and waits until it listens at addr.
-func start(t *testing.T, need, program, addr string, args ...string) {
+// startProgram runs a program until the test ends, and waits until it listens at addr.
+func startProgram(t *testing.T, need, program, addr string, args ...string) {
 	t.Helper()
 	path, err := exec.LookPath(program)
 	if err != nil {
@@ -267,15 +267,15 @@ func start(t *testing.T, need, program, addr string, args ...string) {
 	if err := c.Set("web", checks.Spec{TCP: addr, Eager: true}); err != nil {
 		t.Fatal(err)
 	}
-	await(t, c, func(st checks.Status) bool { return st.Health == checks.Passing })
+	awaitStatus(t, c, func(st checks.Status) bool { return st.Health == checks.Passing })
 }
 
 func TestNginx(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
-	_, cert := certificate(t, time.Hour, "shop.example")
+	_, cert := newCertificate(t, time.Hour, "shop.example")
 	dir, plain, secure := filepath.Dir(cert), "127.0.0.1:"+testenv.FreePort(), "127.0.0.1:"+testenv.FreePort()
-	conf := write(t, "nginx.conf", fmt.Sprintf(`daemon off; master_process off; pid nginx.pid; events {}
+	conf := writeTempFile(t, "nginx.conf", fmt.Sprintf(`daemon off; master_process off; pid nginx.pid; events {}
 http {
 	access_log off;
 	client_body_temp_path t; proxy_temp_path t; fastcgi_temp_path t; uwsgi_temp_path t; scgi_temp_path t;
@@ -288,14 +288,14 @@ http {
 		location = /health/ { return 200 ok; }
 	}
 }`, plain, secure, cert))
-	start(t, "nginx", "nginx", secure, "-p", dir, "-c", conf, "-e", "stderr")
+	startProgram(t, "nginx", "nginx", secure, "-p", dir, "-c", conf, "-e", "stderr")
 	host := http.Header{"Host": {"shop.example"}}
-	expect(t, checks.Spec{HTTP: "http://" + plain + "/health"}, "critical answers 404")
-	expect(t, checks.Spec{HTTP: "http://" + plain + "/health", Header: host}, "passing")
-	expect(t, checks.Spec{HTTP: "https://" + secure + "/health", Header: host, TLSSkipVerify: true}, "critical", "set tls_server_name")
-	expect(t, checks.Spec{HTTP: "https://" + secure + "/health", Header: host, TLSServerName: "shop.example", CAFile: cert}, "passing")
+	expectProbe(t, checks.Spec{HTTP: "http://" + plain + "/health"}, "critical answers 404")
+	expectProbe(t, checks.Spec{HTTP: "http://" + plain + "/health", Header: host}, "passing")
+	expectProbe(t, checks.Spec{HTTP: "https://" + secure + "/health", Header: host, TLSSkipVerify: true}, "critical", "set tls_server_name")
+	expectProbe(t, checks.Spec{HTTP: "https://" + secure + "/health", Header: host, TLSServerName: "shop.example", CAFile: cert}, "passing")
 	// It redirects plain text to TLS on the same port, where an address is no name.
-	expect(t, checks.Spec{HTTP: "http://" + secure + "/health", Header: host, TLSSkipVerify: true}, "critical", "unrecognized name")
+	expectProbe(t, checks.Spec{HTTP: "http://" + secure + "/health", Header: host, TLSSkipVerify: true}, "critical", "unrecognized name")
 }
 
 func TestPython(t *testing.T) {
@@ -306,10 +306,10 @@ func TestPython(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(dir, "health"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	start(t, "python", "python3", "127.0.0.1:"+port, "-m", "http.server", "-b", "127.0.0.1", "-d", dir, port)
+	startProgram(t, "python", "python3", "127.0.0.1:"+port, "-m", "http.server", "-b", "127.0.0.1", "-d", dir, port)
 	url := "http://127.0.0.1:" + port + "/health"
-	expect(t, checks.Spec{HTTP: url}, "passing")
-	expect(t, checks.Spec{HTTP: url, Method: "HEAD"}, "passing")
-	expect(t, checks.Spec{HTTP: url, Method: "POST"}, "critical answers 501")
-	expect(t, checks.Spec{HTTP: url, DisableRedirects: true}, "critical answers 301")
+	expectProbe(t, checks.Spec{HTTP: url}, "passing")
+	expectProbe(t, checks.Spec{HTTP: url, Method: "HEAD"}, "passing")
+	expectProbe(t, checks.Spec{HTTP: url, Method: "POST"}, "critical answers 501")
+	expectProbe(t, checks.Spec{HTTP: url, DisableRedirects: true}, "critical answers 301")
 }

@@ -17,23 +17,23 @@ var (
 	seedCount  = flag.Int("seeds", 0, "the number of the checker's seeds; by default that of the tier")
 )
 
-// check runs the seeds from first up to end, and logs the worst that was measured.
-func check(t *testing.T, first, end int) {
+// runSeeds runs the seeds from first up to end, and logs the worst that was measured.
+func runSeeds(t *testing.T, first, end int) {
 	worst := map[*goal]float64{}
 	traced := map[*goal]bool{}
 	for seed := first; seed < end; seed++ {
 		w := simulate(uint64(seed), 0)
-		for g, value := range w.judge.worst {
+		for g, value := range w.checker.worst {
 			worst[g] = max(worst[g], value)
 		}
-		m := w.judge.missed
+		m := w.checker.violation
 		if m == nil {
 			continue
 		}
 		t.Errorf("-seed %d: %v\n%+v", seed, m, w.scenario)
 		if !traced[m.goal] {
 			traced[m.goal] = true
-			t.Logf("shard %d:\n%s", m.shard, w.story(m.shard, *traceLines))
+			t.Logf("shard %d:\n%s", m.shard, w.formatTrace(m.shard, *traceLines))
 		}
 	}
 	var table strings.Builder
@@ -48,11 +48,11 @@ const fastSeeds = 60
 func TestChecker(t *testing.T) {
 	switch {
 	case *oneSeed >= 0:
-		check(t, *oneSeed, *oneSeed+1)
+		runSeeds(t, *oneSeed, *oneSeed+1)
 	case *seedCount > 0:
-		check(t, 0, *seedCount)
+		runSeeds(t, 0, *seedCount)
 	default:
-		check(t, 0, fastSeeds)
+		runSeeds(t, 0, fastSeeds)
 	}
 }
 
@@ -62,7 +62,7 @@ func TestCheckerWithMoreSeeds(t *testing.T) {
 	if slow.LongEnabled() {
 		end = 10_000
 	}
-	check(t, fastSeeds, end)
+	runSeeds(t, fastSeeds, end)
 }
 
 // The checker must miss a goal without any one of the rules.
@@ -75,7 +75,7 @@ func TestEachRuleIsNeeded(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(300) {
-				if m := simulate(seed, r).judge.missed; m != nil && simulate(seed, 0).judge.missed == nil {
+				if m := simulate(seed, r).checker.violation; m != nil && simulate(seed, 0).checker.violation == nil {
 					t.Logf("seed %d: %v", seed, m)
 					return
 				}
@@ -89,14 +89,14 @@ func TestEachRuleIsNeeded(t *testing.T) {
 // seeds draw that.
 func TestDampingIsNeeded(t *testing.T) {
 	for disabled, wantMiss := range map[rule]bool{0: false, ruleDamping: true} {
-		w := newWorld(scenario{hosts: 2, announced: true, noPosts: true}, rand.New(rand.NewPCG(1, 0)), disabled)
+		w := newWorld(scenario{hostCount: 2, announced: true, noPosts: true}, rand.New(rand.NewPCG(1, 0)), disabled)
 		w.run(settleTime)
-		for _, h := range w.all {
+		for _, h := range w.allHosts {
 			w.change(h, "agent killed", true, func() { w.killAgent(h) })
 		}
 		w.run(10 * time.Minute)
-		if m := w.judge.missed; (m != nil) != wantMiss {
-			t.Errorf("with the rules %b taken out, the missed goal is %v:\n%s", disabled, m, w.story(None, *traceLines))
+		if m := w.checker.violation; (m != nil) != wantMiss {
+			t.Errorf("with the rules %b taken out, the missed goal is %v:\n%s", disabled, m, w.formatTrace(None, *traceLines))
 		}
 	}
 }

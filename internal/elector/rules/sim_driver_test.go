@@ -16,13 +16,13 @@ const (
 
 // A process is a candidate: a real Machine, and a model of package elector.
 type process struct {
-	w       *world
-	host    *host
-	pid     int
-	id      string
-	count   int
-	machine *Machine
-	dead    bool
+	w          *world
+	host       *host
+	pid        int
+	id         string
+	shardCount int
+	machine    *Machine
+	dead       bool
 
 	decision  Decision // the last one
 	timer     time.Time
@@ -37,14 +37,14 @@ type process struct {
 
 // A worker is one run of the work.
 type worker struct {
-	process  *process
-	shard    int
-	fence    uint64
-	started  time.Time
-	sick     bool // it is going to fail, or hangs
-	faults   int  // counts changes of sick, and so cancels a failure that is due
-	stopping bool
-	failed   bool
+	process   *process
+	shard     int
+	fence     uint64
+	started   time.Time
+	unhealthy bool // it is going to fail, or hangs
+	faults    int  // counts changes of sick, and so cancels a failure that is due
+	stopping  bool
+	failed    bool
 }
 
 // supervise starts the candidate of a host after a pause.
@@ -62,12 +62,12 @@ func (w *world) supervise(h *host, pause time.Duration) {
 
 func (w *world) startProcess(h *host) {
 	w.serial++
-	p := &process{w: w, host: h, pid: w.serial, id: fmt.Sprintf("%09d", w.serial), count: w.shards, attached: w.announced}
+	p := &process{w: w, host: h, pid: w.serial, id: fmt.Sprintf("%09d", w.serial), shardCount: w.shards, attached: w.announced}
 	if h.otherCount {
-		p.count++
+		p.shardCount++
 	}
-	p.locks = make([]*lease, max(p.count, 1))
-	p.workers = make([]*worker, max(p.count, 1))
+	p.locks = make([]*lease, max(p.shardCount, 1))
+	p.workers = make([]*worker, max(p.shardCount, 1))
 	p.roster = poster{process: p, isRoster: true}
 	p.request = poster{process: p}
 	h.process = p
@@ -77,7 +77,7 @@ func (w *world) startProcess(h *host) {
 		view = w.view(h)
 	}
 	p.machine = New(Config{
-		ID: p.id, Shards: p.count, Announced: w.announced, Service: w.service, Posts: !w.noPosts,
+		ID: p.id, Shards: p.shardCount, Announced: w.announced, Service: w.service, Posts: !w.noPosts,
 		Priority: h.priority, YieldGap: 20 * ms, Random: w.rng.Float64,
 	}, view)
 	p.machine.disabled = w.disabled
@@ -85,8 +85,8 @@ func (w *world) startProcess(h *host) {
 		p.exit()
 		return
 	}
-	w.log(h.name, None, "candidate starts, count %d", p.count)
-	w.judge.disturb()
+	w.log(h.name, None, "candidate starts, count %d", p.shardCount)
+	w.checker.disturb()
 	p.step()
 	if w.announced && !w.noPosts {
 		p.watchRoster()
@@ -103,7 +103,7 @@ func (p *process) after(d time.Duration, event func()) {
 	})
 }
 
-func (p *process) roundTrip() time.Duration { return p.w.between(ms, 4*ms) }
+func (p *process) roundTrip() time.Duration { return p.w.randomDuration(ms, 4*ms) }
 func (p *process) reachesRedis() bool       { return !p.dead && !p.host.noRedis }
 
 func (p *process) step() {
@@ -111,9 +111,9 @@ func (p *process) step() {
 	last := p.decision
 	d := p.machine.Step(w.now)
 	p.decision = d
-	w.judge.stepped(p)
+	w.checker.onStep(p)
 	if !sameState(&d.State, &last.State) {
-		w.log(p.host.name, None, "announces %v", shownState(d.State))
+		w.log(p.host.name, None, "announces %v", printableState(d.State))
 	}
 	changed := d.Withdrawn != last.Withdrawn || !slices.Equal(d.Claims, last.Claims) || !sameState(&d.State, &last.State)
 	if changed && p.attached {
@@ -122,11 +122,11 @@ func (p *process) step() {
 	p.roster.want(d.Roster)
 	p.request.want(d.Request)
 	for _, a := range d.Actions {
-		p.carryOut(a)
+		p.apply(a)
 	}
 	if d.Done {
 		w.log(p.host.name, None, "candidate ends")
-		w.judge.disturb()
+		w.checker.disturb()
 		p.exit()
 		return
 	}
@@ -145,9 +145,9 @@ func (p *process) step() {
 	})
 }
 
-type shownState api.CandidateState
+type printableState api.CandidateState
 
-func (s shownState) String() string {
+func (s printableState) String() string {
 	text := fmt.Sprintf("%v, failing %v", parseStanding(string(s.Ineligible)), s.Failing)
 	if s.Trial != nil {
 		text += fmt.Sprint(", trial ", *s.Trial)
@@ -155,32 +155,32 @@ func (s shownState) String() string {
 	return text
 }
 
-func (p *process) carryOut(a Action) {
+func (p *process) apply(a Action) {
 	switch a.Kind {
 	case Acquire:
 		p.acquire(a.Shard)
 	case Cancel:
 		p.after(p.roundTrip(), func() { p.endWait(a.Shard, "") })
 	case Look:
-		p.look(a.Shard, a.WithRoster)
+		p.readQueue(a.Shard, a.WithRoster)
 	case Start:
 		p.start(a.Shard)
 	case Stop:
 		k := p.workers[a.Shard]
-		p.w.judge.stopped(k, a.Text)
-		k.stop(p.w.between(ms, p.w.slowStop+ms), Stopped)
+		p.w.checker.onWorkerStopped(k, a.Text)
+		k.stop(p.w.randomDuration(ms, p.w.slowStop+ms), Stopped)
 	case Release:
 		p.release(a.Shard)
 	case Tell:
 		p.w.log(p.host.name, a.Shard, "%q", a.Text)
-		p.w.judge.told(p, a)
+		p.w.checker.onMessage(p, a)
 	}
 }
 
 // exit ends the process in order.
 func (p *process) exit() {
 	for _, l := range p.leases() {
-		p.w.redis.giveBack(l)
+		p.w.redis.release(l)
 	}
 	p.kill()
 	p.w.publish(p.host)
@@ -199,7 +199,7 @@ func (p *process) kill() {
 	}
 	for _, k := range p.workers {
 		if k != nil {
-			k.gone(false)
+			k.exit(false)
 		}
 	}
 }
@@ -223,7 +223,7 @@ func (p *process) readAgent() {
 	}
 	p.machine.View(p.w.view(p.host))
 	if err := p.machine.CountError(); err != nil && !p.machine.leaving {
-		p.w.judge.refused(p, err)
+		p.w.checker.onCountError(p, err)
 		p.machine.Leave()
 	}
 }
@@ -237,7 +237,7 @@ func (p *process) acquire(shard int) {
 		return
 	}
 	l.lost = true
-	p.after(p.w.between(ms, 2*time.Second), func() { p.leaseLost(l) })
+	p.after(p.w.randomDuration(ms, 2*time.Second), func() { p.leaseLost(l) })
 }
 
 // endWait takes a process out of a queue, unless it has got the lock.
@@ -248,7 +248,7 @@ func (p *process) endWait(shard int, reason string) {
 	}
 	p.w.log(p.host.name, shard, "waits no more")
 	p.locks[shard] = nil
-	p.w.redis.giveBack(l)
+	p.w.redis.release(l)
 	p.machine.NotGranted(p.w.now, shard, reason)
 }
 
@@ -270,7 +270,7 @@ func (p *process) leaseLost(l *lease) {
 		default:
 			p.machine.LockLost(l.shard)
 			if k := p.workers[l.shard]; k != nil {
-				k.stop(p.w.between(0, lossMargin/2), Lost)
+				k.stop(p.w.randomDuration(0, lossMargin/2), Lost)
 			}
 		}
 	})
@@ -280,19 +280,19 @@ func (p *process) release(shard int) {
 	l := p.locks[shard]
 	p.after(p.roundTrip(), func() {
 		p.locks[shard] = nil
-		p.w.redis.giveBack(l)
+		p.w.redis.release(l)
 		p.machine.Released(p.w.now, shard)
 	})
 }
 
-func (p *process) look(shard int, withRoster bool) {
+func (p *process) readQueue(shard int, withRoster bool) {
 	r := &p.w.redis
 	if !p.reachesRedis() {
 		p.after(time.Second, func() { p.machine.Looked(p.w.now, shard, Queue{}, redisDown) })
 		return
 	}
 	var q Queue
-	readsRequests := p.count == 0 && !p.w.noPosts
+	readsRequests := p.shardCount == 0 && !p.w.noPosts
 	if readsRequests {
 		q.Requests = inspectPosts(r.requests)
 	}
@@ -349,7 +349,7 @@ func (o *poster) post() {
 	text := o.wanted
 	takes := p.roundTrip()
 	if !p.reachesRedis() {
-		takes = p.w.between(ms, 3*time.Second)
+		takes = p.w.randomDuration(ms, 3*time.Second)
 	}
 	p.after(takes, func() {
 		if !o.try(text) {
@@ -377,8 +377,8 @@ func (o *poster) try(text string) bool {
 			}
 			return false
 		}
-		if other := r.rosterConflict(p.count); o.isRoster && other != nil {
-			p.machine.PostRefused(other.count, other.host.name)
+		if other := r.rosterConflict(p.shardCount); o.isRoster && other != nil {
+			p.machine.PostRefused(other.shardCount, other.host.name)
 			return false
 		}
 		next = &lease{process: p, text: text, ttl: 2 * simTTL, fence: r.nextFence()}
@@ -388,7 +388,7 @@ func (o *poster) try(text string) bool {
 			r.requests = append(r.requests, next)
 		}
 	}
-	r.giveBack(o.held)
+	r.release(o.held)
 	o.held = next
 	if o.isRoster {
 		p.machine.Posted(text)
@@ -402,7 +402,7 @@ func (p *process) start(shard int) {
 	p.workers[shard] = k
 	p.w.log(p.host.name, shard, "worker starts")
 	k.applyFaults()
-	p.w.judge.started(k)
+	p.w.checker.onWorkerStarted(k)
 	if l.lost {
 		k.stop(0, Lost)
 	}
@@ -420,23 +420,23 @@ func (w *world) failsAfter(h *host, shard int) time.Duration {
 func (k *worker) applyFaults() {
 	p := k.process
 	lasts := p.w.failsAfter(p.host, k.shard)
-	if k.sick == (lasts > 0) {
+	if k.unhealthy == (lasts > 0) {
 		return
 	}
-	k.sick = lasts > 0
+	k.unhealthy = lasts > 0
 	k.faults++
-	if !k.sick {
+	if !k.unhealthy {
 		return
 	}
 	faults := k.faults
-	p.after(p.w.between(lasts*9/10, lasts), func() {
+	p.after(p.w.randomDuration(lasts*9/10, lasts), func() {
 		switch {
 		case p.workers[k.shard] != k || k.faults != faults || k.stopping:
 		case p.host.hangs:
-			p.w.judge.failed(k)
+			p.w.checker.onWorkerFailed(k)
 			p.machine.Hung(p.w.now, k.shard, "its check has not passed")
 		default:
-			k.gone(true)
+			k.exit(true)
 			p.machine.Ended(p.w.now, k.shard, Failed, "exit status 1")
 		}
 	})
@@ -445,21 +445,21 @@ func (k *worker) applyFaults() {
 func (k *worker) stop(takes time.Duration, outcome Outcome) {
 	p := k.process
 	k.stopping = true
-	p.w.judge.observe(k.shard)
+	p.w.checker.observe(k.shard)
 	p.after(takes, func() {
 		if p.workers[k.shard] == k {
-			k.gone(false)
+			k.exit(false)
 			p.machine.Ended(p.w.now, k.shard, outcome, "the worker was stopped")
 		}
 	})
 }
 
-func (k *worker) gone(failed bool) {
+func (k *worker) exit(failed bool) {
 	p := k.process
 	p.w.log(p.host.name, k.shard, "worker has ended")
 	if failed {
-		p.w.judge.failed(k)
+		p.w.checker.onWorkerFailed(k)
 	}
 	p.workers[k.shard] = nil
-	p.w.judge.ended(k)
+	p.w.checker.onWorkerEnded(k)
 }

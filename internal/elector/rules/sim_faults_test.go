@@ -9,9 +9,9 @@ import (
 // A fault is something that goes wrong on a host.
 type fault struct {
 	name string
-	// ofWorkers says that only workers fail. That is no reason to move a healthy one.
-	ofWorkers bool
-	applies   func(scenario) bool // nil: always
+	// workersOnly says that only workers fail. That is no reason to move a healthy one.
+	workersOnly bool
+	applies     func(scenario) bool // nil: always
 	// begin returns the repair, or nil if the fault passes by itself.
 	begin func(w *world, h *host) (repair func())
 }
@@ -20,22 +20,22 @@ func isAnnounced(s scenario) bool { return s.announced }
 func isSharded(s scenario) bool   { return s.shards > 1 }
 
 var faults = []fault{
-	{name: "hang", ofWorkers: true, begin: func(_ *world, h *host) func() {
+	{name: "hang", workersOnly: true, begin: func(_ *world, h *host) func() {
 		h.hangs = true
 		return func() { h.hangs = false }
 	}},
-	{name: "quick crash loop", ofWorkers: true, begin: func(w *world, h *host) func() {
+	{name: "quick crash loop", workersOnly: true, begin: func(w *world, h *host) func() {
 		h.crashAfter = pick(w.rng, 20*ms, time.Second, 5*time.Second)
 		return func() { h.crashAfter = 0 }
 	}},
-	{name: "slow crash loop", ofWorkers: true, begin: func(w *world, h *host) func() {
+	{name: "slow crash loop", workersOnly: true, begin: func(w *world, h *host) func() {
 		h.crashAfter = pick(w.rng, 15*time.Second, 40*time.Second, 2*time.Minute)
 		return func() { h.crashAfter = 0 }
 	}},
-	{name: "poison shard", ofWorkers: true, applies: isSharded, begin: func(w *world, _ *host) func() {
+	{name: "poison shard", workersOnly: true, applies: isSharded, begin: func(w *world, _ *host) func() {
 		return w.poisonOne(w.poison)
 	}},
-	{name: "shard that fails on one host", ofWorkers: true, applies: isSharded, begin: func(w *world, h *host) func() {
+	{name: "shard that fails on one host", workersOnly: true, applies: isSharded, begin: func(w *world, h *host) func() {
 		return w.poisonOne(h.poison)
 	}},
 	{name: "no Redis", begin: func(w *world, h *host) func() {
@@ -43,8 +43,8 @@ var faults = []fault{
 		return func() { w.setRedis(h, true) }
 	}},
 	{name: "no gossip", applies: isAnnounced, begin: func(w *world, h *host) func() {
-		w.setSide(h, 1+w.rng.IntN(2))
-		return func() { w.setSide(h, 0) }
+		w.setPartition(h, 1+w.rng.IntN(2))
+		return func() { w.setPartition(h, 0) }
 	}},
 	{name: "agent left", applies: isAnnounced, begin: func(w *world, h *host) func() {
 		w.leaveAgent(h)
@@ -71,7 +71,7 @@ var faults = []fault{
 		return func() {
 			h.off = false
 			w.reviveAgent(h)
-			w.supervise(h, w.between(0, restartAfter))
+			w.supervise(h, w.randomDuration(0, restartAfter))
 		}
 	}},
 	{name: "another count", applies: func(s scenario) bool { return s.announced && !s.noPosts }, begin: func(_ *world, h *host) func() {
@@ -112,9 +112,9 @@ func (w *world) setRedis(h *host, reachable bool) {
 	}
 }
 
-func (w *world) setSide(h *host, side int) {
-	h.side = side
-	w.regroup(h)
+func (w *world) setPartition(h *host, side int) {
+	h.partition = side
+	w.updateConnections(h)
 }
 
 func (w *world) setDrained(h *host, drained bool) {
@@ -137,7 +137,7 @@ func (h *host) deploy() {
 
 // handOver posts the request of an operator for some seconds.
 func (w *world) handOver(to string) {
-	leader := w.judge.shards[0].worker
+	leader := w.checker.shards[0].worker
 	if leader == nil {
 		return
 	}
@@ -148,7 +148,7 @@ func (w *world) handOver(to string) {
 }
 
 func drawScenario(rng *rand.Rand) scenario {
-	s := scenario{hosts: pick(rng, 2, 3, 3, 4, 5), announced: true, service: rng.IntN(2) == 0}
+	s := scenario{hostCount: pick(rng, 2, 3, 3, 4, 5), announced: true, service: rng.IntN(2) == 0}
 	s.slowStop = pick(rng, 0, 100*ms, 2*time.Second)
 	switch rng.IntN(8) {
 	case 0:
@@ -156,20 +156,20 @@ func drawScenario(rng *rand.Rand) scenario {
 		s.service = false
 	case 1:
 	case 2, 3:
-		s.hosts += 2
+		s.hostCount += 2
 		s.shards = 1 + rng.IntN(4)
 	default:
 		s.shards = pick(rng, 4, 6, 7, 12, 16)
 	}
 	if s.shards == 0 && rng.IntN(2) == 0 {
-		for range s.hosts {
+		for range s.hostCount {
 			s.priorities = append(s.priorities, rng.IntN(3))
 		}
 		return s
 	}
 	switch rng.IntN(10) {
 	case 0:
-		s.oldAgents = 1 + rng.IntN(s.hosts)
+		s.oldAgents = 1 + rng.IntN(s.hostCount)
 	case 1:
 		s.noPosts = true
 	}
@@ -180,7 +180,7 @@ func drawScenario(rng *rand.Rand) scenario {
 func (w *world) change(h *host, what string, disturbs bool, do func()) {
 	w.log(h.name, faultLine, "== %s", what)
 	do()
-	for _, h := range w.all {
+	for _, h := range w.allHosts {
 		if h.process == nil {
 			continue
 		}
@@ -190,21 +190,21 @@ func (w *world) change(h *host, what string, disturbs bool, do func()) {
 			}
 		}
 	}
-	w.judge.faultsChanged(disturbs)
+	w.checker.faultsChanged(disturbs)
 }
 
 // inject begins a fault, and returns its repair.
 func (w *world) inject(f fault, h *host) (repair func()) {
 	var undo func()
-	w.change(h, f.name, !f.ofWorkers, func() { undo = f.begin(w, h) })
+	w.change(h, f.name, !f.workersOnly, func() { undo = f.begin(w, h) })
 	return func() {
 		if undo == nil {
 			return
 		}
 		w.change(h, "end of: "+f.name, true, func() {
 			undo()
-			if f.ofWorkers {
-				w.judge.repaired()
+			if f.workersOnly {
+				w.checker.onWorkersRepaired()
 			}
 		})
 	}
@@ -215,7 +215,7 @@ func simulate(seed uint64, disabled rule) *world {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	w := newWorld(drawScenario(rng), rng, disabled)
 	possible := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return f.applies != nil && !f.applies(w.scenario) })
-	pause := func() { w.run(w.between(0, pick(rng, 10*ms, time.Second, 12*time.Second))) }
+	pause := func() { w.run(w.randomDuration(0, pick(rng, 10*ms, time.Second, 12*time.Second))) }
 	w.run(settleTime + 5*time.Second)
 
 	var repairs []func()
@@ -228,8 +228,8 @@ func simulate(seed uint64, disabled rule) *world {
 	for range 1 + rng.IntN(3) {
 		for range 1 + rng.IntN(2) {
 			f := pick(rng, possible...)
-			for _, i := range rng.Perm(w.hosts)[:pick(rng, 1, 1, 2, w.hosts-1)] {
-				repairs = append(repairs, w.inject(f, w.all[i]))
+			for _, i := range rng.Perm(w.hostCount)[:pick(rng, 1, 1, 2, w.hostCount-1)] {
+				repairs = append(repairs, w.inject(f, w.allHosts[i]))
 				pause()
 			}
 			for len(repairs) > 0 && rng.IntN(4) == 0 {
@@ -237,7 +237,7 @@ func simulate(seed uint64, disabled rule) *world {
 			}
 		}
 		calm := 2 * time.Minute
-		for _, h := range w.all {
+		for _, h := range w.allHosts {
 			calm = max(calm, 6*h.crashAfter)
 		}
 		w.run(calm)
@@ -245,6 +245,6 @@ func simulate(seed uint64, disabled rule) *world {
 	for len(repairs) > 0 {
 		repairOne()
 	}
-	w.judge.awaitRecovery()
+	w.checker.awaitRecovery()
 	return w
 }

@@ -23,44 +23,44 @@ const (
 )
 
 var (
-	twoOwners     = &goal{"two owners", 0, ""}
-	fallingFence  = &goal{"a falling fence", 0, ""}
-	twoCounts     = &goal{"two counts at work", 0, ""}
-	groupEnded    = &goal{"a working candidate ended by another count", 0, ""}
-	outage        = &goal{"a shard that can run does not, since the failure is known", resumeTime.Seconds(), "s"}
-	outageRepair  = &goal{"the same, for a shard that has failed on its repaired host", (shardBackoff.Max + 5*time.Second).Seconds(), "s"}
-	outageLast    = &goal{"the same, if only an ineligible candidate can run it", (AgentRestart + resumeTime).Seconds(), "s"}
-	misplaced     = &goal{"an owner is drained or cannot be found, beside an eligible one", (AgentRestart + resumeTime).Seconds(), "s"}
-	bystanders    = &goal{"healthy workers stopped because of another shard's failure", 0, ""}
-	steadyMoves   = &goal{"moves in a steady state, apart from trials", 0, ""}
-	blindMoves    = &goal{"moves of a shard in a minute, without roster or states", 6, ""}
-	settlingMoves = &goal{"further moves in a minute of a shard that has just failed", 3, ""}
-	trialShards   = &goal{"shards that a failing host takes from healthy workers at a time", 1, ""}
-	recovery      = &goal{"the spread is uneven after all repairs, beyond the proofs", (trialBackoff.Max + time.Minute).Seconds(), "s"}
-	silentStops   = &goal{"workers stopped without a reason told", 0, ""}
-	repeatedTells = &goal{"messages repeated in a steady state", 0, ""}
-	busySteps     = &goal{"steps in a row that ask for the next at once", 5, ""}
+	twoOwners             = &goal{"two owners", 0, ""}
+	fallingFence          = &goal{"a falling fence", 0, ""}
+	twoCounts             = &goal{"two counts at work", 0, ""}
+	groupEnded            = &goal{"a working candidate ended by another count", 0, ""}
+	outage                = &goal{"a shard that can run does not, since the failure is known", resumeTime.Seconds(), "s"}
+	outageAfterRepair     = &goal{"the same, for a shard that has failed on its repaired host", (shardBackoff.Max + 5*time.Second).Seconds(), "s"}
+	outageLastResort      = &goal{"the same, if only an ineligible candidate can run it", (AgentRestart + resumeTime).Seconds(), "s"}
+	misplaced             = &goal{"an owner is drained or cannot be found, beside an eligible one", (AgentRestart + resumeTime).Seconds(), "s"}
+	bystanderStops        = &goal{"healthy workers stopped because of another shard's failure", 0, ""}
+	steadyMoves           = &goal{"moves in a steady state, apart from trials", 0, ""}
+	movesWithoutStandings = &goal{"moves of a shard in a minute, without roster or states", 6, ""}
+	settlingMoves         = &goal{"further moves in a minute of a shard that has just failed", 3, ""}
+	trialShards           = &goal{"shards that a failing host takes from healthy workers at a time", 1, ""}
+	recovery              = &goal{"the spread is uneven after all repairs, beyond the proofs", (trialBackoff.Max + time.Minute).Seconds(), "s"}
+	silentStops           = &goal{"workers stopped without a reason told", 0, ""}
+	repeatedMessages      = &goal{"messages repeated in a steady state", 0, ""}
+	busySteps             = &goal{"steps in a row that ask for the next at once", 5, ""}
 
 	goals = []*goal{
-		twoOwners, fallingFence, twoCounts, groupEnded, outage, outageRepair, outageLast, misplaced, bystanders,
-		steadyMoves, blindMoves, settlingMoves, trialShards, recovery, silentStops, repeatedTells, busySteps,
-		unreported, falseAlarm, needless,
+		twoOwners, fallingFence, twoCounts, groupEnded, outage, outageAfterRepair, outageLastResort, misplaced, bystanderStops,
+		steadyMoves, movesWithoutStandings, settlingMoves, trialShards, recovery, silentStops, repeatedMessages, busySteps,
+		unreportedStall, falseAlarm, falseAlarmWithoutFailure,
 	}
 )
 
-// A miss is the first goal that a run has missed.
-type miss struct {
+// A violation is the first goal that a run has missed.
+type violation struct {
 	goal  *goal
 	shard int
 	value float64
 	at    time.Duration
 }
 
-// A judge watches the workers and knows the faults. Of the rules it sees only their decisions.
-type judge struct {
-	w      *world
-	worst  map[*goal]float64
-	missed *miss
+// A invariantChecker watches the workers and knows the faults. Of the rules it sees only their decisions.
+type invariantChecker struct {
+	w         *world
+	worst     map[*goal]float64
+	violation *violation
 
 	shards      []shardRecord
 	candidates  map[*process]*candidateRecord
@@ -88,17 +88,17 @@ type shardRecord struct {
 }
 
 type candidateRecord struct {
-	failed    map[int]bool // shards that have failed here
-	knows     bool         // all its workers have kept failing since the faults changed
-	repaired  bool         // a fault of workers has ended since then
-	told      map[Action]bool
-	givesUp   map[int]bool
-	busySteps int
-	failing   bool // by its last decision
+	failed         map[int]bool // shards that have failed here
+	knowsHostFails bool         // all its workers have kept failing since the faults changed
+	repaired       bool         // a fault of workers has ended since then
+	seenMessages   map[Action]bool
+	givesUp        map[int]bool
+	busySteps      int
+	failing        bool // by its last decision
 }
 
-func newJudge(w *world) *judge {
-	j := &judge{w: w, worst: map[*goal]float64{}, candidates: map[*process]*candidateRecord{}, disturbed: w.now}
+func newInvariantChecker(w *world) *invariantChecker {
+	j := &invariantChecker{w: w, worst: map[*goal]float64{}, candidates: map[*process]*candidateRecord{}, disturbed: w.now}
 	j.verdicts = map[*host]*verdictRecord{}
 	for range w.shards + 1 { // one more for another count
 		j.shards = append(j.shards, shardRecord{failures: map[*host]int{}})
@@ -107,36 +107,36 @@ func newJudge(w *world) *judge {
 	return j
 }
 
-func (j *judge) tick() {
+func (j *invariantChecker) tick() {
 	j.observeAll()
 	j.observeVerdicts()
 	j.w.after(time.Second, j.tick)
 }
 
-func (j *judge) measure(g *goal, shard int, value float64) {
-	if j.missed != nil {
+func (j *invariantChecker) measure(g *goal, shard int, value float64) {
+	if j.violation != nil {
 		return
 	}
 	j.worst[g] = max(j.worst[g], value)
 	if value > g.limit {
-		j.missed = &miss{g, shard, value, j.w.now.Sub(simEpoch)}
+		j.violation = &violation{g, shard, value, j.w.now.Sub(simEpoch)}
 	}
 }
 
-func (j *judge) of(p *process) *candidateRecord {
+func (j *invariantChecker) recordFor(p *process) *candidateRecord {
 	if j.candidates[p] == nil {
-		j.candidates[p] = &candidateRecord{failed: map[int]bool{}, told: map[Action]bool{}, givesUp: map[int]bool{}}
+		j.candidates[p] = &candidateRecord{failed: map[int]bool{}, seenMessages: map[Action]bool{}, givesUp: map[int]bool{}}
 	}
 	return j.candidates[p]
 }
 
-func (j *judge) disturb()     { j.disturbed = j.w.now }
-func (j *judge) steady() bool { return j.w.now.Sub(j.disturbed) >= settleTime }
+func (j *invariantChecker) disturb()     { j.disturbed = j.w.now }
+func (j *invariantChecker) steady() bool { return j.w.now.Sub(j.disturbed) >= settleTime }
 
-// blind reports whether the candidates lack a way to learn each other's standing.
-func (j *judge) blind() bool { return j.w.noPosts || j.w.oldAgents > 0 }
+// lacksStandings reports whether the candidates lack a way to learn each other's standing.
+func (j *invariantChecker) lacksStandings() bool { return j.w.noPosts || j.w.oldAgents > 0 }
 
-func (j *judge) faultsChanged(disturbs bool) {
+func (j *invariantChecker) faultsChanged(disturbs bool) {
 	if disturbs {
 		j.disturb()
 	}
@@ -148,78 +148,82 @@ func (j *judge) faultsChanged(disturbs bool) {
 		clear(s.failures)
 	}
 	for _, c := range j.candidates {
-		clear(c.told)
-		c.knows = false
+		clear(c.seenMessages)
+		c.knowsHostFails = false
 	}
 	j.observeAll()
 }
 
-func (j *judge) repaired() {
+func (j *invariantChecker) onWorkersRepaired() {
 	for _, c := range j.candidates {
 		c.repaired = len(c.failed) > 0
 	}
 }
 
 // canRun reports whether the candidate of a host could run a shard.
-func (j *judge) canRun(h *host, shard int) bool {
+func (j *invariantChecker) canRun(h *host, shard int) bool {
 	p := h.process
-	return p != nil && p.count == j.w.shards && !p.machine.leaving && !h.noRedis && j.w.failsAfter(h, shard) == 0
+	return p != nil && p.shardCount == j.w.shards && !p.machine.leaving && !h.noRedis && j.w.failsAfter(h, shard) == 0
 }
 
-// findable reports whether gossip connects a host with more than half of all.
-func (j *judge) findable(h *host) bool { return 2*j.reach(h) > j.w.hosts }
+// reachesMajority reports whether gossip connects a host with more than half of all.
+func (j *invariantChecker) reachesMajority(h *host) bool {
+	return 2*j.reachableHosts(h) > j.w.hostCount
+}
 
-func (j *judge) reach(h *host) int {
+func (j *invariantChecker) reachableHosts(h *host) int {
 	n := 0
-	for _, other := range j.w.all {
-		if gossips(h, other) && other.process != nil && !other.noRedis {
+	for _, other := range j.w.allHosts {
+		if canGossip(h, other) && other.process != nil && !other.noRedis {
 			n++
 		}
 	}
 	return n
 }
 
-func (j *judge) eligible(h *host) bool { return !j.w.announced || (!h.drained && j.findable(h)) }
+func (j *invariantChecker) eligible(h *host) bool {
+	return !j.w.announced || (!h.drained && j.reachesMajority(h))
+}
 
 // outOfPlace reports whether a host should leave its work to an eligible one.
-func (j *judge) outOfPlace(h *host) bool {
+func (j *invariantChecker) outOfPlace(h *host) bool {
 	switch {
 	case !j.w.announced || h.noRedis:
 		return false
-	case !j.findable(h):
+	case !j.reachesMajority(h):
 		return j.w.service
 	}
 	return h.drained
 }
 
 // outageGoal returns the goal that bounds an outage of a shard, or nil if it cannot run.
-func (j *judge) outageGoal(shard int) *goal {
+func (j *invariantChecker) outageGoal(shard int) *goal {
 	if j.w.redis.rosterConflict(j.w.shards) != nil {
 		return nil // the other count came first
 	}
 	var g *goal
-	for _, h := range j.w.all {
+	for _, h := range j.w.allHosts {
 		switch {
 		case !j.canRun(h, shard):
-		case j.of(h.process).failed[shard]:
-			g = outageRepair
+		case j.recordFor(h.process).failed[shard]:
+			g = outageAfterRepair
 		case j.eligible(h):
 			return outage
 		case g == nil:
-			g = outageLast
+			g = outageLastResort
 		}
 	}
 	return g
 }
 
-func (j *judge) observeAll() {
+func (j *invariantChecker) observeAll() {
 	for shard := range max(j.w.shards, 1) {
 		j.observe(shard)
 	}
 }
 
 // observe measures for how long a shard has been down or out of place.
-func (j *judge) observe(shard int) {
+func (j *invariantChecker) observe(shard int) {
 	if shard >= max(j.w.shards, 1) {
 		return
 	}
@@ -232,7 +236,7 @@ func (j *judge) observe(shard int) {
 	runs := k != nil && !k.stopping
 	// A host's failure is known when a worker has failed there twice. An agent of v0.3.0 does
 	// not pass that on.
-	knownToFail := runs && k.sick && s.failures[k.process.host] >= failureThreshold && j.w.oldAgents == 0
+	knownToFail := runs && k.unhealthy && s.failures[k.process.host] >= failureThreshold && j.w.oldAgents == 0
 	var g *goal
 	if !runs || knownToFail {
 		g = j.outageGoal(shard)
@@ -246,10 +250,10 @@ func (j *judge) observe(shard int) {
 	s.downGoal = g
 
 	better := func(h *host) bool {
-		return j.canRun(h, shard) && j.eligible(h) && !j.of(h.process).repaired && !j.of(h.process).failed[shard]
+		return j.canRun(h, shard) && j.eligible(h) && !j.recordFor(h.process).repaired && !j.recordFor(h.process).failed[shard]
 	}
 	switch {
-	case !runs || j.blind() || !j.outOfPlace(k.process.host) || !slices.ContainsFunc(j.w.all, better):
+	case !runs || j.lacksStandings() || !j.outOfPlace(k.process.host) || !slices.ContainsFunc(j.w.allHosts, better):
 		s.misplacedSince = time.Time{}
 	case s.misplacedSince.IsZero():
 		s.misplacedSince = now
@@ -258,10 +262,10 @@ func (j *judge) observe(shard int) {
 	}
 }
 
-func (j *judge) started(k *worker) {
+func (j *invariantChecker) onWorkerStarted(k *worker) {
 	s := &j.shards[k.shard]
 	for i := range j.shards {
-		if other := j.shards[i].worker; other != nil && other.process.count != k.process.count {
+		if other := j.shards[i].worker; other != nil && other.process.shardCount != k.process.shardCount {
 			j.measure(twoCounts, None, 1)
 		}
 	}
@@ -272,11 +276,11 @@ func (j *judge) started(k *worker) {
 		j.measure(fallingFence, k.shard, 1)
 	}
 	if s.worker == nil || s.worker.process != k.process {
-		s.onTrial = s.onTrial && k.sick && k.fence == s.fence
+		s.onTrial = s.onTrial && k.unhealthy && k.fence == s.fence
 	}
 	s.worker = k
 	s.fence = k.fence
-	if !k.sick {
+	if !k.unhealthy {
 		clear(s.failures)
 		for _, v := range j.verdicts { // the worker may be gone before the next observation
 			delete(v.still, k.shard)
@@ -289,11 +293,11 @@ func (j *judge) started(k *worker) {
 	s.yielded = false
 	judgeMove := func() {
 		if s.takenFrom != nil && j.steady() {
-			j.moved(k)
+			j.checkMove(k)
 		}
 		s.takenFrom = nil
 	}
-	if k.sick || j.blind() || !j.anyFailed() {
+	if k.unhealthy || j.lacksStandings() || !j.anyFailed() {
 		judgeMove()
 	} else if s.takenFrom != nil {
 		// On its way to a trial, a shard may stay for a round of gossip with one who is ahead in the queue.
@@ -306,16 +310,16 @@ func (j *judge) started(k *worker) {
 	j.observe(k.shard)
 }
 
-// moved judges a worker for which a healthy one was stopped in a steady state.
-func (j *judge) moved(k *worker) {
+// checkMove judges a worker for which a healthy one was stopped in a steady state.
+func (j *invariantChecker) checkMove(k *worker) {
 	s := &j.shards[k.shard]
-	c := j.of(k.process)
+	c := j.recordFor(k.process)
 	switch {
 	case j.recovered:
 		j.measure(steadyMoves, k.shard, 1)
-	case j.blind():
-		j.countMove(blindMoves, k.shard)
-	case k.sick && len(c.failed) > 0:
+	case j.lacksStandings():
+		j.countMove(movesWithoutStandings, k.shard)
+	case k.unhealthy && len(c.failed) > 0:
 		s.onTrial = true
 		j.countTrials(k.process)
 	case s.forTrial: // one that is ahead in the queue and cannot see the trial keeps the shard
@@ -323,21 +327,21 @@ func (j *judge) moved(k *worker) {
 	case j.w.now.Sub(s.failedAt) < settleTime:
 		j.countMove(settlingMoves, k.shard)
 	case j.anyFailed():
-		j.measure(bystanders, None, 1)
+		j.measure(bystanderStops, None, 1)
 	default:
 		j.measure(steadyMoves, k.shard, 1)
 	}
 }
 
 // countMove measures the moves of a shard in the last minute.
-func (j *judge) countMove(g *goal, shard int) {
+func (j *invariantChecker) countMove(g *goal, shard int) {
 	s := &j.shards[shard]
 	s.moves = slices.DeleteFunc(append(s.moves, j.w.now), func(t time.Time) bool { return j.w.now.Sub(t) > time.Minute })
 	j.measure(g, shard, float64(len(s.moves)))
 }
 
-func (j *judge) countTrials(p *process) {
-	if j.w.failsAfter(p.host, None) == 0 || !j.of(p).knows {
+func (j *invariantChecker) countTrials(p *process) {
+	if j.w.failsAfter(p.host, None) == 0 || !j.recordFor(p).knowsHostFails {
 		return // only single shards fail there, or the fault is new
 	}
 	trials := 0
@@ -349,69 +353,69 @@ func (j *judge) countTrials(p *process) {
 	j.measure(trialShards, None, float64(trials))
 }
 
-func (j *judge) anyFailed() bool {
-	return slices.ContainsFunc(j.w.all, func(h *host) bool { return h.process != nil && len(j.of(h.process).failed) > 0 })
+func (j *invariantChecker) anyFailed() bool {
+	return slices.ContainsFunc(j.w.allHosts, func(h *host) bool { return h.process != nil && len(j.recordFor(h.process).failed) > 0 })
 }
 
-func (j *judge) stopped(k *worker, reason string) {
-	c := j.of(k.process)
+func (j *invariantChecker) onWorkerStopped(k *worker, reason string) {
+	c := j.recordFor(k.process)
 	if reason == "" || !c.givesUp[k.shard] {
 		j.measure(silentStops, k.shard, 1)
 	}
 	delete(c.givesUp, k.shard)
 	j.shards[k.shard].yielded = !k.failed
-	if !k.sick && j.steady() {
+	if !k.unhealthy && j.steady() {
 		j.shards[k.shard].takenFrom = k
-		j.shards[k.shard].forTrial = slices.ContainsFunc(j.w.all, func(h *host) bool {
+		j.shards[k.shard].forTrial = slices.ContainsFunc(j.w.allHosts, func(h *host) bool {
 			p := h.process
-			return p != nil && len(j.of(p).failed) > 0 && p.decision.State.Trial != nil && *p.decision.State.Trial == k.shard
+			return p != nil && len(j.recordFor(p).failed) > 0 && p.decision.State.Trial != nil && *p.decision.State.Trial == k.shard
 		})
 	}
 }
 
-func (j *judge) failed(k *worker) {
+func (j *invariantChecker) onWorkerFailed(k *worker) {
 	j.shards[k.shard].failures[k.process.host]++
-	j.of(k.process).failed[k.shard] = true
+	j.recordFor(k.process).failed[k.shard] = true
 	j.shards[k.shard].failedAt = j.w.now
 	works := func(other *worker) bool { return other != nil && other != k && !other.stopping }
 	certain := k.process.host.hangs || j.shards[k.shard].failures[k.process.host] >= failureThreshold
 	if certain && !slices.ContainsFunc(k.process.workers, works) {
-		j.of(k.process).knows = true
+		j.recordFor(k.process).knowsHostFails = true
 	}
 	k.failed = true
 	j.longestLife = max(j.longestLife, j.w.now.Sub(k.started))
 }
 
-func (j *judge) ended(k *worker) {
+func (j *invariantChecker) onWorkerEnded(k *worker) {
 	j.shards[k.shard].worker = nil
 	j.observe(k.shard)
 }
 
-func (j *judge) refused(p *process, err error) {
+func (j *invariantChecker) onCountError(p *process, err error) {
 	j.w.log(p.host.name, None, "%q", err)
 	if len(p.decision.Claims) > 0 {
 		j.measure(groupEnded, None, 1)
 	}
 }
 
-// told demands that a message comes once, unless it is about a worker that has failed again.
-func (j *judge) told(p *process, a Action) {
-	c := j.of(p)
+// onMessage demands that a message comes once, unless it is about a worker that has failed again.
+func (j *invariantChecker) onMessage(p *process, a Action) {
+	c := j.recordFor(p)
 	if a.GivesUp {
 		c.givesUp[a.Shard] = true
 	}
-	hasNews := !j.recovered && (j.anyFailed() || j.blind())
+	hasNews := !j.recovered && (j.anyFailed() || j.lacksStandings())
 	if !j.steady() || hasNews {
 		return
 	}
-	if c.told[a] || j.recovered {
-		j.measure(repeatedTells, a.Shard, 1)
+	if c.seenMessages[a] || j.recovered {
+		j.measure(repeatedMessages, a.Shard, 1)
 	}
-	c.told[a] = true
+	c.seenMessages[a] = true
 }
 
-func (j *judge) stepped(p *process) {
-	c := j.of(p)
+func (j *invariantChecker) onStep(p *process) {
+	c := j.recordFor(p)
 	failing := p.decision.State.Ineligible == api.IneligibleFailing
 	if c.failing && !failing && c.repaired && !j.recovered && j.w.failsAfter(p.host, None) == 0 {
 		j.disturb() // a repaired host is back, which changes all shares
@@ -428,11 +432,11 @@ func (j *judge) stepped(p *process) {
 }
 
 // settled reports whether all candidates are eligible, and all shards where they belong.
-func (j *judge) settled() bool {
+func (j *invariantChecker) settled() bool {
 	var counts []int
 	total := 0
 	highest := slices.Max(append([]int{0}, j.w.priorities...))
-	for _, h := range j.w.all {
+	for _, h := range j.w.allHosts {
 		if h.process == nil {
 			return false
 		}
@@ -448,11 +452,11 @@ func (j *judge) settled() bool {
 }
 
 // awaitRecovery demands that all is well again after the last repair, and then stays as it is.
-func (j *judge) awaitRecovery() {
+func (j *invariantChecker) awaitRecovery() {
 	repaired := j.w.now
 	j.w.run(settleTime)
 	proofs := min(2*j.longestLife, maxProofTime)
-	for stable := 0; stable < 3 && j.missed == nil; {
+	for stable := 0; stable < 3 && j.violation == nil; {
 		stable++
 		if !j.settled() {
 			stable = 0
@@ -464,6 +468,6 @@ func (j *judge) awaitRecovery() {
 	j.w.run(2 * time.Minute)
 }
 
-func (m *miss) String() string {
+func (m *violation) String() string {
 	return fmt.Sprintf("%s: %.4g%s at %.3f, want at most %g%s", m.goal.name, m.value, m.goal.unit, m.at.Seconds(), m.goal.limit, m.goal.unit)
 }

@@ -8,31 +8,31 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// A record is what an agent gossips.
-type record struct {
+// A gossipRecord is what an agent gossips.
+type gossipRecord struct {
 	version   int
 	drained   bool
 	candidate *api.Candidate // nil without one
 }
 
-type agent struct {
+type fakeAgent struct {
 	old      bool // of v0.3.0: it neither passes on nor shows a state
 	up       bool
 	stopping bool
 	version  int
-	known    map[*host]record
+	known    map[*host]gossipRecord
 }
 
-func gossips(a, b *host) bool { return a.agent.up && b.agent.up && a.side == b.side }
+func canGossip(a, b *host) bool { return a.agent.up && b.agent.up && a.partition == b.partition }
 
 func (w *world) startAgent(h *host) {
 	h.agent.up = true
 	h.agent.stopping = false
-	h.agent.known = map[*host]record{}
+	h.agent.known = map[*host]gossipRecord{}
 	w.publish(h)
-	w.regroup(h)
+	w.updateConnections(h)
 	if p := h.process; p != nil && w.announced {
-		p.after(w.between(100*ms, time.Second), p.attach)
+		p.after(w.randomDuration(100*ms, time.Second), p.attach)
 	}
 }
 
@@ -50,8 +50,8 @@ func (w *world) leaveAgent(h *host) {
 
 // stopAgent ends an agent in order. The others drop it at once, and its candidate sees no drain.
 func (w *world) stopAgent(h *host) {
-	for _, other := range w.all {
-		if other != h && gossips(h, other) {
+	for _, other := range w.allHosts {
+		if other != h && canGossip(h, other) {
 			w.forget(other, h)
 		}
 	}
@@ -61,28 +61,28 @@ func (w *world) stopAgent(h *host) {
 func (w *world) killAgent(h *host) {
 	h.agent.up = false
 	h.agent.stopping = false
-	w.regroup(h)
+	w.updateConnections(h)
 	if p := h.process; p != nil && p.attached {
 		p.attached = false
 		p.after(ms, func() { p.machine.AgentLost(w.now, "connection refused", true) })
 	}
 }
 
-// regroup has the others find or drop a host whose connections have changed, and it them.
-func (w *world) regroup(h *host) {
-	for _, other := range w.all {
+// updateConnections has the others find or drop a host whose connections have changed, and it them.
+func (w *world) updateConnections(h *host) {
+	for _, other := range w.allHosts {
 		if other == h {
 			continue
 		}
 		for _, pair := range [][2]*host{{h, other}, {other, h}} {
 			from := pair[0]
 			to := pair[1]
-			if gossips(from, to) {
-				w.after(w.between(50*ms, time.Second), func() { w.send(from, to, from.agent.known[from]) })
+			if canGossip(from, to) {
+				w.after(w.randomDuration(50*ms, time.Second), func() { w.send(from, to, from.agent.known[from]) })
 				continue
 			}
-			w.after(w.between(1500*ms, 2500*ms), func() {
-				if !gossips(from, to) {
+			w.after(w.randomDuration(1500*ms, 2500*ms), func() {
+				if !canGossip(from, to) {
 					w.forget(to, from)
 				}
 			})
@@ -93,7 +93,7 @@ func (w *world) regroup(h *host) {
 func (w *world) forget(at, gone *host) {
 	if _, known := at.agent.known[gone]; known {
 		delete(at.agent.known, gone)
-		w.showView(at)
+		w.scheduleViewRead(at)
 	}
 }
 
@@ -103,9 +103,9 @@ func (w *world) publish(h *host) {
 		return
 	}
 	h.agent.version++
-	r := record{version: h.agent.version, drained: h.drained || h.agent.stopping}
+	r := gossipRecord{version: h.agent.version, drained: h.drained || h.agent.stopping}
 	if p := h.process; p != nil && p.attached && !p.decision.Withdrawn {
-		c := api.Candidate{ID: p.id, Node: h.name, Shards: p.count, Owned: p.decision.Claims, Draining: r.drained, Drained: r.drained}
+		c := api.Candidate{ID: p.id, Node: h.name, Shards: p.shardCount, Owned: p.decision.Claims, Draining: r.drained, Drained: r.drained}
 		if !h.agent.old {
 			c.State = new(p.decision.State)
 			c.Draining = c.Drained || c.State.Ineligible != ""
@@ -113,23 +113,23 @@ func (w *world) publish(h *host) {
 		r.candidate = &c
 	}
 	h.agent.known[h] = r
-	w.showView(h)
-	for _, other := range w.all {
-		if other != h && gossips(h, other) {
-			w.after(w.between(2*ms, 150*ms), func() { w.send(h, other, r) })
+	w.scheduleViewRead(h)
+	for _, other := range w.allHosts {
+		if other != h && canGossip(h, other) {
+			w.after(w.randomDuration(2*ms, 150*ms), func() { w.send(h, other, r) })
 		}
 	}
 }
 
-func (w *world) send(from, to *host, r record) {
-	if gossips(from, to) && r.version > to.agent.known[from].version {
+func (w *world) send(from, to *host, r gossipRecord) {
+	if canGossip(from, to) && r.version > to.agent.known[from].version {
 		to.agent.known[from] = r
-		w.showView(to)
+		w.scheduleViewRead(to)
 	}
 }
 
-// showView lets the candidate of a host read the view of its agent.
-func (w *world) showView(h *host) {
+// scheduleViewRead lets the candidate of a host read the view of its agent.
+func (w *world) scheduleViewRead(h *host) {
 	if p := h.process; p != nil && p.attached && !p.viewIsDue {
 		p.viewIsDue = true
 		p.after(ms, p.readAgent)
@@ -140,7 +140,7 @@ func (w *world) showView(h *host) {
 func (w *world) view(h *host) api.Election {
 	view := api.Election{Node: h.name}
 	highest := make([]uint64, w.shards+2)
-	for _, member := range w.all {
+	for _, member := range w.allHosts {
 		r := h.agent.known[member]
 		if r.drained {
 			view.Draining = append(view.Draining, member.name)

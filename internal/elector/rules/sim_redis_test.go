@@ -25,7 +25,7 @@ type lock struct {
 	queue  []*lease
 }
 
-type redis struct {
+type fakeRedis struct {
 	*world
 	locks    map[lockID]*lock
 	roster   []*lease
@@ -34,14 +34,14 @@ type redis struct {
 }
 
 // nextFence returns the time in microseconds, as the real fences are.
-func (r *redis) nextFence() uint64 {
+func (r *fakeRedis) nextFence() uint64 {
 	r.fence = max(r.fence+1, uint64(r.now.UnixMicro()))
 	return r.fence
 }
 
-func (r *redis) lockOf(p *process, shard int) *lock {
+func (r *fakeRedis) lockOf(p *process, shard int) *lock {
 	id := lockID(shard)
-	if p.count == 0 {
+	if p.shardCount == 0 {
 		id = None
 	}
 	if r.locks[id] == nil {
@@ -50,14 +50,14 @@ func (r *redis) lockOf(p *process, shard int) *lock {
 	return r.locks[id]
 }
 
-func (r *redis) enqueue(l *lease) {
+func (r *fakeRedis) enqueue(l *lease) {
 	k := r.lockOf(l.process, l.shard)
 	k.queue = append(k.queue, l)
 	r.grant(k)
 }
 
 // grant gives a free lock to the first waiter. One that is gone blocks the queue until it expires.
-func (r *redis) grant(k *lock) {
+func (r *fakeRedis) grant(k *lock) {
 	if k.holder != nil || len(k.queue) == 0 {
 		return
 	}
@@ -72,7 +72,7 @@ func (r *redis) grant(k *lock) {
 }
 
 // remove releases a lease, or lets it expire.
-func (r *redis) remove(l *lease) {
+func (r *fakeRedis) remove(l *lease) {
 	is := func(other *lease) bool { return other == l }
 	if l.text != "" {
 		r.roster = slices.DeleteFunc(r.roster, is)
@@ -87,8 +87,8 @@ func (r *redis) remove(l *lease) {
 	r.grant(k)
 }
 
-// giveBack removes a lease if its process reaches Redis. Otherwise the lease expires.
-func (r *redis) giveBack(l *lease) {
+// release removes a lease if its process reaches Redis. Otherwise the lease expires.
+func (r *fakeRedis) release(l *lease) {
 	if l == nil {
 		return
 	}
@@ -100,11 +100,11 @@ func (r *redis) giveBack(l *lease) {
 
 // stopRenewing lets the leases of a process expire, unless it reaches Redis again in time. Each was
 // last renewed up to a third of its ttl ago.
-func (r *redis) stopRenewing(p *process) {
+func (r *fakeRedis) stopRenewing(p *process) {
 	p.outages++
 	outage := p.outages
 	for _, l := range p.leases() {
-		left := r.between(l.ttl*2/3, l.ttl)
+		left := r.randomDuration(l.ttl*2/3, l.ttl)
 		r.after(left-lossMargin, func() {
 			if !l.lost && p.outages == outage && !p.reachesRedis() {
 				l.lost = true
@@ -123,16 +123,16 @@ func (r *redis) stopRenewing(p *process) {
 const lossMargin = time.Second
 
 // rosterConflict returns a candidate on the roster that has another count than p, or nil.
-func (r *redis) rosterConflict(count int) *process {
+func (r *fakeRedis) rosterConflict(count int) *process {
 	for _, l := range r.roster {
-		if l.process.count != count {
+		if l.process.shardCount != count {
 			return l.process
 		}
 	}
 	return nil
 }
 
-func (r *redis) inspect(k *lock) api.Lock {
+func (r *fakeRedis) inspect(k *lock) api.Lock {
 	var info api.Lock
 	if k.holder != nil {
 		info = inspectPosts([]*lease{k.holder})

@@ -8,7 +8,7 @@ package rules
 //	sim_driver_test.go   what package elector does, and the workers
 //	sim_faults_test.go   the faults, and the course of a run
 //	sim_goals_test.go    what is measured and asserted
-//	sim_verdict_test.go  whether the agents report work that stands still
+//	sim_stall_test.go    whether the agents report work that stands still
 
 import (
 	"container/heap"
@@ -26,7 +26,7 @@ const (
 
 // A scenario is what stays the same during a run.
 type scenario struct {
-	hosts      int
+	hostCount  int
 	shards     int // 0: a leader
 	announced  bool
 	service    bool
@@ -46,24 +46,24 @@ type world struct {
 	events eventQueue
 	serial int // orders the events of one instant, and numbers the processes
 
-	all    []*host
-	redis  redis
-	poison map[int]time.Duration // shards that fail on every host, and after how long
-	judge  *judge
-	trace  []traceLine
+	allHosts []*host
+	redis    fakeRedis
+	poison   map[int]time.Duration // shards that fail on every host, and after how long
+	checker  *invariantChecker
+	trace    []traceLine
 }
 
 // A host has an agent, and a supervisor that keeps one candidate running.
 type host struct {
 	name     string
 	priority int
-	agent    agent
+	agent    fakeAgent
 	process  *process // nil while none runs
 
 	// Its faults.
 	off        bool
 	noRedis    bool
-	side       int // of a partition of gossip; 0 without one
+	partition  int // of a partition of gossip; 0 without one
 	drained    bool
 	otherCount bool
 	hangs      bool
@@ -76,24 +76,24 @@ var simEpoch = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 // newWorld starts the hosts of a scenario within a second.
 func newWorld(s scenario, rng *rand.Rand, disabled rule) *world {
 	w := &world{scenario: s, rng: rng, disabled: disabled, now: simEpoch, poison: map[int]time.Duration{}}
-	w.redis = redis{world: w, locks: map[lockID]*lock{}}
-	w.judge = newJudge(w)
-	for i := range s.hosts {
+	w.redis = fakeRedis{world: w, locks: map[lockID]*lock{}}
+	w.checker = newInvariantChecker(w)
+	for i := range s.hostCount {
 		h := &host{name: string(rune('a' + i)), poison: map[int]time.Duration{}}
 		h.agent.old = i < s.oldAgents
 		if s.priorities != nil {
 			h.priority = s.priorities[i]
 		}
-		w.all = append(w.all, h)
+		w.allHosts = append(w.allHosts, h)
 	}
-	for _, h := range w.all {
+	for _, h := range w.allHosts {
 		w.startAgent(h)
-		w.supervise(h, w.between(0, time.Second))
+		w.supervise(h, w.randomDuration(0, time.Second))
 	}
 	return w
 }
 
-func (w *world) between(least, most time.Duration) time.Duration {
+func (w *world) randomDuration(least, most time.Duration) time.Duration {
 	return least + time.Duration(w.rng.Int64N(int64(most-least)+1))
 }
 
@@ -107,7 +107,7 @@ func (w *world) after(d time.Duration, do func()) {
 // run lets d pass, or less if a goal is missed.
 func (w *world) run(d time.Duration) {
 	end := w.now.Add(d)
-	for len(w.events) > 0 && w.events[0].at <= end.Sub(simEpoch) && w.judge.missed == nil {
+	for len(w.events) > 0 && w.events[0].at <= end.Sub(simEpoch) && w.checker.violation == nil {
 		e := heap.Pop(&w.events).(event)
 		w.now = simEpoch.Add(e.at)
 		e.do()
@@ -141,25 +141,25 @@ func (q *eventQueue) Pop() any {
 }
 
 type traceLine struct {
-	at     time.Duration
-	who    string
-	shard  int
-	format string
-	args   []any
+	at       time.Duration
+	hostName string
+	shard    int
+	format   string
+	args     []any
 }
 
 // faultLine is the shard of a line about a fault.
 const faultLine = -2
 
 func (w *world) log(who string, shard int, format string, args ...any) {
-	if w.judge.missed == nil {
+	if w.checker.violation == nil {
 		w.trace = append(w.trace, traceLine{w.now.Sub(simEpoch), who, shard, format, args})
 	}
 }
 
-// story returns all faults, and the last lines about a shard and the candidates. With None it has
+// formatTrace returns all faults, and the last lines about a shard and the candidates. With None it has
 // the lines about all shards.
-func (w *world) story(shard, lines int) string {
+func (w *world) formatTrace(shard, lines int) string {
 	var story []string
 	for i := range w.trace {
 		l := w.trace[len(w.trace)-1-i]
@@ -167,9 +167,9 @@ func (w *world) story(shard, lines int) string {
 		if l.shard != faultLine && (!relevant || len(story) >= lines) {
 			continue
 		}
-		subject := l.who
+		subject := l.hostName
 		if l.shard >= 0 {
-			subject = fmt.Sprintf("%s/%d", l.who, l.shard)
+			subject = fmt.Sprintf("%s/%d", l.hostName, l.shard)
 		}
 		story = append([]string{fmt.Sprintf("%9.3f %-5s %s", l.at.Seconds(), subject, fmt.Sprintf(l.format, l.args...))}, story...)
 	}

@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-// writes records each call of Write.
-type writes struct {
+// writeRecorder records each call of Write.
+type writeRecorder struct {
 	calls   []string
 	blocked chan struct{} // if set, Write waits until it is closed
 }
 
-func (w *writes) Write(b []byte) (int, error) {
+func (w *writeRecorder) Write(b []byte) (int, error) {
 	if w.blocked != nil {
 		<-w.blocked
 	}
@@ -38,7 +38,7 @@ func TestCopyLines(t *testing.T) {
 		"a longer line":    {full + full + "y\n", []string{full, full, "y"}},
 		"a wide character": {full[1:] + "€\n", []string{full[1:], "€"}},
 	} {
-		var got writes
+		var got writeRecorder
 		copyLines(&got, "n/1: ", iotest.HalfReader(strings.NewReader(c.text)))
 		for i, line := range c.want {
 			c.want[i] = "n/1: " + line + "\n"
@@ -52,8 +52,8 @@ func TestCopyLines(t *testing.T) {
 // The output is blocked for longer than strayWait, and a stray process keeps the pipe open.
 func TestPrefixedOutputEndsAndLosesNothing(t *testing.T) {
 	t.Parallel()
-	got := &writes{blocked: make(chan struct{})}
-	out := (&prefixer{stdout: got, stderr: &writes{}}).output("n")
+	got := &writeRecorder{blocked: make(chan struct{})}
+	out := (&prefixer{stdout: got, stderr: &writeRecorder{}}).output("n")
 	stdout, _, err := out.open()
 	if err != nil {
 		t.Fatal(err)

@@ -8,9 +8,9 @@ import (
 )
 
 var (
-	unreported = &goal{"a shard stands still, and an agent's verdict is ok", 30, "s"}
-	falseAlarm = &goal{"a shard runs, and an agent's verdict calls it stalled", (stall.Proof + stall.SuspectProof).Seconds(), "s"}
-	needless   = &goal{"the same, if no worker has failed", 3, "s"}
+	unreportedStall          = &goal{"a shard stands still, and an agent's verdict is ok", 30, "s"}
+	falseAlarm               = &goal{"a shard runs, and an agent's verdict calls it stalled", (stall.Proof + stall.SuspectProof).Seconds(), "s"}
+	falseAlarmWithoutFailure = &goal{"the same, if no worker has failed", 3, "s"}
 )
 
 // A verdictRecord is what the agent of one host makes of the election.
@@ -21,9 +21,9 @@ type verdictRecord struct {
 }
 
 // observeVerdicts compares the verdict of each agent with what the workers do.
-func (j *judge) observeVerdicts() {
+func (j *invariantChecker) observeVerdicts() {
 	w := j.w
-	for _, h := range w.all {
+	for _, h := range w.allHosts {
 		// An agent without a candidate in its view knows of no election.
 		if w.announced && (!h.agent.up || len(w.view(h).Candidates) == 0) {
 			delete(j.verdicts, h)
@@ -35,13 +35,13 @@ func (j *judge) observeVerdicts() {
 		v := j.verdicts[h]
 		stalled := j.stalledAt(h, v)
 		for shard := range max(w.shards, 1) {
-			still := since(v.still, shard, w.now, j.standsStill(shard))
-			running := since(v.running, shard, w.now, j.runsInView(h, shard) && slices.Contains(stalled, shard))
+			still := conditionDuration(v.still, shard, w.now, j.isStalled(shard))
+			running := conditionDuration(v.running, shard, w.now, j.runsInView(h, shard) && slices.Contains(stalled, shard))
 			switch {
 			case !slices.Contains(stalled, shard):
-				j.measure(unreported, shard, still.Seconds())
+				j.measure(unreportedStall, shard, still.Seconds())
 			case j.longestLife == 0:
-				j.measure(needless, shard, running.Seconds())
+				j.measure(falseAlarmWithoutFailure, shard, running.Seconds())
 			default:
 				j.measure(falseAlarm, shard, running.Seconds())
 			}
@@ -49,7 +49,7 @@ func (j *judge) observeVerdicts() {
 	}
 }
 
-func (j *judge) stalledAt(h *host, v *verdictRecord) []int {
+func (j *invariantChecker) stalledAt(h *host, v *verdictRecord) []int {
 	w := j.w
 	if w.announced {
 		return v.watch.Observe(w.now, w.shards, w.view(h).Candidates, nil).Shards
@@ -61,8 +61,8 @@ func (j *judge) stalledAt(h *host, v *verdictRecord) []int {
 	return []int{0}
 }
 
-// since returns for how long a condition has been true of a shard.
-func since(times map[int]time.Time, shard int, now time.Time, condition bool) time.Duration {
+// conditionDuration returns for how long a condition has been true of a shard.
+func conditionDuration(times map[int]time.Time, shard int, now time.Time, condition bool) time.Duration {
 	if !condition {
 		delete(times, shard)
 		return 0
@@ -73,16 +73,16 @@ func since(times map[int]time.Time, shard int, now time.Time, condition bool) ti
 	return now.Sub(times[shard])
 }
 
-// standsStill reports whether a shard has no worker, or one in a quick crash loop or a hang that
+// isStalled reports whether a shard has no worker, or one in a quick crash loop or a hang that
 // its host knows of.
-func (j *judge) standsStill(shard int) bool {
+func (j *invariantChecker) isStalled(shard int) bool {
 	w := j.w
 	s := &j.shards[shard]
 	k := s.worker
 	if k != nil && !k.stopping {
 		h := k.process.host
-		futile := k.sick && (h.hangs || w.failsAfter(h, shard) < stableAfter/2)
-		if !futile || s.failures[h] < failureThreshold || j.blind() {
+		futile := k.unhealthy && (h.hangs || w.failsAfter(h, shard) < stableAfter/2)
+		if !futile || s.failures[h] < failureThreshold || j.lacksStandings() {
 			return false
 		}
 	}
@@ -91,10 +91,10 @@ func (j *judge) standsStill(shard int) bool {
 }
 
 // runsInView reports whether a healthy worker runs a shard, on a host that the agent of h can see.
-func (j *judge) runsInView(h *host, shard int) bool {
+func (j *invariantChecker) runsInView(h *host, shard int) bool {
 	k := j.shards[shard].worker
-	if k == nil || k.sick || k.stopping || k.process.count != j.w.shards {
+	if k == nil || k.unhealthy || k.stopping || k.process.shardCount != j.w.shards {
 		return false
 	}
-	return !j.w.announced || (k.process.attached && gossips(h, k.process.host))
+	return !j.w.announced || (k.process.attached && canGossip(h, k.process.host))
 }

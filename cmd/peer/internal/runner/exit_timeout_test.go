@@ -15,35 +15,35 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// silentLocker is a Locker whose Redis does not answer until the channel is closed.
-type silentLocker struct {
+// unresponsiveLocker is a Locker whose Redis does not answer until the channel is closed.
+type unresponsiveLocker struct {
 	Locker
 	answer <-chan struct{}
 }
 
-func (silentLocker) history() *recorder { return nil }
+func (unresponsiveLocker) history() *recorder { return nil }
 
-func (l silentLocker) acquire(context.Context, *Job) (Hold, error) {
+func (l unresponsiveLocker) acquire(context.Context, *Job) (Hold, error) {
 	<-l.answer
 	return nil, context.Canceled
 }
 
-// silentHold is a Hold whose Redis does not answer until the channel is closed.
-type silentHold struct {
+// unresponsiveHold is a Hold whose Redis does not answer until the channel is closed.
+type unresponsiveHold struct {
 	Hold
 	expires time.Time
 	answer  <-chan struct{}
 }
 
-func (silentHold) Name() string { return "demo" }
+func (unresponsiveHold) Name() string { return "demo" }
 
-func (silentHold) Err() error { return nil }
+func (unresponsiveHold) Err() error { return nil }
 
-func (h silentHold) Deadlines(time.Duration) lockclient.Deadlines {
+func (h unresponsiveHold) Deadlines(time.Duration) lockclient.Deadlines {
 	return lockclient.Deadlines{Hold: h.expires}
 }
 
-func (h silentHold) Release(context.Context) error {
+func (h unresponsiveHold) Release(context.Context) error {
 	<-h.answer
 	return nil
 }
@@ -56,7 +56,7 @@ func TestExitWithSilentRedis(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
-			err := new(Job).release(silentHold{expires: began.Add(lease), answer: t.Context().Done()})
+			err := new(Job).release(unresponsiveHold{expires: began.Add(lease), answer: t.Context().Done()})
 			if err == nil || !strings.Contains(err.Error(), "no answer") {
 				t.Errorf("lease %v: got %v, want no answer", lease, err)
 			}
@@ -74,7 +74,7 @@ func TestSignalWithSilentRedis(t *testing.T) {
 		sigs := make(chan os.Signal, 1)
 		sigs <- syscall.SIGTERM
 		began := time.Now()
-		_, err := new(Job).Acquire(t.Context(), silentLocker{answer: t.Context().Done()}, sigs)
+		_, err := new(Job).Acquire(t.Context(), unresponsiveLocker{answer: t.Context().Done()}, sigs)
 		code, _ := exit.CodeOf(err)
 		if took := time.Since(began); code != 143 || took != 500*time.Millisecond {
 			t.Errorf("got code %d after %v, want 143 after 500ms", code, took)

@@ -11,13 +11,13 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// leaderScene returns hosts a, b and c, of which a leads and b is next in the queue. c is off.
-func leaderScene(priorities ...int) *world {
-	w := newWorld(scenario{hosts: 3, announced: true, priorities: priorities}, rand.New(rand.NewPCG(1, 0)), 0)
-	w.all[1].off = true
-	w.all[2].off = true
+// newLeaderWorld returns hosts a, b and c, of which a leads and b is next in the queue. c is off.
+func newLeaderWorld(priorities ...int) *world {
+	w := newWorld(scenario{hostCount: 3, announced: true, priorities: priorities}, rand.New(rand.NewPCG(1, 0)), 0)
+	w.allHosts[1].off = true
+	w.allHosts[2].off = true
 	w.run(2 * time.Second)
-	w.join(w.all[1])
+	w.join(w.allHosts[1])
 	w.run(2 * time.Second)
 	return w
 }
@@ -29,15 +29,15 @@ func (w *world) join(h *host) {
 
 func wantLeader(t *testing.T, w *world, want string) {
 	t.Helper()
-	if k := w.judge.shards[0].worker; k == nil || k.process.host.name != want || w.judge.missed != nil {
-		t.Fatalf("%s does not lead, or a goal is missed (%v):\n%s", want, w.judge.missed, w.story(None, 40))
+	if k := w.checker.shards[0].worker; k == nil || k.process.host.name != want || w.checker.violation != nil {
+		t.Fatalf("%s does not lead, or a goal is missed (%v):\n%s", want, w.checker.violation, w.formatTrace(None, 40))
 	}
 }
 
 func TestPriority(t *testing.T) {
 	for priority, want := range map[int]string{1: "a", 2: "a", 3: "c"} {
-		w := leaderScene(2, 0, priority)
-		w.join(w.all[2])
+		w := newLeaderWorld(2, 0, priority)
+		w.join(w.allHosts[2])
 		w.run(PriorityAfter - 100*ms)
 		wantLeader(t, w, "a")
 		w.run(2 * time.Second)
@@ -53,9 +53,9 @@ func TestHandover(t *testing.T) {
 		drained bool // c
 		want    string
 	}{{"", false, "b"}, {"c", false, "c"}, {"c", true, "a"}, {"nobody", false, "a"}} {
-		w := leaderScene()
-		w.join(w.all[2])
-		w.setDrained(w.all[2], tt.drained)
+		w := newLeaderWorld()
+		w.join(w.allHosts[2])
+		w.setDrained(w.allHosts[2], tt.drained)
 		w.run(2 * time.Second)
 		w.handOver(tt.to)
 		w.run(10 * time.Second)
@@ -67,38 +67,38 @@ func TestHandover(t *testing.T) {
 func TestAgentRestartMovesNothing(t *testing.T) {
 	workers := func(w *world) []*worker {
 		var all []*worker
-		for _, s := range w.judge.shards[:max(w.shards, 1)] {
+		for _, s := range w.checker.shards[:max(w.shards, 1)] {
 			all = append(all, s.worker)
 		}
 		return all
 	}
 	for seed := range uint64(60) {
 		rng := rand.New(rand.NewPCG(seed, 0))
-		s := scenario{hosts: pick(rng, 2, 3, 5), shards: pick(rng, 0, 2, 12, 13), announced: true, service: true}
+		s := scenario{hostCount: pick(rng, 2, 3, 5), shards: pick(rng, 0, 2, 12, 13), announced: true, service: true}
 		w := newWorld(s, rng, 0)
 		w.run(settleTime)
 		before := workers(w)
 		end := pick(rng, w.stopAgent, w.killAgent)
-		for group := range slices.Chunk(w.all, 1+rng.IntN(s.hosts)) {
+		for group := range slices.Chunk(w.allHosts, 1+rng.IntN(s.hostCount)) {
 			for _, h := range group {
 				w.change(h, "agent ends", true, func() { end(h) })
 			}
-			w.run(w.between(10*ms, AgentRestart-2*time.Second)) // a candidate attaches within a second
+			w.run(w.randomDuration(10*ms, AgentRestart-2*time.Second)) // a candidate attaches within a second
 			for _, h := range group {
 				w.change(h, "agent starts", true, func() { w.startAgent(h) })
 			}
 			w.run(5 * time.Second)
 		}
 		w.run(time.Minute)
-		if slices.Contains(before, nil) || !slices.Equal(workers(w), before) || w.judge.missed != nil {
-			t.Fatalf("seed %d, %+v: a worker has moved, or a goal is missed (%v):\n%s", seed, s, w.judge.missed, w.story(None, 40))
+		if slices.Contains(before, nil) || !slices.Equal(workers(w), before) || w.checker.violation != nil {
+			t.Fatalf("seed %d, %+v: a worker has moved, or a goal is missed (%v):\n%s", seed, s, w.checker.violation, w.formatTrace(None, 40))
 		}
 	}
 }
 
 func TestAgentThatStaysAwayCountsAsDrain(t *testing.T) {
-	w := leaderScene()
-	w.change(w.all[0], "agent stops", true, func() { w.stopAgent(w.all[0]) })
+	w := newLeaderWorld()
+	w.change(w.allHosts[0], "agent stops", true, func() { w.stopAgent(w.allHosts[0]) })
 	w.run(AgentRestart - 100*ms)
 	wantLeader(t, w, "a")
 	w.run(2 * time.Second)
