@@ -1,7 +1,6 @@
-// Package peer_test keeps the arrows between the packages of this module: what
-// the compiler would allow and the design does not. Each arrow says why it is
-// there; whoever wants to change one changes it here, in the open. CONTRIBUTING.md
-// draws them.
+// Package peer_test enforces the import rules between the packages of this module: imports that the
+// compiler would allow but the design forbids. Each rule states its reason, and a change of the
+// design must change the rule here. CONTRIBUTING.md describes the layers.
 package peer_test
 
 import (
@@ -21,36 +20,36 @@ import (
 
 const module = "github.com/peerhq/peer"
 
-// importEdge is one import: in the Go file at path file, slashes and relative to the
-// top, of the package pkg.
+// importEdge is one import: the Go file at the path file imports the package pkg. file has forward
+// slashes, and is relative to the module's root.
 type importEdge struct{ file, pkg string }
 
-// inDir says whether e is in one of the directories, or below it.
+// inDir reports whether the importing file is in one of the directories, or below it.
 func (e importEdge) inDir(dirs ...string) bool {
 	return slices.ContainsFunc(dirs, func(r string) bool { return strings.HasPrefix(e.file, r+"/") })
 }
 
-// imports says whether e imports one of the packages, or one below it.
+// imports reports whether e imports one of the packages, or a package below it.
 func (e importEdge) imports(pkgs ...string) bool {
 	return slices.ContainsFunc(pkgs, func(p string) bool { return e.pkg == p || strings.HasPrefix(e.pkg, p+"/") })
 }
 
-// importsOwn says whether e imports a package of this module in one of the directories, or
-// below it.
+// importsOwn reports whether e imports a package of this module in one of the directories, or below
+// it.
 func (e importEdge) importsOwn(dirs ...string) bool {
 	return slices.ContainsFunc(dirs, func(r string) bool { return e.imports(module + "/" + r) })
 }
 
 func (e importEdge) inTestFile() bool { return strings.HasSuffix(e.file, "_test.go") }
 
-// importsStdlib says whether e imports the standard library: its paths have no dot
-// before the first slash.
+// importsStdlib reports whether e imports the standard library, whose paths have no dot before the
+// first slash.
 func (e importEdge) importsStdlib() bool {
 	first, _, _ := strings.Cut(e.pkg, "/")
 	return !strings.Contains(first, ".")
 }
 
-// importRules are what must not be imported, and why.
+// importRules lists the forbidden imports, each with its reason.
 var importRules = []struct {
 	name   string
 	why    string
@@ -58,7 +57,7 @@ var importRules = []struct {
 }{
 	{
 		"core packages apart",
-		"cluster, selector and lockclient never import one another, nor the agent that joins them: who is alive, whose turn and who may go in are three answers, each to be understood, tested and used without the others",
+		"cluster, selector and lockclient never import one another, nor the agent that joins them: membership, load balancing and locking are three concerns, each to be understood, tested and used without the others",
 		func(e importEdge) bool {
 			for _, dir := range []string{"cluster", "selector", "lockclient"} {
 				if e.inDir(dir) {
@@ -156,7 +155,7 @@ var importRules = []struct {
 	},
 	{
 		"memberlist in two packages",
-		"only cluster and the port under it know memberlist: it hides states and races, and cluster's own table is what everybody else may trust; a test may play a stranger with it",
+		"only cluster and the port under it know memberlist: it hides states and races, and cluster's own table is what everybody else may trust; a test may use it as an unauthenticated sender",
 		func(e importEdge) bool {
 			return e.imports("github.com/hashicorp/memberlist") && path.Dir(e.file) != "cluster" && !e.inDir("cluster/internal/port") && !e.inTestFile()
 		},
@@ -173,7 +172,7 @@ var importRules = []struct {
 	},
 	{
 		"embedded Redis for dev and tests",
-		"miniredis belongs to peer dev and to tests: no agent may stand on a Redis that dies with it",
+		"miniredis belongs to peer dev and to tests: no agent may depend on a Redis that dies with it",
 		func(e importEdge) bool {
 			return e.imports("github.com/alicebob/miniredis") && !e.inDir("cmd/peer/internal/devcluster", "testcluster") && !e.inTestFile()
 		},
@@ -237,7 +236,7 @@ var pureImports = []string{
 	"bytes", "cmp", "encoding/binary", "errors", "fmt", "maps", "math", "math/bits", "net/netip", "slices", "strings", "time",
 }
 
-// vagueDirNames are names of directories that do not say what a package provides.
+// vagueDirNames are directory names that do not describe a package's purpose.
 var vagueDirNames = []string{"util", "utils", "pkg", "common", "helper", "helpers", "misc", "shared"}
 
 func TestArrows(t *testing.T) {
@@ -277,12 +276,13 @@ func TestPackagesAreListed(t *testing.T) {
 	}
 	slices.Sort(got)
 	slices.Sort(listed)
-	if got = slices.Compact(got); !slices.Equal(got, listed) {
+	got = slices.Compact(got)
+	if !slices.Equal(got, listed) {
 		t.Errorf("CONTRIBUTING.md lists\n%s\nwant\n%s", strings.Join(listed, " "), strings.Join(got, " "))
 	}
 }
 
-// The arrows bite: each of these imports breaks the arrow named, or none.
+// The import rules detect violations: each of these imports breaks exactly the named rules.
 func TestArrowsBite(t *testing.T) {
 	for _, c := range []struct{ file, pkg, want string }{
 		{"cluster/table.go", module + "/selector", "core packages apart"},
@@ -355,12 +355,12 @@ func TestArrowsBite(t *testing.T) {
 	}
 }
 
-// timeValues are what cluster/internal/core may use of package time: no clock and
-// no timer.
+// timeValues are the names of package time that cluster/internal/core may use. They include no
+// clock and no timer.
 var timeValues = []string{"Duration", "Nanosecond", "Microsecond", "Millisecond", "Second", "Minute", "Hour"}
 
-// The core starts no goroutine, shares nothing by channels and reads no clock:
-// its owner tells it what happened, and when.
+// The core starts no goroutine, uses no channel and reads no clock: its caller passes in the events
+// and their times.
 func TestCoreIsPure(t *testing.T) {
 	files, err := filepath.Glob("cluster/internal/core/*.go")
 	if err != nil || len(files) < 5 {
@@ -392,13 +392,14 @@ func TestImpureBites(t *testing.T) {
 		{`func f() { select {} }`, "select statement"},
 	} {
 		got := strings.Join(findImpurities(t, "x.go", "package core\nimport \"time\"\n"+c.body), ", ")
-		if c.want == "" && got != "" || !strings.Contains(got, c.want) {
+		unexpected := c.want == "" && got != ""
+		if unexpected || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", c.body, got, c.want)
 		}
 	}
 }
 
-// findImpurities lists what the source of a file does that a state machine must not.
+// findImpurities lists the constructs in a source file that a pure state machine must not use.
 func findImpurities(t *testing.T, name, src string) (found []string) {
 	t.Helper()
 	set := token.NewFileSet()
@@ -425,9 +426,8 @@ func findImpurities(t *testing.T, name, src string) (found []string) {
 	return found
 }
 
-// scanImports reads the imports of every Go file below root, whatever system it is
-// for, and lists the directories. Modules of their own within
-// are not ours to judge.
+// scanImports reads the imports of every Go file below root, regardless of build constraints, and
+// lists the directories. It skips nested modules.
 func scanImports(t *testing.T, root string) (edges []importEdge, dirs []string) {
 	t.Helper()
 	err := filepath.WalkDir(root, func(p string, d fs.DirEntry, err error) error {

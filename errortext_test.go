@@ -14,7 +14,7 @@ import (
 var searchesErrorText = regexp.MustCompile(`strings\.(Contains|Index|Has\w+|Cut\w*|Trim(Prefix|Suffix))\([^,]*(\.Error\b|LastError|OneLine)[^,]*, ([^"]|"[^\\])` +
 	`|\.Error\(\) [!=]= "|case \S+\.Error\(\)`)
 
-// errorTextExempt are the files that may, and why.
+// errorTextExempt lists the files that may match the text of an error, each with the reason.
 var errorTextExempt = map[string]string{
 	"agent/internal/httpapi/plain.go":   "encoding/json has no type for these errors",
 	"cmd/peer/internal/runner/retry.go": "it only avoids printing the name of the command twice",

@@ -13,13 +13,15 @@ import (
 // module, which are its examples.
 var publicPackages = []string{"agent", "agent/api", "agent/balance", "agent/balance/grpcresolver", "agent/shard", "cluster", "lockclient", "selector"}
 
-// interfaceMethods are methods that fmt, errors, encoding/json and net/http call.
+// interfaceMethods are the methods that fmt, errors, encoding/json and net/http call. They need no
+// example.
 var interfaceMethods = map[string]bool{
 	"Error": true, "Unwrap": true, "Timeout": true, "String": true, "MarshalJSON": true, "UnmarshalJSON": true, "RoundTrip": true,
 	"MarshalText": true, "UnmarshalText": true,
 }
 
-// exampleExempt are functions that only peer itself and tests need, and why they are exported.
+// exampleExempt lists the exported functions that need no example, because only peer itself and
+// tests use them. Each has the reason why it is exported.
 var exampleExempt = map[string]string{
 	"agent/api Client.Doctor":            "takes seconds; peer doctor shows it",
 	"agent/api Client.Events":            "is Follow without a retry",
@@ -42,8 +44,8 @@ var exampleExempt = map[string]string{
 	"agent/api WithSpareToken":           "is for the token that peer finds in the agent's settings",
 }
 
-// An example shows each exported function and method, so that a reader finds it in use. A
-// name that no example needs is perhaps one that nobody needs.
+// Each exported function and method appears in an example, so that a reader sees it in use. A
+// function that no example needs may be unnecessary.
 func TestExamplesShowEveryFunction(t *testing.T) {
 	for _, dir := range publicPackages {
 		files, err := filepath.Glob(filepath.Join(dir, "*.go"))
@@ -54,7 +56,8 @@ func TestExamplesShowEveryFunction(t *testing.T) {
 		funcs := map[string]string{}
 		for _, name := range files {
 			example := strings.HasSuffix(name, "example_test.go")
-			if !example && strings.HasSuffix(name, "_test.go") || filepath.Base(name) == "deprecated.go" {
+			otherTest := !example && strings.HasSuffix(name, "_test.go")
+			if otherTest || filepath.Base(name) == "deprecated.go" {
 				continue
 			}
 			f, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
@@ -78,13 +81,13 @@ func TestExamplesShowEveryFunction(t *testing.T) {
 			case !shown[name] && why == "":
 				t.Errorf("no example shows %s", full)
 			case shown[name] && why != "":
-				t.Errorf("an example shows %s: take it out of unseen", full)
+				t.Errorf("an example shows %s: take it out of exampleExempt", full)
 			}
 		}
 	}
 }
 
-// receiver returns the type that f is a method of, with a dot, or "" if f is none.
+// receiver returns the name of f's receiver type followed by a dot, or "" if f is not a method.
 func receiver(f *ast.FuncDecl) string {
 	if f.Recv == nil {
 		return ""

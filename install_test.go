@@ -12,11 +12,12 @@ import (
 	"testing"
 )
 
-// shell runs a line of shell in dir, and returns what it printed. It must succeed.
+// shell runs a shell command line in dir, and returns its output. The command must succeed.
 func shell(t *testing.T, dir string, env []string, line string) string {
 	t.Helper()
 	cmd := exec.Command("sh", "-ec", line)
-	cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), env...)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s: %v\n%s", line, err, out)
@@ -28,8 +29,9 @@ func shell(t *testing.T, dir string, env []string, line string) string {
 // In the environment that it returns, the go command finds that one at the module's URL,
 // and git can reach no other host.
 //
-// The module cache is the usual one, since the build cache knows a library by its path: in
-// another one all would be compiled again. What this adds of peer itself is removed.
+// The usual module cache is used, because the build cache identifies a library by its path, and
+// another module cache would recompile everything. The test's version of peer is removed from the
+// cache afterwards.
 func publish(t *testing.T, dir string) (env []string) {
 	t.Helper()
 	if _, err := os.Stat(".git"); err != nil {
@@ -60,9 +62,9 @@ func publish(t *testing.T, dir string) (env []string) {
 	return env
 }
 
-// install does in dir what a user does outside a checkout. It runs the README's lines that
-// install peer to dir/bin and add its packages to a module, and gets the other public
-// packages too. Then it builds the README's Go code there, as dir/bin/readme.
+// install installs peer in dir as a user without a checkout would. It runs the README's lines that
+// install peer to dir/bin and add its packages to a module, and gets the other public packages too.
+// Then it builds the README's Go code there, as dir/bin/readme.
 func install(t *testing.T, dir string, r readme) {
 	t.Helper()
 	env := append(publish(t, dir), "GOBIN="+filepath.Join(dir, "bin"))

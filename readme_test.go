@@ -234,7 +234,8 @@ func followReadme(t *testing.T, dir string, r readme) {
 		}
 	}
 	shell(t, dir, nil, "test -e deploy.sh.ran")
-	if got, want := shell(t, dir, nil, "readme"), "10.0.0.1:8080\n200 OK\nREADY"; got != want {
+	const want = "10.0.0.1:8080\n200 OK\nREADY"
+	if got := shell(t, dir, nil, "readme"); got != want {
 		t.Errorf("the Go code printed\n%s\nwant\n%s", got, want)
 	}
 }
@@ -262,7 +263,10 @@ func serveRedisAndWeb(t *testing.T) {
 func startDaemon(t *testing.T, dir string, env []string, line string) (stop func()) {
 	t.Helper()
 	cmd := exec.Command("sh", "-c", line)
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, append(os.Environ(), env...), os.Stdout, os.Stderr
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), env...)
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -273,7 +277,8 @@ func startDaemon(t *testing.T, dir string, env []string, line string) (stop func
 	}
 }
 
-// varyingOutput matches what differs between two runs: durations, and the width of columns.
+// varyingOutput matches the parts of an output that differ between runs: durations, and the width
+// of columns.
 var varyingOutput = regexp.MustCompile(`\s+(\d[\d.]*(µs|ms|s|m|h)\s+)*`)
 
 // awaitCommand repeats c until it succeeds with its output, if it has one.

@@ -21,7 +21,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// fakeTarget is a service to check; what it does with a connection can be changed.
+// fakeTarget is an in-memory service to check. Its connection handler can be replaced.
 type fakeTarget struct {
 	mu    sync.Mutex
 	serve func(net.Conn) // nil: connection refused
@@ -51,7 +51,7 @@ func (s *fakeTarget) dial(context.Context, string, string) (net.Conn, error) {
 	return a, nil
 }
 
-// respondWith reads a request and sends text as it is.
+// respondWith returns a handler that reads a request and sends text verbatim.
 func respondWith(text string) func(net.Conn) {
 	return func(c net.Conn) {
 		if _, err := http.ReadRequest(bufio.NewReader(c)); err == nil {
@@ -62,7 +62,7 @@ func respondWith(text string) func(net.Conn) {
 
 const okResponse = "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"
 
-// withChecker starts a checker of one service called web in a bubble.
+// withChecker runs test in a synctest bubble, with a Checker for one service called web.
 func withChecker(t *testing.T, spec checks.Spec, serve func(net.Conn), test func(c *checks.Checker, s *fakeTarget, changes *[]string)) {
 	t.Helper()
 	testenv.Bubble(t, func(t *testing.T) {
@@ -137,7 +137,7 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// respondThenStall sends head and then nothing.
+// respondThenStall returns a handler that sends head and then nothing.
 func respondThenStall(head string) func(net.Conn) {
 	return func(c net.Conn) {
 		respondWith(head)(c)
@@ -145,7 +145,7 @@ func respondThenStall(head string) func(net.Conn) {
 	}
 }
 
-// respondEndlessly sends head and then never stops.
+// respondEndlessly returns a handler that sends head and then endless header lines.
 func respondEndlessly(head string) func(net.Conn) {
 	return func(c net.Conn) {
 		r := bufio.NewReader(c)
@@ -159,8 +159,8 @@ func respondEndlessly(head string) func(net.Conn) {
 	}
 }
 
-// It takes Fall bad results to fall and Rise good ones to rise, and one change
-// is told once.
+// The health worsens after Fall bad results and improves after Rise good ones, and each change is
+// reported once.
 func TestRiseAndFall(t *testing.T) {
 	spec := checks.Spec{HTTP: "http://10.0.0.1/", Interval: time.Second, Rise: 2, Fall: 3}
 	withChecker(t, spec, respondWith(okResponse), func(c *checks.Checker, s *fakeTarget, changes *[]string) {
@@ -334,8 +334,8 @@ func TestSetAgainKeepsAndReplaces(t *testing.T) {
 	})
 }
 
-// A service stays in rotation when its check is changed: on all hosts at once, by a
-// reload, nobody would be left until the first results.
+// A service keeps its health when its check is changed. Otherwise a reload on all hosts at once
+// would leave no healthy instance until the first results.
 func TestChangedCheckKeepsTheHealth(t *testing.T) {
 	http := checks.Spec{HTTP: "http://10.0.0.1:80/healthz", Interval: time.Second}
 	withChecker(t, http, respondWith(okResponse), func(c *checks.Checker, s *fakeTarget, changes *[]string) {
@@ -359,14 +359,14 @@ func TestChangedCheckKeepsTheHealth(t *testing.T) {
 		if got := fmt.Sprint(*changes); got != "[passing critical]" {
 			t.Errorf("told of %v", got)
 		}
-		// One that is unwell is back with the first good result of the new check.
+		// An unhealthy service recovers with the first good result of the new check.
 		s.set(respondWith(okResponse))
 		http.Interval = time.Minute
 		set(http, "critical")
 		time.Sleep(time.Second)
 		set(http, "passing")
 	})
-	// It does not take the health of a better one beside it.
+	// A changed check does not inherit the health of a healthier check of the same service.
 	withChecker(t, checks.Spec{TCP: "10.0.0.1:80", Interval: time.Second}, respondWith("HTTP/1.1 503 Busy\r\n\r\n"), func(c *checks.Checker, _ *fakeTarget, _ *[]string) {
 		tcp := checks.Spec{TCP: "10.0.0.1:80", Interval: time.Second}
 		for _, every := range []time.Duration{time.Second, 2 * time.Second} {
@@ -399,7 +399,7 @@ func TestChangedCheckKeepsTheHealth(t *testing.T) {
 	})
 }
 
-// Of several checks the worst counts, and a sign of life is for those that wait for one.
+// The worst of several checks counts, and a report applies only to the TTL checks.
 func TestSeveralChecks(t *testing.T) {
 	tcp := checks.Spec{TCP: "10.0.0.1:1", Interval: time.Second, Rise: 1, Fall: 1}
 	ttl := checks.Spec{TTL: 10 * time.Second}
@@ -468,7 +468,7 @@ func TestReportsForOneCheck(t *testing.T) {
 	})
 }
 
-// The log has why a service is unwell from the start, and says it once.
+// The log says once why a service is unhealthy from the start.
 func TestFirstResultIsLogged(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		var log bytes.Buffer

@@ -31,7 +31,8 @@ func TestEager(t *testing.T) {
 			if st, _ := c.Status("db"); st.Health != Passing {
 				t.Errorf("started after %v: %+v", starts, st)
 			}
-			if time.Sleep(5 * time.Second); len(probes) != 1 {
+			time.Sleep(5 * time.Second)
+			if len(probes) != 1 {
 				t.Errorf("started after %v: %d probes since, want 1", starts, len(probes))
 			}
 		})

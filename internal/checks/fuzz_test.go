@@ -88,7 +88,8 @@ func checkHTTP(t *testing.T, answer []byte) {
 		return cannedConn{answer: bytes.NewReader(answer)}, nil
 	}}}
 	health, output := c.probe(context.Background(), Spec{HTTP: "http://target/", Timeout: time.Hour}, func(string, string) {})
-	if health == Passing && !status2xx.Match(answer) || !allowedOutput.MatchString(output) {
+	wronglyPasses := health == Passing && !status2xx.Match(answer)
+	if wronglyPasses || !allowedOutput.MatchString(output) {
 		t.Errorf("%q: got %s, %q", answer, health, output)
 	}
 }

@@ -35,8 +35,8 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// newCertificate returns a self-signed certificate for names that is valid for so much longer, and a
-// file with it and its key.
+// newCertificate returns a self-signed certificate for names that expires after valid, and the path
+// of a file with the certificate and its key.
 func newCertificate(t *testing.T, valid time.Duration, names ...string) (*tls.Config, string) {
 	t.Helper()
 	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
@@ -90,7 +90,8 @@ func startServer(t *testing.T, cfg *tls.Config, h http.HandlerFunc) string {
 	srv := httptest.NewUnstartedServer(h)
 	srv.Config.ErrorLog = log.New(io.Discard, "", 0)
 	t.Cleanup(srv.Close)
-	if srv.TLS = cfg; cfg == nil {
+	srv.TLS = cfg
+	if cfg == nil {
 		srv.Start()
 	} else {
 		srv.StartTLS()
@@ -124,7 +125,8 @@ func TestRequest(t *testing.T) {
 		} {
 			s.HTTP = url + "/a?b"
 			s.TLSSkipVerify = true
-			if expectProbe(t, s, "passing answers 200"); t.Failed() {
+			expectProbe(t, s, "passing answers 200")
+			if t.Failed() {
 				return
 			}
 			if got := <-asked; got != proto+" "+want {
@@ -274,7 +276,9 @@ func TestNginx(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	_, cert := newCertificate(t, time.Hour, "shop.example")
-	dir, plain, secure := filepath.Dir(cert), "127.0.0.1:"+testenv.FreePort(), "127.0.0.1:"+testenv.FreePort()
+	dir := filepath.Dir(cert)
+	plain := "127.0.0.1:" + testenv.FreePort()
+	secure := "127.0.0.1:" + testenv.FreePort()
 	conf := writeTempFile(t, "nginx.conf", fmt.Sprintf(`daemon off; master_process off; pid nginx.pid; events {}
 http {
 	access_log off;

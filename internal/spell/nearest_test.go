@@ -13,7 +13,7 @@ func TestNearest(t *testing.T) {
 		"membres": "members", "lcok": "lock", "locsk": "locks", "nxt": "next", "agents": "agent", "member": "members",
 		"stat": "state", "tags": "tag", "wait-replica": "wait_replicas",
 		"mem": "members", "wait": "wait_replicas", "loc": "lock", "me": "",
-		"frobnicate": "", "colour": "", "x": "", "": "", "wait_for_lock": "", strings.Repeat("a", 1<<20): "", // at once
+		"frobnicate": "", "colour": "", "x": "", "": "", "wait_for_lock": "", strings.Repeat("a", 1<<20): "", // a huge input must not be slow
 	} {
 		if got := spell.Nearest(misspelt, words); got != want {
 			t.Errorf("%.20q: got %q, want %q", misspelt, got, want)

@@ -17,7 +17,7 @@ var (
 	seedCount  = flag.Int("seeds", 0, "the number of the checker's seeds; by default that of the tier")
 )
 
-// runSeeds runs the seeds from first up to end, and logs the worst that was measured.
+// runSeeds simulates the seeds from first up to end, and logs the worst value of each goal.
 func runSeeds(t *testing.T, first, end int) {
 	worst := map[*goal]float64{}
 	traced := map[*goal]bool{}
@@ -85,8 +85,8 @@ func TestEachRuleIsNeeded(t *testing.T) {
 	}
 }
 
-// Without a roster, two leaders whose agents are gone each take the other for the better one. Few
-// seeds draw that.
+// Without a roster, two leader candidates whose agents are gone each consider the other the better
+// one. Few random seeds produce this case.
 func TestDampingIsNeeded(t *testing.T) {
 	for disabled, wantMiss := range map[rule]bool{0: false, ruleDamping: true} {
 		w := newWorld(scenario{hostCount: 2, announced: true, noPosts: true}, rand.New(rand.NewPCG(1, 0)), disabled)

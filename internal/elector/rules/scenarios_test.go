@@ -50,7 +50,7 @@ func TestPriority(t *testing.T) {
 func TestHandover(t *testing.T) {
 	for _, tt := range []struct {
 		to      string
-		drained bool // c
+		drained bool // host c is drained
 		want    string
 	}{{"", false, "b"}, {"c", false, "c"}, {"c", true, "a"}, {"nobody", false, "a"}} {
 		w := newLeaderWorld()

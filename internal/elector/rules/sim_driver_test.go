@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	restartAfter = 2 * time.Second // of a candidate, by its supervisor
+	restartAfter = 2 * time.Second // the supervisor's delay before it restarts a candidate
 	redisDown    = "Redis does not answer"
 )
 
@@ -24,25 +24,25 @@ type process struct {
 	machine    *Machine
 	dead       bool
 
-	decision  Decision // the last one
+	decision  Decision // the latest decision
 	timer     time.Time
-	attached  bool // to its agent
+	attached  bool // the process is connected to its agent
 	viewIsDue bool
-	outages   int // of Redis
+	outages   int // the number of Redis outages so far
 
-	locks           []*lease  // by shard: waited for or held
-	workers         []*worker // by shard
+	locks           []*lease  // each shard's lease, queued or held
+	workers         []*worker // each shard's worker
 	roster, request poster
 }
 
-// A worker is one run of the work.
+// A worker is one run of a shard's program.
 type worker struct {
 	process   *process
 	shard     int
 	fence     uint64
 	started   time.Time
-	unhealthy bool // it is going to fail, or hangs
-	faults    int  // counts changes of sick, and so cancels a failure that is due
+	unhealthy bool // the worker is going to fail, or hangs
+	faults    int  // counts the changes of unhealthy; a change cancels a scheduled failure
 	stopping  bool
 	failed    bool
 }
@@ -93,7 +93,7 @@ func (w *world) startProcess(h *host) {
 	}
 }
 
-// after reports an event to the Machine, and has it make a step.
+// after schedules an event for the Machine, followed by a step.
 func (p *process) after(d time.Duration, event func()) {
 	p.w.after(d, func() {
 		if !p.dead {
@@ -177,7 +177,7 @@ func (p *process) apply(a Action) {
 	}
 }
 
-// exit ends the process in order.
+// exit ends the process gracefully.
 func (p *process) exit() {
 	for _, l := range p.leases() {
 		p.w.redis.release(l)
@@ -194,7 +194,7 @@ func (p *process) kill() {
 		p.w.redis.stopRenewing(p)
 	} else {
 		for _, l := range p.leases() {
-			l.lost = true // its expiry is already set
+			l.lost = true // the lease's expiry is already scheduled
 		}
 	}
 	for _, k := range p.workers {
@@ -416,7 +416,7 @@ func (w *world) failsAfter(h *host, shard int) time.Duration {
 	return max(h.crashAfter, h.poison[shard], w.poison[shard])
 }
 
-// applyFaults makes a worker sick or healthy, as the faults of its host and its shard say.
+// applyFaults makes a worker healthy or unhealthy, according to the faults of its host and shard.
 func (k *worker) applyFaults() {
 	p := k.process
 	lasts := p.w.failsAfter(p.host, k.shard)

@@ -9,10 +9,10 @@ import (
 // A fault is something that goes wrong on a host.
 type fault struct {
 	name string
-	// workersOnly says that only workers fail. That is no reason to move a healthy one.
+	// workersOnly is true if only workers fail, which is no reason to move a healthy worker.
 	workersOnly bool
-	applies     func(scenario) bool // nil: always
-	// begin returns the repair, or nil if the fault passes by itself.
+	applies     func(scenario) bool // nil if the fault applies to every scenario
+	// begin injects the fault. It returns the repair, or nil if the fault ends by itself.
 	begin func(w *world, h *host) (repair func())
 }
 
@@ -128,7 +128,7 @@ func (w *world) reviveAgent(h *host) {
 	}
 }
 
-// deploy ends the candidate in order. Its supervisor starts another.
+// deploy ends the candidate gracefully. Its supervisor starts a new one.
 func (h *host) deploy() {
 	if p := h.process; p != nil {
 		p.after(0, p.machine.Leave)
@@ -176,7 +176,7 @@ func drawScenario(rng *rand.Rand) scenario {
 	return s
 }
 
-// change makes a change of the faults, and lets the workers and the judge know.
+// change applies a change of the faults, and informs the workers and the invariant checker.
 func (w *world) change(h *host, what string, disturbs bool, do func()) {
 	w.log(h.name, faultLine, "== %s", what)
 	do()
@@ -210,7 +210,7 @@ func (w *world) inject(f fault, h *host) (repair func()) {
 	}
 }
 
-// simulate runs rounds of faults, each followed by a calm, and then repairs all.
+// simulate runs rounds of faults, each followed by a quiet period, and then repairs all faults.
 func simulate(seed uint64, disabled rule) *world {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	w := newWorld(drawScenario(rng), rng, disabled)

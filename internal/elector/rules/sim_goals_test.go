@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// A goal is a row of the checker's table.
+// A goal is a measured quantity with an upper limit. It is one row of the table that the test logs.
 type goal struct {
 	name  string
 	limit float64
@@ -16,8 +16,8 @@ type goal struct {
 }
 
 const (
-	// settleTime after a change of the faults, the state counts as steady: all leases of a lost
-	// host have expired, its posts too, and the moves that follow are over.
+	// settleTime is how long after a change of the faults the state counts as steady: all leases
+	// and posts of a lost host have expired, and the resulting moves are over.
 	settleTime = 2*simTTL + 10*time.Second
 	resumeTime = simTTL + 5*time.Second
 )
@@ -48,7 +48,7 @@ var (
 	}
 )
 
-// A violation is the first goal that a run has missed.
+// A violation records the first goal whose limit a run has exceeded.
 type violation struct {
 	goal  *goal
 	shard int
@@ -56,7 +56,8 @@ type violation struct {
 	at    time.Duration
 }
 
-// A invariantChecker watches the workers and knows the faults. Of the rules it sees only their decisions.
+// An invariantChecker observes the workers and knows the injected faults. It sees only the
+// decisions of the Machines, not their state.
 type invariantChecker struct {
 	w         *world
 	worst     map[*goal]float64
@@ -65,26 +66,26 @@ type invariantChecker struct {
 	shards      []shardRecord
 	candidates  map[*process]*candidateRecord
 	verdicts    map[*host]*verdictRecord
-	disturbed   time.Time     // by the last change that may move healthy workers
+	disturbed   time.Time     // the time of the last change that may move healthy workers
 	recovered   bool          // all faults are over, and nothing may move any more
-	longestLife time.Duration // of a worker that has failed
+	longestLife time.Duration // the longest run of a worker that has failed
 }
 
 type shardRecord struct {
 	worker *worker
 	fence  uint64
 
-	downSince      time.Time     // zero while it runs, or cannot
-	downGoal       *goal         // that applies since then
-	failures       map[*host]int // since it last ran well, or the faults changed
+	downSince      time.Time     // zero while the shard runs, or no host can run it
+	downGoal       *goal         // the goal that bounds the current outage
+	failures       map[*host]int // failures since the last healthy run or change of the faults
 	misplacedSince time.Time
 	failedAt       time.Time
 
-	yielded   bool        // its last worker was stopped before it had failed
+	yielded   bool        // the last worker was stopped before it had failed
 	takenFrom *worker     // the healthy worker that was stopped in a steady state, until the next starts
 	forTrial  bool        // a host that has failed had asked for the shard then
-	onTrial   bool        // worker is sick, and a healthy one was stopped for it
-	moves     []time.Time // in the last minute
+	onTrial   bool        // the worker is unhealthy, and a healthy one was stopped for it
+	moves     []time.Time // the times of the moves in the last minute
 }
 
 type candidateRecord struct {
@@ -94,13 +95,13 @@ type candidateRecord struct {
 	seenMessages   map[Action]bool
 	givesUp        map[int]bool
 	busySteps      int
-	failing        bool // by its last decision
+	failing        bool // the last decision announced the host as failing
 }
 
 func newInvariantChecker(w *world) *invariantChecker {
 	j := &invariantChecker{w: w, worst: map[*goal]float64{}, candidates: map[*process]*candidateRecord{}, disturbed: w.now}
 	j.verdicts = map[*host]*verdictRecord{}
-	for range w.shards + 1 { // one more for another count
+	for range w.shards + 1 { // one extra for a candidate with a different number of shards
 		j.shards = append(j.shards, shardRecord{failures: map[*host]int{}})
 	}
 	j.tick()
@@ -222,7 +223,7 @@ func (j *invariantChecker) observeAll() {
 	}
 }
 
-// observe measures for how long a shard has been down or out of place.
+// observe measures how long a shard has been down or on the wrong host.
 func (j *invariantChecker) observe(shard int) {
 	if shard >= max(j.w.shards, 1) {
 		return
@@ -300,7 +301,8 @@ func (j *invariantChecker) onWorkerStarted(k *worker) {
 	if k.unhealthy || j.lacksStandings() || !j.anyFailed() {
 		judgeMove()
 	} else if s.takenFrom != nil {
-		// On its way to a trial, a shard may stay for a round of gossip with one who is ahead in the queue.
+		// On its way to a trial, a shard may stay for a round of gossip with a candidate that is
+		// ahead in the queue.
 		j.w.after(time.Second, func() {
 			if s.worker == k && !k.stopping {
 				judgeMove()
@@ -322,8 +324,8 @@ func (j *invariantChecker) checkMove(k *worker) {
 	case k.unhealthy && len(c.failed) > 0:
 		s.onTrial = true
 		j.countTrials(k.process)
-	case s.forTrial: // one that is ahead in the queue and cannot see the trial keeps the shard
-	case c.repaired: // it gets its share back
+	case s.forTrial: // a candidate that is ahead in the queue and unaware of the trial keeps the shard
+	case c.repaired: // a repaired host gets its share back
 	case j.w.now.Sub(s.failedAt) < settleTime:
 		j.countMove(settlingMoves, k.shard)
 	case j.anyFailed():
@@ -398,7 +400,8 @@ func (j *invariantChecker) onCountError(p *process, err error) {
 	}
 }
 
-// onMessage demands that a message comes once, unless it is about a worker that has failed again.
+// onMessage requires that a message is not repeated, unless it is about a worker that has failed
+// again.
 func (j *invariantChecker) onMessage(p *process, a Action) {
 	c := j.recordFor(p)
 	if a.GivesUp {
@@ -451,7 +454,8 @@ func (j *invariantChecker) settled() bool {
 	return total == max(j.w.shards, 1) && slices.Max(counts)-slices.Min(counts) <= 1
 }
 
-// awaitRecovery demands that all is well again after the last repair, and then stays as it is.
+// awaitRecovery requires that the election converges after the last repair, and then stays
+// unchanged.
 func (j *invariantChecker) awaitRecovery() {
 	repaired := j.w.now
 	j.w.run(settleTime)

@@ -8,15 +8,15 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// A gossipRecord is what an agent gossips.
+// A gossipRecord is the state that an agent gossips about its host.
 type gossipRecord struct {
 	version   int
 	drained   bool
-	candidate *api.Candidate // nil without one
+	candidate *api.Candidate // nil if the host has no candidate
 }
 
 type fakeAgent struct {
-	old      bool // of v0.3.0: it neither passes on nor shows a state
+	old      bool // the agent is of v0.3.0, and neither gossips nor shows a candidate's state
 	up       bool
 	stopping bool
 	version  int
@@ -48,7 +48,8 @@ func (w *world) leaveAgent(h *host) {
 	})
 }
 
-// stopAgent ends an agent in order. The others drop it at once, and its candidate sees no drain.
+// stopAgent stops an agent gracefully. The other agents drop it at once, and its candidate sees no
+// drain.
 func (w *world) stopAgent(h *host) {
 	for _, other := range w.allHosts {
 		if other != h && canGossip(h, other) {
@@ -68,7 +69,8 @@ func (w *world) killAgent(h *host) {
 	}
 }
 
-// updateConnections has the others find or drop a host whose connections have changed, and it them.
+// updateConnections makes h and the other hosts discover or drop each other after h's connectivity
+// has changed.
 func (w *world) updateConnections(h *host) {
 	for _, other := range w.allHosts {
 		if other == h {
@@ -97,7 +99,7 @@ func (w *world) forget(at, gone *host) {
 	}
 }
 
-// publish gossips what has changed on a host.
+// publish gossips the current record of a host.
 func (w *world) publish(h *host) {
 	if !h.agent.up {
 		return

@@ -15,9 +15,9 @@ type lease struct {
 	process *process
 	shard   int
 	fence   uint64 // 0 in a queue
-	text    string // of a post
+	text    string // the text of a post; empty for a lock
 	ttl     time.Duration
-	lost    bool // its process has given up renewing it
+	lost    bool // the process has stopped renewing the lease
 }
 
 type lock struct {
@@ -56,7 +56,8 @@ func (r *fakeRedis) enqueue(l *lease) {
 	r.grant(k)
 }
 
-// grant gives a free lock to the first waiter. One that is gone blocks the queue until it expires.
+// grant gives a free lock to the first waiter. A dead waiter blocks the queue until its lease
+// expires.
 func (r *fakeRedis) grant(k *lock) {
 	if k.holder != nil || len(k.queue) == 0 {
 		return
@@ -122,7 +123,7 @@ func (r *fakeRedis) stopRenewing(p *process) {
 // lossMargin is how long before its expiry a lease counts as lost. The worker ends within it.
 const lossMargin = time.Second
 
-// rosterConflict returns a candidate on the roster that has another count than p, or nil.
+// rosterConflict returns a candidate on the roster whose number of shards is not count, or nil.
 func (r *fakeRedis) rosterConflict(count int) *process {
 	for _, l := range r.roster {
 		if l.process.shardCount != count {

@@ -13,14 +13,15 @@ var (
 	falseAlarmWithoutFailure = &goal{"the same, if no worker has failed", 3, "s"}
 )
 
-// A verdictRecord is what the agent of one host makes of the election.
+// A verdictRecord tracks one agent's verdict on whether the election is stalled.
 type verdictRecord struct {
 	watch stall.Watch
-	// By shard, since when the work has stood still or has run while this agent calls it stalled.
+	// For each shard, still is when it stopped making progress, and running is when it began to run
+	// although this agent reports it as stalled.
 	still, running map[int]time.Time
 }
 
-// observeVerdicts compares the verdict of each agent with what the workers do.
+// observeVerdicts compares each agent's verdict with the actual state of the workers.
 func (j *invariantChecker) observeVerdicts() {
 	w := j.w
 	for _, h := range w.allHosts {

@@ -1,14 +1,14 @@
 package rules
 
-// The simulation runs real Machines in virtual time, without goroutines. A seed decides everything.
+// The simulation runs real Machines in virtual time, without goroutines. The seed determines a run.
 //
 //	sim_test.go          the scenario, the clock and the trace
 //	sim_redis_test.go    locks, queues, leases and posts
 //	sim_gossip_test.go   agents and their views
-//	sim_driver_test.go   what package elector does, and the workers
+//	sim_driver_test.go   a model of package elector, and the workers
 //	sim_faults_test.go   the faults, and the course of a run
-//	sim_goals_test.go    what is measured and asserted
-//	sim_stall_test.go    whether the agents report work that stands still
+//	sim_goals_test.go    the invariants that are measured and asserted
+//	sim_stall_test.go    the agents' detection of stalled shards
 
 import (
 	"container/heap"
@@ -24,19 +24,19 @@ const (
 	ms            = time.Millisecond
 )
 
-// A scenario is what stays the same during a run.
+// A scenario contains the settings of one run.
 type scenario struct {
 	hostCount  int
-	shards     int // 0: a leader
+	shards     int // 0 elects a single leader
 	announced  bool
 	service    bool
-	priorities []int // by host, or nil
-	oldAgents  int   // so many hosts have an agent of v0.3.0
+	priorities []int // each host's priority, or nil
+	oldAgents  int   // the number of hosts with an agent of v0.3.0
 	noPosts    bool  // the candidates have no Board
 	slowStop   time.Duration
 }
 
-// A world is one run.
+// A world is the state of one simulation run.
 type world struct {
 	scenario
 	rng      *rand.Rand
@@ -60,14 +60,14 @@ type host struct {
 	agent    fakeAgent
 	process  *process // nil while none runs
 
-	// Its faults.
+	// These fields are the host's current faults.
 	off        bool
 	noRedis    bool
-	partition  int // of a partition of gossip; 0 without one
+	partition  int // the host's side of a gossip partition; 0 without a partition
 	drained    bool
 	otherCount bool
 	hangs      bool
-	crashAfter time.Duration         // 0: its workers do not crash
+	crashAfter time.Duration         // the time after which workers crash, or 0
 	poison     map[int]time.Duration // shards that fail only here
 }
 
@@ -104,7 +104,7 @@ func (w *world) after(d time.Duration, do func()) {
 	heap.Push(&w.events, event{w.now.Add(d).Sub(simEpoch), w.serial, do})
 }
 
-// run lets d pass, or less if a goal is missed.
+// run advances the virtual time by d. It stops processing events at the first violation.
 func (w *world) run(d time.Duration) {
 	end := w.now.Add(d)
 	for len(w.events) > 0 && w.events[0].at <= end.Sub(simEpoch) && w.checker.violation == nil {
@@ -148,7 +148,7 @@ type traceLine struct {
 	args     []any
 }
 
-// faultLine is the shard of a line about a fault.
+// faultLine is the shard value that marks a trace line about a fault.
 const faultLine = -2
 
 func (w *world) log(who string, shard int, format string, args ...any) {
@@ -157,8 +157,8 @@ func (w *world) log(who string, shard int, format string, args ...any) {
 	}
 }
 
-// formatTrace returns all faults, and the last lines about a shard and the candidates. With None it has
-// the lines about all shards.
+// formatTrace returns all trace lines about faults, and the last lines about the candidates and the
+// given shard. With None it includes all shards.
 func (w *world) formatTrace(shard, lines int) string {
 	var story []string
 	for i := range w.trace {

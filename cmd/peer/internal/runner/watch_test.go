@@ -29,7 +29,7 @@ func TestFeed(t *testing.T) {
 	}
 }
 
-// What changes by itself, such as the load, does not run COMMAND again.
+// A change of a measurement, such as the load, does not run COMMAND again.
 func TestWatchIgnoresMeasurements(t *testing.T) {
 	t.Parallel()
 	one := 0.1
