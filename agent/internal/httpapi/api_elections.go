@@ -23,16 +23,16 @@ type Elections interface {
 
 type electionsAPI struct{ elections Elections }
 
-func (a electionsAPI) stand(r *request) (any, error) {
+func (a electionsAPI) campaign(r *request) (any, error) {
 	var req api.Candidacy
-	if err := r.body(&req); err != nil {
+	if err := r.decodeBody(&req); err != nil {
 		return nil, err
 	}
 	defer r.conn().Exempt()() // the room in the host's record limits candidates
 	ctx, stop := httpserver.UntilStop(r.Context())
 	defer stop()
-	st := newStream(r, typeLines)
-	st.last = true
+	st := newStream(r, typeNDJSON)
+	st.closeConn = true
 	err := a.elections.Stand(ctx, r.name(), req, func(e *api.Election) error {
 		if e != nil {
 			return st.send(e)
@@ -40,18 +40,18 @@ func (a electionsAPI) stand(r *request) (any, error) {
 		st.buf.WriteByte('\n')
 		return st.flush()
 	})
-	if st.begun {
+	if st.started {
 		return nil, nil
 	}
-	return nil, orKind(err, api.KindStopping, "ask again when the agent is back")
+	return nil, ensureProblem(err, api.KindStopping, "ask again when the agent is back")
 }
 
-func (a electionsAPI) own(r *request) (any, error) {
+func (a electionsAPI) setOwned(r *request) (any, error) {
 	var req api.OwnRequest
-	if err := r.body(&req); err != nil {
+	if err := r.decodeBody(&req); err != nil {
 		return nil, err
 	}
-	return done, a.elections.Own(r.Context(), r.name(), r.PathValue("id"), req)
+	return emptyResponse, a.elections.Own(r.Context(), r.name(), r.PathValue("id"), req)
 }
 
 func (a electionsAPI) list(*request) (any, error) { return a.elections.Shards() }

@@ -18,8 +18,8 @@ func (a historyAPI) list(r *request) (any, error) { return a.read(r, "") }
 func (a historyAPI) get(r *request) (any, error) { return a.read(r, r.name()) }
 
 func (a historyAPI) read(r *request, name string) (any, error) {
-	count := func(parameter string, otherwise uint64) int {
-		n := r.query.number(parameter, otherwise)
+	count := func(parameter string, fallback uint64) int {
+		n := r.query.number(parameter, fallback)
 		if n == 0 || n > maxRuns {
 			r.query.fail(fmt.Sprintf("write %s=1 to %d", parameter, maxRuns), "%s %d is out of bounds", parameter, n)
 		}
@@ -29,7 +29,7 @@ func (a historyAPI) read(r *request, name string) (any, error) {
 	if r.query.err != nil {
 		return nil, r.query.err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), locksTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), redisTimeout)
 	defer cancel()
 	history, err := a.history.History(ctx, q)
 	history.Runs = orEmpty(history.Runs)
@@ -38,11 +38,11 @@ func (a historyAPI) read(r *request, name string) (any, error) {
 
 func (a historyAPI) record(r *request) (any, error) {
 	var report api.RunReport
-	if err := r.body(&report); err != nil {
+	if err := r.decodeBody(&report); err != nil {
 		return nil, err
 	}
 	if report.Lease == "" {
 		return nil, badRequest(`send {"lease":"…"} as POST /v1/locks/{name} gave it out`, "the lease is missing")
 	}
-	return done, lockError(a.history.RecordRun(r.Context(), r.name(), report))
+	return emptyResponse, lockError(a.history.RecordRun(r.Context(), r.name(), report))
 }

@@ -10,7 +10,7 @@ func (a hostAPI) tags(*request) (any, error) { return a.host.Tags(), nil }
 func (a hostAPI) changeTags(r *request) (any, error) {
 	const fix = `send {"set":{"KEY":"VALUE"},"unset":["KEY"]}`
 	var req api.TagsRequest
-	if err := r.body(&req); err != nil {
+	if err := r.decodeBody(&req); err != nil {
 		return nil, err
 	}
 	if len(req.Set)+len(req.Unset) == 0 {
@@ -31,7 +31,7 @@ func (a hostAPI) drain(r *request) (any, error) {
 		api.DrainRequest
 		Draining *bool `json:"draining"`
 	}
-	if err := r.body(&req); err != nil {
+	if err := r.decodeBody(&req); err != nil {
 		return nil, err
 	}
 	if req.Draining == nil {

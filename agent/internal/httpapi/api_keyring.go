@@ -18,12 +18,12 @@ type keyringAPI struct{ admin Admin }
 func (a keyringAPI) get(r *request) (any, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), keyringTimeout)
 	defer cancel()
-	return tidyKeyring(a.admin.Keyring(ctx))
+	return normalizeKeyring(a.admin.Keyring(ctx))
 }
 
 func (a keyringAPI) change(r *request) (any, error) {
 	var req api.KeyringRequest
-	if err := r.body(&req); err != nil {
+	if err := r.decodeBody(&req); err != nil {
 		return nil, err
 	}
 	if err := checkKeyring(req); err != nil {
@@ -31,7 +31,7 @@ func (a keyringAPI) change(r *request) (any, error) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), keyringTimeout)
 	defer cancel()
-	return tidyKeyring(a.admin.ChangeKeyring(ctx, req))
+	return normalizeKeyring(a.admin.ChangeKeyring(ctx, req))
 }
 
 func checkKeyring(q api.KeyringRequest) error {
@@ -55,7 +55,7 @@ func checkKeyring(q api.KeyringRequest) error {
 	return nil
 }
 
-func tidyKeyring(k api.Keyring, err error) (api.Keyring, error) {
+func normalizeKeyring(k api.Keyring, err error) (api.Keyring, error) {
 	k.Schema = cmp.Or(k.Schema, api.SchemaKeyring)
 	k.Keys, k.Absent = orEmpty(k.Keys), orEmpty(k.Absent)
 	members := make([]api.KeyringMember, len(k.Members))
@@ -64,5 +64,5 @@ func tidyKeyring(k api.Keyring, err error) (api.Keyring, error) {
 		members[i] = m
 	}
 	k.Members = members
-	return k, orKind(err, api.KindKeysKept, "see GET /v1/keyring for the keys of each member")
+	return k, ensureProblem(err, api.KindKeysKept, "see GET /v1/keyring for the keys of each member")
 }

@@ -21,26 +21,26 @@ import (
 )
 
 const (
-	// locksTimeout bounds one read of the shared Redis.
-	locksTimeout = 5 * time.Second
-	// listTimeout bounds a list while Redis answers each of its steps; it is below
+	// redisTimeout bounds one read of the shared Redis.
+	redisTimeout = 5 * time.Second
+	// listLocksTimeout bounds a list while Redis answers each of its steps; it is below
 	// httpserver.WriteTimeout.
-	listTimeout = 25 * time.Second
-	// forceTimeout bounds one forced release.
-	forceTimeout = 5 * time.Second
+	listLocksTimeout = 25 * time.Second
+	// forceReleaseTimeout bounds one forced release.
+	forceReleaseTimeout = 5 * time.Second
 	// maxLocks bounds the locks of one answer.
 	maxLocks = 1000
 )
 
 // locksAPI reads, takes and releases the locks in the shared Redis.
 type locksAPI struct {
-	locks Locks
-	log   hclog.Logger
-	waits atomic.Int64 // requests for a lock under way
+	locks    Locks
+	log      hclog.Logger
+	inFlight atomic.Int64 // requests for a lock under way
 }
 
 func (a *locksAPI) list(r *request) (any, error) {
-	after := r.query.one("after")
+	after := r.query.single("after")
 	limit := r.query.number("limit", maxLocks)
 	if limit == 0 || limit > maxLocks {
 		r.query.fail(fmt.Sprintf("write limit=1 to %d", maxLocks), "limit %d is out of bounds", limit)
@@ -52,16 +52,16 @@ func (a *locksAPI) list(r *request) (any, error) {
 }
 
 func (a *locksAPI) read(ctx context.Context, after string, limit int) (api.Locks, error) {
-	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	ctx, cancel := context.WithTimeout(ctx, listLocksTimeout)
 	defer cancel()
-	ctx, stop := lockinfo.WhileListing(ctx, locksTimeout, nil)
+	ctx, stop := lockinfo.WhileListing(ctx, redisTimeout, nil)
 	defer stop()
 	l, err := a.locks.Locks(ctx, after, limit)
-	return tidyLocks(l), lockError(err)
+	return normalizeLocks(l), lockError(err)
 }
 
 func (a *locksAPI) get(r *request) (any, error) {
-	ctx, cancel := context.WithTimeout(r.Context(), locksTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), redisTimeout)
 	defer cancel()
 	l, err := a.locks.Lock(ctx, r.name())
 	l.Holders, l.Waiters = orEmpty(l.Holders), orEmpty(l.Waiters)
@@ -69,31 +69,31 @@ func (a *locksAPI) get(r *request) (any, error) {
 }
 
 func lockError(err error) error {
-	return orKind(err, api.KindRedis, "see locks.backend in /v1/status, and the agent's redis settings")
+	return ensureProblem(err, api.KindRedis, "see locks.backend in /v1/status, and the agent's redis settings")
 }
 
 // acquire takes a lock. If the client disconnects before it has received the
 // lease, the lock is released at once.
 func (a *locksAPI) acquire(r *request) (any, error) {
-	req, err := lockRequest(r)
+	req, err := readLockRequest(r)
 	if err != nil {
 		return nil, err
 	}
 	req.Process = r.conn().Process(req.PID)
-	defer a.exempt(r)()
+	defer a.trackLockRequest(r)()
 	l, err := a.locks.AcquireLock(r.Context(), r.name(), req)
 	r.extendDeadline()
 	if err != nil {
 		return nil, lockError(err)
 	}
 	if r.Context().Err() == nil {
-		reply{http.StatusOK, typeJSON, encode(l)}.write(r.w)
+		rawResponse{http.StatusOK, typeJSON, encodeJSON(l)}.write(r.w)
 		// A client that has its answer may disconnect: only the write counts.
 		if http.NewResponseController(r.w).Flush() == nil {
 			return nil, nil
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), locksTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), redisTimeout)
 	defer cancel()
 	_, err = a.locks.ReleaseLock(ctx, r.name(), api.LeaseRequest{Lease: l.Lease, AtLeastMS: new(int64)})
 	a.log.Debug("client is gone, its lock is released", "lock", r.name(), "fence", l.Fence, "err", err)
@@ -115,15 +115,15 @@ func (a *locksAPI) renew(r *request) (any, error) {
 
 // release releases a lease or, with ?force=true, the lock whoever holds it.
 func (a *locksAPI) release(r *request) (any, error) {
-	force := r.query.flag("force")
+	force := r.query.boolean("force")
 	if r.query.err != nil {
 		return nil, r.query.err
 	}
 	if force {
-		if err := cmp.Or(httpserver.Require(r.Context(), access.Operate, "release a lock by force"), r.noBody()); err != nil {
+		if err := cmp.Or(httpserver.Require(r.Context(), access.Operate, "release a lock by force"), r.requireNoBody()); err != nil {
 			return nil, err
 		}
-		ctx, cancel := context.WithTimeout(r.Context(), forceTimeout)
+		ctx, cancel := context.WithTimeout(r.Context(), forceReleaseTimeout)
 		defer cancel()
 		out, err := a.locks.ForceReleaseLock(ctx, r.name())
 		return out, lockError(err)
@@ -145,21 +145,21 @@ const (
 
 // hold holds a lock for as long as the client's connection is open, and its host answers.
 func (a *locksAPI) hold(r *request) (any, error) {
-	req, err := lockRequest(r)
+	req, err := readLockRequest(r)
 	if err != nil {
 		return nil, err
 	}
-	defer a.exempt(r)()
+	defer a.trackLockRequest(r)()
 	c := r.conn()
-	st := newStream(r, typeLines)
-	st.last = true
-	tell := func(e api.HoldEvent) error {
+	st := newStream(r, typeNDJSON)
+	st.closeConn = true
+	sendEvent := func(e api.HoldEvent) error {
 		if e.Resumable {
 			e.Client = localClient(r)
 		}
 		switch {
 		case e.Type != api.HoldHeld:
-		case st.silence() > maxUnacknowledged:
+		case st.stalledFor() > maxUnacknowledged:
 			return syscall.EAGAIN // its host may be dead
 		case c.Local() && c.Unsent() > maxUnread:
 			return nil // the process lives, and does not read: a full socket would end its hold
@@ -178,13 +178,13 @@ func (a *locksAPI) hold(r *request) (any, error) {
 		}
 		cancel(context.Cause(r.Context()))
 	})()
-	err = lockError(a.locks.HoldLock(ctx, r.name(), req, tell))
-	if !st.begun {
+	err = lockError(a.locks.HoldLock(ctx, r.name(), req, sendEvent))
+	if !st.started {
 		r.extendDeadline()
 		return nil, err
 	}
 	if err != nil {
-		_ = tell(api.HoldEvent{Type: api.HoldFailed, Problem: toProblem(err)}) // the client may be gone
+		_ = sendEvent(api.HoldEvent{Type: api.HoldFailed, Problem: toProblem(err)}) // the client may be gone
 	}
 	return nil, nil
 }
@@ -200,28 +200,28 @@ func localClient(r *request) string {
 	return ""
 }
 
-// exempt keeps the connection of r from counting towards the server's limit until the
+// trackLockRequest keeps the connection of r from counting towards the server's limit until the
 // returned function is called. The agent limits how many clients wait for a lock or hold one.
-func (a *locksAPI) exempt(r *request) func() {
-	a.waits.Add(1)
-	count := r.conn().Exempt()
+func (a *locksAPI) trackLockRequest(r *request) func() {
+	a.inFlight.Add(1)
+	endExemption := r.conn().Exempt()
 	return func() {
-		count()
-		a.waits.Add(-1)
+		endExemption()
+		a.inFlight.Add(-1)
 	}
 }
 
-// lockRequest reads the body of a request for a lock.
-func lockRequest(r *request) (req api.LockRequest, err error) {
-	err = r.body(&req)
-	req.Command = cmp.Or(req.Command, product(r.UserAgent()))
+// readLockRequest reads the body of a request for a lock.
+func readLockRequest(r *request) (req api.LockRequest, err error) {
+	err = r.decodeBody(&req)
+	req.Command = cmp.Or(req.Command, userAgentProduct(r.UserAgent()))
 	return req, err
 }
 
-// product returns the first product of a User-Agent header without its version. People
+// userAgentProduct returns the first product of a User-Agent header without its version. People
 // see it as the command that holds a lock.
-func product(agent string) string {
-	word, _, _ := strings.Cut(agent, " ")
+func userAgentProduct(userAgent string) string {
+	word, _, _ := strings.Cut(userAgent, " ")
 	word, _, _ = strings.Cut(word, "/")
 	word = strings.Map(func(c rune) rune {
 		if c > ' ' && c < 0x7f {
@@ -233,9 +233,9 @@ func product(agent string) string {
 }
 
 // readLease reads the body {"lease":"…"}. Without a lease, otherwise is added to the fix.
-func readLease(r *request, otherwise string) (req api.LeaseRequest, err error) {
-	if err = r.body(&req); err == nil && (req.Lease == "" || len(req.Lease) > 128) {
-		err = badRequest(`send {"lease":"…"} as POST /v1/locks/{name} gave it out`+otherwise, "the lease is missing")
+func readLease(r *request, fixSuffix string) (req api.LeaseRequest, err error) {
+	if err = r.decodeBody(&req); err == nil && (req.Lease == "" || len(req.Lease) > 128) {
+		err = badRequest(`send {"lease":"…"} as POST /v1/locks/{name} gave it out`+fixSuffix, "the lease is missing")
 	}
 	return req, err
 }

@@ -21,36 +21,36 @@ const (
 
 // membersAPI reads and changes who is in the cluster.
 type membersAPI struct {
-	view   Viewer
-	admin  Admin
-	shared *sharedAnswers
+	view  Viewer
+	admin Admin
+	cache *responseCache
 }
 
 func (a membersAPI) list(r *request) (any, error) {
 	f := r.query.memberFilter()
-	return a.await(r, func(m api.Members) (any, error) {
-		m.Members = slices.DeleteFunc(slices.Clone(m.Members), func(m api.Member) bool { return !f.lets(m) })
-		return tidyMembers(m), nil
+	return a.blockingRead(r, func(m api.Members) (any, error) {
+		m.Members = slices.DeleteFunc(slices.Clone(m.Members), func(m api.Member) bool { return !f.matches(m) })
+		return normalizeMembers(m), nil
 	})
 }
 
 func (a membersAPI) get(r *request) (any, error) {
-	return a.await(r, func(m api.Members) (any, error) { return findMember(m.Members, r.name()) })
+	return a.blockingRead(r, func(m api.Members) (any, error) { return findMember(m.Members, r.name()) })
 }
 
-// await waits for a change as the query asks, and returns what pick makes of the members.
-func (a membersAPI) await(r *request, pick func(api.Members) (any, error)) (any, error) {
+// blockingRead waits for a change as the query asks, and returns what pick makes of the members.
+func (a membersAPI) blockingRead(r *request, build func(api.Members) (any, error)) (any, error) {
 	b := r.query.blocking()
 	if r.query.err != nil {
 		return nil, r.query.err
 	}
 	// An index above the current one comes from an earlier start of this agent.
 	if b.wait > 0 && a.view.Members().Index == b.index {
-		r.block(b, a.view.MembersChanged)
+		r.waitForChange(b, a.view.MembersChanged)
 	}
-	return a.shared.answer(r, func() (any, uint64, error) {
+	return a.cache.respond(r, func() (any, uint64, error) {
 		m := a.view.Members()
-		doc, err := pick(m)
+		doc, err := build(m)
 		return doc, m.Index, err
 	})
 }
@@ -65,7 +65,7 @@ func findMember(all []api.Member, name string) (api.Member, error) {
 		}
 	}
 	if found != nil {
-		return tidyMember(*found), nil
+		return normalizeMember(*found), nil
 	}
 	names := make([]string, len(all))
 	for i, c := range all {
@@ -84,7 +84,7 @@ func (p joinProblem) Unwrap() error { return p.Problem }
 
 func (a membersAPI) join(r *request) (any, error) {
 	var req api.JoinRequest
-	if err := r.body(&req); err != nil {
+	if err := r.decodeBody(&req); err != nil {
 		return nil, err
 	}
 	if err := checkAddrs(req.Addrs); err != nil {
@@ -126,15 +126,15 @@ func checkAddrs(addrs []string) error {
 }
 
 func (a membersAPI) forget(r *request) (any, error) {
-	if err := r.noBody(); err != nil {
+	if err := r.requireNoBody(); err != nil {
 		return nil, err
 	}
 	f, err := a.admin.Forget(r.name())
-	return f, orKind(err, api.KindNotPossible, "see /v1/members for who is known")
+	return f, ensureProblem(err, api.KindNotPossible, "see /v1/members for who is known")
 }
 
 func (a membersAPI) forgetFailed(r *request) (any, error) {
-	if err := r.noBody(); err != nil {
+	if err := r.requireNoBody(); err != nil {
 		return nil, err
 	}
 	all := api.Forgotten{Schema: api.SchemaForgotten, Members: []api.ForgottenMember{}}
@@ -143,7 +143,7 @@ func (a membersAPI) forgetFailed(r *request) (any, error) {
 			continue
 		}
 		f, err := a.admin.Forget(m.Name)
-		switch p := toProblem(orKind(err, api.KindNotPossible, "ask another agent")); {
+		switch p := toProblem(ensureProblem(err, api.KindNotPossible, "ask another agent")); {
 		case p == nil:
 			all.Members = append(all.Members, f.Members...)
 		case p.Kind() != api.KindNoMember && p.Kind() != api.KindLiving: // else forgotten meanwhile, or back
@@ -154,14 +154,14 @@ func (a membersAPI) forgetFailed(r *request) (any, error) {
 }
 
 func (a membersAPI) leave(r *request) (any, error) {
-	if err := r.noBody(); err != nil {
+	if err := r.requireNoBody(); err != nil {
 		return nil, err
 	}
 	if err := a.admin.Leave(); err != nil {
-		return nil, orKind(err, api.KindNotPossible, "see /v1/status for what the agent is doing")
+		return nil, ensureProblem(err, api.KindNotPossible, "see /v1/status for what the agent is doing")
 	}
 	r.w.Header().Set("Connection", "close")
-	return reply{http.StatusAccepted, typeJSON, encode(map[string]string{"state": "leaving"})}, nil
+	return rawResponse{http.StatusAccepted, typeJSON, encodeJSON(map[string]string{"state": "leaving"})}, nil
 }
 
 // memberStates are the states that a filter may name.
@@ -182,11 +182,11 @@ func (q *query) memberFilter() memberFilter {
 			q.fail(suggest(s, memberStates, "use "+strings.Join(memberStates, ", ")), "%q is not a member state", s)
 		}
 	}
-	return memberFilter{states, q.tags(), q.one("service"), q.one("name")}
+	return memberFilter{states, q.tags(), q.single("service"), q.single("name")}
 }
 
-// lets reports whether f selects m.
-func (f memberFilter) lets(m api.Member) bool {
+// matches reports whether f selects m.
+func (f memberFilter) matches(m api.Member) bool {
 	if len(f.states) > 0 && !slices.Contains(f.states, string(m.State)) {
 		return false
 	}
@@ -198,31 +198,31 @@ func (f memberFilter) lets(m api.Member) bool {
 	if f.service != "" && !slices.ContainsFunc(m.Services, func(s api.Service) bool { return s.Name == f.service }) {
 		return false
 	}
-	return f.name == "" || f.name == m.Name || wildcard(f.name, m.Name)
+	return f.name == "" || f.name == m.Name || matchWildcard(f.name, m.Name)
 }
 
-// wildcard matches s against a pattern in which * stands for any characters and ? for
+// matchWildcard matches s against a pattern in which * stands for any characters and ? for
 // any single one. It backtracks only to the last star, so its time is bounded.
-func wildcard(pattern, s string) bool {
+func matchWildcard(pattern, s string) bool {
 	p := []rune(pattern)
 	i := 0
 	t := []rune(s)
 	j := 0
-	star := -1
-	mark := 0
+	lastStar := -1
+	resumeAt := 0
 	for j < len(t) {
 		switch {
 		case i < len(p) && p[i] == '*':
-			star = i
-			mark = j
+			lastStar = i
+			resumeAt = j
 			i++
 		case i < len(p) && (p[i] == '?' || p[i] == t[j]):
 			i++
 			j++
-		case star >= 0:
-			mark++
-			i = star + 1
-			j = mark
+		case lastStar >= 0:
+			resumeAt++
+			i = lastStar + 1
+			j = resumeAt
 		default:
 			return false
 		}

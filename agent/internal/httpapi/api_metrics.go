@@ -45,18 +45,18 @@ func (a *metricsAPI) newHandler(s *httpserver.Server) http.Handler {
 		all = append(all, a.agent)
 	}
 	return promhttp.HandlerFor(all, promhttp.HandlerOpts{
-		ErrorLog:          logErrors{a.log},
+		ErrorLog:          promErrorLogger{a.log},
 		ErrorHandling:     promhttp.ContinueOnError, // some metrics are better than none
 		EnableOpenMetrics: true,
 		CoalesceGather:    true,
 	})
 }
 
-// logErrors passes promhttp's errors to the log, except that a client is gone: promhttp
+// promErrorLogger passes promhttp's errors to the log, except that a client is gone: promhttp
 // says so for each metric.
-type logErrors struct{ log hclog.Logger }
+type promErrorLogger struct{ log hclog.Logger }
 
-func (l logErrors) Println(v ...any) {
+func (l promErrorLogger) Println(v ...any) {
 	for _, x := range v {
 		if err, ok := x.(error); ok && errors.As(err, new(net.Error)) {
 			return

@@ -13,7 +13,7 @@ import (
 type nextAPI struct{ picker Picker }
 
 func (a nextAPI) pick(r *request) (any, error) {
-	nq := r.query.next()
+	nq := r.query.nextQuery()
 	text := wantsText(r)
 	if r.query.err != nil {
 		return nil, r.query.err
@@ -27,21 +27,21 @@ func (a nextAPI) pick(r *request) (any, error) {
 		return nil, api.KindNoPeers.Problem("there is no live peer to pick", "see /v1/members for the members known here and why they are not live")
 	}
 	if !text {
-		return tidyNext(next), nil
+		return normalizeNext(next), nil
 	}
 	var lines []byte
 	for _, p := range next.Peers {
 		lines = fmt.Appendln(lines, net.JoinHostPort(p.Addr, strconv.Itoa(int(p.Port))))
 	}
-	return reply{http.StatusOK, typeText, lines}, nil
+	return rawResponse{http.StatusOK, typeText, lines}, nil
 }
 
 const maxCount = 1000
 
-func (q *query) next() NextQuery {
+func (q *query) nextQuery() NextQuery {
 	n := NextQuery{
-		Service: q.one("service"), Policy: api.Policy(q.one("policy")), Key: q.one("key"), Tags: q.tags(),
-		ServiceTags: q.Values["service_tag"], Exclude: q.Values["exclude"], Explain: q.flag("explain"),
+		Service: q.single("service"), Policy: api.Policy(q.single("policy")), Key: q.single("key"), Tags: q.tags(),
+		ServiceTags: q.Values["service_tag"], Exclude: q.Values["exclude"], Explain: q.boolean("explain"),
 	}
 	count := q.number("count", 1)
 	if count < 1 || count > maxCount {
@@ -54,7 +54,7 @@ func (q *query) next() NextQuery {
 // wantsText reports whether the client wants HOST:PORT lines instead of JSON. ?format
 // decides; without it, the Accept header.
 func wantsText(r *request) bool {
-	switch format := r.query.one("format"); format {
+	switch format := r.query.single("format"); format {
 	case "text", "json":
 		return format == "text"
 	case "":
@@ -70,20 +70,20 @@ func (a nextAPI) report(r *request) (any, error) {
 		api.NextReport
 		OK *bool `json:"ok"`
 	}
-	if err := r.body(&req); err != nil {
+	if err := r.decodeBody(&req); err != nil {
 		return nil, err
 	}
 	if req.OK == nil || req.Name == "" {
 		return nil, badRequest(`send {"name":"NAME","service":"SERVICE","ok":true,"latency_ms":12}`, "the body does not say name and ok")
 	}
 	req.NextReport.OK = *req.OK
-	return done, a.picker.Report(req.NextReport)
+	return emptyResponse, a.picker.Report(req.NextReport)
 }
 
 func (a nextAPI) outcomes(r *request) (any, error) {
 	var req api.Outcomes
-	if err := r.body(&req); err != nil {
+	if err := r.decodeBody(&req); err != nil {
 		return nil, err
 	}
-	return done, a.picker.Outcomes(r.name(), req)
+	return emptyResponse, a.picker.Outcomes(r.name(), req)
 }

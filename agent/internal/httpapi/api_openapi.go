@@ -11,4 +11,4 @@ import (
 //go:embed openapi.json
 var openAPI []byte
 
-func getOpenAPI(*request) (any, error) { return reply{http.StatusOK, typeJSON, openAPI}, nil }
+func getOpenAPI(*request) (any, error) { return rawResponse{http.StatusOK, typeJSON, openAPI}, nil }

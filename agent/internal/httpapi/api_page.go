@@ -19,8 +19,8 @@ const (
 	pageEvents = 60
 	// pageRuns bounds the runs of all timelines, and pageRunsOfLock those of each lock where a page
 	// has many: a crash loop must not push out a nightly job.
-	pageRuns       = 5000
-	pageRunsOfLock = 40
+	pageRuns        = 5000
+	pageRunsPerLock = 40
 	// pageTimeout bounds how long the page waits for the shared Redis: it should soon
 	// say that Redis is down.
 	pageTimeout = 1500 * time.Millisecond
@@ -28,11 +28,11 @@ const (
 
 // pageAPI serves the status page.
 type pageAPI struct {
-	agent   Agent
-	pages   *web.Pages
-	source  *locksAPI
-	locks   *pageCache[api.Locks]
-	history *pageCache[api.History]
+	agent        Agent
+	pages        *web.Pages
+	lockSource   *locksAPI
+	lockCache    *pageCache[api.Locks]
+	historyCache *pageCache[api.History]
 }
 
 func newPageAPI(a Agent, pages *web.Pages, locks *locksAPI) pageAPI {
@@ -42,13 +42,13 @@ func newPageAPI(a Agent, pages *web.Pages, locks *locksAPI) pageAPI {
 // pageParams are the parameters of the page and of its data.
 var pageParams = []string{"member", "service", "election", "lock", "filter", "sort", "span"}
 
-func pageQuery(q *query) (web.Query, error) {
-	out := web.Query{Filter: q.one("filter"), Sort: q.one("sort")}
+func parsePageQuery(q *query) (web.Query, error) {
+	out := web.Query{Filter: q.single("filter"), Sort: q.single("sort")}
 	if out.Sort != "" && web.Columns[strings.TrimPrefix(out.Sort, "-")] == nil {
 		q.fail("use one of "+strings.Join(slices.Sorted(maps.Keys(web.Columns)), ", "), "members have no column %.40q", out.Sort)
 	}
 	for _, kind := range web.Kinds {
-		name := q.one(string(kind))
+		name := q.single(string(kind))
 		if name == "" {
 			continue
 		}
@@ -58,7 +58,7 @@ func pageQuery(q *query) (web.Query, error) {
 		out.Kind = kind
 		out.Name = name
 	}
-	if s := q.one("span"); s != "" {
+	if s := q.single("span"); s != "" {
 		var err error
 		out.Span, err = time.ParseDuration(s)
 		if err != nil || out.Span < time.Second {
@@ -69,7 +69,7 @@ func pageQuery(q *query) (web.Query, error) {
 }
 
 func (a pageAPI) html(r *request) (any, error) {
-	q, err := pageQuery(r.query)
+	q, err := parsePageQuery(r.query)
 	if err != nil {
 		return nil, err
 	}
@@ -77,11 +77,11 @@ func (a pageAPI) html(r *request) (any, error) {
 	if err := a.pages.Render(&b, a.view(r.Context(), q)); err != nil {
 		panic(err) // the template is embedded and renders every view
 	}
-	return reply{http.StatusOK, "text/html; charset=utf-8", b.Bytes()}, nil
+	return rawResponse{http.StatusOK, "text/html; charset=utf-8", b.Bytes()}, nil
 }
 
 func (a pageAPI) data(r *request) (any, error) {
-	q, err := pageQuery(r.query)
+	q, err := parsePageQuery(r.query)
 	if err != nil {
 		return nil, err
 	}
@@ -97,27 +97,27 @@ func (a pageAPI) view(ctx context.Context, q web.Query) web.View {
 	snap.Shards, _ = a.agent.Elections.Shards() // its problem is that of the services
 	if snap.Status.Locks.Backend.Kind != api.BackendNone {
 		var wg sync.WaitGroup
-		wg.Go(func() { snap.History, snap.HistoryProblem = a.runs(ctx, q, snap.Status.Events.Seq) })
+		wg.Go(func() { snap.History, snap.HistoryProblem = a.runHistory(ctx, q, snap.Status.Events.Seq) })
 		a.addLocks(ctx, &snap)
 		wg.Wait()
 	} else {
 		snap.LocksProblem = api.KindNoRedis.Problem("",
 			"set redis.url in the configuration, or start with --redis redis://HOST:6379")
 	}
-	snap.Events = a.recent(ctx, snap.Status.Events.Seq)
+	snap.Events = a.recentEvents(ctx, snap.Status.Events.Seq)
 	return web.NewView(snap)
 }
 
-// runs returns the history for the timelines of the page q.
-func (a pageAPI) runs(ctx context.Context, q web.Query, seq uint64) (api.History, *api.Problem) {
+// runHistory returns the history for the timelines of the page q.
+func (a pageAPI) runHistory(ctx context.Context, q web.Query, seq uint64) (api.History, *api.Problem) {
 	if q.Kind == web.KindElection || q.Kind == web.KindLock {
 		history, err := a.agent.History.History(ctx, api.HistoryQuery{Name: q.Name, Limit: pageRuns})
 		return history, toProblem(lockError(err))
 	}
-	history, problem, _ := a.history.get(ctx, seq, func(ctx context.Context) (api.History, error) {
-		ctx, cancel := context.WithTimeout(ctx, locksTimeout)
+	history, problem, _ := a.historyCache.get(ctx, seq, func(ctx context.Context) (api.History, error) {
+		ctx, cancel := context.WithTimeout(ctx, redisTimeout)
 		defer cancel()
-		history, err := a.agent.History.History(ctx, api.HistoryQuery{Limit: pageRuns, PerName: pageRunsOfLock})
+		history, err := a.agent.History.History(ctx, api.HistoryQuery{Limit: pageRuns, PerName: pageRunsPerLock})
 		return history, lockError(err)
 	})
 	return history, problem
@@ -125,10 +125,10 @@ func (a pageAPI) runs(ctx context.Context, q web.Query, seq uint64) (api.History
 
 func (a pageAPI) addLocks(ctx context.Context, snap *web.Snapshot) {
 	owners := web.NewOwners(snap.Shards)
-	snap.Locks, snap.LocksProblem, snap.LocksAge = a.locks.get(ctx, snap.Status.Events.Seq, func(ctx context.Context) (api.Locks, error) {
-		return readLocks(ctx, a.source, owners)
+	snap.Locks, snap.LocksProblem, snap.LocksAge = a.lockCache.get(ctx, snap.Status.Events.Seq, func(ctx context.Context) (api.Locks, error) {
+		return readLocks(ctx, a.lockSource, owners)
 	})
-	snap.Locks = aged(snap.Locks, snap.LocksAge)
+	snap.Locks = withLeasesAged(snap.Locks, snap.LocksAge)
 	if snap.Query.Kind == web.KindLock && snap.Locks.Next != "" { // the list may end before it
 		snap.Locks, snap.LocksProblem = a.oneLock(ctx, snap.Query.Name)
 	}
@@ -143,8 +143,8 @@ func (a pageAPI) oneLock(ctx context.Context, name string) (api.Locks, *api.Prob
 	return api.Locks{Locks: []api.Lock{l}}, nil
 }
 
-// recent returns up to pageEvents events that end with the one numbered seq.
-func (a pageAPI) recent(ctx context.Context, seq uint64) []api.Event {
+// recentEvents returns up to pageEvents events that end with the one numbered seq.
+func (a pageAPI) recentEvents(ctx context.Context, seq uint64) []api.Event {
 	if seq == 0 {
 		return nil // Events would wait for the first
 	}
@@ -161,8 +161,8 @@ func (a pageAPI) recent(ctx context.Context, seq uint64) []api.Event {
 func (a pageAPI) asset(r *request) (any, error) {
 	f, ok := a.pages.Asset(r.PathValue("file"))
 	if !ok {
-		return nil, api.KindNotFound.Problem("there is no "+quotePath(r.URL), "reload the page: its assets change with the agent's version")
+		return nil, api.KindNotFound.Problem("there is no "+truncatedPath(r.URL), "reload the page: its assets change with the agent's version")
 	}
 	r.w.Header().Set("Cache-Control", "public, max-age=31536000, immutable")
-	return reply{http.StatusOK, f.Type, f.Body}, nil
+	return rawResponse{http.StatusOK, f.Type, f.Body}, nil
 }

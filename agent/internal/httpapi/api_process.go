@@ -36,43 +36,43 @@ type Process interface {
 type processAPI struct{ process Process }
 
 func (a processAPI) settings(r *request) (any, error) {
-	switch format := r.query.one("format"); format {
+	switch format := r.query.single("format"); format {
 	case "", "json":
 		return a.process.Settings(), r.query.err
 	case "yaml":
 		b, err := a.process.SettingsYAML()
-		return reply{http.StatusOK, "application/yaml", b}, cmp.Or(r.query.err, orKind(err, api.KindInternal, "ask for JSON"))
+		return rawResponse{http.StatusOK, "application/yaml", b}, cmp.Or(r.query.err, ensureProblem(err, api.KindInternal, "ask for JSON"))
 	default:
 		return nil, badRequest("write format=yaml or format=json", "%q is no format", format)
 	}
 }
 
 func (a processAPI) reload(r *request) (any, error) {
-	if err := r.noBody(); err != nil {
+	if err := r.requireNoBody(); err != nil {
 		return nil, err
 	}
 	out, err := a.process.Reload(r.Context())
 	out.Schema = api.SchemaReload
 	out.Applied, out.Unchanged, out.NeedsRestart = orEmpty(out.Applied), orEmpty(out.Unchanged), orEmpty(out.NeedsRestart)
-	return out, orKind(err, api.KindNotPossible, "see the agent's log")
+	return out, ensureProblem(err, api.KindNotPossible, "see the agent's log")
 }
 
-// maxLevelFor bounds the time for which a log level may be set.
-const maxLevelFor = 24 * time.Hour
+// maxLogLevelDuration bounds the time for which a log level may be set.
+const maxLogLevelDuration = 24 * time.Hour
 
 func (a processAPI) setLogLevel(r *request) (any, error) {
 	var l api.LogLevel
-	if err := r.body(&l); err != nil {
+	if err := r.decodeBody(&l); err != nil {
 		return nil, err
 	}
 	if err := checkLevel(string(l.Level)); err != nil {
 		return nil, err
 	}
-	if l.ForMS < 0 || l.ForMS > maxLevelFor.Milliseconds() {
-		return nil, badRequest("leave for_ms out to keep the level", "for_ms %d is not a time from 0 to %v", l.ForMS, maxLevelFor)
+	if l.ForMS < 0 || l.ForMS > maxLogLevelDuration.Milliseconds() {
+		return nil, badRequest("leave for_ms out to keep the level", "for_ms %d is not a time from 0 to %v", l.ForMS, maxLogLevelDuration)
 	}
 	l, err := a.process.SetLogLevel(l)
-	return l, orKind(err, api.KindNotPossible, "see the agent's log")
+	return l, ensureProblem(err, api.KindNotPossible, "see the agent's log")
 }
 
 func checkLevel(level string) error {
@@ -84,16 +84,16 @@ func checkLevel(level string) error {
 
 func (a processAPI) logs(r *request) (any, error) {
 	b := r.query.blocking()
-	level := cmp.Or(r.query.one("level"), "trace")
+	level := cmp.Or(r.query.single("level"), "trace")
 	if err := cmp.Or(r.query.err, checkLevel(level)); err != nil {
 		return nil, err
 	}
-	r.block(b, a.process.LogsChanged)
+	r.waitForChange(b, a.process.LogsChanged)
 	lines, index := a.process.Logs(b.index)
-	least := hclog.LevelFromString(r.query.Get("level"))
+	minLevel := hclog.LevelFromString(r.query.Get("level"))
 	out := api.Logs{Schema: api.SchemaLogs, Index: index, Lines: []api.LogLine{}}
 	for _, l := range lines {
-		if hclog.LevelFromString(string(l.Level)) >= least {
+		if hclog.LevelFromString(string(l.Level)) >= minLevel {
 			out.Lines = append(out.Lines, l)
 		}
 	}

@@ -27,7 +27,7 @@ type targetGroup struct {
 // are not eligible, because a monitor must see what is down, but not those of members
 // that left. The order is stable, because Prometheus identifies groups by their position.
 func (a targetsAPI) list(r *request) (any, error) {
-	service := r.query.one("service")
+	service := r.query.single("service")
 	if r.query.err != nil {
 		return nil, r.query.err
 	}

@@ -12,7 +12,7 @@ import (
 type servicesAPI struct {
 	services Services
 	registry Registry
-	shared   *sharedAnswers
+	cache    *responseCache
 	warnings func(name string) []api.Warning
 }
 
@@ -22,15 +22,15 @@ func (a servicesAPI) list(r *request) (any, error) {
 	if r.query.err != nil {
 		return nil, r.query.err
 	}
-	a.await(r, b, "")
-	return a.shared.answer(r, func() (any, uint64, error) {
+	a.waitForService(r, b, "")
+	return a.cache.respond(r, func() (any, uint64, error) {
 		doc, err := a.services.Services()
 		if err != nil {
 			return nil, 0, err
 		}
 		groups := make([]api.ServiceGroup, 0, len(doc.Services))
 		for _, g := range doc.Services {
-			if g = tidyGroup(g, f); len(g.Instances) > 0 {
+			if g = filterGroup(g, f); len(g.Instances) > 0 {
 				groups = append(groups, g)
 			}
 		}
@@ -47,25 +47,25 @@ func (a servicesAPI) get(r *request) (any, error) {
 	if r.query.err != nil {
 		return nil, r.query.err
 	}
-	a.await(r, b, name)
-	return a.shared.answer(r, func() (any, uint64, error) {
+	a.waitForService(r, b, name)
+	return a.cache.respond(r, func() (any, uint64, error) {
 		g, err := a.services.Service(name, since)
 		switch {
 		case err != nil:
 			return nil, 0, err
 		case len(g.Instances) == 0 && g.Since == 0: // has an index, so that a client can wait for the service
-			return nil, g.Index, a.noService(name)
+			return nil, g.Index, a.unknownServiceError(name)
 		}
-		return tidyGroup(g, f), g.Index, nil
+		return filterGroup(g, f), g.Index, nil
 	})
 }
 
-// await waits as b asks until the service called name, or any if it is empty, has changed.
-func (a servicesAPI) await(r *request, b blockingQuery, name string) {
-	r.block(b, func(ctx context.Context, index uint64) error { return a.services.ServicesChanged(ctx, name, index) })
+// waitForService waits as b asks until the service called name, or any if it is empty, has changed.
+func (a servicesAPI) waitForService(r *request, b blockingQuery, name string) {
+	r.waitForChange(b, func(ctx context.Context, index uint64) error { return a.services.ServicesChanged(ctx, name, index) })
 }
 
-func (a servicesAPI) noService(name string) error {
+func (a servicesAPI) unknownServiceError(name string) error {
 	doc, _ := a.services.Services()
 	names := make([]string, len(doc.Services))
 	for i, g := range doc.Services {
@@ -76,28 +76,28 @@ func (a servicesAPI) noService(name string) error {
 
 func (a servicesAPI) register(r *request) (any, error) {
 	var req api.Registration
-	if err := r.body(&req); err != nil {
+	if err := r.decodeBody(&req); err != nil {
 		return nil, err
 	}
 	if err := a.registry.Register(r.Context(), r.name(), req); err != nil || a.warnings == nil {
-		return done, err
+		return emptyResponse, err
 	}
 	return api.Registered{Warnings: a.warnings(r.name())}, nil
 }
 
 func (a servicesAPI) deregister(r *request) (any, error) {
-	if err := r.noBody(); err != nil {
+	if err := r.requireNoBody(); err != nil {
 		return nil, err
 	}
-	return done, a.registry.Deregister(r.Context(), r.name())
+	return emptyResponse, a.registry.Deregister(r.Context(), r.name())
 }
 
 func (a servicesAPI) pass(r *request) (any, error) {
 	var req api.PassRequest
-	if err := r.body(&req); err != nil {
+	if err := r.decodeBody(&req); err != nil {
 		return nil, err
 	}
-	return done, a.registry.Pass(r.Context(), r.name(), req)
+	return emptyResponse, a.registry.Pass(r.Context(), r.name(), req)
 }
 
 func (a servicesAPI) load(r *request) (any, error) {
@@ -105,23 +105,23 @@ func (a servicesAPI) load(r *request) (any, error) {
 	var req struct {
 		Load *float64 `json:"load"`
 	}
-	if err := r.body(&req); err != nil {
+	if err := r.decodeBody(&req); err != nil {
 		return nil, err
 	}
 	if req.Load == nil {
 		return nil, badRequest(`send {"load":0.7}: 0 is idle, 1 is as much as the service can do`, "the body does not say the load")
 	}
-	return done, a.registry.Load(r.Context(), r.name(), api.LoadRequest{Load: *req.Load})
+	return emptyResponse, a.registry.Load(r.Context(), r.name(), api.LoadRequest{Load: *req.Load})
 }
 
 // changesSince returns the index since which the client wants changes only, or 0 if it
 // wants everything.
 func (q *query) changesSince() uint64 {
-	if !q.flag("changes") {
+	if !q.boolean("changes") {
 		return 0
 	}
 	if !q.Has("index") {
-		q.fail(indexFix, "changes is given without index")
+		q.fail(missingIndexFix, "changes is given without index")
 	}
 	return q.number("index", 0)
 }
@@ -133,18 +133,18 @@ type serviceFilter struct {
 }
 
 func (q *query) serviceFilter() serviceFilter {
-	return serviceFilter{q.flag("eligible"), q.one("service_tag")}
+	return serviceFilter{q.boolean("eligible"), q.single("service_tag")}
 }
 
-func (f serviceFilter) lets(i api.ServiceInstance) bool {
+func (f serviceFilter) matches(i api.ServiceInstance) bool {
 	return (!f.eligible || i.Eligible) && (f.tag == "" || slices.Contains(i.Tags, f.tag))
 }
 
-// tidyGroup returns a copy of g with the instances that f selects.
-func tidyGroup(g api.ServiceGroup, f serviceFilter) api.ServiceGroup {
+// filterGroup returns a copy of g with the instances that f selects.
+func filterGroup(g api.ServiceGroup, f serviceFilter) api.ServiceGroup {
 	instances := make([]api.ServiceInstance, 0, len(g.Instances))
 	for _, i := range g.Instances {
-		if f.lets(i) {
+		if f.matches(i) {
 			i.Tags, i.Meta, i.NodeTags = orEmpty(i.Tags), orEmptyMap(i.Meta), orEmptyMap(i.NodeTags)
 			instances = append(instances, i)
 		}

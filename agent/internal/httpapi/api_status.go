@@ -28,31 +28,31 @@ type statusAPI struct {
 }
 
 func (a statusAPI) get(r *request) (any, error) {
-	return tidyStatus(a.view.Status(r.Context())), nil
+	return normalizeStatus(a.view.Status(r.Context())), nil
 }
 
 func (a statusAPI) diagnose(r *request) (any, error) {
-	name := r.query.one("name")
+	name := r.query.single("name")
 	if r.query.err != nil {
 		return nil, r.query.err
 	}
-	back, ok := httpserver.Waiting(r.Request) // for its turn, and for other members
+	release, ok := httpserver.Waiting(r.Request) // for its turn, and for other members
 	if !ok {
 		return nil, api.KindTooManyStreams.Problem("too many requests wait already", "ask again later, or raise http.read_waiters")
 	}
-	defer back()
+	defer release()
 	ctx, cancel := context.WithTimeout(r.Context(), doctorTimeout)
 	defer cancel()
 	d, err := a.doctor.Diagnose(ctx, name)
 	if err != nil {
-		return nil, orKind(err, api.KindStopping, "ask again")
+		return nil, ensureProblem(err, api.KindStopping, "ask again")
 	}
 	d.Schema = api.SchemaDoctor
 	d.Findings, d.Notes, d.Members = orEmpty(d.Findings), orEmpty(d.Notes), orEmpty(d.Members)
 	for i := range d.Members {
 		if s := d.Members[i].Status; s != nil {
-			tidy := tidyStatus(*s)
-			d.Members[i].Status = &tidy
+			normalized := normalizeStatus(*s)
+			d.Members[i].Status = &normalized
 		}
 	}
 	if d.Redis != nil {
@@ -67,37 +67,37 @@ func (a statusAPI) live(r *request) (any, error) {
 	if err != nil {
 		c.Status, c.Text = api.CheckFail, err.Error()
 	}
-	return probe{ok: err == nil, good: "live", bad: "not live", checks: []api.Check{c}}.answer(r)
+	return probeResult{ok: err == nil, okText: "live", failText: "not live", checks: []api.Check{c}}.respond(r)
 }
 
 func (a statusAPI) ready(r *request) (any, error) {
 	ok, checks := a.view.Ready()
-	return probe{ok: ok, good: "ready", bad: "not ready", checks: checks}.answer(r)
+	return probeResult{ok: ok, okText: "ready", failText: "not ready", checks: checks}.respond(r)
 }
 
-type probe struct {
-	ok        bool
-	good, bad string
-	checks    []api.Check
+type probeResult struct {
+	ok               bool
+	okText, failText string
+	checks           []api.Check
 }
 
-// answer returns 200 or 503, with lines of text or, for clients that prefer it,
+// respond returns 200 or 503, with lines of text or, for clients that prefer it,
 // JSON. A failed check is not an error here, so the answer is no problem document.
-func (p probe) answer(r *request) (any, error) {
-	verbose := r.query.flag("verbose")
+func (p probeResult) respond(r *request) (any, error) {
+	verbose := r.query.boolean("verbose")
 	status := http.StatusOK
 	if !p.ok {
 		status = http.StatusServiceUnavailable
 	}
 	if r.prefers([]string{typeJSON}, "text/plain") {
-		return reply{status, typeJSON, encode(api.Health{OK: p.ok, Checks: orEmpty(p.checks)})}, r.query.err
+		return rawResponse{status, typeJSON, encodeJSON(api.Health{OK: p.ok, Checks: orEmpty(p.checks)})}, r.query.err
 	}
-	return reply{status, typeText, []byte(p.text(verbose))}, r.query.err
+	return rawResponse{status, typeText, []byte(p.text(verbose))}, r.query.err
 }
 
 // text returns the verdict as the last line. The lines before it list the checks that
 // did not pass if the verdict is bad, or all checks if verbose.
-func (p probe) text(verbose bool) string {
+func (p probeResult) text(verbose bool) string {
 	var b strings.Builder
 	for _, c := range p.checks {
 		if !verbose && (p.ok || c.Status == api.CheckPass) {
@@ -109,11 +109,11 @@ func (p probe) text(verbose bool) string {
 		}
 		fmt.Fprintf(&b, "[%s]%s: %s\n", mark, oneLine(c.Name), oneLine(c.Text))
 	}
-	last := p.good
+	verdict := p.okText
 	if !p.ok {
-		last = p.bad
+		verdict = p.failText
 	}
-	return b.String() + last + "\n"
+	return b.String() + verdict + "\n"
 }
 
 // oneLine joins the lines of s: text from other hosts must not add lines to an answer.

@@ -19,7 +19,7 @@ const (
 	waitWithoutSlot = time.Second
 )
 
-const indexFix = "give index=N too, from the X-Peer-Index header of the last answer"
+const missingIndexFix = "give index=N too, from the X-Peer-Index header of the last answer"
 
 // A blockingQuery asks to wait, for at most wait, until the answer's index is no longer
 // index.
@@ -30,9 +30,9 @@ type blockingQuery struct {
 
 func (q *query) blocking() blockingQuery {
 	b := blockingQuery{index: q.number("index", 0)}
-	switch s := q.one("wait"); {
+	switch s := q.single("wait"); {
 	case q.Has("wait") && !q.Has("index"):
-		q.fail(indexFix, "wait is given without index")
+		q.fail(missingIndexFix, "wait is given without index")
 	case q.Has("wait"):
 		var err error
 		if b.wait, err = time.ParseDuration(s); err != nil || b.wait < 0 || b.wait > maxWait {
@@ -44,14 +44,14 @@ func (q *query) blocking() blockingQuery {
 	return b
 }
 
-// block waits as b asks: until changed returns, the time is over or the endpoint closes.
+// waitForChange waits as b asks: until changed returns, the time is over or the endpoint closes.
 // Neither is an error: the answer is then the same as before.
-func (r *request) block(b blockingQuery, changed func(ctx context.Context, index uint64) error) {
+func (r *request) waitForChange(b blockingQuery, changed func(ctx context.Context, index uint64) error) {
 	if b.wait == 0 {
 		return
 	}
-	if back, ok := httpserver.Waiting(r.Request); ok {
-		defer back()
+	if release, ok := httpserver.Waiting(r.Request); ok {
+		defer release()
 	} else {
 		b.wait = min(b.wait, waitWithoutSlot)
 	}
@@ -68,65 +68,65 @@ func (r *request) setIndex(index uint64) {
 	r.w.Header().Set("X-Peer-Index", strconv.FormatUint(index, 10))
 }
 
-// shareFor is how old an answer may be when it is sent to another waiting client.
-const shareFor = 100 * time.Millisecond
+// responseCacheTTL is how old an answer may be when it is sent to another waiting client.
+const responseCacheTTL = 100 * time.Millisecond
 
-// sharedAnswers holds recent answers by the path and query of their requests. A change
+// responseCache holds recent answers by the path and query of their requests. A change
 // wakes all waiting clients at once, and many of them sent the same request: their answer
 // is built and encoded only once.
-type sharedAnswers struct {
-	mu sync.Mutex
-	of map[string]*sharedAnswer
+type responseCache struct {
+	mu      sync.Mutex
+	entries map[string]*cachedResponse
 }
 
-type sharedAnswer struct {
-	mu    sync.Mutex // held while the answer is built
-	made  time.Time
-	index uint64
-	body  []byte
+type cachedResponse struct {
+	mu      sync.Mutex // held while the answer is built
+	builtAt time.Time
+	index   uint64
+	body    []byte
 }
 
-// about returns the entry for what was asked. A new entry is empty and removed after
+// entry returns the entry for what was asked. A new entry is empty and removed after
 // 2*shareFor.
-func (s *sharedAnswers) about(what string) *sharedAnswer {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	a := s.of[what]
-	if a == nil {
-		a = &sharedAnswer{}
-		s.of[what] = a
-		time.AfterFunc(2*shareFor, func() {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			delete(s.of, what)
+func (c *responseCache) entry(key string) *cachedResponse {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	cached := c.entries[key]
+	if cached == nil {
+		cached = &cachedResponse{}
+		c.entries[key] = cached
+		time.AfterFunc(2*responseCacheTTL, func() {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			delete(c.entries, key)
 		})
 	}
-	return a
+	return cached
 }
 
-// answer returns the document or error of read, and sets its index. Requests with ?index
+// respond returns the document or error of read, and sets its index. Requests with ?index
 // share an answer that is recent and newer than their index.
-func (s *sharedAnswers) answer(r *request, read func() (doc any, index uint64, err error)) (any, error) {
-	a := &sharedAnswer{}
+func (c *responseCache) respond(r *request, read func() (doc any, index uint64, err error)) (any, error) {
+	cached := &cachedResponse{}
 	q := r.query
 	if q.Has("index") {
-		others := maps.Clone(q.Values)
+		keyParams := maps.Clone(q.Values)
 		if !q.Has("changes") { // the answer depends on index only with changes
-			delete(others, "index")
+			delete(keyParams, "index")
 		}
-		delete(others, "wait")
-		a = s.about(r.URL.Path + "?" + others.Encode())
+		delete(keyParams, "wait")
+		cached = c.entry(r.URL.Path + "?" + keyParams.Encode())
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.index <= q.number("index", 0) || time.Since(a.made) > shareFor {
+	cached.mu.Lock()
+	defer cached.mu.Unlock()
+	if cached.index <= q.number("index", 0) || time.Since(cached.builtAt) > responseCacheTTL {
 		doc, index, err := read()
 		if err != nil {
 			r.setIndex(index)
 			return nil, err
 		}
-		a.made, a.index, a.body = time.Now(), index, encode(doc)
+		cached.builtAt, cached.index, cached.body = time.Now(), index, encodeJSON(doc)
 	}
-	r.setIndex(a.index)
-	return reply{http.StatusOK, typeJSON, a.body}, nil
+	r.setIndex(cached.index)
+	return rawResponse{http.StatusOK, typeJSON, cached.body}, nil
 }

@@ -28,6 +28,6 @@ func Start(cfg httpserver.Config, a Agent) (*httpserver.Server, error) {
 	rt := newRouter(routes(a, pages, cfg.Logger))
 	return httpserver.Start(cfg, httpserver.API{
 		Name: "peer_http", Title: "the local HTTP endpoint",
-		Route: rt.find, Handler: rt, Refuse: writeProblem,
+		Route: rt.routeOf, Handler: rt, Refuse: writeProblem,
 	})
 }

@@ -206,7 +206,7 @@ func (g *generator) responses(rt route, op operation) object {
 			content[typ] = object{"schema": g.schema(reflect.TypeOf(op.answer), "")}
 		case op.answer == nil:
 			content[typ] = object{"schema": schema{Type: "string", Format: "binary"}}
-		case typ == typeEvents:
+		case typ == typeSSE:
 			content[typ] = object{"schema": g.schema(reflect.TypeOf(op.answer), "")} // of the data of each event
 		default:
 			ref := g.schema(reflect.TypeOf(op.answer), "").Ref

@@ -108,7 +108,7 @@ var operations = map[string]operation{
 		fails: []api.Kind{api.KindNotKept},
 	},
 	"POST /v1/elections/{name}/candidates": {
-		id: "stand", summary: "Announce a candidate for as long as the connection is open", body: api.Candidacy{}, answer: api.Election{}, types: []string{typeLines},
+		id: "stand", summary: "Announce a candidate for as long as the connection is open", body: api.Candidacy{}, answer: api.Election{}, types: []string{typeNDJSON},
 		more: "A stream of lines: a view whenever it has changed, and an empty line after 5 s without one. It takes no lock: the candidate does, and says what it owns.",
 	},
 	"PUT /v1/elections/{name}/candidates/{id}": {
@@ -153,11 +153,11 @@ var operations = map[string]operation{
 	"POST /v1/locks/{name}/hold": {
 		id: "holdLock", summary: "Hold a lock for as long as the connection lives",
 		more: "A stream of lines. Closing the connection releases the lock, or leaves the queue. So does a host that acknowledges no line until the last one has expired.",
-		body: api.LockRequest{}, answer: api.HoldEvent{}, types: []string{typeLines},
+		body: api.LockRequest{}, answer: api.HoldEvent{}, types: []string{typeNDJSON},
 		fails: lockFails(api.KindLockHeld, api.KindSlotsDiffer, api.KindTooManyStreams, api.KindStopping),
 	},
 	"GET /v1/events": {
-		id: "events", summary: "Follow what happens, from now or from since", answer: api.Event{}, types: []string{typeEvents, typeLines},
+		id: "events", summary: "Follow what happens, from now or from since", answer: api.Event{}, types: []string{typeSSE, typeNDJSON},
 		more:  "The header Last-Event-ID, INSTANCE.SEQ, means the same as since, and wins. An event of type reset says that some are missing before it, or that the agent was restarted.",
 		fails: []api.Kind{api.KindTooManyStreams},
 	},
@@ -168,7 +168,7 @@ var operations = map[string]operation{
 		fails: []api.Kind{api.KindTooManyEvents},
 	},
 	"POST /v1/events/wait": {
-		id: "sendAndWait", summary: "Send an event, and list the answer of each addressed member", body: api.WaitRequest{}, answer: api.Answer{}, types: []string{typeLines},
+		id: "sendAndWait", summary: "Send an event, and list the answer of each addressed member", body: api.WaitRequest{}, answer: api.Answer{}, types: []string{typeNDJSON},
 		more:  "A stream of lines that ends with the last answer. If it ends while a member is still waiting, the agent has stopped.",
 		fails: []api.Kind{api.KindTooManyEvents, api.KindNoMatch, api.KindNotJoined, api.KindTooManyStreams},
 	},

@@ -14,8 +14,8 @@ func badRequest(fix, format string, args ...any) error {
 	return api.KindBadRequest.Problem(fmt.Sprintf(format, args...), fix)
 }
 
-// orKind returns err if it is nil or wraps a problem, else a problem of that kind.
-func orKind(err error, kind api.Kind, fix string) error {
+// ensureProblem returns err if it is nil or wraps a problem, else a problem of that kind.
+func ensureProblem(err error, kind api.Kind, fix string) error {
 	if err == nil || errors.As(err, new(*api.Problem)) {
 		return err
 	}
@@ -25,27 +25,27 @@ func orKind(err error, kind api.Kind, fix string) error {
 // toProblem returns the problem that err wraps, an internal one for any other error, and nil
 // for nil.
 func toProblem(err error) *api.Problem {
-	p, _ := errors.AsType[*api.Problem](orKind(err, api.KindInternal, "see the agent's log"))
+	p, _ := errors.AsType[*api.Problem](ensureProblem(err, api.KindInternal, "see the agent's log"))
 	return p
 }
 
 func writeProblem(w http.ResponseWriter, err error) {
 	p := toProblem(err)
 	var doc any = p
-	if longer, ok := errors.AsType[joinProblem](err); ok {
-		doc = longer
+	if joinErr, ok := errors.AsType[joinProblem](err); ok {
+		doc = joinErr
 	}
 	status := p.Status
 	if status < 400 || status > 599 { // a problem with a wrong status must not look like success
 		status = http.StatusInternalServerError
 	}
-	reply{status, "application/problem+json", encode(doc)}.write(w)
+	rawResponse{status, "application/problem+json", encodeJSON(doc)}.write(w)
 }
 
 // suggest returns a fix that names the one of names nearest to name, or else otherwise.
-func suggest(name string, names []string, otherwise string) string {
+func suggest(name string, names []string, fallback string) string {
 	if near := spell.Nearest(name, names); near != "" {
 		return fmt.Sprintf("did you mean %q?", near)
 	}
-	return otherwise
+	return fallback
 }

@@ -43,8 +43,8 @@ func (q *query) fail(fix, format string, args ...any) {
 	}
 }
 
-// one returns a parameter that may be given at most once, or "" without it.
-func (q *query) one(name string) string {
+// single returns a parameter that may be given at most once, or "" without it.
+func (q *query) single(name string) string {
 	if n := len(q.Values[name]); n > 1 {
 		q.fail("give it once", "parameter %q is given %d times", name, n)
 	}
@@ -81,11 +81,11 @@ func (q *query) tags() map[string]string {
 }
 
 // number returns a parameter that is a whole number from 0 up, or otherwise without it.
-func (q *query) number(name string, otherwise uint64) uint64 {
+func (q *query) number(name string, fallback uint64) uint64 {
 	if !q.Has(name) {
-		return otherwise
+		return fallback
 	}
-	s := q.one(name)
+	s := q.single(name)
 	n, err := strconv.ParseUint(s, 10, 64)
 	if err != nil {
 		q.fail("write "+name+"=42", "%s %q is not a number from 0 up", name, s)
@@ -93,9 +93,9 @@ func (q *query) number(name string, otherwise uint64) uint64 {
 	return n
 }
 
-// flag returns a boolean parameter. Without a value it is true.
-func (q *query) flag(name string) bool {
-	s := q.one(name)
+// boolean returns a boolean parameter. Without a value it is true.
+func (q *query) boolean(name string) bool {
+	s := q.single(name)
 	if s == "" {
 		return q.Has(name)
 	}

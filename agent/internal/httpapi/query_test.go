@@ -28,7 +28,7 @@ func TestWildcard(t *testing.T) {
 		{"a", "ab", false},
 		{strings.Repeat("*a", 30) + "b", strings.Repeat("a", 200), false}, // at once, not in a year
 	} {
-		if got := wildcard(tt.pattern, tt.s); got != tt.want {
+		if got := matchWildcard(tt.pattern, tt.s); got != tt.want {
 			t.Errorf("wildcard(%q, %q) = %v", tt.pattern, tt.s, got)
 		}
 	}
@@ -75,25 +75,25 @@ func FuzzQuery(f *testing.F) {
 			if len(mf.name) < 100 && utf8.ValidString(mf.name) {
 				re := regexp.MustCompile("(?s)^" + strings.NewReplacer(`\\`, `\\`, `\*`, ".*", `\?`, ".").Replace(regexp.QuoteMeta(mf.name)) + "$")
 				for _, name := range []string{"a name to hold against", "aab", strings.ReplaceAll(mf.name, "*", "a*")} {
-					if got := wildcard(mf.name, name); got != re.MatchString(name) {
+					if got := matchWildcard(mf.name, name); got != re.MatchString(name) {
 						t.Fatalf("wildcard(%q, %q) = %v", mf.name, name, got)
 					}
 				}
 			}
 		}
-		if n := q.next(); valid() {
+		if n := q.nextQuery(); valid() {
 			if n.Count < 1 || n.Count > maxCount {
 				t.Fatalf("count %d", n.Count)
 			}
 			again := parseQuery(n.Values().Encode(), all)
-			if m := again.next(); again.err != nil || !reflect.DeepEqual(m, n) {
+			if m := again.nextQuery(); again.err != nil || !reflect.DeepEqual(m, n) {
 				t.Fatalf("%+v became %+v, %v", n, m, again.err)
 			}
 		}
 		if b := q.blocking(); valid() && (b.wait < 0 || b.wait > 10*time.Minute) {
 			t.Fatalf("wait %v", b.wait)
 		}
-		q.flag("verbose")
+		q.boolean("verbose")
 		valid()
 	})
 }

@@ -26,8 +26,8 @@ type request struct {
 	w     http.ResponseWriter // for headers and streams
 }
 
-// A reply is a handler's document that is not sent as JSON with status 200.
-type reply struct {
+// A rawResponse is a handler's document that is not sent as JSON with status 200.
+type rawResponse struct {
 	status      int
 	contentType string
 	body        []byte
@@ -38,32 +38,32 @@ const (
 	typeText = "text/plain; charset=utf-8"
 )
 
-// done is the document of a change that has no result.
-var done = struct{}{}
+// emptyResponse is the document of a change that has no result.
+var emptyResponse = struct{}{}
 
 // ServeHTTP calls the handler of rt and sends what it returns: the error if there is one,
 // else the document. A handler that has written its answer itself returns neither.
 func (rt route) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	q := parseQuery(r.URL.RawQuery, rt.params)
-	if r.PathValue("name") == slashName {
+	if r.PathValue("name") == slashPlaceholder {
 		r.SetPathValue("name", "/")
 	}
 	var doc any
-	err := cmp.Or(checkType(r), q.err)
+	err := cmp.Or(checkContentType(r), q.err)
 	if err == nil {
-		doc, err = rt.serve(&request{r, q, w})
+		doc, err = rt.handler(&request{r, q, w})
 	}
-	switch raw, ok := doc.(reply); {
+	switch raw, ok := doc.(rawResponse); {
 	case err != nil:
 		writeProblem(w, err)
 	case ok:
 		raw.write(w)
 	case doc != nil:
-		reply{http.StatusOK, typeJSON, encode(doc)}.write(w)
+		rawResponse{http.StatusOK, typeJSON, encodeJSON(doc)}.write(w)
 	}
 }
 
-func (re reply) write(w http.ResponseWriter) {
+func (re rawResponse) write(w http.ResponseWriter) {
 	if re.status == http.StatusServiceUnavailable || re.status == http.StatusTooManyRequests {
 		w.Header().Set("Retry-After", "1")
 	}
@@ -73,8 +73,8 @@ func (re reply) write(w http.ResponseWriter) {
 	_, _ = w.Write(re.body) // the client may be gone
 }
 
-// encode returns doc as one line: newlines in strings are escaped.
-func encode(doc any) []byte {
+// encodeJSON returns doc as one line: newlines in strings are escaped.
+func encodeJSON(doc any) []byte {
 	var b bytes.Buffer
 	if err := json.NewEncoder(&b).Encode(doc); err != nil {
 		panic(fmt.Errorf("encode answer: %w", err)) // wire types always encode
@@ -82,10 +82,10 @@ func encode(doc any) []byte {
 	return b.Bytes()
 }
 
-// checkType requires the content type JSON for writes over TCP: no HTML form can
+// checkContentType requires the content type JSON for writes over TCP: no HTML form can
 // send it. A bare DELETE needs none: no form can send that either, and OpenAPI cannot tell
 // a generated client to give it a type.
-func checkType(r *http.Request) error {
+func checkContentType(r *http.Request) error {
 	if httpserver.Safe(r.Method) || httpserver.ConnOf(r.Context()).Local() {
 		return nil
 	}
@@ -113,12 +113,12 @@ func (r *request) extendDeadline() {
 	_ = http.NewResponseController(r.w).SetWriteDeadline(time.Now().Add(httpserver.WriteTimeout))
 }
 
-// noBody returns an error unless the body is empty or {}.
-func (r *request) noBody() error { return r.body(&struct{}{}) }
+// requireNoBody returns an error unless the body is empty or {}.
+func (r *request) requireNoBody() error { return r.decodeBody(&struct{}{}) }
 
-// body decodes the body, one JSON value without unknown fields, into v. An empty
+// decodeBody decodes the body, one JSON value without unknown fields, into v. An empty
 // body leaves v unchanged.
-func (r *request) body(v any) error {
+func (r *request) decodeBody(v any) error {
 	raw, _ := io.ReadAll(r.Body) // the server has it in memory
 	if len(bytes.TrimSpace(raw)) == 0 {
 		return nil
@@ -129,7 +129,7 @@ func (r *request) body(v any) error {
 	d := json.NewDecoder(bytes.NewReader(raw))
 	d.DisallowUnknownFields()
 	if err := d.Decode(v); err != nil {
-		return badRequest("see /openapi.json for the shape", "the body does not parse: %s", plainJSON(err))
+		return badRequest("see /openapi.json for the shape", "the body does not parse: %s", describeJSONError(err))
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return badRequest("send one JSON value", "the body has more than one JSON value")
@@ -140,7 +140,7 @@ func (r *request) body(v any) error {
 // prefers reports whether the Accept header ranks one of the media types above the default
 // type. A weight of 0 refuses a type. Otherwise one that is named ranks above one that a
 // wildcard allows, then the higher weight, then the earlier one.
-func (r *request) prefers(types []string, byDefault string) bool {
+func (r *request) prefers(types []string, defaultType string) bool {
 	r.w.Header().Set("Vary", "Accept")
 	ranges := strings.Split(strings.Join(r.Header.Values("Accept"), ","), ",")
 	rank := func(typ string) []float64 {
@@ -157,5 +157,5 @@ func (r *request) prefers(types []string, byDefault string) bool {
 		}
 		return nil
 	}
-	return slices.ContainsFunc(types, func(typ string) bool { return slices.Compare(rank(typ), rank(byDefault)) > 0 })
+	return slices.ContainsFunc(types, func(typ string) bool { return slices.Compare(rank(typ), rank(defaultType)) > 0 })
 }

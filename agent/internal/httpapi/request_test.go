@@ -29,7 +29,7 @@ func TestAcceptHasWeights(t *testing.T) {
 	} {
 		r := &request{Request: httptest.NewRequest(http.MethodGet, "/", nil), w: httptest.NewRecorder()}
 		r.Header["Accept"] = strings.Split(accept, "\n")
-		if got := r.prefers([]string{typeLines}, typeEvents); got != want {
+		if got := r.prefers([]string{typeNDJSON}, typeSSE); got != want {
 			t.Errorf("Accept: %q: lines are preferred: %v, want %v", accept, got, want)
 		}
 	}

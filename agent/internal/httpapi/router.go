@@ -15,9 +15,9 @@ import (
 
 // A router finds the route of a request and calls its handler.
 type router struct {
-	mux    *http.ServeMux
-	levels map[string]access.Level // by pattern
-	known  []string                // paths without variables, to suggest one for a misspelt path
+	mux         *http.ServeMux
+	levels      map[string]access.Level // by pattern
+	suggestions []string                // paths without variables, to suggest one for a misspelt path
 }
 
 func newRouter(routes []route) *router {
@@ -27,21 +27,21 @@ func newRouter(routes []route) *router {
 		ro.levels[rt.pattern] = rt.level
 		// Only paths that can be read are suggested: a slip must not lead to /v1/leave.
 		if method, p, _ := strings.Cut(rt.pattern, " "); method == http.MethodGet && !strings.Contains(p, "{") {
-			ro.known = append(ro.known, p)
+			ro.suggestions = append(ro.suggestions, p)
 		}
 	}
 	return ro
 }
 
-// find implements httpserver.API.Route.
-func (ro *router) find(r *http.Request) httpserver.Route {
-	nameSegments(r.URL)
+// routeOf implements httpserver.API.Route.
+func (ro *router) routeOf(r *http.Request) httpserver.Route {
+	escapeNameSegments(r.URL)
 	_, pattern := ro.mux.Handler(r)
 	rt := httpserver.Route{
 		Pattern: pattern, Level: ro.levels[pattern], Endless: pattern == eventsRoute,
 		Unlogged: pattern == logsRoute, // else each answer would log a line, which wakes the next request
 	}
-	if !clean(r.URL) {
+	if !isCleanPath(r.URL) {
 		rt.Level = min(rt.Level, access.Read) // it will get a 404
 	}
 	if pattern == answerRoute {
@@ -50,8 +50,8 @@ func (ro *router) find(r *http.Request) httpserver.Route {
 	return rt
 }
 
-// clean reports whether the mux takes the path of u as it is, without a redirect.
-func clean(u *url.URL) bool {
+// isCleanPath reports whether the mux takes the path of u as it is, without a redirect.
+func isCleanPath(u *url.URL) bool {
 	escaped := u.EscapedPath()
 	c := path.Clean("/" + escaped)
 	return c == escaped || c+"/" == escaped
@@ -60,13 +60,13 @@ func clean(u *url.URL) bool {
 // ServeHTTP serves r, or answers that the path or method does not exist.
 func (ro *router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h, pattern := ro.mux.Handler(r)
-	if pattern != "" && clean(r.URL) {
+	if pattern != "" && isCleanPath(r.URL) {
 		ro.mux.ServeHTTP(w, r)
 		return
 	}
 	// The mux would answer in plain text, or redirect to the cleaned path, which
 	// loses the body of a POST. Only its Allow header is used here.
-	probe := headerOnly{http.Header{}}
+	probe := headerRecorder{http.Header{}}
 	h.ServeHTTP(probe, r)
 	if allow := probe.h.Get("Allow"); allow != "" {
 		w.Header().Set("Allow", allow)
@@ -75,25 +75,25 @@ func (ro *router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	fix := "see /openapi.json for all paths"
-	if near := spell.Nearest(r.URL.Path, ro.known); near != "" {
+	if near := spell.Nearest(r.URL.Path, ro.suggestions); near != "" {
 		fix = "did you mean " + near + "?"
 	}
-	writeProblem(w, api.KindNotFound.Problem("there is no "+quotePath(r.URL), fix))
+	writeProblem(w, api.KindNotFound.Problem("there is no "+truncatedPath(r.URL), fix))
 }
 
-// slashName replaces the name "/" in a path, because the mux treats the segment %2F as
+// slashPlaceholder replaces the name "/" in a path, because the mux treats the segment %2F as
 // the end of a path. No name contains a NUL byte.
-const slashName = "\x00/"
+const slashPlaceholder = "\x00/"
 
-// named matches the paths that have the name of something after their second segment.
-var named = regexp.MustCompile(`^/v1/(locks|services|members|elections|shards)/`)
+// namedResourcePath matches the paths that have the name of something after their second segment.
+var namedResourcePath = regexp.MustCompile(`^/v1/(locks|services|members|elections|shards)/`)
 
-// nameSegments escapes the segments ., .. and %2F in these paths, where they are
+// escapeNameSegments escapes the segments ., .. and %2F in these paths, where they are
 // names. Without it the mux would resolve the dots as directories; some
 // clients escape them already, others do not.
-func nameSegments(u *url.URL) {
+func escapeNameSegments(u *url.URL) {
 	escaped := u.EscapedPath()
-	if !named.MatchString(escaped) {
+	if !namedResourcePath.MatchString(escaped) {
 		return
 	}
 	segments := strings.Split(escaped, "/")
@@ -102,7 +102,7 @@ func nameSegments(u *url.URL) {
 		case ".", "..":
 			segments[i] = api.PathSegment(s)
 		case "%2F", "%2f":
-			segments[i] = url.PathEscape(slashName)
+			segments[i] = url.PathEscape(slashPlaceholder)
 		}
 	}
 	raw := strings.Join(segments, "/")
@@ -112,7 +112,7 @@ func nameSegments(u *url.URL) {
 	}
 }
 
-func quotePath(u *url.URL) string {
+func truncatedPath(u *url.URL) string {
 	p := u.EscapedPath()
 	if len(p) > 200 {
 		p = p[:200] + "…"
@@ -120,9 +120,9 @@ func quotePath(u *url.URL) string {
 	return p
 }
 
-// headerOnly is a ResponseWriter that keeps nothing but headers.
-type headerOnly struct{ h http.Header }
+// headerRecorder is a ResponseWriter that keeps nothing but headers.
+type headerRecorder struct{ h http.Header }
 
-func (w headerOnly) Header() http.Header         { return w.h }
-func (w headerOnly) Write(b []byte) (int, error) { return len(b), nil }
-func (w headerOnly) WriteHeader(int)             {}
+func (w headerRecorder) Header() http.Header         { return w.h }
+func (w headerRecorder) Write(b []byte) (int, error) { return len(b), nil }
+func (w headerRecorder) WriteHeader(int)             {}

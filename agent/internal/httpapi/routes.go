@@ -15,7 +15,7 @@ type route struct {
 	pattern string
 	level   access.Level // the minimum; a handler may require more for some requests
 	params  []string
-	serve   func(*request) (any, error)
+	handler func(*request) (any, error)
 }
 
 // Routes that the server logs, measures or limits differently.
@@ -28,11 +28,11 @@ const (
 // routes returns everything that the endpoint answers.
 func routes(a Agent, pages *web.Pages, log hclog.Logger) []route {
 	var (
-		shared    = &sharedAnswers{of: map[string]*sharedAnswer{}}
+		cache     = &responseCache{entries: map[string]*cachedResponse{}}
 		status    = statusAPI{a.View, a.Doctor}
-		members   = membersAPI{a.View, a.Admin, shared}
+		members   = membersAPI{a.View, a.Admin, cache}
 		next      = nextAPI{a.Pick}
-		services  = servicesAPI{a.Services, a.Registry, shared, a.NameWarnings}
+		services  = servicesAPI{a.Services, a.Registry, cache, a.NameWarnings}
 		targets   = targetsAPI{a.Services, cmp.Or(a.ZoneTag, "zone")}
 		host      = hostAPI{a.Host}
 		elections = electionsAPI{a.Elections}
@@ -42,7 +42,7 @@ func routes(a Agent, pages *web.Pages, log hclog.Logger) []route {
 		keyring   = keyringAPI{a.Admin}
 		process   = processAPI{a.Process}
 		page      = newPageAPI(a, pages, locks)
-		metrics   = &metricsAPI{agent: a.Metrics, streams: events.streams, lockWaits: &locks.waits, log: log}
+		metrics   = &metricsAPI{agent: a.Metrics, streams: events.streams, lockWaits: &locks.inFlight, log: log}
 	)
 	return []route{
 		{"GET /{$}", access.Read, pageParams, page.html},
@@ -70,8 +70,8 @@ func routes(a Agent, pages *web.Pages, log hclog.Logger) []route {
 		{"PATCH /v1/tags", access.Operate, nil, host.changeTags},
 		{"PUT /v1/drain", access.Operate, nil, host.drain},
 		{"PUT /v1/services/{name}/drain", access.Operate, nil, host.drain},
-		{"POST /v1/elections/{name}/candidates", access.Use, nil, elections.stand},
-		{"PUT /v1/elections/{name}/candidates/{id}", access.Use, nil, elections.own},
+		{"POST /v1/elections/{name}/candidates", access.Use, nil, elections.campaign},
+		{"PUT /v1/elections/{name}/candidates/{id}", access.Use, nil, elections.setOwned},
 		{"GET /v1/shards", access.Read, nil, elections.list},
 		{"GET /v1/shards/{name}", access.Read, nil, elections.get},
 		{"GET /v1/sd/prometheus", access.Read, []string{"service"}, targets.list},

@@ -12,8 +12,8 @@ import (
 const streamTimeout = 10 * time.Second
 
 const (
-	typeLines  = "application/x-ndjson"
-	typeEvents = "text/event-stream"
+	typeNDJSON = "application/x-ndjson"
+	typeSSE    = "text/event-stream"
 )
 
 // A stream is an answer that is written piece by piece. It begins with the first flush, so
@@ -21,30 +21,30 @@ const (
 type stream struct {
 	r           *request
 	contentType string
-	// last closes the connection afterwards: child processes of the client may have
+	// closeConn closes the connection afterwards: child processes of the client may have
 	// inherited it, and must not send requests with the client's rights.
-	last  bool
-	begun bool
-	buf   bytes.Buffer
+	closeConn bool
+	started   bool
+	buf       bytes.Buffer
 
-	behind int       // bytes that were not acknowledged at the last look
-	moved  time.Time // when the client was last seen to acknowledge some
+	unacked      int       // bytes that were not acknowledged at the last look
+	lastProgress time.Time // when the client was last seen to acknowledge some
 }
 
 func newStream(r *request, contentType string) *stream {
-	return &stream{r: r, contentType: contentType, moved: time.Now()}
+	return &stream{r: r, contentType: contentType, lastProgress: time.Now()}
 }
 
-// begin sends the header, unless that is done.
-func (st *stream) begin() {
-	if st.begun {
+// start sends the header, unless that is done.
+func (st *stream) start() {
+	if st.started {
 		return
 	}
-	st.begun = true
+	st.started = true
 	h := st.r.w.Header()
 	h.Set("Content-Type", st.contentType)
 	h.Set("X-Accel-Buffering", "no") // a proxy must not hold lines back
-	if st.last {
+	if st.closeConn {
 		h.Set("Connection", "close")
 	}
 	st.r.w.WriteHeader(http.StatusOK)
@@ -52,19 +52,19 @@ func (st *stream) begin() {
 
 // send writes doc as a line of JSON.
 func (st *stream) send(doc any) error {
-	st.buf.Write(encode(doc))
+	st.buf.Write(encodeJSON(doc))
 	return st.flush()
 }
 
 // flush writes what is buffered. The client must accept them within streamTimeout,
 // or flush returns an error.
 func (st *stream) flush() error {
-	st.begin()
+	st.start()
 	rc := http.NewResponseController(st.r.w)
-	if st.silence() > streamTimeout {
+	if st.stalledFor() > streamTimeout {
 		return fmt.Errorf("write event stream: the host does not answer: %w", syscall.EAGAIN)
 	}
-	defer st.silence() // notes how much this has added
+	defer st.stalledFor() // notes how much this has added
 	if err := rc.SetWriteDeadline(time.Now().Add(streamTimeout)); err != nil {
 		return fmt.Errorf("set deadline of event stream: %w", err)
 	}
@@ -78,16 +78,16 @@ func (st *stream) flush() error {
 	return nil
 }
 
-// silence returns for how long the client's host has acknowledged nothing of what was written.
+// stalledFor returns for how long the client's host has acknowledged nothing of what was written.
 // Writes to a dead host succeed, and TCP would try for a quarter of an hour.
-func (st *stream) silence() time.Duration {
+func (st *stream) stalledFor() time.Duration {
 	if st.r.conn().Local() {
 		return 0
 	}
 	n := st.r.conn().Unsent()
-	if n == 0 || n < st.behind {
-		st.moved = time.Now()
+	if n == 0 || n < st.unacked {
+		st.lastProgress = time.Now()
 	}
-	st.behind = n
-	return time.Since(st.moved)
+	st.unacked = n
+	return time.Since(st.lastProgress)
 }

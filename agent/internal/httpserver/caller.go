@@ -17,14 +17,14 @@ func callerOn(nc net.Conn) access.Caller {
 	case *net.TCPConn:
 		return access.Caller{}
 	case *net.UnixConn:
-		return peerOf(nc)
+		return peerCredentials(nc)
 	}
 	// A connection that is no socket (net.Pipe) stays within this process.
 	return access.Caller{Known: true, UID: os.Geteuid()}
 }
 
-// control calls f with the file descriptor of c, if c is open and has one.
-func control(c net.Conn, f func(fd int)) {
+// withFD calls f with the file descriptor of c, if c is open and has one.
+func withFD(c net.Conn, f func(fd int)) {
 	if sc, ok := c.(syscall.Conn); ok {
 		if raw, err := sc.SyscallConn(); err == nil {
 			_ = raw.Control(func(fd uintptr) { f(int(fd)) })
@@ -39,7 +39,7 @@ type wrongTokenKey struct{}
 // Otherwise it returns an *api.Problem that says so; what describes the request. The
 // server requires the level of a route itself: this is for handlers that need more for
 // some requests.
-func Require(ctx context.Context, l access.Level, what string) error {
+func Require(ctx context.Context, l access.Level, action string) error {
 	c := access.CallerOf(ctx)
 	if c.Level >= l {
 		return nil
@@ -50,23 +50,23 @@ func Require(ctx context.Context, l access.Level, what string) error {
 		group += " or access.user_group" // which is not enough for ?force=true
 	}
 	if note, ok := ctx.Value(wrongTokenKey{}).(string); ok {
-		what += "; " + note
+		action += "; " + note
 	}
-	whom := "as root, as the agent's own user or as a member of its " + group
+	allowedUsers := "as root, as the agent's own user or as a member of its " + group
 	if c.Known {
 		return api.KindNotAllowed.Problem(
-			fmt.Sprintf("%s may not do this: %s", c, what),
-			"ask "+whom+"; or "+access.TokenFix)
+			fmt.Sprintf("%s may not do this: %s", c, action),
+			"ask "+allowedUsers+"; or "+access.TokenFix)
 	}
 	fix := "set http.token_file and send the token (peer: --token-file, PEER_HTTP_TOKEN_FILE)"
 	switch {
 	case s.cfg.TCPOnly:
 		fix = "set http.token_file and send the token (Consul's clients: CONSUL_HTTP_TOKEN)"
 	case s.cfg.SocketPath != "":
-		fix = "ask at the agent's unix socket, " + s.cfg.SocketPath + ", " + whom + "; or " + fix
+		fix = "ask at the agent's unix socket, " + s.cfg.SocketPath + ", " + allowedUsers + "; or " + fix
 	default:
-		fix = "give the agent a unix socket (http.socket) and ask there " + whom + "; or " + fix
+		fix = "give the agent a unix socket (http.socket) and ask there " + allowedUsers + "; or " + fix
 	}
 	return api.KindNotAllowed.Problem(
-		"a request over TCP does not say which user sends it, and this needs a user with permission: "+what, fix)
+		"a request over TCP does not say which user sends it, and this needs a user with permission: "+action, fix)
 }

@@ -15,13 +15,13 @@ import (
 // and returns 0 for any other pid.
 func callingProcess(c net.Conn, pid int) int {
 	var cred *unix.Ucred
-	control(c, func(fd int) { cred, _ = unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED) })
+	withFD(c, func(fd int) { cred, _ = unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED) })
 	if cred == nil {
 		return 0
 	}
 	depth := 0 // of the client's PID namespace
 	for p := int(cred.Pid); p > 1; {
-		parent, ids := parentage(p)
+		parent, ids := readProcStatus(p)
 		if depth == 0 {
 			depth = len(ids)
 		}
@@ -36,9 +36,9 @@ func callingProcess(c net.Conn, pid int) int {
 	return 0
 }
 
-// parentage returns the parent of process p, and p's ids in each PID namespace from
+// readProcStatus returns the parent of process p, and p's ids in each PID namespace from
 // the agent's down to its own.
-func parentage(p int) (parent int, ids []string) {
+func readProcStatus(p int) (parent int, ids []string) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p))
 	if err != nil {
 		return 0, nil

@@ -28,21 +28,21 @@ import (
 // limits of their own.
 type connLimiter struct {
 	net.Listener
-	max    int
-	local  bool // a unix socket
-	server *Server
-	wanted atomic.Bool // a new connection waits, and no other has been told to end
+	max      int
+	local    bool // a unix socket
+	server   *Server
+	needSlot atomic.Bool // a new connection waits, and no other has been told to end
 
-	mu     sync.Mutex
-	room   *sync.Cond
-	open   int
-	idle   list.List // of *Conn without a request, the longest idle first
-	closed bool
+	mu        sync.Mutex
+	slotFreed *sync.Cond
+	open      int
+	idle      list.List // of *Conn without a request, the longest idle first
+	closed    bool
 }
 
-func limitConns(l net.Listener, most int, local bool, s *Server) *connLimiter {
-	cl := &connLimiter{Listener: l, max: most, local: local, server: s}
-	cl.room = sync.NewCond(&cl.mu)
+func newConnLimiter(l net.Listener, limit int, local bool, s *Server) *connLimiter {
+	cl := &connLimiter{Listener: l, max: limit, local: local, server: s}
+	cl.slotFreed = sync.NewCond(&cl.mu)
 	return cl
 }
 
@@ -55,12 +55,12 @@ func (l *connLimiter) Accept() (net.Conn, error) {
 	c := &Conn{Conn: nc, limiter: l, caller: callerOn(nc)}
 	l.mu.Lock()
 	for l.open >= l.max && !l.closed {
-		if !l.evict() {
-			l.wanted.Store(true)
-			l.room.Wait()
+		if !l.evictIdle() {
+			l.needSlot.Store(true)
+			l.slotFreed.Wait()
 		}
 	}
-	l.wanted.Store(false)
+	l.needSlot.Store(false)
 	if l.closed {
 		l.mu.Unlock()
 		nc.Close()
@@ -73,25 +73,25 @@ func (l *connLimiter) Accept() (net.Conn, error) {
 	return c, nil
 }
 
-// evict closes the connection that has been idle for the longest, of those that may be
+// evictIdle closes the connection that has been idle for the longest, of those that may be
 // closed. If there is none it returns false, and signals l.room when there may be one. The
 // caller holds l.mu.
-func (l *connLimiter) evict() bool {
-	again := minIdle
+func (l *connLimiter) evictIdle() bool {
+	retryIn := minIdle
 	for e := l.idle.Front(); e != nil; e = e.Next() {
 		c := e.Value.(*Conn)
-		if again = minIdle - time.Since(c.idleSince); again > 0 {
+		if retryIn = minIdle - time.Since(c.idleSince); retryIn > 0 {
 			break
 		}
-		if !c.served() {
+		if !c.hasPendingInput() {
 			l.drop(c)
 			l.server.metrics.evicted.Inc()
 			c.Conn.Close() // does not block; a later c.Close finds c dropped
 			return true
 		}
-		again = minIdle
+		retryIn = minIdle
 	}
-	time.AfterFunc(again, l.room.Signal)
+	time.AfterFunc(retryIn, l.slotFreed.Signal)
 	return false
 }
 
@@ -99,7 +99,7 @@ func (l *connLimiter) evict() bool {
 func (l *connLimiter) Close() error {
 	l.mu.Lock()
 	l.closed = true
-	l.room.Broadcast()
+	l.slotFreed.Broadcast()
 	l.mu.Unlock()
 	return l.Listener.Close()
 }
@@ -113,7 +113,7 @@ func (l *connLimiter) drop(c *Conn) {
 	c.markBusy()
 	if !c.exempt {
 		l.open--
-		l.room.Signal()
+		l.slotFreed.Signal()
 	}
 	l.server.metrics.conns.Dec()
 }
@@ -122,12 +122,12 @@ func (l *connLimiter) drop(c *Conn) {
 // reads, writes and closes it.
 type Conn struct {
 	net.Conn
-	limiter *connLimiter
-	caller  access.Caller // without its level, which each request determines
-	reading atomic.Bool   // a Read is in progress
-	silent  atomic.Bool
+	limiter  *connLimiter
+	caller   access.Caller // without its level, which each request determines
+	reading  atomic.Bool   // a Read is in progress
+	timedOut atomic.Bool
 	// Guarded by limiter.mu.
-	place     *list.Element // in limiter.idle, nil while the agent works for the client
+	idleElem  *list.Element // in limiter.idle, nil while the agent works for the client
 	idleSince time.Time     // when place was set
 	dropped   bool
 	writing   bool // a Write is in progress
@@ -140,14 +140,14 @@ func (c *Conn) Read(b []byte) (int, error) {
 	c.reading.Store(true)
 	defer c.reading.Store(false)
 	n, err := c.Conn.Read(b)
-	return n, c.note(err)
+	return n, c.recordError(err)
 }
 
-// note returns err, and sets c.silent unless the client has ended the connection. When TCP
+// recordError returns err, and sets c.silent unless the client has ended the connection. When TCP
 // gives up, the error is that of the last ICMP message, if there was one.
-func (c *Conn) note(err error) error {
+func (c *Conn) recordError(err error) error {
 	if e, ok := errors.AsType[syscall.Errno](err); ok && e != syscall.ECONNRESET && e != syscall.EPIPE {
-		c.silent.Store(true)
+		c.timedOut.Store(true)
 	}
 	return err
 }
@@ -156,8 +156,8 @@ func (c *Conn) note(err error) error {
 func (c *Conn) Write(b []byte) (int, error) {
 	c.limiter.mu.Lock()
 	c.writing = true
-	working := c.place == nil && !c.dropped && !c.exempt
-	if working {
+	wasBusy := c.idleElem == nil && !c.dropped && !c.exempt
+	if wasBusy {
 		c.markIdle()
 	}
 	c.limiter.mu.Unlock()
@@ -165,31 +165,33 @@ func (c *Conn) Write(b []byte) (int, error) {
 		c.limiter.mu.Lock()
 		defer c.limiter.mu.Unlock()
 		c.writing = false
-		if working {
+		if wasBusy {
 			c.markBusy()
 		}
 	}()
 	n, err := c.Conn.Write(b)
-	return n, c.note(err)
+	return n, c.recordError(err)
 }
 
-// served reports whether the client waits for the agent, which still has to read or to
+// hasPendingInput reports whether the client waits for the agent, which still has to read or to
 // process what the client sent. The caller holds limiter.mu.
-func (c *Conn) served() bool { return !c.writing && (!c.reading.Load() || unread(c.Conn)) }
+func (c *Conn) hasPendingInput() bool {
+	return !c.writing && (!c.reading.Load() || hasUnreadData(c.Conn))
+}
 
-// begin marks that a complete request has arrived, so that c is not evicted.
-func (c *Conn) begin() {
+// beginRequest marks that a complete request has arrived, so that c is not evicted.
+func (c *Conn) beginRequest() {
 	c.limiter.mu.Lock()
 	defer c.limiter.mu.Unlock()
 	c.waited = false
 	c.markBusy()
 }
 
-// end undoes begin: the whole answer has been sent.
-func (c *Conn) end() {
+// endRequest undoes begin: the whole answer has been sent.
+func (c *Conn) endRequest() {
 	c.limiter.mu.Lock()
 	defer c.limiter.mu.Unlock()
-	if !c.dropped && c.place == nil {
+	if !c.dropped && c.idleElem == nil {
 		c.markIdle()
 	}
 }
@@ -198,11 +200,11 @@ func (c *Conn) end() {
 func (c *Conn) Local() bool { return c.limiter.local }
 
 // Silent reports whether TCP has given up: the client may not know that c has ended.
-func (c *Conn) Silent() bool { return c.silent.Load() }
+func (c *Conn) Silent() bool { return c.timedOut.Load() }
 
 // Unsent returns the bytes written to c that the client has not taken, or 0 if the system
 // does not tell.
-func (c *Conn) Unsent() int { return unsent(c.Conn) }
+func (c *Conn) Unsent() int { return unsentBytes(c.Conn) }
 
 // Process translates pid, which the client sent, into the agent's PID namespace. It returns
 // 0 unless the kernel confirms that this is the client's process or one of its ancestors.
@@ -216,26 +218,26 @@ func (c *Conn) Process(pid int) int {
 // Exempt keeps c from counting towards its listener's maximum until done is called. It is
 // for requests that last as long as the client wants, and have a limit of their own.
 func (c *Conn) Exempt() (done func()) {
-	c.count(false)
-	return func() { c.count(true) }
+	c.setCounted(false)
+	return func() { c.setCounted(true) }
 }
 
-// count sets whether c counts towards its limiter's maximum. At first it does.
-func (c *Conn) count(counts bool) {
+// setCounted sets whether c counts towards its limiter's maximum. At first it does.
+func (c *Conn) setCounted(counted bool) {
 	l := c.limiter
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if c.dropped || c.exempt == !counts {
+	if c.dropped || c.exempt == !counted {
 		return
 	}
-	c.exempt = !counts
+	c.exempt = !counted
 	c.waited = true
-	if counts {
+	if counted {
 		l.open++ // may exceed max: Accept then evicts or waits
 		return
 	}
 	l.open--
-	l.room.Signal()
+	l.slotFreed.Signal()
 }
 
 // hasWaited reports whether the last request waited for a change or a lock, or held one.
@@ -248,15 +250,15 @@ func (c *Conn) hasWaited() bool {
 // markIdle appends c to the idle list. The caller holds limiter.mu.
 func (c *Conn) markIdle() {
 	c.idleSince = time.Now()
-	c.place = c.limiter.idle.PushBack(c)
-	c.limiter.room.Signal()
+	c.idleElem = c.limiter.idle.PushBack(c)
+	c.limiter.slotFreed.Signal()
 }
 
 // markBusy undoes markIdle. The caller holds limiter.mu.
 func (c *Conn) markBusy() {
-	if c.place != nil {
-		c.limiter.idle.Remove(c.place)
-		c.place = nil
+	if c.idleElem != nil {
+		c.limiter.idle.Remove(c.idleElem)
+		c.idleElem = nil
 	}
 }
 
@@ -281,9 +283,9 @@ func Waiting(r *http.Request) (done func(), ok bool) {
 	if !c.limiter.server.waiters.Take(user) {
 		return nil, false
 	}
-	c.count(false)
+	c.setCounted(false)
 	return func() {
-		c.count(true)
+		c.setCounted(true)
 		c.limiter.server.waiters.Give(user)
 	}, true
 }
@@ -292,18 +294,18 @@ type connKey struct{}
 
 // connContext adds the connection to the context of its requests.
 func connContext(ctx context.Context, c net.Conn) context.Context {
-	return context.WithValue(ctx, connKey{}, limited(c))
+	return context.WithValue(ctx, connKey{}, unwrapConn(c))
 }
 
 // connState is called by net/http when the state of c changes.
 func connState(c net.Conn, state http.ConnState) {
 	if state == http.StateIdle {
-		limited(c).end()
+		unwrapConn(c).endRequest()
 	}
 }
 
-// limited returns the *Conn that c is, or that c wraps in TLS.
-func limited(c net.Conn) *Conn {
+// unwrapConn returns the *Conn that c is, or that c wraps in TLS.
+func unwrapConn(c net.Conn) *Conn {
 	if t, ok := c.(*tls.Conn); ok {
 		c = t.NetConn()
 	}

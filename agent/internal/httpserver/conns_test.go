@@ -16,7 +16,7 @@ func TestUnreadConnectionsStay(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			l := limitConns(inner, 1, false, &Server{metrics: newMetrics("peer_http", "a test")})
+			l := newConnLimiter(inner, 1, false, &Server{metrics: newMetrics("peer_http", "a test")})
 			defer l.Close()
 			open := func(says string) {
 				c, err := net.Dial(network, inner.Addr().String())

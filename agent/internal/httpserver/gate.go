@@ -2,45 +2,45 @@ package httpserver
 
 import "sync"
 
-// A gate counts requests in progress, and shut waits for them. Unlike a WaitGroup it
+// A requestGate counts requests in progress, and shut waits for them. Unlike a WaitGroup it
 // may be waited for while new requests still arrive. The zero gate is open.
-type gate struct {
-	mu     sync.Mutex
-	inside int
-	closed bool
-	empty  chan struct{} // made by shut, closed when inside is 0
+type requestGate struct {
+	mu      sync.Mutex
+	active  int
+	closed  bool
+	drained chan struct{} // made by shut, closed when inside is 0
 }
 
 // enter returns false when the gate is shut.
-func (g *gate) enter() bool {
+func (g *requestGate) enter() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.closed {
 		return false
 	}
-	g.inside++
+	g.active++
 	return true
 }
 
 // leave undoes an enter that returned true.
-func (g *gate) leave() {
+func (g *requestGate) leave() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.inside--
-	if g.closed && g.inside == 0 {
-		close(g.empty)
+	g.active--
+	if g.closed && g.active == 0 {
+		close(g.drained)
 	}
 }
 
-// shut makes enter return false and waits until every request has left. It must be
+// closeAndWait makes enter return false and waits until every request has left. It must be
 // called only once.
-func (g *gate) shut() {
+func (g *requestGate) closeAndWait() {
 	g.mu.Lock()
 	g.closed = true
-	g.empty = make(chan struct{})
-	if g.inside == 0 {
-		close(g.empty)
+	g.drained = make(chan struct{})
+	if g.active == 0 {
+		close(g.drained)
 	}
 	g.mu.Unlock()
-	<-g.empty
+	<-g.drained
 }

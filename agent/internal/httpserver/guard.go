@@ -18,9 +18,9 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 )
 
-// contentPolicy lets the page load its own script and style and call its own agent,
+// contentSecurityPolicy lets the page load its own script and style and call its own agent,
 // and nothing else. Trusted types keep text from becoming markup.
-const contentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; " +
 	"require-trusted-types-for 'script'; trusted-types 'none'"
 
@@ -32,21 +32,21 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 	}
 	defer s.requests.leave()
 	c := ConnOf(r.Context())
-	rec := &recorder{ResponseWriter: w}
+	rec := &statusRecorder{ResponseWriter: w}
 	rt := s.api.Route(r)
-	c.begin() // connState calls c.end when the answer is sent
+	c.beginRequest() // connState calls c.end when the answer is sent
 	var err error
 	if r.ContentLength != 0 {
-		c.end() // the agent waits for the client until it has the body
-		if err = takeBody(rec, r, cmp.Or(rt.MaxBody, maxBody)); err == nil {
-			c.begin()
+		c.endRequest() // the agent waits for the client until it has the body
+		if err = bufferBody(rec, r, cmp.Or(rt.MaxBody, maxBody)); err == nil {
+			c.beginRequest()
 		} else {
 			w.Header().Set("Connection", "close")
 		}
 	}
 	began := time.Now()
 	defer func() {
-		s.metrics.request(rt, rec.code(), time.Since(began), c.hasWaited())
+		s.metrics.observeRequest(rt, rec.code(), time.Since(began), c.hasWaited())
 		if !rt.Unlogged { // never the query: it may have a token
 			s.log.Debug("http request", "method", r.Method, "path", r.URL.Path, "code", rec.code(), "took", time.Since(began))
 		}
@@ -54,14 +54,14 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 	defer s.recoverPanic(rec, r)
 
 	s.setHeaders(w.Header())
-	if c.limiter.wanted.CompareAndSwap(true, false) {
+	if c.limiter.needSlot.CompareAndSwap(true, false) {
 		w.Header().Set("Connection", "close")
 	}
 	if s.cfg.SocketPath != "" && !c.Local() {
 		w.Header().Set(api.SocketHeader, s.cfg.SocketPath)
 	}
 	if err == nil {
-		r, err = s.admit(rec, r, rt.Level, c)
+		r, err = s.authorize(rec, r, rt.Level, c)
 	}
 	if err != nil {
 		s.api.Refuse(rec, err)
@@ -73,31 +73,31 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 // ServeAs answers r as if caller had sent it, to the unix socket or over TCP. It lets tests
 // play other users.
 func (s *Server) ServeAs(w http.ResponseWriter, r *http.Request, caller access.Caller, local bool) {
-	c := &Conn{limiter: limitConns(nil, maxConns, local, s), caller: caller}
+	c := &Conn{limiter: newConnLimiter(nil, maxConns, local, s), caller: caller}
 	s.handle(w, r.WithContext(connContext(r.Context(), c)))
 }
 
 func (s *Server) setHeaders(h http.Header) {
 	h.Set("Server", strings.TrimSuffix("peer/"+s.cfg.Version, "/"))
 	h.Set("Cache-Control", "no-store")
-	h.Set("Content-Security-Policy", contentPolicy)
+	h.Set("Content-Security-Policy", contentSecurityPolicy)
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("X-Frame-Options", "DENY")
 }
 
-// admit determines the caller of r, which arrived on c for a route of level l. It
+// authorize determines the caller of r, which arrived on c for a route of level l. It
 // returns r with the caller in its context, or the reason to refuse it.
-func (s *Server) admit(w http.ResponseWriter, r *http.Request, l access.Level, c *Conn) (*http.Request, error) {
+func (s *Server) authorize(w http.ResponseWriter, r *http.Request, l access.Level, c *Conn) (*http.Request, error) {
 	ctx := r.Context()
 	p := s.policy.Load()
 	caller := c.caller
 	caller.Level = p.access.LevelOf(caller)
 	given := s.tokenOf(r)
-	proven := p.isToken(given)
+	validToken := p.isToken(given)
 	switch {
-	case proven:
+	case validToken:
 		caller.Level = access.Operate
 	case given != "" && len(p.token) > 0:
 		ctx = context.WithValue(ctx, wrongTokenKey{}, "the request's token is not the agent's")
@@ -106,8 +106,8 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, l access.Level, c
 	}
 	var err error
 	if c.Local() {
-		err = s.checkAgent(r)
-	} else if err = cmp.Or(s.checkHost(r), s.checkOrigin(r)); err == nil && len(p.token) > 0 && !proven && l != access.Probe {
+		err = s.checkSocketHost(r)
+	} else if err = cmp.Or(s.checkHost(r), s.checkOrigin(r)); err == nil && len(p.token) > 0 && !validToken && l != access.Probe {
 		err = s.unauthorized(w, given)
 	}
 	if err != nil {
@@ -117,9 +117,9 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, l access.Level, c
 	return r.WithContext(ctx), Require(ctx, l, r.Method+" "+r.URL.Path)
 }
 
-// takeBody reads the body of r into memory, within limits of size and time, or returns
+// bufferBody reads the body of r into memory, within limits of size and time, or returns
 // what is wrong with it. Meanwhile the agent waits for the client.
-func takeBody(w http.ResponseWriter, r *http.Request, limit int64) error {
+func bufferBody(w http.ResponseWriter, r *http.Request, limit int64) error {
 	// The deadline also covers what net/http reads of a body that is refused. Every
 	// connection here supports deadlines, so there is no error.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout))
@@ -159,7 +159,7 @@ func (s *Server) tokenOf(r *http.Request) string {
 
 // isToken reports whether given is the agent's token. It compares hashes, so that
 // the time it takes does not reveal the token's length.
-func (p *policy) isToken(given string) bool {
+func (p *compiledPolicy) isToken(given string) bool {
 	want := sha256.Sum256(p.token)
 	got := sha256.Sum256([]byte(given))
 	return len(p.token) > 0 && subtle.ConstantTimeCompare(want[:], got[:]) == 1
@@ -180,7 +180,7 @@ func (s *Server) unauthorized(w http.ResponseWriter, given string) error {
 }
 
 // recoverPanic logs a handler's panic with a number, and answers with that number.
-func (s *Server) recoverPanic(w *recorder, r *http.Request) {
+func (s *Server) recoverPanic(w *statusRecorder, r *http.Request) {
 	v := recover()
 	if v == nil {
 		return
@@ -188,7 +188,7 @@ func (s *Server) recoverPanic(w *recorder, r *http.Request) {
 	if err, ok := v.(error); ok && errors.Is(err, http.ErrAbortHandler) {
 		panic(http.ErrAbortHandler)
 	}
-	n := s.lastPanic.Add(1)
+	n := s.panicCount.Add(1)
 	s.log.Error("http route panics", "panic", n, "method", r.Method, "path", r.URL.Path, "err", v, "stack", string(debug.Stack()))
 	if w.status != 0 {
 		panic(http.ErrAbortHandler) // part of the answer is sent: break the connection, so that the client notices

@@ -12,29 +12,29 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// A hostList has the hosts that a request's Host header may name. It protects against
+// A hostAllowlist has the hosts that a request's Host header may name. It protects against
 // DNS rebinding: a page of a foreign site that points its own name to this agent sends
 // that name and is refused. IP addresses of loopback are always allowed.
-type hostList struct {
+type hostAllowlist struct {
 	listen  string          // host of http.addr, after foldHost
 	allowed map[string]bool // http.allowed_hosts, after foldHost
 }
 
-func newHostList(addr string, allowed []string) hostList {
-	l := hostList{listen: foldHost(hostOnly(addr)), allowed: map[string]bool{}}
+func newHostAllowlist(addr string, allowed []string) hostAllowlist {
+	l := hostAllowlist{listen: normalizeHost(hostOnly(addr)), allowed: map[string]bool{}}
 	for _, h := range allowed {
-		l.allowed[strings.Trim(foldHost(h), "[]")] = true
+		l.allowed[strings.Trim(normalizeHost(h), "[]")] = true
 	}
 	return l
 }
 
 // allows reports whether a request may have the Host header host, on a connection whose
 // local address is local.
-func (l hostList) allows(host string, local net.Addr) bool {
+func (l hostAllowlist) allows(host string, local net.Addr) bool {
 	if host == "" {
 		return true // HTTP/1.0; no browser leaves it out
 	}
-	h := foldHost(hostOnly(host))
+	h := normalizeHost(hostOnly(host))
 	if h == "" {
 		return false
 	}
@@ -54,14 +54,14 @@ func sameIP(ip netip.Addr, a net.Addr) bool {
 	return err == nil && ap.Addr().Unmap().WithZone("") == ip.Unmap().WithZone("")
 }
 
-// own reports whether origin, the Origin header, is the host of this request or one of
+// allowsOrigin reports whether origin, the Origin header, is the host of this request or one of
 // http.allowed_hosts.
-func (l hostList) own(origin, host string) bool {
+func (l hostAllowlist) allowsOrigin(origin, host string) bool {
 	u, err := url.Parse(origin)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return false // also the origin "null"
 	}
-	return strings.EqualFold(u.Host, host) || l.allowed[foldHost(hostOnly(u.Host))]
+	return strings.EqualFold(u.Host, host) || l.allowed[normalizeHost(hostOnly(u.Host))]
 }
 
 // hostOnly returns host:port without the port, if that is a number.
@@ -75,8 +75,8 @@ func hostOnly(s string) string {
 	return s
 }
 
-// foldHost makes equal names compare equal: lower case, without the final dot.
-func foldHost(s string) string { return strings.TrimSuffix(strings.ToLower(s), ".") }
+// normalizeHost makes equal names compare equal: lower case, without the final dot.
+func normalizeHost(s string) string { return strings.TrimSuffix(strings.ToLower(s), ".") }
 
 // checkHost refuses a request whose Host header is not allowed.
 func (s *Server) checkHost(r *http.Request) error {
@@ -90,29 +90,29 @@ func (s *Server) checkHost(r *http.Request) error {
 		fmt.Sprintf("use localhost or the listen address, or add %q to http.allowed_hosts", name))
 }
 
-// checkAgent refuses a request on the unix socket whose Host header names the TCP address
+// checkSocketHost refuses a request on the unix socket whose Host header names the TCP address
 // of another agent: a client that wants that agent must not change this one. A Host
 // without a port fits any agent.
-func (s *Server) checkAgent(r *http.Request) error {
+func (s *Server) checkSocketHost(r *http.Request) error {
 	host, port, err := net.SplitHostPort(r.Host)
 	if err != nil {
 		return nil
 	}
-	own := "no TCP address"
+	tcpAddr := "no TCP address"
 	if s.cfg.TCP != nil {
-		own = s.cfg.TCP.Addr().String()
-		if sameEndpoint(own, foldHost(host), port) {
+		tcpAddr = s.cfg.TCP.Addr().String()
+		if sameEndpoint(tcpAddr, normalizeHost(host), port) {
 			return nil
 		}
 	}
 	return api.KindMisdirected.Problem(
-		fmt.Sprintf("the request is for the agent at %s, but the agent at this socket has %s", r.Host, own),
+		fmt.Sprintf("the request is for the agent at %s, but the agent at this socket has %s", r.Host, tcpAddr),
 		"ask the other agent, or leave the port out of the Host header")
 }
 
 // sameEndpoint reports whether host:port reaches the listener at own.
-func sameEndpoint(own, host, port string) bool {
-	ap, err := netip.ParseAddrPort(own)
+func sameEndpoint(listenAddr, host, port string) bool {
+	ap, err := netip.ParseAddrPort(listenAddr)
 	if err != nil || strconv.Itoa(int(ap.Port())) != port {
 		return false
 	}
@@ -129,17 +129,17 @@ func (s *Server) checkOrigin(r *http.Request) error {
 	origin := r.Header.Get("Origin")
 	site := r.Header.Get("Sec-Fetch-Site")
 	switch {
-	case origin != "" && !s.policy.Load().hosts.own(origin, r.Host):
-		return foreign(fmt.Sprintf("a page of origin %q sent it", origin))
+	case origin != "" && !s.policy.Load().hosts.allowsOrigin(origin, r.Host):
+		return crossOriginError(fmt.Sprintf("a page of origin %q sent it", origin))
 	case origin != "", site == "", site == "same-origin", site == "none":
 		return nil
 	case Safe(r.Method) && r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document":
 		return nil // a person followed a link; the page with the link cannot read the answer
 	}
-	return foreign(fmt.Sprintf("a %s page sent it", site))
+	return crossOriginError(fmt.Sprintf("a %s page sent it", site))
 }
 
-func foreign(detail string) error {
+func crossOriginError(detail string) error {
 	return api.KindForbidden.Problem(detail,
 		"use the agent's own page or the command line; behind a proxy, add its host name to http.allowed_hosts")
 }

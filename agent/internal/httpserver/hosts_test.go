@@ -16,7 +16,7 @@ func FuzzHost(f *testing.F) {
 	for _, s := range []string{"localhost", "127.0.0.1:80", "[::1]", "evil", "localhost.evil", "evil:7980", "[::ffff:127.0.0.1]:1", "127.1", "0", "127.0.0.1.", "[", "]:", "localhost:80:80", "LOCALHOST.", "127.evil.com", "[2001:db8::1]"} {
 		f.Add(s)
 	}
-	l := newHostList("10.0.0.1:7980", []string{"peer.example"})
+	l := newHostAllowlist("10.0.0.1:7980", []string{"peer.example"})
 	f.Fuzz(func(t *testing.T, host string) {
 		if !l.allows(host, nil) || host == "" || !httpguts.ValidHostHeader(host) { // net/http refuses the last
 			return

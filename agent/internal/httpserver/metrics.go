@@ -23,12 +23,12 @@ const otherRoute = "other"
 
 // newMetrics returns metrics whose names begin with prefix; their help texts call the
 // endpoint what.
-func newMetrics(prefix, what string) *metrics {
+func newMetrics(prefix, title string) *metrics {
 	m := &metrics{
 		registry: prometheus.NewRegistry(),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: prefix + "_requests_total",
-			Help: "Requests answered by " + what + ", by route and status code.",
+			Help: "Requests answered by " + title + ", by route and status code.",
 		}, []string{"route", "code"}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    prefix + "_request_seconds",
@@ -37,7 +37,7 @@ func newMetrics(prefix, what string) *metrics {
 		}, []string{"route"}),
 		conns: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: prefix + "_connections",
-			Help: "Open connections to " + what + ".",
+			Help: "Open connections to " + title + ".",
 		}),
 		evicted: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: prefix + "_connections_evicted_total",
@@ -48,9 +48,9 @@ func newMetrics(prefix, what string) *metrics {
 	return m
 }
 
-// request counts one answered request; waited says that it lasted as long as the client
+// observeRequest counts one answered request; waited says that it lasted as long as the client
 // wanted.
-func (m *metrics) request(rt Route, code int, took time.Duration, waited bool) {
+func (m *metrics) observeRequest(rt Route, code int, took time.Duration, waited bool) {
 	label := cmp.Or(rt.Pattern, otherRoute)
 	m.requests.WithLabelValues(label, strconv.Itoa(code)).Inc()
 	if !rt.Endless && !waited {

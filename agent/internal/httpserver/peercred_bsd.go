@@ -10,19 +10,19 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 )
 
-// peerOf asks the kernel for the user and groups of the process that opened the other
+// peerCredentials asks the kernel for the user and groups of the process that opened the other
 // end of c.
-func peerOf(c *net.UnixConn) (who access.Caller) {
-	control(c, func(fd int) {
+func peerCredentials(c *net.UnixConn) (caller access.Caller) {
+	withFD(c, func(fd int) {
 		const solLocal = 0 // SOL_LOCAL, which x/sys has for darwin only
 		cred, err := unix.GetsockoptXucred(fd, solLocal, unix.LOCAL_PEERCRED)
 		if err != nil {
 			return
 		}
-		who = access.Caller{Known: true, UID: int(cred.Uid)}
+		caller = access.Caller{Known: true, UID: int(cred.Uid)}
 		for _, g := range cred.Groups[:cred.Ngroups] {
-			who.Groups = append(who.Groups, int(g))
+			caller.Groups = append(caller.Groups, int(g))
 		}
 	})
-	return who
+	return caller
 }

@@ -9,15 +9,15 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 )
 
-// peerOf asks the kernel for the user and groups of the process that opened the other
+// peerCredentials asks the kernel for the user and groups of the process that opened the other
 // end of c, as they were at that time and in this process's user namespace.
-func peerOf(c *net.UnixConn) (who access.Caller) {
-	control(c, func(fd int) {
+func peerCredentials(c *net.UnixConn) (caller access.Caller) {
+	withFD(c, func(fd int) {
 		if cred, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
-			who = access.Caller{Known: true, UID: int(cred.Uid), Groups: append(peerGroups(fd), int(cred.Gid))}
+			caller = access.Caller{Known: true, UID: int(cred.Uid), Groups: append(peerGroups(fd), int(cred.Gid))}
 		}
 	})
-	return who
+	return caller
 }
 
 // maxGroups is NGROUPS_MAX of Linux.
@@ -26,8 +26,8 @@ const maxGroups = 65536
 // peerGroups returns the supplementary groups, or none if the kernel does not report
 // them (before 4.13).
 func peerGroups(fd int) []int {
-	for room := 64; room <= maxGroups; room *= 32 {
-		ids := make([]uint32, room)
+	for capacity := 64; capacity <= maxGroups; capacity *= 32 {
+		ids := make([]uint32, capacity)
 		size := uint32(len(ids) * 4)
 		_, _, errno := unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, unix.SO_PEERGROUPS,
 			uintptr(unsafe.Pointer(&ids[0])), uintptr(unsafe.Pointer(&size)), 0)

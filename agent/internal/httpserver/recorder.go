@@ -2,20 +2,20 @@ package httpserver
 
 import "net/http"
 
-// A recorder remembers the status code of an answer.
-type recorder struct {
+// A statusRecorder remembers the status code of an answer.
+type statusRecorder struct {
 	http.ResponseWriter
 	status int // 0 until the header is written
 }
 
-func (w *recorder) WriteHeader(status int) {
+func (w *statusRecorder) WriteHeader(status int) {
 	if w.status == 0 && status >= 200 {
 		w.status = status
 	}
 	w.ResponseWriter.WriteHeader(status)
 }
 
-func (w *recorder) Write(b []byte) (int, error) {
+func (w *statusRecorder) Write(b []byte) (int, error) {
 	if w.status == 0 {
 		w.status = http.StatusOK
 	}
@@ -23,9 +23,9 @@ func (w *recorder) Write(b []byte) (int, error) {
 }
 
 // Unwrap lets http.ResponseController set deadlines and flush.
-func (w *recorder) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+func (w *statusRecorder) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-func (w *recorder) code() int {
+func (w *statusRecorder) code() int {
 	if w.status == 0 {
 		return http.StatusOK
 	}

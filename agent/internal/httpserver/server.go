@@ -87,9 +87,9 @@ type Policy struct {
 	Access access.Policy
 }
 
-// policy is a Policy in the form that requests use.
-type policy struct {
-	hosts  hostList
+// compiledPolicy is a Policy in the form that requests use.
+type compiledPolicy struct {
+	hosts  hostAllowlist
 	token  []byte
 	access access.Policy
 }
@@ -120,21 +120,21 @@ type Route struct {
 
 // Server is a running endpoint.
 type Server struct {
-	cfg       Config
-	api       API
-	log       hclog.Logger
-	http      *http.Server
-	metrics   *metrics
-	policy    atomic.Pointer[policy]
-	waiters   *access.Pool
-	lastPanic atomic.Uint64
+	cfg        Config
+	api        API
+	log        hclog.Logger
+	http       *http.Server
+	metrics    *metrics
+	policy     atomic.Pointer[compiledPolicy]
+	waiters    *access.Pool
+	panicCount atomic.Uint64
 
-	stopping context.Context // done when Close begins: streams and waits end
-	stop     context.CancelFunc
-	running  sync.WaitGroup // the goroutines of the listeners and of Go
-	requests gate
-	closing  sync.Once
-	closed   error
+	stopping  context.Context // done when Close begins: streams and waits end
+	stop      context.CancelFunc
+	running   sync.WaitGroup // the goroutines of the listeners and of Go
+	requests  requestGate
+	closeOnce sync.Once
+	closeErr  error
 }
 
 // errStopping ends streams and blocking reads when the endpoint closes.
@@ -167,21 +167,21 @@ func Start(cfg Config, a API) (*Server, error) {
 		ErrorLog:       cfg.Logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
 	if cfg.TCP != nil {
-		var l net.Listener = limitConns(cfg.TCP, maxConns, false, s)
+		var l net.Listener = newConnLimiter(cfg.TCP, maxConns, false, s)
 		if cfg.TLS != nil {
 			l = tls.NewListener(l, cfg.TLS)
 		}
 		s.running.Go(func() { s.serve(l) })
 	}
 	if cfg.Socket != nil {
-		s.running.Go(func() { s.serve(limitConns(cfg.Socket, maxConns, true, s)) })
+		s.running.Go(func() { s.serve(newConnLimiter(cfg.Socket, maxConns, true, s)) })
 	}
 	return s, nil
 }
 
 // SetPolicy applies p to new requests.
 func (s *Server) SetPolicy(p Policy) {
-	s.policy.Store(&policy{hosts: newHostList(s.cfg.Addr, p.AllowedHosts), token: p.Token, access: p.Access})
+	s.policy.Store(&compiledPolicy{hosts: newHostAllowlist(s.cfg.Addr, p.AllowedHosts), token: p.Token, access: p.Access})
 }
 
 // Metrics returns the server's own metrics.
@@ -204,16 +204,16 @@ func (s *Server) serve(l net.Listener) {
 // request has ended, with an error that wraps ctx's if connections had to be
 // closed. Later calls return the same.
 func (s *Server) Close(ctx context.Context) error {
-	s.closing.Do(func() {
+	s.closeOnce.Do(func() {
 		s.stop()
-		s.closed = s.http.Shutdown(ctx)
-		if s.closed != nil {
-			s.closed = fmt.Errorf("close http endpoint: %w", errors.Join(s.closed, s.http.Close()))
+		s.closeErr = s.http.Shutdown(ctx)
+		if s.closeErr != nil {
+			s.closeErr = fmt.Errorf("close http endpoint: %w", errors.Join(s.closeErr, s.http.Close()))
 		}
-		s.requests.shut()
+		s.requests.closeAndWait()
 		s.running.Wait()
 	})
-	return s.closed
+	return s.closeErr
 }
 
 // UntilStop returns the context of a request, ended also when Close begins. The caller

@@ -4,5 +4,5 @@ package httpserver
 
 import "net"
 
-// unread returns false: on this system only a read can tell.
-func unread(net.Conn) bool { return false }
+// hasUnreadData returns false: on this system only a read can tell.
+func hasUnreadData(net.Conn) bool { return false }

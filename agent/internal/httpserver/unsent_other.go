@@ -4,5 +4,5 @@ package httpserver
 
 import "net"
 
-// unsent returns 0: on this system only a write that blocks can tell.
-func unsent(net.Conn) int { return 0 }
+// unsentBytes returns 0: on this system only a write that blocks can tell.
+func unsentBytes(net.Conn) int { return 0 }

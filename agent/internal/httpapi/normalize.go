@@ -24,17 +24,17 @@ func orEmptyMap(m map[string]string) map[string]string {
 	return m
 }
 
-// tidyMembers changes m.Members in place: the caller owns it.
-func tidyMembers(m api.Members) api.Members {
+// normalizeMembers changes m.Members in place: the caller owns it.
+func normalizeMembers(m api.Members) api.Members {
 	m.Schema = cmp.Or(m.Schema, api.SchemaMembers)
 	m.Members = orEmpty(m.Members)
 	for i := range m.Members {
-		m.Members[i] = tidyMember(m.Members[i])
+		m.Members[i] = normalizeMember(m.Members[i])
 	}
 	return m
 }
 
-func tidyMember(m api.Member) api.Member {
+func normalizeMember(m api.Member) api.Member {
 	m.Tags = orEmptyMap(m.Tags)
 	services := make([]api.Service, len(m.Services))
 	for i, s := range m.Services {
@@ -45,7 +45,7 @@ func tidyMember(m api.Member) api.Member {
 	return m
 }
 
-func tidyStatus(s api.Status) api.Status {
+func normalizeStatus(s api.Status) api.Status {
 	s.Schema = cmp.Or(s.Schema, api.SchemaStatus)
 	s.Verdict.Reasons = orEmpty(s.Verdict.Reasons)
 	s.Cluster.Seeds = orEmpty(s.Cluster.Seeds)
@@ -56,7 +56,7 @@ func tidyStatus(s api.Status) api.Status {
 	return s
 }
 
-func tidyNext(n api.Next) api.Next {
+func normalizeNext(n api.Next) api.Next {
 	n.Schema = cmp.Or(n.Schema, api.SchemaNext)
 	peers := make([]api.NextPeer, len(n.Peers))
 	for i, p := range n.Peers {
@@ -67,7 +67,7 @@ func tidyNext(n api.Next) api.Next {
 	return n
 }
 
-func tidyLocks(l api.Locks) api.Locks {
+func normalizeLocks(l api.Locks) api.Locks {
 	l.Schema = cmp.Or(l.Schema, api.SchemaLocks)
 	locks := make([]api.Lock, len(l.Locks))
 	for i, k := range l.Locks {

@@ -9,10 +9,10 @@ import (
 	"unicode"
 )
 
-// plainJSON describes a JSON decoding error without the names of Go types.
-func plainJSON(err error) string {
-	var wrong *json.UnmarshalTypeError
-	if !errors.As(err, &wrong) {
+// describeJSONError describes a JSON decoding error without the names of Go types.
+func describeJSONError(err error) string {
+	var typeErr *json.UnmarshalTypeError
+	if !errors.As(err, &typeErr) {
 		if errors.Is(err, io.ErrUnexpectedEOF) {
 			return "it ends too early"
 		}
@@ -20,7 +20,7 @@ func plainJSON(err error) string {
 	}
 	// The path contains the Go names of embedded structs: leave them out.
 	var path []string
-	for name := range strings.SplitSeq(wrong.Field, ".") {
+	for name := range strings.SplitSeq(typeErr.Field, ".") {
 		if name != "" && !unicode.IsUpper([]rune(name)[0]) {
 			path = append(path, name)
 		}
@@ -29,17 +29,17 @@ func plainJSON(err error) string {
 	if len(path) > 0 {
 		where = strings.Join(path, ".")
 	}
-	got := map[string]string{"array": "a list", "object": "an object", "string": "a text", "bool": "true or false"}[wrong.Value]
+	got := map[string]string{"array": "a list", "object": "an object", "string": "a text", "bool": "true or false"}[typeErr.Value]
 	if got == "" {
-		got = strings.TrimPrefix(wrong.Value, "number ")
+		got = strings.TrimPrefix(typeErr.Value, "number ")
 	}
-	return where + ": want " + plainKind(wrong.Type) + ", not " + got
+	return where + ": want " + describeJSONType(typeErr.Type) + ", not " + got
 }
 
-func plainKind(t reflect.Type) string {
+func describeJSONType(t reflect.Type) string {
 	switch t.Kind() {
 	case reflect.Pointer:
-		return plainKind(t.Elem())
+		return describeJSONType(t.Elem())
 	case reflect.String:
 		return "a text"
 	case reflect.Bool:
