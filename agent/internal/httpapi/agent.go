@@ -8,13 +8,13 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// NextQuery says which peers may be picked. Count is at least 1.
+// NextQuery selects the peers that Picker.Next may return. Count is at least 1.
 type NextQuery = api.NextQuery
 
-// Agent is what the endpoint needs from the agent, one interface for each kind of
-// request. All methods may be called concurrently and must return soon after their
-// context is done. An error that is or wraps an *api.Problem is sent as it is. Any other
-// error is sent as a problem too: a 502 for locks, else a 500 or what suits the route.
+// Agent holds the backends that the HTTP handlers call, one interface for each kind of request.
+// All methods may be called concurrently and must return soon after their context is done. An
+// error that is or wraps an *api.Problem is sent to the client unchanged. Any other error is
+// converted to a problem: a 502 for locks, otherwise a 500 or the route's own default.
 type Agent struct {
 	Elections Elections
 
@@ -31,11 +31,11 @@ type Agent struct {
 	Process  Process
 	Doctor   Doctor
 
-	// NameWarnings says what speaks against the name of a service that was registered. May be nil.
+	// NameWarnings returns warnings about the name of a newly registered service. May be nil.
 	NameWarnings func(name string) []api.Warning
-	// Metrics are the agent's; the endpoint adds its own. May be nil.
+	// Metrics gathers the agent's metrics; /metrics adds the HTTP server's. May be nil.
 	Metrics prometheus.Gatherer
-	// ZoneTag is the name of the member tag with the zone. Default: "zone".
+	// ZoneTag is the member tag that holds the availability zone. Default: "zone".
 	ZoneTag string
 }
 
@@ -45,25 +45,26 @@ type Viewer interface {
 	Status(ctx context.Context) api.Status
 	// Members returns all members, sorted by name. The caller must not change them.
 	Members() api.Members
-	// MembersChanged returns nil when Members().Index is above index, or the
-	// error of ctx.
+	// MembersChanged blocks until Members().Index is above index and returns nil, or returns
+	// ctx.Err() when ctx is done.
 	MembersChanged(ctx context.Context, index uint64) error
-	// Ready reports whether the agent should get work, with the result of each check.
+	// Ready reports whether the agent should receive traffic, with the result of each check.
 	Ready() (bool, []api.Check)
-	// Live returns why the agent's process should be restarted, or nil. It does not
-	// depend on other peers or on Redis.
+	// Live returns an error if the agent's process should be restarted. The result does not
+	// depend on other members or on Redis.
 	Live() error
 }
 
-// Picker picks the next peers and learns from the results of requests to them.
+// Picker is the agent's load balancer: it selects peers and records the results of requests to
+// them.
 type Picker interface {
 	// Next picks q.Count peers. If no peer is live, or none matches q, the error is a
 	// problem of kind api.KindNoPeers or api.KindNoMatch.
 	Next(q NextQuery) (api.Next, error)
-	// Report takes the result of one request to a peer that Next returned.
+	// Report records the result of one request to a peer that Next returned.
 	Report(r api.NextReport) error
-	// Outcomes takes the results of many requests, from a program that picks peers
-	// itself.
+	// Outcomes records the results of many requests from a client that does its own load
+	// balancing.
 	Outcomes(service string, o api.Outcomes) error
 }
 
@@ -72,28 +73,27 @@ type Services interface {
 	// Services returns the services of the whole cluster, sorted by name, or a
 	// problem of kind api.KindNotJoined.
 	Services() (api.Services, error)
-	// Service returns the service called name. If since is not 0 and still known, only
-	// the changes since that index. A service that runs nowhere has no instances and
-	// the index of all services.
+	// Service returns the named service. If since is a non-zero index that is still known, it
+	// returns only the changes after that index. For an unknown service it returns no instances
+	// and the index of the whole catalog.
 	Service(name string, since uint64) (api.ServiceGroup, error)
-	// ServicesChanged returns nil when the index of the service called name, or of all
-	// services if name is empty, is no longer index. It returns the error of ctx.
+	// ServicesChanged blocks until the index of the named service (of the whole catalog if name
+	// is empty) differs from index and returns nil, or returns ctx.Err().
 	ServicesChanged(ctx context.Context, name string, index uint64) error
 }
 
 // Registry changes the services of this host.
 type Registry interface {
-	// Register and Deregister add and remove a service; after an error nothing is
-	// changed. Pass takes the result of a service's own check (TTL), and Load how busy
-	// the service is.
+	// Register and Deregister add and remove a service; on error nothing is changed. Pass
+	// records the result of a service's TTL check, and Load records its reported load.
 	Register(ctx context.Context, name string, r api.Registration) error
 	Deregister(ctx context.Context, name string) error
 	Pass(ctx context.Context, name string, r api.PassRequest) error
 	Load(ctx context.Context, name string, r api.LoadRequest) error
 }
 
-// Host is what an operator may change on the agent's own host. After an error nothing
-// is changed.
+// Host provides the operator actions on the agent's own host: tags, draining and user events. A
+// method that returns an error has changed nothing.
 type Host interface {
 	// Tags returns the tags of this host. ChangeTags sets and unsets some.
 	Tags() api.Tags
@@ -105,30 +105,31 @@ type Host interface {
 	Send(ctx context.Context, r api.SendRequest) (api.Sent, error)
 }
 
-// Locks reads and takes the locks in the shared Redis.
+// Locks lists, acquires and releases the distributed locks in Redis.
 type Locks interface {
-	// Locks returns at most limit locks, by name, from the first after the name after. Lock
+	// Locks returns at most limit locks in name order, starting after the name in after. Lock
 	// returns one lock.
 	Locks(ctx context.Context, after string, limit int) (api.Locks, error)
 	Lock(ctx context.Context, name string) (api.Lock, error)
-	// AcquireLock takes a lock for a client that renews the lease itself. It waits for as
-	// long as r says or until ctx is done. RenewLock and ReleaseLock need the lease that
-	// it returned.
+	// AcquireLock acquires a lock for a client that renews the lease itself. It waits for the
+	// time given in r or until ctx is done. RenewLock and ReleaseLock require the lease that it
+	// returned.
 	AcquireLock(ctx context.Context, name string, r api.LockRequest) (api.Lease, error)
 	RenewLock(ctx context.Context, name string, r api.LeaseRequest) (api.Lease, error)
 	ReleaseLock(ctx context.Context, name string, r api.LeaseRequest) (api.Released, error)
-	// HoldLock takes a lock and holds it until ctx is done. It calls tell, from one
-	// goroutine, for each event of the lock; an error of tell means that the client's
-	// connection is broken. HoldLock returns an error only if it did not get the lock.
-	HoldLock(ctx context.Context, name string, r api.LockRequest, tell func(api.HoldEvent) error) error
-	// ForceReleaseLock releases a lock whoever holds it.
+	// HoldLock acquires a lock and holds it until ctx is done. It calls send, from one
+	// goroutine, for each event of the lock; an error from send means that the client's
+	// connection is broken. HoldLock returns an error only if it did not acquire the lock.
+	HoldLock(ctx context.Context, name string, r api.LockRequest, send func(api.HoldEvent) error) error
+	// ForceReleaseLock releases a lock regardless of its holder.
 	ForceReleaseLock(ctx context.Context, name string) (api.Released, error)
 }
 
-// History reads and writes the history of runs in the shared Redis.
+// History reads and writes the run history in Redis. A run is one execution of a command under a
+// lock.
 type History interface {
 	History(ctx context.Context, q api.HistoryQuery) (api.History, error)
-	// RecordRun needs a lease of the lock name.
+	// RecordRun stores a run of the named lock. The report must contain a lease of that lock.
 	RecordRun(ctx context.Context, name string, r api.RunReport) error
 }
 
@@ -143,12 +144,12 @@ type Feed interface {
 	Last() api.EventID
 }
 
-// Admin changes the cluster and this agent.
+// Admin provides cluster administration: membership changes and the gossip keyring.
 type Admin interface {
 	// Join dials each of addrs and returns the result of each.
 	Join(ctx context.Context, addrs []string) api.JoinResult
-	// Forget removes a member that is failed, left or unseen from the whole cluster and
-	// returns what was removed.
+	// Forget removes a failed, left or unseen member from the whole cluster and returns the
+	// removed entries.
 	Forget(name string) (api.Forgotten, error)
 	// Keyring asks every member for its gossip keys, and ChangeKeyring changes them on
 	// every member. Members that do not answer by the deadline of ctx are listed in the

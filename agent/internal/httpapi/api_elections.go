@@ -9,26 +9,35 @@ import (
 	"github.com/peerhq/peer/agent/internal/httpserver"
 )
 
-// Elections announces the candidates of this host, and reads those of the cluster.
+// Elections registers this host's candidates for leader and shard elections, and reads the state
+// of all elections in the cluster.
 type Elections interface {
-	// Stand announces a candidate and calls tell with each new view, or with nil after some
-	// seconds without one, until ctx is done or tell fails. Own replaces what that candidate owns.
-	Stand(ctx context.Context, name string, c api.Candidacy, tell func(*api.Election) error) error
+	// Stand announces a candidate until ctx is done or send fails. It calls send with each new
+	// view of the election, or with nil as a keep-alive after some seconds without a change.
+	Stand(ctx context.Context, name string, c api.Candidacy, send func(*api.Election) error) error
+	// Own replaces the set of shards that the candidate id reports as owned.
 	Own(ctx context.Context, name, id string, req api.OwnRequest) error
 	// Shards returns the owners in all elections, or a problem of kind api.KindNotJoined.
 	Shards() (api.Shards, error)
-	// Announced is Shards without the plain elections, so it does not read Redis.
+	// Announced is like Shards, but returns only the elections whose candidates are announced by
+	// gossip. It leaves out plain elections, which exist only as locks, so it does not read
+	// Redis.
 	Announced() (api.Shards, error)
 }
 
+// electionsAPI serves /v1/elections and /v1/shards.
 type electionsAPI struct{ elections Elections }
 
+// campaign keeps the client registered as a candidate while its connection is open, and streams
+// each new view of the election to it. An empty line is a keep-alive.
 func (a electionsAPI) campaign(r *request) (any, error) {
 	var req api.Candidacy
 	if err := r.decodeBody(&req); err != nil {
 		return nil, err
 	}
-	defer r.conn().Exempt()() // the room in the host's record limits candidates
+	// The connection limit does not apply: the size of the member's gossip record already limits
+	// the number of candidates.
+	defer r.conn().Exempt()()
 	ctx, stop := httpserver.UntilStop(r.Context())
 	defer stop()
 	st := newStream(r, typeNDJSON)
@@ -56,6 +65,8 @@ func (a electionsAPI) setOwned(r *request) (any, error) {
 
 func (a electionsAPI) list(*request) (any, error) { return a.elections.Shards() }
 
+// get returns one election. It looks among the announced elections first, to avoid reading
+// Redis.
 func (a electionsAPI) get(r *request) (any, error) {
 	var doc api.Shards
 	for _, list := range []func() (api.Shards, error){a.elections.Announced, a.elections.Shards} {

@@ -15,27 +15,30 @@ import (
 )
 
 const (
-	keepAliveInterval = 15 * time.Second // between two writes when there are no events
+	keepAliveInterval = 15 * time.Second // between two writes on an idle stream
 	reconnectDelay    = 2 * time.Second  // how long a browser waits before it reconnects
-	eventsPerWrite    = 64               // events in one write
-	maxStreams        = 128              // one user may have half of them
+	eventsPerWrite    = 64
+	maxStreams        = 128 // open streams; one user may have half of them
 
-	// maxAnswerBody has room for api.MaxOutput, of which JSON makes up to six times as much.
+	// maxAnswerBody fits a handler's output of api.MaxOutput bytes, which JSON escaping makes up
+	// to six times as long.
 	maxAnswerBody = 7 * api.MaxOutput
 )
 
-// Answers connects the senders of events with their handlers.
+// Answers routes the results of event handlers back to the sender of a user event.
 type Answers interface {
-	// Ask sends an event, and calls tell from one goroutine until each addressed member has a
-	// result. If it fails before the first call, nothing was sent.
-	Ask(ctx context.Context, r api.SendRequest, wait time.Duration, tell func(...api.Answer) error) error
-	// Handle makes the events called name wait for the handler id, until remove is called.
+	// Ask sends an event, and calls onAnswers from one goroutine until each addressed member has
+	// a result. If Ask fails before the first such call, the event was not sent.
+	Ask(ctx context.Context, r api.SendRequest, wait time.Duration, onAnswers func(...api.Answer) error) error
+	// Handle registers the handler id for events with that name until remove is called. This
+	// member's answer to such an event waits for the handler's result.
 	Handle(name, id string) (remove func())
-	// Answer takes the result of a handler.
+	// Answer records the result of a handler.
 	Answer(r api.AnswerRequest)
 }
 
-// eventsAPI streams and sends events, and carries the answers of their handlers.
+// eventsAPI serves /v1/events: the event stream, sending user events, and their handlers'
+// results.
 type eventsAPI struct {
 	feed    Feed
 	host    Host
@@ -69,7 +72,8 @@ func (a eventsAPI) follow(r *request) (any, error) {
 		st.contentType = typeSSE
 		fmt.Fprintf(&st.buf, ": follows %s\n\n", r.URL.Path)
 		if !r.query.Has("since") && r.Header.Get("Last-Event-ID") == "" {
-			fmt.Fprintf(&st.buf, "id: %s\n", since) // for a client that reconnects before the first event
+			// Send an id now, in case the client reconnects before the first event.
+			fmt.Fprintf(&st.buf, "id: %s\n", since)
 		}
 		fmt.Fprintf(&st.buf, "retry: %d\n\n", reconnectDelay.Milliseconds())
 	}
@@ -122,7 +126,8 @@ func (a eventsAPI) streamEvents(ctx context.Context, st *stream, since api.Event
 	}
 }
 
-// acquireStreamSlot takes one of the places for streams.
+// acquireStreamSlot takes one of the maxStreams slots, or returns an error if the calling user
+// cannot have another.
 func (a eventsAPI) acquireStreamSlot(r *request) (release func(), err error) {
 	user := access.CallerOf(r.Context()).User()
 	if !a.streams.Take(user) {
@@ -150,24 +155,29 @@ func (a eventsAPI) startPosition(r *request) api.EventID {
 		r.query.fail(fix, "%v", err)
 	}
 	if id != "" && since.Instance == "" {
-		since.Instance = "unknown" // every id of this stream has an instance: answer with a reset
+		// Every id that this stream sends names an agent instance, so this id is foreign. An
+		// unknown instance makes the feed send a reset event.
+		since.Instance = "unknown"
 	}
 	return since
 }
 
-// parseHandlerParams returns the event that the client of a stream handles and the handler's id, or
-// nothing if it only reads.
+// parseHandlerParams returns ?handle and ?handler: the name of the event that the client
+// handles, and the handler's id. Both are empty for a client that only reads the stream.
 func parseHandlerParams(r *request) (name, id string, err error) {
 	q := r.query
 	if !q.Has("handle") && !q.Has("handler") {
 		return "", "", nil
 	}
-	if name, id = q.single("handle"), q.single("handler"); q.err != nil || name == "" || id == "" {
+	name = q.single("handle")
+	id = q.single("handler")
+	if q.err != nil || name == "" || id == "" {
 		return "", "", badRequest("write handle=NAME&handler=ID, with a random ID", "a handler needs one name of an event and one id")
 	}
 	return name, id, httpserver.Require(r.Context(), access.Use, "handle events")
 }
 
+// send broadcasts a user event without waiting for its handlers.
 func (a eventsAPI) send(r *request) (any, error) {
 	var req api.SendRequest
 	if err := r.decodeBody(&req); err != nil {
@@ -179,7 +189,7 @@ func (a eventsAPI) send(r *request) (any, error) {
 	return a.host.Send(r.Context(), req)
 }
 
-// sendAndWait sends an event and streams its answers.
+// sendAndWait broadcasts a user event and streams each member's answer to the client.
 func (a eventsAPI) sendAndWait(r *request) (any, error) {
 	var req api.WaitRequest
 	if err := r.decodeBody(&req); err != nil {
@@ -212,12 +222,14 @@ func (a eventsAPI) sendAndWait(r *request) (any, error) {
 	return nil, err
 }
 
+// answer records the result that an event handler reports.
 func (a eventsAPI) answer(r *request) (any, error) {
 	var req api.AnswerRequest
 	if err := r.decodeBody(&req); err != nil {
 		return nil, err
 	}
-	if req.ID == "" || req.Handler == "" || req.ExitCode != nil && (*req.ExitCode < 0 || *req.ExitCode > 255) {
+	validExitCode := req.ExitCode == nil || (*req.ExitCode >= 0 && *req.ExitCode <= 255)
+	if req.ID == "" || req.Handler == "" || !validExitCode {
 		return nil, badRequest(`send {"id":"ID","handler":"HANDLER","exit_code":0}`, "an answer needs the ids of the event and of the handler, and its exit code is 0 to 255")
 	}
 	a.answers.Answer(req)

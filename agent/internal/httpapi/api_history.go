@@ -7,25 +7,26 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// maxRuns bounds the runs of one answer.
+// maxRuns is the maximum number of runs in one response.
 const maxRuns = 10_000
 
-// historyAPI reads and writes the history of runs in the shared Redis.
+// historyAPI serves /v1/history: the runs of commands under locks, which are stored in Redis.
 type historyAPI struct{ history History }
 
 func (a historyAPI) list(r *request) (any, error) { return a.read(r, "") }
 
 func (a historyAPI) get(r *request) (any, error) { return a.read(r, r.name()) }
 
+// read returns the runs of the named lock, or of all locks if name is empty.
 func (a historyAPI) read(r *request, name string) (any, error) {
-	count := func(parameter string, fallback uint64) int {
+	limitParam := func(parameter string, fallback uint64) int {
 		n := r.query.number(parameter, fallback)
 		if n == 0 || n > maxRuns {
 			r.query.fail(fmt.Sprintf("write %s=1 to %d", parameter, maxRuns), "%s %d is out of bounds", parameter, n)
 		}
 		return int(n)
 	}
-	q := api.HistoryQuery{Name: name, Limit: count("limit", 1000), PerName: count("per_name", maxRuns)}
+	q := api.HistoryQuery{Name: name, Limit: limitParam("limit", 1000), PerName: limitParam("per_name", maxRuns)}
 	if r.query.err != nil {
 		return nil, r.query.err
 	}

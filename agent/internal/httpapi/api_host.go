@@ -2,7 +2,8 @@ package httpapi
 
 import "github.com/peerhq/peer/agent/api"
 
-// hostAPI changes the tags and drains of this host.
+// hostAPI serves the routes that change this host's tags and take it or one of its services out
+// of load balancing (draining).
 type hostAPI struct{ host Host }
 
 func (a hostAPI) tags(*request) (any, error) { return a.host.Tags(), nil }
@@ -24,9 +25,9 @@ func (a hostAPI) changeTags(r *request) (any, error) {
 	return a.host.ChangeTags(r.Context(), req)
 }
 
-// drain drains a service, or the whole host if the path names no service, or ends the drain.
+// drain starts or ends draining of a service, or of the whole host if the path names no service.
 func (a hostAPI) drain(r *request) (any, error) {
-	// A body without draining must not end a drain.
+	// Draining is a pointer so that a missing field is an error instead of ending the drain.
 	var req struct {
 		api.DrainRequest
 		Draining *bool `json:"draining"`

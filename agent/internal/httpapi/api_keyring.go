@@ -34,6 +34,7 @@ func (a keyringAPI) change(r *request) (any, error) {
 	return normalizeKeyring(a.admin.ChangeKeyring(ctx, req))
 }
 
+// checkKeyring returns an error unless q has exactly the fields that its operation needs.
 func checkKeyring(q api.KeyringRequest) error {
 	const fix = "see /openapi.json for the shape"
 	switch q.Op {
@@ -55,9 +56,12 @@ func checkKeyring(q api.KeyringRequest) error {
 	return nil
 }
 
+// normalizeKeyring prepares the result of a keyring call for the client: it replaces nil slices
+// with empty ones and converts err to a problem.
 func normalizeKeyring(k api.Keyring, err error) (api.Keyring, error) {
 	k.Schema = cmp.Or(k.Schema, api.SchemaKeyring)
-	k.Keys, k.Absent = orEmpty(k.Keys), orEmpty(k.Absent)
+	k.Keys = orEmpty(k.Keys)
+	k.Absent = orEmpty(k.Absent)
 	members := make([]api.KeyringMember, len(k.Members))
 	for i, m := range k.Members {
 		m.Keys = orEmpty(m.Keys)

@@ -21,22 +21,22 @@ import (
 )
 
 const (
-	// redisTimeout bounds one read of the shared Redis.
+	// redisTimeout bounds one call to Redis.
 	redisTimeout = 5 * time.Second
-	// listLocksTimeout bounds a list while Redis answers each of its steps; it is below
-	// httpserver.WriteTimeout.
+	// listLocksTimeout bounds a whole listing, of which each step is bounded by redisTimeout. It
+	// is below httpserver.WriteTimeout.
 	listLocksTimeout = 25 * time.Second
 	// forceReleaseTimeout bounds one forced release.
 	forceReleaseTimeout = 5 * time.Second
-	// maxLocks bounds the locks of one answer.
+	// maxLocks is the maximum number of locks in one response.
 	maxLocks = 1000
 )
 
-// locksAPI reads, takes and releases the locks in the shared Redis.
+// locksAPI serves /v1/locks: it lists, acquires and releases the locks in Redis.
 type locksAPI struct {
 	locks    Locks
 	log      hclog.Logger
-	inFlight atomic.Int64 // requests for a lock under way
+	inFlight atomic.Int64 // acquire and hold requests in progress
 }
 
 func (a *locksAPI) list(r *request) (any, error) {
@@ -51,6 +51,7 @@ func (a *locksAPI) list(r *request) (any, error) {
 	return a.read(r.Context(), after, int(limit))
 }
 
+// read returns one page of locks, starting after the given name.
 func (a *locksAPI) read(ctx context.Context, after string, limit int) (api.Locks, error) {
 	ctx, cancel := context.WithTimeout(ctx, listLocksTimeout)
 	defer cancel()
@@ -64,10 +65,12 @@ func (a *locksAPI) get(r *request) (any, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), redisTimeout)
 	defer cancel()
 	l, err := a.locks.Lock(ctx, r.name())
-	l.Holders, l.Waiters = orEmpty(l.Holders), orEmpty(l.Waiters)
+	l.Holders = orEmpty(l.Holders)
+	l.Waiters = orEmpty(l.Waiters)
 	return l, lockError(err)
 }
 
+// lockError converts err to a Redis problem, unless it is nil or a problem already.
 func lockError(err error) error {
 	return ensureProblem(err, api.KindRedis, "see locks.backend in /v1/status, and the agent's redis settings")
 }
@@ -88,7 +91,8 @@ func (a *locksAPI) acquire(r *request) (any, error) {
 	}
 	if r.Context().Err() == nil {
 		rawResponse{http.StatusOK, typeJSON, encodeJSON(l)}.write(r.w)
-		// A client that has its answer may disconnect: only the write counts.
+		// A client may disconnect once it has the response, so only a failed write shows that it
+		// did not get the lease.
 		if http.NewResponseController(r.w).Flush() == nil {
 			return nil, nil
 		}
@@ -106,14 +110,15 @@ func (a *locksAPI) renew(r *request) (any, error) {
 		return nil, err
 	}
 	if lease.Wait {
-		defer r.conn().Exempt()() // only one request waits for each lease
+		// The connection limit does not apply: at most one request waits for each lease.
+		defer r.conn().Exempt()()
 	}
 	l, err := a.locks.RenewLock(r.Context(), r.name(), lease)
 	r.extendDeadline()
 	return l, lockError(err)
 }
 
-// release releases a lease or, with ?force=true, the lock whoever holds it.
+// release releases the client's lease or, with ?force=true, the lock regardless of its holder.
 func (a *locksAPI) release(r *request) (any, error) {
 	force := r.query.boolean("force")
 	if r.query.err != nil {
@@ -137,13 +142,16 @@ func (a *locksAPI) release(r *request) (any, error) {
 }
 
 const (
-	// maxUnread is well below what Linux buffers for a unix socket, in bytes: about 80 lines.
+	// maxUnread is the unread backlog on a unix socket above which "held" events are skipped. It
+	// is about 80 lines, well below the size of Linux's socket buffer.
 	maxUnread = 64 << 10
-	// maxUnacknowledged is more than a round trip and a delayed acknowledgement.
+	// maxUnacknowledged is how long a TCP client may leave data unacknowledged before its host
+	// is suspected dead. It is more than a round trip and a delayed acknowledgement.
 	maxUnacknowledged = time.Second
 )
 
-// hold holds a lock for as long as the client's connection is open, and its host answers.
+// hold holds a lock while the client's connection is open and its host acknowledges data. It
+// streams the lock's events to the client.
 func (a *locksAPI) hold(r *request) (any, error) {
 	req, err := readLockRequest(r)
 	if err != nil {
@@ -158,11 +166,13 @@ func (a *locksAPI) hold(r *request) (any, error) {
 			e.Client = localClient(r)
 		}
 		switch {
-		case e.Type != api.HoldHeld:
+		case e.Type != api.HoldHeld: // other events are always sent
 		case st.stalledFor() > maxUnacknowledged:
-			return syscall.EAGAIN // its host may be dead
+			return syscall.EAGAIN // the client's host may be dead
 		case c.Local() && c.Unsent() > maxUnread:
-			return nil // the process lives, and does not read: a full socket would end its hold
+			// The client is alive but does not read. Skip the event: a full socket would end the
+			// hold.
+			return nil
 		}
 		err := st.send(e)
 		if err != nil && c.Silent() {
@@ -174,7 +184,9 @@ func (a *locksAPI) hold(r *request) (any, error) {
 	defer cancel(nil)
 	defer context.AfterFunc(r.Context(), func() {
 		if c.Silent() {
-			cancel(os.ErrDeadlineExceeded) // the client may work until its deadline
+			// TCP timed out, so the client may not know of the disconnect and may keep working
+			// until its deadline.
+			cancel(os.ErrDeadlineExceeded)
 		}
 		cancel(context.Cause(r.Context()))
 	})()
@@ -189,7 +201,8 @@ func (a *locksAPI) hold(r *request) (any, error) {
 	return nil, nil
 }
 
-// localClient returns api.HoldEvent.Client for r.
+// localClient returns the value of api.HoldEvent.Client: api.ClientUnix for the unix socket, the
+// remote address for loopback TCP, and "" for a client on another host.
 func localClient(r *request) string {
 	if r.conn().Local() {
 		return api.ClientUnix
@@ -200,8 +213,9 @@ func localClient(r *request) string {
 	return ""
 }
 
-// trackLockRequest keeps the connection of r from counting towards the server's limit until the
-// returned function is called. The agent limits how many clients wait for a lock or hold one.
+// trackLockRequest counts r as in flight, and exempts its connection from the server's
+// connection limit, until the returned function is called. The agent has its own limit on
+// clients that wait for a lock or hold one.
 func (a *locksAPI) trackLockRequest(r *request) func() {
 	a.inFlight.Add(1)
 	endExemption := r.conn().Exempt()
@@ -218,8 +232,8 @@ func readLockRequest(r *request) (req api.LockRequest, err error) {
 	return req, err
 }
 
-// userAgentProduct returns the first product of a User-Agent header without its version. People
-// see it as the command that holds a lock.
+// userAgentProduct returns the first product of a User-Agent header without its version, such as
+// "curl". Lock listings show it as the command that holds the lock.
 func userAgentProduct(userAgent string) string {
 	word, _, _ := strings.Cut(userAgent, " ")
 	word, _, _ = strings.Cut(word, "/")
@@ -232,9 +246,12 @@ func userAgentProduct(userAgent string) string {
 	return word[:min(len(word), 32)]
 }
 
-// readLease reads the body {"lease":"…"}. Without a lease, otherwise is added to the fix.
+// readLease decodes the body {"lease":"…"}. If the lease is missing, fixSuffix is appended to
+// the fix in the error.
 func readLease(r *request, fixSuffix string) (req api.LeaseRequest, err error) {
-	if err = r.decodeBody(&req); err == nil && (req.Lease == "" || len(req.Lease) > 128) {
+	err = r.decodeBody(&req)
+	validLease := req.Lease != "" && len(req.Lease) <= 128
+	if err == nil && !validLease {
 		err = badRequest(`send {"lease":"…"} as POST /v1/locks/{name} gave it out`+fixSuffix, "the lease is missing")
 	}
 	return req, err

@@ -19,7 +19,7 @@ const (
 	maxJoinAddrs = 64
 )
 
-// membersAPI reads and changes who is in the cluster.
+// membersAPI serves the membership routes: list, join, forget and leave.
 type membersAPI struct {
 	view  Viewer
 	admin Admin
@@ -38,13 +38,14 @@ func (a membersAPI) get(r *request) (any, error) {
 	return a.blockingRead(r, func(m api.Members) (any, error) { return findMember(m.Members, r.name()) })
 }
 
-// blockingRead waits for a change as the query asks, and returns what pick makes of the members.
+// blockingRead waits for a membership change if the query has ?index, and then returns the
+// response that build makes from the member list.
 func (a membersAPI) blockingRead(r *request, build func(api.Members) (any, error)) (any, error) {
 	b := r.query.blocking()
 	if r.query.err != nil {
 		return nil, r.query.err
 	}
-	// An index above the current one comes from an earlier start of this agent.
+	// Block only on the current index. A higher one comes from an earlier run of this agent.
 	if b.wait > 0 && a.view.Members().Index == b.index {
 		r.waitForChange(b, a.view.MembersChanged)
 	}
@@ -55,12 +56,17 @@ func (a membersAPI) blockingRead(r *request, build func(api.Members) (any, error
 	})
 }
 
-// findMember returns the member called name. If two live instances have that name, it
-// returns the eligible one.
+// findMember returns the named member. If two running agents have that name, it returns the one
+// that is eligible for load balancing.
 func findMember(all []api.Member, name string) (api.Member, error) {
 	var found *api.Member
 	for i := range all {
-		if c := &all[i]; c.Name == name && (found == nil || c.Eligible && !found.Eligible) {
+		c := &all[i]
+		if c.Name != name {
+			continue
+		}
+		moreEligible := found != nil && c.Eligible && !found.Eligible
+		if found == nil || moreEligible {
 			found = c
 		}
 	}
@@ -93,7 +99,8 @@ func (a membersAPI) join(r *request) (any, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), joinTimeout)
 	defer cancel()
 	res := a.admin.Join(ctx, req.Addrs)
-	res.Joined, res.Errors = orEmpty(res.Joined), orEmpty(res.Errors)
+	res.Joined = orEmpty(res.Joined)
+	res.Errors = orEmpty(res.Errors)
 	if len(res.Joined) > 0 {
 		return res, nil
 	}
@@ -133,6 +140,7 @@ func (a membersAPI) forget(r *request) (any, error) {
 	return f, ensureProblem(err, api.KindNotPossible, "see /v1/members for who is known")
 }
 
+// forgetFailed removes every member that is neither alive nor suspect.
 func (a membersAPI) forgetFailed(r *request) (any, error) {
 	if err := r.requireNoBody(); err != nil {
 		return nil, err
@@ -146,7 +154,9 @@ func (a membersAPI) forgetFailed(r *request) (any, error) {
 		switch p := toProblem(ensureProblem(err, api.KindNotPossible, "ask another agent")); {
 		case p == nil:
 			all.Members = append(all.Members, f.Members...)
-		case p.Kind() != api.KindNoMember && p.Kind() != api.KindLiving: // else forgotten meanwhile, or back
+		case p.Kind() == api.KindNoMember, p.Kind() == api.KindLiving:
+			// The member was forgotten or came back in the meantime.
+		default:
 			return nil, p
 		}
 	}
@@ -172,7 +182,7 @@ type memberFilter struct {
 	states  []string
 	tags    map[string]string
 	service string
-	name    string // with * and ? as wildcards
+	name    string // a pattern with * and ? as wildcards
 }
 
 func (q *query) memberFilter() memberFilter {
@@ -205,11 +215,11 @@ func (f memberFilter) matches(m api.Member) bool {
 // any single one. It backtracks only to the last star, so its time is bounded.
 func matchWildcard(pattern, s string) bool {
 	p := []rune(pattern)
-	i := 0
 	t := []rune(s)
-	j := 0
-	lastStar := -1
-	resumeAt := 0
+	i := 0         // position in p
+	j := 0         // position in t
+	lastStar := -1 // position in p of the last *, or -1
+	resumeAt := 0  // position in t where the text that this * matches ends
 	for j < len(t) {
 		switch {
 		case i < len(p) && p[i] == '*':

@@ -15,14 +15,14 @@ import (
 	"github.com/peerhq/peer/agent/internal/httpserver"
 )
 
-// metricsAPI serves the agent's metrics and the endpoint's own.
+// metricsAPI serves /metrics: the agent's metrics together with the HTTP server's.
 type metricsAPI struct {
 	agent     prometheus.Gatherer // may be nil
 	streams   *access.Pool
 	lockWaits *atomic.Int64
 	log       hclog.Logger
 
-	once    sync.Once // the server does not exist before the routes
+	once    sync.Once // builds handler on first use: the server is created after the routes
 	handler http.Handler
 }
 
@@ -32,6 +32,7 @@ func (a *metricsAPI) scrape(r *request) (any, error) {
 	return nil, nil
 }
 
+// newHandler returns a Prometheus handler for the metrics of the agent, of s and of this API.
 func (a *metricsAPI) newHandler(s *httpserver.Server) http.Handler {
 	own := prometheus.NewRegistry()
 	gauge := func(name, help string, value func() int) {
@@ -52,8 +53,8 @@ func (a *metricsAPI) newHandler(s *httpserver.Server) http.Handler {
 	})
 }
 
-// promErrorLogger passes promhttp's errors to the log, except that a client is gone: promhttp
-// says so for each metric.
+// promErrorLogger logs promhttp's errors. It drops network errors, which mean that the client
+// has disconnected and which promhttp repeats for each metric.
 type promErrorLogger struct{ log hclog.Logger }
 
 func (l promErrorLogger) Println(v ...any) {

@@ -9,7 +9,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// nextAPI picks peers and learns how requests to them went.
+// nextAPI serves the load-balancing routes: /v1/next selects peers, and clients report the
+// results of their requests to those peers.
 type nextAPI struct{ picker Picker }
 
 func (a nextAPI) pick(r *request) (any, error) {
@@ -22,7 +23,7 @@ func (a nextAPI) pick(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	// With ?explain an answer without peers is useful too: it says why.
+	// With ?explain an empty result is not an error: the response explains why it is empty.
 	if len(next.Peers) == 0 && !nq.Explain {
 		return nil, api.KindNoPeers.Problem("there is no live peer to pick", "see /v1/members for the members known here and why they are not live")
 	}
@@ -36,8 +37,10 @@ func (a nextAPI) pick(r *request) (any, error) {
 	return rawResponse{http.StatusOK, typeText, lines}, nil
 }
 
+// maxCount is the maximum number of peers that one request may ask for.
 const maxCount = 1000
 
+// nextQuery parses the parameters of /v1/next.
 func (q *query) nextQuery() NextQuery {
 	n := NextQuery{
 		Service: q.single("service"), Policy: api.Policy(q.single("policy")), Key: q.single("key"), Tags: q.tags(),
@@ -51,8 +54,8 @@ func (q *query) nextQuery() NextQuery {
 	return n
 }
 
-// wantsText reports whether the client wants HOST:PORT lines instead of JSON. ?format
-// decides; without it, the Accept header.
+// wantsText reports whether the client wants HOST:PORT lines instead of JSON. ?format takes
+// precedence over the Accept header.
 func wantsText(r *request) bool {
 	switch format := r.query.single("format"); format {
 	case "text", "json":
@@ -64,8 +67,9 @@ func wantsText(r *request) bool {
 	return r.prefers([]string{"text/plain"}, typeJSON)
 }
 
+// report records the result of one request to a peer.
 func (a nextAPI) report(r *request) (any, error) {
-	// A report without ok must not count as a failure.
+	// OK is a pointer so that a missing field is an error instead of counting as a failure.
 	var req struct {
 		api.NextReport
 		OK *bool `json:"ok"`
@@ -80,6 +84,7 @@ func (a nextAPI) report(r *request) (any, error) {
 	return emptyResponse, a.picker.Report(req.NextReport)
 }
 
+// outcomes records the results of many requests to the instances of one service.
 func (a nextAPI) outcomes(r *request) (any, error) {
 	var req api.Outcomes
 	if err := r.decodeBody(&req); err != nil {

@@ -17,12 +17,11 @@ import (
 const (
 	// pageEvents is how many events the page shows.
 	pageEvents = 60
-	// pageRuns bounds the runs of all timelines, and pageRunsOfLock those of each lock where a page
-	// has many: a crash loop must not push out a nightly job.
+	// pageRuns limits the runs on all timelines of a page. pageRunsPerLock limits each lock's
+	// share on a page with many locks, so that a crash loop cannot crowd out a nightly job.
 	pageRuns        = 5000
 	pageRunsPerLock = 40
-	// pageTimeout bounds how long the page waits for the shared Redis: it should soon
-	// say that Redis is down.
+	// pageTimeout bounds how long the page waits for Redis, so that it quickly shows an outage.
 	pageTimeout = 1500 * time.Millisecond
 )
 
@@ -39,7 +38,7 @@ func newPageAPI(a Agent, pages *web.Pages, locks *locksAPI) pageAPI {
 	return pageAPI{a, pages, locks, newPageCache[api.Locks](), newPageCache[api.History]()}
 }
 
-// pageParams are the parameters of the page and of its data.
+// pageParams are the query parameters of the HTML page and of /page.json.
 var pageParams = []string{"member", "service", "election", "lock", "filter", "sort", "span"}
 
 func parsePageQuery(q *query) (web.Query, error) {
@@ -80,6 +79,7 @@ func (a pageAPI) html(r *request) (any, error) {
 	return rawResponse{http.StatusOK, "text/html; charset=utf-8", b.Bytes()}, nil
 }
 
+// data serves the page's content as JSON, from which its script refreshes it.
 func (a pageAPI) data(r *request) (any, error) {
 	q, err := parsePageQuery(r.query)
 	if err != nil {
@@ -88,13 +88,15 @@ func (a pageAPI) data(r *request) (any, error) {
 	return a.view(r.Context(), q), nil
 }
 
+// view collects the agent's state and returns the content of the page that q selects.
 func (a pageAPI) view(ctx context.Context, q web.Query) web.View {
 	ctx, cancel := context.WithTimeout(ctx, pageTimeout)
 	defer cancel()
 	snap := web.Snapshot{Query: q, Status: a.agent.View.Status(ctx), Members: a.agent.View.Members()}
 	services, err := a.agent.Services.Services()
-	snap.Services, snap.ServicesProblem = services, toProblem(err)
-	snap.Shards, _ = a.agent.Elections.Shards() // its problem is that of the services
+	snap.Services = services
+	snap.ServicesProblem = toProblem(err)
+	snap.Shards, _ = a.agent.Elections.Shards() // ServicesProblem already reports the same error
 	if snap.Status.Locks.Backend.Kind != api.BackendNone {
 		var wg sync.WaitGroup
 		wg.Go(func() { snap.History, snap.HistoryProblem = a.runHistory(ctx, q, snap.Status.Events.Seq) })
@@ -108,7 +110,8 @@ func (a pageAPI) view(ctx context.Context, q web.Query) web.View {
 	return web.NewView(snap)
 }
 
-// runHistory returns the history for the timelines of the page q.
+// runHistory returns the runs for the timelines of the page that q selects. seq is the number of
+// the agent's newest event. The page of one election or lock bypasses the cache.
 func (a pageAPI) runHistory(ctx context.Context, q web.Query, seq uint64) (api.History, *api.Problem) {
 	if q.Kind == web.KindElection || q.Kind == web.KindLock {
 		history, err := a.agent.History.History(ctx, api.HistoryQuery{Name: q.Name, Limit: pageRuns})
@@ -123,18 +126,20 @@ func (a pageAPI) runHistory(ctx context.Context, q web.Query, seq uint64) (api.H
 	return history, problem
 }
 
+// addLocks fills in the lock fields of snap.
 func (a pageAPI) addLocks(ctx context.Context, snap *web.Snapshot) {
 	owners := web.NewOwners(snap.Shards)
 	snap.Locks, snap.LocksProblem, snap.LocksAge = a.lockCache.get(ctx, snap.Status.Events.Seq, func(ctx context.Context) (api.Locks, error) {
 		return readLocks(ctx, a.lockSource, owners)
 	})
 	snap.Locks = withLeasesAged(snap.Locks, snap.LocksAge)
-	if snap.Query.Kind == web.KindLock && snap.Locks.Next != "" { // the list may end before it
+	if snap.Query.Kind == web.KindLock && snap.Locks.Next != "" { // a truncated list may lack the lock
 		snap.Locks, snap.LocksProblem = a.oneLock(ctx, snap.Query.Name)
 	}
 }
 
-// oneLock returns a list with the lock called name, if somebody holds it or waits for it.
+// oneLock returns a list with only the named lock, or an empty list if the lock has neither
+// holders nor waiters.
 func (a pageAPI) oneLock(ctx context.Context, name string) (api.Locks, *api.Problem) {
 	l, err := a.agent.Locks.Lock(ctx, name)
 	if err != nil || len(l.Holds())+len(l.Waiters) == 0 {
@@ -146,7 +151,7 @@ func (a pageAPI) oneLock(ctx context.Context, name string) (api.Locks, *api.Prob
 // recentEvents returns up to pageEvents events that end with the one numbered seq.
 func (a pageAPI) recentEvents(ctx context.Context, seq uint64) []api.Event {
 	if seq == 0 {
-		return nil // Events would wait for the first
+		return nil // Feed.Events would block until the first event
 	}
 	es, err := a.agent.Feed.Events(ctx, api.EventID{Seq: seq - min(seq, pageEvents)})
 	if err != nil {

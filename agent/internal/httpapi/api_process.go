@@ -14,25 +14,26 @@ import (
 
 // Process gives access to the agent's settings, log and profiles.
 type Process interface {
-	// Settings returns the settings in force, without secrets; SettingsYAML returns them
-	// as a peer.yaml.
+	// Settings returns the effective settings, without secrets. SettingsYAML returns them in the
+	// format of peer.yaml.
 	Settings() api.Settings
 	SettingsYAML() ([]byte, error)
-	// Reload reads the settings again and applies those that changed. After an error
-	// none is applied.
+	// Reload rereads the settings and applies the changed ones. On error none is applied.
 	Reload(ctx context.Context) (api.Reload, error)
-	// SetLogLevel changes the log level, for a time if l says so, and returns the one
-	// in force.
+	// SetLogLevel changes the log level, temporarily if l.ForMS is set, and returns the
+	// effective level.
 	SetLogLevel(l api.LogLevel) (api.LogLevel, error)
-	// Logs returns the lines after the one numbered since, oldest first, and the number
-	// of the newest. LogsChanged returns nil when the newest is no longer index, or
-	// ctx's error.
+	// Logs returns the log lines with a sequence number above since, oldest first, and the
+	// number of the newest line.
 	Logs(since uint64) (lines []api.LogLine, index uint64)
+	// LogsChanged blocks until the newest line's number differs from index and returns nil, or
+	// returns ctx.Err().
 	LogsChanged(ctx context.Context, index uint64) error
 	// Profiling reports whether http.pprof is set.
 	Profiling() bool
 }
 
+// processAPI serves the routes for the agent's configuration, log and profiles.
 type processAPI struct{ process Process }
 
 func (a processAPI) settings(r *request) (any, error) {
@@ -53,11 +54,13 @@ func (a processAPI) reload(r *request) (any, error) {
 	}
 	out, err := a.process.Reload(r.Context())
 	out.Schema = api.SchemaReload
-	out.Applied, out.Unchanged, out.NeedsRestart = orEmpty(out.Applied), orEmpty(out.Unchanged), orEmpty(out.NeedsRestart)
+	out.Applied = orEmpty(out.Applied)
+	out.Unchanged = orEmpty(out.Unchanged)
+	out.NeedsRestart = orEmpty(out.NeedsRestart)
 	return out, ensureProblem(err, api.KindNotPossible, "see the agent's log")
 }
 
-// maxLogLevelDuration bounds the time for which a log level may be set.
+// maxLogLevelDuration is the longest time for which a temporary log level may be set.
 const maxLogLevelDuration = 24 * time.Hour
 
 func (a processAPI) setLogLevel(r *request) (any, error) {
@@ -101,8 +104,8 @@ func (a processAPI) logs(r *request) (any, error) {
 	return out, nil
 }
 
-// profile serves net/http/pprof, at the unix socket only and only if http.pprof is
-// set: a profile reveals what the process has in memory.
+// profile serves net/http/pprof, only on the unix socket and only if http.pprof is set, because
+// a profile reveals the contents of the process's memory.
 func (a processAPI) profile(r *request) (any, error) {
 	if !r.conn().Local() || !a.process.Profiling() {
 		return nil, api.KindNotAllowed.Problem("profiles are served at the unix socket only, and when http.pprof is true",

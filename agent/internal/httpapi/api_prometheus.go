@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// targetsAPI is the HTTP service discovery of Prometheus.
+// targetsAPI implements Prometheus's HTTP service discovery.
 type targetsAPI struct {
 	services Services
 	zoneTag  string
@@ -23,9 +23,9 @@ type targetGroup struct {
 	Labels  map[string]string `json:"labels"`
 }
 
-// list returns the service instances for Prometheus. It includes instances that
-// are not eligible, because a monitor must see what is down, but not those of members
-// that left. The order is stable, because Prometheus identifies groups by their position.
+// list returns the service instances as scrape targets. It includes instances that are out of
+// load balancing, because monitoring must see unhealthy ones, but omits instances of members
+// that have left. The order is stable, because Prometheus identifies groups by their position.
 func (a targetsAPI) list(r *request) (any, error) {
 	service := r.query.single("service")
 	if r.query.err != nil {
@@ -33,7 +33,7 @@ func (a targetsAPI) list(r *request) (any, error) {
 	}
 	doc, err := a.services.Services()
 	if err != nil {
-		return nil, err // Prometheus keeps the targets that it has
+		return nil, err // after an error Prometheus keeps its previous targets
 	}
 	groups := []targetGroup{}
 	for _, g := range doc.Services {
@@ -50,6 +50,7 @@ func (a targetsAPI) list(r *request) (any, error) {
 	return groups, nil
 }
 
+// labels returns the __meta_peer_* labels of one instance.
 func (a targetsAPI) labels(service string, i api.ServiceInstance) map[string]string {
 	const meta = "__meta_peer_"
 	out := map[string]string{
@@ -69,8 +70,8 @@ func (a targetsAPI) labels(service string, i api.ServiceInstance) map[string]str
 	return out
 }
 
-// addLabels adds values to labels. Of keys that become the same label, such as rack-id and
-// rack_id, the last one in order counts: the same one each time.
+// addLabels adds each entry of values to labels, with prefix before its key. If several keys map
+// to the same label, such as rack-id and rack_id, the last in sorted order wins.
 func addLabels(labels map[string]string, prefix string, values map[string]string) {
 	for _, k := range slices.Sorted(maps.Keys(values)) {
 		labels[prefix+labelName(k)] = values[k]
@@ -80,7 +81,8 @@ func addLabels(labels map[string]string, prefix string, values map[string]string
 // labelName replaces characters that a label's name must not have by underscores.
 func labelName(s string) string {
 	return strings.Map(func(r rune) rune {
-		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '_' {
+		switch {
+		case r >= 'a' && r <= 'z', r >= 'A' && r <= 'Z', r >= '0' && r <= '9', r == '_':
 			return r
 		}
 		return '_'

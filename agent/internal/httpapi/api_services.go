@@ -8,7 +8,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// servicesAPI reads the services of the cluster, and changes those of this host.
+// servicesAPI serves /v1/services: it reads the cluster's service catalog, and registers and
+// updates this host's services.
 type servicesAPI struct {
 	services Services
 	registry Registry
@@ -30,7 +31,8 @@ func (a servicesAPI) list(r *request) (any, error) {
 		}
 		groups := make([]api.ServiceGroup, 0, len(doc.Services))
 		for _, g := range doc.Services {
-			if g = filterGroup(g, f); len(g.Instances) > 0 {
+			g = filterGroup(g, f)
+			if len(g.Instances) > 0 {
 				groups = append(groups, g)
 			}
 		}
@@ -53,18 +55,21 @@ func (a servicesAPI) get(r *request) (any, error) {
 		switch {
 		case err != nil:
 			return nil, 0, err
-		case len(g.Instances) == 0 && g.Since == 0: // has an index, so that a client can wait for the service
+		case len(g.Instances) == 0 && g.Since == 0:
+			// The 404 carries an index, so that a client can wait for the service to appear.
 			return nil, g.Index, a.unknownServiceError(name)
 		}
 		return filterGroup(g, f), g.Index, nil
 	})
 }
 
-// waitForService waits as b asks until the service called name, or any if it is empty, has changed.
+// waitForService blocks, for at most b.wait, until the named service changes, or any service if
+// name is empty.
 func (a servicesAPI) waitForService(r *request, b blockingQuery, name string) {
 	r.waitForChange(b, func(ctx context.Context, index uint64) error { return a.services.ServicesChanged(ctx, name, index) })
 }
 
+// unknownServiceError returns a 404 problem that suggests a similar service name.
 func (a servicesAPI) unknownServiceError(name string) error {
 	doc, _ := a.services.Services()
 	names := make([]string, len(doc.Services))
@@ -92,6 +97,7 @@ func (a servicesAPI) deregister(r *request) (any, error) {
 	return emptyResponse, a.registry.Deregister(r.Context(), r.name())
 }
 
+// pass records the result of a service's TTL check.
 func (a servicesAPI) pass(r *request) (any, error) {
 	var req api.PassRequest
 	if err := r.decodeBody(&req); err != nil {
@@ -100,8 +106,9 @@ func (a servicesAPI) pass(r *request) (any, error) {
 	return emptyResponse, a.registry.Pass(r.Context(), r.name(), req)
 }
 
+// load records the load that a service reports.
 func (a servicesAPI) load(r *request) (any, error) {
-	// A body without load must not mean 0.
+	// Load is a pointer so that a missing field is an error instead of meaning 0.
 	var req struct {
 		Load *float64 `json:"load"`
 	}
@@ -114,8 +121,8 @@ func (a servicesAPI) load(r *request) (any, error) {
 	return emptyResponse, a.registry.Load(r.Context(), r.name(), api.LoadRequest{Load: *req.Load})
 }
 
-// changesSince returns the index since which the client wants changes only, or 0 if it
-// wants everything.
+// changesSince returns ?index if ?changes asks for only the changes after that index, or 0 if
+// the client wants all instances.
 func (q *query) changesSince() uint64 {
 	if !q.boolean("changes") {
 		return 0
@@ -137,18 +144,25 @@ func (q *query) serviceFilter() serviceFilter {
 }
 
 func (f serviceFilter) matches(i api.ServiceInstance) bool {
-	return (!f.eligible || i.Eligible) && (f.tag == "" || slices.Contains(i.Tags, f.tag))
+	if f.eligible && !i.Eligible {
+		return false
+	}
+	return f.tag == "" || slices.Contains(i.Tags, f.tag)
 }
 
-// filterGroup returns a copy of g with the instances that f selects.
+// filterGroup returns a copy of g with only the instances that f selects, and with nil slices
+// and maps replaced by empty ones.
 func filterGroup(g api.ServiceGroup, f serviceFilter) api.ServiceGroup {
 	instances := make([]api.ServiceInstance, 0, len(g.Instances))
 	for _, i := range g.Instances {
 		if f.matches(i) {
-			i.Tags, i.Meta, i.NodeTags = orEmpty(i.Tags), orEmptyMap(i.Meta), orEmptyMap(i.NodeTags)
+			i.Tags = orEmpty(i.Tags)
+			i.Meta = orEmptyMap(i.Meta)
+			i.NodeTags = orEmptyMap(i.NodeTags)
 			instances = append(instances, i)
 		}
 	}
-	g.Instances, g.Tags = instances, orEmpty(g.Tags)
+	g.Instances = instances
+	g.Tags = orEmpty(g.Tags)
 	return g
 }

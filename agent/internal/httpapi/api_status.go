@@ -11,17 +11,18 @@ import (
 	"github.com/peerhq/peer/agent/internal/httpserver"
 )
 
-// doctorTimeout is below httpserver.WriteTimeout.
+// doctorTimeout bounds one diagnosis; it is below httpserver.WriteTimeout.
 const doctorTimeout = 28 * time.Second
 
 // Doctor diagnoses the cluster.
 type Doctor interface {
-	// Diagnose checks everything, or only the members called name. If there is none, the
-	// error is a problem of kind api.KindNoMember.
+	// Diagnose checks the whole cluster, or only the named members if name is not empty. If no
+	// member has that name, the error is a problem of kind api.KindNoMember.
 	Diagnose(ctx context.Context, name string) (api.Diagnosis, error)
 }
 
-// statusAPI answers how the agent and its cluster are: the status, the probes and the doctor.
+// statusAPI serves the health of the agent and its cluster: /v1/status, /v1/doctor and the
+// liveness and readiness probes.
 type statusAPI struct {
 	view   Viewer
 	doctor Doctor
@@ -36,7 +37,8 @@ func (a statusAPI) diagnose(r *request) (any, error) {
 	if r.query.err != nil {
 		return nil, r.query.err
 	}
-	release, ok := httpserver.Waiting(r.Request) // for its turn, and for other members
+	// A diagnosis waits for an earlier one and for other members, so it takes a waiter slot.
+	release, ok := httpserver.Waiting(r.Request)
 	if !ok {
 		return nil, api.KindTooManyStreams.Problem("too many requests wait already", "ask again later, or raise http.read_waiters")
 	}
@@ -48,7 +50,9 @@ func (a statusAPI) diagnose(r *request) (any, error) {
 		return nil, ensureProblem(err, api.KindStopping, "ask again")
 	}
 	d.Schema = api.SchemaDoctor
-	d.Findings, d.Notes, d.Members = orEmpty(d.Findings), orEmpty(d.Notes), orEmpty(d.Members)
+	d.Findings = orEmpty(d.Findings)
+	d.Notes = orEmpty(d.Notes)
+	d.Members = orEmpty(d.Members)
 	for i := range d.Members {
 		if s := d.Members[i].Status; s != nil {
 			normalized := normalizeStatus(*s)
@@ -65,7 +69,8 @@ func (a statusAPI) live(r *request) (any, error) {
 	c := api.Check{Name: "process", Status: api.CheckPass, Text: "ok"}
 	err := a.view.Live()
 	if err != nil {
-		c.Status, c.Text = api.CheckFail, err.Error()
+		c.Status = api.CheckFail
+		c.Text = err.Error()
 	}
 	return probeResult{ok: err == nil, okText: "live", failText: "not live", checks: []api.Check{c}}.respond(r)
 }
@@ -75,14 +80,16 @@ func (a statusAPI) ready(r *request) (any, error) {
 	return probeResult{ok: ok, okText: "ready", failText: "not ready", checks: checks}.respond(r)
 }
 
+// A probeResult is the outcome of /livez or /readyz. okText and failText are the last line of a
+// plain-text response.
 type probeResult struct {
 	ok               bool
 	okText, failText string
 	checks           []api.Check
 }
 
-// respond returns 200 or 503, with lines of text or, for clients that prefer it,
-// JSON. A failed check is not an error here, so the answer is no problem document.
+// respond returns 200 or 503, as plain text or, for clients that prefer it, as JSON. A failed
+// check is not an API error, so the response is not a problem document.
 func (p probeResult) respond(r *request) (any, error) {
 	verbose := r.query.boolean("verbose")
 	status := http.StatusOK
@@ -95,12 +102,13 @@ func (p probeResult) respond(r *request) (any, error) {
 	return rawResponse{status, typeText, []byte(p.text(verbose))}, r.query.err
 }
 
-// text returns the verdict as the last line. The lines before it list the checks that
-// did not pass if the verdict is bad, or all checks if verbose.
+// text returns the plain-text response, whose last line is the verdict. The lines before it list
+// all checks if verbose is set, and otherwise the checks that did not pass in a failed probe.
 func (p probeResult) text(verbose bool) string {
 	var b strings.Builder
 	for _, c := range p.checks {
-		if !verbose && (p.ok || c.Status == api.CheckPass) {
+		explainsFailure := !p.ok && c.Status != api.CheckPass
+		if !verbose && !explainsFailure {
 			continue
 		}
 		mark := map[api.CheckResult]string{api.CheckPass: "+", api.CheckWarn: "!"}[c.Status]
@@ -116,5 +124,6 @@ func (p probeResult) text(verbose bool) string {
 	return b.String() + verdict + "\n"
 }
 
-// oneLine joins the lines of s: text from other hosts must not add lines to an answer.
+// oneLine collapses all white space in s, so that text from other hosts cannot add lines to a
+// response.
 func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }

@@ -14,20 +14,21 @@ import (
 const (
 	defaultWait = 30 * time.Second
 	maxWait     = 10 * time.Minute
-	// waitWithoutSlot bounds the wait of a read when http.read_waiters are waiting already.
-	// An unchanged answer does a client no harm; a refusal might.
+	// waitWithoutSlot limits the wait of a blocking read when all http.read_waiters slots are
+	// taken. An early, unchanged response does a client no harm; an error might.
 	waitWithoutSlot = time.Second
 )
 
 const missingIndexFix = "give index=N too, from the X-Peer-Index header of the last answer"
 
-// A blockingQuery asks to wait, for at most wait, until the answer's index is no longer
-// index.
+// A blockingQuery holds the long-poll parameters ?index and ?wait: the client wants to wait, for
+// at most wait, until the resource's index differs from index.
 type blockingQuery struct {
 	index uint64
 	wait  time.Duration
 }
 
+// blocking parses ?index and ?wait. Without both, the wait is 0 and the read does not block.
 func (q *query) blocking() blockingQuery {
 	b := blockingQuery{index: q.number("index", 0)}
 	switch s := q.single("wait"); {
@@ -35,7 +36,8 @@ func (q *query) blocking() blockingQuery {
 		q.fail(missingIndexFix, "wait is given without index")
 	case q.Has("wait"):
 		var err error
-		if b.wait, err = time.ParseDuration(s); err != nil || b.wait < 0 || b.wait > maxWait {
+		b.wait, err = time.ParseDuration(s)
+		if err != nil || b.wait < 0 || b.wait > maxWait {
 			q.fail("write wait=30s", "wait %q is not a duration from 0s to %v", s, maxWait)
 		}
 	case q.Has("index"):
@@ -44,8 +46,8 @@ func (q *query) blocking() blockingQuery {
 	return b
 }
 
-// waitForChange waits as b asks: until changed returns, the time is over or the endpoint closes.
-// Neither is an error: the answer is then the same as before.
+// waitForChange blocks until changed returns, b.wait has passed or the server closes. A timeout
+// or shutdown is not an error: the client then gets an unchanged response.
 func (r *request) waitForChange(b blockingQuery, changed func(ctx context.Context, index uint64) error) {
 	if b.wait == 0 {
 		return
@@ -59,7 +61,7 @@ func (r *request) waitForChange(b blockingQuery, changed func(ctx context.Contex
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, b.wait)
 	defer cancel()
-	_ = changed(ctx, b.index) // its error says only that ctx is done or the agent stops
+	_ = changed(ctx, b.index) // fails only if ctx is done or the agent stops
 	r.extendDeadline()
 }
 
@@ -68,26 +70,27 @@ func (r *request) setIndex(index uint64) {
 	r.w.Header().Set("X-Peer-Index", strconv.FormatUint(index, 10))
 }
 
-// responseCacheTTL is how old an answer may be when it is sent to another waiting client.
+// responseCacheTTL is the maximum age of a response that is reused for another client.
 const responseCacheTTL = 100 * time.Millisecond
 
-// responseCache holds recent answers by the path and query of their requests. A change
-// wakes all waiting clients at once, and many of them sent the same request: their answer
+// responseCache holds recent responses to blocking reads, keyed by path and query. A change
+// wakes all waiting clients at once, and many of them sent the same request, so their response
 // is built and encoded only once.
 type responseCache struct {
 	mu      sync.Mutex
 	entries map[string]*cachedResponse
 }
 
+// A cachedResponse is an encoded response body with the index of its data.
 type cachedResponse struct {
-	mu      sync.Mutex // held while the answer is built
+	mu      sync.Mutex // held while the response is built
 	builtAt time.Time
 	index   uint64
 	body    []byte
 }
 
-// entry returns the entry for what was asked. A new entry is empty and removed after
-// 2*shareFor.
+// entry returns the cache entry for key. A new entry is empty, and is removed after
+// 2*responseCacheTTL.
 func (c *responseCache) entry(key string) *cachedResponse {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -104,14 +107,14 @@ func (c *responseCache) entry(key string) *cachedResponse {
 	return cached
 }
 
-// respond returns the document or error of read, and sets its index. Requests with ?index
-// share an answer that is recent and newer than their index.
+// respond returns the result of read and sets the X-Peer-Index header. A request with ?index
+// reuses a cached response if that is recent and newer than the request's index.
 func (c *responseCache) respond(r *request, read func() (doc any, index uint64, err error)) (any, error) {
 	cached := &cachedResponse{}
 	q := r.query
 	if q.Has("index") {
 		keyParams := maps.Clone(q.Values)
-		if !q.Has("changes") { // the answer depends on index only with changes
+		if !q.Has("changes") { // only with ?changes does the response depend on ?index
 			delete(keyParams, "index")
 		}
 		delete(keyParams, "wait")
@@ -125,7 +128,9 @@ func (c *responseCache) respond(r *request, read func() (doc any, index uint64, 
 			r.setIndex(index)
 			return nil, err
 		}
-		cached.builtAt, cached.index, cached.body = time.Now(), index, encodeJSON(doc)
+		cached.builtAt = time.Now()
+		cached.index = index
+		cached.body = encodeJSON(doc)
 	}
 	r.setIndex(cached.index)
 	return rawResponse{http.StatusOK, typeJSON, cached.body}, nil

@@ -1,10 +1,11 @@
 // Package httpapi is an agent's own HTTP API: the JSON routes, the event stream, the probes,
 // the metrics and the status page. Package httpserver serves it.
 //
-// It knows nothing about gossip, Redis or how a peer is chosen: it asks an Agent. routes.go
-// lists every route with the access level that it requires, and each resource has its
-// handlers in a file api_RESOURCE.go. A handler returns a document or an error. Every error
-// is sent as a problem document that names a fix, with the status of its kind (api.Kind).
+// The package knows nothing about gossip, Redis or load balancing: it calls the interfaces in
+// Agent. routes.go lists every route with the access level that it requires, and each resource
+// has its handlers in a file api_RESOURCE.go. A handler returns a response body or an error.
+// Every error is sent as a problem document (RFC 9457) that names a fix, with the status code of
+// its api.Kind.
 package httpapi
 
 import (
@@ -16,7 +17,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/web"
 )
 
-// Start serves a on cfg's listeners until the server is closed.
+// Start serves the API of agent a on cfg's listeners until the returned server is closed.
 func Start(cfg httpserver.Config, a Agent) (*httpserver.Server, error) {
 	pages, err := web.New()
 	if err != nil {

@@ -36,6 +36,7 @@ func describeJSONError(err error) string {
 	return where + ": want " + describeJSONType(typeErr.Type) + ", not " + got
 }
 
+// describeJSONType describes the JSON value that decodes into t, for an error message.
 func describeJSONType(t reflect.Type) string {
 	switch t.Kind() {
 	case reflect.Pointer:

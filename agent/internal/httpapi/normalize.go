@@ -6,9 +6,9 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// The API promises that arrays and objects are never null and that each document has a
-// schema. These functions ensure it before an answer is encoded. They work on copies,
-// because the agent may share what it returns.
+// The API promises that JSON arrays and objects are never null and that each document has a
+// schema field. The normalize functions ensure this before a response is encoded. They work on
+// copies, because the agent may share the slices and maps that it returns.
 
 func orEmpty[T any](s []T) []T {
 	if s == nil {
@@ -24,7 +24,7 @@ func orEmptyMap(m map[string]string) map[string]string {
 	return m
 }
 
-// normalizeMembers changes m.Members in place: the caller owns it.
+// normalizeMembers modifies m.Members in place, so the caller must own that slice.
 func normalizeMembers(m api.Members) api.Members {
 	m.Schema = cmp.Or(m.Schema, api.SchemaMembers)
 	m.Members = orEmpty(m.Members)
@@ -38,7 +38,8 @@ func normalizeMember(m api.Member) api.Member {
 	m.Tags = orEmptyMap(m.Tags)
 	services := make([]api.Service, len(m.Services))
 	for i, s := range m.Services {
-		s.Tags, s.Meta = orEmpty(s.Tags), orEmptyMap(s.Meta)
+		s.Tags = orEmpty(s.Tags)
+		s.Meta = orEmptyMap(s.Meta)
 		services[i] = s
 	}
 	m.Services = services
@@ -50,7 +51,8 @@ func normalizeStatus(s api.Status) api.Status {
 	s.Verdict.Reasons = orEmpty(s.Verdict.Reasons)
 	s.Cluster.Seeds = orEmpty(s.Cluster.Seeds)
 	s.Cluster.Unseen = orEmpty(s.Cluster.Unseen)
-	s.Services.Down, s.Services.Drained = orEmpty(s.Services.Down), orEmpty(s.Services.Drained)
+	s.Services.Down = orEmpty(s.Services.Down)
+	s.Services.Drained = orEmpty(s.Services.Drained)
 	s.Checks = orEmpty(s.Checks)
 	s.Warnings = orEmpty(s.Warnings)
 	return s
@@ -71,7 +73,8 @@ func normalizeLocks(l api.Locks) api.Locks {
 	l.Schema = cmp.Or(l.Schema, api.SchemaLocks)
 	locks := make([]api.Lock, len(l.Locks))
 	for i, k := range l.Locks {
-		k.Holders, k.Waiters = orEmpty(k.Holders), orEmpty(k.Waiters)
+		k.Holders = orEmpty(k.Holders)
+		k.Waiters = orEmpty(k.Waiters)
 		locks[i] = k
 	}
 	l.Locks = locks

@@ -11,32 +11,32 @@ import (
 )
 
 const (
-	// pageCacheAge is how old a list on a page may be.
+	// pageCacheAge is how long the status page reuses a list if the agent has had no new event.
 	pageCacheAge = time.Second
-	// pageCacheFactor limits the load on a Redis with many keys: a list that took time t
-	// to read is kept for at least pageCacheFactor*t.
+	// pageCacheFactor limits the load on Redis when it has many keys: a list that took time t to
+	// read is cached for at least pageCacheFactor*t.
 	pageCacheFactor = 20
-	// maxLockPages bounds the answers that make one list: it has room for four elections with
-	// the most shards.
+	// maxLockPages limits the paginated reads for one list of locks. It leaves room for four
+	// elections with the maximum number of shards.
 	maxLockPages = 5
 )
 
-// A pageCache keeps the last list that was read from Redis for a page. All pages share it, because
-// listing the locks means a SCAN over every key of the shared Redis, and the history may be large.
+// A pageCache caches a list that the status page reads from Redis. All page requests share it,
+// because listing the locks takes a SCAN over every key, and the run history may be large.
 type pageCache[T any] struct {
 	sem       chan struct{} // a mutex that can time out; guards the fields below
 	fetchedAt time.Time
 	fetchTime time.Duration
-	eventSeq  uint64 // of the last event at that time
+	eventSeq  uint64 // the agent's newest event when the fetch began
 	list      T
 	problem   *api.Problem
 }
 
 func newPageCache[T any]() *pageCache[T] { return &pageCache[T]{sem: make(chan struct{}, 1)} }
 
-// get returns the list or a problem, and the age of that answer. seq is the
-// number of the agent's last event: after a new event the cache expires earlier, so that
-// a client that has just taken a lock sees it.
+// get returns the list or the problem that prevented reading it, and the age of that result. It
+// calls fetch if the cache is stale. seq is the number of the agent's newest event: after a new
+// event the cache expires earlier, so that a client that has just acquired a lock sees it.
 func (c *pageCache[T]) get(ctx context.Context, seq uint64, fetch func(context.Context) (T, error)) (T, *api.Problem, time.Duration) {
 	for fetched := false; ; fetched = true {
 		select {
@@ -49,19 +49,23 @@ func (c *pageCache[T]) get(ctx context.Context, seq uint64, fetch func(context.C
 			defer func() { <-c.sem }()
 			return c.list, c.problem, age
 		}
-		// The list is for all pages, so it may take longer than this one waits.
+		// The fetch serves all page requests, so it may outlast this one. It releases c.sem when
+		// it is done, and the next iteration waits for that.
 		httpserver.Of(ctx).Go(func(ctx context.Context) {
 			defer func() { <-c.sem }()
 			began := time.Now()
 			list, err := fetch(ctx)
-			c.list, c.problem = list, toProblem(err)
-			c.fetchedAt, c.eventSeq, c.fetchTime = time.Now(), seq, time.Since(began)
+			c.list = list
+			c.problem = toProblem(err)
+			c.fetchedAt = time.Now()
+			c.eventSeq = seq
+			c.fetchTime = time.Since(began)
 		})
 	}
 }
 
-// readLocks lists the locks. It goes on while fewer than maxLocks are outside of elections, so that
-// the locks of shards do not push out the others.
+// readLocks lists the locks for the status page. It reads further pages until it has maxLocks
+// locks that belong to no election, so that shard locks do not crowd out the others.
 func readLocks(ctx context.Context, source *locksAPI, owners web.Owners) (api.Locks, error) {
 	var out api.Locks
 	nonElectionLocks := 0
@@ -84,7 +88,7 @@ func readLocks(ctx context.Context, source *locksAPI, owners web.Owners) (api.Lo
 	return out, nil
 }
 
-// fresh reports whether the cached list, of that age, is still good.
+// fresh reports whether the cached result, which has the given age, may still be used.
 func (c *pageCache[T]) fresh(age time.Duration, seq uint64) bool {
 	switch {
 	case c.fetchedAt.IsZero():
@@ -95,7 +99,7 @@ func (c *pageCache[T]) fresh(age time.Duration, seq uint64) bool {
 	return age < pageCacheFactor*c.fetchTime
 }
 
-// withLeasesAged returns a copy of l whose leases expire earlier by age.
+// withLeasesAged returns a copy of l with age subtracted from each lease's remaining time.
 func withLeasesAged(l api.Locks, age time.Duration) api.Locks {
 	l.Locks = slices.Clone(l.Locks)
 	for i := range l.Locks {

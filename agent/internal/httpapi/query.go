@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// A query has a request's parameters, all of them known to its route. Its methods keep the
-// first error in err, which a handler checks after it has read all that it needs.
+// A query holds the parsed URL parameters of a request. Its accessors record the first invalid
+// parameter in err, which a handler checks once after it has read all of its parameters.
 type query struct {
 	url.Values
 	err error
@@ -37,13 +37,14 @@ func parseQuery(raw string, known []string) *query {
 	return q
 }
 
+// fail records a 400 error with a suggested fix, unless an earlier error is recorded.
 func (q *query) fail(fix, format string, args ...any) {
 	if q.err == nil {
 		q.err = badRequest(fix, format, args...)
 	}
 }
 
-// single returns a parameter that may be given at most once, or "" without it.
+// single returns a parameter that may be given at most once, or "" if it is absent.
 func (q *query) single(name string) string {
 	if n := len(q.Values[name]); n > 1 {
 		q.fail("give it once", "parameter %q is given %d times", name, n)
@@ -56,7 +57,8 @@ func (q *query) list(name string) []string {
 	var out []string
 	for _, v := range q.Values[name] {
 		for item := range strings.SplitSeq(v, ",") {
-			if item = strings.TrimSpace(item); item != "" {
+			item = strings.TrimSpace(item)
+			if item != "" {
 				out = append(out, item)
 			}
 		}
@@ -80,7 +82,7 @@ func (q *query) tags() map[string]string {
 	return out
 }
 
-// number returns a parameter that is a whole number from 0 up, or otherwise without it.
+// number returns a parameter as a non-negative integer, or fallback if it is absent.
 func (q *query) number(name string, fallback uint64) uint64 {
 	if !q.Has(name) {
 		return fallback
@@ -93,7 +95,7 @@ func (q *query) number(name string, fallback uint64) uint64 {
 	return n
 }
 
-// boolean returns a boolean parameter. Without a value it is true.
+// boolean returns a boolean parameter. A parameter without a value, as in ?force, is true.
 func (q *query) boolean(name string) bool {
 	s := q.single(name)
 	if s == "" {

@@ -19,14 +19,15 @@ import (
 	"github.com/peerhq/peer/agent/internal/httpserver"
 )
 
-// A request is what a handler gets.
+// A request is the argument of every handler: the HTTP request with its parsed query.
 type request struct {
 	*http.Request
 	query *query
-	w     http.ResponseWriter // for headers and streams
+	w     http.ResponseWriter // lets a handler set headers or stream its response
 }
 
-// A rawResponse is a handler's document that is not sent as JSON with status 200.
+// A rawResponse is returned by a handler that sets its own status code, content type and body.
+// Any other return value is sent as JSON with status 200.
 type rawResponse struct {
 	status      int
 	contentType string
@@ -38,11 +39,11 @@ const (
 	typeText = "text/plain; charset=utf-8"
 )
 
-// emptyResponse is the document of a change that has no result.
+// emptyResponse is sent as {} after a write that has no result.
 var emptyResponse = struct{}{}
 
-// ServeHTTP calls the handler of rt and sends what it returns: the error if there is one,
-// else the document. A handler that has written its answer itself returns neither.
+// ServeHTTP calls the handler of rt and sends its error, or else its result. A handler that has
+// written the response itself returns nil, nil.
 func (rt route) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	q := parseQuery(r.URL.RawQuery, rt.params)
 	if r.PathValue("name") == slashPlaceholder {
@@ -53,10 +54,11 @@ func (rt route) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		doc, err = rt.handler(&request{r, q, w})
 	}
-	switch raw, ok := doc.(rawResponse); {
+	raw, isRaw := doc.(rawResponse)
+	switch {
 	case err != nil:
 		writeProblem(w, err)
-	case ok:
+	case isRaw:
 		raw.write(w)
 	case doc != nil:
 		rawResponse{http.StatusOK, typeJSON, encodeJSON(doc)}.write(w)
@@ -73,7 +75,7 @@ func (re rawResponse) write(w http.ResponseWriter) {
 	_, _ = w.Write(re.body) // the client may be gone
 }
 
-// encodeJSON returns doc as one line: newlines in strings are escaped.
+// encodeJSON returns doc as one line of JSON, with a trailing newline.
 func encodeJSON(doc any) []byte {
 	var b bytes.Buffer
 	if err := json.NewEncoder(&b).Encode(doc); err != nil {
@@ -82,9 +84,9 @@ func encodeJSON(doc any) []byte {
 	return b.Bytes()
 }
 
-// checkContentType requires the content type JSON for writes over TCP: no HTML form can
-// send it. A bare DELETE needs none: no form can send that either, and OpenAPI cannot tell
-// a generated client to give it a type.
+// checkContentType requires application/json for writes over TCP, as protection against
+// cross-site request forgery: an HTML form cannot send that type. A DELETE without a body is
+// exempt: a form cannot send it either, and OpenAPI cannot make a generated client set its type.
 func checkContentType(r *http.Request) error {
 	if httpserver.Safe(r.Method) || httpserver.ConnOf(r.Context()).Local() {
 		return nil
@@ -93,7 +95,8 @@ func checkContentType(r *http.Request) error {
 		return nil
 	}
 	mt, params, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
-	if err == nil && mt == "application/json" && (params["charset"] == "" || strings.EqualFold(params["charset"], "utf-8")) {
+	isUTF8 := params["charset"] == "" || strings.EqualFold(params["charset"], "utf-8")
+	if err == nil && mt == "application/json" && isUTF8 {
 		return nil
 	}
 	return api.KindNotJSON.Problem(
@@ -107,7 +110,7 @@ func (r *request) name() string { return r.PathValue("name") }
 // conn returns the client's connection.
 func (r *request) conn() *httpserver.Conn { return httpserver.ConnOf(r.Context()) }
 
-// extendDeadline gives the answer its whole time again, after a wait.
+// extendDeadline restarts the write timeout. Handlers call it after they have blocked.
 func (r *request) extendDeadline() {
 	// Every connection here supports deadlines, so there is no error.
 	_ = http.NewResponseController(r.w).SetWriteDeadline(time.Now().Add(httpserver.WriteTimeout))
@@ -119,7 +122,7 @@ func (r *request) requireNoBody() error { return r.decodeBody(&struct{}{}) }
 // decodeBody decodes the body, one JSON value without unknown fields, into v. An empty
 // body leaves v unchanged.
 func (r *request) decodeBody(v any) error {
-	raw, _ := io.ReadAll(r.Body) // the server has it in memory
+	raw, _ := io.ReadAll(r.Body) // cannot fail: httpserver has buffered the body
 	if len(bytes.TrimSpace(raw)) == 0 {
 		return nil
 	}
@@ -137,12 +140,14 @@ func (r *request) decodeBody(v any) error {
 	return nil
 }
 
-// prefers reports whether the Accept header ranks one of the media types above the default
-// type. A weight of 0 refuses a type. Otherwise one that is named ranks above one that a
-// wildcard allows, then the higher weight, then the earlier one.
+// prefers reports whether the Accept header ranks one of types above defaultType. A q-value of 0
+// excludes a type. Otherwise an exact match ranks above a wildcard match; ties go to the higher
+// q-value, then to the earlier entry of the header.
 func (r *request) prefers(types []string, defaultType string) bool {
 	r.w.Header().Set("Vary", "Accept")
 	ranges := strings.Split(strings.Join(r.Header.Values("Accept"), ","), ",")
+	// rank returns a sort key of specificity, q-value and position, or nil if typ is not
+	// accepted.
 	rank := func(typ string) []float64 {
 		kind, _, _ := strings.Cut(typ, "/")
 		for i, name := range []string{typ, kind + "/*", "*/*"} {

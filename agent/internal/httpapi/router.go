@@ -16,8 +16,8 @@ import (
 // A router finds the route of a request and calls its handler.
 type router struct {
 	mux         *http.ServeMux
-	levels      map[string]access.Level // by pattern
-	suggestions []string                // paths without variables, to suggest one for a misspelt path
+	levels      map[string]access.Level // required access level, by route pattern
+	suggestions []string                // GET paths without variables, suggested for a misspelt path
 }
 
 func newRouter(routes []route) *router {
@@ -25,7 +25,7 @@ func newRouter(routes []route) *router {
 	for _, rt := range routes {
 		ro.mux.Handle(rt.pattern, rt)
 		ro.levels[rt.pattern] = rt.level
-		// Only paths that can be read are suggested: a slip must not lead to /v1/leave.
+		// Only GET paths are suggested: a typo must not lead to /v1/leave.
 		if method, p, _ := strings.Cut(rt.pattern, " "); method == http.MethodGet && !strings.Contains(p, "{") {
 			ro.suggestions = append(ro.suggestions, p)
 		}
@@ -33,16 +33,17 @@ func newRouter(routes []route) *router {
 	return ro
 }
 
-// routeOf implements httpserver.API.Route.
+// routeOf returns the access level and limits of r's route. It implements httpserver.API.Route.
 func (ro *router) routeOf(r *http.Request) httpserver.Route {
 	escapeNameSegments(r.URL)
 	_, pattern := ro.mux.Handler(r)
 	rt := httpserver.Route{
 		Pattern: pattern, Level: ro.levels[pattern], Endless: pattern == eventsRoute,
-		Unlogged: pattern == logsRoute, // else each answer would log a line, which wakes the next request
+		// Logging a request for the log would add a line, which would wake the next such request.
+		Unlogged: pattern == logsRoute,
 	}
 	if !isCleanPath(r.URL) {
-		rt.Level = min(rt.Level, access.Read) // it will get a 404
+		rt.Level = min(rt.Level, access.Read) // the request will get a 404
 	}
 	if pattern == answerRoute {
 		rt.MaxBody = maxAnswerBody
@@ -50,14 +51,14 @@ func (ro *router) routeOf(r *http.Request) httpserver.Route {
 	return rt
 }
 
-// isCleanPath reports whether the mux takes the path of u as it is, without a redirect.
+// isCleanPath reports whether the mux would serve the path of u without a redirect.
 func isCleanPath(u *url.URL) bool {
 	escaped := u.EscapedPath()
 	c := path.Clean("/" + escaped)
 	return c == escaped || c+"/" == escaped
 }
 
-// ServeHTTP serves r, or answers that the path or method does not exist.
+// ServeHTTP dispatches r to its route, or responds with a 404 or 405 problem document.
 func (ro *router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h, pattern := ro.mux.Handler(r)
 	if pattern != "" && isCleanPath(r.URL) {
@@ -81,16 +82,16 @@ func (ro *router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	writeProblem(w, api.KindNotFound.Problem("there is no "+truncatedPath(r.URL), fix))
 }
 
-// slashPlaceholder replaces the name "/" in a path, because the mux treats the segment %2F as
-// the end of a path. No name contains a NUL byte.
+// slashPlaceholder stands in for the resource name "/" during routing, because the mux treats
+// the segment %2F as the end of a path. No real name contains a NUL byte.
 const slashPlaceholder = "\x00/"
 
-// namedResourcePath matches the paths that have the name of something after their second segment.
+// namedResourcePath matches the paths whose third segment is the name of a resource.
 var namedResourcePath = regexp.MustCompile(`^/v1/(locks|services|members|elections|shards)/`)
 
-// escapeNameSegments escapes the segments ., .. and %2F in these paths, where they are
-// names. Without it the mux would resolve the dots as directories; some
-// clients escape them already, others do not.
+// escapeNameSegments escapes the segments ".", ".." and "%2F" in a path that matches
+// namedResourcePath, where they are resource names. Otherwise the mux would resolve the dots as
+// directories; some clients escape them already, others do not.
 func escapeNameSegments(u *url.URL) {
 	escaped := u.EscapedPath()
 	if !namedResourcePath.MatchString(escaped) {
@@ -112,6 +113,7 @@ func escapeNameSegments(u *url.URL) {
 	}
 }
 
+// truncatedPath returns the escaped path of u, shortened for use in an error message.
 func truncatedPath(u *url.URL) string {
 	p := u.EscapedPath()
 	if len(p) > 200 {
@@ -120,7 +122,7 @@ func truncatedPath(u *url.URL) string {
 	return p
 }
 
-// headerRecorder is a ResponseWriter that keeps nothing but headers.
+// headerRecorder is a ResponseWriter that records the headers and discards the rest.
 type headerRecorder struct{ h http.Header }
 
 func (w headerRecorder) Header() http.Header         { return w.h }

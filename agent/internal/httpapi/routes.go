@@ -9,8 +9,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/web"
 )
 
-// A route is a method and path of the endpoint, the level that it requires and the
-// query parameters that it knows; requests with others are refused.
+// A route is one method and path of the API, with its required access level and its handler. A
+// request with a query parameter that is not in params is rejected.
 type route struct {
 	pattern string
 	level   access.Level // the minimum; a handler may require more for some requests
@@ -18,14 +18,14 @@ type route struct {
 	handler func(*request) (any, error)
 }
 
-// Routes that the server logs, measures or limits differently.
+// These patterns have names because router.routeOf logs, measures or limits them differently.
 const (
 	eventsRoute = "GET /v1/events"
 	logsRoute   = "GET /v1/logs"
 	answerRoute = "POST /v1/events/answer"
 )
 
-// routes returns everything that the endpoint answers.
+// routes returns the table of all routes of the API.
 func routes(a Agent, pages *web.Pages, log hclog.Logger) []route {
 	var (
 		cache     = &responseCache{entries: map[string]*cachedResponse{}}

@@ -16,26 +16,26 @@ const (
 	typeSSE    = "text/event-stream"
 )
 
-// A stream is an answer that is written piece by piece. It begins with the first flush, so
-// that until then the handler can still return an error. It belongs to one goroutine.
+// A stream is a streaming HTTP response. The header is not sent before the first start or flush,
+// so until then the handler can still return an error. It is not safe for concurrent use.
 type stream struct {
 	r           *request
 	contentType string
-	// closeConn closes the connection afterwards: child processes of the client may have
-	// inherited it, and must not send requests with the client's rights.
+	// closeConn closes the connection after the stream: child processes of the client may have
+	// inherited it, and must not send requests with the client's permissions.
 	closeConn bool
 	started   bool
 	buf       bytes.Buffer
 
-	unacked      int       // bytes that were not acknowledged at the last look
-	lastProgress time.Time // when the client was last seen to acknowledge some
+	unacked      int       // unacknowledged bytes at the last call of stalledFor
+	lastProgress time.Time // when the client was last seen to acknowledge data
 }
 
 func newStream(r *request, contentType string) *stream {
 	return &stream{r: r, contentType: contentType, lastProgress: time.Now()}
 }
 
-// start sends the header, unless that is done.
+// start sends the response header, unless it has been sent already.
 func (st *stream) start() {
 	if st.started {
 		return
@@ -56,15 +56,15 @@ func (st *stream) send(doc any) error {
 	return st.flush()
 }
 
-// flush writes what is buffered. The client must accept them within streamTimeout,
-// or flush returns an error.
+// flush writes the buffered data. It returns an error if the client does not accept the data
+// within streamTimeout.
 func (st *stream) flush() error {
 	st.start()
 	rc := http.NewResponseController(st.r.w)
 	if st.stalledFor() > streamTimeout {
 		return fmt.Errorf("write event stream: the host does not answer: %w", syscall.EAGAIN)
 	}
-	defer st.stalledFor() // notes how much this has added
+	defer st.stalledFor() // records the bytes that this write leaves unacknowledged
 	if err := rc.SetWriteDeadline(time.Now().Add(streamTimeout)); err != nil {
 		return fmt.Errorf("set deadline of event stream: %w", err)
 	}
@@ -78,8 +78,9 @@ func (st *stream) flush() error {
 	return nil
 }
 
-// stalledFor returns for how long the client's host has acknowledged nothing of what was written.
-// Writes to a dead host succeed, and TCP would try for a quarter of an hour.
+// stalledFor returns how long the client's host has acknowledged none of the pending data, and
+// updates st.unacked. It detects a dead host: writes to one succeed, and TCP would keep
+// retransmitting for a quarter of an hour.
 func (st *stream) stalledFor() time.Duration {
 	if st.r.conn().Local() {
 		return 0

@@ -11,7 +11,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 )
 
-// callerOn returns the user at the other end of nc.
+// callerOn returns the operating-system user at the other end of nc. The user of a TCP
+// connection is unknown.
 func callerOn(nc net.Conn) access.Caller {
 	switch nc := nc.(type) {
 	case *net.TCPConn:
@@ -19,7 +20,7 @@ func callerOn(nc net.Conn) access.Caller {
 	case *net.UnixConn:
 		return peerCredentials(nc)
 	}
-	// A connection that is no socket (net.Pipe) stays within this process.
+	// A connection that is not a socket (net.Pipe) comes from this process.
 	return access.Caller{Known: true, UID: os.Geteuid()}
 }
 
@@ -32,13 +33,14 @@ func withFD(c net.Conn, f func(fd int)) {
 	}
 }
 
-// wrongTokenKey is the context key for why the token of a request does not count.
+// wrongTokenKey is the context key of a string that explains why the request's token was not
+// accepted.
 type wrongTokenKey struct{}
 
-// Require returns nil if the caller of the request that ctx belongs to has level l.
-// Otherwise it returns an *api.Problem that says so; what describes the request. The
-// server requires the level of a route itself: this is for handlers that need more for
-// some requests.
+// Require returns nil if the caller of ctx's request has at least access level l. Otherwise it
+// returns an *api.Problem that names action and tells how to get permission. The server itself
+// enforces each route's level; Require is for handlers that need a higher level for some
+// requests.
 func Require(ctx context.Context, l access.Level, action string) error {
 	c := access.CallerOf(ctx)
 	if c.Level >= l {
@@ -47,7 +49,7 @@ func Require(ctx context.Context, l access.Level, action string) error {
 	s := Of(ctx)
 	group := "access.operator_group"
 	if l == access.Use {
-		group += " or access.user_group" // which is not enough for ?force=true
+		group += " or access.user_group" // user_group grants Use, but not Operate
 	}
 	if note, ok := ctx.Value(wrongTokenKey{}).(string); ok {
 		action += "; " + note

@@ -19,7 +19,7 @@ func callingProcess(c net.Conn, pid int) int {
 	if cred == nil {
 		return 0
 	}
-	depth := 0 // of the client's PID namespace
+	depth := 0 // nesting depth of the client's PID namespace
 	for p := int(cred.Pid); p > 1; {
 		parent, ids := readProcStatus(p)
 		if depth == 0 {
@@ -36,8 +36,8 @@ func callingProcess(c net.Conn, pid int) int {
 	return 0
 }
 
-// readProcStatus returns the parent of process p, and p's ids in each PID namespace from
-// the agent's down to its own.
+// readProcStatus returns the parent of process p, and p's PID in each PID namespace from the
+// agent's down to p's own. It returns zero values if /proc has no such process.
 func readProcStatus(p int) (parent int, ids []string) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p))
 	if err != nil {

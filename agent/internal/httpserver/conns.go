@@ -15,28 +15,27 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 )
 
-// A connLimiter is a listener that keeps at most max connections open. When it is
-// full, it closes the connection that has been idle for the longest to make room for
-// a new one. Idle means that the agent waits for the client: for a request, for the rest
-// of one, or for the client to read the answer. So no client that stalls, and no thousand
-// of them, delays a probe for long.
+// A connLimiter is a listener that keeps at most max connections open. When it is full, it
+// evicts (closes) the longest-idle connection to make room for a new one. A connection is idle
+// while the server waits for the client: for a request, for the rest of one, or for the client
+// to read the response. So stalled clients, however many, cannot delay a health probe for long.
 //
-// A connection is not closed while the agent works for it, within minIdle, or while the
-// agent has not read all that it sent. If no connection can be closed, new ones wait, and
-// the next request is the last on its connection. So busy clients take turns.
-// Connections that wait for a change or a lock, or hold a lock, do not count: they have
-// limits of their own.
+// A connection is not evicted while its request is being handled, during its first minIdle of
+// idleness, or while it has unread input. If none can be evicted, new connections wait, and the
+// next response carries "Connection: close", so that busy clients share the slots. Connections
+// that wait for a change or a lock, or hold a lock, are exempt from max: they have limits of
+// their own.
 type connLimiter struct {
 	net.Listener
 	max      int
-	local    bool // a unix socket
+	local    bool // the listener is a unix socket
 	server   *Server
-	needSlot atomic.Bool // a new connection waits, and no other has been told to end
+	needSlot atomic.Bool // a new connection waits, and no response has closed one for it yet
 
 	mu        sync.Mutex
 	slotFreed *sync.Cond
-	open      int
-	idle      list.List // of *Conn without a request, the longest idle first
+	open      int       // open connections that are not exempt
+	idle      list.List // holds the idle *Conn values, the longest idle first
 	closed    bool
 }
 
@@ -73,14 +72,14 @@ func (l *connLimiter) Accept() (net.Conn, error) {
 	return c, nil
 }
 
-// evictIdle closes the connection that has been idle for the longest, of those that may be
-// closed. If there is none it returns false, and signals l.room when there may be one. The
-// caller holds l.mu.
+// evictIdle closes the longest-idle connection that may be evicted. If there is none, it returns
+// false and schedules a signal on l.slotFreed for when there may be one. The caller holds l.mu.
 func (l *connLimiter) evictIdle() bool {
 	retryIn := minIdle
 	for e := l.idle.Front(); e != nil; e = e.Next() {
 		c := e.Value.(*Conn)
-		if retryIn = minIdle - time.Since(c.idleSince); retryIn > 0 {
+		retryIn = minIdle - time.Since(c.idleSince)
+		if retryIn > 0 {
 			break
 		}
 		if !c.hasPendingInput() {
@@ -118,24 +117,24 @@ func (l *connLimiter) drop(c *Conn) {
 	l.server.metrics.conns.Dec()
 }
 
-// A Conn is the connection of a request. Handlers ask it about the client; only net/http
-// reads, writes and closes it.
+// A Conn is a client connection accepted by a connLimiter. Handlers use it to learn about the
+// client; only net/http reads, writes and closes it.
 type Conn struct {
 	net.Conn
 	limiter  *connLimiter
-	caller   access.Caller // without its level, which each request determines
+	caller   access.Caller // Level is unset: it is determined for each request
 	reading  atomic.Bool   // a Read is in progress
-	timedOut atomic.Bool
+	timedOut atomic.Bool   // see Silent
 	// Guarded by limiter.mu.
-	idleElem  *list.Element // in limiter.idle, nil while the agent works for the client
-	idleSince time.Time     // when place was set
-	dropped   bool
-	writing   bool // a Write is in progress
-	exempt    bool // not counted in limiter.open
-	waited    bool // the last request was exempt for some time
+	idleElem  *list.Element // element of limiter.idle; nil while a request is being handled
+	idleSince time.Time     // when idleElem was set
+	dropped   bool          // closed or evicted, so no longer counted
+	writing   bool          // a Write is in progress
+	exempt    bool          // not counted in limiter.open
+	waited    bool          // the last request was exempt for some time
 }
 
-// Read reads from the connection and records that it does.
+// Read reads from the connection, and sets c.reading meanwhile.
 func (c *Conn) Read(b []byte) (int, error) {
 	c.reading.Store(true)
 	defer c.reading.Store(false)
@@ -143,8 +142,8 @@ func (c *Conn) Read(b []byte) (int, error) {
 	return n, c.recordError(err)
 }
 
-// recordError returns err, and sets c.silent unless the client has ended the connection. When TCP
-// gives up, the error is that of the last ICMP message, if there was one.
+// recordError returns err. It sets c.timedOut for any system error except a close or reset by
+// the client: when TCP gives up, the error is ETIMEDOUT or comes from the last ICMP message.
 func (c *Conn) recordError(err error) error {
 	if e, ok := errors.AsType[syscall.Errno](err); ok && e != syscall.ECONNRESET && e != syscall.EPIPE {
 		c.timedOut.Store(true)
@@ -152,7 +151,8 @@ func (c *Conn) recordError(err error) error {
 	return err
 }
 
-// Write writes to the connection, which is idle while the client does not read.
+// Write writes to the connection. The connection counts as idle meanwhile, so that a client that
+// does not read can be evicted.
 func (c *Conn) Write(b []byte) (int, error) {
 	c.limiter.mu.Lock()
 	c.writing = true
@@ -173,10 +173,13 @@ func (c *Conn) Write(b []byte) (int, error) {
 	return n, c.recordError(err)
 }
 
-// hasPendingInput reports whether the client waits for the agent, which still has to read or to
-// process what the client sent. The caller holds limiter.mu.
+// hasPendingInput reports whether the server still has to read or process data from the client,
+// so that the delay is not the client's fault. The caller holds limiter.mu.
 func (c *Conn) hasPendingInput() bool {
-	return !c.writing && (!c.reading.Load() || hasUnreadData(c.Conn))
+	if c.writing {
+		return false
+	}
+	return !c.reading.Load() || hasUnreadData(c.Conn)
 }
 
 // beginRequest marks that a complete request has arrived, so that c is not evicted.
@@ -187,7 +190,7 @@ func (c *Conn) beginRequest() {
 	c.markBusy()
 }
 
-// endRequest undoes begin: the whole answer has been sent.
+// endRequest marks c as idle: the server waits for the client again.
 func (c *Conn) endRequest() {
 	c.limiter.mu.Lock()
 	defer c.limiter.mu.Unlock()
@@ -199,11 +202,12 @@ func (c *Conn) endRequest() {
 // Local reports whether c is a connection to the unix socket.
 func (c *Conn) Local() bool { return c.limiter.local }
 
-// Silent reports whether TCP has given up: the client may not know that c has ended.
+// Silent reports whether TCP has given up on an unresponsive client. Such a client may not know
+// that the connection has ended.
 func (c *Conn) Silent() bool { return c.timedOut.Load() }
 
-// Unsent returns the bytes written to c that the client has not taken, or 0 if the system
-// does not tell.
+// Unsent returns how many bytes written to c the client has not yet acknowledged (TCP) or read
+// (unix socket), or 0 if the operating system does not report it.
 func (c *Conn) Unsent() int { return unsentBytes(c.Conn) }
 
 // Process translates pid, which the client sent, into the agent's PID namespace. It returns
@@ -222,7 +226,7 @@ func (c *Conn) Exempt() (done func()) {
 	return func() { c.setCounted(true) }
 }
 
-// setCounted sets whether c counts towards its limiter's maximum. At first it does.
+// setCounted sets whether c counts towards its limiter's maximum. A new connection does.
 func (c *Conn) setCounted(counted bool) {
 	l := c.limiter
 	l.mu.Lock()
@@ -274,9 +278,9 @@ func (c *Conn) Close() error {
 // may be about to send its request.
 const minIdle = 100 * time.Millisecond
 
-// Waiting takes one of Config.ReadWaiters places for r, which waits for a change. The
-// caller calls done when the wait is over. Waiting returns false if there is none for r's
-// user.
+// Waiting acquires one of the Config.ReadWaiters slots for the blocking read r, and exempts its
+// connection from the connection limit. The caller calls done when the wait is over. ok is false
+// if no slot is free for r's user.
 func Waiting(r *http.Request) (done func(), ok bool) {
 	c := ConnOf(r.Context())
 	user := access.CallerOf(r.Context()).User()

@@ -2,16 +2,16 @@ package httpserver
 
 import "sync"
 
-// A requestGate counts requests in progress, and shut waits for them. Unlike a WaitGroup it
-// may be waited for while new requests still arrive. The zero gate is open.
+// A requestGate counts the requests in progress, so that shutdown can wait for them. Unlike a
+// WaitGroup it may be waited for while new requests still arrive. The zero value is open.
 type requestGate struct {
 	mu      sync.Mutex
 	active  int
 	closed  bool
-	drained chan struct{} // made by shut, closed when inside is 0
+	drained chan struct{} // made by closeAndWait, closed when active reaches 0
 }
 
-// enter returns false when the gate is shut.
+// enter counts a new request and returns true, or returns false if the gate is closed.
 func (g *requestGate) enter() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -18,8 +18,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 )
 
-// contentSecurityPolicy lets the page load its own script and style and call its own agent,
-// and nothing else. Trusted types keep text from becoming markup.
+// contentSecurityPolicy lets the status page load its own script and style and call its own
+// agent, and nothing else. Trusted types keep text from becoming markup.
 const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; " +
 	"require-trusted-types-for 'script'; trusted-types 'none'"
@@ -34,11 +34,12 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 	c := ConnOf(r.Context())
 	rec := &statusRecorder{ResponseWriter: w}
 	rt := s.api.Route(r)
-	c.beginRequest() // connState calls c.end when the answer is sent
+	c.beginRequest() // connState calls c.endRequest when the response is sent
 	var err error
 	if r.ContentLength != 0 {
-		c.endRequest() // the agent waits for the client until it has the body
-		if err = bufferBody(rec, r, cmp.Or(rt.MaxBody, maxBody)); err == nil {
+		c.endRequest() // the connection counts as idle until the body has arrived
+		err = bufferBody(rec, r, cmp.Or(rt.MaxBody, maxBody))
+		if err == nil {
 			c.beginRequest()
 		} else {
 			w.Header().Set("Connection", "close")
@@ -47,14 +48,16 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 	began := time.Now()
 	defer func() {
 		s.metrics.observeRequest(rt, rec.code(), time.Since(began), c.hasWaited())
-		if !rt.Unlogged { // never the query: it may have a token
+		if !rt.Unlogged { // the query is never logged: it may contain a token
 			s.log.Debug("http request", "method", r.Method, "path", r.URL.Path, "code", rec.code(), "took", time.Since(began))
 		}
 	}()
 	defer s.recoverPanic(rec, r)
 
 	s.setHeaders(w.Header())
-	if c.limiter.needSlot.CompareAndSwap(true, false) {
+	// If a new connection waits for a slot, this one closes after the response.
+	yieldSlot := c.limiter.needSlot.CompareAndSwap(true, false)
+	if yieldSlot {
 		w.Header().Set("Connection", "close")
 	}
 	if s.cfg.SocketPath != "" && !c.Local() {
@@ -70,8 +73,8 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 	s.api.Handler.ServeHTTP(rec, r)
 }
 
-// ServeAs answers r as if caller had sent it, to the unix socket or over TCP. It lets tests
-// play other users.
+// ServeAs serves r as if caller had sent it, over the unix socket if local is true and otherwise
+// over TCP. It lets tests act as other users.
 func (s *Server) ServeAs(w http.ResponseWriter, r *http.Request, caller access.Caller, local bool) {
 	c := &Conn{limiter: newConnLimiter(nil, maxConns, local, s), caller: caller}
 	s.handle(w, r.WithContext(connContext(r.Context(), c)))
@@ -87,8 +90,8 @@ func (s *Server) setHeaders(h http.Header) {
 	h.Set("X-Frame-Options", "DENY")
 }
 
-// authorize determines the caller of r, which arrived on c for a route of level l. It
-// returns r with the caller in its context, or the reason to refuse it.
+// authorize determines the caller of r, which arrived on c for a route that requires level l. It
+// returns r with the caller in its context, and an error if the request must be rejected.
 func (s *Server) authorize(w http.ResponseWriter, r *http.Request, l access.Level, c *Conn) (*http.Request, error) {
 	ctx := r.Context()
 	p := s.policy.Load()
@@ -107,8 +110,12 @@ func (s *Server) authorize(w http.ResponseWriter, r *http.Request, l access.Leve
 	var err error
 	if c.Local() {
 		err = s.checkSocketHost(r)
-	} else if err = cmp.Or(s.checkHost(r), s.checkOrigin(r)); err == nil && len(p.token) > 0 && !validToken && l != access.Probe {
-		err = s.unauthorized(w, given)
+	} else {
+		err = cmp.Or(s.checkHost(r), s.checkOrigin(r))
+		needsToken := len(p.token) > 0 && l != access.Probe
+		if err == nil && needsToken && !validToken {
+			err = s.unauthorized(w, given)
+		}
 	}
 	if err != nil {
 		return r, err
@@ -117,15 +124,16 @@ func (s *Server) authorize(w http.ResponseWriter, r *http.Request, l access.Leve
 	return r.WithContext(ctx), Require(ctx, l, r.Method+" "+r.URL.Path)
 }
 
-// bufferBody reads the body of r into memory, within limits of size and time, or returns
-// what is wrong with it. Meanwhile the agent waits for the client.
+// bufferBody reads the body of r into memory. It returns an error if the body is larger than
+// limit bytes, takes longer than bodyTimeout, or comes with a GET or HEAD request.
 func bufferBody(w http.ResponseWriter, r *http.Request, limit int64) error {
-	// The deadline also covers what net/http reads of a body that is refused. Every
-	// connection here supports deadlines, so there is no error.
+	// The deadline also applies when net/http discards a rejected body. Every connection here
+	// supports deadlines, so there is no error.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout))
 	tooLarge := api.KindTooLarge.Problem(fmt.Sprintf("the body has more than %d bytes", limit), "send less in one request")
 	if Safe(r.Method) {
-		limit, tooLarge = 0, api.KindBadRequest.Problem(fmt.Sprintf("a %s request has no body here", r.Method), "send parameters in the query")
+		limit = 0
+		tooLarge = api.KindBadRequest.Problem(fmt.Sprintf("a %s request has no body here", r.Method), "send parameters in the query")
 	}
 	if r.ContentLength > limit {
 		return tooLarge
@@ -141,8 +149,8 @@ func bufferBody(w http.ResponseWriter, r *http.Request, limit int64) error {
 	return nil
 }
 
-// tokenOf returns the token that r carries, or "". It may be a bearer token, the
-// password of basic authentication (which a browser can send), or what API.Token finds.
+// tokenOf returns the token that r carries, or "". It may be a bearer token, the password of
+// basic authentication (which a browser can send), or the result of API.Token.
 func (s *Server) tokenOf(r *http.Request) string {
 	scheme, rest, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if strings.EqualFold(scheme, "Bearer") {
@@ -165,6 +173,8 @@ func (p *compiledPolicy) isToken(given string) bool {
 	return len(p.token) > 0 && subtle.ConstantTimeCompare(want[:], got[:]) == 1
 }
 
+// unauthorized sets the authentication challenges on w, and returns the 401 problem for a
+// request whose token, given, is missing or wrong.
 func (s *Server) unauthorized(w http.ResponseWriter, given string) error {
 	w.Header().Add("WWW-Authenticate", `Bearer realm="peer"`)
 	w.Header().Add("WWW-Authenticate", `Basic realm="peer (any user, the token as password)", charset="UTF-8"`)
@@ -179,7 +189,8 @@ func (s *Server) unauthorized(w http.ResponseWriter, given string) error {
 	return api.KindUnauthorized.Problem(detail, fix)
 }
 
-// recoverPanic logs a handler's panic with a number, and answers with that number.
+// recoverPanic logs a handler's panic with a sequence number, and responds with a 500 that names
+// this number.
 func (s *Server) recoverPanic(w *statusRecorder, r *http.Request) {
 	v := recover()
 	if v == nil {
@@ -191,7 +202,8 @@ func (s *Server) recoverPanic(w *statusRecorder, r *http.Request) {
 	n := s.panicCount.Add(1)
 	s.log.Error("http route panics", "panic", n, "method", r.Method, "path", r.URL.Path, "err", v, "stack", string(debug.Stack()))
 	if w.status != 0 {
-		panic(http.ErrAbortHandler) // part of the answer is sent: break the connection, so that the client notices
+		// Part of the response is sent: break the connection, so that the client notices.
+		panic(http.ErrAbortHandler)
 	}
 	s.api.Refuse(w, api.KindInternal.Problem(
 		fmt.Sprintf("this request made the agent panic (panic %d in its log)", n), "report it with the agent's log"))

@@ -12,12 +12,12 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// A hostAllowlist has the hosts that a request's Host header may name. It protects against
-// DNS rebinding: a page of a foreign site that points its own name to this agent sends
-// that name and is refused. IP addresses of loopback are always allowed.
+// A hostAllowlist contains the hosts that a request's Host header may name. It protects against
+// DNS rebinding: a foreign web page that points its own name at this agent sends that name and
+// is rejected. Loopback IP addresses are always allowed.
 type hostAllowlist struct {
-	listen  string          // host of http.addr, after foldHost
-	allowed map[string]bool // http.allowed_hosts, after foldHost
+	listen  string          // host of http.addr, normalized
+	allowed map[string]bool // http.allowed_hosts, normalized
 }
 
 func newHostAllowlist(addr string, allowed []string) hostAllowlist {
@@ -45,8 +45,11 @@ func (l hostAllowlist) allows(host string, local net.Addr) bool {
 	if err != nil {
 		return false
 	}
+	if ip.Unmap().IsLoopback() {
+		return true
+	}
 	// The agent may listen on all addresses: allow the one that the client dialled.
-	return ip.Unmap().IsLoopback() || local != nil && sameIP(ip, local)
+	return local != nil && sameIP(ip, local)
 }
 
 func sameIP(ip netip.Addr, a net.Addr) bool {
@@ -58,8 +61,11 @@ func sameIP(ip netip.Addr, a net.Addr) bool {
 // http.allowed_hosts.
 func (l hostAllowlist) allowsOrigin(origin, host string) bool {
 	u, err := url.Parse(origin)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return false // also the origin "null"
+	if err != nil || u.Host == "" {
+		return false // this also rejects the origin "null"
+	}
+	if u.Scheme != "http" && u.Scheme != "https" {
+		return false
 	}
 	return strings.EqualFold(u.Host, host) || l.allowed[normalizeHost(hostOnly(u.Host))]
 }
@@ -75,7 +81,7 @@ func hostOnly(s string) string {
 	return s
 }
 
-// normalizeHost makes equal names compare equal: lower case, without the final dot.
+// normalizeHost returns the host name in lower case and without a final dot.
 func normalizeHost(s string) string { return strings.TrimSuffix(strings.ToLower(s), ".") }
 
 // checkHost refuses a request whose Host header is not allowed.
@@ -90,9 +96,9 @@ func (s *Server) checkHost(r *http.Request) error {
 		fmt.Sprintf("use localhost or the listen address, or add %q to http.allowed_hosts", name))
 }
 
-// checkSocketHost refuses a request on the unix socket whose Host header names the TCP address
-// of another agent: a client that wants that agent must not change this one. A Host
-// without a port fits any agent.
+// checkSocketHost rejects a request on the unix socket whose Host header names the TCP address
+// of another agent: a client that wants that agent must not change this one. A Host without a
+// port is accepted by any agent.
 func (s *Server) checkSocketHost(r *http.Request) error {
 	host, port, err := net.SplitHostPort(r.Host)
 	if err != nil {
@@ -110,7 +116,7 @@ func (s *Server) checkSocketHost(r *http.Request) error {
 		"ask the other agent, or leave the port out of the Host header")
 }
 
-// sameEndpoint reports whether host:port reaches the listener at own.
+// sameEndpoint reports whether host:port reaches the listener at listenAddr.
 func sameEndpoint(listenAddr, host, port string) bool {
 	ap, err := netip.ParseAddrPort(listenAddr)
 	if err != nil || strconv.Itoa(int(ap.Port())) != port {
@@ -120,10 +126,13 @@ func sameEndpoint(listenAddr, host, port string) bool {
 		return ap.Addr().IsUnspecified() || ap.Addr().IsLoopback()
 	}
 	ip, err := netip.ParseAddr(host)
-	return err == nil && (ap.Addr().IsUnspecified() || ip.Unmap() == ap.Addr().Unmap())
+	if err != nil {
+		return false
+	}
+	return ap.Addr().IsUnspecified() || ip.Unmap() == ap.Addr().Unmap()
 }
 
-// checkOrigin refuses requests that a page of another origin makes a browser send. Only
+// checkOrigin rejects cross-origin requests from browsers. Other clients pass, because only
 // browsers send the headers Origin and Sec-Fetch-Site.
 func (s *Server) checkOrigin(r *http.Request) error {
 	origin := r.Header.Get("Origin")

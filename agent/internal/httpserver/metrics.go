@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// metrics are the endpoint's own metrics.
+// metrics holds the Prometheus metrics of one Server.
 type metrics struct {
 	registry *prometheus.Registry
 	requests *prometheus.CounterVec
@@ -21,8 +21,8 @@ type metrics struct {
 // labels.
 const otherRoute = "other"
 
-// newMetrics returns metrics whose names begin with prefix; their help texts call the
-// endpoint what.
+// newMetrics returns metrics whose names begin with prefix. title names the server in their help
+// texts.
 func newMetrics(prefix, title string) *metrics {
 	m := &metrics{
 		registry: prometheus.NewRegistry(),
@@ -48,8 +48,8 @@ func newMetrics(prefix, title string) *metrics {
 	return m
 }
 
-// observeRequest counts one answered request; waited says that it lasted as long as the client
-// wanted.
+// observeRequest counts one completed request. It records the latency too, except for streams
+// and for requests that waited for a change or a lock, whose duration the client chooses.
 func (m *metrics) observeRequest(rt Route, code int, took time.Duration, waited bool) {
 	label := cmp.Or(rt.Pattern, otherRoute)
 	m.requests.WithLabelValues(label, strconv.Itoa(code)).Inc()

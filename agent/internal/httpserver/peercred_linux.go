@@ -23,12 +23,13 @@ func peerCredentials(c *net.UnixConn) (caller access.Caller) {
 // maxGroups is NGROUPS_MAX of Linux.
 const maxGroups = 65536
 
-// peerGroups returns the supplementary groups, or none if the kernel does not report
-// them (before 4.13).
+// peerGroups returns the supplementary groups of the process at the other end of socket fd, or
+// nil if the kernel does not report them (before Linux 4.13).
 func peerGroups(fd int) []int {
 	for capacity := 64; capacity <= maxGroups; capacity *= 32 {
 		ids := make([]uint32, capacity)
-		size := uint32(len(ids) * 4)
+		const gidSize = 4 // bytes
+		size := uint32(len(ids) * gidSize)
 		_, _, errno := unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, unix.SO_PEERGROUPS,
 			uintptr(unsafe.Pointer(&ids[0])), uintptr(unsafe.Pointer(&size)), 0)
 		if errno == unix.ERANGE {
@@ -37,7 +38,8 @@ func peerGroups(fd int) []int {
 		if errno != 0 {
 			return nil
 		}
-		out := make([]int, size/4, size/4+1)
+		n := size / gidSize
+		out := make([]int, n, n+1) // the caller appends the primary group
 		for i := range out {
 			out[i] = int(ids[i])
 		}

@@ -2,7 +2,7 @@ package httpserver
 
 import "net/http"
 
-// A statusRecorder remembers the status code of an answer.
+// A statusRecorder is a ResponseWriter that records the status code of the response.
 type statusRecorder struct {
 	http.ResponseWriter
 	status int // 0 until the header is written
@@ -25,6 +25,7 @@ func (w *statusRecorder) Write(b []byte) (int, error) {
 // Unwrap lets http.ResponseController set deadlines and flush.
 func (w *statusRecorder) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
+// code returns the recorded status, or net/http's default of 200 if the handler wrote nothing.
 func (w *statusRecorder) code() int {
 	if w.status == 0 {
 		return http.StatusOK

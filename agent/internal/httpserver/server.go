@@ -1,13 +1,13 @@
-// Package httpserver is the HTTP server under the agent's own API and under Consul's:
-// listeners, limits and authentication. It knows no route.
+// Package httpserver is the HTTP server for both the agent's own API and its Consul-compatible
+// API. It provides listeners, limits and authentication; the routes come from an API value.
 //
-// It promises an API that a handler runs only for a caller who has the level of its route,
-// with that caller in the context (access.CallerOf) and the body in memory, limited in size;
-// that a web page of another origin can neither read nor write; and that a client that
-// stalls is disconnected and takes no slot from a probe. A caller's level follows from the
-// user that the kernel reports for the unix socket, or from the token.
+// The server guarantees that a handler runs only for a caller who has the access level of its
+// route, with that caller in the context (access.CallerOf) and the size-limited body in memory;
+// that a web page of another origin can neither read nor write; and that a stalled client is
+// disconnected and cannot keep a health probe from connecting. A caller's access level follows
+// from the user that the kernel reports for the unix socket, or from the token.
 //
-// Goroutines: one per listener, those of net/http for each connection, and those of Go.
+// Goroutines: one per listener, net/http's for each connection, and any started with Server.Go.
 // Close waits for all of them.
 package httpserver
 
@@ -33,8 +33,8 @@ import (
 // about 30 KB.
 const DefaultReadWaiters = 10_000
 
-// Limits of the endpoint. They are not settings: only programs on the same host
-// ask an agent, and these limits are far above what they need.
+// These limits are not configurable: an agent's clients are programs on the same host, and the
+// limits are far above their needs.
 const (
 	maxConns = 256 // on each listener
 
@@ -46,44 +46,45 @@ const (
 	idleTimeout   = 60 * time.Second
 )
 
-// WriteTimeout bounds a whole answer. A handler that takes longer sets its own deadline
-// (http.ResponseController).
+// WriteTimeout bounds the time to write a whole response. A handler that takes longer sets its
+// own deadline with http.ResponseController.
 const WriteTimeout = 30 * time.Second
 
-// Config says where an endpoint listens and who may use it.
+// Config configures a Server's listeners and access control.
 type Config struct {
 	// TCP and Socket are the listeners to serve; one of them may be nil. The
 	// Server closes them. On Socket the kernel reports the caller's user, so host and
 	// origin are not checked and no token is needed.
 	TCP, Socket net.Listener
-	// SocketPath is the path of Socket, named in hints to clients. Default: none.
+	// SocketPath is the path of Socket, which error messages name. Default: none.
 	SocketPath string
-	// TCPOnly says that this API can have no unix socket, so that no hint proposes one.
+	// TCPOnly means that this API cannot have a unix socket, so error messages do not suggest
+	// one.
 	TCPOnly bool
-	// TLS makes TCP speak HTTPS. Default: HTTP.
+	// TLS enables HTTPS on the TCP listener. Default: plain HTTP.
 	TLS *tls.Config
 	// Addr is http.addr as configured; requests may use its host in the Host header.
 	Addr string
-	// Policy is the first one; see SetPolicy.
+	// Policy is the initial access policy; SetPolicy replaces it.
 	Policy Policy
-	// ReadWaiters is how many reads may wait for a change at one time, those of one user
-	// at most half as many. Further ones are answered after at most a second. Default:
-	// DefaultReadWaiters.
+	// ReadWaiters is how many blocking reads may wait at one time; one user may have half of
+	// them. Further reads are answered after at most a second. Default: DefaultReadWaiters.
 	ReadWaiters int
 	// Version is the agent's version, for the Server header.
 	Version string
-	// Logger gets requests (at debug level) and panics. Default: none.
+	// Logger logs requests (at debug level) and panics. Default: no logging.
 	Logger hclog.Logger
 }
 
-// Policy says who may use an endpoint. It may change while the endpoint runs.
+// Policy controls access to a Server. It may be replaced while the server runs.
 type Policy struct {
-	// AllowedHosts are further allowed hosts, without ports (http.allowed_hosts).
+	// AllowedHosts are additional names, without ports, that the Host header may contain
+	// (http.allowed_hosts).
 	AllowedHosts []string
 	// Token, when not empty, is required over TCP by every route except the probes.
 	// A caller that sends it is an operator.
 	Token []byte
-	// Access says who may do what without the token.
+	// Access gives the access levels of callers without the token.
 	Access access.Policy
 }
 
@@ -94,31 +95,34 @@ type compiledPolicy struct {
 	access access.Policy
 }
 
-// An API is what a Server serves.
+// An API is the set of routes that a Server serves.
 type API struct {
-	// Name begins the names of the server's metrics, and their help texts call it Title.
+	// Name is the prefix of the server's metric names. Title names the server in their help
+	// texts.
 	Name, Title string
-	// Route returns the route of r, also of one that Handler does not know. It is called
-	// before anything else.
+	// Route returns the route of r, even if Handler does not know its path. The server calls it
+	// first for each request.
 	Route func(r *http.Request) Route
-	// Handler answers the requests that the server has admitted.
+	// Handler serves the requests that the server has authorized.
 	Handler http.Handler
-	// Refuse answers the others, in the API's form. The error is an *api.Problem.
+	// Refuse writes the response to a rejected request in the API's error format. The error is
+	// an *api.Problem.
 	Refuse func(w http.ResponseWriter, err error)
-	// Token returns the token of a request without one in Authorization. May be nil.
+	// Token extracts the token of a request that has none in its Authorization header. May be
+	// nil.
 	Token func(r *http.Request) string
 }
 
-// A Route is what the server must know of a request before it calls the handler.
+// A Route holds the properties of a route that the server needs before it calls the handler.
 type Route struct {
 	Pattern  string       // the label in metrics; empty if the API has no such route
-	Level    access.Level // the least that the caller needs
-	MaxBody  int64        // in bytes; default: 64 KiB
-	Endless  bool         // the time of its answer is not measured
-	Unlogged bool
+	Level    access.Level // the minimum access level
+	MaxBody  int64        // maximum body size in bytes; default: 64 KiB
+	Endless  bool         // a stream, which is left out of the latency metric
+	Unlogged bool         // requests are left out of the debug log
 }
 
-// Server is a running endpoint.
+// Server is a running HTTP server.
 type Server struct {
 	cfg        Config
 	api        API
@@ -131,7 +135,7 @@ type Server struct {
 
 	stopping  context.Context // done when Close begins: streams and waits end
 	stop      context.CancelFunc
-	running   sync.WaitGroup // the goroutines of the listeners and of Go
+	running   sync.WaitGroup // the listeners' goroutines and any started with Go
 	requests  requestGate
 	closeOnce sync.Once
 	closeErr  error
@@ -158,7 +162,7 @@ func Start(cfg Config, a API) (*Server, error) {
 		Handler:           http.HandlerFunc(s.handle),
 		ReadHeaderTimeout: headerTimeout,
 		// No ReadTimeout: it would also end requests that wait long for an event.
-		// takeBody sets a deadline for bodies.
+		// bufferBody sets a deadline for bodies.
 		WriteTimeout:   WriteTimeout,
 		IdleTimeout:    idleTimeout,
 		MaxHeaderBytes: maxHeader - 4096, // net/http adds 4 KiB to it
@@ -216,8 +220,8 @@ func (s *Server) Close(ctx context.Context) error {
 	return s.closeErr
 }
 
-// UntilStop returns the context of a request, ended also when Close begins. The caller
-// calls the returned function when it is done with it.
+// UntilStop derives from a request's context one that is also canceled when Close begins. The
+// caller must call the returned function to release it.
 func UntilStop(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	detach := context.AfterFunc(Of(ctx).stopping, func() { cancel(errStopping) })

@@ -4,5 +4,6 @@ package httpserver
 
 import "net"
 
-// hasUnreadData returns false: on this system only a read can tell.
+// hasUnreadData always returns false: this system cannot check a socket for unread data without
+// reading it.
 func hasUnreadData(net.Conn) bool { return false }

@@ -4,5 +4,6 @@ package httpserver
 
 import "net"
 
-// unsentBytes returns 0: on this system only a write that blocks can tell.
+// unsentBytes always returns 0: the size of a socket's send queue is read only on Linux. Here a
+// stalled client is detected only when a write blocks.
 func unsentBytes(net.Conn) int { return 0 }
