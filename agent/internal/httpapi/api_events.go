@@ -84,7 +84,7 @@ func (a eventsAPI) follow(r *request) (any, error) {
 	ctx, stop := httpserver.UntilStop(r.Context())
 	defer stop()
 	if err := a.streamEvents(ctx, st, since); !errors.Is(err, context.Canceled) {
-		a.log.Debug("event stream broke", "err", err)
+		a.log.Debug("failed to stream events to a client; closing its stream", "err", err)
 	}
 	return nil, nil
 }

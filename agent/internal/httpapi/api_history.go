@@ -43,7 +43,7 @@ func (a historyAPI) record(r *request) (any, error) {
 		return nil, err
 	}
 	if report.Lease == "" {
-		return nil, badRequest(`send {"lease":"…"} as POST /v1/locks/{name} gave it out`, "the lease is missing")
+		return nil, badRequest(`send {"lease":"…"} as POST /v1/locks/{name} returned it`, "the lease is missing")
 	}
 	return emptyResponse, lockError(a.history.RecordRun(r.Context(), r.name(), report))
 }

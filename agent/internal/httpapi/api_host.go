@@ -36,7 +36,7 @@ func (a hostAPI) drain(r *request) (any, error) {
 		return nil, err
 	}
 	if req.Draining == nil {
-		return nil, badRequest(`send {"draining":true,"reason":"WHY"} or {"draining":false}`, "the body does not say draining")
+		return nil, badRequest(`send {"draining":true,"reason":"WHY"} or {"draining":false}`, `the body has no field "draining"`)
 	}
 	req.DrainRequest.Draining = *req.Draining
 	return a.host.Drain(r.Context(), r.name(), req.DrainRequest)

@@ -100,7 +100,7 @@ func (a *locksAPI) acquire(r *request) (any, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), redisTimeout)
 	defer cancel()
 	_, err = a.locks.ReleaseLock(ctx, r.name(), api.LeaseRequest{Lease: l.Lease, AtLeastMS: new(int64)})
-	a.log.Debug("client is gone, its lock is released", "lock", r.name(), "fence", l.Fence, "err", err)
+	a.log.Debug("client disconnected before it got its lease; releasing the lock", "lock", r.name(), "fence", l.Fence, "err", err)
 	return nil, nil
 }
 
@@ -252,7 +252,7 @@ func readLease(r *request, fixSuffix string) (req api.LeaseRequest, err error) {
 	err = r.decodeBody(&req)
 	validLease := req.Lease != "" && len(req.Lease) <= 128
 	if err == nil && !validLease {
-		err = badRequest(`send {"lease":"…"} as POST /v1/locks/{name} gave it out`+fixSuffix, "the lease is missing")
+		err = badRequest(`send {"lease":"…"} as POST /v1/locks/{name} returned it`+fixSuffix, "the lease is missing")
 	}
 	return req, err
 }

@@ -137,7 +137,7 @@ func (a membersAPI) forget(r *request) (any, error) {
 		return nil, err
 	}
 	f, err := a.admin.Forget(r.name())
-	return f, ensureProblem(err, api.KindNotPossible, "see /v1/members for who is known")
+	return f, ensureProblem(err, api.KindNotPossible, "see /v1/members for the members known here")
 }
 
 // forgetFailed removes every member that is neither alive nor suspect.

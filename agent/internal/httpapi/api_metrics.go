@@ -63,5 +63,5 @@ func (l promErrorLogger) Println(v ...any) {
 			return
 		}
 	}
-	l.log.Warn("metrics are incomplete", "err", v)
+	l.log.Warn("failed to gather some metrics; serving the others", "err", v)
 }

@@ -78,7 +78,7 @@ func (a nextAPI) report(r *request) (any, error) {
 		return nil, err
 	}
 	if req.OK == nil || req.Name == "" {
-		return nil, badRequest(`send {"name":"NAME","service":"SERVICE","ok":true,"latency_ms":12}`, "the body does not say name and ok")
+		return nil, badRequest(`send {"name":"NAME","service":"SERVICE","ok":true,"latency_ms":12}`, `the body needs the fields "name" and "ok"`)
 	}
 	req.NextReport.OK = *req.OK
 	return emptyResponse, a.picker.Report(req.NextReport)

@@ -44,7 +44,7 @@ func (a processAPI) settings(r *request) (any, error) {
 		b, err := a.process.SettingsYAML()
 		return rawResponse{http.StatusOK, "application/yaml", b}, cmp.Or(r.query.err, ensureProblem(err, api.KindInternal, "ask for JSON"))
 	default:
-		return nil, badRequest("write format=yaml or format=json", "%q is no format", format)
+		return nil, badRequest("write format=yaml or format=json", "%q is not a format", format)
 	}
 }
 
@@ -80,7 +80,7 @@ func (a processAPI) setLogLevel(r *request) (any, error) {
 
 func checkLevel(level string) error {
 	if l := hclog.LevelFromString(level); l == hclog.NoLevel || l == hclog.Off {
-		return badRequest("use trace, debug, info, warn or error", "%q is no log level", level)
+		return badRequest("use trace, debug, info, warn or error", "%q is not a log level", level)
 	}
 	return nil
 }

@@ -76,7 +76,7 @@ func (a servicesAPI) unknownServiceError(name string) error {
 	for i, g := range doc.Services {
 		names[i] = g.Name
 	}
-	return api.KindNoService.Problem(fmt.Sprintf("no host runs a service %q", name), suggest(name, names, "see /v1/services for those that are known here"))
+	return api.KindNoService.Problem(fmt.Sprintf("no host runs a service %q", name), suggest(name, names, "see /v1/services for the services known here"))
 }
 
 func (a servicesAPI) register(r *request) (any, error) {
@@ -116,7 +116,7 @@ func (a servicesAPI) load(r *request) (any, error) {
 		return nil, err
 	}
 	if req.Load == nil {
-		return nil, badRequest(`send {"load":0.7}: 0 is idle, 1 is as much as the service can do`, "the body does not say the load")
+		return nil, badRequest(`send {"load":0.7}: 0 is idle, 1 is as much as the service can do`, `the body has no field "load"`)
 	}
 	return emptyResponse, a.registry.Load(r.Context(), r.name(), api.LoadRequest{Load: *req.Load})
 }

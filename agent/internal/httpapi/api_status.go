@@ -40,7 +40,7 @@ func (a statusAPI) diagnose(r *request) (any, error) {
 	// A diagnosis waits for an earlier one and for other members, so it takes a waiter slot.
 	release, ok := httpserver.Waiting(r.Request)
 	if !ok {
-		return nil, api.KindTooManyStreams.Problem("too many requests wait already", "ask again later, or raise http.read_waiters")
+		return nil, api.KindTooManyStreams.Problem("too many requests are waiting already", "ask again later, or raise http.read_waiters")
 	}
 	defer release()
 	ctx, cancel := context.WithTimeout(r.Context(), doctorTimeout)

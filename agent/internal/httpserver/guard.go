@@ -200,7 +200,7 @@ func (s *Server) recoverPanic(w *statusRecorder, r *http.Request) {
 		panic(http.ErrAbortHandler)
 	}
 	n := s.panicCount.Add(1)
-	s.log.Error("http route panics", "panic", n, "method", r.Method, "path", r.URL.Path, "err", v, "stack", string(debug.Stack()))
+	s.log.Error("http handler panicked; failing the request", "panic", n, "method", r.Method, "path", r.URL.Path, "err", v, "stack", string(debug.Stack()))
 	if w.status != 0 {
 		// Part of the response is sent: break the connection, so that the client notices.
 		panic(http.ErrAbortHandler)

@@ -199,7 +199,7 @@ func Of(ctx context.Context) *Server { return ConnOf(ctx).limiter.server }
 
 func (s *Server) serve(l net.Listener) {
 	if err := s.http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-		s.log.Error("http endpoint stopped accepting connections", "addr", l.Addr(), "err", err)
+		s.log.Error("failed to accept http connections; this listener has stopped", "addr", l.Addr(), "err", err)
 	}
 }
 
