@@ -8,92 +8,92 @@ import (
 	"time"
 )
 
-// services serves /v1/catalog/services: the names of services with their tags. With
+// catalogServices serves /v1/catalog/services: the names of services with their tags. With
 // node-meta or a filter only matching instances count.
-func (h *handler) services(q query) reading {
-	return reading{
-		read: func() answer {
+func (h *handler) catalogServices(q query) readOp {
+	return readOp{
+		read: func() result {
 			all, index := h.source.Services()
 			out := map[string][]string{}
 			for _, s := range all {
-				if len(q.nodeMeta) == 0 && q.matches == nil {
+				if len(q.nodeMeta) == 0 && q.evaluator == nil {
 					out[s.Name] = orEmpty(s.Tags)
 					continue
 				}
 				var tags []string
 				instances, _ := h.source.Instances(s.Name)
 				for _, i := range instances {
-					if q.lets(i.Node) && q.keeps(h.listed(i)) {
+					if q.matchesNodeMeta(i.Node) && q.matchesFilter(h.catalogEntry(i)) {
 						tags = append(tags, i.Tags...)
-						out[s.Name] = orEmpty(sorted(tags))
+						out[s.Name] = orEmpty(sortedUnique(tags))
 					}
 				}
 			}
-			return answer{doc: out, source: index, basis: index}
+			return result{doc: out, sourceIndex: index, inputs: index}
 		},
-		changed: func(ctx context.Context, index uint64) error { return h.source.ServicesChanged(ctx, "", index) },
+		waitChanged: func(ctx context.Context, index uint64) error { return h.source.ServicesChanged(ctx, "", index) },
 	}
 }
 
-// instancesOf answers with a list of the instances of the service that q names. encode
+// readInstances answers with a list of the instances of the service that q names. encode
 // converts an instance, or returns false to leave it out.
-func instancesOf[T any](h *handler, q query, encode func(Instance) (T, bool)) reading {
-	return reading{
-		read: func() answer {
+func readInstances[T any](h *handler, q query, convert func(Instance) (T, bool)) readOp {
+	return readOp{
+		read: func() result {
 			instances, index := h.source.Instances(q.name)
-			var docs []item[T]
+			var docs []nodeItem[T]
 			for _, i := range instances {
-				if !q.tagged(i.Tags) || !q.lets(i.Node) {
+				if !q.matchesTags(i.Tags) || !q.matchesNodeMeta(i.Node) {
 					continue
 				}
-				if doc, ok := encode(i); ok && q.keeps(doc) {
-					docs = append(docs, item[T]{i.Node, doc})
+				if doc, ok := convert(i); ok && q.matchesFilter(doc) {
+					docs = append(docs, nodeItem[T]{i.Node, doc})
 				}
 			}
-			a := listOf(h, q, docs, index)
+			a := listResult(h, q, docs, index)
 			if len(instances) > 0 { // the index of an unknown service rises with other services
-				a.basis = index
+				a.inputs = index
 			}
 			return a
 		},
-		changed: func(ctx context.Context, index uint64) error { return h.source.ServicesChanged(ctx, q.name, index) },
+		waitChanged: func(ctx context.Context, index uint64) error { return h.source.ServicesChanged(ctx, q.name, index) },
 	}
 }
 
 // catalogService serves /v1/catalog/service/{service}: all instances, healthy or not.
-func (h *handler) catalogService(q query) reading {
-	return instancesOf(h, q, func(i Instance) (listed, bool) { return h.listed(i), true })
+func (h *handler) catalogService(q query) readOp {
+	return readInstances(h, q, func(i Instance) (catalogEntry, bool) { return h.catalogEntry(i), true })
 }
 
-// nodes serves /v1/catalog/nodes.
-func (h *handler) nodes(q query) reading {
-	return reading{
-		read: func() answer {
+// catalogNodes serves /v1/catalog/nodes.
+func (h *handler) catalogNodes(q query) readOp {
+	return readOp{
+		read: func() result {
 			all, index := h.source.Nodes()
-			var docs []item[node]
+			var docs []nodeItem[node]
 			var others []node
 			for _, n := range all {
-				if doc := h.node(n); q.lets(n) && q.keeps(doc) {
-					docs = append(docs, item[node]{n, doc})
+				if doc := h.node(n); q.matchesNodeMeta(n) && q.matchesFilter(doc) {
+					docs = append(docs, nodeItem[node]{n, doc})
 				} else {
 					others = append(others, doc)
 				}
 			}
-			a := listOf(h, q, docs, index)
-			a.basis = others
+			a := listResult(h, q, docs, index)
+			a.inputs = others
 			return a
 		},
-		changed: h.source.NodesChanged,
+		waitChanged: h.source.NodesChanged,
 	}
 }
 
-// item is one item of a list, with its node.
-type item[T any] struct {
+// nodeItem is one item of a list, with its node.
+type nodeItem[T any] struct {
 	node Node
 	doc  T
 }
 
-func docsOf[T any](items []item[T]) []T {
+func docsOf[T any](items []nodeItem[T]) []T {
 	out := make([]T, len(items))
 	for i, x := range items {
 		out[i] = x.doc
@@ -101,22 +101,22 @@ func docsOf[T any](items []item[T]) []T {
 	return out
 }
 
-// listOf answers with items. If ?near names this peer, the nearest come first.
-func listOf[T any](h *handler, q query, items []item[T], index uint64) answer {
-	a := answer{doc: docsOf(items), source: index}
-	if q.near == "_agent" || q.near != "" && q.near == h.me().Name {
-		a.nearest = func() any {
-			return docsOf(slices.SortedStableFunc(slices.Values(items), func(x, y item[T]) int {
-				return cmp.Compare(x.node.distance(), y.node.distance())
+// listResult answers with items. If ?near names this peer, the nearest come first.
+func listResult[T any](h *handler, q query, items []nodeItem[T], index uint64) result {
+	a := result{doc: docsOf(items), sourceIndex: index}
+	if q.near == "_agent" || q.near != "" && q.near == h.selfNode().Name {
+		a.sortedByRTT = func() any {
+			return docsOf(slices.SortedStableFunc(slices.Values(items), func(x, y nodeItem[T]) int {
+				return cmp.Compare(x.node.rttSortKey(), y.node.rttSortKey())
 			}))
 		}
 	}
 	return a
 }
 
-// distance returns n's round-trip time as a sort key. A node that was not measured yet
+// rttSortKey returns n's round-trip time as a sort key. A node that was not measured yet
 // comes last.
-func (n Node) distance() time.Duration {
+func (n Node) rttSortKey() time.Duration {
 	switch {
 	case n.Self:
 		return -1
@@ -126,11 +126,11 @@ func (n Node) distance() time.Duration {
 	return n.RTT
 }
 
-// ofNode answers with the document of the node that q names, in any case; of several, the one
+// readNode answers with the document of the node that q names, in any case; of several, the one
 // without a fault. For an unknown node it answers with none.
-func (h *handler) ofNode(q query, none any, doc func(Node) any) reading {
-	return reading{
-		read: func() answer {
+func (h *handler) readNode(q query, notFound any, doc func(Node) any) readOp {
+	return readOp{
+		read: func() result {
 			all, index := h.source.Nodes()
 			var found *Node
 			for i, n := range all {
@@ -139,15 +139,15 @@ func (h *handler) ofNode(q query, none any, doc func(Node) any) reading {
 				}
 			}
 			if found == nil {
-				return answer{doc: none, source: index}
+				return result{doc: notFound, sourceIndex: index}
 			}
-			basis := []any{found.checks()}
+			inputs := []any{found.checks()}
 			for _, i := range h.source.On(*found) {
-				basis = append(basis, i.service(), i.checks())
+				inputs = append(inputs, i.service(), i.checks())
 			}
-			return answer{doc: doc(*found), source: index, basis: basis}
+			return result{doc: doc(*found), sourceIndex: index, inputs: inputs}
 		},
-		changed: h.source.NodesChanged,
+		waitChanged: h.source.NodesChanged,
 	}
 }
 
@@ -155,7 +155,7 @@ func (h *handler) ofNode(q query, none any, doc func(Node) any) reading {
 func (h *handler) servicesOn(n Node, q query) []service {
 	out := []service{}
 	for _, i := range h.source.On(n) {
-		if s := i.service(); q.keeps(s) {
+		if s := i.service(); q.matchesFilter(s) {
 			out = append(out, s)
 		}
 	}
@@ -171,24 +171,24 @@ func (h *handler) servicesByID(n Node, q query) map[string]service {
 }
 
 // catalogNode serves /v1/catalog/node/{node}.
-func (h *handler) catalogNode(q query) reading {
-	return h.ofNode(q, nil, func(n Node) any { return map[string]any{"Node": h.node(n), "Services": h.servicesByID(n, q)} })
+func (h *handler) catalogNode(q query) readOp {
+	return h.readNode(q, nil, func(n Node) any { return map[string]any{"Node": h.node(n), "Services": h.servicesByID(n, q)} })
 }
 
 // nodeServices serves /v1/catalog/node-services/{node}: the same with a list instead of a
 // map.
-func (h *handler) nodeServices(q query) reading {
-	return h.ofNode(q, map[string]any{"Node": nil, "Services": []service{}}, func(n Node) any {
+func (h *handler) nodeServices(q query) readOp {
+	return h.readNode(q, map[string]any{"Node": nil, "Services": []service{}}, func(n Node) any {
 		return map[string]any{"Node": h.node(n), "Services": h.servicesOn(n, q)}
 	})
 }
 
 // datacenters serves /v1/catalog/datacenters: there is one.
-func (h *handler) datacenters(query) reading {
-	return unblocking(func() any { return []string{h.source.Datacenter()} })
+func (h *handler) datacenters(query) readOp {
+	return nonBlockingRead(func() any { return []string{h.source.Datacenter()} })
 }
 
-// unblocking returns a reading for which clients cannot wait.
-func unblocking(doc func() any) reading {
-	return reading{read: func() answer { return answer{doc: doc(), source: 1} }}
+// nonBlockingRead returns a reading for which clients cannot wait.
+func nonBlockingRead(doc func() any) readOp {
+	return readOp{read: func() result { return result{doc: doc(), sourceIndex: 1} }}
 }

@@ -16,16 +16,16 @@ import (
 )
 
 const (
-	noScripts = "the agent runs no commands; use an HTTP, TCP or GRPC check, or run the script yourself and report to a TTL check"
-	noMesh    = "peer has no service mesh (Connect); register the service without it, or use Envoy or Linkerd"
-	noProbe   = "peer has no such check; use an HTTP, TCP or GRPC check, or report to a TTL check"
+	reasonNoScripts   = "the agent runs no commands; use an HTTP, TCP or GRPC check, or run the script yourself and report to a TTL check"
+	reasonNoMesh      = "peer has no service mesh (Connect); register the service without it, or use Envoy or Linkerd"
+	reasonNoCheckType = "peer has no such check; use an HTTP, TCP or GRPC check, or report to a TTL check"
 )
 
-// declinedKeys has the keys of a body that are refused, in lower case, with the reason.
-var declinedKeys = map[string]string{
-	"script": noScripts, "args": noScripts, "scriptargs": noScripts, "dockercontainerid": noScripts,
-	"kind": noMesh, "connect": noMesh, "proxy": noMesh,
-	"udp": noProbe, "h2ping": noProbe, "tcpusetls": noProbe, "osservice": noProbe, "aliasnode": noProbe, "aliasservice": noProbe,
+// unsupportedKeys has the keys of a body that are refused, in lower case, with the reason.
+var unsupportedKeys = map[string]string{
+	"script": reasonNoScripts, "args": reasonNoScripts, "scriptargs": reasonNoScripts, "dockercontainerid": reasonNoScripts,
+	"kind": reasonNoMesh, "connect": reasonNoMesh, "proxy": reasonNoMesh,
+	"udp": reasonNoCheckType, "h2ping": reasonNoCheckType, "tcpusetls": reasonNoCheckType, "osservice": reasonNoCheckType, "aliasnode": reasonNoCheckType, "aliasservice": reasonNoCheckType,
 	"body":       "peer's HTTP checks send no body; use a path that needs none",
 	"socketpath": "peer announces network addresses only; give a Port",
 	"ports":      "an instance has one port; register one for each",
@@ -34,18 +34,18 @@ var declinedKeys = map[string]string{
 // ignoredKeys have no effect here, and a service works without them.
 var ignoredKeys = []string{"enabletagoverride", "locality", "token", "shell", "outputmaxsize", "failuresbeforewarning"}
 
-// unset are the values that clients send for what their user has not set.
-var unset = []string{"null", `""`, "0", "false", "[]", "{}", `{"native":false}`}
+// zeroValues are the values that clients send for what their user has not set.
+var zeroValues = []string{"null", `""`, "0", "false", "[]", "{}", `{"native":false}`}
 
 // decoder reads the bodies of one request.
 type decoder struct{ ignored []string }
 
-// object decodes a JSON object. Like Consul it takes keys in any case and in snake case, and
+// decodeObject decodes a JSON object. Like Consul it takes keys in any case and in snake case, and
 // refuses unknown ones.
-func (d *decoder) object(data []byte, into any) error {
+func (d *decoder) decodeObject(data []byte, into any) error {
 	var all map[string]json.RawMessage
 	if err := json.Unmarshal(data, &all); err != nil {
-		return refuse(http.StatusBadRequest, "Request decode failed: want a JSON object: %v", err)
+		return statusError(http.StatusBadRequest, "Request decode failed: want a JSON object: %v", err)
 	}
 	known := map[string]json.RawMessage{}
 	for _, key := range slices.Sorted(maps.Keys(all)) {
@@ -53,23 +53,23 @@ func (d *decoder) object(data []byte, into any) error {
 		name := strings.ToLower(joined)
 		value := strings.ToLower(strings.Join(strings.Fields(string(all[key])), ""))
 		switch {
-		case slices.Contains(unset, value):
+		case slices.Contains(zeroValues, value):
 		case name == "namespace" || name == "partition":
 			if value != `"default"` {
-				return refuse(http.StatusBadRequest, "%s %s: there is only the default one", key, all[key])
+				return statusError(http.StatusBadRequest, "%s %s: there is only the default one", key, all[key])
 			}
-		case declinedKeys[name] != "":
-			return refuse(http.StatusBadRequest, "%s is not supported: %s", key, declinedKeys[name])
+		case unsupportedKeys[name] != "":
+			return statusError(http.StatusBadRequest, "%s is not supported: %s", key, unsupportedKeys[name])
 		case slices.Contains(ignoredKeys, name):
 			d.ignored = append(d.ignored, key)
 		default:
 			known[joined] = all[key]
 		}
 	}
-	dec := json.NewDecoder(bytes.NewReader(encode(known)))
+	dec := json.NewDecoder(bytes.NewReader(encodeJSON(known)))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(into); err != nil {
-		return refuse(http.StatusBadRequest, "Request decode failed: %v", err)
+		return statusError(http.StatusBadRequest, "Request decode failed: %v", err)
 	}
 	return nil
 }
@@ -87,8 +87,8 @@ func (d *duration) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// service decodes the body of /v1/agent/service/register. The registry validates the result.
-func (d *decoder) service(data []byte) (s registry.Service, err error) {
+// decodeService decodes the body of /v1/agent/service/register. The registry validates the result.
+func (d *decoder) decodeService(data []byte) (s registry.Service, err error) {
 	var def struct {
 		ID, Name, Address string
 		Port              uint16
@@ -100,11 +100,11 @@ func (d *decoder) service(data []byte) (s registry.Service, err error) {
 		Checks            []json.RawMessage
 	}
 	def.Weights = weights{1, 1}
-	if err := d.object(data, &def); err != nil {
+	if err := d.decodeObject(data, &def); err != nil {
 		return s, err
 	}
 	if def.Name == "" {
-		return s, refuse(http.StatusBadRequest, "Missing service name")
+		return s, statusError(http.StatusBadRequest, "Missing service name")
 	}
 	if def.Weights.Warning != 1 {
 		d.ignored = append(d.ignored, "Weights.Warning")
@@ -115,7 +115,7 @@ func (d *decoder) service(data []byte) (s registry.Service, err error) {
 	s.Port = def.Port
 	s.Meta = def.Meta
 	s.Weight = def.Weights.Passing
-	s.TaggedAddresses = d.taggedAddresses(def.TaggedAddresses)
+	s.TaggedAddresses = d.decodeTaggedAddresses(def.TaggedAddresses)
 	for _, tag := range def.Tags { // programs that split a list at commas send "" and " b"
 		if tag = strings.TrimSpace(tag); tag != "" {
 			s.Tags = append(s.Tags, tag)
@@ -129,22 +129,22 @@ func (d *decoder) service(data []byte) (s registry.Service, err error) {
 			checkDefinition
 			ServiceID string // has no effect: the check belongs to the service that it is in
 		}
-		if err := d.object(raw, &c); err != nil {
+		if err := d.decodeObject(raw, &c); err != nil {
 			return s, err
 		}
 		if err := c.addTo(&s, cmp.Or(c.CheckID, defaultCheckID(s.Key(), i, len(def.Checks)))); err != nil {
 			return s, err
 		}
 		if len(s.Checks) > registry.MaxChecks { // addTo compares each check with all before it
-			return s, refuse(http.StatusBadRequest, "Invalid checks: %d checks, at most %d fit", len(def.Checks), registry.MaxChecks)
+			return s, statusError(http.StatusBadRequest, "Invalid checks: %d checks, at most %d fit", len(def.Checks), registry.MaxChecks)
 		}
 	}
 	return s, nil
 }
 
-// taggedAddresses decodes the TaggedAddresses of a service. Invalid ones are ignored, not refused,
+// decodeTaggedAddresses decodes the TaggedAddresses of a service. Invalid ones are ignored, not refused,
 // because v0.3.0 accepts a registration with any.
-func (d *decoder) taggedAddresses(data json.RawMessage) (all map[string]registry.TaggedAddress) {
+func (d *decoder) decodeTaggedAddresses(data json.RawMessage) (all map[string]registry.TaggedAddress) {
 	if data == nil {
 		return nil
 	}
@@ -181,50 +181,50 @@ const (
 // defaults, and like Consul ignores keys that do not go with the kind of check.
 func (c checkDefinition) addTo(s *registry.Service, id string) error {
 	if (c.TTL == 0) == (c.Interval == 0) {
-		return refuse(http.StatusBadRequest, "Invalid check: want either TTL, or Interval with one of HTTP, TCP and GRPC")
+		return statusError(http.StatusBadRequest, "Invalid check: want either TTL, or Interval with one of HTTP, TCP and GRPC")
 	}
 	if u, err := url.Parse(c.HTTP); err == nil && strings.HasPrefix(u.Host, ":") {
-		u.Host = withHost(u.Host)
+		u.Host = withDefaultHost(u.Host)
 		c.HTTP = u.String()
 	}
-	k := checks.Spec{
+	spec := checks.Spec{
 		ID: id, Name: c.Name, Notes: c.Notes, Initial: c.Status,
-		HTTP: c.HTTP, TCP: withHost(c.TCP), GRPC: withHost(c.GRPC), TTL: time.Duration(c.TTL),
+		HTTP: c.HTTP, TCP: withDefaultHost(c.TCP), GRPC: withDefaultHost(c.GRPC), TTL: time.Duration(c.TTL),
 	}
 	if c.TTL == 0 {
-		k.Interval, k.Timeout = max(time.Duration(c.Interval), minInterval), cmp.Or(time.Duration(c.Timeout), defaultTimeout)
-		k.Rise = max(c.SuccessBeforePassing, 1)
-		k.Fall = max(c.FailuresBeforeCritical, 1)
+		spec.Interval, spec.Timeout = max(time.Duration(c.Interval), minInterval), cmp.Or(time.Duration(c.Timeout), defaultTimeout)
+		spec.Rise = max(c.SuccessBeforePassing, 1)
+		spec.Fall = max(c.FailuresBeforeCritical, 1)
 	}
-	k.GRPCUseTLS = c.GRPCUseTLS && c.GRPC != ""
-	if k.GRPCUseTLS || strings.HasPrefix(strings.ToLower(c.HTTP), "https:") {
-		k.TLSSkipVerify = c.TLSSkipVerify
-		k.TLSServerName = c.TLSServerName
+	spec.GRPCUseTLS = c.GRPCUseTLS && c.GRPC != ""
+	if spec.GRPCUseTLS || strings.HasPrefix(strings.ToLower(c.HTTP), "https:") {
+		spec.TLSSkipVerify = c.TLSSkipVerify
+		spec.TLSServerName = c.TLSServerName
 	}
 	if c.HTTP != "" {
 		maps.DeleteFunc(c.Header, func(_ string, values []string) bool { return len(values) == 0 })
-		k.Header = c.Header
-		k.Method = c.Method
-		k.DisableRedirects = c.DisableRedirects
+		spec.Header = c.Header
+		spec.Method = c.Method
+		spec.DisableRedirects = c.DisableRedirects
 		if u, err := url.Parse(c.HTTP); err == nil && u.User != nil { // the URL is shown, headers are not
 			r := http.Request{Header: http.Header{}}
 			password, _ := u.User.Password()
 			r.SetBasicAuth(u.User.Username(), password)
 			maps.Copy(r.Header, c.Header)
 			u.User = nil
-			k.HTTP = u.String()
-			k.Header = r.Header
+			spec.HTTP = u.String()
+			spec.Header = r.Header
 		}
 	}
 	if c.DeregisterCriticalServiceAfter > 0 {
-		k.ExpireAfter = max(time.Duration(c.DeregisterCriticalServiceAfter), minExpiry)
+		spec.ExpireAfter = max(time.Duration(c.DeregisterCriticalServiceAfter), minExpiry)
 	}
-	s.Checks = append(without(*s, id), k)
+	s.Checks = append(checksWithout(*s, id), spec)
 	return nil
 }
 
-// withHost completes an address such as ":8080".
-func withHost(addr string) string {
+// withDefaultHost completes an address such as ":8080".
+func withDefaultHost(addr string) string {
 	if strings.HasPrefix(addr, ":") {
 		return "localhost" + addr
 	}

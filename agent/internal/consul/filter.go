@@ -14,9 +14,9 @@ const (
 	// maxFilterSteps bounds the time for parsing a filter to about 30 ms. Each level of
 	// parentheses multiplies the time by five. Five levels fit.
 	maxFilterSteps = 200_000
-	// maxPatterns bounds all regular expressions of a filter together, see patternsSize. A
+	// maxPatternsSize bounds all regular expressions of a filter together, see patternsSize. A
 	// match may run each instruction for each byte of a field. A UUID needs about 100.
-	maxPatterns = 1000
+	maxPatternsSize = 1000
 	// wideRangeSize is what a range such as [a-\x{1ffff}] adds to the size if case is ignored.
 	// Parsing it visits each character, which takes up to 3 ms.
 	wideRangeSize = 200
@@ -36,8 +36,8 @@ func newFilter(text string, item any) (*bexpr.Evaluator, error) {
 	if err != nil {
 		return nil, err
 	}
-	if patternsSize(tree, maxPatterns) > maxPatterns {
-		return nil, fmt.Errorf("its regular expressions are too large: shorten them to %d bytes, write * or + for large counts such as {500}, keep those with classes such as \\pL very short, and use (?i) with few ranges beyond ASCII", maxPatterns)
+	if patternsSize(tree, maxPatternsSize) > maxPatternsSize {
+		return nil, fmt.Errorf("its regular expressions are too large: shorten them to %d bytes, write * or + for large counts such as {500}, keep those with classes such as \\pL very short, and use (?i) with few ranges beyond ASCII", maxPatternsSize)
 	}
 	return bexpr.CreateEvaluatorForType(text, nil, item)
 }
@@ -66,7 +66,7 @@ func patternsSize(tree any, limit int) int {
 		if err != nil {
 			return n // bexpr reports it
 		}
-		size := instructions(re) + 2 // each program also has one to fail and one to match
+		size := countInstructions(re) + 2 // each program also has one to fail and one to match
 		runes := map[rune]bool{}
 		collectRunes(re, runes)
 		return max(n, size, size*len(runes)/runesPerInstruction)
@@ -84,12 +84,12 @@ func collectRunes(re *syntax.Regexp, runes map[rune]bool) {
 	}
 }
 
-// instructions returns how many instructions re compiles to, at most. Compiling it to find
+// countInstructions returns how many instructions re compiles to, at most. Compiling it to find
 // out could take hundreds of megabytes.
-func instructions(re *syntax.Regexp) int {
+func countInstructions(re *syntax.Regexp) int {
 	n := 0
 	for _, sub := range re.Sub {
-		n += instructions(sub)
+		n += countInstructions(sub)
 	}
 	switch re.Op {
 	case syntax.OpLiteral:

@@ -61,13 +61,13 @@ func FuzzFilter(f *testing.F) {
 // maxAllocated bounds the bytes that one read of a tiny cluster allocates.
 const maxAllocated = 64 << 20
 
-// instructions compiles the regular expressions of a parsed filter, and returns their size.
-func instructions(t *testing.T, tree any) int {
+// countInstructions compiles the regular expressions of a parsed filter, and returns their size.
+func countInstructions(t *testing.T, tree any) int {
 	switch e := tree.(type) {
 	case *bexpr.UnaryExpression:
-		return instructions(t, e.Operand)
+		return countInstructions(t, e.Operand)
 	case *bexpr.BinaryExpression:
-		return instructions(t, e.Left) + instructions(t, e.Right)
+		return countInstructions(t, e.Left) + countInstructions(t, e.Right)
 	case *bexpr.MatchExpression:
 		if e.Operator != bexpr.MatchMatches && e.Operator != bexpr.MatchNotMatches {
 			return 0
@@ -116,7 +116,7 @@ func checkRead(t *testing.T, h http.Handler, s string) {
 		}
 		if filter := u.Query().Get("filter"); filter != "" {
 			tree, _ := bexpr.Parse("", []byte(filter))
-			if n := instructions(t, tree); n > 1000 {
+			if n := countInstructions(t, tree); n > 1000 {
 				t.Errorf("%q: runs %d instructions for each byte of a field", s, n)
 			}
 		}

@@ -19,11 +19,11 @@ import (
 // answered like one that timed out: a refusal could make a client drop its list.
 const waitWithoutSlot = time.Second
 
-// waitAhead bounds the wait of a read whose index is above the current one, and so comes from
+// waitForeignIndex bounds the wait of a read whose index is above the current one, and so comes from
 // another agent. Its client may hold another answer, so it must get this one soon; but not at
 // once, or a client that asks several agents in turn would never wait. Each such round has a
 // step to a lower index.
-const waitAhead = time.Second
+const waitForeignIndex = time.Second
 
 // Waiting limits how many reads wait for a change. It takes a slot for r, which done
 // releases, or returns false if none is free.
@@ -31,76 +31,76 @@ type Waiting func(r *http.Request) (done func(), ok bool)
 
 // handler answers from a source.
 type handler struct {
-	routes  []route
-	source  Source
-	host    Host
-	waiting Waiting
-	epoch   uint64 // added to every index, so that indexes rise after a restart
-	index   indexer
+	routes          []route
+	source          Source
+	host            Host
+	acquireWaitSlot Waiting
+	indexOffset     uint64 // added to every index, so that indexes rise after a restart
+	indexer         indexer
 
-	mu     sync.Mutex
-	topics map[string]*topic
+	mu    sync.Mutex
+	reads map[string]*sharedRead
 }
 
-// reading says how to get the answer to a request.
-type reading struct {
-	read func() answer
-	// changed blocks until the source's index is no longer index, or returns the error of
+// readOp says how to get the answer to a request.
+type readOp struct {
+	read func() result
+	// waitChanged blocks until the source's index is no longer index, or returns the error of
 	// ctx. Nil: clients cannot wait for a change.
-	changed func(ctx context.Context, index uint64) error
+	waitChanged func(ctx context.Context, index uint64) error
 }
 
-// answer is a document read from the source.
-type answer struct {
-	doc    any    // in a stable order
-	source uint64 // the source's index when doc was read
-	// basis stands for the data that doc was selected from. The index also rises when only basis
+// result is a document read from the source.
+type result struct {
+	doc         any    // in a stable order
+	sourceIndex uint64 // the source's index when doc was read
+	// inputs stands for the data that doc was selected from. The index also rises when only basis
 	// changes, as Consul's does: gateways wait for one answer to learn when to read others.
-	basis any
-	// nearest, if not nil, returns doc sorted by round-trip time. That order changes all
+	inputs any
+	// sortedByRTT, if not nil, returns doc sorted by round-trip time. That order changes all
 	// the time, so it must not count as a change of doc.
-	nearest func() any
+	sortedByRTT func() any
 }
 
-// read returns the handler of a route whose answer f reads.
-func (h *handler) read(f func(query) reading) serveFunc {
-	return func(w http.ResponseWriter, r *http.Request, q query) error { return h.serveReading(w, r, q, f(q)) }
+// readHandler returns the handler of a route whose answer f reads.
+func (h *handler) readHandler(f func(query) readOp) serveFunc {
+	return func(w http.ResponseWriter, r *http.Request, q query) error { return h.serveRead(w, r, q, f(q)) }
 }
 
-func (h *handler) serveReading(w http.ResponseWriter, r *http.Request, q query, rd reading) error {
-	if err := h.source.Ready(); err != nil && rd.changed != nil {
+func (h *handler) serveRead(w http.ResponseWriter, r *http.Request, q query, op readOp) error {
+	if err := h.source.Ready(); err != nil && op.waitChanged != nil {
 		// Answer like a Consul without a leader: clients keep their old list and retry.
 		w.Header().Set("X-Consul-Knownleader", "false")
-		return refuse(http.StatusServiceUnavailable, "No cluster leader: %v", err)
+		return statusError(http.StatusServiceUnavailable, "No cluster leader: %v", err)
 	}
-	t := h.join(q.key(r.URL.Path), rd)
-	defer h.leave(t)
-	m, _ := h.answer(t)
+	shared := h.acquireRead(q.cacheKey(r.URL.Path), op)
+	defer h.releaseRead(shared)
+	resp, _ := h.currentResponse(shared)
 	// A lower index belongs to an older answer, or to an earlier start of the agent: do not wait.
-	if q.index >= m.index && rd.changed != nil {
+	if q.index >= resp.index && op.waitChanged != nil {
 		wait := q.waitTime()
-		if q.index > m.index {
-			wait = min(wait, waitAhead)
+		if q.index > resp.index {
+			wait = min(wait, waitForeignIndex)
 		}
-		if done, ok := h.waiting(r); ok {
+		if done, ok := h.acquireWaitSlot(r); ok {
 			defer done()
 		} else {
 			wait = min(wait, waitWithoutSlot)
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), wait)
 		defer cancel()
-		m = h.wait(ctx, t, m.index)
+		resp = h.waitForChange(ctx, shared, resp.index)
 	}
 	if q.near != "" {
-		if a := rd.read(); a.nearest != nil {
-			m.body = encode(a.nearest())
+		if a := op.read(); a.sortedByRTT != nil {
+			resp.body = encodeJSON(a.sortedByRTT())
 		}
 	}
-	send(w, http.StatusOK, m.body, m.index)
+	writeJSON(w, http.StatusOK, resp.body, resp.index)
 	return nil
 }
 
-func send(w http.ResponseWriter, status int, body []byte, index uint64) {
+func writeJSON(w http.ResponseWriter, status int, body []byte, index uint64) {
 	// The error is that of a test's recorder, which has no deadlines.
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(httpserver.WriteTimeout))
 	w.Header().Set("Content-Type", "application/json")
@@ -113,13 +113,13 @@ func send(w http.ResponseWriter, status int, body []byte, index uint64) {
 	_, _ = w.Write(body) // the client may be gone
 }
 
-// refuse returns an error that is sent with that status.
-func refuse(status int, format string, a ...any) error {
+// statusError returns an error that is sent with that status.
+func statusError(status int, format string, a ...any) error {
 	return &api.Problem{Status: status, Detail: fmt.Sprintf(format, a...)}
 }
 
-// fail answers with an error in Consul's form, a line of text.
-func fail(w http.ResponseWriter, err error) {
+// writeError answers with an error in Consul's form, a line of text.
+func writeError(w http.ResponseWriter, err error) {
 	status, text := http.StatusInternalServerError, err.Error()
 	if p, ok := errors.AsType[*api.Problem](err); ok {
 		status, text = p.Status, strings.TrimSuffix(p.Detail+"; "+p.Fix, "; ")
@@ -135,7 +135,7 @@ func fail(w http.ResponseWriter, err error) {
 	http.Error(w, strings.ReplaceAll(text, "\n", "; "), status)
 }
 
-func encode(doc any) []byte {
+func encodeJSON(doc any) []byte {
 	b, err := json.Marshal(doc)
 	if err != nil {
 		panic(fmt.Errorf("encode answer: %w", err)) // these shapes always encode

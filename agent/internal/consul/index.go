@@ -6,55 +6,55 @@ import (
 	"sync"
 )
 
-// maxKnown bounds how many answers an indexer remembers. An answer that it has forgotten
+// maxIndexEntries bounds how many answers an indexer remembers. An answer that it has forgotten
 // gets the source's index, which may have risen for another reason: clients that wait
 // for that answer are then woken once without a change.
-const maxKnown = 4096
+const maxIndexEntries = 4096
 
 // An indexer gives each answer an index that stays the same until the answer or its basis
 // changes.
 type indexer struct {
-	mu    sync.Mutex
-	known map[string]*list.Element // of *indexed
-	used  list.List                // of *indexed, the most recently used first
+	mu      sync.Mutex
+	entries map[string]*list.Element // of *indexed
+	lru     list.List                // of *indexed, the most recently used first
 }
 
-type indexed struct {
-	key    string
-	sum    [2][sha256.Size]byte // of the answer and its basis
-	index  uint64
-	source uint64 // index of the source when the answer was last seen
+type indexEntry struct {
+	key         string
+	hashes      [2][sha256.Size]byte // of the answer and its basis
+	index       uint64
+	sourceIndex uint64 // index of the source when the answer was last seen
 }
 
-// of returns the index of answer, the answer to the request key that was read at the
+// indexFor returns the index of answer, the answer to the request key that was read at the
 // source's index source. It returns false if a newer answer is known already: the caller
 // must read again.
-func (x *indexer) of(key string, answer, basis []byte, source uint64) (uint64, bool) {
-	sum := [2][sha256.Size]byte{sha256.Sum256(answer), sha256.Sum256(basis)}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.known == nil {
-		x.known = map[string]*list.Element{}
+func (ix *indexer) indexFor(key string, body, inputs []byte, sourceIndex uint64) (uint64, bool) {
+	hashes := [2][sha256.Size]byte{sha256.Sum256(body), sha256.Sum256(inputs)}
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	if ix.entries == nil {
+		ix.entries = map[string]*list.Element{}
 	}
-	e := x.known[key]
-	if e == nil {
-		x.known[key] = x.used.PushFront(&indexed{key, sum, source, source})
-		if x.used.Len() > maxKnown {
-			last := x.used.Back()
-			delete(x.known, last.Value.(*indexed).key)
-			x.used.Remove(last)
+	elem := ix.entries[key]
+	if elem == nil {
+		ix.entries[key] = ix.lru.PushFront(&indexEntry{key, hashes, sourceIndex, sourceIndex})
+		if ix.lru.Len() > maxIndexEntries {
+			last := ix.lru.Back()
+			delete(ix.entries, last.Value.(*indexEntry).key)
+			ix.lru.Remove(last)
 		}
-		return source, true
+		return sourceIndex, true
 	}
-	x.used.MoveToFront(e)
-	k := e.Value.(*indexed)
-	if source < k.source {
+	ix.lru.MoveToFront(elem)
+	entry := elem.Value.(*indexEntry)
+	if sourceIndex < entry.sourceIndex {
 		return 0, false
 	}
-	k.source = source
-	if k.sum != sum {
-		k.sum = sum
-		k.index = max(source, k.index+1)
+	entry.sourceIndex = sourceIndex
+	if entry.hashes != hashes {
+		entry.hashes = hashes
+		entry.index = max(sourceIndex, entry.index+1)
 	}
-	return k.index, true
+	return entry.index, true
 }

@@ -27,12 +27,12 @@ type Host struct {
 	Logger   hclog.Logger
 }
 
-// write returns the handler of a write. A success has no body.
-func (h Host) write(f func(*http.Request, query) error) serveFunc {
+// writeHandler returns the handler of a write. A success has no body.
+func (h Host) writeHandler(f func(*http.Request, query) error) serveFunc {
 	return func(_ http.ResponseWriter, r *http.Request, q query) error {
 		// consul.insecure alone opens only the reads to the network.
 		if from, _ := netip.ParseAddrPort(r.RemoteAddr); !from.Addr().IsLoopback() && !h.Insecure && !access.CallerOf(r.Context()).Operates() {
-			return refuse(http.StatusForbidden, "Permission denied: a write from beyond loopback needs the token; set the agent's http.token_file, or http.insecure on a network you trust")
+			return statusError(http.StatusForbidden, "Permission denied: a write from beyond loopback needs the token; set the agent's http.token_file, or http.insecure on a network you trust")
 		}
 		return f(r, q)
 	}
@@ -42,46 +42,46 @@ func (h Host) write(f func(*http.Request, query) error) serveFunc {
 // keeps its maintenance mode and its other checks, unless ?replace-existing-checks is given.
 func (h Host) register(r *http.Request, q query) error {
 	var d decoder
-	s, err := d.service(body(r))
+	s, err := d.decodeService(readBody(r))
 	if err != nil {
 		return err
 	}
-	replace, err := flag(q.values, "replace-existing-checks")
+	replace, err := boolParam(q.values, "replace-existing-checks")
 	if err != nil {
 		return err
 	}
 	// Consul's clients cannot ask for Local, and other hosts could not use the address.
 	s.Local = !h.Alone && registry.IsLoopback(strings.TrimSuffix(s.Addr, "."))
-	first := false
+	isNew := false
 	err = h.Registry.Update(r.Context(), s.Key(), func(old *registry.Service) (registry.Service, error) {
-		if first = old == nil; !first && !replace {
+		if isNew = old == nil; !isNew && !replace {
 			s.Draining = old.Draining
 			s.DrainReason = old.DrainReason
-			s.Checks = append(without(*old, checkIDs(s)...), s.Checks...)
+			s.Checks = append(checksWithout(*old, checkIDs(s)...), s.Checks...)
 		}
-		return s, h.unique(s)
+		return s, h.validateUniqueCheckIDs(s)
 	})
-	if err == nil && first && s.Local {
+	if err == nil && isNew && s.Local {
 		h.Logger.Warn("a service with a loopback address is announced on this host only", "service", s.Name, "addr", s.Addr)
 	}
-	if err == nil && first {
-		h.warn(s.Key(), d)
+	if err == nil && isNew {
+		h.warnIgnoredKeys(s.Key(), d)
 	}
 	return err
 }
 
-func (h Host) warn(id string, d decoder) {
+func (h Host) warnIgnoredKeys(id string, d decoder) {
 	if len(d.ignored) > 0 {
 		h.Logger.Warn("keys of a registration have no effect; see `peer help consul`", "service", id, "keys", strings.Join(d.ignored, ", "))
 	}
 }
 
-// unique returns an error if another instance has a check with the id of one of s. Reports
+// validateUniqueCheckIDs returns an error if another instance has a check with the id of one of s. Reports
 // name only the check.
-func (h Host) unique(s registry.Service) error {
+func (h Host) validateUniqueCheckIDs(s registry.Service) error {
 	for _, id := range checkIDs(s) {
-		if other, _, err := h.check(id); err == nil && other.Key() != s.Key() {
-			return refuse(http.StatusConflict, "the check ID %q belongs to the instance %q: give each check an ID of its own", id, other.Key())
+		if other, _, err := h.findCheck(id); err == nil && other.Key() != s.Key() {
+			return statusError(http.StatusConflict, "the check ID %q belongs to the instance %q: give each check an ID of its own", id, other.Key())
 		}
 	}
 	return nil
@@ -95,8 +95,8 @@ func (h Host) deregister(r *http.Request, q query) error {
 	return h.Registry.Deregister(r.Context(), q.name)
 }
 
-// update changes the registered instance with that id by f.
-func (h Host) update(r *http.Request, id string, f func(s *registry.Service) error) error {
+// updateService changes the registered instance with that id by f.
+func (h Host) updateService(r *http.Request, id string, f func(s *registry.Service) error) error {
 	return h.Registry.Update(r.Context(), id, func(s *registry.Service) (registry.Service, error) {
 		if s == nil {
 			return registry.Service{}, unknownService(id)
@@ -113,61 +113,61 @@ func (h Host) registerCheck(r *http.Request, _ query) error {
 		ID, ServiceID string
 		checkDefinition
 	}
-	switch err := d.object(body(r), &c); {
+	switch err := d.decodeObject(readBody(r), &c); {
 	case err != nil:
 		return err
 	case c.Name == "":
-		return refuse(http.StatusBadRequest, "Missing check name")
+		return statusError(http.StatusBadRequest, "Missing check name")
 	case c.ServiceID == "":
-		return refuse(http.StatusBadRequest, "a check without ServiceID is not supported: peer checks services, not hosts; add it to each service, or take the host out with /v1/agent/maintenance")
+		return statusError(http.StatusBadRequest, "a check without ServiceID is not supported: peer checks services, not hosts; add it to each service, or take the host out with /v1/agent/maintenance")
 	}
-	err := h.update(r, c.ServiceID, func(s *registry.Service) error {
-		return cmp.Or(c.addTo(s, cmp.Or(c.ID, c.CheckID, c.Name)), h.unique(*s))
+	err := h.updateService(r, c.ServiceID, func(s *registry.Service) error {
+		return cmp.Or(c.addTo(s, cmp.Or(c.ID, c.CheckID, c.Name)), h.validateUniqueCheckIDs(*s))
 	})
 	if err == nil {
-		h.warn(c.ServiceID, d)
+		h.warnIgnoredKeys(c.ServiceID, d)
 	}
 	return err
 }
 
 // deregisterCheck serves /v1/agent/check/deregister/{id}.
 func (h Host) deregisterCheck(r *http.Request, q query) error {
-	of, _, err := h.check(q.name)
+	owner, _, err := h.findCheck(q.name)
 	if err != nil {
 		return err
 	}
-	return h.update(r, of.Key(), func(s *registry.Service) error {
-		if s.Checks = without(*s, q.name); len(s.Checks) == 0 {
+	return h.updateService(r, owner.Key(), func(s *registry.Service) error {
+		if s.Checks = checksWithout(*s, q.name); len(s.Checks) == 0 {
 			s.ExpireAfter = 0
 		}
 		return nil
 	})
 }
 
-// report returns the handler of /v1/agent/check/pass/{id}, or of warn or fail.
-func (h Host) report(health api.ServiceHealth) func(*http.Request, query) error {
+// reportCheck returns the handler of /v1/agent/check/pass/{id}, or of warn or fail.
+func (h Host) reportCheck(health api.ServiceHealth) func(*http.Request, query) error {
 	return func(r *http.Request, q query) error {
-		return h.pass(r, q.name, api.PassRequest{Health: health, Output: q.values.Get("note")})
+		return h.setCheckStatus(r, q.name, api.PassRequest{Health: health, Output: q.values.Get("note")})
 	}
 }
 
 // updateCheck serves /v1/agent/check/update/{id}.
 func (h Host) updateCheck(r *http.Request, q query) error {
 	var u struct{ Status, Output string }
-	if err := new(decoder).object(body(r), &u); err != nil {
+	if err := new(decoder).decodeObject(readBody(r), &u); err != nil {
 		return err
 	}
 	if !slices.Contains([]string{passing, warning, critical}, u.Status) {
-		return refuse(http.StatusBadRequest, "Invalid check status %q: want passing, warning or critical", u.Status)
+		return statusError(http.StatusBadRequest, "Invalid check status %q: want passing, warning or critical", u.Status)
 	}
-	return h.pass(r, q.name, api.PassRequest{Health: api.ServiceHealth(u.Status), Output: u.Output})
+	return h.setCheckStatus(r, q.name, api.PassRequest{Health: api.ServiceHealth(u.Status), Output: u.Output})
 }
 
-func (h Host) pass(r *http.Request, checkID string, p api.PassRequest) error {
-	if s, ok := h.summarized(checkID); ok {
+func (h Host) setCheckStatus(r *http.Request, checkID string, p api.PassRequest) error {
+	if s, ok := h.findSummaryCheck(checkID); ok {
 		return h.Registry.Pass(r.Context(), s.Key(), p)
 	}
-	s, i, err := h.check(checkID)
+	s, i, err := h.findCheck(checkID)
 	if err != nil {
 		return err
 	}
@@ -178,7 +178,7 @@ func (h Host) pass(r *http.Request, checkID string, p api.PassRequest) error {
 // is the instance's own drain, which its owner may set and which ends with the registration.
 // For one of the configuration it is an operator's drain.
 func (h Host) serviceMaintenance(r *http.Request, q query) error {
-	drain, err := q.drain()
+	drain, err := q.drainRequest()
 	if err != nil {
 		return err
 	}
@@ -187,7 +187,7 @@ func (h Host) serviceMaintenance(r *http.Request, q query) error {
 		return unknownService(q.name)
 	}
 	if !s.Fixed {
-		err := h.update(r, q.name, func(s *registry.Service) error {
+		err := h.updateService(r, q.name, func(s *registry.Service) error {
 			s.Draining = drain.Draining
 			s.DrainReason = drain.Reason
 			return nil
@@ -203,57 +203,57 @@ func (h Host) serviceMaintenance(r *http.Request, q query) error {
 	return err
 }
 
-// maintenance serves /v1/agent/maintenance: the drain of the host.
-func (h Host) maintenance(_ *http.Request, q query) error {
-	drain, err := q.drain()
+// hostMaintenance serves /v1/agent/maintenance: the drain of the host.
+func (h Host) hostMaintenance(_ *http.Request, q query) error {
+	drain, err := q.drainRequest()
 	if err == nil {
 		_, err = h.Registry.Drain("", drain)
 	}
 	return err
 }
 
-// maxReason is how many bytes of a reason cluster.ValidateReason accepts. Consul has no limit, and
+// maxReasonBytes is how many bytes of a reason cluster.ValidateReason accepts. Consul has no limit, and
 // a long reason must not keep an instance in rotation.
-const maxReason = 200
+const maxReasonBytes = 200
 
-// drain returns what the parameters of a request for maintenance mode ask for.
-func (q query) drain() (d api.DrainRequest, err error) {
+// drainRequest returns what the parameters of a request for maintenance mode ask for.
+func (q query) drainRequest() (d api.DrainRequest, err error) {
 	if d.Draining, err = strconv.ParseBool(q.values.Get("enable")); err != nil {
-		return d, refuse(http.StatusBadRequest, "Invalid value for enable: want ?enable=true or ?enable=false")
+		return d, statusError(http.StatusBadRequest, "Invalid value for enable: want ?enable=true or ?enable=false")
 	}
 	if d.Draining {
 		d.Reason = q.values.Get("reason")
-		if len(d.Reason) > maxReason {
-			d.Reason = strings.ToValidUTF8(d.Reason[:maxReason], "")
+		if len(d.Reason) > maxReasonBytes {
+			d.Reason = strings.ToValidUTF8(d.Reason[:maxReasonBytes], "")
 		}
 	}
 	return d, nil
 }
 
-// body returns the body of r, which the server has read into memory.
-func body(r *http.Request) []byte {
+// readBody returns the body of r, which the server has read into memory.
+func readBody(r *http.Request) []byte {
 	data, _ := io.ReadAll(r.Body)
 	return data
 }
 
 func unknownService(id string) error {
-	return refuse(http.StatusNotFound, "Unknown service ID %q: see /v1/agent/services for those of this host", id)
+	return statusError(http.StatusNotFound, "Unknown service ID %q: see /v1/agent/services for those of this host", id)
 }
 
-// check returns the instance that has the check with that id, and the check's index.
-func (h Host) check(id string) (registry.Service, int, error) {
+// findCheck returns the instance that has the check with that id, and the check's index.
+func (h Host) findCheck(id string) (registry.Service, int, error) {
 	for _, s := range h.Registry.Services() {
 		if i := slices.Index(checkIDs(s), id); i >= 0 {
 			return s, i, nil
 		}
 	}
-	return registry.Service{}, 0, refuse(http.StatusNotFound, "Unknown check ID %q: see /v1/agent/checks for those of this host", id)
+	return registry.Service{}, 0, statusError(http.StatusNotFound, "Unknown check ID %q: see /v1/agent/checks for those of this host", id)
 }
 
-// summarized returns the instance for all of whose checks id stands. That is "service:ID" for an
+// findSummaryCheck returns the instance for all of whose checks id stands. That is "service:ID" for an
 // instance with several checks that were not registered through this API, unless a single check
 // has that id. Clients of v0.2.0 know such an instance by no other check.
-func (h Host) summarized(id string) (registry.Service, bool) {
+func (h Host) findSummaryCheck(id string) (registry.Service, bool) {
 	instance, ok := strings.CutPrefix(id, "service:")
 	if !ok {
 		return registry.Service{}, false
@@ -263,7 +263,7 @@ func (h Host) summarized(id string) (registry.Service, bool) {
 	if len(s.Checks) < 2 || named {
 		return registry.Service{}, false
 	}
-	_, _, err := h.check(id)
+	_, _, err := h.findCheck(id)
 	return s, err != nil
 }
 
@@ -291,8 +291,8 @@ func defaultCheckID(instance string, i, n int) string {
 	return "service:" + instance + ":" + strconv.Itoa(i+1)
 }
 
-// without returns a copy of the checks of s without those that have one of ids.
-func without(s registry.Service, ids ...string) (out []checks.Spec) {
+// checksWithout returns a copy of the checks of s without those that have one of ids.
+func checksWithout(s registry.Service, ids ...string) (out []checks.Spec) {
 	for i, id := range checkIDs(s) {
 		if !slices.Contains(ids, id) {
 			out = append(out, s.Checks[i])

@@ -13,10 +13,10 @@ import (
 
 // route serves one path. Those of level Read take GET, the others PUT.
 type route struct {
-	pattern string // {...} at its end stands for the rest of the path
-	level   access.Level
-	item    any // the type that ?filter= applies to, such as entry{}; nil: no filter
-	serve   serveFunc
+	pattern    string // {...} at its end stands for the rest of the path
+	level      access.Level
+	filterType any // the type that ?filter= applies to, such as entry{}; nil: no filter
+	serve      serveFunc
 }
 
 // serveFunc answers a request, or returns the error to answer with.
@@ -25,44 +25,44 @@ type serveFunc func(w http.ResponseWriter, r *http.Request, q query) error
 // New returns Consul's API, which reads from source and writes to host. It calls waiting before
 // a read waits.
 func New(source Source, host Host, waiting Waiting) httpserver.API {
-	h := &handler{source: source, host: host, waiting: waiting, epoch: uint64(time.Now().UnixMilli()), topics: map[string]*topic{}}
-	write := host.write
+	h := &handler{source: source, host: host, acquireWaitSlot: waiting, indexOffset: uint64(time.Now().UnixMilli()), reads: map[string]*sharedRead{}}
+	write := host.writeHandler
 	h.routes = []route{ // the first that matches counts
 		{"/v1/agent/service/register", access.Use, nil, write(host.register)},
 		{"/v1/agent/service/deregister/{id}", access.Use, nil, write(host.deregister)},
 		{"/v1/agent/service/maintenance/{id}", access.Use, nil, write(host.serviceMaintenance)},
 		{"/v1/agent/check/register", access.Use, nil, write(host.registerCheck)},
 		{"/v1/agent/check/deregister/{id}", access.Use, nil, write(host.deregisterCheck)},
-		{"/v1/agent/check/pass/{id}", access.Use, nil, write(host.report(passing))},
-		{"/v1/agent/check/warn/{id}", access.Use, nil, write(host.report(warning))},
-		{"/v1/agent/check/fail/{id}", access.Use, nil, write(host.report(critical))},
+		{"/v1/agent/check/pass/{id}", access.Use, nil, write(host.reportCheck(passing))},
+		{"/v1/agent/check/warn/{id}", access.Use, nil, write(host.reportCheck(warning))},
+		{"/v1/agent/check/fail/{id}", access.Use, nil, write(host.reportCheck(critical))},
 		{"/v1/agent/check/update/{id}", access.Use, nil, write(host.updateCheck)},
-		{"/v1/agent/maintenance", access.Operate, nil, write(host.maintenance)},
+		{"/v1/agent/maintenance", access.Operate, nil, write(host.hostMaintenance)},
 
 		{"/v1/agent/service/{id}", access.Read, nil, h.agentService},
 		{"/v1/agent/health/service/id/{id}", access.Read, nil, h.agentHealth(true)},
 		{"/v1/agent/health/service/name/{service}", access.Read, nil, h.agentHealth(false)},
-		{"/v1/agent/services", access.Read, service{}, h.read(h.agentServices)},
-		{"/v1/agent/checks", access.Read, check{}, h.read(h.agentChecks)},
-		{"/v1/agent/self", access.Read, nil, h.read(h.self)},
-		{"/v1/agent/members", access.Read, member{}, h.read(h.agentMembers)},
-		{"/v1/catalog/services", access.Read, listed{}, h.read(h.services)},
-		{"/v1/catalog/service/{service}", access.Read, listed{}, h.read(h.catalogService)},
-		{"/v1/catalog/nodes", access.Read, node{}, h.read(h.nodes)},
-		{"/v1/catalog/node/{node}", access.Read, service{}, h.read(h.catalogNode)},
-		{"/v1/catalog/node-services/{node}", access.Read, service{}, h.read(h.nodeServices)},
-		{"/v1/catalog/datacenters", access.Read, nil, h.read(h.datacenters)},
-		{"/v1/health/service/{service}", access.Read, entry{}, h.read(h.healthService)},
-		{"/v1/health/checks/{service}", access.Read, check{}, h.read(h.healthChecks)},
-		{"/v1/health/node/{node}", access.Read, check{}, h.read(h.healthNode)},
-		{"/v1/health/state/{state}", access.Read, check{}, h.read(h.healthState)},
-		{"/v1/status/leader", access.Read, nil, h.read(h.leader)},
-		{"/v1/status/peers", access.Read, nil, h.read(h.peers)},
+		{"/v1/agent/services", access.Read, service{}, h.readHandler(h.agentServices)},
+		{"/v1/agent/checks", access.Read, check{}, h.readHandler(h.agentChecks)},
+		{"/v1/agent/self", access.Read, nil, h.readHandler(h.agentSelf)},
+		{"/v1/agent/members", access.Read, member{}, h.readHandler(h.agentMembers)},
+		{"/v1/catalog/services", access.Read, catalogEntry{}, h.readHandler(h.catalogServices)},
+		{"/v1/catalog/service/{service}", access.Read, catalogEntry{}, h.readHandler(h.catalogService)},
+		{"/v1/catalog/nodes", access.Read, node{}, h.readHandler(h.catalogNodes)},
+		{"/v1/catalog/node/{node}", access.Read, service{}, h.readHandler(h.catalogNode)},
+		{"/v1/catalog/node-services/{node}", access.Read, service{}, h.readHandler(h.nodeServices)},
+		{"/v1/catalog/datacenters", access.Read, nil, h.readHandler(h.datacenters)},
+		{"/v1/health/service/{service}", access.Read, healthEntry{}, h.readHandler(h.healthService)},
+		{"/v1/health/checks/{service}", access.Read, check{}, h.readHandler(h.healthChecks)},
+		{"/v1/health/node/{node}", access.Read, check{}, h.readHandler(h.healthNode)},
+		{"/v1/health/state/{state}", access.Read, check{}, h.readHandler(h.healthState)},
+		{"/v1/status/leader", access.Read, nil, h.readHandler(h.statusLeader)},
+		{"/v1/status/peers", access.Read, nil, h.readHandler(h.statusPeers)},
 	}
 	return httpserver.API{
-		Name: "peer_consul", Title: "the Consul-shaped endpoint", Handler: h, Refuse: fail,
+		Name: "peer_consul", Title: "the Consul-shaped endpoint", Handler: h, Refuse: writeError,
 		Route: func(r *http.Request) httpserver.Route {
-			rt, _ := h.find(r.URL.Path)
+			rt, _ := h.findRoute(r.URL.Path)
 			return httpserver.Route{Pattern: rt.pattern, Level: rt.level}
 		},
 		Token: func(r *http.Request) string {
@@ -71,9 +71,9 @@ func New(source Source, host Host, waiting Waiting) httpserver.API {
 	}
 }
 
-// find returns the route of a path, and the name at its end. Clients do not escape the slashes
+// findRoute returns the route of a path, and the name at its end. Clients do not escape the slashes
 // and dots of a name, so the name is taken as it is: http.ServeMux would redirect "a/../b".
-func (h *handler) find(p string) (rt route, name string) {
+func (h *handler) findRoute(p string) (rt route, name string) {
 	for _, p := range []string{p, path.Clean(p)} {
 		for _, rt := range h.routes {
 			prefix, _, named := strings.Cut(rt.pattern, "{")
@@ -87,12 +87,12 @@ func (h *handler) find(p string) (rt route, name string) {
 
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := h.serve(w, r); err != nil {
-		fail(w, err)
+		writeError(w, err)
 	}
 }
 
 func (h *handler) serve(w http.ResponseWriter, r *http.Request) error {
-	rt, name := h.find(r.URL.Path)
+	rt, name := h.findRoute(r.URL.Path)
 	allow := "PUT"
 	allowed := r.Method == http.MethodPut
 	if rt.level == access.Read {
@@ -101,14 +101,14 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request) error {
 	}
 	switch {
 	case rt.serve == nil:
-		return noRoute(r.URL.Path)
+		return unknownPathError(r.URL.Path)
 	case !allowed:
 		w.Header().Set("Allow", allow)
-		return refuse(http.StatusMethodNotAllowed, "method %s not allowed: use %s", r.Method, allow)
+		return statusError(http.StatusMethodNotAllowed, "method %s not allowed: use %s", r.Method, allow)
 	case name == "" && strings.HasSuffix(rt.pattern, "}"):
-		return refuse(http.StatusBadRequest, "Missing name: want %s", rt.pattern)
+		return statusError(http.StatusBadRequest, "Missing name: want %s", rt.pattern)
 	}
-	q, err := parseQuery(r, h.source.Datacenter(), rt.item)
+	q, err := parseQuery(r, h.source.Datacenter(), rt.filterType)
 	if err != nil {
 		return err
 	}
@@ -116,24 +116,24 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request) error {
 	return rt.serve(w, r, q)
 }
 
-// declinedPaths has the parts of Consul's API that peer does not have, and what to use.
-var declinedPaths = []struct{ prefixes, why string }{
+// unsupportedPaths has the parts of Consul's API that peer does not have, and what to use.
+var unsupportedPaths = []struct{ prefixes, why string }{
 	{"kv txn", "peer has no key-value store; use etcd, Consul or your Redis"},
 	{"session", "peer has no sessions; take locks with `peer lock`, and elect leaders with `peer elect`"},
-	{"connect agent/connect catalog/connect health/connect health/ingress config discovery-chain", noMesh},
+	{"connect agent/connect catalog/connect health/connect health/ingress config discovery-chain", reasonNoMesh},
 	{"catalog/register catalog/deregister", "only its own agent changes the services of a host; use /v1/agent/service/register or deregister there"},
 	{"acl", "peer has no ACL system; see `peer help security` for its access levels and token"},
 	{"query", "peer has no prepared queries; use /v1/health/service with ?passing, ?tag and ?near"},
 	{"event", "peer's events are not part of this API; use `peer event` and `peer watch --event`"},
 }
 
-func noRoute(p string) error {
-	for _, d := range declinedPaths {
+func unknownPathError(p string) error {
+	for _, d := range unsupportedPaths {
 		for prefix := range strings.FieldsSeq(d.prefixes) {
 			if strings.HasPrefix(p+"/", "/v1/"+prefix+"/") { // a 404 would mean that a key does not exist
-				return refuse(http.StatusNotImplemented, "%s", d.why)
+				return statusError(http.StatusNotImplemented, "%s", d.why)
 			}
 		}
 	}
-	return refuse(http.StatusNotFound, "Invalid URL path: `peer help consul` lists the paths that peer answers")
+	return statusError(http.StatusNotFound, "Invalid URL path: `peer help consul` lists the paths that peer answers")
 }

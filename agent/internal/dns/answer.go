@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	minUDP = 512  // bytes that every client accepts (RFC 1035)
-	maxUDP = 1232 // bytes that practically no path fragments (DNS flag day 2020)
+	minUDPSize = 512  // bytes that every client accepts (RFC 1035)
+	maxUDPSize = 1232 // bytes that practically no path fragments (DNS flag day 2020)
 	// maxAliases bounds a chain of aliases. Unbound follows 11 in all.
 	maxAliases = 8
 )
@@ -20,10 +20,10 @@ const (
 func (s *Server) answer(req *dns.Msg, udp bool, client string) *dns.Msg {
 	m := new(dns.Msg).SetReply(req)
 	m.Compress = true
-	size, opt := minUDP, req.IsEdns0()
+	size, opt := minUDPSize, req.IsEdns0()
 	if opt != nil {
-		size = min(max(int(opt.UDPSize()), minUDP), maxUDP)
-		m.SetEdns0(maxUDP, opt.Do())
+		size = min(max(int(opt.UDPSize()), minUDPSize), maxUDPSize)
+		m.SetEdns0(maxUDPSize, opt.Do())
 	}
 	if !udp {
 		size = dns.MaxMsgSize
@@ -37,26 +37,26 @@ func (s *Server) answer(req *dns.Msg, udp bool, client string) *dns.Msg {
 	case len(req.Question) != 1:
 		m.Rcode = dns.RcodeFormatError
 	default:
-		extra := z.fill(m, req.Question[0])
-		fit(m, extra, size, z.Self()+" "+client) // on most hosts the client is 127.0.0.1
+		extra := z.resolve(m, req.Question[0])
+		fitToSize(m, extra, size, z.Self()+" "+client) // on most hosts the client is 127.0.0.1
 	}
 	return m
 }
 
-// fill sets the code, the answer and the authority of m. It returns the additional records.
-func (z *zone) fill(m *dns.Msg, q dns.Question) (extra []dns.RR) {
-	ip, reverse := fromReverse(dns.CanonicalName(q.Name))
-	if !reverse && !z.has(q.Name) || q.Qclass != dns.ClassINET && q.Qclass != dns.ClassANY || q.Qtype == dns.TypeAXFR || q.Qtype == dns.TypeIXFR {
+// resolve sets the code, the answer and the authority of m. It returns the additional records.
+func (z *zone) resolve(m *dns.Msg, q dns.Question) (extra []dns.RR) {
+	ip, reverse := parseReverseName(dns.CanonicalName(q.Name))
+	if !reverse && !z.contains(q.Name) || q.Qclass != dns.ClassINET && q.Qclass != dns.ClassANY || q.Qtype == dns.TypeAXFR || q.Qtype == dns.TypeIXFR {
 		m.Rcode = dns.RcodeRefused
 		return nil
 	}
 	if err := z.Settled(); err != nil {
-		fail(m, dns.ExtendedErrorCodeNotReady, err.Error())
+		setServFail(m, dns.ExtendedErrorCodeNotReady, err.Error())
 		return nil
 	}
 	if reverse {
 		// Other addresses belong to other servers, which NXDOMAIN would keep a client from asking.
-		if m.Answer, m.Authoritative = z.pointers(q, ip); !m.Authoritative {
+		if m.Answer, m.Authoritative = z.ptrRecords(q, ip); !m.Authoritative {
 			m.Rcode = dns.RcodeRefused
 		}
 		return nil
@@ -68,7 +68,7 @@ func (z *zone) fill(m *dns.Msg, q dns.Question) (extra []dns.RR) {
 		m.Answer = append(m.Answer, r.answer...)
 		if len(r.answer) == 0 {
 			m.Ns = []dns.RR{z.soa()}
-		} else if alias, ok := r.answer[0].(*dns.CNAME); ok && q.Qtype != dns.TypeCNAME && z.has(alias.Target) {
+		} else if alias, ok := r.answer[0].(*dns.CNAME); ok && q.Qtype != dns.TypeCNAME && z.contains(alias.Target) {
 			q.Name = alias.Target
 			continue
 		}
@@ -77,12 +77,12 @@ func (z *zone) fill(m *dns.Msg, q dns.Question) (extra []dns.RR) {
 		}
 		return r.extra
 	}
-	fail(m, dns.ExtendedErrorCodeOther, "the addresses of services form a loop of aliases at "+q.Name)
+	setServFail(m, dns.ExtendedErrorCodeOther, "the addresses of services form a loop of aliases at "+q.Name)
 	return nil
 }
 
-// fail makes m a SERVFAIL, with a reason for clients that speak EDNS (RFC 8914).
-func fail(m *dns.Msg, code uint16, reason string) {
+// setServFail makes m a SERVFAIL, with a reason for clients that speak EDNS (RFC 8914).
+func setServFail(m *dns.Msg, code uint16, reason string) {
 	m.Rcode = dns.RcodeServerFailure
 	m.Answer = nil
 	if opt := m.IsEdns0(); opt != nil {
@@ -90,11 +90,11 @@ func fail(m *dns.Msg, code uint16, reason string) {
 	}
 }
 
-// fit makes m at most size bytes long. It adds extra if all of it fits: clients can ask for
+// fitToSize makes m at most size bytes long. It adds extra if all of it fits: clients can ask for
 // these records. If the answer itself is too long, it keeps the same records for the same
 // client each time, because a client that takes its list of servers from the answers would
 // otherwise replace that list with every answer.
-func fit(m *dns.Msg, extra []dns.RR, size int, client string) {
+func fitToSize(m *dns.Msg, extra []dns.RR, size int, client string) {
 	opt := m.Extra
 	m.Extra = append(extra, opt...) // OPT is last: HAProxy 2.6 reads no addresses after it
 	if m.Len() <= size {

@@ -9,40 +9,40 @@ import (
 	"github.com/miekg/dns"
 )
 
-// maxName is the length of the longest name with its final dot: 255 bytes in a message
+// maxNameLen is the length of the longest name with its final dot: 255 bytes in a message
 // (RFC 1035).
-const maxName = 254
+const maxNameLen = 254
 
-// apex returns the records of the domain itself, which name the member that answers.
-func (z *zone) apex(q dns.Question) (r records) {
-	if asks(q.Qtype, dns.TypeSOA) {
+// apexRecords returns the records of the domain itself, which name the member that answers.
+func (z *zone) apexRecords(q dns.Question) (r records) {
+	if asksFor(q.Qtype, dns.TypeSOA) {
 		r.answer = append(r.answer, z.soa())
 	}
-	if asks(q.Qtype, dns.TypeNS) {
-		name, ip := z.me()
+	if asksFor(q.Qtype, dns.TypeNS) {
+		name, ip := z.selfNameAndAddr()
 		r.answer = append(r.answer, &dns.NS{Hdr: header(z.domain, dns.TypeNS), Ns: name})
 		r.extra = appendIP(nil, name, dns.TypeANY, ip)
 	}
 	return r
 }
 
-// service returns the records of the first of the subsets that exists, and whether one does.
-func (z *zone) service(q dns.Question, subsets []subset) (r records, exists bool) {
+// serviceRecords returns the records of the first of the subsets that exists, and whether one does.
+func (z *zone) serviceRecords(q dns.Question, selectors []instanceSelector) (r records, exists bool) {
 	kind := ""
 	if q.Qtype == dns.TypeA || q.Qtype == dns.TypeAAAA || q.Qtype == dns.TypeSRV {
 		kind = dns.TypeToString[q.Qtype]
 	}
-	for _, s := range subsets {
+	for _, s := range selectors {
 		live, known := z.Service(s.service, s.tag, kind)
 		if !known {
 			continue
 		}
 		// Any member may announce a host name that no record can hold.
 		live = slices.DeleteFunc(live, func(t Target) bool { return t.Addr != "" && !encodable(t.Addr) })
-		if asks(q.Qtype, dns.TypeSRV) {
-			r = z.locations(q.Name, live)
+		if asksFor(q.Qtype, dns.TypeSRV) {
+			r = z.srvRecords(q.Name, live)
 		}
-		r.answer = append(z.addresses(q, live), r.answer...)
+		r.answer = append(z.addressRecords(q, live), r.answer...)
 		// A name with an address of any family cannot be an alias, and an alias has one target. Nor
 		// is a name of RFC 2782 one: unbound asks for A first, and would seek SRV at the target.
 		if len(r.answer) == 0 && len(live) > 0 && !s.srv && !slices.ContainsFunc(live, func(t Target) bool { return t.Address().IsValid() }) {
@@ -53,8 +53,8 @@ func (z *zone) service(q dns.Question, subsets []subset) (r records, exists bool
 	return r, false
 }
 
-// addresses returns the A and AAAA records of live that q asks for, each once, up to the limit.
-func (z *zone) addresses(q dns.Question, live []Target) (out []dns.RR) {
+// addressRecords returns the A and AAAA records of live that q asks for, each once, up to the limit.
+func (z *zone) addressRecords(q dns.Question, live []Target) (out []dns.RR) {
 	seen := map[netip.Addr]bool{}
 	for _, t := range live {
 		if ip := t.Address(); !seen[ip] && (z.limit == 0 || len(out) < z.limit) {
@@ -65,9 +65,9 @@ func (z *zone) addresses(q dns.Question, live []Target) (out []dns.RR) {
 	return out
 }
 
-// locations returns the SRV records of live.
-func (z *zone) locations(name string, live []Target) (r records) {
-	scale := scaleOf(live)
+// srvRecords returns the SRV records of live.
+func (z *zone) srvRecords(name string, live []Target) (r records) {
+	scale := newWeightScale(live)
 	ports := map[string][]uint16{} // of the hosts so far
 	for _, t := range live {
 		host := dns.Fqdn(t.Addr)
@@ -81,7 +81,7 @@ func (z *zone) locations(name string, live []Target) (r records) {
 			continue // a set of records has no duplicates (RFC 2181, 5)
 		}
 		if ports[host] == nil {
-			r.extra = append(r.extra, z.glue(host, ip)...)
+			r.extra = append(r.extra, z.glueRecords(host, ip)...)
 		}
 		ports[host] = append(ports[host], t.Port)
 		r.answer = append(r.answer, &dns.SRV{Hdr: header(name, dns.TypeSRV), Priority: 1, Weight: scale.weight(t), Port: t.Port, Target: host})
@@ -89,9 +89,9 @@ func (z *zone) locations(name string, live []Target) (r records) {
 	return r
 }
 
-// glue returns the address records of host: ip if that is valid, or else what the zone has.
-func (z *zone) glue(host string, ip netip.Addr) (out []dns.RR) {
-	if ip.IsValid() || !z.has(host) {
+// glueRecords returns the address records of host: ip if that is valid, or else what the zone has.
+func (z *zone) glueRecords(host string, ip netip.Addr) (out []dns.RR) {
+	if ip.IsValid() || !z.contains(host) {
 		return appendIP(nil, host, dns.TypeANY, ip)
 	}
 	for _, qtype := range []uint16{dns.TypeA, dns.TypeAAAA} {
@@ -101,11 +101,11 @@ func (z *zone) glue(host string, ip netip.Addr) (out []dns.RR) {
 	return out
 }
 
-// pointers returns the PTR records that q asks for, and whether anything is at ip.
-func (z *zone) pointers(q dns.Question, ip netip.Addr) (out []dns.RR, ours bool) {
+// ptrRecords returns the PTR records that q asks for, and whether anything is at ip.
+func (z *zone) ptrRecords(q dns.Question, ip netip.Addr) (out []dns.RR, ours bool) {
 	names := z.Names(ip)
 	for _, name := range names {
-		if name += "." + z.domain; asks(q.Qtype, dns.TypePTR) && encodable(name) {
+		if name += "." + z.domain; asksFor(q.Qtype, dns.TypePTR) && encodable(name) {
 			out = append(out, &dns.PTR{Hdr: header(q.Name, dns.TypePTR), Ptr: name})
 		}
 	}
@@ -114,15 +114,15 @@ func (z *zone) pointers(q dns.Question, ip netip.Addr) (out []dns.RR, ours bool)
 
 // soa returns an SOA record that forbids caching, also of negative answers.
 func (z *zone) soa() dns.RR {
-	name, _ := z.me()
+	name, _ := z.selfNameAndAddr()
 	return &dns.SOA{
 		Hdr: header(z.domain, dns.TypeSOA), Ns: name, Mbox: "hostmaster." + z.domain,
 		Serial: 1, Refresh: 3600, Retry: 600, Expire: 86400, Minttl: 0,
 	}
 }
 
-// me returns the domain name and the address of the member that answers.
-func (z *zone) me() (string, netip.Addr) {
+// selfNameAndAddr returns the domain name and the address of the member that answers.
+func (z *zone) selfNameAndAddr() (string, netip.Addr) {
 	ip, _, _ := z.Node(z.Self())
 	return z.nodeName(z.Self(), ip), ip
 }
@@ -146,18 +146,18 @@ func (z *zone) addrName(ip netip.Addr) string {
 // not arrive as it is anyway.
 func encodable(name string) bool {
 	_, ok := dns.IsDomainName(name)
-	return ok && len(dns.Fqdn(name)) <= maxName && !strings.Contains(name, `\`)
+	return ok && len(dns.Fqdn(name)) <= maxNameLen && !strings.Contains(name, `\`)
 }
 
-// asks reports whether a question of type qtype asks for records of type t.
-func asks(qtype, t uint16) bool { return qtype == t || qtype == dns.TypeANY }
+// asksFor reports whether a question of type qtype asks for records of type t.
+func asksFor(qtype, t uint16) bool { return qtype == t || qtype == dns.TypeANY }
 
 // appendIP appends an A or AAAA record with ip if qtype asks for it.
 func appendIP(to []dns.RR, name string, qtype uint16, ip netip.Addr) []dns.RR {
 	switch ip = ip.Unmap(); {
-	case ip.Is4() && asks(qtype, dns.TypeA):
+	case ip.Is4() && asksFor(qtype, dns.TypeA):
 		return append(to, &dns.A{Hdr: header(name, dns.TypeA), A: ip.AsSlice()})
-	case ip.Is6() && asks(qtype, dns.TypeAAAA):
+	case ip.Is6() && asksFor(qtype, dns.TypeAAAA):
 		return append(to, &dns.AAAA{Hdr: header(name, dns.TypeAAAA), AAAA: ip.AsSlice()})
 	}
 	return to

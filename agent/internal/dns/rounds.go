@@ -14,7 +14,7 @@ const maxRotations = 4096
 // random place. The zero value is ready, and safe for concurrent use.
 type Rounds struct {
 	mu    sync.Mutex
-	taken map[string]int // turns of the current round, by rotation
+	steps map[string]int // turns of the current round, by rotation
 }
 
 // Skip notes that a turn of the rotation called key has given order, for a question of that
@@ -31,12 +31,12 @@ func (r *Rounds) Skip(key, kind string, order []Target) int {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.taken == nil || len(r.taken) > maxRotations {
-		r.taken = map[string]int{}
+	if r.steps == nil || len(r.steps) > maxRotations {
+		r.steps = map[string]int{}
 	}
-	if r.taken[key]++; r.taken[key] < len(usable) {
+	if r.steps[key]++; r.steps[key] < len(usable) {
 		return usable[0]
 	}
-	delete(r.taken, key)
+	delete(r.steps, key)
 	return (usable[rand.IntN(len(usable))] + len(order) - 1) % len(order)
 }

@@ -98,14 +98,14 @@ func (s *Server) Served() *Served { return &s.served }
 
 // Server is a running DNS server.
 type Server struct {
-	zone    atomic.Pointer[zone]
-	source  Source
-	log     hclog.Logger
-	served  Served
-	servers []*dns.Server
-	wg      sync.WaitGroup
-	once    sync.Once
-	closing context.CancelFunc // tells the TCP connections
+	zone        atomic.Pointer[zone]
+	source      Source
+	log         hclog.Logger
+	served      Served
+	servers     []*dns.Server
+	wg          sync.WaitGroup
+	closeOnce   sync.Once
+	signalClose context.CancelFunc // tells the TCP connections
 }
 
 // ValidateDomain returns an error if s cannot be Config.Domain.
@@ -134,10 +134,10 @@ func Start(cfg Config, source Source) (*Server, error) {
 		cfg.Logger = hclog.NewNullLogger()
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &Server{source: source, log: cfg.Logger, closing: cancel}
+	s := &Server{source: source, log: cfg.Logger, signalClose: cancel}
 	s.Configure(cfg.Domain, cfg.Limit)
-	s.run(&dns.Server{PacketConn: cfg.UDP, Handler: s.handler(true), UDPSize: maxUDP})
-	tcp := listener{netutil.LimitListener(cfg.TCP, maxConns), ctx}
+	s.run(&dns.Server{PacketConn: cfg.UDP, Handler: s.handler(true), UDPSize: maxUDPSize})
+	tcp := deadlineListener{netutil.LimitListener(cfg.TCP, maxConns), ctx}
 	s.run(&dns.Server{Listener: tcp, Handler: s.handler(false), ReadTimeout: 5 * time.Second, IdleTimeout: func() time.Duration { return 8 * time.Second }})
 	return s, nil
 }
@@ -157,8 +157,8 @@ func (s *Server) run(srv *dns.Server) {
 // Close stops the server and returns when the last answer is sent or ctx is done.
 func (s *Server) Close(ctx context.Context) error {
 	var errs []error
-	s.once.Do(func() {
-		s.closing()
+	s.closeOnce.Do(func() {
+		s.signalClose()
 		for _, srv := range s.servers {
 			errs = append(errs, srv.ShutdownContext(ctx))
 		}

@@ -22,7 +22,7 @@ func TestWeightsAreSmallAndKeepTheirProportions(t *testing.T) {
 			live = append(live, Target{Weight: weight})
 		}
 		var got []int
-		scale := scaleOf(live)
+		scale := newWeightScale(live)
 		for _, target := range live {
 			got = append(got, int(scale.weight(target)))
 		}

@@ -19,35 +19,35 @@ type zone struct {
 // records are those that a question asks for, and the addresses of the hosts that they name.
 type records struct{ answer, extra []dns.RR }
 
-// has reports whether name is at or below the domain.
-func (z *zone) has(name string) bool { return dns.IsSubDomain(z.domain, name) }
+// contains reports whether name is at or below the domain.
+func (z *zone) contains(name string) bool { return dns.IsSubDomain(z.domain, name) }
 
 // lookup returns the records for q, whose name is in the zone, and whether that name exists.
 func (z *zone) lookup(q dns.Question) (r records, exists bool) {
 	rel := strings.TrimSuffix(strings.TrimSuffix(dns.CanonicalName(q.Name), z.domain), ".")
 	if rel == "" {
-		return z.apex(q), true
+		return z.apexRecords(q), true
 	}
 	// As in Consul, the datacenter may follow a name, as .DC or .DC.dc.
 	dc := strings.ToLower(z.Datacenter())
-	readings := []string{rel}
+	candidates := []string{rel}
 	for _, end := range []string{"." + dc + ".dc", "." + dc} {
 		if local, ok := strings.CutSuffix(rel, end); ok {
-			readings = append(readings, local)
+			candidates = append(candidates, local)
 		}
 	}
-	for _, rel := range readings {
-		if r, exists = z.leaf(q, rel); exists {
+	for _, rel := range candidates {
+		if r, exists = z.lookupLeaf(q, rel); exists {
 			return r, true
 		}
 	}
-	return records{}, within(dc, rel) || within(dc+".dc", rel) || slices.ContainsFunc(readings, z.nonTerminal)
+	return records{}, isAtOrBelow(dc, rel) || isAtOrBelow(dc+".dc", rel) || slices.ContainsFunc(candidates, z.isNonTerminal)
 }
 
-// leaf is lookup for rel, a name without domain and datacenter, if it stands for a member, a
+// lookupLeaf is lookup for rel, a name without domain and datacenter, if it stands for a member, a
 // service or an address.
-func (z *zone) leaf(q dns.Question, rel string) (r records, exists bool) {
-	switch head, kind := cutLast(rel); {
+func (z *zone) lookupLeaf(q dns.Question, rel string) (r records, exists bool) {
+	switch head, kind := cutLastLabel(rel); {
 	case head == "":
 	case kind == "node":
 		ip, live, known := z.Node(head)
@@ -61,56 +61,56 @@ func (z *zone) leaf(q dns.Question, rel string) (r records, exists bool) {
 			return records{answer: appendIP(nil, q.Name, q.Qtype, ip)}, true
 		}
 	case kind == "service":
-		return z.service(q, append(rfc2782(head), tagged(head)...))
+		return z.serviceRecords(q, append(parseRFC2782Name(head), parseTaggedName(head)...))
 	case strings.HasPrefix(kind, "_"): // _web._tcp, without the label "service"
-		return z.service(q, rfc2782(rel))
+		return z.serviceRecords(q, parseRFC2782Name(rel))
 	}
 	return r, false
 }
 
-// A subset is the instances of a service that have a tag, or all of them if tag is empty.
-type subset struct {
+// A instanceSelector is the instances of a service that have a tag, or all of them if tag is empty.
+type instanceSelector struct {
 	service, tag string
 	srv          bool // named as in RFC 2782
 }
 
-// rfc2782 returns what _SERVICE._TAG may mean. The tag tcp means all instances, and so does udp
+// parseRFC2782Name returns what _SERVICE._TAG may mean. The tag tcp means all instances, and so does udp
 // if none has it.
-func rfc2782(name string) []subset {
+func parseRFC2782Name(name string) []instanceSelector {
 	service, tag, ok := strings.Cut(name, "._")
 	service, prefixed := strings.CutPrefix(service, "_")
 	switch {
 	case !ok || !prefixed || service == "" || tag == "":
 		return nil
 	case tag == "tcp":
-		return []subset{{service, "", true}}
+		return []instanceSelector{{service, "", true}}
 	case tag == "udp":
-		return []subset{{service, tag, true}, {service, "", true}}
+		return []instanceSelector{{service, tag, true}, {service, "", true}}
 	}
-	return []subset{{service, tag, true}}
+	return []instanceSelector{{service, tag, true}}
 }
 
-// tagged returns what [TAG.]SERVICE may mean, since both may have dots: the shortest name of a
+// parseTaggedName returns what [TAG.]SERVICE may mean, since both may have dots: the shortest name of a
 // service comes first.
-func tagged(name string) (out []subset) {
+func parseTaggedName(name string) (out []instanceSelector) {
 	for i := len(name) - 2; i > 0; i-- {
 		if name[i] == '.' {
-			out = append(out, subset{service: name[i+1:], tag: name[:i]})
+			out = append(out, instanceSelector{service: name[i+1:], tag: name[:i]})
 		}
 	}
-	return append(out, subset{service: name})
+	return append(out, instanceSelector{service: name})
 }
 
-// nonTerminal reports whether there are names below rel, a name without domain and datacenter.
+// isNonTerminal reports whether there are names below rel, a name without domain and datacenter.
 // Then it exists, though without records: NXDOMAIN would deny all below it (RFC 8020), and
 // resolvers that minimise their questions (RFC 9156) ask for each ancestor of a name.
-func (z *zone) nonTerminal(rel string) bool {
-	head, kind := cutLast(rel)
+func (z *zone) isNonTerminal(rel string) bool {
+	head, kind := cutLastLabel(rel)
 	switch {
 	case head == "" && (kind == "node" || kind == "service" || kind == "addr"):
 		return true
 	case kind == "node":
-		return slices.ContainsFunc(z.Nodes(), func(node string) bool { return within(node, head) })
+		return slices.ContainsFunc(z.Nodes(), func(node string) bool { return isAtOrBelow(node, head) })
 	case kind == "service":
 	case strings.HasPrefix(kind, "_"):
 		head = rel
@@ -121,27 +121,27 @@ func (z *zone) nonTerminal(rel string) bool {
 		return true
 	}
 	for service, tag := range z.Tags() {
-		if within("_"+tag, head) && tag != "" || kind == "service" && within(tag+"."+service, head) {
+		if isAtOrBelow("_"+tag, head) && tag != "" || kind == "service" && isAtOrBelow(tag+"."+service, head) {
 			return true
 		}
 	}
 	return false
 }
 
-// within reports whether name is parent or below it, ignoring case.
-func within(name, parent string) bool {
+// isAtOrBelow reports whether name is parent or below it, ignoring case.
+func isAtOrBelow(name, parent string) bool {
 	i := len(name) - len(parent)
 	return (i == 0 || i > 0 && name[i-1] == '.') && strings.EqualFold(name[i:], parent)
 }
 
-// cutLast splits a name before its last label.
-func cutLast(name string) (head, last string) {
+// cutLastLabel splits a name before its last label.
+func cutLastLabel(name string) (head, last string) {
 	i := strings.LastIndexByte(name, '.')
 	return name[:max(i, 0)], name[i+1:]
 }
 
-// fromReverse returns the IP address of a name in in-addr.arpa or ip6.arpa.
-func fromReverse(name string) (netip.Addr, bool) {
+// parseReverseName returns the IP address of a name in in-addr.arpa or ip6.arpa.
+func parseReverseName(name string) (netip.Addr, bool) {
 	labels := dns.SplitDomainName(name)
 	slices.Reverse(labels)
 	switch {

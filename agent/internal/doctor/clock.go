@@ -9,42 +9,42 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// clocks says how this host's clock compares with the others.
-type clocks struct {
-	ahead time.Duration // of the median of all
-	only  string        // this host's name if there is no third clock, which would tell the right one
+// clockOffset says how this host's clock compares with the others.
+type clockOffset struct {
+	ahead         time.Duration // of the median of all
+	soleReference string        // this host's name if there is no third clock, which would tell the right one
 }
 
-// ownClock compares this host's clock with the others, and adds a finding if it is wrong.
-func ownClock(d *diagnosis, self string, ways []cluster.Reach) clocks {
-	all := []time.Duration{0}
-	for _, r := range ways {
+// checkOwnClock compares this host's clock with the others, and adds a finding if it is wrong.
+func checkOwnClock(d *diagnosis, self string, results []cluster.Reach) clockOffset {
+	offsets := []time.Duration{0}
+	for _, r := range results {
 		if r.Answered {
-			all = append(all, r.Ahead)
+			offsets = append(offsets, r.Ahead)
 		}
 	}
-	slices.Sort(all)
-	most := all[(len(all)-1)/2]
-	if len(all) > 2 {
-		checkClock(d, self, -most, 0, "")
-		return clocks{ahead: -most}
+	slices.Sort(offsets)
+	median := offsets[(len(offsets)-1)/2]
+	if len(offsets) > 2 {
+		checkClock(d, self, -median, 0, "")
+		return clockOffset{ahead: -median}
 	}
-	return clocks{only: self}
+	return clockOffset{soleReference: self}
 }
 
-func checkClock(d *diagnosis, name string, ahead, unsure time.Duration, only string) {
-	if ahead.Abs() <= clockLimit+unsure {
+func checkClock(d *diagnosis, name string, ahead, uncertainty time.Duration, soleReference string) {
+	if ahead.Abs() <= maxClockSkew+uncertainty {
 		return
 	}
-	way := "ahead of"
+	direction := "ahead of"
 	if ahead < 0 {
-		way = "behind"
+		direction = "behind"
 	}
-	than := "most others"
+	reference := "most others"
 	fix := "synchronize the clock of that host with NTP"
-	if only != "" {
-		than = "that of " + only
+	if soleReference != "" {
+		reference = "that of " + soleReference
 		fix = "synchronize the clocks of both hosts with NTP"
 	}
-	d.find(name, "clock", fmt.Sprintf("its clock is %s %s %s", text.Brief(ahead.Abs()), way, than), fix+"; `timedatectl` shows the state")
+	d.addFinding(name, "clock", fmt.Sprintf("its clock is %s %s %s", text.Brief(ahead.Abs()), direction, reference), fix+"; `timedatectl` shows the state")
 }

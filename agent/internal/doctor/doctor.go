@@ -27,9 +27,9 @@ import (
 )
 
 const (
-	// clockLimit is how far a clock may be off. Clocks synchronised by NTP differ by
+	// maxClockSkew is how far a clock may be off. Clocks synchronised by NTP differ by
 	// milliseconds; a larger difference puts the logs of several hosts in a wrong order.
-	clockLimit = time.Second
+	maxClockSkew = time.Second
 	// maxRedialled bounds how many failed or unseen members are dialled to find out why.
 	maxRedialled = 64
 	// maxReport bounds the report to other members, in bytes: a gossip frame has 64 KiB.
@@ -39,9 +39,9 @@ const (
 	markTimeout = time.Second
 )
 
-// chosen are the codes of warnings about an operator's own choice. They become notes, not
+// deliberateWarningCodes are the codes of warnings about an operator's own choice. They become notes, not
 // findings, so that a cluster without problems has no findings.
-var chosen = []string{"dev", "gossip_unencrypted", "http_insecure"}
+var deliberateWarningCodes = []string{"dev", "gossip_unencrypted", "http_insecure"}
 
 // addressUnreachable is the code of cluster's warning that no member can dial this agent,
 // and of the corresponding finding on other hosts.
@@ -51,16 +51,16 @@ const addressUnreachable = "address_unreachable"
 // the other members. What they answer says nothing about them then.
 const Misfit = "misfit"
 
-// misfit returns the warning of that code, nil if there is none.
-func misfit(warnings []api.Warning) *api.Warning {
+// findMisfitWarning returns the warning of that code, nil if there is none.
+func findMisfitWarning(warnings []api.Warning) *api.Warning {
 	if i := slices.IndexFunc(warnings, func(w api.Warning) bool { return w.Code == Misfit }); i >= 0 {
 		return &warnings[i]
 	}
 	return nil
 }
 
-// redisThere is the code of the finding that another member cannot reach the Redis.
-const redisThere = "redis_there"
+// remoteRedisDown is the code of the finding that another member cannot reach the Redis.
+const remoteRedisDown = "redis_there"
 
 // Config describes a running agent.
 type Config struct {
@@ -81,12 +81,12 @@ type Config struct {
 // Doctor diagnoses a running agent. With Redis it has a goroutine from Start to Stop, which
 // compares the locks with those of other members.
 type Doctor struct {
-	cfg        Config
-	keyspace   string        // of the locks
-	diagnosing chan struct{} // semaphore: one Diagnose at a time
-	disk       diskqueue.Queue
-	splits     atomic.Pointer[[]api.Warning]
-	stop       func()
+	cfg           Config
+	keyspace      string        // of the locks
+	diagnosing    chan struct{} // semaphore: one Diagnose at a time
+	disk          diskqueue.Queue
+	splitWarnings atomic.Pointer[[]api.Warning]
+	stop          func()
 }
 
 // Start returns the Doctor of an agent.
@@ -107,10 +107,10 @@ func (dr *Doctor) Stop() { dr.stop() }
 type diagnosis struct {
 	mu sync.Mutex
 	api.Diagnosis
-	redisFails bool // the Redis is unavailable from this host; only tryRedis writes it
+	redisUnavailable bool // the Redis is unavailable from this host; only tryRedis writes it
 }
 
-func (d *diagnosis) find(about, code, text, fix string) {
+func (d *diagnosis) addFinding(about, code, text, fix string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for i, f := range d.Findings {
@@ -124,17 +124,17 @@ func (d *diagnosis) find(about, code, text, fix string) {
 	d.Findings = append(d.Findings, api.Finding{About: []string{about}, Code: code, Text: text, Fix: fix})
 }
 
-func (d *diagnosis) note(about, format string, args ...any) {
+func (d *diagnosis) addNote(about, format string, args ...any) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.Notes = append(d.Notes, api.Note{About: about, Text: fmt.Sprintf(format, args...)})
 }
 
-// warn adds the warnings of the member called about as findings.
-func (d *diagnosis) warn(about string, warnings []api.Warning) {
+// addWarnings adds the warnings of the member called about as findings.
+func (d *diagnosis) addWarnings(about string, warnings []api.Warning) {
 	for _, w := range warnings {
-		if !slices.Contains(chosen, w.Code) && w.Code != RedisDiffers { // checkMembers compares all
-			d.find(about, w.Code, w.Text, w.Fix)
+		if !slices.Contains(deliberateWarningCodes, w.Code) && w.Code != RedisDiffers { // checkMembers compares all
+			d.addFinding(about, w.Code, w.Text, w.Fix)
 		}
 	}
 }
@@ -160,17 +160,17 @@ func (dr *Doctor) Diagnose(ctx context.Context, name string) (api.Diagnosis, err
 	d := &diagnosis{Diagnosis: api.Diagnosis{SeenBy: dr.cfg.Name, AsOf: s.AsOf}}
 	var wg sync.WaitGroup
 	if name == "" || name == dr.cfg.Name {
-		d.warn(dr.cfg.Name, s.Warnings)
+		d.addWarnings(dr.cfg.Name, s.Warnings)
 		for _, w := range s.Warnings {
-			if slices.Contains(chosen, w.Code) {
-				d.note(dr.cfg.Name, "%s (you chose this)", w.Text)
+			if slices.Contains(deliberateWarningCodes, w.Code) {
+				d.addNote(dr.cfg.Name, "%s (you chose this)", w.Text)
 			}
 		}
-		wg.Go(func() { d.tryRedis(ctx, dr.cfg.Redis) })
+		wg.Go(func() { d.checkRedis(ctx, dr.cfg.Redis) })
 		wg.Go(func() { dr.checkHost(ctx, d) })
 		for _, m := range members {
 			if m.Self && !m.Draining {
-				wg.Go(func() { listeners{dial: dr.cfg.Dial, own: hostAddrs()}.check(ctx, d, m.Services) })
+				wg.Go(func() { listenerChecker{dial: dr.cfg.Dial, hostAddrs: hostAddrs()}.check(ctx, d, m.Services) })
 			}
 		}
 	}
@@ -179,15 +179,15 @@ func (dr *Doctor) Diagnose(ctx context.Context, name string) (api.Diagnosis, err
 		d.checkStatus(s, dr.cfg.Cluster.Stats().Seeds, members)
 	}
 	wg.Wait()
-	d.dropPraise()
-	if d.redisFails { // here too: report it once
-		d.Findings = slices.DeleteFunc(d.Findings, func(f api.Finding) bool { return f.Code == redisThere })
+	d.dropSettingsOKNote()
+	if d.redisUnavailable { // here too: report it once
+		d.Findings = slices.DeleteFunc(d.Findings, func(f api.Finding) bool { return f.Code == remoteRedisDown })
 	}
 	if name == "" && !s.Verdict.OK && len(d.Findings) == 0 {
-		d.find(dr.cfg.Name, "not_ok", s.Verdict.Text, "see `peer status`")
+		d.addFinding(dr.cfg.Name, "not_ok", s.Verdict.Text, "see `peer status`")
 	}
 	if name != "" && !slices.ContainsFunc(members, func(m api.Member) bool { return m.State != api.StateLeft }) {
-		d.find(name, string(api.StateLeft), "it has left, so nothing is tested", "start its agent, or run `peer forget "+name+"` if it will not come back")
+		d.addFinding(name, string(api.StateLeft), "it has left, so nothing is tested", "start its agent, or run `peer forget "+name+"` if it will not come back")
 	}
 	return d.Diagnosis, nil
 }
@@ -196,79 +196,79 @@ func (dr *Doctor) Diagnose(ctx context.Context, name string) (api.Diagnosis, err
 func (d *diagnosis) checkStatus(s api.Status, seeds []cluster.SeedStat, members []api.Member) {
 	for _, seed := range seeds {
 		known := slices.ContainsFunc(members, func(m api.Member) bool { return m.Addr == seed.Addr }) // then checkMembers has a finding
-		if seed.Err != nil && !known && (misfit(s.Warnings) == nil || !isMisfit(seed.Err)) {
-			d.find(s.Node.Name, "seed", "it cannot join through the seed "+seed.Addr+": "+JoinCause(seed.Addr, seed.Err), "fix that, or remove the seed from join")
+		if seed.Err != nil && !known && (findMisfitWarning(s.Warnings) == nil || !isMisfit(seed.Err)) {
+			d.addFinding(s.Node.Name, "seed", "it cannot join through the seed "+seed.Addr+": "+JoinCause(seed.Addr, seed.Err), "fix that, or remove the seed from join")
 		}
 	}
 	for _, e := range s.Elections.Stalled {
-		d.find("election "+e.Name, "election_stalled", e.Text+", "+election.Explain(e), "read the log of `peer elect` on those hosts; `peer locks` shows who holds and waits")
+		d.addFinding("election "+e.Name, "election_stalled", e.Text+", "+election.Explain(e), "read the log of `peer elect` on those hosts; `peer locks` shows who holds and waits")
 	}
 	for _, name := range s.Services.Down {
-		d.find("service "+name, "service_down", "no instance is in rotation", "`peer next --explain "+name+"` says why")
+		d.addFinding("service "+name, "service_down", "no instance is in rotation", "`peer next --explain "+name+"` says why")
 	}
 }
 
 // checkMembers tests the connections to members, and adds findings from their own status.
 func (dr *Doctor) checkMembers(ctx context.Context, d *diagnosis, s api.Status, members []api.Member) {
-	var ask []cluster.Member
-	away := map[string]api.Member{} // by address
+	var targets []cluster.Member
+	absent := map[string]api.Member{} // by address
 	for _, m := range dr.cfg.Cluster.View().Members {
 		if !m.Self && (m.State == cluster.Alive || m.State == cluster.Suspect) &&
 			slices.ContainsFunc(members, func(x api.Member) bool { return x.Instance == m.Instance.String() }) {
-			ask = append(ask, m)
+			targets = append(targets, m)
 		}
 	}
 	for _, m := range members {
-		if (m.State == api.StateFailed || m.State == api.StateUnseen) && len(away) < maxRedialled {
-			away[m.Addr] = m
+		if (m.State == api.StateFailed || m.State == api.StateUnseen) && len(absent) < maxRedialled {
+			absent[m.Addr] = m
 		}
 	}
 	var wg sync.WaitGroup
-	wg.Go(func() { dr.redialFailed(ctx, d, away) })
-	ways, marks := dr.reach(ctx, ask)
-	dr.compareRedis(d, ways, marks)
+	wg.Go(func() { dr.redialFailed(ctx, d, absent) })
+	results, marks := dr.probeMembers(ctx, targets)
+	dr.compareRedis(d, results, marks)
 	wg.Wait()
-	own := ownClock(d, dr.cfg.Name, ways)
+	clock := checkOwnClock(d, dr.cfg.Name, results)
 	var slowest time.Duration
-	sound := 0
-	for _, r := range ways {
-		d.Members = append(d.Members, dr.checkConnectivity(d, s, r, own))
+	healthy := 0
+	for _, r := range results {
+		d.Members = append(d.Members, dr.checkConnectivity(d, s, r, clock))
 		if r.ToTCP && r.FromTCP && r.ToUDP && r.FromUDP && r.Long {
-			sound++
+			healthy++
 			slowest = max(slowest, r.RTT)
 		}
 	}
-	if sound > 0 {
-		d.note("members", "%d of %d others answer over UDP and TCP in both directions, within %v", sound, len(ways), slowest.Round(10*time.Microsecond))
+	if healthy > 0 {
+		d.addNote("members", "%d of %d others answer over UDP and TCP in both directions, within %v", healthy, len(results), slowest.Round(10*time.Microsecond))
 	}
 }
 
 // redialFailed dials the members in away, which are failed or unseen, and adds why each
 // cannot be reached.
-func (dr *Doctor) redialFailed(ctx context.Context, d *diagnosis, away map[string]api.Member) {
-	outcomes := dr.cfg.Cluster.Join(ctx, slices.Sorted(maps.Keys(away)))
-	w := misfit(dr.cfg.Status(ctx).Warnings) // the dials may have added it
+func (dr *Doctor) redialFailed(ctx context.Context, d *diagnosis, absent map[string]api.Member) {
+	outcomes := dr.cfg.Cluster.Join(ctx, slices.Sorted(maps.Keys(absent)))
+	w := findMisfitWarning(dr.cfg.Status(ctx).Warnings) // the dials may have added it
 	for _, e := range outcomes {
-		m := away[e.Addr]
+		m := absent[e.Addr]
 		if e.Err == nil {
-			d.note(m.Name, "it was %s, but an agent answers at %s: `peer members` shows which", m.State, e.Addr)
+			d.addNote(m.Name, "it was %s, but an agent answers at %s: `peer members` shows which", m.State, e.Addr)
 			continue
 		}
 		if w != nil && isMisfit(e.Err) {
-			d.find(dr.cfg.Name, w.Code, w.Text, w.Fix)
+			d.addFinding(dr.cfg.Name, w.Code, w.Text, w.Fix)
 			continue
 		}
-		what := "it " + describe.State(m.State, m.Cause, m.Addr)
+		state := "it " + describe.State(m.State, m.Cause, m.Addr)
 		if m.State == api.StateUnseen {
-			what = "it is remembered, and has not been seen since this agent started"
+			state = "it is remembered, and has not been seen since this agent started"
 		}
-		d.find(m.Name, string(m.State), what+": "+JoinCause(e.Addr, e.Err), "start its agent, or run `peer forget "+m.Name+"` if it will not come back; if it runs, allow TCP and UDP to its gossip port")
+		d.addFinding(m.Name, string(m.State), state+": "+JoinCause(e.Addr, e.Err), "start its agent, or run `peer forget "+m.Name+"` if it will not come back; if it runs, allow TCP and UDP to its gossip port")
 	}
 }
 
 // checkConnectivity adds findings about the connections to one member and from its own status.
 // own is the result of ownClock.
-func (dr *Doctor) checkConnectivity(d *diagnosis, s api.Status, r cluster.Reach, own clocks) api.MemberWays {
+func (dr *Doctor) checkConnectivity(d *diagnosis, s api.Status, r cluster.Reach, clock clockOffset) api.MemberWays {
 	m, port := r.Member, r.Member.Addr.Port()
 	out := api.MemberWays{
 		Name: m.Name, Addr: m.Addr.String(), Answered: r.Answered, TCPTo: r.ToTCP, TCPFrom: r.FromTCP, UDPTo: r.ToUDP, UDPFrom: r.FromUDP, UDPLong: r.Long,
@@ -276,80 +276,80 @@ func (dr *Doctor) checkConnectivity(d *diagnosis, s api.Status, r cluster.Reach,
 	}
 	unreachable := m.State == cluster.Suspect && m.Cause == cluster.CauseUnreachable
 	if m.State == cluster.Suspect && !unreachable {
-		d.find(m.Name, "suspect", "it is out of rotation: "+describe.Cause(api.StateSuspect, api.Cause(m.Cause), m.Addr.String()), "run `peer doctor` on its own host")
+		d.addFinding(m.Name, "suspect", "it is out of rotation: "+describe.Cause(api.StateSuspect, api.Cause(m.Cause), m.Addr.String()), "run `peer doctor` on its own host")
 	}
 	if m.Version != dr.cfg.Version {
-		d.find(m.Name, "version", fmt.Sprintf("it runs %s, and %s runs %s", m.Version, dr.cfg.Name, dr.cfg.Version), "finish the upgrade: see `peer help upgrading`")
+		d.addFinding(m.Name, "version", fmt.Sprintf("it runs %s, and %s runs %s", m.Version, dr.cfg.Name, dr.cfg.Version), "finish the upgrade: see `peer help upgrading`")
 	}
-	here := dr.cfg.Cluster.Self().Addr
+	selfAddr := dr.cfg.Cluster.Self().Addr
 	switch {
-	case unreachable && misfit(s.Warnings) != nil:
-		d.note(m.Name, "not tested: it refuses %s, which has another key or label", dr.cfg.Name)
+	case unreachable && findMisfitWarning(s.Warnings) != nil:
+		d.addNote(m.Name, "not tested: it refuses %s, which has another key or label", dr.cfg.Name)
 		return out
 	case unreachable:
-		d.find(m.Name, addressUnreachable, fmt.Sprintf("nobody can connect to it at %s, the address that it advertises", m.Addr),
+		d.addFinding(m.Name, addressUnreachable, fmt.Sprintf("nobody can connect to it at %s, the address that it advertises", m.Addr),
 			fmt.Sprintf("allow TCP and UDP to port %d there, or set `advertise` there to an address that others can reach", port))
 		return out
 	case !r.Asked:
-		d.note(m.Name, "there was no time to test the connection to it: run `peer doctor %s`", m.Name)
+		d.addNote(m.Name, "there was no time to test the connection to it: run `peer doctor %s`", m.Name)
 		return out
 	case !r.ToTCP && r.Err != nil:
-		d.find(m.Name, "tcp_to", dr.cfg.Name+" cannot connect to it over TCP: "+text.OneLine(r.Err), fmt.Sprintf("allow TCP to port %d there, and check the address that it advertises", port))
+		d.addFinding(m.Name, "tcp_to", dr.cfg.Name+" cannot connect to it over TCP: "+text.OneLine(r.Err), fmt.Sprintf("allow TCP to port %d there, and check the address that it advertises", port))
 	case !r.Answered && m.Version != dr.cfg.Version:
-		d.note(m.Name, "its version does not support this test")
+		d.addNote(m.Name, "its version does not support this test")
 		return out
 	case !r.Answered && slices.ContainsFunc(s.Warnings, func(w api.Warning) bool { return w.Code == addressUnreachable }):
-		d.note(m.Name, "not tested: its replies go to %s, where nobody can reach this agent", here)
+		d.addNote(m.Name, "not tested: its replies go to %s, where nobody can reach this agent", selfAddr)
 		return out
 	case !r.Answered:
-		d.find(m.Name, "silent", "it accepts connections, but no answer arrives here",
-			fmt.Sprintf("if other members answer, check its agent: the process is stopped, or hangs; if none does, allow TCP and UDP to port %d here, or set `advertise` here to an address that others can reach", here.Port()))
+		d.addFinding(m.Name, "silent", "it accepts connections, but no answer arrives here",
+			fmt.Sprintf("if other members answer, check its agent: the process is stopped, or hangs; if none does, allow TCP and UDP to port %d here, or set `advertise` here to an address that others can reach", selfAddr.Port()))
 		return out
 	}
 	if !r.Answered {
 		return out
 	}
 	// If long packets are lost, a reply over TCP is late too, so tcp_from would be wrong.
-	tooLong := r.ToUDP && r.FromUDP && !r.Long
-	if !r.FromTCP && !tooLong {
-		d.find(m.Name, "tcp_from", fmt.Sprintf("it cannot connect to %s over TCP at %s", dr.cfg.Name, here), fmt.Sprintf("allow TCP to port %d here, and check the address that this agent advertises", here.Port()))
+	longPacketsLost := r.ToUDP && r.FromUDP && !r.Long
+	if !r.FromTCP && !longPacketsLost {
+		d.addFinding(m.Name, "tcp_from", fmt.Sprintf("it cannot connect to %s over TCP at %s", dr.cfg.Name, selfAddr), fmt.Sprintf("allow TCP to port %d here, and check the address that this agent advertises", selfAddr.Port()))
 	}
 	udp := fmt.Sprintf("allow UDP to port %d", port)
 	switch {
 	case !r.ToUDP && !r.FromUDP:
-		d.find(m.Name, "udp", "UDP between it and "+dr.cfg.Name+" is blocked in both directions", udp+" on both hosts")
+		d.addFinding(m.Name, "udp", "UDP between it and "+dr.cfg.Name+" is blocked in both directions", udp+" on both hosts")
 	case !r.ToUDP:
-		d.find(m.Name, "udp_to", "UDP from "+dr.cfg.Name+" to it is blocked; the other direction works", udp+" there")
+		d.addFinding(m.Name, "udp_to", "UDP from "+dr.cfg.Name+" to it is blocked; the other direction works", udp+" there")
 	case !r.FromUDP:
-		d.find(m.Name, "udp_from", "UDP from it to "+dr.cfg.Name+" is blocked; the other direction works", fmt.Sprintf("allow UDP to port %d here", here.Port()))
-	case tooLong:
-		d.find(m.Name, "mtu", "datagrams of 1,400 bytes between it and "+dr.cfg.Name+" are lost; short ones arrive",
+		d.addFinding(m.Name, "udp_from", "UDP from it to "+dr.cfg.Name+" is blocked; the other direction works", fmt.Sprintf("allow UDP to port %d here", selfAddr.Port()))
+	case longPacketsLost:
+		d.addFinding(m.Name, "mtu", "datagrams of 1,400 bytes between it and "+dr.cfg.Name+" are lost; short ones arrive",
 			"set the MTU of both hosts to that of the network between them (lower in a tunnel or VPN), or allow ICMP")
 	}
-	checkClock(d, m.Name, r.Ahead+own.ahead, r.RTT/2, own.only)
+	checkClock(d, m.Name, r.Ahead+clock.ahead, r.RTT/2, clock.soleReference)
 	if r.Key != s.Cluster.KeyFingerprint {
 		fix := "run `peer keyring rotate`: it gives all members the same key"
 		if !s.Cluster.Encrypted { // keys are not sent in plain text
 			fix = "run `peer keyring install FILE` on both hosts, with the same key file"
 		}
-		d.find(m.Name, "key", fmt.Sprintf("its key is %s, and that of %s is %s", cmp.Or(r.Key, "none"), dr.cfg.Name, cmp.Or(s.Cluster.KeyFingerprint, "none")), fix)
+		d.addFinding(m.Name, "key", fmt.Sprintf("its key is %s, and that of %s is %s", cmp.Or(r.Key, "none"), dr.cfg.Name, cmp.Or(s.Cluster.KeyFingerprint, "none")), fix)
 	}
-	if theirs, ok := reportOf(r); ok {
-		out.Status = &theirs.Status
-		d.warn(m.Name, theirs.Warnings)
-		if b := theirs.Locks.Backend; b.Kind == api.BackendRedis && !b.Up && b.LastError != "" {
-			d.find(m.Name, redisThere, "its agent cannot reach the Redis: "+b.LastError, "run `peer doctor` on its own host")
+	if remote, ok := parseReport(r); ok {
+		out.Status = &remote.Status
+		d.addWarnings(m.Name, remote.Warnings)
+		if b := remote.Locks.Backend; b.Kind == api.BackendRedis && !b.Up && b.LastError != "" {
+			d.addFinding(m.Name, remoteRedisDown, "its agent cannot reach the Redis: "+b.LastError, "run `peer doctor` on its own host")
 		}
 	}
 	return out
 }
 
 // compareRedis adds a finding for each member that does not see the locks of this agent.
-func (dr *Doctor) compareRedis(d *diagnosis, ways []cluster.Reach, m marks) {
-	for _, r := range ways {
-		if theirs, _ := reportOf(r); m.differ(theirs) {
-			w := splitWarning("it", theirs, dr.cfg.Name, dr.keyspace)
-			d.find(r.Member.Name, w.Code, w.Text, w.Fix)
+func (dr *Doctor) compareRedis(d *diagnosis, results []cluster.Reach, m markRange) {
+	for _, r := range results {
+		if remote, _ := parseReport(r); m.excludes(remote) {
+			w := splitWarning("it", remote, dr.cfg.Name, dr.keyspace)
+			d.addFinding(r.Member.Name, w.Code, w.Text, w.Fix)
 		}
 	}
 }
@@ -368,15 +368,15 @@ func (dr *Doctor) redisMark(ctx context.Context, read func(*lockclient.Client, c
 	return mark
 }
 
-// report is what members tell those that run Diagnose.
-type report struct {
+// memberReport is what members tell those that run Diagnose.
+type memberReport struct {
 	api.Status
 	RedisMark uint64 `json:"redis_mark,omitempty"` // see lockclient.Client.Marked; 0 if unknown
 }
 
-// reportOf returns the report in r. ok is false unless it can be read and passed on: Go reads
+// parseReport returns the report in r. ok is false unless it can be read and passed on: Go reads
 // times that it cannot write.
-func reportOf(r cluster.Reach) (out report, ok bool) {
+func parseReport(r cluster.Reach) (out memberReport, ok bool) {
 	err := json.Unmarshal(r.Report, &out)
 	if err == nil {
 		_, err = json.Marshal(out)
@@ -386,7 +386,7 @@ func reportOf(r cluster.Reach) (out report, ok bool) {
 
 // Report returns this agent's report to other members as JSON, or nil.
 func (dr *Doctor) Report() []byte {
-	s := report{dr.cfg.Summary(), dr.redisMark(context.Background(), (*lockclient.Client).Marked)}
+	s := memberReport{dr.cfg.Summary(), dr.redisMark(context.Background(), (*lockclient.Client).Marked)}
 	b, err := json.Marshal(s)
 	if err == nil && len(b) > maxReport {
 		s.Cluster.Seeds = nil
@@ -410,12 +410,12 @@ func (dr *Doctor) checkHost(ctx context.Context, d *diagnosis) {
 	switch {
 	case dr.cfg.Reread == nil: // a Go program made the settings
 	case !access.CallerOf(ctx).Operates():
-		d.note("settings", "not checked: only operators may do this; run `peer doctor` as one, at the unix socket or with the token")
+		d.addNote("settings", "not checked: only operators may do this; run `peer doctor` as one, at the unix socket or with the token")
 	default:
 		next := dr.cfg.Reread()
 		d.checkSettings(next, "correct it, and run `peer reload`; the agent still runs, but would not come back after a restart")
-		if was, is := dr.keyspace, next.Redis.Keyspace(); next.Err == nil && was != is {
-			d.find("settings", "redis_changed", fmt.Sprintf("since the agent started, its locks have moved in the settings from %s to %s: this host still uses the old ones", cmp.Or(was, "none"), cmp.Or(is, "none")),
+		if oldKeyspace, newKeyspace := dr.keyspace, next.Redis.Keyspace(); next.Err == nil && oldKeyspace != newKeyspace {
+			d.addFinding("settings", "redis_changed", fmt.Sprintf("since the agent started, its locks have moved in the settings from %s to %s: this host still uses the old ones", cmp.Or(oldKeyspace, "none"), cmp.Or(newKeyspace, "none")),
 				"restart the agent; `peer help locking` tells how to move to another Redis")
 		}
 	}

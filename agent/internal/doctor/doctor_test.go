@@ -39,8 +39,8 @@ func FuzzReports(f *testing.F) {
 				Asked: true, Answered: true, ToTCP: true, FromTCP: true, ToUDP: true, FromUDP: true, Long: true,
 			}
 			d := &diagnosis{}
-			dr.compareRedis(d, []cluster.Reach{r}, marks{5, 6})
-			d.Members = append(d.Members, dr.checkConnectivity(d, api.Status{}, r, clocks{}))
+			dr.compareRedis(d, []cluster.Reach{r}, markRange{5, 6})
+			d.Members = append(d.Members, dr.checkConnectivity(d, api.Status{}, r, clockOffset{}))
 			if _, err := json.Marshal(d.Diagnosis); err != nil {
 				t.Errorf("%q: the diagnosis cannot be sent: %v", report, err)
 			}

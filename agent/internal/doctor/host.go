@@ -27,12 +27,12 @@ import (
 const (
 	// redisTimeout bounds the test of the Redis.
 	redisTimeout = 10 * time.Second
-	// slowRedis is the round-trip time above which a Redis is reported as slow. Light in
+	// slowRedisRTT is the round-trip time above which a Redis is reported as slow. Light in
 	// fibre needs it to the other side of the Earth and back.
-	slowRedis = 200 * time.Millisecond
-	// laggingReplica is the lag above which a replica is reported: Redis's default of
+	slowRedisRTT = 200 * time.Millisecond
+	// maxReplicaLag is the lag above which a replica is reported: Redis's default of
 	// min-replicas-max-lag.
-	laggingReplica = 10 * time.Second
+	maxReplicaLag = 10 * time.Second
 )
 
 // Settings has what is tested of an agent's settings.
@@ -57,46 +57,46 @@ func Host(ctx context.Context, s Settings) api.Diagnosis {
 		Schema: api.SchemaDoctor, SeenBy: s.Name, AsOf: time.Now().UTC(),
 		Findings: []api.Finding{}, Notes: []api.Note{}, Members: []api.MemberWays{},
 	}}
-	who := "user " + strconv.Itoa(os.Geteuid())
+	userName := "user " + strconv.Itoa(os.Geteuid())
 	if u, err := user.Current(); err == nil {
-		who = "user " + u.Username
+		userName = "user " + u.Username
 	}
-	d.note("agent", "settings, ports, files and Redis are checked as %s", who)
+	d.addNote("agent", "settings, ports, files and Redis are checked as %s", userName)
 	d.checkSettings(s, "correct it, and run `peer config validate`; an agent would not start")
 	d.checkPorts(ctx, s)
 	if _, err := os.Stat(s.DataDir); s.DataDir != "" && errors.Is(err, fs.ErrNotExist) {
-		d.note("data_dir", "%s does not exist yet: the agent creates it", s.DataDir)
+		d.addNote("data_dir", "%s does not exist yet: the agent creates it", s.DataDir)
 	} else {
 		d.checkDataDir(new(diskqueue.Queue), s.DataDir, true)
 	}
-	d.tryRedis(ctx, s.Redis)
-	d.dropPraise()
+	d.checkRedis(ctx, s.Redis)
+	d.dropSettingsOKNote()
 	return d.Diagnosis
 }
 
-// settingsPass is the note about settings that can be read.
-const settingsPass = "no errors"
+// settingsOKNote is the note about settings that can be read.
+const settingsOKNote = "no errors"
 
-// dropPraise removes that note if any check has found a problem with the settings. It runs after
+// dropSettingsOKNote removes that note if any check has found a problem with the settings. It runs after
 // all checks.
-func (d *diagnosis) dropPraise() {
+func (d *diagnosis) dropSettingsOKNote() {
 	if slices.ContainsFunc(d.Findings, func(f api.Finding) bool { return slices.Contains(f.About, "settings") }) {
-		d.Notes = slices.DeleteFunc(d.Notes, func(n api.Note) bool { return n.Text == settingsPass })
+		d.Notes = slices.DeleteFunc(d.Notes, func(n api.Note) bool { return n.Text == settingsOKNote })
 	}
 }
 
 // checkSettings adds findings for the warnings and mistakes of c.
 func (d *diagnosis) checkSettings(c Settings, fix string) {
 	for _, w := range c.Warnings {
-		d.find("settings", "settings_warning", w, "correct it, and run `peer config validate --strict`")
+		d.addFinding("settings", "settings_warning", w, "correct it, and run `peer config validate --strict`")
 	}
 	switch {
 	case errors.Is(c.Err, ErrReadOnce):
 	case c.Err == nil:
-		d.note("settings", settingsPass)
+		d.addNote("settings", settingsOKNote)
 	default:
 		for line := range strings.Lines(c.Err.Error()) {
-			d.find("settings", "settings", strings.TrimSpace(line), fix)
+			d.addFinding("settings", "settings", strings.TrimSpace(line), fix)
 		}
 	}
 }
@@ -104,8 +104,8 @@ func (d *diagnosis) checkSettings(c Settings, fix string) {
 // checkPorts tries to listen on each port that an agent needs.
 func (d *diagnosis) checkPorts(ctx context.Context, c Settings) {
 	var lc net.ListenConfig
-	free := true
-	try := func(path, network, addr string) {
+	allFree := true
+	tryListen := func(setting, network, addr string) {
 		if addr == "" || addr == "none" {
 			return
 		}
@@ -120,26 +120,26 @@ func (d *diagnosis) checkPorts(ctx context.Context, c Settings) {
 			_ = l.Close()
 			return
 		}
-		free = false
+		allFree = false
 		fix := cmp.Or(sandbox.PortFix(addr, err), "`ss -lnp` shows which process uses a port: stop it, or choose another address")
 		if call, ok := errors.AsType[*os.SyscallError](err); ok {
 			err = call.Err // without the address
 		}
-		d.find("settings", "port", fmt.Sprintf("%s: cannot listen on %s %s: %v", path, network, addr, err), fix)
+		d.addFinding("settings", "port", fmt.Sprintf("%s: cannot listen on %s %s: %v", setting, network, addr, err), fix)
 	}
 	if err := c.Gossip.MissingAddress(ctx); err != nil {
-		free = false
-		d.find("settings", "port", "an agent would wait for the network: "+err.Error(), "bring the interface up, or correct the setting")
+		allFree = false
+		d.addFinding("settings", "port", "an agent would wait for the network: "+err.Error(), "bring the interface up, or correct the setting")
 	} else if bind, err := cluster.ParseBind(c.Gossip.Bind); err == nil { // else checkSettings has a finding
-		try("bind", "tcp", bind.String())
-		try("bind", "udp", bind.String())
+		tryListen("bind", "tcp", bind.String())
+		tryListen("bind", "udp", bind.String())
 	}
-	try("http.addr", "tcp", c.HTTP)
-	try("dns.addr", "tcp", c.DNS)
-	try("dns.addr", "udp", c.DNS)
-	try("consul.addr", "tcp", c.Consul)
-	if free {
-		d.note("ports", "all configured ports are free")
+	tryListen("http.addr", "tcp", c.HTTP)
+	tryListen("dns.addr", "tcp", c.DNS)
+	tryListen("dns.addr", "udp", c.DNS)
+	tryListen("consul.addr", "tcp", c.Consul)
+	if allFree {
+		d.addNote("ports", "all configured ports are free")
 	}
 }
 
@@ -158,7 +158,7 @@ func (d *diagnosis) checkDataDir(disk *diskqueue.Queue, dir string, otherUser bo
 		return errors.Join(err, f.Sync(), f.Close(), os.Remove(f.Name()))
 	})
 	if errors.Is(err, diskqueue.ErrHangs) {
-		d.find("settings", "data_dir", "cannot write to data_dir: "+err.Error(), "check the disk or mount of "+dir)
+		d.addFinding("settings", "data_dir", "cannot write to data_dir: "+err.Error(), "check the disk or mount of "+dir)
 		return
 	}
 	if err != nil {
@@ -173,17 +173,17 @@ func (d *diagnosis) checkDataDir(disk *diskqueue.Queue, dir string, otherUser bo
 		if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 			fix = "free space on its file system"
 		}
-		d.find("settings", "data_dir", "cannot write to data_dir: "+text.OneLine(err), fix)
+		d.addFinding("settings", "data_dir", "cannot write to data_dir: "+text.OneLine(err), fix)
 		return
 	}
-	d.note("data_dir", "%s is writable", dir)
+	d.addNote("data_dir", "%s is writable", dir)
 }
 
-// tryRedis tests the Redis of c by taking a lock, and adds findings about its
+// checkRedis tests the Redis of c by taking a lock, and adds findings about its
 // configuration.
-func (d *diagnosis) tryRedis(ctx context.Context, c lockclient.Config) {
+func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 	if c.URL == "" {
-		d.note("redis", "not configured, so there are no locks")
+		d.addNote("redis", "not configured, so there are no locks")
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, redisTimeout)
@@ -195,43 +195,43 @@ func (d *diagnosis) tryRedis(ctx context.Context, c lockclient.Config) {
 	var u *lockclient.UnavailableError
 	switch {
 	case errors.As(err, &u) && s.Keys != nil:
-		d.redisFails = true
+		d.redisUnavailable = true
 		keys, fix := describeKeys(*s.Keys)
-		d.find("redis", "redis_out_of_memory", fmt.Sprintf("locks do not work at %s: it is out of memory. %s", u.Addr, keys), fix)
+		d.addFinding("redis", "redis_out_of_memory", fmt.Sprintf("locks do not work at %s: it is out of memory. %s", u.Addr, keys), fix)
 		return
 	case errors.As(err, &u):
-		d.redisFails = true
-		d.find("redis", "redis_"+strings.NewReplacer(" ", "_", "-", "_").Replace(string(u.Cause)), fmt.Sprintf("locks do not work at %s: %v", u.Addr, text.OneLine(u.Err)), cmp.Or(u.Fix, "look at its log; see `peer help locking`"))
+		d.redisUnavailable = true
+		d.addFinding("redis", "redis_"+strings.NewReplacer(" ", "_", "-", "_").Replace(string(u.Cause)), fmt.Sprintf("locks do not work at %s: %v", u.Addr, text.OneLine(u.Err)), cmp.Or(u.Fix, "look at its log; see `peer help locking`"))
 		return
 	case errors.Is(err, lockclient.ErrNotReplicated):
-		d.find("redis", "redis_replication", fmt.Sprintf("no lock is granted: redis.wait_replicas is %d, and fewer replicas answer", c.WaitReplicas), "start the missing replicas (`INFO replication` lists the others), or lower redis.wait_replicas")
+		d.addFinding("redis", "redis_replication", fmt.Sprintf("no lock is granted: redis.wait_replicas is %d, and fewer replicas answer", c.WaitReplicas), "start the missing replicas (`INFO replication` lists the others), or lower redis.wait_replicas")
 		return
 	case err != nil:
-		d.find("redis", "redis", "locks do not work: "+text.OneLine(err), "see `peer help locking`")
+		d.addFinding("redis", "redis", "locks do not work: "+text.OneLine(err), "see `peer help locking`")
 		return
 	}
-	if s.RoundTrip > slowRedis {
-		d.find("redis", "redis_slow", fmt.Sprintf("it is slow: a round trip takes %s", text.Brief(s.RoundTrip)), "check its load (`SLOWLOG GET`), and the network to it")
+	if s.RoundTrip > slowRedisRTT {
+		d.addFinding("redis", "redis_slow", fmt.Sprintf("it is slow: a round trip takes %s", text.Brief(s.RoundTrip)), "check its load (`SLOWLOG GET`), and the network to it")
 	}
 	policy := s.Facts["maxmemory_policy"]
 	if policy != "" && policy != "noeviction" && s.Facts["maxmemory"] != "0" {
-		d.find("redis", "redis_eviction", "its maxmemory-policy is "+policy+": when its memory is full it deletes locks, and two processes may hold one", "run `CONFIG SET maxmemory-policy noeviction` there, and set it in its configuration")
+		d.addFinding("redis", "redis_eviction", "its maxmemory-policy is "+policy+": when its memory is full it deletes locks, and two processes may hold one", "run `CONFIG SET maxmemory-policy noeviction` there, and set it in its configuration")
 	}
 	if s.Keys != nil && policy == "noeviction" { // a Redis that evicts is always full
 		keys, fix := describeKeys(*s.Keys)
-		d.find("redis", "redis_nearly_full", "it uses over 80 % of its maxmemory, and grants no lock when that is reached. "+keys, fix)
+		d.addFinding("redis", "redis_nearly_full", "it uses over 80 % of its maxmemory, and grants no lock when that is reached. "+keys, fix)
 	}
 	for _, r := range s.Replicas {
-		if r.Lag > laggingReplica {
-			d.find("redis", "redis_replica_lag", fmt.Sprintf("its replica %s is %s behind: after a failover newer locks are lost, and two processes may hold one", r.Addr, text.Brief(r.Lag)),
+		if r.Lag > maxReplicaLag {
+			d.addFinding("redis", "redis_replica_lag", fmt.Sprintf("its replica %s is %s behind: after a failover newer locks are lost, and two processes may hold one", r.Addr, text.Brief(r.Lag)),
 				"check the load of that replica, and the network between the two")
 		}
 	}
-	d.note("redis", "locks at %s work; a round trip takes %v", s.Addr, s.RoundTrip.Round(10*time.Microsecond))
+	d.addNote("redis", "locks at %s work; a round trip takes %v", s.Addr, s.RoundTrip.Round(10*time.Microsecond))
 	if len(s.Facts) == 0 {
-		d.note("redis", "eviction and replication are not checked: its user may not run INFO (+info)")
+		d.addNote("redis", "eviction and replication are not checked: its user may not run INFO (+info)")
 	}
 	if n := s.Facts["connected_slaves"]; n != "" && n != "0" && c.WaitReplicas == 0 {
-		d.note("redis", "it has %s replicas: a failover may lose a lock that was granted a moment before; see `peer help locking`", n)
+		d.addNote("redis", "it has %s replicas: a failover may lose a lock that was granted a moment before; see `peer help locking`", n)
 	}
 }

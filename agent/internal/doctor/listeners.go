@@ -14,18 +14,18 @@ import (
 )
 
 const (
-	// listenerTimeout bounds one dial. It stays on this host, so only a firewall or a full
+	// listenerDialTimeout bounds one dial. It stays on this host, so only a firewall or a full
 	// backlog delays it.
-	listenerTimeout = 500 * time.Millisecond
-	// listenersTimeout bounds all these dials together.
-	listenersTimeout = 5 * time.Second
+	listenerDialTimeout = 500 * time.Millisecond
+	// listenerCheckTimeout bounds all these dials together.
+	listenerCheckTimeout = 5 * time.Second
 )
 
-// listeners tests whether the instances of this host listen at their announced addresses. It
+// listenerChecker tests whether the instances of this host listen at their announced addresses. It
 // dials only addresses of this host.
-type listeners struct {
-	dial func(ctx context.Context, network, addr string) (net.Conn, error) // nil: that of package net
-	own  []netip.Addr                                                      // of this host
+type listenerChecker struct {
+	dial      func(ctx context.Context, network, addr string) (net.Conn, error) // nil: that of package net
+	hostAddrs []netip.Addr                                                      // of this host
 }
 
 // hostAddrs returns the addresses of this host that can be dialled without a zone.
@@ -42,12 +42,12 @@ func hostAddrs() (own []netip.Addr) {
 // check adds a finding for each instance in rotation whose port is closed at its announced address
 // and open at another. If the port is closed everywhere it adds a note, because the instance may
 // serve UDP only.
-func (l listeners) check(ctx context.Context, d *diagnosis, instances []api.Service) {
-	ctx, cancel := context.WithTimeout(ctx, listenersTimeout)
+func (l listenerChecker) check(ctx context.Context, d *diagnosis, instances []api.Service) {
+	ctx, cancel := context.WithTimeout(ctx, listenerCheckTimeout)
 	defer cancel()
 	for _, s := range instances {
 		ip, err := netip.ParseAddr(s.Addr)
-		if err != nil || !slices.Contains(l.own, ip) || s.Draining || s.Health == api.HealthCritical {
+		if err != nil || !slices.Contains(l.hostAddrs, ip) || s.Draining || s.Health == api.HealthCritical {
 			continue
 		}
 		announced := netip.AddrPortFrom(ip, s.Port)
@@ -55,26 +55,26 @@ func (l listeners) check(ctx context.Context, d *diagnosis, instances []api.Serv
 			continue
 		}
 		about := "service " + s.Name
-		open := slices.IndexFunc(l.own, func(other netip.Addr) bool {
+		open := slices.IndexFunc(l.hostAddrs, func(other netip.Addr) bool {
 			return other != ip && l.connect(ctx, netip.AddrPortFrom(other, s.Port)) == nil
 		})
 		if open < 0 {
-			d.note(about, "the instance %s is announced at %s, where nothing accepts TCP: unless it serves UDP only, start it or correct its port", s.ID, announced)
+			d.addNote(about, "the instance %s is announced at %s, where nothing accepts TCP: unless it serves UDP only, start it or correct its port", s.ID, announced)
 			continue
 		}
 		fix := fmt.Sprintf("let it listen on %s too", ip)
-		if l.own[open].IsLoopback() {
+		if l.hostAddrs[open].IsLoopback() {
 			fix += ", or register it with `--local` if only this host uses it"
 		} else {
-			fix += fmt.Sprintf(", or announce %s: with `advertise` for the whole host, or with the service's `addr` (`--at`)", l.own[open])
+			fix += fmt.Sprintf(", or announce %s: with `advertise` for the whole host, or with the service's `addr` (`--at`)", l.hostAddrs[open])
 		}
-		d.find(about, "service_address", fmt.Sprintf("the instance %s is announced at %s, which refuses connections; its port is open at %s", s.ID, announced, l.own[open]), fix)
+		d.addFinding(about, "service_address", fmt.Sprintf("the instance %s is announced at %s, which refuses connections; its port is open at %s", s.ID, announced, l.hostAddrs[open]), fix)
 	}
 }
 
 // connect opens a TCP connection to addr, and closes it.
-func (l listeners) connect(ctx context.Context, addr netip.AddrPort) error {
-	ctx, cancel := context.WithTimeout(ctx, listenerTimeout)
+func (l listenerChecker) connect(ctx context.Context, addr netip.AddrPort) error {
+	ctx, cancel := context.WithTimeout(ctx, listenerDialTimeout)
 	defer cancel()
 	dial := l.dial
 	if dial == nil {

@@ -44,7 +44,7 @@ func TestInstanceListensWhereItIsAnnounced(t *testing.T) {
 			}
 			c.instance.Port = 80
 			var d diagnosis
-			listeners{dial: dial, own: own}.check(t.Context(), &d, []api.Service{c.instance})
+			listenerChecker{dial: dial, hostAddrs: own}.check(t.Context(), &d, []api.Service{c.instance})
 			if (len(d.Findings) == 0) != (c.finding == "") || !strings.Contains(fmt.Sprint(d.Findings), c.finding) {
 				t.Errorf("findings %v, want %q", d.Findings, c.finding)
 			}

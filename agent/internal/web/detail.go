@@ -48,17 +48,17 @@ type Cell struct {
 
 // maxRows bounds a table, and filterFinds follows the count of one that is cut.
 const (
-	maxRows     = 200
-	filterFinds = "; the filter finds the others"
+	maxRows         = 200
+	truncatedSuffix = "; the filter finds the others"
 )
 
-func text(s string) Cell { return Cell{Text: plain(s)} }
+func textCell(s string) Cell { return Cell{Text: sanitize(s)} }
 
-func link(kind Kind, name string) Cell {
+func linkCell(kind Kind, name string) Cell {
 	if name == "" {
 		return Cell{}
 	}
-	return Cell{Text: plain(name), Link: linkTo(kind, name)}
+	return Cell{Text: sanitize(name), Link: linkTo(kind, name)}
 }
 
 // addTable adds the rows that match f, without the columns that are empty. It adds nothing
@@ -92,34 +92,34 @@ func (d *Detail) addTable(title string, f filter, head []string, rows []Row) {
 		t.Note = strconv.Itoa(len(t.Rows)) + " of " + t.Note
 	}
 	if len(t.Rows) == maxRows && len(rows) > maxRows {
-		t.Note += filterFinds
+		t.Note += truncatedSuffix
 	}
 	d.Tables = append(d.Tables, t)
 }
 
 func (d *Detail) addFact(key, value string) {
 	if value != "" {
-		d.Facts = append(d.Facts, Fact{Key: key, Value: plain(value)})
+		d.Facts = append(d.Facts, Fact{Key: key, Value: sanitize(value)})
 	}
 }
 
-// focus returns s with only what concerns the thing of s.Query.
-func focus(s Snapshot) Snapshot {
+// narrowToSubject returns s with only what concerns the thing of s.Query.
+func narrowToSubject(s Snapshot) Snapshot {
 	q := s.Query
 	if q.Kind == Overview {
 		return s
 	}
-	s.Events = keep(s.Events, func(e api.Event) bool {
+	s.Events = filterSlice(s.Events, func(e api.Event) bool {
 		return q.Kind == KindMember && e.Member != nil && e.Member.Name == q.Name
 	})
 	if q.Kind == KindMember {
-		s.Locks.Locks = keep(s.Locks.Locks, func(l api.Lock) bool {
+		s.Locks.Locks = filterSlice(s.Locks.Locks, func(l api.Lock) bool {
 			return slices.ContainsFunc(l.Holds(), func(h api.LockHold) bool { return h.Node == q.Name }) ||
 				slices.ContainsFunc(l.Waiters, func(w api.LockWaiter) bool { return w.Node == q.Name })
 		})
 		return s
 	}
-	s.Shards.Elections = keep(s.Shards.Elections, func(set api.ShardSet) bool {
+	s.Shards.Elections = filterSlice(s.Shards.Elections, func(set api.ShardSet) bool {
 		if q.Kind == KindService {
 			return set.Service == q.Name
 		}
@@ -133,13 +133,13 @@ func focus(s Snapshot) Snapshot {
 		}
 		return lock == q.Name || name == q.Name
 	}
-	s.Locks.Locks = keep(s.Locks.Locks, func(l api.Lock) bool { return concerns(l.Name) })
-	s.History.Runs = keep(s.History.Runs, func(r api.Run) bool { return concerns(r.Name) })
+	s.Locks.Locks = filterSlice(s.Locks.Locks, func(l api.Lock) bool { return concerns(l.Name) })
+	s.History.Runs = filterSlice(s.History.Runs, func(r api.Run) bool { return concerns(r.Name) })
 	return s
 }
 
-// keep returns a copy of list with the items for which f is true.
-func keep[T any](list []T, f func(T) bool) []T {
+// filterSlice returns a copy of list with the items for which f is true.
+func filterSlice[T any](list []T, f func(T) bool) []T {
 	out := []T{}
 	for _, item := range list {
 		if f(item) {
@@ -149,35 +149,35 @@ func keep[T any](list []T, f func(T) bool) []T {
 	return out
 }
 
-// detail returns the Detail of s, which is focused.
-func detail(s Snapshot) Detail {
+// newDetail returns the Detail of s, which is focused.
+func newDetail(s Snapshot) Detail {
 	q := s.Query
-	d := Detail{Kind: q.Kind, Name: plain(q.Name), State: "left", Facts: []Fact{}, Tables: []Table{}}
+	d := Detail{Kind: q.Kind, Name: sanitize(q.Name), State: "left", Facts: []Fact{}, Tables: []Table{}}
 	switch q.Kind {
 	case KindMember:
-		d.member(s)
+		d.fillMember(s)
 	case KindService:
-		d.service(s)
+		d.fillService(s)
 	case KindElection:
-		d.election(s)
+		d.fillElection(s)
 	case KindLock:
-		d.lock(s)
+		d.fillLock(s)
 	}
 	return d
 }
 
-func (d *Detail) member(s Snapshot) {
+func (d *Detail) fillMember(s Snapshot) {
 	name, now, f := s.Query.Name, s.Status.AsOf, newFilter(s.Query.Filter)
-	d.Command = command("members", name)
-	d.JSON = pathOf("/v1/members", name)
+	d.Command = cliCommand("members", name)
+	d.JSON = apiPath("/v1/members", name)
 	d.Summary = "this agent knows no member of that name"
-	if same := keep(s.Members.Members, func(m api.Member) bool { return m.Name == name }); len(same) > 0 {
+	if same := filterSlice(s.Members.Members, func(m api.Member) bool { return m.Name == name }); len(same) > 0 {
 		m := same[max(0, slices.IndexFunc(same, func(m api.Member) bool { return m.State == api.StateAlive }))]
-		row := member(m, s.Status, now)
+		row := memberRow(m, s.Status, now)
 		d.State = row.State
-		d.Summary = plain(describe.State(m.State, m.Cause, m.Addr)) + " for " + row.Since.Text
+		d.Summary = sanitize(describe.State(m.State, m.Cause, m.Addr)) + " for " + row.Since.Text
 		if m.Draining {
-			d.Summary += ", " + plain(describe.Drain("draining", m.DrainReason))
+			d.Summary += ", " + sanitize(describe.Drain("draining", m.DrainReason))
 		} else if row.Held {
 			d.Summary += ", out of rotation"
 		}
@@ -189,42 +189,42 @@ func (d *Detail) member(s Snapshot) {
 		if m.Flaps > 0 {
 			d.addFact("back from suspect or failed", plural(m.Flaps, "time"))
 		}
-		d.addFact("tags", pairs(m.Tags))
+		d.addFact("tags", formatPairs(m.Tags))
 	}
 	var rows []Row
 	for _, g := range s.Services.Services {
 		for _, i := range g.Instances {
 			if i.Node == name {
-				rows = append(rows, instanceRow(link(KindService, g.Name), g.Name, i))
+				rows = append(rows, instanceRow(linkCell(KindService, g.Name), g.Name, i))
 			}
 		}
 	}
 	d.addInstances("Service", f, rows)
-	d.addRuns(s, keep(s.History.Runs, func(r api.Run) bool { return r.Node == name }))
+	d.addRuns(s, filterSlice(s.History.Runs, func(r api.Run) bool { return r.Node == name }))
 }
 
-func (d *Detail) service(s Snapshot) {
+func (d *Detail) fillService(s Snapshot) {
 	name := s.Query.Name
-	d.Command = command("services", name)
-	d.JSON = pathOf("/v1/services", name)
+	d.Command = cliCommand("services", name)
+	d.JSON = apiPath("/v1/services", name)
 	d.Summary = "no host announces this service"
 	if p := s.ServicesProblem; p != nil {
-		d.Summary = plain(p.Error())
+		d.Summary = sanitize(p.Error())
 	}
-	for _, g := range keep(s.Services.Services, func(g api.ServiceGroup) bool { return g.Name == name }) {
+	for _, g := range filterSlice(s.Services.Services, func(g api.ServiceGroup) bool { return g.Name == name }) {
 		row := serviceRow(g, nil)
 		d.State = row.State
 		d.Summary = strings.TrimSuffix(row.Rotation+", "+row.Note, ", ")
 		var rows []Row
 		for _, i := range g.Instances {
-			rows = append(rows, instanceRow(link(KindMember, i.Node), name, i))
+			rows = append(rows, instanceRow(linkCell(KindMember, i.Node), name, i))
 		}
 		d.addInstances("Host", newFilter(s.Query.Filter), rows)
 	}
 }
 
 func instanceRow(first Cell, service string, i api.ServiceInstance) Row {
-	words, kind := condition(i)
+	words, kind := instanceCondition(i)
 	if len(words) == 0 {
 		words = []string{cmp.Or(string(i.Health), "in rotation")}
 	}
@@ -236,22 +236,22 @@ func instanceRow(first Cell, service string, i api.ServiceInstance) Row {
 		Key:   service + " " + i.Node + " " + i.ID,
 		State: map[string]string{"unwell": "failed", "standby": "suspect", "service": "alive"}[kind],
 		Cells: []Cell{
-			first, text(id), text(addrOf(i)), text(strings.Join(words, ", ")), text(why(service, i)),
-			text(strconv.Itoa(weight(i))), text(strings.TrimSpace(strings.Join(i.Tags, " ") + " " + pairs(i.Meta))),
+			first, textCell(id), textCell(addrOf(i)), textCell(strings.Join(words, ", ")), textCell(checkFailureReason(service, i)),
+			textCell(strconv.Itoa(weight(i))), textCell(strings.TrimSpace(strings.Join(i.Tags, " ") + " " + formatPairs(i.Meta))),
 		},
 	}
 }
 
 func (d *Detail) addInstances(first string, f filter, rows []Row) {
 	slices.SortStableFunc(rows, func(a, b Row) int {
-		return cmp.Or(cmp.Compare(rank[a.State], rank[b.State]), natural(a.Key, b.Key))
+		return cmp.Or(cmp.Compare(stateOrder[a.State], stateOrder[b.State]), compareNatural(a.Key, b.Key))
 	})
 	d.addTable("Instances", f, []string{first, "ID", "Address", "Health", "Why", "Weight", "Tags and meta"}, rows)
 }
 
-func (d *Detail) election(s Snapshot) {
-	d.Command = command("shards", s.Query.Name)
-	d.JSON = pathOf("/v1/shards", s.Query.Name)
+func (d *Detail) fillElection(s Snapshot) {
+	d.Command = cliCommand("shards", s.Query.Name)
+	d.JSON = apiPath("/v1/shards", s.Query.Name)
 	d.Summary = "no host has a candidate for this election"
 	for _, set := range s.Shards.Elections {
 		d.State = "alive"
@@ -269,7 +269,7 @@ func (d *Detail) election(s Snapshot) {
 func (d *Detail) addShards(s Snapshot, set api.ShardSet) {
 	locks := map[int]api.Lock{}
 	for _, l := range s.Locks.Locks {
-		if _, shard := shardOf(l.Name); l.Name != set.Name {
+		if _, shard := splitShardLock(l.Name); l.Name != set.Name {
 			locks[shard] = l
 		} else if len(set.Shards) == 1 {
 			locks[0] = l
@@ -279,20 +279,20 @@ func (d *Detail) addShards(s Snapshot, set api.ShardSet) {
 	for _, shard := range set.Shards {
 		l := locks[shard.Shard]
 		state := "failed"
-		owner := text("no owner")
+		owner := textCell("no owner")
 		since := ""
 		fence := ""
 		if shard.Node != "" {
 			state = "alive"
-			owner = link(KindMember, shard.Node)
+			owner = linkCell(KindMember, shard.Node)
 			fence = strconv.FormatUint(shard.Fence, 10)
 		}
 		if shard.Since != nil {
-			since = span(s.Status.AsOf.Sub(*shard.Since))
+			since = formatDuration(s.Status.AsOf.Sub(*shard.Since))
 		}
 		holder := ""
 		if l.Holder != nil {
-			holder = strings.TrimSuffix(l.Holder.Node+": "+process(l.Holder, time.Time{}), ": ")
+			holder = strings.TrimSuffix(l.Holder.Node+": "+describeProcess(l.Holder, time.Time{}), ": ")
 		}
 		var waiters []string
 		for _, w := range l.Waiters[:min(len(l.Waiters), maxWaiters)] {
@@ -306,10 +306,10 @@ func (d *Detail) addShards(s Snapshot, set api.ShardSet) {
 			number = ""
 		}
 		rows = append(rows, Row{Key: number, State: state, Cells: []Cell{
-			text(number), owner, text(since), text(fence), text(holder), text(strings.Join(waiters, ", ")),
+			textCell(number), owner, textCell(since), textCell(fence), textCell(holder), textCell(strings.Join(waiters, ", ")),
 		}})
 	}
-	slices.SortStableFunc(rows, func(a, b Row) int { return cmp.Compare(rank[a.State], rank[b.State]) })
+	slices.SortStableFunc(rows, func(a, b Row) int { return cmp.Compare(stateOrder[a.State], stateOrder[b.State]) })
 	title := "Shards"
 	if len(set.Shards) == 1 {
 		title = "Leader"
@@ -317,15 +317,15 @@ func (d *Detail) addShards(s Snapshot, set api.ShardSet) {
 	d.addTable(title, newFilter(s.Query.Filter), []string{"Shard", "Owner", "For", "Fence", "Lock held by", "Waiting, in order"}, rows)
 }
 
-func (d *Detail) lock(s Snapshot) {
-	d.Command = command("history", s.Query.Name)
-	d.JSON = pathOf("/v1/locks", s.Query.Name)
+func (d *Detail) fillLock(s Snapshot) {
+	d.Command = cliCommand("history", s.Query.Name)
+	d.JSON = apiPath("/v1/locks", s.Query.Name)
 	d.State = "freed"
 	d.Summary = "nobody holds it"
 	var holders []string
 	for _, l := range s.Locks.Locks {
 		for _, h := range l.Holds() {
-			holders = append(holders, plain(h.Node))
+			holders = append(holders, sanitize(h.Node))
 		}
 	}
 	switch {
@@ -349,28 +349,28 @@ func (d *Detail) addRuns(s Snapshot, runs []api.Run) {
 		host := Cell{}
 		took := ""
 		if r.Name != s.Query.Name || s.Query.Kind == KindMember {
-			name = link(KindLock, r.Name)
+			name = linkCell(KindLock, r.Name)
 		}
 		if s.Query.Kind != KindMember {
-			host = link(KindMember, r.Node)
+			host = linkCell(KindMember, r.Node)
 		}
 		if r.Outcome == api.RunRunning {
-			took = span(now.Sub(r.Started))
+			took = formatDuration(now.Sub(r.Started))
 		} else if r.Ended != nil {
-			took = span(r.Ended.Sub(r.Started))
+			took = formatDuration(r.Ended.Sub(r.Started))
 		}
 		rows = append(rows, Row{
 			Key: r.Name + " " + r.Node + " " + r.Started.Format(time.RFC3339Nano), State: runState(r),
 			Cells: []Cell{
-				text(r.Started.UTC().Format("2 Jan 15:04:05")), name, host, text(took), text(outcome(r)), text(reason(r)),
-				text(strconv.FormatUint(r.Fence, 10)),
+				textCell(r.Started.UTC().Format("2 Jan 15:04:05")), name, host, textCell(took), textCell(describeOutcome(r)), textCell(endReason(r)),
+				textCell(strconv.FormatUint(r.Fence, 10)),
 			},
 		})
 	}
 	d.addTable("Runs", newFilter(s.Query.Filter), []string{"Started, UTC", "Lock", "Host", "For", "Outcome", "Reason", "Fence"}, rows)
 }
 
-func pairs(m map[string]string) string {
+func formatPairs(m map[string]string) string {
 	var out []string
 	for _, k := range slices.Sorted(maps.Keys(m)) {
 		out = append(out, k+"="+m[k])
@@ -378,12 +378,12 @@ func pairs(m map[string]string) string {
 	return strings.Join(out, " ")
 }
 
-// command returns a command of peer about name, which is safe to paste into a shell: it has
+// cliCommand returns a command of peer about name, which is safe to paste into a shell: it has
 // NAME instead of a name that would need quotes.
-func command(verb, name string) string {
+func cliCommand(subcommand, name string) string {
 	const safe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./:"
 	if strings.Trim(name, safe) != "" || strings.HasPrefix(name, "-") {
 		name = "NAME"
 	}
-	return "peer " + verb + " " + name
+	return "peer " + subcommand + " " + name
 }

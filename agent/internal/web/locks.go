@@ -50,8 +50,8 @@ const maxLocksAge = 3 * time.Second
 // maxWaiters is how many waiters of a lock the overview names.
 const maxWaiters = 5
 
-// locks returns the locks that belong to no election.
-func locks(s Snapshot, f filter) Locks {
+// locksTable returns the locks that belong to no election.
+func locksTable(s Snapshot, f filter) Locks {
 	states := map[string]api.State{}
 	for _, m := range s.Members.Members {
 		if states[m.Name] != api.StateAlive { // if two members have one name, prefer the live one
@@ -66,7 +66,7 @@ func locks(s Snapshot, f filter) Locks {
 			continue
 		}
 		all++
-		rows := keep(lockRows(l, states, s.Status.AsOf), func(r Lock) bool {
+		rows := filterSlice(lockRows(l, states, s.Status.AsOf), func(r Lock) bool {
 			rest := f.without(r.Name, r.Node, r.Process, r.Dead)
 			for _, w := range r.Waiters {
 				rest = rest.without(w.Text)
@@ -82,7 +82,7 @@ func locks(s Snapshot, f filter) Locks {
 		}
 		out.Rows = append(out.Rows, rows...)
 	}
-	out.Total = some(shown, all, "lock")
+	out.Total = countShown(shown, all, "lock")
 	if s.Locks.Next != "" {
 		out.Total = "the first " + out.Total
 	}
@@ -90,24 +90,24 @@ func locks(s Snapshot, f filter) Locks {
 		out.Total += "; " + strconv.Itoa(folded) + " more in elections"
 	}
 	if s.LocksAge > maxLocksAge {
-		out.Total += ", as of " + span(s.LocksAge) + " ago"
+		out.Total += ", as of " + formatDuration(s.LocksAge) + " ago"
 	}
 	if p := s.LocksProblem; p != nil {
-		out = Locks{Problem: plain(p.Error()), Fix: plain(p.Fix), Rows: []Lock{}}
+		out = Locks{Problem: sanitize(p.Error()), Fix: sanitize(p.Fix), Rows: []Lock{}}
 		if p.Kind() != api.KindNoRedis {
 			out.Tone = "bad"
 		}
 		return out
 	}
 	out.Empty = all == 0
-	slices.SortStableFunc(out.Rows, func(a, b Lock) int { return natural(a.Name, b.Name) })
+	slices.SortStableFunc(out.Rows, func(a, b Lock) int { return compareNatural(a.Name, b.Name) })
 	return out
 }
 
 func lockRows(l api.Lock, states map[string]api.State, now time.Time) []Lock {
 	free := Lock{
 		Key:     l.Name,
-		Name:    plain(l.Name),
+		Name:    sanitize(l.Name),
 		Link:    linkTo(KindLock, l.Name),
 		State:   "freed",
 		Node:    "nobody yet",
@@ -120,9 +120,9 @@ func lockRows(l api.Lock, states map[string]api.State, now time.Time) []Lock {
 	rows := slices.Repeat([]Lock{free}, max(len(l.Holds()), 1))
 	for i, h := range l.Holds() {
 		r := &rows[i]
-		r.State, r.Node, r.Process = "held", plain(h.Node), process(&h.LockHolder, now)
+		r.State, r.Node, r.Process = "held", sanitize(h.Node), describeProcess(&h.LockHolder, now)
 		if l.Shared {
-			r.Key, r.Process = key(i, l.Name), describe.Share(l, i)+": "+r.Process
+			r.Key, r.Process = rowKey(i, l.Name), describe.Share(l, i)+": "+r.Process
 		}
 		if states[h.Node] != "" {
 			r.Host = linkTo(KindMember, h.Node)
@@ -130,7 +130,7 @@ func lockRows(l api.Lock, states map[string]api.State, now time.Time) []Lock {
 		if st := states[h.Node]; st != "" && st != api.StateAlive {
 			r.Dead = string(st) // a hint only: the lock is held until its lease expires
 		}
-		r.Left = span(time.Duration(h.ExpiresInMS)*time.Millisecond) + " of " + span(time.Duration(h.TTLMS)*time.Millisecond)
+		r.Left = formatDuration(time.Duration(h.ExpiresInMS)*time.Millisecond) + " of " + formatDuration(time.Duration(h.TTLMS)*time.Millisecond)
 		r.LeftMS, r.TTLMS = strconv.FormatInt(max(h.ExpiresInMS, 0), 10), strconv.FormatInt(max(h.TTLMS, 1), 10)
 		r.Fence = strconv.FormatUint(h.Fence, 10)
 	}
@@ -139,22 +139,22 @@ func lockRows(l api.Lock, states map[string]api.State, now time.Time) []Lock {
 		if w.PID != 0 {
 			text += " " + strconv.Itoa(w.PID)
 		}
-		rows[0].Waiters = append(rows[0].Waiters, Waiter{Key: key(w.Position, text), Text: plain(text)})
+		rows[0].Waiters = append(rows[0].Waiters, Waiter{Key: rowKey(w.Position, text), Text: sanitize(text)})
 	}
 	return rows
 }
 
-// process describes the process that holds a lock, and for how long unless now is zero.
-func process(h *api.LockHolder, now time.Time) string {
+// describeProcess describes the process that holds a lock, and for how long unless now is zero.
+func describeProcess(h *api.LockHolder, now time.Time) string {
 	var words []string
 	if h.Command != "" {
-		words = append(words, plain(h.Command))
+		words = append(words, sanitize(h.Command))
 	}
 	if h.PID != 0 {
 		words = append(words, "pid "+strconv.Itoa(h.PID))
 	}
 	if h.Since != nil && !now.IsZero() {
-		words = append(words, "for "+span(now.Sub(*h.Since)))
+		words = append(words, "for "+formatDuration(now.Sub(*h.Since)))
 	}
 	return strings.Join(words, ", ")
 }

@@ -28,13 +28,13 @@ type Unseen struct {
 	Text string `json:"text"`
 }
 
-func unseen(us []api.StatusUnseen) []Unseen {
+func unseenRows(us []api.StatusUnseen) []Unseen {
 	out := make([]Unseen, len(us))
 	for i, u := range us {
-		absent := span(time.Duration(u.AbsentMS) * time.Millisecond)
-		out[i] = Unseen{Key: key(i, u.Name), Name: plain(u.Name), Text: plain("at " + u.Addr + ", absent for " + absent)}
+		absent := formatDuration(time.Duration(u.AbsentMS) * time.Millisecond)
+		out[i] = Unseen{Key: rowKey(i, u.Name), Name: sanitize(u.Name), Text: sanitize("at " + u.Addr + ", absent for " + absent)}
 	}
-	slices.SortStableFunc(out, func(a, b Unseen) int { return natural(a.Name, b.Name) })
+	slices.SortStableFunc(out, func(a, b Unseen) int { return compareNatural(a.Name, b.Name) })
 	return out
 }
 
@@ -61,12 +61,12 @@ type Member struct {
 
 // Columns compares members by each column that they can be sorted by.
 var Columns = map[string]func(a, b Member) int{
-	"name":    func(a, b Member) int { return natural(a.Name, b.Name) },
-	"state":   func(a, b Member) int { return cmp.Compare(rank[a.State], rank[b.State]) },
+	"name":    func(a, b Member) int { return compareNatural(a.Name, b.Name) },
+	"state":   func(a, b Member) int { return cmp.Compare(stateOrder[a.State], stateOrder[b.State]) },
 	"for":     func(a, b Member) int { return cmp.Compare(a.age, b.age) },
 	"rtt":     func(a, b Member) int { return cmp.Compare(a.rttMS, b.rttMS) },
-	"version": func(a, b Member) int { return natural(a.Version, b.Version) },
-	"addr":    func(a, b Member) int { return natural(a.Addr, b.Addr) },
+	"version": func(a, b Member) int { return compareNatural(a.Version, b.Version) },
+	"addr":    func(a, b Member) int { return compareNatural(a.Addr, b.Addr) },
 }
 
 // Tag is one tag or service of a member.
@@ -76,80 +76,80 @@ type Tag struct {
 	Kind string `json:"kind"` // tag, service, standby (a service that is picked last) or unwell (never)
 }
 
-// rank sorts states: problems first, members that left last.
-var rank = map[string]int{"failed": 0, "suspect": 1, "alive": 2, "left": 3}
+// stateOrder sorts states: problems first, members that left last.
+var stateOrder = map[string]int{"failed": 0, "suspect": 1, "alive": 2, "left": 3}
 
-func members(ms api.Members, st api.Status, q Query) Members {
+func membersTable(ms api.Members, st api.Status, q Query) Members {
 	f := newFilter(q.Filter)
-	out := Members{Rows: make([]Member, 0, len(ms.Members)), Unseen: unseen(st.Cluster.Unseen)}
+	out := Members{Rows: make([]Member, 0, len(ms.Members)), Unseen: unseenRows(st.Cluster.Unseen)}
 	for _, m := range ms.Members {
 		if m.State != api.StateUnseen { // those are in out.Unseen
-			out.Rows = append(out.Rows, member(m, st, st.AsOf))
+			out.Rows = append(out.Rows, memberRow(m, st, st.AsOf))
 		}
 	}
 	all := len(out.Rows)
 	out.Alone = all+len(out.Unseen) <= 1
-	out.Rows = keep(out.Rows, func(m Member) bool {
+	out.Rows = filterSlice(out.Rows, func(m Member) bool {
 		rest := f.without(m.Name, m.State, m.Cause, m.Version, m.Addr)
 		for _, t := range m.Tags {
 			rest = rest.without(t.Text)
 		}
 		return len(rest) == 0
 	})
-	out.Unseen = keep(out.Unseen, func(u Unseen) bool { return f.matches(u.Name, u.Text) })
+	out.Unseen = filterSlice(out.Unseen, func(u Unseen) bool { return f.matches(u.Name, u.Text) })
 	column, descending := strings.CutPrefix(q.Sort, "-")
 	compare, ok := Columns[column]
 	if !ok {
 		compare = Columns["state"]
 	}
 	slices.SortStableFunc(out.Rows, func(a, b Member) int {
-		return cmp.Or(compare(a, b), natural(a.Name, b.Name), cmp.Compare(a.Instance, b.Instance))
+		return cmp.Or(compare(a, b), compareNatural(a.Name, b.Name), cmp.Compare(a.Instance, b.Instance))
 	})
 	if descending {
 		slices.Reverse(out.Rows)
 	}
-	out.Total = some(min(len(out.Rows), maxRows), all, "member")
+	out.Total = countShown(min(len(out.Rows), maxRows), all, "member")
 	if len(out.Rows) > maxRows {
 		out.Rows = out.Rows[:maxRows]
-		out.Total += filterFinds
+		out.Total += truncatedSuffix
 	}
 	return out
 }
 
-func member(m api.Member, st api.Status, now time.Time) Member {
+func memberRow(m api.Member, st api.Status, now time.Time) Member {
 	r := Member{
 		Key:      m.Name + " " + m.Instance,
-		Name:     plain(m.Name),
+		Name:     sanitize(m.Name),
 		Link:     linkTo(KindMember, m.Name),
 		Self:     m.Self,
-		State:    plain(string(m.State)),
-		Cause:    plain(describe.Cause(m.State, m.Cause, m.Addr)),
+		State:    sanitize(string(m.State)),
+		Cause:    sanitize(describe.Cause(m.State, m.Cause, m.Addr)),
 		Held:     m.State == api.StateAlive && !m.Eligible,
-		Since:    Moment{ISO: m.Since.UTC().Format(time.RFC3339), Text: span(now.Sub(m.Since))},
+		Since:    Moment{ISO: m.Since.UTC().Format(time.RFC3339), Text: formatDuration(now.Sub(m.Since))},
 		age:      now.Sub(m.Since),
 		RTT:      "–",
-		Version:  cmp.Or(plain(m.Version), "–"),
+		Version:  cmp.Or(sanitize(m.Version), "–"),
 		Skew:     m.Version != "" && st.Node.Version != "" && m.Version != st.Node.Version && m.State != api.StateLeft,
-		Addr:     plain(m.Addr),
+		Addr:     sanitize(m.Addr),
 		Tags:     []Tag{},
 		Instance: m.Instance,
 		rttMS:    -1,
 	}
 	if m.Draining && r.Cause == "" {
-		r.Cause = plain(describe.Drain("draining", m.DrainReason))
+		r.Cause = sanitize(describe.Drain("draining", m.DrainReason))
 	}
 	if m.RTTMS != nil && !m.Self && m.State == api.StateAlive { // otherwise it is outdated
-		r.RTT = millis(*m.RTTMS)
+		r.RTT = formatMillis(*m.RTTMS)
 		r.rttMS = *m.RTTMS
 	}
 	shards := map[string]int{} // healthy ones, by service
 	for _, s := range m.Services {
-		if _, kind := service(s); kind == "service" && s.Meta["shard"] != "" && s.Meta["fence"] != "" {
+		if _, kind := serviceTag(s); kind == "service" && s.Meta["shard"] != "" && s.Meta["fence"] != "" {
 			shards[s.Name]++
 		}
 	}
 	for _, s := range m.Services {
-		text, kind := service(s)
+		text, kind := serviceTag(s)
 		switch n := shards[s.Name]; {
 		case kind != "service":
 		case n < 0:
@@ -160,16 +160,16 @@ func member(m api.Member, st api.Status, now time.Time) Member {
 		case n == 1:
 			text = s.Name + ": elected"
 		}
-		r.Tags = append(r.Tags, Tag{Key: "service " + text, Text: plain(text), Kind: kind})
+		r.Tags = append(r.Tags, Tag{Key: "service " + text, Text: sanitize(text), Kind: kind})
 	}
 	for _, k := range slices.Sorted(maps.Keys(m.Tags)) {
-		r.Tags = append(r.Tags, Tag{Key: "tag " + k, Text: plain(k + "=" + m.Tags[k]), Kind: "tag"})
+		r.Tags = append(r.Tags, Tag{Key: "tag " + k, Text: sanitize(k + "=" + m.Tags[k]), Kind: "tag"})
 	}
 	return r
 }
 
-// service describes a service, and returns the Kind of its Tag.
-func service(s api.Service) (text, kind string) {
+// serviceTag describes a service, and returns the Kind of its Tag.
+func serviceTag(s api.Service) (text, kind string) {
 	text = describe.Instance(s.Name, s.ID)
 	kind = "service"
 	if s.Port != 0 {

@@ -61,10 +61,10 @@ type Choice struct {
 	Current string `json:"current"` // the value of aria-current
 }
 
-func (q Query) spans() []Choice {
+func (q Query) spanChoices() []Choice {
 	var out []Choice
 	for _, d := range []time.Duration{0, time.Hour, day, 7 * day, 30 * day} {
-		c := Choice{Key: span(d)}
+		c := Choice{Key: formatDuration(d)}
 		if d == 0 {
 			c.Key = "fit"
 		}

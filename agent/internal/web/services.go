@@ -45,10 +45,10 @@ type Instance struct {
 	Kind  string `json:"kind"` // as in Tag
 }
 
-func services(doc api.Services, problem *api.Problem, f filter) Services {
+func servicesTable(doc api.Services, problem *api.Problem, f filter) Services {
 	out := Services{Rows: make([]Service, 0, len(doc.Services))}
 	if problem != nil {
-		out.Problem, out.Fix = plain(problem.Error()), plain(problem.Fix)
+		out.Problem, out.Fix = sanitize(problem.Error()), sanitize(problem.Fix)
 		return out
 	}
 	out.Empty = len(doc.Services) == 0
@@ -61,9 +61,9 @@ func services(doc api.Services, problem *api.Problem, f filter) Services {
 			out.Rows = append(out.Rows, row)
 		}
 	}
-	out.Total = some(len(out.Rows), len(doc.Services), "service")
+	out.Total = countShown(len(out.Rows), len(doc.Services), "service")
 	slices.SortStableFunc(out.Rows, func(a, b Service) int {
-		return cmp.Or(cmp.Compare(rank[a.State], rank[b.State]), natural(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(stateOrder[a.State], stateOrder[b.State]), compareNatural(a.Name, b.Name))
 	})
 	return out
 }
@@ -76,23 +76,23 @@ const maxInstances = 16
 func serviceRow(g api.ServiceGroup, f filter) Service {
 	shards := map[string]int{}
 	for _, i := range g.Instances {
-		if _, kind := condition(i); i.Shards > 1 && kind == "service" {
+		if _, kind := instanceCondition(i); i.Shards > 1 && kind == "service" {
 			shards[i.Node]++
 		}
 	}
 	folded := map[string]bool{}
-	turns := turnsOf(g)
+	inRotation := rotationOf(g)
 	out := Service{
-		Key: g.Name, Name: plain(g.Name), Link: linkTo(KindService, g.Name), State: "alive",
-		Rotation:  fmt.Sprintf("%d of %d in rotation", turns.n, len(g.Instances)),
+		Key: g.Name, Name: sanitize(g.Name), Link: linkTo(KindService, g.Name), State: "alive",
+		Rotation:  fmt.Sprintf("%d of %d in rotation", inRotation.count, len(g.Instances)),
 		Instances: make([]Instance, 0, len(g.Instances)),
 	}
 	unchecked := 0
 	drained := 0
 	for n, i := range g.Instances {
-		words, kind := condition(i)
-		if turns.takes(i) && !turns.even {
-			words = append(words, percent(weight(i), turns.weights))
+		words, kind := instanceCondition(i)
+		if inRotation.includes(i) && !inRotation.equalWeights {
+			words = append(words, percent(weight(i), inRotation.totalWeight))
 		}
 		if i.Health == "" {
 			unchecked++
@@ -110,10 +110,10 @@ func serviceRow(g api.ServiceGroup, f filter) Service {
 		if !f.matches(name, strings.Join(words, " "), addrOf(i), strings.Join(i.Tags, " ")) {
 			continue
 		}
-		if reason := why(g.Name, i); reason != "" && (out.Why == "" || i.Local != nil) {
-			out.Why = plain(reason)
+		if reason := checkFailureReason(g.Name, i); reason != "" && (out.Why == "" || i.Local != nil) {
+			out.Why = sanitize(reason)
 			if i.Local != nil {
-				out.Why = plain(i.Node + ": " + reason)
+				out.Why = sanitize(i.Node + ": " + reason)
 			}
 		}
 		if i.Shards > 1 && kind == "service" && shards[i.Node] > 1 {
@@ -124,19 +124,19 @@ func serviceRow(g api.ServiceGroup, f filter) Service {
 			name = i.Node + ": " + plural(shards[i.Node], "shard")
 		}
 		out.Instances = append(out.Instances, Instance{
-			Key: key(n, i.Node+" "+i.ID), Kind: kind, Link: linkTo(KindMember, i.Node),
-			Text:  plain(strings.Join(append([]string{name}, words...), " ")),
-			Title: plain(fmt.Sprintf("%s, %s, weight %d", addrOf(i), cmp.Or(string(i.Health), "no health check"), weight(i))),
+			Key: rowKey(n, i.Node+" "+i.ID), Kind: kind, Link: linkTo(KindMember, i.Node),
+			Text:  sanitize(strings.Join(append([]string{name}, words...), " ")),
+			Title: sanitize(fmt.Sprintf("%s, %s, weight %d", addrOf(i), cmp.Or(string(i.Health), "no health check"), weight(i))),
 		})
 	}
 	switch {
-	case turns.n == 0 && drained == len(g.Instances):
+	case inRotation.count == 0 && drained == len(g.Instances):
 		out.State = "left"
-	case turns.n == 0:
+	case inRotation.count == 0:
 		out.State = "failed"
 	}
 	var notes []string
-	if !turns.even {
+	if !inRotation.equalWeights {
 		notes = append(notes, "percentages by weight")
 	}
 	switch {
@@ -147,43 +147,43 @@ func serviceRow(g api.ServiceGroup, f filter) Service {
 	}
 	out.Note = strings.Join(notes, ", ")
 	slices.SortStableFunc(out.Instances, func(a, b Instance) int {
-		return cmp.Or(cmp.Compare(kinds[a.Kind], kinds[b.Kind]), natural(a.Text, b.Text))
+		return cmp.Or(cmp.Compare(kindOrder[a.Kind], kindOrder[b.Kind]), compareNatural(a.Text, b.Text))
 	})
 	return out
 }
 
-// kinds sorts instances: problems first.
-var kinds = map[string]int{"unwell": 0, "standby": 1, "service": 2}
+// kindOrder sorts instances: problems first.
+var kindOrder = map[string]int{"unwell": 0, "standby": 1, "service": 2}
 
-// turns describes which instances of a service are in rotation.
-type turns struct {
-	n       int
-	weights int  // the sum of their weights
-	even    bool // all have the same weight
-	well    bool // one is healthy, so those with a warning are on standby
+// rotation describes which instances of a service are in rotation.
+type rotation struct {
+	count        int
+	totalWeight  int  // the sum of their weights
+	equalWeights bool // all have the same weight
+	anyHealthy   bool // one is healthy, so those with a warning are on standby
 }
 
-func turnsOf(g api.ServiceGroup) turns {
-	t := turns{even: true}
-	t.well = slices.ContainsFunc(g.Instances, func(i api.ServiceInstance) bool { return i.Eligible && i.Health != api.HealthWarning })
-	first := 0
+func rotationOf(g api.ServiceGroup) rotation {
+	r := rotation{equalWeights: true}
+	r.anyHealthy = slices.ContainsFunc(g.Instances, func(i api.ServiceInstance) bool { return i.Eligible && i.Health != api.HealthWarning })
+	firstWeight := 0
 	for _, i := range g.Instances {
-		if t.takes(i) {
-			first = cmp.Or(first, weight(i))
-			t.n++
-			t.weights += weight(i)
-			t.even = t.even && weight(i) == first
+		if r.includes(i) {
+			firstWeight = cmp.Or(firstWeight, weight(i))
+			r.count++
+			r.totalWeight += weight(i)
+			r.equalWeights = r.equalWeights && weight(i) == firstWeight
 		}
 	}
-	return t
+	return r
 }
 
-func (t turns) takes(i api.ServiceInstance) bool {
-	return i.Eligible && !(t.well && i.Health == api.HealthWarning)
+func (r rotation) includes(i api.ServiceInstance) bool {
+	return i.Eligible && !(r.anyHealthy && i.Health == api.HealthWarning)
 }
 
-// condition describes why i is not in rotation or only on standby, if so.
-func condition(i api.ServiceInstance) (words []string, kind string) {
+// instanceCondition describes why i is not in rotation or only on standby, if so.
+func instanceCondition(i api.ServiceInstance) (words []string, kind string) {
 	if i.State != api.StateAlive { // the last result of its check is outdated
 		return []string{"host " + string(i.State)}, "unwell"
 	}
@@ -207,8 +207,8 @@ func condition(i api.ServiceInstance) (words []string, kind string) {
 	return words, kind
 }
 
-// why says why the check of i does not pass, or is empty. Only its own host has the output.
-func why(service string, i api.ServiceInstance) string {
+// checkFailureReason says why the check of i does not pass, or is empty. Only its own host has the output.
+func checkFailureReason(service string, i api.ServiceInstance) string {
 	switch {
 	case i.State != api.StateAlive, i.Health != api.HealthCritical && i.Health != api.HealthWarning:
 		return ""
@@ -216,7 +216,7 @@ func why(service string, i api.ServiceInstance) string {
 		c := i.Local.Check
 		return strings.TrimSpace(string(c.Kind)+" check "+c.Target) + ": " + cmp.Or(c.Output, "no output")
 	}
-	return i.Node + " knows why: open its page, or run “" + command("services --local", service) + "” there"
+	return i.Node + " knows why: open its page, or run “" + cliCommand("services --local", service) + "” there"
 }
 
 func weight(i api.ServiceInstance) int { return max(i.Weight, 1) }
@@ -229,8 +229,8 @@ func addrOf(i api.ServiceInstance) string {
 }
 
 // percent returns n/of in percent, and "< 1 %" instead of 0.
-func percent(n, of int) string {
-	if p := 100 * float64(n) / float64(of); p >= 1 {
+func percent(n, total int) string {
+	if p := 100 * float64(n) / float64(total); p >= 1 {
 		return strconv.Itoa(int(math.Round(p))) + " %"
 	}
 	return "< 1 %"

@@ -42,65 +42,65 @@ type period struct {
 	end time.Time
 }
 
-// failed reports whether r ended in a way that nobody had planned.
-func failed(r api.Run) bool {
+// runFailed reports whether r ended in a way that nobody had planned.
+func runFailed(r api.Run) bool {
 	if r.Outcome == api.RunExited {
 		return r.ExitCode != nil && *r.ExitCode != 0
 	}
 	return r.Outcome == api.RunLost || r.Outcome == api.RunVanished
 }
 
-func succeeded(r api.Run) bool { return r.Outcome == api.RunExited && !failed(r) }
+func runSucceeded(r api.Run) bool { return r.Outcome == api.RunExited && !runFailed(r) }
 
-// unbroken returns runs, which are oldest first, without the first of a lock if that is its only
+// withoutRetainedSuccess returns runs, which are oldest first, without the first of a lock if that is its only
 // success. The history keeps the last success when it drops the runs that followed, so the time
 // after it need not be a gap.
-func unbroken(runs []period) []period {
+func withoutRetainedSuccess(runs []period) []period {
 	all := map[string]int{}
 	successes := map[string]int{}
 	for _, p := range runs {
 		all[p.Name]++
-		if succeeded(p.Run) {
+		if runSucceeded(p.Run) {
 			successes[p.Name]++
 		}
 	}
 	seen := map[string]bool{}
-	return keep(runs, func(p period) bool {
-		kept := !seen[p.Name] && succeeded(p.Run) && successes[p.Name] == 1 && all[p.Name] > 1
+	return filterSlice(runs, func(p period) bool {
+		retained := !seen[p.Name] && runSucceeded(p.Run) && successes[p.Name] == 1 && all[p.Name] > 1
 		seen[p.Name] = true
-		return !kept
+		return !retained
 	})
 }
 
-// outcome says how r has ended, in a word or two.
-func outcome(r api.Run) string {
+// describeOutcome says how r has ended, in a word or two.
+func describeOutcome(r api.Run) string {
 	switch {
 	case r.Outcome == api.RunLost:
 		return "lost its lock"
 	case r.Outcome == api.RunExited && r.ExitCode != nil:
 		return "exit " + strconv.Itoa(*r.ExitCode)
 	}
-	return plain(string(r.Outcome))
+	return sanitize(string(r.Outcome))
 }
 
-// reason says why r has ended, or is empty.
-func reason(r api.Run) string {
+// endReason says why r has ended, or is empty.
+func endReason(r api.Run) string {
 	if r.Reason == "" && r.Outcome == api.RunVanished {
 		return "it never reported an end"
 	}
-	return plain(r.Reason)
+	return sanitize(r.Reason)
 }
 
-func ending(r api.Run) string {
-	if why := reason(r); why != "" {
-		return outcome(r) + ": " + why
+func describeEnd(r api.Run) string {
+	if why := endReason(r); why != "" {
+		return describeOutcome(r) + ": " + why
 	}
-	return outcome(r)
+	return describeOutcome(r)
 }
 
-// periods returns runs with their ends, oldest first. Nobody knows the end of a run that has
+// toPeriods returns runs with their ends, oldest first. Nobody knows the end of a run that has
 // vanished: a term is drawn up to the next one, and a job as a moment.
-func periods(runs []api.Run, terms bool, now time.Time) []period {
+func toPeriods(runs []api.Run, areTerms bool, now time.Time) []period {
 	out := make([]period, len(runs))
 	for i, r := range runs {
 		out[i].Run = r
@@ -114,7 +114,7 @@ func periods(runs []api.Run, terms bool, now time.Time) []period {
 			p.end = *p.Ended
 		case p.Outcome == api.RunRunning:
 			p.end = now
-		case terms:
+		case areTerms:
 			p.end = cmp.Or(next[p.Name], now)
 		default:
 			p.end = p.Started
@@ -130,7 +130,7 @@ func ownerGaps(terms []period, now time.Time) []period {
 	ends := map[string]time.Time{}
 	gapUntil := func(name string, t time.Time) {
 		if end, ok := ends[name]; ok && t.Sub(end) >= minGap {
-			out = append(out, period{api.Run{Name: name, Started: end, Reason: "no owner for " + span(t.Sub(end))}, t})
+			out = append(out, period{api.Run{Name: name, Started: end, Reason: "no owner for " + formatDuration(t.Sub(end))}, t})
 		}
 	}
 	for _, p := range terms {
@@ -139,15 +139,15 @@ func ownerGaps(terms []period, now time.Time) []period {
 			ends[p.Name] = p.end
 		}
 	}
-	for _, name := range slices.SortedFunc(maps.Keys(ends), natural) {
+	for _, name := range slices.SortedFunc(maps.Keys(ends), compareNatural) {
 		gapUntil(name, now)
 	}
 	return out
 }
 
-// rhythm returns the usual time between the starts of runs, or 0 if they are not regular: of at
+// regularInterval returns the usual time between the starts of runs, or 0 if they are not regular: of at
 // least four intervals three in four are within a fifth of the median, which is a second or more.
-func rhythm(runs []period) time.Duration {
+func regularInterval(runs []period) time.Duration {
 	var intervals []time.Duration
 	for i := 1; i < len(runs); i++ {
 		intervals = append(intervals, runs[i].Started.Sub(runs[i-1].Started))
@@ -157,13 +157,13 @@ func rhythm(runs []period) time.Duration {
 	}
 	slices.Sort(intervals)
 	median := intervals[len(intervals)/2]
-	near := 0
+	nearMedian := 0
 	for _, d := range intervals {
 		if (d - median).Abs() <= median/5 {
-			near++
+			nearMedian++
 		}
 	}
-	if 4*near < 3*len(intervals) {
+	if 4*nearMedian < 3*len(intervals) {
 		return 0
 	}
 	if median >= 10*time.Minute { // a job that cron starts is some seconds early or late
@@ -173,15 +173,15 @@ func rhythm(runs []period) time.Duration {
 }
 
 // missedRuns returns the times in which a job that starts every interval did not.
-func missedRuns(runs []period, every time.Duration, now time.Time) []period {
+func missedRuns(runs []period, interval time.Duration, now time.Time) []period {
 	var out []period
 	for i, p := range runs {
 		next := now
 		if i+1 < len(runs) {
 			next = runs[i+1].Started
 		}
-		if every > 0 && next.Sub(p.end) > every*3/2 {
-			out = append(out, period{api.Run{Name: p.Name, Started: p.end, Reason: "no run for " + span(next.Sub(p.end))}, next})
+		if interval > 0 && next.Sub(p.end) > interval*3/2 {
+			out = append(out, period{api.Run{Name: p.Name, Started: p.end, Reason: "no run for " + formatDuration(next.Sub(p.end))}, next})
 		}
 	}
 	return out
@@ -193,8 +193,8 @@ type window struct {
 	length time.Duration
 }
 
-// lengths are those of fitted windows. Their quarters are round.
-var lengths = []time.Duration{
+// windowLengths are those of fitted windows. Their quarters are round.
+var windowLengths = []time.Duration{
 	time.Minute, 2 * time.Minute, 4 * time.Minute, 8 * time.Minute, 20 * time.Minute, time.Hour, 4 * time.Hour,
 	12 * time.Hour, day, 4 * day, 8 * day, 16 * day, 32 * day,
 }
@@ -209,8 +209,8 @@ func newWindow(runs []period, locks int, length time.Duration, now time.Time) wi
 	if len(runs) > 0 {
 		age = now.Sub(runs[max(0, len(runs)-fitRuns*max(locks, 1))].Started)
 	}
-	i, _ := slices.BinarySearch(lengths, age)
-	return window{now, lengths[min(i, len(lengths)-1)]}
+	i, _ := slices.BinarySearch(windowLengths, age)
+	return window{now, windowLengths[min(i, len(windowLengths)-1)]}
 }
 
 func (w window) shows(p period) bool { return w.now.Sub(p.end) <= w.length }
@@ -223,14 +223,14 @@ func (w window) column(t time.Time) float64 {
 // axis returns the labels of the window's start, middle and end.
 func (w window) axis() []Reason {
 	return []Reason{
-		{Key: "start", Text: span(w.length) + " ago"},
-		{Key: "middle", Text: clock(w.now.Add(-w.length/2), w.now)},
+		{Key: "start", Text: formatDuration(w.length) + " ago"},
+		{Key: "middle", Text: formatClock(w.now.Add(-w.length/2), w.now)},
 		{Key: "end", Text: "now"},
 	}
 }
 
-// bar returns a Bar between two columns, with a height from 0 to 1.
-func bar(kind string, from, to, height float64, title string) Bar {
+// newBar returns a Bar between two columns, with a height from 0 to 1.
+func newBar(kind string, from, to, height float64, title string) Bar {
 	percent := func(f float64) string { return strconv.FormatFloat(100*f, 'f', 2, 64) + "%" }
 	from = min(from, columns-1)
 	return Bar{
@@ -253,18 +253,18 @@ func (w window) runBars(runs []period) []Bar {
 			kind = "running"
 		case p.Outcome == api.RunVanished:
 			kind = "unknown"
-		case failed(p.Run) && p.end.Sub(p.Started) < w.length/20: // a long term did its work before it failed
+		case runFailed(p.Run) && p.end.Sub(p.Started) < w.length/20: // a long term did its work before it failed
 			kind = "failed"
 		}
-		out = append(out, bar(kind, w.column(p.Started), w.column(p.end), barHeight, w.describe(p)))
+		out = append(out, newBar(kind, w.column(p.Started), w.column(p.end), barHeight, w.barTitle(p)))
 	}
-	return keyed(append(out, w.crosses(runs)...))
+	return withKeys(append(out, w.failureMarks(runs)...))
 }
 
 // shardBars returns bars whose height is the number of shards that a host owned, of at most top.
-func (w window) shardBars(terms []period, top int) []Bar {
+func (w window) shardBars(terms []period, maxShards int) []Bar {
 	var out []Bar
-	counts := w.counts(terms)
+	counts := w.termsPerColumn(terms)
 	for from, to := 0, 0; from < columns; from = to {
 		for to < columns && counts[to] == counts[from] {
 			to++
@@ -274,15 +274,15 @@ func (w window) shardBars(terms []period, top int) []Bar {
 			if to == columns {
 				kind = "running"
 			}
-			height := max(barHeight*float64(n)/float64(top), 0.1)
-			out = append(out, bar(kind, float64(from), float64(to), height, plural(n, "shard")))
+			height := max(barHeight*float64(n)/float64(maxShards), 0.1)
+			out = append(out, newBar(kind, float64(from), float64(to), height, plural(n, "shard")))
 		}
 	}
-	return keyed(append(out, w.crosses(terms)...))
+	return withKeys(append(out, w.failureMarks(terms)...))
 }
 
-// counts returns how many of terms ran at the end of each column.
-func (w window) counts(terms []period) []int {
+// termsPerColumn returns how many of terms ran at the end of each column.
+func (w window) termsPerColumn(terms []period) []int {
 	out := make([]int, columns)
 	for _, p := range terms {
 		for c := min(int(w.column(p.Started)), columns-1); c < int(w.column(p.end)); c++ {
@@ -292,15 +292,15 @@ func (w window) counts(terms []period) []int {
 	return out
 }
 
-// crosses marks the ends of failures, at most one in a column.
-func (w window) crosses(runs []period) []Bar {
+// failureMarks marks the ends of failures, at most one in a column.
+func (w window) failureMarks(runs []period) []Bar {
 	var out []Bar
 	var marked [columns + 1]bool
 	for _, p := range slices.Backward(runs) {
-		if c := math.Round(w.column(p.end)); failed(p.Run) && !marked[int(c)] {
+		if c := math.Round(w.column(p.end)); runFailed(p.Run) && !marked[int(c)] {
 			marked[int(c)] = true
 			from := max(w.column(p.end)-1, w.column(p.Started))
-			out = append(out, bar("cross", from, from, 1, w.describe(p)))
+			out = append(out, newBar("cross", from, from, 1, w.barTitle(p)))
 		}
 	}
 	return out
@@ -317,22 +317,22 @@ func (w window) gapBars(gaps []period) []Bar {
 	var out []Bar
 	for _, g := range longest {
 		if !g.end.IsZero() {
-			title := fmt.Sprintf("%s: %s from %s", plain(g.Name), g.Reason, clock(g.Started, w.now))
-			out = append(out, bar("gap", w.column(g.Started), w.column(g.end), barHeight, title))
+			title := fmt.Sprintf("%s: %s from %s", sanitize(g.Name), g.Reason, formatClock(g.Started, w.now))
+			out = append(out, newBar("gap", w.column(g.Started), w.column(g.end), barHeight, title))
 		}
 	}
-	return keyed(out)
+	return withKeys(out)
 }
 
-func (w window) describe(p period) string {
-	text := plain(p.Name) + " from " + clock(p.Started, w.now)
+func (w window) barTitle(p period) string {
+	text := sanitize(p.Name) + " from " + formatClock(p.Started, w.now)
 	if p.Outcome != api.RunVanished {
-		text += " for " + span(p.end.Sub(p.Started))
+		text += " for " + formatDuration(p.end.Sub(p.Started))
 	}
-	return text + ", " + ending(p.Run)
+	return text + ", " + describeEnd(p.Run)
 }
 
-func keyed(bars []Bar) []Bar {
+func withKeys(bars []Bar) []Bar {
 	for i := range bars {
 		bars[i].Key = strconv.Itoa(i)
 	}

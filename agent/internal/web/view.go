@@ -103,40 +103,40 @@ type Warning struct {
 
 // NewView returns the view of s. Durations are relative to s.Status.AsOf.
 func NewView(s Snapshot) View {
-	s = focus(s)
+	s = narrowToSubject(s)
 	f := newFilter(s.Query.Filter)
-	board := newBoard(s)
+	timelines := newTimelineBuilder(s)
 	st := s.Status
 	now := st.AsOf
 	v := View{
-		Title:     title(st),
-		Verdict:   verdict(st),
-		Node:      plain(st.Node.Name),
-		Label:     plain(st.Cluster.Label),
+		Title:     pageTitle(st),
+		Verdict:   newVerdict(st),
+		Node:      sanitize(st.Node.Name),
+		Label:     sanitize(st.Cluster.Label),
 		Dev:       st.Node.Mode == api.ModeDev,
 		AsOf:      Moment{ISO: now.UTC().Format(time.RFC3339), Text: now.UTC().Format("15:04:05 UTC")},
-		Counts:    counts(st.Cluster),
-		Facts:     facts(st),
+		Counts:    stateCounts(st.Cluster),
+		Facts:     summaryFacts(st),
 		Warnings:  []Warning{},
-		Members:   members(s.Members, st, s.Query),
-		Services:  services(s.Services, s.ServicesProblem, f),
-		Elections: board.elections(s.Shards),
-		Jobs:      board.jobs(),
+		Members:   membersTable(s.Members, st, s.Query),
+		Services:  servicesTable(s.Services, s.ServicesProblem, f),
+		Elections: timelines.elections(s.Shards),
+		Jobs:      timelines.jobs(),
 		History:   historyNote(s),
-		Spans:     s.Query.spans(),
-		Detail:    detail(s),
+		Spans:     s.Query.spanChoices(),
+		Detail:    newDetail(s),
 		Filter:    s.Query.Filter,
-		Locks:     locks(s, f),
-		Events:    events(s.Events, f, now),
-		Checks:    checks(st.Checks),
-		Seeds:     seeds(st.Cluster.Seeds, now),
+		Locks:     locksTable(s, f),
+		Events:    eventRows(s.Events, f, now),
+		Checks:    checkRows(st.Checks),
+		Seeds:     seedRows(st.Cluster.Seeds, now),
 		Agent:     agentFacts(st, now),
 	}
 	for i, w := range st.Warnings {
 		if w.Code == "dev" && v.Dev {
 			continue // the badge says it
 		}
-		v.Warnings = append(v.Warnings, Warning{Key: key(i, w.Code), Code: plain(w.Code), Text: plain(w.Text), Fix: plain(w.Fix)})
+		v.Warnings = append(v.Warnings, Warning{Key: rowKey(i, w.Code), Code: sanitize(w.Code), Text: sanitize(w.Text), Fix: sanitize(w.Fix)})
 	}
 	v.Timelines = len(v.Elections.Rows)+len(v.Jobs.Rows) > 0
 	if s.Query.Kind != Overview {
@@ -150,30 +150,30 @@ func NewView(s Snapshot) View {
 func historyNote(s Snapshot) string {
 	switch p := s.HistoryProblem; {
 	case p != nil && p.Kind() != api.KindNoRedis:
-		return "Earlier runs are not shown: " + plain(p.Error())
+		return "Earlier runs are not shown: " + sanitize(p.Error())
 	case s.Shards.Incomplete != "":
-		return "Elections may be missing: " + plain(s.Shards.Incomplete)
+		return "Elections may be missing: " + sanitize(s.Shards.Incomplete)
 	case s.History.More:
 		return "Only the newest " + plural(len(s.History.Runs), "run") + " are drawn. The page of an election or job has more of its own."
 	}
 	return ""
 }
 
-// key returns a unique key for row i, whose text may not be unique.
-func key(i int, s string) string { return strconv.Itoa(i) + " " + s }
+// rowKey returns a unique key for row i, whose text may not be unique.
+func rowKey(i int, s string) string { return strconv.Itoa(i) + " " + s }
 
-func title(st api.Status) string {
+func pageTitle(st api.Status) string {
 	mark := "✓"
 	if !st.Verdict.OK {
 		mark = "✕"
 	}
-	return fmt.Sprintf("%s %d of %d alive · %s", mark, st.Cluster.Alive, st.Cluster.Size, plain(st.Node.Name))
+	return fmt.Sprintf("%s %d of %d alive · %s", mark, st.Cluster.Alive, st.Cluster.Size, sanitize(st.Node.Name))
 }
 
 // maxReasons bounds the list of reasons below the verdict.
 const maxReasons = 12
 
-func verdict(st api.Status) Verdict {
+func newVerdict(st api.Status) Verdict {
 	out := Verdict{State: "ok", Text: "The cluster is healthy", Reasons: []Reason{}}
 	switch {
 	case !st.Verdict.OK:
@@ -184,7 +184,7 @@ func verdict(st api.Status) Verdict {
 	}
 	reasons := st.Verdict.Reasons
 	for i, r := range reasons[:min(maxReasons, len(reasons))] {
-		out.Reasons = append(out.Reasons, Reason{Key: key(i, r), Text: plain(r)})
+		out.Reasons = append(out.Reasons, Reason{Key: rowKey(i, r), Text: sanitize(r)})
 	}
 	if more := len(reasons) - maxReasons; more > 0 {
 		out.Reasons = append(out.Reasons, Reason{Key: "more", Text: fmt.Sprintf("%d more: see below", more)})
@@ -192,7 +192,7 @@ func verdict(st api.Status) Verdict {
 	return out
 }
 
-func counts(c api.StatusCluster) []Count {
+func stateCounts(c api.StatusCluster) []Count {
 	out := make([]Count, 0, 4)
 	for _, n := range []struct {
 		state string
@@ -209,8 +209,8 @@ func counts(c api.StatusCluster) []Count {
 	return out
 }
 
-// facts are the figures beside the counts.
-func facts(st api.Status) []Fact {
+// summaryFacts are the figures beside the counts.
+func summaryFacts(st api.Status) []Fact {
 	rotation := Fact{Key: "in rotation", Value: plural(st.Selector.Eligible, "member"), Note: "for load balancing"}
 	if st.Selector.Eligible == 0 {
 		rotation.Tone = "bad"
@@ -223,7 +223,7 @@ func lockFact(l api.StatusLocks) Fact {
 }
 
 func redisFact(b api.LockBackend) Fact {
-	f := Fact{Key: "redis", Note: plain(b.Addr)}
+	f := Fact{Key: "redis", Note: sanitize(b.Addr)}
 	switch {
 	case b.Kind == api.BackendNone:
 		f.Value = "not set up"
@@ -231,11 +231,11 @@ func redisFact(b api.LockBackend) Fact {
 	case !b.Up:
 		f.Value = "down"
 		f.Tone = "bad"
-		f.Note = cmp.Or(plain(b.LastError), f.Note)
+		f.Note = cmp.Or(sanitize(b.LastError), f.Note)
 	default:
 		f.Value = "up"
 		if b.LatencyMS != nil {
-			f.Value = "up, " + millis(*b.LatencyMS)
+			f.Value = "up, " + formatMillis(*b.LatencyMS)
 		}
 		if b.Kind == api.BackendEmbedded {
 			f.Note = "embedded, nothing is kept"
@@ -251,7 +251,7 @@ func gossipFact(c api.StatusCluster) Fact {
 		f.Tone = "bad"
 	}
 	if c.Encrypted {
-		f.Note = strings.TrimSpace("encrypted " + plain(c.KeyFingerprint))
+		f.Note = strings.TrimSpace("encrypted " + sanitize(c.KeyFingerprint))
 	}
 	return f
 }
@@ -260,7 +260,7 @@ func agentFacts(st api.Status, now time.Time) []Fact {
 	n := st.Node
 	damped := ""
 	if n.DampedMS > 0 {
-		damped = "in rotation again after " + span(time.Duration(n.DampedMS)*time.Millisecond) + " without trouble"
+		damped = "in rotation again after " + formatDuration(time.Duration(n.DampedMS)*time.Millisecond) + " without trouble"
 	}
 	out := []Fact{
 		{Key: "name", Value: n.Name},
@@ -270,11 +270,11 @@ func agentFacts(st api.Status, now time.Time) []Fact {
 		{Key: "http", Value: n.HTTPAddr},
 		{Key: "version", Value: n.Version},
 		{Key: "pid", Value: strconv.Itoa(n.PID)},
-		{Key: "started", Value: n.StartedAt.UTC().Format("2006-01-02 15:04:05 UTC"), Note: ago(now, n.StartedAt)},
+		{Key: "started", Value: n.StartedAt.UTC().Format("2006-01-02 15:04:05 UTC"), Note: formatAgo(now, n.StartedAt)},
 		{Key: "cluster", Value: cmp.Or(st.Cluster.Label, "no label")},
 	}
 	for i := range out {
-		out[i].Value = cmp.Or(plain(out[i].Value), "–")
+		out[i].Value = cmp.Or(sanitize(out[i].Value), "–")
 	}
 	return out
 }
@@ -287,14 +287,14 @@ type Check struct {
 	Text  string `json:"text"`
 }
 
-func checks(cs []api.Check) []Check {
+func checkRows(cs []api.Check) []Check {
 	out := make([]Check, len(cs))
 	for i, c := range cs {
 		state := c.Status
 		if !slices.Contains([]api.CheckResult{api.CheckPass, api.CheckWarn, api.CheckFail}, state) {
 			state = api.CheckFail // do not show an unknown result as passed
 		}
-		out[i] = Check{Key: key(i, c.Name), Name: plain(c.Name), State: string(state), Text: plain(c.Text)}
+		out[i] = Check{Key: rowKey(i, c.Name), Name: sanitize(c.Name), State: string(state), Text: sanitize(c.Text)}
 	}
 	return out
 }
@@ -307,18 +307,18 @@ type Seed struct {
 	Text  string `json:"text"`
 }
 
-func seeds(ss []api.StatusSeed, now time.Time) []Seed {
+func seedRows(ss []api.StatusSeed, now time.Time) []Seed {
 	out := make([]Seed, len(ss))
 	for i, s := range ss {
-		out[i] = Seed{Key: key(i, s.Addr), Addr: plain(s.Addr), State: "new", Text: "not tried yet"}
+		out[i] = Seed{Key: rowKey(i, s.Addr), Addr: sanitize(s.Addr), State: "new", Text: "not tried yet"}
 		answered := ""
 		if s.LastOKAt != nil {
-			answered = "answered " + ago(now, *s.LastOKAt)
+			answered = "answered " + formatAgo(now, *s.LastOKAt)
 			out[i].State = "pass"
 			out[i].Text = answered
 		}
 		if s.LastError != "" {
-			out[i].State, out[i].Text = "fail", plain(s.LastError)
+			out[i].State, out[i].Text = "fail", sanitize(s.LastError)
 			if answered != "" {
 				out[i].Text += "; " + answered
 			}
@@ -344,7 +344,7 @@ var eventStates = map[api.EventType]string{
 	api.EventRedisUp: "pass", api.EventRedisDown: "fail",
 }
 
-func events(es []api.Event, f filter, now time.Time) []Event {
+func eventRows(es []api.Event, f filter, now time.Time) []Event {
 	out := make([]Event, 0, len(es))
 	for _, e := range slices.Backward(es) {
 		if !f.matches(e.Text, string(e.Type)) {
@@ -352,18 +352,18 @@ func events(es []api.Event, f filter, now time.Time) []Event {
 		}
 		out = append(out, Event{
 			Key:   e.ID().String() + " " + string(e.Type),
-			At:    moment(e.At, now),
-			Type:  plain(strings.ReplaceAll(string(e.Type), "_", " ")),
+			At:    newMoment(e.At, now),
+			Type:  sanitize(strings.ReplaceAll(string(e.Type), "_", " ")),
 			State: cmp.Or(eventStates[e.Type], "note"),
-			Text:  plain(cmp.Or(e.Text, string(e.Type))),
+			Text:  sanitize(cmp.Or(e.Text, string(e.Type))),
 		})
 	}
 	return out
 }
 
-// pathOf returns the API path of the item called name in a collection. For . and .. it is that
+// apiPath returns the API path of the item called name in a collection. For . and .. it is that
 // of the collection, because browsers take them for directories, even if they are escaped.
-func pathOf(collection, name string) string {
+func apiPath(collection, name string) string {
 	if name == "." || name == ".." {
 		return collection
 	}

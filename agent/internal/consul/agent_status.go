@@ -9,8 +9,8 @@ import (
 // only on hosts with this one or a later one, and a later one would promise more features.
 const consulVersion = "1.8.0"
 
-// me returns the node of this agent.
-func (h *handler) me() Node {
+// selfNode returns the node of this agent.
+func (h *handler) selfNode() Node {
 	nodes, _ := h.source.Nodes()
 	for _, n := range nodes {
 		if n.Self {
@@ -20,15 +20,15 @@ func (h *handler) me() Node {
 	return Node{}
 }
 
-// gossip returns the node's gossip address.
-func (n Node) gossip() string {
-	return net.JoinHostPort(address(n.IP), strconv.Itoa(int(n.Port)))
+// gossipAddr returns the node's gossip address.
+func (n Node) gossipAddr() string {
+	return net.JoinHostPort(formatIP(n.IP), strconv.Itoa(int(n.Port)))
 }
 
-// self serves /v1/agent/self, with the fields that clients use, above all the datacenter.
-func (h *handler) self(query) reading {
-	return unblocking(func() any {
-		n := h.me()
+// agentSelf serves /v1/agent/self, with the fields that clients use, above all the datacenter.
+func (h *handler) agentSelf(query) readOp {
+	return nonBlockingRead(func() any {
+		n := h.selfNode()
 		dc := h.source.Datacenter()
 		return map[string]any{
 			"Config": map[string]any{
@@ -53,7 +53,7 @@ type member struct {
 }
 
 func (n Node) member() member {
-	m := member{Name: n.Name, Addr: address(n.IP), Port: n.Port, Tags: orEmptyMap(n.Tags), Status: 1}
+	m := member{Name: n.Name, Addr: formatIP(n.IP), Port: n.Port, Tags: orEmptyMap(n.Tags), Status: 1}
 	if n.Fault != "" {
 		m.Status = 4
 	}
@@ -61,12 +61,12 @@ func (n Node) member() member {
 }
 
 // agentMembers serves /v1/agent/members.
-func (h *handler) agentMembers(q query) reading {
-	return unblocking(func() any {
+func (h *handler) agentMembers(q query) readOp {
+	return nonBlockingRead(func() any {
 		out := []member{}
 		nodes, _ := h.source.Nodes()
 		for _, n := range nodes {
-			if m := n.member(); q.keeps(m) {
+			if m := n.member(); q.matchesFilter(m) {
 				out = append(out, m)
 			}
 		}
@@ -74,25 +74,25 @@ func (h *handler) agentMembers(q query) reading {
 	})
 }
 
-// leader serves /v1/status/leader. There is no leader, but clients use this path to check
+// statusLeader serves /v1/status/leader. There is no leader, but clients use this path to check
 // whether there is a cluster.
-func (h *handler) leader(query) reading {
-	return unblocking(func() any {
+func (h *handler) statusLeader(query) readOp {
+	return nonBlockingRead(func() any {
 		if h.source.Ready() != nil {
 			return ""
 		}
-		return h.me().gossip()
+		return h.selfNode().gossipAddr()
 	})
 }
 
-// peers serves /v1/status/peers: the members without a fault.
-func (h *handler) peers(query) reading {
-	return unblocking(func() any {
+// statusPeers serves /v1/status/peers: the members without a fault.
+func (h *handler) statusPeers(query) readOp {
+	return nonBlockingRead(func() any {
 		out := []string{}
 		nodes, _ := h.source.Nodes()
 		for _, n := range nodes {
 			if n.Fault == "" {
-				out = append(out, n.gossip())
+				out = append(out, n.gossipAddr())
 			}
 		}
 		return out

@@ -70,15 +70,15 @@ type check struct {
 	Type        string
 }
 
-// entry is one instance in an answer of /v1/health/service.
-type entry struct {
+// healthEntry is one instance in an answer of /v1/health/service.
+type healthEntry struct {
 	Node    node
 	Service service
 	Checks  []check
 }
 
-// listed is one instance in an answer of /v1/catalog/service.
-type listed struct {
+// catalogEntry is one instance in an answer of /v1/catalog/service.
+type catalogEntry struct {
 	ID                       string
 	Node                     string
 	Address                  string
@@ -104,7 +104,7 @@ func nodeID(datacenter, name string) string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", h[:4], h[4:6], h[6:8], h[8:10], h[10:16])
 }
 
-func address(ip netip.Addr) string {
+func formatIP(ip netip.Addr) string {
 	if !ip.IsValid() {
 		return ""
 	}
@@ -113,7 +113,7 @@ func address(ip netip.Addr) string {
 
 func (h *handler) node(n Node) node {
 	dc := h.source.Datacenter()
-	addr := address(n.IP)
+	addr := formatIP(n.IP)
 	family := "_ipv6"
 	if n.IP.Unmap().Is4() {
 		family = "_ipv4"
@@ -131,10 +131,10 @@ func (i Instance) service() service {
 	}
 }
 
-func (h *handler) listed(i Instance) listed {
+func (h *handler) catalogEntry(i Instance) catalogEntry {
 	n := h.node(i.Node)
 	s := i.service()
-	return listed{
+	return catalogEntry{
 		ID: n.ID, Node: n.Node, Address: n.Address, Datacenter: n.Datacenter, TaggedAddresses: n.TaggedAddresses, NodeMeta: n.Meta,
 		ServiceID: s.ID, ServiceName: s.Service, ServiceTags: s.Tags, ServiceAddress: s.Address, ServiceWeights: s.Weights,
 		ServiceMeta: s.Meta, ServicePort: s.Port, ServiceTaggedAddresses: s.TaggedAddresses,
@@ -159,7 +159,7 @@ func (n Node) checks() []check {
 		c.Status = critical
 		c.Output = n.Fault
 	}
-	return append([]check{c}, n.maintenance()...)
+	return append([]check{c}, n.maintenanceChecks()...)
 }
 
 // checks returns c as the check that fails during the drain, or none if there is no drain.
@@ -171,17 +171,17 @@ func (d Drain) checks(c check, id, name string) []check {
 	return []check{c}
 }
 
-func (n Node) maintenance() []check {
+func (n Node) maintenanceChecks() []check {
 	return n.Drain.checks(check{Node: n.Name, ServiceTags: []string{}}, "_node_maintenance", "Node Maintenance Mode")
 }
 
-func (i Instance) maintenance() []check {
-	return i.Drain.checks(i.check(), "_service_maintenance:"+i.ID, "Service Maintenance Mode")
+func (i Instance) maintenanceChecks() []check {
+	return i.Drain.checks(i.summaryCheck(), "_service_maintenance:"+i.ID, "Service Maintenance Mode")
 }
 
-// check returns the one check that stands for all of the instance: gossip carries only the
+// summaryCheck returns the one check that stands for all of the instance: gossip carries only the
 // worst result.
-func (i Instance) check() check {
+func (i Instance) summaryCheck() check {
 	return check{
 		Node: i.Node.Name, CheckID: "service:" + i.ID, Name: "Service '" + i.Service + "' check", Status: i.Health,
 		ServiceID: i.ID, ServiceName: i.Service, ServiceTags: orEmpty(i.Tags),
@@ -191,17 +191,17 @@ func (i Instance) check() check {
 // checks returns the checks of the instance: none if it is unchecked and does not drain.
 func (i Instance) checks() []check {
 	if i.Health == "" {
-		return i.maintenance()
+		return i.maintenanceChecks()
 	}
-	return append([]check{i.check()}, i.maintenance()...)
+	return append([]check{i.summaryCheck()}, i.maintenanceChecks()...)
 }
 
-func (h *handler) entry(i Instance) entry {
-	return entry{Node: h.node(i.Node), Service: i.service(), Checks: append(i.Node.checks(), i.checks()...)}
+func (h *handler) healthEntry(i Instance) healthEntry {
+	return healthEntry{Node: h.node(i.Node), Service: i.service(), Checks: append(i.Node.checks(), i.checks()...)}
 }
 
 // passes reports whether all of e's checks pass.
-func (e entry) passes() bool {
+func (e healthEntry) passes() bool {
 	for _, c := range e.Checks {
 		if c.Status != passing {
 			return false

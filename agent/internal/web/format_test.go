@@ -25,7 +25,7 @@ func TestSpan(t *testing.T) {
 		{49 * time.Hour, "2 d 1 h"},
 		{10000 * time.Hour, "416 d 16 h"},
 	} {
-		if got := span(tt.d); got != tt.want {
+		if got := formatDuration(tt.d); got != tt.want {
 			t.Errorf("%v: got %q, want %q", tt.d, got, tt.want)
 		}
 	}
@@ -33,7 +33,7 @@ func TestSpan(t *testing.T) {
 
 func TestMillis(t *testing.T) {
 	for ms, want := range map[float64]string{0: "0.00 ms", 0.417: "0.42 ms", 9.99: "9.99 ms", 12.6: "13 ms", 1500: "1.5 s"} {
-		if got := millis(ms); got != want {
+		if got := formatMillis(ms); got != want {
 			t.Errorf("%v: got %q, want %q", ms, got, want)
 		}
 	}

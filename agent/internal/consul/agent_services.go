@@ -9,33 +9,33 @@ import (
 )
 
 // agentServices serves /v1/agent/services: the services of this host by id.
-func (h *handler) agentServices(q query) reading {
-	return unblocking(func() any { return h.servicesByID(h.me(), q) })
+func (h *handler) agentServices(q query) readOp {
+	return nonBlockingRead(func() any { return h.servicesByID(h.selfNode(), q) })
 }
 
 // agentService serves /v1/agent/service/{id}.
 func (h *handler) agentService(w http.ResponseWriter, _ *http.Request, q query) error {
-	s, ok := h.servicesByID(h.me(), q)[q.name]
+	s, ok := h.servicesByID(h.selfNode(), q)[q.name]
 	if !ok {
 		return unknownService(q.name)
 	}
-	send(w, http.StatusOK, encode(s), h.epoch)
+	writeJSON(w, http.StatusOK, encodeJSON(s), h.indexOffset)
 	return nil
 }
 
 // agentChecks serves /v1/agent/checks: the checks of this host and its services by id.
-func (h *handler) agentChecks(q query) reading {
-	return unblocking(func() any {
-		me := h.me()
-		all := me.maintenance()
+func (h *handler) agentChecks(q query) readOp {
+	return nonBlockingRead(func() any {
+		me := h.selfNode()
+		all := me.maintenanceChecks()
 		for _, i := range h.source.On(me) {
 			all = append(all, h.localChecks(i)...)
-			if _, ok := h.host.summarized(i.check().CheckID); ok && i.Health != "" {
-				all = append(all, i.check())
+			if _, ok := h.host.findSummaryCheck(i.summaryCheck().CheckID); ok && i.Health != "" {
+				all = append(all, i.summaryCheck())
 			}
 		}
 		out := map[string]check{}
-		for _, c := range q.checks(all) {
+		for _, c := range q.filterChecks(all) {
 			out[c.CheckID] = c
 		}
 		return out
@@ -49,15 +49,15 @@ func (h *handler) localChecks(i Instance) []check {
 	if len(statuses) == 0 || len(statuses) != len(s.Checks) { // unchecked, of an election, or changing just now
 		return i.checks()
 	}
-	out := i.maintenance()
+	out := i.maintenanceChecks()
 	for n, id := range checkIDs(s) {
-		c := i.check()
-		k := s.Checks[n]
-		st := statuses[n]
-		c.CheckID, c.Name, c.Notes = id, cmp.Or(k.Name, c.Name), k.Notes
-		c.Type = st.Kind
-		c.Status = st.Health
-		c.Output = st.Output
+		c := i.summaryCheck()
+		spec := s.Checks[n]
+		status := statuses[n]
+		c.CheckID, c.Name, c.Notes = id, cmp.Or(spec.Name, c.Name), spec.Notes
+		c.Type = status.Kind
+		c.Status = status.Health
+		c.Output = status.Output
 		out = append(out, c)
 	}
 	return out
@@ -70,11 +70,11 @@ type localHealth struct {
 	Checks           []check
 }
 
-// aggregated are the values of AggregatedStatus, from best to worst.
-var aggregated = []string{passing, warning, critical, maintenance}
+// statusesBySeverity are the values of AggregatedStatus, from best to worst.
+var statusesBySeverity = []string{passing, warning, critical, maintenance}
 
-func worse(a, b string) string {
-	return aggregated[max(slices.Index(aggregated, a), slices.Index(aggregated, b))]
+func worseStatus(a, b string) string {
+	return statusesBySeverity[max(slices.Index(statusesBySeverity, a), slices.Index(statusesBySeverity, b))]
 }
 
 // agentHealth returns the handler of /v1/agent/health/service/id/{id}, or of name/{service}.
@@ -83,18 +83,18 @@ func (h *handler) agentHealth(byID bool) serveFunc {
 	return func(w http.ResponseWriter, r *http.Request, q query) error {
 		all := []localHealth{}
 		worst := passing
-		for _, i := range h.source.On(h.me()) {
+		for _, i := range h.source.On(h.selfNode()) {
 			if byID && i.ID != q.name || !byID && i.Service != q.name {
 				continue
 			}
-			x := localHealth{passing, new(i.service()), q.checks(append(h.localChecks(i), i.Node.maintenance()...))}
-			for _, c := range x.Checks {
+			health := localHealth{passing, new(i.service()), q.filterChecks(append(h.localChecks(i), i.Node.maintenanceChecks()...))}
+			for _, c := range health.Checks {
 				if c.Type == maintenance {
 					c.Status = maintenance
 				}
-				x.AggregatedStatus = worse(x.AggregatedStatus, c.Status)
+				health.AggregatedStatus = worseStatus(health.AggregatedStatus, c.Status)
 			}
-			all, worst = append(all, x), worse(worst, x.AggregatedStatus)
+			all, worst = append(all, health), worseStatus(worst, health.AggregatedStatus)
 		}
 		status := http.StatusServiceUnavailable
 		switch {
@@ -112,9 +112,9 @@ func (h *handler) agentHealth(byID bool) serveFunc {
 			w.WriteHeader(status)
 			_, _ = io.WriteString(w, worst) // the client may be gone
 		case byID:
-			send(w, status, encode(append(all, localHealth{AggregatedStatus: critical})[0]), h.epoch)
+			writeJSON(w, status, encodeJSON(append(all, localHealth{AggregatedStatus: critical})[0]), h.indexOffset)
 		default:
-			send(w, status, encode(all), h.epoch)
+			writeJSON(w, status, encodeJSON(all), h.indexOffset)
 		}
 		return nil
 	}

@@ -46,11 +46,11 @@ const (
 	maxWorks       = 20
 	maxLanes       = 8
 	maxDetailLanes = 50
-	maxEnds        = 3
+	maxIncidents   = 3
 )
 
-// shardOf splits the name of a shard's lock, NAME/i. For other names it returns name and -1.
-func shardOf(lock string) (name string, shard int) {
+// splitShardLock splits the name of a shard's lock, NAME/i. For other names it returns name and -1.
+func splitShardLock(lock string) (name string, shard int) {
 	at := strings.LastIndexByte(lock, '/')
 	i, err := strconv.Atoi(lock[at+1:])
 	if at < 1 || err != nil || i < 0 || i >= api.MaxShards || strconv.Itoa(i) != lock[at+1:] {
@@ -76,20 +76,20 @@ func (o Owners) Election(lock string) (name string, ok bool) {
 	if o[lock] == 1 {
 		return lock, true
 	}
-	name, shard := shardOf(lock)
+	name, shard := splitShardLock(lock)
 	return name, shard >= 0 && shard < o[name]
 }
 
-// A board draws the elections and jobs of one page.
-type board struct {
+// A timelineBuilder draws the elections and jobs of one page.
+type timelineBuilder struct {
 	query Query
 	now   time.Time
 	terms map[string][]api.Run // by election
 	runs  map[string][]api.Run // by job; NAME includes NAME/i, as in peer history
 }
 
-func newBoard(s Snapshot) board {
-	b := board{query: s.Query, now: s.Status.AsOf, terms: map[string][]api.Run{}, runs: map[string][]api.Run{}}
+func newTimelineBuilder(s Snapshot) timelineBuilder {
+	b := timelineBuilder{query: s.Query, now: s.Status.AsOf, terms: map[string][]api.Run{}, runs: map[string][]api.Run{}}
 	owners := NewOwners(s.Shards)
 	for _, r := range s.History.Runs {
 		if name, ok := owners.Election(r.Name); ok {
@@ -101,7 +101,7 @@ func newBoard(s Snapshot) board {
 	return b
 }
 
-func (b board) elections(doc api.Shards) Works {
+func (b timelineBuilder) elections(doc api.Shards) Works {
 	var rows []Work
 	for _, set := range doc.Elections {
 		rows = append(rows, b.election(set))
@@ -109,7 +109,7 @@ func (b board) elections(doc api.Shards) Works {
 	return b.list(rows, "election")
 }
 
-func (b board) jobs() Works {
+func (b timelineBuilder) jobs() Works {
 	var rows []Work
 	for name, runs := range b.runs {
 		rows = append(rows, b.job(name, runs))
@@ -118,7 +118,7 @@ func (b board) jobs() Works {
 }
 
 // list filters, sorts and bounds rows and their lanes.
-func (b board) list(rows []Work, what string) Works {
+func (b timelineBuilder) list(rows []Work, noun string) Works {
 	out := Works{Rows: []Work{}}
 	lanes := maxDetailLanes
 	if b.query.Kind == Overview {
@@ -138,28 +138,28 @@ func (b board) list(rows []Work, what string) Works {
 		}
 		if more := len(w.Lanes) - lanes; more > 0 {
 			w.Lanes = slices.Clone(w.Lanes)
-			slices.SortStableFunc(w.Lanes, func(a, b Lane) int { return cmp.Compare(rank[a.State], rank[b.State]) })
+			slices.SortStableFunc(w.Lanes, func(a, b Lane) int { return cmp.Compare(stateOrder[a.State], stateOrder[b.State]) })
 			w.Lanes = w.Lanes[:lanes]
 			w.More = "and " + strconv.Itoa(more) + " more"
 		}
 		out.Rows = append(out.Rows, w)
 	}
 	slices.SortFunc(out.Rows, func(a, b Work) int {
-		return cmp.Or(cmp.Compare(rank[a.State], rank[b.State]), natural(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(stateOrder[a.State], stateOrder[b.State]), compareNatural(a.Name, b.Name))
 	})
 	out.Rows = out.Rows[:min(len(out.Rows), maxWorks)]
-	out.Total = some(len(out.Rows), len(rows), what)
+	out.Total = countShown(len(out.Rows), len(rows), noun)
 	return out
 }
 
-func (b board) election(set api.ShardSet) Work {
-	terms := periods(withOwners(b.terms[set.Name], set), true, b.now)
+func (b timelineBuilder) election(set api.ShardSet) Work {
+	terms := toPeriods(withCurrentTerms(b.terms[set.Name], set), true, b.now)
 	win := newWindow(terms, len(set.Shards), b.query.Span, b.now)
-	gaps := win.crop(ownerGaps(unbroken(terms), b.now))
-	terms = win.crop(terms)
+	gaps := win.visible(ownerGaps(withoutRetainedSuccess(terms), b.now))
+	terms = win.visible(terms)
 	out := Work{
-		Key: set.Name, Name: plain(set.Name), Link: linkTo(KindElection, set.Name), State: "alive",
-		Note: electionNote(set), Axis: win.axis(), Ends: win.ends(terms, gaps, len(set.Shards) > 1),
+		Key: set.Name, Name: sanitize(set.Name), Link: linkTo(KindElection, set.Name), State: "alive",
+		Note: electionNote(set), Axis: win.axis(), Ends: win.incidents(terms, gaps, len(set.Shards) > 1),
 	}
 	lanes := map[string]Lane{}
 	for _, p := range terms {
@@ -175,15 +175,15 @@ func (b board) election(set api.ShardSet) Work {
 	if len(set.Unowned) > 0 {
 		out.State = "failed"
 	}
-	out.Lanes = win.draw(lanes, terms, len(set.Shards) > 1)
+	out.Lanes = win.drawLanes(lanes, terms, len(set.Shards) > 1)
 	if len(gaps) > 0 || len(set.Unowned) > 0 {
 		out.Lanes = slices.Insert(out.Lanes, 0, unownedLane(set, win.gapBars(gaps)))
 	}
 	return out
 }
 
-// withOwners returns terms, and one for each owner of set whose term is not recorded.
-func withOwners(terms []api.Run, set api.ShardSet) []api.Run {
+// withCurrentTerms returns terms, and one for each owner of set whose term is not recorded.
+func withCurrentTerms(terms []api.Run, set api.ShardSet) []api.Run {
 	type term struct {
 		shard int
 		fence uint64
@@ -192,7 +192,7 @@ func withOwners(terms []api.Run, set api.ShardSet) []api.Run {
 		if r.Name == set.Name {
 			return 0
 		}
-		_, i := shardOf(r.Name)
+		_, i := splitShardLock(r.Name)
 		return i
 	}
 	recorded := map[term]bool{}
@@ -223,14 +223,14 @@ func electionNote(set api.ShardSet) string {
 	case len(set.Unowned) > 0:
 		return "no leader, " + plural(len(set.Hosts), "candidate")
 	}
-	if n := len(keep(set.Hosts, func(h api.ShardHost) bool { return h.Owned > 0 })); n > 1 { // it has slots
+	if n := len(filterSlice(set.Hosts, func(h api.ShardHost) bool { return h.Owned > 0 })); n > 1 { // it has slots
 		return plural(n, "host") + " lead, " + plural(len(set.Hosts), "candidate")
 	}
-	return plain(set.Shards[0].Node) + " leads, " + plural(len(set.Hosts), "candidate")
+	return sanitize(set.Shards[0].Node) + " leads, " + plural(len(set.Hosts), "candidate")
 }
 
 func hostLane(node, state, note string) Lane {
-	return Lane{Key: "host " + node, Name: plain(node), Link: linkTo(KindMember, node), State: state, Note: plain(note)}
+	return Lane{Key: "host " + node, Name: sanitize(node), Link: linkTo(KindMember, node), State: state, Note: sanitize(note)}
 }
 
 func candidateLane(h api.ShardHost, shards int) Lane {
@@ -238,7 +238,7 @@ func candidateLane(h api.ShardHost, shards int) Lane {
 	note := "owns " + strconv.Itoa(h.Owned)
 	switch {
 	case h.State != api.StateAlive && h.State != "": // the host of a plain election need not be a member
-		return hostLane(h.Node, plain(string(h.State)), "host "+string(h.State))
+		return hostLane(h.Node, sanitize(string(h.State)), "host "+string(h.State))
 	case h.Owned == 0:
 		state = "left"
 		note = "standby"
@@ -291,23 +291,23 @@ func shardList(shards []int) string {
 }
 
 // job returns the picture of at least one run.
-func (b board) job(name string, all []api.Run) Work {
-	runs := periods(all, false, b.now)
+func (b timelineBuilder) job(name string, all []api.Run) Work {
+	runs := toPeriods(all, false, b.now)
 	last := runs[len(runs)-1]
-	every := rhythm(runs)
+	interval := regularInterval(runs)
 	win := newWindow(runs, 1, b.query.Span, b.now)
-	gaps := win.crop(missedRuns(unbroken(runs), every, b.now))
+	gaps := win.visible(missedRuns(withoutRetainedSuccess(runs), interval, b.now))
 	out := Work{
-		Key: name, Name: plain(name), Link: linkTo(KindLock, name), State: "alive",
-		Note: b.jobNote(runs, every), Axis: win.axis(),
+		Key: name, Name: sanitize(name), Link: linkTo(KindLock, name), State: "alive",
+		Note: b.jobNote(runs, interval), Axis: win.axis(),
 	}
-	runs = win.crop(runs)
-	out.Ends = win.ends(runs, gaps, true)
+	runs = win.visible(runs)
+	out.Ends = win.incidents(runs, gaps, true)
 	lanes := map[string]Lane{}
 	for _, p := range runs {
-		lanes[p.Node] = hostLane(p.Node, runState(p.Run), b.lastRun(p))
+		lanes[p.Node] = hostLane(p.Node, runState(p.Run), b.describeRun(p))
 	}
-	out.Lanes = win.draw(lanes, runs, false)
+	out.Lanes = win.drawLanes(lanes, runs, false)
 	if len(gaps) > 0 {
 		missed := Lane{Key: "gaps", Name: "no run", State: "left", Note: "earlier", Bars: win.gapBars(gaps)}
 		if gaps[len(gaps)-1].end.Equal(b.now) {
@@ -317,7 +317,7 @@ func (b board) job(name string, all []api.Run) Work {
 		}
 		out.Lanes = slices.Insert(out.Lanes, 0, missed)
 	}
-	if failed(last.Run) {
+	if runFailed(last.Run) {
 		out.State = "failed"
 	}
 	return out
@@ -325,7 +325,7 @@ func (b board) job(name string, all []api.Run) Work {
 
 func runState(r api.Run) string {
 	switch {
-	case failed(r):
+	case runFailed(r):
 		return "failed"
 	case r.Outcome == api.RunYielded:
 		return "left"
@@ -333,53 +333,53 @@ func runState(r api.Run) string {
 	return "alive"
 }
 
-func (b board) lastRun(p period) string {
+func (b timelineBuilder) describeRun(p period) string {
 	if p.Outcome == api.RunRunning {
-		return "running for " + span(b.now.Sub(p.Started))
+		return "running for " + formatDuration(b.now.Sub(p.Started))
 	}
-	return outcome(p.Run) + ", " + ago(b.now, p.end)
+	return describeOutcome(p.Run) + ", " + formatAgo(b.now, p.end)
 }
 
-func (b board) jobNote(runs []period, every time.Duration) string {
+func (b timelineBuilder) jobNote(runs []period, interval time.Duration) string {
 	last := runs[len(runs)-1]
-	note := b.lastRun(last)
-	if failed(last.Run) {
+	note := b.describeRun(last)
+	if runFailed(last.Run) {
 		success := "no success in the last " + plural(len(runs), "run")
 		for _, p := range runs {
-			if succeeded(p.Run) {
-				success = "last success " + ago(b.now, p.end)
+			if runSucceeded(p.Run) {
+				success = "last success " + formatAgo(b.now, p.end)
 			}
 		}
 		note += "; " + success
 	}
-	if every > 0 {
-		note += "; runs every " + span(every)
+	if interval > 0 {
+		note += "; runs every " + formatDuration(interval)
 	}
 	return note
 }
 
-// crop returns the periods that w shows.
-func (w window) crop(ps []period) []period {
-	return keep(ps, w.shows)
+// visible returns the periods that w shows.
+func (w window) visible(ps []period) []period {
+	return filterSlice(ps, w.shows)
 }
 
-// draw returns lanes in the order of their hosts, with the bars of runs.
-func (w window) draw(lanes map[string]Lane, runs []period, sharded bool) []Lane {
+// drawLanes returns lanes in the order of their hosts, with the bars of runs.
+func (w window) drawLanes(lanes map[string]Lane, runs []period, sharded bool) []Lane {
 	byHost := map[string][]period{}
 	for _, p := range runs {
 		byHost[p.Node] = append(byHost[p.Node], p)
 	}
-	top := 1
+	maxShards := 1
 	if sharded {
 		for _, terms := range byHost {
-			top = max(top, slices.Max(w.counts(terms)))
+			maxShards = max(maxShards, slices.Max(w.termsPerColumn(terms)))
 		}
 	}
 	out := []Lane{}
-	for _, node := range slices.SortedFunc(maps.Keys(lanes), natural) {
+	for _, node := range slices.SortedFunc(maps.Keys(lanes), compareNatural) {
 		l := lanes[node]
 		if sharded {
-			l.Bars = w.shardBars(byHost[node], top)
+			l.Bars = w.shardBars(byHost[node], maxShards)
 		} else {
 			l.Bars = w.runBars(byHost[node])
 		}
@@ -388,19 +388,19 @@ func (w window) draw(lanes map[string]Lane, runs []period, sharded bool) []Lane 
 	return out
 }
 
-// ends returns the last failures, moves and gaps. With sharded, a line names the shards to which
+// incidents returns the last failures, moves and gaps. With sharded, a line names the shards to which
 // the same happened within a few seconds.
-func (w window) ends(runs, gaps []period, sharded bool) []Event {
-	type end struct {
+func (w window) incidents(runs, gaps []period, sharded bool) []Event {
+	type incident struct {
 		at          time.Time
 		state, text string
 		shards      []int
 		about       string // stands before a time that is only a bound
 	}
-	var all []end
+	var all []incident
 	add := func(p period, at time.Time, state, text string) {
-		e := end{at: at, state: state, text: text}
-		if _, shard := shardOf(p.Name); sharded && shard >= 0 {
+		e := incident{at: at, state: state, text: text}
+		if _, shard := splitShardLock(p.Name); sharded && shard >= 0 {
 			e.shards = []int{shard}
 		}
 		if p.Outcome == api.RunVanished {
@@ -412,21 +412,21 @@ func (w window) ends(runs, gaps []period, sharded bool) []Event {
 		all = append(all, e)
 	}
 	for _, p := range runs {
-		if failed(p.Run) || p.Outcome == api.RunYielded {
-			add(p, p.end, runState(p.Run), plain(p.Node)+" "+ending(p.Run))
+		if runFailed(p.Run) || p.Outcome == api.RunYielded {
+			add(p, p.end, runState(p.Run), sanitize(p.Node)+" "+describeEnd(p.Run))
 		}
 	}
 	for _, g := range gaps {
 		add(g, g.Started, "warn", g.Reason)
 	}
-	slices.SortStableFunc(all, func(a, b end) int { return b.at.Compare(a.at) })
-	var lines []end
+	slices.SortStableFunc(all, func(a, b incident) int { return b.at.Compare(a.at) })
+	var lines []incident
 	for _, e := range all {
-		i := slices.IndexFunc(lines, func(l end) bool { return e.shards != nil && l.text == e.text && l.at.Sub(e.at) < 5*time.Second })
+		i := slices.IndexFunc(lines, func(l incident) bool { return e.shards != nil && l.text == e.text && l.at.Sub(e.at) < 5*time.Second })
 		switch {
 		case i >= 0:
 			lines[i].shards = append(lines[i].shards, e.shards...)
-		case len(lines) < maxEnds:
+		case len(lines) < maxIncidents:
 			lines = append(lines, e)
 		}
 	}
@@ -435,7 +435,7 @@ func (w window) ends(runs, gaps []period, sharded bool) []Event {
 		if l.shards != nil {
 			l.text += " (" + shardList(slices.Compact(slices.Sorted(slices.Values(l.shards)))) + ")"
 		}
-		at := moment(l.at, w.now)
+		at := newMoment(l.at, w.now)
 		at.Text = l.about + at.Text
 		out = append(out, Event{Key: strconv.Itoa(i), At: at, State: l.state, Text: l.text})
 	}

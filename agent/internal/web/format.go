@@ -1,0 +1,72 @@
+package web
+
+import (
+	"fmt"
+	"strconv"
+	"time"
+)
+
+// formatDuration formats a duration for people, with at most two units, rounded down.
+func formatDuration(d time.Duration) string {
+	d = max(d, 0)
+	switch {
+	case d < 10*time.Second:
+		return strconv.FormatFloat(d.Truncate(100*time.Millisecond).Seconds(), 'f', 1, 64) + " s"
+	case d < time.Minute:
+		return strconv.Itoa(int(d.Seconds())) + " s"
+	case d < 10*time.Minute:
+		return formatTwoUnits(int(d.Minutes()), "min", int(d.Seconds())%60, "s")
+	case d < time.Hour:
+		return strconv.Itoa(int(d.Minutes())) + " min"
+	case d < 24*time.Hour:
+		return formatTwoUnits(int(d.Hours()), "h", int(d.Minutes())%60, "min")
+	}
+	return formatTwoUnits(int(d.Hours())/24, "d", int(d.Hours())%24, "h")
+}
+
+func formatTwoUnits(a int, unit string, b int, smaller string) string {
+	if b == 0 {
+		return fmt.Sprintf("%d %s", a, unit)
+	}
+	return fmt.Sprintf("%d %s %d %s", a, unit, b, smaller)
+}
+
+// formatClock formats t in UTC, with its day unless it is recent.
+func formatClock(t, now time.Time) string {
+	if now.Sub(t) >= 12*time.Hour {
+		return t.UTC().Format("2 Jan 15:04")
+	}
+	return t.UTC().Format("15:04:05")
+}
+
+func newMoment(t, now time.Time) Moment {
+	return Moment{ISO: t.UTC().Format(time.RFC3339), Text: formatClock(t, now)}
+}
+
+// countShown counts the rows that are shown: "3 locks", or "3 of 12 locks".
+func countShown(shown, all int, noun string) string {
+	if shown == all {
+		return plural(all, noun)
+	}
+	return strconv.Itoa(shown) + " of " + plural(all, noun)
+}
+
+func formatAgo(now, t time.Time) string { return formatDuration(now.Sub(t)) + " ago" }
+
+// formatMillis formats a latency given in milliseconds.
+func formatMillis(ms float64) string {
+	switch {
+	case ms < 10:
+		return strconv.FormatFloat(ms, 'f', 2, 64) + " ms"
+	case ms < 1000:
+		return strconv.FormatFloat(ms, 'f', 0, 64) + " ms"
+	}
+	return strconv.FormatFloat(ms/1000, 'f', 1, 64) + " s"
+}
+
+func plural(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return strconv.Itoa(n) + " " + noun + "s"
+}
