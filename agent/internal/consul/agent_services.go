@@ -42,11 +42,14 @@ func (h *handler) agentChecks(q query) readOp {
 	})
 }
 
-// localChecks is Instance.checks for an instance of this host, which knows each single check.
+// localChecks returns the checks of an instance on this host. Unlike Instance.checks, which has
+// only the summary from gossip, it lists each check with its own result.
 func (h *handler) localChecks(i Instance) []check {
 	s, _ := h.host.Registry.Service(i.ID)
 	statuses := h.host.Registry.Checks().All(i.ID)
-	if len(statuses) == 0 || len(statuses) != len(s.Checks) { // unchecked, of an election, or changing just now
+	// Fall back to the summary if the instance has no checks, belongs to an election, or is
+	// being changed right now.
+	if len(statuses) == 0 || len(statuses) != len(s.Checks) {
 		return i.checks()
 	}
 	out := i.maintenanceChecks()
@@ -54,7 +57,9 @@ func (h *handler) localChecks(i Instance) []check {
 		c := i.summaryCheck()
 		spec := s.Checks[n]
 		status := statuses[n]
-		c.CheckID, c.Name, c.Notes = id, cmp.Or(spec.Name, c.Name), spec.Notes
+		c.CheckID = id
+		c.Name = cmp.Or(spec.Name, c.Name)
+		c.Notes = spec.Notes
 		c.Type = status.Kind
 		c.Status = status.Health
 		c.Output = status.Output
@@ -77,14 +82,19 @@ func worseStatus(a, b string) string {
 	return statusesBySeverity[max(slices.Index(statusesBySeverity, a), slices.Index(statusesBySeverity, b))]
 }
 
-// agentHealth returns the handler of /v1/agent/health/service/id/{id}, or of name/{service}.
-// Load balancers read its status code: that of the worst check of the instances on this host.
+// agentHealth returns the handler of /v1/agent/health/service/id/{id} if byID is true, and
+// otherwise of /v1/agent/health/service/name/{service}. The status code, which load balancers
+// read, reflects the worst check of the matching instances on this host.
 func (h *handler) agentHealth(byID bool) serveFunc {
 	return func(w http.ResponseWriter, r *http.Request, q query) error {
 		all := []localHealth{}
 		worst := passing
 		for _, i := range h.source.On(h.selfNode()) {
-			if byID && i.ID != q.name || !byID && i.Service != q.name {
+			name := i.Service
+			if byID {
+				name = i.ID
+			}
+			if name != q.name {
 				continue
 			}
 			health := localHealth{passing, new(i.service()), q.filterChecks(append(h.localChecks(i), i.Node.maintenanceChecks()...))}
@@ -94,7 +104,8 @@ func (h *handler) agentHealth(byID bool) serveFunc {
 				}
 				health.AggregatedStatus = worseStatus(health.AggregatedStatus, c.Status)
 			}
-			all, worst = append(all, health), worseStatus(worst, health.AggregatedStatus)
+			all = append(all, health)
+			worst = worseStatus(worst, health.AggregatedStatus)
 		}
 		status := http.StatusServiceUnavailable
 		switch {
@@ -106,13 +117,19 @@ func (h *handler) agentHealth(byID bool) serveFunc {
 		case worst == warning:
 			status = http.StatusTooManyRequests
 		}
-		switch format := q.values.Get("format"); {
-		case format == "text" || format == "" && strings.HasPrefix(r.Header.Get("Accept"), "text/plain"):
+		format := q.values.Get("format")
+		acceptsText := format == "" && strings.HasPrefix(r.Header.Get("Accept"), "text/plain")
+		switch {
+		case format == "text" || acceptsText:
 			w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 			w.WriteHeader(status)
 			_, _ = io.WriteString(w, worst) // the client may be gone
 		case byID:
-			writeJSON(w, status, encodeJSON(append(all, localHealth{AggregatedStatus: critical})[0]), h.indexOffset)
+			health := localHealth{AggregatedStatus: critical} // for an unknown id
+			if len(all) > 0 {
+				health = all[0]
+			}
+			writeJSON(w, status, encodeJSON(health), h.indexOffset)
 		default:
 			writeJSON(w, status, encodeJSON(all), h.indexOffset)
 		}

@@ -5,8 +5,9 @@ import (
 	"strconv"
 )
 
-// consulVersion is the version of Consul that the agent reports. Nomad places a job with a service
-// only on hosts with this one or a later one, and a later one would promise more features.
+// consulVersion is the Consul version that the agent reports. Nomad requires at least this
+// version on a host before it places a job with a service there, and a later one would imply
+// more features.
 const consulVersion = "1.8.0"
 
 // selfNode returns the node of this agent.
@@ -43,7 +44,7 @@ func (h *handler) agentSelf(query) readOp {
 	})
 }
 
-// member is a node in Serf's form.
+// member is a node in the format of /v1/agent/members, which comes from Serf.
 type member struct {
 	Name   string
 	Addr   string
@@ -74,8 +75,8 @@ func (h *handler) agentMembers(q query) readOp {
 	})
 }
 
-// statusLeader serves /v1/status/leader. There is no leader, but clients use this path to check
-// whether there is a cluster.
+// statusLeader serves /v1/status/leader. A peer cluster has no leader, but clients use this path
+// to check that the cluster is up, so the agent names itself once it has joined.
 func (h *handler) statusLeader(query) readOp {
 	return nonBlockingRead(func() any {
 		if h.source.Ready() != nil {
@@ -85,7 +86,7 @@ func (h *handler) statusLeader(query) readOp {
 	})
 }
 
-// statusPeers serves /v1/status/peers: the members without a fault.
+// statusPeers serves /v1/status/peers: the gossip addresses of the healthy members.
 func (h *handler) statusPeers(query) readOp {
 	return nonBlockingRead(func() any {
 		out := []string{}

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// catalogServices serves /v1/catalog/services: the names of services with their tags. With
-// node-meta or a filter only matching instances count.
+// catalogServices serves /v1/catalog/services: the names of all services with their tags. With
+// ?node-meta or ?filter only the matching instances count.
 func (h *handler) catalogServices(q query) readOp {
 	return readOp{
 		read: func() result {
@@ -35,8 +35,8 @@ func (h *handler) catalogServices(q query) readOp {
 	}
 }
 
-// readInstances answers with a list of the instances of the service that q names. encode
-// converts an instance, or returns false to leave it out.
+// readInstances returns a readOp that lists the instances of the service that q names. convert
+// turns an instance into a list entry, or returns false to leave it out.
 func readInstances[T any](h *handler, q query, convert func(Instance) (T, bool)) readOp {
 	return readOp{
 		read: func() result {
@@ -51,7 +51,9 @@ func readInstances[T any](h *handler, q query, convert func(Instance) (T, bool))
 				}
 			}
 			a := listResult(h, q, docs, index)
-			if len(instances) > 0 { // the index of an unknown service rises with other services
+			// The index of an unknown service increases with other services, so it must not
+			// count as a change.
+			if len(instances) > 0 {
 				a.inputs = index
 			}
 			return a
@@ -71,23 +73,23 @@ func (h *handler) catalogNodes(q query) readOp {
 		read: func() result {
 			all, index := h.source.Nodes()
 			var docs []nodeItem[node]
-			var others []node
+			var excluded []node
 			for _, n := range all {
 				if doc := h.node(n); q.matchesNodeMeta(n) && q.matchesFilter(doc) {
 					docs = append(docs, nodeItem[node]{n, doc})
 				} else {
-					others = append(others, doc)
+					excluded = append(excluded, doc)
 				}
 			}
 			a := listResult(h, q, docs, index)
-			a.inputs = others
+			a.inputs = excluded
 			return a
 		},
 		waitChanged: h.source.NodesChanged,
 	}
 }
 
-// nodeItem is one item of a list, with its node.
+// A nodeItem is one entry of a response list, with the node by which ?near sorts it.
 type nodeItem[T any] struct {
 	node Node
 	doc  T
@@ -101,10 +103,12 @@ func docsOf[T any](items []nodeItem[T]) []T {
 	return out
 }
 
-// listResult answers with items. If ?near names this peer, the nearest come first.
+// listResult returns items as a result. If ?near names this agent, the result can also be sorted
+// by round-trip time.
 func listResult[T any](h *handler, q query, items []nodeItem[T], index uint64) result {
 	a := result{doc: docsOf(items), sourceIndex: index}
-	if q.near == "_agent" || q.near != "" && q.near == h.selfNode().Name {
+	namesSelf := q.near != "" && q.near != "_agent" && q.near == h.selfNode().Name
+	if q.near == "_agent" || namesSelf {
 		a.sortedByRTT = func() any {
 			return docsOf(slices.SortedStableFunc(slices.Values(items), func(x, y nodeItem[T]) int {
 				return cmp.Compare(x.node.rttSortKey(), y.node.rttSortKey())
@@ -114,8 +118,8 @@ func listResult[T any](h *handler, q query, items []nodeItem[T], index uint64) r
 	return a
 }
 
-// rttSortKey returns n's round-trip time as a sort key. A node that was not measured yet
-// comes last.
+// rttSortKey returns n's round-trip time as a sort key. This agent comes first, and a node that
+// has not been measured yet comes last.
 func (n Node) rttSortKey() time.Duration {
 	switch {
 	case n.Self:
@@ -126,15 +130,20 @@ func (n Node) rttSortKey() time.Duration {
 	return n.RTT
 }
 
-// readNode answers with the document of the node that q names, in any case; of several, the one
-// without a fault. For an unknown node it answers with none.
+// readNode returns a readOp for doc(n), where n is the node that q names, ignoring case. Of
+// several such nodes it prefers a healthy one with exactly that name. For an unknown node the
+// response is notFound.
 func (h *handler) readNode(q query, notFound any, doc func(Node) any) readOp {
 	return readOp{
 		read: func() result {
 			all, index := h.source.Nodes()
 			var found *Node
 			for i, n := range all {
-				if strings.EqualFold(n.Name, q.name) && (found == nil || n.Fault == "" && n.Name == q.name) {
+				if !strings.EqualFold(n.Name, q.name) {
+					continue
+				}
+				preferred := n.Fault == "" && n.Name == q.name
+				if found == nil || preferred {
 					found = &all[i]
 				}
 			}
@@ -175,20 +184,20 @@ func (h *handler) catalogNode(q query) readOp {
 	return h.readNode(q, nil, func(n Node) any { return map[string]any{"Node": h.node(n), "Services": h.servicesByID(n, q)} })
 }
 
-// nodeServices serves /v1/catalog/node-services/{node}: the same with a list instead of a
-// map.
+// nodeServices serves /v1/catalog/node-services/{node}. It is like catalogNode, but returns the
+// services as a list instead of a map.
 func (h *handler) nodeServices(q query) readOp {
 	return h.readNode(q, map[string]any{"Node": nil, "Services": []service{}}, func(n Node) any {
 		return map[string]any{"Node": h.node(n), "Services": h.servicesOn(n, q)}
 	})
 }
 
-// datacenters serves /v1/catalog/datacenters: there is one.
+// datacenters serves /v1/catalog/datacenters. A cluster is always a single datacenter.
 func (h *handler) datacenters(query) readOp {
 	return nonBlockingRead(func() any { return []string{h.source.Datacenter()} })
 }
 
-// nonBlockingRead returns a reading for which clients cannot wait.
+// nonBlockingRead returns a readOp for a route that does not support blocking queries.
 func nonBlockingRead(doc func() any) readOp {
 	return readOp{read: func() result { return result{doc: doc(), sourceIndex: 1} }}
 }

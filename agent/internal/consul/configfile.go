@@ -12,15 +12,17 @@ import (
 	"github.com/peerhq/peer/agent/internal/registry"
 )
 
-// normalizeKey returns key without what Consul disregards in it: case and underscores.
+// normalizeKey returns key in lower case and without underscores, as Consul compares keys.
 func normalizeKey(key string) string { return strings.ToLower(strings.ReplaceAll(key, "_", "")) }
 
-// IsServiceKey reports whether a service in Consul's files can have key, even if peer declines it.
+// IsServiceKey reports whether key is valid in a service definition of a Consul configuration
+// file, even if peer does not support it.
 func IsServiceKey(key string) bool {
 	return isCommonKey(key) || slices.Contains([]string{"address", "port", "tags", "meta", "weights", "taggedaddresses", "check", "checks"}, normalizeKey(key))
 }
 
-// IsCheckKey reports whether a check in Consul's files can have key, even if peer declines it.
+// IsCheckKey reports whether key is valid in a check definition of a Consul configuration file,
+// even if peer does not support it.
 func IsCheckKey(key string) bool {
 	_, found := reflect.TypeFor[checkDefinition]().FieldByNameFunc(func(name string) bool { return normalizeKey(name) == normalizeKey(key) })
 	return found || isCommonKey(key) || normalizeKey(key) == "serviceid"
@@ -31,18 +33,20 @@ func HoldsChecks(key string) bool {
 	return normalizeKey(key) == "check" || normalizeKey(key) == "checks"
 }
 
+// isCommonKey reports whether key is recognized in both service and check definitions.
 func isCommonKey(key string) bool {
 	key = normalizeKey(key)
 	return unsupportedKeys[key] != "" || slices.Contains(ignoredKeys, key) || slices.Contains([]string{"id", "name", "namespace", "partition"}, key)
 }
 
-// FromFile translates a service of Consul's files as the API translates a registration. The
-// values in definition are maps, slices, strings and nil. ignored has the keys without effect.
+// FromFile converts a service definition from a Consul configuration file, by the same rules as
+// a registration through the API. The values in definition are maps, slices, strings and nil.
+// ignored lists the keys that have no effect.
 func FromFile(definition map[string]any) (s registry.Service, ignored []string, err error) {
 	var d decoder
 	definition = maps.Clone(definition)
 	for _, key := range slices.Sorted(maps.Keys(definition)) {
-		if normalizeKey(key) == "taggedaddresses" { // peer.yaml has no place for them
+		if normalizeKey(key) == "taggedaddresses" { // peer.yaml has no such setting
 			d.ignored = append(d.ignored, key)
 			delete(definition, key)
 		}
@@ -54,11 +58,11 @@ func FromFile(definition map[string]any) (s registry.Service, ignored []string, 
 	return s, d.ignored, err
 }
 
-// toRequestJSON returns the value of key in a file as a request has it: with numbers and booleans, and
-// with CheckID for the id of a check.
+// toRequestJSON converts the value of key in a configuration file to its form in an API request:
+// strings become numbers or booleans where needed, and a check's id becomes CheckID.
 func toRequestJSON(key string, value any) any {
 	if slices.Contains([]string{"id", "checkid", "name", "notes", "tags", "meta", "header"}, normalizeKey(key)) {
-		return value // text, even if it looks like something else
+		return value // always text, even if it looks like a number or boolean
 	}
 	switch value := value.(type) {
 	case []any:
@@ -73,7 +77,7 @@ func toRequestJSON(key string, value any) any {
 			switch {
 			case HoldsChecks(key) && normalizeKey(inner) == "id":
 				object["CheckID"] = v
-			case normalizeKey(inner) != "serviceid": // a check belongs to the service that it is in
+			case normalizeKey(inner) != "serviceid": // dropped: a check belongs to the enclosing service
 				object[inner] = toRequestJSON(inner, v)
 			}
 		}

@@ -16,12 +16,13 @@ import (
 )
 
 const (
+	// These texts explain why a key of a registration is rejected, and name an alternative.
 	reasonNoScripts   = "the agent runs no commands; use an HTTP, TCP or GRPC check, or run the script yourself and report to a TTL check"
 	reasonNoMesh      = "peer has no service mesh (Connect); register the service without it, or use Envoy or Linkerd"
 	reasonNoCheckType = "peer has no such check; use an HTTP, TCP or GRPC check, or report to a TTL check"
 )
 
-// unsupportedKeys has the keys of a body that are refused, in lower case, with the reason.
+// unsupportedKeys maps the rejected keys of a request body, in lower case, to the reason.
 var unsupportedKeys = map[string]string{
 	"script": reasonNoScripts, "args": reasonNoScripts, "scriptargs": reasonNoScripts, "dockercontainerid": reasonNoScripts,
 	"kind": reasonNoMesh, "connect": reasonNoMesh, "proxy": reasonNoMesh,
@@ -31,17 +32,19 @@ var unsupportedKeys = map[string]string{
 	"ports":      "an instance has one port; register one for each",
 }
 
-// ignoredKeys have no effect here, and a service works without them.
+// ignoredKeys are accepted but have no effect: a service works without them.
 var ignoredKeys = []string{"enabletagoverride", "locality", "token", "shell", "outputmaxsize", "failuresbeforewarning"}
 
-// zeroValues are the values that clients send for what their user has not set.
+// zeroValues are the JSON values that clients send for fields that their user has not set. A key
+// with such a value is dropped, even if it is unsupported.
 var zeroValues = []string{"null", `""`, "0", "false", "[]", "{}", `{"native":false}`}
 
-// decoder reads the bodies of one request.
+// A decoder decodes Consul's service and check definitions for one request. It collects the keys
+// that have no effect in ignored, so that the caller can warn about them.
 type decoder struct{ ignored []string }
 
-// decodeObject decodes a JSON object. Like Consul it takes keys in any case and in snake case, and
-// refuses unknown ones.
+// decodeObject decodes a JSON object into the struct that into points to. Like Consul it accepts
+// keys in any letter case and in snake_case, and rejects unknown keys.
 func (d *decoder) decodeObject(data []byte, into any) error {
 	var all map[string]json.RawMessage
 	if err := json.Unmarshal(data, &all); err != nil {
@@ -74,7 +77,7 @@ func (d *decoder) decodeObject(data []byte, into any) error {
 	return nil
 }
 
-// duration is a text such as "10s", or a number of nanoseconds.
+// A duration is decoded from a string such as "10s", or from a number of nanoseconds.
 type duration time.Duration
 
 func (d *duration) UnmarshalJSON(data []byte) error {
@@ -117,7 +120,8 @@ func (d *decoder) decodeService(data []byte) (s registry.Service, err error) {
 	s.Weight = def.Weights.Passing
 	s.TaggedAddresses = d.decodeTaggedAddresses(def.TaggedAddresses)
 	for _, tag := range def.Tags { // programs that split a list at commas send "" and " b"
-		if tag = strings.TrimSpace(tag); tag != "" {
+		tag = strings.TrimSpace(tag)
+		if tag != "" {
 			s.Tags = append(s.Tags, tag)
 		}
 	}
@@ -127,7 +131,7 @@ func (d *decoder) decodeService(data []byte) (s registry.Service, err error) {
 	for i, raw := range def.Checks {
 		var c struct {
 			checkDefinition
-			ServiceID string // has no effect: the check belongs to the service that it is in
+			ServiceID string // ignored: the check belongs to the enclosing service
 		}
 		if err := d.decodeObject(raw, &c); err != nil {
 			return s, err
@@ -135,15 +139,16 @@ func (d *decoder) decodeService(data []byte) (s registry.Service, err error) {
 		if err := c.addTo(&s, cmp.Or(c.CheckID, defaultCheckID(s.Key(), i, len(def.Checks)))); err != nil {
 			return s, err
 		}
-		if len(s.Checks) > registry.MaxChecks { // addTo compares each check with all before it
+		// Stop early: addTo takes time proportional to the number of checks so far.
+		if len(s.Checks) > registry.MaxChecks {
 			return s, statusError(http.StatusBadRequest, "Invalid checks: %d checks, at most %d fit", len(def.Checks), registry.MaxChecks)
 		}
 	}
 	return s, nil
 }
 
-// decodeTaggedAddresses decodes the TaggedAddresses of a service. Invalid ones are ignored, not refused,
-// because v0.3.0 accepts a registration with any.
+// decodeTaggedAddresses decodes the TaggedAddresses of a service. Invalid ones are ignored
+// instead of rejected, because v0.3.0 accepts a registration with any value there.
 func (d *decoder) decodeTaggedAddresses(data json.RawMessage) (all map[string]registry.TaggedAddress) {
 	if data == nil {
 		return nil
@@ -170,17 +175,20 @@ type checkDefinition struct {
 	DeregisterCriticalServiceAfter               duration
 }
 
-// Consul's default and lower bounds. It raises a value that is below its bound.
+// Consul's default timeout and its minimums for checks. A value below its minimum is raised to
+// it.
 const (
 	defaultTimeout = 10 * time.Second
 	minInterval    = time.Second
 	minExpiry      = time.Minute
 )
 
-// addTo adds c to s, in place of the check with that id if there is one. It applies Consul's
-// defaults, and like Consul ignores keys that do not go with the kind of check.
+// addTo adds c to s under the given id, replacing an existing check with that id. It applies
+// Consul's defaults, and like Consul ignores keys that do not apply to the type of check.
 func (c checkDefinition) addTo(s *registry.Service, id string) error {
-	if (c.TTL == 0) == (c.Interval == 0) {
+	hasTTL := c.TTL != 0
+	hasInterval := c.Interval != 0
+	if hasTTL == hasInterval {
 		return statusError(http.StatusBadRequest, "Invalid check: want either TTL, or Interval with one of HTTP, TCP and GRPC")
 	}
 	if u, err := url.Parse(c.HTTP); err == nil && strings.HasPrefix(u.Host, ":") {
@@ -191,8 +199,9 @@ func (c checkDefinition) addTo(s *registry.Service, id string) error {
 		ID: id, Name: c.Name, Notes: c.Notes, Initial: c.Status,
 		HTTP: c.HTTP, TCP: withDefaultHost(c.TCP), GRPC: withDefaultHost(c.GRPC), TTL: time.Duration(c.TTL),
 	}
-	if c.TTL == 0 {
-		spec.Interval, spec.Timeout = max(time.Duration(c.Interval), minInterval), cmp.Or(time.Duration(c.Timeout), defaultTimeout)
+	if !hasTTL {
+		spec.Interval = max(time.Duration(c.Interval), minInterval)
+		spec.Timeout = cmp.Or(time.Duration(c.Timeout), defaultTimeout)
 		spec.Rise = max(c.SuccessBeforePassing, 1)
 		spec.Fall = max(c.FailuresBeforeCritical, 1)
 	}
@@ -206,7 +215,8 @@ func (c checkDefinition) addTo(s *registry.Service, id string) error {
 		spec.Header = c.Header
 		spec.Method = c.Method
 		spec.DisableRedirects = c.DisableRedirects
-		if u, err := url.Parse(c.HTTP); err == nil && u.User != nil { // the URL is shown, headers are not
+		// Move credentials from the URL to a header: the URL is shown to users, headers are not.
+		if u, err := url.Parse(c.HTTP); err == nil && u.User != nil {
 			r := http.Request{Header: http.Header{}}
 			password, _ := u.User.Password()
 			r.SetBasicAuth(u.User.Username(), password)
@@ -223,7 +233,7 @@ func (c checkDefinition) addTo(s *registry.Service, id string) error {
 	return nil
 }
 
-// withDefaultHost completes an address such as ":8080".
+// withDefaultHost adds the host localhost to an address such as ":8080".
 func withDefaultHost(addr string) string {
 	if strings.HasPrefix(addr, ":") {
 		return "localhost" + addr

@@ -8,24 +8,28 @@ import (
 	"github.com/hashicorp/go-bexpr"
 )
 
-// Neither parsing a filter nor applying it can be interrupted, so both are bounded before
-// they begin.
+// Neither parsing nor evaluating a ?filter expression can be interrupted, so their cost is
+// limited in advance.
 const (
 	// maxFilterSteps bounds the time for parsing a filter to about 30 ms. Each level of
 	// parentheses multiplies the time by five. Five levels fit.
 	maxFilterSteps = 200_000
-	// maxPatternsSize bounds all regular expressions of a filter together, see patternsSize. A
-	// match may run each instruction for each byte of a field. A UUID needs about 100.
+	// maxPatternsSize limits the total size of a filter's regular expressions; see patternsSize.
+	// A match may run each instruction for each byte of a field. A UUID pattern has a size of
+	// about 100.
 	maxPatternsSize = 1000
-	// wideRangeSize is what a range such as [a-\x{1ffff}] adds to the size if case is ignored.
-	// Parsing it visits each character, which takes up to 3 ms.
+	// wideRangeSize is the extra size charged for a range such as [a-\x{1ffff}] in a
+	// case-insensitive pattern. Parsing it visits each character, which takes up to 3 ms.
 	wideRangeSize = 200
-	// runesPerInstruction is how many different characters and ends of ranges an instruction is
-	// charged for. In an anchored pattern each may get a table of all; \pL alone has 1,300.
+	// runesPerInstruction scales the size of a pattern with many distinct runes (characters and
+	// range ends): each instruction is charged once per this many runes. In an anchored pattern
+	// each instruction may get a table of all runes, and \pL alone has 1,300.
 	runesPerInstruction = 50
 )
 
 var (
+	// ignoresCase finds the flag (?i) in a pattern, and wideRange a range that may end above
+	// U+07FF.
 	ignoresCase = regexp.MustCompile(`\(\?[msU]*i`)
 	wideRange   = regexp.MustCompile(`-(\\x\{|[^\x00-\x{7ff}])`)
 )
@@ -42,8 +46,9 @@ func newFilter(text string, item any) (*bexpr.Evaluator, error) {
 	return bexpr.CreateEvaluatorForType(text, nil, item)
 }
 
-// patternsSize returns the size of the regular expressions in a parsed filter, or any size
-// above limit. The size of each is its bytes or its instructions, whichever are more.
+// patternsSize returns the total size of the regular expressions in a parsed filter. Once the
+// total exceeds limit, it may return any larger value. The size of a pattern is the greater of
+// its length in bytes and its number of instructions, with the surcharges described above.
 func patternsSize(tree any, limit int) int {
 	switch e := tree.(type) {
 	case *bexpr.UnaryExpression:
@@ -59,14 +64,14 @@ func patternsSize(tree any, limit int) int {
 		if ignoresCase.MatchString(e.Value.Raw) {
 			n += wideRangeSize * len(wideRange.FindAllStringIndex(e.Value.Raw, limit/wideRangeSize+1))
 		}
-		if n > limit { // do not parse it
+		if n > limit { // parsing it could already be too expensive
 			return n
 		}
 		re, err := syntax.Parse(e.Value.Raw, syntax.Perl)
 		if err != nil {
-			return n // bexpr reports it
+			return n // bexpr reports the syntax error later
 		}
-		size := countInstructions(re) + 2 // each program also has one to fail and one to match
+		size := countInstructions(re) + 2 // every program also has a fail and a match instruction
 		runes := map[rune]bool{}
 		collectRunes(re, runes)
 		return max(n, size, size*len(runes)/runesPerInstruction)
@@ -84,8 +89,8 @@ func collectRunes(re *syntax.Regexp, runes map[rune]bool) {
 	}
 }
 
-// countInstructions returns how many instructions re compiles to, at most. Compiling it to find
-// out could take hundreds of megabytes.
+// countInstructions returns an upper bound on the instructions that re compiles to. Compiling re
+// to find out could take hundreds of megabytes.
 func countInstructions(re *syntax.Regexp) int {
 	n := 0
 	for _, sub := range re.Sub {
@@ -97,7 +102,9 @@ func countInstructions(re *syntax.Regexp) int {
 	case syntax.OpConcat:
 		return n
 	case syntax.OpRepeat:
-		return (n+1)*max(re.Min, re.Max, 1) + 1
+		copies := max(re.Min, re.Max, 1)
+		perCopy := n + 1 // the body and a branch
+		return perCopy*copies + 1
 	}
 	return n + len(re.Sub) + 1
 }

@@ -15,21 +15,21 @@ import (
 	"github.com/peerhq/peer/agent/internal/httpserver"
 )
 
-// waitWithoutSlot bounds the wait of a read when too many wait already. It is then
-// answered like one that timed out: a refusal could make a client drop its list.
+// waitWithoutSlot limits the wait of a blocking query when all wait slots are taken. The query
+// then ends as if it had timed out, because an error could make a client drop its list.
 const waitWithoutSlot = time.Second
 
-// waitForeignIndex bounds the wait of a read whose index is above the current one, and so comes from
-// another agent. Its client may hold another answer, so it must get this one soon; but not at
-// once, or a client that asks several agents in turn would never wait. Each such round has a
-// step to a lower index.
+// waitForeignIndex limits the wait of a blocking query whose index is above the current one, and
+// so comes from another agent. Its client may hold different data, so it must get a response
+// soon. But the response must not be immediate: a client that queries several agents round robin
+// reaches one with a lower index in every round, and would never block.
 const waitForeignIndex = time.Second
 
-// Waiting limits how many reads wait for a change. It takes a slot for r, which done
+// Waiting limits the number of concurrent blocking queries. It acquires a slot for r, which done
 // releases, or returns false if none is free.
 type Waiting func(r *http.Request) (done func(), ok bool)
 
-// handler answers from a source.
+// handler serves Consul's API. It reads from source and writes to host.
 type handler struct {
 	routes          []route
 	source          Source
@@ -39,34 +39,37 @@ type handler struct {
 	indexer         indexer
 
 	mu    sync.Mutex
-	reads map[string]*sharedRead
+	reads map[string]*sharedRead // reads in progress, by query.cacheKey; guarded by mu
 }
 
-// readOp says how to get the answer to a request.
+// A readOp describes how to serve one read request: how to get its result, and how to wait for a
+// change of that result.
 type readOp struct {
 	read func() result
-	// waitChanged blocks until the source's index is no longer index, or returns the error of
-	// ctx. Nil: clients cannot wait for a change.
+	// waitChanged blocks until the source's index differs from index and returns nil, or returns
+	// ctx.Err(). It is nil if the route does not support blocking queries.
 	waitChanged func(ctx context.Context, index uint64) error
 }
 
-// result is a document read from the source.
+// A result is the data that a readOp has read from the Source.
 type result struct {
-	doc         any    // in a stable order
+	doc         any    // the response body, in a stable order
 	sourceIndex uint64 // the source's index when doc was read
-	// inputs stands for the data that doc was selected from. The index also rises when only basis
-	// changes, as Consul's does: gateways wait for one answer to learn when to read others.
+	// inputs represents the unfiltered data that doc was selected from. As in Consul, the index
+	// also increases when only inputs changes: gateways block on one query to learn when to
+	// repeat others.
 	inputs any
-	// sortedByRTT, if not nil, returns doc sorted by round-trip time. That order changes all
-	// the time, so it must not count as a change of doc.
+	// sortedByRTT, if not nil, returns doc sorted by round-trip time, for ?near. That order
+	// changes all the time, so it must not count as a change of doc.
 	sortedByRTT func() any
 }
 
-// readHandler returns the handler of a route whose answer f reads.
+// readHandler returns a handler that serves the readOp that f builds for each request.
 func (h *handler) readHandler(f func(query) readOp) serveFunc {
 	return func(w http.ResponseWriter, r *http.Request, q query) error { return h.serveRead(w, r, q, f(q)) }
 }
 
+// serveRead responds with the result of op. For a blocking query it first waits for a change.
 func (h *handler) serveRead(w http.ResponseWriter, r *http.Request, q query, op readOp) error {
 	if err := h.source.Ready(); err != nil && op.waitChanged != nil {
 		// Answer like a Consul without a leader: clients keep their old list and retry.
@@ -76,7 +79,7 @@ func (h *handler) serveRead(w http.ResponseWriter, r *http.Request, q query, op 
 	shared := h.acquireRead(q.cacheKey(r.URL.Path), op)
 	defer h.releaseRead(shared)
 	resp, _ := h.currentResponse(shared)
-	// A lower index belongs to an older answer, or to an earlier start of the agent: do not wait.
+	// A lower ?index is from an older response or an earlier run of the agent: respond at once.
 	if q.index >= resp.index && op.waitChanged != nil {
 		wait := q.waitTime()
 		if q.index > resp.index {
@@ -100,8 +103,9 @@ func (h *handler) serveRead(w http.ResponseWriter, r *http.Request, q query, op 
 	return nil
 }
 
+// writeJSON sends body with the headers of a Consul response.
 func writeJSON(w http.ResponseWriter, status int, body []byte, index uint64) {
-	// The error is that of a test's recorder, which has no deadlines.
+	// This fails only for a test's recorder, which has no deadlines.
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(httpserver.WriteTimeout))
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
@@ -113,22 +117,24 @@ func writeJSON(w http.ResponseWriter, status int, body []byte, index uint64) {
 	_, _ = w.Write(body) // the client may be gone
 }
 
-// statusError returns an error that is sent with that status.
+// statusError returns an error that writeError sends with the given HTTP status.
 func statusError(status int, format string, a ...any) error {
 	return &api.Problem{Status: status, Detail: fmt.Sprintf(format, a...)}
 }
 
-// writeError answers with an error in Consul's form, a line of text.
+// writeError sends err in Consul's format, one line of plain text.
 func writeError(w http.ResponseWriter, err error) {
-	status, text := http.StatusInternalServerError, err.Error()
+	status := http.StatusInternalServerError
+	text := err.Error()
 	if p, ok := errors.AsType[*api.Problem](err); ok {
-		status, text = p.Status, strings.TrimSuffix(p.Detail+"; "+p.Fix, "; ")
+		status = p.Status
+		text = strings.TrimSuffix(p.Detail+"; "+p.Fix, "; ")
 		switch p.Kind() {
 		case api.KindUnauthorized: // Consul's clients take 401 for "ACLs are disabled"
 			w.Header().Del("WWW-Authenticate")
 			status = http.StatusForbidden
 			text = "Permission denied: " + p.Detail + "; give the client the token in the agent's http.token_file (X-Consul-Token)"
-		case api.KindBadRequest: // its fix is about the agent's own API
+		case api.KindBadRequest: // p.Fix refers to the agent's own API, so omit it
 			text = p.Detail
 		}
 	}
@@ -138,7 +144,7 @@ func writeError(w http.ResponseWriter, err error) {
 func encodeJSON(doc any) []byte {
 	b, err := json.Marshal(doc)
 	if err != nil {
-		panic(fmt.Errorf("encode answer: %w", err)) // these shapes always encode
+		panic(fmt.Errorf("encode answer: %w", err)) // the response types always encode
 	}
 	return append(b, '\n')
 }

@@ -10,8 +10,8 @@ func (h *handler) healthService(q query) readOp {
 	})
 }
 
-// healthChecks serves /v1/health/checks/{service}: the checks of the service, without
-// those of its nodes.
+// healthChecks serves /v1/health/checks/{service}: the checks of the service's instances,
+// without the node checks.
 func (h *handler) healthChecks(q query) readOp {
 	op := readInstances(h, query{name: q.name, nodeMeta: q.nodeMeta}, func(i Instance) ([]check, bool) { return i.checks(), true })
 	readLists := op.read
@@ -34,7 +34,7 @@ func (h *handler) healthNode(q query) readOp {
 	})
 }
 
-// filterChecks returns the checks in all that q's filter matches.
+// filterChecks returns the checks in all that ?filter matches.
 func (q query) filterChecks(all []check) []check {
 	out := []check{}
 	for _, c := range all {
@@ -53,7 +53,8 @@ func (h *handler) healthState(q query) readOp {
 			out := []check{}
 			add := func(n Node, checks ...check) {
 				for _, c := range checks {
-					if q.matchesNodeMeta(n) && (q.name == "any" || c.Status == q.name) && q.matchesFilter(c) {
+					matchesState := q.name == "any" || c.Status == q.name
+					if q.matchesNodeMeta(n) && matchesState && q.matchesFilter(c) {
 						out = append(out, c)
 					}
 				}

@@ -6,29 +6,30 @@ import (
 	"sync"
 )
 
-// maxIndexEntries bounds how many answers an indexer remembers. An answer that it has forgotten
-// gets the source's index, which may have risen for another reason: clients that wait
-// for that answer are then woken once without a change.
+// maxIndexEntries limits how many responses an indexer remembers. A response that was evicted
+// gets the source's index, which may have increased for another reason: clients that wait for
+// that response are then woken once without a change.
 const maxIndexEntries = 4096
 
-// An indexer gives each answer an index that stays the same until the answer or its basis
-// changes.
+// An indexer computes X-Consul-Index. It gives each distinct request an index that stays the
+// same until the response or its inputs (see result.inputs) change.
 type indexer struct {
 	mu      sync.Mutex
-	entries map[string]*list.Element // of *indexed
-	lru     list.List                // of *indexed, the most recently used first
+	entries map[string]*list.Element // elements of lru, by request key
+	lru     list.List                // holds *indexEntry values, the most recently used first
 }
 
+// An indexEntry is the last response that an indexer has seen for one request key.
 type indexEntry struct {
 	key         string
-	hashes      [2][sha256.Size]byte // of the answer and its basis
+	hashes      [2][sha256.Size]byte // hashes of the response body and of its inputs
 	index       uint64
-	sourceIndex uint64 // index of the source when the answer was last seen
+	sourceIndex uint64 // the source's index when the response was last seen
 }
 
-// indexFor returns the index of answer, the answer to the request key that was read at the
-// source's index source. It returns false if a newer answer is known already: the caller
-// must read again.
+// indexFor returns the index for body, the response to the request key that was read when the
+// source's index was sourceIndex. It returns false if a newer response is known already; the
+// caller must then read again.
 func (ix *indexer) indexFor(key string, body, inputs []byte, sourceIndex uint64) (uint64, bool) {
 	hashes := [2][sha256.Size]byte{sha256.Sum256(body), sha256.Sum256(inputs)}
 	ix.mu.Lock()

@@ -9,7 +9,10 @@ import (
 	"github.com/peerhq/peer/agent/internal/registry"
 )
 
-// node is a node in answers about nodes and about health.
+// The types in this file have the JSON shape of Consul's responses. Their methods and
+// constructors convert from the Source's Node and Instance.
+
+// node is Consul's JSON for a node, in catalog and health responses.
 type node struct {
 	ID              string
 	Node            string
@@ -19,7 +22,7 @@ type node struct {
 	Meta            map[string]string
 }
 
-// service is a service in answers about health and about a node.
+// service is Consul's JSON for a service instance, in health and node responses.
 type service struct {
 	ID                string
 	Service           string
@@ -31,7 +34,8 @@ type service struct {
 	Weights           weights
 	EnableTagOverride bool
 
-	// These are always empty. Clients filter by them to leave out proxies.
+	// These fields are always empty. They exist because clients filter on them to exclude
+	// proxies.
 	Kind    string                                  `json:"-"`
 	Connect struct{ Native bool }                   `json:"-"`
 	Proxy   struct{ DestinationServiceName string } `json:"-"`
@@ -70,14 +74,14 @@ type check struct {
 	Type        string
 }
 
-// healthEntry is one instance in an answer of /v1/health/service.
+// healthEntry is one instance in a response of /v1/health/service.
 type healthEntry struct {
 	Node    node
 	Service service
 	Checks  []check
 }
 
-// catalogEntry is one instance in an answer of /v1/catalog/service.
+// catalogEntry is one instance in a response of /v1/catalog/service.
 type catalogEntry struct {
 	ID                       string
 	Node                     string
@@ -162,12 +166,17 @@ func (n Node) checks() []check {
 	return append([]check{c}, n.maintenanceChecks()...)
 }
 
-// checks returns c as the check that fails during the drain, or none if there is no drain.
+// checks returns the critical check by which Consul shows maintenance mode, or nil if d is off.
+// c provides the node and service fields.
 func (d Drain) checks(c check, id, name string) []check {
 	if !d.On {
 		return nil
 	}
-	c.CheckID, c.Name, c.Type, c.Status, c.Notes = id, name, maintenance, critical, cmp.Or(d.Reason, "it is draining")
+	c.CheckID = id
+	c.Name = name
+	c.Type = maintenance
+	c.Status = critical
+	c.Notes = cmp.Or(d.Reason, "it is draining")
 	return []check{c}
 }
 
@@ -179,8 +188,8 @@ func (i Instance) maintenanceChecks() []check {
 	return i.Drain.checks(i.summaryCheck(), "_service_maintenance:"+i.ID, "Service Maintenance Mode")
 }
 
-// summaryCheck returns the one check that stands for all of the instance: gossip carries only the
-// worst result.
+// summaryCheck returns a single check that stands for all checks of the instance, because gossip
+// carries only their worst result.
 func (i Instance) summaryCheck() check {
 	return check{
 		Node: i.Node.Name, CheckID: "service:" + i.ID, Name: "Service '" + i.Service + "' check", Status: i.Health,
@@ -188,7 +197,8 @@ func (i Instance) summaryCheck() check {
 	}
 }
 
-// checks returns the checks of the instance: none if it is unchecked and does not drain.
+// checks returns the instance's summary check, if it has health checks, and its maintenance
+// check, if it is draining.
 func (i Instance) checks() []check {
 	if i.Health == "" {
 		return i.maintenanceChecks()

@@ -16,32 +16,36 @@ import (
 const (
 	defaultWait = 5 * time.Minute
 	maxWait     = 10 * time.Minute
-	// jitterDivisor limits the random part that is added to a wait: wait/jitter, as in Consul.
+	// jitterDivisor limits the jitter that is added to a wait to wait/16, as in Consul.
 	jitterDivisor = 16
 )
 
-// query has a request's parameters. Those for consistency and formatting, and unknown
-// ones, are ignored, as Consul does.
+// A query holds the parsed parameters of a request. Consistency and formatting parameters are
+// ignored, and so are unknown ones, as in Consul.
 type query struct {
-	name      string // at the end of the path
-	values    url.Values
-	index     uint64
-	wait      time.Duration
-	passing   bool
-	tags      []string // an instance must have all of them; sorted
-	nodeMeta  []string // KEY:VALUE, a node must have all of them; sorted
-	near      string
-	filter    string           // an expression, or ""
-	evaluator *bexpr.Evaluator // go-bexpr must have Consul's version: later ones treat lists differently
+	name     string // the service, node, check or state named at the end of the path
+	values   url.Values
+	index    uint64
+	wait     time.Duration
+	passing  bool
+	tags     []string // an instance must have all of them; sorted
+	nodeMeta []string // KEY:VALUE, a node must have all of them; sorted
+	near     string   // the node by whose round-trip time to sort
+	filter   string   // an expression, or ""
+	// evaluator is the compiled filter. go-bexpr must stay at the version that Consul uses:
+	// later versions treat lists differently.
+	evaluator *bexpr.Evaluator
 }
 
-// unsupportedParams parameters change the meaning of an answer, and are refused.
+// unsupportedParams would change the meaning of a response, so they are rejected, not ignored.
 var unsupportedParams = []string{"peer", "sg", "next-token", "kind"}
 
-// parseQuery parses the parameters of r. item has the type that a filter applies to.
+// parseQuery parses the parameters of r. filterType is a value of the type that ?filter applies
+// to, or nil if the route does not support filters.
 func parseQuery(r *http.Request, datacenter string, filterType any) (query, error) {
 	var q query
-	v, err := url.ParseQuery(strings.ReplaceAll(r.URL.RawQuery, ";", "%3B")) // scripts leave it unescaped in a note
+	// url.ParseQuery rejects semicolons, but scripts leave them unescaped in a check's ?note.
+	v, err := url.ParseQuery(strings.ReplaceAll(r.URL.RawQuery, ";", "%3B"))
 	if err != nil {
 		return q, statusError(http.StatusBadRequest, "Invalid query: %v", err)
 	}
@@ -64,14 +68,16 @@ func parseQuery(r *http.Request, datacenter string, filterType any) (query, erro
 		}
 	}
 	if s := v.Get("wait"); s != "" {
-		if q.wait, err = time.ParseDuration(s); err != nil || q.wait < 0 {
+		q.wait, err = time.ParseDuration(s)
+		if err != nil || q.wait < 0 {
 			return q, statusError(http.StatusBadRequest, "Invalid wait time")
 		}
 	}
 	if q.passing, err = boolParam(v, "passing"); err != nil {
 		return q, err
 	}
-	if q.filter = v.Get("filter"); q.filter != "" {
+	q.filter = v.Get("filter")
+	if q.filter != "" {
 		if filterType == nil {
 			return q, statusError(http.StatusBadRequest, "Invalid query: there is nothing to filter at %s", r.URL.Path)
 		}
@@ -79,11 +85,14 @@ func parseQuery(r *http.Request, datacenter string, filterType any) (query, erro
 			return q, statusError(http.StatusBadRequest, "Failed to create filter: %v", err)
 		}
 	}
-	q.values, q.tags, q.nodeMeta, q.near = v, sortedUnique(v["tag"]), sortedUnique(v["node-meta"]), v.Get("near")
+	q.values = v
+	q.tags = sortedUnique(v["tag"])
+	q.nodeMeta = sortedUnique(v["node-meta"])
+	q.near = v.Get("near")
 	return q, nil
 }
 
-// boolParam returns the value of a parameter that is true also without a value.
+// boolParam returns a boolean parameter. A parameter without a value, as in ?passing, is true.
 func boolParam(v url.Values, name string) (bool, error) {
 	if v.Get(name) == "" {
 		return v.Has(name), nil
@@ -99,7 +108,7 @@ func sortedUnique(in []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(in)))
 }
 
-// waitTime returns how long to wait for a change.
+// waitTime returns how long a blocking query waits for a change, including jitter.
 func (q query) waitTime() time.Duration {
 	d := q.wait
 	if d == 0 {
@@ -109,12 +118,13 @@ func (q query) waitTime() time.Duration {
 	return d + rand.N(d/jitterDivisor+1)
 }
 
-// cacheKey identifies the answer to q at path. It does not depend on index and wait.
+// cacheKey returns a key that is equal for requests with the same response. It does not depend
+// on ?index and ?wait.
 func (q query) cacheKey(path string) string {
 	return fmt.Sprintf("%s %t %q %q %q %q", path, q.passing, q.tags, q.nodeMeta, q.near, q.filter)
 }
 
-// matchesNodeMeta reports whether n has q's node-meta.
+// matchesNodeMeta reports whether n has all tags that ?node-meta asks for.
 func (q query) matchesNodeMeta(n Node) bool {
 	for _, kv := range q.nodeMeta {
 		k, want, _ := strings.Cut(kv, ":")
@@ -125,7 +135,7 @@ func (q query) matchesNodeMeta(n Node) bool {
 	return true
 }
 
-// matchesFilter reports whether q's filter matches item, which has the type of route.item.
+// matchesFilter reports whether ?filter matches item, which has the type of route.filterType.
 func (q query) matchesFilter(item any) bool {
 	if q.evaluator == nil {
 		return true

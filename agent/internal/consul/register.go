@@ -18,8 +18,8 @@ import (
 	"github.com/peerhq/peer/internal/checks"
 )
 
-// Host serves the writes: it changes the services of this host. Each write is one change of
-// the Registry, which validates it and applies its owners and limits.
+// Host serves the write routes, which change the services of this host. Each write is one change
+// of the Registry, which validates it and enforces ownership and limits.
 type Host struct {
 	Registry *registry.Registry
 	Alone    bool // the whole cluster runs on this host
@@ -27,11 +27,13 @@ type Host struct {
 	Logger   hclog.Logger
 }
 
-// writeHandler returns the handler of a write. A success has no body.
+// writeHandler wraps f with the permission check for writes. A successful write has an empty
+// response body.
 func (h Host) writeHandler(f func(*http.Request, query) error) serveFunc {
 	return func(_ http.ResponseWriter, r *http.Request, q query) error {
-		// consul.insecure alone opens only the reads to the network.
-		if from, _ := netip.ParseAddrPort(r.RemoteAddr); !from.Addr().IsLoopback() && !h.Insecure && !access.CallerOf(r.Context()).Operates() {
+		// The setting consul.insecure opens only reads to the network, not writes.
+		from, _ := netip.ParseAddrPort(r.RemoteAddr)
+		if !from.Addr().IsLoopback() && !h.Insecure && !access.CallerOf(r.Context()).Operates() {
 			return statusError(http.StatusForbidden, "Permission denied: a write from beyond loopback needs the token; set the agent's http.token_file, or http.insecure on a network you trust")
 		}
 		return f(r, q)
@@ -50,11 +52,13 @@ func (h Host) register(r *http.Request, q query) error {
 	if err != nil {
 		return err
 	}
-	// Consul's clients cannot ask for Local, and other hosts could not use the address.
+	// A loopback address is useless to other hosts, so announce it on this host only. Consul's
+	// clients have no way to set Local themselves.
 	s.Local = !h.Alone && registry.IsLoopback(strings.TrimSuffix(s.Addr, "."))
 	isNew := false
 	err = h.Registry.Update(r.Context(), s.Key(), func(old *registry.Service) (registry.Service, error) {
-		if isNew = old == nil; !isNew && !replace {
+		isNew = old == nil
+		if !isNew && !replace {
 			s.Draining = old.Draining
 			s.DrainReason = old.DrainReason
 			s.Checks = append(checksWithout(*old, checkIDs(s)...), s.Checks...)
@@ -70,14 +74,15 @@ func (h Host) register(r *http.Request, q query) error {
 	return err
 }
 
+// warnIgnoredKeys logs the keys that d has ignored in the definition of the instance id.
 func (h Host) warnIgnoredKeys(id string, d decoder) {
 	if len(d.ignored) > 0 {
 		h.Logger.Warn("keys of a registration have no effect; see `peer help consul`", "service", id, "keys", strings.Join(d.ignored, ", "))
 	}
 }
 
-// validateUniqueCheckIDs returns an error if another instance has a check with the id of one of s. Reports
-// name only the check.
+// validateUniqueCheckIDs returns an error if another instance uses one of the check ids of s.
+// The ids must be unique on the host, because a TTL update names only the check.
 func (h Host) validateUniqueCheckIDs(s registry.Service) error {
 	for _, id := range checkIDs(s) {
 		if other, _, err := h.findCheck(id); err == nil && other.Key() != s.Key() {
@@ -89,13 +94,13 @@ func (h Host) validateUniqueCheckIDs(s registry.Service) error {
 
 // deregister serves /v1/agent/service/deregister/{id}.
 func (h Host) deregister(r *http.Request, q query) error {
-	if _, ok := h.Registry.Service(q.name); !ok { // Deregister would also take a name
+	if _, ok := h.Registry.Service(q.name); !ok { // Registry.Deregister would also accept a service name
 		return unknownService(q.name)
 	}
 	return h.Registry.Deregister(r.Context(), q.name)
 }
 
-// updateService changes the registered instance with that id by f.
+// updateService applies f to the registered instance with the given id.
 func (h Host) updateService(r *http.Request, id string, f func(s *registry.Service) error) error {
 	return h.Registry.Update(r.Context(), id, func(s *registry.Service) (registry.Service, error) {
 		if s == nil {
@@ -113,7 +118,8 @@ func (h Host) registerCheck(r *http.Request, _ query) error {
 		ID, ServiceID string
 		checkDefinition
 	}
-	switch err := d.decodeObject(readBody(r), &c); {
+	err := d.decodeObject(readBody(r), &c)
+	switch {
 	case err != nil:
 		return err
 	case c.Name == "":
@@ -121,7 +127,7 @@ func (h Host) registerCheck(r *http.Request, _ query) error {
 	case c.ServiceID == "":
 		return statusError(http.StatusBadRequest, "a check without ServiceID is not supported: peer checks services, not hosts; add it to each service, or take the host out with /v1/agent/maintenance")
 	}
-	err := h.updateService(r, c.ServiceID, func(s *registry.Service) error {
+	err = h.updateService(r, c.ServiceID, func(s *registry.Service) error {
 		return cmp.Or(c.addTo(s, cmp.Or(c.ID, c.CheckID, c.Name)), h.validateUniqueCheckIDs(*s))
 	})
 	if err == nil {
@@ -137,14 +143,16 @@ func (h Host) deregisterCheck(r *http.Request, q query) error {
 		return err
 	}
 	return h.updateService(r, owner.Key(), func(s *registry.Service) error {
-		if s.Checks = checksWithout(*s, q.name); len(s.Checks) == 0 {
+		s.Checks = checksWithout(*s, q.name)
+		if len(s.Checks) == 0 {
 			s.ExpireAfter = 0
 		}
 		return nil
 	})
 }
 
-// reportCheck returns the handler of /v1/agent/check/pass/{id}, or of warn or fail.
+// reportCheck returns the handler of /v1/agent/check/{pass,warn,fail}/{id}, which sets a TTL
+// check to health.
 func (h Host) reportCheck(health api.ServiceHealth) func(*http.Request, query) error {
 	return func(r *http.Request, q query) error {
 		return h.setCheckStatus(r, q.name, api.PassRequest{Health: health, Output: q.values.Get("note")})
@@ -163,6 +171,7 @@ func (h Host) updateCheck(r *http.Request, q query) error {
 	return h.setCheckStatus(r, q.name, api.PassRequest{Health: api.ServiceHealth(u.Status), Output: u.Output})
 }
 
+// setCheckStatus records the result of the TTL check checkID.
 func (h Host) setCheckStatus(r *http.Request, checkID string, p api.PassRequest) error {
 	if s, ok := h.findSummaryCheck(checkID); ok {
 		return h.Registry.Pass(r.Context(), s.Key(), p)
@@ -174,9 +183,10 @@ func (h Host) setCheckStatus(r *http.Request, checkID string, p api.PassRequest)
 	return h.Registry.PassCheck(r.Context(), s.Key(), i, p)
 }
 
-// serviceMaintenance serves /v1/agent/service/maintenance/{id}. For a registered instance it
-// is the instance's own drain, which its owner may set and which ends with the registration.
-// For one of the configuration it is an operator's drain.
+// serviceMaintenance serves /v1/agent/service/maintenance/{id}. For an instance registered at
+// run time it sets the instance's own drain flag, which its owner may change and which ends with
+// the registration. For an instance from the configuration (Fixed), or to end a drain that an
+// operator has set, it requires operator access.
 func (h Host) serviceMaintenance(r *http.Request, q query) error {
 	drain, err := q.drainRequest()
 	if err != nil {
@@ -203,7 +213,7 @@ func (h Host) serviceMaintenance(r *http.Request, q query) error {
 	return err
 }
 
-// hostMaintenance serves /v1/agent/maintenance: the drain of the host.
+// hostMaintenance serves /v1/agent/maintenance, which drains the whole host.
 func (h Host) hostMaintenance(_ *http.Request, q query) error {
 	drain, err := q.drainRequest()
 	if err == nil {
@@ -212,11 +222,11 @@ func (h Host) hostMaintenance(_ *http.Request, q query) error {
 	return err
 }
 
-// maxReasonBytes is how many bytes of a reason cluster.ValidateReason accepts. Consul has no limit, and
-// a long reason must not keep an instance in rotation.
+// maxReasonBytes is the longest drain reason that cluster.ValidateReason accepts. Consul has no
+// limit, so a longer reason is truncated: rejecting it would keep the instance in rotation.
 const maxReasonBytes = 200
 
-// drainRequest returns what the parameters of a request for maintenance mode ask for.
+// drainRequest parses ?enable and ?reason of a maintenance request.
 func (q query) drainRequest() (d api.DrainRequest, err error) {
 	if d.Draining, err = strconv.ParseBool(q.values.Get("enable")); err != nil {
 		return d, statusError(http.StatusBadRequest, "Invalid value for enable: want ?enable=true or ?enable=false")
@@ -250,9 +260,10 @@ func (h Host) findCheck(id string) (registry.Service, int, error) {
 	return registry.Service{}, 0, statusError(http.StatusNotFound, "Unknown check ID %q: see /v1/agent/checks for those of this host", id)
 }
 
-// findSummaryCheck returns the instance for all of whose checks id stands. That is "service:ID" for an
-// instance with several checks that were not registered through this API, unless a single check
-// has that id. Clients of v0.2.0 know such an instance by no other check.
+// findSummaryCheck returns the instance for which id is the summary of all its checks. The
+// summary id is "service:ID". It exists for an instance with several checks, none registered
+// through this API, unless a single check has that id. Clients written for v0.2.0 know only this
+// check of such an instance.
 func (h Host) findSummaryCheck(id string) (registry.Service, bool) {
 	instance, ok := strings.CutPrefix(id, "service:")
 	if !ok {
@@ -267,13 +278,14 @@ func (h Host) findSummaryCheck(id string) (registry.Service, bool) {
 	return s, err != nil
 }
 
-// checkIDs returns the id of each check of s. Those that were not registered through this API
-// have none of their own, and are numbered among themselves.
+// checkIDs returns the id of each check of s. Checks that were not registered through this API
+// have no id of their own, and get Consul's default ids, numbered among themselves.
 func checkIDs(s registry.Service) []string {
 	ids := make([]string, len(s.Checks))
 	var unnamed []int
 	for i, k := range s.Checks {
-		if ids[i] = k.ID; k.ID == "" {
+		ids[i] = k.ID
+		if k.ID == "" {
 			unnamed = append(unnamed, i)
 		}
 	}
@@ -291,7 +303,7 @@ func defaultCheckID(instance string, i, n int) string {
 	return "service:" + instance + ":" + strconv.Itoa(i+1)
 }
 
-// checksWithout returns a copy of the checks of s without those that have one of ids.
+// checksWithout returns a copy of the checks of s, leaving out each check whose id is in ids.
 func checksWithout(s registry.Service, ids ...string) (out []checks.Spec) {
 	for i, id := range checkIDs(s) {
 		if !slices.Contains(ids, id) {

@@ -11,23 +11,23 @@ import (
 	"github.com/peerhq/peer/agent/internal/httpserver"
 )
 
-// route serves one path. Those of level Read take GET, the others PUT.
+// A route is one path of the API. Routes with level Read accept GET, all others PUT.
 type route struct {
 	pattern    string // {...} at its end stands for the rest of the path
 	level      access.Level
-	filterType any // the type that ?filter= applies to, such as entry{}; nil: no filter
+	filterType any // a value of the type that ?filter= applies to; nil if it is not supported
 	serve      serveFunc
 }
 
-// serveFunc answers a request, or returns the error to answer with.
+// A serveFunc writes the response to a request, or returns an error for writeError.
 type serveFunc func(w http.ResponseWriter, r *http.Request, q query) error
 
-// New returns Consul's API, which reads from source and writes to host. It calls waiting before
-// a read waits.
+// New returns the Consul-compatible API, which reads from source and writes to host. It calls
+// waiting before a blocking query waits.
 func New(source Source, host Host, waiting Waiting) httpserver.API {
 	h := &handler{source: source, host: host, acquireWaitSlot: waiting, indexOffset: uint64(time.Now().UnixMilli()), reads: map[string]*sharedRead{}}
 	write := host.writeHandler
-	h.routes = []route{ // the first that matches counts
+	h.routes = []route{ // the first match wins
 		{"/v1/agent/service/register", access.Use, nil, write(host.register)},
 		{"/v1/agent/service/deregister/{id}", access.Use, nil, write(host.deregister)},
 		{"/v1/agent/service/maintenance/{id}", access.Use, nil, write(host.serviceMaintenance)},
@@ -71,13 +71,16 @@ func New(source Source, host Host, waiting Waiting) httpserver.API {
 	}
 }
 
-// findRoute returns the route of a path, and the name at its end. Clients do not escape the slashes
-// and dots of a name, so the name is taken as it is: http.ServeMux would redirect "a/../b".
+// findRoute returns the route for path p and the value of its trailing {variable}. For an
+// unknown path the route has no serve function. Clients do not escape slashes and dots in names,
+// so the name is taken verbatim; http.ServeMux would redirect "a/../b".
 func (h *handler) findRoute(p string) (rt route, name string) {
 	for _, p := range []string{p, path.Clean(p)} {
 		for _, rt := range h.routes {
-			prefix, _, named := strings.Cut(rt.pattern, "{")
-			if name, ok := strings.CutPrefix(p, prefix); ok && (named || name == "") {
+			prefix, _, hasVariable := strings.Cut(rt.pattern, "{")
+			name, hasPrefix := strings.CutPrefix(p, prefix)
+			validSuffix := hasVariable || name == ""
+			if hasPrefix && validSuffix {
 				return rt, name
 			}
 		}
@@ -91,6 +94,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// serve validates the method, path and query of r, and calls the handler of its route.
 func (h *handler) serve(w http.ResponseWriter, r *http.Request) error {
 	rt, name := h.findRoute(r.URL.Path)
 	allow := "PUT"
@@ -116,7 +120,8 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request) error {
 	return rt.serve(w, r, q)
 }
 
-// unsupportedPaths has the parts of Consul's API that peer does not have, and what to use.
+// unsupportedPaths lists the parts of Consul's API that peer does not implement: space-separated
+// path prefixes below /v1/, and an error message that names an alternative.
 var unsupportedPaths = []struct{ prefixes, why string }{
 	{"kv txn", "peer has no key-value store; use etcd, Consul or your Redis"},
 	{"session", "peer has no sessions; take locks with `peer lock`, and elect leaders with `peer elect`"},
@@ -127,10 +132,12 @@ var unsupportedPaths = []struct{ prefixes, why string }{
 	{"event", "peer's events are not part of this API; use `peer event` and `peer watch --event`"},
 }
 
+// unknownPathError returns a 501 for a path in unsupportedPaths, and a 404 for any other.
 func unknownPathError(p string) error {
 	for _, d := range unsupportedPaths {
 		for prefix := range strings.FieldsSeq(d.prefixes) {
-			if strings.HasPrefix(p+"/", "/v1/"+prefix+"/") { // a 404 would mean that a key does not exist
+			// To a key-value client, a 404 would mean that the key does not exist.
+			if strings.HasPrefix(p+"/", "/v1/"+prefix+"/") {
 				return statusError(http.StatusNotImplemented, "%s", d.why)
 			}
 		}

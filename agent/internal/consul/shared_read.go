@@ -5,38 +5,39 @@ import (
 	"sync"
 )
 
-// Clients that wait for the same answer share it. One goroutine waits for a change on
-// behalf of all, and the answer is built once after each change.
+// Blocking queries with the same parameters share one response. One goroutine waits for a change
+// on behalf of all their clients, and the response is built once after each change.
 
-// A sharedRead is the answer that one or more clients are reading, or waiting for.
+// A sharedRead is the state shared by all concurrent requests with the same key.
 type sharedRead struct {
 	readOp
 	key string
 	// Guarded by handler.mu.
 	readers   int
-	stopWatch func() // stops the goroutine that waits for changes; nil: there is none
+	stopWatch func() // stops the goroutine of startWatch; nil if none runs
 
-	mu      sync.Mutex // held while the answer is built, so never taken with handler.mu held
+	mu      sync.Mutex // held while the response is built; never taken with handler.mu held
 	cached  response
-	updated chan struct{} // closed when the answer gets another index
+	updated chan struct{} // closed and replaced when the response's index changes
 }
 
-// response is an encoded answer.
+// A response is an encoded response body with its X-Consul-Index.
 type response struct {
 	body        []byte
 	index       uint64
-	sourceIndex uint64 // the source's index when it was read
+	sourceIndex uint64 // the source's index when the body was read
 }
 
-// canceledCtx is a context that is done. With it reading.changed returns at once.
+// canceledCtx is already canceled. Passing it to readOp.waitChanged checks for a change without
+// blocking.
 var canceledCtx = func() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
 }()
 
-// acquireRead returns the topic for key, and creates it if no other client reads it. The caller
-// must call leave.
+// acquireRead returns the sharedRead for key, and creates it if no other request uses it. The
+// caller must call releaseRead.
 func (h *handler) acquireRead(key string, op readOp) *sharedRead {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -49,10 +50,12 @@ func (h *handler) acquireRead(key string, op readOp) *sharedRead {
 	return shared
 }
 
+// releaseRead undoes acquireRead. The last reader removes shared and stops its goroutine.
 func (h *handler) releaseRead(shared *sharedRead) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if shared.readers--; shared.readers > 0 {
+	shared.readers--
+	if shared.readers > 0 {
 		return
 	}
 	delete(h.reads, shared.key)
@@ -61,21 +64,22 @@ func (h *handler) releaseRead(shared *sharedRead) {
 	}
 }
 
-// currentResponse returns the current answer, and a channel that is closed when the answer gets
-// another index. It does not catch up with changes that happen while it builds the answer:
-// they may never end.
+// currentResponse returns the response, rebuilt if the source has changed, and a channel that is
+// closed when its index changes. It does not rebuild again for changes that happen meanwhile,
+// because they may never end.
 func (h *handler) currentResponse(shared *sharedRead) (response, <-chan struct{}) {
 	shared.mu.Lock()
 	defer shared.mu.Unlock()
-	// Without t.changed only reading shows a change.
+	// Without waitChanged, the only way to detect a change is to read again.
 	stale := shared.cached.body == nil || shared.waitChanged == nil || shared.waitChanged(canceledCtx, shared.cached.sourceIndex) == nil
 	for stale {
-		a := shared.read()
-		resp := response{body: encodeJSON(a.doc), sourceIndex: a.sourceIndex}
-		var ok bool
-		if resp.index, ok = h.indexer.indexFor(shared.key, resp.body, encodeJSON(a.inputs), h.indexOffset+resp.sourceIndex); !ok {
-			continue // a newer answer is known: read again
+		res := shared.read()
+		body := encodeJSON(res.doc)
+		index, ok := h.indexer.indexFor(shared.key, body, encodeJSON(res.inputs), h.indexOffset+res.sourceIndex)
+		if !ok {
+			continue // a newer response is known: read again
 		}
+		resp := response{body: body, index: index, sourceIndex: res.sourceIndex}
 		if shared.cached.body != nil && shared.cached.index != resp.index {
 			close(shared.updated)
 			shared.updated = make(chan struct{})
@@ -86,7 +90,8 @@ func (h *handler) currentResponse(shared *sharedRead) (response, <-chan struct{}
 	return shared.cached, shared.updated
 }
 
-// waitForChange returns the answer when its index is no longer index, or when ctx is done.
+// waitForChange blocks until the response's index differs from index or ctx is done, and returns
+// the current response.
 func (h *handler) waitForChange(ctx context.Context, shared *sharedRead, index uint64) response {
 	h.startWatch(shared)
 	for {
@@ -102,8 +107,8 @@ func (h *handler) waitForChange(ctx context.Context, shared *sharedRead, index u
 	}
 }
 
-// startWatch starts a goroutine, unless there is one, that updates t's answer after each
-// change until the last client leaves.
+// startWatch starts a goroutine, unless one runs already, that rebuilds the response after each
+// change of the source until the last reader is released.
 func (h *handler) startWatch(shared *sharedRead) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

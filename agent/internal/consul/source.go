@@ -12,15 +12,16 @@ import (
 type Node struct {
 	Name  string
 	IP    netip.Addr
-	Port  uint16 // of gossip
+	Port  uint16 // the gossip port
 	Tags  map[string]string
-	Fault string        // why it must not be used, or ""
-	RTT   time.Duration // from this agent; 0 until measured
-	Self  bool          // it is the node of this agent
+	Fault string        // why the node is unhealthy, or "" if it is healthy
+	RTT   time.Duration // round-trip time from this agent; 0 until measured
+	Self  bool          // the node is this agent
 	Drain Drain
 }
 
-// Drain is the drain of a node or of an instance: Consul's maintenance mode.
+// Drain says whether a node or instance has been taken out of load balancing. Consul calls this
+// maintenance mode.
 type Drain struct {
 	On     bool
 	Reason string
@@ -42,34 +43,36 @@ type Instance struct {
 	TaggedAddresses map[string]registry.TaggedAddress
 }
 
-// Service is the name of a service and the tags of all its instances together.
+// Service is the name of a service and the union of its instances' tags.
 type Service struct {
 	Name string
 	Tags []string
 }
 
-// Source has the data for the answers. Its methods are called concurrently, and their
-// results are not changed. Lists are in a stable order and without members that have
-// left. Each list comes with an index, which is above 0 and rises when anything in the
-// list changes except round-trip times.
+// Source provides the cluster's nodes and services. Its methods are called concurrently, and the
+// caller does not modify their results. Lists are in a stable order and omit members that have
+// left. Each list comes with an index, which is above 0 and increases when anything in the list
+// changes except round-trip times.
 type Source interface {
 	// Datacenter returns the cluster's label.
 	Datacenter() string
 	// Version returns the version of the agent.
 	Version() string
-	// Ready returns nil, or why the Source does not know the cluster yet.
+	// Ready returns an error as long as the Source does not know the cluster yet.
 	Ready() error
-	// Nodes returns the members. NodesChanged returns nil when their index is no longer
-	// index, or the error of ctx.
+	// Nodes returns the members and their index.
 	Nodes() ([]Node, uint64)
+	// NodesChanged blocks until the index of Nodes differs from index and returns nil, or
+	// returns ctx.Err().
 	NodesChanged(ctx context.Context, index uint64) error
-	// Services returns all services of the cluster, and Instances those of one service:
-	// if none is called exactly so, of one whose name differs in case.
+	// Services returns all services of the cluster.
 	Services() ([]Service, uint64)
+	// Instances returns the instances of one service. If no name matches exactly, it ignores
+	// case.
 	Instances(service string) ([]Instance, uint64)
-	// On returns the instances on n.
+	// On returns the instances that run on node n.
 	On(n Node) []Instance
-	// ServicesChanged returns nil when the index of service, or of all services if service
-	// is empty, is no longer index, or the error of ctx.
+	// ServicesChanged blocks until the index of service (of all services if service is empty)
+	// differs from index and returns nil, or returns ctx.Err().
 	ServicesChanged(ctx context.Context, service string, index uint64) error
 }

@@ -11,8 +11,8 @@ import (
 
 const (
 	minUDPSize = 512  // bytes that every client accepts (RFC 1035)
-	maxUDPSize = 1232 // bytes that practically no path fragments (DNS flag day 2020)
-	// maxAliases bounds a chain of aliases. Unbound follows 11 in all.
+	maxUDPSize = 1232 // bytes that almost never get fragmented (DNS flag day 2020)
+	// maxAliases limits the length of a CNAME chain. Unbound follows 11 in all.
 	maxAliases = 8
 )
 
@@ -20,7 +20,8 @@ const (
 func (s *Server) answer(req *dns.Msg, udp bool, client string) *dns.Msg {
 	m := new(dns.Msg).SetReply(req)
 	m.Compress = true
-	size, opt := minUDPSize, req.IsEdns0()
+	size := minUDPSize
+	opt := req.IsEdns0()
 	if opt != nil {
 		size = min(max(int(opt.UDPSize()), minUDPSize), maxUDPSize)
 		m.SetEdns0(maxUDPSize, opt.Do())
@@ -38,15 +39,21 @@ func (s *Server) answer(req *dns.Msg, udp bool, client string) *dns.Msg {
 		m.Rcode = dns.RcodeFormatError
 	default:
 		extra := z.resolve(m, req.Question[0])
-		fitToSize(m, extra, size, z.Self()+" "+client) // on most hosts the client is 127.0.0.1
+		// On most hosts the client is 127.0.0.1, so the member's name is needed to tell clients
+		// apart.
+		fitToSize(m, extra, size, z.Self()+" "+client)
 	}
 	return m
 }
 
-// resolve sets the code, the answer and the authority of m. It returns the additional records.
+// resolve sets the response code and the answer and authority sections of m for q. It returns
+// the records for the additional section.
 func (z *zone) resolve(m *dns.Msg, q dns.Question) (extra []dns.RR) {
 	ip, reverse := parseReverseName(dns.CanonicalName(q.Name))
-	if !reverse && !z.contains(q.Name) || q.Qclass != dns.ClassINET && q.Qclass != dns.ClassANY || q.Qtype == dns.TypeAXFR || q.Qtype == dns.TypeIXFR {
+	outsideZone := !reverse && !z.contains(q.Name)
+	wrongClass := q.Qclass != dns.ClassINET && q.Qclass != dns.ClassANY
+	zoneTransfer := q.Qtype == dns.TypeAXFR || q.Qtype == dns.TypeIXFR
+	if outsideZone || wrongClass || zoneTransfer {
 		m.Rcode = dns.RcodeRefused
 		return nil
 	}
@@ -55,13 +62,14 @@ func (z *zone) resolve(m *dns.Msg, q dns.Question) (extra []dns.RR) {
 		return nil
 	}
 	if reverse {
-		// Other addresses belong to other servers, which NXDOMAIN would keep a client from asking.
-		if m.Answer, m.Authoritative = z.ptrRecords(q, ip); !m.Authoritative {
+		m.Answer, m.Authoritative = z.ptrRecords(q, ip)
+		if !m.Authoritative {
+			// Refuse an unknown address: NXDOMAIN would keep the client from asking other servers.
 			m.Rcode = dns.RcodeRefused
 		}
 		return nil
 	}
-	// An alias inside the zone is followed (RFC 1034, 4.3.2). The last name decides the code
+	// Follow CNAMEs inside the zone (RFC 1034, 4.3.2). The last name decides the response code
 	// (RFC 6604).
 	for range maxAliases + 1 {
 		r, exists := z.lookup(q)
@@ -72,7 +80,8 @@ func (z *zone) resolve(m *dns.Msg, q dns.Question) (extra []dns.RR) {
 			q.Name = alias.Target
 			continue
 		}
-		if m.Authoritative = true; !exists {
+		m.Authoritative = true
+		if !exists {
 			m.Rcode = dns.RcodeNameError
 		}
 		return r.extra
@@ -90,17 +99,18 @@ func setServFail(m *dns.Msg, code uint16, reason string) {
 	}
 }
 
-// fitToSize makes m at most size bytes long. It adds extra if all of it fits: clients can ask for
-// these records. If the answer itself is too long, it keeps the same records for the same
-// client each time, because a client that takes its list of servers from the answers would
-// otherwise replace that list with every answer.
+// fitToSize makes m at most size bytes long. It adds the additional records in extra only if all
+// of them fit, since clients can query them separately. If the answer section itself is too
+// long, it keeps the same subset for the same client each time, because a client that takes its
+// list of servers from the answers would otherwise replace that list with every answer.
 func fitToSize(m *dns.Msg, extra []dns.RR, size int, client string) {
 	opt := m.Extra
 	m.Extra = append(extra, opt...) // OPT is last: HAProxy 2.6 reads no addresses after it
 	if m.Len() <= size {
 		return
 	}
-	if m.Extra = opt; m.Len() <= size {
+	m.Extra = opt
+	if m.Len() <= size {
 		return
 	}
 	// Rendezvous hashing: a record that comes or goes does not change the order of the others.
@@ -109,7 +119,7 @@ func fitToSize(m *dns.Msg, extra []dns.RR, size int, client string) {
 		h := fnv.New64a()
 		switch rr := rr.(type) {
 		case *dns.CNAME:
-			continue // stays in front
+			continue // rank 0 keeps it first
 		case *dns.SRV:
 			fmt.Fprint(h, rr.Target, rr.Port, client) // without the weight, which depends on the others
 		default:

@@ -13,7 +13,8 @@ import (
 // (RFC 1035).
 const maxNameLen = 254
 
-// apexRecords returns the records of the domain itself, which name the member that answers.
+// apexRecords returns the SOA and NS records of the domain itself. They name the local member as
+// the name server.
 func (z *zone) apexRecords(q dns.Question) (r records) {
 	if asksFor(q.Qtype, dns.TypeSOA) {
 		r.answer = append(r.answer, z.soa())
@@ -26,7 +27,8 @@ func (z *zone) apexRecords(q dns.Question) (r records) {
 	return r
 }
 
-// serviceRecords returns the records of the first of the subsets that exists, and whether one does.
+// serviceRecords returns the records for the first selector that names a known service. exists
+// is false if none does.
 func (z *zone) serviceRecords(q dns.Question, selectors []instanceSelector) (r records, exists bool) {
 	kind := ""
 	if q.Qtype == dns.TypeA || q.Qtype == dns.TypeAAAA || q.Qtype == dns.TypeSRV {
@@ -37,15 +39,17 @@ func (z *zone) serviceRecords(q dns.Question, selectors []instanceSelector) (r r
 		if !known {
 			continue
 		}
-		// Any member may announce a host name that no record can hold.
+		// Drop host names that cannot be encoded in a record: any member may announce one.
 		live = slices.DeleteFunc(live, func(t Target) bool { return t.Addr != "" && !encodable(t.Addr) })
 		if asksFor(q.Qtype, dns.TypeSRV) {
 			r = z.srvRecords(q.Name, live)
 		}
 		r.answer = append(z.addressRecords(q, live), r.answer...)
-		// A name with an address of any family cannot be an alias, and an alias has one target. Nor
-		// is a name of RFC 2782 one: unbound asks for A first, and would seek SRV at the target.
-		if len(r.answer) == 0 && len(live) > 0 && !s.srv && !slices.ContainsFunc(live, func(t Target) bool { return t.Address().IsValid() }) {
+		// If all instances have host names, answer with a CNAME to the first: a name can have only
+		// one CNAME, and none beside an address of any family. An RFC 2782 name never gets one,
+		// because Unbound asks for A first and would then look for SRV at the CNAME's target.
+		hasIP := func(t Target) bool { return t.Address().IsValid() }
+		if len(r.answer) == 0 && len(live) > 0 && !s.srv && !slices.ContainsFunc(live, hasIP) {
 			r.answer = []dns.RR{&dns.CNAME{Hdr: header(q.Name, dns.TypeCNAME), Target: dns.Fqdn(live[0].Addr)}}
 		}
 		return r, true
@@ -53,11 +57,14 @@ func (z *zone) serviceRecords(q dns.Question, selectors []instanceSelector) (r r
 	return r, false
 }
 
-// addressRecords returns the A and AAAA records of live that q asks for, each once, up to the limit.
+// addressRecords returns the A and AAAA records that q asks for, one for each distinct address
+// of the live instances, up to z.limit.
 func (z *zone) addressRecords(q dns.Question, live []Target) (out []dns.RR) {
 	seen := map[netip.Addr]bool{}
 	for _, t := range live {
-		if ip := t.Address(); !seen[ip] && (z.limit == 0 || len(out) < z.limit) {
+		ip := t.Address()
+		belowLimit := z.limit == 0 || len(out) < z.limit
+		if !seen[ip] && belowLimit {
 			seen[ip] = true
 			out = appendIP(out, q.Name, q.Qtype, ip)
 		}
@@ -65,10 +72,11 @@ func (z *zone) addressRecords(q dns.Question, live []Target) (out []dns.RR) {
 	return out
 }
 
-// srvRecords returns the SRV records of live.
+// srvRecords returns the SRV records of the live instances, with their targets' addresses as
+// additional records.
 func (z *zone) srvRecords(name string, live []Target) (r records) {
 	scale := newWeightScale(live)
-	ports := map[string][]uint16{} // of the hosts so far
+	ports := map[string][]uint16{} // the ports already listed, by target host
 	for _, t := range live {
 		host := dns.Fqdn(t.Addr)
 		ip := t.Address()
@@ -89,7 +97,8 @@ func (z *zone) srvRecords(name string, live []Target) (r records) {
 	return r
 }
 
-// glueRecords returns the address records of host: ip if that is valid, or else what the zone has.
+// glueRecords returns the address records for the SRV target host: a record with ip if ip is
+// valid, and otherwise the records that this zone has for host.
 func (z *zone) glueRecords(host string, ip netip.Addr) (out []dns.RR) {
 	if ip.IsValid() || !z.contains(host) {
 		return appendIP(nil, host, dns.TypeANY, ip)
@@ -101,11 +110,13 @@ func (z *zone) glueRecords(host string, ip netip.Addr) (out []dns.RR) {
 	return out
 }
 
-// ptrRecords returns the PTR records that q asks for, and whether anything is at ip.
+// ptrRecords returns the PTR records that q asks for, and whether any member or instance has the
+// address ip.
 func (z *zone) ptrRecords(q dns.Question, ip netip.Addr) (out []dns.RR, ours bool) {
 	names := z.Names(ip)
 	for _, name := range names {
-		if name += "." + z.domain; asksFor(q.Qtype, dns.TypePTR) && encodable(name) {
+		name += "." + z.domain
+		if asksFor(q.Qtype, dns.TypePTR) && encodable(name) {
 			out = append(out, &dns.PTR{Hdr: header(q.Name, dns.TypePTR), Ptr: name})
 		}
 	}
@@ -121,13 +132,14 @@ func (z *zone) soa() dns.RR {
 	}
 }
 
-// selfNameAndAddr returns the domain name and the address of the member that answers.
+// selfNameAndAddr returns the domain name and the address of the local member.
 func (z *zone) selfNameAndAddr() (string, netip.Addr) {
 	ip, _, _ := z.Node(z.Self())
 	return z.nodeName(z.Self(), ip), ip
 }
 
-// nodeName returns a domain name for the member called node, which is at ip.
+// nodeName returns the domain name of the member called node. If that name cannot be encoded, it
+// returns a name made from the member's address ip.
 func (z *zone) nodeName(node string, ip netip.Addr) string {
 	if name := node + ".node." + z.domain; encodable(name) {
 		return name
@@ -135,15 +147,15 @@ func (z *zone) nodeName(node string, ip netip.Addr) string {
 	return z.addrName(ip)
 }
 
-// addrName returns a domain name that has the address ip.
+// addrName returns the name HEX.addr.DOMAIN, which resolves to ip.
 func (z *zone) addrName(ip netip.Addr) string {
 	return hex.EncodeToString(ip.AsSlice()) + ".addr." + z.domain
 }
 
-// encodable reports whether name can be in a record. If one cannot, the whole message fails.
-// IsDomainName alone accepts names that are too long for clients, and some with a backslash
-// that cannot be packed. The library takes a backslash for an escape, so such a name would
-// not arrive as it is anyway.
+// encodable reports whether name can be used in a record. A single name that cannot makes the
+// whole message fail. dns.IsDomainName alone accepts names that are too long for clients, and
+// some names with a backslash that cannot be packed. The library treats a backslash as an
+// escape, so such a name would not arrive unchanged anyway.
 func encodable(name string) bool {
 	_, ok := dns.IsDomainName(name)
 	return ok && len(dns.Fqdn(name)) <= maxNameLen && !strings.Contains(name, `\`)
@@ -154,7 +166,8 @@ func asksFor(qtype, t uint16) bool { return qtype == t || qtype == dns.TypeANY }
 
 // appendIP appends an A or AAAA record with ip if qtype asks for it.
 func appendIP(to []dns.RR, name string, qtype uint16, ip netip.Addr) []dns.RR {
-	switch ip = ip.Unmap(); {
+	ip = ip.Unmap()
+	switch {
 	case ip.Is4() && asksFor(qtype, dns.TypeA):
 		return append(to, &dns.A{Hdr: header(name, dns.TypeA), A: ip.AsSlice()})
 	case ip.Is6() && asksFor(qtype, dns.TypeAAAA):

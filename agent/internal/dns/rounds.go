@@ -5,28 +5,31 @@ import (
 	"sync"
 )
 
-// maxRotations bounds the memory of Rounds while services come and go.
+// maxRotations limits the memory of Rounds while services come and go: with more entries than
+// this, all counters are reset.
 const maxRotations = 4096
 
-// Rounds makes a rotation even for clients that use only some of its answers. glibc asks
-// up to four times for one look-up, so with a plain rotation over 40 instances only 10 would
-// ever be first. Here each instance is still first once in a round, but each round begins at a
-// random place. The zero value is ready, and safe for concurrent use.
+// Rounds keeps round-robin DNS evenly balanced for clients that use only some of the answers.
+// glibc sends up to four queries for one lookup, so with plain round robin over 40 instances
+// only 10 would ever come first. With Rounds each instance still comes first once in each round,
+// but each round starts at a random position. The zero value is ready to use, and safe for
+// concurrent use.
 type Rounds struct {
 	mu    sync.Mutex
-	steps map[string]int // turns of the current round, by rotation
+	steps map[string]int // answers given in the current round, by rotation key
 }
 
-// Skip notes that a turn of the rotation called key has given order, for a question of that
-// kind. It returns how many turns to skip before the next.
+// Skip records that the round-robin rotation named key has answered a query of the given kind
+// ("A", "AAAA", "SRV" or "") with the instances in order. It returns how many extra positions
+// the caller must advance the rotation before the next query.
 func (r *Rounds) Skip(key, kind string, order []Target) int {
-	var usable []int // instances with an address of another family take no turns
+	var usable []int // positions in order of the instances that can appear in the answer
 	for i, t := range order {
-		if ip := t.Address(); kind == "A" && ip.Is4() || kind == "AAAA" && ip.Is6() || kind != "A" && kind != "AAAA" {
+		if t.matchesKind(kind) {
 			usable = append(usable, i)
 		}
 	}
-	if len(usable) == 0 { // an alias, or no answer
+	if len(usable) == 0 { // the answer is a CNAME, or empty
 		return rand.IntN(max(len(order), 1))
 	}
 	r.mu.Lock()
@@ -34,9 +37,25 @@ func (r *Rounds) Skip(key, kind string, order []Target) int {
 	if r.steps == nil || len(r.steps) > maxRotations {
 		r.steps = map[string]int{}
 	}
-	if r.steps[key]++; r.steps[key] < len(usable) {
-		return usable[0]
+	r.steps[key]++
+	if r.steps[key] < len(usable) {
+		return usable[0] // skip the unusable instances before the one that came first
 	}
+	// The round is complete. Start the next one at a random usable instance.
 	delete(r.steps, key)
-	return (usable[rand.IntN(len(usable))] + len(order) - 1) % len(order)
+	start := usable[rand.IntN(len(usable))]
+	// The rotation has already advanced by one position for this answer.
+	return (start + len(order) - 1) % len(order)
+}
+
+// matchesKind reports whether t can appear in the answer to a query of that kind. A and AAAA
+// queries need an address of their own family.
+func (t Target) matchesKind(kind string) bool {
+	switch kind {
+	case "A":
+		return t.Address().Is4()
+	case "AAAA":
+		return t.Address().Is6()
+	}
+	return true
 }

@@ -1,15 +1,16 @@
-// Package dns is the authoritative server for the members and the healthy instances:
+// Package dns is an authoritative DNS server for the cluster's members and healthy service
+// instances:
 //
 //	NAME.node.peer           A, AAAA        a member
 //	[TAG.]web.service.peer   A, AAAA, SRV   the instances of web, or those with the tag
 //	_web._TAG[.service].peer A, AAAA, SRV   the same, as in RFC 2782; the tag tcp means all
-//	HEX.addr.peer            A, AAAA        the target of an SRV record that is no member
+//	HEX.addr.peer            A, AAAA        an SRV target whose address is not a member's
 //
-// The page "dns" of the manual defines the answers. The server does not recurse: it refuses
-// other names, and the reverse names of other addresses.
+// The manual's page "dns" specifies the answers. The server does not recurse: it refuses names
+// outside its domain, and reverse lookups of addresses outside the cluster.
 //
-// The package knows nothing about gossip: a Source says what is live. Goroutines: one per
-// listener, and those of the dns library for each query. Close waits for them.
+// The package knows nothing about gossip: a Source provides the live members and instances.
+// Goroutines: one per listener, and the dns library's for each query. Close waits for them.
 package dns
 
 import (
@@ -36,13 +37,13 @@ const DefaultDomain = "peer"
 // Target is one instance of a service.
 type Target struct {
 	Node   string     // the member's name
-	IP     netip.Addr // of the member
-	Addr   string     // of the service: an IP address or a host name; empty means IP
+	IP     netip.Addr // the member's address
+	Addr   string     // the service's own IP address or host name; if empty, IP is used
 	Port   uint16
 	Weight int // relative to the other instances; less than 1 means 1
 }
 
-// Address returns the IP address of t, which is not valid if t has a host name.
+// Address returns the IP address of t. The result is invalid if t has a host name instead.
 func (t Target) Address() netip.Addr {
 	if t.Addr == "" {
 		return t.IP.Unmap()
@@ -51,46 +52,50 @@ func (t Target) Address() netip.Addr {
 	return ip.Unmap()
 }
 
-// Source has the data for the answers. Its methods are called concurrently.
+// Source provides the members and services. Its methods are called concurrently.
 type Source interface {
-	// Settled returns nil, or why the Source does not know the cluster yet. Until then
+	// Settled returns an error as long as the Source does not know the cluster yet. Until then
 	// queries get SERVFAIL, which makes a resolver ask another server.
 	Settled() error
-	// Service returns the usable instances of the service called name, in the order in
-	// which to try them. With a tag it returns only those that have it. known reports
-	// whether the service exists at all. The order must rotate separately for each tag and
-	// kind, which is "A", "AAAA", "SRV" or "": a resolver asks for several kinds at once.
+	// Service returns the usable instances of the named service, in the order in which clients
+	// should try them. If tag is not empty, it returns only instances with that tag. known
+	// reports whether the service exists at all. The order must rotate separately for each tag
+	// and record kind ("A", "AAAA", "SRV" or ""), because a resolver asks for several kinds at
+	// once.
 	Service(name, tag, kind string) (live []Target, known bool)
-	// Tags yields each service with the empty tag, and with each tag of its instances.
+	// Tags yields (service, tag) pairs: each service once with an empty tag, and once with each
+	// tag of its instances.
 	Tags() iter.Seq2[string, string]
 	// Nodes returns the names of the known members.
 	Nodes() []string
 	// Node returns the address of the member called name, ignoring case, whether it is
 	// live, and whether it is known.
 	Node(name string) (ip netip.Addr, live, known bool)
-	// Self returns the name of the member that answers.
+	// Self returns the name of the local member.
 	Self() string
-	// Datacenter returns the datacenter that names may have, ignoring case.
+	// Datacenter returns the datacenter label that a query name may contain, as in Consul. It is
+	// compared ignoring case.
 	Datacenter() string
-	// Names returns the names at the address ip, such as NAME.node and web.service.
+	// Names returns the names that resolve to ip, without the domain, such as NAME.node and
+	// web.service.
 	Names(ip netip.Addr) []string
 }
 
-// Config says where a Server listens and what it answers.
+// Config configures a Server.
 type Config struct {
 	// UDP and TCP are the sockets to serve. The Server closes them.
 	UDP net.PacketConn
 	TCP net.Listener
 	// Domain is the zone. Default: DefaultDomain.
 	Domain string
-	// Limit is the most addresses that an answer has. Default: all.
+	// Limit is the maximum number of addresses in an answer. Default: no limit.
 	Limit int
-	// Logger gets errors. Default: none.
+	// Logger logs errors. Default: no logging.
 	Logger hclog.Logger
 }
 
-// Served counts queries by result: answered with records, answered without one, and
-// refused or failed.
+// Served counts queries by result: answered with records (OK), answered without records (None),
+// and refused or failed (Failed).
 type Served struct{ OK, None, Failed atomic.Uint64 }
 
 // Served returns the counts so far.
@@ -105,7 +110,7 @@ type Server struct {
 	servers     []*dns.Server
 	wg          sync.WaitGroup
 	closeOnce   sync.Once
-	signalClose context.CancelFunc // tells the TCP connections
+	signalClose context.CancelFunc // shortens the write deadlines of TCP connections
 }
 
 // ValidateDomain returns an error if s cannot be Config.Domain.
@@ -142,6 +147,7 @@ func Start(cfg Config, source Source) (*Server, error) {
 	return s, nil
 }
 
+// run starts srv in a goroutine, and returns once it is serving.
 func (s *Server) run(srv *dns.Server) {
 	up := make(chan struct{})
 	srv.NotifyStartedFunc = func() { close(up) }
@@ -167,6 +173,7 @@ func (s *Server) Close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
+// handler returns the query handler for the UDP socket or, if udp is false, the TCP listener.
 func (s *Server) handler(udp bool) dns.Handler {
 	return dns.HandlerFunc(func(w dns.ResponseWriter, req *dns.Msg) {
 		client, _, _ := net.SplitHostPort(w.RemoteAddr().String()) // without the port, which changes

@@ -7,16 +7,21 @@ import (
 )
 
 const (
-	maxConns            = 512                    // at a time, so that the agent does not run out of descriptors
-	writeTimeout        = 5 * time.Second        // for one answer
-	closingWriteTimeout = 100 * time.Millisecond // for an answer while the server closes
+	// maxConns limits open TCP connections, so that the agent does not run out of file
+	// descriptors.
+	maxConns = 512
+	// writeTimeout bounds writing one answer.
+	writeTimeout = 5 * time.Second
+	// closingWriteTimeout replaces writeTimeout once the server is closing.
+	closingWriteTimeout = 100 * time.Millisecond
 )
 
-// deadlineListener accepts connections whose writes end. The dns library sets no deadline for them,
-// in spite of its WriteTimeout, so a client that does not read would block Close for ever.
+// A deadlineListener accepts connections whose writes have a deadline. The dns library sets
+// none, in spite of its WriteTimeout, so a client that does not read would block Server.Close
+// forever.
 type deadlineListener struct {
 	net.Listener
-	closing context.Context
+	closing context.Context // done when the server begins to close
 }
 
 func (l deadlineListener) Accept() (net.Conn, error) {
@@ -27,12 +32,14 @@ func (l deadlineListener) Accept() (net.Conn, error) {
 	return deadlineConn{c, l.closing}, nil
 }
 
+// A deadlineConn is a connection that sets a deadline for each write.
 type deadlineConn struct {
 	net.Conn
-	closing context.Context
+	closing context.Context // done when the server begins to close
 }
 
-// Write closes the connection if it fails: a part of an answer may have been sent.
+// Write writes b with a deadline. If that fails it closes the connection, because part of an
+// answer may have been sent.
 func (c deadlineConn) Write(b []byte) (int, error) {
 	_ = c.SetWriteDeadline(time.Now().Add(writeTimeout))
 	stop := context.AfterFunc(c.closing, func() { _ = c.SetWriteDeadline(time.Now().Add(closingWriteTimeout)) })

@@ -5,11 +5,11 @@ import "math"
 // weightStep is the SRV weight that HAProxy counts as 1.
 const weightStep = 256
 
-// weightScale converts the weights of one answer's instances to SRV weights: the smallest in which
-// HAProxy still sees their proportions. Larger ones cost memory, because nginx's consistent hash
-// keeps 160 points for each unit of weight.
+// A weightScale converts the instance weights in one answer to SRV weights. It uses the smallest
+// values in which HAProxy still sees their proportions. Larger ones cost memory, because nginx's
+// consistent hash keeps 160 points for each unit of weight.
 type weightScale struct {
-	divisor int // the greatest that the instances' weights have in common
+	divisor int // greatest common divisor of the instances' weights
 	step    int // weightStep, or less if the largest weight would not fit into 16 bits
 }
 
@@ -23,10 +23,11 @@ func newWeightScale(live []Target) weightScale {
 	if divisor == 0 {
 		return weightScale{divisor: 1, step: weightStep}
 	}
-	return weightScale{divisor: divisor, step: min(weightStep, math.MaxUint16/(largest/divisor))}
+	maxStep := math.MaxUint16 / (largest / divisor)
+	return weightScale{divisor: divisor, step: min(weightStep, maxStep)}
 }
 
-// weight returns the SRV weight of t. It is never 0, which means hardly any requests.
+// weight returns the SRV weight of t. It is never 0, which would send t almost no requests.
 func (s weightScale) weight(t Target) uint16 { return uint16(t.boundedWeight() / s.divisor * s.step) }
 
 func (t Target) boundedWeight() int { return min(max(t.Weight, 1), math.MaxUint16) }

@@ -9,14 +9,15 @@ import (
 	"github.com/miekg/dns"
 )
 
-// zone knows which names exist, and their records. It is never changed.
+// A zone resolves names under one domain from a Source. It is immutable.
 type zone struct {
 	Source
-	domain string // in lower case, with a final dot
-	limit  int    // of addresses in an answer; 0: none
+	domain string // the zone's name in lower case, with a final dot
+	limit  int    // maximum number of addresses in an answer; 0 means no limit
 }
 
-// records are those that a question asks for, and the addresses of the hosts that they name.
+// records holds the records for the answer section and for the additional section, which has the
+// addresses of the hosts that the answer names.
 type records struct{ answer, extra []dns.RR }
 
 // contains reports whether name is at or below the domain.
@@ -28,7 +29,8 @@ func (z *zone) lookup(q dns.Question) (r records, exists bool) {
 	if rel == "" {
 		return z.apexRecords(q), true
 	}
-	// As in Consul, the datacenter may follow a name, as .DC or .DC.dc.
+	// As in Consul, a name may end in the datacenter, as .DC or .DC.dc. Try it with and without
+	// that suffix.
 	dc := strings.ToLower(z.Datacenter())
 	candidates := []string{rel}
 	for _, end := range []string{"." + dc + ".dc", "." + dc} {
@@ -37,17 +39,19 @@ func (z *zone) lookup(q dns.Question) (r records, exists bool) {
 		}
 	}
 	for _, rel := range candidates {
-		if r, exists = z.lookupLeaf(q, rel); exists {
+		r, exists = z.lookupLeaf(q, rel)
+		if exists {
 			return r, true
 		}
 	}
 	return records{}, isAtOrBelow(dc, rel) || isAtOrBelow(dc+".dc", rel) || slices.ContainsFunc(candidates, z.isNonTerminal)
 }
 
-// lookupLeaf is lookup for rel, a name without domain and datacenter, if it stands for a member, a
-// service or an address.
+// lookupLeaf returns the records for rel, a name without the domain and datacenter, and whether
+// rel names a member, a service or an address.
 func (z *zone) lookupLeaf(q dns.Question, rel string) (r records, exists bool) {
-	switch head, kind := cutLastLabel(rel); {
+	head, kind := cutLastLabel(rel)
+	switch {
 	case head == "":
 	case kind == "node":
 		ip, live, known := z.Node(head)
@@ -68,14 +72,15 @@ func (z *zone) lookupLeaf(q dns.Question, rel string) (r records, exists bool) {
 	return r, false
 }
 
-// A instanceSelector is the instances of a service that have a tag, or all of them if tag is empty.
+// An instanceSelector selects the instances of a service that have a tag, or all its instances
+// if tag is empty.
 type instanceSelector struct {
 	service, tag string
-	srv          bool // named as in RFC 2782
+	srv          bool // the query used the RFC 2782 form _SERVICE._TAG
 }
 
-// parseRFC2782Name returns what _SERVICE._TAG may mean. The tag tcp means all instances, and so does udp
-// if none has it.
+// parseRFC2782Name returns the possible meanings of _SERVICE._TAG, in order of preference. The
+// tag tcp selects all instances, and so does udp if no instance has that tag.
 func parseRFC2782Name(name string) []instanceSelector {
 	service, tag, ok := strings.Cut(name, "._")
 	service, prefixed := strings.CutPrefix(service, "_")
@@ -90,8 +95,8 @@ func parseRFC2782Name(name string) []instanceSelector {
 	return []instanceSelector{{service, tag, true}}
 }
 
-// parseTaggedName returns what [TAG.]SERVICE may mean, since both may have dots: the shortest name of a
-// service comes first.
+// parseTaggedName returns the possible meanings of [TAG.]SERVICE, shortest service name first.
+// There can be several, because both tags and service names may contain dots.
 func parseTaggedName(name string) (out []instanceSelector) {
 	for i := len(name) - 2; i > 0; i-- {
 		if name[i] == '.' {
@@ -101,13 +106,14 @@ func parseTaggedName(name string) (out []instanceSelector) {
 	return append(out, instanceSelector{service: name})
 }
 
-// isNonTerminal reports whether there are names below rel, a name without domain and datacenter.
-// Then it exists, though without records: NXDOMAIN would deny all below it (RFC 8020), and
-// resolvers that minimise their questions (RFC 9156) ask for each ancestor of a name.
+// isNonTerminal reports whether there are names below rel, a name without the domain and
+// datacenter. Such an empty non-terminal exists without records: NXDOMAIN would deny all names
+// below it (RFC 8020), and resolvers that minimise their queries (RFC 9156) ask for each
+// ancestor of a name.
 func (z *zone) isNonTerminal(rel string) bool {
 	head, kind := cutLastLabel(rel)
 	switch {
-	case head == "" && (kind == "node" || kind == "service" || kind == "addr"):
+	case head == "" && slices.Contains([]string{"node", "service", "addr"}, kind):
 		return true
 	case kind == "node":
 		return slices.ContainsFunc(z.Nodes(), func(node string) bool { return isAtOrBelow(node, head) })
@@ -121,7 +127,9 @@ func (z *zone) isNonTerminal(rel string) bool {
 		return true
 	}
 	for service, tag := range z.Tags() {
-		if isAtOrBelow("_"+tag, head) && tag != "" || kind == "service" && isAtOrBelow(tag+"."+service, head) {
+		inRFC2782Name := tag != "" && isAtOrBelow("_"+tag, head)
+		inTaggedName := kind == "service" && isAtOrBelow(tag+"."+service, head)
+		if inRFC2782Name || inTaggedName {
 			return true
 		}
 	}
@@ -130,8 +138,12 @@ func (z *zone) isNonTerminal(rel string) bool {
 
 // isAtOrBelow reports whether name is parent or below it, ignoring case.
 func isAtOrBelow(name, parent string) bool {
-	i := len(name) - len(parent)
-	return (i == 0 || i > 0 && name[i-1] == '.') && strings.EqualFold(name[i:], parent)
+	start := len(name) - len(parent)
+	if start < 0 {
+		return false
+	}
+	atLabelBoundary := start == 0 || name[start-1] == '.'
+	return atLabelBoundary && strings.EqualFold(name[start:], parent)
 }
 
 // cutLastLabel splits a name before its last label.
@@ -145,11 +157,11 @@ func parseReverseName(name string) (netip.Addr, bool) {
 	labels := dns.SplitDomainName(name)
 	slices.Reverse(labels)
 	switch {
-	case len(labels) == 34 && strings.HasSuffix(name, ".ip6.arpa."):
+	case len(labels) == 34 && strings.HasSuffix(name, ".ip6.arpa."): // 32 nibbles and the suffix
 		if raw, err := hex.DecodeString(strings.Join(labels[2:], "")); err == nil && len(raw) == 16 {
 			return netip.AddrFromSlice(raw)
 		}
-	case len(labels) == 6 && strings.HasSuffix(name, ".in-addr.arpa."):
+	case len(labels) == 6 && strings.HasSuffix(name, ".in-addr.arpa."): // 4 octets and the suffix
 		ip, err := netip.ParseAddr(strings.Join(labels[2:], "."))
 		return ip, err == nil
 	}

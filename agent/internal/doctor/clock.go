@@ -9,13 +9,17 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// clockOffset says how this host's clock compares with the others.
+// A clockOffset describes how this host's clock compares with the other members' clocks.
 type clockOffset struct {
-	ahead         time.Duration // of the median of all
-	soleReference string        // this host's name if there is no third clock, which would tell the right one
+	// ahead is how far this host's clock is ahead of the median of all clocks.
+	ahead time.Duration
+	// soleReference is this host's name if there are fewer than three clocks. No majority then
+	// shows which clock is right, so the other member is compared with this host.
+	soleReference string
 }
 
-// checkOwnClock compares this host's clock with the others, and adds a finding if it is wrong.
+// checkOwnClock compares this host's clock with the median of the probed members' clocks and its
+// own, and adds a finding about self if they differ too much.
 func checkOwnClock(d *diagnosis, self string, results []cluster.Reach) clockOffset {
 	offsets := []time.Duration{0}
 	for _, r := range results {
@@ -32,6 +36,9 @@ func checkOwnClock(d *diagnosis, self string, results []cluster.Reach) clockOffs
 	return clockOffset{soleReference: self}
 }
 
+// checkClock adds a finding if the clock of the named member is off by more than maxClockSkew
+// plus the uncertainty of the measurement. ahead is its offset from the median or, if
+// soleReference is not empty, from that host's clock.
 func checkClock(d *diagnosis, name string, ahead, uncertainty time.Duration, soleReference string) {
 	if ahead.Abs() <= maxClockSkew+uncertainty {
 		return

@@ -1,6 +1,7 @@
-// Package doctor finds out why a cluster, or an agent that does not start, is not healthy. It
-// tests network paths, Redis, clocks, ports, the data dir and the settings, and changes nothing.
-// Each finding has a fix.
+// Package doctor implements `peer doctor`: it finds out why a cluster is unhealthy, or why an
+// agent does not start. It tests network paths, Redis, clocks, ports, the data dir and the
+// settings, and changes nothing. The result lists findings, which are problems with a suggested
+// fix, and notes, which are only informational.
 package doctor
 
 import (
@@ -27,31 +28,34 @@ import (
 )
 
 const (
-	// maxClockSkew is how far a clock may be off. Clocks synchronised by NTP differ by
-	// milliseconds; a larger difference puts the logs of several hosts in a wrong order.
+	// maxClockSkew is the largest clock difference that is not reported. Clocks synchronised by
+	// NTP differ by milliseconds; a larger difference puts the logs of several hosts in the
+	// wrong order.
 	maxClockSkew = time.Second
 	// maxRedialled bounds how many failed or unseen members are dialled to find out why.
 	maxRedialled = 64
-	// maxReport bounds the report to other members, in bytes: a gossip frame has 64 KiB.
+	// maxReport is the maximum size of an encoded memberReport, in bytes. It must fit in a
+	// gossip frame of 64 KiB.
 	maxReport = 60 << 10
-	// markTimeout bounds each call to compare the Redis of members, which wait for a report
-	// for five seconds.
+	// markTimeout bounds each Redis call for a mark (see markRange). It is short because another
+	// member waits only five seconds for this agent's report.
 	markTimeout = time.Second
 )
 
-// deliberateWarningCodes are the codes of warnings about an operator's own choice. They become notes, not
-// findings, so that a cluster without problems has no findings.
+// deliberateWarningCodes are the codes of warnings about settings that an operator has chosen.
+// They become notes, not findings, so that a cluster without problems has no findings.
 var deliberateWarningCodes = []string{"dev", "gossip_unencrypted", "http_insecure"}
 
-// addressUnreachable is the code of cluster's warning that no member can dial this agent,
-// and of the corresponding finding on other hosts.
+// addressUnreachable is the code of package cluster's warning that no member can dial this
+// agent, and of the corresponding finding on other hosts.
 const addressUnreachable = "address_unreachable"
 
-// Misfit is the code of cluster's warning that this agent has another key or label than
-// the other members. What they answer says nothing about them then.
+// Misfit is the code of package cluster's warning that this agent's gossip key or cluster label
+// does not match the other members'. While it applies, a failed connection says nothing about
+// the other member's health.
 const Misfit = "misfit"
 
-// findMisfitWarning returns the warning of that code, nil if there is none.
+// findMisfitWarning returns the warning with code Misfit, or nil if there is none.
 func findMisfitWarning(warnings []api.Warning) *api.Warning {
 	if i := slices.IndexFunc(warnings, func(w api.Warning) bool { return w.Code == Misfit }); i >= 0 {
 		return &warnings[i]
@@ -59,30 +63,30 @@ func findMisfitWarning(warnings []api.Warning) *api.Warning {
 	return nil
 }
 
-// remoteRedisDown is the code of the finding that another member cannot reach the Redis.
+// remoteRedisDown is the code of the finding that another member cannot reach Redis.
 const remoteRedisDown = "redis_there"
 
 // Config describes a running agent.
 type Config struct {
-	Settings // as at the start
+	Settings // the settings with which the agent started
 	Version  string
 	Cluster  *cluster.Cluster
 	Locks    *lockclient.Client // nil without Redis
 	Status   func(context.Context) api.Status
 	Summary  func() api.Status // Status without a scan of Redis, for other members
 	Members  func() api.Members
-	// Reread returns the settings with which the agent would start again. Default: they are
+	// Reread reads the settings as the agent would on a restart. If it is nil, the settings are
 	// not checked.
 	Reread func() Settings
-	// Dial connects to the instances on this host. Default: that of package net.
+	// Dial connects to the service instances on this host. Default: a net.Dialer.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
-// Doctor diagnoses a running agent. With Redis it has a goroutine from Start to Stop, which
-// compares the locks with those of other members.
+// Doctor diagnoses a running agent. If Redis is configured, a goroutine runs from Start to Stop
+// that checks whether other members share this agent's locks; see watchSplits.
 type Doctor struct {
 	cfg           Config
-	keyspace      string        // of the locks
+	keyspace      string        // where this agent's locks are stored in Redis
 	diagnosing    chan struct{} // semaphore: one Diagnose at a time
 	disk          diskqueue.Queue
 	splitWarnings atomic.Pointer[[]api.Warning]
@@ -100,16 +104,18 @@ func Start(cfg Config) *Doctor {
 	return dr
 }
 
-// Stop undoes Start.
+// Stop stops the background check and waits for it.
 func (dr *Doctor) Stop() { dr.stop() }
 
-// diagnosis collects findings. The same finding about several members is listed once.
+// A diagnosis collects findings and notes from concurrent checks.
 type diagnosis struct {
 	mu sync.Mutex
 	api.Diagnosis
-	redisUnavailable bool // the Redis is unavailable from this host; only tryRedis writes it
+	redisUnavailable bool // Redis is unavailable from this host; only checkRedis writes it
 }
 
+// addFinding records a problem of the subject about, such as a member's name or "redis".
+// Identical findings about several subjects are merged into one.
 func (d *diagnosis) addFinding(about, code, text, fix string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -130,18 +136,19 @@ func (d *diagnosis) addNote(about, format string, args ...any) {
 	d.Notes = append(d.Notes, api.Note{About: about, Text: fmt.Sprintf(format, args...)})
 }
 
-// addWarnings adds the warnings of the member called about as findings.
+// addWarnings adds the status warnings of the member called about as findings.
 func (d *diagnosis) addWarnings(about string, warnings []api.Warning) {
 	for _, w := range warnings {
-		if !slices.Contains(deliberateWarningCodes, w.Code) && w.Code != RedisDiffers { // checkMembers compares all
+		// RedisDiffers is skipped because compareRedis checks it for all members.
+		if !slices.Contains(deliberateWarningCodes, w.Code) && w.Code != RedisDiffers {
 			d.addFinding(about, w.Code, w.Text, w.Fix)
 		}
 	}
 }
 
-// Diagnose tests the connections to all other members, the Redis, and whether the agent
-// could start again with its current settings and files. With a name it tests only the
-// members called so. It checks the settings only for operators.
+// Diagnose tests the connections to all other members, Redis, and whether the agent could
+// restart with its current settings and files. If name is not empty, it tests only the members
+// with that name. It checks the settings only if the caller in ctx is an operator.
 func (dr *Doctor) Diagnose(ctx context.Context, name string) (api.Diagnosis, error) {
 	select { // one at a time, because each sends packets to all members
 	case dr.diagnosing <- struct{}{}:
@@ -180,7 +187,7 @@ func (dr *Doctor) Diagnose(ctx context.Context, name string) (api.Diagnosis, err
 	}
 	wg.Wait()
 	d.dropSettingsOKNote()
-	if d.redisUnavailable { // here too: report it once
+	if d.redisUnavailable { // Redis is down from here too, so report the outage only once
 		d.Findings = slices.DeleteFunc(d.Findings, func(f api.Finding) bool { return f.Code == remoteRedisDown })
 	}
 	if name == "" && !s.Verdict.OK && len(d.Findings) == 0 {
@@ -195,8 +202,11 @@ func (dr *Doctor) Diagnose(ctx context.Context, name string) (api.Diagnosis, err
 // checkStatus adds findings about seeds, elections and services from the agent's own status.
 func (d *diagnosis) checkStatus(s api.Status, seeds []cluster.SeedStat, members []api.Member) {
 	for _, seed := range seeds {
-		known := slices.ContainsFunc(members, func(m api.Member) bool { return m.Addr == seed.Addr }) // then checkMembers has a finding
-		if seed.Err != nil && !known && (findMisfitWarning(s.Warnings) == nil || !isMisfit(seed.Err)) {
+		// If the seed is a known member, checkMembers reports its failure.
+		known := slices.ContainsFunc(members, func(m api.Member) bool { return m.Addr == seed.Addr })
+		// A key or label mismatch is already reported as this agent's own warning.
+		reportedMisfit := findMisfitWarning(s.Warnings) != nil && isMisfit(seed.Err)
+		if seed.Err != nil && !known && !reportedMisfit {
 			d.addFinding(s.Node.Name, "seed", "it cannot join through the seed "+seed.Addr+": "+JoinCause(seed.Addr, seed.Err), "fix that, or remove the seed from join")
 		}
 	}
@@ -211,15 +221,17 @@ func (d *diagnosis) checkStatus(s api.Status, seeds []cluster.SeedStat, members 
 // checkMembers tests the connections to members, and adds findings from their own status.
 func (dr *Doctor) checkMembers(ctx context.Context, d *diagnosis, s api.Status, members []api.Member) {
 	var targets []cluster.Member
-	absent := map[string]api.Member{} // by address
+	absent := map[string]api.Member{} // failed and unseen members, by address
 	for _, m := range dr.cfg.Cluster.View().Members {
-		if !m.Self && (m.State == cluster.Alive || m.State == cluster.Suspect) &&
-			slices.ContainsFunc(members, func(x api.Member) bool { return x.Instance == m.Instance.String() }) {
+		running := m.State == cluster.Alive || m.State == cluster.Suspect
+		sameInstance := func(other api.Member) bool { return other.Instance == m.Instance.String() }
+		if !m.Self && running && slices.ContainsFunc(members, sameInstance) {
 			targets = append(targets, m)
 		}
 	}
 	for _, m := range members {
-		if (m.State == api.StateFailed || m.State == api.StateUnseen) && len(absent) < maxRedialled {
+		isAbsent := m.State == api.StateFailed || m.State == api.StateUnseen
+		if isAbsent && len(absent) < maxRedialled {
 			absent[m.Addr] = m
 		}
 	}
@@ -243,11 +255,11 @@ func (dr *Doctor) checkMembers(ctx context.Context, d *diagnosis, s api.Status, 
 	}
 }
 
-// redialFailed dials the members in away, which are failed or unseen, and adds why each
-// cannot be reached.
+// redialFailed dials the absent members, which are failed or unseen, and adds a finding that
+// explains why each cannot be reached.
 func (dr *Doctor) redialFailed(ctx context.Context, d *diagnosis, absent map[string]api.Member) {
 	outcomes := dr.cfg.Cluster.Join(ctx, slices.Sorted(maps.Keys(absent)))
-	w := findMisfitWarning(dr.cfg.Status(ctx).Warnings) // the dials may have added it
+	w := findMisfitWarning(dr.cfg.Status(ctx).Warnings) // read again: the dials may have raised this warning
 	for _, e := range outcomes {
 		m := absent[e.Addr]
 		if e.Err == nil {
@@ -266,13 +278,16 @@ func (dr *Doctor) redialFailed(ctx context.Context, d *diagnosis, absent map[str
 	}
 }
 
-// checkConnectivity adds findings about the connections to one member and from its own status.
-// own is the result of ownClock.
+// checkConnectivity adds findings from r, the result of probing one member: its network paths,
+// version, clock, gossip key and own warnings. It returns the summary of that member. clock is
+// the result of checkOwnClock.
 func (dr *Doctor) checkConnectivity(d *diagnosis, s api.Status, r cluster.Reach, clock clockOffset) api.MemberWays {
-	m, port := r.Member, r.Member.Addr.Port()
+	m := r.Member
+	port := r.Member.Addr.Port()
+	clockAheadMS := math.Round(r.Ahead.Seconds()*1e4) / 10 // rounded to 0.1 ms
 	out := api.MemberWays{
 		Name: m.Name, Addr: m.Addr.String(), Answered: r.Answered, TCPTo: r.ToTCP, TCPFrom: r.FromTCP, UDPTo: r.ToUDP, UDPFrom: r.FromUDP, UDPLong: r.Long,
-		RTTMS: text.Millis(r.RTT), ClockAheadMS: math.Round(r.Ahead.Seconds()*1e4) / 10, Version: m.Version, Key: r.Key,
+		RTTMS: text.Millis(r.RTT), ClockAheadMS: clockAheadMS, Version: m.Version, Key: r.Key,
 	}
 	unreachable := m.State == cluster.Suspect && m.Cause == cluster.CauseUnreachable
 	if m.State == cluster.Suspect && !unreachable {
@@ -344,7 +359,7 @@ func (dr *Doctor) checkConnectivity(d *diagnosis, s api.Status, r cluster.Reach,
 	return out
 }
 
-// compareRedis adds a finding for each member that does not see the locks of this agent.
+// compareRedis adds a finding for each member whose locks are stored apart from this agent's.
 func (dr *Doctor) compareRedis(d *diagnosis, results []cluster.Reach, m markRange) {
 	for _, r := range results {
 		if remote, _ := parseReport(r); m.excludes(remote) {
@@ -354,7 +369,8 @@ func (dr *Doctor) compareRedis(d *diagnosis, results []cluster.Reach, m markRang
 	}
 }
 
-// redisMark returns the result of read, or 0 if it is unknown.
+// redisMark calls read, which is Client.Mark or Client.Marked, and returns its mark (see
+// markRange). It returns 0 if Redis is not configured, is down or fails.
 func (dr *Doctor) redisMark(ctx context.Context, read func(*lockclient.Client, context.Context) (uint64, error)) uint64 {
 	if dr.cfg.Locks == nil || !dr.cfg.Locks.Stats().Up {
 		return 0
@@ -368,14 +384,14 @@ func (dr *Doctor) redisMark(ctx context.Context, read func(*lockclient.Client, c
 	return mark
 }
 
-// memberReport is what members tell those that run Diagnose.
+// A memberReport is the status that a member sends to another member that probes it.
 type memberReport struct {
 	api.Status
-	RedisMark uint64 `json:"redis_mark,omitempty"` // see lockclient.Client.Marked; 0 if unknown
+	RedisMark uint64 `json:"redis_mark,omitempty"` // the result of lockclient.Client.Marked; 0 if unknown
 }
 
-// parseReport returns the report in r. ok is false unless it can be read and passed on: Go reads
-// times that it cannot write.
+// parseReport decodes the report in r. ok is false unless the report can also be encoded again
+// for the API response: encoding/json parses some times that it refuses to write.
 func parseReport(r cluster.Reach) (out memberReport, ok bool) {
 	err := json.Unmarshal(r.Report, &out)
 	if err == nil {
@@ -384,7 +400,8 @@ func parseReport(r cluster.Reach) (out memberReport, ok bool) {
 	return out, err == nil && out.Schema == api.SchemaStatus
 }
 
-// Report returns this agent's report to other members as JSON, or nil.
+// Report returns this agent's memberReport as JSON. If that exceeds maxReport, it drops the long
+// lists. It returns nil if the report still cannot be sent.
 func (dr *Doctor) Report() []byte {
 	s := memberReport{dr.cfg.Summary(), dr.redisMark(context.Background(), (*lockclient.Client).Marked)}
 	b, err := json.Marshal(s)
@@ -408,13 +425,15 @@ func (dr *Doctor) Report() []byte {
 func (dr *Doctor) checkHost(ctx context.Context, d *diagnosis) {
 	d.checkDataDir(&dr.disk, dr.cfg.DataDir, false)
 	switch {
-	case dr.cfg.Reread == nil: // a Go program made the settings
+	case dr.cfg.Reread == nil: // an embedding program built the settings, so there is no file to reread
 	case !access.CallerOf(ctx).Operates():
 		d.addNote("settings", "not checked: only operators may do this; run `peer doctor` as one, at the unix socket or with the token")
 	default:
 		next := dr.cfg.Reread()
 		d.checkSettings(next, "correct it, and run `peer reload`; the agent still runs, but would not come back after a restart")
-		if oldKeyspace, newKeyspace := dr.keyspace, next.Redis.Keyspace(); next.Err == nil && oldKeyspace != newKeyspace {
+		oldKeyspace := dr.keyspace
+		newKeyspace := next.Redis.Keyspace()
+		if next.Err == nil && oldKeyspace != newKeyspace {
 			d.addFinding("settings", "redis_changed", fmt.Sprintf("since the agent started, its locks have moved in the settings from %s to %s: this host still uses the old ones", cmp.Or(oldKeyspace, "none"), cmp.Or(newKeyspace, "none")),
 				"restart the agent; `peer help locking` tells how to move to another Redis")
 		}

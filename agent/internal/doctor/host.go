@@ -25,17 +25,17 @@ import (
 )
 
 const (
-	// redisTimeout bounds the test of the Redis.
+	// redisTimeout bounds the whole test of Redis.
 	redisTimeout = 10 * time.Second
-	// slowRedisRTT is the round-trip time above which a Redis is reported as slow. Light in
-	// fibre needs it to the other side of the Earth and back.
+	// slowRedisRTT is the round-trip time above which Redis is reported as slow. It is about the
+	// time that light in fibre takes to the other side of the Earth and back.
 	slowRedisRTT = 200 * time.Millisecond
-	// maxReplicaLag is the lag above which a replica is reported: Redis's default of
+	// maxReplicaLag is the lag above which a replica is reported. It is Redis's default for
 	// min-replicas-max-lag.
 	maxReplicaLag = 10 * time.Second
 )
 
-// Settings has what is tested of an agent's settings.
+// Settings holds the agent settings that the doctor tests.
 type Settings struct {
 	Name              string
 	Gossip            cluster.Config
@@ -43,11 +43,12 @@ type Settings struct {
 	DataDir           string
 	Redis             lockclient.Config
 
-	Warnings []string
-	Err      error // a line for each mistake
+	Warnings []string // warnings from loading the settings
+	Err      error    // errors from loading the settings, one per line
 }
 
-// ErrReadOnce says that the settings came from a pipe, so that they cannot be checked again.
+// ErrReadOnce means that the settings came from a pipe, so they cannot be checked again. Its
+// text continues a sentence that names the pipe.
 var ErrReadOnce = errors.New("which can be read only once")
 
 // Host finds out why no agent runs on this host. It checks the settings, and the ports, data dir
@@ -74,18 +75,19 @@ func Host(ctx context.Context, s Settings) api.Diagnosis {
 	return d.Diagnosis
 }
 
-// settingsOKNote is the note about settings that can be read.
+// settingsOKNote is the text of the note that the settings loaded without errors.
 const settingsOKNote = "no errors"
 
-// dropSettingsOKNote removes that note if any check has found a problem with the settings. It runs after
-// all checks.
+// dropSettingsOKNote removes settingsOKNote if any check has found a problem with the settings.
+// It must run after all checks.
 func (d *diagnosis) dropSettingsOKNote() {
 	if slices.ContainsFunc(d.Findings, func(f api.Finding) bool { return slices.Contains(f.About, "settings") }) {
 		d.Notes = slices.DeleteFunc(d.Notes, func(n api.Note) bool { return n.Text == settingsOKNote })
 	}
 }
 
-// checkSettings adds findings for the warnings and mistakes of c.
+// checkSettings adds a finding for each warning and error in c. fix is the advice for the
+// errors.
 func (d *diagnosis) checkSettings(c Settings, fix string) {
 	for _, w := range c.Warnings {
 		d.addFinding("settings", "settings_warning", w, "correct it, and run `peer config validate --strict`")
@@ -123,14 +125,14 @@ func (d *diagnosis) checkPorts(ctx context.Context, c Settings) {
 		allFree = false
 		fix := cmp.Or(sandbox.PortFix(addr, err), "`ss -lnp` shows which process uses a port: stop it, or choose another address")
 		if call, ok := errors.AsType[*os.SyscallError](err); ok {
-			err = call.Err // without the address
+			err = call.Err // the finding names the address itself
 		}
 		d.addFinding("settings", "port", fmt.Sprintf("%s: cannot listen on %s %s: %v", setting, network, addr, err), fix)
 	}
 	if err := c.Gossip.MissingAddress(ctx); err != nil {
 		allFree = false
 		d.addFinding("settings", "port", "an agent would wait for the network: "+err.Error(), "bring the interface up, or correct the setting")
-	} else if bind, err := cluster.ParseBind(c.Gossip.Bind); err == nil { // else checkSettings has a finding
+	} else if bind, err := cluster.ParseBind(c.Gossip.Bind); err == nil { // checkSettings reports an invalid one
 		tryListen("bind", "tcp", bind.String())
 		tryListen("bind", "udp", bind.String())
 	}
@@ -143,8 +145,8 @@ func (d *diagnosis) checkPorts(ctx context.Context, c Settings) {
 	}
 }
 
-// checkDataDir tests whether the data dir is writable. otherUser says that this process may not run
-// as the agent's user.
+// checkDataDir tests whether the data dir is writable. otherUser is true if this process may be
+// running as a different user than the agent.
 func (d *diagnosis) checkDataDir(disk *diskqueue.Queue, dir string, otherUser bool) {
 	if dir == "" {
 		return
@@ -163,7 +165,8 @@ func (d *diagnosis) checkDataDir(disk *diskqueue.Queue, dir string, otherUser bo
 	}
 	if err != nil {
 		cause := err
-		if errors.Is(err, fs.ErrNotExist) { // the agent could not create it, perhaps for this reason
+		// The agent failed to create the directory, perhaps on a read-only file system.
+		if errors.Is(err, fs.ErrNotExist) {
 			cause = syscall.EROFS
 		}
 		fix := cmp.Or(sandbox.Fix(dir, cause), "make "+dir+" a directory that the agent's user can write to")
@@ -179,8 +182,8 @@ func (d *diagnosis) checkDataDir(disk *diskqueue.Queue, dir string, otherUser bo
 	d.addNote("data_dir", "%s is writable", dir)
 }
 
-// checkRedis tests the Redis of c by taking a lock, and adds findings about its
-// configuration.
+// checkRedis tests Redis by acquiring a lock, and adds findings about its latency, memory,
+// eviction policy and replication.
 func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 	if c.URL == "" {
 		d.addNote("redis", "not configured, so there are no locks")
@@ -217,7 +220,7 @@ func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 	if policy != "" && policy != "noeviction" && s.Facts["maxmemory"] != "0" {
 		d.addFinding("redis", "redis_eviction", "its maxmemory-policy is "+policy+": when its memory is full it deletes locks, and two processes may hold one", "run `CONFIG SET maxmemory-policy noeviction` there, and set it in its configuration")
 	}
-	if s.Keys != nil && policy == "noeviction" { // a Redis that evicts is always full
+	if s.Keys != nil && policy == "noeviction" { // with eviction, full memory is normal
 		keys, fix := describeKeys(*s.Keys)
 		d.addFinding("redis", "redis_nearly_full", "it uses over 80 % of its maxmemory, and grants no lock when that is reached. "+keys, fix)
 	}

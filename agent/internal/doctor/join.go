@@ -7,7 +7,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 )
 
-// JoinCause returns err, of an attempt to join through addr, without repeating addr.
+// JoinCause formats err, the error of an attempt to join through addr, as one line that does not
+// repeat addr.
 func JoinCause(addr string, err error) string {
 	if e, ok := err.(interface{ Dialled() string }); ok && e.Dialled() == addr {
 		err = errors.Unwrap(err)
@@ -15,7 +16,7 @@ func JoinCause(addr string, err error) string {
 	return text.OneLine(err)
 }
 
-// JoinBrief is JoinCause in a few words, without the fix.
+// JoinBrief is like JoinCause, but returns only a few words, without a suggested fix.
 func JoinBrief(addr string, err error) string {
 	var brief interface{ Brief() string }
 	if dns, ok := errors.AsType[*net.DNSError](err); ok {
@@ -26,7 +27,8 @@ func JoinBrief(addr string, err error) string {
 	return JoinCause(addr, err)
 }
 
-// isMisfit reports whether err says that the cluster there has another key or label.
+// isMisfit reports whether a join failed because the remote cluster has a different gossip key
+// or cluster label.
 func isMisfit(err error) bool {
 	var misfit interface{ IsMisfit() }
 	return errors.As(err, &misfit)

@@ -21,16 +21,18 @@ const (
 	listenerCheckTimeout = 5 * time.Second
 )
 
-// listenerChecker tests whether the instances of this host listen at their announced addresses. It
-// dials only addresses of this host.
+// A listenerChecker tests whether this host's service instances listen at their announced
+// addresses. It dials only addresses of this host.
 type listenerChecker struct {
-	dial      func(ctx context.Context, network, addr string) (net.Conn, error) // nil: that of package net
-	hostAddrs []netip.Addr                                                      // of this host
+	// dial opens a connection. If it is nil, a net.Dialer is used.
+	dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	// hostAddrs are the IP addresses of this host.
+	hostAddrs []netip.Addr
 }
 
 // hostAddrs returns the addresses of this host that can be dialled without a zone.
 func hostAddrs() (own []netip.Addr) {
-	all, _ := net.InterfaceAddrs() // without them no instance is tested
+	all, _ := net.InterfaceAddrs() // on error no instance is tested
 	for _, a := range all {
 		if p, err := netip.ParsePrefix(a.String()); err == nil && !p.Addr().IsLinkLocalUnicast() {
 			own = append(own, p.Addr())

@@ -6,11 +6,12 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// fenceBytes is about what the key of a fence with a short name costs Redis.
+// fenceBytes is the approximate Redis memory used by one fence key, which stores the last
+// fencing token of a lock, if the lock's name is short.
 const fenceBytes = 150
 
-// describeKeys says what fills a Redis, and what helps. It names no key of another program, because
-// every user of the host may read a diagnosis.
+// describeKeys describes which kinds of keys fill Redis's memory, and suggests a fix. It names
+// no key of another program, because every user of the host may read a diagnosis.
 func describeKeys(k lockclient.KeyCount) (keys, fix string) {
 	keys = "Its database has"
 	if k.Partial {

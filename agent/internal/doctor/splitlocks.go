@@ -13,38 +13,46 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// RedisDiffers is the code of the warning and the finding that a member has other locks.
+// RedisDiffers is the code of the warning and finding that another member stores its locks in a
+// different Redis server, database or key prefix. With such a split, both members can hold the
+// same lock at once.
 const RedisDiffers = "redis_differs"
 
 const (
-	// splitCheckMembers is with how many members an agent compares its locks: the next ones by name. So
-	// its work does not grow with the cluster, and every split has a member that reports it.
+	// splitCheckMembers is how many members an agent compares its Redis with: the next ones in
+	// name order. So its work does not grow with the cluster, and every split has a member that
+	// reports it.
 	splitCheckMembers = 4
-	// A member is asked after splitEvery, and then at doubling intervals up to splitRarely until
-	// it is found to have the same locks.
+	// A member is first probed after splitCheckInterval, and then with exponential backoff up to
+	// maxSplitCheckInterval, until it is found to share this agent's locks.
 	splitCheckInterval    = 2 * time.Second
 	maxSplitCheckInterval = time.Minute
 )
 
-// markRange are this agent's marks in Redis from before and after it asked members. A member with the
-// same locks reports one between them, however its URL is spelt.
+// A markRange holds the marks that this agent read from Redis before and after it probed other
+// members. A mark is the fencing token of a test lock (see lockclient.Client.Mark). A member
+// that shares this agent's locks reports a mark within the range, however its Redis URL is
+// spelt.
 type markRange struct{ first, last uint64 }
 
-// probeMembers tests the connections to members, and fetches their reports.
+// probeMembers tests the connections to members and fetches their reports. It writes a new mark
+// to Redis before, and reads the latest mark after.
 func (dr *Doctor) probeMembers(ctx context.Context, members []cluster.Member) ([]cluster.Reach, markRange) {
 	first := dr.redisMark(ctx, (*lockclient.Client).Mark)
 	results := dr.cfg.Cluster.Reach(ctx, members)
 	return results, markRange{first, dr.redisMark(ctx, (*lockclient.Client).Marked)}
 }
 
-// excludes reports whether theirs is from a member with other locks. It is false if a mark is
-// missing, or Redis has lost data meanwhile.
+// excludes reports whether the mark in remote lies outside m, which proves that its member uses
+// different locks. It returns false if a mark is missing, or Redis has lost data meanwhile.
 func (m markRange) excludes(remote memberReport) bool {
 	known := m.first != 0 && m.last >= m.first && remote.RedisMark != 0
-	return known && (remote.RedisMark < m.first || remote.RedisMark > m.last)
+	outside := remote.RedisMark < m.first || remote.RedisMark > m.last
+	return known && outside
 }
 
-// splitWarning describes a member that has other locks than self, whose are at keyspace.
+// splitWarning returns the warning that the member subject, which sent remote, does not share
+// the locks of the member self, which are stored at keyspace.
 func splitWarning(subject string, remote memberReport, self, keyspace string) api.Warning {
 	b := remote.Locks.Backend
 	return api.Warning{
@@ -54,23 +62,26 @@ func splitWarning(subject string, remote memberReport, self, keyspace string) ap
 	}
 }
 
-// A lockComparison is what is known of the locks of one member.
+// A lockComparison tracks whether one other member shares this agent's locks.
 type lockComparison struct {
-	settled    bool // it has the same locks, or none
-	mismatches int  // differences found; one alone may come from a failover
+	settled    bool // the member shares the locks or has no Redis; no more probes
+	mismatches int  // a single mismatch may come from a failover, so two are needed
 	warning    api.Warning
 	backoff    time.Duration
 	nextCheck  time.Time
 }
 
-// watchSplits finds members that have other locks than this agent, until ctx is done.
+// watchSplits periodically probes the successors of this member, and publishes a warning for
+// each that does not share this agent's locks. It runs until ctx is done.
 func (dr *Doctor) watchSplits(ctx context.Context) {
 	comparisons := map[cluster.Instance]*lockComparison{}
 	for {
+		// Marks are timestamps. Jitter keeps two agents from writing them at the same instant.
+		jitter := rand.N(splitCheckInterval / 4)
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(splitCheckInterval - rand.N(splitCheckInterval/4)): // marks are times: no two agents in step
+		case <-time.After(splitCheckInterval - jitter):
 		}
 		members := successors(dr.cfg.Cluster.View())
 		previous := comparisons
@@ -78,7 +89,8 @@ func (dr *Doctor) watchSplits(ctx context.Context) {
 		var due []cluster.Member
 		for _, m := range members {
 			c := cmp.Or(previous[m.Instance], &lockComparison{backoff: splitCheckInterval / 2})
-			if comparisons[m.Instance] = c; !c.settled && !time.Now().Before(c.nextCheck) {
+			comparisons[m.Instance] = c
+			if !c.settled && !time.Now().Before(c.nextCheck) {
 				due = append(due, m)
 			}
 		}
@@ -98,10 +110,13 @@ func (dr *Doctor) watchSplits(ctx context.Context) {
 	}
 }
 
+// update records the result of one probe and schedules the next.
 func (c *lockComparison) update(r cluster.Reach, m markRange, self, keyspace string) {
 	remote, _ := parseReport(r)
-	// A mark between the two proves nothing: another Redis may have made it at that time.
-	same := remote.RedisMark != 0 && (remote.RedisMark == m.first || remote.RedisMark == m.last)
+	// Only an exact match proves that the locks are shared: a different Redis server may have
+	// produced a mark inside the range at the same time.
+	exactMatch := remote.RedisMark == m.first || remote.RedisMark == m.last
+	same := remote.RedisMark != 0 && exactMatch
 	c.settled = same || remote.Locks.Backend.Kind == api.BackendNone
 	if m.excludes(remote) {
 		c.mismatches++
@@ -111,12 +126,13 @@ func (c *lockComparison) update(r cluster.Reach, m markRange, self, keyspace str
 	c.backoff = min(2*c.backoff, maxSplitCheckInterval)
 }
 
-// Warnings returns the members that were found to have other locks than this agent.
+// Warnings returns a warning for each member that was found not to share this agent's locks.
 func (dr *Doctor) Warnings() []api.Warning {
 	return *cmp.Or(dr.splitWarnings.Load(), new([]api.Warning))
 }
 
-// successors returns the splitPeers live members that follow this one by name, wrapping around.
+// successors returns up to splitCheckMembers live members that follow this one in name order,
+// wrapping around.
 func successors(v *cluster.View) (out []cluster.Member) {
 	self := slices.IndexFunc(v.Members, func(m cluster.Member) bool { return m.Self })
 	for i := 1; i < len(v.Members) && len(out) < splitCheckMembers; i++ {

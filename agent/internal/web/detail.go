@@ -12,21 +12,22 @@ import (
 	"github.com/peerhq/peer/internal/describe"
 )
 
-// Detail is the head and the tables of the page about one member, service, election or lock.
+// Detail is the header and the tables of a detail page, which is about one member, service,
+// election or lock.
 type Detail struct {
 	Kind    Kind    `json:"kind"`
 	Name    string  `json:"name"`
 	State   string  `json:"state"` // selects the icon
 	Summary string  `json:"summary"`
-	Command string  `json:"command"` // shows the same in a terminal
-	JSON    string  `json:"json"`    // the path of the same in the API
+	Command string  `json:"command"` // the CLI command that shows the same data
+	JSON    string  `json:"json"`    // the API path of the same data
 	Facts   []Fact  `json:"facts"`
 	Tables  []Table `json:"tables"`
 }
 
-// Table is one list of a Detail.
+// Table is one table of a detail page.
 type Table struct {
-	Key  string   `json:"key"` // its title
+	Key  string   `json:"key"` // also the table's title
 	Note string   `json:"note"`
 	Head []Reason `json:"head"`
 	Rows []Row    `json:"rows"`
@@ -39,14 +40,15 @@ type Row struct {
 	Cells []Cell `json:"cells"`
 }
 
-// Cell is one cell of a Row. Key is the head of its column.
+// Cell is one cell of a Row. Key is the heading of its column.
 type Cell struct {
 	Key  string `json:"key"`
 	Text string `json:"text"`
 	Link string `json:"link"`
 }
 
-// maxRows bounds a table, and filterFinds follows the count of one that is cut.
+// maxRows is the maximum number of rows in a table. truncatedSuffix is appended to the row count
+// of a table that has more.
 const (
 	maxRows         = 200
 	truncatedSuffix = "; the filter finds the others"
@@ -54,6 +56,8 @@ const (
 
 func textCell(s string) Cell { return Cell{Text: sanitize(s)} }
 
+// linkCell returns a cell that links to the detail page of name, or an empty cell if name is
+// empty.
 func linkCell(kind Kind, name string) Cell {
 	if name == "" {
 		return Cell{}
@@ -61,8 +65,8 @@ func linkCell(kind Kind, name string) Cell {
 	return Cell{Text: sanitize(name), Link: linkTo(kind, name)}
 }
 
-// addTable adds the rows that match f, without the columns that are empty. It adds nothing
-// without rows.
+// addTable adds a table with the column headings head and the rows that match f. It omits empty
+// columns, and adds nothing if rows is empty.
 func (d *Detail) addTable(title string, f filter, head []string, rows []Row) {
 	if len(rows) == 0 {
 		return
@@ -103,7 +107,8 @@ func (d *Detail) addFact(key, value string) {
 	}
 }
 
-// narrowToSubject returns s with only what concerns the thing of s.Query.
+// narrowToSubject returns s with only the events, locks, elections and runs that concern the
+// subject of a detail page. For the overview it returns s unchanged.
 func narrowToSubject(s Snapshot) Snapshot {
 	q := s.Query
 	if q.Kind == Overview {
@@ -149,7 +154,7 @@ func filterSlice[T any](list []T, f func(T) bool) []T {
 	return out
 }
 
-// newDetail returns the Detail of s, which is focused.
+// newDetail returns the Detail of s, which must be a result of narrowToSubject.
 func newDetail(s Snapshot) Detail {
 	q := s.Query
 	d := Detail{Kind: q.Kind, Name: sanitize(q.Name), State: "left", Facts: []Fact{}, Tables: []Table{}}
@@ -167,12 +172,17 @@ func newDetail(s Snapshot) Detail {
 }
 
 func (d *Detail) fillMember(s Snapshot) {
-	name, now, f := s.Query.Name, s.Status.AsOf, newFilter(s.Query.Filter)
+	name := s.Query.Name
+	now := s.Status.AsOf
+	f := newFilter(s.Query.Filter)
 	d.Command = cliCommand("members", name)
 	d.JSON = apiPath("/v1/members", name)
 	d.Summary = "this agent knows no member of that name"
-	if same := filterSlice(s.Members.Members, func(m api.Member) bool { return m.Name == name }); len(same) > 0 {
-		m := same[max(0, slices.IndexFunc(same, func(m api.Member) bool { return m.State == api.StateAlive }))]
+	named := filterSlice(s.Members.Members, func(m api.Member) bool { return m.Name == name })
+	if len(named) > 0 {
+		// If several members have this name, prefer one that is alive.
+		firstAlive := slices.IndexFunc(named, func(m api.Member) bool { return m.State == api.StateAlive })
+		m := named[max(0, firstAlive)]
 		row := memberRow(m, s.Status, now)
 		d.State = row.State
 		d.Summary = sanitize(describe.State(m.State, m.Cause, m.Addr)) + " for " + row.Since.Text
@@ -223,6 +233,8 @@ func (d *Detail) fillService(s Snapshot) {
 	}
 }
 
+// instanceRow returns the row for instance i of service. first is its first cell, which links to
+// the instance's service or host.
 func instanceRow(first Cell, service string, i api.ServiceInstance) Row {
 	words, kind := instanceCondition(i)
 	if len(words) == 0 {
@@ -242,6 +254,8 @@ func instanceRow(first Cell, service string, i api.ServiceInstance) Row {
 	}
 }
 
+// addInstances adds the table of instances, unhealthy ones first. first is the heading of its
+// first column.
 func (d *Detail) addInstances(first string, f filter, rows []Row) {
 	slices.SortStableFunc(rows, func(a, b Row) int {
 		return cmp.Or(cmp.Compare(stateOrder[a.State], stateOrder[b.State]), compareNatural(a.Key, b.Key))
@@ -265,7 +279,8 @@ func (d *Detail) fillElection(s Snapshot) {
 	d.addRuns(s, s.History.Runs)
 }
 
-// addShards adds the owners of set, with what Redis says about their locks.
+// addShards adds a table of the election's shards: the owner of each, and the holder and waiters
+// of its lock in Redis.
 func (d *Detail) addShards(s Snapshot, set api.ShardSet) {
 	locks := map[int]api.Lock{}
 	for _, l := range s.Locks.Locks {
@@ -341,6 +356,8 @@ func (d *Detail) fillLock(s Snapshot) {
 	d.addRuns(s, s.History.Runs)
 }
 
+// addRuns adds a table of runs. It leaves out the lock or host if that is the page's own
+// subject.
 func (d *Detail) addRuns(s Snapshot, runs []api.Run) {
 	now := s.Status.AsOf
 	var rows []Row
@@ -370,6 +387,7 @@ func (d *Detail) addRuns(s Snapshot, runs []api.Run) {
 	d.addTable("Runs", newFilter(s.Query.Filter), []string{"Started, UTC", "Lock", "Host", "For", "Outcome", "Reason", "Fence"}, rows)
 }
 
+// formatPairs returns the entries of m as KEY=VALUE, sorted and separated by spaces.
 func formatPairs(m map[string]string) string {
 	var out []string
 	for _, k := range slices.Sorted(maps.Keys(m)) {
@@ -378,8 +396,8 @@ func formatPairs(m map[string]string) string {
 	return strings.Join(out, " ")
 }
 
-// cliCommand returns a command of peer about name, which is safe to paste into a shell: it has
-// NAME instead of a name that would need quotes.
+// cliCommand returns the command line "peer SUBCOMMAND NAME". It is safe to paste into a shell:
+// a name that would need quoting is replaced by the placeholder NAME.
 func cliCommand(subcommand, name string) string {
 	const safe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./:"
 	if strings.Trim(name, safe) != "" || strings.HasPrefix(name, "-") {

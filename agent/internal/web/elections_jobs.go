@@ -12,36 +12,38 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// Works is a list of elections or of jobs.
+// Works is the view model of the status page's list of elections or its list of jobs. A job is a
+// lock with recorded runs that belongs to no election.
 type Works struct {
 	Total string `json:"total"`
-	Rows  []Work `json:"rows"` // those with a problem first
+	Rows  []Work `json:"rows"` // rows with a problem first
 }
 
-// Work is the picture of one election or job: who runs it now, and its timeline.
+// Work is one election or job: its current state and its timeline.
 type Work struct {
 	Key   string   `json:"key"`
 	Name  string   `json:"name"`
 	Link  string   `json:"link"`
-	State string   `json:"state"` // as of a Lane
+	State string   `json:"state"` // same values as Lane.State
 	Note  string   `json:"note"`
 	Lanes []Lane   `json:"lanes"`
-	More  string   `json:"more"` // says how many lanes are left out
+	More  string   `json:"more"` // text that counts the lanes left out
 	Axis  []Reason `json:"axis"`
-	Ends  []Event  `json:"ends"` // the last failures, moves and gaps with their reasons, newest first
+	Ends  []Event  `json:"ends"` // the latest failures, handovers and gaps, newest first
 }
 
-// Lane is one row of a Work: a host, or the gaps.
+// Lane is one horizontal track of a timeline. It shows the runs of one host, or the gaps without
+// any run.
 type Lane struct {
 	Key   string `json:"key"`
 	Name  string `json:"name"`
 	Link  string `json:"link"`
-	State string `json:"state"` // failed, suspect, alive (it works) or left (it does not)
+	State string `json:"state"` // failed, suspect, alive (active) or left (inactive)
 	Note  string `json:"note"`
 	Bars  []Bar  `json:"bars"`
 }
 
-// These bound the overview. The filter and the page about one thing show the rest.
+// These constants limit the size of the page. The filter and the detail pages show the rest.
 const (
 	maxWorks       = 20
 	maxLanes       = 8
@@ -59,7 +61,8 @@ func splitShardLock(lock string) (name string, shard int) {
 	return lock[:at], i
 }
 
-// Owners says which locks belong to elections. It has the number of shards by election.
+// Owners tells which locks belong to elections. It maps each election's name to its number of
+// shards.
 type Owners map[string]int
 
 // NewOwners returns the Owners of the elections in doc.
@@ -71,7 +74,8 @@ func NewOwners(doc api.Shards) Owners {
 	return out
 }
 
-// Election returns the election that a lock belongs to, if any.
+// Election returns the election that a lock belongs to. If there is none, ok is false and name
+// is the lock's name without any shard suffix.
 func (o Owners) Election(lock string) (name string, ok bool) {
 	if o[lock] == 1 {
 		return lock, true
@@ -80,12 +84,12 @@ func (o Owners) Election(lock string) (name string, ok bool) {
 	return name, shard >= 0 && shard < o[name]
 }
 
-// A timelineBuilder draws the elections and jobs of one page.
+// A timelineBuilder builds the timelines of the elections and jobs on one page.
 type timelineBuilder struct {
 	query Query
 	now   time.Time
-	terms map[string][]api.Run // by election
-	runs  map[string][]api.Run // by job; NAME includes NAME/i, as in peer history
+	terms map[string][]api.Run // leadership terms, by election name
+	runs  map[string][]api.Run // runs by job name; NAME includes NAME/i, as in `peer history`
 }
 
 func newTimelineBuilder(s Snapshot) timelineBuilder {
@@ -117,7 +121,7 @@ func (b timelineBuilder) jobs() Works {
 	return b.list(rows, "job")
 }
 
-// list filters, sorts and bounds rows and their lanes.
+// list filters, sorts and truncates rows and their lanes. noun names a row in the total.
 func (b timelineBuilder) list(rows []Work, noun string) Works {
 	out := Works{Rows: []Work{}}
 	lanes := maxDetailLanes
@@ -131,7 +135,7 @@ func (b timelineBuilder) list(rows []Work, noun string) Works {
 			return otherHost || !rest.matches(l.Name, l.Note)
 		})
 		if b.query.Kind == KindMember || len(rest) > 0 {
-			w.Ends = []Event{} // they are of all hosts
+			w.Ends = []Event{} // the incidents cover all hosts, so a filtered row omits them
 			if len(w.Lanes) == 0 {
 				continue
 			}
@@ -152,6 +156,8 @@ func (b timelineBuilder) list(rows []Work, noun string) Works {
 	return out
 }
 
+// election returns the timeline of one election: a lane for each host, and one for the times
+// without an owner if there are any.
 func (b timelineBuilder) election(set api.ShardSet) Work {
 	terms := toPeriods(withCurrentTerms(b.terms[set.Name], set), true, b.now)
 	win := newWindow(terms, len(set.Shards), b.query.Span, b.now)
@@ -182,7 +188,8 @@ func (b timelineBuilder) election(set api.ShardSet) Work {
 	return out
 }
 
-// withCurrentTerms returns terms, and one for each owner of set whose term is not recorded.
+// withCurrentTerms returns terms plus a running term for each current shard owner in set that is
+// missing from the history.
 func withCurrentTerms(terms []api.Run, set api.ShardSet) []api.Run {
 	type term struct {
 		shard int
@@ -214,6 +221,7 @@ func withCurrentTerms(terms []api.Run, set api.ShardSet) []api.Run {
 	return out
 }
 
+// electionNote returns a one-line summary of an election, such as "a leads, 3 candidates".
 func electionNote(set api.ShardSet) string {
 	switch {
 	case len(set.Shards) > 1 && len(set.Unowned) > 0:
@@ -223,8 +231,9 @@ func electionNote(set api.ShardSet) string {
 	case len(set.Unowned) > 0:
 		return "no leader, " + plural(len(set.Hosts), "candidate")
 	}
-	if n := len(filterSlice(set.Hosts, func(h api.ShardHost) bool { return h.Owned > 0 })); n > 1 { // it has slots
-		return plural(n, "host") + " lead, " + plural(len(set.Hosts), "candidate")
+	leaders := len(filterSlice(set.Hosts, func(h api.ShardHost) bool { return h.Owned > 0 }))
+	if leaders > 1 { // an election with slots has several leaders
+		return plural(leaders, "host") + " lead, " + plural(len(set.Hosts), "candidate")
 	}
 	return sanitize(set.Shards[0].Node) + " leads, " + plural(len(set.Hosts), "candidate")
 }
@@ -233,11 +242,13 @@ func hostLane(node, state, note string) Lane {
 	return Lane{Key: "host " + node, Name: sanitize(node), Link: linkTo(KindMember, node), State: state, Note: sanitize(note)}
 }
 
+// candidateLane returns the lane, without bars, of a candidate in an election with that many
+// shards.
 func candidateLane(h api.ShardHost, shards int) Lane {
 	state := "alive"
 	note := "owns " + strconv.Itoa(h.Owned)
 	switch {
-	case h.State != api.StateAlive && h.State != "": // the host of a plain election need not be a member
+	case h.State != api.StateAlive && h.State != "": // State is empty for a host that is not a member
 		return hostLane(h.Node, sanitize(string(h.State)), "host "+string(h.State))
 	case h.Owned == 0:
 		state = "left"
@@ -255,6 +266,8 @@ func candidateLane(h api.ShardHost, shards int) Lane {
 	return hostLane(h.Node, state, note)
 }
 
+// unownedLane returns the lane that shows when the election, or some of its shards, had no
+// owner.
 func unownedLane(set api.ShardSet, bars []Bar) Lane {
 	out := Lane{Key: "gaps", Name: "no owner", State: "left", Note: "earlier", Bars: bars}
 	if len(set.Unowned) > 0 {
@@ -267,11 +280,13 @@ func unownedLane(set api.ShardSet, bars []Bar) Lane {
 	return out
 }
 
-// shardList names sorted shards, shortly: "shards 0–3, 7".
+// shardList formats sorted shard numbers as ranges, such as "shards 0–3, 7".
 func shardList(shards []int) string {
 	const maxParts = 6
 	var parts []string
-	for from, to := 0, 0; from < len(shards); from = to {
+	for from := 0; from < len(shards); {
+		// Extend shards[from:to] while its numbers are consecutive.
+		to := from
 		for to < len(shards) && shards[to]-shards[from] == to-from {
 			to++
 		}
@@ -280,6 +295,7 @@ func shardList(shards []int) string {
 			part += "–" + strconv.Itoa(shards[to-1])
 		}
 		parts = append(parts, part)
+		from = to
 	}
 	if len(parts) > maxParts {
 		parts = append(parts[:maxParts], "…")
@@ -290,7 +306,7 @@ func shardList(shards []int) string {
 	return "shards " + strings.Join(parts, ", ")
 }
 
-// job returns the picture of at least one run.
+// job returns the timeline of one job. all must contain at least one run.
 func (b timelineBuilder) job(name string, all []api.Run) Work {
 	runs := toPeriods(all, false, b.now)
 	last := runs[len(runs)-1]
@@ -323,6 +339,7 @@ func (b timelineBuilder) job(name string, all []api.Run) Work {
 	return out
 }
 
+// runState returns the state, which selects an icon, for the outcome of r.
 func runState(r api.Run) string {
 	switch {
 	case runFailed(r):
@@ -340,6 +357,8 @@ func (b timelineBuilder) describeRun(p period) string {
 	return describeOutcome(p.Run) + ", " + formatAgo(b.now, p.end)
 }
 
+// jobNote returns a one-line summary of a job: its last run, its last success if that run
+// failed, and its interval if it has a regular one.
 func (b timelineBuilder) jobNote(runs []period, interval time.Duration) string {
 	last := runs[len(runs)-1]
 	note := b.describeRun(last)
@@ -358,12 +377,13 @@ func (b timelineBuilder) jobNote(runs []period, interval time.Duration) string {
 	return note
 }
 
-// visible returns the periods that w shows.
+// visible returns the periods that overlap w.
 func (w window) visible(ps []period) []period {
 	return filterSlice(ps, w.shows)
 }
 
-// drawLanes returns lanes in the order of their hosts, with the bars of runs.
+// drawLanes adds the bars for runs to lanes, which is keyed by host, and returns the lanes
+// sorted by host name.
 func (w window) drawLanes(lanes map[string]Lane, runs []period, sharded bool) []Lane {
 	byHost := map[string][]period{}
 	for _, p := range runs {
@@ -388,14 +408,14 @@ func (w window) drawLanes(lanes map[string]Lane, runs []period, sharded bool) []
 	return out
 }
 
-// incidents returns the last failures, moves and gaps. With sharded, a line names the shards to which
-// the same happened within a few seconds.
+// incidents returns the latest failures, handovers and gaps, newest first. If sharded is true,
+// identical incidents on several shards within a few seconds are merged into one line.
 func (w window) incidents(runs, gaps []period, sharded bool) []Event {
 	type incident struct {
 		at          time.Time
 		state, text string
 		shards      []int
-		about       string // stands before a time that is only a bound
+		timePrefix  string // "by " or "after " if the exact time is unknown
 	}
 	var all []incident
 	add := func(p period, at time.Time, state, text string) {
@@ -404,9 +424,9 @@ func (w window) incidents(runs, gaps []period, sharded bool) []Event {
 			e.shards = []int{shard}
 		}
 		if p.Outcome == api.RunVanished {
-			e.about = "by "
+			e.timePrefix = "by "
 			if at.Equal(p.Started) {
-				e.about = "after "
+				e.timePrefix = "after "
 			}
 		}
 		all = append(all, e)
@@ -436,7 +456,7 @@ func (w window) incidents(runs, gaps []period, sharded bool) []Event {
 			l.text += " (" + shardList(slices.Compact(slices.Sorted(slices.Values(l.shards)))) + ")"
 		}
 		at := newMoment(l.at, w.now)
-		at.Text = l.about + at.Text
+		at.Text = l.timePrefix + at.Text
 		out = append(out, Event{Key: strconv.Itoa(i), At: at, State: l.state, Text: l.text})
 	}
 	return out

@@ -24,14 +24,15 @@ func formatDuration(d time.Duration) string {
 	return formatTwoUnits(int(d.Hours())/24, "d", int(d.Hours())%24, "h")
 }
 
-func formatTwoUnits(a int, unit string, b int, smaller string) string {
-	if b == 0 {
-		return fmt.Sprintf("%d %s", a, unit)
+// formatTwoUnits returns text such as "2 h 5 min", or "2 h" if minor is 0.
+func formatTwoUnits(major int, majorUnit string, minor int, minorUnit string) string {
+	if minor == 0 {
+		return fmt.Sprintf("%d %s", major, majorUnit)
 	}
-	return fmt.Sprintf("%d %s %d %s", a, unit, b, smaller)
+	return fmt.Sprintf("%d %s %d %s", major, majorUnit, minor, minorUnit)
 }
 
-// formatClock formats t in UTC, with its day unless it is recent.
+// formatClock formats t as a time of day in UTC, with the date if t is 12 hours old or more.
 func formatClock(t, now time.Time) string {
 	if now.Sub(t) >= 12*time.Hour {
 		return t.UTC().Format("2 Jan 15:04")
@@ -43,7 +44,7 @@ func newMoment(t, now time.Time) Moment {
 	return Moment{ISO: t.UTC().Format(time.RFC3339), Text: formatClock(t, now)}
 }
 
-// countShown counts the rows that are shown: "3 locks", or "3 of 12 locks".
+// countShown describes how many rows are shown: "3 locks", or "3 of 12 locks".
 func countShown(shown, all int, noun string) string {
 	if shown == all {
 		return plural(all, noun)

@@ -10,47 +10,49 @@ import (
 	"github.com/peerhq/peer/internal/describe"
 )
 
-// Locks is the table of locks.
+// Locks is the view model of the status page's table of locks.
 type Locks struct {
 	Total   string `json:"total"`
 	Empty   bool   `json:"empty"`
 	Problem string `json:"problem"`
 	Fix     string `json:"fix"`
-	Tone    string `json:"tone"` // "bad", or "" without a problem or without a configured Redis
+	Tone    string `json:"tone"` // "bad" for a Problem, unless Redis is just not configured
 	Rows    []Lock `json:"rows"`
 }
 
-// Lock is one row: a holder of a lock, or a lock without one. A lock's first row has its waiters.
+// Lock is one row of the locks table: one holder of a lock, or a lock without a holder. The
+// first row of a lock lists its waiters.
 type Lock struct {
 	Key     string   `json:"key"`
 	Name    string   `json:"name"`
 	Link    string   `json:"link"`
 	State   string   `json:"state"` // held, or freed if it only has waiters
-	Host    string   `json:"host"`  // the link of Node, if it is a member
+	Host    string   `json:"host"`  // URL of Node's detail page, if Node is a member
 	Node    string   `json:"node"`
 	Process string   `json:"process"`
-	Dead    string   `json:"dead"` // the state of the holder's peer, if it is not alive
+	Dead    string   `json:"dead"` // the state of the holder's member, if it is not alive
 	Fence   string   `json:"fence"`
-	Left    string   `json:"left"`
+	Left    string   `json:"left"` // remaining lease time, as text
 	LeftMS  string   `json:"left_ms"`
 	TTLMS   string   `json:"ttl_ms"`
 	Waiters []Waiter `json:"waiters"`
 }
 
-// Waiter is one place in a lock's queue.
+// Waiter is one entry in a lock's wait queue.
 type Waiter struct {
 	Key  string `json:"key"`
 	Text string `json:"text"`
 }
 
-// maxLocksAge is the age of the locks above which the page shows their age. The page is
-// refreshed every 2 s.
+// maxLocksAge is how old the cached list of locks may be before the page shows its age. The page
+// is refreshed every 2 s.
 const maxLocksAge = 3 * time.Second
 
 // maxWaiters is how many waiters of a lock the overview names.
 const maxWaiters = 5
 
-// locksTable returns the locks that belong to no election.
+// locksTable returns the locks that match f. Locks that belong to an election are only counted,
+// except on a lock's own detail page.
 func locksTable(s Snapshot, f filter) Locks {
 	states := map[string]api.State{}
 	for _, m := range s.Members.Members {
@@ -104,6 +106,8 @@ func locksTable(s Snapshot, f filter) Locks {
 	return out
 }
 
+// lockRows returns one row for each holder of l, or a single row if l has no holder. states has
+// the state of each member by name.
 func lockRows(l api.Lock, states map[string]api.State, now time.Time) []Lock {
 	free := Lock{
 		Key:     l.Name,
@@ -120,9 +124,12 @@ func lockRows(l api.Lock, states map[string]api.State, now time.Time) []Lock {
 	rows := slices.Repeat([]Lock{free}, max(len(l.Holds()), 1))
 	for i, h := range l.Holds() {
 		r := &rows[i]
-		r.State, r.Node, r.Process = "held", sanitize(h.Node), describeProcess(&h.LockHolder, now)
+		r.State = "held"
+		r.Node = sanitize(h.Node)
+		r.Process = describeProcess(&h.LockHolder, now)
 		if l.Shared {
-			r.Key, r.Process = rowKey(i, l.Name), describe.Share(l, i)+": "+r.Process
+			r.Key = rowKey(i, l.Name)
+			r.Process = describe.Share(l, i) + ": " + r.Process
 		}
 		if states[h.Node] != "" {
 			r.Host = linkTo(KindMember, h.Node)
@@ -131,7 +138,8 @@ func lockRows(l api.Lock, states map[string]api.State, now time.Time) []Lock {
 			r.Dead = string(st) // a hint only: the lock is held until its lease expires
 		}
 		r.Left = formatDuration(time.Duration(h.ExpiresInMS)*time.Millisecond) + " of " + formatDuration(time.Duration(h.TTLMS)*time.Millisecond)
-		r.LeftMS, r.TTLMS = strconv.FormatInt(max(h.ExpiresInMS, 0), 10), strconv.FormatInt(max(h.TTLMS, 1), 10)
+		r.LeftMS = strconv.FormatInt(max(h.ExpiresInMS, 0), 10)
+		r.TTLMS = strconv.FormatInt(max(h.TTLMS, 1), 10)
 		r.Fence = strconv.FormatUint(h.Fence, 10)
 	}
 	for _, w := range l.Waiters {
@@ -144,7 +152,8 @@ func lockRows(l api.Lock, states map[string]api.State, now time.Time) []Lock {
 	return rows
 }
 
-// describeProcess describes the process that holds a lock, and for how long unless now is zero.
+// describeProcess describes the process that holds a lock. Unless now is zero, it includes how
+// long the lock has been held.
 func describeProcess(h *api.LockHolder, now time.Time) string {
 	var words []string
 	if h.Command != "" {

@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/internal/describe"
 )
 
-// Members is the table of members.
+// Members is the view model of the status page's table of cluster members.
 type Members struct {
 	Total string   `json:"total"`
 	Alone bool     `json:"alone"` // there is no member except this agent
@@ -38,7 +38,7 @@ func unseenRows(us []api.StatusUnseen) []Unseen {
 	return out
 }
 
-// Member is one row.
+// Member is one row of the members table. Its strings are formatted for display.
 type Member struct {
 	Key      string `json:"key"`
 	Name     string `json:"name"`
@@ -46,20 +46,20 @@ type Member struct {
 	Self     bool   `json:"self"`
 	State    string `json:"state"`
 	Cause    string `json:"cause"`
-	Held     bool   `json:"held"` // alive but not eligible
+	Held     bool   `json:"held"` // alive, but held out of load balancing
 	Since    Moment `json:"since"`
 	RTT      string `json:"rtt"`
 	Version  string `json:"version"`
-	Skew     bool   `json:"skew"`
+	Skew     bool   `json:"skew"` // Version differs from this agent's
 	Addr     string `json:"addr"`
 	Tags     []Tag  `json:"tags"`
 	Instance string `json:"instance"`
 
-	age   time.Duration // of its state
+	age   time.Duration // time since the last change of State
 	rttMS float64       // negative if unknown
 }
 
-// Columns compares members by each column that they can be sorted by.
+// Columns maps the name of each sortable column to its comparison function.
 var Columns = map[string]func(a, b Member) int{
 	"name":    func(a, b Member) int { return compareNatural(a.Name, b.Name) },
 	"state":   func(a, b Member) int { return cmp.Compare(stateOrder[a.State], stateOrder[b.State]) },
@@ -69,21 +69,24 @@ var Columns = map[string]func(a, b Member) int{
 	"addr":    func(a, b Member) int { return compareNatural(a.Addr, b.Addr) },
 }
 
-// Tag is one tag or service of a member.
+// Tag is one label in a member's row: a member tag, or a service that the member runs.
 type Tag struct {
 	Key  string `json:"key"`
 	Text string `json:"text"`
-	Kind string `json:"kind"` // tag, service, standby (a service that is picked last) or unwell (never)
+	// Kind selects the style: "tag", "service" (healthy), "standby" (a service that is selected
+	// only as a last resort) or "unwell" (an unhealthy service, which is never selected).
+	Kind string `json:"kind"`
 }
 
-// stateOrder sorts states: problems first, members that left last.
+// stateOrder gives the sort order of states: problems first, members that have left last.
 var stateOrder = map[string]int{"failed": 0, "suspect": 1, "alive": 2, "left": 3}
 
+// membersTable returns the members that match q's filter, in q's sort order, up to maxRows.
 func membersTable(ms api.Members, st api.Status, q Query) Members {
 	f := newFilter(q.Filter)
 	out := Members{Rows: make([]Member, 0, len(ms.Members)), Unseen: unseenRows(st.Cluster.Unseen)}
 	for _, m := range ms.Members {
-		if m.State != api.StateUnseen { // those are in out.Unseen
+		if m.State != api.StateUnseen { // unseen members are listed in out.Unseen
 			out.Rows = append(out.Rows, memberRow(m, st, st.AsOf))
 		}
 	}
@@ -116,6 +119,7 @@ func membersTable(ms api.Members, st api.Status, q Query) Members {
 	return out
 }
 
+// memberRow formats m for display. st is the status of this agent.
 func memberRow(m api.Member, st api.Status, now time.Time) Member {
 	r := Member{
 		Key:      m.Name + " " + m.Instance,
@@ -138,11 +142,13 @@ func memberRow(m api.Member, st api.Status, now time.Time) Member {
 	if m.Draining && r.Cause == "" {
 		r.Cause = sanitize(describe.Drain("draining", m.DrainReason))
 	}
-	if m.RTTMS != nil && !m.Self && m.State == api.StateAlive { // otherwise it is outdated
+	if m.RTTMS != nil && !m.Self && m.State == api.StateAlive { // the RTT of a member that is not alive is stale
 		r.RTT = formatMillis(*m.RTTMS)
 		r.rttMS = *m.RTTMS
 	}
-	shards := map[string]int{} // healthy ones, by service
+	// The healthy shards of one service are collapsed into a single tag. shards counts them by
+	// service name; -1 means that the tag has been added.
+	shards := map[string]int{}
 	for _, s := range m.Services {
 		if _, kind := serviceTag(s); kind == "service" && s.Meta["shard"] != "" && s.Meta["fence"] != "" {
 			shards[s.Name]++
@@ -168,7 +174,7 @@ func memberRow(m api.Member, st api.Status, now time.Time) Member {
 	return r
 }
 
-// serviceTag describes a service, and returns the Kind of its Tag.
+// serviceTag returns the Text and Kind of the Tag for s.
 func serviceTag(s api.Service) (text, kind string) {
 	text = describe.Instance(s.Name, s.ID)
 	kind = "service"

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Kind is what a page is about. It is also the query parameter that has the name.
+// Kind is the type of a detail page's subject. Its value is also the query parameter that holds
+// the subject's name, as in ?member=NAME.
 type Kind string
 
 // The kinds of pages.
@@ -19,21 +20,27 @@ const (
 	KindLock     Kind = "lock"
 )
 
-// Kinds are the kinds of pages about one thing.
+// Kinds lists the kinds of detail pages, that is, all kinds except Overview.
 var Kinds = []Kind{KindMember, KindService, KindElection, KindLock}
 
-// Query selects what a page shows. The zero value is the whole overview.
+// Query selects the content of a page. The zero value is the unfiltered overview.
 type Query struct {
-	Kind   Kind
-	Name   string        // of the one thing, unless Kind is Overview
-	Filter string        // words that a row must all contain, in any case
-	Sort   string        // of the members: one of Columns, after a - to descend; "" for problems first
-	Span   time.Duration // of all timelines; 0 fits each to its runs
+	Kind Kind
+	// Name is the subject of a detail page. It is unused if Kind is Overview.
+	Name string
+	// Filter holds words that a row must all contain, ignoring case.
+	Filter string
+	// Sort is the key in Columns by which members are sorted, with the prefix "-" for descending
+	// order. If it is empty, members with problems come first.
+	Sort string
+	// Span is the time range of all timelines. If it is 0, each timeline is fitted to its runs.
+	Span time.Duration
 }
 
-// linkTo returns the address of the page about one thing.
+// linkTo returns the URL of a detail page.
 func linkTo(kind Kind, name string) string { return Query{Kind: kind, Name: name}.link() }
 
+// link returns the URL of the page that q selects.
 func (q Query) link() string {
 	v := url.Values{}
 	if q.Kind != Overview {
@@ -54,13 +61,14 @@ func (q Query) link() string {
 	return "/?" + v.Encode()
 }
 
-// Choice is a link to the same page with another span.
+// Choice is a link to the same page with a different time range for its timelines.
 type Choice struct {
 	Key     string `json:"key"`
 	Link    string `json:"link"`
 	Current string `json:"current"` // the value of aria-current
 }
 
+// spanChoices returns a link for each selectable time range, and marks the current one.
 func (q Query) spanChoices() []Choice {
 	var out []Choice
 	for _, d := range []time.Duration{0, time.Hour, day, 7 * day, 30 * day} {
@@ -84,8 +92,8 @@ type filter []string
 
 func newFilter(s string) filter { return strings.Fields(strings.ToLower(s)) }
 
-// without returns the words that are in none of texts. A row's parts are filtered by the
-// words that the row itself lacks.
+// without returns the words of f that occur in none of texts. Callers use it to match a row's
+// children against only the words that the row itself lacks.
 func (f filter) without(texts ...string) filter {
 	if len(f) == 0 {
 		return nil
@@ -94,4 +102,5 @@ func (f filter) without(texts ...string) filter {
 	return slices.DeleteFunc(slices.Clone(f), func(word string) bool { return strings.Contains(text, word) })
 }
 
+// matches reports whether every word of f occurs in at least one of texts.
 func (f filter) matches(texts ...string) bool { return len(f.without(texts...)) == 0 }

@@ -6,9 +6,9 @@ import (
 	"unicode"
 )
 
-// sanitize makes text from another peer safe to read: invisible characters and those that
-// change the direction of text are shown as their code points. It does not escape HTML;
-// the template and the page's script do.
+// sanitize makes untrusted text safe to read: invisible characters and bidirectional controls
+// are shown as their code points. It does not escape HTML; the template and the page's script do
+// that.
 func sanitize(s string) string {
 	if strings.IndexFunc(s, isInvisible) < 0 {
 		return s
@@ -24,6 +24,8 @@ func sanitize(s string) string {
 	return b.String()
 }
 
+// isInvisible reports whether r is not a graphic character, or stands for invalid UTF-8.
 func isInvisible(r rune) bool {
-	return r != ' ' && !unicode.IsGraphic(r) || r == unicode.ReplacementChar
+	nonGraphic := r != ' ' && !unicode.IsGraphic(r)
+	return nonGraphic || r == unicode.ReplacementChar
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/internal/describe"
 )
 
-// Services is the table of services.
+// Services is the view model of the status page's table of services.
 type Services struct {
 	Total   string    `json:"total"`
 	Empty   bool      `json:"empty"`
@@ -27,28 +27,31 @@ type Service struct {
 	Key  string `json:"key"`
 	Name string `json:"name"`
 	Link string `json:"link"`
-	// State is failed if no instance is in rotation, left if all are drained, suspect if
-	// an instance is not healthy, else alive.
-	State     string     `json:"state"`
-	Rotation  string     `json:"rotation"`
-	Note      string     `json:"note"`
-	Why       string     `json:"why"`       // of the first instance whose check does not pass
+	// State is "left" if all instances are drained, "failed" if otherwise none is in rotation
+	// (receives traffic), "suspect" if an instance is unhealthy, and "alive" otherwise.
+	State    string `json:"state"`
+	Rotation string `json:"rotation"`
+	Note     string `json:"note"`
+	// Why explains the failing health check of one instance, preferably one on this host.
+	Why       string     `json:"why"`
 	Instances []Instance `json:"instances"` // instances with a problem first
 }
 
-// Instance is a service on one host.
+// Instance is one service instance in a Service row.
 type Instance struct {
 	Key   string `json:"key"`
 	Text  string `json:"text"`
 	Title string `json:"title"`
 	Link  string `json:"link"`
-	Kind  string `json:"kind"` // as in Tag
+	Kind  string `json:"kind"` // selects the style, like Tag.Kind
 }
 
+// servicesTable returns the services that match f, or only the error text if problem is not nil.
 func servicesTable(doc api.Services, problem *api.Problem, f filter) Services {
 	out := Services{Rows: make([]Service, 0, len(doc.Services))}
 	if problem != nil {
-		out.Problem, out.Fix = sanitize(problem.Error()), sanitize(problem.Fix)
+		out.Problem = sanitize(problem.Error())
+		out.Fix = sanitize(problem.Fix)
 		return out
 	}
 	out.Empty = len(doc.Services) == 0
@@ -68,11 +71,11 @@ func servicesTable(doc api.Services, problem *api.Problem, f filter) Services {
 	return out
 }
 
-// maxInstances bounds the instances in the row of a service. Its own page has them all.
+// maxInstances limits the instances in a service's row. The service's detail page lists more.
 const maxInstances = 16
 
-// serviceRow returns the row of g with the instances that match f. The healthy shards of one host
-// are one Instance.
+// serviceRow returns the row of g with the instances that match f. The healthy shards of one
+// host are collapsed into one Instance.
 func serviceRow(g api.ServiceGroup, f filter) Service {
 	shards := map[string]int{}
 	for _, i := range g.Instances {
@@ -104,13 +107,15 @@ func serviceRow(g api.ServiceGroup, f filter) Service {
 			out.State = "suspect"
 		}
 		name := i.Node
-		if i.ID != g.Name && i.Shards != 1 { // a service has one leader
+		if i.ID != g.Name && i.Shards != 1 { // the sole leader of an election needs no ID
 			name += " (" + i.ID + ")"
 		}
 		if !f.matches(name, strings.Join(words, " "), addrOf(i), strings.Join(i.Tags, " ")) {
 			continue
 		}
-		if reason := checkFailureReason(g.Name, i); reason != "" && (out.Why == "" || i.Local != nil) {
+		reason := checkFailureReason(g.Name, i)
+		preferred := out.Why == "" || i.Local != nil
+		if reason != "" && preferred {
 			out.Why = sanitize(reason)
 			if i.Local != nil {
 				out.Why = sanitize(i.Node + ": " + reason)
@@ -152,15 +157,15 @@ func serviceRow(g api.ServiceGroup, f filter) Service {
 	return out
 }
 
-// kindOrder sorts instances: problems first.
+// kindOrder gives the sort order of Instance.Kind: unhealthy instances first.
 var kindOrder = map[string]int{"unwell": 0, "standby": 1, "service": 2}
 
-// rotation describes which instances of a service are in rotation.
+// A rotation summarizes the instances of a service that receive traffic.
 type rotation struct {
 	count        int
 	totalWeight  int  // the sum of their weights
 	equalWeights bool // all have the same weight
-	anyHealthy   bool // one is healthy, so those with a warning are on standby
+	anyHealthy   bool // an instance is healthy, so instances with a warning are on standby
 }
 
 func rotationOf(g api.ServiceGroup) rotation {
@@ -178,11 +183,14 @@ func rotationOf(g api.ServiceGroup) rotation {
 	return r
 }
 
+// includes reports whether i receives traffic.
 func (r rotation) includes(i api.ServiceInstance) bool {
-	return i.Eligible && !(r.anyHealthy && i.Health == api.HealthWarning)
+	onStandby := r.anyHealthy && i.Health == api.HealthWarning
+	return i.Eligible && !onStandby
 }
 
-// instanceCondition describes why i is not in rotation or only on standby, if so.
+// instanceCondition returns words that say why i is out of rotation or on standby (none if it is
+// healthy), and its Instance.Kind.
 func instanceCondition(i api.ServiceInstance) (words []string, kind string) {
 	if i.State != api.StateAlive { // the last result of its check is outdated
 		return []string{"host " + string(i.State)}, "unwell"
@@ -200,14 +208,15 @@ func instanceCondition(i api.ServiceInstance) (words []string, kind string) {
 		words = append(words, "warning")
 		kind = "standby"
 	}
-	if !i.Eligible && len(words) == 0 { // another live peer has its host's name
+	if !i.Eligible && len(words) == 0 { // another live member has the same name as its own
 		words = append(words, "name conflict")
 		kind = "unwell"
 	}
 	return words, kind
 }
 
-// checkFailureReason says why the check of i does not pass, or is empty. Only its own host has the output.
+// checkFailureReason explains why the health check of i does not pass, or returns "". Only the
+// instance's own host has the check's output, so for other hosts it says where to look.
 func checkFailureReason(service string, i api.ServiceInstance) string {
 	switch {
 	case i.State != api.StateAlive, i.Health != api.HealthCritical && i.Health != api.HealthWarning:
@@ -228,7 +237,7 @@ func addrOf(i api.ServiceInstance) string {
 	return net.JoinHostPort(i.Addr, strconv.Itoa(int(i.Port)))
 }
 
-// percent returns n/of in percent, and "< 1 %" instead of 0.
+// percent formats n/total as a percentage, with "< 1 %" for anything below 1.
 func percent(n, total int) string {
 	if p := 100 * float64(n) / float64(total); p >= 1 {
 		return strconv.Itoa(int(math.Round(p))) + " %"

@@ -12,11 +12,12 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// Bar is a rectangle in the lane of a host. Its measures are in percent of the lane.
+// Bar is an SVG rectangle in a lane of a timeline. Its position and size are percentages of the
+// lane.
 type Bar struct {
 	Key string `json:"key"`
-	// Kind is run, running, unknown (its end is), failed, gap, or cross: the mark at the end of a
-	// failure, however short that was.
+	// Kind is "run", "running", "unknown" (the end was never reported), "failed", "gap" or
+	// "cross". A cross marks the end of a failed run, however short the run was.
 	Kind   string `json:"kind"`
 	X      string `json:"x"`
 	Y      string `json:"y"`
@@ -27,22 +28,24 @@ type Bar struct {
 
 const (
 	day = 24 * time.Hour
-	// columns is the resolution of a lane. It bounds the bars of a host with many shards, and a
-	// bar is at least one column wide: 3 px at 1280 px.
+	// columns is the horizontal resolution of a lane. It limits the number of bars for a host
+	// with many shards. A bar is at least one column wide, which is 3 px on a 1280 px screen.
 	columns = 240
-	// fitRuns is how many of the newest runs of a lock a timeline fits in: a month of a nightly job.
+	// fitRuns is how many of a lock's newest runs an automatically sized timeline shows: a month
+	// of a nightly job.
 	fitRuns = 30
 	// minGap is the shortest time without an owner that is marked. A hand-over takes less.
 	minGap = time.Second
 )
 
-// A period is a run with the end that is drawn, or a gap between runs.
+// A period is a time interval on a timeline: a run (a job's execution or a leadership term), or
+// a gap between runs. end is where its bar ends, even if the run has no recorded end.
 type period struct {
 	api.Run
 	end time.Time
 }
 
-// runFailed reports whether r ended in a way that nobody had planned.
+// runFailed reports whether r exited with a non-zero code, lost its lock or vanished.
 func runFailed(r api.Run) bool {
 	if r.Outcome == api.RunExited {
 		return r.ExitCode != nil && *r.ExitCode != 0
@@ -52,9 +55,9 @@ func runFailed(r api.Run) bool {
 
 func runSucceeded(r api.Run) bool { return r.Outcome == api.RunExited && !runFailed(r) }
 
-// withoutRetainedSuccess returns runs, which are oldest first, without the first of a lock if that is its only
-// success. The history keeps the last success when it drops the runs that followed, so the time
-// after it need not be a gap.
+// withoutRetainedSuccess returns runs, which are oldest first, without each lock's first run if
+// that is its only success and other runs follow. The history retains the last success even when
+// it drops the runs after it, so the time after that run need not be a real gap.
 func withoutRetainedSuccess(runs []period) []period {
 	all := map[string]int{}
 	successes := map[string]int{}
@@ -72,7 +75,7 @@ func withoutRetainedSuccess(runs []period) []period {
 	})
 }
 
-// describeOutcome says how r has ended, in a word or two.
+// describeOutcome describes how r ended, in a word or two.
 func describeOutcome(r api.Run) string {
 	switch {
 	case r.Outcome == api.RunLost:
@@ -83,7 +86,7 @@ func describeOutcome(r api.Run) string {
 	return sanitize(string(r.Outcome))
 }
 
-// endReason says why r has ended, or is empty.
+// endReason returns why r ended, or "".
 func endReason(r api.Run) string {
 	if r.Reason == "" && r.Outcome == api.RunVanished {
 		return "it never reported an end"
@@ -98,8 +101,9 @@ func describeEnd(r api.Run) string {
 	return describeOutcome(r)
 }
 
-// toPeriods returns runs with their ends, oldest first. Nobody knows the end of a run that has
-// vanished: a term is drawn up to the next one, and a job as a moment.
+// toPeriods returns runs as periods, oldest first. The end of a vanished run is unknown: if
+// areTerms is true it is drawn up to the next term of the same lock, and otherwise with zero
+// length.
 func toPeriods(runs []api.Run, areTerms bool, now time.Time) []period {
 	out := make([]period, len(runs))
 	for i, r := range runs {
@@ -145,8 +149,9 @@ func ownerGaps(terms []period, now time.Time) []period {
 	return out
 }
 
-// regularInterval returns the usual time between the starts of runs, or 0 if they are not regular: of at
-// least four intervals three in four are within a fifth of the median, which is a second or more.
+// regularInterval returns the usual time between the starts of runs, or 0 if they are not
+// regular. Regular means that there are at least four intervals, and three quarters of them are
+// within 20% of the median. The result is rounded to seconds, or to minutes for long intervals.
 func regularInterval(runs []period) time.Duration {
 	var intervals []time.Duration
 	for i := 1; i < len(runs); i++ {
@@ -163,7 +168,8 @@ func regularInterval(runs []period) time.Duration {
 			nearMedian++
 		}
 	}
-	if 4*nearMedian < 3*len(intervals) {
+	mostlyRegular := 4*nearMedian >= 3*len(intervals)
+	if !mostlyRegular {
 		return 0
 	}
 	if median >= 10*time.Minute { // a job that cron starts is some seconds early or late
@@ -172,7 +178,8 @@ func regularInterval(runs []period) time.Duration {
 	return median.Round(time.Second)
 }
 
-// missedRuns returns the times in which a job that starts every interval did not.
+// missedRuns returns the gaps in which a job that should start every interval did not run for
+// more than one and a half intervals. It returns none if interval is 0.
 func missedRuns(runs []period, interval time.Duration, now time.Time) []period {
 	var out []period
 	for i, p := range runs {
@@ -187,27 +194,30 @@ func missedRuns(runs []period, interval time.Duration, now time.Time) []period {
 	return out
 }
 
-// A window is the time that a timeline shows.
+// A window is the time range that a timeline shows. It ends at now.
 type window struct {
 	now    time.Time
 	length time.Duration
 }
 
-// windowLengths are those of fitted windows. Their quarters are round.
+// windowLengths are the possible lengths of an automatically sized window. A quarter of each is
+// a round duration.
 var windowLengths = []time.Duration{
 	time.Minute, 2 * time.Minute, 4 * time.Minute, 8 * time.Minute, 20 * time.Minute, time.Hour, 4 * time.Hour,
 	12 * time.Hour, day, 4 * day, 8 * day, 16 * day, 32 * day,
 }
 
-// newWindow returns a window of that length. For 0 it is the shortest that has the starts of the
-// newest runs of that many locks.
+// newWindow returns a window of the given length. If length is 0, it picks the shortest of
+// windowLengths that contains the starts of the newest fitRuns*locks runs.
 func newWindow(runs []period, locks int, length time.Duration, now time.Time) window {
 	if length > 0 {
 		return window{now, length}
 	}
 	var age time.Duration
 	if len(runs) > 0 {
-		age = now.Sub(runs[max(0, len(runs)-fitRuns*max(locks, 1))].Started)
+		shown := fitRuns * max(locks, 1)
+		oldest := runs[max(0, len(runs)-shown)]
+		age = now.Sub(oldest.Started)
 	}
 	i, _ := slices.BinarySearch(windowLengths, age)
 	return window{now, windowLengths[min(i, len(windowLengths)-1)]}
@@ -215,9 +225,10 @@ func newWindow(runs []period, locks int, length time.Duration, now time.Time) wi
 
 func (w window) shows(p period) bool { return w.now.Sub(p.end) <= w.length }
 
-// column returns the place of t, from 0 to columns.
+// column returns the horizontal position of t, from 0 (the window's start) to columns (now).
 func (w window) column(t time.Time) float64 {
-	return columns * min(max(1-w.now.Sub(t).Seconds()/w.length.Seconds(), 0), 1)
+	fraction := 1 - w.now.Sub(t).Seconds()/w.length.Seconds()
+	return columns * min(max(fraction, 0), 1)
 }
 
 // axis returns the labels of the window's start, middle and end.
@@ -240,7 +251,7 @@ func newBar(kind string, from, to, height float64, title string) Bar {
 	}
 }
 
-// barHeight leaves room above a bar, where the mark of a failure shows.
+// barHeight is the height of a bar as a fraction of its lane. It leaves room for failure marks.
 const barHeight = 0.7
 
 // runBars returns a bar for each of runs, and the marks of failures.
@@ -253,7 +264,8 @@ func (w window) runBars(runs []period) []Bar {
 			kind = "running"
 		case p.Outcome == api.RunVanished:
 			kind = "unknown"
-		case runFailed(p.Run) && p.end.Sub(p.Started) < w.length/20: // a long term did its work before it failed
+		// Only a short run is drawn as failed: a long one did useful work before it failed.
+		case runFailed(p.Run) && p.end.Sub(p.Started) < w.length/20:
 			kind = "failed"
 		}
 		out = append(out, newBar(kind, w.column(p.Started), w.column(p.end), barHeight, w.barTitle(p)))
@@ -261,11 +273,14 @@ func (w window) runBars(runs []period) []Bar {
 	return withKeys(append(out, w.failureMarks(runs)...))
 }
 
-// shardBars returns bars whose height is the number of shards that a host owned, of at most top.
+// shardBars returns bars whose height shows how many shards a host owned over time. maxShards
+// corresponds to the full bar height.
 func (w window) shardBars(terms []period, maxShards int) []Bar {
 	var out []Bar
 	counts := w.termsPerColumn(terms)
-	for from, to := 0, 0; from < columns; from = to {
+	for from := 0; from < columns; {
+		// Merge neighbouring columns with the same count into one bar.
+		to := from
 		for to < columns && counts[to] == counts[from] {
 			to++
 		}
@@ -277,11 +292,12 @@ func (w window) shardBars(terms []period, maxShards int) []Bar {
 			height := max(barHeight*float64(n)/float64(maxShards), 0.1)
 			out = append(out, newBar(kind, float64(from), float64(to), height, plural(n, "shard")))
 		}
+		from = to
 	}
 	return withKeys(append(out, w.failureMarks(terms)...))
 }
 
-// termsPerColumn returns how many of terms ran at the end of each column.
+// termsPerColumn returns how many of terms were running at the end of each column.
 func (w window) termsPerColumn(terms []period) []int {
 	out := make([]int, columns)
 	for _, p := range terms {
@@ -292,7 +308,7 @@ func (w window) termsPerColumn(terms []period) []int {
 	return out
 }
 
-// failureMarks marks the ends of failures, at most one in a column.
+// failureMarks returns a mark at the end of each failed run, at most one for each column.
 func (w window) failureMarks(runs []period) []Bar {
 	var out []Bar
 	var marked [columns + 1]bool
@@ -306,7 +322,8 @@ func (w window) failureMarks(runs []period) []Bar {
 	return out
 }
 
-// gapBars returns the bars of gaps. Of those that begin in one column the longest is drawn.
+// gapBars returns the bars for gaps. If several gaps begin in one column, only the one that ends
+// last is drawn.
 func (w window) gapBars(gaps []period) []Bar {
 	var longest [columns + 1]period
 	for _, g := range gaps {
@@ -324,6 +341,7 @@ func (w window) gapBars(gaps []period) []Bar {
 	return withKeys(out)
 }
 
+// barTitle returns the tooltip of the bar for p.
 func (w window) barTitle(p period) string {
 	text := sanitize(p.Name) + " from " + formatClock(p.Started, w.now)
 	if p.Outcome != api.RunVanished {
@@ -332,6 +350,7 @@ func (w window) barTitle(p period) string {
 	return text + ", " + describeEnd(p.Run)
 }
 
+// withKeys numbers the bars, and returns them as a slice that is never nil.
 func withKeys(bars []Bar) []Bar {
 	for i := range bars {
 		bars[i].Key = strconv.Itoa(i)

@@ -11,27 +11,28 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// Snapshot is the data of the page, read from one agent at one time.
+// Snapshot is the input for the page: the state of one agent at one time.
 type Snapshot struct {
-	Query   Query
-	Status  api.Status
-	Members api.Members
-	// ServicesProblem says why there are no Services, or is nil.
-	Services        api.Services
+	Query    Query
+	Status   api.Status
+	Members  api.Members
+	Services api.Services
+	// ServicesProblem is the error from reading Services, or nil.
 	ServicesProblem *api.Problem
 	Shards          api.Shards
 	Locks           api.Locks
-	// LocksProblem says why there are no Locks, or is nil.
+	// LocksProblem is the error from reading Locks, or nil.
 	LocksProblem *api.Problem
-	LocksAge     time.Duration // of Locks and LocksProblem
+	LocksAge     time.Duration // time since Locks and LocksProblem were read
 	Events       []api.Event   // oldest first
 	History      api.History
-	// HistoryProblem says why there is no History, or is nil.
+	// HistoryProblem is the error from reading History, or nil.
 	HistoryProblem *api.Problem
 }
 
-// View is the content of the page, as text. Its JSON is only for the page's own script
-// and may change with each version.
+// View is the view model of the page, with all values formatted as text. Its JSON is only for
+// the page's own script and may change with each version. Every list item has a Key, by which
+// the script identifies it across refreshes.
 type View struct {
 	Title     string    `json:"title"`
 	Verdict   Verdict   `json:"verdict"`
@@ -46,8 +47,8 @@ type View struct {
 	Services  Services  `json:"services"`
 	Elections Works     `json:"elections"`
 	Jobs      Works     `json:"jobs"`
-	Timelines bool      `json:"timelines"` // there is at least one
-	History   string    `json:"history"`   // says what the timelines lack
+	Timelines bool      `json:"timelines"` // the page has at least one timeline
+	History   string    `json:"history"`   // a note if the timelines are incomplete
 	Spans     []Choice  `json:"spans"`
 	Detail    Detail    `json:"detail"`
 	Filter    string    `json:"filter"`
@@ -58,20 +59,20 @@ type View struct {
 	Agent     []Fact    `json:"agent"`
 }
 
-// Moment is a time, for machines and for people.
+// Moment is a point in time, as RFC 3339 and as display text.
 type Moment struct {
 	ISO  string `json:"iso"`
 	Text string `json:"text"`
 }
 
-// Verdict is the headline, one short statement, and the reasons for it.
+// Verdict is the page's headline, which says whether the cluster is healthy, with its reasons.
 type Verdict struct {
 	State   string   `json:"state"` // ok or bad
 	Text    string   `json:"text"`
 	Reasons []Reason `json:"reasons"`
 }
 
-// Reason is one reason of the verdict.
+// Reason is a keyed line of text: a reason for the verdict, a column heading or an axis label.
 type Reason struct {
 	Key  string `json:"key"`
 	Text string `json:"text"`
@@ -85,7 +86,8 @@ type Count struct {
 	Zero  bool   `json:"zero"`
 }
 
-// Fact is a term with its value. Tone is "" or bad.
+// Fact is a labelled value; Key is the label. Tone is "bad" to highlight a problem, otherwise
+// "".
 type Fact struct {
 	Key   string `json:"key"`
 	Value string `json:"value"`
@@ -134,7 +136,7 @@ func NewView(s Snapshot) View {
 	}
 	for i, w := range st.Warnings {
 		if w.Code == "dev" && v.Dev {
-			continue // the badge says it
+			continue // the page already shows a development badge
 		}
 		v.Warnings = append(v.Warnings, Warning{Key: rowKey(i, w.Code), Code: sanitize(w.Code), Text: sanitize(w.Text), Fix: sanitize(w.Fix)})
 	}
@@ -147,6 +149,7 @@ func NewView(s Snapshot) View {
 	return v
 }
 
+// historyNote returns a sentence that explains why the timelines are incomplete, or "".
 func historyNote(s Snapshot) string {
 	switch p := s.HistoryProblem; {
 	case p != nil && p.Kind() != api.KindNoRedis:
@@ -192,6 +195,8 @@ func newVerdict(st api.Status) Verdict {
 	return out
 }
 
+// stateCounts returns the number of members in each state. Draining and unseen members are
+// listed only if there are any.
 func stateCounts(c api.StatusCluster) []Count {
 	out := make([]Count, 0, 4)
 	for _, n := range []struct {
@@ -209,7 +214,8 @@ func stateCounts(c api.StatusCluster) []Count {
 	return out
 }
 
-// summaryFacts are the figures beside the counts.
+// summaryFacts returns the figures at the top of the overview: members in rotation, locks, Redis
+// and gossip.
 func summaryFacts(st api.Status) []Fact {
 	rotation := Fact{Key: "in rotation", Value: plural(st.Selector.Eligible, "member"), Note: "for load balancing"}
 	if st.Selector.Eligible == 0 {
@@ -256,6 +262,7 @@ func gossipFact(c api.StatusCluster) Fact {
 	return f
 }
 
+// agentFacts returns the entries of the section "This agent".
 func agentFacts(st api.Status, now time.Time) []Fact {
 	n := st.Node
 	damped := ""
@@ -318,7 +325,8 @@ func seedRows(ss []api.StatusSeed, now time.Time) []Seed {
 			out[i].Text = answered
 		}
 		if s.LastError != "" {
-			out[i].State, out[i].Text = "fail", sanitize(s.LastError)
+			out[i].State = "fail"
+			out[i].Text = sanitize(s.LastError)
 			if answered != "" {
 				out[i].Text += "; " + answered
 			}
@@ -327,7 +335,7 @@ func seedRows(ss []api.StatusSeed, now time.Time) []Seed {
 	return out
 }
 
-// Event is one line of the feed.
+// Event is one line of the event log, or of the incidents below a timeline.
 type Event struct {
 	Key   string `json:"key"`
 	At    Moment `json:"at"`
@@ -336,7 +344,7 @@ type Event struct {
 	Text  string `json:"text"`
 }
 
-// eventStates has the Event.State of each type; other types have "note".
+// eventStates maps an event type to Event.State. Other types get "note".
 var eventStates = map[api.EventType]string{
 	api.EventJoined: "alive", api.EventAlive: "alive", api.EventSuspect: "suspect", api.EventFailed: "failed",
 	api.EventLeft: "left", api.EventForgotten: "left", api.EventStalled: "warn", api.EventReset: "warn",
@@ -344,6 +352,7 @@ var eventStates = map[api.EventType]string{
 	api.EventRedisUp: "pass", api.EventRedisDown: "fail",
 }
 
+// eventRows returns the events that match f, newest first.
 func eventRows(es []api.Event, f filter, now time.Time) []Event {
 	out := make([]Event, 0, len(es))
 	for _, e := range slices.Backward(es) {
@@ -361,8 +370,8 @@ func eventRows(es []api.Event, f filter, now time.Time) []Event {
 	return out
 }
 
-// apiPath returns the API path of the item called name in a collection. For . and .. it is that
-// of the collection, because browsers take them for directories, even if they are escaped.
+// apiPath returns the API path of the named item in a collection. For the names "." and ".." it
+// returns the collection's path, because browsers treat them as directories even when escaped.
 func apiPath(collection, name string) string {
 	if name == "." || name == ".." {
 		return collection

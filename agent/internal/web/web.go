@@ -5,12 +5,12 @@
 // same View as JSON. All wording, units and order are decided in Go; the script only
 // copies text.
 //
-// The page is either the overview, or about one member, service, election or lock: see Query.
-// Long lists are cut, so the filter is applied here too.
+// The page is either the overview or a detail page about one member, service, election or lock;
+// see Query. Long lists are truncated, so the filter is applied here, not in the browser.
 //
-// Names, tags, versions and errors of other peers are untrusted input: the template
-// escapes them, the script assigns them as text only, and the content security policy
-// that httpapi sends blocks injected scripts.
+// Names, tags, versions and errors of other members are untrusted input: the template escapes
+// them, the script assigns them as text only, and the content security policy that httpserver
+// sends blocks injected scripts.
 //
 // The files are embedded as they are: there is no build step.
 package web
@@ -40,10 +40,10 @@ type Asset struct {
 	Body []byte
 }
 
-// Pages has the parsed page and its assets. It is immutable.
+// Pages holds the parsed page template and its assets. It is immutable.
 type Pages struct {
 	page   *template.Template
-	assets map[string]Asset // by hashed name
+	assets map[string]Asset // keyed by file name including the content hash
 }
 
 var assetTypes = map[string]string{

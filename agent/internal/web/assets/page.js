@@ -1,25 +1,27 @@
-// Refreshes the page that the server drew, from the same view as JSON.
-// Everything shown was written by other peers at some point: it is only ever
-// assigned as text or as an attribute's value, never parsed as markup.
+// Refreshes the server-rendered status page from the same view as JSON. Everything shown is
+// untrusted text from other members: it is only ever assigned as text or as an attribute's
+// value, never parsed as markup.
 
-const feed = "/v1/events";
-const source = "/page.json";
-const gap = 250; // ms between two refreshes that events ask for
-const quiet = 2000; // ms between two refreshes without events: ages and leases run
-const late = 6000; // ms without a fresh view until the page says so
-const behind = 15000; // ms between two refreshes of a hidden page, whose title is still read
+const eventsURL = "/v1/events";
+const viewURL = "/page.json";
+const minRefreshInterval = 250; // minimum ms between two refreshes triggered by events
+const idleRefreshInterval = 2000; // ms between refreshes without events, so that ages and leases advance
+const staleAfter = 6000; // ms without a refresh after which the page is marked as stale
+const hiddenRefreshInterval = 15000; // ms between refreshes of a hidden tab, whose title is still visible
 
 // --- Binding -------------------------------------------------------------
 
-const pick = (item, path) => path.split(".").reduce((v, k) => v?.[k], item);
+// getPath returns the field of item at a dotted path such as "verdict.text".
+const getPath = (item, path) => path.split(".").reduce((v, k) => v?.[k], item);
 
 function setText(el, value) {
   const text = value == null ? "" : String(value);
   if (el.textContent !== text) el.textContent = text;
 }
 
-// Attributes that the templates may bind. A link is one of ours by its
-// beginning, whatever a name has in it.
+// setAttr sets an attribute, or removes it for false, null and "". An href is set only if it
+// starts like one of the agent's own paths, so an untrusted name cannot turn it into an external
+// link.
 function setAttr(el, name, value) {
   if (value === false || value == null || value === "") {
     if (el.hasAttribute(name)) el.removeAttribute(name);
@@ -30,21 +32,23 @@ function setAttr(el, name, value) {
   if (el.getAttribute(name) !== text) el.setAttribute(name, text);
 }
 
+// bind updates el and its descendants from item, as their data-text, data-attr, data-show and
+// data-each attributes specify. The top of page.html describes these attributes.
 function bind(el, item) {
   const { text, attr, show, each } = el.dataset;
-  if (text) setText(el, pick(item, text));
+  if (text) setText(el, getPath(item, text));
   if (attr) {
     for (const pair of attr.split(" ")) {
       const [name, path] = pair.split(":");
-      setAttr(el, name, pick(item, path));
+      setAttr(el, name, getPath(item, path));
     }
   }
   if (show) {
-    const not = show.startsWith("!");
-    el.hidden = Boolean(pick(item, not ? show.slice(1) : show)) === not;
+    const negated = show.startsWith("!");
+    el.hidden = Boolean(getPath(item, negated ? show.slice(1) : show)) === negated;
   }
   if (each) {
-    bindList(el, pick(item, each) ?? []);
+    bindList(el, getPath(item, each) ?? []);
     return; // its rows are bound to their own items
   }
   for (const child of el.children) {
@@ -52,17 +56,17 @@ function bind(el, item) {
   }
 }
 
-// bindList keeps a row's element as long as its key is there, so that focus,
-// selection and scroll survive a refresh.
+// bindList renders one row for each item. It reuses a row's element as long as its key exists,
+// so that focus, selection and scroll position survive a refresh.
 function bindList(el, items) {
   const template = el.querySelector(":scope > template");
   const rows = new Map();
   for (const row of el.children) {
     if (row === template) continue;
-    rows.get(row.dataset.key)?.remove(); // two of one key: keep one
+    rows.get(row.dataset.key)?.remove(); // of two rows with the same key, keep one
     rows.set(row.dataset.key, row);
   }
-  let at = template;
+  let previous = template;
   for (const item of items) {
     let row = rows.get(item.key);
     if (row) {
@@ -73,8 +77,8 @@ function bindList(el, items) {
       row.dataset.key = item.key;
     }
     bind(row, item);
-    if (at.nextElementSibling !== row) at.after(row);
-    at = row;
+    if (previous.nextElementSibling !== row) previous.after(row);
+    previous = row;
   }
   for (const row of rows.values()) row.remove();
 }
@@ -82,125 +86,131 @@ function bindList(el, items) {
 // --- Refreshing ----------------------------------------------------------
 
 const byId = (id) => document.getElementById(id);
-const stale = byId("stale");
-const pulse = byId("pulse");
-let fresh = Date.now(); // when the newest view came
-let trouble = "";
+const staleBanner = byId("stale");
+const liveIndicator = byId("pulse");
+let lastRefresh = Date.now(); // time of the last successful refresh
+let lastError = "";
 let view = null;
 let paused = false;
 let stream = null;
 let timer = 0;
-let busy = false;
-let again = false;
+let fetching = false;
+let refreshPending = false;
 
+// refresh fetches and draws the view, and schedules the next refresh. A call during a fetch only
+// makes the next refresh come sooner.
 async function refresh() {
   clearTimeout(timer);
-  if (busy) {
-    again = true;
+  if (fetching) {
+    refreshPending = true;
     return;
   }
-  busy = true;
+  fetching = true;
   try {
-    const answer = await fetch(source + location.search, {
+    const response = await fetch(viewURL + location.search, {
       headers: { Accept: "application/json" },
       cache: "no-store",
       signal: AbortSignal.timeout(10000),
     });
-    if (!answer.ok) throw new Error(`it answers ${answer.status}`);
-    const next = await answer.json();
+    if (!response.ok) throw new Error(`it answers ${response.status}`);
+    const next = await response.json();
     if (paused && view) next.events = view.events;
     view = next;
-    fresh = Date.now();
-    trouble = "";
+    lastRefresh = Date.now();
+    lastError = "";
     draw();
   } catch (err) {
-    trouble = err instanceof TypeError ? "the agent does not answer" : err.message;
+    lastError = err instanceof TypeError ? "the agent does not answer" : err.message;
   }
-  busy = false;
-  tell();
-  const pace = again ? gap : document.hidden ? behind : quiet;
-  again = false;
-  timer = setTimeout(refresh, pace);
+  fetching = false;
+  showFreshness();
+  const delay = refreshPending ? minRefreshInterval : document.hidden ? hiddenRefreshInterval : idleRefreshInterval;
+  refreshPending = false;
+  timer = setTimeout(refresh, delay);
 }
 
-function soon() {
-  if (busy) {
-    again = true;
+// refreshSoon schedules a refresh as early as minRefreshInterval allows.
+function refreshSoon() {
+  if (fetching) {
+    refreshPending = true;
     return;
   }
   clearTimeout(timer);
-  timer = setTimeout(refresh, Math.max(0, gap - (Date.now() - fresh)));
+  timer = setTimeout(refresh, Math.max(0, minRefreshInterval - (Date.now() - lastRefresh)));
 }
 
 function draw() {
   const focus = document.activeElement;
   bind(document.head, view);
   bind(document.body, view);
-  // A row that moved has lost it.
+  // Moving a row makes it lose the focus, so restore it.
   if (focus !== document.activeElement && focus?.isConnected) focus.focus({ preventScroll: true });
 }
 
-// tell says how old what is shown is: old figures must not look like fresh ones.
-function tell() {
-  const age = Date.now() - fresh;
+// showFreshness shows whether the data is live or stale: old figures must not look current.
+function showFreshness() {
+  const age = Date.now() - lastRefresh;
   const live = stream?.readyState === EventSource.OPEN;
-  // A browser slows the timers of a hidden page: there only a failure says that it is old.
-  const old = document.hidden ? trouble !== "" : age > late;
-  document.documentElement.toggleAttribute("data-stale", old);
-  pulse.hidden = false;
-  pulse.toggleAttribute("data-live", live && !old);
-  setText(pulse, old ? "not live" : live ? "live" : "every 2 s");
-  stale.hidden = !old;
-  byId("old").hidden = !old; // in the verdict's live region: said once
-  if (old) {
+  // Browsers throttle timers in hidden tabs, so there only a failed refresh marks the page as
+  // stale.
+  const isStale = document.hidden ? lastError !== "" : age > staleAfter;
+  document.documentElement.toggleAttribute("data-stale", isStale);
+  liveIndicator.hidden = false;
+  liveIndicator.toggleAttribute("data-live", live && !isStale);
+  setText(liveIndicator, isStale ? "not live" : live ? "live" : "every 2 s");
+  staleBanner.hidden = !isStale;
+  byId("old").hidden = !isStale; // an ARIA live region: screen readers announce it once
+  if (isStale) {
     document.title = `? no answer · ${document.querySelector('[data-text="node"]').textContent}`;
-    const why = trouble || "no news from the agent";
-    setText(stale, `What follows is ${Math.round(age / 1000)} s old: ${why}. Trying again.`);
+    const reason = lastError || "no news from the agent";
+    setText(staleBanner, `What follows is ${Math.round(age / 1000)} s old: ${reason}. Trying again.`);
   }
 }
 
-function listen() {
+// subscribe opens the agent's event stream, and refreshes the page after each event.
+function subscribe() {
   stream?.close();
-  stream = new EventSource(feed);
-  stream.onopen = soon;
+  stream = new EventSource(eventsURL);
+  stream.onopen = refreshSoon;
   stream.onerror = () => {
-    // A browser gives up for good on an answer that is no stream.
-    if (stream.readyState === EventSource.CLOSED) setTimeout(() => !document.hidden && listen(), 5000);
-    tell();
+    // Browsers do not reconnect after a response that is not an event stream.
+    if (stream.readyState === EventSource.CLOSED) setTimeout(() => !document.hidden && subscribe(), 5000);
+    showFreshness();
   };
   for (const type of [
     "joined", "updated", "suspect", "alive", "failed", "left", "forgotten", "stalled", "reset",
     "lock_acquired", "lock_released", "lock_lost", "redis_up", "redis_down",
-  ]) stream.addEventListener(type, soon);
-  stream.onmessage = soon;
+  ]) stream.addEventListener(type, refreshSoon);
+  stream.onmessage = refreshSoon;
 }
 
-// A hidden page holds no connection: browsers have six for a host.
+// A hidden tab closes its stream, because browsers allow only six connections to a host.
 document.addEventListener("visibilitychange", () => {
   if (document.hidden) stream?.close();
-  else listen();
+  else subscribe();
   refresh();
 });
 
-// --- Tools that need a script ---------------------------------------------
+// --- Sorting, filtering and pausing ---------------------------------------
 
-// The agent filters and sorts, because the page has only the first rows of long
-// lists. Both are part of the address, so that they survive a reload.
-function ask(parameter, value) {
+// setQueryParam changes a parameter of the page's URL and refreshes. The agent does the
+// filtering and sorting, because the page has only the first rows of long lists. Both are part
+// of the URL, so that they survive a reload.
+function setQueryParam(parameter, value) {
   const url = new URL(location);
   if (value) url.searchParams.set(parameter, value);
   else url.searchParams.delete(parameter);
   history.replaceState(null, "", url);
-  soon();
+  refreshSoon();
 }
 
 const columns = document.querySelectorAll("th[data-sort]");
-const order = () => new URLSearchParams(location.search).get("sort");
+const sortParam = () => new URLSearchParams(location.search).get("sort");
 
-function markOrder() {
+function markSortColumn() {
   for (const th of columns) {
     const by = th.dataset.sort;
-    setAttr(th, "aria-sort", { [by]: "ascending", [`-${by}`]: "descending" }[order()]);
+    setAttr(th, "aria-sort", { [by]: "ascending", [`-${by}`]: "descending" }[sortParam()]);
   }
 }
 
@@ -212,18 +222,18 @@ for (const th of columns) {
   th.replaceChildren(button);
   button.addEventListener("click", () => {
     // The third click returns to the agent's own order.
-    ask("sort", { [by]: `-${by}`, [`-${by}`]: "" }[order()] ?? by);
-    markOrder();
+    setQueryParam("sort", { [by]: `-${by}`, [`-${by}`]: "" }[sortParam()] ?? by);
+    markSortColumn();
   });
 }
-markOrder();
+markSortColumn();
 
 const filter = byId("filter");
-let typing = 0;
+let filterTimer = 0;
 filter.hidden = false;
 filter.addEventListener("input", () => {
-  clearTimeout(typing);
-  typing = setTimeout(() => ask("filter", filter.value.trim()), 150); // one request for a word
+  clearTimeout(filterTimer);
+  filterTimer = setTimeout(() => setQueryParam("filter", filter.value.trim()), 150); // debounce
 });
 document.addEventListener("keydown", (e) => {
   if (e.key !== "/" || e.target === filter || e.ctrlKey || e.metaKey || e.altKey) return;
@@ -241,6 +251,6 @@ pause?.addEventListener("click", () => {
   if (!paused) refresh();
 });
 
-listen();
-timer = setTimeout(refresh, quiet);
-setInterval(tell, 1000);
+subscribe();
+timer = setTimeout(refresh, idleRefreshInterval);
+setInterval(showFreshness, 1000);
