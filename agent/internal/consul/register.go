@@ -66,7 +66,7 @@ func (h Host) register(r *http.Request, q query) error {
 		return s, h.validateUniqueCheckIDs(s)
 	})
 	if err == nil && isNew && s.Local {
-		h.Logger.Warn("a service with a loopback address is announced on this host only", "service", s.Name, "addr", s.Addr)
+		h.Logger.Warn("a service with a loopback address is announced on this host only; other hosts cannot discover it", "service", s.Name, "addr", s.Addr)
 	}
 	if err == nil && isNew {
 		h.warnIgnoredKeys(s.Key(), d)
@@ -77,7 +77,7 @@ func (h Host) register(r *http.Request, q query) error {
 // warnIgnoredKeys logs the keys that d has ignored in the definition of the instance id.
 func (h Host) warnIgnoredKeys(id string, d decoder) {
 	if len(d.ignored) > 0 {
-		h.Logger.Warn("keys of a registration have no effect; see `peer help consul`", "service", id, "keys", strings.Join(d.ignored, ", "))
+		h.Logger.Warn("ignoring unsupported keys of a Consul registration; see `peer help consul`", "service", id, "keys", strings.Join(d.ignored, ", "))
 	}
 }
 
@@ -247,7 +247,7 @@ func readBody(r *http.Request) []byte {
 }
 
 func unknownService(id string) error {
-	return statusError(http.StatusNotFound, "Unknown service ID %q: see /v1/agent/services for those of this host", id)
+	return statusError(http.StatusNotFound, "Unknown service ID %q: see /v1/agent/services for this host's services", id)
 }
 
 // findCheck returns the instance that has the check with that id, and the check's index.
@@ -257,7 +257,7 @@ func (h Host) findCheck(id string) (registry.Service, int, error) {
 			return s, i, nil
 		}
 	}
-	return registry.Service{}, 0, statusError(http.StatusNotFound, "Unknown check ID %q: see /v1/agent/checks for those of this host", id)
+	return registry.Service{}, 0, statusError(http.StatusNotFound, "Unknown check ID %q: see /v1/agent/checks for this host's checks", id)
 }
 
 // findSummaryCheck returns the instance for which id is the summary of all its checks. The

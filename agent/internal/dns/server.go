@@ -154,7 +154,7 @@ func (s *Server) run(srv *dns.Server) {
 	s.servers = append(s.servers, srv)
 	s.wg.Go(func() {
 		if err := srv.ActivateAndServe(); err != nil {
-			s.log.Error("dns server stopped", "err", err)
+			s.log.Error("failed to serve dns; this listener has stopped", "err", err)
 		}
 	})
 	<-up
@@ -187,7 +187,7 @@ func (s *Server) handler(udp bool) dns.Handler {
 			s.served.OK.Add(1)
 		}
 		if err := w.WriteMsg(m); err != nil {
-			s.log.Debug("write dns answer", "err", err)
+			s.log.Debug("failed to send a dns answer", "err", err)
 		}
 	})
 }

@@ -302,7 +302,7 @@ func (dr *Doctor) checkConnectivity(d *diagnosis, s api.Status, r cluster.Reach,
 		d.addNote(m.Name, "not tested: it refuses %s, which has another key or label", dr.cfg.Name)
 		return out
 	case unreachable:
-		d.addFinding(m.Name, addressUnreachable, fmt.Sprintf("nobody can connect to it at %s, the address that it advertises", m.Addr),
+		d.addFinding(m.Name, addressUnreachable, fmt.Sprintf("no member can connect to it at %s, the address that it advertises", m.Addr),
 			fmt.Sprintf("allow TCP and UDP to port %d there, or set `advertise` there to an address that others can reach", port))
 		return out
 	case !r.Asked:
@@ -314,7 +314,7 @@ func (dr *Doctor) checkConnectivity(d *diagnosis, s api.Status, r cluster.Reach,
 		d.addNote(m.Name, "its version does not support this test")
 		return out
 	case !r.Answered && slices.ContainsFunc(s.Warnings, func(w api.Warning) bool { return w.Code == addressUnreachable }):
-		d.addNote(m.Name, "not tested: its replies go to %s, where nobody can reach this agent", selfAddr)
+		d.addNote(m.Name, "not tested: its replies go to %s, where no member can reach this agent", selfAddr)
 		return out
 	case !r.Answered:
 		d.addFinding(m.Name, "silent", "it accepts connections, but no answer arrives here",
@@ -353,7 +353,7 @@ func (dr *Doctor) checkConnectivity(d *diagnosis, s api.Status, r cluster.Reach,
 		out.Status = &remote.Status
 		d.addWarnings(m.Name, remote.Warnings)
 		if b := remote.Locks.Backend; b.Kind == api.BackendRedis && !b.Up && b.LastError != "" {
-			d.addFinding(m.Name, remoteRedisDown, "its agent cannot reach the Redis: "+b.LastError, "run `peer doctor` on its own host")
+			d.addFinding(m.Name, remoteRedisDown, "its agent cannot reach Redis: "+b.LastError, "run `peer doctor` on its own host")
 		}
 	}
 	return out

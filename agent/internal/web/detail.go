@@ -336,7 +336,7 @@ func (d *Detail) fillLock(s Snapshot) {
 	d.Command = cliCommand("history", s.Query.Name)
 	d.JSON = apiPath("/v1/locks", s.Query.Name)
 	d.State = "freed"
-	d.Summary = "nobody holds it"
+	d.Summary = "not held"
 	var holders []string
 	for _, l := range s.Locks.Locks {
 		for _, h := range l.Holds() {

@@ -157,7 +157,7 @@ func historyNote(s Snapshot) string {
 	case s.Shards.Incomplete != "":
 		return "Elections may be missing: " + sanitize(s.Shards.Incomplete)
 	case s.History.More:
-		return "Only the newest " + plural(len(s.History.Runs), "run") + " are drawn. The page of an election or job has more of its own."
+		return "Only the newest " + plural(len(s.History.Runs), "run") + " are drawn. Open an election or job to see more of its runs."
 	}
 	return ""
 }
@@ -233,7 +233,7 @@ func redisFact(b api.LockBackend) Fact {
 	switch {
 	case b.Kind == api.BackendNone:
 		f.Value = "not set up"
-		f.Note = "locks need one: redis.url"
+		f.Note = "set redis.url to use locks"
 	case !b.Up:
 		f.Value = "down"
 		f.Tone = "bad"
@@ -244,7 +244,7 @@ func redisFact(b api.LockBackend) Fact {
 			f.Value = "up, " + formatMillis(*b.LatencyMS)
 		}
 		if b.Kind == api.BackendEmbedded {
-			f.Note = "embedded, nothing is kept"
+			f.Note = "embedded, in memory only"
 		}
 	}
 	return f

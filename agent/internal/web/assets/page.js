@@ -112,7 +112,7 @@ async function refresh() {
       cache: "no-store",
       signal: AbortSignal.timeout(10000),
     });
-    if (!response.ok) throw new Error(`it answers ${response.status}`);
+    if (!response.ok) throw new Error(`the agent responded with status ${response.status}`);
     const next = await response.json();
     if (paused && view) next.events = view.events;
     view = next;
@@ -162,7 +162,7 @@ function showFreshness() {
   byId("old").hidden = !isStale; // an ARIA live region: screen readers announce it once
   if (isStale) {
     document.title = `? no answer · ${document.querySelector('[data-text="node"]').textContent}`;
-    const reason = lastError || "no news from the agent";
+    const reason = lastError || "no update from the agent";
     setText(staleBanner, `What follows is ${Math.round(age / 1000)} s old: ${reason}. Trying again.`);
   }
 }
