@@ -19,19 +19,19 @@ import (
 
 // The index of an answer moves with the data that the answer is selected from.
 func TestIndexMovesWithTheData(t *testing.T) {
-	f := newFake()
+	f := newFakeSource()
 	sick := func(i *consul.Instance) { i.Health = "critical" }
-	f.set("web", f.on(0, nil), f.on(1, sick))
-	h := handlerOf(f, room)
+	f.set("web", f.instanceOn(0, nil), f.instanceOn(1, sick))
+	h := handlerOf(f, unlimitedWaiting)
 	paths := []string{"health/service/web?passing", "health/service/web?", "health/service/web?near=_agent", "catalog/service/web?", "health/service/db?", "catalog/services?", "catalog/nodes?", "health/state/warning?", "health/node/a?"}
 	last := map[string]uint64{}
 	for _, p := range paths {
-		last[p] = ask(t, h, p).index
+		last[p] = get(t, h, p).index
 	}
 	step := func(what string, moves ...bool) {
 		t.Helper()
 		for i, p := range paths {
-			now := ask(t, h, p).index
+			now := get(t, h, p).index
 			if now < last[p] || (now > last[p]) != moves[i] {
 				t.Errorf("%s: %s went from %d to %d", what, p, last[p], now)
 			}
@@ -39,15 +39,15 @@ func TestIndexMovesWithTheData(t *testing.T) {
 		}
 	}
 	step("nothing", false, false, false, false, false, false, false, false, false)
-	f.set("other", f.on(2, nil))
+	f.set("other", f.instanceOn(2, nil))
 	step("another service", false, false, false, false, false, true, false, true, false)
-	f.set("web", f.on(0, nil), f.on(1, sick), f.on(2, sick))
+	f.set("web", f.instanceOn(0, nil), f.instanceOn(1, sick), f.instanceOn(2, sick))
 	step("a sick one more", true, true, true, true, false, true, false, true, false)
-	f.set("web", f.on(0, nil), f.on(1, nil), f.on(2, sick))
+	f.set("web", f.instanceOn(0, nil), f.instanceOn(1, nil), f.instanceOn(2, sick))
 	step("one is well again", true, true, true, true, false, true, false, true, false)
 	f.nodes[1].RTT = time.Second
 	step("a round trip", false, false, false, false, false, false, false, false, false)
-	f.set("db", f.on(0, nil))
+	f.set("db", f.instanceOn(0, nil))
 	step("db comes", false, false, false, false, true, true, false, true, true)
 	f.set("web")
 	step("web goes", true, true, true, true, false, true, false, true, true)
@@ -55,19 +55,19 @@ func TestIndexMovesWithTheData(t *testing.T) {
 
 func TestBlocking(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		f := newFake()
-		f.set("web", f.on(0, nil))
-		h := handlerOf(f, room)
+		f := newFakeSource()
+		f.set("web", f.instanceOn(0, nil))
+		h := handlerOf(f, unlimitedWaiting)
 		const path = "health/service/web?passing"
-		first := ask(t, h, path)
+		first := get(t, h, path)
 
-		took := func(p string) (reply, time.Duration) {
+		took := func(p string) (testResponse, time.Duration) {
 			began := time.Now()
-			return ask(t, h, p), time.Since(began)
+			return get(t, h, p), time.Since(began)
 		}
 		// Nothing changes: for as long as was asked for, and a little longer.
 		for wait, want := range map[string]time.Duration{"": 5 * time.Minute, "&wait=10s": 10 * time.Second, "&wait=300000ms": 5 * time.Minute, "&wait=1h": 10 * time.Minute, "&wait=0s": 5 * time.Minute} {
-			r, d := took(first.at(path) + wait)
+			r, d := took(first.withIndex(path) + wait)
 			if r.index != first.index || r.body != first.body || d < want || d > want+want/16+time.Second {
 				t.Errorf("%q: index %d, was %d, after %v", wait, r.index, first.index, d)
 			}
@@ -83,38 +83,38 @@ func TestBlocking(t *testing.T) {
 		if r, d := took(ahead); d != time.Second || r.index != first.index {
 			t.Errorf("an index that is ahead: %d after %v", r.index, d)
 		}
-		time.AfterFunc(time.Millisecond, func() { f.set("web", f.on(2, nil)) })
+		time.AfterFunc(time.Millisecond, func() { f.set("web", f.instanceOn(2, nil)) })
 		if r, d := took(ahead); d != time.Millisecond || r.body == first.body {
 			t.Errorf("an index that is ahead, and a change: %s after %v", r.body, d)
 		}
-		first = ask(t, h, path)
+		first = get(t, h, path)
 		// Another service does not end the wait.
 		go func() {
 			time.Sleep(time.Second)
-			f.set("db", f.on(1, nil))
+			f.set("db", f.instanceOn(1, nil))
 			time.Sleep(time.Second)
-			f.set("web", f.on(0, nil), f.on(1, nil))
+			f.set("web", f.instanceOn(0, nil), f.instanceOn(1, nil))
 		}()
-		second, d := took(first.at(path) + "&wait=1m")
+		second, d := took(first.withIndex(path) + "&wait=1m")
 		if second.index <= first.index || d != 2*time.Second {
 			t.Errorf("a change: index %d, was %d, after %v", second.index, first.index, d)
 		}
 		// One that nobody runs can be waited for.
-		none := ask(t, h, "health/service/cache?x")
+		none := get(t, h, "health/service/cache?x")
 		go func() {
 			time.Sleep(time.Second)
 			f.set("web")
 			time.Sleep(time.Second)
-			f.set("cache", f.on(1, nil))
+			f.set("cache", f.instanceOn(1, nil))
 		}()
-		if r, d := took(none.at("health/service/cache?x")); r.index <= none.index || d != 2*time.Second || none.body != "[]\n" {
+		if r, d := took(none.withIndex("health/service/cache?x")); r.index <= none.index || d != 2*time.Second || none.body != "[]\n" {
 			t.Errorf("cache: index %d, was %d, after %v", r.index, none.index, d)
 		}
 		// A server that stops, a client that goes.
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		began := time.Now()
-		if r := askContext(t, ctx, h, second.at(path)+"&wait=1m"); time.Since(began) > 3*time.Second || r.status != 200 {
+		if r := getContext(t, ctx, h, second.withIndex(path)+"&wait=1m"); time.Since(began) > 3*time.Second || r.status != 200 {
 			t.Errorf("when it ends: %+v after %v", r, time.Since(began))
 		}
 	})
@@ -124,29 +124,29 @@ func TestBlocking(t *testing.T) {
 // soon as if nothing had changed.
 func TestManyWaitForOneAnswer(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		f := newFake()
-		f.set("web", f.on(0, nil))
+		f := newFakeSource()
+		f.set("web", f.instanceOn(0, nil))
 		var taken atomic.Int64
 		h := handlerOf(f, func(*http.Request) (func(), bool) { return func() { taken.Add(-1) }, taken.Add(1) <= 1000 })
 		const path = "health/service/web?passing"
-		first := ask(t, h, path)
+		first := get(t, h, path)
 		var wg sync.WaitGroup
 		for range 1000 {
 			wg.Go(func() {
-				if r := ask(t, h, first.at(path)); r.status != 200 || r.index <= first.index {
+				if r := get(t, h, first.withIndex(path)); r.status != 200 || r.index <= first.index {
 					t.Errorf("got %d, index %d, was %d", r.status, r.index, first.index)
 				}
 			})
 			synctest.Wait()
 		}
 		began := time.Now()
-		if r := ask(t, h, first.at(path)); r.status != 200 || r.body != first.body || time.Since(began) != time.Second {
+		if r := get(t, h, first.withIndex(path)); r.status != 200 || r.body != first.body || time.Since(began) != time.Second {
 			t.Errorf("one too many: %d %s after %v", r.status, r.body, time.Since(began))
 		}
 		f.reads = 0
-		f.set("db", f.on(0, nil)) // does not matter here
+		f.set("db", f.instanceOn(0, nil)) // does not matter here
 		synctest.Wait()
-		f.set("web", f.on(0, nil), f.on(1, nil))
+		f.set("web", f.instanceOn(0, nil), f.instanceOn(1, nil))
 		wg.Wait()
 		if f.reads > 2 {
 			t.Errorf("one change was read %d times for 1,000 readers", f.reads)
@@ -159,8 +159,8 @@ func TestManyWaitForOneAnswer(t *testing.T) {
 // came and went in between.
 func TestFollowersMissNothing(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		f := newFake()
-		h := handlerOf(f, room)
+		f := newFakeSource()
+		h := handlerOf(f, unlimitedWaiting)
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		paths := []string{"health/service/web?passing", "health/service/web?near=_agent", "catalog/service/web?tag=x", "catalog/services?", "health/state/any?"}
@@ -168,9 +168,9 @@ func TestFollowersMissNothing(t *testing.T) {
 		for n := range last {
 			wg.Go(func() {
 				path := paths[n%len(paths)]
-				var before reply
+				var before testResponse
 				for ctx.Err() == nil {
-					r := askContext(t, ctx, h, before.at(path)+"&wait=5m")
+					r := getContext(t, ctx, h, before.withIndex(path)+"&wait=5m")
 					if r.index < before.index {
 						t.Errorf("%s: from %d back to %d", path, before.index, r.index)
 					}
@@ -184,7 +184,7 @@ func TestFollowersMissNothing(t *testing.T) {
 			var list []consul.Instance
 			for n := range 3 {
 				if rand.IntN(2) == 0 {
-					list = append(list, f.on(n, func(i *consul.Instance) {
+					list = append(list, f.instanceOn(n, func(i *consul.Instance) {
 						i.Health = []string{"passing", "critical", ""}[rand.IntN(3)]
 						i.Tags = [][]string{{"x"}, nil}[rand.IntN(2)]
 					}))
@@ -196,7 +196,7 @@ func TestFollowersMissNothing(t *testing.T) {
 		time.Sleep(time.Second)
 		synctest.Wait()
 		for n, body := range last {
-			if now := ask(t, h, paths[n%len(paths)]).body; body != now {
+			if now := get(t, h, paths[n%len(paths)]).body; body != now {
 				t.Errorf("%s: left with\n%swhere it is\n%s", paths[n%len(paths)], body, now)
 			}
 		}
@@ -218,12 +218,12 @@ func (w slowClient) Write(b []byte) (int, error) {
 
 // A request that comes after a change shows it, also while another client is being answered.
 func TestUnblockingAnswersAreFresh(t *testing.T) {
-	f := newFake()
-	f.set("web", f.on(0, func(i *consul.Instance) { i.Health = "passing" }))
-	h := handlerOf(f, room)
+	f := newFakeSource()
+	f.set("web", f.instanceOn(0, func(i *consul.Instance) { i.Health = "passing" }))
+	h := handlerOf(f, unlimitedWaiting)
 	h.ServeHTTP(slowClient{httptest.NewRecorder(), func() {
-		f.set("web", f.on(0, func(i *consul.Instance) { i.Health = "critical" }))
-		if body := ask(t, h, "agent/checks").body; !strings.Contains(body, "critical") {
+		f.set("web", f.instanceOn(0, func(i *consul.Instance) { i.Health = "critical" }))
+		if body := get(t, h, "agent/checks").body; !strings.Contains(body, "critical") {
 			t.Errorf("after the check has become critical: %s", body)
 		}
 	}}, httptest.NewRequest(http.MethodGet, "/v1/agent/checks", nil))

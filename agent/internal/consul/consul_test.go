@@ -15,8 +15,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/consul"
 )
 
-// compact is what a person wrote over several lines, as it goes over the wire.
-func compact(t *testing.T, s string) string {
+// compactJSON is what a person wrote over several lines, as it goes over the wire.
+func compactJSON(t *testing.T, s string) string {
 	t.Helper()
 	var b bytes.Buffer
 	if err := json.Compact(&b, []byte(s)); err != nil {
@@ -26,20 +26,20 @@ func compact(t *testing.T, s string) string {
 }
 
 func TestShapes(t *testing.T) {
-	f := newFake()
+	f := newFakeSource()
 	f.set("web",
-		f.on(0, func(i *consul.Instance) {
+		f.instanceOn(0, func(i *consul.Instance) {
 			i.Tags = []string{"v1"}
 			i.Weight = 3
 			i.Health = "passing"
 		}),
-		f.on(1, func(i *consul.Instance) {
+		f.instanceOn(1, func(i *consul.Instance) {
 			i.Addr = "10.9.9.9"
 			i.Meta = map[string]string{"k": "v"}
 			i.Drain.On = true
 			i.Node.Fault = "the peer is suspect"
 		}))
-	h := handlerOf(f, room)
+	h := handlerOf(f, unlimitedWaiting)
 	const nodeA = `"ID":"e568eafb-7631-b02f-059a-6e373200970d","Node":"a","Address":"10.0.0.1","Datacenter":"peer","TaggedAddresses":{"lan":"10.0.0.1","lan_ipv4":"10.0.0.1","wan":"10.0.0.1","wan_ipv4":"10.0.0.1"}`
 	serf := func(node, status, output string) string {
 		return fmt.Sprintf(`{"Node":%q,"CheckID":"serfHealth","Name":"Serf Health Status","Status":%q,"Notes":"","Output":%q,"ServiceID":"","ServiceName":"","ServiceTags":[],"Type":""}`, node, status, output)
@@ -76,28 +76,28 @@ func TestShapes(t *testing.T) {
 		"catalog/services?stale=&ns=":  `{"web":["v1"]}`,
 		"health/state/warning?pretty=": `[]`,
 	} {
-		if r := ask(t, h, path); r.status != 200 || r.body != compact(t, want) {
-			t.Errorf("%s: got %d\n%swant\n%s", path, r.status, r.body, compact(t, want))
+		if r := get(t, h, path); r.status != 200 || r.body != compactJSON(t, want) {
+			t.Errorf("%s: got %d\n%swant\n%s", path, r.status, r.body, compactJSON(t, want))
 		}
 	}
 	var all []struct {
 		Service struct{ Address string }
 		Checks  []struct{ CheckID, Status, Output string }
 	}
-	if err := json.Unmarshal([]byte(ask(t, h, "health/service/web").body), &all); err != nil || len(all) != 2 {
+	if err := json.Unmarshal([]byte(get(t, h, "health/service/web").body), &all); err != nil || len(all) != 2 {
 		t.Fatalf("web: %v, %v", all, err)
 	}
 	if b := fmt.Sprint(all[1]); b != "{{10.9.9.9} [{serfHealth critical the peer is suspect} {_service_maintenance:web critical }]}" {
 		t.Errorf("b: %s", b)
 	}
 	var self map[string]map[string]any
-	if err := json.Unmarshal([]byte(ask(t, h, "agent/self").body), &self); err != nil || self["Config"]["Datacenter"] != "peer" || self["Config"]["NodeName"] != "a" {
+	if err := json.Unmarshal([]byte(get(t, h, "agent/self").body), &self); err != nil || self["Config"]["Datacenter"] != "peer" || self["Config"]["NodeName"] != "a" {
 		t.Errorf("self: %v, %v", self, err)
 	}
 	if c := self["Config"]; c["Version"] != "1.8.0" || c["PeerVersion"] != "1.2.3" {
 		t.Errorf("got %v, want the version that Nomad asks for, and the agent's own", c)
 	}
-	r := ask(t, h, "catalog/nodes")
+	r := get(t, h, "catalog/nodes")
 	if r.header.Get("X-Consul-KnownLeader") != "true" || r.header.Get("X-Consul-LastContact") != "0" {
 		t.Errorf("headers: %v", r.header)
 	}
@@ -107,11 +107,11 @@ func TestShapes(t *testing.T) {
 // slashes and dots.
 func TestEveryNameIsAnswered(t *testing.T) {
 	for _, name := range []string{"shop/db", "/", "/a", "a/", "a//b", ".", "..", "a/../..", "50%?#"} {
-		f := newFake()
-		f.set(name, f.on(0, nil))
+		f := newFakeSource()
+		f.set(name, f.instanceOn(0, nil))
 		for _, path := range []string{"health/service/", "catalog/service/", "agent/service/"} {
 			path += (&url.URL{Path: name}).EscapedPath()
-			if r := ask(t, handlerOf(f, room), path); r.status != 200 || !strings.Contains(r.body, `ID":"`+name+`"`) {
+			if r := get(t, handlerOf(f, unlimitedWaiting), path); r.status != 200 || !strings.Contains(r.body, `ID":"`+name+`"`) {
 				t.Errorf("%s: got %d %s", path, r.status, r.body)
 			}
 		}
@@ -120,24 +120,24 @@ func TestEveryNameIsAnswered(t *testing.T) {
 
 // Services that are well, by what Consul calls so.
 func TestPassing(t *testing.T) {
-	f := newFake()
+	f := newFakeSource()
 	f.set("web",
-		f.on(0, func(i *consul.Instance) { i.Health = "warning" }),
-		f.on(1, func(i *consul.Instance) { i.Health = "passing"; i.Node.Fault = "the peer is failed" }),
-		f.on(2, nil))
-	h := handlerOf(f, room)
+		f.instanceOn(0, func(i *consul.Instance) { i.Health = "warning" }),
+		f.instanceOn(1, func(i *consul.Instance) { i.Health = "passing"; i.Node.Fault = "the peer is failed" }),
+		f.instanceOn(2, nil))
+	h := handlerOf(f, unlimitedWaiting)
 	for query, want := range map[string]int{"": 3, "?passing": 1, "?passing=1": 1, "?passing=false": 3, "?passing=true&tag=x": 0} {
-		if n := strings.Count(ask(t, h, "health/service/web"+query).body, `"Service":{`); n != want {
+		if n := strings.Count(get(t, h, "health/service/web"+query).body, `"Service":{`); n != want {
 			t.Errorf("%q: %d, want %d", query, n, want)
 		}
 	}
 }
 
 func TestNear(t *testing.T) {
-	f := newFake()
+	f := newFakeSource()
 	f.nodes[1].RTT, f.nodes[2].RTT = 5*time.Millisecond, 2*time.Millisecond
-	f.set("web", f.on(1, nil), f.on(2, nil), f.on(0, nil))
-	h := handlerOf(f, room)
+	f.set("web", f.instanceOn(1, nil), f.instanceOn(2, nil), f.instanceOn(0, nil))
+	h := handlerOf(f, unlimitedWaiting)
 	for path, want := range map[string]string{
 		"health/service/web":              "b c a",
 		"health/service/web?near=_agent":  "a c b",
@@ -148,7 +148,7 @@ func TestNear(t *testing.T) {
 		"catalog/nodes?near=_agent":       "a c b",
 	} {
 		var got []string
-		for s := range strings.SplitSeq(ask(t, h, path).body, `"Node":"`) {
+		for s := range strings.SplitSeq(get(t, h, path).body, `"Node":"`) {
 			if !strings.Contains(s, "Address") || strings.HasPrefix(s, "[") {
 				continue
 			}
@@ -162,30 +162,30 @@ func TestNear(t *testing.T) {
 
 // An agent that has not joined does not pass its own services off as all there are.
 func TestNotReady(t *testing.T) {
-	f := newFake()
-	f.set("web", f.on(0, nil))
-	h := handlerOf(f, room)
+	f := newFakeSource()
+	f.set("web", f.instanceOn(0, nil))
+	h := handlerOf(f, unlimitedWaiting)
 	f.why = errors.New("none of 2 seeds answers")
 	for _, path := range []string{"health/service/web", "health/service/web?index=7", "catalog/services", "catalog/nodes", "health/state/any"} {
-		r := ask(t, h, path)
+		r := get(t, h, path)
 		if r.status != 503 || r.body != "No cluster leader: none of 2 seeds answers\n" || r.header.Get("X-Consul-KnownLeader") != "false" {
 			t.Errorf("%s: got %d %s", path, r.status, r.body)
 		}
 	}
-	if r := ask(t, h, "status/leader"); r.body != "\"\"\n" {
+	if r := get(t, h, "status/leader"); r.body != "\"\"\n" {
 		t.Errorf("leader: %s", r.body)
 	}
-	if r := ask(t, h, "agent/self"); r.status != 200 {
+	if r := get(t, h, "agent/self"); r.status != 200 {
 		t.Errorf("self: %d", r.status)
 	}
 	f.why = nil
-	if r := ask(t, h, "health/service/web"); r.status != 200 {
+	if r := get(t, h, "health/service/web"); r.status != 200 {
 		t.Errorf("afterwards: %d", r.status)
 	}
 }
 
 func TestRefusals(t *testing.T) {
-	h := handlerOf(newFake(), room)
+	h := handlerOf(newFakeSource(), unlimitedWaiting)
 	for path, want := range map[string]string{
 		"catalog/nodes?index=x":              "400 Invalid index",
 		"catalog/nodes?index=-1":             "400 Invalid index",
@@ -206,7 +206,7 @@ func TestRefusals(t *testing.T) {
 		"catalog/service/":                   "400 Missing name",
 		"agent/check/pass/service:web":       "405 method GET not allowed: use PUT",
 	} {
-		r := ask(t, h, path)
+		r := get(t, h, path)
 		if got := fmt.Sprint(r.status, " ", r.body); !strings.HasPrefix(got, want) || r.header.Get("X-Consul-Index") != "" {
 			t.Errorf("%s: got %s, want %s", path, got, want)
 		}
@@ -222,20 +222,20 @@ func TestRefusals(t *testing.T) {
 
 // ?filter= is about the fields of the answer, as in Consul.
 func TestFilter(t *testing.T) {
-	f := newFake()
+	f := newFakeSource()
 	f.set("web",
-		f.on(0, func(i *consul.Instance) {
+		f.instanceOn(0, func(i *consul.Instance) {
 			i.Tags = []string{"v1"}
 			i.Health = "passing"
 			i.Port = 81
 		}),
-		f.on(1, func(i *consul.Instance) {
+		f.instanceOn(1, func(i *consul.Instance) {
 			i.Tags = []string{"v2"}
 			i.Health = "critical"
 			i.Meta = map[string]string{"k": "v"}
 		}))
-	f.set("db", f.on(0, nil))
-	h := handlerOf(f, room)
+	f.set("db", f.instanceOn(0, nil))
+	h := handlerOf(f, unlimitedWaiting)
 	for _, tt := range []struct{ path, filter, want string }{
 		{"health/service/web", `Checks.Status != passing`, "b"},
 		{"health/service/web", `"v1" in Service.Tags and Node.Meta.zone == z0`, "a"},
@@ -248,7 +248,7 @@ func TestFilter(t *testing.T) {
 		{"agent/members", `Name matches "^b"`, "b"},
 	} {
 		var got []map[string]any
-		r := ask(t, h, tt.path+"?filter="+url.QueryEscape(tt.filter))
+		r := get(t, h, tt.path+"?filter="+url.QueryEscape(tt.filter))
 		if err := json.Unmarshal([]byte(r.body), &got); err != nil || len(got) != 1 || !strings.Contains(r.body, `":"`+tt.want+`"`) {
 			t.Errorf("%s %s: %d %s, want one of %s", tt.path, tt.filter, r.status, r.body, tt.want)
 		}
@@ -260,7 +260,7 @@ func TestFilter(t *testing.T) {
 		{"agent/services", `Service == cache`, `{}`},
 		{"agent/checks", `Status == critical`, `{}`},
 	} {
-		if r := ask(t, h, tt.path+"?filter="+url.QueryEscape(tt.filter)); !strings.HasSuffix(r.body, tt.want+"\n") {
+		if r := get(t, h, tt.path+"?filter="+url.QueryEscape(tt.filter)); !strings.HasSuffix(r.body, tt.want+"\n") {
 			t.Errorf("%s %s: %d %s, want %s", tt.path, tt.filter, r.status, r.body, tt.want)
 		}
 	}
@@ -269,19 +269,19 @@ func TestFilter(t *testing.T) {
 // Of two nodes with one name, the name stands for the one in rotation. The routes of the
 // agent show its own services.
 func TestNodesOfOneName(t *testing.T) {
-	f := newFake()
+	f := newFakeSource()
 	f.nodes[0].Fault = "another live peer has its name"
 	f.nodes[1].Name = "a"
-	f.set("mine", f.on(0, func(i *consul.Instance) { i.ID = "mine" }))
-	f.set("other", f.on(1, func(i *consul.Instance) { i.ID = "other" }))
-	h := handlerOf(f, room)
+	f.set("mine", f.instanceOn(0, func(i *consul.Instance) { i.ID = "mine" }))
+	f.set("other", f.instanceOn(1, func(i *consul.Instance) { i.ID = "other" }))
+	h := handlerOf(f, unlimitedWaiting)
 	for _, tt := range []struct{ path, want, not string }{
 		{"catalog/node/a", `"Address":"10.0.0.2"`, "mine"},
 		{"catalog/node-services/a", "other", "mine"},
 		{"health/node/a", "passing", "critical"},
 		{"agent/services", "mine", "other"},
 	} {
-		if got := ask(t, h, tt.path).body; !strings.Contains(got, tt.want) || strings.Contains(got, tt.not) {
+		if got := get(t, h, tt.path).body; !strings.Contains(got, tt.want) || strings.Contains(got, tt.not) {
 			t.Errorf("%s: got %s, want %s and not %s", tt.path, got, tt.want, tt.not)
 		}
 	}

@@ -19,8 +19,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/registry"
 )
 
-// room is for everybody who waits.
-func room(*http.Request) (func(), bool) { return func() {}, true }
+// unlimitedWaiting is for everybody who waits.
+func unlimitedWaiting(*http.Request) (func(), bool) { return func() {}, true }
 
 // handlerOf returns the API over source, on a host that has no registrations.
 func handlerOf(source consul.Source, waiting consul.Waiting) http.Handler {
@@ -29,8 +29,8 @@ func handlerOf(source consul.Source, waiting consul.Waiting) http.Handler {
 
 var noRegistrations = registry.Open(registry.Config{Logger: hclog.NewNullLogger()})
 
-// fake is a source that a test changes: three nodes, and what it puts on them.
-type fake struct {
+// fakeSource is a source that a test changes: three nodes, and what it puts on them.
+type fakeSource struct {
 	mu       sync.Mutex
 	changed  chan struct{} // closed at a change
 	nodes    []consul.Node
@@ -41,8 +41,8 @@ type fake struct {
 	why      error // it is not ready
 }
 
-func newFake() *fake {
-	f := &fake{changed: make(chan struct{}), services: map[string][]consul.Instance{}, index: 1, since: map[string]uint64{}}
+func newFakeSource() *fakeSource {
+	f := &fakeSource{changed: make(chan struct{}), services: map[string][]consul.Instance{}, index: 1, since: map[string]uint64{}}
 	for i, name := range []string{"a", "b", "c"} {
 		f.nodes = append(f.nodes, consul.Node{
 			Name: name, IP: netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)}), Port: 7946, Self: i == 0, Tags: map[string]string{"zone": "z" + strconv.Itoa(i%2)},
@@ -52,7 +52,7 @@ func newFake() *fake {
 }
 
 // set changes where a service runs; a nil list takes it away.
-func (f *fake) set(service string, list ...consul.Instance) {
+func (f *fakeSource) set(service string, list ...consul.Instance) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.index++
@@ -66,8 +66,8 @@ func (f *fake) set(service string, list ...consul.Instance) {
 	f.changed = make(chan struct{})
 }
 
-// on is a service on the n-th node.
-func (f *fake) on(n int, edit func(i *consul.Instance)) consul.Instance {
+// instanceOn is a service on the n-th node.
+func (f *fakeSource) instanceOn(n int, edit func(i *consul.Instance)) consul.Instance {
 	i := consul.Instance{Node: f.nodes[n], Port: 80, Weight: 1}
 	if edit != nil {
 		edit(&i)
@@ -75,14 +75,14 @@ func (f *fake) on(n int, edit func(i *consul.Instance)) consul.Instance {
 	return i
 }
 
-func (f *fake) at(service string) uint64 {
+func (f *fakeSource) indexOf(service string) uint64 {
 	if f.services[service] == nil {
 		return f.index
 	}
 	return f.since[service]
 }
 
-func (f *fake) wait(ctx context.Context, now func() uint64, index uint64) error {
+func (f *fakeSource) wait(ctx context.Context, now func() uint64, index uint64) error {
 	for {
 		f.mu.Lock()
 		at := now()
@@ -99,22 +99,22 @@ func (f *fake) wait(ctx context.Context, now func() uint64, index uint64) error 
 	}
 }
 
-func (f *fake) Datacenter() string { return "peer" }
-func (f *fake) Version() string    { return "1.2.3" }
-func (f *fake) Ready() error       { return f.why }
+func (f *fakeSource) Datacenter() string { return "peer" }
+func (f *fakeSource) Version() string    { return "1.2.3" }
+func (f *fakeSource) Ready() error       { return f.why }
 
-func (f *fake) Nodes() ([]consul.Node, uint64) {
+func (f *fakeSource) Nodes() ([]consul.Node, uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.reads++
 	return slices.Clone(f.nodes), f.index
 }
 
-func (f *fake) NodesChanged(ctx context.Context, index uint64) error {
+func (f *fakeSource) NodesChanged(ctx context.Context, index uint64) error {
 	return f.wait(ctx, func() uint64 { return f.index }, index)
 }
 
-func (f *fake) Services() ([]consul.Service, uint64) {
+func (f *fakeSource) Services() ([]consul.Service, uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.reads++
@@ -132,7 +132,7 @@ func (f *fake) Services() ([]consul.Service, uint64) {
 	return out, f.index
 }
 
-func (f *fake) Instances(service string) ([]consul.Instance, uint64) {
+func (f *fakeSource) Instances(service string) ([]consul.Instance, uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.reads++
@@ -141,10 +141,10 @@ func (f *fake) Instances(service string) ([]consul.Instance, uint64) {
 		out[i].ID = cmp.Or(out[i].ID, service)
 		out[i].Service = service
 	}
-	return out, f.at(service)
+	return out, f.indexOf(service)
 }
 
-func (f *fake) On(n consul.Node) (out []consul.Instance) {
+func (f *fakeSource) On(n consul.Node) (out []consul.Instance) {
 	services, _ := f.Services()
 	for _, s := range services {
 		instances, _ := f.Instances(s.Name)
@@ -153,33 +153,33 @@ func (f *fake) On(n consul.Node) (out []consul.Instance) {
 	return out
 }
 
-func (f *fake) ServicesChanged(ctx context.Context, service string, index uint64) error {
+func (f *fakeSource) ServicesChanged(ctx context.Context, service string, index uint64) error {
 	return f.wait(ctx, func() uint64 {
 		if service == "" {
 			return f.index
 		}
-		return f.at(service)
+		return f.indexOf(service)
 	}, index)
 }
 
-// reply is an answer to a read.
-type reply struct {
+// testResponse is an answer to a read.
+type testResponse struct {
 	status int
 	index  uint64
 	body   string
 	header http.Header
 }
 
-func ask(t testing.TB, h http.Handler, path string) reply {
+func get(t testing.TB, h http.Handler, path string) testResponse {
 	t.Helper()
-	return askContext(t, t.Context(), h, path)
+	return getContext(t, t.Context(), h, path)
 }
 
-func askContext(t testing.TB, ctx context.Context, h http.Handler, path string) reply {
+func getContext(t testing.TB, ctx context.Context, h http.Handler, path string) testResponse {
 	t.Helper()
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, "/v1/"+path, nil))
-	r := reply{status: w.Code, body: w.Body.String(), header: w.Header()}
+	r := testResponse{status: w.Code, body: w.Body.String(), header: w.Header()}
 	if w.Code == http.StatusOK {
 		var err error
 		if r.index, err = strconv.ParseUint(w.Header().Get("X-Consul-Index"), 10, 64); err != nil || r.index == 0 {
@@ -192,5 +192,5 @@ func askContext(t testing.TB, ctx context.Context, h http.Handler, path string) 
 	return r
 }
 
-// at is the path with an index to wait for.
-func (r reply) at(path string) string { return fmt.Sprintf("%s&index=%d", path, r.index) }
+// withIndex is the path with an index to wait for.
+func (r testResponse) withIndex(path string) string { return fmt.Sprintf("%s&index=%d", path, r.index) }

@@ -26,13 +26,13 @@ func FuzzRead(f *testing.F) {
 	for _, s := range []string{
 		"catalog/services", "health/service/web?passing&tag=v1&near=_agent&index=7&wait=10s", "catalog/service/web?node-meta=a:b&dc=peer",
 		"health/state/any?index=18446744073709551615", "catalog/node/a?wait=-1s", "kv/a?raw", "health/service/%2e%2e?passing=%zz", "x?index=1&index=2", "health/service/web?tag=;",
-		"catalog/nodes?dc=east", "catalog/nodes?filter=" + url.QueryEscape(bomb),
+		"catalog/nodes?dc=east", "catalog/nodes?filter=" + url.QueryEscape(regexpBomb),
 	} {
 		f.Add(s)
 	}
-	source := newFake()
-	source.set("web", source.on(0, nil), source.on(1, func(i *consul.Instance) { i.Tags = []string{"v1"} }))
-	h := handlerOf(source, room)
+	source := newFakeSource()
+	source.set("web", source.instanceOn(0, nil), source.instanceOn(1, func(i *consul.Instance) { i.Tags = []string{"v1"} }))
+	h := handlerOf(source, unlimitedWaiting)
 	f.Fuzz(func(t *testing.T, s string) { checkRead(t, h, s) })
 }
 
@@ -41,16 +41,16 @@ func FuzzFilter(f *testing.F) {
 	for _, s := range []string{
 		`Service.Port == 81 and not "v1" in Service.Tags`, `(Node.Meta.zone != z0 or ServiceName is empty)`, `Checks.Status matches "^p"`,
 		`Meta["k"] == v`, `ServicePort == -1.5`, "Status not contains `x`", `Name matches "("`, "((((((((((", `a == "`,
-		bomb, `Node matches "^(a|b+){2,90}$" or not Node not matches "(?i)[[:alpha:]]{100,}"`, `Node matches "(.?.?){1000}"`,
+		regexpBomb, `Node matches "^(a|b+){2,90}$" or not Node not matches "(?i)[[:alpha:]]{100,}"`, `Node matches "(.?.?){1000}"`,
 	} {
 		f.Add(s)
 	}
-	source := newFake()
-	source.set("web", source.on(0, nil), source.on(1, func(i *consul.Instance) {
+	source := newFakeSource()
+	source.set("web", source.instanceOn(0, nil), source.instanceOn(1, func(i *consul.Instance) {
 		i.Tags = []string{"v1"}
 		i.Meta = map[string]string{"k": "v"}
 	}))
-	h := handlerOf(source, room)
+	h := handlerOf(source, unlimitedWaiting)
 	f.Fuzz(func(t *testing.T, filter string) {
 		for _, p := range []string{"health/service/web", "health/state/any", "catalog/service/web", "catalog/nodes", "agent/members"} {
 			checkRead(t, h, p+"?filter="+url.QueryEscape(filter))
@@ -134,13 +134,13 @@ func checkRead(t *testing.T, h http.Handler, s string) {
 func BenchmarkHealthService(b *testing.B) {
 	for _, n := range []int{3, 100, 1000} {
 		b.Run(fmt.Sprintf("instances=%d", n), func(b *testing.B) {
-			f := newFake()
+			f := newFakeSource()
 			var list []consul.Instance
 			for i := range n {
-				list = append(list, f.on(i%3, func(x *consul.Instance) { x.Port = uint16(i); x.Health = "passing" }))
+				list = append(list, f.instanceOn(i%3, func(x *consul.Instance) { x.Port = uint16(i); x.Health = "passing" }))
 			}
 			f.set("web", list...)
-			h := handlerOf(f, room)
+			h := handlerOf(f, unlimitedWaiting)
 			b.ReportAllocs()
 			for b.Loop() {
 				w := httptest.NewRecorder()

@@ -21,22 +21,22 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// host is a registry behind the API, in a cluster of several hosts. Its checks connect to nothing.
-type host struct {
+// testHost is a registry behind the API, in a cluster of several hosts. Its checks connect to nothing.
+type testHost struct {
 	*registry.Registry
 	api http.Handler
 	log bytes.Buffer
 }
 
-func newHost(t *testing.T) *host {
-	h := &host{Registry: registry.Open(registry.Config{Logger: hclog.NewNullLogger(), Dial: noDial})}
+func newTestHost(t *testing.T) *testHost {
+	h := &testHost{Registry: registry.Open(registry.Config{Logger: hclog.NewNullLogger(), Dial: noDial})}
 	t.Cleanup(func() { h.Checks().Close() })
-	h.api = consul.New(newFake(), consul.Host{Registry: h.Registry, Logger: hclog.New(&hclog.LoggerOptions{Output: &h.log})}, room).Handler
+	h.api = consul.New(newFakeSource(), consul.Host{Registry: h.Registry, Logger: hclog.New(&hclog.LoggerOptions{Output: &h.log})}, unlimitedWaiting).Handler
 	return h
 }
 
 // put returns the status and the body of the answer.
-func (h *host) put(path, body string) string {
+func (h *testHost) put(path, body string) string {
 	w := httptest.NewRecorder()
 	h.api.ServeHTTP(w, httptest.NewRequest(http.MethodPut, "/v1/agent/"+path, strings.NewReader(body)))
 	return fmt.Sprint(w.Code, " ", w.Body)
@@ -57,7 +57,7 @@ func TestChecksHaveConsulsDefaults(t *testing.T) {
 			Interval: 5 * s, Timeout: 10 * s, Rise: 1, Fall: 1,
 		},
 	} {
-		h := newHost(t)
+		h := newTestHost(t)
 		answer := h.put("service/register", `{"Name":"web","Port":80,"Check":`+check+`}`)
 		want.ID = "service:web"
 		if got, _ := h.Service("web"); !reflect.DeepEqual(got.Checks, []checks.Spec{want}) {
@@ -66,8 +66,8 @@ func TestChecksHaveConsulsDefaults(t *testing.T) {
 	}
 }
 
-// refused are the ends of registrations that are refused, with a part of the answer.
-var refused = map[string]string{
+// refusedRegistrations are the ends of registrations that are refused, with a part of the answer.
+var refusedRegistrations = map[string]string{
 	`"Checks":[{"TTL":"1h"},{"ScriptArgs":["true"],"Interval":"1s"}]`: "ScriptArgs is not supported: the agent runs no commands; use",
 	`"check":{"script":"true","interval":"1s"}`:                       "runs no commands",
 	`"check":{"docker_container_id":"1","shell":"sh"}`:                "runs no commands",
@@ -81,10 +81,10 @@ var refused = map[string]string{
 }
 
 func TestRefusedRegistrationChangesNothing(t *testing.T) {
-	h := newHost(t)
+	h := newTestHost(t)
 	h.put("service/register", `{"Name":"web","Port":80,"Check":{"TTL":"1h"}}`)
 	before := h.Services()
-	for rest, want := range refused {
+	for rest, want := range refusedRegistrations {
 		if got := h.put("service/register", `{"Name":"web","Port":81,`+rest+`}`); !strings.HasPrefix(got, "400 ") || !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want 400 with %q", rest, got, want)
 		}
@@ -98,7 +98,7 @@ func TestRefusedRegistrationChangesNothing(t *testing.T) {
 func TestTooManyChecksAreRefusedUnread(t *testing.T) {
 	for n, want := range map[int]string{16: "runs no commands", 17: "18 checks, at most 16 fit"} {
 		body := `{"Name":"web","Port":80,"Checks":[` + strings.Repeat(`{"TTL":"1h"},`, n) + `{"Script":"true"}]}`
-		if got := newHost(t).put("service/register", body); !strings.HasPrefix(got, "400 ") || !strings.Contains(got, want) {
+		if got := newTestHost(t).put("service/register", body); !strings.HasPrefix(got, "400 ") || !strings.Contains(got, want) {
 			t.Errorf("after %d checks: got %s, want 400 with %q", n, got, want)
 		}
 	}
@@ -107,7 +107,7 @@ func TestTooManyChecksAreRefusedUnread(t *testing.T) {
 // v0.3.0 accepts any TaggedAddresses, so invalid ones must not cost the registration.
 func TestInvalidTaggedAddressesAreIgnored(t *testing.T) {
 	for _, tagged := range []string{`{"wan":"a"}`, `{"wan":{"Port":65536}}`, `{"":{"Port":1}}`, `{"wan":{"Address":"a\nb"}}`} {
-		h := newHost(t)
+		h := newTestHost(t)
 		got := h.put("service/register", `{"Name":"web","Port":80,"TaggedAddresses":`+tagged+`}`)
 		if s, _ := h.Service("web"); got != "200 " || s.TaggedAddresses != nil || !strings.Contains(h.log.String(), "TaggedAddresses") {
 			t.Errorf("%s: got %s, %+v, and the log %s", tagged, got, s, &h.log)
@@ -116,7 +116,7 @@ func TestInvalidTaggedAddressesAreIgnored(t *testing.T) {
 }
 
 func TestNotesAndReasonsAreNotRefused(t *testing.T) {
-	h := newHost(t)
+	h := newTestHost(t)
 	h.put("service/register", `{"Name":"web","Port":80,"Check":{"TTL":"1h"}}`)
 	got := h.put("check/pass/service:web?note=load=1;5", "")
 	if st, _ := h.Checks().Status("web"); got != "200 " || st.Output != "load=1;5" {
@@ -145,7 +145,7 @@ func TestWriteFromAnotherHost(t *testing.T) {
 		w := httptest.NewRecorder()
 		r := httptest.NewRequestWithContext(ctx, http.MethodPut, "/v1/agent/service/register", strings.NewReader(`{"Name":"a","Port":1}`))
 		r.RemoteAddr = tt.from
-		consul.New(newFake(), consul.Host{Registry: newHost(t).Registry, Insecure: tt.insecure}, room).Handler.ServeHTTP(w, r)
+		consul.New(newFakeSource(), consul.Host{Registry: newTestHost(t).Registry, Insecure: tt.insecure}, unlimitedWaiting).Handler.ServeHTTP(w, r)
 		if w.Code != tt.want {
 			t.Errorf("%+v: got %d %s", tt, w.Code, w.Body)
 		}
@@ -154,7 +154,7 @@ func TestWriteFromAnotherHost(t *testing.T) {
 
 // What is not in force as it was sent is logged, once.
 func TestChangedRegistrationIsLogged(t *testing.T) {
-	h := newHost(t)
+	h := newTestHost(t)
 	for range 2 {
 		h.put("service/register", `{"Name":"web","Port":80,"Address":"localhost","EnableTagOverride":true,"Token":"secret","Connect":{"Native":false}}`)
 	}
@@ -167,12 +167,12 @@ func TestChangedRegistrationIsLogged(t *testing.T) {
 // Whatever the body is, it is registered whole, or refused in one line.
 func FuzzRegister(f *testing.F) {
 	f.Add(`{"Name":"web","Port":80,"Tags":[""],"Checks":[{"CheckID":"a","TTL":"1h"},{"HTTP":"http://u@a","Interval":1}]}`)
-	for rest := range refused {
+	for rest := range refusedRegistrations {
 		f.Add(`{"Name":"web","Port":81,` + rest + `}`)
 	}
 	f.Fuzz(func(t *testing.T, body string) {
 		testenv.Bubble(t, func(t *testing.T) {
-			h := newHost(t)
+			h := newTestHost(t)
 			got := h.put("service/register", body)
 			services := h.Services()
 			whole := got == "200 " && len(services) == 1 && len(h.Checks().All(services[0].Key())) == len(services[0].Checks)

@@ -19,16 +19,16 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// world is a Source: web on a and b, uneven with very different weights, v6 on c, far at
+// fakeSource is a Source: web on a and b, uneven with very different weights, v6 on c, far at
 // another address, large on 1,000 hosts, down known and live nowhere.
-type world struct {
+type fakeSource struct {
 	turn atomic.Int64
 	self string // default: a
 }
 
-func (w *world) Settled() error { return nil }
+func (w *fakeSource) Settled() error { return nil }
 
-func (w *world) Service(name, tag, _ string) ([]dns.Target, bool) {
+func (w *fakeSource) Service(name, tag, _ string) ([]dns.Target, bool) {
 	a := dns.Target{Node: "a", IP: netip.MustParseAddr("10.0.0.1"), Port: 80, Weight: 1}
 	b := dns.Target{Node: "b", IP: netip.MustParseAddr("10.0.0.2"), Port: 81, Weight: 3}
 	switch {
@@ -78,15 +78,15 @@ var aliases = map[string]string{
 	"dangling": "nobody.service.peer", "loop": "loop.service.peer", "crowd": "large.service.peer",
 }
 
-func (w *world) Tags() iter.Seq2[string, string] {
+func (w *fakeSource) Tags() iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {
 		_ = yield("web", "") && yield("web", "Canary") && yield("web", "v1.2") && yield("com.shop", "")
 	}
 }
 
-func (w *world) Nodes() []string { return []string{"a", "web-1.Example.net", "dead"} }
+func (w *fakeSource) Nodes() []string { return []string{"a", "web-1.Example.net", "dead"} }
 
-func (w *world) Node(name string) (netip.Addr, bool, bool) {
+func (w *fakeSource) Node(name string) (netip.Addr, bool, bool) {
 	switch name {
 	case "a", "web-1.example.net":
 		return netip.MustParseAddr("10.0.0.1"), true, true
@@ -96,20 +96,20 @@ func (w *world) Node(name string) (netip.Addr, bool, bool) {
 	return netip.Addr{}, false, false
 }
 
-func (w *world) Self() string { return cmp.Or(w.self, "a") }
+func (w *fakeSource) Self() string { return cmp.Or(w.self, "a") }
 
-func (w *world) Datacenter() string { return "DC1" }
+func (w *fakeSource) Datacenter() string { return "DC1" }
 
-func (w *world) Names(ip netip.Addr) []string {
+func (w *fakeSource) Names(ip netip.Addr) []string {
 	if ip == netip.MustParseAddr("10.0.0.1") || ip == netip.MustParseAddr("fd00::3") {
 		return []string{"a.node", "web.service"}
 	}
 	return nil
 }
 
-func serve(t testing.TB) string { return serveWorld(t, new(world)) }
+func serve(t testing.TB) string { return serveSource(t, new(fakeSource)) }
 
-func serveWorld(t testing.TB, w *world) string {
+func serveSource(t testing.TB, w *fakeSource) string {
 	t.Helper()
 	tcp, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -131,8 +131,8 @@ func serveWorld(t testing.TB, w *world) string {
 	return tcp.Addr().String()
 }
 
-// shown writes an answer in one line: RCODE answers | authority | additional.
-func shown(m *mdns.Msg) string {
+// formatMsg writes an answer in one line: RCODE answers | authority | additional.
+func formatMsg(m *mdns.Msg) string {
 	var out strings.Builder
 	out.WriteString(mdns.RcodeToString[m.Rcode])
 	for i, section := range [][]mdns.RR{m.Answer, m.Ns, m.Extra} {
@@ -296,7 +296,7 @@ func TestAnswers(t *testing.T) {
 			if ours := got.Rcode == mdns.RcodeSuccess || got.Rcode == mdns.RcodeNameError; got.Authoritative != ours {
 				t.Errorf("%s %s: authoritative: %v", network, query, got.Authoritative)
 			}
-			if s := shown(got); s != want || got.Truncated {
+			if s := formatMsg(got); s != want || got.Truncated {
 				t.Errorf("%s %s: got %s, want %s", network, query, s, want)
 			}
 		}
@@ -323,7 +323,7 @@ func TestRotation(t *testing.T) {
 // hosts, although each client is 127.0.0.1.
 func TestLargeAnswersSpread(t *testing.T) {
 	a := serve(t)
-	for name, other := range map[string]string{"ten": a, "large": serveWorld(t, &world{self: "b"})} {
+	for name, other := range map[string]string{"ten": a, "large": serveSource(t, &fakeSource{self: "b"})} {
 		var first []string
 		for _, addr := range []string{a, other} {
 			m, err := exchange(new(mdns.Msg).SetQuestion(name+".service.peer.", mdns.TypeSRV), "udp", addr)
@@ -394,7 +394,7 @@ func TestTruncation(t *testing.T) {
 
 // The limit keeps an answer whole and rotating, behind an alias too. SRV records have none.
 func TestLimit(t *testing.T) {
-	s := dns.Unserved(new(world))
+	s := dns.Unserved(new(fakeSource))
 	s.Configure("", 3)
 	first := map[string]bool{}
 	for _, c := range []struct {
@@ -402,18 +402,18 @@ func TestLimit(t *testing.T) {
 		qtype uint16
 		want  int
 	}{{"huge", mdns.TypeA, 3}, {"huge", mdns.TypeA, 3}, {"crowd", mdns.TypeA, 1 + 3}, {"web", mdns.TypeA, 2}, {"ten", mdns.TypeSRV, 10}} {
-		m := received(t, s, new(mdns.Msg).SetQuestion(c.name+".service.peer.", c.qtype), true)
+		m := roundTrip(t, s, new(mdns.Msg).SetQuestion(c.name+".service.peer.", c.qtype), true)
 		if len(m.Answer) != c.want || m.Truncated || first[m.Answer[0].String()] {
-			t.Fatalf("%+v: got %s, truncated: %v", c, shown(m), m.Truncated)
+			t.Fatalf("%+v: got %s, truncated: %v", c, formatMsg(m), m.Truncated)
 		}
 		first[m.Answer[0].String()] = true
 	}
 }
 
 func TestTruncationKeepsTheAlias(t *testing.T) {
-	m := received(t, dns.Unserved(new(world)), new(mdns.Msg).SetQuestion("crowd.service.peer.", mdns.TypeA), true)
-	if !m.Truncated || !strings.HasPrefix(shown(m), "NOERROR CNAME large.service.peer. 10.1.") {
-		t.Errorf("got %s, truncated: %v", shown(m), m.Truncated)
+	m := roundTrip(t, dns.Unserved(new(fakeSource)), new(mdns.Msg).SetQuestion("crowd.service.peer.", mdns.TypeA), true)
+	if !m.Truncated || !strings.HasPrefix(formatMsg(m), "NOERROR CNAME large.service.peer. 10.1.") {
+		t.Errorf("got %s, truncated: %v", formatMsg(m), m.Truncated)
 	}
 }
 
@@ -491,10 +491,10 @@ func TestOddQueries(t *testing.T) {
 	}
 }
 
-// tightListener has small send buffers, only so that the test is quick and the same everywhere.
-type tightListener struct{ net.Listener }
+// smallBufferListener has small send buffers, only so that the test is quick and the same everywhere.
+type smallBufferListener struct{ net.Listener }
 
-func (l tightListener) Accept() (net.Conn, error) {
+func (l smallBufferListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err == nil {
 		_ = c.(*net.TCPConn).SetWriteBuffer(4096)
@@ -513,7 +513,7 @@ func TestCloseWithAClientThatDoesNotRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := dns.Start(dns.Config{UDP: udp, TCP: tightListener{tcp}}, new(world))
+	s, err := dns.Start(dns.Config{UDP: udp, TCP: smallBufferListener{tcp}}, new(fakeSource))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,21 +11,23 @@ import (
 	"github.com/peerhq/peer/agent/internal/dns"
 )
 
-// joined is a world with one more member, which runs every service and has every address.
-type joined struct {
-	*world
+// sourceWithExtraMember is a world with one more member, which runs every service and has every address.
+type sourceWithExtraMember struct {
+	*fakeSource
 	node, addr string
 }
 
-func (j joined) Service(name, tag, kind string) ([]dns.Target, bool) {
-	live, _ := j.world.Service(name, tag, kind)
+func (j sourceWithExtraMember) Service(name, tag, kind string) ([]dns.Target, bool) {
+	live, _ := j.fakeSource.Service(name, tag, kind)
 	return append(live, dns.Target{Node: j.node, IP: netip.MustParseAddr("10.0.0.7"), Addr: j.addr, Port: 80}), true
 }
 
-func (j joined) Names(ip netip.Addr) []string { return append(j.world.Names(ip), j.node+".node") }
+func (j sourceWithExtraMember) Names(ip netip.Addr) []string {
+	return append(j.fakeSource.Names(ip), j.node+".node")
+}
 
-// received returns the answer of s to req as a client reads it.
-func received(t *testing.T, s *dns.Server, req *mdns.Msg, udp bool) *mdns.Msg {
+// roundTrip returns the answer of s to req as a client reads it.
+func roundTrip(t *testing.T, s *dns.Server, req *mdns.Msg, udp bool) *mdns.Msg {
 	t.Helper()
 	b, err := s.Answer(req, udp).Pack()
 	if err != nil || udp && len(b) > 1232 {
@@ -38,8 +40,8 @@ func received(t *testing.T, s *dns.Server, req *mdns.Msg, udp bool) *mdns.Msg {
 	return m
 }
 
-// hostOf returns a host name of n bytes.
-func hostOf(n int) string { return strings.Repeat("abcdefgh.", 30)[:n-1] + "z" }
+// hostNameOfLength returns a host name of n bytes.
+func hostNameOfLength(n int) string { return strings.Repeat("abcdefgh.", 30)[:n-1] + "z" }
 
 func TestOneNameSpoilsNoAnswer(t *testing.T) {
 	for _, tt := range []struct {
@@ -48,16 +50,16 @@ func TestOneNameSpoilsNoAnswer(t *testing.T) {
 	}{
 		{"c", `\a\`, 2},
 		{"c", `a\`, 2},
-		{"c", hostOf(253), 3},
-		{"c", hostOf(253) + ".", 3},
-		{"c", hostOf(254), 2},
+		{"c", hostNameOfLength(253), 3},
+		{"c", hostNameOfLength(253) + ".", 3},
+		{"c", hostNameOfLength(254), 2},
 		{`c\`, "", 3},
-		{hostOf(244), "", 3},
+		{hostNameOfLength(244), "", 3},
 	} {
 		t.Run("", func(t *testing.T) {
-			s := dns.Unserved(joined{new(world), tt.node, tt.addr})
-			if m := received(t, s, new(mdns.Msg).SetQuestion("web.service.peer.", mdns.TypeSRV), false); len(m.Answer) != tt.want {
-				t.Errorf("%q at %q: got %s, want %d records", tt.node, tt.addr, shown(m), tt.want)
+			s := dns.Unserved(sourceWithExtraMember{new(fakeSource), tt.node, tt.addr})
+			if m := roundTrip(t, s, new(mdns.Msg).SetQuestion("web.service.peer.", mdns.TypeSRV), false); len(m.Answer) != tt.want {
+				t.Errorf("%q at %q: got %s, want %d records", tt.node, tt.addr, formatMsg(m), tt.want)
 			}
 		})
 	}
@@ -74,7 +76,7 @@ func FuzzAnswer(f *testing.F) {
 			}
 			f.Add(b, "c", "")
 			f.Add(b, `c\`, `\a\`)
-			f.Add(b, hostOf(244), hostOf(254))
+			f.Add(b, hostNameOfLength(244), hostNameOfLength(254))
 			f.Add(b, "c", "fe80::1%eth0")
 		}
 	}
@@ -83,9 +85,9 @@ func FuzzAnswer(f *testing.F) {
 		if req.Unpack(b) != nil {
 			return
 		}
-		s := dns.Unserved(joined{new(world), node, addr})
+		s := dns.Unserved(sourceWithExtraMember{new(fakeSource), node, addr})
 		for _, udp := range []bool{true, false} {
-			m := received(t, s, req, udp)
+			m := roundTrip(t, s, req, udp)
 			if !m.Response || m.Id != req.Id || !slices.Equal(m.Question, req.Question[:min(len(req.Question), 1)]) {
 				t.Errorf("asked %v, got %v", req, m)
 			}

@@ -25,15 +25,15 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// someone is a user with groups.
-type someone struct {
+// osUser is a user with groups.
+type osUser struct {
 	uid    int
 	groups []uint32
 }
 
 // dial connects to the unix socket at path as this user: on Linux a thread has
 // credentials of its own, and the kernel hands on those of the thread that dials.
-func (u someone) dial(path string) (net.Conn, error) {
+func (u osUser) dial(path string) (net.Conn, error) {
 	type outcome struct {
 		conn net.Conn
 		err  error
@@ -70,10 +70,10 @@ func TestAccess(t *testing.T) {
 		name   string
 		token  string // the agent's
 		access access.Policy
-		by     *someone // nil: over TCP
-		shows  string   // a token
-		may    string   // the highest level; "" for the probes alone
-		code   int      // of a refusal
+		by     *osUser // nil: over TCP
+		shows  string  // a token
+		may    string  // the highest level; "" for the probes alone
+		code   int     // of a refusal
 	}{
 		{"tcp", "", access.Policy{}, nil, "", "use", 403},
 		{"tcp with a token that nobody asked for", "", access.Policy{}, nil, "x", "use", 403},
@@ -82,13 +82,13 @@ func TestAccess(t *testing.T) {
 		{"tcp with another token", "s3cret", access.Policy{}, nil, "x", "probe", 401},
 		{"tcp with the token", "s3cret", access.Policy{UserGroup: group(users)}, nil, "s3cret", "operate", 0},
 		{"tcp, open", "", access.Policy{Open: true}, nil, "", "operate", 0},
-		{"root", "s3cret", access.Policy{}, &someone{uid: 0}, "", "operate", 0},
-		{"nobody", "s3cret", access.Policy{OperatorGroup: group(operators)}, &someone{uid: 65534}, "", "use", 403},
-		{"nobody with the token", "s3cret", access.Policy{}, &someone{uid: 65534}, "s3cret", "operate", 0},
-		{"nobody, use narrowed", "", access.Policy{UserGroup: group(users)}, &someone{uid: 65534}, "", "read", 403},
-		{"a member of the user group", "", access.Policy{UserGroup: group(users)}, &someone{65534, []uint32{users}}, "", "use", 403},
-		{"an operator by group", "", access.Policy{OperatorGroup: group(operators), UserGroup: group(users)}, &someone{65534, []uint32{1, operators}}, "", "operate", 0},
-		{"an operator by primary group", "", access.Policy{OperatorGroup: group(operators)}, &someone{uid: operators}, "", "operate", 0},
+		{"root", "s3cret", access.Policy{}, &osUser{uid: 0}, "", "operate", 0},
+		{"nobody", "s3cret", access.Policy{OperatorGroup: group(operators)}, &osUser{uid: 65534}, "", "use", 403},
+		{"nobody with the token", "s3cret", access.Policy{}, &osUser{uid: 65534}, "s3cret", "operate", 0},
+		{"nobody, use narrowed", "", access.Policy{UserGroup: group(users)}, &osUser{uid: 65534}, "", "read", 403},
+		{"a member of the user group", "", access.Policy{UserGroup: group(users)}, &osUser{65534, []uint32{users}}, "", "use", 403},
+		{"an operator by group", "", access.Policy{OperatorGroup: group(operators), UserGroup: group(users)}, &osUser{65534, []uint32{1, operators}}, "", "operate", 0},
+		{"an operator by primary group", "", access.Policy{OperatorGroup: group(operators)}, &osUser{uid: operators}, "", "operate", 0},
 	}
 	levels := []string{"probe", "read", "use", "operate"}
 	variable := regexp.MustCompile(`\{[^}]*\}`)
@@ -110,7 +110,7 @@ func TestAccess(t *testing.T) {
 			}
 			os.Chmod(dir, 0o755)
 			os.Chmod(path, 0o666)
-			s, err := httpapi.Start(httpserver.Config{TCP: tcp, Socket: socket, SocketPath: path, Policy: httpserver.Policy{Token: []byte(tt.token), Access: tt.access}}, parts(newFakeAgent()))
+			s, err := httpapi.Start(httpserver.Config{TCP: tcp, Socket: socket, SocketPath: path, Policy: httpserver.Policy{Token: []byte(tt.token), Access: tt.access}}, toAgent(newFakeAgent()))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -161,7 +161,7 @@ func TestForceNeedsAnOperator(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := httpapi.Start(httpserver.Config{TCP: l, SocketPath: "/run/peer/peer.sock"}, parts(newFakeAgent()))
+	s, err := httpapi.Start(httpserver.Config{TCP: l, SocketPath: "/run/peer/peer.sock"}, toAgent(newFakeAgent()))
 	if err != nil {
 		t.Fatal(err)
 	}

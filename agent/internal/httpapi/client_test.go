@@ -32,7 +32,7 @@ func TestClientAndServerAgree(t *testing.T) {
 			time.Sleep(15 * time.Second) // slower than other requests may be
 			return api.JoinResult{Errors: []api.JoinError{{Addr: "x:1", Error: "refused"}}}
 		}
-		e := start(t, a, func(c *httpserver.Config) { c.Policy.Token = []byte("a token of the agent") })
+		e := startServer(t, a, func(c *httpserver.Config) { c.Policy.Token = []byte("a token of the agent") })
 		c, err := api.NewClient("localhost:7980", api.WithToken("a token of the agent"),
 			api.WithDialer(func(ctx context.Context, _, _ string) (net.Conn, error) { return e.tcp.dial(ctx) }))
 		if err != nil {
@@ -101,7 +101,7 @@ func TestTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := httpapi.Start(httpserver.Config{TCP: l, TLS: &tls.Config{Certificates: other.TLS.Certificates}}, parts(newFakeAgent()))
+	s, err := httpapi.Start(httpserver.Config{TCP: l, TLS: &tls.Config{Certificates: other.TLS.Certificates}}, toAgent(newFakeAgent()))
 	if err != nil {
 		t.Fatal(err)
 	}

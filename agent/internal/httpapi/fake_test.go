@@ -38,7 +38,7 @@ type fakeAgent struct {
 
 	services  api.Services
 	unsettled error
-	calls     calls
+	calls     serviceCalls
 	keys      fakeKeys
 
 	next    func(httpapi.NextQuery) (api.Next, error)
@@ -177,8 +177,8 @@ func (a *fakeAgent) Diagnose(ctx context.Context, name string) (api.Diagnosis, e
 	return api.Diagnosis{SeenBy: "a", Members: []api.MemberWays{{Name: "b", Status: &api.Status{}}}, Redis: &api.RedisOutcome{}}, nil
 }
 
-// whole is an agent in one piece.
-type whole interface {
+// fullAgent is an agent in one piece.
+type fullAgent interface {
 	httpapi.Viewer
 	httpapi.Picker
 	httpapi.Services
@@ -190,7 +190,7 @@ type whole interface {
 	httpapi.Doctor
 }
 
-func parts(a whole) httpapi.Agent {
+func toAgent(a fullAgent) httpapi.Agent {
 	metrics, _ := a.(prometheus.Gatherer)
 	return httpapi.Agent{Metrics: metrics, View: a, Pick: a, Services: a, Registry: a, Locks: a, History: fakeHistory{}, Feed: a, Answers: fakeAnswers{}, Host: a, Admin: a, Doctor: a, Elections: fakeElections{}}
 }
@@ -235,7 +235,7 @@ func (l *memListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0,
 func (l *memListener) dial(ctx context.Context) (net.Conn, error) {
 	client, server := net.Pipe()
 	select {
-	case l.conns <- addressed{server, l.Addr()}:
+	case l.conns <- addrConn{server, l.Addr()}:
 		return client, nil
 	case <-l.done:
 		return nil, errors.New("connection refused")
@@ -244,16 +244,16 @@ func (l *memListener) dial(ctx context.Context) (net.Conn, error) {
 	}
 }
 
-// addressed is a pipe with the address of its listener.
-type addressed struct {
+// addrConn is a pipe with the address of its listener.
+type addrConn struct {
 	net.Conn
 	addr net.Addr
 }
 
-func (c addressed) LocalAddr() net.Addr { return c.addr }
+func (c addrConn) LocalAddr() net.Addr { return c.addr }
 
-// endpoint is a Server under test and the way to it.
-type endpoint struct {
+// testServer is a Server under test and the way to it.
+type testServer struct {
 	t      testing.TB
 	server *httpserver.Server
 	tcp    *memListener
@@ -262,15 +262,15 @@ type endpoint struct {
 	local  *http.Client // through the socket
 }
 
-// start serves a on in-memory listeners; set changes the configuration.
-func start(t testing.TB, a whole, set ...func(*httpserver.Config)) *endpoint {
+// startServer serves a on in-memory listeners; set changes the configuration.
+func startServer(t testing.TB, a fullAgent, set ...func(*httpserver.Config)) *testServer {
 	t.Helper()
-	e := &endpoint{t: t, tcp: newMemListener(), socket: newMemListener()}
+	e := &testServer{t: t, tcp: newMemListener(), socket: newMemListener()}
 	cfg := httpserver.Config{TCP: e.tcp, Socket: e.socket, Addr: "127.0.0.1:7980", Version: "1.0.0"}
 	for _, f := range set {
 		f(&cfg)
 	}
-	s, err := httpapi.Start(cfg, parts(a))
+	s, err := httpapi.Start(cfg, toAgent(a))
 	if err != nil {
 		t.Fatalf("start: %v", err)
 	}
@@ -289,7 +289,7 @@ func clientOf(l *memListener) *http.Client {
 	}
 }
 
-func (e *endpoint) close() {
+func (e *testServer) close() {
 	e.http.CloseIdleConnections()
 	e.local.CloseIdleConnections()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
@@ -299,15 +299,15 @@ func (e *endpoint) close() {
 	}
 }
 
-// answer is a response, read to its end.
-type answer struct {
+// testResponse is a response, read to its end.
+type testResponse struct {
 	code   int
 	header http.Header
 	body   string
 }
 
-// ask sends one request; headers are "Name: value".
-func (e *endpoint) ask(c *http.Client, method, target, body string, headers ...string) answer {
+// do sends one request; headers are "Name: value".
+func (e *testServer) do(c *http.Client, method, target, body string, headers ...string) testResponse {
 	e.t.Helper()
 	var r io.Reader
 	if body != "" {
@@ -337,16 +337,16 @@ func (e *endpoint) ask(c *http.Client, method, target, body string, headers ...s
 	if err != nil {
 		e.t.Fatalf("%s %s: read: %v", method, target, err)
 	}
-	return answer{resp.StatusCode, resp.Header, string(raw)}
+	return testResponse{resp.StatusCode, resp.Header, string(raw)}
 }
 
-func (e *endpoint) get(target string, headers ...string) answer {
+func (e *testServer) get(target string, headers ...string) testResponse {
 	e.t.Helper()
-	return e.ask(e.http, http.MethodGet, target, "", headers...)
+	return e.do(e.http, http.MethodGet, target, "", headers...)
 }
 
-// raw opens a connection and writes text on it.
-func (e *endpoint) raw(text string) (net.Conn, *bufio.Reader) {
+// dialRaw opens a connection and writes text on it.
+func (e *testServer) dialRaw(text string) (net.Conn, *bufio.Reader) {
 	e.t.Helper()
 	c, err := e.tcp.dial(e.t.Context())
 	if err != nil {

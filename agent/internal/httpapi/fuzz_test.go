@@ -23,11 +23,11 @@ import (
 	"github.com/peerhq/peer/agent/internal/httpserver"
 )
 
-// A right is what a caller may do, as `peer help security` says.
-type right int
+// A permission is what a caller may do, as `peer help security` says.
+type permission int
 
 const (
-	mayProbe right = iota
+	mayProbe permission = iota
 	mayRead
 	mayUse
 	mayOperate
@@ -41,7 +41,7 @@ func FuzzRequest(f *testing.F) {
 	callers := []struct {
 		socket bool
 		policy httpserver.Policy
-		may    right
+		may    permission
 	}{
 		{false, httpserver.Policy{Access: access.Policy{Open: true}}, mayOperate},
 		{false, httpserver.Policy{}, mayUse},
@@ -50,12 +50,12 @@ func FuzzRequest(f *testing.F) {
 		{true, httpserver.Policy{Token: token}, mayUse},
 		{true, httpserver.Policy{Access: access.Policy{OperatorGroup: group, UserGroup: group}}, mayRead},
 	}
-	a := &witness{fakeAgent: newFakeAgent()}
+	a := &spyAgent{fakeAgent: newFakeAgent()}
 	a.services = twoServices()
 	a.emit(api.EventJoined, "b joined")
 	var servers []*httpserver.Server
 	for i, c := range callers {
-		all := parts(a)
+		all := toAgent(a)
 		all.Process = a
 		s, err := httpapi.Start(httpserver.Config{TCP: newMemListener(), Policy: c.policy}, all)
 		if err != nil {
@@ -74,12 +74,12 @@ func FuzzRequest(f *testing.F) {
 			return // net/http refuses it
 		}
 		may := callers[i].may
-		if reads := r.Method == http.MethodGet || r.Method == http.MethodHead; !callers[i].socket && fromPage(r, reads) {
+		if reads := r.Method == http.MethodGet || r.Method == http.MethodHead; !callers[i].socket && isFromForeignPage(r, reads) {
 			may = min(may, mayRead)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond) // ends streams and waits
 		defer cancel()
-		w := patient{httptest.NewRecorder()}
+		w := deadlineRecorder{httptest.NewRecorder()}
 		a.needed = mayProbe
 		servers[i].ServeAs(w, r.WithContext(ctx), access.Caller{Known: callers[i].socket, UID: os.Geteuid() + 1}, callers[i].socket)
 
@@ -95,8 +95,8 @@ func FuzzRequest(f *testing.F) {
 	})
 }
 
-// fromPage reports whether a foreign web page could have made a browser send r.
-func fromPage(r *http.Request, reads bool) bool {
+// isFromForeignPage reports whether a foreign web page could have made a browser send r.
+func isFromForeignPage(r *http.Request, reads bool) bool {
 	if origin := r.Header.Get("Origin"); origin != "" {
 		if u, err := url.Parse(origin); err != nil || !strings.EqualFold(u.Host, r.Host) {
 			return true
@@ -155,94 +155,105 @@ func seedRequests() (out [][2]string) {
 	return out
 }
 
-// patient is a recorder that accepts deadlines, as a connection does.
-type patient struct{ *httptest.ResponseRecorder }
+// deadlineRecorder is a recorder that accepts deadlines, as a connection does.
+type deadlineRecorder struct{ *httptest.ResponseRecorder }
 
-func (patient) SetWriteDeadline(time.Time) error { return nil }
+func (deadlineRecorder) SetWriteDeadline(time.Time) error { return nil }
 
-// witness is an agent that changes nothing. It notes the highest right that its calls need.
-type witness struct {
+// spyAgent is an agent that changes nothing. It notes the highest right that its calls need.
+type spyAgent struct {
 	*fakeAgent
-	needed right
+	needed permission
 }
 
-func (a *witness) needs(r right) error {
+func (a *spyAgent) recordPermission(r permission) error {
 	a.needed = max(a.needed, r)
 	return nil
 }
 
-func (a *witness) Report(api.NextReport) error         { return a.needs(mayRead) }
-func (a *witness) Outcomes(string, api.Outcomes) error { return a.needs(mayRead) }
+func (a *spyAgent) Report(api.NextReport) error         { return a.recordPermission(mayRead) }
+func (a *spyAgent) Outcomes(string, api.Outcomes) error { return a.recordPermission(mayRead) }
 
-func (a *witness) Register(context.Context, string, api.Registration) error { return a.needs(mayUse) }
-
-func (a *witness) Deregister(context.Context, string) error { return a.needs(mayUse) }
-
-func (a *witness) Pass(context.Context, string, api.PassRequest) error { return a.needs(mayUse) }
-
-func (a *witness) Load(context.Context, string, api.LoadRequest) error { return a.needs(mayUse) }
-
-func (a *witness) AcquireLock(context.Context, string, api.LockRequest) (api.Lease, error) {
-	return api.Lease{}, a.needs(mayUse)
+func (a *spyAgent) Register(context.Context, string, api.Registration) error {
+	return a.recordPermission(mayUse)
 }
 
-func (a *witness) RenewLock(context.Context, string, api.LeaseRequest) (api.Lease, error) {
-	return api.Lease{}, a.needs(mayUse)
+func (a *spyAgent) Deregister(context.Context, string) error { return a.recordPermission(mayUse) }
+
+func (a *spyAgent) Pass(context.Context, string, api.PassRequest) error {
+	return a.recordPermission(mayUse)
 }
 
-func (a *witness) ReleaseLock(context.Context, string, api.LeaseRequest) (api.Released, error) {
-	return api.Released{}, a.needs(mayUse)
+func (a *spyAgent) Load(context.Context, string, api.LoadRequest) error {
+	return a.recordPermission(mayUse)
 }
 
-func (a *witness) HoldLock(_ context.Context, _ string, _ api.LockRequest, tell func(api.HoldEvent) error) error {
+func (a *spyAgent) AcquireLock(context.Context, string, api.LockRequest) (api.Lease, error) {
+	return api.Lease{}, a.recordPermission(mayUse)
+}
+
+func (a *spyAgent) RenewLock(context.Context, string, api.LeaseRequest) (api.Lease, error) {
+	return api.Lease{}, a.recordPermission(mayUse)
+}
+
+func (a *spyAgent) ReleaseLock(context.Context, string, api.LeaseRequest) (api.Released, error) {
+	return api.Released{}, a.recordPermission(mayUse)
+}
+
+func (a *spyAgent) HoldLock(_ context.Context, _ string, _ api.LockRequest, tell func(api.HoldEvent) error) error {
 	_ = tell(api.HoldEvent{}) // a recorder does not fail
-	return a.needs(mayUse)
+	return a.recordPermission(mayUse)
 }
 
-func (a *witness) ForceReleaseLock(context.Context, string) (api.Released, error) {
-	return api.Released{}, a.needs(mayOperate)
+func (a *spyAgent) ForceReleaseLock(context.Context, string) (api.Released, error) {
+	return api.Released{}, a.recordPermission(mayOperate)
 }
 
-func (a *witness) ChangeTags(context.Context, api.TagsRequest) (api.Tags, error) {
-	return api.Tags{}, a.needs(mayOperate)
+func (a *spyAgent) ChangeTags(context.Context, api.TagsRequest) (api.Tags, error) {
+	return api.Tags{}, a.recordPermission(mayOperate)
 }
 
-func (a *witness) Drain(context.Context, string, api.DrainRequest) (api.Drain, error) {
-	return api.Drain{}, a.needs(mayOperate)
+func (a *spyAgent) Drain(context.Context, string, api.DrainRequest) (api.Drain, error) {
+	return api.Drain{}, a.recordPermission(mayOperate)
 }
 
-func (a *witness) Send(context.Context, api.SendRequest) (api.Sent, error) {
-	return api.Sent{}, a.needs(mayOperate)
+func (a *spyAgent) Send(context.Context, api.SendRequest) (api.Sent, error) {
+	return api.Sent{}, a.recordPermission(mayOperate)
 }
 
-func (a *witness) Join(_ context.Context, addrs []string) api.JoinResult {
-	_ = a.needs(mayOperate)
+func (a *spyAgent) Join(_ context.Context, addrs []string) api.JoinResult {
+	_ = a.recordPermission(mayOperate)
 	return api.JoinResult{Joined: addrs}
 }
 
-func (a *witness) ChangeKeyring(context.Context, api.KeyringRequest) (api.Keyring, error) {
-	return api.Keyring{}, a.needs(mayOperate)
+func (a *spyAgent) ChangeKeyring(context.Context, api.KeyringRequest) (api.Keyring, error) {
+	return api.Keyring{}, a.recordPermission(mayOperate)
 }
 
-func (a *witness) Forget(string) (api.Forgotten, error) { return api.Forgotten{}, a.needs(mayOperate) }
-func (a *witness) Leave() error                         { return a.needs(mayOperate) }
+func (a *spyAgent) Forget(string) (api.Forgotten, error) {
+	return api.Forgotten{}, a.recordPermission(mayOperate)
+}
+func (a *spyAgent) Leave() error { return a.recordPermission(mayOperate) }
 
-func (a *witness) Reload(context.Context) (api.Reload, error) {
-	return api.Reload{}, a.needs(mayOperate)
+func (a *spyAgent) Reload(context.Context) (api.Reload, error) {
+	return api.Reload{}, a.recordPermission(mayOperate)
 }
 
-func (a *witness) SetLogLevel(l api.LogLevel) (api.LogLevel, error) { return l, a.needs(mayOperate) }
+func (a *spyAgent) SetLogLevel(l api.LogLevel) (api.LogLevel, error) {
+	return l, a.recordPermission(mayOperate)
+}
 
-func (a *witness) SettingsYAML() ([]byte, error)             { return nil, a.needs(mayOperate) }
-func (a *witness) LogsChanged(context.Context, uint64) error { return a.needs(mayOperate) }
-func (a *witness) Profiling() bool                           { return false }
+func (a *spyAgent) SettingsYAML() ([]byte, error) { return nil, a.recordPermission(mayOperate) }
 
-func (a *witness) Settings() api.Settings {
-	_ = a.needs(mayOperate)
+func (a *spyAgent) LogsChanged(context.Context, uint64) error { return a.recordPermission(mayOperate) }
+func (a *spyAgent) Profiling() bool                           { return false }
+
+func (a *spyAgent) Settings() api.Settings {
+	_ = a.recordPermission(mayOperate)
 	return api.Settings{}
 }
 
-func (a *witness) Logs(uint64) ([]api.LogLine, uint64) {
-	_ = a.needs(mayOperate)
+func (a *spyAgent) Logs(uint64) ([]api.LogLine, uint64) {
+	_ = a.recordPermission(mayOperate)
 	return nil, 0
 }

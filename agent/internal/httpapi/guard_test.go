@@ -12,7 +12,7 @@ import (
 )
 
 // problemOf reads a problem document and fails on anything else.
-func problemOf(t *testing.T, a answer) api.Problem {
+func problemOf(t *testing.T, a testResponse) api.Problem {
 	t.Helper()
 	var p api.Problem
 	if ct := a.header.Get("Content-Type"); ct != "application/problem+json" {
@@ -28,7 +28,7 @@ func problemOf(t *testing.T, a answer) api.Problem {
 }
 
 func TestRefusals(t *testing.T) {
-	e := start(t, newFakeAgent(), func(c *httpserver.Config) { c.Policy.AllowedHosts = []string{"peer.example.com"} })
+	e := startServer(t, newFakeAgent(), func(c *httpserver.Config) { c.Policy.AllowedHosts = []string{"peer.example.com"} })
 	const js = "Content-Type: application/json"
 	tests := []struct {
 		name    string
@@ -109,7 +109,7 @@ func TestRefusals(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			method, target, _ := strings.Cut(tt.request, " ")
-			a := e.ask(e.http, method, target, tt.body, tt.headers...)
+			a := e.do(e.http, method, target, tt.body, tt.headers...)
 			p := problemOf(t, a)
 			if a.code != tt.code || p.Kind() != tt.kind {
 				t.Errorf("%s: got %d %s, want %d %s; %s", tt.request, a.code, p.Kind(), tt.code, tt.kind, a.body)
@@ -126,7 +126,7 @@ func TestRefusals(t *testing.T) {
 
 func TestLetsIn(t *testing.T) {
 	a := newFakeAgent()
-	e := start(t, a, func(c *httpserver.Config) {
+	e := startServer(t, a, func(c *httpserver.Config) {
 		c.Addr = "10.1.2.3:7980"
 		c.Policy.AllowedHosts = []string{"Peer.example.com.", "[2001:db8::7]"}
 	})
@@ -145,7 +145,7 @@ func TestLetsIn(t *testing.T) {
 		{"Sec-Fetch-Site: none", "Sec-Fetch-Mode: navigate", "Sec-Fetch-Dest: document"},
 	} {
 		headers = append(headers, "Content-Type: application/json; charset=UTF-8")
-		if got := e.ask(e.http, "POST", "/v1/leave", "{}", headers...); got.code != http.StatusAccepted {
+		if got := e.do(e.http, "POST", "/v1/leave", "{}", headers...); got.code != http.StatusAccepted {
 			t.Errorf("%q: %d %s", headers, got.code, got.body)
 		}
 	}
@@ -153,7 +153,7 @@ func TestLetsIn(t *testing.T) {
 		t.Errorf("a link from elsewhere: %d", got.code)
 	}
 	// A user that may open the socket may do everything, under any name.
-	if got := e.ask(e.local, "POST", "/v1/leave", "", "Host: x"); got.code != http.StatusAccepted {
+	if got := e.do(e.local, "POST", "/v1/leave", "", "Host: x"); got.code != http.StatusAccepted {
 		t.Errorf("socket: %d %s", got.code, got.body)
 	}
 	if a.left != 5 {
@@ -162,8 +162,8 @@ func TestLetsIn(t *testing.T) {
 }
 
 func TestOldClientWithoutHost(t *testing.T) {
-	e := start(t, newFakeAgent())
-	_, r := e.raw("GET /livez HTTP/1.0\r\n\r\n")
+	e := startServer(t, newFakeAgent())
+	_, r := e.dialRaw("GET /livez HTTP/1.0\r\n\r\n")
 	line, err := r.ReadString('\n')
 	if err != nil || !strings.Contains(line, "200") {
 		t.Errorf("got %q, %v, want a 200", line, err)
@@ -172,7 +172,7 @@ func TestOldClientWithoutHost(t *testing.T) {
 
 func TestToken(t *testing.T) {
 	a := newFakeAgent()
-	e := start(t, a, func(c *httpserver.Config) { c.Policy.Token = []byte("s3cret-of-the-agent") })
+	e := startServer(t, a, func(c *httpserver.Config) { c.Policy.Token = []byte("s3cret-of-the-agent") })
 	tests := []struct {
 		target string
 		header string
@@ -212,13 +212,13 @@ func TestToken(t *testing.T) {
 	if got := e.get("/v1/status?token=s3cret-of-the-agent"); got.code != 401 {
 		t.Errorf("a token in the query: %d, want 401", got.code)
 	}
-	if got := e.ask(e.local, "GET", "/v1/status", ""); got.code != 200 {
+	if got := e.do(e.local, "GET", "/v1/status", ""); got.code != 200 {
 		t.Errorf("socket: %d, want 200 without a token", got.code)
 	}
 }
 
 func TestEveryAnswerHasSecurityHeaders(t *testing.T) {
-	e := start(t, newFakeAgent())
+	e := startServer(t, newFakeAgent())
 	for _, target := range []string{"/", "/v1/status", "/livez", "/metrics", "/nope", "/v1/members?x=1", "/openapi.json"} {
 		for _, host := range []string{"localhost", "evil.example.net"} {
 			h := e.get(target, "Host: "+host).header
@@ -252,7 +252,7 @@ func TestEveryAnswerHasSecurityHeaders(t *testing.T) {
 }
 
 func TestStartNeedsAListener(t *testing.T) {
-	if _, err := httpapi.Start(httpserver.Config{}, parts(newFakeAgent())); err == nil {
+	if _, err := httpapi.Start(httpserver.Config{}, toAgent(newFakeAgent())); err == nil {
 		t.Error("started without a listener")
 	}
 }

@@ -29,7 +29,7 @@ func (a *fakeAgent) ChangeKeyring(_ context.Context, r api.KeyringRequest) (api.
 func TestKeyring(t *testing.T) {
 	a := newFakeAgent()
 	const js = "Content-Type: application/json"
-	e := start(t, a)
+	e := startServer(t, a)
 	got := e.get("/v1/keyring")
 	k := decode[api.Keyring](t, got)
 	if k.Schema != api.SchemaKeyring || len(k.Members) != 1 || strings.Contains(got.body, "null") {
@@ -39,7 +39,7 @@ func TestKeyring(t *testing.T) {
 		`{"op":"rotate"}`, `{"op":"rotate","key":"eA=="}`, `{"op":"install","key":"eA=="}`,
 		`{"op":"use","fingerprint":"0123456789abcdef"}`, `{"op":"remove","fingerprint":"0123456789abcdef"}`,
 	} {
-		got := e.ask(e.http, "POST", "/v1/keyring", body, js)
+		got := e.do(e.http, "POST", "/v1/keyring", body, js)
 		if k := decode[api.Keyring](t, got); k.Fingerprint != "0123456789abcdef" {
 			t.Errorf("%s: got %s", body, got.body)
 		}
@@ -51,7 +51,7 @@ func TestKeyring(t *testing.T) {
 		``, `{}`, `{"op":"rot"}`, `{"op":"install"}`, `{"op":"use"}`, `{"op":"use","key":"eA=="}`, `{"op":"remove","fingerprint":"x","key":"y"}`,
 		`{"op":"rotate","fingerprint":"x"}`, `{"op":"rotate","secret":"x"}`, `[]`,
 	} {
-		if p := problemOf(t, e.ask(e.http, "POST", "/v1/keyring", body, js)); p.Status != 400 {
+		if p := problemOf(t, e.do(e.http, "POST", "/v1/keyring", body, js)); p.Status != 400 {
 			t.Errorf("%s: got %+v", body, p)
 		}
 	}
@@ -59,7 +59,7 @@ func TestKeyring(t *testing.T) {
 		t.Errorf("a bad request reached the agent")
 	}
 	a.keys.err = api.NewProblem(http.StatusConflict, "keys-not-changed", "gossip is not encrypted", "make a key")
-	if p := problemOf(t, e.ask(e.http, "POST", "/v1/keyring", `{"op":"rotate"}`, js)); p.Status != 409 || p.Fix != "make a key" {
+	if p := problemOf(t, e.do(e.http, "POST", "/v1/keyring", `{"op":"rotate"}`, js)); p.Status != 409 || p.Fix != "make a key" {
 		t.Errorf("got %+v", p)
 	}
 }

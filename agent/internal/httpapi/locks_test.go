@@ -53,7 +53,7 @@ func TestLockRequests(t *testing.T) {
 			return tell(api.HoldEvent{Type: api.HoldAcquired, Fence: 7})
 		},
 	}
-	e := start(t, a)
+	e := startServer(t, a)
 	for _, c := range []struct {
 		request, body, header string
 		code                  int
@@ -107,7 +107,7 @@ func TestLockRequests(t *testing.T) {
 		if c.header != "" && c.header != jsonType {
 			headers = []string{jsonType, strings.Trim(c.header, "\x00")}
 		}
-		ans := e.ask(e.http, method, target, c.body, headers...)
+		ans := e.do(e.http, method, target, c.body, headers...)
 		if ans.code != c.code {
 			t.Errorf("%s %s: got %d, want %d: %s", c.request, c.body, ans.code, c.code, ans.body)
 			continue
@@ -145,11 +145,11 @@ func TestAWaitForALockIsLong(t *testing.T) {
 			}
 			return api.JoinResult{Joined: addrs}
 		}
-		e := start(t, a)
-		if ans := e.ask(e.http, "POST", "/v1/locks/demo", `{"wait_ms":900000}`, jsonType); ans.code != 200 {
+		e := startServer(t, a)
+		if ans := e.do(e.http, "POST", "/v1/locks/demo", `{"wait_ms":900000}`, jsonType); ans.code != 200 {
 			t.Errorf("a wait of 10 minutes: %d %s", ans.code, ans.body)
 		}
-		if ans := e.ask(e.http, "POST", "/v1/join", `{"addrs":["x:1"]}`, jsonType); ans.code != 200 {
+		if ans := e.do(e.http, "POST", "/v1/join", `{"addrs":["x:1"]}`, jsonType); ans.code != 200 {
 			t.Errorf("a join of 15 s: %d %s", ans.code, ans.body)
 		}
 	})
@@ -177,9 +177,9 @@ func TestAClientThatGoesHasNoLock(t *testing.T) {
 			released = name + " " + lease
 			return api.Released{}, nil
 		}
-		e := start(t, a)
+		e := startServer(t, a)
 		for _, name := range []string{"waiting", "crossed"} {
-			c, _ := e.raw("POST /v1/locks/" + name + " HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}")
+			c, _ := e.dialRaw("POST /v1/locks/" + name + " HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}")
 			time.Sleep(time.Minute)
 			c.Close()
 			closed := time.Now()
@@ -206,9 +206,9 @@ func TestAClientThatHasItsLeaseMayGo(t *testing.T) {
 			released++
 			return api.Released{}, nil
 		}
-		e := start(t, a)
+		e := startServer(t, a)
 		for range 500 {
-			c, r := e.raw("POST /v1/locks/demo HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}")
+			c, r := e.dialRaw("POST /v1/locks/demo HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}")
 			res, err := http.ReadResponse(r, nil)
 			if err != nil {
 				t.Fatal(err)
@@ -234,14 +234,14 @@ func TestLockWaitsKeepNobodyOut(t *testing.T) {
 			}
 			return api.Lease{}, nil
 		}
-		e := start(t, a)
+		e := startServer(t, a)
 		const n = 600 // more than connections are allowed otherwise
 		codes := make(chan int, n)
 		for range n {
-			go func() { codes <- e.ask(e.http, "POST", "/v1/locks/hot", `{"wait_ms":60000}`, jsonType).code }()
+			go func() { codes <- e.do(e.http, "POST", "/v1/locks/hot", `{"wait_ms":60000}`, jsonType).code }()
 		}
 		synctest.Wait()
-		if ans := e.ask(e.http, "POST", "/v1/locks/free", `{}`, jsonType); ans.code != 200 {
+		if ans := e.do(e.http, "POST", "/v1/locks/free", `{}`, jsonType); ans.code != 200 {
 			t.Errorf("a try beside them: %d %s", ans.code, ans.body)
 		}
 		if m := e.get("/metrics").body; !strings.Contains(m, "peer_http_lock_waits 600\n") {
@@ -261,9 +261,9 @@ func TestLockWaitsKeepNobodyOut(t *testing.T) {
 }
 
 // hold opens a hold and returns its connection and the lines of its answer.
-func (e *endpoint) hold(name string) (net.Conn, *http.Response, *bufio.Reader) {
+func (e *testServer) hold(name string) (net.Conn, *http.Response, *bufio.Reader) {
 	e.t.Helper()
-	c, r := e.raw("POST /v1/locks/" + name + "/hold HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}")
+	c, r := e.dialRaw("POST /v1/locks/" + name + "/hold HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}")
 	resp, err := http.ReadResponse(r, nil)
 	if err != nil {
 		e.t.Fatalf("hold %s: %v", name, err)
@@ -299,8 +299,8 @@ func TestHoldStream(t *testing.T) {
 			}
 			return tell(api.HoldEvent{Type: api.HoldLost, Reason: "expired"})
 		}
-		e := start(t, a)
-		if ans := e.ask(e.http, "POST", "/v1/locks/held/hold", `{}`, jsonType); ans.code != 409 {
+		e := startServer(t, a)
+		if ans := e.do(e.http, "POST", "/v1/locks/held/hold", `{}`, jsonType); ans.code != 409 {
 			t.Errorf("held: %d", ans.code)
 		} else if p := problemOf(t, ans); p.Kind() != api.KindLockHeld {
 			t.Errorf("held: %+v", p)
@@ -309,7 +309,7 @@ func TestHoldStream(t *testing.T) {
 		if ct := resp.Header.Get("Content-Type"); resp.StatusCode != 200 || ct != "application/x-ndjson" {
 			t.Errorf("late: %d %s", resp.StatusCode, ct)
 		}
-		got := lines(t, r, 2)
+		got := readLines(t, r, 2)
 		if got[0] != `{"type":"waiting","position":2,"holder":{"node":"b\n","pid":0,"command":"","since":null,"via":""},"elapsed_ms":0}` ||
 			!strings.HasPrefix(got[1], `{"type":"failed","elapsed_ms":0,"problem":{"type":"urn:peer:error:lock-held"`) {
 			t.Errorf("late: %q", got)
@@ -344,7 +344,7 @@ func TestHoldTellsHowItBroke(t *testing.T) {
 				}
 			}
 		}
-		e := start(t, a)
+		e := startServer(t, a)
 		e.hold("deaf") // reads no more than the header
 		if err := <-ended; !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("a deaf client: %v", err)
@@ -385,7 +385,7 @@ func TestLockClient(t *testing.T) {
 			},
 			force: func(name string) (api.Released, error) { return api.Released{Name: name, Fence: 3}, nil },
 		}
-		e := start(t, a)
+		e := startServer(t, a)
 		c, err := api.NewClient("localhost:7980", api.WithDialer(func(ctx context.Context, _, _ string) (net.Conn, error) { return e.tcp.dial(ctx) }))
 		if err != nil {
 			t.Fatal(err)
@@ -457,7 +457,7 @@ func TestHoldClient(t *testing.T) {
 			}
 			return say(api.HoldEvent{Type: api.HoldLost, Reason: "expired"})
 		}
-		e := start(t, a)
+		e := startServer(t, a)
 		c, err := api.NewClient("localhost:7980", api.WithDialer(func(ctx context.Context, _, _ string) (net.Conn, error) { return e.tcp.dial(ctx) }))
 		if err != nil {
 			t.Fatal(err)

@@ -45,19 +45,19 @@ func TestOpenAPIIsOfTheseRoutesAndTypes(t *testing.T) {
 
 // Package api names every policy of the selector, and the agent's own.
 func TestPoliciesHaveNames(t *testing.T) {
-	g := generator{t: t, comments: map[string]string{}, words: map[string][]word{}}
-	g.read("../../api")
+	g := generator{t: t, comments: map[string]string{}, words: map[string][]enumValue{}}
+	g.parseComments("../../api")
 	want := append(policies(), string(api.PolicyOwner))
 	slices.Sort(want)
-	if got := g.wordsOf("Policy", ""); !slices.Equal(got, want) {
+	if got := g.enumValues("Policy", ""); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
 // Each kind has a row in the table of statuses, and its comment names that status.
 func TestKindsHaveTheirStatus(t *testing.T) {
-	g := generator{t: t, comments: map[string]string{}, words: map[string][]word{}}
-	g.read("../../api")
+	g := generator{t: t, comments: map[string]string{}, words: map[string][]enumValue{}}
+	g.parseComments("../../api")
 	if len(g.words["Kind"]) < 30 {
 		t.Fatalf("found the kinds %v", g.words["Kind"])
 	}
@@ -93,8 +93,8 @@ type object = map[string]any
 // generator gathers the schemas of the types that it meets.
 type generator struct {
 	t        *testing.T
-	comments map[string]string // "Member" and "Member.Since"
-	words    map[string][]word // the constants of a type of words, such as State
+	comments map[string]string      // "Member" and "Member.Since"
+	words    map[string][]enumValue // the constants of a type of words, such as State
 	schemas  map[string]*schema
 	types    map[string]reflect.Type
 }
@@ -102,8 +102,8 @@ type generator struct {
 // document returns openapi.json.
 func document(t *testing.T) []byte {
 	t.Helper()
-	g := &generator{t: t, comments: map[string]string{}, words: map[string][]word{}, schemas: map[string]*schema{}, types: map[string]reflect.Type{}}
-	g.read(".", "../../api")
+	g := &generator{t: t, comments: map[string]string{}, words: map[string][]enumValue{}, schemas: map[string]*schema{}, types: map[string]reflect.Type{}}
+	g.parseComments(".", "../../api")
 	paths := map[string]object{}
 	ids := map[string]bool{}
 	described := maps.Clone(operations)
@@ -291,7 +291,7 @@ func (g *generator) schema(typ reflect.Type, text string) *schema {
 		return s
 	case reflect.Struct:
 		if typ.Name() == "" {
-			return g.structure(typ, "")
+			return g.structSchema(typ, "")
 		}
 		name := strings.ToUpper(typ.Name()[:1]) + typ.Name()[1:]
 		if old := g.types[name]; old != nil && old != typ {
@@ -299,7 +299,7 @@ func (g *generator) schema(typ reflect.Type, text string) *schema {
 		}
 		if g.types[name] == nil {
 			g.types[name] = typ
-			s := g.structure(typ, typ.Name())
+			s := g.structSchema(typ, typ.Name())
 			s.Description = g.comments[typ.Name()]
 			g.schemas[name] = s
 		}
@@ -309,7 +309,7 @@ func (g *generator) schema(typ reflect.Type, text string) *schema {
 	case reflect.Map:
 		return &schema{Type: "object", Additional: g.schema(typ.Elem(), ""), Description: text}
 	case reflect.String:
-		return &schema{Type: "string", Description: text, Words: g.wordsOf(typ.Name(), "")}
+		return &schema{Type: "string", Description: text, Words: g.enumValues(typ.Name(), "")}
 	case reflect.Bool:
 		return &schema{Type: "boolean", Description: text}
 	case reflect.Float64:
@@ -327,8 +327,8 @@ func (g *generator) schema(typ reflect.Type, text string) *schema {
 	return nil
 }
 
-// structure returns the properties of typ, those of embedded types included.
-func (g *generator) structure(typ reflect.Type, name string) *schema {
+// structSchema returns the properties of typ, those of embedded types included.
+func (g *generator) structSchema(typ reflect.Type, name string) *schema {
 	s := &schema{Type: "object", Properties: map[string]*schema{}}
 	for field := range typ.Fields() {
 		if field.Anonymous {
@@ -336,7 +336,7 @@ func (g *generator) structure(typ reflect.Type, name string) *schema {
 			if inner.Kind() == reflect.Pointer {
 				inner = inner.Elem()
 			}
-			e := g.structure(inner, inner.Name())
+			e := g.structSchema(inner, inner.Name())
 			maps.Copy(s.Properties, e.Properties)
 			s.Required = append(s.Required, e.Required...)
 			continue
@@ -352,7 +352,7 @@ func (g *generator) structure(typ reflect.Type, name string) *schema {
 		}
 		s.Properties[key] = g.schema(typ, g.comments[name+"."+field.Name])
 		if name == "Problem" && key == "type" {
-			s.Properties[key].Words = g.wordsOf("Kind", api.ProblemType)
+			s.Properties[key].Words = g.enumValues("Kind", api.ProblemType)
 		}
 		if !optional {
 			s.Required = append(s.Required, key)
@@ -362,11 +362,11 @@ func (g *generator) structure(typ reflect.Type, name string) *schema {
 	return s
 }
 
-// A word is a constant of a type of words.
-type word struct{ value, comment string }
+// A enumValue is a constant of a type of words.
+type enumValue struct{ value, comment string }
 
-// wordsOf returns the values of the constants of a type, with a prefix.
-func (g *generator) wordsOf(typ, prefix string) []string {
+// enumValues returns the values of the constants of a type, with a prefix.
+func (g *generator) enumValues(typ, prefix string) []string {
 	var out []string
 	for _, w := range g.words[typ] {
 		out = append(out, prefix+w.value)
@@ -375,9 +375,9 @@ func (g *generator) wordsOf(typ, prefix string) []string {
 	return out
 }
 
-// read gathers what the Go files of dirs say of their struct types, the fields of these,
+// parseComments gathers what the Go files of dirs say of their struct types, the fields of these,
 // and the constants of other types.
-func (g *generator) read(dirs ...string) {
+func (g *generator) parseComments(dirs ...string) {
 	t := g.t
 	t.Helper()
 	for _, dir := range dirs {
@@ -416,7 +416,7 @@ func (g *generator) constants(spec *ast.ValueSpec) {
 	}
 	if lit, ok := spec.Values[0].(*ast.BasicLit); ok && lit.Kind == token.STRING {
 		value, _ := strconv.Unquote(lit.Value)
-		g.words[typ.Name] = append(g.words[typ.Name], word{value, text(spec.Comment)})
+		g.words[typ.Name] = append(g.words[typ.Name], enumValue{value, text(spec.Comment)})
 	}
 }
 

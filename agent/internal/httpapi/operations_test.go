@@ -25,8 +25,8 @@ const (
 	typeYAML  = "application/yaml"
 )
 
-// lockFails are the kinds of every route about locks, and more.
-func lockFails(more ...api.Kind) []api.Kind {
+// lockErrorKinds are the kinds of every route about locks, and more.
+func lockErrorKinds(more ...api.Kind) []api.Kind {
 	return append([]api.Kind{api.KindRedis, api.KindNoRedis}, more...)
 }
 
@@ -120,41 +120,41 @@ var operations = map[string]operation{
 
 	"GET /v1/sd/prometheus": {id: "prometheus", summary: "Targets for the HTTP service discovery of Prometheus", answer: []targetGroup{}},
 
-	"GET /v1/locks":        {id: "locks", summary: "The locks of the shared Redis, sorted by name, at most 1000 in one answer", answer: api.Locks{}, fails: lockFails()},
-	"GET /v1/locks/{name}": {id: "lock", summary: "One lock", answer: api.Lock{}, fails: lockFails(api.KindNoLock)},
+	"GET /v1/locks":        {id: "locks", summary: "The locks of the shared Redis, sorted by name, at most 1000 in one answer", answer: api.Locks{}, fails: lockErrorKinds()},
+	"GET /v1/locks/{name}": {id: "lock", summary: "One lock", answer: api.Lock{}, fails: lockErrorKinds(api.KindNoLock)},
 	"POST /v1/locks/{name}": {
 		id: "acquireLock", summary: "Take a lock; renew it in time, or it is lost",
 		more: "The lock is the client's until the lease runs out: send …/renew in less than its time to live.",
 		body: api.LockRequest{}, answer: api.Lease{},
-		fails: lockFails(api.KindLockHeld, api.KindSlotsDiffer, api.KindTooManyLeases, api.KindTooManyStreams, api.KindStopping),
+		fails: lockErrorKinds(api.KindLockHeld, api.KindSlotsDiffer, api.KindTooManyLeases, api.KindTooManyStreams, api.KindStopping),
 	},
 	"POST /v1/locks/{name}/renew": {
 		id: "renewLock", summary: "Keep a lease for its whole time to live from now on", body: api.LeaseRequest{}, answer: api.Lease{},
 		more:  "A resumable lease or hold of an earlier agent is resumed, for the same user and with the same fence.",
-		fails: lockFails(api.KindNoLease, api.KindLockLost, api.KindStopping),
+		fails: lockErrorKinds(api.KindNoLease, api.KindLockLost, api.KindStopping),
 	},
 	"DELETE /v1/locks/{name}": {
 		id: "releaseLock", summary: "Give a lease back, or take the lock by force from whoever has it",
 		more: "With force the body is empty.",
 		body: api.LeaseRequest{}, answer: api.Released{},
-		fails: lockFails(api.KindNoLease, api.KindNoLock, api.KindLockLost),
+		fails: lockErrorKinds(api.KindNoLease, api.KindNoLock, api.KindLockLost),
 	},
-	"GET /v1/history":        {id: "history", summary: "The runs under locks on all hosts, newest first", answer: api.History{}, fails: lockFails()},
-	"GET /v1/history/{name}": {id: "historyOf", summary: "The runs under one lock, or of an election and its shards, newest first", answer: api.History{}, fails: lockFails()},
+	"GET /v1/history":        {id: "history", summary: "The runs under locks on all hosts, newest first", answer: api.History{}, fails: lockErrorKinds()},
+	"GET /v1/history/{name}": {id: "historyOf", summary: "The runs under one lock, or of an election and its shards, newest first", answer: api.History{}, fails: lockErrorKinds()},
 	"POST /v1/history/{name}": {
 		id: "recordRun", summary: "Record the start or the end of a run under a lease", body: api.RunReport{}, answer: struct{}{},
-		fails: lockFails(api.KindNoLease),
+		fails: lockErrorKinds(api.KindNoLease),
 	},
 	"POST /v1/locks/{name}/release": {
 		id: "releaseLockByPost", summary: "The same as DELETE /v1/locks/{name}, for clients that send no body with DELETE",
 		body: api.LeaseRequest{}, answer: api.Released{},
-		fails: lockFails(api.KindNoLease, api.KindNoLock, api.KindLockLost),
+		fails: lockErrorKinds(api.KindNoLease, api.KindNoLock, api.KindLockLost),
 	},
 	"POST /v1/locks/{name}/hold": {
 		id: "holdLock", summary: "Hold a lock for as long as the connection lives",
 		more: "A stream of lines. Closing the connection releases the lock, or leaves the queue. So does a host that acknowledges no line until the last one has expired.",
 		body: api.LockRequest{}, answer: api.HoldEvent{}, types: []string{typeNDJSON},
-		fails: lockFails(api.KindLockHeld, api.KindSlotsDiffer, api.KindTooManyStreams, api.KindStopping),
+		fails: lockErrorKinds(api.KindLockHeld, api.KindSlotsDiffer, api.KindTooManyStreams, api.KindStopping),
 	},
 	"GET /v1/events": {
 		id: "events", summary: "Follow what happens, from now or from since", answer: api.Event{}, types: []string{typeSSE, typeNDJSON},

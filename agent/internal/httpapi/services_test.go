@@ -23,14 +23,14 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// calls records what was asked of the fake agent's services.
-type calls struct {
+// serviceCalls records what was asked of the fake agent's services.
+type serviceCalls struct {
 	mu    sync.Mutex
 	lines []string
 	err   error
 }
 
-func (c *calls) add(format string, a ...any) error {
+func (c *serviceCalls) add(format string, a ...any) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lines = append(c.lines, fmt.Sprintf(format, a...))
@@ -125,7 +125,7 @@ func twoServices() api.Services {
 func TestServices(t *testing.T) {
 	a := newFakeAgent()
 	a.services = twoServices()
-	e := start(t, a)
+	e := startServer(t, a)
 	for target, want := range map[string]string{
 		"/v1/services":                         "200 db:b web:b web:c",
 		"/v1/services?eligible":                "200 db:b web:b",
@@ -182,7 +182,7 @@ func TestServiceBlocks(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		a.services = twoServices()
-		e := start(t, a)
+		e := startServer(t, a)
 		began := time.Now()
 		go func() {
 			time.Sleep(3 * time.Second)
@@ -234,8 +234,8 @@ func TestServiceChanges(t *testing.T) {
 		{"POST", "/v1/services", `{}`, 405, ""},
 	} {
 		a := newFakeAgent()
-		e := start(t, a)
-		if r := e.ask(e.http, c.method, c.target, c.body, json); r.code != c.code {
+		e := startServer(t, a)
+		if r := e.do(e.http, c.method, c.target, c.body, json); r.code != c.code {
 			t.Errorf("%s %s %s: %d, want %d: %s", c.method, c.target, c.body, r.code, c.code, r.body)
 		}
 		if got := strings.Join(a.calls.lines, "; "); got != c.want {
@@ -245,13 +245,13 @@ func TestServiceChanges(t *testing.T) {
 		if c.code == http.StatusMethodNotAllowed || c.method == http.MethodDelete && c.body == "" {
 			want = c.code // another content type would not help, or none is needed
 		}
-		if r := e.ask(e.http, c.method, c.target, c.body); r.code != want {
+		if r := e.do(e.http, c.method, c.target, c.body); r.code != want {
 			t.Errorf("%s %s as a form may send it: %d, want %d", c.method, c.target, r.code, want)
 		}
 	}
 	a := newFakeAgent()
 	a.calls.err = api.NewProblem(409, api.KindServiceFixed, "no", "yes")
-	if r := start(t, a).ask(start(t, a).local, "DELETE", "/v1/services/web", ""); r.code != 409 {
+	if r := startServer(t, a).do(startServer(t, a).local, "DELETE", "/v1/services/web", ""); r.code != 409 {
 		t.Errorf("an agent's problem: %d", r.code)
 	}
 }
@@ -261,7 +261,7 @@ func TestNextAsText(t *testing.T) {
 	a.next = func(httpapi.NextQuery) (api.Next, error) {
 		return api.Next{Peers: []api.NextPeer{{Name: "b", Addr: "10.0.0.2", Port: 8080}, {Name: "c", Addr: "fd00::3", Port: 81}}}, nil
 	}
-	e := start(t, a)
+	e := startServer(t, a)
 	const text = "10.0.0.2:8080\n[fd00::3]:81\n"
 	for _, c := range []struct {
 		target, accept string
@@ -294,15 +294,15 @@ func TestNextAsText(t *testing.T) {
 	}
 }
 
-const sd = `[{"targets":["10.0.0.2:5432"],"labels":{"__meta_peer_eligible":"true","__meta_peer_health":"passing","__meta_peer_node":"b","__meta_peer_service":"db","__meta_peer_service_id":"db-1","__meta_peer_service_tags":",,","__meta_peer_status":"alive","__meta_peer_tag_rack_id":"7","__meta_peer_tag_zone":"z1","__meta_peer_zone":"z1"}}]
+const wantPrometheusTargets = `[{"targets":["10.0.0.2:5432"],"labels":{"__meta_peer_eligible":"true","__meta_peer_health":"passing","__meta_peer_node":"b","__meta_peer_service":"db","__meta_peer_service_id":"db-1","__meta_peer_service_tags":",,","__meta_peer_status":"alive","__meta_peer_tag_rack_id":"7","__meta_peer_tag_zone":"z1","__meta_peer_zone":"z1"}}]
 `
 
 func TestPrometheusSD(t *testing.T) {
 	a := newFakeAgent()
 	a.services = twoServices()
-	e := start(t, a)
+	e := startServer(t, a)
 	r := e.get("/v1/sd/prometheus?service=db", "Accept: application/json", "X-Prometheus-Refresh-Interval-Seconds: 60")
-	if r.code != 200 || r.header.Get("Content-Type") != "application/json" || r.body != sd {
+	if r.code != 200 || r.header.Get("Content-Type") != "application/json" || r.body != wantPrometheusTargets {
 		t.Errorf("%d %s %s", r.code, r.header.Get("Content-Type"), r.body)
 	}
 	if r := e.get("/v1/sd/prometheus?service=nobody"); r.code != 200 || r.body != "[]\n" {
@@ -319,7 +319,7 @@ func TestPrometheusSDHasTheZoneOfZoneTag(t *testing.T) {
 		a := newFakeAgent()
 		a.services = twoServices()
 		a.services.Services[0].Instances[0].NodeTags = map[string]string{"zone": "by default", "az": "eu-1a"}
-		all := parts(a)
+		all := toAgent(a)
 		all.ZoneTag = tag
 		s, err := httpapi.Start(httpserver.Config{TCP: newMemListener()}, all)
 		if err != nil {
@@ -345,7 +345,7 @@ func TestPrometheusSDWithLikeKeys(t *testing.T) {
 			a.services.Services[i].Instances[j].Meta = both
 		}
 	}
-	e := start(t, a)
+	e := startServer(t, a)
 	for range 20 {
 		body := e.get("/v1/sd/prometheus?service=db").body
 		if !strings.Contains(body, `_tag_rack_id":"underscore"`) || !strings.Contains(body, `_meta_rack_id":"underscore"`) {
@@ -364,7 +364,7 @@ func TestPromtoolReadsSD(t *testing.T) {
 	}
 	a := newFakeAgent()
 	a.services = twoServices()
-	front := onLoopback(t, a)
+	front := serveOnLoopback(t, a)
 	file := filepath.Join(t.TempDir(), "prometheus.yml")
 	config := "scrape_configs:\n- job_name: peer\n  http_sd_configs:\n  - url: " + front + "/v1/sd/prometheus\n  relabel_configs:\n  - source_labels: [__meta_peer_node, __meta_peer_service]\n    separator: /\n    target_label: instance\n"
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
@@ -381,15 +381,15 @@ func TestPromtoolReadsSD(t *testing.T) {
 	}
 }
 
-// onLoopback serves a on a free loopback port, for programs outside of this
+// serveOnLoopback serves a on a free loopback port, for programs outside of this
 // process.
-func onLoopback(t *testing.T, a whole) string {
+func serveOnLoopback(t *testing.T, a fullAgent) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := httpapi.Start(httpserver.Config{TCP: l, Addr: l.Addr().String()}, parts(a))
+	s, err := httpapi.Start(httpserver.Config{TCP: l, Addr: l.Addr().String()}, toAgent(a))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,9 +15,9 @@ import (
 )
 
 // stream opens /v1/events and returns its lines.
-func (e *endpoint) stream(target string, headers ...string) (net.Conn, *bufio.Reader) {
+func (e *testServer) stream(target string, headers ...string) (net.Conn, *bufio.Reader) {
 	e.t.Helper()
-	c, r := e.raw(fmt.Sprintf("GET %s HTTP/1.1\r\nHost: localhost\r\n%s\r\n", target, strings.Join(append(headers, ""), "\r\n")))
+	c, r := e.dialRaw(fmt.Sprintf("GET %s HTTP/1.1\r\nHost: localhost\r\n%s\r\n", target, strings.Join(append(headers, ""), "\r\n")))
 	resp, err := http.ReadResponse(r, nil)
 	if err != nil || resp.StatusCode != 200 {
 		e.t.Fatalf("%s: %v %v", target, resp, err)
@@ -25,8 +25,8 @@ func (e *endpoint) stream(target string, headers ...string) (net.Conn, *bufio.Re
 	return c, bufio.NewReader(resp.Body)
 }
 
-// lines reads n lines that are not empty.
-func lines(t *testing.T, r *bufio.Reader, n int) []string {
+// readLines reads n lines that are not empty.
+func readLines(t *testing.T, r *bufio.Reader, n int) []string {
 	t.Helper()
 	var out []string
 	for len(out) < n {
@@ -44,17 +44,17 @@ func lines(t *testing.T, r *bufio.Reader, n int) []string {
 func TestEventStream(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
-		e := start(t, a)
+		e := startServer(t, a)
 		a.emit("joined", "old")
 		_, r := e.stream("/v1/events")
-		lines(t, r, 3) // greeting, id and retry
+		readLines(t, r, 3) // greeting, id and retry
 		a.emit("failed", "line\nand another")
-		got := lines(t, r, 3)
+		got := readLines(t, r, 3)
 		if got[0] != "id: this.2" || got[1] != "event: failed" || !strings.Contains(got[2], `line\nand another`) {
 			t.Errorf("got %q", got)
 		}
 		began := time.Now()
-		if got := lines(t, r, 2); got[0] != ": still here" || time.Since(began) != 30*time.Second {
+		if got := readLines(t, r, 2); got[0] != ": still here" || time.Since(began) != 30*time.Second {
 			t.Errorf("%q after %v, want two comments after 30s", got, time.Since(began))
 		}
 	})
@@ -64,7 +64,7 @@ func TestEventStreamBegins(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		a.Feed = feed.New("this", 4, time.Now) // the first of five is gone
-		e := start(t, a)
+		e := startServer(t, a)
 		for i := range 5 {
 			a.emit("updated", fmt.Sprint(i+1))
 		}
@@ -91,7 +91,7 @@ func TestEventStreamBegins(t *testing.T) {
 			c, r := e.stream(tt.target, headers...)
 			var got []string
 			for range len(strings.Fields(tt.want)) {
-				line := lines(t, r, 1)[0]
+				line := readLines(t, r, 1)[0]
 				var seq int
 				var typ string
 				if _, err := fmt.Sscanf(line, `{"seq":%d,"instance":"this","type":%q`, &seq, &typ); err != nil {
@@ -114,14 +114,14 @@ func TestEventStreamBegins(t *testing.T) {
 func TestAClientThatDoesNotReadIsCutOff(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
-		e := start(t, a)
+		e := startServer(t, a)
 		_, deaf := e.stream("/v1/events")
 		_, r := e.stream("/v1/events")
-		lines(t, deaf, 3)
-		lines(t, r, 3)
+		readLines(t, deaf, 3)
+		readLines(t, r, 3)
 		for i := range 3 {
 			a.emit("updated", fmt.Sprint(i))
-			if got := lines(t, r, 3); got[0] != fmt.Sprintf("id: this.%d", i+1) {
+			if got := readLines(t, r, 3); got[0] != fmt.Sprintf("id: this.%d", i+1) {
 				t.Errorf("the other stream: %q", got)
 			}
 		}
@@ -136,7 +136,7 @@ func TestAClientThatDoesNotReadIsCutOff(t *testing.T) {
 			a.emit("left", "b left")
 		}()
 		for {
-			if line := lines(t, r, 1)[0]; line == "event: left" {
+			if line := readLines(t, r, 1)[0]; line == "event: left" {
 				break
 			}
 		}
@@ -147,12 +147,12 @@ func TestAClientThatDoesNotReadIsCutOff(t *testing.T) {
 func TestStreamTellsWhereItBegins(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
-		e := start(t, a)
+		e := startServer(t, a)
 		a.emit("joined", "old")
 		c, r := e.stream("/v1/events")
 		var headers []string // what an EventSource sends when it connects again
 		for {
-			line := lines(t, r, 1)[0]
+			line := readLines(t, r, 1)[0]
 			if id, ok := strings.CutPrefix(line, "id: "); ok {
 				headers = []string{"Last-Event-ID: " + id}
 			}
@@ -166,7 +166,7 @@ func TestStreamTellsWhereItBegins(t *testing.T) {
 		c, r = e.stream("/v1/events", headers...)
 		defer c.Close()
 		for {
-			switch lines(t, r, 1)[0] {
+			switch readLines(t, r, 1)[0] {
 			case "event: failed", "event: reset":
 				return
 			case ": still here":

@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/web"
 )
 
-func large(n int) web.Snapshot {
+func largeSnapshot(n int) web.Snapshot {
 	s := snapshot("x")
 	s.Members.Members = nil
 	for i := range n {
@@ -31,7 +31,7 @@ func BenchmarkRender(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			s := large(n)
+			s := largeSnapshot(n)
 			b.ReportAllocs()
 			for b.Loop() {
 				if err := p.Render(io.Discard, web.NewView(s)); err != nil {
@@ -45,7 +45,7 @@ func BenchmarkRender(b *testing.B) {
 func BenchmarkJSON(b *testing.B) {
 	for _, n := range []int{10, 1000} {
 		b.Run(fmt.Sprintf("members=%d", n), func(b *testing.B) {
-			s := large(n)
+			s := largeSnapshot(n)
 			b.ReportAllocs()
 			size := 0
 			for b.Loop() {

@@ -12,8 +12,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/web"
 )
 
-// ran is a run between two times, in minutes before asOf.
-func ran(name, node string, from, to float64, outcome api.RunOutcome, code int, reason string) api.Run {
+// runBetween is a run between two times, in minutes before asOf.
+func runBetween(name, node string, from, to float64, outcome api.RunOutcome, code int, reason string) api.Run {
 	before := func(minutes float64) time.Time { return asOf.Add(-time.Duration(minutes * float64(time.Minute))) }
 	r := api.Run{Name: name, Node: node, Fence: uint64(10000 - from), Started: before(from), Outcome: outcome, Reason: reason}
 	if outcome != api.RunRunning && outcome != api.RunVanished {
@@ -33,8 +33,8 @@ func candidate(node string, owned int) api.ShardHost {
 	return api.ShardHost{Node: node, State: api.StateAlive, Owned: owned}
 }
 
-// picture describes a Work: each bar with its start and its width in percent.
-func picture(w web.Work) string {
+// describeWork describes a Work: each bar with its start and its width in percent.
+func describeWork(w web.Work) string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "%s %s: %s; from %s\n", w.State, w.Name, w.Note, w.Axis[0].Text)
 	for _, l := range w.Lanes {
@@ -51,10 +51,10 @@ func picture(w web.Work) string {
 }
 
 func TestTimelines(t *testing.T) {
-	leads := ran("cron", "c", 15, 0, api.RunRunning, 0, "")
+	leads := runBetween("cron", "c", 15, 0, api.RunRunning, 0, "")
 	var nightly []api.Run
 	for _, day := range []float64{7, 6, 5, 3, 2} {
-		nightly = append(nightly, ran("backup", "a", day*1440, day*1440-5, api.RunExited, 0, ""))
+		nightly = append(nightly, runBetween("backup", "a", day*1440, day*1440-5, api.RunExited, 0, ""))
 	}
 	for _, tt := range []struct {
 		name string
@@ -65,7 +65,7 @@ func TestTimelines(t *testing.T) {
 		{
 			"a drain, and a lost lock",
 			api.ShardSet{Name: "cron", Shards: []api.Shard{owner(0, leads)}, Hosts: []api.ShardHost{candidate("b", 0), candidate("c", 1)}},
-			[]api.Run{leads, ran("cron", "b", 45, 30, api.RunLost, 0, "Redis is away"), ran("cron", "a", 60, 45, api.RunYielded, 0, "drained")},
+			[]api.Run{leads, runBetween("cron", "b", 45, 30, api.RunLost, 0, "Redis is away"), runBetween("cron", "a", 60, 45, api.RunYielded, 0, "drained")},
 			`alive cron: c leads, 2 candidates; from 1 h ago
 left no owner (earlier) gap:50+25
 left a (no longer a candidate) run:0+25
@@ -79,7 +79,7 @@ alive c (leads) running:75+25
 		{
 			"a power loss, and a leader that records nothing",
 			api.ShardSet{Name: "cron", Shards: []api.Shard{owner(0, leads)}, Hosts: []api.ShardHost{{Node: "a", State: api.StateFailed}, candidate("c", 1)}},
-			[]api.Run{ran("cron", "a", 60, 0, api.RunVanished, 0, "")},
+			[]api.Run{runBetween("cron", "a", 60, 0, api.RunVanished, 0, "")},
 			`alive cron: c leads, 2 candidates; from 1 h ago
 failed a (host failed) unknown:0+75 cross:74+0
 alive c (leads) running:75+25
@@ -89,11 +89,11 @@ by 11:45:00 a vanished: it never reported an end
 		{
 			"shards that nobody can run",
 			api.ShardSet{
-				Name: "mail", Shards: []api.Shard{{}, {Shard: 1}, owner(2, ran("mail/2", "a", 60, 0, api.RunRunning, 0, ""))}, Unowned: []int{0, 1},
+				Name: "mail", Shards: []api.Shard{{}, {Shard: 1}, owner(2, runBetween("mail/2", "a", 60, 0, api.RunRunning, 0, ""))}, Unowned: []int{0, 1},
 				Hosts:     []api.ShardHost{{Node: "a", State: api.StateAlive, Owned: 1, Ineligible: "failing", Reason: "exit 3"}},
 				Conflicts: []api.ShardConflict{{Node: "c", Shards: 4}},
 			},
-			[]api.Run{ran("mail/0", "a", 60, 30, api.RunExited, 3, ""), ran("mail/1", "a", 60, 30, api.RunExited, 3, "")},
+			[]api.Run{runBetween("mail/0", "a", 60, 30, api.RunExited, 3, ""), runBetween("mail/1", "a", 60, 30, api.RunExited, 3, "")},
 			`failed mail: 2 of 3 shards without an owner; from 1 h ago
 failed no owner (now: shards 0–1) gap:50+50
 suspect a (owns 1, not eligible: exit 3) run:0+50 running:50+50 cross:49+0
@@ -105,7 +105,7 @@ suspect c (disagrees: wants 4 shards)
 		{
 			"a job that has failed",
 			api.ShardSet{},
-			[]api.Run{ran("backup", "b", 30, 29, api.RunExited, 2, ""), ran("backup", "a", 60, 54, api.RunExited, 0, "")},
+			[]api.Run{runBetween("backup", "b", 30, 29, api.RunExited, 2, ""), runBetween("backup", "a", 60, 54, api.RunExited, 0, "")},
 			`failed backup: exit 2, 29 min ago; last success 54 min ago; from 1 h ago
 alive a (exit 0, 54 min ago) run:0+10
 failed b (exit 2, 29 min ago) failed:50+1 cross:51+0
@@ -115,7 +115,7 @@ failed b (exit 2, 29 min ago) failed:50+1 cross:51+0
 		{
 			"a success that was kept longer than the failures after it",
 			api.ShardSet{Name: "cron", Shards: []api.Shard{owner(0, leads)}, Hosts: []api.ShardHost{candidate("c", 1)}},
-			[]api.Run{leads, ran("cron", "c", 60, 45, api.RunExited, 0, "")},
+			[]api.Run{leads, runBetween("cron", "c", 60, 45, api.RunExited, 0, "")},
 			`alive cron: c leads, 1 candidate; from 1 h ago
 alive c (leads) run:0+25 running:75+25
 `,
@@ -139,15 +139,15 @@ alive a (exit 0, 1 d 23 h ago) run:12+0 run:25+0 run:37+0 run:62+0 run:75+0
 		})
 		if all := append(v.Elections.Rows, v.Jobs.Rows...); len(all) != 1 {
 			t.Errorf("%s: %d timelines", tt.name, len(all))
-		} else if got := picture(all[0]); got != tt.want {
+		} else if got := describeWork(all[0]); got != tt.want {
 			t.Errorf("%s: got\n%swant\n%s", tt.name, got, tt.want)
 		}
 	}
 }
 
-// crowd has 1,000 members, which share the 1,024 shards of mail and run web, and one other lock.
-func crowd() web.Snapshot {
-	s := large(1000)
+// crowdedSnapshot has 1,000 members, which share the 1,024 shards of mail and run web, and one other lock.
+func crowdedSnapshot() web.Snapshot {
+	s := largeSnapshot(1000)
 	mail := api.ShardSet{Name: "mail"}
 	service := api.ServiceGroup{Name: "web"}
 	s.Locks.Locks = []api.Lock{{Name: "nightly", Holder: &api.LockHolder{Node: s.Members.Members[7].Name}}}
@@ -157,7 +157,7 @@ func crowd() web.Snapshot {
 		service.Instances = append(service.Instances, api.ServiceInstance{ID: "web", Node: m.Name, State: api.StateAlive, Eligible: true})
 	}
 	for i := range 1024 {
-		term := ran(fmt.Sprint("mail/", i), mail.Hosts[i%1000].Node, float64(i%50+1), 0, api.RunRunning, 0, "")
+		term := runBetween(fmt.Sprint("mail/", i), mail.Hosts[i%1000].Node, float64(i%50+1), 0, api.RunRunning, 0, "")
 		mail.Shards = append(mail.Shards, owner(i, term))
 		s.History.Runs = append(s.History.Runs, term)
 		s.Locks.Locks = append(s.Locks.Locks, api.Lock{Name: term.Name, Holder: &api.LockHolder{Node: term.Node}})
@@ -169,7 +169,7 @@ func crowd() web.Snapshot {
 }
 
 func TestALargeClusterMakesAShortPage(t *testing.T) {
-	s := crowd()
+	s := crowdedSnapshot()
 	v := web.NewView(s)
 	if l := v.Locks; len(l.Rows) != 1 || l.Total != "1 lock; 1024 more in elections" {
 		t.Errorf("%d rows of locks: %s", len(l.Rows), l.Total)
@@ -189,7 +189,7 @@ func TestALargeClusterMakesAShortPage(t *testing.T) {
 
 // The agent sorts, because the page has only the first members.
 func TestMembersAreSortedBeforeTheyAreCut(t *testing.T) {
-	s := crowd()
+	s := crowdedSnapshot()
 	s.Members.Members[500].State = api.StateFailed
 	for order, want := range map[string]string{"": "host-0500", "name": "host-0000", "-name": "host-0999", "-rtt": "host-0999", "rtt": "host-0500"} {
 		s.Query.Sort = order
@@ -201,7 +201,7 @@ func TestMembersAreSortedBeforeTheyAreCut(t *testing.T) {
 }
 
 func TestOneFilterServesTheWholePage(t *testing.T) {
-	s := crowd()
+	s := crowdedSnapshot()
 	for filter, want := range map[string]string{
 		"HOST-0007":      "1 of 1000 members, 1 lanes, 1 instances, 1 locks, 0 events",
 		"host-0999":      "1 of 1000 members, 1 lanes, 1 instances, 0 locks, 0 events", // beyond what is shown without a filter
@@ -227,7 +227,7 @@ func TestPagesAboutOneThing(t *testing.T) {
 	critical := func(node string, local *api.LocalService) api.ServiceInstance {
 		return api.ServiceInstance{ID: "web", Node: node, Addr: "10.0.0.1", Port: 80, State: api.StateAlive, Health: api.HealthCritical, Local: local}
 	}
-	term := ran("cron", "a", 15, 0, api.RunRunning, 0, "")
+	term := runBetween("cron", "a", 15, 0, api.RunRunning, 0, "")
 	s := web.Snapshot{
 		Status:  api.Status{AsOf: asOf},
 		Members: api.Members{Members: []api.Member{{Name: "a", State: api.StateAlive, Since: asOf.Add(-time.Hour), Draining: true, DrainReason: "new kernel"}}},
@@ -240,7 +240,7 @@ func TestPagesAboutOneThing(t *testing.T) {
 			{Name: "cron", Holder: &api.LockHolder{Node: "a", PID: 7, Command: "crond"}, Waiters: []api.LockWaiter{{Node: "b"}}},
 			{Name: "deploy", Holder: &api.LockHolder{Node: "b"}},
 		}},
-		History: api.History{Runs: []api.Run{term, ran("deploy", "b", 30, 29, api.RunLost, 0, "released by force")}},
+		History: api.History{Runs: []api.Run{term, runBetween("deploy", "b", 30, 29, api.RunLost, 0, "released by force")}},
 	}
 	for _, tt := range []struct {
 		kind       web.Kind

@@ -96,9 +96,9 @@ func renderAll(t testing.TB, s string) []string {
 
 var ownLink = regexp.MustCompile(`^(#|/$|/[^/\\])`)
 
-// shape lists the elements of a document, and the names of their attributes:
+// htmlStructure lists the elements of a document, and the names of their attributes:
 // all that text must not be able to change.
-func shape(t testing.TB, doc string) []string {
+func htmlStructure(t testing.TB, doc string) []string {
 	t.Helper()
 	root, err := html.Parse(strings.NewReader(doc))
 	if err != nil {
@@ -129,12 +129,12 @@ func FuzzRender(f *testing.F) {
 	for _, s := range []string{"x", "<script>alert(1)</script>", `"><img src=x onerror=y>`, "javascript:alert(1)", "' onclick='x", "{{.}}", "</title>", "-->", "\x00\xff\u202e\n", "/../../x", "]]>", "</template>"} {
 		f.Add(s)
 	}
-	want := shape(f, strings.Join(renderAll(f, "a"), ""))
+	want := htmlStructure(f, strings.Join(renderAll(f, "a"), ""))
 	f.Fuzz(func(t *testing.T, s string) {
 		if s == "" || s == "alive" || s == "left" || s == "suspect" || s == "failed" || s == "unseen" {
 			return // these mean something
 		}
-		got := shape(t, strings.Join(renderAll(t, s), ""))
+		got := htmlStructure(t, strings.Join(renderAll(t, s), ""))
 		if !reflect.DeepEqual(got, want) {
 			for i := range got {
 				if i >= len(want) || got[i] != want[i] {
@@ -149,7 +149,7 @@ func FuzzRender(f *testing.F) {
 func TestHiddenCharactersAreShown(t *testing.T) {
 	page := strings.Join(renderAll(t, "a\u202eb\u200bc\x07d\u00a0e\nf\ufeffg"), "")
 	for _, r := range "\u202e\u200b\x07\ufeff" {
-		if n := strings.Count(visible(page), string(r)); n > 0 {
+		if n := strings.Count(visibleText(page), string(r)); n > 0 {
 			t.Errorf("%q is on the page %d times", r, n)
 		}
 	}
@@ -158,8 +158,8 @@ func TestHiddenCharactersAreShown(t *testing.T) {
 	}
 }
 
-// visible returns the text of a page without its attributes.
-func visible(page string) string { return regexp.MustCompile(`<[^>]*>`).ReplaceAllString(page, "") }
+// visibleText returns the text of a page without its attributes.
+func visibleText(page string) string { return regexp.MustCompile(`<[^>]*>`).ReplaceAllString(page, "") }
 
 func TestViewOfMembers(t *testing.T) {
 	s := snapshot("x")
@@ -229,7 +229,7 @@ func TestViewOfTheUnseen(t *testing.T) {
 	if c := v.Counts[len(v.Counts)-1]; c.State != "not seen" || c.N != "1" || v.Members.Alone {
 		t.Errorf("counts %+v, alone %v", v.Counts, v.Members.Alone)
 	}
-	if page := visible(render(t, s)); !strings.Contains(page, "n4 at 10.0.0.4:7946, absent for 1 min 15 s") || !strings.Contains(page, "peer forget NAME") {
+	if page := visibleText(render(t, s)); !strings.Contains(page, "n4 at 10.0.0.4:7946, absent for 1 min 15 s") || !strings.Contains(page, "peer forget NAME") {
 		t.Error("n4 is not on the page")
 	}
 	s.Status.Cluster.Unseen = nil

@@ -50,12 +50,12 @@ var registrations = []string{
 func TestAgainstConsul(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	j := newJudge(t)
+	j := newComparer(t)
 	for _, r := range registrations {
 		j.put(200, register, r)
 	}
 	j.put(200, "agent/check/register", `{"ID":"vault:10.1.0.9:8200:vault-sealed-check","Name":"Vault Sealed Status","ServiceID":"vault:10.1.0.9:8200","TTL":"1h","Status":"critical"}`)
-	j.everything()
+	j.compareAllReads()
 
 	j.put(200, "agent/check/pass/service:order-service-8080", "")
 	j.put(200, "agent/check/pass/service:pg-main/db1", "", "note", "streaming")
@@ -64,14 +64,14 @@ func TestAgainstConsul(t *testing.T) {
 	j.put(200, "agent/check/fail/_nomad-check-9c1f", "")
 	j.put(200, "agent/service/maintenance/docker-1:shop_web_1:80", "", "enable", "true", "reason", "new image")
 	j.put(200, "agent/service/maintenance/shop/db", "", "enable", "True")
-	j.everything()
+	j.compareAllReads()
 	j.filters()
 
 	for _, r := range registrations { // as after a restart of the programs
 		j.put(200, register, r)
 	}
 	j.put(200, "agent/maintenance", "", "enable", "true", "reason", "new kernel")
-	j.everything()
+	j.compareAllReads()
 
 	j.put(200, "agent/maintenance", "", "enable", "false")
 	j.put(200, "agent/service/maintenance/shop/db", "", "enable", "false")
@@ -80,22 +80,22 @@ func TestAgainstConsul(t *testing.T) {
 	j.put(200, "agent/service/deregister/docker-1:shop_web_1:80", "")
 	j.put(200, "agent/service/deregister/pg-main/db1", "")
 	j.put(200, register, registrations[1])
-	j.refusals()
-	j.everything()
+	j.compareRejections()
+	j.compareAllReads()
 
-	j.otherQuestions()
+	j.compareOtherReads()
 	j.changedRegistrations()
 	j.mixedInstances()
-	j.probes()
-	j.waits()
+	j.compareHealthChecks()
+	j.compareBlockingQueries()
 	j.finish()
 }
 
 // noData names the difference in DNS for a service without a matching instance.
 var noData = map[string]string{"NOERROR": "DNS: a name that exists, but has no records"}
 
-// everything asks all that there is to ask about the registrations.
-func (j *judge) everything() {
+// compareAllReads asks all that there is to ask about the registrations.
+func (j *comparer) compareAllReads() {
 	for _, path := range []string{
 		"agent/services", "agent/checks", "catalog/services", "catalog/nodes", "catalog/node/n1", "catalog/node-services/n1", "health/node/n1", "health/state/any",
 	} {
@@ -155,7 +155,7 @@ func inDNS(name string) bool {
 	return strings.Trim(strings.ToLower(name), "abcdefghijklmnopqrstuvwxyz0123456789-_.") == ""
 }
 
-func (j *judge) filters() {
+func (j *comparer) filters() {
 	for path, filters := range map[string][]string{
 		"health/service/shop-web": {
 			`Service.Kind != "connect-proxy"`, `Service.Connect.Native == false`, `Service.Proxy.DestinationServiceName == "x"`, `"canary" in Service.Tags`,
@@ -173,13 +173,13 @@ func (j *judge) filters() {
 		}
 	}
 	for _, f := range []string{`Service.Colour == red`, `(`} {
-		j.except("an invalid filter", 400, "GET", "health/service/shop-web", "", "filter", f)
+		j.expectPeerStatus("an invalid filter", 400, "GET", "health/service/shop-web", "", "filter", f)
 	}
 }
 
-// refusals sends requests that peer refuses. The questions afterwards show that they have changed
+// compareRejections sends requests that peer refuses. The questions afterwards show that they have changed
 // nothing.
-func (j *judge) refusals() {
+func (j *comparer) compareRejections() {
 	for _, body := range []string{
 		``, `[]`, `{"Port":1}`, `{"Name":"x","Port":"80"}`, `{"Name":"x","Port":1,"Chekc":{"TTL":"1s"}}`, `{"Name":"x","Port":1,"Address":"0.0.0.0"}`,
 		`{"Name":"x","Port":1,"Weights":{"Passing":0,"Warning":1}}`, `{"Name":"x","Port":1,"Meta":{"a b":"c"}}`,
@@ -197,13 +197,13 @@ func (j *judge) refusals() {
 	j.put(400, "agent/maintenance", "", "enable", "perhaps")
 	j.put(404, "agent/service/maintenance/unknown", "", "enable", "true")
 	j.put(405, "catalog/services", "")
-	j.except("", 405, "GET", "agent/service/deregister/shop/db", "")
-	j.except("", 405, "POST", register, `{"Name":"x","Port":1}`)
+	j.expectPeerStatus("", 405, "GET", "agent/service/deregister/shop/db", "")
+	j.expectPeerStatus("", 405, "POST", register, `{"Name":"x","Port":1}`)
 
 	for _, path := range []string{"service/deregister/unknown", "service/deregister/shop-web", "check/deregister/unknown", "check/pass/unknown"} {
-		j.except("an unknown ID in a write", 404, "PUT", "agent/"+path, "")
+		j.expectPeerStatus("an unknown ID in a write", 404, "PUT", "agent/"+path, "")
 	}
-	j.except("an unknown ID in a write", 404, "PUT", "agent/check/register", `{"Name":"c","ServiceID":"unknown","TTL":"1h"}`)
+	j.expectPeerStatus("an unknown ID in a write", 404, "PUT", "agent/check/register", `{"Name":"c","ServiceID":"unknown","TTL":"1h"}`)
 
 	// Consul takes most of these, and must forget them again.
 	for _, tt := range []struct{ name, rest string }{
@@ -218,32 +218,32 @@ func (j *judge) refusals() {
 		{"Connect", `"Port":1,"Connect":{"Native":true}`},
 		{"Connect", `"Port":1,"Kind":"connect-proxy","Proxy":{"DestinationServiceName":"vault"}`},
 	} {
-		j.except(tt.name, 400, "PUT", register, `{"Name":"x",`+tt.rest+`}`)
+		j.expectPeerStatus(tt.name, 400, "PUT", register, `{"Name":"x",`+tt.rest+`}`)
 		j.consul.do(j.t, "PUT", "agent/service/deregister/x", nil, "")
 	}
-	j.except("a check without ServiceID", 400, "PUT", "agent/check/register", `{"Name":"disk","TTL":"1h"}`)
+	j.expectPeerStatus("a check without ServiceID", 400, "PUT", "agent/check/register", `{"Name":"disk","TTL":"1h"}`)
 	j.consul.do(j.t, "PUT", "agent/check/deregister/disk", nil, "")
 
 	j.put(200, register, `{"ID":"x","Name":"x","Port":1,"Check":{"CheckID":"alive","TTL":"1h"}}`)
-	j.except("an ID that another service has", 409, "PUT", register, `{"ID":"x","Name":"y","Port":1}`)
-	j.except("an ID that another service has", 409, "PUT", register, `{"ID":"y","Name":"y","Port":1,"Check":{"CheckID":"alive","TTL":"1h"}}`)
+	j.expectPeerStatus("an ID that another service has", 409, "PUT", register, `{"ID":"x","Name":"y","Port":1}`)
+	j.expectPeerStatus("an ID that another service has", 409, "PUT", register, `{"ID":"y","Name":"y","Port":1,"Check":{"CheckID":"alive","TTL":"1h"}}`)
 	j.put(200, "agent/service/deregister/x", "")
 	j.consul.do(j.t, "PUT", "agent/service/deregister/y", nil, "")
 
 	const declined = "key-value store, sessions, ACLs, prepared queries, events"
-	j.except(declined, 501, "PUT", "kv/config/app", "v")
-	j.except(declined, 501, "PUT", "session/create", "{}")
+	j.expectPeerStatus(declined, 501, "PUT", "kv/config/app", "v")
+	j.expectPeerStatus(declined, 501, "PUT", "session/create", "{}")
 	for _, path := range []string{"kv/config/app", "acl/tokens", "query", "event/list"} {
-		j.except(declined, 501, "GET", path, "")
+		j.expectPeerStatus(declined, 501, "GET", path, "")
 	}
-	j.except("Connect", 501, "GET", "health/connect/vault", "")
-	j.except("writes to /v1/catalog", 501, "PUT", "catalog/deregister", `{"Node":"elsewhere"}`)
-	j.except("other paths", 404, "GET", "coordinate/nodes", "")
-	j.except("other paths", 404, "GET", "agent/metrics", "")
+	j.expectPeerStatus("Connect", 501, "GET", "health/connect/vault", "")
+	j.expectPeerStatus("writes to /v1/catalog", 501, "PUT", "catalog/deregister", `{"Node":"elsewhere"}`)
+	j.expectPeerStatus("other paths", 404, "GET", "coordinate/nodes", "")
+	j.expectPeerStatus("other paths", 404, "GET", "agent/metrics", "")
 }
 
-// as gives all differences one name, but another status, or another value of a field in keep.
-func as(name string, keep ...string) func(string) string {
+// groupAs gives all differences one name, but another status, or another value of a field in keep.
+func groupAs(name string, keep ...string) func(string) string {
 	return func(found string) string {
 		if found == "other status" || slices.Contains(keep, strings.TrimPrefix(found, "other value of ")) {
 			return found
@@ -252,8 +252,8 @@ func as(name string, keep ...string) func(string) string {
 	}
 }
 
-// otherQuestions are about nodes, the agent and the parameters of reads.
-func (j *judge) otherQuestions() {
+// compareOtherReads are about nodes, the agent and the parameters of reads.
+func (j *comparer) compareOtherReads() {
 	for _, path := range []string{
 		"catalog/datacenters", "catalog/node/N1", "catalog/node/unknown", "catalog/node-services/unknown", "health/node/unknown",
 		"health/state/critical", "health/state/unknown", "health/service/", "catalog/service/", "health/service/vault/", "nothing",
@@ -282,10 +282,10 @@ func (j *judge) otherQuestions() {
 		j.get("health/service/shop-web", query...)
 	}
 	const self = "/v1/agent/self and members"
-	j.getAs(as(self, "Config", "Datacenter", "NodeName", "NodeID", "Member", "Name", "Addr", "Status", "Meta"), "agent/self")
-	j.getAs(as(self, "", "Name", "Addr", "Status"), "agent/members")
-	j.getAs(as("/v1/status/leader and peers"), "status/leader")
-	j.getAs(as("/v1/status/leader and peers"), "status/peers")
+	j.getAs(groupAs(self, "Config", "Datacenter", "NodeName", "NodeID", "Member", "Name", "Addr", "Status", "Meta"), "agent/self")
+	j.getAs(groupAs(self, "", "Name", "Addr", "Status"), "agent/members")
+	j.getAs(groupAs("/v1/status/leader and peers"), "status/leader")
+	j.getAs(groupAs("/v1/status/leader and peers"), "status/peers")
 
 	for _, name := range []string{"n1.node", "N1.node.dc1", "unknown.node", "0a010007.addr.dc1", "unknown"} {
 		j.dig(name+".consul.", dns.TypeA, nil)
@@ -303,7 +303,7 @@ func (j *judge) otherQuestions() {
 }
 
 // changedRegistrations are those that both take, but peer does not show as they were sent.
-func (j *judge) changedRegistrations() {
+func (j *comparer) changedRegistrations() {
 	const ignored = "EnableTagOverride, Weights.Warning"
 	for _, tt := range []struct{ name, rest string }{
 		{ignored, `"EnableTagOverride":true`},
@@ -311,7 +311,7 @@ func (j *judge) changedRegistrations() {
 		{"an empty tag, or space around one", `"Tags":["a"," b",""]`},
 	} {
 		j.put(200, register, `{"Name":"x","Port":1,`+tt.rest+`}`)
-		j.getAs(as(tt.name, "ID", "Service", "Port", "Passing"), "agent/services", "filter", "ID == x")
+		j.getAs(groupAs(tt.name, "ID", "Service", "Port", "Passing"), "agent/services", "filter", "ID == x")
 		j.put(200, "agent/service/deregister/x", "")
 	}
 	// In the manner of kratos and go-micro. The filters find the instance only if it has the address.
@@ -321,12 +321,12 @@ func (j *judge) changedRegistrations() {
 	j.put(200, "agent/service/deregister/x", "")
 
 	j.put(200, register, `{"Name":"Vault","Port":1}`)
-	j.getAs(as("two services whose names differ only in case"), "catalog/service/Vault")
+	j.getAs(groupAs("two services whose names differ only in case"), "catalog/service/Vault")
 	j.put(200, "agent/service/deregister/Vault", "")
 }
 
 // mixedInstances asks DNS for services whose instances are not alike.
-func (j *judge) mixedInstances() {
+func (j *comparer) mixedInstances() {
 	j.put(200, register, `{"Name":"tired","ID":"tired-1","Address":"10.2.0.1","Port":1,"Check":{"TTL":"1h","Status":"passing"}}`)
 	j.put(200, register, `{"Name":"tired","ID":"tired-2","Address":"10.2.0.2","Port":1,"Check":{"TTL":"1h","Status":"warning"}}`)
 	j.get("health/service/tired")
@@ -342,8 +342,8 @@ func (j *judge) mixedInstances() {
 	}
 }
 
-// probes compares what the checks of both find at the same servers.
-func (j *judge) probes() {
+// compareHealthChecks compares what the checks of both find at the same servers.
+func (j *comparer) compareHealthChecks() {
 	other := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer other.Close()
 	app := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -390,5 +390,5 @@ func (j *judge) probes() {
 			}
 		})
 	}
-	j.except("a report to a check without TTL", 409, "PUT", "agent/check/pass/service:up", "")
+	j.expectPeerStatus("a report to a check without TTL", 409, "PUT", "agent/check/pass/service:up", "")
 }

@@ -29,8 +29,8 @@ func withToken(t *testing.T) func(*agent.Config) {
 	return func(c *agent.Config) { c.HTTP.TokenFile = file }
 }
 
-// life is what each client sees after each step in the life of a service.
-const life = `register: 0 passing [service:api-1=critical]
+// wantLifecycle is what each client sees after each step in the life of a service.
+const wantLifecycle = `register: 0 passing [service:api-1=critical]
 pass: 1 passing [service:api-1=passing]
 warn: 0 passing [service:api-1=warning]
 fail: 0 passing [service:api-1=critical]
@@ -44,11 +44,11 @@ remove it: 1 passing [service:api-1=passing]
 deregister: 0 passing []
 `
 
-func checkLife(t *testing.T, transcript string) {
+func checkLifecycle(t *testing.T, transcript string) {
 	t.Helper()
 	t.Log("\n" + transcript)
-	if kv, ok := strings.CutPrefix(transcript, life); !ok || !strings.Contains(kv, "peer has no key-value store; use") {
-		t.Errorf("want\n%sand that there is no key-value store", life)
+	if kv, ok := strings.CutPrefix(transcript, wantLifecycle); !ok || !strings.Contains(kv, "peer has no key-value store; use") {
+		t.Errorf("want\n%sand that there is no key-value store", wantLifecycle)
 	}
 }
 
@@ -94,7 +94,7 @@ func TestGoClientRegisters(t *testing.T) {
 	step("deregister", a.ServiceDeregister("api-1"))
 	_, err = c.KV().Put(&consulapi.KVPair{Key: "a"}, nil)
 	fmt.Fprintln(&out, "kv:", err)
-	checkLife(t, out.String())
+	checkLifecycle(t, out.String())
 }
 
 func TestOtherClientsRegister(t *testing.T) {
@@ -122,7 +122,7 @@ func TestOtherClientsRegister(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
-			checkLife(t, string(out))
+			checkLifecycle(t, string(out))
 		})
 	}
 }

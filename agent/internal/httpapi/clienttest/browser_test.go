@@ -55,24 +55,24 @@ func browser(t *testing.T) context.Context {
 	return ctx
 }
 
-// tab opens a tab in which every complaint of the browser is an error of the
+// openTab opens a tab in which every complaint of the browser is an error of the
 // test: an exception, a line on the console, a breach of the content policy.
-func tab(t *testing.T, browser context.Context) (context.Context, *complaints) {
+func openTab(t *testing.T, browser context.Context) (context.Context, *browserErrors) {
 	t.Helper()
 	ctx, cancel := chromedp.NewContext(browser)
 	t.Cleanup(cancel)
-	c := new(complaints)
+	c := new(browserErrors)
 	run(t, ctx, chromedp.Func(func(_ context.Context, target *chromedp.Target) error {
-		listen(t, ctx, target, runtime.ExceptionThrown, func(e runtime.EventExceptionThrown) {
+		onEvent(t, ctx, target, runtime.ExceptionThrown, func(e runtime.EventExceptionThrown) {
 			c.add("exception: " + e.ExceptionDetails.Text)
 		})
-		listen(t, ctx, target, runtime.ConsoleAPICalled, func(e runtime.EventConsoleAPICalled) {
+		onEvent(t, ctx, target, runtime.ConsoleAPICalled, func(e runtime.EventConsoleAPICalled) {
 			c.add("console: " + e.Type.String())
 		})
-		listen(t, ctx, target, cdplog.EntryAdded, func(e cdplog.EventEntryAdded) {
+		onEvent(t, ctx, target, cdplog.EntryAdded, func(e cdplog.EventEntryAdded) {
 			c.add(fmt.Sprintf("log: %s %s %s", e.Entry.Source, e.Entry.Text, e.Entry.URL))
 		})
-		listen(t, ctx, target, audits.IssueAdded, func(e audits.EventIssueAdded) {
+		onEvent(t, ctx, target, audits.IssueAdded, func(e audits.EventIssueAdded) {
 			c.add("issue: " + string(e.Issue.Code))
 		})
 		return nil
@@ -80,8 +80,8 @@ func tab(t *testing.T, browser context.Context) (context.Context, *complaints) {
 	return ctx, c
 }
 
-// listen hears events of a tab until ctx, or the test, is done.
-func listen[E any](t *testing.T, ctx context.Context, target *chromedp.Target, ev cdp.Event[E], hear func(E)) {
+// onEvent hears events of a tab until ctx, or the test, is done.
+func onEvent[E any](t *testing.T, ctx context.Context, target *chromedp.Target, ev cdp.Event[E], handle func(E)) {
 	ctx, cancel := context.WithCancel(ctx)
 	events := cdp.Events(ctx, target, ev)
 	var wg sync.WaitGroup
@@ -90,7 +90,7 @@ func listen[E any](t *testing.T, ctx context.Context, target *chromedp.Target, e
 			if err != nil {
 				return // ctx is done
 			}
-			hear(e)
+			handle(e)
 		}
 	})
 	t.Cleanup(func() { cancel(); wg.Wait() })
@@ -115,35 +115,35 @@ func withoutPolls() chromedp.Action[chromedp.Void] {
 	})
 }
 
-// hurried shortens the long waits of a page.
-func hurried() chromedp.Action[chromedp.Void] {
+// withShortTimers shortens the long waits of a page.
+func withShortTimers() chromedp.Action[chromedp.Void] {
 	return call(page.AddScriptToEvaluateOnNewDocument, page.AddScriptToEvaluateOnNewDocumentParams{
 		Source: `const real = setTimeout; window.setTimeout = (f, ms) => real(f, ms > 2000 ? ms / 50 : ms)`,
 	})
 }
 
-type complaints struct {
+type browserErrors struct {
 	mu   sync.Mutex
 	list []string
 }
 
-func (c *complaints) add(said string) {
+func (c *browserErrors) add(message string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.list = append(c.list, said)
+	c.list = append(c.list, message)
 }
 
-func (c *complaints) none(t *testing.T) {
+func (c *browserErrors) assertNone(t *testing.T) {
 	t.Helper()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, said := range c.list {
-		t.Errorf("the browser complains: %s", said)
+	for _, message := range c.list {
+		t.Errorf("the browser complains: %s", message)
 	}
 }
 
-// patience bounds one step in the browser.
-const patience = 30 * time.Second
+// stepTimeout bounds one step in the browser.
+const stepTimeout = 30 * time.Second
 
 func run(t *testing.T, ctx context.Context, actions ...chromedp.Action[chromedp.Void]) {
 	t.Helper()
@@ -158,7 +158,7 @@ func do(ctx context.Context, a chromedp.Action[chromedp.Void]) error {
 	if err := chromedp.Do(ctx); err != nil { // opens the tab: without a time limit, which would be the tab's
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	return chromedp.Do(ctx, a)
 }
@@ -166,7 +166,7 @@ func do(ctx context.Context, a chromedp.Action[chromedp.Void]) error {
 // eval returns what a script gives.
 func eval[T any](t *testing.T, ctx context.Context, script string) T {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	v, err := chromedp.Run(ctx, chromedp.Evaluate[T](script))
 	if err != nil {
@@ -175,10 +175,10 @@ func eval[T any](t *testing.T, ctx context.Context, script string) T {
 	return v
 }
 
-// until waits for a script to give true.
-func until(t *testing.T, ctx context.Context, what, script string) {
+// waitFor waits for a script to give true.
+func waitFor(t *testing.T, ctx context.Context, what, script string) {
 	t.Helper()
-	for end := time.Now().Add(patience); !eval[bool](t, ctx, "Boolean("+script+")"); time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(stepTimeout); !eval[bool](t, ctx, "Boolean("+script+")"); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("%s: not so; the page says:\n%s", what, eval[string](t, ctx, "document.body.innerText"))
 		}
@@ -192,7 +192,7 @@ func serveReal(t *testing.T, a *fakeAgent) (*httpserver.Server, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := httpapi.Start(httpserver.Config{TCP: l, Addr: l.Addr().String(), Version: "1.0.0"}, parts(a))
+	s, err := httpapi.Start(httpserver.Config{TCP: l, Addr: l.Addr().String(), Version: "1.0.0"}, toAgent(a))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -206,9 +206,9 @@ func serveReal(t *testing.T, a *fakeAgent) (*httpserver.Server, string) {
 	return s, "http://" + l.Addr().String() + "/"
 }
 
-// drawn is what the page shows, in a form that does not depend on whether the
+// pageContent is what the page shows, in a form that does not depend on whether the
 // server or the script drew it.
-const drawn = `[...document.querySelectorAll("title, .top, main *")]
+const pageContent = `[...document.querySelectorAll("title, .top, main *")]
   .filter((e) => !e.closest("button, input, .pulse, noscript, thead, template"))
   .map((e) => e.localName + " "
     + [...e.attributes].map((a) => a.name + "=" + a.value).sort().join(" ") + ": "
@@ -226,7 +226,7 @@ func TestPageInABrowser(t *testing.T) {
 		a := newFakeAgent()
 		a.services = twoServices()
 		_, url := serveReal(t, a)
-		ctx, c := tab(t, b)
+		ctx, c := openTab(t, b)
 		run(t, ctx, withoutScripts(), chromedp.Navigate(url))
 		rows := eval[[]string](t, ctx, `[...document.querySelectorAll("#members-table tbody tr")].map((r) => r.innerText)`)
 		if len(rows) != 3 || !strings.Contains(rows[1], "b") || !strings.Contains(rows[1], "alive") || !strings.Contains(rows[1], "zone=zb") {
@@ -242,21 +242,21 @@ func TestPageInABrowser(t *testing.T) {
 		if tools := eval[int](t, ctx, `document.querySelectorAll("input:not([hidden]), button:not([hidden])").length`); tools != 0 {
 			t.Errorf("%d tools are shown that need a script", tools)
 		}
-		c.none(t)
+		c.assertNone(t)
 	})
 
 	t.Run("an event changes the table without a reload", func(t *testing.T) {
 		a := newFakeAgent()
 		_, url := serveReal(t, a)
-		ctx, c := tab(t, b)
+		ctx, c := openTab(t, b)
 		run(t, ctx, withoutPolls(), chromedp.Navigate(url))
 		// The stream asks for it once, as it opens.
-		until(t, ctx, "a first view", `performance.getEntriesByType("resource").some((e) => e.name.endsWith("/page.json"))`)
+		waitFor(t, ctx, "a first view", `performance.getEntriesByType("resource").some((e) => e.name.endsWith("/page.json"))`)
 		run(t, ctx, chromedp.Evaluate[chromedp.Void](`window.here = true; document.querySelector('#members-table [title="b"]').focus()`))
 		a.setState("b", "failed")
 		a.emit("failed", "b failed: crashed")
-		until(t, ctx, "b failed", rowState+` === "failed"`)
-		until(t, ctx, "the feed", `document.querySelector("#events li").innerText.includes("b failed: crashed")`)
+		waitFor(t, ctx, "b failed", rowState+` === "failed"`)
+		waitFor(t, ctx, "the feed", `document.querySelector("#events li").innerText.includes("b failed: crashed")`)
 		if !eval[bool](t, ctx, "window.here === true") {
 			t.Error("the page was loaded anew")
 		}
@@ -268,16 +268,16 @@ func TestPageInABrowser(t *testing.T) {
 		}
 		a.change(func(a *fakeAgent) { a.members.Members = a.members.Members[:1] })
 		a.emit("forgotten", "b and c are forgotten")
-		until(t, ctx, "rows gone", `document.querySelectorAll("#members-table tbody tr").length === 1`)
-		c.none(t)
+		waitFor(t, ctx, "rows gone", `document.querySelectorAll("#members-table tbody tr").length === 1`)
+		c.assertNone(t)
 	})
 
 	t.Run("locks of other hosts change without an event", func(t *testing.T) {
 		a := newFakeAgent()
 		_, url := serveReal(t, a)
-		ctx, c := tab(t, b)
+		ctx, c := openTab(t, b)
 		run(t, ctx, chromedp.Navigate(url))
-		until(t, ctx, "live", `document.querySelector("#pulse").hasAttribute("data-live")`)
+		waitFor(t, ctx, "live", `document.querySelector("#pulse").hasAttribute("data-live")`)
 		const rows = `[...document.querySelectorAll("section[aria-labelledby=h-locks] tbody tr")].map((r) => r.innerText).join("|")`
 		since := a.status.AsOf.Add(-65 * time.Second)
 		lock := api.Lock{
@@ -285,7 +285,7 @@ func TestPageInABrowser(t *testing.T) {
 			Waiters: []api.LockWaiter{{Node: "c", PID: 43, Position: 1}, {Node: "a", PID: 44, Position: 2}},
 		}
 		a.change(func(a *fakeAgent) { a.locks.Locks = []api.Lock{lock} })
-		until(t, ctx, "the lock", rows+`.includes("deploy")`)
+		waitFor(t, ctx, "the lock", rows+`.includes("deploy")`)
 		row := eval[string](t, ctx, rows)
 		at := -1
 		for _, want := range []string{"deploy", "b", "make, pid 42, for 1 min 5 s", "17", "of 15 s", "c 43", "a 44"} {
@@ -302,19 +302,19 @@ func TestPageInABrowser(t *testing.T) {
 			l.Waiters = lock.Waiters[1:]
 			a.locks.Locks = []api.Lock{l}
 		})
-		until(t, ctx, "the next holder", rows+`.includes("18")`)
+		waitFor(t, ctx, "the next holder", rows+`.includes("18")`)
 		a.change(func(a *fakeAgent) { a.locks.Locks = nil })
-		until(t, ctx, "no lock", rows+` === ""`)
-		c.none(t)
+		waitFor(t, ctx, "no lock", rows+` === ""`)
+		c.assertNone(t)
 	})
 
 	t.Run("services change as members do", func(t *testing.T) {
 		a := newFakeAgent()
 		a.services = twoServices()
 		_, url := serveReal(t, a)
-		ctx, c := tab(t, b)
+		ctx, c := openTab(t, b)
 		run(t, ctx, withoutPolls(), chromedp.Navigate(url))
-		until(t, ctx, "live", `document.querySelector("#pulse").hasAttribute("data-live")`)
+		waitFor(t, ctx, "live", `document.querySelector("#pulse").hasAttribute("data-live")`)
 		const rows = `[...document.querySelectorAll("#services tbody tr")].map((r) => r.innerText.replace(/\s+/g, " ").trim()).join("|")`
 		a.change(func(a *fakeAgent) {
 			doc := twoServices()
@@ -326,20 +326,20 @@ func TestPageInABrowser(t *testing.T) {
 			a.services = doc
 		})
 		a.emit("updated", "web on c is well")
-		until(t, ctx, "c takes turns", rows+` === "web 2 of 2 in rotation percentages by weight b 25 % c 75 %"`)
+		waitFor(t, ctx, "c takes turns", rows+` === "web 2 of 2 in rotation percentages by weight b 25 % c 75 %"`)
 		a.change(func(a *fakeAgent) { a.services = api.Services{} })
 		a.emit("updated", "web is gone")
-		until(t, ctx, "no service", rows+` === "" && document.querySelector("#services").innerText.includes("No service runs here yet")`)
-		c.none(t)
+		waitFor(t, ctx, "no service", rows+` === "" && document.querySelector("#services").innerText.includes("No service runs here yet")`)
+		c.assertNone(t)
 	})
 
 	t.Run("script and server draw the same", func(t *testing.T) {
 		a := busyAgent()
 		_, url := serveReal(t, a)
-		plain, _ := tab(t, b)
-		live, c := tab(t, b)
+		plain, _ := openTab(t, b)
+		live, c := openTab(t, b)
 		run(t, live, chromedp.Navigate(url))
-		until(t, live, "live", `document.querySelector("#pulse").hasAttribute("data-live")`)
+		waitFor(t, live, "live", `document.querySelector("#pulse").hasAttribute("data-live")`)
 		for _, step := range []func(*fakeAgent){
 			func(*fakeAgent) {},
 			func(a *fakeAgent) { // everything else
@@ -370,10 +370,10 @@ func TestPageInABrowser(t *testing.T) {
 			a.change(step)
 			a.emit("updated", "a step")
 			run(t, plain, withoutScripts(), chromedp.Navigate(url))
-			want := eval[string](t, plain, drawn)
-			until(t, live, "the same page", drawn+" === "+fmt.Sprintf("%q", want))
+			want := eval[string](t, plain, pageContent)
+			waitFor(t, live, "the same page", pageContent+" === "+fmt.Sprintf("%q", want))
 		}
-		c.none(t)
+		c.assertNone(t)
 	})
 
 	t.Run("hostile names are inert", func(t *testing.T) {
@@ -398,13 +398,13 @@ func TestPageInABrowser(t *testing.T) {
 		a.status.Cluster.Seeds = []api.StatusSeed{{Addr: evil, LastError: evil}}
 		a.status.Checks = []api.Check{{Name: evil, Status: evil, Text: evil}}
 		_, url := serveReal(t, a)
-		ctx, c := tab(t, b)
+		ctx, c := openTab(t, b)
 		run(t, ctx, chromedp.Navigate(url))
 		for range 3 {
 			a.emit(evil, evil)
 			a.emit("updated", evil)
 		}
-		until(t, ctx, "the events", `document.querySelectorAll("#events li").length === 6`)
+		waitFor(t, ctx, "the events", `document.querySelectorAll("#events li").length === 6`)
 		if eval[bool](t, ctx, "window.pwned !== undefined") {
 			t.Error("a name ran as a script")
 		}
@@ -417,32 +417,32 @@ func TestPageInABrowser(t *testing.T) {
 		if !eval[bool](t, ctx, `document.querySelector("#members-table .name").innerText.includes('<img src=x')`) {
 			t.Error("the name is not shown as it is")
 		}
-		c.none(t)
+		c.assertNone(t)
 	})
 
 	t.Run("filter and order", func(t *testing.T) {
 		_, url := serveReal(t, newFakeAgent())
-		ctx, c := tab(t, b)
+		ctx, c := openTab(t, b)
 		shown := `[...document.querySelectorAll("#members-table tbody tr:not([hidden]) .name a")].map((a) => a.textContent).join(" ")`
 		run(t, ctx, chromedp.Navigate(url), chromedp.SendKeys(chromedp.CSS("#filter"), "zone=zb"))
-		until(t, ctx, "filtered", shown+` === "b"`)
-		until(t, ctx, "counted", `document.querySelector("#members-note").textContent === "1 of 3 members"`)
+		waitFor(t, ctx, "filtered", shown+` === "b"`)
+		waitFor(t, ctx, "counted", `document.querySelector("#members-note").textContent === "1 of 3 members"`)
 		run(t, ctx, chromedp.SendKeys(chromedp.CSS("#filter"), "!"))
-		until(t, ctx, "nobody", shown+` === "" && document.querySelector(".filtered").innerText.includes("zone=zb!")`)
+		waitFor(t, ctx, "nobody", shown+` === "" && document.querySelector(".filtered").innerText.includes("zone=zb!")`)
 		run(t, ctx, chromedp.Evaluate[chromedp.Void](`const f = document.querySelector("#filter"); f.value = ""; f.dispatchEvent(new Event("input"))`))
-		until(t, ctx, "all", shown+` === "a b c"`)
+		waitFor(t, ctx, "all", shown+` === "a b c"`)
 		click := chromedp.Click(chromedp.CSS(`#members-table th[data-sort="name"] button`))
 		run(t, ctx, click, click)
-		until(t, ctx, "descending", shown+` === "c b a" && document.querySelector('th[data-sort="name"]').getAttribute("aria-sort") === "descending"`)
+		waitFor(t, ctx, "descending", shown+` === "c b a" && document.querySelector('th[data-sort="name"]').getAttribute("aria-sort") === "descending"`)
 		run(t, ctx, click)
-		until(t, ctx, "the agent's order", shown+` === "a b c" && document.querySelector("[aria-sort]") === null`)
-		c.none(t)
+		waitFor(t, ctx, "the agent's order", shown+` === "a b c" && document.querySelector("[aria-sort]") === null`)
+		c.assertNone(t)
 	})
 
 	t.Run("a run that the script adds is drawn at its time", func(t *testing.T) {
 		a := newFakeAgent()
 		_, url := serveReal(t, a)
-		ctx, c := tab(t, b)
+		ctx, c := openTab(t, b)
 		run(t, ctx, chromedp.Navigate(url+"?span=1h"))
 		a.change(func(a *fakeAgent) {
 			a.history.Runs = []api.Run{{
@@ -450,7 +450,7 @@ func TestPageInABrowser(t *testing.T) {
 				Outcome: api.RunLost, Reason: "released by force",
 			}}
 		})
-		until(t, ctx, "the reason", `document.querySelector("#jobs").innerText.includes("b lost its lock: released by force")`)
+		waitFor(t, ctx, "the reason", `document.querySelector("#jobs").innerText.includes("b lost its lock: released by force")`)
 		got := eval[string](t, ctx, `(() => {
 			const lane = document.querySelector("#jobs .lanes svg");
 			const all = lane.getBoundingClientRect(), bar = lane.querySelector(":scope > rect").getBoundingClientRect();
@@ -459,16 +459,16 @@ func TestPageInABrowser(t *testing.T) {
 		if got != "50 to 75" {
 			t.Errorf("the bar is from %s percent of the hour", got)
 		}
-		c.none(t)
+		c.assertNone(t)
 	})
 
 	t.Run("by keyboard from the overview to an election", func(t *testing.T) {
 		_, url := serveReal(t, busyAgent())
-		ctx, c := tab(t, b)
+		ctx, c := openTab(t, b)
 		// KeyEvent would type the slash too, whatever the page does with the key.
 		slash := call(input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: "keyDown", Key: "/", Text: "/"})
 		run(t, ctx, chromedp.Navigate(url), call(page.BringToFront, cdp.Empty{}), slash, chromedp.KeyEvent("mail"))
-		until(t, ctx, "only mail", `location.search === "?filter=mail" && document.querySelectorAll("main li.work, main tbody tr").length === 1`)
+		waitFor(t, ctx, "only mail", `location.search === "?filter=mail" && document.querySelectorAll("main li.work, main tbody tr").length === 1`)
 		for tabs := 0; eval[string](t, ctx, `document.activeElement.title`) != "mail"; tabs++ {
 			if tabs == 10 {
 				t.Fatal("ten tabs do not reach the election")
@@ -479,13 +479,13 @@ func TestPageInABrowser(t *testing.T) {
 			t.Errorf("the outline of the focus is %q", style)
 		}
 		run(t, ctx, chromedp.KeyEvent(kb.Enter), chromedp.WaitVisible(chromedp.CSS("#h-subject")))
-		until(t, ctx, "the reason", `location.search === "?election=mail" && document.body.innerText.includes("its worker exits with 3")`)
-		c.none(t)
+		waitFor(t, ctx, "the reason", `location.search === "?election=mail" && document.body.innerText.includes("its worker exits with 3")`)
+		c.assertNone(t)
 	})
 
 	t.Run("every view fits in light, dark and narrow", func(t *testing.T) {
 		_, url := serveReal(t, busyAgent())
-		ctx, c := tab(t, b)
+		ctx, c := openTab(t, b)
 		for _, look := range []struct {
 			width         int64
 			scheme, paper string
@@ -495,9 +495,9 @@ func TestPageInABrowser(t *testing.T) {
 			}))
 			for _, view := range []string{"", "?member=b", "?service=web", "?election=mail", "?lock=deploy"} {
 				run(t, ctx, chromedp.Navigate(url+view))
-				first := eval[string](t, ctx, drawn)
-				until(t, ctx, "a refresh", `performance.getEntriesByType("resource").some((e) => e.name.includes("/page.json")) && document.querySelector("#pulse").hasAttribute("data-live")`)
-				if eval[string](t, ctx, drawn) != first {
+				first := eval[string](t, ctx, pageContent)
+				waitFor(t, ctx, "a refresh", `performance.getEntriesByType("resource").some((e) => e.name.includes("/page.json")) && document.querySelector("#pulse").hasAttribute("data-live")`)
+				if eval[string](t, ctx, pageContent) != first {
 					t.Errorf("%q: the script draws it differently", view)
 				}
 				if paper := eval[string](t, ctx, `getComputedStyle(document.documentElement).backgroundColor`); paper != look.paper {
@@ -508,7 +508,7 @@ func TestPageInABrowser(t *testing.T) {
 				}
 			}
 		}
-		c.none(t)
+		c.assertNone(t)
 	})
 
 	t.Run("1,000 members and 1,024 shards", func(t *testing.T) {
@@ -517,9 +517,9 @@ func TestPageInABrowser(t *testing.T) {
 			a.emit("updated", "more than the feed has room for")
 		}
 		_, url := serveReal(t, a)
-		ctx, c := tab(t, b)
+		ctx, c := openTab(t, b)
 		run(t, ctx, chromedp.Navigate(url))
-		until(t, ctx, "the lock behind those of the shards", `document.querySelector("#locks tbody .name")?.innerText === "nightly"`)
+		waitFor(t, ctx, "the lock behind those of the shards", `document.querySelector("#locks tbody .name")?.innerText === "nightly"`)
 		if height := eval[int](t, ctx, `document.documentElement.scrollHeight`); height > 3000 {
 			t.Errorf("the page is %d px high", height)
 		}
@@ -527,41 +527,41 @@ func TestPageInABrowser(t *testing.T) {
 			t.Errorf("%.0f px of blank space below the footer", blank)
 		}
 		run(t, ctx, chromedp.SendKeys(chromedp.CSS("#filter"), "host-999"))
-		until(t, ctx, "one host everywhere", `[...document.querySelectorAll(".lanes a, #members tbody .name")].map((e) => e.innerText).join() === "host-999,host-999"`)
-		c.none(t)
+		waitFor(t, ctx, "one host everywhere", `[...document.querySelectorAll(".lanes a, #members tbody .name")].map((e) => e.innerText).join() === "host-999,host-999"`)
+		c.assertNone(t)
 	})
 
 	t.Run("the title of a hidden page is true", func(t *testing.T) {
 		a := newFakeAgent()
 		s, url := serveReal(t, a)
-		ctx, _ := tab(t, b) // which complains about the refused connections
-		run(t, ctx, hurried(), chromedp.Navigate(url))
-		until(t, ctx, "live", `document.querySelector("#pulse").hasAttribute("data-live")`)
+		ctx, _ := openTab(t, b) // which complains about the refused connections
+		run(t, ctx, withShortTimers(), chromedp.Navigate(url))
+		waitFor(t, ctx, "live", `document.querySelector("#pulse").hasAttribute("data-live")`)
 		run(t, ctx, chromedp.Evaluate[chromedp.Void](`Object.defineProperty(document, "hidden", { value: true }); document.dispatchEvent(new Event("visibilitychange"))`))
 		a.change(func(a *fakeAgent) {
 			a.status.Verdict.OK = false
 			a.status.Cluster.Alive = 2
 		})
-		until(t, ctx, "the new verdict", `document.title === "✕ 2 of 3 alive · a"`)
+		waitFor(t, ctx, "the new verdict", `document.title === "✕ 2 of 3 alive · a"`)
 		stop, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		if err := s.Close(stop); err != nil {
 			t.Errorf("close: %v", err)
 		}
-		until(t, ctx, "no answer", `document.title === "? no answer · a"`)
+		waitFor(t, ctx, "no answer", `document.title === "? no answer · a"`)
 	})
 
 	t.Run("old figures say so", func(t *testing.T) {
 		s, url := serveReal(t, newFakeAgent())
-		ctx, _ := tab(t, b) // which complains about the refused connections
+		ctx, _ := openTab(t, b) // which complains about the refused connections
 		run(t, ctx, chromedp.Navigate(url))
-		until(t, ctx, "live", `document.querySelector("#pulse").hasAttribute("data-live")`)
+		waitFor(t, ctx, "live", `document.querySelector("#pulse").hasAttribute("data-live")`)
 		stop, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		if err := s.Close(stop); err != nil {
 			t.Errorf("close: %v", err)
 		}
-		until(t, ctx, "stale", `!document.querySelector("#stale").hidden && /What follows is \d+ s old/.test(document.querySelector("#stale").textContent)`)
+		waitFor(t, ctx, "stale", `!document.querySelector("#stale").hidden && /What follows is \d+ s old/.test(document.querySelector("#stale").textContent)`)
 		if title := eval[string](t, ctx, "document.title"); title != "? no answer · a" {
 			t.Errorf("the title is %q", title)
 		}

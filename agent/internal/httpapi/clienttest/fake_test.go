@@ -70,8 +70,8 @@ func (a *fakeAgent) setState(name, state string) {
 	})
 }
 
-// parts returns what the page reads. Any other call panics.
-func parts(a *fakeAgent) httpapi.Agent {
+// toAgent returns what the page reads. Any other call panics.
+func toAgent(a *fakeAgent) httpapi.Agent {
 	return httpapi.Agent{View: fakeView{agent: a}, Services: fakeServices{agent: a}, Locks: fakeLocks{agent: a}, Feed: a.feed, Elections: fakeElections{agent: a}, History: fakeHistory{agent: a}}
 }
 

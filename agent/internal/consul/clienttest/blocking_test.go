@@ -53,9 +53,9 @@ func (e endpoint) waitFor(ctx context.Context, path string, index uint64, wait s
 	return index
 }
 
-// cross compares, for each route that blocks, whether change ends a wait. touches has the
+// compareWakeups compares, for each route that blocks, whether change ends a wait. touches has the
 // subjects of the change. A wait counts as ended if the index has risen, so no clock decides.
-func (j *judge) cross(what, touches string, change func()) {
+func (j *comparer) compareWakeups(what, touches string, change func()) {
 	j.t.Helper()
 	ctx, cancel := context.WithCancel(j.t.Context())
 	defer cancel()
@@ -97,17 +97,17 @@ func (j *judge) cross(what, touches string, change func()) {
 	}
 }
 
-// waits crosses each kind of change with each route that blocks. It starts agents of its own,
+// compareBlockingQueries crosses each kind of change with each route that blocks. It starts agents of its own,
 // on which no probe changes anything.
-func (j *judge) waits() {
-	quiet := newJudge(j.t)
+func (j *comparer) compareBlockingQueries() {
+	quiet := newComparer(j.t)
 	quiet.listed = j.listed
 	quiet.changesOfOneNode()
 	quiet.changesOfAnotherNode()
 	j.t.Logf("%d waits compared", quiet.asked["waits"])
 }
 
-func (j *judge) changesOfOneNode() {
+func (j *comparer) changesOfOneNode() {
 	const web, db, node, unseen = "web n1", "db n1", "web db n1", ""
 	const checked = `{"Name":"web","ID":"c","Check":{"TTL":"1h","Status":"passing"},`
 	for _, c := range []struct{ what, touches, path, body string }{
@@ -146,13 +146,13 @@ func (j *judge) changesOfOneNode() {
 		if ok {
 			query = []string{"enable", enable}
 		}
-		j.cross(c.what, c.touches, func() { j.put(200, path, c.body, query...) })
+		j.compareWakeups(c.what, c.touches, func() { j.put(200, path, c.body, query...) })
 	}
 }
 
 // changesOfAnotherNode starts and stops a second agent of peer. Consul's catalog gets the writes
 // that its leader would make.
-func (j *judge) changesOfAnotherNode() {
+func (j *comparer) changesOfAnotherNode() {
 	var seed string
 	if _, body := j.peer.do(j.t, "GET", "status/leader", nil, ""); json.Unmarshal([]byte(body), &seed) != nil {
 		j.t.Fatalf("status/leader: %s", body)
@@ -170,7 +170,7 @@ func (j *judge) changesOfAnotherNode() {
 		}
 	}
 	var second *agent.Agent
-	j.cross("a node joins", "web n2", func() {
+	j.compareWakeups("a node joins", "web n2", func() {
 		second = startWith(j.t, "n2", func(c *agent.Config) {
 			c.Cluster = "dc1"
 			c.Join = []string{seed}
@@ -179,7 +179,7 @@ func (j *judge) changesOfAnotherNode() {
 		write("catalog/register", `{"Node":"n2","Address":"127.0.0.1","Service":{"Service":"web","Address":"10.0.0.2","Port":7},
 			"Check":{"CheckID":"serfHealth","Name":"Serf Health Status","Status":"passing"}}`, true)
 	})
-	j.cross("a node leaves", "web n2", func() {
+	j.compareWakeups("a node leaves", "web n2", func() {
 		if err := second.Stop(j.t.Context()); err != nil {
 			j.t.Fatal(err)
 		}

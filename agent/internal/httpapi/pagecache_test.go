@@ -34,7 +34,7 @@ func TestPagesShareALookAtTheLocks(t *testing.T) {
 					time.Sleep(tt.took)
 					return api.Locks{Locks: []api.Lock{{Name: "l", TTLMS: 60000, ExpiresInMS: 60000, Holder: &api.LockHolder{Node: "b"}}}}, nil
 				}
-				e := start(t, a)
+				e := startServer(t, a)
 				began := time.Now()
 				var pages sync.WaitGroup
 				for range 5 {
@@ -74,7 +74,7 @@ func TestALookAtTheLocksIsFreshWhenItMatters(t *testing.T) {
 			defer a.mu.Unlock()
 			return a.locks, nil
 		}
-		e := start(t, a)
+		e := startServer(t, a)
 		look := func() web.Locks { return decode[web.View](t, e.get("/page.json")).Locks }
 		if l := look(); !l.Empty {
 			t.Errorf("at first %+v", l)
@@ -119,7 +119,7 @@ func TestPageOfALargeRedis(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		looks := slowLocks(a, 1600*time.Millisecond) // two million keys
-		e := start(t, a)
+		e := startServer(t, a)
 		shown := false
 		for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(2 * time.Second) {
 			shown = len(decode[web.View](t, e.get("/page.json")).Locks.Rows) == 1 || shown
@@ -134,8 +134,8 @@ func TestPageAfterAnotherWasClosed(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		slowLocks(a, 300*time.Millisecond)
-		e := start(t, a)
-		c, _ := e.raw("GET /page.json HTTP/1.1\r\nHost: localhost\r\n\r\n")
+		e := startServer(t, a)
+		c, _ := e.dialRaw("GET /page.json HTTP/1.1\r\nHost: localhost\r\n\r\n")
 		time.Sleep(100 * time.Millisecond)
 		c.Close() // a reload
 		synctest.Wait()
@@ -152,7 +152,7 @@ func TestPageOfMoreLocksThanItShows(t *testing.T) {
 			a.locks.Locks = append(a.locks.Locks, api.Lock{Name: fmt.Sprintf("l%04d", i)})
 		}
 		a.locks.Next = "l0999"
-		e := start(t, a)
+		e := startServer(t, a)
 		if l := decode[web.View](t, e.get("/page.json")).Locks; l.Total != "the first 1000 locks" {
 			t.Errorf("there are more, and the page says %q", l.Total)
 		}
@@ -161,7 +161,7 @@ func TestPageOfMoreLocksThanItShows(t *testing.T) {
 
 func TestBadPageQueries(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		e := start(t, newFakeAgent())
+		e := startServer(t, newFakeAgent())
 		for _, target := range []string{"/?member=a&lock=b", "/?span=0s", "/?sort=age", "/page.json?span=week", "/?members=a"} {
 			if got := e.get(target); got.code != 400 {
 				t.Errorf("%s: status %d", target, got.code)
@@ -181,7 +181,7 @@ func TestCloseWaitsForTheListOfLocks(t *testing.T) {
 			ended.Store(true)
 			return api.Locks{}, ctx.Err()
 		}
-		e := start(t, a)
+		e := startServer(t, a)
 		e.get("/page.json")
 		if err := e.server.Close(t.Context()); err != nil || !ended.Load() {
 			t.Errorf("Close returned %v; the list has ended: %v", err, ended.Load())

@@ -17,7 +17,7 @@ import (
 )
 
 // decode reads an answer of 200 into a T.
-func decode[T any](t *testing.T, a answer) T {
+func decode[T any](t *testing.T, a testResponse) T {
 	t.Helper()
 	var v T
 	if a.code != http.StatusOK || a.header.Get("Content-Type") != "application/json" {
@@ -36,7 +36,7 @@ func TestMembersFilters(t *testing.T) {
 	a.members.Members[2].Name = "node-2.example.com"
 	a.members.Members[2].Services = []api.Service{{Name: "web", Port: 80}}
 	a.members.Members[2].Tags = map[string]string{"url": "http://x:1/", "zone": "zc"}
-	e := start(t, a)
+	e := startServer(t, a)
 	tests := []struct{ query, want string }{
 		{"", "a b node-2.example.com"},
 		{"?state=alive", "a node-2.example.com"},
@@ -79,7 +79,7 @@ func TestMemberOfTwoWithOneName(t *testing.T) {
 		a.members.Members[i].Name = "b"
 		a.members.Members[i].Eligible = eligible
 	}
-	e := start(t, a)
+	e := startServer(t, a)
 	if m := decode[api.Member](t, e.get("/v1/members/b")); m.Instance != a.members.Members[1].Instance {
 		t.Errorf("got %+v, want the one that is handed out", m)
 	}
@@ -91,19 +91,19 @@ func TestMemberOfTwoWithOneName(t *testing.T) {
 	}
 }
 
-// nulls lists the paths in a document at which there is a null.
-func nulls(v any, at string) []string {
+// nullPaths lists the paths in a document at which there is a null.
+func nullPaths(v any, at string) []string {
 	var out []string
 	switch v := v.(type) {
 	case nil:
 		return []string{at}
 	case map[string]any:
 		for k, x := range v {
-			out = append(out, nulls(x, at+"."+k)...)
+			out = append(out, nullPaths(x, at+"."+k)...)
 		}
 	case []any:
 		for _, x := range v {
-			out = append(out, nulls(x, at+"[]")...)
+			out = append(out, nullPaths(x, at+"[]")...)
 		}
 	}
 	return out
@@ -113,11 +113,11 @@ func TestNothingIsNullThatShouldBeEmpty(t *testing.T) {
 	a := newFakeAgent()
 	a.members = api.Members{Members: []api.Member{{Name: "x", Services: []api.Service{{Name: "s"}}}}}
 	a.locks.Locks = []api.Lock{{Name: "l"}}
-	e := start(t, a)
+	e := startServer(t, a)
 	allowed := map[string]bool{".members[].rtt_ms": true, ".peers[].rtt_ms": true, ".locks[].holder": true, ".locks.backend.latency_ms": true}
 	for _, target := range []string{"/v1/members", "/v1/status", "/v1/locks", "/v1/next", "/page.json"} {
 		doc := decode[any](t, e.get(target))
-		for _, path := range nulls(doc, "") {
+		for _, path := range nullPaths(doc, "") {
 			if !allowed[path] {
 				t.Errorf("%s: %s is null", target, path)
 			}
@@ -136,7 +136,7 @@ func TestNext(t *testing.T) {
 		got = q
 		return api.Next{Policy: "round_robin", Peers: []api.NextPeer{{Name: "b"}}}, fail
 	}
-	e := start(t, a)
+	e := startServer(t, a)
 	n := decode[api.Next](t, e.get("/v1/next?service=web&policy=key&key=a,b&tag=z:1&tag=y:2:3&exclude=a,c&exclude=d&count=3"))
 	want := httpapi.NextQuery{
 		Service: "web", Policy: "key", Key: "a,b", Tags: map[string]string{"z": "1", "y": "2:3"},
@@ -170,7 +170,7 @@ func TestNext(t *testing.T) {
 func TestLocks(t *testing.T) {
 	a := newFakeAgent()
 	a.locks.Locks = []api.Lock{{Name: "deploy/eu", Fence: 7, Holder: &api.LockHolder{Node: "b", PID: 9}}}
-	e := start(t, a)
+	e := startServer(t, a)
 	if l := decode[api.Locks](t, e.get("/v1/locks")); len(l.Locks) != 1 || l.Locks[0].Waiters == nil {
 		t.Errorf("locks %+v", l)
 	}
@@ -192,15 +192,15 @@ func TestLocks(t *testing.T) {
 func TestJoin(t *testing.T) {
 	a := newFakeAgent()
 	const js = "Content-Type: application/json"
-	e := start(t, a)
-	r := decode[api.JoinResult](t, e.ask(e.http, "POST", "/v1/join", `{"addrs":["b:7946"]}`, js))
+	e := startServer(t, a)
+	r := decode[api.JoinResult](t, e.do(e.http, "POST", "/v1/join", `{"addrs":["b:7946"]}`, js))
 	if len(r.Joined) != 1 || r.Errors == nil {
 		t.Errorf("joined %+v", r)
 	}
 	a.join = func(context.Context, []string) api.JoinResult {
 		return api.JoinResult{Errors: []api.JoinError{{Addr: "b:7946", Error: "refused"}, {Addr: "c:7946", Error: "time-out"}}}
 	}
-	got := e.ask(e.http, "POST", "/v1/join", `{"addrs":["b:7946","c:7946"]}`, js)
+	got := e.do(e.http, "POST", "/v1/join", `{"addrs":["b:7946","c:7946"]}`, js)
 	p := problemOf(t, got)
 	var res api.JoinResult
 	if err := json.Unmarshal([]byte(got.body), &res); err != nil || len(res.Errors) != 2 || res.Joined == nil {
@@ -213,9 +213,9 @@ func TestJoin(t *testing.T) {
 
 func TestLeave(t *testing.T) {
 	a := newFakeAgent()
-	e := start(t, a)
+	e := startServer(t, a)
 	a.leaving = errors.New("leaving already")
-	if p := problemOf(t, e.ask(e.local, "POST", "/v1/leave", "")); p.Status != 409 {
+	if p := problemOf(t, e.do(e.local, "POST", "/v1/leave", "")); p.Status != 409 {
 		t.Errorf("leave twice: %+v", p)
 	}
 }
@@ -227,7 +227,7 @@ func TestProbes(t *testing.T) {
 		{Name: "joined", Status: "fail", Text: "0 of 2 seeds\nanswered"},
 		{Name: "redis", Status: "warn", Text: "time-out"},
 	}
-	e := start(t, a)
+	e := startServer(t, a)
 	tests := []struct {
 		target string
 		ready  bool
@@ -258,10 +258,10 @@ func TestProbes(t *testing.T) {
 }
 
 func TestHeadHasTheHeadersAndNoBody(t *testing.T) {
-	e := start(t, newFakeAgent())
+	e := startServer(t, newFakeAgent())
 	for _, target := range []string{"/", "/livez", "/readyz", "/v1/status", "/v1/members", "/v1/locks", "/v1/events", "/metrics", "/openapi.json", "/nope"} {
-		get := answer{}
-		head := e.ask(e.http, http.MethodHead, target, "")
+		get := testResponse{}
+		head := e.do(e.http, http.MethodHead, target, "")
 		if target != "/v1/events" {
 			get = e.get(target)
 			if get.code != head.code || get.header.Get("Content-Type") != head.header.Get("Content-Type") {
@@ -279,7 +279,7 @@ func TestHeadHasTheHeadersAndNoBody(t *testing.T) {
 func TestPanicIsAnsweredAndLogged(t *testing.T) {
 	a := newFakeAgent()
 	a.next = func(httpapi.NextQuery) (api.Next, error) { panic("boom with a s3cret") }
-	e := start(t, a)
+	e := startServer(t, a)
 	got := e.get("/v1/next")
 	p := problemOf(t, got)
 	if p.Status != 500 || !strings.Contains(p.Detail, "panic 1") || strings.Contains(got.body, "s3cret") {
@@ -297,7 +297,7 @@ func TestMetrics(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	up := prometheus.NewGauge(prometheus.GaugeOpts{Name: "peer_ready", Help: "x"})
 	reg.MustRegister(up)
-	e := start(t, measured{newFakeAgent(), reg})
+	e := startServer(t, agentWithMetrics{newFakeAgent(), reg})
 	e.get("/v1/members?state=alive")
 	e.get("/v1/members/zz")
 	for i := range 5 {
@@ -322,8 +322,8 @@ func TestMetrics(t *testing.T) {
 	}
 }
 
-// measured is an agent with metrics.
-type measured struct {
-	whole
+// agentWithMetrics is an agent with metrics.
+type agentWithMetrics struct {
+	fullAgent
 	prometheus.Gatherer
 }

@@ -13,11 +13,11 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// bomb has 500 bytes, and compiles to half a million instructions.
-var bomb = `ID matches "(?:` + strings.Repeat(".?", 250) + `){1000}!"`
+// regexpBomb has 500 bytes, and compiles to half a million instructions.
+var regexpBomb = `ID matches "(?:` + strings.Repeat(".?", 250) + `){1000}!"`
 
 func TestFilterSizeIsBounded(t *testing.T) {
-	h := handlerOf(newFake(), room)
+	h := handlerOf(newFakeSource(), unlimitedWaiting)
 	var optional strings.Builder
 	for r := rune(0x100); r < 0x248; r++ {
 		optional.WriteString(string(r) + "?")
@@ -30,7 +30,7 @@ func TestFilterSizeIsBounded(t *testing.T) {
 		{"a host name", `Node matches "^[a-z0-9-]{1,63}[.][a-z0-9-]{1,63}$"`, 200},
 		{"a list of names", `Node matches "^(` + strings.Repeat("web-17|db-4|", 50) + `a)$"`, 200},
 		{"a long value that is no pattern", `Node == "` + strings.Repeat("x", 5000) + `"`, 200},
-		{"a repetition", bomb, 400},
+		{"a repetition", regexpBomb, 400},
 		{"a negated one", `Node == a or not ID not matches "(.?.?){1000}"`, 400},
 		{"many small ones", strings.Repeat(`ID matches "(.?){100}!" or `, 20) + "Node == a", 400},
 		{"a class that is slow to parse", `ID matches "(?i)[` + strings.Repeat("B-\U0001e942", 500) + `]"`, 400},
@@ -43,42 +43,42 @@ func TestFilterSizeIsBounded(t *testing.T) {
 		{"names in another script", `Node matches "` + strings.Repeat("web-東京|", 20) + `a"`, 200},
 	} {
 		began := time.Now()
-		if r := ask(t, h, "catalog/nodes?filter="+url.QueryEscape(tt.filter)); r.status != tt.want {
+		if r := get(t, h, "catalog/nodes?filter="+url.QueryEscape(tt.filter)); r.status != tt.want {
 			t.Errorf("%s: got %d after %v, want %d: %.100s", tt.name, r.status, time.Since(began), tt.want, r.body)
 		}
 	}
 }
 
-// hooked is a source that calls reading whenever its nodes have been read.
-type hooked struct {
-	*fake
+// hookedSource is a source that calls reading whenever its nodes have been read.
+type hookedSource struct {
+	*fakeSource
 	reading func()
 }
 
-func (h hooked) Nodes() ([]consul.Node, uint64) {
+func (h hookedSource) Nodes() ([]consul.Node, uint64) {
 	defer h.reading()
-	return h.fake.Nodes()
+	return h.fakeSource.Nodes()
 }
 
 // The last client of an answer leaves while that answer is built.
 func TestSlowAnswerStallsNoOther(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		f := newFake()
+		f := newFakeSource()
 		slow := false
-		h := handlerOf(hooked{f, func() {
+		h := handlerOf(hookedSource{f, func() {
 			if slow {
 				time.Sleep(time.Minute)
 			}
-		}}, room)
-		path := ask(t, h, "catalog/nodes").at("catalog/nodes?wait=1s")
+		}}, unlimitedWaiting)
+		path := get(t, h, "catalog/nodes").withIndex("catalog/nodes?wait=1s")
 		began := time.Now()
 		var wg sync.WaitGroup
-		wg.Go(func() { ask(t, h, path) })
+		wg.Go(func() { get(t, h, path) })
 		synctest.Wait()
 		slow = true
-		f.set("web", f.on(0, nil))
+		f.set("web", f.instanceOn(0, nil))
 		wg.Wait() // hangs if the client waits for a mutex: then virtual time stands still
-		ask(t, h, "catalog/services")
+		get(t, h, "catalog/services")
 		if d := time.Since(began); d > 2*time.Second {
 			t.Errorf("another read was answered after %v", d)
 		}
@@ -88,14 +88,14 @@ func TestSlowAnswerStallsNoOther(t *testing.T) {
 
 // A cluster may change faster than an answer is built.
 func TestAnswerIsBuiltOnce(t *testing.T) {
-	f := newFake()
+	f := newFakeSource()
 	reads := 0
-	h := handlerOf(hooked{f, func() {
+	h := handlerOf(hookedSource{f, func() {
 		if reads++; reads < 1000 {
-			f.set("web", f.on(0, nil))
+			f.set("web", f.instanceOn(0, nil))
 		}
-	}}, room)
-	if r := ask(t, h, "catalog/nodes"); r.status != http.StatusOK || reads != 1 {
+	}}, unlimitedWaiting)
+	if r := get(t, h, "catalog/nodes"); r.status != http.StatusOK || reads != 1 {
 		t.Errorf("got %d after %d reads, want 200 after one", r.status, reads)
 	}
 }

@@ -24,7 +24,7 @@ func (fakeAnswers) Ask(_ context.Context, _ api.SendRequest, _ time.Duration, te
 }
 
 func TestRequestsOfHandlers(t *testing.T) {
-	e := start(t, newFakeAgent())
+	e := startServer(t, newFakeAgent())
 	answer := func(rest string) string { return `{"id":"1.1","handler":"h",` + rest + "}" }
 	for _, tt := range []struct {
 		method, target, body string
@@ -38,7 +38,7 @@ func TestRequestsOfHandlers(t *testing.T) {
 		{"POST", "/v1/events/answer", answer(`"output":"` + strings.Repeat(`\u0001`, api.MaxOutput) + `"`), 200},
 		{"POST", "/v1/events/answer", answer(`"output":"` + strings.Repeat("x", 7*api.MaxOutput) + `"`), 413},
 	} {
-		if got := e.ask(e.local, tt.method, tt.target, tt.body); got.code != tt.code {
+		if got := e.do(e.local, tt.method, tt.target, tt.body); got.code != tt.code {
 			t.Errorf("%s %.60s: %d %s, want %d", tt.target, tt.body, got.code, got.body, tt.code)
 		}
 	}
@@ -52,7 +52,7 @@ func TestHandlerThatMayOnlyRead(t *testing.T) {
 	}
 	a := newFakeAgent()
 	a.emit(api.EventUser, "deploy")
-	p := parts(a)
+	p := toAgent(a)
 	p.Answers = nil // it must not be asked
 	s, err := httpapi.Start(httpserver.Config{TCP: l, Policy: httpserver.Policy{Access: access.Policy{UserGroup: new(4343)}}}, p)
 	if err != nil {

@@ -19,8 +19,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// untilClosed returns how long the server keeps c open when nothing is sent.
-func untilClosed(t *testing.T, r io.Reader) time.Duration {
+// timeUntilClosed returns how long the server keeps c open when nothing is sent.
+func timeUntilClosed(t *testing.T, r io.Reader) time.Duration {
 	t.Helper()
 	began := time.Now()
 	if _, err := io.Copy(io.Discard, r); err != nil && !errors.Is(err, io.ErrClosedPipe) {
@@ -44,10 +44,10 @@ func TestHalfARequestIsCutOff(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			testenv.Bubble(t, func(t *testing.T) {
-				e := start(t, newFakeAgent())
-				_, r := e.raw(tt.text)
+				e := startServer(t, newFakeAgent())
+				_, r := e.dialRaw(tt.text)
 				// net/http lingers for half a second with some closes.
-				if d := untilClosed(t, r); d < tt.after || d > tt.after+time.Second {
+				if d := timeUntilClosed(t, r); d < tt.after || d > tt.after+time.Second {
 					t.Errorf("open for %v, want %v", d, tt.after)
 				}
 			})
@@ -57,9 +57,9 @@ func TestHalfARequestIsCutOff(t *testing.T) {
 
 func TestHugeHeaderIsRefused(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		e := start(t, newFakeAgent())
+		e := startServer(t, newFakeAgent())
 		for size, want := range map[int]string{15 << 10: "200", 17 << 10: "431"} {
-			c, r := e.raw("GET /livez HTTP/1.1\r\nHost: localhost\r\n")
+			c, r := e.dialRaw("GET /livez HTTP/1.1\r\nHost: localhost\r\n")
 			go io.WriteString(c, "X: "+strings.Repeat("x", size)+"\r\n\r\n") // a refused one is not read to its end
 			line, err := r.ReadString('\n')
 			if err != nil || !strings.Contains(line, want) {
@@ -73,8 +73,8 @@ func TestHugeHeaderIsRefused(t *testing.T) {
 func TestBlockingRead(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
-		e := start(t, a)
-		timed := func(target string) (answer, time.Duration) {
+		e := startServer(t, a)
+		timed := func(target string) (testResponse, time.Duration) {
 			began := time.Now()
 			got := e.get(target)
 			return got, time.Since(began)
@@ -110,7 +110,7 @@ func TestBlockingRead(t *testing.T) {
 func TestWaitingClientsStarveNobody(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
-		e := start(t, a, func(c *httpserver.Config) { c.ReadWaiters = 500 })
+		e := startServer(t, a, func(c *httpserver.Config) { c.ReadWaiters = 500 })
 		var wg sync.WaitGroup
 		began := time.Now()
 		waited := make(chan time.Duration, 1000)
@@ -160,7 +160,7 @@ func TestWaitingClientsStarveNobody(t *testing.T) {
 			t.Errorf("seconds that reads waited: %v, want 60 for 500 of them and 1 for 12", count)
 		}
 		// What was taken is given back.
-		got := e.ask(e.http, "HEAD", "/v1/events", "")
+		got := e.do(e.http, "HEAD", "/v1/events", "")
 		if got.code != 200 {
 			t.Errorf("a stream afterwards: %d", got.code)
 		}
@@ -172,7 +172,7 @@ func TestReadersShareAnAnswer(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		a.services = twoServices()
-		e := start(t, a)
+		e := startServer(t, a)
 		for _, tt := range []struct {
 			target, now string
 			change      func(*fakeAgent)
@@ -215,7 +215,7 @@ func TestStalledClientsStarveNobody(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			testenv.Bubble(t, func(t *testing.T) {
-				e := start(t, newFakeAgent())
+				e := startServer(t, newFakeAgent())
 				began := time.Now()
 				for i := range 1000 {
 					c, err := e.tcp.dial(t.Context())
@@ -258,9 +258,9 @@ func grep(text, word string) string {
 
 func TestIdleConnectionsGiveWay(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		e := start(t, newFakeAgent())
+		e := startServer(t, newFakeAgent())
 		for range 256 {
-			_, r := e.raw("GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
+			_, r := e.dialRaw("GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
 			if line, err := r.ReadString('\n'); err != nil || !strings.Contains(line, "200") {
 				t.Fatalf("%q, %v", line, err)
 			}
@@ -276,9 +276,9 @@ func TestIdleConnectionsGiveWay(t *testing.T) {
 
 func TestDiagnosesGiveWay(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		e := start(t, newFakeAgent())
+		e := startServer(t, newFakeAgent())
 		for range 256 {
-			_, r := e.raw("GET /v1/doctor?name=silent HTTP/1.1\r\nHost: localhost\r\n\r\n")
+			_, r := e.dialRaw("GET /v1/doctor?name=silent HTTP/1.1\r\nHost: localhost\r\n\r\n")
 			go io.Copy(io.Discard, r)
 		}
 		time.Sleep(time.Second)
@@ -291,11 +291,11 @@ func TestDiagnosesGiveWay(t *testing.T) {
 
 func TestBusyConnectionsGiveWay(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		e := start(t, newFakeAgent())
+		e := startServer(t, newFakeAgent())
 		const request = "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n"
 		var clients sync.WaitGroup
 		for range 256 {
-			c, r := e.raw(request)
+			c, r := e.dialRaw(request)
 			clients.Go(func() {
 				for range 40 {
 					resp, err := http.ReadResponse(r, nil)
@@ -324,7 +324,7 @@ func TestBusyConnectionsGiveWay(t *testing.T) {
 // One that has just sent the first part of a request is not idle.
 func TestABodyMayFollowItsHeader(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		e := start(t, newFakeAgent())
+		e := startServer(t, newFakeAgent())
 		answered := func(r *bufio.Reader) {
 			t.Helper()
 			resp, err := http.ReadResponse(r, nil)
@@ -334,11 +334,11 @@ func TestABodyMayFollowItsHeader(t *testing.T) {
 			_, _ = io.Copy(io.Discard, resp.Body)
 		}
 		const head = " HTTP/1.1\r\nHost: localhost\r\n"
-		first, r := e.raw("GET /livez" + head + "\r\n")
+		first, r := e.dialRaw("GET /livez" + head + "\r\n")
 		answered(r)
 		time.Sleep(time.Second)
 		for range 255 {
-			_, r := e.raw("GET /livez" + head + "\r\n")
+			_, r := e.dialRaw("GET /livez" + head + "\r\n")
 			answered(r)
 		}
 		time.Sleep(time.Second)
@@ -352,9 +352,9 @@ func TestABodyMayFollowItsHeader(t *testing.T) {
 
 func TestALargeBodyIsRefusedBeforeItIsSent(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		e := start(t, newFakeAgent())
+		e := startServer(t, newFakeAgent())
 		began := time.Now()
-		_, r := e.raw("POST /v1/join HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 65537\r\n\r\n")
+		_, r := e.dialRaw("POST /v1/join HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 65537\r\n\r\n")
 		if line, err := r.ReadString('\n'); err != nil || !strings.Contains(line, "413") || time.Since(began) > 0 {
 			t.Errorf("%q, %v after %v, want a 413 at once", line, err, time.Since(began))
 		}
@@ -369,7 +369,7 @@ func TestBusyConnectionsStay(t *testing.T) {
 			<-release
 			return api.Next{Peers: []api.NextPeer{{Name: "b"}}}, nil
 		}
-		e := start(t, a)
+		e := startServer(t, a)
 		var wg sync.WaitGroup
 		codes := make(chan int, 300)
 		for range 300 {
@@ -394,13 +394,13 @@ func TestClose(t *testing.T) {
 			<-slow
 			return api.Next{Peers: []api.NextPeer{{Name: "b"}}}, nil
 		}
-		e := start(t, a)
+		e := startServer(t, a)
 		resp, err := e.http.Get("http://localhost/v1/events")
 		if err != nil {
 			t.Fatal(err)
 		}
 		var wg sync.WaitGroup
-		var blocked, next answer
+		var blocked, next testResponse
 		var blockedFor, streamFor time.Duration
 		began := time.Now()
 		wg.Go(func() { blocked = e.get("/v1/members?index=3&wait=5m"); blockedFor = time.Since(began) })
@@ -473,10 +473,10 @@ func TestCloseCutsOffWhatDoesNotEnd(t *testing.T) {
 	})
 }
 
-func serveOnly(t *testing.T, a whole) (*httpserver.Server, *memListener) {
+func serveOnly(t *testing.T, a fullAgent) (*httpserver.Server, *memListener) {
 	t.Helper()
 	tcp := newMemListener()
-	s, err := httpapi.Start(httpserver.Config{TCP: tcp}, parts(a))
+	s, err := httpapi.Start(httpserver.Config{TCP: tcp}, toAgent(a))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -53,17 +53,17 @@ func send(req *http.Request) (int, string) {
 	return res.StatusCode, string(answer)
 }
 
-// judge sends the same requests to Consul and to peer, and compares the answers. Each difference
+// comparer sends the same requests to Consul and to peer, and compares the answers. Each difference
 // has a name, and the manual must list exactly the names that occur.
-type judge struct {
+type comparer struct {
 	t            *testing.T
 	consul, peer endpoint
 	listed       map[string]bool // by name: whether it has occurred
 	asked        map[string]int  // by kind of question
 }
 
-// newJudge starts both agents on loopback, as the node n1 of the datacenter dc1.
-func newJudge(t *testing.T) *judge {
+// newComparer starts both agents on loopback, as the node n1 of the datacenter dc1.
+func newComparer(t *testing.T) *comparer {
 	program, err := exec.LookPath("consul")
 	if err != nil {
 		testenv.Unavailable(t, "consul", "no consul to compare with: install it to run this test")
@@ -73,7 +73,7 @@ func newJudge(t *testing.T) *judge {
 		c.DNS.Addr = "127.0.0.1:0"
 		c.DNS.Domain = "consul"
 	})
-	j := &judge{t: t, peer: endpoint{a.ConsulAddr(), a.DNSAddr()}, listed: listedDifferences(t), asked: map[string]int{}}
+	j := &comparer{t: t, peer: endpoint{a.ConsulAddr(), a.DNSAddr()}, listed: listedDifferences(t), asked: map[string]int{}}
 	var self struct{ Config struct{ NodeID string } }
 	if _, body := j.peer.do(t, "GET", "agent/self", nil, ""); json.Unmarshal([]byte(body), &self) != nil {
 		t.Fatalf("agent/self: %s", body)
@@ -148,7 +148,7 @@ type differences map[string]string
 
 // ask counts one question, whose answers compare compares. Consul's catalog follows its agent
 // with a delay, so a difference that is not listed must last to be an error.
-func (j *judge) ask(kind, question string, compare func(differences)) {
+func (j *comparer) ask(kind, question string, compare func(differences)) {
 	j.t.Helper()
 	j.asked[kind]++
 	var found differences
@@ -170,7 +170,7 @@ func (j *judge) ask(kind, question string, compare func(differences)) {
 }
 
 // finish fails for each listed difference that has not occurred.
-func (j *judge) finish() {
+func (j *comparer) finish() {
 	for name, occurred := range j.listed {
 		if !occurred {
 			j.t.Errorf("the manual lists %q, which does not occur", name)
@@ -190,14 +190,14 @@ func params(pairs ...string) url.Values {
 }
 
 // put sends a write, which both must answer with status.
-func (j *judge) put(status int, path, body string, query ...string) {
+func (j *comparer) put(status int, path, body string, query ...string) {
 	j.t.Helper()
-	j.except("", status, "PUT", path, body, query...)
+	j.expectPeerStatus("", status, "PUT", path, body, query...)
 }
 
-// except sends a request that peer must answer with status. If Consul does not, the difference
+// expectPeerStatus sends a request that peer must answer with status. If Consul does not, the difference
 // has that name.
-func (j *judge) except(name string, status int, method, path, body string, query ...string) {
+func (j *comparer) expectPeerStatus(name string, status int, method, path, body string, query ...string) {
 	j.t.Helper()
 	kind := "writes"
 	if method == "GET" {
@@ -216,13 +216,13 @@ func (j *judge) except(name string, status int, method, path, body string, query
 }
 
 // get compares the status and the body of a read.
-func (j *judge) get(path string, query ...string) {
+func (j *comparer) get(path string, query ...string) {
 	j.t.Helper()
 	j.getAs(func(name string) string { return name }, path, query...)
 }
 
 // getAs is get, with the names that rename gives to the differences.
-func (j *judge) getAs(rename func(string) string, path string, query ...string) {
+func (j *comparer) getAs(rename func(string) string, path string, query ...string) {
 	j.t.Helper()
 	j.ask("reads", fmt.Sprint("GET ", path, " ", query), func(found differences) {
 		theirs, theirBody := j.consul.do(j.t, "GET", path, params(query...), "")
@@ -395,7 +395,7 @@ func (e endpoint) lookup(name string, kind uint16) (out dnsAnswer) {
 
 // dig compares the answers to a DNS query. If peer's answer is one of the keys of known, a
 // difference has the name that is its value.
-func (j *judge) dig(name string, kind uint16, known map[string]string) {
+func (j *comparer) dig(name string, kind uint16, known map[string]string) {
 	j.t.Helper()
 	j.ask("dns", name+" "+dns.TypeToString[kind], func(found differences) {
 		theirs := j.consul.lookup(name, kind)
