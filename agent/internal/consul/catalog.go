@@ -50,13 +50,13 @@ func readInstances[T any](h *handler, q query, convert func(Instance) (T, bool))
 					docs = append(docs, nodeItem[T]{i.Node, doc})
 				}
 			}
-			a := listResult(h, q, docs, index)
+			res := listResult(h, q, docs, index)
 			// The index of an unknown service increases with other services, so it must not
 			// count as a change.
 			if len(instances) > 0 {
-				a.inputs = index
+				res.inputs = index
 			}
-			return a
+			return res
 		},
 		waitChanged: func(ctx context.Context, index uint64) error { return h.source.ServicesChanged(ctx, q.name, index) },
 	}
@@ -81,9 +81,9 @@ func (h *handler) catalogNodes(q query) readOp {
 					excluded = append(excluded, doc)
 				}
 			}
-			a := listResult(h, q, docs, index)
-			a.inputs = excluded
-			return a
+			res := listResult(h, q, docs, index)
+			res.inputs = excluded
+			return res
 		},
 		waitChanged: h.source.NodesChanged,
 	}
@@ -106,16 +106,16 @@ func docsOf[T any](items []nodeItem[T]) []T {
 // listResult returns items as a result. If ?near names this agent, the result can also be sorted
 // by round-trip time.
 func listResult[T any](h *handler, q query, items []nodeItem[T], index uint64) result {
-	a := result{doc: docsOf(items), sourceIndex: index}
+	res := result{doc: docsOf(items), sourceIndex: index}
 	namesSelf := q.near != "" && q.near != "_agent" && q.near == h.selfNode().Name
 	if q.near == "_agent" || namesSelf {
-		a.sortedByRTT = func() any {
+		res.sortedByRTT = func() any {
 			return docsOf(slices.SortedStableFunc(slices.Values(items), func(x, y nodeItem[T]) int {
 				return cmp.Compare(x.node.rttSortKey(), y.node.rttSortKey())
 			}))
 		}
 	}
-	return a
+	return res
 }
 
 // rttSortKey returns n's round-trip time as a sort key. This agent comes first, and a node that

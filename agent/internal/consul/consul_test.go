@@ -15,7 +15,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/consul"
 )
 
-// compactJSON is what a person wrote over several lines, as it goes over the wire.
+// compactJSON removes the white space from the JSON text s, as in a response.
 func compactJSON(t *testing.T, s string) string {
 	t.Helper()
 	var b bytes.Buffer
@@ -135,7 +135,8 @@ func TestPassing(t *testing.T) {
 
 func TestNear(t *testing.T) {
 	f := newFakeSource()
-	f.nodes[1].RTT, f.nodes[2].RTT = 5*time.Millisecond, 2*time.Millisecond
+	f.nodes[1].RTT = 5 * time.Millisecond
+	f.nodes[2].RTT = 2 * time.Millisecond
 	f.set("web", f.instanceOn(1, nil), f.instanceOn(2, nil), f.instanceOn(0, nil))
 	h := handlerOf(f, unlimitedWaiting)
 	for path, want := range map[string]string{
@@ -194,7 +195,7 @@ func TestRefusals(t *testing.T) {
 		"health/service/web?passing=perhaps": "400 Invalid value for ?passing",
 		"health/service/web?filter=(":        "400 Failed to create filter:",
 		"health/service/web?filter=Port==1":  "400 Failed to create filter:",
-		"catalog/nodes?filter=((((((((((((":  "400 Failed to create filter:", // at once, not in a year
+		"catalog/nodes?filter=((((((((((((":  "400 Failed to create filter:", // must not take exponential time
 		"status/peers?filter=Port==1":        "400 Invalid query: there is nothing to filter",
 		"health/service/web?ns=other":        "400 Invalid query: ns",
 		"health/service/web?dc=east":         "500 No path to datacenter",

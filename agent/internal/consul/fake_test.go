@@ -19,7 +19,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/registry"
 )
 
-// unlimitedWaiting is for everybody who waits.
+// unlimitedWaiting is a consul.Waiting that always has a free slot.
 func unlimitedWaiting(*http.Request) (func(), bool) { return func() {}, true }
 
 // handlerOf returns the API over source, on a host that has no registrations.
@@ -29,16 +29,16 @@ func handlerOf(source consul.Source, waiting consul.Waiting) http.Handler {
 
 var noRegistrations = registry.Open(registry.Config{Logger: hclog.NewNullLogger()})
 
-// fakeSource is a source that a test changes: three nodes, and what it puts on them.
+// fakeSource is a Source with three nodes, and the instances that a test puts on them.
 type fakeSource struct {
 	mu       sync.Mutex
 	changed  chan struct{} // closed at a change
 	nodes    []consul.Node
 	services map[string][]consul.Instance
-	index    uint64            // of all
+	index    uint64            // the index of the whole catalog
 	since    map[string]uint64 // when a service changed last
 	reads    int
-	why      error // it is not ready
+	why      error // the result of Ready
 }
 
 func newFakeSource() *fakeSource {
@@ -66,7 +66,7 @@ func (f *fakeSource) set(service string, list ...consul.Instance) {
 	f.changed = make(chan struct{})
 }
 
-// instanceOn is a service on the n-th node.
+// instanceOn returns an instance on the n-th node, modified by edit.
 func (f *fakeSource) instanceOn(n int, edit func(i *consul.Instance)) consul.Instance {
 	i := consul.Instance{Node: f.nodes[n], Port: 80, Weight: 1}
 	if edit != nil {
@@ -162,7 +162,7 @@ func (f *fakeSource) ServicesChanged(ctx context.Context, service string, index 
 	}, index)
 }
 
-// testResponse is an answer to a read.
+// testResponse is the response to a read.
 type testResponse struct {
 	status int
 	index  uint64
@@ -192,5 +192,5 @@ func getContext(t testing.TB, ctx context.Context, h http.Handler, path string) 
 	return r
 }
 
-// withIndex is the path with an index to wait for.
+// withIndex returns path as a blocking query on r's index.
 func (r testResponse) withIndex(path string) string { return fmt.Sprintf("%s&index=%d", path, r.index) }

@@ -95,8 +95,8 @@ func (h *handler) serveRead(w http.ResponseWriter, r *http.Request, q query, op 
 		resp = h.waitForChange(ctx, shared, resp.index)
 	}
 	if q.near != "" {
-		if a := op.read(); a.sortedByRTT != nil {
-			resp.body = encodeJSON(a.sortedByRTT())
+		if res := op.read(); res.sortedByRTT != nil {
+			resp.body = encodeJSON(res.sortedByRTT())
 		}
 	}
 	writeJSON(w, http.StatusOK, resp.body, resp.index)

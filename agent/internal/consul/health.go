@@ -16,9 +16,9 @@ func (h *handler) healthChecks(q query) readOp {
 	op := readInstances(h, query{name: q.name, nodeMeta: q.nodeMeta}, func(i Instance) ([]check, bool) { return i.checks(), true })
 	readLists := op.read
 	op.read = func() result {
-		a := readLists()
-		a.doc = q.filterChecks(slices.Concat(a.doc.([][]check)...))
-		return a
+		res := readLists()
+		res.doc = q.filterChecks(slices.Concat(res.doc.([][]check)...))
+		return res
 	}
 	return op
 }

@@ -91,7 +91,8 @@ func TestAnswerIsBuiltOnce(t *testing.T) {
 	f := newFakeSource()
 	reads := 0
 	h := handlerOf(hookedSource{f, func() {
-		if reads++; reads < 1000 {
+		reads++
+		if reads < 1000 {
 			f.set("web", f.instanceOn(0, nil))
 		}
 	}}, unlimitedWaiting)

@@ -19,8 +19,9 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// fakeSource is a Source: web on a and b, uneven with very different weights, v6 on c, far at
-// another address, large on 1,000 hosts, down known and live nowhere.
+// fakeSource is a Source with these services: "web" on a and b, "uneven" with very different
+// weights, "v6" on c, "far" at another address, "large" on 1,000 hosts, and "down", which is
+// known but has no live instance.
 type fakeSource struct {
 	turn atomic.Int64
 	self string // default: a
@@ -50,7 +51,8 @@ func (w *fakeSource) Service(name, tag, _ string) ([]dns.Target, bool) {
 	case name == "twice":
 		return []dns.Target{a, a, {Node: "a", IP: a.IP, Addr: "::ffff:10.0.0.1", Port: 81}}, true
 	case name == "uneven":
-		a.Weight, b.Weight = 1, 1000
+		a.Weight = 1
+		b.Weight = 1000
 		return []dns.Target{a, b, {Node: "c", IP: b.IP, Port: 82, Weight: 500}}, true
 	case name == "odd":
 		return []dns.Target{{Node: "b", Addr: "a..b", Port: 80}, a, {Node: "b", Addr: strings.Repeat("h", 64) + ".net", Port: 80}}, true
@@ -368,11 +370,13 @@ func TestTruncation(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				m.Compress = true // as it came
+				m.Compress = true // measure the size on the wire
 				if m.Truncated != c.cut || m.Len() > c.most || len(m.Answer) == 0 || (!c.cut && len(m.Answer) != 1000) {
 					t.Errorf("%+v: %d bytes, %d answers, truncated %v", c, m.Len(), len(m.Answer), m.Truncated)
 				}
-				if opt := m.IsEdns0(); (opt != nil) != (c.edns > 0) || opt != nil && m.Extra[len(m.Extra)-1] != mdns.RR(opt) {
+				opt := m.IsEdns0()
+				optNotLast := opt != nil && m.Extra[len(m.Extra)-1] != mdns.RR(opt)
+				if (opt != nil) != (c.edns > 0) || optNotLast {
 					t.Errorf("%+v: EDNS0 in the answer: %v, want it to be last", c, opt)
 				}
 				var now []string

@@ -11,7 +11,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/dns"
 )
 
-// sourceWithExtraMember is a world with one more member, which runs every service and has every address.
+// sourceWithExtraMember is a fakeSource with one more member, which runs every service and has
+// every address.
 type sourceWithExtraMember struct {
 	*fakeSource
 	node, addr string
@@ -30,7 +31,8 @@ func (j sourceWithExtraMember) Names(ip netip.Addr) []string {
 func roundTrip(t *testing.T, s *dns.Server, req *mdns.Msg, udp bool) *mdns.Msg {
 	t.Helper()
 	b, err := s.Answer(req, udp).Pack()
-	if err != nil || udp && len(b) > 1232 {
+	tooLong := udp && len(b) > 1232
+	if err != nil || tooLong {
 		t.Fatalf("%v: sends %d bytes, %v", req.Question, len(b), err)
 	}
 	m := new(mdns.Msg)

@@ -19,7 +19,7 @@ func TestInstanceListensWhereItIsAnnounced(t *testing.T) {
 	for name, c := range map[string]struct {
 		instance      api.Service
 		open          string
-		closed        error // of a dial to any other address
+		closed        error // the error of a dial to any other address
 		finding, note string
 	}{
 		"at its address":     {instance: api.Service{Addr: public}, open: public, closed: syscall.ECONNREFUSED},

@@ -25,14 +25,14 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// osUser is a user with groups.
+// An osUser is an operating-system user with its groups.
 type osUser struct {
 	uid    int
 	groups []uint32
 }
 
-// dial connects to the unix socket at path as this user: on Linux a thread has
-// credentials of its own, and the kernel hands on those of the thread that dials.
+// dial connects to the unix socket at path as this user. On Linux each thread has its own
+// credentials, and the kernel reports the dialling thread's to the server.
 func (u osUser) dial(path string) (net.Conn, error) {
 	type outcome struct {
 		conn net.Conn
@@ -73,7 +73,7 @@ func TestAccess(t *testing.T) {
 		by     *osUser // nil: over TCP
 		shows  string  // a token
 		may    string  // the highest level; "" for the probes alone
-		code   int     // of a refusal
+		code   int     // status code of a rejected request
 	}{
 		{"tcp", "", access.Policy{}, nil, "", "use", 403},
 		{"tcp with a token that nobody asked for", "", access.Policy{}, nil, "x", "use", 403},
@@ -143,7 +143,8 @@ func TestAccess(t *testing.T) {
 				want := http.StatusBadRequest
 				if slices.Index(levels, level) > slices.Index(levels, tt.may) {
 					want = tt.code
-					if !strings.Contains(refusal.Fix, "--token-file") || tt.by == nil && !strings.Contains(refusal.Fix, path) {
+					lacksSocketHint := tt.by == nil && !strings.Contains(refusal.Fix, path)
+					if !strings.Contains(refusal.Fix, "--token-file") || lacksSocketHint {
 						t.Errorf("%s: the fix %q does not name both ways in", pattern, refusal.Fix)
 					}
 				}

@@ -82,7 +82,8 @@ func TestClientAndServerAgree(t *testing.T) {
 			if err != nil {
 				t.Fatalf("events: %v", err)
 			}
-			if seqs = append(seqs, ev.Seq); ev.Type == "left" {
+			seqs = append(seqs, ev.Seq)
+			if ev.Type == "left" {
 				break
 			}
 		}
@@ -93,7 +94,7 @@ func TestClientAndServerAgree(t *testing.T) {
 }
 
 func TestTLS(t *testing.T) {
-	other := httptest.NewTLSServer(nil) // for its certificate
+	other := httptest.NewTLSServer(nil) // started only to borrow its certificate
 	defer other.Close()
 	roots := x509.NewCertPool()
 	roots.AddCert(other.Certificate())

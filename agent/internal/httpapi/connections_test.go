@@ -444,7 +444,7 @@ func TestCloseCutsOffWhatDoesNotEnd(t *testing.T) {
 		a := newFakeAgent()
 		var ended atomic.Bool
 		a.lock = func(ctx context.Context) (api.Locks, error) {
-			<-ctx.Done() // as a stalled Redis, with the request's own context
+			<-ctx.Done() // block like a stalled Redis until the request ends
 			time.Sleep(300 * time.Millisecond)
 			ended.Store(true)
 			return api.Locks{}, ctx.Err()

@@ -1,9 +1,10 @@
 package httpapi
 
-// allRoutes are the routes of no agent: tests read them, and call none.
+// allRoutes is the route table without an agent behind it: tests may read it, but not call its
+// handlers.
 var allRoutes = routes(Agent{}, nil, nil)
 
-// RouteLevels has the least level of every route, by its pattern.
+// RouteLevels returns the minimum access level of every route, by pattern.
 func RouteLevels() map[string]string {
 	out := map[string]string{}
 	for _, rt := range allRoutes {

@@ -21,15 +21,15 @@ import (
 	"github.com/peerhq/peer/agent/internal/httpserver"
 )
 
-// fakeAgent is an Agent whose answers a test sets. It keeps the contract of the
-// interface: it blocks where an agent blocks.
+// fakeAgent is an agent whose state a test sets. It keeps the contract of the interfaces: it
+// blocks where a real agent blocks.
 type fakeAgent struct {
 	mu      sync.Mutex
 	changed chan struct{} // closed and renewed with every change
 	status  api.Status
 	members api.Members
 	locks   api.Locks
-	reads   int // of members and of single services
+	reads   int // counts reads of the members and of single services
 	*feed.Feed
 	ready  bool
 	checks []api.Check
@@ -68,7 +68,7 @@ func newFakeAgent() *fakeAgent {
 	return a
 }
 
-// change runs f with the agent's state and wakes whoever waits.
+// change calls f to modify the agent's state, and wakes all blocked calls.
 func (a *fakeAgent) change(f func(*fakeAgent)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -100,7 +100,7 @@ func (a *fakeAgent) Members() api.Members {
 	return a.members
 }
 
-// await returns when done, asked with a.mu held, says so.
+// await blocks until done, which is called with a.mu held, returns true.
 func (a *fakeAgent) await(ctx context.Context, done func() bool) error {
 	for {
 		a.mu.Lock()
@@ -177,7 +177,7 @@ func (a *fakeAgent) Diagnose(ctx context.Context, name string) (api.Diagnosis, e
 	return api.Diagnosis{SeenBy: "a", Members: []api.MemberWays{{Name: "b", Status: &api.Status{}}}, Redis: &api.RedisOutcome{}}, nil
 }
 
-// fullAgent is an agent in one piece.
+// fullAgent combines the interfaces that make up an httpapi.Agent.
 type fullAgent interface {
 	httpapi.Viewer
 	httpapi.Picker
@@ -204,8 +204,8 @@ func (fakeElections) Shards() (api.Shards, error) {
 	return api.Shards{Elections: []api.ShardSet{}}, nil
 }
 
-// memListener is a listener of in-memory connections: like those of a network
-// it has deadlines, and it works where time is simulated.
+// memListener is a listener for in-memory connections. They support deadlines like network
+// connections, and work under simulated time.
 type memListener struct {
 	conns chan net.Conn
 	done  chan struct{}
@@ -244,7 +244,7 @@ func (l *memListener) dial(ctx context.Context) (net.Conn, error) {
 	}
 }
 
-// addrConn is a pipe with the address of its listener.
+// addrConn is a pipe that reports its listener's address as LocalAddr.
 type addrConn struct {
 	net.Conn
 	addr net.Addr
@@ -252,7 +252,7 @@ type addrConn struct {
 
 func (c addrConn) LocalAddr() net.Addr { return c.addr }
 
-// testServer is a Server under test and the way to it.
+// testServer is a Server under test, with its listeners and clients.
 type testServer struct {
 	t      testing.TB
 	server *httpserver.Server
@@ -275,7 +275,8 @@ func startServer(t testing.TB, a fullAgent, set ...func(*httpserver.Config)) *te
 		t.Fatalf("start: %v", err)
 	}
 	e.server = s
-	e.http, e.local = clientOf(e.tcp), clientOf(e.socket)
+	e.http = clientOf(e.tcp)
+	e.local = clientOf(e.socket)
 	t.Cleanup(e.close)
 	return e
 }
@@ -299,7 +300,7 @@ func (e *testServer) close() {
 	}
 }
 
-// testResponse is a response, read to its end.
+// testResponse is a response with its whole body.
 type testResponse struct {
 	code   int
 	header http.Header

@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// fakeLocks are the answers of a fakeAgent about locks.
+// fakeLocks holds a fakeAgent's stubs for the lock methods.
 type fakeLocks struct {
 	acquire func(ctx context.Context, name string, r api.LockRequest) (api.Lease, error)
 	renew   func(name, lease string) (api.Lease, error)

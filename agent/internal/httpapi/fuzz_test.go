@@ -23,7 +23,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/httpserver"
 )
 
-// A permission is what a caller may do, as `peer help security` says.
+// A permission is an access level, as `peer help security` defines them.
 type permission int
 
 const (
@@ -160,7 +160,8 @@ type deadlineRecorder struct{ *httptest.ResponseRecorder }
 
 func (deadlineRecorder) SetWriteDeadline(time.Time) error { return nil }
 
-// spyAgent is an agent that changes nothing. It notes the highest right that its calls need.
+// spyAgent is an agent that changes nothing. It records the highest permission that the calls to
+// it require.
 type spyAgent struct {
 	*fakeAgent
 	needed permission

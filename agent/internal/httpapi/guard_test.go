@@ -37,7 +37,7 @@ func TestRefusals(t *testing.T) {
 		headers []string
 		code    int
 		kind    api.Kind
-		says    string // in detail or fix
+		says    string // text expected in the problem's detail or fix
 	}{
 		{"unknown path", "GET /v1/membres", "", nil, 404, "not-found", "did you mean /v1/members?"},
 		{"a slip beside a path that stops the agent", "GET /v1/leaves", "", nil, 404, "not-found", "see /openapi.json"},
@@ -189,7 +189,7 @@ func TestToken(t *testing.T) {
 		{"/v1/status", "Authorization: Bearer s3cret-of-the-agent", 200},
 		{"/v1/status", "Authorization: bearer s3cret-of-the-agent", 200},
 		{"/v1/status", "Authorization: Basic YW55OnMzY3JldC1vZi10aGUtYWdlbnQ=", 200},
-		{"/v1/status", "Authorization: Basic czNjcmV0LW9mLXRoZS1hZ2VudDo=", 401}, // as the user
+		{"/v1/status", "Authorization: Basic czNjcmV0LW9mLXRoZS1hZ2VudDo=", 401}, // the token is sent as the user name
 		{"/v1/status", "Authorization: Bearer s3cret-of-the-agen", 401},
 		{"/v1/status", "Authorization: Bearer ", 401},
 		{"/v1/status", "Authorization: s3cret-of-the-agent", 401},

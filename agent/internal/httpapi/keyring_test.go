@@ -9,7 +9,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// fakeKeys are the answers of a fakeAgent about gossip keys.
+// fakeKeys holds the state of a fakeAgent's keyring methods.
 type fakeKeys struct {
 	asked []api.KeyringRequest
 	err   error

@@ -113,7 +113,8 @@ func TestLockRequests(t *testing.T) {
 			continue
 		}
 		if c.code >= 400 {
-			if problemOf(t, ans); !strings.Contains(ans.body, c.want) || got != "" {
+			problemOf(t, ans)
+			if !strings.Contains(ans.body, c.want) || got != "" {
 				t.Errorf("%s %s: %s does not say %q, or the agent was asked %q", c.request, c.body, ans.body, c.want, got)
 			}
 		} else if c.want != "" && got != c.want {

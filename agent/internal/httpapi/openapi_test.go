@@ -24,8 +24,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// openapi.json is made from the routes, what operations adds to them, the types of
-// the bodies, and the comments of these:
+// openapi.json is generated from the routes, the operations table, and the types of the bodies
+// with their comments:
 //
 //	go test ./agent/internal/httpapi -run OpenAPI -update
 var update = flag.Bool("update", false, "write openapi.json anew")
@@ -68,8 +68,8 @@ func TestKindsHaveTheirStatus(t *testing.T) {
 	}
 }
 
-// A schema is what OpenAPI 3.0 knows of JSON Schema, as far as it is used here.
-// 3.0 and not 3.1, because that is what client generators read.
+// A schema is the subset of OpenAPI 3.0's JSON Schema that is used here. Client generators read
+// 3.0, not 3.1.
 type schema struct {
 	Ref         string             `json:"$ref,omitempty"`
 	Type        string             `json:"type,omitempty"`
@@ -207,7 +207,7 @@ func (g *generator) responses(rt route, op operation) object {
 		case op.answer == nil:
 			content[typ] = object{"schema": schema{Type: "string", Format: "binary"}}
 		case typ == typeSSE:
-			content[typ] = object{"schema": g.schema(reflect.TypeOf(op.answer), "")} // of the data of each event
+			content[typ] = object{"schema": g.schema(reflect.TypeOf(op.answer), "")} // the schema of each event's data
 		default:
 			ref := g.schema(reflect.TypeOf(op.answer), "").Ref
 			content[typ] = object{
@@ -257,7 +257,7 @@ func (g *generator) responses(rt route, op operation) object {
 	return out
 }
 
-// headers are those of responses that a client acts on.
+// headers describes the response headers that a client acts on.
 var headers = map[string]object{
 	"X-Peer-Index":     {"description": "Send it as the parameter index to wait for the next change.", "schema": schema{Type: "integer", Format: "int64", Minimum: new(0)}},
 	"Retry-After":      {"description": "With 429 and 503: the seconds to wait before the next try.", "schema": schema{Type: "integer"}},
@@ -273,7 +273,7 @@ func headerRefs(names ...string) object {
 	return out
 }
 
-// schema returns the schema of typ: that of a type with a name is a reference.
+// schema returns the schema of typ. For a named type it is a reference.
 func (g *generator) schema(typ reflect.Type, text string) *schema {
 	switch typ {
 	case reflect.TypeFor[time.Time]():
@@ -346,7 +346,8 @@ func (g *generator) structSchema(typ reflect.Type, name string) *schema {
 			continue
 		}
 		key = cmp.Or(key, field.Name)
-		typ, optional := field.Type, strings.Contains(options, "omitempty")
+		typ := field.Type
+		optional := strings.Contains(options, "omitempty")
 		if optional && typ.Kind() == reflect.Pointer {
 			typ = typ.Elem() // it is left out, and never null
 		}
@@ -362,7 +363,7 @@ func (g *generator) structSchema(typ reflect.Type, name string) *schema {
 	return s
 }
 
-// A enumValue is a constant of a type of words.
+// An enumValue is one constant of a string enum type.
 type enumValue struct{ value, comment string }
 
 // enumValues returns the values of the constants of a type, with a prefix.
@@ -375,7 +376,7 @@ func (g *generator) enumValues(typ, prefix string) []string {
 	return out
 }
 
-// parseComments gathers what the Go files of dirs say of their struct types, the fields of these,
+// parseComments reads from the Go files in dirs the comments of struct types and their fields,
 // and the constants of other types.
 func (g *generator) parseComments(dirs ...string) {
 	t := g.t

@@ -5,17 +5,17 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-// An operation is what openapi.json says of a route beyond what the route itself
-// and the types say.
+// An operation holds the parts of a route's OpenAPI description that cannot be derived from the
+// route and its types.
 type operation struct {
 	id      string // stable: client generators name functions by it
 	summary string
 	more    string     // further sentences
 	body    any        // a value of the type that is read; nil: none
 	answer  any        // a value of the type that is answered with 200, as JSON
-	status  []int      // of the answer; default 200
+	status  []int      // status codes of a success; default 200
 	types   []string   // content types of the answer; default JSON
-	fails   []api.Kind // of problems, beyond those of every route
+	fails   []api.Kind // problem kinds in addition to the ones of every route
 	problem any        // a value of the type that problems have; default api.Problem
 }
 
@@ -25,7 +25,7 @@ const (
 	typeYAML  = "application/yaml"
 )
 
-// lockErrorKinds are the kinds of every route about locks, and more.
+// lockErrorKinds returns the problem kinds that all lock routes share, plus more.
 func lockErrorKinds(more ...api.Kind) []api.Kind {
 	return append([]api.Kind{api.KindRedis, api.KindNoRedis}, more...)
 }

@@ -24,12 +24,12 @@ const (
 // A pageCache caches a list that the status page reads from Redis. All page requests share it,
 // because listing the locks takes a SCAN over every key, and the run history may be large.
 type pageCache[T any] struct {
-	sem       chan struct{} // a mutex that can time out; guards the fields below
-	fetchedAt time.Time
-	fetchTime time.Duration
-	eventSeq  uint64 // the agent's newest event when the fetch began
-	list      T
-	problem   *api.Problem
+	sem           chan struct{} // a mutex that can time out; guards the fields below
+	fetchedAt     time.Time
+	fetchDuration time.Duration
+	eventSeq      uint64 // the agent's newest event when the fetch began
+	list          T
+	problem       *api.Problem
 }
 
 func newPageCache[T any]() *pageCache[T] { return &pageCache[T]{sem: make(chan struct{}, 1)} }
@@ -59,7 +59,7 @@ func (c *pageCache[T]) get(ctx context.Context, seq uint64, fetch func(context.C
 			c.problem = toProblem(err)
 			c.fetchedAt = time.Now()
 			c.eventSeq = seq
-			c.fetchTime = time.Since(began)
+			c.fetchDuration = time.Since(began)
 		})
 	}
 }
@@ -93,10 +93,12 @@ func (c *pageCache[T]) fresh(age time.Duration, seq uint64) bool {
 	switch {
 	case c.fetchedAt.IsZero():
 		return false
-	case c.problem != nil, c.eventSeq == seq && age < pageCacheAge:
+	case c.problem != nil:
 		return age < pageCacheAge
+	case c.eventSeq == seq && age < pageCacheAge:
+		return true
 	}
-	return age < pageCacheFactor*c.fetchTime
+	return age < pageCacheFactor*c.fetchDuration
 }
 
 // withLeasesAged returns a copy of l with age subtracted from each lease's remaining time.

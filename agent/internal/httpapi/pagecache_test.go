@@ -100,7 +100,7 @@ func TestALookAtTheLocksIsFreshWhenItMatters(t *testing.T) {
 	})
 }
 
-// slowLocks has a's list of locks take d, and counts the looks.
+// slowLocks makes each listing of a's locks take d, and returns a counter of the listings.
 func slowLocks(a *fakeAgent, d time.Duration) *int {
 	looks := new(int)
 	a.lock = func(ctx context.Context) (api.Locks, error) {

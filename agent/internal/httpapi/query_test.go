@@ -26,7 +26,7 @@ func TestWildcard(t *testing.T) {
 		{"**a", "a", true},
 		{"a?c*", "abc", true},
 		{"a", "ab", false},
-		{strings.Repeat("*a", 30) + "b", strings.Repeat("a", 200), false}, // at once, not in a year
+		{strings.Repeat("*a", 30) + "b", strings.Repeat("a", 200), false}, // must not take exponential time
 	} {
 		if got := matchWildcard(tt.pattern, tt.s); got != tt.want {
 			t.Errorf("wildcard(%q, %q) = %v", tt.pattern, tt.s, got)
@@ -53,7 +53,8 @@ func FuzzQuery(f *testing.F) {
 		// valid reports whether q has no error, and clears the error.
 		valid := func() bool {
 			p := toProblem(q.err)
-			if q.err = nil; p != nil && (p.Status != 400 || p.Fix == "" || p.Detail == "") {
+			q.err = nil
+			if p != nil && (p.Status != 400 || p.Fix == "" || p.Detail == "") {
 				t.Fatalf("refused with %+v", p)
 			}
 			return p == nil

@@ -16,7 +16,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/httpapi"
 )
 
-// decode reads an answer of 200 into a T.
+// decode decodes the body of a 200 response into a T.
 func decode[T any](t *testing.T, a testResponse) T {
 	t.Helper()
 	var v T
@@ -148,7 +148,8 @@ func TestNext(t *testing.T) {
 	if n.Schema != api.SchemaNext || len(n.Peers) != 1 || n.Peers[0].Tags == nil {
 		t.Errorf("answer %+v", n)
 	}
-	if e.get("/v1/next"); got.Count != 1 {
+	e.get("/v1/next")
+	if got.Count != 1 {
 		t.Errorf("count %d without one, want 1", got.Count)
 	}
 

@@ -23,7 +23,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// serviceCalls records what was asked of the fake agent's services.
+// serviceCalls records the calls to the fake agent's service methods.
 type serviceCalls struct {
 	mu    sync.Mutex
 	lines []string
@@ -186,9 +186,15 @@ func TestServiceBlocks(t *testing.T) {
 		began := time.Now()
 		go func() {
 			time.Sleep(3 * time.Second)
-			a.change(func(a *fakeAgent) { a.services.Services[1].Index, a.services.Index = 12, 12 })
+			a.change(func(a *fakeAgent) {
+				a.services.Services[1].Index = 12
+				a.services.Index = 12
+			})
 			time.Sleep(3 * time.Second)
-			a.change(func(a *fakeAgent) { a.services.Services[0].Index, a.services.Index = 13, 13 })
+			a.change(func(a *fakeAgent) {
+				a.services.Services[0].Index = 13
+				a.services.Index = 13
+			})
 		}()
 		if r := e.get("/v1/services/db?index=4&wait=1m"); r.header.Get("X-Peer-Index") != "13" || time.Since(began) != 6*time.Second {
 			t.Errorf("after %v index %s", time.Since(began), r.header.Get("X-Peer-Index"))
@@ -242,7 +248,8 @@ func TestServiceChanges(t *testing.T) {
 			t.Errorf("%s %s %s: asked the agent %q, want %q", c.method, c.target, c.body, got, c.want)
 		}
 		want := http.StatusUnsupportedMediaType
-		if c.code == http.StatusMethodNotAllowed || c.method == http.MethodDelete && c.body == "" {
+		bareDelete := c.method == http.MethodDelete && c.body == ""
+		if c.code == http.StatusMethodNotAllowed || bareDelete {
 			want = c.code // another content type would not help, or none is needed
 		}
 		if r := e.do(e.http, c.method, c.target, c.body); r.code != want {

@@ -34,7 +34,8 @@ func readLines(t *testing.T, r *bufio.Reader, n int) []string {
 		if err != nil {
 			t.Fatalf("after %q: %v", out, err)
 		}
-		if line = strings.TrimRight(line, "\n"); line != "" {
+		line = strings.TrimRight(line, "\n")
+		if line != "" {
 			out = append(out, line)
 		}
 	}

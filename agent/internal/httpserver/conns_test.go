@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// One that has sent something stays until a busy agent has read it, and gives way when
-// that was not all.
+// A connection with unread input is not evicted. It is evicted once the input has been read and
+// has turned out to be an incomplete request.
 func TestUnreadConnectionsStay(t *testing.T) {
 	for _, network := range []string{"tcp", "unix"} {
 		t.Run(network, func(t *testing.T) {

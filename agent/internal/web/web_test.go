@@ -22,7 +22,7 @@ import (
 
 var asOf = time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC)
 
-// snapshot is a cluster in which every text that comes from afar is s.
+// snapshot returns a cluster in which every untrusted text is s.
 func snapshot(s string) web.Snapshot {
 	ago := asOf.Add(-90 * time.Second)
 	ms := 0.5
@@ -194,7 +194,7 @@ z left cause= self=false skew=false held=false rtt=–
 func TestNamesAreInTheOrderOfPeople(t *testing.T) {
 	names := []string{"web-10", "web-2", "db", "web-02", "web-1b", "web-1", "web-", "web-99999999999999999999", "Web-3", "10", "9"}
 	const want = "9 10 Web-3 db web- web-1 web-1b web-02 web-2 web-10 web-99999999999999999999"
-	for range 20 { // from any order
+	for range 20 { // the result must not depend on the input order
 		rand.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 		s := web.Snapshot{}
 		for _, n := range names {
@@ -408,7 +408,9 @@ func TestViewOfLocks(t *testing.T) {
 	if l := v.Locks.Rows[1]; l.State != "freed" || l.Node != "nobody yet" || l.Left != "–" || l.Dead != "" {
 		t.Errorf("waited for: %+v", l)
 	}
-	s.Locks.Locks[0].Shared, s.Locks.Locks[0].Slots, s.Locks.Locks[0].Holders = true, 3, []api.LockHold{
+	s.Locks.Locks[0].Shared = true
+	s.Locks.Locks[0].Slots = 3
+	s.Locks.Locks[0].Holders = []api.LockHold{
 		{LockHolder: api.LockHolder{Node: "a", PID: 5}, Fence: 1},
 		{LockHolder: api.LockHolder{Node: "b", PID: 7}, Fence: 2, TTLMS: 3000, ExpiresInMS: 2000},
 	}

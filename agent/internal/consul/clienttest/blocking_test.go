@@ -53,8 +53,9 @@ func (e endpoint) waitFor(ctx context.Context, path string, index uint64, wait s
 	return index
 }
 
-// compareWakeups compares, for each route that blocks, whether change ends a wait. touches has the
-// subjects of the change. A wait counts as ended if the index has risen, so no clock decides.
+// compareWakeups compares, for each blocking route, whether change wakes a blocking query.
+// touches lists the subjects of the change. A query counts as woken if the index has increased,
+// so the result does not depend on timing.
 func (j *comparer) compareWakeups(what, touches string, change func()) {
 	j.t.Helper()
 	ctx, cancel := context.WithCancel(j.t.Context())
@@ -97,8 +98,8 @@ func (j *comparer) compareWakeups(what, touches string, change func()) {
 	}
 }
 
-// compareBlockingQueries crosses each kind of change with each route that blocks. It starts agents of its own,
-// on which no probe changes anything.
+// compareBlockingQueries tries each kind of change with each blocking route. It starts agents of
+// its own, on which no health check changes anything.
 func (j *comparer) compareBlockingQueries() {
 	quiet := newComparer(j.t)
 	quiet.listed = j.listed

@@ -94,7 +94,7 @@ func TestAgainstConsul(t *testing.T) {
 // noData names the difference in DNS for a service without a matching instance.
 var noData = map[string]string{"NOERROR": "DNS: a name that exists, but has no records"}
 
-// compareAllReads asks all that there is to ask about the registrations.
+// compareAllReads compares every read about the registrations.
 func (j *comparer) compareAllReads() {
 	for _, path := range []string{
 		"agent/services", "agent/checks", "catalog/services", "catalog/nodes", "catalog/node/n1", "catalog/node-services/n1", "health/node/n1", "health/state/any",
@@ -242,7 +242,8 @@ func (j *comparer) compareRejections() {
 	j.expectPeerStatus("other paths", 404, "GET", "agent/metrics", "")
 }
 
-// groupAs gives all differences one name, but another status, or another value of a field in keep.
+// groupAs returns a function that gives all differences one name, except a different status or a
+// different value of a field in keep.
 func groupAs(name string, keep ...string) func(string) string {
 	return func(found string) string {
 		if found == "other status" || slices.Contains(keep, strings.TrimPrefix(found, "other value of ")) {
@@ -252,7 +253,7 @@ func groupAs(name string, keep ...string) func(string) string {
 	}
 }
 
-// compareOtherReads are about nodes, the agent and the parameters of reads.
+// compareOtherReads compares the reads about nodes and the agent, and the parameters of reads.
 func (j *comparer) compareOtherReads() {
 	for _, path := range []string{
 		"catalog/datacenters", "catalog/node/N1", "catalog/node/unknown", "catalog/node-services/unknown", "health/node/unknown",

@@ -55,8 +55,8 @@ func browser(t *testing.T) context.Context {
 	return ctx
 }
 
-// openTab opens a tab in which every complaint of the browser is an error of the
-// test: an exception, a line on the console, a breach of the content policy.
+// openTab opens a tab and collects the browser's errors in it: exceptions, console output and
+// violations of the content security policy.
 func openTab(t *testing.T, browser context.Context) (context.Context, *browserErrors) {
 	t.Helper()
 	ctx, cancel := chromedp.NewContext(browser)
@@ -80,7 +80,7 @@ func openTab(t *testing.T, browser context.Context) (context.Context, *browserEr
 	return ctx, c
 }
 
-// onEvent hears events of a tab until ctx, or the test, is done.
+// onEvent calls handle for each event of type ev in a tab, until ctx or the test is done.
 func onEvent[E any](t *testing.T, ctx context.Context, target *chromedp.Target, ev cdp.Event[E], handle func(E)) {
 	ctx, cancel := context.WithCancel(ctx)
 	events := cdp.Events(ctx, target, ev)
@@ -103,12 +103,12 @@ func call[P, R any](c cdp.Command[P, R], params P) chromedp.Action[chromedp.Void
 	})
 }
 
-// withoutScripts is what a browser does whose owner has turned them off.
+// withoutScripts disables JavaScript.
 func withoutScripts() chromedp.Action[chromedp.Void] {
 	return call(emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true})
 }
 
-// withoutPolls leaves a page its events: it does not ask by itself any more.
+// withoutPolls disables the page's periodic refresh, so that only events refresh it.
 func withoutPolls() chromedp.Action[chromedp.Void] {
 	return call(page.AddScriptToEvaluateOnNewDocument, page.AddScriptToEvaluateOnNewDocumentParams{
 		Source: `const real = setTimeout; window.setTimeout = (f, ms) => ms < 2000 ? real(f, ms) : 0`,
@@ -206,8 +206,8 @@ func serveReal(t *testing.T, a *fakeAgent) (*httpserver.Server, string) {
 	return s, "http://" + l.Addr().String() + "/"
 }
 
-// pageContent is what the page shows, in a form that does not depend on whether the
-// server or the script drew it.
+// pageContent is a script that returns the page's content, in a form that does not depend on
+// whether the server or the page's script rendered it.
 const pageContent = `[...document.querySelectorAll("title, .top, main *")]
   .filter((e) => !e.closest("button, input, .pulse, noscript, thead, template"))
   .map((e) => e.localName + " "

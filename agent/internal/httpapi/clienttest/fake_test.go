@@ -70,7 +70,7 @@ func (a *fakeAgent) setState(name, state string) {
 	})
 }
 
-// toAgent returns what the page reads. Any other call panics.
+// toAgent returns an Agent with the methods that the status page calls. Any other call panics.
 func toAgent(a *fakeAgent) httpapi.Agent {
 	return httpapi.Agent{View: fakeView{agent: a}, Services: fakeServices{agent: a}, Locks: fakeLocks{agent: a}, Feed: a.feed, Elections: fakeElections{agent: a}, History: fakeHistory{agent: a}}
 }
