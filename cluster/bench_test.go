@@ -47,7 +47,8 @@ func benchEvents(b *testing.B, together int) {
 				rec.Cause = core.NoCause
 			}
 			c.loop.handle(task{input: core.News{From: rec.ID, Recs: []core.Rec{*rec}}})
-			if k++; k%together == 0 {
+			k++
+			if k%together == 0 {
 				c.settle()
 				c.publisher.queue = c.publisher.queue[:0]
 			}
@@ -135,8 +136,7 @@ func BenchmarkLearn(b *testing.B) {
 	})
 }
 
-// joined returns what memberlist and the other half of a push/pull tell of n-1
-// others.
+// joined returns the memberlist nodes and the push/pull state that describe n-1 other members.
 func joined(n int) (nodes []*memberlist.Node, state []byte) {
 	recs := make([]core.Rec, 0, n)
 	for i := 1; i < n; i++ {

@@ -61,7 +61,8 @@ func TestCallBeforeAMove(t *testing.T) {
 				continue
 			}
 			want := from
-			if calls++; calls == 1 {
+			calls++
+			if calls == 1 {
 				want = 0 // it takes room
 			}
 			if e.Call.From != want || e.Call.Number != 1 {

@@ -48,7 +48,7 @@ func (p *peer) events() []cluster.Event {
 	return slices.Clone(p.log)
 }
 
-// inWorld runs f in a bubble and then lets memberlist's last probes end.
+// inWorld runs f in a synctest bubble and then lets memberlist's last probes end.
 func inWorld(t *testing.T, f func(t *testing.T, w *world)) {
 	testenv.Bubble(t, func(t *testing.T) {
 		w := &world{t: t, net: memnet.New(1, memnet.Link{Latency: time.Millisecond}), peers: map[string]*peer{}}
@@ -97,7 +97,7 @@ func seeds(i ...int) func(*cluster.Config) {
 	}
 }
 
-// group starts n peers that join by the first and waits until each sees all.
+// group starts n peers that join through the first, and waits until each sees all.
 func (w *world) group(n int, edit ...func(*cluster.Config)) []*peer {
 	w.t.Helper()
 	var ps []*peer
@@ -130,7 +130,7 @@ func (w *world) within(d time.Duration, what string, f func() bool) time.Duratio
 	return time.Since(start)
 }
 
-// draw shows a view in one line: "p00 alive, p01 failed/crashed".
+// draw formats a view on one line: "p00 alive, p01 failed/crashed".
 func draw(v *cluster.View) string {
 	var out []string
 	for _, m := range v.Members {

@@ -256,7 +256,8 @@ func ExampleCluster_Join() {
 // A key is replaced in three steps, to check between them that every member follows. Rotate
 // does all of it.
 func ExampleCluster_InstallKey() {
-	old, new := []byte("0123456789abcdef"), []byte("fedcba9876543210") // NewKey makes better ones
+	old := []byte("0123456789abcdef") // NewKey makes better keys
+	new := []byte("fedcba9876543210")
 	anna, _, stop := startTwo(old)
 	defer stop()
 

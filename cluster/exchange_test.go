@@ -103,7 +103,7 @@ func TestBrokenFramesSpoilThemselvesAlone(t *testing.T) {
 	} {
 		state = wire.AppendFrame(state, frame)
 	}
-	c.receiver.mergeState(append(state, 0x85)) // and one that is cut off
+	c.receiver.mergeState(append(state, 0x85)) // append a truncated frame
 	c.settle()
 	var names []string
 	for _, m := range c.View().Members {
@@ -158,7 +158,8 @@ func TestViewsStaySorted(t *testing.T) {
 		back := stillRec(60 - i)
 		late := stillRec(1 + i)
 		gone.State = core.Left
-		late.ID, late.Addr = late.ID+1, stillAddr(200+i) // a second start of the name, elsewhere
+		late.ID++ // a second start of the name, at another address
+		late.Addr = stillAddr(200 + i)
 		c.loop.step(core.News{From: gone.ID, Recs: []core.Rec{back, gone, late}})
 		if i%3 == 0 {
 			c.settle()
@@ -207,7 +208,7 @@ func TestNotifyAlive(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		n    *memberlist.Node
-		want string // in the error, "" if it is accepted
+		want string // part of the error; "" if it is accepted
 	}{
 		{"a newcomer", alive(p2, "10.0.0.2", 7946, good), ""},
 		{"over IPv6", alive(p2, "fd00::2", 7946, good), ""},

@@ -14,12 +14,12 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// misfits are peers that can not join, and what they are told.
+// misfits are peers whose key or label keeps them from joining, with the expected messages.
 var misfits = []struct {
 	name           string
 	theirs, joiner func(*cluster.Config)
 	want           []string
-	warning        string // at the seed
+	warning        string // expected in the seed's log
 }{
 	{
 		"another key", keyed(testKey), keyed(otherKey),

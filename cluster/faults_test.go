@@ -107,7 +107,7 @@ func TestForgottenBehindAPartition(t *testing.T) {
 	})
 }
 
-// holders draws what p shows of a name: who of its instances is eligible.
+// holders formats the instances that p shows for a name, and which of them is eligible.
 func holders(p *peer, name string) string {
 	var s strings.Builder
 	for _, m := range p.View().Lookup(name) {
@@ -173,7 +173,7 @@ func TestJoinBesideClose(t *testing.T) {
 	}
 }
 
-// tap keeps what one peer writes on the streams that it dials.
+// tap records the bytes that one peer writes on the streams that it dials.
 type tap struct {
 	cluster.Network
 	mu      sync.Mutex
@@ -215,7 +215,10 @@ func TestReplayedStreamsMoveNothing(t *testing.T) {
 		for i := range 4 {
 			edit := []func(*cluster.Config){key, seeds(0)}
 			if i == 1 {
-				edit = append(edit, func(c *cluster.Config) { rec.Network, c.Network = c.Network, rec })
+				edit = append(edit, func(c *cluster.Config) {
+					rec.Network = c.Network
+					c.Network = rec
+				})
 			}
 			ps = append(ps, w.start(fmt.Sprintf("p%02d", i), i, edit...))
 		}
@@ -321,7 +324,8 @@ func TestLeftNamesAreForgotten(t *testing.T) {
 			t.Fatal("the data dir never named one that left")
 		}
 		time.Sleep(15 * time.Minute)
-		if n, s := named(), draw(a.View()); n > 0 || strings.Contains(s, "pod-") {
+		n := named()
+		if s := draw(a.View()); n > 0 || strings.Contains(s, "pod-") {
 			t.Errorf("with ForgetAfter of a minute, 15 minutes later the data dir names %d of them and the view is %s", n, s)
 		}
 	})
@@ -380,7 +384,7 @@ func TestNobodyAnsweredIsNoBlockedUDP(t *testing.T) {
 	})
 }
 
-// wiretap keeps the datagrams that reach one peer, and what others write on streams to it.
+// wiretap records the datagrams and the stream data that one peer receives.
 type wiretap struct {
 	cluster.Network
 	mu        sync.Mutex
@@ -449,7 +453,8 @@ func TestRecordedGossipMovesNothing(t *testing.T) {
 		tap := &wiretap{}
 		edits := []func(*cluster.Config){keyed(testKey), seeds(0)}
 		first := func(c *cluster.Config) {
-			tap.Network, c.Network = c.Network, tap
+			tap.Network = c.Network
+			c.Network = tap
 			c.OnTold = func(cluster.Instance, []byte) { told.Add(1) }
 		}
 		ps := []*peer{w.start("p00", 0, append(edits, first)...)}
@@ -515,7 +520,10 @@ func TestOldSessionHasNoVerdicts(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(4)
 		dials := &countedDials{}
-		mover := w.start("mover", 9, seeds(0), func(c *cluster.Config) { dials.Network, c.Network = c.Network, dials })
+		mover := w.start("mover", 9, seeds(0), func(c *cluster.Config) {
+			dials.Network = c.Network
+			c.Network = dials
+		})
 		time.Sleep(time.Minute)
 		w.net.Isolate(mover.host) // its address is gone
 		time.Sleep(4500 * time.Millisecond)

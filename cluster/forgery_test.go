@@ -44,7 +44,9 @@ func newSink(tb testing.TB) *sink {
 		tb.Fatal(err)
 	}
 	cfg := memberlist.DefaultLANConfig()
-	cfg.Label, cfg.Transport, cfg.Logger = "peer", s.port, s.port.Logger()
+	cfg.Label = "peer"
+	cfg.Transport = s.port
+	cfg.Logger = s.port.Logger()
 	cfg.AdvertiseAddr = "10.0.0.7"
 	cfg.EnableCompression = false
 	cfg.ProbeInterval = 0
@@ -102,7 +104,7 @@ func (s *sink) forge(t *testing.T, b []byte, state bool) *Cluster {
 	return c
 }
 
-// pass moves the clock of a still cluster forward by d, tick by tick.
+// pass moves the clock of an offline cluster forward by d, tick by tick.
 func (c *Cluster) pass(d time.Duration) {
 	for end := c.now() + d; c.now() < end; {
 		c.started = c.started.Add(-c.loop.tick(c.now()))
@@ -110,7 +112,7 @@ func (c *Cluster) pass(d time.Duration) {
 	c.settle()
 }
 
-// forgery fails the test unless c is sound after a stranger sent b.
+// forgery fails the test unless c is consistent after an unauthenticated sender sent b.
 func forgery(t *testing.T, c *Cluster, b []byte) {
 	t.Helper()
 	v := c.View()
@@ -119,7 +121,7 @@ func forgery(t *testing.T, c *Cluster, b []byte) {
 	rec, ok := c.loop.core.Lookup(core.ID(stillSelf))
 	// It refutes a verdict at once, unless that takes a partner who dials it, or it has relapsed.
 	waits := rec.State == core.Suspect && (bytes.Contains(b, []byte{byte(core.Suspect), byte(core.Unreachable)}) || rec.Level > 0)
-	if ours < 0 || self[ours].State != Alive && !waits || self[ours].Addr != netip.MustParseAddrPort("10.0.0.7:7946") ||
+	if ours < 0 || (self[ours].State != Alive && !waits) || self[ours].Addr != netip.MustParseAddrPort("10.0.0.7:7946") ||
 		len(self[ours].Tags)+len(self[ours].Services) != 0 || self[ours].Draining {
 		t.Fatalf("self became %+v", self)
 	}
@@ -214,7 +216,8 @@ func TestForgedSeedsAreAccepted(t *testing.T) {
 	if !slices.ContainsFunc(c.publisher.queue, func(e Event) bool { return e.Type == Called }) {
 		t.Error("no call is announced")
 	}
-	if s.forge(t, questionFrame("udp"), false); s.longest == 0 {
+	s.forge(t, questionFrame("udp"), false)
+	if s.longest == 0 {
 		t.Error("the question is not answered")
 	}
 }

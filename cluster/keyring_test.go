@@ -32,8 +32,8 @@ func graceOf(d time.Duration) func(*cluster.Config) {
 	return func(c *cluster.Config) { c.KeyGrace = d }
 }
 
-// keysOf draws a peer's keys by the first byte of each: "9 7*" encrypts with 9
-// and has 7 as an old one.
+// keysOf formats a peer's keys by the first byte of each: "9 7*" encrypts with 9 and has 7 as an
+// old key.
 func keysOf(p *peer) string {
 	names := map[string]string{
 		cluster.Fingerprint(testKey): "7", cluster.Fingerprint(otherKey): "8",
@@ -54,7 +54,7 @@ func haveKeys(ps []*peer, want string) func() bool {
 	return func() bool { return all(ps, func(p *peer) bool { return keysOf(p) == want }) }
 }
 
-// rotated fails unless every member did as told.
+// rotated fails the test unless the command succeeded at every member.
 func rotated(t *testing.T, r cluster.KeyReport, err error, members int, absent ...string) {
 	t.Helper()
 	if err = errors.Join(err, r.Err()); err != nil {
@@ -661,7 +661,9 @@ func TestRotationWithReadOnlyKeyFile(t *testing.T) {
 		ps := []*peer{
 			w.start("p00", 0, keyedByFile(t, own, testKey)),
 			w.start("p01", 1, seeds(0), func(c *cluster.Config) {
-				c.Keys, c.KeyFile, c.FS = [][]byte{testKey}, mounted, readOnly{cluster.Disk()}
+				c.Keys = [][]byte{testKey}
+				c.KeyFile = mounted
+				c.FS = readOnly{cluster.Disk()}
 			}),
 		}
 		w.within(5*time.Second, "all see all", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 2 }) })
@@ -828,7 +830,10 @@ func TestRemovedKeyExcludes(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(4, keyed(testKey))
 		door := &closable{}
-		out := w.start("out", 9, seeds(0), keyed(testKey), func(c *cluster.Config) { door.Network, c.Network = c.Network, door })
+		out := w.start("out", 9, seeds(0), keyed(testKey), func(c *cluster.Config) {
+			door.Network = c.Network
+			c.Network = door
+		})
 		time.Sleep(time.Minute)
 		door.shut.Store(true)
 		if _, err := ps[0].Rotate(t.Context(), newKey); err != nil {

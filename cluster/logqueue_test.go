@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// stalling is a log whose reader does not read until it is let go.
+// stalling is a log writer that blocks until it is released.
 type stalling struct {
 	free chan struct{}
 
@@ -54,7 +54,9 @@ func TestLogQueueDropsAndCounts(t *testing.T) {
 		if n := strings.Count(text, "[INFO]  line "); n != maxLogLines+1 {
 			t.Errorf("%d lines were written, want %d", n, maxLogLines+1)
 		}
-		if i, j := strings.Index(text, "line 7\n"), strings.Index(text, "line 8\n"); i < 0 || j < i {
+		i := strings.Index(text, "line 7\n")
+		j := strings.Index(text, "line 8\n")
+		if i < 0 || j < i {
 			t.Errorf("out of order: line 7 at %d, line 8 at %d", i, j)
 		}
 		if strings.Count(text, "log lines dropped") != 1 || !strings.Contains(text, "lines=499") {

@@ -10,7 +10,8 @@ import (
 // by a warning.
 func TestStallIsTold(t *testing.T) {
 	c := stillOf(t, 3)
-	before, counted := c.View().Index, c.loop.stalls.Load()
+	before := c.View().Index
+	counted := c.loop.stalls.Load()
 	for _, held := range []time.Duration{500 * time.Millisecond, 3 * time.Second} {
 		c.loop.schedule.nextTick = c.now() - held
 		c.loop.reportIfLate()

@@ -21,7 +21,7 @@ func clock(ahead time.Duration) func(*cluster.Config) {
 func TestFirstOfANameStays(t *testing.T) {
 	for _, tt := range []struct {
 		why         string
-		first, next time.Duration // by how much their clocks are ahead
+		first, next time.Duration // how far each host's clock is ahead
 		alone       bool          // the first is alone before
 		later       bool          // the newcomer joins when it has run for a while
 	}{
@@ -64,7 +64,8 @@ func TestFirstOfANameStays(t *testing.T) {
 				w.within(time.Second, "all show the first in rotation and the newcomer not", right)
 				t.Log("took", time.Since(began))
 				for range 120 {
-					if time.Sleep(time.Second); !right() {
+					time.Sleep(time.Second)
+					if !right() {
 						t.Fatalf("not so %v later", time.Since(began))
 					}
 				}
@@ -150,7 +151,9 @@ func TestTwoDrawTheSameInstance(t *testing.T) {
 					}
 					ps = append(ps, w.start(fmt.Sprint("p", i), i, edit...))
 				}
-				if a, b := ps[twins[0]].Self(), ps[twins[1]].Self(); a.Instance != b.Instance {
+				a := ps[twins[0]].Self()
+				b := ps[twins[1]].Self()
+				if a.Instance != b.Instance {
 					t.Fatal("the instances differ: this test shows nothing")
 				}
 				time.Sleep(time.Minute)

@@ -51,7 +51,9 @@ func TestNothingChangesSilently(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		for key, p := range everybody {
-			if a, b := draw(told[key]), draw(p.View()); a != b {
+			a := draw(told[key])
+			b := draw(p.View())
+			if a != b {
 				t.Errorf("%s was last told of %s, and sees %s", key, a, b)
 			}
 			if s := stateOf(p, "p02"); s != "alive" {

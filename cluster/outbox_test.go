@@ -44,7 +44,7 @@ func TestPack(t *testing.T) {
 			t.Errorf("a datagram of %d bytes", len(d.frame))
 		}
 		n, err := core.ParseNews(d.frame[1:])
-		if err != nil || n.From != 1 && n.Recs[0].Name != "e" {
+		if err != nil || (n.From != 1 && n.Recs[0].Name != "e") {
 			t.Fatalf("%+v, %v", n, err)
 		}
 		if d.to.name == "long" {

@@ -96,14 +96,14 @@ func keyed(keys ...[]byte) func(*cluster.Config) {
 	return func(c *cluster.Config) { c.Keys = keys }
 }
 
-// logTo gives a peer a logger of its own that others can read.
+// logTo makes a peer log to l, so that the test can read the lines.
 func logTo(l *lines) func(*cluster.Config) {
 	return func(c *cluster.Config) {
 		c.Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Info, Output: l})
 	}
 }
 
-// lines keeps what a logger writes.
+// lines records the output of a logger.
 type lines struct {
 	mu  sync.Mutex
 	all []string
@@ -116,7 +116,7 @@ func (l *lines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// with returns the lines that have s in them.
+// with returns the lines that contain s.
 func (l *lines) with(s string) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -170,11 +170,11 @@ func (a *attacker) stream(p *peer, b []byte, d time.Duration) {
 	}()
 }
 
-// members returns the members that p shows, with their states.
+// members formats the members that p shows, with their states.
 func members(p *peer) string { return draw(p.View()) }
 
-// unharmed fails unless every peer of ps sees what it saw before, and an honest
-// newcomer is seen by all within a second.
+// unharmed fails the test unless the view of every peer of ps is unchanged, and a legitimate new
+// member is seen by all within a second.
 func (w *world) unharmed(ps []*peer, before []string, i int, edit ...func(*cluster.Config)) {
 	w.t.Helper()
 	for j, p := range ps {
@@ -459,8 +459,7 @@ func TestHostileAnswer(t *testing.T) {
 	}
 }
 
-// memory watches what the process takes from the system while f runs, in bytes
-// above what it took before.
+// memory returns the peak growth of the process's memory while f runs, in bytes.
 func memory(f func()) (peak uint64) {
 	taken := func() uint64 {
 		var m runtime.MemStats

@@ -16,8 +16,8 @@ func TestReach(t *testing.T) {
 	for _, tt := range []struct {
 		name     string
 		to, from link
-		clock    time.Duration // of the other member
-		want     string        // as draw has it
+		clock    time.Duration // offset of the other member's clock
+		want     string        // in the format of formatReach
 	}{
 		{name: "all open", want: "tcp to from, udp to from, long"},
 		{name: "no stream gets there", to: link{BlockNew: true}, want: "tcp from, udp to from, long; no answer: the host is down, or a firewall drops TCP to this port"},
@@ -53,7 +53,8 @@ func TestReach(t *testing.T) {
 					if tt.want == "tcp to from, udp to from, long" && time.Since(began) > 3*time.Second {
 						t.Errorf("it took %v", time.Since(began))
 					}
-					if r.FromTCP && string(r.Report) != `{"of":"b"}` || (key != "") != (r.Key != "") {
+					wrongReport := r.FromTCP && string(r.Report) != `{"of":"b"}`
+					if wrongReport || (key != "") != (r.Key != "") {
 						t.Errorf("b reports %s and key %q", r.Report, r.Key)
 					}
 				})
@@ -71,7 +72,8 @@ func TestReachAfterLostPackets(t *testing.T) {
 		time.AfterFunc(1200*time.Millisecond, w.net.Heal)
 		began := time.Now()
 		r := ps[0].Reach(t.Context(), ps[0].View().Lookup("p01"))[0]
-		if got, took := drawReach(r), time.Since(began); got != "tcp to from, udp to from, long" || took > 1600*time.Millisecond {
+		took := time.Since(began)
+		if got := drawReach(r); got != "tcp to from, udp to from, long" || took > 1600*time.Millisecond {
 			t.Errorf("after %v got %q, want all ways after 1.5 s", took, got)
 		}
 	})

@@ -34,7 +34,7 @@ func servicesOf(n int, mark string) []cluster.Service {
 	return out
 }
 
-// seen says whether all of ps show name with these tags and services.
+// seen reports whether all of ps show name with these tags and services.
 func seen(ps []*peer, name string, tags map[string]string, services []cluster.Service) bool {
 	return all(ps, func(p *peer) bool {
 		ms := p.View().Lookup(name)

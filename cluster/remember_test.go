@@ -15,7 +15,7 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// dataDirWarning returns what p says is wrong with its data dir.
+// dataDirWarning returns p's warning about its data directory.
 func dataDirWarning(p *peer) string {
 	ws := p.Stats().Warnings
 	i := slices.IndexFunc(ws, func(w cluster.Warning) bool { return w.Code == "data_dir" })
@@ -81,7 +81,7 @@ func TestGoodbyeOutlivesAKill(t *testing.T) {
 	})
 }
 
-// slowFS takes a time for each write.
+// slowFS delays each write.
 type slowFS struct {
 	*memfs.FS
 	takes atomic.Int64

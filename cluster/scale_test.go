@@ -33,10 +33,11 @@ func TestScale(t *testing.T) {
 // So above 256 members only the first hosts have services.
 const copiesMost = 1 << 16
 
-// idleBytes a second may a peer send, whatever the size, headers included.
+// idleBytes bounds the bytes per second that an idle peer sends, headers included, at any cluster
+// size.
 const idleBytes = 1200
 
-// idle measures what the peers send while nothing happens.
+// idle measures the traffic of the peers while nothing changes.
 func idle(t *testing.T, ps []*peer) {
 	sent := func() (sum uint64) {
 		for _, p := range ps {

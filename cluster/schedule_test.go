@@ -7,8 +7,8 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 )
 
-// run lets a pace tick for d, and returns how many ticks and beats that were and the
-// longest time between two of each. The clock is ahead of the start by ahead.
+// run ticks s for d. It returns the number of ticks and of heartbeats, and the longest gap
+// between two of each. ahead is the offset of the wall clock.
 func (s *tickSchedule) run(from, d, ahead time.Duration, links []core.Link) (ticks, beats int, tickGap, beatGap time.Duration) {
 	lastBeat := from
 	for now := s.nextTick; now < from+d; {

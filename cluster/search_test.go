@@ -32,7 +32,7 @@ func (w *world) seedless(n int) []*peer {
 	return ps
 }
 
-// whole fails unless each of ps sees exactly that many alive within d.
+// whole fails the test unless each of ps sees exactly len(ps) members alive within d.
 func (w *world) whole(d time.Duration, ps ...*peer) {
 	w.t.Helper()
 	took := w.within(d, "one cluster", func() bool {

@@ -25,7 +25,7 @@ type names struct {
 	asked atomic.Int64
 }
 
-// set has name stand for the addresses of the hosts i.
+// set makes name resolve to the addresses of the hosts i.
 func (n *names) set(name string, i ...int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -49,7 +49,7 @@ func (*names) LookupSRV(_ context.Context, _, _, name string) (string, []*net.SR
 	return "", nil, &net.DNSError{Err: "no such host", Name: name, IsNotFound: true}
 }
 
-// logLines is a log kept in memory, a line a Write.
+// logLines is an in-memory log with one line per Write.
 type logLines struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -61,7 +61,7 @@ func (l *logLines) Write(p []byte) (int, error) {
 	return l.b.Write(p)
 }
 
-// about returns the lines that hold word.
+// about returns the lines that contain word.
 func (l *logLines) about(word string) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -135,7 +135,10 @@ func TestOwnAddressAmongTheSeeds(t *testing.T) {
 			})
 			time.Sleep(time.Minute)
 			lines := log.about("[WARN]  seed")
-			if tt.want == "" && len(lines) > 0 || tt.want != "" && (len(lines) != 1 || !strings.Contains(lines[0], "seed="+tt.want+" ")) {
+			unexpected := tt.want == "" && len(lines) > 0
+			loggedOnce := len(lines) == 1 && strings.Contains(lines[0], "seed="+tt.want+" ")
+			missing := tt.want != "" && !loggedOnce
+			if unexpected || missing {
 				t.Errorf("seeds %s: got %q, want one warning about %q", tt.seeds, lines, tt.want)
 			}
 		})
@@ -172,7 +175,8 @@ func TestSuspectSeedIsNotTried(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(2500 * time.Millisecond)
-		if n, s := dns.asked.Load(), ps[0].Stats().Seeds[0]; n != 2 || s.Err != nil || !s.LastOK.IsZero() {
+		n := dns.asked.Load()
+		if s := ps[0].Stats().Seeds[0]; n != 2 || s.Err != nil || !s.LastOK.IsZero() {
 			t.Errorf("looked up %d times, want twice, and no result: %+v", n, s)
 		}
 		w.net.Heal()

@@ -13,12 +13,13 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// offering gives a member n of the usual services.
+// offering configures a member with n typical services.
 func offering(n int) func(*cluster.Config) {
 	return func(c *cluster.Config) { c.Services = cluster.UsualServices(n) }
 }
 
-// startOffering starts members that have so many services each, and waits until all know all.
+// startOffering starts members with the given number of services each, and waits until every
+// member knows all services.
 func startOffering(w *world, members, services int) (ps []*peer) {
 	for i := range members {
 		ps = append(ps, w.start(fmt.Sprintf("p%02d", i), i, seeds(0), offering(services)))

@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// stillSelf is the instance of a still cluster.
+// stillSelf is the instance of an offline cluster.
 const stillSelf = Instance(7) << instanceRandomBits
 
 // noDials is a host that starts no exchange.
@@ -21,9 +21,8 @@ type noDials struct{ joinHost }
 
 func (noDials) IsSelf(netip.AddrPort) bool { return true }
 
-// still returns a cluster without a network in which nothing runs: its table, and
-// what decodes for it and publishes. The test takes the place of its owner: see
-// settle and owned.
+// still returns a Cluster without a network or goroutines. The test runs the core loop's tasks
+// itself, with runQueuedTasks and withLoop.
 func still(tb testing.TB) *Cluster {
 	tb.Helper()
 	c := newCluster(Config{Name: "self", Version: "1.2.3"}.withDefaults(), nil)
@@ -49,7 +48,7 @@ func still(tb testing.TB) *Cluster {
 	return c
 }
 
-// settle does what waits for the owner, and publishes.
+// settle runs the tasks that are queued for the core loop, and publishes.
 func (c *Cluster) settle() {
 	for {
 		select {
@@ -66,7 +65,7 @@ func (c *Cluster) settle() {
 	c.sender.outbox.empty()
 }
 
-// owned runs f while the test takes the owner's place.
+// owned runs f while the test stands in for the core loop.
 func (c *Cluster) owned(f func()) {
 	done := make(chan struct{})
 	go func() {
@@ -84,14 +83,14 @@ func (c *Cluster) owned(f func()) {
 	}
 }
 
-// empty drops what is to be sent.
+// empty drops the queued messages.
 func (o *outbox) empty() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.queue = nil
 }
 
-// stillAddr is the address of peer i, and stillID its instance.
+// stillAddr returns the address of peer i, and testInstance its instance.
 func stillAddr(i int) netip.AddrPort {
 	var ip [4]byte
 	binary.BigEndian.PutUint32(ip[:], 10<<24|uint32(i)<<3|5)
@@ -108,14 +107,14 @@ func stillRec(i int) core.Rec {
 	}
 }
 
-// stillOf returns a still cluster of n.
+// stillOf returns an offline cluster with n members.
 func stillOf(tb testing.TB, n int) *Cluster {
 	c := still(tb)
 	c.learn(n)
 	return c
 }
 
-// learn takes in what a join of a cluster of n members brings.
+// learn merges the state that joining a cluster of n members would deliver.
 func (c *Cluster) learn(n int) {
 	var all []core.Input
 	recs := make([]core.Rec, 0, n-1)

@@ -13,9 +13,9 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// resetting is a host's network on which, once someone dies, the first dials to
-// each address end in a reset and only later ones in a refusal: so it looks while
-// a kernel still closes the files of a dead process.
+// resetting is a host's network on which, once a peer dies, the first dials to each address end
+// in a reset and only later ones in a refusal. That happens while a kernel is still closing the
+// files of a dead process.
 type resetting struct {
 	cluster.Network
 	times int

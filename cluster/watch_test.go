@@ -12,12 +12,13 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// gone says whether o no longer hands out name.
+// gone reports whether o no longer offers name for new work.
 func gone(o *peer, name string) bool {
 	return !slices.ContainsFunc(o.View().Lookup(name), cluster.Member.Eligible)
 }
 
-// blamed lists who called somebody suspect or failed whom it should not have.
+// blamed lists the events in which a member other than the ones in but was called suspect or
+// failed.
 func blamed(ps []*peer, but ...string) []string {
 	var out []string
 	for _, o := range ps {
@@ -147,7 +148,8 @@ func TestRejectingFirewallBetweenOnePair(t *testing.T) {
 		for _, o := range ps {
 			for _, e := range o.events() {
 				pair := (o == a || o == b) && (e.Member.Name == a.cfg.Name || e.Member.Name == b.cfg.Name)
-				if e.Type == cluster.Fell || e.Type == cluster.Overdue && !pair {
+				suspected := e.Type == cluster.Overdue && !pair
+				if e.Type == cluster.Fell || suspected {
 					t.Errorf("%s called %s %s (%s)", o.cfg.Name, e.Member.Name, e.Type, e.Member.Cause)
 				}
 			}

@@ -28,7 +28,7 @@ var update = flag.Bool("update", false, "write the golden files")
 
 const p1 = Instance(1) << instanceRandomBits
 
-// clean says whether s holds nothing that could act on a terminal or a log.
+// clean reports whether s contains no character that could affect a terminal or a log.
 func clean(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r == utf8.RuneError || !unicode.IsPrint(r) })
 }
@@ -45,7 +45,7 @@ func goldenRecord() record {
 
 var goldenBeats = []core.Beat{{Peer: 7, Count: 900}, {Peer: 1 << 40, Count: 1, Age: 12 * time.Second}}
 
-// goldenTable is two records: one of all fields, and one of the least.
+// goldenTable returns two records: one with all fields set, and a minimal one.
 func goldenTable() []core.Rec {
 	first := stillRec(1)
 	first.Prev = 9
@@ -61,9 +61,8 @@ func goldenTable() []core.Rec {
 	return []core.Rec{first, second}
 }
 
-// samples is one of each that this package puts on the gossip port. The golden file
-// keeps their bytes: a change there is a change of the protocol, and the next
-// version reads what this one wrote.
+// samples returns one of each message that this package sends. The golden file stores their
+// bytes: a change there is a change of the protocol, which the next version must still read.
 func samples(tb testing.TB) []struct {
 	name string
 	b    []byte
@@ -113,8 +112,8 @@ func TestGoldenWire(t *testing.T) {
 	}
 }
 
-// golden returns the bytes that the golden file has under name: what a peer of
-// this version sends, whatever this code would write now.
+// golden returns the bytes stored under name in the golden file, independent of the current
+// encoder.
 func golden(tb testing.TB, name string) []byte {
 	tb.Helper()
 	all, err := os.ReadFile("testdata/wire.golden")
@@ -282,7 +281,7 @@ func TestRecordOfALaterVersion(t *testing.T) {
 	}
 }
 
-// many returns n of s, made different by a number in place of %d.
+// many returns n copies of s, each with its own number in place of %d.
 func many(n int, s, between string) string {
 	out := make([]string, n)
 	for i := range out {

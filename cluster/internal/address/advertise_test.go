@@ -9,12 +9,12 @@ import (
 	"testing"
 )
 
-// machine is a Host in a table.
+// machine is a Host with fixed interfaces and routes.
 type machine struct {
 	ifaces []Interface
 	links  []netip.Prefix
 	routes []netip.Addr // sources of the default routes
-	broken error        // of Addrs and Interfaces
+	broken error        // returned by Addrs and Interfaces
 
 	listed, routed int // how often it was asked
 }
@@ -28,11 +28,14 @@ func machineOf(t testing.TB, ifaces, routes string) *machine {
 }
 
 func (m *machine) set(ifaces, routes string) {
-	m.ifaces, m.links, m.routes = nil, nil, addrs(routes)
+	m.ifaces = nil
+	m.links = nil
+	m.routes = addrs(routes)
 	for part := range strings.SplitSeq(ifaces, ",") {
 		if name, addr, ok := strings.Cut(strings.TrimSpace(part), " "); ok {
 			if link, err := netip.ParsePrefix(addr); err == nil {
-				m.links, addr = append(m.links, link), link.Addr().String()
+				m.links = append(m.links, link)
+				addr = link.Addr().String()
 			}
 			m.ifaces = append(m.ifaces, Interface{Name: name, Addr: netip.MustParseAddr(addr)})
 		}

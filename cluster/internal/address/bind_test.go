@@ -65,7 +65,8 @@ func FuzzParseBind(f *testing.F) {
 	f.Fuzz(func(t *testing.T, s string) {
 		if strings.Contains(s, "{{") { // a template language is its library's to fuzz
 			host, port, ok := splitHostPort(s)
-			if ok && !strings.HasSuffix(s, ":"+port) || strings.Contains(port, "}}") || len(host) > len(s) {
+			wrongPort := ok && !strings.HasSuffix(s, ":"+port)
+			if wrongPort || strings.Contains(port, "}}") || len(host) > len(s) {
 				t.Fatalf("%q parted into %q and %q", s, host, port)
 			}
 			return

@@ -21,7 +21,7 @@ var _ Resolver = (*net.Resolver)(nil)
 type fakeDNS struct {
 	hosts, srvs map[string]string
 	delay       time.Duration
-	err         error // of all look-ups
+	err         error // returned by all lookups
 
 	mu           sync.Mutex
 	asked        []string

@@ -42,7 +42,7 @@ func mustOpen(t testing.TB, fsys FS, dir string) (*Dir, Contents, string) {
 	return d, c, warning
 }
 
-// mustHold checks that a store on dir holds want and has nothing to say.
+// mustHold checks that dir loads as want, without a warning.
 func mustHold(t testing.TB, dir string, want Contents) {
 	t.Helper()
 	_, got, warning := mustOpen(t, Disk(), dir)
@@ -241,7 +241,7 @@ func TestDirSkipsEntriesThatMakeNoSense(t *testing.T) {
 	}
 }
 
-// faultyFS is a file system with errors of its own in front of a real one.
+// faultyFS wraps a real file system and injects errors.
 type faultyFS struct {
 	FS
 	read, write, rename, mkdir error

@@ -99,7 +99,9 @@ func TestBound(t *testing.T) {
 	add(1500, func(i int) time.Duration { return time.Duration(1500-i) * time.Minute }) // the first ones longest
 	add(3000, func(int) time.Duration { return 0 })
 	before := slices.Clone(peers)
-	if got, want := names(Bound(peers)), names(peers[500:]); !slices.Equal(got, want) {
+	got := names(Bound(peers))
+	want := names(peers[500:])
+	if !slices.Equal(got, want) {
 		t.Errorf("kept %d peers from %s on, want %d from %s on", len(got), got[0], len(want), want[0])
 	}
 	if !reflect.DeepEqual(peers, before) {

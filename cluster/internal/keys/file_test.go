@@ -151,7 +151,8 @@ func TestFingerprint(t *testing.T) {
 	a := bytes.Repeat([]byte{1}, 32)
 	b := bytes.Repeat([]byte{2}, 32)
 	// The digits are shown to people who compare them across versions.
-	if got, want := Fingerprint(a), "dddea6e04e6ee51d"; got != want {
+	const want = "dddea6e04e6ee51d"
+	if got := Fingerprint(a); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	if Fingerprint(a) == Fingerprint(b) || Fingerprint(a) != Fingerprint(bytes.Clone(a)) {

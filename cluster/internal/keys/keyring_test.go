@@ -18,8 +18,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// party is several peers that have keys and nothing else. Frames between them
-// arrive at once, and commands only where the key that they came in opens them.
+// party is a set of peers that consist only of a Keyring. Frames between them arrive at once, and
+// a command arrives only if the receiver has the key that encrypts it.
 type party struct {
 	mu    sync.Mutex
 	rings map[string]*Keyring
@@ -28,7 +28,7 @@ type party struct {
 	dead  string // the names of those to which no stream can be opened, although they seem alive
 }
 
-// guest is one peer of a party.
+// guest implements Members for one peer of a fakeCluster.
 type guest struct {
 	p    *party
 	self Member
@@ -39,7 +39,7 @@ func member(name string) Member {
 	return Member{Name: name, Instance: n << 22, Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(n)}), 7946)}
 }
 
-// newParty starts a peer for each of names, with the keys that fill names.
+// newParty starts a peer for each of names, with one key per byte of fills.
 func newParty(t *testing.T, names string, fills ...byte) *party {
 	p := &party{rings: map[string]*Keyring{}, away: map[string]bool{}}
 	for n := range strings.SplitSeq(names, "") {
@@ -67,7 +67,7 @@ func (p *party) start(t *testing.T, name string, fills ...byte) *Keyring {
 	return r
 }
 
-// leave takes a peer away.
+// leave makes a peer absent.
 func (p *party) leave(name string) {
 	p.mu.Lock()
 	p.away[name] = true
@@ -76,7 +76,7 @@ func (p *party) leave(name string) {
 	r.Close()
 }
 
-// deliver hands frame to one peer; nil when it is away.
+// deliver passes frame to one peer. It returns nil if that peer is absent.
 func (p *party) deliver(name string, frame []byte) error {
 	p.mu.Lock()
 	r := p.rings[name]
@@ -152,7 +152,7 @@ func (g guest) Send(ctx context.Context, to Member, frame []byte, key *Key) erro
 	return g.p.deliver(to.Name, frame)
 }
 
-// keys draws the keys of all that are there: "a=2,1* b=2,1*".
+// keys formats the keys of all present peers: "a=2,1* b=2,1*".
 func (p *party) keys() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -182,7 +182,7 @@ func (p *party) want(t *testing.T, want string) {
 	}
 }
 
-// outcomes draws a report: "a b!no answer c".
+// outcomes formats a report: "a b!no answer c".
 func outcomes(r Report) string {
 	var out []string
 	for _, m := range r.Members {
@@ -336,7 +336,8 @@ func TestMissedRemoveMustBeRepeated(t *testing.T) {
 		p := newParty(t, "a", 1, 2)
 		p.start(t, "b", 9) // it understands nobody
 		r, err := p.rings["a"].Remove(t.Context(), key(t, 2).fingerprint)
-		if got, want := outcomes(r), "a b!no answer: repeat the command when it is back"; err != nil || got != want {
+		want := "a b!no answer: repeat the command when it is back"
+		if got := outcomes(r); err != nil || got != want {
 			t.Errorf("got %q, %v, want %q", got, err, want)
 		}
 	})
@@ -596,7 +597,8 @@ func TestClose(t *testing.T) {
 		if got := b.set.Load().keys[0].raw[0]; got != 2 {
 			t.Errorf("it uses %d: the command before Close was dropped", got)
 		}
-		cmd.epoch, cmd.key = 200, key(t, 3).raw
+		cmd.epoch = 200
+		cmd.key = key(t, 3).raw
 		_ = b.Take(b.signFrame(key(t, 2), cmd.encode()))
 		b.Stale(key(t, 1).fingerprint, member("a").Addr, 0)
 		synctest.Wait()

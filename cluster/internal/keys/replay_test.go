@@ -118,15 +118,17 @@ func TestNoncesRise(t *testing.T) {
 		t.Errorf("%v ahead of the clock", n.last)
 	}
 	name := n.sender
-	if last = n.nextAt(senderIDLifetime, senderIDLifetime); senderID(last[:]) != name {
+	last = n.nextAt(senderIDLifetime, senderIDLifetime)
+	if senderID(last[:]) != name {
 		t.Error("another name before its time is over")
 	}
-	if last = n.nextAt(senderIDLifetime+1, senderIDLifetime+1); senderID(last[:]) == name {
+	last = n.nextAt(senderIDLifetime+1, senderIDLifetime+1)
+	if senderID(last[:]) == name {
 		t.Error("the same name after its time is over")
 	}
 }
 
-// sealed returns what Fresh looks at of a message.
+// sealed returns the prefix of a sealed message that Fresh reads.
 func (n *nonceSource) sealed() []byte {
 	nonce := n.next()
 	return append([]byte{formatVersion}, nonce[:]...)
@@ -171,7 +173,9 @@ func FuzzOpen(f *testing.F) {
 		changed := append(bytes.Clone(recorded), b[min(len(b), len(recorded)):]...)
 		subtle.XORBytes(changed, recorded, b)
 		got, err := open(changed)
-		if want := bytes.Equal(changed, recorded) && ad == label; want != (err == nil) || want && got != "head message" {
+		want := bytes.Equal(changed, recorded) && ad == label
+		wrongText := want && got != "head message"
+		if want != (err == nil) || wrongText {
 			t.Fatalf("changed by %x, with the label %q: got %q, %v", b, ad, got, err)
 		}
 
@@ -182,7 +186,9 @@ func FuzzOpen(f *testing.F) {
 			for rest := b; len(rest) >= nonceSize; rest = rest[nonceSize:] {
 				nonce := [nonceSize]byte(rest)
 				fresh := r.Fresh(append([]byte{formatVersion}, nonce[:]...))
-				if fresh && seen[nonce] || !fresh && !senders[senderID(rest)] {
+				acceptedReplay := fresh && seen[nonce]
+				rejectedNewSender := !fresh && !senders[senderID(rest)]
+				if acceptedReplay || rejectedNewSender {
 					t.Fatalf("%x: %x is fresh: %v", b, nonce, fresh)
 				}
 				senders[senderID(rest)] = true

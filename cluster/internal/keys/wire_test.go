@@ -15,7 +15,7 @@ import (
 
 const p1 = 1 << 22
 
-// clean says whether s holds nothing that could act on a terminal or a log.
+// clean reports whether s contains no character that could affect a terminal or a log.
 func clean(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r == utf8.RuneError || !unicode.IsPrint(r) })
 }

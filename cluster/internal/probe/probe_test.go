@@ -14,7 +14,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// end is a host that hands its frames to one other Prober.
+// end is a Host that passes its frames to one other Prober.
 type end struct {
 	other *Prober
 	noUDP bool
@@ -73,7 +73,8 @@ func FuzzReply(f *testing.F) {
 			return
 		}
 		var r Result
-		if r.addReply(<-replies); r.Key != text.Safe(r.Key) || r.RTT < 0 {
+		r.addReply(<-replies)
+		if r.Key != text.Safe(r.Key) || r.RTT < 0 {
 			t.Errorf("a result with key %.100q and RTT %v", r.Key, r.RTT)
 		}
 	})

@@ -24,7 +24,8 @@ func (t table) Lookup(id core.ID) (core.Rec, bool) { return core.Rec{ID: id}, id
 func (t table) Body(core.ID) (uint64, []byte)      { return t.number, t.body }
 func (t table) Patch(core.ID) []byte               { return t.patch }
 
-// network notes what a Server sends. Its goroutines run only when the test calls finish.
+// network records the frames that a Server sends. Its goroutines run only when the test calls
+// finish.
 type network struct {
 	datagrams, streams [][]byte
 	spawned            []func()
@@ -93,7 +94,8 @@ func TestAnswers(t *testing.T) {
 			t.Errorf("%s: %d datagrams and %d streams, want %d and %d", tt.why, len(n.datagrams), len(n.streams), tt.datagrams, tt.streams)
 		}
 		for _, frame := range slices.Concat(n.datagrams, n.streams) {
-			if !bytes.Equal(read(tt.asker, frame), tt.server.body) || !tt.want.TakesPatches() && frame[0] != wire.FrameRecord {
+			unwantedPatch := !tt.want.TakesPatches() && frame[0] != wire.FrameRecord
+			if !bytes.Equal(read(tt.asker, frame), tt.server.body) || unwantedPatch {
 				t.Errorf("%s: the member cannot read the answer %.40q", tt.why, frame)
 			}
 		}
