@@ -30,10 +30,10 @@ func BenchmarkEvents(b *testing.B) { benchEvents(b, 50) }
 
 func benchEvents(b *testing.B, together int) {
 	perSize(b, func(b *testing.B, n int) {
-		c := stillOf(b, n)
+		c := newOfflineClusterOf(b, n)
 		recs := make([]core.Rec, together)
 		for i := range recs {
-			recs[i] = stillRec(1 + i*(n-1)/together)
+			recs[i] = testRec(1 + i*(n-1)/together)
 		}
 		k := 0
 		for b.Loop() {
@@ -49,7 +49,7 @@ func benchEvents(b *testing.B, together int) {
 			c.loop.handle(task{input: core.News{From: rec.ID, Recs: []core.Rec{*rec}}})
 			k++
 			if k%together == 0 {
-				c.settle()
+				c.runQueuedTasks()
 				c.publisher.queue = c.publisher.queue[:0]
 			}
 		}
@@ -62,8 +62,8 @@ func benchEvents(b *testing.B, together int) {
 // BenchmarkHealth is a change of health on a host with ten services, from its datagram to the View.
 func BenchmarkHealth(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
-		c := stillOf(b, n)
-		id := core.ID(stillID(1))
+		c := newOfflineClusterOf(b, n)
+		id := core.ID(testInstance(1))
 		services := UsualServices(10)
 		passing, _ := encodeRecord(record{Services: services})
 		services[0].Health = "critical"
@@ -74,7 +74,7 @@ func BenchmarkHealth(b *testing.B) {
 		for b.Loop() {
 			number++
 			c.receiver.handleUrgent(wire.NumberFrame(core.Number{Peer: id, Number: number}, patches[number%2]))
-			c.settle()
+			c.runQueuedTasks()
 			c.publisher.queue = c.publisher.queue[:0]
 		}
 		if held, _ := c.loop.core.Body(id); held != number {
@@ -86,11 +86,11 @@ func BenchmarkHealth(b *testing.B) {
 // BenchmarkOneJoin is one member more, and one that left and is forgotten.
 func BenchmarkOneJoin(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
-		c := stillOf(b, n)
+		c := newOfflineClusterOf(b, n)
 		for b.Loop() {
-			rec := stillRec(n)
+			rec := testRec(n)
 			c.loop.step(core.News{From: rec.ID, Recs: []core.Rec{rec}})
-			c.settle()
+			c.runQueuedTasks()
 			n++
 			c.publisher.queue = c.publisher.queue[:0]
 		}
@@ -101,7 +101,7 @@ func BenchmarkOneJoin(b *testing.B) {
 // callbacks and the frames of a push/pull, which has the ten services of the first 150.
 func BenchmarkLearn(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
-		nodes, state := joined(n)
+		nodes, state := joinState(n)
 		var before, after runtime.MemStats
 		var c *Cluster
 		var kept, peak uint64
@@ -109,9 +109,9 @@ func BenchmarkLearn(b *testing.B) {
 			c = nil
 			runtime.GC()
 			runtime.ReadMemStats(&before)
-			c = still(b)
+			c = newOfflineCluster(b)
 			d := delegate{c, c.instance()}
-			c.owned(func() {
+			c.withLoop(func() {
 				for _, node := range nodes {
 					if err := d.NotifyAlive(node); err != nil {
 						b.Error(err)
@@ -136,11 +136,11 @@ func BenchmarkLearn(b *testing.B) {
 	})
 }
 
-// joined returns the memberlist nodes and the push/pull state that describe n-1 other members.
-func joined(n int) (nodes []*memberlist.Node, state []byte) {
+// joinState returns the memberlist nodes and the push/pull state that describe n-1 other members.
+func joinState(n int) (nodes []*memberlist.Node, state []byte) {
 	recs := make([]core.Rec, 0, n)
 	for i := 1; i < n; i++ {
-		rec := stillRec(i)
+		rec := testRec(i)
 		recs = append(recs, rec)
 		nodes = append(nodes, &memberlist.Node{
 			Name: nodeName(rec.Name, Instance(rec.ID)), Addr: rec.Addr.Addr().AsSlice(), Port: rec.Addr.Port(), Meta: wire.AppendMeta(nil),
@@ -158,17 +158,17 @@ func joined(n int) (nodes []*memberlist.Node, state []byte) {
 // BenchmarkDigest is the heartbeats that come with one ack.
 func BenchmarkDigest(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
-		c := stillOf(b, n)
+		c := newOfflineClusterOf(b, n)
 		var beats []core.Beat
 		for i := 1; i < n && len(beats) < 64; i++ {
-			beats = append(beats, core.Beat{Peer: core.ID(stillID(i))})
+			beats = append(beats, core.Beat{Peer: core.ID(testInstance(i))})
 		}
 		for b.Loop() {
 			for i := range beats {
 				beats[i].Count++
 			}
-			c.loop.step(core.Ack{Peer: core.ID(stillID(1)), Hash: c.loop.core.Hash(), Beats: beats})
-			c.settle()
+			c.loop.step(core.Ack{Peer: core.ID(testInstance(1)), Hash: c.loop.core.Hash(), Beats: beats})
+			c.runQueuedTasks()
 		}
 	})
 }
@@ -176,7 +176,7 @@ func BenchmarkDigest(b *testing.B) {
 // BenchmarkAck is the answer to one ping.
 func BenchmarkAck(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
-		c := stillOf(b, n)
+		c := newOfflineClusterOf(b, n)
 		d := delegate{c, c.instance()}
 		for b.Loop() {
 			d.AckPayload()
@@ -187,9 +187,9 @@ func BenchmarkAck(b *testing.B) {
 // BenchmarkLocalState is this peer's half of a push/pull.
 func BenchmarkLocalState(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
-		c := stillOf(b, n)
+		c := newOfflineClusterOf(b, n)
 		for b.Loop() {
-			c.owned(func() { c.receiver.localState() })
+			c.withLoop(func() { c.receiver.localState() })
 		}
 	})
 }
@@ -197,13 +197,13 @@ func BenchmarkLocalState(b *testing.B) {
 // BenchmarkMergeEqual is a push/pull with one whose table is the same.
 func BenchmarkMergeEqual(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
-		_, state := joined(n)
-		c := still(b)
+		_, state := joinState(n)
+		c := newOfflineCluster(b)
 		c.receiver.mergeState(state)
-		c.settle()
+		c.runQueuedTasks()
 		for b.Loop() {
 			c.receiver.mergeState(state)
-			c.settle()
+			c.runQueuedTasks()
 		}
 	})
 }

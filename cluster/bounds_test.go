@@ -7,14 +7,14 @@ import (
 )
 
 func TestEventsBehindABlockedCallbackAreBounded(t *testing.T) {
-	c := still(t) // nobody takes its events
+	c := newOfflineCluster(t) // nobody takes its events
 	pb := c.publisher
 	self := c.Self()
 	for len(pb.queue)+len(pb.pending) < maxEvents+7 {
 		pb.emit(Event{Type: Updated, Member: self, Before: self})
 	}
 	pb.changed = append(pb.changed, memberKey{self.Name, self.Instance})
-	c.settle()
+	c.runQueuedTasks()
 	if len(pb.queue) != maxEvents || pb.droppedEvents.Load() != 7 {
 		t.Fatalf("%d events wait and %d were dropped, want %d and 7", len(pb.queue), pb.droppedEvents.Load(), maxEvents)
 	}
@@ -24,8 +24,8 @@ func TestEventsBehindABlockedCallbackAreBounded(t *testing.T) {
 }
 
 func TestDroppedNewsIsCounted(t *testing.T) {
-	c := still(t)
-	news := core.AppendRecs(nil, core.FrameNews, stillRec(1).ID, []core.Rec{stillRec(1)})
+	c := newOfflineCluster(t)
+	news := core.AppendRecs(nil, core.FrameNews, testRec(1).ID, []core.Rec{testRec(1)})
 	for range inputQueueSize + 3 {
 		c.receiver.handleUrgent(news)
 	}
@@ -35,13 +35,13 @@ func TestDroppedNewsIsCounted(t *testing.T) {
 }
 
 func TestNewsThatOvertakesTheFirstTable(t *testing.T) {
-	c := still(t)
+	c := newOfflineCluster(t)
 	for from, about := range map[int]int{1: 5, 8: 9} { // 8 is of another cluster
-		c.loop.handle(task{input: core.News{From: stillRec(from).ID, Recs: []core.Rec{stillRec(about)}}})
+		c.loop.handle(task{input: core.News{From: testRec(from).ID, Recs: []core.Rec{testRec(about)}}})
 	}
-	c.loop.handle(task{batch: []core.Input{core.Table{From: stillRec(1).ID, Recs: []core.Rec{stillRec(1)}}}})
+	c.loop.handle(task{batch: []core.Input{core.Table{From: testRec(1).ID, Recs: []core.Rec{testRec(1)}}}})
 	for i, want := range map[int]bool{1: true, 5: true, 9: false} {
-		if _, known := c.loop.core.Lookup(stillRec(i).ID); known != want {
+		if _, known := c.loop.core.Lookup(testRec(i).ID); known != want {
 			t.Errorf("member %d is known: %v, want %v", i, known, want)
 		}
 	}

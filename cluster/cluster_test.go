@@ -36,7 +36,7 @@ type peer struct {
 	log []cluster.Event
 }
 
-func (p *peer) note(e cluster.Event) {
+func (p *peer) recordEvent(e cluster.Event) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.log = append(p.log, e)
@@ -72,7 +72,7 @@ func (w *world) start(name string, i int, edit ...func(*cluster.Config)) *peer {
 	p := &peer{host: host}
 	p.cfg = cluster.Config{
 		Name: name, Bind: host.Addr().String() + ":7946", Insecure: true, Network: host, Rand: memnet.Rand, Version: "1.2.3",
-		OnEvent: func(e cluster.Event, _ *cluster.View) { p.note(e) },
+		OnEvent: func(e cluster.Event, _ *cluster.View) { p.recordEvent(e) },
 	}
 	if os.Getenv("PEER_TEST_LOG") != "" {
 		p.cfg.Logger = hclog.New(&hclog.LoggerOptions{Name: name, Level: hclog.Debug, Output: os.Stderr})
@@ -120,7 +120,7 @@ func (w *world) within(d time.Duration, what string, f func() bool) time.Duratio
 		if time.Since(start) > d {
 			for _, name := range slices.Sorted(maps.Keys(w.peers)) {
 				if p := w.peers[name]; len(w.peers) <= 40 {
-					w.t.Logf("%s sees %s", p.cfg.Name, draw(p.View()))
+					w.t.Logf("%s sees %s", p.cfg.Name, formatView(p.View()))
 				}
 			}
 			w.t.Fatalf("not within %v: %s", d, what)
@@ -130,8 +130,8 @@ func (w *world) within(d time.Duration, what string, f func() bool) time.Duratio
 	return time.Since(start)
 }
 
-// draw formats a view on one line: "p00 alive, p01 failed/crashed".
-func draw(v *cluster.View) string {
+// formatView formats a view on one line: "p00 alive, p01 failed/crashed".
+func formatView(v *cluster.View) string {
 	var out []string
 	for _, m := range v.Members {
 		s := m.Name + " " + string(m.State)
@@ -247,7 +247,7 @@ func TestRestartSupersedes(t *testing.T) {
 		time.Sleep(time.Minute)
 		for _, o := range append(ps[:4:4], again) {
 			if ms := o.View().Lookup("p04"); len(ms) != 1 || ms[0].Instance == old || !ms[0].Eligible() {
-				t.Errorf("%s a minute later: %s", o.cfg.Name, draw(o.View()))
+				t.Errorf("%s a minute later: %s", o.cfg.Name, formatView(o.View()))
 			}
 		}
 	})

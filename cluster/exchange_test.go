@@ -15,16 +15,16 @@ import (
 
 // What a peer tells in a push/pull is what another one then knows.
 func TestStateGoesAcross(t *testing.T) {
-	a := stillOf(t, 20)
+	a := newOfflineClusterOf(t, 20)
 	body := []byte(`{"tags":{"zone":"b"}}`)
-	a.loop.step(core.Record{Peer: core.ID(stillID(3)), Number: 4, Body: body, Data: record{Tags: map[string]string{"zone": "b"}}})
-	a.loop.step(core.Beats{Beats: []core.Beat{{Peer: core.ID(stillID(5)), Count: 77, Age: time.Second}}})
-	a.settle()
+	a.loop.step(core.Record{Peer: core.ID(testInstance(3)), Number: 4, Body: body, Data: record{Tags: map[string]string{"zone": "b"}}})
+	a.loop.step(core.Beats{Beats: []core.Beat{{Peer: core.ID(testInstance(5)), Count: 77, Age: time.Second}}})
+	a.runQueuedTasks()
 	var state []byte
-	a.owned(func() { state = a.receiver.localState() })
+	a.withLoop(func() { state = a.receiver.localState() })
 
-	b := still(t)
-	moved := stillSelf + 1
+	b := newOfflineCluster(t)
+	moved := selfInstance + 1
 	b.session.Store(&session{instance: moved, addr: netip.MustParseAddrPort("10.0.0.8:7946"), watch: b.session.Load().watch})
 	b.loop.setCore(core.New(core.Config{
 		Self: core.Rec{ID: core.ID(moved), Name: "other", Addr: b.advertised(), WireMin: wire.MinVersion, WireMax: wire.MaxVersion}, ForgetAfter: time.Hour,
@@ -34,7 +34,7 @@ func TestStateGoesAcross(t *testing.T) {
 	b.publisher.changed = nil
 	b.loop.apply(b.loop.core.First())
 	b.receiver.mergeState(state)
-	b.settle()
+	b.runQueuedTasks()
 	if got := len(b.View().Members); got != 21 {
 		t.Fatalf("%d members came across, want 21: %v", got, b.View().Members)
 	}
@@ -52,29 +52,29 @@ func TestStateGoesAcross(t *testing.T) {
 // A frame that a later version sends, and bytes that it puts behind what is known
 // of a frame or of a record, are left alone; all else in the exchange counts.
 func TestLaterFramesAreLeftAlone(t *testing.T) {
-	c := stillOf(t, 3)
-	recs := []core.Rec{stillRec(1), stillRec(9)}
+	c := newOfflineClusterOf(t, 3)
+	recs := []core.Rec{testRec(1), testRec(9)}
 	recs[1].Ext = []byte("of a later version")
 	var state []byte
 	for _, frame := range [][]byte{
 		[]byte("~a frame that nobody knows"),
 		core.AppendRecs(nil, core.FrameTable, recs[0].ID, recs),
 		{0xff},
-		append(core.Number{Peer: core.ID(stillID(1)), Number: 8}.Append(nil), 1, 2, 3),
+		append(core.Number{Peer: core.ID(testInstance(1)), Number: 8}.Append(nil), 1, 2, 3),
 		append(core.Want{From: 1, Owner: 2}.Append(nil), 9),
-		wire.RecordFrame(core.ID(stillID(9)), 5, []byte(`{"tags":{"zone":"c"},"later":1}`)),
+		wire.RecordFrame(core.ID(testInstance(9)), 5, []byte(`{"tags":{"zone":"c"},"later":1}`)),
 	} {
 		state = wire.AppendFrame(state, frame)
 	}
 	c.receiver.mergeState(state)
-	c.settle()
+	c.runQueuedTasks()
 	if m := c.View().Lookup("host-00009"); len(m) != 1 || m[0].Tags["zone"] != "c" {
 		t.Errorf("got %+v", m)
 	}
-	if rec, _ := c.loop.core.Lookup(core.ID(stillID(9))); string(rec.Ext) != "of a later version" {
+	if rec, _ := c.loop.core.Lookup(core.ID(testInstance(9))); string(rec.Ext) != "of a later version" {
 		t.Errorf("passed on with %q", rec.Ext)
 	}
-	if rec, _ := c.loop.core.Lookup(core.ID(stillID(1))); rec.Number != 8 {
+	if rec, _ := c.loop.core.Lookup(core.ID(testInstance(1))); rec.Number != 8 {
 		t.Errorf("number %d, want 8", rec.Number)
 	}
 }
@@ -82,15 +82,15 @@ func TestLaterFramesAreLeftAlone(t *testing.T) {
 // One frame that is broken, and one record that cannot be used, spoil themselves
 // alone.
 func TestBrokenFramesSpoilThemselvesAlone(t *testing.T) {
-	c := stillOf(t, 3)
-	evil := stillRec(6)
-	later := stillRec(7)
-	lonely := stillRec(8)
+	c := newOfflineClusterOf(t, 3)
+	evil := testRec(6)
+	later := testRec(7)
+	lonely := testRec(8)
 	evil.Name = "p\x1b[2J"
 	later.WireMin = wire.MaxVersion + 1
 	later.WireMax = wire.MaxVersion + 1
 	lonely.Addr = netip.MustParseAddrPort("127.0.0.1:7946")
-	good := stillRec(9)
+	good := testRec(9)
 	good.Version = "1.0\x1b[2J\u202e"
 	var state []byte
 	for _, frame := range [][]byte{
@@ -98,13 +98,13 @@ func TestBrokenFramesSpoilThemselvesAlone(t *testing.T) {
 		{core.FrameVote, 1, 2},
 		{wire.FrameRecord},
 		{wire.FrameBeats, 1},
-		wire.RecordFrame(core.ID(stillID(1)), 5, []byte(`{"tags":`)),
-		core.AppendRecs(nil, core.FrameTable, core.ID(stillID(1)), []core.Rec{evil, later, lonely, good}),
+		wire.RecordFrame(core.ID(testInstance(1)), 5, []byte(`{"tags":`)),
+		core.AppendRecs(nil, core.FrameTable, core.ID(testInstance(1)), []core.Rec{evil, later, lonely, good}),
 	} {
 		state = wire.AppendFrame(state, frame)
 	}
 	c.receiver.mergeState(append(state, 0x85)) // append a truncated frame
-	c.settle()
+	c.runQueuedTasks()
 	var names []string
 	for _, m := range c.View().Members {
 		names = append(names, m.Name)
@@ -112,17 +112,17 @@ func TestBrokenFramesSpoilThemselvesAlone(t *testing.T) {
 	if want := []string{"host-00001", "host-00002", "host-00009", "self"}; !slices.Equal(names, want) {
 		t.Fatalf("members %q, want %q", names, want)
 	}
-	if m := c.View().Lookup("host-00009")[0]; !clean(m.Version) {
+	if m := c.View().Lookup("host-00009")[0]; !isPrintable(m.Version) {
 		t.Errorf("version %q could act on a terminal", m.Version)
 	}
 }
 
 // What a caller does to its maps afterwards is announced by nobody.
 func TestTagsAndServicesAreCopied(t *testing.T) {
-	c := still(t)
+	c := newOfflineCluster(t)
 	tags := map[string]string{"a": "1"}
 	services := []Service{{Name: "web", Tags: []string{"v1"}, Meta: map[string]string{"k": "v"}}}
-	c.owned(func() {
+	c.withLoop(func() {
 		if err := c.SetTags(tags); err != nil {
 			t.Error(err)
 		}
@@ -138,7 +138,7 @@ func TestTagsAndServicesAreCopied(t *testing.T) {
 	if m.Tags["a"] != "1" || m.Services[0].Name != "web" || m.Services[0].Tags[0] != "v1" || m.Services[0].Meta["k"] != "v" {
 		t.Errorf("the View shows what the caller changed afterwards: %v %+v", m.Tags, m.Services)
 	}
-	c.owned(func() {
+	c.withLoop(func() {
 		if err := c.SetTags(map[string]string{"b": "2"}); err != nil {
 			t.Error(err)
 		}
@@ -150,25 +150,25 @@ func TestTagsAndServicesAreCopied(t *testing.T) {
 
 // A View shows its members in order, each once, whatever came and went.
 func TestViewsStaySorted(t *testing.T) {
-	c := stillOf(t, 50)
+	c := newOfflineClusterOf(t, 50)
 	before := c.View()
 	old := slices.Clone(before.Members)
 	for i := range 40 {
-		gone := stillRec(1 + i)
-		back := stillRec(60 - i)
-		late := stillRec(1 + i)
+		gone := testRec(1 + i)
+		back := testRec(60 - i)
+		late := testRec(1 + i)
 		gone.State = core.Left
 		late.ID++ // a second start of the name, at another address
-		late.Addr = stillAddr(200 + i)
+		late.Addr = testAddr(200 + i)
 		c.loop.step(core.News{From: gone.ID, Recs: []core.Rec{back, gone, late}})
 		if i%3 == 0 {
-			c.settle()
+			c.runQueuedTasks()
 		}
 		if i%7 == 0 {
-			c.loop.step(core.Forget{Name: stillRec(1 + i/2).Name})
+			c.loop.step(core.Forget{Name: testRec(1 + i/2).Name})
 		}
 	}
-	c.settle()
+	c.runQueuedTasks()
 	v := c.View()
 	if !slices.IsSortedFunc(v.Members, func(a, b Member) int { return compareKey(memberKey{a.Name, a.Instance}, memberKey{b.Name, b.Instance}) }) {
 		t.Error("the View is not sorted")
@@ -214,9 +214,9 @@ func TestNotifyAlive(t *testing.T) {
 		{"over IPv6", alive(p2, "fd00::2", 7946, good), ""},
 		{"of a later memberlist", alive(p2, "10.0.0.2", 7946, good, 2, 7, 3, 0, 1, 0), ""},
 		{"of the next wire version", alive(p2, "10.0.0.2", 7946, []byte{wire.MinVersion, wire.MaxVersion + 1, 7}), ""},
-		{"itself", alive(nodeName("self", stillSelf), "10.0.0.7", 7946, good), ""},
-		{"its own last start", alive(nodeName("self", stillSelf-1), "10.0.0.7", 7946, good), ""},
-		{"a start before, of another name, on its port", alive(nodeName("old", stillSelf-1), "10.0.0.7", 7946, good), ""},
+		{"itself", alive(nodeName("self", selfInstance), "10.0.0.7", 7946, good), ""},
+		{"its own last start", alive(nodeName("self", selfInstance-1), "10.0.0.7", 7946, good), ""},
+		{"a start before, of another name, on its port", alive(nodeName("old", selfInstance-1), "10.0.0.7", 7946, good), ""},
 
 		{"no name", alive("", "10.0.0.2", 7946, good), "has no instance"},
 		{"no instance", alive("p2", "10.0.0.2", 7946, good), "has no instance"},
@@ -240,12 +240,12 @@ func TestNotifyAlive(t *testing.T) {
 		// Versions are told in the meta: one that raised memberlist's delegate version
 		// would shut out all that have none.
 		{"delegate 1", alive(p2, "10.0.0.2", 7946, good, 1, 5, 2, 0, 1, 1), "protocol versions"},
-		{"another name for this instance", alive(nodeName("evil", stillSelf), "10.6.6.6", 7946, good), "forged"},
-		{"another address for this instance", alive(nodeName("self", stillSelf), "10.6.6.6", 7946, good), "forged"},
-		{"a later start of another name at this peer's address", alive(nodeName("evil", stillSelf+1), "10.0.0.7", 7946, good), "forged"},
+		{"another name for this instance", alive(nodeName("evil", selfInstance), "10.6.6.6", 7946, good), "forged"},
+		{"another address for this instance", alive(nodeName("self", selfInstance), "10.6.6.6", 7946, good), "forged"},
+		{"a later start of another name at this peer's address", alive(nodeName("evil", selfInstance+1), "10.0.0.7", 7946, good), "forged"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			err := delegate{c: still(t)}.NotifyAlive(tt.n)
+			err := delegate{c: newOfflineCluster(t)}.NotifyAlive(tt.n)
 			switch {
 			case tt.want == "" && err != nil:
 				t.Errorf("got %v, want it accepted", err)
@@ -255,7 +255,7 @@ func TestNotifyAlive(t *testing.T) {
 		})
 	}
 	t.Run("crowded", func(t *testing.T) {
-		c := still(t)
+		c := newOfflineCluster(t)
 		d := delegate{c, c.instance()}
 		known := alive(p2, "10.0.0.2", 7946, good)
 		d.NotifyJoin(known)
@@ -277,19 +277,19 @@ func TestNotifyAlive(t *testing.T) {
 
 // The departed are remembered within bounds, and never keep a newcomer out.
 func TestManyDepartedKeepNobodyOut(t *testing.T) {
-	c := still(t)
+	c := newOfflineCluster(t)
 	const n = 6_000
 	recs := make([]core.Rec, 0, n)
 	for i := 1; i <= n; i++ {
-		rec := stillRec(i)
+		rec := testRec(i)
 		rec.State = core.Left
 		rec.Age = time.Duration(n-i) * time.Second
 		recs = append(recs, rec)
 	}
-	late := stillRec(n + 1)
+	late := testRec(n + 1)
 	d := delegate{c, c.instance()}
-	c.owned(func() {
-		d.NotifyMsg(core.AppendRecs(nil, core.FrameTable, core.ID(stillID(1)), recs))
+	c.withLoop(func() {
+		d.NotifyMsg(core.AppendRecs(nil, core.FrameTable, core.ID(testInstance(1)), recs))
 		if err := d.NotifyAlive(alive(nodeName(late.Name, Instance(late.ID)), late.Addr.Addr().String(), 7946, wire.AppendMeta(nil))); err != nil {
 			t.Errorf("a newcomer is refused: %v", err)
 		}
@@ -308,29 +308,29 @@ func FuzzNotifyAlive(f *testing.F) {
 	good := wire.AppendMeta(nil)
 	f.Add(nodeName("p2", 2<<22), []byte{10, 0, 0, 2}, uint16(7946), good, []byte{1, 5, 2, 0, 0, 0})
 	f.Add(nodeName("self", 8<<22), []byte{10, 0, 0, 7}, uint16(7946), good, []byte{1, 5, 2, 0, 0, 0})
-	f.Add(nodeName("host-00001", stillID(1)), []byte{10, 0, 0, 13}, uint16(7946), good, []byte{1, 5, 2, 0, 0, 0})
+	f.Add(nodeName("host-00001", testInstance(1)), []byte{10, 0, 0, 13}, uint16(7946), good, []byte{1, 5, 2, 0, 0, 0})
 	f.Add("p\x00#", []byte(nil), uint16(0), []byte(nil), []byte{0, 0, 0, 0, 0, 0})
 	f.Fuzz(func(t *testing.T, name string, addr []byte, port uint16, meta, vsn []byte) {
 		if len(vsn) < 6 {
 			return // memberlist refuses those
 		}
-		c := stillOf(t, 3)
+		c := newOfflineClusterOf(t, 3)
 		d := delegate{c, c.instance()}
 		n := alive(name, "", port, meta, vsn[:6]...)
 		n.Addr = addr
 		if err := d.NotifyAlive(n); err != nil {
-			if len(err.Error()) > 1024 || !clean(err.Error()) {
+			if len(err.Error()) > 1024 || !isPrintable(err.Error()) {
 				t.Errorf("error %.200q", err)
 			}
 			return
 		}
-		c.owned(func() {
+		c.withLoop(func() {
 			d.NotifyJoin(n)
 			d.NotifyUpdate(n)
 			d.NotifyPingComplete(n, time.Millisecond, meta)
 		})
-		forgery(t, c, nil) // SWIM alone makes no member
-		c.owned(func() { d.NotifyLeave(n) })
-		forgery(t, c, nil)
+		checkAfterForgery(t, c, nil) // SWIM alone makes no member
+		c.withLoop(func() { d.NotifyLeave(n) })
+		checkAfterForgery(t, c, nil)
 	})
 }

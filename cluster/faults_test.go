@@ -107,8 +107,8 @@ func TestForgottenBehindAPartition(t *testing.T) {
 	})
 }
 
-// holders formats the instances that p shows for a name, and which of them is eligible.
-func holders(p *peer, name string) string {
+// formatInstances formats the instances that p shows for a name, and which of them is eligible.
+func formatInstances(p *peer, name string) string {
 	var s strings.Builder
 	for _, m := range p.View().Lookup(name) {
 		fmt.Fprintf(&s, "%s %s/%s eligible=%v; ", m.Addr, m.State, m.Cause, m.Eligible())
@@ -133,16 +133,16 @@ func TestNameStartedElsewhereDuringAPartition(t *testing.T) {
 		first := fmt.Sprintf("%s alive/conflict eligible=true; ", ps[4].Self().Addr)
 		agree := func() bool {
 			return all(everybody, func(p *peer) bool {
-				s := holders(p, "p04")
-				return s == holders(ps[0], "p04") && strings.Contains(s, first) && strings.Count(s, "eligible=true") == 1
+				s := formatInstances(p, "p04")
+				return s == formatInstances(ps[0], "p04") && strings.Contains(s, first) && strings.Count(s, "eligible=true") == 1
 			})
 		}
 		took := w.within(5*time.Second, "one view of the name, and its first holder eligible", agree)
-		t.Logf("after %v: %s", took, holders(again, "p04"))
+		t.Logf("after %v: %s", took, formatInstances(again, "p04"))
 		time.Sleep(10 * time.Minute)
 		if !agree() {
 			for _, p := range everybody {
-				t.Errorf("ten minutes later %s at %s sees %s", p.cfg.Name, p.host.Addr(), holders(p, "p04"))
+				t.Errorf("ten minutes later %s at %s sees %s", p.cfg.Name, p.host.Addr(), formatInstances(p, "p04"))
 			}
 		}
 	})
@@ -260,7 +260,7 @@ func TestReplayedStreamsMoveNothing(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Minute)
-		w.unharmed(ps, before, 0, key)
+		w.requireUnchanged(ps, before, 0, key)
 	})
 }
 
@@ -270,7 +270,7 @@ func TestForgedVerdictsAreUndone(t *testing.T) {
 	slow.Simulation(t)
 	for _, state := range []core.State{core.Suspect, core.Failed, core.Left, core.Forgotten, core.Replaced} {
 		t.Run(state.String(), func(t *testing.T) {
-			eachWay(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
+			withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
 				ps := w.group(4, edit)
 				settle()
 				a := w.attacker()
@@ -325,7 +325,7 @@ func TestLeftNamesAreForgotten(t *testing.T) {
 		}
 		time.Sleep(15 * time.Minute)
 		n := named()
-		if s := draw(a.View()); n > 0 || strings.Contains(s, "pod-") {
+		if s := formatView(a.View()); n > 0 || strings.Contains(s, "pod-") {
 			t.Errorf("with ForgetAfter of a minute, 15 minutes later the data dir names %d of them and the view is %s", n, s)
 		}
 	})
@@ -335,7 +335,7 @@ func TestLeftNamesAreForgotten(t *testing.T) {
 // they answer again.
 func TestLastOneSaysThatItIsAlone(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		var log lines
+		var log logBuffer
 		ps := w.group(3)
 		s := w.start("s", 20, seeds(0), logTo(&log))
 		w.within(10*time.Second, "joined", func() bool { return all(ps, func(p *peer) bool { return stateOf(p, "s") == "alive" }) })
@@ -543,7 +543,7 @@ func TestOldSessionHasNoVerdicts(t *testing.T) {
 			p.host.Resume()
 			time.Sleep(time.Minute)
 		}
-		for _, line := range blamed(ps, "mover") {
+		for _, line := range falseAccusations(ps, "mover") {
 			if strings.Contains(line, " failed ") {
 				t.Errorf("after a pause of 3.5 s: %s", line)
 			}
@@ -553,7 +553,7 @@ func TestOldSessionHasNoVerdicts(t *testing.T) {
 
 // The verdict that nobody can dial a member is refuted by the partners that have dialled it.
 func TestForgedUnreachable(t *testing.T) {
-	eachWay(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
+	withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
 		ps := w.group(4, edit)
 		settle()
 		victim := ps[1].Self()
@@ -575,7 +575,7 @@ func TestForgedUnreachable(t *testing.T) {
 // A member refutes that it was replaced by naming the other instance as its predecessor. It
 // can name only one, so against a second, earlier one it becomes a new instance.
 func TestForgedHeirs(t *testing.T) {
-	eachWay(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
+	withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
 		ps := w.group(4, edit)
 		settle()
 		a := w.attacker()

@@ -23,11 +23,11 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// The tests of this file send forged frames to a still cluster.
+// The tests of this file send forged frames to an offline cluster.
 
-// sink is a network on which nothing arrives, and no stream can be opened. It records the
+// sinkNetwork is a network on which nothing arrives, and no stream can be opened. It records the
 // datagrams that are sent.
-type sink struct {
+type sinkNetwork struct {
 	net.PacketConn // nil: the port is not served
 	port           *port.Port
 	ml             *memberlist.Memberlist
@@ -36,9 +36,9 @@ type sink struct {
 	longest int // bytes of a datagram
 }
 
-func newSink(tb testing.TB) *sink {
+func newSinkNetwork(tb testing.TB) *sinkNetwork {
 	tb.Helper()
-	s := &sink{}
+	s := &sinkNetwork{}
 	var err error
 	if s.port, err = port.Open(port.Config{Network: s, Label: "peer"}); err != nil {
 		tb.Fatal(err)
@@ -59,14 +59,18 @@ func newSink(tb testing.TB) *sink {
 	return s
 }
 
-func (s *sink) ListenPacket(netip.AddrPort) (net.PacketConn, error)    { return s, nil }
-func (s *sink) Listen(netip.AddrPort) (net.Listener, error)            { return s, nil }
-func (s *sink) Dial(context.Context, netip.AddrPort) (net.Conn, error) { return nil, net.ErrClosed }
-func (s *sink) Accept() (net.Conn, error)                              { return nil, net.ErrClosed }
-func (s *sink) Addr() net.Addr                                         { return &net.TCPAddr{Port: 7946} }
-func (s *sink) Close() error                                           { return nil }
+func (s *sinkNetwork) ListenPacket(netip.AddrPort) (net.PacketConn, error) { return s, nil }
+func (s *sinkNetwork) Listen(netip.AddrPort) (net.Listener, error)         { return s, nil }
+func (s *sinkNetwork) Dial(context.Context, netip.AddrPort) (net.Conn, error) {
+	return nil, net.ErrClosed
+}
 
-func (s *sink) WriteTo(b []byte, _ net.Addr) (int, error) {
+func (s *sinkNetwork) Accept() (net.Conn, error) { return nil, net.ErrClosed }
+
+func (s *sinkNetwork) Addr() net.Addr { return &net.TCPAddr{Port: 7946} }
+func (s *sinkNetwork) Close() error   { return nil }
+
+func (s *sinkNetwork) WriteTo(b []byte, _ net.Addr) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.longest = max(s.longest, len(b))
@@ -75,19 +79,19 @@ func (s *sink) WriteTo(b []byte, _ net.Addr) (int, error) {
 
 // forge passes b to a cluster of three that answers into s, as one frame or as the state of
 // a push/pull. It checks the cluster at once and again later, and returns it.
-func (s *sink) forge(t *testing.T, b []byte, state bool) *Cluster {
+func (s *sinkNetwork) forge(t *testing.T, b []byte, state bool) *Cluster {
 	t.Helper()
-	c := stillOf(t, 3)
+	c := newOfflineClusterOf(t, 3)
 	c.port = s.port
 	c.session.Load().ml = s.ml
 	c.receiver.replySlots = make(chan struct{}, 16)
 	s.longest = 0
 	c.cfg.OnTold = func(_ Instance, body []byte) {
-		if len(body) > userevent.MaxStreamed || roomy(body) {
+		if len(body) > userevent.MaxStreamed || hasExcessCapacity(body) {
 			t.Errorf("told %d bytes with room for %d", len(body), cap(body))
 		}
 	}
-	c.owned(func() {
+	c.withLoop(func() {
 		if d := (delegate{c, c.instance()}); state {
 			d.MergeRemoteState(b, true)
 		} else {
@@ -98,27 +102,27 @@ func (s *sink) forge(t *testing.T, b []byte, state bool) *Cluster {
 	if s.longest > probe.LongestDatagram {
 		t.Errorf("%d bytes are answered with a datagram of %d", len(b), s.longest)
 	}
-	forgery(t, c, b)
-	c.pass(10 * time.Second)
-	forgery(t, c, b)
+	checkAfterForgery(t, c, b)
+	c.advance(10 * time.Second)
+	checkAfterForgery(t, c, b)
 	return c
 }
 
-// pass moves the clock of an offline cluster forward by d, tick by tick.
-func (c *Cluster) pass(d time.Duration) {
+// advance moves the clock of an offline cluster forward by d, tick by tick.
+func (c *Cluster) advance(d time.Duration) {
 	for end := c.now() + d; c.now() < end; {
 		c.started = c.started.Add(-c.loop.tick(c.now()))
 	}
-	c.settle()
+	c.runQueuedTasks()
 }
 
-// forgery fails the test unless c is consistent after an unauthenticated sender sent b.
-func forgery(t *testing.T, c *Cluster, b []byte) {
+// checkAfterForgery fails the test unless c is consistent after an unauthenticated sender sent b.
+func checkAfterForgery(t *testing.T, c *Cluster, b []byte) {
 	t.Helper()
 	v := c.View()
 	self := v.Lookup("self")
 	ours := slices.IndexFunc(self, func(m Member) bool { return m.Self })
-	rec, ok := c.loop.core.Lookup(core.ID(stillSelf))
+	rec, ok := c.loop.core.Lookup(core.ID(selfInstance))
 	// It refutes a verdict at once, unless that takes a partner who dials it, or it has relapsed.
 	waits := rec.State == core.Suspect && (bytes.Contains(b, []byte{byte(core.Suspect), byte(core.Unreachable)}) || rec.Level > 0)
 	if ours < 0 || (self[ours].State != Alive && !waits) || self[ours].Addr != netip.MustParseAddrPort("10.0.0.7:7946") ||
@@ -129,11 +133,11 @@ func forgery(t *testing.T, c *Cluster, b []byte) {
 		t.Errorf("%d members, want at most %d", len(v.Members), most)
 	}
 	for _, m := range v.Members {
-		if !clean(m.Name) || !clean(m.Version) || !core.Usable(m.Addr) || m.Instance == 0 {
+		if !isPrintable(m.Name) || !isPrintable(m.Version) || !core.Usable(m.Addr) || m.Instance == 0 {
 			t.Errorf("member %+v", m)
 		}
 		checkRecord(t, record{Tags: m.Tags, Services: m.Services, DrainReason: m.DrainReason})
-		if _, body := c.loop.core.Body(core.ID(m.Instance)); roomy(body) {
+		if _, body := c.loop.core.Body(core.ID(m.Instance)); hasExcessCapacity(body) {
 			t.Errorf("a record of %d bytes keeps %d", len(body), cap(body))
 		}
 	}
@@ -147,26 +151,26 @@ func forgery(t *testing.T, c *Cluster, b []byte) {
 	}
 }
 
-func questionFrame(w string) []byte {
-	return fmt.Appendf(nil, `Q{"from":%d,"id":1,"way":"%s","back":["udp","long","tcp"],"sent":5}`, stillID(1), w)
+func probeFrame(w string) []byte {
+	return fmt.Appendf(nil, `Q{"from":%d,"id":1,"way":"%s","back":["udp","long","tcp"],"sent":5}`, testInstance(1), w)
 }
 
 // forgedFrames returns the seeds of FuzzFrame and FuzzState.
 func forgedFrames() [][]byte {
-	self := core.ID(stillSelf)
-	known := core.ID(stillID(1))
-	gone := stillRec(1)
+	self := core.ID(selfInstance)
+	known := core.ID(testInstance(1))
+	gone := testRec(1)
 	gone.ID = self
 	gone.State = core.Replaced
 	return [][]byte{
 		core.AppendRecs(nil, core.FrameTable, self, goldenTable()),
 		wire.RecordFrame(known, 20, []byte(fullRecord)),
 		slices.Concat([]byte{wire.FrameTold}, wire.RecordFrame(known, 0, nil)[1:9], wire.RecordFrame(self, 0, nil)[1:9], []byte("word")),
-		questionFrame("udp"),
-		questionFrame(strings.Repeat("<", 250)),
+		probeFrame("udp"),
+		probeFrame(strings.Repeat("<", 250)),
 		[]byte(`q{"id":7,"way":"udp","back":"tcp","sent":1,"taken":2,"replied":3,"key":"0123456789abcdef","report":{}}`),
 		[]byte(`q{"id":7,"key":"\u001b[2J"}`),
-		wire.RecordFrame(known, 21, twice(50)),
+		wire.RecordFrame(known, 21, recordWithRepeatedLists(50)),
 		wire.RecordFrame(known, 22, []byte(`{"tags":{"zone":"\u001b"}}`)),
 		wire.RecordFrame(self, 99, []byte(`{"tags":{"zone":"forged"}}`)),
 		core.AppendRecs(nil, core.FrameNews, core.ID(p1), goldenTable()),
@@ -187,14 +191,14 @@ func FuzzFrame(f *testing.F) {
 	for _, frame := range forgedFrames() {
 		f.Add(frame)
 	}
-	s := newSink(f)
+	s := newSinkNetwork(f)
 	f.Fuzz(func(t *testing.T, b []byte) { s.forge(t, b, false) })
 }
 
 // FuzzState is the other half of a push/pull, frames and all.
 func FuzzState(f *testing.F) {
-	c := stillOf(f, 3)
-	c.owned(func() { f.Add(c.receiver.localState()) })
+	c := newOfflineClusterOf(f, 3)
+	c.withLoop(func() { f.Add(c.receiver.localState()) })
 	f.Add(golden(f, "state"))
 	var state []byte
 	for _, frame := range forgedFrames() {
@@ -202,21 +206,21 @@ func FuzzState(f *testing.F) {
 		state = wire.AppendFrame(state, frame)
 	}
 	f.Add(state)
-	s := newSink(f)
+	s := newSinkNetwork(f)
 	f.Fuzz(func(t *testing.T, b []byte) { s.forge(t, b, true) })
 }
 
 // The checks of FuzzFrame and FuzzState prove nothing unless their seeds are accepted.
 func TestForgedSeedsAreAccepted(t *testing.T) {
-	s := newSink(t)
-	c := s.forge(t, wire.RecordFrame(core.ID(stillID(1)), 20, []byte(fullRecord)), false)
+	s := newSinkNetwork(t)
+	c := s.forge(t, wire.RecordFrame(core.ID(testInstance(1)), 20, []byte(fullRecord)), false)
 	if m := c.View().Lookup("host-00001")[0]; m.Tags["zone"] != "b" || len(m.Services) != 2 {
 		t.Errorf("the record is not shown: %+v", m)
 	}
 	if !slices.ContainsFunc(c.publisher.queue, func(e Event) bool { return e.Type == Called }) {
 		t.Error("no call is announced")
 	}
-	s.forge(t, questionFrame("udp"), false)
+	s.forge(t, probeFrame("udp"), false)
 	if s.longest == 0 {
 		t.Error("the question is not answered")
 	}
@@ -235,28 +239,28 @@ func TestRecordsKeepOnlyTheirContent(t *testing.T) {
 		before, body []byte
 	}{
 		{"at the end of a long push/pull", wire.AppendFrame(nil, bytes.Repeat([]byte{'~'}, 4_000_000)), []byte(`{"tags":{"a":"b"}}`)},
-		{"with each list twice", nil, twice(7000)},
+		{"with each list twice", nil, recordWithRepeatedLists(7000)},
 	} {
 		const n = 10
-		c := stillOf(t, 1+n)
+		c := newOfflineClusterOf(t, 1+n)
 		before := heap()
 		for i := range n {
-			state := wire.AppendFrame(slices.Clone(tt.before), wire.RecordFrame(core.ID(stillID(1+i)), 2, tt.body))
+			state := wire.AppendFrame(slices.Clone(tt.before), wire.RecordFrame(core.ID(testInstance(1+i)), 2, tt.body))
 			delegate{c, c.instance()}.MergeRemoteState(state, false)
-			c.settle()
+			c.runQueuedTasks()
 		}
 		if each := (heap() - before) / n; each > 2*wire.MaxRecord {
 			t.Errorf("%s: a record of %d bytes keeps %d", tt.name, len(tt.body), each)
 		}
-		if number, _ := c.loop.core.Body(core.ID(stillID(n))); number != 2 {
+		if number, _ := c.loop.core.Body(core.ID(testInstance(n))); number != 2 {
 			t.Errorf("%s: the record is not accepted", tt.name)
 		}
 	}
 }
 
 func TestReachEchoesNothing(t *testing.T) {
-	s := newSink(t)
-	b := questionFrame(strings.Repeat("<", 60_000))
+	s := newSinkNetwork(t)
+	b := probeFrame(strings.Repeat("<", 60_000))
 	c := s.forge(t, b, false)
 	if err := c.prober.Take(b); !errors.Is(err, core.ErrWire) || s.longest > 0 {
 		t.Errorf("got %v, want the question dropped", err)

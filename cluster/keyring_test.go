@@ -54,8 +54,8 @@ func haveKeys(ps []*peer, want string) func() bool {
 	return func() bool { return all(ps, func(p *peer) bool { return keysOf(p) == want }) }
 }
 
-// rotated fails the test unless the command succeeded at every member.
-func rotated(t *testing.T, r cluster.KeyReport, err error, members int, absent ...string) {
+// requireRotated fails the test unless the command succeeded at every member.
+func requireRotated(t *testing.T, r cluster.KeyReport, err error, members int, absent ...string) {
 	t.Helper()
 	if err = errors.Join(err, r.Err()); err != nil {
 		t.Error(err)
@@ -73,7 +73,7 @@ func TestRotate(t *testing.T) {
 		start := time.Now()
 		r, err := ps[3].Rotate(t.Context(), newKey)
 		took := time.Since(start)
-		rotated(t, r, err, 10)
+		requireRotated(t, r, err, 10)
 		t.Logf("ten members in %v", took)
 		if r.Fingerprint != cluster.Fingerprint(newKey) || time.Until(r.Until) < 9*time.Minute {
 			t.Errorf("report about %s until %v", r.Fingerprint, r.Until)
@@ -88,7 +88,7 @@ func TestRotate(t *testing.T) {
 		}
 		// Again, from elsewhere: nothing changes.
 		r, err = ps[7].Rotate(t.Context(), newKey)
-		rotated(t, r, err, 10)
+		requireRotated(t, r, err, 10)
 		if !haveKeys(ps, "9 7*")() {
 			t.Errorf("after a second time: keys %q", keysOf(ps[0]))
 		}
@@ -106,7 +106,7 @@ func TestRotate(t *testing.T) {
 		if !haveKeys(ps, "9")() {
 			t.Errorf("after the grace period: keys %q", keysOf(ps[0]))
 		}
-		if b := blamed(append(ps, late)); len(b) > 0 {
+		if b := falseAccusations(append(ps, late)); len(b) > 0 {
 			t.Error(strings.Join(b, "\n"))
 		}
 	})
@@ -126,7 +126,7 @@ func TestRotateUnderLoad(t *testing.T) {
 			}
 			key := keys[(i+1)%4]
 			r, err := ps[(3*i)%10].Rotate(t.Context(), key)
-			rotated(t, r, err, 10+i)
+			requireRotated(t, r, err, 10+i)
 			// A newcomer that was made with the key before.
 			late := w.start(fmt.Sprintf("late%02d", i), 20+i, seeds(0), keyed(keys[i%4]))
 			ps = append(ps, late)
@@ -137,7 +137,7 @@ func TestRotateUnderLoad(t *testing.T) {
 			})
 		}
 		time.Sleep(time.Minute)
-		if b := blamed(ps); len(b) > 0 {
+		if b := falseAccusations(ps); len(b) > 0 {
 			t.Error(strings.Join(b, "\n"))
 		}
 	})
@@ -152,7 +152,7 @@ func TestRotateWithOneAbsent(t *testing.T) {
 		ps[4].Close()
 		w.within(time.Second, "it is failed", func() bool { return strings.HasPrefix(stateOf(ps[0], "p04"), "failed") })
 		r, err := ps[0].Rotate(t.Context(), nil)
-		rotated(t, r, err, 4, "p04")
+		requireRotated(t, r, err, 4, "p04")
 		if until := time.Until(r.Until); until < 23*time.Minute || until > 24*time.Minute {
 			t.Errorf("let in for %v, want 24 min", until)
 		}
@@ -172,10 +172,10 @@ func TestRotateWithOneAbsent(t *testing.T) {
 		check(t, late.Stats().Seeds[0].Err, []string{"uses another gossip key"})
 		for _, p := range append(ps[:4:4], again) {
 			if p.View().Count(cluster.Alive) != 5 || len(p.Keys()) != 1 {
-				t.Errorf("%s sees %s, %d keys", p.cfg.Name, draw(p.View()), len(p.Keys()))
+				t.Errorf("%s sees %s, %d keys", p.cfg.Name, formatView(p.View()), len(p.Keys()))
 			}
 		}
-		if b := blamed(append(ps[:4:4], again), "p04"); len(b) > 0 {
+		if b := falseAccusations(append(ps[:4:4], again), "p04"); len(b) > 0 {
 			t.Error(strings.Join(b, "\n"))
 		}
 	})
@@ -191,7 +191,7 @@ func TestRotateListsThoseThatLeft(t *testing.T) {
 		ps[2].Close()
 		settle()
 		r, err := ps[0].Rotate(t.Context(), nil)
-		rotated(t, r, err, 2, "p02")
+		requireRotated(t, r, err, 2, "p02")
 	})
 }
 
@@ -273,7 +273,7 @@ func TestRotateInHalfOfACluster(t *testing.T) {
 		w.net.Cut(a, b)
 		time.Sleep(time.Minute)
 		r, err := ps[0].Rotate(t.Context(), newKey)
-		rotated(t, r, err, 3, "p03", "p04", "p05")
+		requireRotated(t, r, err, 3, "p03", "p04", "p05")
 		time.Sleep(5 * time.Minute)
 		w.net.Heal()
 		took := w.within(3*time.Second, "whole again, with the new key", func() bool {
@@ -288,24 +288,24 @@ func TestInstallUseRemove(t *testing.T) {
 		ps := w.group(4, keyed(testKey))
 		settle()
 		r, err := ps[1].InstallKey(t.Context(), newKey)
-		rotated(t, r, err, 4)
+		requireRotated(t, r, err, 4)
 		if !haveKeys(ps, "7 9")() {
 			t.Errorf("installed: keys %q", keysOf(ps[0]))
 		}
 		r, err = ps[2].UseKey(t.Context(), cluster.Fingerprint(newKey))
-		rotated(t, r, err, 4)
+		requireRotated(t, r, err, 4)
 		if !haveKeys(ps, "9 7*")() {
 			t.Errorf("used: keys %q", keysOf(ps[0]))
 		}
 		r, err = ps[0].ListKeys(t.Context())
-		rotated(t, r, err, 4)
+		requireRotated(t, r, err, 4)
 		for _, m := range r.Members {
 			if want := []string{cluster.Fingerprint(newKey), cluster.Fingerprint(testKey)}; !slices.Equal(m.Keys, want) {
 				t.Errorf("%s lists %q, want %q", m.Name, m.Keys, want)
 			}
 		}
 		r, err = ps[3].RemoveKey(t.Context(), cluster.Fingerprint(testKey))
-		rotated(t, r, err, 4)
+		requireRotated(t, r, err, 4)
 		if !haveKeys(ps, "9")() {
 			t.Errorf("removed: keys %q", keysOf(ps[0]))
 		}
@@ -336,7 +336,7 @@ func TestInstallUseRemove(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "limit") {
 			t.Errorf("too many keys: %v", err)
 		}
-		if b := blamed(ps); len(b) > 0 {
+		if b := falseAccusations(ps); len(b) > 0 {
 			t.Error(strings.Join(b, "\n"))
 		}
 	})
@@ -412,14 +412,14 @@ func TestSealing(t *testing.T) {
 		time.Sleep(time.Second)
 		check(t, misfit.Stats().Seeds[0].Err, []string{"is encrypted and this peer has no key"})
 		r, err = ps[2].Rotate(t.Context(), thirdKey)
-		rotated(t, r, err, 6)
+		requireRotated(t, r, err, 6)
 		time.Sleep(2 * time.Minute)
 		for _, p := range ps {
 			if p.View().Count(cluster.Alive) != 6 || keysOf(p) != "10 9*" {
-				t.Errorf("%s sees %s with keys %s", p.cfg.Name, draw(p.View()), keysOf(p))
+				t.Errorf("%s sees %s with keys %s", p.cfg.Name, formatView(p.View()), keysOf(p))
 			}
 		}
-		if b := blamed(ps); len(b) > 0 {
+		if b := falseAccusations(ps); len(b) > 0 {
 			t.Error(strings.Join(b, "\n"))
 		}
 	})
@@ -459,7 +459,7 @@ func TestSealingWhileSomeAreAway(t *testing.T) {
 		for _, p := range ps[:7] {
 			for _, m := range p.View().Members {
 				if m.Name != "p07" && m.State != cluster.Alive {
-					t.Errorf("%s sees %s", p.cfg.Name, draw(p.View()))
+					t.Errorf("%s sees %s", p.cfg.Name, formatView(p.View()))
 				}
 			}
 		}
@@ -526,14 +526,14 @@ func TestSealingIsNotHurried(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		if s := ps[0].Stats(); s.Encrypted || ps[0].View().Count(cluster.Alive) != 3 {
-			t.Errorf("encrypted %v, sees %s", s.Encrypted, draw(ps[0].View()))
+			t.Errorf("encrypted %v, sees %s", s.Encrypted, formatView(ps[0].View()))
 		}
 	})
 }
 
 // Commands about keys by somebody without one, and those that were recorded.
 func TestForgedKeyCommands(t *testing.T) {
-	eachWay(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
+	withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
 		ps := w.group(3, edit)
 		settle()
 		a := w.attacker()
@@ -554,7 +554,7 @@ func TestForgedKeyCommands(t *testing.T) {
 				t.Errorf("%s has %d keys, want %d", p.cfg.Name, len(p.Keys()), len(p.cfg.Keys))
 			}
 		}
-		w.unharmed(ps, before, 0, edit)
+		w.requireUnchanged(ps, before, 0, edit)
 	})
 }
 
@@ -581,7 +581,7 @@ func TestKeyFileFollows(t *testing.T) {
 		}
 		w.within(5*time.Second, "all see all", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 3 }) })
 		r, err := ps[0].Rotate(t.Context(), newKey)
-		rotated(t, r, err, 3)
+		requireRotated(t, r, err, 3)
 		for i := range ps {
 			info, err := os.Stat(file(i))
 			if err != nil {
@@ -620,7 +620,7 @@ func TestKeyFileThatCanNotBeWritten(t *testing.T) {
 		ps = append(ps, bad)
 		w.within(5*time.Second, "all see all", func() bool { return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == 3 }) })
 		r, err := ps[0].Rotate(t.Context(), newKey)
-		rotated(t, r, err, 3)
+		requireRotated(t, r, err, 3)
 		for _, m := range r.Members {
 			want := "started without a key file"
 			if m.Name == "p02" {
@@ -701,7 +701,7 @@ func TestRotationWithReadOnlyKeyFile(t *testing.T) {
 
 		mount(newKey, testKey)
 		r, err := ps[0].Rotate(t.Context(), newKey)
-		rotated(t, r, err, 2)
+		requireRotated(t, r, err, 2)
 		want("with the new key first in the file", "9 7*", false)
 
 		if _, err := ps[0].RemoveKey(t.Context(), cluster.Fingerprint(testKey)); err != nil {
@@ -736,15 +736,15 @@ func TestRotationsAtOnce(t *testing.T) {
 		for _, p := range ps {
 			t.Logf("%s has keys %s", p.cfg.Name, keysOf(p))
 			if p.View().Count(cluster.Alive) != 6 {
-				t.Errorf("%s sees %s", p.cfg.Name, draw(p.View()))
+				t.Errorf("%s sees %s", p.cfg.Name, formatView(p.View()))
 			}
 		}
 		r, err := ps[2].Rotate(t.Context(), otherKey)
-		rotated(t, r, err, 6)
+		requireRotated(t, r, err, 6)
 		if !all(ps, func(p *peer) bool { return p.Keys()[0].Fingerprint == cluster.Fingerprint(otherKey) }) {
 			t.Error("one more rotation did not settle it")
 		}
-		if b := blamed(ps); len(b) > 0 {
+		if b := falseAccusations(ps); len(b) > 0 {
 			t.Error(strings.Join(b, "\n"))
 		}
 	})
@@ -782,7 +782,7 @@ func TestRotateOnLoopback(t *testing.T) {
 		return true
 	})
 	r, err := cs[1].Rotate(t.Context(), newKey)
-	rotated(t, r, err, 3, "p3")
+	requireRotated(t, r, err, 3, "p3")
 	back := oneOnLoopback(t, "p3", cs, keyed(testKey))
 	took := waitReal(t, "it is back with the new key", func() bool {
 		return back.Keys()[0].Fingerprint == cluster.Fingerprint(newKey) && back.View().Count(cluster.Alive) == 4 &&
@@ -797,23 +797,23 @@ func TestRotateOnLoopback(t *testing.T) {
 	}
 }
 
-// closable closes new inbound connections while it is shut. Open ones go on.
-type closable struct {
+// gatedNetwork closes new inbound connections while it is shut. Open ones go on.
+type gatedNetwork struct {
 	cluster.Network
 	shut atomic.Bool
 }
 
-type doorListener struct {
+type gatedListener struct {
 	net.Listener
-	d *closable
+	d *gatedNetwork
 }
 
-func (d *closable) Listen(a netip.AddrPort) (net.Listener, error) {
+func (d *gatedNetwork) Listen(a netip.AddrPort) (net.Listener, error) {
 	l, err := d.Network.Listen(a)
-	return doorListener{l, d}, err
+	return gatedListener{l, d}, err
 }
 
-func (l doorListener) Accept() (net.Conn, error) {
+func (l gatedListener) Accept() (net.Conn, error) {
 	for {
 		c, err := l.Listener.Accept()
 		if err != nil || !l.d.shut.Load() {
@@ -829,7 +829,7 @@ func TestRemovedKeyExcludes(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(4, keyed(testKey))
-		door := &closable{}
+		door := &gatedNetwork{}
 		out := w.start("out", 9, seeds(0), keyed(testKey), func(c *cluster.Config) {
 			door.Network = c.Network
 			c.Network = door
@@ -849,11 +849,11 @@ func TestRemovedKeyExcludes(t *testing.T) {
 			t.Fatalf("this test shows nothing: keys %q and %q", keysOf(ps[0]), keysOf(out))
 		}
 		for _, p := range ps {
-			if lines := blamed([]*peer{p}, "out"); len(lines) > 0 {
+			if lines := falseAccusations([]*peer{p}, "out"); len(lines) > 0 {
 				t.Errorf("%q", lines)
 			}
 			if !gone(p, "out") {
-				t.Errorf("ten minutes after its only key was removed, %s sees %s", p.cfg.Name, draw(p.View()))
+				t.Errorf("ten minutes after its only key was removed, %s sees %s", p.cfg.Name, formatView(p.View()))
 			}
 		}
 	})

@@ -22,7 +22,7 @@ func TestLive(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := still(t)
+				c := newOfflineCluster(t)
 				c.loop.done = make(chan struct{})
 				go c.loop.run()
 				c.loop.submit(task{fn: func(*core.Core) { time.Sleep(tt.blocked) }})

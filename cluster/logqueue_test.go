@@ -12,15 +12,15 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// stalling is a log writer that blocks until it is released.
-type stalling struct {
+// pausableWriter is a log writer that blocks until it is released.
+type pausableWriter struct {
 	free chan struct{}
 
 	mu    sync.Mutex
 	lines []string
 }
 
-func (s *stalling) Write(p []byte) (int, error) {
+func (s *pausableWriter) Write(p []byte) (int, error) {
 	<-s.free
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -28,7 +28,7 @@ func (s *stalling) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (s *stalling) text() string {
+func (s *pausableWriter) text() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return strings.Join(s.lines, "")
@@ -36,7 +36,7 @@ func (s *stalling) text() string {
 
 func TestLogQueueDropsAndCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		out := &stalling{free: make(chan struct{})}
+		out := &pausableWriter{free: make(chan struct{})}
 		q := newLogQueue()
 		log := q.logger(hclog.New(&hclog.LoggerOptions{Output: out, DisableTime: true}))
 		for i := range maxLogLines + 500 {
@@ -69,7 +69,7 @@ func TestLogQueueDropsAndCounts(t *testing.T) {
 // Close waits for the lines that were logged, and not for a reader that stalls.
 func TestLogQueueCloses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		out := &stalling{free: make(chan struct{})}
+		out := &pausableWriter{free: make(chan struct{})}
 		close(out.free)
 		q := newLogQueue()
 		log := q.logger(hclog.New(&hclog.LoggerOptions{Output: out, DisableTime: true}))
@@ -84,7 +84,7 @@ func TestLogQueueCloses(t *testing.T) {
 		log.Warn("after the end")
 		q.close()
 
-		out = &stalling{free: make(chan struct{})}
+		out = &pausableWriter{free: make(chan struct{})}
 		q = newLogQueue()
 		q.logger(hclog.New(&hclog.LoggerOptions{Output: out})).Error("x")
 		start = time.Now()
@@ -100,11 +100,11 @@ func TestLogQueueCloses(t *testing.T) {
 // nothing.
 func TestLogQueueKeepsWhatWasSaid(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		out := &stalling{free: make(chan struct{})}
+		out := &pausableWriter{free: make(chan struct{})}
 		q := newLogQueue()
 		defer q.close()
 		log := q.logger(hclog.New(&hclog.LoggerOptions{Name: "gossip", Output: out, DisableTime: true}))
-		err := &fickle{text: "before"}
+		err := &mutableError{text: "before"}
 		args := []any{"err", err, "n", 1}
 		log.Named("sub").With("member", "a").Info("said", args...)
 		err.text = "after"
@@ -123,7 +123,7 @@ func TestLogQueueKeepsWhatWasSaid(t *testing.T) {
 	})
 }
 
-// fickle is an error whose text changes.
-type fickle struct{ text string }
+// mutableError is an error whose text changes.
+type mutableError struct{ text string }
 
-func (f *fickle) Error() string { return f.text }
+func (f *mutableError) Error() string { return f.text }

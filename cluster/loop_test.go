@@ -9,14 +9,14 @@ import (
 // A peer that was held up tells it: by an event that the View has, in the figures and
 // by a warning.
 func TestStallIsTold(t *testing.T) {
-	c := stillOf(t, 3)
+	c := newOfflineClusterOf(t, 3)
 	before := c.View().Index
 	counted := c.loop.stalls.Load()
 	for _, held := range []time.Duration{500 * time.Millisecond, 3 * time.Second} {
 		c.loop.schedule.nextTick = c.now() - held
 		c.loop.reportIfLate()
 	}
-	c.settle()
+	c.runQueuedTasks()
 	if len(c.publisher.queue) != 1 {
 		t.Fatalf("told of %+v, want one stall", c.publisher.queue)
 	}
@@ -34,8 +34,8 @@ func TestStallIsTold(t *testing.T) {
 
 // A peer's own change is in its View at once, also in a large cluster.
 func TestOwnChangeIsShownAtOnce(t *testing.T) {
-	c := stillOf(t, 10_000)
-	c.owned(func() {
+	c := newOfflineClusterOf(t, 10_000)
+	c.withLoop(func() {
 		for i := range 5 {
 			want := strconv.Itoa(i)
 			if err := c.SetTags(map[string]string{"n": want}); err != nil {

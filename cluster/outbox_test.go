@@ -13,7 +13,7 @@ import (
 func TestPack(t *testing.T) {
 	sender := core.ID(1)
 	frame := func(name string) []byte {
-		rec := core.Rec{ID: 7, Name: name, Addr: stillAddr(1), Epoch: 1, State: core.Failed}
+		rec := core.Rec{ID: 7, Name: name, Addr: testAddr(1), Epoch: 1, State: core.Failed}
 		return core.AppendRecs(nil, core.FrameNews, sender, []core.Rec{rec})
 	}
 	to := func(names ...string) (out []destination) {

@@ -47,7 +47,7 @@ func TestReach(t *testing.T) {
 					w.net.SetLink(b.host, a.host, tt.from)
 					began := time.Now()
 					r := a.Reach(t.Context(), a.View().Lookup("b"))[0]
-					if got := drawReach(r); got != tt.want {
+					if got := formatReach(r); got != tt.want {
 						t.Errorf("after %v got %q, want %q", time.Since(began), got, tt.want)
 					}
 					if tt.want == "tcp to from, udp to from, long" && time.Since(began) > 3*time.Second {
@@ -73,13 +73,13 @@ func TestReachAfterLostPackets(t *testing.T) {
 		began := time.Now()
 		r := ps[0].Reach(t.Context(), ps[0].View().Lookup("p01"))[0]
 		took := time.Since(began)
-		if got := drawReach(r); got != "tcp to from, udp to from, long" || took > 1600*time.Millisecond {
+		if got := formatReach(r); got != "tcp to from, udp to from, long" || took > 1600*time.Millisecond {
 			t.Errorf("after %v got %q, want all ways after 1.5 s", took, got)
 		}
 	})
 }
 
-func drawReach(r cluster.Reach) string {
+func formatReach(r cluster.Reach) string {
 	var out []string
 	add := func(what string, to, from bool) {
 		if to {

@@ -29,9 +29,9 @@ func TestScale(t *testing.T) {
 	}
 }
 
-// copiesMost bounds the records with services in all views together, which share one process here.
+// maxRecordCopies bounds the records with services in all views together, which share one process here.
 // So above 256 members only the first hosts have services.
-const copiesMost = 1 << 16
+const maxRecordCopies = 1 << 16
 
 // idleBytes bounds the bytes per second that an idle peer sends, headers included, at any cluster
 // size.
@@ -63,11 +63,11 @@ func scale(t *testing.T, w *world, n int) {
 	offered := 0
 	for i := range n {
 		services := 10
-		if i*n >= copiesMost {
+		if i*n >= maxRecordCopies {
 			services = 0
 		}
 		offered += services
-		ps = append(ps, w.start(fmt.Sprintf("p%03d", i), i, seeds(0), offering(services)))
+		ps = append(ps, w.start(fmt.Sprintf("p%03d", i), i, seeds(0), withServices(services)))
 	}
 	took := w.within(wide*5*time.Second, "all see all", func() bool {
 		return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == n })
@@ -78,7 +78,7 @@ func scale(t *testing.T, w *world, n int) {
 		idle(t, ps)
 	}
 
-	ps = append(ps, w.start("late", n, seeds(n/2), offering(10)))
+	ps = append(ps, w.start("late", n, seeds(n/2), withServices(10)))
 	unaware := func() (some int) {
 		for _, o := range ps {
 			if stateOf(o, "late") != "alive" {
@@ -127,7 +127,7 @@ func scale(t *testing.T, w *world, n int) {
 	first, last = lose(2*n/3, 2*time.Second, (*memnet.Host).PowerOff)
 	t.Logf("one silent: out of the first view after %v, of every view after %v", first, last)
 	time.Sleep(30 * time.Second)
-	if b := blamed(ps, fmt.Sprintf("p%03d", n/3), fmt.Sprintf("p%03d", 2*n/3), fmt.Sprintf("p%03d", 2*n/3+1)); len(b) > 0 {
+	if b := falseAccusations(ps, fmt.Sprintf("p%03d", n/3), fmt.Sprintf("p%03d", 2*n/3), fmt.Sprintf("p%03d", 2*n/3+1)); len(b) > 0 {
 		t.Errorf("%d views changed for no reason, the first: %s", len(b), b[0])
 	}
 	if n > 128 {

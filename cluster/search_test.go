@@ -32,8 +32,8 @@ func (w *world) seedless(n int) []*peer {
 	return ps
 }
 
-// whole fails the test unless each of ps sees exactly len(ps) members alive within d.
-func (w *world) whole(d time.Duration, ps ...*peer) {
+// awaitConverged fails the test unless each of ps sees exactly len(ps) members alive within d.
+func (w *world) awaitConverged(d time.Duration, ps ...*peer) {
 	w.t.Helper()
 	took := w.within(d, "one cluster", func() bool {
 		return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == len(ps) })
@@ -56,7 +56,7 @@ func TestReplacedSeedIsFound(t *testing.T) {
 				crash(ps[0])
 				time.Sleep(tt.down)
 				ps[0] = w.start("new", 0, seeds(0))
-				w.whole(tt.within, ps...)
+				w.awaitConverged(tt.within, ps...)
 			})
 		})
 	}
@@ -73,7 +73,7 @@ func TestSeedThatLeftIsFound(t *testing.T) {
 		ps[0].Close()
 		time.Sleep(time.Second)
 		ps[0] = w.start("p00", 0)
-		w.whole(3*time.Second, ps...)
+		w.awaitConverged(3*time.Second, ps...)
 	})
 }
 
@@ -84,7 +84,7 @@ func TestLostMembersThatSwappedAddressesAreFound(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		ps[0] = w.start("p00", 1)
 		ps[1] = w.start("p01", 0)
-		w.whole(5*time.Second, ps...)
+		w.awaitConverged(5*time.Second, ps...)
 	})
 }
 
@@ -98,9 +98,9 @@ func TestLostMembersThatFoundEachOtherFirstAreFound(t *testing.T) {
 		}
 		ps[0] = w.start("p00", 0)
 		ps[1] = w.start("p01", 1, seeds(0))
-		w.whole(time.Second, ps[:2]...)
+		w.awaitConverged(time.Second, ps[:2]...)
 		w.net.Heal()
-		w.whole(5*time.Second, ps...)
+		w.awaitConverged(5*time.Second, ps...)
 	})
 }
 
@@ -136,11 +136,11 @@ func TestReusedAddressJoinsNoClusters(t *testing.T) {
 				// While it is alone, an heir with the name p04 is taken for p04.
 				w.net.Cut([]*memnet.Host{ps[0].host, ps[1].host}, []*memnet.Host{ps[4].host})
 				theirs = append(theirs, w.start(tt.heir, 4, seeds(100)))
-				w.whole(time.Second, theirs...)
+				w.awaitConverged(time.Second, theirs...)
 				w.net.Heal()
 				time.Sleep(40 * time.Second)
-				w.whole(0, ps[:2]...)
-				w.whole(0, theirs...)
+				w.awaitConverged(0, ps[:2]...)
+				w.awaitConverged(0, theirs...)
 			})
 		})
 	}

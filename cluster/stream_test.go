@@ -13,10 +13,10 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// resetting is a host's network on which, once a peer dies, the first dials to each address end
+// resettingNetwork is a host's network on which, once a peer dies, the first dials to each address end
 // in a reset and only later ones in a refusal. That happens while a kernel is still closing the
 // files of a dead process.
-type resetting struct {
+type resettingNetwork struct {
 	cluster.Network
 	times int
 
@@ -25,7 +25,7 @@ type resetting struct {
 	dying bool
 }
 
-func (r *resetting) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
+func (r *resettingNetwork) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
 	r.mu.Lock()
 	r.dials[addr]++
 	reset := r.dying && r.dials[addr] <= r.times
@@ -36,7 +36,7 @@ func (r *resetting) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, er
 	return r.Network.Dial(ctx, addr)
 }
 
-func (r *resetting) die() {
+func (r *resettingNetwork) die() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.dying = true
@@ -49,9 +49,9 @@ func (r *resetting) die() {
 func TestResetsWhileAllOthersDie(t *testing.T) {
 	for _, n := range []int{2, 6, 10, 20} {
 		inWorld(t, func(t *testing.T, w *world) {
-			var last *resetting
+			var last *resettingNetwork
 			ps := w.group(n, func(c *cluster.Config) {
-				last = &resetting{Network: c.Network, times: 3, dials: map[netip.AddrPort]int{}}
+				last = &resettingNetwork{Network: c.Network, times: 3, dials: map[netip.AddrPort]int{}}
 				c.Network = last
 			})
 			settle()

@@ -74,7 +74,7 @@ func TestLeaveIsQuick(t *testing.T) {
 		if _, from, err := socket.ReadFrom(make([]byte, 2000)); err == nil {
 			t.Errorf("%v still sends to the member that left", from)
 		}
-		if b := blamed(ps[:11], "p11"); len(b) > 0 {
+		if b := falseAccusations(ps[:11], "p11"); len(b) > 0 {
 			t.Errorf("views changed for no reason: %q", b)
 		}
 		if !all(ps[:11], func(o *peer) bool { return stateOf(o, "p11") == "left/left" }) {

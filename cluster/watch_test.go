@@ -17,9 +17,9 @@ func gone(o *peer, name string) bool {
 	return !slices.ContainsFunc(o.View().Lookup(name), cluster.Member.Eligible)
 }
 
-// blamed lists the events in which a member other than the ones in but was called suspect or
+// falseAccusations lists the events in which a member other than the ones in but was called suspect or
 // failed.
-func blamed(ps []*peer, but ...string) []string {
+func falseAccusations(ps []*peer, but ...string) []string {
 	var out []string
 	for _, o := range ps {
 		for _, e := range o.events() {
@@ -53,7 +53,7 @@ func TestCrash(t *testing.T) {
 				})
 				t.Logf("everywhere after %v", took)
 				time.Sleep(time.Minute)
-				if b := blamed(rest, names...); len(b) > 0 {
+				if b := falseAccusations(rest, names...); len(b) > 0 {
 					t.Error(strings.Join(b, "\n"))
 				}
 			})
@@ -76,7 +76,7 @@ func TestSilence(t *testing.T) {
 					return all(ps[:n-1], func(o *peer) bool { return stateOf(o, last.cfg.Name) == "failed/unreachable" })
 				})
 				t.Logf("out after %v, verdict after %v", took, took+verdict)
-				if b := blamed(ps[:n-1], last.cfg.Name); len(b) > 0 {
+				if b := falseAccusations(ps[:n-1], last.cfg.Name); len(b) > 0 {
 					t.Error(strings.Join(b, "\n"))
 				}
 			})
@@ -109,7 +109,7 @@ func TestPause(t *testing.T) {
 					}
 				}
 				if d < time.Second {
-					if b := blamed(ps); len(b) > 0 {
+					if b := falseAccusations(ps); len(b) > 0 {
 						t.Error(strings.Join(b, "\n"))
 					}
 				}
@@ -129,7 +129,7 @@ func TestCutStreamsChangeNothing(t *testing.T) {
 			time.Sleep(700 * time.Millisecond)
 		}
 		time.Sleep(10 * time.Second)
-		if b := blamed(ps); len(b) > 0 {
+		if b := falseAccusations(ps); len(b) > 0 {
 			t.Error(strings.Join(b, "\n"))
 		}
 	})
@@ -174,15 +174,15 @@ func TestNewPartnerHardToReach(t *testing.T) {
 			time.Sleep(2750 * time.Millisecond)
 			w.net.Heal()
 			time.Sleep(30 * time.Second)
-			if b := blamed(append(ps, late)); len(b) > 0 {
+			if b := falseAccusations(append(ps, late)); len(b) > 0 {
 				t.Error(strings.Join(b, "\n"))
 			}
 		})
 	}
 }
 
-// shared returns a member that at least n peers called suspect within a second.
-func shared(ps []*peer, n int) string {
+// widelySuspected returns a member that at least n peers called suspect within a second.
+func widelySuspected(ps []*peer, n int) string {
 	at := map[string][]time.Time{}
 	for _, o := range ps {
 		for _, e := range o.events() {
@@ -215,7 +215,7 @@ func TestLoss(t *testing.T) {
 				settle()
 				w.net.SetDefault(memnet.Link{Latency: time.Millisecond, Loss: test.loss})
 				time.Sleep(4 * time.Minute)
-				b := blamed(ps)
+				b := falseAccusations(ps)
 				failed := 0
 				for _, s := range b {
 					if strings.Contains(s, " failed ") {
@@ -226,7 +226,7 @@ func TestLoss(t *testing.T) {
 				if len(b) > test.views || failed > test.failed {
 					t.Error(strings.Join(b, "\n"))
 				}
-				if c := shared(ps, 3); c != "" {
+				if c := widelySuspected(ps, 3); c != "" {
 					t.Errorf("%s was out of several views at once: want single views only", c)
 				}
 			})

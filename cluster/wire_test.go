@@ -28,8 +28,8 @@ var update = flag.Bool("update", false, "write the golden files")
 
 const p1 = Instance(1) << instanceRandomBits
 
-// clean reports whether s contains no character that could affect a terminal or a log.
-func clean(s string) bool {
+// isPrintable reports whether s contains no character that could affect a terminal or a log.
+func isPrintable(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r == utf8.RuneError || !unicode.IsPrint(r) })
 }
 
@@ -47,7 +47,7 @@ var goldenBeats = []core.Beat{{Peer: 7, Count: 900}, {Peer: 1 << 40, Count: 1, A
 
 // goldenTable returns two records: one with all fields set, and a minimal one.
 func goldenTable() []core.Rec {
-	first := stillRec(1)
+	first := testRec(1)
 	first.Prev = 9
 	first.Epoch = 300
 	first.State = core.Suspect
@@ -56,7 +56,7 @@ func goldenTable() []core.Rec {
 	first.Number = 12
 	first.Age = time.Minute
 	first.Ext = []byte{0xaa}
-	second := stillRec(2)
+	second := testRec(2)
 	second.Version = ""
 	return []core.Rec{first, second}
 }
@@ -146,7 +146,7 @@ func TestGoldenWireIsRead(t *testing.T) {
 	if a, err := wire.ParseAck(golden(t, "ack")); a.Hash != 1<<63+5 || !slices.Equal(a.Beats, older) || err != nil {
 		t.Errorf("ack: got %+v, %v", a, err)
 	}
-	c := still(t)
+	c := newOfflineCluster(t)
 	if in, ok := c.receiver.readFrame(golden(t, "record")).(core.Record); !ok || in.Peer != core.ID(p1) || in.Number != 12 || !reflect.DeepEqual(in.Data, goldenRecord()) {
 		t.Errorf("record: got %+v", in)
 	}
@@ -154,9 +154,9 @@ func TestGoldenWireIsRead(t *testing.T) {
 		t.Errorf("beats: got %+v", in)
 	}
 	c.receiver.mergeState(golden(t, "state"))
-	c.settle()
+	c.runQueuedTasks()
 	ms := c.View().Lookup("host-00001")
-	if len(ms) != 1 || ms[0].State != Suspect || ms[0].Cause != CauseLossy || ms[0].Addr != stillAddr(1) || len(c.View().Members) != 3 {
+	if len(ms) != 1 || ms[0].State != Suspect || ms[0].Cause != CauseLossy || ms[0].Addr != testAddr(1) || len(c.View().Members) != 3 {
 		t.Errorf("state: got %+v", ms)
 	}
 }
@@ -182,7 +182,7 @@ func TestHostileNodeNames(t *testing.T) {
 	} {
 		if n, i, err := parseNodeName(s); err == nil {
 			t.Errorf("%.40q: got %q, %v, want an error", s, n, i)
-		} else if !errors.Is(err, core.ErrWire) || len(err.Error()) > 1024 || !clean(err.Error()) {
+		} else if !errors.Is(err, core.ErrWire) || len(err.Error()) > 1024 || !isPrintable(err.Error()) {
 			t.Errorf("%.40q: error %.200q", s, err)
 		}
 	}
@@ -195,12 +195,12 @@ func FuzzNodeName(f *testing.F) {
 	f.Fuzz(func(t *testing.T, s string) {
 		name, inst, err := parseNodeName(s)
 		if err != nil {
-			if len(err.Error()) > 1024 || !clean(err.Error()) {
+			if len(err.Error()) > 1024 || !isPrintable(err.Error()) {
 				t.Errorf("error %q", err)
 			}
 			return
 		}
-		if nodeName(name, inst) != s || inst == 0 || !clean(name) || len(name) > maxNameBytes {
+		if nodeName(name, inst) != s || inst == 0 || !isPrintable(name) || len(name) > maxNameBytes {
 			t.Errorf("%q: got %q and %v", s, name, inst)
 		}
 	})
@@ -270,13 +270,13 @@ func TestRecordOfALaterVersion(t *testing.T) {
 	if r.Tags["a"] != "b" || len(r.Services) != 2 || r.Services[0].Health != "passing" || r.Services[1].Health != "" {
 		t.Errorf("got %+v", r)
 	}
-	c := stillOf(t, 3)
-	c.loop.step(c.receiver.readFrame(wire.RecordFrame(core.ID(stillID(1)), 2, body)))
-	c.settle()
+	c := newOfflineClusterOf(t, 3)
+	c.loop.step(c.receiver.readFrame(wire.RecordFrame(core.ID(testInstance(1)), 2, body)))
+	c.runQueuedTasks()
 	if m := c.View().Lookup("host-00001")[0]; m.Tags["a"] != "b" || len(m.Services) != 2 {
 		t.Errorf("shown: %+v", m)
 	}
-	if n, held := c.loop.core.Body(core.ID(stillID(1))); n != 2 || !bytes.Equal(held, body) {
+	if n, held := c.loop.core.Body(core.ID(testInstance(1))); n != 2 || !bytes.Equal(held, body) {
 		t.Errorf("passed on: number %d, %s", n, held)
 	}
 }
@@ -346,7 +346,7 @@ func TestHostileRecords(t *testing.T) {
 			if r.Tags != nil || r.Services != nil {
 				t.Error("a refused record came back all the same")
 			}
-			if len(err.Error()) > 300 || !clean(err.Error()) {
+			if len(err.Error()) > 300 || !isPrintable(err.Error()) {
 				t.Errorf("error of %d bytes: %.300q", len(err.Error()), err)
 			}
 		})
@@ -451,15 +451,15 @@ func hostileRecords() (out [][]byte) {
 	return out
 }
 
-// twice returns a valid record whose lists first have n elements and then one.
-func twice(n int) []byte {
+// recordWithRepeatedLists returns a valid record whose lists first have n elements and then one.
+func recordWithRepeatedLists(n int) []byte {
 	list := func(of string) string { return "[" + strings.Repeat(of+",", n-1) + of + "]" }
 	return []byte(`{"services":` + list("{}") + `,"services":[{"name":"a","tags":` + list(`""`) + `,"tags":["x"]}],` +
 		`"calls":` + list("{}") + `,"calls":[{"n":1,"name":"a"}]}`)
 }
 
-// roomy reports whether s holds more memory than rounding explains.
-func roomy[T any](s []T) bool { return cap(s) > 2*len(s)+32 }
+// hasExcessCapacity reports whether s holds more memory than rounding explains.
+func hasExcessCapacity[T any](s []T) bool { return cap(s) > 2*len(s)+32 }
 
 // checkRecord fails the test unless r is safe to show and to keep.
 func checkRecord(t *testing.T, r record) {
@@ -480,7 +480,7 @@ func checkRecord(t *testing.T, r record) {
 	}
 	tags("tags", r.Tags)
 	shown("reason", r.DrainReason, maxReason)
-	if roomy(r.Services) || roomy(r.Calls) || len(r.Calls) > userevent.MaxKept {
+	if hasExcessCapacity(r.Services) || hasExcessCapacity(r.Calls) || len(r.Calls) > userevent.MaxKept {
 		t.Errorf("room for %d services and %d calls, with %d and %d in it", cap(r.Services), cap(r.Calls), len(r.Services), len(r.Calls))
 	}
 	seen := map[string]bool{}
@@ -497,7 +497,7 @@ func checkRecord(t *testing.T, r record) {
 			shown("name of a tagged address", name, maxText)
 			shown("tagged address", a.Address, maxText)
 		}
-		if roomy(s.Tags) || len(s.Tags) > maxServiceTags {
+		if hasExcessCapacity(s.Tags) || len(s.Tags) > maxServiceTags {
 			t.Errorf("room for %d tags of a service, with %d in it", cap(s.Tags), len(s.Tags))
 		}
 		if s.Name == "" || seen[s.Key()] || s.Local || !knownHealth(s.Health) || s.Weight < 0 || s.Weight > maxWeight {
@@ -517,7 +517,7 @@ func checkRecord(t *testing.T, r record) {
 func FuzzRecord(f *testing.F) {
 	f.Add(golden(f, "record")[10:])
 	f.Add([]byte(fullRecord))
-	f.Add(twice(50))
+	f.Add(recordWithRepeatedLists(50))
 	for _, b := range hostileRecords() {
 		f.Add(b)
 	}
@@ -526,7 +526,7 @@ func FuzzRecord(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := decodeRecord(b)
 		if err != nil {
-			if len(err.Error()) > 1024 || !clean(err.Error()) {
+			if len(err.Error()) > 1024 || !isPrintable(err.Error()) {
 				t.Errorf("error %.200q", err)
 			}
 			return

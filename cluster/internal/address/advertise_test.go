@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// machine is a Host with fixed interfaces and routes.
-type machine struct {
+// fakeHost is a Host with fixed interfaces and routes.
+type fakeHost struct {
 	ifaces []Interface
 	links  []netip.Prefix
 	routes []netip.Addr // sources of the default routes
@@ -19,15 +19,15 @@ type machine struct {
 	listed, routed int // how often it was asked
 }
 
-// machineOf reads "eth0 10.0.0.5/24, lo 127.0.0.1" and the sources of the default routes.
-func machineOf(t testing.TB, ifaces, routes string) *machine {
+// newFakeHost reads "eth0 10.0.0.5/24, lo 127.0.0.1" and the sources of the default routes.
+func newFakeHost(t testing.TB, ifaces, routes string) *fakeHost {
 	t.Helper()
-	m := &machine{}
+	m := &fakeHost{}
 	m.set(ifaces, routes)
 	return m
 }
 
-func (m *machine) set(ifaces, routes string) {
+func (m *fakeHost) set(ifaces, routes string) {
 	m.ifaces = nil
 	m.links = nil
 	m.routes = addrs(routes)
@@ -49,7 +49,7 @@ func addrs(s string) (out []netip.Addr) {
 	return out
 }
 
-func (m *machine) Addrs() ([]netip.Addr, error) {
+func (m *fakeHost) Addrs() ([]netip.Addr, error) {
 	var out []netip.Addr
 	for _, i := range m.ifaces {
 		out = append(out, i.Addr)
@@ -57,9 +57,9 @@ func (m *machine) Addrs() ([]netip.Addr, error) {
 	return out, m.broken
 }
 
-func (m *machine) Interfaces() ([]Interface, error) { m.listed++; return m.ifaces, m.broken }
+func (m *fakeHost) Interfaces() ([]Interface, error) { m.listed++; return m.ifaces, m.broken }
 
-func (m *machine) Source(to netip.Addr) netip.Addr {
+func (m *fakeHost) Source(to netip.Addr) netip.Addr {
 	m.routed++
 	for _, link := range m.links {
 		if link.Contains(to) {
@@ -101,7 +101,7 @@ func TestChooseLeadsToThePeers(t *testing.T) {
 		{"a virtual address of every host", "eth0 10.0.0.5, kube-ipvs0 10.96.0.9/32", "10.0.0.5", Peers{Seeds: addrs("10.96.0.9")}, "10.0.0.5"},
 	} {
 		for _, bind := range addrs("0.0.0.0 ::") {
-			c := Chooser{Bind: bind, Host: machineOf(t, tt.ifaces, tt.routes)}
+			c := Chooser{Bind: bind, Host: newFakeHost(t, tt.ifaces, tt.routes)}
 			if got, err := c.Choose(t.Context(), tt.peers); err != nil || got != (Choice{Addr: netip.MustParseAddr(tt.want)}) {
 				t.Errorf("%s, bound to %s: got %+v, %v, want %s", tt.name, bind, got, err, tt.want)
 			}
@@ -172,7 +172,7 @@ func TestChooseAdvertise(t *testing.T) {
 		{"loopback route", "0.0.0.0", lo, "127.0.0.1", "127.0.0.1", "only peers on this host"},
 		{"nothing at all", "0.0.0.0", "", "", "127.0.0.1", "only peers on this host"},
 	} {
-		c := Chooser{Bind: netip.MustParseAddr(tt.bind), Host: machineOf(t, tt.ifaces, tt.route)}
+		c := Chooser{Bind: netip.MustParseAddr(tt.bind), Host: newFakeHost(t, tt.ifaces, tt.route)}
 		got, err := c.Choose(t.Context(), Peers{})
 		if err != nil || got.Addr.String() != tt.want {
 			t.Errorf("%s: got %s, %v, want %s", tt.name, got.Addr, err, tt.want)
@@ -197,7 +197,7 @@ func checkWarning(t testing.TB, name, got, want string) {
 
 func TestChooseStartsWhateverTheHostAnswers(t *testing.T) {
 	broken := errors.New("netlink: permission denied")
-	c := Chooser{Bind: netip.IPv4Unspecified(), Host: &machine{broken: broken}}
+	c := Chooser{Bind: netip.IPv4Unspecified(), Host: &fakeHost{broken: broken}}
 	got, err := c.Choose(t.Context(), Peers{})
 	if err != nil || got.Addr.String() != "127.0.0.1" || !strings.Contains(got.Warning, broken.Error()) {
 		t.Errorf("%+v, %v", got, err)
@@ -245,7 +245,7 @@ func TestChooseAdvertiseExplicit(t *testing.T) {
 		{`{{ "10.0.0.1 10.0.0.2" }}`, "0.0.0.0", "", "", "gives 2 addresses|limit 1"},
 		{`{{ "eth0" }}`, "0.0.0.0", "", "", `"eth0"|no IP address`},
 	} {
-		m := &machine{}
+		m := &fakeHost{}
 		c := Chooser{Bind: netip.MustParseAddr(tt.bind), Advertise: tt.in, Host: m}
 		got, err := c.Choose(t.Context(), Peers{})
 		wantErr(t, tt.in, err, tt.err)

@@ -18,9 +18,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// party is a set of peers that consist only of a Keyring. Frames between them arrive at once, and
+// fakeCluster is a set of peers that consist only of a Keyring. Frames between them arrive at once, and
 // a command arrives only if the receiver has the key that encrypts it.
-type party struct {
+type fakeCluster struct {
 	mu    sync.Mutex
 	rings map[string]*Keyring
 	away  map[string]bool
@@ -28,9 +28,9 @@ type party struct {
 	dead  string // the names of those to which no stream can be opened, although they seem alive
 }
 
-// guest implements Members for one peer of a fakeCluster.
-type guest struct {
-	p    *party
+// fakeMembers implements Members for one peer of a fakeCluster.
+type fakeMembers struct {
+	p    *fakeCluster
 	self Member
 }
 
@@ -39,18 +39,18 @@ func member(name string) Member {
 	return Member{Name: name, Instance: n << 22, Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(n)}), 7946)}
 }
 
-// newParty starts a peer for each of names, with one key per byte of fills.
-func newParty(t *testing.T, names string, fills ...byte) *party {
-	p := &party{rings: map[string]*Keyring{}, away: map[string]bool{}}
+// newFakeCluster starts a peer for each of names, with one key per byte of fills.
+func newFakeCluster(t *testing.T, names string, fills ...byte) *fakeCluster {
+	p := &fakeCluster{rings: map[string]*Keyring{}, away: map[string]bool{}}
 	for n := range strings.SplitSeq(names, "") {
 		p.start(t, n, fills...)
 	}
 	return p
 }
 
-func (p *party) start(t *testing.T, name string, fills ...byte) *Keyring {
+func (p *fakeCluster) start(t *testing.T, name string, fills ...byte) *Keyring {
 	t.Helper()
-	cfg := Config{Label: "peer", Grace: time.Hour, Members: guest{p, member(name)}}
+	cfg := Config{Label: "peer", Grace: time.Hour, Members: fakeMembers{p, member(name)}}
 	for _, f := range fills {
 		cfg.Keys = append(cfg.Keys, bytes.Repeat([]byte{f}, 32))
 	}
@@ -68,7 +68,7 @@ func (p *party) start(t *testing.T, name string, fills ...byte) *Keyring {
 }
 
 // leave makes a peer absent.
-func (p *party) leave(name string) {
+func (p *fakeCluster) leave(name string) {
 	p.mu.Lock()
 	p.away[name] = true
 	r := p.rings[name]
@@ -77,7 +77,7 @@ func (p *party) leave(name string) {
 }
 
 // deliver passes frame to one peer. It returns nil if that peer is absent.
-func (p *party) deliver(name string, frame []byte) error {
+func (p *fakeCluster) deliver(name string, frame []byte) error {
 	p.mu.Lock()
 	r := p.rings[name]
 	away := p.away[name]
@@ -88,7 +88,7 @@ func (p *party) deliver(name string, frame []byte) error {
 	return r.Take(bytes.Clone(frame))
 }
 
-func (g guest) others(away bool) (out []Member) {
+func (g fakeMembers) others(away bool) (out []Member) {
 	g.p.mu.Lock()
 	defer g.p.mu.Unlock()
 	for name := range g.p.rings {
@@ -100,16 +100,16 @@ func (g guest) others(away bool) (out []Member) {
 	return out
 }
 
-func (g guest) Self() Member   { return g.self }
-func (g guest) Live() []Member { return g.others(false) }
-func (g guest) Absent() (out []string) {
+func (g fakeMembers) Self() Member   { return g.self }
+func (g fakeMembers) Live() []Member { return g.others(false) }
+func (g fakeMembers) Absent() (out []string) {
 	for _, m := range g.others(true) {
 		out = append(out, m.Name)
 	}
 	return out
 }
 
-func (g guest) find(fits func(Member) bool) (Member, bool) {
+func (g fakeMembers) find(fits func(Member) bool) (Member, bool) {
 	all := append(g.others(false), g.others(true)...)
 	if i := slices.IndexFunc(all, fits); i >= 0 {
 		return all[i], true
@@ -117,23 +117,23 @@ func (g guest) find(fits func(Member) bool) (Member, bool) {
 	return Member{}, false
 }
 
-func (g guest) Instance(i uint64) (Member, bool) {
+func (g fakeMembers) Instance(i uint64) (Member, bool) {
 	return g.find(func(m Member) bool { return m.Instance == i })
 }
 
-func (g guest) At(a netip.AddrPort) (Member, bool) {
+func (g fakeMembers) At(a netip.AddrPort) (Member, bool) {
 	return g.find(func(m Member) bool { return m.Addr == a })
 }
 
-func (g guest) Tell(to []Member, frame []byte) {
+func (g fakeMembers) Tell(to []Member, frame []byte) {
 	for _, m := range to {
 		_ = g.p.deliver(m.Name, frame)
 	}
 }
 
-func (g guest) Broadcast(_ string, frame []byte) { g.Tell(g.Live(), frame) }
+func (g fakeMembers) Broadcast(_ string, frame []byte) { g.Tell(g.Live(), frame) }
 
-func (g guest) Send(ctx context.Context, to Member, frame []byte, key *Key) error {
+func (g fakeMembers) Send(ctx context.Context, to Member, frame []byte, key *Key) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -153,7 +153,7 @@ func (g guest) Send(ctx context.Context, to Member, frame []byte, key *Key) erro
 }
 
 // keys formats the keys of all present peers: "a=2,1* b=2,1*".
-func (p *party) keys() string {
+func (p *fakeCluster) keys() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var out []string
@@ -174,7 +174,7 @@ func (p *party) keys() string {
 	return strings.Join(out, " ")
 }
 
-func (p *party) want(t *testing.T, want string) {
+func (p *fakeCluster) want(t *testing.T, want string) {
 	t.Helper()
 	synctest.Wait()
 	if got := p.keys(); got != want {
@@ -182,8 +182,8 @@ func (p *party) want(t *testing.T, want string) {
 	}
 }
 
-// outcomes formats a report: "a b!no answer c".
-func outcomes(r Report) string {
+// formatOutcomes formats a report: "a b!no answer c".
+func formatOutcomes(r Report) string {
 	var out []string
 	for _, m := range r.Members {
 		s := m.Name
@@ -197,7 +197,7 @@ func outcomes(r Report) string {
 
 func TestCommands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newParty(t, "abc", 1)
+		p := newFakeCluster(t, "abc", 1)
 		a := p.rings["a"]
 		ctx := t.Context()
 		for _, step := range []struct {
@@ -212,8 +212,8 @@ func TestCommands(t *testing.T) {
 			{"remove", func() (Report, error) { return p.rings["c"].Remove(ctx, key(t, 1).fingerprint) }, "a=3,2* b=3,2* c=3,2*"},
 		} {
 			r, err := step.do()
-			if err != nil || outcomes(r) != "a b c" || len(r.Absent) != 0 {
-				t.Errorf("%s: %v, %s, absent %q", step.what, err, outcomes(r), r.Absent)
+			if err != nil || formatOutcomes(r) != "a b c" || len(r.Absent) != 0 {
+				t.Errorf("%s: %v, %s, absent %q", step.what, err, formatOutcomes(r), r.Absent)
 			}
 			p.want(t, step.want)
 			for _, m := range r.Members {
@@ -223,14 +223,14 @@ func TestCommands(t *testing.T) {
 			}
 		}
 		for what, err := range map[string]error{
-			"unknown to use":    second(a.Use(ctx, "0123456789abcdef")),
-			"unknown to remove": second(a.Remove(ctx, "0123456789abcdef")),
+			"unknown to use":    errOnly(a.Use(ctx, "0123456789abcdef")),
+			"unknown to remove": errOnly(a.Remove(ctx, "0123456789abcdef")),
 		} {
 			if !errors.Is(err, ErrUnknown) {
 				t.Errorf("%s: %v", what, err)
 			}
 		}
-		if err := second(a.Remove(ctx, key(t, 3).fingerprint)); !errors.Is(err, ErrPrimary) {
+		if err := errOnly(a.Remove(ctx, key(t, 3).fingerprint)); !errors.Is(err, ErrPrimary) {
 			t.Errorf("the key in use removed: %v", err)
 		}
 		time.Sleep(time.Hour + 2*time.Second)
@@ -242,7 +242,7 @@ func TestCommands(t *testing.T) {
 func TestExpiryNamesTheKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		cfg := Config{Grace: time.Hour, Members: guest{&party{}, member("a")}, Logger: hclog.New(&hclog.LoggerOptions{Output: &log})}
+		cfg := Config{Grace: time.Hour, Members: fakeMembers{&fakeCluster{}, member("a")}, Logger: hclog.New(&hclog.LoggerOptions{Output: &log})}
 		for f := byte(1); f <= 3; f++ {
 			cfg.Keys = append(cfg.Keys, key(t, f).raw)
 		}
@@ -263,16 +263,16 @@ func TestExpiryNamesTheKey(t *testing.T) {
 	})
 }
 
-func second(_ Report, err error) error { return err }
+func errOnly(_ Report, err error) error { return err }
 
 // A member that is live and does not answer, or refuses.
 func TestCommandsSayWhoDidNot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newParty(t, "ab", 1)
+		p := newFakeCluster(t, "ab", 1)
 		p.start(t, "c", 9) // it understands nobody
 		r, err := p.rings["a"].Rotate(t.Context(), key(t, 2).raw)
-		if err != nil || !strings.HasPrefix(outcomes(r), "a b c!no answer") {
-			t.Errorf("%v, %s", err, outcomes(r))
+		if err != nil || !strings.HasPrefix(formatOutcomes(r), "a b c!no answer") {
+			t.Errorf("%v, %s", err, formatOutcomes(r))
 		}
 		p.want(t, "a=2,1* b=2,1* c=9")
 		if p.sent < 2*5 { // it was asked again and again
@@ -284,8 +284,8 @@ func TestCommandsSayWhoDidNot(t *testing.T) {
 			full.set.Store(full.set.Load().with(key(t, byte(100+i))))
 		}
 		r, err = p.rings["a"].Rotate(t.Context(), key(t, 3).raw)
-		if err == nil || !strings.Contains(err.Error(), "b did not take it") || !strings.Contains(outcomes(r), "b!refused: it has") {
-			t.Errorf("%v, %s", err, outcomes(r))
+		if err == nil || !strings.Contains(err.Error(), "b did not take it") || !strings.Contains(formatOutcomes(r), "b!refused: it has") {
+			t.Errorf("%v, %s", err, formatOutcomes(r))
 		}
 		if p.rings["a"].Primary() != key(t, 2).fingerprint {
 			t.Error("a key that one member refused is used")
@@ -299,7 +299,7 @@ func TestCommandsSayWhoDidNot(t *testing.T) {
 // A rotation that is interrupted before any member encrypts with the new key is taken back.
 func TestRotateIsInterrupted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newParty(t, "abc", 1)
+		p := newFakeCluster(t, "abc", 1)
 		p.dead = "c"
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -316,7 +316,7 @@ func TestRotateIsInterrupted(t *testing.T) {
 // It is also taken back if a member has refused it before the interruption.
 func TestRefusedRotateIsInterrupted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newParty(t, "abc", 1)
+		p := newFakeCluster(t, "abc", 1)
 		p.dead = "c"
 		full := p.rings["b"]
 		for i := range maxKeys - 1 {
@@ -333,11 +333,11 @@ func TestRefusedRotateIsInterrupted(t *testing.T) {
 // Only a new primary key is handed to a member that has missed the command.
 func TestMissedRemoveMustBeRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newParty(t, "a", 1, 2)
+		p := newFakeCluster(t, "a", 1, 2)
 		p.start(t, "b", 9) // it understands nobody
 		r, err := p.rings["a"].Remove(t.Context(), key(t, 2).fingerprint)
 		want := "a b!no answer: repeat the command when it is back"
-		if got := outcomes(r); err != nil || got != want {
+		if got := formatOutcomes(r); err != nil || got != want {
 			t.Errorf("got %q, %v, want %q", got, err, want)
 		}
 	})
@@ -347,10 +347,10 @@ func TestMissedRemoveMustBeRepeated(t *testing.T) {
 func TestCommandsPassTheDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const dead = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ"
-		p := newParty(t, dead+"ab", 1)
+		p := newFakeCluster(t, dead+"ab", 1)
 		p.dead = dead
 		r, err := p.rings["a"].List(t.Context())
-		if got := outcomes(r); err != nil || !strings.HasSuffix(got, "Z!not reached: no route a b") {
+		if got := formatOutcomes(r); err != nil || !strings.HasSuffix(got, "Z!not reached: no route a b") {
 			t.Errorf("%v, %s", err, got)
 		}
 	})
@@ -359,34 +359,34 @@ func TestCommandsPassTheDead(t *testing.T) {
 // A host that was not there when a clock ahead of all others changed the keys.
 func TestCommandsAfterAClockAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newParty(t, "ab", 1)
+		p := newFakeCluster(t, "ab", 1)
 		a := p.rings["a"]
 		a.requester.highestEpoch = a.nextEpoch(a.set.Load()) + uint64(time.Hour/time.Millisecond)<<epochRandomBits
-		if err := second(a.Rotate(t.Context(), key(t, 2).raw)); err != nil {
+		if err := errOnly(a.Rotate(t.Context(), key(t, 2).raw)); err != nil {
 			t.Fatal(err)
 		}
 		c := p.start(t, "c", 2)
-		if r, err := c.Rotate(t.Context(), key(t, 3).raw); err != nil || outcomes(r) != "a b c" {
-			t.Errorf("rotate: %v, %s", err, outcomes(r))
+		if r, err := c.Rotate(t.Context(), key(t, 3).raw); err != nil || formatOutcomes(r) != "a b c" {
+			t.Errorf("rotate: %v, %s", err, formatOutcomes(r))
 		}
 		p.want(t, "a=3,2*,1* b=3,2*,1* c=3,2*")
 		d := p.start(t, "d", 3)
-		if r, err := d.Install(t.Context(), key(t, 3).raw); err != nil || !strings.Contains(outcomes(r), "a!refused: a later change of keys has reached it before, try again") {
-			t.Errorf("install: %v, %s", err, outcomes(r))
+		if r, err := d.Install(t.Context(), key(t, 3).raw); err != nil || !strings.Contains(formatOutcomes(r), "a!refused: a later change of keys has reached it before, try again") {
+			t.Errorf("install: %v, %s", err, formatOutcomes(r))
 		}
-		if r, err := d.Use(t.Context(), key(t, 3).fingerprint); err != nil || outcomes(r) != "a b c d" {
-			t.Errorf("use: %v, %s", err, outcomes(r))
+		if r, err := d.Use(t.Context(), key(t, 3).fingerprint); err != nil || formatOutcomes(r) != "a b c d" {
+			t.Errorf("use: %v, %s", err, formatOutcomes(r))
 		}
 	})
 }
 
 func TestManyRotations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newParty(t, "ab", 1)
+		p := newFakeCluster(t, "ab", 1)
 		for fill := byte(2); fill < 30; fill++ {
 			time.Sleep(time.Minute)
-			if r, err := p.rings["a"].Rotate(t.Context(), key(t, fill).raw); err != nil || outcomes(r) != "a b" {
-				t.Fatalf("rotation %d: %v, %s", fill-1, err, outcomes(r))
+			if r, err := p.rings["a"].Rotate(t.Context(), key(t, fill).raw); err != nil || formatOutcomes(r) != "a b" {
+				t.Fatalf("rotation %d: %v, %s", fill-1, err, formatOutcomes(r))
 			}
 		}
 		p.want(t, "a=29,28*,27*,26*,25*,24*,23*,22*,21*,20*,19*,18*,17*,16*,15*,14* b=29,28*,27*,26*,25*,24*,23*,22*,21*,20*,19*,18*,17*,16*,15*,14*")
@@ -396,10 +396,10 @@ func TestManyRotations(t *testing.T) {
 // A key that only another member has can be removed.
 func TestRemoveElsewhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newParty(t, "a", 1)
+		p := newFakeCluster(t, "a", 1)
 		p.start(t, "b", 1, 2)
-		if r, err := p.rings["a"].Remove(t.Context(), key(t, 2).fingerprint); err != nil || outcomes(r) != "a b" {
-			t.Errorf("%v, %s", err, outcomes(r))
+		if r, err := p.rings["a"].Remove(t.Context(), key(t, 2).fingerprint); err != nil || formatOutcomes(r) != "a b" {
+			t.Errorf("%v, %s", err, formatOutcomes(r))
 		}
 		p.want(t, "a=1 b=1")
 	})
@@ -413,11 +413,11 @@ func TestHandoff(t *testing.T) {
 	} {
 		t.Run(how, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := newParty(t, "abc", 1)
+				p := newFakeCluster(t, "abc", 1)
 				p.leave("c")
 				r, err := p.rings["a"].Rotate(t.Context(), key(t, 2).raw)
-				if err != nil || outcomes(r) != "a b" || !slices.Equal(r.Absent, []string{"c"}) || time.Until(r.Until) != time.Hour {
-					t.Errorf("%v, %s, absent %q until %v", err, outcomes(r), r.Absent, r.Until)
+				if err != nil || formatOutcomes(r) != "a b" || !slices.Equal(r.Absent, []string{"c"}) || time.Until(r.Until) != time.Hour {
+					t.Errorf("%v, %s, absent %q until %v", err, formatOutcomes(r), r.Absent, r.Until)
 				}
 				time.Sleep(10 * time.Minute)
 				c := p.start(t, "c", 1)
@@ -451,7 +451,7 @@ func TestHandoff(t *testing.T) {
 // the key.
 func TestSwitch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newParty(t, "abc")
+		p := newFakeCluster(t, "abc")
 		all := func(f func(s Status) bool) bool {
 			for _, r := range p.rings {
 				if !f(r.Status()) {
@@ -460,13 +460,13 @@ func TestSwitch(t *testing.T) {
 			}
 			return true
 		}
-		if err := second(p.rings["a"].Rotate(t.Context(), nil)); !errors.Is(err, ErrPlain) {
+		if err := errOnly(p.rings["a"].Rotate(t.Context(), nil)); !errors.Is(err, ErrPlain) {
 			t.Errorf("rotate in plain text: %v", err)
 		}
 		for _, n := range []string{"a", "b"} {
 			r, err := p.rings[n].Install(t.Context(), key(t, 1).raw)
-			if err != nil || outcomes(r) != n || !slices.Contains(r.Absent, "c") {
-				t.Errorf("%v, %s, absent %q", err, outcomes(r), r.Absent)
+			if err != nil || formatOutcomes(r) != n || !slices.Contains(r.Absent, "c") {
+				t.Errorf("%v, %s, absent %q", err, formatOutcomes(r), r.Absent)
 			}
 			time.Sleep(time.Minute)
 		}
@@ -490,7 +490,7 @@ func TestSwitch(t *testing.T) {
 		for p.rings["a"].Sends(netip.AddrPort{}) == nil {
 			time.Sleep(100 * time.Millisecond)
 		}
-		if err := second(p.rings["a"].Install(t.Context(), key(t, 2).raw)); !errors.Is(err, ErrSwitching) {
+		if err := errOnly(p.rings["a"].Install(t.Context(), key(t, 2).raw)); !errors.Is(err, ErrSwitching) {
 			t.Errorf("another key when all have one: %v", err)
 		}
 		start := time.Now()
@@ -510,7 +510,7 @@ func TestSwitch(t *testing.T) {
 // An old command, recorded and sent again, and one signed with an old key.
 func TestCommandsAreNotReplayed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newParty(t, "ab", 1)
+		p := newFakeCluster(t, "ab", 1)
 		b := p.rings["b"]
 		do := func(by *Key, cmd command) error {
 			cmd.from = member("a").Instance
@@ -571,7 +571,7 @@ func TestCommandsAreNotReplayed(t *testing.T) {
 // An answer counts when it comes from a member that was asked.
 func TestAnswersOfOthersDoNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := newParty(t, "ab", 1).rings["a"]
+		a := newFakeCluster(t, "ab", 1).rings["a"]
 		q := &pendingCommand{answers: map[uint64]*answer{member("b").Instance: nil}, answered: make(chan struct{}, 1)}
 		id := a.requester.addPending(q)
 		for _, from := range []string{"c", "b"} {
@@ -588,7 +588,7 @@ func TestAnswersOfOthersDoNotCount(t *testing.T) {
 // What comes after Close is dropped, and Close waits for what came before.
 func TestClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newParty(t, "ab", 1)
+		p := newFakeCluster(t, "ab", 1)
 		b := p.rings["b"]
 		cmd := command{from: member("a").Instance, epoch: 100, op: opRotate, key: key(t, 2).raw}
 		_ = b.Take(b.signFrame(key(t, 1), cmd.encode()))

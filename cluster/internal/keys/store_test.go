@@ -30,15 +30,15 @@ func TestKeyNotes(t *testing.T) {
 	}
 }
 
-// smallDisk is an FS of one file that may be full.
-type smallDisk struct {
+// fakeDisk is an FS of one file that may be full.
+type fakeDisk struct {
 	full   atomic.Bool
 	broken atomic.Bool // reads fail too
 	writes atomic.Int64
 	data   atomic.Value // a string
 }
 
-func (d *smallDisk) ReadFile(string) ([]byte, error) {
+func (d *fakeDisk) ReadFile(string) ([]byte, error) {
 	if d.broken.Load() {
 		return nil, syscall.EIO
 	}
@@ -48,7 +48,7 @@ func (d *smallDisk) ReadFile(string) ([]byte, error) {
 	return nil, fs.ErrNotExist
 }
 
-func (d *smallDisk) WriteFile(_ string, data []byte) error {
+func (d *fakeDisk) WriteFile(_ string, data []byte) error {
 	d.writes.Add(1)
 	if d.full.Load() || d.broken.Load() {
 		return syscall.ENOSPC
@@ -60,9 +60,9 @@ func (d *smallDisk) WriteFile(_ string, data []byte) error {
 // The disk fills up in the middle of a rotation, or the key comes by a handoff.
 func TestFullDiskIsTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := &smallDisk{}
+		disk := &fakeDisk{}
 		disk.full.Store(true)
-		r, err := New(Config{Keys: [][]byte{key(t, 1).raw}, File: "gossip.key", FS: disk, Grace: 5 * time.Minute, Members: guest{&party{}, member("a")}})
+		r, err := New(Config{Keys: [][]byte{key(t, 1).raw}, File: "gossip.key", FS: disk, Grace: 5 * time.Minute, Members: fakeMembers{&fakeCluster{}, member("a")}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -103,7 +103,7 @@ func TestFullDiskIsTriedAgain(t *testing.T) {
 }
 
 // onDisk starts the peer a with the key 1 in a file. Old keys last for five minutes.
-func onDisk(t *testing.T, disk *smallDisk, members Members) *Keyring {
+func onDisk(t *testing.T, disk *fakeDisk, members Members) *Keyring {
 	t.Helper()
 	disk.data.Store(string(encodeKeys((&keySet{}).with(key(t, 1)), time.Now())))
 	r, err := New(Config{Label: "peer", Keys: [][]byte{key(t, 1).raw}, File: "gossip.key", FS: disk, Grace: 5 * time.Minute, Members: members})
@@ -118,8 +118,8 @@ func onDisk(t *testing.T, disk *smallDisk, members Members) *Keyring {
 // A file that could not be read for a while was not replaced.
 func TestUnreadableFileIsTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := &smallDisk{}
-		r := onDisk(t, disk, guest{&party{}, member("a")})
+		disk := &fakeDisk{}
+		r := onDisk(t, disk, fakeMembers{&fakeCluster{}, member("a")})
 		disk.broken.Store(true)
 		if _, err := r.runCommand(t.Context(), opRotate, key(t, 2), r.cfg.Grace); err != nil {
 			t.Fatal(err)
@@ -135,8 +135,8 @@ func TestUnreadableFileIsTriedAgain(t *testing.T) {
 // The end of an old key does not bring back the keys that an operator has replaced.
 func TestExpiryKeepsAReplacedFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := &smallDisk{}
-		r := onDisk(t, disk, guest{&party{}, member("a")})
+		disk := &fakeDisk{}
+		r := onDisk(t, disk, fakeMembers{&fakeCluster{}, member("a")})
 		if _, err := r.Rotate(t.Context(), key(t, 2).raw); err != nil {
 			t.Fatal(err)
 		}
@@ -150,7 +150,7 @@ func TestExpiryKeepsAReplacedFile(t *testing.T) {
 
 // losesAnswers is a member whose every other frame is lost, beginning with the first.
 type losesAnswers struct {
-	guest
+	fakeMembers
 	frames *atomic.Int64
 }
 
@@ -158,16 +158,16 @@ func (l losesAnswers) Send(ctx context.Context, to Member, frame []byte, key *Ke
 	if l.frames.Add(1)%2 == 1 {
 		return nil
 	}
-	return l.guest.Send(ctx, to, frame, key)
+	return l.fakeMembers.Send(ctx, to, frame, key)
 }
 
 // The answer to a repeated command tells of the key file, as the first one did.
 func TestRepeatedAnswerHasTheNote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newParty(t, "b", 1)
-		disk := &smallDisk{}
+		p := newFakeCluster(t, "b", 1)
+		disk := &fakeDisk{}
 		disk.full.Store(true)
-		p.rings["a"] = onDisk(t, disk, losesAnswers{guest{p, member("a")}, new(atomic.Int64)})
+		p.rings["a"] = onDisk(t, disk, losesAnswers{fakeMembers{p, member("a")}, new(atomic.Int64)})
 		for _, change := range []func(context.Context, []byte) (Report, error){p.rings["b"].Install, p.rings["b"].Rotate} {
 			r, err := change(t.Context(), key(t, 2).raw)
 			if err != nil || !strings.Contains(r.Members[0].Note, "no space left") {

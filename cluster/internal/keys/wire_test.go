@@ -15,8 +15,8 @@ import (
 
 const p1 = 1 << 22
 
-// clean reports whether s contains no character that could affect a terminal or a log.
-func clean(s string) bool {
+// isPrintable reports whether s contains no character that could affect a terminal or a log.
+func isPrintable(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r == utf8.RuneError || !unicode.IsPrint(r) })
 }
 
@@ -51,7 +51,7 @@ func TestFramesStay(t *testing.T) {
 // takeSigned gives body to a keyring as each kind of frame. Without a signature, or with that
 // of an unknown or old key, the keys must stay. With any signature a primary key must remain.
 func takeSigned(t *testing.T, body []byte) {
-	p := newParty(t, "ab", 1, 2, 3)
+	p := newFakeCluster(t, "ab", 1, 2, 3)
 	r := p.rings["a"]
 	if _, err := r.apply(command{op: opUse, epoch: 1, grace: 3600, key: bytes.Repeat([]byte{2}, 32)}); err != nil {
 		t.Fatal(err)
@@ -118,7 +118,7 @@ func FuzzKeyFrames(f *testing.F) {
 			t.Errorf("command %+v of %x", cmd, b)
 		}
 		if a, err := parseAnswer(b); err == nil {
-			if len(a.fingerprints) > maxKeys || !clean(a.text) || !clean(strings.Join(a.fingerprints, "")) {
+			if len(a.fingerprints) > maxKeys || !isPrintable(a.text) || !isPrintable(strings.Join(a.fingerprints, "")) {
 				t.Errorf("answer %+v", a)
 			}
 			if again, err := parseAnswer(a.encode()[1:]); err != nil || !slices.Equal(again.fingerprints, a.fingerprints) || again.id != a.id || again.laterEpoch != a.laterEpoch {

@@ -14,21 +14,21 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// end is a Host that passes its frames to one other Prober.
-type end struct {
+// fakeHost is a Host that passes its frames to one other Prober.
+type fakeHost struct {
 	other *Prober
 	noUDP bool
 }
 
-func (*end) Self() core.ID                         { return 1 }
-func (*end) Key() string                           { return "key" }
-func (*end) Locate(core.ID) (Target, bool)         { return Target{}, true }
-func (*end) Spawn(f func())                        { go f() }
-func (*end) Answer(f func())                       { f() }
-func (*end) Logger() hclog.Logger                  { return hclog.NewNullLogger() }
-func (e *end) Stream(_ Target, frame []byte) error { return e.other.Take(frame) }
+func (*fakeHost) Self() core.ID                         { return 1 }
+func (*fakeHost) Key() string                           { return "key" }
+func (*fakeHost) Locate(core.ID) (Target, bool)         { return Target{}, true }
+func (*fakeHost) Spawn(f func())                        { go f() }
+func (*fakeHost) Answer(f func())                       { f() }
+func (*fakeHost) Logger() hclog.Logger                  { return hclog.NewNullLogger() }
+func (e *fakeHost) Stream(_ Target, frame []byte) error { return e.other.Take(frame) }
 
-func (e *end) Datagram(_ Target, frame []byte) error {
+func (e *fakeHost) Datagram(_ Target, frame []byte) error {
 	if e.noUDP {
 		return errors.New("blocked")
 	}
@@ -37,8 +37,8 @@ func (e *end) Datagram(_ Target, frame []byte) error {
 
 func TestEachWayIsProvenByItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		here := &end{noUDP: true}
-		there := &end{}
+		here := &fakeHost{noUDP: true}
+		there := &fakeHost{}
 		there.other = New(here, Config{Now: time.Now})
 		here.other = New(there, Config{Now: func() time.Time { return time.Now().Add(time.Minute) }})
 		r := there.other.Reach(t.Context(), []Target{{}})[0]
@@ -49,7 +49,7 @@ func TestEachWayIsProvenByItself(t *testing.T) {
 }
 
 func TestReachRepliesCannotBeGuessed(t *testing.T) {
-	pr := New(&end{}, Config{Now: time.Now})
+	pr := New(&fakeHost{}, Config{Now: time.Now})
 	seen, _ := pr.pending.begin() // the stranger is one of the members that are asked
 	_, replies := pr.pending.begin()
 	for i := range uint64(100) {
@@ -66,7 +66,7 @@ func FuzzReply(f *testing.F) {
 	f.Add([]byte(`{"id":7,"way":"udp","back":"tcp","sent":1,"taken":2,"replied":3,"key":"0123456789abcdef","report":{}}`))
 	f.Add([]byte(`{"id":7,"key":"\u001b[2J"}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		pr := New(&end{}, Config{Now: time.Now})
+		pr := New(&fakeHost{}, Config{Now: time.Now})
 		replies := make(chan reply, 1)
 		pr.pending.replies = map[uint64]chan reply{7: replies}
 		if pr.Take(append([]byte{wire.FrameReached}, b...)) != nil || len(replies) == 0 {

@@ -11,27 +11,27 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// owner is the member whose record a table has. Members from stranger on are unknown.
-const owner, stranger core.ID = 1, 1 << 20
+// owner is the member whose record a table has. Members from firstUnknown on are unknown.
+const owner, firstUnknown core.ID = 1, 1 << 20
 
-// table is a Table with one record.
-type table struct {
+// fakeTable is a Table with one record.
+type fakeTable struct {
 	number      uint64
 	body, patch []byte
 }
 
-func (t table) Lookup(id core.ID) (core.Rec, bool) { return core.Rec{ID: id}, id < stranger }
-func (t table) Body(core.ID) (uint64, []byte)      { return t.number, t.body }
-func (t table) Patch(core.ID) []byte               { return t.patch }
+func (t fakeTable) Lookup(id core.ID) (core.Rec, bool) { return core.Rec{ID: id}, id < firstUnknown }
+func (t fakeTable) Body(core.ID) (uint64, []byte)      { return t.number, t.body }
+func (t fakeTable) Patch(core.ID) []byte               { return t.patch }
 
-// network records the frames that a Server sends. Its goroutines run only when the test calls
+// fakeNetwork records the frames that a Server sends. Its goroutines run only when the test calls
 // finish.
-type network struct {
+type fakeNetwork struct {
 	datagrams, streams [][]byte
 	spawned            []func()
 }
 
-func (n *network) server(t table) *Server {
+func (n *fakeNetwork) server(t fakeTable) *Server {
 	return NewServer(Config{
 		Read:   func(f func(Table)) { f(t) },
 		Spawn:  func(f func()) { n.spawned = append(n.spawned, f) },
@@ -40,7 +40,7 @@ func (n *network) server(t table) *Server {
 	})
 }
 
-func (n *network) finish() {
+func (n *fakeNetwork) finish() {
 	for _, f := range n.spawned {
 		f()
 	}
@@ -48,7 +48,7 @@ func (n *network) finish() {
 }
 
 // read returns the record that a member with the table t gets from frame, nil if none.
-func read(t table, frame []byte) []byte {
+func read(t fakeTable, frame []byte) []byte {
 	if frame[0] == wire.FrameRecord {
 		in, _ := wire.ParseRecord(frame[1:])
 		return in.Body
@@ -66,27 +66,27 @@ func noise(n int) []byte {
 }
 
 func TestAnswers(t *testing.T) {
-	before := table{number: 4, body: noise(5000)}
-	changed := table{number: 5, body: noise(5010), patch: Change(before.body, noise(5010))}
-	small := table{number: 5, body: []byte("{}")}
-	regular := table{number: 5, body: []byte(strings.Repeat("service ", 1000))}
+	before := fakeTable{number: 4, body: noise(5000)}
+	changed := fakeTable{number: 5, body: noise(5010), patch: Change(before.body, noise(5010))}
+	small := fakeTable{number: 5, body: []byte("{}")}
+	regular := fakeTable{number: 5, body: []byte(strings.Repeat("service ", 1000))}
 	for _, tt := range []struct {
 		why                string
-		server, asker      table
+		server, asker      fakeTable
 		want               core.Want
 		datagrams, streams int
 	}{
-		{"a small record", small, table{}, core.Want{Least: 1}, 1, 0},
+		{"a small record", small, fakeTable{}, core.Want{Least: 1}, 1, 0},
 		{"one that can be compressed", regular, before, core.Want{Least: 5}, 1, 0},
 		{"the last change", changed, before, core.Want{Least: 5}, 1, 0},
-		{"more than the last change", changed, table{}, core.Want{Least: 1}, 0, 1},
-		{"datagrams may be lost", regular, table{}, core.Want{Least: 1, Stream: true}, 0, 1},
-		{"a member of v0.3.0", regular, table{}, core.Want{}, 0, 1},
+		{"more than the last change", changed, fakeTable{}, core.Want{Least: 1}, 0, 1},
+		{"datagrams may be lost", regular, fakeTable{}, core.Want{Least: 1, Stream: true}, 0, 1},
+		{"a member of v0.3.0", regular, fakeTable{}, core.Want{}, 0, 1},
 		{"it has nothing newer", before, before, core.Want{Least: 5}, 0, 0},
-		{"it has nothing", table{}, table{}, core.Want{}, 0, 0},
-		{"a stranger", small, table{}, core.Want{From: stranger, Least: 1}, 0, 0},
+		{"it has nothing", fakeTable{}, fakeTable{}, core.Want{}, 0, 0},
+		{"a stranger", small, fakeTable{}, core.Want{From: firstUnknown, Least: 1}, 0, 0},
 	} {
-		var n network
+		var n fakeNetwork
 		tt.want.Owner = owner
 		n.server(tt.server).Serve(tt.server, tt.want)
 		n.finish()
@@ -104,8 +104,8 @@ func TestAnswers(t *testing.T) {
 
 // Requests wait for a stream, up to a bound, and one that is repeated meanwhile is answered once.
 func TestRequestsWait(t *testing.T) {
-	var n network
-	tb := table{number: 1, body: []byte("{}")}
+	var n fakeNetwork
+	tb := fakeTable{number: 1, body: []byte("{}")}
 	s := n.server(tb)
 	for _, members := range []int{100, 2 * maxQueuedRequests} {
 		n.streams = nil
@@ -122,15 +122,15 @@ func TestRequestsWait(t *testing.T) {
 
 // Members of v0.3.0 read a small record, and the number of a large one.
 func TestAnnouncement(t *testing.T) {
-	if frame := Announcement(table{number: 5, body: noise(maxDatagramBody)}, owner); frame[0] != wire.FrameRecord {
+	if frame := Announcement(fakeTable{number: 5, body: noise(maxDatagramBody)}, owner); frame[0] != wire.FrameRecord {
 		t.Errorf("a small record is announced as %.20q", frame)
 	}
-	before := table{number: 4, body: noise(5000)}
-	frame := Announcement(table{number: 5, body: noise(5010), patch: Change(before.body, noise(5010))}, owner)
+	before := fakeTable{number: 4, body: noise(5000)}
+	frame := Announcement(fakeTable{number: 5, body: noise(5010), patch: Change(before.body, noise(5010))}, owner)
 	if n, err := core.ParseNumber(frame[1:]); frame[0] != core.FrameNumber || n != (core.Number{Peer: owner, Number: 5}) || err != nil {
 		t.Errorf("a large record is announced as %q", frame)
 	}
-	if !bytes.Equal(read(before, frame), noise(5010)) || read(table{}, frame) != nil {
+	if !bytes.Equal(read(before, frame), noise(5010)) || read(fakeTable{}, frame) != nil {
 		t.Error("the patch must apply to its base, and to nothing else")
 	}
 }

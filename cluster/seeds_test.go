@@ -18,15 +18,15 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// names is a resolver that knows addresses by name.
-type names struct {
+// fakeResolver is a resolver that knows addresses by name.
+type fakeResolver struct {
 	mu    sync.Mutex
 	addrs map[string][]netip.Addr
 	asked atomic.Int64
 }
 
 // set makes name resolve to the addresses of the hosts i.
-func (n *names) set(name string, i ...int) {
+func (n *fakeResolver) set(name string, i ...int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.addrs = map[string][]netip.Addr{}
@@ -35,7 +35,7 @@ func (n *names) set(name string, i ...int) {
 	}
 }
 
-func (n *names) LookupNetIP(_ context.Context, _, host string) ([]netip.Addr, error) {
+func (n *fakeResolver) LookupNetIP(_ context.Context, _, host string) ([]netip.Addr, error) {
 	n.asked.Add(1)
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -45,7 +45,7 @@ func (n *names) LookupNetIP(_ context.Context, _, host string) ([]netip.Addr, er
 	return nil, &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
 }
 
-func (*names) LookupSRV(_ context.Context, _, _, name string) (string, []*net.SRV, error) {
+func (*fakeResolver) LookupSRV(_ context.Context, _, _, name string) (string, []*net.SRV, error) {
 	return "", nil, &net.DNSError{Err: "no such host", Name: name, IsNotFound: true}
 }
 
@@ -78,7 +78,7 @@ func (l *logLines) about(word string) []string {
 // attempt and not one each record.
 func TestSeedNameWithManyDeadRecords(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		dns := &names{}
+		dns := &fakeResolver{}
 		dead := make([]int, 250)
 		for i := range dead {
 			dead[i] = 300 + i
@@ -149,7 +149,7 @@ func TestOwnAddressAmongTheSeeds(t *testing.T) {
 func TestMembersShareTheTriesOfASeed(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
-		dns := &names{}
+		dns := &fakeResolver{}
 		w.group(40, func(c *cluster.Config) {
 			c.Resolver = dns
 			c.Seeds = []string{"down"}
@@ -166,7 +166,7 @@ func TestMembersShareTheTriesOfASeed(t *testing.T) {
 // A seed that is a suspect member is left to its partners.
 func TestSuspectSeedIsNotTried(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		dns := &names{}
+		dns := &fakeResolver{}
 		ps := w.group(5, func(c *cluster.Config) { c.Resolver = dns })
 		w.net.Isolate(ps[4].host)
 		w.within(3*time.Second, "it is suspect", func() bool { return ps[0].View().Count(cluster.Suspect) == 1 })
@@ -187,7 +187,7 @@ func TestSuspectSeedIsNotTried(t *testing.T) {
 // The name of a seed is the resolver's of Config, and asked anew each time.
 func TestSeedIsLookedUpByTheResolverOfConfig(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		dns := &names{}
+		dns := &fakeResolver{}
 		dns.set("seed", 9)
 		p := w.start("a", 0, func(c *cluster.Config) {
 			c.Resolver = dns

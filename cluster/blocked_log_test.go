@@ -10,13 +10,13 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// stuck is a log whose reader does not read.
-type stuck struct {
+// blockedWriter is a log whose reader does not read.
+type blockedWriter struct {
 	free  chan struct{}
 	calls *atomic.Int64
 }
 
-func (s stuck) Write(p []byte) (int, error) {
+func (s blockedWriter) Write(p []byte) (int, error) {
 	s.calls.Add(1)
 	<-s.free
 	return len(p), nil
@@ -26,7 +26,7 @@ func (s stuck) Write(p []byte) (int, error) {
 // and goes, nobody suspects it, and Close returns.
 func TestStalledLogStallsNothing(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		log := stuck{free: make(chan struct{}), calls: new(atomic.Int64)}
+		log := blockedWriter{free: make(chan struct{}), calls: new(atomic.Int64)}
 		defer close(log.free)
 		a := w.start("a", 0, func(c *cluster.Config) {
 			c.Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Trace, Output: log})

@@ -32,7 +32,7 @@ func TestChooseAgain(t *testing.T) {
 		{"a tunnel has the route meanwhile", member, "eth0 10.0.0.5/24, wg0 10.8.0.2 > -> 10.0.0.5; wg0 10.8.0.2 > 10.8.0.2 -> 10.8.0.2; eth0 10.0.0.5/24, wg0 10.8.0.2 > -> 10.0.0.5"},
 		{"the cable is out and the next lease is another", member, "eth0 10.0.0.5/24 > -> 10.0.0.5; > -> 10.0.0.5; eth0 10.0.0.7/24 > -> 10.0.0.7"},
 	} {
-		m := &machine{}
+		m := &fakeHost{}
 		c := Chooser{Bind: netip.IPv4Unspecified(), Host: m}
 		for i, step := range strings.Split(tt.steps, ";") {
 			host, want, _ := strings.Cut(step, "-> ")
@@ -62,7 +62,7 @@ func TestAgainIsCheap(t *testing.T) {
 		{"127.0.0.1", "", 0},
 		{"0.0.0.0", "", 10 * maxRoutes},
 	} {
-		m := machineOf(t, "eth0 10.0.0.5", "10.0.0.5")
+		m := newFakeHost(t, "eth0 10.0.0.5", "10.0.0.5")
 		c := Chooser{Bind: netip.MustParseAddr(tt.bind), Advertise: tt.advertise, Host: m}
 		if _, err := c.Choose(t.Context(), Peers{}); err != nil {
 			t.Fatal(err)
@@ -85,7 +85,7 @@ func TestAgainIsCheap(t *testing.T) {
 func TestAgainLooksANameUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dns := &fakeDNS{hosts: map[string]string{"me": "198.51.100.7 198.51.100.8"}}
-		c := Chooser{Bind: netip.IPv4Unspecified(), Advertise: "me", Resolver: dns, Host: machineOf(t, "eth0 10.0.0.5", "10.0.0.5")}
+		c := Chooser{Bind: netip.IPv4Unspecified(), Advertise: "me", Resolver: dns, Host: newFakeHost(t, "eth0 10.0.0.5", "10.0.0.5")}
 		if got, err := c.Choose(t.Context(), Peers{}); err != nil || got.Addr.String() != "198.51.100.7" {
 			t.Fatalf("%+v, %v", got, err)
 		}
@@ -121,7 +121,7 @@ func TestAgainLooksANameUp(t *testing.T) {
 		// New interfaces are a reason to look at once.
 		dns.asked = nil
 		dns.hosts["me"] = "198.51.100.10"
-		c.Host.(*machine).set("eth0 10.0.0.6", "10.0.0.6")
+		c.Host.(*fakeHost).set("eth0 10.0.0.6", "10.0.0.6")
 		if got, err := c.Choose(t.Context(), Peers{}); err != nil || got.Addr.String() != "198.51.100.10" {
 			t.Errorf("%+v, %v", got, err)
 		}

@@ -13,16 +13,16 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// offering configures a member with n typical services.
-func offering(n int) func(*cluster.Config) {
+// withServices configures a member with n typical services.
+func withServices(n int) func(*cluster.Config) {
 	return func(c *cluster.Config) { c.Services = cluster.UsualServices(n) }
 }
 
-// startOffering starts members with the given number of services each, and waits until every
+// startWithServices starts members with the given number of services each, and waits until every
 // member knows all services.
-func startOffering(w *world, members, services int) (ps []*peer) {
+func startWithServices(w *world, members, services int) (ps []*peer) {
 	for i := range members {
-		ps = append(ps, w.start(fmt.Sprintf("p%02d", i), i, seeds(0), offering(services)))
+		ps = append(ps, w.start(fmt.Sprintf("p%02d", i), i, seeds(0), withServices(services)))
 	}
 	w.within(10*time.Second, "all know all services", func() bool {
 		return all(ps, func(p *peer) bool { return servicesKnown(p) == members*services })
@@ -64,7 +64,7 @@ func failService(t *testing.T, w *world, ps []*peer, p *peer, limit time.Duratio
 func TestChangeCostsItsOwnSize(t *testing.T) {
 	for _, services := range []int{10, 300} {
 		inWorld(t, func(t *testing.T, w *world) {
-			ps := startOffering(w, 5, services)
+			ps := startWithServices(w, 5, services)
 			time.Sleep(20 * time.Second)
 			sent := func() (sum uint64) {
 				for _, p := range ps {
@@ -86,7 +86,7 @@ func TestChangeCostsItsOwnSize(t *testing.T) {
 func TestChangeIsPassedOn(t *testing.T) {
 	for _, services := range []int{1, 10, 300} {
 		inWorld(t, func(t *testing.T, w *world) {
-			ps := startOffering(w, 5, services)
+			ps := startWithServices(w, 5, services)
 			w.net.Cut([]*memnet.Host{ps[3].host}, []*memnet.Host{ps[4].host})
 			time.Sleep(20 * time.Second)
 			failService(t, w, ps, ps[4], 10*time.Millisecond)
@@ -104,7 +104,7 @@ func TestJoinedMeansAllServices(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		const members, services = 7, 300 // more than a table carries
-		startOffering(w, members, services)
+		startWithServices(w, members, services)
 		time.Sleep(20 * time.Second)
 		w.net.SetDefault(memnet.Link{Latency: 400 * time.Millisecond})
 		late := w.start("late", members, seeds(0))

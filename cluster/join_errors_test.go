@@ -14,8 +14,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// misfits are peers whose key or label keeps them from joining, with the expected messages.
-var misfits = []struct {
+// mismatchCases are peers whose key or label keeps them from joining, with the expected messages.
+var mismatchCases = []struct {
 	name           string
 	theirs, joiner func(*cluster.Config)
 	want           []string
@@ -77,10 +77,10 @@ func check(t *testing.T, err error, want []string) {
 
 func TestMisfitsAreToldWhy(t *testing.T) {
 	slow.Simulation(t)
-	for _, tt := range misfits {
+	for _, tt := range mismatchCases {
 		t.Run(tt.name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
-				var seedLog, log lines
+				var seedLog, log logBuffer
 				seed := w.start("p00", 0, tt.theirs, logTo(&seedLog))
 				ps := []*peer{seed, w.start("p01", 1, seeds(0), tt.theirs)}
 				settle()
@@ -112,7 +112,7 @@ func TestMisfitsAreToldWhy(t *testing.T) {
 }
 
 func TestMisfitsOnLoopback(t *testing.T) {
-	for _, tt := range misfits {
+	for _, tt := range mismatchCases {
 		t.Run(tt.name, func(t *testing.T) {
 			cs := onLoopback(t, 2, tt.theirs)
 			p := oneOnLoopback(t, "misfit", nil, tt.joiner)

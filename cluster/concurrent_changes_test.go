@@ -52,7 +52,7 @@ func TestSeveralCrashInAnyOrder(t *testing.T) {
 				}
 				worst = max(worst, took)
 				time.Sleep(10 * time.Second)
-				if b := blamed(rest, dead[0].cfg.Name, dead[1].cfg.Name, dead[2].cfg.Name); len(b) > 0 {
+				if b := falseAccusations(rest, dead[0].cfg.Name, dead[1].cfg.Name, dead[2].cfg.Name); len(b) > 0 {
 					t.Error(strings.Join(b, "\n"))
 				}
 				for _, o := range rest {

@@ -97,19 +97,19 @@ func keyed(keys ...[]byte) func(*cluster.Config) {
 }
 
 // logTo makes a peer log to l, so that the test can read the lines.
-func logTo(l *lines) func(*cluster.Config) {
+func logTo(l *logBuffer) func(*cluster.Config) {
 	return func(c *cluster.Config) {
 		c.Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Info, Output: l})
 	}
 }
 
-// lines records the output of a logger.
-type lines struct {
+// logBuffer records the output of a logger.
+type logBuffer struct {
 	mu  sync.Mutex
 	all []string
 }
 
-func (l *lines) Write(p []byte) (int, error) {
+func (l *logBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.all = append(l.all, strings.TrimSpace(string(p)))
@@ -117,7 +117,7 @@ func (l *lines) Write(p []byte) (int, error) {
 }
 
 // with returns the lines that contain s.
-func (l *lines) with(s string) []string {
+func (l *logBuffer) with(s string) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var out []string
@@ -171,11 +171,11 @@ func (a *attacker) stream(p *peer, b []byte, d time.Duration) {
 }
 
 // members formats the members that p shows, with their states.
-func members(p *peer) string { return draw(p.View()) }
+func members(p *peer) string { return formatView(p.View()) }
 
-// unharmed fails the test unless the view of every peer of ps is unchanged, and a legitimate new
+// requireUnchanged fails the test unless the view of every peer of ps is unchanged, and a legitimate new
 // member is seen by all within a second.
-func (w *world) unharmed(ps []*peer, before []string, i int, edit ...func(*cluster.Config)) {
+func (w *world) requireUnchanged(ps []*peer, before []string, i int, edit ...func(*cluster.Config)) {
 	w.t.Helper()
 	for j, p := range ps {
 		if got := members(p); got != before[j] {
@@ -200,8 +200,8 @@ func (w *world) unharmed(ps []*peer, before []string, i int, edit ...func(*clust
 	}
 }
 
-// eachWay runs f without a key and with one.
-func eachWay(t *testing.T, f func(t *testing.T, w *world, edit func(*cluster.Config))) {
+// withAndWithoutKey runs f without a key and with one.
+func withAndWithoutKey(t *testing.T, f func(t *testing.T, w *world, edit func(*cluster.Config))) {
 	for _, tt := range []struct {
 		name string
 		edit func(*cluster.Config)
@@ -221,8 +221,8 @@ func views(ps []*peer) []string {
 }
 
 func TestGarbage(t *testing.T) {
-	eachWay(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
-		var log lines
+	withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
+		var log logBuffer
 		ps := w.group(4, edit, logTo(&log))
 		settle()
 		a := w.attacker()
@@ -255,9 +255,9 @@ func TestGarbage(t *testing.T) {
 				a.stream(p, garbage(), 20*time.Second)
 			}
 		}
-		w.unharmed(ps, before, 0, edit)
+		w.requireUnchanged(ps, before, 0, edit)
 		time.Sleep(30 * time.Second)
-		w.unharmed(ps, before, 1, edit)
+		w.requireUnchanged(ps, before, 1, edit)
 		got := log.with("[WARN]")[warned:]
 		// One a minute of one source and of each kind without one, at four peers.
 		if len(got) > 4*4 {
@@ -272,7 +272,7 @@ func TestGarbage(t *testing.T) {
 }
 
 func TestForgedAlive(t *testing.T) {
-	eachWay(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
+	withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
 		ps := w.group(4, edit)
 		settle()
 		a := w.attacker()
@@ -320,16 +320,16 @@ func TestForgedAlive(t *testing.T) {
 			Incarnation: 1, Node: nodeName(victim.Name, later), Addr: victim.Addr.Addr().AsSlice(), Port: victim.Addr.Port(), Meta: meta(1), Vsn: vsn,
 		})))
 		time.Sleep(time.Second)
-		w.unharmed(ps, before, 0, edit)
+		w.requireUnchanged(ps, before, 0, edit)
 		time.Sleep(time.Minute)
-		w.unharmed(ps, before, 1, edit)
+		w.requireUnchanged(ps, before, 1, edit)
 	})
 }
 
 // memberlist's own verdicts, up to the last incarnation, which it cannot refute: its members
 // forget that one after half a minute. Nobody's view depends on it meanwhile.
 func TestForgedDead(t *testing.T) {
-	eachWay(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
+	withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
 		ps := w.group(4, edit)
 		settle()
 		a := w.attacker()
@@ -345,11 +345,11 @@ func TestForgedDead(t *testing.T) {
 					}{incarnation, nodeName(victim.Name, victim.Instance), nodeName(other.Name, other.Instance)})))
 				}
 				time.Sleep(time.Second)
-				w.unharmed(ps, before, int(kind), edit)
+				w.requireUnchanged(ps, before, int(kind), edit)
 				time.Sleep(time.Minute)
 			}
 		}
-		w.unharmed(ps, before, 0, edit)
+		w.requireUnchanged(ps, before, 0, edit)
 	})
 }
 
@@ -359,7 +359,7 @@ func TestForgedFrames(t *testing.T) {
 		return append(binary.AppendUvarint(b, number), body...)
 	}
 	t.Run("of nobody", func(t *testing.T) {
-		eachWay(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
+		withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
 			ps := w.group(4, edit)
 			settle()
 			a := w.attacker()
@@ -372,11 +372,11 @@ func TestForgedFrames(t *testing.T) {
 				}
 			}
 			time.Sleep(5 * time.Second)
-			w.unharmed(ps, before, 0, edit)
+			w.requireUnchanged(ps, before, 0, edit)
 		})
 	})
 	t.Run("in a member's name", func(t *testing.T) {
-		eachWay(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
+		withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
 			ps := w.group(4, edit, func(c *cluster.Config) { c.Tags = map[string]string{"zone": "a"} })
 			settle()
 			a := w.attacker()
@@ -406,7 +406,7 @@ func TestForgedFrames(t *testing.T) {
 				})
 			}
 			time.Sleep(time.Minute)
-			w.unharmed(ps, before, 0, edit)
+			w.requireUnchanged(ps, before, 0, edit)
 		})
 	})
 }
@@ -459,8 +459,8 @@ func TestHostileAnswer(t *testing.T) {
 	}
 }
 
-// memory returns the peak growth of the process's memory while f runs, in bytes.
-func memory(f func()) (peak uint64) {
+// peakMemory returns the peak growth of the process's memory while f runs, in bytes.
+func peakMemory(f func()) (peak uint64) {
 	taken := func() uint64 {
 		var m runtime.MemStats
 		runtime.ReadMemStats(&m)
@@ -563,7 +563,7 @@ func TestGreedyStreams(t *testing.T) {
 				target := cs[0].Self().Addr.String()
 				var conns []net.Conn
 				var joined time.Duration
-				peak := memory(func() {
+				peak := peakMemory(func() {
 					var wg sync.WaitGroup
 					for range 1000 {
 						c, err := net.Dial("tcp", target)
@@ -626,7 +626,7 @@ func TestCompressedDatagrams(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	peak := memory(func() {
+	peak := peakMemory(func() {
 		for range 50 {
 			_, _ = c.Write(labelled("peer", bomb))
 			_, _ = c.Write(labelled("peer", withCRC(bomb)))

@@ -13,17 +13,17 @@ import (
 	"github.com/peerhq/peer/cluster/internal/wire"
 )
 
-// stillSelf is the instance of an offline cluster.
-const stillSelf = Instance(7) << instanceRandomBits
+// selfInstance is the instance of an offline cluster.
+const selfInstance = Instance(7) << instanceRandomBits
 
 // noDials is a host that starts no exchange.
 type noDials struct{ joinHost }
 
 func (noDials) IsSelf(netip.AddrPort) bool { return true }
 
-// still returns a Cluster without a network or goroutines. The test runs the core loop's tasks
+// newOfflineCluster returns a Cluster without a network or goroutines. The test runs the core loop's tasks
 // itself, with runQueuedTasks and withLoop.
-func still(tb testing.TB) *Cluster {
+func newOfflineCluster(tb testing.TB) *Cluster {
 	tb.Helper()
 	c := newCluster(Config{Name: "self", Version: "1.2.3"}.withDefaults(), nil)
 	c.started = time.Now().Add(-time.Hour)
@@ -31,25 +31,25 @@ func still(tb testing.TB) *Cluster {
 	c.loop.joiner = join.New(noDials{joinHost{c.sessions}}, join.Config{})
 	idle := watch.New(watch.Config{})
 	idle.Close() // it dials nobody
-	c.session.Store(&session{instance: stillSelf, addr: netip.MustParseAddrPort("10.0.0.7:7946"), watch: idle})
+	c.session.Store(&session{instance: selfInstance, addr: netip.MustParseAddrPort("10.0.0.7:7946"), watch: idle})
 	var err error
 	if c.keys, err = c.newKeyring(); err != nil {
 		tb.Fatal(err)
 	}
 	c.loop.setCore(core.New(core.Config{
 		Self: core.Rec{
-			ID: core.ID(stillSelf), Name: c.cfg.Name, Addr: c.advertised(), Version: c.cfg.Version,
+			ID: core.ID(selfInstance), Name: c.cfg.Name, Addr: c.advertised(), Version: c.cfg.Version,
 			WireMin: wire.MinVersion, WireMax: wire.MaxVersion,
 		},
-		Body: []byte("{}"), Data: record{}, ForgetAfter: c.cfg.ForgetAfter, Seed: uint64(stillSelf),
+		Body: []byte("{}"), Data: record{}, ForgetAfter: c.cfg.ForgetAfter, Seed: uint64(selfInstance),
 	}, c.now()))
 	c.loop.apply(c.loop.core.First())
 	c.publisher.publish()
 	return c
 }
 
-// settle runs the tasks that are queued for the core loop, and publishes.
-func (c *Cluster) settle() {
+// runQueuedTasks runs the tasks that are queued for the core loop, and publishes.
+func (c *Cluster) runQueuedTasks() {
 	for {
 		select {
 		case in := <-c.loop.tasks:
@@ -62,11 +62,11 @@ func (c *Cluster) settle() {
 	c.publisher.publishedAt = 0
 	c.publisher.delayed = nil
 	c.publisher.publish()
-	c.sender.outbox.empty()
+	c.sender.outbox.discard()
 }
 
-// owned runs f while the test stands in for the core loop.
-func (c *Cluster) owned(f func()) {
+// withLoop runs f while the test stands in for the core loop.
+func (c *Cluster) withLoop(f func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -77,56 +77,58 @@ func (c *Cluster) owned(f func()) {
 		case in := <-c.loop.tasks:
 			c.loop.handle(in)
 		case <-done:
-			c.settle()
+			c.runQueuedTasks()
 			return
 		}
 	}
 }
 
-// empty drops the queued messages.
-func (o *outbox) empty() {
+// discard drops the queued messages.
+func (o *outbox) discard() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.queue = nil
 }
 
-// stillAddr returns the address of peer i, and testInstance its instance.
-func stillAddr(i int) netip.AddrPort {
+// testAddr returns the address of peer i, and testInstance its instance.
+func testAddr(i int) netip.AddrPort {
 	var ip [4]byte
 	binary.BigEndian.PutUint32(ip[:], 10<<24|uint32(i)<<3|5)
 	return netip.AddrPortFrom(netip.AddrFrom4(ip), 7946)
 }
 
-func stillID(i int) Instance { return Instance(1_700_000_000_000+i)<<instanceRandomBits | Instance(i) }
+func testInstance(i int) Instance {
+	return Instance(1_700_000_000_000+i)<<instanceRandomBits | Instance(i)
+}
 
-// stillRec is the record of peer i, alive.
-func stillRec(i int) core.Rec {
+// testRec is the record of peer i, alive.
+func testRec(i int) core.Rec {
 	return core.Rec{
-		ID: core.ID(stillID(i)), Name: fmt.Sprintf("host-%05d", i), Addr: stillAddr(i), Epoch: 1, State: core.Alive, Number: 1,
+		ID: core.ID(testInstance(i)), Name: fmt.Sprintf("host-%05d", i), Addr: testAddr(i), Epoch: 1, State: core.Alive, Number: 1,
 		Version: "1.2.3", WireMin: wire.MinVersion, WireMax: wire.MaxVersion,
 	}
 }
 
-// stillOf returns an offline cluster with n members.
-func stillOf(tb testing.TB, n int) *Cluster {
-	c := still(tb)
-	c.learn(n)
+// newOfflineClusterOf returns an offline cluster with n members.
+func newOfflineClusterOf(tb testing.TB, n int) *Cluster {
+	c := newOfflineCluster(tb)
+	c.addMembers(n)
 	return c
 }
 
-// learn merges the state that joining a cluster of n members would deliver.
-func (c *Cluster) learn(n int) {
+// addMembers merges the state that joining a cluster of n members would deliver.
+func (c *Cluster) addMembers(n int) {
 	var all []core.Input
 	recs := make([]core.Rec, 0, n-1)
 	for i := 1; i < n; i++ {
-		recs = append(recs, stillRec(i))
-		all = append(all, core.Swim{Peer: core.ID(stillID(i))})
+		recs = append(recs, testRec(i))
+		all = append(all, core.Swim{Peer: core.ID(testInstance(i))})
 	}
 	if n > 1 {
 		all = append(all, core.Table{From: recs[0].ID, Recs: recs})
 	}
 	c.loop.handle(task{batch: all})
-	c.settle()
+	c.runQueuedTasks()
 	c.publisher.queue = nil
 }
 

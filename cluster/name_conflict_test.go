@@ -160,7 +160,7 @@ func TestTwoDrawTheSameInstance(t *testing.T) {
 				for _, p := range ps {
 					for _, o := range ps {
 						if m := p.View().Lookup(o.cfg.Name); len(m) != 1 || m[0].State != cluster.Alive || m[0].Instance != o.Self().Instance {
-							t.Errorf("%s lacks %s: %s", p.cfg.Name, o.cfg.Name, draw(p.View()))
+							t.Errorf("%s lacks %s: %s", p.cfg.Name, o.cfg.Name, formatView(p.View()))
 						}
 					}
 				}

@@ -40,7 +40,7 @@ func TestNothingChangesSilently(t *testing.T) {
 			for name, p := range everybody {
 				v := p.View()
 				if old := seen[name]; old != nil && old != v && old.Index == v.Index {
-					t.Fatalf("%s: two views of index %d: %s, and then %s", name, v.Index, draw(old), draw(v))
+					t.Fatalf("%s: two views of index %d: %s, and then %s", name, v.Index, formatView(old), formatView(v))
 				}
 				seen[name] = v
 			}
@@ -51,8 +51,8 @@ func TestNothingChangesSilently(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		for key, p := range everybody {
-			a := draw(told[key])
-			b := draw(p.View())
+			a := formatView(told[key])
+			b := formatView(p.View())
 			if a != b {
 				t.Errorf("%s was last told of %s, and sees %s", key, a, b)
 			}
