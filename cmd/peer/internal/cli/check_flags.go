@@ -26,9 +26,9 @@ var requestFlags = []cmdline.Flag{
 	{Name: "tls-skip-verify", Kind: cmdline.Switch, Usage: "a check accepts any certificate"},
 }
 
-// checks returns the checks that the flags define. Each of requestFlags applies to the checks
+// checksFromFlags returns the checks that the flags define. Each of requestFlags applies to the checks
 // that it fits, and must fit one.
-func checks(inv *invocation) ([]api.ServiceCheck, error) {
+func checksFromFlags(inv *invocation) ([]api.ServiceCheck, error) {
 	for _, name := range []string{"ttl", "interval", "timeout", "expire-after"} {
 		if d := inv.Duration(name); inv.Has(name) && d < time.Millisecond {
 			return nil, exit.Usagef("--%s %v: want a time such as 10s", name, d)
@@ -50,43 +50,43 @@ func checks(inv *invocation) ([]api.ServiceCheck, error) {
 		}
 	}
 	ms := func(name string) int64 { return inv.Duration(name).Milliseconds() }
-	how := api.ServiceCheck{IntervalMS: ms("interval"), TimeoutMS: ms("timeout"), Rise: inv.Int("rise"), Fall: inv.Int("fall")}
+	base := api.ServiceCheck{IntervalMS: ms("interval"), TimeoutMS: ms("timeout"), Rise: inv.Int("rise"), Fall: inv.Int("fall")}
 	var out []api.ServiceCheck
-	var fit []string // flags
-	for _, check := range inv.List("check") {
-		k := how
-		scheme, rest, _ := strings.Cut(check, "://")
+	var usedFlags []string // flags
+	for _, target := range inv.List("check") {
+		spec := base
+		scheme, rest, _ := strings.Cut(target, "://")
 		switch scheme {
 		case "http", "https":
-			k.HTTP, k.Header, k.Method, k.DisableRedirects = check, header, inv.Flag("method"), inv.Bool("disable-redirects")
-			fit = append(fit, "header", "method", "disable-redirects")
+			spec.HTTP, spec.Header, spec.Method, spec.DisableRedirects = target, header, inv.Flag("method"), inv.Bool("disable-redirects")
+			usedFlags = append(usedFlags, "header", "method", "disable-redirects")
 		case "tcp":
-			k.TCP = rest
+			spec.TCP = rest
 		case "grpc":
-			k.GRPC, k.Header, k.GRPCUseTLS = rest, header, inv.Bool("grpc-use-tls")
-			fit = append(fit, "header", "grpc-use-tls")
+			spec.GRPC, spec.Header, spec.GRPCUseTLS = rest, header, inv.Bool("grpc-use-tls")
+			usedFlags = append(usedFlags, "header", "grpc-use-tls")
 		default:
-			return nil, exit.Usagef("--check %q: want http://…, https://…, tcp://HOST:PORT or grpc://HOST:PORT[/SERVICE]", check)
+			return nil, exit.Usagef("--check %q: want http://…, https://…, tcp://HOST:PORT or grpc://HOST:PORT[/SERVICE]", target)
 		}
-		if scheme == "https" || k.GRPCUseTLS {
-			k.TLSServerName, k.CAFile, k.TLSSkipVerify = inv.Flag("tls-server-name"), caFile, inv.Bool("tls-skip-verify")
-			fit = append(fit, "tls-server-name", "check-ca-file", "tls-skip-verify")
+		if scheme == "https" || spec.GRPCUseTLS {
+			spec.TLSServerName, spec.CAFile, spec.TLSSkipVerify = inv.Flag("tls-server-name"), caFile, inv.Bool("tls-skip-verify")
+			usedFlags = append(usedFlags, "tls-server-name", "check-ca-file", "tls-skip-verify")
 		}
-		out = append(out, k)
+		out = append(out, spec)
 	}
 	for _, f := range requestFlags {
-		if inv.Has(f.Name) && !slices.Contains(fit, f.Name) {
+		if inv.Has(f.Name) && !slices.Contains(usedFlags, f.Name) {
 			return nil, exit.Usagef("--%s fits no --check: give an http(s):// or grpc:// check that can use it; TLS needs https:// or --grpc-use-tls", f.Name)
 		}
 	}
 	switch ttl := ms("ttl"); {
 	case ttl != 0 && len(out) == 0:
-		how.TTLMS = ttl
-		out = append(out, how)
+		base.TTLMS = ttl
+		out = append(out, base)
 	case ttl != 0:
 		out = append(out, api.ServiceCheck{TTLMS: ttl})
-	case len(out) == 0 && how != (api.ServiceCheck{}):
-		out = append(out, how) // the agent reports what is missing
+	case len(out) == 0 && base != (api.ServiceCheck{}):
+		out = append(out, base) // the agent reports what is missing
 	}
 	return out, nil
 }

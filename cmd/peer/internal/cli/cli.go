@@ -40,8 +40,8 @@ func Run(ctx context.Context, p cmdline.Process, words []string) int {
 	if err == nil {
 		return exit.OK
 	}
-	if wrong, ok := errors.AsType[*cmdline.UsageError](err); ok {
-		wrong.Print(p.Stderr)
+	if usageErr, ok := errors.AsType[*cmdline.UsageError](err); ok {
+		usageErr.Print(p.Stderr)
 		return exit.Usage
 	}
 	code, quiet := exit.CodeOf(err)
@@ -67,23 +67,23 @@ func printError(w io.Writer, err error) {
 	if problem != nil && problem.Fix != "" {
 		fmt.Fprintf(w, "  fix: %s\n", output.Clean(problem.Fix))
 	}
-	if h, ok := errors.AsType[hinted](err); ok {
+	if h, ok := errors.AsType[hintedError](err); ok {
 		fmt.Fprintf(w, "  %s\n", output.Clean(h.hint))
 	}
 }
 
-// hinted is the error that no agent answers, and why it may be at another address.
-type hinted struct {
+// hintedError is the error that no agent answers, and why it may be at another address.
+type hintedError struct {
 	error
 	hint string
 }
 
-func (h hinted) Unwrap() error { return h.error }
+func (h hintedError) Unwrap() error { return h.error }
 
 // invocation is one call of a command.
 type invocation struct {
 	*cmdline.Call
-	host *locate.Locator
+	locator *locate.Locator
 }
 
 // action makes run the Run of a command.
@@ -91,23 +91,23 @@ func action(run func(*invocation) error) func(*cmdline.Call) error {
 	return func(c *cmdline.Call) error {
 		inv := &invocation{c, newLocator(c)}
 		err := run(inv)
-		if _, ok := errors.AsType[*api.UnreachableError](err); ok && inv.host.UnreadHint() != "" {
-			return hinted{err, inv.host.UnreadHint()}
+		if _, ok := errors.AsType[*api.UnreachableError](err); ok && inv.locator.UnreadHint() != "" {
+			return hintedError{err, inv.locator.UnreadHint()}
 		}
 		return err
 	}
 }
 
-// ask sends a request to the agent, with send as JSON unless it is nil. It decodes the
+// request sends a request to the agent, with send as JSON unless it is nil. It decodes the
 // answer into doc, and also returns it unchanged.
-func (inv *invocation) ask(method, path string, query url.Values, send, doc any) ([]byte, error) {
-	c, err := inv.host.Client()
+func (inv *invocation) request(method, path string, query url.Values, payload, result any) ([]byte, error) {
+	c, err := inv.locator.Client()
 	if err != nil {
 		return nil, err
 	}
 	var raw []byte
-	if send != nil {
-		if raw, err = json.Marshal(send); err != nil {
+	if payload != nil {
+		if raw, err = json.Marshal(payload); err != nil {
 			return nil, err
 		}
 	}
@@ -115,20 +115,20 @@ func (inv *invocation) ask(method, path string, query url.Values, send, doc any)
 	if err != nil {
 		return nil, err
 	}
-	if err := json.Unmarshal(body, doc); err != nil {
+	if err := json.Unmarshal(body, result); err != nil {
 		return nil, fmt.Errorf("read the agent's answer: %w", err)
 	}
 	return body, nil
 }
 
-// change sends a request with body, decodes the answer into doc, and prints the document
+// requestAndPrint sends a request with body, decodes the answer into doc, and prints the document
 // that draw returns.
-func (inv *invocation) change(method, path string, body, doc any, draw func(answer []byte) output.Document) error {
+func (inv *invocation) requestAndPrint(method, path string, body, result any, draw func(answer []byte) output.Document) error {
 	f, err := inv.format()
 	if err != nil {
 		return err
 	}
-	answer, err := inv.ask(method, path, nil, body, doc)
+	answer, err := inv.request(method, path, nil, body, result)
 	if err != nil {
 		return err
 	}

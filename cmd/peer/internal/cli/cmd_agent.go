@@ -19,8 +19,8 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
-// startLasts is how long after the start lifecycle.ReturnPages is called.
-const startLasts = 10 * time.Second
+// returnPagesAfter is how long after the start lifecycle.ReturnPages is called.
+const returnPagesAfter = 10 * time.Second
 
 func agentCommand() *cmdline.Command {
 	return &cmdline.Command{
@@ -60,7 +60,7 @@ each line has its priority, for ` + "`journalctl -p warning`" + `, and only JSON
 			PEER_REDIS_URL=redis://:secret@10.0.0.9:6379 peer agent --config /etc/peer/peer.yaml`,
 		Exits: []int{exit.Config, exit.Signal},
 		Group: groupRun,
-		Flags: flagsOf(),
+		Flags: settingFlags(),
 		Run:   action(runAgent),
 	}
 }
@@ -69,10 +69,10 @@ each line has its priority, for ` + "`journalctl -p warning`" + `, and only JSON
 // the agent have a priority, like the lines of its log.
 func runAgent(inv *invocation) error {
 	stderr := inv.Stderr
-	if !output.IsJournal(stderr, inv.host.Environ.Get("JOURNAL_STREAM")) {
-		return serve(inv, stderr, func(w io.Writer) io.Writer { return w })
+	if !output.IsJournal(stderr, inv.locator.Environ.Get("JOURNAL_STREAM")) {
+		return serveAgent(inv, stderr, func(w io.Writer) io.Writer { return w })
 	}
-	err := serve(inv, stderr, func(w io.Writer) io.Writer { return output.Journal{To: w, Level: hclog.Warn} })
+	err := serveAgent(inv, stderr, func(w io.Writer) io.Writer { return output.Journal{To: w, Level: hclog.Warn} })
 	code, quiet := exit.CodeOf(err)
 	if err == nil || quiet {
 		return err
@@ -81,8 +81,8 @@ func runAgent(inv *invocation) error {
 	return exit.With(code, nil)
 }
 
-// serve runs the agent until a signal or `peer leave` ends it. All output passes through format.
-func serve(inv *invocation, stderr io.Writer, format func(io.Writer) io.Writer) error {
+// serveAgent runs the agent until a signal or `peer leave` ends it. All output passes through format.
+func serveAgent(inv *invocation, stderr io.Writer, format func(io.Writer) io.Writer) error {
 	// Catch signals before the start, so that they always cause a graceful stop.
 	sigs := make(chan os.Signal, 4)
 	signal.Notify(sigs, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
@@ -97,11 +97,11 @@ func serve(inv *invocation, stderr io.Writer, format func(io.Writer) io.Writer) 
 	inv.Stderr = format(stderr)
 	startup := lifecycle.ReportStartup("reading the settings and the files that they name")
 	defer startup.Close()
-	e, err := inv.host.Load()
+	effective, err := inv.locator.Load()
 	if err != nil {
 		return err
 	}
-	cfg := e.Config
+	cfg := effective.Config
 	cfg.Version = readBuild().Version
 	queue := output.NewLogWriter(stderr)
 	defer queue.Close()
@@ -123,7 +123,7 @@ func serve(inv *invocation, stderr io.Writer, format func(io.Writer) io.Writer) 
 	}
 	startup.Ready(cfg.Seams.Logger)
 	defer lifecycle.FeedWatchdog(cfg.Seams.Logger, a.Live)()
-	defer time.AfterFunc(startLasts, func() {
+	defer time.AfterFunc(returnPagesAfter, func() {
 		if err := lifecycle.ReturnPages(); err != nil {
 			cfg.Seams.Logger.Debug("cannot return the memory of the start", "err", err)
 		}

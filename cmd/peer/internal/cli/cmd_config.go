@@ -42,7 +42,7 @@ or the sandbox of peer.service, does not allow. A warning fails only with --stri
 				Examples: `
 					peer config validate --strict --config /etc/peer/peer.yaml`,
 				Exits: []int{exit.Config},
-				Flags: append([]cmdline.Flag{{Name: "strict", Kind: cmdline.Switch, Usage: "fail on warnings too"}}, flagsOf()...),
+				Flags: append([]cmdline.Flag{{Name: "strict", Kind: cmdline.Switch, Usage: "fail on warnings too"}}, settingFlags()...),
 				Run:   action(runConfigValidate),
 			},
 			{
@@ -68,7 +68,7 @@ operators may do this. With -o json it prints the body of GET /v1/config, unchan
 					outputFlag("yaml"),
 					cmdline.Flag{Name: "origin", Kind: cmdline.Switch, Usage: "say where each setting comes from: a table"},
 					cmdline.Flag{Name: "running", Kind: cmdline.Switch, Usage: "show the settings of the running agent"},
-				), flagsOf()...),
+				), settingFlags()...),
 				Run: action(runConfigShow),
 			},
 			{
@@ -86,7 +86,7 @@ it writes them to this file, unless it exists; - is standard output.`,
 						_, err := fmt.Fprint(inv.Stdout, agent.SampleConfig())
 						return err
 					}
-					if err := writeNew(inv.Args[0], agent.SampleConfig(), 0o644); err != nil {
+					if err := writeNewFile(inv.Args[0], agent.SampleConfig(), 0o644); err != nil {
 						return err
 					}
 					inv.Note("written to %s", inv.Args[0])
@@ -98,7 +98,7 @@ it writes them to this file, unless it exists; - is standard output.`,
 }
 
 func runConfigValidate(inv *invocation) error {
-	e, err := inv.host.Load()
+	e, err := inv.locator.Load()
 	if err != nil {
 		return err
 	}
@@ -119,12 +119,12 @@ func runConfigValidate(inv *invocation) error {
 
 // unitProblems returns what the agent's user or its unit would keep it from doing.
 func unitProblems(inv *invocation, e agent.Effective) []string {
-	return unit.Problems(inv, e, inv.host.Sources().File == locate.DefaultConfig)
+	return unit.Problems(inv, e, inv.locator.Sources().File == locate.DefaultConfig)
 }
 
 // runConfigShow prints the settings even if some have mistakes, to help to find these.
 func runConfigShow(inv *invocation) error {
-	if err := onlyWith(inv, "running", clientFlags(), flagsOf()); err != nil {
+	if err := rejectIneffectiveFlags(inv, "running", clientFlags(), settingFlags()); err != nil {
 		return err
 	}
 	f, err := inv.format("yaml")
@@ -132,10 +132,10 @@ func runConfigShow(inv *invocation) error {
 		return err
 	}
 	if inv.Bool("running") {
-		return printRunning(inv, f)
+		return printRunningSettings(inv, f)
 	}
-	e, wrong := inv.host.Load()
-	if wrong == nil {
+	e, loadErr := inv.locator.Load()
+	if loadErr == nil {
 		inv.Warn(e.Config.Warnings())
 	}
 	if f.Kind == "yaml" || !inv.Has("output") && !inv.Bool("origin") {
@@ -143,7 +143,7 @@ func runConfigShow(inv *invocation) error {
 		if err == nil {
 			err = inv.PrintBody(b)
 		}
-		return errors.Join(err, wrong)
+		return errors.Join(err, loadErr)
 	}
 	s := api.Settings{Schema: api.SchemaSettings}
 	for _, v := range e.Values {
@@ -153,13 +153,13 @@ func runConfigShow(inv *invocation) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(printSettings(inv, f, s, append(body, '\n')), wrong)
+	return errors.Join(printSettings(inv, f, s, append(body, '\n')), loadErr)
 }
 
-// printRunning prints the settings of the running agent.
-func printRunning(inv *invocation, f output.Format) error {
+// printRunningSettings prints the settings of the running agent.
+func printRunningSettings(inv *invocation, f output.Format) error {
 	if f.Kind == "yaml" {
-		c, err := inv.host.Client()
+		c, err := inv.locator.Client()
 		if err != nil {
 			return err
 		}
@@ -170,7 +170,7 @@ func printRunning(inv *invocation, f output.Format) error {
 		return inv.PrintBody(body)
 	}
 	var s api.Settings
-	body, err := inv.ask(http.MethodGet, "/v1/config", nil, nil, &s)
+	body, err := inv.request(http.MethodGet, "/v1/config", nil, nil, &s)
 	if err != nil {
 		return err
 	}
@@ -179,20 +179,20 @@ func printRunning(inv *invocation, f output.Format) error {
 
 func printSettings(inv *invocation, f output.Format, s api.Settings, body []byte) error {
 	var names []string
-	for _, x := range s.Settings {
-		names = append(names, x.Path)
+	for _, setting := range s.Settings {
+		names = append(names, setting.Path)
 	}
 	return inv.Print(f, output.Document{Body: body, Items: "settings", Names: names, Table: func(t *output.Table, _ bool) {
 		t.Header("SETTING", "VALUE", "FROM")
-		for _, x := range s.Settings {
-			t.Add(output.Plain, x.Path, x.Value, x.From)
+		for _, setting := range s.Settings {
+			t.Add(output.Plain, setting.Path, setting.Value, setting.From)
 		}
 	}})
 }
 
-// onlyWith refuses flags that have no effect: those in with if the flag --name is not
+// rejectIneffectiveFlags refuses flags that have no effect: those in with if the flag --name is not
 // set, and those in without if it is.
-func onlyWith(inv *invocation, name string, with, without []cmdline.Flag) error {
+func rejectIneffectiveFlags(inv *invocation, name string, with, without []cmdline.Flag) error {
 	on := inv.Bool(name)
 	relation := "needs"
 	refused := with

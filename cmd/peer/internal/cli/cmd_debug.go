@@ -23,9 +23,9 @@ const (
 	// debugTimeout bounds the collection, so that the file is complete within half a
 	// minute.
 	debugTimeout = 25 * time.Second
-	// debugSpan is the time between the two reads of the metrics, and the length of the
+	// debugSampleTime is the time between the two reads of the metrics, and the length of the
 	// CPU profile.
-	debugSpan = 5 * time.Second
+	debugSampleTime = 5 * time.Second
 )
 
 func debugCommand() *cmdline.Command {
@@ -51,10 +51,10 @@ some files are missing.`,
 			# from another host, without a file on that one
 			ssh n2 sudo peer debug -o - > n2.tar.gz`,
 		Exits: []int{exit.Unavailable, exit.Refused},
-		Group: groupAsk,
+		Group: groupCluster,
 		Flags: append(clientFlags(
 			cmdline.Flag{Name: "output", Kind: cmdline.Path, Alias: "o", Usage: "write to `FILE`, which must not exist; - is standard output (default: peer-debug-HOST-TIME.tar.gz here)"},
-		), flagsOf("config")...),
+		), settingFlags("config")...),
 		Run: action(runDebug),
 	}
 }
@@ -64,7 +64,7 @@ type manifest struct {
 	Schema  string         `json:"schema"`
 	At      time.Time      `json:"at"`
 	Host    string         `json:"host"`
-	Program build          `json:"program"` // of `peer debug`
+	Program buildInfo      `json:"program"` // of `peer debug`
 	Agent   string         `json:"agent"`   // why no agent answers, or empty
 	Files   []manifestFile `json:"files"`
 }
@@ -76,48 +76,48 @@ type manifestFile struct {
 	Error string `json:"error,omitempty"` // why it is missing or incomplete
 }
 
-// part is one file of the bundle.
-type part struct {
+// bundleFile is one file of the bundle.
+type bundleFile struct {
 	name, about string
 	read        func(ctx context.Context) ([]byte, error)
 }
 
 func runDebug(inv *invocation) error {
-	inv.host.IgnoreBadConfig = true
+	inv.locator.IgnoreBadConfig = true
 	began := time.Now().UTC()
 	host, _ := os.Hostname()
 	name := fmt.Sprintf("peer-debug-%s-%s", cmp.Or(host, "host"), began.Format("20060102T150405Z"))
 	path := cmp.Or(inv.Flag("output"), name+".tar.gz")
 	if path != "-" { // does it work? The collection takes long, and may be interrupted.
-		if err := writeNew(path, "", 0o600); err != nil {
+		if err := writeNewFile(path, "", 0o600); err != nil {
 			return err
 		}
 		os.Remove(path)
 	}
 	ctx, cancel := context.WithTimeoutCause(inv, debugTimeout, fmt.Errorf("not there within %v", debugTimeout))
 	defer cancel()
-	c, err := inv.host.Client(api.WithTimeout(debugTimeout))
+	c, err := inv.locator.Client(api.WithTimeout(debugTimeout))
 	if err != nil {
 		return err
 	}
 	m := manifest{Schema: "peer.debug/v1", At: began, Host: host, Program: readBuild()}
-	effective, wrong := agent.Load(inv.host.Sources())
-	parts := hostParts(inv, effective, wrong)
+	effective, loadErr := agent.Load(inv.locator.Sources())
+	files := hostFiles(inv, effective, loadErr)
 	var s api.Status
-	if err = findAgent(inv); err == nil {
-		s, err = soonStatus(ctx, c)
+	if err = pingAgent(inv); err == nil {
+		s, err = statusOrEmpty(ctx, c)
 	}
-	switch gone, ok := errors.AsType[*api.UnreachableError](err); {
+	switch unreachable, ok := errors.AsType[*api.UnreachableError](err); {
 	case err == nil:
-		parts = append(parts, agentParts(c, s)...)
-	case ok && inv.host.MeansThisHost(gone.Addr):
-		m.Agent = gone.Error()
-		inv.Note("%v; collecting only files of this host", gone)
+		files = append(files, agentFiles(c, s)...)
+	case ok && inv.locator.MeansThisHost(unreachable.Addr):
+		m.Agent = unreachable.Error()
+		inv.Note("%v; collecting only files of this host", unreachable)
 	default:
 		return err
 	}
-	files := gather(inv, ctx, parts, &m, secretsOf(effective.Config))
-	b, err := pack(name, m, files)
+	contents := collectFiles(inv, ctx, files, &m, secretsOf(effective.Config))
+	b, err := packBundle(name, m, contents)
 	if err != nil {
 		return err
 	}
@@ -134,17 +134,17 @@ func runDebug(inv *invocation) error {
 		_, err := inv.Stdout.Write(b)
 		return err
 	}
-	if err := writeNew(path, string(b), 0o600); err != nil {
+	if err := writeNewFile(path, string(b), 0o600); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintln(inv.Stdout, path)
 	return err
 }
 
-// soonStatus returns the agent's status, or an empty one if that hangs: its goroutines may
+// statusOrEmpty returns the agent's status, or an empty one if that hangs: its goroutines may
 // show why.
-func soonStatus(ctx context.Context, c *api.Client) (api.Status, error) {
-	ctx, cancel := context.WithTimeout(ctx, debugSpan)
+func statusOrEmpty(ctx context.Context, c *api.Client) (api.Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, debugSampleTime)
 	defer cancel()
 	s, err := c.Status(ctx)
 	if ctx.Err() != nil {
@@ -153,17 +153,17 @@ func soonStatus(ctx context.Context, c *api.Client) (api.Status, error) {
 	return s, err
 }
 
-// gather reads all parts concurrently, removes the secrets, and reports progress.
-func gather(inv *invocation, ctx context.Context, parts []part, m *manifest, secrets []string) [][]byte {
-	files := make([][]byte, len(parts))
-	m.Files = make([]manifestFile, len(parts))
+// collectFiles reads all parts concurrently, removes the secrets, and reports progress.
+func collectFiles(inv *invocation, ctx context.Context, files []bundleFile, m *manifest, secrets []string) [][]byte {
+	contents := make([][]byte, len(files))
+	m.Files = make([]manifestFile, len(files))
 	var wg sync.WaitGroup
-	var telling sync.Mutex
-	for i, p := range parts {
+	var noteMu sync.Mutex
+	for i, p := range files {
 		wg.Go(func() {
 			b, err := p.read(ctx)
-			files[i] = redact(b, secrets)
-			f := manifestFile{Name: p.name, About: p.about, Bytes: len(files[i])}
+			contents[i] = redact(b, secrets)
+			f := manifestFile{Name: p.name, About: p.about, Bytes: len(contents[i])}
 			line := fmt.Sprintf("%s, %d KB", p.name, (f.Bytes+1023)/1024)
 			if err != nil {
 				if ctx.Err() != nil {
@@ -173,17 +173,17 @@ func gather(inv *invocation, ctx context.Context, parts []part, m *manifest, sec
 				line = p.name + " is missing: " + f.Error
 			}
 			m.Files[i] = f
-			telling.Lock()
-			defer telling.Unlock()
+			noteMu.Lock()
+			defer noteMu.Unlock()
 			inv.Note("%s", line)
 		})
 	}
 	wg.Wait()
-	return files
+	return contents
 }
 
-// pack returns a tar.gz with the files that are not empty, in the directory dir.
-func pack(dir string, m manifest, files [][]byte) ([]byte, error) {
+// packBundle returns a tar.gz with the files that are not empty, in the directory dir.
+func packBundle(dir string, m manifest, contents [][]byte) ([]byte, error) {
 	var out bytes.Buffer
 	zip := gzip.NewWriter(&out)
 	archive := tar.NewWriter(zip)
@@ -200,7 +200,7 @@ func pack(dir string, m manifest, files [][]byte) ([]byte, error) {
 	}
 	for i, f := range m.Files {
 		if err == nil && f.Bytes > 0 {
-			err = add(f.Name, files[i])
+			err = add(f.Name, contents[i])
 		}
 	}
 	err = errors.Join(err, archive.Close(), zip.Close())

@@ -21,13 +21,13 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// hostParts returns the parts that do not need an agent.
-func hostParts(inv *invocation, e agent.Effective, wrong error) []part {
-	return []part{
+// hostFiles returns the parts that do not need an agent.
+func hostFiles(inv *invocation, e agent.Effective, loadErr error) []bundleFile {
+	return []bundleFile{
 		{"doctor.json", "what `peer doctor` finds, with the status of every member that answers, and facts of the Redis", func(ctx context.Context) ([]byte, error) {
 			call := *inv.Call
 			call.Context = ctx
-			b, _, err := diagnose(&invocation{&call, inv.host}, "")
+			b, _, err := diagnose(&invocation{&call, inv.locator}, "")
 			return b, err
 		}},
 		{"settings.txt", "the settings that an agent would start with now, where each comes from, and every mistake", func(context.Context) ([]byte, error) {
@@ -38,8 +38,8 @@ func hostParts(inv *invocation, e agent.Effective, wrong error) []part {
 			for _, w := range e.Config.Warnings() {
 				fmt.Fprintf(&b, "warning: %s\n", w)
 			}
-			if wrong != nil {
-				fmt.Fprintf(&b, "\nwrong:\n%v\n", wrong)
+			if loadErr != nil {
+				fmt.Fprintf(&b, "\nwrong:\n%v\n", loadErr)
 			}
 			return b.Bytes(), nil
 		}},
@@ -56,35 +56,37 @@ func hostParts(inv *invocation, e agent.Effective, wrong error) []part {
 	}
 }
 
-// agentParts returns the parts that come from the agent, whose status is s.
-func agentParts(c *api.Client, s api.Status) []part {
+// agentFiles returns the parts that come from the agent, whose status is s.
+func agentFiles(c *api.Client, s api.Status) []bundleFile {
 	get := func(path string, query url.Values) func(context.Context) ([]byte, error) {
-		return func(ctx context.Context) ([]byte, error) { return whole(c.Raw(ctx, http.MethodGet, path, query, nil)) }
+		return func(ctx context.Context) ([]byte, error) {
+			return bodyOrError(c.Raw(ctx, http.MethodGet, path, query, nil))
+		}
 	}
 	profile := func(kind string, query url.Values) func(context.Context) ([]byte, error) {
 		return get("/debug/pprof/"+kind, query)
 	}
-	seconds := strconv.Itoa(int(debugSpan.Seconds()))
-	return []part{
+	seconds := strconv.Itoa(int(debugSampleTime.Seconds()))
+	return []bundleFile{
 		{"status.json", "GET /v1/status", get("/v1/status", nil)},
 		{"members.json", "GET /v1/members", get("/v1/members", nil)},
 		{"services.json", "GET /v1/services", get("/v1/services", nil)},
 		{"locks.json", "GET /v1/locks", get("/v1/locks", nil)},
 		{"keyring.json", "GET /v1/keyring: fingerprints, no keys", get("/v1/keyring", nil)},
 		{"config.json", "GET /v1/config: the settings in force, and where each comes from", get("/v1/config", nil)},
-		{"events.jsonl", "what has happened, as `peer events` tells it", func(ctx context.Context) ([]byte, error) { return events(ctx, c, s) }},
+		{"events.jsonl", "what has happened, as `peer events` tells it", func(ctx context.Context) ([]byte, error) { return bufferedEvents(ctx, c, s) }},
 		{"log.txt", "the newest lines of the agent's log", func(ctx context.Context) ([]byte, error) {
 			l, err := c.Logs(ctx, api.LogsQuery{})
 			var b bytes.Buffer
-			for _, x := range l.Lines {
-				fmt.Fprintf(&b, "%s %-5s %s: %s\n", x.At.Format(time.RFC3339Nano), x.Level, x.Logger, x.Text)
+			for _, line := range l.Lines {
+				fmt.Fprintf(&b, "%s %-5s %s: %s\n", line.At.Format(time.RFC3339Nano), line.Level, line.Logger, line.Text)
 			}
 			return b.Bytes(), err
 		}},
 		{"metrics-1.txt", "GET /metrics", get("/metrics", nil)},
 		{"metrics-2.txt", "GET /metrics, " + seconds + " s later", func(ctx context.Context) ([]byte, error) {
 			select {
-			case <-time.After(debugSpan):
+			case <-time.After(debugSampleTime):
 				return get("/metrics", nil)(ctx)
 			case <-ctx.Done():
 				return nil, ctx.Err()
@@ -96,8 +98,8 @@ func agentParts(c *api.Client, s api.Status) []part {
 	}
 }
 
-// whole drops the body of an error answer, and adds the fix to the error.
-func whole(b []byte, err error) ([]byte, error) {
+// bodyOrError drops the body of an error answer, and adds the fix to the error.
+func bodyOrError(b []byte, err error) ([]byte, error) {
 	if p, ok := errors.AsType[*api.Problem](err); ok && p.Fix != "" {
 		err = fmt.Errorf("%w; fix: %s", err, p.Fix)
 	}
@@ -107,10 +109,10 @@ func whole(b []byte, err error) ([]byte, error) {
 	return b, nil
 }
 
-// events returns the events that the agent still has, one JSON value per line.
-func events(ctx context.Context, c *api.Client, s api.Status) ([]byte, error) {
+// bufferedEvents returns the events that the agent still has, one JSON value per line.
+func bufferedEvents(ctx context.Context, c *api.Client, s api.Status) ([]byte, error) {
 	if s.AsOf.IsZero() {
-		return nil, fmt.Errorf("the agent did not send its status within %v, so the number of events is unknown", debugSpan)
+		return nil, fmt.Errorf("the agent did not send its status within %v, so the number of events is unknown", debugSampleTime)
 	}
 	var b bytes.Buffer
 	if s.Events.Seq == 0 {
@@ -146,21 +148,21 @@ func kernelFiles(names ...string) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// shortestSecret is the length below which a secret is not redacted, because it would
+// minSecretLength is the length below which a secret is not redacted, because it would
 // match other text.
-const shortestSecret = 4
+const minSecretLength = 4
 
-var passwordsOfURL = regexp.MustCompile(`://[^/@]*?:([^/?]+)@|sentinel_password=([^&]+)`)
+var urlPasswordPattern = regexp.MustCompile(`://[^/@]*?:([^/?]+)@|sentinel_password=([^&]+)`)
 
 // secretsOf returns the secrets in the settings, in all encodings in which they may
 // appear. The parts should not contain any; redacting them is a precaution, for example
 // against a password that was sent as an event.
 func secretsOf(cfg agent.Config) []string {
 	var found []string
-	for _, m := range passwordsOfURL.FindAllStringSubmatch(cfg.Redis.URL, -1) {
+	for _, m := range urlPasswordPattern.FindAllStringSubmatch(cfg.Redis.URL, -1) {
 		password, _ := url.PathUnescape(m[1])
-		ofSentinel, _ := url.QueryUnescape(m[2])
-		found = append(found, m[1], m[2], password, ofSentinel)
+		sentinelPassword, _ := url.QueryUnescape(m[2])
+		found = append(found, m[1], m[2], password, sentinelPassword)
 	}
 	for _, path := range []string{cfg.Redis.PasswordFile, cfg.Redis.SentinelPasswordFile, cfg.HTTP.TokenFile, cfg.EncryptFile} {
 		b, _ := os.ReadFile(path) // a file that cannot be read is skipped
@@ -173,21 +175,21 @@ func secretsOf(cfg agent.Config) []string {
 		quoted, _ := json.Marshal(s) // text always marshals
 		found = append(found, string(quoted[1:len(quoted)-1]))
 	}
-	found = slices.DeleteFunc(found, func(s string) bool { return len(s) < shortestSecret })
+	found = slices.DeleteFunc(found, func(s string) bool { return len(s) < minSecretLength })
 	slices.SortFunc(found, func(a, b string) int { return len(b) - len(a) }) // longest first: one may contain another
 	return slices.Compact(found)
 }
 
 // The user and the query of a URL may be secret, for example in that of a health check.
 var (
-	usersOfURLs   = regexp.MustCompile(`(https?://)[^\s"'/?#]*@`)
-	queriesOfURLs = regexp.MustCompile(`(https?://[^\s"'?#]*\?)(?:\\[^\s"]|[^\s"'#\\])+`) // in JSON, \" ends it
+	urlUserPattern  = regexp.MustCompile(`(https?://)[^\s"'/?#]*@`)
+	urlQueryPattern = regexp.MustCompile(`(https?://[^\s"'?#]*\?)(?:\\[^\s"]|[^\s"'#\\])+`) // in JSON, \" ends it
 )
 
 // redact removes the secrets, and those of all URLs.
 func redact(b []byte, secrets []string) []byte {
-	b = usersOfURLs.ReplaceAll(b, []byte("$1(redacted)@"))
-	b = queriesOfURLs.ReplaceAll(b, []byte("$1(redacted)"))
+	b = urlUserPattern.ReplaceAll(b, []byte("$1(redacted)@"))
+	b = urlQueryPattern.ReplaceAll(b, []byte("$1(redacted)"))
 	for _, s := range secrets {
 		b = bytes.ReplaceAll(b, []byte(s), []byte("(redacted)"))
 	}

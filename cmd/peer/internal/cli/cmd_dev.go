@@ -65,8 +65,8 @@ with ` + "`peer shards`" + ` or with ` + "`peer history`" + `.`,
 	}
 }
 
-// devSettles bounds the wait for a new cluster to be complete.
-const devSettles = 3 * time.Second
+// devReadyTimeout bounds the wait for a new cluster to be complete.
+const devReadyTimeout = 3 * time.Second
 
 func runDev(inv *invocation) error {
 	sigs := make(chan os.Signal, 4)
@@ -95,20 +95,20 @@ func runDev(inv *invocation) error {
 	if err := checkLoopback(addr); err != nil {
 		return exit.With(exit.Config, err)
 	}
-	d, err := devcluster.Start(nodes, addr, readBuild().Version, inv.Logger(level, false))
+	dev, err := devcluster.Start(nodes, addr, readBuild().Version, inv.Logger(level, false))
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return fmt.Errorf("dev: %s is in use, probably by another `peer dev` or `peer agent`; stop that one, or choose another port: peer dev --http %s", addr, otherPort(addr))
+		return fmt.Errorf("dev: %s is in use, probably by another `peer dev` or `peer agent`; stop that one, or choose another port: peer dev --http %s", addr, nextPort(addr))
 	}
 	if err != nil {
 		return fmt.Errorf("dev: %w", err)
 	}
-	if !d.Settle(devSettles) {
+	if !dev.Settle(devReadyTimeout) {
 		inv.Note("the peers do not all see one another and Redis yet")
 	}
-	d.StartDemo(func(err error) { inv.Note("%v", err) })
-	welcome(inv, d)
-	running := slices.Clone(d.Agents)
-	gone := d.Gone()
+	dev.StartDemo(func(err error) { inv.Note("%v", err) })
+	printWelcome(inv, dev)
+	running := slices.Clone(dev.Agents)
+	departures := dev.Gone()
 	for {
 		select {
 		case s := <-sigs:
@@ -116,11 +116,11 @@ func runDev(inv *invocation) error {
 				s = syscall.SIGTERM // the terminal was closed
 			}
 			inv.Note("ending")
-			return lifecycle.Stop(inv, d, sigs, inv.Printer)
-		case left := <-gone:
+			return lifecycle.Stop(inv, dev, sigs, inv.Printer)
+		case left := <-departures:
 			running = slices.DeleteFunc(running, func(a *agent.Agent) bool { return a == left })
 			if len(running) == 0 {
-				return lifecycle.Stop(inv, d, sigs, inv.Printer)
+				return lifecycle.Stop(inv, dev, sigs, inv.Printer)
 			}
 			inv.Note("a peer has left; ask one of the others with --addr %s", running[0].HTTPAddr())
 		}
@@ -141,8 +141,8 @@ func checkLoopback(addr string) error {
 	return fmt.Errorf("dev: --http %s is beyond loopback, and a development cluster has no protection: use 127.0.0.1, or `peer agent` for a real one", addr)
 }
 
-// otherPort returns addr with the next port.
-func otherPort(addr string) string {
+// nextPort returns addr with the next port.
+func nextPort(addr string) string {
 	host, port, _ := net.SplitHostPort(addr)
 	n, err := net.LookupPort("tcp", port)
 	if err != nil || n >= 65535 {
@@ -151,22 +151,22 @@ func otherPort(addr string) string {
 	return net.JoinHostPort(host, fmt.Sprint(n+1))
 }
 
-// welcome prints what runs, and commands to try.
-func welcome(inv *invocation, d *devcluster.Cluster) {
-	addr := d.Agents[0].HTTPAddr()
+// printWelcome prints what runs, and commands to try.
+func printWelcome(inv *invocation, dev *devcluster.Cluster) {
+	addr := dev.Agents[0].HTTPAddr()
 	flag := ""
-	if all, err := inv.host.Settings(); err != nil || all.Redis.URL != "" || !finds(inv, addr) {
+	if all, err := inv.locator.Settings(); err != nil || all.Redis.URL != "" || !isDefaultAgent(inv, addr) {
 		flag = " --addr " + addr
 	}
-	me := "peer"
+	program := "peer"
 	if exe, err := os.Executable(); err == nil {
-		me = locate.Program(exe)
+		program = locate.Program(exe)
 	}
 	w := inv.Stdout
-	fmt.Fprintf(w, "DEVELOPMENT CLUSTER: %d peers in one process, with an embedded Redis in memory.\n", len(d.Agents))
+	fmt.Fprintf(w, "DEVELOPMENT CLUSTER: %d peers in one process, with an embedded Redis in memory.\n", len(dev.Agents))
 	fmt.Fprintf(w, "It stores nothing and every user may do everything: use it to try peer, not in production.\n\n")
 	fmt.Fprintf(w, "  page   http://%s/\n", addr)
-	fmt.Fprintf(w, "  redis  redis://%s\n\n", d.Redis.Addr())
+	fmt.Fprintf(w, "  redis  redis://%s\n\n", dev.Redis.Addr())
 	fmt.Fprintf(w, "Try in another terminal:\n\n")
 	for _, try := range []struct{ command, args string }{
 		{"members", ""},
@@ -175,19 +175,19 @@ func welcome(inv *invocation, d *devcluster.Cluster) {
 		{"history", " " + devcluster.Job},
 		{"lock", " demo -- sleep 5"},
 	} {
-		fmt.Fprintf(w, "  %s %s%s%s\n", me, try.command, flag, try.args)
+		fmt.Fprintf(w, "  %s %s%s%s\n", program, try.command, flag, try.args)
 	}
 	fmt.Fprintln(w)
-	if n := len(d.Agents); n > 1 {
-		fmt.Fprintf(w, "Stop dev-%d, and see its shards move:\n\n  %s leave --addr %s\n  %s shards%s\n\n", n, me, d.Agents[n-1].HTTPAddr(), me, flag)
+	if n := len(dev.Agents); n > 1 {
+		fmt.Fprintf(w, "Stop dev-%d, and see its shards move:\n\n  %s leave --addr %s\n  %s shards%s\n\n", n, program, dev.Agents[n-1].HTTPAddr(), program, flag)
 	}
 	fmt.Fprintf(w, "Ctrl-C ends it.\n")
 }
 
-// finds reports whether commands without --addr reach the agent at addr. Another agent of
+// isDefaultAgent reports whether commands without --addr reach the agent at addr. Another agent of
 // this host may take precedence.
-func finds(inv *invocation, addr string) bool {
-	c, err := inv.host.Client(api.WithTimeout(completeWithin))
+func isDefaultAgent(inv *invocation, addr string) bool {
+	c, err := inv.locator.Client(api.WithTimeout(completionTimeout))
 	if err != nil {
 		return false
 	}

@@ -48,15 +48,15 @@ of the problems.`,
 			# what is open between this host and one other?
 			peer doctor -o template='{{.code}} {{.about}}' n2`,
 		Exits: []int{exit.No, exit.Unavailable, exit.Refused},
-		Group: groupAsk,
-		Flags: append(clientFlags(outputFlag()), flagsOf("config")...),
+		Group: groupCluster,
+		Flags: append(clientFlags(outputFlag()), settingFlags("config")...),
 		Args:  []cmdline.Arg{{Name: "NAME", Optional: true, Complete: memberNames}},
 		Run:   action(runDoctor),
 	}
 }
 
 func runDoctor(inv *invocation) error {
-	inv.host.IgnoreBadConfig = true
+	inv.locator.IgnoreBadConfig = true
 	f, err := inv.format()
 	if err != nil {
 		return err
@@ -70,8 +70,8 @@ func runDoctor(inv *invocation) error {
 		return err
 	}
 	var codes []string
-	for _, x := range d.Findings {
-		codes = append(codes, x.Code)
+	for _, finding := range d.Findings {
+		codes = append(codes, finding.Code)
 	}
 	err = inv.Print(f, output.Document{
 		Body: body, Items: "findings", Names: codes,
@@ -87,14 +87,14 @@ func runDoctor(inv *invocation) error {
 // itself.
 func diagnose(inv *invocation, name string) ([]byte, api.Diagnosis, error) {
 	var d api.Diagnosis
-	err := findAgent(inv)
-	if gone, ok := errors.AsType[*api.UnreachableError](err); ok && inv.host.MeansThisHost(gone.Addr) {
-		return diagnoseHost(inv, gone, name)
+	err := pingAgent(inv)
+	if unreachable, ok := errors.AsType[*api.UnreachableError](err); ok && inv.locator.MeansThisHost(unreachable.Addr) {
+		return diagnoseHost(inv, unreachable, name)
 	}
 	if err != nil {
 		return nil, d, err
 	}
-	c, err := inv.host.Client(api.WithTimeout(doctorTimeout))
+	c, err := inv.locator.Client(api.WithTimeout(doctorTimeout))
 	if err != nil {
 		return nil, d, err
 	}
@@ -112,9 +112,9 @@ func diagnose(inv *invocation, name string) ([]byte, api.Diagnosis, error) {
 	return body, d, nil
 }
 
-// findAgent checks that an agent answers. It returns soon even if the agent hangs.
-func findAgent(inv *invocation) error {
-	c, err := inv.host.Client(api.WithTimeout(healthWithin))
+// pingAgent checks that an agent answers. It returns soon even if the agent hangs.
+func pingAgent(inv *invocation) error {
+	c, err := inv.locator.Client(api.WithTimeout(healthTimeout))
 	if err == nil {
 		_, err = c.Live(inv)
 	}
@@ -122,17 +122,17 @@ func findAgent(inv *invocation) error {
 }
 
 // diagnoseHost finds out why no agent answers.
-func diagnoseHost(inv *invocation, gone *api.UnreachableError, name string) ([]byte, api.Diagnosis, error) {
-	d := agent.Diagnose(inv, inv.host.Sources())
-	e, _ := agent.Load(inv.host.Sources()) // d has the mistakes
+func diagnoseHost(inv *invocation, unreachable *api.UnreachableError, name string) ([]byte, api.Diagnosis, error) {
+	d := agent.Diagnose(inv, inv.locator.Sources())
+	e, _ := agent.Load(inv.locator.Sources()) // d has the mistakes
 	for _, problem := range unitProblems(inv, e) {
 		d.Findings = append(d.Findings, api.Finding{
 			About: []string{"unit"}, Code: "unit", Text: problem, Fix: "change that, and run `systemctl restart peer`",
 		})
 	}
-	why, _ := gone.Explain()
+	why, _ := unreachable.Explain()
 	fix := "fix the problems below, if any, and start it: `systemctl start peer`, or `peer agent`"
-	if errors.Is(gone, os.ErrDeadlineExceeded) {
+	if errors.Is(unreachable, os.ErrDeadlineExceeded) {
 		fix = "its process hangs: `systemctl kill --signal=QUIT peer` writes its stacks to the log, and restarts it"
 	}
 	d.Findings = append([]api.Finding{{About: []string{"agent"}, Code: "no_agent", Text: why, Fix: fix}}, d.Findings...)
@@ -152,12 +152,12 @@ func drawDiagnosis(t *output.Table, d api.Diagnosis) {
 	default:
 		t.Add(output.Bad, "NOT OK", fmt.Sprintf("%d problems", n))
 	}
-	for _, x := range d.Findings {
-		text := x.Text
-		if x.Fix != "" {
-			text += "; fix: " + x.Fix
+	for _, finding := range d.Findings {
+		text := finding.Text
+		if finding.Fix != "" {
+			text += "; fix: " + finding.Fix
 		}
-		t.Add(output.Warn, output.Few(x.About), text)
+		t.Add(output.Warn, output.Few(finding.About), text)
 	}
 	for _, n := range d.Notes {
 		t.Add(output.Plain, n.About, n.Text)

@@ -40,7 +40,7 @@ which it exits with 75. Work that no other host can take does not stop.`,
 			# one service, for its restart
 			peer drain --service web --wait 5s && systemctl restart web && peer undrain --service web`,
 		Exits: []int{exit.No, exit.Unavailable, exit.Timeout, exit.Refused},
-		Group: groupAsk,
+		Group: groupCluster,
 		Flags: clientFlags(
 			cmdline.Flag{Name: "service", Usage: "only the service `NAME` of this host", Complete: localServices},
 			cmdline.Flag{Name: "reason", Usage: "the reason, a `TEXT` that others see"},
@@ -49,17 +49,17 @@ which it exits with 75. Work that no other host can take does not stop.`,
 			outputFlag()),
 		Args: []cmdline.Arg{{Optional: true}}, // only to point to --service
 		Run: action(func(inv *invocation) error {
-			d, err := drain(inv, api.DrainRequest{Draining: true, Reason: inv.Flag("reason")})
+			d, err := setDrain(inv, api.DrainRequest{Draining: true, Reason: inv.Flag("reason")})
 			if err != nil {
 				return err
 			}
-			return afterDrain(inv, d)
+			return waitForDrain(inv, d)
 		}),
 	}
 }
 
-// waitAfterDrain waits for as long as --wait says.
-func waitAfterDrain(inv *invocation) error {
+// sleepForWaitFlag waits for as long as --wait says.
+func sleepForWaitFlag(inv *invocation) error {
 	select {
 	case <-time.After(inv.Duration("wait")):
 		return nil
@@ -76,19 +76,19 @@ func undrainCommand() *cmdline.Command {
 		Long:     "Ends what peer drain began. A host and its services are drained separately, and come back\nseparately. The command names the services that stay drained, and says if something\nelse keeps the host or service out of rotation.",
 		Examples: "\n\t\t\tpeer undrain\n\t\t\tpeer undrain --service web",
 		Exits:    []int{exit.No, exit.Unavailable, exit.Refused},
-		Group:    groupAsk,
+		Group:    groupCluster,
 		Flags: clientFlags(
 			cmdline.Flag{Name: "service", Usage: "only the service `NAME` of this host", Complete: localServices},
 			outputFlag()),
 		Args: []cmdline.Arg{{Optional: true}}, // only to point to --service
 		Run: action(func(inv *invocation) error {
-			_, err := drain(inv, api.DrainRequest{})
+			_, err := setDrain(inv, api.DrainRequest{})
 			return err
 		}),
 	}
 }
 
-func drain(inv *invocation, r api.DrainRequest) (doc api.Drain, err error) {
+func setDrain(inv *invocation, r api.DrainRequest) (doc api.Drain, err error) {
 	service := inv.Flag("service")
 	switch {
 	case len(inv.Args) > 0:
@@ -100,19 +100,19 @@ func drain(inv *invocation, r api.DrainRequest) (doc api.Drain, err error) {
 	if service != "" {
 		path = "/v1/services/" + api.PathSegment(service) + "/drain"
 	}
-	err = inv.change(http.MethodPut, path, r, &doc, func(body []byte) output.Document {
-		what := doc.Node
+	err = inv.requestAndPrint(http.MethodPut, path, r, &doc, func(body []byte) output.Document {
+		subject := doc.Node
 		if doc.Service != "" {
-			what = doc.Service + " on " + doc.Node
+			subject = doc.Service + " on " + doc.Node
 		}
-		return output.Document{Body: body, Names: []string{what}, Table: func(t *output.Table, _ bool) {
+		return output.Document{Body: body, Names: []string{subject}, Table: func(t *output.Table, _ bool) {
 			switch {
 			case doc.Draining:
-				t.Add(output.Plain, describe.Drain(what+" is draining", doc.Reason))
+				t.Add(output.Plain, describe.Drain(subject+" is draining", doc.Reason))
 			case doc.StillOut != "":
-				t.Add(output.Warn, what+" is not drained any more, but out of rotation: "+doc.StillOut)
+				t.Add(output.Warn, subject+" is not drained any more, but out of rotation: "+doc.StillOut)
 			default:
-				t.Add(output.Plain, what+" is back in rotation")
+				t.Add(output.Plain, subject+" is back in rotation")
 			}
 			if doc.StillDrained != "" {
 				t.Add(output.Warn, "still drained: "+doc.StillDrained)
@@ -120,7 +120,7 @@ func drain(inv *invocation, r api.DrainRequest) (doc api.Drain, err error) {
 		}}
 	})
 	if err == nil && !doc.Kept {
-		inv.Note("%s", notKept)
+		inv.Note("%s", notPersistedNote)
 	}
 	return doc, err
 }

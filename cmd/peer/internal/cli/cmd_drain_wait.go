@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	// drainPoll is the time between two looks at what still runs. Each lists all locks.
-	drainPoll = 500 * time.Millisecond
-	// drainLook bounds one look. The one after a plain --wait has drainLastLook, since it only
+	// drainPollInterval is the time between two looks at what still runs. Each lists all locks.
+	drainPollInterval = 500 * time.Millisecond
+	// drainQueryTimeout bounds one look. The one after a plain --wait has drainLastLook, since it only
 	// informs, and the caller has planned for the duration.
-	drainLook     = 5 * time.Second
-	drainLastLook = time.Second
+	drainQueryTimeout      = 5 * time.Second
+	drainFinalQueryTimeout = time.Second
 )
 
 // drainedWork finds the leaders and shards that a drain moves away, and that still run. It goes
@@ -34,16 +34,16 @@ type drainedWork struct {
 	elections map[string]bool
 }
 
-// afterDrain waits as --wait and --until-stopped say.
-func afterDrain(inv *invocation, d api.Drain) error {
+// waitForDrain waits as --wait and --until-stopped say.
+func waitForDrain(inv *invocation, d api.Drain) error {
 	work := &drainedWork{inv: inv, drain: d, elections: map[string]bool{}}
 	if inv.Bool("until-stopped") {
 		return work.wait()
 	}
-	if err := waitAfterDrain(inv); err != nil || inv.Duration("wait") == 0 {
+	if err := sleepForWaitFlag(inv); err != nil || inv.Duration("wait") == 0 {
 		return err
 	}
-	if running, err := work.running(drainLastLook); err == nil && len(running) > 0 {
+	if running, err := work.running(drainFinalQueryTimeout); err == nil && len(running) > 0 {
 		inv.Note("still running on %s: %s; --until-stopped waits for that", d.Node, strings.Join(running, ", "))
 	}
 	return nil
@@ -56,7 +56,7 @@ func (w *drainedWork) wait() error {
 	end := time.Now().Add(limit)
 	shown := ""
 	for {
-		running, err := w.running(drainLook)
+		running, err := w.running(drainQueryTimeout)
 		if err == nil && len(running) == 0 {
 			return nil
 		}
@@ -64,7 +64,7 @@ func (w *drainedWork) wait() error {
 		if err != nil {
 			state = fmt.Sprintf("cannot tell what still runs on %s: %v", w.drain.Node, err)
 		}
-		pause := drainPoll
+		pause := drainPollInterval
 		if w.inv.Has("wait") {
 			pause = min(pause, time.Until(end))
 		}
@@ -86,15 +86,15 @@ func (w *drainedWork) wait() error {
 }
 
 // running returns the names of the locks under which work still runs.
-func (w *drainedWork) running(within time.Duration) ([]string, error) {
-	ctx, cancel := context.WithTimeout(w.inv, within)
+func (w *drainedWork) running(timeout time.Duration) ([]string, error) {
+	ctx, cancel := context.WithTimeout(w.inv, timeout)
 	defer cancel()
 	call := *w.inv.Call
 	call.Context = ctx
-	inv := &invocation{&call, w.inv.host}
+	inv := &invocation{&call, w.inv.locator}
 
 	var all api.Shards
-	if _, err := inv.ask(http.MethodGet, "/v1/shards", nil, nil, &all); err != nil {
+	if _, err := inv.request(http.MethodGet, "/v1/shards", nil, nil, &all); err != nil {
 		return nil, err
 	}
 	var local []string // the elections with a candidate on the host
@@ -121,12 +121,12 @@ func (w *drainedWork) running(within time.Duration) ([]string, error) {
 	if err := json.Unmarshal(body, &locks); err != nil {
 		return nil, fmt.Errorf("read the agent's answer: %w", err)
 	}
-	return w.held(locks.Locks, local), nil
+	return w.heldLocks(locks.Locks, local), nil
 }
 
-// held returns those of locks that the host holds in an election. It adds each of the local
+// heldLocks returns those of locks that the host holds in an election. It adds each of the local
 // elections that has no lock at all, because that may work under locks in another Redis.
-func (w *drainedWork) held(locks []api.Lock, local []string) (names []string) {
+func (w *drainedWork) heldLocks(locks []api.Lock, local []string) (names []string) {
 	visible := map[string]bool{}
 	for _, l := range locks {
 		election, ok := w.electionOf(l.Name)

@@ -113,58 +113,58 @@ moves the leadership once. ` + "`peer help leaders`" + ` says what is guaranteed
 			cmdline.Flag{Name: "on-hup", NotEmpty: true, Complete: cmdline.Words("stop", "forward", "restart"), Usage: "on SIGHUP do `ACTION`: stop, forward it to COMMAND, or restart COMMAND under its lock"},
 			cmdline.Flag{Name: "grace", Kind: cmdline.Duration, Usage: "from TERM to KILL (default 5s, or a third of --ttl if that is less)"},
 			noHistoryFlag(),
-		), flagsOf("redis.url", "redis.wait_replicas")...),
+		), settingFlags("redis.url", "redis.wait_replicas")...),
 		Args: []cmdline.Arg{{Name: "NAME", Complete: lockNames}},
 		Run:  jobAction(runElect),
 	}
 }
 
 func runElect(inv *invocation) error {
-	j, err := lockJob(inv)
+	job, err := lockJob(inv)
 	if err != nil {
 		return err
 	}
-	o := runner.ElectOptions{Restart: inv.Bool("restart"), Yield: inv.Bool("yield-on-drain"), Shards: inv.Int("shards")}
-	o.Priority = inv.Int("priority")
-	o.PrefixOutput = inv.Bool("prefix-output")
-	o.OnHUP = runner.OnHUP(inv.Flag("on-hup"))
-	j.StopTimeout = inv.Duration("stop-timeout")
-	o.ReadyAtStart = inv.Bool("ready-at-start")
+	opts := runner.ElectOptions{Restart: inv.Bool("restart"), Yield: inv.Bool("yield-on-drain"), Shards: inv.Int("shards")}
+	opts.Priority = inv.Int("priority")
+	opts.PrefixOutput = inv.Bool("prefix-output")
+	opts.OnHUP = runner.OnHUP(inv.Flag("on-hup"))
+	job.StopTimeout = inv.Duration("stop-timeout")
+	opts.ReadyAtStart = inv.Bool("ready-at-start")
 	port := inv.Int("port")
-	last := port + max(o.Shards, 1) - 1
+	lastPort := port + max(opts.Shards, 1) - 1
 	switch {
-	case inv.Has("shards") && (o.Shards < 1 || o.Shards > maxShards):
-		return exit.Usagef("--shards %d: want 1 to %d, because each is a process; the Go package agent/shard allows %d", o.Shards, maxShards, api.MaxShards)
-	case j.Slots > 0 && (o.Shards > 0 || inv.Has("service")):
+	case inv.Has("shards") && (opts.Shards < 1 || opts.Shards > maxShards):
+		return exit.Usagef("--shards %d: want 1 to %d, because each is a process; the Go package agent/shard allows %d", opts.Shards, maxShards, api.MaxShards)
+	case job.Slots > 0 && (opts.Shards > 0 || inv.Has("service")):
 		return exit.Usagef("--slots does not go with --shards or --service, which have one owner each: for several instances use --shards alone")
-	case inv.Has("stop-timeout") && j.StopTimeout < minGrace:
-		return exit.Usagef("--stop-timeout %v: want %v or more", j.StopTimeout, minGrace)
-	case !slices.Contains([]runner.OnHUP{"", runner.HUPStops, runner.HUPForwards, runner.HUPRestarts}, o.OnHUP):
-		return exit.Usagef("--on-hup %q: want stop, forward or restart", o.OnHUP)
-	case o.Priority < 0:
-		return exit.Usagef("--priority %d: want 0 or more; the highest leads", o.Priority)
-	case inv.Has("priority") && (o.Shards > 0 || j.Slots > 0):
+	case inv.Has("stop-timeout") && job.StopTimeout < minGrace:
+		return exit.Usagef("--stop-timeout %v: want %v or more", job.StopTimeout, minGrace)
+	case !slices.Contains([]runner.OnHUP{"", runner.HUPStops, runner.HUPForwards, runner.HUPRestarts}, opts.OnHUP):
+		return exit.Usagef("--on-hup %q: want stop, forward or restart", opts.OnHUP)
+	case opts.Priority < 0:
+		return exit.Usagef("--priority %d: want 0 or more; the highest leads", opts.Priority)
+	case inv.Has("priority") && (opts.Shards > 0 || job.Slots > 0):
 		return exit.Usagef("--priority does not go with --shards or --slots: it chooses one leader")
 	case !inv.Has("service") && (inv.Has("port") || inv.Has("tag")):
 		return exit.Usagef("--port and --tag go with --service NAME")
 	case !inv.Has("service"):
 	case port < 1 || port > math.MaxUint16:
 		return exit.Usagef("--service needs --port, from 1 to %d", math.MaxUint16)
-	case last > math.MaxUint16:
-		return exit.Usagef("%d shards from --port %d would end at %d: want a port up to %d", o.Shards, port, last, math.MaxUint16-o.Shards+1)
+	case lastPort > math.MaxUint16:
+		return exit.Usagef("%d shards from --port %d would end at %d: want a port up to %d", opts.Shards, port, lastPort, math.MaxUint16-opts.Shards+1)
 	default:
-		o.Service = &api.ElectedService{Name: inv.Flag("service"), Port: port, Tags: inv.List("tag"), Check: inv.Flag("check")}
+		opts.Service = &api.ElectedService{Name: inv.Flag("service"), Port: port, Tags: inv.List("tag"), Check: inv.Flag("check")}
 	}
-	if o.Check, err = workerCheck(inv, o.Shards); err != nil {
+	if opts.Check, err = workerCheck(inv, opts.Shards); err != nil {
 		return err
 	}
 	setsInterval := inv.Has("check-interval") || inv.Has("failover-after")
-	if o.Service != nil && setsInterval {
+	if opts.Service != nil && setsInterval {
 		interval := elector.CheckInterval(inv.Duration("check-interval"), inv.Duration("failover-after"))
-		o.Service.CheckIntervalMS = interval.Milliseconds()
+		opts.Service.CheckIntervalMS = interval.Milliseconds()
 	}
-	err = runner.Elect(inv, inv.host, j, o)
-	if end, ok := errors.AsType[*exit.Error](err); ok && end.Signal == syscall.SIGHUP && o.OnHUP == "" {
+	err = runner.Elect(inv, inv.locator, job, opts)
+	if end, ok := errors.AsType[*exit.Error](err); ok && end.Signal == syscall.SIGHUP && opts.OnHUP == "" {
 		inv.Note("ends on SIGHUP; to reload instead, use --on-hup forward or --on-hup restart")
 	}
 	return err

@@ -42,7 +42,7 @@ sent.`,
 			# did it work everywhere?
 			peer event --wait 5m deploy v2.1`,
 		Exits: []int{exit.No, exit.Unavailable, exit.Refused},
-		Group: groupAsk,
+		Group: groupCluster,
 		Flags: clientFlags(
 			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "only members with the tag `K=V`"},
 			cmdline.Flag{Name: "wait", Kind: cmdline.Duration, Usage: "wait up to `DURATION` for the handlers, and list their answers"},
@@ -76,7 +76,7 @@ func runEvent(inv *invocation) error {
 		return runEventWait(inv, r, inv.Duration("wait"))
 	}
 	var sent api.Sent
-	return inv.change(http.MethodPost, "/v1/events", r, &sent, func(body []byte) output.Document {
+	return inv.requestAndPrint(http.MethodPost, "/v1/events", r, &sent, func(body []byte) output.Document {
 		return output.Document{Body: body, Names: []string{sent.ID}, Table: func(t *output.Table, _ bool) {
 			t.Add(output.Plain, "sent "+sent.Name)
 		}}

@@ -24,7 +24,7 @@ func runEventWait(inv *invocation, r api.SendRequest, wait time.Duration) error 
 	if err != nil {
 		return err
 	}
-	c, err := inv.host.Client()
+	c, err := inv.locator.Client()
 	if err != nil {
 		return err
 	}
@@ -78,9 +78,9 @@ func runEventWait(inv *invocation, r api.SendRequest, wait time.Duration) error 
 	return nil
 }
 
-// csi matches the escape sequences of colours and cursor movements, of which output.Clean would
+// csiPattern matches the escape sequences of colours and cursor movements, of which output.Clean would
 // leave the parameters.
-var csi = regexp.MustCompile(`\x1b\[[0-?]*[ -/]*[@-~]`)
+var csiPattern = regexp.MustCompile(`\x1b\[[0-?]*[ -/]*[@-~]`)
 
 // printAnswer prints a line for a, in which the member takes width columns. Output is indented
 // below it, so that it cannot pass for another member's line.
@@ -105,7 +105,7 @@ func printAnswer(inv *invocation, f output.Format, a api.Answer, width int) erro
 	head := output.Clean(fmt.Sprintf("%-*s  %-13s  %6s  %s", width, a.Node, result, output.ShortMS(a.ElapsedMS), a.Detail))
 	var b strings.Builder
 	b.WriteString(output.Line{Style: style, Text: strings.TrimSpace(head)}.Render(inv.Colour(inv.Stdout)) + "\n")
-	for line := range strings.Lines(output.Clean(csi.ReplaceAllString(a.Output, ""))) {
+	for line := range strings.Lines(output.Clean(csiPattern.ReplaceAllString(a.Output, ""))) {
 		b.WriteString("    " + strings.TrimSuffix(line, "\n") + "\n")
 	}
 	_, err := fmt.Fprint(inv.Stdout, b.String())

@@ -40,7 +40,7 @@ comes first.`,
 			# what came since the last line of a file, also when the agent was restarted
 			peer events --since "$(tail -n1 log | jq -r '"\(.instance).\(.seq)"')" --no-follow -o jsonl >>log`,
 		Exits: []int{exit.Unavailable, exit.Refused, exit.Signal},
-		Group: groupAsk,
+		Group: groupCluster,
 		Flags: clientFlags(
 			cmdline.Flag{Name: "since", Usage: "begin after the event `ID`: SEQ or INSTANCE.SEQ; 0: with the oldest one that the agent has"},
 			cmdline.Flag{Name: "no-follow", Kind: cmdline.Switch, Usage: "end after the events so far"},
@@ -60,7 +60,7 @@ func runEvents(inv *invocation) error {
 			return exit.Usagef("--since: %v", err)
 		}
 	}
-	c, err := inv.host.Client()
+	c, err := inv.locator.Client()
 	if err != nil {
 		return err
 	}
@@ -73,8 +73,8 @@ func runEvents(inv *invocation) error {
 		since.Seq = last - recentEvents
 	}
 	if inv.Bool("no-follow") {
-		ours := since.Instance == "" || since.Instance == runner.LastEvent(status).Instance
-		if ours && since.Seq == last {
+		sameAgentRun := since.Instance == "" || since.Instance == runner.LastEvent(status).Instance
+		if sameAgentRun && since.Seq == last {
 			return nil
 		}
 		for e, err := range c.Events(inv, since) {

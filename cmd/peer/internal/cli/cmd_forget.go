@@ -31,7 +31,7 @@ Without this command the cluster forgets a member 72 hours after it has gone
 			# after a scale-down
 			peer forget --failed`,
 		Exits: []int{exit.No, exit.Unavailable, exit.Refused},
-		Group: groupAsk,
+		Group: groupCluster,
 		Flags: clientFlags(
 			cmdline.Flag{Name: "failed", Kind: cmdline.Switch, Usage: "all members that are failed, left or unseen"},
 			outputFlag()),
@@ -47,7 +47,7 @@ Without this command the cluster forgets a member 72 hours after it has gone
 				return exit.Usagef("NAME is missing")
 			}
 			var doc api.Forgotten
-			return inv.change(http.MethodPost, path, struct{}{}, &doc, func(body []byte) output.Document {
+			return inv.requestAndPrint(http.MethodPost, path, struct{}{}, &doc, func(body []byte) output.Document {
 				var names []string
 				for _, m := range doc.Members {
 					names = append(names, m.Name)

@@ -57,7 +57,7 @@ has begun to stop goes on.`,
 			cmdline.Flag{Name: "to", Usage: "make `MEMBER` the leader", NotEmpty: true, Complete: memberNames},
 			cmdline.Flag{Name: "wait", Kind: cmdline.Duration, Usage: "exit with 75 if the successor does not have the lock after `DURATION` (default 1m)", Default: time.Minute},
 			outputFlag(),
-		), flagsOf("redis.url")...),
+		), settingFlags("redis.url")...),
 		Args: []cmdline.Arg{{Name: "NAME", Complete: leaderNames}},
 		Run:  action(runHandover),
 	}
@@ -73,18 +73,18 @@ func runHandover(inv *invocation) error {
 		return exit.Usagef("--wait %v: want more than 0, and time for the leader's COMMAND to stop", request.Wait)
 	}
 	var keyspace string
-	client, err := inv.host.Redis(inv, func(c *lockclient.Config) { keyspace = c.Keyspace() })
+	client, err := inv.locator.Redis(inv, func(c *lockclient.Config) { keyspace = c.Keyspace() })
 	if err != nil {
 		return err
 	}
-	var locks handover.Locks = runner.NewAgentBoard(inv.host, handoverTTL)
+	var locks handover.Locks = runner.NewAgentBoard(inv.locator, handoverTTL)
 	sameCluster := true
 	if client != nil {
 		defer client.Close()
 		direct := elector.NewRedis(client)
 		direct.SetTTL(handoverTTL)
 		locks = direct
-		agentKeyspace, _ := inv.host.AgentKeyspace(inv, locate.AgentAnswersWithin)
+		agentKeyspace, _ := inv.locator.AgentKeyspace(inv, locate.AgentAnswersWithin)
 		sameCluster = agentKeyspace == keyspace
 	}
 	if sameCluster {
@@ -92,7 +92,7 @@ func runHandover(inv *invocation) error {
 			return fmt.Errorf("%s: %w", inv.Name, err)
 		}
 	}
-	ctx, stop := untilSignal(inv)
+	ctx, stop := signalContext(inv)
 	defer stop()
 	result, err := handover.Run(ctx, locks, request)
 	if err != nil {
@@ -101,8 +101,8 @@ func runHandover(inv *invocation) error {
 	return printHandover(inv, format, result)
 }
 
-// untilSignal returns a context that INT or TERM ends. Its cause then has the exit code.
-func untilSignal(parent context.Context) (ctx context.Context, stop func()) {
+// signalContext returns a context that INT or TERM ends. Its cause then has the exit code.
+func signalContext(parent context.Context) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
@@ -120,7 +120,7 @@ func untilSignal(parent context.Context) (ctx context.Context, stop func()) {
 }
 
 func drainedMembers(inv *invocation) (names []string, err error) {
-	client, err := inv.host.Client()
+	client, err := inv.locator.Client()
 	if err != nil {
 		return nil, err
 	}
@@ -140,13 +140,13 @@ func handoverError(ctx context.Context, inv *invocation, err error) error {
 		inv.Note("nothing was stopped: %v", refusal)
 		return exit.With(exit.No, nil)
 	}
-	unavailable, byRedis := errors.AsType[*lockclient.UnavailableError](err)
+	unavailable, isRedisErr := errors.AsType[*lockclient.UnavailableError](err)
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case errors.Is(err, handover.ErrTimeout):
 		return exit.With(exit.Timeout, fmt.Errorf("%s: %w", inv.Name, err))
-	case byRedis: // err also says whether the leader was asked
+	case isRedisErr: // err also says whether the leader was asked
 		return exit.With(exit.CodeOfRedis(unavailable), fmt.Errorf("%s: %w", inv.Name, err))
 	}
 	return redisError(inv, err)
@@ -170,7 +170,7 @@ func printHandover(inv *invocation, format output.Format, r handover.Result) err
 
 // leaderNames returns the locks that have one holder.
 func leaderNames(call *cmdline.Call) []cmdline.Candidate {
-	return candidates(call, (*api.Client).Locks,
+	return agentCandidates(call, (*api.Client).Locks,
 		func(l api.Locks) []api.Lock { return l.Locks },
 		func(l api.Lock) cmdline.Candidate {
 			if l.Holder == nil || l.Shared {

@@ -13,8 +13,8 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
-// healthWithin bounds a health check: an agent that takes longer counts as not live.
-const healthWithin = 3 * time.Second
+// healthTimeout bounds a health check: an agent that takes longer counts as not live.
+const healthTimeout = 3 * time.Second
 
 func healthCommand() *cmdline.Command {
 	return &cmdline.Command{
@@ -36,7 +36,7 @@ binary.`,
 			# wait until the agent has joined
 			until peer health --ready; do sleep 1; done`,
 		Exits: []int{exit.No},
-		Group: groupAsk,
+		Group: groupCluster,
 		Flags: clientFlags(
 			cmdline.Flag{Name: "ready", Kind: cmdline.Switch, Usage: "ask whether the agent is ready for work"},
 			cmdline.Flag{Name: "docker", Kind: cmdline.Switch, Usage: "exit with 1 instead of 2, which Docker's HEALTHCHECK reserves"},
@@ -50,30 +50,30 @@ func runHealth(inv *invocation) error {
 	if err != nil {
 		return err
 	}
-	word := "live"
-	ask := (*api.Client).Live
+	condition := "live"
+	probe := (*api.Client).Live
 	if inv.Bool("ready") {
-		word = "ready"
-		ask = (*api.Client).Ready
+		condition = "ready"
+		probe = (*api.Client).Ready
 	}
 	var h api.Health
-	c, err := inv.host.Client()
+	c, err := inv.locator.Client()
 	if err == nil {
-		ctx, cancel := context.WithTimeoutCause(inv, healthWithin, fmt.Errorf("no answer within %v", healthWithin))
+		ctx, cancel := context.WithTimeoutCause(inv, healthTimeout, fmt.Errorf("no answer within %v", healthTimeout))
 		defer cancel()
-		h, err = ask(c, ctx)
+		h, err = probe(c, ctx)
 	}
 	if err != nil {
 		h = api.Health{Checks: []api.Check{{Name: "agent", Status: api.CheckFail, Text: err.Error()}}}
 	}
-	line := word
-	names := []string{word}
+	line := condition
+	names := []string{condition}
 	if !h.OK {
-		line = "not " + word
+		line = "not " + condition
 		names = nil
-		for _, k := range h.Checks {
-			if k.Status == api.CheckFail {
-				line += "; " + k.Text
+		for _, check := range h.Checks {
+			if check.Status == api.CheckFail {
+				line += "; " + check.Text
 			}
 		}
 		line = strings.Replace(line, "; ", ": ", 1)

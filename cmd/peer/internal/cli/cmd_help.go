@@ -30,28 +30,28 @@ func helpCommand() *cmdline.Command {
 			}
 			parent := ""
 			all := App().Commands
-			var v *cmdline.Command
+			var cmd *cmdline.Command
 			for _, word := range inv.Args {
-				if v = cmdline.Find(all, word); v == nil {
+				if cmd = cmdline.Find(all, word); cmd == nil {
 					if page := spell.Nearest(word, append(cmdline.Names(all), manual.Topics...)); parent == "" && slices.Contains(manual.Topics, page) {
 						return exit.Usagef("unknown topic %q; did you mean %q?", word, "peer help "+page)
 					}
 					return cmdline.Unknown(parent, word, all)
 				}
 				parent = parent + word + " "
-				all = v.Commands
+				all = cmd.Commands
 			}
-			return inv.PrintBody([]byte(v.Help()))
+			return inv.PrintBody([]byte(cmd.Help()))
 		}),
 	}
 }
 
 const (
-	groupRun    = "Run it"
-	groupAsk    = "Membership, service discovery and load balancing"
-	groupLock   = "Locks and leader election"
-	groupSetup  = "Set up"
-	groupTopics = "Topics of the manual"
+	groupRun     = "Run it"
+	groupCluster = "Membership, service discovery and load balancing"
+	groupLock    = "Locks and leader election"
+	groupSetup   = "Set up"
+	groupTopics  = "Topics of the manual"
 )
 
 // overview returns what `peer help` prints.
@@ -59,14 +59,14 @@ func overview() string {
 	var b strings.Builder
 	b.WriteString("peer: cluster membership, service discovery, load balancing, locks and leader election.\n\nusage: peer COMMAND [FLAGS] [ARGUMENTS]\n")
 	groups := map[string][][2]string{}
-	for _, v := range App().Commands {
-		groups[v.Group] = append(groups[v.Group], v.Summary())
+	for _, cmd := range App().Commands {
+		groups[cmd.Group] = append(groups[cmd.Group], cmd.Summary())
 	}
 	for _, name := range manual.Topics {
 		page, _ := manual.Page(name)
 		groups[groupTopics] = append(groups[groupTopics], [2]string{name, manual.Title(page)})
 	}
-	for _, group := range []string{groupRun, groupAsk, groupLock, groupSetup, groupTopics} {
+	for _, group := range []string{groupRun, groupCluster, groupLock, groupSetup, groupTopics} {
 		fmt.Fprintf(&b, "\n%s\n%s", group, cmdline.Columns(groups[group]))
 	}
 	return b.String() + "\n`peer dev` starts a test cluster on this machine. For details run `peer help COMMAND` or `peer help TOPIC`.\n"
@@ -76,8 +76,8 @@ func overview() string {
 func helpSubjects(call *cmdline.Call) []cmdline.Candidate {
 	all := App().Commands
 	if len(call.Args) > 0 {
-		if v := cmdline.Find(all, call.Args[0]); v != nil {
-			return cmdline.Candidates(v.Commands)
+		if cmd := cmdline.Find(all, call.Args[0]); cmd != nil {
+			return cmdline.Candidates(cmd.Commands)
 		}
 		return nil
 	}

@@ -51,7 +51,7 @@ With -o json it prints the body of GET /v1/history (or /v1/history/NAME).
 		Group: groupLock,
 		Flags: append(clientFlags(outputFlag(),
 			cmdline.Flag{Name: "limit", Kind: cmdline.Int, Usage: "show at most `N` runs (default 1000)", Default: 1000},
-		), flagsOf("redis.url")...),
+		), settingFlags("redis.url")...),
 		Args: []cmdline.Arg{{Name: "NAME", Optional: true, Complete: recordedNames}},
 		Run:  action(runHistory),
 	}
@@ -111,7 +111,7 @@ func runHistory(inv *invocation) error {
 // readHistory reads from where readLocks does.
 func readHistory(inv *invocation, q api.HistoryQuery) (api.History, error) {
 	history, direct, err := readInRedis(inv, func(client *lockclient.Client) (api.History, error) {
-		ctx, cancel := context.WithTimeout(inv, redisWithin)
+		ctx, cancel := context.WithTimeout(inv, redisTimeout)
 		defer cancel()
 		history, err := lockinfo.History(ctx, client, q)
 		if err != nil {
@@ -122,7 +122,7 @@ func readHistory(inv *invocation, q api.HistoryQuery) (api.History, error) {
 	if direct {
 		return history, err
 	}
-	c, err := inv.host.Client()
+	c, err := inv.locator.Client()
 	if err != nil {
 		return history, err
 	}
@@ -168,14 +168,14 @@ func recordedNames(call *cmdline.Call) []cmdline.Candidate {
 		var names []string
 		for _, run := range h.Runs {
 			names = append(names, run.Name)
-			if m := shardLock.FindStringSubmatch(run.Name); m != nil {
+			if m := shardLockPattern.FindStringSubmatch(run.Name); m != nil {
 				names = append(names, m[1])
 			}
 		}
 		slices.Sort(names)
 		return slices.Compact(names)
 	}
-	return candidates(call, newest, names, func(name string) cmdline.Candidate { return cmdline.Candidate{Word: name} })
+	return agentCandidates(call, newest, names, func(name string) cmdline.Candidate { return cmdline.Candidate{Word: name} })
 }
 
-var shardLock = regexp.MustCompile(`^(.+)/\d+$`)
+var shardLockPattern = regexp.MustCompile(`^(.+)/\d+$`)

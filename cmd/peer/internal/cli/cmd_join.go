@@ -23,15 +23,15 @@ agent keeps trying.`,
 			peer join 10.0.0.7
 			peer join peer-1.example.net:7946 peer-2.example.net:7946`,
 		Exits: []int{exit.Unavailable, exit.Refused},
-		Group: groupAsk,
+		Group: groupCluster,
 		Flags: clientFlags(),
 		Args:  []cmdline.Arg{{Name: "HOST[:PORT]", Repeats: true}},
 		Run: action(func(inv *invocation) error {
-			c, err := inv.host.Client()
+			c, err := inv.locator.Client()
 			if err != nil {
 				return err
 			}
-			res, err := c.Join(inv, splitAll(inv.Args))
+			res, err := c.Join(inv, splitCommas(inv.Args))
 			for _, addr := range res.Joined {
 				fmt.Fprintln(inv.Stdout, "joined", output.Cell(addr))
 			}

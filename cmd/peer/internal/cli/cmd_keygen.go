@@ -45,7 +45,7 @@ the key changes.`,
 			if path == "" {
 				return exit.Usagef("the name of the file is empty")
 			}
-			if err := writeNew(path, line, 0o600); err != nil {
+			if err := writeNewFile(path, line, 0o600); err != nil {
 				return err
 			}
 			inv.Note("key written to %s; copy it to every peer and start them with --encrypt-file %s", path, path)
@@ -54,9 +54,9 @@ the key changes.`,
 	}
 }
 
-// writeNew creates a file with content. It refuses to overwrite one, and removes the file
+// writeNewFile creates a file with content. It refuses to overwrite one, and removes the file
 // after an error.
-func writeNew(path, content string, mode fs.FileMode) error {
+func writeNewFile(path, content string, mode fs.FileMode) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("%s exists and is not overwritten; choose another name or remove it first", path)
@@ -64,7 +64,7 @@ func writeNew(path, content string, mode fs.FileMode) error {
 	if err != nil {
 		return err
 	}
-	if err = toOwnerOf(filepath.Dir(path), f); err == nil {
+	if err = chownToDirOwner(filepath.Dir(path), f); err == nil {
 		_, err = f.WriteString(content)
 	}
 	if err == nil {

@@ -186,21 +186,21 @@ func readKey(inv *invocation, path string) (string, error) {
 // exit code 1 if a member did not make the change, or loses it when it restarts. While a
 // cluster is being switched to encryption the latter is normal: its members get their key
 // files then.
-func printKeyring(inv *invocation, method string, change any) error {
+func printKeyring(inv *invocation, method string, request any) error {
 	f, err := inv.format()
 	if err != nil {
 		return err
 	}
-	var k api.Keyring
-	body, err := inv.ask(method, "/v1/keyring", nil, change, &k)
+	var keyring api.Keyring
+	body, err := inv.request(method, "/v1/keyring", nil, request, &keyring)
 	if err != nil {
 		return err
 	}
 	var names []string
 	failed := 0
-	for _, m := range k.Members {
+	for _, m := range keyring.Members {
 		names = append(names, m.Name)
-		if m.Error != "" || m.Note != "" && k.Encrypted {
+		if m.Error != "" || m.Note != "" && keyring.Encrypted {
 			failed++
 		}
 	}
@@ -208,7 +208,7 @@ func printKeyring(inv *invocation, method string, change any) error {
 		Body: body, Items: "members", Names: names,
 		Table: func(t *output.Table, wide bool) {
 			t.Header("NAME", "ENCRYPTS WITH", "ALSO DECRYPTS", "NOTE")
-			for _, m := range k.Members {
+			for _, m := range keyring.Members {
 				first := "plain text"
 				others := ""
 				if len(m.Keys) > 0 {
@@ -229,17 +229,17 @@ func printKeyring(inv *invocation, method string, change any) error {
 		return err
 	}
 	switch {
-	case len(k.Keys) > 0 && !k.Encrypted && len(k.Absent) > 0:
-		inv.Note("gossip is not encrypted yet; no key has been seen at: %s", output.Few(k.Absent))
-	case len(k.Keys) == 0:
+	case len(keyring.Keys) > 0 && !keyring.Encrypted && len(keyring.Absent) > 0:
+		inv.Note("gossip is not encrypted yet; no key has been seen at: %s", output.Few(keyring.Absent))
+	case len(keyring.Keys) == 0:
 		inv.Note("gossip is not encrypted; see peer keyring install --help")
-	case len(k.Absent) > 0 && k.Until != nil:
-		inv.Note("absent, but may rejoin with the old key until %s: %s", k.Until.Format("2006-01-02 15:04 MST"), output.Few(k.Absent))
-	case len(k.Absent) > 0:
-		inv.Note("absent, and not asked: %s", output.Few(k.Absent))
+	case len(keyring.Absent) > 0 && keyring.Until != nil:
+		inv.Note("absent, but may rejoin with the old key until %s: %s", keyring.Until.Format("2006-01-02 15:04 MST"), output.Few(keyring.Absent))
+	case len(keyring.Absent) > 0:
+		inv.Note("absent, and not asked: %s", output.Few(keyring.Absent))
 	}
 	if failed > 0 {
-		inv.Note("%d of %d members did not make the change, or lose it when they restart", failed, len(k.Members))
+		inv.Note("%d of %d members did not make the change, or lose it when they restart", failed, len(keyring.Members))
 		return exit.With(exit.Failed, nil)
 	}
 	return nil

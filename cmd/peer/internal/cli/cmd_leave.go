@@ -27,14 +27,14 @@ for a client stays until that client gives it back, or it expires.`,
 		Examples: `
 			peer leave`,
 		Exits: []int{exit.Unavailable, exit.Refused},
-		Group: groupAsk,
+		Group: groupCluster,
 		Flags: clientFlags(),
 		Run:   action(runLeave),
 	}
 }
 
 func runLeave(inv *invocation) error {
-	c, err := inv.host.Client()
+	c, err := inv.locator.Client()
 	if err != nil {
 		return err
 	}

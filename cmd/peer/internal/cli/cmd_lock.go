@@ -84,16 +84,16 @@ started, the lock is free at once.`,
 			cmdline.Flag{Name: "at-least", Kind: cmdline.Duration, Usage: "keep the lock for at least `DURATION`, even if COMMAND ends earlier"},
 			cmdline.Flag{Name: "exit-on-timeout", Kind: cmdline.Int, Usage: "end with `CODE` when the lock is not obtained in time (default 75)", Default: exit.Timeout},
 			noHistoryFlag(),
-		), flagsOf("redis.url", "redis.wait_replicas")...),
+		), settingFlags("redis.url", "redis.wait_replicas")...),
 		Args: []cmdline.Arg{{Name: "NAME", Complete: lockNames}},
 		Run:  jobAction(runLock),
 	}
 }
 
 func runLock(inv *invocation) error {
-	j, err := lockJob(inv)
+	job, err := lockJob(inv)
 	if err != nil {
 		return err
 	}
-	return runner.Lock(inv, inv.host, j)
+	return runner.Lock(inv, inv.locator, job)
 }

@@ -51,7 +51,7 @@ With -o json it prints the body of GET /v1/locks (or /v1/locks/NAME), unchanged.
 			peer locks deploy`,
 		Exits: []int{exit.No, exit.Unavailable, exit.Refused, exit.Config},
 		Group: groupLock,
-		Flags: append(clientFlags(outputFlag()), flagsOf("redis.url")...),
+		Flags: append(clientFlags(outputFlag()), settingFlags("redis.url")...),
 		Args:  []cmdline.Arg{{Name: "NAME", Optional: true, Complete: lockNames}},
 		Run:   action(runLocks),
 	}
@@ -109,7 +109,7 @@ func readLocks(inv *invocation) ([]byte, error) {
 	if len(inv.Args) == 0 {
 		return allLocks(inv)
 	}
-	c, err := inv.host.Client()
+	c, err := inv.locator.Client()
 	if err != nil {
 		return nil, err
 	}
@@ -119,32 +119,32 @@ func readLocks(inv *invocation) ([]byte, error) {
 // readInRedis calls read if the user has named other locks than the agent's. If direct is false, the
 // caller asks the agent instead.
 func readInRedis[T any](inv *invocation, read func(*lockclient.Client) (T, error)) (result T, direct bool, err error) {
-	if !inv.host.NamesKeyspace() {
+	if !inv.locator.NamesKeyspace() {
 		return result, false, nil
 	}
-	var ours string
-	client, err := inv.host.Redis(inv, func(c *lockclient.Config) { ours = c.Keyspace() })
+	var keyspace string
+	client, err := inv.locator.Redis(inv, func(c *lockclient.Config) { keyspace = c.Keyspace() })
 	if client == nil {
 		return result, err != nil, err
 	}
 	defer client.Close()
-	if theirs, _ := inv.host.AgentKeyspace(inv, locate.AgentAnswersWithin); theirs == ours {
+	if agentKeyspace, _ := inv.locator.AgentKeyspace(inv, locate.AgentAnswersWithin); agentKeyspace == keyspace {
 		return result, false, nil
 	}
 	result, err = read(client)
-	return result, !isRefusal(err) || !agentUses(inv, ours), err
+	return result, !isAccessDenied(err) || !agentUsesKeyspace(inv, keyspace), err
 }
 
-// isRefusal reports whether err says that Redis refuses this user.
-func isRefusal(err error) bool {
+// isAccessDenied reports whether err says that Redis refuses this user.
+func isAccessDenied(err error) bool {
 	u, ok := errors.AsType[*lockclient.UnavailableError](err)
 	return ok && exit.CodeOfRedis(u) == exit.Refused
 }
 
-// agentUses reports whether the agent has its locks in keyspace. Unlike Locator.AgentKeyspace it
+// agentUsesKeyspace reports whether the agent has its locks in keyspace. Unlike Locator.AgentKeyspace it
 // also asks an agent at a TCP port, because the answer only decides where locks are read.
-func agentUses(inv *invocation, keyspace string) bool {
-	c, err := inv.host.Client()
+func agentUsesKeyspace(inv *invocation, keyspace string) bool {
+	c, err := inv.locator.Client()
 	if err != nil {
 		return false
 	}
@@ -156,7 +156,7 @@ func agentUses(inv *invocation, keyspace string) bool {
 // locksInRedis is readLocks without an agent.
 func locksInRedis(inv *invocation, client *lockclient.Client) ([]byte, error) {
 	if len(inv.Args) > 0 {
-		ctx, cancel := context.WithTimeout(inv, redisWithin)
+		ctx, cancel := context.WithTimeout(inv, redisTimeout)
 		defer cancel()
 		info, err := client.Inspect(ctx, inv.Args[0])
 		if err == nil && info.Holder == nil && len(info.Waiters) == 0 {
@@ -168,7 +168,7 @@ func locksInRedis(inv *invocation, client *lockclient.Client) ([]byte, error) {
 		return json.Marshal(lockinfo.Lock(info))
 	}
 	var scanned atomic.Int64
-	ctx, cancel := lockinfo.WhileListing(inv, redisWithin, func(keys int) { scanned.Store(int64(keys)) })
+	ctx, cancel := lockinfo.WhileListing(inv, redisTimeout, func(keys int) { scanned.Store(int64(keys)) })
 	defer cancel()
 	erase := showProgress(inv, func(time.Duration) string {
 		return fmt.Sprintf("looking for locks: about %d keys of Redis so far", scanned.Load())
@@ -188,10 +188,10 @@ func locksInRedis(inv *invocation, client *lockclient.Client) ([]byte, error) {
 }
 
 const (
-	// progressEvery is the pause before each line of progress. Most lists end before the first.
-	progressEvery = 500 * time.Millisecond
-	// agentListsWithin is above the 25 s after which the agent gives up, and says why.
-	agentListsWithin = 30 * time.Second
+	// progressInterval is the pause before each line of progress. Most lists end before the first.
+	progressInterval = 500 * time.Millisecond
+	// agentListTimeout is above the 25 s after which the agent gives up, and says why.
+	agentListTimeout = 30 * time.Second
 )
 
 // showProgress keeps a line up to date on a terminal, until erase is called.
@@ -205,7 +205,7 @@ func showProgress(inv *invocation, line func(elapsed time.Duration) string) (era
 	wg.Go(func() {
 		for shown := false; ; shown = true {
 			select {
-			case <-time.After(progressEvery):
+			case <-time.After(progressInterval):
 				fmt.Fprintf(inv.Stderr, "\r\x1b[K%s", line(time.Since(began)))
 			case <-done:
 				if shown {
@@ -224,7 +224,7 @@ func showProgress(inv *invocation, line func(elapsed time.Duration) string) (era
 // allLocks returns the body of GET /v1/locks with all pages in one. A single page is
 // unchanged.
 func allLocks(inv *invocation) ([]byte, error) {
-	c, err := inv.host.Client(api.WithTimeout(agentListsWithin))
+	c, err := inv.locator.Client(api.WithTimeout(agentListTimeout))
 	if err != nil {
 		return nil, err
 	}
@@ -256,8 +256,8 @@ func drawLocks(t *output.Table, l api.Locks, wide bool) {
 		waiting := fmt.Sprint(len(lock.Waiters))
 		if wide {
 			var w []string
-			for _, x := range lock.Waiters {
-				w = append(w, fmt.Sprintf("%d. %s/%d", x.Position, x.Node, x.PID))
+			for _, waiter := range lock.Waiters {
+				w = append(w, fmt.Sprintf("%d. %s/%d", waiter.Position, waiter.Node, waiter.PID))
 			}
 			waiting = strings.Join(w, ", ")
 		}

@@ -35,7 +35,7 @@ goes back to the configured level after that time, or when a reload changes log.
 			if inv.Has("for") && d < time.Millisecond {
 				return exit.Usagef("--for %v: want a time such as 10m", d)
 			}
-			c, err := inv.host.Client()
+			c, err := inv.locator.Client()
 			if err != nil {
 				return err
 			}

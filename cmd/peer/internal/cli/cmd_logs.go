@@ -11,8 +11,8 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
-// followLogs is how long one request of `peer logs -f` waits for a line.
-const followLogs = time.Minute
+// logsPollWait is how long one request of `peer logs -f` waits for a line.
+const logsPollWait = time.Minute
 
 func logsCommand() *cmdline.Command {
 	return &cmdline.Command{
@@ -40,7 +40,7 @@ func runLogs(inv *invocation) error {
 	if err != nil {
 		return err
 	}
-	c, err := inv.host.Client()
+	c, err := inv.locator.Client()
 	if err != nil {
 		return err
 	}
@@ -48,14 +48,14 @@ func runLogs(inv *invocation) error {
 	for {
 		l, err := c.Logs(inv, q)
 		if err != nil {
-			var gone *api.UnreachableError
-			if q.Wait > 0 && errors.As(err, &gone) {
+			var unreachable *api.UnreachableError
+			if q.Wait > 0 && errors.As(err, &unreachable) {
 				return fmt.Errorf("the agent has stopped, or no longer answers: %w", err)
 			}
 			return err
 		}
 		for _, line := range l.Lines {
-			if err := printLine(inv, f, line); err != nil {
+			if err := printLogLine(inv, f, line); err != nil {
 				return err
 			}
 		}
@@ -63,11 +63,11 @@ func runLogs(inv *invocation) error {
 			return nil
 		}
 		q.Index = l.Index
-		q.Wait = followLogs
+		q.Wait = logsPollWait
 	}
 }
 
-func printLine(inv *invocation, f output.Format, l api.LogLine) error {
+func printLogLine(inv *invocation, f output.Format, l api.LogLine) error {
 	switch f.Kind {
 	case "json", "jsonl", "template":
 		return inv.PrintItem(f, l)

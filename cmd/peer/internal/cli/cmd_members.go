@@ -43,7 +43,7 @@ contain * and ?. With -o json it prints the body of GET /v1/members, unchanged.`
 			# the addresses of all web hosts in one rack, for a script
 			peer members --state alive --tag role=web --tag rack=r1 -o template='{{.addr}}'`,
 		Exits: []int{exit.No, exit.Unavailable, exit.Refused},
-		Group: groupAsk,
+		Group: groupCluster,
 		Flags: clientFlags(
 			cmdline.Flag{Name: "state", Kind: cmdline.List, Usage: "only those in `STATE`: alive, suspect, failed, left or unseen", Complete: cmdline.Words(memberStates...)},
 			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "only those with the tag `K=V`; several: all of them"},
@@ -64,7 +64,7 @@ func runMembers(inv *invocation) error {
 		f.Kind = "wide"
 	}
 	q := api.MembersQuery{Service: inv.Flag("service")}
-	for _, s := range splitAll(inv.List("state")) {
+	for _, s := range splitCommas(inv.List("state")) {
 		if !slices.Contains(memberStates, s) {
 			return exit.Usagef("unknown state %q; want %s", s, strings.Join(memberStates, ", "))
 		}
@@ -77,13 +77,13 @@ func runMembers(inv *invocation) error {
 		q.Name = inv.Args[0]
 	}
 	var m api.Members
-	body, err := inv.ask(http.MethodGet, "/v1/members", q.Values(), nil, &m)
+	body, err := inv.request(http.MethodGet, "/v1/members", q.Values(), nil, &m)
 	if err != nil {
 		return err
 	}
 	var names []string
-	for _, mm := range m.Members {
-		names = append(names, mm.Name)
+	for _, member := range m.Members {
+		names = append(names, member.Name)
 	}
 	err = inv.Print(f, output.Document{
 		Body:  body,
@@ -104,42 +104,42 @@ func drawMembers(t *output.Table, m api.Members, wide bool) {
 		head = append(head, "ELIGIBLE", "FLAPS", "VERSION", "INSTANCE", "SERVICES")
 	}
 	t.Header(head...)
-	for _, mm := range m.Members {
-		name := mm.Name
-		state := string(mm.State)
-		if mm.Self {
+	for _, member := range m.Members {
+		name := member.Name
+		state := string(member.State)
+		if member.Self {
 			name += " *"
 		}
 		switch {
 		case wide:
-			state = describe.State(mm.State, mm.Cause, mm.Addr)
-		case mm.Cause != "" && string(mm.Cause) != state:
-			state += " (" + string(mm.Cause) + ")"
+			state = describe.State(member.State, member.Cause, member.Addr)
+		case member.Cause != "" && string(member.Cause) != state:
+			state += " (" + string(member.Cause) + ")"
 		}
-		if mm.Draining {
+		if member.Draining {
 			state += ", draining"
 			if wide {
-				state = describe.Drain(state, mm.DrainReason)
+				state = describe.Drain(state, member.DrainReason)
 			}
 		}
-		beat := output.ShortMS(mm.HeartbeatAgeMS)
-		if mm.State == api.StateFailed || mm.State == api.StateLeft || mm.State == api.StateUnseen {
-			beat = "-"
+		heartbeat := output.ShortMS(member.HeartbeatAgeMS)
+		if member.State == api.StateFailed || member.State == api.StateLeft || member.State == api.StateUnseen {
+			heartbeat = "-"
 		}
-		cells := []string{name, state, since(m.AsOf, mm.Since), beat, output.RTT(mm.RTTMS), mm.Addr, pairs(mm.Tags)}
+		cells := []string{name, state, formatAge(m.AsOf, member.Since), heartbeat, output.RTT(member.RTTMS), member.Addr, formatTags(member.Tags)}
 		if wide {
 			var services []string
-			for _, s := range mm.Services {
+			for _, s := range member.Services {
 				services = append(services, serviceCell(s))
 			}
 			eligible := "no"
-			if mm.Eligible {
+			if member.Eligible {
 				eligible = "yes"
 			}
-			cells = append(cells, eligible, strconv.Itoa(mm.Flaps), mm.Version, mm.Instance, strings.Join(services, ","))
+			cells = append(cells, eligible, strconv.Itoa(member.Flaps), member.Version, member.Instance, strings.Join(services, ","))
 		}
-		style := stateStyle(mm.State)
-		if mm.Draining && style == output.Plain {
+		style := stateStyle(member.State)
+		if member.Draining && style == output.Plain {
 			style = output.Warn
 		}
 		t.Add(style, cells...)
@@ -150,15 +150,15 @@ func drawMembers(t *output.Table, m api.Members, wide bool) {
 // drained.
 func serviceCell(s api.Service) string {
 	out := fmt.Sprintf("%s:%d", describe.Instance(s.Name, s.ID), s.Port)
-	var why []string
+	var notes []string
 	if s.Health != "" && s.Health != api.HealthPassing {
-		why = append(why, string(s.Health))
+		notes = append(notes, string(s.Health))
 	}
 	if s.Draining {
-		why = append(why, strings.TrimSpace("draining "+s.DrainReason))
+		notes = append(notes, strings.TrimSpace("draining "+s.DrainReason))
 	}
-	if why != nil {
-		out += "(" + strings.Join(why, ",") + ")"
+	if notes != nil {
+		out += "(" + strings.Join(notes, ",") + ")"
 	}
 	return out
 }
@@ -175,15 +175,15 @@ func stateStyle(state api.State) string {
 	return output.Plain
 }
 
-func since(now, t time.Time) string {
+func formatAge(now, t time.Time) string {
 	if t.IsZero() {
 		return "-"
 	}
 	return output.Short(now.Sub(t))
 }
 
-// pairs returns tags as k=v,k=v, sorted by key.
-func pairs(m map[string]string) string {
+// formatTags returns tags as k=v,k=v, sorted by key.
+func formatTags(m map[string]string) string {
 	out := make([]string, 0, len(m))
 	for k, v := range m {
 		out = append(out, k+"="+v)

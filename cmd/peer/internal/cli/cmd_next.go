@@ -46,7 +46,7 @@ With -o json it prints the body of GET /v1/next, unchanged.`,
 			# why is it never web-3's turn?
 			peer next --explain web`,
 		Exits: []int{exit.No, exit.Unavailable, exit.Refused},
-		Group: groupAsk,
+		Group: groupCluster,
 		Flags: clientFlags(
 			cmdline.Flag{Name: "policy", Usage: "choose by `POLICY` (default: each in turn)", Complete: policies},
 			cmdline.Flag{Name: "key", Usage: "for the policies by_key and owner: the same `KEY` gives the same peer"},
@@ -93,12 +93,12 @@ func runNext(inv *invocation) error {
 		f.Kind = "name"
 	}
 	var n api.Next
-	body, err := inv.ask(http.MethodGet, "/v1/next", q.Values(), nil, &n)
+	body, err := inv.request(http.MethodGet, "/v1/next", q.Values(), nil, &n)
 	if err != nil {
 		return err
 	}
 	if q.Explain {
-		return printStandings(inv, f, body, n)
+		return printRotation(inv, f, body, n)
 	}
 	var names []string
 	for _, p := range n.Peers {
@@ -123,47 +123,47 @@ func runNext(inv *invocation) error {
 				if p.Port != 0 {
 					port = strconv.Itoa(int(p.Port))
 				}
-				t.Add(output.Plain, p.Name, p.Addr, p.Service, port, output.RTT(p.RTTMS), pairs(p.Tags))
+				t.Add(output.Plain, p.Name, p.Addr, p.Service, port, output.RTT(p.RTTMS), formatTags(p.Tags))
 			}
 		},
 	})
 }
 
-// printStandings prints the state of each peer in the rotation.
-func printStandings(inv *invocation, f output.Format, body []byte, n api.Next) error {
+// printRotation prints the state of each peer in the rotation.
+func printRotation(inv *invocation, f output.Format, body []byte, n api.Next) error {
 	if f.Kind == "addr" {
 		return exit.Usagef("-o addr does not go with --explain")
 	}
 	var names []string
-	for _, x := range n.Explain {
-		names = append(names, x.Name)
+	for _, entry := range n.Explain {
+		names = append(names, entry.Name)
 	}
 	return inv.Print(f, output.Document{
 		Body: body, Items: "explain", Names: names,
-		Table: func(t *output.Table, wide bool) { drawStandings(t, n, wide) },
+		Table: func(t *output.Table, wide bool) { drawRotation(t, n, wide) },
 	})
 }
 
-func drawStandings(t *output.Table, n api.Next, wide bool) {
+func drawRotation(t *output.Table, n api.Next, wide bool) {
 	head := []string{"TURN", "NAME", "ADDR", "TIER", "SHARE", "WHY"}
 	if wide {
 		head = append(head, "STRIKES", "LATENCY")
 	}
 	t.Header(head...)
-	for _, x := range n.Explain {
-		turn := "-"
-		tier := string(x.Tier)
+	for _, entry := range n.Explain {
+		position := "-"
+		tier := string(entry.Tier)
 		style := output.Faint
-		if x.Rank >= 0 {
-			turn = strconv.Itoa(x.Rank + 1)
+		if entry.Rank >= 0 {
+			position = strconv.Itoa(entry.Rank + 1)
 			style = output.Plain
 		}
 		if tier == "" {
 			tier = "-"
 		}
-		cells := []string{turn, x.Name, net.JoinHostPort(x.Addr, strconv.Itoa(int(x.Port))), tier, fmt.Sprintf("%.0f%%", 100*x.Share), x.Why}
+		cells := []string{position, entry.Name, net.JoinHostPort(entry.Addr, strconv.Itoa(int(entry.Port))), tier, fmt.Sprintf("%.0f%%", 100*entry.Share), entry.Why}
 		if wide {
-			cells = append(cells, strconv.Itoa(x.Strikes), output.RTT(x.LatencyMS))
+			cells = append(cells, strconv.Itoa(entry.Strikes), output.RTT(entry.LatencyMS))
 		}
 		t.Add(style, cells...)
 	}

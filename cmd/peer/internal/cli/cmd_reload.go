@@ -34,13 +34,13 @@ If there is a mistake nothing changes, and the command prints its file, line and
 }
 
 func runReload(inv *invocation) error {
-	inv.host.OldToken = true
+	inv.locator.OldToken = true
 	f, err := inv.format()
 	if err != nil {
 		return err
 	}
 	var r api.Reload
-	body, err := inv.ask(http.MethodPost, "/v1/reload", nil, struct{}{}, &r)
+	body, err := inv.request(http.MethodPost, "/v1/reload", nil, struct{}{}, &r)
 	if err != nil {
 		return err
 	}

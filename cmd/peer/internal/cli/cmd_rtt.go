@@ -27,7 +27,7 @@ NAME may contain * and ?. With -o json it prints the body of GET /v1/members, un
 			# the nearest peer, for a script
 			peer rtt -o name | head -1`,
 		Exits: []int{exit.No, exit.Unavailable, exit.Refused},
-		Group: groupAsk,
+		Group: groupCluster,
 		Flags: clientFlags(outputFlag()),
 		Args:  []cmdline.Arg{{Name: "NAME", Optional: true, Complete: memberNames}},
 		Run:   action(runRTT),
@@ -44,7 +44,7 @@ func runRTT(inv *invocation) error {
 		q.Name = inv.Args[0]
 	}
 	var m api.Members
-	body, err := inv.ask(http.MethodGet, "/v1/members", q.Values(), nil, &m)
+	body, err := inv.request(http.MethodGet, "/v1/members", q.Values(), nil, &m)
 	if err != nil {
 		return err
 	}
@@ -61,8 +61,8 @@ func runRTT(inv *invocation) error {
 		return 0
 	})
 	var names []string
-	for _, mm := range others {
-		names = append(names, mm.Name)
+	for _, member := range others {
+		names = append(names, member.Name)
 	}
 	if f.Kind != "json" { // which is the agent's answer, unchanged
 		if body, err = json.Marshal(api.Members{Members: others}); err != nil {
@@ -73,8 +73,8 @@ func runRTT(inv *invocation) error {
 		Body: body, Items: "members", Names: names,
 		Table: func(t *output.Table, _ bool) {
 			t.Header("NAME", "RTT", "ADDR")
-			for _, mm := range others {
-				t.Add(output.Plain, mm.Name, output.RTT(mm.RTTMS), mm.Addr)
+			for _, member := range others {
+				t.Add(output.Plain, member.Name, output.RTT(member.RTTMS), member.Addr)
 			}
 		},
 	})

@@ -42,7 +42,7 @@ line. ` + "`peer help discovery`" + ` explains services from the beginning.`,
 			# announce a service beside this agent, checked every 10 s
 			peer services register web --port 8080 --check http://127.0.0.1:8080/healthz`,
 		Exits: []int{exit.No, exit.Unavailable, exit.Refused},
-		Group: groupAsk,
+		Group: groupCluster,
 		Flags: clientFlags(
 			cmdline.Flag{Name: "eligible", Kind: cmdline.Switch, Usage: "only instances in rotation"},
 			cmdline.Flag{Name: "local", Kind: cmdline.Switch, Usage: "only those on this host, with the results of their checks"},
@@ -61,7 +61,7 @@ func runServices(inv *invocation) error {
 	}
 	q := api.ServicesQuery{Eligible: inv.Bool("eligible"), Tag: inv.Flag("tag")}
 	var doc api.Services
-	body, err := inv.ask(http.MethodGet, "/v1/services", q.Values(), nil, &doc)
+	body, err := inv.request(http.MethodGet, "/v1/services", q.Values(), nil, &doc)
 	if err != nil {
 		return err
 	}
@@ -120,50 +120,50 @@ func drawServices(t *output.Table, doc api.Services, wide, local bool) {
 	}
 	t.Header(head...)
 	for _, g := range doc.Services {
-		for _, i := range g.Instances {
-			node := i.Node
-			health := string(i.Health)
+		for _, inst := range g.Instances {
+			node := inst.Node
+			health := string(inst.Health)
 			style := output.Plain
-			if i.Self {
+			if inst.Self {
 				node += " *"
 			}
 			if health == "" {
 				health = "-"
 			}
 			switch {
-			case i.State != api.StateAlive:
-				health = string(i.State)
+			case inst.State != api.StateAlive:
+				health = string(inst.State)
 				style = output.Bad
-			case i.Health == api.HealthCritical:
+			case inst.Health == api.HealthCritical:
 				style = output.Bad
-			case i.Health == api.HealthWarning || i.Draining:
+			case inst.Health == api.HealthWarning || inst.Draining:
 				style = output.Warn
 			}
-			if i.Draining {
-				health = strings.TrimPrefix(health+", ", "-, ") + describe.Drain("draining", i.DrainReason)
+			if inst.Draining {
+				health = strings.TrimPrefix(health+", ", "-, ") + describe.Drain("draining", inst.DrainReason)
 			}
-			cells := []string{describe.Instance(g.Name, i.ID), node, net.JoinHostPort(i.Addr, strconv.Itoa(int(i.Port))), health, strconv.Itoa(i.Weight), strings.Join(i.Tags, ",")}
+			cells := []string{describe.Instance(g.Name, inst.ID), node, net.JoinHostPort(inst.Addr, strconv.Itoa(int(inst.Port))), health, strconv.Itoa(inst.Weight), strings.Join(inst.Tags, ",")}
 			if wide {
-				cells = append(cells, strconv.FormatBool(i.Eligible), string(i.State), pairs(i.Meta))
+				cells = append(cells, strconv.FormatBool(inst.Eligible), string(inst.State), formatTags(inst.Meta))
 			}
 			if local {
 				from := ""
 				check := "-"
-				found := "-"
-				if i.Local != nil {
-					from = string(i.Local.Origin)
-					if i.Local.HostOnly {
+				checkOutput := "-"
+				if inst.Local != nil {
+					from = string(inst.Local.Origin)
+					if inst.Local.HostOnly {
 						from += ", this host only"
 					}
-					if k := i.Local.Check; k != nil {
+					if k := inst.Local.Check; k != nil {
 						check = string(k.Kind) + " " + k.Target
-						found = k.Output
+						checkOutput = k.Output
 					}
-					if n := len(i.Local.Checks); n > 1 {
+					if n := len(inst.Local.Checks); n > 1 {
 						check += fmt.Sprintf(", worst of %d", n)
 					}
 				}
-				cells = append(cells, from, check, found)
+				cells = append(cells, from, check, checkOutput)
 			}
 			t.Add(style, cells...)
 		}

@@ -21,7 +21,7 @@ func servicesDrainCommand() *cmdline.Command {
 			cmdline.Flag{Name: "wait", Kind: cmdline.Duration, Usage: "return after `DURATION`"}),
 		Args: []cmdline.Arg{{Name: "NAME", Complete: localServices}},
 		Run: action(func(inv *invocation) error {
-			c, err := inv.host.Client()
+			c, err := inv.locator.Client()
 			if err != nil {
 				return err
 			}
@@ -32,7 +32,7 @@ func servicesDrainCommand() *cmdline.Command {
 				err = c.Drain(inv, name, "")
 			}
 			if err == nil {
-				err = waitAfterDrain(inv)
+				err = sleepForWaitFlag(inv)
 			}
 			if err == nil {
 				_, err = fmt.Fprintln(inv.Stdout, done, output.Cell(name))

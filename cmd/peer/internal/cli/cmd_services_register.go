@@ -86,10 +86,10 @@ func runRegister(inv *invocation) error {
 		r.Meta[k] = v
 	}
 	var err error
-	if r.Checks, err = checks(inv); err != nil {
+	if r.Checks, err = checksFromFlags(inv); err != nil {
 		return err
 	}
-	c, err := inv.host.Client()
+	c, err := inv.locator.Client()
 	if err != nil {
 		return err
 	}
@@ -116,15 +116,15 @@ func noteDrained(inv *invocation, c *api.Client, service, id string) {
 	if err != nil {
 		return
 	}
-	for _, i := range g.Instances {
-		if !i.Self || i.ID != id || !i.Draining {
+	for _, inst := range g.Instances {
+		if !inst.Self || inst.ID != id || !inst.Draining {
 			continue
 		}
 		fix := "peer undrain --service " + service
 		if st, err := c.Status(inv); err == nil && st.Node.Draining {
 			fix = "peer undrain"
 		}
-		inv.Note("%s: `%s` puts it back", describe.Drain(service+" is out of rotation", i.DrainReason), fix)
+		inv.Note("%s: `%s` puts it back", describe.Drain(service+" is out of rotation", inst.DrainReason), fix)
 	}
 }
 
@@ -138,7 +138,7 @@ func deregisterCommand() *cmdline.Command {
 		Flags:    clientFlags(),
 		Args:     []cmdline.Arg{{Name: "NAME", Complete: localServices}},
 		Run: action(func(inv *invocation) error {
-			c, err := inv.host.Client()
+			c, err := inv.locator.Client()
 			if err != nil {
 				return err
 			}

@@ -30,7 +30,7 @@ func passCommand() *cmdline.Command {
 			case inv.Bool("critical"):
 				r.Health = api.HealthCritical
 			}
-			c, err := inv.host.Client()
+			c, err := inv.locator.Client()
 			if err != nil {
 				return err
 			}
@@ -55,7 +55,7 @@ for half a minute. The policies least_loaded and fastest use it.`,
 			if err != nil || !(load >= 0) || math.IsInf(load, 0) {
 				return exit.Usagef("load %q: want a number: 0 is idle, 1 is as much as the service can do", inv.Args[1])
 			}
-			c, err := inv.host.Client()
+			c, err := inv.locator.Client()
 			if err != nil {
 				return err
 			}

@@ -52,7 +52,7 @@ func runShards(inv *invocation) error {
 	var all api.Shards
 	var doc output.Document
 	if len(inv.Args) == 0 {
-		doc.Body, err = inv.ask(http.MethodGet, "/v1/shards", nil, nil, &all)
+		doc.Body, err = inv.request(http.MethodGet, "/v1/shards", nil, nil, &all)
 		doc.Items = "elections"
 		doc.Table = func(t *output.Table, wide bool) { drawElections(t, all, wide) }
 		for _, set := range all.Elections {
@@ -61,7 +61,7 @@ func runShards(inv *invocation) error {
 	} else {
 		all.Elections = make([]api.ShardSet, 1)
 		set := &all.Elections[0]
-		doc.Body, err = inv.ask(http.MethodGet, "/v1/shards/"+api.PathSegment(inv.Args[0]), nil, nil, set)
+		doc.Body, err = inv.request(http.MethodGet, "/v1/shards/"+api.PathSegment(inv.Args[0]), nil, nil, set)
 		doc.Items = "shards"
 		doc.Table = func(t *output.Table, _ bool) { drawShards(t, *set) }
 		for _, s := range set.Shards {
@@ -128,7 +128,7 @@ func drawShards(t *output.Table, set api.ShardSet) {
 }
 
 func electionNames(call *cmdline.Call) []cmdline.Candidate {
-	return candidates(call, (*api.Client).Shards,
+	return agentCandidates(call, (*api.Client).Shards,
 		func(s api.Shards) []api.ShardSet { return s.Elections },
 		func(s api.ShardSet) cmdline.Candidate {
 			return cmdline.Candidate{Word: s.Name, About: fmt.Sprintf("shards: %d", len(s.Shards))}

@@ -39,7 +39,7 @@ With -o json it prints the body of GET /v1/status, unchanged.`,
 			# how many are alive?
 			peer status -o template='{{.cluster.alive}}'`,
 		Exits: []int{exit.No, exit.Unavailable, exit.Refused},
-		Group: groupAsk,
+		Group: groupCluster,
 		Flags: clientFlags(outputFlag()),
 		Run:   action(runStatus),
 	}
@@ -51,7 +51,7 @@ func runStatus(inv *invocation) error {
 		return err
 	}
 	var s api.Status
-	body, err := inv.ask(http.MethodGet, "/v1/status", nil, nil, &s)
+	body, err := inv.request(http.MethodGet, "/v1/status", nil, nil, &s)
 	if err != nil {
 		return err
 	}
@@ -60,14 +60,14 @@ func runStatus(inv *invocation) error {
 		Names: []string{s.Node.Name},
 		Table: func(t *output.Table, wide bool) { drawStatus(t, s, wide) },
 	})
-	if err == nil && !ready(s) {
+	if err == nil && !statusOK(s) {
 		return exit.With(exit.No, nil)
 	}
 	return err
 }
 
-// ready reports whether the verdict is ok and no readiness check fails.
-func ready(s api.Status) bool {
+// statusOK reports whether the verdict is ok and no readiness check fails.
+func statusOK(s api.Status) bool {
 	for _, c := range s.Checks {
 		if c.Status == api.CheckFail {
 			return false
@@ -103,22 +103,22 @@ func drawStatus(t *output.Table, s api.Status, wide bool) {
 		t.Add(output.Plain, "instance", fmt.Sprintf("%s, pid %d, page http://%s/", s.Node.Instance, s.Node.PID, s.Node.HTTPAddr))
 	}
 	cl := s.Cluster
-	secret := "not encrypted"
+	encryption := "not encrypted"
 	if cl.Encrypted {
-		secret = "encrypted"
+		encryption = "encrypted"
 		if cl.KeyFingerprint != "" {
-			secret += " (key " + cl.KeyFingerprint + ")"
+			encryption += " (key " + cl.KeyFingerprint + ")"
 		}
 	}
-	missing := ""
+	extraCounts := ""
 	if cl.Draining > 0 {
-		missing = fmt.Sprintf(", %d draining", cl.Draining)
+		extraCounts = fmt.Sprintf(", %d draining", cl.Draining)
 	}
 	if n := len(cl.Unseen); n > 0 {
-		missing += fmt.Sprintf(", %d not seen", n)
+		extraCounts += fmt.Sprintf(", %d not seen", n)
 	}
 	t.Add(output.Plain, "cluster", fmt.Sprintf("%s: %d alive, %d suspect, %d failed, %d left%s; %d in rotation; %s",
-		cl.Label, cl.Alive, cl.Suspect, cl.Failed, cl.Left, missing, s.Selector.Eligible, secret))
+		cl.Label, cl.Alive, cl.Suspect, cl.Failed, cl.Left, extraCounts, s.Selector.Eligible, encryption))
 	drawUnseen(t, cl.Unseen, wide)
 	drawSeeds(t, s, wide)
 	if n := s.Services.Known; n > 0 {
@@ -172,16 +172,16 @@ func drawUnseen(t *output.Table, unseen []api.StatusUnseen, wide bool) {
 }
 
 func drawSeeds(t *output.Table, s api.Status, wide bool) {
-	var silent, answered []string
+	var failing, answered []string
 	for _, seed := range s.Cluster.Seeds {
 		switch {
 		case seed.LastError != "":
-			silent = append(silent, seed.Addr+": "+seed.LastError)
+			failing = append(failing, seed.Addr+": "+seed.LastError)
 		case wide && seed.LastOKAt != nil:
 			answered = append(answered, seed.Addr+": answered "+output.Short(s.AsOf.Sub(*seed.LastOKAt))+" ago")
 		}
 	}
-	t.Few(output.Warn, "seed", silent, wide)
+	t.Few(output.Warn, "seed", failing, wide)
 	t.Few(output.Plain, "seed", answered, wide)
 }
 

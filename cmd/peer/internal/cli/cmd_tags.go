@@ -30,10 +30,10 @@ the configuration. To go back to the configuration, set the tag to its configure
 			# who has it?
 			peer members --tag rack=r2`,
 		Exits: []int{exit.Unavailable, exit.Refused},
-		Group: groupAsk,
+		Group: groupCluster,
 		Flags: clientFlags(outputFlag()),
 		Run: action(func(inv *invocation) error {
-			return askTags(inv, http.MethodGet, nil)
+			return requestTags(inv, http.MethodGet, nil)
 		}),
 		Commands: []*cmdline.Command{tagsSetCommand(), tagsUnsetCommand()},
 	}
@@ -56,7 +56,7 @@ func tagsSetCommand() *cmdline.Command {
 				}
 				set[k] = v
 			}
-			return askTags(inv, http.MethodPatch, api.TagsRequest{Set: set})
+			return requestTags(inv, http.MethodPatch, api.TagsRequest{Set: set})
 		}),
 	}
 }
@@ -77,15 +77,15 @@ the configuration also stays removed over a restart, until you set it to its con
 					return exit.Usagef("%q: want the KEY alone", k)
 				}
 			}
-			return askTags(inv, http.MethodPatch, api.TagsRequest{Unset: inv.Args})
+			return requestTags(inv, http.MethodPatch, api.TagsRequest{Unset: inv.Args})
 		}),
 	}
 }
 
-// askTags sends a request to /v1/tags and prints the tags in the answer.
-func askTags(inv *invocation, method string, change any) error {
+// requestTags sends a request to /v1/tags and prints the tags in the answer.
+func requestTags(inv *invocation, method string, change any) error {
 	var doc api.Tags
-	err := inv.change(method, "/v1/tags", change, &doc, func(body []byte) output.Document {
+	err := inv.requestAndPrint(method, "/v1/tags", change, &doc, func(body []byte) output.Document {
 		var keys []string
 		for _, t := range doc.Tags {
 			if t.Value != nil {
@@ -98,13 +98,13 @@ func askTags(inv *invocation, method string, change any) error {
 		inv.Note("this host has no tags; `peer tags set KEY=VALUE` sets one")
 	}
 	if err == nil && method == http.MethodPatch && !doc.Kept {
-		inv.Note("%s", notKept)
+		inv.Note("%s", notPersistedNote)
 	}
 	return err
 }
 
-// notKept is printed after a change that a restart of the agent undoes.
-const notKept = "this change is lost if the agent restarts now: it has no data dir, or cannot write to it"
+// notPersistedNote is printed after a change that a restart of the agent undoes.
+const notPersistedNote = "this change is lost if the agent restarts now: it has no data dir, or cannot write to it"
 
 func drawTags(t *output.Table, tags []api.Tag) {
 	t.Header("KEY", "VALUE", "FROM", "CONFIGURED")

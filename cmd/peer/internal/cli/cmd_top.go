@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	topEvery  = time.Second // between two requests to the agent
-	topEvents = 1000        // that are kept for scrolling
+	topRefreshInterval = time.Second // between two requests to the agent
+	topMaxEvents       = 1000        // that are kept for scrolling
 )
 
 func topCommand() *cmdline.Command {
@@ -40,7 +40,7 @@ share of the turns, and why others are left out. Looking at it takes no turn.`,
 			# how is the load spread over the web servers?
 			peer top web`,
 		Exits: []int{exit.Unavailable, exit.Refused},
-		Group: groupAsk,
+		Group: groupCluster,
 		Flags: clientFlags(),
 		Args:  []cmdline.Arg{{Name: "SERVICE", Optional: true, Complete: allServices}},
 		Run:   action(runTop),
@@ -64,7 +64,7 @@ var topViews = []struct {
 	}},
 	{"turns", func(ctx context.Context, c *api.Client, service string, t *output.Table) error {
 		n, err := c.Next(ctx, api.NextQuery{Service: service, Explain: true})
-		drawStandings(t, n, false)
+		drawRotation(t, n, false)
 		return err
 	}},
 	{"locks", func(ctx context.Context, c *api.Client, _ string, t *output.Table) error {
@@ -80,26 +80,26 @@ var topViews = []struct {
 	}},
 }
 
-// look is the data of one refresh.
-type look struct {
+// snapshot is the data of one refresh.
+type snapshot struct {
 	view   int
 	status api.Status
 	err    error // the agent did not answer
 	rows   []output.Line
 }
 
-// top is the state of the screen. Only the goroutine of run uses it.
-type top struct {
+// topScreen is the state of the screen. Only the goroutine of run uses it.
+type topScreen struct {
 	screen  tcell.Screen
 	colour  bool
 	service string
-	look
-	events []output.Line
-	from   int // the first row of the list that is shown
+	snapshot
+	events       []output.Line
+	scrollOffset int // the first row of the list that is shown
 }
 
 func runTop(inv *invocation) error {
-	c, err := inv.host.Client()
+	c, err := inv.locator.Client()
 	if err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func runTop(inv *invocation) error {
 		return exit.Usagef("this terminal cannot show it (TERM=%s): %v", inv.Environ.Get("TERM"), err)
 	}
 	defer screen.Fini()
-	t := &top{screen: screen, colour: inv.Colour(inv.Stdout)}
+	t := &topScreen{screen: screen, colour: inv.Colour(inv.Stdout)}
 	if len(inv.Args) == 1 {
 		t.service = inv.Args[0]
 	}
@@ -128,11 +128,11 @@ func runTop(inv *invocation) error {
 }
 
 // run updates the screen until the user quits or ctx is done.
-func (t *top) run(ctx context.Context, c *api.Client) {
+func (t *topScreen) run(ctx context.Context, c *api.Client) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	keys := make(chan tcell.Event)
-	looks := make(chan look)
+	snapshots := make(chan snapshot)
 	feed := make(chan api.Event)
 	go t.screen.ChannelEvents(keys, ctx.Done())
 	go func() {
@@ -147,19 +147,19 @@ func (t *top) run(ctx context.Context, c *api.Client) {
 			}
 		}
 	}()
-	ask := func() {
-		l := look{view: t.view}
+	refresh := func() {
+		snap := snapshot{view: t.view}
 		go func() {
-			l.ask(ctx, c, t.service)
+			snap.fetch(ctx, c, t.service)
 			select {
-			case looks <- l:
+			case snapshots <- snap:
 			case <-ctx.Done():
 			}
 		}()
 	}
-	ask()
-	again := time.NewTimer(topEvery)
-	defer again.Stop()
+	refresh()
+	refreshTimer := time.NewTimer(topRefreshInterval)
+	defer refreshTimer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
@@ -168,58 +168,58 @@ func (t *top) run(ctx context.Context, c *api.Client) {
 			if _, failed := k.(*tcell.EventError); failed || k == nil {
 				return // the terminal is gone
 			}
-			was := t.view
-			if !t.key(k) {
+			previousView := t.view
+			if !t.handleKey(k) {
 				return
 			}
-			if t.view != was {
+			if t.view != previousView {
 				t.rows = []output.Line{{Style: output.Faint, Text: "unknown"}}
-				t.from = 0
-				ask()
+				t.scrollOffset = 0
+				refresh()
 			}
-		case l := <-looks:
-			if l.view != t.view {
+		case snap := <-snapshots:
+			if snap.view != t.view {
 				continue // the user has changed the list
 			}
-			if l.err != nil { // keep the old data
-				l.status = t.status
-				l.rows = t.rows
+			if snap.err != nil { // keep the old data
+				snap.status = t.status
+				snap.rows = t.rows
 			}
-			t.look = l
-			again.Reset(topEvery)
-		case <-again.C:
-			ask()
+			t.snapshot = snap
+			refreshTimer.Reset(topRefreshInterval)
+		case <-refreshTimer.C:
+			refresh()
 			continue
 		case e := <-feed:
-			if t.events = append(t.events, eventLine(e)); len(t.events) > topEvents {
-				t.events = slices.Delete(t.events, 0, len(t.events)-topEvents)
+			if t.events = append(t.events, eventLine(e)); len(t.events) > topMaxEvents {
+				t.events = slices.Delete(t.events, 0, len(t.events)-topMaxEvents)
 			}
 		}
 		t.draw()
 	}
 }
 
-func (l *look) ask(ctx context.Context, c *api.Client, service string) {
-	if l.status, l.err = c.Status(ctx); l.err != nil || topViews[l.view].draw == nil {
+func (s *snapshot) fetch(ctx context.Context, c *api.Client, service string) {
+	if s.status, s.err = c.Status(ctx); s.err != nil || topViews[s.view].draw == nil {
 		return
 	}
 	var t output.Table
-	if err := topViews[l.view].draw(ctx, c, service, &t); err != nil {
-		l.rows = []output.Line{{Style: output.Warn, Text: output.Cell(err.Error())}}
+	if err := topViews[s.view].draw(ctx, c, service, &t); err != nil {
+		s.rows = []output.Line{{Style: output.Warn, Text: output.Cell(err.Error())}}
 		return
 	}
-	l.rows = t.Lines()
+	s.rows = t.Lines()
 }
 
-// key handles a key. It returns false if the user quits.
-func (t *top) key(e tcell.Event) bool {
+// handleKey handles a key. It returns false if the user quits.
+func (t *topScreen) handleKey(e tcell.Event) bool {
 	k, ok := e.(*tcell.EventKey)
 	if !ok {
 		t.screen.Sync() // the size has changed
 		return true
 	}
 	_, height := t.screen.Size()
-	page := max(1, height-topFrame)
+	page := max(1, height-topFrameLines)
 	switch k.Key() {
 	case tcell.KeyEscape, tcell.KeyCtrlC:
 		return false
@@ -228,17 +228,17 @@ func (t *top) key(e tcell.Event) bool {
 	case tcell.KeyBacktab, tcell.KeyLeft:
 		t.view = (t.view + len(topViews) - 1) % len(topViews)
 	case tcell.KeyUp:
-		t.from--
+		t.scrollOffset--
 	case tcell.KeyDown:
-		t.from++
+		t.scrollOffset++
 	case tcell.KeyPgUp:
-		t.from -= page
+		t.scrollOffset -= page
 	case tcell.KeyPgDn:
-		t.from += page
+		t.scrollOffset += page
 	case tcell.KeyHome:
-		t.from = 0
+		t.scrollOffset = 0
 	case tcell.KeyEnd:
-		t.from = len(t.rows) + len(t.events)
+		t.scrollOffset = len(t.rows) + len(t.events)
 	case tcell.KeyRune:
 		switch r := k.Rune(); {
 		case r == 'q':
@@ -251,12 +251,12 @@ func (t *top) key(e tcell.Event) bool {
 }
 
 const (
-	topHead  = 4 // verdict, agent, the names of the lists, an empty line
-	topTail  = 5 // the last events, with an empty line above
-	topFrame = topHead + 1 + topTail
+	topHeaderLines = 4 // verdict, agent, the names of the lists, an empty line
+	topFooterLines = 5 // the last events, with an empty line above
+	topFrameLines  = topHeaderLines + 1 + topFooterLines
 )
 
-func (t *top) draw() {
+func (t *topScreen) draw() {
 	t.screen.Clear()
 	width, height := t.screen.Size()
 	put := func(y int, l output.Line) {
@@ -284,20 +284,20 @@ func (t *top) draw() {
 	}
 
 	rows := t.rows
-	room := height - topHead
+	room := height - topHeaderLines
 	if topViews[t.view].draw == nil {
 		rows = slices.Clone(t.events)
 		slices.Reverse(rows) // the newest on top
-	} else if height > 2*topFrame {
-		room -= topTail
-		for i, e := range t.events[max(0, len(t.events)-topTail+1):] {
-			put(height-topTail+1+i, e)
+	} else if height > 2*topFrameLines {
+		room -= topFooterLines
+		for i, e := range t.events[max(0, len(t.events)-topFooterLines+1):] {
+			put(height-topFooterLines+1+i, e)
 		}
 		if len(rows) == 0 {
 			rows = []output.Line{{Style: output.Faint, Text: "none"}}
 		}
 	}
-	y := topHead
+	y := topHeaderLines
 	if len(rows) > 0 && rows[0].Style == output.Strong { // the header does not scroll
 		put(y, rows[0])
 		rows = rows[1:]
@@ -305,15 +305,15 @@ func (t *top) draw() {
 		room = room - 1
 	}
 	room = max(0, room)
-	t.from = max(0, min(t.from, len(rows)-room))
-	for _, r := range rows[t.from:min(len(rows), t.from+room)] {
+	t.scrollOffset = max(0, min(t.scrollOffset, len(rows)-room))
+	for _, r := range rows[t.scrollOffset:min(len(rows), t.scrollOffset+room)] {
 		put(y, r)
 		y++
 	}
 	t.screen.Show()
 }
 
-func (t *top) headline() output.Line {
+func (t *topScreen) headline() output.Line {
 	v := t.status.Verdict
 	switch {
 	case t.err != nil:
@@ -327,7 +327,7 @@ func (t *top) headline() output.Line {
 }
 
 // style returns the terminal's style for one of ours.
-func (t *top) style(s string) tcell.Style {
+func (t *topScreen) style(s string) tcell.Style {
 	d := tcell.StyleDefault
 	switch {
 	case s == output.Strong:

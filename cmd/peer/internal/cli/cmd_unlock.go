@@ -43,7 +43,7 @@ to the Redis itself.`,
 		Group: groupLock,
 		Flags: append(clientFlags(
 			cmdline.Flag{Name: "force", Kind: cmdline.Switch, Usage: "confirm that you want this"},
-		), flagsOf("redis.url")...),
+		), settingFlags("redis.url")...),
 		Args: []cmdline.Arg{{Name: "NAME", Complete: lockNames}},
 		Run:  action(runUnlock),
 	}
@@ -54,24 +54,24 @@ func runUnlock(inv *invocation) error {
 	if !inv.Bool("force") {
 		return exit.Usagef("taking a lock from its holder needs --force; `peer locks %s` says who it is", name)
 	}
-	var byAgent error
-	if !inv.host.NamesKeyspace() {
-		byAgent = unlockByAgent(inv, name)
+	var agentErr error
+	if !inv.locator.NamesKeyspace() {
+		agentErr = unlockByAgent(inv, name)
 		// An agent that got the request may have released the lock. A second release would hit
 		// the next holder.
-		if op, ok := errors.AsType[*net.OpError](byAgent); !ok || op.Op != "dial" || inv.host.NamesAgent() {
-			return byAgent
+		if op, ok := errors.AsType[*net.OpError](agentErr); !ok || op.Op != "dial" || inv.locator.NamesAgent() {
+			return agentErr
 		}
 	}
-	client, err := inv.host.Redis(inv, func(*lockclient.Config) {})
+	client, err := inv.locator.Redis(inv, func(*lockclient.Config) {})
 	switch {
-	case err != nil || byAgent != nil && client == nil:
-		return cmp.Or(err, byAgent)
+	case err != nil || agentErr != nil && client == nil:
+		return cmp.Or(err, agentErr)
 	case client == nil:
 		return unlockByAgent(inv, name)
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(inv, redisWithin)
+	ctx, cancel := context.WithTimeout(inv, redisTimeout)
 	defer cancel()
 	info, err := client.ForceRelease(ctx, name)
 	var u *lockclient.UnavailableError
@@ -88,11 +88,11 @@ func runUnlock(inv *invocation) error {
 	if info.Holder != nil {
 		holder = *info.Holder
 	}
-	return unlocked(inv, name, holder, info.Fence)
+	return printUnlocked(inv, name, holder, info.Fence)
 }
 
-// redisWithin bounds a call to Redis that does not wait for a lock.
-const redisWithin = 10 * time.Second
+// redisTimeout bounds a call to Redis that does not wait for a lock.
+const redisTimeout = 10 * time.Second
 
 // redisError adds the exit code to the error of such a call.
 func redisError(inv *invocation, err error) error {
@@ -108,7 +108,7 @@ func redisError(inv *invocation, err error) error {
 // unlockByAgent releases the lock through the agent of this host, which accepts this only
 // from operators.
 func unlockByAgent(inv *invocation, name string) error {
-	c, err := inv.host.Client()
+	c, err := inv.locator.Client()
 	if err != nil {
 		return err
 	}
@@ -121,10 +121,10 @@ func unlockByAgent(inv *invocation, name string) error {
 	if err != nil {
 		return fmt.Errorf("unlock: %w", err)
 	}
-	return unlocked(inv, name, runner.HolderOf(r.Holder), r.Fence)
+	return printUnlocked(inv, name, runner.HolderOf(r.Holder), r.Fence)
 }
 
-func unlocked(inv *invocation, name string, holder lockclient.Holder, fence uint64) error {
+func printUnlocked(inv *invocation, name string, holder lockclient.Holder, fence uint64) error {
 	_, err := fmt.Fprintf(inv.Stdout, "took %s from %s, fence %d\n", output.Cell(name), output.Cell(holder.String()), fence)
 	return err
 }

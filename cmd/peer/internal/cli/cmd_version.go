@@ -36,8 +36,8 @@ func versionOf(source, module string) string {
 	return version
 }
 
-// build describes this binary. It is the output of `peer version -o json`.
-type build struct {
+// buildInfo describes this binary. It is the output of `peer version -o json`.
+type buildInfo struct {
 	Version  string `json:"version"`
 	Commit   string `json:"commit"`
 	Time     string `json:"time"`     // of the commit
@@ -47,8 +47,8 @@ type build struct {
 	Arch     string `json:"arch"`
 }
 
-func readBuild() build {
-	b := build{Version: sourceVersion, Go: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH}
+func readBuild() buildInfo {
+	b := buildInfo{Version: sourceVersion, Go: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return b

@@ -72,7 +72,7 @@ not.`,
 			peer watch web -- sh -c 'jq -r ".instances[]|\"\(.addr):\(.port)\"" >/run/web.new && mv /run/web.new /run/web.list'`,
 		Exits:       []int{exit.Unavailable, exit.Lost, exit.Refused, exit.Config, exit.NotRunnable, exit.NotFound, exit.Signal},
 		Ends:        "with --once COMMAND's own",
-		Group:       groupAsk,
+		Group:       groupCluster,
 		RunsCommand: true,
 		Flags: append(clientFlags(
 			cmdline.Flag{Name: "members", Kind: cmdline.Switch, Usage: "watch the members of the cluster"},
@@ -88,55 +88,55 @@ not.`,
 			cmdline.Flag{Name: "ttl", Kind: cmdline.Duration, Usage: "with --lock: a dead host keeps the lock for `DURATION` (default 15s)", Default: lockclient.DefaultTTL},
 			cmdline.Flag{Name: "grace", Kind: cmdline.Duration, Usage: "from TERM to KILL (default 5s, or with --lock a third of --ttl if that is less)"},
 			noHistoryFlag(),
-		), flagsOf("redis.url")...),
+		), settingFlags("redis.url")...),
 		Args: []cmdline.Arg{{Name: "SERVICE", Complete: allServices}},
 		Run:  jobAction(runWatch),
 	}
 }
 
-// eventName matches the names that an agent accepts from the sender of an event. A handler for
+// eventNamePattern matches the names that an agent accepts from the sender of an event. A handler for
 // any other name would wait for ever.
-var eventName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
+var eventNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
 func runWatch(inv *invocation) error {
-	j := newJob(inv)
-	j.Name = inv.Flag("lock")
-	j.OnTimeout = exit.Timeout
-	o := runner.WatchOptions{
+	job := newJob(inv)
+	job.Name = inv.Flag("lock")
+	job.OnTimeout = exit.Timeout
+	opts := runner.WatchOptions{
 		Members: inv.Bool("members"), Splay: inv.Duration("splay"), Once: inv.Bool("once"), Reply: inv.Bool("reply"),
 		Query:  api.ServicesQuery{Eligible: !inv.Bool("all"), Tag: inv.Flag("tag")},
 		Events: slices.Compact(slices.Sorted(slices.Values(inv.List("event")))), Attempts: inv.Int("attempts"),
 	}
 	// --members and --event replace SERVICE: insert a word in its place for beforeCommand.
-	what := "SERVICE"
-	full := "the SERVICE"
+	argName := "SERVICE"
+	argPhrase := "the SERVICE"
 	switch {
-	case o.Members && inv.Has("event"):
+	case opts.Members && inv.Has("event"):
 		return exit.Usagef("--members and --event do not go together: start two")
-	case o.Members:
-		what = "--members"
-		full = "--members"
-		inv.Args = slices.Insert(inv.Args, 0, what)
+	case opts.Members:
+		argName = "--members"
+		argPhrase = "--members"
+		inv.Args = slices.Insert(inv.Args, 0, argName)
 	case inv.Has("event"):
-		what = "--event"
-		full = "--event"
-		inv.Args = slices.Insert(inv.Args, 0, strings.Join(o.Events, ","))
+		argName = "--event"
+		argPhrase = "--event"
+		inv.Args = slices.Insert(inv.Args, 0, strings.Join(opts.Events, ","))
 	}
 	var err error
-	if o.Service, j.Args, err = beforeCommand(inv, what, full); err != nil {
+	if opts.Service, job.Args, err = splitAtDashes(inv, argName, argPhrase); err != nil {
 		return err
 	}
 	switch {
-	case what != "SERVICE" && (inv.Has("tag") || inv.Bool("all")):
+	case argName != "SERVICE" && (inv.Has("tag") || inv.Bool("all")):
 		return exit.Usagef("--tag and --all are about the instances of a SERVICE")
-	case o.Reply && !inv.Has("event"):
+	case opts.Reply && !inv.Has("event"):
 		return exit.Usagef("--reply goes with --event")
 	case inv.Has("attempts") && !inv.Has("event"):
 		return exit.Usagef("--attempts goes with --event")
-	case inv.Has("attempts") && o.Attempts < 1:
-		return exit.Usagef("--attempts %d: want 1 or more", o.Attempts)
-	case o.Splay < 0:
-		return exit.Usagef("--splay %v: want 0 or more", o.Splay)
+	case inv.Has("attempts") && opts.Attempts < 1:
+		return exit.Usagef("--attempts %d: want 1 or more", opts.Attempts)
+	case opts.Splay < 0:
+		return exit.Usagef("--splay %v: want 0 or more", opts.Splay)
 	case inv.Has("lock") && inv.Flag("lock") == "":
 		return exit.Usagef("the name of the lock is empty")
 	case !inv.Has("lock") && inv.Has("ttl"):
@@ -144,13 +144,13 @@ func runWatch(inv *invocation) error {
 	case !inv.Has("lock") && inv.Has("slots"):
 		return exit.Usagef("--slots goes with --lock")
 	}
-	for _, name := range o.Events {
-		if !eventName.MatchString(name) {
+	for _, name := range opts.Events {
+		if !eventNamePattern.MatchString(name) {
 			return exit.Usagef("--event %q: no event can have this name; give one --event for each name, of letters, digits, '-', '_' and '.'", name)
 		}
 	}
-	if err := finishJob(inv, j); err != nil {
+	if err := finishJob(inv, job); err != nil {
 		return err
 	}
-	return runner.Watch(inv, inv.host, j, o)
+	return runner.Watch(inv, inv.locator, job, opts)
 }

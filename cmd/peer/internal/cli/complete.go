@@ -14,42 +14,42 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-// completeWithin bounds how long a completion may wait for the agent.
-const completeWithin = time.Second
+// completionTimeout bounds how long a completion may wait for the agent.
+const completionTimeout = time.Second
 
-// candidates asks the agent and returns a candidate for each item of the answer, or none
+// agentCandidates asks the agent and returns a candidate for each item of the answer, or none
 // after an error. Any user of any host can name a service or a lock, and bash inserts what
 // it completes without quotes: names that mean more than themselves to a shell are left
 // out.
-func candidates[T, E any](call *cmdline.Call, ask func(*api.Client, context.Context) (T, error), list func(T) []E, of func(E) cmdline.Candidate) []cmdline.Candidate {
-	c, err := newLocator(call).Client(api.WithTimeout(completeWithin))
+func agentCandidates[T, E any](call *cmdline.Call, fetch func(*api.Client, context.Context) (T, error), items func(T) []E, toCandidate func(E) cmdline.Candidate) []cmdline.Candidate {
+	c, err := newLocator(call).Client(api.WithTimeout(completionTimeout))
 	if err != nil {
 		return nil
 	}
 	defer c.Close()
-	answer, err := ask(c, call)
+	answer, err := fetch(c, call)
 	if err != nil {
 		return nil
 	}
 	var out []cmdline.Candidate
-	for _, e := range list(answer) {
-		if x := of(e); literal(x.Word) {
-			out = append(out, x)
+	for _, e := range items(answer) {
+		if candidate := toCandidate(e); isShellSafe(candidate.Word) {
+			out = append(out, candidate)
 		}
 	}
 	return out
 }
 
-// literal reports whether every shell takes word for itself, and peer takes it for an
+// isShellSafe reports whether every shell takes word for itself, and peer takes it for an
 // argument.
-func literal(word string) bool {
+func isShellSafe(word string) bool {
 	return word != "" && !strings.HasPrefix(word, "-") && !strings.ContainsFunc(word, func(r rune) bool {
 		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_./:@%+,", r)
 	})
 }
 
 func memberNames(call *cmdline.Call) []cmdline.Candidate {
-	return candidates(call,
+	return agentCandidates(call,
 		func(c *api.Client, ctx context.Context) (api.Members, error) {
 			return c.Members(ctx, api.MembersQuery{})
 		},
@@ -61,7 +61,7 @@ func memberNames(call *cmdline.Call) []cmdline.Candidate {
 
 // serviceNames returns the services of the cluster, or only those of the agent's host.
 func serviceNames(call *cmdline.Call, local bool) []cmdline.Candidate {
-	return candidates(call,
+	return agentCandidates(call,
 		func(c *api.Client, ctx context.Context) (api.Services, error) {
 			return c.Services(ctx, api.ServicesQuery{})
 		},
@@ -76,7 +76,7 @@ func serviceNames(call *cmdline.Call, local bool) []cmdline.Candidate {
 
 // tagKeys returns the tags of the agent's host.
 func tagKeys(call *cmdline.Call) []cmdline.Candidate {
-	return candidates(call, (*api.Client).Tags,
+	return agentCandidates(call, (*api.Client).Tags,
 		func(t api.Tags) []api.Tag { return t.Tags },
 		func(t api.Tag) cmdline.Candidate {
 			if t.Value == nil {
@@ -87,7 +87,7 @@ func tagKeys(call *cmdline.Call) []cmdline.Candidate {
 }
 
 func lockNames(call *cmdline.Call) []cmdline.Candidate {
-	return candidates(call, (*api.Client).Locks,
+	return agentCandidates(call, (*api.Client).Locks,
 		func(l api.Locks) []api.Lock { return l.Locks },
 		func(l api.Lock) cmdline.Candidate {
 			if l.Holder == nil {
@@ -99,7 +99,7 @@ func lockNames(call *cmdline.Call) []cmdline.Candidate {
 
 // fingerprints returns those of the agent's gossip keys.
 func fingerprints(call *cmdline.Call) []cmdline.Candidate {
-	return candidates(call, (*api.Client).Keyring,
+	return agentCandidates(call, (*api.Client).Keyring,
 		func(k api.Keyring) []api.KeyringKey { return k.Keys },
 		func(k api.KeyringKey) cmdline.Candidate {
 			if k.Primary {

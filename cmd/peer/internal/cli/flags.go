@@ -24,15 +24,15 @@ func clientFlags(more ...cmdline.Flag) []cmdline.Flag {
 	)
 }
 
-// flagsOf returns the flags for the settings at these paths, or for all settings, and
+// settingFlags returns the flags for the settings at these paths, or for all settings, and
 // --config.
-func flagsOf(paths ...string) []cmdline.Flag {
+func settingFlags(paths ...string) []cmdline.Flag {
 	var out []cmdline.Flag
 	for _, s := range agent.Settings() {
 		if s.Flag == "" || len(paths) > 0 && !slices.Contains(paths, s.Path) {
 			continue
 		}
-		f := settingFlags[s.Path]
+		f := settingFlagExtras[s.Path]
 		f.Name = s.Flag
 		f.Usage = s.Usage
 		f.Variable = s.Variable
@@ -47,8 +47,8 @@ func flagsOf(paths ...string) []cmdline.Flag {
 	return append(out, cmdline.Flag{Name: "config", Kind: cmdline.Path, Usage: "read the settings in `FILE`, and in conf.d beside it (default: " + locate.DefaultConfig + " if it is there)", Variable: "PEER_CONFIG", NotEmpty: true})
 }
 
-// settingFlags declares what the table of settings does not say about their flags.
-var settingFlags = map[string]cmdline.Flag{
+// settingFlagExtras declares what the table of settings does not say about their flags.
+var settingFlagExtras = map[string]cmdline.Flag{
 	"encrypt_file": {Kind: cmdline.Path},
 	"data_dir":     {Kind: cmdline.Path},
 	"http.socket":  {Kind: cmdline.Path},
@@ -56,7 +56,7 @@ var settingFlags = map[string]cmdline.Flag{
 	"log.format":   {Complete: cmdline.Words("text", "json")},
 }
 
-// newLocator reads the flags of clientFlags and flagsOf.
+// newLocator reads the flags of clientFlags and settingFlags.
 func newLocator(c *cmdline.Call) *locate.Locator {
 	l := &locate.Locator{
 		Addr: c.Flag("addr"), Config: c.Flag("config"), Flags: map[string][]string{}, Environ: c.Environ, Out: c.Printer,
@@ -79,18 +79,18 @@ func newLocator(c *cmdline.Call) *locate.Locator {
 
 // outputFlag returns the flag -o of a command that prints data. own are additional formats
 // of the command.
-func outputFlag(own ...string) cmdline.Flag {
+func outputFlag(extra ...string) cmdline.Flag {
 	var shown []string
-	for _, name := range own {
+	for _, name := range extra {
 		shown = append(shown, name+map[string]string{"addr": " (HOST:PORT)"}[name])
 	}
 	usage := "print as `FORMAT`: " + strings.Join(append(shown, output.Formats...), ", ") + " or template=TEXT (a Go template over the JSON)"
-	return cmdline.Flag{Name: "output", Alias: "o", Usage: usage, Complete: cmdline.Words(slices.Concat(output.Formats, []string{"template="}, own)...)}
+	return cmdline.Flag{Name: "output", Alias: "o", Usage: usage, Complete: cmdline.Words(slices.Concat(output.Formats, []string{"template="}, extra)...)}
 }
 
 // format parses -o. own are as for outputFlag.
-func (inv *invocation) format(own ...string) (output.Format, error) {
-	return output.ParseFormat(inv.Flag("output"), own...)
+func (inv *invocation) format(extra ...string) (output.Format, error) {
+	return output.ParseFormat(inv.Flag("output"), extra...)
 }
 
 // tags parses --tag K=V.
@@ -112,8 +112,8 @@ func (inv *invocation) tags() (map[string]string, error) {
 	return out, nil
 }
 
-// splitAll splits the values of a repeatable flag at commas.
-func splitAll(in []string) []string {
+// splitCommas splits the values of a repeatable flag at commas.
+func splitCommas(in []string) []string {
 	var out []string
 	for _, s := range in {
 		for part := range strings.SplitSeq(s, ",") {

@@ -56,7 +56,7 @@ func lockJob(inv *invocation) (*runner.Job, error) {
 	j := newJob(inv)
 	j.Wait, j.AtLeast, j.OnTimeout = inv.Duration("wait"), inv.Duration("at-least"), inv.Int("exit-on-timeout")
 	var err error
-	if j.Name, j.Args, err = beforeCommand(inv, "NAME", "the NAME of the lock"); err != nil {
+	if j.Name, j.Args, err = splitAtDashes(inv, "NAME", "the NAME of the lock"); err != nil {
 		return nil, err
 	}
 	switch {
@@ -74,19 +74,19 @@ func lockJob(inv *invocation) (*runner.Job, error) {
 	return j, finishJob(inv, j)
 }
 
-// beforeCommand splits the arguments of a command that runs a COMMAND at the first `--`.
+// splitAtDashes splits the arguments of a command that runs a COMMAND at the first `--`.
 // Exactly one word must come before it, which errors call what, or full in a sentence.
-func beforeCommand(inv *invocation, what, full string) (word string, argv []string, err error) {
+func splitAtDashes(inv *invocation, argName, argPhrase string) (word string, argv []string, err error) {
 	i := slices.Index(inv.Args, "--")
 	switch {
 	case len(inv.Args) == 0:
-		return "", nil, exit.Usagef("%s and a COMMAND are missing", full)
+		return "", nil, exit.Usagef("%s and a COMMAND are missing", argPhrase)
 	case i < 0:
-		return "", nil, exit.Usagef("`--` is missing between %s and COMMAND", what)
+		return "", nil, exit.Usagef("`--` is missing between %s and COMMAND", argName)
 	case i == 0 || inv.Args[0] == "":
-		return "", nil, exit.Usagef("%s is missing before `--`", full)
+		return "", nil, exit.Usagef("%s is missing before `--`", argPhrase)
 	case i > 1:
-		return "", nil, exit.Usagef("only %s may come before `--`, not also %q", full, inv.Args[1])
+		return "", nil, exit.Usagef("only %s may come before `--`, not also %q", argPhrase, inv.Args[1])
 	case len(inv.Args) == 2 || inv.Args[2] == "":
 		return "", nil, exit.Usagef("COMMAND is missing after `--`")
 	}

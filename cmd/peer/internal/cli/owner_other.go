@@ -6,5 +6,5 @@ import (
 	"os"
 )
 
-// toOwnerOf does nothing: on this system a new file gets its rights from the directory.
-func toOwnerOf(string, *os.File) error { return nil }
+// chownToDirOwner does nothing: on this system a new file gets its rights from the directory.
+func chownToDirOwner(string, *os.File) error { return nil }

@@ -7,9 +7,9 @@ import (
 	"syscall"
 )
 
-// toOwnerOf changes the owner of f to that of dir, if this process runs as root: the
+// chownToDirOwner changes the owner of f to that of dir, if this process runs as root: the
 // agent usually does not, and must be able to read a key in its directory.
-func toOwnerOf(dir string, f *os.File) error {
+func chownToDirOwner(dir string, f *os.File) error {
 	if os.Geteuid() != 0 {
 		return nil
 	}

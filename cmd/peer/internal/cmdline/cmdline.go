@@ -50,16 +50,16 @@ type Command struct {
 
 // Link tells subcommands whose they are, and returns all.
 func Link(all ...*Command) []*Command {
-	for _, v := range all {
-		for _, sub := range v.Commands {
-			sub.parent = v.Name + " "
+	for _, cmd := range all {
+		for _, sub := range cmd.Commands {
+			sub.parent = cmd.Name + " "
 		}
 	}
 	return all
 }
 
 // Path returns the words that call v, such as "peer services register".
-func (v *Command) Path() string { return "peer " + v.parent + v.Name }
+func (cmd *Command) Path() string { return "peer " + cmd.parent + cmd.Name }
 
 // A Kind is the type of a value.
 type Kind int
@@ -102,34 +102,34 @@ type Arg struct {
 }
 
 // Flag returns the flag of v with that name or alias, with or without dashes, or nil.
-func (v *Command) Flag(word string) *Flag {
-	for i, f := range v.Flags {
+func (cmd *Command) Flag(word string) *Flag {
+	for i, f := range cmd.Flags {
 		if slices.Contains(f.names(), strings.TrimLeft(word, "-")) {
-			return &v.Flags[i]
+			return &cmd.Flags[i]
 		}
 	}
 	return nil
 }
 
 // takesValue reports whether word is a flag of v whose value is the next word.
-func (v *Command) takesValue(word string) bool {
-	f := v.Flag(word)
+func (cmd *Command) takesValue(word string) bool {
+	f := cmd.Flag(word)
 	return f != nil && f.Kind != Switch
 }
 
 // arg returns the declaration of argument number i, from 0, and whether there is one.
-func (v *Command) arg(i int) (Arg, bool) {
-	if n := len(v.Args); i < n || n > 0 && v.Args[n-1].Repeats {
-		return v.Args[min(i, n-1)], true
+func (cmd *Command) arg(i int) (Arg, bool) {
+	if n := len(cmd.Args); i < n || n > 0 && cmd.Args[n-1].Repeats {
+		return cmd.Args[min(i, n-1)], true
 	}
 	return Arg{}, false
 }
 
 // Find returns the command with that name, or nil.
 func Find(all []*Command, name string) *Command {
-	for _, v := range all {
-		if v.Name == name {
-			return v
+	for _, cmd := range all {
+		if cmd.Name == name {
+			return cmd
 		}
 	}
 	return nil
@@ -138,8 +138,8 @@ func Find(all []*Command, name string) *Command {
 // Names returns the names of all.
 func Names(all []*Command) []string {
 	var names []string
-	for _, v := range all {
-		names = append(names, v.Name)
+	for _, cmd := range all {
+		names = append(names, cmd.Name)
 	}
 	return names
 }
@@ -162,8 +162,8 @@ type Call struct {
 	flags *cli.Context
 }
 
-func (p Process) call(v *Command, c *cli.Context) *Call {
-	out := &output.Printer{Stdout: p.Stdout, Stderr: p.Stderr, Name: v.parent + v.Name}
+func (p Process) newCall(cmd *Command, c *cli.Context) *Call {
+	out := &output.Printer{Stdout: p.Stdout, Stderr: p.Stderr, Name: cmd.parent + cmd.Name}
 	out.NoColour = p.Environ.Get("NO_COLOR") != "" || p.Environ.Get("TERM") == "dumb"
 	return &Call{Context: c.Context, Printer: out, Stdin: p.Stdin, Environ: p.Environ, Args: c.Args().Slice(), flags: c}
 }

@@ -34,8 +34,8 @@ func Words(all ...string) Completer {
 
 // Candidates returns the names of all.
 func Candidates(all []*Command) (out []Candidate) {
-	for _, v := range all {
-		out = append(out, Candidate{v.Name, v.Short})
+	for _, cmd := range all {
+		out = append(out, Candidate{cmd.Name, cmd.Short})
 	}
 	return out
 }
@@ -52,14 +52,14 @@ func (a *App) complete(ctx context.Context, p Process, words []string) {
 		last = words[n-1]
 		before = words[:n-1]
 	}
-	v := &Command{Commands: a.Commands}
-	for len(before) > 0 && Find(v.Commands, before[0]) != nil {
-		v = Find(v.Commands, before[0])
+	cmd := &Command{Commands: a.Commands}
+	for len(before) > 0 && Find(cmd.Commands, before[0]) != nil {
+		cmd = Find(cmd.Commands, before[0])
 		before = before[1:]
 	}
-	call := p.call(v, cli.NewContext(new(cli.App), new(flag.FlagSet), nil))
+	call := p.newCall(cmd, cli.NewContext(new(cli.App), new(flag.FlagSet), nil))
 	call.Context = ctx
-	for _, c := range v.candidates(call, before, last) {
+	for _, c := range cmd.candidates(call, before, last) {
 		if !strings.HasPrefix(c.Word, last) {
 			continue
 		}
@@ -72,8 +72,8 @@ func (a *App) complete(ctx context.Context, p Process, words []string) {
 }
 
 // candidates returns those for the word last. before are the words between v and it.
-func (v *Command) candidates(c *Call, before []string, last string) (out []Candidate) {
-	ask := func(f Completer) []Candidate {
+func (cmd *Command) candidates(c *Call, before []string, last string) (out []Candidate) {
+	run := func(f Completer) []Candidate {
 		if f == nil {
 			return nil
 		}
@@ -82,9 +82,9 @@ func (v *Command) candidates(c *Call, before []string, last string) (out []Candi
 	for i := 0; i < len(before); i++ {
 		if w := before[i]; len(w) < 2 || w[0] != '-' {
 			c.Args = append(c.Args, w)
-		} else if v.takesValue(w) {
+		} else if cmd.takesValue(w) {
 			if i++; i == len(before) {
-				return ask(v.Flag(w).Complete)
+				return run(cmd.Flag(w).Complete)
 			}
 		}
 	}
@@ -92,21 +92,21 @@ func (v *Command) candidates(c *Call, before []string, last string) (out []Candi
 	switch {
 	case !strings.HasPrefix(last, "-"):
 		if len(before) == 0 {
-			out = Candidates(v.Commands)
+			out = Candidates(cmd.Commands)
 		}
-		a, _ := v.arg(len(c.Args))
-		return append(out, ask(a.Complete)...)
-	case v.Name == "": // flags come after the command
-	case hasValue && v.takesValue(name):
-		for _, x := range ask(v.Flag(name).Complete) {
-			out = append(out, Candidate{name + "=" + x.Word, x.About})
+		a, _ := cmd.arg(len(c.Args))
+		return append(out, run(a.Complete)...)
+	case cmd.Name == "": // flags come after the command
+	case hasValue && cmd.takesValue(name):
+		for _, value := range run(cmd.Flag(name).Complete) {
+			out = append(out, Candidate{name + "=" + value.Word, value.About})
 		}
 	default:
 		out = []Candidate{{"--help", "the manual of this command"}}
-		for _, f := range v.Flags {
+		for _, f := range cmd.Flags {
 			_, about := f.describe()
 			for _, name := range f.names() {
-				out = append(out, Candidate{dashed(name), about})
+				out = append(out, Candidate{withDashes(name), about})
 			}
 		}
 	}

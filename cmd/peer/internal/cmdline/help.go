@@ -13,24 +13,24 @@ import (
 )
 
 // Help returns what `peer help COMMAND` prints.
-func (v *Command) Help() string {
+func (cmd *Command) Help() string {
 	var text strings.Builder
-	fmt.Fprintf(&text, "%s: %s\n\nusage: %s %s\n\n%s\n", v.Path(), v.Short, v.Path(), v.Form, strings.TrimSpace(v.Long))
-	for _, s := range v.sections() {
+	fmt.Fprintf(&text, "%s: %s\n\nusage: %s %s\n\n%s\n", cmd.Path(), cmd.Short, cmd.Path(), cmd.Form, strings.TrimSpace(cmd.Long))
+	for _, s := range cmd.sections() {
 		fmt.Fprintf(&text, "\n%s\n%s", s.heading, s.text)
 	}
 	return text.String()
 }
 
 // Man returns the man page of v, and its name.
-func (v *Command) Man() (name string, page []byte) {
+func (cmd *Command) Man() (name string, page []byte) {
 	var text strings.Builder
-	fmt.Fprintf(&text, "# SYNOPSIS\n\n%s\n# DESCRIPTION\n\n%s\n\n", Verbatim(v.Path()+" "+v.Form), strings.TrimSpace(v.Long))
-	for _, s := range v.sections() {
+	fmt.Fprintf(&text, "# SYNOPSIS\n\n%s\n# DESCRIPTION\n\n%s\n\n", Verbatim(cmd.Path()+" "+cmd.Form), strings.TrimSpace(cmd.Long))
+	for _, s := range cmd.sections() {
 		fmt.Fprintf(&text, "# %s\n\n%s\n", strings.ToUpper(s.heading), Verbatim(s.text))
 	}
-	name = strings.ReplaceAll(v.Path(), " ", "-")
-	return name, ManPage(name, 1, v.Short, text.String())
+	name = strings.ReplaceAll(cmd.Path(), " ", "-")
+	return name, ManPage(name, 1, cmd.Short, text.String())
 }
 
 // ManPage renders Markdown as a man page.
@@ -50,21 +50,21 @@ func Verbatim(text string) string {
 // section is a part of the help after the description.
 type section struct{ heading, text string }
 
-func (v *Command) sections() []section {
+func (cmd *Command) sections() []section {
 	var subs, flags [][2]string
-	codes := append([]int{exit.Failed, exit.Usage}, v.Exits...)
-	for _, sub := range v.Commands {
+	codes := append([]int{exit.Failed, exit.Usage}, cmd.Exits...)
+	for _, sub := range cmd.Commands {
 		subs, codes = append(subs, sub.Summary()), append(codes, sub.Exits...)
 	}
-	for _, f := range v.Flags {
+	for _, f := range cmd.Flags {
 		flags = append(flags, f.summary())
 	}
 	var examples, exits strings.Builder
-	for line := range strings.Lines(strings.Trim(v.Examples, "\n")) {
+	for line := range strings.Lines(strings.Trim(cmd.Examples, "\n")) {
 		fmt.Fprintf(&examples, "  %s\n", strings.Trim(line, "\t\n"))
 	}
-	if v.RunsCommand {
-		fmt.Fprintf(&exits, "  %s; else\n", cmp.Or(v.Ends, "COMMAND's own, if it ran and the lock was held until it ended"))
+	if cmd.RunsCommand {
+		fmt.Fprintf(&exits, "  %s; else\n", cmp.Or(cmd.Ends, "COMMAND's own, if it ran and the lock was held until it ended"))
 	} else {
 		codes = append(codes, exit.OK)
 	}
@@ -92,9 +92,9 @@ func Columns(rows [][2]string) string {
 }
 
 // Summary returns the row of v in a list of commands.
-func (v *Command) Summary() [2]string {
+func (cmd *Command) Summary() [2]string {
 	var words []string
-	for _, a := range v.Args {
+	for _, a := range cmd.Args {
 		word := a.Name
 		if a.Repeats {
 			word += "..."
@@ -104,10 +104,10 @@ func (v *Command) Summary() [2]string {
 		}
 		words = append(words, word)
 	}
-	if v.RunsCommand {
+	if cmd.RunsCommand {
 		words = append(words, "-- COMMAND ARG...")
 	}
-	return [2]string{strings.TrimSpace(v.Name + " " + cmp.Or(v.Brief, strings.Join(words, " "))), v.Short}
+	return [2]string{strings.TrimSpace(cmd.Name + " " + cmp.Or(cmd.Brief, strings.Join(words, " "))), cmd.Short}
 }
 
 // describe returns the word that stands for the value of f, and its description.
@@ -122,10 +122,10 @@ func (f Flag) describe() (placeholder, about string) {
 
 // summary returns the row of f in a list of flags.
 func (f Flag) summary() [2]string {
-	term := dashed(f.Name)
+	term := withDashes(f.Name)
 	placeholder, about := f.describe()
 	if f.Alias != "" {
-		term += ", " + dashed(f.Alias)
+		term += ", " + withDashes(f.Alias)
 	}
 	if f.Kind != Switch {
 		term += " " + placeholder

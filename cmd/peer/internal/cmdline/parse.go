@@ -40,7 +40,7 @@ func (a *App) Run(ctx context.Context, p Process, words []string) error {
 		Writer:                    p.Stdout,
 		ErrWriter:                 p.Stderr,
 		ExitErrHandler:            func(*cli.Context, error) {}, // the default calls os.Exit
-		Flags:                     []cli.Flag{helpFlag.parser(), &cli.BoolFlag{Name: "version"}},
+		Flags:                     []cli.Flag{helpFlag.libraryFlag(), &cli.BoolFlag{Name: "version"}},
 		OnUsageError: func(_ *cli.Context, err error, _ bool) error {
 			return &UsageError{text: parseError(err, nil)}
 		},
@@ -50,7 +50,7 @@ func (a *App) Run(ctx context.Context, p Process, words []string) error {
 				_, err := io.WriteString(p.Stdout, a.Overview())
 				return err
 			case c.Bool("version"):
-				return a.Version.Run(p.call(a.Version, c))
+				return a.Version.Run(p.newCall(a.Version, c))
 			case c.NArg() == 0:
 				return &UsageError{text: "no command"}
 			}
@@ -58,15 +58,15 @@ func (a *App) Run(ctx context.Context, p Process, words []string) error {
 		},
 	}
 	words, leaf := flagsFirst(a.Commands, words)
-	for _, v := range a.Commands {
-		app.Commands = append(app.Commands, v.parser(p, leaf, words))
+	for _, cmd := range a.Commands {
+		app.Commands = append(app.Commands, cmd.libraryCommand(p, leaf, words))
 	}
 	return app.RunContext(ctx, append([]string{"peer"}, words...))
 }
 
 var helpFlag = Flag{Name: "help", Alias: "h", Kind: Switch}
 
-func (f Flag) parser() cli.Flag {
+func (f Flag) libraryFlag() cli.Flag {
 	aliases := f.names()[1:]
 	switch f.Kind {
 	case List:
@@ -81,72 +81,72 @@ func (f Flag) parser() cli.Flag {
 	return &cli.StringFlag{Name: f.Name, Aliases: aliases, Value: cmp.Or(f.Default, any("")).(string)}
 }
 
-// parser returns the library's form of v. words are the command line from the name of v on.
-func (v *Command) parser(p Process, leaf *Command, words []string) *cli.Command {
+// libraryCommand returns the library's form of v. words are the command line from the name of v on.
+func (cmd *Command) libraryCommand(p Process, leaf *Command, words []string) *cli.Command {
 	words = words[min(1, len(words)):]
-	cmd := &cli.Command{
-		Name:     v.Name,
+	out := &cli.Command{
+		Name:     cmd.Name,
 		HideHelp: true,
-		Flags:    []cli.Flag{helpFlag.parser()},
+		Flags:    []cli.Flag{helpFlag.libraryFlag()},
 		OnUsageError: func(_ *cli.Context, err error, _ bool) error {
-			return &UsageError{v, parseError(err, v)}
+			return &UsageError{cmd, parseError(err, cmd)}
 		},
 		Action: func(c *cli.Context) error {
-			err := v.invoke(p.call(v, c), words)
-			if wrong, ok := errors.AsType[exit.UsageError](err); ok {
-				return &UsageError{v, wrong.Error()}
+			err := cmd.invoke(p.newCall(cmd, c), words)
+			if usageErr, ok := errors.AsType[exit.UsageError](err); ok {
+				return &UsageError{cmd, usageErr.Error()}
 			}
 			return err
 		},
 	}
-	for _, f := range v.Flags {
-		cmd.Flags = append(cmd.Flags, f.parser())
+	for _, f := range cmd.Flags {
+		out.Flags = append(out.Flags, f.libraryFlag())
 	}
-	for _, sub := range v.Commands {
-		if v != leaf {
-			cmd.Subcommands = append(cmd.Subcommands, sub.parser(p, leaf, words))
+	for _, sub := range cmd.Commands {
+		if cmd != leaf {
+			out.Subcommands = append(out.Subcommands, sub.libraryCommand(p, leaf, words))
 		}
 	}
-	return cmd
+	return out
 }
 
 // invoke checks c against the declaration of v, and runs it. words follow the name of v.
-func (v *Command) invoke(c *Call, words []string) error {
-	own := c.Args // without COMMAND
-	if i := slices.Index(own, "--"); v.RunsCommand && i >= 0 {
-		own = own[:i]
+func (cmd *Command) invoke(c *Call, words []string) error {
+	ownArgs := c.Args // without COMMAND
+	if i := slices.Index(ownArgs, "--"); cmd.RunsCommand && i >= 0 {
+		ownArgs = ownArgs[:i]
 	}
-	if c.Bool("help") || v.RunsCommand && (slices.Contains(own, "--help") || slices.Contains(own, "-h")) {
-		_, err := io.WriteString(c.Stdout, v.Help())
+	if c.Bool("help") || cmd.RunsCommand && (slices.Contains(ownArgs, "--help") || slices.Contains(ownArgs, "-h")) {
+		_, err := io.WriteString(c.Stdout, cmd.Help())
 		return err
 	}
 	for _, above := range c.flags.Lineage()[1:] {
 		if set := above.LocalFlagNames(); len(set) > 0 {
-			return exit.Usagef("flag %s is before %s; flags come after it", dashed(set[0]), v.Name)
+			return exit.Usagef("flag %s is before %s; flags come after it", withDashes(set[0]), cmd.Name)
 		}
 	}
 	switch {
-	case v.Run == nil && len(own) == 0:
-		return exit.Usagef("say what to do: %s", strings.Join(Names(v.Commands), ", "))
-	case v.Run == nil:
-		return Unknown(v.Name+" ", own[0], v.Commands)
+	case cmd.Run == nil && len(ownArgs) == 0:
+		return exit.Usagef("say what to do: %s", strings.Join(Names(cmd.Commands), ", "))
+	case cmd.Run == nil:
+		return Unknown(cmd.Name+" ", ownArgs[0], cmd.Commands)
 	}
-	if err := cmp.Or(v.checkFlags(c), v.checkArgs(own)); err != nil {
+	if err := cmp.Or(cmd.checkFlags(c), cmd.checkArgs(ownArgs)); err != nil {
 		return err
 	}
-	for _, name := range v.overridden(words) {
-		c.Note("warning: %s is given more than once; only the last one counts", dashed(name))
+	for _, name := range cmd.repeatedFlags(words) {
+		c.Note("warning: %s is given more than once; only the last one counts", withDashes(name))
 	}
-	return v.Run(c)
+	return cmd.Run(c)
 }
 
-// overridden returns the names of the flags that have one value, and are repeated among the
+// repeatedFlags returns the names of the flags that have one value, and are repeated among the
 // flags with which words begin.
-func (v *Command) overridden(words []string) (names []string) {
+func (cmd *Command) repeatedFlags(words []string) (names []string) {
 	seen := map[string]int{}
 	for i := 0; i < len(words) && strings.HasPrefix(words[i], "-"); i++ {
 		word, _, hasValue := strings.Cut(words[i], "=")
-		f := v.Flag(word)
+		f := cmd.Flag(word)
 		if f == nil { // such as `--`
 			break
 		}
@@ -161,36 +161,36 @@ func (v *Command) overridden(words []string) (names []string) {
 	return names
 }
 
-func (v *Command) checkFlags(c *Call) error {
-	for _, f := range v.Flags {
+func (cmd *Command) checkFlags(c *Call) error {
+	for _, f := range cmd.Flags {
 		if f.NotEmpty && c.Has(f.Name) && c.Flag(f.Name) == "" {
-			return exit.Usagef("%s is empty", dashed(f.Name))
+			return exit.Usagef("%s is empty", withDashes(f.Name))
 		}
 		for _, s := range append(c.List(f.Name), c.Flag(f.Name)) {
 			if f.Kind != Path && !utf8.ValidString(s) {
-				return exit.Usagef("%s %q is not UTF-8 text", dashed(f.Name), s)
+				return exit.Usagef("%s %q is not UTF-8 text", withDashes(f.Name), s)
 			}
 		}
 	}
 	return nil
 }
 
-func (v *Command) checkArgs(args []string) error {
+func (cmd *Command) checkArgs(args []string) error {
 	for i, s := range args {
-		switch a, ok := v.arg(i); {
+		switch a, ok := cmd.arg(i); {
 		case a.Kind != Path && !utf8.ValidString(s):
 			return exit.Usagef("argument %q is not UTF-8 text", s)
-		case v.RunsCommand && len(s) > 1 && s[0] == '-':
+		case cmd.RunsCommand && len(s) > 1 && s[0] == '-':
 			return exit.Usagef("flag %s is after an argument; flags come first", s)
-		case v.RunsCommand:
+		case cmd.RunsCommand:
 		case !ok:
 			return exit.Usagef("unexpected argument %q", s)
 		case i == 0 && s == "": // probably an unset variable in a script
 			return exit.Usagef("%s is empty", cmp.Or(a.Name, "an argument"))
 		}
 	}
-	if n := len(args); !v.RunsCommand && n < len(v.Args) && !v.Args[n].Optional {
-		return exit.Usagef("%s is missing", v.Args[n].Name)
+	if n := len(args); !cmd.RunsCommand && n < len(cmd.Args) && !cmd.Args[n].Optional {
+		return exit.Usagef("%s is missing", cmd.Args[n].Name)
 	}
 	return nil
 }
@@ -226,62 +226,62 @@ func Unknown(parent, name string, all []*Command) error {
 // suggestion returns the command that was probably meant by name, or "". People run what is
 // suggested, so it is none that stops something.
 func suggestion(name string, all []*Command) string {
-	for _, v := range all {
-		if slices.Contains(v.SuggestFor, name) {
-			return v.Name
+	for _, cmd := range all {
+		if slices.Contains(cmd.SuggestFor, name) {
+			return cmd.Name
 		}
 	}
 	near := spell.Nearest(name, Names(all))
-	if v := Find(all, near); v == nil || v.Stops {
+	if cmd := Find(all, near); cmd == nil || cmd.Stops {
 		return ""
 	}
 	return near
 }
 
 // parseError rewrites an error message of the parser.
-func parseError(err error, v *Command) string {
+func parseError(err error, cmd *Command) string {
 	text := err.Error()
 	if name, ok := strings.CutPrefix(text, "flag provided but not defined: -"); ok {
 		name = strings.TrimLeft(name, "-")
-		if v == nil {
-			return fmt.Sprintf("flag %s is before the command; flags come after it: peer COMMAND %[1]s …", dashed(name))
+		if cmd == nil {
+			return fmt.Sprintf("flag %s is before the command; flags come after it: peer COMMAND %[1]s …", withDashes(name))
 		}
-		s := fmt.Sprintf("unknown flag %s", dashed(name))
-		if near := spell.Nearest(name, v.flagNames()); near != "" {
-			s += fmt.Sprintf("; did you mean %s?", dashed(near))
+		s := fmt.Sprintf("unknown flag %s", withDashes(name))
+		if near := spell.Nearest(name, cmd.flagNames()); near != "" {
+			s += fmt.Sprintf("; did you mean %s?", withDashes(near))
 		}
 		return s
 	}
 	if name, ok := strings.CutPrefix(text, "flag needs an argument: -"); ok {
-		return fmt.Sprintf("flag %s needs a value", dashed(strings.TrimLeft(name, "-")))
+		return fmt.Sprintf("flag %s needs a value", withDashes(strings.TrimLeft(name, "-")))
 	}
 	if names, ok := strings.CutPrefix(text, "Cannot use two forms of the same flag: "); ok {
 		a, b, _ := strings.Cut(names, " ")
-		return fmt.Sprintf("%s and %s are the same flag; give one of them", dashed(a), dashed(b))
+		return fmt.Sprintf("%s and %s are the same flag; give one of them", withDashes(a), withDashes(b))
 	}
 	// invalid value "x" for flag -wait: parse error
 	if head, tail, ok := strings.Cut(text, " for flag -"); ok {
 		name, why, _ := strings.Cut(tail, ": ")
-		if v != nil && v.Flag(name) != nil {
-			why = cmp.Or(wants[v.Flag(name).Kind], why)
+		if cmd != nil && cmd.Flag(name) != nil {
+			why = cmp.Or(kindHints[cmd.Flag(name).Kind], why)
 		}
-		return fmt.Sprintf("%s for %s: %s", head, dashed(name), why)
+		return fmt.Sprintf("%s for %s: %s", head, withDashes(name), why)
 	}
 	return strings.Replace(text, " for -", " for --", 1)
 }
 
-var wants = map[Kind]string{Duration: "want a duration such as 500ms, 10s or 2m", Int: "want a whole number"}
+var kindHints = map[Kind]string{Duration: "want a duration such as 500ms, 10s or 2m", Int: "want a whole number"}
 
-func dashed(name string) string {
+func withDashes(name string) string {
 	if len(name) == 1 {
 		return "-" + name
 	}
 	return "--" + name
 }
 
-func (v *Command) flagNames() []string {
+func (cmd *Command) flagNames() []string {
 	names := []string{"help"}
-	for _, f := range v.Flags {
+	for _, f := range cmd.Flags {
 		names = append(names, f.names()...)
 	}
 	return names

@@ -11,29 +11,29 @@ import (
 // could belong to either, and is refused. leaf is the command whose own commands the parser must
 // not see, because its argument has the name of one: `peer services -- register`.
 func flagsFirst(all []*Command, words []string) (out []string, leaf *Command) {
-	v := (*Command)(nil)
-	below := all
+	cmd := (*Command)(nil)
+	subcommands := all
 	var head, flags, args []string
 	for i := 0; i < len(words); i++ {
 		w := words[i]
-		next := Find(below, w)
+		next := Find(subcommands, w)
 		switch {
 		case next != nil && len(args) == 0: // a command, or one of its own commands
 			if next.RunsCommand {
-				return next.keepDashes(words, i+1), nil
+				return next.doubleSeparator(words, i+1), nil
 			}
 			head = append(append(head, flags...), w)
-			v = next
-			below = next.Commands
+			cmd = next
+			subcommands = next.Commands
 			flags = nil
-		case v == nil:
+		case cmd == nil:
 			return words, nil // the parser reports the error
 		case w == "--":
 			args = append(args, words[i+1:]...)
 			i = len(words)
 		case len(w) > 1 && w[0] == '-':
 			flags = append(flags, w)
-			if v.takesValue(w) {
+			if cmd.takesValue(w) {
 				if i++; i == len(words) {
 					return append(head, flags...), nil // the parser reports the missing value
 				}
@@ -47,17 +47,17 @@ func flagsFirst(all []*Command, words []string) (out []string, leaf *Command) {
 	if len(args) > 0 && strings.HasPrefix(args[0], "-") {
 		out = append(out, "--") // an argument that looks like a flag
 	}
-	if len(args) > 0 && len(args) <= len(v.Args) {
-		leaf = v
+	if len(args) > 0 && len(args) <= len(cmd.Args) {
+		leaf = cmd
 	}
 	return append(out, args...), leaf
 }
 
-// keepDashes doubles a `--` directly after the flags of v, which begin at i. The parser
+// doubleSeparator doubles a `--` directly after the flags of v, which begin at i. The parser
 // removes one, and a command that runs a COMMAND needs the other.
-func (v *Command) keepDashes(words []string, i int) []string {
+func (cmd *Command) doubleSeparator(words []string, i int) []string {
 	for i < len(words) && len(words[i]) > 1 && words[i][0] == '-' && words[i] != "--" {
-		if v.takesValue(words[i]) {
+		if cmd.takesValue(words[i]) {
 			i++
 		}
 		i++

@@ -22,46 +22,46 @@ const (
 const (
 	shardCount = 12
 	// The job runs often enough to be watched, and fails now and then to show what that looks like.
-	jobInterval = 10 * time.Second
-	jobTakes    = 2 * time.Second
-	jobFailsIn  = 5 // runs
+	jobInterval   = 10 * time.Second
+	jobDuration   = 2 * time.Second
+	jobFailsEvery = 5 // runs
 )
 
 // A demo is the work that runs on a Cluster.
 type demo struct {
 	cluster *Cluster
-	site    *site
+	server  *demoServer
 	began   time.Time
 }
 
 // StartDemo runs candidates for Shards and Leader beside each agent, and Job on one after the
 // other, until that agent has left or Stop is called. It calls failed for each error that ends
 // some of this.
-func (d *Cluster) StartDemo(failed func(error)) {
-	site, err := startSite(shardCount + 1)
+func (c *Cluster) StartDemo(onError func(error)) {
+	server, err := startDemoServer(shardCount + 1)
 	if err != nil {
-		failed(err)
+		onError(err)
 		return
 	}
-	work := demo{cluster: d, site: site, began: time.Now()}
+	work := demo{cluster: c, server: server, began: time.Now()}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	d.stopDemo = func() {
+	c.stopDemo = func() {
 		cancel()
 		wg.Wait()
-		site.close()
+		server.close()
 	}
-	for _, a := range d.Agents {
+	for _, a := range c.Agents {
 		wg.Go(func() {
-			if err := work.runBeside(ctx, a); err != nil && ctx.Err() == nil {
-				failed(err)
+			if err := work.runForAgent(ctx, a); err != nil && ctx.Err() == nil {
+				onError(err)
 			}
 		})
 	}
 }
 
-// runBeside does the work of one host.
-func (d demo) runBeside(ctx context.Context, a *agent.Agent) error {
+// runForAgent does the work of one host.
+func (d demo) runForAgent(ctx context.Context, a *agent.Agent) error {
 	client, err := api.NewClient(a.HTTPAddr())
 	if err != nil {
 		return err
@@ -78,8 +78,8 @@ func (d demo) runBeside(ctx context.Context, a *agent.Agent) error {
 			Name: name, Shards: shards, Locks: shard.InRedis(locks), Agent: client,
 			Service: &api.ElectedService{Name: name, Port: port},
 			Run: func(ctx context.Context, s shard.Shard) error {
-				defer d.site.serve(port+s.Index, name, s, node)()
-				end := record(locks, fmt.Sprint(name, "/", s.Index), s.Fence, lockclient.KindShard)
+				defer d.server.setOwner(port+s.Index, name, s, node)()
+				end := recordRun(locks, fmt.Sprint(name, "/", s.Index), s.Fence, lockclient.KindShard)
 				<-ctx.Done()
 				if err := s.Lock.Err(); err != nil {
 					end(lockclient.RunReport{Outcome: lockclient.RunLost, Reason: err.Error()})
@@ -90,12 +90,12 @@ func (d demo) runBeside(ctx context.Context, a *agent.Agent) error {
 			},
 		})
 	}
-	shards, err := campaign(Shards, shardCount, d.site.port)
+	shards, err := campaign(Shards, shardCount, d.server.firstPort)
 	if err != nil {
 		return err
 	}
 	defer shards.Close()
-	leader, err := campaign(Leader, 1, d.site.port+shardCount)
+	leader, err := campaign(Leader, 1, d.server.firstPort+shardCount)
 	if err != nil {
 		return err
 	}
@@ -114,16 +114,16 @@ func (d demo) runBeside(ctx context.Context, a *agent.Agent) error {
 		}
 		// After a sleep of the machine the rounds that were missed are left out, as cron does.
 		round = max(round, int(time.Since(d.began)/jobInterval))
-		if d.cluster.runsJob(round) == a {
+		if d.cluster.jobAgent(round) == a {
 			runJob(ctx, locks, round)
 		}
 	}
 }
 
-// runsJob returns the agent beside which the job runs in that round, or nil if all have left.
-func (d *Cluster) runsJob(round int) *agent.Agent {
-	for i := range d.Agents {
-		a := d.Agents[(round+i)%len(d.Agents)]
+// jobAgent returns the agent beside which the job runs in that round, or nil if all have left.
+func (c *Cluster) jobAgent(round int) *agent.Agent {
+	for i := range c.Agents {
+		a := c.Agents[(round+i)%len(c.Agents)]
 		select {
 		case <-a.Done():
 		default:
@@ -140,14 +140,14 @@ func runJob(ctx context.Context, locks *lockclient.Client, round int) {
 		return
 	}
 	defer lock.Release(context.WithoutCancel(ctx))
-	end := record(locks, Job, lock.Fence(), lockclient.KindPeriodic)
+	end := recordRun(locks, Job, lock.Fence(), lockclient.KindPeriodic)
 	select {
 	case <-ctx.Done():
 	case <-lock.Lost():
 		end(lockclient.RunReport{Outcome: lockclient.RunLost, Reason: lock.Err().Error()})
-	case <-time.After(jobTakes):
+	case <-time.After(jobDuration):
 		report := lockclient.RunReport{Outcome: lockclient.RunExited}
-		if round%jobFailsIn == 1 {
+		if round%jobFailsEvery == 1 {
 			report.ExitCode = 1
 			report.Reason = "the demo fails on purpose"
 		}
@@ -155,9 +155,9 @@ func runJob(ctx context.Context, locks *lockclient.Client, round int) {
 	}
 }
 
-// record writes the start of a run to the history, and end its outcome. As for any run, a failure
+// recordRun writes the start of a run to the history, and end its outcome. As for any run, a failure
 // to record it is ignored.
-func record(locks *lockclient.Client, name string, fence uint64, kind lockclient.RunKind) (end func(lockclient.RunReport)) {
+func recordRun(locks *lockclient.Client, name string, fence uint64, kind lockclient.RunKind) (end func(lockclient.RunReport)) {
 	began := time.Now()
 	write := func(r lockclient.RunReport) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)

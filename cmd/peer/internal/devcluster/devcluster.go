@@ -26,9 +26,9 @@ type Cluster struct {
 // Start starts a Redis and that many agents, the first with its endpoint at addr.
 // After an error nothing is left running.
 func Start(nodes int, addr, version string, logger hclog.Logger) (*Cluster, error) {
-	d := &Cluster{Redis: miniredis.NewMiniRedis()}
-	d.Redis.ClockTTL(true) // let keys expire in real time
-	if err := d.Redis.StartAddr("127.0.0.1:0"); err != nil {
+	c := &Cluster{Redis: miniredis.NewMiniRedis()}
+	c.Redis.ClockTTL(true) // let keys expire in real time
+	if err := c.Redis.StartAddr("127.0.0.1:0"); err != nil {
 		return nil, fmt.Errorf("start the embedded redis: %w", err)
 	}
 	for i := range nodes {
@@ -37,7 +37,7 @@ func Start(nodes int, addr, version string, logger hclog.Logger) (*Cluster, erro
 			Bind:    "127.0.0.1:0",
 			HTTP:    agent.HTTPConfig{Addr: "127.0.0.1:0"},
 			Cluster: "peer-dev",
-			Redis:   agent.RedisConfig{URL: "redis://" + d.Redis.Addr()},
+			Redis:   agent.RedisConfig{URL: "redis://" + c.Redis.Addr()},
 			Mode:    api.ModeDev,
 			Version: version,
 		}
@@ -45,37 +45,37 @@ func Start(nodes int, addr, version string, logger hclog.Logger) (*Cluster, erro
 		if i == 0 {
 			cfg.HTTP.Addr = addr
 		} else {
-			cfg.Join = []string{d.Agents[0].GossipAddr()}
+			cfg.Join = []string{c.Agents[0].GossipAddr()}
 		}
 		a, err := agent.Start(cfg)
 		if err != nil {
-			_ = d.Stop(context.Background())
+			_ = c.Stop(context.Background())
 			return nil, err
 		}
-		d.Agents = append(d.Agents, a)
+		c.Agents = append(c.Agents, a)
 	}
-	return d, nil
+	return c, nil
 }
 
 // Settle waits until every agent is ready, sees all others and can take locks, so that the
 // user's first command works. It returns false after limit.
-func (d *Cluster) Settle(limit time.Duration) bool {
+func (c *Cluster) Settle(limit time.Duration) bool {
 	for end := time.Now().Add(limit); ; time.Sleep(5 * time.Millisecond) {
-		whole := !slices.ContainsFunc(d.Agents, func(a *agent.Agent) bool {
+		converged := !slices.ContainsFunc(c.Agents, func(a *agent.Agent) bool {
 			s := a.Status(context.Background())
 			ready, _ := a.Ready()
-			return !ready || s.Cluster.Alive != len(d.Agents) || !s.Locks.Backend.Up
+			return !ready || s.Cluster.Alive != len(c.Agents) || !s.Locks.Backend.Up
 		})
-		if whole || time.Now().After(end) {
-			return whole
+		if converged || time.Now().After(end) {
+			return converged
 		}
 	}
 }
 
 // Gone returns a channel that receives every agent that was told to leave.
-func (d *Cluster) Gone() <-chan *agent.Agent {
-	out := make(chan *agent.Agent, len(d.Agents))
-	for _, a := range d.Agents {
+func (c *Cluster) Gone() <-chan *agent.Agent {
+	out := make(chan *agent.Agent, len(c.Agents))
+	for _, a := range c.Agents {
 		go func() { <-a.Done(); out <- a }() // ends with the process
 	}
 	return out
@@ -86,17 +86,17 @@ func (d *Cluster) Gone() <-chan *agent.Agent {
 const stopTimeout = time.Second
 
 // Stop stops the demo, all agents concurrently, and then the Redis.
-func (d *Cluster) Stop(ctx context.Context) error {
-	if d.stopDemo != nil {
-		d.stopDemo()
+func (c *Cluster) Stop(ctx context.Context) error {
+	if c.stopDemo != nil {
+		c.stopDemo()
 	}
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
-	for _, a := range d.Agents {
+	for _, a := range c.Agents {
 		wg.Go(func() { _ = a.Stop(ctx) })
 	}
 	wg.Wait()
-	d.Redis.Close()
+	c.Redis.Close()
 	return nil
 }

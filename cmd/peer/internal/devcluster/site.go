@@ -11,25 +11,25 @@ import (
 	"github.com/peerhq/peer/agent/shard"
 )
 
-// A site answers HTTP at the ports that the demo announces, so that an address from peer next can
+// A demoServer answers HTTP at the ports that the demo announces, so that an address from peer next can
 // be called. All hosts share the ports: they are one machine, and a shard has one owner.
-type site struct {
-	port    int // the first
-	server  http.Server
-	serving sync.WaitGroup
-	answers sync.Map // by port; a string
+type demoServer struct {
+	firstPort int // the first
+	server    http.Server
+	serving   sync.WaitGroup
+	responses sync.Map // by port; a string
 }
 
-// startSite listens on n consecutive ports of loopback.
-func startSite(n int) (*site, error) {
-	listeners, err := listenInARow(n)
+// startDemoServer listens on n consecutive ports of loopback.
+func startDemoServer(n int) (*demoServer, error) {
+	listeners, err := listenConsecutive(n)
 	for try := 1; err != nil && try < 20; try++ { // one of the ports was in use
-		listeners, err = listenInARow(n)
+		listeners, err = listenConsecutive(n)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("listen on %d ports for the demo: %w", n, err)
 	}
-	s := &site{port: portOf(listeners[0].Addr())}
+	s := &demoServer{firstPort: portOf(listeners[0].Addr())}
 	s.server.Handler = s
 	s.server.ReadHeaderTimeout = 10 * time.Second
 	for _, l := range listeners {
@@ -38,7 +38,7 @@ func startSite(n int) (*site, error) {
 	return s, nil
 }
 
-func listenInARow(n int) ([]net.Listener, error) {
+func listenConsecutive(n int) ([]net.Listener, error) {
 	var out []net.Listener
 	for port := 0; len(out) < n; port = portOf(out[0].Addr()) + len(out) {
 		l, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port))
@@ -55,16 +55,16 @@ func listenInARow(n int) ([]net.Listener, error) {
 
 func portOf(addr net.Addr) int { return addr.(*net.TCPAddr).Port }
 
-// serve answers at port in the name of an owner, until stop is called.
-func (s *site) serve(port int, election string, owned shard.Shard, node string) (stop func()) {
+// setOwner answers at port in the name of an owner, until stop is called.
+func (s *demoServer) setOwner(port int, election string, owned shard.Shard, node string) (stop func()) {
 	answer := fmt.Sprintf("%s/%d on %s, fence %d\n", election, owned.Index, node, owned.Fence)
-	s.answers.Store(port, answer)
-	return func() { s.answers.CompareAndDelete(port, answer) }
+	s.responses.Store(port, answer)
+	return func() { s.responses.CompareAndDelete(port, answer) }
 }
 
 // ServeHTTP names the owner of the port that was called.
-func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	answer, ok := s.answers.Load(portOf(r.Context().Value(http.LocalAddrContextKey).(net.Addr)))
+func (s *demoServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	answer, ok := s.responses.Load(portOf(r.Context().Value(http.LocalAddrContextKey).(net.Addr)))
 	if !ok {
 		http.Error(w, "this shard has no owner", http.StatusServiceUnavailable)
 		return
@@ -72,7 +72,7 @@ func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprint(w, answer)
 }
 
-func (s *site) close() {
+func (s *demoServer) close() {
 	s.server.Close()
 	s.serving.Wait()
 }

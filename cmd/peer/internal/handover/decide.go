@@ -8,8 +8,8 @@ import (
 	"github.com/peerhq/peer/internal/elector/rules"
 )
 
-// A state is what is known of an election.
-type state struct {
+// A electionState is what is known of an election.
+type electionState struct {
 	name    string
 	queue   rules.Queue
 	sharded bool     // the name has shards, and no leader
@@ -19,8 +19,8 @@ type state struct {
 // A Refusal says why a handover is not attempted. Nothing has been stopped.
 type Refusal struct {
 	Reason string
-	// unposted means that the leader is not on the roster. One that was just elected soon is.
-	unposted bool
+	// leaderUnregistered means that the leader is not on the roster. One that was just elected soon is.
+	leaderUnregistered bool
 }
 
 func (r *Refusal) Error() string { return r.Reason }
@@ -29,7 +29,7 @@ func refuse(format string, a ...any) *Refusal { return &Refusal{Reason: fmt.Spri
 
 // decide returns the member that is to follow the leader. to is the operator's choice, or "" for the
 // first eligible standby with the highest priority. If to leads already, stays is true.
-func decide(s state, to string) (successor string, stays bool, refusal *Refusal) {
+func decide(s electionState, to string) (successor string, alreadyLeads bool, refusal *Refusal) {
 	lock := s.queue.Lock
 	switch {
 	case s.sharded:
@@ -40,9 +40,9 @@ func decide(s state, to string) (successor string, stays bool, refusal *Refusal)
 		return "", false, refuse("nobody leads %s", s.name)
 	case lock.Holder.Node == to:
 		return to, true, nil
-	case !s.leaderHasPosted():
+	case !s.leaderIsRegistered():
 		refusal = refuse("the holder of %s on %s takes no handover requests: it is a `peer lock`, another client, or a `peer elect` of v0.3.0 or older; stop it there instead", s.name, lock.Holder.Node)
-		refusal.unposted = true
+		refusal.leaderUnregistered = true
 		return "", false, refusal
 	}
 	next, refusal := s.bestStandby(to)
@@ -62,7 +62,7 @@ func decide(s state, to string) (successor string, stays bool, refusal *Refusal)
 
 // bestStandby returns the first eligible waiter with the highest priority, on the member to unless
 // that is "".
-func (s state) bestStandby(to string) (api.LockWaiter, *Refusal) {
+func (s electionState) bestStandby(to string) (api.LockWaiter, *Refusal) {
 	var eligible []api.LockWaiter
 	var firstRefusal *Refusal
 	for _, w := range s.queue.Lock.Waiters {
@@ -73,7 +73,7 @@ func (s state) bestStandby(to string) (api.LockWaiter, *Refusal) {
 		if standing == rules.Eligible {
 			eligible = append(eligible, w)
 		} else if firstRefusal == nil {
-			firstRefusal = refuse("%s is not eligible: %s", w.Node, whyIneligible[standing])
+			firstRefusal = refuse("%s is not eligible: %s", w.Node, ineligibleReasons[standing])
 		}
 	}
 	switch {
@@ -89,21 +89,21 @@ func (s state) bestStandby(to string) (api.LockWaiter, *Refusal) {
 	return api.LockWaiter{}, refuse("no standby waits for %s: start `peer elect` on another host", s.name)
 }
 
-var whyIneligible = map[rules.Standing]string{
+var ineligibleReasons = map[rules.Standing]string{
 	rules.Drained:     "it is drained",
 	rules.Unreachable: "the other members cannot find it",
 	rules.Failing:     "its COMMAND keeps failing",
 	rules.NoRedis:     "it cannot use Redis",
 }
 
-func (s state) priority(w api.LockWaiter) int {
+func (s electionState) priority(w api.LockWaiter) int {
 	priority, _ := s.queue.Priority(w.Node, w.PID)
 	return priority
 }
 
-// leaderHasPosted reports whether the holder is on the roster, as every leader is that reads
+// leaderIsRegistered reports whether the holder is on the roster, as every leader is that reads
 // requests.
-func (s state) leaderHasPosted() bool {
+func (s electionState) leaderIsRegistered() bool {
 	holder := s.queue.Lock.Holder
 	return slices.ContainsFunc(s.queue.Roster.Holds(), func(post api.LockHold) bool {
 		return post.Node == holder.Node && post.PID == holder.PID

@@ -20,11 +20,11 @@ import (
 
 const (
 	pollInterval = 50 * time.Millisecond
-	// postedWithin is how long a new leader may take to appear on the roster.
-	postedWithin = 2 * time.Second
-	// passedOnWithin is how long a standby ahead of the successor may hold the lock before it counts
+	// registerTimeout is how long a new leader may take to appear on the roster.
+	registerTimeout = 2 * time.Second
+	// passOnTimeout is how long a standby ahead of the successor may hold the lock before it counts
 	// as the leader. It passes the lock on after one look into the queue, which takes at most 1 s.
-	passedOnWithin = 3 * time.Second
+	passOnTimeout = 3 * time.Second
 	// callTimeout bounds one call to Redis or the agent.
 	callTimeout = 10 * time.Second
 	// withdrawTimeout bounds the release of the request. It expires otherwise.
@@ -62,13 +62,13 @@ type Result struct {
 // *Refusal, the leader was not asked.
 func Run(ctx context.Context, locks Locks, r Request) (Result, error) {
 	h := handover{locks: locks, Request: r}
-	before, successor, stays, err := h.choose(ctx)
+	before, successor, alreadyLeads, err := h.choose(ctx)
 	if err != nil {
 		return Result{}, err
 	}
 	after := before
-	if !stays {
-		if after, err = h.ask(ctx, before, successor); err != nil {
+	if !alreadyLeads {
+		if after, err = h.requestStepDown(ctx, before, successor); err != nil {
 			return Result{}, err
 		}
 	}
@@ -81,18 +81,18 @@ type handover struct {
 }
 
 // choose returns the leader's lock and the decision.
-func (h handover) choose(ctx context.Context) (lock api.Lock, successor string, stays bool, err error) {
-	deadline := time.Now().Add(postedWithin)
+func (h handover) choose(ctx context.Context) (lock api.Lock, successor string, alreadyLeads bool, err error) {
+	deadline := time.Now().Add(registerTimeout)
 	for {
-		s, err := h.read(ctx)
+		s, err := h.readState(ctx)
 		if err != nil {
 			return api.Lock{}, "", false, err
 		}
-		successor, stays, refusal := decide(s, h.To)
+		successor, alreadyLeads, refusal := decide(s, h.To)
 		if refusal == nil {
-			return s.queue.Lock, successor, stays, nil
+			return s.queue.Lock, successor, alreadyLeads, nil
 		}
-		if !refusal.unposted || time.Now().After(deadline) {
+		if !refusal.leaderUnregistered || time.Now().After(deadline) {
 			return api.Lock{}, "", false, refusal
 		}
 		if !retry.Sleep(ctx, pollInterval) {
@@ -101,8 +101,8 @@ func (h handover) choose(ctx context.Context) (lock api.Lock, successor string, 
 	}
 }
 
-func (h handover) read(ctx context.Context) (s state, err error) {
-	s = state{name: h.Name, drained: h.Drained}
+func (h handover) readState(ctx context.Context) (s electionState, err error) {
+	s = electionState{name: h.Name, drained: h.Drained}
 	if s.queue.Lock, err = h.inspect(ctx, h.Name); err != nil {
 		return s, err
 	}
@@ -127,9 +127,9 @@ func (h handover) inspect(ctx context.Context, name string) (api.Lock, error) {
 	return h.locks.Inspect(ctx, name)
 }
 
-// ask keeps the request posted until the successor has the lock. The request always names the
+// requestStepDown keeps the request posted until the successor has the lock. The request always names the
 // successor, so that standbys ahead of it in the queue pass the lock on.
-func (h handover) ask(ctx context.Context, before api.Lock, successor string) (api.Lock, error) {
+func (h handover) requestStepDown(ctx context.Context, before api.Lock, successor string) (api.Lock, error) {
 	posting, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	post, err := h.locks.Post(posting, api.RequestsLock(h.Name), "", rules.HandoverRequest(before.Fence, successor), 0)
@@ -141,15 +141,15 @@ func (h handover) ask(ctx context.Context, before api.Lock, successor string) (a
 		defer cancel()
 		_ = post.Release(ctx)
 	}()
-	after, err := h.await(ctx, before, successor, post)
+	after, err := h.awaitSuccessor(ctx, before, successor, post)
 	if err != nil {
 		return after, fmt.Errorf("%s was asked to hand %s over to %s: %w; `peer locks %s` shows who leads", before.Holder.Node, h.Name, successor, err, h.Name)
 	}
 	return after, nil
 }
 
-// await waits until the successor has the lock, or another standby keeps it.
-func (h handover) await(ctx context.Context, before api.Lock, successor string, post elector.Lock) (api.Lock, error) {
+// awaitSuccessor waits until the successor has the lock, or another standby keeps it.
+func (h handover) awaitSuccessor(ctx context.Context, before api.Lock, successor string, post elector.Lock) (api.Lock, error) {
 	deadline := time.Now().Add(h.Wait)
 	fence := before.Fence
 	fenceSince := time.Now()
@@ -163,7 +163,7 @@ func (h handover) await(ctx context.Context, before api.Lock, successor string, 
 			fenceSince = time.Now()
 		}
 		moved := lock.Holder != nil && lock.Fence != before.Fence
-		kept := moved && time.Since(fenceSince) >= passedOnWithin
+		kept := moved && time.Since(fenceSince) >= passOnTimeout
 		switch {
 		case moved && lock.Holder.Node == successor:
 			return lock, nil

@@ -60,10 +60,10 @@ func TestDecide(t *testing.T) {
 		"slots":                  {lock: api.Lock{Holder: three.Holder, Shared: true, Slots: 2}, want: "db has slots"},
 		"a leader without posts": {lock: three, roster: posts("b=eligible"), want: "the holder of db on a takes no handover requests"},
 	} {
-		s := state{name: "db", queue: rules.Queue{Lock: c.lock, Roster: c.roster, Requests: c.requests}, sharded: c.sharded, drained: c.drained}
-		successor, stays, refusal := decide(s, c.to)
+		s := electionState{name: "db", queue: rules.Queue{Lock: c.lock, Roster: c.roster, Requests: c.requests}, sharded: c.sharded, drained: c.drained}
+		successor, alreadyLeads, refusal := decide(s, c.to)
 		got := "to " + successor
-		if stays {
+		if alreadyLeads {
 			got = "stays on " + successor
 		}
 		if refusal != nil {
@@ -75,15 +75,15 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// script is an election in which a leads. Each second after the request the next of holders does.
-type script struct {
+// fakeElection is an election in which a leads. Each second after the request the next of holders does.
+type fakeElection struct {
 	elector.Lock
 	holders  []string
 	postedAt time.Time
 	released bool
 }
 
-func (s *script) Inspect(_ context.Context, name string) (api.Lock, error) {
+func (s *fakeElection) Inspect(_ context.Context, name string) (api.Lock, error) {
 	if name != "db" {
 		return posts("a=eligible"), nil
 	}
@@ -94,14 +94,14 @@ func (s *script) Inspect(_ context.Context, name string) (api.Lock, error) {
 	return heldBy(append([]string{"a"}, s.holders...)[term], uint64(term)), nil
 }
 
-func (s *script) Post(context.Context, string, string, string, int) (elector.Lock, error) {
+func (s *fakeElection) Post(context.Context, string, string, string, int) (elector.Lock, error) {
 	s.postedAt = time.Now()
 	return s, nil
 }
 
-func (s *script) Err() error { return nil }
+func (s *fakeElection) Err() error { return nil }
 
-func (s *script) Release(context.Context) error {
+func (s *fakeElection) Release(context.Context) error {
 	s.released = true
 	return nil
 }
@@ -118,7 +118,7 @@ func TestRunWaitsForTheSuccessor(t *testing.T) {
 		{"", "", "timed out after 1m0s"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			election := &script{holders: strings.Fields(c.holders)}
+			election := &fakeElection{holders: strings.Fields(c.holders)}
 			result, err := Run(t.Context(), election, Request{Name: "db", To: c.to, Wait: time.Minute})
 			got := fmt.Sprint(result.Node, " after ", time.Since(election.postedAt))
 			if err != nil {

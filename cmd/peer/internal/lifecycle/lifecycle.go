@@ -59,7 +59,7 @@ func Stop(ctx context.Context, s stopper, sigs <-chan os.Signal, out *output.Pri
 	done := make(chan error, 1)
 	go func() { done <- s.Stop(ctx) }()
 	began := time.Now()
-	late := time.After(LeaveWithin + 250*time.Millisecond)
+	timeout := time.After(LeaveWithin + 250*time.Millisecond)
 	for {
 		select {
 		case err := <-done:
@@ -67,7 +67,7 @@ func Stop(ctx context.Context, s stopper, sigs <-chan os.Signal, out *output.Pri
 				out.Note("stopped, with errors: %v", err)
 			}
 			return nil
-		case <-late:
+		case <-timeout:
 			out.Note("stopped; leaving the cluster took longer than %v", LeaveWithin)
 			return nil
 		case sig := <-sigs:

@@ -28,14 +28,14 @@ func ReturnPages() error {
 	}
 	var from, to uintptr // the current mapping, if it is of the executable
 	for s := bufio.NewScanner(bytes.NewReader(smaps)); s.Scan(); {
-		f := strings.Fields(s.Text())
-		if len(f) == 0 {
+		fields := strings.Fields(s.Text())
+		if len(fields) == 0 {
 			continue
 		}
-		if start, end, ok := strings.Cut(f[0], "-"); ok {
+		if start, end, ok := strings.Cut(fields[0], "-"); ok {
 			from = 0
 			to = 0
-			if len(f) > 5 && !strings.Contains(f[1], "w") && strings.HasSuffix(s.Text(), " "+exe) {
+			if len(fields) > 5 && !strings.Contains(fields[1], "w") && strings.HasSuffix(s.Text(), " "+exe) {
 				a, errA := strconv.ParseUint(start, 16, 64)
 				b, errB := strconv.ParseUint(end, 16, 64)
 				if errA == nil && errB == nil {
@@ -44,7 +44,7 @@ func ReturnPages() error {
 			}
 			continue
 		}
-		if f[0] != "Anonymous:" || len(f) < 2 || f[1] != "0" || from == to {
+		if fields[0] != "Anonymous:" || len(fields) < 2 || fields[1] != "0" || from == to {
 			continue
 		}
 		if _, _, errno := unix.Syscall(unix.SYS_MADVISE, from, to-from, unix.MADV_DONTNEED); errno != 0 {

@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	// reportEvery is how often systemd hears of a start that lasts. A normal start is over before.
-	reportEvery = 10 * time.Second
+	// reportInterval is how often systemd hears of a start that lasts. A normal start is over before.
+	reportInterval = 10 * time.Second
 	// extendBy is the time that each report of a missing address asks for: systemd's default
 	// of TimeoutStartSec.
 	extendBy = 90 * time.Second
-	// extendFor is the latest end of the start that the agent asks for. The boot,
+	// maxStartTime is the latest end of the start that the agent asks for. The boot,
 	// `systemctl start` and every unit that is ordered after the agent wait with it, and the
 	// address may be a typo that never comes.
-	extendFor = 5 * time.Minute
+	maxStartTime = 5 * time.Minute
 )
 
 // Startup tells systemd what an agent waits for until it is ready. Only the wait for an address
@@ -44,7 +44,7 @@ func ReportStartup(step string) *Startup {
 			select {
 			case <-done:
 				return
-			case <-time.After(reportEvery):
+			case <-time.After(reportInterval):
 				s.report()
 			}
 		}
@@ -62,8 +62,8 @@ func (s *Startup) Step(step string) {
 }
 
 // Missing reports at once the address that the agent waits for.
-func (s *Startup) Missing(address error) {
-	s.set("waiting for the network: "+address.Error(), true)
+func (s *Startup) Missing(err error) {
+	s.set("waiting for the network: "+err.Error(), true)
 }
 
 func (s *Startup) set(status string, extend bool) {
@@ -80,7 +80,7 @@ func (s *Startup) set(status string, extend bool) {
 func (s *Startup) report() {
 	s.mu.Lock()
 	state := "STATUS=" + strings.ReplaceAll(s.status, "\n", " ")
-	if s.extend && time.Since(s.began)+extendBy <= extendFor {
+	if s.extend && time.Since(s.began)+extendBy <= maxStartTime {
 		state += fmt.Sprintf("\nEXTEND_TIMEOUT_USEC=%d", extendBy.Microseconds())
 	}
 	s.reported = true

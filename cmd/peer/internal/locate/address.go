@@ -32,7 +32,7 @@ func (l *Locator) envAddr() string {
 	case !OnThisHost(addr):
 		return "https://" + addr
 	default: // the agent's own environment, as in a container
-		return cmp.Or(AgentAddr(cfg), find(cfg, defaultSockets(cfg.Name)), "https://"+addr)
+		return cmp.Or(AgentAddr(cfg), findAgent(cfg, defaultSockets(cfg.Name)), "https://"+addr)
 	}
 }
 
@@ -59,9 +59,9 @@ func socketAddr(socket string) string {
 	return "unix://" + socket
 }
 
-// agentFile reads the configuration file of this host's agent, for the settings that a
+// readAgentConfig reads the configuration file of this host's agent, for the settings that a
 // client needs. Without a file it returns a zero Config.
-func (l *Locator) agentFile() (agent.Config, error) {
+func (l *Locator) readAgentConfig() (agent.Config, error) {
 	path, optional := l.configPath()
 	src := agent.Sources{File: path, Optional: optional}
 	return agent.ReadConfigFor(src, "name", "http.addr", "http.socket", "http.token_file", "http.tls")
@@ -82,12 +82,12 @@ func AgentAddr(cfg agent.Config) string {
 	if socket := socketAddr(cfg.HTTP.Socket); socket != "" {
 		if _, err := os.Stat(cfg.HTTP.Socket); errors.Is(err, fs.ErrNotExist) {
 			// The agent that runs may have started before http.socket was changed.
-			return cmp.Or(find(cfg, append(sockets, cmp.Or(addr, api.DefaultAddr))), socket)
+			return cmp.Or(findAgent(cfg, append(sockets, cmp.Or(addr, api.DefaultAddr))), socket)
 		}
 		return socket
 	}
 	if (addr != "" || cfg.Name != "") && cfg.HTTP.Socket != "none" {
-		return cmp.Or(find(cfg, sockets), addr)
+		return cmp.Or(findAgent(cfg, sockets), addr)
 	}
 	return addr
 }
@@ -114,16 +114,16 @@ func tcpAddr(cfg agent.Config) string {
 // socket.
 func defaultSockets(name string) (addrs []string) {
 	for _, dir := range api.SocketDirs() {
-		for _, file := range []string{"peer", url.PathEscape(nameOr(name))} {
+		for _, file := range []string{"peer", url.PathEscape(nameOrHostname(name))} {
 			addrs = append(addrs, socketAddr(filepath.Join(dir, file+".sock")))
 		}
 	}
 	return addrs
 }
 
-// find returns the first of addrs at which the agent with that configuration answers, or "".
+// findAgent returns the first of addrs at which the agent with that configuration answers, or "".
 // Other agents of this host may answer there, too.
-func find(cfg agent.Config, addrs []string) string {
+func findAgent(cfg agent.Config, addrs []string) string {
 	for _, addr := range addrs {
 		c, err := api.NewClient(addr, api.WithTimeout(time.Second))
 		if err != nil {
@@ -131,15 +131,15 @@ func find(cfg agent.Config, addrs []string) string {
 		}
 		t, err := c.Tags(context.Background())
 		c.Close()
-		if err == nil && t.Node == nameOr(cfg.Name) {
+		if err == nil && t.Node == nameOrHostname(cfg.Name) {
 			return addr
 		}
 	}
 	return ""
 }
 
-// nameOr returns the name of an agent with that name in its settings.
-func nameOr(name string) string {
+// nameOrHostname returns the name of an agent with that name in its settings.
+func nameOrHostname(name string) string {
 	if name == "" {
 		name, _ = os.Hostname()
 	}

@@ -33,12 +33,12 @@ type Locator struct {
 	IgnoreBadConfig bool // the command reports the errors in Config itself
 	OldToken        bool // the agent may still have the token from before its file changed
 
-	finding sync.Mutex // held while a client is made; guards the fields below
-	// unread is the error of reading the configuration file for the agent's address. It
+	mu sync.Mutex // held while a client is made; guards the fields below
+	// configErr is the error of reading the configuration file for the agent's address. It
 	// is printed only if no agent answers.
-	unread error
-	// piped has the credentials for an agent, if they come from a pipe, which can be read once.
-	piped []api.Option
+	configErr error
+	// pipedOptions has the credentials for an agent, if they come from a pipe, which can be read once.
+	pipedOptions []api.Option
 }
 
 // Client returns a client for the agent that --addr, the environment or the configuration
@@ -46,30 +46,30 @@ type Locator struct {
 // configuration file is sent only to the agent that is found through that file.
 func (l *Locator) Client(opts ...api.Option) (*api.Client, error) {
 	addr := cmp.Or(l.Addr, l.envAddr())
-	l.finding.Lock()
-	defer l.finding.Unlock()
-	files, shown, err := l.credentials()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	files, authOpts, err := l.credentials()
 	if err != nil {
 		return nil, exit.With(exit.Config, err)
 	}
 	if addr == "" {
-		cfg, err := l.agentFile()
+		cfg, err := l.readAgentConfig()
 		if err != nil && l.Config != "" && !l.IgnoreBadConfig {
 			return nil, exit.With(exit.Config, err) // the default agent may be another one
 		}
-		l.unread = err
+		l.configErr = err
 		if l.Environ.Get("PEER_HTTP_ADDR") == "none" {
 			cfg.HTTP.Addr = "none"
 		}
 		addr = AgentAddr(cfg)
 		// Where there is a unix socket, nobody needs the token of the file, and not every
 		// system tells who listens at the agent's TCP address.
-		socket := cfg.HTTP.Socket != "none" && len(api.SocketDirs()) > 0
-		if files.TokenFile == "" && !socket {
-			shown = append(shown, spareToken(cfg.HTTP.TokenFile)...)
+		hasSocket := cfg.HTTP.Socket != "none" && len(api.SocketDirs()) > 0
+		if files.TokenFile == "" && !hasSocket {
+			authOpts = append(authOpts, fallbackTokenOptions(cfg.HTTP.TokenFile)...)
 		}
 	}
-	c, err := api.NewClient(addr, append(shown, opts...)...)
+	c, err := api.NewClient(addr, append(authOpts, opts...)...)
 	if err != nil {
 		return nil, exit.Usagef("%v", err)
 	}
@@ -78,38 +78,38 @@ func (l *Locator) Client(opts ...api.Option) (*api.Client, error) {
 
 // credentials returns the files that the flags and the environment name, and what a client
 // needs of them.
-func (l *Locator) credentials() (files api.Credentials, shown []api.Option, err error) {
+func (l *Locator) credentials() (files api.Credentials, authOpts []api.Option, err error) {
 	files = api.CredentialsOf(l.Environ.Get)
 	files.TokenFile = cmp.Or(l.Credentials.TokenFile, files.TokenFile)
 	files.CAFile = cmp.Or(l.Credentials.CAFile, files.CAFile)
 	files.CertFile = cmp.Or(l.Credentials.CertFile, files.CertFile)
 	files.KeyFile = cmp.Or(l.Credentials.KeyFile, files.KeyFile)
-	if l.piped != nil {
-		return files, l.piped, nil
+	if l.pipedOptions != nil {
+		return files, l.pipedOptions, nil
 	}
 	pipe := false
 	for _, path := range []*string{&files.TokenFile, &files.CAFile, &files.CertFile, &files.KeyFile} {
-		*path = readFrom(*path)
+		*path = expandStdin(*path)
 		if fi, err := os.Stat(*path); err == nil && !fi.Mode().IsRegular() {
 			pipe = true
 		}
 	}
-	shown, err = files.Options()
+	authOpts, err = files.Options()
 	switch {
 	case err != nil:
 	case pipe:
-		shown = slices.Clip(shown)
-		l.piped = shown
+		authOpts = slices.Clip(authOpts)
+		l.pipedOptions = authOpts
 	case l.OldToken && l.Credentials.TokenFile == "" && files.TokenFile != "":
 		// The variable is the agent's setting too, and the agent may still have the old token.
-		shown = append(shown, spareToken(files.TokenFile)...)
+		authOpts = append(authOpts, fallbackTokenOptions(files.TokenFile)...)
 	}
-	return files, shown, err
+	return files, authOpts, err
 }
 
-// spareToken returns the options to send the token in file, which the user did not choose,
+// fallbackTokenOptions returns the options to send the token in file, which the user did not choose,
 // or none if it cannot be read.
-func spareToken(file string) []api.Option {
+func fallbackTokenOptions(file string) []api.Option {
 	token, err := secret.Token(file)
 	if err != nil {
 		return nil
@@ -128,12 +128,12 @@ func dialUnixOnly(ctx context.Context, network, addr string) (net.Conn, error) {
 
 // UnreadHint says why the agent's address may be another one, or nothing.
 func (l *Locator) UnreadHint() string {
-	l.finding.Lock()
-	defer l.finding.Unlock()
-	if l.unread == nil {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.configErr == nil {
 		return ""
 	}
-	why, _, _ := strings.Cut(l.unread.Error(), "\n")
+	why, _, _ := strings.Cut(l.configErr.Error(), "\n")
 	return "the settings may name another agent, but: " + why
 }
 
@@ -147,6 +147,6 @@ func (l *Locator) MeansThisHost(addr string) bool {
 		addr = net.JoinHostPort(u.Hostname(), "0")
 	}
 	host, _, _ := net.SplitHostPort(addr)
-	own, _ := os.Hostname()
-	return l.envAddr() == "" || strings.Contains(addr, "/") || strings.EqualFold(host, own) || OnThisHost(addr)
+	hostname, _ := os.Hostname()
+	return l.envAddr() == "" || strings.Contains(addr, "/") || strings.EqualFold(host, hostname) || OnThisHost(addr)
 }

@@ -43,7 +43,7 @@ func (l *Locator) Settings() (agent.Config, error) {
 // configPath returns the path of the configuration file, or "" if there is none, as with
 // /dev/null.
 func (l *Locator) configPath() (path string, optional bool) {
-	switch path := cmp.Or(readFrom(l.Config), l.Environ.Get("PEER_CONFIG")); path {
+	switch path := cmp.Or(expandStdin(l.Config), l.Environ.Get("PEER_CONFIG")); path {
 	case "":
 		return DefaultConfig, true // even if this user may not see it
 	case os.DevNull:
@@ -53,8 +53,8 @@ func (l *Locator) configPath() (path string, optional bool) {
 	}
 }
 
-// readFrom converts the path "-" to that of standard input.
-func readFrom(path string) string {
+// expandStdin converts the path "-" to that of standard input.
+func expandStdin(path string) string {
 	if path == "-" {
 		return "/dev/stdin"
 	}

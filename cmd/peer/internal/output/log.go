@@ -13,18 +13,18 @@ const (
 	// The size of the queue: several minutes of log at info level.
 	maxLogLines = 4096
 	maxLogBytes = 1 << 20
-	// logDrain is how long Close waits for the queue to be written.
-	logDrain = 100 * time.Millisecond
+	// logCloseTimeout is how long Close waits for the queue to be written.
+	logCloseTimeout = 100 * time.Millisecond
 )
 
 // LogWriter writes from its own goroutine, so that a log whose reader is slow or gone
 // does not block the program. Lines that do not fit into the queue are dropped and
 // counted. Each Write must be one line.
 type LogWriter struct {
-	to      io.Writer
-	lines   chan []byte
-	waiting atomic.Int64 // bytes in lines
-	dropped atomic.Uint64
+	to          io.Writer
+	lines       chan []byte
+	queuedBytes atomic.Int64 // bytes in lines
+	dropped     atomic.Uint64
 
 	once   sync.Once
 	closed chan struct{}
@@ -41,15 +41,15 @@ func NewLogWriter(to io.Writer) *LogWriter {
 // Write queues p and returns at once. It never returns an error.
 func (w *LogWriter) Write(p []byte) (int, error) {
 	n := int64(len(p))
-	if w.waiting.Add(n) > maxLogBytes {
-		w.waiting.Add(-n)
+	if w.queuedBytes.Add(n) > maxLogBytes {
+		w.queuedBytes.Add(-n)
 		w.dropped.Add(1)
 		return len(p), nil
 	}
 	select {
 	case w.lines <- append([]byte(nil), p...):
 	default:
-		w.waiting.Add(-n)
+		w.queuedBytes.Add(-n)
 		w.dropped.Add(1)
 	}
 	return len(p), nil
@@ -75,13 +75,13 @@ func (w *LogWriter) write(line []byte) {
 	if _, err := w.to.Write(line); err != nil {
 		w.dropped.Add(1)
 	}
-	w.waiting.Add(-int64(len(line)))
+	w.queuedBytes.Add(-int64(len(line)))
 }
 
 // Close waits until the queue is written, but at most for logDrain.
 func (w *LogWriter) Close() {
 	w.once.Do(func() { close(w.closed) })
-	t := time.NewTimer(logDrain)
+	t := time.NewTimer(logCloseTimeout)
 	defer t.Stop()
 	select {
 	case <-w.done:

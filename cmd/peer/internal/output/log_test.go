@@ -10,14 +10,14 @@ import (
 	"time"
 )
 
-// reader is a log that is read once free is closed, or fails with err.
-type reader struct {
+// blockedWriter is a log that is read once free is closed, or fails with err.
+type blockedWriter struct {
 	free chan struct{}
 	err  error
 	got  bytes.Buffer
 }
 
-func (r *reader) Write(p []byte) (int, error) {
+func (r *blockedWriter) Write(p []byte) (int, error) {
 	<-r.free
 	if r.err != nil {
 		return 0, r.err
@@ -27,7 +27,7 @@ func (r *reader) Write(p []byte) (int, error) {
 
 func TestLogWriterNeverWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &reader{free: make(chan struct{})}
+		r := &blockedWriter{free: make(chan struct{})}
 		w := NewLogWriter(r)
 		line := []byte("line 0\n")
 		for i := range maxLogLines + 10 {
@@ -44,7 +44,7 @@ func TestLogWriterNeverWaits(t *testing.T) {
 		}
 		start := time.Now()
 		w.Close()
-		if took := time.Since(start); took != logDrain {
+		if took := time.Since(start); took != logCloseTimeout {
 			t.Errorf("close took %v with a reader that stalls", took)
 		}
 		close(r.free)
@@ -57,7 +57,7 @@ func TestLogWriterNeverWaits(t *testing.T) {
 
 func TestLogWriterIsBoundedInBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &reader{free: make(chan struct{})}
+		r := &blockedWriter{free: make(chan struct{})}
 		w := NewLogWriter(r)
 		big := bytes.Repeat([]byte("x"), maxLogBytes/4)
 		for range 6 {
@@ -78,7 +78,7 @@ func TestLogWriterIsBoundedInBytes(t *testing.T) {
 
 func TestLogWriterWithoutAReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &reader{free: make(chan struct{}), err: syscall.EPIPE}
+		r := &blockedWriter{free: make(chan struct{}), err: syscall.EPIPE}
 		close(r.free)
 		w := NewLogWriter(r)
 		for range 3 {

@@ -53,9 +53,9 @@ type Format struct {
 var Formats = []string{"table", "wide", "json", "jsonl", "name"}
 
 // ParseFormat parses the value of -o. own are additional formats of the command.
-func ParseFormat(s string, own ...string) (Format, error) {
+func ParseFormat(s string, extra ...string) (Format, error) {
 	kind, text, hasText := strings.Cut(s, "=")
-	words := slices.Concat(own, Formats)
+	words := slices.Concat(extra, Formats)
 	switch {
 	case s == "":
 		return Format{Kind: "table"}, nil

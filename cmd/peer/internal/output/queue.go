@@ -28,7 +28,7 @@ type Queue struct {
 	lines   []string
 	dropped int           // before the first of lines
 	idle    chan struct{} // closed when the goroutine that writes has ended; nil without one
-	behind  bool          // a Write has waited in vain for that goroutine
+	blocked bool          // a Write has waited in vain for that goroutine
 }
 
 // NewQueue returns a queue for the command with that name. It has a goroutine only while lines wait.
@@ -36,11 +36,11 @@ func NewQueue(to io.Writer, name string) *Queue { return &Queue{to: to, name: na
 
 // Write queues p. It never returns an error.
 func (q *Queue) Write(p []byte) (int, error) {
-	idle, behind := q.add(string(p))
-	if !behind && !closedWithin(idle, writeWait) {
+	idle, blocked := q.add(string(p))
+	if !blocked && !closedWithin(idle, writeWait) {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		q.behind = q.idle != nil
+		q.blocked = q.idle != nil
 	}
 	return len(p), nil
 }
@@ -55,7 +55,7 @@ func (q *Queue) Flush() {
 	}
 }
 
-func (q *Queue) add(line string) (idle <-chan struct{}, behind bool) {
+func (q *Queue) add(line string) (idle <-chan struct{}, blocked bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.lines) == maxQueued {
@@ -67,7 +67,7 @@ func (q *Queue) add(line string) (idle <-chan struct{}, behind bool) {
 		q.idle = make(chan struct{})
 		go q.drain()
 	}
-	return q.idle, q.behind
+	return q.idle, q.blocked
 }
 
 func (q *Queue) drain() {
@@ -90,7 +90,7 @@ func (q *Queue) next() (line string, ok bool) {
 	default:
 		close(q.idle)
 		q.idle = nil
-		q.behind = false
+		q.blocked = false
 		return "", false
 	}
 	return line, true

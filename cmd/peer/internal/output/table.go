@@ -36,13 +36,13 @@ const maxShown = 10
 
 // Few adds a row for each of lines. Unless wide is set, it adds only the first maxShown
 // and the number of the others.
-func (t *Table) Few(style, what string, lines []string, wide bool) {
+func (t *Table) Few(style, label string, lines []string, wide bool) {
 	for i, line := range lines {
 		if i == maxShown && !wide {
-			t.Add(style, what, fmt.Sprintf("and %d more; -o wide lists all", len(lines)-i))
+			t.Add(style, label, fmt.Sprintf("and %d more; -o wide lists all", len(lines)-i))
 			return
 		}
-		t.Add(style, what, line)
+		t.Add(style, label, line)
 	}
 }
 

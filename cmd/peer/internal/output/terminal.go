@@ -42,9 +42,9 @@ const (
 	styleEnd = "\x1b[0m"
 )
 
-// hidden reports whether r controls a terminal or is invisible, or stands for a byte that
+// isHidden reports whether r controls a terminal or is invisible, or stands for a byte that
 // is not UTF-8 and may do so.
-func hidden(r rune) bool {
+func isHidden(r rune) bool {
 	return unicode.IsControl(r) || unicode.Is(unicode.Cf, r) || r == unicode.ReplacementChar
 }
 
@@ -52,7 +52,7 @@ func hidden(r rune) bool {
 // must not control the terminal.
 func Clean(s string) string {
 	return strings.Map(func(r rune) rune {
-		if hidden(r) && r != '\n' && r != '\t' {
+		if isHidden(r) && r != '\n' && r != '\t' {
 			return -1
 		}
 		return r
@@ -64,7 +64,7 @@ func Clean(s string) string {
 func escapeJSON(b []byte) []byte {
 	out := make([]byte, 0, len(b))
 	for _, r := range string(b) {
-		if r < ' ' || !hidden(r) {
+		if r < ' ' || !isHidden(r) {
 			out = utf8.AppendRune(out, r)
 			continue
 		}

@@ -34,9 +34,9 @@ type Config struct {
 
 // A Unit is the systemd unit of this process. The methods of a nil Unit do nothing.
 type Unit struct {
-	systemd  string // the address of its socket
-	inbox    *inbox // nil if COMMAND must tell systemd itself
-	relaying sync.WaitGroup
+	systemdAddr string       // the address of its socket
+	socket      *relaySocket // nil if COMMAND must tell systemd itself
+	relaying    sync.WaitGroup
 
 	mu     sync.Mutex
 	state  *state
@@ -49,34 +49,34 @@ type Unit struct {
 // cannot be relayed; the Unit works nevertheless.
 func Start(env environ.List, cfg Config) (*Unit, error) {
 	addr := env.Get("NOTIFY_SOCKET")
-	watched := env.Get("WATCHDOG_PID")
-	foreign := watched != "" && watched != strconv.Itoa(os.Getpid())
-	if !supported || addr == "" || foreign {
+	watchdogPID := env.Get("WATCHDOG_PID")
+	otherProcess := watchdogPID != "" && watchdogPID != strconv.Itoa(os.Getpid())
+	if !supported || addr == "" || otherProcess {
 		return nil, nil
 	}
-	u := &Unit{systemd: addr, state: newState(cfg, microseconds(env.Get("WATCHDOG_USEC")), time.Now())}
+	u := &Unit{systemdAddr: addr, state: newState(cfg, parseMicroseconds(env.Get("WATCHDOG_USEC")), time.Now())}
 	var err error
-	u.inbox, err = listen()
-	u.change(func(*state) {})
+	u.socket, err = listen()
+	u.update(func(*state) {})
 	if err == nil {
-		u.relaying.Go(func() { u.inbox.serve(u.relay) })
+		u.relaying.Go(func() { u.socket.serve(u.relay) })
 	}
 	return u, err
 }
 
 // Environ returns env with the socket that COMMAND must notify.
 func (u *Unit) Environ(env environ.List) environ.List {
-	if u == nil || u.inbox == nil {
+	if u == nil || u.socket == nil {
 		return env
 	}
 	const key = "NOTIFY_SOCKET="
 	env = slices.DeleteFunc(slices.Clone(env), func(kv string) bool { return strings.HasPrefix(kv, key) })
-	return append(env, key+u.inbox.addr)
+	return append(env, key+u.socket.addr)
 }
 
 // Behind says that this candidate waits for a lock that holder has.
 func (u *Unit) Behind(holder string) {
-	u.change(func(s *state) { s.wait(holder, "") })
+	u.update(func(s *state) { s.setWaiting(holder, "") })
 }
 
 // Blocked says why this candidate cannot wait for a lock. With nil it can again.
@@ -85,25 +85,25 @@ func (u *Unit) Blocked(why error) {
 	if why != nil {
 		reason = why.Error()
 	}
-	u.change(func(s *state) { s.wait("", reason) })
+	u.update(func(s *state) { s.setWaiting("", reason) })
 }
 
 // Note adds text to the status of a standby.
 func (u *Unit) Note(text string) {
-	u.change(func(s *state) { s.wait(s.holder, text) })
+	u.update(func(s *state) { s.setWaiting(s.holder, text) })
 }
 
 // Run says that a COMMAND is about to start under a lock, and that it is stopped when ctx ends.
 // The caller calls ended after COMMAND.
 func (u *Unit) Run(ctx context.Context, lock string, fence uint64) (ended func()) {
 	c := &command{lock: lock, fence: fence}
-	u.change(func(s *state) { s.start(c, time.Now()) })
+	u.update(func(s *state) { s.start(c, time.Now()) })
 	forget := context.AfterFunc(ctx, func() {
-		u.change(func(*state) { c.stopping = true })
+		u.update(func(*state) { c.stopping = true })
 	})
 	return func() {
 		forget()
-		u.change(func(s *state) { s.end(c, time.Now()) })
+		u.update(func(s *state) { s.end(c, time.Now()) })
 	}
 }
 
@@ -116,23 +116,23 @@ func (u *Unit) Close() {
 	u.closed = true
 	u.timer.Stop()
 	u.mu.Unlock()
-	if u.inbox != nil {
-		u.inbox.close()
+	if u.socket != nil {
+		u.socket.close()
 	}
 	u.relaying.Wait()
 }
 
 // relay handles one message of a COMMAND, with the descriptors that came with it.
 func (u *Unit) relay(message string, fds []int) {
-	u.change(func(s *state) {
-		if others := s.hear(message); others != "" {
-			_ = send(u.systemd, others, fds)
+	u.update(func(s *state) {
+		if passThrough := s.handleMessage(message); passThrough != "" {
+			_ = send(u.systemdAddr, passThrough, fds)
 		}
 	})
 }
 
-// change calls f, and tells systemd what is due then.
-func (u *Unit) change(f func(*state)) {
+// update calls f, and tells systemd what is due then.
+func (u *Unit) update(f func(*state)) {
 	if u == nil {
 		return
 	}
@@ -144,11 +144,11 @@ func (u *Unit) change(f func(*state)) {
 	f(u.state)
 	now := time.Now()
 	pause := resendAfter
-	if u.state.tell(now, func(message string) error { return send(u.systemd, message, nil) }) == nil {
-		pause = u.state.pause(now)
+	if u.state.sendDue(now, func(message string) error { return send(u.systemdAddr, message, nil) }) == nil {
+		pause = u.state.nextDelay(now)
 	}
 	if u.timer == nil {
-		u.timer = time.AfterFunc(pause, func() { u.change(func(*state) {}) })
+		u.timer = time.AfterFunc(pause, func() { u.update(func(*state) {}) })
 	}
 	u.timer.Reset(pause)
 }

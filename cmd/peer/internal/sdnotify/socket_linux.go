@@ -34,65 +34,65 @@ func send(addr, message string, fds []int) error {
 	return unix.Sendmsg(socket, []byte(message), rights, &unix.SockaddrUnix{Name: addr}, unix.MSG_NOSIGNAL)
 }
 
-// An inbox is the socket that COMMANDs notify.
-type inbox struct {
+// An relaySocket is the socket that COMMANDs notify.
+type relaySocket struct {
 	conn *net.UnixConn
 	addr string
 }
 
 // listen opens an inbox. It prefers a file, which scripts and other network namespaces can reach.
 // A sandbox without a directory to write to gets an abstract address.
-func listen() (*inbox, error) {
+func listen() (*relaySocket, error) {
 	name := "peer-notify-" + rand.Text()
 	if dir := os.TempDir(); filepath.IsAbs(dir) {
-		if in, err := listenAt(filepath.Join(dir, name)); err == nil {
-			return in, nil
+		if r, err := listenAt(filepath.Join(dir, name)); err == nil {
+			return r, nil
 		}
 	}
 	return listenAt("@" + name)
 }
 
-func listenAt(addr string) (*inbox, error) {
+func listenAt(addr string) (*relaySocket, error) {
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: addr})
 	if err != nil {
 		return nil, err
 	}
-	in := &inbox{conn: conn, addr: addr}
-	if err := in.admitAll(); err != nil {
-		in.close()
+	r := &relaySocket{conn: conn, addr: addr}
+	if err := r.allowAllSenders(); err != nil {
+		r.close()
 		return nil, fmt.Errorf("set up %s: %w", addr, err)
 	}
-	return in, nil
+	return r, nil
 }
 
-// admitAll lets every user send, because COMMAND may change its user, and has the kernel name
+// allowAllSenders lets every user send, because COMMAND may change its user, and has the kernel name
 // the sender of each message.
-func (in *inbox) admitAll() error {
-	raw, err := in.conn.SyscallConn()
+func (r *relaySocket) allowAllSenders() error {
+	raw, err := r.conn.SyscallConn()
 	if err != nil {
 		return err
 	}
 	controlErr := raw.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_PASSCRED, 1) })
-	if err != nil || controlErr != nil || !filepath.IsAbs(in.addr) {
+	if err != nil || controlErr != nil || !filepath.IsAbs(r.addr) {
 		return errors.Join(err, controlErr)
 	}
-	return os.Chmod(in.addr, 0o666)
+	return os.Chmod(r.addr, 0o666)
 }
 
-func (in *inbox) close() {
-	in.conn.Close()
-	if filepath.IsAbs(in.addr) {
-		_ = os.Remove(in.addr)
+func (r *relaySocket) close() {
+	r.conn.Close()
+	if filepath.IsAbs(r.addr) {
+		_ = os.Remove(r.addr)
 	}
 }
 
 // serve calls handle with each message of the unit's processes, until close. It closes the
 // descriptors afterwards.
-func (in *inbox) serve(handle func(message string, fds []int)) {
+func (r *relaySocket) serve(handle func(message string, fds []int)) {
 	text := make([]byte, maxMessage)
 	control := make([]byte, unix.CmsgSpace(unix.SizeofUcred)+unix.CmsgSpace(4*maxFDs))
 	for {
-		n, controlLen, flags, _, err := in.conn.ReadMsgUnix(text, control)
+		n, controlLen, flags, _, err := r.conn.ReadMsgUnix(text, control)
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}

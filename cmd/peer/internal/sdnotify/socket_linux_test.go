@@ -15,7 +15,7 @@ import (
 )
 
 // startUnit returns a unit, COMMAND's NOTIFY_SOCKET, and systemd's socket, which nobody reads yet.
-func startUnit(t *testing.T) (u *Unit, addr string, systemd *inbox) {
+func startUnit(t *testing.T) (u *Unit, addr string, systemd *relaySocket) {
 	systemd, err := listenAt("@" + rand.Text())
 	if err != nil {
 		t.Fatal(err)
@@ -30,7 +30,7 @@ func startUnit(t *testing.T) (u *Unit, addr string, systemd *inbox) {
 }
 
 // await reads from systemd's socket until a message has text, and calls f with its descriptors.
-func await(t *testing.T, systemd *inbox, text string, f func(fds []int)) {
+func await(t *testing.T, systemd *relaySocket, text string, f func(fds []int)) {
 	t.Helper()
 	defer time.AfterFunc(time.Minute, systemd.close).Stop()
 	found := false

@@ -7,9 +7,9 @@ import "errors"
 // Only Linux has systemd.
 const supported = false
 
-type inbox struct{ addr string }
+type relaySocket struct{ addr string }
 
-func listen() (*inbox, error)            { return nil, errors.ErrUnsupported }
-func send(string, string, []int) error   { return errors.ErrUnsupported }
-func (*inbox) serve(func(string, []int)) {}
-func (*inbox) close()                    {}
+func listen() (*relaySocket, error)            { return nil, errors.ErrUnsupported }
+func send(string, string, []int) error         { return errors.ErrUnsupported }
+func (*relaySocket) serve(func(string, []int)) {}
+func (*relaySocket) close()                    {}

@@ -43,17 +43,17 @@ type state struct {
 	ready   bool
 	pingDue bool
 
-	toldReady  bool
-	toldStatus string
-	pinged     time.Time
+	sentReady  bool
+	sentStatus string
+	lastPing   time.Time
 }
 
 func newState(cfg Config, watchdog time.Duration, now time.Time) *state {
 	return &state{Config: cfg, watchdog: watchdog, idleSince: now}
 }
 
-// microseconds parses a time of the protocol. It returns 0 for "infinity" and for anything wrong.
-func microseconds(s string) time.Duration {
+// parseMicroseconds parses a time of the protocol. It returns 0 for "infinity" and for anything wrong.
+func parseMicroseconds(s string) time.Duration {
 	d, err := time.ParseDuration(s + "us")
 	if err != nil {
 		return 0
@@ -61,8 +61,8 @@ func microseconds(s string) time.Duration {
 	return max(d, 0)
 }
 
-// wait records what a standby waits for.
-func (s *state) wait(holder, note string) {
+// setWaiting records what a standby waits for.
+func (s *state) setWaiting(holder, note string) {
 	if len(s.running) > 0 {
 		return
 	}
@@ -92,8 +92,8 @@ func (s *state) end(c *command, now time.Time) {
 	}
 }
 
-// hear takes in a message of a COMMAND. It returns the lines to pass on as they are.
-func (s *state) hear(message string) (others string) {
+// handleMessage takes in a message of a COMMAND. It returns the lines to pass on as they are.
+func (s *state) handleMessage(message string) (passThrough string) {
 	leads := s.Shards == 0 && len(s.running) > 0
 	var lines []string
 	for line := range strings.SplitSeq(message, "\n") {
@@ -101,19 +101,19 @@ func (s *state) hear(message string) (others string) {
 		switch {
 		case line == "READY=1":
 			s.ready = true
-			s.toldReady = false // a program may end a reload that it has not announced
+			s.sentReady = false // a program may end a reload that it has not announced
 			s.startingUntil = time.Time{}
 		case line == "WATCHDOG=1":
 			s.pingDue = true
 			s.startingUntil = time.Time{}
 		case key == "WATCHDOG_USEC":
-			s.watchdog = microseconds(value)
+			s.watchdog = parseMicroseconds(value)
 			lines = append(lines, line)
 		case key == "STATUS" && leads:
 			s.note = value
 		case key == "RELOADING" && leads:
 			s.ready = false
-			s.toldReady = false
+			s.sentReady = false
 			lines = append(lines, line)
 		case key == "STOPPING" && leads:
 			// Not passed on: systemd would end the unit, which may go on as a standby.
@@ -129,20 +129,20 @@ func (s *state) hear(message string) (others string) {
 	return strings.Join(lines, "\n")
 }
 
-// tell calls send with what systemd has to learn now, if anything. What fails stays due.
-func (s *state) tell(now time.Time, send func(message string) error) error {
+// sendDue calls send with what systemd has to learn now, if anything. What fails stays due.
+func (s *state) sendDue(now time.Time, send func(message string) error) error {
 	if len(s.running) == 0 && now.Sub(s.idleSince) >= standbyAfter {
 		s.ready = true
 	}
 	var lines []string
-	if s.ready && !s.toldReady {
+	if s.ready && !s.sentReady {
 		lines = append(lines, "READY=1")
 	}
 	status := s.status()
-	if status != s.toldStatus {
+	if status != s.sentStatus {
 		lines = append(lines, "STATUS="+status)
 	}
-	ownPing := s.feeds(now) && now.Sub(s.pinged) >= s.pingInterval()
+	ownPing := s.ownsWatchdog(now) && now.Sub(s.lastPing) >= s.pingInterval()
 	pings := s.watchdog > 0 && (s.pingDue || ownPing)
 	if pings {
 		lines = append(lines, "WATCHDOG=1")
@@ -153,23 +153,23 @@ func (s *state) tell(now time.Time, send func(message string) error) error {
 	if err := send(strings.Join(lines, "\n") + "\n"); err != nil {
 		return err
 	}
-	s.toldReady = s.ready
-	s.toldStatus = status
+	s.sentReady = s.ready
+	s.sentStatus = status
 	if pings {
 		s.pingDue = false
-		s.pinged = now
+		s.lastPing = now
 	}
 	return nil
 }
 
-// pause returns the time after a successful tell until the next one, if nothing happens.
-func (s *state) pause(now time.Time) time.Duration {
+// nextDelay returns the time after a successful tell until the next one, if nothing happens.
+func (s *state) nextDelay(now time.Time) time.Duration {
 	pause := time.Hour
 	if len(s.running) == 0 && !s.ready {
 		pause = s.idleSince.Add(standbyAfter).Sub(now)
 	}
-	if s.watchdog > 0 && s.feeds(now) {
-		pause = min(pause, s.pinged.Add(s.pingInterval()).Sub(now))
+	if s.watchdog > 0 && s.ownsWatchdog(now) {
+		pause = min(pause, s.lastPing.Add(s.pingInterval()).Sub(now))
 	}
 	return pause
 }
@@ -177,8 +177,8 @@ func (s *state) pause(now time.Time) time.Duration {
 // pingInterval lets the unit survive a pause of three quarters of WatchdogSec.
 func (s *state) pingInterval() time.Duration { return max(s.watchdog/4, time.Millisecond) }
 
-// feeds reports whether the watchdog is this process's job.
-func (s *state) feeds(now time.Time) bool {
+// ownsWatchdog reports whether the watchdog is this process's job.
+func (s *state) ownsWatchdog(now time.Time) bool {
 	works := slices.ContainsFunc(s.running, func(c *command) bool { return !c.stopping })
 	return !works || now.Before(s.startingUntil)
 }

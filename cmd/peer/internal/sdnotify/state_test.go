@@ -7,29 +7,29 @@ import (
 	"time"
 )
 
-// A script drives a state in virtual time, as Unit does.
-type script struct {
+// A stateDriver drives a state in virtual time, as Unit does.
+type stateDriver struct {
 	*state
 	t   *testing.T
 	now time.Time
 }
 
-func newScript(t *testing.T, cfg Config) *script {
+func newStateDriver(t *testing.T, cfg Config) *stateDriver {
 	now := time.Unix(1e9, 0)
 	cfg.Election = "mail"
-	return &script{state: newState(cfg, 4*time.Second, now), t: t, now: now}
+	return &stateDriver{state: newState(cfg, 4*time.Second, now), t: t, now: now}
 }
 
 // expect lets d pass, and compares the lines that systemd gets meanwhile.
-func (s *script) expect(d time.Duration, want string) {
+func (s *stateDriver) expect(d time.Duration, want string) {
 	s.t.Helper()
 	var got []string
 	for end := s.now.Add(d); ; {
-		_ = s.tell(s.now, func(message string) error {
+		_ = s.sendDue(s.now, func(message string) error {
 			got = append(got, strings.Split(strings.TrimSpace(message), "\n")...)
 			return nil
 		})
-		next := s.now.Add(s.pause(s.now))
+		next := s.now.Add(s.nextDelay(s.now))
 		if next.After(end) {
 			s.now = end
 			break
@@ -41,7 +41,7 @@ func (s *script) expect(d time.Duration, want string) {
 	}
 }
 
-func (s *script) run(lock string) *command {
+func (s *stateDriver) run(lock string) *command {
 	c := &command{lock: lock, fence: 7}
 	s.start(c, s.now)
 	return c
@@ -50,46 +50,46 @@ func (s *script) run(lock string) *command {
 func pings(n int) string { return strings.Repeat("|WATCHDOG=1", n)[1:] }
 
 func TestFirstLeaderIsReadyWhenCommandSaysSo(t *testing.T) {
-	s := newScript(t, Config{})
+	s := newStateDriver(t, Config{})
 	s.run("mail")
 	s.expect(time.Hour, "STATUS=leads mail, fence 7|WATCHDOG=1")
-	s.hear("READY=1\nSTATUS=serving\n")
+	s.handleMessage("READY=1\nSTATUS=serving\n")
 	s.expect(time.Hour, "READY=1|STATUS=leads mail, fence 7; serving")
-	s.hear("WATCHDOG=1")
+	s.handleMessage("WATCHDOG=1")
 	s.expect(time.Hour, pings(1))
 }
 
 func TestReadyAtStart(t *testing.T) {
-	s := newScript(t, Config{ReadyAtStart: true})
+	s := newStateDriver(t, Config{ReadyAtStart: true})
 	s.run("mail")
 	s.expect(0, "READY=1|STATUS=leads mail, fence 7|WATCHDOG=1")
 }
 
 func TestStandbyWithoutReasonBecomesReady(t *testing.T) {
-	s := newScript(t, Config{})
+	s := newStateDriver(t, Config{})
 	s.expect(standbyAfter-1, "STATUS=standby for mail|WATCHDOG=1")
 	s.expect(1, "READY=1|WATCHDOG=1")
 }
 
 func TestFormerStandbyHasTimeToStart(t *testing.T) {
-	s := newScript(t, Config{})
-	s.wait("b", "")
+	s := newStateDriver(t, Config{})
+	s.setWaiting("b", "")
 	s.expect(2*time.Second, "READY=1|STATUS=standby for mail: b leads|"+pings(3))
 	c := s.run("mail")
 	s.expect(time.Hour, "STATUS=leads mail, fence 7|"+pings(90))
 	s.end(c, s.now)
 	s.run("mail")
-	s.hear("WATCHDOG=1")
+	s.handleMessage("WATCHDOG=1")
 	s.expect(time.Hour, pings(1))
 }
 
 func TestLeaderThatYieldsLeavesTheUnitRunning(t *testing.T) {
-	s := newScript(t, Config{})
+	s := newStateDriver(t, Config{})
 	c := s.run("mail")
-	s.hear("READY=1")
+	s.handleMessage("READY=1")
 	s.expect(time.Minute, "READY=1|STATUS=leads mail, fence 7|WATCHDOG=1")
 	const passed = "RELOADING=1\nWATCHDOG_USEC=8000000\nERRNO=2"
-	if got := s.hear("MAINPID=5\nSTOPPING=1\nNOTIFYACCESS=none\n" + passed); got != passed {
+	if got := s.handleMessage("MAINPID=5\nSTOPPING=1\nNOTIFYACCESS=none\n" + passed); got != passed {
 		t.Errorf("passed on %q, want %q", got, passed)
 	}
 	s.expect(4*time.Second, pings(3))
@@ -98,10 +98,10 @@ func TestLeaderThatYieldsLeavesTheUnitRunning(t *testing.T) {
 }
 
 func TestShards(t *testing.T) {
-	s := newScript(t, Config{Shards: 12})
+	s := newStateDriver(t, Config{Shards: 12})
 	ten := s.run("mail/10")
 	two := s.run("mail/2")
-	if got := s.hear("READY=1\nSTATUS=mine\nRELOADING=1\nSTOPPING=1"); got != "" {
+	if got := s.handleMessage("READY=1\nSTATUS=mine\nRELOADING=1\nSTOPPING=1"); got != "" {
 		t.Errorf("passed on %q", got)
 	}
 	s.expect(time.Minute, "READY=1|STATUS=runs 2 of 12 shards of mail: 2 10|WATCHDOG=1")
@@ -112,15 +112,15 @@ func TestShards(t *testing.T) {
 }
 
 func TestWhatFailsIsSentAgain(t *testing.T) {
-	s := newScript(t, Config{})
-	s.wait("", "no Redis")
-	_ = s.tell(s.now, func(string) error { return errors.New("full") })
+	s := newStateDriver(t, Config{})
+	s.setWaiting("", "no Redis")
+	_ = s.sendDue(s.now, func(string) error { return errors.New("full") })
 	s.expect(0, "READY=1|STATUS=standby for mail; no Redis|WATCHDOG=1")
 }
 
 func TestStatusIsOneShortLine(t *testing.T) {
-	s := newScript(t, Config{})
-	s.wait("b\nMAINPID=1", strings.Repeat("é", 5000))
+	s := newStateDriver(t, Config{})
+	s.setWaiting("b\nMAINPID=1", strings.Repeat("é", 5000))
 	if got := s.status(); strings.Contains(got, "\n") || len(got) > maxStatus {
 		t.Errorf("got %q", got)
 	}

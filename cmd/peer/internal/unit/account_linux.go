@@ -18,8 +18,8 @@ type account struct {
 	groups []string // their ids
 }
 
-// lookup returns the user with that name or id, as a member of further groups too.
-func lookup(name string, groups []string) account {
+// lookupAccount returns the user with that name or id, as a member of further groups too.
+func lookupAccount(name string, groups []string) account {
 	u, err := user.Lookup(name)
 	if err != nil {
 		u, err = user.LookupId(name)
@@ -46,43 +46,43 @@ func ownerOf(dataDir string) account {
 	if syscall.Stat(dataDir, &st) != nil {
 		return account{}
 	}
-	return lookup(fmt.Sprint(st.Uid), nil)
+	return lookupAccount(fmt.Sprint(st.Uid), nil)
 }
 
-// unreadable returns a problem for each of files that a cannot read.
-func (a account) unreadable(files []string) (problems []string) {
+// readProblems returns a problem for each of files that a cannot read.
+func (a account) readProblems(files []string) (problems []string) {
 	if a.uid == 0 || a.uid == os.Geteuid() { // this process has tried it
 		return nil
 	}
 	for _, file := range files {
-		if fix := a.fix(file); fix != "" {
+		if fix := a.readFix(file); fix != "" {
 			problems = append(problems, fmt.Sprintf("the agent's user %s cannot read %s: %s", a.name, file, fix))
 		}
 	}
 	return problems
 }
 
-// fix returns what lets a read file, or "" if it can.
-func (a account) fix(file string) string {
+// readFix returns what lets a read file, or "" if it can.
+func (a account) readFix(file string) string {
 	const read, enter = 0o4, 0o1
 	file, _ = filepath.Abs(file)
 	if fi, err := os.Stat(file); err != nil || !fi.Mode().IsRegular() {
 		return ""
 	}
-	file = resolve(file)
+	file = resolveSymlinks(file)
 	for dir := filepath.Dir(file); dir != "/"; dir = filepath.Dir(dir) {
-		if !a.may(enter, dir) {
+		if !a.hasPermission(enter, dir) {
 			return fmt.Sprintf("move it to /etc/peer, or let %s enter %s", a.name, dir)
 		}
 	}
-	if !a.may(read, file) {
+	if !a.hasPermission(read, file) {
 		return fmt.Sprintf("chown %s %s", a.name, file)
 	}
 	return ""
 }
 
-// may reports whether the mode of path gives a the permission bit. An ACL may give any.
-func (a account) may(bit fs.FileMode, path string) bool {
+// hasPermission reports whether the mode of path gives a the permission bit. An ACL may give any.
+func (a account) hasPermission(bit fs.FileMode, path string) bool {
 	var st syscall.Stat_t
 	if _, err := syscall.Getxattr(path, "system.posix_acl_access", nil); err == nil || syscall.Stat(path, &st) != nil {
 		return true

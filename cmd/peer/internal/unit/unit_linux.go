@@ -14,36 +14,36 @@ import (
 	"github.com/peerhq/peer/internal/sandbox"
 )
 
-// showWithin bounds the question to systemd.
-const showWithin = 3 * time.Second
+// systemctlTimeout bounds the question to systemd.
+const systemctlTimeout = 3 * time.Second
 
 // Problems returns what an agent with the settings e could not do, a line each with its fix.
 // packaged says that e is from the file that peer.service reads.
 func Problems(ctx context.Context, e agent.Effective, packaged bool) []string {
 	var p properties
 	if packaged {
-		p = show(ctx)
+		p = loadProperties(ctx)
 	}
 	if p == nil {
-		return ownerOf(e.Config.DataDir).unreadable(e.Files)
+		return ownerOf(e.Config.DataDir).readProblems(e.Files)
 	}
-	who := lookup(p["User"], strings.Fields(p["Group"]+" "+p["SupplementaryGroups"]))
-	problems := append(p.paths(e), p.ports(e.Config, firstFreePort())...)
-	return append(problems, who.unreadable(e.Files)...)
+	agentUser := lookupAccount(p["User"], strings.Fields(p["Group"]+" "+p["SupplementaryGroups"]))
+	problems := append(p.pathProblems(e), p.portProblems(e.Config, firstUnprivilegedPort())...)
+	return append(problems, agentUser.readProblems(e.Files)...)
 }
 
 // properties are those of a unit with its drop-ins, by their names.
 type properties map[string]string
 
-// show returns the properties of peer.service, or nil unless it is enabled or has been started.
-func show(ctx context.Context) properties {
+// loadProperties returns the properties of peer.service, or nil unless it is enabled or has been started.
+func loadProperties(ctx context.Context) properties {
 	if _, err := os.Stat("/run/systemd/system"); err != nil { // as sd_booted(3)
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, showWithin)
+	ctx, cancel := context.WithTimeout(ctx, systemctlTimeout)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, "systemctl", "show", "peer.service").Output()
-	p := parse(string(out))
+	p := parseProperties(string(out))
 	unused := p["UnitFileState"] != "enabled" && p["ActiveState"] == "inactive"
 	if err != nil || p["LoadState"] != "loaded" || unused {
 		return nil
@@ -51,7 +51,7 @@ func show(ctx context.Context) properties {
 	return p
 }
 
-func parse(text string) properties {
+func parseProperties(text string) properties {
 	p := properties{}
 	for line := range strings.Lines(text) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
@@ -60,31 +60,31 @@ func parse(text string) properties {
 	return p
 }
 
-// paths returns the problems with the files that the agent reads, and the directories that it writes.
-func (p properties) paths(e agent.Effective) (problems []string) {
+// pathProblems returns the problems with the files that the agent reads, and the directories that it writes.
+func (p properties) pathProblems(e agent.Effective) (problems []string) {
 	if p["BindPaths"]+p["BindReadOnlyPaths"] != "" { // these can bring any path back
 		return nil
 	}
 	for _, file := range e.Files {
-		if why := p.hides(file); why != "" {
+		if why := p.hiddenReason(file); why != "" {
 			problems = append(problems, why)
 		}
 	}
 	for _, dir := range []string{e.Config.DataDir, filepath.Dir(e.Config.HTTP.Socket)} {
-		switch why := p.hides(dir); {
+		switch why := p.hiddenReason(dir); {
 		case !filepath.IsAbs(dir):
 		case why != "":
 			problems = append(problems, why)
-		case p["ProtectSystem"] == "strict" && !sandbox.Within(resolve(dir), p.writable()...):
+		case p["ProtectSystem"] == "strict" && !sandbox.Within(resolveSymlinks(dir), p.writableDirs()...):
 			problems = append(problems, sandbox.ProtectSystem(dir))
 		}
 	}
 	return problems
 }
 
-// hides returns why the agent does not see path, or "".
-func (p properties) hides(path string) string {
-	path = resolve(path)
+// hiddenReason returns why the agent does not see path, or "".
+func (p properties) hiddenReason(path string) string {
+	path = resolveSymlinks(path)
 	homeHidden := p["ProtectHome"] == "yes" || p["ProtectHome"] == "tmpfs"
 	ownTmp := p["PrivateTmp"] != "" && p["PrivateTmp"] != "no"
 	switch {
@@ -96,33 +96,33 @@ func (p properties) hides(path string) string {
 	return ""
 }
 
-// writable returns the directories that ProtectSystem=strict leaves writable.
-func (p properties) writable() []string {
+// writableDirs returns the directories that ProtectSystem=strict leaves writable.
+func (p properties) writableDirs() []string {
 	dirs := []string{"/dev"}
 	for name, parent := range map[string]string{
 		"ReadWritePaths": "/", "StateDirectory": "/var/lib", "RuntimeDirectory": "/run",
 		"CacheDirectory": "/var/cache", "LogsDirectory": "/var/log", "ConfigurationDirectory": "/etc",
 	} {
 		for dir := range strings.FieldsSeq(p[name]) {
-			dirs = append(dirs, resolve(filepath.Join(parent, strings.TrimLeft(dir, "-+"))))
+			dirs = append(dirs, resolveSymlinks(filepath.Join(parent, strings.TrimLeft(dir, "-+"))))
 		}
 	}
 	return dirs
 }
 
-// resolve returns path without links, such as /var/run, as far as it exists.
-func resolve(path string) string {
+// resolveSymlinks returns path without links, such as /var/run, as far as it exists.
+func resolveSymlinks(path string) string {
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		return target
 	}
 	if parent := filepath.Dir(path); parent != path {
-		return filepath.Join(resolve(parent), filepath.Base(path))
+		return filepath.Join(resolveSymlinks(parent), filepath.Base(path))
 	}
 	return path
 }
 
-// ports returns the problems with the addresses whose port is below firstFree.
-func (p properties) ports(c agent.Config, firstFree int) (problems []string) {
+// portProblems returns the problems with the addresses whose port is below firstFree.
+func (p properties) portProblems(c agent.Config, firstUnprivileged int) (problems []string) {
 	const capability = "cap_net_bind_service"
 	root := p["User"] == "" || p["User"] == "root"
 	granted := root || strings.Contains(p["AmbientCapabilities"], capability)
@@ -131,15 +131,15 @@ func (p properties) ports(c agent.Config, firstFree int) (problems []string) {
 	}
 	for _, addr := range []string{c.Bind, c.HTTP.Addr, c.DNS.Addr, c.Consul.Addr} {
 		_, text, _ := net.SplitHostPort(addr)
-		if port, _ := strconv.Atoi(text); port > 0 && port < firstFree {
+		if port, _ := strconv.Atoi(text); port > 0 && port < firstUnprivileged {
 			problems = append(problems, "the unit may not listen on "+addr+": "+sandbox.LowPort)
 		}
 	}
 	return problems
 }
 
-// firstFreePort returns the lowest port that needs no capability.
-func firstFreePort() int {
+// firstUnprivilegedPort returns the lowest port that needs no capability.
+func firstUnprivilegedPort() int {
 	text, _ := os.ReadFile("/proc/sys/net/ipv4/ip_unprivileged_port_start")
 	if port, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil {
 		return port

@@ -18,24 +18,24 @@ func packaged(t *testing.T, dropIn string) properties {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return parse(string(text) + dropIn)
+	return parseProperties(string(text) + dropIn)
 }
 
 func TestPathsInTheSandbox(t *testing.T) {
 	e := agent.Effective{Files: []string{"/etc/peer/peer.yaml", "/var/lib/peer/gossip.key"}}
 	e.Config.DataDir = "/var/lib/peer"
 	e.Config.HTTP.Socket = agent.SocketAuto
-	if got := packaged(t, "").paths(e); got != nil {
+	if got := packaged(t, "").pathProblems(e); got != nil {
 		t.Errorf("the package's own paths: %q", got)
 	}
 	e.Files = []string{"/run/user/4242/key"}
 	e.Config.DataDir = "/nosuch/peer"
 	e.Config.HTTP.Socket = "/tmp/peer.sock"
 	want := []string{sandbox.ProtectHome("/run/user/4242/key"), sandbox.ProtectSystem("/nosuch/peer"), sandbox.PrivateTmp("/tmp")}
-	if got := packaged(t, "").paths(e); !slices.Equal(got, want) {
+	if got := packaged(t, "").pathProblems(e); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if got := packaged(t, "ProtectHome=read-only\nPrivateTmp=no\nReadWritePaths=-/nosuch /tmp\n").paths(e); got != nil {
+	if got := packaged(t, "ProtectHome=read-only\nPrivateTmp=no\nReadWritePaths=-/nosuch /tmp\n").pathProblems(e); got != nil {
 		t.Errorf("with the fixes: %q", got)
 	}
 }
@@ -45,7 +45,7 @@ func TestLowPortNeedsBothLines(t *testing.T) {
 	c := agent.DefaultConfig()
 	c.DNS.Addr = "127.0.0.1:53"
 	for dropIn, want := range map[string]int{"": 1, ambient: 1, bounding: 1, ambient + bounding: 0} {
-		if got := packaged(t, dropIn).ports(c, 1024); len(got) != want {
+		if got := packaged(t, dropIn).portProblems(c, 1024); len(got) != want {
 			t.Errorf("%q: got %q", dropIn, got)
 		}
 	}
@@ -57,25 +57,25 @@ func TestFilesOfAnotherUser(t *testing.T) {
 	if err := os.WriteFile(key, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	stranger := account{name: "peer", uid: os.Geteuid() + 1}
-	member := stranger
+	otherUser := account{name: "peer", uid: os.Geteuid() + 1}
+	member := otherUser
 	member.groups = []string{fmt.Sprint(os.Getegid())}
 	for _, tt := range []struct {
 		who      account
 		dir, key os.FileMode
 		want     string
 	}{
-		{stranger, 0o755, 0o640, "chown peer " + key},
+		{otherUser, 0o755, 0o640, "chown peer " + key},
 		{member, 0o750, 0o600, "chown peer " + key},
 		{member, 0o750, 0o640, ""},
-		{stranger, 0o750, 0o644, "let peer enter " + dir},
+		{otherUser, 0o750, 0o644, "let peer enter " + dir},
 	} {
 		for path, mode := range map[string]os.FileMode{filepath.Dir(dir): 0o755, dir: tt.dir, key: tt.key} {
 			if err := os.Chmod(path, mode); err != nil {
 				t.Fatal(err)
 			}
 		}
-		got := strings.Join(tt.who.unreadable([]string{key}), "")
+		got := strings.Join(tt.who.readProblems([]string{key}), "")
 		if !strings.HasSuffix(got, tt.want) || (got == "") != (tt.want == "") {
 			t.Errorf("%+v: got %q", tt, got)
 		}
