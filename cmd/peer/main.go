@@ -18,7 +18,7 @@ func main() {
 	if code, ok := guard.Main(os.Args); ok {
 		os.Exit(code)
 	}
-	// peer reports the errors of Redis itself. A line of go-redis would be a mail from cron.
+	// peer reports Redis errors itself. An extra log line from go-redis would make cron send mail.
 	logging.Disable()
 	p := cmdline.Process{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Environ: os.Environ()}
 	os.Exit(cli.Run(context.Background(), p, os.Args[1:]))

@@ -9,9 +9,8 @@ import (
 	"github.com/peerhq/peer/agent"
 )
 
-// files has the pages of the manual about topics. They are the source of `peer help
-// TOPIC` and of the man pages, and can be read as they are on the web. The first line of
-// a page is its title.
+// files contains the topic pages of the manual. They are the source of `peer help TOPIC` and of the
+// man pages, and are also readable as plain Markdown. The first line of a page is its title.
 //
 //go:embed *.md
 var files embed.FS

@@ -3,7 +3,7 @@ package packaging
 
 import _ "embed"
 
-// Completion has the completion script for each shell.
+// Completion maps the name of a shell to its completion script.
 var Completion = map[string]string{"bash": bashCompletion, "zsh": zshCompletion, "fish": fishCompletion}
 
 //go:embed completion/peer.bash

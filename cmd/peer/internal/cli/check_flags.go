@@ -15,7 +15,7 @@ import (
 	"github.com/peerhq/peer/internal/secret"
 )
 
-// requestFlags say what an HTTP or gRPC check sends, and whom it trusts.
+// requestFlags configure the request and the TLS verification of an HTTP or gRPC health check.
 var requestFlags = []cmdline.Flag{
 	{Name: "header", Kind: cmdline.List, Usage: "a check sends the header `'NAME: VALUE'`; @FILE reads such lines, and keeps a secret out of the process list"},
 	{Name: "method", Usage: "an HTTP check uses `METHOD` (default GET)"},
@@ -26,8 +26,8 @@ var requestFlags = []cmdline.Flag{
 	{Name: "tls-skip-verify", Kind: cmdline.Switch, Usage: "a check accepts any certificate"},
 }
 
-// checksFromFlags returns the checks that the flags define. Each of requestFlags applies to the checks
-// that it fits, and must fit one.
+// checksFromFlags returns the health checks that the flags define. Each of requestFlags applies to
+// all checks that support it; it is a usage error if no check does.
 func checksFromFlags(inv *invocation) ([]api.ServiceCheck, error) {
 	for _, name := range []string{"ttl", "interval", "timeout", "expire-after"} {
 		if d := inv.Duration(name); inv.Has(name) && d < time.Millisecond {
@@ -52,24 +52,31 @@ func checksFromFlags(inv *invocation) ([]api.ServiceCheck, error) {
 	ms := func(name string) int64 { return inv.Duration(name).Milliseconds() }
 	base := api.ServiceCheck{IntervalMS: ms("interval"), TimeoutMS: ms("timeout"), Rise: inv.Int("rise"), Fall: inv.Int("fall")}
 	var out []api.ServiceCheck
-	var usedFlags []string // flags
+	var usedFlags []string // the requestFlags that at least one check supports
 	for _, target := range inv.List("check") {
 		spec := base
 		scheme, rest, _ := strings.Cut(target, "://")
 		switch scheme {
 		case "http", "https":
-			spec.HTTP, spec.Header, spec.Method, spec.DisableRedirects = target, header, inv.Flag("method"), inv.Bool("disable-redirects")
+			spec.HTTP = target
+			spec.Header = header
+			spec.Method = inv.Flag("method")
+			spec.DisableRedirects = inv.Bool("disable-redirects")
 			usedFlags = append(usedFlags, "header", "method", "disable-redirects")
 		case "tcp":
 			spec.TCP = rest
 		case "grpc":
-			spec.GRPC, spec.Header, spec.GRPCUseTLS = rest, header, inv.Bool("grpc-use-tls")
+			spec.GRPC = rest
+			spec.Header = header
+			spec.GRPCUseTLS = inv.Bool("grpc-use-tls")
 			usedFlags = append(usedFlags, "header", "grpc-use-tls")
 		default:
 			return nil, exit.Usagef("--check %q: want http://…, https://…, tcp://HOST:PORT or grpc://HOST:PORT[/SERVICE]", target)
 		}
 		if scheme == "https" || spec.GRPCUseTLS {
-			spec.TLSServerName, spec.CAFile, spec.TLSSkipVerify = inv.Flag("tls-server-name"), caFile, inv.Bool("tls-skip-verify")
+			spec.TLSServerName = inv.Flag("tls-server-name")
+			spec.CAFile = caFile
+			spec.TLSSkipVerify = inv.Bool("tls-skip-verify")
 			usedFlags = append(usedFlags, "tls-server-name", "check-ca-file", "tls-skip-verify")
 		}
 		out = append(out, spec)
@@ -86,12 +93,13 @@ func checksFromFlags(inv *invocation) ([]api.ServiceCheck, error) {
 	case ttl != 0:
 		out = append(out, api.ServiceCheck{TTLMS: ttl})
 	case len(out) == 0 && base != (api.ServiceCheck{}):
-		out = append(out, base) // the agent reports what is missing
+		out = append(out, base) // incomplete: the agent rejects it and names the missing field
 	}
 	return out, nil
 }
 
-// parseHeader parses the values of --header, which are as curl's. Its errors quote no header.
+// parseHeader parses the values of --header, which have curl's syntax. Its errors never quote a
+// header, which may be secret.
 func parseHeader(values []string) (*http.Header, error) {
 	if len(values) == 0 {
 		return nil, nil

@@ -1,5 +1,5 @@
-// Package cli has the commands of peer, each in a file cmd_NAME.go. A command declares its
-// flags and arguments for package cmdline, and runs as a function of an invocation.
+// Package cli implements the commands of peer, each in a file cmd_NAME.go. A command declares its
+// flags and arguments for package cmdline, and runs as a function that takes an invocation.
 package cli
 
 import (
@@ -33,8 +33,8 @@ func App() *cmdline.App {
 	)}
 }
 
-// Run is the whole program. words are its arguments. It returns the exit code, unless a signal
-// has to end the process.
+// Run runs the command line words, which exclude the program's name, and returns the exit code. If
+// the command was ended by a signal, Run may instead end the process with that signal.
 func Run(ctx context.Context, p cmdline.Process, words []string) int {
 	err := App().Run(ctx, p, words)
 	if err == nil {
@@ -59,7 +59,7 @@ func printError(w io.Writer, err error) {
 	text := err.Error()
 	var problem *api.Problem
 	if errors.As(err, &problem) && problem.Detail != "" && problem.Title == http.StatusText(problem.Status) {
-		text = strings.Replace(text, problem.Title+": ", "", 1) // HTTP's words mean nothing at a terminal
+		text = strings.Replace(text, problem.Title+": ", "", 1) // the HTTP status text is noise at a terminal
 	}
 	for line := range strings.Lines(output.Clean(text)) {
 		fmt.Fprintf(w, "peer: %s\n", strings.TrimSuffix(line, "\n"))
@@ -72,7 +72,7 @@ func printError(w io.Writer, err error) {
 	}
 }
 
-// hintedError is the error that no agent answers, and why it may be at another address.
+// hintedError wraps an "agent unreachable" error with a hint why the address may be the wrong one.
 type hintedError struct {
 	error
 	hint string
@@ -80,13 +80,14 @@ type hintedError struct {
 
 func (h hintedError) Unwrap() error { return h.error }
 
-// invocation is one call of a command.
+// An invocation is one call of a command: its parsed command line, and the locator that finds the
+// agent, the settings and Redis for it.
 type invocation struct {
 	*cmdline.Call
 	locator *locate.Locator
 }
 
-// action makes run the Run of a command.
+// action adapts run to cmdline.Command.Run.
 func action(run func(*invocation) error) func(*cmdline.Call) error {
 	return func(c *cmdline.Call) error {
 		inv := &invocation{c, newLocator(c)}
@@ -98,8 +99,8 @@ func action(run func(*invocation) error) func(*cmdline.Call) error {
 	}
 }
 
-// request sends a request to the agent, with send as JSON unless it is nil. It decodes the
-// answer into doc, and also returns it unchanged.
+// request sends a request to the agent, with payload as its JSON body unless payload is nil. It
+// decodes the response into result, and also returns the raw response body.
 func (inv *invocation) request(method, path string, query url.Values, payload, result any) ([]byte, error) {
 	c, err := inv.locator.Client()
 	if err != nil {
@@ -121,8 +122,8 @@ func (inv *invocation) request(method, path string, query url.Values, payload, r
 	return body, nil
 }
 
-// requestAndPrint sends a request with body, decodes the answer into doc, and prints the document
-// that draw returns.
+// requestAndPrint sends a request with body to the agent, decodes the response into result, and
+// prints the document that draw builds from the raw response.
 func (inv *invocation) requestAndPrint(method, path string, body, result any, draw func(answer []byte) output.Document) error {
 	f, err := inv.format()
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
-// returnPagesAfter is how long after the start lifecycle.ReturnPages is called.
+// returnPagesAfter is the delay after startup until the memory that only startup used is released.
 const returnPagesAfter = 10 * time.Second
 
 func agentCommand() *cmdline.Command {
@@ -81,7 +81,8 @@ func runAgent(inv *invocation) error {
 	return exit.With(code, nil)
 }
 
-// serveAgent runs the agent until a signal or `peer leave` ends it. All output passes through format.
+// serveAgent runs the agent until a signal or `peer leave` ends it. format wraps the writer of all
+// log lines and messages.
 func serveAgent(inv *invocation, stderr io.Writer, format func(io.Writer) io.Writer) error {
 	// Catch signals before the start, so that they always cause a graceful stop.
 	sigs := make(chan os.Signal, 4)
@@ -136,7 +137,7 @@ func serveAgent(inv *invocation, stderr io.Writer, format func(io.Writer) io.Wri
 		case s := <-sigs:
 			if s == syscall.SIGHUP {
 				lifecycle.NotifySystemd(cfg.Seams.Logger, daemon.SdNotifyReloading+"\n"+daemon.SdNotifyMonotonicUsec())
-				_, _ = a.Reload(inv) // it logs the result
+				_, _ = a.Reload(inv) // Reload logs its result
 				lifecycle.NotifySystemd(cfg.Seams.Logger, daemon.SdNotifyReady)
 				continue
 			}

@@ -106,7 +106,8 @@ func runConfigValidate(inv *invocation) error {
 	inv.Warn(warnings)
 	answer := "the settings are valid\n"
 	if len(warnings) > 0 && inv.Bool("strict") {
-		answer, err = "", exit.With(exit.Config, errors.New("the settings have warnings, which --strict does not allow"))
+		answer = ""
+		err = exit.With(exit.Config, errors.New("the settings have warnings, which --strict does not allow"))
 	}
 	for _, file := range e.Files {
 		answer += "read " + output.Clean(file) + "\n"
@@ -117,12 +118,12 @@ func runConfigValidate(inv *invocation) error {
 	return errors.Join(inv.PrintBody([]byte(answer)), err)
 }
 
-// unitProblems returns what the agent's user or its unit would keep it from doing.
+// unitProblems returns the settings that would fail under the agent's user or its systemd sandbox.
 func unitProblems(inv *invocation, e agent.Effective) []string {
 	return unit.Problems(inv, e, inv.locator.Sources().File == locate.DefaultConfig)
 }
 
-// runConfigShow prints the settings even if some have mistakes, to help to find these.
+// runConfigShow prints the settings even if some are invalid, which helps to find the errors.
 func runConfigShow(inv *invocation) error {
 	if err := rejectIneffectiveFlags(inv, "running", clientFlags(), settingFlags()); err != nil {
 		return err
@@ -138,7 +139,8 @@ func runConfigShow(inv *invocation) error {
 	if loadErr == nil {
 		inv.Warn(e.Config.Warnings())
 	}
-	if f.Kind == "yaml" || !inv.Has("output") && !inv.Bool("origin") {
+	yamlByDefault := !inv.Has("output") && !inv.Bool("origin")
+	if f.Kind == "yaml" || yamlByDefault {
 		b, err := e.YAML()
 		if err == nil {
 			err = inv.PrintBody(b)
@@ -190,8 +192,8 @@ func printSettings(inv *invocation, f output.Format, s api.Settings, body []byte
 	}})
 }
 
-// rejectIneffectiveFlags refuses flags that have no effect: those in with if the flag --name is not
-// set, and those in without if it is.
+// rejectIneffectiveFlags returns a usage error for a flag that would have no effect. The flags in
+// with need the switch --name, and the flags in without conflict with it.
 func rejectIneffectiveFlags(inv *invocation, name string, with, without []cmdline.Flag) error {
 	on := inv.Bool(name)
 	relation := "needs"

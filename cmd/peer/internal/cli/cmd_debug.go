@@ -64,8 +64,8 @@ type manifest struct {
 	Schema  string         `json:"schema"`
 	At      time.Time      `json:"at"`
 	Host    string         `json:"host"`
-	Program buildInfo      `json:"program"` // of `peer debug`
-	Agent   string         `json:"agent"`   // why no agent answers, or empty
+	Program buildInfo      `json:"program"` // the binary that ran `peer debug`
+	Agent   string         `json:"agent"`   // why the agent is unreachable, or empty
 	Files   []manifestFile `json:"files"`
 }
 
@@ -73,10 +73,11 @@ type manifestFile struct {
 	Name  string `json:"name"`
 	About string `json:"about"`
 	Bytes int    `json:"bytes"`
-	Error string `json:"error,omitempty"` // why it is missing or incomplete
+	Error string `json:"error,omitempty"` // why the file is missing or incomplete
 }
 
-// bundleFile is one file of the bundle.
+// A bundleFile is one file of the debug bundle: its name, its description for the manifest, and the
+// function that collects its content.
 type bundleFile struct {
 	name, about string
 	read        func(ctx context.Context) ([]byte, error)
@@ -88,7 +89,9 @@ func runDebug(inv *invocation) error {
 	host, _ := os.Hostname()
 	name := fmt.Sprintf("peer-debug-%s-%s", cmp.Or(host, "host"), began.Format("20060102T150405Z"))
 	path := cmp.Or(inv.Flag("output"), name+".tar.gz")
-	if path != "-" { // does it work? The collection takes long, and may be interrupted.
+	// Check now that the file can be created, but do not keep it: the collection takes long, and may
+	// be interrupted.
+	if path != "-" {
 		if err := writeNewFile(path, "", 0o600); err != nil {
 			return err
 		}
@@ -104,7 +107,8 @@ func runDebug(inv *invocation) error {
 	effective, loadErr := agent.Load(inv.locator.Sources())
 	files := hostFiles(inv, effective, loadErr)
 	var s api.Status
-	if err = pingAgent(inv); err == nil {
+	err = pingAgent(inv)
+	if err == nil {
 		s, err = statusOrEmpty(ctx, c)
 	}
 	switch unreachable, ok := errors.AsType[*api.UnreachableError](err); {
@@ -141,19 +145,20 @@ func runDebug(inv *invocation) error {
 	return err
 }
 
-// statusOrEmpty returns the agent's status, or an empty one if that hangs: its goroutines may
-// show why.
+// statusOrEmpty returns the agent's status, or an empty status if the request hangs. The bundle is
+// still collected then, because the goroutine dump may show the cause.
 func statusOrEmpty(ctx context.Context, c *api.Client) (api.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, debugSampleTime)
 	defer cancel()
 	s, err := c.Status(ctx)
 	if ctx.Err() != nil {
-		return api.Status{}, nil //nolint:nilerr // the part events.jsonl reports it
+		return api.Status{}, nil //nolint:nilerr // the manifest entry of events.jsonl reports it
 	}
 	return s, err
 }
 
-// collectFiles reads all parts concurrently, removes the secrets, and reports progress.
+// collectFiles reads all files concurrently and returns their contents with the secrets redacted.
+// It fills in m.Files, and prints a line of progress for each file.
 func collectFiles(inv *invocation, ctx context.Context, files []bundleFile, m *manifest, secrets []string) [][]byte {
 	contents := make([][]byte, len(files))
 	m.Files = make([]manifestFile, len(files))
@@ -164,7 +169,8 @@ func collectFiles(inv *invocation, ctx context.Context, files []bundleFile, m *m
 			b, err := p.read(ctx)
 			contents[i] = redact(b, secrets)
 			f := manifestFile{Name: p.name, About: p.about, Bytes: len(contents[i])}
-			line := fmt.Sprintf("%s, %d KB", p.name, (f.Bytes+1023)/1024)
+			kilobytes := (f.Bytes + 1023) / 1024 // rounded up
+			line := fmt.Sprintf("%s, %d KB", p.name, kilobytes)
 			if err != nil {
 				if ctx.Err() != nil {
 					err = context.Cause(ctx)
@@ -182,7 +188,7 @@ func collectFiles(inv *invocation, ctx context.Context, files []bundleFile, m *m
 	return contents
 }
 
-// packBundle returns a tar.gz with the files that are not empty, in the directory dir.
+// packBundle returns a tar.gz with the manifest and all non-empty files below the directory dir.
 func packBundle(dir string, m manifest, contents [][]byte) ([]byte, error) {
 	var out bytes.Buffer
 	zip := gzip.NewWriter(&out)

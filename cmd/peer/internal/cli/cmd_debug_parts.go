@@ -21,7 +21,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// hostFiles returns the parts that do not need an agent.
+// hostFiles returns the files of the debug bundle that can be collected without a running agent.
 func hostFiles(inv *invocation, e agent.Effective, loadErr error) []bundleFile {
 	return []bundleFile{
 		{"doctor.json", "what `peer doctor` finds, with the status of every member that answers, and facts of the Redis", func(ctx context.Context) ([]byte, error) {
@@ -56,7 +56,7 @@ func hostFiles(inv *invocation, e agent.Effective, loadErr error) []bundleFile {
 	}
 }
 
-// agentFiles returns the parts that come from the agent, whose status is s.
+// agentFiles returns the files of the debug bundle that come from the agent, whose status is s.
 func agentFiles(c *api.Client, s api.Status) []bundleFile {
 	get := func(path string, query url.Values) func(context.Context) ([]byte, error) {
 		return func(ctx context.Context) ([]byte, error) {
@@ -98,7 +98,7 @@ func agentFiles(c *api.Client, s api.Status) []bundleFile {
 	}
 }
 
-// bodyOrError drops the body of an error answer, and adds the fix to the error.
+// bodyOrError drops the body of a failed request, and appends the agent's suggested fix to the error.
 func bodyOrError(b []byte, err error) ([]byte, error) {
 	if p, ok := errors.AsType[*api.Problem](err); ok && p.Fix != "" {
 		err = fmt.Errorf("%w; fix: %s", err, p.Fix)
@@ -109,7 +109,7 @@ func bodyOrError(b []byte, err error) ([]byte, error) {
 	return b, nil
 }
 
-// bufferedEvents returns the events that the agent still has, one JSON value per line.
+// bufferedEvents returns the events in the agent's buffer, one JSON value per line.
 func bufferedEvents(ctx context.Context, c *api.Client, s api.Status) ([]byte, error) {
 	if s.AsOf.IsZero() {
 		return nil, fmt.Errorf("the agent did not send its status within %v, so the number of events is unknown", debugSampleTime)
@@ -148,15 +148,15 @@ func kernelFiles(names ...string) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// minSecretLength is the length below which a secret is not redacted, because it would
-// match other text.
+// minSecretLength is the length below which a secret is not redacted, because it would match
+// unrelated text.
 const minSecretLength = 4
 
 var urlPasswordPattern = regexp.MustCompile(`://[^/@]*?:([^/?]+)@|sentinel_password=([^&]+)`)
 
-// secretsOf returns the secrets in the settings, in all encodings in which they may
-// appear. The parts should not contain any; redacting them is a precaution, for example
-// against a password that was sent as an event.
+// secretsOf returns the secrets in the settings, in all encodings in which they may appear. The
+// bundle should not contain any; redacting them is a precaution, for example against a password
+// that was sent as an event.
 func secretsOf(cfg agent.Config) []string {
 	var found []string
 	for _, m := range urlPasswordPattern.FindAllStringSubmatch(cfg.Redis.URL, -1) {
@@ -180,13 +180,13 @@ func secretsOf(cfg agent.Config) []string {
 	return slices.Compact(found)
 }
 
-// The user and the query of a URL may be secret, for example in that of a health check.
+// The user info and the query of a URL may be secret, for example in the URL of a health check.
 var (
 	urlUserPattern  = regexp.MustCompile(`(https?://)[^\s"'/?#]*@`)
-	urlQueryPattern = regexp.MustCompile(`(https?://[^\s"'?#]*\?)(?:\\[^\s"]|[^\s"'#\\])+`) // in JSON, \" ends it
+	urlQueryPattern = regexp.MustCompile(`(https?://[^\s"'?#]*\?)(?:\\[^\s"]|[^\s"'#\\])+`) // in JSON, \" ends the query
 )
 
-// redact removes the secrets, and those of all URLs.
+// redact removes the given secrets from b, and the user info and query of every HTTP URL.
 func redact(b []byte, secrets []string) []byte {
 	b = urlUserPattern.ReplaceAll(b, []byte("$1(redacted)@"))
 	b = urlQueryPattern.ReplaceAll(b, []byte("$1(redacted)"))

@@ -65,7 +65,7 @@ with ` + "`peer shards`" + ` or with ` + "`peer history`" + `.`,
 	}
 }
 
-// devReadyTimeout bounds the wait for a new cluster to be complete.
+// devReadyTimeout bounds the wait for a new development cluster to converge.
 const devReadyTimeout = 3 * time.Second
 
 func runDev(inv *invocation) error {
@@ -141,7 +141,7 @@ func checkLoopback(addr string) error {
 	return fmt.Errorf("dev: --http %s is beyond loopback, and a development cluster has no protection: use 127.0.0.1, or `peer agent` for a real one", addr)
 }
 
-// nextPort returns addr with the next port.
+// nextPort returns addr with its port increased by one, or with port 0 if that is not possible.
 func nextPort(addr string) string {
 	host, port, _ := net.SplitHostPort(addr)
 	n, err := net.LookupPort("tcp", port)
@@ -151,7 +151,7 @@ func nextPort(addr string) string {
 	return net.JoinHostPort(host, fmt.Sprint(n+1))
 }
 
-// printWelcome prints what runs, and commands to try.
+// printWelcome prints the addresses of the development cluster, and commands to try.
 func printWelcome(inv *invocation, dev *devcluster.Cluster) {
 	addr := dev.Agents[0].HTTPAddr()
 	flag := ""
@@ -184,7 +184,7 @@ func printWelcome(inv *invocation, dev *devcluster.Cluster) {
 	fmt.Fprintf(w, "Ctrl-C ends it.\n")
 }
 
-// isDefaultAgent reports whether commands without --addr reach the agent at addr. Another agent of
+// isDefaultAgent reports whether commands without --addr reach the agent at addr. Another agent on
 // this host may take precedence.
 func isDefaultAgent(inv *invocation, addr string) bool {
 	c, err := inv.locator.Client(api.WithTimeout(completionTimeout))

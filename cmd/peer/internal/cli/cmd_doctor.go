@@ -16,7 +16,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
-// doctorTimeout is longer than the agent's own time-out.
+// doctorTimeout bounds the request for a diagnosis. It exceeds the agent's own timeout for that.
 const doctorTimeout = 40 * time.Second
 
 func doctorCommand() *cmdline.Command {
@@ -83,8 +83,8 @@ func runDoctor(inv *invocation) error {
 	return err
 }
 
-// diagnose asks the agent for a diagnosis. If none runs on this host, it tests the host
-// itself.
+// diagnose returns the agent's diagnosis, as JSON and decoded. If no agent runs on this host, it
+// tests the host itself. A non-empty name restricts the network tests to that member.
 func diagnose(inv *invocation, name string) ([]byte, api.Diagnosis, error) {
 	var d api.Diagnosis
 	err := pingAgent(inv)
@@ -112,7 +112,7 @@ func diagnose(inv *invocation, name string) ([]byte, api.Diagnosis, error) {
 	return body, d, nil
 }
 
-// pingAgent checks that an agent answers. It returns soon even if the agent hangs.
+// pingAgent checks that an agent answers within healthTimeout.
 func pingAgent(inv *invocation) error {
 	c, err := inv.locator.Client(api.WithTimeout(healthTimeout))
 	if err == nil {
@@ -121,10 +121,10 @@ func pingAgent(inv *invocation) error {
 	return err
 }
 
-// diagnoseHost finds out why no agent answers.
+// diagnoseHost tests this host without an agent, to find out why the agent is unreachable.
 func diagnoseHost(inv *invocation, unreachable *api.UnreachableError, name string) ([]byte, api.Diagnosis, error) {
 	d := agent.Diagnose(inv, inv.locator.Sources())
-	e, _ := agent.Load(inv.locator.Sources()) // d has the mistakes
+	e, _ := agent.Load(inv.locator.Sources()) // d already contains the errors in the settings
 	for _, problem := range unitProblems(inv, e) {
 		d.Findings = append(d.Findings, api.Finding{
 			About: []string{"unit"}, Code: "unit", Text: problem, Fix: "change that, and run `systemctl restart peer`",

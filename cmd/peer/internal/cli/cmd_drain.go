@@ -47,7 +47,7 @@ which it exits with 75. Work that no other host can take does not stop.`,
 			cmdline.Flag{Name: "wait", Kind: cmdline.Duration, Usage: "return after `DURATION`"},
 			cmdline.Flag{Name: "until-stopped", Kind: cmdline.Switch, Usage: "return when the leaders and shards that yield have stopped"},
 			outputFlag()),
-		Args: []cmdline.Arg{{Optional: true}}, // only to point to --service
+		Args: []cmdline.Arg{{Optional: true}}, // accepted only so that the error can suggest --service
 		Run: action(func(inv *invocation) error {
 			d, err := setDrain(inv, api.DrainRequest{Draining: true, Reason: inv.Flag("reason")})
 			if err != nil {
@@ -58,7 +58,7 @@ which it exits with 75. Work that no other host can take does not stop.`,
 	}
 }
 
-// sleepForWaitFlag waits for as long as --wait says.
+// sleepForWaitFlag sleeps for the duration of --wait.
 func sleepForWaitFlag(inv *invocation) error {
 	select {
 	case <-time.After(inv.Duration("wait")):
@@ -80,7 +80,7 @@ func undrainCommand() *cmdline.Command {
 		Flags: clientFlags(
 			cmdline.Flag{Name: "service", Usage: "only the service `NAME` of this host", Complete: localServices},
 			outputFlag()),
-		Args: []cmdline.Arg{{Optional: true}}, // only to point to --service
+		Args: []cmdline.Arg{{Optional: true}}, // accepted only so that the error can suggest --service
 		Run: action(func(inv *invocation) error {
 			_, err := setDrain(inv, api.DrainRequest{})
 			return err
@@ -88,6 +88,7 @@ func undrainCommand() *cmdline.Command {
 	}
 }
 
+// setDrain sends r for this host, or for the service that --service names, and prints the result.
 func setDrain(inv *invocation, r api.DrainRequest) (doc api.Drain, err error) {
 	service := inv.Flag("service")
 	switch {

@@ -16,25 +16,26 @@ import (
 )
 
 const (
-	// drainPollInterval is the time between two looks at what still runs. Each lists all locks.
+	// drainPollInterval is the time between two queries for running work. Each query lists all locks.
 	drainPollInterval = 500 * time.Millisecond
-	// drainQueryTimeout bounds one look. The one after a plain --wait has drainLastLook, since it only
-	// informs, and the caller has planned for the duration.
+	// drainQueryTimeout bounds one query. The single query after a plain --wait gets only
+	// drainFinalQueryTimeout: it is informational, and the caller has planned for --wait.
 	drainQueryTimeout      = 5 * time.Second
 	drainFinalQueryTimeout = time.Second
 )
 
-// drainedWork finds the leaders and shards that a drain moves away, and that still run. It goes
-// by their locks: an owner withdraws its claim before it stops COMMAND, and releases its lock after.
+// drainedWork finds the leaders and shards that a drain moves away but that still run. It looks at
+// their locks, because an owner withdraws its claim before it stops COMMAND, but releases its lock
+// only afterwards.
 type drainedWork struct {
 	inv   *invocation
 	drain api.Drain
-	// elections has all that were seen, by name. One whose last candidate stops leaves the list
-	// of the agent before its COMMAND has ended.
+	// elections is the set of all election names seen so far. The agent stops listing an election
+	// when its last candidate begins to stop, before COMMAND has ended.
 	elections map[string]bool
 }
 
-// waitForDrain waits as --wait and --until-stopped say.
+// waitForDrain implements --wait and --until-stopped after the drain d has been set.
 func waitForDrain(inv *invocation, d api.Drain) error {
 	work := &drainedWork{inv: inv, drain: d, elections: map[string]bool{}}
 	if inv.Bool("until-stopped") {
@@ -49,8 +50,8 @@ func waitForDrain(inv *invocation, d api.Drain) error {
 	return nil
 }
 
-// wait returns when nothing runs, or with exit code 75 after --wait. It outlasts an agent or a
-// Redis that is away for a while.
+// wait returns when no work runs any more, or with exit code 75 after --wait. It keeps polling
+// while the agent or Redis is unavailable.
 func (w *drainedWork) wait() error {
 	limit := w.inv.Duration("wait")
 	end := time.Now().Add(limit)
@@ -71,7 +72,7 @@ func (w *drainedWork) wait() error {
 		if pause <= 0 {
 			return exit.With(exit.Timeout, fmt.Errorf("drain: after %v, %s\nthe drain stays; an owner stops only for a better candidate that waits: see `peer shards`", limit, state))
 		}
-		// A script hears only of a wait that may never end.
+		// Without a terminal, progress is printed only if the wait has no limit.
 		progress := output.IsTerminal(w.inv.Stderr) || !w.inv.Has("wait")
 		if progress && state != shown {
 			w.inv.Note("%s", state)
@@ -99,7 +100,7 @@ func (w *drainedWork) running(timeout time.Duration) ([]string, error) {
 	}
 	var local []string // the elections with a candidate on the host
 	for _, set := range all.Elections {
-		if set.Plain { // its leader does not yield
+		if set.Plain { // the leader of a plain election does not yield to a drain
 			continue
 		}
 		if w.drain.Service != "" && set.Service != w.drain.Service {
@@ -124,8 +125,8 @@ func (w *drainedWork) running(timeout time.Duration) ([]string, error) {
 	return w.heldLocks(locks.Locks, local), nil
 }
 
-// heldLocks returns those of locks that the host holds in an election. It adds each of the local
-// elections that has no lock at all, because that may work under locks in another Redis.
+// heldLocks returns the names of the election locks that the drained host holds. It adds each
+// election in local that has no visible lock at all, because its locks may be in another Redis.
 func (w *drainedWork) heldLocks(locks []api.Lock, local []string) (names []string) {
 	visible := map[string]bool{}
 	for _, l := range locks {
@@ -146,7 +147,8 @@ func (w *drainedWork) heldLocks(locks []api.Lock, local []string) (names []strin
 	return names
 }
 
-// electionOf returns the election whose leader or shard has that lock.
+// electionOf returns the known election that a lock belongs to. A leader's lock is named after the
+// election, and a shard's lock is ELECTION/INDEX.
 func (w *drainedWork) electionOf(lock string) (string, bool) {
 	i := strings.LastIndexByte(lock, '/')
 	if i < 0 || w.elections[lock] {

@@ -17,11 +17,11 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// maxShards bounds --shards. One host may own all, and a member's record has room for so many
-// instances.
+// maxShards bounds --shards. One host may own all shards, and a member's gossip record has room for
+// this many service instances.
 const maxShards = 256
 
-// minFailoverAfter has room for three probes.
+// minFailoverAfter is the shortest --failover-after: it leaves time for three probes.
 const minFailoverAfter = 3 * healthcheck.MinInterval
 
 func electCommand() *cmdline.Command {
@@ -147,7 +147,7 @@ func runElect(inv *invocation) error {
 		return exit.Usagef("--priority does not go with --shards or --slots: it chooses one leader")
 	case !inv.Has("service") && (inv.Has("port") || inv.Has("tag")):
 		return exit.Usagef("--port and --tag go with --service NAME")
-	case !inv.Has("service"):
+	case !inv.Has("service"): // no service to announce
 	case port < 1 || port > math.MaxUint16:
 		return exit.Usagef("--service needs --port, from 1 to %d", math.MaxUint16)
 	case lastPort > math.MaxUint16:
@@ -171,7 +171,7 @@ func runElect(inv *invocation) error {
 }
 
 // workerCheck validates the flags of the health check. It returns the check that this process runs
-// itself, or nil if there is none or that of the agent is enough.
+// itself, or nil if there is no check or the agent's check of the service is enough.
 func workerCheck(inv *invocation, shards int) (*elector.Check, error) {
 	interval := inv.Duration("check-interval")
 	failAfter := inv.Duration("failover-after")

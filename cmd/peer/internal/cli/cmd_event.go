@@ -59,12 +59,14 @@ func runEvent(inv *invocation) error {
 	}
 	r := api.SendRequest{Name: inv.Args[0], Tags: tags}
 	if len(inv.Args) == 2 {
-		if r.Payload = inv.Args[1]; r.Payload == "-" {
+		r.Payload = inv.Args[1]
+		if r.Payload == "-" {
 			b, err := io.ReadAll(io.LimitReader(inv.Stdin, 64<<10))
 			if err != nil {
 				return err
 			}
-			if r.Payload = string(b); !utf8.ValidString(r.Payload) { // JSON would change it
+			r.Payload = string(b)
+			if !utf8.ValidString(r.Payload) { // JSON encoding would replace the invalid bytes
 				return exit.Usagef("the payload is not UTF-8 text: encode it, for instance as base64")
 			}
 		}
@@ -83,6 +85,6 @@ func runEvent(inv *invocation) error {
 	})
 }
 
-// hugePayload is the size above which a payload, escaped for JSON, may pass the agent's limit for
-// a body. Its error would then name that limit, and not the payload's.
+// hugePayload is the size above which a JSON-escaped payload may exceed the agent's limit for a
+// request body. The agent's error would then name that limit instead of the limit for payloads.
 const hugePayload = 8 << 10

@@ -15,7 +15,8 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
-// runEventWait sends r and prints the answers: as they arrive, except in the formats json and name.
+// runEventWait sends the event r and prints the members' answers as they arrive. In the formats json
+// and name it prints once, after the last answer.
 func runEventWait(inv *invocation, r api.SendRequest, wait time.Duration) error {
 	if wait <= 0 || wait > api.MaxEventWait {
 		return exit.Usagef("--wait %v: want more than 0 and at most 24h", wait)
@@ -49,12 +50,15 @@ func runEventWait(inv *invocation, r api.SendRequest, wait time.Duration) error 
 		case err != nil:
 			return err
 		case a.Status == api.AnswerWaiting:
-			id, waiting, width = a.ID, append(waiting, a.Node), max(width, len(a.Node))
+			id = a.ID
+			waiting = append(waiting, a.Node)
+			width = max(width, len(a.Node))
 		default:
 			if i := slices.Index(waiting, a.Node); i >= 0 {
 				waiting = slices.Delete(waiting, i, i+1)
 			}
-			if answers = append(answers, a); !a.OK() {
+			answers = append(answers, a)
+			if !a.OK() {
 				failed++
 			}
 			if err := printAnswer(inv, f, a, width); err != nil {
@@ -62,12 +66,13 @@ func runEventWait(inv *invocation, r api.SendRequest, wait time.Duration) error 
 			}
 		}
 		if len(waiting) > 0 {
-			progress(fmt.Sprintf("%d of %d done; waiting for %s", len(answers), len(answers)+len(waiting), output.Cell(strings.Join(waiting[:min(len(waiting), 20)], ", "))))
+			firstWaiting := strings.Join(waiting[:min(len(waiting), 20)], ", ")
+			progress(fmt.Sprintf("%d of %d done; waiting for %s", len(answers), len(answers)+len(waiting), output.Cell(firstWaiting)))
 		}
 	}
 	if f.Kind == "json" || f.Kind == "name" {
 		slices.SortStableFunc(answers, func(a, b api.Answer) int { return cmp.Compare(a.Node, b.Node) })
-		body, _ := json.Marshal(map[string]any{"schema": "peer.answers/v1", "id": id, "name": r.Name, "answers": answers}) // strings and numbers
+		body, _ := json.Marshal(map[string]any{"schema": "peer.answers/v1", "id": id, "name": r.Name, "answers": answers}) // strings and numbers always marshal
 		if err := inv.Print(f, output.Document{Body: append(body, '\n'), Names: []string{id}}); err != nil {
 			return err
 		}
@@ -78,12 +83,12 @@ func runEventWait(inv *invocation, r api.SendRequest, wait time.Duration) error 
 	return nil
 }
 
-// csiPattern matches the escape sequences of colours and cursor movements, of which output.Clean would
-// leave the parameters.
+// csiPattern matches the ANSI escape sequences for colours and cursor movements. output.Clean alone
+// would remove only their escape character, and leave the parameters.
 var csiPattern = regexp.MustCompile(`\x1b\[[0-?]*[ -/]*[@-~]`)
 
-// printAnswer prints a line for a, in which the member takes width columns. Output is indented
-// below it, so that it cannot pass for another member's line.
+// printAnswer prints one member's answer, with the name padded to width. The handler's output is
+// indented below, so that it cannot be mistaken for another member's line.
 func printAnswer(inv *invocation, f output.Format, a api.Answer, width int) error {
 	switch f.Kind {
 	case "json", "name":

@@ -93,7 +93,8 @@ func runEvents(inv *invocation) error {
 	for e, err := range c.Follow(inv, since) {
 		if err != nil {
 			var p *api.Problem
-			if inv.Err() != nil || (errors.As(err, &p) && p.Status < 500) {
+			clientError := errors.As(err, &p) && p.Status < 500
+			if inv.Err() != nil || clientError {
 				return err
 			}
 			inv.Note("%s; retrying", output.Cell(err.Error()))

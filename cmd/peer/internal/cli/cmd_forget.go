@@ -38,7 +38,9 @@ Without this command the cluster forgets a member 72 hours after it has gone
 		Args: []cmdline.Arg{{Name: "NAME", Optional: true, Complete: memberNames}},
 		Run: action(func(inv *invocation) error {
 			path := "/v1/forget-failed"
-			switch all, named := inv.Bool("failed"), len(inv.Args) > 0; {
+			all := inv.Bool("failed")
+			named := len(inv.Args) > 0
+			switch {
 			case all && named:
 				return exit.Usagef("give either NAME or --failed")
 			case named:

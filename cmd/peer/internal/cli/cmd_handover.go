@@ -21,8 +21,8 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// handoverTTL is the time to live of a lock that the request outlasts. The request of a process
-// that was killed expires after twice that.
+// handoverTTL is the lock TTL that the handover request is sized for. If this process is killed,
+// its request expires after twice this time.
 const handoverTTL = 3 * time.Second
 
 func handoverCommand() *cmdline.Command {
@@ -101,7 +101,8 @@ func runHandover(inv *invocation) error {
 	return printHandover(inv, format, result)
 }
 
-// signalContext returns a context that INT or TERM ends. Its cause then has the exit code.
+// signalContext returns a context that SIGINT or SIGTERM cancels, with a cause that carries the
+// exit code.
 func signalContext(parent context.Context) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	signals := make(chan os.Signal, 1)
@@ -168,7 +169,7 @@ func printHandover(inv *invocation, format output.Format, r handover.Result) err
 	})
 }
 
-// leaderNames returns the locks that have one holder.
+// leaderNames completes the names of the exclusive locks that are held.
 func leaderNames(call *cmdline.Call) []cmdline.Candidate {
 	return agentCandidates(call, (*api.Client).Locks,
 		func(l api.Locks) []api.Lock { return l.Locks },

@@ -32,8 +32,10 @@ func helpCommand() *cmdline.Command {
 			all := App().Commands
 			var cmd *cmdline.Command
 			for _, word := range inv.Args {
-				if cmd = cmdline.Find(all, word); cmd == nil {
-					if page := spell.Nearest(word, append(cmdline.Names(all), manual.Topics...)); parent == "" && slices.Contains(manual.Topics, page) {
+				cmd = cmdline.Find(all, word)
+				if cmd == nil {
+					page := spell.Nearest(word, append(cmdline.Names(all), manual.Topics...))
+					if parent == "" && slices.Contains(manual.Topics, page) {
 						return exit.Usagef("unknown topic %q; did you mean %q?", word, "peer help "+page)
 					}
 					return cmdline.Unknown(parent, word, all)
@@ -46,6 +48,7 @@ func helpCommand() *cmdline.Command {
 	}
 }
 
+// The headings of `peer help`.
 const (
 	groupRun     = "Run it"
 	groupCluster = "Membership, service discovery and load balancing"
@@ -54,7 +57,7 @@ const (
 	groupTopics  = "Topics of the manual"
 )
 
-// overview returns what `peer help` prints.
+// overview returns the text of `peer help`.
 func overview() string {
 	var b strings.Builder
 	b.WriteString("peer: cluster membership, service discovery, load balancing, locks and leader election.\n\nusage: peer COMMAND [FLAGS] [ARGUMENTS]\n")
@@ -72,7 +75,7 @@ func overview() string {
 	return b.String() + "\n`peer dev` starts a test cluster on this machine. For details run `peer help COMMAND` or `peer help TOPIC`.\n"
 }
 
-// helpSubjects returns the commands and topics, and after a command its subcommands.
+// helpSubjects completes the commands and topics, or the subcommands of a command already typed.
 func helpSubjects(call *cmdline.Call) []cmdline.Candidate {
 	all := App().Commands
 	if len(call.Args) > 0 {

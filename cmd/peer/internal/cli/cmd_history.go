@@ -17,7 +17,7 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// maxHistoryLimit is the most runs that an agent returns.
+// maxHistoryLimit is the maximum number of runs that an agent returns.
 const maxHistoryLimit = 10_000
 
 func historyCommand() *cmdline.Command {
@@ -57,7 +57,7 @@ With -o json it prints the body of GET /v1/history (or /v1/history/NAME).
 	}
 }
 
-// noHistoryFlag is for the commands that run a COMMAND under a lock.
+// noHistoryFlag returns the flag --no-history of the commands that run a COMMAND under a lock.
 func noHistoryFlag() cmdline.Flag {
 	return cmdline.Flag{Name: "no-history", Kind: cmdline.Switch, Usage: "record nothing for peer history"}
 }
@@ -72,7 +72,8 @@ func runHistory(inv *invocation) error {
 		return exit.Usagef("--limit %d: want 1 to %d", q.Limit, maxHistoryLimit)
 	}
 	if len(inv.Args) > 0 {
-		if q.Name = inv.Args[0]; q.Name == "" {
+		q.Name = inv.Args[0]
+		if q.Name == "" {
 			return exit.Usagef("NAME is empty: leave it out for the runs of all names")
 		}
 	}
@@ -108,7 +109,8 @@ func runHistory(inv *invocation) error {
 	return nil
 }
 
-// readHistory reads from where readLocks does.
+// readHistory returns the runs that match q. Like readLocks, it asks the agent unless the user has
+// named another Redis or key prefix.
 func readHistory(inv *invocation, q api.HistoryQuery) (api.History, error) {
 	history, direct, err := readInRedis(inv, func(client *lockclient.Client) (api.History, error) {
 		ctx, cancel := context.WithTimeout(inv, redisTimeout)
@@ -159,7 +161,7 @@ func drawHistory(t *output.Table, history api.History, wide bool) {
 	}
 }
 
-// recordedNames returns the names that have a history, and the elections of shards.
+// recordedNames completes the names that have a history, and for a shard also its election.
 func recordedNames(call *cmdline.Call) []cmdline.Candidate {
 	newest := func(c *api.Client, ctx context.Context) (api.History, error) {
 		return c.History(ctx, api.HistoryQuery{PerName: 1})
@@ -178,4 +180,5 @@ func recordedNames(call *cmdline.Call) []cmdline.Candidate {
 	return agentCandidates(call, newest, names, func(name string) cmdline.Candidate { return cmdline.Candidate{Word: name} })
 }
 
+// shardLockPattern matches the lock name of a shard, ELECTION/INDEX.
 var shardLockPattern = regexp.MustCompile(`^(.+)/\d+$`)

@@ -64,7 +64,8 @@ func writeNewFile(path, content string, mode fs.FileMode) error {
 	if err != nil {
 		return err
 	}
-	if err = chownToDirOwner(filepath.Dir(path), f); err == nil {
+	err = chownToDirOwner(filepath.Dir(path), f)
+	if err == nil {
 		_, err = f.WriteString(content)
 	}
 	if err == nil {

@@ -171,7 +171,8 @@ func readKey(inv *invocation, path string) (string, error) {
 	}
 	for line := range strings.Lines(string(b)) {
 		line, _, _ = strings.Cut(line, "#")
-		if line = strings.TrimSpace(line); line == "" {
+		line = strings.TrimSpace(line)
+		if line == "" {
 			continue
 		}
 		if key, err := base64.StdEncoding.Strict().DecodeString(line); err != nil || !slices.Contains([]int{16, 24, 32}, len(key)) {
@@ -200,7 +201,8 @@ func printKeyring(inv *invocation, method string, request any) error {
 	failed := 0
 	for _, m := range keyring.Members {
 		names = append(names, m.Name)
-		if m.Error != "" || m.Note != "" && keyring.Encrypted {
+		notPersisted := m.Note != "" && keyring.Encrypted
+		if m.Error != "" || notPersisted {
 			failed++
 		}
 	}
@@ -212,7 +214,8 @@ func printKeyring(inv *invocation, method string, request any) error {
 				first := "plain text"
 				others := ""
 				if len(m.Keys) > 0 {
-					first, others = m.Keys[0], strings.Join(m.Keys[1:], " ")
+					first = m.Keys[0]
+					others = strings.Join(m.Keys[1:], " ")
 				}
 				if m.Error != "" && len(m.Keys) == 0 {
 					first = "?"

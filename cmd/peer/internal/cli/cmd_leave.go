@@ -46,10 +46,12 @@ func runLeave(inv *invocation) error {
 		return err
 	}
 	for end := time.Now().Add(2 * lifecycle.LeaveWithin); ; {
-		// A supervisor may start the next agent at once.
 		now, err := c.Status(inv)
 		_, unreachable := errors.AsType[*api.UnreachableError](err)
-		if gone := unreachable && !errors.Is(err, os.ErrDeadlineExceeded); gone || err == nil && now.Node.Instance != before.Node.Instance {
+		gone := unreachable && !errors.Is(err, os.ErrDeadlineExceeded)
+		// A supervisor may start the next agent at once.
+		restarted := err == nil && now.Node.Instance != before.Node.Instance
+		if gone || restarted {
 			_, err := fmt.Fprintln(inv.Stdout, output.Cell(before.Node.Name), "has left")
 			return err
 		}

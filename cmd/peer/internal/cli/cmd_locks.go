@@ -68,7 +68,8 @@ func runLocks(inv *invocation) error {
 	}
 	body, err := readLocks(inv)
 	var p *api.Problem
-	if errors.Is(err, lockclient.ErrNotHeld) || errors.As(err, &p) && p.Kind() == api.KindNoLock {
+	agentHasNoLock := errors.As(err, &p) && p.Kind() == api.KindNoLock
+	if errors.Is(err, lockclient.ErrNotHeld) || agentHasNoLock {
 		inv.Note("nobody holds the lock %s or waits for it", output.Cell(inv.Args[0]))
 		return exit.With(exit.No, nil)
 	}
@@ -116,8 +117,8 @@ func readLocks(inv *invocation) ([]byte, error) {
 	return c.Raw(inv, http.MethodGet, "/v1/locks/"+api.PathSegment(inv.Args[0]), nil, nil)
 }
 
-// readInRedis calls read if the user has named other locks than the agent's. If direct is false, the
-// caller asks the agent instead.
+// readInRedis calls read with a direct Redis client if the user has named another keyspace (Redis
+// and key prefix) than the agent's. If direct is false, the caller must ask the agent instead.
 func readInRedis[T any](inv *invocation, read func(*lockclient.Client) (T, error)) (result T, direct bool, err error) {
 	if !inv.locator.NamesKeyspace() {
 		return result, false, nil
@@ -132,17 +133,19 @@ func readInRedis[T any](inv *invocation, read func(*lockclient.Client) (T, error
 		return result, false, nil
 	}
 	result, err = read(client)
-	return result, !isAccessDenied(err) || !agentUsesKeyspace(inv, keyspace), err
+	fallBackToAgent := isAccessDenied(err) && agentUsesKeyspace(inv, keyspace)
+	return result, !fallBackToAgent, err
 }
 
-// isAccessDenied reports whether err says that Redis refuses this user.
+// isAccessDenied reports whether Redis rejected the password, or the user lacks a permission.
 func isAccessDenied(err error) bool {
 	u, ok := errors.AsType[*lockclient.UnavailableError](err)
 	return ok && exit.CodeOfRedis(u) == exit.Refused
 }
 
-// agentUsesKeyspace reports whether the agent has its locks in keyspace. Unlike Locator.AgentKeyspace it
-// also asks an agent at a TCP port, because the answer only decides where locks are read.
+// agentUsesKeyspace reports whether the agent keeps its locks in keyspace. Unlike
+// Locator.AgentKeyspace it also trusts an agent at a TCP port, because the answer only decides
+// where locks are read.
 func agentUsesKeyspace(inv *invocation, keyspace string) bool {
 	c, err := inv.locator.Client()
 	if err != nil {
@@ -153,7 +156,7 @@ func agentUsesKeyspace(inv *invocation, keyspace string) bool {
 	return err == nil && status.Locks.Backend.Keyspace == keyspace
 }
 
-// locksInRedis is readLocks without an agent.
+// locksInRedis returns the same JSON as readLocks, but reads the locks directly from Redis.
 func locksInRedis(inv *invocation, client *lockclient.Client) ([]byte, error) {
 	if len(inv.Args) > 0 {
 		ctx, cancel := context.WithTimeout(inv, redisTimeout)
@@ -188,13 +191,14 @@ func locksInRedis(inv *invocation, client *lockclient.Client) ([]byte, error) {
 }
 
 const (
-	// progressInterval is the pause before each line of progress. Most lists end before the first.
+	// progressInterval is the delay before each update of the progress line. Most listings finish
+	// before the first update.
 	progressInterval = 500 * time.Millisecond
-	// agentListTimeout is above the 25 s after which the agent gives up, and says why.
+	// agentListTimeout exceeds the 25 s after which the agent gives up, so that its error arrives.
 	agentListTimeout = 30 * time.Second
 )
 
-// showProgress keeps a line up to date on a terminal, until erase is called.
+// showProgress keeps a progress line up to date if stderr is a terminal, until erase is called.
 func showProgress(inv *invocation, line func(elapsed time.Duration) string) (erase func()) {
 	if !output.IsTerminal(inv.Stderr) {
 		return func() {}
@@ -221,8 +225,8 @@ func showProgress(inv *invocation, line func(elapsed time.Duration) string) (era
 	}
 }
 
-// allLocks returns the body of GET /v1/locks with all pages in one. A single page is
-// unchanged.
+// allLocks returns the body of GET /v1/locks with all pages merged. If there is only one page, its
+// body is returned unchanged.
 func allLocks(inv *invocation) ([]byte, error) {
 	c, err := inv.locator.Client(api.WithTimeout(agentListTimeout))
 	if err != nil {
@@ -244,7 +248,7 @@ func allLocks(inv *invocation) ([]byte, error) {
 	return json.Marshal(all)
 }
 
-// drawLocks draws a row for each holder. A lock's first row has its waiters.
+// drawLocks adds a row for each holder. The waiters of a lock are shown in its first row.
 func drawLocks(t *output.Table, l api.Locks, wide bool) {
 	head := []string{"NAME", "HOLDER", "COMMAND", "VIA", "FENCE", "EXPIRES", "TTL", "WAITING"}
 	if slices.ContainsFunc(l.Locks, func(l api.Lock) bool { return l.Shared }) {

@@ -28,7 +28,8 @@ goes back to the configured level after that time, or when a reload changes log.
 		Flags: clientFlags(cmdline.Flag{Name: "for", Kind: cmdline.Duration, Usage: "go back to the configured level after `DURATION`"}),
 		Args:  []cmdline.Arg{{Name: "trace|debug|info|warn|error", Complete: logLevels}},
 		Run: action(func(inv *invocation) error {
-			level, d := inv.Args[0], inv.Duration("for")
+			level := inv.Args[0]
+			d := inv.Duration("for")
 			if l := hclog.LevelFromString(level); l == hclog.NoLevel || l == hclog.Off {
 				return exit.Usagef("unknown level %q; want trace, debug, info, warn or error", level)
 			}

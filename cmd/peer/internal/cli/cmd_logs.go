@@ -11,7 +11,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
-// logsPollWait is how long one request of `peer logs -f` waits for a line.
+// logsPollWait is how long one long-poll request of `peer logs -f` waits for a new line.
 const logsPollWait = time.Minute
 
 func logsCommand() *cmdline.Command {

@@ -37,8 +37,11 @@ manual (peer-TOPIC) to DIR, in man1 and man7. Without DIR it prints the page of 
 // writeMan writes all pages below dir.
 func writeMan(inv *invocation, dir string) error {
 	pages := map[string][]byte{"man1/peer.1": overviewPage()}
-	for all := App().Commands; len(all) > 0; all = append(all[1:], all[0].Commands...) {
-		name, page := all[0].Man()
+	pending := App().Commands
+	for len(pending) > 0 {
+		cmd := pending[0]
+		pending = append(pending[1:], cmd.Commands...)
+		name, page := cmd.Man()
 		pages["man1/"+name+".1"] = page
 	}
 	for _, name := range manual.Topics {

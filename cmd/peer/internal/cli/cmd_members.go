@@ -146,8 +146,8 @@ func drawMembers(t *output.Table, m api.Members, wide bool) {
 	}
 }
 
-// serviceCell returns a service with its health and drain, unless it is healthy and not
-// drained.
+// serviceCell formats an instance as NAME:PORT, followed by its health and drain state unless it is
+// healthy and not draining.
 func serviceCell(s api.Service) string {
 	out := fmt.Sprintf("%s:%d", describe.Instance(s.Name, s.ID), s.Port)
 	var notes []string
@@ -175,6 +175,7 @@ func stateStyle(state api.State) string {
 	return output.Plain
 }
 
+// formatAge formats the time from t until now, or "-" if t is zero.
 func formatAge(now, t time.Time) string {
 	if t.IsZero() {
 		return "-"

@@ -75,7 +75,8 @@ func runNext(inv *invocation) error {
 	if q.Count < 1 {
 		return exit.Usagef("--count %d: want 1 or more", q.Count)
 	}
-	if (q.Policy == api.PolicyByKey || q.Policy == api.PolicyOwner) && !inv.Has("key") {
+	needsKey := q.Policy == api.PolicyByKey || q.Policy == api.PolicyOwner
+	if needsKey && !inv.Has("key") {
 		return exit.Usagef("the policy %s needs --key", q.Policy)
 	}
 	if q.Tags, err = inv.tags(); err != nil {
@@ -129,7 +130,7 @@ func runNext(inv *invocation) error {
 	})
 }
 
-// printRotation prints the state of each peer in the rotation.
+// printRotation prints the answer to --explain: the selection order, and why members are left out.
 func printRotation(inv *invocation, f output.Format, body []byte, n api.Next) error {
 	if f.Kind == "addr" {
 		return exit.Usagef("-o addr does not go with --explain")

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/http"
 	"slices"
@@ -49,22 +50,23 @@ func runRTT(inv *invocation) error {
 		return err
 	}
 	others := slices.DeleteFunc(m.Members, func(m api.Member) bool { return m.Self })
+	// Sort by round trip time; members without a measurement come last.
 	slices.SortStableFunc(others, func(a, b api.Member) int {
 		switch {
 		case a.RTTMS == nil && b.RTTMS == nil:
 			return 0
-		case a.RTTMS == nil, b.RTTMS != nil && *a.RTTMS > *b.RTTMS:
+		case a.RTTMS == nil:
 			return 1
-		case b.RTTMS == nil, *a.RTTMS < *b.RTTMS:
+		case b.RTTMS == nil:
 			return -1
 		}
-		return 0
+		return cmp.Compare(*a.RTTMS, *b.RTTMS)
 	})
 	var names []string
 	for _, member := range others {
 		names = append(names, member.Name)
 	}
-	if f.Kind != "json" { // which is the agent's answer, unchanged
+	if f.Kind != "json" { // -o json prints the agent's response unchanged
 		if body, err = json.Marshal(api.Members{Members: others}); err != nil {
 			return err
 		}

@@ -66,6 +66,7 @@ func runServices(inv *invocation) error {
 		return err
 	}
 	local := inv.Bool("local")
+	// NAME and --local are applied here, so the body for -o json is encoded again.
 	if len(inv.Args) == 1 || local {
 		doc.Services = slices.DeleteFunc(doc.Services, func(g api.ServiceGroup) bool { return len(inv.Args) == 1 && g.Name != inv.Args[0] })
 		for i := range doc.Services {

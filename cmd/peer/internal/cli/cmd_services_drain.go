@@ -8,7 +8,8 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
-// servicesDrainCommand keeps the command line and the output of v0.1.0.
+// servicesDrainCommand returns the deprecated `peer services drain`, which keeps the command line
+// and the output of v0.1.0.
 func servicesDrainCommand() *cmdline.Command {
 	return &cmdline.Command{
 		Name: "drain", Form: "[--off] [--wait DURATION] [--addr ADDR] NAME", Short: "deprecated: use peer drain --service",
@@ -25,9 +26,11 @@ func servicesDrainCommand() *cmdline.Command {
 			if err != nil {
 				return err
 			}
-			name, done := inv.Args[0], "draining" // never empty, which would mean the host: the parser refuses that
+			name := inv.Args[0] // the parser rejects an empty name, which would drain the whole host
+			done := "draining"
 			if inv.Bool("off") {
-				done, err = "back in rotation:", c.Undrain(inv, name)
+				done = "back in rotation:"
+				err = c.Undrain(inv, name)
 			} else {
 				err = c.Drain(inv, name, "")
 			}

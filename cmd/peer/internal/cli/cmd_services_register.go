@@ -71,7 +71,9 @@ func runRegister(inv *invocation) error {
 	if port < 1 || port > 65535 {
 		return exit.Usagef("--port %d: want 1 to 65535", port)
 	}
-	r.Port, r.Weight, r.ExpireAfterMS = uint16(port), &weight, inv.Duration("expire-after").Milliseconds()
+	r.Port = uint16(port)
+	r.Weight = &weight
+	r.ExpireAfterMS = inv.Duration("expire-after").Milliseconds()
 	for _, kv := range inv.List("meta") {
 		k, v, ok := strings.Cut(kv, "=")
 		if !ok || k == "" {
@@ -93,12 +95,12 @@ func runRegister(inv *invocation) error {
 	if err != nil {
 		return err
 	}
-	body, _ := json.Marshal(r) // of strings and integers
+	body, _ := json.Marshal(r) // strings and integers always marshal
 	if body, err = c.Raw(inv, http.MethodPut, "/v1/services/"+api.PathSegment(inv.Args[0]), nil, body); err != nil {
 		return err
 	}
 	var doc api.Registered
-	_ = json.Unmarshal(body, &doc) // it is registered, whatever the answer says
+	_ = json.Unmarshal(body, &doc) // the registration has succeeded; only its warnings could be lost
 	for _, w := range doc.Warnings {
 		inv.Note("%s: %s", w.Text, w.Fix)
 	}
@@ -109,8 +111,8 @@ func runRegister(inv *invocation) error {
 	return err
 }
 
-// noteDrained says that the instance of a service on the agent's host is drained. That
-// outlives its registration.
+// noteDrained prints a note if the newly registered instance is drained. A drain outlives a
+// registration, so the user may not expect it.
 func noteDrained(inv *invocation, c *api.Client, service, id string) {
 	g, err := c.Service(inv, service, api.ServicesQuery{})
 	if err != nil {

@@ -52,7 +52,7 @@ for half a minute. The policies least_loaded and fastest use it.`,
 		Args:     []cmdline.Arg{{Name: "NAME", Complete: localServices}, {Name: "LOAD"}},
 		Run: action(func(inv *invocation) error {
 			load, err := strconv.ParseFloat(inv.Args[1], 64)
-			if err != nil || !(load >= 0) || math.IsInf(load, 0) {
+			if err != nil || !(load >= 0) || math.IsInf(load, 0) { // the negation also rejects NaN
 				return exit.Usagef("load %q: want a number: 0 is idle, 1 is as much as the service can do", inv.Args[1])
 			}
 			c, err := inv.locator.Client()

@@ -155,7 +155,7 @@ func drawStatus(t *output.Table, s api.Status, wide bool) {
 	}
 }
 
-// furtherReasons returns the reasons that the sentence of v does not have in full.
+// furtherReasons returns the reasons of the verdict that its summary text does not already contain.
 func furtherReasons(v api.Verdict) []string {
 	return slices.DeleteFunc(slices.Clone(v.Reasons), func(r string) bool { return strings.Contains(v.Text, r) })
 }
@@ -185,6 +185,7 @@ func drawSeeds(t *output.Table, s api.Status, wide bool) {
 	t.Few(output.Plain, "seed", answered, wide)
 }
 
+// drawBackend adds the row about Redis. It omits an error that the verdict already shows.
 func drawBackend(t *output.Table, l api.StatusLocks, v api.Verdict) {
 	b := l.Backend
 	if b.Kind == api.BackendNone || b.Kind == "" {

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	topRefreshInterval = time.Second // between two requests to the agent
-	topMaxEvents       = 1000        // that are kept for scrolling
+	topRefreshInterval = time.Second // the pause between two requests to the agent
+	topMaxEvents       = 1000        // the number of events kept for scrolling
 )
 
 func topCommand() *cmdline.Command {
@@ -47,7 +47,7 @@ share of the turns, and why others are left out. Looking at it takes no turn.`,
 	}
 }
 
-// topViews are the lists of `peer top`. Each asks the agent for its table.
+// topViews are the tabs of `peer top`. Each draw function fetches its data and fills the table.
 var topViews = []struct {
 	name string
 	draw func(ctx context.Context, c *api.Client, service string, t *output.Table) error
@@ -72,7 +72,7 @@ var topViews = []struct {
 		drawLocks(t, l, true)
 		return err
 	}},
-	{"events", nil}, // run follows them
+	{"events", nil}, // filled from the event stream in topScreen.run
 	{"elections", func(ctx context.Context, c *api.Client, _ string, t *output.Table) error {
 		s, err := c.Shards(ctx)
 		drawElections(t, s, false)
@@ -80,22 +80,22 @@ var topViews = []struct {
 	}},
 }
 
-// snapshot is the data of one refresh.
+// A snapshot is the data that one refresh fetched from the agent.
 type snapshot struct {
-	view   int
+	view   int // an index into topViews
 	status api.Status
-	err    error // the agent did not answer
+	err    error // set if the status request failed
 	rows   []output.Line
 }
 
-// topScreen is the state of the screen. Only the goroutine of run uses it.
+// topScreen is the state of the `peer top` display. Only the goroutine that calls run uses it.
 type topScreen struct {
 	screen  tcell.Screen
 	colour  bool
 	service string
 	snapshot
 	events       []output.Line
-	scrollOffset int // the first row of the list that is shown
+	scrollOffset int // the index of the first visible row
 }
 
 func runTop(inv *invocation) error {
@@ -104,7 +104,7 @@ func runTop(inv *invocation) error {
 		return err
 	}
 	if _, err := c.Status(inv); err != nil {
-		return err // before the screen is cleared
+		return err // fail before the screen is cleared
 	}
 	if !output.IsTerminal(inv.Stdout) {
 		return exit.Usagef("it needs a terminal; programs read `peer status -o json` and `peer events -o jsonl`")
@@ -138,7 +138,7 @@ func (t *topScreen) run(ctx context.Context, c *api.Client) {
 	go func() {
 		for e, err := range c.Follow(ctx, api.EventID{}) {
 			if err != nil {
-				continue // the status shows it
+				continue // Follow reconnects, and the headline shows that the agent is unreachable
 			}
 			select {
 			case feed <- e:
@@ -179,7 +179,7 @@ func (t *topScreen) run(ctx context.Context, c *api.Client) {
 			}
 		case snap := <-snapshots:
 			if snap.view != t.view {
-				continue // the user has changed the list
+				continue // the user has switched tabs since the request
 			}
 			if snap.err != nil { // keep the old data
 				snap.status = t.status
@@ -191,7 +191,8 @@ func (t *topScreen) run(ctx context.Context, c *api.Client) {
 			refresh()
 			continue
 		case e := <-feed:
-			if t.events = append(t.events, eventLine(e)); len(t.events) > topMaxEvents {
+			t.events = append(t.events, eventLine(e))
+			if len(t.events) > topMaxEvents {
 				t.events = slices.Delete(t.events, 0, len(t.events)-topMaxEvents)
 			}
 		}
@@ -199,8 +200,10 @@ func (t *topScreen) run(ctx context.Context, c *api.Client) {
 	}
 }
 
+// fetch reads the agent's status and the rows of the snapshot's view.
 func (s *snapshot) fetch(ctx context.Context, c *api.Client, service string) {
-	if s.status, s.err = c.Status(ctx); s.err != nil || topViews[s.view].draw == nil {
+	s.status, s.err = c.Status(ctx)
+	if s.err != nil || topViews[s.view].draw == nil {
 		return
 	}
 	var t output.Table
@@ -211,7 +214,7 @@ func (s *snapshot) fetch(ctx context.Context, c *api.Client, service string) {
 	s.rows = t.Lines()
 }
 
-// handleKey handles a key. It returns false if the user quits.
+// handleKey handles a key press or a resize. It returns false if the user quits.
 func (t *topScreen) handleKey(e tcell.Event) bool {
 	k, ok := e.(*tcell.EventKey)
 	if !ok {
@@ -251,9 +254,10 @@ func (t *topScreen) handleKey(e tcell.Event) bool {
 }
 
 const (
-	topHeaderLines = 4 // verdict, agent, the names of the lists, an empty line
-	topFooterLines = 5 // the last events, with an empty line above
-	topFrameLines  = topHeaderLines + 1 + topFooterLines
+	topHeaderLines = 4 // the verdict, the agent's summary, the tabs, and an empty line
+	topFooterLines = 5 // an empty line and the last events
+	// topFrameLines counts all lines that do not scroll, including the table's header.
+	topFrameLines = topHeaderLines + 1 + topFooterLines
 )
 
 func (t *topScreen) draw() {
@@ -290,8 +294,9 @@ func (t *topScreen) draw() {
 		slices.Reverse(rows) // the newest on top
 	} else if height > 2*topFrameLines {
 		room -= topFooterLines
-		for i, e := range t.events[max(0, len(t.events)-topFooterLines+1):] {
-			put(height-topFooterLines+1+i, e)
+		const footerEvents = topFooterLines - 1
+		for i, e := range t.events[max(0, len(t.events)-footerEvents):] {
+			put(height-footerEvents+i, e)
 		}
 		if len(rows) == 0 {
 			rows = []output.Line{{Style: output.Faint, Text: "none"}}
@@ -301,8 +306,8 @@ func (t *topScreen) draw() {
 	if len(rows) > 0 && rows[0].Style == output.Strong { // the header does not scroll
 		put(y, rows[0])
 		rows = rows[1:]
-		y = y + 1
-		room = room - 1
+		y++
+		room--
 	}
 	room = max(0, room)
 	t.scrollOffset = max(0, min(t.scrollOffset, len(rows)-room))
@@ -326,7 +331,7 @@ func (t *topScreen) headline() output.Line {
 	return output.Line{Style: output.Good, Text: "ok  " + output.Cell(v.Text)}
 }
 
-// style returns the terminal's style for one of ours.
+// style converts a line style of package output to a tcell style.
 func (t *topScreen) style(s string) tcell.Style {
 	d := tcell.StyleDefault
 	switch {

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,16 +56,20 @@ func runUnlock(inv *invocation) error {
 	var agentErr error
 	if !inv.locator.NamesKeyspace() {
 		agentErr = unlockByAgent(inv, name)
-		// An agent that got the request may have released the lock. A second release would hit
-		// the next holder.
-		if op, ok := errors.AsType[*net.OpError](agentErr); !ok || op.Op != "dial" || inv.locator.NamesAgent() {
+		// Fall back to Redis only if the agent could not be dialled. An agent that got the request
+		// may have released the lock, and a second release would hit the next holder.
+		op, ok := errors.AsType[*net.OpError](agentErr)
+		dialFailed := ok && op.Op == "dial"
+		if !dialFailed || inv.locator.NamesAgent() {
 			return agentErr
 		}
 	}
 	client, err := inv.locator.Redis(inv, func(*lockclient.Config) {})
 	switch {
-	case err != nil || agentErr != nil && client == nil:
-		return cmp.Or(err, agentErr)
+	case err != nil:
+		return err
+	case client == nil && agentErr != nil:
+		return agentErr
 	case client == nil:
 		return unlockByAgent(inv, name)
 	}
@@ -74,12 +77,13 @@ func runUnlock(inv *invocation) error {
 	ctx, cancel := context.WithTimeout(inv, redisTimeout)
 	defer cancel()
 	info, err := client.ForceRelease(ctx, name)
-	var u *lockclient.UnavailableError
+	u, unavailable := errors.AsType[*lockclient.UnavailableError](err)
+	outcomeUnknown := unavailable && (u.Cause == lockclient.CauseCut || u.Cause == lockclient.CauseTimeout)
 	switch {
 	case errors.Is(err, lockclient.ErrNotHeld):
 		inv.Note("nobody holds the lock %s", output.Cell(name))
 		return exit.With(exit.No, nil)
-	case errors.As(err, &u) && (u.Cause == lockclient.CauseCut || u.Cause == lockclient.CauseTimeout):
+	case outcomeUnknown:
 		return exit.With(exit.CodeOfRedis(u), fmt.Errorf("unlock: %w; it may have been released all the same: see `peer locks %s` before you try again", u, name))
 	case err != nil:
 		return redisError(inv, err)
@@ -94,7 +98,7 @@ func runUnlock(inv *invocation) error {
 // redisTimeout bounds a call to Redis that does not wait for a lock.
 const redisTimeout = 10 * time.Second
 
-// redisError adds the exit code to the error of such a call.
+// redisError adds the command's name and the exit code to the error of a direct call to Redis.
 func redisError(inv *invocation, err error) error {
 	if u, ok := errors.AsType[*lockclient.UnavailableError](err); ok {
 		return exit.With(exit.CodeOfRedis(u), fmt.Errorf("%s: %w", inv.Name, u))

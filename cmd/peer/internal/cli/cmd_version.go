@@ -12,19 +12,19 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
-// sourceVersion is the version of this source. The commit of a release sets it to the name of the
-// release, and the next commit to that of the following release with "-dev".
+// sourceVersion is the version of this source tree. A release commit sets it to the name of the
+// release, and the next commit sets it to the following version with the suffix "-dev".
 const sourceVersion = "v0.4.0-dev"
 
-// versionOf returns the version of a binary, given that of its source and the one that Go has
-// recorded for the module. Go records a git tag, a pseudo-version, or nothing useful.
+// versionOf returns the version of a binary, given sourceVersion and the module version that Go has
+// recorded. Go records a git tag, a pseudo-version, or nothing useful.
 func versionOf(source, module string) string {
 	module, modified := strings.CutSuffix(module, "+dirty")
 	// A pseudo-version ends with the time and the hash of the commit, so later builds sort later.
 	commit := regexp.MustCompile(`\d{14}-[0-9a-f]{12}$`).FindString(module)
 	version := source
 	switch {
-	case !strings.HasSuffix(source, "-dev"):
+	case !strings.HasSuffix(source, "-dev"): // a release keeps its name
 	case commit != "":
 		version += "." + commit
 	case strings.HasPrefix(module, "v"):
@@ -40,8 +40,8 @@ func versionOf(source, module string) string {
 type buildInfo struct {
 	Version  string `json:"version"`
 	Commit   string `json:"commit"`
-	Time     string `json:"time"`     // of the commit
-	Modified bool   `json:"modified"` // it was built with uncommitted changes
+	Time     string `json:"time"`     // the time of the commit
+	Modified bool   `json:"modified"` // built with uncommitted changes
 	Go       string `json:"go"`
 	OS       string `json:"os"`
 	Arch     string `json:"arch"`
@@ -92,8 +92,9 @@ func versionCommand() *cmdline.Command {
 				Names: []string{b.Version},
 				Table: func(t *output.Table, wide bool) {
 					words := []string{"peer " + b.Version}
-					if b.Commit != "" && !strings.Contains(b.Version, b.Commit[:min(12, len(b.Commit))]) {
-						words = append(words, "commit "+b.Commit[:min(12, len(b.Commit))])
+					shortCommit := b.Commit[:min(12, len(b.Commit))]
+					if b.Commit != "" && !strings.Contains(b.Version, shortCommit) {
+						words = append(words, "commit "+shortCommit)
 					}
 					words = append(words, b.Go, b.OS+"/"+b.Arch)
 					t.Add(output.Plain, strings.Join(words, ", "))

@@ -17,10 +17,9 @@ import (
 // completionTimeout bounds how long a completion may wait for the agent.
 const completionTimeout = time.Second
 
-// agentCandidates asks the agent and returns a candidate for each item of the answer, or none
-// after an error. Any user of any host can name a service or a lock, and bash inserts what
-// it completes without quotes: names that mean more than themselves to a shell are left
-// out.
+// agentCandidates calls fetch on the agent and returns a completion candidate for each item of the
+// response, or nil after an error. It leaves out names with shell metacharacters: any user on any
+// host can name a service or a lock, and bash inserts completions without quotes.
 func agentCandidates[T, E any](call *cmdline.Call, fetch func(*api.Client, context.Context) (T, error), items func(T) []E, toCandidate func(E) cmdline.Candidate) []cmdline.Candidate {
 	c, err := newLocator(call).Client(api.WithTimeout(completionTimeout))
 	if err != nil {
@@ -40,8 +39,7 @@ func agentCandidates[T, E any](call *cmdline.Call, fetch func(*api.Client, conte
 	return out
 }
 
-// isShellSafe reports whether every shell takes word for itself, and peer takes it for an
-// argument.
+// isShellSafe reports whether word needs no quoting in any shell, and cannot be mistaken for a flag.
 func isShellSafe(word string) bool {
 	return word != "" && !strings.HasPrefix(word, "-") && !strings.ContainsFunc(word, func(r rune) bool {
 		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_./:@%+,", r)
@@ -59,7 +57,7 @@ func memberNames(call *cmdline.Call) []cmdline.Candidate {
 		})
 }
 
-// serviceNames returns the services of the cluster, or only those of the agent's host.
+// serviceNames completes the services of the cluster, or only the local ones.
 func serviceNames(call *cmdline.Call, local bool) []cmdline.Candidate {
 	return agentCandidates(call,
 		func(c *api.Client, ctx context.Context) (api.Services, error) {
@@ -74,7 +72,7 @@ func serviceNames(call *cmdline.Call, local bool) []cmdline.Candidate {
 		})
 }
 
-// tagKeys returns the tags of the agent's host.
+// tagKeys completes the tag keys of the agent's host.
 func tagKeys(call *cmdline.Call) []cmdline.Candidate {
 	return agentCandidates(call, (*api.Client).Tags,
 		func(t api.Tags) []api.Tag { return t.Tags },
@@ -97,7 +95,7 @@ func lockNames(call *cmdline.Call) []cmdline.Candidate {
 		})
 }
 
-// fingerprints returns those of the agent's gossip keys.
+// fingerprints completes the fingerprints of the agent's gossip keys.
 func fingerprints(call *cmdline.Call) []cmdline.Candidate {
 	return agentCandidates(call, (*api.Client).Keyring,
 		func(k api.Keyring) []api.KeyringKey { return k.Keys },
@@ -112,7 +110,7 @@ func fingerprints(call *cmdline.Call) []cmdline.Candidate {
 func allServices(call *cmdline.Call) []cmdline.Candidate   { return serviceNames(call, false) }
 func localServices(call *cmdline.Call) []cmdline.Candidate { return serviceNames(call, true) }
 
-// tagAssignments returns KEY= for the tags of the agent's host.
+// tagAssignments completes KEY= for each tag of the agent's host.
 func tagAssignments(call *cmdline.Call) []cmdline.Candidate {
 	keys := tagKeys(call)
 	for i := range keys {
@@ -121,6 +119,7 @@ func tagAssignments(call *cmdline.Call) []cmdline.Candidate {
 	return keys
 }
 
+// policies completes the load balancing policies: all of package selector, and "owner".
 func policies(*cmdline.Call) (out []cmdline.Candidate) {
 	for q := selector.Policy(0); ; q++ {
 		if _, err := selector.ParsePolicy(q.String()); err != nil {

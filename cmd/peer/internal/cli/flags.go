@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
-// clientFlags returns the flags of every command that sends requests to an agent, and more.
+// clientFlags returns more, followed by the flags of every command that sends requests to an agent.
 func clientFlags(more ...cmdline.Flag) []cmdline.Flag {
 	return append(more,
 		cmdline.Flag{Name: "addr", Usage: "ask the agent at `ADDR`: HOST:PORT, http(s)://HOST:PORT or unix:///PATH (default: this host's, at its unix socket or 127.0.0.1:7980)", Variable: "PEER_HTTP_ADDR", NotEmpty: true},
@@ -24,12 +24,13 @@ func clientFlags(more ...cmdline.Flag) []cmdline.Flag {
 	)
 }
 
-// settingFlags returns the flags for the settings at these paths, or for all settings, and
-// --config.
+// settingFlags returns the flags for the settings at the given paths, or for all settings if no path
+// is given. It always adds --config.
 func settingFlags(paths ...string) []cmdline.Flag {
 	var out []cmdline.Flag
 	for _, s := range agent.Settings() {
-		if s.Flag == "" || len(paths) > 0 && !slices.Contains(paths, s.Path) {
+		selected := len(paths) == 0 || slices.Contains(paths, s.Path)
+		if s.Flag == "" || !selected {
 			continue
 		}
 		f := settingFlagExtras[s.Path]
@@ -47,7 +48,7 @@ func settingFlags(paths ...string) []cmdline.Flag {
 	return append(out, cmdline.Flag{Name: "config", Kind: cmdline.Path, Usage: "read the settings in `FILE`, and in conf.d beside it (default: " + locate.DefaultConfig + " if it is there)", Variable: "PEER_CONFIG", NotEmpty: true})
 }
 
-// settingFlagExtras declares what the table of settings does not say about their flags.
+// settingFlagExtras holds the flag properties that agent.Settings lacks, keyed by setting path.
 var settingFlagExtras = map[string]cmdline.Flag{
 	"encrypt_file": {Kind: cmdline.Path},
 	"data_dir":     {Kind: cmdline.Path},
@@ -56,7 +57,7 @@ var settingFlagExtras = map[string]cmdline.Flag{
 	"log.format":   {Complete: cmdline.Words("text", "json")},
 }
 
-// newLocator reads the flags of clientFlags and settingFlags.
+// newLocator builds a Locator from the flags that clientFlags and settingFlags declare.
 func newLocator(c *cmdline.Call) *locate.Locator {
 	l := &locate.Locator{
 		Addr: c.Flag("addr"), Config: c.Flag("config"), Flags: map[string][]string{}, Environ: c.Environ, Out: c.Printer,
@@ -65,7 +66,7 @@ func newLocator(c *cmdline.Call) *locate.Locator {
 	for _, s := range agent.Settings() {
 		switch {
 		case s.Flag == "" || !c.Has(s.Flag):
-		case s.Flag == "tag" && c.Has("port"): // a tag of the instance at that port, not of the member
+		case s.Flag == "tag" && c.Has("port"): // here --tag tags a service instance, not the member
 		case s.List:
 			l.Flags[s.Flag] = c.List(s.Flag)
 		case s.Switch:
@@ -77,8 +78,8 @@ func newLocator(c *cmdline.Call) *locate.Locator {
 	return l
 }
 
-// outputFlag returns the flag -o of a command that prints data. own are additional formats
-// of the command.
+// outputFlag returns the flag -o of a command that prints data. extra lists the formats that the
+// command supports in addition to output.Formats.
 func outputFlag(extra ...string) cmdline.Flag {
 	var shown []string
 	for _, name := range extra {
@@ -88,7 +89,7 @@ func outputFlag(extra ...string) cmdline.Flag {
 	return cmdline.Flag{Name: "output", Alias: "o", Usage: usage, Complete: cmdline.Words(slices.Concat(output.Formats, []string{"template="}, extra)...)}
 }
 
-// format parses -o. own are as for outputFlag.
+// format parses the flag -o. extra lists the command's additional formats, as for outputFlag.
 func (inv *invocation) format(extra ...string) (output.Format, error) {
 	return output.ParseFormat(inv.Flag("output"), extra...)
 }
@@ -117,7 +118,8 @@ func splitCommas(in []string) []string {
 	var out []string
 	for _, s := range in {
 		for part := range strings.SplitSeq(s, ",") {
-			if part = strings.TrimSpace(part); part != "" {
+			part = strings.TrimSpace(part)
+			if part != "" {
 				out = append(out, part)
 			}
 		}

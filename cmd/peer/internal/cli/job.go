@@ -18,12 +18,13 @@ import (
 )
 
 const (
-	defaultGrace = 5 * time.Second
+	defaultGrace = 5 * time.Second // the default time between SIGTERM and SIGKILL
 	minGrace     = 10 * time.Millisecond
 )
 
-// jobAction is action for a command that runs a COMMAND. Its notes and its last error go through a
-// queue, so that a blocked standard error neither stops the work nor keeps the process from ending.
+// jobAction is like action, for a command that runs a user's COMMAND (lock, elect, watch). Notes and
+// the final error go through a queue, so that a blocked standard error neither stops the work nor
+// keeps the process from exiting.
 func jobAction(run func(*invocation) error) func(*cmdline.Call) error {
 	return func(c *cmdline.Call) error {
 		c.Notes = output.NewQueue(c.Stderr, c.Name)
@@ -38,11 +39,12 @@ func jobAction(run func(*invocation) error) func(*cmdline.Call) error {
 	}
 }
 
-// newJob reads the flags that all commands have that run a COMMAND.
+// newJob returns a job with the flags that lock, elect and watch have in common.
 func newJob(inv *invocation) *runner.Job {
 	j := &runner.Job{Forever: !inv.Has("wait"), TTL: inv.Duration("ttl"), Grace: inv.Duration("grace"), Environ: inv.Environ, Out: inv.Printer}
-	j.Slots, j.Shared = inv.Int("slots"), inv.Bool("shared")
-	// Through the agent no settings are read, and the variable must count there too.
+	j.Slots = inv.Int("slots")
+	j.Shared = inv.Bool("shared")
+	// The variable is read here because no settings are loaded when the agent takes the lock.
 	j.NoHistory = inv.Bool("no-history") || inv.Environ.Get("PEER_REDIS_HISTORY") == "false"
 	if inv.Has("wait-replicas") {
 		j.NeedsRedis = exit.Usagef("--wait-replicas needs --redis; the agent of this host uses its own setting redis.wait_replicas")
@@ -50,11 +52,13 @@ func newJob(inv *invocation) *runner.Job {
 	return j
 }
 
-// lockJob validates the command line. It also checks that COMMAND exists, so that a
-// typing error is reported before the wait for the lock.
+// lockJob returns the validated job of `peer lock` or `peer elect`. It also checks that COMMAND
+// exists, so that a typo is reported before the wait for the lock.
 func lockJob(inv *invocation) (*runner.Job, error) {
 	j := newJob(inv)
-	j.Wait, j.AtLeast, j.OnTimeout = inv.Duration("wait"), inv.Duration("at-least"), inv.Int("exit-on-timeout")
+	j.Wait = inv.Duration("wait")
+	j.AtLeast = inv.Duration("at-least")
+	j.OnTimeout = inv.Int("exit-on-timeout")
 	var err error
 	if j.Name, j.Args, err = splitAtDashes(inv, "NAME", "the NAME of the lock"); err != nil {
 		return nil, err
@@ -74,8 +78,8 @@ func lockJob(inv *invocation) (*runner.Job, error) {
 	return j, finishJob(inv, j)
 }
 
-// splitAtDashes splits the arguments of a command that runs a COMMAND at the first `--`.
-// Exactly one word must come before it, which errors call what, or full in a sentence.
+// splitAtDashes splits the arguments `WORD -- COMMAND ARG...` at the first `--`. Error messages refer
+// to WORD as argName (such as "NAME") or as argPhrase (such as "the NAME of the lock").
 func splitAtDashes(inv *invocation, argName, argPhrase string) (word string, argv []string, err error) {
 	i := slices.Index(inv.Args, "--")
 	switch {
@@ -131,9 +135,12 @@ func findCommand(inv *invocation, name string) (string, error) {
 		if err == nil {
 			return path, nil
 		}
-		// A directory of PATH that this user cannot read does not make a typing error a denial.
-		if _, serr := os.Stat(path); serr == nil || path == name && !errors.Is(serr, fs.ErrNotExist) {
-			code, why = exit.NotRunnable, "cannot be run: "+errors.Unwrap(err).Error()
+		// An unreadable directory in PATH must not turn "not found" into "permission denied".
+		_, statErr := os.Stat(path)
+		explicitButInaccessible := path == name && !errors.Is(statErr, fs.ErrNotExist)
+		if statErr == nil || explicitButInaccessible {
+			code = exit.NotRunnable
+			why = "cannot be run: " + errors.Unwrap(err).Error()
 		}
 	}
 	return "", exit.With(code, errors.New(inv.Name+": COMMAND "+name+" "+why))

@@ -6,5 +6,5 @@ import (
 	"os"
 )
 
-// chownToDirOwner does nothing: on this system a new file gets its rights from the directory.
+// chownToDirOwner does nothing: on this system a new file inherits the directory's permissions.
 func chownToDirOwner(string, *os.File) error { return nil }

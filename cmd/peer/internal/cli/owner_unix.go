@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// chownToDirOwner changes the owner of f to that of dir, if this process runs as root: the
-// agent usually does not, and must be able to read a key in its directory.
+// chownToDirOwner gives f the owner and group of dir if this process runs as root. The agent usually
+// runs as another user, and must be able to read a key in its directory.
 func chownToDirOwner(dir string, f *os.File) error {
 	if os.Geteuid() != 0 {
 		return nil

@@ -1,5 +1,5 @@
-// Package cmdline parses a command line, and makes help, man pages and completions, all from
-// the same declarations of commands, flags and arguments.
+// Package cmdline parses a command line, and generates help, man pages and shell completions, all
+// from the same declarations of commands, flags and arguments.
 package cmdline
 
 import (
@@ -15,40 +15,41 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
-// An App is all commands of the program.
+// An App is the set of commands of the program.
 type App struct {
 	Commands []*Command
-	Overview func() string // what --help prints
-	Version  *Command      // what --version runs
+	Overview func() string // returns the text that --help prints
+	Version  *Command      // the command that --version runs
 }
 
 // A Command declares one command.
 type Command struct {
 	Name     string
-	Form     string // what follows the name, as a person would type it
-	Brief    string // Form in a list of commands; default: the names of Args
-	Short    string // one line in that list
-	Long     string // the paragraphs of its own help
+	Form     string // the usage line after the name, such as "[--wait DURATION] NAME"
+	Brief    string // a shorter Form for lists of commands; default: the names of Args
+	Short    string // the one-line summary for lists of commands
+	Long     string // the description in the command's help
 	Examples string // one per line, each after an optional comment line
 	Exits    []int  // the exit codes besides 0, 1 and 64
-	Ends     string // instead of the line about COMMAND's own exit code
-	Group    string // its heading in the overview
+	Ends     string // replaces the help's default line about COMMAND's own exit code
+	Group    string // the heading under which the overview lists the command
 	Flags    []Flag
 	Args     []Arg
-	// Stops means that it ends an agent, work, or a service's traffic. It is never suggested.
+	// Stops marks a command that stops an agent, running work or a service's traffic. Such a command
+	// is never suggested for a typo.
 	Stops bool
-	// SuggestFor are other words that people try for it.
+	// SuggestFor lists other names that users try, for which this command is suggested.
 	SuggestFor []string
-	// RunsCommand means that it runs the COMMAND after `--`. Then Run gets all arguments, also
-	// `--`, and counts them itself.
+	// RunsCommand marks a command that runs the user's COMMAND after `--`. Run then gets all
+	// arguments, including `--`, and validates their number itself.
 	RunsCommand bool
 	Run         func(*Call) error
-	Commands    []*Command // instead of Run, or in addition to it
+	Commands    []*Command // subcommands; Run may then be nil
 
-	parent string
+	parent string // the parent command's name and a space, or ""
 }
 
-// Link tells subcommands whose they are, and returns all.
+// Link records in each subcommand the name of its parent, and returns its arguments.
 func Link(all ...*Command) []*Command {
 	for _, cmd := range all {
 		for _, sub := range cmd.Commands {
@@ -58,18 +59,18 @@ func Link(all ...*Command) []*Command {
 	return all
 }
 
-// Path returns the words that call v, such as "peer services register".
+// Path returns the full name of the command, such as "peer services register".
 func (cmd *Command) Path() string { return "peer " + cmd.parent + cmd.Name }
 
-// A Kind is the type of a value.
+// A Kind is the type of the value of a flag or an argument.
 type Kind int
 
-// The kinds. An Arg is Text or Path.
+// The kinds of values. An Arg is always Text or Path.
 const (
-	Text   Kind = iota // UTF-8, because JSON would silently change anything else
-	Path               // any bytes
+	Text   Kind = iota // must be UTF-8, because JSON would silently change other bytes
+	Path               // may contain any bytes
 	List               // a Text that may be given several times
-	Switch             // no value
+	Switch             // a boolean flag without a value
 	Duration
 	Int
 )
@@ -78,10 +79,10 @@ const (
 type Flag struct {
 	Name, Alias string
 	Kind        Kind
-	Usage       string // a word in backquotes stands for the value, as in package flag
-	Variable    string // of the environment, for the help; whoever reads the flag reads it too
-	Default     any    // a string, time.Duration or int, by Kind
-	NotEmpty    bool   // an unset variable in a script must not pass for the default
+	Usage       string // a word in backquotes is the value's placeholder, as in package flag
+	Variable    string // the equivalent environment variable; only shown in help, not read here
+	Default     any    // a string, time.Duration or int, depending on Kind
+	NotEmpty    bool   // rejects "", which an unset shell variable would produce
 	Complete    Completer
 }
 
@@ -94,14 +95,14 @@ func (f Flag) names() []string {
 
 // An Arg declares one argument.
 type Arg struct {
-	Name     string // empty: lists of commands do not show it
+	Name     string // if empty, lists of commands omit the argument
 	Kind     Kind
 	Optional bool
-	Repeats  bool // only the last one may
+	Repeats  bool // allowed only for the last argument
 	Complete Completer
 }
 
-// Flag returns the flag of v with that name or alias, with or without dashes, or nil.
+// Flag returns the command's flag with that name or alias, with or without dashes, or nil.
 func (cmd *Command) Flag(word string) *Flag {
 	for i, f := range cmd.Flags {
 		if slices.Contains(f.names(), strings.TrimLeft(word, "-")) {
@@ -111,15 +112,17 @@ func (cmd *Command) Flag(word string) *Flag {
 	return nil
 }
 
-// takesValue reports whether word is a flag of v whose value is the next word.
+// takesValue reports whether word is a flag of the command that takes the next word as its value.
 func (cmd *Command) takesValue(word string) bool {
 	f := cmd.Flag(word)
 	return f != nil && f.Kind != Switch
 }
 
-// arg returns the declaration of argument number i, from 0, and whether there is one.
+// arg returns the declaration of the argument at index i, and whether there is one.
 func (cmd *Command) arg(i int) (Arg, bool) {
-	if n := len(cmd.Args); i < n || n > 0 && cmd.Args[n-1].Repeats {
+	n := len(cmd.Args)
+	lastRepeats := n > 0 && cmd.Args[n-1].Repeats
+	if i < n || lastRepeats {
 		return cmd.Args[min(i, n-1)], true
 	}
 	return Arg{}, false
@@ -135,7 +138,7 @@ func Find(all []*Command, name string) *Command {
 	return nil
 }
 
-// Names returns the names of all.
+// Names returns the names of the given commands.
 func Names(all []*Command) []string {
 	var names []string
 	for _, cmd := range all {
@@ -151,7 +154,7 @@ type Process struct {
 	Environ        environ.List
 }
 
-// A Call is one call of a command. Flags that the command lacks read as unset.
+// A Call is one parsed invocation of a command. Flags that the command lacks read as unset.
 type Call struct {
 	context.Context
 	*output.Printer
@@ -171,17 +174,17 @@ func (p Process) newCall(cmd *Command, c *cli.Context) *Call {
 // Has reports whether the flag was given.
 func (c *Call) Has(name string) bool { return c.flags.IsSet(name) }
 
-// Flag returns the value of a Text or a Path.
+// Flag returns the value of a Text or Path flag.
 func (c *Call) Flag(name string) string { return c.flags.String(name) }
 
-// List returns the values of a List.
+// List returns the values of a List flag.
 func (c *Call) List(name string) []string { return c.flags.StringSlice(name) }
 
-// Bool returns the value of a Switch.
+// Bool returns the value of a Switch flag.
 func (c *Call) Bool(name string) bool { return c.flags.Bool(name) }
 
-// Duration returns the value of a Duration.
+// Duration returns the value of a Duration flag.
 func (c *Call) Duration(name string) time.Duration { return c.flags.Duration(name) }
 
-// Int returns the value of an Int.
+// Int returns the value of an Int flag.
 func (c *Call) Int(name string) int { return c.flags.Int(name) }

@@ -19,7 +19,8 @@ const completionWord = "--generate-bash-completion"
 // A Candidate is a possible completion, with a description.
 type Candidate struct{ Word, About string }
 
-// A Completer returns the candidates for a value. The call has the arguments before it, and no flags.
+// A Completer returns the candidates for the value of a flag or an argument. The Call contains the
+// preceding arguments, but no flags.
 type Completer func(*Call) []Candidate
 
 // Words returns a Completer for fixed words.
@@ -32,7 +33,7 @@ func Words(all ...string) Completer {
 	}
 }
 
-// Candidates returns the names of all.
+// Candidates returns a completion candidate for each of the given commands.
 func Candidates(all []*Command) (out []Candidate) {
 	for _, cmd := range all {
 		out = append(out, Candidate{cmd.Name, cmd.Short})
@@ -71,7 +72,8 @@ func (a *App) complete(ctx context.Context, p Process, words []string) {
 	}
 }
 
-// candidates returns those for the word last. before are the words between v and it.
+// candidates returns the completions for the word last. before contains the words between the
+// command's name and last.
 func (cmd *Command) candidates(c *Call, before []string, last string) (out []Candidate) {
 	run := func(f Completer) []Candidate {
 		if f == nil {
@@ -83,7 +85,8 @@ func (cmd *Command) candidates(c *Call, before []string, last string) (out []Can
 		if w := before[i]; len(w) < 2 || w[0] != '-' {
 			c.Args = append(c.Args, w)
 		} else if cmd.takesValue(w) {
-			if i++; i == len(before) {
+			i++ // skip the flag's value
+			if i == len(before) {
 				return run(cmd.Flag(w).Complete)
 			}
 		}
@@ -96,7 +99,7 @@ func (cmd *Command) candidates(c *Call, before []string, last string) (out []Can
 		}
 		a, _ := cmd.arg(len(c.Args))
 		return append(out, run(a.Complete)...)
-	case cmd.Name == "": // flags come after the command
+	case cmd.Name == "": // the root has no flags: they come after the command
 	case hasValue && cmd.takesValue(name):
 		for _, value := range run(cmd.Flag(name).Complete) {
 			out = append(out, Candidate{name + "=" + value.Word, value.About})

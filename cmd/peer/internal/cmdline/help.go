@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 )
 
-// Help returns what `peer help COMMAND` prints.
+// Help returns the text of `peer help COMMAND`.
 func (cmd *Command) Help() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "%s: %s\n\nusage: %s %s\n\n%s\n", cmd.Path(), cmd.Short, cmd.Path(), cmd.Form, strings.TrimSpace(cmd.Long))
@@ -22,7 +22,7 @@ func (cmd *Command) Help() string {
 	return text.String()
 }
 
-// Man returns the man page of v, and its name.
+// Man returns the name and the content of the command's man page.
 func (cmd *Command) Man() (name string, page []byte) {
 	var text strings.Builder
 	fmt.Fprintf(&text, "# SYNOPSIS\n\n%s\n# DESCRIPTION\n\n%s\n\n", Verbatim(cmd.Path()+" "+cmd.Form), strings.TrimSpace(cmd.Long))
@@ -54,7 +54,8 @@ func (cmd *Command) sections() []section {
 	var subs, flags [][2]string
 	codes := append([]int{exit.Failed, exit.Usage}, cmd.Exits...)
 	for _, sub := range cmd.Commands {
-		subs, codes = append(subs, sub.Summary()), append(codes, sub.Exits...)
+		subs = append(subs, sub.Summary())
+		codes = append(codes, sub.Exits...)
 	}
 	for _, f := range cmd.Flags {
 		flags = append(flags, f.summary())
@@ -91,7 +92,7 @@ func Columns(rows [][2]string) string {
 	return b.String()
 }
 
-// Summary returns the row of v in a list of commands.
+// Summary returns the command's row in a list of commands: its usage and its short description.
 func (cmd *Command) Summary() [2]string {
 	var words []string
 	for _, a := range cmd.Args {
@@ -110,7 +111,7 @@ func (cmd *Command) Summary() [2]string {
 	return [2]string{strings.TrimSpace(cmd.Name + " " + cmp.Or(cmd.Brief, strings.Join(words, " "))), cmd.Short}
 }
 
-// describe returns the word that stands for the value of f, and its description.
+// describe returns the placeholder for the flag's value, and its usage text without backquotes.
 func (f Flag) describe() (placeholder, about string) {
 	if a, rest, ok := strings.Cut(f.Usage, "`"); ok {
 		if word, b, ok := strings.Cut(rest, "`"); ok {
@@ -120,7 +121,7 @@ func (f Flag) describe() (placeholder, about string) {
 	return cmp.Or(map[Kind]string{Duration: "DURATION", Int: "N"}[f.Kind], "VALUE"), f.Usage
 }
 
-// summary returns the row of f in a list of flags.
+// summary returns the flag's row in a list of flags: its syntax and its description.
 func (f Flag) summary() [2]string {
 	term := withDashes(f.Name)
 	placeholder, about := f.describe()

@@ -18,17 +18,17 @@ import (
 	"github.com/peerhq/peer/internal/spell"
 )
 
-// The library has these as global variables; Run defines its own help and version flags.
+// Disable the global help and version flags of urfave/cli; Run defines its own.
 func init() {
 	cli.HelpFlag = nil
 	cli.VersionFlag = nil
 }
 
-// Run runs the command that words name. If they are wrong, the error is a *UsageError. The library
-// only separates flags and arguments; help, errors and exit codes are implemented here.
+// Run runs the command that words name. For an invalid command line it returns a *UsageError.
+// urfave/cli only separates flags from arguments; help, errors and exit codes are implemented here.
 func (a *App) Run(ctx context.Context, p Process, words []string) error {
 	if n := len(words); n > 0 && words[n-1] == completionWord {
-		a.complete(ctx, p, words[:n-1]) // and run nothing, whatever the other words are
+		a.complete(ctx, p, words[:n-1]) // a request for completions never runs a command
 		return nil
 	}
 	app := &cli.App{
@@ -66,6 +66,7 @@ func (a *App) Run(ctx context.Context, p Process, words []string) error {
 
 var helpFlag = Flag{Name: "help", Alias: "h", Kind: Switch}
 
+// libraryFlag converts f to a urfave/cli flag.
 func (f Flag) libraryFlag() cli.Flag {
 	aliases := f.names()[1:]
 	switch f.Kind {
@@ -81,7 +82,8 @@ func (f Flag) libraryFlag() cli.Flag {
 	return &cli.StringFlag{Name: f.Name, Aliases: aliases, Value: cmp.Or(f.Default, any("")).(string)}
 }
 
-// libraryCommand returns the library's form of v. words are the command line from the name of v on.
+// libraryCommand converts cmd to a urfave/cli command. words is the command line, starting at the
+// name of cmd. The subcommands of leaf are omitted; see flagsFirst.
 func (cmd *Command) libraryCommand(p Process, leaf *Command, words []string) *cli.Command {
 	words = words[min(1, len(words)):]
 	out := &cli.Command{
@@ -110,13 +112,15 @@ func (cmd *Command) libraryCommand(p Process, leaf *Command, words []string) *cl
 	return out
 }
 
-// invoke checks c against the declaration of v, and runs it. words follow the name of v.
+// invoke validates c against the declaration of cmd, and runs cmd. words is the command line after
+// the name of cmd.
 func (cmd *Command) invoke(c *Call, words []string) error {
-	ownArgs := c.Args // without COMMAND
+	ownArgs := c.Args // the arguments before `--`, if cmd runs a COMMAND
 	if i := slices.Index(ownArgs, "--"); cmd.RunsCommand && i >= 0 {
 		ownArgs = ownArgs[:i]
 	}
-	if c.Bool("help") || cmd.RunsCommand && (slices.Contains(ownArgs, "--help") || slices.Contains(ownArgs, "-h")) {
+	helpAfterArg := cmd.RunsCommand && (slices.Contains(ownArgs, "--help") || slices.Contains(ownArgs, "-h"))
+	if c.Bool("help") || helpAfterArg {
 		_, err := io.WriteString(c.Stdout, cmd.Help())
 		return err
 	}
@@ -140,8 +144,8 @@ func (cmd *Command) invoke(c *Call, words []string) error {
 	return cmd.Run(c)
 }
 
-// repeatedFlags returns the names of the flags that have one value, and are repeated among the
-// flags with which words begin.
+// repeatedFlags returns the names of the single-valued flags that occur more than once among the
+// leading flags of words.
 func (cmd *Command) repeatedFlags(words []string) (names []string) {
 	seen := map[string]int{}
 	for i := 0; i < len(words) && strings.HasPrefix(words[i], "-"); i++ {
@@ -214,7 +218,8 @@ func (e *UsageError) Print(w io.Writer) {
 		path, output.Clean(e.text), path, e.command.Form, e.command.parent+e.command.Name)
 }
 
-// Unknown returns the error for a name that none of all has. parent precedes it.
+// Unknown returns the usage error for a name that is not among the commands in all. parent is the
+// name of their parent command and a space, or "".
 func Unknown(parent, name string, all []*Command) error {
 	text := fmt.Sprintf("unknown command %q", parent+name)
 	if s := suggestion(name, all); s != "" {
@@ -223,8 +228,8 @@ func Unknown(parent, name string, all []*Command) error {
 	return &UsageError{text: text}
 }
 
-// suggestion returns the command that was probably meant by name, or "". People run what is
-// suggested, so it is none that stops something.
+// suggestion returns the command that was probably meant by name, or "". Users tend to run a
+// suggestion unchecked, so it is never a command that stops something.
 func suggestion(name string, all []*Command) string {
 	for _, cmd := range all {
 		if slices.Contains(cmd.SuggestFor, name) {
@@ -238,7 +243,7 @@ func suggestion(name string, all []*Command) string {
 	return near
 }
 
-// parseError rewrites an error message of the parser.
+// parseError rewrites an error of urfave/cli as a message for the user. cmd is nil at the top level.
 func parseError(err error, cmd *Command) string {
 	text := err.Error()
 	if name, ok := strings.CutPrefix(text, "flag provided but not defined: -"); ok {
@@ -270,8 +275,10 @@ func parseError(err error, cmd *Command) string {
 	return strings.Replace(text, " for -", " for --", 1)
 }
 
+// kindHints describes the valid values of a Kind, for parse errors.
 var kindHints = map[Kind]string{Duration: "want a duration such as 500ms, 10s or 2m", Int: "want a whole number"}
 
+// withDashes returns a flag's name as the user types it: -o or --output.
 func withDashes(name string) string {
 	if len(name) == 1 {
 		return "-" + name

@@ -5,20 +5,21 @@ import (
 	"strings"
 )
 
-// flagsFirst moves flags before the arguments of their command, because the parser needs
-// them there: `peer services register web --port 80`. words are the arguments of the
-// program. It does not change the words of a command that runs a COMMAND: a flag after NAME
-// could belong to either, and is refused. leaf is the command whose own commands the parser must
-// not see, because its argument has the name of one: `peer services -- register`.
+// flagsFirst moves the flags in words before the arguments of their command, because urfave/cli
+// needs them there. This allows `peer services register web --port 80`. The words of a command that
+// runs a COMMAND keep their order: a flag after NAME could belong to either, and is rejected later.
+//
+// leaf, if not nil, is the command whose subcommands must be hidden from the parser, because an
+// argument may have the name of a subcommand: `peer services -- register`.
 func flagsFirst(all []*Command, words []string) (out []string, leaf *Command) {
-	cmd := (*Command)(nil)
+	var cmd *Command
 	subcommands := all
 	var head, flags, args []string
 	for i := 0; i < len(words); i++ {
 		w := words[i]
 		next := Find(subcommands, w)
 		switch {
-		case next != nil && len(args) == 0: // a command, or one of its own commands
+		case next != nil && len(args) == 0: // a command or a subcommand
 			if next.RunsCommand {
 				return next.doubleSeparator(words, i+1), nil
 			}
@@ -34,7 +35,8 @@ func flagsFirst(all []*Command, words []string) (out []string, leaf *Command) {
 		case len(w) > 1 && w[0] == '-':
 			flags = append(flags, w)
 			if cmd.takesValue(w) {
-				if i++; i == len(words) {
+				i++
+				if i == len(words) {
 					return append(head, flags...), nil // the parser reports the missing value
 				}
 				flags = append(flags, words[i])
@@ -53,8 +55,8 @@ func flagsFirst(all []*Command, words []string) (out []string, leaf *Command) {
 	return append(out, args...), leaf
 }
 
-// doubleSeparator doubles a `--` directly after the flags of v, which begin at i. The parser
-// removes one, and a command that runs a COMMAND needs the other.
+// doubleSeparator doubles a `--` that directly follows the command's flags, which begin at words[i].
+// The parser removes one `--`, and a command that runs a COMMAND needs to see the other.
 func (cmd *Command) doubleSeparator(words []string, i int) []string {
 	for i < len(words) && len(words[i]) > 1 && words[i][0] == '-' && words[i] != "--" {
 		if cmd.takesValue(words[i]) {

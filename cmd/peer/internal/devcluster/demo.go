@@ -12,11 +12,11 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// The names of the demo. Their prefix keeps them apart from those of a user's own programs.
+// The names that the demo uses. Their prefix keeps them apart from the user's own names.
 const (
-	Shards = "dev-shards" // an election, and the service of its owners
-	Leader = "dev-leader" // the same, with one leader
-	Job    = "dev-job"    // a lock
+	Shards = "dev-shards" // a sharded election, and the service that its owners announce
+	Leader = "dev-leader" // an election with one leader, and its service
+	Job    = "dev-job"    // the lock of a periodic job
 )
 
 const (
@@ -24,19 +24,19 @@ const (
 	// The job runs often enough to be watched, and fails now and then to show what that looks like.
 	jobInterval   = 10 * time.Second
 	jobDuration   = 2 * time.Second
-	jobFailsEvery = 5 // runs
+	jobFailsEvery = 5 // one run in this many fails
 )
 
-// A demo is the work that runs on a Cluster.
+// A demo is the sample workload of `peer dev`: shards, a leader and a periodic job.
 type demo struct {
 	cluster *Cluster
 	server  *demoServer
 	began   time.Time
 }
 
-// StartDemo runs candidates for Shards and Leader beside each agent, and Job on one after the
-// other, until that agent has left or Stop is called. It calls failed for each error that ends
-// some of this.
+// StartDemo runs candidates for Shards and Leader next to each agent, and runs Job on the agents
+// round robin. An agent's work ends when it leaves or Stop is called. onError is called for each
+// error that ends a part of the demo.
 func (c *Cluster) StartDemo(onError func(error)) {
 	server, err := startDemoServer(shardCount + 1)
 	if err != nil {
@@ -60,7 +60,7 @@ func (c *Cluster) StartDemo(onError func(error)) {
 	}
 }
 
-// runForAgent does the work of one host.
+// runForAgent runs one member's part of the demo, until ctx ends or its agent leaves.
 func (d demo) runForAgent(ctx context.Context, a *agent.Agent) error {
 	client, err := api.NewClient(a.HTTPAddr())
 	if err != nil {
@@ -112,7 +112,7 @@ func (d demo) runForAgent(ctx context.Context, a *agent.Agent) error {
 			return leader.Close()
 		case <-time.After(time.Until(d.began.Add(time.Duration(round) * jobInterval))):
 		}
-		// After a sleep of the machine the rounds that were missed are left out, as cron does.
+		// Skip the rounds that were missed while the machine was suspended, as cron does.
 		round = max(round, int(time.Since(d.began)/jobInterval))
 		if d.cluster.jobAgent(round) == a {
 			runJob(ctx, locks, round)
@@ -120,7 +120,7 @@ func (d demo) runForAgent(ctx context.Context, a *agent.Agent) error {
 	}
 }
 
-// jobAgent returns the agent beside which the job runs in that round, or nil if all have left.
+// jobAgent returns the agent that runs the job in the given round, or nil if all have left.
 func (c *Cluster) jobAgent(round int) *agent.Agent {
 	for i := range c.Agents {
 		a := c.Agents[(round+i)%len(c.Agents)]
@@ -155,8 +155,8 @@ func runJob(ctx context.Context, locks *lockclient.Client, round int) {
 	}
 }
 
-// recordRun writes the start of a run to the history, and end its outcome. As for any run, a failure
-// to record it is ignored.
+// recordRun writes the start of a run to the history, and returns a function that writes its
+// outcome. As for any run, a failure to record it is ignored.
 func recordRun(locks *lockclient.Client, name string, fence uint64, kind lockclient.RunKind) (end func(lockclient.RunReport)) {
 	began := time.Now()
 	write := func(r lockclient.RunReport) {

@@ -15,7 +15,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// Cluster is several agents and a Redis in this process.
+// A Cluster is a set of agents and an embedded Redis, all in this process.
 type Cluster struct {
 	Redis  *miniredis.Miniredis
 	Agents []*agent.Agent
@@ -23,8 +23,8 @@ type Cluster struct {
 	stopDemo func() // nil before StartDemo
 }
 
-// Start starts a Redis and that many agents, the first with its endpoint at addr.
-// After an error nothing is left running.
+// Start starts an embedded Redis and the given number of agents. The first agent serves HTTP at
+// addr. After an error nothing is left running.
 func Start(nodes int, addr, version string, logger hclog.Logger) (*Cluster, error) {
 	c := &Cluster{Redis: miniredis.NewMiniRedis()}
 	c.Redis.ClockTTL(true) // let keys expire in real time
@@ -72,20 +72,22 @@ func (c *Cluster) Settle(limit time.Duration) bool {
 	}
 }
 
-// Gone returns a channel that receives every agent that was told to leave.
+// Gone returns a channel that receives each agent when it is told to leave.
 func (c *Cluster) Gone() <-chan *agent.Agent {
 	out := make(chan *agent.Agent, len(c.Agents))
 	for _, a := range c.Agents {
-		go func() { <-a.Done(); out <- a }() // ends with the process
+		go func() { // for an agent that never leaves, it ends with the process
+			<-a.Done()
+			out <- a
+		}()
 	}
 	return out
 }
 
-// stopTimeout bounds the stop. It is short, because no member is left that needs to
-// know.
+// stopTimeout bounds Stop. It is short, because no member remains that must learn of the leave.
 const stopTimeout = time.Second
 
-// Stop stops the demo, all agents concurrently, and then the Redis.
+// Stop stops the demo, then all agents concurrently, and then Redis.
 func (c *Cluster) Stop(ctx context.Context) error {
 	if c.stopDemo != nil {
 		c.stopDemo()

@@ -11,16 +11,16 @@ import (
 	"github.com/peerhq/peer/agent/shard"
 )
 
-// A demoServer answers HTTP at the ports that the demo announces, so that an address from peer next can
-// be called. All hosts share the ports: they are one machine, and a shard has one owner.
+// A demoServer answers HTTP at the ports that the demo announces, so that an address from `peer next`
+// can be called. All members share the ports: they run on one host, and a shard has one owner.
 type demoServer struct {
-	firstPort int // the first
+	firstPort int
 	server    http.Server
 	serving   sync.WaitGroup
-	responses sync.Map // by port; a string
+	responses sync.Map // maps a port (int) to its response body (string)
 }
 
-// startDemoServer listens on n consecutive ports of loopback.
+// startDemoServer serves HTTP on n consecutive loopback ports.
 func startDemoServer(n int) (*demoServer, error) {
 	listeners, err := listenConsecutive(n)
 	for try := 1; err != nil && try < 20; try++ { // one of the ports was in use
@@ -33,11 +33,12 @@ func startDemoServer(n int) (*demoServer, error) {
 	s.server.Handler = s
 	s.server.ReadHeaderTimeout = 10 * time.Second
 	for _, l := range listeners {
-		s.serving.Go(func() { _ = s.server.Serve(l) }) // its error is that of close
+		s.serving.Go(func() { _ = s.server.Serve(l) }) // Serve returns when close is called
 	}
 	return s, nil
 }
 
+// listenConsecutive listens on n consecutive loopback ports; the kernel chooses the first.
 func listenConsecutive(n int) ([]net.Listener, error) {
 	var out []net.Listener
 	for port := 0; len(out) < n; port = portOf(out[0].Addr()) + len(out) {
@@ -55,14 +56,14 @@ func listenConsecutive(n int) ([]net.Listener, error) {
 
 func portOf(addr net.Addr) int { return addr.(*net.TCPAddr).Port }
 
-// setOwner answers at port in the name of an owner, until stop is called.
+// setOwner makes port respond with the shard and its owner node, until stop is called.
 func (s *demoServer) setOwner(port int, election string, owned shard.Shard, node string) (stop func()) {
 	answer := fmt.Sprintf("%s/%d on %s, fence %d\n", election, owned.Index, node, owned.Fence)
 	s.responses.Store(port, answer)
 	return func() { s.responses.CompareAndDelete(port, answer) }
 }
 
-// ServeHTTP names the owner of the port that was called.
+// ServeHTTP responds with the current owner of the port that received the request.
 func (s *demoServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	answer, ok := s.responses.Load(portOf(r.Context().Value(http.LocalAddrContextKey).(net.Addr)))
 	if !ok {

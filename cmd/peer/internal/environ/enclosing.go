@@ -6,14 +6,15 @@ import (
 	"strings"
 )
 
-// outerVar lists the locks around the innermost one, outermost first, as NAME=FENCE with an escaped
-// NAME.
+// outerVar is the environment variable that lists the locks of nested `peer lock` calls, except the
+// innermost one. Its entries are NAME=FENCE with a query-escaped NAME, outermost first.
 const outerVar = "PEER_LOCK_OUTER"
 
-// maxEnclosing bounds the list for a job that starts its successor under a lock, again and again.
+// maxEnclosing bounds that list, which would grow without limit for a job that keeps starting its
+// successor under a lock.
 const maxEnclosing = 32
 
-// enclosing returns all locks whose COMMAND this environment descends from, as in outerVar.
+// enclosing returns the locks of all ancestor commands, in the format of outerVar.
 func (l List) enclosing() []string {
 	locks := strings.Fields(l.Get(outerVar))
 	if name := l.Get("PEER_LOCK_NAME"); name != "" {
@@ -22,8 +23,8 @@ func (l List) enclosing() []string {
 	return locks[max(len(locks)-maxEnclosing, 0):]
 }
 
-// EnclosingFences returns the fences with which enclosing commands have got the lock name. They
-// may have released it since.
+// EnclosingFences returns the fencing tokens with which ancestor commands acquired the named lock.
+// They may have released it since.
 func (l List) EnclosingFences(name string) (fences []int64) {
 	for _, lock := range l.enclosing() {
 		text, same := strings.CutPrefix(lock, url.QueryEscape(name)+"=")

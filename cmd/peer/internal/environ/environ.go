@@ -14,7 +14,7 @@ import (
 // List is an environment, as os.Environ returns it.
 type List []string
 
-// Get returns an environment variable. An empty one counts as unset.
+// Get returns the value of an environment variable, or "" if it is unset. The last entry wins.
 func (l List) Get(key string) string {
 	for _, kv := range slices.Backward(l) {
 		if k, v, ok := strings.Cut(kv, "="); ok && k == key {
@@ -24,14 +24,15 @@ func (l List) Get(key string) string {
 	return ""
 }
 
-// CutVar is set in the environment of a COMMAND if PEER_REDIS_URL has lost its password
-// there. Then the agent takes locks for it.
+// CutVar is set in a COMMAND's environment if the password was removed from PEER_REDIS_URL. A nested
+// `peer lock` then takes its lock through the agent.
 const CutVar = "PEER_REDIS_URL_CUT"
 
-// Public returns the environment without secrets. The lock that l names moves to outerVar.
-// The URL of the Redis stays, without its password: a `peer lock` in COMMAND must not use
-// another Redis. A WATCHDOG_PID that names this process goes too, because it would keep COMMAND
-// from feeding systemd's watchdog.
+// Public returns the environment for a child COMMAND, without secrets:
+//   - PEER_REDIS_URL stays, without its password, so that a nested `peer lock` uses the same Redis.
+//   - The lock in PEER_LOCK_NAME and PEER_LOCK_FENCE moves to outerVar.
+//   - A WATCHDOG_PID that names this process is removed, because it would keep COMMAND from
+//     notifying systemd's watchdog.
 func (l List) Public() []string {
 	var out []string
 	for _, kv := range l {
@@ -41,7 +42,8 @@ func (l List) Public() []string {
 		}
 		if k == "PEER_REDIS_URL" {
 			v, cut := lockclient.RedactURL(v)
-			if kv = k + "=" + v; cut {
+			kv = k + "=" + v
+			if cut {
 				out = append(out, CutVar+"=1")
 			}
 		}

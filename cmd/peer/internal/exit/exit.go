@@ -1,4 +1,4 @@
-// Package exit has the exit codes of peer, and the errors that carry them.
+// Package exit defines the exit codes of peer, and the errors that carry them.
 package exit
 
 import (
@@ -12,23 +12,23 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// The exit codes. `peer lock` may also exit with that of COMMAND.
+// The exit codes. `peer lock` may also exit with COMMAND's exit code.
 const (
 	OK          = 0
-	Failed      = 1   // it did not work
+	Failed      = 1   // any error without a more specific code
 	No          = 2   // the answer is no: no match, not ready
 	Usage       = 64  // the command line is wrong
-	Unavailable = 69  // the agent or the Redis cannot be reached
+	Unavailable = 69  // the agent or Redis cannot be reached
 	Timeout     = 75  // the lock was not obtained in time
 	Lost        = 76  // the lock was lost while COMMAND ran
-	Refused     = 77  // for example, a right is missing
+	Refused     = 77  // access is denied, or the agent refuses the operation
 	Config      = 78  // the configuration is wrong
 	NotRunnable = 126 // COMMAND cannot be executed
 	NotFound    = 127 // COMMAND does not exist
-	Signal      = 128 // plus the signal
+	Signal      = 128 // the signal's number is added to this
 )
 
-// Texts explains the codes.
+// Texts describes each exit code for the help.
 var Texts = map[int]string{
 	OK:          "it worked",
 	Failed:      "it did not work",
@@ -48,8 +48,8 @@ var Texts = map[int]string{
 type Error struct {
 	Code   int
 	Err    error
-	Signal syscall.Signal // that ends this process, or 0
-	Typed  bool           // Signal came from the terminal, but only to COMMAND
+	Signal syscall.Signal // the signal with which this process should end, or 0
+	Typed  bool           // Signal was typed at the terminal, and reached only COMMAND
 }
 
 func (e *Error) Error() string {
@@ -61,10 +61,10 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Err }
 
-// With gives err an exit code.
+// With returns an error that wraps err and carries the exit code. With a nil err nothing is printed.
 func With(code int, err error) error { return &Error{Code: code, Err: err} }
 
-// BySignal returns the error of a process that s asked to end.
+// BySignal returns the error with which a command exits after it has received the signal s.
 func BySignal(s os.Signal) error {
 	sig := s.(syscall.Signal)
 	return &Error{Code: Signal + int(sig), Signal: sig}
@@ -107,7 +107,7 @@ func codeOfProblem(p *api.Problem) int {
 	return Failed
 }
 
-// CodeOfRedis returns the exit code for a Redis that cannot be used.
+// CodeOfRedis returns the exit code for a failure to reach or use Redis.
 func CodeOfRedis(u *lockclient.UnavailableError) int {
 	switch u.Cause {
 	case lockclient.CausePassword, lockclient.CausePermission:

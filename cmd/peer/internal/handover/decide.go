@@ -8,18 +8,19 @@ import (
 	"github.com/peerhq/peer/internal/elector/rules"
 )
 
-// A electionState is what is known of an election.
+// electionState is a snapshot of an election's locks, on which decide bases its choice.
 type electionState struct {
 	name    string
 	queue   rules.Queue
 	sharded bool     // the name has shards, and no leader
-	drained []string // members
+	drained []string // the names of the drained members
 }
 
-// A Refusal says why a handover is not attempted. Nothing has been stopped.
+// A Refusal explains why a handover is not attempted. Nothing has been stopped.
 type Refusal struct {
 	Reason string
-	// leaderUnregistered means that the leader is not on the roster. One that was just elected soon is.
+	// leaderUnregistered means that the leader does not hold the candidates' shared lock. That may
+	// be temporary: a newly elected leader takes it a moment later.
 	leaderUnregistered bool
 }
 
@@ -27,8 +28,8 @@ func (r *Refusal) Error() string { return r.Reason }
 
 func refuse(format string, a ...any) *Refusal { return &Refusal{Reason: fmt.Sprintf(format, a...)} }
 
-// decide returns the member that is to follow the leader. to is the operator's choice, or "" for the
-// first eligible standby with the highest priority. If to leads already, stays is true.
+// decide returns the member that should succeed the leader. to is the operator's choice, or "" for
+// the first eligible standby with the highest priority.
 func decide(s electionState, to string) (successor string, alreadyLeads bool, refusal *Refusal) {
 	lock := s.queue.Lock
 	switch {
@@ -49,7 +50,8 @@ func decide(s electionState, to string) (successor string, alreadyLeads bool, re
 	if refusal != nil {
 		return "", false, refusal
 	}
-	// A candidate posts its priority only while it is eligible by its own options.
+	// Refuse if a higher priority would preempt the successor. A candidate publishes its priority
+	// only while it is eligible by its own options.
 	leader := api.LockWaiter{Node: lock.Holder.Node, PID: lock.Holder.PID}
 	for _, rival := range append([]api.LockWaiter{leader}, lock.Waiters...) {
 		if s.priority(rival) > s.priority(next) {
@@ -60,8 +62,8 @@ func decide(s electionState, to string) (successor string, alreadyLeads bool, re
 	return next.Node, false, nil
 }
 
-// bestStandby returns the first eligible waiter with the highest priority, on the member to unless
-// that is "".
+// bestStandby returns the first eligible waiter with the highest priority. If to is not empty, only
+// the waiters on that member count.
 func (s electionState) bestStandby(to string) (api.LockWaiter, *Refusal) {
 	var eligible []api.LockWaiter
 	var firstRefusal *Refusal
@@ -101,8 +103,8 @@ func (s electionState) priority(w api.LockWaiter) int {
 	return priority
 }
 
-// leaderIsRegistered reports whether the holder is on the roster, as every leader is that reads
-// requests.
+// leaderIsRegistered reports whether the lock's holder also holds the candidates' shared lock
+// (api.RosterLock). Every leader that reads handover requests does.
 func (s electionState) leaderIsRegistered() bool {
 	holder := s.queue.Lock.Holder
 	return slices.ContainsFunc(s.queue.Roster.Holds(), func(post api.LockHold) bool {

@@ -1,8 +1,9 @@
-// Package handover is the operator's side of `peer handover`. It chooses the successor, posts a
-// request that the leader reads, and waits for the result.
+// Package handover is the operator's side of `peer handover`. It chooses the successor, publishes a
+// request that the leader reads, and waits for the result. The request is a hold on a shared lock
+// (api.RequestsLock), which package elector calls a post.
 //
-// It never breaks a lock: the leader stops its COMMAND and releases the lock itself. The request
-// ends with the call, but a leader that has read it goes on stopping.
+// It never breaks a lock: the leader stops its COMMAND and releases the lock itself. The request is
+// withdrawn when Run returns, but a leader that has already read it still steps down.
 package handover
 
 import (
@@ -20,21 +21,21 @@ import (
 
 const (
 	pollInterval = 50 * time.Millisecond
-	// registerTimeout is how long a new leader may take to appear on the roster.
+	// registerTimeout is how long a new leader may take to register as a candidate.
 	registerTimeout = 2 * time.Second
 	// passOnTimeout is how long a standby ahead of the successor may hold the lock before it counts
-	// as the leader. It passes the lock on after one look into the queue, which takes at most 1 s.
+	// as the leader. Normally it reads the queue once, which takes at most 1 s, and then releases.
 	passOnTimeout = 3 * time.Second
 	// callTimeout bounds one call to Redis or the agent.
 	callTimeout = 10 * time.Second
-	// withdrawTimeout bounds the release of the request. It expires otherwise.
+	// withdrawTimeout bounds the release of the request. If the release fails, the request expires.
 	withdrawTimeout = 2 * time.Second
 )
 
 // ErrTimeout means that the handover has not ended within Request.Wait.
 var ErrTimeout = errors.New("timed out")
 
-// Locks reads locks and takes posts.
+// Locks is the lock backend, Redis or the agent: it inspects locks and publishes the request.
 type Locks interface {
 	Inspect(ctx context.Context, name string) (api.Lock, error)
 	elector.Board
@@ -42,14 +43,14 @@ type Locks interface {
 
 // A Request asks for one handover.
 type Request struct {
-	Name    string        // of the election
-	To      string        // the member that is to lead, or "" for any
-	Drained []string      // members
-	Wait    time.Duration // for the successor
+	Name    string        // the name of the election
+	To      string        // the member that should lead, or "" for any
+	Drained []string      // the names of the drained members
+	Wait    time.Duration // how long to wait for the successor to get the lock
 }
 
-// A Result names the leader after a handover, and the one before. They are the same if Request.To
-// was leading already.
+// A Result names the leader after a handover and the previous leader. They are the same if
+// Request.To was leading already.
 type Result struct {
 	Name          string `json:"name"`
 	Node          string `json:"node"`
@@ -80,7 +81,8 @@ type handover struct {
 	locks Locks
 }
 
-// choose returns the leader's lock and the decision.
+// choose returns the leader's lock and the successor. It retries for registerTimeout while the leader
+// has not registered as a candidate.
 func (h handover) choose(ctx context.Context) (lock api.Lock, successor string, alreadyLeads bool, err error) {
 	deadline := time.Now().Add(registerTimeout)
 	for {
@@ -127,8 +129,8 @@ func (h handover) inspect(ctx context.Context, name string) (api.Lock, error) {
 	return h.locks.Inspect(ctx, name)
 }
 
-// requestStepDown keeps the request posted until the successor has the lock. The request always names the
-// successor, so that standbys ahead of it in the queue pass the lock on.
+// requestStepDown publishes the request, and keeps it until the successor has the lock. The request
+// always names the successor, so that standbys ahead of it in the queue pass the lock on.
 func (h handover) requestStepDown(ctx context.Context, before api.Lock, successor string) (api.Lock, error) {
 	posting, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

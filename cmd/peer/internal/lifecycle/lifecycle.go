@@ -1,5 +1,5 @@
-// Package lifecycle has what the process of an agent does besides running the agent: it
-// waits for the network, reports to systemd, returns memory, and stops in time.
+// Package lifecycle manages the process around an agent: it waits for the network, reports to
+// systemd, releases memory after startup, and bounds the shutdown.
 package lifecycle
 
 import (
@@ -14,27 +14,29 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
-// WaitForNetwork waits until an agent with cfg has its addresses. It reports false if a
-// signal ends the wait. A SIGHUP is left in sigs, for the agent.
+// WaitForNetwork waits until the host has the addresses that cfg needs. It returns false if a signal
+// ends the wait. A SIGHUP does not end it, and is put back into sigs for the agent to handle.
 func WaitForNetwork(ctx context.Context, cfg agent.Config, sigs chan os.Signal) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	done := make(chan error, 1)
 	go func() { done <- cfg.WaitForNetwork(ctx) }()
-	for reload := false; ; {
+	reload := false
+	for {
 		select {
 		case s := <-sigs:
-			if reload = s == syscall.SIGHUP; !reload {
+			if s != syscall.SIGHUP {
 				cfg.Seams.Logger.Info("stopped before the start", "signal", s.String())
 				cancel()
 				<-done
 				return false
 			}
+			reload = true
 		case err := <-done:
 			if reload {
 				select {
 				case sigs <- syscall.SIGHUP:
-				default: // it is full of later signals
+				default: // sigs is full of later signals
 				}
 			}
 			return err == nil
@@ -49,7 +51,7 @@ const LeaveWithin = 4500 * time.Millisecond
 // signal a process and then its process group.
 const signalDebounce = 200 * time.Millisecond
 
-// stopper is an agent, or a development cluster.
+// A stopper is an agent or a development cluster.
 type stopper interface{ Stop(context.Context) error }
 
 // Stop stops s gracefully. Another signal, except SIGHUP, makes it return at once.

@@ -26,25 +26,29 @@ func ReturnPages() error {
 	if err != nil {
 		return err
 	}
-	var from, to uintptr // the current mapping, if it is of the executable
+	var from, to uintptr // the address range of the current mapping; empty unless it maps the executable
 	for s := bufio.NewScanner(bytes.NewReader(smaps)); s.Scan(); {
 		fields := strings.Fields(s.Text())
 		if len(fields) == 0 {
 			continue
 		}
+		// A mapping begins with the line "START-END PERMS OFFSET DEV INODE PATH".
 		if start, end, ok := strings.Cut(fields[0], "-"); ok {
 			from = 0
 			to = 0
-			if len(fields) > 5 && !strings.Contains(fields[1], "w") && strings.HasSuffix(s.Text(), " "+exe) {
+			readOnlyExe := len(fields) > 5 && !strings.Contains(fields[1], "w") && strings.HasSuffix(s.Text(), " "+exe)
+			if readOnlyExe {
 				a, errA := strconv.ParseUint(start, 16, 64)
 				b, errB := strconv.ParseUint(end, 16, 64)
 				if errA == nil && errB == nil {
-					from, to = uintptr(a), uintptr(b)
+					from = uintptr(a)
+					to = uintptr(b)
 				}
 			}
 			continue
 		}
-		if fields[0] != "Anonymous:" || len(fields) < 2 || fields[1] != "0" || from == to {
+		unmodified := fields[0] == "Anonymous:" && len(fields) >= 2 && fields[1] == "0"
+		if !unmodified || from == to {
 			continue
 		}
 		if _, _, errno := unix.Syscall(unix.SYS_MADVISE, from, to-from, unix.MADV_DONTNEED); errno != 0 {

@@ -11,30 +11,30 @@ import (
 )
 
 const (
-	// reportInterval is how often systemd hears of a start that lasts. A normal start is over before.
+	// reportInterval is how often a slow startup is reported to systemd. A normal startup finishes
+	// before the first report.
 	reportInterval = 10 * time.Second
-	// extendBy is the time that each report of a missing address asks for: systemd's default
-	// of TimeoutStartSec.
+	// extendBy is the timeout extension that each report of a missing address requests. It equals
+	// systemd's default TimeoutStartSec.
 	extendBy = 90 * time.Second
-	// maxStartTime is the latest end of the start that the agent asks for. The boot,
-	// `systemctl start` and every unit that is ordered after the agent wait with it, and the
-	// address may be a typo that never comes.
+	// maxStartTime caps the extensions. The boot, `systemctl start` and every unit that is ordered
+	// after the agent wait for it, and the address may be a typo that never appears.
 	maxStartTime = 5 * time.Minute
 )
 
-// Startup tells systemd what an agent waits for until it is ready. Only the wait for an address
-// extends the unit's timeout: any other step that lasts so long hangs.
+// Startup reports the agent's current startup step to systemd until the agent is ready. Only the wait
+// for an address extends the unit's timeout: any other step that takes so long is stuck.
 type Startup struct {
 	began time.Time
-	stop  func() // ends the goroutine and waits for it
+	stop  func() // stops the reporting goroutine and waits for it
 
 	mu       sync.Mutex
 	status   string
 	extend   bool // the current step may ask for more time
-	reported bool // systemd shows a status
+	reported bool // a status has been sent to systemd
 }
 
-// ReportStartup reports the steps that last, from the first one until Ready or Close.
+// ReportStartup starts to report the current step every reportInterval, until Ready or Close.
 func ReportStartup(step string) *Startup {
 	s := &Startup{began: time.Now(), status: step}
 	done := make(chan struct{})
@@ -56,12 +56,12 @@ func ReportStartup(step string) *Startup {
 	return s
 }
 
-// Step names what the agent does next. It replaces at once a status that systemd shows.
+// Step sets the current step. If systemd already shows a status, that is replaced at once.
 func (s *Startup) Step(step string) {
 	s.set(step, false)
 }
 
-// Missing reports at once the address that the agent waits for.
+// Missing reports at once that the agent waits for the address that err describes.
 func (s *Startup) Missing(err error) {
 	s.set("waiting for the network: "+err.Error(), true)
 }
@@ -85,7 +85,7 @@ func (s *Startup) report() {
 	}
 	s.reported = true
 	s.mu.Unlock()
-	_, _ = daemon.SdNotify(false, state) // there may be no log yet; Ready reports a socket that fails
+	_, _ = daemon.SdNotify(false, state) // there may be no logger yet; Ready logs a failing socket
 }
 
 // Ready ends the reports, clears the status, and tells systemd that the agent is ready.

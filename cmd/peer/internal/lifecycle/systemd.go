@@ -35,9 +35,12 @@ func FeedWatchdog(l hclog.Logger, live func() error) (stop func()) {
 			select {
 			case <-done:
 				return
-			case <-time.After(timeout / 4): // a pause of three quarters of it is survived
+			case <-time.After(timeout / 4): // a stall of three quarters of the timeout is survived
 			}
 		}
 	})
-	return func() { close(done); wg.Wait() }
+	return func() {
+		close(done)
+		wg.Wait()
+	}
 }

@@ -18,11 +18,12 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// envAddr returns the agent's address in the environment, or "". The agent reads the same
-// variables as its settings.
+// envAddr returns the agent's address from the environment, or "". The agent reads the same
+// variables as its own settings, so they may hold a listen address.
 func (l *Locator) envAddr() string {
 	cfg := agent.Config{Name: l.Environ.Get("PEER_NAME")}
-	cfg.HTTP.Addr, cfg.HTTP.Socket = l.Environ.Get("PEER_HTTP_ADDR"), l.Environ.Get("PEER_HTTP_SOCKET")
+	cfg.HTTP.Addr = l.Environ.Get("PEER_HTTP_ADDR")
+	cfg.HTTP.Socket = l.Environ.Get("PEER_HTTP_SOCKET")
 	cfg.HTTP.TLS.CertFile = l.Environ.Get("PEER_HTTP_TLS_CERT_FILE")
 	switch addr := cfg.HTTP.Addr; {
 	case addr == "" || addr == "none":
@@ -36,11 +37,12 @@ func (l *Locator) envAddr() string {
 	}
 }
 
-// OnThisHost reports whether the host in addr, HOST:PORT, is this one for sure.
+// OnThisHost reports whether addr, a HOST:PORT, certainly refers to this host. It resolves no names.
 func OnThisHost(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	ip := net.ParseIP(host)
-	if err == nil && (host == "" || host == "localhost" || ip.IsLoopback() || ip.IsUnspecified()) {
+	local := host == "" || host == "localhost" || ip.IsLoopback() || ip.IsUnspecified()
+	if err == nil && local {
 		return true
 	}
 	own, _ := net.InterfaceAddrs()
@@ -50,8 +52,7 @@ func OnThisHost(addr string) bool {
 	})
 }
 
-// socketAddr returns the address of an agent with that http.socket, or "" if it names no
-// path.
+// socketAddr converts the setting http.socket to a unix:// address, or to "" if it is not a path.
 func socketAddr(socket string) string {
 	if socket == "" || socket == agent.SocketAuto || socket == "none" {
 		return ""
@@ -67,17 +68,18 @@ func (l *Locator) readAgentConfig() (agent.Config, error) {
 	return agent.ReadConfigFor(src, "name", "http.addr", "http.socket", "http.token_file", "http.tls")
 }
 
-// AgentAddr returns the best address of the agent with that configuration: its socket,
-// which needs no token, or else its TCP address. It returns "" for the default addresses.
-// With http.addr none it returns a socket in any case: another user may listen at the port.
+// AgentAddr returns the best address of the agent with that configuration: its socket, which needs
+// no token, or else its TCP address. It returns "" for the default addresses. With http.addr set
+// to none it always returns a socket, because another user may listen at the default port.
 func AgentAddr(cfg agent.Config) string {
 	addr := tcpAddr(cfg)
 	sockets := defaultSockets(cfg.Name)
 	if cfg.HTTP.Addr == "none" && len(sockets) > 0 {
-		addr = sockets[max(0, slices.IndexFunc(sockets, func(s string) bool {
+		existing := slices.IndexFunc(sockets, func(s string) bool {
 			_, err := os.Stat(strings.TrimPrefix(s, "unix://"))
 			return err == nil
-		}))]
+		})
+		addr = sockets[max(0, existing)] // the first socket if none exists
 	}
 	if socket := socketAddr(cfg.HTTP.Socket); socket != "" {
 		if _, err := os.Stat(cfg.HTTP.Socket); errors.Is(err, fs.ErrNotExist) {
@@ -86,7 +88,8 @@ func AgentAddr(cfg agent.Config) string {
 		}
 		return socket
 	}
-	if (addr != "" || cfg.Name != "") && cfg.HTTP.Socket != "none" {
+	customized := addr != "" || cfg.Name != ""
+	if customized && cfg.HTTP.Socket != "none" {
 		return cmp.Or(findAgent(cfg, sockets), addr)
 	}
 	return addr
@@ -100,7 +103,9 @@ func tcpAddr(cfg agent.Config) string {
 		return ""
 	}
 	if host, port, err := net.SplitHostPort(addr); err == nil {
-		if ip, err := netip.ParseAddr(host); host == "" || (err == nil && ip.IsUnspecified()) {
+		ip, err := netip.ParseAddr(host)
+		unspecified := err == nil && ip.IsUnspecified()
+		if host == "" || unspecified {
 			addr = net.JoinHostPort("127.0.0.1", port)
 		}
 	}
@@ -121,8 +126,8 @@ func defaultSockets(name string) (addrs []string) {
 	return addrs
 }
 
-// findAgent returns the first of addrs at which the agent with that configuration answers, or "".
-// Other agents of this host may answer there, too.
+// findAgent returns the first of addrs at which the agent with that configuration answers, or "". It
+// compares the agent's name, because other agents on this host may answer there too.
 func findAgent(cfg agent.Config, addrs []string) string {
 	for _, addr := range addrs {
 		c, err := api.NewClient(addr, api.WithTimeout(time.Second))
@@ -138,7 +143,7 @@ func findAgent(cfg agent.Config, addrs []string) string {
 	return ""
 }
 
-// nameOrHostname returns the name of an agent with that name in its settings.
+// nameOrHostname returns name, or the hostname, which is an agent's default name.
 func nameOrHostname(name string) string {
 	if name == "" {
 		name, _ = os.Hostname()

@@ -20,24 +20,24 @@ import (
 	"github.com/peerhq/peer/internal/secret"
 )
 
-// A Locator has what the user has said about the agent, the settings and Redis. Its methods
-// are safe for concurrent use.
+// A Locator holds the flags and the environment that select the agent, the settings and Redis. Its
+// methods are safe for concurrent use.
 type Locator struct {
 	Addr        string              // --addr
 	Config      string              // --config
 	Credentials api.Credentials     // from flags
-	Flags       map[string][]string // the other flags that are settings, by their names
+	Flags       map[string][]string // the flags that override settings, keyed by flag name
 	Environ     environ.List
 	Out         *output.Printer // for warnings
 
 	IgnoreBadConfig bool // the command reports the errors in Config itself
 	OldToken        bool // the agent may still have the token from before its file changed
 
-	mu sync.Mutex // held while a client is made; guards the fields below
-	// configErr is the error of reading the configuration file for the agent's address. It
-	// is printed only if no agent answers.
+	mu sync.Mutex // held while a client is created; guards the fields below
+	// configErr is the error from reading the agent's address in the configuration file. It is
+	// printed only if no agent answers.
 	configErr error
-	// pipedOptions has the credentials for an agent, if they come from a pipe, which can be read once.
+	// pipedOptions caches credentials that come from a pipe, which can be read only once.
 	pipedOptions []api.Option
 }
 
@@ -62,8 +62,8 @@ func (l *Locator) Client(opts ...api.Option) (*api.Client, error) {
 			cfg.HTTP.Addr = "none"
 		}
 		addr = AgentAddr(cfg)
-		// Where there is a unix socket, nobody needs the token of the file, and not every
-		// system tells who listens at the agent's TCP address.
+		// Send the configured token only if there is no unix socket. The socket needs no token, and
+		// not every system can tell which user listens at the agent's TCP address.
 		hasSocket := cfg.HTTP.Socket != "none" && len(api.SocketDirs()) > 0
 		if files.TokenFile == "" && !hasSocket {
 			authOpts = append(authOpts, fallbackTokenOptions(cfg.HTTP.TokenFile)...)
@@ -76,8 +76,8 @@ func (l *Locator) Client(opts ...api.Option) (*api.Client, error) {
 	return c, nil
 }
 
-// credentials returns the files that the flags and the environment name, and what a client
-// needs of them.
+// credentials returns the credential files that the flags and the environment name, and the client
+// options that use them.
 func (l *Locator) credentials() (files api.Credentials, authOpts []api.Option, err error) {
 	files = api.CredentialsOf(l.Environ.Get)
 	files.TokenFile = cmp.Or(l.Credentials.TokenFile, files.TokenFile)
@@ -107,18 +107,18 @@ func (l *Locator) credentials() (files api.Credentials, authOpts []api.Option, e
 	return files, authOpts, err
 }
 
-// fallbackTokenOptions returns the options to send the token in file, which the user did not choose,
-// or none if it cannot be read.
+// fallbackTokenOptions returns client options that send the token in file, but continue without it if
+// the agent refuses it: the user did not choose this token. It returns nil if file is unreadable.
 func fallbackTokenOptions(file string) []api.Option {
 	token, err := secret.Token(file)
 	if err != nil {
 		return nil
 	}
-	opts, _ := api.Credentials{TokenFile: file}.Options() // so that the client knows whose file it is
+	opts, _ := api.Credentials{TokenFile: file}.Options() // these tell the client which file the token is from
 	return append(opts, api.WithSpareToken(token))
 }
 
-// dialUnixOnly dials unix sockets, and nothing else: anybody can listen at a TCP port.
+// dialUnixOnly dials only unix sockets, because any local user can listen at a TCP port.
 func dialUnixOnly(ctx context.Context, network, addr string) (net.Conn, error) {
 	if network != "unix" {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: errors.ErrUnsupported}
@@ -126,7 +126,8 @@ func dialUnixOnly(ctx context.Context, network, addr string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, network, addr)
 }
 
-// UnreadHint says why the agent's address may be another one, or nothing.
+// UnreadHint returns a hint for an unreachable agent if the configuration file, which may name
+// another address, could not be read. Otherwise it returns "".
 func (l *Locator) UnreadHint() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -137,8 +138,8 @@ func (l *Locator) UnreadHint() string {
 	return "the settings may name another agent, but: " + why
 }
 
-// MeansThisHost reports whether addr, where no agent answers, stands for the agent of this
-// host. --addr never does.
+// MeansThisHost reports whether the unreachable address addr refers to this host's own agent. An
+// address given with --addr never counts as that.
 func (l *Locator) MeansThisHost(addr string) bool {
 	if l.Addr != "" {
 		return false

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Program returns how a user can start the program exe in a shell.
+// Program returns the shortest command with which the user can run the executable exe in a shell.
 func Program(exe string) string {
 	if strings.Contains(exe, "go-build") { // `go run` builds into its cache
 		return "go run ./cmd/peer"

@@ -14,10 +14,11 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// Redis starts a client for direct access to the Redis, after set has changed its
-// configuration. The client is nil if an agent must take locks instead: the one that the
-// user names, or that of this host if no Redis is configured, if this process has not got
-// its password, or if the agent still uses another one.
+// Redis starts a client for direct access to Redis; configure may adjust its configuration first.
+//
+// The client is nil, without an error, if locks must be taken through an agent instead. That is the
+// case if the user names an agent, if no Redis is configured, if this process lacks the password,
+// or if this host's agent still uses another Redis than the configuration file names.
 func (l *Locator) Redis(ctx context.Context, configure func(*lockclient.Config)) (*lockclient.Client, error) {
 	explicitRedis := l.namesRedis()
 	if !explicitRedis && l.NamesAgent() {
@@ -40,11 +41,15 @@ func (l *Locator) Redis(ctx context.Context, configure func(*lockclient.Config))
 	}
 	cfg := settings.Redis.Client()
 	explicitKeyspace := l.NamesKeyspace()
-	if cut := l.Environ.Get(environ.CutVar) != "" && l.Flags["redis"] == nil; cut || !explicitKeyspace {
-		theirs, name := l.AgentKeyspace(ctx, AgentAnswersWithin)
-		same := theirs == cfg.Keyspace()
-		moved := !same && name == nameOrHostname(settings.Name) // other agents of this host have other locks
-		if theirs != "" && (cut && same || !explicitKeyspace && moved) {
+	passwordRemoved := l.Environ.Get(environ.CutVar) != "" && l.Flags["redis"] == nil
+	if passwordRemoved || !explicitKeyspace {
+		agentKeyspace, agentName := l.AgentKeyspace(ctx, AgentAnswersWithin)
+		same := agentKeyspace == cfg.Keyspace()
+		agentHasPassword := passwordRemoved && same
+		// The name is compared because other agents on this host may use other keyspaces.
+		configChanged := !explicitKeyspace && !same && agentName == nameOrHostname(settings.Name)
+		useAgent := agentHasPassword || configChanged
+		if agentKeyspace != "" && useAgent {
 			return nil, nil
 		}
 	}
@@ -54,38 +59,43 @@ func (l *Locator) Redis(ctx context.Context, configure func(*lockclient.Config))
 	if err == nil {
 		return client, nil
 	}
-	if !explicitRedis && errors.Is(err, fs.ErrPermission) && (!explicitKeyspace || waitForAgentKeyspace() == cfg.Keyspace()) {
+	// This user may not read a secret of the agent's Redis settings, but the agent can.
+	secretUnreadable := !explicitRedis && errors.Is(err, fs.ErrPermission)
+	if secretUnreadable && (!explicitKeyspace || waitForAgentKeyspace() == cfg.Keyspace()) {
 		return nil, nil
 	}
 	return nil, exit.With(exit.Config, fmt.Errorf("%s: %w", l.Out.Name, err))
 }
 
-// namesRedis reports whether the user has chosen a Redis, not that of an agent.
+// namesRedis reports whether the user has chosen a Redis server, by flag or environment variable.
 func (l *Locator) namesRedis() bool {
-	return l.Flags["redis"] != nil || l.Environ.Get("PEER_REDIS_URL") != "" && l.Addr == ""
+	byEnv := l.Environ.Get("PEER_REDIS_URL") != "" && l.Addr == ""
+	return l.Flags["redis"] != nil || byEnv
 }
 
-// NamesKeyspace reports whether the user has chosen where the locks are. That must not
-// depend on whether an agent answers: two calls could hold one lock in two places.
+// NamesKeyspace reports whether the user has chosen the keyspace (Redis and key prefix) of the locks.
+// The result must not depend on whether an agent answers: otherwise two commands could hold the
+// same lock in two keyspaces.
 func (l *Locator) NamesKeyspace() bool {
-	return l.namesRedis() || l.Config != "" && l.Config != DefaultConfig || l.Environ.Get("PEER_REDIS_PREFIX") != ""
+	customConfig := l.Config != "" && l.Config != DefaultConfig
+	return l.namesRedis() || customConfig || l.Environ.Get("PEER_REDIS_PREFIX") != ""
 }
 
 // NamesAgent reports whether the user has chosen an agent.
 func (l *Locator) NamesAgent() bool { return l.Addr != "" || l.envAddr() != "" }
 
-// AgentAnswersWithin bounds the question to the agent before a lock is taken directly. An
-// agent that hangs must not prevent that, and one on a busy host must still be heard.
-// agentNeededWithin applies where only the agent can take the lock.
 const (
-	AgentAnswersWithin   = time.Second
+	// AgentAnswersWithin bounds the status request to the agent before a lock is taken directly in
+	// Redis. A hung agent must not prevent the lock, but a busy one must have time to answer.
+	AgentAnswersWithin = time.Second
+	// agentRequiredTimeout bounds the same request when only the agent can take the lock.
 	agentRequiredTimeout = 10 * time.Second
 )
 
-// AgentKeyspace returns where the agent of this host has its locks, and its name. Both are ""
-// if it does not say. That is elsewhere than in the configuration file if this has changed
-// since the agent started. Until it restarts, all users of this host must use its locks. An
-// agent at a TCP port counts only if the user names it.
+// AgentKeyspace returns the lock keyspace and the name of this host's agent, or two empty strings if
+// the agent does not answer. The keyspace differs from the configuration file if the file was edited
+// after the agent started; until the agent restarts, all commands on this host must use the agent's
+// keyspace. An agent at a TCP port is asked only if the user names it.
 func (l *Locator) AgentKeyspace(ctx context.Context, timeout time.Duration) (keyspace, name string) {
 	opts := []api.Option{api.WithTimeout(timeout)}
 	if !l.NamesAgent() {

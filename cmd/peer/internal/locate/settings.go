@@ -13,8 +13,8 @@ import (
 // DefaultConfig is the configuration file if no other is given. It may be missing.
 const DefaultConfig = "/etc/peer/peer.yaml"
 
-// Load returns the settings that `peer agent` would start with. The error has all
-// mistakes and exit code 78. Warnings are printed only with an error, which they may explain.
+// Load returns the settings that `peer agent` would start with. The error lists all invalid settings
+// and carries exit code 78. Warnings are printed only with an error, which they may explain.
 func (l *Locator) Load() (agent.Effective, error) {
 	e, err := agent.Load(l.Sources())
 	if err != nil {
@@ -24,9 +24,9 @@ func (l *Locator) Load() (agent.Effective, error) {
 	return e, nil
 }
 
-// Settings returns the agent's settings for commands that need only those of Redis and the name.
-// Mistakes in others must not stop work. If the user may not read the default file, it leaves
-// the file out.
+// Settings returns the agent's settings for commands that need only the Redis settings and the name.
+// Errors in other settings are ignored, so that they do not stop work. The default file is skipped
+// if the user may not read it.
 func (l *Locator) Settings() (agent.Config, error) {
 	src := l.Sources()
 	cfg, err := agent.ReadConfigFor(src, "redis", "name")

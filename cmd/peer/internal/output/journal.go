@@ -11,7 +11,7 @@ import (
 // the journal removes from the text; see sd-daemon(3).
 type Journal struct {
 	To    io.Writer
-	Level hclog.Level // of what does not come from a logger
+	Level hclog.Level // the level of plain writes, which do not come from a logger
 }
 
 // Write writes the lines in p at j.Level.

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// The size of the queue: several minutes of log at info level.
+	// The limits of the queue, which holds several minutes of log at info level.
 	maxLogLines = 4096
 	maxLogBytes = 1 << 20
 	// logCloseTimeout is how long Close waits for the queue to be written.
@@ -23,7 +23,7 @@ const (
 type LogWriter struct {
 	to          io.Writer
 	lines       chan []byte
-	queuedBytes atomic.Int64 // bytes in lines
+	queuedBytes atomic.Int64 // the total size of the queued lines
 	dropped     atomic.Uint64
 
 	once   sync.Once
@@ -31,7 +31,7 @@ type LogWriter struct {
 	done   chan struct{}
 }
 
-// NewLogWriter starts the goroutine, which Close stops.
+// NewLogWriter returns a LogWriter and starts its goroutine, which Close stops.
 func NewLogWriter(to io.Writer) *LogWriter {
 	w := &LogWriter{to: to, lines: make(chan []byte, maxLogLines), closed: make(chan struct{}), done: make(chan struct{})}
 	go w.run()
@@ -78,7 +78,7 @@ func (w *LogWriter) write(line []byte) {
 	w.queuedBytes.Add(-int64(len(line)))
 }
 
-// Close waits until the queue is written, but at most for logDrain.
+// Close waits until the queue is written, but at most for logCloseTimeout.
 func (w *LogWriter) Close() {
 	w.once.Do(func() { close(w.closed) })
 	t := time.NewTimer(logCloseTimeout)
@@ -92,8 +92,8 @@ func (w *LogWriter) Close() {
 // Dropped returns the number of lines that were not written.
 func (w *LogWriter) Dropped() uint64 { return w.dropped.Load() }
 
-// Logger returns a logger that writes to stderr. In a Journal, which has its own times, only
-// JSON has one.
+// Logger returns a logger that writes to p.Stderr. The journal records its own timestamps, so text
+// lines written to a Journal have none; JSON lines always do.
 func (p *Printer) Logger(level string, asJSON bool) hclog.Logger {
 	o := &hclog.LoggerOptions{
 		Name:       "peer",

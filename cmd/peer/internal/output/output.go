@@ -1,5 +1,5 @@
-// Package output prints answers as tables, JSON, names or through a template. Text from
-// other hosts cannot control the terminal.
+// Package output prints the results of commands as tables, JSON, names or through a template. It
+// removes control characters, so that text from other hosts cannot control the terminal.
 package output
 
 import (
@@ -16,12 +16,12 @@ import (
 	"github.com/peerhq/peer/internal/spell"
 )
 
-// Printer is the output of one command.
+// A Printer writes the output and the messages of one command.
 type Printer struct {
 	Stdout, Stderr io.Writer
-	Name           string // of the command, such as "services register"
-	NoColour       bool   // not on a terminal either
-	Notes          *Queue // if set, it writes the notes to Stderr
+	Name           string // the name of the command, such as "services register"
+	NoColour       bool   // disables colour even on a terminal
+	Notes          *Queue // if set, notes go to Stderr through this queue
 }
 
 // Note prints a message to Stderr.
@@ -43,16 +43,16 @@ func (p *Printer) Warn(warnings []string) {
 // Colour reports whether output to w should be coloured.
 func (p *Printer) Colour(w io.Writer) bool { return !p.NoColour && IsTerminal(w) }
 
-// Format is a validated -o.
+// A Format is the parsed value of the flag -o.
 type Format struct {
 	Kind     string
 	template *template.Template
 }
 
-// Formats are those that every command has, apart from template=TEXT.
+// Formats lists the output formats that every command supports, besides template=TEXT.
 var Formats = []string{"table", "wide", "json", "jsonl", "name"}
 
-// ParseFormat parses the value of -o. own are additional formats of the command.
+// ParseFormat parses the value of -o. extra lists the additional formats of the command.
 func ParseFormat(s string, extra ...string) (Format, error) {
 	kind, text, hasText := strings.Cut(s, "=")
 	words := slices.Concat(extra, Formats)
@@ -81,12 +81,14 @@ func toJSON(v any) (string, error) {
 	return string(escapeJSON(b)), err
 }
 
-// Document is an answer that can be printed in every format.
+// A Document is the result of a command, in a form that can be printed in every format.
 type Document struct {
-	Body  []byte // as the agent sent it
-	Items string // key of the list in Body whose items jsonl and template print; empty: print Body as one item
-	Names []string
-	Table func(t *Table, wide bool)
+	Body []byte // the JSON, usually as the agent sent it
+	// Items is the key of the list in Body whose items jsonl and template print. If it is empty,
+	// Body is printed as one item.
+	Items string
+	Names []string                  // the lines of -o name
+	Table func(t *Table, wide bool) // fills the table of -o table and -o wide
 }
 
 // Print prints d in the format f.
@@ -109,7 +111,7 @@ func (p *Printer) Print(f Format, d Document) error {
 	return t.Write(p.Stdout, p.Colour(p.Stdout))
 }
 
-// PrintBody prints an answer unchanged.
+// PrintBody prints body unchanged. On a terminal it adds a missing final newline.
 func (p *Printer) PrintBody(body []byte) error {
 	_, err := p.Stdout.Write(body)
 	if err == nil && !bytes.HasSuffix(body, []byte("\n")) && IsTerminal(p.Stdout) {

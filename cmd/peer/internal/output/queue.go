@@ -8,30 +8,30 @@ import (
 )
 
 const (
-	// maxQueued has room for a few lines about each of 256 shards.
+	// maxQueued is the capacity of a Queue in lines: a few for each of 256 shards.
 	maxQueued = 1024
-	// writeWait is how long Write waits for its line. A reader that works takes it at once.
+	// writeWait is how long Write waits for its line to be written. A working reader needs far less.
 	writeWait = 100 * time.Millisecond
 	// flushWait is how long Flush waits for the reader.
 	flushWait = 2 * time.Second
 )
 
-// A Queue writes the messages of a process that runs a COMMAND, so that a blocked reader stops
-// nothing. Unlike with a LogWriter, a line is written when Write returns as long as the reader
-// keeps up, and so comes before the output of a COMMAND that starts next. A full queue drops its
-// oldest lines, and a line in their place says how many. Each Write must be whole lines.
+// A Queue writes the messages of a process that runs a COMMAND, so that a blocked reader of stderr
+// does not block the process. Unlike LogWriter, it has written a line when Write returns, as long as
+// the reader keeps up; so the line precedes the output of a COMMAND that starts next. A full queue
+// drops its oldest lines, and reports their number in their place. Each Write must be whole lines.
 type Queue struct {
 	to   io.Writer
 	name string
 
 	mu      sync.Mutex
 	lines   []string
-	dropped int           // before the first of lines
-	idle    chan struct{} // closed when the goroutine that writes has ended; nil without one
-	blocked bool          // a Write has waited in vain for that goroutine
+	dropped int           // the number of lines dropped before lines[0]
+	idle    chan struct{} // closed when the writer goroutine exits; nil while none runs
+	blocked bool          // a Write has timed out, so later ones do not wait until the queue is empty
 }
 
-// NewQueue returns a queue for the command with that name. It has a goroutine only while lines wait.
+// NewQueue returns a queue for the named command. It runs a goroutine only while lines are queued.
 func NewQueue(to io.Writer, name string) *Queue { return &Queue{to: to, name: name} }
 
 // Write queues p. It never returns an error.
@@ -76,7 +76,7 @@ func (q *Queue) drain() {
 	}
 }
 
-// next takes the next line. Without one it marks the queue as idle.
+// next removes and returns the next line. If there is none, it marks the queue as idle.
 func (q *Queue) next() (line string, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -96,6 +96,7 @@ func (q *Queue) next() (line string, ok bool) {
 	return line, true
 }
 
+// closedWithin waits up to d for c to be closed, and reports whether it was.
 func closedWithin(c <-chan struct{}, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

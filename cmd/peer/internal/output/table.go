@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Table has rows of cells. A style applies to a whole row, because escape codes within
-// cells would break the alignment.
+// A Table collects rows of cells and prints them in aligned columns. A style applies to a whole row,
+// because escape codes within cells would break the alignment.
 type Table struct {
 	head []string
 	rows []row
@@ -34,8 +34,8 @@ func (t *Table) Add(style string, cells ...string) {
 // maxShown bounds how many items of a long list are printed.
 const maxShown = 10
 
-// Few adds a row for each of lines. Unless wide is set, it adds only the first maxShown
-// and the number of the others.
+// Few adds a row with label for each of lines. Unless wide is set, it adds only the first maxShown
+// lines, and a row that counts the rest.
 func (t *Table) Few(style, label string, lines []string, wide bool) {
 	for i, line := range lines {
 		if i == maxShown && !wide {
@@ -46,7 +46,7 @@ func (t *Table) Few(style, label string, lines []string, wide bool) {
 	}
 }
 
-// Few returns the first maxShown names in one line, and the number of the others.
+// Few joins the first maxShown names with commas, and appends the number of omitted names.
 func Few(names []string) string {
 	if more := len(names) - maxShown; more > 0 {
 		return fmt.Sprintf("%s and %d more; -o json lists all", strings.Join(names[:maxShown], ", "), more)
@@ -126,7 +126,7 @@ func Short(d time.Duration) string {
 // ShortMS is Short for milliseconds.
 func ShortMS(ms int64) string { return Short(time.Duration(ms) * time.Millisecond) }
 
-// RTT formats a time in milliseconds, or nil if it was not measured.
+// RTT formats a round trip time given in milliseconds. A nil time was not measured, and prints as "-".
 func RTT(ms *float64) string {
 	switch {
 	case ms == nil:

@@ -31,7 +31,7 @@ func IsTerminal(w io.Writer) bool {
 	return err == nil && terminal
 }
 
-// The styles of a line.
+// The styles of a line, as ANSI escape sequences.
 const (
 	Plain    = ""
 	Bad      = "\x1b[31m"
@@ -42,8 +42,8 @@ const (
 	styleEnd = "\x1b[0m"
 )
 
-// isHidden reports whether r controls a terminal or is invisible, or stands for a byte that
-// is not UTF-8 and may do so.
+// isHidden reports whether r is a control or an invisible character, or replaces an invalid UTF-8
+// byte, which a terminal may also take for a control character.
 func isHidden(r rune) bool {
 	return unicode.IsControl(r) || unicode.Is(unicode.Cf, r) || r == unicode.ReplacementChar
 }
@@ -59,8 +59,9 @@ func Clean(s string) string {
 	}, s)
 }
 
-// escapeJSON is clean for JSON: it writes the characters as \uXXXX, which keeps the value.
-// In valid JSON they occur only in strings, and those below a space are escaped already.
+// escapeJSON is the counterpart of Clean for JSON: it writes hidden characters as \uXXXX, which keeps
+// the value. In valid JSON they occur only in strings, and characters below a space are escaped
+// already.
 func escapeJSON(b []byte) []byte {
 	out := make([]byte, 0, len(b))
 	for _, r := range string(b) {

@@ -1,13 +1,13 @@
-// Package sdnotify speaks systemd's notify protocol for `peer elect` and its COMMANDs.
+// Package sdnotify implements systemd's notify protocol for `peer elect` and the COMMANDs it runs.
 //
 //	COMMAND ─► a socket of this process ─► Unit ─► NOTIFY_SOCKET
 //
-// While no COMMAND runs, the unit is ready and this process feeds the watchdog. While one runs,
-// both are up to COMMAND, as they would be without peer. All messages reach systemd from this
+// While no COMMAND runs, the unit is ready and this process pings the watchdog. While one runs,
+// COMMAND is responsible for both, as it would be without peer. All messages reach systemd from this
 // process, so NotifyAccess=main is enough.
 //
-// Nothing waits for systemd. If its socket is full, readiness, the status and the watchdog's ping
-// are sent again later, and COMMAND's other messages are lost.
+// No call blocks on systemd. If its socket is full, readiness, the status and the watchdog ping are
+// sent again later, and COMMAND's other messages are lost.
 package sdnotify
 
 import (
@@ -22,20 +22,21 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/environ"
 )
 
-// resendAfter is the pause before systemd is tried again. Its socket fills up while it reloads.
+// resendAfter is the delay before a failed message is resent. systemd's socket fills up while
+// systemd reloads.
 const resendAfter = 250 * time.Millisecond
 
-// Config describes the candidate.
+// Config describes the election in which this process is a candidate.
 type Config struct {
 	Election     string
-	Shards       int  // 0: one leader
+	Shards       int  // 0 for an election with a single leader
 	ReadyAtStart bool // COMMAND sends no READY=1
 }
 
 // A Unit is the systemd unit of this process. The methods of a nil Unit do nothing.
 type Unit struct {
-	systemdAddr string       // the address of its socket
-	socket      *relaySocket // nil if COMMAND must tell systemd itself
+	systemdAddr string       // systemd's NOTIFY_SOCKET
+	socket      *relaySocket // nil if COMMAND must notify systemd directly
 	relaying    sync.WaitGroup
 
 	mu     sync.Mutex
@@ -45,8 +46,8 @@ type Unit struct {
 }
 
 // Start returns the unit that env describes. It returns nil if there is none, or if the watchdog
-// belongs to another process, which then speaks for the unit. An error says that COMMAND's messages
-// cannot be relayed; the Unit works nevertheless.
+// belongs to another process, which then notifies systemd itself. An error means that COMMAND's
+// messages cannot be relayed; the returned Unit is still usable.
 func Start(env environ.List, cfg Config) (*Unit, error) {
 	addr := env.Get("NOTIFY_SOCKET")
 	watchdogPID := env.Get("WATCHDOG_PID")
@@ -74,12 +75,12 @@ func (u *Unit) Environ(env environ.List) environ.List {
 	return append(env, key+u.socket.addr)
 }
 
-// Behind says that this candidate waits for a lock that holder has.
+// Behind records that this candidate is a standby, waiting for the lock that holder has.
 func (u *Unit) Behind(holder string) {
 	u.update(func(s *state) { s.setWaiting(holder, "") })
 }
 
-// Blocked says why this candidate cannot wait for a lock. With nil it can again.
+// Blocked records why this candidate cannot wait for the lock. A nil error clears the reason.
 func (u *Unit) Blocked(why error) {
 	reason := ""
 	if why != nil {
@@ -93,8 +94,8 @@ func (u *Unit) Note(text string) {
 	u.update(func(s *state) { s.setWaiting(s.holder, text) })
 }
 
-// Run says that a COMMAND is about to start under a lock, and that it is stopped when ctx ends.
-// The caller calls ended after COMMAND.
+// Run records that a COMMAND is about to start under the given lock. The end of ctx marks COMMAND as
+// stopping. The caller must call ended after COMMAND has exited.
 func (u *Unit) Run(ctx context.Context, lock string, fence uint64) (ended func()) {
 	c := &command{lock: lock, fence: fence}
 	u.update(func(s *state) { s.start(c, time.Now()) })
@@ -107,7 +108,7 @@ func (u *Unit) Run(ctx context.Context, lock string, fence uint64) (ended func()
 	}
 }
 
-// Close ends all messages, and removes the socket. No COMMAND may run any more.
+// Close stops all notifications, and removes the relay socket. No COMMAND may still be running.
 func (u *Unit) Close() {
 	if u == nil {
 		return
@@ -131,7 +132,8 @@ func (u *Unit) relay(message string, fds []int) {
 	})
 }
 
-// update calls f, and tells systemd what is due then.
+// update applies f to the state, sends systemd the messages that are due, and schedules the next
+// update.
 func (u *Unit) update(f func(*state)) {
 	if u == nil {
 		return

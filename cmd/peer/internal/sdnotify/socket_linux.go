@@ -14,7 +14,7 @@ import (
 
 const supported = true
 
-// These are the limits of one message: its bytes in systemd, and its descriptors in Linux.
+// The limits of one message: systemd's limit on its size, and Linux's on its file descriptors.
 const (
 	maxMessage = 4096
 	maxFDs     = 253
@@ -34,14 +34,14 @@ func send(addr, message string, fds []int) error {
 	return unix.Sendmsg(socket, []byte(message), rights, &unix.SockaddrUnix{Name: addr}, unix.MSG_NOSIGNAL)
 }
 
-// An relaySocket is the socket that COMMANDs notify.
+// A relaySocket is the socket that COMMANDs get as their NOTIFY_SOCKET.
 type relaySocket struct {
 	conn *net.UnixConn
 	addr string
 }
 
-// listen opens an inbox. It prefers a file, which scripts and other network namespaces can reach.
-// A sandbox without a directory to write to gets an abstract address.
+// listen opens a relaySocket. It prefers a file, which scripts and other network namespaces can
+// reach. In a sandbox without a writable directory it uses an abstract address.
 func listen() (*relaySocket, error) {
 	name := "peer-notify-" + rand.Text()
 	if dir := os.TempDir(); filepath.IsAbs(dir) {
@@ -65,8 +65,8 @@ func listenAt(addr string) (*relaySocket, error) {
 	return r, nil
 }
 
-// allowAllSenders lets every user send, because COMMAND may change its user, and has the kernel name
-// the sender of each message.
+// allowAllSenders lets every user send, because COMMAND may change its user. It also makes the kernel
+// attach the sender's credentials to each message, for trusted.
 func (r *relaySocket) allowAllSenders() error {
 	raw, err := r.conn.SyscallConn()
 	if err != nil {
@@ -86,8 +86,8 @@ func (r *relaySocket) close() {
 	}
 }
 
-// serve calls handle with each message of the unit's processes, until close. It closes the
-// descriptors afterwards.
+// serve calls handle with each message from a trusted sender, until close is called. It closes the
+// message's file descriptors after handle returns.
 func (r *relaySocket) serve(handle func(message string, fds []int)) {
 	text := make([]byte, maxMessage)
 	control := make([]byte, unix.CmsgSpace(unix.SizeofUcred)+unix.CmsgSpace(4*maxFDs))
@@ -122,8 +122,8 @@ func parseControl(control []byte) (sender *unix.Ucred, fds []int) {
 	return sender, fds
 }
 
-// trusted reports whether sender may speak for the unit: it could end this process anyway, or it
-// is in the same control group, as NotifyAccess=all requires.
+// trusted reports whether sender may notify on behalf of the unit. It may if its user could kill this
+// process anyway, or if it is in the same control group, as NotifyAccess=all requires.
 func trusted(sender *unix.Ucred) bool {
 	if sender == nil {
 		return false

@@ -10,34 +10,34 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
-// standbyAfter is how long a candidate may be without a COMMAND, and without a known reason, before
-// it counts as a standby. One that wins at once needs a few round trips to Redis.
+// standbyAfter is how long a candidate may run no COMMAND, without a known reason, before it counts
+// as a standby and so as ready. A candidate that wins at once needs a few round trips to Redis.
 const standbyAfter = time.Second
 
-// startAllowance is how long the watchdog is fed for a COMMAND that has not spoken yet. systemd
-// watches a program only once it is ready, but the unit of a former standby is ready already. It
-// is the default of TimeoutStartSec.
+// startAllowance is how long this process pings the watchdog for a COMMAND that has not yet sent
+// READY=1 or WATCHDOG=1. systemd arms the watchdog only once a unit is ready, but the unit of a
+// former standby is ready already. The value is systemd's default TimeoutStartSec.
 const startAllowance = 90 * time.Second
 
 // maxStatus keeps a message below the 4096 bytes that systemd accepts.
 const maxStatus = 2048
 
-// A command is a COMMAND that runs.
+// A command is a running COMMAND.
 type command struct {
 	lock     string
 	fence    uint64
-	stopping bool // it need not feed the watchdog any more
+	stopping bool // COMMAND is shutting down, and need not ping the watchdog any more
 }
 
-// state has the rules of what systemd is told, without I/O.
+// state decides which notifications systemd gets, and when. It does no I/O.
 type state struct {
 	Config
-	watchdog time.Duration // 0: none
+	watchdog time.Duration // WatchdogSec, or 0 without a watchdog
 
 	running       []*command
 	idleSince     time.Time // when running became empty
 	startingUntil time.Time // the end of startAllowance
-	holder        string    // of the lock for which a standby waits
+	holder        string    // the holder of the lock for which a standby waits
 	note          string    // why a standby waits, or the status of a leader's COMMAND
 
 	ready   bool
@@ -52,7 +52,8 @@ func newState(cfg Config, watchdog time.Duration, now time.Time) *state {
 	return &state{Config: cfg, watchdog: watchdog, idleSince: now}
 }
 
-// parseMicroseconds parses a time of the protocol. It returns 0 for "infinity" and for anything wrong.
+// parseMicroseconds parses a value such as WATCHDOG_USEC. It returns 0 for "infinity" and for invalid
+// values.
 func parseMicroseconds(s string) time.Duration {
 	d, err := time.ParseDuration(s + "us")
 	if err != nil {
@@ -61,7 +62,8 @@ func parseMicroseconds(s string) time.Duration {
 	return max(d, 0)
 }
 
-// setWaiting records what a standby waits for.
+// setWaiting records the lock's holder and a note for a standby's status, and marks the unit as
+// ready. It does nothing while a COMMAND runs.
 func (s *state) setWaiting(holder, note string) {
 	if len(s.running) > 0 {
 		return
@@ -92,7 +94,7 @@ func (s *state) end(c *command, now time.Time) {
 	}
 }
 
-// handleMessage takes in a message of a COMMAND. It returns the lines to pass on as they are.
+// handleMessage applies a COMMAND's notification. It returns the lines to forward unchanged.
 func (s *state) handleMessage(message string) (passThrough string) {
 	leads := s.Shards == 0 && len(s.running) > 0
 	var lines []string
@@ -119,9 +121,9 @@ func (s *state) handleMessage(message string) (passThrough string) {
 			// Not passed on: systemd would end the unit, which may go on as a standby.
 			s.running[0].stopping = true
 		case key == "STATUS", key == "RELOADING", key == "STOPPING":
-			// One shard does not speak for the unit.
+			// A single shard must not set the state of the whole unit.
 		case strings.HasPrefix(key, "MAINPID"), key == "NOTIFYACCESS", line == "":
-			// systemd must go on to watch, signal and hear this process.
+			// Dropped: this process must remain the unit's main process, and be allowed to notify.
 		default:
 			lines = append(lines, line)
 		}
@@ -129,7 +131,7 @@ func (s *state) handleMessage(message string) (passThrough string) {
 	return strings.Join(lines, "\n")
 }
 
-// sendDue calls send with what systemd has to learn now, if anything. What fails stays due.
+// sendDue calls send with the notifications that are due, if any. If send fails, they stay due.
 func (s *state) sendDue(now time.Time, send func(message string) error) error {
 	if len(s.running) == 0 && now.Sub(s.idleSince) >= standbyAfter {
 		s.ready = true
@@ -162,7 +164,8 @@ func (s *state) sendDue(now time.Time, send func(message string) error) error {
 	return nil
 }
 
-// nextDelay returns the time after a successful tell until the next one, if nothing happens.
+// nextDelay returns the time from a successful sendDue until the next one is needed, unless the state
+// changes before.
 func (s *state) nextDelay(now time.Time) time.Duration {
 	pause := time.Hour
 	if len(s.running) == 0 && !s.ready {
@@ -177,7 +180,7 @@ func (s *state) nextDelay(now time.Time) time.Duration {
 // pingInterval lets the unit survive a pause of three quarters of WatchdogSec.
 func (s *state) pingInterval() time.Duration { return max(s.watchdog/4, time.Millisecond) }
 
-// ownsWatchdog reports whether the watchdog is this process's job.
+// ownsWatchdog reports whether this process, rather than COMMAND, must ping the watchdog.
 func (s *state) ownsWatchdog(now time.Time) bool {
 	works := slices.ContainsFunc(s.running, func(c *command) bool { return !c.stopping })
 	return !works || now.Before(s.startingUntil)
@@ -201,7 +204,7 @@ func (s *state) status() string {
 	if s.note != "" {
 		text += "; " + s.note
 	}
-	// Other hosts choose a part of the text, and a line break would begin another assignment.
+	// Part of the text comes from other hosts, and a newline would inject another variable.
 	text = output.Cell(text)
 	return strings.ToValidUTF8(text[:min(len(text), maxStatus)], "")
 }

@@ -15,10 +15,10 @@ import (
 type account struct {
 	name   string
 	uid    int
-	groups []string // their ids
+	groups []string // group IDs
 }
 
-// lookupAccount returns the user with that name or id, as a member of further groups too.
+// lookupAccount returns the account with that user name or ID. groups are added to its own groups.
 func lookupAccount(name string, groups []string) account {
 	u, err := user.Lookup(name)
 	if err != nil {
@@ -40,7 +40,8 @@ func lookupAccount(name string, groups []string) account {
 	return a
 }
 
-// ownerOf returns the owner of the data dir, who is the agent's user where no unit names one.
+// ownerOf returns the owner of the data directory, which is taken for the agent's user if no systemd
+// unit names one.
 func ownerOf(dataDir string) account {
 	var st syscall.Stat_t
 	if syscall.Stat(dataDir, &st) != nil {
@@ -49,9 +50,9 @@ func ownerOf(dataDir string) account {
 	return lookupAccount(fmt.Sprint(st.Uid), nil)
 }
 
-// readProblems returns a problem for each of files that a cannot read.
+// readProblems returns a message, with its fix, for each of files that the account cannot read.
 func (a account) readProblems(files []string) (problems []string) {
-	if a.uid == 0 || a.uid == os.Geteuid() { // this process has tried it
+	if a.uid == 0 || a.uid == os.Geteuid() { // root can read everything, and this process has already read the files
 		return nil
 	}
 	for _, file := range files {
@@ -62,9 +63,12 @@ func (a account) readProblems(files []string) (problems []string) {
 	return problems
 }
 
-// readFix returns what lets a read file, or "" if it can.
+// readFix returns advice on how to make file readable for the account, or "" if it is readable.
 func (a account) readFix(file string) string {
-	const read, enter = 0o4, 0o1
+	const (
+		read  = 0o4
+		enter = 0o1
+	)
 	file, _ = filepath.Abs(file)
 	if fi, err := os.Stat(file); err != nil || !fi.Mode().IsRegular() {
 		return ""
@@ -81,7 +85,8 @@ func (a account) readFix(file string) string {
 	return ""
 }
 
-// hasPermission reports whether the mode of path gives a the permission bit. An ACL may give any.
+// hasPermission reports whether the mode of path grants the account a permission, given as the bit for
+// "others" (0o4 for read). It returns true if path has an ACL or cannot be examined.
 func (a account) hasPermission(bit fs.FileMode, path string) bool {
 	var st syscall.Stat_t
 	if _, err := syscall.Getxattr(path, "system.posix_acl_access", nil); err == nil || syscall.Stat(path, &st) != nil {

@@ -14,11 +14,11 @@ import (
 	"github.com/peerhq/peer/internal/sandbox"
 )
 
-// systemctlTimeout bounds the question to systemd.
+// systemctlTimeout bounds the call of `systemctl show`.
 const systemctlTimeout = 3 * time.Second
 
-// Problems returns what an agent with the settings e could not do, a line each with its fix.
-// packaged says that e is from the file that peer.service reads.
+// Problems returns one line, with its fix, for each path or port in the settings e that the agent
+// could not use. packaged means that e comes from the file that peer.service reads.
 func Problems(ctx context.Context, e agent.Effective, packaged bool) []string {
 	var p properties
 	if packaged {
@@ -32,12 +32,13 @@ func Problems(ctx context.Context, e agent.Effective, packaged bool) []string {
 	return append(problems, agentUser.readProblems(e.Files)...)
 }
 
-// properties are those of a unit with its drop-ins, by their names.
+// properties maps the property names of a unit, including its drop-ins, to their values.
 type properties map[string]string
 
-// loadProperties returns the properties of peer.service, or nil unless it is enabled or has been started.
+// loadProperties returns the properties of peer.service, or nil unless the unit is enabled or has
+// been started.
 func loadProperties(ctx context.Context) properties {
-	if _, err := os.Stat("/run/systemd/system"); err != nil { // as sd_booted(3)
+	if _, err := os.Stat("/run/systemd/system"); err != nil { // the test of sd_booted(3)
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, systemctlTimeout)
@@ -60,9 +61,10 @@ func parseProperties(text string) properties {
 	return p
 }
 
-// pathProblems returns the problems with the files that the agent reads, and the directories that it writes.
+// pathProblems returns a message for each file that the sandbox hides from the agent, and for each
+// directory that it hides or makes read-only.
 func (p properties) pathProblems(e agent.Effective) (problems []string) {
-	if p["BindPaths"]+p["BindReadOnlyPaths"] != "" { // these can bring any path back
+	if p["BindPaths"]+p["BindReadOnlyPaths"] != "" { // bind mounts can make any path accessible again
 		return nil
 	}
 	for _, file := range e.Files {
@@ -82,7 +84,7 @@ func (p properties) pathProblems(e agent.Effective) (problems []string) {
 	return problems
 }
 
-// hiddenReason returns why the agent does not see path, or "".
+// hiddenReason returns a message if the sandbox hides path from the agent, or else "".
 func (p properties) hiddenReason(path string) string {
 	path = resolveSymlinks(path)
 	homeHidden := p["ProtectHome"] == "yes" || p["ProtectHome"] == "tmpfs"
@@ -110,7 +112,7 @@ func (p properties) writableDirs() []string {
 	return dirs
 }
 
-// resolveSymlinks returns path without links, such as /var/run, as far as it exists.
+// resolveSymlinks resolves the symbolic links, such as /var/run, in the part of path that exists.
 func resolveSymlinks(path string) string {
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		return target
@@ -121,7 +123,8 @@ func resolveSymlinks(path string) string {
 	return path
 }
 
-// portProblems returns the problems with the addresses whose port is below firstFree.
+// portProblems returns a message for each listen address with a privileged port that the unit lacks
+// the capability to bind.
 func (p properties) portProblems(c agent.Config, firstUnprivileged int) (problems []string) {
 	const capability = "cap_net_bind_service"
 	root := p["User"] == "" || p["User"] == "root"
