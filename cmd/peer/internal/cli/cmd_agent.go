@@ -30,7 +30,7 @@ func agentCommand() *cmdline.Command {
 		Short: "run this host's agent",
 		Long: `
 Runs the agent of this host in the foreground. The agent finds out through gossip which
-other hosts are alive. It answers on a local HTTP endpoint; all other commands, the
+other members are alive. It serves a local HTTP endpoint; all other commands, the
 status page and the metrics use it. The log goes to standard error.
 
 Flags take precedence over environment variables, these over peer.yaml and the files in
@@ -40,12 +40,12 @@ as unset. Other commands also read PEER_HTTP_ADDR, to find the agent. There it m
 URL or the path of a socket; the agent itself uses only HOST:PORT. ` + "`peer config show`" + `
 prints the resulting settings, and ` + "`peer config validate`" + ` checks them.
 
-Without a gossip key the agent listens on loopback only. If a seed or the Redis does not
-answer, the agent starts all the same, reports it in its status, and keeps trying. It
+Without a gossip key the agent listens on loopback only. If a seed or Redis does not
+answer, the agent starts anyway, reports it in its status, and keeps trying. It
 waits for an address that this host does not have yet.
 
-On SIGTERM and SIGINT it gives up its locks, tells the other members that it leaves, and
-ends within five seconds. A second signal ends it at once. On SIGHUP it reads its
+On SIGTERM and SIGINT it releases its locks, tells the other members that it leaves, and
+exits within five seconds. A second signal ends it at once. On SIGHUP it reads its
 settings again, like ` + "`peer reload`" + `. Under systemd it supports Type=notify,
 notify-reload and WatchdogSec. ` + "`systemctl status`" + ` shows what it waits for at its start,
 and a missing address extends the start's timeout to at most five minutes. In the journal
@@ -126,7 +126,7 @@ func serveAgent(inv *invocation, stderr io.Writer, format func(io.Writer) io.Wri
 	defer lifecycle.FeedWatchdog(cfg.Seams.Logger, a.Live)()
 	defer time.AfterFunc(returnPagesAfter, func() {
 		if err := lifecycle.ReturnPages(); err != nil {
-			cfg.Seams.Logger.Debug("cannot return the memory of the start", "err", err)
+			cfg.Seams.Logger.Debug("failed to release the memory that only startup used", "err", err)
 		}
 	}).Stop()
 	for {

@@ -15,7 +15,7 @@ func completionCommand() *cmdline.Command {
 		Short: "print the completion script for a shell",
 		Long: `
 Prints a script that completes commands, flags, members, services, locks, policies and
-fingerprints of keys. Behind ` + "`--`" + ` it completes the command that you want to run.`,
+fingerprints of keys. After ` + "`--`" + ` it completes the command that you want to run.`,
 		Examples: `
 			# bash, for this user
 			peer completion bash >~/.local/share/bash-completion/completions/peer

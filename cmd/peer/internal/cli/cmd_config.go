@@ -30,15 +30,15 @@ Works with the settings that ` + "`peer agent`" + ` would use with the same flag
 				Name:  "validate",
 				Form:  "[--strict] [FLAGS of peer agent]",
 				Brief: "[FLAGS of peer agent]",
-				Short: "check the settings for mistakes",
+				Short: "check the settings for errors",
 				Long: `
 Reads flags, environment variables and files as ` + "`peer agent`" + ` does, including the key and
-password files that they name, and prints all mistakes, or else the files that it has
+password files that they name, and prints all errors, or else the files that it has
 read. It does not test ports and networks: ` + "`peer doctor`" + ` does.
 
-What is valid but probably not meant, such as ${VAR} in a value or a file in conf.d that
-is not read, is a warning on standard error. So is a path or a port that the agent's user,
-or the sandbox of peer.service, does not allow. A warning fails only with --strict.`,
+It warns on standard error about valid but suspicious settings, such as ${VAR} in a value
+or a file in conf.d that is not read, and about a path or a port that the agent's user or
+the sandbox of peer.service does not allow. A warning fails only with --strict.`,
 				Examples: `
 					peer config validate --strict --config /etc/peer/peer.yaml`,
 				Exits: []int{exit.Config},
@@ -60,7 +60,7 @@ Tags set by ` + "`peer tags`" + ` and a level set by ` + "`peer log-level`" + ` 
 operators may do this. With -o json it prints the body of GET /v1/config, unchanged.`,
 				Examples: `
 					PEER_HTTP_ADDR=127.0.0.1:7981 peer config show --origin
-					# what has the agent taken since the file was edited?
+					# has the agent applied the edits to the file?
 					peer config show --running
 					diff <(peer config show) <(peer config show --running -o yaml)`,
 				Exits: []int{exit.Config, exit.Unavailable, exit.Refused},

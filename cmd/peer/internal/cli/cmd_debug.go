@@ -34,7 +34,7 @@ func debugCommand() *cmdline.Command {
 		Form:  "[-o FILE] [--config FILE] [--addr ADDR]",
 		Short: "collect information about a problem in one file",
 		Long: `
-Writes a tar.gz for somebody who looks for the cause of a problem. It takes up to half a
+Writes a tar.gz with the information needed to diagnose a problem. It takes up to half a
 minute. The file contains the output of ` + "`peer doctor`" + `, with the status of every member
 that answers; the members, services, locks, events, log, settings and metrics of this
 agent; the fingerprints of its keys; its goroutines and profiles, if http.pprof is true;
@@ -97,7 +97,7 @@ func runDebug(inv *invocation) error {
 		}
 		os.Remove(path)
 	}
-	ctx, cancel := context.WithTimeoutCause(inv, debugTimeout, fmt.Errorf("not there within %v", debugTimeout))
+	ctx, cancel := context.WithTimeoutCause(inv, debugTimeout, fmt.Errorf("not collected within %v", debugTimeout))
 	defer cancel()
 	c, err := inv.locator.Client(api.WithTimeout(debugTimeout))
 	if err != nil {

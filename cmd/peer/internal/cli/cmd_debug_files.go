@@ -24,13 +24,13 @@ import (
 // hostFiles returns the files of the debug bundle that can be collected without a running agent.
 func hostFiles(inv *invocation, e agent.Effective, loadErr error) []bundleFile {
 	return []bundleFile{
-		{"doctor.json", "what `peer doctor` finds, with the status of every member that answers, and facts of the Redis", func(ctx context.Context) ([]byte, error) {
+		{"doctor.json", "what `peer doctor` finds, with the status of every member that answers, and details of Redis", func(ctx context.Context) ([]byte, error) {
 			call := *inv.Call
 			call.Context = ctx
 			b, _, err := diagnose(&invocation{&call, inv.locator}, "")
 			return b, err
 		}},
-		{"settings.txt", "the settings that an agent would start with now, where each comes from, and every mistake", func(context.Context) ([]byte, error) {
+		{"settings.txt", "the settings that an agent would start with now, where each comes from, and every error", func(context.Context) ([]byte, error) {
 			var b bytes.Buffer
 			for _, v := range e.Values {
 				fmt.Fprintf(&b, "%s: %s  # %s\n", v.Path, v.Text, v.From)
@@ -43,14 +43,14 @@ func hostFiles(inv *invocation, e agent.Effective, loadErr error) []bundleFile {
 			}
 			return b.Bytes(), nil
 		}},
-		{"journal.txt", "the last lines of the unit peer, those of earlier starts included", func(ctx context.Context) ([]byte, error) {
+		{"journal.txt", "the last lines of the unit peer, including earlier starts", func(ctx context.Context) ([]byte, error) {
 			b, err := exec.CommandContext(ctx, "journalctl", "--unit=peer", "--lines=5000", "--no-pager", "--quiet", "--output=short-iso-precise").Output()
 			if err == nil && len(b) == 0 {
 				err = errors.New("the journal has no lines of a unit called peer that this user may read")
 			}
 			return b, err
 		}},
-		{"host.txt", "how busy the host is, and its network: what the kernel counts", func(context.Context) ([]byte, error) {
+		{"host.txt", "the kernel's counters of load, memory and network", func(context.Context) ([]byte, error) {
 			return kernelFiles("loadavg", "uptime", "pressure/cpu", "pressure/io", "pressure/memory", "meminfo", "net/sockstat", "net/snmp", "net/netstat", "net/dev")
 		}},
 	}
@@ -73,8 +73,8 @@ func agentFiles(c *api.Client, s api.Status) []bundleFile {
 		{"services.json", "GET /v1/services", get("/v1/services", nil)},
 		{"locks.json", "GET /v1/locks", get("/v1/locks", nil)},
 		{"keyring.json", "GET /v1/keyring: fingerprints, no keys", get("/v1/keyring", nil)},
-		{"config.json", "GET /v1/config: the settings in force, and where each comes from", get("/v1/config", nil)},
-		{"events.jsonl", "what has happened, as `peer events` tells it", func(ctx context.Context) ([]byte, error) { return bufferedEvents(ctx, c, s) }},
+		{"config.json", "GET /v1/config: the current settings, and where each comes from", get("/v1/config", nil)},
+		{"events.jsonl", "the recent events, as `peer events` prints them", func(ctx context.Context) ([]byte, error) { return bufferedEvents(ctx, c, s) }},
 		{"log.txt", "the newest lines of the agent's log", func(ctx context.Context) ([]byte, error) {
 			l, err := c.Logs(ctx, api.LogsQuery{})
 			var b bytes.Buffer
@@ -92,9 +92,9 @@ func agentFiles(c *api.Client, s api.Status) []bundleFile {
 				return nil, ctx.Err()
 			}
 		}},
-		{"goroutines.txt", "what each goroutine of the agent does", profile("goroutine", url.Values{"debug": {"1"}})},
-		{"heap.pprof", "for `go tool pprof`: what takes the agent's memory", profile("heap", nil)},
-		{"cpu.pprof", "for `go tool pprof`: what takes the agent's time", profile("profile", url.Values{"seconds": {seconds}})},
+		{"goroutines.txt", "the stacks of the agent's goroutines", profile("goroutine", url.Values{"debug": {"1"}})},
+		{"heap.pprof", "for `go tool pprof`: the agent's heap profile", profile("heap", nil)},
+		{"cpu.pprof", "for `go tool pprof`: the agent's CPU profile", profile("profile", url.Values{"seconds": {seconds}})},
 	}
 }
 

@@ -38,7 +38,7 @@ beyond loopback.
 
 The agents are called dev-1, dev-2 and so on. The first one answers at --http, where the
 other commands find it; ` + "`peer lock`" + ` uses its Redis. If an agent is already running on
-this host, or a Redis is configured, the commands use those: then add the --addr that
+this host, or Redis is configured, the commands use those: then add the --addr that
 peer dev prints. Ctrl-C ends everything.
 
 Some work runs beside the agents: 12 shards with the service dev-shards, a leader with
@@ -103,7 +103,7 @@ func runDev(inv *invocation) error {
 		return fmt.Errorf("dev: %w", err)
 	}
 	if !dev.Settle(devReadyTimeout) {
-		inv.Note("the peers do not all see one another and Redis yet")
+		inv.Note("not all members see one another and Redis yet")
 	}
 	dev.StartDemo(func(err error) { inv.Note("%v", err) })
 	printWelcome(inv, dev)
@@ -122,7 +122,7 @@ func runDev(inv *invocation) error {
 			if len(running) == 0 {
 				return lifecycle.Stop(inv, dev, sigs, inv.Printer)
 			}
-			inv.Note("a peer has left; ask one of the others with --addr %s", running[0].HTTPAddr())
+			inv.Note("a member has left; ask one of the others with --addr %s", running[0].HTTPAddr())
 		}
 	}
 }
@@ -163,7 +163,7 @@ func printWelcome(inv *invocation, dev *devcluster.Cluster) {
 		program = locate.Program(exe)
 	}
 	w := inv.Stdout
-	fmt.Fprintf(w, "DEVELOPMENT CLUSTER: %d peers in one process, with an embedded Redis in memory.\n", len(dev.Agents))
+	fmt.Fprintf(w, "DEVELOPMENT CLUSTER: %d peers (agents) in one process, with an embedded Redis in memory.\n", len(dev.Agents))
 	fmt.Fprintf(w, "It stores nothing and every user may do everything: use it to try peer, not in production.\n\n")
 	fmt.Fprintf(w, "  page   http://%s/\n", addr)
 	fmt.Fprintf(w, "  redis  redis://%s\n\n", dev.Redis.Addr())

@@ -28,8 +28,8 @@ func doctorCommand() *cmdline.Command {
 Tests everything that a cluster depends on. Between this host and every member, or only
 the one called NAME: UDP and TCP in each direction, at the advertised addresses, large
 datagrams, clocks, keys, versions and pauses. On this host: settings, files and the data
-directory, if you are an operator of the agent. And the Redis: it takes a lock, waits
-for it and hands it over, and checks the rights of its user, the eviction policy and the
+directory, if you are an operator of the agent. In Redis: it takes a lock, waits
+for it and hands it over, and checks the user's permissions, the eviction policy and the
 replicas. It changes nothing.
 
 It also connects to each instance in rotation that is announced at an address of this

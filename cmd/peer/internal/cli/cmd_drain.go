@@ -73,7 +73,7 @@ func undrainCommand() *cmdline.Command {
 		Name:     "undrain",
 		Form:     "[--service NAME] [-o FORMAT] [--addr ADDR]",
 		Short:    "put this host, or a service on it, back in rotation",
-		Long:     "Ends what peer drain began. A host and its services are drained separately, and come back\nseparately. The command names the services that stay drained, and says if something\nelse keeps the host or service out of rotation.",
+		Long:     "Undoes peer drain. A host and its services are drained separately, and undrained\nseparately. The command names the services that stay drained, and says if something\nelse keeps the host or service out of rotation.",
 		Examples: "\n\t\t\tpeer undrain\n\t\t\tpeer undrain --service web",
 		Exits:    []int{exit.No, exit.Unavailable, exit.Refused},
 		Group:    groupCluster,

@@ -53,10 +53,10 @@ with or without --restart.
 Stops and deploys. In a planned stop (TERM to this command, a drain, a yield, a handover, a
 restart) COMMAND gets one TERM, and KILL after --stop-timeout, while the lock is still
 renewed. A lost lock and a failover have --grace. Without --on-hup a leader's COMMAND gets
-SIGHUP, and a standby or a candidate with shards ends. With --on-hup stop each ends. With
-forward each COMMAND gets it, and a standby ignores it. With restart the COMMANDs of this
-host are restarted one by one, each under its lock, the next when --check passes; if one
-fails before that, the rest keep running.
+SIGHUP, and a standby or a candidate with shards exits. With --on-hup stop every candidate
+exits. With forward each COMMAND gets SIGHUP, and a standby ignores it. With restart the
+COMMANDs of this host are restarted one by one, each under its lock, the next when --check
+passes; if one fails before that, the rest keep running.
 
 Shards and services. With --service the leader is an instance of that service while it
 leads. With --shards K the work has K shards, spread evenly over the hosts: each host runs
@@ -83,7 +83,7 @@ moves the leadership once. ` + "`peer help leaders`" + ` says what is guaranteed
 			peer elect --restart scheduler -- /usr/local/bin/scheduler
 			# in a systemd unit with Restart=always: see peer help systemd
 			peer elect scheduler -- /usr/local/bin/scheduler
-			# who is it, who stands by?
+			# show the leader and the standbys
 			peer locks -o wide scheduler
 			# DNS and peer next lead to the leader
 			peer elect --restart --service db --port 5432 db -- /usr/local/bin/primary
@@ -101,17 +101,17 @@ moves the leadership once. ` + "`peer help leaders`" + ` says what is guaranteed
 			cmdline.Flag{Name: "yield-on-drain", Kind: cmdline.Switch, Usage: "a drained host leads only while no undrained one waits"},
 			cmdline.Flag{Name: "priority", Kind: cmdline.Int, Usage: "preempt a leader whose priority is lower than `N` (default 0)"},
 			cmdline.Flag{Name: "service", Usage: "announce the leader, or each shard, as an instance of the service `NAME`"},
-			cmdline.Flag{Name: "port", Kind: cmdline.Int, Usage: "the instance listens on `PORT`; that of shard i on PORT + i"},
+			cmdline.Flag{Name: "port", Kind: cmdline.Int, Usage: "the instance listens on `PORT`; shard i listens on PORT + i"},
 			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "add the tag `TAG` to the instance"},
 			cmdline.Flag{Name: "check", Usage: "check COMMAND's health at `URL`: http(s)://…, tcp://HOST:PORT or grpc://HOST:PORT[/SERVICE]; for shard i the port is higher by i"},
 			cmdline.Flag{Name: "check-interval", Kind: cmdline.Duration, Usage: "probe every `DURATION` (default 10s; for a failover, a third of --failover-after if that is less)"},
 			cmdline.Flag{Name: "failover-after", Kind: cmdline.Duration, Usage: "stop COMMAND and fail over when the check has not passed for `DURATION` (default: never)"},
-			cmdline.Flag{Name: "prefix-output", Kind: cmdline.Switch, Usage: "write each line of COMMAND whole, behind \"NAME: \" or, for shard i, \"NAME/i: \"; lines are split at 64 KiB"},
+			cmdline.Flag{Name: "prefix-output", Kind: cmdline.Switch, Usage: "write each line of COMMAND whole, prefixed with \"NAME: \" or, for shard i, \"NAME/i: \"; lines are split at 64 KiB"},
 			cmdline.Flag{Name: "ready-at-start", Kind: cmdline.Switch, Usage: "in a systemd unit with Type=notify, do not wait for COMMAND to send READY=1"},
 			cmdline.Flag{Name: "ttl", Kind: cmdline.Duration, Usage: "a standby takes over from a dead host after `DURATION` (default 15s)", Default: lockclient.DefaultTTL},
-			cmdline.Flag{Name: "stop-timeout", Kind: cmdline.Duration, Usage: "from TERM to KILL in a planned stop; may exceed --ttl (default: --grace, and no KILL for a leader when this command gets TERM)"},
+			cmdline.Flag{Name: "stop-timeout", Kind: cmdline.Duration, Usage: "the time from TERM to KILL in a planned stop; may exceed --ttl (default: --grace, and no KILL for a leader when this command gets TERM)"},
 			cmdline.Flag{Name: "on-hup", NotEmpty: true, Complete: cmdline.Words("stop", "forward", "restart"), Usage: "on SIGHUP do `ACTION`: stop, forward it to COMMAND, or restart COMMAND under its lock"},
-			cmdline.Flag{Name: "grace", Kind: cmdline.Duration, Usage: "from TERM to KILL (default 5s, or a third of --ttl if that is less)"},
+			cmdline.Flag{Name: "grace", Kind: cmdline.Duration, Usage: "the time from TERM to KILL (default 5s, or a third of --ttl if that is less)"},
 			noHistoryFlag(),
 		), settingFlags("redis.url", "redis.wait_replicas")...),
 		Args: []cmdline.Arg{{Name: "NAME", Complete: lockNames}},

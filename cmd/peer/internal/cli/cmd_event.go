@@ -72,7 +72,7 @@ func runEvent(inv *invocation) error {
 		}
 	}
 	if len(r.Payload) > hugePayload {
-		return exit.Usagef("the payload is far too long: at most 512 bytes fit, so send where to find it")
+		return exit.Usagef("the payload is far too long: at most 512 bytes fit, so send a URL or a path instead")
 	}
 	if inv.Has("wait") {
 		return runEventWait(inv, r, inv.Duration("wait"))

@@ -22,12 +22,12 @@ func eventsCommand() *cmdline.Command {
 		Short: "show events as they happen",
 		Long: `
 Prints one line for each event: members that join, fail or leave, locks that are taken
-through this agent, released or lost, and a Redis that stops or starts to answer. It
+through this agent, released or lost, and Redis going down or coming back. It
 begins with the last ten events, or with those after --since, and continues until you
 interrupt it. If the connection breaks it reconnects, and goes on after the last event.
 
 With -o json or jsonl each line is one event as JSON. seq counts the events since the
-agent started, and instance identifies this start. INSTANCE.SEQ is an ID for --since. If
+agent started, and instance identifies this run of it. INSTANCE.SEQ is an ID for --since. If
 the agent no longer has all events after it, as after its restart, an event called reset
 comes first.`,
 		Examples: `

@@ -17,8 +17,8 @@ func forgetCommand() *cmdline.Command {
 		Brief: "NAME | --failed",
 		Short: "remove a member that will not come back",
 		Long: `
-Removes a member that will not come back from the lists of all agents, and prints what
-it was. A member that is alive or suspect is refused: stop it with ` + "`peer leave`" + ` on its
+Removes a member that will not come back from the lists of all agents, and prints its
+last state. A member that is alive or suspect is refused: stop it with ` + "`peer leave`" + ` on its
 host. If a forgotten member starts again, it joins as usual.
 
 This also works for members that ` + "`peer status`" + ` lists as remembered from an earlier run.

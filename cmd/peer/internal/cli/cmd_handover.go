@@ -37,9 +37,9 @@ its COMMAND, releases the lock and becomes a standby. The successor is MEMBER, o
 first eligible standby with the highest priority. This command exits when the successor has
 the lock, and names it. If MEMBER leads already, nothing changes, and the exit code is 0.
 
-It stops nothing, says why and exits with 2 if nobody leads, no eligible standby waits,
+It stops nothing, says why and exits with 2 if there is no leader, no eligible standby waits,
 MEMBER does not wait or is not eligible, a higher --priority would take the leadership
-back, or NAME has shards or slots. So it does if the holder is a ` + "`peer lock`" + ` or a
+back, or NAME has shards or slots. The same applies if the holder is a ` + "`peer lock`" + ` or a
 ` + "`peer elect`" + ` of v0.3.0, which take no such requests. A standby of those kinds keeps the lock
 if it is ahead of MEMBER in the queue; the exit code is then 1.
 

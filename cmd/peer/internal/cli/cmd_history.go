@@ -35,8 +35,8 @@ newest first. NAME is a lock, or an election with its shards. The outcome is one
   lost      the lock was lost, and COMMAND was stopped
   vanished  the holder never reported an end, as after a power loss
 
-Times are those of Redis, in your time zone; -o wide adds the fence. Like ` + "`peer locks`" + ` it
-asks the agent, unless you name other locks than the agent's, as with --redis.
+Times are from Redis's clock, in your time zone; -o wide adds the fence. Like ` + "`peer locks`" + ` it
+asks the agent, unless you name another Redis or key prefix, as with --redis.
 
 With -o json it prints the body of GET /v1/history (or /v1/history/NAME).
 ` + "`peer help runs`" + ` says what is recorded, and for how long.`,

@@ -16,7 +16,7 @@ func joinCommand() *cmdline.Command {
 		Form:  "[--addr ADDR] HOST[:PORT]...",
 		Short: "join the running agent to a cluster",
 		Long: `
-Tells the running agent to join the cluster of the peers at these gossip addresses. One
+Tells the running agent to join the cluster of the members at these gossip addresses. One
 that answers is enough. To join at every start, use the setting join instead: then the
 agent keeps trying.`,
 		Examples: `

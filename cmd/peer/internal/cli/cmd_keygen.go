@@ -48,7 +48,7 @@ the key changes.`,
 			if err := writeNewFile(path, line, 0o600); err != nil {
 				return err
 			}
-			inv.Note("key written to %s; copy it to every peer and start them with --encrypt-file %s", path, path)
+			inv.Note("key written to %s; copy it to every host and start the agents with --encrypt-file %s", path, path)
 			return nil
 		}),
 	}

@@ -25,9 +25,9 @@ func keyringCommand() *cmdline.Command {
 Shows and changes the gossip keys of the whole cluster while it runs. Keys are named by
 their fingerprints, and never shown themselves.`,
 		Examples: `
-			# who has which key
+			# which member has which key?
 			peer keyring list
-			# a new key for everybody, the old one good for three more days
+			# a new key for all members; the old one stays valid for three days
 			peer keyring rotate`,
 		Exits:    []int{exit.No, exit.Unavailable, exit.Refused},
 		Group:    groupSetup,

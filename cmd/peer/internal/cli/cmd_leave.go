@@ -18,12 +18,12 @@ func leaveCommand() *cmdline.Command {
 		Name:  "leave",
 		Stops: true,
 		Form:  "[--addr ADDR]",
-		Short: "stop the agent, and tell the others that it leaves",
+		Short: "stop the agent, and leave the cluster gracefully",
 		Long: `
-The agent gives up its locks, tells the other members that it leaves, and ends. They
+The agent releases its locks, tells the other members that it leaves, and exits. They
 show it as left, not as failed. SIGTERM does the same. The command returns when the
 agent has closed its ports, which takes up to five seconds. A lock that the agent holds
-for a client stays until that client gives it back, or it expires.`,
+for a client stays until that client releases it, or it expires.`,
 		Examples: `
 			peer leave`,
 		Exits: []int{exit.Unavailable, exit.Refused},

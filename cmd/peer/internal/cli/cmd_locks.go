@@ -28,14 +28,14 @@ func locksCommand() *cmdline.Command {
 		Form:  "[-o FORMAT] [--addr ADDR] [--redis URL] [NAME]",
 		Short: "list the locks, their holders and waiters",
 		Long: `
-Lists the locks in the Redis that are held or waited for: the process that holds each
-lock, whether it uses the Redis directly or through its agent (VIA), the fencing token
+Lists the locks in Redis that are held or waited for: the process that holds each
+lock, whether it uses Redis directly or through its agent (VIA), the fencing token
 (FENCE), when the lock expires unless it is renewed, and how many processes wait. With
 NAME it shows only that lock; -o wide lists the waiters in their order. A semaphore or a
 shared lock has a row for each holder, and the column SLOT counts them.
 
-It asks the agent. If you name other locks than the agent's, as with --redis, --config or
-PEER_REDIS_PREFIX, it reads those from Redis: the ones that ` + "`peer lock`" + ` would use.
+It asks the agent. If you name another Redis or key prefix, with --redis, --config or
+PEER_REDIS_PREFIX, it reads directly from Redis the locks that ` + "`peer lock`" + ` would use.
 
 Without NAME it looks at all keys of the Redis database, 10,000 in each round trip, and
 shows its progress on a terminal. The agent gives up after 25 s; --redis has no limit.
@@ -47,7 +47,7 @@ With -o json it prints the body of GET /v1/locks (or /v1/locks/NAME), unchanged.
 		Examples: `
 			# all of them
 			peer locks
-			# is anybody deploying? (exit code 2: nobody)
+			# is a deployment running? (exit code 2: no)
 			peer locks deploy`,
 		Exits: []int{exit.No, exit.Unavailable, exit.Refused, exit.Config},
 		Group: groupLock,

@@ -36,18 +36,18 @@ in words, and also shows services, and why a member is drained.
 HEARTBEAT is the age of the last sign of life. * marks the agent that you ask. NAME may
 contain * and ?. With -o json it prints the body of GET /v1/members, unchanged.`,
 		Examples: `
-			# everybody
+			# all members
 			peer members
-			# who is not well? (exit code 2: nobody)
+			# which members are unhealthy? (exit code 2: none)
 			peer members --state failed --state suspect
 			# the addresses of all web hosts in one rack, for a script
 			peer members --state alive --tag role=web --tag rack=r1 -o template='{{.addr}}'`,
 		Exits: []int{exit.No, exit.Unavailable, exit.Refused},
 		Group: groupCluster,
 		Flags: clientFlags(
-			cmdline.Flag{Name: "state", Kind: cmdline.List, Usage: "only those in `STATE`: alive, suspect, failed, left or unseen", Complete: cmdline.Words(memberStates...)},
-			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "only those with the tag `K=V`; several: all of them"},
-			cmdline.Flag{Name: "service", Usage: "only those that run the service `NAME`", Complete: allServices},
+			cmdline.Flag{Name: "state", Kind: cmdline.List, Usage: "only members in `STATE`: alive, suspect, failed, left or unseen", Complete: cmdline.Words(memberStates...)},
+			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "only members with the tag `K=V`; several: all of them"},
+			cmdline.Flag{Name: "service", Usage: "only members that run the service `NAME`", Complete: allServices},
 			cmdline.Flag{Name: "wide", Kind: cmdline.Switch, Usage: "more columns; the same as -o wide"},
 			outputFlag()),
 		Args: []cmdline.Arg{{Name: "NAME", Optional: true, Complete: memberNames}},

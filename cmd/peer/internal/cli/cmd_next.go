@@ -16,10 +16,10 @@ func nextCommand() *cmdline.Command {
 	return &cmdline.Command{
 		Name:  "next",
 		Form:  "[--policy POLICY] [--key KEY] [--tag K=V] [--exclude NAME] [--count N] [--explain] [-o FORMAT] [--addr ADDR] [SERVICE]",
-		Short: "print the next live peer, or instance of a service",
+		Short: "select the next live member, or instance of a service",
 		Long: `
-Prints the next live peer in rotation. The next call prints another one, so that
-requests from this host are spread over all live peers. Peers that are suspect, failed,
+Prints the next live member in rotation. The next call prints another one, so that
+requests from this host are spread over all live members. Members that are suspect, failed,
 drained or gone are left out.
 
 With SERVICE it prints the HOST:PORT of the next healthy instance; -o table shows more.
@@ -31,29 +31,29 @@ see ` + "`peer help balancing`" + `.
 --policy owner prints the instance that owns the shard of KEY, for a SERVICE with
 shards. If that shard has no owner, the exit code is 2.
 
---explain takes no turn: it shows the order, and why somebody is left out.
+--explain shows the order, and why members are left out. It does not advance the rotation.
 
 With -o json it prints the body of GET /v1/next, unchanged.`,
 		Examples: `
-			# send one job to whoever is next
+			# send one job to the next member
 			ssh "$(peer next)" run-job
 			# the next two, but not this host
 			peer next --exclude "$(hostname)" --count 2
 			# ask a healthy web server
 			curl "http://$(peer next web)/"
-			# who has this customer's shard?
+			# which instance owns this customer's shard?
 			peer next --policy owner --key customer-42 jobs
-			# why is it never web-3's turn?
+			# why is web-3 never selected?
 			peer next --explain web`,
 		Exits: []int{exit.No, exit.Unavailable, exit.Refused},
 		Group: groupCluster,
 		Flags: clientFlags(
-			cmdline.Flag{Name: "policy", Usage: "choose by `POLICY` (default: each in turn)", Complete: policies},
-			cmdline.Flag{Name: "key", Usage: "for the policies by_key and owner: the same `KEY` gives the same peer"},
+			cmdline.Flag{Name: "policy", Usage: "choose by `POLICY` (default: round robin)", Complete: policies},
+			cmdline.Flag{Name: "key", Usage: "for the policies by_key and owner: the same `KEY` gives the same member"},
 			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "only on hosts with the tag `K=V` (see peer tags; not a tag of the service); several: all of them"},
-			cmdline.Flag{Name: "exclude", Kind: cmdline.List, Usage: "not the peer `NAME`", Complete: memberNames},
-			cmdline.Flag{Name: "explain", Kind: cmdline.Switch, Usage: "show the order, and why somebody is left out; takes no turn"},
-			cmdline.Flag{Name: "count", Kind: cmdline.Int, Usage: "print `N` different peers (default 1)", Default: 1},
+			cmdline.Flag{Name: "exclude", Kind: cmdline.List, Usage: "leave out the member `NAME`", Complete: memberNames},
+			cmdline.Flag{Name: "explain", Kind: cmdline.Switch, Usage: "show the order, and why members are left out; does not advance the rotation"},
+			cmdline.Flag{Name: "count", Kind: cmdline.Int, Usage: "print `N` different members (default 1)", Default: 1},
 			outputFlag("addr")),
 		Args: []cmdline.Arg{{Name: "SERVICE", Optional: true, Complete: allServices}},
 		Run:  action(runNext),

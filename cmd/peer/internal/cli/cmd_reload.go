@@ -15,7 +15,7 @@ func reloadCommand() *cmdline.Command {
 	return &cmdline.Command{
 		Name:  "reload",
 		Form:  "[-o FORMAT] [--addr ADDR]",
-		Short: "have the running agent read its settings again",
+		Short: "make the running agent reload its settings",
 		Long: `
 The agent reads its files again, as it does on SIGHUP. The flags and variables that it
 was started with still apply. These settings change at once: tags, services and their
@@ -23,7 +23,7 @@ checks, seeds, the log level, the token, certificates, allowed hosts, access and
 The command lists other changed settings, which need a restart. A restart is also needed
 to change between HTTP and HTTPS, or to move DNS to an address that overlaps its old one.
 
-If there is a mistake nothing changes, and the command prints its file, line and column.`,
+If a setting is invalid nothing changes, and the command prints its file, line and column.`,
 		Examples: `
 			peer config validate && peer reload`,
 		Exits: []int{exit.Unavailable, exit.Refused, exit.Config},

@@ -25,7 +25,7 @@ about every 2N seconds. Members without a value come last.
 NAME may contain * and ?. With -o json it prints the body of GET /v1/members, unchanged.`,
 		Examples: `
 			peer rtt
-			# the nearest peer, for a script
+			# the nearest member, for a script
 			peer rtt -o name | head -1`,
 		Exits: []int{exit.No, exit.Unavailable, exit.Refused},
 		Group: groupCluster,

@@ -35,9 +35,9 @@ line. ` + "`peer help discovery`" + ` explains services from the beginning.`,
 		Examples: `
 			# everything
 			peer services
-			# where does web run, and is it well?
+			# where does web run, and is it healthy?
 			peer services web
-			# the addresses of those that are, for a script
+			# the addresses of the healthy instances, for a script
 			peer services --eligible -o addr web
 			# announce a service beside this agent, checked every 10 s
 			peer services register web --port 8080 --check http://127.0.0.1:8080/healthz`,
@@ -45,8 +45,8 @@ line. ` + "`peer help discovery`" + ` explains services from the beginning.`,
 		Group: groupCluster,
 		Flags: clientFlags(
 			cmdline.Flag{Name: "eligible", Kind: cmdline.Switch, Usage: "only instances in rotation"},
-			cmdline.Flag{Name: "local", Kind: cmdline.Switch, Usage: "only those on this host, with the results of their checks"},
-			cmdline.Flag{Name: "tag", Usage: "only those with the tag `TAG`"},
+			cmdline.Flag{Name: "local", Kind: cmdline.Switch, Usage: "only instances on this host, with the results of their checks"},
+			cmdline.Flag{Name: "tag", Usage: "only instances with the tag `TAG`"},
 			outputFlag("addr")),
 		Args:     []cmdline.Arg{{Name: "NAME", Optional: true, Complete: allServices}},
 		Run:      action(runServices),

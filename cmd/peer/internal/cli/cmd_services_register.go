@@ -40,7 +40,7 @@ reports its health itself, with ` + "`peer services pass NAME`" + `.
 			peer services register web --id web-2 --port 8081 --tag traefik.enable=true`,
 		Exits: []int{exit.Unavailable, exit.Refused},
 		Flags: slices.Concat([]cmdline.Flag{
-			{Name: "port", Kind: cmdline.Int, Usage: "it listens on `PORT`"},
+			{Name: "port", Kind: cmdline.Int, Usage: "the instance listens on `PORT`"},
 			{Name: "id", Usage: "an `ID` that no other instance on this host has (default: NAME)"},
 			{Name: "check", Kind: cmdline.List, Usage: "check its health at `URL`: http(s)://…, tcp://HOST:PORT or grpc://HOST:PORT[/SERVICE]"},
 			{Name: "ttl", Kind: cmdline.Duration, Usage: "the service reports its health at least every `DURATION`"},
@@ -51,9 +51,9 @@ reports its health itself, with ` + "`peer services pass NAME`" + `.
 			{Name: "expire-after", Kind: cmdline.Duration, Usage: "deregister it when it has been critical for `DURATION` (default: never)"},
 		}, requestFlags, clientFlags(
 			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "add the tag `TAG`"},
-			cmdline.Flag{Name: "weight", Kind: cmdline.Int, Usage: "its share `N` of the turns, with policies such as weighted; round_robin ignores it", Default: 1},
+			cmdline.Flag{Name: "weight", Kind: cmdline.Int, Usage: "its weight `N` in load balancing, with policies such as weighted; round_robin ignores it", Default: 1},
 			cmdline.Flag{Name: "meta", Kind: cmdline.List, Usage: "add the metadata `K=V`"},
-			cmdline.Flag{Name: "at", Usage: "it listens at `HOST` (default: the agent's own address)"},
+			cmdline.Flag{Name: "at", Usage: "the instance listens at `HOST` (default: the agent's own address)"},
 			cmdline.Flag{Name: "local", Kind: cmdline.Switch, Usage: "announce it on this host only; then --at may be 127.0.0.1"},
 			cmdline.Flag{Name: "draining", Kind: cmdline.Switch, Usage: "register it as drained"})),
 		Args: []cmdline.Arg{{Name: "NAME"}},

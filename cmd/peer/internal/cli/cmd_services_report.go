@@ -12,13 +12,13 @@ import (
 func passCommand() *cmdline.Command {
 	return &cmdline.Command{
 		Name: "pass", Form: "[--warning | --critical] [--output TEXT] [--addr ADDR] NAME", Short: "report the health of a service with a ttl",
-		Long:     "Reports that the service NAME, or the instance with that id, is healthy, or its other health.\nThe report is valid for the ttl with which the service was registered.\nAfter a restart of the agent the service is critical until its next report.",
+		Long:     "Reports that the service NAME, or the instance with that id, is healthy. With --warning or\n--critical it reports that state instead. The report is valid for the ttl with which the\nservice was registered. After a restart of the agent the service is critical until its\nnext report.",
 		Examples: "\n\t\t\tpeer services pass batch\n\t\t\tpeer services pass batch --warning --output 'queue is long'",
 		Exits:    []int{exit.No, exit.Unavailable, exit.Refused},
 		Flags: clientFlags(
-			cmdline.Flag{Name: "warning", Kind: cmdline.Switch, Usage: "used only if no other instance is left"},
-			cmdline.Flag{Name: "critical", Kind: cmdline.Switch, Usage: "out of rotation"},
-			cmdline.Flag{Name: "output", Usage: "a `TEXT` that explains it"}),
+			cmdline.Flag{Name: "warning", Kind: cmdline.Switch, Usage: "report a warning: the instance is used only if no other is left"},
+			cmdline.Flag{Name: "critical", Kind: cmdline.Switch, Usage: "report a failure: the instance is out of rotation"},
+			cmdline.Flag{Name: "output", Usage: "a `TEXT` that explains the state"}),
 		Args: []cmdline.Arg{{Name: "NAME", Complete: localServices}},
 		Run: action(func(inv *invocation) error {
 			r := api.PassRequest{Output: inv.Flag("output")}
@@ -46,7 +46,7 @@ func loadCommand() *cmdline.Command {
 Reports the load of the service NAME on this host, or of the instance with that id: 0 is
 idle, 1 is fully loaded, and more than 1 means that requests are waiting. The value is valid
 for half a minute. The policies least_loaded and fastest use it.`,
-		Examples: "\n\t\t\tpeer services load web 0.7\n\t\t\t# by the load of the machine\n\t\t\tpeer services load web \"$(awk -v n=\"$(nproc)\" '{print $1/n}' /proc/loadavg)\"",
+		Examples: "\n\t\t\tpeer services load web 0.7\n\t\t\t# by the load of the host\n\t\t\tpeer services load web \"$(awk -v n=\"$(nproc)\" '{print $1/n}' /proc/loadavg)\"",
 		Exits:    []int{exit.No, exit.Unavailable, exit.Refused},
 		Flags:    clientFlags(),
 		Args:     []cmdline.Arg{{Name: "NAME", Complete: localServices}, {Name: "LOAD"}},

@@ -19,13 +19,13 @@ func statusCommand() *cmdline.Command {
 	return &cmdline.Command{
 		Name:  "status",
 		Form:  "[-o FORMAT] [--addr ADDR]",
-		Short: "is all well with this agent and its cluster?",
+		Short: "show the health of this agent and its cluster",
 		Long: `
-Prints one line that says whether all is well, the problems if there are any, and
-details of this agent, the cluster, the Redis, and the readiness checks. Each warning
+Prints one line that says whether the cluster is healthy, the problems if there are any,
+and details of this agent, the cluster, Redis, and the readiness checks. Each warning
 comes with its fix.
 
-It is not ok while a leader or shard has been without an owner that works for 25 s, and
+The status is not ok when a leader or shard has had no working owner for 25 s, and
 then gives the reason of each candidate.
 
 Members that the agent remembers from an earlier run, and has not seen since it started,
@@ -34,7 +34,7 @@ count as missing. The status is not ok until they come back or are forgotten
 
 With -o json it prints the body of GET /v1/status, unchanged.`,
 		Examples: `
-			# is all well here? (for scripts: exit code 2 says no)
+			# is everything healthy? (for scripts: exit code 2 says no)
 			peer status
 			# how many are alive?
 			peer status -o template='{{.cluster.alive}}'`,

@@ -17,7 +17,7 @@ func tagsCommand() *cmdline.Command {
 		Brief: "| set KEY=VALUE... | unset KEY...",
 		Short: "show or change the tags of this host",
 		Long: `
-Lists the tags of this host. ` + "`peer members`" + ` shows those of others.
+Lists the tags of this host. ` + "`peer members`" + ` shows the tags of all members.
 
 Tags come from the configuration. You can change them with set and unset while the agent
 runs; all hosts know within a second. With a data directory the changes survive a
@@ -27,7 +27,7 @@ the configuration. To go back to the configuration, set the tag to its configure
 			peer tags
 			# move this host to another rack
 			peer tags set rack=r2 zone=b
-			# who has it?
+			# which members have the tag?
 			peer members --tag rack=r2`,
 		Exits: []int{exit.Unavailable, exit.Refused},
 		Group: groupCluster,

@@ -27,14 +27,14 @@ func topCommand() *cmdline.Command {
 	return &cmdline.Command{
 		Name:  "top",
 		Form:  "[--addr ADDR] [SERVICE]",
-		Short: "a live view of members, services, turns, locks, events and elections",
+		Short: "a live view of members, services, rotation, locks, events and elections",
 		Long: `
 Shows what this host's agent sees, updated every second, until you press q. Select a
 list with Tab, the left and right arrows, or the keys 1 to 6. Scroll with the up and
 down arrows, Page Up, Page Down, Home and End. Below each list are the last events.
 
-The list of turns shows which member is next, or with SERVICE which instance, with its
-share of the turns, and why others are left out. Looking at it takes no turn.`,
+The rotation shows which member is selected next, or with SERVICE which instance, with its
+share of the selections, and why others are left out. Viewing it does not advance it.`,
 		Examples: `
 			peer top
 			# how is the load spread over the web servers?
@@ -62,7 +62,7 @@ var topViews = []struct {
 		drawServices(t, s, false, false)
 		return err
 	}},
-	{"turns", func(ctx context.Context, c *api.Client, service string, t *output.Table) error {
+	{"rotation", func(ctx context.Context, c *api.Client, service string, t *output.Table) error {
 		n, err := c.Next(ctx, api.NextQuery{Service: service, Explain: true})
 		drawRotation(t, n, false)
 		return err
@@ -282,7 +282,7 @@ func (t *topScreen) draw() {
 		t.screen.PutStrStyled(x, 2, name, style)
 		x += len(name)
 	}
-	const keys = "Tab  ↑ ↓  q ends"
+	const keys = "Tab  ↑ ↓  q quits"
 	if x+2+len(keys) < width {
 		t.screen.PutStrStyled(x+2, 2, keys, t.style(output.Faint))
 	}

@@ -25,17 +25,17 @@ func unlockCommand() *cmdline.Command {
 		Long: `
 Takes the lock NAME from its holder, and gives it to the next process that waits. The
 holder is told at once, and stops its COMMAND. But both may run for half a second, or for
-up to --ttl if the holder is stopped or cannot reach the Redis. A resource that checks
+up to --ttl if the holder is stopped or cannot reach Redis. A resource that checks
 the fencing token refuses the old one. A semaphore or a shared lock is taken from all its
 holders.
 
 You do not need this after a crash: the lock of a dead process expires by itself.
 
-The agent that ` + "`peer locks`" + ` asks does it, if you are one of its operators. If you name
-other locks, as with --redis or --config, or if no agent runs on this host, peer connects
-to the Redis itself.`,
+The agent releases the lock, if you are one of its operators. If you name another Redis
+or key prefix, as with --redis or --config, or if no agent runs on this host, peer
+connects to Redis directly.`,
 		Examples: `
-			# who has it?
+			# show the holder first
 			peer locks deploy
 			peer unlock --force deploy`,
 		Exits: []int{exit.No, exit.Unavailable, exit.Refused, exit.Config},

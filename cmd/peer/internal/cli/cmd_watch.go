@@ -36,7 +36,7 @@ COMMAND would be stopped, and repeated for ever.
 
 If COMMAND fails it is run again with the newest list, after a random pause of up to a
 second, which doubles up to a minute. While the agent does not answer, no new run becomes
-due. While the Redis does not answer, runs with --lock wait. Both are errors only with
+due. While Redis does not answer, runs with --lock wait. Both are errors only with
 --once.
 
 After a restart of the agent, peer watch waits until the agent has joined. If the agent
@@ -45,7 +45,7 @@ refuses to report changes, for example because of a new token, the exit code is 
 With --members it watches the members of the cluster. The JSON has the form of GET
 /v1/members, and PEER_WATCH_LIVE is the number of members in rotation.
 
-With --event NAME it runs COMMAND for each event NAME that somebody sends with
+With --event NAME it runs COMMAND for each event NAME that is sent with
 ` + "`peer event`" + `, one after the other. COMMAND reads the payload from its standard input,
 and has PEER_EVENT_ID, PEER_EVENT_NAME and PEER_EVENT_FROM in its environment. If
 COMMAND fails it is repeated before the next event; up to 64 events wait. So an event that
@@ -84,9 +84,9 @@ not.`,
 			cmdline.Flag{Name: "splay", Kind: cmdline.Duration, Usage: "before each run but the first wait a random time up to `DURATION`"},
 			cmdline.Flag{Name: "tag", Usage: "only instances with the tag `TAG` of the service"},
 			cmdline.Flag{Name: "all", Kind: cmdline.Switch, Usage: "also instances that are out of rotation"},
-			cmdline.Flag{Name: "once", Kind: cmdline.Switch, Usage: "run COMMAND once, with the instances that there are, and end with its exit code"},
+			cmdline.Flag{Name: "once", Kind: cmdline.Switch, Usage: "run COMMAND once, with the current instances, and exit with its exit code"},
 			cmdline.Flag{Name: "ttl", Kind: cmdline.Duration, Usage: "with --lock: a dead host keeps the lock for `DURATION` (default 15s)", Default: lockclient.DefaultTTL},
-			cmdline.Flag{Name: "grace", Kind: cmdline.Duration, Usage: "from TERM to KILL (default 5s, or with --lock a third of --ttl if that is less)"},
+			cmdline.Flag{Name: "grace", Kind: cmdline.Duration, Usage: "the time from TERM to KILL (default 5s, or with --lock a third of --ttl if that is less)"},
 			noHistoryFlag(),
 		), settingFlags("redis.url")...),
 		Args: []cmdline.Arg{{Name: "SERVICE", Complete: allServices}},

@@ -29,7 +29,7 @@ func Start(nodes int, addr, version string, logger hclog.Logger) (*Cluster, erro
 	c := &Cluster{Redis: miniredis.NewMiniRedis()}
 	c.Redis.ClockTTL(true) // let keys expire in real time
 	if err := c.Redis.StartAddr("127.0.0.1:0"); err != nil {
-		return nil, fmt.Errorf("start the embedded redis: %w", err)
+		return nil, fmt.Errorf("start the embedded Redis: %w", err)
 	}
 	for i := range nodes {
 		cfg := agent.Config{

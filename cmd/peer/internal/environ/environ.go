@@ -1,5 +1,5 @@
-// Package environ reads environment variables, and removes secrets from those that a
-// COMMAND inherits.
+// Package environ reads environment variables, and removes secrets from the environment that
+// a user's COMMAND inherits.
 package environ
 
 import (

@@ -30,14 +30,14 @@ const (
 
 // Texts describes each exit code for the help.
 var Texts = map[int]string{
-	OK:          "it worked",
-	Failed:      "it did not work",
+	OK:          "success",
+	Failed:      "failure",
 	No:          "the answer is no: nothing matches, or not ready",
 	Usage:       "the command line is wrong",
-	Unavailable: "the agent or the shared Redis cannot be reached",
+	Unavailable: "the agent or Redis cannot be reached",
 	Timeout:     "the time ran out: for example, the lock was not obtained",
 	Lost:        "the lock was lost while COMMAND ran; COMMAND was stopped",
-	Refused:     "refused: for example, a token, a password or a right is missing",
+	Refused:     "refused: for example, a token, a password or a permission is missing",
 	Config:      "the configuration is wrong",
 	NotRunnable: "COMMAND cannot be executed",
 	NotFound:    "COMMAND was not found",

@@ -11,7 +11,7 @@ import (
 // NotifySystemd sends state to systemd, if it runs this process.
 func NotifySystemd(l hclog.Logger, state string) {
 	if _, err := daemon.SdNotify(false, state); err != nil {
-		l.Warn("cannot tell systemd", "state", state, "err", err)
+		l.Warn("failed to notify systemd", "state", state, "err", err)
 	}
 }
 
@@ -21,14 +21,14 @@ func NotifySystemd(l hclog.Logger, state string) {
 func FeedWatchdog(l hclog.Logger, live func() error) (stop func()) {
 	timeout, err := daemon.SdWatchdogEnabled(false)
 	if err != nil {
-		l.Warn("cannot feed systemd's watchdog", "err", err)
+		l.Warn("failed to read the settings of systemd's watchdog; not notifying it", "err", err)
 	}
 	done := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for timeout > 0 {
 			if err := live(); err != nil {
-				l.Error("not live", "err", err)
+				l.Error("the agent is not live; not notifying systemd's watchdog", "err", err)
 			} else {
 				NotifySystemd(l, daemon.SdNotifyWatchdog)
 			}

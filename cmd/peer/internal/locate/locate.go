@@ -25,10 +25,10 @@ import (
 type Locator struct {
 	Addr        string              // --addr
 	Config      string              // --config
-	Credentials api.Credentials     // from flags
+	Credentials api.Credentials     // --token-file, --ca-file, --cert-file and --key-file
 	Flags       map[string][]string // the flags that override settings, keyed by flag name
 	Environ     environ.List
-	Out         *output.Printer // for warnings
+	Out         *output.Printer // prints warnings
 
 	IgnoreBadConfig bool // the command reports the errors in Config itself
 	OldToken        bool // the agent may still have the token from before its file changed

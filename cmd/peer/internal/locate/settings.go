@@ -53,7 +53,7 @@ func (l *Locator) configPath() (path string, optional bool) {
 	}
 }
 
-// expandStdin converts the path "-" to that of standard input.
+// expandStdin converts the path "-" to /dev/stdin.
 func expandStdin(path string) string {
 	if path == "-" {
 		return "/dev/stdin"
