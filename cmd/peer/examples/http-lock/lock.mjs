@@ -14,8 +14,8 @@ import { json } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
-const MARGIN_MS = 200; // before the deadline, for the work to stop
-const RETRY_MS = 100; // between two attempts to reach the next agent
+const MARGIN_MS = 200; // the work is stopped this long before the lock expires
+const RETRY_MS = 100; // the pause between attempts to reach a restarting agent
 const RELEASE_TIMEOUT_MS = 2000;
 
 export class LockLost extends Error {}
@@ -30,12 +30,13 @@ function post(name, action, body, signal) {
       agent: false,
       signal,
     })
-    .on("error", () => {}) // the caller sees it while it waits for the answer, or reads it
+    .on("error", () => {}) // the caller gets the error when it awaits or reads the response
     .end(JSON.stringify(body));
 }
 
-// ask returns the status and the answer, or the status 0 if there is none.
-async function ask(name, action, body, signal) {
+// call sends a request, and returns the HTTP status and the JSON answer. The status is 0 if the
+// agent does not answer.
+async function call(name, action, body, signal) {
   try {
     const [response] = await once(post(name, action, body, signal), "response");
     return { status: response.statusCode, answer: await json(response) };
@@ -47,28 +48,30 @@ async function ask(name, action, body, signal) {
 // hold waits for a lock, and holds it until work has ended. Work must stop when its signal aborts;
 // then hold throws LockLost. Options: ttl_ms, wait_ms, slots, shared, command.
 export async function hold(name, options, work) {
-  const began = performance.now(); // before the request
+  const began = performance.now(); // taken before the request, so that deadlines err on the early side
   const request = post(name, "hold", { pid: process.pid, resumable: true, ...options });
   const lost = new AbortController();
-  const ended = new AbortController(); // by a loss, or because the work has ended
+  const ended = new AbortController(); // aborts when the lock is lost or the work has ended
   const lose = (reason) => {
     if (!ended.signal.aborted) lost.abort(new LockLost(`lock ${name} lost: ${reason}`));
     ended.abort();
   };
   let timer, lease;
+  // extend moves the deadline to the expiry that an event of the agent confirms.
   const extend = (sent, event) => {
-    // Count from the request, not from now: the line may have been long on its way.
+    // Count from the request, not from now: the event may have been delayed in transit.
     const written = Math.min(sent + event.elapsed_ms, performance.now());
     const left = written + (event.expires_in_ms ?? 0) - MARGIN_MS - performance.now();
     clearTimeout(timer);
     if (left > 0) timer = setTimeout(lose, left, "it was not renewed in time").unref();
     else lose("it was confirmed too late");
   };
-  // resume renews the lease through the next agents. Meanwhile the last deadline applies.
+  // resume renews the lease by polling, once the agent has closed the stream (as for a restart).
+  // Until a renewal succeeds, the last deadline applies.
   const resume = async () => {
     for (let renewed = false; !ended.signal.aborted; ) {
       const sent = performance.now();
-      const { status, answer } = await ask(name, "renew", { ...lease, wait: renewed }, ended.signal);
+      const { status, answer } = await call(name, "renew", { ...lease, wait: renewed }, ended.signal);
       renewed = status === 200;
       if (renewed) extend(sent, answer);
       else if (status === 404 || status === 409) lose(answer.detail);
@@ -79,7 +82,7 @@ export async function hold(name, options, work) {
     const [response] = await once(request, "response");
     if (response.statusCode !== 200) throw new Error((await json(response)).detail);
     const { localAddress: host, localPort: port } = response.socket;
-    const own = host?.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+    const localAddr = host?.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
     const fence = await new Promise((resolve, reject) => {
       let resumes = false;
       let partial = ""; // a line counts only when it is complete
@@ -95,7 +98,9 @@ export async function hold(name, options, work) {
           if (["acquired", "held", "detached"].includes(event.type)) extend(began, event);
           if (event.type === "acquired") {
             lease = { lease: event.lease, at_least_ms: options.at_least_ms };
-            resumes = event.client === own; // behind a proxy the agent may live on, and release the lock
+            // Resume only without a proxy: if a proxy drops the connection, the agent may still run
+            // and release the lock.
+            resumes = event.client === localAddr;
             resolve(event.fence);
           }
           if (event.type === "detached") resumes = true;
@@ -113,8 +118,8 @@ export async function hold(name, options, work) {
   } finally {
     ended.abort();
     clearTimeout(timer);
-    // No connection keeps a resumed lock. If no agent answers, it expires.
-    if (lease?.lease) await ask(name, "release", lease, AbortSignal.timeout(RELEASE_TIMEOUT_MS));
+    // A resumed lock has no connection whose end would release it. If no agent answers, it expires.
+    if (lease?.lease) await call(name, "release", lease, AbortSignal.timeout(RELEASE_TIMEOUT_MS));
     request.destroy(); // leaves the queue
   }
 }

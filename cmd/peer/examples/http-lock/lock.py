@@ -22,10 +22,10 @@ import urllib.parse
 from collections.abc import Iterator
 from typing import Any
 
-MARGIN = 0.2  # seconds before the deadline, for the work to stop
-RETRY = 0.1  # seconds between two attempts to reach the next agent
+MARGIN = 0.2  # seconds; the work is stopped this long before the lock expires
+RETRY = 0.1  # seconds between attempts to reach a restarting agent
 RELEASE_TIMEOUT = 2.0  # seconds
-BROKEN = (OSError, ValueError, http.client.HTTPException)  # no answer, or only a part
+IO_ERRORS = (OSError, ValueError, http.client.HTTPException)  # a missing or truncated response
 
 
 class LockError(Exception):
@@ -41,7 +41,7 @@ def _post(name: str, action: str, body: dict[str, Any], timeout: float | None) -
 
 
 class Lock:
-    """A lock that the agent renews while the connection is open, and the next agent on request."""
+    """A held lock. The agent renews it while the connection is open; after a restart, on request."""
 
     def __init__(self, name: str, sent: float, acquired: dict[str, Any], at_least_ms: int) -> None:
         self.fence: int = acquired["fence"]
@@ -51,17 +51,20 @@ class Lock:
         self._extend(sent, acquired)
 
     def held(self) -> bool:
-        """Reports whether the work may go on. It is right even if the agent hangs."""
+        """Reports whether the work may go on. The result is correct even if the agent hangs."""
         return not self._ended and time.monotonic() < self._deadline - MARGIN
 
     def _extend(self, sent: float, event: dict[str, Any]) -> None:
-        # Count from the request, not from now: the line may have been long on its way.
+        """Moves the deadline to the expiry that an event of the agent confirms."""
+        # Count from the request, not from now: the event may have been delayed in transit.
         written = min(sent + event["elapsed_ms"] / 1000, time.monotonic())
         self._deadline: float = written + event.get("expires_in_ms", 0) / 1000
 
     def _follow(self, sent: float, response: http.client.HTTPResponse, direct: bool) -> None:
-        resumes = direct  # behind a proxy the agent may live on, and release the lock
-        with contextlib.suppress(*BROKEN):
+        """Reads the agent's event stream until it ends, and then resumes the lock if possible."""
+        # If a proxy drops the connection, the agent may still run and release the lock.
+        resumes = direct
+        with contextlib.suppress(*IO_ERRORS):
             for event in map(json.loads, response):
                 if event["type"] in ("lost", "released") or not self.held():
                     resumes = False
@@ -76,11 +79,11 @@ class Lock:
             self._ended = True
 
     def _resume(self) -> None:
-        """Renews the lease through the next agents. Meanwhile the last deadline applies."""
+        """Renews the lease by polling the restarted agent. Until then the last deadline applies."""
         renewed = False
         while self.held():
             sent = time.monotonic()
-            status, answer = self._ask("renew", {"wait": renewed}, max(self._deadline - sent, RETRY))
+            status, answer = self._call("renew", {"wait": renewed}, max(self._deadline - sent, RETRY))
             if status in (404, 409) or not self.held():
                 break
             renewed = status == 200
@@ -94,27 +97,27 @@ class Lock:
         """Releases the lock, also a resumed one. If no agent answers, it expires."""
         self._ended = True
         if self._lease["lease"]:
-            self._ask("release", {}, RELEASE_TIMEOUT)
+            self._call("release", {}, RELEASE_TIMEOUT)
 
-    def _ask(self, action: str, body: dict[str, Any], timeout: float) -> tuple[int, dict[str, Any]]:
-        """Returns the status and the answer, or the status 0 if there is none."""
+    def _call(self, action: str, body: dict[str, Any], timeout: float) -> tuple[int, dict[str, Any]]:
+        """Returns the HTTP status and the JSON answer. The status is 0 if the agent does not answer."""
         try:
             with contextlib.closing(_post(self._name, action, {**self._lease, **body}, timeout)) as connection:
                 response = connection.getresponse()
                 return response.status, json.load(response)
-        except BROKEN:
+        except IO_ERRORS:
             return 0, {}
 
 
 @contextlib.contextmanager
 def hold(name: str, **options: int | bool | str) -> Iterator[Lock]:
     """Waits for a lock and holds it. Options: ttl_ms, wait_ms, slots, shared, command."""
-    sent = time.monotonic()  # before the request
+    sent = time.monotonic()  # taken before the request, so that deadlines err on the early side
     connection = _post(name, "hold", {"pid": os.getpid(), "resumable": True, **options}, None)
-    # A second handle: the lock stays held until the work has ended, whatever the reader does.
+    # The duplicate socket keeps the lock held until the work has ended, even if the reader closes.
     with contextlib.closing(connection), connection.sock.dup() as stream:
         host, port = stream.getsockname()[:2]
-        own = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+        local_addr = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
         reader: threading.Thread | None = None
         try:
             response = connection.getresponse()
@@ -125,7 +128,7 @@ def hold(name: str, **options: int | bool | str) -> Iterator[Lock]:
                     raise LockError(event["problem"]["detail"])
                 if event["type"] == "acquired":
                     lock = Lock(name, sent, event, int(options.get("at_least_ms", 0)))
-                    direct = event.get("client") == own
+                    direct = event.get("client") == local_addr
                     reader = threading.Thread(target=lock._follow, args=(sent, response, direct), daemon=True)
                     reader.start()
                     try:

@@ -17,7 +17,8 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster }}: {{ $value }} members are failed or have not come back."
 
-      # One suspect host is no split. A third of all is: a host that reaches both sides keeps them from failing.
+      # One suspect member is no split, but a third of all members is: a member that reaches both
+      # sides keeps the others suspect instead of failed.
       - alert: PeerClusterSplit
         expr: >-
           max by (cluster) (sum without (state) (peer_members{state=~"alive|suspect"}))
@@ -43,7 +44,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: {{ $value }} services have no instance that is well."
+          summary: "Cluster {{ $labels.cluster }}: {{ $value }} services have no healthy instance."
 
       # An agent of v0.3.0 has only the second metric.
       - alert: PeerShardsUnowned
@@ -58,7 +59,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not reach the Redis that keeps the locks."
+          summary: "{{ $labels.instance }} cannot reach Redis, which stores the locks."
 
       - alert: PeerLockLost
         expr: sum by (instance) (increase(peer_lock_lost_total[15m])) > 0

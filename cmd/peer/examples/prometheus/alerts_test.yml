@@ -115,7 +115,7 @@ tests:
         alertname: PeerServiceDown
         exp_alerts:
           - exp_labels: {severity: critical, cluster: east}
-            exp_annotations: {summary: "Cluster east: 2 services have no instance that is well."}
+            exp_annotations: {summary: "Cluster east: 2 services have no healthy instance."}
       - {eval_time: 5m, alertname: PeerShardsUnowned} # a hand-over
       - eval_time: 12m
         alertname: PeerShardsUnowned
@@ -128,7 +128,7 @@ tests:
         alertname: PeerRedisDown
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
-            exp_annotations: {summary: a does not reach the Redis that keeps the locks.}
+            exp_annotations: {summary: a cannot reach Redis, which stores the locks.}
       - eval_time: 12m
         alertname: PeerLockLost
         exp_alerts:

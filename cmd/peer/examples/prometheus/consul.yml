@@ -1,4 +1,4 @@
-# Prometheus scrapes those services of the cluster that are well, found as if the
+# Prometheus scrapes the healthy services of the cluster, found as if the
 # agent were Consul's: peer agent --consul 127.0.0.1:8500
 
 global:

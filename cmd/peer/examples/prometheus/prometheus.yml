@@ -1,5 +1,5 @@
-# Prometheus scrapes every service of the cluster, well or not: a monitor wants to
-# see what is down. Only who has left is not in the agent's list.
+# Prometheus scrapes every service of the cluster, healthy or not, so that it sees
+# failures. The agent's list omits only members that have left.
 
 global:
   scrape_interval: 15s

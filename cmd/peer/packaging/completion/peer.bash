@@ -1,7 +1,7 @@
 # bash completion for peer. Install: peer completion bash >/etc/bash_completion.d/peer
 _peer() {
-	# bash splits words at = : and @ too, and completes only what follows, $2. peer is asked
-	# about whole words.
+	# bash also splits words at = : and @, and replaces only the last piece, $2. peer needs
+	# whole words, so the command line is split again here.
 	local cur=$2 whole head i
 	local -a words
 	read -ra words <<<"${COMP_LINE:0:COMP_POINT}."
@@ -10,8 +10,8 @@ _peer() {
 	unset 'words[-1]'
 	for ((i = 1; i < ${#words[@]}; i++)); do
 		if [[ ${words[i]} == -- ]]; then
-			# What stands behind `--` is another command: it is completed as
-			# one, and peer is not asked.
+			# The words after `--` are another command: complete command and
+			# file names, without calling peer.
 			if ((i + 1 == ${#words[@]})); then
 				mapfile -t COMPREPLY < <(compgen -c -- "$cur" | sort -u)
 			else
@@ -22,7 +22,7 @@ _peer() {
 	done
 	mapfile -t COMPREPLY < <("${words[@]}" "$whole" --generate-bash-completion 2>/dev/null)
 	COMPREPLY=("${COMPREPLY[@]#"$head"}")
-	# A list that is only shown, as by a second TAB, says what the words are.
+	# Keep the descriptions if bash only lists the candidates, as after a second TAB (type 63).
 	if ((${#COMPREPLY[@]} > 1)) && [[ $COMP_TYPE == 63 ]]; then
 		COMPREPLY=("${COMPREPLY[@]/$'\t'/  -- }")
 	else

@@ -1,7 +1,7 @@
 # fish completion for peer. Install: peer completion fish >~/.config/fish/completions/peer.fish
 function __peer_complete
 	set -l words (commandline -opc)
-	# What stands behind `--` is another command: peer is not asked.
+	# The words after `--` are another command: use its own completion.
 	if contains -- -- $words
 		__fish_complete_subcommand --fcs-skip=(contains -i -- -- $words)
 		return

@@ -1,14 +1,14 @@
 #!/bin/sh
 # Runs after an installation and after an upgrade, of the deb and of the rpm. It
-# starts no agent: that one would be without a key. It restarts no peer-elect@ unit:
-# that would stop its work.
+# does not start the agent, which has no gossip key yet, and does not restart
+# peer-elect@ units, because that would interrupt their work.
 set -e
 systemd-sysusers peer.conf
-# A key can be put there before the first start.
+# Create the data directory now, so that a key can be put there before the first start.
 install -d -m 700 -o peer -g peer /var/lib/peer
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
-	# With a mistake in the settings the agent would not start again.
+	# With invalid settings the agent would not start again.
 	if runuser -u peer -- env -i /usr/bin/peer config validate >/dev/null; then
 		# Debian's wrapper asks policy-rc.d first.
 		invoke=$(command -v deb-systemd-invoke || echo systemctl)

@@ -5,6 +5,6 @@ set -e
 [ -d /run/systemd/system ] || exit 0
 # Debian's wrapper asks policy-rc.d first.
 invoke=$(command -v deb-systemd-invoke || echo systemctl)
-# The candidates first: they may need the agent to release their locks.
+# Stop the election candidates first: they may need the agent to release their locks.
 "$invoke" stop 'peer-elect@*.service'
 "$invoke" stop peer.service

@@ -1,5 +1,6 @@
 #!/bin/sh
-# Runs after a removal, after an upgrade, and when dpkg purges: then nothing stays.
+# Runs after a removal, after an upgrade, and when dpkg purges. A purge also deletes the settings,
+# the data and the user.
 set -e
 # After dpkg's "remove" the units stay enabled for the next installation, as the settings stay.
 # rpm has no purge. systemctl cannot disable a unit whose file is gone.
