@@ -83,7 +83,7 @@ func idle(c *Core, links []Link, now time.Duration) time.Duration {
 func BenchmarkIdleTick(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c, links, now := coreOf(n)
-		c.repair.blind = 1 << 60 // pings are answered all the time
+		c.antiEntropy.nextFallbackAt = 1 << 60 // pings are answered all the time
 		for b.Loop() {
 			now = idle(c, links, now)
 		}
@@ -104,7 +104,7 @@ func BenchmarkTickBesideGone(b *testing.B) {
 		for _, r := range c.watches.partners {
 			links = append(links, Link{Peer: r.ID, Out: true})
 		}
-		c.repair.blind = 1 << 60
+		c.antiEntropy.nextFallbackAt = 1 << 60
 		for b.Loop() {
 			now = idle(c, links, now)
 		}
@@ -229,7 +229,7 @@ func BenchmarkOwnOutage(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c, _, now := coreOf(n)
 		for b.Loop() {
-			now += relapseWithin
+			now += relapseWindow
 			rec := c.table.export(c.self)
 			rec.State = Suspect
 			rec.Cause = Overdue

@@ -20,41 +20,41 @@ type Config struct {
 // for concurrent use.
 type Core struct {
 	env
-	table      table
-	confidence confidence
-	watches    watchSet
-	view       view
-	spread     spreader
-	beats      heartbeats
-	repair     repairer
-	search     searcher
-	meta       metadata
-	own        selfState
-	voting     voting
-	merger     merger
-	detector   detector
-	identity   identity
+	table       table
+	confidence  confidence
+	watches     watchSet
+	view        view
+	broadcaster broadcaster
+	beats       heartbeats
+	antiEntropy antiEntropy
+	reconnector reconnector
+	meta        metadataSync
+	selfState   selfState
+	voting      voting
+	merger      merger
+	detector    detector
+	identity    identityResolver
 }
 
-// connect gives each part those that it calls.
-func (c *Core) connect() {
+// wireParts gives each part those that it calls.
+func (c *Core) wireParts() {
 	e := &c.env
 	tb := &c.table
 	cf := &c.confidence
 	ws := &c.watches
 	vw := &c.view
-	sp := &c.spread
-	rp := &c.repair
-	sr := &c.search
+	sp := &c.broadcaster
+	rp := &c.antiEntropy
+	sr := &c.reconnector
 	md := &c.meta
-	me := &c.own
+	me := &c.selfState
 	vt := &c.voting
 	hb := &c.beats
 	mg := &c.merger
 	dt := &c.detector
 	nm := &c.identity
 	tb.env = e
-	tb.onMissing = c.missing
+	tb.onMissing = c.onMemberMissing
 	cf.env = e
 	ws.env = e
 	ws.table = tb
@@ -80,64 +80,64 @@ func (c *Core) connect() {
 	sr.env = e
 	sr.table = tb
 	sr.confidence = cf
-	sr.repair = rp
+	sr.antiEntropy = rp
 	md.env = e
 	md.table = tb
 	md.view = vw
 	md.watches = ws
-	md.spread = sp
+	md.broadcaster = sp
 	me.env = e
 	me.table = tb
 	me.confidence = cf
 	me.watches = ws
-	me.spread = sp
+	me.broadcaster = sp
 	me.meta = md
 	vt.env = e
 	vt.table = tb
 	vt.confidence = cf
 	vt.watches = ws
 	vt.view = vw
-	vt.spread = sp
-	vt.repair = rp
+	vt.broadcaster = sp
+	vt.antiEntropy = rp
 	vt.meta = md
-	vt.own = me
+	vt.selfState = me
 	mg.env = e
 	mg.table = tb
 	mg.confidence = cf
 	mg.watches = ws
-	mg.spread = sp
-	mg.repair = rp
+	mg.broadcaster = sp
+	mg.antiEntropy = rp
 	mg.meta = md
-	mg.own = me
+	mg.selfState = me
 	mg.voting = vt
 	dt.env = e
 	dt.table = tb
 	dt.confidence = cf
 	dt.watches = ws
 	dt.view = vw
-	dt.spread = sp
-	dt.repair = rp
-	dt.search = sr
-	dt.own = me
+	dt.broadcaster = sp
+	dt.antiEntropy = rp
+	dt.reconnector = sr
+	dt.selfState = me
 	dt.voting = vt
 	nm.env = e
 	nm.table = tb
 	nm.confidence = cf
 	nm.watches = ws
 	nm.view = vw
-	nm.spread = sp
-	nm.repair = rp
-	nm.search = sr
-	nm.own = me
+	nm.broadcaster = sp
+	nm.antiEntropy = rp
+	nm.reconnector = sr
+	nm.selfState = me
 }
 
-// missing tells repair and damping that r, which was in the state from, is no longer in rotation.
-func (c *Core) missing(r *row, from State) {
+// onMemberMissing tells repair and damping that r, which was in the state from, is no longer in rotation.
+func (c *Core) onMemberMissing(r *row, from State) {
 	if r.Cause == Crashed { // its process is gone, and its next start announces itself
-		r.retry.next = c.now + c.rng.jitter(lastRetry)
+		r.retry.next = c.now + c.rng.jitter(maxReconnectWait)
 	}
 	if from == Alive && r != c.self {
-		c.own.went(c.now, c.table.alive+1)
+		c.selfState.recordMemberDown(c.now, c.table.numAlive+1)
 	}
 }
 
@@ -159,8 +159,8 @@ type Stats struct {
 // all later Steps; it must not run backwards.
 func New(cfg Config, now time.Duration) *Core {
 	cfg.ForgetAfter = min(cfg.ForgetAfter, maxAge)
-	c := &Core{env: env{cfg: cfg, started: now, now: now, rng: rng(cfg.Seed | 1)}, table: newTable(), confidence: confidence{ticked: now}}
-	c.connect()
+	c := &Core{env: env{cfg: cfg, startedAt: now, now: now, rng: rng(cfg.Seed | 1)}, table: newTable(), confidence: confidence{lastTick: now}}
+	c.wireParts()
 	rec := cfg.Self
 	rec.Epoch = max(rec.Epoch, 1)
 	rec.State = Alive
@@ -179,11 +179,11 @@ func New(cfg Config, now time.Duration) *Core {
 	r := c.table.insert(rec)
 	r.body = cfg.Body
 	r.data = cfg.Data
-	r.number = rec.Number
+	r.bodyNumber = rec.Number
 	c.self = r
-	c.repair.start()
-	c.search.start()
-	c.view.show(r)
+	c.antiEntropy.start()
+	c.reconnector.start()
+	c.view.refresh(r)
 	return c
 }
 
@@ -195,61 +195,61 @@ func (c *Core) Step(now time.Duration, in Input) *Output {
 	case Tick:
 		c.tick(in.Links)
 	case Late:
-		c.detector.late(in.Gap)
+		c.detector.handleStall(in.Gap)
 	case Up:
-		c.detector.up(in.Peer, in.Out)
+		c.detector.handleStreamUp(in.Peer, in.Out)
 	case Heard:
-		if r := c.table.other(in.Peer); r != nil {
-			c.detector.heard(r, c.now)
+		if r := c.table.remote(in.Peer); r != nil {
+			c.detector.markHeard(r, c.now)
 		}
 	case SaidLeave:
-		if r := c.table.other(in.Peer); r != nil && r.State < Left {
+		if r := c.table.remote(in.Peer); r != nil && r.State < Left {
 			c.table.edit(r, func() {
 				r.State = Left
 				r.Cause = NoCause
 			})
 		}
 	case Broke:
-		c.detector.broke(in.Peer)
+		c.detector.handleStreamBroken(in.Peer)
 	case Dialled:
-		c.detector.dialled(in.Peer, in.Result)
+		c.detector.handleDialResult(in.Peer, in.Result)
 	case Swim:
-		c.voting.swim(in)
+		c.voting.handleSwim(in)
 	case Ack:
-		c.repair.ack(in)
+		c.antiEntropy.handleAck(in)
 	case Beats:
-		c.beats.take(in.Beats)
+		c.beats.handleBeats(in.Beats)
 	case VoteIn:
-		c.spread.tellFailed(in.Vote.From)
-		c.voting.takeVote(in.Vote)
+		c.broadcaster.notifyIfFailed(in.Vote.From)
+		c.voting.handleVote(in.Vote)
 	case News:
-		c.confidence.heardFrom(in.From)
-		c.merger.takeNews(in)
-		c.spread.tellFailed(in.From)
+		c.confidence.recordNewsFrom(in.From)
+		c.merger.handleNews(in)
+		c.broadcaster.notifyIfFailed(in.From)
 	case Table:
-		c.merger.takeTable(in)
+		c.merger.handleTable(in)
 	case Record:
-		c.meta.take(in)
+		c.meta.handleRecord(in)
 	case Number:
-		if r := c.table.other(in.Peer); r != nil {
-			c.meta.announced(r, in.Number)
-			c.meta.toldBy(r.ID, r, in.Number)
+		if r := c.table.remote(in.Peer); r != nil {
+			c.meta.noteNumber(r, in.Number)
+			c.meta.fetchFromSender(r.ID, r, in.Number)
 		}
 	case SetRecord:
-		c.meta.set(in)
+		c.meta.setLocal(in)
 	case Move:
 		c.identity.move(in)
 	case Leave:
-		c.own.leave()
+		c.selfState.leave()
 	case Forget:
 		c.identity.forget(in.Name)
 	case Remembered:
-		c.search.remember(in.Peers)
+		c.reconnector.remember(in.Peers)
 	}
-	for c.identity.settle(); c.table.ringMoved; c.identity.settle() {
-		c.detector.followRing() // a member that is no longer watched may be shown differently
+	for c.identity.resolve(); c.table.ringChanged; c.identity.resolve() {
+		c.detector.updatePartners() // a member that is no longer watched may be shown differently
 	}
-	c.spread.flush()
+	c.broadcaster.flush()
 	c.firstTable = false
 	return &c.out
 }
@@ -260,22 +260,22 @@ func (c *Core) First() *Output { return &c.out }
 func (c *Core) tick(links []Link) {
 	c.detector.applyLocalHealth()
 	c.detector.readLinks(links)
-	c.spread.replay()
-	c.detector.listen()
+	c.broadcaster.replay()
+	c.detector.accuseSilent()
 	c.meta.beginTick()
-	for i := 0; i < len(c.table.hot); i++ { // judge may append rows, but removes none
-		r := c.table.hot[i]
-		c.meta.fetchDue(r)
-		if r.doubtful() {
+	for i := 0; i < len(c.table.scheduled); i++ { // judge may append rows, but removes none
+		r := c.table.scheduled[i]
+		c.meta.fetchIfDue(r)
+		if r.awaitsVerdict() {
 			c.voting.judge(r)
-			c.voting.insist(r)
+			c.voting.askAgainIfUndecided(r)
 		}
 	}
-	c.table.unschedule()
-	c.own.check()
-	c.repair.tick()
-	c.search.tick()
-	if c.now >= c.table.expires || c.table.gone > maxGone {
+	c.table.unscheduleIdle()
+	c.selfState.tick()
+	c.antiEntropy.tick()
+	c.reconnector.tick()
+	if c.now >= c.table.nextExpiry || c.table.numGone > maxGone {
 		c.identity.sweep()
 	}
 }
@@ -283,16 +283,16 @@ func (c *Core) tick(links []Link) {
 // Open reports whether a decision or a request will be due soon. Then a Tick is due every
 // TickEvery.
 func (c *Core) Open() bool {
-	return len(c.spread.queue) > 0 || slices.ContainsFunc(c.table.hot, (*row).open)
+	return len(c.broadcaster.queue) > 0 || slices.ContainsFunc(c.table.scheduled, (*row).needsTick)
 }
 
 // Stats returns the present figures.
 func (c *Core) Stats() Stats {
 	s := c.view.stats
-	s.CutOff, s.Blind, s.Trouble, s.Damped = c.confidence.cutOff, c.repair.udpBlocked(), c.self.Cause, c.own.damped(c.now)
+	s.CutOff, s.Blind, s.Trouble, s.Damped = c.confidence.cutOff, c.antiEntropy.udpBlocked(), c.self.Cause, c.selfState.dampingRemaining(c.now)
 	s.Partners = len(c.watches.partners)
 	s.Known = len(c.table.byID)
-	s.Joined = c.repair.joined
-	s.Unseen = slices.DeleteFunc(c.search.unseen(), func(m Memory) bool { return m.Name == c.self.Name }) // nobody misses a duplicate
+	s.Joined = c.antiEntropy.joined
+	s.Unseen = slices.DeleteFunc(c.reconnector.unseen(), func(m Memory) bool { return m.Name == c.self.Name }) // nobody misses a duplicate
 	return s
 }

@@ -9,7 +9,7 @@ import (
 func TestIdleAllocatesNothing(t *testing.T) {
 	for _, n := range sizes {
 		c, links, now := coreOf(n)
-		c.repair.blind = 1 << 60 // pings are answered all the time
+		c.antiEntropy.nextFallbackAt = 1 << 60 // pings are answered all the time
 		for name, f := range map[string]func(){
 			"tick":  func() { now = idle(c, links, now) },
 			"heard": func() { now += time.Microsecond; c.Step(now, Heard{Peer: links[0].Peer}) },

@@ -14,62 +14,62 @@ const (
 // detector turns what the watch streams show into this peer's evidence about its partners.
 type detector struct {
 	*env
-	table      *table
-	confidence *confidence
-	watches    *watchSet
-	view       *view
-	spread     *spreader
-	repair     *repairer
-	search     *searcher
-	own        *selfState
-	voting     *voting
+	table       *table
+	confidence  *confidence
+	watches     *watchSet
+	view        *view
+	broadcaster *broadcaster
+	antiEntropy *antiEntropy
+	reconnector *reconnector
+	selfState   *selfState
+	voting      *voting
 }
 
-// followRing watches the partners that the ring now gives this peer, and no others.
-func (dt *detector) followRing() {
-	dt.table.ringFollowed()
+// updatePartners watches the partners that the ring now gives this peer, and no others.
+func (dt *detector) updatePartners() {
+	dt.table.clearRingChanged()
 	if dt.self.State == Left {
 		return
 	}
 	var scratch [4 * watchWidth]*row
-	after, _ := dt.watches.walk(scratch[:0], 1)
-	all, usual := dt.watches.walk(after, -1)
-	succs := len(after)
+	clockwise, _ := dt.watches.walk(scratch[:0], 1)
+	wanted, usualEnd := dt.watches.walk(clockwise, -1)
+	numClockwise := len(clockwise)
 	for _, r := range slices.Clone(dt.watches.partners) {
-		if !slices.Contains(all, r) {
+		if !slices.Contains(wanted, r) {
 			dt.watches.unwatch(r)
 		}
 	}
-	for i, r := range all {
+	for i, r := range wanted {
 		// A member beyond the usual partners does not expect this peer, so this peer
 		// dials it.
-		succ := i >= usual || slices.Contains(all[:succs], r)
+		isDialer := i >= usualEnd || slices.Contains(wanted[:numClockwise], r)
 		if r.watch == nil {
-			dt.watches.begin(r)
-		} else if r.watch.succ && !succ {
-			dt.watches.hang(r, true)
+			dt.watches.startWatch(r)
+		} else if r.watch.isDialer && !isDialer {
+			dt.watches.closeStreams(r, true)
 			r.watch.dialing = false // no result of the dial will come
 		}
-		fresh := succ && !r.watch.succ
-		if r.watch.succ = succ; fresh && !r.watch.dialing {
+		becameDialer := isDialer && !r.watch.isDialer
+		if r.watch.isDialer = isDialer; becameDialer && !r.watch.dialing {
 			dt.watches.dial(r)
 		}
 	}
-	for i := 0; i < len(dt.table.hot); i++ { // with other partners there may be a majority now
-		if r := dt.table.hot[i]; r.doubtful() {
+	for i := 0; i < len(dt.table.scheduled); i++ { // with other partners there may be a majority now
+		if r := dt.table.scheduled[i]; r.awaitsVerdict() {
 			dt.voting.judge(r)
 		}
 	}
 }
 
-// up handles a new stream to or from id.
-func (dt *detector) up(id ID, out bool) {
-	r := dt.table.other(id)
+// handleStreamUp handles a new stream to or from id.
+func (dt *detector) handleStreamUp(id ID, out bool) {
+	r := dt.table.remote(id)
 	if r == nil {
 		return
 	}
 	if r.State.gone() { // it is alive: tell it what its record says
-		dt.spread.tell(r)
+		dt.broadcaster.notify(r)
 		return
 	}
 	w := r.watch
@@ -77,20 +77,20 @@ func (dt *detector) up(id ID, out bool) {
 		return
 	}
 	if out {
-		w.proven = true
+		w.addrVerified = true
 		w.dialing = false
 	} else {
-		dt.own.dialledByPartner()
+		dt.selfState.dialledByPartner()
 	}
-	dt.heard(r, dt.now)
-	if !w.proven && !w.dialing {
+	dt.markHeard(r, dt.now)
+	if !w.addrVerified && !w.dialing {
 		dt.watches.dial(r) // r can dial this peer; find out whether this peer can dial r
 	}
 }
 
-// dialled handles the result of a dial.
-func (dt *detector) dialled(id ID, result DialResult) {
-	r := dt.table.other(id)
+// handleDialResult handles the result of a dial.
+func (dt *detector) handleDialResult(id ID, result DialResult) {
+	r := dt.table.remote(id)
 	if r == nil || r.watch == nil {
 		return
 	}
@@ -98,100 +98,100 @@ func (dt *detector) dialled(id ID, result DialResult) {
 	w.dialing = false
 	switch result {
 	case Answered:
-		w.proven = true
-		dt.heard(r, dt.now)
+		w.addrVerified = true
+		dt.markHeard(r, dt.now)
 	case Refused:
-		if dt.watches.hears(r) || r.spoke > w.broke && dt.now-r.spoke <= silentAfter {
-			w.proven = false
-			dt.noRoute(r) // it is alive, and a firewall refuses
+		if dt.watches.hears(r) || r.lastNewsAt > w.brokenAt && dt.now-r.lastNewsAt <= silentAfter {
+			w.addrVerified = false
+			dt.reportNoRoute(r) // it is alive, and a firewall refuses
 		} else {
-			dt.say(r, Refuses)
+			dt.setEvidence(r, Refuses)
 		}
 	case TimedOut:
-		if dt.watches.hears(r) && !dt.confidence.heldUp() {
-			dt.noRoute(r)
+		if dt.watches.hears(r) && !dt.confidence.recentlyStalled() {
+			dt.reportNoRoute(r)
 		}
 	}
 }
 
-// noRoute handles a failed dial to r, which is heard. It counts only after the first
+// reportNoRoute handles a failed dial to r, which is heard. It counts only after the first
 // second of a watch: one failure may be a lost packet.
-func (dt *detector) noRoute(r *row) {
-	if w := r.watch; !w.proven && dt.now-w.since > redialAfter {
-		dt.say(r, NoRoute)
+func (dt *detector) reportNoRoute(r *row) {
+	if w := r.watch; !w.addrVerified && dt.now-w.startedAt > redialAfter {
+		dt.setEvidence(r, NoRoute)
 	}
 }
 
-// broke handles a stream of r that ended without a closing message.
-func (dt *detector) broke(id ID) {
-	r := dt.table.other(id)
+// handleStreamBroken handles a stream of r that ended without a closing message.
+func (dt *detector) handleStreamBroken(id ID) {
+	r := dt.table.remote(id)
 	if r == nil || r.watch == nil {
 		return
 	}
 	w := r.watch
-	w.since, w.heard, w.broke = max(w.since, w.heard), 0, dt.now // the silence counts from the last byte
-	if w.says == Hears {
-		w.says = Nothing // so that say announces when it is heard again
+	w.startedAt, w.lastHeard, w.brokenAt = max(w.startedAt, w.lastHeard), 0, dt.now // the silence counts from the last byte
+	if w.evidence == Hears {
+		w.evidence = Nothing // so that say announces when it is heard again
 	}
 	dt.watches.dial(r)
 }
 
-// heard records that r was heard at a time.
-func (dt *detector) heard(r *row, at time.Duration) {
+// markHeard records that r was heard at a time.
+func (dt *detector) markHeard(r *row, at time.Duration) {
 	w := r.watch
-	if w == nil || at < max(w.heard, w.since, w.broke) {
+	if w == nil || at < max(w.lastHeard, w.startedAt, w.brokenAt) {
 		return
 	}
-	w.heard = max(at, 1)
-	r.beatAt = max(r.beatAt, at)
-	if dt.confidence.doubt > 0 {
-		dt.view.show(r)
+	w.lastHeard = max(at, 1)
+	r.lastSeen = max(r.lastSeen, at)
+	if dt.confidence.doubtSince > 0 {
+		dt.view.refresh(r)
 	}
-	if w.says != NoRoute || w.proven {
-		dt.say(r, Hears)
+	if w.evidence != NoRoute || w.addrVerified {
+		dt.setEvidence(r, Hears)
 	}
-	if r.State == Suspect && dt.now-r.told >= tellEvery {
-		dt.spread.tell(r)
+	if r.State == Suspect && dt.now-r.notifiedAt >= notifyEvery {
+		dt.broadcaster.notify(r)
 		// r cannot refute that nobody can dial it. A partner that has dialled it can.
-		if r.Cause == Unreachable && w.proven && dt.voting.count(r).noRoute == 0 {
-			dt.voting.vote(r, false)
+		if r.Cause == Unreachable && w.addrVerified && dt.voting.countVotes(r).noRoute == 0 {
+			dt.voting.castVote(r, false)
 		}
 	}
 	if dt.confidence.cutOff {
 		dt.setCutOff(false)
-		dt.own.hearsAgain()
+		dt.selfState.onReconnected()
 	}
 }
 
-// say changes what this peer says of r to e. It tells the other partners if that accuses
+// setEvidence changes what this peer says of r to e. It tells the other partners if that accuses
 // r, or ends a doubt.
-func (dt *detector) say(r *row, e Evidence) {
+func (dt *detector) setEvidence(r *row, e Evidence) {
 	w := r.watch
-	if w == nil || w.says == e || w.says == Refuses && e == Silent {
+	if w == nil || w.evidence == e || w.evidence == Refuses && e == Silent {
 		return
 	}
-	old := w.says
-	w.says = e
-	w.at = dt.now
+	old := w.evidence
+	w.evidence = e
+	w.evidenceSince = dt.now
 	if e == Refuses || old == Refuses {
-		dt.table.moveRing()
+		dt.table.markRingChanged()
 	}
 	if e.accuses() {
 		dt.table.schedule(r)
 		if !dt.confidence.cutOff {
-			dt.voting.vote(r, true)
+			dt.voting.castVote(r, true)
 		}
 	} else if old.accuses() || len(r.votes) > 0 {
-		dt.voting.vote(r, false)
+		dt.voting.castVote(r, false)
 	}
 	dt.voting.judge(r)
-	dt.table.touch(r)
+	dt.table.markDirty(r)
 }
 
 // readLinks updates the partners from the state of the watch streams.
 func (dt *detector) readLinks(links []Link) {
 	for _, r := range dt.watches.partners {
-		r.watch.out = false
+		r.watch.outboundOpen = false
 	}
 	for _, l := range links {
 		r := dt.table.rows[l.Peer]
@@ -199,49 +199,49 @@ func (dt *detector) readLinks(links []Link) {
 			continue
 		}
 		w := r.watch
-		w.out = l.Out
-		if l.Out && l.Pending <= hopelessAfter && !dt.confidence.cutOff && !dt.confidence.heldUp() {
-			average(&w.held, l.Pending > stalledAfter)
+		w.outboundOpen = l.Out
+		if l.Out && l.Pending <= streamBrokenAfter && !dt.confidence.cutOff && !dt.confidence.recentlyStalled() {
+			updateAverage(&w.sendDelayShare, l.Pending > echoDelayedAfter)
 		}
-		r.beatAt = max(r.beatAt, l.Heard) // w.heard may be later: see forgive
-		if l.Heard > w.heard {
-			dt.heard(r, l.Heard)
+		r.lastSeen = max(r.lastSeen, l.Heard) // w.heard may be later: see forgive
+		if l.Heard > w.lastHeard {
+			dt.markHeard(r, l.Heard)
 		}
 	}
 	for _, r := range dt.watches.partners {
-		average(&r.watch.late, dt.now-max(r.watch.heard, r.watch.since) > BeatEvery+stalledAfter)
+		updateAverage(&r.watch.recvDelayShare, dt.now-max(r.watch.lastHeard, r.watch.startedAt) > BeatEvery+echoDelayedAfter)
 	}
 }
 
-// listen accuses the partners that are silent, and renews accusations: at most watchWidth
+// accuseSilent accuses the partners that are silent, and renews accusations: at most watchWidth
 // in each tick, so that a peer that is short of CPU time does not take it from others.
-func (dt *detector) listen() {
+func (dt *detector) accuseSilent() {
 	if dt.self.State == Left {
 		return
 	}
 	dt.watches.redial()
-	dt.countHeard()
+	dt.updateConfidence()
 	renewed := 0
 	for _, r := range dt.watches.partners { // partners change at the end of a Step only
 		w := r.watch
 		// A member that has just returned needs a new stream: a redial and two round trips.
-		opening := w.heard == 0 && r.Epoch > 1 && r.direct > w.broke && dt.now-r.direct <= 2*silentAfter
-		if dt.now-max(w.heard, w.since) > silentAfter && !opening {
-			dt.say(r, Silent)
+		opening := w.lastHeard == 0 && r.Epoch > 1 && r.directNewsAt > w.brokenAt && dt.now-r.directNewsAt <= 2*silentAfter
+		if dt.now-max(w.lastHeard, w.startedAt) > silentAfter && !opening {
+			dt.setEvidence(r, Silent)
 		}
-		if w.says.accuses() && !dt.confidence.cutOff && dt.now-w.told > renewEvery && renewed < watchWidth {
+		if w.evidence.accuses() && !dt.confidence.cutOff && dt.now-w.lastVoteAt > renewEvery && renewed < watchWidth {
 			renewed++
-			dt.voting.renew(r)
+			dt.voting.renewAccusation(r)
 		}
 	}
 }
 
-// average updates s, an exponential moving average of how often something was bad, in
+// updateAverage updates s, an exponential moving average of how often something was bad, in
 // 1/1024. Rounding ends its decay just below lossyTicks, which is below all limits.
-func average(s *int, bad bool) {
-	now := 0
+func updateAverage(avg *int, bad bool) {
+	sample := 0
 	if bad {
-		now = 1024
+		sample = 1024
 	}
-	*s += (now - *s) / lossyTicks
+	*avg += (sample - *avg) / lossyTicks
 }

@@ -13,50 +13,50 @@ const (
 // voting exchanges evidence with the other partners of a member, and reaches verdicts.
 type voting struct {
 	*env
-	table      *table
-	confidence *confidence
-	watches    *watchSet
-	view       *view
-	spread     *spreader
-	repair     *repairer
-	meta       *metadata
-	own        *selfState
+	table       *table
+	confidence  *confidence
+	watches     *watchSet
+	view        *view
+	broadcaster *broadcaster
+	antiEntropy *antiEntropy
+	meta        *metadataSync
+	selfState   *selfState
 
 	seq uint64 // of this peer's votes
 }
 
 // vote is what another partner said of a member.
 type vote struct {
-	from  ID
-	says  Evidence
-	epoch uint64 // of the accused member
-	seq   uint64
-	at    time.Duration
+	from     ID
+	evidence Evidence
+	epoch    uint64 // of the accused member
+	seq      uint64
+	at       time.Duration
 }
 
-// counts reports whether v counts at now for a member in this epoch. A vote may arrive
+// valid reports whether v counts at now for a member in this epoch. A vote may arrive
 // before the record that raised the epoch; then it counts once that record is here.
-func (v *vote) counts(epoch uint64, now time.Duration) bool {
-	return v.epoch == epoch && now-v.at < voteLife
+func (v *vote) valid(epoch uint64, now time.Duration) bool {
+	return v.epoch == epoch && now-v.at < voteTTL
 }
 
 // tally counts the votes on a member.
 type tally struct {
-	all     int // partners, and others that voted
-	accuse  int
-	crash   int // of accuse, those that say Refuses
-	hear    int
-	noRoute int // of accuse, those that say NoRoute
+	voters   int // partners, and others that voted
+	accusing int
+	refused  int // of accuse, those that say Refuses
+	hearing  int
+	noRoute  int // of accuse, those that say NoRoute
 }
 
 func (t *tally) add(e Evidence) {
 	switch {
 	case e == Hears:
-		t.hear++
+		t.hearing++
 	case e.accuses():
-		t.accuse++
+		t.accusing++
 		if e == Refuses {
-			t.crash++
+			t.refused++
 		}
 		if e == NoRoute {
 			t.noRoute++
@@ -64,57 +64,57 @@ func (t *tally) add(e Evidence) {
 	}
 }
 
-// voteOf returns the index of the vote of id, -1 if there is none.
-func (r *row) voteOf(id ID) int {
+// voteIndex returns the index of the vote of id, -1 if there is none.
+func (r *row) voteIndex(id ID) int {
 	return slices.IndexFunc(r.votes, func(v vote) bool { return v.from == id })
 }
 
-// renew repeats an accusation. Once a silent member is suspect, only that member needs it:
+// renewAccusation repeats an accusation. Once a silent member is suspect, only that member needs it:
 // it waits for the end of the accusations. The other partners are asked again before the
 // next verdict.
-func (vt *voting) renew(r *row) {
-	if r.State == Alive || r.watch.says != Silent {
-		vt.vote(r, true)
+func (vt *voting) renewAccusation(r *row) {
+	if r.State == Alive || r.watch.evidence != Silent {
+		vt.castVote(r, true)
 		return
 	}
 	vt.seq++
-	r.watch.told = vt.now
-	vt.spread.send([]ID{r.ID}, Vote{About: r.ID, From: vt.self.ID, Epoch: r.Epoch, Seq: vt.seq, Says: r.watch.says, Ask: true})
+	r.watch.lastVoteAt = vt.now
+	vt.broadcaster.send([]ID{r.ID}, Vote{About: r.ID, From: vt.self.ID, Epoch: r.Epoch, Seq: vt.seq, Says: r.watch.evidence, Ask: true})
 }
 
-// count counts the votes on r. A partner whose own address refuses this peer is left out:
+// countVotes counts the votes on r. A partner whose own address refuses this peer is left out:
 // it cannot vote, and waiting for it would only delay the decision.
-func (vt *voting) count(r *row) (t tally) {
+func (vt *voting) countVotes(r *row) (t tally) {
 	var scratch [2 * watchWidth]*row
 	partners := vt.watches.voters(scratch[:0], r)
 	for _, p := range partners {
-		t.all++
+		t.voters++
 		if p == vt.self {
 			t.add(vt.watches.ownVote(r))
 			continue
 		}
-		if i := r.voteOf(p.ID); i >= 0 && r.votes[i].counts(r.Epoch, vt.now) {
-			t.add(r.votes[i].says)
+		if i := r.voteIndex(p.ID); i >= 0 && r.votes[i].valid(r.Epoch, vt.now) {
+			t.add(r.votes[i].evidence)
 		}
 	}
 	for _, v := range r.votes { // votes of members that are no partners of r any more
-		if v.counts(r.Epoch, vt.now) && !slices.ContainsFunc(partners, func(p *row) bool { return p.ID == v.from }) {
+		if v.valid(r.Epoch, vt.now) && !slices.ContainsFunc(partners, func(p *row) bool { return p.ID == v.from }) {
 			if p := vt.table.rows[v.from]; p != nil && p.State == Alive {
-				t.all++
-				t.add(v.says)
+				t.voters++
+				t.add(v.evidence)
 			}
 		}
 	}
 	return t
 }
 
-// vote sends this peer's vote on its partner r to the other partners of r, and to r.
-func (vt *voting) vote(r *row, ask bool) {
+// castVote sends this peer's vote on its partner r to the other partners of r, and to r.
+func (vt *voting) castVote(r *row, ask bool) {
 	if vt.self.State == Left {
 		return
 	}
-	r.watch.told = vt.now
-	vt.sendVote(r, r.watch.says, ask)
+	r.watch.lastVoteAt = vt.now
+	vt.sendVote(r, r.watch.evidence, ask)
 }
 
 // answer sends this peer's vote on r to asker. If this peer hears r, it also tells the
@@ -122,8 +122,8 @@ func (vt *voting) vote(r *row, ask bool) {
 // held up does not: such answers would keep a busy machine busy.
 func (vt *voting) answer(r *row, asker ID) {
 	says := vt.watches.ownVote(r)
-	if says == Hears && !vt.confidence.heldUp() && vt.now-r.answered >= crashWait/2 {
-		r.answered = vt.now
+	if says == Hears && !vt.confidence.recentlyStalled() && vt.now-r.defendedAt >= crashWait/2 {
+		r.defendedAt = vt.now
 		vt.sendVote(r, says, false)
 		if slices.ContainsFunc(vt.watches.partnersOf(nil, r), func(p *row) bool { return p.ID == asker }) {
 			return
@@ -131,7 +131,7 @@ func (vt *voting) answer(r *row, asker ID) {
 	}
 	if says != Nothing && !vt.confidence.cutOff {
 		vt.seq++
-		vt.spread.send([]ID{asker}, Vote{About: r.ID, From: vt.self.ID, Epoch: r.Epoch, Seq: vt.seq, Says: says})
+		vt.broadcaster.send([]ID{asker}, Vote{About: r.ID, From: vt.self.ID, Epoch: r.Epoch, Seq: vt.seq, Says: says})
 	}
 }
 
@@ -144,37 +144,37 @@ func (vt *voting) sendVote(r *row, says Evidence, ask bool) {
 		}
 	}
 	to = append(to, r.ID)
-	vt.spread.send(to, Vote{About: r.ID, From: vt.self.ID, Epoch: r.Epoch, Seq: vt.seq, Says: says, Ask: ask})
+	vt.broadcaster.send(to, Vote{About: r.ID, From: vt.self.ID, Epoch: r.Epoch, Seq: vt.seq, Says: says, Ask: ask})
 }
 
-// takeVote handles the vote of another member.
-func (vt *voting) takeVote(v Vote) {
+// handleVote handles the vote of another member.
+func (vt *voting) handleVote(v Vote) {
 	if v.From == vt.self.ID || v.Says > Refuses {
 		return
 	}
 	if v.About == vt.self.ID {
-		vt.own.accusedBy(v)
+		vt.selfState.handleVote(v)
 		return
 	}
 	r := vt.table.rows[v.About]
 	if r == nil {
-		if from := vt.table.other(v.From); from != nil && vt.now >= vt.repair.next {
-			vt.repair.exchange(from) // it knows more than this peer, and waits for its answer
+		if from := vt.table.remote(v.From); from != nil && vt.now >= vt.antiEntropy.nextSyncAt {
+			vt.antiEntropy.startSync(from) // it knows more than this peer, and waits for its answer
 		}
 		return
 	}
 	// One side has missed that r raised its epoch, or that r is gone. If it is the
 	// sender, this tells it; if it is this peer, the sender answers.
 	if v.Epoch != r.Epoch || v.Ask && r.State.gone() {
-		vt.spread.correct(v.From, r)
+		vt.broadcaster.sendCorrection(v.From, r)
 	}
 	if v.Epoch < r.Epoch || v.Epoch == r.Epoch && r.State.gone() {
 		return
 	}
 	if v.Says != Nothing {
-		vt.store(r, v)
+		vt.storeVote(r, v)
 	}
-	if v.Says == Refuses && r.watch != nil && !r.watch.says.accuses() && !r.watch.dialing && vt.now-r.watch.dialed > redialAfter/4 {
+	if v.Says == Refuses && r.watch != nil && !r.watch.evidence.accuses() && !r.watch.dialing && vt.now-r.watch.lastDialAt > redialAfter/4 {
 		vt.watches.dial(r) // one accusation is enough to check it
 	}
 	if v.Ask {
@@ -183,9 +183,9 @@ func (vt *voting) takeVote(v Vote) {
 	vt.judge(r)
 }
 
-// store keeps the newest vote of each member on r, and at most maxVotes of them.
-func (vt *voting) store(r *row, v Vote) {
-	i := r.voteOf(v.From)
+// storeVote keeps the newest vote of each member on r, and at most maxVotes of them.
+func (vt *voting) storeVote(r *row, v Vote) {
+	i := r.voteIndex(v.From)
 	switch {
 	case i < 0 && len(r.votes) < maxVotes:
 		r.votes = append(r.votes, vote{v.From, v.Says, v.Epoch, v.Seq, vt.now})
@@ -203,5 +203,5 @@ func (vt *voting) store(r *row, v Vote) {
 	vt.table.schedule(r)
 }
 
-// ask asks the partners of r whether they hear it.
-func (vt *voting) ask(r *row) { vt.sendVote(r, vt.watches.ownVote(r), true) }
+// askPartners asks the partners of r whether they hear it.
+func (vt *voting) askPartners(r *row) { vt.sendVote(r, vt.watches.ownVote(r), true) }

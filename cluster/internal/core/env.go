@@ -12,7 +12,7 @@ const (
 // env is what all parts share: the clock, the random numbers and the Output of the present Step.
 type env struct {
 	cfg        Config
-	started    time.Duration // when New was called
+	startedAt  time.Duration // when New was called
 	now        time.Duration
 	self       *row // this peer
 	firstTable bool // the input is this peer's first table: its records are new only to this peer

@@ -202,7 +202,7 @@ func playFaults(seed uint64, lines []string) (steps uint64, broken string) {
 			}
 		}
 	}
-	limit := cleanMost + time.Minute
+	limit := maxDamping + time.Minute
 	if took, ok := w.until(limit, func() bool { return s.holds("whole", nil) }); !ok {
 		return fail("not whole %v after the last fault:\n%s%s", took, s.views(), s.stats(s.hosts([]string{"all"})))
 	}
@@ -275,7 +275,7 @@ func (c *Core) check() string {
 	gone := 0
 	ring := 0
 	for i, r := range c.table.byID {
-		hash += r.sum()
+		hash += r.checksum()
 		if i > 0 && c.table.byID[i-1].ID >= r.ID || c.table.rows[r.ID] != r {
 			return "the rows are not in order"
 		}
@@ -297,31 +297,31 @@ func (c *Core) check() string {
 				return "a live one is not on the ring"
 			}
 		}
-		if !slices.Contains(c.table.named(r.Name), r) || !c.hasAddr(r) {
+		if !slices.Contains(c.table.rowsNamed(r.Name), r) || !c.hasAddr(r) {
 			return "a row is missing in an index"
 		}
 		if len(r.votes) > maxVotes {
 			return "too many votes"
 		}
-		if r.hot != slices.Contains(c.table.hot, r) {
+		if r.scheduled != slices.Contains(c.table.scheduled, r) {
 			return "hot is wrong"
 		}
-		if len(r.votes) > 0 && !r.hot && !r.State.gone() {
+		if len(r.votes) > 0 && !r.scheduled && !r.State.gone() {
 			return "votes that nobody will look at"
 		}
 		if (r.watch != nil) != slices.Contains(c.watches.partners, r) {
 			return "a watch without a partner"
 		}
-		if w := r.watch; w != nil && w.dialing && c.now-w.dialed > time.Minute {
+		if w := r.watch; w != nil && w.dialing && c.now-w.lastDialAt > time.Minute {
 			return "a dial without a result"
 		}
 	}
 	switch {
 	case hash != c.table.hash:
 		return "the hash is wrong"
-	case live != ring || alive != c.table.alive || gone != c.table.gone || ring != len(c.table.ring) || len(c.table.rows) != len(c.table.byID):
-		return fmt.Sprintf("the counts are wrong: live %d %d, gone %d %d, ring %d %d", live, ring, gone, c.table.gone, ring, len(c.table.ring))
-	case len(c.own.votes) > maxVotes || len(c.spread.queue) > len(c.table.byID):
+	case live != ring || alive != c.table.numAlive || gone != c.table.numGone || ring != len(c.table.ring) || len(c.table.rows) != len(c.table.byID):
+		return fmt.Sprintf("the counts are wrong: live %d %d, gone %d %d, ring %d %d", live, ring, gone, c.table.numGone, ring, len(c.table.ring))
+	case len(c.selfState.votes) > maxVotes || len(c.broadcaster.queue) > len(c.table.byID):
 		return "a queue is too long"
 	case len(c.watches.partners) > 4*walkLimit:
 		return "too many partners"
@@ -355,7 +355,7 @@ func (s *scenario) differences() string {
 }
 
 func (c *Core) hasAddr(r *row) bool {
-	for o := c.table.addrs[r.Addr]; o != nil; o = o.nextAddr {
+	for o := c.table.byAddr[r.Addr]; o != nil; o = o.nextByAddr {
 		if o == r {
 			return true
 		}

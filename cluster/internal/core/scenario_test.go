@@ -383,7 +383,7 @@ func (s *scenario) holds(what string, hosts []*simHost) bool {
 		for _, p := range viewers {
 			n := 0
 			for _, r := range p.core.table.byID {
-				if r.shown && r.seen == Alive {
+				if r.visible && r.shownState == Alive {
 					if o := s.w.proc(r.ID); o == nil || o.gone || p.h.cut[o.h.index] {
 						return false
 					}
@@ -628,7 +628,7 @@ func (s *scenario) holder(name string) string {
 	for _, p := range s.viewers() {
 		label := "nobody"
 		n := 0
-		for _, r := range p.core.table.named(name) {
+		for _, r := range p.core.table.rowsNamed(name) {
 			if i, ok := p.core.Shown(r.ID); ok && i.Shown == Alive && !i.Shadowed {
 				label = s.w.proc(r.ID).h.label
 				n++

@@ -12,28 +12,28 @@ const (
 	lossyAbove = 512
 	lossyBelow = 154
 
-	// lateShare divides these limits for beats from the partners, which count as late
+	// recvLimitDivisor divides these limits for beats from the partners, which count as late
 	// only after a beat interval and stalledAfter.
-	lateShare = 3
+	recvLimitDivisor = 3
 
 	// recoverTicks is how many ticks without trouble end a trouble that this peer noticed
 	// itself.
 	recoverTicks = 2
 )
 
-// accusedBy handles the vote of a partner on this peer.
-func (me *selfState) accusedBy(v Vote) {
+// handleVote handles the vote of a partner on this peer.
+func (me *selfState) handleVote(v Vote) {
 	// When a partition heals, the other side's accusations arrive before its streams are open
 	// again. They show that their sender is back, and not that this peer is mute.
-	if from := me.table.other(v.From); from != nil && from.overdue() && v.Says == Silent && v.Epoch == me.self.Epoch {
-		if me.now-from.told >= tellEvery {
-			me.spread.tell(from)
+	if from := me.table.remote(v.From); from != nil && from.overdue() && v.Says == Silent && v.Epoch == me.self.Epoch {
+		if me.now-from.notifiedAt >= notifyEvery {
+			me.broadcaster.notify(from)
 		}
 		return
 	}
 	if v.Epoch < me.self.Epoch {
 		if me.self.State != Left && v.Says.accuses() {
-			me.spread.correct(v.From, me.self)
+			me.broadcaster.sendCorrection(v.From, me.self)
 		}
 		return
 	}
@@ -48,8 +48,8 @@ func (me *selfState) accusedBy(v Vote) {
 	}
 	me.votes = append(me.votes, vote{v.From, v.Says, v.Epoch, v.Seq, me.now})
 	if v.Says.accuses() {
-		if me.outage {
-			me.clean = me.now
+		if me.inOutage {
+			me.healthySince = me.now
 		}
 	} else {
 		me.noRoute = me.noRoute && v.Says != Hears // a partner that cannot dial this peer would say NoRoute
@@ -59,9 +59,9 @@ func (me *selfState) accusedBy(v Vote) {
 // dialledByPartner records that this peer's address can be dialled.
 func (me *selfState) dialledByPartner() { me.noRoute = false }
 
-// hearsAgain ends the trouble of a peer that was cut off, and so Deaf. A lossy peer hears nobody
+// onReconnected ends the trouble of a peer that was cut off, and so Deaf. A lossy peer hears nobody
 // now and then, and is no better for it.
-func (me *selfState) hearsAgain() {
+func (me *selfState) onReconnected() {
 	if me.lossy {
 		me.trouble = Lossy
 		return
@@ -76,47 +76,47 @@ func (me *selfState) endTrouble() {
 	me.recovered = true
 }
 
-// accusers counts the partners that accuse this peer, and reports whether any of them
+// countAccusers counts the partners that accuse this peer, and reports whether any of them
 // cannot dial its address.
-func (me *selfState) accusers() (n int, noRoute bool) {
+func (me *selfState) countAccusers() (n int, noRoute bool) {
 	for _, v := range me.votes {
-		if v.says.accuses() {
+		if v.evidence.accuses() {
 			n++
 		}
-		noRoute = noRoute || v.says == NoRoute
+		noRoute = noRoute || v.evidence == NoRoute
 	}
 	return n, noRoute
 }
 
-// check checks in each tick what is wrong with this peer, and whether it may return
+// tick checks in each tick what is wrong with this peer, and whether it may return
 // to rotation.
-func (me *selfState) check() {
+func (me *selfState) tick() {
 	if me.self.State == Left {
 		return
 	}
-	me.votes = slices.DeleteFunc(me.votes, func(a vote) bool { return me.now-a.at >= voteLife })
+	me.votes = slices.DeleteFunc(me.votes, func(a vote) bool { return me.now-a.at >= voteTTL })
 	trouble := me.diagnose()
 	switch {
 	case trouble != NoCause:
 		if me.trouble != trouble {
 			me.suspectSelf(trouble)
 		}
-		me.good = 0
-		me.clean = me.now
+		me.healthyTicks = 0
+		me.healthySince = me.now
 	case me.trouble != NoCause:
-		if me.good++; me.good >= recoverTicks {
+		if me.healthyTicks++; me.healthyTicks >= recoverTicks {
 			me.endTrouble()
 			for _, r := range me.watches.partners {
-				r.watch.held = 0
-				r.watch.late = 0
+				r.watch.sendDelayShare = 0
+				r.watch.recvDelayShare = 0
 			}
 		}
 	}
 	// massWithin gives the next break time to show.
-	me.whole = me.whole || me.table.alive >= me.wentOf && me.now-me.raised >= massWithin
-	if me.outage {
+	me.clusterRecovered = me.clusterRecovered || me.table.numAlive >= me.aliveBeforeWindow && me.now-me.returnedAt >= massOutageWindow
+	if me.inOutage {
 		if !me.healthy() {
-			me.clean = me.now
+			me.healthySince = me.now
 		}
 		me.tryReturn()
 	}
@@ -129,15 +129,15 @@ func (me *selfState) diagnose() Cause {
 	if me.confidence.cutOff {
 		return Deaf
 	}
-	if accusers, noRoute := me.accusers(); n >= 2 && 2*accusers > n && 2*me.watches.heardPartners() > n {
-		if me.badSince == 0 {
-			me.badSince = me.now
+	if accusers, noRoute := me.countAccusers(); n >= 2 && 2*accusers > n && 2*me.watches.countHeard() > n {
+		if me.accusedSince == 0 {
+			me.accusedSince = me.now
 		}
-		if me.now-me.badSince >= muteAfter && !noRoute {
+		if me.now-me.accusedSince >= muteAfter && !noRoute {
 			return Mute
 		}
 	} else {
-		me.badSince = 0
+		me.accusedSince = 0
 	}
 	if me.losesPackets() {
 		return Lossy
@@ -149,7 +149,7 @@ func (me *selfState) diagnose() Cause {
 // better: the links to those that it watches in place of silent ones have no delays yet.
 func (me *selfState) losesPackets() bool {
 	if me.lossy {
-		return me.watches.lossy(lossyBelow) || !me.hearsMost()
+		return me.watches.lossy(lossyBelow) || !me.hearsMostPartners()
 	}
 	return me.watches.lossy(lossyAbove)
 }
@@ -159,10 +159,10 @@ func (me *selfState) losesPackets() bool {
 func (me *selfState) suspectSelf(cause Cause) {
 	me.trouble = cause
 	me.lossy = me.lossy || cause == Lossy
-	if !me.outage {
+	if !me.inOutage {
 		me.beginOutage(me.now)
 	} else if me.recovered {
-		me.relapse()
+		me.markRelapse()
 	}
 	if me.self.Cause >= cause {
 		return
@@ -172,5 +172,5 @@ func (me *selfState) suspectSelf(cause Cause) {
 		me.self.Cause = cause
 	})
 	me.log(LogWarn, "this peer takes itself out of rotation", "cause", cause)
-	me.spread.announce(me.self)
+	me.broadcaster.announce(me.self)
 }

@@ -699,7 +699,7 @@ func (p *simProc) packed(m Message) func(*simProc) {
 		}
 	case RecordOf:
 		r := p.core.table.rows[m.Peer]
-		rec := Record{Peer: m.Peer, Number: r.number, Body: slices.Clone(r.body)}
+		rec := Record{Peer: m.Peer, Number: r.bodyNumber, Body: slices.Clone(r.body)}
 		return func(o *simProc) { o.step(rec) }
 	}
 	panic(fmt.Sprintf("unknown message %T", m))

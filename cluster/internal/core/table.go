@@ -21,32 +21,32 @@ const (
 type table struct {
 	*env
 
-	rows    map[ID]*row
-	byID    []*row                  // sorted by ID
-	ring    []*row                  // those that may be alive, sorted by hash
-	missing []*row                  // suspect, failed or forgotten, sorted by ID
-	names   map[string]*row         // in lower case, the first of a chain
-	addrs   map[netip.AddrPort]*row // the first of a chain
-	heirs   map[ID][]*row           // by the ID of their predecessor
-	alive   int                     // rows in state Alive
-	gone    int                     // rows that are out of the ring
-	expires time.Duration           // when the first of them is dropped
-	hash    uint64
-	changed time.Duration // when hash last changed
+	rows          map[ID]*row
+	byID          []*row                  // sorted by ID
+	ring          []*row                  // those that may be alive, sorted by hash
+	missing       []*row                  // suspect, failed or forgotten, sorted by ID
+	byName        map[string]*row         // in lower case, the first of a chain
+	byAddr        map[netip.AddrPort]*row // the first of a chain
+	successors    map[ID][]*row           // by the ID of their predecessor
+	numAlive      int                     // rows in state Alive
+	numGone       int                     // rows that are out of the ring
+	nextExpiry    time.Duration           // when the first of them is dropped
+	hash          uint64
+	hashChangedAt time.Duration // when hash last changed
 
-	hot       []*row // on which time alone may decide; each tick checks them
-	touched   []*row // changed by this input; identity.settle checks them
-	ringMoved bool   // the partners may have changed
+	scheduled   []*row // on which time alone may decide; each tick checks them
+	dirty       []*row // changed by this input; identity.settle checks them
+	ringChanged bool   // the partners may have changed
 
 	onMissing func(r *row, from State) // called when a row is added to missing
 }
 
 func newTable() table {
-	return table{rows: map[ID]*row{}, names: map[string]*row{}, addrs: map[netip.AddrPort]*row{}, heirs: map[ID][]*row{}, expires: never}
+	return table{rows: map[ID]*row{}, byName: map[string]*row{}, byAddr: map[netip.AddrPort]*row{}, successors: map[ID][]*row{}, nextExpiry: never}
 }
 
-// other returns the row of another instance, nil if there is none.
-func (tb *table) other(id ID) *row {
+// remote returns the row of another instance, nil if there is none.
+func (tb *table) remote(id ID) *row {
 	if r := tb.rows[id]; r != tb.self {
 		return r
 	}
@@ -55,23 +55,23 @@ func (tb *table) other(id ID) *row {
 
 // nameInUse reports whether an instance of this name is neither forgotten nor replaced.
 func (tb *table) nameInUse(name string) bool {
-	return slices.ContainsFunc(tb.named(name), func(r *row) bool { return r.State <= Left })
+	return slices.ContainsFunc(tb.rowsNamed(name), func(r *row) bool { return r.State <= Left })
 }
 
 // export returns r's record as it is sent to others.
 func (tb *table) export(r *row) Rec {
 	rec := r.Rec
-	rec.Age = tb.now - r.since
+	rec.Age = tb.now - r.stateSince
 	return rec
 }
 
-// keep returns how long an instance in state s is remembered.
-func (tb *table) keep(s State) time.Duration {
+// retention returns how long an instance in state s is remembered.
+func (tb *table) retention(s State) time.Duration {
 	switch s {
 	case Replaced:
-		return replacedFor
+		return replacedRetention
 	case Forgotten:
-		return max(replacedFor, tb.cfg.ForgetAfter)
+		return max(replacedRetention, tb.cfg.ForgetAfter)
 	}
 	return tb.cfg.ForgetAfter
 }
@@ -81,19 +81,19 @@ func (tb *table) expiry(r *row) time.Duration {
 	ephemeral := r.Ephemeral() && r != tb.self
 	switch {
 	case ephemeral && (r.State == Failed || r.State == Left):
-		return r.since + min(ephemeralFor, tb.cfg.ForgetAfter)
+		return r.stateSince + min(ephemeralRetention, tb.cfg.ForgetAfter)
 	case r.State.gone():
-		return r.since + tb.keep(r.State)
+		return r.stateSince + tb.retention(r.State)
 	case ephemeral && r.departed(): // only shown as failed: the last survivor reaches no verdict
-		return r.from + ephemeralFor
+		return r.shownSince + ephemeralRetention
 	}
 	return never
 }
 
-// named returns the rows whose name is exactly name.
-func (tb *table) named(name string) []*row {
+// rowsNamed returns the rows whose name is exactly name.
+func (tb *table) rowsNamed(name string) []*row {
 	var out []*row
-	for r := tb.names[strings.ToLower(name)]; r != nil; r = r.nextName {
+	for r := tb.byName[strings.ToLower(name)]; r != nil; r = r.nextByName {
 		if r.Name == name {
 			out = append(out, r)
 		}
@@ -101,113 +101,113 @@ func (tb *table) named(name string) []*row {
 	return out
 }
 
-// warnCase warns if the name of a new member differs from another one in case only.
-func (tb *table) warnCase(r *row) {
-	for o := r.nextName; o != nil; o = o.nextName { // the earlier rows
+// warnCaseConflict warns if the name of a new member differs from another one in case only.
+func (tb *table) warnCaseConflict(r *row) {
+	for o := r.nextByName; o != nil; o = o.nextByName { // the earlier rows
 		if o.Name != r.Name && !o.State.gone() {
 			tb.log(LogWarn, "two peers have names that differ in case only: rename one of them", "member", r.Name, "other", o.Name)
 		}
 	}
 }
 
-func (tb *table) ringIn(r *row) {
+func (tb *table) addToRing(r *row) {
 	at, found := slices.BinarySearchFunc(tb.ring, r, compareRing)
 	if !found {
 		tb.ring = slices.Insert(tb.ring, at, r)
-		tb.ringMoved = true
+		tb.ringChanged = true
 	}
 }
 
-func (tb *table) ringOut(r *row) {
+func (tb *table) removeFromRing(r *row) {
 	if at, found := slices.BinarySearchFunc(tb.ring, r, compareRing); found {
 		tb.ring = slices.Delete(tb.ring, at, at+1)
-		tb.ringMoved = true
+		tb.ringChanged = true
 	}
 }
 
 // schedule lets each tick look at r, until nothing is open on it.
 func (tb *table) schedule(r *row) {
-	if !r.hot {
-		r.hot = true
-		tb.hot = append(tb.hot, r)
+	if !r.scheduled {
+		r.scheduled = true
+		tb.scheduled = append(tb.scheduled, r)
 	}
 }
 
-// unschedule ends that for the rows on which nothing is open.
-func (tb *table) unschedule() {
-	tb.hot = slices.DeleteFunc(tb.hot, func(r *row) bool {
-		r.hot = r.open()
-		return !r.hot
+// unscheduleIdle ends that for the rows on which nothing is open.
+func (tb *table) unscheduleIdle() {
+	tb.scheduled = slices.DeleteFunc(tb.scheduled, func(r *row) bool {
+		r.scheduled = r.needsTick()
+		return !r.scheduled
 	})
 }
 
-// touch has r settled and shown at the end of the Step.
-func (tb *table) touch(r *row) { tb.touched = append(tb.touched, r) }
+// markDirty has r settled and shown at the end of the Step.
+func (tb *table) markDirty(r *row) { tb.dirty = append(tb.dirty, r) }
 
-// drainTouched calls settle for each touched row that is still in the table, also for those that
+// drainDirty calls settle for each touched row that is still in the table, also for those that
 // settle touches.
-func (tb *table) drainTouched(settle func(r *row)) {
-	for i := 0; i < len(tb.touched); i++ {
-		if r := tb.touched[i]; tb.rows[r.ID] == r {
+func (tb *table) drainDirty(settle func(r *row)) {
+	for i := 0; i < len(tb.dirty); i++ {
+		if r := tb.dirty[i]; tb.rows[r.ID] == r {
 			settle(r)
 		}
 	}
-	tb.touched = tb.touched[:0]
+	tb.dirty = tb.dirty[:0]
 }
 
-// moveRing has the partners chosen again at the end of the Step.
-func (tb *table) moveRing() { tb.ringMoved = true }
+// markRingChanged has the partners chosen again at the end of the Step.
+func (tb *table) markRingChanged() { tb.ringChanged = true }
 
-// ringFollowed records that the partners fit the ring.
-func (tb *table) ringFollowed() { tb.ringMoved = false }
+// clearRingChanged records that the partners fit the ring.
+func (tb *table) clearRingChanged() { tb.ringChanged = false }
 
 // noteExpiry makes the next sweep due no later than r's expiry.
-func (tb *table) noteExpiry(r *row) { tb.expires = min(tb.expires, tb.expiry(r)) }
+func (tb *table) noteExpiry(r *row) { tb.nextExpiry = min(tb.nextExpiry, tb.expiry(r)) }
 
 // beginSweep forgets when the next sweep is due. The sweep notes the expiry of each row that stays.
-func (tb *table) beginSweep() { tb.expires = never }
+func (tb *table) beginSweep() { tb.nextExpiry = never }
 
 // insert adds a row for rec to the table.
 func (tb *table) insert(rec Rec) *row {
-	r := &row{Rec: rec, place: place(rec.ID), since: tb.now - rec.Age}
+	r := &row{Rec: rec, ringPos: ringPosition(rec.ID), stateSince: tb.now - rec.Age}
 	r.Age = 0
 	tb.rows[r.ID] = r
 	tb.byID = insertByID(tb.byID, r)
 	key := strings.ToLower(r.Name)
-	r.nextName, tb.names[key] = tb.names[key], r
-	tb.warnCase(r)
-	tb.address(r)
-	tb.inherit(r)
-	tb.hash = tb.hash + r.sum()
-	tb.changed = tb.now
-	tb.moved(r, 0, r.State)
-	tb.touch(r)
+	r.nextByName, tb.byName[key] = tb.byName[key], r
+	tb.warnCaseConflict(r)
+	tb.indexAddr(r)
+	tb.indexSuccessor(r)
+	tb.hash = tb.hash + r.checksum()
+	tb.hashChangedAt = tb.now
+	tb.onStateChange(r, 0, r.State)
+	tb.markDirty(r)
 	return r
 }
 
-// moved updates the ring and the counters after r changed its state. State 0 means
+// onStateChange updates the ring and the counters after r changed its state. State 0 means
 // outside of the table.
-func (tb *table) moved(r *row, from, to State) {
+func (tb *table) onStateChange(r *row, from, to State) {
 	switch was, is := from.onRing(), to.onRing(); {
 	case was && !is:
-		tb.ringOut(r)
+		tb.removeFromRing(r)
 	case is && !was:
-		tb.ringIn(r)
+		tb.addToRing(r)
 	}
 	switch was, is := from.gone(), to.gone(); {
 	case was && !is:
-		tb.gone--
+		tb.numGone--
 	case is && !was:
-		tb.gone++
+		tb.numGone++
 	}
 	if to.gone() {
 		tb.noteExpiry(r)
 	}
 	if from == Alive {
-		tb.alive--
+		tb.numAlive--
 	}
 	if to == Alive {
-		tb.alive++
+		tb.numAlive++
 	}
 	switch was, is := from.missing(), to.missing(); {
 	case was && !is:
@@ -220,8 +220,8 @@ func (tb *table) moved(r *row, from, to State) {
 
 // grow makes room for n more rows at once.
 func (tb *table) grow(n int) {
-	tb.rows, tb.names, tb.addrs = grown(tb.rows, n), grown(tb.names, n), grown(tb.addrs, n)
-	tb.byID, tb.ring, tb.touched = slices.Grow(tb.byID, n), slices.Grow(tb.ring, n), slices.Grow(tb.touched, n)
+	tb.rows, tb.byName, tb.byAddr = growMap(tb.rows, n), growMap(tb.byName, n), growMap(tb.byAddr, n)
+	tb.byID, tb.ring, tb.dirty = slices.Grow(tb.byID, n), slices.Grow(tb.ring, n), slices.Grow(tb.dirty, n)
 	tb.out.Changes = slices.Grow(tb.out.Changes, n)
 }
 
@@ -230,39 +230,39 @@ func (tb *table) remove(r *row) {
 	delete(tb.rows, r.ID)
 	tb.byID = deleteByID(tb.byID, r)
 	key := strings.ToLower(r.Name)
-	if first := unlink(tb.names[key], r, (*row).byName); first != nil {
-		tb.names[key] = first
+	if first := unlink(tb.byName[key], r, (*row).nameLink); first != nil {
+		tb.byName[key] = first
 	} else {
-		delete(tb.names, key)
+		delete(tb.byName, key)
 	}
-	tb.unaddress(r, r.Addr)
-	tb.disinherit(r, r.Prev)
-	tb.hash -= r.sum()
-	tb.moved(r, r.State, 0)
-	if r.hot {
-		tb.hot = without(tb.hot, r)
+	tb.unindexAddr(r, r.Addr)
+	tb.unindexSuccessor(r, r.Prev)
+	tb.hash -= r.checksum()
+	tb.onStateChange(r, r.State, 0)
+	if r.scheduled {
+		tb.scheduled = deleteRow(tb.scheduled, r)
 	}
 }
 
-func (tb *table) address(r *row) { r.nextAddr, tb.addrs[r.Addr] = tb.addrs[r.Addr], r }
+func (tb *table) indexAddr(r *row) { r.nextByAddr, tb.byAddr[r.Addr] = tb.byAddr[r.Addr], r }
 
-func (tb *table) unaddress(r *row, addr netip.AddrPort) {
-	if first := unlink(tb.addrs[addr], r, (*row).byAddr); first != nil {
-		tb.addrs[addr] = first
+func (tb *table) unindexAddr(r *row, addr netip.AddrPort) {
+	if first := unlink(tb.byAddr[addr], r, (*row).addrLink); first != nil {
+		tb.byAddr[addr] = first
 	} else {
-		delete(tb.addrs, addr)
+		delete(tb.byAddr, addr)
 	}
 }
 
-func (tb *table) inherit(r *row) {
+func (tb *table) indexSuccessor(r *row) {
 	if r.Prev != 0 {
-		tb.heirs[r.Prev] = append(tb.heirs[r.Prev], r)
+		tb.successors[r.Prev] = append(tb.successors[r.Prev], r)
 	}
 }
 
-func (tb *table) disinherit(r *row, prev ID) {
-	if tb.heirs[prev] = without(tb.heirs[prev], r); len(tb.heirs[prev]) == 0 {
-		delete(tb.heirs, prev)
+func (tb *table) unindexSuccessor(r *row, prev ID) {
+	if tb.successors[prev] = deleteRow(tb.successors[prev], r); len(tb.successors[prev]) == 0 {
+		delete(tb.successors, prev)
 	}
 }
 
@@ -271,32 +271,32 @@ func (tb *table) edit(r *row, f func()) {
 	state := r.State
 	addr := r.Addr
 	prev := r.Prev
-	since := r.since
-	sum := r.sum()
-	if f(); r.sum() != sum {
-		tb.hash = tb.hash - sum + r.sum()
-		tb.changed = tb.now
+	since := r.stateSince
+	sum := r.checksum()
+	if f(); r.checksum() != sum {
+		tb.hash = tb.hash - sum + r.checksum()
+		tb.hashChangedAt = tb.now
 	}
 	if r.Addr != addr {
-		tb.unaddress(r, addr)
-		tb.address(r)
+		tb.unindexAddr(r, addr)
+		tb.indexAddr(r)
 	}
 	if r.Prev != prev {
-		tb.disinherit(r, prev)
-		tb.inherit(r)
+		tb.unindexSuccessor(r, prev)
+		tb.indexSuccessor(r)
 	}
 	if r.State != state {
-		if r.since == since {
-			r.since = tb.now
+		if r.stateSince == since {
+			r.stateSince = tb.now
 		}
-		tb.moved(r, state, r.State)
+		tb.onStateChange(r, state, r.State)
 	}
-	tb.touch(r)
+	tb.markDirty(r)
 }
 
-// place returns the position of an instance on the ring. IDs of starts at about the same
+// ringPosition returns the position of an instance on the ring. IDs of starts at about the same
 // time differ in few bits, so they are hashed.
-func place(id ID) uint64 { return mix(uint64(id)) }
+func ringPosition(id ID) uint64 { return mix(uint64(id)) }
 
 func mix(x uint64) uint64 {
 	x ^= x >> 33
@@ -307,10 +307,10 @@ func mix(x uint64) uint64 {
 }
 
 func compareRing(o, r *row) int {
-	return cmp.Or(cmp.Compare(o.place, r.place), cmp.Compare(o.ID, r.ID))
+	return cmp.Or(cmp.Compare(o.ringPos, r.ringPos), cmp.Compare(o.ID, r.ID))
 }
 
-func grown[K comparable](m map[K]*row, n int) map[K]*row {
+func growMap[K comparable](m map[K]*row, n int) map[K]*row {
 	out := make(map[K]*row, len(m)+n)
 	maps.Copy(out, m)
 	return out
@@ -319,9 +319,9 @@ func grown[K comparable](m map[K]*row, n int) map[K]*row {
 // Rows of one name form a linked list, and so do rows of one address. Nearly all lists
 // have one row.
 
-func (r *row) byName() **row { return &r.nextName }
+func (r *row) nameLink() **row { return &r.nextByName }
 
-func (r *row) byAddr() **row { return &r.nextAddr }
+func (r *row) addrLink() **row { return &r.nextByAddr }
 
 // unlink removes r from a list and returns the new first row.
 func unlink(first, r *row, next func(*row) **row) *row {
@@ -349,7 +349,7 @@ func deleteByID(rows []*row, r *row) []*row {
 	return rows
 }
 
-func without(rows []*row, r *row) []*row {
+func deleteRow(rows []*row, r *row) []*row {
 	if at := slices.Index(rows, r); at >= 0 {
 		return slices.Delete(rows, at, at+1)
 	}

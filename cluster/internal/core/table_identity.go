@@ -5,17 +5,17 @@ import (
 	"slices"
 )
 
-// identity decides which instance replaces another, which holds a name, and which are forgotten.
-type identity struct {
+// identityResolver decides which instance replaces another, which holds a name, and which are forgotten.
+type identityResolver struct {
 	*env
-	table      *table
-	confidence *confidence
-	watches    *watchSet
-	view       *view
-	spread     *spreader
-	repair     *repairer
-	search     *searcher
-	own        *selfState
+	table       *table
+	confidence  *confidence
+	watches     *watchSet
+	view        *view
+	broadcaster *broadcaster
+	antiEntropy *antiEntropy
+	reconnector *reconnector
+	selfState   *selfState
 }
 
 // replaces reports whether r takes the place of o: r names o as its predecessor, or r is
@@ -32,75 +32,75 @@ func (r *row) replaces(o *row) bool {
 
 // forget drops the departed instances of a name on all members, also those that are only
 // remembered from an earlier run, here or elsewhere.
-func (nm *identity) forget(name string) {
-	for _, m := range nm.search.memory {
-		if m.Name == name && nm.table.rows[m.ID] == nil {
-			nm.table.insert(Rec{ // others accept only records with wire versions that they speak
+func (ir *identityResolver) forget(name string) {
+	for _, m := range ir.reconnector.remembered {
+		if m.Name == name && ir.table.rows[m.ID] == nil {
+			ir.table.insert(Rec{ // others accept only records with wire versions that they speak
 				ID: m.ID, Name: m.Name, Addr: m.Addr, Epoch: 1, State: Failed, Cause: Unreachable,
-				WireMin: nm.self.WireMin, WireMax: nm.self.WireMax,
+				WireMin: ir.self.WireMin, WireMax: ir.self.WireMax,
 			})
 		}
 	}
-	for _, r := range nm.table.named(name) {
-		if r != nm.self && r.departed() {
-			nm.table.edit(r, func() {
+	for _, r := range ir.table.rowsNamed(name) {
+		if r != ir.self && r.departed() {
+			ir.table.edit(r, func() {
 				r.State = Forgotten
 				r.Cause = NoCause
 			})
-			nm.spread.announce(r)
+			ir.broadcaster.announce(r)
 		}
 	}
-	nm.search.recollect(0)
+	ir.reconnector.pruneRemembered(0)
 }
 
 // sweep drops the instances whose time to be remembered is over, and the oldest ones if
 // there are more than maxGone. It forgets a failed one first, as an operator would: it may
 // be on the other side of a partition.
-func (nm *identity) sweep() {
+func (ir *identityResolver) sweep() {
 	var gone []*row
-	for _, r := range nm.table.byID {
-		if nm.table.expiry(r) != never {
+	for _, r := range ir.table.byID {
+		if ir.table.expiry(r) != never {
 			gone = append(gone, r)
 		}
 	}
-	slices.SortStableFunc(gone, func(a, b *row) int { return cmp.Compare(a.since, b.since) })
-	nm.table.beginSweep()
+	slices.SortStableFunc(gone, func(a, b *row) int { return cmp.Compare(a.stateSince, b.stateSince) })
+	ir.table.beginSweep()
 	for i, r := range gone {
-		switch at := nm.table.expiry(r); {
+		switch at := ir.table.expiry(r); {
 		case len(gone)-i > maxGone && r.State.gone():
-			nm.drop(r)
-		case at > nm.now:
-			nm.table.noteExpiry(r)
+			ir.drop(r)
+		case at > ir.now:
+			ir.table.noteExpiry(r)
 		case r.State <= Failed:
-			nm.table.edit(r, func() {
+			ir.table.edit(r, func() {
 				r.State = Forgotten
 				r.Cause = NoCause
 			})
 		case r.State == Left && r.Ephemeral():
 			// Members that do not know the flag would bring a dropped record back. All
 			// versions hide a replaced instance, do not dial it, and drop it after replacedFor.
-			nm.table.edit(r, func() { r.State = Replaced })
+			ir.table.edit(r, func() { r.State = Replaced })
 		default:
-			nm.drop(r)
+			ir.drop(r)
 		}
 	}
 }
 
 // drop removes r from the table and from what is shown.
-func (nm *identity) drop(r *row) {
-	nm.table.remove(r)
+func (ir *identityResolver) drop(r *row) {
+	ir.table.remove(r)
 	if r.watch != nil {
-		nm.watches.unwatch(r)
+		ir.watches.unwatch(r)
 	}
 	r.hidden = true
-	nm.view.show(r)
+	ir.view.refresh(r)
 }
 
 // move creates the new instance of this peer, which replaces the old one.
-func (nm *identity) move(in Move) {
-	old := nm.self
-	for len(nm.watches.partners) > 0 {
-		nm.watches.unwatch(nm.watches.partners[0])
+func (ir *identityResolver) move(in Move) {
+	old := ir.self
+	for len(ir.watches.partners) > 0 {
+		ir.watches.unwatch(ir.watches.partners[0])
 	}
 	rec := old.Rec
 	rec.ID, rec.Prev, rec.Addr = in.ID, old.ID, in.Addr
@@ -110,43 +110,43 @@ func (nm *identity) move(in Move) {
 	rec.Level = 0
 	rec.Number = 1
 	rec.Age = 0
-	r := nm.table.insert(rec)
-	r.number = 1
+	r := ir.table.insert(rec)
+	r.bodyNumber = 1
 	r.body = old.body
 	r.data = old.data
-	nm.self = r
-	nm.own.moved()
-	nm.confidence.moved()
-	nm.repair.moved()
-	nm.replace(old, r)
-	nm.spread.broadcast(nm.spread.newsOf(r))
+	ir.self = r
+	ir.selfState.resetAfterMove()
+	ir.confidence.resetAfterMove()
+	ir.antiEntropy.resetAfterMove()
+	ir.replace(old, r)
+	ir.broadcaster.broadcast(ir.broadcaster.newsOf(r))
 }
 
-// settle updates names and what is shown after all changes of a Step. It looks at whole
+// resolve updates names and what is shown after all changes of a Step. It looks at whole
 // sets of records, so that the order in which they arrived plays no part.
-func (nm *identity) settle() {
-	nm.table.drainTouched(func(r *row) {
-		nm.settleAddr(r)
-		nm.settleName(r.Name)
+func (ir *identityResolver) resolve() {
+	ir.table.drainDirty(func(r *row) {
+		ir.resolveReplacements(r)
+		ir.resolveName(r.Name)
 	})
 }
 
-// settleAddr marks as replaced every instance whose place r took, and r itself if another
+// resolveReplacements marks as replaced every instance whose place r took, and r itself if another
 // instance took its place.
-func (nm *identity) settleAddr(r *row) {
-	for o := nm.table.addrs[r.Addr]; o != nil; o = o.nextAddr { // replace changes no address
+func (ir *identityResolver) resolveReplacements(r *row) {
+	for o := ir.table.byAddr[r.Addr]; o != nil; o = o.nextByAddr { // replace changes no address
 		if r.replaces(o) {
-			nm.replace(o, r)
+			ir.replace(o, r)
 		} else if o.replaces(r) {
-			nm.replace(r, o)
+			ir.replace(r, o)
 		}
 	}
-	if o := nm.table.rows[r.Prev]; o != nil && r.replaces(o) {
-		nm.replace(o, r)
+	if o := ir.table.rows[r.Prev]; o != nil && r.replaces(o) {
+		ir.replace(o, r)
 	}
-	for _, o := range nm.table.heirs[r.ID] {
+	for _, o := range ir.table.successors[r.ID] {
 		if o.replaces(r) {
-			nm.replace(r, o)
+			ir.replace(r, o)
 			break
 		}
 	}
@@ -154,56 +154,56 @@ func (nm *identity) settleAddr(r *row) {
 
 // replace marks o as replaced by heir, and tells o, which refutes that if it is alive. For
 // this it must know heir.
-func (nm *identity) replace(o, heir *row) {
-	if o.State >= Forgotten {
+func (ir *identityResolver) replace(old, successor *row) {
+	if old.State >= Forgotten {
 		return
 	}
-	if o == nm.self {
-		rec := o.Rec
+	if old == ir.self {
+		rec := old.Rec
 		rec.State = Replaced
-		nm.own.refute(&rec, 0)
+		ir.selfState.refute(&rec, 0)
 		return
 	}
-	nm.table.edit(o, func() {
-		o.State = Replaced
-		o.Cause = NoCause
+	ir.table.edit(old, func() {
+		old.State = Replaced
+		old.Cause = NoCause
 	})
-	nm.spread.send([]ID{o.ID}, News{From: nm.self.ID, Recs: []Rec{nm.table.export(heir), nm.table.export(o)}})
+	ir.broadcaster.send([]ID{old.ID}, News{From: ir.self.ID, Recs: []Rec{ir.table.export(successor), ir.table.export(old)}})
 }
 
-// settleName decides which instance of a name is eligible and which ones are hidden, and
+// resolveName decides which instance of a name is eligible and which ones are hidden, and
 // shows them all.
-func (nm *identity) settleName(name string) {
-	var first *row // the earliest that is alive
-	var last ID    // the latest that is remembered
+func (ir *identityResolver) resolveName(name string) {
+	var earliestAlive *row // the earliest that is alive
+	var latestID ID        // the latest that is remembered
 	live := 0
-	rows := nm.table.named(name)
+	rows := ir.table.rowsNamed(name)
 	for _, r := range rows {
 		if r.State <= Left {
-			last = max(last, r.ID)
+			latestID = max(latestID, r.ID)
 		}
 		if r.State == Alive {
 			live++
-			if first == nil || r.ID < first.ID {
-				first = r
+			if earliestAlive == nil || r.ID < earliestAlive.ID {
+				earliestAlive = r
 			}
 		}
 	}
 	for _, r := range rows {
-		hidden := (live > 0 || r.ID != last) && (r.State == Failed || r.State == Left) && r != nm.self
+		hidden := (live > 0 || r.ID != latestID) && (r.State == Failed || r.State == Left) && r != ir.self
 		conflict := live > 1 && r.State == Alive
-		shadowed := conflict && r != first
-		news := r.conflict != conflict || r.shadowed != shadowed
+		shadowed := conflict && r != earliestAlive
+		conflictChanged := r.conflict != conflict || r.shadowed != shadowed
 		if conflict && !r.conflict {
-			nm.log(LogWarn, "another live peer has the same name: rename one of them", "member", r.Name, "addr", r.Addr)
+			ir.log(LogWarn, "another live peer has the same name: rename one of them", "member", r.Name, "addr", r.Addr)
 		}
 		r.hidden = hidden
 		r.conflict = conflict
 		r.shadowed = shadowed
-		shown := r.shown
-		nm.view.show(r)
-		if news && shown {
-			nm.view.updated(r)
+		wasVisible := r.visible
+		ir.view.refresh(r)
+		if conflictChanged && wasVisible {
+			ir.view.reportUpdate(r)
 		}
 	}
 }

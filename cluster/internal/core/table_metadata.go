@@ -19,137 +19,137 @@ const (
 	fetchBurst = 64
 )
 
-// metadata keeps the tags and services of the members up to date.
-type metadata struct {
+// metadataSync keeps the tags and services of the members up to date.
+type metadataSync struct {
 	*env
-	table   *table
-	view    *view
-	watches *watchSet
-	spread  *spreader
+	table       *table
+	view        *view
+	watches     *watchSet
+	broadcaster *broadcaster
 
-	fetches int // records requested in this tick
+	requestsThisTick int // records requested in this tick
 }
 
-// fetch is the state of a request for a member's record.
-type fetch struct {
-	due   time.Duration // when to ask next, 0 if nothing is missing
-	wait  time.Duration // until the request after that
-	asked ID            // who was asked last, 0 if nobody yet
+// fetchState is the state of a request for a member's record.
+type fetchState struct {
+	due       time.Duration // when to ask next, 0 if nothing is missing
+	wait      time.Duration // until the request after that
+	lastAsked ID            // who was asked last, 0 if nobody yet
 }
 
-// announced handles the announcement that r has a record of this number.
-func (md *metadata) announced(r *row, number uint64) {
+// noteNumber handles the announcement that r has a record of this number.
+func (md *metadataSync) noteNumber(r *row, number uint64) {
 	if number > maxNumber {
 		return
 	}
 	if number > r.Rec.Number {
 		md.table.edit(r, func() { r.Rec.Number = number })
-		md.spread.relay(r)
+		md.broadcaster.rebroadcast(r)
 	}
-	md.lacks(r)
+	md.scheduleFetch(r)
 }
 
-// lacks schedules a request for r's record if this peer lacks the newest one and r can
+// scheduleFetch schedules a request for r's record if this peer lacks the newest one and r can
 // answer. It must be called whenever either may have become true.
-func (md *metadata) lacks(r *row) {
-	if r.Rec.Number > r.number && r.fetch.due == 0 && !r.State.gone() {
-		r.fetch = fetch{due: md.now + md.rng.jitter(fetchAfter), wait: fetchAfter}
+func (md *metadataSync) scheduleFetch(r *row) {
+	if r.Rec.Number > r.bodyNumber && r.fetch.due == 0 && !r.State.gone() {
+		r.fetch = fetchState{due: md.now + md.rng.jitter(fetchAfter), wait: fetchAfter}
 		md.table.schedule(r)
 	}
 }
 
 // beginTick allows fetchBurst more requests.
-func (md *metadata) beginTick() { md.fetches = 0 }
+func (md *metadataSync) beginTick() { md.requestsThisTick = 0 }
 
-// fetchDue asks for r's record if it is due.
-func (md *metadata) fetchDue(r *row) {
+// fetchIfDue asks for r's record if it is due.
+func (md *metadataSync) fetchIfDue(r *row) {
 	f := &r.fetch
 	switch {
 	case f.due == 0 || md.now < f.due:
 	case r.State.gone():
-		*f = fetch{}
-	case md.fetches == fetchBurst: // the next tick goes on
+		*f = fetchState{}
+	case md.requestsThisTick == fetchBurst: // the next tick goes on
 	default:
-		f.wait = min(2*f.wait, exchangeMost)
+		f.wait = min(2*f.wait, maxSyncInterval)
 		f.due = md.now + md.rng.jitter(f.wait)
-		md.ask(md.nextToAsk(r), r)
+		md.request(md.nextSource(r), r)
 	}
 }
 
-// nextToAsk returns the owner of r and another member in turn. The owner has the record for sure,
+// nextSource returns the owner of r and another member in turn. The owner has the record for sure,
 // but this peer may be unable to reach it.
-func (md *metadata) nextToAsk(r *row) ID {
-	if r.fetch.asked != r.ID {
+func (md *metadataSync) nextSource(r *row) ID {
+	if r.fetch.lastAsked != r.ID {
 		return r.ID
 	}
-	ids := md.watches.sample([]ID{r.ID}, 2)
+	ids := md.watches.appendRandom([]ID{r.ID}, 2)
 	return ids[len(ids)-1]
 }
 
-// toldBy handles the word of teller that r has a record of this number, when that record is not on
+// fetchFromSender handles the word of teller that r has a record of this number, when that record is not on
 // its way. The first such word is followed by a request at once.
-func (md *metadata) toldBy(teller ID, r *row, number uint64) {
-	if number > r.number && r.fetch.due > 0 && r.fetch.asked == 0 && !r.State.gone() && md.fetches < fetchBurst {
-		md.ask(teller, r)
+func (md *metadataSync) fetchFromSender(sender ID, r *row, number uint64) {
+	if number > r.bodyNumber && r.fetch.due > 0 && r.fetch.lastAsked == 0 && !r.State.gone() && md.requestsThisTick < fetchBurst {
+		md.request(sender, r)
 	}
 }
 
-// ask requests r's record from a member. Only the first answer may be a datagram, since the path
+// request requests r's record from a member. Only the first answer may be a datagram, since the path
 // may lose large ones.
-func (md *metadata) ask(member ID, r *row) {
-	md.fetches++
-	md.spread.send([]ID{member}, Want{From: md.self.ID, Owner: r.ID, Least: r.number + 1, Stream: r.fetch.asked != 0})
-	r.fetch.asked = member
+func (md *metadataSync) request(member ID, r *row) {
+	md.requestsThisTick++
+	md.broadcaster.send([]ID{member}, Want{From: md.self.ID, Owner: r.ID, Least: r.bodyNumber + 1, Stream: r.fetch.lastAsked != 0})
+	r.fetch.lastAsked = member
 }
 
-// take handles a received record.
-func (md *metadata) take(in Record) {
+// handleRecord handles a received record.
+func (md *metadataSync) handleRecord(in Record) {
 	r := md.table.rows[in.Peer]
 	switch {
 	case r == nil || in.Number > maxNumber:
 		return
 	case r == md.self:
-		if in.Number > r.number || in.Number == r.number && !bytes.Equal(in.Body, r.body) {
+		if in.Number > r.bodyNumber || in.Number == r.bodyNumber && !bytes.Equal(in.Body, r.body) {
 			md.log(LogWarn, "somebody spread a record in this peer's name: contradicting it")
 			md.publish(in.Number + 1)
 		}
 		return
-	case in.Number <= r.number:
+	case in.Number <= r.bodyNumber:
 		return
 	}
-	news := r.number > 0 || len(in.Body) > 0
-	md.announced(r, in.Number)
-	r.number = in.Number
+	changed := r.bodyNumber > 0 || len(in.Body) > 0
+	md.noteNumber(r, in.Number)
+	r.bodyNumber = in.Number
 	r.body = in.Body
 	r.data = in.Data
 	r.patch = in.Patch
-	r.fetch = fetch{}
-	md.lacks(r)
-	if news {
-		md.view.updated(r)
+	r.fetch = fetchState{}
+	md.scheduleFetch(r)
+	if changed {
+		md.view.reportUpdate(r)
 	}
 }
 
-// set changes this peer's own record.
-func (md *metadata) set(in SetRecord) {
+// setLocal changes this peer's own record.
+func (md *metadataSync) setLocal(in SetRecord) {
 	md.self.body = in.Body
 	md.self.data = in.Data
 	md.self.patch = in.Patch
-	md.publish(md.self.number + 1)
-	md.view.updated(md.self)
+	md.publish(md.self.bodyNumber + 1)
+	md.view.reportUpdate(md.self)
 }
 
 // publish gives this peer's record the number n, and sends it to everybody.
-func (md *metadata) publish(n uint64) {
+func (md *metadataSync) publish(n uint64) {
 	s := md.self
 	md.table.edit(s, func() { s.Rec.Number = min(n, maxNumber) })
-	s.number = s.Rec.Number
-	md.spread.broadcast(RecordOf{Peer: s.ID})
+	s.bodyNumber = s.Rec.Number
+	md.broadcaster.broadcast(RecordOf{Peer: s.ID})
 }
 
-// introduce sends this peer's record to the members of its first table. Otherwise each of them
+// broadcastInitial sends this peer's record to the members of its first table. Otherwise each of them
 // would ask for it.
-func (md *metadata) introduce() {
+func (md *metadataSync) broadcastInitial() {
 	md.self.patch = nil // none of them has its base
-	md.spread.broadcast(RecordOf{Peer: md.self.ID})
+	md.broadcaster.broadcast(RecordOf{Peer: md.self.ID})
 }

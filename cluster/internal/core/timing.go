@@ -19,9 +19,9 @@ const (
 	// or late before silentAfter.
 	BeatEvery = 750 * time.Millisecond
 
-	// stalledAfter is when a beat without an echo counts as delayed: more than TCP's
+	// echoDelayedAfter is when a beat without an echo counts as delayed: more than TCP's
 	// first retransmission.
-	stalledAfter = 250 * time.Millisecond
+	echoDelayedAfter = 250 * time.Millisecond
 
 	// redialAfter is the silence after which a partner is dialled again: its stream may
 	// be stalled while its host is healthy. This leaves 600 ms for the answer.
@@ -33,13 +33,13 @@ const (
 	// less than two seconds.
 	silentAfter = 1600 * time.Millisecond
 
-	// hopelessAfter is when a beat without an echo no longer indicates lost packets, but
+	// streamBrokenAfter is when a beat without an echo no longer indicates lost packets, but
 	// a broken stream, which TCP_USER_TIMEOUT then ends.
-	hopelessAfter = 2500 * time.Millisecond
+	streamBrokenAfter = 2500 * time.Millisecond
 
-	// proveEvery is how often a partner dials a member that it hears, until a dial
+	// verifyAddrEvery is how often a partner dials a member that it hears, until a dial
 	// succeeds.
-	proveEvery = 5 * time.Second
+	verifyAddrEvery = 5 * time.Second
 )
 
 // Votes and verdicts: how long others may take to contradict. The waits grow with the doubt in the
@@ -62,30 +62,30 @@ const (
 	doubtWait  = 2 * time.Second
 	renewEvery = 2 * time.Second
 
-	// askAgain is how often partners are asked again while they disagree with SWIM.
+	// askAgainEvery is how often partners are asked again while they disagree with SWIM.
 	// Together with askWait it is less than voteLife; otherwise the last answers would
 	// expire before the next ones arrive.
-	askAgain = 3 * time.Second
+	askAgainEvery = 3 * time.Second
 
-	// voteLife is how long a vote counts. Its sender renews it every renewEvery, so one
+	// voteTTL is how long a vote counts. Its sender renews it every renewEvery, so one
 	// renewal may be lost.
-	voteLife = 5 * time.Second
+	voteTTL = 5 * time.Second
 
-	// buryAfter is how long a suspect must be silent before its partners declare it
+	// suspectTimeout is how long a suspect must be silent before its partners declare it
 	// failed without SWIM's verdict. That verdict is late when most members are dead,
 	// because each of them delays SWIM's next ping. buryAfter is several times what SWIM
 	// normally takes.
-	buryAfter = 30 * time.Second
+	suspectTimeout = 30 * time.Second
 
-	// unheardFor is how long a member that was damped must be silent before SWIM's
+	// dampedSuspectTimeout is how long a member that was damped must be silent before SWIM's
 	// verdict on it counts. Until then it may be half broken, and would alternate between
 	// failed and suspect. (sim)
-	unheardFor = 60 * time.Second
+	dampedSuspectTimeout = 60 * time.Second
 
-	// stallWithin is how soon after this process did not run an accusation is attributed
+	// stallWindow is how soon after this process did not run an accusation is attributed
 	// to that: the silence until it was noticed, a vote and its answer. For at most as long
 	// it is patient with others.
-	stallWithin = 3 * time.Second
+	stallWindow = 3 * time.Second
 )
 
 // This peer's own outages. massWithin and splitWithin tell a broken network from a relapse, which
@@ -95,104 +95,104 @@ const (
 	// mute.
 	muteAfter = time.Second
 
-	// denyEvery is how often a peer refutes that it is gone.
-	denyEvery = time.Second
+	// refuteGoneEvery is how often a peer refutes that it is gone.
+	refuteGoneEvery = time.Second
 
-	// massWithin: if a third of the members leave rotation within this time, the network
+	// massOutageWindow: if a third of the members leave rotation within this time, the network
 	// has broken. All partners notice that within two beats, and decide. By then it is also
 	// known which of those that had to announce it have failed.
-	massWithin = 3 * time.Second
+	massOutageWindow = 3 * time.Second
 
-	// splitWithin is how long after such a break the other side may have taken this peer
+	// partitionWindow is how long after such a break the other side may have taken this peer
 	// out of rotation, or declared it failed: SWIM's verdict comes some ten seconds
 	// later.
-	splitWithin = 20 * time.Second
+	partitionWindow = 20 * time.Second
 
-	// cleanFirst is how long a member must be healthy before its second return. It
+	// minDamping is how long a member must be healthy before its second return. It
 	// doubles with each relapse, up to cleanMost. It must exceed the 20 s for which a
 	// flapping link may work between two outages.
-	cleanFirst = 30 * time.Second
-	cleanMost  = 300 * time.Second
+	minDamping = 30 * time.Second
+	maxDamping = 300 * time.Second
 
-	// relapseWithin is how long a member must stay in rotation before its next return is
+	// relapseWindow is how long a member must stay in rotation before its next return is
 	// undamped again. (sim)
-	relapseWithin = 300 * time.Second
+	relapseWindow = 300 * time.Second
 )
 
 // Spreading, and the repair of what it has missed. A repair waits for differsFor, which is longer
 // than the pause between two batches.
 const (
-	// tellEvery is how often a member that is heard, but out of rotation, is told so.
-	tellEvery = time.Second
+	// notifyEvery is how often a member that is heard, but out of rotation, is told so.
+	notifyEvery = time.Second
 
-	// relayEvery is the pause between two batches after the first relayBurst. In a mass event each
+	// rebroadcastEvery is the pause between two batches after the first relayBurst. In a mass event each
 	// hop takes that long. (sim)
-	relayEvery = 250 * time.Millisecond
+	rebroadcastEvery = 250 * time.Millisecond
 
-	// replayFor is how long a change is repeated to a new neighbour: as long as the ring may
+	// replayWindow is how long a change is repeated to a new neighbour: as long as the ring may
 	// take to close after a partition.
-	replayFor = 10 * time.Second
+	replayWindow = 10 * time.Second
 
-	// differsFor is how long two tables may differ before they are exchanged, because
+	// minSyncInterval is how long two tables may differ before they are exchanged, because
 	// recent changes are still spreading. The interval between exchanges doubles from
 	// there up to exchangeMost, or perMember for each member if that is longer. So a
 	// cluster in which something always changes costs the same at any size.
-	differsFor   = time.Second
-	exchangeMost = 5 * time.Second
-	perMember    = 100 * time.Millisecond
+	minSyncInterval       = time.Second
+	maxSyncInterval       = 5 * time.Second
+	syncIntervalPerMember = 100 * time.Millisecond
 
-	// blindAfter is how long no ping may be answered before tables are exchanged over TCP
+	// udpBlockedAfter is how long no ping may be answered before tables are exchanged over TCP
 	// without a sign that they differ: UDP is blocked. For the pings to one partner alone
 	// it is perPing longer for each member. SWIM pings one every 2 s, each once in a round
 	// but in a new order, so almost two rounds may pass between two pings to the same one.
 	// blindEvery is the interval of these exchanges.
-	blindAfter = 15 * time.Second
-	blindEvery = 30 * time.Second
-	perPing    = 4 * time.Second
+	udpBlockedAfter   = 15 * time.Second
+	fallbackSyncEvery = 30 * time.Second
+	ackWaitPerMember  = 4 * time.Second
 
 	// fetchAfter is how long after its announcement a record may arrive before it is asked
 	// for with a tick. The interval doubles up to exchangeMost, and asking continues while
 	// its owner may be alive.
 	fetchAfter = 100 * time.Millisecond
 
-	// newestWithin is how long after its first table a peer waits for records that its first
+	// newestMetadataWait is how long after its first table a peer waits for records that its first
 	// answers can do without. In a large cluster some record is always changing.
-	newestWithin = time.Second
+	newestMetadataWait = time.Second
 
-	// recordsMost is how long after its first table a peer waits for the record of a member in
+	// maxMetadataWait is how long after its first table a peer waits for the record of a member in
 	// rotation. By then it has asked the owner and others several times, and a record that
 	// nobody has, or that this version cannot read, must not keep all other services from use.
-	recordsMost = 30 * time.Second
+	maxMetadataWait = 30 * time.Second
 )
 
 // Lost members: how often they are dialled, and how long they are remembered.
 const (
 	// A lost member is dialled again after firstRetry, doubling up to lastRetry.
-	firstRetry = 250 * time.Millisecond
-	lastRetry  = 2 * time.Second
+	minReconnectWait = 250 * time.Millisecond
+	maxReconnectWait = 2 * time.Second
 
-	// forgottenRetry is how often a forgotten member is dialled. Both sides of a
+	// forgottenReconnectWait is how often a forgotten member is dialled. Both sides of a
 	// partition may have forgotten each other, and nothing else would reunite them.
-	forgottenRetry = time.Minute
+	forgottenReconnectWait = time.Minute
 
 	// All lost members together get one dial in searchEvery: few enough with 150 dead ones.
-	searchEvery = 600 * time.Millisecond
+	reconnectEvery = 600 * time.Millisecond
 
-	// joinsWithin is how long a new peer may take to join its seeds. Until then its table does not
+	// joinGrace is how long a new peer may take to join its seeds. Until then its table does not
 	// tell which cluster it belongs to. It is the least age that the wire can carry.
-	joinsWithin = time.Second
+	joinGrace = time.Second
 
 	// verdictLag is how long after its end a member may still change its state here, with room
 	// to spare: the slowest verdict takes a minute. Its new start may be older by that much.
 	verdictLag = 2 * time.Minute
 
-	// ephemeralFor is how long an ephemeral member is shown after it has failed or left:
+	// ephemeralRetention is how long an ephemeral member is shown after it has failed or left:
 	// long enough to be seen by a person, and by a scrape of the metrics.
-	ephemeralFor = time.Minute
+	ephemeralRetention = time.Minute
 
-	// replacedFor is how long a replaced instance is remembered, so that no late message
+	// replacedRetention is how long a replaced instance is remembered, so that no late message
 	// revives it: longer than the interval of exchanges. A forgotten one is remembered at
 	// least as long as a failed one, so that a peer that was down learns of it when it
 	// returns.
-	replacedFor = time.Hour
+	replacedRetention = time.Hour
 )

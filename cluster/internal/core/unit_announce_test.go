@@ -37,14 +37,14 @@ func (r *rig) toldOf(id ID) (to []ID) {
 // quietRig returns a rig that has sent all that its start has caused.
 func quietRig(t *testing.T, members int) *rig {
 	r := newRig(t, members)
-	r.wait(2 * replayFor)
+	r.wait(2 * replayWindow)
 	r.sends = nil
 	return r
 }
 
 // Whoever decides tells everybody in a small cluster, and in a large one the subject and a batch.
 func TestWhoIsToldOfAVerdict(t *testing.T) {
-	for members, want := range map[int]int{directSends - 1: directSends - 2, 3 * directSends: 1 + 2 + relayFanout} {
+	for members, want := range map[int]int{maxDirectClusterSize - 1: maxDirectClusterSize - 2, 3 * maxDirectClusterSize: 1 + 2 + rebroadcastFanout} {
 		r := quietRig(t, members)
 		r.about = r.along(2)
 		r.quiet[r.about.ID] = true
@@ -79,7 +79,7 @@ func TestChangesAreRelayed(t *testing.T) {
 		id, in := change(r)
 		r.step(in)
 		to := r.toldOf(id)
-		if len(to) != 2+relayFanout || !slices.Contains(to, r.along(1).ID) || !slices.Contains(to, r.along(-1).ID) {
+		if len(to) != 2+rebroadcastFanout || !slices.Contains(to, r.along(1).ID) || !slices.Contains(to, r.along(-1).ID) {
 			t.Errorf("%s: relayed to %v", why, to)
 		}
 		r.step(in)
@@ -96,7 +96,7 @@ func TestBatchesArePaced(t *testing.T) {
 		r.learn("2 alive", r.along(50+i).ID)
 		r.now += 10 * time.Millisecond
 	}
-	r.wait(relayEvery)
+	r.wait(rebroadcastEvery)
 	batches := 0
 	recs := 0
 	for _, s := range r.sends {
@@ -105,14 +105,14 @@ func TestBatchesArePaced(t *testing.T) {
 			recs = recs + len(n.Recs)
 		}
 	}
-	if batches > relayBurst+3*2 || recs != 100 {
-		t.Errorf("%d records in %d datagrams to each, want 100 in at most %d", recs, batches, relayBurst+3*2)
+	if batches > rebroadcastBurst+3*2 || recs != 100 {
+		t.Errorf("%d records in %d datagrams to each, want 100 in at most %d", recs, batches, rebroadcastBurst+3*2)
 	}
 }
 
 // A new neighbour gets the recent changes.
 func TestReplay(t *testing.T) {
-	for after, want := range map[time.Duration]bool{time.Second: true, replayFor: false} {
+	for after, want := range map[time.Duration]bool{time.Second: true, replayWindow: false} {
 		r := quietRig(t, 100)
 		id, next := r.along(40).ID, r.along(2).ID
 		r.learn("1 failed crashed", id)

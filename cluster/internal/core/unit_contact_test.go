@@ -98,8 +98,8 @@ func TestWhoIsLookedFor(t *testing.T) {
 		{"all that may return, when this peer is cut off", []string{"5 a 1 left", "6 b 2 replaced"}, func(r *rig) {
 			for _, p := range r.watches.partners {
 				r.quiet[p.ID] = true
-				p.watch.heard = 0
-				p.watch.since = 0
+				p.watch.lastHeard = 0
+				p.watch.startedAt = 0
 			}
 		}, []ID{recOf(1).ID, recOf(2).ID}},
 		{"nor one that SWIM alone knows: it may be of another cluster", nil, func(r *rig) { r.step(Swim{Peer: 5}) }, nil},
@@ -128,9 +128,9 @@ func TestWhoIsLookedFor(t *testing.T) {
 			r.step(News{Recs: recs})
 			for id, row := range r.table.rows { // the new ones have just begun to be watched
 				if row.watch != nil && id < 100 {
-					row.watch.since = never / 2
+					row.watch.startedAt = never / 2
 					if row.State == Suspect { // the other partners hear it
-						row.watch.since = 0
+						row.watch.startedAt = 0
 					}
 				}
 			}
@@ -155,7 +155,7 @@ func TestLookingIsBounded(t *testing.T) {
 	recs := failedRecs(150)
 	r.step(News{Recs: recs})
 	got := r.contacted(180 * time.Second)
-	if n, most := total(got), searchBurst+int(180*time.Second/searchEvery)+1; n > most || n < most-2 {
+	if n, most := total(got), reconnectBurst+int(180*time.Second/reconnectEvery)+1; n > most || n < most-2 {
 		t.Errorf("%d dials in 180 s, want about %d", n, most)
 	}
 	if len(got) != 150 {
@@ -164,7 +164,7 @@ func TestLookingIsBounded(t *testing.T) {
 
 	// The other side of a partition, heard after the 150 died, does not wait for them.
 	for _, rec := range recs[70:72] {
-		r.table.rows[rec.ID].beatAt = r.now
+		r.table.rows[rec.ID].lastSeen = r.now
 	}
 	got = r.contacted(10 * time.Second)
 	for _, rec := range recs[70:72] {
@@ -179,7 +179,7 @@ func TestLookingIsBounded(t *testing.T) {
 		t.Errorf("one that is lost is dialled %d times in its first second, want at least 2", n)
 	}
 	if n := r.contacted(time.Minute)[recs[0].ID]; n < 24 || n > 40 {
-		t.Errorf("it is dialled %d times in a minute, want every %v", n, lastRetry)
+		t.Errorf("it is dialled %d times in a minute, want every %v", n, maxReconnectWait)
 	}
 }
 
@@ -191,8 +191,8 @@ func TestSwimIsCorrectedBesideLostMembers(t *testing.T) {
 		r.step(News{Recs: failedRecs(50)})
 		r.contacted(time.Second + time.Duration(phase)*TickEvery)
 		r.step(Swim{Peer: r.about.ID, Dead: true})
-		got := r.contacted(10 * askAgain)
-		if n, most := got[r.about.ID], int(10*askAgain/searchEvery)+11; n < 5 || total(got) > most {
+		got := r.contacted(10 * askAgainEvery)
+		if n, most := got[r.about.ID], int(10*askAgainEvery/reconnectEvery)+11; n < 5 || total(got) > most {
 			t.Errorf("phase %d: %d exchanges with it and %d in all, want at least 5 and at most %d", phase, n, total(got), most)
 		}
 	}
@@ -215,9 +215,9 @@ func TestOwnAddressIsNotDialled(t *testing.T) {
 func TestForgottenAreDialledRarely(t *testing.T) {
 	r := newRig(t, 3)
 	r.step(News{Recs: []Rec{parseMember(t, "5 a 1 forgotten")}})
-	r.contacted(2 * forgottenRetry)
-	if n := r.contacted(5 * forgottenRetry)[5]; n < 4 || n > 7 {
-		t.Errorf("%d dials in %v, want about 5", n, 5*forgottenRetry)
+	r.contacted(2 * forgottenReconnectWait)
+	if n := r.contacted(5 * forgottenReconnectWait)[5]; n < 4 || n > 7 {
+		t.Errorf("%d dials in %v, want about 5", n, 5*forgottenReconnectWait)
 	}
 	r.step(Table{From: 5})
 	if n := r.contacted(time.Second)[5]; n < 2 {
@@ -261,17 +261,17 @@ func TestExchangeWhenTablesDiffer(t *testing.T) {
 	if n := exchanges(r.Hash(), time.Minute); n != 0 {
 		t.Errorf("%d exchanges of equal tables", n)
 	}
-	if n := exchanges(1, differsFor); n != 0 {
-		t.Errorf("%d exchanges before they differed for %v", n, differsFor)
+	if n := exchanges(1, minSyncInterval); n != 0 {
+		t.Errorf("%d exchanges before they differed for %v", n, minSyncInterval)
 	}
 	if n := exchanges(1, 2*TickEvery); n != 1 {
 		t.Errorf("%d exchanges, want 1", n)
 	}
 	if n := exchanges(1, 10*time.Minute); n < 90 || n > 150 {
-		t.Errorf("%d exchanges in ten minutes, want one in %v", n, exchangeMost)
+		t.Errorf("%d exchanges in ten minutes, want one in %v", n, maxSyncInterval)
 	}
 	exchanges(r.Hash(), TickEvery)
-	if n := exchanges(1, 2*differsFor); n == 0 {
+	if n := exchanges(1, 2*minSyncInterval); n == 0 {
 		t.Error("after they were equal it waits as long as before")
 	}
 }
@@ -318,7 +318,7 @@ func TestHash(t *testing.T) {
 	r.tickNow()
 	var sum uint64
 	for _, row := range r.table.byID {
-		sum += row.sum()
+		sum += row.checksum()
 	}
 	if r.Hash() != sum {
 		t.Error("the hash is out of step with the rows")
@@ -333,8 +333,8 @@ func checkIndexes(t testing.TB, c *Core) {
 	addrs := 0
 	heirs := 0
 	var ring, missing []ID
-	if len(c.table.touched) > 0 {
-		t.Errorf("%d rows wait to be settled after a Step", len(c.table.touched))
+	if len(c.table.dirty) > 0 {
+		t.Errorf("%d rows wait to be settled after a Step", len(c.table.dirty))
 	}
 	for i, r := range c.table.byID {
 		if c.table.rows[r.ID] != r || i > 0 && c.table.byID[i-1].ID >= r.ID {
@@ -353,19 +353,19 @@ func checkIndexes(t testing.TB, c *Core) {
 			heirs++
 		}
 	}
-	for _, r := range c.table.names {
-		for ; r != nil; r = r.nextName {
+	for _, r := range c.table.byName {
+		for ; r != nil; r = r.nextByName {
 			names++
 		}
 	}
-	for a, r := range c.table.addrs {
-		for ; r != nil; r = r.nextAddr {
+	for a, r := range c.table.byAddr {
+		for ; r != nil; r = r.nextByAddr {
 			if addrs++; r.Addr != a {
 				t.Errorf("row %d is under another address", r.ID)
 			}
 		}
 	}
-	for _, h := range c.table.heirs {
+	for _, h := range c.table.successors {
 		heirs -= len(h)
 	}
 	ids := func(rows []*row) (out []ID) {
@@ -376,8 +376,8 @@ func checkIndexes(t testing.TB, c *Core) {
 		return out
 	}
 	n := len(c.table.rows)
-	if gone != c.table.gone || names != n || addrs != n || heirs != 0 || len(c.table.byID) != n {
-		t.Errorf("%d rows: gone %d and %d, %d by name, %d by address, %d heirs too few", n, gone, c.table.gone, names, addrs, heirs)
+	if gone != c.table.numGone || names != n || addrs != n || heirs != 0 || len(c.table.byID) != n {
+		t.Errorf("%d rows: gone %d and %d, %d by name, %d by address, %d heirs too few", n, gone, c.table.numGone, names, addrs, heirs)
 	}
 	if !slices.Equal(ids(c.table.ring), ring) || !slices.Equal(ids(c.table.missing), missing) {
 		t.Errorf("ring %v, want %v; missing %v, want %v", ids(c.table.ring), ring, ids(c.table.missing), missing)
@@ -406,8 +406,8 @@ func TestIndexesFollow(t *testing.T) {
 		r.tickNow()
 		checkIndexes(t, r.Core)
 	}
-	if r.table.gone != 0 {
-		t.Errorf("%d departed after their time", r.table.gone)
+	if r.table.numGone != 0 {
+		t.Errorf("%d departed after their time", r.table.numGone)
 	}
 }
 
@@ -415,7 +415,7 @@ func TestIndexesFollow(t *testing.T) {
 // what the others say of it.
 func TestBlindToSome(t *testing.T) {
 	r := newRig(t, 4)
-	r.repair.blind = 0
+	r.antiEntropy.nextFallbackAt = 0
 	got := map[ID]int{}
 	for range 12 {
 		r.step(Ack{Peer: r.about.ID, Hash: r.Hash()})
@@ -431,23 +431,23 @@ func TestBlindToSome(t *testing.T) {
 // When UDP is blocked, nobody answers a ping: tables are exchanged all the same.
 func TestBlind(t *testing.T) {
 	r := newRig(t, 20)
-	r.repair.acked = r.now
-	r.repair.blind = 0
-	if got := r.contacted(blindAfter); len(got) != 0 {
+	r.antiEntropy.lastAckAt = r.now
+	r.antiEntropy.nextFallbackAt = 0
+	if got := r.contacted(udpBlockedAfter); len(got) != 0 {
 		t.Errorf("exchanges with %v too soon", got)
 	}
 	if n := total(r.contacted(time.Second)); n != 1 || !r.Stats().Blind {
-		t.Errorf("%d exchanges after %v, blind %v, want 1 and true", n, blindAfter, r.Stats().Blind)
+		t.Errorf("%d exchanges after %v, blind %v, want 1 and true", n, udpBlockedAfter, r.Stats().Blind)
 	}
 	if got := r.contacted(2 * time.Minute); len(got) < 3 || len(got) > 5 || total(got) != len(got) {
-		t.Errorf("exchanges in two minutes: %v, want one in %v, each with another partner", got, blindEvery)
+		t.Errorf("exchanges in two minutes: %v, want one in %v, each with another partner", got, fallbackSyncEvery)
 	}
 }
 
 // While all partners answer pings and the tables are equal, none are exchanged.
 func TestNotBlind(t *testing.T) {
 	r := newRig(t, 3)
-	r.repair.blind = 0
+	r.antiEntropy.nextFallbackAt = 0
 	for i := range 30 {
 		r.step(Ack{Peer: recOf(1 + i%2).ID, Hash: r.Hash()})
 		if got := r.contacted(2 * time.Second); len(got) > 0 || r.Stats().Blind {
@@ -569,11 +569,11 @@ func TestWhichTablesAreRelated(t *testing.T) {
 
 // One of 40 members makes a fortieth of all dials.
 func TestSearchGrowsWithFewFailedMembers(t *testing.T) {
-	for _, tt := range []struct{ failed, searches int }{{1, 1}, {4, 4}, {12, searchesMost}, {20, 1}} {
+	for _, tt := range []struct{ failed, searches int }{{1, 1}, {4, 4}, {12, maxReconnectRate}, {20, 1}} {
 		r := newRig(t, 40)
 		r.step(News{Recs: failedRecs(tt.failed)})
 		got := 0
-		for id, n := range r.contacted(50 * 40 * searchEvery) {
+		for id, n := range r.contacted(50 * 40 * reconnectEvery) {
 			if r.table.rows[id].State == Failed {
 				got += n
 			}

@@ -46,12 +46,12 @@ func TestWhole(t *testing.T) {
 		after  time.Duration
 		want   bool
 	}{
-		{"no table", nil, 2 * recordsMost, false},
-		{"tags are missing", []Input{table}, recordsMost, false},
-		{"it has waited long enough", []Input{table}, recordsMost + 1, true},
+		{"no table", nil, 2 * maxMetadataWait, false},
+		{"tags are missing", []Input{table}, maxMetadataWait, false},
+		{"it has waited long enough", []Input{table}, maxMetadataWait + 1, true},
 		{"only those of a failed member", []Input{table, tags}, 0, true},
-		{"newer ones are missing", []Input{table, tags, newer}, newestWithin, false},
-		{"the older ones will do", []Input{table, tags, newer}, newestWithin + 1, true},
+		{"newer ones are missing", []Input{table, tags, newer}, newestMetadataWait, false},
+		{"the older ones will do", []Input{table, tags, newer}, newestMetadataWait + 1, true},
 	} {
 		r := newLoneRig(t)
 		for _, in := range tt.inputs {
@@ -107,11 +107,11 @@ func TestWhoIsToldOfThisPeer(t *testing.T) {
 		t.Errorf("tells %v, want %v", got, want)
 	}
 
-	r = newRig(t, 2*selfSends)
+	r = newRig(t, 2*maxBroadcastTargets)
 	r.step(News{Recs: []Rec{parseMember(t, "6 b 2 failed")}})
 	to = r.step(SetRecord{}).Sends[0].To
-	if len(to) != selfSends || slices.Contains(to, 6) {
-		t.Errorf("tells %d in a large cluster, want %d that are alive", len(to), selfSends)
+	if len(to) != maxBroadcastTargets || slices.Contains(to, 6) {
+		t.Errorf("tells %d in a large cluster, want %d that are alive", len(to), maxBroadcastTargets)
 	}
 }
 

@@ -51,7 +51,7 @@ func TestDoubt(t *testing.T) {
 	}
 	clear(r.quiet)
 	r.wait(2 * TickEvery)
-	if in, _ := r.Shown(dead); in.Shown != Alive || r.confidence.doubt != 0 {
+	if in, _ := r.Shown(dead); in.Shown != Alive || r.confidence.doubtSince != 0 {
 		t.Errorf("shown %v when all are heard again", in.Shown)
 	}
 }
@@ -73,8 +73,8 @@ func TestDoubtBeginsAtAThird(t *testing.T) {
 	} {
 		r := newRig(t, tt.members)
 		r.hearOnly(r.watches.partners[:tt.heard]...)
-		r.wait(silentAfter + 4*TickEvery + rollCalls*silenceWait)
-		if got := r.confidence.doubt > 0; got != tt.want {
+		r.wait(silentAfter + 4*TickEvery + maxFailedRollCalls*silenceWait)
+		if got := r.confidence.doubtSince > 0; got != tt.want {
 			t.Errorf("%d of %d partners heard: in doubt %v, want %v", tt.heard, len(r.watches.partners), got, tt.want)
 		}
 	}
@@ -89,8 +89,8 @@ func TestRefusalsCauseNoDoubt(t *testing.T) {
 		r.votes("rhh")
 	}
 	r.wait(silentAfter + 2*TickEvery)
-	if r.confidence.doubt > 0 || len(r.watches.partners) != 6 {
-		t.Errorf("in doubt %v with %d partners, want no doubt with 6", r.confidence.doubt > 0, len(r.watches.partners))
+	if r.confidence.doubtSince > 0 || len(r.watches.partners) != 6 {
+		t.Errorf("in doubt %v with %d partners, want no doubt with 6", r.confidence.doubtSince > 0, len(r.watches.partners))
 	}
 }
 
@@ -111,7 +111,7 @@ func TestNewcomerWaitsForItsPartners(t *testing.T) {
 		r.step(Table{From: recOf(1).ID, Recs: tableOf(tt.members)})
 		r.hearOnly()
 		r.wait(tt.wait)
-		if doubt := r.confidence.doubt > 0; doubt != tt.doubt || r.Stats().CutOff != tt.cutOff {
+		if doubt := r.confidence.doubtSince > 0; doubt != tt.doubt || r.Stats().CutOff != tt.cutOff {
 			t.Errorf("%+v: in doubt %v, cut off %v", tt, doubt, r.Stats().CutOff)
 		}
 	}
@@ -172,7 +172,7 @@ func TestDoubtEnds(t *testing.T) {
 			}
 		}
 		r.wait(TickEvery)
-		if got := r.confidence.doubt == 0; got != ends {
+		if got := r.confidence.doubtSince == 0; got != ends {
 			t.Errorf("%s: ends %v, want %v", partners, got, ends)
 		}
 	}
@@ -246,12 +246,12 @@ func TestCutOffForLong(t *testing.T) {
 	for i := 1; i < members; i++ {
 		r.quiet[recOf(i).ID] = true
 	}
-	r.wait(silentAfter + buryAfter - TickEvery)
+	r.wait(silentAfter + suspectTimeout - TickEvery)
 	for _, want := range []string{"suspect overdue", "failed unreachable"} {
 		for i := 1; i < members; i++ {
 			in, _ := r.Shown(recOf(i).ID)
 			if got := verdict(in.Shown, in.Why); got != want {
-				t.Fatalf("cut off for %v: member %d is shown %q, want %q", r.now-r.confidence.cutAt, i, got, want)
+				t.Fatalf("cut off for %v: member %d is shown %q, want %q", r.now-r.confidence.cutOffAt, i, got, want)
 			}
 		}
 		r.now += 3 * time.Second
@@ -354,7 +354,7 @@ func TestCutOffIsNotBlind(t *testing.T) {
 		if !heard {
 			r.hearOnly()
 		}
-		r.wait(blindAfter + TickEvery)
+		r.wait(udpBlockedAfter + TickEvery)
 		r.step(Heard{Peer: r.about.ID})
 		if got := r.Stats().Blind; got != heard {
 			t.Errorf("partners heard %v: blind %v", heard, got)
@@ -376,8 +376,8 @@ func TestDoubtBeginsAgain(t *testing.T) {
 		}
 		r.wait(time.Second)
 		r.step(Beats{[]Beat{{Peer: far, Count: 1}}})
-		if got := r.shows(far); got != "alive" || r.confidence.doubt == 0 {
-			t.Fatalf("%s: shown %q, in doubt %v, want alive and in doubt", why, got, r.confidence.doubt > 0)
+		if got := r.shows(far); got != "alive" || r.confidence.doubtSince == 0 {
+			t.Fatalf("%s: shown %q, in doubt %v, want alive and in doubt", why, got, r.confidence.doubtSince > 0)
 		}
 		r.hearOnly(last...)
 		r.wait(silentAfter + TickEvery)
@@ -397,7 +397,7 @@ func TestDoubtEndsBesideABrokenLink(t *testing.T) {
 	r.wait(TickEvery)
 	r.vote(1, Hears)
 	r.wait(TickEvery)
-	if got := r.shows(r.about.ID); r.confidence.doubt > 0 || got != "alive" {
-		t.Errorf("in doubt: %v, and shows the partner as %s", r.confidence.doubt > 0, got)
+	if got := r.shows(r.about.ID); r.confidence.doubtSince > 0 || got != "alive" {
+		t.Errorf("in doubt: %v, and shows the partner as %s", r.confidence.doubtSince > 0, got)
 	}
 }

@@ -33,8 +33,8 @@ func TestHearsay(t *testing.T) {
 		{"a suspicion that somebody vouches for", nothing, other, "1 suspect overdue", true},
 		{"one that nobody vouches for", nothing, 0, "1 suspect overdue", false},
 		{"this peer misses the member too", func(r *rig) { r.says(Silent) }, 0, "1 suspect overdue", true},
-		{"it misses some others", func(r *rig) { r.confidence.silent = watchWidth }, 0, "1 suspect overdue", false},
-		{"it misses many others", func(r *rig) { r.confidence.silent = watchWidth + 1 }, 0, "1 suspect overdue", true},
+		{"it misses some others", func(r *rig) { r.confidence.silentPartners = watchWidth }, 0, "1 suspect overdue", false},
+		{"it misses many others", func(r *rig) { r.confidence.silentPartners = watchWidth + 1 }, 0, "1 suspect overdue", true},
 		{"an address that nobody can dial", nothing, 0, "1 suspect unreachable", true},
 		{"a crash", nothing, other, "1 failed crashed", true},
 		{"a silent failure of one in rotation", nothing, other, "1 failed unreachable", false},
@@ -65,10 +65,10 @@ func TestVouching(t *testing.T) {
 	} {
 		r := newRig(t, 7)
 		r.apply(parseRec(t, tt.rec))
-		r.confidence.doubt = tt.doubt
-		r.confidence.few = tt.few
+		r.confidence.doubtSince = tt.doubt
+		r.confidence.fewHeardTicks = tt.few
 		r.out.reset()
-		r.spread.sendRows([]ID{recOf(1).ID}, r.about)
+		r.broadcaster.sendRows([]ID{recOf(1).ID}, r.about)
 		if got := r.out.Sends[0].Msg.(News).From == r.self.ID; got != tt.vouches {
 			t.Errorf("%+v: vouches %v", tt, got)
 		}
@@ -185,8 +185,8 @@ func TestOwnFields(t *testing.T) {
 				t.Errorf("%s with another %s: shown as updated %v", news, what, updated)
 			}
 			dialled := slices.ContainsFunc(r.dials, func(d Dial) bool { return d.Peer == a.ID })
-			if dialled != (taken && what == "address") || dialled && a.watch.proven {
-				t.Errorf("%s with another %s: dialled %v, proven %v", news, what, dialled, a.watch.proven)
+			if dialled != (taken && what == "address") || dialled && a.watch.addrVerified {
+				t.Errorf("%s with another %s: dialled %v, proven %v", news, what, dialled, a.watch.addrVerified)
 			}
 		}
 	}
@@ -271,11 +271,11 @@ func TestSuspectFailsWithoutSwim(t *testing.T) {
 	r := newRig(t, 7)
 	r.votes("ssss..")
 	began := r.now
-	for r.about.State == Suspect && r.now < began+2*buryAfter {
+	for r.about.State == Suspect && r.now < began+2*suspectTimeout {
 		r.vote(1, Silent)
 		r.wait(TickEvery)
 	}
-	if took := r.now - began; r.about.State != Failed || took < buryAfter+askWait || took > buryAfter+askWait+2*TickEvery {
-		t.Errorf("%v after %v, want failed after %v", r.about.State, took, buryAfter+askWait)
+	if took := r.now - began; r.about.State != Failed || took < suspectTimeout+askWait || took > suspectTimeout+askWait+2*TickEvery {
+		t.Errorf("%v after %v, want failed after %v", r.about.State, took, suspectTimeout+askWait)
 	}
 }

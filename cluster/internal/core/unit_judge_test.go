@@ -26,7 +26,7 @@ type rig struct {
 
 func newRig(t testing.TB, members int) *rig {
 	c, _, now := coreOf(members)
-	c.repair.blind = 1 << 60
+	c.antiEntropy.nextFallbackAt = 1 << 60
 	return &rig{Core: c, t: t, now: now, about: c.table.rows[recOf(members-1).ID], quiet: map[ID]bool{}}
 }
 
@@ -69,22 +69,22 @@ func (r *rig) says(e Evidence) {
 	w := r.about.watch
 	switch r.quiet[r.about.ID] = e != Hears && e != NoRoute; e {
 	case Nothing:
-		w.heard, w.since, w.says = 0, never/2, Nothing // the watch never gets as far as silence
+		w.lastHeard, w.startedAt, w.evidence = 0, never/2, Nothing // the watch never gets as far as silence
 	case Hears:
-		w.since = 0
+		w.startedAt = 0
 		r.step(Heard{Peer: r.about.ID})
 	case Silent:
-		w.heard = 1
-		w.since = 1
+		w.lastHeard = 1
+		w.startedAt = 1
 		r.tickNow()
 	case NoRoute:
-		w.proven = false
-		w.since = r.now - 2*redialAfter
+		w.addrVerified = false
+		w.startedAt = r.now - 2*redialAfter
 		r.step(Heard{Peer: r.about.ID})
 		r.step(Dialled{Peer: r.about.ID, Result: TimedOut})
 	case Refuses:
-		w.heard = 0
-		w.since = r.now
+		w.lastHeard = 0
+		w.startedAt = r.now
 		r.step(Dialled{Peer: r.about.ID, Result: Refused})
 	}
 }
@@ -184,14 +184,14 @@ func TestVotesCount(t *testing.T) {
 		{"each partner has one vote", func(r *rig) { v(r, 1, 1, 1, Silent); v(r, 1, 1, 2, Silent) }, "1 0"},
 		{"its newest", func(r *rig) { v(r, 1, 1, 1, Silent); v(r, 1, 1, 2, Hears) }, "0 1"},
 		{"whatever came last", func(r *rig) { v(r, 1, 1, 2, Hears); v(r, 1, 1, 1, Silent) }, "0 1"},
-		{"a vote ends", func(r *rig) { v(r, 1, 1, 1, Silent); r.wait(voteLife) }, "0 0"},
-		{"whether or not a tick came", func(r *rig) { v(r, 1, 1, 1, Silent); r.now += voteLife }, "0 0"},
-		{"not before", func(r *rig) { v(r, 1, 1, 1, Silent); r.wait(voteLife - 50*time.Millisecond) }, "1 0"},
+		{"a vote ends", func(r *rig) { v(r, 1, 1, 1, Silent); r.wait(voteTTL) }, "0 0"},
+		{"whether or not a tick came", func(r *rig) { v(r, 1, 1, 1, Silent); r.now += voteTTL }, "0 0"},
+		{"not before", func(r *rig) { v(r, 1, 1, 1, Silent); r.wait(voteTTL - 50*time.Millisecond) }, "1 0"},
 		{"a copy does not prolong it", func(r *rig) {
 			v(r, 1, 1, 1, Silent)
-			r.wait(voteLife / 2)
+			r.wait(voteTTL / 2)
 			v(r, 1, 1, 1, Silent)
-			r.wait(voteLife / 2)
+			r.wait(voteTTL / 2)
 		}, "0 0"},
 		{"a stranger has none", func(r *rig) { v(r, 77, 1, 1, Silent) }, "0 0"},
 		{"this peer's own vote that comes back has none", func(r *rig) { v(r, 0, 1, 1, Silent) }, "0 0"},
@@ -217,8 +217,8 @@ func TestVotesCount(t *testing.T) {
 			r.says(Nothing)
 			tt.do(r)
 			r.Core.now = r.now
-			c := r.voting.count(r.about)
-			if got := fmt.Sprint(c.accuse, c.hear); got != tt.want {
+			c := r.voting.countVotes(r.about)
+			if got := fmt.Sprint(c.accusing, c.hearing); got != tt.want {
 				t.Errorf("accuse, hear: got %s, want %s", got, tt.want)
 			}
 		})
@@ -233,7 +233,7 @@ func TestOldestVoteMakesRoom(t *testing.T) {
 		r.step(VoteIn{Vote{About: r.about.ID, From: ID(2000 + i), Epoch: r.about.Epoch, Seq: 1, Says: Hears}})
 	}
 	for i := range maxVotes + 2 {
-		if kept := r.about.voteOf(ID(2000+i)) >= 0; kept != (i >= 2) {
+		if kept := r.about.voteIndex(ID(2000+i)) >= 0; kept != (i >= 2) {
 			t.Errorf("vote %d of %d: kept %v", i, maxVotes+2, kept)
 		}
 	}
@@ -300,20 +300,20 @@ func TestJudgeSwim(t *testing.T) {
 		{"the partners are asked first", ".s....", 0, 0, askWait - 50*time.Millisecond, "alive"},
 		{"and another does not hear it either", ".s....", 0, 0, askWait, "suspect overdue"},
 		{"from there it fails", ".s....", 0, 0, askWait + TickEvery, "failed unreachable"},
-		{"that nobody answers proves nothing", "......", 0, 0, 3 * askAgain, "alive"},
+		{"that nobody answers proves nothing", "......", 0, 0, 3 * askAgainEvery, "alive"},
 		{"this peer's own silence is enough: the answers may be blocked", "s.....", 0, 0, askWait + TickEvery, "failed unreachable"},
 		{"it has no other partner", "s", 0, 0, askWait, "failed unreachable"},
 		{"a single partner that says nothing proves nothing", ".", 0, 0, askWait, "alive"},
 		{"somebody hears it and cannot dial it", ".sn...", 0, 0, askWait, "alive"},
 		{"somebody hears it", ".sh...", 0, 0, askWait, "alive"},
-		{"this peer hears it", "hs....", 0, 0, 3 * askAgain, "alive"},
+		{"this peer hears it", "hs....", 0, 0, 3 * askAgainEvery, "alive"},
 		{"it was damped, and was heard of late", ".s....", 1, 0, askWait + TickEvery, "suspect overdue"},
-		{"it was damped, and not heard of for long", ".s....", 1, unheardFor, askWait + TickEvery, "failed unreachable"},
+		{"it was damped, and not heard of for long", ".s....", 1, dampedSuspectTimeout, askWait + TickEvery, "failed unreachable"},
 	} {
 		t.Run(tt.why, func(t *testing.T) {
 			r := newRig(t, len(tt.votes)+1)
 			r.about.Level = tt.level
-			r.about.beatAt = r.now - tt.heard
+			r.about.lastSeen = r.now - tt.heard
 			r.votes(tt.votes)
 			r.sends = nil
 			r.step(Swim{Peer: r.about.ID, Dead: true})
@@ -445,20 +445,20 @@ func TestLate(t *testing.T) {
 	}
 	for _, p := range r.watches.partners {
 		r.quiet[p.ID] = true
-		if p.watch.heard > r.now {
-			t.Errorf("member %d was heard in %v", p.ID, p.watch.heard-r.now)
+		if p.watch.lastHeard > r.now {
+			t.Errorf("member %d was heard in %v", p.ID, p.watch.lastHeard-r.now)
 		}
 	}
-	r.wait(stallWithin + time.Second)
+	r.wait(stallWindow + time.Second)
 	for _, p := range r.watches.partners {
-		if p.watch.says.accuses() {
+		if p.watch.evidence.accuses() {
 			t.Errorf("accuses %d of this peer's own silence", p.ID)
 		}
 	}
 	r.wait(400 * time.Millisecond)
 	for _, p := range r.watches.partners {
-		if p.watch.says != Silent {
-			t.Errorf("says %v of %d, want that it is silent", p.watch.says, p.ID)
+		if p.watch.evidence != Silent {
+			t.Errorf("says %v of %d, want that it is silent", p.watch.evidence, p.ID)
 		}
 	}
 }
@@ -472,8 +472,8 @@ func TestVerdictEndsTheDoubt(t *testing.T) {
 		t.Fatalf("state %v, want failed", r.about.State)
 	}
 	r.wait(100 * time.Millisecond)
-	if len(r.table.hot) != 0 {
-		t.Errorf("%d rows are looked at in each tick, want none", len(r.table.hot))
+	if len(r.table.scheduled) != 0 {
+		t.Errorf("%d rows are looked at in each tick, want none", len(r.table.scheduled))
 	}
 	rec := r.table.export(r.about)
 	rec.Epoch = 2
@@ -483,8 +483,8 @@ func TestVerdictEndsTheDoubt(t *testing.T) {
 	if got := verdict(r.about.State, r.about.Cause); got != "alive" {
 		t.Errorf("it contradicts: got %q, want alive", got)
 	}
-	if n := r.voting.count(r.about); n.accuse != 0 {
-		t.Errorf("%d accuse it still", n.accuse)
+	if n := r.voting.countVotes(r.about); n.accusing != 0 {
+		t.Errorf("%d accuse it still", n.accusing)
 	}
 }
 
@@ -510,7 +510,7 @@ func TestLossyPeerNeedsAMajority(t *testing.T) {
 	for accusers, want := range map[int]State{3: Alive, 4: Suspect} {
 		r := newRig(t, 7)
 		r.votes("ss")
-		r.Core.own.suspectSelf(Lossy)
+		r.Core.selfState.suspectSelf(Lossy)
 		r.now += doubtWait
 		for i := 1; i < accusers; i++ {
 			r.vote(i, Silent)
@@ -566,7 +566,7 @@ func TestUnconfirmedSwimVerdict(t *testing.T) {
 		r := newRig(t, 7)
 		r.says(says)
 		r.step(Swim{Peer: r.about.ID, Dead: true})
-		if got := r.contacted(2*askAgain + TickEvery)[r.about.ID]; got != exchanges {
+		if got := r.contacted(2*askAgainEvery + TickEvery)[r.about.ID]; got != exchanges {
 			t.Errorf("says %v: %d exchanges, want %d", says, got, exchanges)
 		}
 		votes := r.sentVotes()
@@ -593,7 +593,7 @@ func TestSwimVerdictOutlastsAReturn(t *testing.T) {
 // Only a suspect fails without SWIM's verdict, however long a member has been in its state.
 func TestOneAccuserBuriesNobody(t *testing.T) {
 	r := newRig(t, 7)
-	r.wait(buryAfter)
+	r.wait(suspectTimeout)
 	r.votes(".s....")
 	if r.wait(2 * askWait); r.about.State != Alive {
 		t.Errorf("got %v, want alive", r.about.State)
@@ -607,7 +607,7 @@ func TestWaitStartsAgainWithTheWatch(t *testing.T) {
 	r.votes("hr....")
 	newcomers := tableOf(100)[7:]
 	r.step(Table{From: recOf(1).ID, Recs: newcomers})
-	if r.wait(voteLife); r.about.watch != nil {
+	if r.wait(voteTTL); r.about.watch != nil {
 		t.Fatal("the member is still a partner")
 	}
 	for _, rec := range newcomers {

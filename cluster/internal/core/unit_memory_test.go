@@ -71,7 +71,7 @@ func TestRememberedPeerBacksOff(t *testing.T) {
 	r := newLoneRig(t)
 	r.step(Remembered{[]Memory{memoryOf(t, "5 a 9 alive", 0)}})
 	if n := r.contacted(time.Minute)[5]; n < 24 || n > 40 {
-		t.Errorf("%d dials in a minute, want one in %v", n, lastRetry)
+		t.Errorf("%d dials in a minute, want one in %v", n, maxReconnectWait)
 	}
 }
 
@@ -83,8 +83,8 @@ func TestAbsenceAddsUp(t *testing.T) {
 	r.wait(time.Second)
 	r.now += time.Hour
 	r.step(Late{Gap: time.Hour})
-	r.wait(stallWithin + time.Second)
-	if got, want := r.Memories(), memoryOf(t, "5 a 9 failed", r.cfg.ForgetAfter-58*time.Second+stallWithin/slowerBy); !slices.Equal(got, []Memory{want}) {
+	r.wait(stallWindow + time.Second)
+	if got, want := r.Memories(), memoryOf(t, "5 a 9 failed", r.cfg.ForgetAfter-58*time.Second+stallWindow/localHealthMultiplier); !slices.Equal(got, []Memory{want}) {
 		t.Errorf("remembers %v, want %v", got, want)
 	}
 	reported := 0

@@ -36,7 +36,7 @@ func formatRec(r *Rec) string {
 
 // apply makes rec what the row of the member says, as if it had always been so.
 func (r *rig) apply(rec Rec) {
-	if rec.worse(&r.about.Rec) {
+	if rec.supersedes(&r.about.Rec) {
 		full := r.table.export(r.about)
 		full.Epoch = rec.Epoch
 		full.State = rec.State
@@ -101,8 +101,8 @@ func TestMerge(t *testing.T) {
 			r := newRig(t, 7)
 			r.apply(parseRec(t, tt.have))
 			if !tt.heard && r.about.watch != nil { // silent for a while: nobody has decided yet
-				r.about.watch.heard = 0
-				r.about.watch.since = r.now - silentAfter/2
+				r.about.watch.lastHeard = 0
+				r.about.watch.startedAt = r.now - silentAfter/2
 				r.quiet[r.about.ID] = true
 			}
 			rec := r.table.export(r.about)
@@ -210,7 +210,7 @@ func TestFirstTableHandsOnWhatIsFresh(t *testing.T) {
 // After its first table a peer announces itself to all in one message, and hands on
 // nothing of the others. It logs a large cluster in one line, once.
 func TestFirstTable(t *testing.T) {
-	for members, lines := range map[int]int{7: 6, directSends: directSends - 1, directSends + 1: 1} {
+	for members, lines := range map[int]int{7: 6, maxDirectClusterSize: maxDirectClusterSize - 1, maxDirectClusterSize + 1: 1} {
 		r := newLoneRig(t)
 		recs := tableOf(members)
 		for i := range recs {
@@ -275,7 +275,7 @@ func TestUnseenOutagesCount(t *testing.T) {
 				r.learn(s, recOf(i+1).ID)
 			}
 		}
-		if got := r.own.split > 0; got != tt.want {
+		if got := r.selfState.partitionAt > 0; got != tt.want {
 			t.Errorf("%d members say %q: a break %v, want %v", tt.members, tt.news, got, tt.want)
 		}
 	}
@@ -294,8 +294,8 @@ func TestTablesBecomeEqual(t *testing.T) {
 			for r, s := range map[*rig]string{x: a, y: b} {
 				r.apply(parseRec(t, s))
 				if r.about.watch != nil {
-					r.about.watch.heard = 0
-					r.about.watch.since = r.now - silentAfter/2
+					r.about.watch.lastHeard = 0
+					r.about.watch.startedAt = r.now - silentAfter/2
 				}
 				r.quiet[r.about.ID] = true
 			}
@@ -424,7 +424,7 @@ func TestSweepOneByOne(t *testing.T) {
 
 // The departed are dropped when their time is over, and that once.
 func TestSweep(t *testing.T) {
-	for state, keep := range map[State]time.Duration{Left: 72 * time.Hour, Forgotten: 72 * time.Hour, Replaced: replacedFor} {
+	for state, keep := range map[State]time.Duration{Left: 72 * time.Hour, Forgotten: 72 * time.Hour, Replaced: replacedRetention} {
 		r := newRig(t, 7)
 		rec := recOf(50)
 		rec.State = state
@@ -436,14 +436,14 @@ func TestSweep(t *testing.T) {
 		}
 		r.now += time.Second
 		r.tickNow()
-		if r.table.rows[rec.ID] != nil || r.table.gone != 0 {
+		if r.table.rows[rec.ID] != nil || r.table.numGone != 0 {
 			t.Errorf("%v: not dropped", state)
 		}
 		if _, ok := r.Shown(rec.ID); ok {
 			t.Errorf("%v: shown still", state)
 		}
-		if r.table.expires != never {
-			t.Errorf("%v: looked for again at %v", state, r.table.expires)
+		if r.table.nextExpiry != never {
+			t.Errorf("%v: looked for again at %v", state, r.table.nextExpiry)
 		}
 	}
 }
@@ -484,8 +484,8 @@ func TestTableIsBounded(t *testing.T) {
 		recs = append(recs, rec)
 	}
 	r.step(Table{From: recOf(1).ID, Recs: recs})
-	if r.table.gone != maxGone {
-		t.Fatalf("%d are gone, want %d", r.table.gone, maxGone)
+	if r.table.numGone != maxGone {
+		t.Fatalf("%d are gone, want %d", r.table.numGone, maxGone)
 	}
 	other := recOf(90)
 	other.State = Left
@@ -498,8 +498,8 @@ func TestTableIsBounded(t *testing.T) {
 		r.step(News{From: rec.ID, Recs: []Rec{rec}})
 	}
 	r.tickNow()
-	if r.table.gone != maxGone || r.table.rows[recOf(1).ID] == nil || r.table.rows[recs[maxGone-1].ID] != nil {
-		t.Errorf("%d are gone, want the %d latest", r.table.gone, maxGone)
+	if r.table.numGone != maxGone || r.table.rows[recOf(1).ID] == nil || r.table.rows[recs[maxGone-1].ID] != nil {
+		t.Errorf("%d are gone, want the %d latest", r.table.numGone, maxGone)
 	}
 }
 
@@ -534,8 +534,8 @@ func TestBeats(t *testing.T) {
 	if beat(5, time.Second) != 1 || beat(5, 0) != 0 || beat(4, 0) != 0 || beat(6, 2*time.Second) != 0 {
 		t.Error("a heartbeat that is no news counts")
 	}
-	if beat(7, -time.Hour); r.table.rows[id].beatAt > r.now {
-		t.Errorf("heard in %v", r.table.rows[id].beatAt-r.now)
+	if beat(7, -time.Hour); r.table.rows[id].lastSeen > r.now {
+		t.Errorf("heard in %v", r.table.rows[id].lastSeen-r.now)
 	}
 	if got := r.Digest(nil, r.now); len(got) != 2 || got[0].Peer != r.self.ID || got[1].Count != 7 {
 		t.Errorf("sends on %v", got)
@@ -574,8 +574,8 @@ func TestDigestInTurn(t *testing.T) {
 	seen := map[ID]bool{}
 	for range 5 {
 		d := c.Digest(nil, now)
-		if len(d) > digestBeats {
-			t.Fatalf("%d heartbeats, want at most %d", len(d), digestBeats)
+		if len(d) > maxDigestBeats {
+			t.Fatalf("%d heartbeats, want at most %d", len(d), maxDigestBeats)
 		}
 		for _, b := range d {
 			seen[b.Peer] = true

@@ -62,8 +62,8 @@ func TestMove(t *testing.T) {
 	if len(out.Closes) != 2 || len(out.Dials) != 2 {
 		t.Errorf("closes %v and dials %v, want new streams to both partners", out.Closes, out.Dials)
 	}
-	if s := r.self; s.ID != next.ID || s.Prev != old.ID || s.Addr != next.Addr || formatRec(&s.Rec) != "1 alive" || s.number != 1 || string(s.body) != "tags" || r.own.outage {
-		t.Errorf("it goes on as %+v with %q, out of rotation %v", s.Rec, s.body, r.own.outage)
+	if s := r.self; s.ID != next.ID || s.Prev != old.ID || s.Addr != next.Addr || formatRec(&s.Rec) != "1 alive" || s.bodyNumber != 1 || string(s.body) != "tags" || r.selfState.inOutage {
+		t.Errorf("it goes on as %+v with %q, out of rotation %v", s.Rec, s.body, r.selfState.inOutage)
 	}
 	if old.State != Replaced || newsTo(r.sends, recOf(1).ID, next.ID) == nil {
 		t.Errorf("the old instance is %v, and it sends %+v", old.State, r.sends)

@@ -131,7 +131,7 @@ func TestReplacedAndAlive(t *testing.T) {
 		other := parseMember(t, tt.other)
 		now := time.Hour
 		for range 20 {
-			now += denyEvery / 4
+			now += refuteGoneEvery / 4
 			c.Step(now, News{From: other.ID, Recs: []Rec{other}})
 			replaced := c.table.export(c.self)
 			replaced.State = Replaced

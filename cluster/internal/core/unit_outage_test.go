@@ -93,10 +93,10 @@ func (r *rig) holdUp(n int, d time.Duration) {
 		r.now += TickEvery
 		var links []Link
 		for i, p := range r.watches.partners {
-			l := Link{Peer: p.ID, Heard: r.now, Out: p.watch.succ}
+			l := Link{Peer: p.ID, Heard: r.now, Out: p.watch.isDialer}
 			if i < n {
-				l.Pending = stalledAfter + 1
-				l.Heard = r.now - BeatEvery - stalledAfter - 1
+				l.Pending = echoDelayedAfter + 1
+				l.Heard = r.now - BeatEvery - echoDelayedAfter - 1
 			}
 			links = append(links, l)
 		}
@@ -114,40 +114,40 @@ func TestWhichOutagesCount(t *testing.T) {
 		story   string
 		want    time.Duration
 	}{
-		{"it alone is out", 7, "out 21s out", cleanFirst},
-		{"one other is out", 7, "out 21s -1 out", cleanFirst},
-		{"one is a third of the ring, but not many", 4, "out 21s -1 out", cleanFirst},
-		{"two are less than a third", 10, "out 21s -1 -2 out", cleanFirst},
+		{"it alone is out", 7, "out 21s out", minDamping},
+		{"one other is out", 7, "out 21s -1 out", minDamping},
+		{"one is a third of the ring, but not many", 4, "out 21s -1 out", minDamping},
+		{"two are less than a third", 10, "out 21s -1 -2 out", minDamping},
 		{"a third is out", 10, "out 21s -1 -2 -3 out", free},
-		{"but not at the same time", 7, "out 21s -1 4s -2 out", cleanFirst},
-		{"or long ago", 7, "out 21s -1 -2 21s out", cleanFirst},
-		{"a third left", 7, "out 21s bye=1 bye=2 out", cleanFirst},
+		{"but not at the same time", 7, "out 21s -1 4s -2 out", minDamping},
+		{"or long ago", 7, "out 21s -1 -2 21s out", minDamping},
+		{"a third left", 7, "out 21s bye=1 bye=2 out", minDamping},
 		{"two members cannot tell whose link broke", 2, "out 21s out", free},
-		{"three can", 3, "out 21s out", cleanFirst},
+		{"three can", 3, "out 21s out", minDamping},
 
 		{"an excused outage does not count later", 7, "-1 -2 out 21s out", free},
-		{"nor does it excuse an earlier one", 7, "out 21s -1 -2 out -3 21s out", cleanFirst},
+		{"nor does it excuse an earlier one", 7, "out 21s -1 -2 out -3 21s out", minDamping},
 		{"a break that shows during the outage ends it", 7, "out 21s out -1 -2 1s", free},
-		{"and excuses only that one", 7, "out 21s out -1 -2 21s out", cleanFirst},
+		{"and excuses only that one", 7, "out 21s out -1 -2 21s out", minDamping},
 		{"a break that shows soon after the return", 7, "out 6s -1 -2 21s out", free},
-		{"long after", 7, "out 21s -1 -2 21s out", cleanFirst},
-		{"long after, and after an accusation without effect", 7, "out 21s :s 1s -1 -2 21s out", cleanFirst},
+		{"long after", 7, "out 21s -1 -2 21s out", minDamping},
+		{"long after, and after an accusation without effect", 7, "out 21s :s 1s -1 -2 21s out", minDamping},
 
-		{"it returned while the network was broken", 7, "out 21s -1 -2 out 10s out", cleanFirst},
-		{"and learns of the break only then", 7, "out 1s out -1 -2 1s", cleanFirst - time.Second},
+		{"it returned while the network was broken", 7, "out 21s -1 -2 out 10s out", minDamping},
+		{"and learns of the break only then", 7, "out 1s out -1 -2 1s", minDamping - time.Second},
 		{"it stayed in rotation until another break", 7, "out 21s -1 -2 out 21s -3 -4 out", free},
 		{"it was cut off after its return", 7, "out 21s -1 -2 out deaf 3s hear 1s", free},
 		{"all were back before the next break", 7, "out 21s -1 -2 out +1 +2 10s -1 -2 1s out", free},
-		{"only for a moment", 7, "out 21s -1 -2 out +1 +2 1s out", cleanFirst},
+		{"only for a moment", 7, "out 21s -1 -2 out +1 +2 1s out", minDamping},
 
-		{"a worse verdict belongs to the same outage", 7, "out out miss=3 301s failed", cleanFirst},
-		{"so does a trouble that it notices", 7, "out out miss=3 301s deaf 2s", cleanFirst},
+		{"a worse verdict belongs to the same outage", 7, "out out miss=3 301s failed", minDamping},
+		{"so does a trouble that it notices", 7, "out out miss=3 301s deaf 2s", minDamping},
 		{"a damped member is better than none", 3, "out out -1 -2 1s", free},
-		{"but another one is better still", 3, "out out -1 1s", cleanFirst - time.Second},
-		{"a time with lost packets is not a healthy one", 7, "out 21s lossy=4,1m", cleanFirst},
+		{"but another one is better still", 3, "out out -1 1s", minDamping - time.Second},
+		{"a time with lost packets is not a healthy one", 7, "out 21s lossy=4,1m", minDamping},
 		{"a trouble right after a return is the same outage", 7, "out :ssss 5s :hhhh 2s", free},
-		{"unless it ends and comes back", 7, "out :ssss 5s :hhhh 0.2s :ssss 2s :hhhh 2s", cleanFirst - 2*time.Second},
-		{"an accusation that is withdrawn at once restarts the wait", 7, "out out 10s :s :h 1s", cleanFirst - time.Second},
+		{"unless it ends and comes back", 7, "out :ssss 5s :hhhh 0.2s :ssss 2s :hhhh 2s", minDamping - 2*time.Second},
+		{"an accusation that is withdrawn at once restarts the wait", 7, "out out 10s :s :h 1s", minDamping - time.Second},
 	} {
 		r := newStartedRig(t, tt.members)
 		r.undergo(tt.story)

@@ -8,7 +8,7 @@ import (
 
 // tells lets another say of this peer what s says.
 func (r *rig) tells(s string) {
-	r.own.began = 0 // however soon, it is another outage
+	r.selfState.outageBeganAt = 0 // however soon, it is another outage
 	rec := r.table.export(r.self)
 	in := parseRec(r.t, s)
 	rec.Epoch = in.Epoch
@@ -24,9 +24,9 @@ func (r *rig) sitOut() {
 		r.self.State = Suspect
 		r.self.Cause = Overdue
 	})
-	r.own.outage = true
-	r.own.need = time.Hour
-	r.own.clean = r.now
+	r.selfState.inOutage = true
+	r.selfState.requiredHealthy = time.Hour
+	r.selfState.healthySince = r.now
 }
 
 // Each row is what this peer is told of itself, one after the other, and what it
@@ -144,12 +144,12 @@ func TestToldOfWhatStands(t *testing.T) {
 // Each further relapse within relapseWithin doubles how long all must have been well.
 func TestDamping(t *testing.T) {
 	r := newRig(t, 7)
-	for relapse, want := range []time.Duration{0, cleanFirst, 2 * cleanFirst, 4 * cleanFirst, 8 * cleanFirst, cleanMost, cleanMost} {
+	for relapse, want := range []time.Duration{0, minDamping, 2 * minDamping, 4 * minDamping, 8 * minDamping, maxDamping, maxDamping} {
 		rec := r.table.export(r.self)
 		rec.State = Suspect
 		rec.Cause = Overdue
 		r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
-		want = min(want, cleanMost)
+		want = min(want, maxDamping)
 		if want > 0 {
 			if d := r.Stats().Damped; d != want {
 				t.Errorf("relapse %d: damped for %v, want %v", relapse, d, want)
@@ -165,7 +165,7 @@ func TestDamping(t *testing.T) {
 		}
 		r.wait(time.Minute)
 	}
-	r.wait(relapseWithin)
+	r.wait(relapseWindow)
 	r.tells(formatRec(&Rec{Epoch: r.self.Epoch, State: Suspect, Cause: Overdue}))
 	if r.self.State != Alive {
 		t.Error("after a long time in rotation the return is not free")
@@ -186,8 +186,8 @@ func TestOneOutageCountsOnce(t *testing.T) {
 		if r.self.State == Alive {
 			t.Errorf("after %v: back at once, while its fault may last", gap)
 		}
-		if r.wait(silentAfter); (r.self.State != Alive) != relapse || r.own.level != 1 {
-			t.Errorf("after %v: %v with %d outages, want a relapse: %v", gap, r.self.State, r.own.level, relapse)
+		if r.wait(silentAfter); (r.self.State != Alive) != relapse || r.selfState.dampingLevel != 1 {
+			t.Errorf("after %v: %v with %d outages, want a relapse: %v", gap, r.self.State, r.selfState.dampingLevel, relapse)
 		}
 	}
 }
@@ -211,22 +211,22 @@ func TestVotesOnThisPeer(t *testing.T) {
 	v(1, 2, Hears)
 	v(1, 1, Silent)
 	v(1, 2, Silent)
-	if n, _ := r.own.accusers(); n != 0 {
+	if n, _ := r.selfState.countAccusers(); n != 0 {
 		t.Errorf("%d accuse this peer, want none: the votes are no newer than the first", n)
 	}
 	v(1, 3, NoRoute)
-	if n, noRoute := r.own.accusers(); n != 1 || !noRoute {
+	if n, noRoute := r.selfState.countAccusers(); n != 1 || !noRoute {
 		t.Errorf("%d accuse this peer, no route %v, want 1 and true", n, noRoute)
 	}
 	for i := range 100 {
 		v(1000+i, 1, Silent)
 	}
-	if len(r.own.votes) > maxVotes {
-		t.Errorf("keeps %d votes, want at most %d", len(r.own.votes), maxVotes)
+	if len(r.selfState.votes) > maxVotes {
+		t.Errorf("keeps %d votes, want at most %d", len(r.selfState.votes), maxVotes)
 	}
-	r.wait(voteLife)
-	if len(r.own.votes) != 0 {
-		t.Errorf("keeps %d votes that are over", len(r.own.votes))
+	r.wait(voteTTL)
+	if len(r.selfState.votes) != 0 {
+		t.Errorf("keeps %d votes that are over", len(r.selfState.votes))
 	}
 }
 
@@ -239,21 +239,21 @@ func TestStallsDoNotHeal(t *testing.T) {
 		r.step(Late{Gap: d})
 	}
 	r.tells("1 suspect overdue")
-	r.wait(splitWithin + time.Second)
-	stall(2 * relapseWithin)
+	r.wait(partitionWindow + time.Second)
+	stall(2 * relapseWindow)
 	rec := r.table.export(r.self)
 	rec.State = Suspect
 	rec.Cause = Overdue
-	rec.Age = 2*relapseWithin - silentAfter
+	rec.Age = 2*relapseWindow - silentAfter
 	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
-	if d := r.Stats().Damped; d != cleanFirst {
-		t.Fatalf("damped for %v, want %v", d, cleanFirst)
+	if d := r.Stats().Damped; d != minDamping {
+		t.Fatalf("damped for %v, want %v", d, minDamping)
 	}
 	r.wait(10 * time.Second)
 	stall(time.Hour)
 	r.tickNow()
-	if d := r.Stats().Damped; d != cleanFirst-10*time.Second {
-		t.Errorf("damped for %v after ten seconds and a stall, want %v", d, cleanFirst-10*time.Second)
+	if d := r.Stats().Damped; d != minDamping-10*time.Second {
+		t.Errorf("damped for %v after ten seconds and a stall, want %v", d, minDamping-10*time.Second)
 	}
 }
 
@@ -270,9 +270,9 @@ func TestStalledWhenCutOff(t *testing.T) {
 	if i, _ := r.Shown(r.about.ID); i.Shown != Suspect {
 		t.Errorf("a member is shown as %s after five seconds, want suspect", i.Shown)
 	}
-	r.wait(buryAfter)
+	r.wait(suspectTimeout)
 	if i, _ := r.Shown(r.about.ID); i.Shown != Failed {
-		t.Errorf("a member is shown as %s after %v, want failed", i.Shown, buryAfter)
+		t.Errorf("a member is shown as %s after %v, want failed", i.Shown, suspectTimeout)
 	}
 }
 
@@ -328,7 +328,7 @@ func TestBackWithoutTheDead(t *testing.T) {
 	if r.self.State != Suspect {
 		t.Fatal("the second return is free")
 	}
-	r.wait(cleanFirst + time.Second)
+	r.wait(minDamping + time.Second)
 	if r.self.State != Alive {
 		t.Errorf("is %v, want alive: the one that is alive is heard", r.self.State)
 	}
@@ -341,8 +341,8 @@ func TestAccusedInThePast(t *testing.T) {
 		r.tells("1 suspect overdue")
 		r.sends = nil
 		r.step(VoteIn{Vote{About: r.self.ID, From: recOf(1).ID, Epoch: 1, Seq: 1, Says: says}})
-		if told := newsTo(r.sends, recOf(1).ID, r.self.ID) != nil; told != want || len(r.own.votes) > 0 {
-			t.Errorf("%v: told %v, want %v; %d votes count", says, told, want, len(r.own.votes))
+		if told := newsTo(r.sends, recOf(1).ID, r.self.ID) != nil; told != want || len(r.selfState.votes) > 0 {
+			t.Errorf("%v: told %v, want %v; %d votes count", says, told, want, len(r.selfState.votes))
 		}
 	}
 }
@@ -366,10 +366,10 @@ func TestDampingBeginsAnew(t *testing.T) {
 		began := r.now
 		r.wait(10 * time.Second)
 		tt.do(r)
-		for r.self.State != Alive && r.now < began+cleanMost {
+		for r.self.State != Alive && r.now < began+maxDamping {
 			r.wait(50 * time.Millisecond)
 		}
-		if got, want := r.now-began, cleanFirst+tt.more; (got - want).Abs() > 50*time.Millisecond {
+		if got, want := r.now-began, minDamping+tt.more; (got - want).Abs() > 50*time.Millisecond {
 			t.Errorf("%s: back after %v, want %v", tt.why, got, want)
 		}
 	}

@@ -17,7 +17,7 @@ func TestPartners(t *testing.T) {
 		}
 		succ := 0
 		for _, p := range c.watches.partners {
-			if p.watch.succ {
+			if p.watch.isDialer {
 				succ++
 			}
 		}
@@ -31,7 +31,7 @@ func TestPartners(t *testing.T) {
 	rec.State = Suspect
 	rec.Cause = Deaf
 	c.Step(now, News{From: rec.ID, Recs: []Rec{rec}})
-	c.table.ringMoved = true // a suspect alone moves nothing: the next change of the ring does
+	c.table.ringChanged = true // a suspect alone moves nothing: the next change of the ring does
 	c.Step(now, Tick{})
 	if len(c.watches.partners) != len(before)+1 || !slices.Contains(c.watches.partners, before[0]) {
 		t.Errorf("%d partners beside a suspect, want one more than %d", len(c.watches.partners), len(before))
@@ -46,8 +46,8 @@ func TestWatchBeyondTheSilent(t *testing.T) {
 		r.quiet[p.ID] = true
 	}
 	r.wait(silentAfter + TickEvery)
-	if got := len(r.watches.partners); r.confidence.silent != 2 || got != before+2 {
-		t.Errorf("%d silent, %d partners, want 2 and %d", r.confidence.silent, got, before+2)
+	if got := len(r.watches.partners); r.confidence.silentPartners != 2 || got != before+2 {
+		t.Errorf("%d silent, %d partners, want 2 and %d", r.confidence.silentPartners, got, before+2)
 	}
 }
 
@@ -104,7 +104,7 @@ func TestWatchAnew(t *testing.T) {
 	}
 	r.out.reset()
 	r.watches.unwatch(p)
-	r.detector.followRing()
+	r.detector.updatePartners()
 	if !dials() || !p.watch.dialing || len(r.out.Closes) != 1 {
 		t.Errorf("dials %v, closes %v, want both for %v", r.out.Dials, r.out.Closes, p.ID)
 	}
@@ -146,15 +146,15 @@ func TestRedial(t *testing.T) {
 func TestUp(t *testing.T) {
 	r := newRig(t, 4)
 	r.says(Silent)
-	if r.about.watch.says != Silent {
+	if r.about.watch.evidence != Silent {
 		t.Fatal("not silent")
 	}
-	r.about.watch.proven = false
+	r.about.watch.addrVerified = false
 	r.about.watch.dialing = false
 	r.dials = nil
 	r.step(Up{Peer: r.about.ID})
-	if r.about.watch.says != Hears || !r.watches.hears(r.about) {
-		t.Errorf("says %v, want that it hears it", r.about.watch.says)
+	if r.about.watch.evidence != Hears || !r.watches.hears(r.about) {
+		t.Errorf("says %v, want that it hears it", r.about.watch.evidence)
 	}
 	if len(r.dials) != 1 {
 		t.Errorf("dials %v, want it back", r.dials)
@@ -187,7 +187,7 @@ func TestBroke(t *testing.T) {
 	r.vote(2, Hears)
 	r.quiet[r.about.ID] = true
 	r.wait(silentAfter + TickEvery)
-	if got := r.about.watch.says; got != Refuses {
+	if got := r.about.watch.evidence; got != Refuses {
 		t.Errorf("says that it is %v, want that it vanished", got)
 	}
 }
@@ -243,7 +243,7 @@ func TestTellTheSuspect(t *testing.T) {
 	rec.Cause = Overdue
 	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
 	r.sends = nil
-	r.wait(3 * tellEvery)
+	r.wait(3 * notifyEvery)
 	n := 0
 	for _, s := range r.sends {
 		if newsTo([]Send{s}, rec.ID, rec.ID) != nil {
@@ -251,7 +251,7 @@ func TestTellTheSuspect(t *testing.T) {
 		}
 	}
 	if n < 3 || n > 4 {
-		t.Errorf("told %d times in %v, want one in %v", n, 3*tellEvery, tellEvery)
+		t.Errorf("told %d times in %v, want one in %v", n, 3*notifyEvery, notifyEvery)
 	}
 }
 
@@ -266,7 +266,7 @@ func TestUnreachableForMeAlone(t *testing.T) {
 	if got := verdict(in.Shown, in.Why); got != "suspect unreachable" || r.about.State != Alive {
 		t.Errorf("shown %q, in the table %v, want suspect unreachable and alive", got, r.about.State)
 	}
-	r.about.watch.since = 0
+	r.about.watch.startedAt = 0
 	r.step(Up{Peer: r.about.ID, Out: true})
 	if in, _ := r.Shown(r.about.ID); in.Shown != Alive {
 		t.Errorf("shown %v after it answered, want alive", in.Shown)
@@ -386,7 +386,7 @@ func TestEvidence(t *testing.T) {
 	} {
 		r := newRig(t, 7)
 		r.happens("2s " + tt.story)
-		if got := r.about.watch.says; got != tt.want {
+		if got := r.about.watch.evidence; got != tt.want {
 			t.Errorf("%s: %q: says %v, want %v", tt.why, tt.story, got, tt.want)
 		}
 	}
@@ -412,7 +412,7 @@ func TestWhenAPartnerIsDialled(t *testing.T) {
 		for side, want := range map[int]string{1: tt.after, -1: tt.before} {
 			r := newRig(t, 7)
 			r.about = r.along(side)
-			r.now += proveEvery
+			r.now += verifyAddrEvery
 			r.happens("50ms " + tt.story)
 			if got := r.dialsTo(r.about); got != want {
 				t.Errorf("%s: %q on side %d: dials %q, want %q", tt.why, tt.story, side, got, want)
@@ -499,7 +499,7 @@ func TestWhoGetsARenewal(t *testing.T) {
 func TestNewPartnerIsNotHeardAtTheStart(t *testing.T) {
 	c := New(Config{Self: recOf(0)}, 0)
 	c.Step(time.Millisecond, Table{From: recOf(1).ID, Recs: tableOf(4)})
-	if n := c.watches.heardPartners(); n != 0 {
+	if n := c.watches.countHeard(); n != 0 {
 		t.Errorf("hears %d partners, want none", n)
 	}
 }
@@ -509,7 +509,7 @@ func TestNewPartnerIsNotHeardAtTheStart(t *testing.T) {
 func TestHeartbeatDelaysFailure(t *testing.T) {
 	r := newRig(t, 4)
 	r.learn("1 suspect lossy", r.about.ID)
-	r.now += unheardFor
+	r.now += dampedSuspectTimeout
 	r.tickNow()
 	r.votes("ss.")
 	r.wait(askWait + TickEvery)
@@ -531,18 +531,18 @@ func TestOnlyAnIncomingStreamProvesTheAddress(t *testing.T) {
 
 // Only delays on a stream that works are lost packets.
 func TestWhichDelaysAreLoss(t *testing.T) {
-	const late = BeatEvery + 2*stalledAfter
+	const late = BeatEvery + 2*echoDelayedAfter
 	for _, tt := range []struct {
 		why          string
 		out          bool
 		pending, ago time.Duration
 		want         Cause
 	}{
-		{"delayed", true, 2 * stalledAfter, late, Lossy},
-		{"the heartbeats of the partners are on time", true, 2 * stalledAfter, BeatEvery, NoCause},
-		{"a stream that is broken", true, 2 * hopelessAfter, late, NoCause},
-		{"a stream that the partner dialled", false, 2 * stalledAfter, late, NoCause},
-		{"this peer was cut off, and returns with the first byte", true, 2 * stalledAfter, time.Minute, NoCause},
+		{"delayed", true, 2 * echoDelayedAfter, late, Lossy},
+		{"the heartbeats of the partners are on time", true, 2 * echoDelayedAfter, BeatEvery, NoCause},
+		{"a stream that is broken", true, 2 * streamBrokenAfter, late, NoCause},
+		{"a stream that the partner dialled", false, 2 * echoDelayedAfter, late, NoCause},
+		{"this peer was cut off, and returns with the first byte", true, 2 * echoDelayedAfter, time.Minute, NoCause},
 	} {
 		r := newRig(t, 7)
 		for range 2 * lossyTicks {
@@ -581,7 +581,7 @@ func TestWaitsPauseWhileHeldUp(t *testing.T) {
 		r.tickNow()
 		r.wait(tt.wait)
 		first := r.shows(r.about.ID)
-		if r.wait(min(slowerBy*tt.wait, stallWithin)); first != "alive" || r.shows(r.about.ID) != tt.want {
+		if r.wait(min(localHealthMultiplier*tt.wait, stallWindow)); first != "alive" || r.shows(r.about.ID) != tt.want {
 			t.Errorf("%s: shown %q after %v and then %q, want alive and %q", tt.why, first, tt.wait, r.shows(r.about.ID), tt.want)
 		}
 	}
@@ -599,8 +599,8 @@ func TestHeldUpIsNeitherCutOffNorBlind(t *testing.T) {
 		r.now += time.Minute
 		r.step(Late{Gap: time.Minute})
 		r.step(Tick{})
-		if s := r.Stats(); s.CutOff || s.Blind || r.watches.heardPartners() != heard {
-			t.Errorf("heard %d: cut off %v, blind %v, hears %d", heard, s.CutOff, s.Blind, r.watches.heardPartners())
+		if s := r.Stats(); s.CutOff || s.Blind || r.watches.countHeard() != heard {
+			t.Errorf("heard %d: cut off %v, blind %v, hears %d", heard, s.CutOff, s.Blind, r.watches.countHeard())
 		}
 	}
 }
@@ -611,7 +611,7 @@ func TestShortOfCPUTime(t *testing.T) {
 	r := newRig(t, 4)
 	r.quiet[r.about.ID] = true
 	ticks := 0
-	for ; r.about.watch.says != Silent && ticks < 100; ticks++ {
+	for ; r.about.watch.evidence != Silent && ticks < 100; ticks++ {
 		r.now += TickEvery + 100*time.Millisecond
 		r.step(Beats{}) // an input that came before the tick, when that was due already
 		r.now += 900 * time.Millisecond
@@ -621,7 +621,7 @@ func TestShortOfCPUTime(t *testing.T) {
 			t.Errorf("says %v after six seconds, want nothing", r.watches.ownVote(r.about))
 		}
 	}
-	if want := int(slowerBy*silentAfter/TickEvery) + 1; ticks != want {
+	if want := int(localHealthMultiplier*silentAfter/TickEvery) + 1; ticks != want {
 		t.Errorf("accuses after %d ticks, want %d", ticks, want)
 	}
 }
@@ -639,21 +639,21 @@ func TestShortOfCPUTimeKeepsTheDefence(t *testing.T) {
 		r.step(Late{Gap: time.Second})
 		r.step(Tick{Links: []Link{{Peer: r.about.ID, Heard: r.now - time.Second}}})
 	}
-	if got := r.voting.count(r.about); got.hear != 2 || got.accuse != 0 {
+	if got := r.voting.countVotes(r.about); got.hearing != 2 || got.accusing != 0 {
 		t.Errorf("%+v, want that it is heard by this peer and another, and no accusation left", got)
 	}
 }
 
 // The clock of a dial does not stop while this peer is held up, so its timeout proves nothing.
 func TestHeldUpBlamesNoRoute(t *testing.T) {
-	for wait, want := range map[time.Duration]Evidence{0: Hears, stallWithin: NoRoute} {
+	for wait, want := range map[time.Duration]Evidence{0: Hears, stallWindow: NoRoute} {
 		r := newRig(t, 4)
 		r.wait(2 * redialAfter)
 		r.step(Late{Gap: time.Second})
 		r.wait(wait)
-		r.about.watch.proven = false
-		if r.step(Dialled{Peer: r.about.ID, Result: TimedOut}); r.about.watch.says != want {
-			t.Errorf("%v later: says %v, want %v", wait, r.about.watch.says, want)
+		r.about.watch.addrVerified = false
+		if r.step(Dialled{Peer: r.about.ID, Result: TimedOut}); r.about.watch.evidence != want {
+			t.Errorf("%v later: says %v, want %v", wait, r.about.watch.evidence, want)
 		}
 	}
 }
@@ -662,8 +662,8 @@ func TestHeldUpBlamesNoRoute(t *testing.T) {
 func TestHeldUpLosesNoPackets(t *testing.T) {
 	r := newRig(t, 4)
 	r.step(Late{Gap: time.Second})
-	if r.step(Tick{Links: []Link{{Peer: r.about.ID, Out: true, Pending: time.Second}}}); r.about.watch.held != 0 {
-		t.Errorf("%d/1024 of its heartbeats count as delayed, want none", r.about.watch.held)
+	if r.step(Tick{Links: []Link{{Peer: r.about.ID, Out: true, Pending: time.Second}}}); r.about.watch.sendDelayShare != 0 {
+		t.Errorf("%d/1024 of its heartbeats count as delayed, want none", r.about.watch.sendDelayShare)
 	}
 }
 
@@ -672,8 +672,8 @@ func TestPatienceEqualsTheGap(t *testing.T) {
 	for story, want := range map[string]Evidence{"quiet 2s": Hears, "quiet 2200ms": Silent} {
 		r := newRig(t, 4)
 		r.step(Late{Gap: 500 * time.Millisecond})
-		if r.happens(story); r.about.watch.says != want {
-			t.Errorf("%q: says %v, want %v", story, r.about.watch.says, want)
+		if r.happens(story); r.about.watch.evidence != want {
+			t.Errorf("%q: says %v, want %v", story, r.about.watch.evidence, want)
 		}
 	}
 }

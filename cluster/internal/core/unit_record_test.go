@@ -66,7 +66,7 @@ func TestRequestsBackOff(t *testing.T) {
 	}{
 		{fetchAfter / 2, 1, 1},
 		{2 * time.Second, 3, 4},
-		{12 * exchangeMost, 10, 17},
+		{12 * maxSyncInterval, 10, 17},
 	} {
 		for end := r.now + tt.lasts; r.now < end; r.wait(fetchAfter / 2) {
 			r.step(Number{Peer: id, Number: 2})
@@ -76,7 +76,7 @@ func TestRequestsBackOff(t *testing.T) {
 		}
 	}
 	r.step(SaidLeave{Peer: id})
-	r.wait(2 * exchangeMost)
+	r.wait(2 * maxSyncInterval)
 	r.step(Number{Peer: id, Number: 3})
 	if n := r.requests(id); n > 0 || r.Open() {
 		t.Errorf("%d requests after its owner left, more to come %v", n, r.Open())
@@ -173,8 +173,8 @@ func TestForgedRecord(t *testing.T) {
 	} {
 		r := newRig(t, 3)
 		out := r.step(tt.in)
-		if r.self.number != tt.want || r.self.Rec.Number != tt.want {
-			t.Errorf("%s: number %d and %d, want %d", why, r.self.number, r.self.Rec.Number, tt.want)
+		if r.self.bodyNumber != tt.want || r.self.Rec.Number != tt.want {
+			t.Errorf("%s: number %d and %d, want %d", why, r.self.bodyNumber, r.self.Rec.Number, tt.want)
 		}
 		spread := false
 		for _, s := range out.Sends {

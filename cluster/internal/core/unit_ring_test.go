@@ -36,7 +36,7 @@ func (r *rig) watching(side, n int) (line string) {
 		switch w := r.along(side * (i + 1)).watch; {
 		case w == nil:
 			line += "."
-		case w.succ:
+		case w.isDialer:
 			line += "d"
 		default:
 			line += "w"
@@ -48,7 +48,7 @@ func (r *rig) watching(side, n int) (line string) {
 // Peers of all versions must agree on the ring. The hash is the finalizer of MurmurHash3.
 func TestPlacesAreFixed(t *testing.T) {
 	for id, want := range map[ID]uint64{1: 0xb456bcfc34c2cb2c, 1<<64 - 1: 0x64b5720b4b825f21} {
-		if got := place(id); got != want {
+		if got := ringPosition(id); got != want {
 			t.Errorf("place of %#x: got %#x, want %#x", id, got, want)
 		}
 	}
@@ -112,7 +112,7 @@ func TestUsualPartnerTakesOverTheDial(t *testing.T) {
 		t.Errorf("dials %v, want %v", out.Dials, want)
 	}
 	r.dials = nil
-	r.wait(proveEvery)
+	r.wait(verifyAddrEvery)
 	if got := r.dialsTo(usual); got != "p" {
 		t.Errorf("then dials %q, want one probe", got)
 	}

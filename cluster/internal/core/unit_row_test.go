@@ -68,7 +68,7 @@ func TestOnlyThisPeerIsShownAsSelf(t *testing.T) {
 
 // Only the first table of a large cluster is logged as one line.
 func TestLaterJoinsAreLogged(t *testing.T) {
-	r := newRig(t, 2*directSends)
+	r := newRig(t, 2*maxDirectClusterSize)
 	rec := recOf(1000)
 	if logs := r.step(News{From: rec.ID, Recs: []Rec{rec}}).Logs; len(logs) != 1 || logs[0].Text != "member joined" {
 		t.Errorf("logs %v, want that it joined", logs)
@@ -91,12 +91,12 @@ func TestWhatIsShown(t *testing.T) {
 			r.wait(TickEvery)
 		}, "alive", "suspect lossy"},
 		{"and when this peer doubts", func(r *rig) { r.learn("1 suspect lossy", r.about.ID); cutOff(r, 0) }, "alive", "suspect lossy"},
-		{"a peer that is cut off for long still selects itself", func(r *rig) { cutOff(r, buryAfter) }, "alive", "failed unreachable"},
-		{"it believes that a member left", func(r *rig) { cutOff(r, buryAfter); r.learn("1 left", r.about.ID) }, "alive", "left"},
+		{"a peer that is cut off for long still selects itself", func(r *rig) { cutOff(r, suspectTimeout) }, "alive", "failed unreachable"},
+		{"it believes that a member left", func(r *rig) { cutOff(r, suspectTimeout); r.learn("1 left", r.about.ID) }, "alive", "left"},
 		{"and that it left itself", func(r *rig) { cutOff(r, 0); r.step(Leave{}) }, "left", "suspect overdue"},
 		{"a suspect that hears others does not select itself", func(r *rig) { r.tells("1 suspect unreachable") }, "suspect unreachable", "alive"},
 		{"a member that is heard again shows at once, even if it was never accused", func(r *rig) {
-			r.step(Late{Gap: stallWithin})
+			r.step(Late{Gap: stallWindow})
 			r.hearOnly(r.table.rows[recOf(1).ID])
 			r.wait(silentAfter + TickEvery)
 			r.step(Heard{Peer: r.about.ID})
@@ -132,7 +132,7 @@ func TestRefusalEndsWithTheWatch(t *testing.T) {
 func TestCrashedMemberIsLookedForLater(t *testing.T) {
 	r := newRig(t, 7)
 	r.votes("rrrr..")
-	soon, later := r.contacted(lastRetry / 2)[r.about.ID], r.contacted(lastRetry)[r.about.ID]
+	soon, later := r.contacted(maxReconnectWait / 2)[r.about.ID], r.contacted(maxReconnectWait)[r.about.ID]
 	if soon != 0 || later == 0 {
 		t.Errorf("%d dials soon and %d later, want only later ones", soon, later)
 	}
@@ -145,7 +145,7 @@ func TestOldFailuresAreNoSplit(t *testing.T) {
 	for i := range recs {
 		recs[i].State = Failed
 	}
-	if r.step(Table{From: recOf(1).ID, Recs: recs}); r.own.split != 0 {
+	if r.step(Table{From: recOf(1).ID, Recs: recs}); r.selfState.partitionAt != 0 {
 		t.Error("takes them for a break of the network")
 	}
 }
@@ -154,13 +154,13 @@ func TestOldFailuresAreNoSplit(t *testing.T) {
 func TestRowsLeaveNothingBehind(t *testing.T) {
 	r := newRig(t, 4)
 	r.votes("hhh")
-	if len(r.table.hot) != 1 {
-		t.Errorf("%d rows are looked at in each tick after two votes on one, want 1", len(r.table.hot))
+	if len(r.table.scheduled) != 1 {
+		t.Errorf("%d rows are looked at in each tick after two votes on one, want 1", len(r.table.scheduled))
 	}
 	r.hear(r.about.ID, "2 left", func(rec *Rec) { rec.Prev = 77 })
 	r.now += r.cfg.ForgetAfter
 	r.tickNow()
-	if len(r.table.rows) != 3 || len(r.table.names) != 3 || len(r.table.addrs) != 3 || len(r.table.heirs) != 0 {
-		t.Errorf("%d rows, %d names, %d addresses, %d predecessors, want 3, 3, 3, 0", len(r.table.rows), len(r.table.names), len(r.table.addrs), len(r.table.heirs))
+	if len(r.table.rows) != 3 || len(r.table.byName) != 3 || len(r.table.byAddr) != 3 || len(r.table.successors) != 0 {
+		t.Errorf("%d rows, %d names, %d addresses, %d predecessors, want 3, 3, 3, 0", len(r.table.rows), len(r.table.byName), len(r.table.byAddr), len(r.table.successors))
 	}
 }

@@ -48,8 +48,8 @@ func TestVotesFromAfar(t *testing.T) {
 		far := r.along(20).ID
 		r.learn(tt.voter, far)
 		r.ballot(Vote{From: far, Epoch: tt.epoch, Says: Silent})
-		n := r.voting.count(r.about)
-		if got := fmt.Sprint(n.all, n.accuse); got != tt.want {
+		n := r.voting.countVotes(r.about)
+		if got := fmt.Sprint(n.voters, n.accusing); got != tt.want {
 			t.Errorf("%s votes in epoch %d: got %s, want %s", tt.voter, tt.epoch, got, tt.want)
 		}
 	}
@@ -98,7 +98,7 @@ func TestWhenARefusalIsChecked(t *testing.T) {
 	}{
 		{"it has not dialled for a while", func(*rig) {}, true},
 		{"a dial is under way", func(r *rig) { r.about.watch.dialing = true }, false},
-		{"it has just dialled", func(r *rig) { r.about.watch.dialed = r.now - redialAfter/8 }, false},
+		{"it has just dialled", func(r *rig) { r.about.watch.lastDialAt = r.now - redialAfter/8 }, false},
 		{"it accuses the member itself", func(r *rig) { r.says(NoRoute) }, false},
 		{"the member has raised its epoch", func(r *rig) { r.hear(r.about.ID, "2 alive") }, false},
 	} {
@@ -116,7 +116,7 @@ func TestWhenARefusalIsChecked(t *testing.T) {
 func TestExpiredVotesNeedNoTicks(t *testing.T) {
 	r := newRig(t, 7)
 	r.vote(1, Silent)
-	if r.wait(voteLife - TickEvery); !r.Open() {
+	if r.wait(voteTTL - TickEvery); !r.Open() {
 		t.Error("nothing is open while a vote counts")
 	}
 	if r.wait(2 * TickEvery); r.Open() {

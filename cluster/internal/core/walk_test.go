@@ -187,7 +187,7 @@ func (w *cluster) wrongly(i, j int, f func(c *Core, r *row)) {
 		if r := c.table.rows[(firstID + ID(j))]; r.watch != nil {
 			f(c, r)
 		}
-		c.identity.settle()
+		c.identity.resolve()
 		return &c.out
 	})
 }
@@ -228,10 +228,10 @@ func (w *cluster) actions(f func(what func() string, next *cluster) bool) {
 	_ = try(say("tick"), w.left.ticks, func(b *budget) *uint8 { return &b.ticks }, (*cluster).tick) &&
 		try(say("0 crashes"), w.left.crashes, func(b *budget) *uint8 { return &b.crashes }, func(n *cluster) { n.crash(0) }) &&
 		try(say("1 does not hear 2"), w.left.accusations, func(b *budget) *uint8 { return &b.accusations }, func(n *cluster) {
-			n.wrongly(1, 2, func(c *Core, r *row) { c.detector.say(r, Silent) })
+			n.wrongly(1, 2, func(c *Core, r *row) { c.detector.setEvidence(r, Silent) })
 		}) &&
 		try(say("1 takes 2 out"), w.left.verdicts, func(b *budget) *uint8 { return &b.verdicts }, func(n *cluster) {
-			n.wrongly(1, 2, func(c *Core, r *row) { c.voting.verdict(r, Failed, Crashed) })
+			n.wrongly(1, 2, func(c *Core, r *row) { c.voting.declare(r, Failed, Crashed) })
 		})
 }
 
@@ -245,7 +245,7 @@ func (w *cluster) check(before *cluster) error {
 		for _, r := range c.table.byID {
 			j := index(r.ID)
 			switch old := before.cores[i].table.rows[r.ID]; {
-			case old.worse(&r.Rec):
+			case old.supersedes(&r.Rec):
 				return fmt.Errorf("%d goes back from %s to %s about %d", i, formatRec(&old.Rec), formatRec(&r.Rec), j)
 			case r.Epoch > w.epochs[j]:
 				return fmt.Errorf("%d holds %s of %d, whose own epoch is %d", i, formatRec(&r.Rec), j, w.epochs[j])
@@ -254,7 +254,7 @@ func (w *cluster) check(before *cluster) error {
 			case r.State != Alive && w.cores[j] != nil && w.spent.verdicts == 0 && w.spent.crashes == 0:
 				return fmt.Errorf("%d takes %d out on one voice", i, j)
 			}
-			if r.shown && r.seen == Alive && !r.shadowed {
+			if r.visible && r.shownState == Alive && !r.shadowed {
 				if eligible[r.Name]++; eligible[r.Name] > 1 {
 					return fmt.Errorf("%d has two eligible members of the name %s", i, r.Name)
 				}
@@ -263,9 +263,9 @@ func (w *cluster) check(before *cluster) error {
 		// A Step ends with all names and addresses settled, and its hash in step.
 		var sum uint64
 		for _, r := range c.table.byID {
-			sum += r.sum()
+			sum += r.checksum()
 		}
-		if sum != c.table.hash || len(c.table.touched) != 0 {
+		if sum != c.table.hash || len(c.table.dirty) != 0 {
 			return fmt.Errorf("%d has its hash out of step", i)
 		}
 	}
@@ -322,11 +322,11 @@ func (w *cluster) settleDown() error {
 			switch own := w.cores[j]; {
 			case own == nil && b.Shown != Failed:
 				return fmt.Errorf("%d has %d, which is dead, as %s", i, j, formatRec(&b.Rec))
-			case own != nil && own.self.State != Alive && own.own.need > 0 && w.spent.verdicts+w.spent.accusations > 1:
+			case own != nil && own.self.State != Alive && own.selfState.requiredHealthy > 0 && w.spent.verdicts+w.spent.accusations > 1:
 				// Taken out wrongly twice, it waits before it comes back.
 			case own != nil && b.Shown != Alive:
 				return fmt.Errorf("%d has %d, which is well, as %s", i, j, formatRec(&b.Rec))
-			case own != nil && own.self.worse(&b.Rec):
+			case own != nil && own.self.supersedes(&b.Rec):
 				return fmt.Errorf("%d holds %s of %d, which says %s", i, formatRec(&b.Rec), j, formatRec(&own.self.Rec))
 			}
 		}
@@ -463,7 +463,7 @@ func (k *walker) hash(w *cluster) uint64 {
 	votes := func(vs []vote) {
 		num(uint64(len(vs)))
 		for _, v := range vs {
-			num(uint64(v.from), uint64(v.says), v.epoch, v.seq)
+			num(uint64(v.from), uint64(v.evidence), v.epoch, v.seq)
 			when(v.at)
 		}
 	}
@@ -475,25 +475,25 @@ func (k *walker) hash(w *cluster) uint64 {
 		}
 		num(c.voting.seq, c.table.hash)
 		flag(c.confidence.cutOff)
-		o := &c.own
-		num(uint64(o.level), uint64(o.trouble), uint64(o.good))
-		when(o.raised, o.clean, o.badSince, o.denied)
-		b = binary.AppendVarint(b, int64(o.need))
-		flag(o.outage, o.blame)
+		o := &c.selfState
+		num(uint64(o.dampingLevel), uint64(o.trouble), uint64(o.healthyTicks))
+		when(o.returnedAt, o.healthySince, o.accusedSince, o.refutedGoneAt)
+		b = binary.AppendVarint(b, int64(o.requiredHealthy))
+		flag(o.inOutage, o.penalized)
 		votes(o.votes)
 		for _, r := range c.table.byID {
 			rec(&r.Rec)
-			flag(r.hot, r.shown, r.swimDead, r.hidden, r.conflict, r.shadowed, r.pendingAt > 0, r.watch != nil)
-			num(uint64(r.seen), uint64(r.why))
-			when(r.since, r.refusedAt, r.accusedAt, r.pendingAt, r.told, r.answered)
+			flag(r.scheduled, r.visible, r.swimDead, r.hidden, r.conflict, r.shadowed, r.pendingAt > 0, r.watch != nil)
+			num(uint64(r.shownState), uint64(r.shownCause))
+			when(r.stateSince, r.refusedAt, r.accusedAt, r.pendingAt, r.notifiedAt, r.defendedAt)
 			if r.pendingAt > 0 {
 				rec(r.pending)
 			}
 			votes(r.votes)
 			if m := r.watch; m != nil {
-				num(uint64(m.says))
-				flag(m.succ, m.out, m.dialing, m.proven)
-				when(m.since, m.heard, m.broke, m.at, m.told, m.dialed)
+				num(uint64(m.evidence))
+				flag(m.isDialer, m.outboundOpen, m.dialing, m.addrVerified)
+				when(m.startedAt, m.lastHeard, m.brokenAt, m.evidenceSince, m.lastVoteAt, m.lastDialAt)
 			}
 		}
 	}
@@ -537,7 +537,7 @@ func (w *cluster) clone() *cluster {
 // clone returns a copy of c that shares nothing that changes.
 func (c *Core) clone() *Core {
 	n := *c
-	n.connect()
+	n.wireParts()
 	n.out = Output{}
 	rows := make([]row, len(c.table.byID))
 	n.table.byID = make([]*row, len(c.table.byID))
@@ -560,7 +560,7 @@ func (c *Core) clone() *Core {
 		m := &rows[i]
 		*m = *r
 		m.votes = slices.Clone(r.votes)
-		m.nextName, m.nextAddr = to(r.nextName), to(r.nextAddr)
+		m.nextByName, m.nextByAddr = to(r.nextByName), to(r.nextByAddr)
 		if r.watch != nil {
 			watch := *r.watch
 			m.watch = &watch
@@ -569,11 +569,11 @@ func (c *Core) clone() *Core {
 		n.table.rows[m.ID] = m
 	}
 	n.self = to(c.self)
-	n.table.ring, n.table.missing, n.watches.partners, n.table.hot, n.table.touched = all(c.table.ring), all(c.table.missing), all(c.watches.partners), all(c.table.hot), all(c.table.touched)
-	n.table.names, n.table.addrs, n.table.heirs = copied(c.table.names, to), copied(c.table.addrs, to), copied(c.table.heirs, all)
-	n.own.votes = slices.Clone(c.own.votes)
-	n.spread.queue, n.spread.neighbours = all(c.spread.queue), [2]*row{to(c.spread.neighbours[0]), to(c.spread.neighbours[1])}
-	n.search.memory = slices.Clone(c.search.memory)
+	n.table.ring, n.table.missing, n.watches.partners, n.table.scheduled, n.table.dirty = all(c.table.ring), all(c.table.missing), all(c.watches.partners), all(c.table.scheduled), all(c.table.dirty)
+	n.table.byName, n.table.byAddr, n.table.successors = copied(c.table.byName, to), copied(c.table.byAddr, to), copied(c.table.successors, all)
+	n.selfState.votes = slices.Clone(c.selfState.votes)
+	n.broadcaster.queue, n.broadcaster.neighbours = all(c.broadcaster.queue), [2]*row{to(c.broadcaster.neighbours[0]), to(c.broadcaster.neighbours[1])}
+	n.reconnector.remembered = slices.Clone(c.reconnector.remembered)
 	return &n
 }
 

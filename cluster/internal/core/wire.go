@@ -107,9 +107,9 @@ func (r *reader) id() ID {
 	return 0
 }
 
-func (r *reader) uvarint(most uint64) uint64 {
+func (r *reader) uvarint(limit uint64) uint64 {
 	v, n := binary.Uvarint(r.b)
-	if n <= 0 || v > most {
+	if n <= 0 || v > limit {
 		r.fail()
 		return 0
 	}
@@ -117,9 +117,9 @@ func (r *reader) uvarint(most uint64) uint64 {
 	return v
 }
 
-func (r *reader) short(most int) []byte {
+func (r *reader) shortBytes(limit int) []byte {
 	n := int(r.byte())
-	if n > most {
+	if n > limit {
 		r.fail()
 	}
 	return r.take(n)
@@ -135,8 +135,8 @@ func (r *reader) rec() (rec Rec, ok bool) {
 	rec.WireMin, rec.WireMax = in.byte(), in.byte()
 	rec.Number = in.uvarint(math.MaxUint64)
 	rec.Age = time.Duration(min(in.uvarint(math.MaxUint64), uint64(maxAge/time.Second))) * time.Second
-	addr := in.short(32)
-	rec.Name, rec.Version = string(in.short(MaxName)), string(in.short(MaxVersion))
+	addr := in.shortBytes(32)
+	rec.Name, rec.Version = string(in.shortBytes(MaxName)), string(in.shortBytes(MaxVersion))
 	if in.err != nil {
 		r.fail()
 		return rec, false
@@ -165,10 +165,10 @@ func AppendRecs(b []byte, kind byte, from ID, recs []Rec) []byte {
 
 // JoinNews returns a FrameNews of at most most bytes with the records of two. It changes
 // neither of them. ok is false if they do not fit, or are from different senders.
-func JoinNews(a, b []byte, most int) (joined []byte, ok bool) {
+func JoinNews(a, b []byte, limit int) (joined []byte, ok bool) {
 	sender := b[:1+8]
 	recs := b[1+8:]
-	if len(a)+len(recs) > most || !bytes.HasPrefix(a, sender) {
+	if len(a)+len(recs) > limit || !bytes.HasPrefix(a, sender) {
 		return nil, false
 	}
 	return append(a[:len(a):len(a)], recs...), true
@@ -186,14 +186,14 @@ func ParseTable(b []byte) (Table, error) {
 	return Table{From: from, Recs: recs}, err
 }
 
-func parseRecs(b []byte, most int) (ID, []Rec, error) {
+func parseRecs(b []byte, limit int) (ID, []Rec, error) {
 	r := reader{b: b}
 	from := r.id()
 	var out []Rec
 	for len(r.b) > 0 { // an error empties it
 		rec, ok := r.rec()
-		if len(out) == most {
-			return 0, nil, fmt.Errorf("%w: more than %d records", ErrWire, most)
+		if len(out) == limit {
+			return 0, nil, fmt.Errorf("%w: more than %d records", ErrWire, limit)
 		}
 		if ok {
 			out = append(out, rec)

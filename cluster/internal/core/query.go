@@ -23,11 +23,11 @@ type Info struct {
 // Shown returns the instance id as users see it; ok is false if it is not shown.
 func (c *Core) Shown(id ID) (i Info, ok bool) {
 	r := c.table.rows[id]
-	if r == nil || !r.shown {
+	if r == nil || !r.visible {
 		return Info{}, false
 	}
 	return Info{
-		Rec: r.Rec, Shown: r.seen, Why: r.why, Since: r.from, Body: r.body, Data: r.data, Number: r.number,
+		Rec: r.Rec, Shown: r.shownState, Why: r.shownCause, Since: r.shownSince, Body: r.body, Data: r.data, Number: r.bodyNumber,
 		Conflict: r.conflict, Shadowed: r.shadowed, Self: r == c.self,
 	}, true
 }
@@ -41,7 +41,7 @@ func (c *Core) Table(dst []Rec) []Rec {
 			continue
 		}
 		rec := c.table.export(r)
-		if r.State == Alive && !c.watches.vouched(r) {
+		if r.State == Alive && !c.watches.confirmedAlive(r) {
 			rec.Cause = Overdue
 		}
 		dst = append(dst, rec)
@@ -55,19 +55,19 @@ func (c *Core) Hash() uint64 { return c.table.hash }
 // Departed reports whether name is known, and whether all its instances are gone.
 func (c *Core) Departed(name string) (known, gone bool) {
 	gone = true
-	for _, r := range c.table.named(name) {
-		if r.shown {
+	for _, r := range c.table.rowsNamed(name) {
+		if r.visible {
 			known, gone = true, gone && r != c.self && r.departed()
 		}
 	}
-	return known || c.search.remembers(name), gone
+	return known || c.reconnector.remembers(name), gone
 }
 
 // Spent reports whether this instance is of no use any more, and needs a Move. A forged record
 // may have used up its epochs or record numbers, so that it can refute nothing. Or a peer with
 // another name has the same ID. Or it cannot refute that it was replaced.
 func (c *Core) Spent() bool {
-	return c.self.Epoch == maxEpoch || c.self.number == maxNumber || c.own.twin
+	return c.self.Epoch == maxEpoch || c.self.bodyNumber == maxNumber || c.selfState.duplicateID
 }
 
 // Senior returns the latest of the live instances that have this peer's name, compare
@@ -78,8 +78,8 @@ func (c *Core) Senior() (last ID) {
 	if !c.self.conflict {
 		return 0
 	}
-	for _, r := range c.table.named(c.self.Name) {
-		if r.State == Alive && r.ID > c.self.ID && r.since < c.started {
+	for _, r := range c.table.rowsNamed(c.self.Name) {
+		if r.State == Alive && r.ID > c.self.ID && r.stateSince < c.startedAt {
 			last = max(last, r.ID)
 		}
 	}
@@ -93,11 +93,11 @@ func (c *Core) Self() ID { return c.self.ID }
 // and has the tags and services of all members in rotation, or recordsMost has passed. For
 // newestWithin it also waits for those of suspects, and for newer ones than it has.
 func (c *Core) Whole() bool {
-	waited := c.now - c.repair.since
+	waited := c.now - c.antiEntropy.joinedAt
 	missing := func(r *row) bool {
-		return r.Rec.Number > r.number && (r.State == Alive && r.number == 0 || !r.State.gone() && waited <= newestWithin)
+		return r.Rec.Number > r.bodyNumber && (r.State == Alive && r.bodyNumber == 0 || !r.State.gone() && waited <= newestMetadataWait)
 	}
-	return c.repair.joined && (waited > recordsMost || !slices.ContainsFunc(c.table.byID, missing))
+	return c.antiEntropy.joined && (waited > maxMetadataWait || !slices.ContainsFunc(c.table.byID, missing))
 }
 
 // Lookup returns the record of id; ok is false if id is not in the table.
@@ -112,7 +112,7 @@ func (c *Core) Lookup(id ID) (Rec, bool) {
 // Body returns the newest tags and services of id, and their number, 0 if there are none.
 func (c *Core) Body(id ID) (number uint64, body []byte) {
 	if r := c.table.rows[id]; r != nil {
-		return r.number, r.body
+		return r.bodyNumber, r.body
 	}
 	return 0, nil
 }
@@ -129,14 +129,14 @@ func (c *Core) Patch(id ID) []byte {
 // Memories returns the peers to remember over a restart: every other member that is
 // shown and not ephemeral, and those of an earlier run that were not seen since.
 func (c *Core) Memories() []Memory {
-	out := c.search.unseen()
+	out := c.reconnector.unseen()
 	for _, r := range c.table.byID {
-		if r == c.self || !r.shown || r.Ephemeral() {
+		if r == c.self || !r.visible || r.Ephemeral() {
 			continue
 		}
 		m := Memory{ID: r.ID, Name: r.Name, Addr: r.Addr, Left: r.State == Left}
 		if r.State.gone() {
-			m.Absent = max(c.now-r.since, 0)
+			m.Absent = max(c.now-r.stateSince, 0)
 		}
 		out = append(out, m)
 	}

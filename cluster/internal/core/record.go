@@ -79,8 +79,8 @@ func (r *Rec) Answers() bool { return len(r.Ext) > 0 && r.Ext[0]&flagAnswers != 
 // Ephemeral reports whether the instance has said that its name will not return.
 func (r *Rec) Ephemeral() bool { return len(r.Ext) > 0 && r.Ext[0]&flagEphemeral != 0 }
 
-// worse reports whether r wins over o.
-func (r *Rec) worse(o *Rec) bool {
+// supersedes reports whether r wins over o.
+func (r *Rec) supersedes(o *Rec) bool {
 	if r.Epoch != o.Epoch {
 		return r.Epoch > o.Epoch
 	}
@@ -98,8 +98,8 @@ func (s State) onRing() bool { return s == Alive || s == Suspect }
 // missing reports whether an instance in state s may be lost, see Core.lost.
 func (s State) missing() bool { return s == Suspect || s == Failed || s == Forgotten }
 
-// ownWord reports whether only the instance itself can have said so.
-func (r *Rec) ownWord() bool { return r.State == Suspect && r.Cause >= Stalled }
+// selfReported reports whether only the instance itself can have said so.
+func (r *Rec) selfReported() bool { return r.State == Suspect && r.Cause >= Stalled }
 
 // overdue reports whether r says that the partners of its instance miss it.
 func (r *Rec) overdue() bool { return r.State == Suspect && r.Cause == Overdue }
