@@ -5,7 +5,10 @@ import (
 	"time"
 )
 
-// antiEntropy decides when to exchange tables with a member that answers.
+// antiEntropy decides when to exchange full membership tables (push/pull) with a reachable member,
+// to repair updates that gossip has missed. The ack of each SWIM ping carries a hash of the
+// sender's table, and a lasting difference triggers an exchange. Where no acks arrive, it falls
+// back to periodic exchanges with partners, the ring neighbours that are monitored over TCP.
 type antiEntropy struct {
 	*env
 	table      *table
@@ -14,16 +17,16 @@ type antiEntropy struct {
 	view       *view
 	beats      *heartbeats
 
-	joined         bool
+	joined         bool          // at least one table has been exchanged
 	joinedAt       time.Duration // when joined became true
-	requested      ID            // a member to exchange tables with as soon as next allows, 0 if none
-	differsSince   time.Duration // since when tables of others have differed, 0 if they do not
-	interval       time.Duration // between two exchanges
+	requested      ID            // a member to sync with once nextSyncAt allows, 0 if none
+	differsSince   time.Duration // since when received hashes have differed, 0 if they match
+	interval       time.Duration // current backoff between two exchanges
 	nextSyncAt     time.Duration // when the next exchange may start
-	lastAckAt      time.Duration // when a ping was last answered, or nobody was there to answer
-	nextFallbackAt time.Duration // when the next exchange without an answered ping is due
-	syncedAtAddr   bool          // a table was exchanged since this peer has its address
-	firstSync      backoff       // of exchanges until then
+	lastAckAt      time.Duration // when a ping was last answered, or no partner could answer
+	nextFallbackAt time.Duration // when the next fallback exchange is due
+	syncedAtAddr   bool          // a table has been exchanged from the current local address
+	firstSync      backoff       // paces the attempts until syncedAtAddr is true
 }
 
 // start sets the timers of a new Core.
@@ -32,16 +35,18 @@ func (ae *antiEntropy) start() {
 	ae.interval = minSyncInterval
 }
 
-// resetAfterMove has a table exchanged soon, because SWIM has met nobody at this peer's new address.
+// resetAfterMove schedules an early exchange, because SWIM knows no members yet at the local
+// member's new address.
 func (ae *antiEntropy) resetAfterMove() {
 	ae.syncedAtAddr = false
 	ae.firstSync = backoff{}
 }
 
-// resetAckTimer records that nobody could answer a ping, so that UDP is not taken for blocked.
+// resetAckTimer restarts the wait for an ack. It is called while no partner is heard, so that the
+// missing acks are not mistaken for blocked UDP.
 func (ae *antiEntropy) resetAckTimer() { ae.lastAckAt = ae.now }
 
-// extendDeadlines takes d out of the wait for an answer to a ping.
+// extendDeadlines extends the wait for an ack by d.
 func (ae *antiEntropy) extendDeadlines(d time.Duration) { ae.postpone(&ae.lastAckAt, d) }
 
 // recordSync records an exchange of tables with from.
@@ -56,18 +61,20 @@ func (ae *antiEntropy) recordSync(from ID) {
 	}
 }
 
-// requestSync asks for an exchange of tables with r.
+// requestSync schedules an exchange of tables with r for the next tick that the backoff allows.
 func (ae *antiEntropy) requestSync(r *row) { ae.requested = r.ID }
 
-// handleAck handles the answer to a ping. It carries heartbeats, and a hash that tells whether
-// the tables differ.
+// handleAck handles the ack of a ping. It carries heartbeats, and a hash that shows whether the
+// tables differ.
 func (ae *antiEntropy) handleAck(in Ack) {
 	ae.lastAckAt = ae.now
 	ae.beats.handleBeats(in.Beats)
 	r := ae.table.remote(in.Peer)
-	if r == nil { // SWIM knows more members. A neighbour is asked, since this one may be of another cluster.
-		if r = ae.watches.nearestHeard(1); r != nil {
-			ae.compareHash(r, in.Hash)
+	if r == nil {
+		// SWIM knows a member that the table lacks. Sync with a neighbour instead of that member,
+		// which may belong to another cluster.
+		if neighbour := ae.watches.nearestHeard(1); neighbour != nil {
+			ae.compareHash(neighbour, in.Hash)
 		}
 		return
 	}
@@ -82,7 +89,8 @@ func (ae *antiEntropy) handleAck(in Ack) {
 	ae.compareHash(r, in.Hash)
 }
 
-// compareHash exchanges tables with r when the hashes of others have differed for differsFor.
+// compareHash starts an exchange with r once the received hashes have differed from the local one
+// for minSyncInterval.
 func (ae *antiEntropy) compareHash(r *row, hash uint64) {
 	if hash == ae.table.hash {
 		ae.differsSince = 0
@@ -93,7 +101,7 @@ func (ae *antiEntropy) compareHash(r *row, hash uint64) {
 	if ae.differsSince == 0 {
 		ae.differsSince = ae.now
 	}
-	// While the own table changes, news is still arriving.
+	// While the local table keeps changing, gossip is still arriving and may remove the difference.
 	settled := ae.now-ae.table.hashChangedAt >= minSyncInterval || ae.now-ae.differsSince >= replayWindow
 	if settled && ae.now-ae.differsSince >= minSyncInterval && ae.now >= ae.nextSyncAt {
 		ae.startSync(r)
@@ -116,8 +124,8 @@ func (ae *antiEntropy) tick() {
 		ae.requested = 0
 		ae.startSync(r)
 	}
-	// Tables are compared by the answers to pings. There are none while UDP is blocked, and
-	// before SWIM has met anybody at this address.
+	// Hashes arrive only with acks. There are none while UDP is blocked, or before SWIM knows any
+	// member at the current address.
 	if r := ae.fallbackPartner(); r != nil {
 		ae.nextFallbackAt = ae.now + ae.rng.jitter(fallbackSyncEvery)
 		ae.firstSync.recordAttempt(ae.env, maxReconnectWait)
@@ -125,26 +133,29 @@ func (ae *antiEntropy) tick() {
 	}
 }
 
-// fallbackPartner returns a partner that this peer must meet, nil if there is none. They take turns,
-// because this peer may be unable to dial some.
+// fallbackPartner returns a partner that needs a fallback exchange, or nil if there is none.
+// Attempts rotate through the partners, because some may be impossible to dial.
 func (ae *antiEntropy) fallbackPartner() *row {
 	for i := range ae.watches.partners {
-		if r := ae.watches.partners[(ae.firstSync.tries+i)%len(ae.watches.partners)]; ae.needsFallbackSync(r) {
+		r := ae.watches.partners[(ae.firstSync.tries+i)%len(ae.watches.partners)]
+		if ae.needsFallbackSync(r) {
 			return r
 		}
 	}
 	return nil
 }
 
-// needsFallbackSync reports whether to exchange tables with the partner r although no answer to a
-// ping says that they differ. If only some members answer, the others may be unable to
-// reach this peer, and it would not learn that they show it as unreachable.
+// needsFallbackSync reports whether to exchange tables with the partner r although no ack has shown
+// a difference. Missing acks from r alone suffice: r may be unable to reach the local member, which
+// would otherwise not learn that r shows it as unreachable.
 func (ae *antiEntropy) needsFallbackSync(r *row) bool {
 	w := r.watch
 	firstSyncDue := !ae.syncedAtAddr && ae.now >= ae.firstSync.next
 	rounds := time.Duration(len(ae.table.ring)) * ackWaitPerMember
 	unanswered := ae.now-ae.lastAckAt > udpBlockedAfter || ae.now-max(w.lastAckAt, w.startedAt) > udpBlockedAfter+rounds
-	return ae.watches.hears(r) && (firstSyncDue || unanswered && ae.now >= ae.nextFallbackAt)
+	fallbackDue := unanswered && ae.now >= ae.nextFallbackAt
+	due := firstSyncDue || fallbackDue
+	return ae.watches.hears(r) && due
 }
 
 // udpBlocked reports whether partners are heard on their streams while no ping is answered:

@@ -5,43 +5,46 @@ import (
 	"time"
 )
 
-// Whoever changes a record sends it to everybody, unless many members may be doing the same: in
-// a large cluster verdicts and returns go only to those concerned. Whoever makes or learns of a
-// change also relays it, once, to a few others. That floods it through the cluster, also when
-// packets are lost, and costs each member the same however many changes there are.
+// A member that changes a record sends it directly to all members, unless many may be doing the
+// same: in a large cluster, suspicions and refutations go directly only to the members concerned.
+// Every member that makes or learns of a change also rebroadcasts it once to a few others. That
+// floods the change through the cluster despite packet loss, and costs each member the same however
+// many changes there are.
 
 const (
-	// maxDirectClusterSize is the size up to which every change is sent to all members at once. A
-	// partition makes each member decide on several others, which is N² datagrams.
+	// maxDirectClusterSize is the cluster size up to which every change is sent directly to all
+	// members. A partition makes each member decide on several others, which takes N² datagrams.
 	maxDirectClusterSize = 64
-	// maxBroadcastTargets is how many members a peer tells of its own start, end, tags and services.
-	// Only one member sends these datagrams.
+	// maxBroadcastTargets is the most members to which a member directly sends its own join, leave
+	// and metadata. Only that one member sends these datagrams.
 	maxBroadcastTargets = 1024
 
-	// A batch goes to the nearest partner on either side, which reaches every member of a
-	// ring, and to relayFanout random members, which takes log N hops.
+	// rebroadcastFanout is how many random members get each batch, which reaches all members in log
+	// N hops. A batch also goes to the nearest partner (monitored ring neighbour) on either side,
+	// so that no member is missed.
 	rebroadcastFanout = 2
-	// rebroadcastBurst batches may follow one another at once, so that a single change is not
-	// delayed. After that there is one in relayEvery.
+	// rebroadcastBurst is how many batches may be sent without a pause, so that a single change is
+	// not delayed. After that, one batch is sent per rebroadcastEvery.
 	rebroadcastBurst = 3
-	// recsPerBatch is how many records of the usual 50 bytes fit into a datagram. The caller
-	// splits a batch of longer ones.
+	// recsPerBatch is how many records of the usual 50 bytes fit into a datagram. The caller splits
+	// a batch of longer ones.
 	recsPerBatch = 24
 )
 
-// broadcaster decides who is told of a change.
+// broadcaster gossips changes of membership records: it chooses the recipients and paces the
+// batches.
 type broadcaster struct {
 	*env
 	table      *table
 	confidence *confidence
 	watches    *watchSet
 
-	queue           []*row        // changed since the last batch
-	burstRefilledAt time.Duration // when all relayBurst batches are available again
+	queue           []*row        // rows that changed since the last batch
+	burstRefilledAt time.Duration // when a full rebroadcastBurst is available again
 	neighbours      [2]*row       // the nearest partners that were heard at the last tick
 }
 
-// announce spreads a change of r that this peer has made.
+// announce gossips a change of r that the local member has made.
 func (sp *broadcaster) announce(r *row) {
 	var to []ID
 	switch {
@@ -60,31 +63,37 @@ func (sp *broadcaster) announce(r *row) {
 	sp.rebroadcast(r)
 }
 
-// broadcast sends m, which is about this peer, to everybody, whatever the size of the cluster.
+// broadcast sends m, a message about the local member, to all members regardless of the cluster's
+// size.
 func (sp *broadcaster) broadcast(m Message) {
 	sp.send(sp.allMembers(false), m)
 	sp.rebroadcast(sp.self)
 }
 
-// allMembers returns the members that may be alive, at most selfSends, and with failed those
-// too: they may be the other side of a partition that has just healed.
+// allMembers returns the other alive and suspect members, at most maxBroadcastTargets.
+// includeFailed adds the failed ones, which may be on the other side of a partition that has just
+// healed.
 func (sp *broadcaster) allMembers(includeFailed bool) []ID {
 	to := make([]ID, 0, min(len(sp.table.byID), maxBroadcastTargets))
 	for _, r := range sp.table.byID {
-		if r != sp.self && len(to) < maxBroadcastTargets && (r.State.onRing() || includeFailed && r.State == Failed) {
+		wantedFailed := includeFailed && r.State == Failed
+		wanted := r.State.onRing() || wantedFailed
+		if r != sp.self && len(to) < maxBroadcastTargets && wanted {
 			to = append(to, r.ID)
 		}
 	}
 	return to
 }
 
-// rebroadcast queues the record of r for the next batch. Those in a first table are new only to this
-// peer, unless they are still spreading: others may join at the same time.
+// rebroadcast queues the record of r for the next batch. Records from the first table after a join
+// are skipped, because the cluster knows them already. Very recent ones are not: other members may
+// be joining at the same time.
 func (sp *broadcaster) rebroadcast(r *row) {
 	if sp.firstTable && r != sp.self && sp.now-r.stateSince > minSyncInterval {
 		return
 	}
-	if r.rebroadcastAt = max(sp.now, 1); !r.queued {
+	r.rebroadcastAt = max(sp.now, 1) // 0 would mean never
+	if !r.queued {
 		r.queued = true
 		sp.queue = append(sp.queue, r)
 	}
@@ -109,9 +118,9 @@ func (sp *broadcaster) flush() {
 	sp.queue = sp.queue[:0]
 }
 
-// replay sends a new neighbour the recent changes: the batches with them may have gone to dead
-// members. One that has just returned gets no verdicts, which may be about its own side of a
-// partition.
+// replay sends the recent changes to a new ring neighbour, because the batches that carried them
+// may have gone to dead members. A neighbour that has just rejoined gets only alive records: the
+// others may accuse its own side of a partition.
 func (sp *broadcaster) replay() {
 	if sp.self.State == Left {
 		return
@@ -121,13 +130,16 @@ func (sp *broadcaster) replay() {
 		if o == sp.neighbours[side] {
 			continue
 		}
-		if sp.neighbours[side] = o; o == nil {
+		sp.neighbours[side] = o
+		if o == nil {
 			continue
 		}
 		returned := o.rejoining(sp.now)
 		var recent []*row
 		for _, r := range sp.table.byID {
-			if r.rebroadcastAt > 0 && sp.now-r.rebroadcastAt <= replayWindow && (r.State == Alive || !returned) {
+			changedRecently := r.rebroadcastAt > 0 && sp.now-r.rebroadcastAt <= replayWindow
+			withheld := returned && r.State != Alive
+			if changedRecently && !withheld {
 				recent = append(recent, r)
 			}
 		}
@@ -135,8 +147,9 @@ func (sp *broadcaster) replay() {
 	}
 }
 
-// sendRows sends the records of rows as news. A peer that doubts its view does not vouch for
-// suspicions: it may belong to a group into which no packet gets.
+// sendRows sends the records of rows as News. While the local member doubts its view, it sends
+// suspicions without a sender, so that receivers confirm them first: it may belong to a group of
+// hosts that receives no packets from the rest.
 func (sp *broadcaster) sendRows(to []ID, rows ...*row) {
 	var trusted, doubted []Rec
 	for _, r := range rows {
@@ -154,12 +167,12 @@ func (sp *broadcaster) sendRows(to []ID, rows ...*row) {
 	}
 }
 
-// newsOf returns the record of r as news.
+// newsOf returns a News message with the record of r.
 func (sp *broadcaster) newsOf(r *row) News {
 	return News{From: sp.self.ID, Recs: []Rec{sp.table.export(r)}}
 }
 
-// sendCorrection sends the record of r to a member that has shown an older one.
+// sendCorrection sends the record of r to a member that has an outdated one.
 func (sp *broadcaster) sendCorrection(to ID, r *row) { sp.send([]ID{to}, sp.newsOf(r)) }
 
 // notify sends r its own record, so that r can refute it.
@@ -168,17 +181,19 @@ func (sp *broadcaster) notify(r *row) {
 	sp.sendCorrection(r.ID, r)
 }
 
-// notifyIfFailed tells the sender of a message its record, if that says failed.
+// notifyIfFailed notifies the sender of a message if it is recorded as failed, at most once per
+// notifyEvery.
 func (sp *broadcaster) notifyIfFailed(sender ID) {
 	if r := sp.table.remote(sender); r != nil && r.State == Failed && sp.now-r.notifiedAt >= notifyEvery {
 		sp.notify(r)
 	}
 }
 
-// send sends m to the given members, leaving out those that are unknown: an unauthenticated
-// sender may name any ID.
+// send sends m to the given members. It skips unknown IDs, because an unauthenticated sender may
+// name any ID.
 func (sp *broadcaster) send(to []ID, m Message) {
-	if to = slices.DeleteFunc(to, func(id ID) bool { return sp.table.rows[id] == nil }); len(to) > 0 {
+	to = slices.DeleteFunc(to, func(id ID) bool { return sp.table.rows[id] == nil })
+	if len(to) > 0 {
 		sp.out.Sends = append(sp.out.Sends, Send{To: to, Msg: m})
 	}
 }

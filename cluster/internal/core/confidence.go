@@ -4,38 +4,45 @@ import (
 	"time"
 )
 
-// confidence is how far this peer can trust its own observations.
+// confidence tracks how far the local member can trust its own failure detection. It doubts its
+// view when it hears few of its partners (the ring neighbours with which it exchanges heartbeats),
+// and is cut off when it hears none. In a large cluster it first makes a roll call: it asks random
+// members for a sign of life.
 type confidence struct {
 	*env
 
-	cutOff            bool          // no partner is heard
-	cutOffAt          time.Duration // when cutOff became true
-	cutOffLong        bool          // that was buryAfter ago: all others are shown as failed
-	silentPartners    int           // partners that do not answer
-	fewHeardTicks     int           // ticks in a row in which few partners were heard, at most 2
-	doubtSince        time.Duration // since when this peer has doubted its view, 0 if it does not
-	stalledAt         time.Duration // when this process last did not run for a while
-	localHealthBudget time.Duration // for how long its waits still pass slower, at most stallWithin
-	lastTick          time.Duration // when the last Tick was, plus the gaps of Late since
+	cutOff         bool          // no partner is heard
+	cutOffAt       time.Duration // when cutOff became true
+	cutOffLong     bool          // cut off for suspectTimeout: all others are shown as failed
+	silentPartners int           // number of partners that do not answer
+	fewHeardTicks  int           // consecutive ticks in which few partners were heard, at most 2
+	doubtSince     time.Duration // since when the view has been in doubt, 0 if it is not
 
-	lastRollCall time.Duration              // when the last roll call was
-	rollCalls    int                        // roll calls in a row that too few have answered
-	senders      [watchWidth + 1]newsSender // of the latest news, the newest first
+	// Local health, as in Lifeguard: after a stall of this process, timeouts run slower.
+	stalledAt         time.Duration // when the last stall was reported
+	localHealthBudget time.Duration // how much longer timeouts run slower, at most stallWindow
+	lastTick          time.Duration // time of the last Tick, moved forward by any stalls since
+
+	lastRollCall time.Duration              // when the last roll call was sent
+	rollCalls    int                        // consecutive roll calls with too few answers so far
+	senders      [watchWidth + 1]newsSender // the latest distinct senders of gossip, newest first
 }
 
+// newsSender records when gossip last arrived from a member.
 type newsSender struct {
 	id ID
 	at time.Duration
 }
 
-// degraded reports whether the votes that this peer can count may be too few: it hears few
-// partners, or is out of rotation itself.
+// degraded reports whether the local member may be missing votes: it hears few partners, or is not
+// alive itself.
 func (cf *confidence) degraded() bool { return cf.fewHeardTicks > 0 || cf.self.State != Alive }
 
-// doubts reports whether this peer cannot tell which members are alive.
+// doubts reports whether the local member cannot tell which members are alive.
 func (cf *confidence) doubts() bool { return cf.fewHeardTicks > 0 || cf.doubtSince > 0 }
 
-// recordNewsFrom records that news of the member id has arrived.
+// recordNewsFrom records that gossip from the member id has arrived, by moving id to the front of
+// senders.
 func (cf *confidence) recordNewsFrom(id ID) {
 	if id == 0 {
 		return
@@ -48,25 +55,27 @@ func (cf *confidence) recordNewsFrom(id ID) {
 	cf.senders[0] = newsSender{id, cf.now}
 }
 
-// hasRecentNews reports whether more than watchWidth members have sent news within d.
+// hasRecentNews reports whether more than watchWidth members have sent gossip within d.
 func (cf *confidence) hasRecentNews(d time.Duration) bool {
 	last := cf.senders[watchWidth]
 	return last.id != 0 && cf.now-last.at <= d
 }
 
-// recentlyStalled reports whether this process was held up within stallWithin.
+// recentlyStalled reports whether this process was stalled within the last stallWindow.
 func (cf *confidence) recentlyStalled() bool {
 	return cf.stalledAt > 0 && cf.now-cf.stalledAt < stallWindow
 }
 
-// recordStall records a time in which this process did not run, and gives as much patience.
+// recordStall records that this process did not run for gap, and adds gap to the local health
+// budget.
 func (cf *confidence) recordStall(gap time.Duration) {
 	cf.postpone(&cf.lastTick, gap)
 	cf.localHealthBudget = min(cf.localHealthBudget+gap, stallWindow)
 	cf.stalledAt = cf.now
 }
 
-// spendLocalHealthBudget returns how much of the time since the last tick this peer has had patience for.
+// spendLocalHealthBudget deducts the time since the last tick from the budget, as far as it lasts,
+// and returns the amount deducted.
 func (cf *confidence) spendLocalHealthBudget() time.Duration {
 	passed := max(min(cf.now-cf.lastTick, cf.localHealthBudget), 0)
 	cf.lastTick = cf.now
@@ -74,7 +83,7 @@ func (cf *confidence) spendLocalHealthBudget() time.Duration {
 	return passed
 }
 
-// extendDeadlines takes d out of the time for which this peer has been cut off, or without news.
+// extendDeadlines extends by d the timeouts for being cut off and for missing gossip.
 func (cf *confidence) extendDeadlines(d time.Duration) {
 	cf.postpone(&cf.cutOffAt, d)
 	for i := range cf.senders {
@@ -82,8 +91,8 @@ func (cf *confidence) extendDeadlines(d time.Duration) {
 	}
 }
 
-// countFewHeard counts a tick, in which few partners were heard or not. It reports whether that is the
-// second such tick in a row, at which a doubt begins.
+// countFewHeard records whether few partners were heard in this tick. It reports whether this is
+// the second such tick in a row, at which the local member starts to doubt its view.
 func (cf *confidence) countFewHeard(few bool) bool {
 	switch {
 	case !few:
@@ -99,7 +108,7 @@ func (cf *confidence) setSilentPartners(partners int) { cf.silentPartners = part
 
 func (cf *confidence) setDoubt(since time.Duration) { cf.doubtSince = since }
 
-// tryStartRollCall reports whether a roll call is due, and counts it.
+// tryStartRollCall reports whether the caller should send a roll call now, and if so counts it.
 func (cf *confidence) tryStartRollCall(needed bool) bool {
 	if !needed || cf.hasRecentNews(redialAfter) {
 		cf.rollCalls = 0
@@ -117,13 +126,13 @@ func (cf *confidence) tryStartRollCall(needed bool) bool {
 	return true
 }
 
-// awaitsRollCall reports whether a doubt must wait for the answers to roll calls. A call has failed
-// when the next one is made.
+// awaitsRollCall reports whether the local member must wait for answers to roll calls before it
+// doubts its view. A roll call counts as failed when the next one is sent.
 func (cf *confidence) awaitsRollCall() bool {
 	return cf.doubtSince == 0 && cf.rollCalls <= maxFailedRollCalls
 }
 
-// setCutOff begins or ends a time in which no partner is heard. A doubt begins with it.
+// setCutOff records whether no partner is heard. Being cut off also puts the view in doubt.
 func (cf *confidence) setCutOff(cut bool) {
 	cf.cutOff = cut
 	cf.cutOffLong = false
@@ -133,7 +142,8 @@ func (cf *confidence) setCutOff(cut bool) {
 	}
 }
 
-// checkCutOffLong reports, once, that this peer has been cut off for buryAfter.
+// checkCutOffLong sets cutOffLong when the local member has been cut off for suspectTimeout. It
+// returns true only for the call that sets it.
 func (cf *confidence) checkCutOffLong() bool {
 	if !cf.cutOff || cf.cutOffLong || cf.now-cf.cutOffAt < suspectTimeout {
 		return false
@@ -142,7 +152,7 @@ func (cf *confidence) checkCutOffLong() bool {
 	return true
 }
 
-// resetAfterMove forgets what held up or cut off the earlier instance of this peer.
+// resetAfterMove clears the stall and cut-off state when the local member continues under a new ID.
 func (cf *confidence) resetAfterMove() {
 	cf.cutOff = false
 	cf.stalledAt = 0

@@ -7,17 +7,18 @@ import (
 
 // Config is fixed at the start of a Core.
 type Config struct {
-	Self        Rec // ID, Prev, Name, Addr, Version, WireMin, WireMax
-	Body        []byte
-	Data        any
+	// Self is the local member's record. The caller sets ID, Prev, Name, Addr, Version, WireMin and
+	// WireMax.
+	Self        Rec
+	Body        []byte        // the local member's encoded tags and services
+	Data        any           // Body in decoded form; opaque to this package
 	ForgetAfter time.Duration // how long members that failed or left are remembered
-	Ephemeral   bool          // this peer's name will not return
-	Answers     bool          // this peer answers calls
-	Seed        uint64        // for jitter; the same seed gives the same run
+	Ephemeral   bool          // the local member's name will not be used again after it exits
+	Answers     bool          // the local member answers remote calls from other members
+	Seed        uint64        // seeds the jitter; the same seed gives the same run
 }
 
-// Core is one peer's table of instances, and what it concludes from it. It is not safe
-// for concurrent use.
+// Core is one member's membership table and failure detector. It is not safe for concurrent use.
 type Core struct {
 	env
 	table       table
@@ -36,104 +37,119 @@ type Core struct {
 	identity    identityResolver
 }
 
-// wireParts gives each part those that it calls.
+// wireParts gives each component pointers to the components that it calls.
 func (c *Core) wireParts() {
-	e := &c.env
-	tb := &c.table
-	cf := &c.confidence
-	ws := &c.watches
-	vw := &c.view
-	sp := &c.broadcaster
-	rp := &c.antiEntropy
-	sr := &c.reconnector
-	md := &c.meta
-	me := &c.selfState
-	vt := &c.voting
-	hb := &c.beats
-	mg := &c.merger
-	dt := &c.detector
-	nm := &c.identity
-	tb.env = e
-	tb.onMissing = c.onMemberMissing
-	cf.env = e
-	ws.env = e
-	ws.table = tb
-	ws.confidence = cf
-	vw.env = e
-	vw.table = tb
-	vw.confidence = cf
-	vw.watches = ws
-	sp.env = e
-	sp.table = tb
-	sp.confidence = cf
-	sp.watches = ws
-	hb.env = e
-	hb.table = tb
-	hb.confidence = cf
-	hb.view = vw
-	rp.env = e
-	rp.table = tb
-	rp.confidence = cf
-	rp.watches = ws
-	rp.view = vw
-	rp.beats = hb
-	sr.env = e
-	sr.table = tb
-	sr.confidence = cf
-	sr.antiEntropy = rp
-	md.env = e
-	md.table = tb
-	md.view = vw
-	md.watches = ws
-	md.broadcaster = sp
-	me.env = e
-	me.table = tb
-	me.confidence = cf
-	me.watches = ws
-	me.broadcaster = sp
-	me.meta = md
-	vt.env = e
-	vt.table = tb
-	vt.confidence = cf
-	vt.watches = ws
-	vt.view = vw
-	vt.broadcaster = sp
-	vt.antiEntropy = rp
-	vt.meta = md
-	vt.selfState = me
-	mg.env = e
-	mg.table = tb
-	mg.confidence = cf
-	mg.watches = ws
-	mg.broadcaster = sp
-	mg.antiEntropy = rp
-	mg.meta = md
-	mg.selfState = me
-	mg.voting = vt
-	dt.env = e
-	dt.table = tb
-	dt.confidence = cf
-	dt.watches = ws
-	dt.view = vw
-	dt.broadcaster = sp
-	dt.antiEntropy = rp
-	dt.reconnector = sr
-	dt.selfState = me
-	dt.voting = vt
-	nm.env = e
-	nm.table = tb
-	nm.confidence = cf
-	nm.watches = ws
-	nm.view = vw
-	nm.broadcaster = sp
-	nm.antiEntropy = rp
-	nm.reconnector = sr
-	nm.selfState = me
+	shared := &c.env
+	table := &c.table
+	confidence := &c.confidence
+	watches := &c.watches
+	view := &c.view
+	broadcaster := &c.broadcaster
+	antiEntropy := &c.antiEntropy
+	reconnector := &c.reconnector
+	meta := &c.meta
+	selfState := &c.selfState
+	voting := &c.voting
+	beats := &c.beats
+	merger := &c.merger
+	detector := &c.detector
+	identity := &c.identity
+
+	table.env = shared
+	table.onMissing = c.onMemberMissing
+
+	confidence.env = shared
+
+	watches.env = shared
+	watches.table = table
+	watches.confidence = confidence
+
+	view.env = shared
+	view.table = table
+	view.confidence = confidence
+	view.watches = watches
+
+	broadcaster.env = shared
+	broadcaster.table = table
+	broadcaster.confidence = confidence
+	broadcaster.watches = watches
+
+	beats.env = shared
+	beats.table = table
+	beats.confidence = confidence
+	beats.view = view
+
+	antiEntropy.env = shared
+	antiEntropy.table = table
+	antiEntropy.confidence = confidence
+	antiEntropy.watches = watches
+	antiEntropy.view = view
+	antiEntropy.beats = beats
+
+	reconnector.env = shared
+	reconnector.table = table
+	reconnector.confidence = confidence
+	reconnector.antiEntropy = antiEntropy
+
+	meta.env = shared
+	meta.table = table
+	meta.view = view
+	meta.watches = watches
+	meta.broadcaster = broadcaster
+
+	selfState.env = shared
+	selfState.table = table
+	selfState.confidence = confidence
+	selfState.watches = watches
+	selfState.broadcaster = broadcaster
+	selfState.meta = meta
+
+	voting.env = shared
+	voting.table = table
+	voting.confidence = confidence
+	voting.watches = watches
+	voting.view = view
+	voting.broadcaster = broadcaster
+	voting.antiEntropy = antiEntropy
+	voting.meta = meta
+	voting.selfState = selfState
+
+	merger.env = shared
+	merger.table = table
+	merger.confidence = confidence
+	merger.watches = watches
+	merger.broadcaster = broadcaster
+	merger.antiEntropy = antiEntropy
+	merger.meta = meta
+	merger.selfState = selfState
+	merger.voting = voting
+
+	detector.env = shared
+	detector.table = table
+	detector.confidence = confidence
+	detector.watches = watches
+	detector.view = view
+	detector.broadcaster = broadcaster
+	detector.antiEntropy = antiEntropy
+	detector.reconnector = reconnector
+	detector.selfState = selfState
+	detector.voting = voting
+
+	identity.env = shared
+	identity.table = table
+	identity.confidence = confidence
+	identity.watches = watches
+	identity.view = view
+	identity.broadcaster = broadcaster
+	identity.antiEntropy = antiEntropy
+	identity.reconnector = reconnector
+	identity.selfState = selfState
 }
 
-// onMemberMissing tells repair and damping that r, which was in the state from, is no longer in rotation.
+// onMemberMissing is called when r becomes suspect, failed or forgotten; from is its previous
+// state. It updates the reconnect backoff and the detection of mass outages.
 func (c *Core) onMemberMissing(r *row, from State) {
-	if r.Cause == Crashed { // its process is gone, and its next start announces itself
+	if r.Cause == Crashed { // redial late: a restarted process announces itself
 		r.retry.next = c.now + c.rng.jitter(maxReconnectWait)
 	}
 	if from == Alive && r != c.self {
@@ -141,25 +157,29 @@ func (c *Core) onMemberMissing(r *row, from State) {
 	}
 }
 
-// Stats are counters and the present condition of a Core.
+// Stats contains the counters and the current condition of a Core.
 type Stats struct {
 	Suspicions uint64        // how often a member left rotation in this view
-	Flaps      uint64        // how often one came back
-	CutOff     bool          // no partner is heard
-	Blind      bool          // partners are heard, but no ping is answered
-	Trouble    Cause         // what is wrong with this peer, as it or others noticed
-	Damped     time.Duration // until this peer may return to rotation, 0 if it is in
-	Partners   int
-	Known      int      // instances in the table
-	Unseen     []Memory // peers of an earlier run, not seen since
-	Joined     bool     // a table was exchanged with another peer
+	Flaps      uint64        // how often a member returned to rotation
+	CutOff     bool          // no partner (ring neighbour) is heard
+	Blind      bool          // UDP is blocked: partners are heard over TCP, but pings fail
+	Trouble    Cause         // the local member's fault, as diagnosed by itself or by others
+	Damped     time.Duration // time until the local member may return to rotation; 0 if it is in
+	Partners   int           // number of members that exchange heartbeats with this one
+	Known      int           // number of instances in the table
+	Unseen     []Memory      // members remembered from an earlier run and not seen since
+	Joined     bool          // a table has been exchanged with another member
 }
 
 // New returns a Core that knows only itself. now is read from the clock that also times
 // all later Steps; it must not run backwards.
 func New(cfg Config, now time.Duration) *Core {
 	cfg.ForgetAfter = min(cfg.ForgetAfter, maxAge)
-	c := &Core{env: env{cfg: cfg, startedAt: now, now: now, rng: rng(cfg.Seed | 1)}, table: newTable(), confidence: confidence{lastTick: now}}
+	c := &Core{
+		env:        env{cfg: cfg, startedAt: now, now: now, rng: rng(cfg.Seed | 1)},
+		table:      newTable(),
+		confidence: confidence{lastTick: now},
+	}
 	c.wireParts()
 	rec := cfg.Self
 	rec.Epoch = max(rec.Epoch, 1)
@@ -246,15 +266,17 @@ func (c *Core) Step(now time.Duration, in Input) *Output {
 	case Remembered:
 		c.reconnector.remember(in.Peers)
 	}
-	for c.identity.resolve(); c.table.ringChanged; c.identity.resolve() {
-		c.detector.updatePartners() // a member that is no longer watched may be shown differently
+	c.identity.resolve()
+	for c.table.ringChanged {
+		c.detector.updatePartners()
+		c.identity.resolve() // a member that is no longer watched may be shown differently
 	}
 	c.broadcaster.flush()
 	c.firstTable = false
 	return &c.out
 }
 
-// First returns the Output of New: this peer joined.
+// First returns the Output of New, which reports that the local member joined.
 func (c *Core) First() *Output { return &c.out }
 
 func (c *Core) tick(links []Link) {
@@ -280,19 +302,23 @@ func (c *Core) tick(links []Link) {
 	}
 }
 
-// Open reports whether a decision or a request will be due soon. Then a Tick is due every
-// TickEvery.
+// Open reports whether a verdict, a metadata request or a rebroadcast is pending. While it is true,
+// the caller must send a Tick every TickEvery.
 func (c *Core) Open() bool {
 	return len(c.broadcaster.queue) > 0 || slices.ContainsFunc(c.table.scheduled, (*row).needsTick)
 }
 
-// Stats returns the present figures.
+// Stats returns the current counters and condition.
 func (c *Core) Stats() Stats {
 	s := c.view.stats
-	s.CutOff, s.Blind, s.Trouble, s.Damped = c.confidence.cutOff, c.antiEntropy.udpBlocked(), c.self.Cause, c.selfState.dampingRemaining(c.now)
+	s.CutOff = c.confidence.cutOff
+	s.Blind = c.antiEntropy.udpBlocked()
+	s.Trouble = c.self.Cause
+	s.Damped = c.selfState.dampingRemaining(c.now)
 	s.Partners = len(c.watches.partners)
 	s.Known = len(c.table.byID)
 	s.Joined = c.antiEntropy.joined
-	s.Unseen = slices.DeleteFunc(c.reconnector.unseen(), func(m Memory) bool { return m.Name == c.self.Name }) // nobody misses a duplicate
+	// A remembered member with the local member's name was a duplicate, and is not missing.
+	s.Unseen = slices.DeleteFunc(c.reconnector.unseen(), func(m Memory) bool { return m.Name == c.self.Name })
 	return s
 }

@@ -6,12 +6,13 @@ import (
 )
 
 const (
-	// lossyTicks is 6 s in ticks: the time constant of the moving average of delayed
-	// time.
+	// lossyTicks is the time constant, in ticks (6 s), of the moving averages of heartbeat delay.
 	lossyTicks = 30
 )
 
-// detector turns what the watch streams show into this peer's evidence about its partners.
+// detector is the local failure detector. It monitors the partners, the ring neighbours with which
+// the local member exchanges heartbeats over TCP connections (watch streams). It turns heartbeats,
+// broken streams and dial results into Evidence, on which voting decides.
 type detector struct {
 	*env
 	table       *table
@@ -25,7 +26,8 @@ type detector struct {
 	voting      *voting
 }
 
-// updatePartners watches the partners that the ring now gives this peer, and no others.
+// updatePartners starts and stops watches so that they match the current ring. The local member
+// dials its clockwise partners, and is dialled by the others.
 func (dt *detector) updatePartners() {
 	dt.table.clearRingChanged()
 	if dt.self.State == Left {
@@ -41,8 +43,8 @@ func (dt *detector) updatePartners() {
 		}
 	}
 	for i, r := range wanted {
-		// A member beyond the usual partners does not expect this peer, so this peer
-		// dials it.
+		// A member beyond the usual partners does not expect to be watched from here, so the local
+		// member must dial it.
 		isDialer := i >= usualEnd || slices.Contains(wanted[:numClockwise], r)
 		if r.watch == nil {
 			dt.watches.startWatch(r)
@@ -51,24 +53,26 @@ func (dt *detector) updatePartners() {
 			r.watch.dialing = false // no result of the dial will come
 		}
 		becameDialer := isDialer && !r.watch.isDialer
-		if r.watch.isDialer = isDialer; becameDialer && !r.watch.dialing {
+		r.watch.isDialer = isDialer
+		if becameDialer && !r.watch.dialing {
 			dt.watches.dial(r)
 		}
 	}
-	for i := 0; i < len(dt.table.scheduled); i++ { // with other partners there may be a majority now
+	// With a different set of partners the existing votes may now be a majority.
+	for i := 0; i < len(dt.table.scheduled); i++ {
 		if r := dt.table.scheduled[i]; r.awaitsVerdict() {
 			dt.voting.judge(r)
 		}
 	}
 }
 
-// handleStreamUp handles a new stream to or from id.
+// handleStreamUp handles a new stream to or from id. out is true if the local member dialled it.
 func (dt *detector) handleStreamUp(id ID, out bool) {
 	r := dt.table.remote(id)
 	if r == nil {
 		return
 	}
-	if r.State.gone() { // it is alive: tell it what its record says
+	if r.State.gone() { // r is alive after all: send it its record to refute
 		dt.broadcaster.notify(r)
 		return
 	}
@@ -84,11 +88,11 @@ func (dt *detector) handleStreamUp(id ID, out bool) {
 	}
 	dt.markHeard(r, dt.now)
 	if !w.addrVerified && !w.dialing {
-		dt.watches.dial(r) // r can dial this peer; find out whether this peer can dial r
+		dt.watches.dial(r) // r can dial the local member; check the opposite direction
 	}
 }
 
-// handleDialResult handles the result of a dial.
+// handleDialResult updates the evidence on id with the result of a dial.
 func (dt *detector) handleDialResult(id ID, result DialResult) {
 	r := dt.table.remote(id)
 	if r == nil || r.watch == nil {
@@ -101,9 +105,10 @@ func (dt *detector) handleDialResult(id ID, result DialResult) {
 		w.addrVerified = true
 		dt.markHeard(r, dt.now)
 	case Refused:
-		if dt.watches.hears(r) || r.lastNewsAt > w.brokenAt && dt.now-r.lastNewsAt <= silentAfter {
+		recentNews := r.lastNewsAt > w.brokenAt && dt.now-r.lastNewsAt <= silentAfter
+		if dt.watches.hears(r) || recentNews {
 			w.addrVerified = false
-			dt.reportNoRoute(r) // it is alive, and a firewall refuses
+			dt.reportNoRoute(r) // r is alive, so a firewall refused the dial
 		} else {
 			dt.setEvidence(r, Refuses)
 		}
@@ -114,29 +119,32 @@ func (dt *detector) handleDialResult(id ID, result DialResult) {
 	}
 }
 
-// reportNoRoute handles a failed dial to r, which is heard. It counts only after the first
-// second of a watch: one failure may be a lost packet.
+// reportNoRoute handles a failed dial to a partner that is heard. It ignores failures in the first
+// second of a watch, which may be a single lost packet.
 func (dt *detector) reportNoRoute(r *row) {
 	if w := r.watch; !w.addrVerified && dt.now-w.startedAt > redialAfter {
 		dt.setEvidence(r, NoRoute)
 	}
 }
 
-// handleStreamBroken handles a stream of r that ended without a closing message.
+// handleStreamBroken handles a stream of id that ended without a closing message, and redials.
 func (dt *detector) handleStreamBroken(id ID) {
 	r := dt.table.remote(id)
 	if r == nil || r.watch == nil {
 		return
 	}
 	w := r.watch
-	w.startedAt, w.lastHeard, w.brokenAt = max(w.startedAt, w.lastHeard), 0, dt.now // the silence counts from the last byte
+	w.startedAt = max(w.startedAt, w.lastHeard) // the silence counts from the last byte
+	w.lastHeard = 0
+	w.brokenAt = dt.now
 	if w.evidence == Hears {
-		w.evidence = Nothing // so that say announces when it is heard again
+		w.evidence = Nothing // so that setEvidence sees a change when r is heard again
 	}
 	dt.watches.dial(r)
 }
 
-// markHeard records that r was heard at a time.
+// markHeard records that the partner r was heard at the given time, and withdraws accusations that
+// this disproves.
 func (dt *detector) markHeard(r *row, at time.Duration) {
 	w := r.watch
 	if w == nil || at < max(w.lastHeard, w.startedAt, w.brokenAt) {
@@ -152,7 +160,7 @@ func (dt *detector) markHeard(r *row, at time.Duration) {
 	}
 	if r.State == Suspect && dt.now-r.notifiedAt >= notifyEvery {
 		dt.broadcaster.notify(r)
-		// r cannot refute that nobody can dial it. A partner that has dialled it can.
+		// r cannot itself refute that it is unreachable. A partner that has dialled it can.
 		if r.Cause == Unreachable && w.addrVerified && dt.voting.countVotes(r).noRoute == 0 {
 			dt.voting.castVote(r, false)
 		}
@@ -163,11 +171,14 @@ func (dt *detector) markHeard(r *row, at time.Duration) {
 	}
 }
 
-// setEvidence changes what this peer says of r to e. It tells the other partners if that accuses
-// r, or ends a doubt.
+// setEvidence sets the local evidence on r to e. It sends a vote to r's other partners if e accuses
+// r, withdraws an accusation, or answers their votes.
 func (dt *detector) setEvidence(r *row, e Evidence) {
 	w := r.watch
-	if w == nil || w.evidence == e || w.evidence == Refuses && e == Silent {
+	if w == nil || w.evidence == e {
+		return
+	}
+	if w.evidence == Refuses && e == Silent { // a refusal is the stronger evidence
 		return
 	}
 	old := w.evidence
@@ -203,7 +214,7 @@ func (dt *detector) readLinks(links []Link) {
 		if l.Out && l.Pending <= streamBrokenAfter && !dt.confidence.cutOff && !dt.confidence.recentlyStalled() {
 			updateAverage(&w.sendDelayShare, l.Pending > echoDelayedAfter)
 		}
-		r.lastSeen = max(r.lastSeen, l.Heard) // w.heard may be later: see forgive
+		r.lastSeen = max(r.lastSeen, l.Heard) // w.lastHeard may be later: see extendDeadlines
 		if l.Heard > w.lastHeard {
 			dt.markHeard(r, l.Heard)
 		}
@@ -213,8 +224,8 @@ func (dt *detector) readLinks(links []Link) {
 	}
 }
 
-// accuseSilent accuses the partners that are silent, and renews accusations: at most watchWidth
-// in each tick, so that a peer that is short of CPU time does not take it from others.
+// accuseSilent accuses the partners that are silent, and renews earlier accusations. It renews at
+// most watchWidth per tick, so that a member that is short of CPU time does not overload others.
 func (dt *detector) accuseSilent() {
 	if dt.self.State == Left {
 		return
@@ -236,8 +247,8 @@ func (dt *detector) accuseSilent() {
 	}
 }
 
-// updateAverage updates s, an exponential moving average of how often something was bad, in
-// 1/1024. Rounding ends its decay just below lossyTicks, which is below all limits.
+// updateAverage adds a sample to avg, an exponential moving average of the share of bad samples, in
+// 1/1024. Integer rounding stops its decay just below lossyTicks, which is below all thresholds.
 func updateAverage(avg *int, bad bool) {
 	sample := 0
 	if bad {

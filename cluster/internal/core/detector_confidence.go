@@ -6,38 +6,42 @@ import (
 )
 
 const (
-	// localHealthMultiplier is how much slower time counts for a peer that is patient: as much as the
-	// local health multiplier of Lifeguard stretches the timeouts of SWIM.
+	// localHealthMultiplier is the factor by which timeouts are stretched after this process has
+	// stalled. It equals the maximum by which Lifeguard stretches SWIM's timeouts.
 	localHealthMultiplier = 8
 
-	// rollCallSize is how many random members a peer asks when most of its partners are late. If
-	// half of the cluster is in reach, fewer than four answer once in a hundred times, and it
-	// asks again.
+	// rollCallSize is how many random members are asked for a sign of life when most partners are
+	// late. If half of the cluster is reachable, one roll call in a hundred gets fewer than four
+	// answers, and is repeated.
 	rollCallSize = 16
 
-	// maxFailedRollCalls is how many roll calls in a row must fail before a peer doubts its view.
+	// maxFailedRollCalls is how many consecutive roll calls must fail before the local member
+	// doubts its view.
 	maxFailedRollCalls = 2
 )
 
-// A peer that hears few of its partners, or none, cannot tell which members are alive: they
-// may be gone, or it may be cut off. What it shows then is for its own view alone.
+// A member that hears few or none of its partners (the ring neighbours with which it exchanges
+// heartbeats) cannot tell which members are alive: they may be gone, or it may be cut off. It then
+// doubts its view, and shows the others as suspect without gossiping that.
 
-// updateConfidence counts the partners that are heard, and updates cutOff and doubt.
+// updateConfidence counts the partners that are heard, and decides whether the local member doubts
+// its view or is cut off.
 func (dt *detector) updateConfidence() {
-	silent := 0
+	silent := 0 // partners that have been silent for silentAfter
 	heard := 0
-	counted := 0
-	opening := 0
+	counted := 0 // partners that are heard, or have had time to answer
+	opening := 0 // counted partners that are unheard, but not yet for silentAfter
 	anyHeard := false
-	for _, r := range dt.watches.partners { // followRing changes partners, but only at the end of a Step
+	for _, r := range dt.watches.partners { // partners change only at the end of a Step
 		w := r.watch
 		quiet := dt.now - max(w.lastHeard, w.startedAt)
 		hears := dt.watches.hears(r)
 		anyHeard = anyHeard || hears
 		if quiet > silentAfter {
-			silent++ // accuse nobody yet: if no partner is heard, this peer is cut off
+			silent++ // no accusation yet: the local member may be the one that is cut off
 		}
-		if w.evidence != Refuses && (hears || quiet > silentAfter-redialAfter) {
+		hadTimeToAnswer := hears || quiet > silentAfter-redialAfter
+		if w.evidence != Refuses && hadTimeToAnswer {
 			counted++
 			if hears {
 				heard++
@@ -46,25 +50,29 @@ func (dt *detector) updateConfidence() {
 			}
 		}
 	}
-	if counted-heard != dt.confidence.silentPartners { // the ring walk goes on for as many more members
+	// One more member is watched for each partner that does not answer.
+	if counted-heard != dt.confidence.silentPartners {
 		dt.confidence.setSilentPartners(counted - heard)
 		dt.table.markRingChanged()
 	}
 	if !anyHeard {
 		dt.antiEntropy.resetAckTimer()
 	}
-	if silent == 0 { // otherwise they are watched in place of dead ones
+	// Streams that are still opening count against the view only if they replace silent partners.
+	if silent == 0 {
 		counted -= opening
 	}
 	fewHeard := counted > 2 && 3*heard <= min(counted, 3*watchWidth)
 	if len(dt.table.ring) > rollCallSize {
 		dt.sendRollCallIfDue(fewHeard)
-		hasNews := dt.confidence.hasRecentNews(doubtWait) // only its part of the ring is gone
+		// If gossip still arrives, only the local part of the ring is gone.
+		hasNews := dt.confidence.hasRecentNews(doubtWait)
 		anyHeard = anyHeard || hasNews
 		fewHeard = fewHeard && !hasNews && !dt.confidence.awaitsRollCall()
 	}
 	dt.updateDoubt(fewHeard)
-	switch { // being cut off ends in heard, or here when all others are known to be gone
+	// The cut-off state ends in markHeard, or here once all other members are known to be gone.
+	switch {
 	case !anyHeard && silent > 1:
 		dt.setCutOff(true)
 	case len(dt.watches.partners) == 0:
@@ -75,8 +83,8 @@ func (dt *detector) updateConfidence() {
 	}
 }
 
-// sendRollCallIfDue asks random members for a sign of life when few partners are heard, and already when
-// most are late. In a large partition some members have all their partners on the other side.
+// sendRollCallIfDue asks random members for a sign of life when few partners are heard or most are
+// late. In a large partition some members have all their partners on the other side.
 func (dt *detector) sendRollCallIfDue(few bool) {
 	timely := 0
 	late := 0
@@ -92,28 +100,28 @@ func (dt *detector) sendRollCallIfDue(few bool) {
 		return
 	}
 	for _, id := range dt.watches.appendRandom(nil, rollCallSize) {
-		// Every version answers an accusation in an old epoch with its present record.
+		// Every version answers an accusation of an old incarnation with its current record.
 		dt.broadcaster.send([]ID{id}, Vote{About: id, From: dt.self.ID, Says: Silent})
 	}
 }
 
-// updateDoubt updates whether this peer doubts its view. It begins to when few partners
-// are heard in two ticks in a row, even if an earlier doubt has not ended. From then on it
-// shows as alive only members with a sign of life since.
+// updateDoubt starts or ends the doubt in the local view. A doubt starts when few partners are
+// heard in two consecutive ticks, even if an earlier doubt has not ended. From then on only members
+// with a newer sign of life are shown as alive.
 func (dt *detector) updateDoubt(few bool) {
 	if dt.confidence.countFewHeard(few) {
 		dt.setDoubt(dt.now)
 	}
 	if dt.confidence.fewHeardTicks == 0 && dt.confidence.doubtSince > 0 && !dt.confidence.cutOff && !slices.ContainsFunc(dt.watches.partners, dt.unconfirmed) {
 		dt.setDoubt(0)
-		if r := dt.watches.nearestHeard(1); r != nil { // it may have missed news
+		if r := dt.watches.nearestHeard(1); r != nil { // catch up on gossip that was missed
 			dt.antiEntropy.requestSync(r)
 		}
 	}
 }
 
-// unconfirmed reports whether the partner r is in rotation without a sign of life. One by way of
-// others counts, or a single broken link would keep this peer in doubt for ever.
+// unconfirmed reports whether the partner r is recorded as alive without a sign of life. Another
+// partner's vote counts as one; otherwise a single broken link would keep the doubt for ever.
 func (dt *detector) unconfirmed(r *row) bool {
 	return r.State == Alive && !dt.watches.confirmedAlive(r) && dt.voting.countVotes(r).hearing == 0
 }
@@ -123,8 +131,8 @@ func (dt *detector) setDoubt(since time.Duration) {
 	dt.view.refreshAll()
 }
 
-// setCutOff records whether no partner at all is heard. Then this peer is cut off, or the
-// last one alive, and it accuses nobody.
+// setCutOff records whether no partner at all is heard. The local member is then cut off or the
+// last one alive, and accuses no other member.
 func (dt *detector) setCutOff(cut bool) {
 	if cut == dt.confidence.cutOff {
 		return
@@ -146,13 +154,13 @@ func (dt *detector) setCutOff(cut bool) {
 	}
 }
 
-// handleStall handles a time in which this process did not run: others were not silent then, and
-// it was not healthy.
+// handleStall handles a gap in which this process did not run. The gap counts neither as silence of
+// other members nor as healthy time of the local one.
 func (dt *detector) handleStall(gap time.Duration) {
 	dt.extendDeadlines(gap)
 	for _, r := range dt.table.scheduled {
 		for i, v := range r.votes {
-			if v.evidence.accuses() { // patience does not keep these
+			if v.evidence.accuses() { // extendDeadlines has moved only the other votes
 				dt.postpone(&r.votes[i].at, gap)
 			}
 		}
@@ -162,17 +170,17 @@ func (dt *detector) handleStall(gap time.Duration) {
 	dt.out.Stalled = gap
 }
 
-// applyLocalHealth forgives most of the time since the last tick, while this peer has patience left.
-// It gets as much as it was held up, because a busy machine may hold up others, too.
-// Without this a cluster that is short of CPU time accuses healthy members, and the votes and
-// the dials to new partners keep it short of CPU time.
+// applyLocalHealth slows all timeouts by localHealthMultiplier while the local health budget lasts.
+// The budget equals the length of recent stalls, because an overloaded machine may stall other
+// members too. Without this, a cluster that is short of CPU time accuses healthy members, and the
+// resulting votes and dials keep it short of CPU time.
 func (dt *detector) applyLocalHealth() {
 	if passed := dt.confidence.spendLocalHealthBudget(); passed > 0 {
 		dt.extendDeadlines(passed - passed/localHealthMultiplier)
 	}
 }
 
-// extendDeadlines takes a time out of all waits for others.
+// extendDeadlines extends by d every timeout that waits for another member.
 func (dt *detector) extendDeadlines(d time.Duration) {
 	extend := func(at *time.Duration) { dt.postpone(at, d) }
 	for _, r := range dt.watches.partners {

@@ -4,8 +4,11 @@ import (
 	"slices"
 )
 
-// judge decides on r by the votes of its partners. Only a partner of r does so: others do
-// not hear r, and one mistaken vote would decide.
+// This file turns votes into verdicts: decisions that a member is suspect or failed. The voters
+// are the member's partners, the ring neighbours that exchange heartbeats with it.
+
+// judge declares r suspect or failed if the votes justify it. Only a partner of r does so: other
+// members do not monitor r, and one mistaken vote would decide.
 func (vt *voting) judge(r *row) {
 	if r == vt.self || r.State.gone() || vt.self.State == Left {
 		return
@@ -20,7 +23,9 @@ func (vt *voting) judge(r *row) {
 		if r.refusedAt == 0 {
 			r.refusedAt = vt.now
 		}
-		if 2*t.refused > t.voters || vt.now-r.refusedAt >= crashWait && t.refused > t.hearing+t.noRoute {
+		refusedByMajority := 2*t.refused > t.voters
+		refusalStands := vt.now-r.refusedAt >= crashWait && t.refused > t.hearing+t.noRoute
+		if refusedByMajority || refusalStands {
 			vt.declare(r, Failed, Crashed)
 			return
 		}
@@ -32,30 +37,34 @@ func (vt *voting) judge(r *row) {
 	} else if r.accusedAt == 0 {
 		r.accusedAt = vt.now
 	}
-	// Two accusers suffice if nobody hears r. A peer that is out of rotation, or hears
-	// few partners, waits longer: the votes that it can count are no majority.
+	// Two accusers suffice if no partner hears r. The local member waits longer if it is suspect
+	// itself or hears few partners, because it may be missing votes.
 	wait := silenceWait
 	if vt.confidence.degraded() {
 		wait = doubtWait
 	}
-	unheard := vt.watches.ownVote(r).accuses() && r.accusedAt > 0 && vt.now-r.accusedAt >= wait && t.hearing == 0 && vt.selfState.trouble == NoCause
-	// Among suspects one vote could be a majority.
+	waitedOut := r.accusedAt > 0 && vt.now-r.accusedAt >= wait
+	unheard := vt.watches.ownVote(r).accuses() && waitedOut && t.hearing == 0 && vt.selfState.trouble == NoCause
+	// A majority needs two accusers where the cluster has them: if r's other neighbours are
+	// suspect, a single vote would be a majority.
 	majority := 2*t.accusing > t.voters && t.accusing >= min(2, vt.table.numAlive-1) && vt.confidence.fewHeardTicks == 0
-	if r.State == Alive && (majority || unheard) {
+	convicted := majority || unheard
+	if r.State == Alive && convicted {
 		cause := Overdue
 		if t.noRoute > 0 {
 			cause = Unreachable
 		}
 		vt.declare(r, Suspect, cause)
 	}
-	if r.swimDead || r.State == Suspect && vt.now-r.stateSince >= suspectTimeout {
+	suspectTimedOut := r.State == Suspect && vt.now-r.stateSince >= suspectTimeout
+	if r.swimDead || suspectTimedOut {
 		vt.judgeSwim(r, t)
 	}
 	vt.view.refresh(r)
 }
 
-// askAgainIfUndecided asks the partners of r again in each tick until there is a decision: answers may
-// be lost.
+// askAgainIfUndecided asks the partners of an accused member for their votes in each tick until
+// there is a verdict, because answers may be lost.
 func (vt *voting) askAgainIfUndecided(r *row) {
 	if w := r.watch; w != nil && r.State == Alive && r.accusedAt > 0 && !vt.confidence.cutOff && w.lastVoteAt < vt.now {
 		w.lastVoteAt = vt.now
@@ -63,7 +72,7 @@ func (vt *voting) askAgainIfUndecided(r *row) {
 	}
 }
 
-// handleSwim handles SWIM's opinion of an instance.
+// handleSwim records whether memberlist's SWIM failure detector considers a member dead.
 func (vt *voting) handleSwim(in Swim) {
 	if r := vt.table.remote(in.Peer); r != nil && r.swimDead != in.Dead {
 		r.swimDead = in.Dead
@@ -75,22 +84,28 @@ func (vt *voting) handleSwim(in Swim) {
 	}
 }
 
-// judgeSwim decides on r after SWIM declared it dead, or after r was suspect for buryAfter. The
-// partners are asked. The verdict stands if one of them, or this peer, misses r and nobody hears
-// it. A member in rotation becomes suspect first, so that all take one way to failed.
+// judgeSwim decides on r after SWIM declared it dead, or after it has been suspect for
+// suspectTimeout. It asks the partners, and the verdict stands if at least one accuses r and none
+// hears it. An alive member becomes suspect first, so that every member takes the same path to
+// failed.
 func (vt *voting) judgeSwim(r *row, t tally) {
 	missed := t.accusing > 0 && t.hearing == 0 && t.noRoute == 0
+	// A member that has been flapping, or has reported its own fault, gets a longer timeout.
+	stable := r.Level == 0 && !r.selfReported()
+	mayFail := stable || vt.now-r.lastSeen >= dampedSuspectTimeout
 	switch {
-	case vt.self.State != Alive || vt.confidence.recentlyStalled(): // SWIM's messages may be lost or late as well: leave it to others
+	case vt.self.State != Alive || vt.confidence.recentlyStalled():
+		// SWIM's messages may be lost or late here as well, so other members must decide.
 	case !r.swimAsked:
 		r.swimAsked = true
 		r.swimCheckedAt = vt.now
 		vt.askPartners(r)
-	case vt.now-r.swimCheckedAt < askWait:
-	case r.State == Alive && r.watch.evidence.accuses() && vt.now-r.watch.evidenceSince < askWait: // the accusation has asked them anew
+	case vt.now-r.swimCheckedAt < askWait: // wait for the answers
+	case r.State == Alive && r.watch.evidence.accuses() && vt.now-r.watch.evidenceSince < askWait:
+		// A new local accusation has asked the partners again; wait for those answers.
 	case missed && r.State == Alive:
 		vt.declare(r, Suspect, Overdue)
-	case missed && (r.Level == 0 && !r.selfReported() || vt.now-r.lastSeen >= dampedSuspectTimeout):
+	case missed && mayFail:
 		vt.declare(r, Failed, Unreachable)
 	case vt.now-r.swimCheckedAt >= askAgainEvery:
 		r.swimCheckedAt = vt.now
@@ -101,7 +116,8 @@ func (vt *voting) judgeSwim(r *row, t tally) {
 	}
 }
 
-// declare changes the state of r to a worse one, and announces it to everybody.
+// declare changes the state of r to a worse one and gossips the verdict. While the local member is
+// cut off, it declares only crashes.
 func (vt *voting) declare(r *row, s State, cause Cause) {
 	if vt.confidence.cutOff && cause != Crashed {
 		return
@@ -117,14 +133,15 @@ func (vt *voting) declare(r *row, s State, cause Cause) {
 	vt.broadcaster.announce(r)
 }
 
-// requestConfirmation tells r the verdict rec, which may be outdated, and waits for its answer. With ask it
-// also asks the partners of r.
+// requestConfirmation holds back the verdict rec, which may be outdated, and sends it to r so that
+// r can refute it. With ask it also asks r's partners for their votes.
 func (vt *voting) requestConfirmation(r *row, rec *Rec, ask bool) {
 	if r.pendingAt > 0 && !rec.supersedes(r.pending) {
 		return
 	}
 	if r.pendingAt == 0 {
-		if r.pendingAt = vt.now; ask {
+		r.pendingAt = vt.now
+		if ask {
 			vt.askPartners(r)
 		}
 	}
@@ -134,7 +151,7 @@ func (vt *voting) requestConfirmation(r *row, rec *Rec, ask bool) {
 	vt.table.schedule(r)
 }
 
-// judgePending decides on a verdict from a table exchange after askWait.
+// judgePending applies a held-back verdict after askWait, unless r's partners hear it.
 func (vt *voting) judgePending(r *row, t tally) {
 	if r.pendingAt == 0 || vt.now-r.pendingAt < askWait {
 		return
@@ -143,21 +160,23 @@ func (vt *voting) judgePending(r *row, t tally) {
 	r.pending = nil
 	r.pendingAt = 0
 	if t.hearing > 0 && t.hearing >= t.accusing {
-		return // its partners hear it, so its answer will come, or another exchange
+		return // r is heard, so its refutation or another table exchange will follow
 	}
 	if p.supersedes(&r.Rec) {
 		vt.adopt(r, p)
 	}
 }
 
-// adopt updates r from rec.
+// adopt overwrites r with the newer record rec. A higher incarnation also clears the evidence
+// against r.
 func (vt *voting) adopt(r *row, rec *Rec) {
 	raised := rec.Epoch > r.Epoch
 	oldAddr := r.Addr
 	if raised && r.State == Alive && rec.State == Alive {
-		vt.selfState.recordMemberDown(vt.now, vt.table.numAlive) // and it is back already
+		vt.selfState.recordMemberDown(vt.now, vt.table.numAlive) // r had an outage and has already recovered
 	}
-	detailsChanged := raised && (r.Version != rec.Version || r.Addr != rec.Addr)
+	detailsDiffer := r.Version != rec.Version || r.Addr != rec.Addr
+	detailsChanged := raised && detailsDiffer
 	vt.table.edit(r, func() {
 		if r.State != rec.State {
 			r.stateSince = vt.now - rec.Age
@@ -179,7 +198,7 @@ func (vt *voting) adopt(r *row, rec *Rec) {
 	if raised {
 		r.lastNewsAt = vt.now
 		vt.clearEvidence(r)
-		vt.table.schedule(r) // SWIM may still hold it dead
+		vt.table.schedule(r) // SWIM may still consider r dead
 		vt.meta.scheduleFetch(r)
 	}
 	if r.Addr != oldAddr && r.watch != nil {
@@ -191,7 +210,7 @@ func (vt *voting) adopt(r *row, rec *Rec) {
 	}
 }
 
-// clearEvidence removes the evidence against r from before it raised its epoch.
+// clearEvidence discards the evidence against r from before it raised its incarnation.
 func (vt *voting) clearEvidence(r *row) {
 	r.votes = slices.DeleteFunc(r.votes, func(v vote) bool { return v.epoch < r.Epoch })
 	r.refusedAt = 0
@@ -201,7 +220,7 @@ func (vt *voting) clearEvidence(r *row) {
 	r.swimAsked = false
 	if w := r.watch; w != nil {
 		switch {
-		case w.evidence == NoRoute: // a new epoch does not make its address reachable
+		case w.evidence == NoRoute: // a new incarnation does not make the address reachable
 			w.lastVoteAt = 0
 		case w.evidence.accuses():
 			w.evidence = Nothing

@@ -10,7 +10,9 @@ const (
 	maxVotes = 16
 )
 
-// voting exchanges evidence with the other partners of a member, and reaches verdicts.
+// voting decides whether members are suspect or failed. Each member is monitored by its partners,
+// its neighbours on the ring. They send one another their Evidence as votes, and each partner
+// reaches a verdict from the votes that it has.
 type voting struct {
 	*env
 	table       *table
@@ -22,31 +24,31 @@ type voting struct {
 	meta        *metadataSync
 	selfState   *selfState
 
-	seq uint64 // of this peer's votes
+	seq uint64 // sequence number of the last vote sent
 }
 
-// vote is what another partner said of a member.
+// vote is a stored vote of another partner on a member.
 type vote struct {
 	from     ID
 	evidence Evidence
-	epoch    uint64 // of the accused member
-	seq      uint64
-	at       time.Duration
+	epoch    uint64        // the incarnation that the vote applies to
+	seq      uint64        // the sender's sequence number
+	at       time.Duration // when the vote arrived
 }
 
-// valid reports whether v counts at now for a member in this epoch. A vote may arrive
-// before the record that raised the epoch; then it counts once that record is here.
+// valid reports whether v is unexpired and applies to the incarnation epoch. A vote may arrive
+// before the record that raised the incarnation; it becomes valid once that record is here.
 func (v *vote) valid(epoch uint64, now time.Duration) bool {
 	return v.epoch == epoch && now-v.at < voteTTL
 }
 
 // tally counts the votes on a member.
 type tally struct {
-	voters   int // partners, and others that voted
-	accusing int
-	refused  int // of accuse, those that say Refuses
-	hearing  int
-	noRoute  int // of accuse, those that say NoRoute
+	voters   int // partners, plus other members that voted
+	accusing int // votes of Silent, NoRoute or Refuses
+	refused  int // votes of Refuses
+	hearing  int // votes of Hears
+	noRoute  int // votes of NoRoute
 }
 
 func (t *tally) add(e Evidence) {
@@ -64,14 +66,14 @@ func (t *tally) add(e Evidence) {
 	}
 }
 
-// voteIndex returns the index of the vote of id, -1 if there is none.
+// voteIndex returns the index in r.votes of the vote from id, -1 if there is none.
 func (r *row) voteIndex(id ID) int {
 	return slices.IndexFunc(r.votes, func(v vote) bool { return v.from == id })
 }
 
-// renewAccusation repeats an accusation. Once a silent member is suspect, only that member needs it:
-// it waits for the end of the accusations. The other partners are asked again before the
-// next verdict.
+// renewAccusation repeats the local accusation of r before it expires. Once a silent member is
+// suspect, the vote goes only to that member, which waits for the accusations to end before it
+// recovers. The other partners are asked again before the next verdict.
 func (vt *voting) renewAccusation(r *row) {
 	if r.State == Alive || r.watch.evidence != Silent {
 		vt.castVote(r, true)
@@ -82,8 +84,8 @@ func (vt *voting) renewAccusation(r *row) {
 	vt.broadcaster.send([]ID{r.ID}, Vote{About: r.ID, From: vt.self.ID, Epoch: r.Epoch, Seq: vt.seq, Says: r.watch.evidence, Ask: true})
 }
 
-// countVotes counts the votes on r. A partner whose own address refuses this peer is left out:
-// it cannot vote, and waiting for it would only delay the decision.
+// countVotes counts the votes on r. A partner whose own address refuses connections is left out: it
+// cannot vote, and waiting for it would only delay the verdict.
 func (vt *voting) countVotes(r *row) (t tally) {
 	var scratch [2 * watchWidth]*row
 	partners := vt.watches.voters(scratch[:0], r)
@@ -97,7 +99,7 @@ func (vt *voting) countVotes(r *row) (t tally) {
 			t.add(r.votes[i].evidence)
 		}
 	}
-	for _, v := range r.votes { // votes of members that are no partners of r any more
+	for _, v := range r.votes { // add the votes of former partners of r
 		if v.valid(r.Epoch, vt.now) && !slices.ContainsFunc(partners, func(p *row) bool { return p.ID == v.from }) {
 			if p := vt.table.rows[v.from]; p != nil && p.State == Alive {
 				t.voters++
@@ -108,7 +110,8 @@ func (vt *voting) countVotes(r *row) (t tally) {
 	return t
 }
 
-// castVote sends this peer's vote on its partner r to the other partners of r, and to r.
+// castVote sends the local vote on the partner r to r and to its other partners. With ask they
+// answer with their own votes.
 func (vt *voting) castVote(r *row, ask bool) {
 	if vt.self.State == Left {
 		return
@@ -117,9 +120,9 @@ func (vt *voting) castVote(r *row, ask bool) {
 	vt.sendVote(r, r.watch.evidence, ask)
 }
 
-// answer sends this peer's vote on r to asker. If this peer hears r, it also tells the
-// other partners from time to time, so that mistaken votes do not decide. A peer that was
-// held up does not: such answers would keep a busy machine busy.
+// answer sends the local vote on r to asker. If the local member hears r, it also tells r's other
+// partners from time to time, so that mistaken votes do not decide. It skips that after a stall,
+// because the extra messages would keep an overloaded machine busy.
 func (vt *voting) answer(r *row, asker ID) {
 	says := vt.watches.ownVote(r)
 	if says == Hears && !vt.confidence.recentlyStalled() && vt.now-r.defendedAt >= crashWait/2 {
@@ -135,6 +138,7 @@ func (vt *voting) answer(r *row, asker ID) {
 	}
 }
 
+// sendVote sends a vote on r to r and to its other partners.
 func (vt *voting) sendVote(r *row, says Evidence, ask bool) {
 	vt.seq++
 	to := make([]ID, 0, 2*watchWidth+1)
@@ -159,23 +163,25 @@ func (vt *voting) handleVote(v Vote) {
 	r := vt.table.rows[v.About]
 	if r == nil {
 		if from := vt.table.remote(v.From); from != nil && vt.now >= vt.antiEntropy.nextSyncAt {
-			vt.antiEntropy.startSync(from) // it knows more than this peer, and waits for its answer
+			vt.antiEntropy.startSync(from) // the sender knows a member that is missing here
 		}
 		return
 	}
-	// One side has missed that r raised its epoch, or that r is gone. If it is the
-	// sender, this tells it; if it is this peer, the sender answers.
-	if v.Epoch != r.Epoch || v.Ask && r.State.gone() {
+	// One side has missed that r raised its incarnation, or that r is gone. The correction updates
+	// the sender, or makes the sender answer with its newer record.
+	asksAboutGone := v.Ask && r.State.gone()
+	if v.Epoch != r.Epoch || asksAboutGone {
 		vt.broadcaster.sendCorrection(v.From, r)
 	}
-	if v.Epoch < r.Epoch || v.Epoch == r.Epoch && r.State.gone() {
+	alreadyGone := v.Epoch == r.Epoch && r.State.gone()
+	if v.Epoch < r.Epoch || alreadyGone {
 		return
 	}
 	if v.Says != Nothing {
 		vt.storeVote(r, v)
 	}
 	if v.Says == Refuses && r.watch != nil && !r.watch.evidence.accuses() && !r.watch.dialing && vt.now-r.watch.lastDialAt > redialAfter/4 {
-		vt.watches.dial(r) // one accusation is enough to check it
+		vt.watches.dial(r) // check the reported refusal at first hand
 	}
 	if v.Ask {
 		vt.answer(r, v.From)

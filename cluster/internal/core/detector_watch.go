@@ -6,36 +6,42 @@ import (
 )
 
 const (
-	// watchWidth is how many members a peer watches on either side of it on the ring. Six
-	// partners still have a majority if two of them are dead.
+	// watchWidth is how many members are watched on either side of the local member on the ring.
+	// These are its partners. Six partners still have a majority if two of them are dead.
 	watchWidth = 3
 
-	// maxSuspectDials is up to how many suspects each is dialled as soon as it is due. (sim)
+	// maxSuspectDials is the number of suspects up to which every due redial is made. With more
+	// suspects, redials are sampled. It was chosen in the simulator.
 	maxSuspectDials = 4
 
-	// walkLimit bounds how far a walk on the ring goes past suspects.
+	// walkLimit is the most ring positions that a search for partners visits in one direction.
 	walkLimit = 64
 )
 
-// watch is this peer's view of one of its partners.
+// watch is the local member's monitoring state for one partner. Partners exchange heartbeats over
+// a TCP connection, the watch stream.
 type watch struct {
-	isDialer       bool          // this peer dials it, and keeps the stream open
-	outboundOpen   bool          // that stream is open, according to the present tick
-	startedAt      time.Duration // when the watch began, or the epoch was raised
-	lastHeard      time.Duration // when its last byte arrived, 0 if none has
-	brokenAt       time.Duration // when a stream last broke: what was heard before proves nothing
-	evidence       Evidence      // what this peer says of it
-	evidenceSince  time.Duration // since when it has said so
-	lastVoteAt     time.Duration // when the others were last told
-	dialing        bool
-	lastDialAt     time.Duration // when the last dial began
-	addrVerified   bool          // a dial to its address succeeded
-	lastAckAt      time.Duration // when it last answered a ping
-	sendDelayShare int           // share of time in which heartbeats to it were delayed, in 1/1024
-	recvDelayShare int           // share of time in which its heartbeats were late, in 1/1024
+	isDialer     bool          // the local member dials the stream and keeps it open
+	outboundOpen bool          // the dialled stream was open at the last tick
+	dialing      bool          // a dial is in progress
+	lastDialAt   time.Duration // when the last dial began
+	addrVerified bool          // a dial to the partner's address has succeeded
+
+	startedAt time.Duration // when the watch began or restarted; silence counts from here
+	lastHeard time.Duration // when the partner's last byte arrived, 0 if none has
+	brokenAt  time.Duration // when a stream last broke; earlier heartbeats prove nothing
+	lastAckAt time.Duration // when the partner last answered a ping
+
+	evidence      Evidence      // the local member's observation of the partner
+	evidenceSince time.Duration // when evidence last changed
+	lastVoteAt    time.Duration // when evidence was last sent as a vote
+
+	sendDelayShare int // share of time in which heartbeats to the partner were delayed, in 1/1024
+	recvDelayShare int // share of time in which heartbeats from the partner were late, in 1/1024
 }
 
-// watchSet is the members with which this peer shares watch streams, and their order on the ring.
+// watchSet chooses and tracks the partners of the local member. The ring that it chooses from
+// contains all alive and suspect members, ordered by a hash of their ID.
 type watchSet struct {
 	*env
 	table      *table
@@ -45,20 +51,28 @@ type watchSet struct {
 	nextRedial int // index in partners of the next one to redial
 }
 
-// nearestHeard returns the nearest partner in one direction that is heard, nil if there is none.
+// ringAt returns the member that is offset positions from index at, wrapping around the ring.
+// offset may be negative.
+func ringAt(ring []*row, at, offset int) *row {
+	n := len(ring)
+	return ring[((at+offset)%n+n)%n]
+}
+
+// nearestHeard returns the nearest partner that is heard, or nil if there is none. step is the
+// direction on the ring: 1 or -1.
 func (ws *watchSet) nearestHeard(step int) *row {
 	ring := ws.table.ring
 	at, _ := slices.BinarySearchFunc(ring, ws.self, compareRing)
-	for i, n := 1, len(ring); i < n && i <= walkLimit; i++ {
-		if o := ring[((at+i*step)%n+n)%n]; ws.hears(o) {
+	for i := 1; i < len(ring) && i <= walkLimit; i++ {
+		if o := ringAt(ring, at, i*step); ws.hears(o) {
 			return o
 		}
 	}
 	return nil
 }
 
-// appendRandom fills to up to n members with random ones that are in rotation, and that this peer does
-// not accuse. It may find fewer if they are rare.
+// appendRandom appends random alive members to the list until it has n entries, skipping members
+// that the local member accuses. It may find fewer if suitable members are rare.
 func (ws *watchSet) appendRandom(to []ID, n int) []ID {
 	ring := ws.table.ring
 	for try := 0; try < 16*n && len(to) < n && len(ring) > 0; try++ {
@@ -70,15 +84,19 @@ func (ws *watchSet) appendRandom(to []ID, n int) []ID {
 	return to
 }
 
-// confirmedAlive reports whether this peer is sure that r is alive: it does not doubt its view,
-// or it has had a sign of life of r since it began to.
+// confirmedAlive reports whether the local member is sure that r is alive: it does not doubt its
+// view, or it has had a sign of life from r since the doubt began.
 func (ws *watchSet) confirmedAlive(r *row) bool {
-	return ws.confidence.doubtSince == 0 || ws.hears(r) || r.lastSeen > ws.confidence.doubtSince && (r.watch == nil || r.watch.evidence != Silent)
+	if ws.confidence.doubtSince == 0 || ws.hears(r) {
+		return true
+	}
+	silent := r.watch != nil && r.watch.evidence == Silent
+	return r.lastSeen > ws.confidence.doubtSince && !silent
 }
 
-// lossy reports whether most links of this peer lose packets: both the streams that it
-// dialled and, by their late heartbeats, those of its other partners. If only the dialled
-// ones were slow, the fault might be its neighbours'.
+// lossy reports whether most links of the local member lose packets, by comparing their median
+// delay shares with limit. Both outgoing and incoming heartbeats must be delayed: if only the
+// dialled streams were slow, the fault might be the neighbours'.
 func (ws *watchSet) lossy(limit int) bool {
 	var scratch [2][4 * watchWidth]int
 	sendDelays := scratch[0][:0]
@@ -92,7 +110,7 @@ func (ws *watchSet) lossy(limit int) bool {
 	return len(sendDelays) >= 3 && median(sendDelays) > limit && median(recvDelays) > limit/recvLimitDivisor
 }
 
-// countHeard counts the partners that this peer hears.
+// countHeard returns the number of partners that are heard.
 func (ws *watchSet) countHeard() (n int) {
 	for _, r := range ws.partners {
 		if ws.hears(r) {
@@ -112,18 +130,21 @@ func (ws *watchSet) startWatch(r *row) {
 func (ws *watchSet) unwatch(r *row) {
 	ws.partners = deleteRow(ws.partners, r)
 	r.watch = nil
-	r.refusedAt, r.accusedAt = 0, 0 // only a partner keeps them up to date
+	// Only a partner of r keeps these times up to date.
+	r.refusedAt = 0
+	r.accusedAt = 0
 	ws.closeStreams(r, false)
 	ws.table.markDirty(r)
 }
 
-// closeStreams closes the streams of r. One that this Step asked for is not dialled.
+// closeStreams closes the streams of r, or only the outbound one, and cancels any dial to r that
+// this Step has requested.
 func (ws *watchSet) closeStreams(r *row, onlyOut bool) {
 	ws.out.Dials = slices.DeleteFunc(ws.out.Dials, func(d Dial) bool { return d.Peer == r.ID })
 	ws.out.Closes = append(ws.out.Closes, Close{Peer: r.ID, OnlyOut: onlyOut})
 }
 
-// dial asks for a stream to r, or only for a probe if r is to dial this peer.
+// dial requests a stream to r, or only a probe if r is the side that dials.
 func (ws *watchSet) dial(r *row) {
 	w := r.watch
 	w.dialing = true
@@ -137,21 +158,18 @@ func (ws *watchSet) hears(r *row) bool {
 	return w != nil && w.lastHeard > 0 && ws.now-w.lastHeard <= silentAfter
 }
 
-// redial dials partners that are silent or whose address is unproven: at most watchWidth
-// in each tick, in turn.
+// redial dials the partners that are silent, lack their outbound stream or have an unverified
+// address: at most watchWidth per tick, round robin.
 func (ws *watchSet) redial() {
 	dials := 0
-	for i, n := 0, len(ws.partners); i < n; i++ {
+	n := len(ws.partners)
+	for i := range n {
 		r := ws.partners[(ws.nextRedial+i)%n]
-		w := r.watch
-		since := ws.now - w.lastDialAt
-		if w.dialing || ((ws.now-max(w.lastHeard, w.startedAt) <= redialAfter && (!w.isDialer || w.outboundOpen)) || since <= redialAfter) && (w.addrVerified || since <= verifyAddrEvery) {
+		if !r.watch.dialDue(ws.now) || ws.skipsRedial(r) {
 			continue
 		}
-		if ws.skipsRedial(r) {
-			continue
-		}
-		if dials++; dials > watchWidth {
+		dials++
+		if dials > watchWidth {
 			ws.nextRedial = (ws.nextRedial + i) % n
 			return
 		}
@@ -159,28 +177,47 @@ func (ws *watchSet) redial() {
 	}
 }
 
-// skipsRedial reports whether to put off a dial to r for a tick, because r is one of many silent
-// suspects. The first dial that gets through ends a partition for all, so all suspects together
-// need no more dials than fewSuspects do. A member that returns alone dials its partners itself.
+// dialDue reports whether the partner should be dialled now, to replace its stream or to verify
+// its address.
+func (w *watch) dialDue(now time.Duration) bool {
+	if w.dialing {
+		return false
+	}
+	sinceDial := now - w.lastDialAt
+	silent := now-max(w.lastHeard, w.startedAt) > redialAfter
+	streamMissing := w.isDialer && !w.outboundOpen
+	needsStream := silent || streamMissing
+	if needsStream && sinceDial > redialAfter {
+		return true
+	}
+	return !w.addrVerified && sinceDial > verifyAddrEvery
+}
+
+// skipsRedial randomly decides to put off a dial to r for a tick if r is one of many silent
+// suspects. The first dial that gets through ends a partition for all of them, so together they
+// need no more dials than maxSuspectDials suspects. A member that returns alone dials its partners.
 func (ws *watchSet) skipsRedial(r *row) bool {
 	suspects := uint64(len(ws.table.ring) - ws.table.numAlive)
 	return suspects > maxSuspectDials && r.overdue() && !ws.hears(r) && !ws.confidence.cutOff && ws.rng.next()%suspects >= maxSuspectDials
 }
 
-// walk appends to dst the members that this peer watches in one direction, and returns
-// the index in dst after the last usual partner. Usual partners are the next watchWidth
-// members that have a vote, and members without a vote among them. Members with equal
-// tables agree on them. For each that does not answer the walk goes on, among the dead
-// twice as far each time, until it finds members that are alive. They see the same dead
-// from the other side.
+// walk appends to dst the members to watch in one ring direction, and returns the index in dst
+// after the last usual partner.
+//
+// The usual partners are the next watchWidth members that have a vote, plus any members without a
+// vote between them. Members with equal tables agree on them. The walk goes one member further for
+// each partner that does not respond, and through a run of dead members twice as far each time,
+// until it finds live ones. These watch the same dead members from the other side.
 func (ws *watchSet) walk(dst []*row, step int) (all []*row, usualEnd int) {
 	at, found := slices.BinarySearchFunc(ws.table.ring, ws.self, compareRing)
 	if !found {
 		return dst, len(dst)
 	}
 	n := len(ws.table.ring)
-	for i, responsive, silent := 1, 0, 0; i < n && i <= walkLimit && responsive < max(watchWidth, silent); i++ {
-		o := ws.table.ring[((at+i*step)%n+n)%n]
+	responsive := 0
+	silent := 0
+	for i := 1; i < n && i <= walkLimit && responsive < max(watchWidth, silent); i++ {
+		o := ringAt(ws.table.ring, at, i*step)
 		dst = append(dst, o)
 		if ws.hasVote(o) {
 			if ws.responsive(o) {
@@ -199,15 +236,15 @@ func (ws *watchSet) walk(dst []*row, step int) (all []*row, usualEnd int) {
 	return dst, usualEnd
 }
 
-// responsive reports whether o may be alive: it is heard, or a new watch has not had time
-// for an answer.
+// responsive reports whether o may be alive: it is heard, is not watched, or its watch is too new
+// to have had an answer.
 func (ws *watchSet) responsive(o *row) bool {
 	w := o.watch
 	return w == nil || ws.hears(o) || ws.now-max(w.lastHeard, w.startedAt) <= silentAfter-redialAfter
 }
 
-// voters appends to dst the members whose votes on r are waited for, each once: of the
-// watchWidth members on either side of r those that have a vote.
+// voters appends to dst the members whose votes on r are awaited, without duplicates. These are the
+// members within watchWidth ring positions of r that have a vote.
 func (ws *watchSet) voters(dst []*row, r *row) []*row {
 	at, found := slices.BinarySearchFunc(ws.table.ring, r, compareRing)
 	if !found {
@@ -216,8 +253,9 @@ func (ws *watchSet) voters(dst []*row, r *row) []*row {
 	n := len(ws.table.ring)
 	first := len(dst)
 	for i := 1; i <= watchWidth && i < n; i++ {
-		for _, o := range []*row{ws.table.ring[(at+i)%n], ws.table.ring[(at-i+n)%n]} {
-			if (o == ws.self || ws.hasVote(o)) && !slices.Contains(dst[first:], o) {
+		for _, o := range []*row{ringAt(ws.table.ring, at, i), ringAt(ws.table.ring, at, -i)} {
+			isVoter := o == ws.self || ws.hasVote(o)
+			if isVoter && !slices.Contains(dst[first:], o) {
 				dst = append(dst, o)
 			}
 		}
@@ -225,9 +263,9 @@ func (ws *watchSet) voters(dst []*row, r *row) []*row {
 	return dst
 }
 
-// partnersOf appends to dst the members to tell and ask about r, each once: the next
-// watchWidth members on either side of r that have a vote, and one more for each of them
-// that does not answer this peer.
+// partnersOf appends to dst the recipients of votes on r, without duplicates: the next watchWidth
+// members on either side of r that have a vote, and one more for each of them that does not respond
+// to the local member.
 func (ws *watchSet) partnersOf(dst []*row, r *row) []*row {
 	at, found := slices.BinarySearchFunc(ws.table.ring, r, compareRing)
 	if !found {
@@ -236,8 +274,10 @@ func (ws *watchSet) partnersOf(dst []*row, r *row) []*row {
 	n := len(ws.table.ring)
 	first := len(dst)
 	for _, step := range []int{1, -1} {
-		for i, voters, numResponsive := 1, 0, 0; i < n && i <= walkLimit && numResponsive < watchWidth; i++ {
-			o := ws.table.ring[((at+i*step)%n+n)%n]
+		voters := 0
+		numResponsive := 0
+		for i := 1; i < n && i <= walkLimit && numResponsive < watchWidth; i++ {
+			o := ringAt(ws.table.ring, at, i*step)
 			if o != ws.self && !ws.hasVote(o) {
 				continue
 			}
@@ -245,7 +285,9 @@ func (ws *watchSet) partnersOf(dst []*row, r *row) []*row {
 			if responsive {
 				numResponsive++
 			}
-			if voters++; (responsive || voters <= watchWidth) && !slices.Contains(dst[first:], o) {
+			voters++
+			include := responsive || voters <= watchWidth
+			if include && !slices.Contains(dst[first:], o) {
 				dst = append(dst, o)
 			}
 		}
@@ -253,26 +295,27 @@ func (ws *watchSet) partnersOf(dst []*row, r *row) []*row {
 	return dst
 }
 
-// hasVote reports whether o has a vote: it is in rotation, and its address does not refuse
-// this peer.
+// hasVote reports whether o may vote on its neighbours: it is alive, and its address does not
+// refuse the local member's dials.
 func (ws *watchSet) hasVote(o *row) bool {
 	return o.State == Alive && (o.watch == nil || o.watch.evidence != Refuses)
 }
 
-// ownVote returns this peer's own vote on r. A peer that is held up is slow to accuse, but it
-// does not contradict others with an old sign of life.
+// ownVote returns the local member's vote on r. After a stall the local member is slow to accuse,
+// but it does not contradict others with an old sign of life.
 func (ws *watchSet) ownVote(r *row) Evidence {
-	switch w := r.watch; {
-	case w == nil:
+	w := r.watch
+	if w == nil {
 		return Nothing
-	case w.evidence == Hears && (!ws.hears(r) || ws.now-r.lastSeen > silentAfter+stallWindow):
-		return Nothing
-	default:
-		return w.evidence
 	}
+	outdated := !ws.hears(r) || ws.now-r.lastSeen > silentAfter+stallWindow
+	if w.evidence == Hears && outdated {
+		return Nothing
+	}
+	return w.evidence
 }
 
-// median sorts of and returns its middle value, the lower one of two.
+// median sorts values and returns the middle one, or the lower of the two middle ones.
 func median(values []int) int {
 	slices.Sort(values)
 	return values[(len(values)-1)/2]

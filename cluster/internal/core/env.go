@@ -9,28 +9,34 @@ const (
 	never = time.Duration(1<<63 - 1)
 )
 
-// env is what all parts share: the clock, the random numbers and the Output of the present Step.
+// env is the state that all components of a Core share: the clock, the random number generator and
+// the Output of the current Step.
 type env struct {
-	cfg        Config
-	startedAt  time.Duration // when New was called
-	now        time.Duration
-	self       *row // this peer
-	firstTable bool // the input is this peer's first table: its records are new only to this peer
+	cfg       Config
+	startedAt time.Duration // when New was called
+	now       time.Duration // the time of the current Step
+	self      *row          // the local member's table entry
+	// firstTable is true while the current input is the first membership table received. Its
+	// records are new to the local member only, so most need no rebroadcast.
+	firstTable bool
 	rng        rng
 	out        Output
 }
 
+// log adds a log line to the Output.
 func (e *env) log(level LogLevel, text string, args ...any) {
 	e.out.Logs = append(e.out.Logs, Log{level, text, args})
 }
 
-// postpone makes a past time later by d, unless it is 0.
+// postpone moves the timestamp *at forward by d, but not beyond now, which extends any timeout that
+// is measured from it. A zero timestamp means "unset" and is left alone.
 func (e *env) postpone(at *time.Duration, d time.Duration) {
 	if *at > 0 {
 		*at = min(*at+d, e.now)
 	}
 }
 
+// reset empties o and keeps the capacity of its slices.
 func (o *Output) reset() {
 	o.Changes = o.Changes[:0]
 	o.Sends = o.Sends[:0]

@@ -5,21 +5,22 @@ import (
 )
 
 const (
-	// maxDigestBeats is how many heartbeats travel with the answer to a ping.
+	// maxDigestBeats is the most heartbeats that are piggybacked on the ack of a ping.
 	maxDigestBeats = 64
 )
 
-// heartbeats are the signs of life that members relay to one another in their acks.
+// heartbeats gossips when each member was last alive. Members piggyback the heartbeats that they
+// know on their acks to SWIM pings.
 type heartbeats struct {
 	*env
 	table      *table
 	confidence *confidence
 	view       *view
 
-	nextIndex int // index in byID of the heartbeat that Digest forwards next
+	nextIndex int // index in table.byID of the member whose heartbeat is forwarded next
 }
 
-// handleBeats handles heartbeats that others forwarded.
+// handleBeats updates the last-seen and start times of members from forwarded heartbeats.
 func (hb *heartbeats) handleBeats(beats []Beat) {
 	for _, b := range beats {
 		r := hb.table.rows[b.Peer]
@@ -27,10 +28,12 @@ func (hb *heartbeats) handleBeats(beats []Beat) {
 			continue
 		}
 		r.beatCount = b.Count
-		r.startedAt = hb.now - max(b.Age, 0) - time.Duration(b.Count-1)*time.Second
-		if at := hb.now - max(b.Age, 0); at > r.lastSeen {
-			r.lastSeen = at
-			b.Age = at
+		sentAt := hb.now - max(b.Age, 0)
+		uptime := time.Duration(b.Count-1) * time.Second
+		r.startedAt = sentAt - uptime
+		if sentAt > r.lastSeen {
+			r.lastSeen = sentAt
+			b.Age = sentAt // in Output.Heard, Age is a point in time
 			hb.out.Heard = append(hb.out.Heard, b)
 			if hb.confidence.doubtSince > 0 {
 				hb.view.refresh(r)
@@ -39,12 +42,12 @@ func (hb *heartbeats) handleBeats(beats []Beat) {
 	}
 }
 
-// Digest appends to dst the heartbeats to send with an ack, this peer's own first. In a
-// large cluster the others take turns.
+// Digest appends to dst the heartbeats to send with an ack, the local member's first. In a large
+// cluster successive calls cover the other members round robin.
 func (c *Core) Digest(dst []Beat, now time.Duration) []Beat { return c.Beats(dst, now, maxDigestBeats) }
 
-// Beats is like Digest, with at most so many heartbeats. The Count of each is the time for
-// which its member has run, in seconds, rounded up.
+// Beats is like Digest, with at most limit heartbeats. The Count of each is its member's uptime in
+// seconds, rounded up.
 func (c *Core) Beats(dst []Beat, now time.Duration, limit int) []Beat {
 	return c.beats.digest(dst, now, limit)
 }
@@ -63,9 +66,9 @@ func (hb *heartbeats) digest(dst []Beat, now time.Duration, limit int) []Beat {
 	return dst
 }
 
-// Began returns when that peer started, at the latest. It is negative if the peer is older
-// than this one. It may be seconds too late in a large cluster, because a heartbeat that
-// others forward is older than they say.
+// Began returns the latest time at which the member id can have started, on the clock of Step. It
+// is negative if that member is older than the local one. In a large cluster it may be seconds too
+// late, because a forwarded heartbeat is older than its stated age.
 func (c *Core) Began(id ID) time.Duration {
 	r := c.table.rows[id]
 	switch {

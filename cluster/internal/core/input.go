@@ -5,34 +5,35 @@ import (
 	"time"
 )
 
-// Input is something that happened.
+// Input is an event that the caller passes to Core.Step.
 type Input interface{ input() }
 
 type (
-	// Tick is due every TickEvery, and at least with each heartbeat while nothing happens.
-	// Links is the state of each watch stream.
+	// Tick drives the timers. It is due every TickEvery while Core.Open is true, and otherwise at
+	// least once per heartbeat. Links is the state of the watch streams, the TCP connections over
+	// which members exchange heartbeats.
 	Tick struct{ Links []Link }
-	// Late says that this process did not run for Gap. The silence of other members in
-	// that time proves nothing.
+	// Late reports that this process was stalled for Gap. The silence of other members during that
+	// time proves nothing.
 	Late struct{ Gap time.Duration }
-	// Up says that a watch stream to or from Peer is open. Out is true if this peer
-	// dialled it, which proves that the address of Peer can be dialled.
+	// Up reports that a watch stream to or from Peer is open. Out is true if the local member
+	// dialled it, which proves that Peer's address is reachable.
 	Up struct {
 		Peer ID
 		Out  bool
 	}
-	// Heard says that Peer was heard after a second of silence.
+	// Heard reports that Peer was heard again after a second of silence.
 	Heard struct{ Peer ID }
-	// SaidLeave says that Peer said on its stream that it leaves.
+	// SaidLeave reports that Peer announced on its stream that it is leaving.
 	SaidLeave struct{ Peer ID }
-	// Broke says that the stream of Peer ended without a closing message.
+	// Broke reports that Peer's stream ended without a closing message.
 	Broke struct{ Peer ID }
 	// Dialled is the result of a dial to Peer.
 	Dialled struct {
 		Peer   ID
 		Result DialResult
 	}
-	// Swim is memberlist's opinion of an instance.
+	// Swim reports whether memberlist's SWIM failure detector considers Peer dead.
 	Swim struct {
 		Peer ID
 		Dead bool
@@ -40,25 +41,25 @@ type (
 	// Ack is the answer of Peer to a ping.
 	Ack struct {
 		Peer  ID
-		Hash  uint64 // of its table
+		Hash  uint64 // hash of Peer's membership table
 		Beats []Beat
 	}
 	// Beats are heartbeats from a table exchange.
 	Beats struct{ Beats []Beat }
-	// VoteIn is a vote that another member sent.
+	// VoteIn is another member's vote on whether some member is alive.
 	VoteIn struct{ Vote Vote }
-	// News are records that were announced: a verdict, or what a member says of itself.
+	// News contains gossiped records: verdicts on members, or a member's record of itself.
 	News struct {
-		From ID // 0 if the sender does not vouch for them
+		From ID // the sender; 0 if it doubts the records, so that they need confirmation
 		Recs []Rec
 	}
-	// Table is the table of From, received in an exchange.
+	// Table is the full membership table of From, received in an anti-entropy exchange.
 	Table struct {
 		From ID
 		Recs []Rec
 	}
-	// Record is the tags and services of Peer, already validated. Info returns Data as it
-	// is here.
+	// Record is version Number of Peer's metadata (tags and services), already validated. Body is
+	// the encoded form and Data the decoded one, which Info returns unchanged.
 	Record struct {
 		Peer   ID
 		Number uint64
@@ -66,38 +67,38 @@ type (
 		Data   any
 		Patch  []byte // see Core.Patch
 	}
-	// Number says that the newest record of Peer has this number.
+	// Number announces the newest version number of Peer's metadata.
 	Number struct {
 		Peer   ID
 		Number uint64
 	}
-	// SetRecord makes Body this peer's own record.
+	// SetRecord replaces the local member's metadata.
 	SetRecord struct {
 		Body  []byte
 		Data  any
 		Patch []byte // see Core.Patch
 	}
-	// Leave makes this peer leave the cluster.
+	// Leave makes the local member leave the cluster.
 	Leave struct{}
-	// Forget drops the departed instances of a name.
+	// Forget removes the members called Name that have failed or left.
 	Forget struct{ Name string }
-	// Remembered are peers of an earlier run, to look for.
+	// Remembered lists the members known from an earlier run, which the Core tries to reconnect to.
 	Remembered struct{ Peers []Memory }
 )
 
-// Move makes this peer continue as another instance, at this address or another.
+// Move makes the local member continue under a new ID, at the same address or another.
 type Move struct {
 	ID   ID
 	Addr netip.AddrPort
 }
 
-// Link is the state of the watch streams to and from one partner.
+// Link is the state of the watch streams to and from one member.
 type Link struct {
 	Peer  ID
 	Heard time.Duration // when its last byte arrived, 0 if none has
 	// Pending is the age of the oldest heartbeat to it that has not been echoed.
 	Pending time.Duration
-	Out     bool // this peer dialled one of them
+	Out     bool // the local member dialled one of the streams
 }
 
 // DialResult is the result of a dial.
@@ -116,13 +117,13 @@ type Beat struct {
 	Age   time.Duration
 }
 
-// Memory is a peer of an earlier run.
+// Memory describes a member that is remembered across a restart.
 type Memory struct {
 	ID     ID
 	Name   string
 	Addr   netip.AddrPort
-	Left   bool
-	Absent time.Duration // how long this peer has run without seeing it
+	Left   bool          // it had left the cluster gracefully
+	Absent time.Duration // how long the local member has run without seeing it
 }
 
 func (Move) input() {}

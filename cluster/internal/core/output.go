@@ -5,38 +5,38 @@ import (
 	"time"
 )
 
-// Output is what the caller of Step must carry out. It and its slices are valid until the
-// next Step.
+// Output lists the actions that the caller of Step must carry out. It and its slices are valid
+// until the next Step.
 type Output struct {
 	Changes   []Change
-	Forgotten []Memory // peers of an earlier run that were never seen again, and are no longer looked for
+	Forgotten []Memory // members of an earlier run that are no longer searched for
 	Sends     []Send
-	Closes    []Close // before Dials: a member may be watched anew
+	Closes    []Close // apply before Dials: a stream may be closed and dialled again
 	Dials     []Dial
 	Contacts  []Contact
 	Heard     []Beat // new heartbeats; here Age is when they were sent, on the clock of Step
 	Logs      []Log
-	Stalled   time.Duration // how long this process did not run; 0 if it did
+	Stalled   time.Duration // how long this process was stalled; 0 if it was not
 }
 
-// ChangeKind is what happened to a member.
+// ChangeKind is the type of a Change.
 type ChangeKind uint8
 
 const (
 	Joined   ChangeKind = iota + 1 // a new instance is shown
-	Updated                        // its record, address, version or conflict changed
+	Updated                        // its metadata, address, version or name conflict changed
 	Changed                        // its state or cause changed
 	Dropped                        // it is no longer shown: an operator forgot it, or it was gone for too long
 	Replaces                       // it is no longer shown: another instance took its place
 )
 
-// Change is one change in the list of members that is shown.
+// Change is one change in the member list that users see.
 type Change struct {
 	Kind ChangeKind
 	Peer ID
 	From State // the state before; 0 for Joined
 	To   State
-	Why  Cause
+	Why  Cause // the cause of the state To
 }
 
 // Send is one message, to send to each of To.
@@ -49,21 +49,21 @@ type Send struct {
 type Message interface{ message() }
 
 type (
-	// Vote is what the member From says of the member About.
+	// Vote is the evidence of the member From on whether the member About is alive.
 	Vote struct {
 		About, From ID
-		Epoch       uint64
-		Seq         uint64 // counts the votes of From, because messages may overtake one another
+		Epoch       uint64 // the incarnation of About that the vote applies to
+		Seq         uint64 // orders the votes of From, because messages may be reordered
 		Says        Evidence
-		Ask         bool // the receiver answers with its own vote
+		Ask         bool // the receiver should answer with its own vote
 	}
-	// Want asks any member for the tags and services of Owner.
+	// Want asks a member for the metadata (tags and services) of Owner.
 	Want struct {
 		From, Owner ID
-		Least       uint64 // the number after the one that From has; 0 from members of v0.3.0
-		Stream      bool   // a datagram may not arrive
+		Least       uint64 // the lowest metadata version that From lacks; 0 from v0.3.0
+		Stream      bool   // answer over TCP, because a datagram may not arrive
 	}
-	// RecordOf stands for the tags and services of Peer; Body returns them.
+	// RecordOf tells the caller to send the metadata of Peer, which Core.Body returns.
 	RecordOf struct{ Peer ID }
 )
 
@@ -73,30 +73,30 @@ func (Number) message()   {}
 func (Want) message()     {}
 func (RecordOf) message() {}
 
-// TakesPatches reports whether the sender of w can read a patch.
+// TakesPatches reports whether the sender of w accepts a delta in place of the full metadata.
 func (w Want) TakesPatches() bool { return w.Least > 0 }
 
-// Dial asks for a watch stream to Peer. If Probe is true, only whether Peer answers is of
-// interest.
+// Dial asks for a watch stream (a TCP connection for heartbeats) to Peer. If Probe is true, the
+// dial only checks whether Peer answers, and keeps no stream.
 type Dial struct {
 	Peer  ID
 	Addr  netip.AddrPort
 	Probe bool
 }
 
-// Close ends the streams of Peer with a closing message: only the one that this peer
-// dialled if OnlyOut is true, otherwise both.
+// Close ends the streams of Peer with a closing message: only the outbound stream if OnlyOut is
+// true, otherwise both.
 type Close struct {
 	Peer    ID
 	OnlyOut bool
 }
 
-// Contact asks for a table exchange with Addr.
+// Contact asks for an exchange of membership tables (push/pull) with Addr.
 type Contact struct {
 	Peer ID
 	Addr netip.AddrPort
-	// Lost is the name of Peer if this is a search for it. Then the caller first fetches the
-	// table at Addr, and exchanges tables only if that is Related.
+	// Lost is the name of Peer if this is an attempt to reconnect to a lost member. The caller then
+	// first fetches the table at Addr, and exchanges tables only if Core.Related accepts it.
 	Lost string
 }
 

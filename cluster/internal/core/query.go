@@ -6,18 +6,18 @@ import (
 	"time"
 )
 
-// Info is one instance as users see it.
+// Info describes one instance (one run of a member) as users see it.
 type Info struct {
 	Rec
 	Shown    State         // Alive, Suspect, Failed or Left
-	Why      Cause         // of Shown
+	Why      Cause         // the cause of the state Shown
 	Since    time.Duration // when Shown last changed, on the clock of Step
-	Body     []byte
-	Data     any
-	Number   uint64
-	Conflict bool // another live instance has its name
-	Shadowed bool // that one started earlier, so this one is not eligible
-	Self     bool // this peer
+	Body     []byte        // encoded metadata (tags and services)
+	Data     any           // decoded metadata
+	Number   uint64        // version of Body
+	Conflict bool          // another live instance has its name
+	Shadowed bool          // the conflicting instance started earlier, and keeps the name
+	Self     bool          // this is the local member
 }
 
 // Shown returns the instance id as users see it; ok is false if it is not shown.
@@ -32,8 +32,8 @@ func (c *Core) Shown(id ID) (i Info, ok bool) {
 	}, true
 }
 
-// Table appends the whole table to dst, beginning with this peer. A member whose record
-// says alive but for which this peer cannot vouch has a Cause there.
+// Table appends all records to dst, beginning with the local member's. An alive record gets the
+// cause Overdue if the local member cannot confirm that the member is alive.
 func (c *Core) Table(dst []Rec) []Rec {
 	dst = append(dst, c.table.export(c.self))
 	for _, r := range c.table.byID {
@@ -57,23 +57,24 @@ func (c *Core) Departed(name string) (known, gone bool) {
 	gone = true
 	for _, r := range c.table.rowsNamed(name) {
 		if r.visible {
-			known, gone = true, gone && r != c.self && r.departed()
+			known = true
+			gone = gone && r != c.self && r.departed()
 		}
 	}
 	return known || c.reconnector.remembers(name), gone
 }
 
-// Spent reports whether this instance is of no use any more, and needs a Move. A forged record
-// may have used up its epochs or record numbers, so that it can refute nothing. Or a peer with
-// another name has the same ID. Or it cannot refute that it was replaced.
+// Spent reports whether the local member needs a new ID, by a Move. There are three reasons: a
+// forged record has exhausted its incarnation or metadata numbers, so that it cannot refute
+// anything; a member with another name has the same ID; or it cannot refute that it was replaced.
 func (c *Core) Spent() bool {
 	return c.self.Epoch == maxEpoch || c.self.bodyNumber == maxNumber || c.selfState.duplicateID
 }
 
-// Senior returns the latest of the live instances that have this peer's name, compare
-// greater, and yet have run for longer, 0 if there is none: a clock was wrong. The earliest
-// instance of a name is eligible, so this peer takes the name from it until a Move to an
-// instance that compares greater still.
+// Senior detects a name conflict that a wrong clock has decided. It returns the greatest ID among
+// the live instances that have the local member's name and a greater ID, yet have run for longer,
+// or 0 if there is none. The lowest ID holds a name, so the local member wrongly holds it until a
+// Move to an ID above the result.
 func (c *Core) Senior() (last ID) {
 	if !c.self.conflict {
 		return 0
@@ -86,18 +87,24 @@ func (c *Core) Senior() (last ID) {
 	return last
 }
 
-// Self returns this peer's own instance.
+// Self returns the local member's ID.
 func (c *Core) Self() ID { return c.self.ID }
 
-// Whole reports whether this peer knows its cluster: it has exchanged tables with another peer,
-// and has the tags and services of all members in rotation, or recordsMost has passed. For
-// newestWithin it also waits for those of suspects, and for newer ones than it has.
+// Whole reports whether the initial sync is complete: a table has been exchanged with another
+// member, and either the metadata of all alive members has arrived or maxMetadataWait has passed.
+// During newestMetadataWait it also waits for the metadata of suspects, and for newer versions.
 func (c *Core) Whole() bool {
 	waited := c.now - c.antiEntropy.joinedAt
 	missing := func(r *row) bool {
-		return r.Rec.Number > r.bodyNumber && (r.State == Alive && r.bodyNumber == 0 || !r.State.gone() && waited <= newestMetadataWait)
+		essential := r.State == Alive && r.bodyNumber == 0
+		worthWaiting := !r.State.gone() && waited <= newestMetadataWait
+		wanted := essential || worthWaiting
+		return r.Rec.Number > r.bodyNumber && wanted
 	}
-	return c.antiEntropy.joined && (waited > maxMetadataWait || !slices.ContainsFunc(c.table.byID, missing))
+	if !c.antiEntropy.joined {
+		return false
+	}
+	return waited > maxMetadataWait || !slices.ContainsFunc(c.table.byID, missing)
 }
 
 // Lookup returns the record of id; ok is false if id is not in the table.
@@ -109,7 +116,7 @@ func (c *Core) Lookup(id ID) (Rec, bool) {
 	return c.table.export(r), true
 }
 
-// Body returns the newest tags and services of id, and their number, 0 if there are none.
+// Body returns the newest encoded metadata of id and its version number, 0 if there is none.
 func (c *Core) Body(id ID) (number uint64, body []byte) {
 	if r := c.table.rows[id]; r != nil {
 		return r.bodyNumber, r.body
@@ -117,8 +124,8 @@ func (c *Core) Body(id ID) (number uint64, body []byte) {
 	return 0, nil
 }
 
-// Patch returns what builds the newest record of id from the one before it, nil if this peer has
-// nothing of the kind. It is kept for members that have missed it.
+// Patch returns the delta from the previous version of id's metadata to the newest one, or nil if
+// there is none. It is kept for members that have missed the update.
 func (c *Core) Patch(id ID) []byte {
 	if r := c.table.rows[id]; r != nil {
 		return r.patch
@@ -126,8 +133,8 @@ func (c *Core) Patch(id ID) []byte {
 	return nil
 }
 
-// Memories returns the peers to remember over a restart: every other member that is
-// shown and not ephemeral, and those of an earlier run that were not seen since.
+// Memories returns the members to remember across a restart: every other member that is shown and
+// not ephemeral, and the members of an earlier run that have not been seen since.
 func (c *Core) Memories() []Memory {
 	out := c.reconnector.unseen()
 	for _, r := range c.table.byID {
@@ -143,6 +150,6 @@ func (c *Core) Memories() []Memory {
 	return out
 }
 
-// Usable reports whether addr can be the address of another host. Addresses that
-// strangers announce are checked with it.
+// Usable reports whether addr can be the address of another host. It is used to validate addresses
+// from untrusted senders.
 func Usable(addr netip.AddrPort) bool { return usable(addr) }

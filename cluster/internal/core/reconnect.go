@@ -8,72 +8,75 @@ import (
 )
 
 const (
-	// reconnectBurst dials may go at once: enough to find ten members at a start without seeds.
+	// reconnectBurst is how many dials may be made at once: enough to find ten members after a
+	// start without seeds.
 	reconnectBurst = 16
-	// Above searchAlone members in rotation that is the rate of all of them together. Whoever
-	// finds a lost member tells the others, and more exchanges would only delay the healing.
+	// shareReconnectsAbove is the number of alive members above which they share one dial rate. A
+	// member that finds a lost one tells the others, and more exchanges would only delay the
+	// recovery.
 	shareReconnectsAbove = 8
-	// While at most one member is missing for searchFew in rotation, the rate grows with the
-	// failed ones, up to searchesMost times: about what a seed that is down gets.
+	// While there are at least minAlivePerMissing alive members for each missing one, the shared
+	// rate grows with the number of failed members, up to a factor of maxReconnectRate. That is
+	// about the rate at which a seed that is down is dialled.
 	minAlivePerMissing = 3
 	maxReconnectRate   = 8
 )
 
-// reconnector dials the members that are lost, and the peers of an earlier run, for the whole life
-// of this peer.
+// reconnector dials lost members, and the members remembered from an earlier run, so that the
+// cluster reunites after a partition or restart. It runs for the whole life of the local member.
 type reconnector struct {
 	*env
 	table       *table
 	confidence  *confidence
 	antiEntropy *antiEntropy
 
-	remembered []rememberedPeer // peers of an earlier run, not seen since
+	remembered []rememberedPeer // members of an earlier run that have not been seen since
 	lastTick   time.Duration    // when tick last ran
-	nextDialAt time.Duration    // when the next dial is due; in the past while there are some to spare
-	nextIndex  int              // index of the next absent one to dial in turn, modulo their number
-	pickLatest bool             // the last dial went to the one that was heard last
+	nextDialAt time.Duration    // when the next dial is due; in the past during a burst
+	nextIndex  int              // round-robin position among the targets, modulo their number
+	pickLatest bool             // the last dial went to the most recently seen target
 }
 
-// rememberedPeer is a peer of an earlier run that has not been seen since.
+// rememberedPeer is a member of an earlier run that has not been seen since.
 type rememberedPeer struct {
 	Memory
 	retry backoff
 }
 
-// backoff schedules the dials to one lost member.
+// backoff is the exponential backoff of the dials to one member.
 type backoff struct {
 	tries int
-	next  time.Duration
+	next  time.Duration // when the next dial is allowed
 }
 
-// recordAttempt schedules the next dial: the wait doubles from firstRetry up to most.
+// recordAttempt schedules the next dial. The wait doubles from minReconnectWait up to maxWait.
 func (r *backoff) recordAttempt(e *env, maxWait time.Duration) {
 	wait := min(minReconnectWait<<min(r.tries, 8), maxWait)
 	r.tries++
 	r.next = e.now + e.rng.jitter(wait)
 }
 
-// reconnectTarget is somebody to look for: a lost member, or a peer of an earlier run.
+// reconnectTarget is a member to dial: a lost member, or one remembered from an earlier run.
 type reconnectTarget struct {
 	id       ID
 	name     string
 	addr     netip.AddrPort
-	lastSeen time.Duration // when it was heard last, negative if in an earlier run
+	lastSeen time.Duration // negative if the member was last seen in an earlier run
 	retry    *backoff
-	maxWait  time.Duration // between two dials
+	maxWait  time.Duration // upper limit of the backoff
 }
 
-// start gives a new Core a burst of dials.
+// start allows a new Core an initial burst of dials.
 func (rc *reconnector) start() {
 	rc.lastTick = rc.now
 	rc.nextDialAt = rc.now - reconnectBurst*reconnectEvery
-	rc.nextIndex = int(rc.self.ringPos % maxLive) // or all would dial the same one at the same time
+	rc.nextIndex = int(rc.self.ringPos % maxLive) // so that members start with different targets
 }
 
-// extendDeadlines takes d out of the time for which the peers of an earlier run have been absent.
+// extendDeadlines excludes d from the time for which the remembered members have been absent.
 func (rc *reconnector) extendDeadlines(d time.Duration) { rc.postpone(&rc.lastTick, d) }
 
-// remember adds the peers of an earlier run.
+// remember adds members of an earlier run to the targets.
 func (rc *reconnector) remember(peers []Memory) {
 	for _, p := range peers {
 		rc.remembered = append(rc.remembered, rememberedPeer{Memory: p})
@@ -97,10 +100,11 @@ func (rc *reconnector) resetBackoff() {
 	}
 }
 
-// tick dials the absent ones that are due, as far as the rate allows.
+// tick dials the targets that are due, as far as the rate limit allows.
 func (rc *reconnector) tick() {
 	passed := rc.now - rc.lastTick
-	if rc.lastTick = rc.now; rc.self.State == Left {
+	rc.lastTick = rc.now
+	if rc.self.State == Left {
 		return
 	}
 	rc.pruneRemembered(passed)
@@ -109,21 +113,24 @@ func (rc *reconnector) tick() {
 	shared := rc.table.numAlive > shareReconnectsAbove && !rc.confidence.cutOff
 	rate := 1
 	if shared {
+		// All alive members together make rate dials per reconnectEvery. Each pauses for a random
+		// time of up to twice its mean interval.
 		rate = rc.clusterDialRate()
 		maxPause = 2 * reconnectEvery * time.Duration(rc.table.numAlive) / time.Duration(rate)
 		pause = func() time.Duration { return time.Duration(rc.rng.next() % uint64(maxPause)) }
 	}
 	if rc.nextDialAt > rc.now+maxPause {
-		rc.nextDialAt = rc.now + pause() // drawn anew, or all members would dial at the same time
+		rc.nextDialAt = rc.now + pause() // a new random pause keeps members from dialling in step
 	}
 	if oldest := rc.now - reconnectBurst*reconnectEvery; rc.nextDialAt < oldest {
-		rc.nextDialAt = oldest + pause() // an unused dial expires, or all members would have one at hand
+		rc.nextDialAt = oldest + pause() // unused dials expire, or all members would dial at once
 	}
 	for ; rc.nextDialAt <= rc.now; rc.nextDialAt += pause() {
 		if shared && len(rc.table.missing)+len(rc.remembered) > 1 {
-			// Each member dials rarely. In one order all would dial the same one for minutes.
+			// Each member dials rarely, so it picks a random position. With a common order all
+			// members would dial the same target for minutes.
 			draw := rc.rng.next()
-			rc.pickLatest = draw%2 == 0 || rate > 1 // true makes the next dial one in turn
+			rc.pickLatest = draw%2 == 0 || rate > 1 // if true, nextTarget goes round robin
 			rc.nextIndex = int(draw >> 34)
 		}
 		a, ok := rc.nextTarget()
@@ -135,9 +142,9 @@ func (rc *reconnector) tick() {
 	}
 }
 
-// clusterDialRate returns how many dials all members together make in searchEvery: one for each failed
-// member, up to searchesMost. If many are missing it is one. They may be behind a partition, and
-// each further dial would be one more exchange when that heals.
+// clusterDialRate returns how many dials all members together make per reconnectEvery: one for each
+// failed member, up to maxReconnectRate. If many members are missing it returns 1: they may be
+// behind a partition, and each further dial would be one more exchange when that heals.
 func (rc *reconnector) clusterDialRate() (n int) {
 	if len(rc.table.missing)*minAlivePerMissing > rc.table.numAlive {
 		return 1
@@ -150,7 +157,7 @@ func (rc *reconnector) clusterDialRate() (n int) {
 	return min(max(n, 1), maxReconnectRate)
 }
 
-// lost reports whether this peer must look for r.
+// lost reports whether r should be dialled to reconnect.
 func (rc *reconnector) lost(r *row) bool {
 	switch {
 	case r.State == Left || r.State == Replaced:
@@ -161,27 +168,37 @@ func (rc *reconnector) lost(r *row) bool {
 	return r.swimDead && r.State == Suspect
 }
 
-// addrInUse reports whether this peer or a member in rotation has this address.
+// addrInUse reports whether the local member, or a member known to be alive, has this address.
 func (rc *reconnector) addrInUse(addr netip.AddrPort) bool {
 	for r := rc.table.byAddr[addr]; r != nil; r = r.nextByAddr {
-		if r == rc.self || r.State == Alive && !rc.confidence.cutOff {
+		if rc.knownAlive(r) {
 			return true
 		}
 	}
 	return false
 }
 
-// nextTarget returns whom to dial next; ok is false if nobody is due. Half of the dials go
-// to all in turn. The other half go to the one that was heard last, because it is the
-// likeliest to be back: when a partition heals beside 150 dead members, that is one of the
-// other side.
+// knownAlive reports whether r is the local member, or is alive by a record that can be trusted.
+// No record can be trusted while the local member is cut off.
+func (rc *reconnector) knownAlive(r *row) bool {
+	if r == rc.self {
+		return true
+	}
+	return r.State == Alive && !rc.confidence.cutOff
+}
+
+// nextTarget returns the member to dial next; ok is false if none is due. Half of the dials go to
+// all targets round robin. The other half go to the most recently seen target, which is the
+// likeliest to be back: when a partition heals in a cluster with 150 dead members, that target is
+// on the other side.
 func (rc *reconnector) nextTarget() (next reconnectTarget, ok bool) {
 	rc.pickLatest = !rc.pickLatest
 	rows := rc.table.missing
 	if rc.confidence.cutOff {
 		rows = rc.table.byID
 	}
-	for i, n := 0, len(rows)+len(rc.remembered); i < n; i++ {
+	n := len(rows) + len(rc.remembered)
+	for i := range n {
 		at := (rc.nextIndex + i) % n
 		switch a, due := rc.targetAt(rows, at); {
 		case !due:
@@ -196,8 +213,8 @@ func (rc *reconnector) nextTarget() (next reconnectTarget, ok bool) {
 	return next, ok
 }
 
-// targetAt returns the one with this index among rows and then the peers of an earlier run,
-// and whether it is to be dialled now.
+// targetAt returns the target with index at, counting rows first and then the remembered members,
+// and whether a dial to it is due.
 func (rc *reconnector) targetAt(rows []*row, at int) (a reconnectTarget, due bool) {
 	if at >= len(rows) {
 		m := &rc.remembered[at-len(rows)]
@@ -211,9 +228,9 @@ func (rc *reconnector) targetAt(rows []*row, at int) (a reconnectTarget, due boo
 	return a, rc.now >= r.retry.next && rc.lost(r)
 }
 
-// pruneRemembered drops remembered peers that are in the table by now, that an operator forgot,
-// or that were absent for longer than ForgetAfter. The others were absent for the time that
-// passed.
+// pruneRemembered drops the remembered members that are now in the table, that an operator has
+// forgotten, or that have been absent for longer than ForgetAfter. It adds passed to the absence of
+// the others.
 func (rc *reconnector) pruneRemembered(passed time.Duration) {
 	rc.remembered = slices.DeleteFunc(rc.remembered, func(m rememberedPeer) bool {
 		switch seen, forgotten := rc.findRemembered(m.Memory); {
@@ -230,8 +247,8 @@ func (rc *reconnector) pruneRemembered(passed time.Duration) {
 	}
 }
 
-// findRemembered reports whether a peer of an earlier run is in the table by now, as the same or
-// a later start of its name or at its address, and whether an operator forgot its name.
+// findRemembered looks m up in the table. seen reports whether the same or a later instance with
+// its name or address is there, and forgotten whether an operator has forgotten its name.
 func (rc *reconnector) findRemembered(m Memory) (seen, forgotten bool) {
 	for r := rc.table.byName[strings.ToLower(m.Name)]; r != nil; r = r.nextByName {
 		switch {
@@ -248,7 +265,7 @@ func (rc *reconnector) findRemembered(m Memory) (seen, forgotten bool) {
 	return seen, forgotten
 }
 
-// unseen returns the peers of an earlier run that have not been seen since.
+// unseen returns the members of an earlier run that have not been seen since.
 func (rc *reconnector) unseen() []Memory {
 	out := make([]Memory, 0, len(rc.remembered))
 	for _, m := range rc.remembered {
@@ -259,13 +276,14 @@ func (rc *reconnector) unseen() []Memory {
 	return out
 }
 
-// Related reports whether recs, the table of the peer that answered a dial to the lost member
-// with this name, are those of this cluster. Another cluster may have got its address. They are
-// if they have an instance that is known here, or are that member alone, or are nothing but
-// members that have restarted without their data. One name proves nothing beside others: hosts
-// may be named after their address.
+// Related reports whether recs, the table received from the address of the member named lost,
+// belongs to this cluster. Another cluster may have taken over the address. The table is related if
+// it contains an instance that is known here, contains only the lost member, or contains only
+// members that have restarted without their data. One matching name among others proves nothing,
+// because hosts may be named after their address.
 func (c *Core) Related(lost string, recs []Rec) bool {
-	if len(recs) == 1 && recs[0].Name == lost || c.reconnector.knowsAny(recs) {
+	onlyLostMember := len(recs) == 1 && recs[0].Name == lost
+	if onlyLostMember || c.reconnector.knowsAny(recs) {
 		return true
 	}
 	settled := slices.ContainsFunc(recs, func(r Rec) bool { return r.Age >= joinGrace })
@@ -282,7 +300,7 @@ func (rc *reconnector) knowsAny(recs []Rec) bool {
 func (rc *reconnector) restarted(rec Rec) bool {
 	missing := rc.remembers(rec.Name)
 	for _, r := range rc.table.rowsNamed(rec.Name) {
-		if r == rc.self || r.State == Alive && !rc.confidence.cutOff {
+		if rc.knownAlive(r) {
 			return false
 		}
 		missing = missing || rec.Age <= rc.now-r.stateSince+verdictLag
@@ -290,9 +308,9 @@ func (rc *reconnector) restarted(rec Rec) bool {
 	return missing
 }
 
-// Foreign reports whether news is from another cluster, and meant for a member of it that had
-// this address before. Such news must not be passed to Step. A peer that joins announces itself
-// only to members that have just been alive.
+// Foreign reports whether news comes from another cluster, and is meant for a member of it that
+// used to have the local address. Such news must not be passed to Step. The announcement of a
+// joining member is never foreign, because it goes only to members that were just alive.
 func (c *Core) Foreign(news News) bool {
 	joins := slices.ContainsFunc(news.Recs, func(r Rec) bool { return r.ID == news.From && r.Epoch == 1 && r.State == Alive })
 	return !joins && !c.reconnector.knows(news.From) && !c.reconnector.knowsAny(news.Recs)

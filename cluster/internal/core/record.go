@@ -5,63 +5,64 @@ import (
 	"time"
 )
 
-// ID identifies one start of a peer, an instance. Later starts compare greater.
+// ID identifies an instance: one run of a member, from start to exit. Later starts compare greater.
 type ID uint64
 
-// State is what a record says of an instance. A greater state is worse, and wins within
-// an epoch.
+// State is the membership state of an instance. Within one incarnation (Rec.Epoch) the greater
+// state wins.
 type State uint8
 
 const (
 	Alive     State = iota + 1 // heard from in time
-	Suspect                    // out of rotation, may come back
+	Suspect                    // not selected by load balancing, but may come back
 	Failed                     // gone without having left
-	Left                       // it said that it leaves
+	Left                       // left gracefully
 	Forgotten                  // dropped by an operator, or because it failed long ago
 	Replaced                   // a later start took its place, for good
 )
 
-// Cause is why an instance is not simply alive. Within one state the greater cause wins.
-// Those from Stalled on only the instance itself can know.
+// Cause is the reason why an instance is suspect or failed. Within one state the greater cause
+// wins. Stalled and all greater causes are diagnosed only by the instance itself.
 type Cause uint8
 
 const (
 	NoCause     Cause = iota
-	Overdue           // its partners do not hear it
-	Unreachable       // failed: SWIM's verdict; suspect: nobody can dial its address
-	Crashed           // failed: its address refuses, or another instance answers there
+	Overdue           // its partners (ring neighbours) miss its heartbeats
+	Unreachable       // if failed: SWIM declared it dead; if suspect: dials to it fail
+	Crashed           // its address refuses connections, or another instance answers there
 	Stalled           // its process did not run for a while
 	Lossy             // most of its links lose packets
 	Mute              // it hears others, and they do not hear it
-	Deaf              // it hears nobody
+	Deaf              // it hears no other member
 )
 
-// Evidence is what a partner says of a member. Values from Silent on accuse it.
+// Evidence is one partner's observation of a member. Silent and all greater values accuse the
+// member of being down.
 type Evidence uint8
 
 const (
-	Nothing Evidence = iota
-	Hears            // it heard the member within silentAfter
-	Silent           // it did not
-	NoRoute          // it hears the member but cannot dial its address
-	Refuses          // the member's address refuses, or another instance answers there
+	Nothing Evidence = iota // the partner has no observation
+	Hears                   // the partner heard the member within silentAfter
+	Silent                  // the partner did not hear the member within silentAfter
+	NoRoute                 // the partner hears the member but cannot dial its address
+	Refuses                 // the member's address refuses, or another instance answers there
 )
 
 func (e Evidence) accuses() bool { return e >= Silent }
 
-// Rec is the record of an instance, which members exchange.
+// Rec is the membership record of an instance, which members gossip.
 type Rec struct {
 	ID      ID
 	Prev    ID // the instance that this one replaces, 0 if none
 	Name    string
 	Addr    netip.AddrPort // its gossip address
-	Epoch   uint64         // raised only by the instance itself
+	Epoch   uint64         // SWIM's incarnation number; raised only by the instance itself
 	State   State
 	Cause   Cause
-	Level   uint8         // how many of its outages counted for damping
-	Number  uint64        // of its newest record of tags and services
+	Level   uint8         // flap damping level: the number of recent outages that counted
+	Number  uint64        // version of its newest metadata (tags and services)
 	Age     time.Duration // how long it has been in State
-	Version string        // of its binary
+	Version string        // release version of its binary
 	WireMin uint8         // the oldest and the newest wire version that it speaks
 	WireMax uint8
 	Ext     []byte // a byte of flags, then fields of later versions; all versions forward them
@@ -73,13 +74,13 @@ const (
 	flagAnswers
 )
 
-// Answers reports whether the instance has said that it answers calls.
+// Answers reports whether the instance answers remote calls from other members.
 func (r *Rec) Answers() bool { return len(r.Ext) > 0 && r.Ext[0]&flagAnswers != 0 }
 
-// Ephemeral reports whether the instance has said that its name will not return.
+// Ephemeral reports whether the instance has announced that its name will not be used again.
 func (r *Rec) Ephemeral() bool { return len(r.Ext) > 0 && r.Ext[0]&flagEphemeral != 0 }
 
-// supersedes reports whether r wins over o.
+// supersedes reports whether r wins over o in a merge: by incarnation, then state, then cause.
 func (r *Rec) supersedes(o *Rec) bool {
 	if r.Epoch != o.Epoch {
 		return r.Epoch > o.Epoch
@@ -90,16 +91,17 @@ func (r *Rec) supersedes(o *Rec) bool {
 	return r.Cause > o.Cause
 }
 
-// gone reports whether an instance in state s is out of the ring.
+// gone reports whether s is Failed or a later state.
 func (s State) gone() bool { return s >= Failed }
 
+// onRing reports whether an instance in state s is on the ring of monitored members.
 func (s State) onRing() bool { return s == Alive || s == Suspect }
 
-// missing reports whether an instance in state s may be lost, see Core.lost.
+// missing reports whether an instance in state s may need a reconnect; see reconnector.lost.
 func (s State) missing() bool { return s == Suspect || s == Failed || s == Forgotten }
 
-// selfReported reports whether only the instance itself can have said so.
+// selfReported reports whether r is a suspicion that only the instance itself can have raised.
 func (r *Rec) selfReported() bool { return r.State == Suspect && r.Cause >= Stalled }
 
-// overdue reports whether r says that the partners of its instance miss it.
+// overdue reports whether the instance is suspect because its partners miss its heartbeats.
 func (r *Rec) overdue() bool { return r.State == Suspect && r.Cause == Overdue }

@@ -4,8 +4,9 @@ import (
 	"time"
 )
 
-// selfState is what only this peer may say of itself: it refutes verdicts, diagnoses its own
-// trouble, and damps its returns.
+// selfState manages the local member's own record. It refutes suspicions by raising the incarnation
+// (Rec.Epoch), diagnoses local network faults, and damps flapping. During an outage the member is
+// suspect and therefore out of rotation: load balancing does not select it.
 type selfState struct {
 	*env
 	table       *table
@@ -17,40 +18,48 @@ type selfState struct {
 	selfHealth
 }
 
-// selfHealth is the state of selfState that a new instance does not inherit.
+// selfHealth is the health history of the local member. It is reset when the member continues
+// under a new ID. Partners are the ring neighbours that monitor the member and vote on it.
 type selfHealth struct {
-	dampingLevel      uint8         // how many outages counted, at most 8
-	returnedAt        time.Duration // when it last returned to rotation, 0 if never
-	outageBeganAt     time.Duration // when its last outage began, 0 if never
-	healthySince      time.Duration // since when it has been healthy
-	inOutage          bool          // it is out of rotation, and may return
-	requiredHealthy   time.Duration // how long it must be healthy before it returns
-	penalized         bool          // this outage counts as a relapse
-	returnedTooEarly  bool          // it began soon after a return: a break of the network does not excuse it
-	trouble           Cause         // what it noticed itself, NoCause if nothing
-	lossy             bool          // trouble was Lossy, and has not ended since, though it may be worse
-	recovered         bool          // a trouble has ended in this outage
-	healthyTicks      int           // ticks without trouble in a row
-	accusedSince      time.Duration // since when most partners accuse it
-	refutedGoneAt     time.Duration // when it last refuted that it is gone
-	votes             []vote        // the newest vote of each partner on this peer
-	downWindowStart   time.Duration // when the first of wentOut members went out of rotation
-	downInWindow      int
-	aliveBeforeWindow int           // how many were alive before
-	clusterRecovered  bool          // so many were alive again since this peer returned
-	partitionAt       time.Duration // when the network broke between it and others, 0 if never
-	noRoute           bool          // its address cannot be dialled, by the last votes
-	duplicateID       bool          // another peer has its ID, or claims its place and cannot be refuted
+	// Flap damping.
+	inOutage         bool          // the member is out of rotation, and may return
+	outageBeganAt    time.Duration // when the last outage began, 0 if never
+	returnedAt       time.Duration // when the member last returned to rotation, 0 if never
+	healthySince     time.Duration // start of the current healthy period
+	requiredHealthy  time.Duration // how long the member must be healthy before it returns
+	dampingLevel     uint8         // number of recent penalized outages, at most 8
+	penalized        bool          // this outage counts towards dampingLevel
+	returnedTooEarly bool          // this outage soon followed a return, so no partition excuses it
+
+	// Self-diagnosis.
+	trouble      Cause         // the fault that the member has diagnosed, NoCause if none
+	lossy        bool          // trouble was Lossy and has not ended, though it may now be worse
+	recovered    bool          // a diagnosed fault has ended during this outage
+	healthyTicks int           // consecutive ticks without a fault
+	accusedSince time.Duration // since when most partners have accused the member
+	votes        []vote        // the newest vote of each partner on the member
+	noRoute      bool          // the last votes say that the member's address cannot be dialled
+
+	// Detection of partitions, in which many members leave rotation at once.
+	downWindowStart   time.Duration // start of the current massOutageWindow
+	downInWindow      int           // members that left rotation in that window
+	aliveBeforeWindow int           // members that were alive at its start
+	clusterRecovered  bool // that count was reached again after the last return
+	partitionAt       time.Duration // when the last partition was detected, 0 if never
+
+	refutedGoneAt time.Duration // when the member last refuted a record that says it is gone
+	duplicateID   bool          // another member has this ID, or irrefutably claims its place
 }
 
-// resetAfterMove gives a new instance of this peer a clean history.
+// resetAfterMove clears the health history when the local member continues under a new ID.
 func (me *selfState) resetAfterMove() { me.selfHealth = selfHealth{} }
 
-// markDuplicateID records that another peer has this peer's ID.
+// markDuplicateID records that another member has the local member's ID.
 func (me *selfState) markDuplicateID() { me.duplicateID = true }
 
-// refute handles a record of this peer that another member sent. from is 0 when this peer
-// found out itself.
+// refute handles a record about the local member that the member from has sent. from is 0 if the
+// record was derived locally. A suspicion is refuted at once, unless damping or a diagnosed fault
+// keeps the member out of rotation.
 func (me *selfState) refute(rec *Rec, from ID) {
 	self := me.self
 	if self.State == Left {
@@ -63,7 +72,7 @@ func (me *selfState) refute(rec *Rec, from ID) {
 		me.duplicateID = true
 		return
 	}
-	if rec.Number > self.Rec.Number { // somebody else sent tags and services in this peer's name
+	if rec.Number > self.Rec.Number { // metadata was forged in the local member's name
 		me.meta.publish(rec.Number + 1)
 	}
 	if !rec.supersedes(&self.Rec) {
@@ -80,9 +89,9 @@ func (me *selfState) refute(rec *Rec, from ID) {
 		me.raiseIncarnation(epoch, self.State, self.Cause)
 		return
 	case rec.State >= Left:
-		// Nobody but this peer may say that it left, so refute it. Do so at most once in
-		// denyEvery, except with a new argument: two instances that replace each other
-		// would never stop. A later exchange brings the claim again.
+		// Only the local member may say that it has left, so refute the record. Do so at most once
+		// per refuteGoneEvery, unless there is a new predecessor to name: two instances that
+		// replace each other would never stop. A later table exchange brings the claim again.
 		newPredecessor := rec.State == Replaced && me.refuteReplaced()
 		if !newPredecessor && me.refutedGoneAt > 0 && me.now-me.refutedGoneAt < refuteGoneEvery {
 			return
@@ -99,8 +108,8 @@ func (me *selfState) refute(rec *Rec, from ID) {
 	me.noRoute = me.noRoute || noRoute
 	cause := max(rec.Cause, self.Cause)
 	if rec.State == Failed {
-		// The partners of a failed member no longer watch it, so nobody would see it
-		// recover. A higher epoch puts it back on the ring, as a suspect.
+		// The partners of a failed member no longer watch it, so they would not see it recover. A
+		// higher incarnation puts it back on the ring, as a suspect.
 		epoch = nextEpoch(epoch)
 		cause = Overdue
 	}
@@ -110,7 +119,9 @@ func (me *selfState) refute(rec *Rec, from ID) {
 		self.Cause = cause
 	})
 	if me.tryReturn() {
-		if r := me.table.remote(from); r != nil && r.watch == nil { // it may be across a partition, and failed here
+		// The sender may be across a partition and marked as failed here, so that the announcement
+		// would not reach it.
+		if r := me.table.remote(from); r != nil && r.watch == nil {
 			me.broadcaster.sendCorrection(from, self)
 		}
 		return
@@ -128,9 +139,9 @@ func (me *selfState) refute(rec *Rec, from ID) {
 	me.broadcaster.announce(me.self)
 }
 
-// refuteReplaced refutes that another instance replaced this peer: it names the other one
-// as its own predecessor, and reports whether it had not done so before. That one was
-// started with a clock that was ahead, or runs beside this peer from a copy of its data.
+// refuteReplaced refutes the claim that another instance has replaced the local member, by naming
+// the claimant as its own predecessor. It reports whether the predecessor changed. The claimant was
+// started with a clock that was ahead, or runs from a copy of the local data directory.
 func (me *selfState) refuteReplaced() bool {
 	self := me.self
 	claimant := self.Prev
@@ -142,7 +153,7 @@ func (me *selfState) refuteReplaced() bool {
 	for _, r := range me.table.successors[self.ID] {
 		if r.replaces(self) {
 			claimant = max(claimant, r.ID)
-			me.duplicateID = me.duplicateID || r.ID < self.Prev // it cannot name both
+			me.duplicateID = me.duplicateID || r.ID < self.Prev // Prev cannot name both claimants
 		}
 	}
 	if claimant == self.Prev {
@@ -152,7 +163,8 @@ func (me *selfState) refuteReplaced() bool {
 	return true
 }
 
-// raiseIncarnation refutes what was said of this peer up to epoch, by a record with the next epoch.
+// raiseIncarnation announces the local member's record with the incarnation after epoch, which
+// refutes all records up to epoch.
 func (me *selfState) raiseIncarnation(epoch uint64, s State, cause Cause) {
 	self := me.self
 	me.table.edit(self, func() {
@@ -165,13 +177,13 @@ func (me *selfState) raiseIncarnation(epoch uint64, s State, cause Cause) {
 	me.broadcaster.announce(me.self)
 }
 
-// leave announces that this peer leaves.
+// leave announces that the local member is leaving the cluster.
 func (me *selfState) leave() {
 	s := me.self
 	if s.State == Left {
 		return
 	}
-	me.inOutage = false // there is no return from here
+	me.inOutage = false // a member that has left never returns to rotation
 	me.table.edit(s, func() {
 		s.Epoch = nextEpoch(s.Epoch)
 		s.State = Left
@@ -180,6 +192,6 @@ func (me *selfState) leave() {
 	me.broadcaster.broadcast(me.broadcaster.newsOf(s))
 }
 
-// nextEpoch returns the epoch after e. The last one is followed by itself: nobody accepts a
-// record beyond it.
+// nextEpoch returns the incarnation after e. It saturates at maxEpoch, because members reject
+// records beyond it.
 func nextEpoch(e uint64) uint64 { return min(e+1, maxEpoch) }

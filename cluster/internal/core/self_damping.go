@@ -5,7 +5,13 @@ import (
 	"time"
 )
 
-// dampingRemaining returns how long this peer stays out of rotation from now, 0 if it is in.
+// This file implements flap damping for the local member. During an outage the member is out of
+// rotation: load balancing does not select it. It returns at once from a first outage. After a
+// relapse it must first stay healthy for a time that doubles with each further relapse. Outages
+// that a network partition caused are not penalized. Partners are the ring neighbours that
+// monitor the member.
+
+// dampingRemaining returns how much longer the local member stays out of rotation, 0 if it is in.
 func (me *selfState) dampingRemaining(now time.Duration) time.Duration {
 	if !me.inOutage {
 		return 0
@@ -13,17 +19,18 @@ func (me *selfState) dampingRemaining(now time.Duration) time.Duration {
 	return max(me.healthySince+me.requiredHealthy-now, time.Millisecond)
 }
 
-// recordStall takes a time in which this process did not run out of that for which it was healthy.
+// recordStall excludes a stall of this process from the time for which it has been healthy.
 func (me *selfState) recordStall(gap time.Duration) { me.postpone(&me.healthySince, gap) }
 
-// beginOutage begins an outage of this peer. The others took it out of rotation at the
-// given time.
+// beginOutage starts an outage and computes how long the local member must be healthy to end it. at
+// is when the member was taken out of rotation.
 func (me *selfState) beginOutage(at time.Duration) {
 	me.inOutage = true
 	me.healthySince = me.now
 	me.recovered = false
-	// A peer returns as soon as it is told, which may be before its fault is over. What is said
-	// of it within silentAfter is another sign of that fault: new silence takes longer.
+	// A member refutes a suspicion as soon as it learns of it, which may be before the fault is
+	// over. An accusation within silentAfter of the last outage belongs to the same fault, because
+	// new silence takes longer to detect.
 	if left := me.outageBeganAt + silentAfter - me.now; me.outageBeganAt > 0 && left > 0 {
 		me.penalized = false
 		me.requiredHealthy = left
@@ -31,12 +38,13 @@ func (me *selfState) beginOutage(at time.Duration) {
 	}
 	me.outageBeganAt = me.now
 	partitioned := me.partitionAt > 0 && (at-me.partitionAt).Abs() <= partitionWindow
-	// If one member connects two halves of a broken network, each return is too early, and
-	// must not be free. A peer that hears nobody is in no such half, and one that heard all
-	// again was not too early: the network broke once more.
+	// If one member bridges the two halves of a partition, each return is premature and must be
+	// penalized. That does not apply to a member that is cut off, which is in neither half, nor if
+	// the cluster had recovered in between: then the network broke a second time.
 	me.returnedTooEarly = me.returnedAt > 0 && at-me.returnedAt < partitionWindow && !me.confidence.cutOff && !me.clusterRecovered
-	// With fewer than two partners nobody can tell whose link broke.
-	me.penalized = len(me.watches.partners) > 1 && (me.returnedTooEarly || !partitioned)
+	// With fewer than two partners it is impossible to tell whose link broke.
+	atFault := me.returnedTooEarly || !partitioned
+	me.penalized = len(me.watches.partners) > 1 && atFault
 	if at-me.returnedAt >= relapseWindow {
 		me.dampingLevel = 0
 	}
@@ -46,8 +54,9 @@ func (me *selfState) beginOutage(at time.Duration) {
 	}
 }
 
-// markRelapse damps an outage that was taken for the rest of the one before, because its trouble has
-// ended and come back. A host that loses most packets seems healthy for a second now and then.
+// markRelapse penalizes an outage that had been treated as a continuation of the previous one. It
+// is called when the fault has ended and come back: a host that loses most packets seems healthy
+// for a second now and then.
 func (me *selfState) markRelapse() {
 	if !me.penalized && me.requiredHealthy > 0 {
 		me.penalized = true
@@ -55,20 +64,23 @@ func (me *selfState) markRelapse() {
 	}
 }
 
-// recordMemberDown records that one of so many members that were alive went out of rotation. If a
-// third of them do within massWithin, the network broke between them and this peer. One
-// that was cut off learns this only when it hears the others again.
+// recordMemberDown records that another member left rotation; alive is the number of alive members
+// before that. If a third of them leave within massOutageWindow, the network is partitioned. A
+// member that was cut off learns this only when it hears the others again.
 func (me *selfState) recordMemberDown(now time.Duration, alive int) {
 	if now-me.downWindowStart > massOutageWindow {
 		me.downWindowStart = now
 		me.downInWindow = 0
 		me.aliveBeforeWindow = alive
 	}
-	if me.downInWindow++; me.downInWindow < 2 || 3*me.downInWindow < me.aliveBeforeWindow-1 {
+	me.downInWindow++
+	others := me.aliveBeforeWindow - 1
+	if me.downInWindow < 2 || 3*me.downInWindow < others {
 		return
 	}
 	me.partitionAt = now
-	if me.penalized && !me.returnedTooEarly && now-me.healthySince <= partitionWindow { // only now it shows that the last outage was no relapse
+	// The partition explains the last outage after all, so withdraw its penalty.
+	if me.penalized && !me.returnedTooEarly && now-me.healthySince <= partitionWindow {
 		me.penalized = false
 		me.requiredHealthy = 0
 		if !me.inOutage {
@@ -77,11 +89,14 @@ func (me *selfState) recordMemberDown(now time.Duration, alive int) {
 	}
 }
 
-// tryReturn returns this peer to rotation if it may, announces it, and reports whether it
-// did.
+// tryReturn returns the local member to rotation and announces that, unless a fault or damping
+// prevents it. It reports whether the member returned.
 func (me *selfState) tryReturn() bool {
-	waits := me.now-me.healthySince < me.requiredHealthy && me.table.numAlive > 0 // a damped member is better than none
-	if !me.inOutage || me.trouble != NoCause || waits || me.noRoute && me.now-me.healthySince < relapseWindow {
+	healthyFor := me.now - me.healthySince
+	// Damping is skipped if no member is alive: a flapping member is better than none.
+	damped := healthyFor < me.requiredHealthy && me.table.numAlive > 0
+	undialable := me.noRoute && healthyFor < relapseWindow
+	if !me.inOutage || me.trouble != NoCause || damped || undialable {
 		return false
 	}
 	me.inOutage = false
@@ -97,14 +112,17 @@ func (me *selfState) tryReturn() bool {
 	return true
 }
 
-// healthy reports whether this peer hears most partners, and none accuses it.
+// healthy reports whether the local member hears most partners, and none has recently accused it.
 func (me *selfState) healthy() bool {
-	return me.hearsMostPartners() && !slices.ContainsFunc(me.votes, func(v vote) bool { return v.evidence.accuses() && me.now-v.at < renewEvery+TickEvery })
+	recentAccusation := func(v vote) bool {
+		return v.evidence.accuses() && me.now-v.at < renewEvery+TickEvery
+	}
+	return me.hearsMostPartners() && !slices.ContainsFunc(me.votes, recentAccusation)
 }
 
-// hearsMostPartners reports whether this peer hears at least two thirds of its partners that are in
-// rotation. Partners out of rotation do not count: they may be dead for good, and this peer would
-// never return.
+// hearsMostPartners reports whether the local member hears at least two thirds of its alive
+// partners. Other partners do not count: they may be dead for good, and the member would never
+// return.
 func (me *selfState) hearsMostPartners() bool {
 	heard := 0
 	all := 0

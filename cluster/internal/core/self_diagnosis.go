@@ -4,27 +4,30 @@ import (
 	"slices"
 )
 
+// This file diagnoses network faults of the local member from the heartbeats and votes of its
+// partners, the ring neighbours that monitor it. A member with a fault declares itself suspect,
+// which takes it out of rotation: load balancing does not select it.
+
 const (
-	// Shares of time in 1/1024: a link is bad above lossyAbove, for the median of
-	// all partners, and good again below lossyBelow. Uniform loss of 30 % stays
-	// below 0.37 almost always, and loss of 80 % one way above 0.5 in nine looks of
-	// ten. (sim)
+	// lossyAbove and lossyBelow are thresholds, in 1/1024, on the share of time in which heartbeats
+	// are delayed. The member becomes lossy when the median over its partners exceeds lossyAbove,
+	// and recovers below lossyBelow. Uniform loss of 30 % almost always stays below 0.37, and
+	// one-way loss of 80 % exceeds 0.5 in nine samples of ten. (Measured in the simulator.)
 	lossyAbove = 512
 	lossyBelow = 154
 
-	// recvLimitDivisor divides these limits for beats from the partners, which count as late
-	// only after a beat interval and stalledAfter.
+	// recvLimitDivisor lowers these thresholds for incoming heartbeats, which count as late only
+	// after BeatEvery plus echoDelayedAfter.
 	recvLimitDivisor = 3
 
-	// recoverTicks is how many ticks without trouble end a trouble that this peer noticed
-	// itself.
+	// recoverTicks is how many consecutive healthy ticks end a diagnosed fault.
 	recoverTicks = 2
 )
 
-// handleVote handles the vote of a partner on this peer.
+// handleVote records a partner's vote on the local member.
 func (me *selfState) handleVote(v Vote) {
 	// When a partition heals, the other side's accusations arrive before its streams are open
-	// again. They show that their sender is back, and not that this peer is mute.
+	// again. They show that their sender is back, not that the local member is mute.
 	if from := me.table.remote(v.From); from != nil && from.overdue() && v.Says == Silent && v.Epoch == me.self.Epoch {
 		if me.now-from.notifiedAt >= notifyEvery {
 			me.broadcaster.notify(from)
@@ -52,15 +55,16 @@ func (me *selfState) handleVote(v Vote) {
 			me.healthySince = me.now
 		}
 	} else {
-		me.noRoute = me.noRoute && v.Says != Hears // a partner that cannot dial this peer would say NoRoute
+		// A partner that cannot dial the local member would vote NoRoute, not Hears.
+		me.noRoute = me.noRoute && v.Says != Hears
 	}
 }
 
-// dialledByPartner records that this peer's address can be dialled.
+// dialledByPartner records that the local member's address can be dialled.
 func (me *selfState) dialledByPartner() { me.noRoute = false }
 
-// onReconnected ends the trouble of a peer that was cut off, and so Deaf. A lossy peer hears nobody
-// now and then, and is no better for it.
+// onReconnected ends the Deaf fault when a member that was cut off hears a partner again. A lossy
+// member is cut off now and then, so it goes back to Lossy instead.
 func (me *selfState) onReconnected() {
 	if me.lossy {
 		me.trouble = Lossy
@@ -70,13 +74,14 @@ func (me *selfState) onReconnected() {
 	me.tryReturn()
 }
 
+// endTrouble clears the diagnosed fault.
 func (me *selfState) endTrouble() {
 	me.trouble = NoCause
 	me.lossy = false
 	me.recovered = true
 }
 
-// countAccusers counts the partners that accuse this peer, and reports whether any of them
+// countAccusers counts the partners that accuse the local member, and reports whether any of them
 // cannot dial its address.
 func (me *selfState) countAccusers() (n int, noRoute bool) {
 	for _, v := range me.votes {
@@ -88,8 +93,7 @@ func (me *selfState) countAccusers() (n int, noRoute bool) {
 	return n, noRoute
 }
 
-// tick checks in each tick what is wrong with this peer, and whether it may return
-// to rotation.
+// tick updates the diagnosis, and returns the local member to rotation when it is allowed to.
 func (me *selfState) tick() {
 	if me.self.State == Left {
 		return
@@ -104,7 +108,8 @@ func (me *selfState) tick() {
 		me.healthyTicks = 0
 		me.healthySince = me.now
 	case me.trouble != NoCause:
-		if me.healthyTicks++; me.healthyTicks >= recoverTicks {
+		me.healthyTicks++
+		if me.healthyTicks >= recoverTicks {
 			me.endTrouble()
 			for _, r := range me.watches.partners {
 				r.watch.sendDelayShare = 0
@@ -112,8 +117,10 @@ func (me *selfState) tick() {
 			}
 		}
 	}
-	// massWithin gives the next break time to show.
-	me.clusterRecovered = me.clusterRecovered || me.table.numAlive >= me.aliveBeforeWindow && me.now-me.returnedAt >= massOutageWindow
+	// Waiting for massOutageWindow gives a further partition time to be detected.
+	if me.table.numAlive >= me.aliveBeforeWindow && me.now-me.returnedAt >= massOutageWindow {
+		me.clusterRecovered = true
+	}
 	if me.inOutage {
 		if !me.healthy() {
 			me.healthySince = me.now
@@ -122,8 +129,8 @@ func (me *selfState) tick() {
 	}
 }
 
-// diagnose returns what is wrong with this peer by its own measurements, NoCause if
-// nothing.
+// diagnose returns the local member's fault according to its own measurements, NoCause if it has
+// none.
 func (me *selfState) diagnose() Cause {
 	n := len(me.watches.partners)
 	if me.confidence.cutOff {
@@ -145,8 +152,9 @@ func (me *selfState) diagnose() Cause {
 	return NoCause
 }
 
-// losesPackets reports whether this peer is lossy. Once it is, it must hear most partners to know
-// better: the links to those that it watches in place of silent ones have no delays yet.
+// losesPackets reports whether the local member's links are lossy. To recover it must also hear
+// most partners, because links to the members that it watches in place of silent ones have no
+// recorded delays yet.
 func (me *selfState) losesPackets() bool {
 	if me.lossy {
 		return me.watches.lossy(lossyBelow) || !me.hearsMostPartners()
@@ -154,8 +162,8 @@ func (me *selfState) losesPackets() bool {
 	return me.watches.lossy(lossyAbove)
 }
 
-// suspectSelf takes this peer out of rotation for a cause that it noticed itself. It
-// keeps its epoch, in which a record can only become worse.
+// suspectSelf takes the local member out of rotation for a fault that it has diagnosed. It keeps
+// the incarnation, within which a worse state always wins.
 func (me *selfState) suspectSelf(cause Cause) {
 	me.trouble = cause
 	me.lossy = me.lossy || cause == Lossy

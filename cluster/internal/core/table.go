@@ -13,30 +13,32 @@ const (
 	// maxLive bounds the members that may be alive, because records can be forged.
 	maxLive = 16_384
 
-	// maxGone bounds the instances that are out of the ring; the oldest are dropped first.
+	// maxGone bounds the instances that are gone (failed, left, forgotten or replaced). The oldest
+	// are dropped first.
 	maxGone = 4_096
 )
 
-// table holds the rows, and keeps their indexes and their hash in step with them.
+// table is the membership table. It has one row for each instance (one run of a member), and keeps
+// the indexes, the counters and the hash consistent with the rows.
 type table struct {
 	*env
 
 	rows          map[ID]*row
 	byID          []*row                  // sorted by ID
-	ring          []*row                  // those that may be alive, sorted by hash
-	missing       []*row                  // suspect, failed or forgotten, sorted by ID
-	byName        map[string]*row         // in lower case, the first of a chain
-	byAddr        map[netip.AddrPort]*row // the first of a chain
-	successors    map[ID][]*row           // by the ID of their predecessor
-	numAlive      int                     // rows in state Alive
-	numGone       int                     // rows that are out of the ring
-	nextExpiry    time.Duration           // when the first of them is dropped
-	hash          uint64
-	hashChangedAt time.Duration // when hash last changed
+	ring          []*row                  // alive and suspect rows, sorted by ringPos
+	missing       []*row                  // suspect, failed and forgotten rows, sorted by ID
+	byName        map[string]*row         // head of a linked list, by lower-case name
+	byAddr        map[netip.AddrPort]*row // head of a linked list, by address
+	successors    map[ID][]*row           // rows by the ID of their predecessor (Rec.Prev)
+	numAlive      int                     // number of rows in state Alive
+	numGone       int                     // number of rows whose state is gone
+	nextExpiry    time.Duration           // when the next sweep of expired rows is due
+	hash          uint64                  // sum of the rows' checksums
+	hashChangedAt time.Duration           // when hash last changed
 
-	scheduled   []*row // on which time alone may decide; each tick checks them
-	dirty       []*row // changed by this input; identity.settle checks them
-	ringChanged bool   // the partners may have changed
+	scheduled   []*row // rows with a pending timeout; each tick checks them
+	dirty       []*row // rows changed in this Step; identityResolver checks them
+	ringChanged bool   // the ring neighbours to monitor must be chosen again
 
 	onMissing func(r *row, from State) // called when a row is added to missing
 }
@@ -45,7 +47,7 @@ func newTable() table {
 	return table{rows: map[ID]*row{}, byName: map[string]*row{}, byAddr: map[netip.AddrPort]*row{}, successors: map[ID][]*row{}, nextExpiry: never}
 }
 
-// remote returns the row of another instance, nil if there is none.
+// remote returns the row of id, or nil if id is unknown or is the local member.
 func (tb *table) remote(id ID) *row {
 	if r := tb.rows[id]; r != tb.self {
 		return r
@@ -103,7 +105,7 @@ func (tb *table) rowsNamed(name string) []*row {
 
 // warnCaseConflict warns if the name of a new member differs from another one in case only.
 func (tb *table) warnCaseConflict(r *row) {
-	for o := r.nextByName; o != nil; o = o.nextByName { // the earlier rows
+	for o := r.nextByName; o != nil; o = o.nextByName { // r is the head, so these are older rows
 		if o.Name != r.Name && !o.State.gone() {
 			tb.log(LogWarn, "two peers have names that differ in case only: rename one of them", "member", r.Name, "other", o.Name)
 		}
@@ -125,7 +127,7 @@ func (tb *table) removeFromRing(r *row) {
 	}
 }
 
-// schedule lets each tick look at r, until nothing is open on it.
+// schedule makes each tick check r, until r has no pending timeout.
 func (tb *table) schedule(r *row) {
 	if !r.scheduled {
 		r.scheduled = true
@@ -133,7 +135,7 @@ func (tb *table) schedule(r *row) {
 	}
 }
 
-// unscheduleIdle ends that for the rows on which nothing is open.
+// unscheduleIdle removes the rows without a pending timeout from the scheduled list.
 func (tb *table) unscheduleIdle() {
 	tb.scheduled = slices.DeleteFunc(tb.scheduled, func(r *row) bool {
 		r.scheduled = r.needsTick()
@@ -141,30 +143,30 @@ func (tb *table) unscheduleIdle() {
 	})
 }
 
-// markDirty has r settled and shown at the end of the Step.
+// markDirty queues r for name resolution and a refresh of the view at the end of the Step.
 func (tb *table) markDirty(r *row) { tb.dirty = append(tb.dirty, r) }
 
-// drainDirty calls settle for each touched row that is still in the table, also for those that
-// settle touches.
-func (tb *table) drainDirty(settle func(r *row)) {
+// drainDirty calls resolve for each dirty row that is still in the table, including the rows that
+// resolve itself marks as dirty.
+func (tb *table) drainDirty(resolve func(r *row)) {
 	for i := 0; i < len(tb.dirty); i++ {
 		if r := tb.dirty[i]; tb.rows[r.ID] == r {
-			settle(r)
+			resolve(r)
 		}
 	}
 	tb.dirty = tb.dirty[:0]
 }
 
-// markRingChanged has the partners chosen again at the end of the Step.
+// markRingChanged requests that the neighbours to monitor be chosen again at the end of the Step.
 func (tb *table) markRingChanged() { tb.ringChanged = true }
 
-// clearRingChanged records that the partners fit the ring.
+// clearRingChanged records that the monitored neighbours match the ring.
 func (tb *table) clearRingChanged() { tb.ringChanged = false }
 
 // noteExpiry makes the next sweep due no later than r's expiry.
 func (tb *table) noteExpiry(r *row) { tb.nextExpiry = min(tb.nextExpiry, tb.expiry(r)) }
 
-// beginSweep forgets when the next sweep is due. The sweep notes the expiry of each row that stays.
+// beginSweep resets nextExpiry. The sweep then calls noteExpiry for each row that stays.
 func (tb *table) beginSweep() { tb.nextExpiry = never }
 
 // insert adds a row for rec to the table.
@@ -174,7 +176,8 @@ func (tb *table) insert(rec Rec) *row {
 	tb.rows[r.ID] = r
 	tb.byID = insertByID(tb.byID, r)
 	key := strings.ToLower(r.Name)
-	r.nextByName, tb.byName[key] = tb.byName[key], r
+	r.nextByName = tb.byName[key]
+	tb.byName[key] = r
 	tb.warnCaseConflict(r)
 	tb.indexAddr(r)
 	tb.indexSuccessor(r)
@@ -185,19 +188,19 @@ func (tb *table) insert(rec Rec) *row {
 	return r
 }
 
-// onStateChange updates the ring and the counters after r changed its state. State 0 means
-// outside of the table.
+// onStateChange updates the ring, the missing list and the counters after r changed its state.
+// State 0 means that r is not in the table.
 func (tb *table) onStateChange(r *row, from, to State) {
-	switch was, is := from.onRing(), to.onRing(); {
-	case was && !is:
+	switch {
+	case from.onRing() && !to.onRing():
 		tb.removeFromRing(r)
-	case is && !was:
+	case to.onRing() && !from.onRing():
 		tb.addToRing(r)
 	}
-	switch was, is := from.gone(), to.gone(); {
-	case was && !is:
+	switch {
+	case from.gone() && !to.gone():
 		tb.numGone--
-	case is && !was:
+	case to.gone() && !from.gone():
 		tb.numGone++
 	}
 	if to.gone() {
@@ -209,10 +212,10 @@ func (tb *table) onStateChange(r *row, from, to State) {
 	if to == Alive {
 		tb.numAlive++
 	}
-	switch was, is := from.missing(), to.missing(); {
-	case was && !is:
+	switch {
+	case from.missing() && !to.missing():
 		tb.missing = deleteByID(tb.missing, r)
-	case is && !was:
+	case to.missing() && !from.missing():
 		tb.missing = insertByID(tb.missing, r)
 		tb.onMissing(r, from)
 	}
@@ -220,8 +223,12 @@ func (tb *table) onStateChange(r *row, from, to State) {
 
 // grow makes room for n more rows at once.
 func (tb *table) grow(n int) {
-	tb.rows, tb.byName, tb.byAddr = growMap(tb.rows, n), growMap(tb.byName, n), growMap(tb.byAddr, n)
-	tb.byID, tb.ring, tb.dirty = slices.Grow(tb.byID, n), slices.Grow(tb.ring, n), slices.Grow(tb.dirty, n)
+	tb.rows = growMap(tb.rows, n)
+	tb.byName = growMap(tb.byName, n)
+	tb.byAddr = growMap(tb.byAddr, n)
+	tb.byID = slices.Grow(tb.byID, n)
+	tb.ring = slices.Grow(tb.ring, n)
+	tb.dirty = slices.Grow(tb.dirty, n)
 	tb.out.Changes = slices.Grow(tb.out.Changes, n)
 }
 
@@ -244,7 +251,10 @@ func (tb *table) remove(r *row) {
 	}
 }
 
-func (tb *table) indexAddr(r *row) { r.nextByAddr, tb.byAddr[r.Addr] = tb.byAddr[r.Addr], r }
+func (tb *table) indexAddr(r *row) {
+	r.nextByAddr = tb.byAddr[r.Addr]
+	tb.byAddr[r.Addr] = r
+}
 
 func (tb *table) unindexAddr(r *row, addr netip.AddrPort) {
 	if first := unlink(tb.byAddr[addr], r, (*row).addrLink); first != nil {
@@ -261,19 +271,21 @@ func (tb *table) indexSuccessor(r *row) {
 }
 
 func (tb *table) unindexSuccessor(r *row, prev ID) {
-	if tb.successors[prev] = deleteRow(tb.successors[prev], r); len(tb.successors[prev]) == 0 {
+	tb.successors[prev] = deleteRow(tb.successors[prev], r)
+	if len(tb.successors[prev]) == 0 {
 		delete(tb.successors, prev)
 	}
 }
 
-// edit changes r by f, and updates all that depends on it.
+// edit calls f, which modifies r, and then updates the hash, the indexes and the counters.
 func (tb *table) edit(r *row, f func()) {
 	state := r.State
 	addr := r.Addr
 	prev := r.Prev
 	since := r.stateSince
 	sum := r.checksum()
-	if f(); r.checksum() != sum {
+	f()
+	if r.checksum() != sum {
 		tb.hash = tb.hash - sum + r.checksum()
 		tb.hashChangedAt = tb.now
 	}
@@ -294,10 +306,11 @@ func (tb *table) edit(r *row, f func()) {
 	tb.markDirty(r)
 }
 
-// ringPosition returns the position of an instance on the ring. IDs of starts at about the same
-// time differ in few bits, so they are hashed.
+// ringPosition returns the position of an instance on the ring. The IDs of instances that start at
+// about the same time differ in few bits, so they are hashed.
 func ringPosition(id ID) uint64 { return mix(uint64(id)) }
 
+// mix is the 64-bit finalizer of MurmurHash3.
 func mix(x uint64) uint64 {
 	x ^= x >> 33
 	x *= 0xff51afd7ed558ccd
@@ -310,6 +323,7 @@ func compareRing(o, r *row) int {
 	return cmp.Or(cmp.Compare(o.ringPos, r.ringPos), cmp.Compare(o.ID, r.ID))
 }
 
+// growMap returns a copy of m with room for n more entries.
 func growMap[K comparable](m map[K]*row, n int) map[K]*row {
 	out := make(map[K]*row, len(m)+n)
 	maps.Copy(out, m)
@@ -323,7 +337,8 @@ func (r *row) nameLink() **row { return &r.nextByName }
 
 func (r *row) addrLink() **row { return &r.nextByAddr }
 
-// unlink removes r from a list and returns the new first row.
+// unlink removes r from the linked list that starts at first, and returns the new head. next
+// returns the address of a row's link field.
 func unlink(first, r *row, next func(*row) **row) *row {
 	for at := &first; *at != nil; at = next(*at) {
 		if *at == r {

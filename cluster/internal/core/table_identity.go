@@ -5,7 +5,9 @@ import (
 	"slices"
 )
 
-// identityResolver decides which instance replaces another, which holds a name, and which are forgotten.
+// identityResolver handles the instances of a member; each restart creates a new instance with a
+// new ID. It decides which instance replaces another, which one holds a contested name, and when
+// old instances are forgotten.
 type identityResolver struct {
 	*env
 	table       *table
@@ -18,20 +20,22 @@ type identityResolver struct {
 	selfState   *selfState
 }
 
-// replaces reports whether r takes the place of o: r names o as its predecessor, or r is
-// the later start at the same address. If o is alive, it refutes that by naming r as its
-// own predecessor. That holds for all starts between the two as well, because o can name
-// only one.
+// replaces reports whether r takes the place of o: r names o as its predecessor (Prev), or r is the
+// later start at the same address. If o is alive, it refutes that by naming r as its own
+// predecessor. The refutation also covers all starts between the two, because o can name only one.
 func (r *row) replaces(o *row) bool {
-	refuted := o.Prev == r.ID || o.ID < r.ID && r.ID < o.Prev
+	startedBetween := o.ID < r.ID && r.ID < o.Prev
+	refuted := o.Prev == r.ID || startedBetween
 	if r.State >= Forgotten || refuted {
 		return false
 	}
-	return r.Prev == o.ID || r.Addr == o.Addr && r.ID > o.ID
+	laterAtSameAddr := r.Addr == o.Addr && r.ID > o.ID
+	return r.Prev == o.ID || laterAtSameAddr
 }
 
-// forget drops the departed instances of a name on all members, also those that are only
-// remembered from an earlier run, here or elsewhere.
+// forget marks the failed and left instances of a name as Forgotten, and gossips that. It includes
+// instances that are only remembered from an earlier run, because other members may remember them
+// too.
 func (ir *identityResolver) forget(name string) {
 	for _, m := range ir.reconnector.remembered {
 		if m.Name == name && ir.table.rows[m.ID] == nil {
@@ -53,9 +57,9 @@ func (ir *identityResolver) forget(name string) {
 	ir.reconnector.pruneRemembered(0)
 }
 
-// sweep drops the instances whose time to be remembered is over, and the oldest ones if
-// there are more than maxGone. It forgets a failed one first, as an operator would: it may
-// be on the other side of a partition.
+// sweep drops the instances whose retention has ended, and the oldest ones if more than maxGone are
+// gone. A failed instance first becomes Forgotten, and so is still dialled now and then: it may be
+// on the other side of a partition.
 func (ir *identityResolver) sweep() {
 	var gone []*row
 	for _, r := range ir.table.byID {
@@ -77,8 +81,9 @@ func (ir *identityResolver) sweep() {
 				r.Cause = NoCause
 			})
 		case r.State == Left && r.Ephemeral():
-			// Members that do not know the flag would bring a dropped record back. All
-			// versions hide a replaced instance, do not dial it, and drop it after replacedFor.
+			// Members that do not know the ephemeral flag would bring a dropped record back. All
+			// versions hide a replaced instance, do not dial it, and drop it after
+			// replacedRetention.
 			ir.table.edit(r, func() { r.State = Replaced })
 		default:
 			ir.drop(r)
@@ -86,7 +91,7 @@ func (ir *identityResolver) sweep() {
 	}
 }
 
-// drop removes r from the table and from what is shown.
+// drop removes r from the table and from the member list that users see.
 func (ir *identityResolver) drop(r *row) {
 	ir.table.remove(r)
 	if r.watch != nil {
@@ -96,14 +101,16 @@ func (ir *identityResolver) drop(r *row) {
 	ir.view.refresh(r)
 }
 
-// move creates the new instance of this peer, which replaces the old one.
+// move gives the local member a new ID and address, as a new instance that replaces the old one.
 func (ir *identityResolver) move(in Move) {
 	old := ir.self
 	for len(ir.watches.partners) > 0 {
 		ir.watches.unwatch(ir.watches.partners[0])
 	}
 	rec := old.Rec
-	rec.ID, rec.Prev, rec.Addr = in.ID, old.ID, in.Addr
+	rec.ID = in.ID
+	rec.Prev = old.ID
+	rec.Addr = in.Addr
 	rec.Epoch = 1
 	rec.State = Alive
 	rec.Cause = NoCause
@@ -122,8 +129,9 @@ func (ir *identityResolver) move(in Move) {
 	ir.broadcaster.broadcast(ir.broadcaster.newsOf(r))
 }
 
-// resolve updates names and what is shown after all changes of a Step. It looks at whole
-// sets of records, so that the order in which they arrived plays no part.
+// resolve settles replacements and name conflicts for the rows that changed in this Step, and
+// refreshes their shown state. It looks at whole sets of records, so the order in which they
+// arrived does not matter.
 func (ir *identityResolver) resolve() {
 	ir.table.drainDirty(func(r *row) {
 		ir.resolveReplacements(r)
@@ -152,8 +160,8 @@ func (ir *identityResolver) resolveReplacements(r *row) {
 	}
 }
 
-// replace marks o as replaced by heir, and tells o, which refutes that if it is alive. For
-// this it must know heir.
+// replace marks old as replaced by successor. It sends both records to old, which needs the
+// successor's to refute the claim if it is still alive.
 func (ir *identityResolver) replace(old, successor *row) {
 	if old.State >= Forgotten {
 		return
@@ -171,11 +179,11 @@ func (ir *identityResolver) replace(old, successor *row) {
 	ir.broadcaster.send([]ID{old.ID}, News{From: ir.self.ID, Recs: []Rec{ir.table.export(successor), ir.table.export(old)}})
 }
 
-// resolveName decides which instance of a name is eligible and which ones are hidden, and
-// shows them all.
+// resolveName decides which instance holds a name (the earliest that is alive) and which instances
+// are hidden, and refreshes the shown state of all of them.
 func (ir *identityResolver) resolveName(name string) {
-	var earliestAlive *row // the earliest that is alive
-	var latestID ID        // the latest that is remembered
+	var earliestAlive *row
+	var latestID ID // the latest instance that is neither forgotten nor replaced
 	live := 0
 	rows := ir.table.rowsNamed(name)
 	for _, r := range rows {
@@ -190,7 +198,9 @@ func (ir *identityResolver) resolveName(name string) {
 		}
 	}
 	for _, r := range rows {
-		hidden := (live > 0 || r.ID != latestID) && (r.State == Failed || r.State == Left) && r != ir.self
+		superseded := live > 0 || r.ID != latestID
+		departed := r.State == Failed || r.State == Left
+		hidden := superseded && departed && r != ir.self
 		conflict := live > 1 && r.State == Alive
 		shadowed := conflict && r != earliestAlive
 		conflictChanged := r.conflict != conflict || r.shadowed != shadowed

@@ -1,6 +1,8 @@
 package core
 
-// merger takes in the records that other members send.
+// merger merges the membership records that other members send into the local table. A verdict (a
+// record that declares a member suspect or failed) that may be outdated is not applied at once:
+// voting first gives that member a chance to refute it.
 type merger struct {
 	*env
 	table       *table
@@ -13,8 +15,8 @@ type merger struct {
 	voting      *voting
 }
 
-// handleNews handles announced records. It ignores this peer's own news, which it may send
-// to an earlier instance at its own address: an answer would cause the next one.
+// handleNews merges gossiped records. It ignores the local member's own messages, which come back
+// when it writes to an earlier instance at its own address: answering them would loop.
 func (mg *merger) handleNews(in News) {
 	if in.From == mg.self.ID {
 		return
@@ -24,31 +26,35 @@ func (mg *merger) handleNews(in News) {
 		if r := mg.merge(rec, !mg.needsConfirmation(rec, in.From), in.From); r != nil {
 			mg.voting.requestConfirmation(r, rec, true)
 		}
-		// The owner sends its record to everybody, and that is faster than a relay of its number.
+		// The owner broadcasts its metadata, which is faster than a rebroadcast of the version
+		// number. If the number arrives first, the metadata was probably lost.
 		if r := mg.table.remote(rec.ID); r != nil && in.From != 0 && in.From != r.ID {
 			mg.meta.fetchFromSender(in.From, r, rec.Number)
 		}
 	}
 }
 
-// needsConfirmation reports whether an announced verdict may come from the far side of a broken
-// network, where a few hosts take all others for dead.
+// needsConfirmation reports whether a gossiped verdict may come from the far side of a partition,
+// where a few hosts consider all others dead.
 func (mg *merger) needsConfirmation(rec *Rec, from ID) bool {
 	r := mg.table.rows[rec.ID]
 	switch {
 	case r == nil || r.State != Alive || r.ID == from || mg.watches.ownVote(r).accuses():
 		return false
 	case rec.overdue():
-		return from == 0 && mg.confidence.silentPartners <= watchWidth // if most had died, this peer would miss many too
+		// The sender doubts its own verdict. If most members had really died, many local partners
+		// (ring neighbours) would be silent too.
+		return from == 0 && mg.confidence.silentPartners <= watchWidth
 	}
-	// A silent member would have been suspect first. A sender that has just returned may have
-	// taken a firewall that rejects for a crash.
-	o := mg.table.rows[from]
-	returned := o != nil && o.rejoining(mg.now)
-	return rec.State == Failed && (rec.Cause == Unreachable || returned && mg.watches.hears(r))
+	// A silent member would have been suspect before it failed. A sender that has just returned
+	// may have mistaken a rejecting firewall for a crash.
+	sender := mg.table.rows[from]
+	doubtfulCrash := sender != nil && sender.rejoining(mg.now) && mg.watches.hears(r)
+	doubtful := rec.Cause == Unreachable || doubtfulCrash
+	return rec.State == Failed && doubtful
 }
 
-// handleTable handles the table of another peer.
+// handleTable merges the full table of another member, received in an anti-entropy exchange.
 func (mg *merger) handleTable(in Table) {
 	if in.From == mg.self.ID {
 		if len(in.Recs) > 0 && in.Recs[0].Name != mg.self.Name {
@@ -62,13 +68,15 @@ func (mg *merger) handleTable(in Table) {
 		mg.table.grow(len(in.Recs))
 		mg.log(LogInfo, "many members joined", "count", len(in.Recs))
 	}
-	// The table of the other side of a partition accuses half of the members. They are told,
-	// and refute it; votes on all of them would cost more than the rest of the healing.
+	// A table from the other side of a partition accuses half of the members. Beyond the first few,
+	// they are only notified, and refute it: votes on all of them would cost more than the rest of
+	// the recovery.
 	sender := mg.table.rows[in.From]
 	farSide := sender != nil && sender.State != Alive
 	accused := 0
 	for i := range in.Recs {
 		rec := &in.Recs[i]
+		// An alive record with a cause means that the sender could not confirm the member.
 		if rec.State == Alive && rec.Cause != NoCause {
 			if mg.table.rows[rec.ID] == nil {
 				rec.State = Suspect
@@ -80,7 +88,8 @@ func (mg *merger) handleTable(in Table) {
 		if r == nil {
 			continue
 		}
-		if accused++; accused > watchWidth && farSide {
+		accused++
+		if accused > watchWidth && farSide {
 			mg.broadcaster.send([]ID{r.ID}, News{From: mg.self.ID, Recs: []Rec{*rec}})
 		} else {
 			mg.voting.requestConfirmation(r, rec, accused <= watchWidth)
@@ -92,8 +101,9 @@ func (mg *merger) handleTable(in Table) {
 	}
 }
 
-// merge handles one record. fresh means that it was just decided, or comes from its owner. If
-// it is a verdict that must be confirmed first, merge returns the row of its subject.
+// merge merges one record. fresh means that the record was just decided, or comes from the member
+// that it describes. If it is a verdict that must be confirmed first, merge returns the row of the
+// accused member.
 func (mg *merger) merge(rec *Rec, fresh bool, from ID) (unconfirmed *row) {
 	if rec.ID == mg.self.ID {
 		mg.selfState.refute(rec, from)
@@ -107,27 +117,32 @@ func (mg *merger) merge(rec *Rec, fresh bool, from ID) (unconfirmed *row) {
 	case rec.Number > r.Rec.Number:
 		mg.meta.noteNumber(r, rec.Number)
 	}
-	// Two peers have drawn this ID: tell the one that is reached by it. That message has no
-	// sender, so that it causes no further one.
+	// Two members have the same ID: notify the one that the table knows under it. The message names
+	// no sender, so that it triggers no further message.
 	if rec.Name != r.Name && from != 0 {
 		mg.broadcaster.send([]ID{r.ID}, News{Recs: []Rec{*rec, mg.table.export(r)}})
 	}
-	if from == rec.ID && rec.State == Alive && (rec.Epoch > r.Epoch || rec.Epoch == r.Epoch && r.directNewsAt < r.lastNewsAt) {
+	firstDirect := rec.Epoch == r.Epoch && r.directNewsAt < r.lastNewsAt
+	newIncarnation := rec.Epoch > r.Epoch || firstDirect
+	if from == rec.ID && rec.State == Alive && newIncarnation {
 		r.directNewsAt = mg.now
 	}
-	final := rec.State >= Left && (rec.State != Forgotten || r.State != Alive) // the far side of a partition forgets live members
+	// Left, Forgotten and Replaced need no confirmation, with one exception: the far side of a
+	// partition forgets members that are alive.
+	forgetsLiveMember := rec.State == Forgotten && r.State == Alive
+	final := rec.State >= Left && !forgetsLiveMember
 	switch {
 	case !rec.supersedes(&r.Rec):
 		if fresh && from != 0 && from != rec.ID && r.Epoch > rec.Epoch {
 			mg.broadcaster.sendCorrection(from, r)
 		}
-	case r.State.gone() && !rec.State.gone() && len(mg.table.ring) >= maxLive: // no room, as in admit
+	case r.State.gone() && !rec.State.gone() && len(mg.table.ring) >= maxLive: // the table is full
 	case fresh || rec.selfReported() || final || r.State >= rec.State:
 		mg.voting.adopt(r, rec)
 		if fresh || rec.State == Alive {
 			mg.broadcaster.rebroadcast(r)
 		}
-		if len(r.votes) > 0 { // they arrived before rec
+		if len(r.votes) > 0 { // these votes arrived before rec
 			mg.voting.judge(r)
 		}
 	default:
@@ -136,11 +151,11 @@ func (mg *merger) merge(rec *Rec, fresh bool, from ID) (unconfirmed *row) {
 	return nil
 }
 
-// addUnknown adds a row for a record of an unknown instance, in the state that the record
-// gives.
+// addUnknown adds a row for an instance that is not in the table yet, unless the table is full.
 func (mg *merger) addUnknown(rec *Rec, fresh bool) {
 	if rec.State.gone() {
-		// This peer may have dropped it already, a little earlier than others.
+		// Skip a record that is about to expire: the local member may have dropped it already, a
+		// little earlier than others.
 		if keep := mg.table.retention(rec.State); rec.Age >= keep-keep/16 || mg.table.numGone >= maxGone {
 			return
 		}

@@ -5,17 +5,18 @@ import (
 	"time"
 )
 
-// The tags and services of a member do not fit into a Rec. Their owner numbers them, and
-// its Rec carries the newest number. The owner sends each change to everybody. A member that
-// learns of a number without getting its record asks whoever told it, and then the owner and
-// random members in turn. The core interprets neither records nor patches.
+// A member's metadata (its tags and services) does not fit into a Rec. The owner gives each version
+// a number, and its Rec carries the newest number. The owner broadcasts each change. A member that
+// learns of a number without receiving the metadata requests it from the member that reported the
+// number, and then alternately from the owner and from random members. This package interprets
+// neither metadata nor patches. The exported types call metadata a "record".
 
-// maxNumber bounds record numbers, which strangers may forge.
+// maxNumber bounds metadata version numbers, which an unauthenticated sender may forge.
 const maxNumber = 1 << 40
 
 const (
-	// fetchBurst is how many records are requested in one tick, so that a new member in a
-	// cluster of thousands is not flooded with answers.
+	// fetchBurst is the most metadata requests in one tick, so that a new member in a cluster of
+	// thousands is not flooded with answers.
 	fetchBurst = 64
 )
 
@@ -27,17 +28,17 @@ type metadataSync struct {
 	watches     *watchSet
 	broadcaster *broadcaster
 
-	requestsThisTick int // records requested in this tick
+	requestsThisTick int
 }
 
-// fetchState is the state of a request for a member's record.
+// fetchState is the retry state of the requests for one member's metadata.
 type fetchState struct {
 	due       time.Duration // when to ask next, 0 if nothing is missing
-	wait      time.Duration // until the request after that
-	lastAsked ID            // who was asked last, 0 if nobody yet
+	wait      time.Duration // the current interval between requests
+	lastAsked ID            // the member that was asked last, 0 before the first request
 }
 
-// noteNumber handles the announcement that r has a record of this number.
+// noteNumber records that r has metadata with this version number, and schedules a fetch if needed.
 func (md *metadataSync) noteNumber(r *row, number uint64) {
 	if number > maxNumber {
 		return
@@ -49,8 +50,8 @@ func (md *metadataSync) noteNumber(r *row, number uint64) {
 	md.scheduleFetch(r)
 }
 
-// scheduleFetch schedules a request for r's record if this peer lacks the newest one and r can
-// answer. It must be called whenever either may have become true.
+// scheduleFetch schedules a request for r's metadata if the local copy is outdated and r is not
+// gone. It must be called whenever either condition may have become true.
 func (md *metadataSync) scheduleFetch(r *row) {
 	if r.Rec.Number > r.bodyNumber && r.fetch.due == 0 && !r.State.gone() {
 		r.fetch = fetchState{due: md.now + md.rng.jitter(fetchAfter), wait: fetchAfter}
@@ -61,14 +62,14 @@ func (md *metadataSync) scheduleFetch(r *row) {
 // beginTick allows fetchBurst more requests.
 func (md *metadataSync) beginTick() { md.requestsThisTick = 0 }
 
-// fetchIfDue asks for r's record if it is due.
+// fetchIfDue requests r's metadata if a request is due.
 func (md *metadataSync) fetchIfDue(r *row) {
 	f := &r.fetch
 	switch {
 	case f.due == 0 || md.now < f.due:
 	case r.State.gone():
 		*f = fetchState{}
-	case md.requestsThisTick == fetchBurst: // the next tick goes on
+	case md.requestsThisTick == fetchBurst: // the next tick continues
 	default:
 		f.wait = min(2*f.wait, maxSyncInterval)
 		f.due = md.now + md.rng.jitter(f.wait)
@@ -76,8 +77,8 @@ func (md *metadataSync) fetchIfDue(r *row) {
 	}
 }
 
-// nextSource returns the owner of r and another member in turn. The owner has the record for sure,
-// but this peer may be unable to reach it.
+// nextSource returns the member to ask for r's metadata: alternately r itself and a random member.
+// r certainly has the metadata, but may be unreachable from here.
 func (md *metadataSync) nextSource(r *row) ID {
 	if r.fetch.lastAsked != r.ID {
 		return r.ID
@@ -86,30 +87,32 @@ func (md *metadataSync) nextSource(r *row) ID {
 	return ids[len(ids)-1]
 }
 
-// fetchFromSender handles the word of teller that r has a record of this number, when that record is not on
-// its way. The first such word is followed by a request at once.
+// fetchFromSender handles a report by sender that r has metadata with this number. If that version
+// is missing and has not been requested yet, it is requested from sender at once.
 func (md *metadataSync) fetchFromSender(sender ID, r *row, number uint64) {
 	if number > r.bodyNumber && r.fetch.due > 0 && r.fetch.lastAsked == 0 && !r.State.gone() && md.requestsThisTick < fetchBurst {
 		md.request(sender, r)
 	}
 }
 
-// request requests r's record from a member. Only the first answer may be a datagram, since the path
-// may lose large ones.
+// request asks member for r's metadata. Retries ask for an answer over TCP, because the network
+// path may lose large datagrams.
 func (md *metadataSync) request(member ID, r *row) {
 	md.requestsThisTick++
 	md.broadcaster.send([]ID{member}, Want{From: md.self.ID, Owner: r.ID, Least: r.bodyNumber + 1, Stream: r.fetch.lastAsked != 0})
 	r.fetch.lastAsked = member
 }
 
-// handleRecord handles a received record.
+// handleRecord stores received metadata if it is newer than the local copy. Metadata that is forged
+// in the local member's name is refuted with a higher number.
 func (md *metadataSync) handleRecord(in Record) {
 	r := md.table.rows[in.Peer]
 	switch {
 	case r == nil || in.Number > maxNumber:
 		return
 	case r == md.self:
-		if in.Number > r.bodyNumber || in.Number == r.bodyNumber && !bytes.Equal(in.Body, r.body) {
+		conflicting := in.Number == r.bodyNumber && !bytes.Equal(in.Body, r.body)
+		if in.Number > r.bodyNumber || conflicting {
 			md.log(LogWarn, "somebody spread a record in this peer's name: contradicting it")
 			md.publish(in.Number + 1)
 		}
@@ -130,7 +133,7 @@ func (md *metadataSync) handleRecord(in Record) {
 	}
 }
 
-// setLocal changes this peer's own record.
+// setLocal replaces the local member's metadata and broadcasts it.
 func (md *metadataSync) setLocal(in SetRecord) {
 	md.self.body = in.Body
 	md.self.data = in.Data
@@ -139,7 +142,7 @@ func (md *metadataSync) setLocal(in SetRecord) {
 	md.view.reportUpdate(md.self)
 }
 
-// publish gives this peer's record the number n, and sends it to everybody.
+// publish gives the local member's metadata the version number n, and broadcasts it.
 func (md *metadataSync) publish(n uint64) {
 	s := md.self
 	md.table.edit(s, func() { s.Rec.Number = min(n, maxNumber) })
@@ -147,9 +150,9 @@ func (md *metadataSync) publish(n uint64) {
 	md.broadcaster.broadcast(RecordOf{Peer: s.ID})
 }
 
-// broadcastInitial sends this peer's record to the members of its first table. Otherwise each of them
-// would ask for it.
+// broadcastInitial sends the local member's metadata to all members right after it has joined.
+// Otherwise each of them would request it.
 func (md *metadataSync) broadcastInitial() {
-	md.self.patch = nil // none of them has its base
+	md.self.patch = nil // no member has the version that a patch would apply to
 	md.broadcaster.broadcast(RecordOf{Peer: md.self.ID})
 }

@@ -4,76 +4,96 @@ import (
 	"time"
 )
 
-// row is what this peer knows of one instance. Rows are the data on which all parts work.
+// row is the local member's knowledge of one instance (one run of a member). All components of
+// Core work on rows. Timestamps are on the clock of Step.
+//
+// A member's partners are its neighbours on the ring. They monitor it by heartbeats and vote on
+// whether it is alive.
 type row struct {
 	Rec
 	ringPos    uint64        // position on the ring
 	stateSince time.Duration // when State last changed
-	scheduled  bool          // it is in table.hot
-	visible    bool          // it is in the list that is shown
-	shownState State         // the state that is shown
-	shownCause Cause         // the cause that is shown
-	shownSince time.Duration // since when seen is shown
+	scheduled  bool          // the row is in table.scheduled
 
-	directNewsAt  time.Duration // when it first told this peer its present epoch itself
-	swimDead      bool          // SWIM holds it dead
-	swimCheckedAt time.Duration // when SWIM's opinion changed, or the partners were last asked
+	// The member as users see it, which may differ from Rec.
+	visible    bool // the member is listed
+	shownState State
+	shownCause Cause
+	shownSince time.Duration // when shownState last changed
+	conflict   bool          // another live instance has the same name
+	shadowed   bool          // the conflicting instance started earlier, and keeps the name
+	hidden     bool          // another instance of the same name is listed instead
+
+	// memberlist's SWIM failure detector.
+	swimDead      bool          // SWIM considers the member dead
+	swimCheckedAt time.Duration // when swimDead changed, or the partners were last asked about it
 	swimAsked     bool          // the partners were asked whether SWIM is right
-	beatCount     uint64        // the highest heartbeat counter
-	startedAt     time.Duration // when the peer started, at the latest, according to that heartbeat
-	lastSeen      time.Duration // the last sign of life
-	lastNewsAt    time.Duration // when it last sent news of itself
-	bodyNumber    uint64        // the number of body
-	body          []byte        // its tags and services
-	data          any           // the same, decoded
-	patch         []byte        // builds body from the record before it; nil if there is none
-	fetch         fetchState
-	watch         *watch        // nil unless it is a partner
-	votes         []vote        // of others on it
-	refusedAt     time.Duration // when the first partner said Refuses, 0 if none does
-	accusedAt     time.Duration // when the second partner accused it, 0 if fewer do
-	pending       *Rec          // a verdict from a table exchange that it may still refute
-	pendingAt     time.Duration // when pending arrived, 0 if there is none
-	notifiedAt    time.Duration // when it was last told that it is out of rotation
-	defendedAt    time.Duration // when this peer last said that it hears it
-	conflict      bool          // another live instance has its name
-	shadowed      bool          // that one started earlier, so this one is not eligible
-	hidden        bool          // a newer instance of its name is shown instead
-	retry         backoff
-	rebroadcastAt time.Duration // when its last change was queued for a batch, 0 if never
-	queued        bool          // it is in spreader.queue
-	nextByName    *row          // the next row of the same name, in whatever case
-	nextByAddr    *row          // the next row of the same address
+
+	// Signs of life.
+	beatCount    uint64        // the highest heartbeat counter received
+	startedAt    time.Duration // latest possible start of the member, derived from beatCount
+	lastSeen     time.Duration // time of the last sign of life, direct or forwarded
+	lastNewsAt   time.Duration // when the member last announced itself or a new incarnation
+	directNewsAt time.Duration // when its current incarnation first arrived directly from it
+
+	// The member's metadata (tags and services).
+	bodyNumber uint64 // version of body; lower than Rec.Number while an update is missing
+	body       []byte // encoded metadata
+	data       any    // decoded metadata
+	patch      []byte // delta from the previous version to body; nil if there is none
+	fetch      fetchState
+
+	// Failure detection.
+	watch      *watch        // nil unless the member is a partner of the local member
+	votes      []vote        // other members' votes on this member
+	refusedAt  time.Duration // when the first partner voted Refuses, 0 if none does
+	accusedAt  time.Duration // when the second partner accused the member, 0 if fewer do
+	pending    *Rec          // an unconfirmed verdict that the member may still refute
+	pendingAt  time.Duration // when pending arrived, 0 if there is none
+	notifiedAt time.Duration // when the member was last sent its own record to refute
+	defendedAt time.Duration // when the local member last told all partners that it hears it
+
+	retry         backoff       // schedules attempts to reconnect
+	rebroadcastAt time.Duration // when the last change was queued for rebroadcast, 0 if never
+	queued        bool          // the row is in broadcaster.queue
+	nextByName    *row          // the next row with the same name, ignoring case
+	nextByAddr    *row          // the next row with the same address
 }
 
-// awaitsVerdict reports whether a decision on r may become due by time alone.
+// awaitsVerdict reports whether there are votes or evidence on r that a timeout may turn into a
+// verdict.
 func (r *row) awaitsVerdict() bool {
-	return !r.State.gone() && (len(r.votes) > 0 || r.pendingAt > 0 || r.swimDead || r.watch != nil && r.watch.evidence.accuses())
+	if r.State.gone() {
+		return false
+	}
+	accusedLocally := r.watch != nil && r.watch.evidence.accuses()
+	return len(r.votes) > 0 || r.pendingAt > 0 || r.swimDead || accusedLocally
 }
 
-// needsTick reports whether a decision on r, or a request for its record, will be due soon.
+// needsTick reports whether a verdict on r, or a request for its metadata, is pending.
 func (r *row) needsTick() bool { return r.awaitsVerdict() || r.fetch.due > 0 }
 
-// checksum is the part of r in the hash of the table. Tables with equal hashes hold the same
-// records.
+// checksum returns r's contribution to the hash of the table. Tables with equal hashes contain the
+// same records.
 func (r *row) checksum() uint64 {
 	x := uint64(r.ID)
 	x = mix(x ^ r.Epoch<<8 ^ uint64(r.State)<<4 ^ uint64(r.Cause))
 	return mix(x ^ r.Number<<8 ^ uint64(r.Level))
 }
 
-// An operator forgets a member by the record state Forgotten. It spreads as other states
-// do, and an instance that is still alive refutes it with a higher epoch.
+// An operator removes a member by giving it the state Forgotten. That record is gossiped like any
+// other, and an instance that is still alive refutes it with a higher incarnation.
 
-// departed reports whether an operator may forget r. What is shown to the operator counts
-// too: a peer that is cut off shows members as failed while their records still say
-// alive.
+// departed reports whether r has failed or left, so that an operator may forget it. The shown state
+// counts too: a member that is cut off shows others as failed while their records still say alive.
 func (r *row) departed() bool {
-	return r.State == Failed || r.State == Left || r.visible && r.shownState.gone()
+	shownAsGone := r.visible && r.shownState.gone()
+	return r.State == Failed || r.State == Left || shownAsGone
 }
 
-// rejoining reports whether r is out of rotation or has just come back, so that it may have been
-// on the other side of a partition.
+// rejoining reports whether r is not alive or has only just come back, so that it may have been on
+// the other side of a partition.
 func (r *row) rejoining(now time.Duration) bool {
-	return r.State != Alive || r.Epoch > 1 && now-r.lastNewsAt < replayWindow
+	justReturned := r.Epoch > 1 && now-r.lastNewsAt < replayWindow
+	return r.State != Alive || justReturned
 }

@@ -1,15 +1,18 @@
 package core
 
-// view decides what is shown of each row, and reports the changes.
+// view derives the state that users see for each member, and reports changes in Output.Changes. The
+// shown state may differ from the gossiped record, for example while the local member is cut off
+// from the network.
 type view struct {
 	*env
 	table      *table
 	confidence *confidence
 	watches    *watchSet
 
-	stats Stats // only the counters
+	stats Stats // only Suspicions and Flaps are kept here
 }
 
+// refreshAll refreshes every alive or suspect member.
 func (vw *view) refreshAll() {
 	for _, r := range vw.table.byID {
 		if !r.State.gone() {
@@ -18,7 +21,7 @@ func (vw *view) refreshAll() {
 	}
 }
 
-// refresh updates what is shown of r, and reports changes.
+// refresh recomputes the shown state of r, and reports and logs any change.
 func (vw *view) refresh(r *row) {
 	state := r.State
 	cause := r.Cause
@@ -34,11 +37,18 @@ func (vw *view) refresh(r *row) {
 			state = Suspect
 			cause = Overdue
 		case state == Alive && r.watch != nil && r.watch.evidence == Refuses && vw.now-r.watch.evidenceSince >= crashWait:
-			state, cause = Suspect, Unreachable // for this peer alone: other partners hear it
+			// Only the local view changes, because other members still hear r.
+			state = Suspect
+			cause = Unreachable
 		}
 	}
-	if r == vw.self && state == Suspect && (vw.confidence.cutOff || cause == Deaf && len(vw.table.ring) == 1) {
-		state, cause = Alive, NoCause // a peer that is cut off can still select itself, also once it has forgotten all others
+	// A member that is cut off shows itself as alive, so that load balancing can still select it.
+	// That holds also after it has forgotten all other members.
+	lastMember := cause == Deaf && len(vw.table.ring) == 1
+	isolated := vw.confidence.cutOff || lastMember
+	if r == vw.self && state == Suspect && isolated {
+		state = Alive
+		cause = NoCause
 	}
 	visible := state <= Left && !r.hidden
 	switch {
@@ -47,7 +57,8 @@ func (vw *view) refresh(r *row) {
 	case !visible:
 		r.visible = false
 		kind := Replaces
-		if r.State == Forgotten || vw.table.rows[r.ID] == nil || r.Ephemeral() && !vw.table.nameInUse(r.Name) {
+		ephemeralEnded := r.Ephemeral() && !vw.table.nameInUse(r.Name)
+		if r.State == Forgotten || vw.table.rows[r.ID] == nil || ephemeralEnded {
 			kind = Dropped
 		}
 		vw.out.Changes = append(vw.out.Changes, Change{Kind: kind, Peer: r.ID, From: r.shownState, To: r.shownState, Why: r.shownCause})
@@ -57,7 +68,8 @@ func (vw *view) refresh(r *row) {
 		r.shownCause = cause
 		r.shownSince = r.stateSince
 		vw.out.Changes = append(vw.out.Changes, Change{Kind: Joined, Peer: r.ID, To: state, Why: cause})
-		if !vw.firstTable || len(vw.table.byID) <= maxDirectClusterSize { // takeTable logs one line for many
+		// For a large first table, merger.handleTable logs one line for all members.
+		if !vw.firstTable || len(vw.table.byID) <= maxDirectClusterSize {
 			vw.log(LogInfo, "member joined", "member", r.Name, "addr", r.Addr, "state", state)
 		}
 	case state != r.shownState || cause != r.shownCause:
@@ -87,7 +99,7 @@ func (vw *view) refresh(r *row) {
 	}
 }
 
-// reportUpdate reports that something else than the state of r changed.
+// reportUpdate reports a change of r other than its state, such as new tags or a new address.
 func (vw *view) reportUpdate(r *row) {
 	if r.visible {
 		vw.out.Changes = append(vw.out.Changes, Change{Kind: Updated, Peer: r.ID, From: r.shownState, To: r.shownState, Why: r.shownCause})

@@ -4,23 +4,26 @@ import (
 	"time"
 )
 
-// This is the table of all durations of the protocol. TestDurationsFit lists how they must
+// This file lists all durations of the membership protocol. TestDurationsFit states how they must
 // relate, and why. "(sim)" marks a value that was chosen in the simulator.
+//
+// A member's partners are its neighbours on the ring, which exchange heartbeats with it over TCP
+// connections (watch streams) and vote on whether it is alive. A member is in rotation while it is
+// alive, so that load balancing may select it.
 
-// The clock and the heartbeats. A silent member is dialled at redialAfter, accused at silentAfter,
-// and suspect a silenceWait later.
+// Ticks and heartbeats. A silent member is redialled after redialAfter, accused after silentAfter,
+// and declared suspect one silenceWait later.
 const (
-	// TickEvery is how often the owner steps the core with a Tick. Silence is noticed at
+	// TickEvery is how often the caller steps the core with a Tick. Silence is noticed at
 	// most one tick late, and five wake-ups a second cost an idle agent less CPU time
 	// than its packets.
 	TickEvery = 200 * time.Millisecond
 
-	// BeatEvery is how often a watch stream carries a beat: two beats may be lost
-	// or late before silentAfter.
+	// BeatEvery is the heartbeat interval of a watch stream. Two intervals fit into silentAfter.
 	BeatEvery = 750 * time.Millisecond
 
-	// echoDelayedAfter is when a beat without an echo counts as delayed: more than TCP's
-	// first retransmission.
+	// echoDelayedAfter is the age at which a heartbeat without an echo counts as delayed. It is
+	// longer than TCP's first retransmission timeout.
 	echoDelayedAfter = 250 * time.Millisecond
 
 	// redialAfter is the silence after which a partner is dialled again: its stream may
@@ -33,17 +36,17 @@ const (
 	// less than two seconds.
 	silentAfter = 1600 * time.Millisecond
 
-	// streamBrokenAfter is when a beat without an echo no longer indicates lost packets, but
-	// a broken stream, which TCP_USER_TIMEOUT then ends.
+	// streamBrokenAfter is the age at which a heartbeat without an echo no longer indicates packet
+	// loss but a broken stream, which TCP_USER_TIMEOUT then ends.
 	streamBrokenAfter = 2500 * time.Millisecond
 
-	// verifyAddrEvery is how often a partner dials a member that it hears, until a dial
-	// succeeds.
+	// verifyAddrEvery is how often a partner that is heard is dialled to verify its address, until
+	// one dial succeeds.
 	verifyAddrEvery = 5 * time.Second
 )
 
-// Votes and verdicts: how long others may take to contradict. The waits grow with the doubt in the
-// accuser, and all end before a vote does.
+// Votes and verdicts: how long other members may take to contradict an accusation. The less
+// reliable the accuser, the longer the wait. Every wait ends before the votes expire.
 const (
 	// crashWait is how long partners may take to contradict a refused connection: a few
 	// round trips within one site.
@@ -57,142 +60,146 @@ const (
 	// SWIM or of a table exchange: three tries of the answer.
 	askWait = time.Second
 
-	// doubtWait is how long partners may take to contradict a peer that is out of
-	// rotation itself: if it loses four of five packets, one of five answers arrives.
-	doubtWait  = 2 * time.Second
+	// doubtWait is how long partners may take to contradict an accuser that is out of rotation
+	// itself: if it loses four of five packets, one of five answers arrives.
+	doubtWait = 2 * time.Second
+
+	// renewEvery is how often a partner repeats an accusation that still holds.
 	renewEvery = 2 * time.Second
 
-	// askAgainEvery is how often partners are asked again while they disagree with SWIM.
-	// Together with askWait it is less than voteLife; otherwise the last answers would
-	// expire before the next ones arrive.
+	// askAgainEvery is how often partners are asked again while they disagree with SWIM. Together
+	// with askWait it is less than voteTTL; otherwise the last answers would expire before the next
+	// ones arrive.
 	askAgainEvery = 3 * time.Second
 
 	// voteTTL is how long a vote counts. Its sender renews it every renewEvery, so one
 	// renewal may be lost.
 	voteTTL = 5 * time.Second
 
-	// suspectTimeout is how long a suspect must be silent before its partners declare it
-	// failed without SWIM's verdict. That verdict is late when most members are dead,
-	// because each of them delays SWIM's next ping. buryAfter is several times what SWIM
-	// normally takes.
+	// suspectTimeout is how long a suspect must be silent before its partners declare it failed
+	// without SWIM's verdict. That verdict is late when most members are dead, because each of them
+	// delays SWIM's next ping. The value is several times SWIM's normal detection time.
 	suspectTimeout = 30 * time.Second
 
-	// dampedSuspectTimeout is how long a member that was damped must be silent before SWIM's
-	// verdict on it counts. Until then it may be half broken, and would alternate between
+	// dampedSuspectTimeout is how long a member that has been flapping must be silent before SWIM's
+	// verdict on it counts. Until then it may be partly reachable, and would alternate between
 	// failed and suspect. (sim)
 	dampedSuspectTimeout = 60 * time.Second
 
-	// stallWindow is how soon after this process did not run an accusation is attributed
-	// to that: the silence until it was noticed, a vote and its answer. For at most as long
-	// it is patient with others.
+	// stallWindow is how long after a stall of this process an accusation is attributed to the
+	// stall. It covers the silence until it is noticed, a vote and its answer. It also bounds how
+	// long the local health multiplier stretches timeouts.
 	stallWindow = 3 * time.Second
 )
 
-// This peer's own outages. massWithin and splitWithin tell a broken network from a relapse, which
-// is damped from cleanFirst to cleanMost.
+// Outages of the local member. An outage soon after the previous one is a relapse, and is damped:
+// the member must stay healthy for minDamping to maxDamping before it returns to rotation.
+// massOutageWindow and partitionWindow tell a network partition from a relapse.
 const (
-	// muteAfter is how long most partners must accuse a peer that hears them before it is
-	// mute.
+	// muteAfter is how long most partners must accuse the local member, while it hears them, before
+	// it concludes that its outbound packets are lost (Mute).
 	muteAfter = time.Second
 
-	// refuteGoneEvery is how often a peer refutes that it is gone.
+	// refuteGoneEvery limits how often the local member refutes a record that says it is gone.
 	refuteGoneEvery = time.Second
 
-	// massOutageWindow: if a third of the members leave rotation within this time, the network
-	// has broken. All partners notice that within two beats, and decide. By then it is also
-	// known which of those that had to announce it have failed.
+	// massOutageWindow is the time in which a third of the members must leave rotation for that to
+	// count as a partition. All partners notice a partition within two heartbeats, and decide. By
+	// then it is also known which of the members that should have announced it have failed.
 	massOutageWindow = 3 * time.Second
 
-	// partitionWindow is how long after such a break the other side may have taken this peer
-	// out of rotation, or declared it failed: SWIM's verdict comes some ten seconds
-	// later.
+	// partitionWindow is how long after a partition the other side may still take the local member
+	// out of rotation or declare it failed: SWIM's verdict comes some ten seconds later.
 	partitionWindow = 20 * time.Second
 
-	// minDamping is how long a member must be healthy before its second return. It
-	// doubles with each relapse, up to cleanMost. It must exceed the 20 s for which a
-	// flapping link may work between two outages.
+	// minDamping is how long a member must be healthy before its second return to rotation. It
+	// doubles with each relapse, up to maxDamping. It must exceed the 20 s for which a flapping
+	// link may work between two outages.
 	minDamping = 30 * time.Second
 	maxDamping = 300 * time.Second
 
-	// relapseWindow is how long a member must stay in rotation before its next return is
-	// undamped again. (sim)
+	// relapseWindow is how long a member must stay in rotation before its next return is undamped
+	// again. (sim)
 	relapseWindow = 300 * time.Second
 )
 
-// Spreading, and the repair of what it has missed. A repair waits for differsFor, which is longer
-// than the pause between two batches.
+// Gossip and anti-entropy. An exchange of tables waits for minSyncInterval, which is longer than
+// the pause between two rebroadcast batches.
 const (
-	// notifyEvery is how often a member that is heard, but out of rotation, is told so.
+	// notifyEvery is how often a member that is heard but out of rotation is sent its own record,
+	// so that it can refute it.
 	notifyEvery = time.Second
 
-	// rebroadcastEvery is the pause between two batches after the first relayBurst. In a mass event each
-	// hop takes that long. (sim)
+	// rebroadcastEvery is the pause between two batches after the first rebroadcastBurst. When many
+	// members change at once, each hop takes that long. (sim)
 	rebroadcastEvery = 250 * time.Millisecond
 
-	// replayWindow is how long a change is repeated to a new neighbour: as long as the ring may
-	// take to close after a partition.
+	// replayWindow is how long a change is replayed to a new ring neighbour. The ring may take that
+	// long to close after a partition.
 	replayWindow = 10 * time.Second
 
-	// minSyncInterval is how long two tables may differ before they are exchanged, because
-	// recent changes are still spreading. The interval between exchanges doubles from
-	// there up to exchangeMost, or perMember for each member if that is longer. So a
-	// cluster in which something always changes costs the same at any size.
+	// minSyncInterval is how long two tables may differ before they are exchanged, because recent
+	// changes are still spreading. The interval between exchanges doubles from there up to
+	// maxSyncInterval, or syncIntervalPerMember for each member if that is longer. So a cluster in
+	// which something always changes costs the same at any size.
 	minSyncInterval       = time.Second
 	maxSyncInterval       = 5 * time.Second
 	syncIntervalPerMember = 100 * time.Millisecond
 
-	// udpBlockedAfter is how long no ping may be answered before tables are exchanged over TCP
-	// without a sign that they differ: UDP is blocked. For the pings to one partner alone
-	// it is perPing longer for each member. SWIM pings one every 2 s, each once in a round
-	// but in a new order, so almost two rounds may pass between two pings to the same one.
-	// blindEvery is the interval of these exchanges.
+	// udpBlockedAfter is how long all pings may go unanswered before UDP counts as blocked. Tables
+	// are then exchanged over TCP every fallbackSyncEvery, without a sign that they differ. For the
+	// pings to a single partner the limit is ackWaitPerMember longer for each member: SWIM pings
+	// one member every 2 s, each once per round but in a new order, so almost two rounds may pass
+	// between two pings to the same member.
 	udpBlockedAfter   = 15 * time.Second
 	fallbackSyncEvery = 30 * time.Second
 	ackWaitPerMember  = 4 * time.Second
 
-	// fetchAfter is how long after its announcement a record may arrive before it is asked
-	// for with a tick. The interval doubles up to exchangeMost, and asking continues while
-	// its owner may be alive.
+	// fetchAfter is how long announced metadata (tags and services) may take to arrive before a
+	// tick requests it. The interval doubles up to maxSyncInterval, and the requests continue while
+	// the owner may be alive.
 	fetchAfter = 100 * time.Millisecond
 
-	// newestMetadataWait is how long after its first table a peer waits for records that its first
-	// answers can do without. In a large cluster some record is always changing.
+	// newestMetadataWait is how long after its first table a new member waits for metadata that is
+	// not essential: newer versions, and the metadata of suspects. In a large cluster some metadata
+	// is always changing.
 	newestMetadataWait = time.Second
 
-	// maxMetadataWait is how long after its first table a peer waits for the record of a member in
-	// rotation. By then it has asked the owner and others several times, and a record that
-	// nobody has, or that this version cannot read, must not keep all other services from use.
+	// maxMetadataWait is how long after its first table a new member waits for the metadata of a
+	// member in rotation. By then it has asked the owner and others several times. Metadata that no
+	// member has, or that this version cannot read, must not block the use of all other services.
 	maxMetadataWait = 30 * time.Second
 )
 
 // Lost members: how often they are dialled, and how long they are remembered.
 const (
-	// A lost member is dialled again after firstRetry, doubling up to lastRetry.
+	// A lost member is dialled again after minReconnectWait, doubling up to maxReconnectWait.
 	minReconnectWait = 250 * time.Millisecond
 	maxReconnectWait = 2 * time.Second
 
-	// forgottenReconnectWait is how often a forgotten member is dialled. Both sides of a
-	// partition may have forgotten each other, and nothing else would reunite them.
+	// forgottenReconnectWait is how often a forgotten member is dialled. Both sides of a partition
+	// may have forgotten each other, and nothing else would reunite them.
 	forgottenReconnectWait = time.Minute
 
-	// All lost members together get one dial in searchEvery: few enough with 150 dead ones.
+	// reconnectEvery is the interval between dials to lost members, all of them together. That
+	// keeps the rate low even with 150 dead members.
 	reconnectEvery = 600 * time.Millisecond
 
-	// joinGrace is how long a new peer may take to join its seeds. Until then its table does not
-	// tell which cluster it belongs to. It is the least age that the wire can carry.
+	// joinGrace is how long a new member may take to join its seeds. Until then its table does not
+	// show which cluster it belongs to. It is the smallest age that the wire format can carry.
 	joinGrace = time.Second
 
-	// verdictLag is how long after its end a member may still change its state here, with room
-	// to spare: the slowest verdict takes a minute. Its new start may be older by that much.
+	// verdictLag is how long after a member's exit its state may still change in the local table,
+	// with a margin: the slowest verdict takes a minute. The member's next instance may therefore
+	// be older than that state change by this much.
 	verdictLag = 2 * time.Minute
 
-	// ephemeralRetention is how long an ephemeral member is shown after it has failed or left:
-	// long enough to be seen by a person, and by a scrape of the metrics.
+	// ephemeralRetention is how long an ephemeral member is shown after it has failed or left: long
+	// enough to be seen by a person, and by a scrape of the metrics.
 	ephemeralRetention = time.Minute
 
 	// replacedRetention is how long a replaced instance is remembered, so that no late message
-	// revives it: longer than the interval of exchanges. A forgotten one is remembered at
-	// least as long as a failed one, so that a peer that was down learns of it when it
-	// returns.
+	// revives it. It is longer than the interval of exchanges. A forgotten instance is remembered
+	// at least as long as a failed one, so that a member that was down learns of it on its return.
 	replacedRetention = time.Hour
 )

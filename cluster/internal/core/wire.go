@@ -10,23 +10,24 @@ import (
 	"time"
 )
 
-// The frames of this package. Each begins with a byte for its kind. Numbers are uvarints,
-// instance IDs 8 bytes in big endian. A later version may append fields to a record or a
-// frame. Unknown fields of a record are kept and forwarded, those of a frame are ignored.
+// This file encodes the gossip frames of this package. Each begins with a byte for its kind.
+// Numbers are uvarints, and instance IDs are 8 bytes, big endian; other sizes are given in bytes. A
+// later version may append fields to a record or a frame. Unknown fields of a record are kept and
+// forwarded, and unknown fields of a frame are ignored.
 //
-//	'V' vote   about, from, epoch, seq, evidence (1), flags (1; bit 0: answer me)
+//	'V' vote   about, from, epoch, seq, evidence (1), flags (1; bit 0: answer requested)
 //	'N' news   from, records
 //	'T' table  from, records
-//	'A' number owner, number
-//	'W' want   from, owner; optionally the least number of use, flags (1; bit 0: over a stream)
+//	'A' number owner, metadata version
+//	'W' want   from, owner; optionally lowest wanted version, flags (1; bit 0: answer over TCP)
 //
-// A record is preceded by its length: id, prev, epoch, state (1), cause (1), level (1),
-// wire versions (2), number, age in seconds, then address, name and version, each
-// preceded by its length (1), and optionally flags (1; bit 0: ephemeral, bit 1: answers calls).
+// A record is preceded by its length: id, prev, epoch, state (1), cause (1), level (1), wire
+// versions (2), number, age in seconds, then address, name and version, each preceded by its length
+// (1), and optionally flags (1; bit 0: ephemeral, bit 1: answers calls).
 //
-// A malformed record invalidates its frame, because the sender's meaning is unknown. A
-// well-formed record that cannot be used is skipped alone, so that one bad record does
-// not keep two tables apart. The caller checks whether a name may be shown.
+// A malformed record invalidates its frame, because the sender's meaning is unknown. A well-formed
+// record that cannot be used is skipped alone, so that one bad record does not keep two tables from
+// converging. The caller checks whether a name is safe to show.
 
 // Kinds of frames.
 const (
@@ -67,6 +68,7 @@ func AppendRec(b []byte, rec *Rec) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(p))), p...)
 }
 
+// appendShort appends s, truncated to 255 bytes, after a one-byte length.
 func appendShort[T []byte | string](b []byte, s T) []byte {
 	n := min(len(s), 255)
 	return append(append(b, byte(n)), s[:n]...)
@@ -83,6 +85,7 @@ func (r *reader) fail() {
 	r.b = nil
 }
 
+// take consumes and returns the next n bytes.
 func (r *reader) take(n int) []byte {
 	if n < 0 || n > len(r.b) {
 		r.fail()
@@ -107,6 +110,7 @@ func (r *reader) id() ID {
 	return 0
 }
 
+// uvarint reads a uvarint, and fails if it exceeds limit.
 func (r *reader) uvarint(limit uint64) uint64 {
 	v, n := binary.Uvarint(r.b)
 	if n <= 0 || v > limit {
@@ -117,6 +121,7 @@ func (r *reader) uvarint(limit uint64) uint64 {
 	return v
 }
 
+// shortBytes reads a one-byte length and that many bytes, and fails if the length exceeds limit.
 func (r *reader) shortBytes(limit int) []byte {
 	n := int(r.byte())
 	if n > limit {
@@ -129,14 +134,20 @@ func (r *reader) shortBytes(limit int) []byte {
 // state is unknown to this version, or its address cannot be another host's.
 func (r *reader) rec() (rec Rec, ok bool) {
 	in := reader{b: r.take(int(r.uvarint(1 << 12)))}
-	rec.ID, rec.Prev = in.id(), in.id()
+	rec.ID = in.id()
+	rec.Prev = in.id()
 	rec.Epoch = in.uvarint(math.MaxUint64)
-	rec.State, rec.Cause, rec.Level = State(in.byte()), Cause(in.byte()), in.byte()
-	rec.WireMin, rec.WireMax = in.byte(), in.byte()
+	rec.State = State(in.byte())
+	rec.Cause = Cause(in.byte())
+	rec.Level = in.byte()
+	rec.WireMin = in.byte()
+	rec.WireMax = in.byte()
 	rec.Number = in.uvarint(math.MaxUint64)
-	rec.Age = time.Duration(min(in.uvarint(math.MaxUint64), uint64(maxAge/time.Second))) * time.Second
+	ageSeconds := min(in.uvarint(math.MaxUint64), uint64(maxAge/time.Second))
+	rec.Age = time.Duration(ageSeconds) * time.Second
 	addr := in.shortBytes(32)
-	rec.Name, rec.Version = string(in.shortBytes(MaxName)), string(in.shortBytes(MaxVersion))
+	rec.Name = string(in.shortBytes(MaxName))
+	rec.Version = string(in.shortBytes(MaxVersion))
 	if in.err != nil {
 		r.fail()
 		return rec, false
@@ -144,10 +155,16 @@ func (r *reader) rec() (rec Rec, ok bool) {
 	if len(in.b) <= maxExt {
 		rec.Ext = append([]byte(nil), in.b...)
 	}
-	return rec, rec.Addr.UnmarshalBinary(addr) == nil && usable(rec.Addr) && rec.ID != 0 && rec.Name != "" &&
-		0 < rec.Epoch && rec.Epoch <= maxEpoch && 0 < rec.State && rec.State <= Replaced && rec.Number <= maxNumber
+	if err := rec.Addr.UnmarshalBinary(addr); err != nil {
+		return rec, false
+	}
+	identified := rec.ID != 0 && rec.Name != ""
+	validEpoch := 0 < rec.Epoch && rec.Epoch <= maxEpoch
+	knownState := 0 < rec.State && rec.State <= Replaced
+	return rec, usable(rec.Addr) && identified && validEpoch && knownState && rec.Number <= maxNumber
 }
 
+// usable reports whether a is a unicast address with a port, in canonical form and without a zone.
 func usable(a netip.AddrPort) bool {
 	ip := a.Addr()
 	return ip.IsValid() && ip == ip.Unmap() && !ip.IsUnspecified() && !ip.IsMulticast() &&
@@ -163,8 +180,8 @@ func AppendRecs(b []byte, kind byte, from ID, recs []Rec) []byte {
 	return b
 }
 
-// JoinNews returns a FrameNews of at most most bytes with the records of two. It changes
-// neither of them. ok is false if they do not fit, or are from different senders.
+// JoinNews concatenates the records of two FrameNews frames into one frame of at most limit bytes.
+// It modifies neither a nor b. ok is false if they do not fit, or have different senders.
 func JoinNews(a, b []byte, limit int) (joined []byte, ok bool) {
 	sender := b[:1+8]
 	recs := b[1+8:]
@@ -190,7 +207,7 @@ func parseRecs(b []byte, limit int) (ID, []Rec, error) {
 	r := reader{b: b}
 	from := r.id()
 	var out []Rec
-	for len(r.b) > 0 { // an error empties it
+	for len(r.b) > 0 { // an error empties r.b
 		rec, ok := r.rec()
 		if len(out) == limit {
 			return 0, nil, fmt.Errorf("%w: more than %d records", ErrWire, limit)
@@ -271,7 +288,7 @@ func ParseWant(b []byte) (Want, error) {
 	if r.err != nil {
 		return Want{}, fmt.Errorf("%w: want", ErrWire)
 	}
-	if least := r.uvarint(maxNumber); least > 0 { // 0 if the frame ends before it
+	if least := r.uvarint(maxNumber); least > 0 { // 0 if the optional fields are absent
 		w.Least = least
 		w.Stream = r.byte()&1 == 1
 	}
