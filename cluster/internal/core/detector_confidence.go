@@ -139,7 +139,7 @@ func (dt *detector) setCutOff(cut bool) {
 	}
 	dt.confidence.setCutOff(cut)
 	if cut {
-		dt.log(LogWarn, "no partner answers: this peer is cut off, or the last one", "fix", "check this host's network")
+		dt.log(LogWarn, "no partner answers: this member is cut off, or the last one", "fix", "check this host's network")
 	} else {
 		dt.log(LogInfo, "partners answer again")
 	}

@@ -97,7 +97,7 @@ func (me *selfState) refute(rec *Rec, from ID) {
 			return
 		}
 		me.refutedGoneAt = me.now
-		me.log(LogWarn, "somebody says that this peer is gone: contradicting it", "state", rec.State)
+		me.log(LogWarn, "received gossip that this member is gone; refuting it", "state", rec.State)
 		me.raiseIncarnation(epoch, self.State, self.Cause)
 		return
 	}
@@ -132,9 +132,9 @@ func (me *selfState) refute(rec *Rec, from ID) {
 		me.table.edit(self, func() { self.Cause = Mute })
 	}
 	if me.penalized && me.requiredHealthy > 0 {
-		me.log(LogWarn, "this peer was taken out of rotation again: it comes back when all is well for a while", "cause", self.Cause, "need", me.requiredHealthy)
+		me.log(LogWarn, "this member was taken out of rotation again; it returns after a healthy period", "cause", self.Cause, "need", me.requiredHealthy)
 	} else {
-		me.log(LogWarn, "this peer was taken out of rotation", "cause", self.Cause)
+		me.log(LogWarn, "this member was taken out of rotation", "cause", self.Cause)
 	}
 	me.broadcaster.announce(me.self)
 }

@@ -106,7 +106,7 @@ func (me *selfState) tryReturn() bool {
 	me.returnedAt = me.now
 	me.clusterRecovered = false
 	if me.requiredHealthy > 0 {
-		me.log(LogInfo, "this peer is back in rotation", "took", me.requiredHealthy)
+		me.log(LogInfo, "this member is back in rotation", "took", me.requiredHealthy)
 	}
 	me.raiseIncarnation(me.self.Epoch, Alive, NoCause)
 	return true

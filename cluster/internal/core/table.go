@@ -107,7 +107,7 @@ func (tb *table) rowsNamed(name string) []*row {
 func (tb *table) warnCaseConflict(r *row) {
 	for o := r.nextByName; o != nil; o = o.nextByName { // r is the head, so these are older rows
 		if o.Name != r.Name && !o.State.gone() {
-			tb.log(LogWarn, "two peers have names that differ in case only: rename one of them", "member", r.Name, "other", o.Name)
+			tb.log(LogWarn, "two members have names that differ in case only: rename one of them", "member", r.Name, "other", o.Name)
 		}
 	}
 }

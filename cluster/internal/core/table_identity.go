@@ -205,7 +205,7 @@ func (ir *identityResolver) resolveName(name string) {
 		shadowed := conflict && r != earliestAlive
 		conflictChanged := r.conflict != conflict || r.shadowed != shadowed
 		if conflict && !r.conflict {
-			ir.log(LogWarn, "another live peer has the same name: rename one of them", "member", r.Name, "addr", r.Addr)
+			ir.log(LogWarn, "another live member has the same name: rename one of them", "member", r.Name, "addr", r.Addr)
 		}
 		r.hidden = hidden
 		r.conflict = conflict

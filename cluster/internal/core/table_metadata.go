@@ -113,7 +113,7 @@ func (md *metadataSync) handleRecord(in Record) {
 	case r == md.self:
 		conflicting := in.Number == r.bodyNumber && !bytes.Equal(in.Body, r.body)
 		if in.Number > r.bodyNumber || conflicting {
-			md.log(LogWarn, "somebody spread a record in this peer's name: contradicting it")
+			md.log(LogWarn, "received tags and services for this member that it did not publish; refuting them")
 			md.publish(in.Number + 1)
 		}
 		return

@@ -228,17 +228,17 @@ func TestOutagesAreLogged(t *testing.T) {
 	for _, tt := range []struct{ story, want string }{
 		{"out", ""}, // it is back at once
 		{"unreachable", "was taken out of rotation"},
-		{"out out", "comes back when all is well for a while"},
+		{"out out", "returns after a healthy period"},
 		{"out out 30s", "is back in rotation"},
 		{":ssss 1.05s", "takes itself out of rotation"},
 		{"out out :ssss 1.05s", ""}, // it has said that it is mute
-		{"left", "is gone: contradicting it"},
+		{"left", "is gone; refuting it"},
 	} {
 		r := newStartedRig(t, 7)
 		r.undergo(tt.story)
 		var lines []string
 		for _, l := range r.out.Logs {
-			if strings.Contains(l.Text, "this peer") {
+			if strings.Contains(l.Text, "this member") {
 				lines = append(lines, l.Text)
 			}
 		}
