@@ -150,8 +150,8 @@ func playFaults(seed uint64, lines []string) (steps uint64, broken string) {
 				return p.h.label + ": " + err
 			}
 		}
-		if len(w.broken) > 0 {
-			return w.broken[0]
+		if len(w.violations) > 0 {
+			return w.violations[0]
 		}
 		return ""
 	}
@@ -169,7 +169,7 @@ func playFaults(seed uint64, lines []string) (steps uint64, broken string) {
 	if w.hosts[0].proc == nil {
 		s.do("start n1")
 	}
-	w.disturb()
+	w.markDisturbed()
 	for _, p := range w.running() { // an operator helps those that know nobody
 		if p.h.index > 0 {
 			p.exchange(w.hosts[0].addr)
@@ -249,7 +249,7 @@ func shrink(seed uint64, lines []string, broken string) ([]string, string) {
 			if f[0] != "run" && f[0] != "pause" {
 				continue
 			}
-			d := span(f[len(f)-1]) / 2
+			d := mustDuration(f[len(f)-1]) / 2
 			if d < time.Millisecond {
 				continue
 			}

@@ -63,10 +63,10 @@ type scenario struct {
 	ring   []*simHost // neighbours on the ring
 	marked int
 	missed []string
-	bars   []barTime // what each bar took
+	bars   []deadlineResult // what each bar took
 }
 
-type barTime struct {
+type deadlineResult struct {
 	line string
 	took time.Duration
 	ok   bool
@@ -118,9 +118,9 @@ func (s *scenario) do(line string) string {
 			case "noroute":
 				noRoute = true
 			case "back":
-				o.back = span(value)
+				o.back = mustDuration(value)
 			case "keep":
-				o.keep = span(value)
+				o.keep = mustDuration(value)
 			case "copy":
 				o.copied = s.hosts([]string{value})[0]
 			default:
@@ -145,7 +145,7 @@ func (s *scenario) do(line string) string {
 		}
 	case "pause":
 		for _, h := range s.hosts(f[1 : len(f)-1]) {
-			w.pause(h, span(f[len(f)-1]))
+			w.pause(h, mustDuration(f[len(f)-1]))
 		}
 	case "cut":
 		if at := slices.Index(f, "|"); at > 0 {
@@ -200,13 +200,13 @@ func (s *scenario) do(line string) string {
 		}
 	case "flap":
 		n := len(f)
-		s.flap(s.hosts(f[1:n-4]), f[n-4], perMille(f[n-3]), span(f[n-2]), w.now+span(f[n-1]))
+		s.flap(s.hosts(f[1:n-4]), f[n-4], perMille(f[n-3]), mustDuration(f[n-2]), w.now+mustDuration(f[n-1]))
 	case "slow":
 		w.net.slow = perMille(f[1])
 	case "twice":
 		w.net.twice = perMille(f[1])
 	case "cpu":
-		w.cpu = span(f[1])
+		w.cpu = mustDuration(f[1])
 	case "heal":
 		w.net.loss = 0
 		w.cpu = 0
@@ -230,15 +230,15 @@ func (s *scenario) do(line string) string {
 			h.proc.exchange(w.host(f[2]).addr)
 		}
 	case "run":
-		w.run(span(f[1]))
+		w.run(mustDuration(f[1]))
 		return ""
 	case "mark":
 		s.marked = len(w.history)
 		return ""
 	case "bar":
-		return s.bar(line, span(f[1]), f[2], s.hosts(f[3:]))
+		return s.bar(line, mustDuration(f[1]), f[2], s.hosts(f[3:]))
 	case "hold":
-		return s.hold(line, span(f[1]), f[2], s.hosts(f[3:]))
+		return s.hold(line, mustDuration(f[1]), f[2], s.hosts(f[3:]))
 	case "most":
 		n, err := strconv.Atoi(f[1])
 		must(err)
@@ -247,7 +247,7 @@ func (s *scenario) do(line string) string {
 		return s.never(line, f[1], s.hosts(f[2:]))
 	case "idle":
 		before := w.sends
-		w.run(span(f[1]))
+		w.run(mustDuration(f[1]))
 		if n := w.sends - before; n > 0 {
 			return s.miss(line, "%d messages", n)
 		}
@@ -263,11 +263,11 @@ func (s *scenario) do(line string) string {
 	default:
 		panic("unknown command: " + line)
 	}
-	w.disturb()
+	w.markDisturbed()
 	return ""
 }
 
-func span(s string) time.Duration {
+func mustDuration(s string) time.Duration {
 	d, err := time.ParseDuration(s)
 	must(err)
 	return d
@@ -348,7 +348,7 @@ func (s *scenario) flap(hosts []*simHost, way string, n int, each, end time.Dura
 			}
 		}
 		on = !on
-		w.disturb()
+		w.markDisturbed()
 		if w.now < end {
 			w.after(each, turn)
 		}
@@ -452,13 +452,13 @@ func (s *scenario) bar(line string, d time.Duration, what string, hosts []*simHo
 		var more time.Duration
 		more, ok = s.w.until(min(max(10*d, 5*time.Second), 6*time.Minute), func() bool { return s.holds(what, hosts) })
 		took += more
-		s.bars = append(s.bars, barTime{line, took, false})
+		s.bars = append(s.bars, deadlineResult{line, took, false})
 		if ok {
 			return s.miss(line, "took %v", took.Round(time.Millisecond))
 		}
 		return s.miss(line, "not in %v", took)
 	}
-	s.bars = append(s.bars, barTime{line, took, true})
+	s.bars = append(s.bars, deadlineResult{line, took, true})
 	return "ok\n"
 }
 
@@ -474,7 +474,7 @@ func (s *scenario) hold(line string, d time.Duration, what string, hosts []*simH
 // most says whether there were at most n changes of state in each view since mark.
 func (s *scenario) most(line string, n int, but bool, hosts []*simHost) string {
 	worst, where := s.worst(but, hosts)
-	s.bars = append(s.bars, barTime{line, time.Duration(worst), worst <= n})
+	s.bars = append(s.bars, deadlineResult{line, time.Duration(worst), worst <= n})
 	if worst > n {
 		return s.miss(line, "%d, %s", worst, where)
 	}
@@ -704,7 +704,7 @@ func TestScenarios(t *testing.T) {
 					t.Errorf("%s\nwrites\n%swants\n%s", strings.Join(b.head, "\n"), got.String(), b.expected)
 				}
 			}
-			for _, b := range s.w.broken {
+			for _, b := range s.w.violations {
 				t.Error(b)
 			}
 			if *update {
@@ -757,7 +757,7 @@ func TestScenarioFigures(t *testing.T) {
 				misses++
 				missed = append(missed, fmt.Sprintf("  seed %d: %s", seed, m))
 			}
-			for _, b := range s.w.broken {
+			for _, b := range s.w.violations {
 				broken = append(broken, fmt.Sprintf("  seed %d: %s", seed, b))
 			}
 		}

@@ -24,24 +24,24 @@ type world struct {
 	procs  []*simProc // all that ever ran
 	byID   map[ID]*simProc
 
-	trace   uint64 // a hash of all that happened
-	steps   uint64
-	second  time.Duration          // the one that stormAt counts
-	stormAt uint64                 // the step at which there were too many in it
-	version uint64                 // grows with every change of what is shown
-	sends   uint64                 // core messages
-	packets uint64                 // datagrams, also those of SWIM
-	dials   map[netip.AddrPort]int // by the address that is dialled
-	starts  uint64
-	moves   int // hosts that got another address
-	history []shownChange
-	faulty  bool          // a fault of the network is there, or a process is paused
-	faults  time.Duration // when there was one last, or somebody came or went
-	healed  time.Duration // when the last fault of the network ended
-	cpu     time.Duration // what each event takes on the one CPU that all share, 0 if nothing
-	free    time.Duration // when that CPU is free
-	broken  []string      // invariants that did not hold
-	verbose func(format string, args ...any)
+	trace      uint64 // a hash of all that happened
+	steps      uint64
+	second     time.Duration          // the one that stormAt counts
+	stormAt    uint64                 // the step at which there were too many in it
+	version    uint64                 // grows with every change of what is shown
+	sends      uint64                 // core messages
+	packets    uint64                 // datagrams, also those of SWIM
+	dials      map[netip.AddrPort]int // by the address that is dialled
+	starts     uint64
+	moves      int // hosts that got another address
+	history    []shownChange
+	faulty     bool          // a fault of the network is there, or a process is paused
+	faults     time.Duration // when there was one last, or somebody came or went
+	healed     time.Duration // when the last fault of the network ended
+	cpu        time.Duration // what each event takes on the one CPU that all share, 0 if nothing
+	free       time.Duration // when that CPU is free
+	violations []string      // invariants that did not hold
+	verbose    func(format string, args ...any)
 }
 
 // event is something that will happen.
@@ -152,7 +152,7 @@ func (w *world) until(d time.Duration, ok func() bool) (time.Duration, bool) {
 	return d, ok()
 }
 
-func (w *world) note(xs ...uint64) {
+func (w *world) addToTrace(xs ...uint64) {
 	t := w.trace ^ uint64(w.now)
 	for _, x := range xs {
 		t = mix(t*31 + x)
@@ -170,10 +170,10 @@ func (w *world) between(a, b time.Duration) time.Duration {
 	return a + time.Duration(w.rng.next()%uint64(b-a+1))
 }
 
-func (w *world) breach(format string, args ...any) {
+func (w *world) recordViolation(format string, args ...any) {
 	text := fmt.Sprintf("%v: ", w.now) + fmt.Sprintf(format, args...)
-	if len(w.broken) < 20 {
-		w.broken = append(w.broken, text)
+	if len(w.violations) < 20 {
+		w.violations = append(w.violations, text)
 	}
 	if w.verbose != nil {
 		w.verbose("BREACH %s", text)
@@ -293,7 +293,7 @@ func (w *world) start(h *simHost, o startOptions) *simProc {
 	w.add(p)
 	h.proc = p
 	h.last = p
-	w.disturb()
+	w.markDisturbed()
 	h.disk.name = name
 	h.disk.last = id
 	h.disk.seeds = o.seeds
@@ -301,8 +301,8 @@ func (w *world) start(h *simHost, o startOptions) *simProc {
 		Self:        Rec{ID: id, Prev: prev, Name: name, Addr: h.addr, Version: "1", WireMin: simWire, WireMax: simWire},
 		ForgetAfter: cmp.Or(o.keep, simForget), Ephemeral: o.ephemeral, Seed: w.rng.next(),
 	}, w.now)
-	w.note(1, uint64(id))
-	p.carryOut(p.core.First())
+	w.addToTrace(1, uint64(id))
+	p.applyOutput(p.core.First())
 	if len(h.disk.peers) > 0 {
 		p.step(Remembered{Peers: slices.Clone(h.disk.peers)})
 	}
@@ -390,8 +390,8 @@ func (p *simProc) feed(in Input) {
 	if w.steps == w.stormAt {
 		panic(fmt.Sprintf("a storm of messages at %v: %s gets %+v", w.now, p.h.label, in))
 	}
-	w.note(2, uint64(p.id), inputKind(in))
-	p.carryOut(p.core.Step(w.now, in))
+	w.addToTrace(2, uint64(p.id), inputKind(in))
+	p.applyOutput(p.core.Step(w.now, in))
 }
 
 func inputKind(in Input) uint64 {
@@ -420,7 +420,7 @@ func inputKind(in Input) uint64 {
 	return 11
 }
 
-func (p *simProc) carryOut(out *Output) {
+func (p *simProc) applyOutput(out *Output) {
 	w := p.w
 	for _, ch := range out.Changes {
 		p.changed(ch)
@@ -437,7 +437,7 @@ func (p *simProc) carryOut(out *Output) {
 	for _, ct := range out.Contacts {
 		p.contact(ct)
 	}
-	w.note(3, uint64(len(out.Changes)), uint64(len(out.Sends)), uint64(len(out.Dials)), p.core.table.hash)
+	w.addToTrace(3, uint64(len(out.Changes)), uint64(len(out.Sends)), uint64(len(out.Dials)), p.core.table.hash)
 	if w.verbose != nil {
 		for _, l := range out.Logs {
 			w.verbose("%12v %-4s %v %s %v", w.now, p.h.label, l.Level, l.Text, l.Args)
@@ -471,11 +471,11 @@ func (w *world) checkChange(p, o *simProc, sc shownChange) {
 	}
 	switch {
 	case !o.gone && !o.paused && !o.leaving && sc.kind == Changed && sc.to > Alive && sc.from == Alive && quiet > 15*time.Second:
-		w.breach("%s takes the healthy %s for %v (%v) %v after the last fault", p.h.label, o.h.label, sc.to, sc.cause, quiet)
+		w.recordViolation("%s takes the healthy %s for %v (%v) %v after the last fault", p.h.label, o.h.label, sc.to, sc.cause, quiet)
 	case o.gone && w.now-o.died > 3*time.Second && sc.to == Alive && sc.from > Alive && quiet > 10*time.Second:
-		w.breach("%s takes %s for alive, which died %v ago", p.h.label, o.h.label, w.now-o.died)
+		w.recordViolation("%s takes %s for alive, which died %v ago", p.h.label, o.h.label, w.now-o.died)
 	case o.gone && w.now-o.died > 10*time.Second && sc.kind == Joined && sc.to == Alive && !w.faulty && w.now-w.healed > 10*time.Second:
-		w.breach("%s is born knowing %s as alive, which died %v ago", p.h.label, o.h.label, w.now-o.died)
+		w.recordViolation("%s is born knowing %s as alive, which died %v ago", p.h.label, o.h.label, w.now-o.died)
 	}
 }
 
@@ -514,7 +514,7 @@ func (w *world) running() []*simProc {
 func (p *simProc) end() {
 	p.gone = true
 	p.died = p.w.now
-	p.w.disturb()
+	p.w.markDisturbed()
 	p.inbox = nil
 	p.h.disk.peers = p.core.Memories()
 	p.h.proc = nil
@@ -527,7 +527,7 @@ func (w *world) kill(h *simHost) {
 	if p == nil {
 		return
 	}
-	w.note(4, uint64(p.id))
+	w.addToTrace(4, uint64(p.id))
 	p.end()
 	for _, st := range slices.Clone(p.streams) {
 		st.shut(st.side(p), false)
@@ -539,7 +539,7 @@ func (w *world) kill(h *simHost) {
 func (w *world) powerOff(h *simHost) {
 	h.on = false
 	if p := h.proc; p != nil {
-		w.note(5, uint64(p.id))
+		w.addToTrace(5, uint64(p.id))
 		p.end()
 		for _, st := range p.streams {
 			st.ends[st.side(p)].vanished = true
@@ -555,15 +555,15 @@ func (w *world) pause(h *simHost, d time.Duration) {
 		return
 	}
 	p.paused = true
-	w.disturb()
-	w.note(6, uint64(p.id))
+	w.markDisturbed()
+	w.addToTrace(6, uint64(p.id))
 	w.after(d, func() {
 		if p.gone {
 			return
 		}
-		w.note(7, uint64(p.id))
+		w.addToTrace(7, uint64(p.id))
 		p.paused = false
-		w.disturb()
+		w.markDisturbed()
 		w.version++
 		for i, f := range p.inbox {
 			w.after(time.Duration(i)*20*time.Microsecond, p.do(f))
@@ -619,8 +619,8 @@ func (w *world) readdress(h *simHost) {
 	}
 	w.add(p)
 	h.proc, h.last, h.disk.last = p, p, p.id
-	w.disturb()
-	w.note(8, uint64(p.id))
+	w.markDisturbed()
+	w.addToTrace(8, uint64(p.id))
 	p.swim = newSwim(p)
 	p.step(Move{ID: p.id, Addr: h.addr})
 	greeted := 0
@@ -659,19 +659,19 @@ func (p *simProc) send(s Send) {
 	w := p.w
 	p.sends++
 	w.sends++
-	deliver := p.packed(s.Msg)
+	deliver := p.encodeDelivery(s.Msg)
 	for _, id := range s.To {
 		r := p.core.table.rows[id]
 		if r == nil {
-			w.breach("%s sends to %d, which it does not know", p.h.label, id)
+			w.recordViolation("%s sends to %d, which it does not know", p.h.label, id)
 			continue
 		}
 		w.net.datagram(p.h, r.Addr, deliver)
 	}
 }
 
-// packed returns what m does where it arrives. It goes by the wire.
-func (p *simProc) packed(m Message) func(*simProc) {
+// encodeDelivery returns what m does where it arrives. It goes by the wire.
+func (p *simProc) encodeDelivery(m Message) func(*simProc) {
 	switch m := m.(type) {
 	case Vote:
 		b := m.Append(nil)
@@ -685,7 +685,7 @@ func (p *simProc) packed(m Message) func(*simProc) {
 		return func(o *simProc) {
 			n, err := ParseNews(b[1:])
 			must(err)
-			if n.Recs = sound(n.Recs); !o.core.Foreign(n) {
+			if n.Recs = compatibleRecs(n.Recs); !o.core.Foreign(n) {
 				o.step(n)
 			}
 		}
@@ -694,7 +694,7 @@ func (p *simProc) packed(m Message) func(*simProc) {
 	case Want:
 		return func(o *simProc) { // it may not know the sender, so it answers to the source address
 			if number, _ := o.core.Body(m.Owner); number >= m.Least {
-				o.w.net.datagram(o.h, p.h.addr, o.packed(RecordOf{m.Owner}))
+				o.w.net.datagram(o.h, p.h.addr, o.encodeDelivery(RecordOf{m.Owner}))
 			}
 		}
 	case RecordOf:
@@ -705,9 +705,9 @@ func (p *simProc) packed(m Message) func(*simProc) {
 	panic(fmt.Sprintf("unknown message %T", m))
 }
 
-// sound leaves out the members that speak no wire version of ours, as the owner of a
+// compatibleRecs leaves out the members that speak no wire version of ours, as the owner of a
 // core does.
-func sound(recs []Rec) []Rec {
+func compatibleRecs(recs []Rec) []Rec {
 	return slices.DeleteFunc(recs, func(r Rec) bool { return r.WireMin > simWire || r.WireMax < simWire })
 }
 
@@ -728,8 +728,8 @@ func (p *simProc) view() string {
 	return b.String()
 }
 
-// disturb writes down that something happens to the world now.
-func (w *world) disturb() {
+// markDisturbed writes down that something happens to the world now.
+func (w *world) markDisturbed() {
 	was := w.faulty
 	w.faults = w.now
 	w.faulty = w.net.loss > 0 || w.cpu > 0

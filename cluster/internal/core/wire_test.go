@@ -278,8 +278,8 @@ func TestAgeOnTheWire(t *testing.T) {
 	}
 }
 
-// leastRec is how many bytes a record has at least.
-const leastRec = 35
+// minRecSize is how many bytes a record has at least.
+const minRecSize = 35
 
 // What a frame costs to read is bounded by its length: a record takes 160 bytes to
 // hold, and the slice of them grows by doubling.
@@ -287,8 +287,8 @@ func TestReadingCostsInProportion(t *testing.T) {
 	least := Rec{ID: 1, Name: "a", Addr: netip.MustParseAddrPort("10.0.0.1:1"), Epoch: 1, State: Alive}
 	unknown := least
 	unknown.State = Replaced + 1
-	if got := len(AppendRec(nil, &least)); got != leastRec {
-		t.Errorf("the least record has %d bytes, want %d", got, leastRec)
+	if got := len(AppendRec(nil, &least)); got != minRecSize {
+		t.Errorf("the least record has %d bytes, want %d", got, minRecSize)
 	}
 	for name, rec := range map[string]Rec{"least": least, "unknown": unknown} {
 		var b []byte
@@ -312,7 +312,7 @@ func FuzzRecs(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		table, err := ParseTable(b)
-		if len(table.Recs)*leastRec > len(b) {
+		if len(table.Recs)*minRecSize > len(b) {
 			t.Errorf("%d bytes are read as %d records", len(b), len(table.Recs))
 		}
 		if err != nil {

@@ -119,21 +119,21 @@ func (plainText) Primary() string          { return "" }
 func (plainText) Sends(netip.AddrPort) Key { return nil }
 func (plainText) TakesPlain() bool         { return true }
 func (plainText) Open(_ netip.AddrPort, _, _, _ []byte) ([]byte, Key, error) {
-	return nil, nil, errSealed
+	return nil, nil, errWrongKey
 }
 func (plainText) Fresh([]byte) bool { return true }
 
 // Machine returns the network of this machine.
-func Machine() Network { return machine{} }
+func Machine() Network { return systemNetwork{} }
 
-type machine struct{}
+type systemNetwork struct{}
 
 // maxSegment is the most bytes of a TCP segment. A tunnel may pass only packets of 1,280
 // bytes, which is the least that IPv6 allows. If a firewall drops the ICMP messages that
 // say so, larger segments are lost without end.
 const maxSegment = 1200
 
-func (machine) ListenPacket(addr netip.AddrPort) (net.PacketConn, error) {
+func (systemNetwork) ListenPacket(addr netip.AddrPort) (net.PacketConn, error) {
 	c, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(addr))
 	if err != nil {
 		return nil, err
@@ -142,13 +142,13 @@ func (machine) ListenPacket(addr netip.AddrPort) (net.PacketConn, error) {
 	return c, nil
 }
 
-func (machine) Listen(addr netip.AddrPort) (net.Listener, error) {
+func (systemNetwork) Listen(addr netip.AddrPort) (net.Listener, error) {
 	lc := net.ListenConfig{Control: limitSegment}
 	lc.SetMultipathTCP(false) // whose sockets lack some of TCP's options
 	return lc.Listen(context.Background(), "tcp", addr.String())
 }
 
-func (machine) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
+func (systemNetwork) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
 	d := net.Dialer{Control: limitSegment}
 	return d.DialContext(ctx, "tcp", addr.String())
 }

@@ -56,7 +56,7 @@ func (e *joinError) Unwrap() error { return e.err }
 // Dialled returns the address.
 func (e *joinError) Dialled() string { return e.addr.String() }
 
-const copyKey = "copy a member's key file and give it with --encrypt-file"
+const fixCopyKey = "copy a member's key file and give it with --encrypt-file"
 
 // Attempt is a traced attempt to join. It is not safe for concurrent use.
 type Attempt struct {
@@ -65,7 +65,7 @@ type Attempt struct {
 	Name string
 
 	port  *Port
-	trace *trace
+	trace *joinTrace
 }
 
 // Attempt returns a new attempt to join. The caller must call Done after it.
@@ -73,7 +73,7 @@ func (p *Port) Attempt() *Attempt {
 	a := &Attempt{
 		Name:  "join " + strconv.FormatUint(p.joins.Add(1), 10), // names of members have no space
 		port:  p,
-		trace: &trace{},
+		trace: &joinTrace{},
 	}
 	p.traces.Store(a.Name, a.trace)
 	return a
@@ -88,13 +88,13 @@ func (a *Attempt) Explain(addr netip.AddrPort, err error) error {
 	return explainJoin(addr, err, a.trace, a.port.cfg.Label, a.port.cfg.Keys.Primary())
 }
 
-// trace records what happened on the stream of one attempt to join. memberlist passes the
+// joinTrace records what happened on the stream of one attempt to join. memberlist passes the
 // name before the '/' of an address to the transport, which finds the trace by it.
-type trace struct {
+type joinTrace struct {
 	mu      sync.Mutex
 	dialErr error
 	dialled bool
-	got     []byte // the first tracedBytes of the answer
+	head    []byte // the first tracedBytes of the answer
 	size    int    // of the answer
 	readErr error
 	read    bool
@@ -103,7 +103,7 @@ type trace struct {
 
 const tracedBytes = 256
 
-func (t *trace) setDialled(err error) {
+func (t *joinTrace) recordDial(err error) {
 	if t == nil {
 		return
 	}
@@ -113,8 +113,8 @@ func (t *trace) setDialled(err error) {
 	t.dialErr = err
 }
 
-// keepState keeps the user state of message, the complete answer.
-func (t *trace) keepState(message []byte) {
+// recordState keeps the user state of message, the complete answer.
+func (t *joinTrace) recordState(message []byte) {
 	state := userState(message)
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -129,60 +129,60 @@ func (a *Attempt) State() []byte {
 	return a.trace.state
 }
 
-// answered records how much of the answer was read.
-func (t *trace) answered(in *intake, err error) {
+// recordAnswer records how much of the answer was read.
+func (t *joinTrace) recordAnswer(in *messageReader, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.read = true
 	t.readErr = err
-	if len(in.kept) > 0 {
-		t.got = append([]byte(nil), in.kept[0][:min(in.size, tracedBytes)]...)
+	if len(in.chunks) > 0 {
+		t.head = append([]byte(nil), in.chunks[0][:min(in.size, tracedBytes)]...)
 	}
 	t.size = in.size
 }
 
 // explainJoin turns err, of a failed exchange with addr, into one with a cause and a fix.
 // key is the fingerprint of this peer's first key, "" if it has none.
-func explainJoin(addr netip.AddrPort, err error, t *trace, label, key string) error {
+func explainJoin(addr netip.AddrPort, err error, t *joinTrace, label, key string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	say := func(format string, args ...any) error {
+	errorf := func(format string, args ...any) error {
 		return &joinError{addr, fmt.Errorf(format, args...)}
 	}
 	switch {
 	case !t.dialled:
 	case t.dialErr != nil:
-		return say("%w", explainDial(t.dialErr))
+		return errorf("%w", explainDial(t.dialErr))
 	case !t.read: // it broke while this peer was still writing
-		return say("the stream broke before all was sent: %s", lastCause(err))
-	case len(t.got) == 0:
-		return say("%w", explainSilence(t.readErr))
-	case t.got[0] == msgEncrypted && key == "", t.refusedWith(refusedPlain) && key == "":
-		return say("%w", &Misfit{Text: "the cluster there is encrypted and this peer has no key", Fix: copyKey, Keyless: true})
+		return errorf("the stream broke before all was sent: %s", lastCause(err))
+	case len(t.head) == 0:
+		return errorf("%w", explainNoAnswer(t.readErr))
+	case t.head[0] == msgEncrypted && key == "", t.refusedWith(refusedPlain) && key == "":
+		return errorf("%w", &Misfit{Text: "the cluster there is encrypted and this peer has no key", Fix: fixCopyKey, Keyless: true})
 	case t.refusedWith(refusedPlain):
-		return say("the peer there is encrypted already, and this one waits for members without the key: see `peer keyring list`")
-	case errors.Is(t.readErr, errSealed), t.refusedWith(refusedKey):
-		return say("%w", &Misfit{Text: "the cluster there uses another gossip key" + withFingerprint(key), Fix: copyKey})
+		return errorf("the peer there is encrypted already, and this one waits for members without the key: see `peer keyring list`")
+	case errors.Is(t.readErr, errWrongKey), t.refusedWith(refusedKey):
+		return errorf("%w", &Misfit{Text: "the cluster there uses another gossip key" + withFingerprint(key), Fix: fixCopyKey})
 	case t.refusedWith(refusedLabel):
-		return say("%w", &Misfit{Text: fmt.Sprintf("the cluster there has another label than %q", label), Fix: "give --cluster the label that its members have"})
-	case t.refusedWith(refusedSealed), errors.Is(t.readErr, errPlain):
-		return say("%w", &Misfit{
+		return errorf("%w", &Misfit{Text: fmt.Sprintf("the cluster there has another label than %q", label), Fix: "give --cluster the label that its members have"})
+	case t.refusedWith(refusedSealed), errors.Is(t.readErr, errNotEncrypted):
+		return errorf("%w", &Misfit{
 			Text: "the cluster there is not encrypted and this peer has a key" + withFingerprint(key),
 			Fix:  "give its members this peer's key file, or start this peer without --encrypt-file",
 		})
-	case t.got[0] == msgError:
-		return say("refused by the peer there: %s", text.Safe(errorText(t.got)))
-	case !knownKind(t.got[0]):
-		return say("what listens there is no peer's gossip port, it answered %.20q: give HOST:PORT of a peer's --bind", text.Safe(string(t.got)))
-	case t.readErr != nil && !errors.Is(t.readErr, errIntake):
-		return say("the answer broke off after %d bytes: %w", t.size, t.readErr)
+	case t.head[0] == msgError:
+		return errorf("refused by the peer there: %s", text.Safe(errorText(t.head)))
+	case !knownKind(t.head[0]):
+		return errorf("what listens there is no peer's gossip port, it answered %.20q: give HOST:PORT of a peer's --bind", text.Safe(string(t.head)))
+	case t.readErr != nil && !errors.Is(t.readErr, errMalformed):
+		return errorf("the answer broke off after %d bytes: %w", t.size, t.readErr)
 	}
-	return say("%s", lastCause(err))
+	return errorf("%s", lastCause(err))
 }
 
 // refusedWith reports whether the answer is the refusal why. The caller holds t.mu.
-func (t *trace) refusedWith(why string) bool {
-	return len(t.got) > 0 && t.got[0] == msgError && errorText(t.got) == why
+func (t *joinTrace) refusedWith(why string) bool {
+	return len(t.head) > 0 && t.head[0] == msgError && errorText(t.head) == why
 }
 
 // withFingerprint returns a remark on this peer's key for an error message.
@@ -207,8 +207,8 @@ func explainDial(err error) error {
 	return err
 }
 
-// explainSilence explains why a connected stream returned no answer.
-func explainSilence(err error) error {
+// explainNoAnswer explains why a connected stream returned no answer.
+func explainNoAnswer(err error) error {
 	var ne net.Error
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.As(err, &ne) && ne.Timeout():
@@ -248,13 +248,13 @@ func errorMessage(why string) []byte {
 
 // errorText returns the text of an error message, "" if b is none.
 func errorText(b []byte) string {
-	in := &intake{whole: b}
+	in := &messageReader{buffered: b}
 	if kind, err := in.readByte(); err != nil || kind != msgError {
 		return ""
 	}
 	why := ""
-	_ = in.fields(func(key, v packed) {
-		if in.text(key) == "Error" && v.kind == packedBytes {
+	_ = in.readFields(func(key, v msgpackValue) {
+		if in.text(key) == "Error" && v.kind == msgpackBytes {
 			why = in.text(v)
 		}
 	})

@@ -24,20 +24,20 @@ const (
 // memberlistRule sets the level of certain lines of memberlist. memberlist reports normal
 // life as warnings, and whatever a stranger sends as errors, one for each packet.
 type memberlistRule struct {
-	text  string // the prefix of the line
-	level hclog.Level
+	prefix string // the prefix of the line
+	level  hclog.Level
 	// A constant message for a line that strangers can cause; the line itself is logged
 	// as err. Empty: the line is the message.
 	message string
 }
 
 const (
-	wrongKey   = "gossip dropped: sent without this cluster's key; give all peers the same key file"
-	noKey      = "gossip dropped: it is encrypted and this peer has no key; give it the cluster's key file"
-	wrongLabel = "gossip dropped: it belongs to a cluster with another label"
-	badGossip  = "gossip dropped: malformed"
-	badMember  = "announcement dropped"
-	tooMuch    = "gossip dropped: more than can be handled"
+	logWrongKey        = "gossip dropped: sent without this cluster's key; give all peers the same key file"
+	logNoKey           = "gossip dropped: it is encrypted and this peer has no key; give it the cluster's key file"
+	logWrongLabel      = "gossip dropped: it belongs to a cluster with another label"
+	logMalformed       = "gossip dropped: malformed"
+	logBadAnnouncement = "announcement dropped"
+	logOverloaded      = "gossip dropped: more than can be handled"
 )
 
 // The first rule that matches applies. A line that matches none keeps its level, but
@@ -75,44 +75,44 @@ var memberlistRules = []memberlistRule{
 	{"Failed to send error", hclog.Debug, ""},
 
 	// Sent without this cluster's key.
-	{"Decrypt packet failed", hclog.Warn, wrongKey},
-	{"failed to receive: no installed keys", hclog.Warn, wrongKey},
-	{"failed to receive: encryption is configured but", hclog.Warn, wrongKey},
-	{"failed to receive: remote state is encrypted", hclog.Warn, noKey},
-	{"failed to receive: unsupported encryption", hclog.Warn, wrongKey},
-	{"failed to receive: payload is too small", hclog.Warn, wrongKey},
-	{"failed to receive: cannot decrypt", hclog.Warn, wrongKey},
+	{"Decrypt packet failed", hclog.Warn, logWrongKey},
+	{"failed to receive: no installed keys", hclog.Warn, logWrongKey},
+	{"failed to receive: encryption is configured but", hclog.Warn, logWrongKey},
+	{"failed to receive: remote state is encrypted", hclog.Warn, logNoKey},
+	{"failed to receive: unsupported encryption", hclog.Warn, logWrongKey},
+	{"failed to receive: payload is too small", hclog.Warn, logWrongKey},
+	{"failed to receive: cannot decrypt", hclog.Warn, logWrongKey},
 
 	// Sent by another cluster.
-	{"discarding stream with unacceptable label", hclog.Warn, wrongLabel},
-	{"discarding packet with unacceptable label", hclog.Warn, wrongLabel},
-	{"unexpected double stream label", hclog.Warn, wrongLabel},
-	{"unexpected double packet label", hclog.Warn, wrongLabel},
+	{"discarding stream with unacceptable label", hclog.Warn, logWrongLabel},
+	{"discarding packet with unacceptable label", hclog.Warn, logWrongLabel},
+	{"unexpected double stream label", hclog.Warn, logWrongLabel},
+	{"unexpected double packet label", hclog.Warn, logWrongLabel},
 
 	// Malformed or refused.
-	{"failed to receive and remove the stream label", hclog.Warn, badGossip},
-	{"failed to receive", hclog.Warn, badGossip},
-	{"cannot decode label", hclog.Warn, badGossip},
-	{"label header cannot be empty", hclog.Warn, badGossip},
-	{"missing message type", hclog.Warn, badGossip},
-	{"msg type (", hclog.Warn, badGossip},
-	{"Message type (", hclog.Warn, badGossip},
-	{"Received invalid msgType", hclog.Warn, badGossip},
-	{"Failed to decode", hclog.Warn, badGossip},
-	{"Failed to decompress", hclog.Warn, badGossip},
-	{"Failed to receive user message", hclog.Warn, badGossip},
-	{"Failed to read remote state", hclog.Warn, badGossip},
-	{"Failed push/pull merge", hclog.Warn, badGossip},
-	{"Got invalid checksum", hclog.Warn, badGossip},
-	{"UDP packet too short", hclog.Warn, badGossip},
-	{"Compound request had", hclog.Warn, badGossip},
-	{"Ignoring an alive message", hclog.Warn, badMember},
-	{"ignoring alive message", hclog.Warn, badMember},
-	{"Rejected ", hclog.Warn, badMember},
-	{"Conflicting address", hclog.Warn, badMember},
-	{"Too many pending push/pull", hclog.Warn, tooMuch},
-	{"handler queue full", hclog.Warn, tooMuch},
-	{"Remote node state size", hclog.Warn, tooMuch},
+	{"failed to receive and remove the stream label", hclog.Warn, logMalformed},
+	{"failed to receive", hclog.Warn, logMalformed},
+	{"cannot decode label", hclog.Warn, logMalformed},
+	{"label header cannot be empty", hclog.Warn, logMalformed},
+	{"missing message type", hclog.Warn, logMalformed},
+	{"msg type (", hclog.Warn, logMalformed},
+	{"Message type (", hclog.Warn, logMalformed},
+	{"Received invalid msgType", hclog.Warn, logMalformed},
+	{"Failed to decode", hclog.Warn, logMalformed},
+	{"Failed to decompress", hclog.Warn, logMalformed},
+	{"Failed to receive user message", hclog.Warn, logMalformed},
+	{"Failed to read remote state", hclog.Warn, logMalformed},
+	{"Failed push/pull merge", hclog.Warn, logMalformed},
+	{"Got invalid checksum", hclog.Warn, logMalformed},
+	{"UDP packet too short", hclog.Warn, logMalformed},
+	{"Compound request had", hclog.Warn, logMalformed},
+	{"Ignoring an alive message", hclog.Warn, logBadAnnouncement},
+	{"ignoring alive message", hclog.Warn, logBadAnnouncement},
+	{"Rejected ", hclog.Warn, logBadAnnouncement},
+	{"Conflicting address", hclog.Warn, logBadAnnouncement},
+	{"Too many pending push/pull", hclog.Warn, logOverloaded},
+	{"handler queue full", hclog.Warn, logOverloaded},
+	{"Remote node state size", hclog.Warn, logOverloaded},
 
 	// This host cannot send. Written for each tick and peer.
 	{"Failed to send UDP", hclog.Warn, "gossip cannot be sent: check this host's network and firewall"},
@@ -131,8 +131,8 @@ func newMemberlistWriter(log hclog.Logger, now func() time.Time) *memberlistWrit
 	return &memberlistWriter{
 		log:     log,
 		now:     now,
-		sources: limiter[netip.Addr]{most: maxLogSources},
-		kinds:   limiter[string]{most: maxLogKinds},
+		sources: logLimiter[netip.Addr]{maxKeys: maxLogSources},
+		kinds:   logLimiter[string]{maxKeys: maxLogKinds},
 	}
 }
 
@@ -142,8 +142,8 @@ type memberlistWriter struct {
 	now func() time.Time
 
 	mu      sync.Mutex
-	sources limiter[netip.Addr] // lines caused by a packet or stream
-	kinds   limiter[string]     // other lines, by rule
+	sources logLimiter[netip.Addr] // lines caused by a packet or stream
+	kinds   logLimiter[string]     // other lines, by rule
 }
 
 // Write logs the one line in p. It never fails.
@@ -152,15 +152,15 @@ func (w *memberlistWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// refused logs why the port has dropped a datagram or a stream.
-func (w *memberlistWriter) refused(from netip.AddrPort, err error) {
-	line := memberlistLine{level: hclog.Warn, message: badGossip, err: tidy([]byte(err.Error())), from: from}
+// logRefused logs why the port has dropped a datagram or a stream.
+func (w *memberlistWriter) logRefused(from netip.AddrPort, err error) {
+	line := memberlistLine{level: hclog.Warn, message: logMalformed, err: sanitize([]byte(err.Error())), from: from}
 	_, broken := errors.AsType[net.Error](err)
 	switch {
-	case errors.Is(err, errSealed), errors.Is(err, errPlain):
-		line.message = wrongKey
+	case errors.Is(err, errWrongKey), errors.Is(err, errNotEncrypted):
+		line.message = logWrongKey
 	case errors.Is(err, errNoKey):
-		line.message = noKey
+		line.message = logNoKey
 	case broken, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF): // its sender died, or was too slow
 		line.level = hclog.Debug
 		line.message = "gossip stream ended early"
@@ -175,19 +175,19 @@ func (w *memberlistWriter) write(line memberlistLine) {
 	}
 	now := w.now()
 	w.mu.Lock()
-	var show, crowd bool
+	var show, overflowed bool
 	var suppressed int
 	if line.from.IsValid() {
-		show, crowd, suppressed = w.sources.allow(sourceOf(line.from.Addr()), now)
+		show, overflowed, suppressed = w.sources.allow(sourceOf(line.from.Addr()), now)
 	} else {
-		show, crowd, suppressed = w.kinds.allow(line.kind, now)
+		show, overflowed, suppressed = w.kinds.allow(line.kind, now)
 	}
 	w.mu.Unlock()
 
 	switch {
 	case !show:
 		w.log.Trace(line.message, line.args(0)...)
-	case crowd:
+	case overflowed:
 		w.log.Warn("many sources cause gossip warnings, those of the others are counted only", append(line.args(suppressed), "last", line.message)...)
 	default:
 		w.log.Warn(line.message, line.args(suppressed)...)
@@ -220,7 +220,7 @@ func (l memberlistLine) args(suppressed int) []any {
 // parseMemberlistLine parses "[LEVEL] memberlist: text from=ADDR", of which everything
 // but text may be missing.
 func parseMemberlistLine(p []byte) memberlistLine {
-	text, level := cutLevel(tidy(p))
+	text, level := cutLevel(sanitize(p))
 	text = strings.TrimSpace(strings.TrimPrefix(text, "memberlist:"))
 	var from netip.AddrPort
 	text, from = cutFrom(text)
@@ -236,13 +236,13 @@ func parseMemberlistLine(p []byte) memberlistLine {
 	}
 
 	for _, r := range memberlistRules {
-		if !strings.HasPrefix(text, r.text) {
+		if !strings.HasPrefix(text, r.prefix) {
 			continue
 		}
 		if strings.HasPrefix(text, "Failed to ") && strings.HasSuffix(text, net.ErrClosed.Error()) {
 			return memberlistLine{level: hclog.Debug, message: text} // closed by this peer while it stops
 		}
-		l := memberlistLine{level: r.level, message: text, kind: r.text, from: from}
+		l := memberlistLine{level: r.level, message: text, kind: r.prefix, from: from}
 		if r.message != "" {
 			l.message = r.message
 			l.err = text
@@ -299,8 +299,8 @@ func cutFrom(s string) (string, netip.AddrPort) {
 	return text, netip.AddrPortFrom(ap.Addr().Unmap(), ap.Port())
 }
 
-// tidy returns p as one printable line: names and errors in it may come from strangers.
-func tidy(p []byte) string {
+// sanitize returns p as one printable line: names and errors in it may come from strangers.
+func sanitize(p []byte) string {
 	const enough = 4 * maxLogLine // the source at the end of a line must survive
 	s := strings.TrimSpace(string(p))
 	if len(s) > enough {
@@ -326,15 +326,15 @@ func sourceOf(a netip.Addr) netip.Addr {
 	return a
 }
 
-// limiter allows one line a minute for each key. It remembers at most most keys; all
+// logLimiter allows one line a minute for each key. It remembers at most most keys; all
 // others share one allowance.
-type limiter[K comparable] struct {
-	most     int
-	known    map[K]*allowance
-	overflow allowance
+type logLimiter[K comparable] struct {
+	maxKeys  int
+	windows  map[K]*logWindow
+	overflow logWindow
 }
 
-type allowance struct {
+type logWindow struct {
 	since      time.Time // when the last line was shown
 	suppressed int       // lines suppressed since
 }
@@ -342,43 +342,43 @@ type allowance struct {
 // allow reports whether a line with key k may be shown now, whether k shares the common
 // allowance because too many keys are remembered, and how many lines were suppressed
 // since the last one shown.
-func (l *limiter[K]) allow(k K, now time.Time) (show, crowd bool, suppressed int) {
-	if a := l.known[k]; a != nil {
+func (l *logLimiter[K]) allow(k K, now time.Time) (show, overflowed bool, suppressed int) {
+	if a := l.windows[k]; a != nil {
 		show, suppressed = a.allow(now)
 		return show, false, suppressed
 	}
-	if len(l.known) >= l.most {
-		for k, a := range l.known {
-			if !a.fresh(now) {
+	if len(l.windows) >= l.maxKeys {
+		for k, a := range l.windows {
+			if !a.active(now) {
 				l.overflow.suppressed += a.suppressed
-				delete(l.known, k)
+				delete(l.windows, k)
 			}
 		}
 	}
-	if len(l.known) >= l.most {
+	if len(l.windows) >= l.maxKeys {
 		show, suppressed = l.overflow.allow(now)
 		return show, true, suppressed
 	}
-	if l.known == nil {
-		l.known = make(map[K]*allowance)
+	if l.windows == nil {
+		l.windows = make(map[K]*logWindow)
 	}
-	l.known[k] = &allowance{since: now}
+	l.windows[k] = &logWindow{since: now}
 	return true, false, 0
 }
 
-// fresh reports whether a line was shown in the minute before now. It is false if the
+// active reports whether a line was shown in the minute before now. It is false if the
 // clock was set back, or nothing would be shown until it catches up.
-func (a *allowance) fresh(now time.Time) bool {
+func (a *logWindow) active(now time.Time) bool {
 	age := now.Sub(a.since)
 	return age >= 0 && age < warnEvery
 }
 
-func (a *allowance) allow(now time.Time) (show bool, suppressed int) {
-	if a.fresh(now) {
+func (a *logWindow) allow(now time.Time) (show bool, suppressed int) {
+	if a.active(now) {
 		a.suppressed++
 		return false, 0
 	}
 	suppressed = a.suppressed
-	*a = allowance{since: now}
+	*a = logWindow{since: now}
 	return true, suppressed
 }

@@ -48,21 +48,21 @@ func TestMemberlistLines(t *testing.T) {
 
 		{
 			"[ERR] memberlist: Decrypt packet failed: no installed keys could decrypt the message from=10.0.0.1:7946",
-			"[WARN]  " + wrongKey + `: addr=10.0.0.1:7946 err="Decrypt packet failed: no installed keys could decrypt the message"`,
+			"[WARN]  " + logWrongKey + `: addr=10.0.0.1:7946 err="Decrypt packet failed: no installed keys could decrypt the message"`,
 		},
 		{
 			"[ERR] memberlist: failed to receive: encryption is configured but remote state is not encrypted from=10.0.0.1:7946",
-			"[WARN]  " + wrongKey + `: addr=10.0.0.1:7946 err="failed to receive: encryption is configured but remote state is not encrypted"`,
+			"[WARN]  " + logWrongKey + `: addr=10.0.0.1:7946 err="failed to receive: encryption is configured but remote state is not encrypted"`,
 		},
 		{
 			`[ERR] memberlist: discarding packet with unacceptable label "other": from=[::ffff:10.0.0.1]:7946`,
-			"[WARN]  " + wrongLabel + `: addr=10.0.0.1:7946 err="discarding packet with unacceptable label \"other\""`,
+			"[WARN]  " + logWrongLabel + `: addr=10.0.0.1:7946 err="discarding packet with unacceptable label \"other\""`,
 		},
 		{
 			"[ERR] memberlist: Message type (9) not supported from=[2001:db8::1]:7946 (packet handler)",
-			"[WARN]  " + badGossip + `: addr=[2001:db8::1]:7946 err="Message type (9) not supported"`,
+			"[WARN]  " + logMalformed + `: addr=[2001:db8::1]:7946 err="Message type (9) not supported"`,
 		},
-		{"[WARN] memberlist: Got invalid checksum for UDP packet: 1, 2", "[WARN]  " + badGossip + `: err="Got invalid checksum for UDP packet: 1, 2"`},
+		{"[WARN] memberlist: Got invalid checksum for UDP packet: 1, 2", "[WARN]  " + logMalformed + `: err="Got invalid checksum for UDP packet: 1, 2"`},
 		{
 			"[ERR] memberlist: failed to receive: read tcp 10.0.0.2:7946->10.0.0.1:4711: i/o timeout from=10.0.0.1:4711",
 			"[DEBUG] failed to receive: read tcp 10.0.0.2:7946->10.0.0.1:4711: i/o timeout: addr=10.0.0.1:4711",
@@ -84,10 +84,10 @@ func TestMemberlistLines(t *testing.T) {
 		{"[INFO] memberlist: hello\n[ERROR] all is lost\x1b[2J\xff", "[INFO]  hello?[ERROR] all is lost?[2J?"},
 		{
 			"[WARN] memberlist: ignoring alive message for 'x from=9.9.9.9:9' (10.0.0.1:7946) because Vsn is not present",
-			"[WARN]  " + badMember + `: err="ignoring alive message for 'x from=9.9.9.9:9' (10.0.0.1:7946) because Vsn is not present"`,
+			"[WARN]  " + logBadAnnouncement + `: err="ignoring alive message for 'x from=9.9.9.9:9' (10.0.0.1:7946) because Vsn is not present"`,
 		},
-		{"[ERR] memberlist: Decrypt packet failed: x from=<unknown address>", "[WARN]  " + wrongKey + `: err="Decrypt packet failed: x"`},
-		{"[ERR] memberlist: Decrypt packet failed: x from=pipe", "[WARN]  " + wrongKey + `: err="Decrypt packet failed: x"`},
+		{"[ERR] memberlist: Decrypt packet failed: x from=<unknown address>", "[WARN]  " + logWrongKey + `: err="Decrypt packet failed: x"`},
+		{"[ERR] memberlist: Decrypt packet failed: x from=pipe", "[WARN]  " + logWrongKey + `: err="Decrypt packet failed: x"`},
 		{"[INFO] " + long, "[INFO]  " + long[:maxLogLine] + "…"},
 		{"[INFO] " + strings.Repeat("x", maxLogLine-1) + "é", "[INFO]  " + strings.Repeat("x", maxLogLine-1) + "…"},
 		{"[DEBUG] memberlist: Stream connection " + long + " from=10.0.0.1:1", "[TRACE] Stream connection " + long[:maxLogLine-len("Stream connection ")] + "…: addr=10.0.0.1:1"},
@@ -157,8 +157,8 @@ func TestEveryLineOfMemberlistHasARule(t *testing.T) {
 			lines++
 			l := parseMemberlistLine([]byte(format))
 			for _, r := range memberlistRules {
-				if r.text == l.kind {
-					used[r.text] = true
+				if r.prefix == l.kind {
+					used[r.prefix] = true
 					return true
 				}
 			}
@@ -181,9 +181,9 @@ func TestEveryLineOfMemberlistHasARule(t *testing.T) {
 		}
 	}
 	for _, r := range memberlistRules {
-		inError := strings.Contains(r.text, "receive: ") || strings.Contains(r.text, "state: ") || strings.Contains(r.text, "label") || r.text == "failed to join"
-		if !used[r.text] && !inError {
-			t.Errorf("rule %q fits no line", r.text)
+		inError := strings.Contains(r.prefix, "receive: ") || strings.Contains(r.prefix, "state: ") || strings.Contains(r.prefix, "label") || r.prefix == "failed to join"
+		if !used[r.prefix] && !inError {
+			t.Errorf("rule %q fits no line", r.prefix)
 		}
 	}
 	t.Logf("%d lines", lines)
@@ -201,7 +201,7 @@ func TestStrangersAreLimited(t *testing.T) {
 			return strings.TrimSuffix(out.String(), "\n")
 		}
 		line := func(from, more string) string {
-			return "[WARN]  " + wrongKey + ": addr=" + from + ` err="Decrypt packet failed: x"` + more
+			return "[WARN]  " + logWrongKey + ": addr=" + from + ` err="Decrypt packet failed: x"` + more
 		}
 		for _, step := range []struct {
 			wait  time.Duration
@@ -245,14 +245,14 @@ func TestCrowdOfStrangersIsBounded(t *testing.T) {
 		w := &memberlistWriter{
 			log:     hclog.New(&hclog.LoggerOptions{Output: &out, DisableTime: true}),
 			now:     time.Now,
-			sources: limiter[netip.Addr]{most: maxLogSources},
+			sources: logLimiter[netip.Addr]{maxKeys: maxLogSources},
 		}
 		flood := func() (lines int) {
 			out.Reset()
 			for i := range 10_000 { // forged sources, one packet each
 				fmt.Fprintf(w, "[ERR] memberlist: Decrypt packet failed: x from=10.%d.%d.%d:7946\n", i>>16, i>>8&255, i&255)
-				if len(w.sources.known) > maxLogSources {
-					t.Fatalf("%d sources remembered", len(w.sources.known))
+				if len(w.sources.windows) > maxLogSources {
+					t.Fatalf("%d sources remembered", len(w.sources.windows))
 				}
 			}
 			return strings.Count(out.String(), "\n")
@@ -353,8 +353,8 @@ func FuzzMemberlistLine(f *testing.F) {
 		w := &memberlistWriter{
 			log:     hclog.New(&hclog.LoggerOptions{Output: &out, Level: hclog.Trace, DisableTime: true}),
 			now:     time.Now,
-			sources: limiter[netip.Addr]{most: maxLogSources},
-			kinds:   limiter[string]{most: maxLogKinds},
+			sources: logLimiter[netip.Addr]{maxKeys: maxLogSources},
+			kinds:   logLimiter[string]{maxKeys: maxLogKinds},
 		}
 		if n, err := w.Write(p); n != len(p) || err != nil {
 			t.Fatalf("%d of %d bytes, %v", n, len(p), err)
@@ -370,7 +370,7 @@ func BenchmarkSuppressedLine(b *testing.B) {
 	w := &memberlistWriter{
 		log:     hclog.New(&hclog.LoggerOptions{Output: os.Stderr, Level: hclog.Error}),
 		now:     time.Now,
-		sources: limiter[netip.Addr]{most: maxLogSources},
+		sources: logLimiter[netip.Addr]{maxKeys: maxLogSources},
 	}
 	p := []byte("[ERR] memberlist: Decrypt packet failed: no installed keys could decrypt the message from=10.0.0.1:7946\n")
 	b.ReportAllocs()

@@ -26,7 +26,7 @@ func (p *Port) Introduce(name string, incarnation uint32, addr netip.AddrPort, m
 	b = appendBytes(b, "Vsn", versions)
 	select {
 	case p.packets <- &memberlist.Packet{Buf: b, From: net.UDPAddrFromAddrPort(addr), Timestamp: time.Now()}:
-	case <-p.life.Done():
+	case <-p.ctx.Done():
 	}
 }
 

@@ -20,17 +20,17 @@ type packetConn interface {
 	Close() error
 }
 
-// byAddrPort returns c as a packetConn. A *net.UDPConn is one.
-func byAddrPort(c net.PacketConn) packetConn {
+// asPacketConn returns c as a packetConn. A *net.UDPConn is one.
+func asPacketConn(c net.PacketConn) packetConn {
 	if p, ok := c.(packetConn); ok {
 		return p
 	}
-	return anyPacketConn{c}
+	return packetConnAdapter{c}
 }
 
-type anyPacketConn struct{ net.PacketConn }
+type packetConnAdapter struct{ net.PacketConn }
 
-func (c anyPacketConn) ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error) {
+func (c packetConnAdapter) ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error) {
 	n, from, err := c.ReadFrom(b)
 	if a, ok := from.(*net.UDPAddr); ok {
 		return n, a.AddrPort(), err
@@ -38,7 +38,7 @@ func (c anyPacketConn) ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error
 	return n, netip.AddrPort{}, err
 }
 
-func (c anyPacketConn) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error) {
+func (c packetConnAdapter) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error) {
 	return c.WriteTo(b, net.UDPAddrFromAddrPort(to))
 }
 
@@ -48,7 +48,7 @@ func (p *Port) readPackets() {
 		n, source, err := p.packet.ReadFromUDPAddrPort(buf)
 		at := time.Now()
 		if err != nil {
-			if p.life.Err() != nil || !p.pause(err) {
+			if p.ctx.Err() != nil || !p.backOff(err) {
 				return
 			}
 			continue
@@ -68,11 +68,11 @@ func (p *Port) readPackets() {
 		if err == nil && ours {
 			err = checkPacket(message)
 		}
-		if errors.Is(err, errRepeated) {
+		if errors.Is(err, errReplayed) {
 			continue // networks repeat datagrams, too
 		}
 		if err != nil {
-			p.log.refused(source, err)
+			p.log.logRefused(source, err)
 			continue
 		}
 		if ours && message[0] == msgUser && p.cfg.Urgent(message[1:]) {
@@ -80,7 +80,7 @@ func (p *Port) readPackets() {
 		}
 		select {
 		case p.packets <- &memberlist.Packet{Buf: b, From: net.UDPAddrFromAddrPort(source), Timestamp: at}:
-		case <-p.life.Done():
+		case <-p.ctx.Done():
 			return
 		}
 	}
@@ -94,18 +94,18 @@ func (p *Port) openPacket(b []byte, from netip.AddrPort) ([]byte, error) {
 	if label != p.cfg.Label || keys.Primary() == "" {
 		return append([]byte(nil), b...), nil
 	}
-	message, by, err := keys.Open(from, header, sealed, []byte(label))
+	message, key, err := keys.Open(from, header, sealed, []byte(label))
 	if err != nil {
 		if keys.TakesPlain() {
 			return append([]byte(nil), b...), nil
 		}
-		return nil, errSealed
+		return nil, errWrongKey
 	}
 	if !keys.Fresh(sealed) {
-		return nil, errRepeated
+		return nil, errReplayed
 	}
-	if by.Old() {
-		p.cfg.Stale(by.Fingerprint(), from, nil)
+	if key.Old() {
+		p.cfg.Stale(key.Fingerprint(), from, nil)
 	}
 	return message, nil
 }
@@ -135,7 +135,7 @@ func (p *Port) WriteTo(b []byte, addr string) (time.Time, error) {
 // drops the datagram if it might have to wait: the heartbeat then goes on the stream.
 // Datagrams to dead hosts on a LAN fill the send buffer for the seconds that ARP takes.
 func (p *Port) SendWatch(b []byte, to netip.AddrPort) {
-	if p.hasRoom() {
+	if p.canSend() {
 		_, _ = p.packet.WriteToUDPAddrPort(b, to)
 	}
 }
@@ -156,7 +156,7 @@ func checkPacket(b []byte) error {
 		return checkPart(b, true)
 	}
 	if len(b) < 2 || len(b) < 2+2*int(b[1]) {
-		return errCutOff
+		return errTruncated
 	}
 	count := int(b[1])
 	sizes := b[2:]
@@ -164,7 +164,7 @@ func checkPacket(b []byte) error {
 	for i := range count {
 		n := int(binary.BigEndian.Uint16(sizes[2*i:]))
 		if n > len(parts) {
-			return errCutOff
+			return errTruncated
 		}
 		if err := checkPart(parts[:n], i == 0); err != nil {
 			return err
@@ -179,19 +179,19 @@ func checkPacket(b []byte) error {
 // to 40 MB.
 func checkPart(b []byte, first bool) error {
 	if len(b) == 0 {
-		return errCutOff
+		return errTruncated
 	}
 	switch b[0] {
 	case msgUser:
 		return nil // memberlist does not decode it
 	case msgPing, msgIndirectPing:
 		if !first {
-			return fmt.Errorf("%w: a ping behind another message", errIntake)
+			return fmt.Errorf("%w: a ping behind another message", errMalformed)
 		}
 	case msgAck, msgNack, msgSuspect, msgAlive, msgDead:
 	default:
-		return fmt.Errorf("%w: type %d", errIntake, b[0])
+		return fmt.Errorf("%w: type %d", errMalformed, b[0])
 	}
-	in := intake{whole: b, pos: 1}
+	in := messageReader{buffered: b, pos: 1}
 	return in.skipFields()
 }

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	maxDial   = 2 * time.Second // memberlist would wait 10 s for a dead host
-	bindTries = 10              // for a port number that is free for both UDP and TCP
+	maxDialTime = 2 * time.Second // memberlist would wait 10 s for a dead host
+	bindTries   = 10              // for a port number that is free for both UDP and TCP
 )
 
 // Port is an open gossip port. It implements memberlist.NodeAwareTransport. All methods
@@ -28,18 +28,18 @@ const (
 type Port struct {
 	cfg      Config
 	packet   packetConn
-	hasRoom  func() bool // whether a write to packet would not wait
+	canSend  func() bool // whether a write to packet would not wait
 	listener net.Listener
 	packets  chan *memberlist.Packet
 	streams  chan net.Conn
 	log      *memberlistWriter
-	guard    *guard
+	limiter  *streamLimiter
 	traces   sync.Map      // *trace by the name of an attempt to join
 	joins    atomic.Uint64 // counts Attempts, for their names
 
-	life context.Context // canceled by Shutdown
-	end  context.CancelFunc
-	wg   sync.WaitGroup
+	ctx    context.Context // canceled by Shutdown
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
 }
 
 var _ memberlist.NodeAwareTransport = (*Port)(nil)
@@ -53,7 +53,7 @@ func Open(cfg Config) (*Port, error) {
 		packets: make(chan *memberlist.Packet),
 		streams: make(chan net.Conn),
 		log:     newMemberlistWriter(cfg.Logger, time.Now),
-		guard:   newGuard(cfg),
+		limiter: newStreamLimiter(cfg),
 	}
 	for try := 1; ; try++ {
 		err := p.bind(cfg.Bind)
@@ -65,7 +65,7 @@ func Open(cfg Config) (*Port, error) {
 			return nil, explainBind(cfg.Bind, err)
 		}
 	}
-	p.life, p.end = context.WithCancel(context.Background())
+	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return p, nil
 }
 
@@ -80,7 +80,7 @@ func (p *Port) bind(addr netip.AddrPort) error {
 		l.Close()
 		return err
 	}
-	p.listener, p.packet, p.hasRoom = l, byAddrPort(packet), roomIn(packet)
+	p.listener, p.packet, p.canSend = l, asPacketConn(packet), sendBufferCheck(packet)
 	return nil
 }
 
@@ -111,12 +111,12 @@ func (p *Port) Addr() netip.AddrPort { return p.listener.Addr().(*net.TCPAddr).A
 func (p *Port) Logger() *stdlog.Logger { return stdlog.New(p.log, "", 0) }
 
 // Context returns a context that Shutdown cancels.
-func (p *Port) Context() context.Context { return p.life }
+func (p *Port) Context() context.Context { return p.ctx }
 
 // Shutdown closes the port and waits for its goroutines. It may be called more than once,
 // and without Serve.
 func (p *Port) Shutdown() error {
-	p.end()
+	p.cancel()
 	p.listener.Close()
 	p.packet.Close()
 	p.wg.Wait()
@@ -138,16 +138,16 @@ func (p *Port) PacketCh() <-chan *memberlist.Packet { return p.packets }
 // StreamCh returns the accepted streams for memberlist.
 func (p *Port) StreamCh() <-chan net.Conn { return p.streams }
 
-// pause waits briefly after a temporary receive error, such as too many open files. It
+// backOff waits briefly after a temporary receive error, such as too many open files. It
 // reports whether to continue.
-func (p *Port) pause(err error) bool {
+func (p *Port) backOff(err error) bool {
 	if errors.Is(err, net.ErrClosed) {
 		return false
 	}
 	select {
 	case <-time.After(50 * time.Millisecond):
 		return true
-	case <-p.life.Done():
+	case <-p.ctx.Done():
 		return false
 	}
 }

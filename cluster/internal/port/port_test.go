@@ -75,7 +75,7 @@ func (s aesKeys) Open(_ netip.AddrPort, head, sealed, ad []byte) ([]byte, Key, e
 }
 func (aesKeys) Fresh([]byte) bool { return true }
 
-func openTest(t *testing.T, edit func(*Config)) *Port {
+func openTestPort(t *testing.T, edit func(*Config)) *Port {
 	t.Helper()
 	cfg := Config{Bind: netip.MustParseAddrPort("127.0.0.1:0"), Label: "l", MaxNodes: testNodes, MaxFrame: testFrame}
 	if edit != nil {
@@ -92,7 +92,7 @@ func openTest(t *testing.T, edit func(*Config)) *Port {
 
 func labelled(b []byte) []byte { return append([]byte{msgLabel, 1, 'l'}, b...) }
 
-func within[T any](t *testing.T, ch <-chan T, what string) (v T) {
+func receive[T any](t *testing.T, ch <-chan T, what string) (v T) {
 	t.Helper()
 	select {
 	case v = <-ch:
@@ -103,7 +103,7 @@ func within[T any](t *testing.T, ch <-chan T, what string) (v T) {
 }
 
 func TestOpenTakesBothHalvesOrNone(t *testing.T) {
-	p := openTest(t, nil)
+	p := openTestPort(t, nil)
 	_, err := Open(Config{Bind: p.Addr()})
 	if err == nil || !strings.Contains(err.Error(), "--bind") || !strings.Contains(err.Error(), "in use") {
 		t.Fatalf("got %v", err)
@@ -151,15 +151,15 @@ func TestMessagesArrive(t *testing.T) {
 		{"an old one", aesKeys{keys: []*aesKey{one}}, aesKeys{keys: []*aesKey{two, old}}, "1", "", ""},
 		{"a switch, plain", plainText{}, aesKeys{[]*aesKey{one}, true}, "", "", ""},
 		{"a switch, encrypted", aesKeys{keys: []*aesKey{one}}, aesKeys{[]*aesKey{one}, true}, "", "", ""},
-		{"another key", aesKeys{keys: []*aesKey{one}}, aesKeys{keys: []*aesKey{two}}, "", wrongKey, "uses another gossip key"},
-		{"none", plainText{}, aesKeys{keys: []*aesKey{two}}, "", wrongKey, "this peer has no key"},
+		{"another key", aesKeys{keys: []*aesKey{one}}, aesKeys{keys: []*aesKey{two}}, "", logWrongKey, "uses another gossip key"},
+		{"none", plainText{}, aesKeys{keys: []*aesKey{two}}, "", logWrongKey, "this peer has no key"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var out lockedBuffer
 			var mu sync.Mutex
 			var stale []string
 			var states []byte
-			to := openTest(t, func(c *Config) {
+			to := openTestPort(t, func(c *Config) {
 				c.Keys = tt.to
 				c.Logger = hclog.New(&hclog.LoggerOptions{Output: &out})
 				c.Stale = func(fingerprint string, from netip.AddrPort, state []byte) {
@@ -171,10 +171,10 @@ func TestMessagesArrive(t *testing.T) {
 					}
 				}
 			})
-			from := openTest(t, func(c *Config) { c.Keys = tt.from })
+			from := openTestPort(t, func(c *Config) { c.Keys = tt.from })
 			addr := to.Addr().String()
 
-			ping := labelled(packed1(msgPing, pingBody{1, "x"}))
+			ping := labelled(encodeMessage(msgPing, pingBody{1, "x"}))
 			for range 3 { // loopback loses none, but that is no promise
 				if _, err := from.WriteTo(ping, addr); err != nil {
 					t.Fatal(err)
@@ -187,7 +187,7 @@ func TestMessagesArrive(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer conn.Close()
-			push := state(2, 5)
+			push := pushPullMessage(2, 5)
 			for _, b := range [][]byte{labelled(nil), push} { // as memberlist writes it
 				if _, err := conn.Write(b); err != nil {
 					t.Fatal(err)
@@ -213,10 +213,10 @@ func TestMessagesArrive(t *testing.T) {
 				}
 				return
 			}
-			if got := within(t, to.PacketCh(), "packet"); !bytes.Equal(got.Buf, ping) {
+			if got := receive(t, to.PacketCh(), "packet"); !bytes.Equal(got.Buf, ping) {
 				t.Errorf("packet %x, want %x", got.Buf, ping)
 			}
-			in := within(t, to.StreamCh(), "stream")
+			in := receive(t, to.StreamCh(), "stream")
 			defer in.Close()
 			want := labelled(push)
 			got := make([]byte, len(want))
@@ -238,14 +238,14 @@ func TestMessagesArrive(t *testing.T) {
 // A frame that is sent with a key of choice is one message of memberlist's.
 func TestSend(t *testing.T) {
 	key := newAES(t, '1')
-	to := openTest(t, func(c *Config) { c.Keys = aesKeys{keys: []*aesKey{newAES(t, '2'), key}} })
-	from := openTest(t, nil)
+	to := openTestPort(t, func(c *Config) { c.Keys = aesKeys{keys: []*aesKey{newAES(t, '2'), key}} })
+	from := openTestPort(t, nil)
 	if err := from.Send(t.Context(), to.Addr(), []byte("Kframe"), key); err != nil {
 		t.Fatal(err)
 	}
-	in := within(t, to.StreamCh(), "stream")
+	in := receive(t, to.StreamCh(), "stream")
 	defer in.Close()
-	want := labelled(append(packed1(msgUser), append([]byte("\x81\xaaUserMsgLen\xce\x00\x00\x00\x06"), "Kframe"...)...))
+	want := labelled(append(encodeMessage(msgUser), append([]byte("\x81\xaaUserMsgLen\xce\x00\x00\x00\x06"), "Kframe"...)...))
 	got, err := io.ReadAll(in)
 	if err != nil || !bytes.Equal(got, want) {
 		t.Errorf("got %q, %v, want %q", got, err, want)
@@ -263,7 +263,7 @@ func TestWatchStreams(t *testing.T) {
 	got := make(chan string)
 	ended := make(chan struct{})
 	var p *Port
-	p = openTest(t, func(c *Config) {
+	p = openTestPort(t, func(c *Config) {
 		c.Watch = func(conn net.Conn) {
 			defer conn.Close()
 			b := make([]byte, 5)
@@ -282,7 +282,7 @@ func TestWatchStreams(t *testing.T) {
 	if _, err := conn.Write([]byte("\xe7hello")); err != nil {
 		t.Fatal(err)
 	}
-	if s := within(t, got, "hello"); s != "hello" {
+	if s := receive(t, got, "hello"); s != "hello" {
 		t.Errorf("got %q", s)
 	}
 	_ = p.Shutdown()
@@ -299,7 +299,7 @@ func TestWatchStreams(t *testing.T) {
 // An attempt to join is explained by what came back on its stream, not by
 // another one's.
 func TestAttemptsAreTheirOwn(t *testing.T) {
-	p := openTest(t, nil)
+	p := openTestPort(t, nil)
 	at := netip.MustParseAddrPort("127.0.0.1:1")
 	mine := p.Attempt()
 	other := p.Attempt()
@@ -325,13 +325,13 @@ func TestAttemptsAreTheirOwn(t *testing.T) {
 }
 
 func TestUserState(t *testing.T) {
-	if got := userState(labelled(append(packed1(msgPushPull, stateHeader{0, 3, true}), "abc"...))); string(got) != "abc" {
+	if got := userState(labelled(append(encodeMessage(msgPushPull, stateHeader{0, 3, true}), "abc"...))); string(got) != "abc" {
 		t.Errorf("got %q", got)
 	}
-	if got := userState(state(3, 9)); len(got) != 9 {
+	if got := userState(pushPullMessage(3, 9)); len(got) != 9 {
 		t.Errorf("behind three nodes: %q", got)
 	}
-	for _, b := range [][]byte{nil, {msgLabel}, {msgPushPull}, packed1(msgPing, pingBody{}), packed1(msgPushPull, stateHeader{0, 900, true}), state(3, 0)} {
+	for _, b := range [][]byte{nil, {msgLabel}, {msgPushPull}, encodeMessage(msgPing, pingBody{}), encodeMessage(msgPushPull, stateHeader{0, 900, true}), pushPullMessage(3, 0)} {
 		if got := userState(b); got != nil {
 			t.Errorf("%.20x: got %q", b, got)
 		}
@@ -345,7 +345,7 @@ func TestShutdownEndsDialledStreams(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	p := openTest(t, nil)
+	p := openTestPort(t, nil)
 	c, err := p.DialTimeout(l.Addr().String(), time.Second)
 	if err != nil {
 		t.Fatal(err)
@@ -374,7 +374,7 @@ func TestWritesToADialledStreamTimeOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	p := openTest(t, nil)
+	p := openTestPort(t, nil)
 	c, err := p.DialTimeout(l.Addr().String(), 500*time.Millisecond)
 	if err != nil {
 		t.Fatal(err)
@@ -387,7 +387,7 @@ func TestWritesToADialledStreamTimeOut(t *testing.T) {
 		}
 		ended <- err
 	}()
-	if err := within(t, ended, "the end of the writes"); !errors.Is(err, os.ErrDeadlineExceeded) {
+	if err := receive(t, ended, "the end of the writes"); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("got %v, want a timeout", err)
 	}
 }

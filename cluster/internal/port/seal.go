@@ -11,14 +11,14 @@ import (
 // settings cannot be changed while it runs, it answers a message in an old key with the
 // new one, and it does not tell who sent a message.
 
-// errRepeated is returned for a message that was recorded and sent again.
-var errRepeated = errors.New("sent before")
+// errReplayed is returned for a message that was recorded and sent again.
+var errReplayed = errors.New("sent before")
 
 // Why a message is refused for its key, in the words of memberlist.
 var (
-	errSealed = errors.New("no installed keys could decrypt the message")
-	errPlain  = errors.New("encryption is configured but remote state is not encrypted")
-	errNoKey  = errors.New("remote state is encrypted and encryption is not configured")
+	errWrongKey     = errors.New("no installed keys could decrypt the message")
+	errNotEncrypted = errors.New("encryption is configured but remote state is not encrypted")
+	errNoKey        = errors.New("remote state is encrypted and encryption is not configured")
 )
 
 // sealStream returns the encrypted form of a stream's message.

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// roomIn returns a function that reports whether the send buffer of c is at most half full.
-func roomIn(c net.PacketConn) func() bool {
+// sendBufferCheck returns a function that reports whether the send buffer of c is at most half full.
+func sendBufferCheck(c net.PacketConn) func() bool {
 	var raw syscall.RawConn
 	if s, ok := c.(syscall.Conn); ok {
 		raw, _ = s.SyscallConn()

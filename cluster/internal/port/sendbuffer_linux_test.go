@@ -17,13 +17,13 @@ func TestSendWatchWithAFullBuffer(t *testing.T) {
 	}
 	defer c.Close()
 	self := c.LocalAddr().(*net.UDPAddr).AddrPort()
-	p := &Port{packet: c, hasRoom: roomIn(c)}
+	p := &Port{packet: c, canSend: sendBufferCheck(c)}
 	p.SendWatch([]byte("beat"), self)
 	_ = c.SetReadDeadline(time.Now().Add(20 * time.Second))
 	if n, err := c.Read(make([]byte, 10)); n != 4 {
 		t.Fatalf("with an empty buffer: got %d bytes, %v", n, err)
 	}
-	if n := testing.AllocsPerRun(100, func() { p.hasRoom() }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { p.canSend() }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 
@@ -36,11 +36,11 @@ func TestSendWatchWithAFullBuffer(t *testing.T) {
 	if err != nil {
 		t.Skipf("this kernel does not hold a datagram back: %v", err)
 	}
-	if p.hasRoom() {
+	if p.canSend() {
 		t.Fatal("the buffer has room")
 	}
 	p.SendWatch([]byte("beat"), self) // would finish the datagram, or wait
-	if p.hasRoom() {
+	if p.canSend() {
 		t.Error("the heartbeat was written")
 	}
 }

@@ -26,19 +26,19 @@ func (p *Port) accept() {
 	for {
 		conn, err := p.listener.Accept()
 		if err != nil {
-			if p.life.Err() != nil || !p.pause(err) {
+			if p.ctx.Err() != nil || !p.backOff(err) {
 				return
 			}
 			continue
 		}
-		c := p.guard.admit(conn)
+		c := p.limiter.admit(conn)
 		p.wg.Go(func() { p.route(c) })
 	}
 }
 
 // route passes a stream on to its protocol, which the first byte identifies.
-func (p *Port) route(c *guardedConn) {
-	stop := c.closeAtEnd(p.life)
+func (p *Port) route(c *limitedConn) {
+	stop := c.closeOnDone(p.ctx)
 	var first [1]byte
 	_ = c.Conn.SetReadDeadline(time.Now().Add(firstByteTimeout))
 	_, err := io.ReadFull(c.Conn, first[:])
@@ -51,21 +51,21 @@ func (p *Port) route(c *guardedConn) {
 		return
 	}
 	if err == nil {
-		if err = c.readAll(first[:]); err != nil && !errors.Is(err, errEvicted) {
+		if err = c.readRequest(first[:]); err != nil && !errors.Is(err, errEvicted) {
 			from, _ := netip.ParseAddrPort(c.RemoteAddr().String())
-			p.log.refused(from, err)
+			p.log.logRefused(from, err)
 		}
 	}
 	if !stop() || err != nil {
 		c.Close()
 		return
 	}
-	if c.by != nil && c.by.Old() {
-		p.cfg.Stale(c.by.Fingerprint(), netip.AddrPort{}, userState(c.plain))
+	if c.recvKey != nil && c.recvKey.Old() {
+		p.cfg.Stale(c.recvKey.Fingerprint(), netip.AddrPort{}, userState(c.plain))
 	}
 	select {
 	case p.streams <- c:
-	case <-p.life.Done():
+	case <-p.ctx.Done():
 		c.Close()
 	}
 }
@@ -79,7 +79,7 @@ func (p *Port) Dial(to netip.AddrPort, timeout time.Duration) (net.Conn, error) 
 func (p *Port) dial(ctx context.Context, to netip.AddrPort, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	defer context.AfterFunc(p.life, cancel)()
+	defer context.AfterFunc(p.ctx, cancel)()
 	return p.cfg.Network.Dial(ctx, to)
 }
 
@@ -95,21 +95,21 @@ func (p *Port) DialAddressTimeout(addr memberlist.Address, timeout time.Duration
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w", addr.Addr, err)
 	}
-	var t *trace
+	var t *joinTrace
 	if v, ok := p.traces.Load(addr.Name); ok {
-		t = v.(*trace)
+		t = v.(*joinTrace)
 	}
-	conn, err := p.Dial(to, min(timeout, maxDial))
-	t.setDialled(err)
+	conn, err := p.Dial(to, min(timeout, maxDialTime))
+	t.recordDial(err)
 	if err != nil {
 		return nil, err
 	}
 	// memberlist sets no deadline for a user message, so a member that does not read would
 	// hold its sender for ever. For its other streams it replaces this one.
 	_ = conn.SetWriteDeadline(time.Now().Add(timeout))
-	c := p.guard.addDialled(conn, t)
-	c.seal = p.cfg.Keys.Sends(to)
-	c.unlink = c.closeAtEnd(p.life) // else a member that hangs would delay Shutdown's caller
+	c := p.limiter.addDialled(conn, t)
+	c.sendKey = p.cfg.Keys.Sends(to)
+	c.stopAutoClose = c.closeOnDone(p.ctx) // else a member that hangs would delay Shutdown's caller
 	return c, nil
 }
 
@@ -117,13 +117,13 @@ func (p *Port) DialAddressTimeout(addr memberlist.Address, timeout time.Duration
 // encrypted with key, which need not be in force. Send takes at most 2 s to dial and 2 s
 // to write. The error tells the cause of a failed dial.
 func (p *Port) Send(ctx context.Context, addr netip.AddrPort, frame []byte, key Encrypter) error {
-	conn, err := p.dial(ctx, addr, maxDial)
+	conn, err := p.dial(ctx, addr, maxDialTime)
 	if err != nil {
 		return explainDial(err)
 	}
 	defer conn.Close() //nolint:errcheck // the error of Write counts
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	_ = conn.SetDeadline(time.Now().Add(maxDial))
+	_ = conn.SetDeadline(time.Now().Add(maxDialTime))
 	head := append([]byte{msgLabel, byte(len(p.cfg.Label))}, p.cfg.Label...)
 	_, err = conn.Write(append(head, sealStream(key, userMessage(frame), p.cfg.Label)...))
 	return err
@@ -134,7 +134,7 @@ func (p *Port) Send(ctx context.Context, addr netip.AddrPort, frame []byte, key 
 func (p *Port) Pull(addr netip.AddrPort) ([]byte, error) {
 	a := p.Attempt()
 	defer a.Done()
-	conn, err := p.DialAddressTimeout(memberlist.Address{Addr: addr.String(), Name: a.Name}, maxDial)
+	conn, err := p.DialAddressTimeout(memberlist.Address{Addr: addr.String(), Name: a.Name}, maxDialTime)
 	if err != nil {
 		return nil, a.Explain(addr, err)
 	}
@@ -150,7 +150,7 @@ func (p *Port) Pull(addr netip.AddrPort) ([]byte, error) {
 	if state := userState(answer); state != nil {
 		return state, nil
 	}
-	return nil, a.Explain(addr, cmp.Or(err, errIntake))
+	return nil, a.Explain(addr, cmp.Or(err, errMalformed))
 }
 
 // userMessage encodes frame as memberlist's user message.

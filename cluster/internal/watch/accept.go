@@ -11,8 +11,8 @@ import (
 const (
 	// A stream may arrive before the announcement of the peer that dialled it. The
 	// acceptor calls Know every knowPoll for up to knowWait.
-	knowWait = time.Second
-	knowPoll = 25 * time.Millisecond
+	knownPeerWait = time.Second
+	knownPeerPoll = 25 * time.Millisecond
 )
 
 // Accept takes over an accepted connection whose first byte, Magic, has been read. The
@@ -35,12 +35,12 @@ func (w *Watcher) Accept(conn net.Conn) {
 	s, from, err := w.acceptHandshake(conn)
 	if err != nil {
 		if errors.Is(err, ErrStranger) {
-			w.strangers.Add(1)
+			w.badMACs.Add(1)
 		}
 		w.log.Debug("stream not accepted", "addr", conn.RemoteAddr(), "err", err)
 	}
 	if s == nil {
-		w.drop(conn)
+		w.closeConn(conn)
 		return
 	}
 	_ = conn.SetDeadline(time.Time{})
@@ -50,7 +50,7 @@ func (w *Watcher) Accept(conn net.Conn) {
 // acceptHandshake is the acceptor's half of the handshake. It returns no stream if the
 // dialler only probes.
 func (w *Watcher) acceptHandshake(conn net.Conn) (s *stream, from uint64, err error) {
-	got, err := readMessage(conn, helloBody, Magic)
+	got, err := readMessage(conn, helloBodySize, Magic)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -58,7 +58,7 @@ func (w *Watcher) acceptHandshake(conn net.Conn) (s *stream, from uint64, err er
 	if err != nil {
 		return nil, 0, err
 	}
-	r := reply{version: common(h.versions, w.cfg.Versions), versions: w.cfg.Versions, id: w.cfg.Self, nonce: newNonce()}
+	r := reply{version: commonVersion(h.versions, w.cfg.Versions), versions: w.cfg.Versions, id: w.cfg.Self, nonce: newNonce()}
 	sent := r.encode(key, got)
 	if _, err := conn.Write(sent); err != nil {
 		return nil, 0, err
@@ -72,7 +72,7 @@ func (w *Watcher) acceptHandshake(conn net.Conn) (s *stream, from uint64, err er
 		return nil, 0, versionError(w.cfg.Versions, h.versions)
 	case err != nil:
 		return nil, 0, err
-	case !key.signed(confirm[:], "confirm", got, sent):
+	case !key.verify(confirm[:], "confirm", got, sent):
 		return nil, 0, ErrStranger
 	}
 	return newStream(conn, false, key, h.nonce, r.nonce), h.from, nil
@@ -82,13 +82,13 @@ func (w *Watcher) acceptHandshake(conn net.Conn) (s *stream, from uint64, err er
 func (w *Watcher) admit(s *stream, from uint64) {
 	known := w.cfg.Know(from)
 	if !known {
-		poll := time.NewTicker(knowPoll)
+		poll := time.NewTicker(knownPeerPoll)
 		defer poll.Stop()
-		for end := time.Now().Add(knowWait); !known && time.Now().Before(end); known = w.cfg.Know(from) {
+		for end := time.Now().Add(knownPeerWait); !known && time.Now().Before(end); known = w.cfg.Know(from) {
 			select {
 			case <-poll.C:
-			case <-w.life.Done():
-				w.drop(s.conn)
+			case <-w.ctx.Done():
+				w.closeConn(s.conn)
 				return
 			}
 		}

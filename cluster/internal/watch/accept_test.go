@@ -57,7 +57,7 @@ func FuzzAccept(f *testing.F) {
 				sent = append(sent, goldenKey.mac("hello", sent)...)
 			}
 			wg.Go(func() { _, _ = conn.Write(sent[1:]) })
-			got, err := readMessage(conn, replyBody)
+			got, err := readMessage(conn, replyBodySize)
 			h, _, refused := parseHello(sent, []secret{goldenKey})
 			if refused != nil {
 				if got != nil {
@@ -137,7 +137,7 @@ func (a *acceptor) play(t *testing.T, s *stream, script []byte) {
 		var events []Kind
 		switch arg := script[1]; script[0] % steps {
 		case stepFrame:
-			frame := s.sealer.append(nil, arg)
+			frame := s.signer.appendFrame(nil, arg)
 			cut := len(script) % frameSize
 			_, _ = s.conn.Write(frame[:cut])
 			_, _ = s.conn.Write(frame[cut:])

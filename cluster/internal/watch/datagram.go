@@ -10,37 +10,37 @@ import (
 // take three segments of 72, because TCP acknowledges the echo as well.
 
 const (
-	datagramHead = 1 + 4 + 4
-	datagramSize = datagramHead + frameMAC
+	datagramHeadSize = 1 + 4 + 4
+	datagramSize     = datagramHeadSize + frameMACSize
 	// frameDatagram replaces the frame type in the MAC of a datagram, which has no type:
 	// the dialler sends heartbeats, the acceptor echoes.
 	frameDatagram = 'd'
 )
 
-// datagrams signs and checks the datagrams of one stream. One goroutine at a time may
+// datagramCodec signs and checks the datagrams of one stream. One goroutine at a time may
 // send and one may receive.
-type datagrams struct {
-	id     uint32         // identifies the stream at both ends
-	to     netip.AddrPort // the acceptor's gossip port; unused by the acceptor
-	sealer half
-	opener half
-	seen   uint32 // the highest number received
-	out    [datagramSize]byte
+type datagramCodec struct {
+	id           uint32         // identifies the stream at both ends
+	to           netip.AddrPort // the acceptor's gossip port; unused by the acceptor
+	signer       signer
+	verifier     signer
+	lastReceived uint32 // the highest number received
+	buf          [datagramSize]byte
 }
 
 // encode returns the datagram for heartbeat n, or for its echo. The next call reuses the
 // slice.
-func (d *datagrams) encode(n uint32) []byte {
-	b := append(d.out[:0], Magic)
+func (d *datagramCodec) encode(n uint32) []byte {
+	b := append(d.buf[:0], Magic)
 	b = binary.BigEndian.AppendUint32(b, d.id)
 	b = binary.BigEndian.AppendUint32(b, n)
-	return append(b, d.sealer.sign(uint64(n), frameDatagram)...)
+	return append(b, d.signer.sign(uint64(n), frameDatagram)...)
 }
 
-// open returns the number in the datagram b, and whether its MAC is right.
-func (d *datagrams) open(b []byte) (n uint32, ok bool) {
+// verify returns the number in the datagram b, and whether its MAC is right.
+func (d *datagramCodec) verify(b []byte) (n uint32, ok bool) {
 	n = binary.BigEndian.Uint32(b[5:])
-	return n, hmac.Equal(b[datagramHead:datagramSize], d.opener.sign(uint64(n), frameDatagram))
+	return n, hmac.Equal(b[datagramHeadSize:datagramSize], d.verifier.sign(uint64(n), frameDatagram))
 }
 
 // Packet handles a datagram that begins with Magic, and echoes a heartbeat. Datagrams
@@ -51,24 +51,24 @@ func (w *Watcher) Packet(b []byte, from netip.AddrPort) {
 		return
 	}
 	w.mu.Lock()
-	s := w.byID[binary.BigEndian.Uint32(b[1:])]
+	s := w.byDatagramID[binary.BigEndian.Uint32(b[1:])]
 	w.mu.Unlock()
 	if s == nil {
 		return
 	}
-	n, ok := s.datagrams.open(b)
+	n, ok := s.datagrams.verify(b)
 	if !ok {
-		w.strangers.Add(1)
+		w.badMACs.Add(1)
 		return
 	}
-	if n <= s.datagrams.seen {
+	if n <= s.datagrams.lastReceived {
 		return
 	}
-	s.datagrams.seen = n
-	if s.out {
-		s.beats.echoOf(n, w.now())
+	s.datagrams.lastReceived = n
+	if s.outbound {
+		s.beats.recordUDPEcho(n, w.now())
 	} else {
 		w.cfg.Send(s.datagrams.encode(n), from)
 	}
-	w.hear(s)
+	w.markHeard(s)
 }

@@ -12,33 +12,33 @@ import (
 	"github.com/peerhq/peer/cluster/internal/watch"
 )
 
-// wire is the datagram half of a peer's port.
-type wire struct {
-	conn net.PacketConn
-	mu   sync.Mutex
-	cut  bool     // nothing goes out
-	said [][]byte // all that went out
+// fakeUDP is the datagram half of a peer's port.
+type fakeUDP struct {
+	conn    net.PacketConn
+	mu      sync.Mutex
+	blocked bool     // nothing goes out
+	sent    [][]byte // all that went out
 }
 
-func (x *wire) send(b []byte, to netip.AddrPort) {
+func (x *fakeUDP) send(b []byte, to netip.AddrPort) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if !x.cut {
-		x.said = append(x.said, bytes.Clone(b))
+	if !x.blocked {
+		x.sent = append(x.sent, bytes.Clone(b))
 		_, _ = x.conn.WriteTo(b, net.UDPAddrFromAddrPort(to))
 	}
 }
 
-func (x *wire) set(cut bool) {
+func (x *fakeUDP) setBlocked(cut bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.cut = cut
+	x.blocked = cut
 }
 
 // withDatagrams starts a peer whose beats may go as datagrams.
-func (w *world) withDatagrams(id uint64) (*peer, *wire) {
+func (w *world) withDatagrams(id uint64) (*peer, *fakeUDP) {
 	w.Helper()
-	x := &wire{}
+	x := &fakeUDP{}
 	p := w.peer(id, func(c *watch.Config) { c.Send = x.send })
 	conn, err := p.host.ListenPacket(p.addr)
 	if err != nil {
@@ -64,7 +64,7 @@ func (w *world) withDatagrams(id uint64) (*peer, *wire) {
 }
 
 // pairWithDatagrams starts two, the first with a stream to the second.
-func (w *world) pairWithDatagrams() (a, b *peer, fromA, fromB *wire) {
+func (w *world) pairWithDatagrams() (a, b *peer, fromA, fromB *fakeUDP) {
 	w.Helper()
 	a, fromA = w.withDatagrams(1)
 	b, fromB = w.withDatagrams(2)
@@ -126,14 +126,14 @@ func TestDatagramsAreLost(t *testing.T) {
 			if who == "echoes" {
 				lossy = fromB
 			}
-			lossy.set(true)
+			lossy.setBlocked(true)
 			if got := beatAndRepeat(1500*time.Millisecond, a, b); got > time.Second {
 				w.Errorf("%s: silent for %v when they begin to be lost", who, got)
 			}
 			if got := beatAndRepeat(time.Minute, a, b); got > 750*time.Millisecond {
 				w.Errorf("%s: silent for %v while they are lost", who, got)
 			}
-			lossy.set(false)
+			lossy.setBlocked(false)
 			beatAndRepeat(15*time.Second, a, b)
 			before := a.host.Counters()
 			beatAndRepeat(time.Minute, a, b)
@@ -152,8 +152,8 @@ func TestDatagramsOfStrangers(t *testing.T) {
 		a, b, fromA, fromB := w.pairWithDatagrams()
 		beatAndRepeat(3*time.Second, a, b)
 		heard := b.link().Heard
-		answers := len(fromB.said)
-		for _, d := range fromA.said {
+		answers := len(fromB.sent)
+		for _, d := range fromA.sent {
 			b.Packet(d, a.addr)
 			for i := range d {
 				bad := slices.Clone(d)
@@ -162,13 +162,13 @@ func TestDatagramsOfStrangers(t *testing.T) {
 				b.Packet(d[:i], a.addr)
 			}
 		}
-		for _, d := range fromB.said { // it does not take its own for those of the other
+		for _, d := range fromB.sent { // it does not take its own for those of the other
 			b.Packet(d, a.addr)
 		}
 		if l := b.link(); l.Heard != heard || !l.In {
 			w.Errorf("heard %v later by what was forged or replayed, stream stands: %v", l.Heard.Sub(heard), l.In)
 		}
-		if n := len(fromB.said) - answers; n != 0 {
+		if n := len(fromB.sent) - answers; n != 0 {
 			w.Errorf("%d answers to that", n)
 		}
 		if b.Strangers() == 0 {
@@ -176,6 +176,6 @@ func TestDatagramsOfStrangers(t *testing.T) {
 		}
 		a.Hang(2, watch.Goodbye)
 		time.Sleep(100 * time.Millisecond)
-		b.Packet(fromA.said[0], a.addr) // of no stream any more
+		b.Packet(fromA.sent[0], a.addr) // of no stream any more
 	})
 }

@@ -16,18 +16,18 @@ const (
 	// helloTimeout bounds a dial with its handshake and all its tries. The kernel repeats
 	// a lost SYN after a second.
 	helloTimeout = 1500 * time.Millisecond
-	// staleDial is the age at which a dial no longer prevents a second one beside it: its
+	// staleDialAfter is the age at which a dial no longer prevents a second one beside it: its
 	// first packet may be lost, and the kernel repeats it only after a second.
-	staleDial = 250 * time.Millisecond
+	staleDialAfter = 250 * time.Millisecond
 	// A dial that is reset is repeated. It is reset while the kernel closes the files of
 	// a dead process, and refused a few milliseconds later. Without repeating, the
 	// slowest detections took 472 ms instead of 25.
 	redialWait = 5 * time.Millisecond
-	redialMax  = 10
+	maxRedials = 10
 )
 
-// attempt is a dial in progress.
-type attempt struct {
+// dialAttempt is a dial in progress.
+type dialAttempt struct {
 	peer   *peer
 	to     netip.AddrPort
 	probe  bool
@@ -38,7 +38,7 @@ type attempt struct {
 	abandoned bool            // its result is no longer wanted
 	conn      net.Conn        // to close when it is abandoned; nil once the handshake is confirmed
 	confirmed bool            // the acceptor may have kept the stream
-	said      *sync.WaitGroup // if Leave waits for this attempt, done when it has ended
+	leaveWait *sync.WaitGroup // if Leave waits for this attempt, done when it has ended
 }
 
 // Dial opens a stream to a peer, or if probe is true only asks whether it is there. It
@@ -52,14 +52,14 @@ func (w *Watcher) Dial(id uint64, to netip.AddrPort, probe bool) {
 	if w.closed || w.left {
 		return
 	}
-	p := w.peer(id)
+	p := w.peerFor(id)
 	for _, a := range p.dials {
-		if now.Sub(a.began) < staleDial && (probe || !a.probe) {
+		if now.Sub(a.began) < staleDialAfter && (probe || !a.probe) {
 			return
 		}
 	}
-	ctx, cancel := context.WithTimeout(w.life, helloTimeout)
-	a := &attempt{peer: p, to: to, probe: probe, began: now, cancel: cancel}
+	ctx, cancel := context.WithTimeout(w.ctx, helloTimeout)
+	a := &dialAttempt{peer: p, to: to, probe: probe, began: now, cancel: cancel}
 	p.dials = append(p.dials, a)
 	w.wg.Go(func() { w.dial(ctx, a) })
 }
@@ -67,7 +67,7 @@ func (w *Watcher) Dial(id uint64, to netip.AddrPort, probe bool) {
 // abandonDials cancels the dials of p, and its probes if probes is true. It returns the
 // connections to close. The caller holds Watcher.mu.
 func (p *peer) abandonDials(probes bool) (conns []net.Conn) {
-	p.dials = slices.DeleteFunc(p.dials, func(a *attempt) bool {
+	p.dials = slices.DeleteFunc(p.dials, func(a *dialAttempt) bool {
 		if a.probe && !probes {
 			return false
 		}
@@ -82,7 +82,7 @@ func (p *peer) abandonDials(probes bool) (conns []net.Conn) {
 }
 
 // dial carries out an attempt and reports its result.
-func (w *Watcher) dial(ctx context.Context, a *attempt) {
+func (w *Watcher) dial(ctx context.Context, a *dialAttempt) {
 	defer a.cancel()
 	for try := 0; ; try++ {
 		s, err := w.open(ctx, a)
@@ -95,7 +95,7 @@ func (w *Watcher) dial(ctx context.Context, a *attempt) {
 			return
 		case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, ErrInstance):
 			e.Kind = Refused
-		case try < redialMax && mayRetry(err):
+		case try < maxRedials && mayRetry(err):
 			t := time.NewTimer(redialWait)
 			select {
 			case <-t.C:
@@ -104,7 +104,7 @@ func (w *Watcher) dial(ctx context.Context, a *attempt) {
 				t.Stop()
 			}
 		}
-		if w.failed(a) {
+		if w.endAttempt(a) {
 			w.log.Debug("dialled", "member", memberID(a.peer.id), "addr", a.to, "cause", e.Kind, "err", err)
 			w.cfg.On(e)
 		}
@@ -119,38 +119,38 @@ func mayRetry(err error) bool {
 		!errors.Is(err, ErrStranger) && !errors.Is(err, ErrVersion)
 }
 
-// failed ends an attempt without a stream, and reports whether its result is still
+// endAttempt ends an attempt without a stream, and reports whether its result is still
 // wanted.
-func (w *Watcher) failed(a *attempt) bool {
+func (w *Watcher) endAttempt(a *dialAttempt) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.settle(a)
+	w.removeAttempt(a)
 	return !a.abandoned && !w.closed
 }
 
-// settle removes a from the dials of its peer. The caller holds w.mu.
-func (w *Watcher) settle(a *attempt) {
-	if a.said != nil {
-		a.said.Done()
-		a.said = nil
+// removeAttempt removes a from the dials of its peer. The caller holds w.mu.
+func (w *Watcher) removeAttempt(a *dialAttempt) {
+	if a.leaveWait != nil {
+		a.leaveWait.Done()
+		a.leaveWait = nil
 	}
 	p := a.peer
 	if i := slices.Index(p.dials, a); i >= 0 {
 		p.dials = slices.Delete(p.dials, i, i+1)
 	}
 	if w.peers[p.id] == p {
-		w.tidy(p)
+		w.removeIfIdle(p)
 	}
 }
 
 // open dials and does the handshake. A probe returns no stream.
-func (w *Watcher) open(ctx context.Context, a *attempt) (*stream, error) {
+func (w *Watcher) open(ctx context.Context, a *dialAttempt) (*stream, error) {
 	conn, err := w.cfg.Dial(ctx, a.to)
 	if err != nil {
 		return nil, err
 	}
 	if !w.track(conn) || !w.setConn(a, conn) {
-		w.drop(conn)
+		w.closeConn(conn)
 		return nil, context.Canceled
 	}
 	end, _ := ctx.Deadline()
@@ -158,14 +158,14 @@ func (w *Watcher) open(ctx context.Context, a *attempt) (*stream, error) {
 	s, err := w.dialHandshake(conn, a)
 	if s == nil {
 		w.setConn(a, nil)
-		w.drop(conn)
+		w.closeConn(conn)
 	}
 	return s, err
 }
 
 // setConn sets the connection to close when a is abandoned, nil for none. It reports
 // false if a is abandoned already.
-func (w *Watcher) setConn(a *attempt, conn net.Conn) bool {
+func (w *Watcher) setConn(a *dialAttempt, conn net.Conn) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	a.conn = conn
@@ -174,7 +174,7 @@ func (w *Watcher) setConn(a *attempt, conn net.Conn) bool {
 
 // confirm records that the acceptor will keep the stream. It reports false if a is
 // abandoned already.
-func (w *Watcher) confirm(a *attempt) bool {
+func (w *Watcher) confirm(a *dialAttempt) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	a.conn = nil
@@ -183,7 +183,7 @@ func (w *Watcher) confirm(a *attempt) bool {
 }
 
 // dialHandshake is the dialler's half of the handshake.
-func (w *Watcher) dialHandshake(conn net.Conn, a *attempt) (*stream, error) {
+func (w *Watcher) dialHandshake(conn net.Conn, a *dialAttempt) (*stream, error) {
 	key := w.secrets(a.to)[0]
 	h := hello{versions: w.cfg.Versions, kind: kindWatch, from: w.cfg.Self, want: a.peer.id, nonce: newNonce()}
 	if a.probe {
@@ -193,20 +193,20 @@ func (w *Watcher) dialHandshake(conn net.Conn, a *attempt) (*stream, error) {
 	if _, err := conn.Write(sent); err != nil {
 		return nil, err
 	}
-	got, err := readMessage(conn, replyBody)
+	got, err := readMessage(conn, replyBodySize)
 	if err != nil {
 		return nil, err
 	}
 	r, err := parseReply(got, &key, sent)
 	switch {
 	case err != nil:
-		w.strangers.Add(1)
+		w.badMACs.Add(1)
 		return nil, err
 	case r.id != a.peer.id:
 		return nil, fmt.Errorf("%w: %s", ErrInstance, memberID(r.id))
 	case a.probe:
 		return nil, nil
-	case r.version == 0 || r.version != common(w.cfg.Versions, r.versions):
+	case r.version == 0 || r.version != commonVersion(w.cfg.Versions, r.versions):
 		return nil, versionError(w.cfg.Versions, r.versions)
 	case !w.confirm(a):
 		return nil, context.Canceled

@@ -10,25 +10,25 @@ import (
 // gap if the peer has a key in force. The next one ends it with Goodbye.
 func (w *Watcher) CheckKeys() {
 	secrets := w.secrets(netip.AddrPort{})
-	var again []*stream
+	var redial []*stream
 	w.mu.Lock()
 	for _, p := range w.peers {
 		for _, slot := range [...]**stream{&p.out, &p.in} {
 			switch s := *slot; {
 			case s == nil || w.closed || slices.Contains(secrets, s.key):
-			case s.stale:
+			case s.keyStale:
 				*slot = nil
-				w.finish(s, Goodbye, nil)
+				w.endStream(s, Goodbye, nil)
 			default:
-				if s.stale = true; s.out {
-					again = append(again, s)
+				if s.keyStale = true; s.outbound {
+					redial = append(redial, s)
 				}
 			}
 		}
-		w.tidy(p)
+		w.removeIfIdle(p)
 	}
 	w.mu.Unlock()
-	for _, s := range again {
+	for _, s := range redial {
 		w.Dial(s.peer.id, s.datagrams.to, false)
 	}
 }

@@ -14,8 +14,8 @@ const (
 
 	// The MAC of a frame is shorter than that of a handshake: a forger has only one try,
 	// because a wrong MAC ends the stream.
-	frameMAC  = 8
-	frameSize = 1 + frameMAC
+	frameMACSize = 8
+	frameSize    = 1 + frameMACSize
 
 	fromDialler  = "dialler"
 	fromAcceptor = "acceptor"
@@ -37,18 +37,18 @@ func newSecret(key []byte, label string) secret {
 }
 
 // mac returns the MAC of the concatenated parts, as a message of the given kind.
-func (k *secret) mac(what string, parts ...[]byte) []byte {
-	return prf(k[:], what, parts...)[:macSize]
+func (k *secret) mac(purpose string, parts ...[]byte) []byte {
+	return prf(k[:], purpose, parts...)[:macSize]
 }
 
-// signed reports whether mac is the MAC of parts under k.
-func (k *secret) signed(mac []byte, what string, parts ...[]byte) bool {
-	return hmac.Equal(mac, k.mac(what, parts...))
+// verify reports whether mac is the MAC of parts under k.
+func (k *secret) verify(mac []byte, purpose string, parts ...[]byte) bool {
+	return hmac.Equal(mac, k.mac(purpose, parts...))
 }
 
-func prf(key []byte, what string, parts ...[]byte) []byte {
+func prf(key []byte, purpose string, parts ...[]byte) []byte {
 	h := hmac.New(sha256.New, key)
-	h.Write([]byte(what))
+	h.Write([]byte(purpose))
 	h.Write([]byte{0})
 	for _, p := range parts {
 		h.Write(p)
@@ -56,41 +56,41 @@ func prf(key []byte, what string, parts ...[]byte) []byte {
 	return h.Sum(nil)
 }
 
-// half signs or checks the frames of one direction of a stream, in order, or its
+// signer signs or checks the frames of one direction of a stream, in order, or its
 // datagrams. It contains its buffers, so that a frame allocates nothing. It is not safe
 // for concurrent use.
-type half struct {
+type signer struct {
 	mac    hash.Hash
 	number uint64
 	msg    [8 + 1]byte
 	sum    [sha256.Size]byte
 }
 
-func (k *secret) half(direction string, hello, reply nonce) half {
-	return half{mac: hmac.New(sha256.New, prf(k[:], direction, hello[:], reply[:]))}
+func (k *secret) newSigner(direction string, hello, reply nonce) signer {
+	return signer{mac: hmac.New(sha256.New, prf(k[:], direction, hello[:], reply[:]))}
 }
 
-// append appends the next frame to b.
-func (h *half) append(b []byte, typ byte) []byte {
-	return append(append(b, typ), h.next(typ)...)
+// appendFrame appends the next frame to b.
+func (h *signer) appendFrame(b []byte, typ byte) []byte {
+	return append(append(b, typ), h.nextMAC(typ)...)
 }
 
-// open returns the type of b, which has frameSize bytes, and whether it is the next
+// verify returns the type of b, which has frameSize bytes, and whether it is the next
 // frame.
-func (h *half) open(b []byte) (typ byte, ok bool) {
-	return b[0], hmac.Equal(b[1:frameSize], h.next(b[0]))
+func (h *signer) verify(b []byte) (typ byte, ok bool) {
+	return b[0], hmac.Equal(b[1:frameSize], h.nextMAC(b[0]))
 }
 
-// next returns the MAC of the next frame. The next call reuses the slice.
-func (h *half) next(typ byte) []byte {
+// nextMAC returns the MAC of the next frame. The next call reuses the slice.
+func (h *signer) nextMAC(typ byte) []byte {
 	h.number++
 	return h.sign(h.number-1, typ)
 }
 
-func (h *half) sign(number uint64, typ byte) []byte {
+func (h *signer) sign(number uint64, typ byte) []byte {
 	binary.BigEndian.PutUint64(h.msg[:], number)
 	h.msg[8] = typ
 	h.mac.Reset()
 	h.mac.Write(h.msg[:])
-	return h.mac.Sum(h.sum[:0])[:frameMAC]
+	return h.mac.Sum(h.sum[:0])[:frameMACSize]
 }

@@ -21,52 +21,52 @@ const (
 )
 
 const (
-	// silence is the gap after which a byte causes a Heard event.
-	silence = time.Second
-	// writeLimit bounds a write to a peer that does not read, where writing without
+	// heardEventGap is the gap after which a byte causes a Heard event.
+	heardEventGap = time.Second
+	// writeTimeout bounds a write to a peer that does not read, where writing without
 	// blocking is impossible. A healthy kernel accepts a frame at once.
-	writeLimit = 20 * time.Millisecond
-	// userLimit is how long sent bytes may stay unacknowledged. After an outage TCP would
+	writeTimeout = 20 * time.Millisecond
+	// tcpUserTimeout is how long sent bytes may stay unacknowledged. After an outage TCP would
 	// retransmit ever more slowly, and the stream stay silent for minutes.
-	userLimit = 2500 * time.Millisecond
-	// idleLimit is how long a stream may be idle before TCP sends a keep-alive:
+	tcpUserTimeout = 2500 * time.Millisecond
+	// keepAliveIdle is how long a stream may be idle before TCP sends a keep-alive:
 	// heartbeats are datagrams, and firewalls forget idle connections.
-	idleLimit = time.Minute
+	keepAliveIdle = time.Minute
 )
 
 // stream is one open stream.
 type stream struct {
-	conn net.Conn
-	peer *peer // set before other goroutines see the stream
-	out  bool  // dialled by this side
-	key  secret
+	conn     net.Conn
+	peer     *peer // set before other goroutines see the stream
+	outbound bool  // dialled by this side
+	key      secret
 
 	// Watcher.mu guards these.
-	retired bool // this side has ended the stream, so its end is no evidence
-	stale   bool // CheckKeys has found that its key is no longer in force
+	retired  bool // this side has ended the stream, so its end is no evidence
+	keyStale bool // CheckKeys has found that its key is no longer in force
 
-	beats     beats // used by the dialler
-	datagrams datagrams
+	beats     beatTracker // used by the dialler
+	datagrams datagramCodec
 
 	// only for the goroutine that reads
-	opener half
-	buf    [maxPending * frameSize]byte
+	verifier signer
+	buf      [maxPending * frameSize]byte
 
-	// write is held to write a heartbeat, an echo or the last frame, and for nothing else.
-	write  sync.Mutex
-	sealer half
-	socket *socketWriter // nil if conn is not a socket
-	unsent []byte        // frames; the first may be partly written
+	// writeMu is held to write a heartbeat, an echo or the last frame, and for nothing else.
+	writeMu sync.Mutex
+	signer  signer
+	socket  *socketWriter // nil if conn is not a socket
+	unsent  []byte        // frames; the first may be partly written
 }
 
 // newStream returns the stream after a handshake under k. out is true if this side
 // dialled.
 func newStream(conn net.Conn, out bool, k *secret, hello, reply nonce) *stream {
-	setUserTimeout(conn, userLimit)
+	setUserTimeout(conn, tcpUserTimeout)
 	if c, ok := conn.(interface {
 		SetKeepAliveConfig(net.KeepAliveConfig) error
 	}); ok {
-		_ = c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: idleLimit, Interval: time.Second, Count: 3})
+		_ = c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: keepAliveIdle, Interval: time.Second, Count: 3})
 	}
 	writes := fromAcceptor
 	reads := fromDialler
@@ -74,11 +74,11 @@ func newStream(conn net.Conn, out bool, k *secret, hello, reply nonce) *stream {
 		writes, reads = reads, writes
 	}
 	return &stream{
-		conn: conn, out: out, key: *k, socket: newSocketWriter(conn), unsent: make([]byte, 0, (maxPending+1)*frameSize),
-		sealer: k.half(writes, hello, reply), opener: k.half(reads, hello, reply),
-		datagrams: datagrams{
+		conn: conn, outbound: out, key: *k, socket: newSocketWriter(conn), unsent: make([]byte, 0, (maxPending+1)*frameSize),
+		signer: k.newSigner(writes, hello, reply), verifier: k.newSigner(reads, hello, reply),
+		datagrams: datagramCodec{
 			id:     binary.BigEndian.Uint32(reply[:]),
-			sealer: k.half(writes, hello, reply), opener: k.half(reads, hello, reply),
+			signer: k.newSigner(writes, hello, reply), verifier: k.newSigner(reads, hello, reply),
 		},
 	}
 }
@@ -86,12 +86,12 @@ func newStream(conn net.Conn, out bool, k *secret, hello, reply nonce) *stream {
 // send writes a frame, after those that could not be written before. It reports false if
 // the peer has not read for so long that the buffer is full.
 func (s *stream) send(typ byte) bool {
-	s.write.Lock()
-	defer s.write.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 	if len(s.unsent)+frameSize > cap(s.unsent) {
 		return false
 	}
-	s.unsent = s.sealer.append(s.unsent, typ)
+	s.unsent = s.signer.appendFrame(s.unsent, typ)
 	s.flush()
 	return true
 }
@@ -105,7 +105,7 @@ func (s *stream) flush() {
 	if s.socket != nil {
 		n = s.socket.write(s.unsent)
 	} else {
-		_ = s.conn.SetWriteDeadline(time.Now().Add(writeLimit))
+		_ = s.conn.SetWriteDeadline(time.Now().Add(writeTimeout))
 		n, _ = s.conn.Write(s.unsent)
 		_ = s.conn.SetWriteDeadline(time.Time{}) // otherwise its timer wakes the process for nothing
 	}
@@ -114,22 +114,22 @@ func (s *stream) flush() {
 
 // flushUnsent writes the frames that could not be written before.
 func (s *stream) flushUnsent() {
-	s.write.Lock()
-	defer s.write.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 	s.flush()
 }
 
 // keepDialled installs the stream s that a has opened, or ends it if it is no longer
 // wanted.
-func (w *Watcher) keepDialled(s *stream, a *attempt) {
+func (w *Watcher) keepDialled(s *stream, a *dialAttempt) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	defer w.settle(a)
+	defer w.removeAttempt(a)
 	switch {
 	case w.closed:
-		w.finish(s, 0, nil)
+		w.endStream(s, 0, nil)
 	case a.abandoned:
-		w.finish(s, w.lastFrame(), a.said)
+		w.endStream(s, w.lastFrame(), a.leaveWait)
 	default:
 		w.install(s, a.peer)
 	}
@@ -141,11 +141,11 @@ func (w *Watcher) keepAccepted(s *stream, from uint64, known bool) {
 	defer w.mu.Unlock()
 	switch {
 	case w.closed:
-		w.finish(s, 0, nil)
+		w.endStream(s, 0, nil)
 	case w.left || !known:
-		w.finish(s, w.lastFrame(), nil)
+		w.endStream(s, w.lastFrame(), nil)
 	default:
-		w.install(s, w.peer(from))
+		w.install(s, w.peerFor(from))
 	}
 }
 
@@ -164,32 +164,32 @@ func (w *Watcher) install(s *stream, p *peer) {
 	s.peer = p
 	p.heard.Store(w.now()) // a finished handshake
 	old := &p.in
-	if s.out {
+	if s.outbound {
 		old = &p.out
 	}
-	w.finish(*old, Goodbye, nil)
+	w.endStream(*old, Goodbye, nil)
 	*old = s
-	w.byID[s.datagrams.id] = s
+	w.byDatagramID[s.datagrams.id] = s
 	w.wg.Go(func() { w.read(s) })
 }
 
-// finish ends s, which may be nil, with a last frame, 0 for none. Another goroutine
+// endStream ends s, which may be nil, with a last frame, 0 for none. Another goroutine
 // writes it, because the buffer may be full. The caller holds w.mu.
-func (w *Watcher) finish(s *stream, last byte, said *sync.WaitGroup) {
+func (w *Watcher) endStream(s *stream, last byte, written *sync.WaitGroup) {
 	if s == nil {
 		return
 	}
 	w.retire(s)
-	if said != nil {
-		said.Add(1)
+	if written != nil {
+		written.Add(1)
 	}
 	w.wg.Go(func() {
 		if last != 0 {
 			s.send(last)
 		}
 		s.conn.Close()
-		if said != nil {
-			said.Done()
+		if written != nil {
+			written.Done()
 		}
 	})
 }
@@ -198,8 +198,8 @@ func (w *Watcher) finish(s *stream, last byte, said *sync.WaitGroup) {
 func (w *Watcher) retire(s *stream) {
 	s.retired = true
 	delete(w.conns, s.conn)
-	if w.byID[s.datagrams.id] == s {
-		delete(w.byID, s.datagrams.id)
+	if w.byDatagramID[s.datagrams.id] == s {
+		delete(w.byDatagramID, s.datagrams.id)
 	}
 }
 
@@ -208,27 +208,27 @@ var errStalled = errors.New("the other side does not read")
 
 // read reads s until it ends, and reports both ends as events.
 func (w *Watcher) read(s *stream) {
-	w.cfg.On(Event{Peer: s.peer.id, Kind: Up, Out: s.out})
-	e := Event{Peer: s.peer.id, Out: s.out}
-	e.Kind, e.Err = w.frames(s)
+	w.cfg.On(Event{Peer: s.peer.id, Kind: Up, Out: s.outbound})
+	e := Event{Peer: s.peer.id, Out: s.outbound}
+	e.Kind, e.Err = w.readFrames(s)
 	if w.uninstall(s, e.Kind == Left) && e.Kind != 0 {
 		w.log.Debug("stream ended", "member", memberID(e.Peer), "addr", s.conn.RemoteAddr(), "cause", e.Kind, "err", e.Err)
 		w.cfg.On(e)
 	}
 }
 
-// frames handles the frames on s until its end. It returns the event kind for that end, 0
+// readFrames handles the frames on s until its end. It returns the event kind for that end, 0
 // for none.
-func (w *Watcher) frames(s *stream) (Kind, error) {
+func (w *Watcher) readFrames(s *stream) (Kind, error) {
 	have := 0
 	for {
 		n, err := s.conn.Read(s.buf[have:])
 		have += n
 		b := s.buf[:have]
 		for ; len(b) >= frameSize; b = b[frameSize:] {
-			typ, ok := s.opener.open(b)
+			typ, ok := s.verifier.verify(b)
 			if !ok {
-				w.strangers.Add(1)
+				w.badMACs.Add(1)
 				return 0, ErrStranger
 			}
 			switch typ {
@@ -237,13 +237,13 @@ func (w *Watcher) frames(s *stream) (Kind, error) {
 					return Broke, errStalled
 				}
 			case frameEcho:
-				s.beats.echo(w.now())
+				s.beats.recordStreamEcho(w.now())
 			case Goodbye:
 				return 0, nil
 			case Leaving:
 				return Left, nil
 			}
-			w.hear(s)
+			w.markHeard(s)
 		}
 		have = copy(s.buf[:], b)
 		if err != nil {
@@ -252,15 +252,15 @@ func (w *Watcher) frames(s *stream) (Kind, error) {
 	}
 }
 
-// hear records that something arrived from the peer of s.
-func (w *Watcher) hear(s *stream) {
+// markHeard records that something arrived from the peer of s.
+func (w *Watcher) markHeard(s *stream) {
 	now := w.now()
-	if now-s.peer.heard.Swap(now) >= int64(silence) && w.wanted(s) {
-		w.cfg.On(Event{Peer: s.peer.id, Kind: Heard, Out: s.out})
+	if now-s.peer.heard.Swap(now) >= int64(heardEventGap) && w.isActive(s) {
+		w.cfg.On(Event{Peer: s.peer.id, Kind: Heard, Out: s.outbound})
 	}
 }
 
-func (w *Watcher) wanted(s *stream) bool {
+func (w *Watcher) isActive(s *stream) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return !s.retired
@@ -280,7 +280,7 @@ func (w *Watcher) uninstall(s *stream, both bool) (last bool) {
 			}
 		}
 		last = !w.closed && p.out == nil && p.in == nil
-		w.tidy(p)
+		w.removeIfIdle(p)
 	}
 	w.mu.Unlock()
 	closeAll(ended)

@@ -538,8 +538,8 @@ func TestDialTries(t *testing.T) {
 	}
 }
 
-// silent is a network on which nobody answers. It counts the dials.
-func silent(dials *atomic.Int64) func(*watch.Config) {
+// unansweredDials is a network on which nobody answers. It counts the dials.
+func unansweredDials(dials *atomic.Int64) func(*watch.Config) {
 	return func(c *watch.Config) {
 		c.Dial = func(ctx context.Context, _ netip.AddrPort) (net.Conn, error) {
 			dials.Add(1)
@@ -552,7 +552,7 @@ func silent(dials *atomic.Int64) func(*watch.Config) {
 func TestDialsBesideOneAnother(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var dials atomic.Int64
-		a := w.peer(1, silent(&dials))
+		a := w.peer(1, unansweredDials(&dials))
 		for _, step := range []struct {
 			name  string
 			wait  time.Duration
@@ -590,7 +590,7 @@ func TestHangGivesUpDials(t *testing.T) {
 	} {
 		inWorld(t, func(w *world) {
 			var dials atomic.Int64
-			a := w.peer(1, silent(&dials))
+			a := w.peer(1, unansweredDials(&dials))
 			a.Dial(2, a.addr, true)
 			a.Dial(2, a.addr, false)
 			time.Sleep(10 * time.Millisecond)
@@ -643,14 +643,14 @@ func TestHangClosesTheConnection(t *testing.T) {
 	})
 }
 
-// atConfirm calls f just before the dialler confirms.
-type atConfirm struct {
+// confirmHookConn calls f just before the dialler confirms.
+type confirmHookConn struct {
 	net.Conn
 	f      func()
 	writes int
 }
 
-func (c *atConfirm) Write(b []byte) (int, error) {
+func (c *confirmHookConn) Write(b []byte) (int, error) {
 	if c.writes++; c.writes == 2 {
 		c.f()
 	}
@@ -662,8 +662,8 @@ func (c *atConfirm) Write(b []byte) (int, error) {
 func TestHangAtTheConfirm(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var a *peer
-		a = w.peer(1, wrapped(func(c net.Conn) net.Conn {
-			return &atConfirm{Conn: c, f: func() { a.Hang(2, watch.Goodbye) }}
+		a = w.peer(1, wrapDials(func(c net.Conn) net.Conn {
+			return &confirmHookConn{Conn: c, f: func() { a.Hang(2, watch.Goodbye) }}
 		}))
 		b := w.peer(2)
 		a.Dial(2, b.addr, false)
@@ -679,7 +679,7 @@ func TestCloseEndsEverything(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var dials atomic.Int64
 		a, b := w.pair()
-		c := w.peer(3, silent(&dials), func(c *watch.Config) { c.Know = func(uint64) bool { return false } })
+		c := w.peer(3, unansweredDials(&dials), func(c *watch.Config) { c.Know = func(uint64) bool { return false } })
 		c.Dial(1, a.addr, false)
 		a.Dial(3, c.addr, false) // waits for Know
 		mute, err := w.net.Host("10.0.0.9").Dial(w.Context(), c.addr)

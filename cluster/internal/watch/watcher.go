@@ -67,19 +67,19 @@ type Watcher struct {
 	log   hclog.Logger
 	start time.Time // the zero of peer.heard and stream.beats
 
-	strangers atomic.Uint64
-	beating   []*stream // reused by open streams
+	badMACs   atomic.Uint64
+	streamBuf []*stream // reused by open streams
 
-	life context.Context // canceled by Close
-	end  context.CancelFunc
-	wg   sync.WaitGroup
+	ctx    context.Context // canceled by Close
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
 
-	mu     sync.Mutex
-	closed bool
-	left   bool
-	peers  map[uint64]*peer
-	byID   map[uint32]*stream    // by the ID in their datagrams
-	conns  map[net.Conn]struct{} // to close in Close; not those whose last frame is being written
+	mu           sync.Mutex
+	closed       bool
+	left         bool
+	peers        map[uint64]*peer
+	byDatagramID map[uint32]*stream    // by the ID in their datagrams
+	conns        map[net.Conn]struct{} // to close in Close; not those whose last frame is being written
 }
 
 // peer is a peer with a stream or a dial in progress.
@@ -89,20 +89,20 @@ type peer struct {
 
 	// Watcher.mu guards all below.
 	out, in *stream
-	dials   []*attempt
+	dials   []*dialAttempt
 }
 
 // New returns a Watcher without streams. It starts no goroutine.
 func New(cfg Config) *Watcher {
 	w := &Watcher{
-		start: time.Now(),
-		peers: map[uint64]*peer{},
-		byID:  map[uint32]*stream{},
-		conns: map[net.Conn]struct{}{},
+		start:        time.Now(),
+		peers:        map[uint64]*peer{},
+		byDatagramID: map[uint32]*stream{},
+		conns:        map[net.Conn]struct{}{},
 	}
 	w.cfg = cfg.withDefaults()
 	w.log = w.cfg.Logger
-	w.life, w.end = context.WithCancel(context.Background())
+	w.ctx, w.cancel = context.WithCancel(context.Background())
 	return w
 }
 
@@ -112,15 +112,15 @@ func New(cfg Config) *Watcher {
 // what the kernel does not accept at once is written with the next heartbeat. No
 // heartbeat is sent while 16 lack their echo.
 func (w *Watcher) Beat() {
-	for _, s := range w.standing() {
-		stream := false
-		if s.out {
+	for _, s := range w.openStreams() {
+		viaStream := false
+		if s.outbound {
 			var n uint32
-			if n, stream = s.beats.next(w.now()); n > 0 {
+			if n, viaStream = s.beats.next(w.now()); n > 0 {
 				w.cfg.Send(s.datagrams.encode(n), s.datagrams.to)
 			}
 		}
-		if !stream || !s.send(frameBeat) {
+		if !viaStream || !s.send(frameBeat) {
 			s.flushUnsent()
 		}
 	}
@@ -129,27 +129,27 @@ func (w *Watcher) Beat() {
 // Repeat writes each heartbeat whose datagram was not echoed to its stream. The caller
 // calls it between two heartbeats, 200 ms after the first.
 func (w *Watcher) Repeat() {
-	for _, s := range w.standing() {
-		if s.out && s.beats.repeat(w.now()) {
+	for _, s := range w.openStreams() {
+		if s.outbound && s.beats.tryRepeat(w.now()) {
 			s.send(frameBeat)
 		}
 	}
 }
 
-// standing returns the open streams. The next call reuses the slice.
-func (w *Watcher) standing() []*stream {
-	clear(w.beating)
-	w.beating = w.beating[:0]
+// openStreams returns the open streams. The next call reuses the slice.
+func (w *Watcher) openStreams() []*stream {
+	clear(w.streamBuf)
+	w.streamBuf = w.streamBuf[:0]
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, p := range w.peers {
 		for _, s := range [...]*stream{p.out, p.in} {
 			if s != nil {
-				w.beating = append(w.beating, s)
+				w.streamBuf = append(w.streamBuf, s)
 			}
 		}
 	}
-	return w.beating
+	return w.streamBuf
 }
 
 // Links appends to dst one Link for each peer with a stream, ordered by ID.
@@ -164,7 +164,7 @@ func (w *Watcher) Links(dst []Link) []Link {
 		l := Link{Peer: p.id, Heard: w.start.Add(time.Duration(p.heard.Load())), Out: p.out != nil, In: p.in != nil}
 		if l.Out {
 			l.Pending = p.out.beats.pending(now)
-			l.UDP, l.NoUDP = p.out.beats.udp()
+			l.UDP, l.NoUDP = p.out.beats.udpStatus()
 		}
 		dst = append(dst, l)
 	}
@@ -174,12 +174,12 @@ func (w *Watcher) Links(dst []Link) []Link {
 }
 
 // Strangers counts the handshakes, frames and datagrams with a MAC of no key in force.
-func (w *Watcher) Strangers() uint64 { return w.strangers.Load() }
+func (w *Watcher) Strangers() uint64 { return w.badMACs.Load() }
 
 // Hang ends the streams of a peer with a last frame, Goodbye or Leaving, and abandons the
 // dials to it. It does not wait until the frame is written.
 func (w *Watcher) Hang(id uint64, last byte) {
-	w.hang(id, func(p *peer) []*stream {
+	w.endStreams(id, func(p *peer) []*stream {
 		both := []*stream{p.out, p.in}
 		p.out = nil
 		p.in = nil
@@ -190,58 +190,58 @@ func (w *Watcher) Hang(id uint64, last byte) {
 // HangOut ends the dialled stream of a peer with Goodbye and abandons dials for such a
 // stream. Probes continue.
 func (w *Watcher) HangOut(id uint64) {
-	w.hang(id, func(p *peer) []*stream {
+	w.endStreams(id, func(p *peer) []*stream {
 		out := p.out
 		p.out = nil
 		return []*stream{out}
 	}, Goodbye, false)
 }
 
-func (w *Watcher) hang(id uint64, cut func(*peer) []*stream, last byte, probes bool) {
+func (w *Watcher) endStreams(id uint64, detach func(*peer) []*stream, last byte, probes bool) {
 	w.mu.Lock()
 	p := w.peers[id]
 	if p == nil || w.closed {
 		w.mu.Unlock()
 		return
 	}
-	given := p.abandonDials(probes)
-	for _, s := range cut(p) {
-		w.finish(s, last, nil)
+	abandoned := p.abandonDials(probes)
+	for _, s := range detach(p) {
+		w.endStream(s, last, nil)
 	}
-	w.tidy(p)
+	w.removeIfIdle(p)
 	w.mu.Unlock()
-	closeAll(given)
+	closeAll(abandoned)
 }
 
 // Leave announces on every stream that this peer leaves. It returns when that is written,
 // or after 20 ms for a peer that does not read. From then on no dial begins, and new
 // streams from others are ended the same way.
 func (w *Watcher) Leave() {
-	var said sync.WaitGroup
+	var written sync.WaitGroup
 	w.mu.Lock()
 	if w.left || w.closed {
 		w.mu.Unlock()
 		return
 	}
 	w.left = true
-	var given []net.Conn
+	var abandoned []net.Conn
 	for _, p := range w.peers {
 		for _, a := range p.dials {
 			if a.confirmed {
-				said.Add(1)
-				a.said = &said
+				written.Add(1)
+				a.leaveWait = &written
 			}
 		}
-		given = append(given, p.abandonDials(true)...)
-		w.finish(p.out, Leaving, &said)
-		w.finish(p.in, Leaving, &said)
+		abandoned = append(abandoned, p.abandonDials(true)...)
+		w.endStream(p.out, Leaving, &written)
+		w.endStream(p.in, Leaving, &written)
 		p.out = nil
 		p.in = nil
-		w.tidy(p)
+		w.removeIfIdle(p)
 	}
 	w.mu.Unlock()
-	closeAll(given)
-	said.Wait()
+	closeAll(abandoned)
+	written.Wait()
 }
 
 // Close ends every stream without a last frame, and returns when the last goroutine has
@@ -254,7 +254,7 @@ func (w *Watcher) Close() {
 		conns = append(conns, c)
 	}
 	w.mu.Unlock()
-	w.end()
+	w.cancel()
 	closeAll(conns)
 	w.wg.Wait()
 }
@@ -278,8 +278,8 @@ func (w *Watcher) track(conn net.Conn) bool {
 	return !w.closed
 }
 
-// drop closes conn.
-func (w *Watcher) drop(conn net.Conn) {
+// closeConn closes conn.
+func (w *Watcher) closeConn(conn net.Conn) {
 	conn.Close()
 	w.mu.Lock()
 	delete(w.conns, conn)
@@ -288,8 +288,8 @@ func (w *Watcher) drop(conn net.Conn) {
 
 // The caller of the methods below holds w.mu.
 
-// peer returns the entry of id, a new one if there is none.
-func (w *Watcher) peer(id uint64) *peer {
+// peerFor returns the entry of id, a new one if there is none.
+func (w *Watcher) peerFor(id uint64) *peer {
 	p := w.peers[id]
 	if p == nil {
 		p = &peer{id: id}
@@ -298,8 +298,8 @@ func (w *Watcher) peer(id uint64) *peer {
 	return p
 }
 
-// tidy forgets p if it has neither a stream nor a dial.
-func (w *Watcher) tidy(p *peer) {
+// removeIfIdle forgets p if it has neither a stream nor a dial.
+func (w *Watcher) removeIfIdle(p *peer) {
 	if p.out == nil && p.in == nil && len(p.dials) == 0 {
 		delete(w.peers, p.id)
 	}

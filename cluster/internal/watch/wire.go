@@ -18,10 +18,10 @@ const (
 	kindWatch = 1 // keep the stream, and exchange heartbeats
 	kindProbe = 2 // only tell which instance answers
 
-	headSize  = 5
-	helloBody = 1 + 8 + 8 + nonceSize
-	replyBody = 8 + nonceSize
-	maxBody   = 512 // limits what a stranger can make this side read and store
+	headSize      = 5
+	helloBodySize = 1 + 8 + 8 + nonceSize
+	replyBodySize = 8 + nonceSize
+	maxBody       = 512 // limits what a stranger can make this side read and store
 )
 
 var (
@@ -40,8 +40,8 @@ func versionError(ours, theirs [2]byte) error {
 		ErrVersion, ours[0], ours[1], theirs[0], theirs[1])
 }
 
-// common returns the highest version in both ranges, 0 if there is none.
-func common(a, b [2]byte) byte {
+// commonVersion returns the highest version in both ranges, 0 if there is none.
+func commonVersion(a, b [2]byte) byte {
 	if v := min(a[1], b[1]); v >= max(a[0], b[0]) {
 		return v
 	}
@@ -65,7 +65,7 @@ type reply struct {
 }
 
 func (h hello) encode(k *secret) []byte {
-	b := append(make([]byte, 0, headSize+helloBody+macSize), Magic, h.versions[0], h.versions[1], 0, helloBody, h.kind)
+	b := append(make([]byte, 0, headSize+helloBodySize+macSize), Magic, h.versions[0], h.versions[1], 0, helloBodySize, h.kind)
 	b = binary.BigEndian.AppendUint64(b, h.from)
 	b = binary.BigEndian.AppendUint64(b, h.want)
 	b = append(b, h.nonce[:]...)
@@ -73,13 +73,13 @@ func (h hello) encode(k *secret) []byte {
 }
 
 // parseHello parses b and returns the secret that signed it, ErrStranger if none did.
-func parseHello(b []byte, secrets []secret) (h hello, by *secret, err error) {
-	body, mac, err := split(b, helloBody)
+func parseHello(b []byte, secrets []secret) (h hello, signedBy *secret, err error) {
+	body, mac, err := splitMessage(b, helloBodySize)
 	if err != nil || b[0] != Magic {
 		return hello{}, nil, ErrStranger
 	}
 	for i := range secrets {
-		if secrets[i].signed(mac, "hello", b[:len(b)-macSize]) {
+		if secrets[i].verify(mac, "hello", b[:len(b)-macSize]) {
 			h = hello{
 				versions: [2]byte{b[1], b[2]},
 				kind:     body[0],
@@ -94,7 +94,7 @@ func parseHello(b []byte, secrets []secret) (h hello, by *secret, err error) {
 }
 
 func (r reply) encode(k *secret, hello []byte) []byte {
-	b := append(make([]byte, 0, headSize+replyBody+macSize), r.version, r.versions[0], r.versions[1], 0, replyBody)
+	b := append(make([]byte, 0, headSize+replyBodySize+macSize), r.version, r.versions[0], r.versions[1], 0, replyBodySize)
 	b = binary.BigEndian.AppendUint64(b, r.id)
 	b = append(b, r.nonce[:]...)
 	return append(b, k.mac("reply", hello, b)...)
@@ -102,8 +102,8 @@ func (r reply) encode(k *secret, hello []byte) []byte {
 
 // parseReply parses the reply to hello, which k signed.
 func parseReply(b []byte, k *secret, hello []byte) (reply, error) {
-	body, mac, err := split(b, replyBody)
-	if err != nil || !k.signed(mac, "reply", hello, b[:len(b)-macSize]) {
+	body, mac, err := splitMessage(b, replyBodySize)
+	if err != nil || !k.verify(mac, "reply", hello, b[:len(b)-macSize]) {
 		return reply{}, ErrStranger
 	}
 	return reply{
@@ -114,14 +114,14 @@ func parseReply(b []byte, k *secret, hello []byte) (reply, error) {
 	}, nil
 }
 
-// split returns the body of a complete hello or reply, which has at least least bytes,
+// splitMessage returns the body of a complete hello or reply, which has at least least bytes,
 // and its MAC.
-func split(b []byte, least int) (body, mac []byte, err error) {
-	if len(b) < headSize+least+macSize {
+func splitMessage(b []byte, minBody int) (body, mac []byte, err error) {
+	if len(b) < headSize+minBody+macSize {
 		return nil, nil, ErrStranger
 	}
 	n := int(binary.BigEndian.Uint16(b[3:]))
-	if n < least || n > maxBody || len(b) != headSize+n+macSize {
+	if n < minBody || n > maxBody || len(b) != headSize+n+macSize {
 		return nil, nil, ErrStranger
 	}
 	return b[headSize : headSize+n], b[headSize+n:], nil
@@ -129,13 +129,13 @@ func split(b []byte, least int) (body, mac []byte, err error) {
 
 // readMessage reads a complete hello or reply, whose bytes in first have been read
 // already.
-func readMessage(r io.Reader, least int, first ...byte) ([]byte, error) {
-	b := make([]byte, headSize, headSize+least+macSize)
+func readMessage(r io.Reader, minBody int, first ...byte) ([]byte, error) {
+	b := make([]byte, headSize, headSize+minBody+macSize)
 	if _, err := io.ReadFull(r, b[copy(b, first):]); err != nil {
 		return nil, err
 	}
 	n := int(binary.BigEndian.Uint16(b[3:]))
-	if n < least || n > maxBody {
+	if n < minBody || n > maxBody {
 		return nil, ErrStranger
 	}
 	b = append(b, make([]byte, n+macSize)...)

@@ -30,9 +30,9 @@ var (
 func TestGolden(t *testing.T) {
 	h := goldenHello.encode(&goldenKey)
 	r := goldenReply.encode(&goldenKey, h)
-	dialler := goldenKey.half(fromDialler, goldenHello.nonce, goldenReply.nonce)
-	acceptor := goldenKey.half(fromAcceptor, goldenHello.nonce, goldenReply.nonce)
-	beat := datagrams{id: 0x01020304, sealer: goldenKey.half(fromDialler, goldenHello.nonce, goldenReply.nonce)}
+	dialler := goldenKey.newSigner(fromDialler, goldenHello.nonce, goldenReply.nonce)
+	acceptor := goldenKey.newSigner(fromAcceptor, goldenHello.nonce, goldenReply.nonce)
+	beat := datagramCodec{id: 0x01020304, signer: goldenKey.newSigner(fromDialler, goldenHello.nonce, goldenReply.nonce)}
 	var got strings.Builder
 	for _, m := range []struct {
 		name string
@@ -41,11 +41,11 @@ func TestGolden(t *testing.T) {
 		{"hello", h},
 		{"reply", r},
 		{"confirm", goldenKey.mac("confirm", h, r)},
-		{"dialler 0 beat", dialler.append(nil, frameBeat)},
-		{"acceptor 0 echo", acceptor.append(nil, frameEcho)},
-		{"dialler 1 beat", dialler.append(nil, frameBeat)},
-		{"acceptor 1 goodbye", acceptor.append(nil, Goodbye)},
-		{"dialler 2 leave", dialler.append(nil, Leaving)},
+		{"dialler 0 beat", dialler.appendFrame(nil, frameBeat)},
+		{"acceptor 0 echo", acceptor.appendFrame(nil, frameEcho)},
+		{"dialler 1 beat", dialler.appendFrame(nil, frameBeat)},
+		{"acceptor 1 goodbye", acceptor.appendFrame(nil, Goodbye)},
+		{"dialler 2 leave", dialler.appendFrame(nil, Leaving)},
 		{"datagram of beat 7", beat.encode(7)},
 	} {
 		fmt.Fprintf(&got, "%s\n%s\n", m.name, hex.Dump(m.b))
@@ -65,25 +65,25 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// lengthen appends fields of a later version to the body of a message and signs
+// appendFutureFields appends fields of a later version to the body of a message and signs
 // it anew.
-func lengthen(b, more []byte, k *secret, what string, before ...[]byte) []byte {
+func appendFutureFields(b, more []byte, k *secret, what string, before ...[]byte) []byte {
 	b = append(bytes.Clone(b[:len(b)-macSize]), more...)
 	binary.BigEndian.PutUint16(b[3:], uint16(len(b)-headSize))
 	return append(b, k.mac(what, append(before, b)...)...)
 }
 
 func TestLaterFieldsAreIgnored(t *testing.T) {
-	long := lengthen(goldenHello.encode(&goldenKey), []byte("and more"), &goldenKey, "hello")
-	b, err := readMessage(bytes.NewReader(long[1:]), helloBody, Magic)
+	long := appendFutureFields(goldenHello.encode(&goldenKey), []byte("and more"), &goldenKey, "hello")
+	b, err := readMessage(bytes.NewReader(long[1:]), helloBodySize, Magic)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if h, _, err := parseHello(b, []secret{goldenKey}); err != nil || h != goldenHello {
 		t.Errorf("hello: got %v, %v, want %v", h, err, goldenHello)
 	}
-	answer := lengthen(goldenReply.encode(&goldenKey, long), []byte("and more"), &goldenKey, "reply", long)
-	if b, err = readMessage(bytes.NewReader(answer), replyBody); err != nil {
+	answer := appendFutureFields(goldenReply.encode(&goldenKey, long), []byte("and more"), &goldenKey, "reply", long)
+	if b, err = readMessage(bytes.NewReader(answer), replyBodySize); err != nil {
 		t.Fatal(err)
 	}
 	if r, err := parseReply(b, &goldenKey, long); err != nil || r != goldenReply {
@@ -93,7 +93,7 @@ func TestLaterFieldsAreIgnored(t *testing.T) {
 
 // The MAC covers every byte, and the reply's covers the hello.
 func TestEveryByteIsSigned(t *testing.T) {
-	h := lengthen(goldenHello.encode(&goldenKey), []byte("and more"), &goldenKey, "hello")
+	h := appendFutureFields(goldenHello.encode(&goldenKey), []byte("and more"), &goldenKey, "hello")
 	r := goldenReply.encode(&goldenKey, h)
 	for i := range h {
 		bad := bytes.Clone(h)
@@ -126,7 +126,7 @@ func TestCommonVersion(t *testing.T) {
 		{[2]byte{5, 6}, [2]byte{3, 4}, 0},
 		{[2]byte{4, 2}, [2]byte{2, 4}, 0}, // a range that is none
 	} {
-		if got := common(tt.a, tt.b); got != tt.want {
+		if got := commonVersion(tt.a, tt.b); got != tt.want {
 			t.Errorf("%v and %v: got %d, want %d", tt.a, tt.b, got, tt.want)
 		}
 	}
@@ -146,12 +146,12 @@ func TestFramesInTheirOrder(t *testing.T) {
 		{"swapped", func(a, b []byte) []byte { return append(b, a...) }, 0},
 		{"another type", func(a, b []byte) []byte { b[0] = Leaving; return append(a, b...) }, 1},
 	} {
-		sealer := goldenKey.half(fromDialler, goldenHello.nonce, goldenReply.nonce)
-		opener := goldenKey.half(fromDialler, goldenHello.nonce, goldenReply.nonce)
-		b := tt.b(sealer.append(nil, frameBeat), sealer.append(nil, frameBeat))
+		sealer := goldenKey.newSigner(fromDialler, goldenHello.nonce, goldenReply.nonce)
+		opener := goldenKey.newSigner(fromDialler, goldenHello.nonce, goldenReply.nonce)
+		b := tt.b(sealer.appendFrame(nil, frameBeat), sealer.appendFrame(nil, frameBeat))
 		got := 0
 		for ; len(b) > 0; b = b[frameSize:] {
-			if _, ok := opener.open(b); !ok {
+			if _, ok := opener.verify(b); !ok {
 				break
 			}
 			got++
@@ -160,9 +160,9 @@ func TestFramesInTheirOrder(t *testing.T) {
 			t.Errorf("%s: %d frames taken, want %d", tt.name, got, tt.ok)
 		}
 	}
-	other := goldenKey.half(fromAcceptor, goldenHello.nonce, goldenReply.nonce)
-	opener := goldenKey.half(fromDialler, goldenHello.nonce, goldenReply.nonce)
-	if _, ok := opener.open(other.append(nil, frameBeat)); ok {
+	other := goldenKey.newSigner(fromAcceptor, goldenHello.nonce, goldenReply.nonce)
+	opener := goldenKey.newSigner(fromDialler, goldenHello.nonce, goldenReply.nonce)
+	if _, ok := opener.verify(other.appendFrame(nil, frameBeat)); ok {
 		t.Error("a frame was taken that goes the other way")
 	}
 }
@@ -179,14 +179,14 @@ func flipped(b []byte) []byte {
 func FuzzHello(f *testing.F) {
 	whole := goldenHello.encode(&goldenKey)
 	f.Add(whole)
-	f.Add(lengthen(whole, []byte("and more"), &goldenKey, "hello"))
+	f.Add(appendFutureFields(whole, []byte("and more"), &goldenKey, "hello"))
 	f.Add(whole[:len(whole)-macSize])
 	f.Add([]byte{Magic, 1, 1, 0xff, 0xff})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) == 0 {
 			return
 		}
-		if m, err := readMessage(bytes.NewReader(b[1:]), helloBody, b[0]); err == nil && len(m) > headSize+maxBody+macSize {
+		if m, err := readMessage(bytes.NewReader(b[1:]), helloBodySize, b[0]); err == nil && len(m) > headSize+maxBody+macSize {
 			t.Fatalf("read %d bytes of a stranger", len(m))
 		}
 		h, by, err := parseHello(b, []secret{goldenKey})
@@ -216,11 +216,11 @@ func FuzzReply(f *testing.F) {
 	to := goldenHello.encode(&goldenKey)
 	whole := goldenReply.encode(&goldenKey, to)
 	f.Add(whole)
-	f.Add(lengthen(whole, []byte("and more"), &goldenKey, "reply", to))
+	f.Add(appendFutureFields(whole, []byte("and more"), &goldenKey, "reply", to))
 	f.Add(whole[:len(whole)-macSize])
 	f.Add([]byte{0, 1, 1, 0, 24})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if m, err := readMessage(bytes.NewReader(b), replyBody); err == nil && len(m) > headSize+maxBody+macSize {
+		if m, err := readMessage(bytes.NewReader(b), replyBodySize); err == nil && len(m) > headSize+maxBody+macSize {
 			t.Fatalf("read %d bytes of a stranger", len(m))
 		}
 		if r, err := parseReply(b, &goldenKey, to); err != nil && r != (reply{}) {
@@ -246,31 +246,31 @@ func FuzzReply(f *testing.F) {
 
 // BenchmarkFrame signs and checks one frame.
 func BenchmarkFrame(b *testing.B) {
-	sealer := goldenKey.half(fromDialler, goldenHello.nonce, goldenReply.nonce)
-	opener := goldenKey.half(fromDialler, goldenHello.nonce, goldenReply.nonce)
+	sealer := goldenKey.newSigner(fromDialler, goldenHello.nonce, goldenReply.nonce)
+	opener := goldenKey.newSigner(fromDialler, goldenHello.nonce, goldenReply.nonce)
 	frame := make([]byte, 0, frameSize)
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, ok := opener.open(sealer.append(frame, frameBeat)); !ok {
+		if _, ok := opener.verify(sealer.appendFrame(frame, frameBeat)); !ok {
 			b.Fatal("a frame of one's own is not taken")
 		}
 	}
 }
 
-// endless is a stranger that never stops. It counts what is read.
-type endless int
+// endlessReader is a stranger that never stops. It counts what is read.
+type endlessReader int
 
-func (e *endless) Read(b []byte) (int, error) {
+func (e *endlessReader) Read(b []byte) (int, error) {
 	clear(b)
-	*e += endless(len(b))
+	*e += endlessReader(len(b))
 	return len(b), nil
 }
 
 func TestLongMessagesAreNotRead(t *testing.T) {
-	for _, n := range []uint16{0, helloBody - 1, maxBody + 1, 0xffff} {
-		rest := new(endless)
+	for _, n := range []uint16{0, helloBodySize - 1, maxBody + 1, 0xffff} {
+		rest := new(endlessReader)
 		head := binary.BigEndian.AppendUint16([]byte{2, 2}, n)
-		_, err := readMessage(io.MultiReader(bytes.NewReader(head), rest), helloBody, Magic)
+		_, err := readMessage(io.MultiReader(bytes.NewReader(head), rest), helloBodySize, Magic)
 		if !errors.Is(err, ErrStranger) || *rest != 0 {
 			t.Errorf("a body of %d bytes: %v after %d bytes, want ErrStranger after none", n, err, *rest)
 		}
@@ -305,7 +305,7 @@ func TestWhatAConfirmationKeeps(t *testing.T) {
 			h := hello{versions: [2]byte{2, 2}, kind: tt.kind, from: 1, want: tt.want, nonce: newNonce()}
 			sent := h.encode(&key)
 			_, _ = mine.Write(sent[1:])
-			got, err := readMessage(mine, replyBody)
+			got, err := readMessage(mine, replyBodySize)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -316,13 +316,13 @@ func TestWhatAConfirmationKeeps(t *testing.T) {
 			}
 			if tt.kept {
 				r, _ := parseReply(got, &key, sent)
-				sealer := key.half(fromDialler, h.nonce, r.nonce)
-				_, _ = mine.Write(sealer.append(nil, '?'))
+				sealer := key.newSigner(fromDialler, h.nonce, r.nonce)
+				_, _ = mine.Write(sealer.appendFrame(nil, '?'))
 				_ = mine.SetReadDeadline(time.Now().Add(time.Minute))
 				if n, err := mine.Read(make([]byte, 1)); n != 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
 					t.Errorf("%s: an unknown frame is answered: %d bytes, %v", tt.name, n, err)
 				}
-				_, _ = mine.Write(sealer.append(nil, Leaving))
+				_, _ = mine.Write(sealer.appendFrame(nil, Leaving))
 				synctest.Wait()
 				if up, last := <-events, <-events; up != Up || last != Left {
 					t.Errorf("%s: got %v, %v, want up, left", tt.name, up, last)

@@ -11,10 +11,10 @@ import (
 // deadline would work too, but its timer wakes the process for nothing at every
 // heartbeat.
 type socketWriter struct {
-	raw syscall.RawConn
-	b   []byte
-	n   int
-	do  func(fd uintptr) bool // made once, so that a write allocates nothing
+	raw       syscall.RawConn
+	buf       []byte
+	written   int
+	writeFunc func(fd uintptr) bool // made once, so that a write allocates nothing
 }
 
 // newSocketWriter returns nil if conn is not a socket.
@@ -27,21 +27,21 @@ func newSocketWriter(conn net.Conn) *socketWriter {
 	if err != nil {
 		return nil
 	}
-	a := &socketWriter{raw: raw}
-	a.do = func(fd uintptr) bool {
-		if n, err := syscall.Write(int(fd), a.b); err == nil {
-			a.n = n
+	w := &socketWriter{raw: raw}
+	w.writeFunc = func(fd uintptr) bool {
+		if n, err := syscall.Write(int(fd), w.buf); err == nil {
+			w.written = n
 		}
 		return true // do not wait: the rest is written with the next frame
 	}
-	return a
+	return w
 }
 
 // write returns how many bytes of b were written. It is not safe for concurrent use.
-func (a *socketWriter) write(b []byte) int {
-	a.b = b
-	a.n = 0
-	_ = a.raw.Write(a.do) // the reader gets the error too, and reports it
-	a.b = nil
-	return a.n
+func (w *socketWriter) write(b []byte) int {
+	w.buf = b
+	w.written = 0
+	_ = w.raw.Write(w.writeFunc) // the reader gets the error too, and reports it
+	w.buf = nil
+	return w.written
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
-func packed1(kind byte, vs ...any) []byte {
+func encodeMessage(kind byte, vs ...any) []byte {
 	b := bytes.NewBuffer([]byte{kind})
 	enc := codec.NewEncoder(b, &codec.MsgpackHandle{})
 	for _, v := range vs {
@@ -53,8 +53,8 @@ type (
 	errorBody struct{ Error string }
 )
 
-// state is a push/pull of n nodes and user bytes.
-func state(n, user int) []byte {
+// pushPullMessage is a push/pull of n nodes and user bytes.
+func pushPullMessage(n, user int) []byte {
 	vs := []any{stateHeader{n, user, true}}
 	for i := range n {
 		vs = append(vs, stateNode{
@@ -62,10 +62,10 @@ func state(n, user int) []byte {
 			Meta: append([]byte{1, byte(i & 127)}, "1.2.3"...), Incarnation: 1 << 30, State: i % 4, Vsn: []uint8{1, 5, 2, 0, 0, 0},
 		})
 	}
-	return append(packed1(msgPushPull, vs...), make([]byte, user)...)
+	return append(encodeMessage(msgPushPull, vs...), make([]byte, user)...)
 }
 
-func free(int) error { return nil }
+func reserveNothing(int) error { return nil }
 
 // The bounds of the tests.
 const (
@@ -75,8 +75,8 @@ const (
 
 var testLimits = limits{testNodes, testFrame}
 
-func newTestGuard() *guard {
-	return newGuard(Config{MaxNodes: testNodes, MaxFrame: testFrame}.withDefaults())
+func newTestLimiter() *streamLimiter {
+	return newStreamLimiter(Config{MaxNodes: testNodes, MaxFrame: testFrame}.withDefaults())
 }
 
 func TestIntakeTakesWhatPeersSend(t *testing.T) {
@@ -84,14 +84,14 @@ func TestIntakeTakesWhatPeersSend(t *testing.T) {
 		name string
 		b    []byte
 	}{
-		{"alone", state(1, 30)},
-		{"nobody", state(0, 0)},
-		{"a thousand", state(1000, 300<<10)},
-		{"the largest", state(testNodes/2, 512<<10)},
-		{"user message", append(packed1(msgUser, userHeader{testFrame - 100}), make([]byte, testFrame-100)...)},
-		{"ping", packed1(msgPing, pingBody{1 << 31, "p1#0000000000000005"})},
-		{"ack", packed1(msgAck, ackBody{7, nil})},
-		{"error", packed1(msgError, errorBody{strings.Repeat("x", 300)})},
+		{"alone", pushPullMessage(1, 30)},
+		{"nobody", pushPullMessage(0, 0)},
+		{"a thousand", pushPullMessage(1000, 300<<10)},
+		{"the largest", pushPullMessage(testNodes/2, 512<<10)},
+		{"user message", append(encodeMessage(msgUser, userHeader{testFrame - 100}), make([]byte, testFrame-100)...)},
+		{"ping", encodeMessage(msgPing, pingBody{1 << 31, "p1#0000000000000005"})},
+		{"ack", encodeMessage(msgAck, ackBody{7, nil})},
+		{"error", encodeMessage(msgError, errorBody{strings.Repeat("x", 300)})},
 		{"own error", errorMessage(refusedLabel)},
 		{"encrypted", append(binary.BigEndian.AppendUint32([]byte{msgEncrypted}, 100_000), make([]byte, 100_000)...)},
 	} {
@@ -101,12 +101,12 @@ func TestIntakeTakesWhatPeersSend(t *testing.T) {
 				b = append(append([]byte{msgLabel, byte(len(label))}, label...), b...)
 			}
 			for how, r := range map[string]io.Reader{"at once": bytes.NewReader(b), "bit by bit": iotest.HalfReader(bytes.NewReader(b))} {
-				in := &intake{r: r, limits: testLimits, hold: free}
-				got, err := in.label()
+				in := &messageReader{r: r, limits: testLimits, reserve: reserveNothing}
+				got, err := in.readLabel()
 				if got != label || err != nil {
 					t.Fatalf("%s %s: label %q, %v", tt.name, how, got, err)
 				}
-				kind, err := in.message()
+				kind, err := in.readMessage()
 				if err != nil || kind != tt.b[0] || in.pos != len(b) {
 					t.Fatalf("%s %s: type %d, %d bytes, %v, want type %d, %d bytes", tt.name, how, kind, in.pos, err, tt.b[0], len(b))
 				}
@@ -114,7 +114,7 @@ func TestIntakeTakesWhatPeersSend(t *testing.T) {
 				if n := in.copyAt(out, 0); !bytes.Equal(out[:n], b) {
 					t.Errorf("%s %s: other bytes came out", tt.name, how)
 				}
-				in.drop()
+				in.release()
 			}
 		}
 	}
@@ -126,60 +126,60 @@ func TestIntakeRefuses(t *testing.T) {
 		name string
 		b    []byte
 	}{
-		{"compressed", packed1(msgCompress, ackBody{})},
+		{"compressed", encodeMessage(msgCompress, ackBody{})},
 		{"a list for a header", []byte{msgPushPull, 0x93, 1, 1, 1}},
-		{"a header with lists", packed1(msgPushPull, map[string]any{"Nodes": []int{1}})},
+		{"a header with lists", encodeMessage(msgPushPull, map[string]any{"Nodes": []int{1}})},
 		{"a header with a field twice", append([]byte{msgPushPull, 0x82}, append(append([]byte("\xa5Nodes\x01"), "\xa5Nodes"...), 0x02)...)},
-		{"an unknown field", packed1(msgPushPull, map[string]int{"Nodes": 0, "Other": 1})},
-		{"negative", packed1(msgPushPull, stateHeader{Nodes: -1})},
-		{"a million nodes", packed1(msgPushPull, stateHeader{Nodes: 1_000_000})},
-		{"2^40 nodes", packed1(msgPushPull, stateHeader{Nodes: 1 << 40})},
-		{"20 MiB", packed1(msgPushPull, stateHeader{UserStateLen: 20 << 20})},
-		{"empty nodes", append(packed1(msgPushPull, stateHeader{Nodes: 1000}), bytes.Repeat([]byte{0x80}, 1000)...)},
-		{"nested nodes", append(packed1(msgPushPull, stateHeader{Nodes: 1}), body(packed1(0, map[string]any{"Name": map[string]int{"x": 1}, strings.Repeat("y", 60): 1}))...)},
-		{"a long name", append(packed1(msgPushPull, stateHeader{Nodes: 1}), body(packed1(0, stateNode{Name: strings.Repeat("x", 5000)}))...)},
-		{"more nodes than the cluster may have", state(testNodes+1, 0)},
-		{"a longer frame than any", append(packed1(msgUser, userHeader{testFrame + 1}), make([]byte, testFrame+1)...)},
-		{"a long user message", packed1(msgUser, userHeader{20 << 20})},
-		{"a fraction", packed1(msgUser, map[string]float64{"UserMsgLen": 1})},
-		{"a large ping", packed1(msgPing, map[string]string{"Node": strings.Repeat("x", 4000), "SourceNode": strings.Repeat("x", 4000)})},
+		{"an unknown field", encodeMessage(msgPushPull, map[string]int{"Nodes": 0, "Other": 1})},
+		{"negative", encodeMessage(msgPushPull, stateHeader{Nodes: -1})},
+		{"a million nodes", encodeMessage(msgPushPull, stateHeader{Nodes: 1_000_000})},
+		{"2^40 nodes", encodeMessage(msgPushPull, stateHeader{Nodes: 1 << 40})},
+		{"20 MiB", encodeMessage(msgPushPull, stateHeader{UserStateLen: 20 << 20})},
+		{"empty nodes", append(encodeMessage(msgPushPull, stateHeader{Nodes: 1000}), bytes.Repeat([]byte{0x80}, 1000)...)},
+		{"nested nodes", append(encodeMessage(msgPushPull, stateHeader{Nodes: 1}), body(encodeMessage(0, map[string]any{"Name": map[string]int{"x": 1}, strings.Repeat("y", 60): 1}))...)},
+		{"a long name", append(encodeMessage(msgPushPull, stateHeader{Nodes: 1}), body(encodeMessage(0, stateNode{Name: strings.Repeat("x", 5000)}))...)},
+		{"more nodes than the cluster may have", pushPullMessage(testNodes+1, 0)},
+		{"a longer frame than any", append(encodeMessage(msgUser, userHeader{testFrame + 1}), make([]byte, testFrame+1)...)},
+		{"a long user message", encodeMessage(msgUser, userHeader{20 << 20})},
+		{"a fraction", encodeMessage(msgUser, map[string]float64{"UserMsgLen": 1})},
+		{"a large ping", encodeMessage(msgPing, map[string]string{"Node": strings.Repeat("x", 4000), "SourceNode": strings.Repeat("x", 4000)})},
 		{"4 GB encrypted", []byte{msgEncrypted, 255, 255, 255, 255}},
 		{"an empty label", []byte{msgLabel, 0, msgPing}},
 		{"a label twice", []byte{msgLabel, 1, 'a', msgLabel, 1, 'a'}},
 		{"HTTP", []byte("GET / HTTP/1.1\r\n\r\n")},
 	} {
-		in := &intake{r: bytes.NewReader(tt.b), limits: testLimits, hold: free}
-		_, err := in.label()
+		in := &messageReader{r: bytes.NewReader(tt.b), limits: testLimits, reserve: reserveNothing}
+		_, err := in.readLabel()
 		if err == nil {
-			_, err = in.message()
+			_, err = in.readMessage()
 		}
-		if !errors.Is(err, errIntake) {
+		if !errors.Is(err, errMalformed) {
 			t.Errorf("%s: got %v", tt.name, err)
 		}
 	}
 }
 
-// honestDatagrams returns one of each kind that memberlist sends, without the label.
-func honestDatagrams() [][]byte {
+// validDatagrams returns one of each kind that memberlist sends, without the label.
+func validDatagrams() [][]byte {
 	type fields = map[string]any
 	addr := []byte{10, 0, 0, 2}
-	ping := packed1(msgPing, pingBody{1 << 31, "x"})
-	alive := packed1(msgAlive, fields{"Incarnation": 1, "Node": "y", "Addr": addr, "Port": 7946, "Meta": nil, "Vsn": []byte{1, 5, 2, 0, 0, 0}})
-	suspect := packed1(msgSuspect, fields{"Incarnation": 1, "Node": "y", "From": "z"})
-	dead := packed1(msgDead, fields{"Incarnation": 2, "Node": "y", "From": "z"})
+	ping := encodeMessage(msgPing, pingBody{1 << 31, "x"})
+	alive := encodeMessage(msgAlive, fields{"Incarnation": 1, "Node": "y", "Addr": addr, "Port": 7946, "Meta": nil, "Vsn": []byte{1, 5, 2, 0, 0, 0}})
+	suspect := encodeMessage(msgSuspect, fields{"Incarnation": 1, "Node": "y", "From": "z"})
+	dead := encodeMessage(msgDead, fields{"Incarnation": 2, "Node": "y", "From": "z"})
 	user := []byte{msgUser, 0xc9, 0xff}
 	return [][]byte{
 		ping, alive, suspect, dead, user,
-		packed1(msgIndirectPing, fields{"SeqNo": 1, "Target": addr, "Port": 7946, "Node": "y", "Nack": true}),
-		packed1(msgAck, ackBody{1, make([]byte, 1300)}),
-		packed1(msgNack, fields{"SeqNo": 1}),
+		encodeMessage(msgIndirectPing, fields{"SeqNo": 1, "Target": addr, "Port": 7946, "Node": "y", "Nack": true}),
+		encodeMessage(msgAck, ackBody{1, make([]byte, 1300)}),
+		encodeMessage(msgNack, fields{"SeqNo": 1}),
 		checksummed(ping),
 		checksummed(compound(ping, alive, suspect, dead, user)),
 	}
 }
 
 func TestCheckPacket(t *testing.T) {
-	for _, b := range honestDatagrams() {
+	for _, b := range validDatagrams() {
 		if err := checkPacket(b); err != nil {
 			t.Errorf("%x: %v", b, err)
 		}
@@ -187,8 +187,8 @@ func TestCheckPacket(t *testing.T) {
 			t.Errorf("%x: %v allocations", b, n)
 		}
 	}
-	ping := packed1(msgPing, pingBody{1, "x"})
-	bomb := packed1(msgCompress, ackBody{0, make([]byte, 10)})
+	ping := encodeMessage(msgPing, pingBody{1, "x"})
+	bomb := encodeMessage(msgCompress, ackBody{0, make([]byte, 10)})
 	for _, b := range [][]byte{
 		{},
 		{msgCompound},
@@ -200,27 +200,27 @@ func TestCheckPacket(t *testing.T) {
 		bomb, checksummed(bomb), checksummed(checksummed(ping)), compound(ping, bomb), compound(bomb, ping),
 		compound(ping, nil), compound(ping, ping), compound(compound(ping)), compound(checksummed(ping)),
 	} {
-		if err := checkPacket(b); !errors.Is(err, errIntake) {
+		if err := checkPacket(b); !errors.Is(err, errMalformed) {
 			t.Errorf("%x passed: %v", b, err)
 		}
 	}
 }
 
 func BenchmarkCheckPacket(b *testing.B) {
-	ping := checksummed(packed1(msgPing, pingBody{1 << 31, "p1#0000000000000005"}))
+	ping := checksummed(encodeMessage(msgPing, pingBody{1 << 31, "p1#0000000000000005"}))
 	b.ReportAllocs()
 	for b.Loop() {
 		_ = checkPacket(ping)
 	}
 }
 
-// from is a stream of a remote address.
-type from struct {
+// remoteConn is a stream of a remote address.
+type remoteConn struct {
 	net.Conn
 	addr string
 }
 
-func (f from) RemoteAddr() net.Addr {
+func (f remoteConn) RemoteAddr() net.Addr {
 	a, err := net.ResolveTCPAddr("tcp", f.addr)
 	if err != nil {
 		panic(err)
@@ -228,25 +228,25 @@ func (f from) RemoteAddr() net.Addr {
 	return a
 }
 
-func open(t *testing.T, g *guard, addr string) *guardedConn {
+func admitFrom(t *testing.T, g *streamLimiter, addr string) *limitedConn {
 	t.Helper()
 	a, b := net.Pipe()
 	t.Cleanup(func() { a.Close(); b.Close() })
-	return g.admit(from{a, addr})
+	return g.admit(remoteConn{a, addr})
 }
 
-func evicted(c *guardedConn) bool {
-	c.g.mu.Lock()
-	defer c.g.mu.Unlock()
+func evicted(c *limitedConn) bool {
+	c.limiter.mu.Lock()
+	defer c.limiter.mu.Unlock()
 	return c.evicted
 }
 
 func TestGuardMakesRoom(t *testing.T) {
-	g := newTestGuard()
-	honest := open(t, g, "10.0.0.1:5")
-	var crowd []*guardedConn
+	g := newTestLimiter()
+	honest := admitFrom(t, g, "10.0.0.1:5")
+	var crowd []*limitedConn
 	for i := range 2 * maxStreams {
-		crowd = append(crowd, open(t, g, fmt.Sprintf("[2001:db8::%x]:9", i+1))) // one network
+		crowd = append(crowd, admitFrom(t, g, fmt.Sprintf("[2001:db8::%x]:9", i+1))) // one network
 	}
 	if evicted(honest) {
 		t.Error("the crowd pushed an honest stream out")
@@ -259,7 +259,7 @@ func TestGuardMakesRoom(t *testing.T) {
 	if _, err := crowd[0].Conn.Read(make([]byte, 1)); err == nil {
 		t.Error("an evicted stream is still open")
 	}
-	newcomer := open(t, g, "10.0.0.2:5")
+	newcomer := admitFrom(t, g, "10.0.0.2:5")
 	if evicted(newcomer) || evicted(honest) {
 		t.Error("no room for a newcomer")
 	}
@@ -267,26 +267,26 @@ func TestGuardMakesRoom(t *testing.T) {
 		c.Close()
 		c.Close()
 	}
-	if len(g.streams) != 0 || g.held != 0 {
-		t.Errorf("%d streams, %d bytes are left", len(g.streams), g.held)
+	if len(g.streams) != 0 || g.reserved != 0 {
+		t.Errorf("%d streams, %d bytes are left", len(g.streams), g.reserved)
 	}
 }
 
 func TestGuardBoundsMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTestGuard()
-		honest := open(t, g, "10.0.0.1:5")
-		if err := honest.hold(300 << 10); err != nil {
+		g := newTestLimiter()
+		honest := admitFrom(t, g, "10.0.0.1:5")
+		if err := honest.reserve(300 << 10); err != nil {
 			t.Fatal(err)
 		}
 		for i := range 100 {
-			c := open(t, g, fmt.Sprintf("10.0.1.%d:5", i))
+			c := admitFrom(t, g, fmt.Sprintf("10.0.1.%d:5", i))
 			for n := 1 << 20; n < maxMessage; n += 1 << 20 {
-				if err := c.hold(n); err != nil && !errors.Is(err, errEvicted) {
+				if err := c.reserve(n); err != nil && !errors.Is(err, errEvicted) {
 					t.Fatal(err)
 				}
-				if g.held > maxHeld {
-					t.Fatalf("%d bytes are held, want at most %d", g.held, maxHeld)
+				if g.reserved > maxReservedBytes {
+					t.Fatalf("%d bytes are held, want at most %d", g.reserved, maxReservedBytes)
 				}
 			}
 		}
@@ -295,7 +295,7 @@ func TestGuardBoundsMemory(t *testing.T) {
 		}
 		a, _ := net.Pipe()
 		own := g.addDialled(a, nil) // nobody has a better claim, but none is beyond the limit
-		if err := own.hold(maxHeld + 1); !errors.Is(err, errEvicted) {
+		if err := own.reserve(maxReservedBytes + 1); !errors.Is(err, errEvicted) {
 			t.Errorf("got %v", err)
 		}
 	})
@@ -305,14 +305,14 @@ func TestGuardBoundsMemory(t *testing.T) {
 func TestReadAllTakesItsTime(t *testing.T) {
 	a, b := net.Pipe()
 	defer b.Close()
-	g := newTestGuard()
-	c := g.admit(from{a, "10.0.0.1:5"})
+	g := newTestLimiter()
+	c := g.admit(remoteConn{a, "10.0.0.1:5"})
 	go func() {
-		_, _ = b.Write(state(1, 30)[:20])
+		_, _ = b.Write(pushPullMessage(1, 30)[:20])
 		time.Sleep(20 * time.Millisecond)
 		b.Close()
 	}()
-	if err := c.readAll(nil); !errors.Is(err, io.ErrUnexpectedEOF) {
+	if err := c.readRequest(nil); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("got %v", err)
 	}
 	c.Close()

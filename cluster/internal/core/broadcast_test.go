@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// learn announces s, as parseRec reads it, about each of ids. The sender is that member.
-func (r *rig) learn(s string, ids ...ID) {
+// receiveOwnNews announces s, as parseRec reads it, about each of ids. The sender is that member.
+func (r *fixture) receiveOwnNews(s string, ids ...ID) {
 	for _, id := range ids {
 		rec := r.table.export(r.table.rows[id])
 		in := parseRec(r.t, s)
@@ -18,13 +18,13 @@ func (r *rig) learn(s string, ids ...ID) {
 	}
 }
 
-// along returns the member so many places after this peer on the ring, or before it.
-func (r *rig) along(places int) *row {
+// ringMemberAt returns the member so many places after this peer on the ring, or before it.
+func (r *fixture) ringMemberAt(places int) *row {
 	return r.table.ring[(slices.Index(r.table.ring, r.self)+places+len(r.table.ring))%len(r.table.ring)]
 }
 
-// toldOf returns the receivers of all news of id since the last call.
-func (r *rig) toldOf(id ID) (to []ID) {
+// newsRecipients returns the receivers of all news of id since the last call.
+func (r *fixture) newsRecipients(id ID) (to []ID) {
 	for _, s := range r.sends {
 		if m, ok := s.Msg.(News); ok && m.Recs[0].ID == id {
 			to = append(to, s.To...)
@@ -34,9 +34,9 @@ func (r *rig) toldOf(id ID) (to []ID) {
 	return to
 }
 
-// quietRig returns a rig that has sent all that its start has caused.
-func quietRig(t *testing.T, members int) *rig {
-	r := newRig(t, members)
+// newIdleFixture returns a rig that has sent all that its start has caused.
+func newIdleFixture(t *testing.T, members int) *fixture {
+	r := newFixture(t, members)
 	r.wait(2 * replayWindow)
 	r.sends = nil
 	return r
@@ -45,13 +45,13 @@ func quietRig(t *testing.T, members int) *rig {
 // Whoever decides tells everybody in a small cluster, and in a large one the subject and a batch.
 func TestWhoIsToldOfAVerdict(t *testing.T) {
 	for members, want := range map[int]int{maxDirectClusterSize - 1: maxDirectClusterSize - 2, 3 * maxDirectClusterSize: 1 + 2 + rebroadcastFanout} {
-		r := quietRig(t, members)
-		r.about = r.along(2)
-		r.quiet[r.about.ID] = true
-		r.refuse(r.about)
+		r := newIdleFixture(t, members)
+		r.subject = r.ringMemberAt(2)
+		r.quiet[r.subject.ID] = true
+		r.refuse(r.subject)
 		r.wait(crashWait)
-		to := slices.Compact(slices.Sorted(slices.Values(r.toldOf(r.about.ID))))
-		if len(to) != want || !slices.Contains(to, r.about.ID) {
+		to := slices.Compact(slices.Sorted(slices.Values(r.newsRecipients(r.subject.ID))))
+		if len(to) != want || !slices.Contains(to, r.subject.ID) {
 			t.Errorf("%d members: tells %d, want %d and the member among them", members, len(to), want)
 		}
 	}
@@ -59,31 +59,31 @@ func TestWhoIsToldOfAVerdict(t *testing.T) {
 
 // Each kind of change is relayed once, to both neighbours and to random members.
 func TestChangesAreRelayed(t *testing.T) {
-	far := func(r *rig) Rec { return r.table.export(r.along(40)) }
-	for why, change := range map[string]func(r *rig) (ID, Input){
-		"a verdict": func(r *rig) (ID, Input) {
+	far := func(r *fixture) Rec { return r.table.export(r.ringMemberAt(40)) }
+	for why, change := range map[string]func(r *fixture) (ID, Input){
+		"a verdict": func(r *fixture) (ID, Input) {
 			rec := far(r)
 			rec.State = Failed
 			rec.Cause = Crashed
 			return rec.ID, News{From: recOf(1).ID, Recs: []Rec{rec}}
 		},
-		"a return in a table": func(r *rig) (ID, Input) {
+		"a return in a table": func(r *fixture) (ID, Input) {
 			rec := far(r)
 			rec.Epoch++
 			return rec.ID, Table{From: recOf(1).ID, Recs: []Rec{rec}}
 		},
-		"a new member": func(*rig) (ID, Input) { return recOf(999).ID, Table{From: recOf(999).ID, Recs: []Rec{recOf(999)}} },
-		"new tags":     func(r *rig) (ID, Input) { return far(r).ID, Record{Peer: far(r).ID, Number: 2} },
+		"a new member": func(*fixture) (ID, Input) { return recOf(999).ID, Table{From: recOf(999).ID, Recs: []Rec{recOf(999)}} },
+		"new tags":     func(r *fixture) (ID, Input) { return far(r).ID, Record{Peer: far(r).ID, Number: 2} },
 	} {
-		r := quietRig(t, 100)
+		r := newIdleFixture(t, 100)
 		id, in := change(r)
 		r.step(in)
-		to := r.toldOf(id)
-		if len(to) != 2+rebroadcastFanout || !slices.Contains(to, r.along(1).ID) || !slices.Contains(to, r.along(-1).ID) {
+		to := r.newsRecipients(id)
+		if len(to) != 2+rebroadcastFanout || !slices.Contains(to, r.ringMemberAt(1).ID) || !slices.Contains(to, r.ringMemberAt(-1).ID) {
 			t.Errorf("%s: relayed to %v", why, to)
 		}
 		r.step(in)
-		if r.wait(time.Second); len(r.toldOf(id)) > 0 {
+		if r.wait(time.Second); len(r.newsRecipients(id)) > 0 {
 			t.Errorf("%s: relayed again", why)
 		}
 	}
@@ -91,9 +91,9 @@ func TestChangesAreRelayed(t *testing.T) {
 
 // Many changes travel together, and all of them do.
 func TestBatchesArePaced(t *testing.T) {
-	r := quietRig(t, 300)
+	r := newIdleFixture(t, 300)
 	for i := range 100 {
-		r.learn("2 alive", r.along(50+i).ID)
+		r.receiveOwnNews("2 alive", r.ringMemberAt(50+i).ID)
 		r.now += 10 * time.Millisecond
 	}
 	r.wait(rebroadcastEvery)
@@ -113,12 +113,12 @@ func TestBatchesArePaced(t *testing.T) {
 // A new neighbour gets the recent changes.
 func TestReplay(t *testing.T) {
 	for after, want := range map[time.Duration]bool{time.Second: true, replayWindow: false} {
-		r := quietRig(t, 100)
-		id, next := r.along(40).ID, r.along(2).ID
-		r.learn("1 failed crashed", id)
+		r := newIdleFixture(t, 100)
+		id, next := r.ringMemberAt(40).ID, r.ringMemberAt(2).ID
+		r.receiveOwnNews("1 failed crashed", id)
 		r.wait(after)
 		r.sends = nil
-		r.quiet[r.along(1).ID] = true
+		r.quiet[r.ringMemberAt(1).ID] = true
 		if r.wait(silentAfter + TickEvery); (newsTo(r.sends, next, id) != nil) != want {
 			t.Errorf("%v after the change: replayed %v, want %v", after, !want, want)
 		}

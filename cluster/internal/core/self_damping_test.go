@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// newStartedRig returns a rig whose clock has just begun, as that of a new process.
-func newStartedRig(t testing.TB, members int) *rig {
+// newStartedFixture returns a rig whose clock has just begun, as that of a new process.
+func newStartedFixture(t testing.TB, members int) *fixture {
 	const now = time.Millisecond
-	r := &rig{Core: New(Config{Self: recOf(0), ForgetAfter: time.Hour, Seed: 1}, now), t: t, now: now, quiet: map[ID]bool{}}
+	r := &fixture{Core: New(Config{Self: recOf(0), ForgetAfter: time.Hour, Seed: 1}, now), t: t, now: now, quiet: map[ID]bool{}}
 	r.step(Table{From: recOf(1).ID, Recs: tableOf(members)})
 	for _, p := range r.watches.partners {
 		r.step(Record{Peer: p.ID, Number: 1})
@@ -20,7 +20,7 @@ func newStartedRig(t testing.TB, members int) *rig {
 	return r
 }
 
-// undergo plays a story of this peer, word by word:
+// playOutage plays a story of this peer, word by word:
 //
 //	21s            so much time passes
 //	out            it is told that it is overdue
@@ -36,7 +36,7 @@ func newStartedRig(t testing.TB, members int) *rig {
 //	lossy=4,10s    the links to four partners are held up for ten seconds
 //	stall          its process did not run for a second
 //	leave          it leaves
-func (r *rig) undergo(story string) {
+func (r *fixture) playOutage(story string) {
 	r.t.Helper()
 	verdicts := map[string]string{"out": "suspect overdue", "unreachable": "suspect unreachable", "failed": "failed crashed", "left": "left"}
 	for word := range strings.FieldsSeq(story) {
@@ -47,7 +47,7 @@ func (r *rig) undergo(story string) {
 		case err == nil:
 			r.wait(d)
 		case verdicts[word] != "":
-			r.tells(fmt.Sprint(r.self.Epoch, " ", verdicts[word]))
+			r.receiveClaim(fmt.Sprint(r.self.Epoch, " ", verdicts[word]))
 		case word[0] == '-' || word[0] == '+':
 			rec := r.table.export(r.table.rows[recOf(int(word[1]-'0')).ID])
 			rec.State = Failed
@@ -76,7 +76,7 @@ func (r *rig) undergo(story string) {
 			clear(r.quiet)
 		case verb == "lossy":
 			d, _ := time.ParseDuration(lasts)
-			r.holdUp(n, d)
+			r.delayHeartbeats(n, d)
 		case word == "stall":
 			r.step(Late{Gap: time.Second})
 		case word == "leave":
@@ -87,8 +87,8 @@ func (r *rig) undergo(story string) {
 	}
 }
 
-// holdUp delays the heartbeats to and from the first n partners for d.
-func (r *rig) holdUp(n int, d time.Duration) {
+// delayHeartbeats delays the heartbeats to and from the first n partners for d.
+func (r *fixture) delayHeartbeats(n int, d time.Duration) {
 	for end := r.now + d; r.now < end; {
 		r.now += TickEvery
 		var links []Link
@@ -149,8 +149,8 @@ func TestWhichOutagesCount(t *testing.T) {
 		{"unless it ends and comes back", 7, "out :ssss 5s :hhhh 0.2s :ssss 2s :hhhh 2s", minDamping - 2*time.Second},
 		{"an accusation that is withdrawn at once restarts the wait", 7, "out out 10s :s :h 1s", minDamping - time.Second},
 	} {
-		r := newStartedRig(t, tt.members)
-		r.undergo(tt.story)
+		r := newStartedFixture(t, tt.members)
+		r.playOutage(tt.story)
 		if got := r.Stats().Damped; got != tt.want || (r.self.State == Alive) != (got == free) {
 			t.Errorf("%s: %v and damped for %v, want %v", tt.why, r.self.State, got, tt.want)
 		}
@@ -208,8 +208,8 @@ func TestOwnRecord(t *testing.T) {
 		{"and again a second later", 7, "left 1s left", "3 alive"},
 		{"it left while it was cut off, and hears the others again", 7, "deaf 2s leave hear 1s", "2 left"},
 	} {
-		r := newStartedRig(t, tt.members)
-		r.undergo(tt.story)
+		r := newStartedFixture(t, tt.members)
+		r.playOutage(tt.story)
 		if got := formatRec(&r.self.Rec); got != tt.want {
 			t.Errorf("%s: got %q, want %q", tt.why, got, tt.want)
 		}
@@ -234,8 +234,8 @@ func TestOutagesAreLogged(t *testing.T) {
 		{"out out :ssss 1.05s", ""}, // it has said that it is mute
 		{"left", "is gone; refuting it"},
 	} {
-		r := newStartedRig(t, 7)
-		r.undergo(tt.story)
+		r := newStartedFixture(t, 7)
+		r.playOutage(tt.story)
 		var lines []string
 		for _, l := range r.out.Logs {
 			if strings.Contains(l.Text, "this member") {

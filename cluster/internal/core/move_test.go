@@ -23,7 +23,7 @@ func TestSpent(t *testing.T) {
 		"the table of such a peer":   {Table{From: recOf(0).ID, Recs: twin}, true},
 		"its own table, by its seed": {Table{From: recOf(0).ID, Recs: tableOf(3)}, false},
 	} {
-		r := newRig(t, 3)
+		r := newFixture(t, 3)
 		if r.step(tt.in); r.Spent() != tt.want {
 			t.Errorf("%s: spent %v", why, r.Spent())
 		}
@@ -36,17 +36,17 @@ func TestSpent(t *testing.T) {
 // A peer that learns of two names with one ID tells the holder of that ID both, once.
 func TestTwinIsTold(t *testing.T) {
 	for from, want := range map[ID]bool{recOf(1).ID: true, 0: false} {
-		r := newRig(t, 3)
-		r.hear(from, "1 alive", func(rec *Rec) { rec.Name = "twin" })
+		r := newFixture(t, 3)
+		r.receiveNews(from, "1 alive", func(rec *Rec) { rec.Name = "twin" })
 		names := map[string]bool{}
 		for _, s := range r.sends {
-			if m, ok := s.Msg.(News); ok && m.From == 0 && len(s.To) == 1 && s.To[0] == r.about.ID {
+			if m, ok := s.Msg.(News); ok && m.From == 0 && len(s.To) == 1 && s.To[0] == r.subject.ID {
 				for _, rec := range m.Recs {
 					names[rec.Name] = true
 				}
 			}
 		}
-		if got := names["twin"] && names[r.about.Name]; got != want {
+		if got := names["twin"] && names[r.subject.Name]; got != want {
 			t.Errorf("news from %d: it is told %v", from, names)
 		}
 	}
@@ -54,9 +54,9 @@ func TestTwinIsTold(t *testing.T) {
 
 // The new instance keeps its tags, begins anew in all else, and replaces the old one.
 func TestMove(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	r.step(SetRecord{Body: []byte("tags")})
-	r.tells("1 suspect unreachable")
+	r.receiveClaim("1 suspect unreachable")
 	old, next := r.self, recOf(9)
 	out := r.step(Move{ID: next.ID, Addr: next.Addr})
 	if len(out.Closes) != 2 || len(out.Dials) != 2 {
@@ -73,7 +73,7 @@ func TestMove(t *testing.T) {
 // The old instance is replaced although it has refuted a start that compares greater than
 // the new one.
 func TestMoveAfterRefuting(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	old, ahead := r.self, recOf(9)
 	ahead.Addr = old.Addr
 	r.step(News{Recs: []Rec{ahead}})
@@ -97,7 +97,7 @@ func TestSenior(t *testing.T) {
 		{"it compares as the earlier one", recOf(0).ID - 1, Alive, time.Minute, false},
 		{"it has failed", recOf(9).ID, Failed, time.Minute, false},
 	} {
-		r := newRig(t, 3)
+		r := newFixture(t, 3)
 		young, rec := recOf(8), recOf(9) // with young there is a conflict in any case
 		young.Name = r.self.Name
 		rec.ID = tt.id
@@ -108,7 +108,7 @@ func TestSenior(t *testing.T) {
 		if got := r.Senior(); (got == tt.id) != tt.want || got != 0 && got != tt.id {
 			t.Errorf("%s: got %d", tt.why, got)
 		}
-		if r.tells("1 suspect unreachable"); r.Senior() != 0 {
+		if r.receiveClaim("1 suspect unreachable"); r.Senior() != 0 {
 			t.Errorf("%s: a peer that is out of rotation takes no name, but has the senior %d", tt.why, r.Senior())
 		}
 	}
@@ -116,17 +116,17 @@ func TestSenior(t *testing.T) {
 
 // A heartbeat tells when its member started, at the latest.
 func TestBegan(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	met := r.now
 	r.wait(time.Second)
-	if got := r.Began(r.about.ID); got != met {
+	if got := r.Began(r.subject.ID); got != met {
 		t.Errorf("without a heartbeat: %v, want %v", got, met)
 	}
 	if got := r.Began(recOf(9).ID); got != r.now {
 		t.Errorf("an unknown one: %v, want %v", got, r.now)
 	}
-	r.step(Beats{Beats: []Beat{{Peer: r.about.ID, Count: 61, Age: 2 * time.Second}}})
-	if got, want := r.Began(r.about.ID), r.now-62*time.Second; got != want {
+	r.step(Beats{Beats: []Beat{{Peer: r.subject.ID, Count: 61, Age: 2 * time.Second}}})
+	if got, want := r.Began(r.subject.ID), r.now-62*time.Second; got != want {
 		t.Errorf("after a minute of heartbeats: %v, want %v", got, want)
 	}
 }

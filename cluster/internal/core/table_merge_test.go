@@ -35,9 +35,9 @@ func formatRec(r *Rec) string {
 }
 
 // apply makes rec what the row of the member says, as if it had always been so.
-func (r *rig) apply(rec Rec) {
-	if rec.supersedes(&r.about.Rec) {
-		full := r.table.export(r.about)
+func (r *fixture) apply(rec Rec) {
+	if rec.supersedes(&r.subject.Rec) {
+		full := r.table.export(r.subject)
 		full.Epoch = rec.Epoch
 		full.State = rec.State
 		full.Cause = rec.Cause
@@ -98,14 +98,14 @@ func TestMerge(t *testing.T) {
 		{"2 alive", "1 suspect deaf", "own", true, "2 alive", "2 alive"},
 	} {
 		t.Run(fmt.Sprint(tt.have, " + ", tt.how, " ", tt.got, " heard ", tt.heard), func(t *testing.T) {
-			r := newRig(t, 7)
+			r := newFixture(t, 7)
 			r.apply(parseRec(t, tt.have))
-			if !tt.heard && r.about.watch != nil { // silent for a while: nobody has decided yet
-				r.about.watch.lastHeard = 0
-				r.about.watch.startedAt = r.now - silentAfter/2
-				r.quiet[r.about.ID] = true
+			if !tt.heard && r.subject.watch != nil { // silent for a while: nobody has decided yet
+				r.subject.watch.lastHeard = 0
+				r.subject.watch.startedAt = r.now - silentAfter/2
+				r.quiet[r.subject.ID] = true
 			}
-			rec := r.table.export(r.about)
+			rec := r.table.export(r.subject)
 			from := recOf(1).ID
 			in := parseRec(t, tt.got)
 			if in.Epoch > rec.Epoch {
@@ -123,16 +123,16 @@ func TestMerge(t *testing.T) {
 			case "table":
 				r.step(Table{From: from, Recs: []Rec{rec}})
 			}
-			if got := formatRec(&r.about.Rec); got != tt.now {
+			if got := formatRec(&r.subject.Rec); got != tt.now {
 				t.Errorf("at once: got %q, want %q", got, tt.now)
 			}
-			if waits := tt.now != tt.later || tt.how == "table" && r.about.pending != nil; waits {
+			if waits := tt.now != tt.later || tt.how == "table" && r.subject.pending != nil; waits {
 				if n := newsTo(r.sends, rec.ID, rec.ID); n == nil || formatRec(n) != tt.got || n.Level != rec.Level {
 					t.Errorf("the member is told %+v, want %+v", n, rec)
 				}
 			}
 			r.wait(askWait)
-			if got := formatRec(&r.about.Rec); got != tt.later {
+			if got := formatRec(&r.subject.Rec); got != tt.later {
 				t.Errorf("after the wait: got %q, want %q", got, tt.later)
 			}
 		})
@@ -146,9 +146,9 @@ func TestOutOfDateNewsIsAnswered(t *testing.T) {
 		from ID
 		want bool
 	}{{recOf(1).ID, true}, {recOf(6).ID, false}, {0, false}} {
-		r := newRig(t, 7)
+		r := newFixture(t, 7)
 		r.apply(parseRec(t, "2 alive"))
-		rec := r.table.export(r.about)
+		rec := r.table.export(r.subject)
 		rec.Epoch = 1
 		rec.State = Suspect
 		rec.Cause = Overdue
@@ -161,9 +161,9 @@ func TestOutOfDateNewsIsAnswered(t *testing.T) {
 
 // News that is known already is neither answered nor handed on, or it would circle for ever.
 func TestKnownNewsEndsHere(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	r.apply(parseRec(t, "1 suspect overdue"))
-	if out := r.hear(recOf(1).ID, "1 suspect overdue"); len(out.Sends) > 0 {
+	if out := r.receiveNews(recOf(1).ID, "1 suspect overdue"); len(out.Sends) > 0 {
 		t.Errorf("sends %+v", out.Sends)
 	}
 }
@@ -175,7 +175,7 @@ func TestTableCausesNoNews(t *testing.T) {
 		member int
 		rec    string
 	}{{6, "1 suspect overdue"}, {6, "2 left"}, {50, "1 left"}, {50, "1 suspect overdue"}} {
-		r := newRig(t, 7)
+		r := newFixture(t, 7)
 		r.apply(parseRec(t, "2 alive"))
 		rec, in := recOf(tt.member), parseRec(t, tt.rec)
 		rec.Epoch = in.Epoch
@@ -189,7 +189,7 @@ func TestTableCausesNoNews(t *testing.T) {
 
 // Members that have just joined may be missing from the first tables of others.
 func TestFirstTableHandsOnWhatIsFresh(t *testing.T) {
-	r := newLoneRig(t)
+	r := newLoneFixture(t)
 	recs := tableOf(7)
 	for i := range recs {
 		recs[i].Age = time.Minute
@@ -211,7 +211,7 @@ func TestFirstTableHandsOnWhatIsFresh(t *testing.T) {
 // nothing of the others. It logs a large cluster in one line, once.
 func TestFirstTable(t *testing.T) {
 	for members, lines := range map[int]int{7: 6, maxDirectClusterSize: maxDirectClusterSize - 1, maxDirectClusterSize + 1: 1} {
-		r := newLoneRig(t)
+		r := newLoneFixture(t)
 		recs := tableOf(members)
 		for i := range recs {
 			recs[i].Age = time.Minute
@@ -234,7 +234,7 @@ func TestFirstTable(t *testing.T) {
 // A peer whose seed is its own address has not joined anybody. Nor does its own table undo
 // that it has met another peer with its ID.
 func TestOwnTable(t *testing.T) {
-	r := newLoneRig(t)
+	r := newLoneFixture(t)
 	twin := recOf(0)
 	twin.Name = "twin"
 	r.step(Table{From: r.self.ID, Recs: []Rec{twin}})
@@ -247,12 +247,12 @@ func TestOwnTable(t *testing.T) {
 // A table carries the newest record number that was announced, even if the record is still
 // missing here. Otherwise tables that were exchanged would still differ.
 func TestTableCarriesTheNewestNumber(t *testing.T) {
-	x := newRig(t, 3)
-	y := newRig(t, 3)
-	x.step(Number{Peer: x.about.ID, Number: 5})
+	x := newFixture(t, 3)
+	y := newFixture(t, 3)
+	x.step(Number{Peer: x.subject.ID, Number: 5})
 	y.step(Table{From: recOf(1).ID, Recs: x.Table(nil)})
 	if x.Hash() != y.Hash() {
-		t.Errorf("the tables differ: numbers %d and %d", x.about.Rec.Number, y.about.Rec.Number)
+		t.Errorf("the tables differ: numbers %d and %d", x.subject.Rec.Number, y.subject.Rec.Number)
 	}
 }
 
@@ -269,10 +269,10 @@ func TestUnseenOutagesCount(t *testing.T) {
 		{1, []string{"2 suspect deaf"}, false},
 		{1, []string{"1 suspect deaf", "2 alive"}, false},
 	} {
-		r := newRig(t, 7)
+		r := newFixture(t, 7)
 		for i := range tt.members {
 			for _, s := range tt.news {
-				r.learn(s, recOf(i+1).ID)
+				r.receiveOwnNews(s, recOf(i+1).ID)
 			}
 		}
 		if got := r.selfState.partitionAt > 0; got != tt.want {
@@ -289,15 +289,15 @@ func TestTablesBecomeEqual(t *testing.T) {
 	}
 	for _, a := range states {
 		for _, b := range states {
-			x := newRig(t, 7)
-			y := newRig(t, 7)
-			for r, s := range map[*rig]string{x: a, y: b} {
+			x := newFixture(t, 7)
+			y := newFixture(t, 7)
+			for r, s := range map[*fixture]string{x: a, y: b} {
 				r.apply(parseRec(t, s))
-				if r.about.watch != nil {
-					r.about.watch.lastHeard = 0
-					r.about.watch.startedAt = r.now - silentAfter/2
+				if r.subject.watch != nil {
+					r.subject.watch.lastHeard = 0
+					r.subject.watch.startedAt = r.now - silentAfter/2
 				}
-				r.quiet[r.about.ID] = true
+				r.quiet[r.subject.ID] = true
 			}
 			tx := x.Table(nil)
 			ty := y.Table(nil)
@@ -305,7 +305,7 @@ func TestTablesBecomeEqual(t *testing.T) {
 			y.step(Table{From: recOf(1).ID, Recs: tx})
 			x.wait(askWait)
 			y.wait(askWait)
-			if gx, gy := formatRec(&x.about.Rec), formatRec(&y.about.Rec); gx != gy || x.Hash() != y.Hash() {
+			if gx, gy := formatRec(&x.subject.Rec), formatRec(&y.subject.Rec); gx != gy || x.Hash() != y.Hash() {
 				t.Errorf("%q and %q become %q and %q, want them equal", a, b, gx, gy)
 			}
 		}
@@ -315,7 +315,7 @@ func TestTablesBecomeEqual(t *testing.T) {
 // A vote on an unknown instance shows that its sender knows more: their tables are
 // exchanged, but not again with each vote.
 func TestVoteOnAnUnknownMember(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	for seq, want := range []int{1, 0} {
 		out := r.step(VoteIn{Vote{About: recOf(50).ID, From: recOf(1).ID, Epoch: 1, Seq: uint64(seq + 1), Says: Silent, Ask: true}})
 		if len(out.Contacts) != want {
@@ -326,12 +326,12 @@ func TestVoteOnAnUnknownMember(t *testing.T) {
 
 // A member is remembered from when it went, not from when this peer learned of it.
 func TestAge(t *testing.T) {
-	r := newRig(t, 7)
-	rec := r.table.export(r.about)
+	r := newFixture(t, 7)
+	rec := r.table.export(r.subject)
 	rec.State = Left
 	rec.Age = time.Hour
 	r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
-	if got := r.table.export(r.about).Age; got != time.Hour {
+	if got := r.table.export(r.subject).Age; got != time.Hour {
 		t.Errorf("gone for %v, want an hour", got)
 	}
 	in, _ := r.Shown(rec.ID)
@@ -342,11 +342,11 @@ func TestAge(t *testing.T) {
 
 // The age of a record is that of its state: a new cause does not restart it.
 func TestAgeOutlastsTheCause(t *testing.T) {
-	r := newRig(t, 7)
-	r.hear(recOf(1).ID, "1 suspect overdue")
+	r := newFixture(t, 7)
+	r.receiveNews(recOf(1).ID, "1 suspect overdue")
 	r.wait(time.Second)
-	r.hear(r.about.ID, "1 suspect mute", func(rec *Rec) { rec.Age = 0 })
-	if got := r.table.export(r.about).Age; got != time.Second {
+	r.receiveNews(r.subject.ID, "1 suspect mute", func(rec *Rec) { rec.Age = 0 })
+	if got := r.table.export(r.subject).Age; got != time.Second {
 		t.Errorf("suspect for %v, want a second", got)
 	}
 }
@@ -370,7 +370,7 @@ func TestAdmit(t *testing.T) {
 		{"1 forgotten", time.Minute, ""},
 		{"1 replaced", time.Minute, ""},
 	} {
-		r := newRig(t, 7)
+		r := newFixture(t, 7)
 		rec := recOf(50)
 		in := parseRec(t, tt.rec)
 		rec.Epoch = in.Epoch
@@ -395,7 +395,7 @@ func TestAdmit(t *testing.T) {
 
 // A new member whose tags and services do not follow is asked for them.
 func TestNewMemberIsAskedForItsRecord(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	r.step(News{Recs: []Rec{recOf(3)}})
 	r.wait(2 * fetchAfter)
 	if !slices.ContainsFunc(r.sends, func(s Send) bool { return s.Msg == Want{From: r.self.ID, Owner: recOf(3).ID, Least: 1} }) {
@@ -405,7 +405,7 @@ func TestNewMemberIsAskedForItsRecord(t *testing.T) {
 
 // Each of the departed has its own time, and users are told when it is over.
 func TestSweepOneByOne(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	recs := []Rec{recOf(50), recOf(51), recOf(52)}
 	for i, state := range []State{Left, Failed, Left} {
 		recs[i].State = state
@@ -425,7 +425,7 @@ func TestSweepOneByOne(t *testing.T) {
 // The departed are dropped when their time is over, and that once.
 func TestSweep(t *testing.T) {
 	for state, keep := range map[State]time.Duration{Left: 72 * time.Hour, Forgotten: 72 * time.Hour, Replaced: replacedRetention} {
-		r := newRig(t, 7)
+		r := newFixture(t, 7)
 		rec := recOf(50)
 		rec.State = state
 		r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
@@ -450,7 +450,7 @@ func TestSweep(t *testing.T) {
 
 // A failed member is no longer shown when its time is over. It is looked for as long again.
 func TestFailedAreForgotten(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	rec := recOf(50)
 	rec.State = Failed
 	r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
@@ -475,7 +475,7 @@ func TestFailedAreForgotten(t *testing.T) {
 // The table is bounded: the longest gone go first, and nobody alive is dropped. Members drop
 // them in different orders, so one that another still has does not come back.
 func TestTableIsBounded(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	var recs []Rec
 	for i := range maxGone {
 		rec := recOf(100 + i)
@@ -506,17 +506,17 @@ func TestTableIsBounded(t *testing.T) {
 // Forged records cannot grow the ring without bounds, as new members or as failed ones that
 // return.
 func TestRingIsBounded(t *testing.T) {
-	r := newLoneRig(t)
+	r := newLoneFixture(t)
 	r.step(Table{From: recOf(1).ID, Recs: tableOf(maxLive + 1)})
 	rec := recOf(maxLive + 1)
 	rec.State = Failed
 	r.step(News{Recs: []Rec{rec}})
-	r.learn("2 alive", rec.ID)
+	r.receiveOwnNews("2 alive", rec.ID)
 	if got := len(r.table.ring); got != maxLive {
 		t.Errorf("%d members on the ring, want %d", got, maxLive)
 	}
-	r.learn("2 left", rec.ID)
-	r.learn("2 suspect deaf", recOf(1).ID)
+	r.receiveOwnNews("2 left", rec.ID)
+	r.receiveOwnNews("2 suspect deaf", recOf(1).ID)
 	if a, b := r.table.rows[rec.ID].State, r.table.rows[recOf(1).ID].State; a != Left || b != Suspect {
 		t.Errorf("news that needs no room: got %v and %v, want left and suspect", a, b)
 	}
@@ -524,7 +524,7 @@ func TestRingIsBounded(t *testing.T) {
 
 // A heartbeat counts once, and never comes from the future.
 func TestBeats(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	r.now += time.Minute
 	id := recOf(1).ID
 	beat := func(count uint64, age time.Duration) (n int) {
@@ -545,7 +545,7 @@ func TestBeats(t *testing.T) {
 // A digest has this peer's own heartbeat, and one of each other member that may be alive,
 // with its present age.
 func TestDigest(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	early := recOf(9)
 	left := recOf(1).ID
 	early.ID = r.self.ID - 1
@@ -556,7 +556,7 @@ func TestDigest(t *testing.T) {
 		t.Errorf("heard %v, want %v", out.Heard, want)
 	}
 	r.step(Beats{[]Beat{{Peer: left, Count: 5}}})
-	r.learn("1 left", left)
+	r.receiveOwnNews("1 left", left)
 	want := []Beat{{r.self.ID, 3661, 0}, {early.ID, 5, 1500 * time.Millisecond}} // the clock began an hour ago
 	if got := r.Digest(nil, r.now+500*time.Millisecond); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)

@@ -7,20 +7,20 @@ import (
 	"time"
 )
 
-// ballot delivers v as the newest vote on the member in question, in its present epoch unless
+// receiveVote delivers v as the newest vote on the member in question, in its present epoch unless
 // v has one.
-func (r *rig) ballot(v Vote) *Output {
+func (r *fixture) receiveVote(v Vote) *Output {
 	r.seq++
-	v.About = r.about.ID
+	v.About = r.subject.ID
 	v.Seq = r.seq
 	if v.Epoch == 0 {
-		v.Epoch = r.about.Epoch
+		v.Epoch = r.subject.Epoch
 	}
 	return r.step(VoteIn{v})
 }
 
 // sentVotes returns the votes that this peer has sent since the last call.
-func (r *rig) sentVotes() (votes []Vote) {
+func (r *fixture) sentVotes() (votes []Vote) {
 	for _, s := range r.sends {
 		if v, ok := s.Msg.(Vote); ok {
 			votes = append(votes, v)
@@ -43,12 +43,12 @@ func TestVotesFromAfar(t *testing.T) {
 		{"1 suspect deaf", 1, "6 0"},
 		{"1 left", 1, "6 0"},
 	} {
-		r := newRig(t, 40)
-		r.about = r.along(1)
-		far := r.along(20).ID
-		r.learn(tt.voter, far)
-		r.ballot(Vote{From: far, Epoch: tt.epoch, Says: Silent})
-		n := r.voting.countVotes(r.about)
+		r := newFixture(t, 40)
+		r.subject = r.ringMemberAt(1)
+		far := r.ringMemberAt(20).ID
+		r.receiveOwnNews(tt.voter, far)
+		r.receiveVote(Vote{From: far, Epoch: tt.epoch, Says: Silent})
+		n := r.voting.countVotes(r.subject)
 		if got := fmt.Sprint(n.voters, n.accusing); got != tt.want {
 			t.Errorf("%s votes in epoch %d: got %s, want %s", tt.voter, tt.epoch, got, tt.want)
 		}
@@ -58,11 +58,11 @@ func TestVotesFromAfar(t *testing.T) {
 // Any member that asks is answered. A stranger is not, nor this peer itself.
 func TestWhoIsAnswered(t *testing.T) {
 	for who, want := range map[string]int{"partner": 1, "far": 1, "stranger": 0, "self": 0} {
-		r := newRig(t, 40)
-		r.about = r.along(1)
-		asker := map[string]ID{"partner": r.along(2).ID, "far": r.along(20).ID, "stranger": 77, "self": r.self.ID}[who]
+		r := newFixture(t, 40)
+		r.subject = r.ringMemberAt(1)
+		asker := map[string]ID{"partner": r.ringMemberAt(2).ID, "far": r.ringMemberAt(20).ID, "stranger": 77, "self": r.self.ID}[who]
 		got := 0
-		for _, s := range r.ballot(Vote{From: asker, Says: Silent, Ask: true}).Sends {
+		for _, s := range r.receiveVote(Vote{From: asker, Says: Silent, Ask: true}).Sends {
 			if len(s.To) == 0 || who == "self" {
 				t.Errorf("%s: sends %+v to %v", who, s.Msg, s.To)
 			}
@@ -78,10 +78,10 @@ func TestWhoIsAnswered(t *testing.T) {
 
 // Each vote has a higher number than the one before, or its receiver would ignore it.
 func TestVotesAreNumbered(t *testing.T) {
-	r := newRig(t, 7)
-	r.says(Silent)
-	r.ballot(Vote{From: recOf(1).ID, Ask: true})
-	r.says(Hears)
+	r := newFixture(t, 7)
+	r.setOwnEvidence(Silent)
+	r.receiveVote(Vote{From: recOf(1).ID, Ask: true})
+	r.setOwnEvidence(Hears)
 	votes := r.sentVotes()
 	if len(votes) != 3 || votes[0].Seq >= votes[1].Seq || votes[1].Seq >= votes[2].Seq {
 		t.Errorf("sends %+v, want an accusation, an answer and a retraction, with rising numbers", votes)
@@ -93,19 +93,19 @@ func TestVotesAreNumbered(t *testing.T) {
 func TestWhenARefusalIsChecked(t *testing.T) {
 	for _, tt := range []struct {
 		why    string
-		before func(r *rig)
+		before func(r *fixture)
 		want   bool
 	}{
-		{"it has not dialled for a while", func(*rig) {}, true},
-		{"a dial is under way", func(r *rig) { r.about.watch.dialing = true }, false},
-		{"it has just dialled", func(r *rig) { r.about.watch.lastDialAt = r.now - redialAfter/8 }, false},
-		{"it accuses the member itself", func(r *rig) { r.says(NoRoute) }, false},
-		{"the member has raised its epoch", func(r *rig) { r.hear(r.about.ID, "2 alive") }, false},
+		{"it has not dialled for a while", func(*fixture) {}, true},
+		{"a dial is under way", func(r *fixture) { r.subject.watch.dialing = true }, false},
+		{"it has just dialled", func(r *fixture) { r.subject.watch.lastDialAt = r.now - redialAfter/8 }, false},
+		{"it accuses the member itself", func(r *fixture) { r.setOwnEvidence(NoRoute) }, false},
+		{"the member has raised its epoch", func(r *fixture) { r.receiveNews(r.subject.ID, "2 alive") }, false},
 	} {
-		r := newRig(t, 7)
+		r := newFixture(t, 7)
 		r.wait(time.Second)
 		tt.before(r)
-		out := r.ballot(Vote{From: recOf(1).ID, Epoch: 1, Says: Refuses})
+		out := r.receiveVote(Vote{From: recOf(1).ID, Epoch: 1, Says: Refuses})
 		if got := len(out.Dials) > 0; got != tt.want {
 			t.Errorf("%s: dials %v, want %v", tt.why, got, tt.want)
 		}
@@ -114,7 +114,7 @@ func TestWhenARefusalIsChecked(t *testing.T) {
 
 // Once the last vote has expired, the ticks may slow down again.
 func TestExpiredVotesNeedNoTicks(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	r.vote(1, Silent)
 	if r.wait(voteTTL - TickEvery); !r.Open() {
 		t.Error("nothing is open while a vote counts")

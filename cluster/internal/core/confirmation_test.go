@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// hear announces s, as parseRec reads it, about the member in question.
-func (r *rig) hear(from ID, s string, change ...func(*Rec)) *Output {
-	rec := r.table.export(r.about)
+// receiveNews announces s, as parseRec reads it, about the member in question.
+func (r *fixture) receiveNews(from ID, s string, change ...func(*Rec)) *Output {
+	rec := r.table.export(r.subject)
 	in := parseRec(r.t, s)
 	rec.Epoch = in.Epoch
 	rec.State = in.State
@@ -22,29 +22,29 @@ func (r *rig) hear(from ID, s string, change ...func(*Rec)) *Output {
 // Verdicts that may come from the far side of a broken network do not count at once.
 func TestHearsay(t *testing.T) {
 	other := recOf(1).ID
-	nothing := func(*rig) {}
+	nothing := func(*fixture) {}
 	for _, tt := range []struct {
 		why    string
-		before func(r *rig)
+		before func(r *fixture)
 		from   ID
 		news   string
 		counts bool
 	}{
 		{"a suspicion that somebody vouches for", nothing, other, "1 suspect overdue", true},
 		{"one that nobody vouches for", nothing, 0, "1 suspect overdue", false},
-		{"this peer misses the member too", func(r *rig) { r.says(Silent) }, 0, "1 suspect overdue", true},
-		{"it misses some others", func(r *rig) { r.confidence.silentPartners = watchWidth }, 0, "1 suspect overdue", false},
-		{"it misses many others", func(r *rig) { r.confidence.silentPartners = watchWidth + 1 }, 0, "1 suspect overdue", true},
+		{"this peer misses the member too", func(r *fixture) { r.setOwnEvidence(Silent) }, 0, "1 suspect overdue", true},
+		{"it misses some others", func(r *fixture) { r.confidence.silentPartners = watchWidth }, 0, "1 suspect overdue", false},
+		{"it misses many others", func(r *fixture) { r.confidence.silentPartners = watchWidth + 1 }, 0, "1 suspect overdue", true},
 		{"an address that nobody can dial", nothing, 0, "1 suspect unreachable", true},
 		{"a crash", nothing, other, "1 failed crashed", true},
 		{"a silent failure of one in rotation", nothing, other, "1 failed unreachable", false},
-		{"of a suspect", func(r *rig) { r.hear(other, "1 suspect overdue") }, other, "1 failed unreachable", true},
+		{"of a suspect", func(r *fixture) { r.receiveNews(other, "1 suspect overdue") }, other, "1 failed unreachable", true},
 		{"by its own word", nothing, recOf(6).ID, "1 failed unreachable", true},
 	} {
-		r := newRig(t, 7)
+		r := newFixture(t, 7)
 		tt.before(r)
-		r.hear(tt.from, tt.news)
-		if got := formatRec(&r.about.Rec); (got == tt.news) != tt.counts {
+		r.receiveNews(tt.from, tt.news)
+		if got := formatRec(&r.subject.Rec); (got == tt.news) != tt.counts {
 			t.Errorf("%s: got %q after %q", tt.why, got, tt.news)
 		}
 	}
@@ -63,12 +63,12 @@ func TestVouching(t *testing.T) {
 		{"1 suspect overdue", 0, 1, false},
 		{"1 failed crashed", 1, 1, true},
 	} {
-		r := newRig(t, 7)
+		r := newFixture(t, 7)
 		r.apply(parseRec(t, tt.rec))
 		r.confidence.doubtSince = tt.doubt
 		r.confidence.fewHeardTicks = tt.few
 		r.out.reset()
-		r.broadcaster.sendRows([]ID{recOf(1).ID}, r.about)
+		r.broadcaster.sendRows([]ID{recOf(1).ID}, r.subject)
 		if got := r.out.Sends[0].Msg.(News).From == r.self.ID; got != tt.vouches {
 			t.Errorf("%+v: vouches %v", tt, got)
 		}
@@ -78,60 +78,60 @@ func TestVouching(t *testing.T) {
 // A verdict that does not count at once is put to the member and its partners. The worst
 // one counts after askWait, measured from the first.
 func TestPendingVerdict(t *testing.T) {
-	r := newRig(t, 7)
-	r.says(Nothing)
+	r := newFixture(t, 7)
+	r.setOwnEvidence(Nothing)
 	table := func(s string) {
-		rec := r.table.export(r.about)
+		rec := r.table.export(r.subject)
 		in := parseRec(t, s)
 		rec.State = in.State
 		rec.Cause = in.Cause
 		r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
 	}
 	table("1 suspect overdue")
-	if newsTo(r.sends, r.about.ID, r.about.ID) == nil || !r.asked() {
+	if newsTo(r.sends, r.subject.ID, r.subject.ID) == nil || !r.askedForVotes() {
 		t.Error("the member or its partners were not asked")
 	}
 	r.wait(askWait / 2)
 	table("1 failed crashed")
 	table("1 suspect overdue")
 	r.wait(askWait/2 - 50*time.Millisecond)
-	if r.about.State != Alive {
-		t.Errorf("%v before askWait", r.about.State)
+	if r.subject.State != Alive {
+		t.Errorf("%v before askWait", r.subject.State)
 	}
 	r.wait(50 * time.Millisecond)
-	if got := formatRec(&r.about.Rec); got != "1 failed crashed" {
+	if got := formatRec(&r.subject.Rec); got != "1 failed crashed" {
 		t.Errorf("got %q, want the worst of the three", got)
 	}
 }
 
 // Each row is a verdict in a table, what happens while it waits, and the record after askWait.
 func TestPendingVerdictAndOtherNews(t *testing.T) {
-	votes := func(line string) func(*rig) { return func(r *rig) { r.votes(line) } }
+	votes := func(line string) func(*fixture) { return func(r *fixture) { r.votes(line) } }
 	for _, tt := range []struct {
 		why, table string
-		then       func(r *rig)
+		then       func(r *fixture)
 		want       string
 	}{
 		{"as many hear the member as miss it", "1 failed crashed", votes(".hs..."), "1 alive"},
 		{"more miss it", "1 failed crashed", votes(".hss.."), "1 failed crashed"},
-		{"it answers", "1 failed crashed", func(r *rig) { r.hear(r.about.ID, "1 suspect mute") }, "1 suspect mute"},
+		{"it answers", "1 failed crashed", func(r *fixture) { r.receiveNews(r.subject.ID, "1 suspect mute") }, "1 suspect mute"},
 		{"its partners decide something worse", "1 suspect overdue", votes(".nnnn."), "1 suspect unreachable"},
-		{"a verdict that was refuted does not come back", "1 failed crashed", func(r *rig) {
+		{"a verdict that was refuted does not come back", "1 failed crashed", func(r *fixture) {
 			r.vote(1, Hears)
 			r.wait(askWait)
 			r.vote(1, Silent)
 		}, "1 alive"},
 	} {
-		r := newRig(t, 7)
-		r.says(Nothing)
-		rec := r.table.export(r.about)
+		r := newFixture(t, 7)
+		r.setOwnEvidence(Nothing)
+		rec := r.table.export(r.subject)
 		in := parseRec(t, tt.table)
 		rec.State = in.State
 		rec.Cause = in.Cause
 		r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
 		tt.then(r)
 		r.wait(askWait)
-		if got := formatRec(&r.about.Rec); got != tt.want {
+		if got := formatRec(&r.subject.Rec); got != tt.want {
 			t.Errorf("%s: got %q, want %q", tt.why, got, tt.want)
 		}
 	}
@@ -140,8 +140,8 @@ func TestPendingVerdictAndOtherNews(t *testing.T) {
 // A member that has just sent news of itself is alive, even if its address refuses.
 func TestRefusalAfterNews(t *testing.T) {
 	for why, rec := range map[string]Rec{"it joins": recOf(2), "it raises its epoch": recOf(1)} {
-		r := newRig(t, 2)
-		r.says(Nothing)
+		r := newFixture(t, 2)
+		r.setOwnEvidence(Nothing)
 		r.wait(2 * silentAfter)
 		rec.Epoch = 2
 		r.quiet[rec.ID] = true
@@ -153,13 +153,13 @@ func TestRefusalAfterNews(t *testing.T) {
 	}
 }
 
-// asked reports whether this peer has asked for votes on the member in question since the
+// askedForVotes reports whether this peer has asked for votes on the member in question since the
 // last call.
-func (r *rig) asked() bool {
+func (r *fixture) askedForVotes() bool {
 	defer func() { r.sends = nil }()
 	return slices.ContainsFunc(r.sends, func(s Send) bool {
 		v, ok := s.Msg.(Vote)
-		return ok && v.Ask && v.About == r.about.ID
+		return ok && v.Ask && v.About == r.subject.ID
 	})
 }
 
@@ -173,10 +173,10 @@ func TestOwnFields(t *testing.T) {
 			"level":   func(rec *Rec) { rec.Level = 3 },
 			"wire":    func(rec *Rec) { rec.WireMax = 7 },
 		} {
-			r := newRig(t, 7)
+			r := newFixture(t, 7)
 			r.dials = nil
-			out := r.hear(recOf(1).ID, news, change)
-			a := r.about
+			out := r.receiveNews(recOf(1).ID, news, change)
+			a := r.subject
 			if got := a.Addr == moved || a.Version == "v9" || a.Level == 3 || a.WireMax == 7; got != taken {
 				t.Errorf("%s with another %s: taken %v", news, what, got)
 			}
@@ -195,12 +195,12 @@ func TestOwnFields(t *testing.T) {
 // A higher epoch refutes silence, but not that an address cannot be dialled.
 func TestEpochVoidsEvidence(t *testing.T) {
 	for said, want := range map[Evidence]Evidence{Silent: Nothing, Refuses: Nothing, NoRoute: NoRoute, Hears: Hears} {
-		r := newRig(t, 7)
-		r.says(said)
+		r := newFixture(t, 7)
+		r.setOwnEvidence(said)
 		r.vote(1, Silent)
-		r.hear(r.about.ID, "2 alive")
+		r.receiveNews(r.subject.ID, "2 alive")
 		r.tickNow()
-		if a := r.about; r.watches.ownVote(a) != want || len(a.votes) > 0 || a.accusedAt != 0 || a.refusedAt != 0 {
+		if a := r.subject; r.watches.ownVote(a) != want || len(a.votes) > 0 || a.accusedAt != 0 || a.refusedAt != 0 {
 			t.Errorf("after %v it says %v, want %v; %d votes, accused at %v", said, r.watches.ownVote(a), want, len(a.votes), a.accusedAt)
 		}
 	}
@@ -210,12 +210,12 @@ func TestEpochVoidsEvidence(t *testing.T) {
 // again at once. Nor does it restart the silence of a member that is not accused yet.
 func TestEvidenceAfterANewEpoch(t *testing.T) {
 	for before, want := range map[Evidence]Evidence{NoRoute: NoRoute, Hears: Silent} {
-		r := newRig(t, 7)
-		r.says(before)
-		r.quiet[r.about.ID] = before == Hears
+		r := newFixture(t, 7)
+		r.setOwnEvidence(before)
+		r.quiet[r.subject.ID] = before == Hears
 		r.wait(silentAfter - TickEvery)
 		r.sends = nil
-		r.hear(recOf(1).ID, "2 alive")
+		r.receiveNews(recOf(1).ID, "2 alive")
 		r.wait(TickEvery + 50*time.Millisecond)
 		if got := r.sentVotes(); len(got) != 1 || got[0].Says != want || got[0].Epoch != 2 {
 			t.Errorf("after %v it sends %+v, want %v in epoch 2", before, got, want)
@@ -226,13 +226,13 @@ func TestEvidenceAfterANewEpoch(t *testing.T) {
 // Votes that arrive before the record of their epoch decide when it arrives.
 func TestVotesBeforeTheirEpoch(t *testing.T) {
 	for _, before := range []string{"1 alive", "1 failed crashed"} {
-		r := newRig(t, 7)
+		r := newFixture(t, 7)
 		r.apply(parseRec(t, before))
 		for i := 1; i <= 4; i++ {
-			r.ballot(Vote{From: recOf(i).ID, Epoch: 2, Says: Silent})
+			r.receiveVote(Vote{From: recOf(i).ID, Epoch: 2, Says: Silent})
 		}
-		r.hear(r.about.ID, "2 alive")
-		if got := formatRec(&r.about.Rec); got != "2 suspect overdue" {
+		r.receiveNews(r.subject.ID, "2 alive")
+		if got := formatRec(&r.subject.Rec); got != "2 suspect overdue" {
 			t.Errorf("after %s: got %q, want 2 suspect overdue", before, got)
 		}
 	}
@@ -241,11 +241,11 @@ func TestVotesBeforeTheirEpoch(t *testing.T) {
 // While two accuse and one hears, the partners are asked in each tick.
 func TestInsist(t *testing.T) {
 	for votes, want := range map[string]bool{"ssh...": true, "sh....": false, "ssss..": false} {
-		r := newRig(t, 7)
+		r := newFixture(t, 7)
 		r.votes(votes)
-		r.asked()
+		r.askedForVotes()
 		r.wait(50 * time.Millisecond)
-		if got := r.asked(); got != want {
+		if got := r.askedForVotes(); got != want {
 			t.Errorf("%s: asks again %v, want %v", votes, got, want)
 		}
 	}
@@ -253,29 +253,29 @@ func TestInsist(t *testing.T) {
 
 // Two accusers need longer if this peer is out of rotation itself.
 func TestOutOfRotationWaitsLonger(t *testing.T) {
-	r := newRig(t, 7)
-	r.sitOut()
+	r := newFixture(t, 7)
+	r.leaveRotation()
 	r.votes("ss....")
 	r.wait(doubtWait - 50*time.Millisecond)
-	if r.about.State != Alive {
-		t.Errorf("%v before doubtWait", r.about.State)
+	if r.subject.State != Alive {
+		t.Errorf("%v before doubtWait", r.subject.State)
 	}
 	r.wait(50 * time.Millisecond)
-	if r.about.State != Suspect {
-		t.Errorf("%v after doubtWait", r.about.State)
+	if r.subject.State != Suspect {
+		t.Errorf("%v after doubtWait", r.subject.State)
 	}
 }
 
 // A suspect fails after buryAfter, also without SWIM's verdict.
 func TestSuspectFailsWithoutSwim(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	r.votes("ssss..")
 	began := r.now
-	for r.about.State == Suspect && r.now < began+2*suspectTimeout {
+	for r.subject.State == Suspect && r.now < began+2*suspectTimeout {
 		r.vote(1, Silent)
 		r.wait(TickEvery)
 	}
-	if took := r.now - began; r.about.State != Failed || took < suspectTimeout+askWait || took > suspectTimeout+askWait+2*TickEvery {
-		t.Errorf("%v after %v, want failed after %v", r.about.State, took, suspectTimeout+askWait)
+	if took := r.now - began; r.subject.State != Failed || took < suspectTimeout+askWait || took > suspectTimeout+askWait+2*TickEvery {
+		t.Errorf("%v after %v, want failed after %v", r.subject.State, took, suspectTimeout+askWait)
 	}
 }

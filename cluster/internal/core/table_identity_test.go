@@ -81,7 +81,7 @@ func TestNames(t *testing.T) {
 		t.Run(tt.why, func(t *testing.T) {
 			permutations(len(tt.members), func(order []int) {
 				for _, together := range []bool{true, false} {
-					r := newRig(t, 3)
+					r := newFixture(t, 3)
 					shown := map[ID]bool{}
 					follow := func(out *Output) { // what the changes make of the view is what is shown
 						for _, ch := range out.Changes {
@@ -149,7 +149,7 @@ func TestReplacedAndAlive(t *testing.T) {
 // A peer that is told by one message that an unknown start replaced it refutes that at
 // once, also if it has just refuted something else.
 func TestToldWhoReplacedIt(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	back := parseMember(t, "5 a 1 alive") // with a clock that was set back
 	r.step(News{Recs: []Rec{parseMember(t, "6 a 1 alive")}})
 	r.sends = nil
@@ -171,12 +171,12 @@ func TestToldWhoReplacedIt(t *testing.T) {
 // A peer refutes only a start that takes its place. It does not name a forgotten one as
 // its predecessor.
 func TestForgottenHeir(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	heir := recOf(9)
 	heir.Prev = r.self.ID
 	heir.State = Forgotten
 	r.step(News{Recs: []Rec{heir}})
-	r.tells("1 replaced")
+	r.receiveClaim("1 replaced")
 	if r.self.Prev != 0 {
 		t.Errorf("names %d as its predecessor", r.self.Prev)
 	}
@@ -184,7 +184,7 @@ func TestForgottenHeir(t *testing.T) {
 
 // A peer that leaves still shows itself, also beside a live instance of its name.
 func TestLeaverShowsItself(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	r.step(News{Recs: []Rec{parseMember(t, "5 "+r.self.Name+" 1 alive")}})
 	r.step(Leave{})
 	if in, ok := r.Shown(r.self.ID); !ok || in.Shown != Left {
@@ -195,7 +195,7 @@ func TestLeaverShowsItself(t *testing.T) {
 // Each row is the next record of one name, the instances for which it causes an update,
 // and the number of warnings: one for each instance that comes into conflict.
 func TestConflictsAreReported(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	for _, tt := range []struct {
 		member   string
 		updated  []ID
@@ -231,7 +231,7 @@ func warningsIn(out *Output) (n int) {
 
 // A forgotten name is forgotten for all; whoever lives is not.
 func TestForget(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	var recs []Rec
 	for _, s := range []string{"5 a 1 failed", "6 a 2 left", "7 b 3 failed", "8 c 4 alive", "9 d 5 suspect"} {
 		recs = append(recs, parseMember(t, s))
@@ -279,14 +279,14 @@ func TestForgetInstances(t *testing.T) {
 		{"replaced is for good", []string{"5 a 1 failed", "6 b 1 alive"}, false, true, Replaced},
 		{"a later start does not undo forgetting", []string{"5 a 1 forgotten", "6 b 1 alive"}, false, true, Forgotten},
 	} {
-		r := newRig(t, 3)
+		r := newFixture(t, 3)
 		r.step(Remembered{[]Memory{{ID: 5, Name: "a", Addr: recOf(8).Addr}, {ID: 9, Name: "z", Addr: recOf(9).Addr}}})
 		for _, s := range tt.members {
 			r.step(News{Recs: []Rec{parseMember(t, s)}})
 		}
 		if tt.cutOff {
 			r.quiet[5] = true
-			r.undergo("deaf 35s")
+			r.playOutage("deaf 35s")
 		}
 		if _, gone := r.Departed("a"); gone != tt.gone {
 			t.Errorf("%s: gone %v, want %v", tt.why, gone, tt.gone)
@@ -304,7 +304,7 @@ func TestForgetInstances(t *testing.T) {
 
 // A peer does not forget itself, not even while it leaves.
 func TestForgetItself(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	r.step(Leave{})
 	_, gone := r.Departed(r.self.Name)
 	if r.step(Forget{Name: r.self.Name}); gone || r.self.State != Left {
@@ -319,7 +319,7 @@ func TestNamesInCase(t *testing.T) {
 		"5 web 1 left, 6 Web 2 alive":                                    0,
 		"5 web 1 suspect, 6 web 2 alive":                                 0,
 	} {
-		r := newRig(t, 3)
+		r := newFixture(t, 3)
 		got := 0
 		for s := range strings.SplitSeq(members, ", ") {
 			got += warningsIn(r.step(News{Recs: []Rec{parseMember(t, s)}}))

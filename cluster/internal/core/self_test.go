@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// tells lets another say of this peer what s says.
-func (r *rig) tells(s string) {
+// receiveClaim lets another say of this peer what s says.
+func (r *fixture) receiveClaim(s string) {
 	r.selfState.outageBeganAt = 0 // however soon, it is another outage
 	rec := r.table.export(r.self)
 	in := parseRec(r.t, s)
@@ -18,8 +18,8 @@ func (r *rig) tells(s string) {
 	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
 }
 
-// sitOut takes this peer out of rotation for an hour.
-func (r *rig) sitOut() {
+// leaveRotation takes this peer out of rotation for an hour.
+func (r *fixture) leaveRotation() {
 	r.table.edit(r.self, func() {
 		r.self.State = Suspect
 		r.self.Cause = Overdue
@@ -58,10 +58,10 @@ func TestTold(t *testing.T) {
 		{"SWIM's verdict says nothing of dials", []string{"1 failed unreachable"}, "3 alive"},
 	} {
 		t.Run(tt.why, func(t *testing.T) {
-			r := newRig(t, 7)
+			r := newFixture(t, 7)
 			for _, s := range tt.told {
 				r.sends = nil
-				r.tells(s)
+				r.receiveClaim(s)
 			}
 			if got := formatRec(&r.self.Rec); got != tt.want {
 				t.Errorf("got %q, want %q", got, tt.want)
@@ -89,10 +89,10 @@ func TestToldOfThePast(t *testing.T) {
 		{"out leave", "3 suspect overdue", "3 left"},
 		{"out leave", "3 left", ""},
 	} {
-		r := newRig(t, 7)
-		r.undergo(tt.story)
+		r := newFixture(t, 7)
+		r.playOutage(tt.story)
 		r.sends = nil
-		r.tells(tt.told)
+		r.receiveClaim(tt.told)
 		got := ""
 		if n := newsTo(r.sends, recOf(1).ID, r.self.ID); n != nil {
 			got = formatRec(n)
@@ -106,8 +106,8 @@ func TestToldOfThePast(t *testing.T) {
 // What a peer tells an earlier instance at its address comes back to it. An answer to that
 // would come back as well, and so on without end.
 func TestToldByItself(t *testing.T) {
-	r := newRig(t, 7)
-	r.tells("1 suspect unreachable")
+	r := newFixture(t, 7)
+	r.receiveClaim("1 suspect unreachable")
 	r.sends = nil
 	r.step(News{From: r.self.ID, Recs: []Rec{r.table.export(r.self)}})
 	if len(r.sends) > 0 {
@@ -118,32 +118,32 @@ func TestToldByItself(t *testing.T) {
 // Whoever asks whether a verdict stands is told so by a peer that is out of rotation:
 // its partners hear it, and their word alone would keep the two views apart.
 func TestToldOfWhatStands(t *testing.T) {
-	r := newRig(t, 7)
-	r.tells("1 suspect unreachable")
+	r := newFixture(t, 7)
+	r.receiveClaim("1 suspect unreachable")
 	r.sends = nil
-	r.tells("1 suspect unreachable")
+	r.receiveClaim("1 suspect unreachable")
 	n := newsTo(r.sends, recOf(1).ID, r.self.ID)
 	if n == nil || formatRec(n) != "1 suspect unreachable" {
 		t.Fatalf("answer %+v, want 1 suspect unreachable", n)
 	}
 
-	o := newRig(t, 7) // one that missed the verdict
-	out := o.table.export(o.about)
+	o := newFixture(t, 7) // one that missed the verdict
+	out := o.table.export(o.subject)
 	out.State = Suspect
 	out.Cause = Unreachable
 	o.step(Table{From: recOf(1).ID, Recs: []Rec{out}})
-	if o.about.State != Alive || newsTo(o.sends, o.about.ID, o.about.ID) == nil {
-		t.Fatalf("%s, want it alive until it was asked", formatRec(&o.about.Rec))
+	if o.subject.State != Alive || newsTo(o.sends, o.subject.ID, o.subject.ID) == nil {
+		t.Fatalf("%s, want it alive until it was asked", formatRec(&o.subject.Rec))
 	}
-	o.step(News{From: o.about.ID, Recs: []Rec{out}})
-	if got := formatRec(&o.about.Rec); got != "1 suspect unreachable" {
+	o.step(News{From: o.subject.ID, Recs: []Rec{out}})
+	if got := formatRec(&o.subject.Rec); got != "1 suspect unreachable" {
 		t.Errorf("got %q after its own word", got)
 	}
 }
 
 // Each further relapse within relapseWithin doubles how long all must have been well.
 func TestDamping(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	for relapse, want := range []time.Duration{0, minDamping, 2 * minDamping, 4 * minDamping, 8 * minDamping, maxDamping, maxDamping} {
 		rec := r.table.export(r.self)
 		rec.State = Suspect
@@ -166,7 +166,7 @@ func TestDamping(t *testing.T) {
 		r.wait(time.Minute)
 	}
 	r.wait(relapseWindow)
-	r.tells(formatRec(&Rec{Epoch: r.self.Epoch, State: Suspect, Cause: Overdue}))
+	r.receiveClaim(formatRec(&Rec{Epoch: r.self.Epoch, State: Suspect, Cause: Overdue}))
 	if r.self.State != Alive {
 		t.Error("after a long time in rotation the return is not free")
 	}
@@ -175,8 +175,8 @@ func TestDamping(t *testing.T) {
 // Verdicts that follow one another within silentAfter are signs of one outage.
 func TestOneOutageCountsOnce(t *testing.T) {
 	for gap, relapse := range map[time.Duration]bool{time.Millisecond: false, time.Second: false, silentAfter: true} {
-		r := newRig(t, 7)
-		r.tells("1 failed crashed")
+		r := newFixture(t, 7)
+		r.receiveClaim("1 failed crashed")
 		r.wait(gap)
 		rec := r.table.export(r.self)
 		rec.State = Failed
@@ -193,9 +193,9 @@ func TestOneOutageCountsOnce(t *testing.T) {
 }
 
 // accuse lets partners of this peer vote on it.
-func (r *rig) accuse(line string) {
+func (r *fixture) accuse(line string) {
 	for i := range len(line) {
-		if e := evidences[line[i]]; e != Nothing {
+		if e := evidenceByLetter[line[i]]; e != Nothing {
 			r.seq++
 			r.step(VoteIn{Vote{About: r.self.ID, From: recOf(i + 1).ID, Epoch: r.self.Epoch, Seq: r.seq, Says: e}})
 		}
@@ -204,7 +204,7 @@ func (r *rig) accuse(line string) {
 
 // A later vote of a partner stands, whichever comes last.
 func TestVotesOnThisPeer(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	v := func(from int, seq uint64, e Evidence) {
 		r.step(VoteIn{Vote{About: r.self.ID, From: recOf(from).ID, Epoch: 1, Seq: seq, Says: e}})
 	}
@@ -233,12 +233,12 @@ func TestVotesOnThisPeer(t *testing.T) {
 // A time in which this process did not run is no time in which all was well, nor one in
 // rotation.
 func TestStallsDoNotHeal(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	stall := func(d time.Duration) {
 		r.now += d
 		r.step(Late{Gap: d})
 	}
-	r.tells("1 suspect overdue")
+	r.receiveClaim("1 suspect overdue")
 	r.wait(partitionWindow + time.Second)
 	stall(2 * relapseWindow)
 	rec := r.table.export(r.self)
@@ -259,7 +259,7 @@ func TestStallsDoNotHeal(t *testing.T) {
 
 // Nor is it one in which nobody was heard.
 func TestStalledWhenCutOff(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	for _, p := range r.watches.partners {
 		r.quiet[p.ID] = true
 	}
@@ -267,18 +267,18 @@ func TestStalledWhenCutOff(t *testing.T) {
 	r.now += time.Hour
 	r.step(Late{Gap: time.Hour})
 	r.tickNow()
-	if i, _ := r.Shown(r.about.ID); i.Shown != Suspect {
+	if i, _ := r.Shown(r.subject.ID); i.Shown != Suspect {
 		t.Errorf("a member is shown as %s after five seconds, want suspect", i.Shown)
 	}
 	r.wait(suspectTimeout)
-	if i, _ := r.Shown(r.about.ID); i.Shown != Failed {
+	if i, _ := r.Shown(r.subject.ID); i.Shown != Failed {
 		t.Errorf("a member is shown as %s after %v, want failed", i.Shown, suspectTimeout)
 	}
 }
 
 // A peer that leaves says so, and nothing more of anybody.
 func TestLeave(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	r.step(Leave{})
 	if got := formatRec(&r.self.Rec); got != "2 left" {
 		t.Errorf("got %q, want 2 left", got)
@@ -301,8 +301,8 @@ func TestLeave(t *testing.T) {
 
 // The others understand a goodbye, even when somebody forged the last epoch there is.
 func TestLeaveInTheLastEpoch(t *testing.T) {
-	r := newRig(t, 7)
-	r.tells("1099511627776 left")
+	r := newFixture(t, 7)
+	r.receiveClaim("1099511627776 left")
 	r.sends = nil
 	r.step(Leave{})
 	told := newsTo(r.sends, recOf(1).ID, r.self.ID)
@@ -317,14 +317,14 @@ func TestLeaveInTheLastEpoch(t *testing.T) {
 
 // Whoever waits to come back does not wait for a partner that is out for good.
 func TestBackWithoutTheDead(t *testing.T) {
-	r := newRig(t, 3)
-	rec := r.table.export(r.about)
+	r := newFixture(t, 3)
+	rec := r.table.export(r.subject)
 	rec.State = Suspect
 	rec.Cause = Overdue
 	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
-	r.quiet[r.about.ID] = true
-	r.tells("1 suspect overdue")
-	r.tells(formatRec(&Rec{Epoch: r.self.Epoch, State: Suspect, Cause: Overdue}))
+	r.quiet[r.subject.ID] = true
+	r.receiveClaim("1 suspect overdue")
+	r.receiveClaim(formatRec(&Rec{Epoch: r.self.Epoch, State: Suspect, Cause: Overdue}))
 	if r.self.State != Suspect {
 		t.Fatal("the second return is free")
 	}
@@ -337,8 +337,8 @@ func TestBackWithoutTheDead(t *testing.T) {
 // A partner that accuses this peer in an earlier epoch is told of the present one.
 func TestAccusedInThePast(t *testing.T) {
 	for says, want := range map[Evidence]bool{Silent: true, Hears: false} {
-		r := newRig(t, 7)
-		r.tells("1 suspect overdue")
+		r := newFixture(t, 7)
+		r.receiveClaim("1 suspect overdue")
 		r.sends = nil
 		r.step(VoteIn{Vote{About: r.self.ID, From: recOf(1).ID, Epoch: 1, Seq: 1, Says: says}})
 		if told := newsTo(r.sends, recOf(1).ID, r.self.ID) != nil; told != want || len(r.selfState.votes) > 0 {
@@ -351,18 +351,18 @@ func TestAccusedInThePast(t *testing.T) {
 func TestDampingBeginsAnew(t *testing.T) {
 	for _, tt := range []struct {
 		why  string
-		do   func(r *rig)
+		do   func(r *fixture)
 		more time.Duration
 	}{
-		{"all is well", func(*rig) {}, 0},
-		{"a partner hears it", func(r *rig) { r.accuse("h") }, 0},
-		{"a partner accuses it", func(r *rig) { r.accuse("s") }, 10*time.Second + renewEvery + TickEvery},
-		{"it misses a third of its partners", func(r *rig) { r.miss(2, 5*time.Second) }, 0},
-		{"it misses half of them", func(r *rig) { r.miss(3, 5*time.Second) }, 15 * time.Second},
+		{"all is well", func(*fixture) {}, 0},
+		{"a partner hears it", func(r *fixture) { r.accuse("h") }, 0},
+		{"a partner accuses it", func(r *fixture) { r.accuse("s") }, 10*time.Second + renewEvery + TickEvery},
+		{"it misses a third of its partners", func(r *fixture) { r.silencePartners(2, 5*time.Second) }, 0},
+		{"it misses half of them", func(r *fixture) { r.silencePartners(3, 5*time.Second) }, 15 * time.Second},
 	} {
-		r := newRig(t, 7)
-		r.tells("1 suspect overdue")
-		r.tells("2 suspect overdue")
+		r := newFixture(t, 7)
+		r.receiveClaim("1 suspect overdue")
+		r.receiveClaim("2 suspect overdue")
 		began := r.now
 		r.wait(10 * time.Second)
 		tt.do(r)
@@ -375,8 +375,8 @@ func TestDampingBeginsAnew(t *testing.T) {
 	}
 }
 
-// miss lets this peer hear nothing of n partners for d.
-func (r *rig) miss(n int, d time.Duration) {
+// silencePartners lets this peer hear nothing of n partners for d.
+func (r *fixture) silencePartners(n int, d time.Duration) {
 	for i := range n {
 		r.quiet[recOf(i+1).ID] = true
 	}

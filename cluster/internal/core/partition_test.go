@@ -17,7 +17,7 @@ type cost struct {
 
 // partition cuts n members in halves and heals them. It also returns how often one was shown
 // as out of rotation in its own half.
-func partition(t *testing.T, n int) (cut, heal cost, wronged int) {
+func partition(t *testing.T, n int) (cut, heal cost, falseSuspicions int) {
 	s := newScenario(max(firstSeed(), 1))
 	w := s.w
 	s.do("start " + strconv.Itoa(n))
@@ -41,11 +41,11 @@ func partition(t *testing.T, n int) (cut, heal cost, wronged int) {
 	heal = phase("heal")
 	for _, ch := range w.history[s.marked:] {
 		if o := w.proc(ch.about); ch.from == Alive && ch.to > Alive && (o.h.index < n/2) == (ch.viewer.h.index < n/2) {
-			wronged++
+			falseSuspicions++
 		}
 	}
-	t.Logf("%d members: cut %+v, heal %+v, wronged %d", n, cut, heal, wronged)
-	return cut, heal, wronged
+	t.Logf("%d members: cut %+v, heal %+v, wronged %d", n, cut, heal, falseSuspicions)
+	return cut, heal, falseSuspicions
 }
 
 // What a partition costs each member does not grow with the cluster.

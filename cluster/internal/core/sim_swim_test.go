@@ -78,14 +78,14 @@ func (s *swimNode) add(st swimState) *swimMember {
 	return m
 }
 
-// take merges what is said of one member.
-func (s *swimNode) take(st swimState) {
+// apply merges what is said of one member.
+func (s *swimNode) apply(st swimState) {
 	p := s.p
 	if st.id == p.id {
 		if st.state != swimAlive && !s.left && st.inc >= s.inc {
 			s.inc = st.inc + 1
 			s.byID[p.id].inc = s.inc
-			s.tell(s.byID[p.id].swimState)
+			s.queueBroadcast(s.byID[p.id].swimState)
 		}
 		return
 	}
@@ -96,7 +96,7 @@ func (s *swimNode) take(st swimState) {
 			st.state = swimAlive
 		}
 		m = s.add(st)
-		s.tell(st)
+		s.queueBroadcast(st)
 		if st.state >= swimDead {
 			m.died = p.w.now
 		}
@@ -114,14 +114,14 @@ func (s *swimNode) take(st swimState) {
 	m.inc = st.inc
 	m.by = st.by
 	m.suspected++
-	s.tell(m.swimState)
+	s.queueBroadcast(m.swimState)
 	switch {
 	case st.state == swimSuspect:
 		timer := m.suspected
 		n := math.Max(1, math.Log10(float64(len(s.members))))
 		p.w.after(time.Duration(4*n*float64(time.Second)), p.do(func() {
 			if m.suspected == timer && m.state == swimSuspect {
-				s.take(swimState{id: m.id, addr: m.addr, inc: m.inc, state: swimDead, by: p.id})
+				s.apply(swimState{id: m.id, addr: m.addr, inc: m.inc, state: swimDead, by: p.id})
 			}
 		}))
 	case st.state >= swimDead:
@@ -134,17 +134,17 @@ func (s *swimNode) take(st swimState) {
 	}
 }
 
-// tell queues what is said of one member; it takes the place of what was said.
-func (s *swimNode) tell(st swimState) {
+// queueBroadcast queues what is said of one member; it takes the place of what was said.
+func (s *swimNode) queueBroadcast(st swimState) {
 	s.queue = slices.DeleteFunc(s.queue, func(b *broadcast) bool { return b.about == st.id })
-	s.queue = append(s.queue, &broadcast{about: st.id, deliver: func(o *simProc) { o.swim.take(st) }})
+	s.queue = append(s.queue, &broadcast{about: st.id, deliver: func(o *simProc) { o.swim.apply(st) }})
 }
 
 func (s *swimNode) leave() {
 	s.left = true
 	m := s.byID[s.p.id]
 	m.state = swimLeft
-	s.tell(m.swimState)
+	s.queueBroadcast(m.swimState)
 }
 
 func (s *swimNode) states() []swimState {
@@ -164,7 +164,7 @@ func (s *swimNode) merge(all []swimState) {
 			}
 			st.state = swimSuspect
 		}
-		s.take(st)
+		s.apply(st)
 	}
 }
 
@@ -250,7 +250,7 @@ func (s *swimNode) probe() {
 	w.after(probeEvery-time.Millisecond, p.do(func() {
 		if !answered() {
 			s.open = 0
-			s.take(swimState{id: m.id, addr: m.addr, inc: m.inc, state: swimSuspect, by: p.id})
+			s.apply(swimState{id: m.id, addr: m.addr, inc: m.inc, state: swimSuspect, by: p.id})
 		}
 	}))
 }

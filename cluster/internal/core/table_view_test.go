@@ -11,8 +11,8 @@ import (
 func TestChangesAreReported(t *testing.T) {
 	info := []LogLevel{LogInfo}
 	warn := []LogLevel{LogWarn}
-	r := newRig(t, 7)
-	id := r.about.ID
+	r := newFixture(t, 7)
+	id := r.subject.ID
 	since := r.now
 	for _, tt := range []struct {
 		news              string
@@ -31,7 +31,7 @@ func TestChangesAreReported(t *testing.T) {
 		if r.now += time.Second; tt.want.Kind == Changed {
 			since = r.now
 		}
-		out := r.hear(id, tt.news)
+		out := r.receiveNews(id, tt.news)
 		var logs []LogLevel
 		for _, l := range out.Logs {
 			logs = append(logs, l.Level)
@@ -50,17 +50,17 @@ func TestChangesAreReported(t *testing.T) {
 
 func TestWhyAMemberIsNoLongerShown(t *testing.T) {
 	for news, want := range map[string]ChangeKind{"1 forgotten": Dropped, "1 replaced": Replaces} {
-		r := newRig(t, 4)
-		if got := r.hear(r.about.ID, news).Changes; len(got) != 1 || got[0].Kind != want {
+		r := newFixture(t, 4)
+		if got := r.receiveNews(r.subject.ID, news).Changes; len(got) != 1 || got[0].Kind != want {
 			t.Errorf("%s: got %v, want kind %v", news, got, want)
 		}
 	}
 }
 
 func TestOnlyThisPeerIsShownAsSelf(t *testing.T) {
-	r := newRig(t, 2)
+	r := newFixture(t, 2)
 	self, _ := r.Shown(r.Self())
-	other, _ := r.Shown(r.about.ID)
+	other, _ := r.Shown(r.subject.ID)
 	if !self.Self || other.Self {
 		t.Errorf("this peer %v, another %v, want true and false", self.Self, other.Self)
 	}
@@ -68,7 +68,7 @@ func TestOnlyThisPeerIsShownAsSelf(t *testing.T) {
 
 // Only the first table of a large cluster is logged as one line.
 func TestLaterJoinsAreLogged(t *testing.T) {
-	r := newRig(t, 2*maxDirectClusterSize)
+	r := newFixture(t, 2*maxDirectClusterSize)
 	rec := recOf(1000)
 	if logs := r.step(News{From: rec.ID, Recs: []Rec{rec}}).Logs; len(logs) != 1 || logs[0].Text != "member joined" {
 		t.Errorf("logs %v, want that it joined", logs)
@@ -77,35 +77,35 @@ func TestLaterJoinsAreLogged(t *testing.T) {
 
 // What this peer alone observes makes a member look worse only where its record says less.
 func TestWhatIsShown(t *testing.T) {
-	cutOff := func(r *rig, d time.Duration) { r.hearOnly(); r.wait(silentAfter + TickEvery + d) }
+	cutOff := func(r *fixture, d time.Duration) { r.hearOnly(); r.wait(silentAfter + TickEvery + d) }
 	for _, tt := range []struct {
 		why         string
-		do          func(r *rig)
+		do          func(r *fixture)
 		self, about string
 	}{
-		{"SWIM alone changes nothing", func(r *rig) { r.step(Swim{Peer: r.about.ID, Dead: true}) }, "alive", "alive"},
-		{"a refusal does not show at once", func(r *rig) { r.votes("rhhhhh") }, "alive", "alive"},
-		{"a suspect keeps its cause when it refuses", func(r *rig) {
-			r.learn("1 suspect lossy", r.about.ID)
+		{"SWIM alone changes nothing", func(r *fixture) { r.step(Swim{Peer: r.subject.ID, Dead: true}) }, "alive", "alive"},
+		{"a refusal does not show at once", func(r *fixture) { r.votes("rhhhhh") }, "alive", "alive"},
+		{"a suspect keeps its cause when it refuses", func(r *fixture) {
+			r.receiveOwnNews("1 suspect lossy", r.subject.ID)
 			r.votes("rhhhhh")
 			r.wait(TickEvery)
 		}, "alive", "suspect lossy"},
-		{"and when this peer doubts", func(r *rig) { r.learn("1 suspect lossy", r.about.ID); cutOff(r, 0) }, "alive", "suspect lossy"},
-		{"a peer that is cut off for long still selects itself", func(r *rig) { cutOff(r, suspectTimeout) }, "alive", "failed unreachable"},
-		{"it believes that a member left", func(r *rig) { cutOff(r, suspectTimeout); r.learn("1 left", r.about.ID) }, "alive", "left"},
-		{"and that it left itself", func(r *rig) { cutOff(r, 0); r.step(Leave{}) }, "left", "suspect overdue"},
-		{"a suspect that hears others does not select itself", func(r *rig) { r.tells("1 suspect unreachable") }, "suspect unreachable", "alive"},
-		{"a member that is heard again shows at once, even if it was never accused", func(r *rig) {
+		{"and when this peer doubts", func(r *fixture) { r.receiveOwnNews("1 suspect lossy", r.subject.ID); cutOff(r, 0) }, "alive", "suspect lossy"},
+		{"a peer that is cut off for long still selects itself", func(r *fixture) { cutOff(r, suspectTimeout) }, "alive", "failed unreachable"},
+		{"it believes that a member left", func(r *fixture) { cutOff(r, suspectTimeout); r.receiveOwnNews("1 left", r.subject.ID) }, "alive", "left"},
+		{"and that it left itself", func(r *fixture) { cutOff(r, 0); r.step(Leave{}) }, "left", "suspect overdue"},
+		{"a suspect that hears others does not select itself", func(r *fixture) { r.receiveClaim("1 suspect unreachable") }, "suspect unreachable", "alive"},
+		{"a member that is heard again shows at once, even if it was never accused", func(r *fixture) {
 			r.step(Late{Gap: stallWindow})
 			r.hearOnly(r.table.rows[recOf(1).ID])
 			r.wait(silentAfter + TickEvery)
-			r.step(Heard{Peer: r.about.ID})
+			r.step(Heard{Peer: r.subject.ID})
 		}, "alive", "alive"},
 	} {
-		r := newRig(t, 7)
+		r := newFixture(t, 7)
 		r.now += time.Millisecond
 		tt.do(r)
-		if self, about := r.shows(r.Self()), r.shows(r.about.ID); self != tt.self || about != tt.about {
+		if self, about := r.shownAs(r.Self()), r.shownAs(r.subject.ID); self != tt.self || about != tt.about {
 			t.Errorf("%s: shows itself %q and the member %q, want %q and %q", tt.why, self, about, tt.self, tt.about)
 		}
 	}
@@ -114,25 +114,25 @@ func TestWhatIsShown(t *testing.T) {
 // A member that refuses this peer alone is shown as alive again once it is no partner:
 // nothing else would end that.
 func TestRefusalEndsWithTheWatch(t *testing.T) {
-	r := newRig(t, 30)
-	nearer := r.along(1).ID
-	r.learn("1 left", nearer)
-	r.about = r.along(3)
-	r.says(Refuses)
-	r.ballot(Vote{From: r.along(2).ID, Says: Hears})
+	r := newFixture(t, 30)
+	nearer := r.ringMemberAt(1).ID
+	r.receiveOwnNews("1 left", nearer)
+	r.subject = r.ringMemberAt(3)
+	r.setOwnEvidence(Refuses)
+	r.receiveVote(Vote{From: r.ringMemberAt(2).ID, Says: Hears})
 	r.wait(TickEvery)
-	before := r.shows(r.about.ID)
-	r.learn("2 alive", nearer)
-	if got := r.shows(r.about.ID); before != "suspect unreachable" || got != "alive" {
+	before := r.shownAs(r.subject.ID)
+	r.receiveOwnNews("2 alive", nearer)
+	if got := r.shownAs(r.subject.ID); before != "suspect unreachable" || got != "alive" {
 		t.Errorf("shown %q and then %q, want suspect unreachable and then alive", before, got)
 	}
 }
 
 // A crashed member has no process, so the search for it is not urgent.
 func TestCrashedMemberIsLookedForLater(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	r.votes("rrrr..")
-	soon, later := r.contacted(maxReconnectWait / 2)[r.about.ID], r.contacted(maxReconnectWait)[r.about.ID]
+	soon, later := r.contacted(maxReconnectWait / 2)[r.subject.ID], r.contacted(maxReconnectWait)[r.subject.ID]
 	if soon != 0 || later == 0 {
 		t.Errorf("%d dials soon and %d later, want only later ones", soon, later)
 	}
@@ -140,7 +140,7 @@ func TestCrashedMemberIsLookedForLater(t *testing.T) {
 
 // Members that had failed before this peer heard of them are no sign of a broken network.
 func TestOldFailuresAreNoSplit(t *testing.T) {
-	r := newRig(t, 4)
+	r := newFixture(t, 4)
 	recs := tableOf(10)[4:]
 	for i := range recs {
 		recs[i].State = Failed
@@ -152,12 +152,12 @@ func TestOldFailuresAreNoSplit(t *testing.T) {
 
 // Names, addresses and votes can be forged, so memory must not grow with their number.
 func TestRowsLeaveNothingBehind(t *testing.T) {
-	r := newRig(t, 4)
+	r := newFixture(t, 4)
 	r.votes("hhh")
 	if len(r.table.scheduled) != 1 {
 		t.Errorf("%d rows are looked at in each tick after two votes on one, want 1", len(r.table.scheduled))
 	}
-	r.hear(r.about.ID, "2 left", func(rec *Rec) { rec.Prev = 77 })
+	r.receiveNews(r.subject.ID, "2 left", func(rec *Rec) { rec.Prev = 77 })
 	r.now += r.cfg.ForgetAfter
 	r.tickNow()
 	if len(r.table.rows) != 3 || len(r.table.byName) != 3 || len(r.table.byAddr) != 3 || len(r.table.successors) != 0 {

@@ -30,7 +30,7 @@ func TestRecords(t *testing.T) {
 		{"nor a record of it", []Input{Record{Peer: id, Number: maxNumber + 1}}, 1, false},
 		{"of one that is unknown", []Input{Number{Peer: 77, Number: 5}, Record{Peer: 77, Number: 5}}, 1, false},
 	} {
-		r := newRig(t, 3)
+		r := newFixture(t, 3)
 		for _, in := range tt.in {
 			r.step(in)
 		}
@@ -45,7 +45,7 @@ func TestRecords(t *testing.T) {
 }
 
 // requests counts how often this peer asked for the record of id since the last call.
-func (r *rig) requests(id ID) (n int) {
+func (r *fixture) requests(id ID) (n int) {
 	for _, s := range r.sends {
 		if w, ok := s.Msg.(Want); ok && w.Owner == id {
 			n++
@@ -58,8 +58,8 @@ func (r *rig) requests(id ID) (n int) {
 // A missing record is requested at once, and then less and less often, no
 // matter how often it is announced, until its owner is gone.
 func TestRequestsBackOff(t *testing.T) {
-	r := newRig(t, 3)
-	id := r.about.ID
+	r := newFixture(t, 3)
+	id := r.subject.ID
 	for _, tt := range []struct {
 		lasts       time.Duration
 		least, most int
@@ -86,7 +86,7 @@ func TestRequestsBackOff(t *testing.T) {
 // A member that relays a number is asked at once. Then the owner and others take turns, and answer
 // over streams.
 func TestWhoIsAsked(t *testing.T) {
-	r := newRig(t, 5)
+	r := newFixture(t, 5)
 	rec := recOf(1)
 	rec.Number = 2
 	r.sends = nil
@@ -140,8 +140,8 @@ func TestRecordIsAnUpdate(t *testing.T) {
 		{"the first is empty", []string{""}, 0},
 		{"the tags are removed", []string{"a", ""}, 2},
 	} {
-		r := newRig(t, 3)
-		announced := newRig(t, 3)
+		r := newFixture(t, 3)
+		announced := newFixture(t, 3)
 		rec := recOf(9)
 		r.step(News{Recs: []Rec{rec}})
 		got := 0
@@ -171,7 +171,7 @@ func TestForgedRecord(t *testing.T) {
 		"a newer number":       {News{Recs: []Rec{{ID: recOf(0).ID, Name: recOf(0).Name, Epoch: 1, State: Alive, Number: 7}}}, 8},
 		"a number with a word": {News{Recs: []Rec{{ID: recOf(0).ID, Name: recOf(0).Name, Epoch: 1, State: Left, Number: 7}}}, 8},
 	} {
-		r := newRig(t, 3)
+		r := newFixture(t, 3)
 		out := r.step(tt.in)
 		if r.self.bodyNumber != tt.want || r.self.Rec.Number != tt.want {
 			t.Errorf("%s: number %d and %d, want %d", why, r.self.bodyNumber, r.self.Rec.Number, tt.want)
@@ -193,7 +193,7 @@ func TestForgedRecord(t *testing.T) {
 
 // A new record of this peer's goes to all, and is shown.
 func TestSetRecord(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	out := r.step(SetRecord{Body: []byte("new"), Data: 7})
 	in, _ := r.Shown(r.self.ID)
 	if in.Number != 2 || string(in.Body) != "new" || in.Data != 7 {
@@ -226,7 +226,7 @@ func TestNewcomerSendsItsRecord(t *testing.T) {
 // A record that was announced while its owner was failed is asked for when the owner
 // is back, and for as long as it does not come.
 func TestRecordOfOneThatWasFailed(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	rec := recOf(1)
 	rec.Epoch = 1
 	rec.State = Failed

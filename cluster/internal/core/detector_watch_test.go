@@ -7,33 +7,33 @@ import (
 )
 
 // refuse ends the streams of p, and lets its address refuse the next dial.
-func (r *rig) refuse(p *row) {
+func (r *fixture) refuse(p *row) {
 	r.step(Broke{Peer: p.ID})
 	r.step(Dialled{Peer: p.ID, Result: Refused})
 }
 
-// lineUp gives the members on one side of this peer their condition, the nearest first:
+// setNeighbours gives the members on one side of this peer their condition, the nearest first:
 // h is heard, q is quiet, s is quiet and suspect, r refuses.
-func (r *rig) lineUp(side int, line string) {
+func (r *fixture) setNeighbours(side int, line string) {
 	for i, c := range line {
-		p := r.along(side * (i + 1))
+		p := r.ringMemberAt(side * (i + 1))
 		if r.quiet[p.ID] = c == 'q' || c == 's'; c == 's' {
-			r.learn("1 suspect deaf", p.ID)
+			r.receiveOwnNews("1 suspect deaf", p.ID)
 		}
 	}
 	r.wait(3 * silentAfter)
 	for i, c := range line {
 		if c == 'r' {
-			r.refuse(r.along(side * (i + 1)))
+			r.refuse(r.ringMemberAt(side * (i + 1)))
 		}
 	}
 }
 
 // watching returns how the next n members on one side are watched: d if this peer dials,
 // w if it waits to be dialled, a dot if not at all.
-func (r *rig) watching(side, n int) (line string) {
+func (r *fixture) watching(side, n int) (line string) {
 	for i := range n {
-		switch w := r.along(side * (i + 1)).watch; {
+		switch w := r.ringMemberAt(side * (i + 1)).watch; {
 		case w == nil:
 			line += "."
 		case w.isDialer:
@@ -66,8 +66,8 @@ func TestWhoIsWatched(t *testing.T) {
 		{"as many that answer as are quiet", "qqqqhhhhh", "dddddddd.", "wwwddddd."},
 	} {
 		for side, want := range map[int]string{1: tt.after, -1: tt.before} {
-			r := newRig(t, 30)
-			r.lineUp(side, tt.line)
+			r := newFixture(t, 30)
+			r.setNeighbours(side, tt.line)
 			if got := r.watching(side, len(want)); got != want {
 				t.Errorf("%s: %s on side %d: got %s, want %s", tt.why, tt.line, side, got, want)
 			}
@@ -76,9 +76,9 @@ func TestWhoIsWatched(t *testing.T) {
 }
 
 func TestAnswerAfterARefusalEndsTheExtraWatch(t *testing.T) {
-	r := newRig(t, 30)
-	r.lineUp(1, "r")
-	r.step(Up{Peer: r.along(1).ID, Out: true})
+	r := newFixture(t, 30)
+	r.setNeighbours(1, "r")
+	r.step(Up{Peer: r.ringMemberAt(1).ID, Out: true})
 	if got := r.watching(1, 4); got != "ddd." {
 		t.Errorf("got %s, want ddd.", got)
 	}
@@ -86,9 +86,9 @@ func TestAnswerAfterARefusalEndsTheExtraWatch(t *testing.T) {
 
 // The pause between two heartbeats is no reason to watch more members, or to dial any.
 func TestPartnersAnswerBetweenBeats(t *testing.T) {
-	r := newRig(t, 30)
+	r := newFixture(t, 30)
 	r.now += BeatEvery
-	r.learn("1 left", r.along(15).ID)
+	r.receiveOwnNews("1 left", r.ringMemberAt(15).ID)
 	if got := r.watching(1, 4); got != "ddd." || len(r.dials) > 0 {
 		t.Errorf("got %s and dials %v, want ddd. and none", got, r.dials)
 	}
@@ -97,11 +97,11 @@ func TestPartnersAnswerBetweenBeats(t *testing.T) {
 // When a member before this peer becomes a usual partner, it is its turn to dial. This peer
 // gives up its own dial, and still finds out whether the address answers.
 func TestUsualPartnerTakesOverTheDial(t *testing.T) {
-	r := newRig(t, 30)
-	r.lineUp(-1, "q")
-	usual := r.along(-4)
-	next := r.along(4)
-	left := []Rec{r.along(-1).Rec, r.along(1).Rec}
+	r := newFixture(t, 30)
+	r.setNeighbours(-1, "q")
+	usual := r.ringMemberAt(-4)
+	next := r.ringMemberAt(4)
+	left := []Rec{r.ringMemberAt(-1).Rec, r.ringMemberAt(1).Rec}
 	left[0].State, left[1].State = Left, Left
 	out := r.step(News{From: recOf(1).ID, Recs: left})
 	if want := []Close{{Peer: left[0].ID}, {Peer: left[1].ID}, {Peer: usual.ID, OnlyOut: true}}; len(out.Closes) != len(want) ||
@@ -120,17 +120,17 @@ func TestUsualPartnerTakesOverTheDial(t *testing.T) {
 
 // Among very many suspects a peer neither watches nor asks members beyond walkLimit.
 func TestReachIsBounded(t *testing.T) {
-	r := newRig(t, 200)
+	r := newFixture(t, 200)
 	for i := 1; i <= walkLimit+watchWidth; i++ {
-		r.learn("1 suspect deaf", r.along(i).ID, r.along(-i).ID)
+		r.receiveOwnNews("1 suspect deaf", r.ringMemberAt(i).ID, r.ringMemberAt(-i).ID)
 	}
-	r.learn("1 left", r.along(100).ID)
+	r.receiveOwnNews("1 left", r.ringMemberAt(100).ID)
 	for side, want := range map[int]string{1: "d.", -1: "w."} {
 		if got := r.watching(side, walkLimit+1)[walkLimit-1:]; got != want {
 			t.Errorf("at the limit on side %d: got %s, want %s", side, got, want)
 		}
 	}
-	if asked := r.watches.partnersOf(nil, r.along(1)); !slices.Equal(asked, []*row{r.self}) {
+	if asked := r.watches.partnersOf(nil, r.ringMemberAt(1)); !slices.Equal(asked, []*row{r.self}) {
 		t.Errorf("%d members decide on the next one, want this peer alone", len(asked))
 	}
 }
@@ -145,13 +145,13 @@ func TestWhoIsToldOfAnAccusation(t *testing.T) {
 		{"one more for a member that is quiet", "hqhh", "ttt."},
 		{"beyond the three only members that answer", "hqqhh", "tt.t."},
 	} {
-		r := newRig(t, 30)
-		r.lineUp(1, tt.line)
+		r := newFixture(t, 30)
+		r.setNeighbours(1, tt.line)
 		r.sends = nil
-		r.refuse(r.along(-1))
+		r.refuse(r.ringMemberAt(-1))
 		got := []byte(".....")[:len(tt.line)]
 		for i := range got {
-			if slices.Contains(r.sends[0].To, r.along(i+1).ID) {
+			if slices.Contains(r.sends[0].To, r.ringMemberAt(i+1).ID) {
 				got[i] = 't'
 			}
 		}
@@ -163,18 +163,18 @@ func TestWhoIsToldOfAnAccusation(t *testing.T) {
 
 // Two of six partners are a majority if three others are suspect or refuse.
 func TestPartnersWithoutAVoteAreNotWaitedFor(t *testing.T) {
-	for why, disable := range map[string]func(*rig, *row){
-		"suspect": func(r *rig, p *row) { r.learn("1 suspect lossy", p.ID) },
-		"refuses": (*rig).refuse,
+	for why, disable := range map[string]func(*fixture, *row){
+		"suspect": func(r *fixture, p *row) { r.receiveOwnNews("1 suspect lossy", p.ID) },
+		"refuses": (*fixture).refuse,
 	} {
-		r := newRig(t, 7)
+		r := newFixture(t, 7)
 		r.now += time.Second
 		for i := 1; i <= 3; i++ {
 			disable(r, r.table.rows[recOf(i).ID])
 		}
 		r.votes("r...r.")
-		if r.about.State != Failed {
-			t.Errorf("%s: got %v, want failed at once", why, r.about.State)
+		if r.subject.State != Failed {
+			t.Errorf("%s: got %v, want failed at once", why, r.subject.State)
 		}
 	}
 }

@@ -8,14 +8,14 @@ import (
 )
 
 // hearOnly makes all members quiet but these.
-func (r *rig) hearOnly(heard ...*row) {
+func (r *fixture) hearOnly(heard ...*row) {
 	for _, o := range r.table.byID {
 		r.quiet[o.ID] = !slices.Contains(heard, o)
 	}
 }
 
-// shows returns how id is shown, such as "suspect overdue".
-func (r *rig) shows(id ID) string {
+// shownAs returns how id is shown, such as "suspect overdue".
+func (r *fixture) shownAs(id ID) string {
 	in, _ := r.Shown(id)
 	return verdict(in.Shown, in.Why)
 }
@@ -24,7 +24,7 @@ func (r *rig) shows(id ID) string {
 // So a peer that hears few shows nobody alive without a sign of life since, and vouches
 // for nobody else.
 func TestDoubt(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	heard, beats, dead := recOf(4).ID, recOf(5).ID, recOf(6).ID
 	for i := range 7 {
 		r.quiet[recOf(i).ID] = recOf(i).ID != heard
@@ -42,7 +42,7 @@ func TestDoubt(t *testing.T) {
 			t.Errorf("exports %d as %v %v", rec.ID, rec.State, rec.Cause)
 		}
 	}
-	other := newRig(t, 2)
+	other := newFixture(t, 2)
 	other.step(Table{From: recOf(1).ID, Recs: r.Table(nil)})
 	for id, want := range map[ID]State{heard: Alive, dead: Suspect} {
 		if o := other.table.rows[id]; o == nil || o.State != want {
@@ -71,7 +71,7 @@ func TestDoubtBeginsAtAThird(t *testing.T) {
 		{50, 3, true}, // it watches more members for those that do not answer
 		{50, 4, false},
 	} {
-		r := newRig(t, tt.members)
+		r := newFixture(t, tt.members)
 		r.hearOnly(r.watches.partners[:tt.heard]...)
 		r.wait(silentAfter + 4*TickEvery + maxFailedRollCalls*silenceWait)
 		if got := r.confidence.doubtSince > 0; got != tt.want {
@@ -83,9 +83,9 @@ func TestDoubtBeginsAtAThird(t *testing.T) {
 // A partner whose address refuses is known to be gone or behind a firewall. It is no reason
 // to doubt the view.
 func TestRefusalsCauseNoDoubt(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	for i := 3; i < 7; i++ {
-		r.about = r.table.rows[recOf(i).ID]
+		r.subject = r.table.rows[recOf(i).ID]
 		r.votes("rhh")
 	}
 	r.wait(silentAfter + 2*TickEvery)
@@ -107,7 +107,7 @@ func TestNewcomerWaitsForItsPartners(t *testing.T) {
 		{3, silentAfter, false, false}, // two partners are too few to speak of a third
 		{3, silentAfter + TickEvery, true, true},
 	} {
-		r := newLoneRig(t)
+		r := newLoneFixture(t)
 		r.step(Table{From: recOf(1).ID, Recs: tableOf(tt.members)})
 		r.hearOnly()
 		r.wait(tt.wait)
@@ -120,15 +120,15 @@ func TestNewcomerWaitsForItsPartners(t *testing.T) {
 // A peer doubts from the second tick in which it hears few partners. Then each member needs
 // a sign of life to be shown as alive.
 func TestSignsOfLife(t *testing.T) {
-	r := newRig(t, 200)
-	heard := r.along(1)
-	unproven := r.along(2)
-	far := r.along(100)
-	crashed := r.along(101)
-	r.learn("1 failed crashed", crashed.ID)
+	r := newFixture(t, 200)
+	heard := r.ringMemberAt(1)
+	unproven := r.ringMemberAt(2)
+	far := r.ringMemberAt(100)
+	crashed := r.ringMemberAt(101)
+	r.receiveOwnNews("1 failed crashed", crashed.ID)
 	want := func(why string, id ID, want string) {
 		t.Helper()
-		if got := r.shows(id); got != want {
+		if got := r.shownAs(id); got != want {
 			t.Errorf("%s: shown %q, want %q", why, got, want)
 		}
 	}
@@ -140,8 +140,8 @@ func TestSignsOfLife(t *testing.T) {
 	want("a far member after two ticks", far.ID, "suspect overdue")
 	want("a partner that is heard", heard.ID, "alive")
 
-	r.about = unproven
-	r.says(Nothing)
+	r.subject = unproven
+	r.setOwnEvidence(Nothing)
 	r.now += TickEvery
 	r.step(Beats{[]Beat{{Peer: far.ID, Count: 1, Age: time.Second}}})
 	want("a heartbeat from before the doubt", far.ID, "suspect overdue")
@@ -162,13 +162,13 @@ func TestSignsOfLife(t *testing.T) {
 // partner of a peer that was cut off: h is heard again, q is quiet, s is quiet and suspect.
 func TestDoubtEnds(t *testing.T) {
 	for partners, ends := range map[string]bool{"hhhhhh": true, "hhhhhq": false, "hhhhhs": true, "hhssss": false, "ss": false} {
-		r := newRig(t, len(partners)+1)
+		r := newFixture(t, len(partners)+1)
 		r.hearOnly()
 		r.wait(silentAfter + TickEvery)
 		for i, p := range partners {
 			id := recOf(i + 1).ID
 			if r.quiet[id] = p != 'h'; p == 's' {
-				r.learn("1 suspect overdue", id)
+				r.receiveOwnNews("1 suspect overdue", id)
 			}
 		}
 		r.wait(TickEvery)
@@ -181,21 +181,21 @@ func TestDoubtEnds(t *testing.T) {
 // A peer that hears few partners decides only when nobody contradicted it for doubtWait,
 // even with a majority.
 func TestDoubtWaitsLonger(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	r.hearOnly(r.table.rows[recOf(1).ID], r.table.rows[recOf(2).ID])
 	r.wait(silentAfter + TickEvery)
 	r.votes("ssss..")
-	if r.wait(doubtWait - 50*time.Millisecond); r.about.State != Alive {
-		t.Errorf("%v before doubtWait", r.about.State)
+	if r.wait(doubtWait - 50*time.Millisecond); r.subject.State != Alive {
+		t.Errorf("%v before doubtWait", r.subject.State)
 	}
-	if r.wait(50 * time.Millisecond); r.about.State != Suspect {
-		t.Errorf("%v after doubtWait", r.about.State)
+	if r.wait(50 * time.Millisecond); r.subject.State != Suspect {
+		t.Errorf("%v after doubtWait", r.subject.State)
 	}
 }
 
 // A peer that hears nobody accuses nobody, and shows nobody but itself as alive.
 func TestCutOff(t *testing.T) {
-	r := newRig(t, 4)
+	r := newFixture(t, 4)
 	for i := 1; i < 4; i++ {
 		r.quiet[recOf(i).ID] = true
 	}
@@ -242,7 +242,7 @@ func TestCutOff(t *testing.T) {
 // nothing and that are no partners, and also if it is held up at that moment.
 func TestCutOffForLong(t *testing.T) {
 	const members = 200
-	r := newRig(t, members)
+	r := newFixture(t, members)
 	for i := 1; i < members; i++ {
 		r.quiet[recOf(i).ID] = true
 	}
@@ -261,12 +261,12 @@ func TestCutOffForLong(t *testing.T) {
 
 // A peer that is cut off shows a member as failed as soon as SWIM says so.
 func TestCutOffBelievesSwim(t *testing.T) {
-	r := newRig(t, 50)
-	far := r.along(25).ID
+	r := newFixture(t, 50)
+	far := r.ringMemberAt(25).ID
 	r.hearOnly()
 	r.wait(silentAfter + TickEvery)
 	r.step(Swim{Peer: far, Dead: true})
-	if got := r.shows(far); got != "failed unreachable" || r.table.rows[far].State != Alive {
+	if got := r.shownAs(far); got != "failed unreachable" || r.table.rows[far].State != Alive {
 		t.Errorf("shown %q, in the table %v, want failed unreachable and alive", got, r.table.rows[far].State)
 	}
 }
@@ -275,32 +275,32 @@ func TestCutOffBelievesSwim(t *testing.T) {
 // believes refusals.
 func TestCutOffDecidesNothing(t *testing.T) {
 	for _, members := range []int{3, 4} {
-		r := newRig(t, members)
+		r := newFixture(t, members)
 		r.hearOnly()
 		r.wait(silentAfter + 2*TickEvery)
 		r.sends = nil
 		for i := 1; i < members-1; i++ {
-			r.ballot(Vote{From: recOf(i).ID, Says: Silent, Ask: true})
+			r.receiveVote(Vote{From: recOf(i).ID, Says: Silent, Ask: true})
 		}
-		if r.wait(doubtWait); r.about.State != Alive || !r.confidence.cutOff {
-			t.Errorf("%d members: cut off %v, the member is %v in the table, want alive", members, r.confidence.cutOff, r.about.State)
+		if r.wait(doubtWait); r.subject.State != Alive || !r.confidence.cutOff {
+			t.Errorf("%d members: cut off %v, the member is %v in the table, want alive", members, r.confidence.cutOff, r.subject.State)
 		}
 		if got := r.sentVotes(); len(got) > 0 {
 			t.Errorf("%d members: votes %+v", members, got)
 		}
-		if r.votes("rr"); r.about.State != Failed {
-			t.Errorf("%d members: %v after two refusals, want failed", members, r.about.State)
+		if r.votes("rr"); r.subject.State != Failed {
+			t.Errorf("%d members: %v after two refusals, want failed", members, r.subject.State)
 		}
 	}
 }
 
 // A peer that knows that all others are gone is alone, and no longer cut off.
 func TestAloneIsNotCutOff(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	r.hearOnly()
 	r.wait(silentAfter + TickEvery)
 	for i, want := range []bool{true, false} {
-		r.learn("1 left", recOf(i+1).ID)
+		r.receiveOwnNews("1 left", recOf(i+1).ID)
 		if r.wait(TickEvery); r.Stats().CutOff != want {
 			t.Errorf("%d of 2 have left: cut off %v, want %v", i+1, !want, want)
 		}
@@ -310,7 +310,7 @@ func TestAloneIsNotCutOff(t *testing.T) {
 // A peer warns when it is cut off. When it hears a partner again it says so, and at once
 // dials the other partners and the lost members.
 func TestCutOffEnds(t *testing.T) {
-	r := newRig(t, 5)
+	r := newFixture(t, 5)
 	logged := func(level LogLevel, text string) bool {
 		return slices.ContainsFunc(r.out.Logs, func(l Log) bool { return l.Level == level && strings.Contains(l.Text, text) })
 	}
@@ -320,7 +320,7 @@ func TestCutOffEnds(t *testing.T) {
 		t.Errorf("logs %v, want a warning that it is cut off", r.out.Logs)
 	}
 	heard, idle, lost := recOf(1).ID, recOf(2).ID, recOf(4).ID // the dial to member 3 goes on
-	r.learn("1 failed crashed", lost)
+	r.receiveOwnNews("1 failed crashed", lost)
 	r.step(Dialled{Peer: heard, Result: TimedOut})
 	r.step(Dialled{Peer: idle, Result: TimedOut})
 	out := r.step(Heard{Peer: heard})
@@ -337,25 +337,25 @@ func TestCutOffEnds(t *testing.T) {
 
 // The answer to a ping ends the doubt about its sender at once.
 func TestAckEndsADoubt(t *testing.T) {
-	r := newRig(t, 200)
-	far := r.along(100).ID
-	r.hearOnly(r.along(1))
+	r := newFixture(t, 200)
+	far := r.ringMemberAt(100).ID
+	r.hearOnly(r.ringMemberAt(1))
 	r.wait(silentAfter + 2*TickEvery)
-	before := r.shows(far)
-	if r.step(Ack{Peer: far, Hash: r.Hash()}); before != "suspect overdue" || r.shows(far) != "alive" {
-		t.Errorf("shown %q and then %q, want suspect and then alive", before, r.shows(far))
+	before := r.shownAs(far)
+	if r.step(Ack{Peer: far, Hash: r.Hash()}); before != "suspect overdue" || r.shownAs(far) != "alive" {
+		t.Errorf("shown %q and then %q, want suspect and then alive", before, r.shownAs(far))
 	}
 }
 
 // Unanswered pings show that UDP is blocked only while partners are heard.
 func TestCutOffIsNotBlind(t *testing.T) {
 	for _, heard := range []bool{true, false} {
-		r := newRig(t, 3)
+		r := newFixture(t, 3)
 		if !heard {
 			r.hearOnly()
 		}
 		r.wait(udpBlockedAfter + TickEvery)
-		r.step(Heard{Peer: r.about.ID})
+		r.step(Heard{Peer: r.subject.ID})
 		if got := r.Stats().Blind; got != heard {
 			t.Errorf("partners heard %v: blind %v", heard, got)
 		}
@@ -366,22 +366,22 @@ func TestCutOffIsNotBlind(t *testing.T) {
 // from that time do not count when most partners fall silent again, or the last one does.
 func TestDoubtBeginsAgain(t *testing.T) {
 	for why, recovers := range map[string]bool{"few are heard again": true, "none is heard": false} {
-		r := newRig(t, 200)
-		far := r.along(100).ID
-		r.hearOnly(r.along(1))
+		r := newFixture(t, 200)
+		far := r.ringMemberAt(100).ID
+		r.hearOnly(r.ringMemberAt(1))
 		r.wait(silentAfter + TickEvery)
 		var last []*row
 		if recovers {
-			r.quiet, last = map[ID]bool{r.along(2).ID: true}, []*row{r.along(1)}
+			r.quiet, last = map[ID]bool{r.ringMemberAt(2).ID: true}, []*row{r.ringMemberAt(1)}
 		}
 		r.wait(time.Second)
 		r.step(Beats{[]Beat{{Peer: far, Count: 1}}})
-		if got := r.shows(far); got != "alive" || r.confidence.doubtSince == 0 {
+		if got := r.shownAs(far); got != "alive" || r.confidence.doubtSince == 0 {
 			t.Fatalf("%s: shown %q, in doubt %v, want alive and in doubt", why, got, r.confidence.doubtSince > 0)
 		}
 		r.hearOnly(last...)
 		r.wait(silentAfter + TickEvery)
-		if got := r.shows(far); got != "suspect overdue" {
+		if got := r.shownAs(far); got != "suspect overdue" {
 			t.Errorf("%s: a far member is shown %q, want suspect overdue", why, got)
 		}
 	}
@@ -389,15 +389,15 @@ func TestDoubtBeginsAgain(t *testing.T) {
 
 // A partner behind a broken link is never heard. That others hear it ends the doubt.
 func TestDoubtEndsBesideABrokenLink(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	r.hearOnly()
 	r.wait(silentAfter + TickEvery)
 	clear(r.quiet)
-	r.quiet[r.about.ID] = true
+	r.quiet[r.subject.ID] = true
 	r.wait(TickEvery)
 	r.vote(1, Hears)
 	r.wait(TickEvery)
-	if got := r.shows(r.about.ID); r.confidence.doubtSince > 0 || got != "alive" {
+	if got := r.shownAs(r.subject.ID); r.confidence.doubtSince > 0 || got != "alive" {
 		t.Errorf("in doubt: %v, and shows the partner as %s", r.confidence.doubtSince > 0, got)
 	}
 }

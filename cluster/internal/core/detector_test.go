@@ -40,7 +40,7 @@ func TestPartners(t *testing.T) {
 
 // For each partner that does not answer one more is watched beyond.
 func TestWatchBeyondTheSilent(t *testing.T) {
-	r := newRig(t, 50)
+	r := newFixture(t, 50)
 	before := len(r.watches.partners)
 	for _, p := range r.watches.partners[:2] {
 		r.quiet[p.ID] = true
@@ -81,14 +81,14 @@ func TestPartnersAreMutual(t *testing.T) {
 
 // Whoever is no partner any more is said goodbye to, and one that is gone too.
 func TestUnwatch(t *testing.T) {
-	r := newRig(t, 7)
-	rec := r.table.export(r.about)
+	r := newFixture(t, 7)
+	rec := r.table.export(r.subject)
 	rec.State = Left
 	out := r.step(News{From: rec.ID, Recs: []Rec{rec}})
 	if len(out.Closes) != 1 || out.Closes[0] != (Close{Peer: rec.ID}) {
 		t.Errorf("closes %v, want both streams of the one that left", out.Closes)
 	}
-	if len(r.watches.partners) != 5 || r.about.watch != nil {
+	if len(r.watches.partners) != 5 || r.subject.watch != nil {
 		t.Errorf("%d partners, want 5", len(r.watches.partners))
 	}
 }
@@ -96,7 +96,7 @@ func TestUnwatch(t *testing.T) {
 // A member may be dropped and watched anew within one Step: its new stream comes after the
 // end of the old ones, and one that nobody wants any more is not dialled.
 func TestWatchAnew(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	p := r.watches.partners[0]
 	p.watch.dialing = false
 	dials := func() bool {
@@ -115,13 +115,13 @@ func TestWatchAnew(t *testing.T) {
 
 // A silent partner is dialled before it is accused, once a second.
 func TestRedial(t *testing.T) {
-	r := newRig(t, 4)
-	r.quiet[r.about.ID] = true
+	r := newFixture(t, 4)
+	r.quiet[r.subject.ID] = true
 	dials := func(d time.Duration) (n int) {
 		r.dials = nil
 		r.wait(d)
 		for _, d := range r.dials {
-			if d.Peer == r.about.ID {
+			if d.Peer == r.subject.ID {
 				n++
 			}
 		}
@@ -136,7 +136,7 @@ func TestRedial(t *testing.T) {
 	if n := dials(3 * time.Second); n != 0 {
 		t.Errorf("%d more dials while one is on its way", n)
 	}
-	r.step(Dialled{Peer: r.about.ID, Result: TimedOut})
+	r.step(Dialled{Peer: r.subject.ID, Result: TimedOut})
 	if n := dials(100 * time.Millisecond); n != 1 {
 		t.Errorf("%d dials after that timed out, want 1", n)
 	}
@@ -144,23 +144,23 @@ func TestRedial(t *testing.T) {
 
 // A handshake counts as heard. One that reached this peer is dialled back.
 func TestUp(t *testing.T) {
-	r := newRig(t, 4)
-	r.says(Silent)
-	if r.about.watch.evidence != Silent {
+	r := newFixture(t, 4)
+	r.setOwnEvidence(Silent)
+	if r.subject.watch.evidence != Silent {
 		t.Fatal("not silent")
 	}
-	r.about.watch.addrVerified = false
-	r.about.watch.dialing = false
+	r.subject.watch.addrVerified = false
+	r.subject.watch.dialing = false
 	r.dials = nil
-	r.step(Up{Peer: r.about.ID})
-	if r.about.watch.evidence != Hears || !r.watches.hears(r.about) {
-		t.Errorf("says %v, want that it hears it", r.about.watch.evidence)
+	r.step(Up{Peer: r.subject.ID})
+	if r.subject.watch.evidence != Hears || !r.watches.hears(r.subject) {
+		t.Errorf("says %v, want that it hears it", r.subject.watch.evidence)
 	}
 	if len(r.dials) != 1 {
 		t.Errorf("dials %v, want it back", r.dials)
 	}
 	// One that is held for gone is told so, and may contradict.
-	rec := r.table.export(r.about)
+	rec := r.table.export(r.subject)
 	rec.State = Failed
 	rec.Cause = Crashed
 	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
@@ -174,35 +174,35 @@ func TestUp(t *testing.T) {
 // A crash is not taken back by the silence that follows, and a byte that came before
 // the stream broke proves nothing.
 func TestBroke(t *testing.T) {
-	r := newRig(t, 4)
+	r := newFixture(t, 4)
 	before := r.now
 	r.now += 10 * time.Millisecond
-	r.step(Broke{Peer: r.about.ID})
-	r.step(Tick{Links: []Link{{Peer: r.about.ID, Heard: before}}})
-	if r.watches.hears(r.about) {
+	r.step(Broke{Peer: r.subject.ID})
+	r.step(Tick{Links: []Link{{Peer: r.subject.ID, Heard: before}}})
+	if r.watches.hears(r.subject) {
 		t.Error("hears it by what came before the stream broke")
 	}
-	r.step(Dialled{Peer: r.about.ID, Result: Refused})
+	r.step(Dialled{Peer: r.subject.ID, Result: Refused})
 	r.vote(1, Hears)
 	r.vote(2, Hears)
-	r.quiet[r.about.ID] = true
+	r.quiet[r.subject.ID] = true
 	r.wait(silentAfter + TickEvery)
-	if got := r.about.watch.evidence; got != Refuses {
+	if got := r.subject.watch.evidence; got != Refuses {
 		t.Errorf("says that it is %v, want that it vanished", got)
 	}
 }
 
 // A partner that is asked while its own stream is broken answers when it hears the member again.
 func TestAnswerAfterABreak(t *testing.T) {
-	r := newRig(t, 4)
-	r.says(Hears)
-	r.step(Broke{Peer: r.about.ID})
+	r := newFixture(t, 4)
+	r.setOwnEvidence(Hears)
+	r.step(Broke{Peer: r.subject.ID})
 	r.sends = nil
-	r.step(VoteIn{Vote{About: r.about.ID, From: recOf(1).ID, Epoch: 1, Seq: 1, Says: Refuses, Ask: true}})
+	r.step(VoteIn{Vote{About: r.subject.ID, From: recOf(1).ID, Epoch: 1, Seq: 1, Says: Refuses, Ask: true}})
 	if len(r.sends) != 0 {
 		t.Errorf("answers %v without hearing it", r.sends)
 	}
-	r.step(Up{Peer: r.about.ID, Out: true})
+	r.step(Up{Peer: r.subject.ID, Out: true})
 	for _, s := range r.sends {
 		if v, ok := s.Msg.(Vote); ok && v.Says == Hears && slices.Contains(s.To, recOf(1).ID) {
 			return
@@ -214,10 +214,10 @@ func TestAnswerAfterABreak(t *testing.T) {
 // Accusations of a silent suspect are repeated to that suspect alone. After many deaths at
 // once they were most of what the survivors sent.
 func TestRenewedAccusations(t *testing.T) {
-	r := newRig(t, 7)
-	r.quiet[r.about.ID] = true
+	r := newFixture(t, 7)
+	r.quiet[r.subject.ID] = true
 	r.wait(silentAfter + TickEvery)
-	rec := r.table.export(r.about)
+	rec := r.table.export(r.subject)
 	rec.State = Suspect
 	rec.Cause = Overdue
 	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
@@ -226,7 +226,7 @@ func TestRenewedAccusations(t *testing.T) {
 	r.wait(3 * renewEvery)
 	n := 0
 	for _, s := range r.sends {
-		if v, ok := s.Msg.(Vote); ok && v.About == r.about.ID {
+		if v, ok := s.Msg.(Vote); ok && v.About == r.subject.ID {
 			n += len(s.To)
 		}
 	}
@@ -237,8 +237,8 @@ func TestRenewedAccusations(t *testing.T) {
 
 // A suspect that is heard is told what is held of it, not in each beat.
 func TestTellTheSuspect(t *testing.T) {
-	r := newRig(t, 4)
-	rec := r.table.export(r.about)
+	r := newFixture(t, 4)
+	rec := r.table.export(r.subject)
 	rec.State = Suspect
 	rec.Cause = Overdue
 	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
@@ -258,24 +258,24 @@ func TestTellTheSuspect(t *testing.T) {
 // An address that refuses this peer alone is shown as unreachable here, and said
 // of nobody else's view.
 func TestUnreachableForMeAlone(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	r.votes("rhhhhh")
 	r.wait(crashWait)
 	r.wait(TickEvery)
-	in, _ := r.Shown(r.about.ID)
-	if got := verdict(in.Shown, in.Why); got != "suspect unreachable" || r.about.State != Alive {
-		t.Errorf("shown %q, in the table %v, want suspect unreachable and alive", got, r.about.State)
+	in, _ := r.Shown(r.subject.ID)
+	if got := verdict(in.Shown, in.Why); got != "suspect unreachable" || r.subject.State != Alive {
+		t.Errorf("shown %q, in the table %v, want suspect unreachable and alive", got, r.subject.State)
 	}
-	r.about.watch.startedAt = 0
-	r.step(Up{Peer: r.about.ID, Out: true})
-	if in, _ := r.Shown(r.about.ID); in.Shown != Alive {
+	r.subject.watch.startedAt = 0
+	r.step(Up{Peer: r.subject.ID, Out: true})
+	if in, _ := r.Shown(r.subject.ID); in.Shown != Alive {
 		t.Errorf("shown %v after it answered, want alive", in.Shown)
 	}
 }
 
 // Hostile and unlikely inputs harm nobody.
 func TestUnlikelyInputs(t *testing.T) {
-	r := newRig(t, 4)
+	r := newFixture(t, 4)
 	for _, id := range []ID{0, r.self.ID, 77, 1 << 63} {
 		for _, in := range []Input{
 			Up{Peer: id},
@@ -288,7 +288,7 @@ func TestUnlikelyInputs(t *testing.T) {
 			Ack{Peer: id},
 			Beats{[]Beat{{Peer: id, Count: 1}}},
 			VoteIn{Vote{About: id, From: id}},
-			VoteIn{Vote{About: r.about.ID, From: id, Epoch: 1, Says: Silent}},
+			VoteIn{Vote{About: r.subject.ID, From: id, Epoch: 1, Says: Silent}},
 			Number{Peer: id, Number: 1},
 			Record{Peer: id},
 			Tick{Links: []Link{{Peer: id, Heard: never}}},
@@ -300,26 +300,26 @@ func TestUnlikelyInputs(t *testing.T) {
 	}
 	r.step(nil)
 	checkIndexes(t, r.Core)
-	if r.self.State != Alive || r.about.State != Alive {
-		t.Errorf("this peer is %v, another %v, want both alive", r.self.State, r.about.State)
+	if r.self.State != Alive || r.subject.State != Alive {
+		t.Errorf("this peer is %v, another %v, want both alive", r.self.State, r.subject.State)
 	}
 }
 
 // Streams and dials of a member that is no partner count for nothing.
 func TestOnlyPartnersAreWatched(t *testing.T) {
-	r := newRig(t, 30)
-	r.about = r.along(15)
-	r.happens("in out heard broke refused answered")
-	if len(r.sends)+len(r.dials) > 0 || r.about.watch != nil {
+	r := newFixture(t, 30)
+	r.subject = r.ringMemberAt(15)
+	r.playPartnerEvents("in out heard broke refused answered")
+	if len(r.sends)+len(r.dials) > 0 || r.subject.watch != nil {
 		t.Errorf("sends %v, dials %v, want nothing", r.sends, r.dials)
 	}
 }
 
-// happens plays what happens between this peer and the member in question, a word each
+// playPartnerEvents plays what happens between this peer and the member in question, a word each
 // millisecond. A duration passes in ticks, in which the member is heard on open streams
 // unless it is "quiet", this peer's stream is "closed", or it is "unlinked" altogether.
-func (r *rig) happens(story string) {
-	id := r.about.ID
+func (r *fixture) playPartnerEvents(story string) {
+	id := r.subject.ID
 	inputs := map[string]Input{
 		"in": Up{Peer: id}, "out": Up{Peer: id, Out: true}, "heard": Heard{Peer: id}, "broke": Broke{Peer: id},
 		"answered": Dialled{id, Answered}, "refused": Dialled{id, Refused}, "timeout": Dialled{id, TimedOut},
@@ -332,7 +332,7 @@ func (r *rig) happens(story string) {
 		case inputs[word] != nil:
 			r.step(inputs[word])
 		case word == "news":
-			r.learn("2 alive", id)
+			r.receiveOwnNews("2 alive", id)
 		case word == "quiet" || word == "closed" || word == "unlinked":
 			is[word] = true
 		case err != nil:
@@ -343,8 +343,8 @@ func (r *rig) happens(story string) {
 			var links []Link
 			for _, p := range r.watches.partners {
 				switch {
-				case p != r.about || !is["quiet"] && !is["unlinked"]:
-					links = append(links, Link{Peer: p.ID, Heard: r.now, Out: p != r.about || !is["closed"]})
+				case p != r.subject || !is["quiet"] && !is["unlinked"]:
+					links = append(links, Link{Peer: p.ID, Heard: r.now, Out: p != r.subject || !is["closed"]})
 				case is["quiet"]:
 					links = append(links, Link{Peer: p.ID, Out: !is["closed"]})
 				}
@@ -355,7 +355,7 @@ func (r *rig) happens(story string) {
 }
 
 // dialsTo returns the dials to p: s for a stream, p for a probe.
-func (r *rig) dialsTo(p *row) (dials string) {
+func (r *fixture) dialsTo(p *row) (dials string) {
 	for _, d := range r.dials {
 		if d.Peer == p.ID {
 			dials += map[bool]string{false: "s", true: "p"}[d.Probe]
@@ -384,9 +384,9 @@ func TestEvidence(t *testing.T) {
 		{"the silence counts from the last byte", "quiet 1s broke 700ms", Silent},
 		{"a break takes no accusation back", "quiet 2s broke", Silent},
 	} {
-		r := newRig(t, 7)
-		r.happens("2s " + tt.story)
-		if got := r.about.watch.evidence; got != tt.want {
+		r := newFixture(t, 7)
+		r.playPartnerEvents("2s " + tt.story)
+		if got := r.subject.watch.evidence; got != tt.want {
 			t.Errorf("%s: %q: says %v, want %v", tt.why, tt.story, got, tt.want)
 		}
 	}
@@ -410,11 +410,11 @@ func TestWhenAPartnerIsDialled(t *testing.T) {
 		{"once when it dials this peer and its address has not answered", "refused in in", "s", "p"},
 	} {
 		for side, want := range map[int]string{1: tt.after, -1: tt.before} {
-			r := newRig(t, 7)
-			r.about = r.along(side)
+			r := newFixture(t, 7)
+			r.subject = r.ringMemberAt(side)
 			r.now += verifyAddrEvery
-			r.happens("50ms " + tt.story)
-			if got := r.dialsTo(r.about); got != want {
+			r.playPartnerEvents("50ms " + tt.story)
+			if got := r.dialsTo(r.subject); got != want {
 				t.Errorf("%s: %q on side %d: dials %q, want %q", tt.why, tt.story, side, got, want)
 			}
 		}
@@ -423,7 +423,7 @@ func TestWhenAPartnerIsDialled(t *testing.T) {
 
 // Many silent partners are dialled in turn, watchWidth in a tick.
 func TestRedialsTakeTurns(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	r.hearOnly()
 	for range 2 {
 		r.now += redialAfter + TickEvery
@@ -445,13 +445,13 @@ func TestRedialsTakeTurns(t *testing.T) {
 // A peer announces an accusation at once, with a question, and so its end, without one.
 // That it hears a member that nobody doubts is no news.
 func TestWhatIsAnnounced(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	for _, tt := range []struct {
 		story string
 		says  Evidence
 		ask   bool
 	}{{"broke out", Nothing, false}, {"broke refused", Refuses, true}, {"out", Hears, false}} {
-		r.happens(tt.story)
+		r.playPartnerEvents(tt.story)
 		got := r.sentVotes()
 		if tt.says == Nothing && len(got) == 0 {
 			continue
@@ -463,10 +463,10 @@ func TestWhatIsAnnounced(t *testing.T) {
 }
 
 func TestOwnVoteCompletesAMajority(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	r.votes("hnnn..")
-	if r.says(NoRoute); r.about.State != Suspect {
-		t.Errorf("got %v, want suspect without waiting for a tick", r.about.State)
+	if r.setOwnEvidence(NoRoute); r.subject.State != Suspect {
+		t.Errorf("got %v, want suspect without waiting for a tick", r.subject.State)
 	}
 }
 
@@ -478,10 +478,10 @@ func TestWhoGetsARenewal(t *testing.T) {
 		says Evidence
 		want int
 	}{{"1 alive", Silent, 6}, {"1 suspect unreachable", NoRoute, 6}, {"1 suspect overdue", Silent, 1}} {
-		r := newRig(t, 7)
-		r.says(tt.says)
+		r := newFixture(t, 7)
+		r.setOwnEvidence(tt.says)
 		first := r.sentVotes()[0]
-		r.learn(tt.rec, r.about.ID)
+		r.receiveOwnNews(tt.rec, r.subject.ID)
 		r.wait(renewEvery + TickEvery)
 		got := 0
 		for _, s := range r.sends {
@@ -507,23 +507,23 @@ func TestNewPartnerIsNotHeardAtTheStart(t *testing.T) {
 // A heartbeat is a sign of life: a member that took itself out of rotation fails only
 // unheardFor after its last one.
 func TestHeartbeatDelaysFailure(t *testing.T) {
-	r := newRig(t, 4)
-	r.learn("1 suspect lossy", r.about.ID)
+	r := newFixture(t, 4)
+	r.receiveOwnNews("1 suspect lossy", r.subject.ID)
 	r.now += dampedSuspectTimeout
 	r.tickNow()
 	r.votes("ss.")
 	r.wait(askWait + TickEvery)
-	if r.about.State != Suspect {
-		t.Errorf("got %v, want suspect", r.about.State)
+	if r.subject.State != Suspect {
+		t.Errorf("got %v, want suspect", r.subject.State)
 	}
 }
 
 // A peer that nobody could dial returns when a partner dials it. Its own dials prove nothing.
 func TestOnlyAnIncomingStreamProvesTheAddress(t *testing.T) {
 	for story, want := range map[string]State{"out 50ms": Suspect, "in 50ms": Alive} {
-		r := newRig(t, 4)
-		r.tells("1 suspect unreachable")
-		if r.happens(story); r.self.State != want {
+		r := newFixture(t, 4)
+		r.receiveClaim("1 suspect unreachable")
+		if r.playPartnerEvents(story); r.self.State != want {
 			t.Errorf("%q: this peer is %v, want %v", story, r.self.State, want)
 		}
 	}
@@ -544,7 +544,7 @@ func TestWhichDelaysAreLoss(t *testing.T) {
 		{"a stream that the partner dialled", false, 2 * echoDelayedAfter, late, NoCause},
 		{"this peer was cut off, and returns with the first byte", true, 2 * echoDelayedAfter, time.Minute, NoCause},
 	} {
-		r := newRig(t, 7)
+		r := newFixture(t, 7)
 		for range 2 * lossyTicks {
 			r.now += TickEvery
 			var links []Link
@@ -553,7 +553,7 @@ func TestWhichDelaysAreLoss(t *testing.T) {
 			}
 			r.step(Tick{Links: links})
 		}
-		r.step(Heard{Peer: r.about.ID})
+		r.step(Heard{Peer: r.subject.ID})
 		first := r.self.Cause
 		if r.tickNow(); first != tt.want || r.self.Cause != tt.want {
 			t.Errorf("%s: got %q, after a tick %q, want %q", tt.why, first, r.self.Cause, tt.want)
@@ -565,24 +565,24 @@ func TestWhichDelaysAreLoss(t *testing.T) {
 func TestWaitsPauseWhileHeldUp(t *testing.T) {
 	for _, tt := range []struct {
 		why  string
-		do   func(r *rig)
+		do   func(r *fixture)
 		wait time.Duration
 		want string
 	}{
-		{"two accusers", func(r *rig) { r.votes("ss....") }, silenceWait, "suspect overdue"},
-		{"a refusal", func(r *rig) { r.votes("r.....") }, crashWait, "failed crashed"},
-		{"hearsay", func(r *rig) { r.happens("broke"); r.hear(recOf(1).ID, "1 failed unreachable") }, askWait, "failed unreachable"},
+		{"two accusers", func(r *fixture) { r.votes("ss....") }, silenceWait, "suspect overdue"},
+		{"a refusal", func(r *fixture) { r.votes("r.....") }, crashWait, "failed crashed"},
+		{"hearsay", func(r *fixture) { r.playPartnerEvents("broke"); r.receiveNews(recOf(1).ID, "1 failed unreachable") }, askWait, "failed unreachable"},
 	} {
-		r := newRig(t, 7)
+		r := newFixture(t, 7)
 		tt.do(r)
-		r.quiet[r.about.ID] = true
+		r.quiet[r.subject.ID] = true
 		r.now += time.Minute
 		r.step(Late{Gap: time.Minute})
 		r.tickNow()
 		r.wait(tt.wait)
-		first := r.shows(r.about.ID)
-		if r.wait(min(localHealthMultiplier*tt.wait, stallWindow)); first != "alive" || r.shows(r.about.ID) != tt.want {
-			t.Errorf("%s: shown %q after %v and then %q, want alive and %q", tt.why, first, tt.wait, r.shows(r.about.ID), tt.want)
+		first := r.shownAs(r.subject.ID)
+		if r.wait(min(localHealthMultiplier*tt.wait, stallWindow)); first != "alive" || r.shownAs(r.subject.ID) != tt.want {
+			t.Errorf("%s: shown %q after %v and then %q, want alive and %q", tt.why, first, tt.wait, r.shownAs(r.subject.ID), tt.want)
 		}
 	}
 }
@@ -591,7 +591,7 @@ func TestWaitsPauseWhileHeldUp(t *testing.T) {
 // its partners before or not.
 func TestHeldUpIsNeitherCutOffNorBlind(t *testing.T) {
 	for _, heard := range []int{0, 3} {
-		r := newLoneRig(t)
+		r := newLoneFixture(t)
 		r.step(Table{From: recOf(1).ID, Recs: tableOf(4)})
 		for _, p := range r.watches.partners[:heard] {
 			r.step(Heard{Peer: p.ID})
@@ -608,17 +608,17 @@ func TestHeldUpIsNeitherCutOffNorBlind(t *testing.T) {
 // For a peer that is held up again and again time counts an eighth, and only while it runs. So it
 // is slow to accuse, but does in the end. Long before that it stops saying that it hears.
 func TestShortOfCPUTime(t *testing.T) {
-	r := newRig(t, 4)
-	r.quiet[r.about.ID] = true
+	r := newFixture(t, 4)
+	r.quiet[r.subject.ID] = true
 	ticks := 0
-	for ; r.about.watch.evidence != Silent && ticks < 100; ticks++ {
+	for ; r.subject.watch.evidence != Silent && ticks < 100; ticks++ {
 		r.now += TickEvery + 100*time.Millisecond
 		r.step(Beats{}) // an input that came before the tick, when that was due already
 		r.now += 900 * time.Millisecond
 		r.step(Late{Gap: time.Second})
 		r.tickNow()
-		if ticks == 4 && r.watches.ownVote(r.about) != Nothing {
-			t.Errorf("says %v after six seconds, want nothing", r.watches.ownVote(r.about))
+		if ticks == 4 && r.watches.ownVote(r.subject) != Nothing {
+			t.Errorf("says %v after six seconds, want nothing", r.watches.ownVote(r.subject))
 		}
 	}
 	if want := int(localHealthMultiplier*silentAfter/TickEvery) + 1; ticks != want {
@@ -629,17 +629,17 @@ func TestShortOfCPUTime(t *testing.T) {
 // A peer that is held up again and again knows what speaks for a member as long as it waits:
 // its heartbeats, and the votes of those that hear it.
 func TestShortOfCPUTimeKeepsTheDefence(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	r.votes("hhs...")
-	r.quiet[r.about.ID] = true
+	r.quiet[r.subject.ID] = true
 	r.step(Late{Gap: time.Second})
-	r.step(Heard{Peer: r.about.ID})
+	r.step(Heard{Peer: r.subject.ID})
 	for range 30 {
 		r.now += TickEvery + time.Second
 		r.step(Late{Gap: time.Second})
-		r.step(Tick{Links: []Link{{Peer: r.about.ID, Heard: r.now - time.Second}}})
+		r.step(Tick{Links: []Link{{Peer: r.subject.ID, Heard: r.now - time.Second}}})
 	}
-	if got := r.voting.countVotes(r.about); got.hearing != 2 || got.accusing != 0 {
+	if got := r.voting.countVotes(r.subject); got.hearing != 2 || got.accusing != 0 {
 		t.Errorf("%+v, want that it is heard by this peer and another, and no accusation left", got)
 	}
 }
@@ -647,33 +647,33 @@ func TestShortOfCPUTimeKeepsTheDefence(t *testing.T) {
 // The clock of a dial does not stop while this peer is held up, so its timeout proves nothing.
 func TestHeldUpBlamesNoRoute(t *testing.T) {
 	for wait, want := range map[time.Duration]Evidence{0: Hears, stallWindow: NoRoute} {
-		r := newRig(t, 4)
+		r := newFixture(t, 4)
 		r.wait(2 * redialAfter)
 		r.step(Late{Gap: time.Second})
 		r.wait(wait)
-		r.about.watch.addrVerified = false
-		if r.step(Dialled{Peer: r.about.ID, Result: TimedOut}); r.about.watch.evidence != want {
-			t.Errorf("%v later: says %v, want %v", wait, r.about.watch.evidence, want)
+		r.subject.watch.addrVerified = false
+		if r.step(Dialled{Peer: r.subject.ID, Result: TimedOut}); r.subject.watch.evidence != want {
+			t.Errorf("%v later: says %v, want %v", wait, r.subject.watch.evidence, want)
 		}
 	}
 }
 
 // Nor does the clock of an echo.
 func TestHeldUpLosesNoPackets(t *testing.T) {
-	r := newRig(t, 4)
+	r := newFixture(t, 4)
 	r.step(Late{Gap: time.Second})
-	if r.step(Tick{Links: []Link{{Peer: r.about.ID, Out: true, Pending: time.Second}}}); r.about.watch.sendDelayShare != 0 {
-		t.Errorf("%d/1024 of its heartbeats count as delayed, want none", r.about.watch.sendDelayShare)
+	if r.step(Tick{Links: []Link{{Peer: r.subject.ID, Out: true, Pending: time.Second}}}); r.subject.watch.sendDelayShare != 0 {
+		t.Errorf("%d/1024 of its heartbeats count as delayed, want none", r.subject.watch.sendDelayShare)
 	}
 }
 
 // A peer is patient by as much as it was held up, and no more.
 func TestPatienceEqualsTheGap(t *testing.T) {
 	for story, want := range map[string]Evidence{"quiet 2s": Hears, "quiet 2200ms": Silent} {
-		r := newRig(t, 4)
+		r := newFixture(t, 4)
 		r.step(Late{Gap: 500 * time.Millisecond})
-		if r.happens(story); r.about.watch.evidence != want {
-			t.Errorf("%q: says %v, want %v", story, r.about.watch.evidence, want)
+		if r.playPartnerEvents(story); r.subject.watch.evidence != want {
+			t.Errorf("%q: says %v, want %v", story, r.subject.watch.evidence, want)
 		}
 	}
 }

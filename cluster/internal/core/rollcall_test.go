@@ -7,7 +7,7 @@ import (
 )
 
 // answerRollCalls lets the members that are not quiet answer the roll calls that were sent.
-func (r *rig) answerRollCalls() {
+func (r *fixture) answerRollCalls() {
 	sends := r.sends
 	r.sends = nil
 	for _, s := range sends {
@@ -21,12 +21,12 @@ func (r *rig) answerRollCalls() {
 // keeps its own half in rotation, with no other news than the answers to its roll calls.
 func TestOwnHalfStaysInRotation(t *testing.T) {
 	for cut := range 1 << 9 {
-		r := newRig(t, 60)
+		r := newFixture(t, 60)
 		// Each side has four bits: one for each of its three partners, one for the next nine members.
 		for i := range 12 {
 			bit := min(i, watchWidth)
-			r.quiet[r.along(1+i).ID] = cut>>bit&1 == 1
-			r.quiet[r.along(-1-i).ID] = cut>>(4+bit)&1 == 1
+			r.quiet[r.ringMemberAt(1+i).ID] = cut>>bit&1 == 1
+			r.quiet[r.ringMemberAt(-1-i).ID] = cut>>(4+bit)&1 == 1
 		}
 		for range 6 * time.Second / TickEvery {
 			r.now += TickEvery
@@ -46,9 +46,9 @@ func TestOwnHalfStaysInRotation(t *testing.T) {
 // After a partition the datagrams of the other side arrive before its streams are open. Its
 // accusations are answered, and do not make this peer mute.
 func TestAccusationsOfSuspectsAreOutdated(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	for i := 1; i <= 4; i++ {
-		r.learn("1 suspect overdue", recOf(i).ID)
+		r.receiveOwnNews("1 suspect overdue", recOf(i).ID)
 	}
 	r.now += notifyEvery
 	r.sends = nil

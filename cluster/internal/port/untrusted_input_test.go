@@ -23,8 +23,8 @@ var (
 	strangerAddr = netip.MustParseAddrPort("10.0.0.66:7946")
 )
 
-// stranger is the network of one port, in memory, with a stranger at the other end.
-type stranger struct {
+// fakeNetwork is the network of one port, in memory, with a stranger at the other end.
+type fakeNetwork struct {
 	net.PacketConn // nil: the port uses the methods of packetConn
 
 	datagrams chan []byte
@@ -35,25 +35,25 @@ type stranger struct {
 	close     context.CancelFunc
 }
 
-func (s *stranger) ListenPacket(netip.AddrPort) (net.PacketConn, error) { return s, nil }
-func (s *stranger) Listen(netip.AddrPort) (net.Listener, error)         { return s, nil }
-func (s *stranger) Addr() net.Addr                                      { return net.TCPAddrFromAddrPort(targetAddr) }
-func (s *stranger) Close() error                                        { s.close(); return nil }
+func (s *fakeNetwork) ListenPacket(netip.AddrPort) (net.PacketConn, error) { return s, nil }
+func (s *fakeNetwork) Listen(netip.AddrPort) (net.Listener, error)         { return s, nil }
+func (s *fakeNetwork) Addr() net.Addr                                      { return net.TCPAddrFromAddrPort(targetAddr) }
+func (s *fakeNetwork) Close() error                                        { s.close(); return nil }
 
-func (s *stranger) Dial(context.Context, netip.AddrPort) (net.Conn, error) {
-	return recording{r: bytes.NewReader(s.answer)}, nil
+func (s *fakeNetwork) Dial(context.Context, netip.AddrPort) (net.Conn, error) {
+	return replayConn{r: bytes.NewReader(s.answer)}, nil
 }
 
-func (s *stranger) Accept() (net.Conn, error) {
+func (s *fakeNetwork) Accept() (net.Conn, error) {
 	select {
 	case b := <-s.streams:
-		return recording{r: bytes.NewReader(b)}, nil
+		return replayConn{r: bytes.NewReader(b)}, nil
 	case <-s.closed.Done():
 		return nil, net.ErrClosed
 	}
 }
 
-func (s *stranger) ReadFromUDPAddrPort(buf []byte) (int, netip.AddrPort, error) {
+func (s *fakeNetwork) ReadFromUDPAddrPort(buf []byte) (int, netip.AddrPort, error) {
 	select {
 	case b := <-s.datagrams:
 		return copy(buf, b), strangerAddr, nil
@@ -62,7 +62,7 @@ func (s *stranger) ReadFromUDPAddrPort(buf []byte) (int, netip.AddrPort, error) 
 	}
 }
 
-func (s *stranger) WriteToUDPAddrPort(b []byte, _ netip.AddrPort) (int, error) {
+func (s *fakeNetwork) WriteToUDPAddrPort(b []byte, _ netip.AddrPort) (int, error) {
 	select {
 	case s.sent <- b:
 	default:
@@ -70,30 +70,30 @@ func (s *stranger) WriteToUDPAddrPort(b []byte, _ netip.AddrPort) (int, error) {
 	return len(b), nil
 }
 
-// recording is a stream that plays r and discards what is written.
-type recording struct {
+// replayConn is a stream that plays r and discards what is written.
+type replayConn struct {
 	net.Conn
 	r *bytes.Reader
 }
 
-func (c recording) Read(b []byte) (int, error)     { return c.r.Read(b) }
-func (recording) Write(b []byte) (int, error)      { return len(b), nil }
-func (recording) Close() error                     { return nil }
-func (recording) SetDeadline(time.Time) error      { return nil }
-func (recording) SetReadDeadline(time.Time) error  { return nil }
-func (recording) SetWriteDeadline(time.Time) error { return nil }
-func (recording) RemoteAddr() net.Addr             { return net.TCPAddrFromAddrPort(strangerAddr) }
+func (c replayConn) Read(b []byte) (int, error)     { return c.r.Read(b) }
+func (replayConn) Write(b []byte) (int, error)      { return len(b), nil }
+func (replayConn) Close() error                     { return nil }
+func (replayConn) SetDeadline(time.Time) error      { return nil }
+func (replayConn) SetReadDeadline(time.Time) error  { return nil }
+func (replayConn) SetWriteDeadline(time.Time) error { return nil }
+func (replayConn) RemoteAddr() net.Addr             { return net.TCPAddrFromAddrPort(strangerAddr) }
 
 // target is a memberlist behind a port with the label "peer". It needs a bubble.
 type target struct {
-	*stranger
+	*fakeNetwork
 	keys *struct{ Sealer } // may be replaced between two messages
 	ml   *memberlist.Memberlist
 }
 
 func newTarget(t *testing.T) *target {
 	t.Helper()
-	s := &stranger{datagrams: make(chan []byte), streams: make(chan []byte), sent: make(chan []byte, 8)}
+	s := &fakeNetwork{datagrams: make(chan []byte), streams: make(chan []byte), sent: make(chan []byte, 8)}
 	s.closed, s.close = context.WithCancel(context.Background())
 	keys := &struct{ Sealer }{plainText{}}
 	p, err := Open(Config{Network: s, Bind: targetAddr, Label: "peer", Keys: keys, MaxNodes: testNodes, MaxFrame: testFrame})
@@ -113,8 +113,8 @@ func newTarget(t *testing.T) *target {
 	t.Cleanup(func() {
 		time.Sleep(time.Minute) // for the timers of suspicions and indirect pings
 		_ = ml.Shutdown()
-		if n := len(p.guard.streams); n > 0 || p.guard.held != 0 {
-			t.Errorf("%d streams and %d bytes are still held", n, p.guard.held)
+		if n := len(p.limiter.streams); n > 0 || p.limiter.reserved != 0 {
+			t.Errorf("%d streams and %d bytes are still held", n, p.limiter.reserved)
 		}
 	})
 	return &target{s, keys, ml}
@@ -194,71 +194,73 @@ func compound(parts ...[]byte) []byte {
 	return append(b, slices.Concat(parts...)...)
 }
 
-// claim returns a message of this kind whose only field is an extension that claims 64 MiB.
-func claim(kind byte) []byte { return append([]byte{kind}, "\x81\xa1x\xc9\x04\x00\x00\x00\xff"...) }
+// oversizedClaim returns a message of this kind whose only field is an extension that claims 64 MiB.
+func oversizedClaim(kind byte) []byte {
+	return append([]byte{kind}, "\x81\xa1x\xc9\x04\x00\x00\x00\xff"...)
+}
 
-// greedy are short messages that ask for much.
-var greedy = []struct {
+// oversizedClaims are short messages that ask for much.
+var oversizedClaims = []struct {
 	name string
 	b    []byte
 }{
 	{"a time of 4 GiB", []byte("\xf4\x04peer\x00\x81\xa1x\xc9\xff\xff\xff\xff\xff")},
-	{"an indirect ping", claim(msgIndirectPing)},
-	{"an ack", claim(msgAck)},
-	{"a nack", claim(msgNack)},
-	{"a suspicion", claim(msgSuspect)},
-	{"an announcement", claim(msgAlive)},
-	{"a verdict", claim(msgDead)},
-	{"an error", claim(msgError)},
-	{"the header of a push/pull", claim(msgPushPull)},
-	{"a node", append(packed1(msgPushPull, stateHeader{Nodes: 1}), claim(0)[1:]...)},
-	{"behind a checksum", checksummed(claim(msgPing))},
-	{"in a compound", compound([]byte{msgUser}, claim(msgPing))},
-	{"in a compound that is cut off", compound(claim(msgPing), []byte{msgUser, 0})[:2+4+10+1]},
-	{"compressed", claim(msgCompress)},
+	{"an indirect ping", oversizedClaim(msgIndirectPing)},
+	{"an ack", oversizedClaim(msgAck)},
+	{"a nack", oversizedClaim(msgNack)},
+	{"a suspicion", oversizedClaim(msgSuspect)},
+	{"an announcement", oversizedClaim(msgAlive)},
+	{"a verdict", oversizedClaim(msgDead)},
+	{"an error", oversizedClaim(msgError)},
+	{"the header of a push/pull", oversizedClaim(msgPushPull)},
+	{"a node", append(encodeMessage(msgPushPull, stateHeader{Nodes: 1}), oversizedClaim(0)[1:]...)},
+	{"behind a checksum", checksummed(oversizedClaim(msgPing))},
+	{"in a compound", compound([]byte{msgUser}, oversizedClaim(msgPing))},
+	{"in a compound that is cut off", compound(oversizedClaim(msgPing), []byte{msgUser, 0})[:2+4+10+1]},
+	{"compressed", oversizedClaim(msgCompress)},
 	{"a string", []byte("\x00\x81\xa4Node\xdb\x04\x00\x00\x00")},
 	{"a field name", []byte("\x00\x81\xdb\x04\x00\x00\x00")},
 	{"bytes", []byte("\x02\x81\xa7Payload\xc6\x04\x00\x00\x00")},
 	{"a list", []byte("\x02\x81\xa7Payload\xdd\x04\x00\x00\x00")},
 	{"a map", []byte("\x00\x81\xa1x\xdf\x04\x00\x00\x00")},
 	{"lists in lists", append([]byte("\x00\x81\xa1x"), bytes.Repeat([]byte{0x91}, 2000)...)},
-	{"a million nodes", packed1(msgPushPull, stateHeader{Nodes: 1_000_000})},
-	{"a state of 20 MiB", packed1(msgPushPull, stateHeader{UserStateLen: 20 << 20})},
-	{"a user message of 20 MiB", packed1(msgUser, userHeader{20 << 20})},
+	{"a million nodes", encodeMessage(msgPushPull, stateHeader{Nodes: 1_000_000})},
+	{"a state of 20 MiB", encodeMessage(msgPushPull, stateHeader{UserStateLen: 20 << 20})},
+	{"a user message of 20 MiB", encodeMessage(msgUser, userHeader{20 << 20})},
 	{"255 pings", compound(slices.Repeat([][]byte{{msgPing, 0x80}}, 255)...)},
-	{"255 indirect pings", compound(slices.Repeat([][]byte{packed1(msgIndirectPing, map[string][]byte{"Target": {10, 0, 0, 9}})}, 255)...)},
+	{"255 indirect pings", compound(slices.Repeat([][]byte{encodeMessage(msgIndirectPing, map[string][]byte{"Target": {10, 0, 0, 9}})}, 255)...)},
 }
 
 func TestGreedyMessagesCostLittle(t *testing.T) {
-	for _, tt := range greedy {
+	for _, tt := range oversizedClaims {
 		t.Run(tt.name, func(t *testing.T) { attack(t, tt.b) })
 	}
 }
 
 // FuzzIntake is all that a stranger, or a peer with the key, can send to memberlist.
 func FuzzIntake(f *testing.F) {
-	for _, tt := range greedy {
+	for _, tt := range oversizedClaims {
 		f.Add(tt.b)
 	}
-	for _, b := range honestDatagrams() {
+	for _, b := range validDatagrams() {
 		f.Add(b)
 	}
-	f.Add(state(3, 20))
-	f.Add(append(packed1(msgUser, userHeader{3}), "abc"...))
+	f.Add(pushPullMessage(3, 20))
+	f.Add(append(encodeMessage(msgUser, userHeader{3}), "abc"...))
 	f.Add(append(binary.BigEndian.AppendUint32([]byte{msgEncrypted}, 4), "abcd"...))
 	f.Add(errorMessage(refusedKey))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		held := 0
-		in := &intake{r: bytes.NewReader(b), limits: testLimits, hold: func(n int) error { held = n; return nil }}
-		defer in.drop()
-		_, err := in.label()
+		in := &messageReader{r: bytes.NewReader(b), limits: testLimits, reserve: func(n int) error { held = n; return nil }}
+		defer in.release()
+		_, err := in.readLabel()
 		if err == nil {
-			_, err = in.message()
+			_, err = in.readMessage()
 		}
 		if held > len(b)+chunkSize {
 			t.Errorf("%d bytes kept of %d", held, len(b))
 		}
-		if err == nil && (in.pos > len(b) || in.pos > maxMessage+maxSmall) {
+		if err == nil && (in.pos > len(b) || in.pos > maxMessage+maxSmallMessage) {
 			t.Errorf("took %d bytes out of %d", in.pos, len(b))
 		}
 		if errorText(b) != "" && b[0] != msgError {

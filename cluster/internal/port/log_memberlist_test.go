@@ -41,11 +41,11 @@ func TestRealStrangersAreOneLine(t *testing.T) {
 		ourLabel, theLabel string
 		want               string
 	}{
-		{"wrong key", key, other, "l", "l", wrongKey},
-		{"no key", key, nil, "l", "l", wrongKey},
+		{"wrong key", key, other, "l", "l", logWrongKey},
+		{"no key", key, nil, "l", "l", logWrongKey},
 		{"a key here not", nil, key, "l", "l", "it is encrypted and this peer has no key"},
-		{"wrong label", key, key, "l", "m", wrongLabel},
-		{"no label", nil, nil, "l", "", wrongLabel},
+		{"wrong label", key, key, "l", "m", logWrongLabel},
+		{"no label", nil, nil, "l", "", logWrongLabel},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var out lockedBuffer

@@ -8,7 +8,7 @@ import (
 )
 
 // contacted ticks for d and returns whom the peer contacted how often.
-func (r *rig) contacted(d time.Duration) map[ID]int {
+func (r *fixture) contacted(d time.Duration) map[ID]int {
 	n := map[ID]int{}
 	for end := r.now + d; r.now < end; {
 		r.now += TickEvery
@@ -48,7 +48,7 @@ func failedRecs(n int) (recs []Rec) {
 // At a new address no ping tells whose table differs, so a peer exchanges tables with its
 // partners until one answers.
 func TestExchangeAtNewAddress(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	if got := r.contacted(time.Second); len(got) > 0 {
 		t.Errorf("contacts %v, want nobody", got)
 	}
@@ -56,7 +56,7 @@ func TestExchangeAtNewAddress(t *testing.T) {
 	if got := r.contacted(time.Second + 2*TickEvery); len(got) != 3 || total(got) != 3 {
 		t.Errorf("contacts %v, want three partners in turn", got)
 	}
-	r.step(Table{From: r.about.ID})
+	r.step(Table{From: r.subject.ID})
 	if got := r.contacted(5 * time.Second); len(got) > 0 {
 		t.Errorf("contacts %v after an exchange, want nobody", got)
 	}
@@ -64,7 +64,7 @@ func TestExchangeAtNewAddress(t *testing.T) {
 
 // These exchanges go to a partner that is heard, and less and less often.
 func TestExchangeAtNewAddressBacksOff(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	r.step(Move{ID: r.self.ID + 1<<40, Addr: recOf(99).Addr})
 	silent := r.watches.partners[0].ID
 	r.quiet[silent] = true
@@ -78,49 +78,49 @@ func TestWhoIsLookedFor(t *testing.T) {
 	for _, tt := range []struct {
 		why     string
 		members []string
-		do      func(r *rig)
+		do      func(r *fixture)
 		want    []ID
 	}{
 		{"nobody is lost", []string{"5 a 1 alive"}, nil, nil},
 		{"a failed member", []string{"5 a 1 failed"}, nil, []ID{5}},
-		{"a suspect that SWIM holds dead", []string{"5 a 1 suspect"}, func(r *rig) { r.table.rows[5].Level = 1; r.step(Swim{Peer: 5, Dead: true}) }, []ID{5}},
+		{"a suspect that SWIM holds dead", []string{"5 a 1 suspect"}, func(r *fixture) { r.table.rows[5].Level = 1; r.step(Swim{Peer: 5, Dead: true}) }, []ID{5}},
 		{"a suspect alone is not", []string{"5 a 1 suspect"}, nil, nil},
 		{"nor one that left", []string{"5 a 1 left"}, nil, nil},
 		{"one that was forgotten", []string{"5 a 1 forgotten"}, nil, []ID{5}},
-		{"nor one whose address another has", []string{"5 a 1 alive", "6 b 1 failed prev 5"}, func(r *rig) {
+		{"nor one whose address another has", []string{"5 a 1 alive", "6 b 1 failed prev 5"}, func(r *fixture) {
 			r.table.edit(r.table.rows[5], func() {
 				r.table.rows[5].State = Alive
 				r.table.rows[5].Epoch = 2
 				r.table.rows[5].Prev = 6
 			})
 		}, nil},
-		{"nobody, when this peer has left", []string{"5 a 1 failed"}, func(r *rig) { r.step(Leave{}) }, nil},
-		{"all that may return, when this peer is cut off", []string{"5 a 1 left", "6 b 2 replaced"}, func(r *rig) {
+		{"nobody, when this peer has left", []string{"5 a 1 failed"}, func(r *fixture) { r.step(Leave{}) }, nil},
+		{"all that may return, when this peer is cut off", []string{"5 a 1 left", "6 b 2 replaced"}, func(r *fixture) {
 			for _, p := range r.watches.partners {
 				r.quiet[p.ID] = true
 				p.watch.lastHeard = 0
 				p.watch.startedAt = 0
 			}
 		}, []ID{recOf(1).ID, recOf(2).ID}},
-		{"nor one that SWIM alone knows: it may be of another cluster", nil, func(r *rig) { r.step(Swim{Peer: 5}) }, nil},
-		{"one of an earlier run", nil, func(r *rig) {
+		{"nor one that SWIM alone knows: it may be of another cluster", nil, func(r *fixture) { r.step(Swim{Peer: 5}) }, nil},
+		{"one of an earlier run", nil, func(r *fixture) {
 			r.step(Remembered{[]Memory{{ID: 5, Name: "a", Addr: recOf(9).Addr}}})
 		}, []ID{5}},
-		{"not one that left then", nil, func(r *rig) {
+		{"not one that left then", nil, func(r *fixture) {
 			r.step(Remembered{[]Memory{{ID: 5, Name: "a", Addr: recOf(9).Addr, Left: true}}})
 		}, nil},
-		{"nor one at this peer's own address", nil, func(r *rig) {
+		{"nor one at this peer's own address", nil, func(r *fixture) {
 			r.step(Remembered{[]Memory{{ID: 5, Name: "a", Addr: r.self.Addr}}})
 		}, nil},
-		{"nor one that is in the table by now", []string{"6 a 2 alive"}, func(r *rig) {
+		{"nor one that is in the table by now", []string{"6 a 2 alive"}, func(r *fixture) {
 			r.step(Remembered{[]Memory{{ID: 5, Name: "a", Addr: recOf(9).Addr}}})
 		}, nil},
-		{"nor one absent for too long", nil, func(r *rig) {
+		{"nor one absent for too long", nil, func(r *fixture) {
 			r.step(Remembered{[]Memory{{ID: 5, Name: "a", Addr: recOf(9).Addr, Absent: 72*time.Hour + 1}}})
 		}, nil},
 	} {
 		t.Run(tt.why, func(t *testing.T) {
-			r := newRig(t, 3)
+			r := newFixture(t, 3)
 			var recs []Rec
 			for _, s := range tt.members {
 				recs = append(recs, parseMember(t, s))
@@ -151,7 +151,7 @@ func TestWhoIsLookedFor(t *testing.T) {
 // The dials for those that are lost are bounded for all together, each has its turn,
 // and a single one is dialled at least every lastRetry.
 func TestLookingIsBounded(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	recs := failedRecs(150)
 	r.step(News{Recs: recs})
 	got := r.contacted(180 * time.Second)
@@ -173,7 +173,7 @@ func TestLookingIsBounded(t *testing.T) {
 		}
 	}
 
-	r = newRig(t, 3)
+	r = newFixture(t, 3)
 	r.step(News{Recs: recs[:1]})
 	if n := r.contacted(time.Second)[recs[0].ID]; n < 2 {
 		t.Errorf("one that is lost is dialled %d times in its first second, want at least 2", n)
@@ -187,12 +187,12 @@ func TestLookingIsBounded(t *testing.T) {
 // members do not crowd that out.
 func TestSwimIsCorrectedBesideLostMembers(t *testing.T) {
 	for phase := range 5 { // the ticks in which the bucket gains a whole number of tokens
-		r := newRig(t, 3)
+		r := newFixture(t, 3)
 		r.step(News{Recs: failedRecs(50)})
 		r.contacted(time.Second + time.Duration(phase)*TickEvery)
-		r.step(Swim{Peer: r.about.ID, Dead: true})
+		r.step(Swim{Peer: r.subject.ID, Dead: true})
 		got := r.contacted(10 * askAgainEvery)
-		if n, most := got[r.about.ID], int(10*askAgainEvery/reconnectEvery)+11; n < 5 || total(got) > most {
+		if n, most := got[r.subject.ID], int(10*askAgainEvery/reconnectEvery)+11; n < 5 || total(got) > most {
 			t.Errorf("phase %d: %d exchanges with it and %d in all, want at least 5 and at most %d", phase, n, total(got), most)
 		}
 	}
@@ -200,7 +200,7 @@ func TestSwimIsCorrectedBesideLostMembers(t *testing.T) {
 
 // A peer does not look for anybody at its own address, in rotation or not.
 func TestOwnAddressIsNotDialled(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	rec := parseMember(t, "5 a 1 forgotten")
 	rec.Addr = r.self.Addr
 	r.step(News{Recs: []Rec{rec}})
@@ -213,7 +213,7 @@ func TestOwnAddressIsNotDialled(t *testing.T) {
 // A forgotten member is dialled rarely. A table from it shows that it is back, and ends
 // the wait.
 func TestForgottenAreDialledRarely(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	r.step(News{Recs: []Rec{parseMember(t, "5 a 1 forgotten")}})
 	r.contacted(2 * forgottenReconnectWait)
 	if n := r.contacted(5 * forgottenReconnectWait)[5]; n < 4 || n > 7 {
@@ -228,7 +228,7 @@ func TestForgottenAreDialledRarely(t *testing.T) {
 // Peers of an earlier run that never come back keep nobody from being found: neither each
 // other nor a member that is lost now.
 func TestRememberedPeersTakeTurns(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	var peers []Memory
 	for i := range 40 {
 		peers = append(peers, Memory{ID: ID(5000 + i), Name: fmt.Sprint("m", i), Addr: recOf(600 + i).Addr})
@@ -249,7 +249,7 @@ func TestRememberedPeersTakeTurns(t *testing.T) {
 // Tables that differ for a second are exchanged, the less often the longer they
 // differ; equal ones are not.
 func TestExchangeWhenTablesDiffer(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	id := recOf(1).ID
 	exchanges := func(hash uint64, d time.Duration) (n int) {
 		for end := r.now + d; r.now < end; {
@@ -279,7 +279,7 @@ func TestExchangeWhenTablesDiffer(t *testing.T) {
 // Votes on an unknown member cause one exchange, even if another's table is equal in
 // between.
 func TestEqualTableKeepsThePause(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	n := 0
 	for range 3 {
 		n += len(r.step(VoteIn{Vote{About: 77, From: recOf(1).ID, Epoch: 1, Says: Silent}}).Contacts)
@@ -293,7 +293,7 @@ func TestEqualTableKeepsThePause(t *testing.T) {
 // The hash tells tables apart, and does not depend on how they came about.
 func TestHash(t *testing.T) {
 	hash := func(recs ...string) uint64 {
-		r := newRig(t, 3)
+		r := newFixture(t, 3)
 		for _, s := range recs {
 			r.step(News{Recs: []Rec{parseMember(t, s)}})
 		}
@@ -309,9 +309,9 @@ func TestHash(t *testing.T) {
 		t.Error("different tables are the same")
 	}
 	// Whatever happened, the running sum is the sum of the rows.
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	r.votes("rrrr..")
-	r.tells("1 suspect mute")
+	r.receiveClaim("1 suspect mute")
 	r.step(Record{Peer: recOf(1).ID, Number: 9})
 	r.step(Table{From: recOf(1).ID, Recs: []Rec{parseMember(t, "5 a 1 left")}})
 	r.now += 100 * time.Hour
@@ -385,7 +385,7 @@ func checkIndexes(t testing.TB, c *Core) {
 }
 
 func TestIndexesFollow(t *testing.T) {
-	r := newRig(t, 5)
+	r := newFixture(t, 5)
 	g := rng(7)
 	states := []State{Alive, Suspect, Failed, Left, Forgotten, Replaced}
 	for i := range 5_000 {
@@ -414,23 +414,23 @@ func TestIndexesFollow(t *testing.T) {
 // A peer behind NAT gets answers only from members behind the same one. It must still learn
 // what the others say of it.
 func TestBlindToSome(t *testing.T) {
-	r := newRig(t, 4)
+	r := newFixture(t, 4)
 	r.antiEntropy.nextFallbackAt = 0
 	got := map[ID]int{}
 	for range 12 {
-		r.step(Ack{Peer: r.about.ID, Hash: r.Hash()})
+		r.step(Ack{Peer: r.subject.ID, Hash: r.Hash()})
 		for id, n := range r.contacted(5 * time.Second) {
 			got[id] += n
 		}
 	}
-	if n := len(got); n == 0 || got[r.about.ID] > 0 {
-		t.Errorf("exchanges with %v, want some, and none with %v", got, r.about.ID)
+	if n := len(got); n == 0 || got[r.subject.ID] > 0 {
+		t.Errorf("exchanges with %v, want some, and none with %v", got, r.subject.ID)
 	}
 }
 
 // When UDP is blocked, nobody answers a ping: tables are exchanged all the same.
 func TestBlind(t *testing.T) {
-	r := newRig(t, 20)
+	r := newFixture(t, 20)
 	r.antiEntropy.lastAckAt = r.now
 	r.antiEntropy.nextFallbackAt = 0
 	if got := r.contacted(udpBlockedAfter); len(got) != 0 {
@@ -446,7 +446,7 @@ func TestBlind(t *testing.T) {
 
 // While all partners answer pings and the tables are equal, none are exchanged.
 func TestNotBlind(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	r.antiEntropy.nextFallbackAt = 0
 	for i := range 30 {
 		r.step(Ack{Peer: recOf(1 + i%2).ID, Hash: r.Hash()})
@@ -459,9 +459,9 @@ func TestNotBlind(t *testing.T) {
 // The answer to a ping is a sign of life of its sender, partner or not, and carries those
 // of others.
 func TestAckCarriesSignsOfLife(t *testing.T) {
-	r := newRig(t, 20)
+	r := newFixture(t, 20)
 	r.wait(5 * time.Second)
-	sender, other := r.along(8).ID, r.along(9).ID
+	sender, other := r.ringMemberAt(8).ID, r.ringMemberAt(9).ID
 	out := r.step(Ack{Peer: sender, Hash: r.Hash(), Beats: []Beat{{sender, 5, time.Second}, {other, 7, 2 * time.Second}}})
 	if !slices.Contains(out.Heard, Beat{sender, 5, r.now}) || !slices.Contains(out.Heard, Beat{other, 7, r.now - 2*time.Second}) {
 		t.Errorf("heard %v at %v, want %d now and %d two seconds ago", out.Heard, r.now, sender, other)
@@ -473,7 +473,7 @@ func TestAckCarriesSignsOfLife(t *testing.T) {
 
 // Those of an earlier run that were not seen are told of.
 func TestUnseen(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	r.step(Remembered{[]Memory{{ID: 5, Name: "a", Addr: recOf(9).Addr}, {ID: 7, Name: "b", Addr: recOf(8).Addr}}})
 	r.step(News{Recs: []Rec{parseMember(t, "8 b 2 alive")}})
 	r.wait(TickEvery)
@@ -495,7 +495,7 @@ func TestUnseen(t *testing.T) {
 // Another peer forgets a name by the start that it remembers, which may be an earlier
 // one.
 func TestUnseenIsForgottenByName(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	r.step(Remembered{[]Memory{{ID: 5, Name: "a", Addr: recOf(9).Addr}, {ID: 7, Name: "b", Addr: recOf(8).Addr}}})
 	r.step(News{Recs: []Rec{parseMember(t, "4 a 2 forgotten")}})
 	if got := r.Stats().Unseen; len(got) != 1 || got[0].Name != "b" {
@@ -510,7 +510,7 @@ func TestUnseenIsForgottenByName(t *testing.T) {
 func TestMembersSearchInDifferentOrders(t *testing.T) {
 	first := map[ID]bool{}
 	for member := range 60 {
-		r := newRig(t, 20)
+		r := newFixture(t, 20)
 		for range member { // each member has other random numbers
 			r.rng.next()
 		}
@@ -552,7 +552,7 @@ func TestWhichTablesAreRelated(t *testing.T) {
 		{"a beside a new name", []string{"20 a 1 alive", "21 x 2 alive"}, time.Second, false},
 		{"a beside a name that is alive here", []string{"20 a 1 alive", "21 c 2 alive"}, time.Second, false},
 	} {
-		r := newRig(t, 3)
+		r := newFixture(t, 3)
 		r.step(Remembered{[]Memory{memoryOf(t, "8 d 9 alive", 0)}})
 		r.step(News{Recs: []Rec{parseMember(t, "5 a 1 failed"), parseMember(t, "6 b 2 failed"), parseMember(t, "7 c 3 alive")}})
 		var recs []Rec
@@ -570,7 +570,7 @@ func TestWhichTablesAreRelated(t *testing.T) {
 // One of 40 members makes a fortieth of all dials.
 func TestSearchGrowsWithFewFailedMembers(t *testing.T) {
 	for _, tt := range []struct{ failed, searches int }{{1, 1}, {4, 4}, {12, maxReconnectRate}, {20, 1}} {
-		r := newRig(t, 40)
+		r := newFixture(t, 40)
 		r.step(News{Recs: failedRecs(tt.failed)})
 		got := 0
 		for id, n := range r.contacted(50 * 40 * reconnectEvery) {

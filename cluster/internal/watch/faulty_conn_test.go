@@ -16,35 +16,35 @@ import (
 	"github.com/peerhq/peer/cluster/internal/watch"
 )
 
-// tape is a network that writes down what passes, both ways.
-type tape struct {
-	mu        sync.Mutex
-	said, got bytes.Buffer
+// recorder is a network that writes down what passes, both ways.
+type recorder struct {
+	mu            sync.Mutex
+	written, read bytes.Buffer
 }
 
-type tapedConn struct {
+type recordingConn struct {
 	net.Conn
-	*tape
+	*recorder
 }
 
-func (c tapedConn) Write(b []byte) (int, error) {
+func (c recordingConn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.said.Write(b[:n])
+	c.written.Write(b[:n])
 	return n, err
 }
 
-func (c tapedConn) Read(b []byte) (int, error) {
+func (c recordingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.got.Write(b[:n])
+	c.read.Write(b[:n])
 	return n, err
 }
 
-// wrapped puts conns of dials into a wrapper.
-func wrapped(wrap func(net.Conn) net.Conn) func(*watch.Config) {
+// wrapDials puts conns of dials into a wrapper.
+func wrapDials(wrap func(net.Conn) net.Conn) func(*watch.Config) {
 	return func(c *watch.Config) {
 		dial := c.Dial
 		c.Dial = func(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
@@ -60,8 +60,8 @@ func wrapped(wrap func(net.Conn) net.Conn) func(*watch.Config) {
 // A stranger replays, byte for byte, a stream that ended in a leave.
 func TestReplayMovesNothing(t *testing.T) {
 	inWorld(t, func(w *world) {
-		rec := new(tape)
-		a := w.peer(1, wrapped(func(c net.Conn) net.Conn { return tapedConn{c, rec} }))
+		rec := new(recorder)
+		a := w.peer(1, wrapDials(func(c net.Conn) net.Conn { return recordingConn{c, rec} }))
 		b := w.peer(2)
 		a.Dial(2, b.addr, false)
 		beat(3*time.Second, a)
@@ -75,7 +75,7 @@ func TestReplayMovesNothing(t *testing.T) {
 
 		mallory := w.net.Host("10.0.0.66")
 		for cut := range 3 { // the whole, without the leave, the hello alone
-			said := rec.said.Bytes()[:54+16+4*9+9]
+			said := rec.written.Bytes()[:54+16+4*9+9]
 			said = said[:len(said)-[]int{0, 9, len(said) - 54}[cut]]
 			conn, err := mallory.Dial(w.Context(), b.addr)
 			if err != nil {
@@ -97,8 +97,8 @@ func TestReplayMovesNothing(t *testing.T) {
 // A stranger at the address of a dead peer replays what that one once answered.
 func TestReplayedReply(t *testing.T) {
 	inWorld(t, func(w *world) {
-		rec := new(tape)
-		a := w.peer(1, wrapped(func(c net.Conn) net.Conn { return tapedConn{c, rec} }))
+		rec := new(recorder)
+		a := w.peer(1, wrapDials(func(c net.Conn) net.Conn { return recordingConn{c, rec} }))
 		b := w.peer(2)
 		a.Dial(2, b.addr, true)
 		time.Sleep(100 * time.Millisecond)
@@ -109,7 +109,7 @@ func TestReplayedReply(t *testing.T) {
 			w.Fatal(err)
 		}
 		defer l.Close()
-		answer := bytes.Clone(rec.got.Bytes())
+		answer := bytes.Clone(rec.read.Bytes())
 		go func() {
 			for {
 				conn, err := l.Accept()
@@ -132,14 +132,14 @@ func TestReplayedReply(t *testing.T) {
 	})
 }
 
-// flip changes one byte of what is written after the handshake.
-type flip struct {
+// corruptingConn changes one byte of what is written after the handshake.
+type corruptingConn struct {
 	net.Conn
 	at int // of the bytes written
 	n  int
 }
 
-func (f *flip) Write(b []byte) (int, error) {
+func (f *corruptingConn) Write(b []byte) (int, error) {
 	b = bytes.Clone(b)
 	if i := f.at - f.n; i >= 0 && i < len(b) {
 		b[i] ^= 'b' ^ 'L' // makes a beat a leave
@@ -152,7 +152,7 @@ func (f *flip) Write(b []byte) (int, error) {
 func TestForgedFrameIsNoEvidence(t *testing.T) {
 	for _, at := range []int{0, 5, 8} {
 		inWorld(t, func(w *world) {
-			a := w.peer(1, wrapped(func(c net.Conn) net.Conn { return &flip{Conn: c, at: 54 + 16 + 9 + at} }))
+			a := w.peer(1, wrapDials(func(c net.Conn) net.Conn { return &corruptingConn{Conn: c, at: 54 + 16 + 9 + at} }))
 			b := w.peer(2)
 			a.Dial(2, b.addr, false)
 			beat(3*time.Second, a)
@@ -166,22 +166,22 @@ func TestForgedFrameIsNoEvidence(t *testing.T) {
 	}
 }
 
-// narrow takes few bytes of each write while it is on, as a full buffer does.
-type narrow struct {
+// shortWriteConn takes few bytes of each write while it is on, as a full buffer does.
+type shortWriteConn struct {
 	net.Conn
-	mu   sync.Mutex
-	take int // -1: all
+	mu    sync.Mutex
+	limit int // -1: all
 }
 
-func (c *narrow) set(take int) {
+func (c *shortWriteConn) setLimit(take int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.take = take
+	c.limit = take
 }
 
-func (c *narrow) Write(b []byte) (int, error) {
+func (c *shortWriteConn) Write(b []byte) (int, error) {
 	c.mu.Lock()
-	take := c.take
+	take := c.limit
 	c.mu.Unlock()
 	if take < 0 || take >= len(b) {
 		return c.Conn.Write(b)
@@ -196,17 +196,17 @@ func (c *narrow) Write(b []byte) (int, error) {
 // A frame that could be written only in part is written to its end later.
 func TestHalfWrittenFrames(t *testing.T) {
 	inWorld(t, func(w *world) {
-		var thin *narrow
-		a := w.peer(1, wrapped(func(c net.Conn) net.Conn {
-			thin = &narrow{Conn: c, take: -1}
+		var thin *shortWriteConn
+		a := w.peer(1, wrapDials(func(c net.Conn) net.Conn {
+			thin = &shortWriteConn{Conn: c, limit: -1}
 			return thin
 		}))
 		b := w.peer(2)
 		a.Dial(2, b.addr, false)
 		beat(2*time.Second, a)
-		thin.set(4)
+		thin.setLimit(4)
 		beat(5*time.Second, a)
-		thin.set(-1)
+		thin.setLimit(-1)
 		beat(2*time.Second, a)
 		w.want("dialler's streams", a.streams(), "2 out")
 		if l := a.link(); l.Pending != 0 || b.Strangers() != 0 {
@@ -215,9 +215,9 @@ func TestHalfWrittenFrames(t *testing.T) {
 	})
 }
 
-// pipes joins two peers by net.Pipe, which holds nothing: a peer that does not
+// pipePair joins two peers by net.Pipe, which holds nothing: a peer that does not
 // read holds up every write.
-func pipes(t *testing.T, on func(watch.Event)) (a, b *peer) {
+func pipePair(t *testing.T, on func(watch.Event)) (a, b *peer) {
 	a = &peer{id: 1}
 	b = &peer{id: 2}
 	b.Watcher = watch.New(watch.Config{Self: 2, Know: func(uint64) bool { return true }, On: on})
@@ -241,7 +241,7 @@ func pipes(t *testing.T, on func(watch.Event)) (a, b *peer) {
 func TestStalledPeerHoldsNobodyUp(t *testing.T) {
 	inWorld(t, func(w *world) {
 		stall := make(chan struct{})
-		a, _ := pipes(w.T, func(watch.Event) { <-stall }) // it does not read
+		a, _ := pipePair(w.T, func(watch.Event) { <-stall }) // it does not read
 		a.Dial(2, netip.AddrPort{}, false)
 		time.Sleep(100 * time.Millisecond)
 		w.want("dialler", a.news(), "2 up out")
@@ -271,7 +271,7 @@ func TestStalledPeerHoldsNobodyUp(t *testing.T) {
 func TestStalledPeerComesBack(t *testing.T) {
 	inWorld(t, func(w *world) {
 		stall := make(chan struct{})
-		a, b := pipes(w.T, func(watch.Event) { <-stall })
+		a, b := pipePair(w.T, func(watch.Event) { <-stall })
 		a.Dial(2, netip.AddrPort{}, false)
 		beat(30*time.Second, a) // more than 16 beats: no more are added, what is unsent still goes out
 		close(stall)
@@ -291,7 +291,7 @@ func TestStalledPeerComesBack(t *testing.T) {
 func TestUnsentEchoesGoOut(t *testing.T) {
 	inWorld(t, func(w *world) {
 		stall := make(chan struct{})
-		a, b := pipes(w.T, func(watch.Event) {})
+		a, b := pipePair(w.T, func(watch.Event) {})
 		a.stall = stall
 		a.Dial(2, netip.AddrPort{}, false)
 		beat(30*time.Second, a)

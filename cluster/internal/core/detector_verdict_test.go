@@ -7,36 +7,36 @@ import (
 	"time"
 )
 
-// evidences is the notation of votes: one letter for each partner of the member
+// evidenceByLetter is the notation of votes: one letter for each partner of the member
 // in question, this peer first.
-var evidences = map[byte]Evidence{'.': Nothing, 'h': Hears, 's': Silent, 'n': NoRoute, 'r': Refuses}
+var evidenceByLetter = map[byte]Evidence{'.': Nothing, 'h': Hears, 's': Silent, 'n': NoRoute, 'r': Refuses}
 
-// rig is a core in a cluster whose members are all its partners, and one of them,
+// fixture is a core in a cluster whose members are all its partners, and one of them,
 // about, is in question.
-type rig struct {
+type fixture struct {
 	*Core
-	t     testing.TB
-	now   time.Duration
-	about *row
-	quiet map[ID]bool // members that are not heard
-	seq   uint64
-	sends []Send
-	dials []Dial
+	t       testing.TB
+	now     time.Duration
+	subject *row
+	quiet   map[ID]bool // members that are not heard
+	seq     uint64
+	sends   []Send
+	dials   []Dial
 }
 
-func newRig(t testing.TB, members int) *rig {
+func newFixture(t testing.TB, members int) *fixture {
 	c, _, now := coreOf(members)
 	c.antiEntropy.nextFallbackAt = 1 << 60
-	return &rig{Core: c, t: t, now: now, about: c.table.rows[recOf(members-1).ID], quiet: map[ID]bool{}}
+	return &fixture{Core: c, t: t, now: now, subject: c.table.rows[recOf(members-1).ID], quiet: map[ID]bool{}}
 }
 
-// newLoneRig returns a rig whose core has not met anybody yet.
-func newLoneRig(t testing.TB) *rig {
+// newLoneFixture returns a rig whose core has not met anybody yet.
+func newLoneFixture(t testing.TB) *fixture {
 	c := New(Config{Self: recOf(0), ForgetAfter: 72 * time.Hour, Seed: 1}, time.Hour)
-	return &rig{Core: c, t: t, now: time.Hour, quiet: map[ID]bool{}}
+	return &fixture{Core: c, t: t, now: time.Hour, quiet: map[ID]bool{}}
 }
 
-func (r *rig) step(in Input) *Output {
+func (r *fixture) step(in Input) *Output {
 	r.t.Helper()
 	out := r.Step(r.now, in)
 	r.sends = append(r.sends, out.Sends...)
@@ -45,14 +45,14 @@ func (r *rig) step(in Input) *Output {
 }
 
 // wait ticks every 50 ms until d is over; all that are not quiet are heard.
-func (r *rig) wait(d time.Duration) {
+func (r *fixture) wait(d time.Duration) {
 	for end := r.now + d; r.now < end; {
 		r.now = min(r.now+50*time.Millisecond, end)
 		r.tickNow()
 	}
 }
 
-func (r *rig) tickNow() {
+func (r *fixture) tickNow() {
 	var links []Link
 	for _, p := range r.watches.partners {
 		l := Link{Peer: p.ID, Out: true}
@@ -64,15 +64,15 @@ func (r *rig) tickNow() {
 	r.step(Tick{Links: links})
 }
 
-// says makes e what this peer says of about.
-func (r *rig) says(e Evidence) {
-	w := r.about.watch
-	switch r.quiet[r.about.ID] = e != Hears && e != NoRoute; e {
+// setOwnEvidence makes e what this peer says of about.
+func (r *fixture) setOwnEvidence(e Evidence) {
+	w := r.subject.watch
+	switch r.quiet[r.subject.ID] = e != Hears && e != NoRoute; e {
 	case Nothing:
 		w.lastHeard, w.startedAt, w.evidence = 0, never/2, Nothing // the watch never gets as far as silence
 	case Hears:
 		w.startedAt = 0
-		r.step(Heard{Peer: r.about.ID})
+		r.step(Heard{Peer: r.subject.ID})
 	case Silent:
 		w.lastHeard = 1
 		w.startedAt = 1
@@ -80,31 +80,31 @@ func (r *rig) says(e Evidence) {
 	case NoRoute:
 		w.addrVerified = false
 		w.startedAt = r.now - 2*redialAfter
-		r.step(Heard{Peer: r.about.ID})
-		r.step(Dialled{Peer: r.about.ID, Result: TimedOut})
+		r.step(Heard{Peer: r.subject.ID})
+		r.step(Dialled{Peer: r.subject.ID, Result: TimedOut})
 	case Refuses:
 		w.lastHeard = 0
 		w.startedAt = r.now
-		r.step(Dialled{Peer: r.about.ID, Result: Refused})
+		r.step(Dialled{Peer: r.subject.ID, Result: Refused})
 	}
 }
 
 // vote lets partner i of about, other than this peer, vote.
-func (r *rig) vote(i int, e Evidence) {
+func (r *fixture) vote(i int, e Evidence) {
 	r.seq++
-	r.step(VoteIn{Vote{About: r.about.ID, From: recOf(i).ID, Epoch: r.about.Epoch, Seq: r.seq, Says: e}})
+	r.step(VoteIn{Vote{About: r.subject.ID, From: recOf(i).ID, Epoch: r.subject.Epoch, Seq: r.seq, Says: e}})
 }
 
 // votes takes in a line of votes, this peer's first.
-func (r *rig) votes(line string) {
+func (r *fixture) votes(line string) {
 	for i := range len(line) {
-		e, ok := evidences[line[i]]
+		e, ok := evidenceByLetter[line[i]]
 		if !ok {
 			r.t.Fatalf("vote %q", line[i])
 		}
 		switch {
 		case i == 0:
-			r.says(e)
+			r.setOwnEvidence(e)
 		case e != Nothing:
 			r.vote(i, e)
 		}
@@ -161,10 +161,10 @@ func TestJudge(t *testing.T) {
 		{"refusals alone count against who hears it", "rsshh.", 2 * crashWait, "alive"},
 	} {
 		t.Run(tt.why+" "+tt.votes, func(t *testing.T) {
-			r := newRig(t, len(tt.votes)+1)
+			r := newFixture(t, len(tt.votes)+1)
 			r.votes(tt.votes)
 			r.wait(tt.wait)
-			if got := verdict(r.about.State, r.about.Cause); got != tt.want {
+			if got := verdict(r.subject.State, r.subject.Cause); got != tt.want {
 				t.Errorf("%s after %v: got %q, want %q", tt.votes, tt.wait, got, tt.want)
 			}
 		})
@@ -173,51 +173,51 @@ func TestJudge(t *testing.T) {
 
 // Votes come and go.
 func TestVotesCount(t *testing.T) {
-	v := func(r *rig, from int, epoch, seq uint64, e Evidence) {
-		r.step(VoteIn{Vote{About: r.about.ID, From: recOf(from).ID, Epoch: epoch, Seq: seq, Says: e}})
+	v := func(r *fixture, from int, epoch, seq uint64, e Evidence) {
+		r.step(VoteIn{Vote{About: r.subject.ID, From: recOf(from).ID, Epoch: epoch, Seq: seq, Says: e}})
 	}
 	for _, tt := range []struct {
 		why  string
-		do   func(r *rig)
+		do   func(r *fixture)
 		want string // accuse, hear
 	}{
-		{"each partner has one vote", func(r *rig) { v(r, 1, 1, 1, Silent); v(r, 1, 1, 2, Silent) }, "1 0"},
-		{"its newest", func(r *rig) { v(r, 1, 1, 1, Silent); v(r, 1, 1, 2, Hears) }, "0 1"},
-		{"whatever came last", func(r *rig) { v(r, 1, 1, 2, Hears); v(r, 1, 1, 1, Silent) }, "0 1"},
-		{"a vote ends", func(r *rig) { v(r, 1, 1, 1, Silent); r.wait(voteTTL) }, "0 0"},
-		{"whether or not a tick came", func(r *rig) { v(r, 1, 1, 1, Silent); r.now += voteTTL }, "0 0"},
-		{"not before", func(r *rig) { v(r, 1, 1, 1, Silent); r.wait(voteTTL - 50*time.Millisecond) }, "1 0"},
-		{"a copy does not prolong it", func(r *rig) {
+		{"each partner has one vote", func(r *fixture) { v(r, 1, 1, 1, Silent); v(r, 1, 1, 2, Silent) }, "1 0"},
+		{"its newest", func(r *fixture) { v(r, 1, 1, 1, Silent); v(r, 1, 1, 2, Hears) }, "0 1"},
+		{"whatever came last", func(r *fixture) { v(r, 1, 1, 2, Hears); v(r, 1, 1, 1, Silent) }, "0 1"},
+		{"a vote ends", func(r *fixture) { v(r, 1, 1, 1, Silent); r.wait(voteTTL) }, "0 0"},
+		{"whether or not a tick came", func(r *fixture) { v(r, 1, 1, 1, Silent); r.now += voteTTL }, "0 0"},
+		{"not before", func(r *fixture) { v(r, 1, 1, 1, Silent); r.wait(voteTTL - 50*time.Millisecond) }, "1 0"},
+		{"a copy does not prolong it", func(r *fixture) {
 			v(r, 1, 1, 1, Silent)
 			r.wait(voteTTL / 2)
 			v(r, 1, 1, 1, Silent)
 			r.wait(voteTTL / 2)
 		}, "0 0"},
-		{"a stranger has none", func(r *rig) { v(r, 77, 1, 1, Silent) }, "0 0"},
-		{"this peer's own vote that comes back has none", func(r *rig) { v(r, 0, 1, 1, Silent) }, "0 0"},
-		{"what it does not understand is no vote", func(r *rig) { v(r, 1, 1, 1, Refuses+1) }, "0 0"},
-		{"nothing takes nothing back", func(r *rig) { v(r, 1, 1, 1, Silent); v(r, 1, 1, 2, Nothing) }, "1 0"},
-		{"a vote of the past epoch is void", func(r *rig) { v(r, 1, 0, 1, Silent) }, "0 0"},
-		{"a vote of the next epoch does not count yet", func(r *rig) { v(r, 1, 2, 1, Silent) }, "0 0"},
-		{"it counts once the member raised it", func(r *rig) {
+		{"a stranger has none", func(r *fixture) { v(r, 77, 1, 1, Silent) }, "0 0"},
+		{"this peer's own vote that comes back has none", func(r *fixture) { v(r, 0, 1, 1, Silent) }, "0 0"},
+		{"what it does not understand is no vote", func(r *fixture) { v(r, 1, 1, 1, Refuses+1) }, "0 0"},
+		{"nothing takes nothing back", func(r *fixture) { v(r, 1, 1, 1, Silent); v(r, 1, 1, 2, Nothing) }, "1 0"},
+		{"a vote of the past epoch is void", func(r *fixture) { v(r, 1, 0, 1, Silent) }, "0 0"},
+		{"a vote of the next epoch does not count yet", func(r *fixture) { v(r, 1, 2, 1, Silent) }, "0 0"},
+		{"it counts once the member raised it", func(r *fixture) {
 			v(r, 1, 2, 1, Silent)
 			v(r, 2, 1, 1, Silent)
-			rec := r.table.export(r.about)
+			rec := r.table.export(r.subject)
 			rec.Epoch = 2
 			r.step(News{From: rec.ID, Recs: []Rec{rec}})
 		}, "1 0"},
-		{"a grace is no evidence: a watch that has just begun hears nothing", func(r *rig) { r.says(Nothing) }, "0 0"},
-		{"who heard it too long ago says nothing", func(r *rig) {
-			r.says(Hears)
+		{"a grace is no evidence: a watch that has just begun hears nothing", func(r *fixture) { r.setOwnEvidence(Nothing) }, "0 0"},
+		{"who heard it too long ago says nothing", func(r *fixture) {
+			r.setOwnEvidence(Hears)
 			r.now += silentAfter + 1
 		}, "0 0"},
 	} {
 		t.Run(tt.why, func(t *testing.T) {
-			r := newRig(t, 7)
-			r.says(Nothing)
+			r := newFixture(t, 7)
+			r.setOwnEvidence(Nothing)
 			tt.do(r)
 			r.Core.now = r.now
-			c := r.voting.countVotes(r.about)
+			c := r.voting.countVotes(r.subject)
 			if got := fmt.Sprint(c.accusing, c.hearing); got != tt.want {
 				t.Errorf("accuse, hear: got %s, want %s", got, tt.want)
 			}
@@ -227,13 +227,13 @@ func TestVotesCount(t *testing.T) {
 
 // A vote too many takes the place of the oldest.
 func TestOldestVoteMakesRoom(t *testing.T) {
-	r := newRig(t, 3)
+	r := newFixture(t, 3)
 	for i := range maxVotes + 2 {
 		r.now += time.Millisecond
-		r.step(VoteIn{Vote{About: r.about.ID, From: ID(2000 + i), Epoch: r.about.Epoch, Seq: 1, Says: Hears}})
+		r.step(VoteIn{Vote{About: r.subject.ID, From: ID(2000 + i), Epoch: r.subject.Epoch, Seq: 1, Says: Hears}})
 	}
 	for i := range maxVotes + 2 {
-		if kept := r.about.voteIndex(ID(2000+i)) >= 0; kept != (i >= 2) {
+		if kept := r.subject.voteIndex(ID(2000+i)) >= 0; kept != (i >= 2) {
 			t.Errorf("vote %d of %d: kept %v", i, maxVotes+2, kept)
 		}
 	}
@@ -243,16 +243,16 @@ func TestOldestVoteMakesRoom(t *testing.T) {
 // undo a verdict: only the member itself does.
 func TestVoteOfAnotherEpoch(t *testing.T) {
 	for _, epoch := range []uint64{1, 3} {
-		r := newRig(t, 7)
-		rec := r.table.export(r.about)
+		r := newFixture(t, 7)
+		rec := r.table.export(r.subject)
 		rec.Epoch = 2
 		rec.State = Suspect
 		rec.Cause = Overdue
 		r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
 		r.sends = nil
 		r.step(VoteIn{Vote{About: rec.ID, From: recOf(1).ID, Epoch: epoch, Seq: 9, Says: Hears}})
-		if got := verdict(r.about.State, r.about.Cause); got != "suspect overdue" || r.about.Epoch != 2 {
-			t.Errorf("vote of epoch %d: got %d %s, want 2 suspect overdue", epoch, r.about.Epoch, got)
+		if got := verdict(r.subject.State, r.subject.Cause); got != "suspect overdue" || r.subject.Epoch != 2 {
+			t.Errorf("vote of epoch %d: got %d %s, want 2 suspect overdue", epoch, r.subject.Epoch, got)
 		}
 		if n := newsTo(r.sends, recOf(1).ID, rec.ID); n == nil || n.Epoch != 2 {
 			t.Errorf("vote of epoch %d: the voter is sent %+v, want the record here", epoch, n)
@@ -262,12 +262,12 @@ func TestVoteOfAnotherEpoch(t *testing.T) {
 
 // Whoever asks about a member that is gone has missed the verdict.
 func TestVoteOnTheGone(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	r.votes("rrrr..")
 	for _, ask := range []bool{true, false} {
 		r.sends = nil
-		r.step(VoteIn{Vote{About: r.about.ID, From: recOf(4).ID, Epoch: 1, Seq: 9, Says: Refuses, Ask: ask}})
-		if n := newsTo(r.sends, recOf(4).ID, r.about.ID); (n != nil && n.State == Failed) != ask {
+		r.step(VoteIn{Vote{About: r.subject.ID, From: recOf(4).ID, Epoch: 1, Seq: 9, Says: Refuses, Ask: ask}})
+		if n := newsTo(r.sends, recOf(4).ID, r.subject.ID); (n != nil && n.State == Failed) != ask {
 			t.Errorf("asks %v: is sent %+v", ask, n)
 		}
 	}
@@ -311,12 +311,12 @@ func TestJudgeSwim(t *testing.T) {
 		{"it was damped, and not heard of for long", ".s....", 1, dampedSuspectTimeout, askWait + TickEvery, "failed unreachable"},
 	} {
 		t.Run(tt.why, func(t *testing.T) {
-			r := newRig(t, len(tt.votes)+1)
-			r.about.Level = tt.level
-			r.about.lastSeen = r.now - tt.heard
+			r := newFixture(t, len(tt.votes)+1)
+			r.subject.Level = tt.level
+			r.subject.lastSeen = r.now - tt.heard
 			r.votes(tt.votes)
 			r.sends = nil
-			r.step(Swim{Peer: r.about.ID, Dead: true})
+			r.step(Swim{Peer: r.subject.ID, Dead: true})
 			asks := 0
 			for _, s := range r.sends {
 				if v, ok := s.Msg.(Vote); ok && v.Ask {
@@ -327,7 +327,7 @@ func TestJudgeSwim(t *testing.T) {
 				t.Errorf("asks %d times, want once", asks)
 			}
 			r.wait(tt.wait)
-			if got := verdict(r.about.State, r.about.Cause); got != tt.want {
+			if got := verdict(r.subject.State, r.subject.Cause); got != tt.want {
 				t.Errorf("got %q, want %q", got, tt.want)
 			}
 		})
@@ -336,11 +336,11 @@ func TestJudgeSwim(t *testing.T) {
 
 // Whoever asks is answered by those who hear the member, and not many times at once.
 func TestAnswer(t *testing.T) {
-	r := newRig(t, 4)
+	r := newFixture(t, 4)
 	answers := func(e Evidence) (n int) { // how many are told that this peer hears it
 		r.sends = nil
 		r.seq++
-		r.step(VoteIn{Vote{About: r.about.ID, From: recOf(1).ID, Epoch: 1, Seq: r.seq, Says: e, Ask: true}})
+		r.step(VoteIn{Vote{About: r.subject.ID, From: recOf(1).ID, Epoch: 1, Seq: r.seq, Says: e, Ask: true}})
 		for _, s := range r.sends {
 			if v, ok := s.Msg.(Vote); ok && v.Says == Hears {
 				n += len(s.To)
@@ -373,24 +373,24 @@ func TestAnswer(t *testing.T) {
 // Votes alone decide nothing at a peer that is no partner of the member: it hears neither
 // the member nor all of the votes.
 func TestOnlyPartnersDecide(t *testing.T) {
-	r := newRig(t, 40)
+	r := newFixture(t, 40)
 	for _, o := range r.table.ring {
 		if o != r.self && o.watch == nil {
-			r.about = o
+			r.subject = o
 		}
 	}
 	for i := range 3 {
 		r.vote(i+1, Refuses)
 	}
 	r.wait(2 * crashWait)
-	if r.about.State != Alive {
-		t.Errorf("a member that it does not watch is %v, want alive", r.about.State)
+	if r.subject.State != Alive {
+		t.Errorf("a member that it does not watch is %v, want alive", r.subject.State)
 	}
 }
 
 // However many partners are silent, a tick renews a few accusations only.
 func TestRenewals(t *testing.T) {
-	r := newRig(t, 8)
+	r := newFixture(t, 8)
 	for _, p := range r.watches.partners[1:] {
 		r.quiet[p.ID] = true
 	}
@@ -417,7 +417,7 @@ func TestRenewals(t *testing.T) {
 
 // A crash that one sees makes the others look for themselves.
 func TestCrashVoteMakesOthersLook(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	r.now += time.Second
 	r.wait(0)
 	r.dials = nil
@@ -425,9 +425,9 @@ func TestCrashVoteMakesOthersLook(t *testing.T) {
 	if len(r.dials) != 0 {
 		t.Errorf("silence makes it dial %v", r.dials)
 	}
-	r.step(Heard{Peer: r.about.ID})
+	r.step(Heard{Peer: r.subject.ID})
 	r.vote(1, Refuses)
-	if len(r.dials) != 1 || r.dials[0].Peer != r.about.ID {
+	if len(r.dials) != 1 || r.dials[0].Peer != r.subject.ID {
 		t.Errorf("dials %v, want the one that vanished", r.dials)
 	}
 }
@@ -435,7 +435,7 @@ func TestCrashVoteMakesOthersLook(t *testing.T) {
 // A peer that was held up forgives the others that time, and is patient with them for a
 // while, but no longer.
 func TestLate(t *testing.T) {
-	r := newRig(t, 4)
+	r := newFixture(t, 4)
 	const gap = 10 * time.Second
 	r.now += gap
 	r.step(Heard{Peer: recOf(1).ID}) // came first
@@ -466,24 +466,24 @@ func TestLate(t *testing.T) {
 // What was held against a member is void when it raises its epoch, and nothing
 // keeps looking at one that is gone.
 func TestVerdictEndsTheDoubt(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	r.votes("rrrr..")
-	if r.about.State != Failed {
-		t.Fatalf("state %v, want failed", r.about.State)
+	if r.subject.State != Failed {
+		t.Fatalf("state %v, want failed", r.subject.State)
 	}
 	r.wait(100 * time.Millisecond)
 	if len(r.table.scheduled) != 0 {
 		t.Errorf("%d rows are looked at in each tick, want none", len(r.table.scheduled))
 	}
-	rec := r.table.export(r.about)
+	rec := r.table.export(r.subject)
 	rec.Epoch = 2
 	rec.State = Alive
 	rec.Cause = NoCause
 	r.step(News{From: rec.ID, Recs: []Rec{rec}})
-	if got := verdict(r.about.State, r.about.Cause); got != "alive" {
+	if got := verdict(r.subject.State, r.subject.Cause); got != "alive" {
 		t.Errorf("it contradicts: got %q, want alive", got)
 	}
-	if n := r.voting.countVotes(r.about); n.accusing != 0 {
+	if n := r.voting.countVotes(r.subject); n.accusing != 0 {
 		t.Errorf("%d accuse it still", n.accusing)
 	}
 }
@@ -491,15 +491,15 @@ func TestVerdictEndsTheDoubt(t *testing.T) {
 // The wait for a contradiction starts again after an accusation was taken back.
 func TestWaitStartsAgain(t *testing.T) {
 	for votes, wait := range map[string]time.Duration{".r": crashWait, "ss": silenceWait} {
-		r := newRig(t, 7)
+		r := newFixture(t, 7)
 		r.votes(votes)
 		r.vote(1, Hears)
 		r.wait(time.Second)
 		r.votes(votes)
-		if r.wait(wait - 50*time.Millisecond); r.about.State != Alive {
-			t.Errorf("%s: %v before %v", votes, r.about.State, wait)
+		if r.wait(wait - 50*time.Millisecond); r.subject.State != Alive {
+			t.Errorf("%s: %v before %v", votes, r.subject.State, wait)
 		}
-		if r.wait(50 * time.Millisecond); r.about.State == Alive {
+		if r.wait(50 * time.Millisecond); r.subject.State == Alive {
 			t.Errorf("%s: alive after %v", votes, wait)
 		}
 	}
@@ -508,26 +508,26 @@ func TestWaitStartsAgain(t *testing.T) {
 // A peer that loses packets may miss every contradiction, so it needs a majority.
 func TestLossyPeerNeedsAMajority(t *testing.T) {
 	for accusers, want := range map[int]State{3: Alive, 4: Suspect} {
-		r := newRig(t, 7)
+		r := newFixture(t, 7)
 		r.votes("ss")
 		r.Core.selfState.suspectSelf(Lossy)
 		r.now += doubtWait
 		for i := 1; i < accusers; i++ {
 			r.vote(i, Silent)
 		}
-		if r.about.State != want {
-			t.Errorf("%d accusers: got %v, want %v", accusers, r.about.State, want)
+		if r.subject.State != want {
+			t.Errorf("%d accusers: got %v, want %v", accusers, r.subject.State, want)
 		}
 	}
 }
 
 // A peer that has left neither votes nor decides.
 func TestLeftPeerDecidesNothing(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	r.step(Leave{})
 	r.votes("rrrr..")
-	if got := r.sentVotes(); r.about.State != Alive || len(got) > 0 {
-		t.Errorf("the member is %v, and this peer votes %+v; want alive and no vote", r.about.State, got)
+	if got := r.sentVotes(); r.subject.State != Alive || len(got) > 0 {
+		t.Errorf("the member is %v, and this peer votes %+v; want alive and no vote", r.subject.State, got)
 	}
 }
 
@@ -536,24 +536,24 @@ func TestLeftPeerDecidesNothing(t *testing.T) {
 func TestSwimAndOtherNews(t *testing.T) {
 	for _, tt := range []struct {
 		why  string
-		then func(r *rig)
+		then func(r *fixture)
 		want string
 	}{
-		{"SWIM repeats itself", func(r *rig) { r.step(Swim{Peer: r.about.ID, Dead: true}) }, "1 suspect overdue"},
-		{"SWIM takes it back", func(r *rig) { r.step(Swim{Peer: r.about.ID}) }, "1 alive"},
-		{"the partners suspect the member", func(r *rig) { r.hear(recOf(1).ID, "1 suspect overdue") }, "1 failed unreachable"},
-		{"the member reports its own trouble", func(r *rig) { r.hear(r.about.ID, "1 suspect lossy") }, "1 suspect lossy"},
-		{"a new epoch needs a new wait", func(r *rig) { r.hear(r.about.ID, "2 alive"); r.vote(1, Silent) }, "2 alive"},
-		{"this peer is out of rotation", func(r *rig) { r.sitOut() }, "1 alive"},
-		{"this peer was held up", func(r *rig) { r.step(Late{Gap: time.Second}) }, "1 alive"},
+		{"SWIM repeats itself", func(r *fixture) { r.step(Swim{Peer: r.subject.ID, Dead: true}) }, "1 suspect overdue"},
+		{"SWIM takes it back", func(r *fixture) { r.step(Swim{Peer: r.subject.ID}) }, "1 alive"},
+		{"the partners suspect the member", func(r *fixture) { r.receiveNews(recOf(1).ID, "1 suspect overdue") }, "1 failed unreachable"},
+		{"the member reports its own trouble", func(r *fixture) { r.receiveNews(r.subject.ID, "1 suspect lossy") }, "1 suspect lossy"},
+		{"a new epoch needs a new wait", func(r *fixture) { r.receiveNews(r.subject.ID, "2 alive"); r.vote(1, Silent) }, "2 alive"},
+		{"this peer is out of rotation", func(r *fixture) { r.leaveRotation() }, "1 alive"},
+		{"this peer was held up", func(r *fixture) { r.step(Late{Gap: time.Second}) }, "1 alive"},
 	} {
-		r := newRig(t, 7)
+		r := newFixture(t, 7)
 		r.votes(".s....")
-		r.step(Swim{Peer: r.about.ID, Dead: true})
+		r.step(Swim{Peer: r.subject.ID, Dead: true})
 		r.wait(askWait / 2)
 		tt.then(r)
 		r.wait(askWait / 2)
-		if got := formatRec(&r.about.Rec); got != tt.want {
+		if got := formatRec(&r.subject.Rec); got != tt.want {
 			t.Errorf("%s: got %q, want %q", tt.why, got, tt.want)
 		}
 	}
@@ -563,10 +563,10 @@ func TestSwimAndOtherNews(t *testing.T) {
 // is heard, a table exchange with it corrects SWIM.
 func TestUnconfirmedSwimVerdict(t *testing.T) {
 	for says, exchanges := range map[Evidence]int{Hears: 2, Nothing: 0} {
-		r := newRig(t, 7)
-		r.says(says)
-		r.step(Swim{Peer: r.about.ID, Dead: true})
-		if got := r.contacted(2*askAgainEvery + TickEvery)[r.about.ID]; got != exchanges {
+		r := newFixture(t, 7)
+		r.setOwnEvidence(says)
+		r.step(Swim{Peer: r.subject.ID, Dead: true})
+		if got := r.contacted(2*askAgainEvery + TickEvery)[r.subject.ID]; got != exchanges {
 			t.Errorf("says %v: %d exchanges, want %d", says, got, exchanges)
 		}
 		votes := r.sentVotes()
@@ -578,58 +578,58 @@ func TestUnconfirmedSwimVerdict(t *testing.T) {
 
 // If SWIM still holds a member dead that has come back, its partners are asked again.
 func TestSwimVerdictOutlastsAReturn(t *testing.T) {
-	r := newRig(t, 7)
-	r.step(Swim{Peer: r.about.ID, Dead: true})
-	r.hear(recOf(1).ID, "1 failed crashed")
+	r := newFixture(t, 7)
+	r.step(Swim{Peer: r.subject.ID, Dead: true})
+	r.receiveNews(recOf(1).ID, "1 failed crashed")
 	r.wait(TickEvery)
 	r.sends = nil
-	r.quiet[r.about.ID] = true
-	r.hear(r.about.ID, "2 alive")
-	if r.wait(TickEvery); !r.asked() {
+	r.quiet[r.subject.ID] = true
+	r.receiveNews(r.subject.ID, "2 alive")
+	if r.wait(TickEvery); !r.askedForVotes() {
 		t.Error("the partners are not asked")
 	}
 }
 
 // Only a suspect fails without SWIM's verdict, however long a member has been in its state.
 func TestOneAccuserBuriesNobody(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	r.wait(suspectTimeout)
 	r.votes(".s....")
-	if r.wait(2 * askWait); r.about.State != Alive {
-		t.Errorf("got %v, want alive", r.about.State)
+	if r.wait(2 * askWait); r.subject.State != Alive {
+		t.Errorf("got %v, want alive", r.subject.State)
 	}
 }
 
 // A member that is watched again has the whole wait for a contradiction, whatever was said of
 // it when it was last watched.
 func TestWaitStartsAgainWithTheWatch(t *testing.T) {
-	r := newRig(t, 7)
+	r := newFixture(t, 7)
 	r.votes("hr....")
 	newcomers := tableOf(100)[7:]
 	r.step(Table{From: recOf(1).ID, Recs: newcomers})
-	if r.wait(voteTTL); r.about.watch != nil {
+	if r.wait(voteTTL); r.subject.watch != nil {
 		t.Fatal("the member is still a partner")
 	}
 	for _, rec := range newcomers {
-		r.learn("1 left", rec.ID)
+		r.receiveOwnNews("1 left", rec.ID)
 	}
-	if r.vote(1, Refuses); r.about.State != Alive {
-		t.Errorf("%v at once after one refusal, want alive", r.about.State)
+	if r.vote(1, Refuses); r.subject.State != Alive {
+		t.Errorf("%v at once after one refusal, want alive", r.subject.State)
 	}
 }
 
 // SWIM may still hold a member dead that has returned. The partners get time to contradict a new
 // accusation, however long ago they were asked about SWIM's verdict.
 func TestOldVerdictOfSwimWaitsForAnswers(t *testing.T) {
-	r := newRig(t, 7)
-	r.step(Swim{Peer: r.about.ID, Dead: true})
-	r.quiet[r.about.ID] = true
+	r := newFixture(t, 7)
+	r.step(Swim{Peer: r.subject.ID, Dead: true})
+	r.quiet[r.subject.ID] = true
 	r.wait(silentAfter + TickEvery)
-	if says := r.watches.ownVote(r.about); says != Silent || r.about.State != Alive {
-		t.Fatalf("this peer says %q, and the member is %v: want it accused and alive", says, r.about.State)
+	if says := r.watches.ownVote(r.subject); says != Silent || r.subject.State != Alive {
+		t.Fatalf("this peer says %q, and the member is %v: want it accused and alive", says, r.subject.State)
 	}
 	r.wait(askWait)
-	if r.about.State == Alive {
+	if r.subject.State == Alive {
 		t.Error("the member is in rotation although nobody hears it")
 	}
 }

@@ -561,6 +561,6 @@ func (p *simProc) takeTables(t tables) {
 	p.step(Beats{Beats: slices.Clone(t.beats)})
 	in, err := ParseTable(t.frame[1:])
 	must(err)
-	in.Recs = sound(in.Recs)
+	in.Recs = compatibleRecs(in.Recs)
 	p.step(in)
 }

@@ -50,7 +50,7 @@ func (e walkEvent) message() bool {
 // budget is what may still happen in a cluster.
 type budget struct{ crashes, accusations, verdicts, losses, copies, ticks uint8 }
 
-type cluster struct {
+type modelCluster struct {
 	cores  []*Core // nil: crashed
 	now    time.Duration
 	queue  []walkEvent
@@ -60,10 +60,10 @@ type cluster struct {
 	epochs []uint64 // and its own epoch, or its last
 }
 
-// newCluster returns n cores that know one another, with all streams open. The last
+// newModelCluster returns n cores that know one another, with all streams open. The last
 // two have one name.
-func newCluster(n int, left budget) *cluster {
-	w := &cluster{now: time.Hour, left: left, alive: make([]uint64, n), epochs: make([]uint64, n)}
+func newModelCluster(n int, left budget) *modelCluster {
+	w := &modelCluster{now: time.Hour, left: left, alive: make([]uint64, n), epochs: make([]uint64, n)}
 	recs := tableOf(n)
 	if n > 3 {
 		recs[n-1].Name = recs[n-2].Name
@@ -85,7 +85,7 @@ func newCluster(n int, left budget) *cluster {
 func index(id ID) int { return int(id - firstID) }
 
 // do lets core i do f, and takes in what comes of it.
-func (w *cluster) do(i int, f func(c *Core) *Output) {
+func (w *modelCluster) do(i int, f func(c *Core) *Output) {
 	c := w.cores[i]
 	if c == nil {
 		return
@@ -120,12 +120,12 @@ func (w *cluster) do(i int, f func(c *Core) *Output) {
 	}
 }
 
-func (w *cluster) step(i int, in Input) {
+func (w *modelCluster) step(i int, in Input) {
 	w.do(i, func(c *Core) *Output { return c.Step(w.now, in) })
 }
 
 // deliver lets e arrive.
-func (w *cluster) deliver(e walkEvent) {
+func (w *modelCluster) deliver(e walkEvent) {
 	id := func(i int) ID { return firstID + ID(i) }
 	c, other := w.cores[e.to], (*Core)(nil)
 	if c == nil {
@@ -154,7 +154,7 @@ func (w *cluster) deliver(e walkEvent) {
 	}
 }
 
-func (w *cluster) tick() {
+func (w *modelCluster) tick() {
 	w.now += TickEvery
 	for i, c := range w.cores {
 		if c == nil {
@@ -170,7 +170,7 @@ func (w *cluster) tick() {
 	}
 }
 
-func (w *cluster) crash(i int) {
+func (w *modelCluster) crash(i int) {
 	w.cores[i] = nil
 	for j, c := range w.cores {
 		if c != nil {
@@ -179,8 +179,8 @@ func (w *cluster) crash(i int) {
 	}
 }
 
-// wrongly lets core i act on member j by f, as if it had reason to.
-func (w *cluster) wrongly(i, j int, f func(c *Core, r *row)) {
+// injectMistake lets core i act on member j by f, as if it had reason to.
+func (w *modelCluster) injectMistake(i, j int, f func(c *Core, r *row)) {
 	w.do(i, func(c *Core) *Output {
 		c.now = w.now
 		c.out.reset()
@@ -194,8 +194,8 @@ func (w *cluster) wrongly(i, j int, f func(c *Core, r *row)) {
 
 // actions calls f with each thing that can happen next, in a cluster of its own, until
 // f returns false.
-func (w *cluster) actions(f func(what func() string, next *cluster) bool) {
-	try := func(what func() string, can uint8, pay func(b *budget) *uint8, act func(n *cluster)) bool {
+func (w *modelCluster) actions(f func(what func() string, next *modelCluster) bool) {
+	try := func(what func() string, can uint8, pay func(b *budget) *uint8, act func(n *modelCluster)) bool {
 		if can == 0 {
 			return true
 		}
@@ -209,7 +209,7 @@ func (w *cluster) actions(f func(what func() string, next *cluster) bool) {
 	}
 	say := func(s string) func() string { return func() string { return s } }
 	for k, e := range w.queue {
-		take := func(n *cluster) { n.queue = slices.Delete(n.queue, k, k+1) }
+		take := func(n *modelCluster) { n.queue = slices.Delete(n.queue, k, k+1) }
 		if e.in == nil && slices.ContainsFunc(w.queue[:k], func(o walkEvent) bool {
 			return o.in == nil && o.to == e.to && o.peer == e.peer && o.exchange == e.exchange
 		}) {
@@ -219,24 +219,24 @@ func (w *cluster) actions(f func(what func() string, next *cluster) bool) {
 		if e.message() {
 			lossy = 1
 		}
-		if !try(e.String, 1, nil, func(n *cluster) { take(n); n.deliver(e) }) ||
+		if !try(e.String, 1, nil, func(n *modelCluster) { take(n); n.deliver(e) }) ||
 			!try(func() string { return "lost: " + e.String() }, lossy*w.left.losses, func(b *budget) *uint8 { return &b.losses }, take) ||
-			!try(func() string { return "once more: " + e.String() }, lossy*w.left.copies, func(b *budget) *uint8 { return &b.copies }, func(n *cluster) { n.deliver(e) }) {
+			!try(func() string { return "once more: " + e.String() }, lossy*w.left.copies, func(b *budget) *uint8 { return &b.copies }, func(n *modelCluster) { n.deliver(e) }) {
 			return
 		}
 	}
-	_ = try(say("tick"), w.left.ticks, func(b *budget) *uint8 { return &b.ticks }, (*cluster).tick) &&
-		try(say("0 crashes"), w.left.crashes, func(b *budget) *uint8 { return &b.crashes }, func(n *cluster) { n.crash(0) }) &&
-		try(say("1 does not hear 2"), w.left.accusations, func(b *budget) *uint8 { return &b.accusations }, func(n *cluster) {
-			n.wrongly(1, 2, func(c *Core, r *row) { c.detector.setEvidence(r, Silent) })
+	_ = try(say("tick"), w.left.ticks, func(b *budget) *uint8 { return &b.ticks }, (*modelCluster).tick) &&
+		try(say("0 crashes"), w.left.crashes, func(b *budget) *uint8 { return &b.crashes }, func(n *modelCluster) { n.crash(0) }) &&
+		try(say("1 does not hear 2"), w.left.accusations, func(b *budget) *uint8 { return &b.accusations }, func(n *modelCluster) {
+			n.injectMistake(1, 2, func(c *Core, r *row) { c.detector.setEvidence(r, Silent) })
 		}) &&
-		try(say("1 takes 2 out"), w.left.verdicts, func(b *budget) *uint8 { return &b.verdicts }, func(n *cluster) {
-			n.wrongly(1, 2, func(c *Core, r *row) { c.voting.declare(r, Failed, Crashed) })
+		try(say("1 takes 2 out"), w.left.verdicts, func(b *budget) *uint8 { return &b.verdicts }, func(n *modelCluster) {
+			n.injectMistake(1, 2, func(c *Core, r *row) { c.voting.declare(r, Failed, Crashed) })
 		})
 }
 
 // check returns what must never be, at any time.
-func (w *cluster) check(before *cluster) error {
+func (w *modelCluster) check(before *modelCluster) error {
 	for i, c := range w.cores {
 		if c == nil {
 			continue
@@ -272,9 +272,9 @@ func (w *cluster) check(before *cluster) error {
 	return nil
 }
 
-// settleDown lets all arrive, and tables be exchanged, and returns whether all views
+// converge lets all arrive, and tables be exchanged, and returns whether all views
 // are the same then, and right.
-func (w *cluster) settleDown() error {
+func (w *modelCluster) converge() error {
 	drain := func() error {
 		for n := 0; len(w.queue) > 0; n++ {
 			if n == 3_000 {
@@ -347,7 +347,7 @@ type walker struct {
 }
 
 // walk looks at all worlds within depth of w.
-func (k *walker) walk(w *cluster, depth uint8) {
+func (k *walker) walk(w *modelCluster, depth uint8) {
 	if k.over = k.over || k.steps%64 == 0 && time.Now().After(k.deadline); k.over {
 		return
 	}
@@ -357,12 +357,12 @@ func (k *walker) walk(w *cluster, depth uint8) {
 	}
 	k.seen[h] = depth + 1
 	if depth == 0 {
-		if err := w.clone().settleDown(); err != nil {
+		if err := w.clone().converge(); err != nil {
 			k.fail(err)
 		}
 		return
 	}
-	w.actions(func(what func() string, next *cluster) bool {
+	w.actions(func(what func() string, next *modelCluster) bool {
 		k.steps++
 		k.path = append(k.path, what)
 		if err := next.check(w); err != nil {
@@ -388,7 +388,7 @@ func TestWalk(t *testing.T) {
 	for _, n := range []int{3, 4} {
 		t.Run(fmt.Sprintf("%d cores", n), func(t *testing.T) {
 			k := &walker{seed: maphash.MakeSeed(), deadline: time.Now().Add(length)}
-			start := newCluster(n, budget{crashes: 1, accusations: 1, verdicts: 1, losses: 1, copies: 1, ticks: 2})
+			start := newModelCluster(n, budget{crashes: 1, accusations: 1, verdicts: 1, losses: 1, copies: 1, ticks: 2})
 			complete := 0
 			states := 0
 			for depth := uint8(1); !k.over && depth < 60; depth++ {
@@ -413,11 +413,11 @@ func TestSameInputsSameOutputs(t *testing.T) {
 	k := &walker{seed: maphash.MakeSeed()}
 	for seed := range uint64(10) {
 		g := rng(seed)
-		a := newCluster(4, budget{1, 1, 1, 3, 3, 20})
+		a := newModelCluster(4, budget{1, 1, 1, 3, 3, 20})
 		for range 60 {
-			var next []*cluster
-			pick := func(w *cluster) (out []*cluster) {
-				w.actions(func(_ func() string, n *cluster) bool { out = append(out, n); return true })
+			var next []*modelCluster
+			pick := func(w *modelCluster) (out []*modelCluster) {
+				w.actions(func(_ func() string, n *modelCluster) bool { out = append(out, n); return true })
 				return out
 			}
 			next = pick(a)
@@ -436,7 +436,7 @@ func TestSameInputsSameOutputs(t *testing.T) {
 
 // hash returns what tells w from another cluster: all that its future depends on, with
 // times counted from now. Jitter is left out.
-func (k *walker) hash(w *cluster) uint64 {
+func (k *walker) hash(w *modelCluster) uint64 {
 	b := k.buf[:0]
 	num := func(n ...uint64) {
 		for _, x := range n {
@@ -522,7 +522,7 @@ func (k *walker) hash(w *cluster) uint64 {
 	return maphash.Bytes(k.seed, b)
 }
 
-func (w *cluster) clone() *cluster {
+func (w *modelCluster) clone() *modelCluster {
 	n := *w
 	n.queue, n.alive, n.epochs = slices.Clone(w.queue), slices.Clone(w.alive), slices.Clone(w.epochs)
 	n.cores = make([]*Core, len(w.cores))
@@ -570,14 +570,14 @@ func (c *Core) clone() *Core {
 	}
 	n.self = to(c.self)
 	n.table.ring, n.table.missing, n.watches.partners, n.table.scheduled, n.table.dirty = all(c.table.ring), all(c.table.missing), all(c.watches.partners), all(c.table.scheduled), all(c.table.dirty)
-	n.table.byName, n.table.byAddr, n.table.successors = copied(c.table.byName, to), copied(c.table.byAddr, to), copied(c.table.successors, all)
+	n.table.byName, n.table.byAddr, n.table.successors = cloneMap(c.table.byName, to), cloneMap(c.table.byAddr, to), cloneMap(c.table.successors, all)
 	n.selfState.votes = slices.Clone(c.selfState.votes)
 	n.broadcaster.queue, n.broadcaster.neighbours = all(c.broadcaster.queue), [2]*row{to(c.broadcaster.neighbours[0]), to(c.broadcaster.neighbours[1])}
 	n.reconnector.remembered = slices.Clone(c.reconnector.remembered)
 	return &n
 }
 
-func copied[K comparable, V any](m map[K]V, f func(V) V) map[K]V {
+func cloneMap[K comparable, V any](m map[K]V, f func(V) V) map[K]V {
 	n := make(map[K]V, len(m))
 	for k, v := range m {
 		n[k] = f(v)

@@ -31,7 +31,7 @@ func TestWhenARememberedPeerIsSeen(t *testing.T) {
 		{"an earlier start at its address that is alive", "4 b 9 alive", true},
 		{"its name counts whatever is at its address", "6 a 1 alive, 4 b 9 failed", true},
 	} {
-		r := newRig(t, 3)
+		r := newFixture(t, 3)
 		r.step(Remembered{[]Memory{memoryOf(t, "5 a 9 alive", 0)}})
 		for s := range strings.SplitSeq(tt.members, ",") {
 			r.step(News{Recs: []Rec{parseMember(t, s)}})
@@ -47,7 +47,7 @@ func TestWhenARememberedPeerIsSeen(t *testing.T) {
 
 // A remembered peer with this peer's name may lead to the cluster, but nobody misses it.
 func TestRememberedDuplicate(t *testing.T) {
-	r := newLoneRig(t)
+	r := newLoneFixture(t)
 	r.step(Remembered{[]Memory{memoryOf(t, "5 "+r.self.Name+" 9 alive", 0)}})
 	if got, unseen := r.contacted(time.Second), r.Stats().Unseen; got[5] == 0 || len(unseen) > 0 {
 		t.Errorf("contacts %v, unseen %v, want 5 and nobody", got, unseen)
@@ -57,7 +57,7 @@ func TestRememberedDuplicate(t *testing.T) {
 // A peer that has not joined dials ten remembered peers in its first tick, also those that
 // had left.
 func TestStartWithoutSeeds(t *testing.T) {
-	r := newLoneRig(t)
+	r := newLoneFixture(t)
 	for i := 1; i <= 10; i++ {
 		r.step(Remembered{[]Memory{memoryOf(t, fmt.Sprintf("%d m%d %d left", i, i, i), time.Hour)}})
 	}
@@ -68,7 +68,7 @@ func TestStartWithoutSeeds(t *testing.T) {
 
 // A remembered peer is dialled as often as a lost member.
 func TestRememberedPeerBacksOff(t *testing.T) {
-	r := newLoneRig(t)
+	r := newLoneFixture(t)
 	r.step(Remembered{[]Memory{memoryOf(t, "5 a 9 alive", 0)}})
 	if n := r.contacted(time.Minute)[5]; n < 24 || n > 40 {
 		t.Errorf("%d dials in a minute, want one in %v", n, maxReconnectWait)
@@ -78,7 +78,7 @@ func TestRememberedPeerBacksOff(t *testing.T) {
 // A remembered peer is absent for the time that this peer runs. After ForgetAfter it is
 // forgotten, and that is reported once.
 func TestAbsenceAddsUp(t *testing.T) {
-	r := newLoneRig(t)
+	r := newLoneFixture(t)
 	r.step(Remembered{[]Memory{memoryOf(t, "5 a 9 failed", r.cfg.ForgetAfter-time.Minute)}})
 	r.wait(time.Second)
 	r.now += time.Hour
@@ -99,7 +99,7 @@ func TestAbsenceAddsUp(t *testing.T) {
 
 // The next run remembers the other members that are shown, and how long they were gone.
 func TestMemories(t *testing.T) {
-	r := newLoneRig(t)
+	r := newLoneFixture(t)
 	for _, s := range []string{"2 a 1 failed", "3 a 2 alive", "4 b 3 suspect", "5 c 4 failed", "6 d 5 left", "7 e 6 forgotten"} {
 		rec := parseMember(t, s)
 		rec.Age = time.Minute

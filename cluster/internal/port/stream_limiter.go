@@ -17,54 +17,54 @@ import (
 // much and send nothing only displace one another.
 
 const (
-	maxStreams  = 256     // accepted streams that are not closed
-	maxHeld     = 8 << 20 // bytes of all their messages
-	readTimeout = 10 * time.Second
-	owedFor     = 50 * time.Millisecond // the longest wait for the memory of evicted streams
-	drainFor    = time.Second           // the longest wait until a refusal was read
-	drainBytes  = 1 << 20
+	maxStreams       = 256     // accepted streams that are not closed
+	maxReservedBytes = 8 << 20 // bytes of all their messages
+	readTimeout      = 10 * time.Second
+	evictionWait     = 50 * time.Millisecond // the longest wait for the memory of evicted streams
+	drainTimeout     = time.Second           // the longest wait until a refusal was read
+	drainBytes       = 1 << 20
 )
 
 var errEvicted = errors.New("closed to make room for others")
 
-// guard counts and bounds the streams of one port. Its methods are safe for concurrent
+// streamLimiter counts and bounds the streams of one port. Its methods are safe for concurrent
 // use.
-type guard struct {
+type streamLimiter struct {
 	label  string // of this cluster
 	keys   Sealer
 	limits limits
 
-	mu      sync.Mutex
-	streams []*guardedConn // the oldest first
-	held    int            // bytes
-	owed    int            // bytes of evicted streams that are not free yet
+	mu          sync.Mutex
+	streams     []*limitedConn // the oldest first
+	reserved    int            // bytes
+	pendingFree int            // bytes of evicted streams that are not free yet
 }
 
-func newGuard(cfg Config) *guard {
-	return &guard{
+func newStreamLimiter(cfg Config) *streamLimiter {
+	return &streamLimiter{
 		label: cfg.Label, keys: cfg.Keys,
 		limits: limits{nodes: uint64(cfg.MaxNodes), frame: uint64(cfg.MaxFrame)},
 	}
 }
 
 // admit adds an accepted stream, and closes another one if there are too many.
-func (g *guard) admit(conn net.Conn) *guardedConn {
-	c := &guardedConn{Conn: conn, g: g, source: netip.IPv6Unspecified()}
+func (g *streamLimiter) admit(conn net.Conn) *limitedConn {
+	c := &limitedConn{Conn: conn, limiter: g, source: netip.IPv6Unspecified()}
 	if a, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
 		c.source = sourceOf(a.AddrPort().Addr())
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.inbound() >= maxStreams {
-		g.evict(g.oldestOfLargest())
+		g.evict(g.oldestOfBusiestSource())
 	}
 	g.streams = append(g.streams, c)
 	return c
 }
 
 // addDialled adds a stream that this peer opened. trace may be nil.
-func (g *guard) addDialled(conn net.Conn, trace *trace) *guardedConn {
-	c := &guardedConn{Conn: conn, g: g, trace: trace}
+func (g *streamLimiter) addDialled(conn net.Conn, trace *joinTrace) *limitedConn {
+	c := &limitedConn{Conn: conn, limiter: g, trace: trace}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.streams = append(g.streams, c)
@@ -72,7 +72,7 @@ func (g *guard) addDialled(conn net.Conn, trace *trace) *guardedConn {
 }
 
 // inbound counts the accepted streams. The caller holds g.mu.
-func (g *guard) inbound() int {
+func (g *streamLimiter) inbound() int {
 	n := 0
 	for _, c := range g.streams {
 		if c.source.IsValid() {
@@ -82,9 +82,9 @@ func (g *guard) inbound() int {
 	return n
 }
 
-// oldestOfLargest returns the oldest stream of the source that has most. The caller holds
+// oldestOfBusiestSource returns the oldest stream of the source that has most. The caller holds
 // g.mu.
-func (g *guard) oldestOfLargest() *guardedConn {
+func (g *streamLimiter) oldestOfBusiestSource() *limitedConn {
 	count := make(map[netip.Addr]int, len(g.streams))
 	most := 0
 	for _, c := range g.streams {
@@ -102,21 +102,21 @@ func (g *guard) oldestOfLargest() *guardedConn {
 }
 
 // evict closes c. The caller holds g.mu; closing a socket does not block.
-func (g *guard) evict(c *guardedConn) {
+func (g *streamLimiter) evict(c *limitedConn) {
 	c.evicted = true
-	c.owed = c.held
-	g.owed += c.held
-	g.forget(c)
+	c.pendingFree = c.reserved
+	g.pendingFree += c.reserved
+	g.untrack(c)
 	c.Conn.Close()
 }
 
-// forget stops counting c. The caller holds g.mu.
-func (g *guard) forget(c *guardedConn) {
-	if c.forgotten {
+// untrack stops counting c. The caller holds g.mu.
+func (g *streamLimiter) untrack(c *limitedConn) {
+	if c.untracked {
 		return
 	}
-	c.forgotten = true
-	g.held -= c.held
+	c.untracked = true
+	g.reserved -= c.reserved
 	for i, o := range g.streams {
 		if o == c {
 			g.streams = append(g.streams[:i], g.streams[i+1:]...)
@@ -125,14 +125,14 @@ func (g *guard) forget(c *guardedConn) {
 	}
 }
 
-// hold allows the message of c to take total bytes. If all messages together exceed
+// reserve allows the message of c to take total bytes. If all messages together exceed
 // maxHeld, it evicts streams of the source that takes most. Their memory is free once
 // their goroutines run next, so hold waits up to owedFor for it.
-func (c *guardedConn) hold(total int) error {
-	g := c.g
+func (c *limitedConn) reserve(total int) error {
+	g := c.limiter
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for end := time.Now().Add(owedFor); g.owed > maxHeld && !c.evicted && time.Now().Before(end); {
+	for end := time.Now().Add(evictionWait); g.pendingFree > maxReservedBytes && !c.evicted && time.Now().Before(end); {
 		g.mu.Unlock()
 		time.Sleep(time.Millisecond)
 		g.mu.Lock()
@@ -140,13 +140,13 @@ func (c *guardedConn) hold(total int) error {
 	if c.evicted {
 		return errEvicted
 	}
-	if c.forgotten {
+	if c.untracked {
 		return net.ErrClosed
 	}
-	g.held += total - c.held
-	c.held = total
-	for g.held > maxHeld {
-		largest := g.largestOfHeaviest()
+	g.reserved += total - c.reserved
+	c.reserved = total
+	for g.reserved > maxReservedBytes {
+		largest := g.largestOfHeaviestSource()
 		g.evict(largest)
 		if largest == c {
 			return errEvicted
@@ -155,16 +155,16 @@ func (c *guardedConn) hold(total int) error {
 	return nil
 }
 
-// largestOfHeaviest returns the largest stream of the source whose streams take most memory
+// largestOfHeaviestSource returns the largest stream of the source whose streams take most memory
 // together. A dialled stream is a source of its own. The caller holds g.mu.
-func (g *guard) largestOfHeaviest() *guardedConn {
+func (g *streamLimiter) largestOfHeaviestSource() *limitedConn {
 	sum := make(map[netip.Addr]int, len(g.streams))
 	for _, c := range g.streams {
 		if c.source.IsValid() {
-			sum[c.source] += c.held
+			sum[c.source] += c.reserved
 		}
 	}
-	return slices.MaxFunc(g.streams, func(a, b *guardedConn) int {
-		return cmp.Or(max(sum[a.source], a.held)-max(sum[b.source], b.held), a.held-b.held)
+	return slices.MaxFunc(g.streams, func(a, b *limitedConn) int {
+		return cmp.Or(max(sum[a.source], a.reserved)-max(sum[b.source], b.reserved), a.reserved-b.reserved)
 	})
 }

@@ -24,7 +24,7 @@ func TestNew(t *testing.T) {
 }
 
 func TestStatsOfTheTable(t *testing.T) {
-	r := newLoneRig(t)
+	r := newLoneFixture(t)
 	if s := r.Stats(); s.Joined || s.Known != 1 || s.Partners != 0 {
 		t.Errorf("alone: %+v", s)
 	}
@@ -53,7 +53,7 @@ func TestWhole(t *testing.T) {
 		{"newer ones are missing", []Input{table, tags, newer}, newestMetadataWait, false},
 		{"the older ones will do", []Input{table, tags, newer}, newestMetadataWait + 1, true},
 	} {
-		r := newLoneRig(t)
+		r := newLoneFixture(t)
 		for _, in := range tt.inputs {
 			r.step(in)
 		}
@@ -70,12 +70,12 @@ func TestSaidLeave(t *testing.T) {
 	for before, want := range map[string]string{
 		"1 alive": "1 left", "1 failed crashed": "1 left", "1 forgotten": "1 forgotten", "1 replaced": "1 replaced",
 	} {
-		r := newRig(t, 3)
+		r := newFixture(t, 3)
 		r.apply(parseRec(t, before))
-		for _, id := range []ID{r.about.ID, r.self.ID, 77} {
+		for _, id := range []ID{r.subject.ID, r.self.ID, 77} {
 			r.step(SaidLeave{Peer: id})
 		}
-		if got := formatRec(&r.about.Rec); got != want || r.self.State != Alive {
+		if got := formatRec(&r.subject.Rec); got != want || r.self.State != Alive {
 			t.Errorf("%s: got %s, want %s; this peer is %v", before, got, want, r.self.State)
 		}
 	}
@@ -85,20 +85,20 @@ func TestSaidLeave(t *testing.T) {
 // another. A failure does not, whatever its cause.
 func TestOwnWordInATable(t *testing.T) {
 	for says, want := range map[string]State{"1 suspect overdue": Alive, "1 suspect stalled": Suspect, "1 failed deaf": Alive} {
-		r := newRig(t, 3)
-		rec := r.table.export(r.about)
+		r := newFixture(t, 3)
+		rec := r.table.export(r.subject)
 		in := parseRec(t, says)
 		rec.State = in.State
 		rec.Cause = in.Cause
-		if r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}}); r.about.State != want {
-			t.Errorf("%s: got %v, want %v", says, r.about.State, want)
+		if r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}}); r.subject.State != want {
+			t.Errorf("%s: got %v, want %v", says, r.subject.State, want)
 		}
 	}
 }
 
 // A peer sends its record to the members that may be alive, each once and at most to selfSends.
 func TestWhoIsToldOfThisPeer(t *testing.T) {
-	r := newRig(t, 2)
+	r := newFixture(t, 2)
 	for _, s := range []string{"5 a 1 suspect", "6 b 2 failed", "7 c 3 left", "8 d 4 forgotten"} {
 		r.step(News{Recs: []Rec{parseMember(t, s)}})
 	}
@@ -107,7 +107,7 @@ func TestWhoIsToldOfThisPeer(t *testing.T) {
 		t.Errorf("tells %v, want %v", got, want)
 	}
 
-	r = newRig(t, 2*maxBroadcastTargets)
+	r = newFixture(t, 2*maxBroadcastTargets)
 	r.step(News{Recs: []Rec{parseMember(t, "6 b 2 failed")}})
 	to = r.step(SetRecord{}).Sends[0].To
 	if len(to) != maxBroadcastTargets || slices.Contains(to, 6) {

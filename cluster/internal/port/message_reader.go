@@ -1,0 +1,287 @@
+package port
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+)
+
+// memberlist trusts the lengths that a stream claims: 40 bytes that claim a million nodes
+// make it allocate 100 MB before the first node has arrived. So each message is first
+// read and checked here completely, and memory is allocated only for bytes that have
+// arrived.
+//
+// Its MessagePack decoder is as trusting: 16 bytes make it allocate 4 GiB. So one rule holds
+// for datagrams and streams, plain or decrypted: memberlist gets only what was parsed here.
+
+// The first byte of a memberlist message is its type.
+const (
+	msgPing         = 0
+	msgIndirectPing = 1
+	msgAck          = 2
+	msgSuspect      = 3
+	msgAlive        = 4
+	msgDead         = 5
+	msgPushPull     = 6
+	msgCompound     = 7
+	msgUser         = 8
+	msgCompress     = 9
+	msgEncrypted    = 10
+	msgNack         = 11
+	msgCRC          = 12
+	msgError        = 13
+	msgLabel        = 244
+)
+
+const (
+	maxMessage      = 4 << 20 // bytes of any message
+	minNodeSize     = 64      // least bytes of a node in a push/pull; its field names alone take 42
+	maxUserState    = 4 << 20 // bytes of the user state in a push/pull
+	maxSmallMessage = 4 << 10 // bytes of a ping, its answer, an error
+)
+
+var (
+	errMalformed = errors.New("malformed message")
+	errTruncated = fmt.Errorf("%w: cut off", errMalformed)
+)
+
+// limits are Config.MaxNodes and Config.MaxFrame.
+type limits struct{ nodes, frame uint64 }
+
+// messageReader reads and checks one message. It is not safe for concurrent use.
+type messageReader struct {
+	r        io.Reader // nil if the message is in whole
+	buffered []byte    // a message that is in memory already; it needs neither hold nor drop
+	limits   limits
+	reserve  func(total int) error // asks for permission to store total bytes
+	chunks   []*chunk              // the bytes received
+	size     int                   // how many bytes were received
+	pos      int                   // how many of them were parsed
+}
+
+// chunk is a piece of a message. Chunks are pooled, so that a flood does not fill the
+// heap faster than it is collected.
+type chunk [8 << 10]byte
+
+var chunkPool = sync.Pool{New: func() any { return new(chunk) }}
+
+const chunkSize = len(chunk{})
+
+// fill receives until at least n bytes follow pos. It allocates memory for bytes that
+// have arrived, not for what is claimed.
+func (in *messageReader) fill(n int) error {
+	want := in.pos + n
+	if want > maxMessage+maxSmallMessage {
+		return fmt.Errorf("%w: %d bytes, more than any peer sends", errMalformed, want)
+	}
+	if in.r == nil {
+		if want > len(in.buffered) {
+			return errTruncated
+		}
+		return nil
+	}
+	for in.size < want {
+		if in.size == len(in.chunks)*chunkSize {
+			if err := in.reserve((len(in.chunks) + 1) * chunkSize); err != nil {
+				return err
+			}
+			in.chunks = append(in.chunks, chunkPool.Get().(*chunk))
+		}
+		got, err := in.r.Read(in.chunks[len(in.chunks)-1][in.size%chunkSize:])
+		in.size += got
+		if in.size >= want {
+			return nil
+		}
+		if err == io.EOF && in.size > 0 {
+			err = io.ErrUnexpectedEOF
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// release releases the memory. in must not be used after it.
+func (in *messageReader) release() {
+	for _, c := range in.chunks {
+		chunkPool.Put(c)
+	}
+	in.chunks = nil
+	in.size = 0
+	in.pos = 0
+}
+
+// bytesAt returns some of the received bytes from offset at on, at least one.
+func (in *messageReader) bytesAt(at int) []byte {
+	if in.r == nil {
+		return in.buffered[at:]
+	}
+	return in.chunks[at/chunkSize][at%chunkSize:]
+}
+
+// copyAt copies parsed bytes from offset at on to b, and returns how many.
+func (in *messageReader) copyAt(b []byte, at int) (n int) {
+	for n < len(b) && at < in.pos {
+		from := in.bytesAt(at)
+		got := copy(b[n:], from[:min(len(from), in.pos-at)])
+		n = n + got
+		at = at + got
+	}
+	return n
+}
+
+// text returns the content of v, which is of kind packedBytes.
+func (in *messageReader) text(v msgpackValue) string {
+	b := make([]byte, v.size)
+	in.copyAt(b, v.offset)
+	return string(b)
+}
+
+// skip receives the next n bytes and moves past them.
+func (in *messageReader) skip(n int) error {
+	if err := in.fill(n); err != nil {
+		return err
+	}
+	in.pos += n
+	return nil
+}
+
+func (in *messageReader) readByte() (byte, error) {
+	if err := in.skip(1); err != nil {
+		return 0, err
+	}
+	return in.bytesAt(in.pos - 1)[0], nil
+}
+
+// readLabel reads the label before a message, "" if there is none.
+func (in *messageReader) readLabel() (string, error) {
+	kind, err := in.readByte()
+	if err != nil {
+		return "", err
+	}
+	if kind != msgLabel {
+		in.pos--
+		return "", nil
+	}
+	size, err := in.readByte()
+	if err == nil && size == 0 {
+		err = fmt.Errorf("%w: empty label", errMalformed)
+	}
+	if err != nil {
+		return "", err
+	}
+	label, err := in.readBytes(uint64(size))
+	if err != nil {
+		return "", err
+	}
+	return in.text(label), nil
+}
+
+// peek returns the next byte without moving past it.
+func (in *messageReader) peek() (byte, error) {
+	b, err := in.readByte()
+	if err == nil {
+		in.pos--
+	}
+	return b, err
+}
+
+// readMessage reads one message, after its label, and returns its type.
+func (in *messageReader) readMessage() (byte, error) {
+	kind, err := in.readByte()
+	if err != nil {
+		return 0, err
+	}
+	start := in.pos
+	switch kind {
+	case msgEncrypted:
+		n, err := in.readUint(4)
+		if err != nil {
+			return kind, err
+		}
+		if n > maxMessage {
+			return kind, fmt.Errorf("%w: it claims %d bytes, more than any peer sends", errMalformed, n)
+		}
+		return kind, in.skip(int(n))
+	case msgPushPull:
+		return kind, in.readPushPull()
+	case msgUser:
+		h, err := in.readHeader("UserMsgLen")
+		if err != nil {
+			return kind, err
+		}
+		n := h["UserMsgLen"]
+		if n > in.limits.frame {
+			return kind, fmt.Errorf("%w: it claims a message of %d bytes, more than any peer sends", errMalformed, n)
+		}
+		return kind, in.skip(int(n))
+	case msgPing, msgAck, msgError:
+		if err := in.skipFields(); err != nil {
+			return kind, err
+		}
+		if in.pos-start > maxSmallMessage {
+			return kind, fmt.Errorf("%w: %d bytes of type %d", errMalformed, in.pos-start, kind)
+		}
+		return kind, nil
+	default:
+		return kind, fmt.Errorf("%w: type %d", errMalformed, kind)
+	}
+}
+
+// readPushPull reads the state of a peer: a header, nodes, and the user state.
+func (in *messageReader) readPushPull() error {
+	h, err := in.readHeader("Nodes", "UserStateLen", "Join")
+	if err != nil {
+		return err
+	}
+	if h["Nodes"] > in.limits.nodes || h["UserStateLen"] > maxUserState {
+		return fmt.Errorf("%w: it claims %d nodes and %d bytes, more than any cluster has", errMalformed, h["Nodes"], h["UserStateLen"])
+	}
+	for range h["Nodes"] {
+		start := in.pos
+		if err := in.skipFields(); err != nil {
+			return err
+		}
+		if in.pos-start < minNodeSize {
+			return fmt.Errorf("%w: a node of %d bytes", errMalformed, in.pos-start)
+		}
+	}
+	return in.skip(int(h["UserStateLen"]))
+}
+
+// userState returns the user state of a push/pull, nil for any other message.
+func userState(b []byte) []byte {
+	in := &messageReader{buffered: b}
+	if _, err := in.readLabel(); err != nil {
+		return nil
+	}
+	if kind, err := in.readByte(); err != nil || kind != msgPushPull {
+		return nil
+	}
+	h, err := in.readHeader("Nodes", "UserStateLen", "Join")
+	n := h["UserStateLen"]
+	if err != nil || n == 0 || n > uint64(len(b)) {
+		return nil
+	}
+	return b[len(b)-int(n):]
+}
+
+// readHeader reads a map whose fields are among names, each at most once, with booleans or
+// numbers up to 1<<32 as values.
+func (in *messageReader) readHeader(names ...string) (map[string]uint64, error) {
+	h := make(map[string]uint64, len(names))
+	var bad error
+	err := in.readFields(func(key, v msgpackValue) {
+		name := in.text(key)
+		known := slices.Contains(names, name)
+		if _, twice := h[name]; !known || twice || v.kind != msgpackNumber || v.number > 1<<32 {
+			bad = fmt.Errorf("%w: header", errMalformed)
+			return
+		}
+		h[name] = v.number
+	})
+	return h, errors.Join(err, bad)
+}
