@@ -18,8 +18,8 @@ type Config struct {
 	Label string
 	// Keys encrypts and decrypts. Default: plain text.
 	Keys Sealer
-	// MaxNodes is the most nodes in one push/pull, and MaxFrame the most bytes of one
-	// user message on a stream.
+	// MaxNodes limits the nodes in one push/pull, and MaxFrame the bytes of one user message on a
+	// stream.
 	MaxNodes, MaxFrame int
 	// Watch takes over each stream that begins with WatchMagic, after that byte was read.
 	// It runs on its own goroutine, owns conn, and must return soon after Context has
@@ -29,10 +29,10 @@ type Config struct {
 	// receiving goroutine, must not block and must not keep b. Default: such datagrams
 	// are dropped.
 	WatchPacket func(b []byte, from netip.AddrPort)
-	// Urgent is offered the body of each datagram that is one user message, and reports
-	// whether it handled it. It runs on the receiving goroutine and must not block, but
-	// may keep b. Other datagrams go to memberlist, which passes them through two more
-	// goroutines. Default: all go to memberlist.
+	// Urgent is a fast path for datagrams that consist of one user message. It gets the body, and
+	// reports whether it handled it. It runs on the receiving goroutine and must not block, but may
+	// keep b. Other datagrams go to memberlist, which passes them through two more goroutines.
+	// Default: all go to memberlist.
 	Urgent func(b []byte) bool
 	// Stale is called for each message encrypted with a key that is being replaced, with
 	// the key's fingerprint. The sender of a datagram is identified by from, its source
@@ -52,23 +52,22 @@ type Network interface {
 	Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error)
 }
 
-// Sealer encrypts and decrypts gossip with the keys in force. Keys may change at any
-// time, but once there is a key there always is one, and once plain text is refused it
-// stays refused. All methods are safe for concurrent use.
+// Sealer encrypts and decrypts gossip with the current keys. Keys may change at any time, but once
+// there is a key there always is one, and once plain text is refused it stays refused. All methods
+// are safe for concurrent use.
 type Sealer interface {
 	// Primary returns the fingerprint of the first key, "" if there is none.
 	Primary() string
-	// Sends returns the key to encrypt with what is sent to the peer at this address, nil
-	// for plain text.
+	// Sends returns the key for messages to this address, or nil to send plain text.
 	Sends(to netip.AddrPort) Key
 	// TakesPlain reports whether plain text is accepted.
 	TakesPlain() bool
-	// Open decrypts sealed, which was authenticated together with ad. It returns head
-	// followed by the message, in a new slice, and the key that fitted. from is the source of a
-	// datagram, and invalid for a stream.
+	// Open decrypts sealed, which was authenticated together with the additional data ad. It
+	// returns head followed by the message, in a new slice, and the key that decrypted it. from is
+	// the source of a datagram, and invalid for a stream.
 	Open(from netip.AddrPort, head, sealed, ad []byte) (message []byte, by Key, err error)
-	// Fresh reports whether sealed, which Open has opened, was not sent again by somebody who
-	// recorded it. It is called once for each message.
+	// Fresh reports whether sealed, which Open has decrypted, is new rather than a replay. It is
+	// called once for each message.
 	Fresh(sealed []byte) bool
 }
 
@@ -123,14 +122,14 @@ func (plainText) Open(_ netip.AddrPort, _, _, _ []byte) ([]byte, Key, error) {
 }
 func (plainText) Fresh([]byte) bool { return true }
 
-// Machine returns the network of this machine.
+// Machine returns the Network that uses the operating system's sockets.
 func Machine() Network { return systemNetwork{} }
 
 type systemNetwork struct{}
 
-// maxSegment is the most bytes of a TCP segment. A tunnel may pass only packets of 1,280
-// bytes, which is the least that IPv6 allows. If a firewall drops the ICMP messages that
-// say so, larger segments are lost without end.
+// maxSegment is the maximum TCP segment size in bytes. A tunnel may pass only packets of 1,280
+// bytes, the minimum MTU of IPv6. If a firewall drops the ICMP messages of path MTU discovery,
+// larger segments never arrive.
 const maxSegment = 1200
 
 func (systemNetwork) ListenPacket(addr netip.AddrPort) (net.PacketConn, error) {
@@ -138,13 +137,13 @@ func (systemNetwork) ListenPacket(addr netip.AddrPort) (net.PacketConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = c.SetReadBuffer(2 << 20) // or as much as the kernel allows: many may join at once
+	_ = c.SetReadBuffer(2 << 20) // the kernel may cap this; many members may join at once
 	return c, nil
 }
 
 func (systemNetwork) Listen(addr netip.AddrPort) (net.Listener, error) {
 	lc := net.ListenConfig{Control: limitSegment}
-	lc.SetMultipathTCP(false) // whose sockets lack some of TCP's options
+	lc.SetMultipathTCP(false) // MPTCP sockets lack some TCP options
 	return lc.Listen(context.Background(), "tcp", addr.String())
 }
 

@@ -10,32 +10,34 @@ import (
 	"time"
 )
 
-// limitedConn is a memberlist stream that the guard counts. It carries one message in
-// each direction. The received message is checked and decrypted completely before Read
-// returns any of it; what is written is encrypted.
+// limitedConn is a memberlist stream that counts against the limits of a streamLimiter. It carries
+// one message in each direction. The received message is checked and decrypted completely before
+// Read returns any of it, and Write encrypts.
 type limitedConn struct {
 	net.Conn
-	limiter       *streamLimiter
-	source        netip.Addr  // the invalid Addr for a stream that this peer opened
-	trace         *joinTrace  // of a stream that this peer opened, or nil
-	stopAutoClose func() bool // of the same: it no longer closes with the port
+	limiter *streamLimiter
+	source  netip.Addr // the remote source of an accepted stream; invalid for a dialled one
 
-	// Used by one goroutine at a time.
+	// These fields are set for dialled streams only.
+	trace         *joinTrace  // nil unless the stream is an attempt to join
+	stopAutoClose func() bool // cancels the closing of the stream at Shutdown
+
+	// These fields are used by one goroutine at a time.
 	in      *messageReader // nil until reading has begun
 	plain   []byte         // the decrypted message with its label; nil if it was not encrypted
-	recvKey Key            // the key that it was encrypted with, nil if none
+	recvKey Key            // the key that decrypted the message, nil if none
 	readPos int            // how many bytes of the message Read has returned
-	err     error          // why there is no message
-	sendKey Key            // encrypts what is written; nil for plain text
+	err     error          // why the message could not be received
+	sendKey Key            // the key that Write encrypts with; nil for plain text
 
-	// g.mu guards all below.
-	reserved    int // bytes that its message may take
-	pendingFree int // bytes that it held when it was evicted; 0 again once they are free
-	evicted     bool
-	untracked   bool // no longer counted
+	// limiter.mu guards these fields.
+	reserved    int  // bytes of memory reserved for the message
+	pendingFree int  // bytes reserved at eviction; 0 again once they are free
+	evicted     bool // the limiter has closed the stream to make room
+	untracked   bool // the stream no longer counts against the limits
 }
 
-// release stops counting c, but leaves its socket open.
+// release removes c from the limiter, but leaves its socket open.
 func (c *limitedConn) release() {
 	if c.stopAutoClose != nil {
 		c.stopAutoClose()
@@ -55,7 +57,7 @@ func (c *limitedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// markFreed tells the guard that the memory of an evicted stream is free.
+// markFreed tells the limiter that the memory of an evicted stream is free.
 func (c *limitedConn) markFreed() {
 	c.limiter.mu.Lock()
 	defer c.limiter.mu.Unlock()
@@ -63,11 +65,14 @@ func (c *limitedConn) markFreed() {
 	c.pendingFree = 0
 }
 
-// Write is called once with a label, and once with a message. If it fails it closes the
-// socket: memberlist forgets to, when the label could not be sent.
+// Write encrypts and sends b. memberlist calls it once with the label header, which is not
+// encrypted, and once with the message. Write closes the socket if it fails, because memberlist
+// does not when the label could not be sent.
 func (c *limitedConn) Write(b []byte) (int, error) {
 	out := b
-	if header, message, _ := cutLabel(b); c.sendKey != nil && (header == nil || len(message) > 0) {
+	header, message, _ := cutLabel(b)
+	onlyLabel := header != nil && len(message) == 0
+	if c.sendKey != nil && !onlyLabel {
 		out = sealStream(c.sendKey, b, c.limiter.label)
 	}
 	if _, err := c.Conn.Write(out); err != nil {
@@ -79,7 +84,7 @@ func (c *limitedConn) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Read returns bytes of the message. On a stream that this peer opened the first call
+// Read returns bytes of the checked and decrypted message. On a dialled stream the first call
 // receives the whole message.
 func (c *limitedConn) Read(b []byte) (n int, err error) {
 	if c.in == nil {
@@ -112,8 +117,8 @@ func (c *limitedConn) Read(b []byte) (n int, err error) {
 }
 
 // readRequest reads and checks the message on an accepted stream, within readTimeout. first
-// was read from the stream already. If it returns nil, memberlist may have the stream. A
-// peer with the wrong label or key is told so.
+// contains the bytes that were already read from the stream. If it returns nil, the stream may be
+// passed to memberlist. A sender with the wrong label or key gets an error message.
 func (c *limitedConn) readRequest(first []byte) error {
 	_ = c.Conn.SetDeadline(time.Now().Add(readTimeout))
 	c.in = &messageReader{r: io.MultiReader(bytes.NewReader(first), c.Conn), limits: c.limiter.limits, reserve: c.reserve}
@@ -130,27 +135,29 @@ func (c *limitedConn) readRequest(first []byte) error {
 	start := c.in.pos
 	kind, err := c.in.peek()
 	keys := c.limiter.keys
+	plainRequest := kind == msgPushPull || kind == msgUser || kind == msgPing
 	switch {
 	case err != nil:
 		return err
 	case kind == msgEncrypted && keys.Primary() == "":
 		c.refuse(refusedSealed)
 		return errNoKey
-	case (kind == msgPushPull || kind == msgUser || kind == msgPing) && !keys.TakesPlain():
+	case plainRequest && !keys.TakesPlain():
 		c.refuse(refusedPlain)
 		return errNotEncrypted
 	}
 	if _, err := c.in.readMessage(); err != nil {
 		return err
 	}
-	if err = c.decrypt(kind, start); errors.Is(err, errWrongKey) {
+	err = c.decrypt(kind, start)
+	if errors.Is(err, errWrongKey) {
 		c.refuse(refusedKey)
 	}
 	return err
 }
 
-// decrypt decrypts and checks the message of type kind that was read, and begins at start.
-// The answer will be encrypted with the same key.
+// decrypt decrypts and checks the received message, which has the type kind and begins at offset
+// start. On an accepted stream the answer will be encrypted with the same key.
 func (c *limitedConn) decrypt(kind byte, start int) error {
 	keys := c.limiter.keys
 	if kind != msgEncrypted {
@@ -166,17 +173,18 @@ func (c *limitedConn) decrypt(kind byte, start int) error {
 		return errNoKey
 	}
 	end := c.in.pos
-	if err := c.reserve(2 * end); err != nil {
+	if err := c.reserve(2 * end); err != nil { // room for the ciphertext and the plain text
 		return err
 	}
 	sealed := make([]byte, end)
 	c.in.copyAt(sealed, 0)
-	ad := append(sealed[start:start+5:start+5], c.limiter.label...)
-	plain, key, err := keys.Open(netip.AddrPort{}, sealed[:start], sealed[start+5:], ad)
+	bodyStart := start + encryptedHeaderSize
+	ad := append(sealed[start:bodyStart:bodyStart], c.limiter.label...)
+	plain, key, err := keys.Open(netip.AddrPort{}, sealed[:start], sealed[bodyStart:], ad)
 	if err != nil {
 		return errWrongKey
 	}
-	if !keys.Fresh(sealed[start+5:]) {
+	if !keys.Fresh(sealed[bodyStart:]) {
 		return errReplayed
 	}
 	inner := messageReader{buffered: plain, pos: start, limits: c.limiter.limits}
@@ -191,9 +199,9 @@ func (c *limitedConn) decrypt(kind byte, start int) error {
 	return nil
 }
 
-// refuse sends the reason why, and waits until the other side has read it: closing a
-// socket with unread bytes would cut the answer short. Anybody may read it, so it
-// contains no secret.
+// refuse sends reason as an error message, and waits until the other side has read it: closing a
+// socket with unread bytes would cut the answer short. The message is not encrypted, so reason must
+// contain no secret.
 func (c *limitedConn) refuse(reason string) {
 	_ = c.Conn.SetDeadline(time.Now().Add(drainTimeout))
 	if _, err := c.Conn.Write(errorMessage(reason)); err != nil {

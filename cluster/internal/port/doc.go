@@ -1,23 +1,24 @@
-// Package port is the gossip port: one port number, UDP and TCP, shared by memberlist and
-// this project's watch streams.
+// Package port implements the gossip port: one port number, UDP and TCP, shared by memberlist and
+// the heartbeat streams of package watch.
 //
-// It implements memberlist's transport. The first byte of a stream or datagram tells
-// which protocol it belongs to: memberlist's begin with a label, an encryption header or
-// a message type, ours with WatchMagic. Ours go to Config.Watch and Config.WatchPacket. A
-// stream or datagram is checked completely before memberlist gets it, because
-// memberlist allocates as much memory as a message claims to need (see intake.go). The
-// number of streams is bounded, and so is their memory. The source that has most loses a
-// stream first, so a stranger needs several addresses to displace a member: 40 if the table
-// has 100 KB (see guard.go).
-// The port encrypts and decrypts in memberlist's own format with the keys of a Sealer;
-// memberlist sees only plain text. Each attempt to join is traced, to turn "failed to
-// join" into a cause and a fix (see explain.go). memberlist's log lines get a fitting
-// level (see log.go).
+// It is memberlist's transport, and adds the following.
 //
-// It promises that a stranger without a key can neither read nor forge a message, exhaust
-// the memory, nor flood the log; that every goroutine has ended when Shutdown returns;
-// and that Config.Stale is told of each message encrypted with a key that is being
-// replaced.
+//   - Multiplexing. The first byte of a stream or datagram identifies its protocol: memberlist's
+//     begin with a label, an encryption header or a message type, and those of package watch with
+//     WatchMagic. The latter go to Config.Watch and Config.WatchPacket.
+//   - Validation. Each message is checked completely before memberlist gets it, because memberlist
+//     allocates as much memory as a message claims to need (message_reader.go).
+//   - Limits on the number of streams and on their memory. The source address that uses the most
+//     loses a stream first, so an attacker needs several addresses to displace a member: 40 if the
+//     membership table has 100 KB (stream_limiter.go).
+//   - Encryption in memberlist's own format, with the keys of a Sealer. memberlist sees only plain
+//     text.
+//   - Diagnosis of failed joins, which turns "failed to join" into a cause and a fix (explain.go).
+//   - Corrected levels and rate limits for memberlist's log lines (log.go).
 //
-// It does not know which peers are members, which keys exist, or what messages mean.
+// It promises that a sender without a key can neither read nor forge a message, exhaust the memory,
+// nor flood the log; that every goroutine has ended when Shutdown returns; and that Config.Stale is
+// called for each message encrypted with a key that is being replaced.
+//
+// It does not know which hosts are members, which keys exist, or what messages mean.
 package port

@@ -19,7 +19,7 @@ import (
 // server look much the same. The bytes of the answer tell them apart, so the port keeps a
 // trace of each attempt.
 
-// The answers to a stream that a peer cannot accept, at most 31 bytes each. They reveal
+// These are the error messages sent to a stream that is refused, at most 31 bytes each. They reveal
 // neither labels nor keys.
 const (
 	refusedLabel  = "label of another cluster"
@@ -28,12 +28,12 @@ const (
 	refusedSealed = "no gossip key here"
 )
 
-// Misfit is the cause of a failed join if the peer there belongs to another cluster, or has
-// another key.
+// Misfit is the cause of a failed join when the configurations do not match: the remote member has
+// another cluster label or another gossip key.
 type Misfit struct {
-	Text    string // what differs
-	Fix     string // for this peer
-	Keyless bool   // this peer has no key and the other one has
+	Text    string // describes the mismatch
+	Fix     string // how to correct the local configuration
+	Keyless bool   // the local member has no key and the remote one has
 }
 
 func (m *Misfit) Error() string { return m.Text + ": " + m.Fix }
@@ -53,15 +53,15 @@ type joinError struct {
 func (e *joinError) Error() string { return fmt.Sprintf("join %s: %v", e.addr, e.err) }
 func (e *joinError) Unwrap() error { return e.err }
 
-// Dialled returns the address.
+// Dialled returns the address that could not be joined.
 func (e *joinError) Dialled() string { return e.addr.String() }
 
 const fixCopyKey = "copy a member's key file and give it with --encrypt-file"
 
 // Attempt is a traced attempt to join. It is not safe for concurrent use.
 type Attempt struct {
-	// Name precedes the address in memberlist.Join: NAME/ADDR. No member has such a
-	// name.
+	// Name identifies the attempt to the transport. Pass NAME/ADDR to memberlist.Join. No member
+	// has such a name.
 	Name string
 
 	port  *Port
@@ -88,21 +88,22 @@ func (a *Attempt) Explain(addr netip.AddrPort, err error) error {
 	return explainJoin(addr, err, a.trace, a.port.cfg.Label, a.port.cfg.Keys.Primary())
 }
 
-// joinTrace records what happened on the stream of one attempt to join. memberlist passes the
-// name before the '/' of an address to the transport, which finds the trace by it.
+// joinTrace records the dial and the answer of one attempt to join. memberlist passes the name
+// before the '/' of an address to the transport, which finds the trace by it.
 type joinTrace struct {
 	mu      sync.Mutex
 	dialErr error
-	dialled bool
+	dialled bool   // the dial has ended, with dialErr
 	head    []byte // the first tracedBytes of the answer
-	size    int    // of the answer
+	size    int    // length of the answer in bytes
 	readErr error
-	read    bool
+	read    bool   // reading the answer has ended, with readErr
 	state   []byte // the first tracedBytes of the user state in the answer
 }
 
 const tracedBytes = 256
 
+// recordDial records the result of the dial. t may be nil.
 func (t *joinTrace) recordDial(err error) {
 	if t == nil {
 		return
@@ -113,7 +114,7 @@ func (t *joinTrace) recordDial(err error) {
 	t.dialErr = err
 }
 
-// recordState keeps the user state of message, the complete answer.
+// recordState records the start of the user state in message, the complete answer.
 func (t *joinTrace) recordState(message []byte) {
 	state := userState(message)
 	t.mu.Lock()
@@ -129,7 +130,7 @@ func (a *Attempt) State() []byte {
 	return a.trace.state
 }
 
-// recordAnswer records how much of the answer was read.
+// recordAnswer records the start and the length of the answer, and the error of reading it.
 func (t *joinTrace) recordAnswer(in *messageReader, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -141,8 +142,8 @@ func (t *joinTrace) recordAnswer(in *messageReader, err error) {
 	t.size = in.size
 }
 
-// explainJoin turns err, of a failed exchange with addr, into one with a cause and a fix.
-// key is the fingerprint of this peer's first key, "" if it has none.
+// explainJoin turns err, the error of a failed exchange with addr, into one with a cause and a fix.
+// key is the fingerprint of the local primary key, "" if there is none.
 func explainJoin(addr netip.AddrPort, err error, t *joinTrace, label, key string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -153,7 +154,7 @@ func explainJoin(addr netip.AddrPort, err error, t *joinTrace, label, key string
 	case !t.dialled:
 	case t.dialErr != nil:
 		return errorf("%w", explainDial(t.dialErr))
-	case !t.read: // it broke while this peer was still writing
+	case !t.read: // the stream broke during the request
 		return errorf("the stream broke before all was sent: %s", lastCause(err))
 	case len(t.head) == 0:
 		return errorf("%w", explainNoAnswer(t.readErr))
@@ -180,12 +181,13 @@ func explainJoin(addr netip.AddrPort, err error, t *joinTrace, label, key string
 	return errorf("%s", lastCause(err))
 }
 
-// refusedWith reports whether the answer is the refusal why. The caller holds t.mu.
+// refusedWith reports whether the answer is an error message with the text why. The caller holds
+// t.mu.
 func (t *joinTrace) refusedWith(why string) bool {
 	return len(t.head) > 0 && t.head[0] == msgError && errorText(t.head) == why
 }
 
-// withFingerprint returns a remark on this peer's key for an error message.
+// withFingerprint returns a remark on the local key's fingerprint for an error message.
 func withFingerprint(key string) string {
 	if key == "" {
 		return ""
@@ -219,6 +221,7 @@ func explainNoAnswer(err error) error {
 	return fmt.Errorf("connected, and nothing came back: %w", err)
 }
 
+// knownKind reports whether b can be the first byte of an answer from memberlist.
 func knownKind(b byte) bool {
 	switch b {
 	case msgPushPull, msgError, msgEncrypted, msgCompress, msgLabel:
@@ -238,7 +241,8 @@ func lastCause(err error) string {
 	return text.Safe(line)
 }
 
-// errorMessage encodes memberlist's error message. why has at most 31 bytes.
+// errorMessage encodes memberlist's error message: the type byte and the MessagePack map {"Error":
+// why}. why has at most 31 bytes.
 func errorMessage(why string) []byte {
 	b := []byte{msgError, 0x81, 0xa5}
 	b = append(b, "Error"...)
@@ -246,7 +250,7 @@ func errorMessage(why string) []byte {
 	return append(b, why...)
 }
 
-// errorText returns the text of an error message, "" if b is none.
+// errorText returns the text of the error message b, or "" if b is not an error message.
 func errorText(b []byte) string {
 	in := &messageReader{buffered: b}
 	if kind, err := in.readByte(); err != nil || kind != msgError {

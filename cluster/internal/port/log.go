@@ -16,18 +16,18 @@ import (
 
 const (
 	warnEvery     = time.Minute // at most one warning for each source and each kind
-	maxLogSources = 64          // sources remembered at a time; all others share one limit
-	maxLogKinds   = 64
-	maxLogLine    = 512
+	maxLogSources = 64          // source addresses tracked at a time; all others share one limit
+	maxLogKinds   = 64          // kinds of lines tracked at a time
+	maxLogLine    = 512         // longer lines are truncated to this many bytes
 )
 
-// memberlistRule sets the level of certain lines of memberlist. memberlist reports normal
-// life as warnings, and whatever a stranger sends as errors, one for each packet.
+// memberlistRule sets the log level of the memberlist lines that start with prefix. memberlist
+// reports normal operation as warnings, and logs an error for each bad packet from any sender.
 type memberlistRule struct {
-	prefix string // the prefix of the line
+	prefix string
 	level  hclog.Level
-	// A constant message for a line that strangers can cause; the line itself is logged
-	// as err. Empty: the line is the message.
+	// message replaces a line that unauthenticated senders can cause, and the line itself is logged
+	// under the key err. If message is empty, the line is logged as it is.
 	message string
 }
 
@@ -122,11 +122,11 @@ var memberlistRules = []memberlistRule{
 	{"Was able to connect to", hclog.Warn, "gossip over UDP fails while TCP works: open UDP on the gossip port in both directions"},
 }
 
-// newMemberlistWriter returns the output of memberlist.Config.Logger, which writes to log
-// with corrected levels. Warnings that strangers can cause are limited to one a minute
-// for each source, which tells how many were suppressed, and text from strangers cannot
-// forge a line. Suppressed lines are logged at trace level. now is the clock for the
-// minutes; it must be safe for concurrent use.
+// newMemberlistWriter returns the output of memberlist.Config.Logger, which writes to log with
+// corrected levels. Warnings that unauthenticated senders can cause are limited to one a minute for
+// each source, with a count of the suppressed ones, and their text cannot forge a log line.
+// Suppressed lines are logged at trace level. now is the clock of the rate limit; it must be safe
+// for concurrent use.
 func newMemberlistWriter(log hclog.Logger, now func() time.Time) *memberlistWriter {
 	return &memberlistWriter{
 		log:     log,
@@ -136,7 +136,7 @@ func newMemberlistWriter(log hclog.Logger, now func() time.Time) *memberlistWrit
 	}
 }
 
-// memberlistWriter handles one line for each Write.
+// memberlistWriter forwards memberlist's log to an hclog.Logger. Each Write is one line.
 type memberlistWriter struct {
 	log hclog.Logger
 	now func() time.Time
@@ -168,6 +168,8 @@ func (w *memberlistWriter) logRefused(from netip.AddrPort, err error) {
 	w.write(line)
 }
 
+// write logs line. Warnings and errors are rate limited, by source address if the line has one and
+// otherwise by kind.
 func (w *memberlistWriter) write(line memberlistLine) {
 	if line.level < hclog.Warn {
 		w.log.Log(line.level, line.message, line.args(0)...)
@@ -194,7 +196,7 @@ func (w *memberlistWriter) write(line memberlistLine) {
 	}
 }
 
-// memberlistLine is a parsed line.
+// memberlistLine is a parsed line of memberlist's log.
 type memberlistLine struct {
 	level   hclog.Level
 	message string
@@ -203,6 +205,7 @@ type memberlistLine struct {
 	from    netip.AddrPort
 }
 
+// args returns the keys and values to log with l.
 func (l memberlistLine) args(suppressed int) []any {
 	args := make([]any, 0, 8)
 	if l.from.IsValid() {
@@ -240,7 +243,7 @@ func parseMemberlistLine(p []byte) memberlistLine {
 			continue
 		}
 		if strings.HasPrefix(text, "Failed to ") && strings.HasSuffix(text, net.ErrClosed.Error()) {
-			return memberlistLine{level: hclog.Debug, message: text} // closed by this peer while it stops
+			return memberlistLine{level: hclog.Debug, message: text} // the local port is shutting down
 		}
 		l := memberlistLine{level: r.level, message: text, kind: r.prefix, from: from}
 		if r.message != "" {
@@ -279,12 +282,13 @@ func cutLevel(s string) (string, hclog.Level) {
 	return strings.TrimSpace(text), level
 }
 
-// cutFrom splits s into the text and the source at its end, where memberlist writes it.
-// Elsewhere "from=" may be part of what a stranger sent.
+// cutFrom splits s into the text and the source address at its end, where memberlist writes it.
+// Elsewhere in the line "from=" may be part of untrusted input.
 func cutFrom(s string) (string, netip.AddrPort) {
 	rest := strings.TrimSuffix(s, " (packet handler)")
 	i := strings.LastIndex(rest, "from=")
-	if i < 0 || i > 0 && rest[i-1] != ' ' {
+	insideWord := i > 0 && rest[i-1] != ' '
+	if i < 0 || insideWord {
 		return s, netip.AddrPort{}
 	}
 	addr := rest[i+len("from="):]
@@ -299,7 +303,8 @@ func cutFrom(s string) (string, netip.AddrPort) {
 	return text, netip.AddrPortFrom(ap.Addr().Unmap(), ap.Port())
 }
 
-// sanitize returns p as one printable line: names and errors in it may come from strangers.
+// sanitize returns p as one printable line of bounded length, because the names and errors in it
+// may come from unauthenticated senders.
 func sanitize(p []byte) string {
 	const enough = 4 * maxLogLine // the source at the end of a line must survive
 	s := strings.TrimSpace(string(p))
@@ -326,22 +331,22 @@ func sourceOf(a netip.Addr) netip.Addr {
 	return a
 }
 
-// logLimiter allows one line a minute for each key. It remembers at most most keys; all
-// others share one allowance.
+// logLimiter allows one line a minute for each key. It tracks at most maxKeys keys; all others
+// share the overflow window.
 type logLimiter[K comparable] struct {
 	maxKeys  int
 	windows  map[K]*logWindow
 	overflow logWindow
 }
 
+// logWindow is the rate-limit state of one key.
 type logWindow struct {
 	since      time.Time // when the last line was shown
-	suppressed int       // lines suppressed since
+	suppressed int       // number of lines suppressed since then
 }
 
-// allow reports whether a line with key k may be shown now, whether k shares the common
-// allowance because too many keys are remembered, and how many lines were suppressed
-// since the last one shown.
+// allow reports whether a line with key k may be shown now, whether k shares the overflow window
+// because too many keys are tracked, and how many lines were suppressed since the last one shown.
 func (l *logLimiter[K]) allow(k K, now time.Time) (show, overflowed bool, suppressed int) {
 	if a := l.windows[k]; a != nil {
 		show, suppressed = a.allow(now)
@@ -366,8 +371,8 @@ func (l *logLimiter[K]) allow(k K, now time.Time) (show, overflowed bool, suppre
 	return true, false, 0
 }
 
-// active reports whether a line was shown in the minute before now. It is false if the
-// clock was set back, or nothing would be shown until it catches up.
+// active reports whether a line was shown in the minute before now. It is false if the clock was
+// set back; otherwise nothing would be shown until the clock catches up.
 func (a *logWindow) active(now time.Time) bool {
 	age := now.Sub(a.since)
 	return age >= 0 && age < warnEvery

@@ -8,13 +8,12 @@ import (
 	"sync"
 )
 
-// memberlist trusts the lengths that a stream claims: 40 bytes that claim a million nodes
-// make it allocate 100 MB before the first node has arrived. So each message is first
-// read and checked here completely, and memory is allocated only for bytes that have
-// arrived.
+// memberlist trusts the lengths that a stream claims: 40 bytes that claim a million nodes make it
+// allocate 100 MB before the first node has arrived. So each message is first read and checked here
+// completely, and memory is allocated only for bytes that have arrived.
 //
-// Its MessagePack decoder is as trusting: 16 bytes make it allocate 4 GiB. So one rule holds
-// for datagrams and streams, plain or decrypted: memberlist gets only what was parsed here.
+// Its MessagePack decoder has the same weakness: 16 bytes make it allocate 4 GiB. So memberlist
+// gets only messages that were parsed here, whether datagram or stream, plain or decrypted.
 
 // The first byte of a memberlist message is its type.
 const (
@@ -36,10 +35,10 @@ const (
 )
 
 const (
-	maxMessage      = 4 << 20 // bytes of any message
-	minNodeSize     = 64      // least bytes of a node in a push/pull; its field names alone take 42
-	maxUserState    = 4 << 20 // bytes of the user state in a push/pull
-	maxSmallMessage = 4 << 10 // bytes of a ping, its answer, an error
+	maxMessage      = 4 << 20 // size limit of any message, in bytes
+	minNodeSize     = 64      // minimum size of a node in a push/pull; its field names take 42
+	maxUserState    = 4 << 20 // size limit of the user state in a push/pull
+	maxSmallMessage = 4 << 10 // size limit of a ping, an ack or an error
 )
 
 var (
@@ -50,10 +49,11 @@ var (
 // limits are Config.MaxNodes and Config.MaxFrame.
 type limits struct{ nodes, frame uint64 }
 
-// messageReader reads and checks one message. It is not safe for concurrent use.
+// messageReader reads and validates one memberlist message, from a stream or from memory. It is not
+// safe for concurrent use.
 type messageReader struct {
-	r        io.Reader // nil if the message is in whole
-	buffered []byte    // a message that is in memory already; it needs neither hold nor drop
+	r        io.Reader // the stream; nil if the message is in buffered
+	buffered []byte    // a message that is already in memory; needs no reserve or release
 	limits   limits
 	reserve  func(total int) error // asks for permission to store total bytes
 	chunks   []*chunk              // the bytes received
@@ -114,7 +114,8 @@ func (in *messageReader) release() {
 	in.pos = 0
 }
 
-// bytesAt returns some of the received bytes from offset at on, at least one.
+// bytesAt returns a contiguous slice of the buffer that starts at offset at. It has at least one
+// byte.
 func (in *messageReader) bytesAt(at int) []byte {
 	if in.r == nil {
 		return in.buffered[at:]
@@ -122,7 +123,7 @@ func (in *messageReader) bytesAt(at int) []byte {
 	return in.chunks[at/chunkSize][at%chunkSize:]
 }
 
-// copyAt copies parsed bytes from offset at on to b, and returns how many.
+// copyAt copies parsed bytes to b, starting at offset at, and returns their number.
 func (in *messageReader) copyAt(b []byte, at int) (n int) {
 	for n < len(b) && at < in.pos {
 		from := in.bytesAt(at)
@@ -133,7 +134,7 @@ func (in *messageReader) copyAt(b []byte, at int) (n int) {
 	return n
 }
 
-// text returns the content of v, which is of kind packedBytes.
+// text returns the content of v, which must be of kind msgpackBytes.
 func (in *messageReader) text(v msgpackValue) string {
 	b := make([]byte, v.size)
 	in.copyAt(b, v.offset)
@@ -231,7 +232,7 @@ func (in *messageReader) readMessage() (byte, error) {
 	}
 }
 
-// readPushPull reads the state of a peer: a header, nodes, and the user state.
+// readPushPull reads the state of a member: a header, nodes, and the user state.
 func (in *messageReader) readPushPull() error {
 	h, err := in.readHeader("Nodes", "UserStateLen", "Join")
 	if err != nil {

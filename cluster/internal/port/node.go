@@ -13,11 +13,11 @@ import (
 // memberlist has no function to add a node to its table, and none to leave without waiting for
 // its gossip. This file writes the two messages that do it.
 
-// Introduce tells this peer's memberlist that the node name is alive. memberlist ignores that if
-// it knows the node in this incarnation or a later one. versions are those of
-// memberlist.Config.BuildVsnArray.
+// Introduce tells the local memberlist that the node name is alive, by injecting an alive message.
+// memberlist ignores it if it knows the node in this incarnation or a later one. versions is the
+// result of memberlist.Config.BuildVsnArray.
 func (p *Port) Introduce(name string, incarnation uint32, addr netip.AddrPort, meta, versions []byte) {
-	b := append(p.labelHeader(), msgAlive, 0x86)
+	b := append(p.labelHeader(), msgAlive, 0x86) // a MessagePack map of 6 fields
 	b = appendNumber(b, "Incarnation", incarnation)
 	b = appendBytes(b, "Node", []byte(name))
 	b = appendBytes(b, "Addr", addr.Addr().AsSlice())
@@ -30,17 +30,19 @@ func (p *Port) Introduce(name string, incarnation uint32, addr netip.AddrPort, m
 	}
 }
 
-// SendLeave tells the memberlist at to that the node name has left. The datagram has the last
-// incarnation, because memberlist does not tell the present one. So that name cannot return.
+// SendLeave tells the memberlist at the address to that the node name has left. The message carries
+// the highest possible incarnation, because memberlist does not expose the current one. The node
+// therefore cannot return under that name.
 func (p *Port) SendLeave(name string, to netip.AddrPort) {
-	b := append(p.labelHeader(), msgDead, 0x83)
+	b := append(p.labelHeader(), msgDead, 0x83) // a MessagePack map of 3 fields
 	b = appendNumber(b, "Incarnation", math.MaxUint32)
 	b = appendBytes(b, "Node", []byte(name))
 	b = appendBytes(b, "From", []byte(name))
-	_, _ = p.packet.WriteToUDPAddrPort(p.sealPacket(b, to), to) // if it is lost, gossip or a ping tells
+	// If the datagram is lost, the receiver learns of the leave by gossip or a failed ping.
+	_, _ = p.packet.WriteToUDPAddrPort(p.sealPacket(b, to), to)
 }
 
-// labelHeader returns what precedes each message of this cluster.
+// labelHeader returns the header with the cluster's label that precedes each message.
 func (p *Port) labelHeader() []byte {
 	if p.cfg.Label == "" {
 		return nil

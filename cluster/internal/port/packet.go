@@ -20,7 +20,7 @@ type packetConn interface {
 	Close() error
 }
 
-// asPacketConn returns c as a packetConn. A *net.UDPConn is one.
+// asPacketConn returns c as a packetConn. A *net.UDPConn needs no adapter.
 func asPacketConn(c net.PacketConn) packetConn {
 	if p, ok := c.(packetConn); ok {
 		return p
@@ -28,6 +28,7 @@ func asPacketConn(c net.PacketConn) packetConn {
 	return packetConnAdapter{c}
 }
 
+// packetConnAdapter implements packetConn for any net.PacketConn.
 type packetConnAdapter struct{ net.PacketConn }
 
 func (c packetConnAdapter) ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error) {
@@ -42,6 +43,8 @@ func (c packetConnAdapter) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int,
 	return c.WriteTo(b, net.UDPAddrFromAddrPort(to))
 }
 
+// readPackets receives datagrams until Shutdown. It passes each to Config.WatchPacket, or decrypts
+// and checks it and passes it to Config.Urgent or memberlist.
 func (p *Port) readPackets() {
 	buf := make([]byte, maxDatagram)
 	for {
@@ -64,12 +67,12 @@ func (p *Port) readPackets() {
 		// openPacket copies, because memberlist keeps parts of the datagram.
 		b, err := p.openPacket(buf[:n], source)
 		_, message, label := cutLabel(b)
-		ours := label == p.cfg.Label // memberlist logs and drops the others unread
+		ours := label == p.cfg.Label // memberlist logs and drops datagrams with other labels unread
 		if err == nil && ours {
 			err = checkPacket(message)
 		}
 		if errors.Is(err, errReplayed) {
-			continue // networks repeat datagrams, too
+			continue // not logged, because networks duplicate datagrams too
 		}
 		if err != nil {
 			p.log.logRefused(source, err)
@@ -110,7 +113,7 @@ func (p *Port) openPacket(b []byte, from netip.AddrPort) ([]byte, error) {
 	return message, nil
 }
 
-// sealPacket encrypts the part of a datagram for to that follows its label.
+// sealPacket encrypts the part of the datagram b after its label, with the key for the address to.
 func (p *Port) sealPacket(b []byte, to netip.AddrPort) []byte {
 	key := p.cfg.Keys.Sends(to)
 	if key == nil {
@@ -131,9 +134,9 @@ func (p *Port) WriteTo(b []byte, addr string) (time.Time, error) {
 	return time.Now(), err
 }
 
-// SendWatch sends a datagram of a watch stream without encryption. It ignores errors, and
-// drops the datagram if it might have to wait: the heartbeat then goes on the stream.
-// Datagrams to dead hosts on a LAN fill the send buffer for the seconds that ARP takes.
+// SendWatch sends a heartbeat datagram of package watch without encryption. It ignores errors, and
+// drops the datagram if the write might block: the heartbeat is then sent over TCP. Datagrams to
+// dead hosts on a LAN fill the send buffer for the seconds that ARP takes.
 func (p *Port) SendWatch(b []byte, to netip.AddrPort) {
 	if p.canSend() {
 		_, _ = p.packet.WriteToUDPAddrPort(b, to)
@@ -145,9 +148,9 @@ func (p *Port) WriteToAddress(b []byte, addr memberlist.Address) (time.Time, err
 	return p.WriteTo(b, addr.Addr)
 }
 
-// checkPacket returns an error if memberlist must not get b, a decrypted datagram without
-// its label. It accepts only what peers send: an optional checksum, then one message or a
-// compound of messages. It allocates nothing for those.
+// checkPacket validates b, a decrypted datagram without its label, before memberlist gets it. It
+// accepts only the forms that members send: an optional checksum, then one message or a compound of
+// messages. It allocates nothing for a valid datagram.
 func checkPacket(b []byte) error {
 	if len(b) >= 5 && b[0] == msgCRC {
 		b = b[5:]
@@ -155,6 +158,7 @@ func checkPacket(b []byte) error {
 	if len(b) == 0 || b[0] != msgCompound {
 		return checkPart(b, true)
 	}
+	// A compound has the type byte, a count, a 2-byte size for each part, and then the parts.
 	if len(b) < 2 || len(b) < 2+2*int(b[1]) {
 		return errTruncated
 	}

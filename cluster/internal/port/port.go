@@ -17,7 +17,7 @@ import (
 
 const (
 	maxDialTime = 2 * time.Second // memberlist would wait 10 s for a dead host
-	bindTries   = 10              // for a port number that is free for both UDP and TCP
+	bindTries   = 10              // attempts to find a port that is free for both UDP and TCP
 )
 
 // Port is an open gossip port. It implements memberlist.NodeAwareTransport. All methods
@@ -28,14 +28,14 @@ const (
 type Port struct {
 	cfg      Config
 	packet   packetConn
-	canSend  func() bool // whether a write to packet would not wait
+	canSend  func() bool // reports whether a write to packet would not block
 	listener net.Listener
 	packets  chan *memberlist.Packet
 	streams  chan net.Conn
 	log      *memberlistWriter
 	limiter  *streamLimiter
-	traces   sync.Map      // *trace by the name of an attempt to join
-	joins    atomic.Uint64 // counts Attempts, for their names
+	traces   sync.Map      // *joinTrace by Attempt.Name
+	joins    atomic.Uint64 // number of Attempts so far, to give each a unique name
 
 	ctx    context.Context // canceled by Shutdown
 	cancel context.CancelFunc
@@ -69,6 +69,7 @@ func Open(cfg Config) (*Port, error) {
 	return p, nil
 }
 
+// bind listens on addr for TCP, and then on the same port number for UDP.
 func (p *Port) bind(addr netip.AddrPort) error {
 	l, err := p.cfg.Network.Listen(addr)
 	if err != nil {
@@ -80,10 +81,13 @@ func (p *Port) bind(addr netip.AddrPort) error {
 		l.Close()
 		return err
 	}
-	p.listener, p.packet, p.canSend = l, asPacketConn(packet), sendBufferCheck(packet)
+	p.listener = l
+	p.packet = asPacketConn(packet)
+	p.canSend = sendBufferCheck(packet)
 	return nil
 }
 
+// explainBind adds the likely cause and its fix to an error of bind.
 func explainBind(bind netip.AddrPort, err error) error {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):

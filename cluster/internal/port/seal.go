@@ -5,16 +5,19 @@ import (
 	"errors"
 )
 
-// The port encrypts, in memberlist's own format. Only the part of a datagram after its
-// label is encrypted. The message of a stream is preceded by a type byte and its length.
-// Both are authenticated together with the label. memberlist could encrypt too, but its
-// settings cannot be changed while it runs, it answers a message in an old key with the
-// new one, and it does not tell who sent a message.
+// The port encrypts messages in memberlist's own format. In a datagram, the part after the label is
+// encrypted. On a stream, the encrypted message is preceded by a type byte and its length, which
+// are authenticated together with the label. memberlist could encrypt too, but its settings cannot
+// be changed while it runs, it answers a message in an old key with the new one, and it does not
+// report which sender used a key.
+
+// encryptedHeaderSize is the size of the type byte and the length before a stream's ciphertext.
+const encryptedHeaderSize = 1 + 4
 
 // errReplayed is returned for a message that was recorded and sent again.
 var errReplayed = errors.New("sent before")
 
-// Why a message is refused for its key, in the words of memberlist.
+// These errors report a key mismatch, with the same texts as memberlist.
 var (
 	errWrongKey     = errors.New("no installed keys could decrypt the message")
 	errNotEncrypted = errors.New("encryption is configured but remote state is not encrypted")
@@ -24,14 +27,15 @@ var (
 // sealStream returns the encrypted form of a stream's message.
 func sealStream(key Encrypter, message []byte, label string) []byte {
 	size := key.Overhead() + len(message)
-	b := make([]byte, 0, 5+size)
+	b := make([]byte, 0, encryptedHeaderSize+size)
 	b = append(b, msgEncrypted)
 	b = binary.BigEndian.AppendUint32(b, uint32(size))
-	return key.Seal(b, message, append(b[:5:5], label...))
+	ad := append(b[:encryptedHeaderSize:encryptedHeaderSize], label...)
+	return key.Seal(b, message, ad)
 }
 
-// cutLabel splits b into its label header and the message after it. Without a label
-// header is nil.
+// cutLabel splits b into its label header and the message after it. If b has no label, header is
+// nil.
 func cutLabel(b []byte) (header, message []byte, label string) {
 	if len(b) < 2 || b[0] != msgLabel || len(b) < 2+int(b[1]) {
 		return nil, b, ""

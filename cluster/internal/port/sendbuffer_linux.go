@@ -8,13 +8,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sendBufferCheck returns a function that reports whether the send buffer of c is at most half full.
+// sendBufferCheck returns a function that reports whether the send buffer of c is at most half
+// full, so that a write will not block. The function reports true if the check fails.
 func sendBufferCheck(c net.PacketConn) func() bool {
 	var raw syscall.RawConn
 	if s, ok := c.(syscall.Conn); ok {
 		raw, _ = s.SyscallConn()
 	}
-	if raw == nil { // not the real network
+	if raw == nil { // c is not an operating system socket, as in tests
 		return func() bool { return true }
 	}
 	var mu sync.Mutex

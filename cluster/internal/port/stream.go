@@ -15,13 +15,15 @@ import (
 )
 
 const (
-	// WatchMagic is the first byte of a watch stream and of its datagrams. memberlist's
+	// WatchMagic is the first byte of the streams and datagrams of package watch. memberlist's
 	// begin with 244 (a label) or a message type below 15.
 	WatchMagic = 0xE7
 
+	// firstByteTimeout is how long an accepted stream may take to send its first byte.
 	firstByteTimeout = 5 * time.Second
 )
 
+// accept accepts streams until Shutdown, and routes each on a goroutine of its own.
 func (p *Port) accept() {
 	for {
 		conn, err := p.listener.Accept()
@@ -51,7 +53,8 @@ func (p *Port) route(c *limitedConn) {
 		return
 	}
 	if err == nil {
-		if err = c.readRequest(first[:]); err != nil && !errors.Is(err, errEvicted) {
+		err = c.readRequest(first[:])
+		if err != nil && !errors.Is(err, errEvicted) {
 			from, _ := netip.ParseAddrPort(c.RemoteAddr().String())
 			p.log.logRefused(from, err)
 		}
@@ -70,8 +73,8 @@ func (p *Port) route(c *limitedConn) {
 	}
 }
 
-// Dial opens a TCP connection to another peer's port within timeout. It is neither
-// counted nor encrypted.
+// Dial opens a plain TCP connection to another member's gossip port within timeout. The port
+// neither encrypts it nor counts it against the stream limits.
 func (p *Port) Dial(to netip.AddrPort, timeout time.Duration) (net.Conn, error) {
 	return p.dial(context.Background(), to, timeout)
 }
@@ -88,8 +91,8 @@ func (p *Port) DialTimeout(addr string, timeout time.Duration) (net.Conn, error)
 	return p.DialAddressTimeout(memberlist.Address{Addr: addr}, timeout)
 }
 
-// DialAddressTimeout is DialTimeout. The name in addr is a member's, or identifies an
-// Attempt; it plays no part in routing. Writes fail once timeout has passed after the dial.
+// DialAddressTimeout is like DialTimeout. The name in addr is a member's, or identifies an Attempt;
+// it plays no part in routing. Writes fail once timeout has passed after the dial.
 func (p *Port) DialAddressTimeout(addr memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	to, err := netip.ParseAddrPort(addr.Addr)
 	if err != nil {
@@ -104,18 +107,19 @@ func (p *Port) DialAddressTimeout(addr memberlist.Address, timeout time.Duration
 	if err != nil {
 		return nil, err
 	}
-	// memberlist sets no deadline for a user message, so a member that does not read would
-	// hold its sender for ever. For its other streams it replaces this one.
+	// memberlist sets no deadline for a user message, so a member that does not read would block
+	// the sender for ever. On its other streams memberlist overrides this deadline.
 	_ = conn.SetWriteDeadline(time.Now().Add(timeout))
 	c := p.limiter.addDialled(conn, t)
 	c.sendKey = p.cfg.Keys.Sends(to)
-	c.stopAutoClose = c.closeOnDone(p.ctx) // else a member that hangs would delay Shutdown's caller
+	// Without this, a member that hangs would delay the caller of Shutdown.
+	c.stopAutoClose = c.closeOnDone(p.ctx)
 	return c, nil
 }
 
-// Send sends frame as a user message to the peer at addr, over its own stream. It is
-// encrypted with key, which need not be in force. Send takes at most 2 s to dial and 2 s
-// to write. The error tells the cause of a failed dial.
+// Send sends frame as a user message to the member at addr, over a new stream. It is encrypted with
+// key, which need not be one of the current keys. Send takes at most 2 s to dial and 2 s to write.
+// The error explains the cause of a failed dial.
 func (p *Port) Send(ctx context.Context, addr netip.AddrPort, frame []byte, key Encrypter) error {
 	conn, err := p.dial(ctx, addr, maxDialTime)
 	if err != nil {
@@ -129,8 +133,8 @@ func (p *Port) Send(ctx context.Context, addr netip.AddrPort, frame []byte, key 
 	return err
 }
 
-// Pull returns the user state of the peer at addr. It sends a push/pull without nodes and state,
-// so that peer learns nothing. The error is that of Attempt.Explain.
+// Pull returns the user state of the member at addr. It sends a push/pull without nodes and state,
+// so that the other side learns nothing. An error is explained as by Attempt.Explain.
 func (p *Port) Pull(addr netip.AddrPort) ([]byte, error) {
 	a := p.Attempt()
 	defer a.Done()
@@ -140,7 +144,8 @@ func (p *Port) Pull(addr netip.AddrPort) ([]byte, error) {
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(readTimeout))
-	if err = memberlist.AddLabelHeaderToStream(conn, p.cfg.Label); err == nil {
+	err = memberlist.AddLabelHeaderToStream(conn, p.cfg.Label)
+	if err == nil {
 		_, err = conn.Write([]byte{msgPushPull, 0x80}) // an empty header
 	}
 	var answer []byte
@@ -153,7 +158,8 @@ func (p *Port) Pull(addr netip.AddrPort) ([]byte, error) {
 	return nil, a.Explain(addr, cmp.Or(err, errMalformed))
 }
 
-// userMessage encodes frame as memberlist's user message.
+// userMessage encodes frame as memberlist's user message: the type byte, the MessagePack map
+// {"UserMsgLen": uint32}, and frame.
 func userMessage(frame []byte) []byte {
 	b := append([]byte{msgUser, 0x81, 0xaa}, "UserMsgLen"...)
 	b = binary.BigEndian.AppendUint32(append(b, 0xce), uint32(len(frame)))

@@ -10,33 +10,33 @@ import (
 	"time"
 )
 
-// Anybody who reaches the gossip port can open streams, with or without a key. The guard
-// counts accepted streams until they are closed or turn out to be watch streams. It makes
-// room for a new one by closing the oldest stream of the source that has most. An honest
-// exchange takes a few round trips and ends before its turn comes; streams that claim
-// much and send nothing only displace one another.
+// Any host that reaches the gossip port can open streams, with or without a key. The streamLimiter
+// counts accepted streams until they are closed or handed over to Config.Watch. It makes room for a
+// new stream by closing the oldest one of the source address that has the most. A legitimate
+// exchange takes a few round trips and ends before it becomes the oldest, so streams that claim a
+// large message and send nothing only displace one another.
 
 const (
-	maxStreams       = 256     // accepted streams that are not closed
-	maxReservedBytes = 8 << 20 // bytes of all their messages
+	maxStreams       = 256     // limit on open accepted streams
+	maxReservedBytes = 8 << 20 // limit on the memory of all streams' messages
 	readTimeout      = 10 * time.Second
 	evictionWait     = 50 * time.Millisecond // the longest wait for the memory of evicted streams
-	drainTimeout     = time.Second           // the longest wait until a refusal was read
-	drainBytes       = 1 << 20
+	drainTimeout     = time.Second           // the longest wait for the sender to read a refusal
+	drainBytes       = 1 << 20               // the most bytes discarded during that wait
 )
 
 var errEvicted = errors.New("closed to make room for others")
 
-// streamLimiter counts and bounds the streams of one port. Its methods are safe for concurrent
-// use.
+// streamLimiter bounds the number and the memory of one port's streams. Its methods are safe for
+// concurrent use.
 type streamLimiter struct {
-	label  string // of this cluster
+	label  string // the cluster's label
 	keys   Sealer
 	limits limits
 
 	mu          sync.Mutex
 	streams     []*limitedConn // the oldest first
-	reserved    int            // bytes
+	reserved    int            // bytes reserved by all streams
 	pendingFree int            // bytes of evicted streams that are not free yet
 }
 
@@ -62,7 +62,7 @@ func (g *streamLimiter) admit(conn net.Conn) *limitedConn {
 	return c
 }
 
-// addDialled adds a stream that this peer opened. trace may be nil.
+// addDialled adds an outbound stream. trace may be nil.
 func (g *streamLimiter) addDialled(conn net.Conn, trace *joinTrace) *limitedConn {
 	c := &limitedConn{Conn: conn, limiter: g, trace: trace}
 	g.mu.Lock()
@@ -82,8 +82,8 @@ func (g *streamLimiter) inbound() int {
 	return n
 }
 
-// oldestOfBusiestSource returns the oldest stream of the source that has most. The caller holds
-// g.mu.
+// oldestOfBusiestSource returns the oldest stream of the source that has the most streams. The
+// caller holds g.mu.
 func (g *streamLimiter) oldestOfBusiestSource() *limitedConn {
 	count := make(map[netip.Addr]int, len(g.streams))
 	most := 0
@@ -125,9 +125,9 @@ func (g *streamLimiter) untrack(c *limitedConn) {
 	}
 }
 
-// reserve allows the message of c to take total bytes. If all messages together exceed
-// maxHeld, it evicts streams of the source that takes most. Their memory is free once
-// their goroutines run next, so hold waits up to owedFor for it.
+// reserve raises the memory reserved for c's message to total bytes. If all reservations together
+// exceed maxReservedBytes, it evicts streams of the source that uses the most. Their memory is free
+// only once their goroutines run, so reserve waits up to evictionWait for that.
 func (c *limitedConn) reserve(total int) error {
 	g := c.limiter
 	g.mu.Lock()

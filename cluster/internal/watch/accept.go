@@ -9,16 +9,15 @@ import (
 )
 
 const (
-	// A stream may arrive before the announcement of the peer that dialled it. The
-	// acceptor calls Know every knowPoll for up to knowWait.
+	// A stream may arrive before the gossip that announces the peer that dialled it. The acceptor
+	// therefore calls Config.Know every knownPeerPoll for up to knownPeerWait.
 	knownPeerWait = time.Second
 	knownPeerPoll = 25 * time.Millisecond
 )
 
-// Accept takes over an accepted connection whose first byte, Magic, has been read. The
-// handshake runs on the caller's goroutine and takes at most 2.5 s, so that the caller
-// can limit how many strangers are served at a time. A stream that is kept is then read
-// by a goroutine of the Watcher.
+// Accept takes over an accepted connection whose first byte, Magic, has been read. The handshake
+// runs on the caller's goroutine and takes at most 2.5 s, so that the caller can limit the number
+// of unauthenticated connections. A stream that is kept is then read by a goroutine of the Watcher.
 func (w *Watcher) Accept(conn net.Conn) {
 	w.mu.Lock()
 	if w.closed {
@@ -78,19 +77,21 @@ func (w *Watcher) acceptHandshake(conn net.Conn) (s *stream, from uint64, err er
 	return newStream(conn, false, key, h.nonce, r.nonce), h.from, nil
 }
 
-// admit keeps s if its peer becomes known in time, and ends it otherwise.
+// admit keeps s if Config.Know accepts the peer from within knownPeerWait, and ends s otherwise.
 func (w *Watcher) admit(s *stream, from uint64) {
 	known := w.cfg.Know(from)
 	if !known {
 		poll := time.NewTicker(knownPeerPoll)
 		defer poll.Stop()
-		for end := time.Now().Add(knownPeerWait); !known && time.Now().Before(end); known = w.cfg.Know(from) {
+		deadline := time.Now().Add(knownPeerWait)
+		for !known && time.Now().Before(deadline) {
 			select {
 			case <-poll.C:
 			case <-w.ctx.Done():
 				w.closeConn(s.conn)
 				return
 			}
+			known = w.cfg.Know(from)
 		}
 	}
 	w.keepAccepted(s, from, known)

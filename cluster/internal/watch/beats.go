@@ -10,33 +10,35 @@ const (
 	// is 12 s, long after the caller has redialled. It keeps a stopped peer from filling
 	// its buffer.
 	maxPending = 16
-	// udpReliableAfter is how many datagrams in a row must have been echoed before heartbeats
-	// are sent as datagrams alone. Where one packet in five is lost, one try in forty
-	// reaches it, and not for long. Where none is lost, it takes seconds.
+	// udpReliableAfter is how many consecutive datagrams must have been echoed before heartbeats
+	// are no longer copied to the TCP stream. With 20 % packet loss one attempt in forty gets that
+	// far, and not for long. Without loss it takes seconds.
 	udpReliableAfter = 8
 	// repeatAfter is when a heartbeat that was sent as a datagram alone is repeated on
 	// the stream: as early as TCP would have retransmitted it.
 	repeatAfter = 150 * time.Millisecond
-	// udpBlockedAfter is how many heartbeats in a row must be echoed on the stream alone before
-	// UDP counts as blocked. Where one packet in ten is lost, that is wrong for one beat in 150.
+	// udpBlockedAfter is how many consecutive heartbeats must be echoed only on the stream before
+	// UDP counts as blocked. With 10 % packet loss that is a false alarm for one heartbeat in 150.
 	udpBlockedAfter = 3
 )
 
-// beatTracker records the heartbeats that one side sent on a stream, numbered from 1, and their
-// echoes. An echo answers all earlier heartbeats too.
+// beatTracker records the heartbeats sent to one peer, numbered from 1, and their echoes. A
+// heartbeat is sent as a UDP datagram, and also on the TCP stream while UDP seems unreliable. An
+// echo acknowledges all earlier heartbeats too.
 type beatTracker struct {
 	mu         sync.Mutex
-	sent       uint32
-	lastEchoed uint32            // the newest that was echoed
-	sentAt     [maxPending]int64 // when heartbeat n was sent, at n%maxPending, in ns since Watcher.start
-	minRTT     int64             // the shortest time that an echo has taken, 0 before the first
+	sent       uint32            // number of the newest heartbeat sent
+	lastEchoed uint32            // number of the newest heartbeat echoed
+	sentAt     [maxPending]int64 // by heartbeat number % maxPending, in ns since Watcher.start
+	minRTT     int64             // shortest round trip in ns, 0 before the first echo
 
-	lastUDPEcho   uint32 // the newest whose datagram was echoed
-	udpEchoStreak int    // how many datagrams in a row were echoed
+	lastUDPEcho   uint32 // number of the newest heartbeat echoed by datagram
+	udpEchoStreak int    // consecutive heartbeats echoed by datagram
 
-	// The stream keeps the order, so echoes on it have no number.
-	streamSent, streamEchoed uint32             // how many heartbeats were written to the stream, and echoed there
-	streamBeats              [maxPending]uint32 // the number of the nth of them, at n%maxPending
+	// The stream preserves order, so echoes on it carry no number and are matched by counting.
+	streamSent   uint32             // count of heartbeats written to the stream
+	streamEchoed uint32             // count of echoes read from the stream
+	streamBeats  [maxPending]uint32 // heartbeat numbers, by streamSent % maxPending
 }
 
 // next adds a heartbeat sent at now and returns its number, 0 if too many lack their
@@ -54,16 +56,23 @@ func (b *beatTracker) next(now int64) (n uint32, stream bool) {
 	}
 	b.sent++
 	b.sentAt[b.sent%maxPending] = now
-	return b.sent, b.udpEchoStreak <= udpReliableAfter && b.addToStream()
+	if b.udpEchoStreak > udpReliableAfter {
+		return b.sent, false
+	}
+	return b.sent, b.addToStream()
 }
 
-// tryRepeat reports whether to write the newest heartbeat to the stream, because its
-// datagram or the echo seems to be lost.
+// tryRepeat reports whether to write the newest heartbeat to the stream, because its datagram or
+// the echo seems to be lost. If so, it records the heartbeat as written.
 func (b *beatTracker) tryRepeat(now int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.lastEchoed != b.sent && now-b.sentAt[b.sent%maxPending] >= int64(repeatAfter) &&
-		(b.streamSent == 0 || b.streamBeats[b.streamSent%maxPending] != b.sent) && b.addToStream()
+	overdue := b.lastEchoed != b.sent && now-b.sentAt[b.sent%maxPending] >= int64(repeatAfter)
+	alreadyOnStream := b.streamSent != 0 && b.streamBeats[b.streamSent%maxPending] == b.sent
+	if !overdue || alreadyOnStream {
+		return false
+	}
+	return b.addToStream()
 }
 
 // addToStream records that the newest heartbeat is written to the stream. It reports
@@ -108,23 +117,24 @@ func (b *beatTracker) markEchoed(n uint32, now int64) {
 	}
 }
 
-// udpStatus reports whether the datagrams of the last heartbeats were echoed, and whether only their
-// copies on the stream were. At first it reports neither.
+// udpStatus reports whether recent heartbeats were echoed by datagram (works), or only on the
+// stream (blocked). Both are false until that is known.
 func (b *beatTracker) udpStatus() (works, blocked bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	blocked = b.lastEchoed-b.lastUDPEcho >= udpBlockedAfter || b.lastUDPEcho == 0 && b.lastEchoed > 1
+	neverWorked := b.lastUDPEcho == 0 && b.lastEchoed > 1
+	blocked = b.lastEchoed-b.lastUDPEcho >= udpBlockedAfter || neverWorked
 	return b.lastUDPEcho > 0 && !blocked, blocked
 }
 
-// pending returns for how long the oldest echo is overdue, 0 if all have come. The round trip is
-// taken off, so that a long way does not look like lost packets.
+// pending returns how long the oldest missing echo is overdue, 0 if none is missing. The round-trip
+// time is subtracted, so that a distant peer does not look like packet loss.
 func (b *beatTracker) pending(now int64) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.lastEchoed == b.sent {
 		return 0
 	}
-	// Never 0 here, even for a heartbeat sent at now.
-	return time.Duration(max(now-b.sentAt[(b.lastEchoed+1)%maxPending]-b.minRTT, 1))
+	oldestSentAt := b.sentAt[(b.lastEchoed+1)%maxPending]
+	return time.Duration(max(now-oldestSentAt-b.minRTT, 1)) // 0 would mean that none is missing
 }

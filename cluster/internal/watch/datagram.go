@@ -6,19 +6,20 @@ import (
 	"net/netip"
 )
 
-// A heartbeat and its echo are two datagrams of 59 bytes with headers. On the stream they
-// take three segments of 72, because TCP acknowledges the echo as well.
+// Heartbeats are sent over UDP because that is cheaper. A heartbeat and its echo are two datagrams
+// of 59 bytes with headers. On the TCP stream they take three segments of 72 bytes, because TCP
+// acknowledges the echo as well.
 
 const (
-	datagramHeadSize = 1 + 4 + 4
+	datagramHeadSize = 1 + 4 + 4 // Magic, stream ID, heartbeat number
 	datagramSize     = datagramHeadSize + frameMACSize
 	// frameDatagram replaces the frame type in the MAC of a datagram, which has no type:
 	// the dialler sends heartbeats, the acceptor echoes.
 	frameDatagram = 'd'
 )
 
-// datagramCodec signs and checks the datagrams of one stream. One goroutine at a time may
-// send and one may receive.
+// datagramCodec signs and verifies the heartbeat datagrams of one stream. One goroutine at a time
+// may send and one may receive.
 type datagramCodec struct {
 	id           uint32         // identifies the stream at both ends
 	to           netip.AddrPort // the acceptor's gossip port; unused by the acceptor
@@ -37,7 +38,7 @@ func (d *datagramCodec) encode(n uint32) []byte {
 	return append(b, d.signer.sign(uint64(n), frameDatagram)...)
 }
 
-// verify returns the number in the datagram b, and whether its MAC is right.
+// verify returns the heartbeat number in the datagram b, and whether its MAC is valid.
 func (d *datagramCodec) verify(b []byte) (n uint32, ok bool) {
 	n = binary.BigEndian.Uint32(b[5:])
 	return n, hmac.Equal(b[datagramHeadSize:datagramSize], d.verifier.sign(uint64(n), frameDatagram))

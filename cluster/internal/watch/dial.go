@@ -16,12 +16,12 @@ const (
 	// helloTimeout bounds a dial with its handshake and all its tries. The kernel repeats
 	// a lost SYN after a second.
 	helloTimeout = 1500 * time.Millisecond
-	// staleDialAfter is the age at which a dial no longer prevents a second one beside it: its
-	// first packet may be lost, and the kernel repeats it only after a second.
+	// staleDialAfter is the age at which a dial in progress no longer prevents a second one: its
+	// SYN may be lost, and the kernel repeats that only after a second.
 	staleDialAfter = 250 * time.Millisecond
-	// A dial that is reset is repeated. It is reset while the kernel closes the files of
-	// a dead process, and refused a few milliseconds later. Without repeating, the
-	// slowest detections took 472 ms instead of 25.
+	// A dial that is reset is retried after redialWait, up to maxRedials times. Dials are reset
+	// while the kernel closes the files of a dead process, and refused a few milliseconds later.
+	// Without retries, the slowest crash detections took 472 ms instead of 25.
 	redialWait = 5 * time.Millisecond
 	maxRedials = 10
 )
@@ -30,15 +30,15 @@ const (
 type dialAttempt struct {
 	peer   *peer
 	to     netip.AddrPort
-	probe  bool
+	probe  bool // only check that the peer answers, and keep no stream
 	began  time.Time
 	cancel context.CancelFunc
 
 	// Watcher.mu guards all below.
 	abandoned bool            // its result is no longer wanted
-	conn      net.Conn        // to close when it is abandoned; nil once the handshake is confirmed
+	conn      net.Conn        // closed if the attempt is abandoned; nil once confirmed
 	confirmed bool            // the acceptor may have kept the stream
-	leaveWait *sync.WaitGroup // if Leave waits for this attempt, done when it has ended
+	leaveWait *sync.WaitGroup // set if Leave waits for the attempt to end
 }
 
 // Dial opens a stream to a peer, or if probe is true only asks whether it is there. It
@@ -54,7 +54,8 @@ func (w *Watcher) Dial(id uint64, to netip.AddrPort, probe bool) {
 	}
 	p := w.peerFor(id)
 	for _, a := range p.dials {
-		if now.Sub(a.began) < staleDialAfter && (probe || !a.probe) {
+		servesRequest := probe || !a.probe // a probe cannot stand in for a stream
+		if now.Sub(a.began) < staleDialAfter && servesRequest {
 			return
 		}
 	}
@@ -115,8 +116,9 @@ func (w *Watcher) dial(ctx context.Context, a *dialAttempt) {
 // mayRetry reports whether another try may succeed after err.
 func mayRetry(err error) bool {
 	var ne net.Error
-	return !(errors.As(err, &ne) && ne.Timeout()) && !errors.Is(err, context.Canceled) &&
-		!errors.Is(err, ErrStranger) && !errors.Is(err, ErrVersion)
+	timedOut := errors.As(err, &ne) && ne.Timeout()
+	incompatible := errors.Is(err, ErrStranger) || errors.Is(err, ErrVersion)
+	return !timedOut && !incompatible && !errors.Is(err, context.Canceled)
 }
 
 // endAttempt ends an attempt without a stream, and reports whether its result is still
@@ -220,8 +222,8 @@ func (w *Watcher) dialHandshake(conn net.Conn, a *dialAttempt) (*stream, error) 
 	return s, nil
 }
 
-// secrets returns the secrets of the keys in force; the first one signs what is sent to the
-// peer at this address.
+// secrets returns the secrets derived from the current keys. The first one signs the handshake with
+// the peer at the address to.
 func (w *Watcher) secrets(to netip.AddrPort) []secret {
 	keys := w.cfg.Keys(to)
 	if len(keys) == 0 {
@@ -234,4 +236,5 @@ func (w *Watcher) secrets(to netip.AddrPort) []secret {
 	return out
 }
 
+// memberID formats id for logs and errors.
 func memberID(id uint64) string { return fmt.Sprintf("%016x", id) }

@@ -1,8 +1,8 @@
-// Package watch keeps authenticated streams between peers and reports what they show:
-// which peer answers, fell silent, broke its stream or refuses connections. A peer dials
-// one stream to each member that it watches. It sends heartbeats on it whenever the
-// caller says so, and the other end echoes them. When the process at the other end dies,
-// its kernel ends the stream within milliseconds.
+// Package watch keeps authenticated TCP connections (streams) between cluster members, called
+// peers here, and reports which peer answers, fell silent, broke its stream or refuses
+// connections. A peer dials one stream to each member that it monitors. It sends a heartbeat
+// whenever the caller calls [Watcher.Beat], and the other end echoes it. When the process at the
+// other end dies, its kernel ends the stream within milliseconds.
 //
 // A heartbeat is a datagram. While datagrams are lost or blocked it is also written to
 // the stream, where TCP retransmits it. That costs almost twice as much, in bytes and in
@@ -16,10 +16,10 @@
 // # Promises
 //
 //   - An event about a peer was reported by the kernel (refused, broken, timed out), or
-//     was sent in this very handshake or stream by a holder of a key in force. A stream
+//     was sent in this very handshake or stream by a holder of a current key. A stream
 //     outlives its key by at most two calls of [Watcher.CheckKeys].
 //   - A recorded stream has no effect when it is replayed: both ends choose a nonce, and
-//     the acceptor keeps the stream only after a confirmation that covers its own.
+//     the acceptor keeps the stream only after a confirmation that covers its nonce.
 //   - A frame with a wrong MAC ends its stream and is no evidence about the peer. A hello
 //     with a wrong MAC gets no answer.
 //   - Heartbeats and echoes allocate nothing, and no lock that another stream needs is
@@ -77,10 +77,10 @@
 // All keys come from HMAC-SHA256:
 //
 //	secret  = HMAC(key, "peer watch" 00 label)        key: the key that signed the hello, may be empty
-//	MAC of what over m = HMAC(secret, what 00 m), the first 16 bytes
+//	MAC "name" over m = HMAC(secret, name 00 m), the first 16 bytes
 //	frames  = HMAC(secret, direction 00 nonce of the hello, nonce of the reply)
 //	MAC of a frame = HMAC(frames, number, type), the first 8 bytes
 //
-// where direction is "dialler" for what the dialler writes and "acceptor" for
-// what the acceptor writes.
+// where direction is "dialler" for the frames that the dialler writes, and "acceptor" for
+// the frames that the acceptor writes.
 package watch

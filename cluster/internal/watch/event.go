@@ -19,8 +19,8 @@ const (
 	// may be gone. While another stream is open, the process is there, and something
 	// between the two ended one connection, such as a new rule of a firewall.
 	Broke
-	// Refused: the address refuses connections, or another instance answers there
-	// (ErrInstance). The process is gone, or a firewall refuses.
+	// Refused: the address refuses connections, or a process with another ID answers there
+	// (ErrInstance). The peer's process is gone, or a firewall refuses.
 	Refused
 	// Failed: a dial or its handshake timed out, was reset repeatedly, or reached a
 	// process without a key (ErrStranger) or without a common version (ErrVersion). It
@@ -52,15 +52,22 @@ func (k Kind) String() string {
 type Event struct {
 	Peer uint64
 	Kind Kind
-	Out  bool  // Up, Heard, Broke, Left: on a stream that this side dialled
-	Err  error // Broke, Refused, Failed: why
+	Out  bool  // for Up, Heard, Broke and Left: this side dialled the stream
+	Err  error // for Broke, Refused and Failed: the cause
 }
 
 // Link is the state of the streams to and from one peer.
 type Link struct {
-	Peer       uint64
-	Heard      time.Time     // when the last authenticated byte arrived, on either stream or as a datagram
-	Pending    time.Duration // age of the oldest heartbeat without an echo, less a round trip; 0 if there is none
-	Out, In    bool          // which streams are open: dialled by this side, accepted by it
-	UDP, NoUDP bool          // heartbeats of this side are echoed as datagrams, or on the stream only; at first neither
+	Peer uint64
+
+	// Heard is when the last authenticated byte arrived, on either stream or in a datagram.
+	Heard time.Time
+	// Pending is the age of the oldest heartbeat without an echo, minus the round-trip time. It is
+	// 0 if there is none.
+	Pending time.Duration
+	// Out and In report whether the dialled and the accepted stream are open.
+	Out, In bool
+	// UDP is true if this side's heartbeats are echoed as datagrams, and NoUDP if they are echoed
+	// on the stream only. Both are false until that is known.
+	UDP, NoUDP bool
 }

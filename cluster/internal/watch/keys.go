@@ -5,9 +5,10 @@ import (
 	"slices"
 )
 
-// CheckKeys ends the streams whose key is no longer in force. The caller calls it every few
-// seconds. The first call that finds such a stream dials another, which replaces it without a
-// gap if the peer has a key in force. The next one ends it with Goodbye.
+// CheckKeys ends the streams that were authenticated with a key that has since been removed. The
+// caller calls it every few seconds. The first call that finds such a stream marks it and, if it is
+// outbound, dials a new one, which replaces it without a gap if the peer has a current key. The
+// next call ends it with Goodbye.
 func (w *Watcher) CheckKeys() {
 	secrets := w.secrets(netip.AddrPort{})
 	var redial []*stream
@@ -15,12 +16,13 @@ func (w *Watcher) CheckKeys() {
 	for _, p := range w.peers {
 		for _, slot := range [...]**stream{&p.out, &p.in} {
 			switch s := *slot; {
-			case s == nil || w.closed || slices.Contains(secrets, s.key):
+			case s == nil || w.closed || slices.Contains(secrets, s.key): // nothing to end
 			case s.keyStale:
 				*slot = nil
 				w.endStream(s, Goodbye, nil)
 			default:
-				if s.keyStale = true; s.outbound {
+				s.keyStale = true
+				if s.outbound {
 					redial = append(redial, s)
 				}
 			}

@@ -17,6 +17,7 @@ const (
 	frameMACSize = 8
 	frameSize    = 1 + frameMACSize
 
+	// Each direction of a stream has its own key, derived with one of these labels.
 	fromDialler  = "dialler"
 	fromAcceptor = "acceptor"
 )
@@ -36,7 +37,8 @@ func newSecret(key []byte, label string) secret {
 	return secret(prf(key, "peer watch", []byte(label)))
 }
 
-// mac returns the MAC of the concatenated parts, as a message of the given kind.
+// mac returns the MAC of the concatenated parts. purpose names the type of the message, so that the
+// MAC of one type is never valid for another.
 func (k *secret) mac(purpose string, parts ...[]byte) []byte {
 	return prf(k[:], purpose, parts...)[:macSize]
 }
@@ -46,6 +48,7 @@ func (k *secret) verify(mac []byte, purpose string, parts ...[]byte) bool {
 	return hmac.Equal(mac, k.mac(purpose, parts...))
 }
 
+// prf returns HMAC-SHA256 under key of purpose, a zero byte and the parts.
 func prf(key []byte, purpose string, parts ...[]byte) []byte {
 	h := hmac.New(sha256.New, key)
 	h.Write([]byte(purpose))
@@ -56,27 +59,28 @@ func prf(key []byte, purpose string, parts ...[]byte) []byte {
 	return h.Sum(nil)
 }
 
-// signer signs or checks the frames of one direction of a stream, in order, or its
-// datagrams. It contains its buffers, so that a frame allocates nothing. It is not safe
-// for concurrent use.
+// signer computes the MACs for one direction of a stream, to sign or to verify its frames or
+// datagrams. It contains its own buffers, so that a frame allocates nothing. It is not safe for
+// concurrent use.
 type signer struct {
 	mac    hash.Hash
-	number uint64
-	msg    [8 + 1]byte
+	number uint64      // sequence number of the next frame
+	msg    [8 + 1]byte // the MAC's input: sequence number and frame type
 	sum    [sha256.Size]byte
 }
 
+// newSigner returns a signer whose key is derived from the direction and both handshake nonces.
 func (k *secret) newSigner(direction string, hello, reply nonce) signer {
 	return signer{mac: hmac.New(sha256.New, prf(k[:], direction, hello[:], reply[:]))}
 }
 
-// appendFrame appends the next frame to b.
+// appendFrame appends the next frame, a type byte and its MAC, to b.
 func (h *signer) appendFrame(b []byte, typ byte) []byte {
 	return append(append(b, typ), h.nextMAC(typ)...)
 }
 
-// verify returns the type of b, which has frameSize bytes, and whether it is the next
-// frame.
+// verify returns the type of the frame b, which has frameSize bytes, and whether its MAC is valid
+// for the next sequence number.
 func (h *signer) verify(b []byte) (typ byte, ok bool) {
 	return b[0], hmac.Equal(b[1:frameSize], h.nextMAC(b[0]))
 }
@@ -87,6 +91,7 @@ func (h *signer) nextMAC(typ byte) []byte {
 	return h.sign(h.number-1, typ)
 }
 
+// sign returns the MAC for a sequence number and frame type. The next call reuses the slice.
 func (h *signer) sign(number uint64, typ byte) []byte {
 	binary.BigEndian.PutUint64(h.msg[:], number)
 	h.msg[8] = typ

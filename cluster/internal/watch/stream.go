@@ -21,42 +21,42 @@ const (
 )
 
 const (
-	// heardEventGap is the gap after which a byte causes a Heard event.
+	// heardEventGap is the silence after which the next frame or datagram causes a Heard event.
 	heardEventGap = time.Second
 	// writeTimeout bounds a write to a peer that does not read, where writing without
 	// blocking is impossible. A healthy kernel accepts a frame at once.
 	writeTimeout = 20 * time.Millisecond
-	// tcpUserTimeout is how long sent bytes may stay unacknowledged. After an outage TCP would
-	// retransmit ever more slowly, and the stream stay silent for minutes.
+	// tcpUserTimeout is how long sent bytes may stay unacknowledged. Without it, TCP would
+	// retransmit ever more slowly after an outage, and the stream would stay silent for minutes.
 	tcpUserTimeout = 2500 * time.Millisecond
 	// keepAliveIdle is how long a stream may be idle before TCP sends a keep-alive:
 	// heartbeats are datagrams, and firewalls forget idle connections.
 	keepAliveIdle = time.Minute
 )
 
-// stream is one open stream.
+// stream is an open, authenticated TCP connection on which two peers exchange heartbeats.
 type stream struct {
 	conn     net.Conn
-	peer     *peer // set before other goroutines see the stream
-	outbound bool  // dialled by this side
-	key      secret
+	peer     *peer  // set before other goroutines see the stream
+	outbound bool   // dialled by this side
+	key      secret // the secret that authenticated the handshake
 
 	// Watcher.mu guards these.
-	retired  bool // this side has ended the stream, so its end is no evidence
-	keyStale bool // CheckKeys has found that its key is no longer in force
+	retired  bool // this side has ended the stream, so its end is not reported
+	keyStale bool // CheckKeys has found that its key was removed
 
 	beats     beatTracker // used by the dialler
 	datagrams datagramCodec
 
-	// only for the goroutine that reads
+	// Only the reading goroutine uses these fields.
 	verifier signer
 	buf      [maxPending * frameSize]byte
 
-	// writeMu is held to write a heartbeat, an echo or the last frame, and for nothing else.
+	// writeMu guards the fields below. It is held only to write a frame.
 	writeMu sync.Mutex
 	signer  signer
 	socket  *socketWriter // nil if conn is not a socket
-	unsent  []byte        // frames; the first may be partly written
+	unsent  []byte        // frames that wait to be written; the first may be partly written
 }
 
 // newStream returns the stream after a handshake under k. out is true if this side
@@ -74,11 +74,17 @@ func newStream(conn net.Conn, out bool, k *secret, hello, reply nonce) *stream {
 		writes, reads = reads, writes
 	}
 	return &stream{
-		conn: conn, outbound: out, key: *k, socket: newSocketWriter(conn), unsent: make([]byte, 0, (maxPending+1)*frameSize),
-		signer: k.newSigner(writes, hello, reply), verifier: k.newSigner(reads, hello, reply),
+		conn:     conn,
+		outbound: out,
+		key:      *k,
+		socket:   newSocketWriter(conn),
+		unsent:   make([]byte, 0, (maxPending+1)*frameSize),
+		signer:   k.newSigner(writes, hello, reply),
+		verifier: k.newSigner(reads, hello, reply),
 		datagrams: datagramCodec{
-			id:     binary.BigEndian.Uint32(reply[:]),
-			signer: k.newSigner(writes, hello, reply), verifier: k.newSigner(reads, hello, reply),
+			id:       binary.BigEndian.Uint32(reply[:]),
+			signer:   k.newSigner(writes, hello, reply),
+			verifier: k.newSigner(reads, hello, reply),
 		},
 	}
 }
@@ -109,7 +115,8 @@ func (s *stream) flush() {
 		n, _ = s.conn.Write(s.unsent)
 		_ = s.conn.SetWriteDeadline(time.Time{}) // otherwise its timer wakes the process for nothing
 	}
-	s.unsent = s.unsent[:copy(s.unsent, s.unsent[n:])]
+	remaining := copy(s.unsent, s.unsent[n:])
+	s.unsent = s.unsent[:remaining]
 }
 
 // flushUnsent writes the frames that could not be written before.
@@ -119,7 +126,7 @@ func (s *stream) flushUnsent() {
 	s.flush()
 }
 
-// keepDialled installs the stream s that a has opened, or ends it if it is no longer
+// keepDialled installs the stream s that the attempt a has opened, or ends it if it is no longer
 // wanted.
 func (w *Watcher) keepDialled(s *stream, a *dialAttempt) {
 	w.mu.Lock()
@@ -173,8 +180,9 @@ func (w *Watcher) install(s *stream, p *peer) {
 	w.wg.Go(func() { w.read(s) })
 }
 
-// endStream ends s, which may be nil, with a last frame, 0 for none. Another goroutine
-// writes it, because the buffer may be full. The caller holds w.mu.
+// endStream ends s, which may be nil, with the closing frame last, 0 for none. Another goroutine
+// writes the frame, because the buffer may be full; written, if not nil, waits for that. The caller
+// holds w.mu.
 func (w *Watcher) endStream(s *stream, last byte, written *sync.WaitGroup) {
 	if s == nil {
 		return
@@ -206,12 +214,13 @@ func (w *Watcher) retire(s *stream) {
 // errStalled ends a stream whose peer sends but does not read.
 var errStalled = errors.New("the other side does not read")
 
-// read reads s until it ends, and reports both ends as events.
+// read reads s until it ends, and reports its opening and its end as events.
 func (w *Watcher) read(s *stream) {
 	w.cfg.On(Event{Peer: s.peer.id, Kind: Up, Out: s.outbound})
 	e := Event{Peer: s.peer.id, Out: s.outbound}
 	e.Kind, e.Err = w.readFrames(s)
-	if w.uninstall(s, e.Kind == Left) && e.Kind != 0 {
+	wasLast := w.uninstall(s, e.Kind == Left)
+	if wasLast && e.Kind != 0 {
 		w.log.Debug("stream ended", "member", memberID(e.Peer), "addr", s.conn.RemoteAddr(), "cause", e.Kind, "err", e.Err)
 		w.cfg.On(e)
 	}
@@ -252,28 +261,32 @@ func (w *Watcher) readFrames(s *stream) (Kind, error) {
 	}
 }
 
-// markHeard records that something arrived from the peer of s.
+// markHeard records that the peer of s was heard, and reports a Heard event after a long silence.
 func (w *Watcher) markHeard(s *stream) {
 	now := w.now()
-	if now-s.peer.heard.Swap(now) >= int64(heardEventGap) && w.isActive(s) {
+	previous := s.peer.heard.Swap(now)
+	if now-previous >= int64(heardEventGap) && w.isActive(s) {
 		w.cfg.On(Event{Peer: s.peer.id, Kind: Heard, Out: s.outbound})
 	}
 }
 
+// isActive reports whether this side has not ended s.
 func (w *Watcher) isActive(s *stream) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return !s.retired
 }
 
-// uninstall closes s, and if both is true also the other stream of its peer. It reports
-// whether s was still wanted, and the last stream of its peer.
+// uninstall closes s, and if both is true also the other stream of its peer. It reports whether s
+// was still active and its peer now has no stream left.
 func (w *Watcher) uninstall(s *stream, both bool) (last bool) {
 	w.mu.Lock()
 	ended := []net.Conn{s.conn}
 	if p := s.peer; !s.retired {
 		for _, slot := range []**stream{&p.out, &p.in} {
-			if t := *slot; t != nil && (t == s || both) {
+			t := *slot
+			affected := t == s || both
+			if t != nil && affected {
 				*slot = nil
 				w.retire(t)
 				ended = append(ended, t.conn)
@@ -292,7 +305,7 @@ func (w *Watcher) uninstall(s *stream, both bool) (last bool) {
 func setUserTimeout(conn net.Conn, d time.Duration) {
 	sc, ok := conn.(syscall.Conn)
 	if !ok {
-		return // not the real network
+		return // conn is not an operating system socket, as in tests
 	}
 	raw, err := sc.SyscallConn()
 	if err != nil {

@@ -19,9 +19,9 @@ type Config struct {
 	Self uint64
 	// Label is the cluster's label. Streams with another label are rejected.
 	Label string
-	// Keys returns the MAC keys in force; the first one signs the handshake if this side
-	// dials to, which is invalid if it accepts. An empty key means that the label alone is
-	// used, and so does an empty slice. It is called once for each handshake and by
+	// Keys returns the current MAC keys. When this side dials, to is the remote address and the
+	// first key signs the handshake; otherwise to is invalid. An empty key means that the label
+	// alone is used, and so does an empty slice. It is called once for each handshake and by
 	// CheckKeys, from any goroutine.
 	Keys func(to netip.AddrPort) [][]byte
 	// Dial opens a TCP connection. ctx ends when the dial times out.
@@ -59,16 +59,17 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Watcher holds the streams. It has one goroutine for each stream, one for each dial in
-// progress and one for each last frame being written. Its methods are safe for concurrent
-// use, except that only one goroutine at a time may call Beat and Repeat.
+// Watcher manages the heartbeat streams (authenticated TCP connections) to and from other peers. It
+// has one goroutine for each stream, one for each dial in progress and one for each closing frame
+// being written. Its methods are safe for concurrent use, except that only one goroutine at a time
+// may call Beat and Repeat.
 type Watcher struct {
 	cfg   Config
 	log   hclog.Logger
-	start time.Time // the zero of peer.heard and stream.beats
+	start time.Time // the origin of the timestamps in peer and beatTracker
 
 	badMACs   atomic.Uint64
-	streamBuf []*stream // reused by open streams
+	streamBuf []*stream // reused by openStreams
 
 	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
@@ -76,19 +77,19 @@ type Watcher struct {
 
 	mu           sync.Mutex
 	closed       bool
-	left         bool
+	left         bool // Leave was called
 	peers        map[uint64]*peer
-	byDatagramID map[uint32]*stream    // by the ID in their datagrams
-	conns        map[net.Conn]struct{} // to close in Close; not those whose last frame is being written
+	byDatagramID map[uint32]*stream    // streams by the ID in their datagrams
+	conns        map[net.Conn]struct{} // closed by Close; excludes streams that are being ended
 }
 
-// peer is a peer with a stream or a dial in progress.
+// peer is the state of a remote peer that has a stream or a dial in progress.
 type peer struct {
 	id    uint64
 	heard atomic.Int64 // when the last authenticated byte arrived, in ns since Watcher.start
 
 	// Watcher.mu guards all below.
-	out, in *stream
+	out, in *stream // the dialled and the accepted stream; nil if not open
 	dials   []*dialAttempt
 }
 
@@ -106,17 +107,18 @@ func New(cfg Config) *Watcher {
 	return w
 }
 
-// Beat sends a heartbeat to each peer that this side has dialled, and writes what could
-// not be written to the streams before. The caller calls it every 750 ms, or a little
-// less often while all heartbeats are echoed. A peer that does not read delays nobody:
-// what the kernel does not accept at once is written with the next heartbeat. No
-// heartbeat is sent while 16 lack their echo.
+// Beat sends a heartbeat to each peer that this side has dialled, and flushes frames that could not
+// be written before. The caller calls it every 750 ms, or a little less often while all heartbeats
+// are echoed. A peer that does not read delays no other peer: bytes that the kernel does not accept
+// at once are written with the next heartbeat. No heartbeat is sent to a peer while 16 lack their
+// echo.
 func (w *Watcher) Beat() {
 	for _, s := range w.openStreams() {
 		viaStream := false
 		if s.outbound {
 			var n uint32
-			if n, viaStream = s.beats.next(w.now()); n > 0 {
+			n, viaStream = s.beats.next(w.now())
+			if n > 0 {
 				w.cfg.Send(s.datagrams.encode(n), s.datagrams.to)
 			}
 		}
@@ -173,11 +175,11 @@ func (w *Watcher) Links(dst []Link) []Link {
 	return dst
 }
 
-// Strangers counts the handshakes, frames and datagrams with a MAC of no key in force.
+// Strangers returns the number of handshakes, frames and datagrams that failed authentication.
 func (w *Watcher) Strangers() uint64 { return w.badMACs.Load() }
 
-// Hang ends the streams of a peer with a last frame, Goodbye or Leaving, and abandons the
-// dials to it. It does not wait until the frame is written.
+// Hang hangs up on a peer: it ends both streams with the closing frame last, Goodbye or Leaving,
+// and abandons the dials to it. It does not wait until the frame is written.
 func (w *Watcher) Hang(id uint64, last byte) {
 	w.endStreams(id, func(p *peer) []*stream {
 		both := []*stream{p.out, p.in}
@@ -197,6 +199,8 @@ func (w *Watcher) HangOut(id uint64) {
 	}, Goodbye, false)
 }
 
+// endStreams ends the streams that detach removes from the peer id, with the closing frame last. It
+// abandons the dials to that peer, and the probes too if probes is true.
 func (w *Watcher) endStreams(id uint64, detach func(*peer) []*stream, last byte, probes bool) {
 	w.mu.Lock()
 	p := w.peers[id]
@@ -244,8 +248,8 @@ func (w *Watcher) Leave() {
 	written.Wait()
 }
 
-// Close ends every stream without a last frame, and returns when the last goroutine has
-// ended. Last frames of earlier calls are still written.
+// Close ends every stream without a closing frame, and returns when the last goroutine has ended.
+// The closing frames of earlier calls are still written.
 func (w *Watcher) Close() {
 	w.mu.Lock()
 	w.closed = true
@@ -265,6 +269,7 @@ func closeAll(conns []net.Conn) {
 	}
 }
 
+// now returns the nanoseconds since w.start.
 func (w *Watcher) now() int64 { return int64(time.Since(w.start)) }
 
 // track remembers conn, so that Close closes it. It reports false if the Watcher is
@@ -278,7 +283,7 @@ func (w *Watcher) track(conn net.Conn) bool {
 	return !w.closed
 }
 
-// closeConn closes conn.
+// closeConn closes conn and stops tracking it.
 func (w *Watcher) closeConn(conn net.Conn) {
 	conn.Close()
 	w.mu.Lock()

@@ -7,7 +7,8 @@ import (
 	"io"
 )
 
-// The messages of the handshake. The package documentation has their layout.
+// This file encodes the two messages of the handshake, hello and reply. The package documentation
+// has their layout.
 
 const (
 	// Magic is the first byte of a watch stream.
@@ -16,19 +17,19 @@ const (
 	Version = 2
 
 	kindWatch = 1 // keep the stream, and exchange heartbeats
-	kindProbe = 2 // only tell which instance answers
+	kindProbe = 2 // only report the acceptor's ID, and keep no stream
 
-	headSize      = 5
-	helloBodySize = 1 + 8 + 8 + nonceSize
-	replyBodySize = 8 + nonceSize
-	maxBody       = 512 // limits what a stranger can make this side read and store
+	headSize      = 5                     // three bytes of magic or versions, and the body's length
+	helloBodySize = 1 + 8 + 8 + nonceSize // kind, dialler's ID, wanted ID, nonce
+	replyBodySize = 8 + nonceSize         // acceptor's ID, nonce
+	maxBody       = 512                   // bounds the bytes read before authentication
 )
 
 var (
-	// ErrStranger means that the other side has none of the keys in force, or is not a
-	// peer.
+	// ErrStranger means that authentication failed: the other side has none of the current keys, or
+	// does not speak this protocol.
 	ErrStranger = errors.New("the other side holds no key of this cluster: check the key and the label on both")
-	// ErrInstance means that an instance other than the wanted one answers.
+	// ErrInstance means that a peer with another ID than the wanted one answers.
 	ErrInstance = errors.New("another instance answers there")
 	// ErrVersion means that two peers have no wire version in common. The error
 	// that wraps it names both ranges.
@@ -48,17 +49,17 @@ func commonVersion(a, b [2]byte) byte {
 	return 0
 }
 
-// hello opens a stream.
+// hello is the dialler's first message.
 type hello struct {
-	versions   [2]byte // lowest and highest
+	versions   [2]byte // the lowest and the highest wire version of the dialler
 	kind       byte
-	from, want uint64
+	from, want uint64 // the dialler's ID, and the ID that it expects to answer
 	nonce      nonce
 }
 
 // reply answers a hello.
 type reply struct {
-	version  byte // 0: none in common
+	version  byte // the chosen wire version; 0 if there is none in common
 	versions [2]byte
 	id       uint64
 	nonce    nonce
@@ -114,8 +115,8 @@ func parseReply(b []byte, k *secret, hello []byte) (reply, error) {
 	}, nil
 }
 
-// splitMessage returns the body of a complete hello or reply, which has at least least bytes,
-// and its MAC.
+// splitMessage returns the body and the MAC of a complete hello or reply. The body must have at
+// least minBody bytes.
 func splitMessage(b []byte, minBody int) (body, mac []byte, err error) {
 	if len(b) < headSize+minBody+macSize {
 		return nil, nil, ErrStranger
@@ -127,11 +128,12 @@ func splitMessage(b []byte, minBody int) (body, mac []byte, err error) {
 	return b[headSize : headSize+n], b[headSize+n:], nil
 }
 
-// readMessage reads a complete hello or reply, whose bytes in first have been read
-// already.
+// readMessage reads a complete hello or reply with a body of at least minBody bytes. first contains
+// the bytes that were already read.
 func readMessage(r io.Reader, minBody int, first ...byte) ([]byte, error) {
 	b := make([]byte, headSize, headSize+minBody+macSize)
-	if _, err := io.ReadFull(r, b[copy(b, first):]); err != nil {
+	have := copy(b, first)
+	if _, err := io.ReadFull(r, b[have:]); err != nil {
 		return nil, err
 	}
 	n := int(binary.BigEndian.Uint16(b[3:]))

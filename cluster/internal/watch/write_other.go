@@ -4,6 +4,8 @@ package watch
 
 import "net"
 
+// socketWriter is a stub: non-blocking socket writes are implemented on Unix systems only.
+// newSocketWriter returns nil, so streams write with a deadline instead.
 type socketWriter struct{}
 
 func newSocketWriter(net.Conn) *socketWriter { return nil }

@@ -12,8 +12,8 @@ import (
 // heartbeat.
 type socketWriter struct {
 	raw       syscall.RawConn
-	buf       []byte
-	written   int
+	buf       []byte                // the input of writeFunc
+	written   int                   // the result of writeFunc
 	writeFunc func(fd uintptr) bool // made once, so that a write allocates nothing
 }
 
