@@ -44,7 +44,7 @@ type selfHealth struct {
 	downWindowStart   time.Duration // start of the current massOutageWindow
 	downInWindow      int           // members that left rotation in that window
 	aliveBeforeWindow int           // members that were alive at its start
-	clusterRecovered  bool // that count was reached again after the last return
+	clusterRecovered  bool          // that count was reached again after the last return
 	partitionAt       time.Duration // when the last partition was detected, 0 if never
 
 	refutedGoneAt time.Duration // when the member last refuted a record that says it is gone
