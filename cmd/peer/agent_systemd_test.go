@@ -22,7 +22,7 @@ import (
 )
 
 func TestStartupTellsSystemdWhatItWaitsFor(t *testing.T) {
-	next := watchdog(t, "")
+	next := fakeSystemd(t, "")
 	synctest.Test(t, func(t *testing.T) {
 		hear := func(want string) {
 			t.Helper()
@@ -68,7 +68,7 @@ func TestAgentLogsToTheJournal(t *testing.T) {
 		"error":      {false, "--log-format=xml", `^<3>peer: --log-format.*\n$`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			next := watchdog(t, "")
+			next := fakeSystemd(t, "")
 			journal, err := os.Create(filepath.Join(t.TempDir(), "journal"))
 			if err != nil {
 				t.Fatal(err)

@@ -140,7 +140,7 @@ func TestLongListsAreCut(t *testing.T) {
 		format     string
 		most, more int // lines, and of them those that say how many more there are
 	}{{"table", 40, 3}, {"wide", 800, 0}} {
-		_, out, said := runHere(t, nil, "status", "--addr", fake.URL, "-o", c.format)
+		_, out, said := runInProcess(t, nil, "status", "--addr", fake.URL, "-o", c.format)
 		if lines, more := strings.Count(out, "\n"), strings.Count(out, "and 240 more; -o wide lists all"); lines > c.most || more != c.more || said != "" {
 			t.Errorf("%s: %d lines, %d of them cut a list, want %d and %d; %s", c.format, lines, more, c.most, c.more, said)
 		}

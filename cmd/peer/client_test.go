@@ -43,8 +43,8 @@ func putCert(t testing.TB, dir string) (cert, key string) {
 		putFile(t, dir, "tls.key", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})))
 }
 
-// runHere runs peer in this process.
-func runHere(t testing.TB, env []string, args ...string) (code int, stdout, stderr string) {
+// runInProcess runs peer in this process.
+func runInProcess(t testing.TB, env []string, args ...string) (code int, stdout, stderr string) {
 	var out, errOut strings.Builder
 	env = append([]string{"PEER_CONFIG=" + os.DevNull}, env...)
 	code = cli.Run(t.Context(), cmdline.Process{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errOut, Environ: env}, args)
@@ -59,7 +59,7 @@ func TestHealthInTheEnvironmentOfAnAgentWithTLS(t *testing.T) {
 		c.HTTP.TLS.KeyFile = key
 	})
 	env := []string{"PEER_HTTP_ADDR=" + a.HTTPAddr(), "PEER_HTTP_SOCKET=" + a.Socket(), "PEER_HTTP_TLS_CERT_FILE=" + cert, "PEER_HTTP_TLS_KEY_FILE=" + key}
-	if code, out, said := runHere(t, env, "health"); code != 0 {
+	if code, out, said := runInProcess(t, env, "health"); code != 0 {
 		t.Errorf("code %d: %s%s", code, out, said)
 	}
 	for _, addr := range []string{"db2:7980", "192.0.2.200:7980"} { // the socket is not theirs
@@ -83,7 +83,7 @@ func TestReloadOfATokenInTheEnvironment(t *testing.T) {
 		c.Reload = func() (agent.Config, error) { return same, nil }
 	})
 	putFile(t, dir, "token", "new-new-new-new-new-new-new-new-new\n")
-	if code, out, said := runHere(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr(), "PEER_HTTP_SOCKET=" + a.Socket(), "PEER_HTTP_TOKEN_FILE=" + token}, "reload"); code != 0 {
+	if code, out, said := runInProcess(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr(), "PEER_HTTP_SOCKET=" + a.Socket(), "PEER_HTTP_TOKEN_FILE=" + token}, "reload"); code != 0 {
 		t.Errorf("code %d: %s%s", code, out, said)
 	}
 }
@@ -91,14 +91,14 @@ func TestReloadOfATokenInTheEnvironment(t *testing.T) {
 // peer drain --addr "$HOST" with an unset variable must not hit this host. So for leave.
 func TestEmptyAddr(t *testing.T) {
 	a := startAgent(t, "a", nil)
-	code, out, _ := runHere(t, []string{"PEER_HTTP_SOCKET=" + a.Socket()}, "drain", "--addr", "")
+	code, out, _ := runInProcess(t, []string{"PEER_HTTP_SOCKET=" + a.Socket()}, "drain", "--addr", "")
 	if code != exit.Usage {
 		t.Errorf("code %d: %s", code, out)
 	}
 }
 
 func TestOneTagTwice(t *testing.T) {
-	if code, _, said := runHere(t, nil, "event", "--addr", freeAddr(), "--tag", "role=web", "--tag", "role=db", "x"); code != exit.Usage {
+	if code, _, said := runInProcess(t, nil, "event", "--addr", freeAddr(), "--tag", "role=web", "--tag", "role=db", "x"); code != exit.Usage {
 		t.Errorf("code %d: %s", code, said)
 	}
 }
@@ -134,16 +134,16 @@ func TestRTTTemplate(t *testing.T) {
 	a := startAgent(t, "a", nil)
 	startAgent(t, "b", func(c *agent.Config) { c.Join = []string{a.GossipAddr()} })
 	eventually(t, "b is there", func() bool {
-		_, out, _ := runHere(t, nil, "rtt", "--addr", a.HTTPAddr(), "-o", "name")
+		_, out, _ := runInProcess(t, nil, "rtt", "--addr", a.HTTPAddr(), "-o", "name")
 		return out == "b\n"
 	})
-	if _, out, _ := runHere(t, nil, "rtt", "--addr", a.HTTPAddr(), "-o", "template={{.name}}"); out != "b\n" {
+	if _, out, _ := runInProcess(t, nil, "rtt", "--addr", a.HTTPAddr(), "-o", "template={{.name}}"); out != "b\n" {
 		t.Errorf("got %q", out)
 	}
 }
 
 func TestHealthName(t *testing.T) {
-	if _, out, _ := runHere(t, nil, "health", "--addr", freeAddr(), "-o", "name"); strings.TrimSpace(out) == "live" {
+	if _, out, _ := runInProcess(t, nil, "health", "--addr", freeAddr(), "-o", "name"); strings.TrimSpace(out) == "live" {
 		t.Errorf("without an agent: %q", out)
 	}
 }

@@ -78,7 +78,7 @@ services: [{name: web, port: 1, check: {http: "http://127.0.0.1:1/healthz?api_ke
 	}
 	t.Logf("after %v:\n%s", time.Since(began), said)
 	bundle := filepath.Join(dir, strings.TrimSpace(out))
-	m, files := unpack(t, bundle)
+	m, files := unpackBundle(t, bundle)
 	for _, f := range m.Files {
 		elsewhere := f.Name == "journal.txt" || f.Name == "locks.json" // there is no such unit, and no Redis
 		if !elsewhere && (f.Error != "" || len(files[f.Name]) != f.Bytes) || f.About == "" {
@@ -108,7 +108,7 @@ services: [{name: web, port: 1, check: {http: "http://127.0.0.1:1/healthz?api_ke
 	if err != nil {
 		t.Fatalf("without an agent: %v: %s%s", err, out, said)
 	}
-	m, files = unpack(t, filepath.Join(dir, "down.tar.gz"))
+	m, files = unpackBundle(t, filepath.Join(dir, "down.tar.gz"))
 	if m.Agent == "" || !bytes.Contains(files["doctor.json"], []byte("no_agent")) || !bytes.Contains(files["settings.txt"], []byte(`unknown key "oops"`)) {
 		t.Errorf("without an agent: %+v", m)
 	}
@@ -131,13 +131,13 @@ func TestDebugOfAStuckAgent(t *testing.T) {
 	if out, err := exec.Command("peer", "debug", "--config", emptyFile(t), "--addr", stuck.URL, "-o", file).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	if _, files := unpack(t, file); files["goroutines.txt"] == nil {
+	if _, files := unpackBundle(t, file); files["goroutines.txt"] == nil {
 		t.Error("the goroutines are missing")
 	}
 }
 
-// unpack returns what is in a bundle, and fails for a secret in it.
-func unpack(t *testing.T, file string) (m manifest, files map[string][]byte) {
+// unpackBundle returns what is in a bundle, and fails for a secret in it.
+func unpackBundle(t *testing.T, file string) (m manifest, files map[string][]byte) {
 	t.Helper()
 	b, err := os.ReadFile(file)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 
 // A worker that is slow to stop has no claim any more, but still runs.
 func TestDrainWaitsForCommand(t *testing.T) {
-	e := newElectorate(t, "a", "b")
+	e := newElectionCluster(t, "a", "b")
 	const slowToStop = `cd "$0"; trap ': >stopping; until [ -e stop ]; do sleep 0.05; done; : >ended; exit' TERM
 		: >runs; while :; do sleep 0.05; done`
 	exists := func(name string) func() bool {
@@ -23,17 +23,17 @@ func TestDrainWaitsForCommand(t *testing.T) {
 	addr := "--addr=unix://" + e.agents["a"].Socket()
 	peerElect(t, nil, addr, "--yield-on-drain", "--ttl=2m", "--grace=30s", "work", "--", "sh", "-c", slowToStop, e.dir).start()
 	eventually(t, "a leads", exists("runs"))
-	e.stand("b", "--yield-on-drain")
-	e.ask("a", "drain")
+	e.startCandidate("b", "--yield-on-drain")
+	e.runPeer("a", "drain")
 	eventually(t, "COMMAND has got TERM", exists("stopping"))
-	code, _, said := runHere(t, nil, "drain", addr, "--until-stopped", "--wait=1ms")
+	code, _, said := runInProcess(t, nil, "drain", addr, "--until-stopped", "--wait=1ms")
 	if code != 75 || !strings.Contains(said, "still running on a: work") {
 		t.Errorf("while it stops: exit %d: %s", code, said)
 	}
 	if err := os.WriteFile(filepath.Join(e.dir, "stop"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, said = runHere(t, nil, "drain", addr, "--until-stopped", "--wait=1m"); code != 0 || !exists("ended")() {
+	if code, _, said = runInProcess(t, nil, "drain", addr, "--until-stopped", "--wait=1m"); code != 0 || !exists("ended")() {
 		t.Errorf("at the end: exit %d: %s", code, said)
 	}
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// candidate is stand with another COMMAND.
-func (e *electorate) candidate(host string, flags []string, command ...string) *process {
+// startCandidateWith is stand with another COMMAND.
+func (e *electionCluster) startCandidateWith(host string, flags []string, command ...string) *process {
 	args := append([]string{"--addr=unix://" + e.agents[host].Socket()}, flags...)
 	if host != "b" {
 		args = append(args, "--redis=redis://"+e.redis.Addr())
@@ -33,25 +33,25 @@ func (e *electorate) candidate(host string, flags []string, command ...string) *
 	return p.start()
 }
 
-// running returns the last COMMAND that recordTerm has recorded for a shard, if it runs.
-func (e *electorate) running(shard int) (t term, ok bool) {
+// runningTerm returns the last COMMAND that recordTerm has recorded for a shard, if it runs.
+func (e *electionCluster) runningTerm(shard int) (t term, ok bool) {
 	text, _ := os.ReadFile(filepath.Join(e.dir, strconv.Itoa(shard)))
 	_, err := fmt.Sscan(string(text), &t.host, &t.pid, &t.port, &t.fence)
-	return t, err == nil && runs(t.pid)
+	return t, err == nil && isRunning(t.pid)
 }
 
-// runsOn waits until a COMMAND other than previous runs for a shard on host.
-func (e *electorate) runsOn(shard int, host string, previous term) (now term) {
+// awaitRunningOn waits until a COMMAND other than previous runs for a shard on host.
+func (e *electionCluster) awaitRunningOn(shard int, host string, previous term) (now term) {
 	e.Helper()
 	eventually(e, fmt.Sprint("a new COMMAND of shard ", shard, " runs on ", host), func() bool {
 		var ok bool
-		now, ok = e.running(shard)
+		now, ok = e.runningTerm(shard)
 		return ok && now.host == host && now.pid != previous.pid
 	})
 	return now
 }
 
-func (e *electorate) awaitStandbys(n int) {
+func (e *electionCluster) awaitStandbys(n int) {
 	e.Helper()
 	locks := lockClient(e, e.redis)
 	eventually(e, fmt.Sprint(n, " standbys wait"), func() bool { return len(inspect(e, locks, "work").Waiters) == n })
@@ -64,7 +64,7 @@ type healthEndpoint struct {
 	probes atomic.Int64
 }
 
-func (e *electorate) startHealthEndpoint(shards int) *healthEndpoint {
+func (e *electionCluster) startHealthEndpoint(shards int) *healthEndpoint {
 	h := &healthEndpoint{}
 	var listeners []net.Listener
 	eventually(e, "consecutive ports are free", func() bool {
@@ -85,7 +85,7 @@ func (e *electorate) startHealthEndpoint(shards int) *healthEndpoint {
 	for shard, l := range listeners {
 		server := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			h.probes.Add(1)
-			if now, ok := e.running(shard); ok && int64(now.pid) == h.hung.Load() {
+			if now, ok := e.runningTerm(shard); ok && int64(now.pid) == h.hung.Load() {
 				<-r.Context().Done()
 			}
 		})}}
@@ -96,26 +96,26 @@ func (e *electorate) startHealthEndpoint(shards int) *healthEndpoint {
 	return h
 }
 
-// failover returns flags with which a healthy COMMAND survives a busy machine.
-func (h *healthEndpoint) failover(more ...string) []string {
+// failoverFlags returns flags with which a healthy COMMAND survives a busy machine.
+func (h *healthEndpoint) failoverFlags(more ...string) []string {
 	return append(more, "--check="+h.url, "--failover-after=4s", "--check-interval=1s")
 }
 
 func TestFailoverOfALeader(t *testing.T) {
 	for name, flags := range map[string][]string{"plain": nil, "with a service": {"--service=db", "--port=9000"}} {
 		t.Run(name, func(t *testing.T) {
-			e := newElectorate(t, "a", "b")
+			e := newElectionCluster(t, "a", "b")
 			health := e.startHealthEndpoint(1)
-			a := e.stand("a", health.failover(flags...)...)
-			first := e.runsOn(0, "a", term{})
-			e.stand("b", health.failover(flags...)...)
+			a := e.startCandidate("a", health.failoverFlags(flags...)...)
+			first := e.awaitRunningOn(0, "a", term{})
+			e.startCandidate("b", health.failoverFlags(flags...)...)
 			e.awaitStandbys(1)
 			health.hung.Store(int64(first.pid))
-			second := e.runsOn(0, "b", first)
-			if second.fence <= first.fence || runs(first.pid) {
-				t.Errorf("%+v follows %+v, which runs: %v", second, first, runs(first.pid))
+			second := e.awaitRunningOn(0, "b", first)
+			if second.fence <= first.fence || isRunning(first.pid) {
+				t.Errorf("%+v follows %+v, which runs: %v", second, first, isRunning(first.pid))
 			}
-			eventually(t, "it tells the reason", a.says("gives up work: its check has not passed for 4s"))
+			eventually(t, "it tells the reason", a.stderrContains("gives up work: its check has not passed for 4s"))
 			e.awaitStandbys(1)
 		})
 	}
@@ -124,19 +124,19 @@ func TestFailoverOfALeader(t *testing.T) {
 func TestFailoverWithoutAnotherHost(t *testing.T) {
 	for name, shards := range map[string]int{"a leader": 0, "a shard": 2} {
 		t.Run(name, func(t *testing.T) {
-			e := newElectorate(t, "a")
+			e := newElectionCluster(t, "a")
 			health := e.startHealthEndpoint(max(shards, 1))
-			flags := health.failover()
+			flags := health.failoverFlags()
 			if shards > 0 {
 				flags = append(flags, fmt.Sprint("--shards=", shards))
 			}
-			e.stand("a", flags...)
+			e.startCandidate("a", flags...)
 			last := max(shards-1, 0)
-			bystander := e.runsOn(0, "a", term{})
-			hung := e.runsOn(last, "a", term{})
+			bystander := e.awaitRunningOn(0, "a", term{})
+			hung := e.awaitRunningOn(last, "a", term{})
 			health.hung.Store(int64(hung.pid))
-			e.runsOn(last, "a", hung)
-			if shards > 0 && !runs(bystander.pid) {
+			e.awaitRunningOn(last, "a", hung)
+			if shards > 0 && !isRunning(bystander.pid) {
 				t.Error("the healthy shard was stopped")
 			}
 		})
@@ -144,42 +144,42 @@ func TestFailoverWithoutAnotherHost(t *testing.T) {
 }
 
 func TestFailoverOfAShard(t *testing.T) {
-	e := newElectorate(t, "a", "b")
+	e := newElectionCluster(t, "a", "b")
 	health := e.startHealthEndpoint(4)
-	e.stand("a", health.failover("--shards=4")...)
-	e.stand("b", health.failover("--shards=4")...)
-	before := e.owned("a", map[string]int{"a": 2, "b": 2})
+	e.startCandidate("a", health.failoverFlags("--shards=4")...)
+	e.startCandidate("b", health.failoverFlags("--shards=4")...)
+	before := e.awaitOwners("a", map[string]int{"a": 2, "b": 2})
 	const shard = 3
 	other := map[string]string{"a": "b", "b": "a"}[before[shard].host]
 	health.hung.Store(int64(before[shard].pid))
-	e.runsOn(shard, other, before[shard])
+	e.awaitRunningOn(shard, other, before[shard])
 	for i, bystander := range before[:shard] {
-		if !runs(bystander.pid) {
+		if !isRunning(bystander.pid) {
 			t.Errorf("the healthy shard %d was stopped", i)
 		}
 	}
 }
 
 func TestCheckWithoutFailoverStopsNothing(t *testing.T) {
-	e := newElectorate(t, "a")
+	e := newElectionCluster(t, "a")
 	health := e.startHealthEndpoint(1)
-	a := e.stand("a", "--check="+health.url, "--check-interval=500ms")
-	leader := e.runsOn(0, "a", term{})
+	a := e.startCandidate("a", "--check="+health.url, "--check-interval=500ms")
+	leader := e.awaitRunningOn(0, "a", term{})
 	eventually(t, "it is probed", func() bool { return health.probes.Load() >= 3 })
 	health.hung.Store(int64(leader.pid))
-	eventually(t, "it tells the failure", a.says("its check fails: no answer within 500ms"))
+	eventually(t, "it tells the failure", a.stderrContains("its check fails: no answer within 500ms"))
 	health.hung.Store(0)
-	eventually(t, "it tells the recovery", a.says("its check passes again"))
-	if !runs(leader.pid) {
+	eventually(t, "it tells the recovery", a.stderrContains("its check passes again"))
+	if !isRunning(leader.pid) {
 		t.Error("COMMAND was stopped")
 	}
 }
 
 // At the default interval so many probes would take five minutes.
 func TestCheckIntervalReachesTheAgent(t *testing.T) {
-	e := newElectorate(t, "a")
+	e := newElectionCluster(t, "a")
 	health := e.startHealthEndpoint(1)
-	e.stand("a", "--service=db", "--port=9000", "--check="+health.url, "--check-interval=100ms")
+	e.startCandidate("a", "--service=db", "--port=9000", "--check="+health.url, "--check-interval=100ms")
 	eventually(t, "the agent probes often", func() bool { return health.probes.Load() >= 30 })
 }
 
@@ -199,7 +199,7 @@ func TestElectCheckAndPriorityUsage(t *testing.T) {
 		"--priority 1 --slots 2":                           "--priority does not go with",
 	} {
 		p := peerElect(t, nil, strings.Fields(flags+" x -- true")...)
-		if code := p.run(); code != exit.Usage || !p.says(want)() {
+		if code := p.run(); code != exit.Usage || !p.stderrContains(want)() {
 			t.Errorf("%s: code %d: %s", flags, code, &p.errOut)
 		}
 	}

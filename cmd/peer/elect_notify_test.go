@@ -14,19 +14,19 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// inUnit gives p the variables of a unit with a watchdog, and returns what systemd hears.
-func inUnit(t *testing.T, p *process) *printed {
+// runInFakeUnit gives p the variables of a unit with a watchdog, and returns what systemd hears.
+func runInFakeUnit(t *testing.T, p *process) *syncBuffer {
 	t.Helper()
 	addr := "@" + rand.Text()
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: addr})
 	if err != nil {
 		t.Fatal(err)
 	}
-	heard := &printed{}
+	notifications := &syncBuffer{}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_, _ = io.Copy(heard, conn)
+		_, _ = io.Copy(notifications, conn)
 	}()
 	t.Cleanup(func() {
 		conn.Close()
@@ -35,19 +35,19 @@ func inUnit(t *testing.T, p *process) *printed {
 	p.Env = append(p.Env, "NOTIFY_SOCKET="+addr, "WATCHDOG_USEC=200000")
 	p.Args = append([]string{"sh", "-c", `WATCHDOG_PID=$$ exec "$@"`, "sh", p.Path}, p.Args[1:]...)
 	p.Path = "/bin/sh"
-	return heard
+	return notifications
 }
 
-func awaitHeard(t *testing.T, heard *printed, text string) {
+func awaitNotification(t *testing.T, notifications *syncBuffer, text string) {
 	t.Helper()
-	eventually(t, "systemd hears "+text, func() bool { return strings.Contains(heard.String(), text) })
+	eventually(t, "systemd hears "+text, func() bool { return strings.Contains(notifications.String(), text) })
 }
 
 func TestElectNotifiesSystemd(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	leader := peerElect(t, r, "chief", "--", "sh", "-c", `echo "$NOTIFY_SOCKET"; exec sleep 600`)
-	fromLeader := inUnit(t, leader)
+	fromLeader := runInFakeUnit(t, leader)
 	leader.start()
 	eventually(t, "COMMAND runs", func() bool { return leader.out.Len() > 0 })
 	socket := strings.TrimSpace(leader.out.String())
@@ -59,22 +59,22 @@ func TestElectNotifiesSystemd(t *testing.T) {
 	if _, err := io.WriteString(conn, "READY=1\nSTATUS=serving"); err != nil {
 		t.Fatal(err)
 	}
-	awaitHeard(t, fromLeader, "READY=1\nSTATUS=leads chief, fence ")
-	awaitHeard(t, fromLeader, "; serving\n")
+	awaitNotification(t, fromLeader, "READY=1\nSTATUS=leads chief, fence ")
+	awaitNotification(t, fromLeader, "; serving\n")
 
 	standby := peerElect(t, r, "chief", "--", "sleep", "600")
-	fromStandby := inUnit(t, standby)
+	fromStandby := runInFakeUnit(t, standby)
 	standby.start()
-	awaitHeard(t, fromStandby, "READY=1")
-	awaitHeard(t, fromStandby, "STATUS=standby for chief: here (pid ")
-	awaitHeard(t, fromStandby, "WATCHDOG=1\nWATCHDOG=1\nWATCHDOG=1\n")
+	awaitNotification(t, fromStandby, "READY=1")
+	awaitNotification(t, fromStandby, "STATUS=standby for chief: here (pid ")
+	awaitNotification(t, fromStandby, "WATCHDOG=1\nWATCHDOG=1\nWATCHDOG=1\n")
 
 	_ = leader.Process.Signal(syscall.SIGTERM)
 	leader.code()
 	if _, err := os.Stat(socket); err == nil {
 		t.Errorf("%s is left", socket)
 	}
-	awaitHeard(t, fromStandby, "STATUS=leads chief")
+	awaitNotification(t, fromStandby, "STATUS=leads chief")
 	_ = standby.Process.Signal(syscall.SIGTERM)
 	standby.code()
 }
@@ -82,10 +82,10 @@ func TestElectNotifiesSystemd(t *testing.T) {
 func TestElectIsReadyWithoutAgent(t *testing.T) {
 	t.Parallel()
 	p := peerElect(t, testredis.StartAny(t), "--shards", "2", "mail", "--", "true")
-	heard := inUnit(t, p)
+	notifications := runInFakeUnit(t, p)
 	p.start()
-	awaitHeard(t, heard, "READY=1")
-	awaitHeard(t, heard, "STATUS=runs none of 2 shards of mail; waiting for the agent")
+	awaitNotification(t, notifications, "READY=1")
+	awaitNotification(t, notifications, "STATUS=runs none of 2 shards of mail; waiting for the agent")
 	_ = p.Process.Signal(syscall.SIGTERM)
 	p.code()
 }
@@ -94,7 +94,7 @@ func TestElectIsReadyWithoutAgent(t *testing.T) {
 func TestCommandMayFeedTheWatchdog(t *testing.T) {
 	t.Parallel()
 	p := peerLock(t, testredis.StartAny(t), "job", "--", "sh", "-c", `echo "${WATCHDOG_PID-unset} $WATCHDOG_USEC"`)
-	inUnit(t, p)
+	runInFakeUnit(t, p)
 	if code := p.run(); code != 0 || p.out.String() != "unset 200000\n" {
 		t.Errorf("exit code %d, output %q", code, p.out.String())
 	}

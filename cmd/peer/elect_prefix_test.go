@@ -14,12 +14,12 @@ import (
 func TestPrefixOutputOfALeader(t *testing.T) {
 	for _, host := range []string{"a", "b"} {
 		t.Run(host, func(t *testing.T) {
-			e := newElectorate(t, host)
+			e := newElectionCluster(t, host)
 			held, err := lockClient(t, e.redis).Acquire(t.Context(), "work")
 			if err != nil {
 				t.Fatal(err)
 			}
-			p := e.candidate(host, []string{"--prefix-output"}, "sh", "-c", `seq 30000; printf last; printf oops >&2; exit 3`)
+			p := e.startCandidateWith(host, []string{"--prefix-output"}, "sh", "-c", `seq 30000; printf last; printf oops >&2; exit 3`)
 			e.awaitStandbys(1)
 			_ = held.Release(t.Context())
 			if code := p.code(); code != 3 {
@@ -32,7 +32,7 @@ func TestPrefixOutputOfALeader(t *testing.T) {
 			if got := p.out.String(); got != want.String()+"work: last\n" {
 				t.Errorf("the output has %d bytes, and ends with %q", len(got), got[max(len(got)-40, 0):])
 			}
-			if !p.says("\nwork: oops\n")() {
+			if !p.stderrContains("\nwork: oops\n")() {
 				t.Errorf("stderr is %q", &p.errOut)
 			}
 		})
@@ -40,16 +40,16 @@ func TestPrefixOutputOfALeader(t *testing.T) {
 }
 
 func TestPrefixOutputOfShards(t *testing.T) {
-	e := newElectorate(t, "a")
+	e := newElectionCluster(t, "a")
 	// Each worker writes its lines in two pieces. Its first run fails in the middle of a line.
 	const worker = `cd "$0"; s=$PEER_SHARD
 		if mkdir ran$s 2>/dev/null; then printf crash; exit 1; fi
 		trap 'printf bye; exit' TERM
 		for i in $(seq 200); do printf "$s-"; echo $s; done
 		echo ready >&2; sleep 600 & wait`
-	p := e.candidate("a", []string{"--shards=3", "--prefix-output"}, "sh", "-c", worker, e.dir)
+	p := e.startCandidateWith("a", []string{"--shards=3", "--prefix-output"}, "sh", "-c", worker, e.dir)
 	for shard := range 3 {
-		eventually(t, "the worker is ready", p.says(fmt.Sprintf("\nwork/%d: ready\n", shard)))
+		eventually(t, "the worker is ready", p.stderrContains(fmt.Sprintf("\nwork/%d: ready\n", shard)))
 	}
 	_ = p.Process.Signal(syscall.SIGTERM)
 	p.code()

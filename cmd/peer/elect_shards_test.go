@@ -19,8 +19,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// An electorate is agents with one Redis, and the COMMANDs that their candidates run.
-type electorate struct {
+// An electionCluster is agents with one Redis, and the COMMANDs that their candidates run.
+type electionCluster struct {
 	*testing.T
 	redis  *testredis.Server
 	agents map[string]*agent.Agent
@@ -38,11 +38,11 @@ type term struct {
 const recordTerm = `cd "$0"; s=${PEER_SHARD:-0}; exec 9>lock$s; flock -n 9 || echo $s >>twice
 	echo $1 $$ ${PEER_PORT:-0} $PEER_LOCK_FENCE >$s; exec sleep 600`
 
-func newElectorate(t *testing.T, hosts ...string) *electorate {
+func newElectionCluster(t *testing.T, hosts ...string) *electionCluster {
 	slow.Test(t)
 	t.Parallel()
-	tool(t, "flock")
-	e := &electorate{t, testredis.StartAny(t), map[string]*agent.Agent{}, t.TempDir()}
+	requireTool(t, "flock")
+	e := &electionCluster{t, testredis.StartAny(t), map[string]*agent.Agent{}, t.TempDir()}
 	for _, host := range hosts {
 		e.startAgent(host, "")
 	}
@@ -54,7 +54,7 @@ func newElectorate(t *testing.T, hosts ...string) *electorate {
 	return e
 }
 
-func (e *electorate) startAgent(host, socket string) {
+func (e *electionCluster) startAgent(host, socket string) {
 	e.agents[host] = startAgent(e, host, func(c *agent.Config) {
 		c.Redis.URL = "redis://" + e.redis.Addr()
 		c.DNS.Addr = "127.0.0.1:0"
@@ -69,8 +69,8 @@ func (e *electorate) startAgent(host, socket string) {
 	})
 }
 
-// stand starts a candidate. That of the host b asks its agent for locks, the others ask Redis.
-func (e *electorate) stand(host string, flags ...string) *process {
+// startCandidate starts a candidate. That of the host b asks its agent for locks, the others ask Redis.
+func (e *electionCluster) startCandidate(host string, flags ...string) *process {
 	if host != "b" {
 		flags = append(flags, "--redis=redis://"+e.redis.Addr())
 	}
@@ -83,13 +83,13 @@ func (e *electorate) stand(host string, flags ...string) *process {
 	return p.start()
 }
 
-func (e *electorate) ask(host string, args ...string) string {
-	_, out, _ := runHere(e, []string{"PEER_HTTP_ADDR=unix://" + e.agents[host].Socket()}, args...)
+func (e *electionCluster) runPeer(host string, args ...string) string {
+	_, out, _ := runInProcess(e, []string{"PEER_HTTP_ADDR=unix://" + e.agents[host].Socket()}, args...)
 	return strings.TrimSpace(out)
 }
 
-// owned waits until each host runs so many COMMANDs, and the agent seenBy says so.
-func (e *electorate) owned(seenBy string, want map[string]int) (terms []term) {
+// awaitOwners waits until each host runs so many COMMANDs, and the agent seenBy says so.
+func (e *electionCluster) awaitOwners(seenBy string, want map[string]int) (terms []term) {
 	e.Helper()
 	client := agentClient(e, e.agents[seenBy])
 	eventually(e, fmt.Sprint("the owners are ", want), func() bool {
@@ -99,7 +99,7 @@ func (e *electorate) owned(seenBy string, want map[string]int) (terms []term) {
 		for i, s := range set.Shards {
 			text, _ := os.ReadFile(filepath.Join(e.dir, strconv.Itoa(i)))
 			t := &terms[i]
-			if _, err := fmt.Sscan(string(text), &t.host, &t.pid, &t.port, &t.fence); err != nil || !runs(t.pid) || s.Node != t.host || s.Fence != t.fence {
+			if _, err := fmt.Sscan(string(text), &t.host, &t.pid, &t.port, &t.fence); err != nil || !isRunning(t.pid) || s.Node != t.host || s.Fence != t.fence {
 				return false
 			}
 			got[t.host]++
@@ -110,16 +110,16 @@ func (e *electorate) owned(seenBy string, want map[string]int) (terms []term) {
 }
 
 func TestElectShards(t *testing.T) {
-	e := newElectorate(t, "a", "b", "c")
+	e := newElectionCluster(t, "a", "b", "c")
 	flags := []string{"--shards=6", "--service=mail", "--port=9000"}
-	a := e.stand("a", flags...)
-	e.owned("a", map[string]int{"a": 6})
-	b := e.stand("b", flags...)
-	terms := e.owned("a", map[string]int{"a": 3, "b": 3})
+	a := e.startCandidate("a", flags...)
+	e.awaitOwners("a", map[string]int{"a": 6})
+	b := e.startCandidate("b", flags...)
+	terms := e.awaitOwners("a", map[string]int{"a": 3, "b": 3})
 	moves := func(what string, n int, want map[string]int) {
 		t.Helper()
 		before := terms
-		terms = e.owned("a", want)
+		terms = e.awaitOwners("a", want)
 		for i, now := range terms {
 			if now.pid != before[i].pid {
 				n--
@@ -133,22 +133,22 @@ func TestElectShards(t *testing.T) {
 		}
 	}
 	all := map[string]int{"a": 2, "b": 2, "c": 2}
-	c := e.stand("c", flags...)
+	c := e.startCandidate("c", flags...)
 	moves("join", 2, all)
-	if got, want := e.ask("a", "next", "--policy=owner", "--key=anna", "mail"), fmt.Sprint("127.0.0.1:", 9000+api.ShardOf("anna", 6)); got != want {
+	if got, want := e.runPeer("a", "next", "--policy=owner", "--key=anna", "mail"), fmt.Sprint("127.0.0.1:", 9000+api.ShardOf("anna", 6)); got != want {
 		t.Errorf("the owner of a key is at %q, want %s", got, want)
 	}
-	if p := e.stand("c", "--shards=5"); p.code() != exit.Config || !p.says("5 here, 6 on")() {
+	if p := e.startCandidate("c", "--shards=5"); p.code() != exit.Config || !p.stderrContains("5 here, 6 on")() {
 		t.Errorf("another number of shards: code %d: %s", p.code(), &p.errOut)
 	}
-	e.ask("b", "drain")
+	e.runPeer("b", "drain")
 	moves("drain", 2, map[string]int{"a": 3, "c": 3})
-	e.ask("b", "undrain")
+	e.runPeer("b", "undrain")
 	moves("undrain", 2, all)
 
 	for _, term := range terms {
 		_ = syscall.Kill(term.pid, syscall.SIGKILL)
-		eventually(t, "it is dead", func() bool { return !runs(term.pid) })
+		eventually(t, "it is dead", func() bool { return !isRunning(term.pid) })
 	}
 	killed := terms
 	moves("killed workers", 6, all)
@@ -161,53 +161,53 @@ func TestElectShards(t *testing.T) {
 	socket := e.agents["c"].Socket()
 	_ = e.agents["c"].Stop(t.Context())
 	e.startAgent("c", socket)
-	terms = e.owned("c", all)
+	terms = e.awaitOwners("c", all)
 
 	_ = c.Process.Kill()
 	moves("kill -9", 2, map[string]int{"a": 3, "b": 3})
 	_ = b.Process.Signal(syscall.SIGTERM)
 	moves("stop", 3, map[string]int{"a": 6})
 	_ = a.Process.Signal(syscall.SIGINT)
-	if b.code() != 128+15 || a.code() != 128+2 || runs(terms[0].pid) {
-		t.Errorf("they ended with %d and %d; a worker runs: %v", b.code(), a.code(), runs(terms[0].pid))
+	if b.code() != 128+15 || a.code() != 128+2 || isRunning(terms[0].pid) {
+		t.Errorf("they ended with %d and %d; a worker runs: %v", b.code(), a.code(), isRunning(terms[0].pid))
 	}
 }
 
 // HAProxy, with the configuration of its example, sends all requests to the leader.
 func TestExampleLeaderBehindHAProxy(t *testing.T) {
 	slow.Full(t)
-	e := newElectorate(t, "a", "b")
-	haproxy := tool(t, "haproxy")
+	e := newElectionCluster(t, "a", "b")
+	haproxy := requireTool(t, "haproxy")
 	locks := lockClient(t, e.redis)
 	stand := func(host string) *process {
-		return e.stand(host, "--service=web", fmt.Sprint("--port=", startBackend(t, host).port))
+		return e.startCandidate(host, "--service=web", fmt.Sprint("--port=", startBackend(t, host).port))
 	}
 	waits := func() {
 		t.Helper()
 		eventually(t, "one waits", func() bool { return len(inspect(t, locks, "work").Waiters) == 1 })
 	}
 	stand("a")
-	first := e.owned("b", map[string]int{"a": 1})
-	e.ask("a", "drain") // nobody could take over
-	e.ask("b", "drain")
+	first := e.awaitOwners("b", map[string]int{"a": 1})
+	e.runPeer("a", "drain") // nobody could take over
+	e.runPeer("b", "drain")
 	b := stand("b")
 	waits()
-	e.ask("a", "undrain")
+	e.runPeer("a", "undrain")
 	addr := freeAddr()
 	cfg, _ := haproxyExample(t, e.agents["b"].DNSAddr(), addr)
 	startTool(t, haproxy, "-db", "-f", cfg)
-	goes(t, addr, "a")
-	if now := e.owned("b", map[string]int{"a": 1}); now[0] != first[0] {
+	awaitBackends(t, addr, "a")
+	if now := e.awaitOwners("b", map[string]int{"a": 1}); now[0] != first[0] {
 		t.Errorf("%+v has yielded without an undrained candidate, to %+v", first, now)
 	}
-	e.ask("b", "undrain")
-	e.ask("a", "drain")
-	goes(t, addr, "b")
-	e.owned("a", map[string]int{"b": 1})
-	e.ask("a", "undrain")
+	e.runPeer("b", "undrain")
+	e.runPeer("a", "drain")
+	awaitBackends(t, addr, "b")
+	e.awaitOwners("a", map[string]int{"b": 1})
+	e.runPeer("a", "undrain")
 	waits() // it has stayed a candidate
 	_ = b.Process.Kill()
-	goes(t, addr, "a")
+	awaitBackends(t, addr, "a")
 }
 
 func TestElectUsage(t *testing.T) {
@@ -222,7 +222,7 @@ func TestElectUsage(t *testing.T) {
 		"--service s --port 65530 --shards 12": "want a port up to 65524",
 	} {
 		p := peerElect(t, nil, strings.Fields(flags+" x -- true")...)
-		if code := p.run(); code != exit.Usage || !p.says(want)() {
+		if code := p.run(); code != exit.Usage || !p.stderrContains(want)() {
 			t.Errorf("%s: code %d: %s", flags, code, &p.errOut)
 		}
 	}

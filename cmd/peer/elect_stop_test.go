@@ -20,15 +20,17 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// deployable is recordTerm, and lists each start in the file starts. It fails if the file broken
+// restartableWorker is recordTerm, and lists each start in the file starts. It fails if the file broken
 // exists.
-const deployable = `echo $1/${PEER_SHARD:-0} >>"$0/starts"; test -e "$0/broken" && exit 3; ` + recordTerm
+const restartableWorker = `echo $1/${PEER_SHARD:-0} >>"$0/starts"; test -e "$0/broken" && exit 3; ` + recordTerm
 
-func (e *electorate) deploy(host string, flags ...string) *process {
-	return e.candidate(host, append(flags, "--on-hup=restart"), "sh", "-c", deployable, e.dir, host)
+func (e *electionCluster) startRestartable(host string, flags ...string) *process {
+	return e.startCandidateWith(host, append(flags, "--on-hup=restart"), "sh", "-c", restartableWorker, e.dir, host)
 }
 
-func (e *electorate) starts() []string { return diary{e, filepath.Join(e.dir, "starts")}.lines() }
+func (e *electionCluster) starts() []string {
+	return lineLog{e, filepath.Join(e.dir, "starts")}.lines()
+}
 
 func touch(t testing.TB, path string) {
 	t.Helper()
@@ -39,23 +41,23 @@ func touch(t testing.TB, path string) {
 
 // The host a holds its locks in Redis, and b through its agent. Five shards do not divide evenly.
 func TestHUPRestartMovesNoShard(t *testing.T) {
-	e := newElectorate(t, "a", "b")
+	e := newElectionCluster(t, "a", "b")
 	flags := []string{"--shards=5", "--service=mail", "--port=9000"}
-	candidates := map[string]*process{"a": e.deploy("a", flags...)}
-	e.owned("a", map[string]int{"a": 5})
-	candidates["b"] = e.deploy("b", flags...)
+	candidates := map[string]*process{"a": e.startRestartable("a", flags...)}
+	e.awaitOwners("a", map[string]int{"a": 5})
+	candidates["b"] = e.startRestartable("b", flags...)
 	spread := map[string]int{"a": 3, "b": 2}
-	before := e.owned("a", spread)
+	before := e.awaitOwners("a", spread)
 	earlier := len(e.starts())
 
 	for _, p := range candidates {
 		_ = p.Process.Signal(syscall.SIGHUP)
 	}
 	for _, p := range candidates {
-		eventually(t, "the restart is complete", p.says("the restart is complete"))
+		eventually(t, "the restart is complete", p.stderrContains("the restart is complete"))
 	}
 	var want []string
-	for i, now := range e.owned("a", spread) {
+	for i, now := range e.awaitOwners("a", spread) {
 		if now.host != before[i].host || now.fence != before[i].fence || now.pid == before[i].pid {
 			t.Errorf("shard %d had %+v, and has %+v, want only a new process", i, before[i], now)
 		}
@@ -72,36 +74,36 @@ func TestHUPRestartMovesNoShard(t *testing.T) {
 func TestHUPRestartKeepsTheLeader(t *testing.T) {
 	for leader, standby := range map[string]string{"a": "b", "b": "a"} {
 		t.Run(leader, func(t *testing.T) {
-			e := newElectorate(t, "a", "b")
-			p := e.deploy(leader)
-			first := e.runsOn(0, leader, term{})
-			q := e.deploy(standby)
+			e := newElectionCluster(t, "a", "b")
+			p := e.startRestartable(leader)
+			first := e.awaitRunningOn(0, leader, term{})
+			q := e.startRestartable(standby)
 			e.awaitStandbys(1)
 			_ = q.Process.Signal(syscall.SIGHUP)
 			_ = p.Process.Signal(syscall.SIGHUP)
-			if second := e.runsOn(0, leader, first); second.fence != first.fence {
+			if second := e.awaitRunningOn(0, leader, first); second.fence != first.fence {
 				t.Errorf("%+v follows %+v, want the same fence", second, first)
 			}
 			_ = p.Process.Signal(syscall.SIGTERM)
-			e.runsOn(0, standby, term{})
+			e.awaitRunningOn(0, standby, term{})
 		})
 	}
 }
 
 func TestHUPRestartEndsAtAFailure(t *testing.T) {
-	e := newElectorate(t, "a")
-	p := e.deploy("a", "--shards=3")
-	before := e.owned("a", map[string]int{"a": 3})
+	e := newElectionCluster(t, "a")
+	p := e.startRestartable("a", "--shards=3")
+	before := e.awaitOwners("a", map[string]int{"a": 3})
 	touch(t, e.dir+"/broken")
 	_ = p.Process.Signal(syscall.SIGHUP)
-	eventually(t, "it gives up", p.says("work/0: COMMAND ended with 3; the restart ends here, with 2 not restarted"))
-	if !runs(before[1].pid) || !runs(before[2].pid) {
+	eventually(t, "it gives up", p.stderrContains("work/0: COMMAND ended with 3; the restart ends here, with 2 not restarted"))
+	if !isRunning(before[1].pid) || !isRunning(before[2].pid) {
 		t.Error("a second worker was stopped")
 	}
 }
 
 func TestHUPRestartWaitsForTheCheck(t *testing.T) {
-	e := newElectorate(t, "a")
+	e := newElectionCluster(t, "a")
 	var healthy atomic.Bool
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if !healthy.Load() {
@@ -109,19 +111,19 @@ func TestHUPRestartWaitsForTheCheck(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	p := e.deploy("a", "--shards=2", "--check="+server.URL, "--check-interval=200ms")
-	before := e.owned("a", map[string]int{"a": 2})
+	p := e.startRestartable("a", "--shards=2", "--check="+server.URL, "--check-interval=200ms")
+	before := e.awaitOwners("a", map[string]int{"a": 2})
 	restarted := before[0]
 	for range 2 { // a second bad release begins with the same worker
 		_ = p.Process.Signal(syscall.SIGHUP)
-		restarted = e.runsOn(0, "a", restarted)
-		eventually(t, "it waits", p.says("work/0: the restart of 1 more waits until this check passes"))
+		restarted = e.awaitRunningOn(0, "a", restarted)
+		eventually(t, "it waits", p.stderrContains("work/0: the restart of 1 more waits until this check passes"))
 	}
-	if !runs(before[1].pid) {
+	if !isRunning(before[1].pid) {
 		t.Error("the second worker was stopped")
 	}
 	healthy.Store(true)
-	e.runsOn(1, "a", before[1])
+	e.awaitRunningOn(1, "a", before[1])
 }
 
 // stubbornWorker notes its start and each TERM and HUP, and ends when the file $0.end exists.
@@ -132,7 +134,7 @@ func TestOnHUP(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
-	d := newDiary(t)
+	d := newLineLog(t)
 	candidate := func(standbys int, flags ...string) *process {
 		p := peerElect(t, r, append(flags, "chief", "--", "sh", "-c", stubbornWorker, d.path)...).start()
 		eventually(t, "it campaigns", func() bool { return len(d.lines()) > 0 && len(inspect(t, c, "chief").Waiters) == standbys })
@@ -143,16 +145,16 @@ func TestOnHUP(t *testing.T) {
 	forwarding := candidate(2, "--on-hup=forward")
 
 	_ = plain.Process.Signal(syscall.SIGHUP)
-	if plain.code() != 128+1 || !plain.says("--on-hup forward")() {
+	if plain.code() != 128+1 || !plain.stderrContains("--on-hup forward")() {
 		t.Errorf("a standby without the option: code %d: %s", plain.code(), &plain.errOut)
 	}
 	_ = forwarding.Process.Signal(syscall.SIGHUP)
 	_ = first.Process.Signal(syscall.SIGHUP)
-	eventually(t, "the leader is stopped", holds(t, d.path, "start\nterm\n"))
+	eventually(t, "the leader is stopped", fileEquals(t, d.path, "start\nterm\n"))
 	_ = first.Process.Kill()
-	eventually(t, "the standby leads", holds(t, d.path, "start\nterm\nstart\n"))
+	eventually(t, "the standby leads", fileEquals(t, d.path, "start\nterm\nstart\n"))
 	_ = forwarding.Process.Signal(syscall.SIGHUP)
-	eventually(t, "COMMAND gets HUP", holds(t, d.path, "start\nterm\nstart\nhup\n"))
+	eventually(t, "COMMAND gets HUP", fileEquals(t, d.path, "start\nterm\nstart\nhup\n"))
 	touch(t, d.path+".end")
 }
 
@@ -160,14 +162,14 @@ func TestStopTimeout(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	// stopping returns a leader whose COMMAND has got TERM.
-	stopping := func(t *testing.T, flags ...string) (*process, *testredis.Server, diary) {
+	stopping := func(t *testing.T, flags ...string) (*process, *testredis.Server, lineLog) {
 		t.Parallel()
 		r := testredis.StartAny(t)
-		d := newDiary(t)
+		d := newLineLog(t)
 		p := peerElect(t, r, append(flags, "chief", "--", "sh", "-c", stubbornWorker, d.path)...).realTimeouts().start()
-		eventually(t, "COMMAND runs", holds(t, d.path, "start\n"))
+		eventually(t, "COMMAND runs", fileEquals(t, d.path, "start\n"))
 		_ = p.Process.Signal(syscall.SIGTERM)
-		eventually(t, "COMMAND gets TERM", holds(t, d.path, "start\nterm\n"))
+		eventually(t, "COMMAND gets TERM", fileEquals(t, d.path, "start\nterm\n"))
 		return p, r, d
 	}
 	t.Run("outlasts the time to live", func(t *testing.T) {
@@ -181,14 +183,14 @@ func TestStopTimeout(t *testing.T) {
 	})
 	t.Run("ends with KILL", func(t *testing.T) {
 		p, _, _ := stopping(t, "--stop-timeout=2s")
-		if p.code() != 128+9 || !p.says("COMMAND was killed: it had not ended 2s after TERM; --stop-timeout")() {
+		if p.code() != 128+9 || !p.stderrContains("COMMAND was killed: it had not ended 2s after TERM; --stop-timeout")() {
 			t.Errorf("code %d: %s", p.code(), &p.errOut)
 		}
 	})
 	t.Run("ends with the lock", func(t *testing.T) {
 		p, r, _ := stopping(t, "--ttl=3s", "--stop-timeout=1h")
 		r.Cut()
-		if p.code() != exit.Lost || !p.says("COMMAND was killed")() {
+		if p.code() != exit.Lost || !p.stderrContains("COMMAND was killed")() {
 			t.Errorf("code %d: %s", p.code(), &p.errOut)
 		}
 	})
@@ -197,7 +199,7 @@ func TestStopTimeout(t *testing.T) {
 func TestStopUsage(t *testing.T) {
 	t.Parallel()
 	for flag, want := range map[string]string{"--stop-timeout=0": "want 10ms or more", "--on-hup=reload": "want stop, forward or restart"} {
-		if p := peerElect(t, nil, flag, "x", "--", "true"); p.run() != exit.Usage || !p.says(want)() {
+		if p := peerElect(t, nil, flag, "x", "--", "true"); p.run() != exit.Usage || !p.stderrContains(want)() {
 			t.Errorf("%s: code %d: %s", flag, p.code(), &p.errOut)
 		}
 	}
@@ -218,7 +220,7 @@ func TestElectWithBlockedStderr(t *testing.T) {
 	if n, _ := full.Write(make([]byte, 2<<20)); n == 0 {
 		t.Fatal("the pipe was not filled")
 	}
-	d := newDiary(t)
+	d := newLineLog(t)
 	p := peerElect(t, r, "chief", "--", "sh", "-c", `echo $$ >>"$0"; exec sleep 60`, d.path)
 	p.Stderr = full
 	p.start()
@@ -236,7 +238,7 @@ func TestElectOutlivesAMissingCommand(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
-	d := newDiary(t)
+	d := newLineLog(t)
 	path := filepath.Join(t.TempDir(), "worker")
 	install := func(interpreter string) {
 		syscall.ForkLock.RLock() // a file that a forked process has open for writing cannot be run
@@ -258,7 +260,7 @@ func TestElectOutlivesAMissingCommand(t *testing.T) {
 	eventually(t, "it waits", func() bool { return len(inspect(t, c, "chief").Waiters) == 1 })
 	_ = os.Remove(path)
 	_ = held.Release(t.Context())
-	eventually(t, "it retries", p.says("no such file or directory; retrying in"))
+	eventually(t, "it retries", p.stderrContains("no such file or directory; retrying in"))
 	install("/bin/sh")
 	if p.code() != 0 || strings.Join(d.lines(), "") != "1" {
 		t.Errorf("code %d after %v: %s", p.code(), d.lines(), &p.errOut)

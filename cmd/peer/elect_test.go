@@ -30,21 +30,21 @@ func peerElect(t testing.TB, r *testredis.Server, args ...string) *process {
 	return p
 }
 
-// diary is a file to which COMMANDs append a line when they begin.
-type diary struct {
+// lineLog is a file to which COMMANDs append a line when they begin.
+type lineLog struct {
 	t    testing.TB
 	path string
 }
 
-func newDiary(t testing.TB) diary { return diary{t, filepath.Join(t.TempDir(), "diary")} }
+func newLineLog(t testing.TB) lineLog { return lineLog{t, filepath.Join(t.TempDir(), "diary")} }
 
-func (d diary) lines() []string {
+func (d lineLog) lines() []string {
 	b, _ := os.ReadFile(d.path)
 	return strings.Fields(string(b))
 }
 
 // await waits for the n-th line and returns it as a number.
-func (d diary) await(n int) int {
+func (d lineLog) await(n int) int {
 	d.t.Helper()
 	eventually(d.t, "line "+strconv.Itoa(n), func() bool { return len(d.lines()) >= n })
 	v, err := strconv.Atoi(d.lines()[n-1])
@@ -58,8 +58,8 @@ func TestElectOneAfterTheOther(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
-	pids := newDiary(t)
-	fences := newDiary(t)
+	pids := newLineLog(t)
+	fences := newLineLog(t)
 	var all []*process
 	for i := range 3 {
 		all = append(all, peerElect(t, r, "--ttl", "1m", "--grace", "100ms", "chief", "--", "sh", "-c",
@@ -72,7 +72,7 @@ func TestElectOneAfterTheOther(t *testing.T) {
 	first := pids.await(1)
 	_ = all[0].Process.Kill()
 	second := pids.await(2)
-	if runs(first) {
+	if isRunning(first) {
 		t.Error("the first COMMAND runs while the second does")
 	}
 	if got := all[0].code(); got != 137 {
@@ -83,7 +83,7 @@ func TestElectOneAfterTheOther(t *testing.T) {
 		t.Errorf("the second one ended with %d, want COMMAND's 9: %s", got, &all[1].errOut)
 	}
 	third := pids.await(3)
-	if runs(second) {
+	if isRunning(second) {
 		t.Error("the second COMMAND runs while the third does")
 	}
 	_ = syscall.Kill(third, syscall.SIGKILL)
@@ -105,13 +105,13 @@ func TestElectStopsDaemons(t *testing.T) {
 	for name, daemon := range map[string]string{
 		"heeds TERM": `exec sleep 1000`, "ignores it": `trap "" TERM; while :; do sleep 0.05; done`,
 	} {
-		pids := newDiary(t)
+		pids := newLineLog(t)
 		p := peerLock(t, r)
 		p.Args = []string{"peer", "elect", "--grace", "200ms", "office", "--", "sh", "-c", `setsid sh -c 'echo $$ >"$0"; '"$1" "$0" >/dev/null 2>&1 & while ! test -s "$0"; do sleep 0.01; done`, pids.path, daemon}
 		if got := p.run(); got != 0 {
 			t.Errorf("%s: code %d: %s", name, got, &p.errOut)
 		}
-		if pid := pids.await(1); runs(pid) {
+		if pid := pids.await(1); isRunning(pid) {
 			t.Errorf("%s: the daemon runs on", name)
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
@@ -122,7 +122,7 @@ func TestElectStandsAgainAfterAFailure(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
-	d := newDiary(t)
+	d := newLineLog(t)
 	p := peerElect(t, r, "--restart", "chief", "--", "sh", "-c", `echo $PEER_LOCK_FENCE >>"$0"; test $(wc -l <"$0") = 3 || exit 4`, d.path)
 	if got := p.run(); got != 0 {
 		t.Errorf("code %d: %s", got, &p.errOut)
@@ -140,11 +140,11 @@ func TestElectLeavesOthersTheirTurn(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
-	bad := newDiary(t)
+	bad := newLineLog(t)
 	gate := filepath.Join(t.TempDir(), "gate")
 	p := peerElect(t, r, "--restart", "chief", "--", "sh", "-c", `echo 1 >>"$0"; until test -e "$1"; do sleep 0.02; done; exit 4`, bad.path, gate).start()
 	bad.await(1)
-	good := newDiary(t)
+	good := newLineLog(t)
 	peerElect(t, r, "chief", "--", "sh", "-c", `echo 1 >>"$0"; exec sleep 60`, good.path).start()
 	eventually(t, "the other one waits", func() bool { return len(inspect(t, c, "chief").Waiters) == 1 })
 	if err := os.WriteFile(gate, nil, 0o600); err != nil {
@@ -165,13 +165,13 @@ func TestElectOutlivesRedis(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
-	d := newDiary(t)
+	d := newLineLog(t)
 	p := peerElect(t, r, "--restart", "--ttl", "2s", "--grace", "100ms", "chief", "--", "sh", "-c", `echo $$ >>"$0"; exec sleep 60`, d.path).realTimeouts().start()
 	const outages = 3
 	for i := range outages {
 		pid := d.await(1 + i)
 		r.Cut()
-		eventually(t, "COMMAND is stopped", func() bool { return !runs(pid) })
+		eventually(t, "COMMAND is stopped", func() bool { return !isRunning(pid) })
 		time.Sleep(time.Second) // it finds no Redis when it stands again
 		r.Heal()
 	}
@@ -235,13 +235,13 @@ func TestElectElsewhereWhenLost(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
-	way := newRelay(t, r.Addr())
+	way := newTCPProxy(t, r.Addr())
 	dir := t.TempDir()
-	p := peerElect(t, r, "--ttl", "12s", "--grace", "1s", "chief", "--", "sh", "-c", stubborn, dir)
+	p := peerElect(t, r, "--ttl", "12s", "--grace", "1s", "chief", "--", "sh", "-c", stubbornScript, dir)
 	p.Env = append(p.Env, "PEER_REDIS_URL=redis://"+way.addr)
 	p.Stdout, p.Stderr = nil, nil // its orphans must not keep a pipe of ours open
 	p.realTimeouts().start()
-	pids := []int{number(t, dir+"/command"), number(t, dir+"/child"), number(t, dir+"/far")}
+	pids := []int{awaitNumber(t, dir+"/command"), awaitNumber(t, dir+"/child"), awaitNumber(t, dir+"/far")}
 	t.Cleanup(func() {
 		for _, pid := range pids {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
@@ -267,8 +267,8 @@ func TestElectElsewhereWhenLost(t *testing.T) {
 	}
 }
 
-// A relay is one program's way to an address.
-type relay struct {
+// A tcpProxy is one program's way to an address.
+type tcpProxy struct {
 	addr string
 	l    net.Listener
 
@@ -277,13 +277,13 @@ type relay struct {
 	isCut bool
 }
 
-func newRelay(t testing.TB, to string) *relay {
+func newTCPProxy(t testing.TB, to string) *tcpProxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &relay{addr: l.Addr().String(), l: l}
+	w := &tcpProxy{addr: l.Addr().String(), l: l}
 	t.Cleanup(w.cut)
 	go func() {
 		for {
@@ -306,7 +306,7 @@ func newRelay(t testing.TB, to string) *relay {
 	return w
 }
 
-func (w *relay) add(conns ...net.Conn) bool {
+func (w *tcpProxy) add(conns ...net.Conn) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.conns = append(w.conns, conns...)
@@ -319,7 +319,7 @@ func (w *relay) add(conns ...net.Conn) bool {
 }
 
 // cut ends it for good.
-func (w *relay) cut() {
+func (w *tcpProxy) cut() {
 	w.l.Close()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -333,7 +333,7 @@ func TestElectHeedsSignals(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
-	d := newDiary(t)
+	d := newLineLog(t)
 	// While COMMAND runs: no other COMMAND, whatever its code.
 	p := peerElect(t, r, "--restart", "chief", "--", "sh", "-c", `trap 'exit 5' INT; echo $$ >>"$0"; while :; do sleep 0.02; done`, d.path).start()
 	d.await(1)
@@ -344,7 +344,7 @@ func TestElectHeedsSignals(t *testing.T) {
 	// While it stands back.
 	p = peerElect(t, r, "--restart", "chief", "--", "sh", "-c", `echo $$ >>"$0"; exit 5`, d.path).start()
 	command := d.await(4) // the third pause is two seconds or more
-	eventually(t, "COMMAND has ended", func() bool { return !runs(command) })
+	eventually(t, "COMMAND has ended", func() bool { return !isRunning(command) })
 	start := time.Now()
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if got := p.code(); got != 143 && got != 5 { // 5 when the signal came before the end was seen
@@ -406,9 +406,9 @@ func TestElectLeadsAloneAfterARefusal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := newDiary(t)
+	d := newLineLog(t)
 	p := peerElect(t, nil, "--restart", "--grace", "4s", "chief", "--", "sh", "-c",
-		`trap 'sleep 1; echo 2 >>"$0"; exit' TERM; echo 1 >>"$0"; while :; do sleep 0.02; done`, d.path).through(lockAgent(t, r))
+		`trap 'sleep 1; echo 2 >>"$0"; exit' TERM; echo 1 >>"$0"; while :; do sleep 0.02; done`, d.path).viaAgent(startLockAgent(t, r))
 	says, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
 	if err != nil {
 		t.Fatal(err)
@@ -442,7 +442,7 @@ func TestWaitsForItsRedisAndAgent(t *testing.T) {
 	r := testredis.StartAny(t)
 	r.Cut()
 	addr := freeAddr()
-	d := newDiary(t)
+	d := newLineLog(t)
 	write := []string{"--", "sh", "-c", `echo "$1" >>"$0"`, d.path}
 	elect := peerElect(t, r, append(append([]string{"office"}, write...), "elect")...).start()
 	for _, what := range []string{"--members", "--event=deploy"} {
@@ -458,7 +458,7 @@ func TestWaitsForItsRedisAndAgent(t *testing.T) {
 		p.start()
 		eventually(t, "it has tried", func() bool { b, _ := os.ReadFile(said.Name()); return strings.Contains(string(b), "until it answers") })
 	}
-	eventually(t, "elect has tried", elect.says("retrying in"))
+	eventually(t, "elect has tried", elect.stderrContains("retrying in"))
 	r.Heal()
 	a := startAgent(t, "a", func(c *agent.Config) { c.HTTP.Addr = addr })
 	sendEvent(t, a, "deploy", "v1") // before watch asks again

@@ -19,7 +19,7 @@ import (
 
 // eventWait runs `peer event --wait` at a, and returns its output without the times.
 func eventWait(t *testing.T, a *agent.Agent, args ...string) (code int, stdout, stderr string) {
-	code, stdout, stderr = runHere(t, nil, append([]string{"event", "--addr", "unix://" + a.Socket(), "--wait"}, args...)...)
+	code, stdout, stderr = runInProcess(t, nil, append([]string{"event", "--addr", "unix://" + a.Socket(), "--wait"}, args...)...)
 	return code, regexp.MustCompile(` +[0-9.]+m?s\b`).ReplaceAllString(stdout, ""), stderr
 }
 
@@ -31,7 +31,7 @@ func TestEventWait(t *testing.T) {
 	script := `echo >>"$0"; eval "$(cat)"`
 	peerWatch(t, a, nil, "--event", "reply", "--reply", "--", "sh", "-c", script, runs).start()
 	quiet := peerWatch(t, a, nil, "--event", "quiet", "--", "sh", "-c", script, runs).start()
-	followers(t, a, 2)
+	awaitSubscribers(t, a, 2)
 	for _, tt := range []struct {
 		name, payload string
 		code          int
@@ -78,7 +78,7 @@ func TestEventWaitUnderALock(t *testing.T) {
 	for range 2 {
 		peerWatch(t, a, nil, "--event", "roll", "--lock", "roll", "--reply", "--", "sh", "-c", `mkdir "$0" && sleep 0.2 && rmdir "$0" && echo alone`, inside).start()
 	}
-	followers(t, a, 2)
+	awaitSubscribers(t, a, 2)
 	if code, out, said := eventWait(t, a, "1m", "roll"); code != 0 || out != "a  exit 0\n    alone\n    alone\n" {
 		t.Errorf("code %d: %q %s", code, out, said)
 	}

@@ -15,14 +15,14 @@ import (
 
 const consumerScript = "examples/sharded-consumer/consumer.py"
 
-// A mailbox is the database of the sharded consumer.
-type mailbox struct {
+// A consumerDB is the database of the sharded consumer.
+type consumerDB struct {
 	*testing.T
 	python, path string
 	sent         int
 }
 
-func (m *mailbox) send(n int) {
+func (m *consumerDB) send(n int) {
 	m.Helper()
 	var lines strings.Builder
 	for range n {
@@ -38,14 +38,14 @@ func (m *mailbox) send(n int) {
 
 // query returns the first row of a statement's result, or the error. It waits for a locked database
 // for so many seconds.
-func (m *mailbox) query(seconds int, statement string) string {
+func (m *consumerDB) query(seconds int, statement string) string {
 	const script = `import sqlite3, sys
 print(*sqlite3.connect(sys.argv[1], timeout=int(sys.argv[2])).execute(sys.argv[3]).fetchone() or ["ok"])`
 	out, _ := exec.Command(m.python, "-c", script, m.path, fmt.Sprint(seconds), statement).CombinedOutput()
 	return strings.TrimSpace(string(out))
 }
 
-func (m *mailbox) awaitAllProcessed() {
+func (m *consumerDB) awaitAllProcessed() {
 	m.Helper()
 	eventually(m, "all messages are processed", func() bool {
 		return m.query(20, "SELECT count(DISTINCT message) FROM results") == fmt.Sprint(m.sent)
@@ -53,7 +53,7 @@ func (m *mailbox) awaitAllProcessed() {
 }
 
 // worker prepares a worker of shard 0 that peer does not supervise, with a fence older than any.
-func (m *mailbox) worker() *process {
+func (m *consumerDB) worker() *process {
 	p := peerLock(m, nil)
 	p.Path = m.python
 	p.Args = []string{m.python, consumerScript, m.path, "consume"}
@@ -62,7 +62,7 @@ func (m *mailbox) worker() *process {
 }
 
 // freeze stops a worker while it has no lock of SQLite.
-func (m *mailbox) freeze(p *process) {
+func (m *consumerDB) freeze(p *process) {
 	eventually(m, "the worker is frozen outside a transaction", func() bool {
 		_ = p.Process.Signal(syscall.SIGSTOP)
 		if m.query(0, "BEGIN EXCLUSIVE") == "ok" && stateOf(p.Process.Pid) == "T" {
@@ -74,15 +74,15 @@ func (m *mailbox) freeze(p *process) {
 }
 
 func TestExampleShardedConsumer(t *testing.T) {
-	e := newElectorate(t, "a", "b")
+	e := newElectionCluster(t, "a", "b")
 	// python3 may be the script of a version manager, which takes longer than each query.
-	python, err := exec.Command(tool(t, "python3"), "-c", "import sys; print(sys.executable, end='')").Output()
+	python, err := exec.Command(requireTool(t, "python3"), "-c", "import sys; print(sys.executable, end='')").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &mailbox{T: t, python: string(python), path: filepath.Join(t.TempDir(), "mail.db")}
+	m := &consumerDB{T: t, python: string(python), path: filepath.Join(t.TempDir(), "mail.db")}
 	start := func(host string) *process {
-		return e.candidate(host, []string{"--shards=4", "--prefix-output"}, m.python, consumerScript, m.path, "consume")
+		return e.startCandidateWith(host, []string{"--shards=4", "--prefix-output"}, m.python, consumerScript, m.path, "consume")
 	}
 	resumed := func(p *process, shards int) {
 		t.Helper()
@@ -101,7 +101,7 @@ func TestExampleShardedConsumer(t *testing.T) {
 	m.awaitAllProcessed()
 
 	_ = stale.Process.Signal(syscall.SIGCONT)
-	if code := stale.code(); code != exit.Lost || !stale.says("is stale")() {
+	if code := stale.code(); code != exit.Lost || !stale.stderrContains("is stale")() {
 		t.Errorf("the stale writer ended with %d: %s", code, &stale.errOut)
 	}
 	if late := m.worker(); late.run() != exit.Lost || late.out.Len() > 0 {

@@ -23,7 +23,7 @@ import (
 func TestExampleHTTPLockDeadline(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	needLanguages(t)
+	requireInterpreters(t)
 	const (
 		pause    = "" // of three seconds
 		acquired = `{"type":"acquired","fence":7,"elapsed_ms":0,"expires_in_ms":3000}`
@@ -57,7 +57,7 @@ func TestExampleHTTPLockDeadline(t *testing.T) {
 		for _, language := range []string{"python", "node"} {
 			wg.Go(func() {
 				t.Run(language+"/"+tt.name, func(t *testing.T) {
-					p := script(t, s.Listener.Addr().String(), language, "x", "sh", "-c", tt.command)
+					p := httpLockClient(t, s.Listener.Addr().String(), language, "x", "sh", "-c", tt.command)
 					if code := p.run(); code != tt.code || p.out.String() != tt.prints {
 						t.Errorf("code %d and %q, want %d and %q: %s", code, &p.out, tt.code, tt.prints, &p.errOut)
 					}
@@ -72,32 +72,32 @@ func TestExampleHTTPLockDeadline(t *testing.T) {
 func TestExampleRollingRestartOfTwo(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	tool(t, "curl")
+	requireTool(t, "curl")
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
 	web := startBackend(t, "web")
-	began := newDiary(t)
+	began := newLineLog(t)
 	dir := t.TempDir()
 	restart := putFile(t, dir, "restart", `echo $1 >>`+began.path+`; until test -e "$0.$1"; do sleep 0.1; done`)
 	var seeds []string
 	var sockets [][]string
 	for _, name := range []string{"a", "b", "c", "d"} {
-		host := startAgent(t, name, func(c *agent.Config) { c.Join = seeds; web.runsWeb(c) })
+		host := startAgent(t, name, func(c *agent.Config) { c.Join = seeds; web.announceWeb(c) })
 		socket := "PEER_HTTP_ADDR=unix://" + host.Socket()
 		seeds, sockets = []string{host.GossipAddr()}, append(sockets, []string{socket})
 		w := peerWatch(t, host, r, "--event", "restart-web", "--lock", "restart-web", "--slots", "2", "--", "examples/rolling-restart/restart-web")
 		w.Env = append(w.Env, socket, "SLOTS=2", "PAUSE=0", "RESTART=sh "+restart+" "+name, fmt.Sprintf("HEALTH=http://127.0.0.1:%d/healthz", web.port))
 		w.start()
-		followed(t, host)
+		awaitSubscriber(t, host)
 	}
 	inRotation := func(n int) bool {
 		return !slices.ContainsFunc(sockets, func(env []string) bool {
-			_, out, _ := runHere(t, env, "services", "--eligible", "-o", "addr", "web")
+			_, out, _ := runInProcess(t, env, "services", "--eligible", "-o", "addr", "web")
 			return len(strings.Fields(out)) != n
 		})
 	}
 	eventually(t, "all are in rotation", func() bool { return inRotation(4) })
-	if code, _, text := runHere(t, sockets[0], "event", "restart-web"); code != 0 {
+	if code, _, text := runInProcess(t, sockets[0], "event", "restart-web"); code != 0 {
 		t.Fatal(text)
 	}
 	for back := range 4 {

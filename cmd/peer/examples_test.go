@@ -34,9 +34,9 @@ import (
 // A backend is a web server whose health a test sets. It answers with its name,
 // well or not: only where traffic goes is looked at.
 type backend struct {
-	name string
-	port uint16
-	sick atomic.Bool
+	name      string
+	port      uint16
+	unhealthy atomic.Bool
 }
 
 func startBackend(t testing.TB, name string) *backend {
@@ -44,7 +44,7 @@ func startBackend(t testing.TB, name string) *backend {
 	b := &backend{name: name}
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
-		case r.URL.Path == "/healthz" && b.sick.Load():
+		case r.URL.Path == "/healthz" && b.unhealthy.Load():
 			w.WriteHeader(http.StatusServiceUnavailable)
 		case r.URL.Path == "/metrics":
 			fmt.Fprintln(w, "backend_up 1")
@@ -65,25 +65,25 @@ func startBackend(t testing.TB, name string) *backend {
 	return b
 }
 
-// runsWeb has an agent announce b as the service web, and check it often.
-func (b *backend) runsWeb(c *agent.Config) {
+// announceWeb has an agent announce b as the service web, and check it often.
+func (b *backend) announceWeb(c *agent.Config) {
 	c.Services = []agent.ServiceConfig{{
 		Name: "web", Port: b.port,
 		Check: agent.CheckConfig{HTTP: fmt.Sprintf("http://127.0.0.1:%d/healthz", b.port), Interval: time.Second, Rise: 1, Fall: 1},
 	}}
 }
 
-// twoBackends are web beside the agents a and b; edit is for a.
-func twoBackends(t testing.TB, edit func(*agent.Config)) (at *agent.Agent, a, b *backend) {
+// startTwoBackends are web beside the agents a and b; edit is for a.
+func startTwoBackends(t testing.TB, edit func(*agent.Config)) (at *agent.Agent, a, b *backend) {
 	t.Helper()
 	a, b = startBackend(t, "a"), startBackend(t, "b")
-	at = startAgent(t, "a", func(c *agent.Config) { a.runsWeb(c); edit(c) })
-	startAgent(t, "b", func(c *agent.Config) { c.Join = []string{at.GossipAddr()}; b.runsWeb(c) })
+	at = startAgent(t, "a", func(c *agent.Config) { a.announceWeb(c); edit(c) })
+	startAgent(t, "b", func(c *agent.Config) { c.Join = []string{at.GossipAddr()}; b.announceWeb(c) })
 	return at, a, b
 }
 
-// tool finds a program of another project, or skips.
-func tool(t testing.TB, name string) string {
+// requireTool finds a program of another project, or skips.
+func requireTool(t testing.TB, name string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
 	if err != nil {
@@ -94,9 +94,9 @@ func tool(t testing.TB, name string) string {
 	return path
 }
 
-// example copies an example's file into dir, with other values: each of them must
+// copyExample copies an example's file into dir, with other values: each of them must
 // be in it.
-func example(t testing.TB, dir, path string, values ...string) string {
+func copyExample(t testing.TB, dir, path string, values ...string) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join("examples", path))
 	if err != nil {
@@ -144,9 +144,9 @@ func startTool(t testing.TB, path string, args ...string) *process {
 	return p
 }
 
-// reached returns which backends answer at addr, in so many requests at once that none is
+// respondingBackends returns which backends answer at addr, in so many requests at once that none is
 // left out by chance; an error is one too.
-func reached(addr string) []string {
+func respondingBackends(addr string) []string {
 	out := make([]string, 20)
 	var wg sync.WaitGroup
 	for i := range out {
@@ -166,12 +166,12 @@ func reached(addr string) []string {
 	return slices.Compact(out)
 }
 
-// goes waits until the traffic at addr goes to want.
-func goes(t testing.TB, addr string, want ...string) {
+// awaitBackends waits until the traffic at addr goes to want.
+func awaitBackends(t testing.TB, addr string, want ...string) {
 	t.Helper()
 	var got []string
 	for end := time.Now().Add(60 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-		if got = reached(addr); slices.Equal(got, want) {
+		if got = respondingBackends(addr); slices.Equal(got, want) {
 			return
 		}
 		if time.Now().After(end) {
@@ -180,24 +180,24 @@ func goes(t testing.TB, addr string, want ...string) {
 	}
 }
 
-// stays fails the test if within d any traffic at addr does not go to want.
-func stays(t testing.TB, addr string, d time.Duration, want ...string) {
+// assertBackendsStay fails the test if within d any traffic at addr does not go to want.
+func assertBackendsStay(t testing.TB, addr string, d time.Duration, want ...string) {
 	t.Helper()
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if got := reached(addr); !slices.Equal(got, want) {
+		if got := respondingBackends(addr); !slices.Equal(got, want) {
 			t.Fatalf("the traffic goes to %q, want %q all the time", got, want)
 		}
 	}
 }
 
-// follows looks where the traffic at addr goes while b is sick and well again.
-func follows(t *testing.T, addr string, b *backend) {
+// assertFollowsHealth looks where the traffic at addr goes while b is sick and well again.
+func assertFollowsHealth(t *testing.T, addr string, b *backend) {
 	t.Helper()
-	goes(t, addr, "a", "b")
-	b.sick.Store(true)
-	goes(t, addr, "a")
-	b.sick.Store(false)
-	goes(t, addr, "a", "b")
+	awaitBackends(t, addr, "a", "b")
+	b.unhealthy.Store(true)
+	awaitBackends(t, addr, "a")
+	b.unhealthy.Store(false)
+	awaitBackends(t, addr, "a", "b")
 }
 
 // haproxyExample writes the configuration into a new directory, with other values. ask
@@ -206,7 +206,7 @@ func haproxyExample(t testing.TB, agentDNS, addr string, values ...string) (cfg 
 	t.Helper()
 	dir := testenv.ShortDir(t)
 	socket := filepath.Join(dir, "haproxy.sock")
-	cfg = example(t, dir, "haproxy/haproxy.cfg", append(values, "127.0.0.1:8600", agentDNS, "127.0.0.1:8000", addr,
+	cfg = copyExample(t, dir, "haproxy/haproxy.cfg", append(values, "127.0.0.1:8600", agentDNS, "127.0.0.1:8000", addr,
 		"defaults\n", "global\n    stats socket unix@"+socket+"\n\ndefaults\n")...)
 	return cfg, func(command string) string {
 		c, err := net.Dial("unix", socket)
@@ -225,23 +225,23 @@ func haproxyExample(t testing.TB, agentDNS, addr string, values ...string) (cfg 
 func TestExampleHAProxy(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
-	haproxy := tool(t, "haproxy")
-	at, a, b := twoBackends(t, func(c *agent.Config) { c.DNS.Addr = "127.0.0.1:0" })
+	haproxy := requireTool(t, "haproxy")
+	at, a, b := startTwoBackends(t, func(c *agent.Config) { c.DNS.Addr = "127.0.0.1:0" })
 	addr := freeAddr()
 	cfg, _ := haproxyExample(t, at.DNSAddr(), addr, "hold other      1h", "hold other 0s") // as its README offers
 	startTool(t, haproxy, "-db", "-f", cfg)
-	follows(t, addr, b)
-	a.sick.Store(true)
-	b.sick.Store(true)
-	goes(t, addr, "503 Service Unavailable")
-	b.sick.Store(false)
-	goes(t, addr, "b")
+	assertFollowsHealth(t, addr, b)
+	a.unhealthy.Store(true)
+	b.unhealthy.Store(true)
+	awaitBackends(t, addr, "503 Service Unavailable")
+	b.unhealthy.Store(false)
+	awaitBackends(t, addr, "b")
 	// Requests that come before the first lookup of a new process succeed too.
 	addr = freeAddr()
 	cfg, _ = haproxyExample(t, at.DNSAddr(), addr)
 	startTool(t, haproxy, "-db", "-f", cfg)
 	for got := []string{"nobody"}; slices.Contains(got, "nobody"); { // until it listens
-		if got = reached(addr); slices.Contains(got, "503 Service Unavailable") {
+		if got = respondingBackends(addr); slices.Contains(got, "503 Service Unavailable") {
 			t.Fatal("the first requests fail")
 		}
 	}
@@ -251,7 +251,7 @@ func TestExampleHAProxy(t *testing.T) {
 func TestExampleHAProxyLastInstance(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
-	haproxy := tool(t, "haproxy")
+	haproxy := requireTool(t, "haproxy")
 	b := startBackend(t, "b")
 	at := startAgent(t, "a", func(c *agent.Config) { c.DNS.Addr = "127.0.0.1:0" })
 	client := agentClient(t, at)
@@ -261,12 +261,12 @@ func TestExampleHAProxyLastInstance(t *testing.T) {
 	addr := freeAddr()
 	cfg, _ := haproxyExample(t, at.DNSAddr(), addr)
 	startTool(t, haproxy, "-db", "-f", cfg)
-	goes(t, addr, "b")
+	awaitBackends(t, addr, "b")
 	if err := client.Deregister(t.Context(), "web"); err != nil {
 		t.Fatal(err)
 	}
 	gone := time.Now()
-	goes(t, addr, "503 Service Unavailable")
+	awaitBackends(t, addr, "503 Service Unavailable")
 	if took := time.Since(gone); took > 20*time.Second {
 		t.Errorf("it got traffic for %v", took)
 	}
@@ -277,8 +277,8 @@ func TestExampleHAProxyLastInstance(t *testing.T) {
 func TestExampleHAProxyReloads(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
-	haproxy := tool(t, "haproxy")
-	at, _, _ := twoBackends(t, func(c *agent.Config) { c.DNS.Addr = freeAddr() })
+	haproxy := requireTool(t, "haproxy")
+	at, _, _ := startTwoBackends(t, func(c *agent.Config) { c.DNS.Addr = freeAddr() })
 	addr := freeAddr()
 	dns := at.DNSAddr()
 	cfg, ask := haproxyExample(t, dns, addr, " 1s", " 100ms") // ten times as many lookups
@@ -289,7 +289,7 @@ func TestExampleHAProxyReloads(t *testing.T) {
 		t.Fatal(err)
 	}
 	reload := regexp.MustCompile(`(?m)^kill .*$`).FindString(string(readme))
-	goes(t, addr, "a", "b")
+	awaitBackends(t, addr, "a", "b")
 	worker := func() string { return regexp.MustCompile(`(?m)^Pid: \d+$`).FindString(ask("show info")) }
 	before := worker()
 	for end := time.Now().Add(20 * time.Second); worker() == before || worker() == ""; {
@@ -301,7 +301,7 @@ func TestExampleHAProxyReloads(t *testing.T) {
 		if out, err := cmd.CombinedOutput(); err != nil || reload == "" {
 			t.Fatalf("%q: %v: %s", reload, err, out)
 		}
-		stays(t, addr, time.Second, "a", "b")
+		assertBackendsStay(t, addr, time.Second, "a", "b")
 	}
 	if err := at.Stop(t.Context()); err != nil {
 		t.Fatal(err)
@@ -312,14 +312,14 @@ func TestExampleHAProxyReloads(t *testing.T) {
 	}
 	defer seed.Close()
 	startAgent(t, "a", func(c *agent.Config) { c.DNS.Addr, c.Join = dns, []string{seed.Addr().String()} })
-	stays(t, addr, 2*time.Second, "a", "b")
+	assertBackendsStay(t, addr, 2*time.Second, "a", "b")
 }
 
 // The example has every instance in rotation, and keeps it there, at any size.
 func TestExampleHAProxyAtSize(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
-	haproxy := tool(t, "haproxy")
+	haproxy := requireTool(t, "haproxy")
 	for _, n := range []int{5, 20, 200, 500} {
 		t.Run(strconv.Itoa(n), func(t *testing.T) {
 			at := startAgent(t, "a", func(c *agent.Config) {
@@ -356,32 +356,32 @@ func TestExampleHAProxyAtSize(t *testing.T) {
 func TestExampleTraefik(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
-	traefik := tool(t, "traefik")
+	traefik := requireTool(t, "traefik")
 	a := startBackend(t, "a")
 	b := startBackend(t, "b")
-	other := startAgent(t, "b", b.runsWeb)
+	other := startAgent(t, "b", b.announceWeb)
 	consul := freeAddr()
 	begin := func() *agent.Agent {
 		return startAgent(t, "a", func(c *agent.Config) {
 			c.Join = []string{other.GossipAddr()}
 			c.Consul.Addr = consul
-			a.runsWeb(c)
+			a.announceWeb(c)
 		})
 	}
 	at := begin()
 	addr := freeAddr()
-	cfg := example(t, t.TempDir(), "traefik/traefik.yaml", "127.0.0.1:8500", consul, "127.0.0.1:8000", addr, "{{ .Name }}.localhost", "127.0.0.1")
+	cfg := copyExample(t, t.TempDir(), "traefik/traefik.yaml", "127.0.0.1:8500", consul, "127.0.0.1:8000", addr, "{{ .Name }}.localhost", "127.0.0.1")
 	startTool(t, traefik, "--configFile="+cfg)
-	follows(t, addr, b)
+	assertFollowsHealth(t, addr, b)
 	// Traefik follows again as soon as its agent is back, however long that was away.
 	if err := at.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	stays(t, addr, 6*time.Second, "a", "b")
+	assertBackendsStay(t, addr, 6*time.Second, "a", "b")
 	begin()
-	b.sick.Store(true)
+	b.unhealthy.Store(true)
 	back := time.Now()
-	goes(t, addr, "a")
+	awaitBackends(t, addr, "a")
 	if took := time.Since(back); took > 10*time.Second {
 		t.Errorf("Traefik follows %v after its agent is back", took)
 	}
@@ -390,18 +390,18 @@ func TestExampleTraefik(t *testing.T) {
 func TestExampleNginx(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
-	nginx := tool(t, "nginx")
-	tool(t, "jq")
+	nginx := requireTool(t, "nginx")
+	requireTool(t, "jq")
 	r := testredis.StartAny(t)
-	at, _, b := twoBackends(t, func(*agent.Config) {})
+	at, _, b := startTwoBackends(t, func(*agent.Config) {})
 	dir, err := os.MkdirTemp("", "peer-nginx-") // its workers, of another user, must get there
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	addr := freeAddr()
-	conf := example(t, dir, "nginx/nginx.conf", "127.0.0.1:8000", addr, "auto", "1")
-	example(t, dir, "nginx/reload-nginx")
+	conf := copyExample(t, dir, "nginx/nginx.conf", "127.0.0.1:8000", addr, "auto", "1")
+	copyExample(t, dir, "nginx/reload-nginx")
 	upstreams := filepath.Join(dir, "web.conf")
 	readme, err := os.ReadFile("examples/nginx/README.md")
 	if err != nil {
@@ -414,13 +414,13 @@ func TestExampleNginx(t *testing.T) {
 	w.start()
 	eventually(t, "the upstreams are written", func() bool { _, err := os.Stat(upstreams); return err == nil })
 	startTool(t, nginx, "-p", dir, "-c", conf, "-g", "daemon off;")
-	follows(t, addr, b)
+	assertFollowsHealth(t, addr, b)
 	// A host name that does not resolve keeps out its own instance only.
 	if err := agentClient(t, at).Register(t.Context(), "web", api.Registration{ID: "lost", Addr: "lost.invalid", Port: 80}); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the script says what it left out", func() bool { return strings.Contains(w.errOut.String(), "does not resolve: lost.invalid") })
-	follows(t, addr, b)
+	assertFollowsHealth(t, addr, b)
 	_ = w.Process.Signal(syscall.SIGTERM)
 	w.code()
 }
@@ -428,9 +428,9 @@ func TestExampleNginx(t *testing.T) {
 func TestNginxUpstreams(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
-	tool(t, "jq")
+	requireTool(t, "jq")
 	dir := t.TempDir()
-	script := example(t, dir, "nginx/reload-nginx")
+	script := copyExample(t, dir, "nginx/reload-nginx")
 	file := filepath.Join(dir, "web.conf")
 	for _, tt := range []struct{ name, instances, want string }{
 		{"a warning beside another", `{"addr":"10.0.0.1","health":"warning"},{"addr":"10.0.0.2","health":""}`, "10.0.0.2"},
@@ -453,24 +453,24 @@ func TestNginxUpstreams(t *testing.T) {
 func TestExampleRollingRestart(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	tool(t, "curl")
+	requireTool(t, "curl")
 	r := testredis.StartAny(t)
 	a := startBackend(t, "a")
 	b := startBackend(t, "b")
-	at := startAgent(t, "a", a.runsWeb)
-	other := startAgent(t, "b", func(c *agent.Config) { c.Join = []string{at.GossipAddr()}; b.runsWeb(c) })
+	at := startAgent(t, "a", a.announceWeb)
+	other := startAgent(t, "b", func(c *agent.Config) { c.Join = []string{at.GossipAddr()}; b.announceWeb(c) })
 	dir := t.TempDir()
 	restart := filepath.Join(dir, "restart")
 	runs := filepath.Join(dir, "runs")
 	if err := os.WriteFile(restart, []byte("#!/bin/sh\npeer services --eligible -o addr web >>"+runs+"\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	script := example(t, dir, "rolling-restart/restart-web")
+	script := copyExample(t, dir, "rolling-restart/restart-web")
 	for host, web := range map[*agent.Agent]*backend{at: a, other: b} {
 		w := peerWatch(t, host, r, "--event", "restart-web", "--lock", "restart-web", "--", script)
 		w.Env = append(w.Env, "PEER_HTTP_ADDR=unix://"+host.Socket(), "PAUSE=0.3", "RESTART="+restart, fmt.Sprintf("HEALTH=http://127.0.0.1:%d/healthz", web.port))
 		w.start()
-		followed(t, host)
+		awaitSubscriber(t, host)
 	}
 	eligible := func() string {
 		out, _ := exec.Command("peer", "services", "--addr", "unix://"+at.Socket(), "--eligible", "-o", "addr", "web").Output()
@@ -502,15 +502,15 @@ func TestExampleUnit(t *testing.T) {
 	if start == nil {
 		t.Fatal("no ExecStart")
 	}
-	at, _, _ := twoBackends(t, func(*agent.Config) {})
+	at, _, _ := startTwoBackends(t, func(*agent.Config) {})
 	ran := filepath.Join(t.TempDir(), "ran")
 	startTool(t, "peer", append(strings.Fields(strings.Replace(string(start[1]), "/etc/peer/peer.yaml", emptyFile(t), 1)),
 		"--addr", at.HTTPAddr(), "--redis", "redis://"+testredis.StartAny(t).Addr(), "web", "--", "touch", ran)...)
 	eventually(t, "COMMAND is run", func() bool { _, err := os.Stat(ran); return err == nil })
 }
 
-// targets returns what Prometheus at addr scrapes with success, as JOB NODE HEALTH.
-func targets(t testing.TB, addr string) []string {
+// scrapedTargets returns what Prometheus at addr scrapes with success, as JOB NODE HEALTH.
+func scrapedTargets(t testing.TB, addr string) []string {
 	t.Helper()
 	var doc struct {
 		Data struct {
@@ -540,12 +540,12 @@ func targets(t testing.TB, addr string) []string {
 	return out
 }
 
-// scrapes waits until Prometheus at addr scrapes these.
-func scrapes(t *testing.T, addr string, want ...string) {
+// awaitTargets waits until Prometheus at addr scrapes these.
+func awaitTargets(t *testing.T, addr string, want ...string) {
 	t.Helper()
 	var got []string
 	for end := time.Now().Add(60 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-		if got = targets(t, addr); slices.Equal(got, want) {
+		if got = scrapedTargets(t, addr); slices.Equal(got, want) {
 			return
 		}
 		if time.Now().After(end) {
@@ -554,9 +554,9 @@ func scrapes(t *testing.T, addr string, want ...string) {
 	}
 }
 
-// results returns how many time series Prometheus at addr has for a query, -1 if it does
+// countSeries returns how many time series Prometheus at addr has for a query, -1 if it does
 // not answer.
-func results(addr, query string) int {
+func countSeries(addr, query string) int {
 	res, err := http.Get("http://" + addr + "/api/v1/query?query=" + url.QueryEscape(query))
 	if err != nil {
 		return -1
@@ -572,23 +572,23 @@ func results(addr, query string) int {
 func startPrometheus(t *testing.T, cfg string) (addr string) {
 	t.Helper()
 	addr = freeAddr()
-	startTool(t, tool(t, "prometheus"), "--config.file="+cfg, "--storage.tsdb.path="+filepath.Join(t.TempDir(), "data"), "--web.listen-address="+addr)
+	startTool(t, requireTool(t, "prometheus"), "--config.file="+cfg, "--storage.tsdb.path="+filepath.Join(t.TempDir(), "data"), "--web.listen-address="+addr)
 	return addr
 }
 
 func TestExamplePrometheus(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
-	tool(t, "prometheus")
-	at, _, b := twoBackends(t, func(*agent.Config) {})
-	addr := startPrometheus(t, example(t, t.TempDir(), "prometheus/prometheus.yml", "127.0.0.1:7980", at.HTTPAddr(), "15s", "1s"))
-	scrapes(t, addr, "peer a passing", "peer b passing")
-	b.sick.Store(true)
-	scrapes(t, addr, "peer a passing", "peer b critical")
-	b.sick.Store(false)
-	scrapes(t, addr, "peer a passing", "peer b passing")
+	requireTool(t, "prometheus")
+	at, _, b := startTwoBackends(t, func(*agent.Config) {})
+	addr := startPrometheus(t, copyExample(t, t.TempDir(), "prometheus/prometheus.yml", "127.0.0.1:7980", at.HTTPAddr(), "15s", "1s"))
+	awaitTargets(t, addr, "peer a passing", "peer b passing")
+	b.unhealthy.Store(true)
+	awaitTargets(t, addr, "peer a passing", "peer b critical")
+	b.unhealthy.Store(false)
+	awaitTargets(t, addr, "peer a passing", "peer b passing")
 	// The changes of b's health began no new time series.
-	if n := results(addr, `count_over_time(up{service="web"}[1h])`); n != 2 {
+	if n := countSeries(addr, `count_over_time(up{service="web"}[1h])`); n != 2 {
 		t.Errorf("%d time series for two instances", n)
 	}
 }
@@ -596,9 +596,9 @@ func TestExamplePrometheus(t *testing.T) {
 func TestExamplePrometheusAsFromConsul(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
-	promtool := tool(t, "promtool")
-	at, _, b := twoBackends(t, func(c *agent.Config) { c.Consul.Addr = "127.0.0.1:0" })
-	cfg := example(t, t.TempDir(), "prometheus/consul.yml", "127.0.0.1:8500", at.ConsulAddr(), "15s", "1s")
+	promtool := requireTool(t, "promtool")
+	at, _, b := startTwoBackends(t, func(c *agent.Config) { c.Consul.Addr = "127.0.0.1:0" })
+	cfg := copyExample(t, t.TempDir(), "prometheus/consul.yml", "127.0.0.1:8500", at.ConsulAddr(), "15s", "1s")
 	if out, err := exec.Command(promtool, "check", "config", cfg).CombinedOutput(); err != nil {
 		if strings.Contains(string(out), "field consul_sd_configs not found") {
 			testenv.Unavailable(t, "consul_sd", "this Prometheus was built without consul_sd_configs: that example is not run")
@@ -606,18 +606,18 @@ func TestExamplePrometheusAsFromConsul(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	addr := startPrometheus(t, cfg)
-	scrapes(t, addr, "consul a", "consul b")
-	b.sick.Store(true)
-	scrapes(t, addr, "consul a")
-	b.sick.Store(false)
-	scrapes(t, addr, "consul a", "consul b")
+	awaitTargets(t, addr, "consul a", "consul b")
+	b.unhealthy.Store(true)
+	awaitTargets(t, addr, "consul a")
+	b.unhealthy.Store(false)
+	awaitTargets(t, addr, "consul a", "consul b")
 }
 
 // Each alert fires in a test of its own, and none when all is well.
 func TestExampleAlerts(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
-	cmd := exec.Command(tool(t, "promtool"), "test", "rules", "alerts_test.yml")
+	cmd := exec.Command(requireTool(t, "promtool"), "test", "rules", "alerts_test.yml")
 	cmd.Dir = "examples/prometheus"
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
@@ -628,7 +628,7 @@ func TestExampleAlerts(t *testing.T) {
 func TestExampleDashboard(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
-	tool(t, "prometheus")
+	requireTool(t, "prometheus")
 	r := testredis.StartAny(t)
 	at := startAgent(t, "a", func(c *agent.Config) {
 		c.Redis.URL = "redis://" + r.Addr()
@@ -655,7 +655,7 @@ func TestExampleDashboard(t *testing.T) {
 	}
 	for _, p := range board.Panels {
 		for _, q := range p.Targets {
-			eventually(t, p.Title+": "+q.Expr, func() bool { return results(addr, q.Expr) > 0 })
+			eventually(t, p.Title+": "+q.Expr, func() bool { return countSeries(addr, q.Expr) > 0 })
 		}
 	}
 }
@@ -664,19 +664,19 @@ func TestExampleDashboard(t *testing.T) {
 func TestRollingRestartAfterAFailedRestart(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	tool(t, "curl")
+	requireTool(t, "curl")
 	web := startBackend(t, "a")
-	a := startAgent(t, "a", web.runsWeb)
+	a := startAgent(t, "a", web.announceWeb)
 	socket := "PEER_HTTP_ADDR=unix://" + a.Socket()
 	eventually(t, "web is in rotation", func() bool {
-		code, _, _ := runHere(t, []string{socket}, "services", "--eligible", "web")
+		code, _, _ := runInProcess(t, []string{socket}, "services", "--eligible", "web")
 		return code == 0
 	})
 	dir := t.TempDir()
 	restart := putFile(t, dir, "restart", `test -e "$0.tried" || ! touch "$0.tried"`) // fails once
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, example(t, dir, "rolling-restart/restart-web"))
+	cmd := exec.CommandContext(ctx, copyExample(t, dir, "rolling-restart/restart-web"))
 	cmd.Env = append(os.Environ(), socket, "PAUSE=0.1", "RESTART=sh "+restart, fmt.Sprintf("HEALTH=http://127.0.0.1:%d/healthz", web.port))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
@@ -687,15 +687,15 @@ func TestRollingRestartAfterAFailedRestart(t *testing.T) {
 func TestRollingRestartAsksFirst(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	tool(t, "curl")
+	requireTool(t, "curl")
 	web := startBackend(t, "a")
-	a := startAgent(t, "a", web.runsWeb)
-	drain(t, a, false)
+	a := startAgent(t, "a", web.announceWeb)
+	drainWeb(t, a, false)
 	dir := t.TempDir()
 	restarts := func(path string) bool {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		cmd := exec.CommandContext(ctx, example(t, dir, "rolling-restart/restart-web"))
+		cmd := exec.CommandContext(ctx, copyExample(t, dir, "rolling-restart/restart-web"))
 		cmd.Env = append(os.Environ(), "PATH="+path, "PEER_HTTP_ADDR=unix://"+a.Socket(), "PAUSE=0.1", "RESTART=echo restarted",
 			fmt.Sprintf("HEALTH=http://127.0.0.1:%d/healthz", web.port))
 		out, _ := cmd.CombinedOutput()
@@ -704,7 +704,7 @@ func TestRollingRestartAsksFirst(t *testing.T) {
 	if !restarts(os.Getenv("PATH")) {
 		t.Error("an instance that is out is not restarted")
 	}
-	if _, out, _ := runHere(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr()}, "services", "-o", "json", "web"); !strings.Contains(out, `"draining":true`) {
+	if _, out, _ := runInProcess(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr()}, "services", "-o", "json", "web"); !strings.Contains(out, `"draining":true`) {
 		t.Errorf("the operator's drain has ended: %s", out)
 	}
 	// An agent that has not joined yet lists no services, but drains.
@@ -717,9 +717,9 @@ func TestRollingRestartAsksFirst(t *testing.T) {
 	if restarts(dir + ":" + os.Getenv("PATH")) {
 		t.Error("restarted without knowing of the other instances")
 	}
-	drain(t, startAgent(t, "b", func(c *agent.Config) { c.Join = []string{a.GossipAddr()}; web.runsWeb(c) }), false)
+	drainWeb(t, startAgent(t, "b", func(c *agent.Config) { c.Join = []string{a.GossipAddr()}; web.announceWeb(c) }), false)
 	eventually(t, "b is seen draining", func() bool {
-		_, out, _ := runHere(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr()}, "services", "-o", "json", "web")
+		_, out, _ := runInProcess(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr()}, "services", "-o", "json", "web")
 		return strings.Count(out, `"draining":true`) == 2
 	})
 	if restarts(os.Getenv("PATH")) {

@@ -16,15 +16,15 @@ import (
 	"github.com/peerhq/peer/testcluster"
 )
 
-// plain prepares a candidate of a plain election, which knows no agent.
-func (e *electorate) plain(host string, flags ...string) *process {
+// plainCandidate prepares a candidate of a plain election, which knows no agent.
+func (e *electionCluster) plainCandidate(host string, flags ...string) *process {
 	p := peerElect(e, e.redis, append(flags, "work", "--", "sh", "-c", recordTerm, e.dir, host)...)
 	p.Env = append(p.Env, "PEER_NAME="+host)
 	return p
 }
 
 // handover prepares `peer handover`. It asks the agent of host, or Redis if host is "".
-func (e *electorate) handover(host string, args ...string) *process {
+func (e *electionCluster) handover(host string, args ...string) *process {
 	p := peerLock(e, e.redis)
 	p.Args = append([]string{"peer", "handover"}, args...)
 	if host != "" {
@@ -33,71 +33,71 @@ func (e *electorate) handover(host string, args ...string) *process {
 	return p
 }
 
-// refuses asserts that p refuses for a reason, and leaves the leader alone.
-func (e *electorate) refuses(p *process, reason string, leader term) {
+// assertRefused asserts that p refuses for a reason, and leaves the leader alone.
+func (e *electionCluster) assertRefused(p *process, reason string, leader term) {
 	e.Helper()
-	if code := p.run(); code != exit.No || !p.says(reason)() || p.out.Len() > 0 {
+	if code := p.run(); code != exit.No || !p.stderrContains(reason)() || p.out.Len() > 0 {
 		e.Errorf("%v: code %d: %s%s", p.Args, code, &p.out, &p.errOut)
 	}
-	if leader.pid != 0 && !runs(leader.pid) {
+	if leader.pid != 0 && !isRunning(leader.pid) {
 		e.Errorf("%v has stopped the leader", p.Args)
 	}
 }
 
-// movesTo asserts that p hands over to host, and returns the new term.
-func (e *electorate) movesTo(p *process, host string, leader term) term {
+// assertHandover asserts that p hands over to host, and returns the new term.
+func (e *electionCluster) assertHandover(p *process, host string, leader term) term {
 	e.Helper()
-	if code := p.run(); code != exit.OK || runs(leader.pid) {
-		e.Fatalf("%v: code %d, the old leader runs: %v: %s", p.Args, code, runs(leader.pid), &p.errOut)
+	if code := p.run(); code != exit.OK || isRunning(leader.pid) {
+		e.Fatalf("%v: code %d, the old leader runs: %v: %s", p.Args, code, isRunning(leader.pid), &p.errOut)
 	}
-	return e.runsOn(0, host, leader)
+	return e.awaitRunningOn(0, host, leader)
 }
 
 func TestHandoverWithoutAgent(t *testing.T) {
-	e := newElectorate(t)
-	e.refuses(e.handover("", "work"), "nobody leads work", term{})
-	a := e.plain("a").start()
-	leader := e.runsOn(0, "a", term{})
-	e.refuses(e.handover("", "work"), "no standby waits", leader)
-	e.plain("b").start()
+	e := newElectionCluster(t)
+	e.assertRefused(e.handover("", "work"), "nobody leads work", term{})
+	a := e.plainCandidate("a").start()
+	leader := e.awaitRunningOn(0, "a", term{})
+	e.assertRefused(e.handover("", "work"), "no standby waits", leader)
+	e.plainCandidate("b").start()
 	e.awaitStandbys(1)
-	c := e.plain("c").start()
+	c := e.plainCandidate("c").start()
 	e.awaitStandbys(2)
-	e.refuses(e.handover("", "work", "--to=d"), "d does not wait", leader)
-	if p := e.handover("", "work", "--to=a"); p.run() != exit.OK || !strings.HasPrefix(p.out.String(), "a leads work already") || !runs(leader.pid) {
+	e.assertRefused(e.handover("", "work", "--to=d"), "d does not wait", leader)
+	if p := e.handover("", "work", "--to=a"); p.run() != exit.OK || !strings.HasPrefix(p.out.String(), "a leads work already") || !isRunning(leader.pid) {
 		t.Errorf("to the leader itself: %s%s", &p.out, &p.errOut)
 	}
 
 	p := e.handover("", "work")
-	second := e.movesTo(p, "b", leader)
+	second := e.assertHandover(p, "b", leader)
 	if want := fmt.Sprintf("b leads work, fence %d; a has stepped down\n", second.fence); p.out.String() != want {
 		t.Errorf("got %q, want %q", &p.out, want)
 	}
-	eventually(t, "the old leader tells why", a.says("an operator has asked for a handover"))
+	eventually(t, "the old leader tells why", a.stderrContains("an operator has asked for a handover"))
 
 	e.awaitStandbys(2) // c, then a
 	p = e.handover("", "work", "--to=a", "-o=json")
-	third := e.movesTo(p, "a", second)
+	third := e.assertHandover(p, "a", second)
 	if want := fmt.Sprintf(`{"name":"work","node":"a","fence":%d,"previous_node":"b","previous_fence":%d}`+"\n", third.fence, second.fence); p.out.String() != want {
 		t.Errorf("got %q, want %q", &p.out, want)
 	}
-	if c.says("elected")() {
+	if c.stderrContains("elected")() {
 		t.Error("the standby ahead of the successor has run COMMAND")
 	}
 }
 
 func TestHandoverThroughTheAgent(t *testing.T) {
-	e := newElectorate(t, "a", "b", "c")
-	e.stand("b", "--yield-on-drain")
-	leader := e.runsOn(0, "b", term{})
-	e.plain("c").start() // only the agents know that its host is drained
+	e := newElectionCluster(t, "a", "b", "c")
+	e.startCandidate("b", "--yield-on-drain")
+	leader := e.awaitRunningOn(0, "b", term{})
+	e.plainCandidate("c").start() // only the agents know that its host is drained
 	e.awaitStandbys(1)
-	e.ask("c", "drain")
-	e.refuses(e.handover("c", "work"), "c is not eligible: it is drained", leader)
-	e.refuses(e.handover("c", "work", "--redis=redis://"+e.redis.Addr()), "c is not eligible: it is drained", leader)
-	e.stand("a", "--yield-on-drain")
+	e.runPeer("c", "drain")
+	e.assertRefused(e.handover("c", "work"), "c is not eligible: it is drained", leader)
+	e.assertRefused(e.handover("c", "work", "--redis=redis://"+e.redis.Addr()), "c is not eligible: it is drained", leader)
+	e.startCandidate("a", "--yield-on-drain")
 	e.awaitStandbys(2)
-	e.movesTo(e.handover("c", "work"), "a", leader)
+	e.assertHandover(e.handover("c", "work"), "a", leader)
 }
 
 func TestHandoverNeedsOneLeaderThatListens(t *testing.T) {
@@ -108,13 +108,13 @@ func TestHandoverNeedsOneLeaderThatListens(t *testing.T) {
 		"v0.3.0": "takes no handover requests",
 	} {
 		t.Run(holder, func(t *testing.T) {
-			e := newElectorate(t, "a")
-			p := e.plain("a")
+			e := newElectionCluster(t, "a")
+			p := e.plainCandidate("a")
 			switch holder {
 			case "slots":
-				p = e.plain("a", "--slots=2")
+				p = e.plainCandidate("a", "--slots=2")
 			case "shards":
-				p = e.plain("a", "--shards=1", "--addr=unix://"+e.agents["a"].Socket())
+				p = e.plainCandidate("a", "--shards=1", "--addr=unix://"+e.agents["a"].Socket())
 			case "lock":
 				p.Args[1] = "lock"
 			default:
@@ -122,21 +122,21 @@ func TestHandoverNeedsOneLeaderThatListens(t *testing.T) {
 				p.Path = testcluster.Releases[release].Binary(t)
 			}
 			p.start()
-			e.refuses(e.handover("", "work"), want, e.runsOn(0, "a", term{}))
+			e.assertRefused(e.handover("", "work"), want, e.awaitRunningOn(0, "a", term{}))
 		})
 	}
 }
 
 func TestHandoverWithdrawsItsRequest(t *testing.T) {
-	e := newElectorate(t)
+	e := newElectionCluster(t)
 	locks := lockClient(t, e.redis)
 	requested := func() bool { return inspect(t, locks, api.RequestsLock("work")).Holder != nil }
-	a := e.plain("a", "--ttl=5m").start()
-	e.runsOn(0, "a", term{})
-	e.plain("b").start()
+	a := e.plainCandidate("a", "--ttl=5m").start()
+	e.awaitRunningOn(0, "a", term{})
+	e.plainCandidate("b").start()
 	e.awaitStandbys(1)
 	_ = a.Process.Signal(syscall.SIGSTOP)
-	if p := e.handover("", "work", "--wait=200ms"); p.run() != exit.Timeout || !p.says("timed out after 200ms")() || requested() {
+	if p := e.handover("", "work", "--wait=200ms"); p.run() != exit.Timeout || !p.stderrContains("timed out after 200ms")() || requested() {
 		t.Errorf("after --wait: code %d, still requested: %v: %s", p.code(), requested(), &p.errOut)
 	}
 	p := e.handover("", "work").start()
@@ -148,21 +148,21 @@ func TestHandoverWithdrawsItsRequest(t *testing.T) {
 }
 
 func TestPriority(t *testing.T) {
-	e := newElectorate(t, "b")
-	a := e.plain("a", "--priority=1").start()
-	low := e.runsOn(0, "a", term{})
-	ahead := e.plain("c", "--priority=1").start()
+	e := newElectionCluster(t, "b")
+	a := e.plainCandidate("a", "--priority=1").start()
+	low := e.awaitRunningOn(0, "a", term{})
+	ahead := e.plainCandidate("c", "--priority=1").start()
 	e.awaitStandbys(1)
 	started := time.Now()
-	e.stand("b", "--priority=5")        // through its agent
-	time.Sleep(rules.PriorityAfter / 2) // leaves the wait below enough time on a busy machine
-	high := e.runsOn(0, "b", low)
+	e.startCandidate("b", "--priority=5") // through its agent
+	time.Sleep(rules.PriorityAfter / 2)   // leaves the wait below enough time on a busy machine
+	high := e.awaitRunningOn(0, "b", low)
 	if took := time.Since(started); took < rules.PriorityAfter {
 		t.Errorf("the leader was preempted after %v", took)
 	}
-	if !a.says("b waits with the priority 5")() || ahead.says("elected")() {
+	if !a.stderrContains("b waits with the priority 5")() || ahead.stderrContains("elected")() {
 		t.Errorf("the leader says\n%sand the standby with the same priority\n%s", &a.errOut, &ahead.errOut)
 	}
 	e.awaitStandbys(2)
-	e.refuses(e.handover("", "work"), "b has the priority 5 and would take work back", high)
+	e.assertRefused(e.handover("", "work"), "b has the priority 5 and would take work back", high)
 }

@@ -14,7 +14,7 @@ import (
 // The help and the man page of each command are as in testdata/help. -update writes them.
 func TestHelpIsPinned(t *testing.T) {
 	dir := t.TempDir()
-	if code, _, said := runHere(t, nil, "man", dir); code != 0 {
+	if code, _, said := runInProcess(t, nil, "man", dir); code != 0 {
 		t.Fatalf("exit %d: %s", code, said)
 	}
 	pages := map[string]string{}
@@ -25,7 +25,7 @@ func TestHelpIsPinned(t *testing.T) {
 			t.Fatal(err)
 		}
 		pages[name+".1"] = string(man)
-		_, pages[name+".txt"], _ = runHere(t, nil, append([]string{"help"}, strings.Fields(path)[1:]...)...)
+		_, pages[name+".txt"], _ = runInProcess(t, nil, append([]string{"help"}, strings.Fields(path)[1:]...)...)
 	}
 	add("peer")
 	for all := cli.App().Commands; len(all) > 0; all = append(all[1:], all[0].Commands...) {

@@ -20,21 +20,21 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// lockAgent runs an agent with this Redis and returns its socket, where `peer lock` asks it
+// startLockAgent runs an agent with this Redis and returns its socket, where `peer lock` asks it
 // on a host.
-func lockAgent(t testing.TB, r *testredis.Server) string {
+func startLockAgent(t testing.TB, r *testredis.Server) string {
 	t.Helper()
 	return startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() }).Socket()
 }
 
-// httpAgent is lockAgent for programs that ask over TCP.
-func httpAgent(t testing.TB, r *testredis.Server) string {
+// startHTTPLockAgent is lockAgent for programs that ask over TCP.
+func startHTTPLockAgent(t testing.TB, r *testredis.Server) string {
 	t.Helper()
 	return startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() }).HTTPAddr()
 }
 
-// script prepares a program that holds a lock over HTTP, in the language args[0].
-func script(t testing.TB, addr string, args ...string) *process {
+// httpLockClient prepares a program that holds a lock over HTTP, in the language args[0].
+func httpLockClient(t testing.TB, addr string, args ...string) *process {
 	t.Helper()
 	program := "sh"
 	file := "testdata/http/lock.sh"
@@ -56,7 +56,7 @@ func script(t testing.TB, addr string, args ...string) *process {
 	return p
 }
 
-func needLanguages(t testing.TB) {
+func requireInterpreters(t testing.TB) {
 	t.Helper()
 	if _, err := exec.LookPath("curl"); err != nil {
 		testenv.Unavailable(t, "curl", "no curl on the PATH: a lock taken from a shell is not tested")
@@ -64,7 +64,7 @@ func needLanguages(t testing.TB) {
 	if err := exec.Command("python3", "-c", "pass").Run(); err != nil {
 		testenv.Unavailable(t, "python", "no python3 that runs: a lock taken from Python is not tested")
 	}
-	tool(t, "node")
+	requireTool(t, "node")
 }
 
 // A shell with curl, Python, Node and peer lock take one lock in turn, in the
@@ -72,16 +72,16 @@ func needLanguages(t testing.TB) {
 func TestOneLockInFourLanguages(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	needLanguages(t)
+	requireInterpreters(t)
 	r := testredis.StartAny(t)
-	addr := httpAgent(t, r)
+	addr := startHTTPLockAgent(t, r)
 	c := lockClient(t, r)
 	const name = "a/b {c}"
 	held, err := c.Acquire(context.Background(), name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := newDiary(t)
+	d := newLineLog(t)
 	note := func(who, fence string) []string {
 		return []string{"sh", "-c", "echo " + who + "-in-$" + fence + ` >>"$0"; sleep 0.2; echo ` + who + `-out >>"$0"`, d.path}
 	}
@@ -93,9 +93,9 @@ func TestOneLockInFourLanguages(t *testing.T) {
 		case "peer":
 			p = peerLock(t, r, append([]string{name, "--"}, note(who, "PEER_LOCK_FENCE")...)...)
 		case "shell":
-			p = script(t, addr, append([]string{who, "a%2Fb%20%7Bc%7D"}, note(who, "FENCE")...)...)
+			p = httpLockClient(t, addr, append([]string{who, "a%2Fb%20%7Bc%7D"}, note(who, "FENCE")...)...)
 		default:
-			p = script(t, addr, append([]string{who, name}, note(who, "FENCE")...)...)
+			p = httpLockClient(t, addr, append([]string{who, name}, note(who, "FENCE")...)...)
 		}
 		all = append(all, p.start())
 		eventually(t, who+" waits", func() bool { return len(inspect(t, c, name).Waiters) == i+1 })
@@ -133,9 +133,9 @@ func TestOneLockInFourLanguages(t *testing.T) {
 func TestKilledOverHTTP(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	needLanguages(t)
+	requireInterpreters(t)
 	r := testredis.StartAny(t)
-	addr := httpAgent(t, r)
+	addr := startHTTPLockAgent(t, r)
 	c := lockClient(t, r)
 	for _, tt := range []struct {
 		language string
@@ -145,10 +145,10 @@ func TestKilledOverHTTP(t *testing.T) {
 		{"shell", 6*time.Second + 5*time.Second},
 	} {
 		out := filepath.Join(t.TempDir(), "out")
-		p := script(t, addr, tt.language, tt.language, "sh", "-c", `echo ready >"$0"; exec sleep 60`, out)
+		p := httpLockClient(t, addr, tt.language, tt.language, "sh", "-c", `echo ready >"$0"; exec sleep 60`, out)
 		p.Stdout, p.Stderr = nil, nil // what it leaves behind must not keep a pipe of ours open
 		p.start()
-		eventually(t, tt.language+" holds it", holds(t, out, "ready\n"))
+		eventually(t, tt.language+" holds it", fileEquals(t, out, "ready\n"))
 		start := time.Now()
 		_ = syscall.Kill(-p.Process.Pid, syscall.SIGKILL)
 		l, err := c.Acquire(t.Context(), tt.language)
@@ -166,13 +166,13 @@ func TestKilledOverHTTP(t *testing.T) {
 func TestTakenByForceOverHTTP(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	needLanguages(t)
+	requireInterpreters(t)
 	r := testredis.StartAny(t)
-	addr := httpAgent(t, r)
+	addr := startHTTPLockAgent(t, r)
 	c := lockClient(t, r)
 	for _, language := range []string{"python", "node", "shell"} {
-		d := newDiary(t)
-		p := script(t, addr, language, language, "sh", "-c", `echo $$ >>"$0"; exec sleep 60`, d.path).start()
+		d := newLineLog(t)
+		p := httpLockClient(t, addr, language, language, "sh", "-c", `echo $$ >>"$0"; exec sleep 60`, d.path).start()
 		work := d.await(1)
 		eventually(t, "the agent listens", func() bool { return r.Listeners() == 1 })
 		if _, err := c.ForceRelease(t.Context(), language); err != nil {
@@ -181,17 +181,17 @@ func TestTakenByForceOverHTTP(t *testing.T) {
 		if got := p.code(); got != exit.Lost {
 			t.Errorf("%s ends with %d: %s", language, got, &p.errOut)
 		}
-		if runs(work) {
+		if isRunning(work) {
 			t.Errorf("%s: its work goes on", language)
 		}
 	}
 	// Without an agent, and without a Redis behind it.
-	p := script(t, freeAddr(), "shell", "demo", "true")
+	p := httpLockClient(t, freeAddr(), "shell", "demo", "true")
 	if got := p.run(); got != 75 {
 		t.Errorf("no agent: code %d: %s", got, &p.errOut)
 	}
 	r.Kill()
-	p = script(t, addr, "shell", "demo", "true")
+	p = httpLockClient(t, addr, "shell", "demo", "true")
 	if got := p.run(); got != 75 || !strings.Contains(p.errOut.String(), "urn:peer:error:redis") {
 		t.Errorf("no Redis: code %d: %s", got, &p.errOut)
 	}
@@ -203,7 +203,7 @@ func TestLockNamesInEveryFace(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
-	addr := httpAgent(t, r)
+	addr := startHTTPLockAgent(t, r)
 	over, err := api.NewClient(addr)
 	if err != nil {
 		t.Fatal(err)
@@ -250,7 +250,7 @@ func TestLockNamesInEveryFace(t *testing.T) {
 func TestLeaseEndsWithItsProcess(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	needLanguages(t)
+	requireInterpreters(t)
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
 	dir := t.TempDir()
@@ -268,7 +268,7 @@ func TestLeaseEndsWithItsProcess(t *testing.T) {
 	p.Stdout = nil
 	p.Stderr = nil
 	p.start()
-	number(t, dir+"/pid")
+	awaitNumber(t, dir+"/pid")
 	time.Sleep(300 * time.Millisecond) // curl is gone: time for a wrong release to show
 	if inspect(t, c, "demo").Holder == nil {
 		t.Fatal("the lease ended with curl")

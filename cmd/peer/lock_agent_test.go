@@ -27,14 +27,14 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// through has p use the agent at addr, and no Redis.
-func (p *process) through(addr string) *process {
+// viaAgent has p use the agent at addr, and no Redis.
+func (p *process) viaAgent(addr string) *process {
 	p.Env = append(p.Env, "PEER_HTTP_ADDR="+addr, "PEER_REDIS_URL=")
 	return p
 }
 
-// as runs p as another user, from a copy of its program that everybody may run.
-func (p *process) as(uid uint32) *process {
+// asUser runs p as another user, from a copy of its program that everybody may run.
+func (p *process) asUser(uid uint32) *process {
 	p.t.Helper()
 	dir, err := os.MkdirTemp("", "peer")
 	if err != nil {
@@ -61,7 +61,7 @@ func (p *process) as(uid uint32) *process {
 	return p
 }
 
-const nobody = 65534
+const nobodyUID = 65534
 
 // A user who may read the name of the Redis and not its password gets the same locks
 // as one who may, and everybody sees which way they went.
@@ -72,7 +72,7 @@ func TestLockWithoutThePassword(t *testing.T) {
 	}
 	t.Parallel()
 	r := testredis.Start(t)
-	addr := lockAgent(t, r)
+	addr := startLockAgent(t, r)
 	c := lockClient(t, r)
 	dir, err := os.MkdirTemp("", "peer")
 	if err != nil {
@@ -89,7 +89,7 @@ func TestLockWithoutThePassword(t *testing.T) {
 		t.Fatal(err)
 	}
 	run := func(args ...string) *process {
-		p := peerLock(t, nil).as(nobody)
+		p := peerLock(t, nil).asUser(nobodyUID)
 		p.Args = append([]string{"peer"}, args...)
 		p.Env = append(p.Env, "PEER_HTTP_ADDR="+addr, "PEER_CONFIG="+dir+"/peer.yaml")
 		return p
@@ -240,8 +240,8 @@ func TestLockWhereTheAgentDoes(t *testing.T) {
 	}
 }
 
-// agentEnds has the ways in which an agent ends.
-var agentEnds = map[string]func(a *agent.Agent){
+// agentShutdowns has the ways in which an agent ends.
+var agentShutdowns = map[string]func(a *agent.Agent){
 	"stopped": func(a *agent.Agent) { _ = a.Stop(context.Background()) },
 	"killed":  func(a *agent.Agent) { a.Kill() },
 }
@@ -252,17 +252,17 @@ func TestLockOutlivesNoAgent(t *testing.T) {
 	t.Parallel()
 	r := testredis.Start(t)
 	c := lockClient(t, r)
-	for name, end := range agentEnds {
+	for name, end := range agentShutdowns {
 		a := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() })
 		file := filepath.Join(t.TempDir(), "pid")
-		p := peerLock(t, nil, "--ttl", "3s", name, "--", "sh", "-c", `trap "" TERM; echo $$ >"$0"; while :; do sleep 0.1; done`, file).through(a.Socket()).start()
-		pid := number(t, file)
+		p := peerLock(t, nil, "--ttl", "3s", name, "--", "sh", "-c", `trap "" TERM; echo $$ >"$0"; while :; do sleep 0.1; done`, file).viaAgent(a.Socket()).start()
+		pid := awaitNumber(t, file)
 		go end(a)
 		next, err := c.Acquire(t.Context(), name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if runs(pid) {
+		if isRunning(pid) {
 			t.Errorf("%s: COMMAND runs when the next has the lock", name)
 		}
 		if got := p.code(); got != exit.Lost {
@@ -278,7 +278,7 @@ func TestWaitOutlivesTheAgent(t *testing.T) {
 	t.Parallel()
 	r := testredis.Start(t)
 	c := lockClient(t, r)
-	for name, end := range agentEnds {
+	for name, end := range agentShutdowns {
 		held, err := c.Acquire(t.Context(), name)
 		if err != nil {
 			t.Fatal(err)
@@ -290,7 +290,7 @@ func TestWaitOutlivesTheAgent(t *testing.T) {
 		}
 		a := startAgent(t, "a", config)
 		waiters := func() int { return len(inspect(t, c, name).Waiters) }
-		p := peerLock(t, nil, "--wait", "1m", name, "--", "echo", "ran").through(a.HTTPAddr()).start()
+		p := peerLock(t, nil, "--wait", "1m", name, "--", "echo", "ran").viaAgent(a.HTTPAddr()).start()
 		eventually(t, "it waits", func() bool { return waiters() == 1 })
 		guardOf(t, p.Process.Pid) // it knows its place in the queue
 		end(a)
@@ -307,7 +307,7 @@ func TestWaitOutlivesTheAgent(t *testing.T) {
 // An agent that says that it is stopping is waited for, too, also if it says nothing else.
 func TestWaitForStoppingAgent(t *testing.T) {
 	t.Parallel()
-	to := &url.URL{Scheme: "http", Host: httpAgent(t, testredis.Start(t))}
+	to := &url.URL{Scheme: "http", Host: startHTTPLockAgent(t, testredis.Start(t))}
 	forward := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(to) }, FlushInterval: -1}
 	var stopping atomic.Bool
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -322,7 +322,7 @@ func TestWaitForStoppingAgent(t *testing.T) {
 	defer s.Close()
 	for wait, want := range map[string]int{"1m": 0, "0": exit.Unavailable} {
 		stopping.Store(true)
-		p := peerLock(t, nil, "--wait", wait, "demo", "--", "true").through(s.Listener.Addr().String())
+		p := peerLock(t, nil, "--wait", wait, "demo", "--", "true").viaAgent(s.Listener.Addr().String())
 		if got := p.run(); got != want {
 			t.Errorf("--wait %s: got %d, want %d: %s", wait, got, want, &p.errOut)
 		}
@@ -336,18 +336,18 @@ func TestLockKeptByAnOrphan(t *testing.T) {
 	r := testredis.Start(t)
 	c := lockClient(t, r)
 	file := filepath.Join(t.TempDir(), "pid")
-	p := peerLock(t, nil, "--ttl", "3s", "demo", "--", "sh", "-c", `sh -c 'echo $$ >"$0"; exec sleep 60' "$0" & wait`, file).through(lockAgent(t, r))
+	p := peerLock(t, nil, "--ttl", "3s", "demo", "--", "sh", "-c", `sh -c 'echo $$ >"$0"; exec sleep 60' "$0" & wait`, file).viaAgent(startLockAgent(t, r))
 	p.Stdout = nil
 	p.Stderr = nil
 	p.start()
-	child := number(t, file)
+	child := awaitNumber(t, file)
 	p.suspend() // else it kills the child when its guard is dead
 	for _, pid := range append(childrenOf(p.Process.Pid), p.Process.Pid) {
 		_ = syscall.Kill(pid, syscall.SIGKILL)
 	}
 	p.code()
 	time.Sleep(4 * time.Second) // more than a lease lasts
-	if inspect(t, c, "demo").Holder == nil || !runs(child) {
+	if inspect(t, c, "demo").Holder == nil || !isRunning(child) {
 		t.Error("the lock is free while a child of COMMAND runs")
 	}
 	_ = syscall.Kill(child, syscall.SIGKILL)
@@ -363,12 +363,12 @@ func TestLockKeptByAnOrphan(t *testing.T) {
 func TestLockAtLeast(t *testing.T) {
 	t.Parallel()
 	r := testredis.Start(t)
-	addr := lockAgent(t, r)
+	addr := startLockAgent(t, r)
 	for _, way := range []string{"redis", "agent"} {
 		for i, want := range []string{"ran\n", "", ""} {
 			p := peerLock(t, r, "--wait", "0", "--exit-on-timeout", "0", "--at-least", "10m", way, "--", "echo", "ran")
 			if way == "agent" {
-				p.through(addr)
+				p.viaAgent(addr)
 			}
 			if got := p.run(); got != 0 || p.out.String() != want || p.errOut.Len() > 0 {
 				t.Errorf("%s, host %d: got %d, %q, want %q: %s", way, i+1, got, &p.out, want, &p.errOut)
@@ -387,7 +387,7 @@ func TestLockAtLeast(t *testing.T) {
 func TestLockAtLeastUnused(t *testing.T) {
 	t.Parallel()
 	r := testredis.Start(t)
-	addr := lockAgent(t, r)
+	addr := startLockAgent(t, r)
 	c := lockClient(t, r)
 	script := filepath.Join(t.TempDir(), "script")
 	if err := os.WriteFile(script, []byte("#!/no/such/interpreter\n"), 0o700); err != nil {
@@ -397,7 +397,7 @@ func TestLockAtLeastUnused(t *testing.T) {
 		lock := func(command string) *process {
 			p := peerLock(t, r, "--ttl", "9s", "--at-least", "10m", way, "--", command)
 			if way == "agent" {
-				p.through(addr)
+				p.viaAgent(addr)
 			}
 			return p
 		}
@@ -454,7 +454,7 @@ func TestLockInALock(t *testing.T) {
 
 func TestBadNameDoesNotBlameTheAgent(t *testing.T) {
 	t.Parallel()
-	p := peerLock(t, nil, "--slots", "2", "import\r", "--", "true").through(lockAgent(t, testredis.StartAny(t)))
+	p := peerLock(t, nil, "--slots", "2", "import\r", "--", "true").viaAgent(startLockAgent(t, testredis.StartAny(t)))
 	if got := p.run(); got != exit.Usage || strings.Contains(p.errOut.String(), "upgrade") {
 		t.Errorf("got %d: %s", got, &p.errOut)
 	}

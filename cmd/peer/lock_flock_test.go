@@ -29,7 +29,7 @@ func TestCommandRunsAsUnderFlock(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := testredis.Start(t)
-	addr := lockAgent(t, r)
+	addr := startLockAgent(t, r)
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"plain":   `echo "$0" "$@"; exit 3`,
@@ -119,14 +119,14 @@ func TestCommandInItsOwnGroup(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "pid")
 			args := append([]string{"demo", "--"}, wrapper...)
 			p := peerLock(t, r, append(args, "sh", "-c", `sleep 60 & echo $! >"$0"; wait`, file)...).start()
-			child := number(t, file)
+			child := awaitNumber(t, file)
 			if want != exit.Lost {
 				_ = p.Process.Signal(syscall.SIGTERM)
 			} else if _, err := lockClient(t, r).ForceRelease(t.Context(), "demo"); err != nil {
 				t.Fatal(err)
 			}
-			if got := p.code(); got != want || runs(child) {
-				t.Errorf("%v: got code %d, want %d; its child runs: %v; it says %s", wrapper, got, want, runs(child), &p.errOut)
+			if got := p.code(); got != want || isRunning(child) {
+				t.Errorf("%v: got code %d, want %d; its child runs: %v; it says %s", wrapper, got, want, isRunning(child), &p.errOut)
 			}
 		}
 	}

@@ -51,19 +51,19 @@ func TestLockStoppedIsNotDead(t *testing.T) {
 	p.Stdout = nil
 	p.Stderr = nil
 	p.start()
-	command := number(t, dir+"/command")
+	command := awaitNumber(t, dir+"/command")
 	guard := guardOf(t, p.Process.Pid)
 	p.suspend()
 	if err := os.WriteFile(dir+"/end", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "COMMAND ends", func() bool { return !runs(command) })
+	eventually(t, "COMMAND ends", func() bool { return !isRunning(command) })
 	for end := time.Now().Add(500 * time.Millisecond); time.Now().Before(end); {
 		if info := inspect(t, c, "demo"); info.Holder == nil || info.Holder.PID != p.Process.Pid {
 			t.Fatalf("the lock of a stopped peer is %+v", info)
 		}
 	}
-	if !runs(guard) {
+	if !isRunning(guard) {
 		t.Error("the guard is gone before the lock is given back")
 	}
 	// Killed now, between the end of COMMAND and its own release: no lease is waited for.
@@ -71,7 +71,7 @@ func TestLockStoppedIsNotDead(t *testing.T) {
 	start := time.Now()
 	eventually(t, "the lock is free", func() bool { return inspect(t, c, "demo").Holder == nil })
 	t.Logf("free after %v", time.Since(start))
-	eventually(t, "the guard ends", func() bool { return !runs(guard) })
+	eventually(t, "the guard ends", func() bool { return !isRunning(guard) })
 }
 
 // The guard knows the password, and nobody can read that off it. It stays in no
@@ -89,7 +89,7 @@ func TestLockGuardKeepsSecrets(t *testing.T) {
 		return p.start()
 	}
 	p := start()
-	command := number(t, dir+"/command")
+	command := awaitNumber(t, dir+"/command")
 	guard := guardOf(t, p.Process.Pid)
 	for _, file := range []string{
 		dir + "/env",
@@ -111,11 +111,11 @@ func TestLockGuardKeepsSecrets(t *testing.T) {
 	}
 	_ = p.Process.Kill()
 	next := start()
-	number(t, dir+"/command") // after ten minutes, without a guard that knows
+	awaitNumber(t, dir+"/command") // after ten minutes, without a guard that knows
 	// The guard of a killed peer would outlive the test, and try to reach its Redis.
 	_ = next.Process.Signal(syscall.SIGTERM)
 	next.code()
-	eventually(t, "the first guard ends", func() bool { return !runs(guard) })
+	eventually(t, "the first guard ends", func() bool { return !isRunning(guard) })
 }
 
 // The next in line has its guard already, that guard ends with it, and is not missed
@@ -135,7 +135,7 @@ func TestLockGuardAhead(t *testing.T) {
 		if got := p.code(); got != 128+int(s) {
 			t.Errorf("%v: code %d: %s", s, got, &p.errOut)
 		}
-		eventually(t, "its guard ends", func() bool { return !runs(guard) })
+		eventually(t, "its guard ends", func() bool { return !isRunning(guard) })
 		if n := len(inspect(t, c, "demo").Waiters); n != 0 {
 			t.Errorf("%v: %d are left in the queue", s, n)
 		}
@@ -243,9 +243,9 @@ func TestGuardReleasesWithoutRedis(t *testing.T) {
 	r.Stall()
 	_ = p.Process.Kill()
 	p.code() // waits for the end of the output
-	if !runs(guard) {
+	if !isRunning(guard) {
 		t.Fatal("the guard has not waited for Redis")
 	}
 	_ = syscall.Kill(guard, syscall.SIGTERM)
-	eventually(t, "the guard gives up", func() bool { return !runs(guard) })
+	eventually(t, "the guard gives up", func() bool { return !isRunning(guard) })
 }

@@ -32,36 +32,36 @@ const killsVar = "PEER_TEST_KILLS"
 // what is left of a lease at least, once it was renewed.
 const killTTL = 12 * time.Second
 
-// killed says what of a holder is killed -9.
-type killed struct {
+// victimSet says what of a holder is killed -9.
+type victimSet struct {
 	name                 string
 	peer, guard, command bool
-	// bound is the longest pause.
-	bound time.Duration
-	// family is the COMMAND: alone, with a child that traps TERM, and with one
+	// maxPause is the longest pause.
+	maxPause time.Duration
+	// scripts is the COMMAND: alone, with a child that traps TERM, and with one
 	// that also went into a session of its own.
-	family []string
+	scripts []string
 }
 
 const (
-	alone = `exec sleep 60`
-	child = `sh -c 'trap "" TERM; while :; do sleep 0.1; done' & (sleep 60 &); : >"$0/ready"; while :; do sleep 0.02; done`
-	far   = `setsid sh -c 'trap "" TERM; while :; do sleep 0.1; done' & ` + child
+	scriptAlone      = `exec sleep 60`
+	scriptWithChild  = `sh -c 'trap "" TERM; while :; do sleep 0.1; done' & (sleep 60 &); : >"$0/ready"; while :; do sleep 0.02; done`
+	scriptWithDaemon = `setsid sh -c 'trap "" TERM; while :; do sleep 0.1; done' & ` + scriptWithChild
 )
 
-var victims = []killed{
-	{name: "peer", peer: true, bound: killTTL / 4, family: []string{alone, child, far, "trap '' TERM; " + far}},
-	{name: "COMMAND", command: true, bound: killTTL / 4, family: []string{alone, child}},
-	{name: "guard", guard: true, bound: killTTL / 4, family: []string{alone, child, far}},
-	{name: "peer and COMMAND", peer: true, command: true, bound: killTTL / 4, family: []string{alone, child, far}},
+var victims = []victimSet{
+	{name: "peer", peer: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild, scriptWithDaemon, "trap '' TERM; " + scriptWithDaemon}},
+	{name: "COMMAND", command: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild}},
+	{name: "guard", guard: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild, scriptWithDaemon}},
+	{name: "peer and COMMAND", peer: true, command: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild, scriptWithDaemon}},
 	// Nobody is left to speak for them: the lease decides.
-	{name: "peer, guard and COMMAND", peer: true, guard: true, command: true, bound: killTTL * 2, family: []string{alone}},
+	{name: "peer, guard and COMMAND", peer: true, guard: true, command: true, maxPause: killTTL * 2, scripts: []string{scriptAlone}},
 }
 
-// moments say when, from the one at which the holder gets the lock: while it is
+// killMoments say when, from the one at which the holder gets the lock: while it is
 // handed over and COMMAND starts; at its first renewal, which comes 100 ms after
 // that; at rest; and while COMMAND ends by itself and the lock is released.
-var moments = []struct {
+var killMoments = []struct {
 	name string
 	wait func() time.Duration
 	slow time.Duration // a round trip meanwhile
@@ -88,20 +88,20 @@ func TestKills(t *testing.T) {
 			c := lockClient(t, r)
 			addr := "" // of the agent that holds the locks
 			if name == "agent" {
-				addr = lockAgent(t, r)
+				addr = startLockAgent(t, r)
 			}
 			for _, v := range victims {
 				if addr != "" {
-					v.bound = killTTL / 4 // also when all are killed: their connection ends
+					v.maxPause = killTTL / 4 // also when all are killed: their connection ends
 				}
-				for _, m := range moments {
+				for _, m := range killMoments {
 					if rounds == 0 && m.name != "rest" && (name == "embedded" || v.guard && v.peer && addr == "") {
 						continue // for the latter each takes a lease
 					}
 					var pauses []time.Duration
 					for i := range max(rounds, 1) {
-						k := kill{t: t, r: r, c: c, addr: addr, v: v, name: fmt.Sprintf("%s-%s-%d", v.name, m.name, i)}
-						if pause, ran := k.round(m.wait(), m.slow, m.ends, v.family[(len(v.family)-1+i)%len(v.family)]); ran {
+						k := killRound{t: t, r: r, c: c, addr: addr, victim: v, name: fmt.Sprintf("%s-%s-%d", v.name, m.name, i)}
+						if pause, ran := k.run(m.wait(), m.slow, m.ends, v.scripts[(len(v.scripts)-1+i)%len(v.scripts)]); ran {
 							pauses = append(pauses, pause)
 						}
 					}
@@ -116,22 +116,22 @@ func TestKills(t *testing.T) {
 	}
 }
 
-// kill is one round of TestKills.
-type kill struct {
-	t    *testing.T
-	r    *testredis.Server
-	c    *lockclient.Client
-	addr string // of an agent, or empty
-	v    killed
-	name string // of the lock
+// killRound is one round of TestKills.
+type killRound struct {
+	t      *testing.T
+	r      *testredis.Server
+	c      *lockclient.Client
+	addr   string // of an agent, or empty
+	victim victimSet
+	name   string // of the lock
 }
 
-// round kills after wait, and returns how long after the end of the last process
+// run kills after wait, and returns how long after the end of the last process
 // of the first COMMAND the next one began; ran is false when there was none.
 //
 // Every process of COMMAND has two files locked for as long as one of them lives.
 // One is for the next COMMAND, whose first act is to look; the other for us.
-func (k kill) round(wait, slow time.Duration, ends bool, family string) (pause time.Duration, ran bool) {
+func (k killRound) run(wait, slow time.Duration, ends bool, script string) (pause time.Duration, ran bool) {
 	t := k.t
 	t.Helper()
 	dir := t.TempDir()
@@ -142,35 +142,35 @@ func (k kill) round(wait, slow time.Duration, ends bool, family string) (pause t
 	}
 	if ends {
 		// A daemon in a session of its own would be let go.
-		family = `: >"$0/ready"; until test -e "$0/end"; do sleep 0.005; done`
-		if !k.v.peer || !k.v.guard { // else nobody is left to stop a child
-			family = `(trap '' TERM; sleep 60) & ` + family
+		script = `: >"$0/ready"; until test -e "$0/end"; do sleep 0.005; done`
+		if !k.victim.peer || !k.victim.guard { // else nobody is left to stop a child
+			script = `(trap '' TERM; sleep 60) & ` + script
 		}
 	}
 	held, err := k.c.Acquire(context.Background(), k.name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	first := k.lock("sh", "-c", `exec 8<"$0/alive" 9<"$0/watch"; flock -s 8; flock -s 9; echo $$ >"$0/command"; `+family, dir)
-	k.waiters(1)
+	first := k.lock("sh", "-c", `exec 8<"$0/alive" 9<"$0/watch"; flock -s 8; flock -s 9; echo $$ >"$0/command"; `+script, dir)
+	k.awaitWaiters(1)
 	next := k.lock("sh", "-c", `flock -n -x 9 9<"$0/alive" || echo alive; date +%s%N`, dir)
-	k.waiters(2)
+	k.awaitWaiters(2)
 	if err := held.Release(context.Background()); err != nil {
 		t.Fatal(err)
 	}
 	if ends {
-		number(t, dir+"/command")
+		awaitNumber(t, dir+"/command")
 		eventually(t, "COMMAND is ready", func() bool { _, err := os.Stat(dir + "/ready"); return err == nil })
 		if err := os.WriteFile(dir+"/end", nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	} else if wait > 100*time.Millisecond {
-		number(t, dir+"/command") // it runs
+		awaitNumber(t, dir+"/command") // it runs
 	}
 	k.r.Slow(slow)
 	time.Sleep(wait)
 	died := time.Now()
-	for !k.kill(first.Process.Pid) { // what is to be killed has not begun yet
+	for !k.killVictims(first.Process.Pid) { // what is to be killed has not begun yet
 		time.Sleep(time.Millisecond)
 		died = time.Now()
 	}
@@ -184,7 +184,7 @@ func (k kill) round(wait, slow time.Duration, ends bool, family string) (pause t
 	}
 	f := strings.Fields(next.out.String())
 	if f[0] == "alive" {
-		t.Errorf("%s, after %v, with %q: a process of COMMAND was alive when the next began", k.name, wait, family)
+		t.Errorf("%s, after %v, with %q: a process of COMMAND was alive when the next began", k.name, wait, script)
 	}
 	at, err := strconv.ParseInt(f[len(f)-1], 10, 64)
 	if err != nil {
@@ -194,17 +194,17 @@ func (k kill) round(wait, slow time.Duration, ends bool, family string) (pause t
 	if _, err := os.Stat(dir + "/command"); err != nil {
 		return 0, false
 	}
-	if pause = time.Unix(0, at).Sub(died); pause > k.v.bound {
-		t.Errorf("%s, after %v, with %q: the next one began after %v, want %v at most", k.name, wait, family, pause, k.v.bound)
+	if pause = time.Unix(0, at).Sub(died); pause > k.victim.maxPause {
+		t.Errorf("%s, after %v, with %q: the next one began after %v, want %v at most", k.name, wait, script, pause, k.victim.maxPause)
 	}
 	return pause, true
 }
 
-func (k kill) lock(command ...string) *process {
+func (k killRound) lock(command ...string) *process {
 	k.t.Helper()
 	p := peerLock(k.t, k.r, append([]string{"--ttl", killTTL.String(), "--grace", "300ms", k.name, "--"}, command...)...)
 	if k.addr != "" {
-		p.through(k.addr)
+		p.viaAgent(k.addr)
 	}
 	if command[2][0] == 'e' {
 		p.Stdout, p.Stderr = nil, nil // its orphans must not keep a pipe of ours open
@@ -212,36 +212,36 @@ func (k kill) lock(command ...string) *process {
 	return p.start()
 }
 
-func (k kill) waiters(n int) {
+func (k killRound) awaitWaiters(n int) {
 	k.t.Helper()
 	eventually(k.t, "it waits", func() bool { return len(inspect(k.t, k.c, k.name).Waiters) == n })
 }
 
-// kill kills what there is of a holder at one moment, and reports whether there
+// killVictims kills what there is of a holder at one moment, and reports whether there
 // is something to be killed, or nothing left to wait for.
-func (k kill) kill(peer int) bool {
+func (k killRound) killVictims(peer int) bool {
 	var pids []int
 	guards := childrenOf(peer)
-	if k.v.peer {
+	if k.victim.peer {
 		pids = append(pids, peer)
 	}
 	for _, guard := range guards {
-		if k.v.command {
+		if k.victim.command {
 			pids = append(pids, childrenOf(guard)...)
 		}
-		if k.v.guard && (k.v.peer || len(childrenOf(guard)) > 0) { // one without a COMMAND is replaced
+		if k.victim.guard && (k.victim.peer || len(childrenOf(guard)) > 0) { // one without a COMMAND is replaced
 			pids = append(pids, guard)
 		}
 	}
 	for _, pid := range pids {
 		_ = syscall.Kill(pid, syscall.SIGKILL)
 	}
-	return len(pids) > 0 || !runs(peer)
+	return len(pids) > 0 || !isRunning(peer)
 }
 
 // lastAlive returns when a lock on the file was seen last before next ended; the
 // zero time if it never was.
-func (k kill) lastAlive(file string, next *process) (last time.Time) {
+func (k killRound) lastAlive(file string, next *process) (last time.Time) {
 	f, err := os.Open(file)
 	if err != nil {
 		k.t.Fatal(err)
@@ -249,7 +249,7 @@ func (k kill) lastAlive(file string, next *process) (last time.Time) {
 	defer f.Close()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	patience := time.After(10 * killTTL)
+	timeout := time.After(10 * killTTL)
 	for {
 		if syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil {
 			last = time.Now()
@@ -259,7 +259,7 @@ func (k kill) lastAlive(file string, next *process) (last time.Time) {
 		select {
 		case <-next.ended:
 			return last
-		case <-patience:
+		case <-timeout:
 			k.t.Fatalf("%s: the next one does not end", k.name)
 		case <-tick.C:
 		}

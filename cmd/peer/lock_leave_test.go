@@ -85,20 +85,20 @@ func TestLockRenewedWhileItStarts(t *testing.T) {
 	}
 	granted := held.Deadline()
 	eventually(t, "it is renewed", func() bool { return held.Deadline().After(granted) })
-	early := &renewedLate{Lock: held, before: time.Now().Add(4 * time.Second)} // the next renewal is after 5 s
+	early := &staleDeadlineLock{Lock: held, before: time.Now().Add(4 * time.Second)} // the next renewal is after 5 s
 	j := shellJob("demo", "sleep 5; exit 3")
 	if code, _ := exit.CodeOf(j.Run(t.Context(), early, runner.Control{})); code != 3 {
 		t.Errorf("COMMAND ended with %d, the lock with %v", code, held.Err())
 	}
 }
 
-// renewedLate is a lock that has older deadlines the first time that it is asked.
-type renewedLate struct {
+// staleDeadlineLock is a lock that has older deadlines the first time that it is asked.
+type staleDeadlineLock struct {
 	*lockclient.Lock
 	before time.Time
 }
 
-func (l *renewedLate) Deadlines(grace time.Duration) lockclient.Deadlines {
+func (l *staleDeadlineLock) Deadlines(grace time.Duration) lockclient.Deadlines {
 	if old := l.before; !old.IsZero() {
 		l.before = time.Time{}
 		return lockclient.Deadlines{Term: old, Kill: old, Hold: old}

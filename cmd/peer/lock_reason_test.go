@@ -17,8 +17,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// bothWays runs test with a Redis of its own, directly and through an agent. lock prepares `peer lock`.
-func bothWays(t *testing.T, test func(t *testing.T, r *testredis.Server, lock func(args ...string) *process)) {
+// runDirectAndViaAgent runs test with a Redis of its own, directly and through an agent. lock prepares `peer lock`.
+func runDirectAndViaAgent(t *testing.T, test func(t *testing.T, r *testredis.Server, lock func(args ...string) *process)) {
 	slow.Test(t)
 	t.Parallel()
 	for _, way := range []string{"redis", "agent"} {
@@ -27,15 +27,15 @@ func bothWays(t *testing.T, test func(t *testing.T, r *testredis.Server, lock fu
 			r := testredis.Start(t)
 			lock := func(args ...string) *process { return peerLock(t, r, args...) }
 			if way == "agent" {
-				addr := lockAgent(t, r)
-				lock = func(args ...string) *process { return peerLock(t, r, args...).through(addr) }
+				addr := startLockAgent(t, r)
+				lock = func(args ...string) *process { return peerLock(t, r, args...).viaAgent(addr) }
 			}
 			test(t, r, lock)
 		})
 	}
 }
 
-func (p *process) says(text string) func() bool {
+func (p *process) stderrContains(text string) func() bool {
 	return func() bool { return strings.Contains(p.errOut.String(), text) }
 }
 
@@ -55,17 +55,17 @@ func needReplicas(t *testing.T, r *testredis.Server, n int) {
 
 // Without a terminal, the holder and a waiter both say what Redis refuses.
 func TestLockNamesTheRefusal(t *testing.T) {
-	bothWays(t, func(t *testing.T, r *testredis.Server, lock func(...string) *process) {
+	runDirectAndViaAgent(t, func(t *testing.T, r *testredis.Server, lock func(...string) *process) {
 		c := lockClient(t, r)
 		holder := lock("--ttl", "3s", "demo", "--", "sh", "-c", "echo in; exec sleep 60").start()
 		eventually(t, "it runs", func() bool { return holder.out.Len() > 0 })
 		waiter := lock("--ttl", "3s", "demo", "--", "true").start()
 		eventually(t, "it waits", func() bool { return len(inspect(t, c, "demo").Waiters) == 1 })
 		needReplicas(t, r, 1)
-		if got := holder.code(); got != exit.Lost || !holder.says("too few replicas")() || strings.Count(holder.errOut.String(), "\n") != 1 {
+		if got := holder.code(); got != exit.Lost || !holder.stderrContains("too few replicas")() || strings.Count(holder.errOut.String(), "\n") != 1 {
 			t.Errorf("the holder: got %d: %s", got, &holder.errOut)
 		}
-		eventually(t, "the waiter says why", waiter.says("too few replicas"))
+		eventually(t, "the waiter says why", waiter.stderrContains("too few replicas"))
 		needReplicas(t, r, 0)
 		if got := waiter.code(); got != 0 || strings.Count(waiter.errOut.String(), "\n") != 2 {
 			t.Errorf("the waiter: got %d: %s", got, &waiter.errOut)
@@ -75,11 +75,11 @@ func TestLockNamesTheRefusal(t *testing.T) {
 
 // Also a short wait asks again after a refusal that passes.
 func TestLockShortWaitAsksAgain(t *testing.T) {
-	bothWays(t, func(t *testing.T, r *testredis.Server, lock func(...string) *process) {
+	runDirectAndViaAgent(t, func(t *testing.T, r *testredis.Server, lock func(...string) *process) {
 		needReplicas(t, r, 1)
 		for wait, want := range map[string]bool{"0": false, "1s": true} {
 			p := lock("--wait", wait, "demo", "--", "true")
-			if got := p.run(); got != exit.Unavailable || p.says("retrying")() != want || !p.says("too few replicas")() {
+			if got := p.run(); got != exit.Unavailable || p.stderrContains("retrying")() != want || !p.stderrContains("too few replicas")() {
 				t.Errorf("--wait %s: got %d: %s", wait, got, &p.errOut)
 			}
 		}
@@ -88,7 +88,7 @@ func TestLockShortWaitAsksAgain(t *testing.T) {
 
 // The time is in Redis while COMMAND runs, so it does not depend on the release.
 func TestLockAtLeastIsStoredFirst(t *testing.T) {
-	bothWays(t, func(t *testing.T, r *testredis.Server, lock func(...string) *process) {
+	runDirectAndViaAgent(t, func(t *testing.T, r *testredis.Server, lock func(...string) *process) {
 		p := lock("--at-least", "10m", "demo", "--", "sh", "-c", "echo in; exec sleep 60").start()
 		eventually(t, "it runs", func() bool { return p.out.Len() > 0 })
 		if left := inspect(t, lockClient(t, r), "demo").ExpiresIn; left < 9*time.Minute {
@@ -102,7 +102,7 @@ func TestLocksOfAnotherPrefix(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.Start(t)
-	addr := lockAgent(t, r)
+	addr := startLockAgent(t, r)
 	peer := func(prefix string, args ...string) *process {
 		p := peerLock(t, r)
 		p.Args = append([]string{"peer"}, args...)

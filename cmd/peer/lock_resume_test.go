@@ -26,13 +26,13 @@ import (
 
 // A restartedAgent is a process of peer agent that comes back at the same addresses.
 type restartedAgent struct {
-	t      *testing.T
-	redis  *testredis.Server
-	locks  *lockclient.Client
-	socket string
-	addr   string
-	client *api.Client
-	now    *process
+	t       *testing.T
+	redis   *testredis.Server
+	locks   *lockclient.Client
+	socket  string
+	addr    string
+	client  *api.Client
+	current *process
 }
 
 func startRestartedAgent(t *testing.T) *restartedAgent {
@@ -49,20 +49,20 @@ func startRestartedAgent(t *testing.T) *restartedAgent {
 
 func (a *restartedAgent) start() {
 	a.t.Helper()
-	a.now = peerLock(a.t, a.redis)
-	a.now.Args = []string{"peer", "agent", "--bind", "127.0.0.1:0", "--http", a.addr, "--socket", a.socket}
-	a.now.start()
-	a.holds(0, "the agent answers")
+	a.current = peerLock(a.t, a.redis)
+	a.current.Args = []string{"peer", "agent", "--bind", "127.0.0.1:0", "--http", a.addr, "--socket", a.socket}
+	a.current.start()
+	a.awaitHeld(0, "the agent answers")
 }
 
-func (a *restartedAgent) end(s syscall.Signal) {
+func (a *restartedAgent) stop(s syscall.Signal) {
 	a.t.Helper()
-	_ = a.now.Process.Signal(s)
-	a.now.code()
+	_ = a.current.Process.Signal(s)
+	a.current.code()
 }
 
-// holds waits until the agent holds at least n locks.
-func (a *restartedAgent) holds(n int, what string) {
+// awaitHeld waits until the agent holds at least n locks.
+func (a *restartedAgent) awaitHeld(n int, what string) {
 	a.t.Helper()
 	eventually(a.t, what, func() bool {
 		status, err := a.client.Status(a.t.Context())
@@ -72,12 +72,12 @@ func (a *restartedAgent) holds(n int, what string) {
 
 // gatedJob is a COMMAND that writes down its fence, and exits with 7 when its gate is opened.
 type gatedJob struct {
-	fences diary
+	fences lineLog
 	gate   string
 }
 
 func newGatedJob(t *testing.T) gatedJob {
-	return gatedJob{newDiary(t), filepath.Join(t.TempDir(), "gate")}
+	return gatedJob{newLineLog(t), filepath.Join(t.TempDir(), "gate")}
 }
 
 func (j gatedJob) command() []string {
@@ -111,7 +111,7 @@ func TestLockOutlivesRestartsOfTheAgent(t *testing.T) {
 		job := newGatedJob(t)
 		args := slices.Concat(kind.flags, []string{"--ttl", "1m", kind.name, "--"}, job.command())
 		jobs = append(jobs, job)
-		holders = append(holders, peerLock(t, nil, args...).through(kind.addr).start())
+		holders = append(holders, peerLock(t, nil, args...).viaAgent(kind.addr).start())
 		job.fences.await(1)
 		go func() {
 			if _, err := a.locks.Acquire(t.Context(), kind.name); err == nil {
@@ -121,9 +121,9 @@ func TestLockOutlivesRestartsOfTheAgent(t *testing.T) {
 	}
 	// The first restart ends the connections, and the others the renewals.
 	for _, s := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM, syscall.SIGKILL} {
-		a.end(s)
+		a.stop(s)
 		a.start()
-		a.holds(len(kinds), "the holds are resumed after "+s.String())
+		a.awaitHeld(len(kinds), "the holds are resumed after "+s.String())
 	}
 	if len(bystanders) > 0 {
 		t.Fatalf("a bystander has got the lock %s", <-bystanders)
@@ -153,9 +153,9 @@ func TestCommandEndsWhileTheAgentIsAway(t *testing.T) {
 	a := startRestartedAgent(t)
 	for _, returns := range []bool{true, false} {
 		job := newGatedJob(t)
-		p := peerLock(t, nil, append([]string{"--ttl", "1m", "demo", "--"}, job.command()...)...).through(a.socket).start()
+		p := peerLock(t, nil, append([]string{"--ttl", "1m", "demo", "--"}, job.command()...)...).viaAgent(a.socket).start()
 		job.fences.await(1)
-		a.end(syscall.SIGTERM)
+		a.stop(syscall.SIGTERM)
 		job.open()
 		eventually(t, "COMMAND has ended", func() bool { return len(childrenOf(p.Process.Pid)) == 0 })
 		if returns {
@@ -178,16 +178,16 @@ func TestWholeGraceIfNoAgentReturns(t *testing.T) {
 		t.Run(s.String(), func(t *testing.T) {
 			t.Parallel()
 			a := startRestartedAgent(t)
-			d := newDiary(t)
+			d := newLineLog(t)
 			p := peerLock(t, nil, "--ttl", "6s", "--grace", "2s", "demo", "--", "sh", "-c",
-				`trap 'sleep 0.6; echo clean >>"$0"' TERM; echo $$ >>"$0"; while :; do sleep 0.1; done`, d.path).through(a.socket).start()
+				`trap 'sleep 0.6; echo clean >>"$0"' TERM; echo $$ >>"$0"; while :; do sleep 0.1; done`, d.path).viaAgent(a.socket).start()
 			pid := d.await(1)
-			a.end(s)
+			a.stop(s)
 			if _, err := a.locks.Acquire(t.Context(), "demo"); err != nil {
 				t.Fatal(err)
 			}
-			if runs(pid) || !slices.Contains(d.lines(), "clean") {
-				t.Errorf("when the next has the lock, COMMAND runs: %v, and has written %v", runs(pid), d.lines())
+			if isRunning(pid) || !slices.Contains(d.lines(), "clean") {
+				t.Errorf("when the next has the lock, COMMAND runs: %v, and has written %v", isRunning(pid), d.lines())
 			}
 			if got := p.code(); got != exit.Lost || !strings.Contains(p.errOut.String(), api.ReasonNoAgent) {
 				t.Errorf("got code %d, want %d: %s", got, exit.Lost, &p.errOut)
@@ -202,12 +202,12 @@ func TestResumedLockTakenByForce(t *testing.T) {
 	t.Parallel()
 	a := startRestartedAgent(t)
 	job := newGatedJob(t)
-	p := peerLock(t, nil, append([]string{"--ttl", "1h", "demo", "--"}, job.command()...)...).through(a.socket).start()
+	p := peerLock(t, nil, append([]string{"--ttl", "1h", "demo", "--"}, job.command()...)...).viaAgent(a.socket).start()
 	job.fences.await(1)
-	a.end(syscall.SIGKILL)
+	a.stop(syscall.SIGKILL)
 	eventually(t, "the agent's subscription has ended", func() bool { return a.redis.Listeners() == 0 })
 	a.start()
-	a.holds(1, "the hold is resumed")
+	a.awaitHeld(1, "the hold is resumed")
 	eventually(t, "the agent listens", func() bool { return a.redis.Listeners() > 0 })
 	if _, err := a.locks.ForceRelease(t.Context(), "demo"); err != nil {
 		t.Fatal(err)
@@ -226,7 +226,7 @@ func TestLeaseIsResumedByItsUserOnly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.end(syscall.SIGKILL)
+	a.stop(syscall.SIGKILL)
 	a.start()
 	other, err := api.NewClient(a.addr)
 	if err != nil {
@@ -273,7 +273,7 @@ func TestLockEndsWithAProxy(t *testing.T) {
 		}
 	})
 	job := newGatedJob(t)
-	p := peerLock(t, nil, append([]string{"--ttl", "1h", "demo", "--"}, job.command()...)...).through(proxy.Addr().String()).start()
+	p := peerLock(t, nil, append([]string{"--ttl", "1h", "demo", "--"}, job.command()...)...).viaAgent(proxy.Addr().String()).start()
 	job.fences.await(1)
 	kill()
 	if got := p.code(); got != exit.Lost {
@@ -286,9 +286,9 @@ func TestShardsOutliveRestartsOfTheAgent(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	a := startRestartedAgent(t)
-	pids := newDiary(t)
+	pids := newLineLog(t)
 	p := peerElect(t, nil, "--ttl", "6s", "--grace", "100ms", "--shards", "2", "pool", "--", "sh", "-c", `echo $$ >>"$0"; exec sleep 600`, pids.path)
-	p.through(a.socket).start()
+	p.viaAgent(a.socket).start()
 	pids.await(2)
 	names := []string{"pool/0", "pool/1", api.RosterLock("pool")}
 	fences := func() (all []uint64) {
@@ -299,11 +299,11 @@ func TestShardsOutliveRestartsOfTheAgent(t *testing.T) {
 	}
 	before := fences()
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
-		a.end(s)
+		a.stop(s)
 		a.start()
-		a.holds(len(names), "the shards and the roster are resumed after "+s.String())
+		a.awaitHeld(len(names), "the shards and the roster are resumed after "+s.String())
 	}
-	if len(pids.lines()) != 2 || !runs(pids.await(1)) || !runs(pids.await(2)) {
+	if len(pids.lines()) != 2 || !isRunning(pids.await(1)) || !isRunning(pids.await(2)) {
 		t.Fatalf("the workers are %v, want the first two", pids.lines())
 	}
 	_ = syscall.Kill(pids.await(1), syscall.SIGKILL)
@@ -324,7 +324,7 @@ func TestShardsOutliveRestartsOfTheAgent(t *testing.T) {
 func TestExampleHTTPLockResumes(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	needLanguages(t)
+	requireInterpreters(t)
 	a := startRestartedAgent(t)
 	jobs := map[string]gatedJob{}
 	holders := map[string]*process{}
@@ -332,12 +332,12 @@ func TestExampleHTTPLockResumes(t *testing.T) {
 		for _, language := range []string{"python", "node"} {
 			name := language + "-" + s.String()
 			jobs[name] = newGatedJob(t)
-			holders[name] = script(t, a.addr, append([]string{language, name}, jobs[name].command()...)...).start()
+			holders[name] = httpLockClient(t, a.addr, append([]string{language, name}, jobs[name].command()...)...).start()
 			jobs[name].fences.await(1)
 		}
-		a.end(s)
+		a.stop(s)
 		a.start()
-		a.holds(len(jobs), "the holds are resumed after "+s.String())
+		a.awaitHeld(len(jobs), "the holds are resumed after "+s.String())
 	}
 	for _, job := range jobs {
 		job.open()

@@ -19,7 +19,7 @@ func TestSlots(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
-	socket, c, d := "unix://"+lockAgent(t, r), lockClient(t, r), newDiary(t)
+	socket, c, d := "unix://"+startLockAgent(t, r), lockClient(t, r), newLineLog(t)
 	direct := "--redis=redis://" + r.Addr()
 	agent := "--addr=" + socket
 	command := func(args ...string) *process {
@@ -48,7 +48,7 @@ func TestSlots(t *testing.T) {
 				t.Errorf("%s %s: code %d: %s", way, flag, code, text)
 			}
 		}
-		_, table, _ := runHere(t, nil, "locks", way)
+		_, table, _ := runInProcess(t, nil, "locks", way)
 		rows := strings.Split(strings.TrimSpace(table), "\n")[1:]
 		for i := range 2 {
 			if len(rows) != 2 || !strings.Contains(rows[i], fmt.Sprintf("/%d ", all[i].Process.Pid)) || !strings.HasSuffix(rows[i], fmt.Sprintf("%d of 2", i+1)) {

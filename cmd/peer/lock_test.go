@@ -29,29 +29,29 @@ import (
 type process struct {
 	*exec.Cmd
 	t           testing.TB
-	out, errOut printed
+	out, errOut syncBuffer
 	ended       chan struct{}
 }
 
-// printed is the output of a process. It may be read while that runs.
-type printed struct {
+// syncBuffer is the output of a process. It may be read while that runs.
+type syncBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (p *printed) Write(b []byte) (int, error) {
+func (p *syncBuffer) Write(b []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.text.Write(b)
 }
 
-func (p *printed) String() string {
+func (p *syncBuffer) String() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.text.String()
 }
 
-func (p *printed) Len() int { return len(p.String()) }
+func (p *syncBuffer) Len() int { return len(p.String()) }
 
 // peerLock prepares `peer lock ARGS` on r, in the test's directory.
 func peerLock(t testing.TB, r *testredis.Server, args ...string) *process {
@@ -126,11 +126,11 @@ func inspect(t testing.TB, c *lockclient.Client, name string) lockclient.Info {
 	return info
 }
 
-func holds(t testing.TB, path, want string) func() bool {
+func fileEquals(t testing.TB, path, want string) func() bool {
 	return func() bool { b, _ := os.ReadFile(path); return string(b) == want }
 }
 
-func number(t testing.TB, path string) int {
+func awaitNumber(t testing.TB, path string) int {
 	t.Helper()
 	n := 0
 	eventually(t, "a number in "+path, func() bool {
@@ -151,8 +151,8 @@ func stateOf(pid int) string {
 	return strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:]))[0]
 }
 
-// runs does not count a zombie, which runs nothing any more.
-func runs(pid int) bool { return !slices.Contains([]string{"", "Z", "X"}, stateOf(pid)) }
+// isRunning does not count a zombie, which runs nothing any more.
+func isRunning(pid int) bool { return !slices.Contains([]string{"", "Z", "X"}, stateOf(pid)) }
 
 func TestLockEndsAsCommandEnds(t *testing.T) {
 	t.Parallel()
@@ -231,7 +231,7 @@ func TestLockWithinItself(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
-	addr := lockAgent(t, r)
+	addr := startLockAgent(t, r)
 	for _, way := range []string{"redis", "agent"} {
 		for outer, want := range map[string]bool{
 			`exec peer lock between -- peer lock --wait 3s "$0" -- true`:                true,
@@ -241,7 +241,7 @@ func TestLockWithinItself(t *testing.T) {
 		} {
 			p := peerLock(t, r, way, "--", "sh", "-c", outer, way)
 			if way == "agent" {
-				p.through(addr)
+				p.viaAgent(addr)
 			}
 			got := p.run()
 			if said := strings.Count(p.errOut.String(), "take the lock only once"); got != exit.Timeout || (said == 1) != want {
@@ -459,14 +459,14 @@ func TestLockSignalWhileRunning(t *testing.T) {
 		out := filepath.Join(t.TempDir(), "out")
 		script := `trap 'echo got >>"$0"; test "$(wc -l <"$0")" = 3 && exit 7' INT TERM HUP QUIT USR1 USR2; echo ready >>"$0"; while :; do sleep 0.02; done`
 		p := peerLock(t, r, "demo", "--", "sh", "-c", script, out).start()
-		eventually(t, "COMMAND runs", holds(t, out, "ready\n"))
+		eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
 		_ = p.Process.Signal(s)
-		eventually(t, "the signal arrives", holds(t, out, "ready\ngot\n"))
+		eventually(t, "the signal arrives", fileEquals(t, out, "ready\ngot\n"))
 		_ = p.Process.Signal(s)
 		if got := p.code(); got != 7 {
 			t.Errorf("%v: got code %d: %s", s, got, &p.errOut)
 		}
-		if !holds(t, out, "ready\ngot\ngot\n")() {
+		if !fileEquals(t, out, "ready\ngot\ngot\n")() {
 			b, _ := os.ReadFile(out)
 			t.Errorf("%v: COMMAND noted %q", s, b)
 		}
@@ -528,22 +528,22 @@ func TestLockContendersInOrder(t *testing.T) {
 	}
 }
 
-// stubborn is a COMMAND that will not stop: it, a child and a grandchild in a
+// stubbornScript is a COMMAND that will not stop: it, a child and a grandchild in a
 // session of its own trap TERM. Each writes its process id into $0.
-const stubborn = `trap '' TERM INT HUP
+const stubbornScript = `trap '' TERM INT HUP
 setsid sh -c 'trap "" TERM INT HUP; echo $$ >$0/far; while :; do sleep 1; done' $0 &
 sh -c 'trap "" TERM INT HUP; echo $$ >$0/child; while :; do sleep 1; done' $0 &
 echo $$ >$0/command
 while :; do sleep 1; done`
 
-// family starts stubborn under a lock and returns its three processes.
-func family(t *testing.T, r *testredis.Server, flags ...string) (*process, []int) {
+// startStubborn starts stubborn under a lock and returns its three processes.
+func startStubborn(t *testing.T, r *testredis.Server, flags ...string) (*process, []int) {
 	t.Helper()
 	dir := t.TempDir()
-	p := peerLock(t, r, append(flags, "demo", "--", "sh", "-c", stubborn, dir)...)
+	p := peerLock(t, r, append(flags, "demo", "--", "sh", "-c", stubbornScript, dir)...)
 	p.Stdout, p.Stderr = nil, nil // its orphans must not keep a pipe of ours open
 	p.realTimeouts().start()
-	pids := []int{number(t, dir+"/command"), number(t, dir+"/child"), number(t, dir+"/far")}
+	pids := []int{awaitNumber(t, dir+"/command"), awaitNumber(t, dir+"/child"), awaitNumber(t, dir+"/far")}
 	t.Cleanup(func() {
 		for _, pid := range pids {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
@@ -552,8 +552,8 @@ func family(t *testing.T, r *testredis.Server, flags ...string) (*process, []int
 	return p, pids
 }
 
-// next waits for the lock and then notes, as its first act, which of pids run.
-func next(t *testing.T, r *testredis.Server, pids []int) *process {
+// startNextHolder waits for the lock and then notes, as its first act, which of pids run.
+func startNextHolder(t *testing.T, r *testredis.Server, pids []int) *process {
 	t.Helper()
 	script := `for p; do case $(cut -d' ' -f3 /proc/$p/stat 2>/dev/null) in ''|Z|X) ;; *) echo $p;; esac; done`
 	args := []string{"demo", "--", "sh", "-c", script, "sh"}
@@ -615,8 +615,8 @@ func TestLockDeadBeforeTheNext(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			r := testredis.StartAny(t)
-			p, pids := family(t, r, "--ttl", cmp.Or(c.ttl, "4s"), "--grace", "1s")
-			n := next(t, r, pids)
+			p, pids := startStubborn(t, r, "--ttl", cmp.Or(c.ttl, "4s"), "--grace", "1s")
+			n := startNextHolder(t, r, pids)
 			waiter := lockClient(t, r)
 			eventually(t, "the next one waits", func() bool { return len(inspect(t, waiter, "demo").Waiters) == 1 })
 			// And knows it, else it ends with the Redis: a waiter listens once it has its
@@ -646,7 +646,7 @@ func TestLockDeadBeforeTheNext(t *testing.T) {
 				t.Errorf("code %d, want %d", got, c.want)
 			}
 			for _, pid := range pids {
-				if runs(pid) {
+				if isRunning(pid) {
 					t.Errorf("%d runs on", pid)
 				}
 			}
@@ -670,7 +670,7 @@ func TestLockHandedOverIsWhole(t *testing.T) {
 	if err := l.Release(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "COMMAND runs", holds(t, out, "ready\n"))
+	eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
 	if left := inspect(t, c, "demo").ExpiresIn; left < 80*time.Second {
 		t.Errorf("COMMAND began with a lease of %v, want more than two thirds of 2 minutes", left)
 	}
@@ -684,12 +684,12 @@ func TestLockLostTermFirst(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "out")
 	p := peerLock(t, r, "--ttl", "9s", "--grace", "3s", "demo", "--", "sh", "-c",
 		`trap 'echo tidy >>"$0"; exit 0' TERM; echo ready >>"$0"; while :; do sleep 0.02; done`, out).realTimeouts().start()
-	eventually(t, "COMMAND runs", holds(t, out, "ready\n"))
+	eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
 	r.Cut()
 	if got := p.code(); got != exit.Lost {
 		t.Errorf("got code %d, want %d", got, exit.Lost)
 	}
-	if !holds(t, out, "ready\ntidy\n")() {
+	if !fileEquals(t, out, "ready\ntidy\n")() {
 		t.Error("COMMAND was not told in time")
 	}
 	if s := p.errOut.String(); !strings.Contains(s, "could not be renewed in time") || !strings.HasSuffix(s, "; COMMAND was stopped\n") {
@@ -702,7 +702,7 @@ func TestLockTakenByForce(t *testing.T) {
 	r := testredis.StartAny(t)
 	out := filepath.Join(t.TempDir(), "out")
 	p := peerLock(t, r, "--ttl", "10m", "demo", "--", "sh", "-c", `echo ready >"$0"; while :; do sleep 0.02; done`, out).start()
-	eventually(t, "COMMAND runs", holds(t, out, "ready\n"))
+	eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
 	unlock := peerLock(t, r)
 	unlock.Args = []string{"peer", "unlock", "demo", "--force"} // also behind the name
 	start := time.Now()
@@ -728,11 +728,11 @@ func TestLockKnownLossIsShort(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	dir := t.TempDir()
-	p := peerLock(t, r, "--ttl", "10m", "--grace", "4m", "demo", "--", "sh", "-c", stubborn, dir)
+	p := peerLock(t, r, "--ttl", "10m", "--grace", "4m", "demo", "--", "sh", "-c", stubbornScript, dir)
 	p.Stdout = nil
 	p.Stderr = nil
 	p.start()
-	pid := number(t, dir+"/command")
+	pid := awaitNumber(t, dir+"/command")
 	t.Cleanup(func() { _ = syscall.Kill(pid, syscall.SIGKILL) })
 	if _, err := lockClient(t, r).ForceRelease(context.Background(), "demo"); err != nil {
 		t.Fatal(err)
@@ -761,10 +761,10 @@ func TestLockEndsWithoutRedis(t *testing.T) {
 		t.Cleanup(r.Heal)
 		dir := t.TempDir()
 		p := peerLock(t, r, "--ttl", c.ttl, "--grace", "100ms", "demo", "--", "sh", "-c", c.script, dir).realTimeouts().start()
-		eventually(t, "COMMAND runs", holds(t, dir+"/ready", "\n"))
+		eventually(t, "COMMAND runs", fileEquals(t, dir+"/ready", "\n"))
 		r.Stall()
 		putFile(t, dir, "end", "")
-		if got := p.code(); got != c.code || !p.says(c.says)() {
+		if got := p.code(); got != c.code || !p.stderrContains(c.says)() {
 			t.Errorf("%s: got code %d, want %d and %q: %s", c.script, got, c.code, c.says, &p.errOut)
 		}
 		last, err := os.Stat(dir + "/last")
@@ -790,7 +790,7 @@ func TestLockStderrClosed(t *testing.T) {
 	p.realTimeouts().start()
 	pw.Close()
 	pr.Close()
-	eventually(t, "COMMAND runs", holds(t, out, "ready\n"))
+	eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
 	r.Cut()
 	if got := p.code(); got != exit.Lost {
 		t.Errorf("got code %d, want %d", got, exit.Lost)
@@ -824,7 +824,7 @@ func TestEndsByTheSignal(t *testing.T) {
 		{"elect", "office"},
 		{"watch", "--members"},
 	} {
-		d := newDiary(t)
+		d := newLineLog(t)
 		p := peerWatch(t, a, r)
 		p.Args = append(append([]string{"peer"}, args...), "--", "sh", "-c", `echo $$ >>"$0"; exec sleep 1000`, d.path)
 		p.start()

@@ -40,7 +40,7 @@ import (
 // its own, guard included. That is the binary in PEER_TEST_BINARY, or else this one.
 func TestMain(m *testing.M) {
 	os.Setenv("GORACE", "atexit_sleep_ms=0") // under the race detector every process would end a second late
-	heedSignals()
+	unignoreSignals()
 	binary := os.Getenv("PEER_TEST_BINARY")
 	// A Job that a test runs in this process starts this binary as its guard.
 	if binary == "" || os.Args[0] == guard.Name {
@@ -77,10 +77,10 @@ const (
 	longExitTimeout = "10s"
 )
 
-// heedSignals stops ignoring the signals that nohup, or a shell's background job,
+// unignoreSignals stops ignoring the signals that nohup, or a shell's background job,
 // ignores: every process started here would inherit that. The processes
 // themselves (peer, lock-guard) are left as they are started.
-func heedSignals() {
+func unignoreSignals() {
 	if !strings.HasSuffix(os.Args[0], ".test") {
 		return
 	}
@@ -178,19 +178,19 @@ func cmdAnswer(ts *testscript.TestScript, _ bool, args []string) {
 	status, err := strconv.Atoi(args[1])
 	ts.Check(err)
 	key := ts.Getenv("WORK")
-	v, _ := fakes.LoadOrStore(key, &fakeAgent{answers: map[string]fakeAnswer{}})
+	v, _ := fakeAgents.LoadOrStore(key, &fakeAgent{answers: map[string]fakeAnswer{}})
 	fake := v.(*fakeAgent)
 	fake.mu.Lock()
 	fake.answers[args[0]] = fakeAnswer{status, []byte(ts.ReadFile(args[2]))}
 	fake.mu.Unlock()
 	fake.once.Do(func() {
 		s := httptest.NewServer(fake)
-		ts.Defer(func() { s.CloseClientConnections(); s.Close(); fakes.Delete(key) })
+		ts.Defer(func() { s.CloseClientConnections(); s.Close(); fakeAgents.Delete(key) })
 		ts.Setenv("PEER_HTTP_ADDR", strings.TrimPrefix(s.URL, "http://"))
 	})
 }
 
-var fakes sync.Map
+var fakeAgents sync.Map
 
 type fakeAgent struct {
 	once    sync.Once

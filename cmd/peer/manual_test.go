@@ -141,7 +141,7 @@ func TestCommandsInTheDocumentation(t *testing.T) {
 		blocks, text := commandLines(page)
 		for i, line := range append(blocks, text...) {
 			seen++
-			if said := misunderstood(t, shellWords(line), i < len(blocks)); said != "" {
+			if said := usageErrorOf(t, shellWords(line), i < len(blocks)); said != "" {
 				t.Errorf("%s: peer %s\n%s", name, line, said)
 			}
 		}
@@ -151,10 +151,10 @@ func TestCommandsInTheDocumentation(t *testing.T) {
 	}
 }
 
-// misunderstood returns what peer finds wrong with a command line. Verbs that ask an
+// usageErrorOf returns what peer finds wrong with a command line. Verbs that ask an
 // agent run until they would. Of one that is not whole only the verb and the flags are
 // looked at.
-func misunderstood(t *testing.T, words []string, whole bool) string {
+func usageErrorOf(t *testing.T, words []string, complete bool) string {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -165,7 +165,7 @@ func misunderstood(t *testing.T, words []string, whole bool) string {
 			prepare(v.Commands)
 			asks := v.Flag("addr") != nil && !v.RunsCommand && !slices.Contains([]string{"debug", "doctor", "top"}, v.Name)
 			switch {
-			case !whole && v.Name != "help":
+			case !complete && v.Name != "help":
 				v.RunsCommand = false
 				v.Args = []cmdline.Arg{{Optional: true, Repeats: true}}
 				v.Run = func(*cmdline.Call) error { return nil }
@@ -181,11 +181,11 @@ func misunderstood(t *testing.T, words []string, whole bool) string {
 	}
 	prepare(app.Commands)
 	p := cmdline.Process{Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: io.Discard, Environ: []string{"PEER_HTTP_ADDR=127.0.0.1:1", "PEER_CONFIG=" + os.DevNull}}
-	wrong, ok := errors.AsType[*cmdline.UsageError](app.Run(ctx, p, words))
-	if !ok || !whole && strings.Contains(wrong.Error(), "needs a value") {
+	usageErr, ok := errors.AsType[*cmdline.UsageError](app.Run(ctx, p, words))
+	if !ok || !complete && strings.Contains(usageErr.Error(), "needs a value") {
 		return ""
 	}
-	return wrong.Error()
+	return usageErr.Error()
 }
 
 // The manual has each metric that an agent has, and no other, and so do the alerts.
@@ -225,9 +225,9 @@ func TestMetricsInTheManual(t *testing.T) {
 	}
 	page, _ := manual.Page("metrics")
 	have := names(string(body), `(?m)^# TYPE (peer_\w+)`)
-	told := names(page, "`(peer_\\w+)`")
-	if len(have) < 30 || !slices.Equal(have, told) {
-		t.Errorf("an agent has\n%s\nthe manual\n%s", strings.Join(have, "\n"), strings.Join(told, "\n"))
+	documented := names(page, "`(peer_\\w+)`")
+	if len(have) < 30 || !slices.Equal(have, documented) {
+		t.Errorf("an agent has\n%s\nthe manual\n%s", strings.Join(have, "\n"), strings.Join(documented, "\n"))
 	}
 	rules, err := os.ReadFile("examples/prometheus/alerts.yml")
 	if err != nil {
@@ -239,8 +239,8 @@ func TestMetricsInTheManual(t *testing.T) {
 		}
 	}
 	page, _ = manual.Page("alerts")
-	if rules, told := names(string(rules), `alert: (\w+)`), names(page, `(?m)^## (\w+)$`); !slices.Equal(rules, told) {
-		t.Errorf("the alerts are %q, the manual has %q", rules, told)
+	if rules, documented := names(string(rules), `alert: (\w+)`), names(page, `(?m)^## (\w+)$`); !slices.Equal(rules, documented) {
+		t.Errorf("the alerts are %q, the manual has %q", rules, documented)
 	}
 }
 
@@ -248,7 +248,7 @@ func TestMetricsInTheManual(t *testing.T) {
 // another agent.
 func TestFlagBeforeSubVerb(t *testing.T) {
 	for _, args := range [][]string{{"tags", "--addr", "127.0.0.1:1", "set", "a=b"}, {"services", "--addr", "127.0.0.1:1", "register", "web", "--port", "1"}} {
-		code, _, said := runHere(t, nil, args...)
+		code, _, said := runInProcess(t, nil, args...)
 		if code != exit.Usage || !strings.Contains(said, "--addr is before "+args[3]) {
 			t.Errorf("%q: got code %d, %s", args, code, said)
 		}

@@ -28,9 +28,9 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// awkward are valid as the name, the id or a tag of a service, and mean something else in a
+// awkwardNames are valid as the name, the id or a tag of a service, and mean something else in a
 // path, a query, a command line, a domain name or a page.
-var awkward = append(strings.Fields(`
+var awkwardNames = append(strings.Fields(`
 	web Web WEB Shop my_shop _web _tcp com.shop v1.2.3 a. .a -a a- -- - --help -h 0 10.0.0.1 null
 	. .. ... / // /a a/ a/b a//b a/../b ./a web/pass web/drain a\b % %2F %2e%2e %zz a+b a?b=c a#b a&b a;b a:b a,b a=b * @
 	" ' <b> &amp; {{.}} {name} $HOME é 日本語 İ K 🙂 traefik.enable=true urlprefix-/x,y
@@ -42,30 +42,30 @@ var awkwardAddrs = []string{
 	"a.node.peer", strings.Repeat("abcdefgh.", 28) + "z",
 }
 
-// entry is a registration with the name of its service.
-type entry struct {
+// serviceEntry is a registration with the name of its service.
+type serviceEntry struct {
 	name string
 	api.Registration
 }
 
-func (e entry) addr() string { return cmp.Or(e.Addr, "127.0.0.1") }
+func (e serviceEntry) addr() string { return cmp.Or(e.Addr, "127.0.0.1") }
 
-func (e entry) hostPort() string { return net.JoinHostPort(e.addr(), strconv.Itoa(int(e.Port))) }
+func (e serviceEntry) hostPort() string { return net.JoinHostPort(e.addr(), strconv.Itoa(int(e.Port))) }
 
-// entries uses each awkward text as name, id and tag, and joins some of them to further ones. No
+// generateEntries uses each awkward text as name, id and tag, and joins some of them to further ones. No
 // id may be the name of another service. Each entry has a port of its own.
-func entries(r *rand.Rand) (out []entry) {
+func generateEntries(r *rand.Rand) (out []serviceEntry) {
 	pick := func(from []string) string { return from[r.IntN(len(from))] }
-	texts := slices.Clone(awkward)
-	for len(texts) < len(awkward)+60 {
-		if s := pick(awkward) + pick([]string{"", "-", ".", "/", " "}) + pick(awkward); len(s) <= 255 && !slices.Contains(texts, s) {
+	texts := slices.Clone(awkwardNames)
+	for len(texts) < len(awkwardNames)+60 {
+		if s := pick(awkwardNames) + pick([]string{"", "-", ".", "/", " "}) + pick(awkwardNames); len(s) <= 255 && !slices.Contains(texts, s) {
 			texts = append(texts, s)
 		}
 	}
-	texts, ids := texts[:len(texts)-30], slices.Concat(awkward, texts[len(texts)-30:])
+	texts, ids := texts[:len(texts)-30], slices.Concat(awkwardNames, texts[len(texts)-30:])
 	tags := r.Perm(len(texts))
 	for i, name := range texts {
-		e := entry{name, api.Registration{ID: ids[i], Port: uint16(1000 + i), Addr: pick(awkwardAddrs), Tags: []string{texts[tags[i]]}}}
+		e := serviceEntry{name, api.Registration{ID: ids[i], Port: uint16(1000 + i), Addr: pick(awkwardAddrs), Tags: []string{texts[tags[i]]}}}
 		if tag := pick([]string{"blue", "Green", "v1.2", "udp"}); tag != e.Tags[0] {
 			e.Tags = append(e.Tags, tag)
 		}
@@ -87,7 +87,7 @@ func TestEveryInterfaceShowsWhatIsRegistered(t *testing.T) {
 		t.Fatal("PEER_TEST_SEED:", err)
 	}
 	r := rand.New(rand.NewPCG(seed, 0))
-	all := entries(r)
+	all := generateEntries(r)
 	serves := func(c *agent.Config) { c.DNS.Addr, c.Consul.Addr = "127.0.0.1:0", "127.0.0.1:0" }
 	a := startAgent(t, "a", serves)
 	b := startAgent(t, "b", func(c *agent.Config) { serves(c); c.Join = []string{a.GossipAddr()} })
@@ -113,7 +113,7 @@ func TestEveryInterfaceShowsWhatIsRegistered(t *testing.T) {
 			args = append(args, "--meta="+k+"="+v)
 		}
 		// Over TCP, like the others: the user who registers web at the socket also owns WEB.
-		code, _, said := runHere(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr()}, append(args, "--", e.name)...)
+		code, _, said := runInProcess(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr()}, append(args, "--", e.name)...)
 		if code != 0 || !api.HasDNSName(e.name) && !strings.Contains(said, "DNS clients") {
 			t.Errorf("register %+v: exit code %d, and it says %q", e, code, said)
 		}
@@ -128,13 +128,13 @@ func TestEveryInterfaceShowsWhatIsRegistered(t *testing.T) {
 
 	rows := serviceRow.FindAllStringSubmatch(fetchBody(t, "http://"+b.HTTPAddr()+"/"), -1)
 	warnings := a.Status(t.Context()).Warnings
-	for name, shows := range map[string]func(*testing.T, entry) bool{
-		"HTTP":         func(t *testing.T, e entry) bool { return httpShows(t, b, e) },
-		"command line": func(t *testing.T, e entry) bool { return commandsShow(t, b, e) },
-		"DNS":          func(t *testing.T, e entry) bool { return dnsShows(t, b, e) || warned(warnings, e.name) },
-		"Consul":       func(t *testing.T, e entry) bool { return consulShows(t, a, b, e) },
-		"Prometheus":   func(t *testing.T, e entry) bool { return prometheusShows(t, b, e) },
-		"page":         func(t *testing.T, e entry) bool { return pageShows(t, b, rows, e) },
+	for name, shows := range map[string]func(*testing.T, serviceEntry) bool{
+		"HTTP":         func(t *testing.T, e serviceEntry) bool { return httpShows(t, b, e) },
+		"command line": func(t *testing.T, e serviceEntry) bool { return commandsShow(t, b, e) },
+		"DNS":          func(t *testing.T, e serviceEntry) bool { return dnsShows(t, b, e) || hasDNSWarning(warnings, e.name) },
+		"Consul":       func(t *testing.T, e serviceEntry) bool { return consulShows(t, a, b, e) },
+		"Prometheus":   func(t *testing.T, e serviceEntry) bool { return prometheusShows(t, b, e) },
+		"page":         func(t *testing.T, e serviceEntry) bool { return pageShows(t, b, rows, e) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, e := range all {
@@ -146,14 +146,14 @@ func TestEveryInterfaceShowsWhatIsRegistered(t *testing.T) {
 	}
 
 	for _, e := range all {
-		peerSays(t, a, "drain", "--service="+e.ID)
-		peerSays(t, a, "undrain", "--service="+e.name)
-		peerSays(t, a, "services", "deregister", "--", e.ID)
+		peerOutput(t, a, "drain", "--service="+e.ID)
+		peerOutput(t, a, "undrain", "--service="+e.name)
+		peerOutput(t, a, "services", "deregister", "--", e.ID)
 	}
 	await(0)
 }
 
-func registerAsInConsul(t *testing.T, a *agent.Agent, e entry) {
+func registerAsInConsul(t *testing.T, a *agent.Agent, e serviceEntry) {
 	t.Helper()
 	body, err := json.Marshal(map[string]any{"Name": e.name, "ID": e.ID, "Address": e.Addr, "Port": e.Port, "Tags": e.Tags, "Meta": e.Meta})
 	if err != nil {
@@ -173,9 +173,9 @@ func registerAsInConsul(t *testing.T, a *agent.Agent, e entry) {
 	}
 }
 
-func peerSays(t *testing.T, a *agent.Agent, args ...string) string {
+func peerOutput(t *testing.T, a *agent.Agent, args ...string) string {
 	t.Helper()
-	code, out, said := runHere(t, []string{"PEER_HTTP_ADDR=" + a.Socket()}, args...)
+	code, out, said := runInProcess(t, []string{"PEER_HTTP_ADDR=" + a.Socket()}, args...)
 	if code != 0 {
 		t.Errorf("peer %.40q: exit code %d: %.300s", args, code, said)
 	}
@@ -196,13 +196,13 @@ func fetchBody(t *testing.T, address string) string {
 	return string(body)
 }
 
-// decoded returns the zero value for a body of another shape, which no entry matches.
-func decoded[T any](body string) (doc T) {
+// decodeJSON returns the zero value for a body of another shape, which no entry matches.
+func decodeJSON[T any](body string) (doc T) {
 	_ = json.Unmarshal([]byte(body), &doc)
 	return doc
 }
 
-func (e entry) is(g api.ServiceGroup) bool {
+func (e serviceEntry) matches(g api.ServiceGroup) bool {
 	if len(g.Instances) != 1 {
 		return false
 	}
@@ -210,10 +210,10 @@ func (e entry) is(g api.ServiceGroup) bool {
 	return g.Name == e.name && i.ID == e.ID && i.Addr == e.addr() && i.Port == e.Port && slices.Equal(i.Tags, e.Tags) && maps.Equal(i.Meta, e.Meta)
 }
 
-func httpShows(t *testing.T, a *agent.Agent, e entry) bool {
+func httpShows(t *testing.T, a *agent.Agent, e serviceEntry) bool {
 	c := agentClient(t, a)
 	g, err := c.Service(t.Context(), e.name, api.ServicesQuery{Tag: e.Tags[0]})
-	if err != nil || !e.is(g) {
+	if err != nil || !e.matches(g) {
 		return false
 	}
 	q := api.NextQuery{Service: e.name, ServiceTags: e.Tags}
@@ -229,22 +229,22 @@ func httpShows(t *testing.T, a *agent.Agent, e entry) bool {
 	return true
 }
 
-func commandsShow(t *testing.T, a *agent.Agent, e entry) bool {
-	doc := decoded[api.Services](peerSays(t, a, "services", "-o", "json", "--tag="+e.Tags[0], "--", e.name))
-	return len(doc.Services) == 1 && e.is(doc.Services[0]) &&
-		peerSays(t, a, "services", "-o", "name", "--tag="+e.Tags[0], "--", e.name) == e.name+"\n" &&
-		peerSays(t, a, "next", "--", e.name) == e.hostPort()+"\n"
+func commandsShow(t *testing.T, a *agent.Agent, e serviceEntry) bool {
+	doc := decodeJSON[api.Services](peerOutput(t, a, "services", "-o", "json", "--tag="+e.Tags[0], "--", e.name))
+	return len(doc.Services) == 1 && e.matches(doc.Services[0]) &&
+		peerOutput(t, a, "services", "-o", "name", "--tag="+e.Tags[0], "--", e.name) == e.name+"\n" &&
+		peerOutput(t, a, "next", "--", e.name) == e.hostPort()+"\n"
 }
 
-// warned reports whether a warning says that DNS may not find the service.
-func warned(warnings []api.Warning, service string) bool {
+// hasDNSWarning reports whether a warning says that DNS may not find the service.
+func hasDNSWarning(warnings []api.Warning, service string) bool {
 	return slices.ContainsFunc(warnings, func(w api.Warning) bool {
 		return strings.HasPrefix(w.Code, "service_") && strings.Contains(w.Text, strconv.Quote(service)) &&
 			(w.Code == "service_name" || !strings.HasSuffix(w.Text, strconv.Quote(service)))
 	})
 }
 
-func dnsShows(t *testing.T, a *agent.Agent, e entry) bool {
+func dnsShows(t *testing.T, a *agent.Agent, e serviceEntry) bool {
 	if !api.HasDNSName(e.name) {
 		return false
 	}
@@ -292,7 +292,7 @@ func dnsShows(t *testing.T, a *agent.Agent, e entry) bool {
 }
 
 // consulShows asks own, the member that runs e, and another.
-func consulShows(t *testing.T, own, other *agent.Agent, e entry) bool {
+func consulShows(t *testing.T, own, other *agent.Agent, e serviceEntry) bool {
 	type service struct {
 		ID, Service string
 		Port        uint16
@@ -305,23 +305,23 @@ func consulShows(t *testing.T, own, other *agent.Agent, e entry) bool {
 	get := func(a *agent.Agent, path string) string { return fetchBody(t, "http://"+a.ConsulAddr()+"/v1/"+path) }
 	// Consul's Go client leaves slashes in a name as they are; others escape them.
 	for _, escape := range []func(string) string{func(s string) string { return (&url.URL{Path: "/" + s}).EscapedPath()[1:] }, url.PathEscape} {
-		health := decoded[[]struct{ Service service }](get(other, "health/service/"+escape(e.name)+"?passing&tag="+url.QueryEscape(e.Tags[0])))
-		catalog := decoded[[]struct{ ServiceID string }](get(other, "catalog/service/"+escape(e.name)))
+		health := decodeJSON[[]struct{ Service service }](get(other, "health/service/"+escape(e.name)+"?passing&tag="+url.QueryEscape(e.Tags[0])))
+		catalog := decodeJSON[[]struct{ ServiceID string }](get(other, "catalog/service/"+escape(e.name)))
 		if len(health) != 1 || !is(health[0].Service) || len(catalog) != 1 || catalog[0].ServiceID != e.ID ||
-			!is(decoded[struct{ Service service }](get(own, "agent/health/service/id/"+escape(e.ID))).Service) {
+			!is(decodeJSON[struct{ Service service }](get(own, "agent/health/service/id/"+escape(e.ID))).Service) {
 			return false
 		}
 		// As in Consul, these are the paths of writes.
 		reserved := e.ID == "register" || strings.HasPrefix(e.ID, "deregister/")
-		if !reserved && !is(decoded[service](get(own, "agent/service/"+escape(e.ID)))) {
+		if !reserved && !is(decodeJSON[service](get(own, "agent/service/"+escape(e.ID)))) {
 			return false
 		}
 	}
-	return slices.Contains(decoded[map[string][]string](get(other, "catalog/services"))[e.name], e.Tags[0])
+	return slices.Contains(decodeJSON[map[string][]string](get(other, "catalog/services"))[e.name], e.Tags[0])
 }
 
-func prometheusShows(t *testing.T, a *agent.Agent, e entry) bool {
-	groups := decoded[[]struct {
+func prometheusShows(t *testing.T, a *agent.Agent, e serviceEntry) bool {
+	groups := decodeJSON[[]struct {
 		Targets []string
 		Labels  map[string]string
 	}](fetchBody(t, "http://"+a.HTTPAddr()+"/v1/sd/prometheus?service="+url.QueryEscape(e.name)))
@@ -341,7 +341,7 @@ func prometheusShows(t *testing.T, a *agent.Agent, e entry) bool {
 var serviceRow = regexp.MustCompile(`(?s)href="([^"]*\?service=[^"]*)" title="[^"]*">([^<]*)</a>(.*?)</tr>`)
 
 // pageShows looks for the row of e, and follows its link to the view of the service.
-func pageShows(t *testing.T, a *agent.Agent, rows [][]string, e entry) bool {
+func pageShows(t *testing.T, a *agent.Agent, rows [][]string, e serviceEntry) bool {
 	for _, m := range rows {
 		if html.UnescapeString(m[2]) != e.name {
 			continue

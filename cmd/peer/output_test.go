@@ -21,14 +21,14 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
-// hostile clears the screen, reverses the text, and has a character that needs two escapes.
-const hostile = "\u009b2J\u202e\x7f\U000e0041"
+// controlSequences clears the screen, reverses the text, and has a character that needs two escapes.
+const controlSequences = "\u009b2J\u202e\x7f\U000e0041"
 
 // textField finds the start of each string in JSON that is a value, and no time or schema.
 var textField = regexp.MustCompile(`("\w+":\[?")([^0-9"p]|p[^e])`)
 
-// hostileAgent returns the address of an agent that has hostile in almost every text.
-func hostileAgent(t *testing.T) string {
+// startControlSequenceAgent returns the address of an agent that has hostile in almost every text.
+func startControlSequenceAgent(t *testing.T) string {
 	redis := miniredis.RunT(t)
 	var socket string
 	startAgent(t, "a", func(c *agent.Config) {
@@ -45,7 +45,7 @@ func hostileAgent(t *testing.T) string {
 		ModifyResponse: func(r *http.Response) error {
 			b, err := firstEventOrAll(r)
 			r.Body.Close()
-			r.Body = io.NopCloser(bytes.NewReader(textField.ReplaceAll(b, []byte("${1}"+hostile+"${2}"))))
+			r.Body = io.NopCloser(bytes.NewReader(textField.ReplaceAll(b, []byte("${1}"+controlSequences+"${2}"))))
 			r.Header.Del("Content-Length")
 			return err
 		},
@@ -68,7 +68,7 @@ func firstEventOrAll(r *http.Response) (b []byte, err error) {
 
 func TestAnswersCannotControlTheTerminal(t *testing.T) {
 	t.Parallel()
-	env := []string{"PEER_HTTP_ADDR=" + hostileAgent(t)}
+	env := []string{"PEER_HTTP_ADDR=" + startControlSequenceAgent(t)}
 	commands := []string{"event,deploy"}
 	for _, verb := range []string{"status", "members", "services", "services web", "next", "next web", "next --explain", "rtt", "tags", "locks", "events --since 0 --no-follow", "logs", "health", "doctor", "keyring list", "config show --running"} {
 		for _, format := range []string{"table", "wide", "name", "json", "jsonl", "template={{json .}}"} {
@@ -79,7 +79,7 @@ func TestAnswersCannotControlTheTerminal(t *testing.T) {
 		commands = append(commands, strings.ReplaceAll(c, " ", ","))
 	}
 	for _, c := range commands {
-		code, stdout, stderr := runHere(t, env, strings.Split(c, ",")...)
+		code, stdout, stderr := runInProcess(t, env, strings.Split(c, ",")...)
 		if out := stdout + stderr; out != output.Clean(out) || code == exit.Usage {
 			t.Errorf("peer %s: exit %d, %.150q", c, code, out)
 		}
@@ -87,8 +87,8 @@ func TestAnswersCannotControlTheTerminal(t *testing.T) {
 }
 
 func TestJSONKeepsItsValue(t *testing.T) {
-	for _, text := range []string{hostile, `\` + hostile + `"`, "grün 日本 \ufffd", "\x9b2J"} {
-		body := []byte(`{"` + hostile + `":"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(text) + "\"}\n")
+	for _, text := range []string{controlSequences, `\` + controlSequences + `"`, "grün 日本 \ufffd", "\x9b2J"} {
+		body := []byte(`{"` + controlSequences + `":"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(text) + "\"}\n")
 		var want map[string]string
 		if err := json.Unmarshal(body, &want); err != nil {
 			t.Fatal(err)
@@ -100,7 +100,7 @@ func TestJSONKeepsItsValue(t *testing.T) {
 				t.Fatal(err)
 			}
 			var got map[string]string
-			if err := json.Unmarshal(out.Bytes(), &got); err != nil || got[hostile] != want[hostile] || out.String() != output.Clean(out.String()) {
+			if err := json.Unmarshal(out.Bytes(), &got); err != nil || got[controlSequences] != want[controlSequences] || out.String() != output.Clean(out.String()) {
 				t.Errorf("%q as %s: got %q, %v", text, kind, &out, err)
 			}
 		}
@@ -111,7 +111,7 @@ func TestLogCannotControlTheTerminal(t *testing.T) {
 	for _, format := range []string{"text", "json"} {
 		var out strings.Builder
 		p := &output.Printer{Stderr: &out}
-		p.Logger("", format == "json").Info("http request", "path", "/"+hostile)
+		p.Logger("", format == "json").Info("http request", "path", "/"+controlSequences)
 		if s := out.String(); s != output.Clean(s) || !strings.Contains(s, "2J") {
 			t.Errorf("%s: got %q", format, s)
 		}

@@ -24,7 +24,7 @@ func TestJobsEndWithTheirContexts(t *testing.T) {
 	client := lockClient(t, r)
 	for way, host := range map[string]*locate.Locator{
 		"redis": {Config: os.DevNull, Flags: map[string][]string{"redis": {"redis://" + r.Addr()}}},
-		"agent": {Addr: "unix://" + lockAgent(t, r)},
+		"agent": {Addr: "unix://" + startLockAgent(t, r)},
 	} {
 		errYield := errors.New("yield")
 		var stops []func()
@@ -49,13 +49,13 @@ func TestJobsEndWithTheirContexts(t *testing.T) {
 			}
 			ended := make(chan error, 1)
 			go func() { ended <- j.Run(ctx, held, runner.Control{}) }()
-			eventually(t, name+" runs", holds(t, file, "runs\n"))
+			eventually(t, name+" runs", fileEquals(t, file, "runs\n"))
 			stops = append(stops, func() {
 				if len(ended) > 0 || inspect(t, client, name).Holder == nil {
 					t.Errorf("%s has ended before its context", name)
 				}
 				cancel(errYield)
-				if err := <-ended; !errors.Is(err, errYield) || !holds(t, file, "term\n")() {
+				if err := <-ended; !errors.Is(err, errYield) || !fileEquals(t, file, "term\n")() {
 					t.Errorf("%s: got %v, want the cause of the context after TERM", name, err)
 				}
 				for end := time.Now().Add(j.TTL / 2); inspect(t, client, name).Holder != nil; time.Sleep(5 * time.Millisecond) {

@@ -29,7 +29,7 @@ type session struct {
 	env    []string
 	dir    string
 	screen map[string]*screen
-	told   map[string]int // how much of a screen is in out
+	copied map[string]int // how much of a screen is in out
 	last   string         // who began the last command
 	out    strings.Builder
 }
@@ -50,7 +50,7 @@ exec sleep 600
 func newSession(t *testing.T) *session {
 	t.Helper()
 	r := testredis.Start(t)
-	s := &session{t: t, redis: r, dir: t.TempDir(), screen: map[string]*screen{}, told: map[string]int{}}
+	s := &session{t: t, redis: r, dir: t.TempDir(), screen: map[string]*screen{}, copied: map[string]int{}}
 	cfg := agent.DefaultConfig()
 	cfg.Name, cfg.Bind, cfg.HTTP.Addr, cfg.Redis.URL = "a", "127.0.0.1:0", "127.0.0.1:0", "redis://"+r.Addr()
 	a, err := agent.Start(cfg)
@@ -84,23 +84,23 @@ func (s *session) start(host, command string) {
 	cmd := exec.Command("sh", "-c", line)
 	cmd.Dir = s.dir
 	cmd.Env = append(slices.Clone(s.env), "PEER_NAME="+host)
-	s.screen[host] = open(s.t, cmd)
-	s.told[host] = 0
+	s.screen[host] = openTerminal(s.t, cmd)
+	s.copied[host] = 0
 	s.last = host
 	fmt.Fprintf(&s.out, "%s$ %s\n", host, command)
 }
 
-// tell writes down what the terminal of host shows since it was last looked at,
+// copyOutput writes down what the terminal of host shows since it was last looked at,
 // up to upTo, or all.
-func (s *session) tell(host string, upTo int) {
+func (s *session) copyOutput(host string, upTo int) {
 	text := s.screen[host].all()
 	if upTo >= 0 {
 		if i := strings.IndexByte(text[upTo:], '\n'); i >= 0 {
 			text = text[:upTo+i+1]
 		}
 	}
-	news := strings.ReplaceAll(text[s.told[host]:], "\r\n", "\n")
-	s.told[host] = len(text)
+	news := strings.ReplaceAll(text[s.copied[host]:], "\r\n", "\n")
+	s.copied[host] = len(text)
 	if news != "" && !strings.HasSuffix(news, "\n") {
 		news += "\n"
 	}
@@ -122,11 +122,11 @@ func (s *session) label(host, text string) string {
 // await waits until the terminal of host shows text, with the line that it is in.
 func (s *session) await(host, text string) {
 	s.t.Helper()
-	from := s.told[host]
+	from := s.copied[host]
 	for end := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
 		all := s.screen[host].all()
 		if i := strings.Index(all[from:], text); i >= 0 && strings.Contains(all[from+i:], "\n") {
-			s.tell(host, from+i)
+			s.copyOutput(host, from+i)
 			return
 		}
 		if time.Now().After(end) {
@@ -145,7 +145,7 @@ func (s *session) end(host string) {
 		s.t.Fatalf("%s: does not end; it shows %q. So far:\n%s", host, p.all(), s.out.String())
 	}
 	p.drain()
-	s.tell(host, -1)
+	s.copyOutput(host, -1)
 	fmt.Fprint(&s.out, s.label(host, fmt.Sprintf("[exit %d]\n", p.code())))
 	delete(s.screen, host)
 }
@@ -188,9 +188,9 @@ var (
 	sessionGap   = regexp.MustCompile(` {2,}`)
 )
 
-// normal takes out of a transcript what differs each time. Fences are numbered by
+// normalizedTranscript takes out of a transcript what differs each time. Fences are numbered by
 // their size: that they rise shows.
-func (s *session) normal() string {
+func (s *session) normalizedTranscript() string {
 	text := strings.ReplaceAll(s.out.String(), s.redis.Addr(), "127.0.0.1:6379")
 	text = sessionPID.ReplaceAllString(text, "${1}PID")
 	fences := sessionFence.FindAllString(text, -1)
@@ -218,7 +218,7 @@ func TestLockSession(t *testing.T) {
 			s.play(line)
 		}
 	}
-	got := strings.TrimSpace(s.normal()) + "\n"
+	got := strings.TrimSpace(s.normalizedTranscript()) + "\n"
 	const golden = "testdata/session/lock.golden"
 	if *update {
 		if err := os.WriteFile(golden, []byte(got), 0o644); err != nil {

@@ -36,8 +36,8 @@ type screen struct {
 	read  int // what expect has gone past
 }
 
-// open starts cmd as the leader of a session with a terminal of its own.
-func open(t testing.TB, cmd *exec.Cmd) *screen {
+// openTerminal starts cmd as the leader of a session with a terminal of its own.
+func openTerminal(t testing.TB, cmd *exec.Cmd) *screen {
 	t.Helper()
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
@@ -160,7 +160,7 @@ const (
 func TestLockTerminalCommandReads(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
-	s := open(t, peerLock(t, r, "demo", "--", "sh", "-c", `echo ready; read x; echo "got:$x"; stty -a >/dev/null || echo no terminal; exit 4`).Cmd)
+	s := openTerminal(t, peerLock(t, r, "demo", "--", "sh", "-c", `echo ready; read x; echo "got:$x"; stty -a >/dev/null || echo no terminal; exit 4`).Cmd)
 	s.expect("ready")
 	s.enter("hello\n")
 	s.expect("got:hello")
@@ -174,7 +174,7 @@ func TestLockTerminalCommandReads(t *testing.T) {
 func TestLockTerminalFromTheStart(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	s := shell(t, testredis.StartAny(t))
+	s := openShell(t, testredis.StartAny(t))
 	const n = 40
 	// Of what follows the name in brackets, the 3rd is its group, the 6th that
 	// which has the terminal.
@@ -197,7 +197,7 @@ func TestLockTerminalIsGivenBack(t *testing.T) {
 	p := peerLock(t, testredis.StartAny(t))
 	p.Path = "/bin/sh"
 	p.Args = []string{"sh", "-c", `peer lock demo -- "$0"; echo "code=$?"; read x; echo "got:$x"`, bad}
-	s := open(t, p.Cmd)
+	s := openTerminal(t, p.Cmd)
 	s.expect("code=127")
 	s.enter("hello\n")
 	s.expect("got:hello")
@@ -208,7 +208,7 @@ func TestLockTerminalIsGivenBack(t *testing.T) {
 func TestLockTerminalInterrupt(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
-	s := open(t, peerLock(t, r, "demo", "--", "sh", "-c", `n=0; trap 'n=$((n+1)); echo "int $n"' INT; trap 'exit 5' TERM; echo ready; while :; do sleep 0.05; done`).Cmd)
+	s := openTerminal(t, peerLock(t, r, "demo", "--", "sh", "-c", `n=0; trap 'n=$((n+1)); echo "int $n"' INT; trap 'exit 5' TERM; echo ready; while :; do sleep 0.05; done`).Cmd)
 	s.expect("ready")
 	s.enter(keyInterrupt)
 	s.expect("int 1")
@@ -220,7 +220,7 @@ func TestLockTerminalInterrupt(t *testing.T) {
 	}
 	// By exec: a shell that forks at that very moment (dash) keeps ^C to itself,
 	// with or without us.
-	s = open(t, peerLock(t, r, "demo", "--", "sh", "-c", `echo ready; exec sleep 60`).Cmd)
+	s = openTerminal(t, peerLock(t, r, "demo", "--", "sh", "-c", `echo ready; exec sleep 60`).Cmd)
 	s.expect("ready")
 	s.enter(keyInterrupt)
 	if got := s.code(); got != 130 {
@@ -254,7 +254,7 @@ func TestTerminalInterruptEndsScript(t *testing.T) {
 			if err := os.WriteFile(script, []byte(c.command+"\necho next step\n"), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			s := shell(t, r)
+			s := openShell(t, r)
 			for _, run := range []string{"bash " + script, "sh " + script, "for i in 1 2; do bash " + script + "; done", ". " + script} {
 				s.enter(run + "\n")
 				s.expect(c.ready)
@@ -279,20 +279,20 @@ func TestLockTerminalShowsTheQueue(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := open(t, peerLock(t, r, "demo", "--", "echo", "in").Cmd)
+	s := openTerminal(t, peerLock(t, r, "demo", "--", "echo", "in").Cmd)
 	s.expect(fmt.Sprintf("peer lock: demo is held by test (pid %d, ", os.Getpid()))
 	s.expect("1st in line")
 	if err := held.Release(context.Background()); err != nil {
 		t.Fatal(err)
 	}
 	s.expect("in")
-	s = open(t, peerLock(t, r, "demo", "--", "echo", "in").Cmd)
+	s = openTerminal(t, peerLock(t, r, "demo", "--", "echo", "in").Cmd)
 	s.expect("in")
 	held, err = lockClient(t, r).Acquire(context.Background(), "demo")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s = open(t, peerLock(t, r, "demo", "--", "echo", "in").Cmd)
+	s = openTerminal(t, peerLock(t, r, "demo", "--", "echo", "in").Cmd)
 	s.expect("1st in line")
 	s.enter(keyInterrupt)
 	if got := s.code(); got != 130 {
@@ -311,7 +311,7 @@ func TestLockTerminalRedisGone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := open(t, peerLock(t, r, "demo", "--", "echo", "in").Cmd)
+	s := openTerminal(t, peerLock(t, r, "demo", "--", "echo", "in").Cmd)
 	s.expect("1st in line")
 	r.Cut()
 	s.expect("cannot get demo, retrying")
@@ -330,8 +330,8 @@ func TestLockTerminalRedisGone(t *testing.T) {
 	}
 }
 
-// shell is an interactive shell with job control in a terminal.
-func shell(t *testing.T, r *testredis.Server) *screen {
+// openShell is an interactive shell with job control in a terminal.
+func openShell(t *testing.T, r *testredis.Server) *screen {
 	t.Helper()
 	bash, err := exec.LookPath("bash")
 	if err != nil {
@@ -341,14 +341,14 @@ func shell(t *testing.T, r *testredis.Server) *screen {
 	p.Path = bash
 	p.Args = []string{"bash", "--norc", "--noprofile", "-i"}
 	p.Env = append(p.Env, "PS1=$ ", "TERM=dumb", "HISTFILE=")
-	s := open(t, p.Cmd)
+	s := openTerminal(t, p.Cmd)
 	s.expect("$ ")
 	return s
 }
 
 func TestLockTerminalSuspend(t *testing.T) {
 	t.Parallel()
-	s := shell(t, testredis.StartAny(t))
+	s := openShell(t, testredis.StartAny(t))
 	s.enter("peer lock demo -- sh -c 'echo rea\"\"dy; read x; echo \"got:$x\"; exit 6'\n")
 	s.expect("ready")
 	s.enter(keySuspend)
@@ -376,7 +376,7 @@ func TestLockTerminalSuspend(t *testing.T) {
 // A COMMAND that ends in the background leaves the terminal to the program that has it.
 func TestLockTerminalInTheBackground(t *testing.T) {
 	t.Parallel()
-	s := shell(t, testredis.StartAny(t))
+	s := openShell(t, testredis.StartAny(t))
 	s.enter("{ peer lock demo -- true; echo en\"\"ded; } & cat\n")
 	s.expect("ended")
 	for _, line := range []string{"one", "two"} {
@@ -392,7 +392,7 @@ func TestLockTerminalInTheBackground(t *testing.T) {
 // A COMMAND that is continued by bg leaves the terminal to the shell.
 func TestLockTerminalContinuedInTheBackground(t *testing.T) {
 	t.Parallel()
-	s := shell(t, testredis.StartAny(t))
+	s := openShell(t, testredis.StartAny(t))
 	s.enter(`peer lock demo -- sh -c 'kill -TSTP $$; read -r l </proc/self/stat; set -- ${l##*\) }; echo "foreground=$(($3 == $6))"'` + "\n")
 	s.expect("Stopped")
 	s.enter("bg; wait; exit\n")
@@ -407,7 +407,7 @@ func TestLockTerminalSuspendScript(t *testing.T) {
 	if err := os.WriteFile(script, []byte(`peer lock demo -- sh -c 'echo ready; for i in 1 2; do read x; echo "got:$x"; done; exit 6'; echo "code=$?"`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := shell(t, testredis.StartAny(t))
+	s := openShell(t, testredis.StartAny(t))
 	s.enter("sh " + script + "\n")
 	s.expect("ready")
 	for range 2 {
@@ -430,7 +430,7 @@ func TestLockTerminalSuspendWithoutShell(t *testing.T) {
 	p := peerLock(t, testredis.StartAny(t))
 	p.Path = "/bin/sh"
 	p.Args = []string{"sh", "-c", `peer lock demo -- sh -c 'echo ready; read x; echo "got:$x"'; echo "code=$?"`}
-	s := open(t, p.Cmd)
+	s := openTerminal(t, p.Cmd)
 	s.expect("ready")
 	s.enter(keySuspend)
 	s.enterUntil("on\n", "got:")
@@ -441,7 +441,7 @@ func TestLockTerminalSuspendWithoutShell(t *testing.T) {
 // ^Z stops nothing in a job that ignores it, such as a shell that waits for $(peer lock …).
 func TestLockTerminalSuspendIsIgnored(t *testing.T) {
 	t.Parallel()
-	s := shell(t, testredis.StartAny(t))
+	s := openShell(t, testredis.StartAny(t))
 	s.enter(`(trap '' TSTP; peer lock demo -- sh -c 'echo rea""dy; read x; echo "got:$x"'; echo "code=$?")` + "\n")
 	s.expect("ready")
 	s.enter(keySuspend)
@@ -455,7 +455,7 @@ func TestLockTerminalSuspendIsIgnored(t *testing.T) {
 // does not die when COMMAND is killed.
 func TestLockTerminalModesAreRestored(t *testing.T) {
 	t.Parallel()
-	s := shell(t, testredis.StartAny(t))
+	s := openShell(t, testredis.StartAny(t))
 	s.enter(`modes=$(stty -g); peer lock demo -- sh -c 'stty -echo; kill -9 $$'; test "$(stty -g)" = "$modes"; echo "code=$?"` + "\n")
 	s.expect("code=0")
 	s.enter(`peer lock demo -- stty -echo; test "$(stty -g)" = "$modes"; echo "code=$?"` + "\n") // that is meant
@@ -467,7 +467,7 @@ func TestLockTerminalModesAreRestored(t *testing.T) {
 // After the first COMMAND ^Z also works while none runs.
 func TestElectTerminalSuspendBetween(t *testing.T) {
 	t.Parallel()
-	s := shell(t, testredis.StartAny(t))
+	s := openShell(t, testredis.StartAny(t))
 	s.enter("peer elect --restart office -- false\n")
 	s.expect("retrying in")
 	s.enter(keySuspend)
@@ -484,7 +484,7 @@ func TestElectTerminalSuspendBetween(t *testing.T) {
 func TestLockTerminalSuspendedTooLong(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	s := shell(t, testredis.StartAny(t))
+	s := openShell(t, testredis.StartAny(t))
 	// It starts nothing: a shell that does so at the very moment of ^Z (dash, by
 	// vfork) is not stopped, with or without us.
 	s.enter("peer lock --ttl 6s demo -- sh -c 'trap \"echo term\\\"\\\"inated\" TERM; echo rea\"\"dy; while :; do read x; done'\n")
@@ -506,7 +506,7 @@ func TestLockTerminalSuspendedTooLong(t *testing.T) {
 // only when it asks.
 func TestLockTerminalPipeline(t *testing.T) {
 	t.Parallel()
-	s := shell(t, testredis.StartAny(t))
+	s := openShell(t, testredis.StartAny(t))
 	s.enter("peer lock demo -- sh -c 'sleep 0.3; echo out' | { read x; read y </dev/tty; echo \"[$x $y]\"; }\n")
 	s.enter("typed\n")
 	s.expect("[out typed]")
@@ -524,7 +524,7 @@ func TestLockTerminalPipeline(t *testing.T) {
 func TestLockTerminalClosed(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
-	s := open(t, peerLock(t, r, "demo", "--", "sh", "-c", `echo ready; sleep 60`).Cmd)
+	s := openTerminal(t, peerLock(t, r, "demo", "--", "sh", "-c", `echo ready; sleep 60`).Cmd)
 	s.expect("ready")
 	s.master.Close()
 	if got := s.code(); got != 129 {
@@ -543,21 +543,21 @@ func TestLockTerminalClosedOnStubbornCommand(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	dir := t.TempDir()
-	s := open(t, peerLock(t, r, "--ttl", "1m", "--grace", "1s", "demo", "--", "sh", "-c", stubborn, dir).Cmd)
-	pids := []int{number(t, dir+"/command"), number(t, dir+"/child"), number(t, dir+"/far")}
+	s := openTerminal(t, peerLock(t, r, "--ttl", "1m", "--grace", "1s", "demo", "--", "sh", "-c", stubbornScript, dir).Cmd)
+	pids := []int{awaitNumber(t, dir+"/command"), awaitNumber(t, dir+"/child"), awaitNumber(t, dir+"/far")}
 	t.Cleanup(func() {
 		for _, pid := range pids {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
 	})
-	n := next(t, r, pids)
+	n := startNextHolder(t, r, pids)
 	looker := lockClient(t, r)
 	eventually(t, "the next one waits", func() bool { return len(inspect(t, looker, "demo").Waiters) == 1 })
 	held := inspect(t, looker, "demo").Fence
 	s.master.Close()
 	time.Sleep(500 * time.Millisecond) // time for harm to show
 	for _, pid := range pids {
-		if !runs(pid) {
+		if !isRunning(pid) {
 			t.Errorf("%d of %v is gone: it traps HUP and TERM", pid, pids)
 		}
 	}
@@ -575,7 +575,7 @@ func TestColoursOnTerminalsOnly(t *testing.T) {
 	for env, want := range map[string]bool{"": true, "NO_COLOR=1": false, "TERM=dumb": false} {
 		cmd := exec.Command("peer", "config", "show", "--origin")
 		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "TERM=xterm", "PEER_CONFIG=" + emptyFile(t), env}
-		s := open(t, cmd)
+		s := openTerminal(t, cmd)
 		s.expect("default")
 		s.code()
 		if got := strings.Contains(s.all(), "\x1b"); got != want {

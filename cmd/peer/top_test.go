@@ -20,7 +20,7 @@ func TestTop(t *testing.T) {
 	a := startAgent(t, "alpha", nil)
 	cmd := exec.Command("peer", "top", "--addr", a.HTTPAddr())
 	cmd.Env = append(os.Environ(), "TERM=xterm", "PEER_CONFIG="+emptyFile(t))
-	s := open(t, cmd)
+	s := openTerminal(t, cmd)
 	resize := func(rows, columns uint16) {
 		t.Helper()
 		if err := unix.IoctlSetWinsize(int(s.master.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: rows, Col: columns}); err != nil {
@@ -58,7 +58,7 @@ func TestTopRestoresTheTerminal(t *testing.T) {
 	t.Parallel()
 	cmd := exec.Command("peer", "top", "--addr", startAgent(t, "alpha", nil).HTTPAddr())
 	cmd.Env = append(os.Environ(), "TERM=xterm", "PEER_CONFIG="+emptyFile(t))
-	s := open(t, cmd)
+	s := openTerminal(t, cmd)
 	s.expect("alone:")
 	_ = cmd.Process.Signal(syscall.SIGTERM)
 	s.expect("\x1b[?1049l") // back from the alternate screen

@@ -30,16 +30,16 @@ func TestScriptUnderSetsidLeadsItsGroup(t *testing.T) {
 
 	dir := t.TempDir()
 	p = peerLock(t, r, "--ttl", "6s", "loss", "--", "setsid", "-w", "sh", "-c", `echo $$ >"$0/script"; sleep 600 & echo $! >"$0/child"; wait`, dir).start()
-	script := number(t, filepath.Join(dir, "script"))
-	child := number(t, filepath.Join(dir, "child"))
+	script := awaitNumber(t, filepath.Join(dir, "script"))
+	child := awaitNumber(t, filepath.Join(dir, "child"))
 	if group, err := syscall.Getpgid(child); err != nil || group != script {
 		t.Errorf("the child is in group %d, want that of the script, %d; %v", group, script, err)
 	}
-	if code, _, stderr := runHere(t, nil, "unlock", "--force", "--redis", "redis://"+r.Addr(), "loss"); code != 0 {
+	if code, _, stderr := runInProcess(t, nil, "unlock", "--force", "--redis", "redis://"+r.Addr(), "loss"); code != 0 {
 		t.Fatalf("unlock: exit code %d: %s", code, stderr)
 	}
-	if code := p.code(); code != exit.Lost || runs(script) || runs(child) {
-		t.Errorf("after a loss: exit code %d; the script runs: %v; its child runs: %v", code, runs(script), runs(child))
+	if code := p.code(); code != exit.Lost || isRunning(script) || isRunning(child) {
+		t.Errorf("after a loss: exit code %d; the script runs: %v; its child runs: %v", code, isRunning(script), isRunning(child))
 	}
 }
 

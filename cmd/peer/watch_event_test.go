@@ -22,11 +22,11 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// followed waits until somebody follows a's events.
-func followed(t testing.TB, a *agent.Agent) { t.Helper(); followers(t, a, 1) }
+// awaitSubscriber waits until somebody follows a's events.
+func awaitSubscriber(t testing.TB, a *agent.Agent) { t.Helper(); awaitSubscribers(t, a, 1) }
 
-// followers waits until so many follow a's events.
-func followers(t testing.TB, a *agent.Agent, n int) {
+// awaitSubscribers waits until so many follow a's events.
+func awaitSubscribers(t testing.TB, a *agent.Agent, n int) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("%d follow the events", n), func() bool {
 		res, err := http.Get("http://" + a.HTTPAddr() + "/metrics")
@@ -56,7 +56,7 @@ func TestWatchEvents(t *testing.T) {
 	send("deploy", "before anybody watches")
 	p := peerWatch(t, a, nil, "--event", "deploy", "--", "sh", "-c",
 		`cd "$0"; echo "$PEER_EVENT_NAME $PEER_EVENT_FROM $(cat)" >>runs; test -e once || { touch once; exit 1; }`, dir).start()
-	followed(t, a)
+	awaitSubscriber(t, a)
 	send("deploy", "v1")
 	send("other", "v9")
 	send("deploy", "v2")
@@ -84,7 +84,7 @@ func TestWatchEvents(t *testing.T) {
 		{"watch --event x --attempts 0 -- true", "want 1 or more"},
 		{"watch --attempts 2 web -- true", "--attempts goes with --event"},
 	} {
-		if code, _, said := runHere(t, nil, strings.Fields(tt.args)...); code == 0 || !strings.Contains(said, tt.says) {
+		if code, _, said := runInProcess(t, nil, strings.Fields(tt.args)...); code == 0 || !strings.Contains(said, tt.says) {
 			t.Errorf("%.40s: code %d, %s", tt.args, code, said)
 		}
 	}
@@ -94,10 +94,10 @@ func TestWatchEvents(t *testing.T) {
 func TestWatchGivesEventsUp(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "a", nil)
-	in := newInputs(t)
+	in := newInputLog(t)
 	p := peerWatch(t, a, nil, "--event", "restart", "--event", "deploy", "--event", "restart", "--attempts", "2", "--", "sh", "-c",
 		`v=$(cat); echo "$PEER_EVENT_NAME $v" >>"$0"; test "$v" != typo`, in.path).start()
-	followers(t, a, 2)
+	awaitSubscribers(t, a, 2)
 	sendEvent(t, a, "restart", "typo")
 	sendEvent(t, a, "other", "v1")
 	sendEvent(t, a, "deploy", "typo")
@@ -122,7 +122,7 @@ func TestWatchNamesABlockedQueue(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "a", nil)
 	p := peerWatch(t, a, nil, "--event", "deploy", "--", "false").start()
-	followed(t, a)
+	awaitSubscriber(t, a)
 	sendEvent(t, a, "deploy", "typo")
 	sendEvent(t, a, "deploy", "v2")
 	eventually(t, "it advises --attempts", func() bool { return strings.Contains(p.errOut.String(), ": 1; with --attempts N") })
@@ -130,7 +130,7 @@ func TestWatchNamesABlockedQueue(t *testing.T) {
 
 func sendEvent(t testing.TB, a *agent.Agent, name, payload string) {
 	t.Helper()
-	if code, _, said := runHere(t, nil, "event", "--addr", "unix://"+a.Socket(), name, payload); code != 0 {
+	if code, _, said := runInProcess(t, nil, "event", "--addr", "unix://"+a.Socket(), name, payload); code != 0 {
 		t.Fatalf("code %d: %s", code, said)
 	}
 }
@@ -154,10 +154,10 @@ func TestWatchEventsOfARestartedAgent(t *testing.T) {
 			break
 		}
 	}
-	followers(t, a, 0) // the stream above has ended, and is not taken for that below
-	in := newInputs(t)
+	awaitSubscribers(t, a, 0) // the stream above has ended, and is not taken for that below
+	in := newInputLog(t)
 	peerWatch(t, a, nil, "--event", "deploy", "--", "sh", "-c", `{ cat; echo; } >>"$0"`, in.path).start()
-	followed(t, a)
+	awaitSubscriber(t, a)
 	sendEvent(t, b, "deploy", "v2")
 	lines := func(want string) {
 		t.Helper()
@@ -182,12 +182,12 @@ func TestWatchEventsOutliveRedis(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	a := startAgent(t, "a", nil)
-	in := newInputs(t)
+	in := newInputLog(t)
 	p := peerWatch(t, a, r, "--event", "deploy", "--lock", "deploy", "--", "sh", "-c", `cat >>"$0"`, in.path).realTimeouts().start()
-	followed(t, a)
+	awaitSubscriber(t, a)
 	r.Cut()
 	sendEvent(t, a, "deploy", "v1")
-	eventually(t, "it has tried", p.says("retrying"))
+	eventually(t, "it has tried", p.stderrContains("retrying"))
 	r.Heal()
 	eventually(t, "COMMAND is run", func() bool { got, _ := os.ReadFile(in.path); return string(got) == "v1" })
 	_ = p.Process.Signal(syscall.SIGTERM)
@@ -246,10 +246,10 @@ func TestWatchEventsOfALateJoin(t *testing.T) {
 	b := startAgent(t, "b", nil)
 	sendEvent(t, a, "deploy", "v1")
 	time.Sleep(4 * time.Second) // the age of an event is exact to a second or two
-	in := newInputs(t)
+	in := newInputLog(t)
 	peerWatch(t, b, nil, "--event", "deploy", "--", "sh", "-c", `{ cat; echo; } >>"$0"`, in.path).start()
-	followed(t, b)
-	if code, _, said := runHere(t, nil, "join", "--addr", "unix://"+b.Socket(), a.GossipAddr()); code != 0 {
+	awaitSubscriber(t, b)
+	if code, _, said := runInProcess(t, nil, "join", "--addr", "unix://"+b.Socket(), a.GossipAddr()); code != 0 {
 		t.Fatalf("code %d: %s", code, said)
 	}
 	eventually(t, "b has joined", func() bool {
@@ -271,9 +271,9 @@ func TestWatchEventsAfterTheClockWentBack(t *testing.T) {
 	a := startAgent(t, "a", func(c *agent.Config) {
 		c.Seams.Now = func() time.Time { return time.Now().Add(-time.Duration(back.Load())) }
 	})
-	in := newInputs(t)
+	in := newInputLog(t)
 	peerWatch(t, a, nil, "--event", "deploy", "--", "sh", "-c", `cat >>"$0"`, in.path).start()
-	followed(t, a)
+	awaitSubscriber(t, a)
 	back.Store(int64(2 * time.Hour))
 	sendEvent(t, a, "deploy", "v1")
 	eventually(t, "COMMAND is run", func() bool { got, _ := os.ReadFile(in.path); return string(got) == "v1" })

@@ -38,17 +38,17 @@ func agentClient(t testing.TB, a *agent.Agent) *api.Client {
 	return c
 }
 
-// register announces web at a port beside a.
-func register(t testing.TB, a *agent.Agent, port int) {
+// registerWeb announces web at a port beside a.
+func registerWeb(t testing.TB, a *agent.Agent, port int) {
 	t.Helper()
 	if err := agentClient(t, a).Register(t.Context(), "web", api.Registration{Port: uint16(port)}); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// drain takes the service out of rotation, or puts it back, as an operator does: at
+// drainWeb takes the service out of rotation, or puts it back, as an operator does: at
 // the socket.
-func drain(t testing.TB, a *agent.Agent, off bool) {
+func drainWeb(t testing.TB, a *agent.Agent, undrain bool) {
 	t.Helper()
 	c, err := api.NewClient("unix://" + a.Socket())
 	if err != nil {
@@ -56,7 +56,7 @@ func drain(t testing.TB, a *agent.Agent, off bool) {
 	}
 	defer c.Close()
 	err = c.Undrain(t.Context(), "web")
-	if !off {
+	if !undrain {
 		err = c.Drain(t.Context(), "web", "")
 	}
 	if err != nil {
@@ -74,15 +74,15 @@ func peerWatch(t testing.TB, a *agent.Agent, r *testredis.Server, args ...string
 }
 
 // runs of a COMMAND that appends its input to a file, one a line.
-type inputs struct {
+type inputLog struct {
 	t    testing.TB
 	path string
 }
 
-func newInputs(t testing.TB) inputs { return inputs{t, filepath.Join(t.TempDir(), "inputs")} }
+func newInputLog(t testing.TB) inputLog { return inputLog{t, filepath.Join(t.TempDir(), "inputs")} }
 
 // all returns the addresses that each run was given.
-func (in inputs) all() []string {
+func (in inputLog) all() []string {
 	in.t.Helper()
 	b, err := os.ReadFile(in.path)
 	if err != nil {
@@ -107,7 +107,7 @@ func (in inputs) all() []string {
 }
 
 // await waits until COMMAND has been run for want.
-func (in inputs) await(want ...string) {
+func (in inputLog) await(want ...string) {
 	in.t.Helper()
 	for end := time.Now().Add(20 * time.Second); ; time.Sleep(5 * time.Millisecond) {
 		got := in.all()
@@ -123,17 +123,17 @@ func (in inputs) await(want ...string) {
 func TestWatchFollows(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "a", nil)
-	in := newInputs(t)
+	in := newInputLog(t)
 	p := peerWatch(t, a, nil, "web", "--", "sh", "-c", `echo "$PEER_WATCH_SERVICE $PEER_WATCH_LIVE"; cat >>"$0"`, in.path).start()
 	in.await("")
-	register(t, a, 8080)
+	registerWeb(t, a, 8080)
 	in.await("", "127.0.0.1:8080")
-	register(t, a, 8081)
+	registerWeb(t, a, 8081)
 	in.await("", "127.0.0.1:8080", "127.0.0.1:8081")
-	register(t, a, 8081) // the same again
-	drain(t, a, false)
+	registerWeb(t, a, 8081) // the same again
+	drainWeb(t, a, false)
 	in.await("", "127.0.0.1:8080", "127.0.0.1:8081", "")
-	drain(t, a, true)
+	drainWeb(t, a, true)
 	in.await("", "127.0.0.1:8080", "127.0.0.1:8081", "", "127.0.0.1:8081")
 	if err := agentClient(t, a).Register(t.Context(), "other", api.Registration{Port: 1}); err != nil {
 		t.Fatal(err)
@@ -151,19 +151,19 @@ func TestWatchFollows(t *testing.T) {
 	}
 }
 
-// readsThrough puts a proxy between p and its agent. It returns whether p has taken
+// proxyAgent puts a proxy between p and its agent. It returns whether p has taken
 // in an answer with what in it: it has asked for the service's next state since.
-func readsThrough(t testing.TB, a *agent.Agent, p *process) (knows func(what string) bool) {
+func proxyAgent(t testing.TB, a *agent.Agent, p *process) (knows func(what string) bool) {
 	t.Helper()
 	var mu sync.Mutex
-	var last, taken string
+	var last, processed string
 	proxy := httptest.NewServer(&httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(&url.URL{Scheme: "http", Host: a.HTTPAddr()})
 			if strings.HasPrefix(r.In.URL.Path, "/v1/services/") {
 				mu.Lock()
 				defer mu.Unlock()
-				taken = last
+				processed = last
 			}
 		},
 		ModifyResponse: func(r *http.Response) error {
@@ -184,7 +184,7 @@ func readsThrough(t testing.TB, a *agent.Agent, p *process) (knows func(what str
 	return func(what string) bool {
 		mu.Lock()
 		defer mu.Unlock()
-		return strings.Contains(taken, what)
+		return strings.Contains(processed, what)
 	}
 }
 
@@ -193,20 +193,20 @@ func readsThrough(t testing.TB, a *agent.Agent, p *process) (knows func(what str
 func TestWatchCoalesces(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "a", nil)
-	register(t, a, 8000)
-	in := newInputs(t)
+	registerWeb(t, a, 8000)
+	in := newInputLog(t)
 	gate := filepath.Join(t.TempDir(), "gate")
 	p := peerWatch(t, a, nil, "web", "--", "sh", "-c", `test -e "$1"; gate=$?; cat >>"$0"; while test $gate = 0 -a -e "$1"; do sleep 0.02; done`, in.path, gate)
-	knows := readsThrough(t, a, p)
+	knows := proxyAgent(t, a, p)
 	p.start()
 	in.await("127.0.0.1:8000")
 	if err := os.WriteFile(gate, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	register(t, a, 8001)
+	registerWeb(t, a, 8001)
 	in.await("127.0.0.1:8000", "127.0.0.1:8001")
 	for port := 8002; port < 8006; port++ {
-		register(t, a, port)
+		registerWeb(t, a, port)
 	}
 	eventually(t, "it knows of the last", func() bool { return knows("8005") })
 	if err := os.Remove(gate); err != nil {
@@ -220,11 +220,11 @@ func TestWatchRunsAgain(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	a := startAgent(t, "a", nil)
-	register(t, a, 8000)
-	in := newInputs(t)
+	registerWeb(t, a, 8000)
+	in := newInputLog(t)
 	p := peerWatch(t, a, nil, "web", "--", "sh", "-c", `cat >>"$0"; test $(wc -l <"$0") -gt 2 || exit 4`, in.path).start()
 	in.await("127.0.0.1:8000", "127.0.0.1:8000", "127.0.0.1:8000")
-	register(t, a, 8001)
+	registerWeb(t, a, 8001)
 	in.await("127.0.0.1:8000", "127.0.0.1:8000", "127.0.0.1:8000", "127.0.0.1:8001")
 	_ = p.Process.Signal(syscall.SIGINT)
 	if code := p.code(); code != 130 || strings.Count(p.errOut.String(), "peer watch: COMMAND ended with 4; retrying in ") != 2 {
@@ -239,13 +239,13 @@ func TestWatchOneHostAtATime(t *testing.T) {
 	r := testredis.StartAny(t)
 	a := startAgent(t, "a", nil)
 	b := startAgent(t, "b", func(c *agent.Config) { c.Join = []string{a.GossipAddr()} })
-	d := newDiary(t)
+	d := newLineLog(t)
 	script := `echo in $PEER_LOCK_FENCE >>"$0"; sleep 0.1; echo out $PEER_LOCK_FENCE >>"$0"`
 	for _, at := range []*agent.Agent{a, b, a, b} {
 		peerWatch(t, at, r, "--lock", "reload", "web", "--", "sh", "-c", script, d.path).start()
 	}
 	eventually(t, "each has begun", func() bool { return len(d.lines()) == 4*4 })
-	register(t, a, 8000)
+	registerWeb(t, a, 8000)
 	eventually(t, "each has followed", func() bool { return len(d.lines()) == 8*4 })
 	last := ""
 	for i := 0; i < 32; i += 4 {
@@ -264,14 +264,14 @@ func TestWatchKeepsItsPlace(t *testing.T) {
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
 	a := startAgent(t, "a", nil)
-	in := newInputs(t)
+	in := newInputLog(t)
 	p := peerWatch(t, a, r, "--lock", "reload", "web", "--", "sh", "-c", `cat >>"$0"`, in.path).start()
 	in.await("")
 	held, err := c.Acquire(t.Context(), "reload")
 	if err != nil {
 		t.Fatal(err)
 	}
-	register(t, a, 8000)
+	registerWeb(t, a, 8000)
 	eventually(t, "it waits", func() bool { return len(inspect(t, c, "reload").Waiters) == 1 })
 	for _, s := range []syscall.Signal{syscall.SIGWINCH, syscall.SIGCONT, syscall.SIGUSR1} {
 		_ = p.Process.Signal(s)
@@ -297,26 +297,26 @@ func TestWatchOutlivesRedis(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	a := startAgent(t, "a", nil)
-	register(t, a, 8000)
-	in := newInputs(t)
-	pids := newDiary(t)
+	registerWeb(t, a, 8000)
+	in := newInputLog(t)
+	pids := newLineLog(t)
 	gate := filepath.Join(t.TempDir(), "gate")
 	p := peerWatch(t, a, r, "--lock", "reload", "--ttl", "2s", "--grace", "100ms", "web", "--", "sh", "-c",
 		`test -e "$2"; gate=$?; cat >>"$0"; echo $$ >>"$1"; test $gate != 0 || exec sleep 1000`, in.path, pids.path, gate)
-	knows := readsThrough(t, a, p)
+	knows := proxyAgent(t, a, p)
 	p.realTimeouts().start()
 	in.await("127.0.0.1:8000")
 	if err := os.WriteFile(gate, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	register(t, a, 8001)
+	registerWeb(t, a, 8001)
 	second := pids.await(2)
 	r.Cut()
-	eventually(t, "COMMAND is stopped", func() bool { return !runs(second) })
+	eventually(t, "COMMAND is stopped", func() bool { return !isRunning(second) })
 	if err := os.Remove(gate); err != nil {
 		t.Fatal(err)
 	}
-	register(t, a, 8002)
+	registerWeb(t, a, 8002)
 	eventually(t, "it knows of the last", func() bool { return knows("8002") })
 	r.Heal()
 	in.await("127.0.0.1:8000", "127.0.0.1:8001", "127.0.0.1:8002")
@@ -331,7 +331,7 @@ func TestWatchStaysWithWhatItKnows(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	b := startAgent(t, "b", nil)
-	register(t, b, 8000)
+	registerWeb(t, b, 8000)
 	addr := freeAddr()
 	begin := func(seed string) *agent.Agent {
 		return startAgent(t, "a", func(c *agent.Config) {
@@ -340,7 +340,7 @@ func TestWatchStaysWithWhatItKnows(t *testing.T) {
 		})
 	}
 	a := begin(b.GossipAddr())
-	in := newInputs(t)
+	in := newInputLog(t)
 	eventually(t, "a knows of web", func() bool {
 		g, err := agentClient(t, a).Service(t.Context(), "web", api.ServicesQuery{})
 		return err == nil && g.Eligible == 1
@@ -370,7 +370,7 @@ func TestWatchStaysWithWhatItKnows(t *testing.T) {
 		t.Fatal(err)
 	}
 	a = begin(b.GossipAddr())
-	register(t, b, 8001)
+	registerWeb(t, b, 8001)
 	in.await("127.0.0.1:8000", "127.0.0.1:8001")
 	mark()
 	a.Kill()
@@ -384,7 +384,7 @@ func TestWatchStaysWithWhatItKnows(t *testing.T) {
 	a.Kill()
 	begin(b.GossipAddr())
 	eventually(t, "it says that it is back", says("the agent answers\n"))
-	register(t, b, 8002)
+	registerWeb(t, b, 8002)
 	in.await("127.0.0.1:8000", "127.0.0.1:8001", "127.0.0.1:8002")
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 {
@@ -395,7 +395,7 @@ func TestWatchStaysWithWhatItKnows(t *testing.T) {
 func TestWatchHeedsSignals(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "a", nil)
-	d := newDiary(t)
+	d := newLineLog(t)
 	p := peerWatch(t, a, nil, "web", "--", "sh", "-c", `trap 'echo 2 >>"$0"; exit 3' TERM; echo 1 >>"$0"; while :; do sleep 0.02; done`, d.path).start()
 	d.await(1)
 	_ = p.Process.Signal(syscall.SIGTERM)
@@ -403,22 +403,22 @@ func TestWatchHeedsSignals(t *testing.T) {
 		t.Errorf("while COMMAND runs: code %d, %v: %s", code, d.lines(), &p.errOut)
 	}
 	// While it waits for its splay.
-	in := newInputs(t)
+	in := newInputLog(t)
 	p = peerWatch(t, a, nil, "--splay", "1000h", "web", "--", "sh", "-c", `cat >>"$0"`, in.path).start()
 	in.await("")
-	register(t, a, 8000)
+	registerWeb(t, a, 8000)
 	time.Sleep(200 * time.Millisecond) // it hears of it, or not yet: both are well
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 || len(in.all()) != 1 {
 		t.Errorf("during its splay: code %d, %v: %s", code, in.all(), &p.errOut)
 	}
 	// When peer is killed COMMAND does not go on.
-	pids := newDiary(t)
+	pids := newLineLog(t)
 	p = peerWatch(t, a, nil, "web", "--", "sh", "-c", `echo $$ >>"$0"; exec sleep 1000`, pids.path).start()
 	pid := pids.await(1)
 	_ = p.Process.Kill()
 	p.code()
-	eventually(t, "COMMAND is dead", func() bool { return !runs(pid) })
+	eventually(t, "COMMAND is dead", func() bool { return !isRunning(pid) })
 }
 
 func TestWatchOnce(t *testing.T) {
@@ -426,7 +426,7 @@ func TestWatchOnce(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	a := startAgent(t, "a", nil)
-	register(t, a, 8000)
+	registerWeb(t, a, 8000)
 	p := peerWatch(t, a, r, "--once", "--lock", "x", "web", "--", "sh", "-c", `cat; test -z "$PEER_HTTP_TOKEN"`)
 	p.Env = append(p.Env, "PEER_HTTP_TOKEN=secret")
 	if code := p.run(); code != 0 || !strings.HasPrefix(p.out.String(), `{"name":"web",`) || !strings.Contains(p.out.String(), `"port":8000`) {
@@ -465,7 +465,7 @@ func TestWatchOnce(t *testing.T) {
 func TestWatchWaitsForALockOfTheAgent(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
-	addr := lockAgent(t, r)
+	addr := startLockAgent(t, r)
 	c := lockClient(t, r)
 	l, err := c.Acquire(t.Context(), "reload")
 	if err != nil {
@@ -473,7 +473,7 @@ func TestWatchWaitsForALockOfTheAgent(t *testing.T) {
 	}
 	read := filepath.Join(t.TempDir(), "read")
 	watch := func() *process {
-		p := peerLock(t, nil).through(addr)
+		p := peerLock(t, nil).viaAgent(addr)
 		p.Args = []string{"peer", "watch", "--lock", "reload", "--members", "--", "sh", "-c", `cat >"$0"; exec sleep 1000`, read}
 		return p.start()
 	}
@@ -533,7 +533,7 @@ func TestWatchAfterANewToken(t *testing.T) {
 		})
 	}
 	a := begin()
-	in := newInputs(t)
+	in := newInputLog(t)
 	p := peerWatch(t, a, nil, "--token-file", token, "web", "--", "sh", "-c", `cat >>"$0"`, in.path).start()
 	defer func() { t.Log(&p.errOut) }()
 	in.await("")
@@ -559,7 +559,7 @@ func TestWatchOutlivesPassword(t *testing.T) {
 	write := func(password string) string {
 		return putFile(t, dir, "peer.yaml", fmt.Sprintf(`{http: {addr: %q, socket: none}, redis: {url: "redis://:%s@%s"}}`, a.HTTPAddr(), password, r.Addr()))
 	}
-	in := newInputs(t)
+	in := newInputLog(t)
 	p := peerWatch(t, a, r, "--lock", "reload", "web", "--", "sh", "-c", `cat >>"$0"`, in.path)
 	p.Env = append(p.Env, "PEER_CONFIG="+write("old"), "PEER_REDIS_URL=", "PEER_HTTP_ADDR=")
 	said, err := os.Create(filepath.Join(dir, "said"))

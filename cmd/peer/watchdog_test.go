@@ -19,9 +19,9 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// watchdog sets the environment that systemd gives a unit with WatchdogSec. It returns a
+// fakeSystemd sets the environment that systemd gives a unit with WatchdogSec. It returns a
 // function that reads the next notification.
-func watchdog(t *testing.T, usec string) (next func() string) {
+func fakeSystemd(t *testing.T, usec string) (next func() string) {
 	t.Helper()
 	path := filepath.Join(testenv.ShortDir(t), "notify")
 	l, err := net.ListenPacket("unixgram", path)
@@ -44,7 +44,7 @@ func watchdog(t *testing.T, usec string) (next func() string) {
 }
 
 func TestWatchdogIsFedOnlyWhileLive(t *testing.T) {
-	next := watchdog(t, "60000000")
+	next := fakeSystemd(t, "60000000")
 	synctest.Test(t, func(*testing.T) {
 		var stuck atomic.Bool
 		defer lifecycle.FeedWatchdog(hclog.NewNullLogger(), func() error {
@@ -70,7 +70,7 @@ func TestWatchdogIsFedOnlyWhileLive(t *testing.T) {
 
 // An agent is live without its seed and its Redis.
 func TestAgentFeedsWatchdog(t *testing.T) {
-	next := watchdog(t, "40000")
+	next := fakeSystemd(t, "40000")
 	dir := testenv.ShortDir(t)
 	nobody := "127.0.0.1:" + testenv.FreePort()
 	cmd := exec.Command("peer", "agent", "--bind", "127.0.0.1:0", "--http", "none", "--socket", dir+"/s", "--join", nobody, "--redis", "redis://"+nobody)
