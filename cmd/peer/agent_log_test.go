@@ -13,8 +13,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// The reader of an agent's log stalls, and then goes away. The agent answers
-// all the while, tells how much of its log was lost, and ends as it should.
+// The reader of an agent's log stalls, and then closes the pipe. The agent keeps answering, reports
+// the dropped lines, and exits cleanly.
 func TestAgentOutlivesTheReaderOfItsLog(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -48,7 +48,7 @@ func TestAgentOutlivesTheReaderOfItsLog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// until waits for a status that f likes; the agent writes a line each time.
+	// until waits for a status that satisfies f. Each SIGHUP makes the agent log another line.
 	until := func(what string, f func(api.Status) bool) {
 		t.Helper()
 		for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {

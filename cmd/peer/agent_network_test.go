@@ -13,7 +13,8 @@ import (
 
 func TestSignalEndsTheWaitForTheNetwork(t *testing.T) {
 	cfg := agent.DefaultConfig()
-	cfg.Bind, cfg.Seams.Logger = `{{ GetInterfaceIP "nosuch0" }}:7946`, hclog.NewNullLogger()
+	cfg.Bind = `{{ GetInterfaceIP "nosuch0" }}:7946`
+	cfg.Seams.Logger = hclog.NewNullLogger()
 	sigs := make(chan os.Signal, 2)
 	sigs <- syscall.SIGHUP
 	sigs <- syscall.SIGTERM

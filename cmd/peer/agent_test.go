@@ -28,13 +28,13 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// slowStopper takes as long as its channel says, whatever the context.
+// slowStopper's Stop blocks until the channel is closed, regardless of the context.
 type slowStopper chan struct{}
 
 func (s slowStopper) Stop(context.Context) error { <-s; return nil }
 
-// The first signal asks for a graceful end, a second one ends it at once. One that a
-// wrapper sends twice is one.
+// The first signal starts a graceful stop, and a second one exits at once. A signal that a wrapper
+// sends twice counts as one.
 func TestSecondSignal(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		out := &output.Printer{Stderr: io.Discard}
@@ -58,7 +58,7 @@ func TestSecondSignal(t *testing.T) {
 	})
 }
 
-// systemd hears when the agent is ready, and when it stops.
+// The agent notifies systemd when it is ready, reloads and stops.
 func TestNotifiesSystemd(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -141,11 +141,14 @@ func TestLongListsAreCut(t *testing.T) {
 		most, more int // lines, and of them those that say how many more there are
 	}{{"table", 40, 3}, {"wide", 800, 0}} {
 		_, out, said := runInProcess(t, nil, "status", "--addr", fake.URL, "-o", c.format)
-		if lines, more := strings.Count(out, "\n"), strings.Count(out, "and 240 more; -o wide lists all"); lines > c.most || more != c.more || said != "" {
+		lines := strings.Count(out, "\n")
+		more := strings.Count(out, "and 240 more; -o wide lists all")
+		if lines > c.most || more != c.more || said != "" {
 			t.Errorf("%s: %d lines, %d of them cut a list, want %d and %d; %s", c.format, lines, more, c.most, c.more, said)
 		}
 	}
-	if got, want := output.Few(names), "n0, n1, n2, n3, n4, n5, n6, n7, n8, n9 and 240 more; -o json lists all"; got != want {
+	const want = "n0, n1, n2, n3, n4, n5, n6, n7, n8, n9 and 240 more; -o json lists all"
+	if got := output.Few(names); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if got := output.Few(names[:10]); got != "n0, n1, n2, n3, n4, n5, n6, n7, n8, n9" {

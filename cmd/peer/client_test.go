@@ -43,7 +43,7 @@ func putCert(t testing.TB, dir string) (cert, key string) {
 		putFile(t, dir, "tls.key", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})))
 }
 
-// runInProcess runs peer in this process.
+// runInProcess runs a peer command in the test's process.
 func runInProcess(t testing.TB, env []string, args ...string) (code int, stdout, stderr string) {
 	var out, errOut strings.Builder
 	env = append([]string{"PEER_CONFIG=" + os.DevNull}, env...)
@@ -103,7 +103,7 @@ func TestOneTagTwice(t *testing.T) {
 	}
 }
 
-// Settings from a pipe count also if a verb needs them twice.
+// Settings from a pipe apply even if a command reads them twice.
 func TestWatchLockWithSettingsFromAPipe(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -128,7 +128,7 @@ func TestDoctorWithATokenFromAPipe(t *testing.T) {
 	}
 }
 
-// Every format of a verb has the same rows.
+// Every output format of a command has the same rows.
 func TestRTTTemplate(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "a", nil)

@@ -23,8 +23,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// The bundle has all that its manifest lists, and no secret of the settings, not even one
-// that somebody has sent as an event. Without an agent it has what the host knows.
+// The bundle contains every file that its manifest lists, and no secret of the settings, not even one
+// that was sent as an event. Without an agent it still contains the host's files.
 func TestDebug(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -80,8 +80,9 @@ services: [{name: web, port: 1, check: {http: "http://127.0.0.1:1/healthz?api_ke
 	bundle := filepath.Join(dir, strings.TrimSpace(out))
 	m, files := unpackBundle(t, bundle)
 	for _, f := range m.Files {
-		elsewhere := f.Name == "journal.txt" || f.Name == "locks.json" // there is no such unit, and no Redis
-		if !elsewhere && (f.Error != "" || len(files[f.Name]) != f.Bytes) || f.About == "" {
+		unavailable := f.Name == "journal.txt" || f.Name == "locks.json" // there is no such unit, and no Redis
+		broken := !unavailable && (f.Error != "" || len(files[f.Name]) != f.Bytes)
+		if broken || f.About == "" {
 			t.Errorf("%+v, and it has %d bytes", f, len(files[f.Name]))
 		}
 	}
@@ -114,7 +115,7 @@ services: [{name: web, port: 1, check: {http: "http://127.0.0.1:1/healthz?api_ke
 	}
 }
 
-// An agent whose status hangs is one of which the goroutines are wanted most.
+// The bundle contains the goroutine dump even if the agent's status request hangs.
 func TestDebugOfAStuckAgent(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -136,7 +137,8 @@ func TestDebugOfAStuckAgent(t *testing.T) {
 	}
 }
 
-// unpackBundle returns what is in a bundle, and fails for a secret in it.
+// unpackBundle returns the manifest and the files of a debug bundle. It fails the test if a file
+// contains a secret.
 func unpackBundle(t *testing.T, file string) (m manifest, files map[string][]byte) {
 	t.Helper()
 	b, err := os.ReadFile(file)

@@ -29,8 +29,8 @@ func findLines(t *testing.T, file, pattern string) (found []string) {
 	return found
 }
 
-// What can be known of the image without an engine that builds it: it agrees with the rest of
-// the repository, and the binary knows its commands.
+// These checks need no container engine: the Dockerfile agrees with the rest of the repository, and
+// the binary accepts its commands.
 func TestDockerfile(t *testing.T) {
 	const file = "packaging/Dockerfile"
 	for _, c := range []struct{ pattern, other, there string }{
@@ -43,7 +43,9 @@ func TestDockerfile(t *testing.T) {
 		{`VOLUME (.*)`, file, `ENV .*PEER_DATA_DIR=(\S+).*`},
 		{`ENV PATH=(\S+).*`, file, `RUN .* go build .*-o /image(.*)/peer \./cmd/peer`},
 	} {
-		if got, want := findLines(t, file, c.pattern)[0], findLines(t, c.other, c.there)[0]; got != want {
+		got := findLines(t, file, c.pattern)[0]
+		want := findLines(t, c.other, c.there)[0]
+		if got != want {
 			t.Errorf("%s is %s, but %s has %s", c.pattern, got, c.other, want)
 		}
 	}

@@ -33,7 +33,8 @@ func TestDrainWaitsForCommand(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(e.dir, "stop"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, said = runInProcess(t, nil, "drain", addr, "--until-stopped", "--wait=1m"); code != 0 || !exists("ended")() {
+	code, _, said = runInProcess(t, nil, "drain", addr, "--until-stopped", "--wait=1m")
+	if code != 0 || !exists("ended")() {
 		t.Errorf("at the end: exit %d: %s", code, said)
 	}
 }

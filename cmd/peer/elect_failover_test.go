@@ -18,7 +18,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// startCandidateWith is stand with another COMMAND.
+// startCandidateWith is like startCandidate, but runs the given COMMAND.
 func (e *electionCluster) startCandidateWith(host string, flags []string, command ...string) *process {
 	args := append([]string{"--addr=unix://" + e.agents[host].Socket()}, flags...)
 	if host != "b" {

@@ -14,7 +14,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// runInFakeUnit gives p the variables of a unit with a watchdog, and returns what systemd hears.
+// runInFakeUnit gives p the environment of a systemd unit with a watchdog, and returns the buffer
+// that collects its notifications.
 func runInFakeUnit(t *testing.T, p *process) *syncBuffer {
 	t.Helper()
 	addr := "@" + rand.Text()

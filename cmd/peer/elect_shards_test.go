@@ -19,7 +19,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// An electionCluster is agents with one Redis, and the COMMANDs that their candidates run.
+// An electionCluster is a set of agents that share one Redis. Its candidates campaign for "work".
 type electionCluster struct {
 	*testing.T
 	redis  *testredis.Server
@@ -27,14 +27,15 @@ type electionCluster struct {
 	dir    string
 }
 
-// A term is a COMMAND that runs.
+// A term describes one run of a leader's or a shard's COMMAND, as recordTerm writes it.
 type term struct {
 	host      string
 	pid, port int
 	fence     uint64
 }
 
-// recordTerm is a COMMAND that holds a file lock for its shard, to notice a second one.
+// recordTerm is a COMMAND that writes its term to a file named after its shard. It holds a file lock
+// for the shard, to detect a second owner.
 const recordTerm = `cd "$0"; s=${PEER_SHARD:-0}; exec 9>lock$s; flock -n 9 || echo $s >>twice
 	echo $1 $$ ${PEER_PORT:-0} $PEER_LOCK_FENCE >$s; exec sleep 600`
 
@@ -69,7 +70,8 @@ func (e *electionCluster) startAgent(host, socket string) {
 	})
 }
 
-// startCandidate starts a candidate. That of the host b asks its agent for locks, the others ask Redis.
+// startCandidate starts a candidate that runs recordTerm. The candidate on host b takes its locks
+// through its agent, and the others directly in Redis.
 func (e *electionCluster) startCandidate(host string, flags ...string) *process {
 	if host != "b" {
 		flags = append(flags, "--redis=redis://"+e.redis.Addr())
@@ -88,7 +90,7 @@ func (e *electionCluster) runPeer(host string, args ...string) string {
 	return strings.TrimSpace(out)
 }
 
-// awaitOwners waits until each host runs so many COMMANDs, and the agent seenBy says so.
+// awaitOwners waits until each host runs the wanted number of COMMANDs, and the agent seenBy agrees.
 func (e *electionCluster) awaitOwners(seenBy string, want map[string]int) (terms []term) {
 	e.Helper()
 	client := agentClient(e, e.agents[seenBy])
@@ -135,7 +137,8 @@ func TestElectShards(t *testing.T) {
 	all := map[string]int{"a": 2, "b": 2, "c": 2}
 	c := e.startCandidate("c", flags...)
 	moves("join", 2, all)
-	if got, want := e.runPeer("a", "next", "--policy=owner", "--key=anna", "mail"), fmt.Sprint("127.0.0.1:", 9000+api.ShardOf("anna", 6)); got != want {
+	got := e.runPeer("a", "next", "--policy=owner", "--key=anna", "mail")
+	if want := fmt.Sprint("127.0.0.1:", 9000+api.ShardOf("anna", 6)); got != want {
 		t.Errorf("the owner of a key is at %q, want %s", got, want)
 	}
 	if p := e.startCandidate("c", "--shards=5"); p.code() != exit.Config || !p.stderrContains("5 here, 6 on")() {

@@ -20,8 +20,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// restartableWorker is recordTerm, and lists each start in the file starts. It fails if the file broken
-// exists.
+// restartableWorker is recordTerm, and also appends each start to the file "starts". It fails if the
+// file "broken" exists.
 const restartableWorker = `echo $1/${PEER_SHARD:-0} >>"$0/starts"; test -e "$0/broken" && exit 3; ` + recordTerm
 
 func (e *electionCluster) startRestartable(host string, flags ...string) *process {
@@ -205,7 +205,7 @@ func TestStopUsage(t *testing.T) {
 	}
 }
 
-// The leader runs COMMAND, and ends after a loss, although it can tell neither.
+// The leader runs COMMAND, and exits after losing the lock, although it can log neither.
 func TestElectWithBlockedStderr(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

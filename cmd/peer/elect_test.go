@@ -30,13 +30,13 @@ func peerElect(t testing.TB, r *testredis.Server, args ...string) *process {
 	return p
 }
 
-// lineLog is a file to which COMMANDs append a line when they begin.
+// A lineLog is a file to which COMMANDs append lines, typically one when they start.
 type lineLog struct {
 	t    testing.TB
 	path string
 }
 
-func newLineLog(t testing.TB) lineLog { return lineLog{t, filepath.Join(t.TempDir(), "diary")} }
+func newLineLog(t testing.TB) lineLog { return lineLog{t, filepath.Join(t.TempDir(), "lines")} }
 
 func (d lineLog) lines() []string {
 	b, _ := os.ReadFile(d.path)
@@ -98,7 +98,7 @@ func TestElectOneAfterTheOther(t *testing.T) {
 	}
 }
 
-// A daemon of the old leader does not go on beside the next one.
+// A daemon of the old leader does not keep running alongside the next leader.
 func TestElectStopsDaemons(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -135,7 +135,7 @@ func TestElectStandsAgainAfterAFailure(t *testing.T) {
 	}
 }
 
-// While one that has failed stands back, another is elected.
+// While a failed candidate backs off, another one is elected.
 func TestElectLeavesOthersTheirTurn(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -183,7 +183,7 @@ func TestElectOutlivesRedis(t *testing.T) {
 	if n := len(d.lines()); n != 1+outages {
 		t.Errorf("COMMAND ran %d times", n)
 	}
-	// Outages of the Redis do not make it stand back for longer and longer.
+	// Redis outages do not increase its backoff.
 	for _, m := range regexp.MustCompile(`retrying in (\S+)`).FindAllStringSubmatch(p.errOut.String(), -1) {
 		if pause, err := time.ParseDuration(m[1]); err != nil || pause > time.Second {
 			t.Errorf("it stands back for %s, want at most 1s", m[1])
@@ -198,8 +198,8 @@ func TestElectOutlivesRedis(t *testing.T) {
 	}
 }
 
-// With --restart a refused password ends nothing: on some hosts the file changes before the
-// Redis does.
+// With --restart a refused password is retried: during a rotation, the file on some hosts changes
+// before Redis does.
 func TestElectOutlivesPassword(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -228,9 +228,8 @@ func TestElectOutlivesPassword(t *testing.T) {
 	}
 }
 
-// One that is cut off from the Redis loses the office, and another is elected: by
-// then the first one's COMMAND is dead, with all that it has started, though it
-// does not want to stop.
+// A leader that is cut off from Redis loses the leadership, and another candidate is elected. By then
+// the first COMMAND and all its descendants are dead, although they ignore TERM.
 func TestElectElsewhereWhenLost(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -239,7 +238,9 @@ func TestElectElsewhereWhenLost(t *testing.T) {
 	dir := t.TempDir()
 	p := peerElect(t, r, "--ttl", "12s", "--grace", "1s", "chief", "--", "sh", "-c", stubbornScript, dir)
 	p.Env = append(p.Env, "PEER_REDIS_URL=redis://"+way.addr)
-	p.Stdout, p.Stderr = nil, nil // its orphans must not keep a pipe of ours open
+	// Orphaned children must not keep the test's pipes open.
+	p.Stdout = nil
+	p.Stderr = nil
 	p.realTimeouts().start()
 	pids := []int{awaitNumber(t, dir+"/command"), awaitNumber(t, dir+"/child"), awaitNumber(t, dir+"/far")}
 	t.Cleanup(func() {
@@ -267,7 +268,7 @@ func TestElectElsewhereWhenLost(t *testing.T) {
 	}
 }
 
-// A tcpProxy is one program's way to an address.
+// A tcpProxy forwards connections to one address, so that a test can cut off a single process.
 type tcpProxy struct {
 	addr string
 	l    net.Listener
@@ -318,7 +319,7 @@ func (w *tcpProxy) add(conns ...net.Conn) bool {
 	return !w.isCut
 }
 
-// cut ends it for good.
+// cut closes the listener and all connections, permanently.
 func (w *tcpProxy) cut() {
 	w.l.Close()
 	w.mu.Lock()
@@ -380,8 +381,8 @@ func TestElectRefuses(t *testing.T) {
 	}
 }
 
-// One that the agent elects after it had refused to, and that is killed, is gone before
-// another leads.
+// A candidate is first refused by Redis, then elected through the agent, and then killed. Its COMMAND
+// ends before another process gets the lock.
 func TestElectLeadsAloneAfterARefusal(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -435,8 +436,8 @@ func TestElectLeadsAloneAfterARefusal(t *testing.T) {
 	}
 }
 
-// A supervisor such as systemd gives up after a few failures, so what is away at the start
-// is waited for.
+// A supervisor such as systemd gives up after a few failures, so elect and watch wait for an agent or
+// a Redis that is unavailable at their start.
 func TestWaitsForItsRedisAndAgent(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)

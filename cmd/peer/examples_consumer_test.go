@@ -15,7 +15,7 @@ import (
 
 const consumerScript = "examples/sharded-consumer/consumer.py"
 
-// A consumerDB is the database of the sharded consumer.
+// A consumerDB is the SQLite database of the sharded consumer example.
 type consumerDB struct {
 	*testing.T
 	python, path string
@@ -126,7 +126,8 @@ func TestExampleShardedConsumer(t *testing.T) {
 	m.send(40)
 	m.awaitAllProcessed()
 
-	if got, want := m.query(20, "SELECT count(*), count(DISTINCT message), min(result) FROM results"), fmt.Sprint(m.sent, m.sent, " TEXT"); got != want {
+	got := m.query(20, "SELECT count(*), count(DISTINCT message), min(result) FROM results")
+	if want := fmt.Sprint(m.sent, m.sent, " TEXT"); got != want {
 		t.Errorf("results, messages and text: got %s, want %s", got, want)
 	}
 	const disorder = `SELECT count(*) FROM results x JOIN results y

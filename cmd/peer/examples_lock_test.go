@@ -25,7 +25,7 @@ func TestExampleHTTPLockDeadline(t *testing.T) {
 	t.Parallel()
 	requireInterpreters(t)
 	const (
-		pause    = "" // of three seconds
+		pause    = "" // stands for a pause of three seconds
 		acquired = `{"type":"acquired","fence":7,"elapsed_ms":0,"expires_in_ms":3000}`
 	)
 	var wg sync.WaitGroup
@@ -84,7 +84,8 @@ func TestExampleRollingRestartOfTwo(t *testing.T) {
 	for _, name := range []string{"a", "b", "c", "d"} {
 		host := startAgent(t, name, func(c *agent.Config) { c.Join = seeds; web.announceWeb(c) })
 		socket := "PEER_HTTP_ADDR=unix://" + host.Socket()
-		seeds, sockets = []string{host.GossipAddr()}, append(sockets, []string{socket})
+		seeds = []string{host.GossipAddr()}
+		sockets = append(sockets, []string{socket})
 		w := peerWatch(t, host, r, "--event", "restart-web", "--lock", "restart-web", "--slots", "2", "--", "examples/rolling-restart/restart-web")
 		w.Env = append(w.Env, socket, "SLOTS=2", "PAUSE=0", "RESTART=sh "+restart+" "+name, fmt.Sprintf("HEALTH=http://127.0.0.1:%d/healthz", web.port))
 		w.start()

@@ -31,8 +31,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// A backend is a web server whose health a test sets. It answers with its name,
-// well or not: only where traffic goes is looked at.
+// A backend is a web server whose health a test sets. It answers with its name even while it is
+// unhealthy, because the tests only observe where traffic goes.
 type backend struct {
 	name      string
 	port      uint16
@@ -65,7 +65,7 @@ func startBackend(t testing.TB, name string) *backend {
 	return b
 }
 
-// announceWeb has an agent announce b as the service web, and check it often.
+// announceWeb configures an agent to announce b as the service web, and to check it every second.
 func (b *backend) announceWeb(c *agent.Config) {
 	c.Services = []agent.ServiceConfig{{
 		Name: "web", Port: b.port,
@@ -73,16 +73,17 @@ func (b *backend) announceWeb(c *agent.Config) {
 	}}
 }
 
-// startTwoBackends are web beside the agents a and b; edit is for a.
+// startTwoBackends starts the agents a and b, each with one backend of web. edit configures agent a.
 func startTwoBackends(t testing.TB, edit func(*agent.Config)) (at *agent.Agent, a, b *backend) {
 	t.Helper()
-	a, b = startBackend(t, "a"), startBackend(t, "b")
+	a = startBackend(t, "a")
+	b = startBackend(t, "b")
 	at = startAgent(t, "a", func(c *agent.Config) { a.announceWeb(c); edit(c) })
 	startAgent(t, "b", func(c *agent.Config) { c.Join = []string{at.GossipAddr()}; b.announceWeb(c) })
 	return at, a, b
 }
 
-// requireTool finds a program of another project, or skips.
+// requireTool returns the path of an external program, or reports it as unavailable.
 func requireTool(t testing.TB, name string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
@@ -94,8 +95,8 @@ func requireTool(t testing.TB, name string) string {
 	return path
 }
 
-// copyExample copies an example's file into dir, with other values: each of them must
-// be in it.
+// copyExample copies an example's file into dir, and returns the copy's path. values are pairs of old
+// and new text; each old text must occur in the file.
 func copyExample(t testing.TB, dir, path string, values ...string) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join("examples", path))
@@ -140,12 +141,12 @@ func startTool(t testing.TB, path string, args ...string) *process {
 		}
 	})
 	p.start()
-	t.Cleanup(func() { _ = syscall.Kill(-p.Process.Pid, syscall.SIGKILL) }) // its workers too
+	t.Cleanup(func() { _ = syscall.Kill(-p.Process.Pid, syscall.SIGKILL) }) // the whole group, including workers
 	return p
 }
 
-// respondingBackends returns which backends answer at addr, in so many requests at once that none is
-// left out by chance; an error is one too.
+// respondingBackends returns the distinct responses at addr: backend names, error statuses, or
+// "nobody". It sends enough concurrent requests that no backend is missed by chance.
 func respondingBackends(addr string) []string {
 	out := make([]string, 20)
 	var wg sync.WaitGroup
@@ -155,7 +156,8 @@ func respondingBackends(addr string) []string {
 			if res, err := (&http.Client{Timeout: 5 * time.Second}).Get("http://" + addr + "/"); err == nil {
 				b, _ := io.ReadAll(res.Body)
 				res.Body.Close()
-				if out[i] = string(b); res.StatusCode != http.StatusOK {
+				out[i] = string(b)
+				if res.StatusCode != http.StatusOK {
 					out[i] = res.Status
 				}
 			}
@@ -166,12 +168,13 @@ func respondingBackends(addr string) []string {
 	return slices.Compact(out)
 }
 
-// awaitBackends waits until the traffic at addr goes to want.
+// awaitBackends waits until exactly the wanted backends respond at addr.
 func awaitBackends(t testing.TB, addr string, want ...string) {
 	t.Helper()
 	var got []string
 	for end := time.Now().Add(60 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-		if got = respondingBackends(addr); slices.Equal(got, want) {
+		got = respondingBackends(addr)
+		if slices.Equal(got, want) {
 			return
 		}
 		if time.Now().After(end) {
@@ -180,7 +183,7 @@ func awaitBackends(t testing.TB, addr string, want ...string) {
 	}
 }
 
-// assertBackendsStay fails the test if within d any traffic at addr does not go to want.
+// assertBackendsStay checks that exactly the wanted backends respond at addr for the duration d.
 func assertBackendsStay(t testing.TB, addr string, d time.Duration, want ...string) {
 	t.Helper()
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
@@ -190,7 +193,7 @@ func assertBackendsStay(t testing.TB, addr string, d time.Duration, want ...stri
 	}
 }
 
-// assertFollowsHealth looks where the traffic at addr goes while b is sick and well again.
+// assertFollowsHealth checks that the proxy at addr drops b while it is unhealthy, and then restores it.
 func assertFollowsHealth(t *testing.T, addr string, b *backend) {
 	t.Helper()
 	awaitBackends(t, addr, "a", "b")
@@ -228,7 +231,7 @@ func TestExampleHAProxy(t *testing.T) {
 	haproxy := requireTool(t, "haproxy")
 	at, a, b := startTwoBackends(t, func(c *agent.Config) { c.DNS.Addr = "127.0.0.1:0" })
 	addr := freeAddr()
-	cfg, _ := haproxyExample(t, at.DNSAddr(), addr, "hold other      1h", "hold other 0s") // as its README offers
+	cfg, _ := haproxyExample(t, at.DNSAddr(), addr, "hold other      1h", "hold other 0s") // the variant that its README offers
 	startTool(t, haproxy, "-db", "-f", cfg)
 	assertFollowsHealth(t, addr, b)
 	a.unhealthy.Store(true)
@@ -241,7 +244,8 @@ func TestExampleHAProxy(t *testing.T) {
 	cfg, _ = haproxyExample(t, at.DNSAddr(), addr)
 	startTool(t, haproxy, "-db", "-f", cfg)
 	for got := []string{"nobody"}; slices.Contains(got, "nobody"); { // until it listens
-		if got = respondingBackends(addr); slices.Contains(got, "503 Service Unavailable") {
+		got = respondingBackends(addr)
+		if slices.Contains(got, "503 Service Unavailable") {
 			t.Fatal("the first requests fail")
 		}
 	}
@@ -311,7 +315,10 @@ func TestExampleHAProxyReloads(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer seed.Close()
-	startAgent(t, "a", func(c *agent.Config) { c.DNS.Addr, c.Join = dns, []string{seed.Addr().String()} })
+	startAgent(t, "a", func(c *agent.Config) {
+		c.DNS.Addr = dns
+		c.Join = []string{seed.Addr().String()}
+	})
 	assertBackendsStay(t, addr, 2*time.Second, "a", "b")
 }
 
@@ -394,7 +401,7 @@ func TestExampleNginx(t *testing.T) {
 	requireTool(t, "jq")
 	r := testredis.StartAny(t)
 	at, _, b := startTwoBackends(t, func(*agent.Config) {})
-	dir, err := os.MkdirTemp("", "peer-nginx-") // its workers, of another user, must get there
+	dir, err := os.MkdirTemp("", "peer-nginx-") // nginx's workers run as another user, and need access
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -409,7 +416,9 @@ func TestExampleNginx(t *testing.T) {
 	}
 	command := regexp.MustCompile(`(?m)^NGINX_COMMAND=.* peer watch .*$`).FindString(string(readme))
 	w := peerWatch(t, at, r)
-	w.Path, w.Args, w.Dir = "/bin/sh", []string{"sh", "-c", "exec env " + strings.Replace(command, "--splay 2s ", "", 1)}, dir
+	w.Path = "/bin/sh"
+	w.Args = []string{"sh", "-c", "exec env " + strings.Replace(command, "--splay 2s ", "", 1)}
+	w.Dir = dir
 	w.Env = append(w.Env, "PATH="+os.Getenv("PATH")+":"+filepath.Dir(nginx))
 	w.start()
 	eventually(t, "the upstreams are written", func() bool { _, err := os.Stat(upstreams); return err == nil })
@@ -486,7 +495,8 @@ func TestExampleRollingRestart(t *testing.T) {
 	var seen []byte
 	eventually(t, "both are restarted", func() bool { seen, _ = os.ReadFile(runs); return strings.Count(string(seen), "\n") >= 2 })
 	eventually(t, "both are back", func() bool { return slices.Equal(sorted(eligible()), both) })
-	if seen, _ = os.ReadFile(runs); !slices.Equal(sorted(string(seen)), both) {
+	seen, _ = os.ReadFile(runs)
+	if !slices.Equal(sorted(string(seen)), both) {
 		t.Errorf("in rotation while one was restarted: %q, want the other one each time, of %q", seen, both)
 	}
 }
@@ -540,12 +550,13 @@ func scrapedTargets(t testing.TB, addr string) []string {
 	return out
 }
 
-// awaitTargets waits until Prometheus at addr scrapes these.
+// awaitTargets waits until Prometheus at addr scrapes exactly the wanted targets.
 func awaitTargets(t *testing.T, addr string, want ...string) {
 	t.Helper()
 	var got []string
 	for end := time.Now().Add(60 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-		if got = scrapedTargets(t, addr); slices.Equal(got, want) {
+		got = scrapedTargets(t, addr)
+		if slices.Equal(got, want) {
 			return
 		}
 		if time.Now().After(end) {
@@ -613,7 +624,7 @@ func TestExamplePrometheusAsFromConsul(t *testing.T) {
 	awaitTargets(t, addr, "consul a", "consul b")
 }
 
-// Each alert fires in a test of its own, and none when all is well.
+// Each alert fires in a test of its own, and none fires in a healthy cluster.
 func TestExampleAlerts(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
@@ -708,7 +719,7 @@ func TestRollingRestartAsksFirst(t *testing.T) {
 		t.Errorf("the operator's drain has ended: %s", out)
 	}
 	// An agent that has not joined yet lists no services, but drains.
-	syscall.ForkLock.RLock() // see example
+	syscall.ForkLock.RLock() // copyExample explains the lock
 	err := os.WriteFile(filepath.Join(dir, "peer"), []byte("#!/bin/sh\ntest $1 != services || exit 69\n"), 0o700)
 	syscall.ForkLock.RUnlock()
 	if err != nil {

@@ -20,14 +20,13 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// startLockAgent runs an agent with this Redis and returns its socket, where `peer lock` asks it
-// on a host.
+// startLockAgent starts an agent that uses r, and returns the path of its socket.
 func startLockAgent(t testing.TB, r *testredis.Server) string {
 	t.Helper()
 	return startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() }).Socket()
 }
 
-// startHTTPLockAgent is lockAgent for programs that ask over TCP.
+// startHTTPLockAgent is like startLockAgent, but returns the agent's TCP address.
 func startHTTPLockAgent(t testing.TB, r *testredis.Server) string {
 	t.Helper()
 	return startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() }).HTTPAddr()
@@ -51,7 +50,8 @@ func httpLockClient(t testing.TB, addr string, args ...string) *process {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.Path, p.Args = path, append([]string{program, file}, args[1:]...)
+	p.Path = path
+	p.Args = append([]string{program, file}, args[1:]...)
 	p.Env = append(p.Env, "PEER_HTTP_ADDR="+addr)
 	return p
 }
@@ -67,8 +67,7 @@ func requireInterpreters(t testing.TB) {
 	requireTool(t, "node")
 }
 
-// A shell with curl, Python, Node and peer lock take one lock in turn, in the
-// order in which they asked.
+// A shell with curl, Python, Node and peer lock get one lock in the order in which they asked.
 func TestOneLockInFourLanguages(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -116,7 +115,7 @@ func TestOneLockInFourLanguages(t *testing.T) {
 	}
 	lines := d.lines()
 	if len(lines) != 2*len(order) {
-		t.Fatalf("the diary says %v", lines)
+		t.Fatalf("the log has %v", lines)
 	}
 	for i, who := range order {
 		in, fence, _ := strings.Cut(lines[2*i], "-in-")
@@ -128,8 +127,7 @@ func TestOneLockInFourLanguages(t *testing.T) {
 	}
 }
 
-// Whoever holds a lock over HTTP and is killed has lost it: with its connection,
-// or when its lease runs out.
+// A killed HTTP client loses its lock: when its connection closes, or when its lease expires.
 func TestKilledOverHTTP(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -146,7 +144,9 @@ func TestKilledOverHTTP(t *testing.T) {
 	} {
 		out := filepath.Join(t.TempDir(), "out")
 		p := httpLockClient(t, addr, tt.language, tt.language, "sh", "-c", `echo ready >"$0"; exec sleep 60`, out)
-		p.Stdout, p.Stderr = nil, nil // what it leaves behind must not keep a pipe of ours open
+		// Orphaned children must not keep the test's pipes open.
+		p.Stdout = nil
+		p.Stderr = nil
 		p.start()
 		eventually(t, tt.language+" holds it", fileEquals(t, out, "ready\n"))
 		start := time.Now()
@@ -162,7 +162,7 @@ func TestKilledOverHTTP(t *testing.T) {
 	}
 }
 
-// Whoever loses it is told, and stops its work.
+// An HTTP client learns that its lock was released by force, and stops its work.
 func TestTakenByForceOverHTTP(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -197,8 +197,8 @@ func TestTakenByForceOverHTTP(t *testing.T) {
 	}
 }
 
-// One set of names for the command line, the routes of the agent and Go: what one
-// takes, the others see and take away.
+// The command line, the HTTP API and the Go client share one namespace of locks: each can see and
+// release a lock that another has taken.
 func TestLockNamesInEveryFace(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

@@ -27,13 +27,13 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// viaAgent has p use the agent at addr, and no Redis.
+// viaAgent makes p use the agent at addr instead of Redis.
 func (p *process) viaAgent(addr string) *process {
 	p.Env = append(p.Env, "PEER_HTTP_ADDR="+addr, "PEER_REDIS_URL=")
 	return p
 }
 
-// asUser runs p as another user, from a copy of its program that everybody may run.
+// asUser makes p run as another user, from a world-executable copy of its program.
 func (p *process) asUser(uid uint32) *process {
 	p.t.Helper()
 	dir, err := os.MkdirTemp("", "peer")
@@ -63,8 +63,8 @@ func (p *process) asUser(uid uint32) *process {
 
 const nobodyUID = 65534
 
-// A user who may read the name of the Redis and not its password gets the same locks
-// as one who may, and everybody sees which way they went.
+// A user who can read Redis's address but not its password gets the same locks through the agent, and
+// `peer locks` shows that they were taken through it.
 func TestLockWithoutThePassword(t *testing.T) {
 	slow.Test(t)
 	if os.Geteuid() != 0 {
@@ -140,8 +140,8 @@ func TestLockWithoutThePassword(t *testing.T) {
 	}
 }
 
-// All processes of a host take a lock in the same Redis, that of the agent, also when the
-// file names another one since the agent started.
+// All processes on a host take their locks in the agent's Redis, even if the configuration file has
+// named another Redis since the agent started.
 func TestLockWhereTheAgentDoes(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -240,13 +240,13 @@ func TestLockWhereTheAgentDoes(t *testing.T) {
 	}
 }
 
-// agentShutdowns has the ways in which an agent ends.
+// agentShutdowns lists the ways in which an agent can end.
 var agentShutdowns = map[string]func(a *agent.Agent){
 	"stopped": func(a *agent.Agent) { _ = a.Stop(context.Background()) },
 	"killed":  func(a *agent.Agent) { a.Kill() },
 }
 
-// When the agent ends, politely or not, COMMAND is dead before the next one begins.
+// When the agent is stopped or killed, COMMAND is dead before the next holder gets the lock.
 func TestLockOutlivesNoAgent(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -358,8 +358,8 @@ func TestLockKeptByAnOrphan(t *testing.T) {
 	}
 }
 
-// A lock that is kept has one COMMAND run for hosts whose clocks differ, and peer does
-// not wait for its end.
+// With --at-least only one host runs COMMAND although their clocks differ, and peer exits without
+// waiting for the lock to expire.
 func TestLockAtLeast(t *testing.T) {
 	t.Parallel()
 	r := testredis.Start(t)
@@ -427,7 +427,7 @@ func TestLockAtLeastUnused(t *testing.T) {
 	}
 }
 
-// A COMMAND does not get the password of the Redis, and can take locks all the same.
+// A COMMAND does not get Redis's password, but can still take locks.
 func TestLockInACommandWithoutThePassword(t *testing.T) {
 	t.Parallel()
 	r := testredis.Start(t, "--requirepass", "hush")

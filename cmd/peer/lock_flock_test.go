@@ -41,7 +41,7 @@ func TestCommandRunsAsUnderFlock(t *testing.T) {
 		if name == "true" {
 			mode = 0o644
 		}
-		syscall.ForkLock.RLock() // see process.as
+		syscall.ForkLock.RLock() // process.asUser explains the lock
 		err := os.WriteFile(filepath.Join(dir, name), []byte(text), mode)
 		syscall.ForkLock.RUnlock()
 		if err != nil {
@@ -50,7 +50,7 @@ func TestCommandRunsAsUnderFlock(t *testing.T) {
 	}
 	cases := []struct {
 		name, line, want string
-		flock            string // if it prints something else
+		flock            string // the output under flock, if it differs
 		all              bool   // also under elect, watch, and through the agent
 	}{
 		{name: "no #!", line: `$RUN ./plain 'a  b' ''`, want: "./plain a  b \n3", all: true},
@@ -100,7 +100,8 @@ func TestCommandRunsAsUnderFlock(t *testing.T) {
 				p.Dir = dir
 				p.Env = append(p.Env, "RUN="+run)
 				p.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // no terminal, as under cron
-				if p.run(); strings.TrimSuffix(p.out.String(), "\n") != c.want {
+				p.run()
+				if strings.TrimSuffix(p.out.String(), "\n") != c.want {
 					t.Errorf("%s: got %q, want %q; it says %s", c.name, &p.out, c.want, &p.errOut)
 				}
 			}

@@ -74,8 +74,8 @@ func TestLockStoppedIsNotDead(t *testing.T) {
 	eventually(t, "the guard ends", func() bool { return !isRunning(guard) })
 }
 
-// The guard knows the password, and nobody can read that off it. It stays in no
-// process list, environment or file, nor does COMMAND get it.
+// The guard knows Redis's password, but it appears in no command line or environment of the guard or
+// of COMMAND.
 func TestLockGuardKeepsSecrets(t *testing.T) {
 	t.Parallel()
 	const secret = "hush-hush"
@@ -118,8 +118,8 @@ func TestLockGuardKeepsSecrets(t *testing.T) {
 	eventually(t, "the first guard ends", func() bool { return !isRunning(guard) })
 }
 
-// The next in line has its guard already, that guard ends with it, and is not missed
-// when it dies before its time.
+// The next waiter starts its guard in advance. That guard ends with the waiter, and is replaced if it
+// dies before the lock is granted.
 func TestLockGuardAhead(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -163,8 +163,7 @@ func TestLockGuardAhead(t *testing.T) {
 	}
 }
 
-// A guard that somebody stopped goes on with the next renewal, and COMMAND ends as if nothing
-// had been.
+// A guard that was stopped with SIGSTOP continues at the next renewal, and COMMAND ends normally.
 func TestLockGuardStopped(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

@@ -20,26 +20,26 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// What a kill -9 costs. A holder runs a COMMAND with descendants, another peer
-// waits, and something of the holder is killed at some moment. The next COMMAND
-// begins soon after the last process of the first one is dead, and never before.
+// TestKills measures what a kill -9 costs. A holder runs a COMMAND with descendants, another peer
+// waits, and some of the holder's processes are killed. The next COMMAND must start soon after the
+// last process of the first one has died, and never before.
 //
-// PEER_TEST_KILLS=N goes N times through every victim and moment, in place of
-// once; -v prints how long each pause was. An N of 20 takes about ten minutes.
+// PEER_TEST_KILLS=N repeats every combination of victims and moment N times; -v prints each pause.
+// An N of 20 takes about ten minutes.
 const killsVar = "PEER_TEST_KILLS"
 
-// killTTL is so long that a pause below a third of it is nobody's patience: it is
-// what is left of a lease at least, once it was renewed.
+// killTTL is the lock's TTL. A renewed lease always has at least a third of it left, so a shorter
+// pause proves that the next holder did not wait for the lease to expire.
 const killTTL = 12 * time.Second
 
-// victimSet says what of a holder is killed -9.
+// A victimSet selects which of a holder's processes are killed with SIGKILL.
 type victimSet struct {
 	name                 string
 	peer, guard, command bool
-	// maxPause is the longest pause.
+	// maxPause is the longest allowed time until the next COMMAND starts.
 	maxPause time.Duration
-	// scripts is the COMMAND: alone, with a child that traps TERM, and with one
-	// that also went into a session of its own.
+	// scripts are the COMMANDs to try: a single process, one with a child that ignores TERM, and one
+	// that also has such a child in a session of its own.
 	scripts []string
 }
 
@@ -54,17 +54,17 @@ var victims = []victimSet{
 	{name: "COMMAND", command: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild}},
 	{name: "guard", guard: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild, scriptWithDaemon}},
 	{name: "peer and COMMAND", peer: true, command: true, maxPause: killTTL / 4, scripts: []string{scriptAlone, scriptWithChild, scriptWithDaemon}},
-	// Nobody is left to speak for them: the lease decides.
+	// No process is left to release the lock, so the lease must expire.
 	{name: "peer, guard and COMMAND", peer: true, guard: true, command: true, maxPause: killTTL * 2, scripts: []string{scriptAlone}},
 }
 
-// killMoments say when, from the one at which the holder gets the lock: while it is
-// handed over and COMMAND starts; at its first renewal, which comes 100 ms after
-// that; at rest; and while COMMAND ends by itself and the lock is released.
+// killMoments are the times of the kill, counted from the grant of the lock: during the handover and
+// COMMAND's start; at the first renewal, 100 ms later; in the steady state; and while COMMAND
+// exits and the lock is released.
 var killMoments = []struct {
 	name string
 	wait func() time.Duration
-	slow time.Duration // a round trip meanwhile
+	slow time.Duration // the delay added to Redis's round trips meanwhile
 	ends bool          // COMMAND ends by itself now
 }{
 	{name: "hand-over", wait: func() time.Duration { return rand.N(100 * time.Millisecond) }},
@@ -86,7 +86,7 @@ func TestKills(t *testing.T) {
 			t.Parallel()
 			r := start(t)
 			c := lockClient(t, r)
-			addr := "" // of the agent that holds the locks
+			addr := "" // the agent that holds the locks, if any
 			if name == "agent" {
 				addr = startLockAgent(t, r)
 			}
@@ -95,8 +95,11 @@ func TestKills(t *testing.T) {
 					v.maxPause = killTTL / 4 // also when all are killed: their connection ends
 				}
 				for _, m := range killMoments {
-					if rounds == 0 && m.name != "rest" && (name == "embedded" || v.guard && v.peer && addr == "") {
-						continue // for the latter each takes a lease
+					// By default, slow combinations run only in the steady state.
+					waitsForLease := v.guard && v.peer && addr == ""
+					oneMomentOnly := name == "embedded" || waitsForLease
+					if rounds == 0 && m.name != "rest" && oneMomentOnly {
+						continue
 					}
 					var pauses []time.Duration
 					for i := range max(rounds, 1) {
@@ -121,16 +124,16 @@ type killRound struct {
 	t      *testing.T
 	r      *testredis.Server
 	c      *lockclient.Client
-	addr   string // of an agent, or empty
+	addr   string // the agent's address, or "" to use Redis directly
 	victim victimSet
-	name   string // of the lock
+	name   string // the name of the lock
 }
 
-// run kills after wait, and returns how long after the end of the last process
-// of the first COMMAND the next one began; ran is false when there was none.
+// run kills the victims after wait. It returns the time from the death of the first COMMAND's last
+// process until the next COMMAND started; ran is false if the first COMMAND never started.
 //
-// Every process of COMMAND has two files locked for as long as one of them lives.
-// One is for the next COMMAND, whose first act is to look; the other for us.
+// The processes of the first COMMAND keep two files locked for as long as one of them lives. The next
+// COMMAND tests one file when it starts, and the test polls the other.
 func (k killRound) run(wait, slow time.Duration, ends bool, script string) (pause time.Duration, ran bool) {
 	t := k.t
 	t.Helper()
@@ -194,7 +197,8 @@ func (k killRound) run(wait, slow time.Duration, ends bool, script string) (paus
 	if _, err := os.Stat(dir + "/command"); err != nil {
 		return 0, false
 	}
-	if pause = time.Unix(0, at).Sub(died); pause > k.victim.maxPause {
+	pause = time.Unix(0, at).Sub(died)
+	if pause > k.victim.maxPause {
 		t.Errorf("%s, after %v, with %q: the next one began after %v, want %v at most", k.name, wait, script, pause, k.victim.maxPause)
 	}
 	return pause, true
@@ -207,7 +211,9 @@ func (k killRound) lock(command ...string) *process {
 		p.viaAgent(k.addr)
 	}
 	if command[2][0] == 'e' {
-		p.Stdout, p.Stderr = nil, nil // its orphans must not keep a pipe of ours open
+		// Orphaned children must not keep the test's pipes open.
+		p.Stdout = nil
+		p.Stderr = nil
 	}
 	return p.start()
 }
@@ -217,8 +223,8 @@ func (k killRound) awaitWaiters(n int) {
 	eventually(k.t, "it waits", func() bool { return len(inspect(k.t, k.c, k.name).Waiters) == n })
 }
 
-// killVictims kills what there is of a holder at one moment, and reports whether there
-// is something to be killed, or nothing left to wait for.
+// killVictims kills the victims that exist now. It returns false if none has started yet and the
+// holder still runs, so that the caller must try again.
 func (k killRound) killVictims(peer int) bool {
 	var pids []int
 	guards := childrenOf(peer)
@@ -239,8 +245,7 @@ func (k killRound) killVictims(peer int) bool {
 	return len(pids) > 0 || !isRunning(peer)
 }
 
-// lastAlive returns when a lock on the file was seen last before next ended; the
-// zero time if it never was.
+// lastAlive returns the last time at which file was seen locked before next ended, or the zero time.
 func (k killRound) lastAlive(file string, next *process) (last time.Time) {
 	f, err := os.Open(file)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// A waiter that is told to stop does so, whatever is wrong with Redis.
+// A waiter exits on a signal, even if Redis is stalled, cut off or dead.
 func TestLockSignalWhileWaitingForASickRedis(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -53,8 +53,8 @@ func TestLockSignalWhileWaitingForASickRedis(t *testing.T) {
 	}
 }
 
-// What was handed over is renewed like any other, for longer than its first
-// lease and than a whole one.
+// A lock that was handed over to a waiter is renewed like any other, beyond its short first lease and
+// beyond a full TTL.
 func TestLockHandedOverLasts(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -92,7 +92,7 @@ func TestLockRenewedWhileItStarts(t *testing.T) {
 	}
 }
 
-// staleDeadlineLock is a lock that has older deadlines the first time that it is asked.
+// A staleDeadlineLock returns outdated deadlines from its first call of Deadlines.
 type staleDeadlineLock struct {
 	*lockclient.Lock
 	before time.Time

@@ -17,7 +17,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// runDirectAndViaAgent runs test with a Redis of its own, directly and through an agent. lock prepares `peer lock`.
+// runDirectAndViaAgent runs test twice, each time with a new Redis: once with direct locks and once
+// through an agent. The test's argument lock prepares `peer lock` accordingly.
 func runDirectAndViaAgent(t *testing.T, test func(t *testing.T, r *testredis.Server, lock func(args ...string) *process)) {
 	slow.Test(t)
 	t.Parallel()

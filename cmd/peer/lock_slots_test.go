@@ -19,7 +19,9 @@ func TestSlots(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
-	socket, c, d := "unix://"+startLockAgent(t, r), lockClient(t, r), newLineLog(t)
+	socket := "unix://" + startLockAgent(t, r)
+	c := lockClient(t, r)
+	d := newLineLog(t)
 	direct := "--redis=redis://" + r.Addr()
 	agent := "--addr=" + socket
 	command := func(args ...string) *process {
@@ -44,7 +46,9 @@ func TestSlots(t *testing.T) {
 	for _, way := range []string{direct, agent} {
 		for flag, want := range map[string]string{"--slots=3": "requested with 3 slots", "--shared": "requested as a shared lock"} {
 			p := command("lock", way, flag, "--wait=0", "--exit-on-timeout=0", "pool", "--", "true")
-			if code, text := p.run(), p.errOut.String(); code != exit.Config || !strings.Contains(text, want) || !strings.Contains(text, "with 2 slots") {
+			code := p.run()
+			text := p.errOut.String()
+			if code != exit.Config || !strings.Contains(text, want) || !strings.Contains(text, "with 2 slots") {
 				t.Errorf("%s %s: code %d: %s", way, flag, code, text)
 			}
 		}

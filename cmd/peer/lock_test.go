@@ -25,7 +25,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// A process is `peer lock …`, run as a process of its own.
+// A process is a child process of the test, usually a peer command, with its captured output.
 type process struct {
 	*exec.Cmd
 	t           testing.TB
@@ -33,7 +33,7 @@ type process struct {
 	ended       chan struct{}
 }
 
-// syncBuffer is the output of a process. It may be read while that runs.
+// A syncBuffer collects the output of a process. It may be read while the process runs.
 type syncBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -151,7 +151,7 @@ func stateOf(pid int) string {
 	return strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:]))[0]
 }
 
-// isRunning does not count a zombie, which runs nothing any more.
+// isRunning reports whether the process exists and is not a zombie.
 func isRunning(pid int) bool { return !slices.Contains([]string{"", "Z", "X"}, stateOf(pid)) }
 
 func TestLockEndsAsCommandEnds(t *testing.T) {
@@ -295,7 +295,13 @@ func TestLockNotObtained(t *testing.T) {
 		if got := p.run(); got != c.want {
 			t.Errorf("%v: got code %d, want %d", c.flags, got, c.want)
 		}
-		if s := p.errOut.String(); c.want == 0 && s != "" || c.want != 0 && (!strings.Contains(s, "held by test (pid "+strconv.Itoa(os.Getpid())+", backup)") || strings.Count(s, "\n") != 1) {
+		s := p.errOut.String()
+		asExpected := s == ""
+		if c.want != 0 {
+			namesHolder := strings.Contains(s, "held by test (pid "+strconv.Itoa(os.Getpid())+", backup)")
+			asExpected = namesHolder && strings.Count(s, "\n") == 1
+		}
+		if !asExpected {
 			t.Errorf("%v: it says %q", c.flags, s)
 		}
 		if d := time.Since(start); d > 12*time.Second {
@@ -348,8 +354,8 @@ func TestLockRedisOutOfReach(t *testing.T) {
 	}
 }
 
-// A Redis that does not answer is no holder: nobody skips the work in silence, and
-// nobody waits long to hear of it.
+// An unresponsive Redis is reported promptly as unavailable. It must not look like a held lock, for
+// which --exit-on-timeout 0 would silently skip the work.
 func TestLockSilentRedisIsNotHeld(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -374,7 +380,7 @@ func TestLockSilentRedisIsNotHeld(t *testing.T) {
 	}
 }
 
-// A wait that is shorter than the way to Redis still learns of the holder.
+// A wait that is shorter than the round trip to Redis still reports the holder.
 func TestLockShortWaitOverALongWay(t *testing.T) {
 	// Not parallel: the slow round trips use up half of the two seconds that Redis has to answer.
 	slow.Test(t)
@@ -392,7 +398,7 @@ func TestLockShortWaitOverALongWay(t *testing.T) {
 	}
 }
 
-// A grant that too few replicas know of is none.
+// A grant that too few replicas have acknowledged does not count.
 func TestLockWaitsForReplicas(t *testing.T) {
 	t.Parallel()
 	r := testredis.Start(t)
@@ -473,7 +479,7 @@ func TestLockSignalWhileRunning(t *testing.T) {
 	}
 }
 
-// nohup: what peer was started to ignore, COMMAND ignores too.
+// COMMAND inherits the signals that peer was started to ignore, as under nohup.
 func TestLockIgnoredSignalStaysIgnored(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -528,20 +534,22 @@ func TestLockContendersInOrder(t *testing.T) {
 	}
 }
 
-// stubbornScript is a COMMAND that will not stop: it, a child and a grandchild in a
-// session of its own trap TERM. Each writes its process id into $0.
+// stubbornScript is a COMMAND that will not stop: it, a child, and a child in a session of its own
+// all ignore TERM. Each writes its process ID to a file in the directory $0.
 const stubbornScript = `trap '' TERM INT HUP
 setsid sh -c 'trap "" TERM INT HUP; echo $$ >$0/far; while :; do sleep 1; done' $0 &
 sh -c 'trap "" TERM INT HUP; echo $$ >$0/child; while :; do sleep 1; done' $0 &
 echo $$ >$0/command
 while :; do sleep 1; done`
 
-// startStubborn starts stubborn under a lock and returns its three processes.
+// startStubborn starts stubbornScript under a lock, and returns the holder and the script's three PIDs.
 func startStubborn(t *testing.T, r *testredis.Server, flags ...string) (*process, []int) {
 	t.Helper()
 	dir := t.TempDir()
 	p := peerLock(t, r, append(flags, "demo", "--", "sh", "-c", stubbornScript, dir)...)
-	p.Stdout, p.Stderr = nil, nil // its orphans must not keep a pipe of ours open
+	// Orphaned children must not keep the test's pipes open.
+	p.Stdout = nil
+	p.Stderr = nil
 	p.realTimeouts().start()
 	pids := []int{awaitNumber(t, dir+"/command"), awaitNumber(t, dir+"/child"), awaitNumber(t, dir+"/far")}
 	t.Cleanup(func() {
@@ -552,7 +560,7 @@ func startStubborn(t *testing.T, r *testredis.Server, flags ...string) (*process
 	return p, pids
 }
 
-// startNextHolder waits for the lock and then notes, as its first act, which of pids run.
+// startNextHolder starts a waiter whose COMMAND immediately prints those of pids that still run.
 func startNextHolder(t *testing.T, r *testredis.Server, pids []int) *process {
 	t.Helper()
 	script := `for p; do case $(cut -d' ' -f3 /proc/$p/stat 2>/dev/null) in ''|Z|X) ;; *) echo $p;; esac; done`
@@ -712,7 +720,7 @@ func TestLockTakenByForce(t *testing.T) {
 	if got := p.code(); got != exit.Lost || !strings.Contains(p.errOut.String(), "COMMAND was stopped") {
 		t.Errorf("got code %d: %s", got, &p.errOut)
 	}
-	if d := time.Since(start); d > 20*time.Second { // its next renewal would be after minutes
+	if d := time.Since(start); d > 20*time.Second { // the next renewal would take minutes
 		t.Errorf("told after %v", d)
 	}
 	again := peerLock(t, r)
@@ -775,7 +783,7 @@ func TestLockEndsWithoutRedis(t *testing.T) {
 	}
 }
 
-// A reader of peer's own messages that is gone ends nothing.
+// peer exits with its usual code even if the reader of its stderr is gone.
 func TestLockStderrClosed(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -831,7 +839,8 @@ func TestEndsByTheSignal(t *testing.T) {
 		d.await(1)
 		s := []syscall.Signal{syscall.SIGTERM, syscall.SIGHUP}[i%2]
 		_ = p.Process.Signal(s)
-		if code, ws := p.code(), p.ProcessState.Sys().(syscall.WaitStatus); ws.Signal() != s {
+		code := p.code()
+		if ws := p.ProcessState.Sys().(syscall.WaitStatus); ws.Signal() != s {
 			t.Errorf("%v: ended with %d, want by %v: %s", args, code, s, &p.errOut)
 		}
 	}

@@ -273,8 +273,8 @@ func cmdMode(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// examples NAME...: runs every command line in the examples of these verbs and pages of
-// the manual, as they stand, but with $WORK in place of /usr/local/bin.
+// examples NAME...: runs every command line in the examples of these commands and manual pages,
+// unchanged except for $WORK in place of /usr/local/bin.
 func cmdExamples(ts *testscript.TestScript, _ bool, names []string) {
 	for _, name := range names {
 		text := ""
@@ -290,7 +290,7 @@ func cmdExamples(ts *testscript.TestScript, _ bool, names []string) {
 			if indent == "peer " {
 				line = strings.TrimSpace(line)
 			}
-			if !strings.HasPrefix(line, indent) || strings.Contains(line, " --shards ") { // that does not end
+			if !strings.HasPrefix(line, indent) || strings.Contains(line, " --shards ") { // a sharded election never exits
 				continue
 			}
 			ran++
@@ -317,7 +317,8 @@ func cmdExample(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: example VERB WORD")
 	}
 	for line := range strings.Lines(cmdline.Find(cli.App().Commands, args[0]).Examples) {
-		if line = strings.TrimSpace(line); strings.HasPrefix(line, "peer ") && slices.Contains(strings.Fields(line), args[1]) {
+		line = strings.TrimSpace(line)
+		if strings.HasPrefix(line, "peer ") && slices.Contains(strings.Fields(line), args[1]) {
 			ts.Setenv("EXAMPLE", strings.ReplaceAll(line, "/usr/local/bin", ts.Getenv("WORK")))
 			return
 		}
@@ -332,7 +333,7 @@ func cmdJSON(ts *testscript.TestScript, _ bool, _ []string) {
 	}
 }
 
-// freeAddr is an address at which nobody listens.
+// freeAddr returns a loopback address at which nothing listens.
 func freeAddr() string { return "127.0.0.1:" + testenv.FreePort() }
 
 // noAgent is an address at which no test listens.
@@ -390,8 +391,8 @@ func checkPromptness(t testing.TB, what string, took, limit time.Duration) {
 	}
 }
 
-// Every verb has a manual that is one: a line, a paragraph, examples, and what
-// it ends with; and every flag says what it does.
+// Every command's help has a summary, a description, examples and exit codes, and every flag has a
+// description.
 func TestManuals(t *testing.T) {
 	var check func(v *cmdline.Command)
 	check = func(v *cmdline.Command) {

@@ -108,7 +108,7 @@ func shellWords(line string) (words []string) {
 	return words
 }
 
-// Whatever the documentation shows of the command line is one that peer understands.
+// peer accepts every command line that the documentation shows.
 func TestCommandsInTheDocumentation(t *testing.T) {
 	t.Parallel()
 	pages := map[string]string{}
@@ -151,9 +151,9 @@ func TestCommandsInTheDocumentation(t *testing.T) {
 	}
 }
 
-// usageErrorOf returns what peer finds wrong with a command line. Verbs that ask an
-// agent run until they would. Of one that is not whole only the verb and the flags are
-// looked at.
+// usageErrorOf returns the usage error for a command line, or "". Commands that query an agent run
+// with a cancelled context, and the others are stubbed. Unless complete is set, only the command's
+// name and its flags are checked.
 func usageErrorOf(t *testing.T, words []string, complete bool) string {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -182,7 +182,10 @@ func usageErrorOf(t *testing.T, words []string, complete bool) string {
 	prepare(app.Commands)
 	p := cmdline.Process{Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: io.Discard, Environ: []string{"PEER_HTTP_ADDR=127.0.0.1:1", "PEER_CONFIG=" + os.DevNull}}
 	usageErr, ok := errors.AsType[*cmdline.UsageError](app.Run(ctx, p, words))
-	if !ok || !complete && strings.Contains(usageErr.Error(), "needs a value") {
+	if !ok {
+		return ""
+	}
+	if !complete && strings.Contains(usageErr.Error(), "needs a value") {
 		return ""
 	}
 	return usageErr.Error()
@@ -192,7 +195,9 @@ func usageErrorOf(t *testing.T, words []string, complete bool) string {
 func TestMetricsInTheManual(t *testing.T) {
 	r := testredis.StartAny(t)
 	a := startAgent(t, "a", func(c *agent.Config) {
-		c.Redis.URL, c.Consul.Addr, c.DNS.Addr = "redis://"+r.Addr(), "127.0.0.1:0", "127.0.0.1:0"
+		c.Redis.URL = "redis://" + r.Addr()
+		c.Consul.Addr = "127.0.0.1:0"
+		c.DNS.Addr = "127.0.0.1:0"
 	})
 	// Metrics of runs appear after the first run.
 	locks, err := lockclient.Start(lockclient.Config{URL: "redis://" + r.Addr()})
@@ -239,13 +244,15 @@ func TestMetricsInTheManual(t *testing.T) {
 		}
 	}
 	page, _ = manual.Page("alerts")
-	if rules, documented := names(string(rules), `alert: (\w+)`), names(page, `(?m)^## (\w+)$`); !slices.Equal(rules, documented) {
-		t.Errorf("the alerts are %q, the manual has %q", rules, documented)
+	alerts := names(string(rules), `alert: (\w+)`)
+	documented = names(page, `(?m)^## (\w+)$`)
+	if !slices.Equal(alerts, documented) {
+		t.Errorf("the alerts are %q, the manual has %q", alerts, documented)
 	}
 }
 
-// A flag between a verb and its sub-verb would be lost: the change would go to
-// another agent.
+// A flag between a command and its subcommand is rejected. It would otherwise be lost, and the change
+// would go to another agent.
 func TestFlagBeforeSubVerb(t *testing.T) {
 	for _, args := range [][]string{{"tags", "--addr", "127.0.0.1:1", "set", "a=b"}, {"services", "--addr", "127.0.0.1:1", "register", "web", "--port", "1"}} {
 		code, _, said := runInProcess(t, nil, args...)

@@ -52,7 +52,7 @@ func (e serviceEntry) addr() string { return cmp.Or(e.Addr, "127.0.0.1") }
 
 func (e serviceEntry) hostPort() string { return net.JoinHostPort(e.addr(), strconv.Itoa(int(e.Port))) }
 
-// generateEntries uses each awkward text as name, id and tag, and joins some of them to further ones. No
+// generateEntries uses each of awkwardNames as name, id and tag, and adds combinations of them. No
 // id may be the name of another service. Each entry has a port of its own.
 func generateEntries(r *rand.Rand) (out []serviceEntry) {
 	pick := func(from []string) string { return from[r.IntN(len(from))] }
@@ -62,7 +62,8 @@ func generateEntries(r *rand.Rand) (out []serviceEntry) {
 			texts = append(texts, s)
 		}
 	}
-	texts, ids := texts[:len(texts)-30], slices.Concat(awkwardNames, texts[len(texts)-30:])
+	ids := slices.Concat(awkwardNames, texts[len(texts)-30:])
+	texts = texts[:len(texts)-30]
 	tags := r.Perm(len(texts))
 	for i, name := range texts {
 		e := serviceEntry{name, api.Registration{ID: ids[i], Port: uint16(1000 + i), Addr: pick(awkwardAddrs), Tags: []string{texts[tags[i]]}}}
@@ -77,8 +78,8 @@ func generateEntries(r *rand.Rand) (out []serviceEntry) {
 	return out
 }
 
-// What one interface accepts, all can show: each entry is registered on one member, and looked
-// up on another. PEER_TEST_SEED chooses other combinations.
+// Every interface can show any registration that one of them accepts: each entry is registered on one
+// member, and looked up on another. PEER_TEST_SEED chooses other combinations.
 func TestEveryInterfaceShowsWhatIsRegistered(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -88,7 +89,10 @@ func TestEveryInterfaceShowsWhatIsRegistered(t *testing.T) {
 	}
 	r := rand.New(rand.NewPCG(seed, 0))
 	all := generateEntries(r)
-	serves := func(c *agent.Config) { c.DNS.Addr, c.Consul.Addr = "127.0.0.1:0", "127.0.0.1:0" }
+	serves := func(c *agent.Config) {
+		c.DNS.Addr = "127.0.0.1:0"
+		c.Consul.Addr = "127.0.0.1:0"
+	}
 	a := startAgent(t, "a", serves)
 	b := startAgent(t, "b", func(c *agent.Config) { serves(c); c.Join = []string{a.GossipAddr()} })
 	for _, e := range all {
@@ -114,7 +118,8 @@ func TestEveryInterfaceShowsWhatIsRegistered(t *testing.T) {
 		}
 		// Over TCP, like the others: the user who registers web at the socket also owns WEB.
 		code, _, said := runInProcess(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr()}, append(args, "--", e.name)...)
-		if code != 0 || !api.HasDNSName(e.name) && !strings.Contains(said, "DNS clients") {
+		lacksWarning := !api.HasDNSName(e.name) && !strings.Contains(said, "DNS clients")
+		if code != 0 || lacksWarning {
 			t.Errorf("register %+v: exit code %d, and it says %q", e, code, said)
 		}
 	}
@@ -263,7 +268,8 @@ func dnsShows(t *testing.T, a *agent.Agent, e serviceEntry) bool {
 		want := dns.Fqdn(e.addr())
 		qtype := dns.TypeA
 		if ip, err := netip.ParseAddr(e.addr()); err == nil {
-			if want = ip.Unmap().String(); ip.Unmap().Is6() {
+			want = ip.Unmap().String()
+			if ip.Unmap().Is6() {
 				qtype = dns.TypeAAAA
 			}
 		}
@@ -279,7 +285,7 @@ func dnsShows(t *testing.T, a *agent.Agent, e serviceEntry) bool {
 		if _, ok := dns.IsDomainName(name); !ok { // the longest label has no room for the underscore
 			continue
 		}
-		for _, i := range dns.Split(name) { // as a resolver that minimises its questions
+		for _, i := range dns.Split(name) { // query each suffix, like a resolver with QNAME minimisation
 			if ask(name[i:], dns.TypeA) == nil {
 				return false
 			}

@@ -27,17 +27,21 @@ const controlSequences = "\u009b2J\u202e\x7f\U000e0041"
 // textField finds the start of each string in JSON that is a value, and no time or schema.
 var textField = regexp.MustCompile(`("\w+":\[?")([^0-9"p]|p[^e])`)
 
-// startControlSequenceAgent returns the address of an agent that has hostile in almost every text.
+// startControlSequenceAgent returns the address of a proxy that inserts controlSequences into almost
+// every string of an agent's responses.
 func startControlSequenceAgent(t *testing.T) string {
 	redis := miniredis.RunT(t)
 	var socket string
 	startAgent(t, "a", func(c *agent.Config) {
-		socket, c.Redis.URL = c.HTTP.Socket, "redis://"+redis.Addr()
+		socket = c.HTTP.Socket
+		c.Redis.URL = "redis://" + redis.Addr()
 		c.Services = []agent.ServiceConfig{{Name: "web", Port: 80, Tags: []string{"x"}}}
 	})
 	s := httptest.NewServer(&httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
-			r.Out.URL.Scheme, r.Out.URL.Host, r.Out.Host = "http", "agent", "agent"
+			r.Out.URL.Scheme = "http"
+			r.Out.URL.Host = "agent"
+			r.Out.Host = "agent"
 		},
 		Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", socket)

@@ -16,8 +16,8 @@ import (
 	"time"
 )
 
-// Passwords, the token and the gossip key of a running agent are in nothing that it
-// or any verb says, at whatever log level, nor in the list of processes.
+// The passwords, the token and the gossip key of a running agent appear in no output of the agent or
+// of any command, even at trace level, nor in the process list.
 func TestNoSecretIsShown(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -44,7 +44,7 @@ func TestNoSecretIsShown(t *testing.T) {
 	verb := func(args ...string) string {
 		cmd := exec.Command("peer", args...)
 		cmd.Env = env
-		out, _ := cmd.CombinedOutput() // that some verbs fail without a Redis is part of it
+		out, _ := cmd.CombinedOutput() // some commands fail without Redis; their errors are checked too
 		said["peer "+strings.Join(args, " ")] = string(out)
 		return string(out)
 	}

@@ -21,7 +21,7 @@ import (
 
 var update = flag.Bool("update", false, "write golden files anew")
 
-// A session is several people at terminals of their own, and what they see.
+// A session simulates users at the terminals of several hosts, and records a transcript.
 type session struct {
 	t      *testing.T
 	redis  *testredis.Server
@@ -29,8 +29,8 @@ type session struct {
 	env    []string
 	dir    string
 	screen map[string]*screen
-	copied map[string]int // how much of a screen is in out
-	last   string         // who began the last command
+	copied map[string]int // how many bytes of each screen are already in out
+	last   string         // the host that started the last command
 	out    strings.Builder
 }
 
@@ -52,7 +52,10 @@ func newSession(t *testing.T) *session {
 	r := testredis.Start(t)
 	s := &session{t: t, redis: r, dir: t.TempDir(), screen: map[string]*screen{}, copied: map[string]int{}}
 	cfg := agent.DefaultConfig()
-	cfg.Name, cfg.Bind, cfg.HTTP.Addr, cfg.Redis.URL = "a", "127.0.0.1:0", "127.0.0.1:0", "redis://"+r.Addr()
+	cfg.Name = "a"
+	cfg.Bind = "127.0.0.1:0"
+	cfg.HTTP.Addr = "127.0.0.1:0"
+	cfg.Redis.URL = "redis://" + r.Addr()
 	a, err := agent.Start(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -90,8 +93,8 @@ func (s *session) start(host, command string) {
 	fmt.Fprintf(&s.out, "%s$ %s\n", host, command)
 }
 
-// copyOutput writes down what the terminal of host shows since it was last looked at,
-// up to upTo, or all.
+// copyOutput appends the new output of host's terminal to the transcript: through the line that
+// contains the offset upTo, or all of it if upTo is negative.
 func (s *session) copyOutput(host string, upTo int) {
 	text := s.screen[host].all()
 	if upTo >= 0 {
@@ -107,7 +110,7 @@ func (s *session) copyOutput(host string, upTo int) {
 	s.out.WriteString(s.label(host, news))
 }
 
-// label says whose terminal it is, where that is not clear.
+// label prefixes each line of text with host, unless the host is obvious from the context.
 func (s *session) label(host, text string) string {
 	if len(s.screen) == 1 && host == s.last {
 		return text
@@ -150,14 +153,15 @@ func (s *session) end(host string) {
 	delete(s.screen, host)
 }
 
-// play does what one line of the script says.
+// play executes one line of the session's script.
 func (s *session) play(line string) {
 	s.t.Helper()
 	if line == "" || strings.HasPrefix(line, "==") {
 		s.out.WriteString(line + "\n")
 		return
 	}
-	host, rest := line[:1], strings.TrimSpace(line[min(2, len(line)):])
+	host := line[:1]
+	rest := strings.TrimSpace(line[min(2, len(line)):])
 	switch {
 	case strings.HasPrefix(line, "kill -9 "):
 		host = strings.TrimPrefix(line, "kill -9 ")
@@ -188,8 +192,8 @@ var (
 	sessionGap   = regexp.MustCompile(` {2,}`)
 )
 
-// normalizedTranscript takes out of a transcript what differs each time. Fences are numbered by
-// their size: that they rise shows.
+// normalizedTranscript returns the transcript without the parts that differ between runs. Fences are
+// numbered in ascending order, so that their rise stays visible.
 func (s *session) normalizedTranscript() string {
 	text := strings.ReplaceAll(s.out.String(), s.redis.Addr(), "127.0.0.1:6379")
 	text = sessionPID.ReplaceAllString(text, "${1}PID")
@@ -204,7 +208,7 @@ func (s *session) normalizedTranscript() string {
 	return sessionLease.ReplaceAllString(text, "${1}1s")
 }
 
-// What people see who lock on the command line. The manual shows pieces of it.
+// The transcript of a locking session matches its golden file. The manual quotes parts of it.
 func TestLockSession(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

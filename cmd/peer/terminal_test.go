@@ -22,18 +22,18 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// A screen is a terminal with a process in it, as a person sees it.
+// A screen is a pseudo-terminal with a process in it, and the output that it has shown.
 type screen struct {
 	t      testing.TB
 	master *os.File
 	cmd    *exec.Cmd
 	ended  chan struct{}
 
-	closed chan struct{} // nobody has the terminal any more
+	closed chan struct{} // closed when no process has the terminal open any more
 
 	mu    sync.Mutex
 	shown bytes.Buffer
-	read  int // what expect has gone past
+	read  int // the offset in shown after the last match of expect
 }
 
 // openTerminal starts cmd as the leader of a session with a terminal of its own.
@@ -90,7 +90,7 @@ func openTerminal(t testing.TB, cmd *exec.Cmd) *screen {
 	return s
 }
 
-// expect waits until text appears behind what was expected before.
+// expect waits until text appears after the previous match.
 func (s *screen) expect(text string) {
 	s.t.Helper()
 	for end := time.Now().Add(15 * time.Second); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
@@ -117,8 +117,8 @@ func (s *screen) enterUntil(keys, text string) {
 	s.expect(text)
 }
 
-// drain waits until all is shown that was written, or a moment when something is
-// left behind that has the terminal.
+// drain waits until all output has been read, or for five seconds if a leftover process keeps the
+// terminal open.
 func (s *screen) drain() {
 	select {
 	case <-s.closed:
@@ -169,8 +169,7 @@ func TestLockTerminalCommandReads(t *testing.T) {
 	}
 }
 
-// COMMAND has the terminal before it does anything: a person that presses ^Z at its first
-// word means it.
+// COMMAND is in the terminal's foreground from its start, so that even an immediate ^Z reaches it.
 func TestLockTerminalFromTheStart(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -301,7 +300,7 @@ func TestLockTerminalShowsTheQueue(t *testing.T) {
 	_ = held.Release(context.Background())
 }
 
-// A waiter is told that the Redis is gone, and keeps its place.
+// A waiter reports that Redis is unreachable, and keeps its place in the queue.
 func TestLockTerminalRedisGone(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -330,7 +329,7 @@ func TestLockTerminalRedisGone(t *testing.T) {
 	}
 }
 
-// openShell is an interactive shell with job control in a terminal.
+// openShell starts an interactive shell with job control in a new terminal.
 func openShell(t *testing.T, r *testredis.Server) *screen {
 	t.Helper()
 	bash, err := exec.LookPath("bash")
@@ -361,7 +360,7 @@ func TestLockTerminalSuspend(t *testing.T) {
 	s.expect("got:again")
 	s.enter("echo code=$?\n")
 	s.expect("code=6")
-	// and once more, from the background
+	// Suspend it again, this time by a read from the background.
 	s.enter("peer lock demo -- sh -c 'read x; echo \"got:$x\"' &\n")
 	s.expect("peer lock: suspended")
 	s.enterUntil("\n", "Stopped") // a shell tells of it with a prompt, once it knows
@@ -458,7 +457,7 @@ func TestLockTerminalModesAreRestored(t *testing.T) {
 	s := openShell(t, testredis.StartAny(t))
 	s.enter(`modes=$(stty -g); peer lock demo -- sh -c 'stty -echo; kill -9 $$'; test "$(stty -g)" = "$modes"; echo "code=$?"` + "\n")
 	s.expect("code=0")
-	s.enter(`peer lock demo -- stty -echo; test "$(stty -g)" = "$modes"; echo "code=$?"` + "\n") // that is meant
+	s.enter(`peer lock demo -- stty -echo; test "$(stty -g)" = "$modes"; echo "code=$?"` + "\n") // a deliberate change stays
 	s.expect("code=1")
 	s.enter("exit\n")
 	s.code()

@@ -67,7 +67,7 @@ func TestTopRestoresTheTerminal(t *testing.T) {
 	}
 }
 
-// What is no terminal gets a sentence, and no screen.
+// Without a terminal, peer top fails with a usage error.
 func TestTopWithoutTerminal(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "alpha", nil)

@@ -22,10 +22,10 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// awaitSubscriber waits until somebody follows a's events.
+// awaitSubscriber waits until one client subscribes to the agent's events.
 func awaitSubscriber(t testing.TB, a *agent.Agent) { t.Helper(); awaitSubscribers(t, a, 1) }
 
-// awaitSubscribers waits until so many follow a's events.
+// awaitSubscribers waits until exactly n clients subscribe to the agent's events.
 func awaitSubscribers(t testing.TB, a *agent.Agent, n int) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("%d follow the events", n), func() bool {
@@ -142,7 +142,10 @@ func TestWatchEventsOfARestartedAgent(t *testing.T) {
 	b := startAgent(t, "b", nil)
 	addr := freeAddr()
 	begin := func() *agent.Agent {
-		return startAgent(t, "a", func(c *agent.Config) { c.HTTP.Addr, c.Join = addr, []string{b.GossipAddr()} })
+		return startAgent(t, "a", func(c *agent.Config) {
+			c.HTTP.Addr = addr
+			c.Join = []string{b.GossipAddr()}
+		})
 	}
 	a := begin()
 	sendEvent(t, b, "deploy", "v1")
@@ -176,7 +179,7 @@ func TestWatchEventsOfARestartedAgent(t *testing.T) {
 	lines("v2\nv3\n")
 }
 
-// The first event may come when the Redis is away.
+// The first event may arrive while Redis is unreachable.
 func TestWatchEventsOutliveRedis(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

@@ -38,7 +38,7 @@ func agentClient(t testing.TB, a *agent.Agent) *api.Client {
 	return c
 }
 
-// registerWeb announces web at a port beside a.
+// registerWeb registers the service web with the given port at the agent.
 func registerWeb(t testing.TB, a *agent.Agent, port int) {
 	t.Helper()
 	if err := agentClient(t, a).Register(t.Context(), "web", api.Registration{Port: uint16(port)}); err != nil {
@@ -46,8 +46,7 @@ func registerWeb(t testing.TB, a *agent.Agent, port int) {
 	}
 }
 
-// drainWeb takes the service out of rotation, or puts it back, as an operator does: at
-// the socket.
+// drainWeb drains or undrains the service web through the agent's socket, as an operator does.
 func drainWeb(t testing.TB, a *agent.Agent, undrain bool) {
 	t.Helper()
 	c, err := api.NewClient("unix://" + a.Socket())
@@ -73,7 +72,7 @@ func peerWatch(t testing.TB, a *agent.Agent, r *testredis.Server, args ...string
 	return p
 }
 
-// runs of a COMMAND that appends its input to a file, one a line.
+// An inputLog is a file to which a watch's COMMAND appends its input, one line for each run.
 type inputLog struct {
 	t    testing.TB
 	path string
@@ -151,8 +150,8 @@ func TestWatchFollows(t *testing.T) {
 	}
 }
 
-// proxyAgent puts a proxy between p and its agent. It returns whether p has taken
-// in an answer with what in it: it has asked for the service's next state since.
+// proxyAgent puts a proxy between p and its agent. The returned function reports whether p has
+// processed a response that contains the given text, which shows in its next request for the service.
 func proxyAgent(t testing.TB, a *agent.Agent, p *process) (knows func(what string) bool) {
 	t.Helper()
 	var mu sync.Mutex
@@ -177,7 +176,7 @@ func proxyAgent(t testing.TB, a *agent.Agent, p *process) (knows func(what strin
 			last = string(body)
 			return err
 		},
-		ErrorLog: log.New(io.Discard, "", 0), // that p has ended
+		ErrorLog: log.New(io.Discard, "", 0), // the proxy would log an error when p exits
 	})
 	t.Cleanup(proxy.Close)
 	p.Env = append(p.Env, "PEER_HTTP_ADDR="+proxy.Listener.Addr().String())
@@ -215,7 +214,7 @@ func TestWatchCoalesces(t *testing.T) {
 	in.await("127.0.0.1:8000", "127.0.0.1:8001", "127.0.0.1:8005")
 }
 
-// A COMMAND that fails is run again until it does not, with what is then.
+// A COMMAND that fails is retried with the current instances until it succeeds.
 func TestWatchRunsAgain(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -275,7 +274,7 @@ func TestWatchKeepsItsPlace(t *testing.T) {
 	eventually(t, "it waits", func() bool { return len(inspect(t, c, "reload").Waiters) == 1 })
 	for _, s := range []syscall.Signal{syscall.SIGWINCH, syscall.SIGCONT, syscall.SIGUSR1} {
 		_ = p.Process.Signal(s)
-		time.Sleep(100 * time.Millisecond) // it has handled the signal, or not yet: both are well
+		time.Sleep(100 * time.Millisecond) // the test holds whether or not the signal was handled yet
 		if n := len(inspect(t, c, "reload").Waiters); n != 1 {
 			t.Errorf("%v: %d wait", s, n)
 		}
@@ -290,8 +289,7 @@ func TestWatchKeepsItsPlace(t *testing.T) {
 	}
 }
 
-// Without the Redis nobody holds the lock, and COMMAND waits: one that runs is
-// stopped, and run again when the Redis is back.
+// While Redis is unreachable, a running COMMAND is stopped, and runs again when Redis is back.
 func TestWatchOutlivesRedis(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -351,7 +349,7 @@ func TestWatchStaysWithWhatItKnows(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stderr.Close()
-	var before int64 // of what it has said
+	var before int64 // the size of the output at the last mark
 	says := func(what string) func() bool {
 		return func() bool { b, _ := os.ReadFile(said); return strings.Contains(string(b[before:]), what) }
 	}
@@ -407,7 +405,7 @@ func TestWatchHeedsSignals(t *testing.T) {
 	p = peerWatch(t, a, nil, "--splay", "1000h", "web", "--", "sh", "-c", `cat >>"$0"`, in.path).start()
 	in.await("")
 	registerWeb(t, a, 8000)
-	time.Sleep(200 * time.Millisecond) // it hears of it, or not yet: both are well
+	time.Sleep(200 * time.Millisecond) // the test holds whether or not the change has arrived yet
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 || len(in.all()) != 1 {
 		t.Errorf("during its splay: code %d, %v: %s", code, in.all(), &p.errOut)

@@ -75,7 +75,7 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// fakeElection is an election in which a leads. Each second after the request the next of holders does.
+// A fakeElection is led by a. Once the request is posted, the next of holders leads each second.
 type fakeElection struct {
 	elector.Lock
 	holders  []string

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// blockedWriter is a log that is read once free is closed, or fails with err.
+// A blockedWriter blocks until free is closed. It then accepts writes, or fails with err.
 type blockedWriter struct {
 	free chan struct{}
 	err  error
