@@ -16,32 +16,32 @@ type User struct {
 // places as are free: one alone gets half of them, the next a quarter, and it takes several
 // to fill it. Operators may take any free place. Its methods are safe for concurrent use.
 type Pool struct {
-	size  int
-	mu    sync.Mutex
-	taken int
-	of    map[int]int // by UID, without zeros and operators
+	size    int
+	mu      sync.Mutex
+	taken   int
+	takenBy map[int]int // by UID, without zeros and operators
 }
 
 // NewPool returns a Pool of size places.
-func NewPool(size int) *Pool { return &Pool{size: size, of: map[int]int{}} }
+func NewPool(size int) *Pool { return &Pool{size: size, takenBy: map[int]int{}} }
 
 // Has reports whether u may take a place.
 func (p *Pool) Has(u User) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.has(u)
+	return p.canTake(u)
 }
 
-func (p *Pool) has(u User) bool {
+func (p *Pool) canTake(u User) bool {
 	free := p.size - p.taken
-	return free > 0 && (u.Operates || p.of[u.UID] < free)
+	return free > 0 && (u.Operates || p.takenBy[u.UID] < free)
 }
 
 // Take takes a place for u, which must give it back, or returns false if u may not.
 func (p *Pool) Take(u User) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	ok := p.has(u)
+	ok := p.canTake(u)
 	if ok {
 		p.add(u, 1)
 	}
@@ -67,8 +67,8 @@ func (p *Pool) add(u User, n int) {
 	if u.Operates {
 		return
 	}
-	if p.of[u.UID] += n; p.of[u.UID] == 0 {
-		delete(p.of, u.UID)
+	if p.takenBy[u.UID] += n; p.takenBy[u.UID] == 0 {
+		delete(p.takenBy, u.UID)
 	}
 }
 

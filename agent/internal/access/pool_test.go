@@ -56,7 +56,7 @@ func TestPlacesComeBack(t *testing.T) {
 		}
 		p.Give(u)
 	}
-	if p.Taken() != 0 || len(p.of) != 0 {
-		t.Errorf("%d taken, %v", p.Taken(), p.of)
+	if p.Taken() != 0 || len(p.takenBy) != 0 {
+		t.Errorf("%d taken, %v", p.Taken(), p.takenBy)
 	}
 }

@@ -18,34 +18,34 @@ var ErrHangs = errors.New("the disk does not answer")
 // is ready.
 type Queue struct {
 	once    sync.Once
-	turn    chan struct{}
+	slot    chan struct{}
 	overdue atomic.Bool // the last operation has exceeded its limit
 }
 
 // Do returns the error of f, or ErrHangs after limit; sooner behind one that is overdue.
 // After ErrHangs f may still run, so the caller must not touch what it sets.
 func (q *Queue) Do(limit time.Duration, f func() error) error {
-	q.once.Do(func() { q.turn = make(chan struct{}, 1) })
-	late := time.After(limit)
-	busy := late
+	q.once.Do(func() { q.slot = make(chan struct{}, 1) })
+	timeout := time.After(limit)
+	queueTimeout := timeout
 	if q.overdue.Load() {
-		busy = time.After(limit / 30)
+		queueTimeout = time.After(limit / 30)
 	}
 	select {
-	case q.turn <- struct{}{}:
+	case q.slot <- struct{}{}:
 		q.overdue.Store(false)
-	case <-busy:
+	case <-queueTimeout:
 		return ErrHangs
 	}
 	done := make(chan error, 1)
 	go func() {
-		defer func() { <-q.turn }()
+		defer func() { <-q.slot }()
 		done <- f()
 	}()
 	select {
 	case err := <-done:
 		return err
-	case <-late:
+	case <-timeout:
 		q.overdue.Store(true)
 		return ErrHangs
 	}

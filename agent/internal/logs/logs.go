@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	kept    = 1000 // lines; at info level a few days of a healthy cluster
-	maxText = 2000 // bytes per line
+	maxLines     = 1000 // lines; at info level a few days of a healthy cluster
+	maxLineBytes = 2000 // bytes per line
 )
 
 // Ring has the newest lines.
@@ -31,12 +31,12 @@ type Ring struct {
 	mu    sync.Mutex
 	lines []api.LogLine
 	seq   uint64
-	more  chan struct{} // closed and replaced when a line is added
+	added chan struct{} // closed and replaced when a line is added
 }
 
 // New returns an empty Ring, which keeps lines of level() and above.
 func New(now func() time.Time, level func() hclog.Level) *Ring {
-	return &Ring{now: now, level: level, more: make(chan struct{})}
+	return &Ring{now: now, level: level, added: make(chan struct{})}
 }
 
 // Accept implements hclog.SinkAdapter.
@@ -44,17 +44,17 @@ func (r *Ring) Accept(name string, level hclog.Level, text string, args ...any) 
 	if level < r.level() {
 		return
 	}
-	line := api.LogLine{At: r.now().UTC(), Level: api.Level(level.String()), Logger: name, Text: clip(text + pairs(args))}
+	line := api.LogLine{At: r.now().UTC(), Level: api.Level(level.String()), Logger: name, Text: clip(text + formatArgs(args))}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.seq++
 	line.Seq = r.seq
-	if len(r.lines) == kept {
-		r.lines = slices.Delete(r.lines, 0, kept/10)
+	if len(r.lines) == maxLines {
+		r.lines = slices.Delete(r.lines, 0, maxLines/10)
 	}
 	r.lines = append(r.lines, line)
-	close(r.more)
-	r.more = make(chan struct{})
+	close(r.added)
+	r.added = make(chan struct{})
 }
 
 // After returns the lines newer than seq, oldest first, and the number of the newest.
@@ -75,10 +75,10 @@ func (r *Ring) After(seq uint64) ([]api.LogLine, uint64) {
 func (r *Ring) Wait(ctx context.Context, seq uint64) error {
 	for {
 		r.mu.Lock()
-		now := r.seq
-		more := r.more
+		newest := r.seq
+		more := r.added
 		r.mu.Unlock()
-		if now != seq {
+		if newest != seq {
 			return nil
 		}
 		select {
@@ -89,8 +89,8 @@ func (r *Ring) Wait(ctx context.Context, seq uint64) error {
 	}
 }
 
-// pairs formats the arguments of a line like hclog's text format.
-func pairs(args []any) string {
+// formatArgs formats the arguments of a line like hclog's text format.
+func formatArgs(args []any) string {
 	var b strings.Builder
 	for i := 0; i+1 < len(args); i += 2 {
 		sep := " "
@@ -107,8 +107,8 @@ func pairs(args []any) string {
 }
 
 func clip(s string) string {
-	if len(s) > maxText {
-		return strings.ToValidUTF8(s[:maxText], "") + "…"
+	if len(s) > maxLineBytes {
+		return strings.ToValidUTF8(s[:maxLineBytes], "") + "…"
 	}
 	return s
 }

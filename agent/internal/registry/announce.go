@@ -34,8 +34,8 @@ type Announcement struct {
 // Announcement returns what this host should announce now, without its candidates.
 func (r *Registry) Announcement() Announcement {
 	h := r.host.Load()
-	out := Announcement{Tags: h.over.apply(h.tags)}
-	if d := h.over.Drained; d != nil {
+	out := Announcement{Tags: h.overrides.apply(h.tags)}
+	if d := h.overrides.Drained; d != nil {
 		out.Draining, out.Reason = true, *d
 	}
 	for _, e := range h.services {
@@ -66,7 +66,7 @@ type announcer struct {
 	registry *Registry
 	cluster  *cluster.Cluster
 	resolver *election.Resolver
-	kick     signal
+	wake     signal
 
 	changes, announced atomic.Uint64 // how many changes there were, and how many the View has
 
@@ -78,7 +78,7 @@ type announcer struct {
 // changed requests an announcement that Sync waits for. It does not block.
 func (a *announcer) changed() {
 	a.changes.Add(1)
-	a.kick.send()
+	a.wake.send()
 }
 
 func (a *announcer) setRunning(running bool) {
@@ -93,7 +93,7 @@ func (a *announcer) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-a.kick:
+		case <-a.wake:
 		}
 		if !a.announce() {
 			continue
@@ -119,29 +119,29 @@ func (a *announcer) announce() bool {
 	r := a.registry
 	defer a.announced.Store(a.changes.Load())
 	self := a.cluster.Self()
-	n := r.Announcement()
+	announcement := r.Announcement()
 	h := r.host.Load()
 	elected := election.Announce(h.candidates, func(name string, c cluster.Claim) bool { return a.resolver.Superseded(self.Instance, name, c) })
 	for i, c := range elected.Candidates {
-		_, drained := h.over.ByName[c.Service]
+		_, drained := h.overrides.ByName[c.Service]
 		elected.Candidates[i] = election.WithDrain(c, drained)
 	}
-	a.check(h, elected.Checks)
+	a.syncChecks(h, elected.Checks)
 	for _, s := range elected.Instances {
 		if _, checked := elected.Checks[s.ID]; checked {
 			st, _ := r.checks.Status(s.ID)
 			s.Health = cmp.Or(st.Health, checks.Critical)
 		}
-		n.Services = append(n.Services, s)
+		announcement.Services = append(announcement.Services, s)
 	}
-	if err := a.send(self, n, elected.Candidates); err != nil {
+	if err := a.send(self, announcement, elected.Candidates); err != nil {
 		r.logger.Warn("announce this host", "err", err)
 	}
 	return a.cluster.Self().Index != self.Index
 }
 
-// check runs these checks for the instances of candidates, and no others.
-func (a *announcer) check(h *host, specs map[string]checks.Spec) {
+// syncChecks runs these checks for the instances of candidates, and no others.
+func (a *announcer) syncChecks(h *host, specs map[string]checks.Spec) {
 	for id := range a.checked {
 		if _, still := specs[id]; !still && (h.find(id) == nil || len(h.find(id).Checks) == 0) {
 			_ = a.registry.checks.Set(id) // cannot fail without specs
@@ -154,18 +154,18 @@ func (a *announcer) check(h *host, specs map[string]checks.Spec) {
 }
 
 // send announces the parts of n and of candidates that self does not have.
-func (a *announcer) send(self cluster.Member, n Announcement, candidates []cluster.Candidate) error {
+func (a *announcer) send(self cluster.Member, want Announcement, candidates []cluster.Candidate) error {
 	var errs []error
-	if n.Draining != self.Draining || n.Reason != self.DrainReason {
-		errs = append(errs, a.cluster.SetDraining(n.Draining, n.Reason))
+	if want.Draining != self.Draining || want.Reason != self.DrainReason {
+		errs = append(errs, a.cluster.SetDraining(want.Draining, want.Reason))
 	}
 	// New tags may need the room that services give up, and the other way round.
-	tagsWait := !maps.Equal(n.Tags, self.Tags) && a.cluster.SetTags(n.Tags) != nil
-	if len(n.Services)+len(self.Services) > 0 && !reflect.DeepEqual(n.Services, self.Services) || !reflect.DeepEqual(candidates, self.Candidates) {
-		errs = append(errs, a.cluster.SetCandidates(candidates, n.Services))
+	retryTags := !maps.Equal(want.Tags, self.Tags) && a.cluster.SetTags(want.Tags) != nil
+	if len(want.Services)+len(self.Services) > 0 && !reflect.DeepEqual(want.Services, self.Services) || !reflect.DeepEqual(candidates, self.Candidates) {
+		errs = append(errs, a.cluster.SetCandidates(candidates, want.Services))
 	}
-	if tagsWait {
-		errs = append(errs, a.cluster.SetTags(n.Tags))
+	if retryTags {
+		errs = append(errs, a.cluster.SetTags(want.Tags))
 	}
 	return errors.Join(errs...)
 }

@@ -29,20 +29,20 @@ type Elections struct {
 }
 
 const (
-	// standKeepAlive is the longest time without a line to a candidate. By these each side
+	// candidateKeepAlive is the longest time without a line to a candidate. By these each side
 	// notices that the other is gone.
-	standKeepAlive = 5 * time.Second
-	// viewGap is the least time between two views for a candidate; one of 1,024 shards has 40 KB.
-	viewGap = 10 * time.Millisecond
+	candidateKeepAlive = 5 * time.Second
+	// minViewInterval is the least time between two views for a candidate; one of 1,024 shards has 40 KB.
+	minViewInterval = 10 * time.Millisecond
 )
 
 // Stand announces a candidate, in place of one with the same id. It calls tell with each new
 // view, or with nil after standKeepAlive without one, until ctx is done or tell fails.
-func (el Elections) Stand(ctx context.Context, name string, c api.Candidacy, tell func(*api.Election) error) error {
+func (el Elections) Stand(ctx context.Context, name string, c api.Candidacy, send func(*api.Election) error) error {
 	r := el.Registry
 	e, err := election.NewEntry(name, c)
 	if err != nil {
-		return problem(err, fixInput)
+		return toProblem(err, fixInput)
 	}
 	if err := el.Settled(); err != nil {
 		return err
@@ -51,42 +51,42 @@ func (el Elections) Stand(ctx context.Context, name string, c api.Candidacy, tel
 		Election: name, Shards: c.Shards, Operator: access.CallerOf(ctx).Operates(), Inspect: el.Inspect, Resolver: r.announcer.resolver,
 	}
 	e.Verifier.Admit(ctx, e.Claims())
-	if err := r.edit(func(h *host) error { return h.stand(access.CallerOf(ctx), e) }); err != nil {
+	if err := r.applyInMemory(func(h *host) error { return h.addCandidate(access.CallerOf(ctx), e) }); err != nil {
 		return err
 	}
 	defer el.keepVerifying(ctx, e)()
 	defer func() {
-		_ = r.edit(func(h *host) error {
+		_ = r.applyInMemory(func(h *host) error {
 			h.candidates = slices.DeleteFunc(h.candidates, func(x *election.Entry) bool { return x == e })
 			return nil
 		})
 	}()
 	last := api.Election{}
-	told := time.Now()
+	lastSent := time.Now()
 	for r.host.Load().candidate(name, c.ID) == e {
 		v := r.announcer.resolver.View()
 		if el.mayRestart(c, v) {
 			return api.KindStopping.Problem("the agent is stopping", "ask again when it is back")
 		}
-		now := election.View(v, name)
-		shown := slices.ContainsFunc(now.Candidates, func(x api.Candidate) bool { return x.ID == c.ID && x.Node == now.Node && x.Shards == c.Shards })
+		current := election.View(v, name)
+		listed := slices.ContainsFunc(current.Candidates, func(x api.Candidate) bool { return x.ID == c.ID && x.Node == current.Node && x.Shards == c.Shards })
 		switch {
-		case shown && !reflect.DeepEqual(now, last):
-			last, told, err = now, time.Now(), tell(&now)
+		case listed && !reflect.DeepEqual(current, last):
+			last, lastSent, err = current, time.Now(), send(&current)
 			if c.Service != nil {
-				r.announcer.kick.send() // a claim may have been superseded
+				r.announcer.wake.send() // a claim may have been superseded
 			}
-			time.Sleep(viewGap)
-		case time.Since(told) < standKeepAlive:
+			time.Sleep(minViewInterval)
+		case time.Since(lastSent) < candidateKeepAlive:
 		case last.Name == "":
 			return api.KindInternal.Problem("the candidate could not be announced", "see the agent's log")
 		default:
-			told, err = time.Now(), tell(nil)
+			lastSent, err = time.Now(), send(nil)
 		}
 		if err != nil {
 			return err
 		}
-		wait, cancel := context.WithDeadline(ctx, told.Add(standKeepAlive))
+		wait, cancel := context.WithDeadline(ctx, lastSent.Add(candidateKeepAlive))
 		ended := r.announcer.cluster.Changed(wait, v.Index)
 		cancel()
 		if ctx.Err() != nil || errors.Is(ended, cluster.ErrClosed) {
@@ -113,7 +113,7 @@ func (el Elections) keepVerifying(ctx context.Context, e *election.Entry) (stop 
 		defer close(done)
 		for e.Verifier.Wait(ctx) {
 			if e.Verifier.Review(ctx, e.Claims) {
-				el.Registry.announcer.kick.send()
+				el.Registry.announcer.wake.send()
 			}
 		}
 	}()
@@ -131,14 +131,14 @@ func (el Elections) Own(ctx context.Context, name, id string, req api.OwnRequest
 		return api.KindNotPossible.Problem(fmt.Sprintf("this host has no candidate %q in the election %q", text.Clip(id), text.Clip(name)),
 			"POST it to …/candidates, and keep that connection open")
 	}
-	if err := admit(access.CallerOf(ctx), name, e.Owner); err != nil {
+	if err := authorize(access.CallerOf(ctx), name, e.Owner); err != nil {
 		return err
 	}
 	if err := e.Update(req); err != nil {
-		return problem(err, fixInput)
+		return toProblem(err, fixInput)
 	}
 	e.Verifier.Admit(ctx, e.Claims())
-	r.announcer.kick.send()
+	r.announcer.wake.send()
 	return nil
 }
 
@@ -158,28 +158,28 @@ func (h *host) candidate(name, id string) *election.Entry {
 	return nil
 }
 
-// elects reports whether a candidate announces the service called name.
-func (h *host) elects(name string) bool {
+// hasCandidateFor reports whether a candidate announces the service called name.
+func (h *host) hasCandidateFor(name string) bool {
 	return slices.ContainsFunc(h.candidates, func(e *election.Entry) bool { return e.Service == name })
 }
 
-// stand adds e, if caller may and there is room for all its shards. The error is an *api.Problem.
-func (h *host) stand(caller access.Caller, e *election.Entry) error {
+// addCandidate adds e, if caller may and there is room for all its shards. The error is an *api.Problem.
+func (h *host) addCandidate(caller access.Caller, e *election.Entry) error {
 	old := h.candidate(e.Election, e.ID)
-	before := h.usersShare()
+	before := h.userQuotaUsage()
 	for _, other := range h.candidates { // with a higher fence it could hide the other's instances
-		if err := admit(caller, e.Election, other.Owner); err != nil && other.Election == e.Election {
+		if err := authorize(caller, e.Election, other.Owner); err != nil && other.Election == e.Election {
 			return err
 		}
 	}
 	e.Owner = cmp.Or(h.owner(e.Service, nil), ownerOf(caller))
-	if err := admit(caller, e.Service, e.Owner); err != nil {
+	if err := authorize(caller, e.Service, e.Owner); err != nil {
 		return err
 	}
 	h.candidates = append(slices.DeleteFunc(h.candidates, func(x *election.Entry) bool { return x == old }), e)
 	const fix = "a host keeps room for all shards of its candidates: use fewer shards, shorter names or fewer tags"
-	if err := h.fits(); err != nil {
+	if err := h.validateRecord(); err != nil {
 		return api.KindBadRequest.Problem(text.OneLine(err), fix)
 	}
-	return h.withinShare(caller, before, fix+"; or run it as an operator")
+	return h.checkUserQuota(caller, before, fix+"; or run it as an operator")
 }

@@ -17,7 +17,7 @@ import (
 type host struct {
 	tags       map[string]string // of the configuration
 	services   []*entry          // sorted by key
-	over       overrides
+	overrides  overrides
 	failing    map[string]string // by key: why a service is ejected for errors
 	candidates []*election.Entry
 }
@@ -26,37 +26,37 @@ type host struct {
 // encode the others again. It never changes.
 type entry struct {
 	Service
-	added  time.Time
-	folded string // Name
-	stored []byte // in the state file; nil if Fixed
-	schema string // that stored needs
-	size   int    // bytes in the announcement, while unchecked and not drained
+	added         time.Time
+	foldedName    string // Name
+	encoded       []byte // in the state file; nil if Fixed
+	schema        string // that stored needs
+	announcedSize int    // bytes in the announcement, while unchecked and not drained
 }
 
 func newEntry(s Service) *entry {
-	e := &entry{Service: s, added: time.Now(), folded: fold(s.Name)}
+	e := &entry{Service: s, added: time.Now(), foldedName: foldCase(s.Name)}
 	if !s.Fixed {
-		e.stored, e.schema = encodeService(s)
+		e.encoded, e.schema = encodeService(s)
 	}
 	if !s.Local {
-		e.size = jsonSize(s.Service) + len(",")
+		e.announcedSize = jsonSize(s.Service) + len(",")
 		if s.hasLongTag() { // the record has a second list, with a placeholder for each short tag
-			e.size += jsonSize(s.Key()) + len(":[],") + len(s.Tags)*len(`"",`)
+			e.announcedSize += jsonSize(s.Key()) + len(":[],") + len(s.Tags)*len(`"",`)
 		}
 	}
 	return e
 }
 
-// fold returns the same for names that differ in case only.
-func fold(name string) string { return strings.ToLower(strings.ToUpper(name)) }
+// foldCase returns the same for names that differ in case only.
+func foldCase(name string) string { return strings.ToLower(strings.ToUpper(name)) }
 
 func jsonSize(v any) int {
 	data, _ := json.Marshal(v) // of strings and integers
 	return len(data)
 }
 
-// configured returns a host with the tags and services of the configuration.
-func configured(tags map[string]string, services []Service) *host {
+// newHost returns a host with the tags and services of the configuration.
+func newHost(tags map[string]string, services []Service) *host {
 	h := &host{tags: tags}
 	for _, s := range services {
 		s.Fixed = true
@@ -67,7 +67,7 @@ func configured(tags map[string]string, services []Service) *host {
 
 func (h *host) clone() *host {
 	out := *h
-	out.services, out.over, out.candidates = slices.Clone(h.services), h.over.clone(), slices.Clone(h.candidates)
+	out.services, out.overrides, out.candidates = slices.Clone(h.services), h.overrides.clone(), slices.Clone(h.candidates)
 	return &out
 }
 
@@ -96,8 +96,8 @@ func (h *host) remove(e *entry) {
 	h.services = slices.DeleteFunc(h.services, func(x *entry) bool { return x == e })
 }
 
-// named returns the instances of the service called name.
-func (h *host) named(name string) (out []*entry) {
+// instancesOf returns the instances of the service called name.
+func (h *host) instancesOf(name string) (out []*entry) {
 	for _, e := range h.services {
 		if e.Name == name {
 			out = append(out, e)
@@ -116,7 +116,7 @@ func (h *host) restore(s Service, alone bool) error {
 	}
 	e := newEntry(s)
 	h.put(e)
-	err := h.fits()
+	err := h.validateRecord()
 	if err != nil {
 		h.remove(e)
 	}
@@ -124,35 +124,35 @@ func (h *host) restore(s Service, alone bool) error {
 }
 
 const (
-	// maxRecord is how many bytes a host can announce; see cluster.ValidateRecord.
-	maxRecord = 64 << 10
+	// maxRecordBytes is how many bytes a host can announce; see cluster.ValidateRecord.
+	maxRecordBytes = 64 << 10
 	// That function keeps room for the worst state of each service, and for the host's drain.
 	serviceReserve = len(`,"health":"critical","draining":true`)
 	hostReserve    = 2 << 10
 )
 
-// fits returns an error if the tags, drains, services and candidates cannot be announced
+// validateRecord returns an error if the tags, drains, services and candidates cannot be announced
 // together. It leaves out the services, each of which is valid, while there is room to spare.
-func (h *host) fits() error {
-	tags := h.over.apply(h.tags)
+func (h *host) validateRecord() error {
+	tags := h.overrides.apply(h.tags)
 	reserved := election.Reserve(h.candidates)
 	size := hostReserve + jsonSize(tags)
 	for _, e := range h.services {
-		size += e.size + serviceReserve
+		size += e.announcedSize + serviceReserve
 	}
 	var services []cluster.Service
-	if size > maxRecord || len(h.candidates) > 0 {
+	if size > maxRecordBytes || len(h.candidates) > 0 {
 		for _, e := range h.services {
 			services = append(services, e.Service.Service)
 		}
 	}
-	return errors.Join(h.over.validate(), cluster.ValidateRecordWith(tags, append(services, reserved.Instances...), reserved.Candidates))
+	return errors.Join(h.overrides.validate(), cluster.ValidateRecordWith(tags, append(services, reserved.Instances...), reserved.Candidates))
 }
 
 // announced returns e as it is announced, without its health.
 func (h *host) announced(e *entry) cluster.Service {
 	s := e.Service.Service
-	if reason, ok := h.over.drained(s); ok {
+	if reason, ok := h.overrides.drained(s); ok {
 		s.Draining = true
 		s.DrainReason = reason
 	} else if why, ok := h.failing[s.Key()]; ok && !s.Draining {

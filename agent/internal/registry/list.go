@@ -10,9 +10,9 @@ import (
 
 // Spellings returns the names of this host's services that equal name if case is ignored.
 func (r *Registry) Spellings(name string) (out []string) {
-	name = fold(name)
+	name = foldCase(name)
 	for _, e := range r.host.Load().services {
-		if e.folded == name {
+		if e.foldedName == name {
 			out = append(out, e.Name)
 		}
 	}
@@ -29,8 +29,8 @@ func (r *Registry) StillDrained() string {
 			reasons[e.Key()] = e.DrainReason
 		}
 	}
-	maps.Copy(reasons, h.over.Drains)
-	maps.Copy(reasons, h.over.ByName)
+	maps.Copy(reasons, h.overrides.Drains)
+	maps.Copy(reasons, h.overrides.ByName)
 	var all []string
 	which := "NAME"
 	for _, name := range slices.Sorted(maps.Keys(reasons)) {

@@ -17,8 +17,8 @@ import (
 // A file of its own says on which machine the state file was begun. It tells a host that has a new
 // name from a clone of its disk, and leaves the format of the state file as it is.
 const (
-	machineName   = "machine.json"
-	schemaMachine = "peer.machine/v1"
+	machineFileName = "machine.json"
+	schemaMachine   = "peer.machine/v1"
 )
 
 // machineRecord is the content of that file.
@@ -27,8 +27,8 @@ type machineRecord struct {
 	Fingerprint string `json:"fingerprint"`
 }
 
-// thisMachine returns the fingerprint of this machine for a data dir on its disk.
-func thisMachine(dataDir string) string {
+// localFingerprint returns the fingerprint of this machine for a data dir on its disk.
+func localFingerprint(dataDir string) string {
 	dir, _ := filepath.Abs(dataDir)
 	return fingerprint(os.DirFS("/"), dir)
 }
@@ -66,7 +66,7 @@ func fingerprint(root fs.FS, dataDir string) string {
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%s %q %q %q", schemaMachine, id, cards, dataDir)))
 }
 
-func (f *stateFile) machinePath() string { return filepath.Join(filepath.Dir(f.path), machineName) }
+func (f *stateFile) machinePath() string { return filepath.Join(filepath.Dir(f.path), machineFileName) }
 
 // recordedMachine returns the stored fingerprint, or "".
 func (f *stateFile) recordedMachine() string {

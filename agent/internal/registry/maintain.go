@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// storeAgain is the wait before a file is written again after an error, such as a full disk.
-	storeAgain = 30 * time.Second
-	// roundGap is the least time between two rounds of the maintainer, each of which visits all services.
-	roundGap = 100 * time.Millisecond
+	// storeRetryInterval is the wait before a file is written again after an error, such as a full disk.
+	storeRetryInterval = 30 * time.Second
+	// minRoundInterval is the least time between two rounds of the maintainer, each of which visits all services.
+	minRoundInterval = 100 * time.Millisecond
 )
 
 // maintainer does the work of a Registry that may wait for the disk: it removes expired services,
@@ -33,13 +33,13 @@ func (m *maintainer) run(ctx context.Context) {
 		if err := m.registry.flush(); errors.Is(err, diskqueue.ErrHangs) {
 			wait = min(wait, time.Second) // the late write may bring what was refused
 		} else if err != nil {
-			wait = min(wait, storeAgain)
+			wait = min(wait, storeRetryInterval)
 		}
 		due := time.After(wait)
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(roundGap):
+		case <-time.After(minRoundInterval):
 		}
 		select {
 		case <-ctx.Done():
@@ -92,7 +92,7 @@ func (m *maintainer) expire() time.Duration {
 		return next
 	}
 	// A full disk must not keep dead instances: flush stores this later.
-	_ = r.change(true, func(h *host) error {
+	_ = r.applyAndStore(true, func(h *host) error {
 		for _, e := range expired {
 			if h.find(e.Key()) == e { // else it was registered again just now
 				h.remove(e)

@@ -49,7 +49,7 @@ func play(t *testing.T, s Service, steps string) {
 			case step == "free":
 				disk.fail(nil)
 			case step == "damage":
-				err = disk.WriteFile(reportsName, []byte("{"))
+				err = disk.WriteFile(reportsFileName, []byte("{"))
 			default:
 				got := "=gone"
 				for _, x := range r.Announcement().Services {

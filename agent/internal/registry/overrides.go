@@ -71,7 +71,7 @@ func (o overrides) validate() error {
 // Tag returns the value of this host's tag called key, or "".
 func (r *Registry) Tag(key string) string {
 	h := r.host.Load()
-	if v, ok := h.over.Tags[key]; ok {
+	if v, ok := h.overrides.Tags[key]; ok {
 		if v == nil {
 			return ""
 		}
@@ -84,7 +84,7 @@ func (r *Registry) Tag(key string) string {
 func (r *Registry) Tags() api.Tags {
 	h := r.host.Load()
 	out := api.Tags{Schema: api.SchemaTags, Node: r.cfg.Node, Kept: r.cfg.DataDir != "", Tags: []api.Tag{}}
-	keys := slices.AppendSeq(slices.Collect(maps.Keys(h.tags)), maps.Keys(h.over.Tags))
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(h.tags)), maps.Keys(h.overrides.Tags))
 	slices.Sort(keys)
 	for _, k := range slices.Compact(keys) {
 		t := api.Tag{Key: k, Origin: api.OriginConfig}
@@ -92,7 +92,7 @@ func (r *Registry) Tags() api.Tags {
 			t.Value = &v
 			t.Configured = &v
 		}
-		if v, ok := h.over.Tags[k]; ok {
+		if v, ok := h.overrides.Tags[k]; ok {
 			t.Value = v
 			t.Origin = api.OriginRuntime
 		}
@@ -105,8 +105,8 @@ func (r *Registry) Tags() api.Tags {
 // it. The changes take precedence over the configuration. A tag that is set to its
 // configured value follows the configuration again.
 func (r *Registry) ChangeTags(q api.TagsRequest) (api.Tags, error) {
-	err := r.change(false, func(h *host) error {
-		o := &h.over
+	err := r.applyAndStore(false, func(h *host) error {
+		o := &h.overrides
 		if o.Tags == nil {
 			o.Tags = map[string]*string{}
 		}
@@ -127,7 +127,7 @@ func (r *Registry) ChangeTags(q api.TagsRequest) (api.Tags, error) {
 		return nil
 	})
 	if err != nil {
-		return api.Tags{}, problem(err, fixInput)
+		return api.Tags{}, toProblem(err, fixInput)
 	}
 	r.Sync()
 	return r.Tags(), nil
@@ -142,16 +142,16 @@ func (r *Registry) ChangeTags(q api.TagsRequest) (api.Tags, error) {
 // the reason for the drain. stored reports whether the change survives a restart.
 func (r *Registry) Drain(name string, q api.DrainRequest) (stored bool, err error) {
 	return r.drain(q, func(h *host) error {
-		switch named := h.named(name); {
+		switch named := h.instancesOf(name); {
 		case name == "" && q.Draining:
-			h.over.Drained = &q.Reason
+			h.overrides.Drained = &q.Reason
 		case name == "":
-			h.over.Drained = nil
-		case named != nil || h.elects(name):
+			h.overrides.Drained = nil
+		case named != nil || h.hasCandidateFor(name):
 			h.drainService(name, named, q)
 		default:
-			if _, was := h.over.ByName[name]; was && !q.Draining { // nothing has that name now
-				h.over.endByName(name)
+			if _, was := h.overrides.ByName[name]; was && !q.Draining { // nothing has that name now
+				h.overrides.clearServiceDrain(name)
 				_ = h.drainInstance(name, q)
 				return nil
 			}
@@ -163,7 +163,7 @@ func (r *Registry) Drain(name string, q api.DrainRequest) (stored bool, err erro
 
 // Drained reports whether an operator has drained s.
 func (r *Registry) Drained(s Service) bool {
-	_, drained := r.host.Load().over.drained(s.Service)
+	_, drained := r.host.Load().overrides.drained(s.Service)
 	return drained
 }
 
@@ -174,17 +174,17 @@ func (r *Registry) DrainInstance(key string, q api.DrainRequest) (stored bool, e
 
 func (r *Registry) drain(q api.DrainRequest, f func(*host) error) (stored bool, err error) {
 	defer r.Sync()
-	if err = r.change(true, f); errors.Is(err, errNotStored) {
+	if err = r.applyAndStore(true, f); errors.Is(err, errNotStored) {
 		r.logger.Warn("this change of a drain is not stored yet: it is lost if the agent restarts now", "draining", q.Draining, "err", text.OneLine(err))
 		return false, nil
 	}
-	return r.cfg.DataDir != "" || !q.Draining, problem(err, fixInput)
+	return r.cfg.DataDir != "" || !q.Draining, toProblem(err, fixInput)
 }
 
 // drainService starts or ends the drain of the service called name, which has these instances.
 func (h *host) drainService(name string, instances []*entry, q api.DrainRequest) {
-	o := &h.over
-	o.endByName(name)
+	o := &h.overrides
+	o.clearServiceDrain(name)
 	for _, e := range instances {
 		delete(o.Drains, e.Key())
 		if !q.Draining {
@@ -192,7 +192,7 @@ func (h *host) drainService(name string, instances []*entry, q api.DrainRequest)
 		}
 	}
 	if q.Draining {
-		o.ByName = with(o.ByName, name, q.Reason)
+		o.ByName = withEntry(o.ByName, name, q.Reason)
 	} else if h.find(name) == nil { // an instance that is gone had the name as its key
 		delete(o.Drains, name)
 	}
@@ -202,16 +202,16 @@ func (h *host) drainService(name string, instances []*entry, q api.DrainRequest)
 // nothing is registered with that key.
 func (h *host) drainInstance(key string, q api.DrainRequest) error {
 	e := h.find(key)
-	o := &h.over
+	o := &h.overrides
 	switch _, was := o.Drains[key]; {
 	case e == nil && (q.Draining || !was):
 		return NoService(key)
 	case q.Draining:
-		o.Drains = with(o.Drains, key, q.Reason)
+		o.Drains = withEntry(o.Drains, key, q.Reason)
 		return nil
 	case e != nil:
 		if _, all := o.ByName[e.Name]; all { // the other instances stay drained
-			o.Except = with(o.Except, key, e.Name)
+			o.Except = withEntry(o.Except, key, e.Name)
 		}
 		h.endOwnDrain(e)
 	}
@@ -228,14 +228,14 @@ func (h *host) endOwnDrain(e *entry) {
 	}
 }
 
-// endByName forgets the drain of all instances of the service called name.
-func (o *overrides) endByName(name string) {
+// clearServiceDrain forgets the drain of all instances of the service called name.
+func (o *overrides) clearServiceDrain(name string) {
 	delete(o.ByName, name)
 	maps.DeleteFunc(o.Except, func(_, service string) bool { return service == name })
 }
 
-// with sets key in m, which may be nil.
-func with(m map[string]string, key, value string) map[string]string {
+// withEntry sets key in m, which may be nil.
+func withEntry(m map[string]string, key, value string) map[string]string {
 	if m == nil {
 		m = map[string]string{}
 	}

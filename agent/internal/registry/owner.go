@@ -35,10 +35,10 @@ func (h *host) owner(name string, own *int) (owner *int) {
 	if own != nil {
 		return own
 	}
-	name = fold(name)
+	name = foldCase(name)
 	for _, other := range h.services {
 		switch {
-		case other.folded != name:
+		case other.foldedName != name:
 		case other.Fixed:
 			return new(os.Geteuid())
 		case owner == nil:
@@ -46,15 +46,15 @@ func (h *host) owner(name string, own *int) (owner *int) {
 		}
 	}
 	for _, e := range h.candidates {
-		if owner == nil && e.Service != "" && fold(e.Service) == name {
+		if owner == nil && e.Service != "" && foldCase(e.Service) == name {
 			owner = e.Owner
 		}
 	}
 	return owner
 }
 
-// admit returns a problem unless c may change the service called name, which belongs to owner.
-func admit(c access.Caller, name string, owner *int) error {
+// authorize returns a problem unless c may change the service called name, which belongs to owner.
+func authorize(c access.Caller, name string, owner *int) error {
 	if owner == nil || c.Operates() || c.Known && c.UID == *owner {
 		return nil
 	}
@@ -66,10 +66,10 @@ func admit(c access.Caller, name string, owner *int) error {
 		"ask at the agent's unix socket, as that user or as an operator; or "+access.TokenFix)
 }
 
-// usersShare returns how much the services of users take of the half that they may have:
+// userQuotaUsage returns how much the services of users take of the half that they may have:
 // of what the host announces, or of its stored registrations. 1 is all of it. Users are all
 // but root and the agent's own.
-func (h *host) usersShare() float64 {
+func (h *host) userQuotaUsage() float64 {
 	self := os.Geteuid()
 	privileged := func(owner *int) bool { return owner != nil && (*owner == 0 || *owner == self) }
 	reserved := election.Reserve(slices.DeleteFunc(slices.Clone(h.candidates), func(e *election.Entry) bool { return privileged(e.Owner) }))
@@ -77,17 +77,17 @@ func (h *host) usersShare() float64 {
 	announced := jsonSize(reserved.Instances) + jsonSize(reserved.Candidates)
 	for _, e := range h.services {
 		if !e.Fixed && !privileged(e.Owner) {
-			stored = stored + len(e.stored)
-			announced = announced + e.size
+			stored = stored + len(e.encoded)
+			announced = announced + e.announcedSize
 		}
 	}
-	return max(float64(stored)/(maxRegistered/2), float64(announced)/(maxRecord/2))
+	return max(float64(stored)/(maxRegisteredBytes/2), float64(announced)/(maxRecordBytes/2))
 }
 
-// withinShare returns a problem with fix if c, who is no operator, has raised usersShare above
+// checkUserQuota returns a problem with fix if c, who is no operator, has raised usersShare above
 // 1 and above before.
-func (h *host) withinShare(c access.Caller, before float64, fix string) error {
-	if c.Operates() || h.usersShare() <= max(before, 1) {
+func (h *host) checkUserQuota(c access.Caller, before float64, fix string) error {
+	if c.Operates() || h.userQuotaUsage() <= max(before, 1) {
 		return nil
 	}
 	return api.KindNotAllowed.Problem("users who are not operators have taken their half of the room for this host's services", fix)

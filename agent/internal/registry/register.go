@@ -25,7 +25,7 @@ func (r *Registry) Register(ctx context.Context, name string, reg api.Registrati
 // Update is Register with the record that f makes of the present one with that key, or of nil.
 // No other change comes between. f must keep the key, and not change what old refers to.
 func (r *Registry) Update(ctx context.Context, key string, f func(old *Service) (Service, error)) error {
-	return problem(r.change(false, func(h *host) error {
+	return toProblem(r.applyAndStore(false, func(h *host) error {
 		var old *Service
 		if e := h.find(key); e != nil {
 			old = new(e.Service)
@@ -59,8 +59,8 @@ func (h *host) register(caller access.Caller, s Service) error {
 			return api.KindServiceID.Problem(fmt.Sprintf("the name %q is the id of the service %q of this host", text.Clip(s.Name), text.Clip(other.Name)),
 				"give that service another id, or this one another name")
 		}
-		if named := h.named(key); named != nil {
-			if err := admit(caller, key, h.owner(key, named[0].Owner)); err != nil {
+		if named := h.instancesOf(key); named != nil {
+			if err := authorize(caller, key, h.owner(key, named[0].Owner)); err != nil {
 				return err
 			}
 		}
@@ -68,21 +68,21 @@ func (h *host) register(caller access.Caller, s Service) error {
 		return api.KindServiceID.Problem(fmt.Sprintf("the id %q belongs to the service %q of this host", text.Clip(key), text.Clip(old.Name)),
 			"give this one another id: `peer services register NAME --id ID`, or id in the body")
 	case old.Fixed:
-		return fixed(key)
+		return fixedServiceProblem(key)
 	default:
 		s.Owner = old.Owner // an operator's change does not change the owner
 	}
 	s.Owner = cmp.Or(h.owner(s.Name, s.Owner), ownerOf(caller))
-	if err := admit(caller, s.Name, s.Owner); err != nil {
+	if err := authorize(caller, s.Name, s.Owner); err != nil {
 		return err
 	}
-	before := h.usersShare()
+	before := h.userQuotaUsage()
 	h.put(newEntry(s))
-	if err := h.withinShare(caller, before, "deregister some, or register this one as an operator"); err != nil {
+	if err := h.checkUserQuota(caller, before, "deregister some, or register this one as an operator"); err != nil {
 		return err
 	}
-	if n := h.storedSize(); n > maxRegistered {
-		return fmt.Errorf("all registrations of this host would take %d bytes, and %d fit: use fewer or shorter checks", n, maxRegistered)
+	if n := h.storedSize(); n > maxRegisteredBytes {
+		return fmt.Errorf("all registrations of this host would take %d bytes, and %d fit: use fewer or shorter checks", n, maxRegisteredBytes)
 	}
 	return nil
 }
@@ -90,8 +90,8 @@ func (h *host) register(caller access.Caller, s Service) error {
 // Deregister removes a service that was registered while the agent runs. name is its key,
 // or the name of a service of which this host runs one instance.
 func (r *Registry) Deregister(ctx context.Context, name string) error {
-	return problem(r.change(false, func(h *host) error {
-		key, err := h.key(name)
+	return toProblem(r.applyAndStore(false, func(h *host) error {
+		key, err := h.resolveKey(name)
 		old := h.find(key)
 		switch {
 		case err != nil:
@@ -99,10 +99,10 @@ func (r *Registry) Deregister(ctx context.Context, name string) error {
 		case old == nil:
 			return NoService(key)
 		case old.Fixed:
-			return fixed(key)
+			return fixedServiceProblem(key)
 		}
 		h.remove(old)
-		return admit(access.CallerOf(ctx), old.Name, h.owner(old.Name, old.Owner))
+		return authorize(access.CallerOf(ctx), old.Name, h.owner(old.Name, old.Owner))
 	}), fixInput)
 }
 
@@ -119,7 +119,7 @@ func (r *Registry) PassCheck(_ context.Context, name string, i int, p api.PassRe
 	if p.Health = cmp.Or(p.Health, checks.Passing); !isHealth(string(p.Health)) {
 		return api.KindBadRequest.Problem(fmt.Sprintf("health %q", text.Clip(string(p.Health))), "want passing, warning or critical")
 	}
-	key, err := r.running(name)
+	key, err := r.resolveRunning(name)
 	if err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func isHealth(s string) bool {
 // Load sets how busy a service is. name is as in Deregister. Gossip carries the load to all
 // members within seconds.
 func (r *Registry) Load(_ context.Context, name string, q api.LoadRequest) error {
-	key, err := r.running(name)
+	key, err := r.resolveRunning(name)
 	if err != nil {
 		return err
 	}
@@ -151,23 +151,23 @@ func (r *Registry) Load(_ context.Context, name string, q api.LoadRequest) error
 	return nil
 }
 
-// running returns the key of the service, or the checked instance of a candidate, that name means.
-func (r *Registry) running(name string) (string, error) {
-	key, err := r.host.Load().key(name)
+// resolveRunning returns the key of the service, or the checked instance of a candidate, that name means.
+func (r *Registry) resolveRunning(name string) (string, error) {
+	key, err := r.host.Load().resolveKey(name)
 	if err == nil && r.Local(key) == nil {
 		err = NoService(name)
 	}
 	return key, err
 }
 
-// key returns the key of the service that name means. name is either a key, or the name
+// resolveKey returns the key of the service that name means. name is either a key, or the name
 // of a service of which this host runs one instance. An unknown name is returned as it is.
-func (h *host) key(name string) (string, error) {
+func (h *host) resolveKey(name string) (string, error) {
 	if h.find(name) != nil {
 		return name, nil
 	}
 	var keys []string
-	for _, e := range h.named(name) {
+	for _, e := range h.instancesOf(name) {
 		keys = append(keys, e.Key())
 	}
 	if len(keys) > 1 {
@@ -183,7 +183,7 @@ func NoService(name string) error {
 		"see `peer services --local` for those of this host; another host's are changed by its own agent")
 }
 
-func fixed(key string) error {
+func fixedServiceProblem(key string) error {
 	return api.KindServiceFixed.Problem(fmt.Sprintf("the service %q is defined in the agent's configuration", text.Clip(key)),
 		"change it there and run `peer reload`, or drain it")
 }
@@ -191,8 +191,8 @@ func fixed(key string) error {
 // fixInput is the fix for a request whose mistake the problem names.
 const fixInput = "correct that and try again; nothing was changed"
 
-// problem returns the error of a change as a problem. fix is for invalid input.
-func problem(err error, fix string) error {
+// toProblem returns the error of a change as a problem. fix is for invalid input.
+func toProblem(err error, fix string) error {
 	switch _, is := errors.AsType[*api.Problem](err); {
 	case err == nil, is:
 		return err

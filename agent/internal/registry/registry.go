@@ -55,7 +55,7 @@ type Registry struct {
 	checks     *checks.Checker
 	announcer  announcer
 	maintainer maintainer
-	claim      io.Closer     // of the data dir
+	dirLock    io.Closer     // of the data dir
 	warnings   []api.Warning // about the start
 	stop       func()        // ends the goroutines
 
@@ -66,33 +66,33 @@ type Registry struct {
 	dirty bool // the file may differ from host
 }
 
-// claimWait is how long an agent waits for another one to end that has its data dir.
-const claimWait = 2 * time.Second
+// dirLockWait is how long an agent waits for another one to end that has its data dir.
+const dirLockWait = 2 * time.Second
 
-var errClaimed = errors.New("another agent has it")
+var errDirLocked = errors.New("another agent has it")
 
 // Open claims the data dir, restores what is stored there and starts the checks. If another
 // agent has the data dir, this one does without: each would announce the other's services, and
 // overwrite what the other stores.
 func Open(cfg Config) *Registry {
-	r := &Registry{logger: cfg.Logger.Named("services"), claim: io.NopCloser(nil)}
+	r := &Registry{logger: cfg.Logger.Named("services"), dirLock: io.NopCloser(nil)}
 	if cfg.FS == nil {
-		if cfg.FS = cluster.Disk(); cfg.DataDir != "" && !r.claimDir(cfg.DataDir, cfg.Logger) {
+		if cfg.FS = cluster.Disk(); cfg.DataDir != "" && !r.lockDataDir(cfg.DataDir, cfg.Logger) {
 			cfg.DataDir = ""
 		}
 		if cfg.DataDir != "" {
-			cfg.machine = thisMachine(cfg.DataDir)
+			cfg.machine = localFingerprint(cfg.DataDir)
 		}
 	}
 	r.cfg, r.file.fs, r.file.node = cfg, cfg.FS, cfg.Node
 	r.file.machine = cfg.machine
 	if cfg.DataDir != "" {
-		r.file.path = filepath.Join(cfg.DataDir, stateName)
+		r.file.path = filepath.Join(cfg.DataDir, stateFileName)
 	}
-	r.announcer.registry, r.announcer.kick = r, newSignal()
+	r.announcer.registry, r.announcer.wake = r, newSignal()
 	r.maintainer.registry, r.maintainer.wake = r, newSignal()
 	r.checks = checks.Start(checks.Config{Dial: cfg.Dial, OnChange: func(string) { r.changed() }, Logger: cfg.Logger.Named("checks")})
-	h := configured(cfg.Tags, cfg.Services)
+	h := newHost(cfg.Tags, cfg.Services)
 	if lost := strings.Join(r.restore(h), "; "); lost != "" {
 		r.logger.Warn("stored settings are lost", "cause", lost)
 		r.warnings = append(r.warnings, api.Warning{
@@ -108,11 +108,11 @@ func Open(cfg Config) *Registry {
 	return r
 }
 
-func (r *Registry) claimDir(dir string, logger hclog.Logger) bool {
+func (r *Registry) lockDataDir(dir string, logger hclog.Logger) bool {
 	if err := cluster.Disk().MkdirAll(dir); err != nil {
 		logger.Debug("create the data dir", "err", err) // what stores something there reports it
 	}
-	c, err := claim(dir)
+	c, err := lockDir(dir)
 	if err != nil {
 		logger.Warn("nothing is stored", "data_dir", dir, "err", err)
 		r.warnings = append(r.warnings, api.Warning{
@@ -121,7 +121,7 @@ func (r *Registry) claimDir(dir string, logger hclog.Logger) bool {
 		})
 		return false
 	}
-	r.claim = c
+	r.dirLock = c
 	return true
 }
 
@@ -153,7 +153,7 @@ func (r *Registry) Kill() {
 // Close releases the data dir. After Start, Stop or Kill comes first.
 func (r *Registry) Close() error {
 	r.checks.Close()
-	return r.claim.Close()
+	return r.dirLock.Close()
 }
 
 // DataDir returns the data dir, or "" if there is none or another agent has it.
@@ -181,12 +181,12 @@ func (r *Registry) restore(h *host) (warnings []string) {
 		r.logger.Warn("this host has a new name, and keeps its services, tags and drains", "was", text.Clip(st.Node))
 		r.dirty = true // the file gets the new name
 	}
-	h.over = st.overrides
-	if err := h.fits(); err != nil {
+	h.overrides = st.overrides
+	if err := h.validateRecord(); err != nil {
 		lost := "tags"
-		h.over.Tags = nil // a drained host must stay drained, whatever its tags
-		if h.fits() != nil {
-			h.over = overrides{}
+		h.overrides.Tags = nil // a drained host must stay drained, whatever its tags
+		if h.validateRecord() != nil {
+			h.overrides = overrides{}
 			lost = "tags and drains"
 		}
 		warnings = append(warnings, fmt.Sprintf("%s: %s that were set while the agent ran are lost: %s", path, lost, text.OneLine(err)))
@@ -194,7 +194,7 @@ func (r *Registry) restore(h *host) (warnings []string) {
 	var lost []string
 	for _, stored := range st.Services {
 		s := stored.service()
-		if change := s.migrate(r.cfg.Alone); change != "" {
+		if change := s.migrateAddr(r.cfg.Alone); change != "" {
 			r.logger.Warn("other hosts cannot use the stored address of a service: "+change, "service", text.Clip(s.Name))
 		}
 		if err := h.restore(s, r.cfg.Alone); err != nil {
@@ -211,9 +211,9 @@ func (r *Registry) restore(h *host) (warnings []string) {
 // Configure replaces the tags and services of the configuration, which are valid, and keeps
 // those that were registered while the agent runs.
 func (r *Registry) Configure(tags map[string]string, services []Service) error {
-	return r.change(false, func(h *host) error {
+	return r.applyAndStore(false, func(h *host) error {
 		old := h.services
-		h.tags, h.services = tags, configured(tags, services).services
+		h.tags, h.services = tags, newHost(tags, services).services
 		for _, s := range old {
 			switch now := h.find(s.Key()); {
 			case s.Fixed:
@@ -231,9 +231,9 @@ func (r *Registry) Configure(tags map[string]string, services []Service) error {
 	})
 }
 
-// change changes the host by f and stores that. After an error nothing has changed, but if
+// applyAndStore changes the host by f and stores that. After an error nothing has changed, but if
 // lossy is true a change that cannot be stored still takes effect, with errNotStored.
-func (r *Registry) change(lossy bool, f func(h *host) error) error {
+func (r *Registry) applyAndStore(bestEffort bool, f func(h *host) error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old := r.host.Load()
@@ -241,12 +241,12 @@ func (r *Registry) change(lossy bool, f func(h *host) error) error {
 	if err := f(next); err != nil {
 		return err
 	}
-	if err := next.fits(); err != nil {
+	if err := next.validateRecord(); err != nil {
 		return err
 	}
 	err := r.file.write(next)
 	dirty := err != nil
-	if dirty && !lossy {
+	if dirty && !bestEffort {
 		if !bytes.Equal(r.file.encode(nil, next), r.file.encode(nil, old)) {
 			if errors.Is(err, diskqueue.ErrHangs) { // what is refused may still reach the file
 				r.dirty = true
@@ -261,15 +261,15 @@ func (r *Registry) change(lossy bool, f func(h *host) error) error {
 	return err
 }
 
-// edit changes the host by f, in a way that is not stored. After an error nothing has changed.
-func (r *Registry) edit(f func(*host) error) error {
+// applyInMemory changes the host by f, in a way that is not stored. After an error nothing has changed.
+func (r *Registry) applyInMemory(f func(*host) error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	next := r.host.Load().clone()
 	err := f(next)
 	if err == nil {
 		r.host.Store(next)
-		r.announcer.kick.send()
+		r.announcer.wake.send()
 	}
 	return err
 }
@@ -277,22 +277,22 @@ func (r *Registry) edit(f func(*host) error) error {
 // publish puts next in the place of old, and sets the checks of the services that differ.
 func (r *Registry) publish(old, next *host) {
 	r.host.Store(next)
-	was := old.services
-	is := next.services
-	for len(was)+len(is) > 0 { // both are sorted
+	before := old.services
+	after := next.services
+	for len(before)+len(after) > 0 { // both are sorted
 		switch {
-		case len(was) > 0 && len(is) > 0 && was[0] == is[0]:
-			was = was[1:]
-			is = is[1:]
-		case len(is) == 0 || len(was) > 0 && was[0].Key() < is[0].Key():
-			_ = r.checks.Set(was[0].Key()) // cannot fail without specs
-			was = was[1:]
+		case len(before) > 0 && len(after) > 0 && before[0] == after[0]:
+			before = before[1:]
+			after = after[1:]
+		case len(after) == 0 || len(before) > 0 && before[0].Key() < after[0].Key():
+			_ = r.checks.Set(before[0].Key()) // cannot fail without specs
+			before = before[1:]
 		default:
-			_ = r.checks.Set(is[0].Key(), is[0].Checks...) // validated with the service
-			if len(was) > 0 && was[0].Key() == is[0].Key() {
-				was = was[1:]
+			_ = r.checks.Set(after[0].Key(), after[0].Checks...) // validated with the service
+			if len(before) > 0 && before[0].Key() == after[0].Key() {
+				before = before[1:]
 			}
-			is = is[1:]
+			after = after[1:]
 		}
 	}
 	r.changed()
@@ -323,7 +323,7 @@ func (r *Registry) SetFailing(failing map[string]string) {
 	if maps.Equal(r.host.Load().failing, failing) {
 		return
 	}
-	_ = r.edit(func(h *host) error {
+	_ = r.applyInMemory(func(h *host) error {
 		for key, why := range failing {
 			if h.failing[key] == "" {
 				r.logger.Warn("a service is out of rotation", "service", text.Clip(key), "cause", why, "fix", "check the errors that its callers get; peer retries the service by itself")

@@ -91,7 +91,7 @@ func TestFullDiskIsTriedAgain(t *testing.T) {
 		time.Sleep(time.Hour)
 		disk.fail(nil)
 		time.Sleep(31 * time.Second)
-		if got := disk.file(stateName); !strings.Contains(got, `"drained"`) {
+		if got := disk.file(stateFileName); !strings.Contains(got, `"drained"`) {
 			t.Errorf("stored: %s, want the drain", got)
 		}
 	})
@@ -102,7 +102,7 @@ func FuzzKeptServices(f *testing.F) {
 	f.Add(`{"schema":"peer.kept-services/v1","services":[{"name":"web","port":80,"weight":1,"check":{"ttl_ms":1000}}],"draining":["x"]}`)
 	f.Fuzz(func(t *testing.T, content string) {
 		read := func(content string) (int, string) {
-			disk := &memFS{files: map[string]string{stateName: content}}
+			disk := &memFS{files: map[string]string{stateFileName: content}}
 			r := Open(Config{DataDir: "/data", FS: disk, Logger: hclog.NewNullLogger(), Dial: refuse})
 			defer r.Close()
 			return len(r.Services()), string(r.file.encode(nil, r.host.Load()))

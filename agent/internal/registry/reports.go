@@ -15,9 +15,9 @@ import (
 // renew a health are written together, once in reportsEvery: after a crash they lapse that much
 // sooner at most, and never later. A file that cannot be used costs only its reports.
 const (
-	reportsName   = "reports.json"
-	schemaReports = "peer.ttl-reports/v1"
-	reportsEvery  = 30 * time.Second
+	reportsFileName      = "reports.json"
+	schemaReports        = "peer.ttl-reports/v1"
+	reportsWriteInterval = 30 * time.Second
 )
 
 // reports is the content of the file.
@@ -39,10 +39,10 @@ type report struct {
 
 // reportFile is the state of the file. Only the maintainer uses it, and Stop after that.
 type reportFile struct {
-	stored []report
-	tried  time.Time // the last write
-	failed bool      // that write
-	disk   diskqueue.Queue
+	stored      []report
+	lastAttempt time.Time // the last write
+	lastFailed  bool      // that write
+	disk        diskqueue.Queue
 }
 
 // restore passes the stored reports to the checks of the services that still exist.
@@ -51,7 +51,7 @@ func (f *reportFile) restore(r *Registry) {
 		return
 	}
 	var doc reports
-	data, err := r.cfg.FS.ReadFile(filepath.Join(r.cfg.DataDir, reportsName))
+	data, err := r.cfg.FS.ReadFile(filepath.Join(r.cfg.DataDir, reportsFileName))
 	if err != nil || json.Unmarshal(data, &doc) != nil || doc.Schema != schemaReports || doc.Node != r.cfg.Node {
 		return
 	}
@@ -65,39 +65,39 @@ func (f *reportFile) restore(r *Registry) {
 
 // store writes the file if that is due, or with all if anything differs. It returns when
 // to call it again.
-func (f *reportFile) store(r *Registry, all bool) time.Duration {
-	var now []report
+func (f *reportFile) store(r *Registry, force bool) time.Duration {
+	var current []report
 	for _, e := range r.host.Load().services {
 		for i, st := range r.checks.All(e.Key()) {
 			if st.Kind == "ttl" && !st.Checked.IsZero() {
-				now = append(now, report{e.Key(), e.Name, i, st.Health, st.Output, st.Checked})
+				current = append(current, report{e.Key(), e.Name, i, st.Health, st.Output, st.Checked})
 			}
 		}
 	}
-	if r.cfg.DataDir == "" || len(now)+len(f.stored) == 0 {
+	if r.cfg.DataDir == "" || len(current)+len(f.stored) == 0 {
 		return never
 	}
-	if slices.Equal(now, f.stored) {
-		return reportsEvery
+	if slices.Equal(current, f.stored) {
+		return reportsWriteInterval
 	}
-	renewed := slices.EqualFunc(now, f.stored, func(a, b report) bool {
+	onlyRenewed := slices.EqualFunc(current, f.stored, func(a, b report) bool {
 		return a.ID == b.ID && a.Name == b.Name && a.Check == b.Check && a.Health == b.Health
 	})
-	if wait := reportsEvery - time.Since(f.tried); !all && wait > 0 && (renewed || f.failed) {
+	if wait := reportsWriteInterval - time.Since(f.lastAttempt); !force && wait > 0 && (onlyRenewed || f.lastFailed) {
 		return wait
 	}
-	doc := reports{schemaReports, r.cfg.Node, slices.Clone(now)}
-	for i, p := range now { // by the wall clock as it is set now
+	doc := reports{schemaReports, r.cfg.Node, slices.Clone(current)}
+	for i, p := range current { // by the wall clock as it is set now
 		doc.Reports[i].At = time.Now().Add(-time.Since(p.At)).UTC()
 	}
 	data, _ := json.Marshal(doc) // of strings, integers and recent times
-	err := f.disk.Do(diskqueue.Timeout, func() error { return r.cfg.FS.WriteFile(filepath.Join(r.cfg.DataDir, reportsName), data) })
+	err := f.disk.Do(diskqueue.Timeout, func() error { return r.cfg.FS.WriteFile(filepath.Join(r.cfg.DataDir, reportsFileName), data) })
 	if err == nil {
-		f.stored = now
-	} else if !f.failed {
+		f.stored = current
+	} else if !f.lastFailed {
 		r.logger.Warn("the reports of services with a ttl are not stored: a restart may lose them", "err", text.OneLine(err))
 	}
-	f.tried = time.Now()
-	f.failed = err != nil
-	return reportsEvery
+	f.lastAttempt = time.Now()
+	f.lastFailed = err != nil
+	return reportsWriteInterval
 }

@@ -95,13 +95,13 @@ func (s Service) Validate(alone bool) (errs FieldErrors) {
 	if s.Weight == 0 {
 		bad("weight", "weight 0: want 1 or more; `peer drain --service` takes it out of rotation")
 	}
-	for _, err := range split(cluster.ValidateRecord(nil, []cluster.Service{s.Service})) {
+	for _, err := range flattenErrors(cluster.ValidateRecord(nil, []cluster.Service{s.Service})) {
 		errs = append(errs, &FieldError{-1, fieldOf(err), err})
 	}
 	if s.Port == 0 {
 		bad("", "no port: want 1 to 65535")
 	}
-	if err := s.reachable(alone); err != nil {
+	if err := s.validateAddr(alone); err != nil {
 		bad("addr", "%w", err)
 	}
 	if len(s.Checks) > MaxChecks {
@@ -115,20 +115,20 @@ func (s Service) Validate(alone bool) (errs FieldErrors) {
 		bad("expire_after", "expire_after needs a check or a ttl: without one the service is never critical")
 	}
 	for i, k := range s.Checks[:min(len(s.Checks), MaxChecks)] { // an error for each of thousands helps nobody
-		for _, err := range split(k.Validate()) {
+		for _, err := range flattenErrors(k.Validate()) {
 			errs = append(errs, &FieldError{i, fieldOf(err), fmt.Errorf("service %q: check: %w", text.Clip(s.Name), err)})
 		}
 	}
 	return errs
 }
 
-// split returns the errors that errors.Join has joined in err.
-func split(err error) (out []error) {
+// flattenErrors returns the errors that errors.Join has joined in err.
+func flattenErrors(err error) (out []error) {
 	switch joined := err.(type) {
 	case nil:
 	case interface{ Unwrap() []error }:
 		for _, err := range joined.Unwrap() {
-			out = append(out, split(err)...)
+			out = append(out, flattenErrors(err)...)
 		}
 	default:
 		out = append(out, err)
@@ -144,8 +144,8 @@ func fieldOf(err error) string {
 	return ""
 }
 
-// reachable returns an error if other hosts cannot reach s at its address.
-func (s Service) reachable(alone bool) error {
+// validateAddr returns an error if other hosts cannot reach s at its address.
+func (s Service) validateAddr(alone bool) error {
 	ip, err := netip.ParseAddr(s.Addr)
 	zoned, ip := ip.Zone() != "", ip.Unmap()
 	switch {
@@ -161,9 +161,9 @@ func (s Service) reachable(alone bool) error {
 	return nil
 }
 
-// migrate corrects an address that v0.1.0 accepted, and that would now cost the
+// migrateAddr corrects an address that v0.1.0 accepted, and that would now cost the
 // registration. It returns what it has changed, or "".
-func (s *Service) migrate(alone bool) string {
+func (s *Service) migrateAddr(alone bool) string {
 	if ip, _ := netip.ParseAddr(s.Addr); ip.Unmap().IsUnspecified() {
 		s.Addr = ""
 		return "it is announced at this host's own address"

@@ -31,10 +31,10 @@ type stateFile struct {
 }
 
 const (
-	stateName     = "services.json"
-	asideSuffix   = ".unused"
-	maxState      = 1 << 20      // bytes
-	maxRegistered = maxState / 2 // of these for registrations; the rest is for tags and drains
+	stateFileName      = "services.json"
+	asideSuffix        = ".unused"
+	maxStateBytes      = 1 << 20           // bytes
+	maxRegisteredBytes = maxStateBytes / 2 // of these for registrations; the rest is for tags and drains
 
 	// A file has the lowest schema that holds its services, so that an earlier release can
 	// read it until a feature is used that it would silently drop.
@@ -146,14 +146,14 @@ func encodeService(s Service) (data []byte, schema string) {
 // storedSize returns how many bytes the services take in the file.
 func (h *host) storedSize() (n int) {
 	for _, e := range h.services {
-		n += len(e.stored)
+		n += len(e.encoded)
 	}
 	return n
 }
 
 // encode appends the file for h to out: its state as json.MarshalIndent writes it.
 func (f *stateFile) encode(out []byte, h *host) []byte {
-	st := state{Schema: schemaV1, Node: f.node, Services: []storedService{}, overrides: h.over}
+	st := state{Schema: schemaV1, Node: f.node, Services: []storedService{}, overrides: h.overrides}
 	for _, schema := range schemas {
 		if slices.ContainsFunc(h.services, func(e *entry) bool { return e.schema == schema }) {
 			st.Schema = schema
@@ -165,7 +165,7 @@ func (f *stateFile) encode(out []byte, h *host) []byte {
 	out = append(out, frame[:start]...)
 	for _, e := range h.services {
 		if !e.Fixed {
-			out = append(append(out, e.stored...), ',')
+			out = append(append(out, e.encoded...), ',')
 		}
 	}
 	if out[len(out)-1] == ',' {
@@ -175,7 +175,7 @@ func (f *stateFile) encode(out []byte, h *host) []byte {
 }
 
 func decode(data []byte) (st state, err error) {
-	if len(data) > maxState {
+	if len(data) > maxStateBytes {
 		return state{}, fmt.Errorf("has %d bytes, more than an agent writes", len(data))
 	}
 	if err := json.NewDecoder(bytes.NewReader(data)).Decode(&st); err != nil {
@@ -185,7 +185,7 @@ func decode(data []byte) (st state, err error) {
 		return state{}, fmt.Errorf("has the schema %q, but this agent reads %s to %s", text.Clip(st.Schema), schemaV1, schemaV3)
 	}
 	for _, name := range st.Draining {
-		st.ByName = with(st.ByName, name, "")
+		st.ByName = withEntry(st.ByName, name, "")
 	}
 	return st, nil
 }
@@ -200,7 +200,7 @@ func (f *stateFile) read() (st state, err error) {
 	st, data, err := f.load(f.path)
 	missing := errors.Is(err, fs.ErrNotExist)
 	foreign := err == nil && !f.owns(st)
-	if (missing || foreign) && f.takeBack(foreign) {
+	if (missing || foreign) && f.restoreSetAside(foreign) {
 		st, data, err = f.load(f.path)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
@@ -233,9 +233,9 @@ func (f *stateFile) owns(st state) bool {
 	return f.machine != "" && f.machine == f.recordedMachine()
 }
 
-// takeBack restores the file that was set aside, if this member has its name again. With swap,
+// restoreSetAside restores the file that was set aside, if this member has its name again. With swap,
 // the present file is set aside in its place.
-func (f *stateFile) takeBack(swap bool) bool {
+func (f *stateFile) restoreSetAside(swap bool) bool {
 	aside := f.path + asideSuffix
 	spare := f.path + ".swap"
 	if st, _, err := f.load(aside); err != nil || st.Node == "" || st.Node != f.node {
@@ -267,7 +267,7 @@ func (f *stateFile) write(h *host) error {
 	data := f.encode(f.spare[:0], h)
 	same := bytes.Equal(f.last, data)
 	f.spare = nil // a write that hangs keeps it
-	if err := f.disk.Do(diskqueue.Timeout, func() error { return f.store(data, same) }); err != nil {
+	if err := f.disk.Do(diskqueue.Timeout, func() error { return f.writeBlocking(data, same) }); err != nil {
 		return fmt.Errorf("%w: %w", errNotStored, err)
 	}
 	if !same {
@@ -276,8 +276,8 @@ func (f *stateFile) write(h *host) error {
 	return nil
 }
 
-// store is write without a limit of time. same says that the file may have data already.
-func (f *stateFile) store(data []byte, same bool) error {
+// writeBlocking is write without a limit of time. same says that the file may have data already.
+func (f *stateFile) writeBlocking(data []byte, same bool) error {
 	if same {
 		if old, err := f.fs.ReadFile(f.path); err == nil && bytes.Equal(old, data) {
 			return nil

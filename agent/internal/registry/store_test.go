@@ -40,7 +40,7 @@ func TestFilesOfReleases(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		disk := &memFS{files: map[string]string{stateName: string(data)}}
+		disk := &memFS{files: map[string]string{stateFileName: string(data)}}
 		r := Open(Config{Node: "a", Alone: true, DataDir: "/data", FS: disk, Dial: refuse, Logger: hclog.NewNullLogger()})
 		defer r.Close()
 		written := r.file.encode(nil, r.host.Load())
@@ -82,7 +82,7 @@ func TestNewKeysAreStored(t *testing.T) {
 			s := ttl("web", time.Minute)
 			edit(&s)
 			mustRegister(t, open(t, disk), s)
-			if got := disk.file(stateName); !strings.Contains(got, schemaV2) || !strings.Contains(got, `"`+name) {
+			if got := disk.file(stateFileName); !strings.Contains(got, schemaV2) || !strings.Contains(got, `"`+name) {
 				t.Errorf("stored: %s", got)
 			}
 			r := open(t, disk)
@@ -93,8 +93,8 @@ func TestNewKeysAreStored(t *testing.T) {
 			if shown, _ := json.Marshal([]any{r.Announcement(), r.Local("web")}); bytes.Contains(shown, []byte("secret")) {
 				t.Errorf("shown: %s", shown)
 			}
-			if mustRegister(t, r, ttl("web", time.Minute)); !strings.Contains(disk.file(stateName), schemaV1) {
-				t.Errorf("without the key: %s", disk.file(stateName))
+			if mustRegister(t, r, ttl("web", time.Minute)); !strings.Contains(disk.file(stateFileName), schemaV1) {
+				t.Errorf("without the key: %s", disk.file(stateFileName))
 			}
 		})
 	}
@@ -114,9 +114,9 @@ func TestSchemaV3(t *testing.T) {
 			other.ExpireAfter = time.Hour
 			other.Tags = []string{strings.Repeat("t", 255)}
 			mustRegister(t, open(t, disk), other)
-			before := disk.file(stateName)
-			if mustRegister(t, open(t, disk), s); !strings.Contains(before, schemaV2) || !strings.Contains(disk.file(stateName), schemaV3) {
-				t.Errorf("stored %s, and then %s", before, disk.file(stateName))
+			before := disk.file(stateFileName)
+			if mustRegister(t, open(t, disk), s); !strings.Contains(before, schemaV2) || !strings.Contains(disk.file(stateFileName), schemaV3) {
+				t.Errorf("stored %s, and then %s", before, disk.file(stateFileName))
 			}
 			r := open(t, disk)
 			s.Owner = new(os.Geteuid())
@@ -124,8 +124,8 @@ func TestSchemaV3(t *testing.T) {
 			if got, want := r.Services(), []Service{s, other}; !reflect.DeepEqual(got, want) {
 				t.Errorf("got %+v, want %+v", got, want)
 			}
-			if err := r.Deregister(t.Context(), "api"); err != nil || disk.file(stateName) != before {
-				t.Errorf("without it: %v, %s", err, disk.file(stateName))
+			if err := r.Deregister(t.Context(), "api"); err != nil || disk.file(stateFileName) != before {
+				t.Errorf("without it: %v, %s", err, disk.file(stateFileName))
 			}
 		})
 	}
@@ -148,7 +148,7 @@ func TestFileIsPrivate(t *testing.T) {
 		t.Skip("no file modes")
 	}
 	dir := t.TempDir()
-	path := filepath.Join(dir, stateName)
+	path := filepath.Join(dir, stateFileName)
 	if err := os.WriteFile(path, []byte(`{"schema":"`+schemaV1+`"}`), 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -12,12 +12,12 @@ import (
 const maxNamed = 3
 
 // Several names the first items and counts the others: a, b, c and 7 more.
-func Several(what []string) string { return Clauses(what, ", ", " and ") }
+func Several(items []string) string { return Clauses(items, ", ", " and ") }
 
 // Clauses is like Several with other separators, for items that contain commas.
-func Clauses(what []string, comma, and string) string {
-	out := strings.Join(what[:min(maxNamed, len(what))], comma)
-	if more := len(what) - maxNamed; more > 0 {
+func Clauses(items []string, comma, and string) string {
+	out := strings.Join(items[:min(maxNamed, len(items))], comma)
+	if more := len(items) - maxNamed; more > 0 {
 		out += fmt.Sprintf("%s%d more", and, more)
 	}
 	return out

@@ -11,22 +11,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// claim locks the data dir called dir until the result is closed or this process ends. It
+// lockDir locks the data dir called dir until the result is closed or this process ends. It
 // fails with errClaimed if another agent has it, also after a moment, in which the one
 // before this may still end. Where a directory cannot be locked, it does without.
-func claim(dir string) (io.Closer, error) {
+func lockDir(dir string) (io.Closer, error) {
 	f, err := os.Open(dir)
 	if err != nil {
 		return io.NopCloser(nil), nil // what is wrong with it is told when something is saved
 	}
-	for end := time.Now().Add(claimWait); ; time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(dirLockWait); ; time.Sleep(10 * time.Millisecond) {
 		err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 		if !errors.Is(err, unix.EWOULDBLOCK) {
 			return f, nil
 		}
 		if time.Now().After(end) {
 			f.Close()
-			return nil, errClaimed
+			return nil, errDirLocked
 		}
 	}
 }
