@@ -1,7 +1,7 @@
-// Package access says who asks an agent and what they may do: the caller of a request,
-// its level, and its share of what the agent has a limited number of. It knows no
-// protocol: a server finds out who calls and puts that into the request's context, where
-// rules read it.
+// Package access implements authorization for an agent's API: the identity of a
+// request's caller, its permission level, and its quota of limited resources. It is
+// independent of any protocol: a server identifies the caller and stores it in the
+// request's context, and the code that enforces a rule reads it from there.
 package access
 
 import (
@@ -12,25 +12,27 @@ import (
 	"strconv"
 )
 
-// A Level says what a caller may do, or what a request requires. Each level includes the
-// ones before it.
+// A Level is the permission that a caller has or a request requires. Each level
+// includes the lower ones.
 type Level int
 
 const (
 	// Probe is for health probes of supervisors and load balancers. It never needs a token.
 	Probe Level = iota - 1
-	// Read reads, and picks peers. It is the zero Level, so that no route is open by mistake.
+	// Read allows queries and peer selection. It is the zero Level, so that no route is
+	// open by accident.
 	Read
-	// Use takes locks and registers services, and changes the caller's own.
+	// Use allows taking locks, registering services, and changing the caller's own.
 	Use
-	// Operate changes the agent, the cluster, or what belongs to other users.
+	// Operate allows changing the agent, the cluster, and other users' locks and
+	// services.
 	Operate
 )
 
 // String returns the word by which API documents name l.
 func (l Level) String() string { return [...]string{"probe", "read", "use", "operate"}[l-Probe] }
 
-// TokenFix tells a caller that the socket's user does not authorise to use the token.
+// TokenFix is the advice for a caller whose user is not authorized: send the token.
 const TokenFix = "send the agent's token, if it has one (http.token_file; peer: --token-file, PEER_HTTP_TOKEN_FILE)"
 
 // Caller is the sender of a request.
@@ -43,11 +45,11 @@ type Caller struct {
 	Level  Level
 }
 
-// Operates reports whether the caller is an operator: it may change what belongs to
-// others.
+// Operates reports whether the caller is an operator, who may change other users'
+// resources.
 func (c Caller) Operates() bool { return c.Level >= Operate }
 
-// User returns c as it takes a share of what the agent has a limited number of.
+// User returns the identity under which c takes slots from a Pool.
 func (c Caller) User() User {
 	u := User{UID: Anonymous, Operates: c.Operates()}
 	if c.Known {
@@ -82,8 +84,8 @@ func CallerOf(ctx context.Context) Caller {
 	return Caller{Known: true, UID: os.Geteuid(), Level: Operate}
 }
 
-// Policy says which groups may do what. Root, the agent's own user and callers with
-// the token are always operators.
+// Policy maps unix groups to levels. Root, the agent's own user and callers with the
+// token are always operators.
 type Policy struct {
 	// OperatorGroup is the id of a group whose members are operators too.
 	// Default: none.
@@ -95,7 +97,7 @@ type Policy struct {
 	Open bool
 }
 
-// LevelOf returns what c may do without a token.
+// LevelOf returns the level that c has without a token.
 func (p Policy) LevelOf(c Caller) Level {
 	in := func(group *int) bool { return group != nil && slices.Contains(c.Groups, *group) }
 	switch {

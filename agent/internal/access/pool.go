@@ -2,30 +2,32 @@ package access
 
 import "sync"
 
-// Anonymous is the UID of all who ask over TCP, where the kernel names no user.
+// Anonymous is the UID shared by all callers over TCP, for whom the kernel reports no
+// user.
 const Anonymous = -1
 
-// A User wants a place.
+// A User is the identity to which a Pool charges a slot.
 type User struct {
 	UID      int
-	Operates bool // may take the last place
+	Operates bool // an operator, who may take any free slot
 }
 
-// A Pool divides what an agent has a limited number of, such as event streams, among the users
-// of a host, so that one cannot take it from all others. A user may have at most as many
-// places as are free: one alone gets half of them, the next a quarter, and it takes several
-// to fill it. Operators may take any free place. Its methods are safe for concurrent use.
+// A Pool divides a limited resource, such as event streams, among the users of a host,
+// so that one user cannot starve the others. A user may take a slot only while holding
+// fewer slots than are free: the first user can get half of the pool, the next a
+// quarter, and so on. Operators may take any free slot. Its methods are safe for
+// concurrent use.
 type Pool struct {
 	size    int
 	mu      sync.Mutex
 	taken   int
-	takenBy map[int]int // by UID, without zeros and operators
+	takenBy map[int]int // slots held, by UID; no entries for operators or for zero
 }
 
-// NewPool returns a Pool of size places.
+// NewPool returns a Pool with size slots.
 func NewPool(size int) *Pool { return &Pool{size: size, takenBy: map[int]int{}} }
 
-// Has reports whether u may take a place.
+// Has reports whether a slot is available to u.
 func (p *Pool) Has(u User) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -37,7 +39,8 @@ func (p *Pool) canTake(u User) bool {
 	return free > 0 && (u.Operates || p.takenBy[u.UID] < free)
 }
 
-// Take takes a place for u, which must give it back, or returns false if u may not.
+// Take takes a slot for u and reports whether one was available. Release the slot with
+// Give.
 func (p *Pool) Take(u User) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -48,14 +51,14 @@ func (p *Pool) Take(u User) bool {
 	return ok
 }
 
-// Force takes a place for u even if there is none.
+// Force takes a slot for u even if none is available.
 func (p *Pool) Force(u User) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.add(u, 1)
 }
 
-// Give gives back a place that u has taken.
+// Give releases a slot that u has taken.
 func (p *Pool) Give(u User) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -67,12 +70,13 @@ func (p *Pool) add(u User, n int) {
 	if u.Operates {
 		return
 	}
-	if p.takenBy[u.UID] += n; p.takenBy[u.UID] == 0 {
+	p.takenBy[u.UID] += n
+	if p.takenBy[u.UID] == 0 {
 		delete(p.takenBy, u.UID)
 	}
 }
 
-// Taken returns how many places are taken.
+// Taken returns the number of slots in use.
 func (p *Pool) Taken() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -11,19 +11,20 @@ import (
 // Timeout is how long a write may take.
 const Timeout = 3 * time.Second
 
-// ErrHangs says that an operation has not ended in time.
+// ErrHangs is returned when an operation does not finish in time.
 var ErrHangs = errors.New("the disk does not answer")
 
-// A Queue runs one operation at a time, because each that hangs costs a thread. The zero value
-// is ready.
+// A Queue runs one file operation at a time, because each hung operation blocks an OS
+// thread. The zero value is ready to use.
 type Queue struct {
 	once    sync.Once
-	slot    chan struct{}
-	overdue atomic.Bool // the last operation has exceeded its limit
+	slot    chan struct{} // a semaphore, held while an operation runs
+	overdue atomic.Bool   // the last operation has exceeded its limit
 }
 
-// Do returns the error of f, or ErrHangs after limit; sooner behind one that is overdue.
-// After ErrHangs f may still run, so the caller must not touch what it sets.
+// Do runs f and returns its error, or ErrHangs after limit. If an earlier operation is
+// already overdue, Do waits for it only a thirtieth of limit. After ErrHangs f may
+// still be running, so the caller must not touch the variables that f writes.
 func (q *Queue) Do(limit time.Duration, f func() error) error {
 	q.once.Do(func() { q.slot = make(chan struct{}, 1) })
 	timeout := time.After(limit)

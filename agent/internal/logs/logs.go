@@ -2,7 +2,7 @@
 // read them from the agent.
 //
 // A Ring is a sink of an hclog.InterceptLogger. Readers pull from it, so a slow reader
-// delays nobody.
+// never delays the logger.
 package logs
 
 import (
@@ -19,18 +19,18 @@ import (
 )
 
 const (
-	maxLines     = 1000 // lines; at info level a few days of a healthy cluster
-	maxLineBytes = 2000 // bytes per line
+	maxLines     = 1000 // at info level, a few days of a healthy cluster
+	maxLineBytes = 2000
 )
 
-// Ring has the newest lines.
+// Ring is a bounded buffer of the newest log lines. It is safe for concurrent use.
 type Ring struct {
 	now   func() time.Time
 	level func() hclog.Level
 
 	mu    sync.Mutex
 	lines []api.LogLine
-	seq   uint64
+	seq   uint64        // the sequence number of the newest line
 	added chan struct{} // closed and replaced when a line is added
 }
 

@@ -15,15 +15,16 @@ import (
 	"github.com/peerhq/peer/internal/checks"
 )
 
-// One change is announced at once, and those of a deployment or a rebalancing together, unless a
-// reader waits for them. Each announcement has all services, and every member
-// decodes it. So the gap between two grows with them, to 100 ms for 500.
+// A single change is announced at once. The changes of a burst, such as a deployment or
+// a rebalancing, are batched, unless a reader waits for them in Sync. Every
+// announcement contains all services of the host, and every member decodes it, so the
+// gap between two announcements grows with the number of services, to 100 ms for 500.
 const (
 	minGap        = 20 * time.Millisecond
 	gapPerService = 200 * time.Microsecond
 )
 
-// Announcement is what this host announces to the cluster.
+// Announcement is the state that this host announces to the cluster.
 type Announcement struct {
 	Tags     map[string]string
 	Services []cluster.Service
@@ -31,12 +32,14 @@ type Announcement struct {
 	Reason   string
 }
 
-// Announcement returns what this host should announce now, without its candidates.
+// Announcement returns the state that this host should announce now, without its
+// candidates.
 func (r *Registry) Announcement() Announcement {
 	h := r.host.Load()
 	out := Announcement{Tags: h.overrides.apply(h.tags)}
 	if d := h.overrides.Drained; d != nil {
-		out.Draining, out.Reason = true, *d
+		out.Draining = true
+		out.Reason = *d
 	}
 	for _, e := range h.services {
 		if e.Fixed && e.untilExpiry(r.checks) <= 0 {
@@ -52,9 +55,9 @@ func (r *Registry) Announcement() Announcement {
 	return out
 }
 
-// Sync returns when the cluster's View has all changes that were made before the call. Whoever
-// answers questions about services calls it first, so that a client can read what it has just
-// registered. Without a pending change it costs two atomic loads.
+// Sync returns when the cluster's View contains all changes that were made before the
+// call. Handlers of service queries call it first, so that a client can read its own
+// writes. Without a pending change it costs two atomic loads.
 func (r *Registry) Sync() {
 	if a := &r.announcer; a.announced.Load() < a.changes.Load() {
 		a.announce()
@@ -68,11 +71,12 @@ type announcer struct {
 	resolver *election.Resolver
 	wake     signal
 
-	changes, announced atomic.Uint64 // how many changes there were, and how many the View has
+	changes   atomic.Uint64 // counts the changes
+	announced atomic.Uint64 // counts the changes that the View contains
 
-	mu      sync.Mutex // held during an announcement, so that they keep their order
+	mu      sync.Mutex // held during an announcement, to keep announcements in order
 	running bool
-	checked map[string]checks.Spec // of the instances of candidates
+	checked map[string]checks.Spec // the running checks of candidates' instances, by id
 }
 
 // changed requests an announcement that Sync waits for. It does not block.
@@ -99,7 +103,8 @@ func (a *announcer) run(ctx context.Context) {
 			continue
 		}
 		gap := minGap
-		if h := a.registry.host.Load(); len(h.candidates) == 0 { // else clients wait for hand-overs
+		// With candidates the gap stays short, because clients wait for handovers.
+		if h := a.registry.host.Load(); len(h.candidates) == 0 {
 			gap = max(gap, time.Duration(len(h.services))*gapPerService)
 		}
 		select {
@@ -109,7 +114,8 @@ func (a *announcer) run(ctx context.Context) {
 	}
 }
 
-// announce announces what has changed, and reports whether anything has.
+// announce publishes the pending changes, and reports whether this member's record
+// changed.
 func (a *announcer) announce() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -140,10 +146,14 @@ func (a *announcer) announce() bool {
 	return a.cluster.Self().Index != self.Index
 }
 
-// syncChecks runs these checks for the instances of candidates, and no others.
+// syncChecks starts specs, the checks of candidates' instances, and stops the checks of
+// instances that are gone.
 func (a *announcer) syncChecks(h *host, specs map[string]checks.Spec) {
 	for id := range a.checked {
-		if _, still := specs[id]; !still && (h.find(id) == nil || len(h.find(id).Checks) == 0) {
+		_, wanted := specs[id]
+		service := h.find(id)
+		usedByService := service != nil && len(service.Checks) > 0
+		if !wanted && !usedByService {
 			_ = a.registry.checks.Set(id) // cannot fail without specs
 		}
 	}
@@ -153,15 +163,19 @@ func (a *announcer) syncChecks(h *host, specs map[string]checks.Spec) {
 	a.checked = specs
 }
 
-// send announces the parts of n and of candidates that self does not have.
+// send announces the parts of want and candidates that differ from self, the current
+// record.
 func (a *announcer) send(self cluster.Member, want Announcement, candidates []cluster.Candidate) error {
 	var errs []error
 	if want.Draining != self.Draining || want.Reason != self.DrainReason {
 		errs = append(errs, a.cluster.SetDraining(want.Draining, want.Reason))
 	}
-	// New tags may need the room that services give up, and the other way round.
+	// New tags may need the space that removed services free, and vice versa. So tags
+	// that do not fit yet are set again after the services.
 	retryTags := !maps.Equal(want.Tags, self.Tags) && a.cluster.SetTags(want.Tags) != nil
-	if len(want.Services)+len(self.Services) > 0 && !reflect.DeepEqual(want.Services, self.Services) || !reflect.DeepEqual(candidates, self.Candidates) {
+	hasServices := len(want.Services)+len(self.Services) > 0
+	servicesChanged := hasServices && !reflect.DeepEqual(want.Services, self.Services)
+	if servicesChanged || !reflect.DeepEqual(candidates, self.Candidates) {
 		errs = append(errs, a.cluster.SetCandidates(candidates, want.Services))
 	}
 	if retryTags {

@@ -11,13 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lockDir locks the data dir called dir until the result is closed or this process ends. It
-// fails with errClaimed if another agent has it, also after a moment, in which the one
-// before this may still end. Where a directory cannot be locked, it does without.
+// lockDir locks the directory dir until the result is closed or this process exits. If
+// another agent holds the lock, lockDir waits for dirLockWait, because that agent may
+// be exiting, and then returns errDirLocked. If dir cannot be locked at all, it
+// succeeds without a lock.
 func lockDir(dir string) (io.Closer, error) {
 	f, err := os.Open(dir)
 	if err != nil {
-		return io.NopCloser(nil), nil // what is wrong with it is told when something is saved
+		return io.NopCloser(nil), nil // the first write to the directory reports the error
 	}
 	for end := time.Now().Add(dirLockWait); ; time.Sleep(10 * time.Millisecond) {
 		err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)

@@ -16,12 +16,13 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// Elections has the candidates of this host. They share the room and the owners with its
-// services. Nothing of them is stored.
+// Elections manages the leader election candidates of this host. Candidates share the
+// announcement's size limit and the ownership rules with services. They are not
+// persisted.
 type Elections struct {
-	Registry *Registry    // started
-	Settled  func() error // says why the View is not to be acted on, or returns nil
-	// Inspect reads a lock in the agent's Redis. It is nil if there is none.
+	Registry *Registry    // must have been started
+	Settled  func() error // returns an error while the cluster's View is too incomplete to act on
+	// Inspect reads a lock from Redis. It is nil if the agent has no Redis configured.
 	Inspect func(ctx context.Context, name string) (api.Lock, error)
 	// Departing reports whether an operator has asked the agent to leave. Any other stop may be a
 	// restart.
@@ -29,15 +30,18 @@ type Elections struct {
 }
 
 const (
-	// candidateKeepAlive is the longest time without a line to a candidate. By these each side
-	// notices that the other is gone.
+	// candidateKeepAlive is the longest time between two messages to a candidate.
+	// Keep-alives let each side notice that the other is gone.
 	candidateKeepAlive = 5 * time.Second
-	// minViewInterval is the least time between two views for a candidate; one of 1,024 shards has 40 KB.
+	// minViewInterval is the minimum time between two views sent to a candidate. A view
+	// of 1,024 shards takes 40 KB.
 	minViewInterval = 10 * time.Millisecond
 )
 
-// Stand announces a candidate, in place of one with the same id. It calls tell with each new
-// view, or with nil after standKeepAlive without one, until ctx is done or tell fails.
+// Stand registers and announces a candidate in the election called name, replacing any
+// candidate with the same id. It calls send with each new view of the election, or with
+// nil as a keep-alive after candidateKeepAlive. When ctx is done or send fails, it
+// withdraws the candidate.
 func (el Elections) Stand(ctx context.Context, name string, c api.Candidacy, send func(*api.Election) error) error {
 	r := el.Registry
 	e, err := election.NewEntry(name, c)
@@ -72,7 +76,9 @@ func (el Elections) Stand(ctx context.Context, name string, c api.Candidacy, sen
 		listed := slices.ContainsFunc(current.Candidates, func(x api.Candidate) bool { return x.ID == c.ID && x.Node == current.Node && x.Shards == c.Shards })
 		switch {
 		case listed && !reflect.DeepEqual(current, last):
-			last, lastSent, err = current, time.Now(), send(&current)
+			last = current
+			lastSent = time.Now()
+			err = send(&current)
 			if c.Service != nil {
 				r.announcer.wake.send() // a claim may have been superseded
 			}
@@ -81,7 +87,8 @@ func (el Elections) Stand(ctx context.Context, name string, c api.Candidacy, sen
 		case last.Name == "":
 			return api.KindInternal.Problem("the candidate could not be announced", "see the agent's log")
 		default:
-			lastSent, err = time.Now(), send(nil)
+			lastSent = time.Now()
+			err = send(nil)
 		}
 		if err != nil {
 			return err
@@ -96,9 +103,10 @@ func (el Elections) Stand(ctx context.Context, name string, c api.Candidacy, sen
 	return api.KindNotPossible.Problem("another connection has taken the id of this candidate", "give each candidate an id of its own")
 }
 
-// mayRestart reports whether v is the view of an agent that stops, and may be back soon. That view
-// shows the host as drained, so a candidate would give up its work for it. One without a state gets
-// it all the same: it is of v0.3.0, and would never yield if the agent stayed away.
+// mayRestart reports whether v is the view of an agent that is stopping and may be back
+// soon. Such a view shows the host as drained and would make the candidate give up its
+// work, so it is withheld. A candidate that reports no state still gets the view: it is
+// a v0.3.0 client, and would never yield if the agent stayed away.
 func (el Elections) mayRestart(c api.Candidacy, v *cluster.View) bool {
 	hasLeft := slices.ContainsFunc(v.Members, func(m cluster.Member) bool { return m.Self && m.State == cluster.Left })
 	return hasLeft && c.State != nil && !el.Departing()
@@ -123,7 +131,7 @@ func (el Elections) keepVerifying(ctx context.Context, e *election.Entry) (stop 
 	}
 }
 
-// Own replaces what a candidate of this host owns, and its state if req has one.
+// Own replaces the shard claims of a local candidate, and its state if req contains one.
 func (el Elections) Own(ctx context.Context, name, id string, req api.OwnRequest) error {
 	r := el.Registry
 	e := r.host.Load().candidate(name, id)
@@ -142,7 +150,7 @@ func (el Elections) Own(ctx context.Context, name, id string, req api.OwnRequest
 	return nil
 }
 
-// Shards returns the owners in all elections.
+// Shards returns the shard owners of all elections.
 func (el Elections) Shards() (api.Shards, error) {
 	if err := el.Settled(); err != nil {
 		return api.Shards{}, err
@@ -163,11 +171,14 @@ func (h *host) hasCandidateFor(name string) bool {
 	return slices.ContainsFunc(h.candidates, func(e *election.Entry) bool { return e.Service == name })
 }
 
-// addCandidate adds e, if caller may and there is room for all its shards. The error is an *api.Problem.
+// addCandidate adds e if caller is authorized and the announcement has room for all
+// shards of e. The error is an *api.Problem.
 func (h *host) addCandidate(caller access.Caller, e *election.Entry) error {
 	old := h.candidate(e.Election, e.ID)
 	before := h.userQuotaUsage()
-	for _, other := range h.candidates { // with a higher fence it could hide the other's instances
+	// A candidate with a higher fence could hide the instances of another user's
+	// candidate.
+	for _, other := range h.candidates {
 		if err := authorize(caller, e.Election, other.Owner); err != nil && other.Election == e.Election {
 			return err
 		}

@@ -13,12 +13,13 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// host has what this host announces. It is a plain value: the registry replaces it as a whole.
+// host is a snapshot of this host's tags, services, drains and candidates. A published
+// host is immutable: the registry changes a clone and swaps it in.
 type host struct {
-	tags       map[string]string // of the configuration
+	tags       map[string]string // from the configuration
 	services   []*entry          // sorted by key
 	overrides  overrides
-	failing    map[string]string // by key: why a service is ejected for errors
+	failing    map[string]string // why a service is ejected for errors, by service key
 	candidates []*election.Entry
 }
 
@@ -27,9 +28,9 @@ type host struct {
 type entry struct {
 	Service
 	added         time.Time
-	foldedName    string // Name
-	encoded       []byte // in the state file; nil if Fixed
-	schema        string // that stored needs
+	foldedName    string // foldCase(Name)
+	encoded       []byte // the service's JSON in the state file; nil if Fixed
+	schema        string // the lowest state file schema that can hold encoded
 	announcedSize int    // bytes in the announcement, while unchecked and not drained
 }
 
@@ -47,11 +48,11 @@ func newEntry(s Service) *entry {
 	return e
 }
 
-// foldCase returns the same for names that differ in case only.
+// foldCase normalizes name for case-insensitive comparison.
 func foldCase(name string) string { return strings.ToLower(strings.ToUpper(name)) }
 
 func jsonSize(v any) int {
-	data, _ := json.Marshal(v) // of strings and integers
+	data, _ := json.Marshal(v) // cannot fail: v holds only strings and integers
 	return len(data)
 }
 
@@ -67,7 +68,9 @@ func newHost(tags map[string]string, services []Service) *host {
 
 func (h *host) clone() *host {
 	out := *h
-	out.services, out.overrides, out.candidates = slices.Clone(h.services), h.overrides.clone(), slices.Clone(h.candidates)
+	out.services = slices.Clone(h.services)
+	out.overrides = h.overrides.clone()
+	out.candidates = slices.Clone(h.candidates)
 	return &out
 }
 
@@ -126,13 +129,15 @@ func (h *host) restore(s Service, alone bool) error {
 const (
 	// maxRecordBytes is how many bytes a host can announce; see cluster.ValidateRecord.
 	maxRecordBytes = 64 << 10
-	// That function keeps room for the worst state of each service, and for the host's drain.
+	// cluster.ValidateRecord reserves space for the longest state of each service, and
+	// for the host's drain.
 	serviceReserve = len(`,"health":"critical","draining":true`)
 	hostReserve    = 2 << 10
 )
 
-// validateRecord returns an error if the tags, drains, services and candidates cannot be announced
-// together. It leaves out the services, each of which is valid, while there is room to spare.
+// validateRecord returns an error if the tags, drains, services and candidates cannot
+// be announced together. Each service is known to be valid, so the services are encoded
+// again only if the host has candidates or the estimated size exceeds the limit.
 func (h *host) validateRecord() error {
 	tags := h.overrides.apply(h.tags)
 	reserved := election.Reserve(h.candidates)

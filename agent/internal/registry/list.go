@@ -19,8 +19,9 @@ func (r *Registry) Spellings(name string) (out []string) {
 	return out
 }
 
-// StillDrained names the services and instances that are drained by themselves, also those that
-// are not registered now, and says how they come back. It returns "" if there are none.
+// StillDrained returns a message that lists the individually drained services and
+// instances, including unregistered ones, and says how to undrain them. It returns ""
+// if there are none.
 func (r *Registry) StillDrained() string {
 	h := r.host.Load()
 	reasons := map[string]string{}
@@ -34,7 +35,8 @@ func (r *Registry) StillDrained() string {
 	var all []string
 	which := "NAME"
 	for _, name := range slices.Sorted(maps.Keys(reasons)) {
-		if all = append(all, describe.Drain(name, reasons[name])); len(reasons) == 1 {
+		all = append(all, describe.Drain(name, reasons[name]))
+		if len(reasons) == 1 {
 			which = name
 		}
 	}

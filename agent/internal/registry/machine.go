@@ -14,14 +14,15 @@ import (
 	"github.com/peerhq/peer/agent/internal/diskqueue"
 )
 
-// A file of its own says on which machine the state file was begun. It tells a host that has a new
-// name from a clone of its disk, and leaves the format of the state file as it is.
+// machine.json records the machine on which the state file was created. This
+// distinguishes a renamed host from a clone of its disk. It is a separate file so that
+// the format of the state file stays unchanged.
 const (
 	machineFileName = "machine.json"
 	schemaMachine   = "peer.machine/v1"
 )
 
-// machineRecord is the content of that file.
+// machineRecord is the content of machine.json.
 type machineRecord struct {
 	Schema      string `json:"schema"`
 	Fingerprint string `json:"fingerprint"`
@@ -33,10 +34,11 @@ func localFingerprint(dataDir string) string {
 	return fingerprint(os.DirFS("/"), dir)
 }
 
-// fingerprint returns a hash of what a machine keeps over a reboot and a clone lacks, or "" if
-// root shows nothing of the kind. Images often keep /etc/machine-id, so the addresses of the network
-// cards count too. Those of bridges and tunnels come and go, and count only where there is no card,
-// as in a container. The data dir keeps the agents of one machine apart.
+// fingerprint returns a hash of identifiers that survive a reboot but differ on a
+// cloned machine, or "" if root contains none. Images often keep /etc/machine-id, so
+// the MAC addresses of network cards are included. Addresses of bridges and tunnels are
+// unstable, and are used only if there is no card, as in a container. dataDir
+// distinguishes several agents on one machine.
 func fingerprint(root fs.FS, dataDir string) string {
 	read := func(name string) string {
 		data, _ := fs.ReadFile(root, name)
@@ -78,8 +80,8 @@ func (f *stateFile) recordedMachine() string {
 	return m.Fingerprint
 }
 
-// recordMachine stores this machine's fingerprint, unless the data dir still has the state of
-// another one: a clone may boot once under the name of its original.
+// recordMachine stores this machine's fingerprint, unless the data dir still holds the
+// state of another machine: a clone may boot once under the name of its original.
 func (f *stateFile) recordMachine() error {
 	if f.path == "" || f.machine == "" || f.unusable {
 		return nil
@@ -89,6 +91,6 @@ func (f *stateFile) recordMachine() error {
 	if inherited || recorded == f.machine {
 		return nil
 	}
-	data, _ := json.Marshal(machineRecord{schemaMachine, f.machine}) // of strings
+	data, _ := json.Marshal(machineRecord{schemaMachine, f.machine}) // cannot fail: only strings
 	return f.disk.Do(diskqueue.Timeout, func() error { return f.fs.WriteFile(f.machinePath(), data) })
 }

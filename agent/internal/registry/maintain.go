@@ -14,12 +14,14 @@ import (
 const (
 	// storeRetryInterval is the wait before a file is written again after an error, such as a full disk.
 	storeRetryInterval = 30 * time.Second
-	// minRoundInterval is the least time between two rounds of the maintainer, each of which visits all services.
+	// minRoundInterval is the minimum time between two rounds of the maintainer, each
+	// of which visits all services.
 	minRoundInterval = 100 * time.Millisecond
 )
 
-// maintainer does the work of a Registry that may wait for the disk: it removes expired services,
-// stores the reports, and stores what could not be stored at once.
+// maintainer does the background work of a Registry that may block on the disk: it
+// removes expired services, stores TTL reports, and retries failed writes of the state
+// file.
 type maintainer struct {
 	registry  *Registry
 	wake      signal
@@ -31,7 +33,7 @@ func (m *maintainer) run(ctx context.Context) {
 	for {
 		wait := min(m.expire(), m.reports.store(m.registry, false))
 		if err := m.registry.flush(); errors.Is(err, diskqueue.ErrHangs) {
-			wait = min(wait, time.Second) // the late write may bring what was refused
+			wait = min(wait, time.Second) // the hung write may still land, with a rejected change
 		} else if err != nil {
 			wait = min(wait, storeRetryInterval)
 		}
@@ -50,25 +52,28 @@ func (m *maintainer) run(ctx context.Context) {
 	}
 }
 
-// never is a wait without an end.
+// never is a duration longer than any expiry. It means that nothing is due.
 const never = maxExpireAfter + time.Hour
 
-// untilExpiry returns how long e may still be critical. The time counts from its registration or
-// the agent's start at the earliest, so an instance that has just registered again gets all of it.
+// untilExpiry returns how much longer e may stay critical before it expires. The time
+// counts from its registration or the agent's start at the earliest, so an instance
+// that has just registered again gets the full period.
 func (e *entry) untilExpiry(c *checks.Checker) time.Duration {
 	left := never
 	statuses := c.All(e.Key())
 	for i, st := range statuses[:min(len(statuses), len(e.Checks))] {
 		if after := cmp.Or(e.Checks[i].ExpireAfter, e.ExpireAfter); after > 0 && st.Health == checks.Critical {
-			left = min(left, after-min(time.Since(st.Since), time.Since(e.added)))
+			criticalFor := min(time.Since(st.Since), time.Since(e.added))
+			left = min(left, after-criticalFor)
 		}
 	}
 	return left
 }
 
-// expire deregisters the services that have been critical for their ExpireAfter, and returns the
-// time until the next. Nobody would register one of the configuration again: it is only left out
-// of the Announcement, and returns when its checks pass.
+// expire deregisters the services that have been critical for their ExpireAfter, and
+// returns the time until the next expiry. A service from the configuration would never
+// be registered again, so it is only left out of the Announcement until its checks
+// pass.
 func (m *maintainer) expire() time.Duration {
 	r := m.registry
 	next := never
@@ -81,7 +86,8 @@ func (m *maintainer) expire() time.Duration {
 		case !e.Fixed:
 			expired = append(expired, e)
 		default:
-			if withdrawn[e.Key()] = true; !m.withdrawn[e.Key()] {
+			withdrawn[e.Key()] = true
+			if !m.withdrawn[e.Key()] {
 				r.logger.Warn("a service has been critical for expire_after, and is not announced until it passes", "service", text.Clip(e.Key()))
 				r.announcer.changed()
 			}
@@ -91,7 +97,7 @@ func (m *maintainer) expire() time.Duration {
 	if expired == nil {
 		return next
 	}
-	// A full disk must not keep dead instances: flush stores this later.
+	// The removal takes effect even if the disk is full; flush stores it later.
 	_ = r.applyAndStore(true, func(h *host) error {
 		for _, e := range expired {
 			if h.find(e.Key()) == e { // else it was registered again just now

@@ -10,29 +10,32 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// overrides has what operators have changed on the running agent. It takes precedence
-// over the configuration. The registry stores it in the data dir.
+// overrides contains the tags and drains that operators have set at run time. They take
+// precedence over the configuration. The registry stores them in the data dir.
 type overrides struct {
 	Tags    map[string]*string `json:"tags,omitempty"`    // null removes a configured tag
 	Drained *string            `json:"drained,omitempty"` // the reason, if the whole host is drained
 
-	// The reasons of drains, also of what is not registered now.
-	Drains map[string]string `json:"drained_services,omitempty"` // of one instance, by its key
-	ByName map[string]string `json:"drained_names,omitempty"`    // of all instances of a service, by its name
-	// Except has the instances that were put back while their service is in ByName: the
-	// name by the key.
+	// Drains and ByName hold drain reasons. Their entries outlive the registrations.
+	Drains map[string]string `json:"drained_services,omitempty"` // single instances, by key
+	ByName map[string]string `json:"drained_names,omitempty"`    // whole services, by name
+	// Except lists the instances that were undrained while their service is in ByName.
+	// It maps the instance's key to the service's name.
 	Except map[string]string `json:"undrained,omitempty"`
 }
 
 func (o overrides) clone() overrides {
-	o.Tags, o.Drains = maps.Clone(o.Tags), maps.Clone(o.Drains)
-	o.ByName, o.Except = maps.Clone(o.ByName), maps.Clone(o.Except)
+	o.Tags = maps.Clone(o.Tags)
+	o.Drains = maps.Clone(o.Drains)
+	o.ByName = maps.Clone(o.ByName)
+	o.Except = maps.Clone(o.Except)
 	return o
 }
 
 // drained reports whether an operator has drained s, and why.
 func (o overrides) drained(s cluster.Service) (reason string, ok bool) {
-	if reason, ok = o.Drains[s.Key()]; !ok && o.Except[s.Key()] != s.Name {
+	reason, ok = o.Drains[s.Key()]
+	if !ok && o.Except[s.Key()] != s.Name {
 		reason, ok = o.ByName[s.Name]
 	}
 	return reason, ok
@@ -101,9 +104,9 @@ func (r *Registry) Tags() api.Tags {
 	return out
 }
 
-// ChangeTags sets and unsets tags of this host and returns when this agent's members show
-// it. The changes take precedence over the configuration. A tag that is set to its
-// configured value follows the configuration again.
+// ChangeTags sets and unsets tags of this host, and returns once this agent's member
+// list shows the change. The changes take precedence over the configuration. A tag that
+// is set to its configured value follows the configuration again.
 func (r *Registry) ChangeTags(q api.TagsRequest) (api.Tags, error) {
 	err := r.applyAndStore(false, func(h *host) error {
 		o := &h.overrides
@@ -133,10 +136,11 @@ func (r *Registry) ChangeTags(q api.TagsRequest) (api.Tags, error) {
 	return r.Tags(), nil
 }
 
-// Drain starts or ends a drain: of the host if name is empty, else of all instances of the
-// service called name, else of the instance with that key. It returns when this agent's members
-// show it. A drain outlives the registration: a service that registers itself again when it
-// starts stays drained, also with another id.
+// Drain starts or ends a drain. An empty name selects the host. Otherwise name selects
+// all instances of the service with that name or, if there is none, the instance with
+// that key. Drain returns once this agent's member list shows the change. A drain
+// outlives the registration: a service that registers again after a restart stays
+// drained, even with another id.
 //
 // The change takes effect even if it cannot be stored, because a full or broken disk may be
 // the reason for the drain. stored reports whether the change survives a restart.
@@ -150,7 +154,7 @@ func (r *Registry) Drain(name string, q api.DrainRequest) (stored bool, err erro
 		case named != nil || h.hasCandidateFor(name):
 			h.drainService(name, named, q)
 		default:
-			if _, was := h.overrides.ByName[name]; was && !q.Draining { // nothing has that name now
+			if _, was := h.overrides.ByName[name]; was && !q.Draining { // the service is no longer registered
 				h.overrides.clearServiceDrain(name)
 				_ = h.drainInstance(name, q)
 				return nil
@@ -167,14 +171,15 @@ func (r *Registry) Drained(s Service) bool {
 	return drained
 }
 
-// DrainInstance is Drain for the instance with that key alone.
+// DrainInstance is like Drain, but selects only the instance with the given key.
 func (r *Registry) DrainInstance(key string, q api.DrainRequest) (stored bool, err error) {
 	return r.drain(q, func(h *host) error { return h.drainInstance(key, q) })
 }
 
 func (r *Registry) drain(q api.DrainRequest, f func(*host) error) (stored bool, err error) {
 	defer r.Sync()
-	if err = r.applyAndStore(true, f); errors.Is(err, errNotStored) {
+	err = r.applyAndStore(true, f)
+	if errors.Is(err, errNotStored) {
 		r.logger.Warn("this change of a drain is not stored yet: it is lost if the agent restarts now", "draining", q.Draining, "err", text.OneLine(err))
 		return false, nil
 	}
@@ -234,7 +239,7 @@ func (o *overrides) clearServiceDrain(name string) {
 	maps.DeleteFunc(o.Except, func(_, service string) bool { return service == name })
 }
 
-// withEntry sets key in m, which may be nil.
+// withEntry sets key in m and returns m. It allocates the map if m is nil.
 func withEntry(m map[string]string, key, value string) map[string]string {
 	if m == nil {
 		m = map[string]string{}

@@ -15,7 +15,7 @@ import (
 // registered it first. As in DNS, upper and lower case are the same. Only that user and
 // operators may replace or remove instances, or add new ones. Services in the
 // configuration, and those registered with the token, belong to the agent's own user. A
-// service that was registered over TCP without the token belongs to nobody, and everybody
+// service that was registered over TCP without the token has no owner, and any caller
 // may change it, until a user registers it again at the unix socket.
 
 // ownerOf returns the owner of a new registration by c, or nil if the user is unknown.
@@ -29,8 +29,9 @@ func ownerOf(c access.Caller) *int {
 	return nil
 }
 
-// owner returns the owner of an instance of the service called name, or nil if everybody may
-// change it. Without an owner of its own, it belongs to the owner of the other instances.
+// owner returns the uid that owns an instance of the service called name, or nil if any
+// caller may change it. own is the instance's recorded owner. If own is nil, the
+// instance belongs to the owner of the service's other instances.
 func (h *host) owner(name string, own *int) (owner *int) {
 	if own != nil {
 		return own
@@ -55,7 +56,8 @@ func (h *host) owner(name string, own *int) (owner *int) {
 
 // authorize returns a problem unless c may change the service called name, which belongs to owner.
 func authorize(c access.Caller, name string, owner *int) error {
-	if owner == nil || c.Operates() || c.Known && c.UID == *owner {
+	isOwner := owner != nil && c.Known && c.UID == *owner
+	if owner == nil || c.Operates() || isOwner {
 		return nil
 	}
 	by := "a request over TCP does not say which user sends it"
@@ -66,9 +68,10 @@ func authorize(c access.Caller, name string, owner *int) error {
 		"ask at the agent's unix socket, as that user or as an operator; or "+access.TokenFix)
 }
 
-// userQuotaUsage returns how much the services of users take of the half that they may have:
-// of what the host announces, or of its stored registrations. 1 is all of it. Users are all
-// but root and the agent's own.
+// userQuotaUsage returns the fraction of their quota that unprivileged users (all but
+// root and the agent's user) consume; 1 means that it is used up. Together they may
+// take half of the announcement and half of the space for stored registrations. The
+// higher of the two usages counts.
 func (h *host) userQuotaUsage() float64 {
 	self := os.Geteuid()
 	privileged := func(owner *int) bool { return owner != nil && (*owner == 0 || *owner == self) }
@@ -77,15 +80,16 @@ func (h *host) userQuotaUsage() float64 {
 	announced := jsonSize(reserved.Instances) + jsonSize(reserved.Candidates)
 	for _, e := range h.services {
 		if !e.Fixed && !privileged(e.Owner) {
-			stored = stored + len(e.encoded)
-			announced = announced + e.announcedSize
+			stored += len(e.encoded)
+			announced += e.announcedSize
 		}
 	}
 	return max(float64(stored)/(maxRegisteredBytes/2), float64(announced)/(maxRecordBytes/2))
 }
 
-// checkUserQuota returns a problem with fix if c, who is no operator, has raised usersShare above
-// 1 and above before.
+// checkUserQuota returns a problem with the given fix if c is not an operator and its
+// change has raised userQuotaUsage above both 1 and before, the usage prior to the
+// change.
 func (h *host) checkUserQuota(c access.Caller, before float64, fix string) error {
 	if c.Operates() || h.userQuotaUsage() <= max(before, 1) {
 		return nil

@@ -22,8 +22,9 @@ func (r *Registry) Register(ctx context.Context, name string, reg api.Registrati
 	return r.Update(ctx, s.Key(), func(*Service) (Service, error) { return s, nil })
 }
 
-// Update is Register with the record that f makes of the present one with that key, or of nil.
-// No other change comes between. f must keep the key, and not change what old refers to.
+// Update atomically replaces the service with the given key by the result of f, with
+// the same validation and authorization as Register. old is the current service, or
+// nil. f must keep the key, and must not modify the slices and maps of old.
 func (r *Registry) Update(ctx context.Context, key string, f func(old *Service) (Service, error)) error {
 	return toProblem(r.applyAndStore(false, func(h *host) error {
 		var old *Service
@@ -41,7 +42,8 @@ func (r *Registry) Update(ctx context.Context, key string, f func(old *Service) 
 	}), "see /openapi.json for the shape; nothing was registered")
 }
 
-// register adds s, which is valid, if caller may and there is room in the state file.
+// register adds the validated service s if caller is authorized and the state file has
+// room.
 func (h *host) register(caller access.Caller, s Service) error {
 	key := s.Key()
 	s.Fixed = false
@@ -54,7 +56,8 @@ func (h *host) register(caller access.Caller, s Service) error {
 	}
 	switch old := h.find(key); {
 	case old == nil:
-		// Routes take an id before a name, so one user's id must not be another's name.
+		// Routes resolve an id before a name, so one user's id must not be another's
+		// service name.
 		if other := h.find(s.Name); other != nil && other.Name != s.Name && !reflect.DeepEqual(h.owner(other.Name, other.Owner), ownerOf(caller)) {
 			return api.KindServiceID.Problem(fmt.Sprintf("the name %q is the id of the service %q of this host", text.Clip(s.Name), text.Clip(other.Name)),
 				"give that service another id, or this one another name")
@@ -106,7 +109,7 @@ func (r *Registry) Deregister(ctx context.Context, name string) error {
 	}), fixInput)
 }
 
-// maxOutput bounds the text of a report, in bytes.
+// maxOutput is the maximum length of a TTL report's output, in bytes.
 const maxOutput = 500
 
 // Pass sets the health that a service with a TTL check reports. name is as in Deregister.
@@ -114,16 +117,20 @@ func (r *Registry) Pass(ctx context.Context, name string, p api.PassRequest) err
 	return r.PassCheck(ctx, name, -1, p)
 }
 
-// PassCheck is Pass for the check with index i alone, or for all if i is -1.
+// PassCheck is like Pass, but updates only the check with index i, or all checks if i
+// is -1.
 func (r *Registry) PassCheck(_ context.Context, name string, i int, p api.PassRequest) error {
-	if p.Health = cmp.Or(p.Health, checks.Passing); !isHealth(string(p.Health)) {
+	p.Health = cmp.Or(p.Health, checks.Passing)
+	if !isHealth(string(p.Health)) {
 		return api.KindBadRequest.Problem(fmt.Sprintf("health %q", text.Clip(string(p.Health))), "want passing, warning or critical")
 	}
 	key, err := r.resolveRunning(name)
 	if err != nil {
 		return err
 	}
-	if r.checks.PassOne(key, i, string(p.Health), strings.Join(strings.Fields(p.Output[:min(len(p.Output), maxOutput)]), " ")) != nil {
+	clipped := p.Output[:min(len(p.Output), maxOutput)]
+	output := strings.Join(strings.Fields(clipped), " ")
+	if r.checks.PassOne(key, i, string(p.Health), output) != nil {
 		return api.KindNotTTL.Problem(fmt.Sprintf("the service %q is not checked by ttl", text.Clip(name)),
 			"register it with a ttl if it should report its health itself")
 	}
@@ -151,7 +158,8 @@ func (r *Registry) Load(_ context.Context, name string, q api.LoadRequest) error
 	return nil
 }
 
-// resolveRunning returns the key of the service, or the checked instance of a candidate, that name means.
+// resolveRunning is like resolveKey, but returns an error unless the key belongs to a
+// registered service or to a candidate's checked instance.
 func (r *Registry) resolveRunning(name string) (string, error) {
 	key, err := r.host.Load().resolveKey(name)
 	if err == nil && r.Local(key) == nil {
@@ -160,8 +168,9 @@ func (r *Registry) resolveRunning(name string) (string, error) {
 	return key, err
 }
 
-// resolveKey returns the key of the service that name means. name is either a key, or the name
-// of a service of which this host runs one instance. An unknown name is returned as it is.
+// resolveKey returns the key of the service that name refers to. name is either a key,
+// or the name of a service of which this host runs one instance. An unknown name is
+// returned unchanged.
 func (h *host) resolveKey(name string) (string, error) {
 	if h.find(name) != nil {
 		return name, nil
@@ -177,7 +186,7 @@ func (h *host) resolveKey(name string) (string, error) {
 	return append(keys, name)[0], nil
 }
 
-// NoService returns the problem that this host has no service with that name or key.
+// NoService returns the error for a name or key that matches no service of this host.
 func NoService(name string) error {
 	return api.KindNoService.Problem(fmt.Sprintf("no service %q is registered on this host", text.Clip(name)),
 		"see `peer services --local` for those of this host; another host's are changed by its own agent")
@@ -188,10 +197,12 @@ func fixedServiceProblem(key string) error {
 		"change it there and run `peer reload`, or drain it")
 }
 
-// fixInput is the fix for a request whose mistake the problem names.
+// fixInput is the suggested fix for invalid input, where the error itself names the
+// cause.
 const fixInput = "correct that and try again; nothing was changed"
 
-// toProblem returns the error of a change as a problem. fix is for invalid input.
+// toProblem converts the error of a change to an *api.Problem, and nil to nil. fix is
+// the suggested fix if the error is about invalid input.
 func toProblem(err error, fix string) error {
 	switch _, is := errors.AsType[*api.Problem](err); {
 	case err == nil, is:

@@ -1,4 +1,5 @@
-// Package registry has what this host announces: its services, tags, drains and candidates.
+// Package registry manages the services, tags, drains and election candidates of this
+// host.
 //
 // It validates a service once, whatever its source, decides who may change it, runs its checks,
 // stores the change, and then announces it. After an error nothing has changed. Errors of
@@ -35,9 +36,9 @@ import (
 // Config configures a Registry.
 type Config struct {
 	Node     string            // the name of this member
-	Alone    bool              // the whole cluster runs on this host
-	Tags     map[string]string // of the configuration
-	Services []Service         // of the configuration; valid
+	Alone    bool              // the whole cluster runs on this host, so loopback addresses are allowed
+	Tags     map[string]string // from the configuration
+	Services []Service         // from the configuration; already validated
 
 	DataDir string     // default: nothing is stored
 	FS      cluster.FS // default: the real disk
@@ -45,52 +46,58 @@ type Config struct {
 	Dial   func(ctx context.Context, network, addr string) (net.Conn, error)
 	Logger hclog.Logger
 
-	machine string // its fingerprint; default: that of this one, if FS is the real disk
+	machine string // the machine's fingerprint; computed by Open if FS is the real disk
 }
 
-// Registry is safe for use by many goroutines.
+// Registry holds, persists and announces the state of this host. It is safe for
+// concurrent use.
 type Registry struct {
 	cfg        Config
 	logger     hclog.Logger
 	checks     *checks.Checker
 	announcer  announcer
 	maintainer maintainer
-	dirLock    io.Closer     // of the data dir
-	warnings   []api.Warning // about the start
+	dirLock    io.Closer     // holds the lock on the data dir
+	warnings   []api.Warning // problems found by Open
 	stop       func()        // ends the goroutines
 
-	host atomic.Pointer[host] // its content never changes
+	host atomic.Pointer[host] // the current immutable snapshot
 
 	mu    sync.Mutex // held during a change
 	file  stateFile
 	dirty bool // the file may differ from host
 }
 
-// dirLockWait is how long an agent waits for another one to end that has its data dir.
+// dirLockWait is how long an agent waits for another agent to release the data dir.
 const dirLockWait = 2 * time.Second
 
 var errDirLocked = errors.New("another agent has it")
 
-// Open claims the data dir, restores what is stored there and starts the checks. If another
-// agent has the data dir, this one does without: each would announce the other's services, and
-// overwrite what the other stores.
+// Open locks the data dir, restores the stored state and starts the checks. If another
+// agent holds the lock, this one runs without a data dir: otherwise each would announce
+// the other's services and overwrite the other's files.
 func Open(cfg Config) *Registry {
 	r := &Registry{logger: cfg.Logger.Named("services"), dirLock: io.NopCloser(nil)}
 	if cfg.FS == nil {
-		if cfg.FS = cluster.Disk(); cfg.DataDir != "" && !r.lockDataDir(cfg.DataDir, cfg.Logger) {
+		cfg.FS = cluster.Disk()
+		if cfg.DataDir != "" && !r.lockDataDir(cfg.DataDir, cfg.Logger) {
 			cfg.DataDir = ""
 		}
 		if cfg.DataDir != "" {
 			cfg.machine = localFingerprint(cfg.DataDir)
 		}
 	}
-	r.cfg, r.file.fs, r.file.node = cfg, cfg.FS, cfg.Node
+	r.cfg = cfg
+	r.file.fs = cfg.FS
+	r.file.node = cfg.Node
 	r.file.machine = cfg.machine
 	if cfg.DataDir != "" {
 		r.file.path = filepath.Join(cfg.DataDir, stateFileName)
 	}
-	r.announcer.registry, r.announcer.wake = r, newSignal()
-	r.maintainer.registry, r.maintainer.wake = r, newSignal()
+	r.announcer.registry = r
+	r.announcer.wake = newSignal()
+	r.maintainer.registry = r
+	r.maintainer.wake = newSignal()
 	r.checks = checks.Start(checks.Config{Dial: cfg.Dial, OnChange: func(string) { r.changed() }, Logger: cfg.Logger.Named("checks")})
 	h := newHost(cfg.Tags, cfg.Services)
 	if lost := strings.Join(r.restore(h), "; "); lost != "" {
@@ -101,7 +108,7 @@ func Open(cfg Config) *Registry {
 		})
 	}
 	if err := r.file.recordMachine(); err != nil {
-		r.logger.Debug("failed to record the machine", "err", err) // what stores something there reports it
+		r.logger.Debug("failed to record the machine", "err", err) // a later write reports a broken data dir
 	}
 	r.publish(&host{}, h)
 	r.maintainer.reports.restore(r)
@@ -110,7 +117,7 @@ func Open(cfg Config) *Registry {
 
 func (r *Registry) lockDataDir(dir string, logger hclog.Logger) bool {
 	if err := cluster.Disk().MkdirAll(dir); err != nil {
-		logger.Debug("create the data dir", "err", err) // what stores something there reports it
+		logger.Debug("create the data dir", "err", err) // a later write reports a broken data dir
 	}
 	c, err := lockDir(dir)
 	if err != nil {
@@ -137,34 +144,34 @@ func (r *Registry) Start(c *cluster.Cluster, resolver *election.Resolver) {
 	r.stop = func() { cancel(); wg.Wait() }
 }
 
-// Stop ends the checks and announcements, and stores what is not stored yet.
+// Stop ends the checks and announcements, and writes any unsaved state.
 func (r *Registry) Stop() {
 	r.Kill()
-	_ = r.flush() // reported with the change
+	_ = r.flush() // the failed change has reported the error already
 	r.maintainer.reports.store(r, true)
 }
 
-// Kill is Stop without storing, as in a crash.
+// Kill is like Stop, but writes nothing, as in a crash.
 func (r *Registry) Kill() {
 	r.stop()
 	r.checks.Close()
 }
 
-// Close releases the data dir. After Start, Stop or Kill comes first.
+// Close releases the data dir. If Start was called, call Stop or Kill first.
 func (r *Registry) Close() error {
 	r.checks.Close()
 	return r.dirLock.Close()
 }
 
-// DataDir returns the data dir, or "" if there is none or another agent has it.
+// DataDir returns the data dir, or "" if there is none or another agent has locked it.
 func (r *Registry) DataDir() string { return r.cfg.DataDir }
 
-// Warnings returns what could not be claimed or restored at the start.
+// Warnings returns the problems that Open had with locking the data dir or restoring
+// its state.
 func (r *Registry) Warnings() []api.Warning { return r.warnings }
 
-// restore adds what is stored to h, and returns what is lost. A file that it cannot
-// use is moved away, and a registration that is invalid is dropped; the agent starts
-// anyway, with a warning.
+// restore adds the stored state to h, and returns a warning for each loss. An unusable
+// file is renamed, and an invalid registration is dropped; the agent starts anyway.
 func (r *Registry) restore(h *host) (warnings []string) {
 	path := r.file.path
 	st, err := r.file.read()
@@ -208,17 +215,18 @@ func (r *Registry) restore(h *host) (warnings []string) {
 	return warnings
 }
 
-// Configure replaces the tags and services of the configuration, which are valid, and keeps
-// those that were registered while the agent runs.
+// Configure replaces the tags and services from the configuration, which must be valid.
+// It keeps the services that were registered at run time.
 func (r *Registry) Configure(tags map[string]string, services []Service) error {
 	return r.applyAndStore(false, func(h *host) error {
 		old := h.services
-		h.tags, h.services = tags, newHost(tags, services).services
+		h.tags = tags
+		h.services = newHost(tags, services).services
 		for _, s := range old {
 			switch now := h.find(s.Key()); {
 			case s.Fixed:
 				if now != nil && reflect.DeepEqual(now.Service, s.Service) {
-					h.put(s) // so that the time until its expiry goes on
+					h.put(s) // keeps the expiry timer running
 				}
 			case now == nil:
 				h.put(s)
@@ -231,8 +239,9 @@ func (r *Registry) Configure(tags map[string]string, services []Service) error {
 	})
 }
 
-// applyAndStore changes the host by f and stores that. After an error nothing has changed, but if
-// lossy is true a change that cannot be stored still takes effect, with errNotStored.
+// applyAndStore applies f to a clone of the host, stores the result and publishes it.
+// After an error nothing has changed, with one exception: if bestEffort is true, a
+// change that cannot be stored still takes effect, and the error is errNotStored.
 func (r *Registry) applyAndStore(bestEffort bool, f func(h *host) error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -248,7 +257,7 @@ func (r *Registry) applyAndStore(bestEffort bool, f func(h *host) error) error {
 	dirty := err != nil
 	if dirty && !bestEffort {
 		if !bytes.Equal(r.file.encode(nil, next), r.file.encode(nil, old)) {
-			if errors.Is(err, diskqueue.ErrHangs) { // what is refused may still reach the file
+			if errors.Is(err, diskqueue.ErrHangs) { // the rejected change may still reach the file
 				r.dirty = true
 				r.maintainer.wake.send()
 			}
@@ -261,7 +270,8 @@ func (r *Registry) applyAndStore(bestEffort bool, f func(h *host) error) error {
 	return err
 }
 
-// applyInMemory changes the host by f, in a way that is not stored. After an error nothing has changed.
+// applyInMemory is like applyAndStore, for state that is not persisted. After an error
+// nothing has changed.
 func (r *Registry) applyInMemory(f func(*host) error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -274,17 +284,19 @@ func (r *Registry) applyInMemory(f func(*host) error) error {
 	return err
 }
 
-// publish puts next in the place of old, and sets the checks of the services that differ.
+// publish replaces the snapshot old with next, and updates the checks of the services
+// that differ.
 func (r *Registry) publish(old, next *host) {
 	r.host.Store(next)
 	before := old.services
 	after := next.services
-	for len(before)+len(after) > 0 { // both are sorted
+	// Walk the two sorted lists in step, as in a merge.
+	for len(before)+len(after) > 0 {
 		switch {
 		case len(before) > 0 && len(after) > 0 && before[0] == after[0]:
 			before = before[1:]
 			after = after[1:]
-		case len(after) == 0 || len(before) > 0 && before[0].Key() < after[0].Key():
+		case len(after) == 0, len(before) > 0 && before[0].Key() < after[0].Key():
 			_ = r.checks.Set(before[0].Key()) // cannot fail without specs
 			before = before[1:]
 		default:
@@ -304,21 +316,23 @@ func (r *Registry) changed() {
 	r.maintainer.wake.send()
 }
 
-// flush stores the last change if that was not possible before. Its error says why it still is not.
+// flush retries the write of the state file if the last one failed.
 func (r *Registry) flush() (err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.dirty {
 		return nil
 	}
-	if err = r.file.write(r.host.Load()); err == nil {
+	err = r.file.write(r.host.Load())
+	if err == nil {
 		r.dirty = false
 		r.logger.Info("all changes are stored again")
 	}
 	return err
 }
 
-// SetFailing sets the services that are ejected for errors, with the reason by key.
+// SetFailing replaces the set of services that are ejected for errors. failing maps a
+// service's key to the reason.
 func (r *Registry) SetFailing(failing map[string]string) {
 	if maps.Equal(r.host.Load().failing, failing) {
 		return
@@ -334,8 +348,8 @@ func (r *Registry) SetFailing(failing map[string]string) {
 	})
 }
 
-// Services returns the services of this host, sorted by key. The caller must not change what
-// they refer to.
+// Services returns the services of this host, sorted by key. The caller must not modify
+// their slices and maps.
 func (r *Registry) Services() (out []Service) {
 	for _, s := range r.host.Load().services {
 		out = append(out, s.Service)
@@ -351,11 +365,11 @@ func (r *Registry) Service(key string) (Service, bool) {
 	return Service{}, false
 }
 
-// Checks returns the checker, which knows a service by its key.
+// Checks returns the health checker, which identifies services by their keys.
 func (r *Registry) Checks() *checks.Checker { return r.checks }
 
-// Local returns what only this agent knows about its service with that key, or nil if
-// there is none.
+// Local returns the details of a service that are not gossiped, such as its origin and
+// check results. It returns nil if no service has the key.
 func (r *Registry) Local(key string) *api.LocalService {
 	s := r.host.Load().find(key)
 	worst, checked := r.checks.Status(key)
@@ -385,7 +399,8 @@ func checkStatus(st checks.Status) api.CheckStatus {
 	return out
 }
 
-// A signal wakes one goroutine. Signals that it has not received yet count as one.
+// A signal wakes one goroutine without blocking the sender. Pending signals are
+// coalesced.
 type signal chan struct{}
 
 func newSignal() signal { return make(signal, 1) }

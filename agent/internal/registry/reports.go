@@ -10,10 +10,11 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 )
 
-// The reports of services with a TTL check have a file of their own, so that they stay valid
-// over a restart. It is written when a health changes and when the agent stops. Reports that only
-// renew a health are written together, once in reportsEvery: after a crash they lapse that much
-// sooner at most, and never later. A file that cannot be used costs only its reports.
+// The last reports of services with a TTL check are stored in a separate file, so that
+// they stay valid across a restart. The file is written when a health status changes
+// and when the agent stops. Reports that only renew a status are batched, once per
+// reportsWriteInterval: after a crash they expire at most that much earlier, and never
+// later. An unusable file loses only its reports.
 const (
 	reportsFileName      = "reports.json"
 	schemaReports        = "peer.ttl-reports/v1"
@@ -31,17 +32,18 @@ type reports struct {
 type report struct {
 	ID     string    `json:"id"`
 	Name   string    `json:"name"`
-	Check  int       `json:"check"` // its index
+	Check  int       `json:"check"` // the check's index in the service
 	Health string    `json:"health"`
 	Output string    `json:"output,omitempty"`
 	At     time.Time `json:"at"`
 }
 
-// reportFile is the state of the file. Only the maintainer uses it, and Stop after that.
+// reportFile reads and writes reports.json. Only the maintainer goroutine uses it while
+// it runs, so it needs no lock.
 type reportFile struct {
 	stored      []report
-	lastAttempt time.Time // the last write
-	lastFailed  bool      // that write
+	lastAttempt time.Time // when the last write ended
+	lastFailed  bool
 	disk        diskqueue.Queue
 }
 
@@ -63,8 +65,8 @@ func (f *reportFile) restore(r *Registry) {
 	}
 }
 
-// store writes the file if that is due, or with all if anything differs. It returns when
-// to call it again.
+// store writes the file if a write is due or, with force, if any report has changed. It
+// returns the time until it should be called again.
 func (f *reportFile) store(r *Registry, force bool) time.Duration {
 	var current []report
 	for _, e := range r.host.Load().services {
@@ -83,14 +85,15 @@ func (f *reportFile) store(r *Registry, force bool) time.Duration {
 	onlyRenewed := slices.EqualFunc(current, f.stored, func(a, b report) bool {
 		return a.ID == b.ID && a.Name == b.Name && a.Check == b.Check && a.Health == b.Health
 	})
-	if wait := reportsWriteInterval - time.Since(f.lastAttempt); !force && wait > 0 && (onlyRenewed || f.lastFailed) {
+	canWait := onlyRenewed || f.lastFailed
+	if wait := reportsWriteInterval - time.Since(f.lastAttempt); !force && wait > 0 && canWait {
 		return wait
 	}
 	doc := reports{schemaReports, r.cfg.Node, slices.Clone(current)}
-	for i, p := range current { // by the wall clock as it is set now
+	for i, p := range current { // convert the monotonic age to the current wall clock
 		doc.Reports[i].At = time.Now().Add(-time.Since(p.At)).UTC()
 	}
-	data, _ := json.Marshal(doc) // of strings, integers and recent times
+	data, _ := json.Marshal(doc) // cannot fail: strings, integers and recent times
 	err := f.disk.Do(diskqueue.Timeout, func() error { return r.cfg.FS.WriteFile(filepath.Join(r.cfg.DataDir, reportsFileName), data) })
 	if err == nil {
 		f.stored = current

@@ -16,21 +16,22 @@ import (
 // Service is the record of one instance on this host, whether it comes from the configuration,
 // a request or the state file.
 type Service struct {
-	// Service is what is announced, without Health and Failing. Weight is at least 1. Draining
-	// and DrainReason are the instance's own drain, which ends with its registration.
+	// Service is the announced record, without Health and Failing. Weight is at least
+	// 1. Draining and DrainReason are the instance's own drain, which ends with its
+	// registration.
 	cluster.Service
-	Checks      []checks.Spec // none: always healthy
-	ExpireAfter time.Duration // how long it may be critical; 0: for ever
+	Checks      []checks.Spec // without checks the service is always healthy
+	ExpireAfter time.Duration // how long it may be critical before it is removed; 0 means forever
 
-	// The registry sets these.
-	Fixed bool // it comes from the configuration
-	Owner *int // user id; nil: unknown
+	// The registry sets the following fields.
+	Fixed bool // the service comes from the configuration
+	Owner *int // the owner's uid; nil if unknown
 }
 
-// TaggedAddress is a further address of a Service.
+// TaggedAddress is an additional, named address of a Service.
 type TaggedAddress = cluster.TaggedAddress
 
-// ValidateTaggedAddresses returns an error if a Service cannot have all.
+// ValidateTaggedAddresses returns an error if the addresses are not valid for a Service.
 func ValidateTaggedAddresses(all map[string]TaggedAddress) error {
 	return cluster.ValidateRecord(nil, []cluster.Service{{Name: "any", TaggedAddresses: all}})
 }
@@ -114,7 +115,7 @@ func (s Service) Validate(alone bool) (errs FieldErrors) {
 	case len(s.Checks) == 0:
 		bad("expire_after", "expire_after needs a check or a ttl: without one the service is never critical")
 	}
-	for i, k := range s.Checks[:min(len(s.Checks), MaxChecks)] { // an error for each of thousands helps nobody
+	for i, k := range s.Checks[:min(len(s.Checks), MaxChecks)] { // bounds the number of errors
 		for _, err := range flattenErrors(k.Validate()) {
 			errs = append(errs, &FieldError{i, fieldOf(err), fmt.Errorf("service %q: check: %w", text.Clip(s.Name), err)})
 		}
@@ -147,7 +148,8 @@ func fieldOf(err error) string {
 // validateAddr returns an error if other hosts cannot reach s at its address.
 func (s Service) validateAddr(alone bool) error {
 	ip, err := netip.ParseAddr(s.Addr)
-	zoned, ip := ip.Zone() != "", ip.Unmap()
+	zoned := ip.Zone() != ""
+	ip = ip.Unmap()
 	switch {
 	case err != nil && s.Addr != "" && !isHostName(s.Addr), ip.IsMulticast(), ip == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
 		return fmt.Errorf("%q is no address of a host: write 192.0.2.1, 2001:db8::1 or db.example.com, without a port", text.Clip(s.Addr))
@@ -161,8 +163,9 @@ func (s Service) validateAddr(alone bool) error {
 	return nil
 }
 
-// migrateAddr corrects an address that v0.1.0 accepted, and that would now cost the
-// registration. It returns what it has changed, or "".
+// migrateAddr corrects a stored address that v0.1.0 accepted but Validate rejects, so
+// that the registration survives an upgrade. It returns a description of the change, or
+// "".
 func (s *Service) migrateAddr(alone bool) string {
 	if ip, _ := netip.ParseAddr(s.Addr); ip.Unmap().IsUnspecified() {
 		s.Addr = ""

@@ -24,17 +24,17 @@ type stateFile struct {
 	path     string // empty: nothing is stored
 	node     string // the name of this member
 	machine  string // the fingerprint of this machine, if it has one
-	unusable bool   // it could not be read, and was not moved away yet
-	last     []byte // what was last read or written
-	spare    []byte // the buffer before last, for the next write
+	unusable bool   // the file could not be read, and has not been renamed yet
+	last     []byte // the content that was last read or written
+	spare    []byte // the previous buffer, reused for the next write
 	disk     diskqueue.Queue
 }
 
 const (
 	stateFileName      = "services.json"
 	asideSuffix        = ".unused"
-	maxStateBytes      = 1 << 20           // bytes
-	maxRegisteredBytes = maxStateBytes / 2 // of these for registrations; the rest is for tags and drains
+	maxStateBytes      = 1 << 20
+	maxRegisteredBytes = maxStateBytes / 2 // the other half is for tags and drains
 
 	// A file has the lowest schema that holds its services, so that an earlier release can
 	// read it until a feature is used that it would silently drop.
@@ -43,13 +43,14 @@ const (
 	schemaV3 = "peer.kept-services/v3"
 )
 
-// schemas are those that this agent reads, the oldest first. Each adds to the one before it.
+// schemas lists the schemas that this agent reads, oldest first. Each extends the
+// previous one.
 var schemas = []string{schemaV1, schemaV2, schemaV3}
 
 // state is the content of the file.
 type state struct {
 	Schema   string          `json:"schema"`
-	Node     string          `json:"node,omitempty"` // whose it is; earlier versions did not write it
+	Node     string          `json:"node,omitempty"` // the member that wrote the file; empty in early versions
 	Services []storedService `json:"services"`
 	overrides
 	Draining []string `json:"draining,omitempty"` // the drained services of the configuration, as v0.1.0 stores them
@@ -90,11 +91,14 @@ type storedCheck struct {
 
 func (k storedCheck) spec() checks.Spec {
 	s := checks.FromAPI(k.ServiceCheck)
-	s.ID, s.Name, s.Notes, s.ExpireAfter = k.ID, k.Name, k.Notes, checks.Millis(k.ExpireAfterMS)
+	s.ID = k.ID
+	s.Name = k.Name
+	s.Notes = k.Notes
+	s.ExpireAfter = checks.Millis(k.ExpireAfterMS)
 	return s
 }
 
-// needsV2 reports whether k has more than schemaV1 holds.
+// needsV2 reports whether k sets a field that schemaV1 lacks.
 func (k storedCheck) needsV2() bool {
 	return k != storedCheck{ServiceCheck: api.ServiceCheck{
 		HTTP: k.HTTP, TCP: k.TCP, GRPC: k.GRPC, TTLMS: k.TTLMS, IntervalMS: k.IntervalMS, TimeoutMS: k.TimeoutMS, Rise: k.Rise, Fall: k.Fall,
@@ -117,8 +121,8 @@ func (k storedService) service() Service {
 	return s
 }
 
-// encodeService returns the lines of s in the file, each after a line break, and the schema
-// that they need.
+// encodeService returns the indented JSON of s for the state file, starting with a
+// newline, and the lowest schema that can hold it.
 func encodeService(s Service) (data []byte, schema string) {
 	k := storedService{
 		Name: s.Name, Owner: s.Owner, ID: s.ID, Port: s.Port, Addr: s.Addr, Tags: s.Tags, Weight: &s.Weight, Meta: s.Meta,
@@ -139,7 +143,7 @@ func encodeService(s Service) (data []byte, schema string) {
 		k.Check = &k.Checks[0]
 		k.Checks = k.Checks[1:]
 	}
-	data, _ = json.MarshalIndent(k, "    ", "  ") // of strings and integers
+	data, _ = json.MarshalIndent(k, "    ", "  ") // cannot fail: only strings and integers
 	return append([]byte("\n    "), data...), schema
 }
 
@@ -151,7 +155,8 @@ func (h *host) storedSize() (n int) {
 	return n
 }
 
-// encode appends the file for h to out: its state as json.MarshalIndent writes it.
+// encode appends the state file for h to out. The output equals that of
+// json.MarshalIndent, but reuses the cached encoding of each service.
 func (f *stateFile) encode(out []byte, h *host) []byte {
 	st := state{Schema: schemaV1, Node: f.node, Services: []storedService{}, overrides: h.overrides}
 	for _, schema := range schemas {
@@ -218,14 +223,15 @@ func (f *stateFile) read() (st state, err error) {
 }
 
 func (f *stateFile) load(path string) (st state, data []byte, err error) {
-	if data, err = f.fs.ReadFile(path); err == nil {
+	data, err = f.fs.ReadFile(path)
+	if err == nil {
 		st, err = decode(data)
 	}
 	return st, data, err
 }
 
-// owns reports whether st is of this host, under this name or an earlier one. Otherwise the data
-// dir may have been copied from another host.
+// owns reports whether this host wrote st, under its current name or an earlier one. If
+// not, the data dir may have been copied from another host.
 func (f *stateFile) owns(st state) bool {
 	if st.Node == "" || st.Node == f.node {
 		return true
@@ -233,8 +239,9 @@ func (f *stateFile) owns(st state) bool {
 	return f.machine != "" && f.machine == f.recordedMachine()
 }
 
-// restoreSetAside restores the file that was set aside, if this member has its name again. With swap,
-// the present file is set aside in its place.
+// restoreSetAside moves the set-aside file back if it carries this member's name, and
+// reports whether the state file should be read again. With swap, the current file is
+// set aside in its place.
 func (f *stateFile) restoreSetAside(swap bool) bool {
 	aside := f.path + asideSuffix
 	spare := f.path + ".swap"
@@ -258,25 +265,28 @@ func (f *stateFile) setAside() (string, error) {
 	return aside, err
 }
 
-// write stores h, unless the file has the same content already. Its error is errNotStored.
-// After diskqueue.ErrHangs the content may still arrive, and until then each write fails soon.
+// write stores h, unless the file already has that content. Its error wraps
+// errNotStored. After diskqueue.ErrHangs the write may still complete, and until then
+// further writes fail quickly.
 func (f *stateFile) write(h *host) error {
 	if f.path == "" {
 		return nil
 	}
 	data := f.encode(f.spare[:0], h)
 	same := bytes.Equal(f.last, data)
-	f.spare = nil // a write that hangs keeps it
+	f.spare = nil // a hung write keeps using the buffer
 	if err := f.disk.Do(diskqueue.Timeout, func() error { return f.writeBlocking(data, same) }); err != nil {
 		return fmt.Errorf("%w: %w", errNotStored, err)
 	}
 	if !same {
-		f.last, f.spare = data, f.last
+		f.spare = f.last
+		f.last = data
 	}
 	return nil
 }
 
-// writeBlocking is write without a limit of time. same says that the file may have data already.
+// writeBlocking writes data without a timeout. If same is true, the file probably
+// contains data already, and is compared first.
 func (f *stateFile) writeBlocking(data []byte, same bool) error {
 	if same {
 		if old, err := f.fs.ReadFile(f.path); err == nil && bytes.Equal(old, data) {
@@ -290,7 +300,8 @@ func (f *stateFile) writeBlocking(data []byte, same bool) error {
 	}
 	err := f.fs.WriteFile(f.path, data)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err = f.fs.MkdirAll(filepath.Dir(f.path)); err == nil {
+		err = f.fs.MkdirAll(filepath.Dir(f.path))
+		if err == nil {
 			err = f.fs.WriteFile(f.path, data)
 		}
 	}

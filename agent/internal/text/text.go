@@ -23,7 +23,7 @@ func Clauses(items []string, comma, and string) string {
 	return out
 }
 
-// Clip shortens a name from outside for a message.
+// Clip truncates an untrusted string to 80 bytes for use in a message.
 func Clip(s string) string {
 	if len(s) > 80 {
 		s = s[:80] + "…"
@@ -39,7 +39,8 @@ func OneLine(err error) string {
 	return strings.Join(strings.Fields(err.Error()), " ")
 }
 
-// Millis converts d to milliseconds for a _ms field, or to nil if nothing was measured.
+// Millis converts d to milliseconds for a JSON field ending in _ms. It returns nil if d
+// is not positive, which means that nothing was measured.
 func Millis(d time.Duration) *float64 {
 	if d <= 0 {
 		return nil
