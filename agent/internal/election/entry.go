@@ -34,8 +34,8 @@ type Entry struct {
 	current       atomic.Pointer[cluster.Candidate] // with Owned and State
 }
 
-// maxRecord is how many bytes a host can announce; see cluster.ValidateRecord.
-const maxRecord = 64 << 10
+// maxRecordBytes is how many bytes a host can announce; see cluster.ValidateRecord.
+const maxRecordBytes = 64 << 10
 
 // NewEntry validates c, a candidacy in the election called name.
 func NewEntry(name string, c api.Candidacy) (*Entry, error) {
@@ -46,7 +46,7 @@ func NewEntry(name string, c api.Candidacy) (*Entry, error) {
 	if err := e.Update(api.OwnRequest{Owned: c.Owned, State: c.State}); err != nil || c.Service == nil {
 		return e, err
 	}
-	s, highest := c.Service, math.MaxUint16-(e.size()-1)
+	s, highest := c.Service, math.MaxUint16-(e.shardCount()-1)
 	if s.Port < 1 || s.Port > highest {
 		return nil, fmt.Errorf("port %d: want 1 to %d, so that the last shard's is at most 65535", s.Port, highest)
 	}
@@ -54,13 +54,13 @@ func NewEntry(name string, c api.Candidacy) (*Entry, error) {
 		return nil, errors.New("check_interval_ms needs a check")
 	}
 	// Each shard's instance has the tags. Encoding them all, to find that out, could take seconds.
-	if n := e.size() * len(strings.Join(s.Tags, "")); n > maxRecord {
-		return nil, fmt.Errorf("the tags of %d instances take %d bytes, at most %d fit: announce fewer or shorter ones", e.size(), n, maxRecord)
+	if n := e.shardCount() * len(strings.Join(s.Tags, "")); n > maxRecordBytes {
+		return nil, fmt.Errorf("the tags of %d instances take %d bytes, at most %d fit: announce fewer or shorter ones", e.shardCount(), n, maxRecordBytes)
 	}
 	e.Service = s.Name
 	e.Port = uint16(s.Port)
 	e.tags = s.Tags
-	if err := cluster.ValidateRecord(nil, []cluster.Service{e.instance(cluster.Claim{Shard: e.size() - 1})}); err != nil || s.Check == "" {
+	if err := cluster.ValidateRecord(nil, []cluster.Service{e.instance(cluster.Claim{Shard: e.shardCount() - 1})}); err != nil || s.Check == "" {
 		return e, err
 	}
 	check, err := checks.ParseWorkerURL(s.Check, c.Shards)
@@ -69,7 +69,7 @@ func NewEntry(name string, c api.Candidacy) (*Entry, error) {
 	}
 	e.check = check
 	e.checkInterval = checks.Millis(s.CheckIntervalMS)
-	if err := e.spec(0).Validate(); err != nil {
+	if err := e.checkSpec(0).Validate(); err != nil {
 		return nil, fmt.Errorf("check: %w", err)
 	}
 	return e, nil
@@ -83,7 +83,7 @@ func (e *Entry) Update(req api.OwnRequest) error {
 	}
 	slices.SortFunc(c.Owned, func(a, b cluster.Claim) int { return cmp.Compare(a.Shard, b.Shard) })
 	if req.State != nil {
-		state, err := encodeState(*req.State, e.size())
+		state, err := encodeState(*req.State, e.shardCount())
 		if err != nil {
 			return err
 		}
@@ -110,7 +110,7 @@ func (e *Entry) announced() *cluster.Candidate {
 	return &c
 }
 
-func (e *Entry) size() int { return max(e.Shards, 1) }
+func (e *Entry) shardCount() int { return max(e.Shards, 1) }
 
 // InstanceID returns the id of the instance that c announces for a shard.
 func InstanceID(c cluster.Candidate, shard int) string {
@@ -137,7 +137,7 @@ func (e *Entry) instance(c cluster.Claim) cluster.Service {
 	}
 }
 
-func (e *Entry) spec(shard int) checks.Spec {
+func (e *Entry) checkSpec(shard int) checks.Spec {
 	spec := e.check.Spec(shard)
 	spec.Interval = e.checkInterval
 	return spec
@@ -180,7 +180,7 @@ func Announce(entries []*Entry, superseded func(election string, c cluster.Claim
 			s := e.instance(c)
 			out.Instances = append(out.Instances, s)
 			if e.check != nil {
-				out.Checks[s.ID] = e.spec(c.Shard)
+				out.Checks[s.ID] = e.checkSpec(c.Shard)
 			}
 		}
 		out.Candidates = append(out.Candidates, candidate)
@@ -192,22 +192,22 @@ func Announce(entries []*Entry, superseded func(election string, c cluster.Claim
 // shards. If there is room for that, no later claim is refused.
 func Reserve(entries []*Entry) Announcement {
 	var out Announcement
-	reserved := map[string]int{} // shards, by election
-	at := map[string]int{}       // index in out.Instances, by id
+	reserved := map[string]int{}  // shards, by election
+	indexByID := map[string]int{} // index in out.Instances, by id
 	for _, e := range entries {
 		c := e.Candidate
 		c.Draining = true
-		c.State = largestState(e.size())
+		c.State = largestState(e.shardCount())
 		// Shards that are split among candidates take up to two claims more for each.
-		for i := range max(e.size()-reserved[e.Election], 2) {
+		for i := range max(e.shardCount()-reserved[e.Election], 2) {
 			c.Owned = append(c.Owned, cluster.Claim{Shard: i, Fence: cluster.MaxFence * uint64(1-i%2)})
 		}
-		reserved[e.Election] = max(reserved[e.Election], e.size())
+		reserved[e.Election] = max(reserved[e.Election], e.shardCount())
 		out.Candidates = append(out.Candidates, c)
-		for i := 0; e.Service != "" && i < e.size(); i++ {
+		for i := 0; e.Service != "" && i < e.shardCount(); i++ {
 			s := e.instance(cluster.Claim{Shard: i, Fence: cluster.MaxFence})
-			if j, ok := at[s.ID]; !ok {
-				at[s.ID], out.Instances = len(out.Instances), append(out.Instances, s)
+			if j, ok := indexByID[s.ID]; !ok {
+				indexByID[s.ID], out.Instances = len(out.Instances), append(out.Instances, s)
 			} else if len(fmt.Sprint(s)) > len(fmt.Sprint(out.Instances[j])) {
 				out.Instances[j] = s
 			}

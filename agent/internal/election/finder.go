@@ -10,16 +10,16 @@ import (
 )
 
 const (
-	// scanEvery is the least time between two scans of one agent.
-	scanEvery = time.Second
-	// scanFactor limits the load on a Redis with many keys: a scan that took time t is not
+	// minScanInterval is the least time between two scans of one agent.
+	minScanInterval = time.Second
+	// scanPauseFactor limits the load on a Redis with many keys: a scan that took time t is not
 	// repeated within scanFactor*t, which is 5 % of the time.
-	scanFactor = 20
+	scanPauseFactor = 20
 	// scanTimeout is that of GET /v1/locks.
 	scanTimeout = 25 * time.Second
-	// scanValid is how long a result is used beyond the time when the next scan was allowed. It
+	// scanResultTTL is how long a result is used beyond the time when the next scan was allowed. It
 	// spans a scrape interval of a minute.
-	scanValid = 90 * time.Second
+	scanResultTTL = 90 * time.Second
 )
 
 var errScanning = errors.New("the list of locks is still being read from Redis")
@@ -31,11 +31,11 @@ type Finder struct {
 	ctx  context.Context
 	stop context.CancelFunc
 
-	mu       sync.Mutex
-	last     Found
-	took     time.Duration
-	began    time.Time     // of the scan that runs
-	scanning chan struct{} // closed when that scan ends; nil without one
+	mu           sync.Mutex
+	last         Found
+	lastDuration time.Duration
+	scanStart    time.Time     // of the scan that runs
+	scanning     chan struct{} // closed when that scan ends; nil without one
 }
 
 // Found is the result of a scan.
@@ -65,19 +65,19 @@ func (f *Finder) Close() {
 // Find returns the newest result. It starts a scan if that is due, and waits until the scan has run
 // for patience at most. askers is how many agents may be asked alike: they share the load that one
 // may cause.
-func (f *Finder) Find(patience time.Duration, askers int) Found {
+func (f *Finder) Find(maxWait time.Duration, agents int) Found {
 	f.mu.Lock()
-	pause := max(scanEvery, scanFactor*f.took*time.Duration(askers))
+	pause := max(minScanInterval, scanPauseFactor*f.lastDuration*time.Duration(agents))
 	if f.last.Err != nil {
-		pause = max(scanEvery, f.took) // the time of a failure is mostly waiting, not load
+		pause = max(minScanInterval, f.lastDuration) // the time of a failure is mostly waiting, not load
 	}
 	if f.scanning == nil && f.ctx.Err() == nil && time.Since(f.last.At) >= pause {
 		f.scanning = make(chan struct{})
-		f.began = time.Now()
+		f.scanStart = time.Now()
 		go f.scan()
 	}
 	scanning := f.scanning
-	left := patience - time.Since(f.began)
+	left := maxWait - time.Since(f.scanStart)
 	f.mu.Unlock()
 	if scanning != nil && left > 0 {
 		select {
@@ -87,7 +87,7 @@ func (f *Finder) Find(patience time.Duration, askers int) Found {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if time.Since(f.last.At) > pause+scanValid {
+	if time.Since(f.last.At) > pause+scanResultTTL {
 		return Found{Err: errScanning}
 	}
 	return f.last
@@ -101,7 +101,7 @@ func (f *Finder) scan() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.last = found
-	f.took = time.Since(f.began)
+	f.lastDuration = time.Since(f.scanStart)
 	close(f.scanning)
 	f.scanning = nil
 }

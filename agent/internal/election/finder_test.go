@@ -51,7 +51,7 @@ func TestFinderSparesRedisAndItsCallers(t *testing.T) {
 		}
 		wantScans("within the pause", 1)
 
-		time.Sleep(scanFactor * took)
+		time.Sleep(scanPauseFactor * took)
 		f.Find(0, 1000)
 		wantScans("as one of 1,000", 1)
 		f.Find(0, 1)

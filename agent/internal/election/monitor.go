@@ -16,8 +16,8 @@ import (
 	"github.com/peerhq/peer/internal/stall"
 )
 
-// observeEvery is the interval that package stall asks for.
-const observeEvery = time.Second
+// observeInterval is the interval that package stall asks for.
+const observeInterval = time.Second
 
 // A Monitor follows the elections in gossip, to tell work that stands still from a hand-over. It
 // does not use Redis. It is safe for concurrent use.
@@ -28,11 +28,11 @@ type Monitor struct {
 
 	// Only its goroutine uses these.
 	index     uint64 // of the view that elections are from
-	elections map[string]*watched
+	elections map[string]*watchedElection
 }
 
-// watched is one election as the last view showed it.
-type watched struct {
+// watchedElection is one election as the last view showed it.
+type watchedElection struct {
 	watch      stall.Watch
 	set        api.ShardSet
 	shards     int // 0: a leader
@@ -47,8 +47,8 @@ func StartMonitor(r *Resolver, changed func(ctx context.Context, index uint64) e
 	m.status.Store(&api.StatusElections{})
 	go func() {
 		defer close(m.done)
-		for retry.Sleep(ctx, observeEvery) {
-			m.read(r.View())
+		for retry.Sleep(ctx, observeInterval) {
+			m.update(r.View())
 			m.observe(time.Now())
 			if len(m.elections) == 0 && changed(ctx, m.index) != nil {
 				return
@@ -67,7 +67,7 @@ func (m *Monitor) Stop() {
 // Status returns the state of the elections in gossip and of those in found.
 func (m *Monitor) Status(found Found, v *cluster.View) api.StatusElections {
 	out := api.StatusElections{Stalled: slices.Clone(m.status.Load().Stalled)}
-	announced := all(v)
+	announced := candidatesByElection(v)
 	out.Known = len(announced)
 	for _, p := range found.Elections {
 		if announced[p.Name] != nil {
@@ -75,7 +75,7 @@ func (m *Monitor) Status(found Found, v *cluster.View) api.StatusElections {
 		}
 		out.Known++
 		if since := stall.Plain(found.At, p.Lock, p.Roster); !since.IsZero() {
-			w := watched{set: p.Set()}
+			w := watchedElection{set: p.Set()}
 			out.Stalled = append(out.Stalled, w.describe(stall.Stall{Shards: []int{0}, Since: since}, found.At))
 		}
 	}
@@ -83,15 +83,15 @@ func (m *Monitor) Status(found Found, v *cluster.View) api.StatusElections {
 	return out
 }
 
-func (m *Monitor) read(v *cluster.View) {
+func (m *Monitor) update(v *cluster.View) {
 	if v.Index == m.index {
 		return
 	}
 	m.index = v.Index
 	before := m.elections
-	m.elections = map[string]*watched{}
-	for name, candidates := range all(v) {
-		w := &watched{set: set(name, candidates), shards: agreed(candidates), candidates: View(v, name).Candidates, unhealthy: unhealthy(candidates)}
+	m.elections = map[string]*watchedElection{}
+	for name, candidates := range candidatesByElection(v) {
+		w := &watchedElection{set: shardSet(name, candidates), shards: agreedShardCount(candidates), candidates: View(v, name).Candidates, unhealthy: unhealthyShards(candidates)}
 		if last := before[name]; last != nil {
 			w.watch = last.watch
 		}
@@ -99,8 +99,8 @@ func (m *Monitor) read(v *cluster.View) {
 	}
 }
 
-// unhealthy returns the shards whose owner announces a critical instance.
-func unhealthy(candidates []placed) map[int]bool {
+// unhealthyShards returns the shards whose owner announces a critical instance.
+func unhealthyShards(candidates []memberCandidate) map[int]bool {
 	out := map[int]bool{}
 	for _, c := range candidates {
 		if c.Service == "" || !c.member.Live() {
@@ -127,11 +127,11 @@ func (m *Monitor) observe(now time.Time) {
 }
 
 // mayHoldSlots reports whether a candidate may work without saying so: one of v0.3.0 with slots.
-func (w *watched) mayHoldSlots() bool {
+func (w *watchedElection) mayHoldSlots() bool {
 	return w.shards == 0 && w.set.Service == "" && slices.ContainsFunc(w.candidates, func(c api.Candidate) bool { return c.State == nil })
 }
 
-func (w *watched) describe(s stall.Stall, now time.Time) api.StalledElection {
+func (w *watchedElection) describe(s stall.Stall, now time.Time) api.StalledElection {
 	out := api.StalledElection{Name: w.set.Name, Shards: s.Shards, ForMS: now.Sub(s.Since).Milliseconds(), Candidates: []api.StalledCandidate{}}
 	out.Text = w.set.Name + " has no leader that works"
 	if w.shards > 0 {
@@ -147,7 +147,7 @@ func (w *watched) describe(s stall.Stall, now time.Time) api.StalledElection {
 }
 
 // reason says why the candidates of a host do not run the stalled shards.
-func (w *watched) reason(h api.ShardHost, stalled []int) string {
+func (w *watchedElection) reason(h api.ShardHost, stalled []int) string {
 	failing := map[int]bool{}
 	for _, c := range w.candidates {
 		if c.Node == h.Node && c.State != nil {
@@ -172,18 +172,18 @@ func (w *watched) reason(h api.ShardHost, stalled []int) string {
 	case h.State != api.StateAlive:
 		return "its member is " + string(h.State)
 	case len(critical) > 0:
-		return "the check of " + w.workers(critical) + " fails"
+		return "the check of " + w.describeWorkers(critical) + " fails"
 	case h.Ineligible != "":
 		return cmp.Or(h.Reason, string(h.Ineligible))
 	case len(fails) > 0:
-		return w.workers(fails) + " keeps failing"
+		return w.describeWorkers(fails) + " keeps failing"
 	case len(owned) > 0:
-		return "it has only just started " + w.workers(owned)
+		return "it has only just started " + w.describeWorkers(owned)
 	}
 	return "it reports no fault, and does not get the lock"
 }
 
-func (w *watched) workers(shards []string) string {
+func (w *watchedElection) describeWorkers(shards []string) string {
 	if w.shards == 0 {
 		return "its worker"
 	}

@@ -32,11 +32,11 @@ type Resolver struct {
 	mu         sync.Mutex
 	view       *cluster.View
 	superseded map[claimKey]bool
-	edited     map[cluster.Instance]edit
+	filters    map[cluster.Instance]memberFilter
 }
 
-// edit is what View has removed from a member, and the index of the View since when.
-type edit struct {
+// memberFilter is what View has removed from a member, and the index of the View since when.
+type memberFilter struct {
 	hidden []claimKey
 	index  uint64
 }
@@ -84,7 +84,7 @@ func (r *Resolver) resolve(v *cluster.View) *cluster.View {
 	}
 	out := v
 	superseded := map[claimKey]bool{}
-	edited := map[cluster.Instance]edit{}
+	filters := map[cluster.Instance]memberFilter{}
 	for i := range v.Members {
 		m := &v.Members[i]
 		var hidden []claimKey
@@ -100,9 +100,9 @@ func (r *Resolver) resolve(v *cluster.View) *cluster.View {
 				}
 			}
 		}
-		e := r.edited[m.Instance]
+		e := r.filters[m.Instance]
 		if !slices.Equal(e.hidden, hidden) {
-			e = edit{hidden, v.Index}
+			e = memberFilter{hidden, v.Index}
 		}
 		if hidden == nil && e.index <= m.Index {
 			continue
@@ -110,16 +110,16 @@ func (r *Resolver) resolve(v *cluster.View) *cluster.View {
 		if out == v {
 			out = &cluster.View{Index: v.Index, Members: slices.Clone(v.Members)}
 		}
-		edited[m.Instance] = e
+		filters[m.Instance] = e
 		out.Members[i] = e.apply(*m)
 	}
 	r.superseded = superseded
-	r.edited = edited
+	r.filters = filters
 	return out
 }
 
 // apply returns m without the hidden claims and their instances.
-func (e edit) apply(m cluster.Member) cluster.Member {
+func (e memberFilter) apply(m cluster.Member) cluster.Member {
 	hidden := map[shardKey]bool{}
 	for _, k := range e.hidden {
 		hidden[k.shardKey] = true

@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// verifyWithin bounds the wait for Redis. A new claim is announced after it, so it delays a
+	// verifyTimeout bounds the wait for Redis. A new claim is announced after it, so it delays a
 	// hand-over only while Redis is slow.
-	verifyWithin = 250 * time.Millisecond
+	verifyTimeout = 250 * time.Millisecond
 	// Claims are verified again each verifyEvery plus verifyPerClaim for each, which is at most 50
 	// readings a second for a candidate.
-	verifyEvery    = 2 * time.Second
-	verifyPerClaim = 20 * time.Millisecond
-	// verifySoon is the interval while a claim waits for another member to drop its own.
-	verifySoon = 250 * time.Millisecond
+	verifyInterval         = 2 * time.Second
+	verifyIntervalPerClaim = 20 * time.Millisecond
+	// contestedInterval is the interval while a claim waits for another member to drop its own.
+	contestedInterval = 250 * time.Millisecond
 )
 
 // A verdict is what an agent knows of one claim of its own host.
@@ -50,10 +50,10 @@ type Verifier struct {
 	Inspect  func(ctx context.Context, name string) (api.Lock, error)
 	Resolver *Resolver
 
-	mu       sync.Mutex
-	verdicts map[cluster.Claim]verdict
-	withheld map[cluster.Claim]bool
-	waiting  bool // a claim is withheld because of another member's
+	mu        sync.Mutex
+	verdicts  map[cluster.Claim]verdict
+	withheld  map[cluster.Claim]bool
+	contested bool // a claim is withheld because of another member's
 }
 
 // Admit verifies those of claims that are new. Until then they are withheld.
@@ -64,7 +64,7 @@ func (v *Verifier) Admit(ctx context.Context, claims []cluster.Claim) {
 		return known
 	})
 	v.mu.Unlock()
-	v.judge(v.readLocks(ctx, fresh), fresh, false)
+	v.updateVerdicts(v.readLocks(ctx, fresh), fresh, false)
 }
 
 // Review verifies all the claims that the candidate makes now, and forgets the others. claims
@@ -81,16 +81,16 @@ func (v *Verifier) Review(ctx context.Context, claims func() []cluster.Claim) (c
 			delete(v.withheld, c)
 		}
 	}
-	v.waiting = false
+	v.contested = false
 	v.mu.Unlock()
-	return v.judge(locks, before, true) || changed
+	return v.updateVerdicts(locks, before, true) || changed
 }
 
 // Wait waits until the next Review is due. It returns false if ctx ends first.
 func (v *Verifier) Wait(ctx context.Context) bool {
-	for start := time.Now(); retry.Sleep(ctx, verifySoon); {
+	for start := time.Now(); retry.Sleep(ctx, contestedInterval); {
 		v.mu.Lock()
-		due := v.waiting || time.Since(start) >= verifyEvery+time.Duration(len(v.verdicts))*verifyPerClaim
+		due := v.contested || time.Since(start) >= verifyInterval+time.Duration(len(v.verdicts))*verifyIntervalPerClaim
 		v.mu.Unlock()
 		if due {
 			return true
@@ -113,7 +113,7 @@ func (v *Verifier) readLocks(ctx context.Context, claims []cluster.Claim) []*api
 	if v.Inspect == nil {
 		return locks
 	}
-	ctx, cancel := context.WithTimeout(ctx, verifyWithin)
+	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
 	var all sync.WaitGroup
 	for i, c := range claims {
@@ -131,12 +131,12 @@ func (v *Verifier) readLocks(ctx context.Context, claims []cluster.Claim) []*api
 	return locks
 }
 
-// judge stores the verdicts on claims, and reports whether it withholds any of them.
-func (v *Verifier) judge(locks []*api.Lock, claims []cluster.Claim, review bool) (withholds bool) {
+// updateVerdicts stores the verdicts on claims, and reports whether it withholds any of them.
+func (v *Verifier) updateVerdicts(locks []*api.Lock, claims []cluster.Claim, review bool) (withholds bool) {
 	if len(claims) == 0 {
 		return false
 	}
-	around := v.surroundings(claims)
+	gossip := v.readGossip(claims)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.verdicts == nil {
@@ -144,16 +144,16 @@ func (v *Verifier) judge(locks []*api.Lock, claims []cluster.Claim, review bool)
 		v.withheld = map[cluster.Claim]bool{}
 	}
 	for i, c := range claims {
-		now := v.verdicts[c]
+		current := v.verdicts[c]
 		if locks[i] != nil {
-			now = verdictOn(c, *locks[i], now, around.others)
+			current = verdictOn(c, *locks[i], current, gossip.others)
 		}
-		v.verdicts[c] = now
-		contested := now == unconfirmed && !v.Operator && around.claimed[c.Shard]
-		falselyHidden := review && locks[i] != nil && now == confirmed && around.superseded[c]
-		v.waiting = v.waiting || contested
+		v.verdicts[c] = current
+		contested := current == unconfirmed && !v.Operator && gossip.claimed[c.Shard]
+		falselyHidden := review && locks[i] != nil && current == confirmed && gossip.superseded[c]
+		v.contested = v.contested || contested
 		delete(v.withheld, c)
-		if now == lost || now == refuted || contested || falselyHidden {
+		if current == lost || current == refuted || contested || falselyHidden {
 			v.withheld[c] = true
 			withholds = true
 		}
@@ -176,15 +176,15 @@ func verdictOn(c cluster.Claim, lock api.Lock, before verdict, otherMembers map[
 	return unconfirmed
 }
 
-// surroundings is what gossip says around the claims of a candidate.
-type surroundings struct {
+// gossipState is what gossip says around the claims of a candidate.
+type gossipState struct {
 	others     map[string]bool // the names of the other members
 	claimed    map[int]bool    // the shards that another live member claims
 	superseded map[cluster.Claim]bool
 }
 
-func (v *Verifier) surroundings(claims []cluster.Claim) surroundings {
-	s := surroundings{others: map[string]bool{}, claimed: map[int]bool{}, superseded: map[cluster.Claim]bool{}}
+func (v *Verifier) readGossip(claims []cluster.Claim) gossipState {
+	s := gossipState{others: map[string]bool{}, claimed: map[int]bool{}, superseded: map[cluster.Claim]bool{}}
 	view := v.Resolver.View()
 	self := ""
 	for i := range view.Members {

@@ -25,15 +25,15 @@ func View(v *cluster.View, name string) api.Election {
 			if c.Election != name || !m.Live() && !m.Self {
 				continue
 			}
-			x := api.Candidate{
+			candidate := api.Candidate{
 				ID: c.ID, Node: m.Name, Addr: m.Addr.Addr().String(), Shards: c.Shards, Port: int(c.Port),
 				Draining: c.Draining || !m.Eligible(), Drained: c.ServiceDrained() || !m.Eligible(),
 				State: decodeState(c), Owned: make([]api.Owned, len(c.Owned)),
 			}
 			for i, o := range c.Owned {
-				x.Owned[i] = api.Owned(o)
+				candidate.Owned[i] = api.Owned(o)
 			}
-			out.Candidates = append(out.Candidates, x)
+			out.Candidates = append(out.Candidates, candidate)
 		}
 	}
 	slices.SortFunc(out.Candidates, func(a, b api.Candidate) int {
@@ -42,19 +42,19 @@ func View(v *cluster.View, name string) api.Election {
 	return out
 }
 
-// placed is a candidate with its member.
-type placed struct {
+// memberCandidate is a candidate with its member.
+type memberCandidate struct {
 	cluster.Candidate
 	member *cluster.Member
 }
 
-// all returns the candidates of the members that have not left, by election.
-func all(v *cluster.View) map[string][]placed {
-	out := map[string][]placed{}
+// candidatesByElection returns the candidates of the members that have not left, by election.
+func candidatesByElection(v *cluster.View) map[string][]memberCandidate {
+	out := map[string][]memberCandidate{}
 	for i := range v.Members {
 		if m := &v.Members[i]; m.State != cluster.Left {
 			for _, c := range m.Candidates {
-				out[c.Election] = append(out[c.Election], placed{c, m})
+				out[c.Election] = append(out[c.Election], memberCandidate{c, m})
 			}
 		}
 	}
@@ -64,17 +64,17 @@ func all(v *cluster.View) map[string][]placed {
 // Sets returns the owners in all elections of v, a View of a Resolver, sorted by name.
 // Candidates of failed members own nothing, but keep their election in the list.
 func Sets(v *cluster.View) []api.ShardSet {
-	elections := all(v)
+	elections := candidatesByElection(v)
 	out := []api.ShardSet{}
 	for _, name := range slices.Sorted(maps.Keys(elections)) {
-		out = append(out, set(name, elections[name]))
+		out = append(out, shardSet(name, elections[name]))
 	}
 	return out
 }
 
-// agreed returns the number of shards that counts: that whose live candidates own the most,
+// agreedShardCount returns the number of shards that counts: that whose live candidates own the most,
 // and then that of the most candidates.
-func agreed(candidates []placed) (shards int) {
+func agreedShardCount(candidates []memberCandidate) (shards int) {
 	votes := map[int]int{}
 	for _, c := range candidates {
 		votes[c.Shards]++
@@ -85,8 +85,8 @@ func agreed(candidates []placed) (shards int) {
 	return slices.MaxFunc(slices.Sorted(maps.Keys(votes)), func(a, b int) int { return cmp.Compare(votes[a], votes[b]) })
 }
 
-func set(name string, candidates []placed) api.ShardSet {
-	shards := agreed(candidates)
+func shardSet(name string, candidates []memberCandidate) api.ShardSet {
+	shards := agreedShardCount(candidates)
 	out := api.ShardSet{Name: name, Shards: make([]api.Shard, max(shards, 1)), Hosts: []api.ShardHost{}, Unowned: []int{}, Conflicts: []api.ShardConflict{}}
 	for _, c := range candidates {
 		m := c.member

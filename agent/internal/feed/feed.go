@@ -25,20 +25,20 @@ var ErrClosed = errors.New("the feed is closed")
 // Feed is safe for use by many goroutines. It starts none.
 type Feed struct {
 	instance string
-	kept     int
+	capacity int
 	now      func() time.Time
 
 	mu     sync.Mutex
 	events []api.Event   // entries are never changed: readers share them without mu
 	seq    uint64        // of the last event
-	more   chan struct{} // closed and replaced when an event is added
+	added  chan struct{} // closed and replaced when an event is added
 	closed bool
 }
 
 // New returns an empty feed for the agent's instance. It keeps between 3/4*kept and kept
 // of the last events.
-func New(instance string, kept int, now func() time.Time) *Feed {
-	return &Feed{instance: instance, kept: kept, now: now, more: make(chan struct{})}
+func New(instance string, capacity int, now func() time.Time) *Feed {
+	return &Feed{instance: instance, capacity: capacity, now: now, added: make(chan struct{})}
 }
 
 // Add appends e, sets its id and, if it has none, its time, and wakes the readers. After
@@ -56,13 +56,13 @@ func (f *Feed) Add(e api.Event) {
 		e.At = f.now()
 	}
 	e.At = e.At.UTC()
-	if len(f.events) == f.kept {
+	if len(f.events) == f.capacity {
 		// Copy: readers may still use the old list.
-		f.events = append(make([]api.Event, 0, f.kept), f.events[(f.kept+3)/4:]...)
+		f.events = append(make([]api.Event, 0, f.capacity), f.events[(f.capacity+3)/4:]...)
 	}
 	f.events = append(f.events, e)
-	close(f.more)
-	f.more = make(chan struct{})
+	close(f.added)
+	f.added = make(chan struct{})
 }
 
 // Events returns the events after since, oldest first, and waits until there is one. If
@@ -74,19 +74,19 @@ func (f *Feed) Events(ctx context.Context, since api.EventID) ([]api.Event, erro
 		f.mu.Lock()
 		events := f.events
 		seq := f.seq
-		more := f.more
+		more := f.added
 		closed := f.closed
 		f.mu.Unlock()
-		before := seq - uint64(len(events)) // number of the last event that is no longer kept
+		lastDropped := seq - uint64(len(events)) // number of the last event that is no longer kept
 		switch {
-		case since.Instance != "" && since.Instance != f.instance, since.Seq > seq, since.Seq < before:
+		case since.Instance != "" && since.Instance != f.instance, since.Seq > seq, since.Seq < lastDropped:
 			reset := api.Event{
-				Seq: before, Instance: f.instance, Type: api.EventReset, At: f.now().UTC(),
+				Seq: lastDropped, Instance: f.instance, Type: api.EventReset, At: f.now().UTC(),
 				Text: "earlier events are lost, after a restart of the agent or too many events: fetch the present state again",
 			}
 			return slices.Concat([]api.Event{reset}, events), nil
 		case since.Seq < seq:
-			return slices.Clip(events[since.Seq-before:]), nil
+			return slices.Clip(events[since.Seq-lastDropped:]), nil
 		case closed:
 			return nil, ErrClosed
 		}
@@ -122,6 +122,6 @@ func (f *Feed) Close() {
 	defer f.mu.Unlock()
 	if !f.closed {
 		f.closed = true
-		close(f.more)
+		close(f.added)
 	}
 }

@@ -46,7 +46,7 @@ func Member(e cluster.Event) api.Event {
 		out.User = &api.UserEvent{ID: fmt.Sprintf("%s.%d", cmp.Or(e.Call.From, m.Instance), e.Call.Number), Name: e.Call.Name, Payload: e.Call.Payload, AgeMS: e.Call.Age.Milliseconds(), WaitMS: e.Call.WaitMS}
 		out.Text = strings.TrimSuffix(fmt.Sprintf("%s sent %s: %s", m.Name, e.Call.Name, e.Call.Payload), ": ")
 	default:
-		out.Changed, out.Text = changes(e.Before, m)
+		out.Changed, out.Text = describeChanges(e.Before, m)
 	}
 	return out
 }
@@ -54,54 +54,54 @@ func Member(e cluster.Event) api.Event {
 // maxChanges bounds how many changes the text of one event names.
 const maxChanges = 4
 
-// changes describes the differences between a, the old state of a member, and b, the new
+// describeChanges describes the differences between a, the old state of a member, and b, the new
 // one.
-func changes(a, b cluster.Member) (changed []api.Changed, text string) {
-	var told []string
-	part := func(c api.Changed, what ...string) {
+func describeChanges(before, after cluster.Member) (changed []api.Changed, text string) {
+	var phrases []string
+	add := func(c api.Changed, what ...string) {
 		if len(what) > 0 {
 			changed = append(changed, c)
-			told = append(told, what...)
+			phrases = append(phrases, what...)
 		}
 	}
-	was := a.Cause == cluster.CauseConflict
-	is := b.Cause == cluster.CauseConflict
-	if a.Shadowed != b.Shadowed || was != is {
+	wasConflict := before.Cause == cluster.CauseConflict
+	isConflict := after.Cause == cluster.CauseConflict
+	if before.Shadowed != after.Shadowed || wasConflict != isConflict {
 		now := "the only live peer of its name"
-		if is {
+		if isConflict {
 			now = "one of several live peers of its name"
 		}
-		part(api.ChangedConflict, now)
+		add(api.ChangedConflict, now)
 	}
-	if a.Draining != b.Draining || a.DrainReason != b.DrainReason {
+	if before.Draining != after.Draining || before.DrainReason != after.DrainReason {
 		now := "back in rotation"
-		if b.Draining {
-			now = describe.Drain("draining", b.DrainReason)
+		if after.Draining {
+			now = describe.Drain("draining", after.DrainReason)
 		}
-		part(api.ChangedDraining, now)
+		add(api.ChangedDraining, now)
 	}
-	if a.Addr != b.Addr {
-		part(api.ChangedAddr, fmt.Sprintf("address %s", b.Addr))
+	if before.Addr != after.Addr {
+		add(api.ChangedAddr, fmt.Sprintf("address %s", after.Addr))
 	}
-	if a.Version != b.Version {
-		part(api.ChangedVersion, "version "+b.Version)
+	if before.Version != after.Version {
+		add(api.ChangedVersion, "version "+after.Version)
 	}
-	part(api.ChangedTags, tagChanges(a.Tags, b.Tags)...)
-	part(api.ChangedServices, serviceChanges(a.Services, b.Services)...)
-	part(api.ChangedShards, append(claimsBeyond(b, a, "owns "), claimsBeyond(a, b, "gave up ")...)...)
-	if len(told) == 0 {
+	add(api.ChangedTags, tagChanges(before.Tags, after.Tags)...)
+	add(api.ChangedServices, serviceChanges(before.Services, after.Services)...)
+	add(api.ChangedShards, append(extraClaims(after, before, "owns "), extraClaims(before, after, "gave up ")...)...)
+	if len(phrases) == 0 {
 		return nil, ""
 	}
-	text = b.Name + " changed: " + strings.Join(told[:min(maxChanges, len(told))], ", ")
-	if more := len(told) - maxChanges; more > 0 {
+	text = after.Name + " changed: " + strings.Join(phrases[:min(maxChanges, len(phrases))], ", ")
+	if more := len(phrases) - maxChanges; more > 0 {
 		text += fmt.Sprintf(" and %d more", more)
 	}
 	return changed, text
 }
 
-// claimsBeyond names the claims that m has and other has not, each after verb. Those with a
+// extraClaims names the claims that m has and other has not, each after verb. Those with a
 // service are left to serviceChanges.
-func claimsBeyond(m, other cluster.Member, verb string) (out []string) {
+func extraClaims(m, other cluster.Member, verb string) (out []string) {
 	type claim struct {
 		election string
 		cluster.Claim

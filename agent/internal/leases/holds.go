@@ -15,9 +15,9 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// waitingEvery is how often a waiting client gets an event, even if nothing changed. It
+// waitingEventInterval is how often a waiting client gets an event, even if nothing changed. It
 // also detects clients that are gone.
-const waitingEvery = 15 * time.Second
+const waitingEventInterval = 15 * time.Second
 
 // hold takes the lock called name for an HTTP client and holds it until ctx, the context
 // of the client's connection, is done. It calls tell for every change of the place in the
@@ -28,64 +28,64 @@ const waitingEvery = 15 * time.Second
 // then the hold ends at the last expiry that was told, unless the client catches up.
 //
 // hold returns an error only if it did not get the lock.
-func (t *Table) hold(ctx context.Context, name string, q lockQuery, tell func(api.HoldEvent) error) error {
+func (t *Table) hold(ctx context.Context, name string, q lockQuery, send func(api.HoldEvent) error) error {
 	began := time.Now()
-	say := func(e api.HoldEvent) error {
+	emit := func(e api.HoldEvent) error {
 		e.ElapsedMS = time.Since(began).Milliseconds()
-		return tell(e)
+		return send(e)
 	}
 	u := t.user(ctx)
 	id, opts, err := t.newLease(u, q)
 	if err != nil {
 		return err
 	}
-	if err := t.enter(u, q.wait != 0); err != nil {
+	if err := t.beginRequest(u, q.wait != 0); err != nil {
 		return err
 	}
-	defer t.serving.Done()
-	l, err := t.wait(ctx, u, name, q, say, opts)
+	defer t.inFlight.Done()
+	l, err := t.waitWithEvents(ctx, u, name, q, emit, opts)
 	if err != nil {
 		return err
 	}
 	l.TopUp(ctx)
-	if err := t.admit(ctx, id, l, u, q); err != nil {
+	if err := t.addLease(ctx, id, l, u, q); err != nil {
 		return err
 	}
-	told := l.Deadline()
-	failure := ""
+	sentDeadline := l.Deadline()
+	sentReason := ""
 	if err = context.Cause(ctx); err == nil {
-		err = say(api.HoldEvent{Type: api.HoldAcquired, Fence: l.Fence(), Lease: id, TTLMS: q.ttl.Milliseconds(), ExpiresInMS: left(told), Resumable: q.resumable})
+		err = emit(api.HoldEvent{Type: api.HoldAcquired, Fence: l.Fence(), Lease: id, TTLMS: q.ttl.Milliseconds(), ExpiresInMS: millisUntil(sentDeadline), Resumable: q.resumable})
 	}
 	if err != nil {
 		_ = l.AtLeast(0) // the client never knew that it had the lock: release it at once
 	}
 	for err == nil {
-		next := time.NewTimer(untilRenewed(told, q.ttl))
+		next := time.NewTimer(untilRenewed(sentDeadline, q.ttl))
 		select {
 		case <-next.C:
-			until := l.Deadline()
-			why := ""
-			if !until.After(told) { // the client stops before the lock is lost, so it must know now
-				why = text.OneLine(l.RenewErr())
+			deadline := l.Deadline()
+			reason := ""
+			if !deadline.After(sentDeadline) { // the client stops before the lock is lost, so it must know now
+				reason = text.OneLine(l.RenewErr())
 			}
-			if until.After(told) || why != "" && why != failure {
-				if err = say(api.HoldEvent{Type: api.HoldHeld, ExpiresInMS: left(until), Reason: why}); err == nil {
-					told = until
-					failure = why
-				} else if errors.Is(err, syscall.EAGAIN) && time.Now().Before(told) {
+			if deadline.After(sentDeadline) || reason != "" && reason != sentReason {
+				if err = emit(api.HoldEvent{Type: api.HoldHeld, ExpiresInMS: millisUntil(deadline), Reason: reason}); err == nil {
+					sentDeadline = deadline
+					sentReason = reason
+				} else if errors.Is(err, syscall.EAGAIN) && time.Now().Before(sentDeadline) {
 					err = nil
 				}
 			}
 		case <-l.Context().Done():
-			_ = say(lastEvent(l, q.resumable))
+			_ = emit(finalEvent(l, q.resumable))
 			return nil
 		case <-t.stopped.Done():
 			if q.resumable && ctx.Err() == nil {
-				_ = say(detach(l))
+				_ = emit(detach(l))
 				return nil
 			}
-			if err = say(api.HoldEvent{Type: api.HoldLost, Reason: errLeaving.Error()}); err == nil {
-				err = errLeaving
+			if err = emit(api.HoldEvent{Type: api.HoldLost, Reason: errStopping.Error()}); err == nil {
+				err = errStopping
 				sleep(ctx, stopGrace) // the client closes its connection when its work has stopped
 			}
 		case <-ctx.Done():
@@ -93,19 +93,19 @@ func (t *Table) hold(ctx context.Context, name string, q lockQuery, tell func(ap
 		}
 		next.Stop()
 	}
-	silent := errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, syscall.EAGAIN)
+	unresponsive := errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, syscall.EAGAIN)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		// The client does not read, but it may still work: it knows that the lock is held
 		// until told.
-		t.outlast(l, told)
+		t.waitUntil(l, sentDeadline)
 	}
-	if silent {
+	if unresponsive {
 		t.logger.Warn("a hold ends, because its client does not answer", "lock", name, "fence", l.Fence())
 	}
-	if t.stopped.Err() != nil && (silent || ctx.Err() == nil) && time.Now().Before(told) {
+	if t.stopped.Err() != nil && (unresponsive || ctx.Err() == nil) && time.Now().Before(sentDeadline) {
 		l.Abandon() // the agent ends before the client has stopped its work
 	}
-	t.giveBack(l)
+	t.releaseQuietly(l)
 	return nil
 }
 
@@ -120,48 +120,48 @@ func untilRenewed(until time.Time, ttl time.Duration) time.Duration {
 	return max(time.Until(until)-ttl*2/3, 0) + max(ttl/50, 5*time.Millisecond)
 }
 
-// wait gets the lock like get. Meanwhile it reports the place in the queue, and why the
+// waitWithEvents gets the lock like get. Meanwhile it reports the place in the queue, and why the
 // lock cannot come: when these change, and every waitingEvery.
-func (t *Table) wait(ctx context.Context, u access.User, name string, q lockQuery, say func(api.HoldEvent) error, opts []lockclient.Option) (*lockclient.Lock, error) {
+func (t *Table) waitWithEvents(ctx context.Context, u access.User, name string, q lockQuery, emit func(api.HoldEvent) error, opts []lockclient.Option) (*lockclient.Lock, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var mu sync.Mutex
-	var place api.HoldEvent // the last event about the queue; without a Type before and after
-	var again *time.Timer
-	tell := func() { // the caller holds mu
-		if place.Type == "" {
+	var status api.HoldEvent // the last event about the queue; without a Type before and after
+	var repeat *time.Timer
+	emitStatus := func() { // the caller holds mu
+		if status.Type == "" {
 			return
 		}
-		if err := say(place); err != nil {
+		if err := emit(status); err != nil {
 			cancel(err)
 		}
-		again.Reset(waitingEvery)
+		repeat.Reset(waitingEventInterval)
 	}
 	mu.Lock()
-	again = time.AfterFunc(waitingEvery, func() {
+	repeat = time.AfterFunc(waitingEventInterval, func() {
 		mu.Lock()
 		defer mu.Unlock()
-		tell()
+		emitStatus()
 	})
 	mu.Unlock()
 	opts = append(opts, lockclient.OnWait(func(w lockclient.Waiting) {
 		mu.Lock()
 		defer mu.Unlock()
-		place.Type, place.Position, place.Holder = api.HoldWaiting, w.Position, lockinfo.Holder(w.Holder)
-		tell()
+		status.Type, status.Position, status.Holder = api.HoldWaiting, w.Position, lockinfo.Holder(w.Holder)
+		emitStatus()
 	}), lockclient.OnRetry(func(err error) {
 		mu.Lock()
 		defer mu.Unlock()
-		place.Type, place.Reason = api.HoldWaiting, text.OneLine(err)
-		tell()
+		status.Type, status.Reason = api.HoldWaiting, text.OneLine(err)
+		emitStatus()
 	}))
-	l, err := t.get(ctx, u, name, q, opts...)
+	l, err := t.getLock(ctx, u, name, q, opts...)
 	mu.Lock()
 	defer mu.Unlock()
-	place.Type = ""
-	again.Stop()
+	status.Type = ""
+	repeat.Stop()
 	if err == nil && ctx.Err() != nil {
-		t.giveBack(l) // the client had gone before it got the lock
+		t.releaseQuietly(l) // the client had gone before it got the lock
 		err = context.Cause(ctx)
 	}
 	return l, err
@@ -177,8 +177,8 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// outlast waits until at, until l is lost or until the agent stops.
-func (t *Table) outlast(l *lockclient.Lock, at time.Time) {
+// waitUntil waits until at, until l is lost or until the agent stops.
+func (t *Table) waitUntil(l *lockclient.Lock, at time.Time) {
 	ctx, cancel := context.WithDeadline(t.stopped, at)
 	defer cancel()
 	select {
@@ -187,5 +187,5 @@ func (t *Table) outlast(l *lockclient.Lock, at time.Time) {
 	}
 }
 
-// left returns the time until t in milliseconds, at least 0.
-func left(t time.Time) int64 { return max(time.Until(t), 0).Milliseconds() }
+// millisUntil returns the time until t in milliseconds, at least 0.
+func millisUntil(t time.Time) int64 { return max(time.Until(t), 0).Milliseconds() }

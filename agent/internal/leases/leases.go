@@ -58,20 +58,20 @@ type Table struct {
 	rand    io.Reader
 	observe func(result string, took time.Duration) // Config.Observe
 
-	stopped context.Context // done when Close begins
-	stop    context.CancelFunc
-	serving sync.WaitGroup // added to with mu held
-	finding sync.Map       // by id, a channel that is closed when findOrResume has returned
+	stopped  context.Context // done when Close begins
+	stop     context.CancelFunc
+	inFlight sync.WaitGroup // added to with mu held
+	lookups  sync.Map       // by id, a channel that is closed when findOrResume has returned
 
-	mu     sync.Mutex
-	live   map[string]*held  // by id
-	ended  map[string]ending // by id
-	oldest []string          // the ids in ended, oldest first
-	closed bool
+	mu         sync.Mutex
+	live       map[string]*liveLease // by id
+	ended      map[string]endedLease // by id
+	endedOrder []string              // the ids in ended, oldest first
+	closed     bool
 }
 
-// held is the lock of a live lease.
-type held struct {
+// liveLease is the lock of a live lease.
+type liveLease struct {
 	*lockclient.Lock
 	user    access.User
 	ttl     time.Duration
@@ -81,8 +81,8 @@ type held struct {
 	endWait atomic.Pointer[context.CancelFunc] // of the latest awaitRenewal
 }
 
-// ending is how a lease ended. A nil err means that its client released it.
-type ending struct {
+// endedLease is how a lease ended. A nil err means that its client released it.
+type endedLease struct {
 	name  string
 	fence uint64
 	err   error
@@ -109,14 +109,14 @@ func New(cfg Config) *Table {
 	t := &Table{
 		locks: cfg.Locks, logger: cfg.Logger, user: cfg.User,
 		waiters: access.NewPool(cfg.Waiters), holders: access.NewPool(maxLeases), rand: cfg.Rand, observe: cfg.Observe,
-		live: map[string]*held{}, ended: map[string]ending{},
+		live: map[string]*liveLease{}, ended: map[string]endedLease{},
 	}
 	t.stopped, t.stop = context.WithCancel(context.Background())
 	return t
 }
 
-// errLeaving ends the holds and waits when the agent stops.
-var errLeaving = errors.New("the agent is stopping")
+// errStopping ends the holds and waits when the agent stops.
+var errStopping = errors.New("the agent is stopping")
 
 // closeTimeout is how long Close waits for clients.
 const closeTimeout = stopGrace + 200*time.Millisecond
@@ -129,31 +129,31 @@ func (t *Table) Close() {
 	t.closed = true
 	t.mu.Unlock()
 	t.stop()
-	told := make(chan struct{})
+	drained := make(chan struct{})
 	go func() {
-		t.serving.Wait()
-		close(told)
+		t.inFlight.Wait()
+		close(drained)
 	}()
 	timer := time.NewTimer(closeTimeout)
 	defer timer.Stop()
 	select {
-	case <-told:
+	case <-drained:
 	case <-timer.C:
 	}
 	t.mu.Lock()
-	left := slices.Collect(maps.Values(t.live))
+	remaining := slices.Collect(maps.Values(t.live))
 	t.mu.Unlock()
 	var all sync.WaitGroup
-	for _, l := range left {
+	for _, l := range remaining {
 		all.Go(l.Abandon) // each may wait for Redis
 	}
 	all.Wait()
 }
 
-// enter admits u's request for a lock, or returns a problem if the limits are reached. waits
+// beginRequest admits u's request for a lock, or returns a problem if the limits are reached. waits
 // says whether the request waits for the lock; then it must give back u's place in t.waiters.
 // Close waits until the caller calls t.serving.Done.
-func (t *Table) enter(u access.User, waits bool) error {
+func (t *Table) beginRequest(u access.User, waits bool) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
@@ -166,7 +166,7 @@ func (t *Table) enter(u access.User, waits bool) error {
 		return api.KindTooManyLeases.Problem(fmt.Sprintf("%d clients wait for a lock through this agent already", t.waiters.Taken()),
 			"use wait_ms 0, which does not wait, or raise http.lock_waiters in the agent's settings")
 	}
-	t.serving.Add(1)
+	t.inFlight.Add(1)
 	return nil
 }
 
@@ -175,7 +175,7 @@ func (t *Table) delayClose() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.closed {
-		t.serving.Add(1)
+		t.inFlight.Add(1)
 	}
 	return !t.closed
 }
@@ -203,29 +203,29 @@ func (t *Table) acquire(ctx context.Context, name string, q lockQuery) (api.Leas
 	if err != nil {
 		return api.Lease{}, err
 	}
-	if err := t.enter(u, q.wait != 0); err != nil {
+	if err := t.beginRequest(u, q.wait != 0); err != nil {
 		return api.Lease{}, err
 	}
-	defer t.serving.Done()
-	l, err := t.get(ctx, u, name, q, opts...)
+	defer t.inFlight.Done()
+	l, err := t.getLock(ctx, u, name, q, opts...)
 	if err != nil {
 		return api.Lease{}, err
 	}
 	l.DisableAutoRenew()
 	l.TopUp(ctx)
-	if err := t.admit(ctx, id, l, u, q); err != nil {
+	if err := t.addLease(ctx, id, l, u, q); err != nil {
 		return api.Lease{}, err
 	}
-	return lease(id, l, q.ttl, began), nil
+	return toAPILease(id, l, q.ttl, began), nil
 }
 
-// admit adds l, the lock that u's request q asked for, to the live leases as id.
+// addLease adds l, the lock that u's request q asked for, to the live leases as id.
 // If it cannot, or the client is gone, it releases l.
-func (t *Table) admit(ctx context.Context, id string, l *lockclient.Lock, u access.User, q lockQuery) (err error) {
+func (t *Table) addLease(ctx context.Context, id string, l *lockclient.Lock, u access.User, q lockQuery) (err error) {
 	defer func() {
 		if err != nil {
 			_ = l.AtLeast(0) // no work has begun
-			t.giveBack(l)
+			t.releaseQuietly(l)
 		}
 	}()
 	if ctx.Err() != nil {
@@ -233,19 +233,19 @@ func (t *Table) admit(ctx context.Context, id string, l *lockclient.Lock, u acce
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, redisTimeout, errSlowRedis)
 	defer cancel()
-	if err := cmp.Or(keep(ctx, l, q.atLeast), l.Err()); err != nil {
+	if err := cmp.Or(setAtLeast(ctx, l, q.atLeast), l.Err()); err != nil {
 		return lockError(l.Name(), err)
 	}
-	h := &held{Lock: l, user: u, ttl: q.ttl, shared: q.sharing != nil, unwatch: func() {}}
+	h := &liveLease{Lock: l, user: u, ttl: q.ttl, shared: q.sharing != nil, unwatch: func() {}}
 	if q.process != 0 {
-		h.unwatch = onExit(q.process, func() { t.giveBack(l) })
+		h.unwatch = onExit(q.process, func() { t.releaseQuietly(l) })
 	}
 	t.add(id, h)
 	return nil
 }
 
 // add makes h the live lease id until its lock ends.
-func (t *Table) add(id string, h *held) {
+func (t *Table) add(id string, h *liveLease) {
 	t.mu.Lock()
 	t.live[id] = h
 	t.mu.Unlock()
@@ -253,8 +253,8 @@ func (t *Table) add(id string, h *held) {
 	context.AfterFunc(h.Context(), func() { t.end(id, context.Cause(h.Context())) })
 }
 
-// keep is l.AtLeast, but waits for Redis only until ctx is done. The attempts end with l.
-func keep(ctx context.Context, l *lockclient.Lock, d time.Duration) error {
+// setAtLeast is l.AtLeast, but waits for Redis only until ctx is done. The attempts end with l.
+func setAtLeast(ctx context.Context, l *lockclient.Lock, d time.Duration) error {
 	if d == 0 {
 		_ = l.AtLeast(0) // sends no request, and fails only for a shared lock, which is never kept
 		return nil
@@ -288,33 +288,33 @@ func (t *Table) end(id string, cause error) {
 	delete(t.live, id)
 	t.holders.Give(l.user)
 	l.unwatch()
-	if len(t.oldest) == maxEnded {
-		delete(t.ended, t.oldest[0])
-		t.oldest = slices.Delete(t.oldest, 0, 1)
+	if len(t.endedOrder) == maxEnded {
+		delete(t.ended, t.endedOrder[0])
+		t.endedOrder = slices.Delete(t.endedOrder, 0, 1)
 	}
-	t.oldest = append(t.oldest, id)
-	t.ended[id] = ending{name: l.Name(), fence: l.Fence(), err: cause}
+	t.endedOrder = append(t.endedOrder, id)
+	t.ended[id] = endedLease{name: l.Name(), fence: l.Fence(), err: cause}
 }
 
 // find returns the live lease that r names. If it has ended, find returns nil and how it
 // ended. If it is unknown, or r is invalid, find returns a problem.
-func (t *Table) find(name string, r api.LeaseRequest) (*held, ending, error) {
-	atLeast, err := readAtLeast(r.AtLeastMS)
+func (t *Table) find(name string, r api.LeaseRequest) (*liveLease, endedLease, error) {
+	atLeast, err := parseAtLeast(r.AtLeastMS)
 	if err != nil {
-		return nil, ending{}, err
+		return nil, endedLease{}, err
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if l := t.live[r.Lease]; l != nil && l.Name() == name {
 		if l.shared && atLeast > 0 {
-			return nil, ending{}, sharedAtLeastProblem()
+			return nil, endedLease{}, sharedAtLeastProblem()
 		}
-		return l, ending{}, nil
+		return l, endedLease{}, nil
 	}
 	if e, ok := t.ended[r.Lease]; ok && e.name == name {
 		return nil, e, nil
 	}
-	return nil, ending{}, api.KindNoLease.Problem(fmt.Sprintf("this agent has no such lease of lock %q", name),
+	return nil, endedLease{}, api.KindNoLease.Problem(fmt.Sprintf("this agent has no such lease of lock %q", name),
 		"send the lease to the agent that it came from, with the same lock name; an agent that stops forgets its leases unless they are resumable, and their locks expire")
 }
 
@@ -325,7 +325,7 @@ func (t *Table) renew(ctx context.Context, name string, r api.LeaseRequest) (api
 		if !t.delayClose() {
 			return api.Lease{}, stoppingProblem()
 		}
-		defer t.serving.Done()
+		defer t.inFlight.Done()
 	}
 	l, e, resumed, err := t.findOrResume(ctx, name, r)
 	switch {
@@ -342,7 +342,7 @@ func (t *Table) renew(ctx context.Context, name string, r api.LeaseRequest) (api
 	ctx, cancel := context.WithTimeoutCause(ctx, redisTimeout, errSlowRedis)
 	defer cancel()
 	if r.AtLeastMS != nil {
-		err = keep(ctx, l.Lock, time.Duration(*r.AtLeastMS)*time.Millisecond)
+		err = setAtLeast(ctx, l.Lock, time.Duration(*r.AtLeastMS)*time.Millisecond)
 	}
 	if err == nil && !resumed { // Resume has renewed it
 		err = l.Renew(ctx)
@@ -350,7 +350,7 @@ func (t *Table) renew(ctx context.Context, name string, r api.LeaseRequest) (api
 	if err != nil {
 		return api.Lease{}, lockError(name, err)
 	}
-	return lease(r.Lease, l.Lock, l.ttl, began), nil
+	return toAPILease(r.Lease, l.Lock, l.ttl, began), nil
 }
 
 // errSlowRedis is the cause of a call that exceeded redisTimeout.
@@ -370,7 +370,7 @@ func (t *Table) release(ctx context.Context, name string, r api.LeaseRequest) (a
 	ctx, cancel := context.WithTimeoutCause(ctx, redisTimeout, errSlowRedis)
 	defer cancel()
 	if r.AtLeastMS != nil {
-		_ = keep(ctx, l.Lock, time.Duration(*r.AtLeastMS)*time.Millisecond) // the release stores it too
+		_ = setAtLeast(ctx, l.Lock, time.Duration(*r.AtLeastMS)*time.Millisecond) // the release stores it too
 	}
 	err = l.Release(ctx)
 	if resumable(r.Lease) && errors.Is(err, lockclient.ErrClosed) {
@@ -388,31 +388,31 @@ func (t *Table) release(ctx context.Context, name string, r api.LeaseRequest) (a
 	return api.Released{Name: name, Fence: l.Fence()}, nil
 }
 
-// giveBack releases l for a client that is gone. It waits at most redisTimeout: a lock
+// releaseQuietly releases l for a client that is gone. It waits at most redisTimeout: a lock
 // that is not released expires.
-func (t *Table) giveBack(l *lockclient.Lock) {
+func (t *Table) releaseQuietly(l *lockclient.Lock) {
 	ctx, cancel := context.WithTimeout(context.Background(), redisTimeout)
 	defer cancel()
 	_ = l.Release(ctx)
 }
 
-// get gets a lock, waits for it as q says, and measures the time. The caller has called
+// getLock gets a lock, waits for it as q says, and measures the time. The caller has called
 // enter for u.
-func (t *Table) get(ctx context.Context, u access.User, name string, q lockQuery, opts ...lockclient.Option) (*lockclient.Lock, error) {
+func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockQuery, opts ...lockclient.Option) (*lockclient.Lock, error) {
 	if q.wait != 0 {
 		defer t.waiters.Give(u)
 	}
 	began := time.Now()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(t.stopped, func() { cancel(errLeaving) })()
+	defer context.AfterFunc(t.stopped, func() { cancel(errStopping) })()
 	opts = append(opts, lockclient.WithTTL(q.ttl), lockclient.WithCommand(q.command), lockclient.WithPID(q.pid), lockclient.Via(string(api.ViaAgent)))
-	l, err := t.obtain(ctx, name, q.wait, append(opts, q.sharing...))
+	l, err := t.acquireWithin(ctx, name, q.wait, append(opts, q.sharing...))
 	if result := resultOf(err); result != "" {
 		t.observe(result, time.Since(began))
 	}
 	if held, ok := errors.AsType[*lockclient.HeldError](err); ok && q.wait > 0 {
-		return nil, timeUpProblem(name, q.wait, held)
+		return nil, waitTimeoutProblem(name, q.wait, held)
 	}
 	if err != nil {
 		return nil, lockError(name, err)
@@ -420,38 +420,38 @@ func (t *Table) get(ctx context.Context, u access.User, name string, q lockQuery
 	return l, nil
 }
 
-// obtain waits for a lock as long as wait, or without a limit if that is negative. If Redis
+// acquireWithin waits for a lock as long as wait, or without a limit if that is negative. If Redis
 // may take longer to answer, it first tries without waiting, so that a free lock is obtained.
 // A try after the wait could find the lock held by the request that has just given up.
-func (t *Table) obtain(ctx context.Context, name string, wait time.Duration, opts []lockclient.Option) (*lockclient.Lock, error) {
+func (t *Table) acquireWithin(ctx context.Context, name string, wait time.Duration, opts []lockclient.Option) (*lockclient.Lock, error) {
 	if wait < 0 {
 		return t.locks.Acquire(ctx, name, opts...)
 	}
-	waiting, cancel := context.WithTimeoutCause(ctx, wait, errTimeUp)
+	waitCtx, cancel := context.WithTimeoutCause(ctx, wait, errWaitTimeout)
 	defer cancel()
-	var tried error
+	var tryErr error
 	if wait < tryTimeout {
-		trying, cancel := context.WithTimeoutCause(ctx, tryTimeout, errTimeUp)
+		tryCtx, cancel := context.WithTimeoutCause(ctx, tryTimeout, errWaitTimeout)
 		defer cancel()
-		l, err := t.locks.TryAcquire(trying, name, opts...)
+		l, err := t.locks.TryAcquire(tryCtx, name, opts...)
 		// A refusal may pass during the wait. A request that was cut may have got the lock.
 		u, ok := errors.AsType[*lockclient.UnavailableError](err)
-		refused := ok && u.Cause != lockclient.CauseCut && waiting.Err() == nil
-		if tried = err; !refused && !errors.Is(err, lockclient.ErrHeld) {
+		refused := ok && u.Cause != lockclient.CauseCut && waitCtx.Err() == nil
+		if tryErr = err; !refused && !errors.Is(err, lockclient.ErrHeld) {
 			return l, err
 		}
 	}
-	l, err := t.locks.Acquire(waiting, name, opts...)
-	if tried != nil && errors.Is(err, errTimeUp) && !errors.Is(err, lockclient.ErrHeld) {
-		return nil, tried
+	l, err := t.locks.Acquire(waitCtx, name, opts...)
+	if tryErr != nil && errors.Is(err, errWaitTimeout) && !errors.Is(err, lockclient.ErrHeld) {
+		return nil, tryErr
 	}
 	return l, err
 }
 
-// errTimeUp is the cause of a wait that exceeded the client's wait_ms.
-var errTimeUp = errors.New("the wait is over")
+// errWaitTimeout is the cause of a wait that exceeded the client's wait_ms.
+var errWaitTimeout = errors.New("the wait is over")
 
-func lease(id string, l *lockclient.Lock, ttl time.Duration, began time.Time) api.Lease {
+func toAPILease(id string, l *lockclient.Lock, ttl time.Duration, began time.Time) api.Lease {
 	now := time.Now()
 	return api.Lease{
 		Schema: api.SchemaLease, Name: l.Name(), Lease: id, Fence: l.Fence(), TTLMS: ttl.Milliseconds(),

@@ -121,7 +121,7 @@ func (b *buffered) Close() error {
 // ask reads a request as it comes over HTTP.
 func ask(t testing.TB, ttl, wait int64) lockQuery {
 	t.Helper()
-	q, err := readLockRequest(api.LockRequest{TTLMS: new(ttl), WaitMS: new(wait), Command: "backup", PID: 42}, 0)
+	q, err := parseLockRequest(api.LockRequest{TTLMS: new(ttl), WaitMS: new(wait), Command: "backup", PID: 42}, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -326,7 +326,7 @@ func TestLeasesAreBounded(t *testing.T) {
 		if len(w.table.live) != 0 {
 			t.Errorf("%d leases live after their time", len(w.table.live))
 		}
-		if len(w.table.ended) != maxEnded || len(w.table.oldest) != maxEnded {
+		if len(w.table.ended) != maxEnded || len(w.table.endedOrder) != maxEnded {
 			t.Errorf("%d ends remembered, want %d", len(w.table.ended), maxEnded)
 		}
 		_, err = w.table.renew(ctx, "lock9", api.LeaseRequest{Lease: all[9].Lease})
@@ -508,16 +508,16 @@ func TestLeaseRequests(t *testing.T) {
 			{api.LockRequest{AtLeastMS: new(int64(604800001))}, "a week"},
 			{api.LockRequest{PID: -1}, "not a process"},
 		} {
-			_, err := readLockRequest(c.r, 0)
+			_, err := parseLockRequest(c.r, 0)
 			wantProblem(t, fmt.Sprintf("%+v", c.r), err, 400, api.KindBadRequest, c.says)
 		}
-		q, err := readLockRequest(api.LockRequest{}, forever)
+		q, err := parseLockRequest(api.LockRequest{}, forever)
 		if err != nil || q.ttl != 15*time.Second || q.wait != forever || q.command == "" {
 			t.Errorf("an empty one: %+v, %v", q, err)
 		}
 		// `peer lock` sends any --wait, and the name of any COMMAND.
 		long := strings.Repeat("x", 63)
-		q, err = readLockRequest(api.LockRequest{WaitMS: new(int64(9999 * 3600 * 1000)), Command: "\n" + long + "üü"}, forever)
+		q, err = parseLockRequest(api.LockRequest{WaitMS: new(int64(9999 * 3600 * 1000)), Command: "\n" + long + "üü"}, forever)
 		if err != nil || q.wait != 9999*time.Hour || q.command != long {
 			t.Errorf("a long one: %+v, %v", q, err)
 		}

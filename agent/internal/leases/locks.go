@@ -52,7 +52,7 @@ func (t *Table) AcquireLock(ctx context.Context, name string, r api.LockRequest)
 	if t == nil {
 		return api.Lease{}, noRedisProblem()
 	}
-	q, err := readLockRequest(r, 0)
+	q, err := parseLockRequest(r, 0)
 	if err != nil {
 		return api.Lease{}, err
 	}
@@ -88,18 +88,18 @@ func (t *Table) ReleaseLock(ctx context.Context, name string, r api.LeaseRequest
 }
 
 // HoldLock holds a lock until ctx is done, and calls tell for each event; see hold.
-func (t *Table) HoldLock(ctx context.Context, name string, r api.LockRequest, tell func(api.HoldEvent) error) error {
+func (t *Table) HoldLock(ctx context.Context, name string, r api.LockRequest, send func(api.HoldEvent) error) error {
 	if t == nil {
 		return noRedisProblem()
 	}
-	q, err := readLockRequest(r, forever)
+	q, err := parseLockRequest(r, forever)
 	if err != nil {
 		return err
 	}
 	if err := t.authorize(ctx, name); err != nil {
 		return err
 	}
-	return t.hold(ctx, name, q, tell)
+	return t.hold(ctx, name, q, send)
 }
 
 // ForceReleaseLock releases a lock whoever holds it.

@@ -36,7 +36,7 @@ func lockError(name string, err error) error {
 		return out
 	case errors.Is(err, lockclient.ErrNotHeld):
 		return api.KindNoLock.Problem(fmt.Sprintf("nobody holds lock %q", name), "see /v1/locks for those in use")
-	case errors.Is(err, errLeaving), errors.Is(err, lockclient.ErrClosed):
+	case errors.Is(err, errStopping), errors.Is(err, lockclient.ErrClosed):
 		return stoppingProblem()
 	case errors.Is(err, lockclient.ErrLost), errors.Is(err, lockclient.ErrReleased):
 		return lostProblem(name, err)
@@ -84,7 +84,7 @@ func lostReason(err error) string {
 	return text.OneLine(lost.Reason)
 }
 
-func timeUpProblem(name string, wait time.Duration, held *lockclient.HeldError) error {
+func waitTimeoutProblem(name string, wait time.Duration, held *lockclient.HeldError) error {
 	text := fmt.Sprintf("lock %q was not obtained in %v", name, wait)
 	p := api.KindLockHeld.Problem(text, "wait longer with wait_ms, or with …/hold")
 	if p.Holder = lockinfo.Holder(held.Holder); p.Holder != nil {

@@ -20,9 +20,9 @@ import (
 // resumablePrefix begins the id of a resumable lease. It is no hexadecimal digit.
 const resumablePrefix = "r"
 
-// lastRenewal bounds the renewal of a resumable hold when the agent stops. It is well within
+// finalRenewalTimeout bounds the renewal of a resumable hold when the agent stops. It is well within
 // closeTimeout.
-const lastRenewal = time.Second
+const finalRenewalTimeout = time.Second
 
 func resumable(id string) bool { return strings.HasPrefix(id, resumablePrefix) }
 
@@ -30,14 +30,14 @@ func resumable(id string) bool { return strings.HasPrefix(id, resumablePrefix) }
 func secretOf(id string, u access.User) string { return fmt.Sprintf("%d/%s", u.UID, id) }
 
 // findOrResume is find, but asks Redis for a resumable lease that an earlier agent has granted.
-func (t *Table) findOrResume(ctx context.Context, name string, r api.LeaseRequest) (l *held, e ending, resumed bool, err error) {
+func (t *Table) findOrResume(ctx context.Context, name string, r api.LeaseRequest) (l *liveLease, e endedLease, resumed bool, err error) {
 	if !resumable(r.Lease) {
 		l, e, err = t.find(name, r)
 		return l, e, false, err
 	}
-	done, err := t.takeTurn(ctx, r.Lease)
+	done, err := t.lockLeaseID(ctx, r.Lease)
 	if err != nil {
-		return nil, ending{}, false, lockError(name, err)
+		return nil, endedLease{}, false, lockError(name, err)
 	}
 	defer done()
 	u := t.user(ctx)
@@ -46,25 +46,25 @@ func (t *Table) findOrResume(ctx context.Context, name string, r api.LeaseReques
 	unknown := refused && p.Kind() == api.KindNoLease
 	switch {
 	case l != nil && l.user.UID != u.UID:
-		return nil, ending{}, false, notResumedProblem(name)
+		return nil, endedLease{}, false, notResumedProblem(name)
 	case !unknown && !errors.Is(e.err, lockclient.ErrClosed):
 		return l, e, false, err
 	}
 	if err := t.resume(ctx, name, r.Lease, u); err != nil {
-		return nil, ending{}, false, err
+		return nil, endedLease{}, false, err
 	}
 	l, e, err = t.find(name, r)
 	return l, e, true, err
 }
 
-// takeTurn waits until no other request looks for the lease id, so that it is resumed only once.
-func (t *Table) takeTurn(ctx context.Context, id string) (done func(), err error) {
+// lockLeaseID waits until no other request looks for the lease id, so that it is resumed only once.
+func (t *Table) lockLeaseID(ctx context.Context, id string) (done func(), err error) {
 	mine := make(chan struct{})
 	for {
-		other, taken := t.finding.LoadOrStore(id, mine)
+		other, taken := t.lookups.LoadOrStore(id, mine)
 		if !taken {
 			return func() {
-				t.finding.Delete(id)
+				t.lookups.Delete(id)
 				close(mine)
 			}, nil
 		}
@@ -78,10 +78,10 @@ func (t *Table) takeTurn(ctx context.Context, id string) (done func(), err error
 
 // resume makes the lease id of u live, if Redis still has its hold.
 func (t *Table) resume(ctx context.Context, name, id string, u access.User) error {
-	if err := t.enter(u, false); err != nil {
+	if err := t.beginRequest(u, false); err != nil {
 		return err
 	}
-	defer t.serving.Done()
+	defer t.inFlight.Done()
 	ctx, cancel := context.WithTimeoutCause(ctx, redisTimeout, errSlowRedis)
 	defer cancel()
 	l, err := t.locks.Resume(ctx, name, secretOf(id, u))
@@ -93,7 +93,7 @@ func (t *Table) resume(ctx context.Context, name, id string, u access.User) erro
 	}
 	l.DisableAutoRenew()
 	shared := l.AtLeast(0) != nil // sends no request, and fails only for a shared lock
-	t.add(id, &held{Lock: l, user: u, ttl: l.TTL(), shared: shared, unwatch: func() {}})
+	t.add(id, &liveLease{Lock: l, user: u, ttl: l.TTL(), shared: shared, unwatch: func() {}})
 	t.logger.Debug("lease resumed", "lock", name, "fence", l.Fence())
 	return nil
 }
@@ -105,7 +105,7 @@ func notResumedProblem(name string) error {
 
 // awaitRenewal returns when a third of l's time to live has passed, l has ended, or the agent
 // stops. A later call for l ends the wait too, so that each lease keeps only one connection.
-func (t *Table) awaitRenewal(ctx context.Context, l *held) {
+func (t *Table) awaitRenewal(ctx context.Context, l *liveLease) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if earlier := l.endWait.Swap(&cancel); earlier != nil {
@@ -119,21 +119,21 @@ func (t *Table) awaitRenewal(ctx context.Context, l *held) {
 // detach leaves the resumable hold l in Redis for the next agent, and returns the last event for
 // its client. It renews l first, so that the restart may take a whole time to live.
 func detach(l *lockclient.Lock) api.HoldEvent {
-	ctx, cancel := context.WithTimeout(context.Background(), lastRenewal)
+	ctx, cancel := context.WithTimeout(context.Background(), finalRenewalTimeout)
 	defer cancel()
 	_ = l.Renew(ctx) // otherwise the deadline stays
 	l.Abandon()
-	return lastEvent(l, true)
+	return finalEvent(l, true)
 }
 
-// lastEvent says how the hold l has ended at this agent.
-func lastEvent(l *lockclient.Lock, resumable bool) api.HoldEvent {
+// finalEvent says how the hold l has ended at this agent.
+func finalEvent(l *lockclient.Lock, resumable bool) api.HoldEvent {
 	cause := l.Err()
 	switch {
 	case errors.Is(cause, lockclient.ErrReleased):
 		return api.HoldEvent{Type: api.HoldReleased}
 	case resumable && errors.Is(cause, lockclient.ErrClosed):
-		return api.HoldEvent{Type: api.HoldDetached, ExpiresInMS: left(l.Deadline())}
+		return api.HoldEvent{Type: api.HoldDetached, ExpiresInMS: millisUntil(l.Deadline())}
 	}
 	return api.HoldEvent{Type: api.HoldLost, Reason: lostReason(cause)}
 }

@@ -33,9 +33,9 @@ type lockQuery struct {
 	resumable bool
 }
 
-// readLockRequest validates r. wait applies if r has no WaitMS.
-func readLockRequest(r api.LockRequest, wait time.Duration) (lockQuery, error) {
-	q := lockQuery{ttl: lockclient.DefaultTTL, wait: wait, command: cmp.Or(shownCommand(r.Command), "http"), pid: r.PID, process: r.Process}
+// parseLockRequest validates r. wait applies if r has no WaitMS.
+func parseLockRequest(r api.LockRequest, wait time.Duration) (lockQuery, error) {
+	q := lockQuery{ttl: lockclient.DefaultTTL, wait: wait, command: cmp.Or(sanitizeCommand(r.Command), "http"), pid: r.PID, process: r.Process}
 	q.resumable = r.Resumable
 	if r.TTLMS != nil {
 		low := lockclient.MinTTL.Milliseconds()
@@ -53,7 +53,7 @@ func readLockRequest(r api.LockRequest, wait time.Duration) (lockQuery, error) {
 		q.wait = time.Duration(*r.WaitMS) * time.Millisecond
 	}
 	var err error
-	if q.atLeast, err = readAtLeast(r.AtLeastMS); err != nil {
+	if q.atLeast, err = parseAtLeast(r.AtLeastMS); err != nil {
 		return q, err
 	}
 	slots := *cmp.Or(r.Slots, new(0))
@@ -74,9 +74,9 @@ func sharedAtLeastProblem() error {
 	return badLockRequest("leave out at_least_ms, or slots and shared", "only an exclusive lock can be kept after its holder has ended")
 }
 
-// shownCommand returns the beginning of a command's name without control characters. A
+// sanitizeCommand returns the beginning of a command's name without control characters. A
 // name that is only shown is no reason to refuse a lock.
-func shownCommand(name string) string {
+func sanitizeCommand(name string) string {
 	name = strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return -1
@@ -86,8 +86,8 @@ func shownCommand(name string) string {
 	return strings.ToValidUTF8(name[:min(len(name), maxCommand)], "")
 }
 
-// readAtLeast validates at_least_ms, which may be missing.
-func readAtLeast(ms *int64) (time.Duration, error) {
+// parseAtLeast validates at_least_ms, which may be missing.
+func parseAtLeast(ms *int64) (time.Duration, error) {
 	if ms == nil {
 		return 0, nil
 	}
