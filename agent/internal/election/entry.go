@@ -1,8 +1,10 @@
-// Package election has an agent's rules for leaders and shards: what a host announces for its
-// candidates, which of two claims to a shard counts, and who owns what.
+// Package election implements the agent's part of leader election and sharding: it
+// builds the announcement for the host's candidates, resolves conflicting claims to a
+// shard, and lists the owners.
 //
-// It takes no lock and assigns no shard. Candidates do both, and say what they own, which their
-// agent verifies in Redis. All that is shown here is as old as gossip makes it, and only the fence proves ownership.
+// It takes no locks and assigns no shards. Candidates do both and report the shards
+// that they own as claims, which their agent verifies in Redis. The views here lag by
+// the gossip delay, and only the fence (the lock's fencing token) proves ownership.
 package election
 
 import (
@@ -21,16 +23,16 @@ import (
 	"github.com/peerhq/peer/internal/checks"
 )
 
-// Entry is a candidate of this host. Only what it owns and its state change.
+// Entry is a candidate of this host. Only its claims and its state change after creation.
 type Entry struct {
 	cluster.Candidate      // without Owned, Draining and State
-	Owner             *int // the user who may change it; nil: everybody
-	// Verifier says which claims are announced. nil: all.
+	Owner             *int // the uid that may change the entry; nil means any caller
+	// Verifier decides which claims are announced. If it is nil, all are.
 	Verifier *Verifier
 
 	tags          []string
-	check         *checks.WorkerURL                 // nil without one
-	checkInterval time.Duration                     // 0: the default
+	check         *checks.WorkerURL                 // nil if the instances have no health check
+	checkInterval time.Duration                     // 0 means the default
 	current       atomic.Pointer[cluster.Candidate] // with Owned and State
 }
 
@@ -46,14 +48,16 @@ func NewEntry(name string, c api.Candidacy) (*Entry, error) {
 	if err := e.Update(api.OwnRequest{Owned: c.Owned, State: c.State}); err != nil || c.Service == nil {
 		return e, err
 	}
-	s, highest := c.Service, math.MaxUint16-(e.shardCount()-1)
+	s := c.Service
+	highest := math.MaxUint16 - (e.shardCount() - 1)
 	if s.Port < 1 || s.Port > highest {
 		return nil, fmt.Errorf("port %d: want 1 to %d, so that the last shard's is at most 65535", s.Port, highest)
 	}
 	if s.Check == "" && s.CheckIntervalMS != 0 {
 		return nil, errors.New("check_interval_ms needs a check")
 	}
-	// Each shard's instance has the tags. Encoding them all, to find that out, could take seconds.
+	// Every shard's instance repeats the tags. Estimate their size first, because
+	// encoding an oversized record could take seconds.
 	if n := e.shardCount() * len(strings.Join(s.Tags, "")); n > maxRecordBytes {
 		return nil, fmt.Errorf("the tags of %d instances take %d bytes, at most %d fit: announce fewer or shorter ones", e.shardCount(), n, maxRecordBytes)
 	}
@@ -75,7 +79,8 @@ func NewEntry(name string, c api.Candidacy) (*Entry, error) {
 	return e, nil
 }
 
-// Update replaces what e owns, and its state if req has one. After an error nothing has changed.
+// Update replaces the claims of e, and its state if req contains one. After an error
+// nothing has changed.
 func (e *Entry) Update(req api.OwnRequest) error {
 	c := e.Candidate
 	for _, o := range req.Owned {
@@ -98,7 +103,7 @@ func (e *Entry) Update(req api.OwnRequest) error {
 	return nil
 }
 
-// Claims returns what the candidate says that it owns.
+// Claims returns the shards that the candidate claims to own, verified or not.
 func (e *Entry) Claims() []cluster.Claim { return e.current.Load().Owned }
 
 // announced returns the candidate without the claims that its Verifier withholds.
@@ -143,16 +148,16 @@ func (e *Entry) checkSpec(shard int) checks.Spec {
 	return spec
 }
 
-// Announcement is what a host announces for its candidates.
+// Announcement is the part of a host's gossip record that describes its candidates.
 type Announcement struct {
 	Candidates []cluster.Candidate
 	Instances  []cluster.Service      // without Health
 	Checks     map[string]checks.Spec // by the id of the instance
 }
 
-// Announce returns what to announce for entries. Of their claims to one shard it has the one
-// with the highest fence. A superseded claim gets no instance, so that agents which did not
-// see the higher fence do not show one either.
+// Announce builds the Announcement for entries. Of several claims to one shard it keeps
+// the one with the highest fence. A superseded claim gets no service instance, so that
+// agents that missed the higher fence do not list one either.
 func Announce(entries []*Entry, superseded func(election string, c cluster.Claim) bool) Announcement {
 	current := make([]*cluster.Candidate, len(entries))
 	highest := map[shardKey]uint64{}
@@ -188,26 +193,34 @@ func Announce(entries []*Entry, superseded func(election string, c cluster.Claim
 	return out
 }
 
-// Reserve returns the largest announcement that entries can need: when this host owns all
-// shards. If there is room for that, no later claim is refused.
+// Reserve returns the largest announcement that entries can need, which is the one
+// where this host owns all shards. If that fits into the record, no later claim is
+// refused.
 func Reserve(entries []*Entry) Announcement {
 	var out Announcement
-	reserved := map[string]int{}  // shards, by election
-	indexByID := map[string]int{} // index in out.Instances, by id
+	reserved := map[string]int{}  // the number of shards reserved so far, by election
+	indexByID := map[string]int{} // positions in out.Instances
 	for _, e := range entries {
 		c := e.Candidate
 		c.Draining = true
 		c.State = largestState(e.shardCount())
-		// Shards that are split among candidates take up to two claims more for each.
+		// Splitting the shards among several candidates costs up to two more claims for
+		// each. Fences alternate between the extremes, which takes the most space when
+		// encoded.
 		for i := range max(e.shardCount()-reserved[e.Election], 2) {
-			c.Owned = append(c.Owned, cluster.Claim{Shard: i, Fence: cluster.MaxFence * uint64(1-i%2)})
+			claim := cluster.Claim{Shard: i}
+			if i%2 == 0 {
+				claim.Fence = cluster.MaxFence
+			}
+			c.Owned = append(c.Owned, claim)
 		}
 		reserved[e.Election] = max(reserved[e.Election], e.shardCount())
 		out.Candidates = append(out.Candidates, c)
 		for i := 0; e.Service != "" && i < e.shardCount(); i++ {
 			s := e.instance(cluster.Claim{Shard: i, Fence: cluster.MaxFence})
 			if j, ok := indexByID[s.ID]; !ok {
-				indexByID[s.ID], out.Instances = len(out.Instances), append(out.Instances, s)
+				indexByID[s.ID] = len(out.Instances)
+				out.Instances = append(out.Instances, s)
 			} else if len(fmt.Sprint(s)) > len(fmt.Sprint(out.Instances[j])) {
 				out.Instances[j] = s
 			}

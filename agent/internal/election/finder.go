@@ -10,22 +10,24 @@ import (
 )
 
 const (
-	// minScanInterval is the least time between two scans of one agent.
+	// minScanInterval is the minimum time between two scans by one agent.
 	minScanInterval = time.Second
-	// scanPauseFactor limits the load on a Redis with many keys: a scan that took time t is not
-	// repeated within scanFactor*t, which is 5 % of the time.
+	// scanPauseFactor limits the load on Redis when it has many keys: a scan that took
+	// time t is not repeated within scanPauseFactor*t, so scans take at most 5 % of the
+	// time.
 	scanPauseFactor = 20
-	// scanTimeout is that of GET /v1/locks.
+	// scanTimeout equals the timeout of GET /v1/locks.
 	scanTimeout = 25 * time.Second
-	// scanResultTTL is how long a result is used beyond the time when the next scan was allowed. It
-	// spans a scrape interval of a minute.
+	// scanResultTTL is how long a result stays usable after the next scan became due.
+	// It covers a scrape interval of one minute.
 	scanResultTTL = 90 * time.Second
 )
 
 var errScanning = errors.New("the list of locks is still being read from Redis")
 
-// A Finder finds the plain elections. That takes a scan of all keys in Redis, so it happens only
-// on request, and all requests share it. A Finder is safe for concurrent use.
+// A Finder discovers plain elections, which exist only in Redis and are not announced
+// by gossip. That takes a scan of all keys, so it happens only on request, and
+// concurrent requests share one scan. A Finder is safe for concurrent use.
 type Finder struct {
 	list func(context.Context) ([]api.Lock, error)
 	ctx  context.Context
@@ -34,8 +36,8 @@ type Finder struct {
 	mu           sync.Mutex
 	last         Found
 	lastDuration time.Duration
-	scanStart    time.Time     // of the scan that runs
-	scanning     chan struct{} // closed when that scan ends; nil without one
+	scanStart    time.Time     // when the running scan began
+	scanning     chan struct{} // closed when the running scan ends; nil if none runs
 }
 
 // Found is the result of a scan.
@@ -45,13 +47,13 @@ type Found struct {
 	Err       error
 }
 
-// NewFinder returns a Finder among the locks that list returns.
+// NewFinder returns a Finder that searches the locks that list returns.
 func NewFinder(list func(context.Context) ([]api.Lock, error)) *Finder {
 	ctx, stop := context.WithCancel(context.Background())
 	return &Finder{list: list, ctx: ctx, stop: stop}
 }
 
-// Close ends a scan that runs, and waits for it.
+// Close cancels a running scan and waits for it.
 func (f *Finder) Close() {
 	f.mu.Lock()
 	f.stop()
@@ -62,9 +64,10 @@ func (f *Finder) Close() {
 	}
 }
 
-// Find returns the newest result. It starts a scan if that is due, and waits until the scan has run
-// for patience at most. askers is how many agents may be asked alike: they share the load that one
-// may cause.
+// Find returns the newest result. It starts a scan if one is due, and waits for a
+// running scan until maxWait after its start. agents is the number of agents that may
+// get the same request. The pause between scans is multiplied by it, so that together
+// they load Redis no more than one agent would.
 func (f *Finder) Find(maxWait time.Duration, agents int) Found {
 	f.mu.Lock()
 	pause := max(minScanInterval, scanPauseFactor*f.lastDuration*time.Duration(agents))

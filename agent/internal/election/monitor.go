@@ -16,26 +16,27 @@ import (
 	"github.com/peerhq/peer/internal/stall"
 )
 
-// observeInterval is the interval that package stall asks for.
+// observeInterval is how often stall.Watch expects to be called.
 const observeInterval = time.Second
 
-// A Monitor follows the elections in gossip, to tell work that stands still from a hand-over. It
-// does not use Redis. It is safe for concurrent use.
+// A Monitor watches the elections in gossip and detects stalled ones, whose shards stay
+// without a working owner for longer than a handover takes. It does not use Redis. It
+// is safe for concurrent use.
 type Monitor struct {
 	status atomic.Pointer[api.StatusElections]
 	stop   context.CancelFunc
 	done   chan struct{}
 
-	// Only its goroutine uses these.
-	index     uint64 // of the view that elections are from
+	// Only the Monitor's goroutine uses these fields.
+	index     uint64 // the index of the view that elections was built from
 	elections map[string]*watchedElection
 }
 
-// watchedElection is one election as the last view showed it.
+// watchedElection is the state of one election in the last view.
 type watchedElection struct {
 	watch      stall.Watch
 	set        api.ShardSet
-	shards     int // 0: a leader
+	shards     int // 0 for a single leader
 	candidates []api.Candidate
 	unhealthy  map[int]bool // the shards whose instance is critical
 }
@@ -58,13 +59,13 @@ func StartMonitor(r *Resolver, changed func(ctx context.Context, index uint64) e
 	return m
 }
 
-// Stop undoes StartMonitor.
+// Stop stops the Monitor's goroutine and waits for it.
 func (m *Monitor) Stop() {
 	m.stop()
 	<-m.done
 }
 
-// Status returns the state of the elections in gossip and of those in found.
+// Status counts the elections in v and in found, and lists the stalled ones.
 func (m *Monitor) Status(found Found, v *cluster.View) api.StatusElections {
 	out := api.StatusElections{Stalled: slices.Clone(m.status.Load().Stalled)}
 	announced := candidatesByElection(v)
@@ -126,7 +127,8 @@ func (m *Monitor) observe(now time.Time) {
 	m.status.Store(&status)
 }
 
-// mayHoldSlots reports whether a candidate may work without saying so: one of v0.3.0 with slots.
+// mayHoldSlots reports whether a candidate may be working without announcing it. That
+// is the case for a v0.3.0 candidate in an election with several slots.
 func (w *watchedElection) mayHoldSlots() bool {
 	return w.shards == 0 && w.set.Service == "" && slices.ContainsFunc(w.candidates, func(c api.Candidate) bool { return c.State == nil })
 }
@@ -146,7 +148,7 @@ func (w *watchedElection) describe(s stall.Stall, now time.Time) api.StalledElec
 	return out
 }
 
-// reason says why the candidates of a host do not run the stalled shards.
+// reason explains why the candidates of host h do not run the stalled shards.
 func (w *watchedElection) reason(h api.ShardHost, stalled []int) string {
 	failing := map[int]bool{}
 	for _, c := range w.candidates {

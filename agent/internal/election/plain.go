@@ -11,14 +11,15 @@ import (
 	"github.com/peerhq/peer/internal/elector"
 )
 
-// A Plain is an election that no agent announces, as Redis shows it.
+// A Plain is a leader election that no agent announces. It is reconstructed from its
+// two locks in Redis.
 type Plain struct {
 	Name   string
-	Lock   api.Lock // the leader and the standbys
-	Roster api.Lock // the leader, and the candidates that keep failing
+	Lock   api.Lock // held by the leader; the standbys wait for it
+	Roster api.Lock // a shared lock, held by the leader and by candidates that keep failing
 }
 
-// FindPlain returns the elections of one leader among locks, sorted by name.
+// FindPlain returns the single-leader elections among locks, sorted by name.
 func FindPlain(locks []api.Lock) []Plain {
 	byName := map[string]api.Lock{}
 	for _, l := range locks {
@@ -35,14 +36,15 @@ func FindPlain(locks []api.Lock) []Plain {
 	return out
 }
 
-// hasCandidates reports whether anybody leads, waits or keeps failing. The post of a leader that
-// has ended may be left until it expires.
+// hasCandidates reports whether any candidate leads, waits or keeps failing. A hold of
+// the Roster lock alone proves nothing, because a leader that has exited leaves it
+// until it expires.
 func (p Plain) hasCandidates() bool {
 	failing := slices.ContainsFunc(p.Roster.Holds(), func(post api.LockHold) bool { return post.Command == string(api.IneligibleFailing) })
 	return failing || len(p.Lock.Holds()) > 0 || len(p.Lock.Waiters) > 0
 }
 
-// Set returns p in the form of the announced elections.
+// Set converts p to the type that also describes announced elections.
 func (p Plain) Set() api.ShardSet {
 	out := api.ShardSet{Name: p.Name, Plain: true, Shards: make([]api.Shard, 1), Hosts: []api.ShardHost{}, Unowned: []int{0}, Conflicts: []api.ShardConflict{}}
 	hosts := map[string]*api.ShardHost{}

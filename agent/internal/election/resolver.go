@@ -13,19 +13,21 @@ type shardKey struct {
 	shard    int
 }
 
-// claimKey is one member's claim.
+// claimKey identifies one member's claim to a shard.
 type claimKey struct {
 	shardKey
 	fence  uint64
 	member cluster.Instance
 }
 
-// Resolver decides which claim to a shard counts: the one with the highest fence. Everything
-// that names owners or instances reads its View, so no answer names two.
+// Resolver decides which claim to a shard is valid: the one with the highest fence. All
+// code that reports owners or instances reads its View, so no response lists two owners
+// of a shard.
 //
-// A claim that was once seen beside a higher fence stays superseded for as long as it is
-// announced, so a former owner does not come back when its successor goes. For that View must
-// be called after each change of the cluster. It is safe for concurrent use.
+// A claim that was once seen beside a higher fence stays superseded for as long as it
+// is announced, so a former owner does not come back when its successor disappears.
+// This requires a call of View after each change of the cluster. A Resolver is safe for
+// concurrent use.
 type Resolver struct {
 	source func() *cluster.View
 
@@ -35,10 +37,10 @@ type Resolver struct {
 	filters    map[cluster.Instance]memberFilter
 }
 
-// memberFilter is what View has removed from a member, and the index of the View since when.
+// memberFilter lists the claims that View hides from one member's record.
 type memberFilter struct {
 	hidden []claimKey
-	index  uint64
+	index  uint64 // the index of the View in which hidden last changed
 }
 
 // NewResolver returns a Resolver of the Views that source returns.
@@ -46,8 +48,9 @@ func NewResolver(source func() *cluster.View) *Resolver {
 	return &Resolver{source: source, view: &cluster.View{}}
 }
 
-// View returns the newest View without the claims that do not count, and their instances. A
-// member's Index also rises when another member's claim changes that.
+// View returns the newest View without the losing claims and their instances. A
+// member's Index also rises when another member's claim changes which of its claims are
+// hidden.
 func (r *Resolver) View() *cluster.View {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -57,7 +60,7 @@ func (r *Resolver) View() *cluster.View {
 	return r.view
 }
 
-// Superseded reports whether a higher fence was seen than that of a member's claim.
+// Superseded reports whether a member's claim was seen beside a higher fence.
 func (r *Resolver) Superseded(member cluster.Instance, election string, c cluster.Claim) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -76,7 +79,9 @@ func (r *Resolver) resolve(v *cluster.View) *cluster.View {
 			for _, o := range c.Owned {
 				// A candidate whose agent has restarted makes the same claim through two members.
 				k := shardKey{c.Election, o.Shard}
-				if w := winners[k]; o.Fence > w.fence || o.Fence == w.fence && m.Live() && !w.member.Live() {
+				w := winners[k]
+				winsTie := o.Fence == w.fence && m.Live() && !w.member.Live()
+				if o.Fence > w.fence || winsTie {
 					winners[k] = winner{o.Fence, m}
 				}
 			}

@@ -10,7 +10,8 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// encodeState converts the state of a candidate for so many shards to its form in gossip.
+// encodeState converts a candidate's state to its gossip form, in which the failing
+// shards are a bitmap. shards is the election's number of shards.
 func encodeState(s api.CandidateState, shards int) (*cluster.CandidateState, error) {
 	out := &cluster.CandidateState{Ineligible: string(s.Ineligible), Reason: shortReason(s.Reason), Slot: s.Slot}
 	if s.Trial != nil {
@@ -54,8 +55,8 @@ func shortReason(reason string) string {
 	return strings.ToValidUTF8(line[:cluster.MaxCandidateReason-len(ellipsis)], "") + ellipsis
 }
 
-// largestState returns the state that takes the most room. It has no reason, because a record
-// that is full leaves reasons out.
+// largestState returns the state with the largest encoding. It has no reason, because a
+// full record omits reasons.
 func largestState(shards int) *cluster.CandidateState {
 	state := &cluster.CandidateState{
 		Drained:    true,
@@ -69,8 +70,9 @@ func largestState(shards int) *cluster.CandidateState {
 	return state
 }
 
-// WithDrain returns c, a candidate of an Announcement, with the drain of its service. A candidate
-// that is not eligible is also marked as draining, because members of v0.3.0 read no state.
+// WithDrain returns the candidate c, marked with whether its service is drained. An
+// ineligible candidate is also marked as draining, because v0.3.0 members do not read
+// State.
 func WithDrain(c cluster.Candidate, drained bool) cluster.Candidate {
 	c.Draining = drained
 	if c.State != nil {

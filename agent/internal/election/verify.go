@@ -12,26 +12,28 @@ import (
 )
 
 const (
-	// verifyTimeout bounds the wait for Redis. A new claim is announced after it, so it delays a
-	// hand-over only while Redis is slow.
+	// verifyTimeout bounds the wait for Redis. A new claim is announced only after the
+	// wait, so verification delays a handover only while Redis is slow.
 	verifyTimeout = 250 * time.Millisecond
-	// Claims are verified again each verifyEvery plus verifyPerClaim for each, which is at most 50
-	// readings a second for a candidate.
+	// Claims are verified again every verifyInterval, plus verifyIntervalPerClaim for
+	// each claim. That limits a candidate to 50 Redis reads a second.
 	verifyInterval         = 2 * time.Second
 	verifyIntervalPerClaim = 20 * time.Millisecond
-	// contestedInterval is the interval while a claim waits for another member to drop its own.
+	// contestedInterval is the interval while a claim is withheld because another
+	// member claims the same shard.
 	contestedInterval = 250 * time.Millisecond
 )
 
-// A verdict is what an agent knows of one claim of its own host.
+// A verdict is the result of checking a local claim against its lock in Redis.
 type verdict int
 
 const (
-	// unconfirmed: Redis has not shown the lock. The candidate may use another Redis than its agent.
+	// unconfirmed means that Redis has shown no holder. The candidate may use a
+	// different Redis server than its agent.
 	unconfirmed verdict = iota
 	confirmed           // the claimant holds the lock
 	lost                // it was confirmed, and the lock is free or has another holder now
-	refuted             // it was never confirmed, and another hold has the lock
+	refuted             // it was never confirmed, and the lock has another holder
 )
 
 // A Verifier decides which claims of one candidate are announced. A claim is withheld
@@ -45,18 +47,19 @@ const (
 type Verifier struct {
 	Election string
 	Shards   int
-	Operator bool // the candidate is an operator's
-	// Inspect reads a lock in the agent's Redis. It is nil if the agent has none.
+	Operator bool // the candidate was registered by an operator
+	// Inspect reads a lock from Redis. It is nil if the agent has no Redis configured.
 	Inspect  func(ctx context.Context, name string) (api.Lock, error)
 	Resolver *Resolver
 
 	mu        sync.Mutex
 	verdicts  map[cluster.Claim]verdict
 	withheld  map[cluster.Claim]bool
-	contested bool // a claim is withheld because of another member's
+	contested bool // a claim is withheld because another member claims the shard
 }
 
-// Admit verifies those of claims that are new. Until then they are withheld.
+// Admit verifies the claims that have no verdict yet. A claim without a verdict is
+// withheld.
 func (v *Verifier) Admit(ctx context.Context, claims []cluster.Claim) {
 	v.mu.Lock()
 	fresh := slices.DeleteFunc(slices.Clone(claims), func(c cluster.Claim) bool {
@@ -67,8 +70,9 @@ func (v *Verifier) Admit(ctx context.Context, claims []cluster.Claim) {
 	v.updateVerdicts(v.readLocks(ctx, fresh), fresh, false)
 }
 
-// Review verifies all the claims that the candidate makes now, and forgets the others. claims
-// returns them. Review reports whether anything is withheld or was before.
+// Review verifies all current claims of the candidate, which claims returns, and
+// forgets the verdicts on withdrawn ones. It reports whether any claim is or was
+// withheld, in which case the announcement may have changed.
 func (v *Verifier) Review(ctx context.Context, claims func() []cluster.Claim) (changed bool) {
 	before := claims()
 	locks := v.readLocks(ctx, before)
@@ -90,7 +94,8 @@ func (v *Verifier) Review(ctx context.Context, claims func() []cluster.Claim) (c
 func (v *Verifier) Wait(ctx context.Context) bool {
 	for start := time.Now(); retry.Sleep(ctx, contestedInterval); {
 		v.mu.Lock()
-		due := v.contested || time.Since(start) >= verifyInterval+time.Duration(len(v.verdicts))*verifyIntervalPerClaim
+		interval := verifyInterval + time.Duration(len(v.verdicts))*verifyIntervalPerClaim
+		due := v.contested || time.Since(start) >= interval
 		v.mu.Unlock()
 		if due {
 			return true
@@ -131,7 +136,9 @@ func (v *Verifier) readLocks(ctx context.Context, claims []cluster.Claim) []*api
 	return locks
 }
 
-// updateVerdicts stores the verdicts on claims, and reports whether it withholds any of them.
+// updateVerdicts stores the verdicts on claims, and reports whether any of them is
+// withheld. locks[i] is the lock of claims[i], or nil. review is true for a periodic
+// Review.
 func (v *Verifier) updateVerdicts(locks []*api.Lock, claims []cluster.Claim, review bool) (withholds bool) {
 	if len(claims) == 0 {
 		return false
@@ -161,8 +168,8 @@ func (v *Verifier) updateVerdicts(locks []*api.Lock, claims []cluster.Claim, rev
 	return withholds
 }
 
-// verdictOn compares a claim with its lock. Anybody can read a fence, so a hold that names another
-// member confirms nothing.
+// verdictOn compares a claim with its lock. Any client can read a fence, so a matching
+// hold that names another member confirms nothing.
 func verdictOn(c cluster.Claim, lock api.Lock, before verdict, otherMembers map[string]bool) verdict {
 	holds := lock.Holds()
 	switch {
@@ -176,7 +183,8 @@ func verdictOn(c cluster.Claim, lock api.Lock, before verdict, otherMembers map[
 	return unconfirmed
 }
 
-// gossipState is what gossip says around the claims of a candidate.
+// gossipState is the part of the cluster's view that matters for verifying a
+// candidate's claims.
 type gossipState struct {
 	others     map[string]bool // the names of the other members
 	claimed    map[int]bool    // the shards that another live member claims

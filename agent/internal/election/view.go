@@ -11,18 +11,19 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// View returns the election called name as v, a View of a Resolver, shows it.
+// View returns the election called name. v must come from Resolver.View.
 func View(v *cluster.View, name string) api.Election {
 	out := api.Election{Name: name, Candidates: []api.Candidate{}, Draining: []string{}}
 	for _, m := range v.Members {
 		if m.Self {
 			out.Node = m.Name
 		}
-		if m.Draining && (m.Live() || m.Self) {
+		listed := m.Live() || m.Self
+		if m.Draining && listed {
 			out.Draining = append(out.Draining, m.Name)
 		}
 		for _, c := range m.Candidates {
-			if c.Election != name || !m.Live() && !m.Self {
+			if c.Election != name || !listed {
 				continue
 			}
 			candidate := api.Candidate{
@@ -42,7 +43,7 @@ func View(v *cluster.View, name string) api.Election {
 	return out
 }
 
-// memberCandidate is a candidate with its member.
+// memberCandidate is a candidate together with the member that announces it.
 type memberCandidate struct {
 	cluster.Candidate
 	member *cluster.Member
@@ -72,19 +73,23 @@ func Sets(v *cluster.View) []api.ShardSet {
 	return out
 }
 
-// agreedShardCount returns the number of shards that counts: that whose live candidates own the most,
-// and then that of the most candidates.
+// agreedShardCount returns the number of shards that wins when candidates disagree. It
+// prefers the number whose live candidates own the most shards, then the one with the
+// most live candidates, then the one with the most candidates.
 func agreedShardCount(candidates []memberCandidate) (shards int) {
+	liveWeight := len(candidates)
+	ownedWeight := liveWeight * liveWeight
 	votes := map[int]int{}
 	for _, c := range candidates {
 		votes[c.Shards]++
 		if c.member.Live() {
-			votes[c.Shards] += (1 + len(c.Owned)*len(candidates)) * len(candidates)
+			votes[c.Shards] += liveWeight + len(c.Owned)*ownedWeight
 		}
 	}
 	return slices.MaxFunc(slices.Sorted(maps.Keys(votes)), func(a, b int) int { return cmp.Compare(votes[a], votes[b]) })
 }
 
+// shardSet returns the owners, hosts and conflicts of the election called name.
 func shardSet(name string, candidates []memberCandidate) api.ShardSet {
 	shards := agreedShardCount(candidates)
 	out := api.ShardSet{Name: name, Shards: make([]api.Shard, max(shards, 1)), Hosts: []api.ShardHost{}, Unowned: []int{}, Conflicts: []api.ShardConflict{}}
@@ -104,7 +109,9 @@ func shardSet(name string, candidates []memberCandidate) api.ShardSet {
 			continue
 		}
 		host := &out.Hosts[len(out.Hosts)-1]
-		host.State, host.Draining, host.Owned = api.StateAlive, m.Draining || c.ServiceDrained(), host.Owned+len(c.Owned)
+		host.State = api.StateAlive
+		host.Draining = m.Draining || c.ServiceDrained()
+		host.Owned += len(c.Owned)
 		if c.State != nil && c.State.Ineligible != "" {
 			host.Ineligible = api.Ineligibility(c.State.Ineligible)
 			host.Reason = c.State.Reason
@@ -118,7 +125,8 @@ func shardSet(name string, candidates []memberCandidate) api.ShardSet {
 		}
 	}
 	for i := range out.Shards {
-		if out.Shards[i].Shard = i; out.Shards[i].Node == "" {
+		out.Shards[i].Shard = i
+		if out.Shards[i].Node == "" {
 			out.Unowned = append(out.Unowned, i)
 		}
 	}
@@ -136,9 +144,9 @@ func Sharded(v *cluster.View, service string) bool {
 	return false
 }
 
-// Route returns the id of the instance of a service that is for key. It fails unless the live
-// candidates with that service are of one election, and its owners agree about the number of
-// shards.
+// Route returns the id of the service instance whose shard contains key. It fails
+// unless all live candidates with that service belong to one election, and its owners
+// agree on the number of shards.
 func Route(v *cluster.View, service, key string) (id string, err error) {
 	var first *cluster.Candidate
 	for i := range v.Members {

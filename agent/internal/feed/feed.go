@@ -1,5 +1,5 @@
 // Package feed keeps the recent events of the cluster and of the locks, as one agent saw
-// them, in a bounded list. Readers pull from it, so a slow reader delays nobody.
+// them, in a bounded list. Readers pull from it, so a slow reader never delays a writer.
 //
 // Each start of an agent numbers its events from 1. An event's id also contains the
 // agent's instance. A reader that returns with an id of an earlier start therefore gets a
@@ -22,7 +22,8 @@ const Kept = 1024
 // ErrClosed is returned to waiting readers when the feed is closed.
 var ErrClosed = errors.New("the feed is closed")
 
-// Feed is safe for use by many goroutines. It starts none.
+// Feed is a bounded, numbered list of events. It is safe for concurrent use, and starts
+// no goroutines.
 type Feed struct {
 	instance string
 	capacity int
@@ -30,13 +31,13 @@ type Feed struct {
 
 	mu     sync.Mutex
 	events []api.Event   // entries are never changed: readers share them without mu
-	seq    uint64        // of the last event
+	seq    uint64        // the sequence number of the newest event
 	added  chan struct{} // closed and replaced when an event is added
 	closed bool
 }
 
-// New returns an empty feed for the agent's instance. It keeps between 3/4*kept and kept
-// of the last events.
+// New returns an empty feed for the agent's instance. It keeps at most capacity events,
+// and drops the oldest quarter when it is full.
 func New(instance string, capacity int, now func() time.Time) *Feed {
 	return &Feed{instance: instance, capacity: capacity, now: now, added: make(chan struct{})}
 }
@@ -58,7 +59,8 @@ func (f *Feed) Add(e api.Event) {
 	e.At = e.At.UTC()
 	if len(f.events) == f.capacity {
 		// Copy: readers may still use the old list.
-		f.events = append(make([]api.Event, 0, f.capacity), f.events[(f.capacity+3)/4:]...)
+		drop := (f.capacity + 3) / 4
+		f.events = append(make([]api.Event, 0, f.capacity), f.events[drop:]...)
 	}
 	f.events = append(f.events, e)
 	close(f.added)
@@ -68,7 +70,7 @@ func (f *Feed) Add(e api.Event) {
 // Events returns the events after since, oldest first, and waits until there is one. If
 // since belongs to another start, or some events after it are no longer kept, the first
 // event is a reset, followed by all that are kept. The caller must not change the result.
-// The error is that of ctx or ErrClosed.
+// The error is ctx.Err() or ErrClosed.
 func (f *Feed) Events(ctx context.Context, since api.EventID) ([]api.Event, error) {
 	for {
 		f.mu.Lock()

@@ -7,7 +7,8 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// Lock converts an event about a lock of node or about the shared Redis.
+// Lock converts an event of the lock client, about a lock or about Redis, to an API
+// event. node is the name of this member.
 func Lock(e lockclient.Event, node string) api.Event {
 	out := api.Event{Type: api.EventType(e.Type), At: e.At}
 	switch e.Type {

@@ -54,8 +54,8 @@ func Member(e cluster.Event) api.Event {
 // maxChanges bounds how many changes the text of one event names.
 const maxChanges = 4
 
-// describeChanges describes the differences between a, the old state of a member, and b, the new
-// one.
+// describeChanges compares two states of a member. It returns the kinds of change, and
+// a sentence that describes them.
 func describeChanges(before, after cluster.Member) (changed []api.Changed, text string) {
 	var phrases []string
 	add := func(c api.Changed, what ...string) {
@@ -99,8 +99,8 @@ func describeChanges(before, after cluster.Member) (changed []api.Changed, text 
 	return changed, text
 }
 
-// extraClaims names the claims that m has and other has not, each after verb. Those with a
-// service are left to serviceChanges.
+// extraClaims lists the claims that m has and other lacks, each prefixed with verb. It
+// skips claims with a service, which serviceChanges reports.
 func extraClaims(m, other cluster.Member, verb string) (out []string) {
 	type claim struct {
 		election string
@@ -144,7 +144,8 @@ func serviceChanges(a, b []cluster.Service) (out []string) {
 	for i := range b {
 		old := gone[b[i].Key()]
 		s := &b[i]
-		if delete(gone, s.Key()); reflect.DeepEqual(old, s) {
+		delete(gone, s.Key())
+		if reflect.DeepEqual(old, s) {
 			continue
 		}
 		name := "service " + describe.Instance(s.Name, s.ID)

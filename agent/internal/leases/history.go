@@ -21,8 +21,9 @@ func (t *Table) History(ctx context.Context, q api.HistoryQuery) (api.History, e
 	return history, nil
 }
 
-// RecordRun writes a run to the history. The fence is that of the lease, so a client can write only
-// its own runs. It resumes no lease, because that would renew a lock for which nobody may care.
+// RecordRun writes a run to the history. It takes the fence from the lease, so a client
+// can write only its own runs. It does not resume a lease, because that would renew a
+// lock that may be unused.
 func (t *Table) RecordRun(ctx context.Context, name string, r api.RunReport) error {
 	if t == nil {
 		return noRedisProblem()
@@ -35,7 +36,7 @@ func (t *Table) RecordRun(ctx context.Context, name string, r api.RunReport) err
 	if live != nil {
 		fence = live.Fence()
 	}
-	// A client that ends does not wait for long, and its last report should still be written.
+	// An exiting client does not wait long, but its last report should still be written.
 	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), redisTimeout, errSlowRedis)
 	defer cancel()
 	defer context.AfterFunc(t.stopped, cancel)()

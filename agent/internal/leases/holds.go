@@ -15,17 +15,19 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// waitingEventInterval is how often a waiting client gets an event, even if nothing changed. It
-// also detects clients that are gone.
+// waitingEventInterval is how often a waiting client gets an event, even if nothing has
+// changed. The write also detects clients that are gone.
 const waitingEventInterval = 15 * time.Second
 
-// hold takes the lock called name for an HTTP client and holds it until ctx, the context
-// of the client's connection, is done. It calls tell for every change of the place in the
-// queue, when the lock is acquired, after every renewal with the new expiry, when the
-// wait or a renewal fails for a new reason, and when the lock is lost. Calls of tell do not
-// overlap; tell may block, and returns an error when the client does not receive the event.
-// syscall.EAGAIN says that nothing was sent, because earlier events are still on their way:
-// then the hold ends at the last expiry that was told, unless the client catches up.
+// hold acquires the lock called name for an HTTP client and holds it until ctx, the
+// context of the client's connection, is done. It calls send when the queue position
+// changes, when the lock is acquired, after every renewal with the new deadline, when
+// the wait or a renewal fails for a new reason, and when the lock is lost.
+//
+// Calls of send do not overlap. send may block, and returns an error if the client does
+// not receive the event. syscall.EAGAIN means that nothing was sent because earlier
+// events are still buffered: the hold then ends at the last deadline sent, unless the
+// client catches up.
 //
 // hold returns an error only if it did not get the lock.
 func (t *Table) hold(ctx context.Context, name string, q lockQuery, send func(api.HoldEvent) error) error {
@@ -53,7 +55,8 @@ func (t *Table) hold(ctx context.Context, name string, q lockQuery, send func(ap
 	}
 	sentDeadline := l.Deadline()
 	sentReason := ""
-	if err = context.Cause(ctx); err == nil {
+	err = context.Cause(ctx)
+	if err == nil {
 		err = emit(api.HoldEvent{Type: api.HoldAcquired, Fence: l.Fence(), Lease: id, TTLMS: q.ttl.Milliseconds(), ExpiresInMS: millisUntil(sentDeadline), Resumable: q.resumable})
 	}
 	if err != nil {
@@ -65,11 +68,13 @@ func (t *Table) hold(ctx context.Context, name string, q lockQuery, send func(ap
 		case <-next.C:
 			deadline := l.Deadline()
 			reason := ""
-			if !deadline.After(sentDeadline) { // the client stops before the lock is lost, so it must know now
+			if !deadline.After(sentDeadline) { // not renewed: the client must learn why before its deadline
 				reason = text.OneLine(l.RenewErr())
 			}
-			if deadline.After(sentDeadline) || reason != "" && reason != sentReason {
-				if err = emit(api.HoldEvent{Type: api.HoldHeld, ExpiresInMS: millisUntil(deadline), Reason: reason}); err == nil {
+			newFailure := reason != "" && reason != sentReason
+			if deadline.After(sentDeadline) || newFailure {
+				err = emit(api.HoldEvent{Type: api.HoldHeld, ExpiresInMS: millisUntil(deadline), Reason: reason})
+				if err == nil {
 					sentDeadline = deadline
 					sentReason = reason
 				} else if errors.Is(err, syscall.EAGAIN) && time.Now().Before(sentDeadline) {
@@ -84,7 +89,8 @@ func (t *Table) hold(ctx context.Context, name string, q lockQuery, send func(ap
 				_ = emit(detach(l))
 				return nil
 			}
-			if err = emit(api.HoldEvent{Type: api.HoldLost, Reason: errStopping.Error()}); err == nil {
+			err = emit(api.HoldEvent{Type: api.HoldLost, Reason: errStopping.Error()})
+			if err == nil {
 				err = errStopping
 				sleep(ctx, stopGrace) // the client closes its connection when its work has stopped
 			}
@@ -95,14 +101,15 @@ func (t *Table) hold(ctx context.Context, name string, q lockQuery, send func(ap
 	}
 	unresponsive := errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, syscall.EAGAIN)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		// The client does not read, but it may still work: it knows that the lock is held
-		// until told.
+		// The client has stopped reading, but may still be working: it assumes that it
+		// holds the lock until sentDeadline.
 		t.waitUntil(l, sentDeadline)
 	}
 	if unresponsive {
 		t.logger.Warn("a hold ends, because its client does not answer", "lock", name, "fence", l.Fence())
 	}
-	if t.stopped.Err() != nil && (unresponsive || ctx.Err() == nil) && time.Now().Before(sentDeadline) {
+	clientMayWork := unresponsive || ctx.Err() == nil
+	if t.stopped.Err() != nil && clientMayWork && time.Now().Before(sentDeadline) {
 		l.Abandon() // the agent ends before the client has stopped its work
 	}
 	t.releaseQuietly(l)
@@ -117,16 +124,19 @@ const stopGrace = 1800 * time.Millisecond
 // untilRenewed returns how long to wait before checking whether a lock that expires at
 // until was renewed. The renewal is due when a third of the TTL has passed.
 func untilRenewed(until time.Time, ttl time.Duration) time.Duration {
-	return max(time.Until(until)-ttl*2/3, 0) + max(ttl/50, 5*time.Millisecond)
+	untilDue := max(time.Until(until)-ttl*2/3, 0)
+	margin := max(ttl/50, 5*time.Millisecond)
+	return untilDue + margin
 }
 
-// waitWithEvents gets the lock like get. Meanwhile it reports the place in the queue, and why the
-// lock cannot come: when these change, and every waitingEvery.
+// waitWithEvents acquires the lock like getLock. While it waits, it emits the queue
+// position and the last Redis error: whenever they change, and every
+// waitingEventInterval.
 func (t *Table) waitWithEvents(ctx context.Context, u access.User, name string, q lockQuery, emit func(api.HoldEvent) error, opts []lockclient.Option) (*lockclient.Lock, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var mu sync.Mutex
-	var status api.HoldEvent // the last event about the queue; without a Type before and after
+	var status api.HoldEvent // the last queue event; Type is empty outside the wait
 	var repeat *time.Timer
 	emitStatus := func() { // the caller holds mu
 		if status.Type == "" {
@@ -147,12 +157,15 @@ func (t *Table) waitWithEvents(ctx context.Context, u access.User, name string, 
 	opts = append(opts, lockclient.OnWait(func(w lockclient.Waiting) {
 		mu.Lock()
 		defer mu.Unlock()
-		status.Type, status.Position, status.Holder = api.HoldWaiting, w.Position, lockinfo.Holder(w.Holder)
+		status.Type = api.HoldWaiting
+		status.Position = w.Position
+		status.Holder = lockinfo.Holder(w.Holder)
 		emitStatus()
 	}), lockclient.OnRetry(func(err error) {
 		mu.Lock()
 		defer mu.Unlock()
-		status.Type, status.Reason = api.HoldWaiting, text.OneLine(err)
+		status.Type = api.HoldWaiting
+		status.Reason = text.OneLine(err)
 		emitStatus()
 	}))
 	l, err := t.getLock(ctx, u, name, q, opts...)
@@ -177,7 +190,7 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// waitUntil waits until at, until l is lost or until the agent stops.
+// waitUntil blocks until the time at, until l is lost or until the agent stops.
 func (t *Table) waitUntil(l *lockclient.Lock, at time.Time) {
 	ctx, cancel := context.WithDeadline(t.stopped, at)
 	defer cancel()

@@ -1,9 +1,10 @@
 // Package leases takes locks in the shared Redis on behalf of the agent's HTTP clients.
 //
 // A client either gets a lease and renews it itself (AcquireLock), or holds the lock for
-// as long as its connection is open (HoldLock). The next agent resumes either, if the client
-// has asked for that. The package's errors are api.Problems, with HTTP status codes;
-// otherwise it knows nothing about HTTP.
+// as long as its connection is open (HoldLock). If the client asks for it, either kind
+// can
+// be resumed after the agent restarts. The package's errors are api.Problems, with HTTP
+// status codes; otherwise it knows nothing about HTTP.
 package leases
 
 import (
@@ -28,8 +29,8 @@ import (
 )
 
 const (
-	// maxLeases bounds the locks that HTTP clients hold, those of one user to half of it.
-	// Each takes about 2 KB.
+	// maxLeases bounds the number of locks that HTTP clients hold; one user may have
+	// half of them. Each lease takes about 2 KB.
 	maxLeases = 10_000
 	// maxEnded bounds how many ended leases are remembered.
 	maxEnded = 1024
@@ -41,27 +42,27 @@ const (
 	tryTimeout = redisTimeout / 2
 )
 
-// Table has the locks that HTTP clients hold through this agent, and reads all other locks
-// in the shared Redis. The methods of a nil Table return a problem of kind
+// Table tracks the locks that HTTP clients hold through this agent, and reads all other
+// locks from Redis. The methods of a nil Table return a problem of kind
 // api.KindNoRedis.
 //
 // The lock client decides when a lease expires. The table gives leases their ids, limits
 // how many clients wait and how many hold a lock, and remembers how leases ended.
 //
-// Goroutines: one for each lease whose process is watched.
+// A Table runs one goroutine for each lease whose client process it watches.
 type Table struct {
 	locks   *lockclient.Client
 	logger  hclog.Logger
 	user    func(context.Context) access.User
-	waiters *access.Pool // who waits
-	holders *access.Pool // who holds a live lease
+	waiters *access.Pool // one slot per waiting request
+	holders *access.Pool // one slot per live lease
 	rand    io.Reader
 	observe func(result string, took time.Duration) // Config.Observe
 
 	stopped  context.Context // done when Close begins
 	stop     context.CancelFunc
-	inFlight sync.WaitGroup // added to with mu held
-	lookups  sync.Map       // by id, a channel that is closed when findOrResume has returned
+	inFlight sync.WaitGroup // the requests that Close waits for; Add is called with mu held
+	lookups  sync.Map       // maps a lease id to a channel that closes when its findOrResume returns
 
 	mu         sync.Mutex
 	live       map[string]*liveLease // by id
@@ -70,18 +71,18 @@ type Table struct {
 	closed     bool
 }
 
-// liveLease is the lock of a live lease.
+// liveLease is a lock that a client holds through this agent.
 type liveLease struct {
 	*lockclient.Lock
 	user    access.User
 	ttl     time.Duration
-	shared  bool   // with slots, or shared
+	shared  bool   // the lock is shared or has slots, so it is not exclusive
 	unwatch func() // stops watching the client's process
 
-	endWait atomic.Pointer[context.CancelFunc] // of the latest awaitRenewal
+	endWait atomic.Pointer[context.CancelFunc] // cancels the latest awaitRenewal
 }
 
-// endedLease is how a lease ended. A nil err means that its client released it.
+// endedLease records how a lease ended. A nil err means that its client released it.
 type endedLease struct {
 	name  string
 	fence uint64
@@ -93,7 +94,7 @@ type Config struct {
 	Locks *lockclient.Client // the Table does not close it
 	// User returns the user whose request a context belongs to.
 	User    func(context.Context) access.User
-	Waiters int // how many clients may wait at one time, those of one user at most half as many
+	Waiters int // how many clients may wait at once; one user may have half of them
 	// Observe is called after each attempt to get a lock, with one of Results and the time
 	// that it took.
 	Observe func(result string, took time.Duration)
@@ -121,9 +122,10 @@ var errStopping = errors.New("the agent is stopping")
 // closeTimeout is how long Close waits for clients.
 const closeTimeout = stopGrace + 200*time.Millisecond
 
-// Close refuses new requests, tells the clients of HoldLock that their holds end here,
-// and waits up to closeTimeout until they have closed their connections. The clients of all
-// leases that are left may still work: Redis keeps their locks until they expire.
+// Close refuses new requests, notifies the clients of HoldLock that their holds end,
+// and waits up to closeTimeout for them to disconnect. It does not release the
+// remaining leases, because their clients may still be working: Redis keeps those locks
+// until they expire.
 func (t *Table) Close() {
 	t.mu.Lock()
 	t.closed = true
@@ -150,9 +152,9 @@ func (t *Table) Close() {
 	all.Wait()
 }
 
-// beginRequest admits u's request for a lock, or returns a problem if the limits are reached. waits
-// says whether the request waits for the lock; then it must give back u's place in t.waiters.
-// Close waits until the caller calls t.serving.Done.
+// beginRequest admits a lock request of u, or returns a problem if a limit is reached.
+// If waits is true it takes a slot in t.waiters, which getLock releases. After success
+// the caller must call t.inFlight.Done; Close waits for that.
 func (t *Table) beginRequest(u access.User, waits bool) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -170,7 +172,8 @@ func (t *Table) beginRequest(u access.User, waits bool) error {
 	return nil
 }
 
-// delayClose makes Close wait until the caller calls t.serving.Done. It reports false if Close has begun.
+// delayClose makes Close wait until the caller calls t.inFlight.Done. It returns false
+// if Close has already begun.
 func (t *Table) delayClose() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -180,7 +183,8 @@ func (t *Table) delayClose() bool {
 	return !t.closed
 }
 
-// newLease returns the id of the lease that u's request q gets, and the options for its lock.
+// newLease generates the lease id for u's request q, and returns it with the lock
+// options that make it resumable if q asks for that.
 func (t *Table) newLease(u access.User, q lockQuery) (id string, opts []lockclient.Option, err error) {
 	b := make([]byte, leaseBytes)
 	if _, err := io.ReadFull(t.rand, b); err != nil {
@@ -219,8 +223,8 @@ func (t *Table) acquire(ctx context.Context, name string, q lockQuery) (api.Leas
 	return toAPILease(id, l, q.ttl, began), nil
 }
 
-// addLease adds l, the lock that u's request q asked for, to the live leases as id.
-// If it cannot, or the client is gone, it releases l.
+// addLease records l, which was acquired for u's request q, as the live lease id. If
+// that fails, or the client is gone, it releases l.
 func (t *Table) addLease(ctx context.Context, id string, l *lockclient.Lock, u access.User, q lockQuery) (err error) {
 	defer func() {
 		if err != nil {
@@ -253,7 +257,9 @@ func (t *Table) add(id string, h *liveLease) {
 	context.AfterFunc(h.Context(), func() { t.end(id, context.Cause(h.Context())) })
 }
 
-// setAtLeast is l.AtLeast, but waits for Redis only until ctx is done. The attempts end with l.
+// setAtLeast calls l.AtLeast, which sets the minimum time that the lock stays taken,
+// but waits for Redis only until ctx is done. The call keeps retrying in the background
+// until l ends.
 func setAtLeast(ctx context.Context, l *lockclient.Lock, d time.Duration) error {
 	if d == 0 {
 		_ = l.AtLeast(0) // sends no request, and fails only for a shared lock, which is never kept
@@ -269,8 +275,8 @@ func setAtLeast(ctx context.Context, l *lockclient.Lock, d time.Duration) error 
 	}
 }
 
-// end moves a lease from live to ended. cause is that of its lock's context, or the error
-// of its release.
+// end moves a lease from live to ended. cause is the cause of its lock's context, or
+// the error of its release.
 func (t *Table) end(id string, cause error) {
 	if errors.Is(cause, lockclient.ErrReleased) {
 		cause = nil
@@ -388,16 +394,16 @@ func (t *Table) release(ctx context.Context, name string, r api.LeaseRequest) (a
 	return api.Released{Name: name, Fence: l.Fence()}, nil
 }
 
-// releaseQuietly releases l for a client that is gone. It waits at most redisTimeout: a lock
-// that is not released expires.
+// releaseQuietly releases l for a client that is gone. It waits at most redisTimeout
+// and ignores errors, because a lock that is not released expires.
 func (t *Table) releaseQuietly(l *lockclient.Lock) {
 	ctx, cancel := context.WithTimeout(context.Background(), redisTimeout)
 	defer cancel()
 	_ = l.Release(ctx)
 }
 
-// getLock gets a lock, waits for it as q says, and measures the time. The caller has called
-// enter for u.
+// getLock acquires a lock, waiting as long as q allows, and reports the duration to
+// t.observe. The caller must have called beginRequest for u.
 func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockQuery, opts ...lockclient.Option) (*lockclient.Lock, error) {
 	if q.wait != 0 {
 		defer t.waiters.Give(u)
@@ -420,9 +426,10 @@ func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockQ
 	return l, nil
 }
 
-// acquireWithin waits for a lock as long as wait, or without a limit if that is negative. If Redis
-// may take longer to answer, it first tries without waiting, so that a free lock is obtained.
-// A try after the wait could find the lock held by the request that has just given up.
+// acquireWithin waits for a lock for at most wait, or without a limit if wait is
+// negative. A short wait could end before Redis answers, so it is preceded by a
+// TryAcquire with a longer timeout, which obtains a free lock. Trying after the wait
+// instead could find the lock held by the request that has just been canceled.
 func (t *Table) acquireWithin(ctx context.Context, name string, wait time.Duration, opts []lockclient.Option) (*lockclient.Lock, error) {
 	if wait < 0 {
 		return t.locks.Acquire(ctx, name, opts...)
@@ -434,10 +441,12 @@ func (t *Table) acquireWithin(ctx context.Context, name string, wait time.Durati
 		tryCtx, cancel := context.WithTimeoutCause(ctx, tryTimeout, errWaitTimeout)
 		defer cancel()
 		l, err := t.locks.TryAcquire(tryCtx, name, opts...)
-		// A refusal may pass during the wait. A request that was cut may have got the lock.
+		// A refusal by Redis may clear during the wait. A request that was cut off is
+		// not repeated, because it may have acquired the lock.
 		u, ok := errors.AsType[*lockclient.UnavailableError](err)
 		refused := ok && u.Cause != lockclient.CauseCut && waitCtx.Err() == nil
-		if tryErr = err; !refused && !errors.Is(err, lockclient.ErrHeld) {
+		tryErr = err
+		if !refused && !errors.Is(err, lockclient.ErrHeld) {
 			return l, err
 		}
 	}

@@ -11,8 +11,9 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// Locks returns at most limit locks of the shared Redis, by name, from the first after the
-// name after.
+// Locks returns one page of the locks in Redis, sorted by name: at most limit locks,
+// starting with the first name greater than after. It omits the internal locks of
+// elections.
 func (t *Table) Locks(ctx context.Context, after string, limit int) (api.Locks, error) {
 	out := api.Locks{Schema: api.SchemaLocks, Locks: []api.Lock{}}
 	if t == nil {
@@ -87,7 +88,7 @@ func (t *Table) ReleaseLock(ctx context.Context, name string, r api.LeaseRequest
 	return t.release(ctx, name, r)
 }
 
-// HoldLock holds a lock until ctx is done, and calls tell for each event; see hold.
+// HoldLock holds a lock until ctx is done, and calls send for each event; see hold.
 func (t *Table) HoldLock(ctx context.Context, name string, r api.LockRequest, send func(api.HoldEvent) error) error {
 	if t == nil {
 		return noRedisProblem()
@@ -102,7 +103,7 @@ func (t *Table) HoldLock(ctx context.Context, name string, r api.LockRequest, se
 	return t.hold(ctx, name, q, send)
 }
 
-// ForceReleaseLock releases a lock whoever holds it.
+// ForceReleaseLock releases a lock regardless of its holder.
 func (t *Table) ForceReleaseLock(ctx context.Context, name string) (api.Released, error) {
 	if t == nil {
 		return api.Released{}, noRedisProblem()
@@ -122,7 +123,7 @@ func (t *Table) ForceReleaseLock(ctx context.Context, name string) (api.Released
 // Results are the possible results of an attempt to get a lock.
 var Results = []string{"acquired", "held", "unavailable", "cancelled"}
 
-// resultOf returns the one of Results for err, or "" if the request was invalid.
+// resultOf maps err to an element of Results, or to "" if the request was invalid.
 func resultOf(err error) string {
 	_, differs := errors.AsType[*lockclient.SlotsError](err)
 	switch {

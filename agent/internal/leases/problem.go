@@ -62,13 +62,13 @@ func redisProblem(err error) error {
 	return api.KindRedis.Problem(detail, fix)
 }
 
-// lostProblem says that a client no longer holds the lock of its lease.
+// lostProblem returns the error for a client that no longer holds the lock of its lease.
 func lostProblem(name string, err error) error {
 	return api.KindLockLost.Problem(fmt.Sprintf("the lease of lock %q has ended: %s", name, lostReason(err)),
 		"stop the work that needs the lock, and acquire it again; renew a lease before its ttl_ms are over")
 }
 
-// lostReason says in a few words why a lock is no longer held.
+// lostReason returns a short phrase that explains why a lock is no longer held.
 func lostReason(err error) string {
 	var lost *lockclient.LostError
 	switch {
@@ -87,7 +87,8 @@ func lostReason(err error) string {
 func waitTimeoutProblem(name string, wait time.Duration, held *lockclient.HeldError) error {
 	text := fmt.Sprintf("lock %q was not obtained in %v", name, wait)
 	p := api.KindLockHeld.Problem(text, "wait longer with wait_ms, or with …/hold")
-	if p.Holder = lockinfo.Holder(held.Holder); p.Holder != nil {
+	p.Holder = lockinfo.Holder(held.Holder)
+	if p.Holder != nil {
 		p.Detail += fmt.Sprintf("; it is held by %s", held.Holder)
 	}
 	if held.Position > 0 {

@@ -23,17 +23,17 @@ const (
 // lockQuery is a validated api.LockRequest.
 type lockQuery struct {
 	ttl     time.Duration
-	wait    time.Duration // 0: do not wait; forever: no limit
+	wait    time.Duration // 0 means no waiting, forever means no limit
 	command string
-	pid     int // as the client sent it; 0: the agent's
-	process int // the process whose end releases the lease, or 0
-	atLeast time.Duration
+	pid     int                 // the pid shown as holder, sent by the client; 0 means the agent's
+	process int                 // the pid whose exit releases the lease, or 0
+	atLeast time.Duration       // the minimum time that the lock stays taken
 	sharing []lockclient.Option // nil for an exclusive lock
 
 	resumable bool
 }
 
-// parseLockRequest validates r. wait applies if r has no WaitMS.
+// parseLockRequest validates r. wait is the default if r has no WaitMS.
 func parseLockRequest(r api.LockRequest, wait time.Duration) (lockQuery, error) {
 	q := lockQuery{ttl: lockclient.DefaultTTL, wait: wait, command: cmp.Or(sanitizeCommand(r.Command), "http"), pid: r.PID, process: r.Process}
 	q.resumable = r.Resumable
@@ -53,11 +53,13 @@ func parseLockRequest(r api.LockRequest, wait time.Duration) (lockQuery, error) 
 		q.wait = time.Duration(*r.WaitMS) * time.Millisecond
 	}
 	var err error
-	if q.atLeast, err = parseAtLeast(r.AtLeastMS); err != nil {
+	q.atLeast, err = parseAtLeast(r.AtLeastMS)
+	if err != nil {
 		return q, err
 	}
 	slots := *cmp.Or(r.Slots, new(0))
-	switch q.sharing = lockinfo.Sharing(slots, r.Shared); {
+	q.sharing = lockinfo.Sharing(slots, r.Shared)
+	switch {
 	case q.pid < 0:
 		return q, badLockRequest("write the process id, or leave it out", "pid %d is not a process id", q.pid)
 	case r.Slots != nil && slots < 1:
@@ -74,8 +76,8 @@ func sharedAtLeastProblem() error {
 	return badLockRequest("leave out at_least_ms, or slots and shared", "only an exclusive lock can be kept after its holder has ended")
 }
 
-// sanitizeCommand returns the beginning of a command's name without control characters. A
-// name that is only shown is no reason to refuse a lock.
+// sanitizeCommand strips control characters from a command name and truncates it to
+// maxCommand. The name is only displayed, so a bad one is no reason to refuse a lock.
 func sanitizeCommand(name string) string {
 	name = strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {

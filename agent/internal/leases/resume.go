@@ -12,12 +12,14 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// A resumable lease outlives the agent without a file: the hold in Redis has a hash of the
-// lease's id and its user, so the next agent can check both. A resumed hold is a lease that its
-// client renews. No connection keeps it, since the processes that inherited the first one do
-// not have the next.
+// A resumable lease survives a restart of the agent without a state file: the lock's
+// entry in Redis contains a hash of the lease id and its user, so the restarted agent
+// can verify both. After resuming, the client must renew the lease itself. It is not
+// tied to a connection, because the processes that inherited the original connection do
+// not have the new one.
 
-// resumablePrefix begins the id of a resumable lease. It is no hexadecimal digit.
+// resumablePrefix starts the id of a resumable lease. It is not a hex digit, so no
+// other id starts with it.
 const resumablePrefix = "r"
 
 // finalRenewalTimeout bounds the renewal of a resumable hold when the agent stops. It is well within
@@ -26,10 +28,12 @@ const finalRenewalTimeout = time.Second
 
 func resumable(id string) bool { return strings.HasPrefix(id, resumablePrefix) }
 
-// secretOf returns the secret of the hold in Redis. Later agents must derive the same.
+// secretOf returns the secret that proves ownership of a resumable lock in Redis. Its
+// format must stay stable, because later versions of the agent derive it again.
 func secretOf(id string, u access.User) string { return fmt.Sprintf("%d/%s", u.UID, id) }
 
-// findOrResume is find, but asks Redis for a resumable lease that an earlier agent has granted.
+// findOrResume is like find, but also resumes from Redis a resumable lease that was
+// granted before the agent restarted.
 func (t *Table) findOrResume(ctx context.Context, name string, r api.LeaseRequest) (l *liveLease, e endedLease, resumed bool, err error) {
 	if !resumable(r.Lease) {
 		l, e, err = t.find(name, r)
@@ -57,7 +61,8 @@ func (t *Table) findOrResume(ctx context.Context, name string, r api.LeaseReques
 	return l, e, true, err
 }
 
-// lockLeaseID waits until no other request looks for the lease id, so that it is resumed only once.
+// lockLeaseID serializes the lookups of one lease id, so that a lease is resumed only
+// once. The caller must call done to unlock.
 func (t *Table) lockLeaseID(ctx context.Context, id string) (done func(), err error) {
 	mine := make(chan struct{})
 	for {
@@ -116,17 +121,19 @@ func (t *Table) awaitRenewal(ctx context.Context, l *liveLease) {
 	sleep(ctx, time.Until(l.Deadline())-l.ttl*2/3)
 }
 
-// detach leaves the resumable hold l in Redis for the next agent, and returns the last event for
-// its client. It renews l first, so that the restart may take a whole time to live.
+// detach leaves the resumable lock l in Redis for the restarted agent, and returns the
+// final event for its client. It renews l first, so that the restart may take a whole
+// TTL.
 func detach(l *lockclient.Lock) api.HoldEvent {
 	ctx, cancel := context.WithTimeout(context.Background(), finalRenewalTimeout)
 	defer cancel()
-	_ = l.Renew(ctx) // otherwise the deadline stays
+	_ = l.Renew(ctx) // on failure the old deadline applies
 	l.Abandon()
 	return finalEvent(l, true)
 }
 
-// finalEvent says how the hold l has ended at this agent.
+// finalEvent returns the event that tells a client how its hold of l has ended at this
+// agent.
 func finalEvent(l *lockclient.Lock, resumable bool) api.HoldEvent {
 	cause := l.Err()
 	switch {
