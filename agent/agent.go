@@ -19,15 +19,15 @@ type Agent struct {
 	cfg    Config // as at the start; settings has those that a reload may change
 	logger hclog.Logger
 
-	life     *lifecycle
-	log      *logging
-	endpoint *endpoint
-	registry *registry.Registry
-	node     *membership
-	locks    *locking
-	dns      *dnsEndpoint
-	settings *reloader
-	monitor  *monitor
+	lifecycle *lifecycle
+	log       *logging
+	endpoint  *endpoint
+	registry  *registry.Registry
+	node      *membership
+	locks     *locking
+	dns       *dnsEndpoint
+	settings  *reloader
+	monitor   *monitor
 
 	consul     *httpserver.Server // nil if not configured
 	consulAddr string
@@ -51,8 +51,8 @@ func Start(cfg Config) (*Agent, error) {
 	a.dns = &dnsEndpoint{node: a.node}
 	a.settings = &reloader{cfg: &a.cfg, logger: a.logger, log: a.log, endpoint: a.endpoint, node: a.node, dns: a.dns}
 	a.monitor = &monitor{cfg: &a.cfg, endpoint: a.endpoint, node: a.node, locks: a.locks, dns: a.dns, settings: a.settings}
-	a.life = &lifecycle{node: a.node, logger: a.logger, done: make(chan struct{}), left: make(chan struct{})}
-	if err := a.life.start(a.parts(r)); err != nil {
+	a.lifecycle = &lifecycle{node: a.node, logger: a.logger, done: make(chan struct{}), left: make(chan struct{})}
+	if err := a.lifecycle.start(a.parts(r)); err != nil {
 		return nil, cfg.origins.Locate(err)
 	}
 	a.logger.Info("agent is up", "member", cfg.Name, "addr", a.GossipAddr(), "http", a.endpoint.tcp, "socket", a.Socket())
@@ -93,14 +93,14 @@ func (a *Agent) Reload(ctx context.Context) (api.Reload, error) { return a.setti
 
 // Done is closed when the agent has left after a request over HTTP. The process should
 // then exit.
-func (a *Agent) Done() <-chan struct{} { return a.life.left }
+func (a *Agent) Done() <-chan struct{} { return a.lifecycle.left }
 
 // Stop leaves the cluster gracefully: the agent becomes not ready, tells the clients that
 // hold locks through it, announces that it leaves, and closes. A lock that its client has not
 // given back stays until it expires. Stop takes up to 5 s, longer if a write of the key file
 // hangs; ctx can shorten the goodbye and the wait for clients. It may be called more than once.
-func (a *Agent) Stop(ctx context.Context) error { return a.life.stop(ctx) }
+func (a *Agent) Stop(ctx context.Context) error { return a.lifecycle.stop(ctx) }
 
 // Kill ends the agent like a crash: it does not leave the cluster or release locks. If
 // Stop has begun, Kill waits for it. It is for tests.
-func (a *Agent) Kill() { a.life.kill() }
+func (a *Agent) Kill() { a.lifecycle.kill() }

@@ -29,7 +29,7 @@ func (a *Agent) startConsul(r resolved) error {
 		return explainListen("consul.addr", "--consul", c.Addr, err)
 	}
 	logger := a.logger.Named("consul")
-	api := consul.New(directory{a.node}, consul.Host{Registry: a.registry, Alone: a.cfg.alone(), Insecure: a.cfg.HTTP.Insecure, Logger: logger}, httpserver.Waiting)
+	api := consul.New(consulSource{a.node}, consul.Host{Registry: a.registry, Alone: a.cfg.alone(), Insecure: a.cfg.HTTP.Insecure, Logger: logger}, httpserver.Waiting)
 	routes := api.Handler
 	api.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, done := httpserver.UntilStop(r.Context())
@@ -58,23 +58,23 @@ func (a *Agent) startConsul(r resolved) error {
 // there is none.
 func (a *Agent) ConsulAddr() string { return a.consulAddr }
 
-// directory is the agent as a consul.Source.
-type directory struct{ *membership }
+// consulSource is the agent as a consul.Source.
+type consulSource struct{ *membership }
 
 // Ready implements consul.Source.
-func (d directory) Ready() error {
+func (d consulSource) Ready() error {
 	d.registry.Sync() // each read begins here, and must show the writes before it
-	return d.settled()
+	return d.requireJoined()
 }
 
 // Datacenter implements consul.Source.
-func (d directory) Datacenter() string { return d.cfg.Cluster }
+func (d consulSource) Datacenter() string { return d.cfg.Cluster }
 
 // Version implements consul.Source.
-func (d directory) Version() string { return d.cfg.Version }
+func (d consulSource) Version() string { return d.cfg.Version }
 
 // Nodes implements consul.Source.
-func (d directory) Nodes() ([]consul.Node, uint64) {
+func (d consulSource) Nodes() ([]consul.Node, uint64) {
 	v := d.cluster.View()
 	var out []consul.Node
 	for _, m := range v.Members {
@@ -86,26 +86,26 @@ func (d directory) Nodes() ([]consul.Node, uint64) {
 }
 
 // NodesChanged implements consul.Source.
-func (d directory) NodesChanged(ctx context.Context, index uint64) error {
+func (d consulSource) NodesChanged(ctx context.Context, index uint64) error {
 	return d.cluster.Changed(ctx, index)
 }
 
 // Services implements consul.Source.
-func (d directory) Services() ([]consul.Service, uint64) {
+func (d consulSource) Services() ([]consul.Service, uint64) {
 	s := d.catalog.State()
 	out := make([]consul.Service, len(s.Services))
-	for i, x := range s.Services {
-		out[i] = consul.Service{Name: x.Name, Tags: x.Tags()}
+	for i, service := range s.Services {
+		out[i] = consul.Service{Name: service.Name, Tags: service.Tags()}
 	}
 	return out, s.Index
 }
 
 // Instances implements consul.Source.
-func (d directory) Instances(service string) ([]consul.Instance, uint64) {
+func (d consulSource) Instances(service string) ([]consul.Instance, uint64) {
 	s := d.catalog.State()
 	var out []consul.Instance
-	if x := s.FindFold(service); x != nil {
-		for _, e := range x.Endpoints {
+	if found := s.FindFold(service); found != nil {
+		for _, e := range found.Endpoints {
 			out = append(out, consulInstance(e))
 		}
 	}
@@ -113,9 +113,9 @@ func (d directory) Instances(service string) ([]consul.Instance, uint64) {
 }
 
 // On implements consul.Source.
-func (d directory) On(n consul.Node) (out []consul.Instance) {
-	for _, x := range d.catalog.State().Services {
-		for _, e := range x.On(n.Name) {
+func (d consulSource) On(n consul.Node) (out []consul.Instance) {
+	for _, service := range d.catalog.State().Services {
+		for _, e := range service.On(n.Name) {
 			if i := consulInstance(e); i.Node.IP == n.IP && i.Node.Port == n.Port {
 				out = append(out, i)
 			}
@@ -137,7 +137,7 @@ func consulInstance(e *catalog.Endpoint) consul.Instance {
 }
 
 // ServicesChanged implements consul.Source.
-func (d directory) ServicesChanged(ctx context.Context, service string, index uint64) error {
+func (d consulSource) ServicesChanged(ctx context.Context, service string, index uint64) error {
 	return d.catalog.ServicesChanged(ctx, service, index)
 }
 

@@ -76,7 +76,7 @@ func (a *Agent) Join(ctx context.Context, addrs []string) api.JoinResult {
 // Leave starts a graceful leave and returns at once. Done is closed when it has finished.
 //
 // Deprecated: Use [Agent.Stop].
-func (a *Agent) Leave() error { return a.life.Leave() }
+func (a *Agent) Leave() error { return a.lifecycle.Leave() }
 
 // Forget removes a member that is failed or left, from the whole cluster.
 //

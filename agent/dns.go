@@ -61,7 +61,7 @@ func (d *dnsEndpoint) open(c DNSConfig) (*dnsServer, error) {
 		tcp.Close()
 		return nil, explainListen("dns.addr", "--dns", c.Addr, err)
 	}
-	s, err := dns.Start(dns.Config{UDP: udp, TCP: tcp, Domain: c.Domain, Limit: c.ARecordLimit, Logger: d.node.logger.Named("dns")}, names{d.node, new(dns.Rounds)})
+	s, err := dns.Start(dns.Config{UDP: udp, TCP: tcp, Domain: c.Domain, Limit: c.ARecordLimit, Logger: d.node.logger.Named("dns")}, dnsSource{d.node, new(dns.Rounds)})
 	if err != nil {
 		tcp.Close()
 		udp.Close()
@@ -151,19 +151,19 @@ func (d *dnsEndpoint) warnings() (out []api.Warning) {
 	return slices.Compact(out)
 }
 
-// names is the agent as a dns.Source. Each query for a service takes a turn of a selector,
+// dnsSource is the agent as a dns.Source. Each query for a service takes a turn of a selector,
 // which rotates the answers. Each kind of query has its own: if two took turns of one
 // alternately, each would get only half of the instances first.
-type names struct {
+type dnsSource struct {
 	*membership
 	rounds *dns.Rounds
 }
 
 // Settled implements dns.Source.
-func (n names) Settled() error { return n.settled() }
+func (n dnsSource) Settled() error { return n.requireJoined() }
 
 // Service implements dns.Source.
-func (n names) Service(name, tag, kind string) ([]dns.Target, bool) {
+func (n dnsSource) Service(name, tag, kind string) ([]dns.Target, bool) {
 	service := n.catalog.State().FindFold(name)
 	tagged := func(e *catalog.Endpoint) bool {
 		return tag == "" || slices.ContainsFunc(e.Service.Tags, func(t string) bool { return strings.EqualFold(t, tag) })
@@ -171,24 +171,24 @@ func (n names) Service(name, tag, kind string) ([]dns.Target, bool) {
 	if service == nil || !slices.ContainsFunc(service.Endpoints, tagged) {
 		return nil, false
 	}
-	turns := n.catalog.Turns(service.Name, false)
-	if turns == nil {
+	rotation := n.catalog.Turns(service.Name, false)
+	if rotation == nil {
 		return nil, false
 	}
 	key := "dns " + kind + " " + tag
-	turns = turns.Where(key, tagged)
+	rotation = rotation.Where(key, tagged)
 	var out []dns.Target
-	better := false
-	for e, tier := range turns.Order(selector.Want{}) {
+	havePreferred := false
+	for e, tier := range rotation.Order(selector.Want{}) {
 		// Instances of the last tier are returned only if there are no others.
-		if tier == selector.LastResort && better {
+		if tier == selector.LastResort && havePreferred {
 			break
 		}
-		better = better || tier != selector.LastResort
+		havePreferred = havePreferred || tier != selector.LastResort
 		out = append(out, dnsTarget(e))
 	}
 	for range n.rounds.Skip(service.Name+"\n"+key, kind, out) {
-		_, _ = turns.Next()
+		_, _ = rotation.Next()
 	}
 	return out, true
 }
@@ -198,7 +198,7 @@ func dnsTarget(e *catalog.Endpoint) dns.Target {
 }
 
 // Tags implements dns.Source.
-func (n names) Tags() iter.Seq2[string, string] {
+func (n dnsSource) Tags() iter.Seq2[string, string] {
 	return func(yield func(service, tag string) bool) {
 		for _, s := range n.catalog.State().Services {
 			for i, e := range s.Endpoints {
@@ -216,7 +216,7 @@ func (n names) Tags() iter.Seq2[string, string] {
 }
 
 // Nodes implements dns.Source.
-func (n names) Nodes() (out []string) {
+func (n dnsSource) Nodes() (out []string) {
 	for _, m := range n.cluster.View().Members {
 		out = append(out, m.Name)
 	}
@@ -225,7 +225,7 @@ func (n names) Nodes() (out []string) {
 
 // Node implements dns.Source. Of several live members whose names differ in case only, it
 // finds the one that started first.
-func (n names) Node(name string) (ip netip.Addr, live, known bool) {
+func (n dnsSource) Node(name string) (ip netip.Addr, live, known bool) {
 	var first cluster.Instance
 	for _, m := range n.cluster.View().Members {
 		if !strings.EqualFold(m.Name, name) {
@@ -242,23 +242,23 @@ func (n names) Node(name string) (ip netip.Addr, live, known bool) {
 }
 
 // Self implements dns.Source.
-func (n names) Self() string { return n.cfg.Name }
+func (n dnsSource) Self() string { return n.cfg.Name }
 
 // Datacenter implements dns.Source. It is the one that Consul's API reports.
-func (n names) Datacenter() string { return n.cfg.Cluster }
+func (n dnsSource) Datacenter() string { return n.cfg.Cluster }
 
 // Names implements dns.Source.
-func (n names) Names(ip netip.Addr) (out []string) {
+func (n dnsSource) Names(ip netip.Addr) (out []string) {
 	for _, m := range n.cluster.View().Members {
 		if m.Live() && m.Addr.Addr().Unmap() == ip.Unmap() {
 			out = append(out, m.Name+".node")
 		}
 	}
 	for _, s := range n.catalog.State().Services {
-		at := func(e *catalog.Endpoint) bool {
+		hasAddr := func(e *catalog.Endpoint) bool {
 			return e.Service.Addr != "" && e.Eligible() && dnsTarget(e).Address() == ip.Unmap()
 		}
-		if api.HasDNSName(s.Name) && slices.ContainsFunc(s.Endpoints, at) {
+		if api.HasDNSName(s.Name) && slices.ContainsFunc(s.Endpoints, hasAddr) {
 			out = append(out, s.Name+".service")
 		}
 	}

@@ -11,11 +11,11 @@ import (
 // the ports, data dir and Redis that they name, as the user of this process.
 func Diagnose(ctx context.Context, src Sources) api.Diagnosis {
 	e, err := Load(src)
-	return doctor.Host(ctx, e.Config.diagnosed(err))
+	return doctor.Host(ctx, e.Config.doctorSettings(err))
 }
 
-// diagnosed returns what a diagnosis tests of c, whose mistakes are in err.
-func (c Config) diagnosed(err error) doctor.Settings {
+// doctorSettings returns what a diagnosis tests of c, whose mistakes are in err.
+func (c Config) doctorSettings(err error) doctor.Settings {
 	s := doctor.Settings{
 		Name: c.Name, Gossip: c.cluster(resolved{}), HTTP: c.HTTP.Addr, DNS: c.DNS.Addr, Consul: c.Consul.Addr,
 		Redis: c.locks(), Warnings: c.Warnings(), Err: err,

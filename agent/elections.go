@@ -11,39 +11,39 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 )
 
-// listPatience is how long a list of elections waits for Redis. It leaves the page two thirds of
+// listScanWait is how long a list of elections waits for Redis. It leaves the page two thirds of
 // its time.
-const listPatience = 500 * time.Millisecond
+const listScanWait = 500 * time.Millisecond
 
-// statusPatience is how long a status waits for a scan that has just begun. A healthy Redis needs a
+// statusScanWait is how long a status waits for a scan that has just begun. A healthy Redis needs a
 // few milliseconds; the result of a slower one is in the next status.
-const statusPatience = 100 * time.Millisecond
+const statusScanWait = 100 * time.Millisecond
 
-// scanners is how many members look for plain elections when they are scraped. One would do for
+// maxScanners is how many members look for plain elections when they are scraped. One would do for
 // an alert, but Prometheus may not reach it.
-const scanners = 3
+const maxScanners = 3
 
 // plainElections returns the plain elections for a status. askers is as for Finder.Find.
-func (o *monitor) plainElections(askers int) election.Found {
+func (o *monitor) plainElections(agents int) election.Found {
 	if o.locks.finder == nil || !o.locks.stats().Up {
 		return election.Found{}
 	}
-	return o.locks.finder.Find(statusPatience, askers)
+	return o.locks.finder.Find(statusScanWait, agents)
 }
 
 // scrapedStatus returns the status for the metrics. Every agent is scraped, so only the first few
 // by name look for plain elections.
 func (o *monitor) scrapedStatus() api.Status {
-	before := 0
+	rank := 0
 	for _, m := range o.node.cluster.View().Members {
 		if m.Live() && m.Name < o.cfg.Name {
-			before++
+			rank++
 		}
 	}
-	if before >= scanners {
+	if rank >= maxScanners {
 		return o.status(election.Found{})
 	}
-	return o.status(o.plainElections(scanners))
+	return o.status(o.plainElections(maxScanners))
 }
 
 // allElections joins the elections that gossip shows with the plain ones in Redis.
@@ -61,7 +61,7 @@ func (e allElections) Shards() (api.Shards, error) {
 	if err != nil || e.finder == nil {
 		return doc, err
 	}
-	found := e.finder.Find(listPatience, 1)
+	found := e.finder.Find(listScanWait, 1)
 	doc.Incomplete = text.OneLine(found.Err)
 	announced := doc.Elections
 	for _, p := range found.Elections {

@@ -69,7 +69,7 @@ func (e *endpoint) listen(r resolved) error {
 		return err
 	}
 	if l != nil {
-		hc.Socket = e.lasting(l, path)
+		hc.Socket = e.keepRecreating(l, path)
 		hc.SocketPath = path
 		e.socket = path
 	}

@@ -16,30 +16,30 @@ import (
 func (n *membership) Send(_ context.Context, r api.SendRequest) (api.Sent, error) {
 	number, err := n.cluster.Call(r.Name, r.Payload, r.Tags)
 	if err != nil {
-		return api.Sent{}, notSent(err)
+		return api.Sent{}, sendProblem(err)
 	}
 	return api.Sent{Schema: api.SchemaSent, ID: fmt.Sprintf("%s.%d", n.cluster.Self().Instance, number), Name: r.Name}, nil
 }
 
-// servedAnswers is an Exchange as the HTTP endpoint uses it.
-type servedAnswers struct {
+// answersBackend is an Exchange as the HTTP endpoint uses it.
+type answersBackend struct {
 	*answers.Exchange
-	settled func() error
+	requireJoined func() error
 }
 
 // Ask refuses until the agent has joined: it would list only itself, and report success.
-func (s servedAnswers) Ask(ctx context.Context, r api.SendRequest, wait time.Duration, tell func(...api.Answer) error) error {
-	if err := s.settled(); err != nil {
+func (s answersBackend) Ask(ctx context.Context, r api.SendRequest, wait time.Duration, send func(...api.Answer) error) error {
+	if err := s.requireJoined(); err != nil {
 		return err
 	}
-	if err := s.Exchange.Ask(ctx, r, wait, tell); err != nil {
-		return notSent(err)
+	if err := s.Exchange.Ask(ctx, r, wait, send); err != nil {
+		return sendProblem(err)
 	}
 	return nil
 }
 
-// notSent returns the problem for an event that could not be sent.
-func notSent(err error) error {
+// sendProblem returns the problem for an event that could not be sent.
+func sendProblem(err error) error {
 	switch {
 	case errors.Is(err, cluster.ErrCalls):
 		return api.KindTooManyEvents.Problem(text.OneLine(err), "wait, or put more into one event")

@@ -9,8 +9,8 @@ func Tell(a *Agent, body []byte) { a.node.receive(a.node.cluster.Self().Instance
 var (
 	Verdict     = verdict
 	CheckJoined = checkJoined
-	NameCase    = nameCase
-	Unseen      = unseen
+	NameCase    = nameCaseWarnings
+	Unseen      = unseenMembers
 )
 
 // ServicesOf returns what a tells of the services of the cluster.

@@ -12,7 +12,7 @@ import (
 // Keyring asks every member for its gossip keys.
 func (n *membership) Keyring(ctx context.Context) (api.Keyring, error) {
 	r, err := n.cluster.ListKeys(ctx)
-	return n.keyringOf(r), keyProblem(err)
+	return n.apiKeyring(r), keyProblem(err)
 }
 
 // ChangeKeyring changes the gossip keys of every member.
@@ -41,7 +41,7 @@ func (n *membership) ChangeKeyring(ctx context.Context, q api.KeyringRequest) (a
 	if failed := r.Err(); err == nil && failed != nil {
 		n.logger.Warn("not every member changed its gossip keys", "key", r.Fingerprint, "err", failed)
 	}
-	return n.keyringOf(r), keyProblem(err)
+	return n.apiKeyring(r), keyProblem(err)
 }
 
 // keyProblem converts an error of the cluster to a problem.
@@ -61,7 +61,7 @@ func keyProblem(err error) error {
 	return api.KindKeysKept.Problem(err.Error(), fix)
 }
 
-func (n *membership) keyringOf(r cluster.KeyReport) api.Keyring {
+func (n *membership) apiKeyring(r cluster.KeyReport) api.Keyring {
 	k := api.Keyring{Schema: api.SchemaKeyring, Encrypted: n.cluster.Stats().Encrypted, Fingerprint: r.Fingerprint, Absent: r.Absent}
 	for _, i := range n.cluster.Keys() {
 		x := api.KeyringKey{Fingerprint: i.Fingerprint, Primary: i.Primary}

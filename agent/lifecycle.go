@@ -20,9 +20,9 @@ type part struct {
 	kill  func()                      // stops like a crash; nil: call stop with a context that is done
 }
 
-func starts(f func()) func() error { return func() error { f(); return nil } }
+func startFunc(f func()) func() error { return func() error { f(); return nil } }
 
-func stops(f func()) func(context.Context) error {
+func stopFunc(f func()) func(context.Context) error {
 	return func(context.Context) error { f(); return nil }
 }
 
@@ -34,12 +34,12 @@ type lifecycle struct {
 	node   *membership // has the phase
 	logger hclog.Logger
 
-	running []part
-	ended   atomic.Bool   // stop or kill has begun
-	err     error         // of stop
-	done    chan struct{} // closed when stop or kill has finished
-	leave   sync.Once
-	left    chan struct{} // closed when Leave has finished
+	running   []part
+	ended     atomic.Bool   // stop or kill has begun
+	stopErr   error         // of stop
+	done      chan struct{} // closed when stop or kill has finished
+	leaveOnce sync.Once
+	left      chan struct{} // closed when Leave has finished
 
 	departing atomic.Bool // Leave was called, so this stop is no restart
 }
@@ -59,8 +59,8 @@ func (l *lifecycle) start(parts []part) error {
 	return nil
 }
 
-// end calls f, unless it was called before, and waits for the first call.
-func (l *lifecycle) end(f func()) {
+// endOnce calls f, unless it was called before, and waits for the first call.
+func (l *lifecycle) endOnce(f func()) {
 	if l.ended.CompareAndSwap(false, true) {
 		f()
 		close(l.done)
@@ -70,7 +70,7 @@ func (l *lifecycle) end(f func()) {
 
 // stop stops the parts gracefully.
 func (l *lifecycle) stop(ctx context.Context) error {
-	l.end(func() {
+	l.endOnce(func() {
 		l.node.phase.Store(api.PhaseLeaving)
 		ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 		defer cancel()
@@ -79,14 +79,14 @@ func (l *lifecycle) stop(ctx context.Context) error {
 			errs = append(errs, p.stop(ctx))
 		}
 		l.logger.Info("agent has left", "member", l.node.cfg.Name)
-		l.err = errors.Join(errs...)
+		l.stopErr = errors.Join(errs...)
 	})
-	return l.err
+	return l.stopErr
 }
 
 // kill stops the parts like a crash.
 func (l *lifecycle) kill() {
-	l.end(func() {
+	l.endOnce(func() {
 		done, cancel := context.WithCancel(context.Background())
 		cancel()
 		for _, p := range slices.Backward(l.running) {
@@ -101,7 +101,7 @@ func (l *lifecycle) kill() {
 
 // Leave starts a graceful stop and returns at once.
 func (l *lifecycle) Leave() error {
-	l.leave.Do(func() {
+	l.leaveOnce.Do(func() {
 		l.departing.Store(true)
 		l.node.phase.Store(api.PhaseLeaving)
 		go func() {

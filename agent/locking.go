@@ -51,18 +51,18 @@ func (k *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
 	return nil
 }
 
-// maxListed bounds the locks among which plain elections are looked for, and so their memory.
-const maxListed = 10_000
+// maxListedLocks bounds the locks among which plain elections are looked for, and so their memory.
+const maxListedLocks = 10_000
 
 // list returns the locks in Redis, those of elections included.
 func (k *locking) list(ctx context.Context) ([]api.Lock, error) {
-	infos, next, err := k.client.Page(ctx, "", maxListed)
+	infos, next, err := k.client.Page(ctx, "", maxListedLocks)
 	locks := make([]api.Lock, len(infos))
 	for i, info := range infos {
 		locks[i] = lockinfo.Lock(info)
 	}
 	if next != "" {
-		err = fmt.Errorf("only the first %d locks were read", maxListed)
+		err = fmt.Errorf("only the first %d locks were read", maxListedLocks)
 	}
 	return locks, err
 }
@@ -78,15 +78,15 @@ func (k *locking) inspector() func(context.Context, string) (api.Lock, error) {
 	}
 }
 
-// lastLocks is how long an agent that stops spends on its locks: a silent Redis must not use
+// lockShutdownTimeout is how long an agent that stops spends on its locks: a silent Redis must not use
 // up the time for the goodbye. What is left then expires.
-const lastLocks = 3 * time.Second
+const lockShutdownTimeout = 3 * time.Second
 
 func (k *locking) stop(context.Context) error {
 	if k.client == nil {
 		return nil
 	}
-	defer time.AfterFunc(lastLocks, k.client.Abandon).Stop()
+	defer time.AfterFunc(lockShutdownTimeout, k.client.Abandon).Stop()
 	defer k.finder.Close() // after the client, whose end interrupts a scan
 	k.leases.Close()
 	return k.client.Close()

@@ -11,52 +11,52 @@ import (
 	"github.com/peerhq/peer/agent/internal/logs"
 )
 
-// levels is what is logged: what the settings say, or for a while what somebody asked
+// logLevels is what is logged: what the settings say, or for a while what somebody asked
 // for.
-type levels struct {
+type logLevels struct {
 	logger hclog.Logger
 
-	mu      sync.Mutex
-	settled hclog.Level // comes back when the while is over
-	while   *time.Timer // nil when there is none
-	asked   bool        // the level in force is one that somebody asked for
+	mu         sync.Mutex
+	configured hclog.Level // comes back when the while is over
+	resetTimer *time.Timer // nil when there is none
+	overridden bool        // the level in force is one that somebody asked for
 }
 
 // setConfigured sets the configured level, and reports whether that ended one that somebody had
 // asked for. A temporary level ends only if the configured one has changed.
-func (l *levels) setConfigured(level string) (ended bool) {
+func (l *logLevels) setConfigured(level string) (ended bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	was := l.settled
-	l.settled = hclog.LevelFromString(level)
-	if l.while != nil && l.settled == was {
+	previous := l.configured
+	l.configured = hclog.LevelFromString(level)
+	if l.resetTimer != nil && l.configured == previous {
 		return false
 	}
-	l.stopWhile()
-	ended = l.asked && l.logger.GetLevel() != l.settled
+	l.stopResetTimer()
+	ended = l.overridden && l.logger.GetLevel() != l.configured
 	l.restore()
 	return ended
 }
 
 // restore puts the level of the settings in force. The caller holds l.mu.
-func (l *levels) restore() {
-	l.asked = false
-	l.logger.SetLevel(l.settled)
+func (l *logLevels) restore() {
+	l.overridden = false
+	l.logger.SetLevel(l.configured)
 }
 
-// runtime returns the level that somebody asked for, if it is in force.
-func (l *levels) runtime() (level string, ok bool) {
+// override returns the level that somebody asked for, if it is in force.
+func (l *logLevels) override() (level string, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.logger.GetLevel().String(), l.asked
+	return l.logger.GetLevel().String(), l.overridden
 }
 
-// set has another level in force, for a while if d is not zero.
-func (l *levels) set(level hclog.Level, d time.Duration) {
+// setOverride has another level in force, for a while if d is not zero.
+func (l *logLevels) setOverride(level hclog.Level, d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.stopWhile()
-	l.asked = true
+	l.stopResetTimer()
+	l.overridden = true
 	l.logger.SetLevel(level)
 	if d == 0 {
 		return
@@ -65,40 +65,40 @@ func (l *levels) set(level hclog.Level, d time.Duration) {
 	t = time.AfterFunc(d, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if l.while == t {
-			l.while = nil
+		if l.resetTimer == t {
+			l.resetTimer = nil
 			l.restore()
 		}
 	})
-	l.while = t
+	l.resetTimer = t
 }
 
-// stopWhile forgets the while. The caller holds l.mu.
-func (l *levels) stopWhile() {
-	if l.while != nil {
-		l.while.Stop()
-		l.while = nil
+// stopResetTimer forgets the while. The caller holds l.mu.
+func (l *logLevels) stopResetTimer() {
+	if l.resetTimer != nil {
+		l.resetTimer.Stop()
+		l.resetTimer = nil
 	}
 }
 
 // close ends a while early.
-func (l *levels) close() {
+func (l *logLevels) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.while != nil {
-		l.stopWhile()
+	if l.resetTimer != nil {
+		l.stopResetTimer()
 		l.restore()
 	}
 }
 
 // logging has the level and the newest lines of an agent's log.
 type logging struct {
-	levels
+	logLevels
 	lines *logs.Ring
 }
 
 func newLogging(logger hclog.Logger, now func() time.Time) *logging {
-	return &logging{levels{logger: logger, settled: logger.GetLevel()}, logs.New(now, logger.GetLevel)}
+	return &logging{logLevels{logger: logger, configured: logger.GetLevel()}, logs.New(now, logger.GetLevel)}
 }
 
 // start begins to keep the newest lines, if the logger passes them on.
@@ -119,7 +119,7 @@ func (g *logging) stop() {
 // SetLogLevel changes what the agent logs: for a while, or until a reload or restart.
 func (g *logging) SetLogLevel(l api.LogLevel) (api.LogLevel, error) {
 	level := hclog.LevelFromString(string(l.Level))
-	g.levels.set(level, time.Duration(l.ForMS)*time.Millisecond)
+	g.logLevels.setOverride(level, time.Duration(l.ForMS)*time.Millisecond)
 	l.Level = api.Level(level.String())
 	g.logger.Info("log level is changed", "level", l.Level, "for", time.Duration(l.ForMS)*time.Millisecond)
 	return l, nil

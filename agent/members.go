@@ -26,7 +26,7 @@ func (n *membership) Members() api.Members {
 	for _, m := range v.Members {
 		out.Members = append(out.Members, apiMember(m, now, out.AsOf))
 	}
-	missing := unseen(n.cluster.Stats().Unseen, n.startedAt())
+	missing := unseenMembers(n.cluster.Stats().Unseen, n.startedAt())
 	for _, u := range missing {
 		absent := time.Duration(u.AbsentMS) * time.Millisecond
 		out.Members = append(out.Members, api.Member{

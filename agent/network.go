@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// networkEvery is how often WaitForNetwork looks again.
-const networkEvery = 500 * time.Millisecond
+// networkPollInterval is how often WaitForNetwork looks again.
+const networkPollInterval = 500 * time.Millisecond
 
 // WaitForNetwork waits until this host has the addresses that c listens on, and until
 // Advertise stands for an address: Start fails before that. It logs what is missing once a
@@ -22,7 +22,7 @@ func (c Config) WaitForNetwork(ctx context.Context) error {
 		if err == nil || ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if try%int(time.Minute/networkEvery) == 0 && c.Seams.Logger != nil {
+		if try%int(time.Minute/networkPollInterval) == 0 && c.Seams.Logger != nil {
 			c.Seams.Logger.Warn("waiting for the network", "missing", err, "fix", "if it will not come, correct that setting and restart the agent")
 		}
 		if c.Seams.AddressMissing != nil {
@@ -30,7 +30,7 @@ func (c Config) WaitForNetwork(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(networkEvery):
+		case <-time.After(networkPollInterval):
 		}
 	}
 }

@@ -12,19 +12,19 @@ import (
 	"github.com/peerhq/peer/agent/internal/registry"
 )
 
-// lastReads is how long an agent that stops waits for clients of Consul's API.
-const lastReads = 250 * time.Millisecond
+// consulShutdownTimeout is how long an agent that stops waits for clients of Consul's API.
+const consulShutdownTimeout = 250 * time.Millisecond
 
 // parts returns the parts of an agent. They start in this order, and stop in reverse.
 func (a *Agent) parts(r resolved) []part {
 	return []part{
-		{start: starts(a.log.start), stop: stops(a.log.stop)},
-		{start: starts(a.settings.start)},
+		{start: startFunc(a.log.start), stop: stopFunc(a.log.stop)},
+		{start: startFunc(a.settings.start)},
 		// The listeners open first, so that a port in use is an error before the agent joins the
 		// cluster. The endpoint stops last, and reports until then that the agent is leaving.
 		{start: func() error { return a.endpoint.listen(r) }, stop: a.endpoint.close},
 		{
-			start: starts(func() {
+			start: startFunc(func() {
 				c := &a.cfg
 				a.registry = registry.Open(registry.Config{
 					Node: c.Name, Alone: c.alone(), Tags: c.Tags, Services: r.services,
@@ -36,12 +36,12 @@ func (a *Agent) parts(r resolved) []part {
 		},
 		{start: func() error { return a.node.start(a.cfg.cluster(r), a.registry, a.monitor.report) }, stop: a.node.stop, kill: a.node.kill},
 		{
-			start: starts(func() { a.registry.Start(a.node.cluster, a.node.resolver); a.node.outliers.Start() }),
-			stop:  stops(func() { a.node.outliers.Stop(); a.registry.Stop() }),
+			start: startFunc(func() { a.registry.Start(a.node.cluster, a.node.resolver); a.node.outliers.Start() }),
+			stop:  stopFunc(func() { a.node.outliers.Stop(); a.registry.Stop() }),
 			kill:  func() { a.node.outliers.Stop(); a.registry.Kill() },
 		},
 		{start: func() error { return a.locks.start(a.logger, a.node.feed) }, stop: a.locks.stop, kill: a.locks.abandon},
-		{start: starts(a.monitor.start), stop: stops(a.monitor.stop)},
+		{start: startFunc(a.monitor.start), stop: stopFunc(a.monitor.stop)},
 		{start: a.dns.start, stop: a.dns.stop},
 		{
 			// It stops before the agent leaves the cluster: otherwise clients that wait
@@ -52,7 +52,7 @@ func (a *Agent) parts(r resolved) []part {
 					return nil
 				}
 				// A client that sends nothing must not use up the time for the goodbye.
-				ctx, cancel := context.WithTimeout(ctx, lastReads)
+				ctx, cancel := context.WithTimeout(ctx, consulShutdownTimeout)
 				defer cancel()
 				_ = a.consul.Close(ctx) // it has closed the connections that were left
 				return nil
@@ -64,17 +64,17 @@ func (a *Agent) parts(r resolved) []part {
 				if a.consul != nil {
 					metrics = append(metrics, a.consul.Metrics())
 				}
-				b := apiBackend{a.node, a.monitor, a.settings, a.log, a.life}
+				b := apiBackend{a.node, a.monitor, a.settings, a.log, a.lifecycle}
 				n := a.node
 				return a.settings.serve(a.consul, httpapi.Agent{
 					View: b, Host: b, Admin: b, Process: b, Metrics: metrics, Doctor: a.monitor.doctor, NameWarnings: a.dns.nameWarnings,
 					ZoneTag: a.cfg.ZoneTag,
 					Pick:    picker{n.catalog, n.outliers}, Services: n.catalog, Registry: a.registry, Locks: a.locks.leases, History: a.locks.leases, Feed: n.feed,
 					Elections: allElections{
-						registry.Elections{Registry: a.registry, Settled: n.settled, Inspect: a.locks.inspector(), Departing: a.life.departing.Load},
+						registry.Elections{Registry: a.registry, Settled: n.requireJoined, Inspect: a.locks.inspector(), Departing: a.lifecycle.departing.Load},
 						a.locks.finder,
 					},
-					Answers: servedAnswers{n.answers, n.settled},
+					Answers: answersBackend{n.answers, n.requireJoined},
 				})
 			},
 		},

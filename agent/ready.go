@@ -8,10 +8,10 @@ import (
 // Ready is Agent.Ready.
 func (o *monitor) Ready() (bool, []api.Check) {
 	checks := o.checkReady(o.node.cluster.View(), o.node.cluster.Stats())
-	return ready(checks), checks
+	return noneFailed(checks), checks
 }
 
-func ready(checks []api.Check) bool {
+func noneFailed(checks []api.Check) bool {
 	for _, c := range checks {
 		if c.Status == api.CheckFail {
 			return false
@@ -21,5 +21,5 @@ func ready(checks []api.Check) bool {
 }
 
 func (o *monitor) checkReady(v *cluster.View, cs cluster.Stats) []api.Check {
-	return []api.Check{o.node.checkGossip(cs), checkJoined(v, cs, o.node.aloneDue()), o.locks.check(o.settings.now.Load().Ready.RequireRedis)}
+	return []api.Check{o.node.checkGossip(cs), checkJoined(v, cs, o.node.aloneAfterElapsed()), o.locks.check(o.settings.current.Load().Ready.RequireRedis)}
 }

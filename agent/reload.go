@@ -32,21 +32,21 @@ type reloader struct {
 	node     *membership
 	dns      *dnsEndpoint
 
-	now atomic.Pointer[Config]
+	current atomic.Pointer[Config]
 
 	mu       sync.Mutex         // held during a reload
 	contents config.Contents    // of the files that the settings in force name
 	consul   *httpserver.Server // nil if not configured
-	reading  diskqueue.Queue
+	disk     diskqueue.Queue
 
-	failed atomic.Bool  // the last reload failed
-	last   atomic.Int64 // time of the last successful reload or of the start, in Unix nanoseconds
+	failed      atomic.Bool  // the last reload failed
+	lastSuccess atomic.Int64 // time of the last successful reload or of the start, in Unix nanoseconds
 }
 
 func (r *reloader) start() {
-	r.now.Store(new(*r.cfg))
+	r.current.Store(new(*r.cfg))
 	r.contents = config.ReadContents(*r.cfg)
-	r.last.Store(r.cfg.Seams.Now().UnixNano())
+	r.lastSuccess.Store(r.cfg.Seams.Now().UnixNano())
 	r.logWarnings(*r.cfg)
 }
 
@@ -59,7 +59,7 @@ func (r *reloader) serve(consul *httpserver.Server, backend httpapi.Agent) error
 }
 
 // Profiling reports whether programs at the unix socket may profile the process.
-func (r *reloader) Profiling() bool { return r.now.Load().HTTP.Pprof }
+func (r *reloader) Profiling() bool { return r.current.Load().HTTP.Pprof }
 
 // Reload is Agent.Reload.
 func (r *reloader) Reload(ctx context.Context) (api.Reload, error) {
@@ -68,11 +68,11 @@ func (r *reloader) Reload(ctx context.Context) (api.Reload, error) {
 	if r.cfg.Reload == nil {
 		return api.Reload{}, api.KindNotReloadable.Problem("the settings of this agent come from a program such as `peer dev`", "change them in that program, or run `peer agent`, which reads peer.yaml")
 	}
-	next, err := r.reread(&r.reading)
+	next, err := r.reread(&r.disk)
 	r.logWarnings(next)
 	var out config.Changes
 	if err == nil {
-		out, err = r.take(ctx, next)
+		out, err = r.apply(ctx, next)
 		err = next.origins.Locate(err)
 	}
 	r.failed.Store(err != nil)
@@ -82,7 +82,7 @@ func (r *reloader) Reload(ctx context.Context) (api.Reload, error) {
 		}
 		return api.Reload{}, api.KindBadSettings.Problem(err.Error(), "correct the settings and reload again; nothing was changed")
 	}
-	r.last.Store(r.cfg.Seams.Now().UnixNano())
+	r.lastSuccess.Store(r.cfg.Seams.Now().UnixNano())
 	if len(out.Applied) > 0 {
 		r.logger.Info("settings are reloaded", "applied", strings.Join(out.Applied, " "))
 	} else {
@@ -145,56 +145,56 @@ func (r *reloader) readSettings() (Config, error) {
 	return next, next.origins.Locate(config.Wrong("encrypt_file", err))
 }
 
-// take applies the changes in next. It does everything that may fail first.
-func (r *reloader) take(ctx context.Context, next Config) (config.Changes, error) {
-	old := r.now.Load()
-	now, is := *old, config.ReadContents(next)
+// apply applies the changes in next. It does everything that may fail first.
+func (r *reloader) apply(ctx context.Context, next Config) (config.Changes, error) {
+	old := r.current.Load()
+	merged, contents := *old, config.ReadContents(next)
 	// An open listener cannot change between HTTP and HTTPS, and keeps a new one from its port.
-	toggled := (old.HTTP.TLS.CertFile == "") != (next.HTTP.TLS.CertFile == "")
-	taken := next.DNS.Addr != old.DNS.Addr && collide(next.DNS.Addr, r.dns.addr())
-	changes := config.Take(&now, next, r.contents, is, func(path string) bool {
-		return toggled && strings.HasPrefix(path, "http.tls.") || taken && (path == "dns.addr" || path == "dns.insecure")
+	tlsToggled := (old.HTTP.TLS.CertFile == "") != (next.HTTP.TLS.CertFile == "")
+	dnsPortInUse := next.DNS.Addr != old.DNS.Addr && collide(next.DNS.Addr, r.dns.addr())
+	changes := config.Take(&merged, next, r.contents, contents, func(path string) bool {
+		return tlsToggled && strings.HasPrefix(path, "http.tls.") || dnsPortInUse && (path == "dns.addr" || path == "dns.insecure")
 	})
 	// The files that only a start reads may have moved since.
-	checked := now
-	checked.Redis, checked.EncryptFile, checked.Insecure = next.Redis, next.EncryptFile, now.Insecure || now.EncryptFile != ""
+	checked := merged
+	checked.Redis, checked.EncryptFile, checked.Insecure = next.Redis, next.EncryptFile, merged.Insecure || merged.EncryptFile != ""
 	res, err := checked.resolve()
 	if err != nil {
 		return changes, err
 	}
 	dns := r.dns.server.Load()
-	if now.DNS.Addr != old.DNS.Addr {
-		if dns, err = r.dns.open(now.DNS); err != nil {
+	if merged.DNS.Addr != old.DNS.Addr {
+		if dns, err = r.dns.open(merged.DNS); err != nil {
 			return changes, err
 		}
 	}
-	if err := r.node.registry.Configure(now.Tags, res.services); err != nil {
-		if now.DNS.Addr != old.DNS.Addr {
+	if err := r.node.registry.Configure(merged.Tags, res.services); err != nil {
+		if merged.DNS.Addr != old.DNS.Addr {
 			_ = dns.Close(ctx)
 		}
 		return changes, err
 	}
 
-	now.origins = changes.Origins(old.origins, next.origins)
-	r.now.Store(&now)
+	merged.origins = changes.Origins(old.origins, next.origins)
+	r.current.Store(&merged)
 	for _, path := range changes.Applied {
-		if digest, ok := is[path]; ok {
+		if digest, ok := contents[path]; ok {
 			r.contents[path] = digest
 		} else {
 			delete(r.contents, path)
 		}
 	}
-	if r.log.setConfigured(now.Log.Level) {
+	if r.log.setConfigured(merged.Log.Level) {
 		changes.Apply("log.level")
 	}
 	r.endpoint.tls.Store(res.tls)
-	errs := []error{r.node.cluster.SetSeeds(now.Join)}
+	errs := []error{r.node.cluster.SetSeeds(merged.Join)}
 	for _, h := range []*httpserver.Server{r.endpoint.server, r.consul} {
 		if h != nil {
-			h.SetPolicy(httpserver.Policy{AllowedHosts: now.HTTP.AllowedHosts, Token: res.token, Access: res.access})
+			h.SetPolicy(httpserver.Policy{AllowedHosts: merged.HTTP.AllowedHosts, Token: res.token, Access: res.access})
 		}
 	}
-	dns.configure(now.DNS)
+	dns.configure(merged.DNS)
 	if was := r.dns.server.Swap(dns); was != dns {
 		_ = was.Close(ctx) // after the queries in progress
 	}
@@ -202,14 +202,14 @@ func (r *reloader) take(ctx context.Context, next Config) (config.Changes, error
 	return changes, errors.Join(errs...)
 }
 
-// inForce returns the settings with the changes that operators have made at run time, and
+// effective returns the settings with the changes that operators have made at run time, and
 // the origin of each.
-func (r *reloader) inForce() (Config, config.Origins) {
-	c := *r.now.Load()
+func (r *reloader) effective() (Config, config.Origins) {
+	c := *r.current.Load()
 	origins := config.Origins{}
 	maps.Copy(origins, c.origins)
 	runtime := config.Origin{Name: string(api.OriginRuntime)}
-	if level, ok := r.log.runtime(); ok {
+	if level, ok := r.log.override(); ok {
 		c.Log.Level = level
 		origins["log.level"] = runtime
 	}
@@ -227,7 +227,7 @@ func (r *reloader) inForce() (Config, config.Origins) {
 
 // Settings returns the settings in force, without secrets.
 func (r *reloader) Settings() api.Settings {
-	c, origins := r.inForce()
+	c, origins := r.effective()
 	out := api.Settings{Schema: api.SchemaSettings}
 	for _, v := range config.Values(c, origins) {
 		if c.origins == nil {
@@ -240,12 +240,12 @@ func (r *reloader) Settings() api.Settings {
 
 // SettingsYAML returns the settings in force as a peer.yaml, without secrets.
 func (r *reloader) SettingsYAML() ([]byte, error) {
-	c, _ := r.inForce()
+	c, _ := r.effective()
 	return c.yaml()
 }
 
 // lastReload returns whether the last reload succeeded, and when the settings in force
 // were read.
 func (r *reloader) lastReload() (ok bool, at time.Time) {
-	return !r.failed.Load(), time.Unix(0, r.last.Load())
+	return !r.failed.Load(), time.Unix(0, r.lastSuccess.Load())
 }

@@ -34,8 +34,8 @@ type ServiceConfig struct {
 	ExpireAfter time.Duration `yaml:"expire_after,omitempty"`
 }
 
-// record converts c. It does not validate it.
-func (c ServiceConfig) record() registry.Service {
+// toService converts c. It does not validate it.
+func (c ServiceConfig) toService() registry.Service {
 	s := registry.FromAPI(c.Name, api.Registration{ID: c.ID, Port: c.Port, Addr: c.Addr, Tags: c.Tags, Weight: c.Weight, Meta: c.Meta, Local: c.Local})
 	s.ExpireAfter = c.ExpireAfter
 	if c.Check != (CheckConfig{}) {
@@ -47,8 +47,8 @@ func (c ServiceConfig) record() registry.Service {
 	return s
 }
 
-// path returns where in c the value is that e, an error of its record, is about.
-func (c ServiceConfig) path(e *registry.FieldError) string {
+// errorPath returns where in c the value is that e, an error of its record, is about.
+func (c ServiceConfig) errorPath(e *registry.FieldError) string {
 	check := ""
 	switch single := c.Check != (CheckConfig{}); {
 	case e.Check < 0:
@@ -76,9 +76,9 @@ func (c Config) services() ([]registry.Service, error) {
 	checkIDs := map[string]bool{} // a report through Consul's API names only the check
 	for i, sc := range c.Services {
 		path := fmt.Sprintf("services[%d]", i)
-		s := sc.record()
+		s := sc.toService()
 		for _, e := range s.Validate(c.alone()) {
-			errs = append(errs, config.Wrong(path+sc.path(e), e))
+			errs = append(errs, config.Wrong(path+sc.errorPath(e), e))
 		}
 		if seen[s.Key()] {
 			errs = append(errs, config.Wrong(path+".name", fmt.Errorf("service %q: the id %q is used twice; give each instance its own id", text.Clip(s.Name), text.Clip(s.Key()))))

@@ -100,21 +100,21 @@ func Load(src Sources) (Effective, error) {
 	if e.Config.Bind == "" {
 		e.Config.Bind = cluster.DefaultBind(e.Config.EncryptFile != "")
 	}
-	var existed, filled atomic.Bool // what src.File has been at some time
-	note := func(fi os.FileInfo, err error) (os.FileInfo, error) {
+	var existed, hadContent atomic.Bool // what src.File has been at some time
+	recordStat := func(fi os.FileInfo, err error) (os.FileInfo, error) {
 		if err == nil {
 			existed.Store(true)
-			filled.CompareAndSwap(false, fi.Size() > 0)
+			hadContent.CompareAndSwap(false, fi.Size() > 0)
 		}
 		return fi, err
 	}
-	_, _ = note(os.Stat(src.File))
+	_, _ = recordStat(os.Stat(src.File))
 	e.Config.Reload = func() (Config, error) {
-		switch fi, err := note(os.Stat(src.File)); {
+		switch fi, err := recordStat(os.Stat(src.File)); {
 		case err != nil: // Load says so, if there should be a file
 		case !fi.Mode().IsRegular():
 			return Config{}, fmt.Errorf("the settings came from %s, %w: restart the agent, or use a regular file", src.File, doctor.ErrReadOnce)
-		case fi.Size() == 0 && filled.Load():
+		case fi.Size() == 0 && hadContent.Load():
 			return Config{}, fmt.Errorf("%s is empty now, as after a write to a full disk: write it again; if it is right, put a comment into it", src.File)
 		}
 		src := src

@@ -103,30 +103,30 @@ func (e *endpoint) listenAt(path string) (net.Listener, error) {
 	return l, nil
 }
 
-// socketEvery is how often the agent looks whether its unix socket still exists.
-const socketEvery = 2 * time.Second
+// socketCheckInterval is how often the agent looks whether its unix socket still exists.
+const socketCheckInterval = 2 * time.Second
 
-// lastingSocket is a unix socket that is created again after somebody has deleted it, such
+// recreatingListener is a unix socket that is created again after somebody has deleted it, such
 // as a job that cleans /run or /tmp. Otherwise nobody could connect until a restart.
-type lastingSocket struct {
+type recreatingListener struct {
 	path   string
 	listen func() (net.Listener, error) // creates the directory too
 	logger hclog.Logger
 
-	mu     sync.Mutex
-	now    *net.UnixListener // replaced by Accept
-	err    error             // of the last attempt to create it again
-	closed bool
+	mu      sync.Mutex
+	current *net.UnixListener // replaced by Accept
+	lastErr error             // of the last attempt to create it again
+	closed  bool
 }
 
-// lasting returns l as a lastingSocket. It returns other listeners, which tests use, as
+// keepRecreating returns l as a lastingSocket. It returns other listeners, which tests use, as
 // they are.
-func (e *endpoint) lasting(l net.Listener, path string) net.Listener {
+func (e *endpoint) keepRecreating(l net.Listener, path string) net.Listener {
 	u, ok := l.(*net.UnixListener)
 	if !ok {
 		return l
 	}
-	return &lastingSocket{path: path, logger: e.logger, now: u, listen: func() (net.Listener, error) {
+	return &recreatingListener{path: path, logger: e.logger, current: u, listen: func() (net.Listener, error) {
 		if err := makeSocketDir(filepath.Dir(path)); err != nil && e.cfg.HTTP.Socket == SocketAuto {
 			return nil, err
 		}
@@ -135,25 +135,25 @@ func (e *endpoint) lasting(l net.Listener, path string) net.Listener {
 }
 
 // Accept returns the next connection. Between connections it looks after the socket.
-func (s *lastingSocket) Accept() (net.Conn, error) {
+func (s *recreatingListener) Accept() (net.Conn, error) {
 	for {
 		s.mu.Lock()
-		l := s.now
+		l := s.current
 		s.mu.Unlock()
-		_ = l.SetDeadline(time.Now().Add(socketEvery))
+		_ = l.SetDeadline(time.Now().Add(socketCheckInterval))
 		c, err := l.Accept()
 		if !errors.Is(err, os.ErrDeadlineExceeded) {
 			return c, err
 		}
 		if _, err := os.Lstat(s.path); errors.Is(err, fs.ErrNotExist) {
-			s.restore()
+			s.recreate()
 		}
 	}
 }
 
-// restore creates the socket again, and its directory. If that fails, the next Accept tries
+// recreate creates the socket again, and its directory. If that fails, the next Accept tries
 // again.
-func (s *lastingSocket) restore() {
+func (s *recreatingListener) recreate() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -161,24 +161,24 @@ func (s *lastingSocket) restore() {
 	}
 	l, err := s.listen()
 	if err != nil {
-		if s.err == nil {
+		if s.lastErr == nil {
 			s.logger.Warn("somebody deleted the unix socket, and it cannot be created again", "socket", s.path, "err", err, "fix", "restart this agent")
 		}
-		s.err = err
+		s.lastErr = err
 		return
 	}
-	s.err = nil
-	s.now.SetUnlinkOnClose(false) // the path is that of the new one
-	s.now.Close()
-	s.now = l.(*net.UnixListener)
+	s.lastErr = nil
+	s.current.SetUnlinkOnClose(false) // the path is that of the new one
+	s.current.Close()
+	s.current = l.(*net.UnixListener)
 	s.logger.Warn("somebody deleted the unix socket: created it again", "socket", s.path)
 }
 
-func (s *lastingSocket) Close() error {
+func (s *recreatingListener) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
-	return s.now.Close()
+	return s.current.Close()
 }
 
-func (s *lastingSocket) Addr() net.Addr { return &net.UnixAddr{Name: s.path, Net: "unix"} }
+func (s *recreatingListener) Addr() net.Addr { return &net.UnixAddr{Name: s.path, Net: "unix"} }

@@ -32,14 +32,14 @@ type monitor struct {
 func (o *monitor) start() {
 	o.elections = election.StartMonitor(o.node.resolver, o.node.cluster.Changed)
 	c := doctor.Config{
-		Settings: o.cfg.diagnosed(nil), Version: o.cfg.Version, Cluster: o.node.cluster, Locks: o.locks.client, Status: o.Status, Members: o.node.Members,
+		Settings: o.cfg.doctorSettings(nil), Version: o.cfg.Version, Cluster: o.node.cluster, Locks: o.locks.client, Status: o.Status, Members: o.node.Members,
 		Summary: func() api.Status { return o.status(election.Found{}) }, Dial: o.cfg.Seams.CheckDial,
 	}
 	if o.cfg.Reload != nil {
 		var disk diskqueue.Queue // of its own, so that a diagnosis that hangs delays no reload
 		c.Reread = func() doctor.Settings {
 			next, err := o.settings.reread(&disk)
-			return next.diagnosed(err)
+			return next.doctorSettings(err)
 		}
 	}
 	o.doctor = doctor.Start(c)
@@ -86,7 +86,7 @@ func (o *monitor) status(plain election.Found) api.Status {
 			Failed: v.Count(cluster.Failed), Left: v.Count(cluster.Left), Draining: v.Draining(),
 			HealthScore: cs.HealthScore, Encrypted: cs.Encrypted, KeyFingerprint: cs.KeyFingerprint,
 			HeartbeatLimitMS: cs.HeartbeatLimit.Milliseconds(), HeartbeatMaxAgeMS: cs.HeartbeatMax.Milliseconds(),
-			Seeds: []api.StatusSeed{}, Unseen: unseen(cs.Unseen, started), TableEntries: cs.TableEntries,
+			Seeds: []api.StatusSeed{}, Unseen: unseenMembers(cs.Unseen, started), TableEntries: cs.TableEntries,
 			Suspicions: cs.Suspicions, Flaps: cs.Flaps, MessagesDropped: cs.MessagesDropped, Stalls: cs.Stalls, StalledMS: cs.StalledFor.Milliseconds(),
 		},
 		Services: api.StatusServices{Down: []string{}, Drained: []string{}},
@@ -94,8 +94,8 @@ func (o *monitor) status(plain election.Found) api.Status {
 		Events:   o.node.feed.Status(),
 		Warnings: o.warnings(v, cs),
 	}
-	if o.node.settled() == nil { // otherwise no peer is handed out, and the services of others are unknown
-		o.rotation(&s)
+	if o.node.requireJoined() == nil { // otherwise no peer is handed out, and the services of others are unknown
+		o.fillRotation(&s)
 		s.Elections = o.elections.Status(plain, v)
 	}
 	s.Cluster.Size = s.Cluster.Alive + s.Cluster.Suspect + s.Cluster.Failed + len(s.Cluster.Unseen)
@@ -115,24 +115,24 @@ func (o *monitor) status(plain election.Found) api.Status {
 	return s
 }
 
-// rotation sets how many peers are eligible, and which services are not in rotation.
-func (o *monitor) rotation(s *api.Status) {
+// fillRotation sets how many peers are eligible, and which services are not in rotation.
+func (o *monitor) fillRotation(s *api.Status) {
 	known := o.node.catalog.State()
 	s.Selector.Eligible = known.Find("").Eligible()
 	s.Services.Known = len(known.Services)
-	for _, x := range known.Services {
+	for _, service := range known.Services {
 		switch {
-		case x.InRotation():
-		case x.Drained():
-			s.Services.Drained = append(s.Services.Drained, x.Name)
+		case service.InRotation():
+		case service.Drained():
+			s.Services.Drained = append(s.Services.Drained, service.Name)
 		default:
-			s.Services.Down = append(s.Services.Down, x.Name)
+			s.Services.Down = append(s.Services.Down, service.Name)
 		}
 	}
 }
 
-// unseen converts the remembered members that had not left, sorted by name.
-func unseen(remembered []cluster.Remembered, since time.Time) []api.StatusUnseen {
+// unseenMembers converts the remembered members that had not left, sorted by name.
+func unseenMembers(remembered []cluster.Remembered, since time.Time) []api.StatusUnseen {
 	out := []api.StatusUnseen{}
 	for _, r := range remembered {
 		if !r.Left {
@@ -171,7 +171,7 @@ func (o *monitor) warnings(v *cluster.View, cs cluster.Stats) []api.Warning {
 		}
 	}
 	out = append(out, o.doctor.Warnings()...)
-	out = append(out, nameCase(v)...)
+	out = append(out, nameCaseWarnings(v)...)
 	out = append(out, o.dns.warnings()...)
 	if o.cfg.Mode == api.ModeDev {
 		out = append(out, api.Warning{
@@ -188,8 +188,8 @@ func (o *monitor) warnings(v *cluster.View, cs cluster.Stats) []api.Warning {
 	return out
 }
 
-// nameCase warns about live members whose names differ only in case.
-func nameCase(v *cluster.View) (out []api.Warning) {
+// nameCaseWarnings warns about live members whose names differ only in case.
+func nameCaseWarnings(v *cluster.View) (out []api.Warning) {
 	first := map[string]string{}
 	for _, m := range v.Members {
 		if m.State != cluster.Alive && m.State != cluster.Suspect {

@@ -28,7 +28,7 @@ func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 		if m.Draining && m.Live() {
 			drained = append(drained, describe.Drain(m.Name+" draining", m.DrainReason))
 		}
-		why := trouble(m, now)
+		why := memberProblem(m, now)
 		switch {
 		case why != "" && m.Self:
 			reasons = append([]string{why}, reasons...)
@@ -86,8 +86,8 @@ func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 	return api.Verdict{OK: len(reasons) == 0, Text: strings.Join(parts, "; "), Reasons: reasons}
 }
 
-// trouble describes what is wrong with m, or returns "".
-func trouble(m cluster.Member, now time.Time) string {
+// memberProblem describes what is wrong with m, or returns "".
+func memberProblem(m cluster.Member, now time.Time) string {
 	since := text.Brief(now.Sub(m.Since))
 	why := describe.Cause(api.State(m.State), api.Cause(m.Cause), m.Addr.String())
 	switch {

@@ -139,7 +139,7 @@ func (g *Group) start(ctx context.Context) error {
 		return err
 	}
 	id := elector.NewID()
-	campaign, err := stand(ctx, cfg, id)
+	campaign, err := startCampaign(ctx, cfg, id)
 	if err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func (g *Group) start(ctx context.Context) error {
 		Retryable: lockclient.Temporary, Describe: func(err error) string { return lockinfo.Cause(err).Error() },
 		Run: g.run, Notify: g.log,
 	}
-	engine.Locker, engine.Board = forEngine(cfg.Locks)
+	engine.Locker, engine.Board = toElectorLocker(cfg.Locks)
 	if cfg.Check != nil {
 		engine.Check = &elector.Check{Probe: cfg.Check, Interval: elector.CheckInterval(cfg.CheckInterval, cfg.FailoverAfter), FailAfter: cfg.FailoverAfter}
 	}
@@ -156,8 +156,8 @@ func (g *Group) start(ctx context.Context) error {
 	return err
 }
 
-// stand announces the candidate. The campaign outlives ctx.
-func stand(ctx context.Context, cfg Config, id string) (campaign *api.Campaign, err error) {
+// startCampaign announces the candidate. The campaign outlives ctx.
+func startCampaign(ctx context.Context, cfg Config, id string) (campaign *api.Campaign, err error) {
 	if cfg.Agent == nil {
 		if cfg.Agent, err = api.NewClientFromEnv(""); err != nil {
 			return nil, err

@@ -45,21 +45,21 @@ func (r inRedis) Waiters(ctx context.Context, name string) (nodes []string, err 
 	return nodes, err
 }
 
-// forEngine returns a Locker in the engine's terms. Only InRedis has a Board.
-func forEngine(l Locker) (elector.Locker, elector.Board) {
+// toElectorLocker returns a Locker in the engine's terms. Only InRedis has a Board.
+func toElectorLocker(l Locker) (elector.Locker, elector.Board) {
 	if r, ok := l.(inRedis); ok {
 		return r.redis, r.redis
 	}
-	return callersLocker{l}, nil
+	return customLocker{l}, nil
 }
 
-type callersLocker struct{ locker Locker }
+type customLocker struct{ locker Locker }
 
-func (c callersLocker) Acquire(ctx context.Context, name, node string) (elector.Lock, error) {
+func (c customLocker) Acquire(ctx context.Context, name, node string) (elector.Lock, error) {
 	return c.locker.Acquire(ctx, name, node)
 }
 
-func (c callersLocker) Inspect(ctx context.Context, name string) (api.Lock, error) {
+func (c customLocker) Inspect(ctx context.Context, name string) (api.Lock, error) {
 	nodes, err := c.locker.Waiters(ctx, name)
 	lock := api.Lock{Name: name}
 	for i, node := range nodes {

@@ -57,28 +57,28 @@ func (m message) encode() []byte {
 // for concurrent use. It has one goroutine for each event that this member has yet to answer.
 type Exchange struct {
 	cluster *cluster.Cluster
-	life    context.Context
-	end     context.CancelFunc
+	ctx     context.Context
+	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 
-	mu       sync.Mutex
-	ticket   uint64              // the last one
-	queries  map[uint64]*query   // by ticket
-	handlers map[string]*handler // by id
-	pending  map[string]*pending // by the event's id
+	mu         sync.Mutex
+	lastTicket uint64                   // the last one
+	queries    map[uint64]*query        // by ticket
+	handlers   map[string]*handler      // by id
+	pending    map[string]*pendingEvent // by the event's id
 }
 
 // New returns an Exchange for c, whose Config.Answers must be set. The caller passes it the
 // events and messages of c.
 func New(c *cluster.Cluster) *Exchange {
-	x := &Exchange{cluster: c, queries: map[uint64]*query{}, handlers: map[string]*handler{}, pending: map[string]*pending{}}
-	x.life, x.end = context.WithCancel(context.Background())
+	x := &Exchange{cluster: c, queries: map[uint64]*query{}, handlers: map[string]*handler{}, pending: map[string]*pendingEvent{}}
+	x.ctx, x.cancel = context.WithCancel(context.Background())
 	return x
 }
 
 // Close ends all waits and goroutines. The cluster must be closed before.
 func (x *Exchange) Close() {
-	x.end()
+	x.cancel()
 	x.wg.Wait()
 }
 
@@ -94,7 +94,7 @@ func (x *Exchange) Told(from cluster.Instance, body []byte) bool {
 		m.output = body[n:]
 		x.collect(m)
 	case m.Kind == kindAck:
-		x.acknowledged(m)
+		x.handleAck(m)
 	default:
 		return false
 	}
@@ -103,7 +103,7 @@ func (x *Exchange) Told(from cluster.Instance, body []byte) bool {
 
 // send sends m, as a datagram if it fits and stream is false. It may be lost.
 func (x *Exchange) send(to cluster.Instance, m message, stream bool) {
-	switch member := find(x.cluster.View(), to); {
+	switch member := findMember(x.cluster.View(), to); {
 	case !member.Answers:
 	case member.Self:
 		x.Told(to, m.encode())
@@ -112,8 +112,8 @@ func (x *Exchange) send(to cluster.Instance, m message, stream bool) {
 	}
 }
 
-// find returns the member of that instance, or the zero Member.
-func find(v *cluster.View, instance cluster.Instance) cluster.Member {
+// findMember returns the member of that instance, or the zero Member.
+func findMember(v *cluster.View, instance cluster.Instance) cluster.Member {
 	for i := range v.Members {
 		if v.Members[i].Instance == instance {
 			return v.Members[i]

@@ -26,7 +26,7 @@ type query struct {
 // Ask sends an event. It calls tell with all addressed members as waiting, and then with
 // their answers, until each has one. It returns ErrNobody or an error of cluster.Ask if nothing
 // was sent, and otherwise that of ctx or tell, or cluster.ErrClosed.
-func (x *Exchange) Ask(ctx context.Context, r api.SendRequest, wait time.Duration, tell func(...api.Answer) error) error {
+func (x *Exchange) Ask(ctx context.Context, r api.SendRequest, wait time.Duration, send func(...api.Answer) error) error {
 	call := cluster.Call{Name: r.Name, Payload: r.Payload, Tags: r.Tags, WaitMS: wait.Milliseconds()}
 	waiting := slices.DeleteFunc(slices.Clone(x.cluster.View().Members), func(m cluster.Member) bool {
 		return !call.Addresses(m) || m.State == cluster.Left || m.State == cluster.Failed && m.Ephemeral
@@ -36,9 +36,9 @@ func (x *Exchange) Ask(ctx context.Context, r api.SendRequest, wait time.Duratio
 	}
 	q := &query{answers: make(chan message, maxUnread), changed: make(chan struct{}, 1)}
 	x.mu.Lock()
-	x.ticket++
-	call.Ticket = x.ticket
-	x.queries[x.ticket] = q
+	x.lastTicket++
+	call.Ticket = x.lastTicket
+	x.queries[x.lastTicket] = q
 	x.mu.Unlock()
 	defer func() {
 		x.mu.Lock()
@@ -53,29 +53,29 @@ func (x *Exchange) Ask(ctx context.Context, r api.SendRequest, wait time.Duratio
 	}
 	id := fmt.Sprintf("%s.%d", x.cluster.Self().Instance, number)
 	var batch []api.Answer
-	add := func(m cluster.Member, a api.Answer) bool {
+	addToBatch := func(m cluster.Member, a api.Answer) bool {
 		a.ID, a.Node, a.Instance, a.ElapsedMS = id, m.Name, m.Instance.String(), time.Since(began).Milliseconds()
 		batch = append(batch, a)
 		return true
 	}
 	for _, m := range waiting {
-		add(m, api.Answer{Status: api.AnswerWaiting})
+		addToBatch(m, api.Answer{Status: api.AnswerWaiting})
 	}
 	var view *cluster.View
-	for late := false; ; {
+	for timedOut := false; ; {
 		for range len(q.answers) { // before the view: a member may answer and then leave
 			msg := <-q.answers
-			waiting = slices.DeleteFunc(waiting, func(m cluster.Member) bool { return m.Instance == msg.from && add(m, msg.answer()) })
+			waiting = slices.DeleteFunc(waiting, func(m cluster.Member) bool { return m.Instance == msg.from && addToBatch(m, msg.answer()) })
 		}
-		if now := x.cluster.View(); now != view || late {
+		if now := x.cluster.View(); now != view || timedOut {
 			view = now
 			waiting = slices.DeleteFunc(waiting, func(m cluster.Member) bool {
-				a := unanswered(find(view, m.Instance), late)
-				return a.Status != api.AnswerWaiting && add(m, a)
+				a := unanswered(findMember(view, m.Instance), timedOut)
+				return a.Status != api.AnswerWaiting && addToBatch(m, a)
 			})
 		}
 		if len(batch) > 0 {
-			if err := tell(batch...); err != nil || len(waiting) == 0 {
+			if err := send(batch...); err != nil || len(waiting) == 0 {
 				return err
 			}
 			batch = nil
@@ -83,17 +83,17 @@ func (x *Exchange) Ask(ctx context.Context, r api.SendRequest, wait time.Duratio
 		select {
 		case <-q.changed:
 		case <-deadline:
-			late = true
+			timedOut = true
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-x.life.Done():
+		case <-x.ctx.Done():
 			return cluster.ErrClosed
 		}
 	}
 }
 
 // unanswered returns the status of m, which has not answered. late says that the wait is over.
-func unanswered(m cluster.Member, late bool) api.Answer {
+func unanswered(m cluster.Member, timedOut bool) api.Answer {
 	switch {
 	case m.State == "":
 		return api.Answer{Status: api.AnswerUnreachable, Detail: "it has restarted or was forgotten"}
@@ -101,7 +101,7 @@ func unanswered(m cluster.Member, late bool) api.Answer {
 		return api.Answer{Status: api.AnswerUnreachable, Detail: "it has " + string(m.State)}
 	case !m.Answers:
 		return api.Answer{Status: api.AnswerUnsupported, Detail: "its handlers run, but its version sends no answers: upgrade it"}
-	case !late:
+	case !timedOut:
 		return api.Answer{Status: api.AnswerWaiting}
 	case m.State == cluster.Suspect:
 		return api.Answer{Status: api.AnswerUnreachable, Detail: "it is suspect"}

@@ -11,32 +11,32 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// settled returns nil if this agent knows the cluster, or else a problem of kind
+// requireJoined returns nil if this agent knows the cluster, or else a problem of kind
 // api.KindNotJoined. Everything that hands out peers or services must call it first: an
 // agent that has not joined knows only itself, and one that leaves gets no more updates.
-func (n *membership) settled() error {
+func (n *membership) requireJoined() error {
 	if phase := n.phase.Load().(api.Phase); phase != api.PhaseAlive {
 		return api.KindNotJoined.Problem("this peer is "+string(phase), "ask another peer's agent")
 	}
 	if n.joined.Load() {
 		return nil
 	}
-	if c := checkJoined(n.cluster.View(), n.cluster.Stats(), n.aloneDue()); c.Status == api.CheckFail {
+	if c := checkJoined(n.cluster.View(), n.cluster.Stats(), n.aloneAfterElapsed()); c.Status == api.CheckFail {
 		return api.KindNotJoined.Problem(c.Text, "wait, or see `peer status` for what keeps it from joining")
 	}
 	n.joined.Store(true) // it does not become false again, even if all others fail
 	return nil
 }
 
-// aloneDue reports whether alone_after has passed.
-func (n *membership) aloneDue() bool {
+// aloneAfterElapsed reports whether alone_after has passed.
+func (n *membership) aloneAfterElapsed() bool {
 	return n.cfg.AloneAfter > 0 && time.Since(n.started) >= n.cfg.AloneAfter
 }
 
 // checkJoined passes once this peer has the members and services of its cluster. It also
 // passes for a peer without seeds that remembers no members: it is alone on purpose.
 // With aloneDue it never fails.
-func checkJoined(v *cluster.View, cs cluster.Stats, aloneDue bool) api.Check {
+func checkJoined(v *cluster.View, cs cluster.Stats, aloneAllowed bool) api.Check {
 	c := api.Check{Name: "joined", Status: api.CheckFail}
 	answered := false
 	var failures []string
@@ -48,24 +48,24 @@ func checkJoined(v *cluster.View, cs cluster.Stats, aloneDue bool) api.Check {
 			answered = true
 		}
 	}
-	missing := unseen(cs.Unseen, time.Time{})
+	missing := unseenMembers(cs.Unseen, time.Time{})
 	misfit := slices.IndexFunc(cs.Warnings, func(w cluster.Warning) bool { return w.Code == doctor.Misfit })
 	switch n := len(cs.Seeds); {
 	case cs.Joined:
 		c.Status = api.CheckPass
 		c.Text = fmt.Sprintf("%d peers known", len(v.Members))
-	case answered && !aloneDue:
+	case answered && !aloneAllowed:
 		c.Text = "a seed has answered; what it knows of the others is on its way"
-	case v.Count(cluster.Alive) > 1 && !aloneDue:
+	case v.Count(cluster.Alive) > 1 && !aloneAllowed:
 		c.Text = "other members are known; their services are on their way"
 	case n == 0 && len(missing) == 0:
 		c.Status = api.CheckPass
 		c.Text = "alone, and told of no seeds"
-	case aloneDue && misfit >= 0:
+	case aloneAllowed && misfit >= 0:
 		w := cs.Warnings[misfit]
 		c.Status = api.CheckWarn
 		c.Text = fmt.Sprintf("alone, because another member refuses this one: %s: %s", w.Text, w.Fix)
-	case aloneDue:
+	case aloneAllowed:
 		c.Status = api.CheckPass
 		c.Text = "alone: no other member was found within alone_after; the search goes on"
 	case n == 0 && misfit >= 0:

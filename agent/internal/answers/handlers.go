@@ -13,16 +13,16 @@ const (
 	// maxPending is how many events this member may have yet to answer: 16 MiB of output at most.
 	maxPending = 256
 	// An answer is repeated after firstRetry, which doubles: for about a minute in all.
-	firstRetry = 200 * time.Millisecond
-	attempts   = 8
+	firstRetry  = 200 * time.Millisecond
+	maxAttempts = 8
 )
 
 // handler is one connection of a program that handles the events called name.
 type handler struct{ name string }
 
-// pending is an event that this member has yet to answer. Exchange.mu guards it until done is
+// pendingEvent is an event that this member has yet to answer. Exchange.mu guards it until done is
 // closed; then answer no longer changes.
-type pending struct {
+type pendingEvent struct {
 	sender  cluster.Instance
 	running map[string]bool // ids of the handlers that have not ended
 	answer  message
@@ -60,7 +60,7 @@ func (x *Exchange) Answer(r api.AnswerRequest) {
 
 // add merges the result of one handler into the answer: the highest exit code counts, and
 // success needs all handlers.
-func (p *pending) add(r api.AnswerRequest) {
+func (p *pendingEvent) add(r api.AnswerRequest) {
 	if !p.running[r.Handler] {
 		return
 	}
@@ -85,7 +85,7 @@ func (p *pending) add(r api.AnswerRequest) {
 
 // Event takes each event of the cluster, before any handler can see it as out.
 func (x *Exchange) Event(e cluster.Event, out api.Event) {
-	if e.Call.Ticket != 0 && !x.expect(e, out.User.ID) {
+	if e.Call.Ticket != 0 && !x.addPending(e, out.User.ID) {
 		x.send(e.Member.Instance, message{header: header{Kind: kindAnswer, Ticket: e.Call.Ticket, Outcome: overloaded}}, false)
 	}
 	x.mu.Lock()
@@ -95,14 +95,14 @@ func (x *Exchange) Event(e cluster.Event, out api.Event) {
 	}
 }
 
-// expect begins to wait for the handlers of e. It reports false if there is no room.
-func (x *Exchange) expect(e cluster.Event, id string) bool {
+// addPending begins to wait for the handlers of e. It reports false if there is no room.
+func (x *Exchange) addPending(e cluster.Event, id string) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if known := x.pending[id] != nil; known || len(x.pending) == maxPending {
 		return known
 	}
-	p := &pending{
+	p := &pendingEvent{
 		sender: e.Member.Instance, running: map[string]bool{}, done: make(chan struct{}), acked: make(chan struct{}, 1),
 		answer: message{header: header{Kind: kindAnswer, Ticket: e.Call.Ticket}},
 	}
@@ -127,27 +127,27 @@ func (x *Exchange) expect(e cluster.Event, id string) bool {
 
 // deliver sends the answer of p if it is complete within wait. Repetitions use a stream,
 // because datagrams may be what is lost.
-func (x *Exchange) deliver(p *pending, wait time.Duration) {
+func (x *Exchange) deliver(p *pendingEvent, wait time.Duration) {
 	select {
 	case <-p.done:
 	case <-time.After(wait):
 		return
-	case <-x.life.Done():
+	case <-x.ctx.Done():
 		return
 	}
-	for i := range attempts {
+	for i := range maxAttempts {
 		x.send(p.sender, p.answer, i > 0)
 		select {
 		case <-time.After(firstRetry<<i + rand.N(firstRetry)):
 		case <-p.acked:
 			return
-		case <-x.life.Done():
+		case <-x.ctx.Done():
 			return
 		}
 	}
 }
 
-func (x *Exchange) acknowledged(m message) {
+func (x *Exchange) handleAck(m message) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, p := range x.pending {
