@@ -5,8 +5,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/config"
 )
 
-// AccessConfig says who may do what at the local endpoint. Root, the agent's own user and
-// callers with the token may do everything.
+// AccessConfig configures authorization at the local endpoint. Root, the agent's own
+// user and callers with the token may do everything.
 type AccessConfig struct {
 	OperatorGroup string `yaml:"operator_group"` // group whose members may do everything too; default: none
 	UserGroup     string `yaml:"user_group"`     // only its members may take locks and register services; default: everybody

@@ -14,9 +14,10 @@ import (
 
 // Agent is a running agent. All methods may be called from any goroutine.
 //
-// It connects its parts, each of which owns its state and goroutines; parts has their order.
+// An Agent only wires its components together. Each owns its state and goroutines, and
+// the parts method lists them in start order.
 type Agent struct {
-	cfg    Config // as at the start; settings has those that a reload may change
+	cfg    Config // the settings at the start; read reloadable ones from settings
 	logger hclog.Logger
 
 	lifecycle *lifecycle
@@ -33,9 +34,9 @@ type Agent struct {
 	consulAddr string
 }
 
-// Start starts an agent. The error has all mistakes in cfg, or says that a port is not
-// available; then nothing is left running. An unreachable seed or Redis is not an error:
-// the agent runs and reports it in its status.
+// Start starts an agent. The error lists all invalid settings in cfg, or reports that a
+// port is not available; then nothing is left running. An unreachable seed or Redis is
+// not an error: the agent runs and reports it in its status.
 func Start(cfg Config) (*Agent, error) {
 	cfg = cfg.withDefaults()
 	r, err := cfg.resolve()
@@ -72,8 +73,9 @@ func (a *Agent) GossipAddr() string { return a.node.addr() }
 // DNSAddr returns the address of the DNS server, HOST:PORT, or "" if there is none.
 func (a *Agent) DNSAddr() string { return a.dns.addr() }
 
-// Members returns all members as this agent sees them, sorted by name. They include those
-// that it remembers but has not seen since it started.
+// Members returns all members as this agent sees them, sorted by name. The list
+// includes members that it remembers from an earlier run but has not seen since it
+// started.
 func (a *Agent) Members() api.Members { return a.node.Members() }
 
 // Status summarises this agent and its cluster. The status page, the command line and the
@@ -95,10 +97,11 @@ func (a *Agent) Reload(ctx context.Context) (api.Reload, error) { return a.setti
 // then exit.
 func (a *Agent) Done() <-chan struct{} { return a.lifecycle.left }
 
-// Stop leaves the cluster gracefully: the agent becomes not ready, tells the clients that
-// hold locks through it, announces that it leaves, and closes. A lock that its client has not
-// given back stays until it expires. Stop takes up to 5 s, longer if a write of the key file
-// hangs; ctx can shorten the goodbye and the wait for clients. It may be called more than once.
+// Stop leaves the cluster gracefully: the agent becomes not ready, notifies the clients
+// that hold locks through it, announces that it leaves, and closes. A lock that its
+// client has not released stays until it expires. Stop takes up to 5 s, longer if a
+// write of the key file hangs; ctx can shorten the announcement and the wait for
+// clients. It may be called more than once.
 func (a *Agent) Stop(ctx context.Context) error { return a.lifecycle.stop(ctx) }
 
 // Kill ends the agent like a crash: it does not leave the cluster or release locks. If

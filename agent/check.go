@@ -23,8 +23,8 @@ type CheckConfig struct {
 	// Header is sent by an HTTP or gRPC check. Its values are never announced or shown. It is
 	// a pointer so that a CheckConfig is comparable.
 	Header           *http.Header `yaml:"header,omitempty"`
-	Method           string       `yaml:"method,omitempty"`            // of an HTTP check; default GET
-	DisableRedirects bool         `yaml:"disable_redirects,omitempty"` // default: follow those on the same host and port
+	Method           string       `yaml:"method,omitempty"`            // the HTTP method; default GET
+	DisableRedirects bool         `yaml:"disable_redirects,omitempty"` // default: follow redirects to the same host and port
 	GRPCUseTLS       bool         `yaml:"grpc_use_tls,omitempty"`      // connect to GRPC with TLS
 	TLSSkipVerify    bool         `yaml:"tls_skip_verify,omitempty"`   // accept any certificate
 	TLSServerName    string       `yaml:"tls_server_name,omitempty"`   // the name in the certificate; default: the target's host
@@ -34,7 +34,8 @@ type CheckConfig struct {
 	Name   string `yaml:"name,omitempty"`   // shown by Consul's API
 	Notes  string `yaml:"notes,omitempty"`  // shown by Consul's API
 	Status string `yaml:"status,omitempty"` // the health before the first result; default critical
-	// ExpireAfter is like that of the service, but counts only while this check is critical.
+	// ExpireAfter is like ServiceConfig.ExpireAfter, but counts only while this check
+	// is critical.
 	ExpireAfter time.Duration `yaml:"expire_after,omitempty"`
 }
 
@@ -58,7 +59,7 @@ func (c CheckConfig) redacted() CheckConfig {
 	}
 	shown := http.Header{}
 	for name, values := range *c.Header {
-		for range values { // a name without one may be a whole line with a secret
+		for range values { // a name without a value may be a whole header line with a secret
 			shown[name] = append(shown[name], config.Hidden)
 		}
 	}
@@ -71,7 +72,8 @@ func redactChecks(services []ServiceConfig) []ServiceConfig {
 	services = slices.Clone(services)
 	for i := range services {
 		s := &services[i]
-		s.Check, s.Checks = s.Check.redacted(), slices.Clone(s.Checks)
+		s.Check = s.Check.redacted()
+		s.Checks = slices.Clone(s.Checks)
 		for j, k := range s.Checks {
 			s.Checks[j] = k.redacted()
 		}

@@ -58,7 +58,7 @@ func (a *Agent) startConsul(r resolved) error {
 // there is none.
 func (a *Agent) ConsulAddr() string { return a.consulAddr }
 
-// consulSource is the agent as a consul.Source.
+// consulSource adapts the agent's membership and catalog to consul.Source.
 type consulSource struct{ *membership }
 
 // Ready implements consul.Source.
@@ -141,8 +141,8 @@ func (d consulSource) ServicesChanged(ctx context.Context, service string, index
 	return d.catalog.ServicesChanged(ctx, service, index)
 }
 
-// consulNode converts m. Its Fault and Drain may depend only on what also changes the index of
-// m's services, because their health contains it.
+// consulNode converts m. Fault and Drain are part of the health of m's services, so
+// they may depend only on fields whose changes also raise the index of those services.
 func consulNode(m cluster.Member) consul.Node {
 	n := consul.Node{Name: m.Name, IP: m.Addr.Addr(), Port: m.Addr.Port(), Tags: m.Tags, RTT: m.RTT(), Self: m.Self}
 	n.Drain = consul.Drain{On: m.Draining, Reason: m.DrainReason}

@@ -20,7 +20,7 @@ import (
 // Deprecated: Use [api.DefaultAddr].
 const DefaultHTTPAddr = api.DefaultAddr
 
-// Mode says what kind of process an agent runs in.
+// Mode is the kind of process that an agent runs in.
 //
 // Deprecated: Use [api.Mode].
 type Mode = api.Mode
@@ -199,7 +199,7 @@ func (a *Agent) HoldLock(ctx context.Context, name string, r api.LockRequest, te
 	return a.locks.leases.HoldLock(ctx, name, r, tell)
 }
 
-// ForceReleaseLock releases a lock whoever holds it.
+// ForceReleaseLock releases a lock regardless of its holder.
 //
 // Deprecated: Use [api.Client.ForceRelease].
 func (a *Agent) ForceReleaseLock(ctx context.Context, name string) (api.Released, error) {

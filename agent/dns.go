@@ -33,7 +33,7 @@ type dnsServer struct {
 	addr string
 }
 
-// dnsEndpoint has the DNS server, which a reload may replace.
+// dnsEndpoint holds the current DNS server, which a reload may replace.
 type dnsEndpoint struct {
 	node   *membership
 	server atomic.Pointer[dnsServer]
@@ -92,8 +92,9 @@ func (d *dnsEndpoint) addr() string {
 	return ""
 }
 
-// dnsWarnings says why DNS clients may not find a service of that name: it is not a valid
-// label, or it differs only in case from one of the known names, which may repeat.
+// dnsWarnings returns the reasons why DNS clients may not find the service: its name is
+// not a valid label, or differs only in case from one of the known names. known may
+// contain duplicates.
 func dnsWarnings(service string, known []string) (out []api.Warning) {
 	if !api.HasDNSName(service) {
 		return []api.Warning{{
@@ -151,9 +152,10 @@ func (d *dnsEndpoint) warnings() (out []api.Warning) {
 	return slices.Compact(out)
 }
 
-// dnsSource is the agent as a dns.Source. Each query for a service takes a turn of a selector,
-// which rotates the answers. Each kind of query has its own: if two took turns of one
-// alternately, each would get only half of the instances first.
+// dnsSource adapts the agent's membership and catalog to dns.Source. Each query for a
+// service advances a round-robin selector, which rotates the answers. Each query type
+// has its own selector: if alternating A and AAAA queries shared one, each would see
+// only half of the instances in first place.
 type dnsSource struct {
 	*membership
 	rounds *dns.Rounds
@@ -203,7 +205,7 @@ func (n dnsSource) Tags() iter.Seq2[string, string] {
 		for _, s := range n.catalog.State().Services {
 			for i, e := range s.Endpoints {
 				if i > 0 && slices.Equal(e.Service.Tags, s.Endpoints[i-1].Service.Tags) {
-					continue // as most are
+					continue // most instances repeat the tags of the previous one
 				}
 				for _, tag := range append([]string{""}, e.Service.Tags...) {
 					if !yield(s.Name, tag) {

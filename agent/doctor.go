@@ -14,7 +14,8 @@ func Diagnose(ctx context.Context, src Sources) api.Diagnosis {
 	return doctor.Host(ctx, e.Config.doctorSettings(err))
 }
 
-// doctorSettings returns what a diagnosis tests of c, whose mistakes are in err.
+// doctorSettings returns the settings of c that a diagnosis tests. err is the error
+// from loading c, or nil.
 func (c Config) doctorSettings(err error) doctor.Settings {
 	s := doctor.Settings{
 		Name: c.Name, Gossip: c.cluster(resolved{}), HTTP: c.HTTP.Addr, DNS: c.DNS.Addr, Consul: c.Consul.Addr,

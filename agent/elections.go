@@ -11,19 +11,22 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 )
 
-// listScanWait is how long a list of elections waits for Redis. It leaves the page two thirds of
-// its time.
+// listScanWait is how long a request for the list of elections waits for a scan of
+// Redis. It uses a third of the time that the status page allows for a request.
 const listScanWait = 500 * time.Millisecond
 
-// statusScanWait is how long a status waits for a scan that has just begun. A healthy Redis needs a
-// few milliseconds; the result of a slower one is in the next status.
+// statusScanWait is how long a status request waits for a scan that has just begun. A
+// healthy Redis needs a few milliseconds; the result of a slower scan appears in the
+// next status.
 const statusScanWait = 100 * time.Millisecond
 
-// maxScanners is how many members look for plain elections when they are scraped. One would do for
-// an alert, but Prometheus may not reach it.
+// maxScanners is how many members scan Redis for plain elections when they are scraped.
+// One would be enough for an alert, but Prometheus may not reach it.
 const maxScanners = 3
 
-// plainElections returns the plain elections for a status. askers is as for Finder.Find.
+// plainElections returns the elections that exist only in Redis and that no agent
+// announces. agents is the number of agents that may scan at the same time; see
+// election.Finder.Find.
 func (o *monitor) plainElections(agents int) election.Found {
 	if o.locks.finder == nil || !o.locks.stats().Up {
 		return election.Found{}
@@ -31,8 +34,8 @@ func (o *monitor) plainElections(agents int) election.Found {
 	return o.locks.finder.Find(statusScanWait, agents)
 }
 
-// scrapedStatus returns the status for the metrics. Every agent is scraped, so only the first few
-// by name look for plain elections.
+// scrapedStatus returns the status for the metrics. Every agent is scraped, so to spare
+// Redis only the first maxScanners live members by name scan for plain elections.
 func (o *monitor) scrapedStatus() api.Status {
 	rank := 0
 	for _, m := range o.node.cluster.View().Members {
@@ -46,7 +49,7 @@ func (o *monitor) scrapedStatus() api.Status {
 	return o.status(o.plainElections(maxScanners))
 }
 
-// allElections joins the elections that gossip shows with the plain ones in Redis.
+// allElections merges the elections that gossip announces with the plain ones in Redis.
 type allElections struct {
 	registry.Elections
 	finder *election.Finder // nil without Redis

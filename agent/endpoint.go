@@ -29,7 +29,7 @@ type endpoint struct {
 	logger hclog.Logger
 
 	listeners   httpserver.Config
-	tcp, socket string // where it listens; either may be empty
+	tcp, socket string // the listening address and socket path; either may be empty
 	tls         atomic.Pointer[tls.Config]
 	server      *httpserver.Server
 }
@@ -98,8 +98,8 @@ func closeAll(listeners ...net.Listener) {
 	}
 }
 
-// explainListen adds a fix to the error of listening at addr, the value of the setting at
-// path, which flag sets too.
+// explainListen adds a suggested fix to err, the error of listening at addr. path and
+// flag name the setting that addr comes from.
 func explainListen(path, flag, addr string, err error) error {
 	var fix string
 	if path == "http.socket" {

@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// Send sends an event to all members, or to those with all tags in r.Tags.
+// Send sends an event to all members, or to the members that have all tags in r.Tags.
 func (n *membership) Send(_ context.Context, r api.SendRequest) (api.Sent, error) {
 	number, err := n.cluster.Call(r.Name, r.Payload, r.Tags)
 	if err != nil {
@@ -21,13 +21,14 @@ func (n *membership) Send(_ context.Context, r api.SendRequest) (api.Sent, error
 	return api.Sent{Schema: api.SchemaSent, ID: fmt.Sprintf("%s.%d", n.cluster.Self().Instance, number), Name: r.Name}, nil
 }
 
-// answersBackend is an Exchange as the HTTP endpoint uses it.
+// answersBackend adapts an answers.Exchange to the HTTP endpoint.
 type answersBackend struct {
 	*answers.Exchange
 	requireJoined func() error
 }
 
-// Ask refuses until the agent has joined: it would list only itself, and report success.
+// Ask sends an event and streams the members' answers to send. It fails until the agent
+// has joined, because it would address only this member and report success.
 func (s answersBackend) Ask(ctx context.Context, r api.SendRequest, wait time.Duration, send func(...api.Answer) error) error {
 	if err := s.requireJoined(); err != nil {
 		return err

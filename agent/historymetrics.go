@@ -19,16 +19,18 @@ var (
 		"cluster", "name", "kind")
 )
 
-// historyCollector reads the summaries of the history from Redis, which keeps at most 200.
+// historyCollector exports metrics about the runs of commands under locks. At each
+// scrape it reads their summaries from Redis, which keeps at most 200.
 type historyCollector struct {
 	client  *lockclient.Client
 	cluster string
 }
 
-// Describe sends nothing, because the series come and go.
+// Describe sends nothing, which makes this an unchecked collector: the series come and
+// go.
 func (historyCollector) Describe(chan<- *prometheus.Desc) {}
 
-// Collect sends nothing while Redis does not answer: peer_redis_up tells that.
+// Collect sends nothing while Redis is down; peer_redis_up reports that.
 func (c historyCollector) Collect(ch chan<- prometheus.Metric) {
 	if stats := c.client.Stats(); !stats.Up && stats.LastError != nil {
 		return

@@ -12,8 +12,9 @@ import (
 )
 
 // requireJoined returns nil if this agent knows the cluster, or else a problem of kind
-// api.KindNotJoined. Everything that hands out peers or services must call it first: an
-// agent that has not joined knows only itself, and one that leaves gets no more updates.
+// api.KindNotJoined. All code that returns members or services to clients must call it
+// first: an agent that has not joined knows only itself, and one that is leaving gets
+// no more updates.
 func (n *membership) requireJoined() error {
 	if phase := n.phase.Load().(api.Phase); phase != api.PhaseAlive {
 		return api.KindNotJoined.Problem("this peer is "+string(phase), "ask another peer's agent")
@@ -28,14 +29,15 @@ func (n *membership) requireJoined() error {
 	return nil
 }
 
-// aloneAfterElapsed reports whether alone_after has passed.
+// aloneAfterElapsed reports whether the agent has run for longer than the alone_after
+// setting.
 func (n *membership) aloneAfterElapsed() bool {
 	return n.cfg.AloneAfter > 0 && time.Since(n.started) >= n.cfg.AloneAfter
 }
 
-// checkJoined passes once this peer has the members and services of its cluster. It also
-// passes for a peer without seeds that remembers no members: it is alone on purpose.
-// With aloneDue it never fails.
+// checkJoined returns the readiness check that passes once this member has received the
+// members and services of its cluster. It also passes for a member without seeds that
+// remembers no others, which is alone on purpose. With aloneAllowed it never fails.
 func checkJoined(v *cluster.View, cs cluster.Stats, aloneAllowed bool) api.Check {
 	c := api.Check{Name: "joined", Status: api.CheckFail}
 	answered := false

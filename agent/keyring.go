@@ -22,7 +22,8 @@ func (n *membership) ChangeKeyring(ctx context.Context, q api.KeyringRequest) (a
 		// Leave out err, which could quote the key.
 		return api.Keyring{}, api.KindBadRequest.Problem("key is not base64", "send a line that peer keygen prints")
 	}
-	if (q.Op == api.KeyringRotate || q.Op == api.KeyringUse) && n.cfg.EncryptFile == "" && n.cluster.Stats().Encrypted {
+	changesPrimary := q.Op == api.KeyringRotate || q.Op == api.KeyringUse
+	if changesPrimary && n.cfg.EncryptFile == "" && n.cluster.Stats().Encrypted {
 		return api.Keyring{}, api.KindKeysKept.Problem("this agent was started without a key file, and would be locked out at its next restart", "restart it with encrypt_file, then repeat the command")
 	}
 	var r cluster.KeyReport

@@ -13,15 +13,17 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// part is one part of a running agent.
+// part is one component of a running agent, with the functions that start and stop it.
 type part struct {
 	start func() error                // after an error it has left nothing running
 	stop  func(context.Context) error // stops gracefully; may be nil
 	kill  func()                      // stops like a crash; nil: call stop with a context that is done
 }
 
+// startFunc adapts f, which cannot fail, to part.start.
 func startFunc(f func()) func() error { return func() error { f(); return nil } }
 
+// stopFunc adapts f, which cannot fail, to part.stop.
 func stopFunc(f func()) func(context.Context) error {
 	return func(context.Context) error { f(); return nil }
 }
@@ -29,19 +31,19 @@ func stopFunc(f func()) func(context.Context) error {
 // stopTimeout is how long a graceful stop may take.
 const stopTimeout = 5 * time.Second
 
-// lifecycle starts the parts of an agent, and ends them once.
+// lifecycle starts the parts of an agent in order, and stops them once, in reverse order.
 type lifecycle struct {
-	node   *membership // has the phase
+	node   *membership // holds the agent's phase
 	logger hclog.Logger
 
 	running   []part
 	ended     atomic.Bool   // stop or kill has begun
-	stopErr   error         // of stop
+	stopErr   error         // the result of stop
 	done      chan struct{} // closed when stop or kill has finished
 	leaveOnce sync.Once
 	left      chan struct{} // closed when Leave has finished
 
-	departing atomic.Bool // Leave was called, so this stop is no restart
+	departing atomic.Bool // Leave was called, so the stop is not part of a restart
 }
 
 // start starts the parts. After an error none is running.
@@ -59,7 +61,7 @@ func (l *lifecycle) start(parts []part) error {
 	return nil
 }
 
-// endOnce calls f, unless it was called before, and waits for the first call.
+// endOnce runs f if this is its first call. Later calls wait for the first to finish.
 func (l *lifecycle) endOnce(f func()) {
 	if l.ended.CompareAndSwap(false, true) {
 		f()

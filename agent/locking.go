@@ -17,8 +17,8 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// locking has an agent's connection to Redis, and the locks that it holds for its clients. Without
-// Redis only cfg is set.
+// locking owns an agent's connection to Redis, and the locks that the agent holds for
+// its clients. If Redis is not configured, only cfg is set.
 type locking struct {
 	cfg     *Config
 	client  *lockclient.Client
@@ -40,7 +40,8 @@ func (k *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
 			events.Add(feed.Lock(e, k.cfg.Name))
 		}
 	}
-	if k.client, err = lockclient.Start(lc); err != nil {
+	k.client, err = lockclient.Start(lc)
+	if err != nil {
 		return err
 	}
 	k.finder = election.NewFinder(k.list)
@@ -51,10 +52,11 @@ func (k *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
 	return nil
 }
 
-// maxListedLocks bounds the locks among which plain elections are looked for, and so their memory.
+// maxListedLocks bounds how many locks a scan for plain elections reads, to limit its
+// memory.
 const maxListedLocks = 10_000
 
-// list returns the locks in Redis, those of elections included.
+// list returns the locks in Redis, including the internal locks of elections.
 func (k *locking) list(ctx context.Context) ([]api.Lock, error) {
 	infos, next, err := k.client.Page(ctx, "", maxListedLocks)
 	locks := make([]api.Lock, len(infos))
@@ -78,8 +80,9 @@ func (k *locking) inspector() func(context.Context, string) (api.Lock, error) {
 	}
 }
 
-// lockShutdownTimeout is how long an agent that stops spends on its locks: a silent Redis must not use
-// up the time for the goodbye. What is left then expires.
+// lockShutdownTimeout bounds the time that a stopping agent spends on releasing locks,
+// so that an unresponsive Redis does not use up the time for leaving the cluster.
+// Unreleased locks expire.
 const lockShutdownTimeout = 3 * time.Second
 
 func (k *locking) stop(context.Context) error {
@@ -108,7 +111,8 @@ func (k *locking) stats() lockclient.Stats {
 	return st
 }
 
-// check is the check of readiness. Unless Redis is required, it only warns.
+// check returns the readiness check for Redis. Unless required is true, a failure is
+// only a warning.
 func (k *locking) check(required bool) api.Check {
 	if k.client == nil {
 		return api.Check{Name: "redis", Status: api.CheckPass, Text: "no Redis is configured, so there are no locks"}
@@ -127,7 +131,7 @@ func (k *locking) check(required bool) api.Check {
 	return c
 }
 
-// status returns the state of the locks and of the shared Redis.
+// status returns the state of the locks and of Redis.
 func (k *locking) status() api.StatusLocks {
 	if k.client == nil {
 		return api.StatusLocks{Backend: api.LockBackend{Kind: api.BackendNone}}

@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// lockMetrics has the lock metrics that do not come from the lock client's Stats.
+// lockMetrics contains the lock metrics that do not come from the lock client's Stats.
 type lockMetrics struct {
 	acquire *prometheus.HistogramVec
 	lost    *prometheus.CounterVec
@@ -51,7 +51,7 @@ func (m *lockMetrics) event(e lockclient.Event) {
 	}
 }
 
-// lostLabel returns the one of lostReasons for an event's Err.
+// lostLabel maps the error of a lost lock to an element of lostReasons.
 func lostLabel(err error) string {
 	switch {
 	case errors.Is(err, lockclient.ErrExpired):

@@ -11,19 +11,19 @@ import (
 	"github.com/peerhq/peer/agent/internal/logs"
 )
 
-// logLevels is what is logged: what the settings say, or for a while what somebody asked
-// for.
+// logLevels manages the logger's level: the configured one, or an override that an
+// operator has set at run time, possibly for a limited time.
 type logLevels struct {
 	logger hclog.Logger
 
 	mu         sync.Mutex
-	configured hclog.Level // comes back when the while is over
-	resetTimer *time.Timer // nil when there is none
-	overridden bool        // the level in force is one that somebody asked for
+	configured hclog.Level // restored when the override ends
+	resetTimer *time.Timer // ends a temporary override; nil if there is none
+	overridden bool        // the logger's level is an override
 }
 
-// setConfigured sets the configured level, and reports whether that ended one that somebody had
-// asked for. A temporary level ends only if the configured one has changed.
+// setConfigured sets the configured level, and reports whether that ended an override.
+// A temporary override ends only if the configured level has changed.
 func (l *logLevels) setConfigured(level string) (ended bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -38,20 +38,20 @@ func (l *logLevels) setConfigured(level string) (ended bool) {
 	return ended
 }
 
-// restore puts the level of the settings in force. The caller holds l.mu.
+// restore ends the override and applies the configured level. The caller holds l.mu.
 func (l *logLevels) restore() {
 	l.overridden = false
 	l.logger.SetLevel(l.configured)
 }
 
-// override returns the level that somebody asked for, if it is in force.
+// override returns the current level, and whether it is an override.
 func (l *logLevels) override() (level string, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.logger.GetLevel().String(), l.overridden
 }
 
-// setOverride has another level in force, for a while if d is not zero.
+// setOverride overrides the configured level, for the duration d if d is not zero.
 func (l *logLevels) setOverride(level hclog.Level, d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -73,7 +73,7 @@ func (l *logLevels) setOverride(level hclog.Level, d time.Duration) {
 	l.resetTimer = t
 }
 
-// stopResetTimer forgets the while. The caller holds l.mu.
+// stopResetTimer cancels the timer of a temporary override. The caller holds l.mu.
 func (l *logLevels) stopResetTimer() {
 	if l.resetTimer != nil {
 		l.resetTimer.Stop()
@@ -81,7 +81,7 @@ func (l *logLevels) stopResetTimer() {
 	}
 }
 
-// close ends a while early.
+// close ends a temporary override early.
 func (l *logLevels) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -91,7 +91,7 @@ func (l *logLevels) close() {
 	}
 }
 
-// logging has the level and the newest lines of an agent's log.
+// logging holds the level and the newest lines of an agent's log.
 type logging struct {
 	logLevels
 	lines *logs.Ring
@@ -101,14 +101,15 @@ func newLogging(logger hclog.Logger, now func() time.Time) *logging {
 	return &logging{logLevels{logger: logger, configured: logger.GetLevel()}, logs.New(now, logger.GetLevel)}
 }
 
-// start begins to keep the newest lines, if the logger passes them on.
+// start begins to buffer the newest lines, if the logger supports sinks.
 func (g *logging) start() {
 	if l, ok := g.logger.(hclog.InterceptLogger); ok {
 		l.RegisterSink(g.lines)
 	}
 }
 
-// stop undoes start, and a temporary level: the logger may outlive the agent.
+// stop removes the sink and ends a temporary override, because the logger may outlive
+// the agent.
 func (g *logging) stop() {
 	g.close()
 	if l, ok := g.logger.(hclog.InterceptLogger); ok {
@@ -116,7 +117,8 @@ func (g *logging) stop() {
 	}
 }
 
-// SetLogLevel changes what the agent logs: for a while, or until a reload or restart.
+// SetLogLevel overrides the log level for l.ForMS or, if that is 0, until a reload or
+// restart.
 func (g *logging) SetLogLevel(l api.LogLevel) (api.LogLevel, error) {
 	level := hclog.LevelFromString(string(l.Level))
 	g.logLevels.setOverride(level, time.Duration(l.ForMS)*time.Millisecond)
@@ -125,8 +127,8 @@ func (g *logging) SetLogLevel(l api.LogLevel) (api.LogLevel, error) {
 	return l, nil
 }
 
-// Logs returns the lines of the log behind the one numbered since, and the number of
-// the newest. There are some when Seams.Logger is an hclog.InterceptLogger.
+// Logs returns the log lines after sequence number since, and the sequence number of
+// the newest. Lines are buffered only if Seams.Logger is an hclog.InterceptLogger.
 func (g *logging) Logs(since uint64) ([]api.LogLine, uint64) { return g.lines.After(since) }
 
 // LogsChanged returns when the newest line is not the one numbered index, or with

@@ -15,7 +15,8 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// Members is Agent.Members.
+// Members returns all members in the current view, and the remembered members that have
+// not been seen since the start, sorted by name.
 func (n *membership) Members() api.Members {
 	v := n.view()
 	now := time.Now()
@@ -76,7 +77,7 @@ func apiMember(m cluster.Member, now, asOf time.Time) api.Member {
 }
 
 // Forget removes a member that is failed, left or unseen from the whole cluster, and
-// returns what was removed.
+// returns the removed entries.
 func (n *membership) Forget(name string) (api.Forgotten, error) {
 	out := api.Forgotten{Schema: api.SchemaForgotten, Members: []api.ForgottenMember{}}
 	for _, m := range n.cluster.View().Lookup(name) {

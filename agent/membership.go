@@ -20,17 +20,18 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// membership is this agent as a member of its cluster, with all that follows from the cluster's
-// View: the catalog, events and their answers, and outlier detection.
+// membership owns this agent's gossip membership and the components that derive from
+// the cluster's View: the service catalog, the event feed, answers to events, and
+// outlier detection.
 type membership struct {
 	cfg     *Config
 	logger  hclog.Logger
 	started time.Time
 	phase   atomic.Value // api.Phase
-	joined  atomic.Bool  // settled has returned nil once
+	joined  atomic.Bool  // requireJoined has succeeded once
 
-	// start sets these.
-	registry *registry.Registry // what it announces
+	// The start method sets the following fields.
+	registry *registry.Registry // the source of this host's announcement
 	cluster  *cluster.Cluster
 	resolver *election.Resolver
 	catalog  *catalog.Catalog
@@ -39,7 +40,8 @@ type membership struct {
 	outliers *outlier.Detector
 }
 
-// start starts the gossip with what r has to announce. report answers other members' diagnoses.
+// start starts gossip with the announcement of r. report returns this agent's report
+// when another member runs a diagnosis.
 func (n *membership) start(cc cluster.Config, r *registry.Registry, report func() []byte) (err error) {
 	own := r.Announcement()
 	cc.Tags = own.Tags
@@ -59,14 +61,15 @@ func (n *membership) start(cc cluster.Config, r *registry.Registry, report func(
 	}
 	cc.OnEvent = func(e cluster.Event, _ *cluster.View) {
 		<-ready
-		n.resolver.View()
+		n.resolver.View() // the Resolver must see every change of the cluster
 		out := feed.Member(e)
 		n.answers.Event(e, out)
 		if out.Text != "" {
 			n.feed.Add(out)
 		}
 	}
-	if n.cluster, err = cluster.Start(cc); err != nil {
+	n.cluster, err = cluster.Start(cc)
+	if err != nil {
 		if _, listens := errors.AsType[*net.OpError](err); listens {
 			return config.Wrong("bind", err)
 		}
@@ -100,14 +103,16 @@ func (n *membership) kill() {
 	n.answers.Close()
 }
 
-// receive takes a message from another agent.
+// receive dispatches a direct message from another member to the component that it is
+// for.
 func (n *membership) receive(from cluster.Instance, body []byte) {
 	if !n.answers.Told(from, body) {
 		n.outliers.Receive(from, body)
 	}
 }
 
-// view returns the cluster's View for answers about services.
+// view returns the View for service queries: with this host's pending changes, and
+// without superseded election claims.
 func (n *membership) view() *cluster.View {
 	n.registry.Sync()
 	return n.resolver.View()
@@ -115,15 +120,17 @@ func (n *membership) view() *cluster.View {
 
 func (n *membership) addr() string { return n.cluster.Self().Addr.String() }
 
-// Live is Agent.Live.
+// Live returns why this process should be restarted, or nil.
 func (n *membership) Live() error { return n.cluster.Live() }
 
-// startedAt returns the date of this agent's start, by the wall clock as it is set now: many
-// hosts set it shortly after they boot. Whole seconds are the same in each answer.
+// startedAt returns the time of this agent's start according to the current wall clock,
+// because many hosts set their clock shortly after boot. Truncating to seconds keeps
+// the result stable between calls.
 func (n *membership) startedAt() time.Time {
 	return n.cfg.Seams.Now().Add(-time.Since(n.started)).UTC().Truncate(time.Second)
 }
 
+// checkGossip returns the readiness check for gossip.
 func (n *membership) checkGossip(cs cluster.Stats) api.Check {
 	c := api.Check{Name: "gossip", Status: api.CheckWarn}
 	switch phase := n.phase.Load().(api.Phase); {
@@ -135,7 +142,8 @@ func (n *membership) checkGossip(cs cluster.Stats) api.Check {
 	case cs.UDPBlocked:
 		c.Text = "degraded: peers answer by TCP but none by UDP"
 	default:
-		c.Status, c.Text = api.CheckPass, "gossip is up at "+n.addr()
+		c.Status = api.CheckPass
+		c.Text = "gossip is up at " + n.addr()
 	}
 	return c
 }

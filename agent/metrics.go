@@ -21,8 +21,8 @@ func (o *monitor) newMetrics() *prometheus.Registry {
 	return r
 }
 
-// collector computes metrics from the agent's Status. Those that describe the whole cluster
-// have its name as a label, because one Prometheus may scrape several clusters.
+// collector computes metrics from the agent's Status. Metrics that describe the whole
+// cluster have its name as a label, because one Prometheus may scrape several clusters.
 type collector struct{ *monitor }
 
 func desc(name, help string, labels ...string) *prometheus.Desc {
@@ -103,9 +103,9 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descDown, float64(len(s.Services.Down)), s.Cluster.Label)
 	var shards, unowned, owned, conflicts int
 	for _, set := range election.Sets(c.node.resolver.View()) {
-		shards = shards + len(set.Shards)
-		unowned = unowned + len(set.Unowned)
-		conflicts = conflicts + len(set.Conflicts)
+		shards += len(set.Shards)
+		unowned += len(set.Unowned)
+		conflicts += len(set.Conflicts)
 		for _, h := range set.Hosts {
 			if h.Node == s.Node.Name {
 				owned += h.Owned

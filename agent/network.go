@@ -9,12 +9,12 @@ import (
 	"time"
 )
 
-// networkPollInterval is how often WaitForNetwork looks again.
+// networkPollInterval is how often WaitForNetwork checks the addresses.
 const networkPollInterval = 500 * time.Millisecond
 
 // WaitForNetwork waits until this host has the addresses that c listens on, and until
-// Advertise stands for an address: Start fails before that. It logs what is missing once a
-// minute. Its only error is that of ctx.
+// Advertise resolves to an address; Start fails before that. It logs the missing
+// address once a minute. It returns only nil or ctx.Err().
 func (c Config) WaitForNetwork(ctx context.Context) error {
 	c = c.withDefaults()
 	for try := 0; ; try++ {

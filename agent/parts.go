@@ -12,10 +12,11 @@ import (
 	"github.com/peerhq/peer/agent/internal/registry"
 )
 
-// consulShutdownTimeout is how long an agent that stops waits for clients of Consul's API.
+// consulShutdownTimeout is how long a stopping agent waits for clients of Consul's API.
 const consulShutdownTimeout = 250 * time.Millisecond
 
-// parts returns the parts of an agent. They start in this order, and stop in reverse.
+// parts returns the components of an agent. They start in this order, and stop in
+// reverse.
 func (a *Agent) parts(r resolved) []part {
 	return []part{
 		{start: startFunc(a.log.start), stop: stopFunc(a.log.stop)},
@@ -51,10 +52,10 @@ func (a *Agent) parts(r resolved) []part {
 				if a.consul == nil {
 					return nil
 				}
-				// A client that sends nothing must not use up the time for the goodbye.
+				// An idle client must not use up the time for leaving the cluster.
 				ctx, cancel := context.WithTimeout(ctx, consulShutdownTimeout)
 				defer cancel()
-				_ = a.consul.Close(ctx) // it has closed the connections that were left
+				_ = a.consul.Close(ctx) // on timeout it closes the remaining connections
 				return nil
 			},
 		},
@@ -81,7 +82,8 @@ func (a *Agent) parts(r resolved) []part {
 	}
 }
 
-// apiBackend has the parts whose methods answer the requests about the agent itself.
+// apiBackend combines the components whose methods serve the HTTP requests about the
+// agent itself.
 type apiBackend struct {
 	*membership
 	*monitor
@@ -90,7 +92,7 @@ type apiBackend struct {
 	*lifecycle
 }
 
-// picker picks instances, and learns from the results of requests to them.
+// picker selects instances, and passes the outcomes of requests to outlier detection.
 type picker struct {
 	*catalog.Catalog
 	*outlier.Detector

@@ -5,7 +5,7 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// Ready is Agent.Ready.
+// Ready runs the readiness checks, and reports whether none of them failed.
 func (o *monitor) Ready() (bool, []api.Check) {
 	checks := o.checkReady(o.node.cluster.View(), o.node.cluster.Stats())
 	return noneFailed(checks), checks
@@ -20,6 +20,8 @@ func noneFailed(checks []api.Check) bool {
 	return true
 }
 
+// checkReady returns the readiness checks: gossip runs, the agent has joined, and Redis
+// works.
 func (o *monitor) checkReady(v *cluster.View, cs cluster.Stats) []api.Check {
 	return []api.Check{o.node.checkGossip(cs), checkJoined(v, cs, o.node.aloneAfterElapsed()), o.locks.check(o.settings.current.Load().Ready.RequireRedis)}
 }

@@ -22,10 +22,10 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// reloader has the settings in force. Settings that a reload may change must be read
-// from now; for the others Agent.cfg is the same.
+// reloader holds the current settings and applies reloads. Settings that a reload may
+// change must be read from current; for the others Agent.cfg has the same values.
 type reloader struct {
-	cfg      *Config // as at the start
+	cfg      *Config // the settings at the start
 	logger   hclog.Logger
 	log      *logging
 	endpoint *endpoint
@@ -35,9 +35,9 @@ type reloader struct {
 	current atomic.Pointer[Config]
 
 	mu       sync.Mutex         // held during a reload
-	contents config.Contents    // of the files that the settings in force name
+	contents config.Contents    // digests of the files that the current settings name
 	consul   *httpserver.Server // nil if not configured
-	disk     diskqueue.Queue
+	disk     diskqueue.Queue    // bounds the time for reading the settings
 
 	failed      atomic.Bool  // the last reload failed
 	lastSuccess atomic.Int64 // time of the last successful reload or of the start, in Unix nanoseconds
@@ -50,7 +50,8 @@ func (r *reloader) start() {
 	r.logWarnings(*r.cfg)
 }
 
-// serve starts the endpoint's server. A reload through it waits until both servers are known.
+// serve starts the endpoint's server. It holds mu, so that an early reload request
+// waits until both servers are set.
 func (r *reloader) serve(consul *httpserver.Server, backend httpapi.Agent) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -61,7 +62,8 @@ func (r *reloader) serve(consul *httpserver.Server, backend httpapi.Agent) error
 // Profiling reports whether programs at the unix socket may profile the process.
 func (r *reloader) Profiling() bool { return r.current.Load().HTTP.Pprof }
 
-// Reload is Agent.Reload.
+// Reload reads the settings again and applies the changes that need no restart. After
+// an error nothing has changed.
 func (r *reloader) Reload(ctx context.Context) (api.Reload, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -110,7 +112,8 @@ func (r *reloader) logWarnings(c Config) {
 	}
 }
 
-// reread reads the settings with which this agent would start again.
+// reread reads the settings that a restart of this agent would use. It gives up if the
+// disk hangs.
 func (r *reloader) reread(disk *diskqueue.Queue) (Config, error) {
 	var next Config
 	err := disk.Do(2*diskqueue.Timeout, func() (err error) {
@@ -123,8 +126,8 @@ func (r *reloader) reread(disk *diskqueue.Queue) (Config, error) {
 	return next, err
 }
 
-// readSettings is reread without a limit of time. Another gossip key than that of the other
-// members is a mistake in the settings.
+// readSettings reads the settings without a timeout. It rejects a gossip key that
+// differs from the key of the other members.
 func (r *reloader) readSettings() (Config, error) {
 	next, err := r.cfg.Reload()
 	if err != nil || len(r.node.cluster.View().Members) < 2 {
@@ -145,26 +148,35 @@ func (r *reloader) readSettings() (Config, error) {
 	return next, next.origins.Locate(config.Wrong("encrypt_file", err))
 }
 
-// apply applies the changes in next. It does everything that may fail first.
+// apply applies the changes in next. It runs all steps that may fail before it changes
+// anything.
 func (r *reloader) apply(ctx context.Context, next Config) (config.Changes, error) {
 	old := r.current.Load()
-	merged, contents := *old, config.ReadContents(next)
-	// An open listener cannot change between HTTP and HTTPS, and keeps a new one from its port.
+	merged := *old
+	contents := config.ReadContents(next)
+	// Two changes need a restart: an open listener cannot switch between HTTP and
+	// HTTPS, and a new DNS listener cannot bind a port that the old one still holds.
 	tlsToggled := (old.HTTP.TLS.CertFile == "") != (next.HTTP.TLS.CertFile == "")
 	dnsPortInUse := next.DNS.Addr != old.DNS.Addr && collide(next.DNS.Addr, r.dns.addr())
 	changes := config.Take(&merged, next, r.contents, contents, func(path string) bool {
-		return tlsToggled && strings.HasPrefix(path, "http.tls.") || dnsPortInUse && (path == "dns.addr" || path == "dns.insecure")
+		tlsNeedsRestart := tlsToggled && strings.HasPrefix(path, "http.tls.")
+		dnsNeedsRestart := dnsPortInUse && (path == "dns.addr" || path == "dns.insecure")
+		return tlsNeedsRestart || dnsNeedsRestart
 	})
-	// The files that only a start reads may have moved since.
+	// Files that are read only at the start may have moved since, so validate the new
+	// paths.
 	checked := merged
-	checked.Redis, checked.EncryptFile, checked.Insecure = next.Redis, next.EncryptFile, merged.Insecure || merged.EncryptFile != ""
+	checked.Redis = next.Redis
+	checked.EncryptFile = next.EncryptFile
+	checked.Insecure = merged.Insecure || merged.EncryptFile != ""
 	res, err := checked.resolve()
 	if err != nil {
 		return changes, err
 	}
 	dns := r.dns.server.Load()
 	if merged.DNS.Addr != old.DNS.Addr {
-		if dns, err = r.dns.open(merged.DNS); err != nil {
+		dns, err = r.dns.open(merged.DNS)
+		if err != nil {
 			return changes, err
 		}
 	}
@@ -196,14 +208,14 @@ func (r *reloader) apply(ctx context.Context, next Config) (config.Changes, erro
 	}
 	dns.configure(merged.DNS)
 	if was := r.dns.server.Swap(dns); was != dns {
-		_ = was.Close(ctx) // after the queries in progress
+		_ = was.Close(ctx) // waits for the queries in progress
 	}
 	r.node.registry.Sync()
 	return changes, errors.Join(errs...)
 }
 
-// effective returns the settings with the changes that operators have made at run time, and
-// the origin of each.
+// effective returns the current settings, including the changes that operators have
+// made at run time, and the origin of each.
 func (r *reloader) effective() (Config, config.Origins) {
 	c := *r.current.Load()
 	origins := config.Origins{}
@@ -225,7 +237,7 @@ func (r *reloader) effective() (Config, config.Origins) {
 	return c, origins
 }
 
-// Settings returns the settings in force, without secrets.
+// Settings returns the effective settings, without secrets.
 func (r *reloader) Settings() api.Settings {
 	c, origins := r.effective()
 	out := api.Settings{Schema: api.SchemaSettings}
@@ -238,13 +250,13 @@ func (r *reloader) Settings() api.Settings {
 	return out
 }
 
-// SettingsYAML returns the settings in force as a peer.yaml, without secrets.
+// SettingsYAML returns the effective settings as a peer.yaml, without secrets.
 func (r *reloader) SettingsYAML() ([]byte, error) {
 	c, _ := r.effective()
 	return c.yaml()
 }
 
-// lastReload returns whether the last reload succeeded, and when the settings in force
+// lastReload reports whether the last reload succeeded, and when the current settings
 // were read.
 func (r *reloader) lastReload() (ok bool, at time.Time) {
 	return !r.failed.Load(), time.Unix(0, r.lastSuccess.Load())

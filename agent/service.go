@@ -34,7 +34,7 @@ type ServiceConfig struct {
 	ExpireAfter time.Duration `yaml:"expire_after,omitempty"`
 }
 
-// toService converts c. It does not validate it.
+// toService converts c to the registry's type, without validating it.
 func (c ServiceConfig) toService() registry.Service {
 	s := registry.FromAPI(c.Name, api.Registration{ID: c.ID, Port: c.Port, Addr: c.Addr, Tags: c.Tags, Weight: c.Weight, Meta: c.Meta, Local: c.Local})
 	s.ExpireAfter = c.ExpireAfter
@@ -47,7 +47,8 @@ func (c ServiceConfig) toService() registry.Service {
 	return s
 }
 
-// errorPath returns where in c the value is that e, an error of its record, is about.
+// errorPath returns the YAML path, relative to c, of the value that e is about, such as
+// ".checks[1].http".
 func (c ServiceConfig) errorPath(e *registry.FieldError) string {
 	check := ""
 	switch single := c.Check != (CheckConfig{}); {
@@ -62,13 +63,14 @@ func (c ServiceConfig) errorPath(e *registry.FieldError) string {
 	return strings.TrimSuffix(check+"."+e.Field, ".")
 }
 
-// alone reports whether only peers on this host can be members of the cluster.
+// alone reports whether gossip is bound to loopback, so that all members run on this
+// host.
 func (c Config) alone() bool {
 	host, _, err := net.SplitHostPort(cmp.Or(c.Bind, cluster.DefaultBind(c.EncryptFile != "")))
 	return err == nil && registry.IsLoopback(host) && c.Advertise == ""
 }
 
-// services validates and converts c.Services. The error has all mistakes.
+// services validates and converts c.Services. The error lists all invalid values.
 func (c Config) services() ([]registry.Service, error) {
 	var out []registry.Service
 	var errs []error

@@ -30,9 +30,9 @@ type Sources struct {
 
 // Setting describes one setting, for programs with a command line.
 type Setting struct {
-	Path     string // in peer.yaml, such as http.addr
-	Variable string // such as PEER_HTTP_ADDR
-	Flag     string // such as http; empty: none
+	Path     string // the key in peer.yaml, such as http.addr
+	Variable string // the environment variable, such as PEER_HTTP_ADDR
+	Flag     string // the flag's name, such as http; empty if there is none
 	Usage    string // one line; the word in backquotes stands for the value
 	Switch   bool   // its value is true or false
 	List     bool   // it may be given more than once
@@ -42,7 +42,7 @@ type Setting struct {
 // Settings returns all settings of an agent.
 func Settings() []Setting { return slices.Clone(settings()) }
 
-// settings is called by most verbs at every start, for their flags.
+// settings is cached because most commands call it at every start, to define their flags.
 var settings = sync.OnceValue(func() []Setting {
 	var out []Setting
 	for _, s := range config.Settings {
@@ -59,20 +59,20 @@ var settings = sync.OnceValue(func() []Setting {
 // misspelt setting. Config.Warnings includes them.
 func StrayVariables(environ []string) []string { return config.Describe(config.Stray(environ)) }
 
-// Warnings returns what Load or ReadConfig found to be valid but probably not meant, such as quotes
-// that are part of a value: a line each, with its place and fix. With paths, such as redis or
-// http.addr, it returns only those about these settings. An agent logs them when it starts and
-// reloads.
+// Warnings returns a line for each value that Load or ReadConfig found valid but
+// probably unintended, such as quotes that are part of a value, with its location and
+// fix. With paths, such as redis or http.addr, it returns only the warnings about these
+// settings. An agent logs them when it starts and reloads.
 func (c Config) Warnings(paths ...string) []string { return config.Describe(c.warnings, paths...) }
 
 // SampleConfig returns a peer.yaml that has every setting in a comment.
 func SampleConfig() string { return config.Sample() }
 
-// Effective has the settings that an agent would start with.
+// Effective contains the settings that an agent would start with.
 type Effective struct {
 	Config Config // defaults included
 	Values []Value
-	Files  []string // that were read: those with settings, in order, and those that the settings name
+	Files  []string // the configuration files in the order read, then the files that they name
 }
 
 // Value is the value of one setting.
@@ -83,8 +83,9 @@ type Value struct {
 }
 
 // Load reads and validates the settings of src. Flags take precedence over variables,
-// variables over files, and files over defaults. The error has all mistakes, each with
-// its place and fix; the other settings are returned even then.
+// variables over files, and files over defaults. The error lists all invalid settings,
+// each
+// with its location and fix; the other settings are returned even then.
 func Load(src Sources) (Effective, error) {
 	var e Effective
 	from, err := config.Load(config.Sources(src), &e.Config)
@@ -100,7 +101,9 @@ func Load(src Sources) (Effective, error) {
 	if e.Config.Bind == "" {
 		e.Config.Bind = cluster.DefaultBind(e.Config.EncryptFile != "")
 	}
-	var existed, hadContent atomic.Bool // what src.File has been at some time
+	// Remember whether src.File has ever existed or had content, so that a reload can
+	// reject a file that was deleted or truncated.
+	var existed, hadContent atomic.Bool
 	recordStat := func(fi os.FileInfo, err error) (os.FileInfo, error) {
 		if err == nil {
 			existed.Store(true)
@@ -111,14 +114,14 @@ func Load(src Sources) (Effective, error) {
 	_, _ = recordStat(os.Stat(src.File))
 	e.Config.Reload = func() (Config, error) {
 		switch fi, err := recordStat(os.Stat(src.File)); {
-		case err != nil: // Load says so, if there should be a file
+		case err != nil: // Load reports a missing file, if one is required
 		case !fi.Mode().IsRegular():
 			return Config{}, fmt.Errorf("the settings came from %s, %w: restart the agent, or use a regular file", src.File, doctor.ErrReadOnce)
 		case fi.Size() == 0 && hadContent.Load():
 			return Config{}, fmt.Errorf("%s is empty now, as after a write to a full disk: write it again; if it is right, put a comment into it", src.File)
 		}
 		src := src
-		src.Optional = src.Optional && !existed.Load() // a file that has gone is a mistake
+		src.Optional = src.Optional && !existed.Load() // a deleted file is an error
 		again, err := Load(src)
 		return again.Config, err
 	}
@@ -146,9 +149,9 @@ func (c Config) yaml() ([]byte, error) {
 // is for programs that use a few of an agent's settings and may not read its files.
 func ReadConfig(src Sources) (Config, error) { return ReadConfigFor(src) }
 
-// ReadConfigFor is ReadConfig for a program that uses only the settings or groups at paths, such
-// as redis or http.addr. It ignores the mistakes that cannot concern these, so other settings
-// may be incomplete. Without paths it ignores none.
+// ReadConfigFor is like ReadConfig, for a program that uses only the settings or groups
+// at paths, such as redis or http.addr. It ignores errors that cannot affect these, so
+// other settings may be incomplete. Without paths it ignores no error.
 func ReadConfigFor(src Sources, paths ...string) (Config, error) {
 	var c Config
 	from, err := config.Load(config.Sources(src), &c, paths...)

@@ -63,7 +63,8 @@ func (e *endpoint) listenSocket() (net.Listener, string, error) {
 	return nil, "", nil
 }
 
-// makeSocketDir creates dir, one of api.SocketDirs, unless another user is faster.
+// makeSocketDir creates dir, one of api.SocketDirs. It fails if another user has
+// created it first.
 func makeSocketDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -103,11 +104,12 @@ func (e *endpoint) listenAt(path string) (net.Listener, error) {
 	return l, nil
 }
 
-// socketCheckInterval is how often the agent looks whether its unix socket still exists.
+// socketCheckInterval is how often the agent checks that its unix socket still exists.
 const socketCheckInterval = 2 * time.Second
 
-// recreatingListener is a unix socket that is created again after somebody has deleted it, such
-// as a job that cleans /run or /tmp. Otherwise nobody could connect until a restart.
+// recreatingListener listens on a unix socket, and recreates the socket file if it is
+// deleted, for example by a job that cleans /run or /tmp. Otherwise no client could
+// connect until a restart.
 type recreatingListener struct {
 	path   string
 	listen func() (net.Listener, error) // creates the directory too
@@ -115,12 +117,12 @@ type recreatingListener struct {
 
 	mu      sync.Mutex
 	current *net.UnixListener // replaced by Accept
-	lastErr error             // of the last attempt to create it again
+	lastErr error             // the error of the last attempt to recreate the socket
 	closed  bool
 }
 
-// keepRecreating returns l as a lastingSocket. It returns other listeners, which tests use, as
-// they are.
+// keepRecreating wraps l in a recreatingListener. Other kinds of listeners, which tests
+// use, are returned unchanged.
 func (e *endpoint) keepRecreating(l net.Listener, path string) net.Listener {
 	u, ok := l.(*net.UnixListener)
 	if !ok {
@@ -134,7 +136,8 @@ func (e *endpoint) keepRecreating(l net.Listener, path string) net.Listener {
 	}}
 }
 
-// Accept returns the next connection. Between connections it looks after the socket.
+// Accept returns the next connection. While it is idle, it checks that the socket file
+// exists.
 func (s *recreatingListener) Accept() (net.Conn, error) {
 	for {
 		s.mu.Lock()
@@ -168,7 +171,7 @@ func (s *recreatingListener) recreate() {
 		return
 	}
 	s.lastErr = nil
-	s.current.SetUnlinkOnClose(false) // the path is that of the new one
+	s.current.SetUnlinkOnClose(false) // the path now belongs to the new listener
 	s.current.Close()
 	s.current = l.(*net.UnixListener)
 	s.logger.Warn("somebody deleted the unix socket: created it again", "socket", s.path)

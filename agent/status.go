@@ -36,7 +36,7 @@ func (o *monitor) start() {
 		Summary: func() api.Status { return o.status(election.Found{}) }, Dial: o.cfg.Seams.CheckDial,
 	}
 	if o.cfg.Reload != nil {
-		var disk diskqueue.Queue // of its own, so that a diagnosis that hangs delays no reload
+		var disk diskqueue.Queue // a separate queue, so that a hung diagnosis delays no reload
 		c.Reread = func() doctor.Settings {
 			next, err := o.settings.reread(&disk)
 			return next.doctorSettings(err)
@@ -58,7 +58,7 @@ func (o *monitor) report() []byte {
 	return o.doctor.Report()
 }
 
-// Status is Agent.Status.
+// Status summarises this agent and its cluster. It may scan Redis for plain elections.
 func (o *monitor) Status(context.Context) api.Status {
 	return o.status(o.plainElections(o.node.cluster.View().Count(cluster.Alive)))
 }
@@ -94,7 +94,7 @@ func (o *monitor) status(plain election.Found) api.Status {
 		Events:   o.node.feed.Status(),
 		Warnings: o.warnings(v, cs),
 	}
-	if o.node.requireJoined() == nil { // otherwise no peer is handed out, and the services of others are unknown
+	if o.node.requireJoined() == nil { // before that, the other members' services are unknown
 		o.fillRotation(&s)
 		s.Elections = o.elections.Status(plain, v)
 	}
@@ -115,7 +115,8 @@ func (o *monitor) status(plain election.Found) api.Status {
 	return s
 }
 
-// fillRotation sets how many peers are eligible, and which services are not in rotation.
+// fillRotation sets the number of eligible members in s, and lists the services that
+// have no instance in rotation.
 func (o *monitor) fillRotation(s *api.Status) {
 	known := o.node.catalog.State()
 	s.Selector.Eligible = known.Find("").Eligible()

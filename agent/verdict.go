@@ -18,9 +18,9 @@ import (
 // terminal.
 const maxReasons = 3
 
-// verdict summarises s in one sentence. Its reasons are, in this order: problems of this
-// peer, of the members in v, unseen members, stalled elections, services that are
-// down, split locks, and failed checks.
+// verdict summarises s in one sentence. Its reasons are, in this order: problems of
+// this member, problems of the other members in v, unseen members, stalled elections,
+// services that are down, members that use different Redis servers, and failed checks.
 func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 	reasons := []string{}
 	drained := []string{}
@@ -68,7 +68,7 @@ func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 	if more := len(reasons) - maxReasons; more > 0 {
 		parts = append(parts, fmt.Sprintf("and %d more", more))
 	}
-	if len(drained) > 0 { // on purpose, so it is not a reason
+	if len(drained) > 0 { // a drain is intentional, so it does not count as a reason
 		parts = append(parts, text.Several(drained))
 	}
 	if drained := s.Services.Drained; len(drained) > 0 {
@@ -86,12 +86,12 @@ func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 	return api.Verdict{OK: len(reasons) == 0, Text: strings.Join(parts, "; "), Reasons: reasons}
 }
 
-// memberProblem describes what is wrong with m, or returns "".
+// memberProblem describes why m is unhealthy or out of rotation, or returns "".
 func memberProblem(m cluster.Member, now time.Time) string {
 	since := text.Brief(now.Sub(m.Since))
 	why := describe.Cause(api.State(m.State), api.Cause(m.Cause), m.Addr.String())
 	switch {
-	case m.State == cluster.Failed && m.Ephemeral: // nobody waits for it
+	case m.State == cluster.Failed && m.Ephemeral: // an ephemeral member is not expected to return
 	case m.State == cluster.Failed:
 		return fmt.Sprintf("%s failed (%s) for %s", m.Name, why, since)
 	case m.State == cluster.Suspect && m.Self:

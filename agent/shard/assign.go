@@ -5,14 +5,14 @@ import (
 	"github.com/peerhq/peer/internal/elector/rules"
 )
 
-// None is the index of no candidate.
+// None is the candidate index that means "no candidate".
 const None = -1
 
-// An Assignment has, for each shard, indexes of candidates or None.
+// An Assignment maps each shard to indexes into the list of candidates, or to None.
 type Assignment struct {
-	Holder []int // announces it now; of several, the one with the highest fence
-	Owner  []int // should own it
-	Backup []int // should own it if Owner goes
+	Holder []int // the candidate that announces the shard now; the highest fence wins
+	Owner  []int // the candidate that should own the shard
+	Backup []int // the candidate that should take over if Owner fails
 }
 
 // Assign spreads shards over candidates, which are sorted by ID. It is a pure function: candidates
@@ -22,8 +22,9 @@ type Assignment struct {
 // from their holders. A draining candidate gets shards only if all are draining. The result stays
 // the same while shards move to their owners, in any order.
 //
-// A Group uses it while one of its candidates is of v0.3.0. Otherwise it spreads as evenly, but
-// moves a candidate's newest shards first, and keeps shards away from hosts where they fail.
+// A Group uses Assign while any of its candidates runs v0.3.0. Otherwise it spreads
+// shards as evenly, but moves a candidate's newest shards first, and keeps shards away
+// from hosts where they fail.
 func Assign(shards int, candidates []api.Candidate) Assignment {
 	return Assignment(rules.AssignByIndex(shards, candidates))
 }

@@ -1,15 +1,17 @@
 // Package shard spreads K pieces of work evenly over the programs that run it, with one fenced
 // owner for each.
 //
-// Gossip says who should own a shard, and Redis who may. Each program is a candidate, which its
-// host's agent announces. All compute the same Assignment. Shard i is the lock NAME/i: its owner
-// and its backup wait for it, and whoever holds it runs the work. A holder that should not own a
-// shard gives it up only when the one that should is waiting.
+// Gossip decides which program should own a shard, and a lock in Redis decides which
+// one does. Each program is a candidate, which its host's agent announces. All
+// candidates compute the same Assignment. Shard i is the lock NAME/i: its assigned
+// owner and its backup wait for it, and the holder runs the work. A holder that is not
+// the assigned owner releases the shard only when the assigned owner is waiting.
 //
 // # What it promises
 //
-// A shard has at most one owner, and its fence rises, as far as package lockclient promises that
-// of a lock. Nothing that gossip says takes a lock from its holder.
+// A shard has at most one owner, and its fence (fencing token) rises with each new
+// owner, within the guarantees of package lockclient. Gossip never takes a lock from
+// its holder.
 //
 // While one candidate can do the work, the work runs. A candidate is eligible unless it is drained,
 // cannot use Redis, has calls of Run that keep failing, or has a Service that others cannot find.
@@ -23,14 +25,16 @@
 //
 // Redis admits one number of shards at a time. A newcomer with another number is refused, or waits.
 //
-// While Redis is away for longer than the time to live, no shard has an owner.
+// While Redis is unreachable for longer than the locks' time to live, no shard has an
+// owner.
 //
 // # What it does not
 //
-// It moves no state, and weighs neither shards nor hosts: two candidates on one host get two
-// shares. Owner is this host's view, which may be behind; a resource that checks the fence is safe
-// from that. Candidates of v0.3.0, and those with a Locker other than InRedis, compare their
-// numbers of shards by gossip only, so on two sides of a partition both numbers may run.
+// It moves no state, and weighs neither shards nor hosts: two candidates on one host
+// get two shares. Owner is this host's view, which may be stale; a resource that checks
+// the fence is safe from that. Candidates that run v0.3.0 or use a Locker other than
+// InRedis compare their numbers of shards by gossip only, so during a partition each
+// side may run with a different number.
 package shard
 
 import (
@@ -64,7 +68,7 @@ type Config struct {
 	// it, Run is called again after a pause that doubles up to 30 s. Returning nil after 10 s or
 	// more is no failure. Required.
 	Run     func(ctx context.Context, s Shard) error
-	Agent   *api.Client         // default: that of this host
+	Agent   *api.Client         // default: the agent of this host
 	Service *api.ElectedService // announces each shard that is owned as an instance; default: none
 	Logger  hclog.Logger        // gets each wait, yield and failure with its reason; default: none
 
@@ -80,11 +84,11 @@ type Config struct {
 	FailoverAfter time.Duration
 }
 
-// A Shard is one that this program owns.
+// A Shard is a shard that this program owns, as passed to Config.Run.
 type Shard struct {
 	Index int    // from 0
-	Fence uint64 // greater than that of every earlier owner
-	Lock  Lock   // as the Locker returned it; the Group releases it
+	Fence uint64 // greater than the fence of every earlier owner
+	Lock  Lock   // the lock that the Locker returned; the Group releases it
 }
 
 // An Owner is the candidate that announces a shard.
@@ -93,11 +97,12 @@ type Owner struct {
 	Fence uint64
 	Node  string // the name of its member
 	Addr  string // the IP address of its host
-	Port  int    // of the shard's instance; 0 without a service
+	Port  int    // the port of the shard's instance; 0 without a service
 	Self  bool
 }
 
-// A Group is one candidate. Its methods are safe for concurrent use.
+// A Group is this program's participation in the election of shards, as one candidate.
+// Its methods are safe for concurrent use.
 type Group struct {
 	cfg       Config
 	candidate *elector.Candidate
@@ -156,10 +161,12 @@ func (g *Group) start(ctx context.Context) error {
 	return err
 }
 
-// startCampaign announces the candidate. The campaign outlives ctx.
+// startCampaign announces the candidate through the agent. ctx bounds only the start;
+// the campaign outlives it.
 func startCampaign(ctx context.Context, cfg Config, id string) (campaign *api.Campaign, err error) {
 	if cfg.Agent == nil {
-		if cfg.Agent, err = api.NewClientFromEnv(""); err != nil {
+		cfg.Agent, err = api.NewClientFromEnv("")
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -10,10 +10,11 @@ import (
 
 // A Locker takes the locks of shards. InRedis returns the usual one.
 type Locker interface {
-	// Acquire waits for the lock name, as a waiter on the member node. After an error for which
-	// lockclient.Temporary is true it is called again. Any other ends the Group.
+	// Acquire waits for the lock called name, on behalf of the member called node. It
+	// is called again after an error for which lockclient.Temporary is true. Any other
+	// error ends the Group.
 	Acquire(ctx context.Context, name, node string) (Lock, error)
-	// Waiters returns the nodes of those who wait for the lock name.
+	// Waiters returns the names of the members that wait for the lock called name.
 	Waiters(ctx context.Context, name string) ([]string, error)
 }
 
@@ -45,7 +46,8 @@ func (r inRedis) Waiters(ctx context.Context, name string) (nodes []string, err 
 	return nodes, err
 }
 
-// toElectorLocker returns a Locker in the engine's terms. Only InRedis has a Board.
+// toElectorLocker adapts l to package elector. Only InRedis provides a Board, the
+// shared locks through which Redis guards the number of shards.
 func toElectorLocker(l Locker) (elector.Locker, elector.Board) {
 	if r, ok := l.(inRedis); ok {
 		return r.redis, r.redis
@@ -53,6 +55,7 @@ func toElectorLocker(l Locker) (elector.Locker, elector.Board) {
 	return customLocker{l}, nil
 }
 
+// customLocker adapts a Locker that the caller has implemented to elector.Locker.
 type customLocker struct{ locker Locker }
 
 func (c customLocker) Acquire(ctx context.Context, name, node string) (elector.Lock, error) {

@@ -1,10 +1,12 @@
-// Package answers has the rules of events whose sender waits for the handlers.
+// Package answers implements request and response over events: the sender of an event
+// waits for the results of its handlers on other members.
 //
-// The event travels as any other, with a ticket. Each addressed member notes the handlers
-// that are connected at that moment, and sends one answer when the last of them has ended:
-// at once if there is none. It repeats the answer until the sender acknowledges it. The
-// sender acknowledges also answers for which nobody waits any more, and leaves those
-// unacknowledged for which it has no room. Nothing is sent while handlers run.
+// The event is gossiped like any other, with a ticket number that identifies the
+// request. Each addressed member records the handlers that are connected at that
+// moment, and sends one answer when the last of them has finished, or at once if there
+// is none. It repeats the answer until the sender acknowledges it. The sender also
+// acknowledges answers that it no longer waits for, but not answers that it has no room
+// for. Nothing is sent while handlers run.
 //
 // The messages, in the body of cluster.Tell or cluster.Stream, are a header (12 bytes, big
 // endian) and, in an answer, the output. They go only to members with Member.Answers.
@@ -32,14 +34,14 @@ type header struct {
 	Truncated bool
 }
 
-// outcome is what has become of an event on one member.
+// outcome is the result of handling an event on one member.
 type outcome byte
 
 const (
 	exited     outcome = iota // all handlers have ended, or one has failed; see ExitCode
-	noHandler                 // none was connected
-	abandoned                 // one has disconnected or skipped the event
-	overloaded                // maxPending events wait there already
+	noHandler                 // no handler was connected
+	abandoned                 // a handler has disconnected or skipped the event
+	overloaded                // maxPending events were already waiting on that member
 )
 
 type message struct {
@@ -53,8 +55,9 @@ func (m message) encode() []byte {
 	return append(b, m.output...)
 }
 
-// Exchange sends events and collects their answers, and answers those of others. It is safe
-// for concurrent use. It has one goroutine for each event that this member has yet to answer.
+// Exchange sends events and collects their answers, and answers the events of other
+// members. It is safe for concurrent use. It runs one goroutine for each event that
+// this member has yet to answer.
 type Exchange struct {
 	cluster *cluster.Cluster
 	ctx     context.Context
@@ -62,7 +65,7 @@ type Exchange struct {
 	wg      sync.WaitGroup
 
 	mu         sync.Mutex
-	lastTicket uint64                   // the last one
+	lastTicket uint64                   // the last ticket number issued
 	queries    map[uint64]*query        // by ticket
 	handlers   map[string]*handler      // by id
 	pending    map[string]*pendingEvent // by the event's id
@@ -82,8 +85,8 @@ func (x *Exchange) Close() {
 	x.wg.Wait()
 }
 
-// Told takes a message of another member, and reports whether it is one of this package. It
-// does not block.
+// Told handles a direct message from another member, and reports whether the message
+// belongs to this package. It does not block.
 func (x *Exchange) Told(from cluster.Instance, body []byte) bool {
 	m := message{from: from}
 	n, err := binary.Decode(body, binary.BigEndian, &m.header)
@@ -112,7 +115,7 @@ func (x *Exchange) send(to cluster.Instance, m message, stream bool) {
 	}
 }
 
-// findMember returns the member of that instance, or the zero Member.
+// findMember returns the member with the given instance id, or the zero Member.
 func findMember(v *cluster.View, instance cluster.Instance) cluster.Member {
 	for i := range v.Members {
 		if v.Members[i].Instance == instance {

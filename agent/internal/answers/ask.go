@@ -11,10 +11,11 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// maxUnread is how many answers to one event wait for a slow client: 16 MiB at most.
+// maxUnread is how many answers to one event are buffered for a slow client: 16 MiB at
+// most.
 const maxUnread = 256
 
-// ErrNobody means that no member has the tags of an event.
+// ErrNobody is returned when no member has the tags of an event.
 var ErrNobody = errors.New("no member has these tags")
 
 // query is an event of this member whose answers are awaited.
@@ -23,13 +24,15 @@ type query struct {
 	changed chan struct{} // signals an answer or a new view; capacity 1
 }
 
-// Ask sends an event. It calls tell with all addressed members as waiting, and then with
-// their answers, until each has one. It returns ErrNobody or an error of cluster.Ask if nothing
-// was sent, and otherwise that of ctx or tell, or cluster.ErrClosed.
+// Ask sends an event and collects the answers. It first calls send with all addressed
+// members in the status waiting, and then with their answers as they arrive, until each
+// member has one. If the event was not sent, it returns ErrNobody or an error of
+// cluster.Ask. Later errors come from ctx or send, or are cluster.ErrClosed.
 func (x *Exchange) Ask(ctx context.Context, r api.SendRequest, wait time.Duration, send func(...api.Answer) error) error {
 	call := cluster.Call{Name: r.Name, Payload: r.Payload, Tags: r.Tags, WaitMS: wait.Milliseconds()}
 	waiting := slices.DeleteFunc(slices.Clone(x.cluster.View().Members), func(m cluster.Member) bool {
-		return !call.Addresses(m) || m.State == cluster.Left || m.State == cluster.Failed && m.Ephemeral
+		gone := m.State == cluster.Left || (m.State == cluster.Failed && m.Ephemeral)
+		return !call.Addresses(m) || gone
 	})
 	if len(waiting) == 0 {
 		return ErrNobody
@@ -53,25 +56,37 @@ func (x *Exchange) Ask(ctx context.Context, r api.SendRequest, wait time.Duratio
 	}
 	id := fmt.Sprintf("%s.%d", x.cluster.Self().Instance, number)
 	var batch []api.Answer
-	addToBatch := func(m cluster.Member, a api.Answer) bool {
-		a.ID, a.Node, a.Instance, a.ElapsedMS = id, m.Name, m.Instance.String(), time.Since(began).Milliseconds()
+	addToBatch := func(m cluster.Member, a api.Answer) {
+		a.ID = id
+		a.Node = m.Name
+		a.Instance = m.Instance.String()
+		a.ElapsedMS = time.Since(began).Milliseconds()
 		batch = append(batch, a)
-		return true
 	}
 	for _, m := range waiting {
 		addToBatch(m, api.Answer{Status: api.AnswerWaiting})
 	}
 	var view *cluster.View
 	for timedOut := false; ; {
-		for range len(q.answers) { // before the view: a member may answer and then leave
+		for range len(q.answers) { // read answers first: a member may answer and then leave
 			msg := <-q.answers
-			waiting = slices.DeleteFunc(waiting, func(m cluster.Member) bool { return m.Instance == msg.from && addToBatch(m, msg.answer()) })
+			waiting = slices.DeleteFunc(waiting, func(m cluster.Member) bool {
+				if m.Instance != msg.from {
+					return false
+				}
+				addToBatch(m, msg.answer())
+				return true
+			})
 		}
 		if now := x.cluster.View(); now != view || timedOut {
 			view = now
 			waiting = slices.DeleteFunc(waiting, func(m cluster.Member) bool {
 				a := unanswered(findMember(view, m.Instance), timedOut)
-				return a.Status != api.AnswerWaiting && addToBatch(m, a)
+				if a.Status == api.AnswerWaiting {
+					return false
+				}
+				addToBatch(m, a)
+				return true
 			})
 		}
 		if len(batch) > 0 {
@@ -92,7 +107,7 @@ func (x *Exchange) Ask(ctx context.Context, r api.SendRequest, wait time.Duratio
 	}
 }
 
-// unanswered returns the status of m, which has not answered. late says that the wait is over.
+// unanswered returns the status of m, which has not answered.
 func unanswered(m cluster.Member, timedOut bool) api.Answer {
 	switch {
 	case m.State == "":

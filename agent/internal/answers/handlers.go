@@ -12,7 +12,8 @@ import (
 const (
 	// maxPending is how many events this member may have yet to answer: 16 MiB of output at most.
 	maxPending = 256
-	// An answer is repeated after firstRetry, which doubles: for about a minute in all.
+	// An answer is repeated after firstRetry, which doubles with each attempt: about a
+	// minute in all.
 	firstRetry  = 200 * time.Millisecond
 	maxAttempts = 8
 )
@@ -30,7 +31,8 @@ type pendingEvent struct {
 	acked   chan struct{} // capacity 1
 }
 
-// Handle makes the events called name wait for the handler id, until remove is called.
+// Handle registers the handler id for the events called name, until remove is called.
+// The answers to these events wait for its result.
 func (x *Exchange) Handle(name, id string) (remove func()) {
 	h := &handler{name}
 	x.mu.Lock()
@@ -49,7 +51,8 @@ func (x *Exchange) Handle(name, id string) (remove func()) {
 	}
 }
 
-// Answer takes the result of a handler. It is dropped if nobody waits for it.
+// Answer records the result of a handler. The result is dropped if its event is no
+// longer pending.
 func (x *Exchange) Answer(r api.AnswerRequest) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -78,12 +81,14 @@ func (p *pendingEvent) add(r api.AnswerRequest) {
 		a.Truncated = true
 	}
 	a.output = append(a.output, r.Output...)
-	if delete(p.running, r.Handler); len(p.running) == 0 {
+	delete(p.running, r.Handler)
+	if len(p.running) == 0 {
 		close(p.done)
 	}
 }
 
-// Event takes each event of the cluster, before any handler can see it as out.
+// Event must be called for each cluster event e, before its API form out is published
+// to handlers.
 func (x *Exchange) Event(e cluster.Event, out api.Event) {
 	if e.Call.Ticket != 0 && !x.addPending(e, out.User.ID) {
 		x.send(e.Member.Instance, message{header: header{Kind: kindAnswer, Ticket: e.Call.Ticket, Outcome: overloaded}}, false)
@@ -95,7 +100,8 @@ func (x *Exchange) Event(e cluster.Event, out api.Event) {
 	}
 }
 
-// addPending begins to wait for the handlers of e. It reports false if there is no room.
+// addPending starts waiting for the handlers of e. It returns false if too many events
+// are pending.
 func (x *Exchange) addPending(e cluster.Event, id string) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -125,8 +131,8 @@ func (x *Exchange) addPending(e cluster.Event, id string) bool {
 	return true
 }
 
-// deliver sends the answer of p if it is complete within wait. Repetitions use a stream,
-// because datagrams may be what is lost.
+// deliver sends the answer of p if it is complete within wait. Retries use a stream,
+// because the network may be dropping datagrams.
 func (x *Exchange) deliver(p *pendingEvent, wait time.Duration) {
 	select {
 	case <-p.done:
