@@ -19,11 +19,11 @@ import (
 )
 
 const (
-	// standSilence is how long a stream of views may be silent. The agent writes every 5 s.
-	standSilence = 15 * time.Second
-	// standRetry is the time between attempts to reach an agent that is away. After a restart of
+	// streamIdleTimeout is how long a stream of views may be silent. The agent writes every 5 s.
+	streamIdleTimeout = 15 * time.Second
+	// reconnectDelay is the time between attempts to reach an agent that is away. After a restart of
 	// the agent, the candidate's instances are missing for so much longer.
-	standRetry = 50 * time.Millisecond
+	reconnectDelay = 50 * time.Millisecond
 )
 
 // refusalBackoff paces the attempts at an agent that refuses the candidate. Its maximum is the
@@ -95,7 +95,7 @@ func (s *Campaign) run(ctx context.Context) error {
 		if last == nil || !isRefusal(err) {
 			refusals = 0
 		}
-		delay := standRetry
+		delay := reconnectDelay
 		if isRefusal(err) {
 			delay = refusalBackoff.Jittered(refusals)
 			refusals++
@@ -132,8 +132,8 @@ func (s *Campaign) connect(ctx context.Context) error {
 	return err
 }
 
-// body returns the candidacy as it is now. For a legacy agent it has only the fields of v0.3.0.
-func (s *Campaign) body(legacy bool) []byte {
+// encodeCandidacy returns the candidacy as it is now. For a legacy agent it has only the fields of v0.3.0.
+func (s *Campaign) encodeCandidacy(legacy bool) []byte {
 	candidacy := s.candidacy
 	candidacy.Owned = *s.owned.Load()
 	candidacy.State = s.state.Load()
@@ -153,9 +153,9 @@ func (s *Campaign) stream(caller context.Context, legacy bool) error {
 	c := s.client
 	ctx, cancel := context.WithCancelCause(caller)
 	defer cancel(nil)
-	silent := time.AfterFunc(cmp.Or(max(c.timeout, 0), standSilence), func() { cancel(errTimeout) })
-	defer silent.Stop()
-	resp, err := c.send(ctx, http.MethodPost, s.path, nil, s.body(legacy), "application/x-ndjson")
+	idle := time.AfterFunc(cmp.Or(max(c.timeout, 0), streamIdleTimeout), func() { cancel(errTimeout) })
+	defer idle.Stop()
+	resp, err := c.send(ctx, http.MethodPost, s.path, nil, s.encodeCandidacy(legacy), "application/x-ndjson")
 	if err != nil {
 		return c.explain(caller, ctx, err)
 	}
@@ -172,13 +172,13 @@ func (s *Campaign) stream(caller context.Context, legacy bool) error {
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
-		cancel(s.send(ctx, legacy))
+		cancel(s.sendClaims(ctx, legacy))
 	}()
 	defer func() { cancel(nil); <-sent }()
 	lines := bufio.NewScanner(resp.Body)
 	lines.Buffer(nil, maxAnswer)
 	for lines.Scan() {
-		silent.Reset(standSilence)
+		idle.Reset(streamIdleTimeout)
 		if len(bytes.TrimSpace(lines.Bytes())) == 0 {
 			continue
 		}
@@ -198,8 +198,8 @@ func (s *Campaign) stream(caller context.Context, legacy bool) error {
 	return c.explain(caller, ctx, orEOF(lines.Err()))
 }
 
-// send sends what is owned after each call of Own, until that fails.
-func (s *Campaign) send(ctx context.Context, legacy bool) error {
+// sendClaims sends what is owned after each call of Own, until that fails.
+func (s *Campaign) sendClaims(ctx context.Context, legacy bool) error {
 	path := s.path + "/" + PathSegment(s.candidacy.ID)
 	for {
 		select {

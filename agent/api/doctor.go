@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// doctorWait is how much longer than other requests a diagnosis may take.
-const doctorWait = 30 * time.Second
+// doctorExtraTimeout is how much longer than other requests a diagnosis may take.
+const doctorExtraTimeout = 30 * time.Second
 
 // Diagnosis answers GET /v1/doctor: the problems that an agent finds by testing its
 // cluster, its host and the shared Redis.
@@ -64,5 +64,5 @@ type RedisOutcome struct {
 func (c *Client) Doctor(ctx context.Context, name string) (Diagnosis, error) {
 	q := url.Values{}
 	set(q, "name", name)
-	return get[Diagnosis](ctx, c, "/v1/doctor", q, doctorWait)
+	return get[Diagnosis](ctx, c, "/v1/doctor", q, doctorExtraTimeout)
 }

@@ -59,28 +59,28 @@ func (o FollowOptions) withDefaults() FollowOptions {
 func (c *Client) FollowService(ctx context.Context, name string, q ServicesQuery, o FollowOptions) iter.Seq2[ServiceGroup, error] {
 	o = o.withDefaults()
 	var (
-		last  ServiceGroup
-		whole time.Time // when the agent last sent all instances
-		old   bool      // the agent has an earlier version, which does not send changes only
+		last        ServiceGroup
+		lastFull    time.Time // when the agent last sent all instances
+		legacyAgent bool      // the agent has an earlier version, which does not send changes only
 	)
 	return follow(ctx, c, o, func(ctx context.Context, index uint64, wait time.Duration) (ServiceGroup, error) {
 		q.Index = index
 		q.Wait = wait
-		q.Changes = !old && index != 0 && index == last.Index && time.Since(whole) < o.Wait
+		q.Changes = !legacyAgent && index != 0 && index == last.Index && time.Since(lastFull) < o.Wait
 		g, err := c.Service(ctx, name, q)
 		var p *Problem
 		if q.Changes && errors.As(err, &p) && p.Kind() == KindBadRequest {
-			old = true
+			legacyAgent = true
 			q.Changes = false
 			g, err = c.Service(ctx, name, q)
 		}
 		switch {
 		case err != nil:
 		case g.Since != 0 && g.Since == last.Index:
-			g = g.after(last)
+			g = g.applyTo(last)
 			last = g
 		default:
-			last, whole = g, time.Now()
+			last, lastFull = g, time.Now()
 		}
 		if errors.As(err, &p) && p.Kind() == KindNoService {
 			return ServiceGroup{Name: name, Index: p.Index, Tags: []string{}, Instances: []ServiceInstance{}}, nil
@@ -105,8 +105,8 @@ func (c *Client) FollowMembers(ctx context.Context, q MembersQuery, o FollowOpti
 	})
 }
 
-// list is a list that follow can read: Members or ServiceGroup.
-type list interface {
+// followable is a list that follow can read: Members or ServiceGroup.
+type followable interface {
 	index() uint64
 	live() []string // names of the eligible entries, sorted
 }
@@ -115,9 +115,9 @@ func (m Members) index() uint64 { return m.Index }
 
 func (m Members) live() []string {
 	var out []string
-	for _, x := range m.Members {
-		if x.Eligible {
-			out = append(out, x.Name)
+	for _, member := range m.Members {
+		if member.Eligible {
+			out = append(out, member.Name)
 		}
 	}
 	slices.Sort(out)
@@ -128,9 +128,9 @@ func (g ServiceGroup) index() uint64 { return g.Index }
 
 func (g ServiceGroup) live() []string {
 	var out []string
-	for _, x := range g.Instances {
-		if x.Eligible {
-			out = append(out, x.Node)
+	for _, instance := range g.Instances {
+		if instance.Eligible {
+			out = append(out, instance.Node)
 		}
 	}
 	slices.Sort(out)
@@ -146,26 +146,26 @@ var (
 )
 
 // follower is the state of one follow.
-type follower[T list] struct {
+type follower[T followable] struct {
 	client *Client
 	opts   FollowOptions
-	ask    func(ctx context.Context, index uint64, wait time.Duration) (T, error)
+	fetch  func(ctx context.Context, index uint64, wait time.Duration) (T, error)
 	yield  func(T, error) bool
 
-	instance string    // of the agent that answered last
-	settled  time.Time // until then the agent may not know all members; zero after an accepted list
-	pause    backoff
-	kept     atomic.Bool // connections are reused
+	instance    string    // of the agent that answered last
+	settleUntil time.Time // until then the agent may not know all members; zero after an accepted list
+	pause       backoff
+	connReused  atomic.Bool // connections are reused
 
-	any     bool     // a list was accepted
-	last    []string // its live entries
-	doubted bool     // the last list was not accepted
+	accepted     bool     // a list was accepted
+	lastLive     []string // its live entries
+	lastRejected bool     // the last list was not accepted
 }
 
-func follow[T list](ctx context.Context, c *Client, o FollowOptions, ask func(context.Context, uint64, time.Duration) (T, error)) iter.Seq2[T, error] {
+func follow[T followable](ctx context.Context, c *Client, o FollowOptions, fetch func(context.Context, uint64, time.Duration) (T, error)) iter.Seq2[T, error] {
 	o = o.withDefaults()
 	return func(yield func(T, error) bool) {
-		f := follower[T]{client: c, opts: o, ask: ask, yield: yield}
+		f := follower[T]{client: c, opts: o, fetch: fetch, yield: yield}
 		for ctx.Err() == nil {
 			err := f.session(ctx)
 			switch {
@@ -190,7 +190,7 @@ func follow[T list](ctx context.Context, c *Client, o FollowOptions, ask func(co
 
 // session identifies the agent and then reads lists from it until an error.
 func (f *follower[T]) session(ctx context.Context) error {
-	if err := f.hello(ctx); err != nil {
+	if err := f.identifyAgent(ctx); err != nil {
 		return err
 	}
 	index := uint64(0) // the first read returns at once
@@ -199,23 +199,23 @@ func (f *follower[T]) session(ctx context.Context) error {
 		switch {
 		case reads == 0:
 			wait = 0 // index 0 may be the current one, if there is nothing yet
-		case f.doubted:
-			wait = max(min(wait, time.Until(f.settled)), time.Second)
+		case f.lastRejected:
+			wait = max(min(wait, time.Until(f.settleUntil)), time.Second)
 		}
 		// If connections are not reused, a new one is all right: hello has just identified
 		// the agent.
-		mayDial := !f.kept.Load() && reads < 2
+		mayDial := !f.connReused.Load() && reads < 2
 		began := time.Now()
 		doc, err := f.read(ctx, index, wait, mayDial)
-		polled := full(err)
+		polled := isTooManyStreams(err)
 		if polled { // the agent accepts no more blocking reads: poll
 			doc, err = f.read(ctx, 0, 0, true)
 		}
 		if errors.Is(err, errNewConn) && reads == 0 {
-			f.kept.Store(false)
+			f.connReused.Store(false)
 		}
 		if err == nil {
-			err = f.take(ctx, doc)
+			err = f.deliver(ctx, doc)
 		}
 		if err != nil {
 			return err
@@ -231,8 +231,8 @@ func (f *follower[T]) session(ctx context.Context) error {
 	}
 }
 
-// hello finds out whether the agent was restarted.
-func (f *follower[T]) hello(ctx context.Context) error {
+// identifyAgent finds out whether the agent was restarted.
+func (f *follower[T]) identifyAgent(ctx context.Context) error {
 	st, err := f.status(ctx)
 	if err != nil || st.Node.Instance == f.instance {
 		return err
@@ -243,7 +243,7 @@ func (f *follower[T]) hello(ctx context.Context) error {
 		}
 	}
 	if f.instance != "" {
-		f.settled = time.Now().Add(f.opts.Settle)
+		f.settleUntil = time.Now().Add(f.opts.Settle)
 	}
 	f.instance = st.Node.Instance
 	return nil
@@ -265,54 +265,54 @@ func (f *follower[T]) read(ctx context.Context, index uint64, wait time.Duration
 	// net/http may also send a read again when its connection breaks.
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(c httptrace.GotConnInfo) {
 		if c.Reused {
-			f.kept.Store(true)
+			f.connReused.Store(true)
 		} else if !mayDial {
 			cancel(errNewConn)
 		}
 	}})
-	doc, err := f.ask(ctx, index, wait)
+	doc, err := f.fetch(ctx, index, wait)
 	if context.Cause(ctx) == errNewConn {
 		err = errNewConn // even if an answer came before the cancellation
 	}
 	return doc, err
 }
 
-// full reports whether the agent refused a blocking read because too many wait already.
-func full(err error) bool {
+// isTooManyStreams reports whether the agent refused a blocking read because too many wait already.
+func isTooManyStreams(err error) bool {
 	var p *Problem
 	return errors.As(err, &p) && p.Kind() == KindTooManyStreams
 }
 
-// take yields doc, or ErrUnsettled if the agent may not know the whole cluster. It asks
+// deliver yields doc, or ErrUnsettled if the agent may not know the whole cluster. It asks
 // the agent only for the first list, and for one that lacks an entry of the last.
-func (f *follower[T]) take(ctx context.Context, doc T) error {
+func (f *follower[T]) deliver(ctx context.Context, doc T) error {
 	live := doc.live()
-	if !f.any || !covers(live, f.last) {
-		why, err := f.doubt(ctx)
+	if !f.accepted || !containsAll(live, f.lastLive) {
+		unsettled, err := f.checkSettled(ctx)
 		if err != nil {
 			return err
 		}
-		if f.doubted = why != nil; f.doubted {
+		if f.lastRejected = unsettled != nil; f.lastRejected {
 			var none T
-			if !f.yield(none, why) {
+			if !f.yield(none, unsettled) {
 				return errStopped
 			}
 			return nil
 		}
 	}
-	f.any = true
-	f.last = live
-	f.doubted = false
-	f.settled = time.Time{}
+	f.accepted = true
+	f.lastLive = live
+	f.lastRejected = false
+	f.settleUntil = time.Time{}
 	if !f.yield(doc, nil) {
 		return errStopped
 	}
 	return nil
 }
 
-// doubt returns why the agent may not know the whole cluster, or nil. err means that it
+// checkSettled returns why the agent may not know the whole cluster, or nil. err means that it
 // does not answer.
-func (f *follower[T]) doubt(ctx context.Context) (why, err error) {
+func (f *follower[T]) checkSettled(ctx context.Context) (unsettled, err error) {
 	st, err := f.status(ctx)
 	switch {
 	case err != nil:
@@ -327,20 +327,20 @@ func (f *follower[T]) doubt(ctx context.Context) (why, err error) {
 			return fmt.Errorf("%w: it has not joined: %s", ErrUnsettled, c.Text), nil
 		}
 	}
-	if time.Now().Before(f.settled) {
+	if time.Now().Before(f.settleUntil) {
 		return fmt.Errorf("%w: it has restarted and does not know all members yet", ErrUnsettled), nil
 	}
 	return nil, nil
 }
 
-// covers reports whether now has all names in old, each as often. Both are sorted.
-func covers(now, old []string) bool {
+// containsAll reports whether now has all names in old, each as often. Both are sorted.
+func containsAll(names, want []string) bool {
 	i := 0
-	for _, name := range old {
-		for i < len(now) && now[i] < name {
+	for _, name := range want {
+		for i < len(names) && names[i] < name {
 			i++
 		}
-		if i == len(now) || now[i] != name {
+		if i == len(names) || names[i] != name {
 			return false
 		}
 		i++

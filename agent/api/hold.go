@@ -40,24 +40,24 @@ var ErrHoldEnded = errors.New("the hold has ended: the connection to the agent i
 // killed is outlived only by a client on its host, without a proxy; see HoldEvent.Client.
 func (c *Client) Hold(ctx context.Context, name string, o LockOptions) iter.Seq2[HoldEvent, error] {
 	return func(yield func(HoldEvent, error) bool) {
-		hctx, cancel := context.WithCancelCause(ctx)
+		holdCtx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
 		clock := holdClock{base: time.Now()}
-		resp, conn, err := c.openHold(ctx, hctx, name, o)
+		resp, conn, err := c.openHold(ctx, holdCtx, name, o)
 		if err != nil {
 			yield(HoldEvent{}, err)
 			return
 		}
 		defer resp.Body.Close()
 		var lease Lease
-		resumes := false    // the lease outlives the end of the answer
-		var end *time.Timer // fires at the deadline
+		resumes := false              // the lease outlives the end of the answer
+		var deadlineTimer *time.Timer // fires at the deadline
 		defer func() {
-			if end != nil {
-				end.Stop()
+			if deadlineTimer != nil {
+				deadlineTimer.Stop()
 			}
 		}()
-		held, expiry := false, "" // expiry is the reason if the deadline passes
+		held, lostReason := false, "" // expiry is the reason if the deadline passes
 		lines := bufio.NewScanner(resp.Body)
 		lines.Buffer(nil, maxEventLine)
 	reading:
@@ -78,25 +78,25 @@ func (c *Client) Hold(ctx context.Context, name string, o LockOptions) iter.Seq2
 				yield(HoldEvent{}, e.Problem)
 				return
 			case HoldAcquired, HoldHeld, HoldDetached:
-				if end != nil && !end.Stop() {
-					cancel(errNoWord)
+				if deadlineTimer != nil && !deadlineTimer.Stop() {
+					cancel(errNotConfirmed)
 				}
-				if hctx.Err() != nil { // the connection is closed, whatever was read before
+				if holdCtx.Err() != nil { // the connection is closed, whatever was read before
 					break reading
 				}
 				held = true
-				expiry = expiryReason(e.Reason)
+				lostReason = expiryReason(e.Reason)
 				switch e.Type {
 				case HoldAcquired:
-					lease = Lease{Name: name, Lease: e.Lease, TTLMS: e.TTLMS, Resumable: e.Resumable}.keeping(o.AtLeast)
-					resumes = e.Resumable && direct(conn, e)
+					lease = Lease{Name: name, Lease: e.Lease, TTLMS: e.TTLMS, Resumable: e.Resumable}.withAtLeast(o.AtLeast)
+					resumes = e.Resumable && isDirectConn(conn, e)
 				case HoldDetached:
 					e.Type = HoldHeld
 					resumes = true
 				}
 				e.Deadline = clock.deadline(e)
 				lease.Deadline = e.Deadline
-				end = time.AfterFunc(time.Until(e.Deadline), func() { cancel(errNoWord) })
+				deadlineTimer = time.AfterFunc(time.Until(e.Deadline), func() { cancel(errNotConfirmed) })
 			}
 			if !yield(e, nil) || e.Type == HoldLost || e.Type == HoldReleased {
 				return
@@ -105,30 +105,30 @@ func (c *Client) Hold(ctx context.Context, name string, o LockOptions) iter.Seq2
 		switch {
 		case ctx.Err() != nil:
 			yield(HoldEvent{}, context.Cause(ctx))
-		case context.Cause(hctx) == errNoWord:
-			yield(HoldEvent{Type: HoldLost, Reason: expiry}, nil)
+		case context.Cause(holdCtx) == errNotConfirmed:
+			yield(HoldEvent{Type: HoldLost, Reason: lostReason}, nil)
 		case resumes:
 			c.resume(ctx, lease, yield)
 		case held:
 			yield(HoldEvent{}, fmt.Errorf("%w (%w)", ErrHoldEnded, orEOF(lines.Err())))
 		default:
-			yield(HoldEvent{}, c.explain(ctx, hctx, orEOF(lines.Err())))
+			yield(HoldEvent{}, c.explain(ctx, holdCtx, orEOF(lines.Err())))
 		}
 	}
 }
 
 // openHold sends the request of Hold, and returns its answer and connection. hctx is derived from
 // ctx, the caller's.
-func (c *Client) openHold(ctx, hctx context.Context, name string, o LockOptions) (*http.Response, net.Conn, error) {
+func (c *Client) openHold(ctx, holdCtx context.Context, name string, o LockOptions) (*http.Response, net.Conn, error) {
 	body, err := json.Marshal(o.request())
 	if err != nil {
 		return nil, nil, fmt.Errorf("encode request: %w", err)
 	}
 	var conn net.Conn
-	traced := httptrace.WithClientTrace(hctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { conn = got.Conn }})
+	traced := httptrace.WithClientTrace(holdCtx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { conn = got.Conn }})
 	resp, err := c.send(traced, http.MethodPost, lockPath(name)+"/hold", nil, body, "application/x-ndjson")
 	if err != nil {
-		return nil, nil, c.explain(ctx, hctx, err)
+		return nil, nil, c.explain(ctx, holdCtx, err)
 	}
 	if resp.StatusCode == http.StatusOK {
 		return resp, conn, nil
@@ -138,12 +138,12 @@ func (c *Client) openHold(ctx, hctx context.Context, name string, o LockOptions)
 	err = c.refused(resp, raw)
 	if o.Resumable && refusesNewFields(err) {
 		o.Resumable = false
-		return c.openHold(ctx, hctx, name, o)
+		return c.openHold(ctx, holdCtx, name, o)
 	}
 	return nil, nil, err
 }
 
-var errNoWord = errors.New("the agent did not confirm the lock before its deadline")
+var errNotConfirmed = errors.New("the agent did not confirm the lock before its deadline")
 
 func orEOF(err error) error {
 	if err == nil {

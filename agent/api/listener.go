@@ -30,8 +30,8 @@ func dialTrusted(dial dialFunc, file fs.FileInfo) dialFunc {
 		if network != "tcp" {
 			return dial(ctx, network, addr)
 		}
-		c, uid, err := dialOwned(ctx, dial, addr)
-		if err == nil && uid != unknownUID && !mayHaveToken(uid, file) && !elsewhere(uid) {
+		c, uid, err := dialWithOwner(ctx, dial, addr)
+		if err == nil && uid != unknownUID && !mayHaveToken(uid, file) && !isOutsideContainer(uid) {
 			c.Close()
 			return nil, &untrustedError{uid}
 		}

@@ -15,10 +15,10 @@ import (
 	"syscall"
 )
 
-// dialOwned connects to addr, and returns the user who owns the other end of a connection
+// dialWithOwner connects to addr, and returns the user who owns the other end of a connection
 // on loopback, or unknownUID. It asks about the connection itself, which stays with its
 // owner whoever takes the port later.
-func dialOwned(ctx context.Context, dial dialFunc, addr string) (net.Conn, int, error) {
+func dialWithOwner(ctx context.Context, dial dialFunc, addr string) (net.Conn, int, error) {
 	expected, _ := netip.ParseAddrPort(strings.Replace(addr, "localhost:", "127.0.0.1:", 1))
 	before, _ := findSocket(expected, netip.AddrPort{})
 	c, err := dial(ctx, "tcp", addr)
@@ -33,23 +33,23 @@ func dialOwned(ctx context.Context, dial dialFunc, addr string) (net.Conn, int, 
 	// In this order: a connection that still waits to be accepted afterwards is in the queue
 	// of that listener.
 	listener, listens := findSocket(remote.AddrPort(), netip.AddrPort{})
-	other, ok := findSocket(remote.AddrPort(), local.AddrPort())
+	serverEnd, ok := findSocket(remote.AddrPort(), local.AddrPort())
 	switch {
 	case !ok:
 		return c, unknownUID, nil // a rule of the firewall forwards the port
-	case other.inode == 0 && !listens:
+	case serverEnd.inode == 0 && !listens:
 		c.Close()
 		return nil, unknownUID, io.EOF
-	case other.inode == 0: // no process has it, and its uid may read as 0
+	case serverEnd.inode == 0: // no process has it, and its uid may read as 0
 		return c, listener.uid, nil
 	case listens && listener == before && listener.uid == 0: // a proxy that root has started, with workers of another user
 		return c, 0, nil
 	}
-	return c, other.uid, nil
+	return c, serverEnd.uid, nil
 }
 
-// A socket is what the kernel tells of a TCP socket.
-type socket struct {
+// A tcpSocket is what the kernel tells of a TCP socket.
+type tcpSocket struct {
 	uid   int
 	inode uint32
 }
@@ -58,26 +58,26 @@ type socket struct {
 // the one that listens at local. See sock_diag(7), and struct inet_diag_req_v2 and struct
 // inet_diag_msg in it. Unlike /proc/net/tcp it misses none while others open and close, and
 // takes microseconds however many there are.
-func findSocket(local, remote netip.AddrPort) (socket, bool) {
+func findSocket(local, remote netip.AddrPort) (tcpSocket, bool) {
 	const (
 		sockDiagByFamily = 20
 		loopbackIndex    = 1 // without it a socket that is bound to this device is not found
 		header           = syscall.NLMSG_HDRLEN
 	)
 	if !local.Addr().IsLoopback() {
-		return socket{}, false
+		return tcpSocket{}, false
 	}
 	fd, err := syscall.Socket(syscall.AF_NETLINK, syscall.SOCK_DGRAM|syscall.SOCK_CLOEXEC, syscall.NETLINK_INET_DIAG)
 	if err != nil {
-		return socket{}, false
+		return tcpSocket{}, false
 	}
 	defer syscall.Close(fd)
 
-	host := binary.NativeEndian
+	native := binary.NativeEndian
 	msg := make([]byte, header+56)
-	host.PutUint32(msg, uint32(len(msg)))
-	host.PutUint16(msg[4:], sockDiagByFamily)
-	host.PutUint16(msg[6:], syscall.NLM_F_REQUEST)
+	native.PutUint32(msg, uint32(len(msg)))
+	native.PutUint16(msg[4:], sockDiagByFamily)
+	native.PutUint16(msg[6:], syscall.NLM_F_REQUEST)
 	req := msg[header:]
 	req[0] = syscall.AF_INET6
 	req[1] = syscall.IPPROTO_TCP
@@ -88,22 +88,22 @@ func findSocket(local, remote netip.AddrPort) (socket, bool) {
 	binary.BigEndian.PutUint16(req[10:], remote.Port())
 	copy(req[12:], local.Addr().Unmap().AsSlice())
 	copy(req[28:], remote.Addr().Unmap().AsSlice())
-	host.PutUint32(req[44:], loopbackIndex)
-	host.PutUint64(req[48:], ^uint64(0)) // no cookie
+	native.PutUint32(req[44:], loopbackIndex)
+	native.PutUint64(req[48:], ^uint64(0)) // no cookie
 	if _, err := syscall.Write(fd, msg); err != nil {
-		return socket{}, false
+		return tcpSocket{}, false
 	}
 	msg = make([]byte, 512)
 	n, _, err := syscall.Recvfrom(fd, msg, syscall.MSG_DONTWAIT) // the kernel has answered during the write
-	if err != nil || n < header+72 || host.Uint16(msg[4:]) != sockDiagByFamily {
-		return socket{}, false
+	if err != nil || n < header+72 || native.Uint16(msg[4:]) != sockDiagByFamily {
+		return tcpSocket{}, false
 	}
-	return socket{uid: int(host.Uint32(msg[header+64:])), inode: host.Uint32(msg[header+68:])}, true
+	return tcpSocket{uid: int(native.Uint32(msg[header+64:])), inode: native.Uint32(msg[header+68:])}, true
 }
 
-// elsewhere reports whether uid is a user outside this process's container, such as that of a
+// isOutsideContainer reports whether uid is a user outside this process's container, such as that of a
 // sidecar. Its number means nothing in here.
-func elsewhere(uid int) bool {
+func isOutsideContainer(uid int) bool {
 	const (
 		unmapped = 65534               // stands for every user outside a user namespace
 		hostUser = "user:[4026531837]" // the host's namespaces have fixed numbers

@@ -7,10 +7,10 @@ import (
 	"net"
 )
 
-// dialOwned connects to addr. This system does not tell who owns the other end.
-func dialOwned(ctx context.Context, dial dialFunc, addr string) (net.Conn, int, error) {
+// dialWithOwner connects to addr. This system does not tell who owns the other end.
+func dialWithOwner(ctx context.Context, dial dialFunc, addr string) (net.Conn, int, error) {
 	c, err := dial(ctx, "tcp", addr)
 	return c, unknownUID, err
 }
 
-func elsewhere(int) bool { return true }
+func isOutsideContainer(int) bool { return true }

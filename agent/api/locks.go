@@ -74,8 +74,8 @@ func (l Lease) request() LeaseRequest {
 	return r
 }
 
-// keeping returns l with AtLeast set to d, if it is resumable.
-func (l Lease) keeping(d time.Duration) Lease {
+// withAtLeast returns l with AtLeast set to d, if it is resumable.
+func (l Lease) withAtLeast(d time.Duration) Lease {
 	if l.Resumable {
 		l.AtLeast = d
 	}
@@ -204,7 +204,7 @@ func (c *Client) Acquire(ctx context.Context, name string, o LockOptions) (Lease
 		o.Resumable = false
 		return c.Acquire(ctx, name, o)
 	}
-	return l.keeping(o.AtLeast), err
+	return l.withAtLeast(o.AtLeast), err
 }
 
 // Renew extends l to its full TTL from now. If the lock is lost, the error is a *Problem
@@ -212,7 +212,7 @@ func (c *Client) Acquire(ctx context.Context, name string, o LockOptions) (Lease
 // may be called again.
 func (c *Client) Renew(ctx context.Context, l Lease) (Lease, error) {
 	renewed, err := c.lease(ctx, lockPath(l.Name)+"/renew", l.request(), 0)
-	return renewed.keeping(l.AtLeast), err
+	return renewed.withAtLeast(l.AtLeast), err
 }
 
 // KeepAtLeast is like Renew, and also sets LockOptions.AtLeast to d. If it succeeds, Redis has
@@ -221,7 +221,7 @@ func (c *Client) Renew(ctx context.Context, l Lease) (Lease, error) {
 func (c *Client) KeepAtLeast(ctx context.Context, l Lease, d time.Duration) (Lease, error) {
 	ms := d.Milliseconds()
 	renewed, err := c.lease(ctx, lockPath(l.Name)+"/renew", LeaseRequest{Lease: l.Lease, AtLeastMS: &ms}, 0)
-	return renewed.keeping(d), err
+	return renewed.withAtLeast(d), err
 }
 
 func (c *Client) lease(ctx context.Context, path string, body any, wait time.Duration) (Lease, error) {

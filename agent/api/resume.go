@@ -19,10 +19,10 @@ const ReasonNoAgent = "the agent has ended, and is not back"
 // maxResumePause is the longest pause between two attempts to reach the next agent.
 const maxResumePause = 250 * time.Millisecond
 
-// direct reports whether the agent that has sent acquired is at the other end of conn itself.
+// isDirectConn reports whether the agent that has sent acquired is at the other end of conn itself.
 // Only then does a broken connection prove that the agent has died. When a proxy between them
 // dies, the agent releases the lock.
-func direct(conn net.Conn, acquired HoldEvent) bool {
+func isDirectConn(conn net.Conn, acquired HoldEvent) bool {
 	if conn == nil {
 		return false
 	}
@@ -77,11 +77,11 @@ func (c *Client) renewResumed(ctx context.Context, l Lease, wait bool) (Lease, e
 	defer cancel()
 	r := l.request()
 	r.Wait = wait
-	var longer time.Duration
+	var extraTimeout time.Duration
 	if wait {
-		longer = time.Until(l.Deadline)
+		extraTimeout = time.Until(l.Deadline)
 	}
-	return c.lease(ctx, lockPath(l.Name)+"/renew", r, longer)
+	return c.lease(ctx, lockPath(l.Name)+"/renew", r, extraTimeout)
 }
 
 // leaseEnded reports whether err says that no renewal can succeed any more.
@@ -105,7 +105,7 @@ func heldUntil(deadline time.Time, reason string) HoldEvent {
 // expiryReason returns why a hold is lost at its deadline. failure is that of its last renewal, if any.
 func expiryReason(failure string) string {
 	if failure == "" {
-		return errNoWord.Error()
+		return errNotConfirmed.Error()
 	}
 	return "it was not renewed in time: " + failure
 }

@@ -38,19 +38,19 @@ type ServiceGroup struct {
 	Nodes []string `json:"nodes,omitempty"`
 }
 
-// after applies g, which has the changes since old, to old and returns the whole group.
-func (g ServiceGroup) after(old ServiceGroup) ServiceGroup {
+// applyTo applies g, which has the changes since old, to old and returns the whole group.
+func (g ServiceGroup) applyTo(old ServiceGroup) ServiceGroup {
 	all := slices.Clone(old.Instances) // callers may still use old
 	byNode := func(i ServiceInstance, node string) int { return strings.Compare(i.Node, node) }
 	for _, n := range g.Nodes {
-		was := func(in []ServiceInstance) (from, to int) {
+		rangeOf := func(in []ServiceInstance) (from, to int) {
 			from, _ = slices.BinarySearchFunc(in, n, byNode)
 			for to = from; to < len(in) && in[to].Node == n; to++ {
 			}
 			return from, to
 		}
-		from, to := was(all)
-		first, last := was(g.Instances)
+		from, to := rangeOf(all)
+		first, last := rangeOf(g.Instances)
 		all = slices.Replace(all, from, to, g.Instances[first:last]...)
 	}
 	g.Instances = all

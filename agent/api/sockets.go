@@ -39,7 +39,7 @@ func SocketDirs() []string {
 		system = linuxSocketDir
 	}
 	return append([]string{system}, slices.DeleteFunc(userDirs(), func(dir string) bool {
-		return errors.Is(checkDir(dir), errForeignDir)
+		return errors.Is(checkSocketDir(dir), errForeignDir)
 	})...)
 }
 
@@ -68,14 +68,14 @@ func userDirs() (dirs []string) {
 
 var errForeignDir = errors.New("another user controls the socket's directory, and could pose as the agent")
 
-// checkDir returns an error if dir is a user's default directory that is missing, or in which
+// checkSocketDir returns an error if dir is a user's default directory that is missing, or in which
 // another user could have put a socket. Other directories are the choice of whoever names them.
-func checkDir(dir string) error {
-	var user int
-	_, err := fmt.Sscanf(filepath.Base(dir), userDirName, &user)
-	shared := err == nil && filepath.Base(dir) == fmt.Sprintf(userDirName, user)
+func checkSocketDir(dir string) error {
+	var wantUID int
+	_, err := fmt.Sscanf(filepath.Base(dir), userDirName, &wantUID)
+	shared := err == nil && filepath.Base(dir) == fmt.Sprintf(userDirName, wantUID)
 	if !shared {
-		if user = os.Geteuid(); !slices.Contains(userDirs(), dir) {
+		if wantUID = os.Geteuid(); !slices.Contains(userDirs(), dir) {
 			return nil
 		}
 	}
@@ -83,10 +83,10 @@ func checkDir(dir string) error {
 	if err != nil {
 		return err
 	}
-	if parent, err := os.Stat(filepath.Dir(dir)); err == nil && user == 0 && !shared {
-		user = owner(parent) // sudo has kept the environment of its caller
+	if parent, err := os.Stat(filepath.Dir(dir)); err == nil && wantUID == 0 && !shared {
+		wantUID = owner(parent) // sudo has kept the environment of its caller
 	}
-	if !fi.IsDir() || fi.Mode()&0o022 != 0 || owner(fi) != user && owner(fi) != 0 {
+	if !fi.IsDir() || fi.Mode()&0o022 != 0 || owner(fi) != wantUID && owner(fi) != 0 {
 		return errForeignDir
 	}
 	return nil
@@ -98,7 +98,7 @@ type dialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 // dialSocket connects to the unix socket at path. While more clients connect than the system
 // queues for the agent, it tries again, for up to dialTimeout.
 func dialSocket(ctx context.Context, dial dialFunc, path string) (net.Conn, error) {
-	if err := checkDir(filepath.Dir(path)); err != nil {
+	if err := checkSocketDir(filepath.Dir(path)); err != nil {
 		return nil, &net.OpError{Op: "dial", Net: "unix", Err: err}
 	}
 	for end := time.Now().Add(dialTimeout); ; time.Sleep(5 * time.Millisecond) {
@@ -139,25 +139,25 @@ func (c *Client) retryAtSocket(refused *http.Response) *http.Response {
 		return nil
 	}
 	// An address without a port or with a path belongs to a proxy.
-	base, again := c.addr.base, req.Clone(req.Context())
+	base, retry := c.addr.base, req.Clone(req.Context())
 	if c.addr.local { // the agent of another user, or of another environment
-		base.Host, again.Host = DefaultAddr, DefaultAddr
+		base.Host, retry.Host = DefaultAddr, DefaultAddr
 	}
 	if !strings.HasPrefix(path, "/") || !isLoopback(base.Hostname()) || base.Port() == "" || base.Path != "" {
 		return nil
 	}
-	again.URL.Scheme = "http"
+	retry.URL.Scheme = "http"
 	if req.GetBody != nil {
 		body, err := req.GetBody()
 		if err != nil {
 			return nil
 		}
-		again.Body = body
+		retry.Body = body
 	}
 	resp, err := (&http.Transport{
 		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return dialSocket(ctx, c.dial, path) },
 		DisableKeepAlives: true,
-	}).RoundTrip(again)
+	}).RoundTrip(retry)
 	if err != nil {
 		return nil
 	}
