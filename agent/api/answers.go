@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// MaxOutput is the most bytes of output in the answer of one member.
+	// MaxOutput is the maximum size of the output in one member's answer, in bytes.
 	MaxOutput = 64 << 10
 	// MaxEventWait is the longest wait for answers.
 	MaxEventWait = 24 * time.Hour
@@ -39,18 +39,18 @@ const (
 	AnswerUnsupported AnswerStatus = "cannot_answer" // it gets the event, but sends no answer; see Detail
 )
 
-// Answer is one line of POST /v1/events/wait. Each addressed member has two: first all have
-// the status waiting, then each has its result.
+// Answer is one line of POST /v1/events/wait. Each addressed member appears twice:
+// first with the status waiting, and later with its result.
 type Answer struct {
-	ID        string       `json:"id"` // of the event
+	ID        string       `json:"id"` // the id of the event
 	Node      string       `json:"node"`
 	Instance  string       `json:"instance"`
 	Status    AnswerStatus `json:"status"`
-	ExitCode  *int         `json:"exit_code,omitempty"` // with the status exited; the highest of its handlers
-	Output    string       `json:"output,omitempty"`    // of the handlers that send theirs; it may have control characters
+	ExitCode  *int         `json:"exit_code,omitempty"` // the highest exit code of the member's handlers; only with the status exited
+	Output    string       `json:"output,omitempty"`    // the combined output of the handlers; it may contain control characters
 	Truncated bool         `json:"truncated,omitempty"` // the output was cut at 64 KiB
-	Detail    string       `json:"detail,omitempty"`    // more about the status, for people
-	ElapsedMS int64        `json:"elapsed_ms"`          // since the event was sent
+	Detail    string       `json:"detail,omitempty"`    // a human-readable explanation of the status
+	ElapsedMS int64        `json:"elapsed_ms"`          // the time since the event was sent
 }
 
 // OK reports whether all handlers of the member have ended with the exit code 0.
@@ -58,8 +58,8 @@ func (a Answer) OK() bool { return a.ExitCode != nil && *a.ExitCode == 0 }
 
 // AnswerRequest is the body of POST /v1/events/answer: the result of one handler.
 type AnswerRequest struct {
-	ID       string `json:"id"`                  // of the user event
-	Handler  string `json:"handler"`             // as in the request for the stream of events
+	ID       string `json:"id"`                  // the id of the user event
+	Handler  string `json:"handler"`             // the handler id that was sent in the request for the event stream
 	ExitCode *int   `json:"exit_code,omitempty"` // 0 to 255; none if the handler skips the event
 	Output   string `json:"output,omitempty"`    // the first 64 KiB go to the sender
 }
@@ -70,7 +70,8 @@ type AnswerRequest struct {
 // of kind KindNoMatch. The handlers run on if the caller stops ranging.
 func (c *Client) SendAndWait(ctx context.Context, r SendRequest, wait time.Duration) iter.Seq2[Answer, error] {
 	return func(yield func(Answer, error) bool) {
-		body, _ := json.Marshal(WaitRequest{r, (wait + time.Millisecond - 1).Milliseconds()}) // strings and a number
+		waitMS := (wait + time.Millisecond - 1).Milliseconds() // rounded up
+		body, _ := json.Marshal(WaitRequest{r, waitMS})        // cannot fail: strings and a number
 		rctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
 		if c.timeout > 0 {
@@ -106,7 +107,8 @@ func (c *Client) SendAndWait(ctx context.Context, r SendRequest, wait time.Durat
 	}
 }
 
-// Handler is a program on the agent's host for which the senders of one event wait.
+// Handler is a program on the agent's host that handles the events of one name. Senders
+// that use SendAndWait wait for its result.
 type Handler struct {
 	client   *Client
 	name, id string
@@ -115,14 +117,16 @@ type Handler struct {
 // Handler returns a handler of the events called name. It does not connect.
 func (c *Client) Handler(name string) *Handler { return &Handler{c, name, rand.Text()} }
 
-// Follow is Client.Follow, and yields all events as that does. While it is connected, the
-// senders of h's events wait for Answer. At an agent that does not take handlers, or not from
-// this user, it only follows.
+// Follow yields all events, like Client.Follow. While it is connected, the senders of
+// h's events wait for a call of Answer. If the agent does not support handlers, or does
+// not allow this user to be one, Follow only yields the events.
 func (h *Handler) Follow(ctx context.Context, since EventID) iter.Seq2[Event, error] {
 	return reconnect(ctx, since, func(ctx context.Context, since EventID) iter.Seq2[Event, error] {
 		return func(yield func(Event, error) bool) {
 			for e, err := range h.client.events(ctx, url.Values{"since": {since.String()}, "handle": {h.name}, "handler": {h.id}}) {
-				if p, ok := errors.AsType[*Problem](err); ok && (p.Kind() == KindBadRequest || p.Kind() == KindNotAllowed) {
+				p, ok := errors.AsType[*Problem](err)
+				rejected := ok && (p.Kind() == KindBadRequest || p.Kind() == KindNotAllowed)
+				if rejected {
 					h.client.Events(ctx, since)(yield)
 					return
 				}

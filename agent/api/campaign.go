@@ -19,18 +19,21 @@ import (
 )
 
 const (
-	// streamIdleTimeout is how long a stream of views may be silent. The agent writes every 5 s.
+	// streamIdleTimeout is how long a stream of views may be silent. The agent writes
+	// every 5 s.
 	streamIdleTimeout = 15 * time.Second
-	// reconnectDelay is the time between attempts to reach an agent that is away. After a restart of
-	// the agent, the candidate's instances are missing for so much longer.
+	// reconnectDelay is the time between attempts to reach an agent that is down. It
+	// adds to the time for which the candidate's instances are missing after a restart
+	// of the agent.
 	reconnectDelay = 50 * time.Millisecond
 )
 
-// refusalBackoff paces the attempts at an agent that refuses the candidate. Its maximum is the
-// longest that a candidate stays unannounced after the cause is fixed.
+// refusalBackoff paces the retries when the agent refuses the candidate. Its maximum is
+// the longest that a candidate stays unannounced after the cause is fixed.
 var refusalBackoff = retry.Backoff{First: 200 * time.Millisecond, Max: 3 * time.Second}
 
-// Campaign is a candidate that an agent announces. It is safe for concurrent use.
+// Campaign keeps an election candidate announced through the agent, and receives the
+// agent's views of the election. It is safe for concurrent use.
 type Campaign struct {
 	client    *Client
 	path      string
@@ -79,8 +82,8 @@ func (c *Client) Stand(ctx context.Context, name string, candidacy Candidacy) (*
 	}
 }
 
-// run connects again and again until ctx is done. It gives up at once if the first connection
-// brings no view.
+// run reconnects until ctx is done. It gives up at once if the first connection brings
+// no view.
 func (s *Campaign) run(ctx context.Context) error {
 	refusals := 0
 	for {
@@ -115,8 +118,9 @@ func isRefusal(err error) bool {
 	return foreign
 }
 
-// refusesNewFields reports whether err is the answer of an agent of v0.3.0 to a field of a later
-// release. That release has no kind of problem for it, so only its text tells.
+// refusesNewFields reports whether err is a v0.3.0 agent's rejection of a field that
+// was added later. That release has no problem kind for it, so only the text identifies
+// it.
 func refusesNewFields(err error) bool {
 	p, ok := errors.AsType[*Problem](err)
 	return ok && p.Kind() == KindBadRequest && strings.HasPrefix(p.Detail, "the body does not parse: unknown field")
@@ -132,7 +136,8 @@ func (s *Campaign) connect(ctx context.Context) error {
 	return err
 }
 
-// encodeCandidacy returns the candidacy as it is now. For a legacy agent it has only the fields of v0.3.0.
+// encodeCandidacy returns the current candidacy as JSON. For a legacy agent it omits
+// the fields that v0.3.0 does not know.
 func (s *Campaign) encodeCandidacy(legacy bool) []byte {
 	candidacy := s.candidacy
 	candidacy.Owned = *s.owned.Load()
@@ -148,7 +153,8 @@ func (s *Campaign) encodeCandidacy(legacy bool) []byte {
 	return body
 }
 
-// stream makes one connection.
+// stream announces the candidate over one connection, and reads views until the
+// connection ends.
 func (s *Campaign) stream(caller context.Context, legacy bool) error {
 	c := s.client
 	ctx, cancel := context.WithCancelCause(caller)
@@ -192,13 +198,14 @@ func (s *Campaign) stream(caller context.Context, legacy bool) error {
 			notify(s.changed)
 		}
 	}
-	if refusal, ok := errors.AsType[*Problem](context.Cause(ctx)); ok { // of a PUT
+	if refusal, ok := errors.AsType[*Problem](context.Cause(ctx)); ok { // the agent refused a request of sendClaims
 		return refusal
 	}
 	return c.explain(caller, ctx, orEOF(lines.Err()))
 }
 
-// sendClaims sends what is owned after each call of Own, until that fails.
+// sendClaims sends the owned shards and the state after each call of Own, until a
+// request fails.
 func (s *Campaign) sendClaims(ctx context.Context, legacy bool) error {
 	path := s.path + "/" + PathSegment(s.candidacy.ID)
 	for {
@@ -229,7 +236,7 @@ func (s *Campaign) Own(owned []Owned) {
 	notify(s.unsent)
 }
 
-// Announce is Own, and also replaces the state of the candidate.
+// Announce is like Own, and also replaces the state of the candidate.
 func (s *Campaign) Announce(owned []Owned, state CandidateState) {
 	state.Failing = slices.Clone(state.Failing)
 	s.state.Store(&state)
@@ -245,7 +252,8 @@ func (s *Campaign) Err() error {
 	return nil
 }
 
-// Election returns the last view, which stays while the agent is away. It must not be changed.
+// Election returns the last view, which is kept while the agent is unreachable. The
+// caller must not modify it.
 func (s *Campaign) Election() Election { return *s.view.Load() }
 
 // Changed returns a channel of capacity 1 that is signalled when the view or Err changes.

@@ -10,13 +10,13 @@ import (
 	"github.com/peerhq/peer/internal/secret"
 )
 
-// Credentials has the paths of the files with a client's credentials. The zero value is
-// right for an agent on this host without a token.
+// Credentials contains the paths of the files with a client's credentials. The zero
+// value suits an agent on this host without a token.
 type Credentials struct {
 	TokenFile string // the agent's token
 	CAFile    string // CA of the agent's certificate; default: the system's CAs
 	CertFile  string // client certificate, if the agent requires one
-	KeyFile   string // its key
+	KeyFile   string // private key of the client certificate
 }
 
 // The environment variables with these paths. An agent reads the first one too, as its
@@ -35,7 +35,8 @@ func CredentialsOf(getenv func(string) string) Credentials {
 }
 
 // Options reads the files and returns the options for NewClient. When the agent refuses the
-// token, that request fails, and the client reads the token's file again for the next.
+// token, that request fails, and the client reads the token file again for the next
+// request.
 func (c Credentials) Options() ([]Option, error) {
 	var opts []Option
 	if c.TokenFile != "" {
@@ -43,7 +44,7 @@ func (c Credentials) Options() ([]Option, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read the agent's token: %w", err)
 		}
-		source, _ := os.Stat(c.TokenFile) // after an error: nil
+		source, _ := os.Stat(c.TokenFile) // nil after an error
 		opts = append(opts, func(o *options) {
 			o.token = token
 			o.file = c.TokenFile
@@ -92,7 +93,8 @@ func (t *token) get() string {
 	return t.text
 }
 
-// reread takes the token that the file has now, if any. A pipe is read only once.
+// reread reloads the token from its file, and keeps the old one if that fails. It skips
+// files that are not regular, because a pipe can be read only once.
 func (t *token) reread() {
 	if fi, err := os.Stat(t.file); err != nil || !fi.Mode().IsRegular() {
 		return

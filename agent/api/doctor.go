@@ -10,13 +10,13 @@ import (
 const doctorExtraTimeout = 30 * time.Second
 
 // Diagnosis answers GET /v1/doctor: the problems that an agent finds by testing its
-// cluster, its host and the shared Redis.
+// cluster, its host and Redis.
 type Diagnosis struct {
 	Schema   string        `json:"schema"`
 	SeenBy   string        `json:"seen_by"`
 	AsOf     time.Time     `json:"as_of"`
 	Findings []Finding     `json:"findings"` // the problems
-	Notes    []Note        `json:"notes"`    // what works, is chosen so, or could not be tested
+	Notes    []Note        `json:"notes"`    // facts that need no fix: working parts, deliberate choices, and skipped tests
 	Members  []MemberWays  `json:"members"`  // the other live members, sorted by name
 	Redis    *RedisOutcome `json:"redis"`    // null if none is configured, or only some members were tested
 }
@@ -35,11 +35,11 @@ type Note struct {
 	Text  string `json:"text"`
 }
 
-// MemberWays says which connections between the agent and another member work.
+// MemberWays reports which network paths between the agent and another member work.
 type MemberWays struct {
 	Name         string   `json:"name"`
 	Addr         string   `json:"addr"`
-	Answered     bool     `json:"answered"` // if not, the rest is unknown
+	Answered     bool     `json:"answered"` // the member answered; if false, the other fields are unknown
 	TCPTo        bool     `json:"tcp_to"`   // the agent can connect to the member
 	TCPFrom      bool     `json:"tcp_from"` // the member can connect to the agent, at its advertised address
 	UDPTo        bool     `json:"udp_to"`
@@ -49,14 +49,14 @@ type MemberWays struct {
 	ClockAheadMS float64  `json:"clock_ahead_ms"` // how far the member's clock is ahead of the agent's
 	Version      string   `json:"version"`
 	Key          string   `json:"key"`    // fingerprint of the key that it encrypts with, or ""
-	Status       *Status  `json:"status"` // its own, like GET /v1/status there; null if unknown
+	Status       *Status  `json:"status"` // the member's own status, as from its GET /v1/status; null if unknown
 }
 
 // RedisOutcome is the result of taking a lock as a test.
 type RedisOutcome struct {
 	Addr        string            `json:"addr"`
 	RoundTripMS *float64          `json:"round_trip_ms"`
-	Facts       map[string]string `json:"facts"` // from INFO; empty if the agent may not run it
+	Facts       map[string]string `json:"facts"` // values from Redis's INFO; empty if the agent may not run that command
 }
 
 // Doctor asks the agent for a diagnosis, of everything or of the members called name. It

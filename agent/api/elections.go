@@ -13,7 +13,8 @@ const MaxShards = 1024
 func ShardOf(key string, shards int) int {
 	crc := ^uint32(0) // crc32.ChecksumIEEE would allocate a copy of key
 	for i := range len(key) {
-		crc = crc32.IEEETable[byte(crc)^key[i]] ^ crc>>8
+		index := byte(crc) ^ key[i]
+		crc = crc32.IEEETable[index] ^ (crc >> 8)
 	}
 	return int(^crc % uint32(max(shards, 1)))
 }
@@ -24,15 +25,15 @@ type Owned struct {
 	Fence uint64 `json:"fence"`
 }
 
-// ElectedService is a service that is announced only by owners. The instance of shard i has
-// the port Port+i, the id ELECTION/i (ELECTION/leader in a plain election), and its shard
-// and fence in its meta.
+// ElectedService is a service that only the owners of shards announce. The instance of
+// shard i has the port Port+i, the id ELECTION/i (ELECTION/leader in a plain election),
+// and its shard and fence in its meta.
 type ElectedService struct {
 	Name string   `json:"name"`
 	Port int      `json:"port"`
 	Tags []string `json:"tags,omitempty"`
-	// Check is http://…, https://…, tcp://HOST:PORT or grpc://HOST:PORT[/SERVICE]. For shard
-	// i its port is higher by i too.
+	// Check is http://…, https://…, tcp://HOST:PORT or grpc://HOST:PORT[/SERVICE]. For
+	// shard i, i is added to its port too.
 	Check string `json:"check,omitempty"`
 	// CheckIntervalMS is the time between two probes of Check. Default: 10 s, which an agent of
 	// v0.3.0 always uses.
@@ -48,7 +49,8 @@ type Candidacy struct {
 	State   *CandidateState `json:"state,omitempty"` // agents of v0.3.0 refuse it; Stand then leaves it out
 }
 
-// Ineligibility is why a candidate should work only if no better one waits.
+// Ineligibility is the reason why a candidate is a last resort: it gets work only if no
+// better candidate waits.
 type Ineligibility string
 
 // The reasons for which a candidate is not eligible, from the least to the most serious.
@@ -59,21 +61,21 @@ const (
 	IneligibleNoRedis     Ineligibility = "no_redis"    // it cannot use Redis
 )
 
-// CandidateState is what a candidate says of itself.
+// CandidateState is the health that a candidate reports about itself.
 type CandidateState struct {
 	Ineligible Ineligibility `json:"ineligible,omitempty"` // a drain is in Candidate.Drained instead
-	Reason     string        `json:"reason,omitempty"`     // for people; the agent may shorten it
+	Reason     string        `json:"reason,omitempty"`     // a human-readable explanation; the agent may shorten it
 	Failing    []int         `json:"failing,omitempty"`    // the shards that keep failing on its host, in order
-	Trial      *int          `json:"trial,omitempty"`      // the shard on which a failing candidate wants to prove itself
-	Slot       uint64        `json:"slot,omitempty"`       // the fence of the slot under which it works; a holder of a slot owns no shard
+	Trial      *int          `json:"trial,omitempty"`      // the shard that a failing candidate wants to retry, to show that it has recovered
+	Slot       uint64        `json:"slot,omitempty"`       // the fence of the semaphore slot that it holds; a holder of a slot owns no shard
 }
 
 // RosterLock returns the name of the shared lock that the candidates of an election hold. It
 // guards the number of shards.
 func RosterLock(election string) string { return election + "/.candidates" }
 
-// RequestsLock returns the name of the shared lock whose holders ask the leader of an election to
-// give way: candidates with a priority, and peer handover.
+// RequestsLock returns the name of the shared lock whose holders ask the leader of an
+// election to step down: candidates with a priority, and `peer handover`.
 func RequestsLock(election string) string { return election + "/.requests" }
 
 // IsElectionLock reports whether name is a RosterLock or a RequestsLock. Lists of locks leave
@@ -84,7 +86,7 @@ func IsElectionLock(name string) bool {
 
 // OwnRequest is the body of PUT /v1/elections/{name}/candidates/{id}.
 type OwnRequest struct {
-	Owned []Owned         `json:"owned"`           // all that the candidate owns now
+	Owned []Owned         `json:"owned"`           // all shards that the candidate owns now
 	State *CandidateState `json:"state,omitempty"` // default: unchanged
 }
 
@@ -94,14 +96,14 @@ type Candidate struct {
 	Node   string `json:"node"`
 	Addr   string `json:"addr"`   // the IP address of its host
 	Shards int    `json:"shards"` // 0: a plain election
-	Port   int    `json:"port"`   // of its service's shard 0; 0 without a service
+	Port   int    `json:"port"`   // the port of its service's shard 0; 0 without a service
 	// Draining says that its host, or its service there, is drained, or that its member is
 	// out of rotation. It is also set if State says that the candidate is not eligible, because
 	// candidates of v0.3.0 know only this field.
 	Draining bool `json:"draining"`
-	// Drained is Draining without regard to State.
+	// Drained is like Draining, but ignores State.
 	Drained bool `json:"drained,omitempty"`
-	// State is missing if the candidate or its agent is of v0.3.0.
+	// State is missing if the candidate or its agent runs v0.3.0.
 	State *CandidateState `json:"state,omitempty"`
 	// Owned is sorted by shard. It lacks the shards for which a higher fence was seen.
 	Owned []Owned `json:"owned"`
@@ -111,6 +113,6 @@ type Candidate struct {
 type Election struct {
 	Name       string      `json:"name"`
 	Node       string      `json:"node"`       // the member whose view it is
-	Candidates []Candidate `json:"candidates"` // of members in rotation or drained, and always of Node; sorted by ID
+	Candidates []Candidate `json:"candidates"` // the candidates of Node, and of members that are in rotation or drained; sorted by ID
 	Draining   []string    `json:"draining"`   // the names of all drained members
 }

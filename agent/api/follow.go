@@ -61,7 +61,7 @@ func (c *Client) FollowService(ctx context.Context, name string, q ServicesQuery
 	var (
 		last        ServiceGroup
 		lastFull    time.Time // when the agent last sent all instances
-		legacyAgent bool      // the agent has an earlier version, which does not send changes only
+		legacyAgent bool      // the agent is too old to support ServicesQuery.Changes
 	)
 	return follow(ctx, c, o, func(ctx context.Context, index uint64, wait time.Duration) (ServiceGroup, error) {
 		q.Index = index
@@ -80,7 +80,8 @@ func (c *Client) FollowService(ctx context.Context, name string, q ServicesQuery
 			g = g.applyTo(last)
 			last = g
 		default:
-			last, lastFull = g, time.Now()
+			last = g
+			lastFull = time.Now()
 		}
 		if errors.As(err, &p) && p.Kind() == KindNoService {
 			return ServiceGroup{Name: name, Index: p.Index, Tags: []string{}, Instances: []ServiceInstance{}}, nil
@@ -105,7 +106,8 @@ func (c *Client) FollowMembers(ctx context.Context, q MembersQuery, o FollowOpti
 	})
 }
 
-// followable is a list that follow can read: Members or ServiceGroup.
+// followable is a response that follow can poll with blocking reads: Members or
+// ServiceGroup.
 type followable interface {
 	index() uint64
 	live() []string // names of the eligible entries, sorted
@@ -138,30 +140,32 @@ func (g ServiceGroup) live() []string {
 }
 
 var (
-	// errNewConn ends a read that was sent over a new connection: a later start of the
+	// errNewConn ends a read that was sent over a new connection, because a restarted
 	// agent may answer it.
 	errNewConn = errors.New("a read over a new connection")
 	// errStopped says that the caller has stopped ranging.
 	errStopped = errors.New("the caller has stopped ranging")
 )
 
-// follower is the state of one follow.
+// follower is the state of one call of follow.
 type follower[T followable] struct {
 	client *Client
 	opts   FollowOptions
 	fetch  func(ctx context.Context, index uint64, wait time.Duration) (T, error)
 	yield  func(T, error) bool
 
-	instance    string    // of the agent that answered last
-	settleUntil time.Time // until then the agent may not know all members; zero after an accepted list
+	instance    string    // the instance id of the agent that answered last
+	settleUntil time.Time // a restarted agent may lack members until then; zero after an accepted list
 	pause       backoff
 	connReused  atomic.Bool // connections are reused
 
-	accepted     bool     // a list was accepted
-	lastLive     []string // its live entries
+	accepted     bool     // at least one list was accepted
+	lastLive     []string // the eligible entries of the last accepted list
 	lastRejected bool     // the last list was not accepted
 }
 
+// follow calls fetch in a loop of blocking reads and yields each result. It retries
+// after errors, with backoff.
 func follow[T followable](ctx context.Context, c *Client, o FollowOptions, fetch func(context.Context, uint64, time.Duration) (T, error)) iter.Seq2[T, error] {
 	o = o.withDefaults()
 	return func(yield func(T, error) bool) {
@@ -202,8 +206,8 @@ func (f *follower[T]) session(ctx context.Context) error {
 		case f.lastRejected:
 			wait = max(min(wait, time.Until(f.settleUntil)), time.Second)
 		}
-		// If connections are not reused, a new one is all right: hello has just identified
-		// the agent.
+		// If connections are not reused, a new one is acceptable: identifyAgent has
+		// just checked the agent's instance.
 		mayDial := !f.connReused.Load() && reads < 2
 		began := time.Now()
 		doc, err := f.read(ctx, index, wait, mayDial)
@@ -222,7 +226,8 @@ func (f *follower[T]) session(ctx context.Context) error {
 		}
 		// An unchanged answer that comes too early means that the agent is stopping, or
 		// does not support blocking reads.
-		if polled || doc.index() == index && time.Since(began) < wait/2 {
+		unchangedEarly := doc.index() == index && time.Since(began) < wait/2
+		if polled || unchangedEarly {
 			f.pause.sleep(ctx)
 		} else {
 			f.pause.reset()
@@ -231,7 +236,8 @@ func (f *follower[T]) session(ctx context.Context) error {
 	}
 }
 
-// identifyAgent finds out whether the agent was restarted.
+// identifyAgent reads the agent's instance id. After a restart it starts the settle
+// period.
 func (f *follower[T]) identifyAgent(ctx context.Context) error {
 	st, err := f.status(ctx)
 	if err != nil || st.Node.Instance == f.instance {
@@ -283,8 +289,9 @@ func isTooManyStreams(err error) bool {
 	return errors.As(err, &p) && p.Kind() == KindTooManyStreams
 }
 
-// deliver yields doc, or ErrUnsettled if the agent may not know the whole cluster. It asks
-// the agent only for the first list, and for one that lacks an entry of the last.
+// deliver yields doc, or ErrUnsettled if the agent may not know the whole cluster. It
+// checks the agent's status only for the first list, and for a list that lacks an entry
+// of the previous one.
 func (f *follower[T]) deliver(ctx context.Context, doc T) error {
 	live := doc.live()
 	if !f.accepted || !containsAll(live, f.lastLive) {
@@ -292,7 +299,8 @@ func (f *follower[T]) deliver(ctx context.Context, doc T) error {
 		if err != nil {
 			return err
 		}
-		if f.lastRejected = unsettled != nil; f.lastRejected {
+		f.lastRejected = unsettled != nil
+		if f.lastRejected {
 			var none T
 			if !f.yield(none, unsettled) {
 				return errStopped
@@ -310,8 +318,8 @@ func (f *follower[T]) deliver(ctx context.Context, doc T) error {
 	return nil
 }
 
-// checkSettled returns why the agent may not know the whole cluster, or nil. err means that it
-// does not answer.
+// checkSettled returns an ErrUnsettled in unsettled if the agent may not know the whole
+// cluster. err is set if the agent does not answer or has restarted.
 func (f *follower[T]) checkSettled(ctx context.Context) (unsettled, err error) {
 	st, err := f.status(ctx)
 	switch {
@@ -333,7 +341,8 @@ func (f *follower[T]) checkSettled(ctx context.Context) (unsettled, err error) {
 	return nil, nil
 }
 
-// containsAll reports whether now has all names in old, each as often. Both are sorted.
+// containsAll reports whether names contains every element of want, at least as often.
+// Both slices must be sorted.
 func containsAll(names, want []string) bool {
 	i := 0
 	for _, name := range want {

@@ -14,7 +14,8 @@ type Health struct {
 	Checks []Check `json:"checks"`
 }
 
-// Live asks whether the agent's process works. It does not depend on other peers or Redis.
+// Live asks whether the agent's process works. The answer does not depend on other
+// members or on Redis.
 func (c *Client) Live(ctx context.Context) (Health, error) { return c.health(ctx, "/livez") }
 
 // Ready asks whether the agent should get work.
@@ -38,7 +39,8 @@ func (c *Client) health(ctx context.Context, path string) (Health, error) {
 		return out, c.explain(ctx, rctx, err)
 	}
 	mt, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
-	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusServiceUnavailable || mt != "application/json" {
+	expectedStatus := resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusServiceUnavailable
+	if !expectedStatus || mt != "application/json" {
 		return out, c.refused(resp, raw)
 	}
 	if err := json.Unmarshal(raw, &out); err != nil {

@@ -20,16 +20,17 @@ const (
 	RunVanished RunOutcome = "vanished" // the lock is no longer held, and the holder never reported an end
 )
 
-// Run is one run of a COMMAND under a lock. Its times are those of Redis.
+// Run is one run of a command under a lock, such as the COMMAND of `peer lock`. Its
+// times are by the clock of Redis.
 type Run struct {
-	Name     string     `json:"name"` // of the lock: NAME, or NAME/i for a shard
+	Name     string     `json:"name"` // the lock's name: NAME, or NAME/i for a shard
 	Node     string     `json:"node"`
-	Fence    uint64     `json:"fence"` // a worker that is restarted under its lock keeps it
+	Fence    uint64     `json:"fence"` // the lock's fencing token; a worker that is restarted under its lock keeps it
 	Started  time.Time  `json:"started"`
 	Ended    *time.Time `json:"ended"` // null if it is running or has vanished
 	Outcome  RunOutcome `json:"outcome"`
 	ExitCode *int       `json:"exit_code"` // null unless it has exited
-	Reason   string     `json:"reason"`    // why it has ended, for people; may be empty
+	Reason   string     `json:"reason"`    // a human-readable reason for the end; may be empty
 }
 
 // History answers GET /v1/history and /v1/history/{name}.
@@ -40,9 +41,9 @@ type History struct {
 
 // HistoryQuery selects runs. The zero value selects the newest of all names.
 type HistoryQuery struct {
-	Name    string // of a lock, or of an election with its shards
-	Limit   int    // the most runs: up to 10,000; default 1,000
-	PerName int    // the most runs of each lock; default: all that are kept
+	Name    string // the name of a lock, or of an election, which includes its shards
+	Limit   int    // the maximum number of runs: up to 10,000; default 1,000
+	PerName int    // the maximum number of runs for each lock; default: all that are kept
 }
 
 // History returns the recorded runs of peer lock, elect and watch on all hosts. It is no error if
@@ -62,21 +63,22 @@ func (c *Client) History(ctx context.Context, q HistoryQuery) (History, error) {
 	return get[History](ctx, c, path, query, 0)
 }
 
-// RunReport is the body of POST /v1/history/{name}: what the holder of a lock says of a run, at its
-// start and again at its end. The agent adds the node and the fence.
+// RunReport is the body of POST /v1/history/{name}: the lock holder's report about a
+// run, sent at its start and again at its end. The agent adds the node and the fence.
 type RunReport struct {
-	Lease    string     `json:"lease"`               // of the lock; it may have ended a moment ago
-	Number   uint64     `json:"number,omitempty"`    // tells the runs under one lease apart; a later one has a higher number
+	Lease    string     `json:"lease"`               // the lease of the lock; it may have ended a moment ago
+	Number   uint64     `json:"number,omitempty"`    // distinguishes the runs under one lease; a later run has a higher number
 	Kind     string     `json:"kind,omitempty"`      // job, periodic, leader, shard or slots; default: job
-	AgeMS    int64      `json:"age_ms,omitempty"`    // since the run began
-	LastedMS int64      `json:"lasted_ms,omitempty"` // if it has ended
+	AgeMS    int64      `json:"age_ms,omitempty"`    // the time since the run began
+	LastedMS int64      `json:"lasted_ms,omitempty"` // the duration of the run, if it has ended
 	Outcome  RunOutcome `json:"outcome,omitempty"`   // default: running; never vanished
-	ExitCode int        `json:"exit_code,omitempty"` // if it has exited: 0 to 255
-	Reason   string     `json:"reason,omitempty"`    // for people; the first 200 bytes are kept
+	ExitCode int        `json:"exit_code,omitempty"` // 0 to 255, if the outcome is exited
+	Reason   string     `json:"reason,omitempty"`    // a human-readable reason for the end; the first 200 bytes are kept
 }
 
-// RecordRun writes a run under the lock name to the history. A report may be repeated, and that of
-// an end is enough by itself. A lease alone records nothing.
+// RecordRun writes a run under the lock name to the history. A report may be repeated,
+// and the report of a run's end is enough by itself. Taking a lease without a report
+// records nothing.
 func (c *Client) RecordRun(ctx context.Context, name string, r RunReport) error {
 	_, err := c.write(ctx, http.MethodPost, "/v1/history/"+PathSegment(name), nil, r, 0)
 	return err

@@ -20,10 +20,12 @@ var ErrHoldEnded = errors.New("the hold has ended: the connection to the agent i
 
 // Hold takes the lock called name and holds it until the caller stops ranging. The agent
 // renews the lock while the connection is open. Hold yields HoldWaiting whenever the
-// place in the queue changes, then HoldAcquired, and HoldHeld after each renewal, before
+// queue position changes, then HoldAcquired, and HoldHeld after each renewal, before
 // half of the last event's time to live is over. The last event is HoldLost, or
-// HoldReleased after a Release with the event's Lease. A HoldWaiting with a Reason says why
-// the lock cannot come for now, and a HoldHeld with a Reason why it could not be renewed.
+// HoldReleased after a Release with the event's Lease. A HoldWaiting with a Reason says
+// why
+// the lock cannot be acquired for now, and a HoldHeld with a Reason why it was not
+// renewed.
 //
 // The caller must stop its work when the Deadline of the last event passes, for example
 // because the agent hangs or cannot be reached. Hold then yields HoldLost, but only a
@@ -34,10 +36,11 @@ var ErrHoldEnded = errors.New("the hold has ended: the connection to the agent i
 // ErrHoldEnded, and the lock is lost. When ctx is done or the caller stops ranging, the
 // lock is released or the queue left.
 //
-// With o.Resumable the end of the agent does not end the hold. Hold yields HoldHeld with a Reason
-// until the next agent renews the lock, or HoldLost at the deadline. From then on the lock is a
-// lease that Hold renews while the caller ranges: call Release, or it expires. An agent that is
-// killed is outlived only by a client on its host, without a proxy; see HoldEvent.Client.
+// With o.Resumable the hold survives a restart of the agent. Hold yields HoldHeld with
+// a Reason until the restarted agent renews the lock, or HoldLost at the deadline. From
+// then on the lock is a lease that Hold renews while the caller ranges: call Release,
+// or it expires. If the agent is killed, the hold survives only for a client on the
+// same host without a proxy; see HoldEvent.Client.
 func (c *Client) Hold(ctx context.Context, name string, o LockOptions) iter.Seq2[HoldEvent, error] {
 	return func(yield func(HoldEvent, error) bool) {
 		holdCtx, cancel := context.WithCancelCause(ctx)
@@ -50,14 +53,15 @@ func (c *Client) Hold(ctx context.Context, name string, o LockOptions) iter.Seq2
 		}
 		defer resp.Body.Close()
 		var lease Lease
-		resumes := false              // the lease outlives the end of the answer
+		resumes := false              // the lease can be resumed after the stream ends
 		var deadlineTimer *time.Timer // fires at the deadline
 		defer func() {
 			if deadlineTimer != nil {
 				deadlineTimer.Stop()
 			}
 		}()
-		held, lostReason := false, "" // expiry is the reason if the deadline passes
+		held := false
+		lostReason := "" // reported if the deadline passes
 		lines := bufio.NewScanner(resp.Body)
 		lines.Buffer(nil, maxEventLine)
 	reading:
@@ -81,7 +85,7 @@ func (c *Client) Hold(ctx context.Context, name string, o LockOptions) iter.Seq2
 				if deadlineTimer != nil && !deadlineTimer.Stop() {
 					cancel(errNotConfirmed)
 				}
-				if holdCtx.Err() != nil { // the connection is closed, whatever was read before
+				if holdCtx.Err() != nil { // the connection is closed, so ignore buffered events
 					break reading
 				}
 				held = true
@@ -117,8 +121,8 @@ func (c *Client) Hold(ctx context.Context, name string, o LockOptions) iter.Seq2
 	}
 }
 
-// openHold sends the request of Hold, and returns its answer and connection. hctx is derived from
-// ctx, the caller's.
+// openHold sends the request of Hold, and returns its response and connection. holdCtx
+// is derived from ctx, the caller's context.
 func (c *Client) openHold(ctx, holdCtx context.Context, name string, o LockOptions) (*http.Response, net.Conn, error) {
 	body, err := json.Marshal(o.request())
 	if err != nil {
@@ -158,14 +162,15 @@ func orEOF(err error) error {
 // time that passes, to follow a clock of the agent that runs at another rate.
 type holdClock struct {
 	base    time.Time
-	elapsed time.Duration // of the last event
+	elapsed time.Duration // the ElapsedMS of the last event
 }
 
-// deadline returns until when the lock of e, which was just read, is held. It counts from
-// the time when the agent wrote e.
+// deadline returns the time until which the lock is held, according to the event e that
+// was just read. It counts from the time when the agent wrote e.
 func (c *holdClock) deadline(e HoldEvent) time.Time {
 	elapsed := time.Duration(e.ElapsedMS) * time.Millisecond
-	c.base = c.base.Add(max(elapsed-c.elapsed, 0) / 1000)
+	drift := max(elapsed-c.elapsed, 0) / 1000
+	c.base = c.base.Add(drift)
 	c.elapsed = elapsed
 	if latest := time.Now().Add(-elapsed); latest.Before(c.base) {
 		c.base = latest

@@ -40,7 +40,7 @@ type TagsRequest struct {
 // DrainRequest is the body of PUT /v1/drain and of PUT /v1/services/{name}/drain.
 type DrainRequest struct {
 	Draining bool   `json:"draining"`
-	Reason   string `json:"reason,omitempty"` // for people, at most 200 bytes
+	Reason   string `json:"reason,omitempty"` // a human-readable reason, at most 200 bytes
 }
 
 // Drain answers a DrainRequest.
@@ -51,8 +51,8 @@ type Drain struct {
 	Draining bool   `json:"draining"`
 	Reason   string `json:"reason"`
 	Kept     bool   `json:"kept"` // the change survives a restart, because it is in the data dir
-	// StillOut says why it is still out of rotation after the end of the drain, with a
-	// fix.
+	// StillOut says why the host or service is still out of rotation after the end of
+	// the drain, with a fix.
 	StillOut string `json:"still_out"`
 	// StillDrained names the services that stay drained after the end of the host's drain, with
 	// a fix.
@@ -61,7 +61,7 @@ type Drain struct {
 
 // Registered answers PUT /v1/services/{name}.
 type Registered struct {
-	Warnings []Warning `json:"warnings,omitempty"` // such as that DNS cannot carry the name
+	Warnings []Warning `json:"warnings,omitempty"` // for example, that the name is not a valid DNS label
 }
 
 // Forgotten answers POST /v1/members/{name}/forget and POST /v1/forget-failed.
@@ -74,11 +74,11 @@ type Forgotten struct {
 type ForgottenMember struct {
 	Name  string `json:"name"`
 	Addr  string `json:"addr"`
-	State State  `json:"state"` // the last one: failed, left or unseen
+	State State  `json:"state"` // its last state: failed, left or unseen
 }
 
-// SendRequest is the body of POST /v1/events: an event for all members, or for those that
-// have all of Tags.
+// SendRequest is the body of POST /v1/events: an event for all members, or for the
+// members that have all of Tags.
 type SendRequest struct {
 	Name    string            `json:"name"`
 	Payload string            `json:"payload,omitempty"` // text, at most 512 bytes
@@ -110,8 +110,10 @@ func (c *Client) Send(ctx context.Context, r SendRequest) (Sent, error) {
 }
 
 // Drain takes a service of the agent's host, or the whole host if service is empty, out of
-// rotation until Undrain. It stays visible. The reason is for people. service means all its
-// instances on the host; if no service there has that name, it is the id of an instance.
+// rotation until Undrain. It stays visible. reason is shown to operators. service
+// selects all
+// its instances on the host; if no service there has that name, it is the id of an
+// instance.
 func (c *Client) Drain(ctx context.Context, service, reason string) error {
 	return c.put(ctx, drainPath(service), DrainRequest{Draining: true, Reason: reason})
 }

@@ -13,11 +13,11 @@ type Keyring struct {
 	// Encrypted says whether all gossip is encrypted. If there are keys and it is false,
 	// the cluster is changing to encryption.
 	Encrypted   bool            `json:"encrypted"`
-	Fingerprint string          `json:"fingerprint,omitempty"` // of the key that was changed, or that encrypts
-	Keys        []KeyringKey    `json:"keys"`                  // of this agent, the one that encrypts first
-	Members     []KeyringMember `json:"members"`               // by name
-	// Absent are members that are known but were not there. After a rotation they may
-	// rejoin with the old key until Until.
+	Fingerprint string          `json:"fingerprint,omitempty"` // the key that was changed, or else the primary key
+	Keys        []KeyringKey    `json:"keys"`                  // the keys of this agent, the primary one first
+	Members     []KeyringMember `json:"members"`               // sorted by name
+	// Absent lists the known members that were down. After a rotation they may rejoin
+	// with the old key until Until.
 	Absent []string   `json:"absent"`
 	Until  *time.Time `json:"until,omitempty"`
 }
@@ -25,7 +25,7 @@ type Keyring struct {
 // KeyringKey is one key that an agent holds.
 type KeyringKey struct {
 	Fingerprint string     `json:"fingerprint"`
-	Primary     bool       `json:"primary"`         // it encrypts
+	Primary     bool       `json:"primary"`         // this key encrypts outgoing gossip
 	Until       *time.Time `json:"until,omitempty"` // when an old key is removed
 }
 
@@ -34,8 +34,8 @@ type KeyringMember struct {
 	Name  string   `json:"name"`
 	Addr  string   `json:"addr"`
 	Keys  []string `json:"keys"`            // fingerprints, its primary first
-	Note  string   `json:"note,omitempty"`  // it made the change, but loses it when it restarts
-	Error string   `json:"error,omitempty"` // it did not make the change
+	Note  string   `json:"note,omitempty"`  // set if the member made the change, but loses it when it restarts
+	Error string   `json:"error,omitempty"` // why the member did not make the change
 }
 
 // KeyringOp is a change of every member's gossip keys.

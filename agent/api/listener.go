@@ -11,20 +11,20 @@ import (
 	"strconv"
 )
 
-// EnvAgentUser is the environment variable with the name or id of a further user whose
-// listener on loopback may get the token. See NewClient.
+// EnvAgentUser is the environment variable with the name or uid of an additional user
+// whose listener on loopback is trusted with the token. See NewClient.
 const EnvAgentUser = "PEER_HTTP_AGENT_USER"
 
-// The users as which the packages and the container image run the agent.
+// The OS packages and the container image run the agent as these users.
 const (
 	packageUser = "peer"
 	imageUID    = 65532
 )
 
-// dialTrusted returns a dialFunc for a client that sends a token in the clear. While the
-// agent is down any user can listen at its port, so a connection on loopback is refused if
-// its other end is known to belong to a user who may not have the token. file is the
-// token's, or nil.
+// dialTrusted returns a dialFunc for a client that sends a token in the clear. While
+// the agent is down, any user can listen on its port. So a loopback connection is
+// refused if its other end is known to belong to a user who may not have the token.
+// file describes the token file, or is nil.
 func dialTrusted(dial dialFunc, file fs.FileInfo) dialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if network != "tcp" {
@@ -39,13 +39,14 @@ func dialTrusted(dial dialFunc, file fs.FileInfo) dialFunc {
 	}
 }
 
-// unknownUID stands for an owner that the system does not tell.
+// unknownUID means that the system does not report the owner of a socket.
 const unknownUID = -1
 
 // mayHaveToken reports whether the user uid can read the token anyway, or is one that root
 // or the caller has chosen to run the agent.
 func mayHaveToken(uid int, file fs.FileInfo) bool {
-	if uid == 0 || uid == os.Geteuid() || uid == imageUID || file != nil && uid == owner(file) {
+	ownsFile := file != nil && uid == owner(file)
+	if uid == 0 || uid == os.Geteuid() || uid == imageUID || ownsFile {
 		return true
 	}
 	if dir, err := os.Stat(linuxSocketDir); err == nil && uid == owner(dir) {
@@ -60,11 +61,13 @@ func mayHaveToken(uid int, file fs.FileInfo) bool {
 	if named == id || named == u.Username || u.Username == packageUser {
 		return true
 	}
-	groups, _ := u.GroupIds() // after an error: none
-	return file != nil && file.Mode()&0o040 != 0 && slices.Contains(groups, strconv.Itoa(group(file)))
+	groups, _ := u.GroupIds() // empty after an error
+	groupReadable := file != nil && file.Mode()&0o040 != 0
+	return groupReadable && slices.Contains(groups, strconv.Itoa(group(file)))
 }
 
-// untrustedError means that the user uid listens at the agent's address.
+// untrustedError reports that the agent's address is served by uid, a user who is not
+// trusted with the token.
 type untrustedError struct{ uid int }
 
 func (e *untrustedError) user() string {

@@ -15,9 +15,9 @@ import (
 	"syscall"
 )
 
-// dialWithOwner connects to addr, and returns the user who owns the other end of a connection
-// on loopback, or unknownUID. It asks about the connection itself, which stays with its
-// owner whoever takes the port later.
+// dialWithOwner connects to addr. For a loopback connection it also returns the uid
+// that owns the other end, and otherwise unknownUID. It looks up the connection itself
+// instead of the port, because another user may take over the port later.
 func dialWithOwner(ctx context.Context, dial dialFunc, addr string) (net.Conn, int, error) {
 	expected, _ := netip.ParseAddrPort(strings.Replace(addr, "localhost:", "127.0.0.1:", 1))
 	before, _ := findSocket(expected, netip.AddrPort{})
@@ -30,17 +30,17 @@ func dialWithOwner(ctx context.Context, dial dialFunc, addr string) (net.Conn, i
 	if _, ok := findSocket(local.AddrPort(), remote.AddrPort()); !ok {
 		return c, unknownUID, nil // not on loopback, or WithDialer has a network of its own
 	}
-	// In this order: a connection that still waits to be accepted afterwards is in the queue
-	// of that listener.
+	// The order matters: a connection that is still not accepted after the listener was
+	// looked up must be in the queue of that listener.
 	listener, listens := findSocket(remote.AddrPort(), netip.AddrPort{})
 	serverEnd, ok := findSocket(remote.AddrPort(), local.AddrPort())
 	switch {
 	case !ok:
-		return c, unknownUID, nil // a rule of the firewall forwards the port
+		return c, unknownUID, nil // a firewall rule forwards the port
 	case serverEnd.inode == 0 && !listens:
 		c.Close()
 		return nil, unknownUID, io.EOF
-	case serverEnd.inode == 0: // no process has it, and its uid may read as 0
+	case serverEnd.inode == 0: // not accepted yet, so its uid may read as 0
 		return c, listener.uid, nil
 	case listens && listener == before && listener.uid == 0: // a proxy that root has started, with workers of another user
 		return c, 0, nil
@@ -48,16 +48,16 @@ func dialWithOwner(ctx context.Context, dial dialFunc, addr string) (net.Conn, i
 	return c, serverEnd.uid, nil
 }
 
-// A tcpSocket is what the kernel tells of a TCP socket.
+// A tcpSocket is the kernel's record of a TCP socket.
 type tcpSocket struct {
 	uid   int
 	inode uint32
 }
 
-// findSocket returns the socket at local, on loopback, that is connected to remote, or else
-// the one that listens at local. See sock_diag(7), and struct inet_diag_req_v2 and struct
-// inet_diag_msg in it. Unlike /proc/net/tcp it misses none while others open and close, and
-// takes microseconds however many there are.
+// findSocket returns the loopback socket at local that is connected to remote, or else
+// the one that listens at local. It uses netlink; see sock_diag(7). Unlike reading
+// /proc/net/tcp, this misses no socket while others open and close, and takes
+// microseconds however many there are.
 func findSocket(local, remote netip.AddrPort) (tcpSocket, bool) {
 	const (
 		sockDiagByFamily = 20
@@ -73,6 +73,7 @@ func findSocket(local, remote netip.AddrPort) (tcpSocket, bool) {
 	}
 	defer syscall.Close(fd)
 
+	// The offsets are those of struct nlmsghdr, followed by struct inet_diag_req_v2.
 	native := binary.NativeEndian
 	msg := make([]byte, header+56)
 	native.PutUint32(msg, uint32(len(msg)))
@@ -93,6 +94,8 @@ func findSocket(local, remote netip.AddrPort) (tcpSocket, bool) {
 	if _, err := syscall.Write(fd, msg); err != nil {
 		return tcpSocket{}, false
 	}
+	// The reply is a struct inet_diag_msg of 72 bytes, which ends with the uid and the
+	// inode.
 	msg = make([]byte, 512)
 	n, _, err := syscall.Recvfrom(fd, msg, syscall.MSG_DONTWAIT) // the kernel has answered during the write
 	if err != nil || n < header+72 || native.Uint16(msg[4:]) != sockDiagByFamily {
@@ -101,8 +104,9 @@ func findSocket(local, remote netip.AddrPort) (tcpSocket, bool) {
 	return tcpSocket{uid: int(native.Uint32(msg[header+64:])), inode: native.Uint32(msg[header+68:])}, true
 }
 
-// isOutsideContainer reports whether uid is a user outside this process's container, such as that of a
-// sidecar. Its number means nothing in here.
+// isOutsideContainer reports whether uid belongs to a user outside this process's
+// container, such as the user of a sidecar. Such a uid has no meaning inside the
+// container.
 func isOutsideContainer(uid int) bool {
 	const (
 		unmapped = 65534               // stands for every user outside a user namespace
@@ -123,7 +127,8 @@ func isOutsideContainer(uid int) bool {
 		if !slices.Contains(strings.Fields(ids), strconv.Itoa(uid)) {
 			return false
 		}
-		// Containers may share their processes. Those of another have a cgroup above our root.
+		// Containers may share a PID namespace. A process of another container has a
+		// cgroup path outside our root.
 		cgroup, _ := os.ReadFile(dir + "/cgroup")
 		return !bytes.Contains(cgroup, []byte(":/.."))
 	})

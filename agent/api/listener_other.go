@@ -7,7 +7,7 @@ import (
 	"net"
 )
 
-// dialWithOwner connects to addr. This system does not tell who owns the other end.
+// dialWithOwner connects to addr. This system does not report the owner of the other end.
 func dialWithOwner(ctx context.Context, dial dialFunc, addr string) (net.Conn, int, error) {
 	c, err := dial(ctx, "tcp", addr)
 	return c, unknownUID, err

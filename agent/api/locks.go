@@ -16,23 +16,25 @@ type LockRequest struct {
 	Command string `json:"command,omitempty"` // shown as the holder, its first 64 bytes; default: the product in User-Agent
 	PID     int    `json:"pid,omitempty"`     // shown as the holder; default: the agent's
 
-	// AtLeastMS keeps the lock held for at least this time after its grant, even if it is
-	// released earlier or its holder dies: at most 604800000, a week; default 0. Redis has
-	// stored it before the client is told that it has the lock. It has no effect if the
-	// client is gone before it gets the answer. A client that may die between the answer
-	// and the start of its work should send it with …/renew when the work starts.
+	// AtLeastMS keeps the lock held for at least this time after its grant, even if it
+	// is released earlier or its holder dies: at most 604800000, a week; default 0. It
+	// is stored in Redis before the client learns that it has the lock. It has no
+	// effect if the client is gone before it gets the answer. A client that may die
+	// between the answer and the start of its work should send it with …/renew when the
+	// work starts.
 	AtLeastMS *int64 `json:"at_least_ms,omitempty"`
 
-	// Slots makes the lock a semaphore: at most so many clients hold it at a time, 1 or more.
-	// All must ask for the same number. Not with at_least_ms.
+	// Slots makes the lock a semaphore: at most this many clients hold it at a time, 1
+	// or more. All must ask for the same number. It cannot be combined with
+	// at_least_ms.
 	Slots *int `json:"slots,omitempty"`
-	// Shared lets any number of clients hold the lock together, but none beside an exclusive
-	// holder. Not with slots or at_least_ms.
+	// Shared lets any number of clients hold the lock together, but none beside an
+	// exclusive holder. It cannot be combined with slots or at_least_ms.
 	Shared bool `json:"shared,omitempty"`
 
-	// Resumable lets the same user renew or release the lease at the next agent, after this one
-	// has stopped or was killed. The fence stays. A hold then ends with a line detached instead
-	// of lost, and continues as a lease.
+	// Resumable lets the same user renew or release the lease after the agent has
+	// restarted, whether it was stopped or killed. The fence stays the same. A hold
+	// then ends with the event detached instead of lost, and continues as a lease.
 	Resumable bool `json:"resumable,omitempty"`
 
 	// Process is PID in the agent's PID namespace, if the request came over the unix
@@ -47,22 +49,22 @@ type LockRequest struct {
 // The lease is valid for ElapsedMS plus ExpiresInMS from the time just before the client
 // sent the request, by the client's own clock. Until then the lock does not expire, however
 // long the wait or the answer took. It may still be released by force, or lost by Redis: the next
-// renewal tells that, and a resource that checks Fence is safe meanwhile.
+// renewal reports that, and a resource that checks Fence is safe meanwhile.
 type Lease struct {
 	Schema      string `json:"schema"`
 	Name        string `json:"name"`
 	Lease       string `json:"lease"` // a secret, needed to renew and to release
-	Fence       uint64 `json:"fence"` // rises with every grant of the lock
+	Fence       uint64 `json:"fence"` // the fencing token: it rises with every grant of the lock
 	TTLMS       int64  `json:"ttl_ms"`
-	ExpiresInMS int64  `json:"expires_in_ms"`       // from when the agent wrote this
-	ElapsedMS   int64  `json:"elapsed_ms"`          // from when the agent received the request to when it wrote this
-	Resumable   bool   `json:"resumable,omitempty"` // the next agent accepts the lease too
+	ExpiresInMS int64  `json:"expires_in_ms"`       // the remaining validity, counted from when the agent wrote this answer
+	ElapsedMS   int64  `json:"elapsed_ms"`          // the time between the agent's receipt of the request and this answer
+	Resumable   bool   `json:"resumable,omitempty"` // the lease stays valid across a restart of the agent
 
 	// Deadline is when the lease ends, by this process's monotonic clock. The Client sets
 	// it.
 	Deadline time.Time `json:"-"`
-	// AtLeast is LockOptions.AtLeast of a resumable lease. The Client sets it, and repeats it
-	// with each request, because the next agent does not know it.
+	// AtLeast is LockOptions.AtLeast of a resumable lease. The Client sets it, and
+	// repeats it with each request, because a restarted agent does not know it.
 	AtLeast time.Duration `json:"-"`
 }
 
@@ -87,9 +89,10 @@ func (l Lease) withAtLeast(d time.Duration) Lease {
 type LeaseRequest struct {
 	Lease string `json:"lease"`
 
-	// AtLeastMS replaces that of the LockRequest. When …/renew succeeds, Redis has stored it.
-	// A release with 0 frees the lock at once. Default: unchanged, but an agent that has resumed
-	// the lease knows none: repeat it in the release.
+	// AtLeastMS replaces the at_least_ms of the LockRequest. When …/renew succeeds,
+	// Redis has stored it. A release with 0 frees the lock at once. Default: unchanged,
+	// but an agent that has resumed the lease does not know the value, so repeat it in
+	// the release.
 	AtLeastMS *int64 `json:"at_least_ms,omitempty"`
 
 	// Wait delays …/renew until a third of the time to live has passed since the last renewal, or
@@ -100,8 +103,8 @@ type LeaseRequest struct {
 // Released answers DELETE /v1/locks/{name} and POST …/release.
 type Released struct {
 	Name   string      `json:"name"`
-	Fence  uint64      `json:"fence"`  // of the hold that ended
-	Holder *LockHolder `json:"holder"` // the one that lost the lock by ?force=true, else null
+	Fence  uint64      `json:"fence"`  // the fence of the hold that ended
+	Holder *LockHolder `json:"holder"` // the holder that lost the lock by ?force=true, else null
 }
 
 // HoldEventType says what happened to a lock, or to the wait for it.
@@ -109,34 +112,36 @@ type HoldEventType string
 
 // The types of a HoldEvent.
 const (
-	HoldWaiting  HoldEventType = "waiting"  // Position, Holder; with Reason while the lock cannot come, then maybe without Position
+	HoldWaiting  HoldEventType = "waiting"  // Position, Holder; with Reason while the lock is unavailable, then maybe without Position
 	HoldAcquired HoldEventType = "acquired" // Fence, Lease, TTLMS, ExpiresInMS
 	HoldHeld     HoldEventType = "held"     // ExpiresInMS; the lock was renewed, before half of the last ExpiresInMS is over. With Reason the renewal has failed, and the deadline stays
 	HoldLost     HoldEventType = "lost"     // Reason; the last event. Another client may have the lock already, or gets it when the connection ends
 	HoldReleased HoldEventType = "released" // by DELETE with the lease; the last event
-	HoldDetached HoldEventType = "detached" // ExpiresInMS; the last event of a resumable hold when the agent stops: renew the lease at the next agent
+	HoldDetached HoldEventType = "detached" // ExpiresInMS; the last event of a resumable hold when the agent stops: renew the lease after its restart
 	HoldFailed   HoldEventType = "failed"   // Problem; the last event: the lock was not acquired
 )
 
 // HoldEvent is one line of POST /v1/locks/{name}/hold.
 type HoldEvent struct {
 	Type        HoldEventType `json:"type"`
-	Position    int           `json:"position,omitempty"` // in the queue, from 1
+	Position    int           `json:"position,omitempty"` // the position in the queue, from 1
 	Holder      *LockHolder   `json:"holder,omitempty"`
 	Fence       uint64        `json:"fence,omitempty"`
-	Lease       string        `json:"lease,omitempty"` // for DELETE; closing the connection releases the lock too
+	Lease       string        `json:"lease,omitempty"` // the secret for DELETE; closing the connection releases the lock too
 	TTLMS       int64         `json:"ttl_ms,omitempty"`
-	ExpiresInMS int64         `json:"expires_in_ms,omitempty"` // from when the agent wrote this
-	ElapsedMS   int64         `json:"elapsed_ms"`              // from when the agent received the request to when it wrote this
-	Reason      string        `json:"reason,omitempty"`        // lost: why; waiting: why the lock cannot come; held: why it was not renewed
+	ExpiresInMS int64         `json:"expires_in_ms,omitempty"` // the remaining validity, counted from when the agent wrote this event
+	ElapsedMS   int64         `json:"elapsed_ms"`              // the time between the agent's receipt of the request and this event
+	Reason      string        `json:"reason,omitempty"`        // lost: why; waiting: why the lock is unavailable; held: why it was not renewed
 	Problem     *Problem      `json:"problem,omitempty"`
 
-	// Resumable says with acquired that the next agent accepts the lease too.
+	// Resumable is set in an acquired event if the lease stays valid across a restart
+	// of the agent.
 	Resumable bool `json:"resumable,omitempty"`
-	// Client is the client's end of a resumable hold's connection, as the agent sees it: "unix",
-	// an address on loopback, or else nothing. If that is the client's own, a broken connection
-	// means that the agent has died, and the deadline still applies. Otherwise something
-	// between them may have closed it, and then the agent has released the lock.
+	// Client is the client's end of a resumable hold's connection, as the agent sees
+	// it: "unix", a loopback address, or empty. If it matches the client's own end, a
+	// broken connection means that the agent has died, and the deadline still applies.
+	// Otherwise a proxy may have closed the connection, and then the agent has released
+	// the lock.
 	Client string `json:"client,omitempty"`
 
 	// Deadline is until when the lock is held, by this process's monotonic clock, unless a
@@ -165,8 +170,9 @@ type LockOptions struct {
 	Slots int
 	// Shared lets any number of clients hold the lock together, but none beside an exclusive holder.
 	Shared bool
-	// Resumable lets the lock outlive a restart of the agent: the next agent accepts the lease from
-	// the same user. An agent of v0.3.0 grants an ordinary lock instead. See Hold.
+	// Resumable lets the lock outlive a restart of the agent, which then accepts the
+	// lease from the same user. A v0.3.0 agent grants an ordinary lock instead. See
+	// Hold.
 	Resumable bool
 }
 
@@ -241,9 +247,9 @@ func (c *Client) Release(ctx context.Context, l Lease) error {
 	return err
 }
 
-// ForceRelease releases the lock called name whoever holds it, notifies the holder, and
-// wakes the next waiter. If nobody holds the lock, the error is a *Problem of kind
-// KindNoLock.
+// ForceRelease releases the lock called name regardless of its holder, notifies the
+// holder, and wakes the next waiter. If the lock is not held, the error is a *Problem
+// of kind KindNoLock.
 func (c *Client) ForceRelease(ctx context.Context, name string) (Released, error) {
 	return ask[Released](ctx, c, http.MethodDelete, lockPath(name), url.Values{"force": {"true"}}, nil, 0)
 }

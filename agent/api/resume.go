@@ -13,15 +13,16 @@ import (
 // ClientUnix is HoldEvent.Client for a connection to the unix socket.
 const ClientUnix = "unix"
 
-// ReasonNoAgent is the Reason of a HoldHeld while a resumable hold waits for the next agent.
+// ReasonNoAgent is the Reason of a HoldHeld while a resumable hold waits for the agent
+// to restart.
 const ReasonNoAgent = "the agent has ended, and is not back"
 
-// maxResumePause is the longest pause between two attempts to reach the next agent.
+// maxResumePause is the longest pause between two attempts to reach a restarting agent.
 const maxResumePause = 250 * time.Millisecond
 
-// isDirectConn reports whether the agent that has sent acquired is at the other end of conn itself.
-// Only then does a broken connection prove that the agent has died. When a proxy between them
-// dies, the agent releases the lock.
+// isDirectConn reports whether conn leads straight to the agent that sent acquired,
+// without a proxy. Only then does a broken connection prove that the agent has died.
+// When a proxy dies instead, the agent releases the lock.
 func isDirectConn(conn net.Conn, acquired HoldEvent) bool {
 	if conn == nil {
 		return false
@@ -32,8 +33,8 @@ func isDirectConn(conn net.Conn, acquired HoldEvent) bool {
 	return acquired.Client == conn.LocalAddr().String()
 }
 
-// resume continues a hold whose agent has ended: it renews l through the next agents, and yields
-// the events of Hold, until the lock is lost or the caller stops.
+// resume continues a hold whose agent has stopped: it renews l through the restarted
+// agent, and yields the events of Hold, until the lock is lost or the caller stops.
 func (c *Client) resume(ctx context.Context, l Lease, yield func(HoldEvent, error) bool) {
 	ttl := time.Duration(l.TTLMS) * time.Millisecond
 	backoff := retry.Backoff{First: 10 * time.Millisecond, Max: min(maxResumePause, ttl/10)}
@@ -90,7 +91,8 @@ func leaseEnded(err error) bool {
 	return ok && (p.Kind() == KindLockLost || p.Kind() == KindNoLease)
 }
 
-// renewalFailure returns why a renewal has failed, in words that stay the same during a restart.
+// renewalFailure returns why a renewal has failed. All errors of a restarting agent map
+// to ReasonNoAgent, so that a restart yields only one event.
 func renewalFailure(err error) string {
 	if p, ok := errors.AsType[*Problem](err); ok && p.Kind() != KindStopping {
 		return p.Detail
@@ -102,7 +104,8 @@ func heldUntil(deadline time.Time, reason string) HoldEvent {
 	return HoldEvent{Type: HoldHeld, ExpiresInMS: max(time.Until(deadline), 0).Milliseconds(), Reason: reason, Deadline: deadline}
 }
 
-// expiryReason returns why a hold is lost at its deadline. failure is that of its last renewal, if any.
+// expiryReason returns why a hold is lost at its deadline. failure is the reason why
+// its last renewal failed, or "".
 func expiryReason(failure string) string {
 	if failure == "" {
 		return errNotConfirmed.Error()

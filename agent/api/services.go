@@ -27,7 +27,7 @@ type ServiceGroup struct {
 	Name      string            `json:"name"`
 	Index     uint64            `json:"index"`    // rises when this service changes
 	Eligible  int               `json:"eligible"` // number of instances in rotation
-	Tags      []string          `json:"tags"`     // of all instances together, sorted
+	Tags      []string          `json:"tags"`     // the tags of all instances together, sorted
 	Instances []ServiceInstance `json:"instances"`
 
 	// Since is not 0 if Instances has only the changes since that index: Nodes are the
@@ -38,7 +38,8 @@ type ServiceGroup struct {
 	Nodes []string `json:"nodes,omitempty"`
 }
 
-// applyTo applies g, which has the changes since old, to old and returns the whole group.
+// applyTo applies g, which contains the changes since old, to old and returns the whole
+// group.
 func (g ServiceGroup) applyTo(old ServiceGroup) ServiceGroup {
 	all := slices.Clone(old.Instances) // callers may still use old
 	byNode := func(i ServiceInstance, node string) int { return strings.Compare(i.Node, node) }
@@ -68,14 +69,14 @@ type ServiceInstance struct {
 	Health   ServiceHealth     `json:"health"`   // passing, warning, critical, or "" if unchecked
 	Draining bool              `json:"draining"` // the instance or its whole host
 	Meta     map[string]string `json:"meta"`
-	State    State             `json:"state"`    // of the member: alive, suspect, failed
+	State    State             `json:"state"`    // the state of its member: alive, suspect, failed
 	Eligible bool              `json:"eligible"` // it is in rotation
 	NodeTags map[string]string `json:"node_tags"`
 	RTTMS    *float64          `json:"rtt_ms"`
 	Self     bool              `json:"self"`           // it runs on the host of the agent that answers
-	Load     *float64          `json:"load,omitempty"` // as reported within the last 30 s: 0 is idle, 1 is fully loaded
+	Load     *float64          `json:"load,omitempty"` // the load reported within the last 30 s: 0 is idle, 1 is fully loaded
 
-	DrainReason string `json:"drain_reason"` // for people
+	DrainReason string `json:"drain_reason"` // the human-readable reason for the drain
 
 	// Shards is set if the owner of a shard announces this instance: the number of shards in
 	// its election, or 1 for a leader. Meta says which "shard" it is.
@@ -95,7 +96,8 @@ const (
 	HealthCritical ServiceHealth = "critical" // out of rotation
 )
 
-// LocalService is what only the agent on a service's own host knows about it.
+// LocalService contains the details of a service that only the agent on its own host
+// knows.
 type LocalService struct {
 	Origin Origin        `json:"origin"`
 	Check  *CheckStatus  `json:"check"` // the worst of Checks; null if unchecked
@@ -168,8 +170,8 @@ type ServiceCheck struct {
 
 	// Header is sent by an HTTP or gRPC check. Its values are never announced or shown.
 	Header           *http.Header `json:"header,omitempty"`            // a pointer, so that a ServiceCheck is comparable
-	Method           string       `json:"method,omitempty"`            // of an HTTP check; default GET
-	DisableRedirects bool         `json:"disable_redirects,omitempty"` // default: follow those on the same host and port
+	Method           string       `json:"method,omitempty"`            // the HTTP method; default GET
+	DisableRedirects bool         `json:"disable_redirects,omitempty"` // default: follow redirects to the same host and port
 	GRPCUseTLS       bool         `json:"grpc_use_tls,omitempty"`      // connect to GRPC with TLS
 	TLSSkipVerify    bool         `json:"tls_skip_verify,omitempty"`   // accept any certificate
 	TLSServerName    string       `json:"tls_server_name,omitempty"`   // the name in the certificate; default: the target's host
@@ -180,7 +182,7 @@ type ServiceCheck struct {
 // check reports its health. An empty body means passing.
 type PassRequest struct {
 	Health ServiceHealth `json:"health,omitempty"` // passing, warning or critical; default passing
-	Output string        `json:"output,omitempty"` // one line, for people
+	Output string        `json:"output,omitempty"` // one human-readable line
 }
 
 // ServicesQuery selects services. The zero value selects all and does not wait.
@@ -264,7 +266,7 @@ type Outcomes struct {
 // InstanceOutcomes counts the requests to one instance since the last report.
 type InstanceOutcomes struct {
 	Node     string `json:"node"`
-	ID       string `json:"id"`       // of the instance; default: all on the host
+	ID       string `json:"id"`       // the id of the instance; default: all instances on the host
 	Requests int    `json:"requests"` // including failed ones
 	Failed   int    `json:"failed"`
 }

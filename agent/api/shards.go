@@ -14,7 +14,7 @@ const (
 	KindNoOwner    Kind = "no-owner"         // 503: the shard of the key has no owner in rotation
 )
 
-// ChangedShards says that a member has got or given up shards, or a leadership.
+// ChangedShards says that a member has gained or given up shards, or a leadership.
 const ChangedShards Changed = "shards"
 
 // PolicyOwner picks the instance that owns the shard of the key; see ShardOf.
@@ -29,16 +29,17 @@ type Shards struct {
 	Incomplete string `json:"incomplete,omitempty"`
 }
 
-// ShardSet says who owns the shards of one election, as their owners announce it. It answers
-// GET /v1/shards/{name}. A leader owns the one shard 0; with slots one of the holders is shown.
+// ShardSet lists the owners of the shards of one election, as they announce it. It
+// answers GET /v1/shards/{name}. A leader owns the one shard 0; with slots one of the
+// holders is shown.
 type ShardSet struct {
 	Name    string      `json:"name"`
-	Service string      `json:"service"` // what the owners announce, or ""
-	Shards  []Shard     `json:"shards"`  // all, in order
-	Hosts   []ShardHost `json:"hosts"`   // all with a candidate, sorted by name
+	Service string      `json:"service"` // the service that the owners announce, or ""
+	Shards  []Shard     `json:"shards"`  // all shards, in order
+	Hosts   []ShardHost `json:"hosts"`   // all hosts with a candidate, sorted by name
 	Unowned []int       `json:"unowned"` // the shards without an owner on a live member
-	// Conflicts are the hosts with candidates for another number of shards. What these own is
-	// not in Shards.
+	// Conflicts lists the hosts whose candidates want another number of shards. Their
+	// shards are not in Shards.
 	Conflicts []ShardConflict `json:"conflicts"`
 	// Plain says that no agent announces the election, so it was read from Redis. Its hosts need
 	// not be members, and a drain does not move its leader.
@@ -58,10 +59,10 @@ type ShardHost struct {
 	Node     string `json:"node"`
 	State    State  `json:"state"`
 	Draining bool   `json:"draining"`
-	Owned    int    `json:"owned"` // how many shards
+	Owned    int    `json:"owned"` // the number of shards that it owns
 	// Ineligible says why a candidate of the host works only if no better one waits.
 	Ineligible Ineligibility `json:"ineligible,omitempty"`
-	Reason     string        `json:"reason,omitempty"` // of Ineligible, for people
+	Reason     string        `json:"reason,omitempty"` // a human-readable explanation of Ineligible
 }
 
 // ShardConflict is a host with a candidate that disagrees about the number of shards.

@@ -27,9 +27,9 @@ const linuxSocketDir = "/run/peer"
 const userDirName = "peer-uid%d"
 
 // SocketDirs returns the default directories for the unix socket of this host's agent,
-// peer.sock: first that of the system, then those of the user, for an agent that may not
-// write to the first. It leaves out those that another user controls. There are none on
-// Windows, where a socket does not report the user of its peer.
+// peer.sock: first the system's directory, then the user's, for an agent that may not
+// write to the first. It omits directories that another user controls. There are none
+// on Windows, where a socket does not report the user of its peer.
 func SocketDirs() []string {
 	system := "/var/run/peer"
 	switch runtime.GOOS {
@@ -43,8 +43,8 @@ func SocketDirs() []string {
 	})...)
 }
 
-// userDirs returns the directories for the socket of this user's agent. Those after the first
-// are the same under su, sudo and cron as in a login session.
+// userDirs returns the directories for the socket of this user's agent. All but the
+// first are the same under su, sudo and cron as in a login session.
 func userDirs() (dirs []string) {
 	add := func(parent, name string) {
 		if dir := filepath.Join(parent, name); filepath.IsAbs(parent) && dir != linuxSocketDir && !slices.Contains(dirs, dir) {
@@ -68,14 +68,16 @@ func userDirs() (dirs []string) {
 
 var errForeignDir = errors.New("another user controls the socket's directory, and could pose as the agent")
 
-// checkSocketDir returns an error if dir is a user's default directory that is missing, or in which
-// another user could have put a socket. Other directories are the choice of whoever names them.
+// checkSocketDir returns an error if dir is a user's default socket directory and is
+// missing, or if another user could have put a socket into it. Other directories were
+// chosen explicitly, and are not checked.
 func checkSocketDir(dir string) error {
 	var wantUID int
 	_, err := fmt.Sscanf(filepath.Base(dir), userDirName, &wantUID)
 	shared := err == nil && filepath.Base(dir) == fmt.Sprintf(userDirName, wantUID)
 	if !shared {
-		if wantUID = os.Geteuid(); !slices.Contains(userDirs(), dir) {
+		wantUID = os.Geteuid()
+		if !slices.Contains(userDirs(), dir) {
 			return nil
 		}
 	}
@@ -86,7 +88,9 @@ func checkSocketDir(dir string) error {
 	if parent, err := os.Stat(filepath.Dir(dir)); err == nil && wantUID == 0 && !shared {
 		wantUID = owner(parent) // sudo has kept the environment of its caller
 	}
-	if !fi.IsDir() || fi.Mode()&0o022 != 0 || owner(fi) != wantUID && owner(fi) != 0 {
+	writableByOthers := fi.Mode()&0o022 != 0
+	foreignOwner := owner(fi) != wantUID && owner(fi) != 0
+	if !fi.IsDir() || writableByOthers || foreignOwner {
 		return errForeignDir
 	}
 	return nil
@@ -95,8 +99,8 @@ func checkSocketDir(dir string) error {
 // dialFunc has the type of net.Dialer.DialContext.
 type dialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// dialSocket connects to the unix socket at path. While more clients connect than the system
-// queues for the agent, it tries again, for up to dialTimeout.
+// dialSocket connects to the unix socket at path. While the listener's backlog is full
+// (EAGAIN), it retries for up to dialTimeout.
 func dialSocket(ctx context.Context, dial dialFunc, path string) (net.Conn, error) {
 	if err := checkSocketDir(filepath.Dir(path)); err != nil {
 		return nil, &net.OpError{Op: "dial", Net: "unix", Err: err}
@@ -122,10 +126,10 @@ func dialLocal(dial dialFunc) dialFunc {
 	}
 }
 
-// retryAtSocket repeats a request that the agent has refused over TCP at the agent's unix
-// socket, where it knows the user. The Host header keeps the TCP address, so that another
-// agent at that socket refuses it. It returns nil if there is nothing to retry or the
-// retry fails.
+// retryAtSocket repeats a request that the agent has refused over TCP, this time at the
+// agent's unix socket, where the kernel identifies the user. The Host header keeps the
+// TCP address, so that a different agent at that socket refuses the request. It returns
+// nil if there is nothing to retry or the retry fails.
 func (c *Client) retryAtSocket(refused *http.Response) *http.Response {
 	path := refused.Header.Get(SocketHeader)
 	req := refused.Request
@@ -138,11 +142,13 @@ func (c *Client) retryAtSocket(refused *http.Response) *http.Response {
 	default:
 		return nil
 	}
-	// An address without a port or with a path belongs to a proxy.
-	base, retry := c.addr.base, req.Clone(req.Context())
+	base := c.addr.base
+	retry := req.Clone(req.Context())
 	if c.addr.local { // the agent of another user, or of another environment
-		base.Host, retry.Host = DefaultAddr, DefaultAddr
+		base.Host = DefaultAddr
+		retry.Host = DefaultAddr
 	}
+	// An address without a port or with a path belongs to a proxy.
 	if !strings.HasPrefix(path, "/") || !isLoopback(base.Hostname()) || base.Port() == "" || base.Path != "" {
 		return nil
 	}
@@ -170,5 +176,6 @@ func (c *Client) retryAtSocket(refused *http.Response) *http.Response {
 
 func isLoopback(host string) bool {
 	ip, err := netip.ParseAddr(host)
-	return strings.EqualFold(host, "localhost") || err == nil && ip.IsLoopback()
+	loopbackIP := err == nil && ip.IsLoopback()
+	return loopbackIP || strings.EqualFold(host, "localhost")
 }

@@ -1,7 +1,7 @@
 package api
 
-// State is the state of a member, as an agent sees it. Later versions may have others;
-// show those as they are.
+// State is the state of a member, as an agent sees it. Later versions may add states;
+// clients should display unknown ones unchanged.
 type State string
 
 // The states of a member.
@@ -15,8 +15,8 @@ const (
 	StateUnseen State = "unseen"
 )
 
-// Cause says why a member is in its state, or is "". Later versions may have others; show
-// those as they are.
+// Cause says why a member is in its state, or is "". Later versions may add causes;
+// clients should display unknown ones unchanged.
 type Cause string
 
 // The causes of a member's state.

@@ -12,7 +12,7 @@ type Status struct {
 	Cluster   StatusCluster   `json:"cluster"`
 	Selector  StatusSelector  `json:"selector"`
 	Services  StatusServices  `json:"services"`
-	Elections StatusElections `json:"elections,omitzero"` // missing without any
+	Elections StatusElections `json:"elections,omitzero"` // omitted if there are no elections
 	Locks     StatusLocks     `json:"locks"`
 	Checks    []Check         `json:"checks"`
 	Events    StatusEvents    `json:"events"`
@@ -32,20 +32,20 @@ type StatusElections struct {
 	Stalled []StalledElection `json:"stalled,omitempty"` // sorted by name
 }
 
-// StalledElection is an election with a leader or shards that have been without an owner that works
-// for longer than a hand-over takes.
+// StalledElection is an election whose leader or shards have had no working owner for
+// longer than a handover takes.
 type StalledElection struct {
 	Name       string             `json:"name"`
-	Text       string             `json:"text"`   // for people
-	Shards     []int              `json:"shards"` // those that stand still; a leader is shard 0
-	ForMS      int64              `json:"for_ms"` // as far as this agent has seen it
+	Text       string             `json:"text"`   // a human-readable summary
+	Shards     []int              `json:"shards"` // the stalled shards; a leader is shard 0
+	ForMS      int64              `json:"for_ms"` // how long this agent has seen the stall
 	Candidates []StalledCandidate `json:"candidates"`
 }
 
 // StalledCandidate says why the candidate of a host does not do the work.
 type StalledCandidate struct {
 	Node   string `json:"node"`
-	Reason string `json:"reason"` // for people
+	Reason string `json:"reason"` // a human-readable explanation
 }
 
 // Mode says what kind of process an agent runs in.
@@ -57,7 +57,7 @@ const (
 	ModeDev   Mode = "dev"   // one of several agents in one process with an embedded Redis
 )
 
-// StatusNode is this agent.
+// StatusNode describes this agent.
 type StatusNode struct {
 	Name      string    `json:"name"`
 	Instance  string    `json:"instance"`
@@ -70,10 +70,10 @@ type StatusNode struct {
 	State     Phase     `json:"state"` // starting, alive, leaving, left
 
 	Draining        bool   `json:"draining"`          // an operator has taken this host out of rotation
-	DrainReason     string `json:"drain_reason"`      // for people
-	Trouble         Cause  `json:"trouble"`           // what is wrong with this peer, or ""
+	DrainReason     string `json:"drain_reason"`      // the human-readable reason for the drain
+	Trouble         Cause  `json:"trouble"`           // why this member considers itself unhealthy, or ""
 	DampedMS        int64  `json:"damped_ms"`         // how long it must be without trouble before it is back in rotation
-	LogLinesDropped uint64 `json:"log_lines_dropped"` // because the reader of the log was too slow
+	LogLinesDropped uint64 `json:"log_lines_dropped"` // log lines dropped because the reader of the log was too slow
 }
 
 // Phase is the phase of an agent's life.
@@ -100,19 +100,19 @@ type StatusCluster struct {
 	Encrypted         bool         `json:"encrypted"`
 	KeyFingerprint    string       `json:"key_fingerprint"`      // "" without a key; never the key
 	HeartbeatLimitMS  int64        `json:"heartbeat_limit_ms"`   // a healthy cluster has no older heartbeat; it decides nothing
-	HeartbeatMaxAgeMS int64        `json:"heartbeat_max_age_ms"` // of the alive members
+	HeartbeatMaxAgeMS int64        `json:"heartbeat_max_age_ms"` // the age of the oldest heartbeat among the alive members
 	Seeds             []StatusSeed `json:"seeds"`
 
-	// Unseen are the members that the agent remembers but has not seen since it started,
-	// without those that had left, sorted by name. In GET /v1/members they have
-	// StateUnseen.
+	// Unseen lists the members that the agent remembers but has not seen since it
+	// started, except members that had left, sorted by name. In GET /v1/members they
+	// have StateUnseen.
 	Unseen          []StatusUnseen `json:"unseen"`
 	Suspicions      uint64         `json:"suspicions"`                 // how often a member left rotation, as seen here
 	Flaps           uint64         `json:"flaps"`                      // how often a member came back into rotation
 	MessagesDropped uint64         `json:"messages_dropped,omitempty"` // gossip messages for which a queue of this agent had no room
 	Stalls          uint64         `json:"stalls"`                     // how often this process did not run for a second or more
 	StalledMS       int64          `json:"stalled_ms"`                 // total duration of the stalls
-	TableEntries    int            `json:"table_entries"`              // known instances, including those that left
+	TableEntries    int            `json:"table_entries"`              // known instances, including departed ones
 }
 
 // StatusUnseen is a member that the agent remembers but has not seen since it started.
@@ -144,14 +144,14 @@ type StatusServices struct {
 	Drained []string `json:"drained"` // services of which operators have drained every instance
 }
 
-// StatusLocks describes the shared Redis, and counts this agent's locks.
+// StatusLocks describes the Redis server, and counts this agent's locks.
 type StatusLocks struct {
 	Backend LockBackend `json:"backend"`
 	Held    int         `json:"held"`
 	Waiting int         `json:"waiting"`
 }
 
-// LockBackend is the shared Redis.
+// LockBackend describes the Redis server that stores the locks.
 type LockBackend struct {
 	Kind      BackendKind `json:"kind"`
 	Addr      string      `json:"addr"`     // host:port, never with credentials
@@ -188,12 +188,12 @@ const (
 	CheckFail CheckResult = "fail" // the agent is not ready
 )
 
-// StatusEvents has the numbers of the newest and the oldest event.
+// StatusEvents contains the sequence numbers of the newest and the oldest event.
 type StatusEvents struct {
 	Seq    uint64 `json:"seq"`
 	Oldest uint64 `json:"oldest"`
-	// Instance is that of the events. Unlike that of the node, it stays when the agent takes a
-	// new address. Earlier versions leave it out.
+	// Instance is the instance id in the events' ids. Unlike the node's, it stays the
+	// same when the agent gets a new address. Earlier versions leave it out.
 	Instance string `json:"instance,omitempty"`
 }
 
