@@ -50,7 +50,7 @@ func (a *Agent) startConsul(r resolved) error {
 		return err
 	}
 	a.consulAddr = l.Addr().String()
-	a.logger.Info("serve consul's API", "addr", a.consulAddr)
+	a.logger.Info("serving Consul's API", "addr", a.consulAddr)
 	return nil
 }
 

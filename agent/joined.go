@@ -17,7 +17,7 @@ import (
 // no more updates.
 func (n *membership) requireJoined() error {
 	if phase := n.phase.Load().(api.Phase); phase != api.PhaseAlive {
-		return api.KindNotJoined.Problem("this peer is "+string(phase), "ask another peer's agent")
+		return api.KindNotJoined.Problem(describePhase(phase), "ask another agent")
 	}
 	if n.joined.Load() {
 		return nil
@@ -27,6 +27,14 @@ func (n *membership) requireJoined() error {
 	}
 	n.joined.Store(true) // it does not become false again, even if all others fail
 	return nil
+}
+
+// describePhase returns a sentence about the agent's phase, for a client.
+func describePhase(phase api.Phase) string {
+	if phase == api.PhaseLeft {
+		return "this member has left"
+	}
+	return "this member is " + string(phase)
 }
 
 // aloneAfterElapsed reports whether the agent has run for longer than the alone_after
@@ -55,14 +63,14 @@ func checkJoined(v *cluster.View, cs cluster.Stats, aloneAllowed bool) api.Check
 	switch n := len(cs.Seeds); {
 	case cs.Joined:
 		c.Status = api.CheckPass
-		c.Text = fmt.Sprintf("%d peers known", len(v.Members))
+		c.Text = fmt.Sprintf("%d members known", len(v.Members))
 	case answered && !aloneAllowed:
-		c.Text = "a seed has answered; what it knows of the others is on its way"
+		c.Text = "a seed has answered; waiting for its list of members"
 	case v.Count(cluster.Alive) > 1 && !aloneAllowed:
 		c.Text = "other members are known; their services are on their way"
 	case n == 0 && len(missing) == 0:
 		c.Status = api.CheckPass
-		c.Text = "alone, and told of no seeds"
+		c.Text = "alone, with no seeds configured"
 	case aloneAllowed && misfit >= 0:
 		w := cs.Warnings[misfit]
 		c.Status = api.CheckWarn
@@ -72,9 +80,9 @@ func checkJoined(v *cluster.View, cs cluster.Stats, aloneAllowed bool) api.Check
 		c.Text = "alone: no other member was found within alone_after; the search goes on"
 	case n == 0 && misfit >= 0:
 		w := cs.Warnings[misfit]
-		c.Text = fmt.Sprintf("none of %d remembered peers accepts this one: %s: %s", len(missing), w.Text, w.Fix)
+		c.Text = fmt.Sprintf("none of %d remembered members accepts this one: %s: %s", len(missing), w.Text, w.Fix)
 	case n == 0:
-		c.Text = fmt.Sprintf("none of %d remembered peers has answered since this start: start one of them, or drop those that will not come back with `peer forget NAME`", len(missing))
+		c.Text = fmt.Sprintf("none of %d remembered members has answered since this start: start one of them, or drop those that will not come back with `peer forget NAME`", len(missing))
 	case len(failures) == 0:
 		c.Text = fmt.Sprintf("none of %d seeds has answered yet", n)
 	case n == 1:

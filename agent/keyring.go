@@ -40,7 +40,7 @@ func (n *membership) ChangeKeyring(ctx context.Context, q api.KeyringRequest) (a
 		return api.Keyring{}, api.KindBadRequest.Problem("op must be rotate, install, use or remove", "see /openapi.json for the shape")
 	}
 	if failed := r.Err(); err == nil && failed != nil {
-		n.logger.Warn("not every member changed its gossip keys", "key", r.Fingerprint, "err", failed)
+		n.logger.Warn("failed to change the gossip keys of some members; see `peer keyring list`", "key", r.Fingerprint, "err", failed)
 	}
 	return n.apiKeyring(r), keyProblem(err)
 }

@@ -110,7 +110,7 @@ func (l *lifecycle) Leave() error {
 			defer close(l.left)
 			time.Sleep(100 * time.Millisecond) // let the HTTP server send its answer first
 			if err := l.stop(context.Background()); err != nil {
-				l.logger.Warn("leave", "err", err)
+				l.logger.Warn("failed to leave the cluster gracefully; the agent has stopped anyway", "err", err)
 			}
 		}()
 	})

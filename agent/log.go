@@ -123,7 +123,7 @@ func (g *logging) SetLogLevel(l api.LogLevel) (api.LogLevel, error) {
 	level := hclog.LevelFromString(string(l.Level))
 	g.logLevels.setOverride(level, time.Duration(l.ForMS)*time.Millisecond)
 	l.Level = api.Level(level.String())
-	g.logger.Info("log level is changed", "level", l.Level, "for", time.Duration(l.ForMS)*time.Millisecond)
+	g.logger.Info("log level changed", "level", l.Level, "for", time.Duration(l.ForMS)*time.Millisecond)
 	return l, nil
 }
 

@@ -136,11 +136,11 @@ func (n *membership) checkGossip(cs cluster.Stats) api.Check {
 	switch phase := n.phase.Load().(api.Phase); {
 	case phase != api.PhaseAlive:
 		c.Status = api.CheckFail
-		c.Text = "this peer is " + string(phase)
+		c.Text = describePhase(phase)
 	case cs.CutOff:
-		c.Text = "no partner answers: this peer is cut off, or the last one"
+		c.Text = "no partner answers: this member is cut off, or the last one"
 	case cs.UDPBlocked:
-		c.Text = "degraded: peers answer by TCP but none by UDP"
+		c.Text = "degraded: members answer by TCP but none by UDP"
 	default:
 		c.Status = api.CheckPass
 		c.Text = "gossip is up at " + n.addr()

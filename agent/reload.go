@@ -80,7 +80,7 @@ func (r *reloader) Reload(ctx context.Context) (api.Reload, error) {
 	r.failed.Store(err != nil)
 	if err != nil {
 		for line := range strings.SplitSeq(err.Error(), "\n") {
-			r.logger.Error("the settings are not reloaded, nothing has changed", "err", line)
+			r.logger.Error("failed to reload the settings; keeping the old ones", "err", line)
 		}
 		return api.Reload{}, api.KindBadSettings.Problem(err.Error(), "correct the settings and reload again; nothing was changed")
 	}
@@ -99,7 +99,7 @@ func (r *reloader) Reload(ctx context.Context) (api.Reload, error) {
 // logWarnings logs the warnings about c.
 func (r *reloader) logWarnings(c Config) {
 	for _, w := range c.Warnings() {
-		r.logger.Warn("a setting may not be what was meant", "warning", w)
+		r.logger.Warn("a setting is valid but probably unintended", "warning", w)
 	}
 	var names []string
 	for _, s := range c.Services {

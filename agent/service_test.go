@@ -268,7 +268,7 @@ func TestUnusableRegistrations(t *testing.T) {
 	if m := clone.Members().Members[0]; len(m.Services) != 0 || m.Draining {
 		t.Errorf("the clone announces %+v", m)
 	}
-	if w := fmt.Sprint(clone.Status(t.Context()).Warnings); !strings.Contains(w, "belongs to the peer original, and this one is called clone") {
+	if w := fmt.Sprint(clone.Status(t.Context()).Warnings); !strings.Contains(w, "belongs to the member original, and this one is called clone") {
 		t.Errorf("the warnings are %s", w)
 	}
 	// One entry that makes no sense does not take the others along.

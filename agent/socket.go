@@ -59,7 +59,7 @@ func (e *endpoint) listenSocket() (net.Listener, string, error) {
 	if errs == nil {
 		return nil, "", nil // this system has no default directory
 	}
-	e.logger.Warn("no unix socket: operators need a token", "err", text.OneLine(errors.Join(errs...)), "fix", "choose a path with --socket")
+	e.logger.Warn("failed to open a unix socket; operators need a token", "err", text.OneLine(errors.Join(errs...)), "fix", "choose a path with --socket")
 	return nil, "", nil
 }
 
@@ -165,7 +165,7 @@ func (s *recreatingListener) recreate() {
 	l, err := s.listen()
 	if err != nil {
 		if s.lastErr == nil {
-			s.logger.Warn("somebody deleted the unix socket, and it cannot be created again", "socket", s.path, "err", err, "fix", "restart this agent")
+			s.logger.Warn("failed to recreate the deleted unix socket; retrying", "socket", s.path, "err", err, "fix", "restart this agent")
 		}
 		s.lastErr = err
 		return
@@ -174,7 +174,7 @@ func (s *recreatingListener) recreate() {
 	s.current.SetUnlinkOnClose(false) // the path now belongs to the new listener
 	s.current.Close()
 	s.current = l.(*net.UnixListener)
-	s.logger.Warn("somebody deleted the unix socket: created it again", "socket", s.path)
+	s.logger.Warn("the unix socket was deleted; recreated it", "socket", s.path)
 }
 
 func (s *recreatingListener) Close() error {

@@ -166,7 +166,7 @@ func (o *monitor) warnings(v *cluster.View, cs cluster.Stats) []api.Warning {
 	for _, m := range v.Members {
 		if m.Shadowed {
 			out = append(out, api.Warning{
-				Code: "conflict", Text: fmt.Sprintf("the peer at %s is out of rotation: an earlier live one is called %s too", m.Addr, m.Name),
+				Code: "conflict", Text: fmt.Sprintf("the member at %s is out of rotation: an earlier live one is called %s too", m.Addr, m.Name),
 				Fix: "give one of them another --name and restart it",
 			})
 		}
@@ -176,7 +176,7 @@ func (o *monitor) warnings(v *cluster.View, cs cluster.Stats) []api.Warning {
 	out = append(out, o.dns.warnings()...)
 	if o.cfg.Mode == api.ModeDev {
 		out = append(out, api.Warning{
-			Code: "dev", Text: "a development cluster: all peers and an embedded Redis in one process, all in memory",
+			Code: "dev", Text: "a development cluster: all members and an embedded Redis in one process, all in memory",
 			Fix: "run `peer agent` on each host, with --redis for the locks",
 		})
 	}
@@ -204,7 +204,7 @@ func nameCaseWarnings(v *cluster.View) (out []api.Warning) {
 		}
 		if other != m.Name {
 			out = append(out, api.Warning{
-				Code: "name_case", Text: fmt.Sprintf("the names of the live peers %s and %s differ only in case, which DNS ignores", other, m.Name),
+				Code: "name_case", Text: fmt.Sprintf("the names of the live members %s and %s differ only in case, which DNS ignores", other, m.Name),
 				Fix: "give one of them another --name and restart it",
 			})
 		}

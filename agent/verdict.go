@@ -95,11 +95,11 @@ func memberProblem(m cluster.Member, now time.Time) string {
 	case m.State == cluster.Failed:
 		return fmt.Sprintf("%s failed (%s) for %s", m.Name, why, since)
 	case m.State == cluster.Suspect && m.Self:
-		return fmt.Sprintf("this peer is out of rotation: %s, for %s", why, since)
+		return fmt.Sprintf("this member is out of rotation: %s, for %s", why, since)
 	case m.State == cluster.Suspect:
 		return fmt.Sprintf("%s suspect: %s, for %s", m.Name, why, since)
 	case m.Shadowed && m.Self:
-		return fmt.Sprintf("this peer is out of rotation: another %s started before it", m.Name)
+		return fmt.Sprintf("this member is out of rotation: another %s started before it", m.Name)
 	case m.Shadowed:
 		return fmt.Sprintf("another %s runs at %s", m.Name, m.Addr)
 	}

@@ -70,7 +70,7 @@ func TestVerdict(t *testing.T) {
 		// This peer's own trouble comes first.
 		{
 			[]cluster.Member{in("a", cluster.Failed, cluster.CauseCrashed), itself(in("b", cluster.Suspect, cluster.CauseLossy))},
-			nil, false, "0 of 2 peers alive; this peer is out of rotation: loses packets, for 12s; a failed (crashed) for 12s; no locks",
+			nil, false, "0 of 2 peers alive; this member is out of rotation: loses packets, for 12s; a failed (crashed) for 12s; no locks",
 		},
 	} {
 		v := &cluster.View{Members: tt.members}
@@ -130,12 +130,12 @@ func TestJoined(t *testing.T) {
 		status api.CheckResult
 		want   string
 	}{
-		{cluster.Stats{}, "pass", "alone, and told of no seeds"},
-		{cluster.Stats{Unseen: []cluster.Remembered{{Name: "b", Left: true}}}, "pass", "alone, and told of no seeds"},
-		{cluster.Stats{Unseen: remembered("b", "c")}, "fail", "none of 2 remembered peers has answered since this start: start one of them, or drop those that will not come back with `peer forget NAME`"},
-		{cluster.Stats{Unseen: remembered("b", "c"), Joined: true}, "pass", "1 peers known"},
-		{cluster.Stats{Seeds: seeds(refused), Joined: true}, "pass", "1 peers known"},
-		{cluster.Stats{Seeds: []cluster.SeedStat{{LastOK: noon}}}, "fail", "a seed has answered; what it knows of the others is on its way"},
+		{cluster.Stats{}, "pass", "alone, with no seeds configured"},
+		{cluster.Stats{Unseen: []cluster.Remembered{{Name: "b", Left: true}}}, "pass", "alone, with no seeds configured"},
+		{cluster.Stats{Unseen: remembered("b", "c")}, "fail", "none of 2 remembered members has answered since this start: start one of them, or drop those that will not come back with `peer forget NAME`"},
+		{cluster.Stats{Unseen: remembered("b", "c"), Joined: true}, "pass", "1 members known"},
+		{cluster.Stats{Seeds: seeds(refused), Joined: true}, "pass", "1 members known"},
+		{cluster.Stats{Seeds: []cluster.SeedStat{{LastOK: noon}}}, "fail", "a seed has answered; waiting for its list of members"},
 		{cluster.Stats{Seeds: seeds(nil, nil)}, "fail", "none of 2 seeds has answered yet"},
 		{cluster.Stats{Seeds: seeds(refused)}, "fail", "the only seed does not answer: join 10.0.0.2:7946: connection refused: no agent listens there"},
 		{cluster.Stats{Seeds: seeds(itself, itself)}, "fail", "none of 2 seeds answers: s1:7946: it leads back to this peer itself; s2:7946: it leads back to this peer itself"},
@@ -194,7 +194,7 @@ func TestNamesThatDifferInCaseOnly(t *testing.T) {
 		return out
 	}
 	if got := warned(in("Web", cluster.Alive, ""), in("web", cluster.Suspect, ""), in("db", cluster.Alive, "")); len(got) != 1 ||
-		got[0] != "the names of the live peers Web and web differ only in case, which DNS ignores" {
+		got[0] != "the names of the live members Web and web differ only in case, which DNS ignores" {
 		t.Errorf("of Web and web: %q", got)
 	}
 	if got := warned(in("Web", cluster.Alive, ""), in("web", cluster.Failed, ""), in("x", cluster.Alive, ""), in("x", cluster.Alive, "")); got != nil {

@@ -117,7 +117,7 @@ func Start(ctx context.Context, cfg Config) (*Group, error) {
 	cfg.Logger = cmp.Or(cfg.Logger, hclog.NewNullLogger())
 	g := &Group{cfg: cfg}
 	if err := g.start(ctx); err != nil {
-		return nil, fmt.Errorf("stand for the shards of %q: %w", cfg.Name, err)
+		return nil, fmt.Errorf("campaign for the shards of %q: %w", cfg.Name, err)
 	}
 	return g, nil
 }
@@ -182,7 +182,7 @@ func startCampaign(ctx context.Context, cfg Config, id string) (campaign *api.Ca
 
 func (g *Group) run(ctx context.Context, term elector.Term) elector.Result {
 	fence := term.Lock.Fence()
-	g.cfg.Logger.Debug("owns the shard", "shard", term.Shard, "fence", fence)
+	g.cfg.Logger.Debug("acquired the shard", "shard", term.Shard, "fence", fence)
 	err := g.cfg.Run(ctx, Shard{Index: term.Shard, Fence: fence, Lock: term.Lock})
 	switch lockErr := term.Lock.Err(); {
 	case lockErr != nil:

@@ -67,9 +67,9 @@ func describeChanges(before, after cluster.Member) (changed []api.Changed, text 
 	wasConflict := before.Cause == cluster.CauseConflict
 	isConflict := after.Cause == cluster.CauseConflict
 	if before.Shadowed != after.Shadowed || wasConflict != isConflict {
-		now := "the only live peer of its name"
+		now := "the only live member of its name"
 		if isConflict {
-			now = "one of several live peers of its name"
+			now = "one of several live members of its name"
 		}
 		add(api.ChangedConflict, now)
 	}
@@ -166,7 +166,7 @@ func serviceChanges(a, b []cluster.Service) (out []string) {
 	}
 	for _, s := range a {
 		if gone[s.Key()] != nil {
-			out = append(out, "service "+describe.Instance(s.Name, s.ID)+" is gone from it")
+			out = append(out, "service "+describe.Instance(s.Name, s.ID)+" was removed")
 		}
 	}
 	return out

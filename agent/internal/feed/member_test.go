@@ -31,7 +31,7 @@ func TestWhatChanged(t *testing.T) {
 		{func(m *cluster.Member) { m.Addr = netip.MustParseAddrPort("10.0.0.3:7946") }, "[addr] b changed: address 10.0.0.3:7946"},
 		{func(m *cluster.Member) { m.Version = "1.1.0" }, "[version] b changed: version 1.1.0"},
 		{func(m *cluster.Member) { m.Tags = map[string]string{"role": "web", "rack": "1"} }, "[tags] b changed: tag rack=1, tag role=web, no tag zone"},
-		{func(m *cluster.Member) { m.Services = nil }, "[services] b changed: service api is gone from it, service web is gone from it"},
+		{func(m *cluster.Member) { m.Services = nil }, "[services] b changed: service api was removed, service web was removed"},
 		{func(m *cluster.Member) {
 			m.Services = []cluster.Service{{Name: "api", Draining: true}, {Name: "db"}, {Name: "web", Health: "critical"}}
 		}, "[services] b changed: service api is draining, new service db, service web is critical"},
@@ -39,7 +39,7 @@ func TestWhatChanged(t *testing.T) {
 		{func(m *cluster.Member) {
 			m.Cause = cluster.CauseConflict
 			m.Shadowed = true
-		}, "[conflict] b changed: one of several live peers of its name"},
+		}, "[conflict] b changed: one of several live members of its name"},
 		{func(m *cluster.Member) { m.Cause = cluster.CauseUnreachable }, "[] "}, // of the same state
 		{func(m *cluster.Member) {
 			m.Version = "1.1.0"

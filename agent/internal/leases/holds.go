@@ -106,7 +106,7 @@ func (t *Table) hold(ctx context.Context, name string, q lockQuery, send func(ap
 		t.waitUntil(l, sentDeadline)
 	}
 	if unresponsive {
-		t.logger.Warn("a hold ends, because its client does not answer", "lock", name, "fence", l.Fence())
+		t.logger.Warn("the client of a lock does not answer; ending its hold", "lock", name, "fence", l.Fence())
 	}
 	clientMayWork := unresponsive || ctx.Err() == nil
 	if t.stopped.Err() != nil && clientMayWork && time.Now().Before(sentDeadline) {

@@ -163,7 +163,7 @@ func (t *Table) beginRequest(u access.User, waits bool) error {
 		return stoppingProblem()
 	case !t.holders.Has(u):
 		return api.KindTooManyLeases.Problem(fmt.Sprintf("%d locks are held through this agent already", t.holders.Taken()),
-			"release some, or use `peer lock` or the lockclient package with the Redis itself")
+			"release some, or use `peer lock` or the lockclient package with Redis directly")
 	case waits && !t.waiters.Take(u):
 		return api.KindTooManyLeases.Problem(fmt.Sprintf("%d clients wait for a lock through this agent already", t.waiters.Taken()),
 			"use wait_ms 0, which does not wait, or raise http.lock_waiters in the agent's settings")

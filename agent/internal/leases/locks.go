@@ -116,7 +116,7 @@ func (t *Table) ForceReleaseLock(ctx context.Context, name string) (api.Released
 	if info.Holder != nil {
 		out.Holder = lockinfo.Holder(*info.Holder)
 	}
-	t.logger.Warn("lock taken by force", "lock", name, "fence", info.Fence, "holder", info.Holder)
+	t.logger.Warn("lock released by force; its holder has lost it", "lock", name, "fence", info.Fence, "holder", info.Holder)
 	return out, nil
 }
 

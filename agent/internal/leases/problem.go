@@ -51,7 +51,7 @@ func lockError(name string, err error) error {
 // redisProblem returns a problem that says why Redis failed, with a fix.
 func redisProblem(err error) error {
 	detail := text.OneLine(err)
-	fix := "see `peer status` for the Redis that this agent uses"
+	fix := "see `peer status` for the Redis server that this agent uses"
 	var u *lockclient.UnavailableError
 	if errors.As(err, &u) {
 		detail = text.OneLine(fmt.Errorf("redis %s: %s: %w", u.Addr, u.Cause, u.Err))
@@ -102,5 +102,5 @@ func stoppingProblem() error {
 }
 
 func noRedisProblem() error {
-	return api.KindNoRedis.Problem("this agent was started without a Redis, so there are no locks", "start it with --redis redis://HOST:6379")
+	return api.KindNoRedis.Problem("this agent was started without Redis, so there are no locks", "start it with --redis redis://HOST:6379")
 }

@@ -141,7 +141,7 @@ func (a *announcer) announce() bool {
 		announcement.Services = append(announcement.Services, s)
 	}
 	if err := a.send(self, announcement, elected.Candidates); err != nil {
-		r.logger.Warn("announce this host", "err", err)
+		r.logger.Warn("failed to announce this host's services and tags; retrying at the next change", "err", err)
 	}
 	return a.cluster.Self().Index != self.Index
 }

@@ -16,7 +16,7 @@ import (
 // host is a snapshot of this host's tags, services, drains and candidates. A published
 // host is immutable: the registry changes a clone and swaps it in.
 type host struct {
-	tags       map[string]string // from the configuration
+	tags       map[string]string // the configured tags
 	services   []*entry          // sorted by key
 	overrides  overrides
 	failing    map[string]string // why a service is ejected for errors, by service key

@@ -37,8 +37,8 @@ import (
 type Config struct {
 	Node     string            // the name of this member
 	Alone    bool              // the whole cluster runs on this host, so loopback addresses are allowed
-	Tags     map[string]string // from the configuration
-	Services []Service         // from the configuration; already validated
+	Tags     map[string]string // the configured tags
+	Services []Service         // the configured services, already validated
 
 	DataDir string     // default: nothing is stored
 	FS      cluster.FS // default: the real disk
@@ -71,7 +71,7 @@ type Registry struct {
 // dirLockWait is how long an agent waits for another agent to release the data dir.
 const dirLockWait = 2 * time.Second
 
-var errDirLocked = errors.New("another agent has it")
+var errDirLocked = errors.New("another agent uses it")
 
 // Open locks the data dir, restores the stored state and starts the checks. If another
 // agent holds the lock, this one runs without a data dir: otherwise each would announce
@@ -101,7 +101,7 @@ func Open(cfg Config) *Registry {
 	r.checks = checks.Start(checks.Config{Dial: cfg.Dial, OnChange: func(string) { r.changed() }, Logger: cfg.Logger.Named("checks")})
 	h := newHost(cfg.Tags, cfg.Services)
 	if lost := strings.Join(r.restore(h), "; "); lost != "" {
-		r.logger.Warn("stored settings are lost", "cause", lost)
+		r.logger.Warn("failed to restore stored services, tags or drains; continuing without them", "cause", lost)
 		r.warnings = append(r.warnings, api.Warning{
 			Code: "services_damaged", Text: lost,
 			Fix: "repeat `peer services register`, `peer tags set` and `peer drain` where needed; this warning stays until the agent restarts after such a change",
@@ -117,11 +117,11 @@ func Open(cfg Config) *Registry {
 
 func (r *Registry) lockDataDir(dir string, logger hclog.Logger) bool {
 	if err := cluster.Disk().MkdirAll(dir); err != nil {
-		logger.Debug("create the data dir", "err", err) // a later write reports a broken data dir
+		logger.Debug("failed to create the data dir", "err", err) // a later write reports a broken data dir
 	}
 	c, err := lockDir(dir)
 	if err != nil {
-		logger.Warn("nothing is stored", "data_dir", dir, "err", err)
+		logger.Warn("failed to lock the data dir; services, tags and drains will not be stored", "data_dir", dir, "err", err)
 		r.warnings = append(r.warnings, api.Warning{
 			Code: "data_dir", Text: "another agent has the data dir " + dir + ": this one stores nothing",
 			Fix: "give every agent a data dir of its own, and restart this one",
@@ -178,7 +178,7 @@ func (r *Registry) restore(h *host) (warnings []string) {
 	if err != nil {
 		warnings = []string{fmt.Sprintf("%s: %s: services, tags and drains that were set while the agent ran are lost", path, text.OneLine(err))}
 		if aside, err := r.file.setAside(); err != nil {
-			r.logger.Warn("set unusable registrations aside", "err", err)
+			r.logger.Warn("failed to rename the unusable state file; retrying at the next write", "path", path, "err", err)
 		} else {
 			warnings = append(warnings, "it is kept as "+aside)
 		}
@@ -205,7 +205,7 @@ func (r *Registry) restore(h *host) (warnings []string) {
 			r.logger.Warn("other hosts cannot use the stored address of a service: "+change, "service", text.Clip(s.Name))
 		}
 		if err := h.restore(s, r.cfg.Alone); err != nil {
-			r.logger.Warn("a kept registration is dropped", "service", text.Clip(s.Name), "err", text.OneLine(err))
+			r.logger.Warn("failed to restore a stored registration; dropping it", "service", text.Clip(s.Name), "err", text.OneLine(err))
 			lost = append(lost, fmt.Sprintf("%q (%s)", text.Clip(s.Name), text.OneLine(err)))
 		}
 	}

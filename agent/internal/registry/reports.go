@@ -98,7 +98,7 @@ func (f *reportFile) store(r *Registry, force bool) time.Duration {
 	if err == nil {
 		f.stored = current
 	} else if !f.lastFailed {
-		r.logger.Warn("the reports of services with a ttl are not stored: a restart may lose them", "err", text.OneLine(err))
+		r.logger.Warn("failed to store the reports of ttl checks; a restart may lose them", "err", text.OneLine(err))
 	}
 	f.lastAttempt = time.Now()
 	f.lastFailed = err != nil

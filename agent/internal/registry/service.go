@@ -70,7 +70,7 @@ const (
 // FieldError is one error in a Service.
 type FieldError struct {
 	Check int    // the index in Checks, or -1 if it is about no check
-	Field string // as in peer.yaml, within the service or check: port, tags[1]; may be empty
+	Field string // the YAML path within the service or check, such as tags[1]; may be empty
 	Err   error
 }
 

@@ -212,7 +212,7 @@ func (f *stateFile) read() (st state, err error) {
 		return state{}, nil
 	}
 	if err == nil && !f.owns(st) {
-		err = fmt.Errorf("belongs to the peer %s, and this one is called %s (if it is the same host, set `name: %[1]s` and restart the agent)", text.Clip(st.Node), text.Clip(f.node))
+		err = fmt.Errorf("belongs to the member %s, and this one is called %s (if it is the same host, set `name: %[1]s` and restart the agent)", text.Clip(st.Node), text.Clip(f.node))
 	}
 	f.unusable = err != nil
 	if err != nil {
