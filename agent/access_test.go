@@ -52,7 +52,7 @@ func TestRegistrationsHaveOwners(t *testing.T) {
 		return string(out)
 	}
 	const alice, bob = 61001, 61002
-	if err := overTCP(t, a).Register(t.Context(), "open", api.Registration{Port: 1}); err != nil {
+	if err := tcpClient(t, a).Register(t.Context(), "open", api.Registration{Port: 1}); err != nil {
 		t.Fatal(err)
 	}
 	expect := func(what, got, want string) {
@@ -86,10 +86,10 @@ func TestRegistrationsHaveOwners(t *testing.T) {
 	expect("root adds one of alice's", as(0, "PUT", "web/3"), "200")
 	expect("alice takes it back", as(alice, "DELETE", "3"), "200")
 	expect("alice takes the other one back", as(alice, "DELETE", "2"), "200")
-	if err := overTCP(t, a).Register(t.Context(), "web", api.Registration{ID: "evil", Port: 1}); kindOf(err) != "403 not-allowed" {
+	if err := tcpClient(t, a).Register(t.Context(), "web", api.Registration{ID: "evil", Port: 1}); kindOf(err) != "403 not-allowed" {
 		t.Errorf("nobody in particular joins alice's: got %v", err)
 	}
-	if err := overTCP(t, a).Deregister(t.Context(), "web"); err == nil || !strings.Contains(err.Error(), "over TCP does not say which user") {
+	if err := tcpClient(t, a).Deregister(t.Context(), "web"); err == nil || !strings.Contains(err.Error(), "over TCP does not say which user") {
 		t.Errorf("nobody in particular deregisters: got %v", err)
 	}
 	expect("bob deregisters nobody's", as(bob, "DELETE", "open"), "200")
@@ -130,7 +130,7 @@ func TestUsersLeaveRoomForOperators(t *testing.T) {
 		fit   int // of 4 KB each
 	}{{false, 7}, {true, 60}} {
 		a := start(t, nil)
-		user := overTCP(t, a)
+		user := tcpClient(t, a)
 		r := api.Registration{Port: 1, Tags: tags, Local: tt.local}
 		n := 0
 		var err error
@@ -153,8 +153,8 @@ func TestUsersLeaveRoomForOperators(t *testing.T) {
 	}
 }
 
-// overTCP returns a client that the agent does not know.
-func overTCP(t *testing.T, a *agent.Agent) *api.Client {
+// tcpClient returns a client that the agent does not know.
+func tcpClient(t *testing.T, a *agent.Agent) *api.Client {
 	c, err := api.NewClient(a.HTTPAddr(), api.WithDialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if network == "unix" {
 			return nil, errors.New("not this way")
@@ -252,7 +252,7 @@ func TestSocketIsDeleted(t *testing.T) {
 			t.Fatal(err)
 		}
 		eventually(t, "the agent answers at its socket again", func() bool {
-			_, err := operator(a).Status(t.Context())
+			_, err := operatorClient(a).Status(t.Context())
 			return err == nil
 		})
 	}
@@ -262,7 +262,7 @@ func TestSocketIsDeleted(t *testing.T) {
 func TestSocketPathIsTaken(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "peer.sock")
-	put(t, path, "a file")
+	writeFile(t, path, "a file")
 	a, err := agent.Start(agent.Config{Name: "a", Bind: "127.0.0.1:0", HTTP: agent.HTTPConfig{Addr: "127.0.0.1:0", Socket: path}})
 	if err == nil {
 		_ = a.Stop(t.Context())

@@ -48,8 +48,8 @@ func client(t *testing.T, a *agent.Agent) *api.Client {
 	return c
 }
 
-// operator returns a client that may change a, by its unix socket.
-func operator(a *agent.Agent) *api.Client {
+// operatorClient returns a client that may change a, by its unix socket.
+func operatorClient(a *agent.Agent) *api.Client {
 	if a.Socket() == "" {
 		panic("this agent has no socket, so the client would find another one")
 	}

@@ -16,8 +16,8 @@ func TestCandidateStateReachesOtherHosts(t *testing.T) {
 		nodes := w.StartMany(2)
 		w.Whole(nodes, 10*time.Second)
 		db := api.Candidacy{Shards: 12, Service: &api.ElectedService{Name: "db", Port: 9000}}
-		observer := stand(w, nodes[0], "db", db)
-		subject := stand(w, nodes[1], "db", db)
+		observer := startCandidate(w, nodes[0], "db", db)
+		subject := startCandidate(w, nodes[1], "db", db)
 		seen := func() string {
 			all := observer.Election().Candidates
 			c := all[len(all)-1]
@@ -29,26 +29,26 @@ func TestCandidateStateReachesOtherHosts(t *testing.T) {
 			h := set.Hosts[1]
 			return fmt.Sprintf("%t %s: %s", h.Draining, h.Ineligible, h.Reason)
 		}
-		becomes(w, time.Second, "p1 draining=false drained=false null", seen)
+		waitForValue(w, time.Second, "p1 draining=false drained=false null", seen)
 
 		subject.Announce(nil, api.CandidateState{})
-		becomes(w, time.Second, "p1 draining=false drained=false {}", seen)
+		waitForValue(w, time.Second, "p1 draining=false drained=false {}", seen)
 
 		subject.Announce([]api.Owned{{Shard: 1, Fence: 5}}, api.CandidateState{
 			Ineligible: api.IneligibleFailing, Reason: "exit\n status 1", Failing: []int{0, 7, 11}, Trial: new(0),
 		})
 		const state = `{"ineligible":"failing","reason":"exit status 1","failing":[0,7,11],"trial":0}`
-		becomes(w, time.Second, "p1 draining=true drained=false "+state, seen)
-		becomes(w, time.Second, "false failing: exit status 1", host)
-		becomes(w, time.Second, "p1@5", leaders(w, nodes[0]))
+		waitForValue(w, time.Second, "p1 draining=true drained=false "+state, seen)
+		waitForValue(w, time.Second, "false failing: exit status 1", host)
+		waitForValue(w, time.Second, "p1@5", describeLeaders(w, nodes[0]))
 
 		if err := nodes[1].Client().Drain(w.Context(), "db", ""); err != nil {
 			w.Fatal(err)
 		}
-		becomes(w, time.Second, "p1 draining=true drained=true "+state, seen)
+		waitForValue(w, time.Second, "p1 draining=true drained=true "+state, seen)
 
 		subject.Announce(nil, api.CandidateState{Ineligible: api.IneligibleNoRedis, Reason: strings.Repeat("é", 500)})
-		becomes(w, time.Second, "true no_redis: "+strings.Repeat("é", 78)+"…", host)
+		waitForValue(w, time.Second, "true no_redis: "+strings.Repeat("é", 78)+"…", host)
 
 		for want, bad := range map[string]api.CandidateState{
 			"failing shard 12":  {Failing: []int{12}},

@@ -12,7 +12,7 @@ import (
 func TestUsersChecksOnlyAsk(t *testing.T) {
 	t.Parallel()
 	a := start(t, nil)
-	user := overTCP(t, a)
+	user := tcpClient(t, a)
 	for _, c := range []struct {
 		check api.ServiceCheck
 		want  string
@@ -27,7 +27,7 @@ func TestUsersChecksOnlyAsk(t *testing.T) {
 		if got := kindOf(user.Register(t.Context(), "users", r)); got != c.want {
 			t.Errorf("a user registers %+v: got %s, want %s", c.check, got, c.want)
 		}
-		if err := operator(a).Register(t.Context(), "operators", r); err != nil {
+		if err := operatorClient(a).Register(t.Context(), "operators", r); err != nil {
 			t.Errorf("an operator registers %+v: %v", c.check, err)
 		}
 	}

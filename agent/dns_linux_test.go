@@ -20,22 +20,22 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// site is the address of the name server for all other names, as in the manual.
-const site = "10.0.0.53"
+// upstreamDNSAddr is the address of the name server for all other names, as in the manual.
+const upstreamDNSAddr = "10.0.0.53"
 
-// isolated reports whether t runs in network and mount namespaces of its own, where it can
+// runInNamespaces reports whether t runs in network and mount namespaces of its own, where it can
 // have port 53 and /etc/resolv.conf. If not, it runs t there, in a new process.
-func isolated(t *testing.T, tools ...string) bool {
+func runInNamespaces(t *testing.T, tools ...string) bool {
 	t.Helper()
 	slow.Full(t)
 	if os.Getenv("PEER_TEST_ISOLATED") == t.Name() {
-		output(t, "ip", "link", "set", "lo", "up")
-		output(t, "ip", "addr", "add", site, "dev", "lo")
+		mustRun(t, "ip", "link", "set", "lo", "up")
+		mustRun(t, "ip", "addr", "add", upstreamDNSAddr, "dev", "lo")
 		return true
 	}
 	t.Parallel()
 	for _, name := range append(tools, "getent", "ip") {
-		if _, err := exec.LookPath(sbin(name)); err != nil {
+		if _, err := exec.LookPath(findProgram(name)); err != nil {
 			testenv.Unavailable(t, name, "no "+name+" on this machine")
 		}
 	}
@@ -52,28 +52,28 @@ func isolated(t *testing.T, tools ...string) bool {
 	return false
 }
 
-// sbin returns the path of a program that may be in /usr/sbin.
-func sbin(name string) string {
+// findProgram returns the path of a program that may be in /usr/sbin.
+func findProgram(name string) string {
 	if path, err := exec.LookPath(name); err == nil {
 		return path
 	}
 	return "/usr/sbin/" + name
 }
 
-func output(t *testing.T, name string, args ...string) {
+func mustRun(t *testing.T, name string, args ...string) {
 	t.Helper()
-	if out, err := exec.Command(sbin(name), args...).CombinedOutput(); err != nil {
+	if out, err := exec.Command(findProgram(name), args...).CombinedOutput(); err != nil {
 		t.Fatalf("%s %q: %v: %s", name, args, err, out)
 	}
 }
 
-// daemon runs a name server with the configuration conf until the test ends. The last argument
+// startNameServer runs a name server with the configuration conf until the test ends. The last argument
 // is followed by the path of the configuration.
-func daemon(t *testing.T, conf, name string, args ...string) {
+func startNameServer(t *testing.T, conf, name string, args ...string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name+".conf")
-	put(t, path, conf)
-	cmd := exec.CommandContext(t.Context(), sbin(name), append(args, path)...)
+	writeFile(t, path, conf)
+	cmd := exec.CommandContext(t.Context(), findProgram(name), append(args, path)...)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stdout
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
@@ -82,13 +82,13 @@ func daemon(t *testing.T, conf, name string, args ...string) {
 	t.Cleanup(func() { _ = cmd.Wait() })
 }
 
-func dnsmasq(t *testing.T, addr, conf string) {
+func startDnsmasq(t *testing.T, addr, conf string) {
 	t.Helper()
-	daemon(t, "no-resolv\nno-hosts\nbind-interfaces\nlisten-address="+addr+"\n"+conf, "dnsmasq", "--no-daemon", "-C")
+	startNameServer(t, "no-resolv\nno-hosts\nbind-interfaces\nlisten-address="+addr+"\n"+conf, "dnsmasq", "--no-daemon", "-C")
 }
 
-// recipe returns the indented lines in a section of the manual's page on DNS.
-func recipe(t *testing.T, section string) string {
+// manualSnippet returns the indented lines in a section of the manual's page on DNS.
+func manualSnippet(t *testing.T, section string) string {
 	t.Helper()
 	page, err := os.ReadFile("../cmd/peer/manual/dns.md")
 	_, text, found := strings.Cut(string(page), "\n## "+section+"\n")
@@ -103,16 +103,16 @@ func recipe(t *testing.T, section string) string {
 	return out.String()
 }
 
-// resolving starts the site's name server and an agent with DNS at addr, and makes resolvConf
+// startDNSSetup starts the site's name server and an agent with DNS at addr, and makes resolvConf
 // the configuration of glibc.
-func resolving(t *testing.T, addr, resolvConf string, limit int) *agent.Agent {
+func startDNSSetup(t *testing.T, addr, resolvConf string, limit int) *agent.Agent {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "resolv.conf")
-	put(t, path, resolvConf+"options timeout:20\n")
+	writeFile(t, path, resolvConf+"options timeout:20\n")
 	if err := syscall.Mount(path, "/etc/resolv.conf", "", syscall.MS_BIND, ""); err != nil {
 		t.Fatal(err)
 	}
-	dnsmasq(t, site, "host-record=files.example.net,192.0.2.9\nlocal=/example.net/\n")
+	startDnsmasq(t, upstreamDNSAddr, "host-record=files.example.net,192.0.2.9\nlocal=/example.net/\n")
 	return start(t, func(c *agent.Config) {
 		c.Name = "a.rack1"
 		c.DNS = agent.DNSConfig{Addr: addr, ARecordLimit: limit}
@@ -134,8 +134,8 @@ func getent(database string, keys ...string) []string {
 	return strings.Fields(string(out))
 }
 
-// resolves checks what works through every resolver, which is at 127.0.0.1:53.
-func resolves(t *testing.T, a *agent.Agent) {
+// checkResolution checks what works through every resolver, which is at 127.0.0.1:53.
+func checkResolution(t *testing.T, a *agent.Agent) {
 	t.Helper()
 	for _, name := range []string{"web.service.peer", "files.example.net"} {
 		eventually(t, name+" resolves", func() bool { return len(getent("ahosts", name)) > 0 })
@@ -166,8 +166,8 @@ func resolves(t *testing.T, a *agent.Agent) {
 	}
 }
 
-// firsts returns how many addresses come first in n look-ups of many.service.peer.
-func firsts(n int) int {
+// countFirstAddresses returns how many addresses come first in n look-ups of many.service.peer.
+func countFirstAddresses(n int) int {
 	seen := map[string]bool{}
 	words := getent("ahosts", slices.Repeat([]string{"many.service.peer"}, n)...)
 	for i, word := range words {
@@ -179,31 +179,31 @@ func firsts(n int) int {
 }
 
 func TestDNSThroughGlibc(t *testing.T) {
-	if !isolated(t, "dnsmasq") {
+	if !runInNamespaces(t, "dnsmasq") {
 		return
 	}
-	resolves(t, resolving(t, "127.0.0.1:53", recipe(t, "glibc alone"), 0))
+	checkResolution(t, startDNSSetup(t, "127.0.0.1:53", manualSnippet(t, "glibc alone"), 0))
 	for addr, want := range map[string]string{"10.1.0.1": "web.service.peer", "192.0.2.9": "files.example.net"} {
 		if got := getent("hosts", addr); !slices.Contains(got, want) {
 			t.Errorf("the name of %s: got %q, want %s", addr, got, want)
 		}
 	}
 	// An even number of turns for each look-up would leave at most 20.
-	if n := firsts(300); n <= 20 {
+	if n := countFirstAddresses(300); n <= 20 {
 		t.Errorf("%d of 40 instances came first", n)
 	}
 }
 
 func TestDNSThroughDnsmasq(t *testing.T) {
-	if !isolated(t, "dnsmasq") {
+	if !runInNamespaces(t, "dnsmasq") {
 		return
 	}
-	a := resolving(t, "127.0.0.1:8600", "nameserver 127.0.0.1\n", 1)
-	dnsmasq(t, "127.0.0.1", "server="+site+"\nstop-dns-rebind\nrebind-domain-ok=/example.net/\n"+recipe(t, "dnsmasq"))
-	resolves(t, a)
+	a := startDNSSetup(t, "127.0.0.1:8600", "nameserver 127.0.0.1\n", 1)
+	startDnsmasq(t, "127.0.0.1", "server="+upstreamDNSAddr+"\nstop-dns-rebind\nrebind-domain-ok=/example.net/\n"+manualSnippet(t, "dnsmasq"))
+	checkResolution(t, a)
 	// With the limit, glibc has nothing to sort in its own subnet, and nothing is truncated.
-	output(t, "ip", "addr", "add", "10.2.0.1/24", "dev", "lo")
-	if n := firsts(80); n != 40 {
+	mustRun(t, "ip", "addr", "add", "10.2.0.1/24", "dev", "lo")
+	if n := countFirstAddresses(80); n != 40 {
 		t.Errorf("%d of 40 instances came first", n)
 	}
 	m, _, err := (&mdns.Client{Timeout: 20 * time.Second}).Exchange(new(mdns.Msg).SetQuestion("many.service.peer.", mdns.TypeA), "127.0.0.1:53")
@@ -213,13 +213,13 @@ func TestDNSThroughDnsmasq(t *testing.T) {
 }
 
 func TestDNSThroughUnbound(t *testing.T) {
-	if !isolated(t, "dnsmasq", "unbound") {
+	if !runInNamespaces(t, "dnsmasq", "unbound") {
 		return
 	}
-	a := resolving(t, "127.0.0.1:8600", "nameserver 127.0.0.1\n", 0)
+	a := startDNSSetup(t, "127.0.0.1:8600", "nameserver 127.0.0.1\n", 0)
 	// Each of these settings breaks a server or a recipe that is careless. The trust anchor is
 	// one that nothing matches.
-	daemon(t, `server:
+	startNameServer(t, `server:
     username: ""
     chroot: ""
     pidfile: ""
@@ -235,8 +235,8 @@ func TestDNSThroughUnbound(t *testing.T) {
     domain-insecure: "example.net"
 forward-zone:
     name: "example.net"
-    forward-addr: `+site+"\n"+recipe(t, "unbound"), "unbound", "-d", "-c")
-	resolves(t, a)
+    forward-addr: `+upstreamDNSAddr+"\n"+manualSnippet(t, "unbound"), "unbound", "-d", "-c")
+	checkResolution(t, a)
 	if got := getent("ahosts", "files.service.peer"); !slices.Contains(got, "192.0.2.9") {
 		t.Errorf("an alias of a name outside: got %q", got)
 	}

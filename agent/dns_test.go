@@ -74,7 +74,7 @@ func TestDNS(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, result := range []string{"ok", "none"} {
-		if n := sample(t, string(raw), `peer_dns_queries_total{result="`+result+`"}`); n < 3 {
+		if n := metricValue(t, string(raw), `peer_dns_queries_total{result="`+result+`"}`); n < 3 {
 			t.Errorf("%v queries with the result %s", n, result)
 		}
 	}
@@ -132,8 +132,8 @@ func TestDNSOfNamesThatDifferInCaseOnly(t *testing.T) {
 	}
 }
 
-// addresses returns the answer of a to a question about a service.
-func addresses(t *testing.T, a *agent.Agent, service string, qtype uint16) []mdns.RR {
+// queryAddresses returns the answer of a to a question about a service.
+func queryAddresses(t *testing.T, a *agent.Agent, service string, qtype uint16) []mdns.RR {
 	t.Helper()
 	m, _, err := (&mdns.Client{Timeout: 20 * time.Second}).Exchange(new(mdns.Msg).SetQuestion(service+".service.peer.", qtype), a.DNSAddr())
 	if err != nil {
@@ -152,7 +152,7 @@ func TestDNSRotation(t *testing.T) {
 			{Name: "web", ID: "w2", Addr: "10.0.0.2", Port: 80},
 		}
 	})
-	query := func(qtype uint16) []mdns.RR { return addresses(t, a, "web", qtype) }
+	query := func(qtype uint16) []mdns.RR { return queryAddresses(t, a, "web", qtype) }
 	eventually(t, "both are named", func() bool { return len(query(mdns.TypeA)) == 2 })
 	first := map[string]int{}
 	for range 40 {

@@ -12,8 +12,8 @@ import (
 	"github.com/peerhq/peer/testcluster"
 )
 
-// stand starts a candidate on n, whose id is n's name.
-func stand(w *testcluster.World, n *testcluster.Node, name string, c api.Candidacy) *api.Campaign {
+// startCandidate starts a candidate on n, whose id is n's name.
+func startCandidate(w *testcluster.World, n *testcluster.Node, name string, c api.Candidacy) *api.Campaign {
 	w.Helper()
 	c.ID = n.Name
 	s, err := n.Client().Stand(w.Context(), name, c)
@@ -24,8 +24,8 @@ func stand(w *testcluster.World, n *testcluster.Node, name string, c api.Candida
 	return s
 }
 
-// becomes waits until get returns want, and returns how long that took.
-func becomes(w *testcluster.World, within time.Duration, want string, get func() string) time.Duration {
+// waitForValue waits until get returns want, and returns how long that took.
+func waitForValue(w *testcluster.World, within time.Duration, want string, get func() string) time.Duration {
 	w.Helper()
 	return w.Eventually(within, want, func() error {
 		if got := get(); got != want {
@@ -35,8 +35,8 @@ func becomes(w *testcluster.World, within time.Duration, want string, get func()
 	})
 }
 
-// candidates returns a function that describes the last view of s.
-func candidates(s *api.Campaign) func() string {
+// describeCandidates returns a function that describes the last view of s.
+func describeCandidates(s *api.Campaign) func() string {
 	return func() string {
 		var out []string
 		for _, c := range s.Election().Candidates {
@@ -46,8 +46,8 @@ func candidates(s *api.Campaign) func() string {
 	}
 }
 
-// leaders returns a function that lists the instances of db in rotation, as each of nodes sees them.
-func leaders(w *testcluster.World, nodes ...*testcluster.Node) func() string {
+// describeLeaders returns a function that lists the instances of db in rotation, as each of nodes sees them.
+func describeLeaders(w *testcluster.World, nodes ...*testcluster.Node) func() string {
 	return func() string {
 		var out []string
 		for _, n := range nodes {
@@ -70,11 +70,11 @@ func TestCandidatesSeeOneAnother(t *testing.T) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 10*time.Second)
 		jobs := api.Candidacy{Shards: 4, Service: &api.ElectedService{Name: "jobs", Port: 9000}}
-		a := stand(w, nodes[0], "a/b", jobs)
-		b := stand(w, nodes[1], "a/b", jobs)
+		a := startCandidate(w, nodes[0], "a/b", jobs)
+		b := startCandidate(w, nodes[1], "a/b", jobs)
 		b.Own([]api.Owned{{Shard: 3, Fence: 7}, {Shard: 1, Fence: 9}})
 		const both = "p0[], p1[{1 9} {3 7}]"
-		becomes(w, 100*time.Millisecond, both, candidates(a))
+		waitForValue(w, 100*time.Millisecond, both, describeCandidates(a))
 
 		w.Sleep(time.Second)
 		<-a.Changed()
@@ -87,21 +87,21 @@ func TestCandidatesSeeOneAnother(t *testing.T) {
 			if err := nodes[1].Client().Drain(w.Context(), service, ""); err != nil {
 				w.Fatal(err)
 			}
-			becomes(w, 100*time.Millisecond, both+" draining", candidates(a))
+			waitForValue(w, 100*time.Millisecond, both+" draining", describeCandidates(a))
 			if err := nodes[1].Client().Undrain(w.Context(), service); err != nil {
 				w.Fatal(err)
 			}
-			becomes(w, 100*time.Millisecond, both, candidates(a))
+			waitForValue(w, 100*time.Millisecond, both, describeCandidates(a))
 		}
 
 		for _, end := range []func(){nodes[1].Kill, nodes[1].Stop} {
 			end()
-			becomes(w, time.Second, "p0[]", candidates(a))
+			waitForValue(w, time.Second, "p0[]", describeCandidates(a))
 			nodes[1].Restart(nil)
-			becomes(w, 5*time.Second, both, candidates(a))
+			waitForValue(w, 5*time.Second, both, describeCandidates(a))
 		}
 		b.Close()
-		becomes(w, 100*time.Millisecond, "p0[]", candidates(a))
+		waitForValue(w, 100*time.Millisecond, "p0[]", describeCandidates(a))
 	})
 }
 
@@ -113,17 +113,17 @@ func TestOnlyTheHigherFenceLeads(t *testing.T) {
 		for i := range 5 { // the records are too large for a datagram
 			db.Service.Tags = append(db.Service.Tags, fmt.Sprint(i, strings.Repeat("x", 250)))
 		}
-		old := stand(w, nodes[0], "db", db)
-		next := stand(w, nodes[1], "db", db)
+		old := startCandidate(w, nodes[0], "db", db)
+		next := startCandidate(w, nodes[1], "db", db)
 		old.Own([]api.Owned{{Fence: 1}})
-		becomes(w, 50*time.Millisecond, "p0@1 p0@1 p0@1", leaders(w, nodes...))
+		waitForValue(w, 50*time.Millisecond, "p0@1 p0@1 p0@1", describeLeaders(w, nodes...))
 
 		// A drained host that still leads is in rotation.
 		if err := nodes[0].Client().Drain(w.Context(), "", ""); err != nil {
 			w.Fatal(err)
 		}
 		w.Sleep(time.Second)
-		becomes(w, 0, "p0@1 p0@1 p0@1", leaders(w, nodes...))
+		waitForValue(w, 0, "p0@1 p0@1 p0@1", describeLeaders(w, nodes...))
 
 		if err := nodes[0].Client().Undrain(w.Context(), ""); err != nil {
 			w.Fatal(err)
@@ -131,14 +131,14 @@ func TestOnlyTheHigherFenceLeads(t *testing.T) {
 
 		// The old leader hangs, and never withdraws its claim.
 		next.Own([]api.Owned{{Fence: 2}})
-		becomes(w, 50*time.Millisecond, "p1@2 p1@2 p1@2", leaders(w, nodes...))
+		waitForValue(w, 50*time.Millisecond, "p1@2 p1@2 p1@2", describeLeaders(w, nodes...))
 		next.Close()
 		nodes = append(nodes, w.Start(testcluster.Spec{Name: "late", Join: []string{nodes[0].Addr()}}))
 		w.Sleep(time.Second)
-		becomes(w, 0, "", leaders(w, nodes...))
+		waitForValue(w, 0, "", describeLeaders(w, nodes...))
 
 		old.Own([]api.Owned{{Fence: 3}})
-		becomes(w, 50*time.Millisecond, "p0@3 p0@3 p0@3 p0@3", leaders(w, nodes...))
+		waitForValue(w, 50*time.Millisecond, "p0@3 p0@3 p0@3 p0@3", describeLeaders(w, nodes...))
 	})
 }
 
@@ -153,16 +153,16 @@ func TestPolicyOwner(t *testing.T) {
 			}
 			return fmt.Sprint(n.Peers[0].Name, ":", n.Peers[0].Port)
 		}
-		becomes(w, 0, "no-owner", next)
-		s := stand(w, nodes[1], "jobs", api.Candidacy{Shards: 256, Service: &api.ElectedService{Name: "jobs", Port: 9000}, Owned: []api.Owned{{Shard: 1, Fence: 1}}})
+		waitForValue(w, 0, "no-owner", next)
+		s := startCandidate(w, nodes[1], "jobs", api.Candidacy{Shards: 256, Service: &api.ElectedService{Name: "jobs", Port: 9000}, Owned: []api.Owned{{Shard: 1, Fence: 1}}})
 		w.Sleep(time.Second)
-		becomes(w, 0, "no-owner", next)
+		waitForValue(w, 0, "no-owner", next)
 		all := make([]api.Owned, 256)
 		for i := range all {
 			all[i] = api.Owned{Shard: i, Fence: uint64(time.Now().UnixMicro())}
 		}
 		s.Own(all)
-		becomes(w, 50*time.Millisecond, "p1:9038", next) // the CRC-32 of the key is 0xcbf43926
+		waitForValue(w, 50*time.Millisecond, "p1:9038", next) // the CRC-32 of the key is 0xcbf43926
 		n, err := nodes[0].Client().Next(w.Context(), api.NextQuery{Service: "jobs", Key: "123456789"})
 		if err != nil || n.Policy != api.PolicyOwner || n.Peers[0].Port != 9038 {
 			w.Errorf("a key without a policy: got %+v, %v, want the owner at port 9038", n, err)
@@ -184,7 +184,7 @@ func TestPolicyOwner(t *testing.T) {
 
 func TestBadCandidacies(t *testing.T) {
 	t.Parallel()
-	c := operator(start(t, nil))
+	c := operatorClient(start(t, nil))
 	web := func(port int, check string, tags ...string) *api.ElectedService {
 		return &api.ElectedService{Name: "web", Port: port, Check: check, Tags: tags}
 	}
@@ -218,8 +218,8 @@ func TestCandidatesOfUsers(t *testing.T) {
 		}
 		return err
 	}
-	root := operator(a)
-	user := overTCP(t, a)
+	root := operatorClient(a)
+	user := tcpClient(t, a)
 	if err := errors.Join(stand(root, "db", "db", 0), root.Register(t.Context(), "web", api.Registration{Port: 1}), stand(user, "jobs", "jobs", 256)); err != nil {
 		t.Fatal(err)
 	}

@@ -2,8 +2,8 @@ package agent
 
 import "github.com/peerhq/peer/agent/api"
 
-// Tell passes body to a as a report of its own callers.
-func Tell(a *Agent, body []byte) { a.node.receive(a.node.cluster.Self().Instance, body) }
+// ReceiveFromSelf passes body to a as a report of its own callers.
+func ReceiveFromSelf(a *Agent, body []byte) { a.node.receive(a.node.cluster.Self().Instance, body) }
 
 // The rules of the status, which need no agent.
 var (

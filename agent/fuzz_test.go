@@ -138,8 +138,8 @@ func FuzzOutcomeReports(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte, here, hereFailed, others, othersFailed float64) {
 		r := outlier.Report{Key: "web", Here: outlier.Count{Requests: here, Failed: hereFailed}, Others: outlier.Count{Requests: others, Failed: othersFailed}}
 		told, _ := json.Marshal(r) // nothing for NaN
-		agent.Tell(a, told)
-		agent.Tell(a, body)
+		agent.ReceiveFromSelf(a, told)
+		agent.ReceiveFromSelf(a, body)
 		for _, failed := range []float64{0, 100} {
 			var j outlier.Judge
 			why := ""

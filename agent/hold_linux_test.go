@@ -52,7 +52,7 @@ func TestHoldOfAHostWithoutPower(t *testing.T) {
 					t.Fatal("not acquired: ", lines.Err())
 				}
 			}
-			deafen(t, c)
+			dropIncomingPackets(t, c)
 			eventually(t, "the lock is free", func() bool { return !redis.Exists("peer:{demo}") })
 			if d := time.Since(asked); d < ttl*9/10 {
 				t.Errorf("released after %v, when the client may still work", d)
@@ -74,7 +74,7 @@ func TestEventsOfAHostWithoutPower(t *testing.T) {
 	if _, err := bufio.NewReader(c).ReadString('\n'); err != nil {
 		t.Fatal(err)
 	}
-	deafen(t, c)
+	dropIncomingPackets(t, c)
 	operator := client(t, a)
 	n := 0
 	eventually(t, "the stream has ended", func() bool {
@@ -93,8 +93,8 @@ func TestEventsOfAHostWithoutPower(t *testing.T) {
 	})
 }
 
-// deafen makes the kernel drop all packets for c.
-func deafen(t *testing.T, c net.Conn) {
+// dropIncomingPackets makes the kernel drop all packets for c.
+func dropIncomingPackets(t *testing.T, c net.Conn) {
 	t.Helper()
 	raw, err := c.(syscall.Conn).SyscallConn()
 	if err != nil {

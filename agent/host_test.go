@@ -16,7 +16,7 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-func tagLine(tags api.Tags) string {
+func formatTags(tags api.Tags) string {
 	var out []string
 	for _, t := range tags.Tags {
 		value := "-"
@@ -32,7 +32,7 @@ func tagLine(tags api.Tags) string {
 // outlives the agent.
 func TestTagsAtRunTime(t *testing.T) {
 	t.Parallel()
-	disk := &faulty{files: map[string][]byte{}}
+	disk := &faultyFS{files: map[string][]byte{}}
 	begin := func(rack string) *agent.Agent {
 		return start(t, func(c *agent.Config) {
 			c.DataDir = "/data"
@@ -53,8 +53,8 @@ func TestTagsAtRunTime(t *testing.T) {
 		{map[string]string{"zone": "y"}, nil, "rack=r1 config, role=- runtime, zone=y runtime"},
 	} {
 		got, err := c.ChangeTags(t.Context(), api.TagsRequest{Set: tt.set, Unset: tt.unset})
-		if err != nil || tagLine(got) != tt.want || !got.Kept {
-			t.Errorf("set %v, unset %v: got %s, %v, want %s", tt.set, tt.unset, tagLine(got), err, tt.want)
+		if err != nil || formatTags(got) != tt.want || !got.Kept {
+			t.Errorf("set %v, unset %v: got %s, %v, want %s", tt.set, tt.unset, formatTags(got), err, tt.want)
 		}
 	}
 	const shown = "map[rack:r1 zone:y]"
@@ -64,11 +64,11 @@ func TestTagsAtRunTime(t *testing.T) {
 	})
 
 	before := disk.file("services.json")
-	if got := kindOf(second(c.ChangeTags(t.Context(), api.TagsRequest{Set: map[string]string{"a b": "c"}}))); got != "400 bad-request" {
+	if got := kindOf(errorOf(c.ChangeTags(t.Context(), api.TagsRequest{Set: map[string]string{"a b": "c"}}))); got != "400 bad-request" {
 		t.Errorf("a bad key: %s", got)
 	}
 	disk.fail(errors.New("no space left on device"))
-	if got := kindOf(second(c.ChangeTags(t.Context(), api.TagsRequest{Set: map[string]string{"a": "c"}}))); got != "500 not-kept" {
+	if got := kindOf(errorOf(c.ChangeTags(t.Context(), api.TagsRequest{Set: map[string]string{"a": "c"}}))); got != "500 not-kept" {
 		t.Errorf("a full disk: %s", got)
 	}
 	disk.fail(nil)
@@ -85,13 +85,13 @@ func TestTagsAtRunTime(t *testing.T) {
 	}
 }
 
-func second[T any](_ T, err error) error { return err }
+func errorOf[T any](_ T, err error) error { return err }
 
 // A drained host is in nobody's rotation within a second, with its reason, and after a
 // restart too; its agent stays ready.
 func TestDrainAHost(t *testing.T) {
 	t.Parallel()
-	disk := &faulty{files: map[string][]byte{}}
+	disk := &faultyFS{files: map[string][]byte{}}
 	a := start(t, nil)
 	begin := func() *agent.Agent {
 		return start(t, func(c *agent.Config) {
@@ -153,7 +153,7 @@ func TestDrainAHost(t *testing.T) {
 // the disk was full, and services there register again.
 func TestDrainWithAFullDisk(t *testing.T) {
 	t.Parallel()
-	disk := &faulty{files: map[string][]byte{}}
+	disk := &faultyFS{files: map[string][]byte{}}
 	a := start(t, func(c *agent.Config) {
 		c.DataDir = "/data"
 		c.Seams.FS = disk
@@ -208,17 +208,17 @@ func TestDrainWithAFullDisk(t *testing.T) {
 	}
 }
 
-// A hanging disk writes no registrations until back is closed.
-type hanging struct {
-	*faulty
+// A hangingFS disk writes no registrations until back is closed.
+type hangingFS struct {
+	*faultyFS
 	back chan struct{}
 }
 
-func (h hanging) WriteFile(name string, data []byte) error {
+func (h hangingFS) WriteFile(name string, data []byte) error {
 	if strings.HasSuffix(name, "services.json") {
 		<-h.back
 	}
-	return h.faulty.WriteFile(name, data)
+	return h.faultyFS.WriteFile(name, data)
 }
 
 // A registration is refused, and does not stay in the file. A drain takes effect.
@@ -228,7 +228,7 @@ func TestDiskHangs(t *testing.T) {
 	for _, drain := range []bool{false, true} {
 		t.Run(fmt.Sprint("drain=", drain), func(t *testing.T) {
 			t.Parallel()
-			disk := hanging{&faulty{files: map[string][]byte{}}, make(chan struct{})}
+			disk := hangingFS{&faultyFS{files: map[string][]byte{}}, make(chan struct{})}
 			a := start(t, func(c *agent.Config) {
 				c.DataDir = "/data"
 				c.Seams.FS = disk
@@ -260,7 +260,7 @@ func TestDiskHangs(t *testing.T) {
 // its status says which are lost.
 func TestDrainOutlivesTags(t *testing.T) {
 	t.Parallel()
-	disk := &faulty{files: map[string][]byte{}}
+	disk := &faultyFS{files: map[string][]byte{}}
 	tags := func(prefix string, n int) map[string]string {
 		out := map[string]string{}
 		for i := range n {

@@ -17,9 +17,9 @@ import (
 	"github.com/peerhq/peer/testcluster"
 )
 
-// killWorld is an agent with a lease, a held stream and a waiting one, and a
+// killFixture is an agent with a lease, a held stream and a waiting one, and a
 // client of the same Redis that looks on.
-type killWorld struct {
+type killFixture struct {
 	agent  *agent.Agent
 	redis  *miniredis.Miniredis
 	other  *lockclient.Client
@@ -27,9 +27,9 @@ type killWorld struct {
 	calls  sync.WaitGroup // of its HTTP clients
 }
 
-func newKillWorld(t *testing.T) *killWorld {
+func newKillFixture(t *testing.T) *killFixture {
 	t.Helper()
-	w := &killWorld{redis: miniredis.RunT(t)}
+	w := &killFixture{redis: miniredis.RunT(t)}
 	w.redis.ClockTTL(true)
 	var err error
 	w.other, err = lockclient.Start(lockclient.Config{
@@ -40,7 +40,7 @@ func newKillWorld(t *testing.T) *killWorld {
 				return nil, err
 			}
 			w.theirs.Add(1)
-			return &counted{Conn: conn, gone: sync.OnceFunc(func() { w.theirs.Add(-1) })}, nil
+			return &trackedConn{Conn: conn, gone: sync.OnceFunc(func() { w.theirs.Add(-1) })}, nil
 		},
 	})
 	if err != nil {
@@ -72,18 +72,18 @@ func newKillWorld(t *testing.T) *killWorld {
 	return w
 }
 
-// counted tells when it is closed.
-type counted struct {
+// trackedConn tells when it is closed.
+type trackedConn struct {
 	net.Conn
 	gone func()
 }
 
-func (c *counted) Close() error {
+func (c *trackedConn) Close() error {
 	defer c.gone()
 	return c.Conn.Close()
 }
 
-func (w *killWorld) holder(t *testing.T, name string) string {
+func (w *killFixture) holder(t *testing.T, name string) string {
 	t.Helper()
 	info, err := w.other.Inspect(t.Context(), name)
 	if err != nil {
@@ -95,7 +95,7 @@ func (w *killWorld) holder(t *testing.T, name string) string {
 	return info.Holder.Node
 }
 
-func (w *killWorld) waiters(t *testing.T, name string) int {
+func (w *killFixture) waiters(t *testing.T, name string) int {
 	t.Helper()
 	info, err := w.other.Inspect(t.Context(), name)
 	if err != nil {
@@ -108,7 +108,7 @@ func (w *killWorld) waiters(t *testing.T, name string) int {
 // process whose connections broke.
 func TestKillAbandonsLocks(t *testing.T) {
 	t.Parallel()
-	w := newKillWorld(t)
+	w := newKillFixture(t)
 	w.agent.Kill()
 	w.calls.Wait()
 	eventually(t, "its connections are gone", func() bool { return w.redis.CurrentConnectionCount() == int(w.theirs.Load()) })
@@ -132,7 +132,7 @@ func TestKillAbandonsLocks(t *testing.T) {
 // lease: its client may still work.
 func TestStopReleasesLocks(t *testing.T) {
 	t.Parallel()
-	w := newKillWorld(t)
+	w := newKillFixture(t)
 	if err := w.agent.Stop(t.Context()); err != nil {
 		t.Error(err)
 	}

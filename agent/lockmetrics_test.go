@@ -20,8 +20,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// sample reads one sample of the text format.
-func sample(t *testing.T, text, series string) float64 {
+// metricValue reads one sample of the text format.
+func metricValue(t *testing.T, text, series string) float64 {
 	t.Helper()
 	m := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(series) + ` (\S+)$`).FindStringSubmatch(text)
 	if m == nil {
@@ -113,14 +113,14 @@ func TestLocksShow(t *testing.T) {
 		`peer_locks_waiting`: 0,
 		`peer_redis_up`:      1,
 	} {
-		if v := sample(t, text, series); v != want {
+		if v := metricValue(t, text, series); v != want {
 			t.Errorf("%s is %v, want %v", series, v, want)
 		}
 	}
-	if v := sample(t, text, `peer_lock_renewals_total{result="ok"}`); v < 1 {
+	if v := metricValue(t, text, `peer_lock_renewals_total{result="ok"}`); v < 1 {
 		t.Errorf("%v renewals", v)
 	}
-	if v := sample(t, text, `peer_redis_latency_seconds`); v <= 0 || v > 5 {
+	if v := metricValue(t, text, `peer_redis_latency_seconds`); v <= 0 || v > 5 {
 		t.Errorf("latency %v", v)
 	}
 	r.Kill()
@@ -159,7 +159,7 @@ func TestRefusingRedisIsDown(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		metric := sample(t, string(raw), "peer_redis_up") == 1
+		metric := metricValue(t, string(raw), "peer_redis_up") == 1
 		ok := strings.Contains(s.Verdict.Text, "locks ok")
 		return s.Locks.Backend.Up && metric && ok
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/peerhq/peer/agent"
 )
 
-// metrics returns what a scrape of a reads, line by line.
-func metrics(t *testing.T, a *agent.Agent) []string {
+// scrapeMetrics returns what a scrape of a reads, line by line.
+func scrapeMetrics(t *testing.T, a *agent.Agent) []string {
 	t.Helper()
 	r, err := http.Get("http://" + a.HTTPAddr() + "/metrics")
 	if err != nil {

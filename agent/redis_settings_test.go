@@ -12,8 +12,8 @@ import (
 // The settings for hosted Redis reach the lock client, and wrong ones are refused with the fix.
 func TestHostedRedisSettings(t *testing.T) {
 	password := filepath.Join(t.TempDir(), "password")
-	put(t, password, "secret\n")
-	file := write(t, map[string]string{
+	writeFile(t, password, "secret\n")
+	file := writeConfigFiles(t, map[string]string{
 		"peer.yaml": "name: a\nbind: 127.0.0.1:0\nredis: {url: 'rediss+sentinel://h/m', sentinel_password_file: " + password + ", tls: {server_name: db.test}}\n",
 	})
 	for _, tt := range []struct{ environ, serverName, passwordFile, mistake string }{

@@ -36,12 +36,12 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// startFile runs an agent with the settings of a peer.yaml in dir, and returns its
+// startFromFile runs an agent with the settings of a peer.yaml in dir, and returns its
 // logger too.
-func startFile(t *testing.T, dir, more string) (*agent.Agent, hclog.Logger) {
+func startFromFile(t *testing.T, dir, more string) (*agent.Agent, hclog.Logger) {
 	t.Helper()
 	file := filepath.Join(dir, "peer.yaml")
-	put(t, file, "name: a\nbind: 127.0.0.1:0\nhttp: {addr: 127.0.0.1:0}\n"+more)
+	writeFile(t, file, "name: a\nbind: 127.0.0.1:0\nhttp: {addr: 127.0.0.1:0}\n"+more)
 	if err := os.MkdirAll(filepath.Join(dir, "conf.d"), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -65,15 +65,15 @@ func startFile(t *testing.T, dir, more string) (*agent.Agent, hclog.Logger) {
 	return a, logger
 }
 
-func put(t *testing.T, file, text string) {
+func writeFile(t *testing.T, file, text string) {
 	t.Helper()
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// certify writes tls.crt and tls.key for a server called name.
-func certify(t *testing.T, dir, name string) {
+// writeCertificate writes tls.crt and tls.key for a server called name.
+func writeCertificate(t *testing.T, dir, name string) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -88,12 +88,12 @@ func certify(t *testing.T, dir, name string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	put(t, filepath.Join(dir, "tls.crt"), string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})))
-	put(t, filepath.Join(dir, "tls.key"), string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: k})))
+	writeFile(t, filepath.Join(dir, "tls.crt"), string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})))
+	writeFile(t, filepath.Join(dir, "tls.key"), string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: k})))
 }
 
-// certificate is what a serves, or why the handshake fails.
-func certificate(a *agent.Agent) string {
+// servedCertificate is what a serves, or why the handshake fails.
+func servedCertificate(a *agent.Agent) string {
 	c, err := tls.Dial("tcp", a.HTTPAddr(), &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // whose it is, is the question
 	if err != nil {
 		return err.Error()
@@ -108,9 +108,9 @@ func certificate(a *agent.Agent) string {
 	return c.ConnectionState().PeerCertificates[0].Subject.CommonName
 }
 
-// member is the code for a request, which no route understands, of another user in
+// statusAsGroupMember is the code for a request, which no route understands, of another user in
 // the group 61003.
-func member(a *agent.Agent, method, url string, args ...string) string {
+func statusAsGroupMember(a *agent.Agent, method, url string, args ...string) string {
 	cmd := exec.Command("curl", append(args, "-s", "-o", "/dev/null", "-w", "%{http_code}", "-X", method, "-H", "Content-Type: application/json", url+"?nonsense=1")...)
 	cmd.Dir = "/"
 	if os.Geteuid() == 0 {
@@ -123,7 +123,7 @@ func member(a *agent.Agent, method, url string, args ...string) string {
 	return string(out)
 }
 
-func status(a *agent.Agent, host string) string {
+func statusWithHost(a *agent.Agent, host string) string {
 	r, err := http.NewRequest(http.MethodGet, "http://"+a.HTTPAddr()+"/v1/members", nil)
 	if err != nil {
 		return err.Error()
@@ -137,7 +137,7 @@ func status(a *agent.Agent, host string) string {
 	return resp.Status
 }
 
-func ask(a *agent.Agent, name string) string {
+func queryRcode(a *agent.Agent, name string) string {
 	m, _, err := new(mdns.Client).Exchange(new(mdns.Msg).SetQuestion(name, mdns.TypeA), a.DNSAddr())
 	if err != nil {
 		return err.Error()
@@ -186,44 +186,44 @@ func TestReloadTakesEveryLiveSetting(t *testing.T) {
 		},
 		"http.allowed_hosts": {
 			after: "http: {allowed_hosts: [peer.lan]}", was: "421 Misdirected Request", is: "200 OK",
-			see: func(a *agent.Agent, _ hclog.Logger) string { return status(a, "peer.lan") },
+			see: func(a *agent.Agent, _ hclog.Logger) string { return statusWithHost(a, "peer.lan") },
 		},
 		"http.token_file": {
 			after: "http: {token_file: DIR/token}", was: "200 OK", is: "401 Unauthorized",
-			see: func(a *agent.Agent, _ hclog.Logger) string { return status(a, "localhost") },
+			see: func(a *agent.Agent, _ hclog.Logger) string { return statusWithHost(a, "localhost") },
 		},
 		"access.user_group": {
 			after: "access: {user_group: '61003'}", was: "400", is: "403",
 			see: func(a *agent.Agent, _ hclog.Logger) string {
-				return member(a, "PUT", "http://"+a.HTTPAddr()+"/v1/services/x")
+				return statusAsGroupMember(a, "PUT", "http://"+a.HTTPAddr()+"/v1/services/x")
 			},
 		},
 		"access.operator_group": {
 			before: "http: {socket: DIR/s}", after: "access: {operator_group: '61003'}", was: "403", is: "400",
 			see: func(a *agent.Agent, _ hclog.Logger) string {
 				os.Chmod(filepath.Dir(filepath.Dir(a.Socket())), 0o755)
-				return member(a, "POST", "http://localhost/v1/leave", "--unix-socket", a.Socket())
+				return statusAsGroupMember(a, "POST", "http://localhost/v1/leave", "--unix-socket", a.Socket())
 			},
 		},
 		"http.pprof": {
 			after: "http: {pprof: true}", was: "false", is: "true",
 			see: func(a *agent.Agent, _ hclog.Logger) string {
-				_, err := operator(a).Raw(context.Background(), "GET", "/debug/pprof/heap", nil, nil)
+				_, err := operatorClient(a).Raw(context.Background(), "GET", "/debug/pprof/heap", nil, nil)
 				return fmt.Sprint(err == nil)
 			},
 		},
 		"http.tls.cert_file": {
 			before: "http: {tls: {cert_file: DIR/tls.crt, key_file: DIR/tls.key}}", renew: true, was: "old", is: "new",
-			see: func(a *agent.Agent, _ hclog.Logger) string { return certificate(a) },
+			see: func(a *agent.Agent, _ hclog.Logger) string { return servedCertificate(a) },
 		},
 		"http.tls.key_file": {
 			before: "http: {tls: {cert_file: DIR/tls.crt, key_file: DIR/tls.key}}", renew: true, was: "old", is: "new",
-			see: func(a *agent.Agent, _ hclog.Logger) string { return certificate(a) },
+			see: func(a *agent.Agent, _ hclog.Logger) string { return servedCertificate(a) },
 		},
 		"http.tls.client_ca_file": {
 			before: "http: {tls: {cert_file: DIR/tls.crt, key_file: DIR/tls.key}}", after: "http: {tls: {client_ca_file: DIR/tls.crt}}",
 			was: "old", is: "remote error: tls: certificate required",
-			see: func(a *agent.Agent, _ hclog.Logger) string { return certificate(a) },
+			see: func(a *agent.Agent, _ hclog.Logger) string { return servedCertificate(a) },
 		},
 		"dns.addr": {
 			after: "dns: {addr: 127.0.0.1:0}", was: "", is: "127.0.0.1",
@@ -231,13 +231,13 @@ func TestReloadTakesEveryLiveSetting(t *testing.T) {
 		},
 		"dns.domain": {
 			before: "dns: {addr: 127.0.0.1:0}", after: "dns: {domain: lan}", was: "REFUSED", is: "NOERROR",
-			see: func(a *agent.Agent, _ hclog.Logger) string { return ask(a, "a.node.lan.") },
+			see: func(a *agent.Agent, _ hclog.Logger) string { return queryRcode(a, "a.node.lan.") },
 		},
 		"dns.a_record_limit": {
 			before: "{dns: {addr: 127.0.0.1:0}, services: [{name: web, port: 80}, {name: web, id: w2, addr: 127.0.0.2, port: 80}]}",
 			after:  "dns: {a_record_limit: 1}", was: "2", is: "1",
 			see: func(a *agent.Agent, _ hclog.Logger) string {
-				return fmt.Sprint(len(addresses(t, a, "web", mdns.TypeA)))
+				return fmt.Sprint(len(queryAddresses(t, a, "web", mdns.TypeA)))
 			},
 		},
 		"dns.insecure": {
@@ -250,21 +250,21 @@ func TestReloadTakesEveryLiveSetting(t *testing.T) {
 				testenv.Unavailable(t, "root", "other users cannot be played")
 			}
 			dir := t.TempDir()
-			certify(t, dir, "old")
-			put(t, filepath.Join(dir, "token"), "secret\n")
+			writeCertificate(t, dir, "old")
+			writeFile(t, filepath.Join(dir, "token"), "secret\n")
 			here := strings.NewReplacer("DIR", dir).Replace
 			// Of http there is one already.
-			put(t, filepath.Join(dir, "more.yaml"), "")
+			writeFile(t, filepath.Join(dir, "more.yaml"), "")
 			if err := os.MkdirAll(filepath.Join(dir, "conf.d"), 0o755); err != nil {
 				t.Fatal(err)
 			}
-			put(t, filepath.Join(dir, "conf.d", "1.yaml"), here(c.before))
-			a, l := startFile(t, dir, "")
+			writeFile(t, filepath.Join(dir, "conf.d", "1.yaml"), here(c.before))
+			a, l := startFromFile(t, dir, "")
 			eventually(t, "before: "+c.was, func() bool { return c.see(a, l) == c.was })
 			if c.renew {
-				certify(t, dir, "new")
+				writeCertificate(t, dir, "new")
 			}
-			put(t, filepath.Join(dir, "conf.d", "2.yaml"), here(c.after))
+			writeFile(t, filepath.Join(dir, "conf.d", "2.yaml"), here(c.after))
 			out, err := a.Reload(t.Context())
 			if err != nil || !slices.Contains(out.Applied, path) || len(out.NeedsRestart) > 0 {
 				t.Fatalf("got %+v, %v", out, err)
@@ -274,27 +274,27 @@ func TestReloadTakesEveryLiveSetting(t *testing.T) {
 				t.Errorf("a second reload without a change: %+v, %v", again, err)
 			}
 		})
-		tested[path] = true
+		testedSettings[path] = true
 	}
 	for _, s := range config.Settings {
-		if s.Live && !tested[s.Path] {
+		if s.Live && !testedSettings[s.Path] {
 			t.Errorf("%s is Live in the table; show here that a reload takes it", s.Path)
 		}
 	}
 }
 
-var tested = map[string]bool{}
+var testedSettings = map[string]bool{}
 
 // A mistake changes nothing, and is told with its place.
 func TestReloadTakesAllOrNothing(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	a, l := startFile(t, dir, "tags: {x: '1'}\n")
+	a, l := startFromFile(t, dir, "tags: {x: '1'}\n")
 	if err := client(t, a).Register(t.Context(), "api", api.Registration{ID: "one", Port: 7}); err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(dir, "conf.d", "2.yaml")
-	put(t, filepath.Join(dir, "two.lines"), "old\nnew\n")
+	writeFile(t, filepath.Join(dir, "two.lines"), "old\nnew\n")
 	refused := func() bool {
 		return slices.ContainsFunc(a.Status(t.Context()).Warnings, func(w api.Warning) bool { return w.Code == "reload_refused" })
 	}
@@ -307,7 +307,7 @@ func TestReloadTakesAllOrNothing(t *testing.T) {
 		"log: {level: debug}\nhttp: {token_file: /nowhere}\n":                  "2.yaml:2:20: http.token_file: open /nowhere: no such file",
 		"tags: {x: '2'}\nhttp: {token_file: " + dir + "/two.lines}\n":          "two.lines has more than one line",
 	} {
-		put(t, file, text)
+		writeFile(t, file, text)
 		_, err := a.Reload(t.Context())
 		var p *api.Problem
 		if !errors.As(err, &p) || p.Kind() != api.KindBadSettings || !strings.Contains(p.Detail, want) {
@@ -316,16 +316,16 @@ func TestReloadTakesAllOrNothing(t *testing.T) {
 		if tag := a.Members().Members[0].Tags["x"]; tag != "1" || l.GetLevel() != hclog.Info {
 			t.Errorf("%q: something has changed: tag %s, level %s", text, tag, l.GetLevel())
 		}
-		if !slices.Contains(metrics(t, a), "peer_config_last_reload_successful 0") || !refused() {
+		if !slices.Contains(scrapeMetrics(t, a), "peer_config_last_reload_successful 0") || !refused() {
 			t.Error("the metric or the status does not say that it failed")
 		}
 	}
-	put(t, file, "tags: {x: '3'}\nname: b\nredis: {url: 'redis://h'}\n")
+	writeFile(t, file, "tags: {x: '3'}\nname: b\nredis: {url: 'redis://h'}\n")
 	out, err := a.Reload(t.Context())
 	if err != nil || fmt.Sprint(out.Applied, out.NeedsRestart) != "[tags] [name redis.url]" || !slices.Contains(out.Unchanged, "bind") {
 		t.Errorf("got %+v, %v", out, err)
 	}
-	if !slices.Contains(metrics(t, a), "peer_config_last_reload_successful 1") || refused() {
+	if !slices.Contains(scrapeMetrics(t, a), "peer_config_last_reload_successful 1") || refused() {
 		t.Error("the metric or the status does not say that it succeeded")
 	}
 	if again, _ := a.Reload(t.Context()); fmt.Sprint(again.NeedsRestart) != "[name redis.url]" {
@@ -343,14 +343,14 @@ func TestReloadWithAnotherKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	put(t, file, key+"\n")
-	a, _ := startFile(t, dir, "encrypt_file: "+file+"\n")
+	writeFile(t, file, key+"\n")
+	a, _ := startFromFile(t, dir, "encrypt_file: "+file+"\n")
 	start(t, func(c *agent.Config) { c.Name, c.Join, c.EncryptFile = "b", []string{a.GossipAddr()}, file })
 	eventually(t, "a sees b", func() bool { return len(a.Members().Members) == 2 })
 	check := func(want string) {
 		t.Helper()
 		_, err := a.Reload(t.Context())
-		d, derr := operator(a).Doctor(t.Context(), "a")
+		d, derr := operatorClient(a).Doctor(t.Context(), "a")
 		if derr != nil {
 			t.Fatal(derr)
 		}
@@ -361,13 +361,13 @@ func TestReloadWithAnotherKey(t *testing.T) {
 		}
 	}
 	check("")
-	if _, err := operator(a).Raw(t.Context(), "POST", "/v1/keyring", nil, []byte(`{"op":"rotate"}`)); err != nil {
+	if _, err := operatorClient(a).Raw(t.Context(), "POST", "/v1/keyring", nil, []byte(`{"op":"rotate"}`)); err != nil {
 		t.Fatal(err)
 	}
 	check("")
-	put(t, file, key+"\n")
+	writeFile(t, file, key+"\n")
 	check("peer.yaml:4:15: encrypt_file: ")
-	put(t, filepath.Join(dir, "peer.yaml"), "name: a\nbind: 127.0.0.1:0\nhttp: {addr: 127.0.0.1:0}\n")
+	writeFile(t, filepath.Join(dir, "peer.yaml"), "name: a\nbind: 127.0.0.1:0\nhttp: {addr: 127.0.0.1:0}\n")
 	check("the gossip key none, and the others have ")
 }
 
@@ -375,15 +375,15 @@ func TestReloadWithAnotherKey(t *testing.T) {
 func TestReloadOfAnEmptiedFile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	a, _ := startFile(t, dir, "tags: {x: '1'}\n")
-	put(t, filepath.Join(dir, "peer.yaml"), "")
+	a, _ := startFromFile(t, dir, "tags: {x: '1'}\n")
+	writeFile(t, filepath.Join(dir, "peer.yaml"), "")
 	if _, err := a.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "peer.yaml is empty now") {
 		t.Errorf("got %v", err)
 	}
 	if tag := a.Members().Members[0].Tags["x"]; tag != "1" {
 		t.Errorf("tag %q is left of the settings", tag)
 	}
-	put(t, filepath.Join(dir, "peer.yaml"), "# nothing\n")
+	writeFile(t, filepath.Join(dir, "peer.yaml"), "# nothing\n")
 	if _, err := a.Reload(t.Context()); err != nil {
 		t.Error(err)
 	}
@@ -397,12 +397,12 @@ func TestOptionalFile(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(dir, "conf.d"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	put(t, filepath.Join(dir, "conf.d", "1.yaml"), "tags: {x: '1'}\n")
+	writeFile(t, filepath.Join(dir, "conf.d", "1.yaml"), "tags: {x: '1'}\n")
 	without, err := agent.Load(src)
 	if err != nil || without.Config.Tags["x"] != "1" {
 		t.Fatalf("tags %v, %v", without.Config.Tags, err)
 	}
-	put(t, src.File, "tags: {y: '2'}\n")
+	writeFile(t, src.File, "tags: {y: '2'}\n")
 	if c, err := without.Config.Reload(); err != nil || len(c.Tags) != 2 {
 		t.Errorf("with a new file: tags %v, %v", c.Tags, err)
 	}
@@ -418,7 +418,7 @@ func TestOptionalFile(t *testing.T) {
 func TestReloadOpensNoPipe(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	a, _ := startFile(t, dir, "")
+	a, _ := startFromFile(t, dir, "")
 	pipe := filepath.Join(dir, "conf.d", "pipe.yaml")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		t.Fatal(err)
@@ -433,7 +433,7 @@ func TestReloadOpensNoPipe(t *testing.T) {
 	if err := os.Rename(pipe, filepath.Join(dir, "pipe.yaml")); err != nil {
 		t.Fatal(err)
 	}
-	put(t, filepath.Join(dir, "conf.d", "2.yaml"), "http: {token_file: "+dir+"/pipe.yaml}\n")
+	writeFile(t, filepath.Join(dir, "conf.d", "2.yaml"), "http: {token_file: "+dir+"/pipe.yaml}\n")
 	refused()
 }
 
@@ -450,23 +450,23 @@ func TestSettingsOfAProgramAreNotReloaded(t *testing.T) {
 func TestLogLevelForAWhile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	a, l := startFile(t, dir, "")
-	if _, err := operator(a).SetLogLevel(t.Context(), api.LogLevel{Level: "debug", ForMS: 300}); err != nil || l.GetLevel() != hclog.Debug {
+	a, l := startFromFile(t, dir, "")
+	if _, err := operatorClient(a).SetLogLevel(t.Context(), api.LogLevel{Level: "debug", ForMS: 300}); err != nil || l.GetLevel() != hclog.Debug {
 		t.Errorf("level %s, %v", l.GetLevel(), err)
 	}
 	if _, err := a.Reload(t.Context()); err != nil || l.GetLevel() != hclog.Debug {
 		t.Errorf("after a reload in the while: level %s, %v", l.GetLevel(), err)
 	}
 	eventually(t, "info is back", func() bool { return l.GetLevel() == hclog.Info })
-	logs, err := operator(a).Logs(t.Context(), api.LogsQuery{})
+	logs, err := operatorClient(a).Logs(t.Context(), api.LogsQuery{})
 	if err != nil || !slices.ContainsFunc(logs.Lines, func(l api.LogLine) bool { return strings.HasPrefix(l.Text, "agent is up: member=a") }) {
 		t.Errorf("the log has %+v, %v", logs.Lines, err)
 	}
 	// Another level in the settings is applied, as the answer says.
-	if _, err := operator(a).SetLogLevel(t.Context(), api.LogLevel{Level: "debug", ForMS: 3600_000}); err != nil {
+	if _, err := operatorClient(a).SetLogLevel(t.Context(), api.LogLevel{Level: "debug", ForMS: 3600_000}); err != nil {
 		t.Fatal(err)
 	}
-	put(t, filepath.Join(dir, "conf.d", "2.yaml"), "log: {level: warn}\n")
+	writeFile(t, filepath.Join(dir, "conf.d", "2.yaml"), "log: {level: warn}\n")
 	if r, err := a.Reload(t.Context()); err != nil || fmt.Sprint(r.Applied) != "[log.level]" || l.GetLevel() != hclog.Warn {
 		t.Errorf("after a reload with another level: applied %v, level %s, %v", r.Applied, l.GetLevel(), err)
 	}
@@ -476,10 +476,10 @@ func TestLogLevelForAWhile(t *testing.T) {
 // says so.
 func TestSettingsShowWhatOperatorsSet(t *testing.T) {
 	t.Parallel()
-	a, l := startFile(t, t.TempDir(), "log: {level: info}\ntags: {x: '1', y: '1'}\n")
+	a, l := startFromFile(t, t.TempDir(), "log: {level: info}\ntags: {x: '1', y: '1'}\n")
 	check := func(path, value, from string) {
 		t.Helper()
-		in, err := operator(a).Settings(t.Context())
+		in, err := operatorClient(a).Settings(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -490,19 +490,19 @@ func TestSettingsShowWhatOperatorsSet(t *testing.T) {
 		}
 	}
 	check("log.level", "info", "peer.yaml:4:14")
-	if _, err := operator(a).SetLogLevel(t.Context(), api.LogLevel{Level: api.LevelError}); err != nil {
+	if _, err := operatorClient(a).SetLogLevel(t.Context(), api.LogLevel{Level: api.LevelError}); err != nil {
 		t.Fatal(err)
 	}
 	check("log.level", "error", "runtime")
-	if _, err := operator(a).ChangeTags(t.Context(), api.TagsRequest{Set: map[string]string{"z": "2"}, Unset: []string{"y"}}); err != nil {
+	if _, err := operatorClient(a).ChangeTags(t.Context(), api.TagsRequest{Set: map[string]string{"z": "2"}, Unset: []string{"y"}}); err != nil {
 		t.Fatal(err)
 	}
 	check("tags", "x=1 z=2", "peer.yaml:5:11")
-	if _, err := operator(a).ChangeTags(t.Context(), api.TagsRequest{Unset: []string{"x", "z"}}); err != nil {
+	if _, err := operatorClient(a).ChangeTags(t.Context(), api.TagsRequest{Unset: []string{"x", "z"}}); err != nil {
 		t.Fatal(err)
 	}
 	check("tags", "", "runtime")
-	if b, err := operator(a).Raw(t.Context(), "GET", "/v1/config", url.Values{"format": {"yaml"}}, nil); err != nil || !strings.Contains(string(b), "level: error") || !strings.Contains(string(b), "tags: {}") {
+	if b, err := operatorClient(a).Raw(t.Context(), "GET", "/v1/config", url.Values{"format": {"yaml"}}, nil); err != nil || !strings.Contains(string(b), "level: error") || !strings.Contains(string(b), "tags: {}") {
 		t.Errorf("got %s, %v", b, err)
 	}
 	for _, want := range []string{"[log.level]", "[]"} {
@@ -552,12 +552,12 @@ func TestReloadAfterAFileHasMoved(t *testing.T) {
 	dir := t.TempDir()
 	was := filepath.Join(dir, "old.password")
 	is := filepath.Join(dir, "new.password")
-	put(t, was, "secret\n")
-	a, _ := startFile(t, dir, "redis: {url: 'redis://127.0.0.1:1', password_file: "+was+"}\n")
+	writeFile(t, was, "secret\n")
+	a, _ := startFromFile(t, dir, "redis: {url: 'redis://127.0.0.1:1', password_file: "+was+"}\n")
 	if err := os.Rename(was, is); err != nil {
 		t.Fatal(err)
 	}
-	put(t, filepath.Join(dir, "conf.d", "2.yaml"), "tags: {x: '2'}\nredis: {password_file: "+is+"}\n")
+	writeFile(t, filepath.Join(dir, "conf.d", "2.yaml"), "tags: {x: '2'}\nredis: {password_file: "+is+"}\n")
 	if out, err := a.Reload(t.Context()); err != nil || len(out.NeedsRestart) != 1 {
 		t.Errorf("got %+v, %v; want tags applied, and a restart for redis.password_file", out, err)
 	}
@@ -568,9 +568,9 @@ func TestNewRedisPasswordNeedsNoRestart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "password")
-	put(t, file, "secret\n")
-	a, _ := startFile(t, dir, "redis: {url: 'redis://127.0.0.1:1', password_file: "+file+"}\n")
-	put(t, file, "another\n")
+	writeFile(t, file, "secret\n")
+	a, _ := startFromFile(t, dir, "redis: {url: 'redis://127.0.0.1:1', password_file: "+file+"}\n")
+	writeFile(t, file, "another\n")
 	if out, err := a.Reload(t.Context()); err != nil || len(out.NeedsRestart) > 0 {
 		t.Errorf("a restart for %v, %v", out.NeedsRestart, err)
 	}
@@ -580,9 +580,9 @@ func TestReloadOfDNSOnTheSamePort(t *testing.T) {
 	t.Parallel()
 	for _, host := range []string{"0.0.0.0", "localhost"} {
 		dir := t.TempDir()
-		a, _ := startFile(t, dir, "dns: {addr: 127.0.0.1:0}\n")
+		a, _ := startFromFile(t, dir, "dns: {addr: 127.0.0.1:0}\n")
 		_, port, _ := net.SplitHostPort(a.DNSAddr())
-		put(t, filepath.Join(dir, "conf.d", "2.yaml"), "dns: {addr: '"+host+":"+port+"', insecure: true}\n")
+		writeFile(t, filepath.Join(dir, "conf.d", "2.yaml"), "dns: {addr: '"+host+":"+port+"', insecure: true}\n")
 		if out, err := a.Reload(t.Context()); err != nil || !slices.Contains(out.NeedsRestart, "dns.addr") {
 			t.Errorf("%s: got %+v, %v; want a restart for dns.addr", host, out, err)
 		}
@@ -601,8 +601,8 @@ func TestReloadTradesServicesForTags(t *testing.T) {
 		fmt.Fprintf(&tags, "  t%d: %s\n", i, value)
 	}
 	dir := t.TempDir()
-	a, _ := startFile(t, dir, "services:\n"+services.String())
-	put(t, filepath.Join(dir, "peer.yaml"), "name: a\nbind: 127.0.0.1:0\nhttp: {addr: 127.0.0.1:0}\ntags:\n"+tags.String())
+	a, _ := startFromFile(t, dir, "services:\n"+services.String())
+	writeFile(t, filepath.Join(dir, "peer.yaml"), "name: a\nbind: 127.0.0.1:0\nhttp: {addr: 127.0.0.1:0}\ntags:\n"+tags.String())
 	if _, err := a.Reload(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -27,7 +27,7 @@ func TestServicesOfAFile(t *testing.T) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		c, err := readFile(file)
+		c, err := readConfigFile(file)
 		if err != nil {
 			return c, err
 		}
@@ -92,26 +92,26 @@ services:
 	}
 }
 
-// faulty is a data dir that takes nothing when told so.
-type faulty struct {
+// faultyFS is a data dir that takes nothing when told so.
+type faultyFS struct {
 	mu    sync.Mutex
 	files map[string][]byte
 	err   error
 }
 
 // file returns what lies at name; fail has writes of the registrations fail.
-func (f *faulty) file(name string) string {
+func (f *faultyFS) file(name string) string {
 	b, _ := f.ReadFile(name)
 	return string(b)
 }
 
-func (f *faulty) fail(err error) {
+func (f *faultyFS) fail(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.err = err
 }
 
-func (f *faulty) ReadFile(name string) ([]byte, error) {
+func (f *faultyFS) ReadFile(name string) ([]byte, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	b, ok := f.files[filepath.Base(name)]
@@ -121,7 +121,7 @@ func (f *faulty) ReadFile(name string) ([]byte, error) {
 	return b, nil
 }
 
-func (f *faulty) WriteFile(name string, data []byte) error {
+func (f *faultyFS) WriteFile(name string, data []byte) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.err == nil || filepath.Base(name) != "services.json" {
@@ -131,7 +131,7 @@ func (f *faulty) WriteFile(name string, data []byte) error {
 	return f.err
 }
 
-func (f *faulty) Rename(old, new string) error {
+func (f *faultyFS) Rename(old, new string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.files[filepath.Base(new)] = f.files[filepath.Base(old)]
@@ -139,7 +139,7 @@ func (f *faulty) Rename(old, new string) error {
 	return nil
 }
 
-func (f *faulty) MkdirAll(string) error { return nil }
+func (f *faultyFS) MkdirAll(string) error { return nil }
 
 func kindOf(err error) string {
 	var p *api.Problem
@@ -153,7 +153,7 @@ func kindOf(err error) string {
 // take, leaves everything as it was.
 func TestNothingIsRegisteredByHalf(t *testing.T) {
 	t.Parallel()
-	disk := &faulty{files: map[string][]byte{}}
+	disk := &faultyFS{files: map[string][]byte{}}
 	a := start(t, func(c *agent.Config) {
 		c.DataDir = "/data"
 		c.Seams.FS = disk
@@ -219,7 +219,7 @@ func TestNothingIsRegisteredByHalf(t *testing.T) {
 func TestUnusableRegistrations(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{"", "{", "[]", `{"schema":"peer.kept-services/v9"}`, "\x00\x01", `{"schema":"peer.kept-services/v1","services":[{"name":"web","port":"x"}]}`} {
-		disk := &faulty{files: map[string][]byte{"services.json": []byte(text)}}
+		disk := &faultyFS{files: map[string][]byte{"services.json": []byte(text)}}
 		a := start(t, func(c *agent.Config) {
 			c.DataDir = "/data"
 			c.Seams.FS = disk
@@ -248,7 +248,7 @@ func TestUnusableRegistrations(t *testing.T) {
 		}
 	}
 	// The file came here in a copy of another host's disk.
-	disk := &faulty{files: map[string][]byte{}}
+	disk := &faultyFS{files: map[string][]byte{}}
 	original := start(t, func(c *agent.Config) {
 		c.Name = "original"
 		c.DataDir = "/data"
@@ -272,7 +272,7 @@ func TestUnusableRegistrations(t *testing.T) {
 		t.Errorf("the warnings are %s", w)
 	}
 	// One entry that makes no sense does not take the others along.
-	disk = &faulty{files: map[string][]byte{"services.json": []byte(`{"schema":"peer.kept-services/v1","services":[{"name":" web","port":1},{"name":"db","port":2}]}`)}}
+	disk = &faultyFS{files: map[string][]byte{"services.json": []byte(`{"schema":"peer.kept-services/v1","services":[{"name":" web","port":1},{"name":"db","port":2}]}`)}}
 	a := start(t, func(c *agent.Config) {
 		c.DataDir = "/data"
 		c.Seams.FS = disk
@@ -384,7 +384,7 @@ func TestTurnsOfAService(t *testing.T) {
 // However much is registered, the agent can read its file again.
 func TestRegistrationsFitTheirFile(t *testing.T) {
 	t.Parallel()
-	disk := &faulty{files: map[string][]byte{}}
+	disk := &faultyFS{files: map[string][]byte{}}
 	inDir := func(c *agent.Config) {
 		c.DataDir = "/data"
 		c.Seams.FS = disk

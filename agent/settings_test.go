@@ -14,8 +14,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// write puts files into a new directory and returns the path of peer.yaml.
-func write(t testing.TB, files map[string]string) string {
+// writeConfigFiles puts files into a new directory and returns the path of peer.yaml.
+func writeConfigFiles(t testing.TB, files map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
 	for name, text := range files {
@@ -30,13 +30,13 @@ func write(t testing.TB, files map[string]string) string {
 	return filepath.Join(dir, "peer.yaml")
 }
 
-// readFile reads the settings of one file.
-func readFile(path string) (agent.Config, error) {
+// readConfigFile reads the settings of one file.
+func readConfigFile(path string) (agent.Config, error) {
 	return agent.ReadConfig(agent.Sources{File: path})
 }
 
 func TestReadConfigFile(t *testing.T) {
-	got, err := readFile(write(t, map[string]string{"peer.yaml": `
+	got, err := readConfigFile(writeConfigFiles(t, map[string]string{"peer.yaml": `
 # a comment
 name: a
 bind: 10.0.0.1:7946
@@ -71,7 +71,7 @@ ready:
 }
 
 func TestConfigDirMerges(t *testing.T) {
-	got, err := readFile(write(t, map[string]string{
+	got, err := readConfigFile(writeConfigFiles(t, map[string]string{
 		"peer.yaml":          "name: a\njoin: [b]\ntags: {x: '1', y: '1'}\n",
 		"conf.d/20-two.yaml": "name: third\ntags: {y: '3'}\njoin: [d]\n",
 		"conf.d/10-one.yml":  "name: second\ntags: {y: '2', z: '2'}\njoin: [c]\n",
@@ -120,12 +120,12 @@ func TestConfigFileMistakes(t *testing.T) {
 		{"\ufeffnmae: a\n", `peer.yaml:1:1: unknown key "nmae"; did you mean "name"?`},
 		{"\xff\xfen\x00m\x00a\x00e\x00:\x00 \x00a\x00", `peer.yaml:1:1: unknown key "nmae"; did you mean "name"?`},
 	} {
-		_, err := readFile(write(t, map[string]string{"peer.yaml": c.text}))
+		_, err := readConfigFile(writeConfigFiles(t, map[string]string{"peer.yaml": c.text}))
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q: got %v, want %s", c.text, err, c.want)
 		}
 	}
-	_, err := readFile(write(t, map[string]string{
+	_, err := readConfigFile(writeConfigFiles(t, map[string]string{
 		"peer.yaml":       "nam: a\nhttp: {adr: b, sockt: c}\n",
 		"conf.d/one.yaml": "redis: {prefx: d}\n",
 	}))
@@ -148,7 +148,7 @@ func TestEveryValueThatWasReadIsChecked(t *testing.T) {
 		{"http: 80", map[string][]string{"http": {"x"}}, []string{`--http: "x": want HOST:PORT`, `1:7: http: want a mapping`}},
 		{"http: {allowed_hosts: [a, 'http://x']}\nnmae: x", nil, []string{`1:27: http.allowed_hosts[1]: "http://x" is no host name`, `2:1: unknown key`}},
 	} {
-		_, err := agent.Load(agent.Sources{File: write(t, map[string]string{"peer.yaml": c.text}), Flags: c.flags})
+		_, err := agent.Load(agent.Sources{File: writeConfigFiles(t, map[string]string{"peer.yaml": c.text}), Flags: c.flags})
 		got := strings.Split(fmt.Sprint(err), "\n")
 		if len(got) != len(c.want) {
 			t.Errorf("%q: got %q, want %q", c.text, got, c.want)
@@ -171,7 +171,7 @@ func TestListenersHavePortsOfTheirOwn(t *testing.T) {
 		{"dns: {addr: '[::1]:7980'}\nconsul: {addr: '127.0.0.2:7980'}", "<nil>"},
 		{"http: {addr: '127.0.0.1:0'}\ndns: {addr: '127.0.0.1:0'}", "<nil>"},
 	} {
-		_, err := agent.Load(agent.Sources{File: write(t, map[string]string{"peer.yaml": c.text})})
+		_, err := agent.Load(agent.Sources{File: writeConfigFiles(t, map[string]string{"peer.yaml": c.text})})
 		for want := range strings.SplitSeq(c.want, "|") {
 			if !strings.Contains(fmt.Sprint(err), want) {
 				t.Errorf("%s: got %v, want %s", c.text, err, want)
@@ -182,7 +182,7 @@ func TestListenersHavePortsOfTheirOwn(t *testing.T) {
 
 // One mistake is one error, at the value that is wrong.
 func TestOneMistakeIsOneError(t *testing.T) {
-	noPEM := write(t, map[string]string{"peer.yaml": "x"})
+	noPEM := writeConfigFiles(t, map[string]string{"peer.yaml": "x"})
 	for _, c := range []struct{ text, want string }{
 		{"services: [{name: web, port: 99999}]", `1:30: services[0].port: "99999": want a whole number up to 65535`},
 		{"services: [{nam: web, port: 80}]", `1:13: unknown key "services[0].nam"; did you mean "services[0].name"?`},
@@ -197,7 +197,7 @@ func TestOneMistakeIsOneError(t *testing.T) {
 		{"encrypt_fil: x\nbind: 0.0.0.0:7946", `1:1: unknown key "encrypt_fil"; did you mean "encrypt_file"?`},
 		{"http: {tls: {cert_file: " + noPEM + ", key_file: " + noPEM + "}}", `http.tls: tls: `},
 	} {
-		file := write(t, map[string]string{"peer.yaml": c.text})
+		file := writeConfigFiles(t, map[string]string{"peer.yaml": c.text})
 		_, err := agent.Load(agent.Sources{File: file})
 		if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "\n") || strings.Count(err.Error(), "http.tls") > 1 {
 			t.Errorf("%s: got\n%v\nwant %s", c.text, err, c.want)
@@ -226,7 +226,7 @@ func TestMistakesShowNoPassword(t *testing.T) {
 		"redis: {url: 'redis://:CANARY@h'\n", "redis: {url: redis://:CANARY@h}: x\n", "redis:\n  url: redis://:CANARY@h\n   x: y\n", "redis: {url: 'redis+x://:CANARY@h'}\n",
 		"redis: {url: redis://:x,CANARY@h}\n", "redis: redis://:CANARY #x@h\n", "redis: {url: 'redis://:1?CANARY@h'}\n",
 	} {
-		_, err := agent.Load(agent.Sources{File: write(t, map[string]string{"peer.yaml": text})})
+		_, err := agent.Load(agent.Sources{File: writeConfigFiles(t, map[string]string{"peer.yaml": text})})
 		if err == nil || strings.Contains(err.Error(), "CANARY") || strings.Contains(err.Error(), "ARY@") {
 			t.Errorf("%s: got %v", text, err)
 		}
@@ -234,7 +234,7 @@ func TestMistakesShowNoPassword(t *testing.T) {
 }
 
 func TestConfigFileAbsent(t *testing.T) {
-	_, err := readFile(filepath.Join(t.TempDir(), "peer.yaml"))
+	_, err := readConfigFile(filepath.Join(t.TempDir(), "peer.yaml"))
 	if err == nil || !strings.Contains(err.Error(), "read configuration: open ") {
 		t.Errorf("got %v", err)
 	}
@@ -245,7 +245,7 @@ func FuzzReadConfigFile(f *testing.F) {
 	f.Add("a: &b [*b]\n<<: *b\n? [x]\n: !!int y\n")
 	f.Add("redis: |\n  x\nname: >-\n  y\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		_, err := readFile(write(t, map[string]string{"peer.yaml": text}))
+		_, err := readConfigFile(writeConfigFiles(t, map[string]string{"peer.yaml": text}))
 		if err != nil && !strings.Contains(err.Error(), "peer.yaml") {
 			t.Errorf("an error that names no file: %v", err)
 		}
@@ -291,7 +291,7 @@ func TestEverySettingStandsInTheTable(t *testing.T) {
 
 // What each way to give a setting makes of it, the weakest first.
 func TestLoad(t *testing.T) {
-	file := write(t, map[string]string{"peer.yaml": "name: of-file\nhttp: {addr: 127.0.0.1:1}\ntags: {a: file, b: file}\njoin: [x, y]\nforget_after: 1h\n"})
+	file := writeConfigFiles(t, map[string]string{"peer.yaml": "name: of-file\nhttp: {addr: 127.0.0.1:1}\ntags: {a: file, b: file}\njoin: [x, y]\nforget_after: 1h\n"})
 	for _, c := range []struct {
 		environ []string
 		flags   map[string][]string
@@ -332,7 +332,7 @@ func TestLoad(t *testing.T) {
 
 // A password in PEER_REDIS_URL is used, with its user, and not that of the file.
 func TestPasswordCloserToTheCall(t *testing.T) {
-	file := write(t, map[string]string{"peer.yaml": "redis: {url: redis://h, username: of-file, password_file: /f}\n"})
+	file := writeConfigFiles(t, map[string]string{"peer.yaml": "redis: {url: redis://h, username: of-file, password_file: /f}\n"})
 	for _, c := range []struct{ environ, username, passwordFile string }{
 		{"PEER_REDIS_URL=redis://u:secret@h", "", ""},
 		{"PEER_REDIS_URL=redis://:secret@h", "", ""},
@@ -361,7 +361,7 @@ func TestPasswordInAnOpenFile(t *testing.T) {
 		{"redis: {url: 'redis+sentinel://h/m?sentinel_password=CANARY'}", 0o604, "it has a password"},
 		{"redis: {url: 'redis://u@h'}", 0o644, ""},
 	} {
-		file := write(t, map[string]string{"peer.yaml": c.text})
+		file := writeConfigFiles(t, map[string]string{"peer.yaml": c.text})
 		if err := os.Chmod(file, c.mode); err != nil {
 			t.Fatal(err)
 		}

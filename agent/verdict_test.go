@@ -19,17 +19,17 @@ import (
 
 var noon = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
-// in returns a member that came into its state 12 s before noon.
-func in(name string, s cluster.State, why cluster.Cause) cluster.Member {
+// memberInState returns a member that came into its state 12 s before noon.
+func memberInState(name string, s cluster.State, why cluster.Cause) cluster.Member {
 	return cluster.Member{Name: name, State: s, Cause: why, Addr: netip.MustParseAddrPort("10.0.0.9:7946"), Since: noon.Add(-12 * time.Second)}
 }
 
-func itself(m cluster.Member) cluster.Member {
+func asSelf(m cluster.Member) cluster.Member {
 	m.Self = true
 	return m
 }
 
-func shadowed(m cluster.Member) cluster.Member {
+func asShadowed(m cluster.Member) cluster.Member {
 	m.Cause = cluster.CauseConflict
 	m.Shadowed = true
 	return m
@@ -43,8 +43,8 @@ func remembered(names ...string) (out []cluster.Remembered) {
 }
 
 func TestVerdict(t *testing.T) {
-	a := itself(in("a", cluster.Alive, ""))
-	b := in("b", cluster.Alive, "")
+	a := asSelf(memberInState("a", cluster.Alive, ""))
+	b := memberInState("b", cluster.Alive, "")
 	for _, tt := range []struct {
 		members []cluster.Member
 		unseen  []cluster.Remembered
@@ -56,20 +56,20 @@ func TestVerdict(t *testing.T) {
 		{[]cluster.Member{a, b}, remembered("n5", "n4"), false, "2 of 4 peers alive; n4, n5 remembered, not seen since this start; no locks"},
 		{[]cluster.Member{a}, remembered("z", "y", "x", "w", "v"), false, "1 of 6 peers alive; v, w, x and 2 more remembered, not seen since this start; no locks"},
 		{[]cluster.Member{a}, []cluster.Remembered{{Name: "gone", Left: true}}, true, "alone: 1 peer alive; no locks"},
-		{[]cluster.Member{a, in("b", cluster.Failed, cluster.CauseUnreachable)}, nil, false, "1 of 2 peers alive; b failed (unreachable) for 12s; no locks"},
-		{[]cluster.Member{a, in("b", cluster.Suspect, cluster.CauseUnreachable)}, nil, false, "1 of 2 peers alive; b suspect: unreachable at 10.0.0.9:7946, for 12s; no locks"},
-		{[]cluster.Member{a, in("b", cluster.Suspect, cluster.CauseDeaf)}, nil, false, "1 of 2 peers alive; b suspect: hears nobody, for 12s; no locks"},
-		{[]cluster.Member{a, in("b", cluster.Suspect, cluster.CauseMute)}, nil, false, "1 of 2 peers alive; b suspect: is not heard, for 12s; no locks"},
-		{[]cluster.Member{a, in("b", cluster.Suspect, cluster.CauseLossy)}, nil, false, "1 of 2 peers alive; b suspect: loses packets, for 12s; no locks"},
-		{[]cluster.Member{a, in("b", cluster.Suspect, cluster.CauseStalled)}, nil, false, "1 of 2 peers alive; b suspect: was held up, for 12s; no locks"},
+		{[]cluster.Member{a, memberInState("b", cluster.Failed, cluster.CauseUnreachable)}, nil, false, "1 of 2 peers alive; b failed (unreachable) for 12s; no locks"},
+		{[]cluster.Member{a, memberInState("b", cluster.Suspect, cluster.CauseUnreachable)}, nil, false, "1 of 2 peers alive; b suspect: unreachable at 10.0.0.9:7946, for 12s; no locks"},
+		{[]cluster.Member{a, memberInState("b", cluster.Suspect, cluster.CauseDeaf)}, nil, false, "1 of 2 peers alive; b suspect: hears nobody, for 12s; no locks"},
+		{[]cluster.Member{a, memberInState("b", cluster.Suspect, cluster.CauseMute)}, nil, false, "1 of 2 peers alive; b suspect: is not heard, for 12s; no locks"},
+		{[]cluster.Member{a, memberInState("b", cluster.Suspect, cluster.CauseLossy)}, nil, false, "1 of 2 peers alive; b suspect: loses packets, for 12s; no locks"},
+		{[]cluster.Member{a, memberInState("b", cluster.Suspect, cluster.CauseStalled)}, nil, false, "1 of 2 peers alive; b suspect: was held up, for 12s; no locks"},
 		{
-			[]cluster.Member{a, shadowed(b), shadowed(b)},
+			[]cluster.Member{a, asShadowed(b), asShadowed(b)},
 			nil, false,
 			"3 of 3 peers alive; another b runs at 10.0.0.9:7946; another b runs at 10.0.0.9:7946; no locks",
 		},
 		// This peer's own trouble comes first.
 		{
-			[]cluster.Member{in("a", cluster.Failed, cluster.CauseCrashed), itself(in("b", cluster.Suspect, cluster.CauseLossy))},
+			[]cluster.Member{memberInState("a", cluster.Failed, cluster.CauseCrashed), asSelf(memberInState("b", cluster.Suspect, cluster.CauseLossy))},
 			nil, false, "0 of 2 peers alive; this member is out of rotation: loses packets, for 12s; a failed (crashed) for 12s; no locks",
 		},
 	} {
@@ -90,9 +90,9 @@ func TestEventsAndExplanations(t *testing.T) {
 		m          cluster.Member
 		event, why string
 	}{
-		{in("b", cluster.Suspect, cluster.CauseOverdue), "b is out of rotation: overdue", "suspect: overdue"},
-		{in("b", cluster.Suspect, cluster.CauseUnreachable), "b is out of rotation: unreachable at 10.0.0.9:7946", "suspect: unreachable at 10.0.0.9:7946"},
-		{in("b", cluster.Suspect, cluster.CauseDeaf), "b is out of rotation: hears nobody", "suspect: hears nobody"},
+		{memberInState("b", cluster.Suspect, cluster.CauseOverdue), "b is out of rotation: overdue", "suspect: overdue"},
+		{memberInState("b", cluster.Suspect, cluster.CauseUnreachable), "b is out of rotation: unreachable at 10.0.0.9:7946", "suspect: unreachable at 10.0.0.9:7946"},
+		{memberInState("b", cluster.Suspect, cluster.CauseDeaf), "b is out of rotation: hears nobody", "suspect: hears nobody"},
 	} {
 		if got := feed.Member(cluster.Event{Type: cluster.Overdue, Member: tt.m}).Text; got != tt.event {
 			t.Errorf("event: got %q, want %q", got, tt.event)
@@ -101,7 +101,7 @@ func TestEventsAndExplanations(t *testing.T) {
 			t.Errorf("why: got %q, want %q", got, tt.why)
 		}
 	}
-	if got := (&catalog.Endpoint{Member: in("b", cluster.Failed, cluster.CauseUnreachable)}).Why(); got != "failed (unreachable)" {
+	if got := (&catalog.Endpoint{Member: memberInState("b", cluster.Failed, cluster.CauseUnreachable)}).Why(); got != "failed (unreachable)" {
 		t.Errorf("of a failed one: %q", got)
 	}
 }
@@ -193,11 +193,11 @@ func TestNamesThatDifferInCaseOnly(t *testing.T) {
 		}
 		return out
 	}
-	if got := warned(in("Web", cluster.Alive, ""), in("web", cluster.Suspect, ""), in("db", cluster.Alive, "")); len(got) != 1 ||
+	if got := warned(memberInState("Web", cluster.Alive, ""), memberInState("web", cluster.Suspect, ""), memberInState("db", cluster.Alive, "")); len(got) != 1 ||
 		got[0] != "the names of the live members Web and web differ only in case, which DNS ignores" {
 		t.Errorf("of Web and web: %q", got)
 	}
-	if got := warned(in("Web", cluster.Alive, ""), in("web", cluster.Failed, ""), in("x", cluster.Alive, ""), in("x", cluster.Alive, "")); got != nil {
+	if got := warned(memberInState("Web", cluster.Alive, ""), memberInState("web", cluster.Failed, ""), memberInState("x", cluster.Alive, ""), memberInState("x", cluster.Alive, "")); got != nil {
 		t.Errorf("of one that is dead, and of two of one name: %q", got)
 	}
 }
@@ -206,7 +206,7 @@ func TestNamesThatDifferInCaseOnly(t *testing.T) {
 // not ready, until somebody answers or the other is forgotten.
 func TestRestartTellsWhoIsMissing(t *testing.T) {
 	t.Parallel()
-	disk := &faulty{files: map[string][]byte{}}
+	disk := &faultyFS{files: map[string][]byte{}}
 	kept := func(c *agent.Config) {
 		c.DataDir = "/data"
 		c.Seams.FS = disk
@@ -251,7 +251,7 @@ func TestRestartTellsWhoIsMissing(t *testing.T) {
 		`peer_members_unseen{cluster="peer"} 1`, `peer_members{cluster="peer",state="alive"} 1`, `peer_services_down{cluster="peer"} 0`, "peer_ready 0", "peer_suspicions_total 0", "peer_flaps_total 0", "peer_stalls_total ",
 		"peer_stall_seconds_total ", "peer_table_entries ", "peer_log_lines_dropped_total 0",
 	} {
-		if !slices.ContainsFunc(metrics(t, a), func(line string) bool { return len(line) >= len(want) && line[:len(want)] == want }) {
+		if !slices.ContainsFunc(scrapeMetrics(t, a), func(line string) bool { return len(line) >= len(want) && line[:len(want)] == want }) {
 			t.Errorf("no metric %s", want)
 		}
 	}

@@ -64,8 +64,8 @@ func TestAddresses(t *testing.T) {
 	}
 }
 
-// served returns a client of a server that answers with h.
-func served(t *testing.T, h http.HandlerFunc, opts ...api.Option) *api.Client {
+// clientOfHandler returns a client of a server that answers with h.
+func clientOfHandler(t *testing.T, h http.HandlerFunc, opts ...api.Option) *api.Client {
 	t.Helper()
 	s := httptest.NewServer(h)
 	t.Cleanup(s.Close)
@@ -80,7 +80,7 @@ func served(t *testing.T, h http.HandlerFunc, opts ...api.Option) *api.Client {
 func TestRequests(t *testing.T) {
 	var got *http.Request
 	var body string
-	c := served(t, func(w http.ResponseWriter, r *http.Request) {
+	c := clientOfHandler(t, func(w http.ResponseWriter, r *http.Request) {
 		raw, _ := io.ReadAll(r.Body)
 		got = r
 		body = string(raw)
@@ -201,7 +201,7 @@ func TestTokenFile(t *testing.T) {
 
 func TestRawIsUnchanged(t *testing.T) {
 	const want = "{ \"b\" : 1,\n\"a\":1.0e0}\n"
-	c := served(t, func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, want) })
+	c := clientOfHandler(t, func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, want) })
 	if got, err := c.Raw(t.Context(), "GET", "/v1/status", nil, nil); err != nil || string(got) != want {
 		t.Errorf("got %q, %v", got, err)
 	}
@@ -217,7 +217,7 @@ func TestProblemsAndStrangers(t *testing.T) {
 		}
 	}
 	p, _ := json.Marshal(api.NewProblem(503, api.KindNoPeers, "all 3 have failed", "start one"))
-	c := served(t, answer(503, "application/problem+json", string(p)))
+	c := clientOfHandler(t, answer(503, "application/problem+json", string(p)))
 	_, err := c.Next(t.Context(), api.NextQuery{})
 	var problem *api.Problem
 	if !errors.As(err, &problem) || problem.Kind() != api.KindNoPeers || problem.Fix != "start one" {
@@ -225,7 +225,7 @@ func TestProblemsAndStrangers(t *testing.T) {
 	}
 	// A service that runs nowhere can be waited for.
 	p, _ = json.Marshal(api.NewProblem(404, api.KindNoService, "", ""))
-	c = served(t, func(w http.ResponseWriter, r *http.Request) {
+	c = clientOfHandler(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Peer-Index", "42")
 		answer(404, "application/problem+json", string(p))(w, r)
 	})
@@ -239,7 +239,7 @@ func TestProblemsAndStrangers(t *testing.T) {
 		"a redirect":      answer(302, "text/html", ""),
 		"half an answer":  answer(200, "application/json", `{"schema":`),
 	} {
-		c := served(t, h)
+		c := clientOfHandler(t, h)
 		errs := map[string]error{}
 		_, errs["Status"] = c.Status(t.Context())
 		_, errs["ChangeTags"] = c.ChangeTags(t.Context(), api.TagsRequest{})
@@ -253,7 +253,7 @@ func TestProblemsAndStrangers(t *testing.T) {
 		}
 	}
 	res := `{"type":"urn:peer:error:join-failed","title":"no address answered","status":502,"joined":[],"errors":[{"addr":"h:1","error":"refused"}]}`
-	c = served(t, answer(502, "application/problem+json", res))
+	c = clientOfHandler(t, answer(502, "application/problem+json", res))
 	r, err := c.Join(t.Context(), []string{"h:1"})
 	if !errors.As(err, &problem) || len(r.Errors) != 1 || r.Errors[0].Error != "refused" {
 		t.Errorf("join: %+v, %v", r, err)
@@ -287,8 +287,8 @@ func TestUnreachable(t *testing.T) {
 // An agent that is there need not be started, whatever has become of the request.
 func TestNoAnswer(t *testing.T) {
 	for says, c := range map[string]*api.Client{
-		"closed the connection": served(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }),
-		"timed out":             served(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }, api.WithTimeout(50*time.Millisecond)),
+		"closed the connection": clientOfHandler(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }),
+		"timed out":             clientOfHandler(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }, api.WithTimeout(50*time.Millisecond)),
 	} {
 		_, err := c.Status(t.Context())
 		if err == nil || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "start one") {
@@ -389,7 +389,7 @@ func TestFullSocketQueue(t *testing.T) {
 func TestHoldAfterItsOwnCancel(t *testing.T) {
 	slow.Test(t)
 	var released atomic.Bool
-	c := served(t, func(w http.ResponseWriter, r *http.Request) {
+	c := clientOfHandler(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		began := time.Now()
 		for kind := api.HoldAcquired; ; kind = api.HoldHeld {

@@ -37,7 +37,7 @@ func TestEventsDecode(t *testing.T) {
 		{strings.Repeat("data: "+strings.Repeat("x", 1<<10)+"\n", 2<<10) + "\n", "!"},
 	}
 	for i, tt := range tests {
-		c := served(t, streamOf(tt.stream))
+		c := clientOfHandler(t, streamOf(tt.stream))
 		var got []string
 		for e, err := range c.Events(t.Context(), api.EventID{}) {
 			if err != nil {
@@ -135,7 +135,7 @@ func TestFollow(t *testing.T) {
 }
 
 func TestFollowEnds(t *testing.T) {
-	c := served(t, func(w http.ResponseWriter, r *http.Request) {
+	c := clientOfHandler(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/problem+json")
 		w.WriteHeader(401)
 		io.WriteString(w, `{"type":"urn:peer:error:unauthorized","title":"token required","status":401}`)
@@ -153,7 +153,7 @@ func TestFollowEnds(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	c = served(t, streamOf("data: {\"seq\":1}\n\n"))
+	c = clientOfHandler(t, streamOf("data: {\"seq\":1}\n\n"))
 	var last error
 	for _, err := range c.Follow(ctx, api.EventID{}) {
 		last = err

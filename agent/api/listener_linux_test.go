@@ -24,10 +24,10 @@ import (
 )
 
 // Users of these tests. Most systems have the user daemon, with a group of the same id.
-const daemon, stranger = 1, 54321
+const daemonUID, otherUID = 1, 54321
 
-// as calls f as the user uid, so that this user owns the sockets that f opens or accepts.
-func as(uid int, f func()) {
+// asUser calls f as the user uid, so that this user owns the sockets that f opens or accepts.
+func asUser(uid int, f func()) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	_ = syscall.Setfsuid(uid) // of this thread alone
@@ -37,22 +37,22 @@ func as(uid int, f func()) {
 
 func needOtherUsers(t *testing.T) {
 	t.Helper()
-	if os.Chown(t.TempDir(), stranger, stranger) != nil {
+	if os.Chown(t.TempDir(), otherUID, otherUID) != nil {
 		testenv.Unavailable(t, "root", "only root can play other users")
 	}
 }
 
-// A squat is a server at the agent's address.
-type squat struct {
+// A fakeListener is a server at the agent's address.
+type fakeListener struct {
 	listen, dial    string // hosts; default: 127.0.0.1
 	owner, acceptor int
 	late            bool // it accepts only after the client has decided
 	control         func(fd int) error
 }
 
-// gets reports whether the server gets the token of a client with opts, and returns the
+// receivesToken reports whether the server gets the token of a client with opts, and returns the
 // client's error.
-func (s squat) gets(t *testing.T, opts ...api.Option) (bool, error) {
+func (s fakeListener) receivesToken(t *testing.T, opts ...api.Option) (bool, error) {
 	t.Helper()
 	if s.listen == "" {
 		s.listen = "127.0.0.1"
@@ -66,7 +66,7 @@ func (s squat) gets(t *testing.T, opts ...api.Option) (bool, error) {
 	}}
 	var l net.Listener
 	var err error
-	as(s.owner, func() { l, err = config.Listen(t.Context(), "tcp", net.JoinHostPort(s.listen, "0")) })
+	asUser(s.owner, func() { l, err = config.Listen(t.Context(), "tcp", net.JoinHostPort(s.listen, "0")) })
 	if err != nil && s.listen == "::1" {
 		t.Skip("no IPv6:", err)
 	} else if err != nil {
@@ -78,7 +78,7 @@ func (s squat) gets(t *testing.T, opts ...api.Option) (bool, error) {
 	serve := func() {
 		var c net.Conn
 		var err error
-		as(s.acceptor, func() { c, err = l.Accept() })
+		asUser(s.acceptor, func() { c, err = l.Accept() })
 		close(accepted)
 		if err != nil {
 			got <- false
@@ -95,7 +95,7 @@ func (s squat) gets(t *testing.T, opts ...api.Option) (bool, error) {
 			return nil, err
 		}
 		if s.late {
-			return &firstUse{Conn: c, f: sync.OnceFunc(func() { go serve() })}, nil
+			return &hookedConn{Conn: c, f: sync.OnceFunc(func() { go serve() })}, nil
 		}
 		go serve()
 		<-accepted
@@ -111,18 +111,18 @@ func (s squat) gets(t *testing.T, opts ...api.Option) (bool, error) {
 	return <-got, err
 }
 
-// firstUse calls f before it writes or closes.
-type firstUse struct {
+// hookedConn calls f before it writes or closes.
+type hookedConn struct {
 	net.Conn
 	f func()
 }
 
-func (c *firstUse) Write(b []byte) (int, error) { c.f(); return c.Conn.Write(b) }
-func (c *firstUse) Close() error                { c.f(); return c.Conn.Close() }
+func (c *hookedConn) Write(b []byte) (int, error) { c.f(); return c.Conn.Write(b) }
+func (c *hookedConn) Close() error                { c.f(); return c.Conn.Close() }
 
-// runAs keeps a process of the user uid running: in a container, a user without one belongs
+// keepProcessOfUser keeps a process of the user uid running: in a container, a user without one belongs
 // to another container.
-func runAs(t *testing.T, uid int) {
+func keepProcessOfUser(t *testing.T, uid int) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "sleep", "600")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(uid), Gid: uint32(uid)}}
@@ -134,8 +134,8 @@ func runAs(t *testing.T, uid int) {
 
 func TestTokenGoesOnlyToTheAgent(t *testing.T) {
 	needOtherUsers(t)
-	runAs(t, stranger)
-	runAs(t, daemon)
+	keepProcessOfUser(t, otherUID)
+	keepProcessOfUser(t, daemonUID)
 	file := func(uid, gid int, mode os.FileMode) []api.Option {
 		path := filepath.Join(t.TempDir(), "token")
 		if err := errors.Join(os.WriteFile(path, []byte("s3cret"), 0o600), os.Chown(path, uid, gid), os.Chmod(path, mode)); err != nil {
@@ -147,18 +147,18 @@ func TestTokenGoesOnlyToTheAgent(t *testing.T) {
 		}
 		return opts
 	}
-	by := func(uid int) squat { return squat{owner: uid, acceptor: uid} }
-	at := func(listen, dial string) squat {
-		return squat{listen: listen, dial: dial, owner: stranger, acceptor: stranger}
+	by := func(uid int) fakeListener { return fakeListener{owner: uid, acceptor: uid} }
+	at := func(listen, dial string) fakeListener {
+		return fakeListener{listen: listen, dial: dial, owner: otherUID, acceptor: otherUID}
 	}
-	late := func(uid int, control func(int) error) squat {
-		return squat{owner: uid, acceptor: uid, late: true, control: control}
+	late := func(uid int, control func(int) error) fakeListener {
+		return fakeListener{owner: uid, acceptor: uid, late: true, control: control}
 	}
 	deferAccept := func(fd int) error { return syscall.SetsockoptInt(fd, syscall.IPPROTO_TCP, syscall.TCP_DEFER_ACCEPT, 1) }
 	token := []api.Option{api.WithToken("s3cret")}
 	for _, c := range []struct {
 		name   string
-		server squat
+		server fakeListener
 		opts   []api.Option
 		named  string // in the environment
 		want   bool
@@ -166,30 +166,30 @@ func TestTokenGoesOnlyToTheAgent(t *testing.T) {
 		{"root, as for docker-proxy", by(0), token, "", true},
 		{"root, before it accepts", late(0, nil), token, "", true},
 		{"root, which accepts once there is data", late(0, deferAccept), token, "", true},
-		{"a proxy of root with workers of another user", squat{acceptor: stranger}, token, "", true},
+		{"a proxy of root with workers of another user", fakeListener{acceptor: otherUID}, token, "", true},
 		{"the user of the image", by(65532), token, "", true},
-		{"the file's owner", by(stranger), file(stranger, 0, 0o600), "", true},
-		{"the file's owner, for a spare token", by(stranger), append(file(stranger, 0, 0o600), api.WithSpareToken("s3cret")), "", true},
-		{"the file's group", by(daemon), file(0, daemon, 0o640), "", true},
-		{"a user named by id", by(stranger), token, strconv.Itoa(stranger), true},
-		{"a user named by name", by(daemon), token, nameOf(t, daemon), true},
+		{"the file's owner", by(otherUID), file(otherUID, 0, 0o600), "", true},
+		{"the file's owner, for a spare token", by(otherUID), append(file(otherUID, 0, 0o600), api.WithSpareToken("s3cret")), "", true},
+		{"the file's group", by(daemonUID), file(0, daemonUID, 0o640), "", true},
+		{"a user named by id", by(otherUID), token, strconv.Itoa(otherUID), true},
+		{"a user named by name", by(daemonUID), token, nameOf(t, daemonUID), true},
 
-		{"another user", by(stranger), token, "", false},
-		{"another user than the named one", by(stranger), token, "1", false},
-		{"another user, for a spare token", by(stranger), []api.Option{api.WithSpareToken("s3cret")}, "", false},
-		{"the file's group, which may not read it", by(daemon), file(0, daemon, 0o600), "", false},
-		{"not the file's group", by(daemon), file(0, stranger, 0o644), "", false},
-		{"the owner of another token's file", by(stranger), append(file(stranger, 0, 0o600), token...), "", false},
-		{"before it accepts", late(stranger, nil), token, "", false},
-		{"accepts once there is data", late(stranger, deferAccept), token, "", false},
-		{"bound to the device", late(stranger, func(fd int) error { return syscall.BindToDevice(fd, "lo") }), token, "", false},
+		{"another user", by(otherUID), token, "", false},
+		{"another user than the named one", by(otherUID), token, "1", false},
+		{"another user, for a spare token", by(otherUID), []api.Option{api.WithSpareToken("s3cret")}, "", false},
+		{"the file's group, which may not read it", by(daemonUID), file(0, daemonUID, 0o600), "", false},
+		{"not the file's group", by(daemonUID), file(0, otherUID, 0o644), "", false},
+		{"the owner of another token's file", by(otherUID), append(file(otherUID, 0, 0o600), token...), "", false},
+		{"before it accepts", late(otherUID, nil), token, "", false},
+		{"accepts once there is data", late(otherUID, deferAccept), token, "", false},
+		{"bound to the device", late(otherUID, func(fd int) error { return syscall.BindToDevice(fd, "lo") }), token, "", false},
 		{"dialled as localhost", at("127.0.0.1", "localhost"), token, "", false},
 		{"dialled as 0.0.0.0", at("127.0.0.1", "0.0.0.0"), token, "", false},
 		{"on IPv6", at("::1", "::1"), token, "", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Setenv(api.EnvAgentUser, c.named)
-			got, err := c.server.gets(t, c.opts...)
+			got, err := c.server.receivesToken(t, c.opts...)
 			if got != c.want || (err == nil) != c.want {
 				t.Fatalf("the server got the token: %v, want %v; error: %v", got, c.want, err)
 			}
@@ -198,7 +198,7 @@ func TestTokenGoesOnlyToTheAgent(t *testing.T) {
 			}
 		})
 	}
-	if _, err := by(stranger).gets(t); err != nil {
+	if _, err := by(otherUID).receivesToken(t); err != nil {
 		t.Errorf("without a token: %v", err)
 	}
 }
@@ -215,10 +215,10 @@ func nameOf(t *testing.T, uid int) string {
 // the port since.
 func TestTokenStaysWhenThePortChangesHands(t *testing.T) {
 	needOtherUsers(t)
-	runAs(t, stranger)
+	keepProcessOfUser(t, otherUID)
 	var first net.Listener
 	var err error
-	if as(stranger, func() { first, err = net.Listen("tcp", "127.0.0.1:0") }); err != nil {
+	if asUser(otherUID, func() { first, err = net.Listen("tcp", "127.0.0.1:0") }); err != nil {
 		t.Fatal(err)
 	}
 	defer first.Close()
@@ -228,7 +228,7 @@ func TestTokenStaysWhenThePortChangesHands(t *testing.T) {
 			return nil, err
 		}
 		var kept net.Conn
-		if as(stranger, func() { kept, err = first.Accept() }); err != nil {
+		if asUser(otherUID, func() { kept, err = first.Accept() }); err != nil {
 			return nil, err
 		}
 		t.Cleanup(func() { kept.Close() })
@@ -262,12 +262,12 @@ func TestTokenInAContainer(t *testing.T) {
 		}
 		return
 	}
-	server := squat{owner: stranger, acceptor: stranger}
-	if got, err := server.gets(t, api.WithToken("s3cret")); !got {
+	server := fakeListener{owner: otherUID, acceptor: otherUID}
+	if got, err := server.receivesToken(t, api.WithToken("s3cret")); !got {
 		t.Errorf("a sidecar did not get the token: %v", err)
 	}
-	runAs(t, stranger)
-	if got, _ := server.gets(t, api.WithToken("s3cret")); got {
+	keepProcessOfUser(t, otherUID)
+	if got, _ := server.receivesToken(t, api.WithToken("s3cret")); got {
 		t.Error("another user of the container got the token")
 	}
 }

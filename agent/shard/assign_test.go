@@ -11,14 +11,14 @@ import (
 	"github.com/peerhq/peer/agent/shard"
 )
 
-// A fleet is candidates whose shards move as their Assignment says.
-type fleet struct {
+// A simulatedGroup is candidates whose shards move as their Assignment says.
+type simulatedGroup struct {
 	shards     int
 	candidates []api.Candidate
 	fence      uint64
 }
 
-func (f *fleet) move(s, to int) {
+func (f *simulatedGroup) move(s, to int) {
 	for i := range f.candidates {
 		c := &f.candidates[i]
 		c.Owned = slices.DeleteFunc(c.Owned, func(o api.Owned) bool { return o.Shard == s })
@@ -29,7 +29,7 @@ func (f *fleet) move(s, to int) {
 }
 
 // fewestMoves returns how many shards must get a new holder for counts that differ by at most one.
-func (f *fleet) fewestMoves() int {
+func (f *simulatedGroup) fewestMoves() int {
 	var counts []int
 	for _, c := range f.candidates {
 		if !c.Draining {
@@ -49,7 +49,7 @@ func TestAssign(t *testing.T) {
 	for seed := range uint64(24) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		size := []struct{ shards, hosts int }{{1, 3}, {12, 3}, {64, 5}, {7, 12}, {64, 30}, {1000, 30}}[seed%6]
-		f := &fleet{shards: size.shards}
+		f := &simulatedGroup{shards: size.shards}
 		for step := range size.hosts + 10 {
 			before := shard.Assign(f.shards, f.candidates)
 			gone := shard.None

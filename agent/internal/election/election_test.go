@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-func entry(t *testing.T, c api.Candidacy) *election.Entry {
+func mustEntry(t *testing.T, c api.Candidacy) *election.Entry {
 	t.Helper()
 	e, err := election.NewEntry("jobs", c)
 	if err != nil {
@@ -19,10 +19,10 @@ func entry(t *testing.T, c api.Candidacy) *election.Entry {
 	return e
 }
 
-func never(string, cluster.Claim) bool { return false }
+func neverSuperseded(string, cluster.Claim) bool { return false }
 
-// member returns a member with a candidate that has these fences, by shard; 0 is not owned.
-func member(t *testing.T, name string, state cluster.State, fences ...uint64) cluster.Member {
+// memberWithClaims returns a member with a candidate that has these fences, by shard; 0 is not owned.
+func memberWithClaims(t *testing.T, name string, state cluster.State, fences ...uint64) cluster.Member {
 	t.Helper()
 	c := api.Candidacy{ID: name, Shards: len(fences), Service: &api.ElectedService{Name: "web", Port: 80}}
 	for shard, fence := range fences {
@@ -30,7 +30,7 @@ func member(t *testing.T, name string, state cluster.State, fences ...uint64) cl
 			c.Owned = append(c.Owned, api.Owned{Shard: shard, Fence: fence})
 		}
 	}
-	a := election.Announce([]*election.Entry{entry(t, c)}, never)
+	a := election.Announce([]*election.Entry{mustEntry(t, c)}, neverSuperseded)
 	return cluster.Member{Name: name, Instance: cluster.Instance(name[0]), State: state, Candidates: a.Candidates, Services: a.Instances, Index: 1}
 }
 
@@ -43,12 +43,12 @@ func TestResolver(t *testing.T) {
 		members []cluster.Member
 		want    string // NAME.INDEX[instances]
 	}{
-		{"one owner", []cluster.Member{member(t, "a", alive, 5, 5), member(t, "b", alive, 0, 0)}, "a.1[jobs/0 jobs/1] b.1[]"},
-		{"a higher fence", []cluster.Member{member(t, "a", alive, 5, 5), member(t, "b", alive, 0, 6)}, "a.2[jobs/0] b.1[jobs/1]"},
-		{"its member fails", []cluster.Member{member(t, "a", alive, 5, 5), member(t, "b", failed, 0, 6)}, "a.2[jobs/0] b.1[jobs/1]"},
-		{"and is forgotten", []cluster.Member{member(t, "a", alive, 5, 5)}, "a.2[jobs/0]"},
-		{"a new claim, after the clock of Redis was set back", []cluster.Member{member(t, "a", alive, 5, 4)}, "a.5[jobs/0 jobs/1]"},
-		{"the same claim through another agent", []cluster.Member{member(t, "a", failed, 5, 4), member(t, "c", alive, 5, 0)}, "a.6[jobs/1] c.1[jobs/0]"},
+		{"one owner", []cluster.Member{memberWithClaims(t, "a", alive, 5, 5), memberWithClaims(t, "b", alive, 0, 0)}, "a.1[jobs/0 jobs/1] b.1[]"},
+		{"a higher fence", []cluster.Member{memberWithClaims(t, "a", alive, 5, 5), memberWithClaims(t, "b", alive, 0, 6)}, "a.2[jobs/0] b.1[jobs/1]"},
+		{"its member fails", []cluster.Member{memberWithClaims(t, "a", alive, 5, 5), memberWithClaims(t, "b", failed, 0, 6)}, "a.2[jobs/0] b.1[jobs/1]"},
+		{"and is forgotten", []cluster.Member{memberWithClaims(t, "a", alive, 5, 5)}, "a.2[jobs/0]"},
+		{"a new claim, after the clock of Redis was set back", []cluster.Member{memberWithClaims(t, "a", alive, 5, 4)}, "a.5[jobs/0 jobs/1]"},
+		{"the same claim through another agent", []cluster.Member{memberWithClaims(t, "a", failed, 5, 4), memberWithClaims(t, "c", alive, 5, 0)}, "a.6[jobs/1] c.1[jobs/0]"},
 	} {
 		v = &cluster.View{Index: v.Index + 1, Members: step.members}
 		var got []string
@@ -70,8 +70,8 @@ func TestResolver(t *testing.T) {
 
 func TestSets(t *testing.T) {
 	v := &cluster.View{Members: []cluster.Member{
-		member(t, "a", cluster.Alive, 1, 0, 0), member(t, "b", cluster.Failed, 0, 2, 0), member(t, "c", cluster.Left, 0, 0, 3),
-		member(t, "d", cluster.Alive, 0, 0), member(t, "e", cluster.Alive, 0, 0),
+		memberWithClaims(t, "a", cluster.Alive, 1, 0, 0), memberWithClaims(t, "b", cluster.Failed, 0, 2, 0), memberWithClaims(t, "c", cluster.Left, 0, 0, 3),
+		memberWithClaims(t, "d", cluster.Alive, 0, 0), memberWithClaims(t, "e", cluster.Alive, 0, 0),
 	}}
 	s := election.Sets(v)[0]
 	if got, want := fmt.Sprint(s.Hosts, s.Unowned, s.Conflicts), "[{a alive false 1  } {b failed false 0  }] [1 2] [{d 2} {e 2}]"; got != want {
@@ -80,7 +80,7 @@ func TestSets(t *testing.T) {
 	if id, err := election.Route(v, "web", "123456789"); id != "jobs/2" {
 		t.Errorf("got %q, %v", id, err)
 	}
-	v.Members[4] = member(t, "e", cluster.Alive, 0, 4)
+	v.Members[4] = memberWithClaims(t, "e", cluster.Alive, 0, 4)
 	if id, err := election.Route(v, "web", "k"); err == nil {
 		t.Errorf("owners of 2 and of 3 shards: got %q", id)
 	}
@@ -91,9 +91,9 @@ func TestHandOverOnOneHost(t *testing.T) {
 	var entries []*election.Entry
 	for i, port := range []int{8000, 9000} {
 		service := &api.ElectedService{Name: "web", Port: port, Check: fmt.Sprintf("http://[::1]:%d/up?x=1", port+100)}
-		entries = append(entries, entry(t, api.Candidacy{ID: fmt.Sprint(i), Shards: 4, Service: service, Owned: []api.Owned{{Shard: 3, Fence: uint64(1 + i)}}}))
+		entries = append(entries, mustEntry(t, api.Candidacy{ID: fmt.Sprint(i), Shards: 4, Service: service, Owned: []api.Owned{{Shard: 3, Fence: uint64(1 + i)}}}))
 	}
-	a := election.Announce(entries, never)
+	a := election.Announce(entries, neverSuperseded)
 	if len(a.Instances) != 1 || a.Instances[0].Port != 9003 || a.Checks["jobs/3"].HTTP != "http://[::1]:9103/up?x=1" {
 		t.Errorf("got %+v", a)
 	}
@@ -110,7 +110,7 @@ func TestRoom(t *testing.T) {
 		if tt.service != "" {
 			c.Service = &api.ElectedService{Name: tt.service, Port: 9000}
 		}
-		a := election.Reserve([]*election.Entry{entry(t, c)})
+		a := election.Reserve([]*election.Entry{mustEntry(t, c)})
 		if err := cluster.ValidateRecordWith(nil, a.Instances, a.Candidates); (err == nil) != tt.fits {
 			t.Errorf("%d shards of %q: %v", tt.shards, tt.service, err)
 		}

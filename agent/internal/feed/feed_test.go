@@ -14,7 +14,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/feed"
 )
 
-func line(events []api.Event) string {
+func formatEvents(events []api.Event) string {
 	var out []string
 	for _, e := range events {
 		s := fmt.Sprint(e.Seq)
@@ -45,8 +45,8 @@ func TestWhereAReaderBegins(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, err := f.Events(t.Context(), id)
-		if err != nil || line(got) != tt.want {
-			t.Errorf("since %s: got %q, %v, want %q", tt.since, line(got), err, tt.want)
+		if err != nil || formatEvents(got) != tt.want {
+			t.Errorf("since %s: got %q, %v, want %q", tt.since, formatEvents(got), err, tt.want)
 		}
 		for _, e := range got {
 			if e.Instance != "now" || e.At.IsZero() {
@@ -65,8 +65,8 @@ func TestWaits(t *testing.T) {
 			time.Sleep(time.Minute)
 			f.Close()
 		}()
-		if got, err := f.Events(t.Context(), f.Last()); err != nil || line(got) != "1" {
-			t.Errorf("got %q, %v", line(got), err)
+		if got, err := f.Events(t.Context(), f.Last()); err != nil || formatEvents(got) != "1" {
+			t.Errorf("got %q, %v", formatEvents(got), err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

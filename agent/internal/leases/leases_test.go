@@ -25,8 +25,8 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// leaseWorld is a table of leases on an embedded Redis, in virtual time.
-type leaseWorld struct {
+// fixture is a table of leases on an embedded Redis, in virtual time.
+type fixture struct {
 	t        testing.TB
 	redis    *miniredis.Miniredis
 	cut      atomic.Bool // dials are refused
@@ -38,11 +38,11 @@ type leaseWorld struct {
 	onResult func(string)
 }
 
-func inLeaseWorld(t *testing.T, f func(t *testing.T, w *leaseWorld)) {
+func withFixture(t *testing.T, f func(t *testing.T, w *fixture)) {
 	// As testenv.Bubble does, which this package cannot import.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	synctest.Test(t, func(t *testing.T) {
-		w := &leaseWorld{t: t, user: access.User{Operates: true}, redis: miniredis.NewMiniRedis()}
+		w := &fixture{t: t, user: access.User{Operates: true}, redis: miniredis.NewMiniRedis()}
 		w.redis.ClockTTL(true)
 		w.table = New(Config{Locks: w.client("here"), User: func(context.Context) access.User { return w.user }, Waiters: 3, Logger: hclog.NewNullLogger(), Observe: func(result string, _ time.Duration) {
 			w.mu.Lock()
@@ -61,7 +61,7 @@ func inLeaseWorld(t *testing.T, f func(t *testing.T, w *leaseWorld)) {
 	})
 }
 
-func (w *leaseWorld) client(node string) *lockclient.Client {
+func (w *fixture) client(node string) *lockclient.Client {
 	w.t.Helper()
 	c, err := lockclient.Start(lockclient.Config{
 		URL: "redis://redis:6379", Node: node, PID: 7, Command: "test",
@@ -70,7 +70,7 @@ func (w *leaseWorld) client(node string) *lockclient.Client {
 				return nil, syscall.ECONNREFUSED
 			}
 			c, err := w.redis.Dial()
-			return newBuffered(c), err
+			return newBufferedConn(c), err
 		},
 	})
 	if err != nil {
@@ -79,16 +79,16 @@ func (w *leaseWorld) client(node string) *lockclient.Client {
 	return c
 }
 
-// buffered is a pipe whose writes do not wait for the reader, as in a network.
-type buffered struct {
+// bufferedConn is a pipe whose writes do not wait for the reader, as in a network.
+type bufferedConn struct {
 	net.Conn
 	out  chan []byte
 	done chan struct{}
 	once sync.Once
 }
 
-func newBuffered(c net.Conn) *buffered {
-	b := &buffered{Conn: c, out: make(chan []byte, 64), done: make(chan struct{})}
+func newBufferedConn(c net.Conn) *bufferedConn {
+	b := &bufferedConn{Conn: c, out: make(chan []byte, 64), done: make(chan struct{})}
 	go func() {
 		for {
 			select {
@@ -104,7 +104,7 @@ func newBuffered(c net.Conn) *buffered {
 	return b
 }
 
-func (b *buffered) Write(p []byte) (int, error) {
+func (b *bufferedConn) Write(p []byte) (int, error) {
 	select {
 	case b.out <- bytes.Clone(p):
 		return len(p), nil
@@ -113,13 +113,13 @@ func (b *buffered) Write(p []byte) (int, error) {
 	}
 }
 
-func (b *buffered) Close() error {
+func (b *bufferedConn) Close() error {
 	b.once.Do(func() { close(b.done) })
 	return b.Conn.Close()
 }
 
-// ask reads a request as it comes over HTTP.
-func ask(t testing.TB, ttl, wait int64) lockQuery {
+// mustQuery reads a request as it comes over HTTP.
+func mustQuery(t testing.TB, ttl, wait int64) lockQuery {
 	t.Helper()
 	q, err := parseLockRequest(api.LockRequest{TTLMS: new(ttl), WaitMS: new(wait), Command: "backup", PID: 42}, 0)
 	if err != nil {
@@ -128,16 +128,16 @@ func ask(t testing.TB, ttl, wait int64) lockQuery {
 	return q
 }
 
-func (w *leaseWorld) acquire(name string, ttl, wait int64) api.Lease {
+func (w *fixture) acquire(name string, ttl, wait int64) api.Lease {
 	w.t.Helper()
-	l, err := w.table.acquire(context.Background(), name, ask(w.t, ttl, wait))
+	l, err := w.table.acquire(context.Background(), name, mustQuery(w.t, ttl, wait))
 	if err != nil {
 		w.t.Fatalf("acquire %s: %v", name, err)
 	}
 	return l
 }
 
-func (w *leaseWorld) info(name string) lockclient.Info {
+func (w *fixture) info(name string) lockclient.Info {
 	w.t.Helper()
 	i, err := w.other.Inspect(context.Background(), name)
 	if err != nil {
@@ -160,7 +160,7 @@ func wantProblem(t testing.TB, what string, err error, status int, kind api.Kind
 }
 
 func TestLease(t *testing.T) {
-	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		l := w.acquire("demo", 3000, 0)
 		if l.Schema != api.SchemaLease || l.Name != "demo" || len(l.Lease) != 32 || l.Fence == 0 || l.TTLMS != 3000 {
@@ -172,7 +172,7 @@ func TestLease(t *testing.T) {
 		if h := w.info("demo").Holder; h == nil || h.Node != "here" || h.Command != "backup" || h.PID != 42 {
 			t.Errorf("it is held by %v", h)
 		}
-		_, err := w.table.acquire(ctx, "demo", ask(t, 3000, 0))
+		_, err := w.table.acquire(ctx, "demo", mustQuery(t, 3000, 0))
 		wantProblem(t, "a second one", err, 409, api.KindLockHeld, "held by here (pid 42, backup)")
 		var p *api.Problem
 		if errors.As(err, &p) && (p.Holder == nil || p.Holder.Command != "backup") {
@@ -208,7 +208,7 @@ func TestLease(t *testing.T) {
 
 // Whoever does not renew has vanished, and is not waited for.
 func TestLeaseOfAVanishedClient(t *testing.T) {
-	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		began := time.Now()
 		l := w.acquire("demo", 3000, 0)
@@ -237,7 +237,7 @@ func TestLeaseOfAVanishedClient(t *testing.T) {
 }
 
 func TestLeaseTakenByForce(t *testing.T) {
-	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		l := w.acquire("demo", 60000, 0)
 		time.Sleep(time.Second) // it listens by now
 		if _, err := w.other.ForceRelease(t.Context(), "demo"); err != nil {
@@ -253,14 +253,14 @@ func TestLeaseTakenByForce(t *testing.T) {
 }
 
 func TestLeaseWaits(t *testing.T) {
-	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		first, err := w.other.Acquire(ctx, "demo")
 		if err != nil {
 			t.Fatal(err)
 		}
 		began := time.Now()
-		_, err = w.table.acquire(ctx, "demo", ask(t, 3000, 1500))
+		_, err = w.table.acquire(ctx, "demo", mustQuery(t, 3000, 1500))
 		wantProblem(t, "waited", err, 409, api.KindLockHeld, "not obtained in 1.5s; it is held by there (pid 7, test); this request was number 1")
 		if d := time.Since(began); d != 1500*time.Millisecond {
 			t.Errorf("waited %v", d)
@@ -278,7 +278,7 @@ func TestLeaseWaits(t *testing.T) {
 		// The connection goes while it waits.
 		gone, leave := context.WithCancel(ctx)
 		time.AfterFunc(time.Second, leave)
-		_, err = w.table.acquire(gone, "demo", ask(t, 3000, 60000))
+		_, err = w.table.acquire(gone, "demo", mustQuery(t, 3000, 60000))
 		if !errors.Is(err, context.Canceled) {
 			t.Errorf("gone while waiting: %v", err)
 		}
@@ -293,7 +293,7 @@ func TestLeaseWaits(t *testing.T) {
 		}
 		gone, leave = context.WithCancel(ctx)
 		w.onResult = func(string) { leave() }
-		if _, err := w.table.acquire(gone, "demo", ask(t, 60000, 0)); !errors.Is(err, context.Canceled) {
+		if _, err := w.table.acquire(gone, "demo", mustQuery(t, 60000, 0)); !errors.Is(err, context.Canceled) {
 			t.Errorf("gone when it came: %v", err)
 		}
 		w.onResult = nil
@@ -308,14 +308,14 @@ func TestLeaseWaits(t *testing.T) {
 
 func TestLeasesAreBounded(t *testing.T) {
 	slow.Test(t)
-	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		var all []api.Lease
 		w.table.holders = access.NewPool(maxEnded + 1)
 		for i := range maxEnded + 1 {
 			all = append(all, w.acquire(fmt.Sprint("lock", i), 60000, 0))
 		}
-		_, err := w.table.acquire(ctx, "one more", ask(t, 60000, 0))
+		_, err := w.table.acquire(ctx, "one more", mustQuery(t, 60000, 0))
 		wantProblem(t, "one more", err, 503, api.KindTooManyLeases, "peer lock")
 		if _, err := w.table.release(ctx, "lock0", api.LeaseRequest{Lease: all[0].Lease}); err != nil {
 			t.Fatal(err)
@@ -338,7 +338,7 @@ func TestLeasesAreBounded(t *testing.T) {
 
 // Those who wait are bounded, and keep nobody from trying.
 func TestWaitersAreBounded(t *testing.T) {
-	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		hot := w.acquire("hot", 600000, 0)
 		var wg sync.WaitGroup
@@ -346,12 +346,12 @@ func TestWaitersAreBounded(t *testing.T) {
 			wg.Go(func() { w.acquire("hot", 600000, 60000) })
 		}
 		synctest.Wait()
-		_, err := w.table.acquire(ctx, "free", ask(t, 3000, 1000))
+		_, err := w.table.acquire(ctx, "free", mustQuery(t, 3000, 1000))
 		wantProblem(t, "one more", err, 503, api.KindTooManyLeases, "http.lock_waiters")
 		err = w.table.hold(ctx, "free", lockQuery{ttl: time.Second, wait: forever}, nil)
 		wantProblem(t, "a hold", err, 503, api.KindTooManyLeases, "wait_ms 0")
 		w.acquire("free", 3000, 0)
-		_, err = w.table.acquire(ctx, "hot", ask(t, 3000, 0))
+		_, err = w.table.acquire(ctx, "hot", mustQuery(t, 3000, 0))
 		wantProblem(t, "a try", err, 409, api.KindLockHeld, "held by here")
 		for range 3 {
 			if _, err := w.table.release(ctx, "hot", api.LeaseRequest{Lease: hot.Lease}); err != nil {
@@ -373,9 +373,9 @@ func TestWaitersAreBounded(t *testing.T) {
 
 // A hold that is released by its lease ends, and with it the stream.
 func TestHoldIsReleased(t *testing.T) {
-	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		var told []api.HoldEventType
-		err := w.table.hold(t.Context(), "demo", ask(t, 3000, 0), func(e api.HoldEvent) error {
+		err := w.table.hold(t.Context(), "demo", mustQuery(t, 3000, 0), func(e api.HoldEvent) error {
 			if told = append(told, e.Type); e.Type == api.HoldAcquired {
 				time.AfterFunc(time.Minute, func() {
 					if _, err := w.table.release(t.Context(), "demo", api.LeaseRequest{Lease: e.Lease}); err != nil {
@@ -397,8 +397,8 @@ func TestHoldIsReleased(t *testing.T) {
 
 // What is kept for a while is nobody's until then, though its connection is gone.
 func TestLeaseAtLeast(t *testing.T) {
-	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
-		q := ask(t, 3000, 0)
+	withFixture(t, func(t *testing.T, w *fixture) {
+		q := mustQuery(t, 3000, 0)
 		q.atLeast = time.Minute
 		began := time.Now()
 		l, err := w.table.acquire(t.Context(), "demo", q)
@@ -418,7 +418,7 @@ func TestLeaseAtLeast(t *testing.T) {
 			t.Errorf("the next one has it after %v", d)
 		}
 		// It may be said later, and taken back.
-		if l, err = w.table.acquire(t.Context(), "late", ask(t, 3000, 0)); err != nil {
+		if l, err = w.table.acquire(t.Context(), "late", mustQuery(t, 3000, 0)); err != nil {
 			t.Fatal(err)
 		}
 		for _, ms := range []int64{60000, 0} {
@@ -439,8 +439,8 @@ func TestLeaseAtLeast(t *testing.T) {
 // A client that is gone before it hears of its grant has done nothing that another
 // should not do.
 func TestHoldAtLeastUnheard(t *testing.T) {
-	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
-		q := ask(t, 3000, 0)
+	withFixture(t, func(t *testing.T, w *fixture) {
+		q := mustQuery(t, 3000, 0)
 		q.atLeast = time.Minute
 		gone, leave := context.WithCancel(t.Context())
 		if err := w.table.hold(gone, "heard", q, func(api.HoldEvent) error { time.AfterFunc(time.Second, leave); return nil }); err != nil {
@@ -461,8 +461,8 @@ func TestHoldAtLeastUnheard(t *testing.T) {
 // A lease that expires because Redis refuses says so, and a renewal that waits for Redis to store
 // at_least_ms delays no other client.
 func TestLeaseWhileRedisRefuses(t *testing.T) {
-	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
-		l, err := w.table.acquire(t.Context(), "demo", ask(t, 9000, 0))
+	withFixture(t, func(t *testing.T, w *fixture) {
+		l, err := w.table.acquire(t.Context(), "demo", mustQuery(t, 9000, 0))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -492,7 +492,7 @@ func TestLeaseWhileRedisRefuses(t *testing.T) {
 }
 
 func TestLeaseRequests(t *testing.T) {
-	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		for _, c := range []struct {
 			r    api.LockRequest
 			says string
@@ -521,7 +521,7 @@ func TestLeaseRequests(t *testing.T) {
 		if err != nil || q.wait != 9999*time.Hour || q.command != long {
 			t.Errorf("a long one: %+v, %v", q, err)
 		}
-		q = ask(t, 1000, 0)
+		q = mustQuery(t, 1000, 0)
 		for _, name := range []string{"", strings.Repeat("x", 513), "a\x00b", "\xff"} {
 			_, err := w.table.acquire(t.Context(), name, q)
 			wantProblem(t, fmt.Sprintf("%.9q", name), err, 400, api.KindBadRequest, "1 to 512 bytes")
@@ -536,11 +536,11 @@ func TestLeaseRequests(t *testing.T) {
 }
 
 func TestLeasesWithoutRedis(t *testing.T) {
-	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		l := w.acquire("demo", 60000, 0)
 		w.redis.SetError("OOM command not allowed when used memory > 'maxmemory'.")
-		_, err := w.table.acquire(ctx, "next", ask(t, 3000, 0))
+		_, err := w.table.acquire(ctx, "next", mustQuery(t, 3000, 0))
 		wantProblem(t, "out of memory", err, 502, api.KindRedis, "raise maxmemory")
 		_, err = w.table.renew(ctx, "demo", api.LeaseRequest{Lease: l.Lease})
 		wantProblem(t, "renewed, out of memory", err, 502, api.KindRedis, "out of memory: its memory is full")
@@ -553,9 +553,9 @@ func TestLeasesWithoutRedis(t *testing.T) {
 			w.cut.Store(true)
 			w.redis.Server().Close() // what is open breaks
 		})
-		_, err = w.table.acquire(ctx, "busy", ask(t, 3000, 20000))
+		_, err = w.table.acquire(ctx, "busy", mustQuery(t, 3000, 20000))
 		wantProblem(t, "gone while waiting", err, 502, api.KindRedis, "is redis-server running there?")
-		_, err = w.table.acquire(ctx, "next", ask(t, 3000, 0))
+		_, err = w.table.acquire(ctx, "next", mustQuery(t, 3000, 0))
 		wantProblem(t, "refused", err, 502, api.KindRedis, "refused")
 		if got := fmt.Sprint(w.observed); got != "[acquired unavailable acquired unavailable unavailable]" {
 			t.Errorf("observed %v", got)
@@ -564,7 +564,7 @@ func TestLeasesWithoutRedis(t *testing.T) {
 }
 
 func TestLeasesWhenTheAgentStops(t *testing.T) {
-	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		l := w.acquire("demo", 600000, 0)
 		w.acquire("busy", 600000, 0)
@@ -573,7 +573,7 @@ func TestLeasesWhenTheAgentStops(t *testing.T) {
 		var wg sync.WaitGroup
 		conn, leave := context.WithCancel(ctx)
 		wg.Go(func() {
-			hold = w.table.hold(conn, "held", ask(t, 600000, 0), func(e api.HoldEvent) error {
+			hold = w.table.hold(conn, "held", mustQuery(t, 600000, 0), func(e api.HoldEvent) error {
 				told = append(told, string(e.Type)+" "+e.Reason)
 				if e.Type == api.HoldLost {
 					time.AfterFunc(400*time.Millisecond, func() { // its work takes a while to stop
@@ -586,7 +586,7 @@ func TestLeasesWhenTheAgentStops(t *testing.T) {
 				return nil
 			})
 		})
-		wg.Go(func() { _, wait = w.table.acquire(ctx, "busy", ask(t, 3000, 60000)) })
+		wg.Go(func() { _, wait = w.table.acquire(ctx, "busy", mustQuery(t, 3000, 60000)) })
 		synctest.Wait()
 		began := time.Now()
 		w.table.Close()
@@ -598,7 +598,7 @@ func TestLeasesWhenTheAgentStops(t *testing.T) {
 			t.Errorf("the hold was told %q and ended with %v", told, hold)
 		}
 		wantProblem(t, "a wait", wait, 503, api.KindStopping, "another agent")
-		_, err := w.table.acquire(ctx, "new", ask(t, 3000, 0))
+		_, err := w.table.acquire(ctx, "new", mustQuery(t, 3000, 0))
 		wantProblem(t, "a new one", err, 503, api.KindStopping, "another agent")
 		_ = w.table.locks.Close()
 		for _, name := range []string{"demo", "busy"} {
@@ -617,12 +617,12 @@ func TestLeasesWhenTheAgentStops(t *testing.T) {
 // A client that has a lease, or does not close its connection, when the agent stops may
 // still work: its lock expires, and nobody gets it before.
 func TestLocksOutliveTheAgent(t *testing.T) {
-	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		conn, leave := context.WithCancel(t.Context())
 		defer leave()
 		for name, stuck := range map[string]bool{"deaf": false, "stopped": true} {
 			go func() {
-				_ = w.table.hold(conn, name, ask(t, 60_000, 0), func(e api.HoldEvent) error {
+				_ = w.table.hold(conn, name, mustQuery(t, 60_000, 0), func(e api.HoldEvent) error {
 					if stuck && e.Type != api.HoldAcquired {
 						return os.ErrDeadlineExceeded
 					}
@@ -650,7 +650,7 @@ func TestLocksOutliveTheAgent(t *testing.T) {
 }
 
 func TestHold(t *testing.T) {
-	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		first, err := w.other.Acquire(ctx, "demo")
 		if err != nil {
@@ -701,22 +701,22 @@ func TestHold(t *testing.T) {
 }
 
 func TestHoldIsLost(t *testing.T) {
-	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		var last api.HoldEvent
 		note := func(e api.HoldEvent) error { last = e; return nil }
 		time.AfterFunc(10*time.Second, func() { _, _ = w.other.ForceRelease(ctx, "demo") })
-		if err := w.table.hold(ctx, "demo", ask(t, 3000, 0), note); err != nil || last.Type != api.HoldLost || last.Reason != "released by force" {
+		if err := w.table.hold(ctx, "demo", mustQuery(t, 3000, 0), note); err != nil || last.Type != api.HoldLost || last.Reason != "released by force" {
 			t.Errorf("taken by force: told %+v, ended with %v", last, err)
 		}
 		w.acquire("busy", 600000, 0)
 		last = api.HoldEvent{}
-		err := w.table.hold(ctx, "busy", ask(t, 3000, 0), note)
+		err := w.table.hold(ctx, "busy", mustQuery(t, 3000, 0), note)
 		wantProblem(t, "busy", err, 409, api.KindLockHeld, `"busy" is held by here`)
 		if last.Type != "" {
 			t.Errorf("told %+v", last)
 		}
-		err = w.table.hold(ctx, "busy", ask(t, 3000, 1000), note)
+		err = w.table.hold(ctx, "busy", mustQuery(t, 3000, 1000), note)
 		wantProblem(t, "busy for long", err, 409, api.KindLockHeld, "not obtained in 1s")
 		if last.Type != api.HoldWaiting {
 			t.Errorf("told %+v", last)
@@ -726,7 +726,7 @@ func TestHoldIsLost(t *testing.T) {
 			w.cut.Store(true)
 			w.redis.Server().Close()
 		})
-		if err := w.table.hold(ctx, "demo", ask(t, 3000, 0), note); err != nil || last.Type != api.HoldLost || !strings.Contains(last.Reason, "not renewed in time") {
+		if err := w.table.hold(ctx, "demo", mustQuery(t, 3000, 0), note); err != nil || last.Type != api.HoldLost || !strings.Contains(last.Reason, "not renewed in time") {
 			t.Errorf("without Redis: told %+v, ended with %v", last, err)
 		}
 		if d := time.Since(began); d > 13*time.Second {
@@ -738,7 +738,7 @@ func TestHoldIsLost(t *testing.T) {
 // A client that does not read may work all the same: the lock stays its own for
 // as long as it was told, and no longer.
 func TestHoldOfAClientThatDoesNotRead(t *testing.T) {
-	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		for _, c := range []struct {
 			name string
@@ -751,7 +751,7 @@ func TestHoldOfAClientThatDoesNotRead(t *testing.T) {
 		} {
 			var deadline time.Time
 			began := time.Now()
-			err := w.table.hold(ctx, c.name, ask(t, 3000, 0), func(e api.HoldEvent) error {
+			err := w.table.hold(ctx, c.name, mustQuery(t, 3000, 0), func(e api.HoldEvent) error {
 				if e.Type == api.HoldHeld && e.ElapsedMS > 5000 {
 					return c.err
 				}
@@ -774,7 +774,7 @@ func TestHoldOfAClientThatDoesNotRead(t *testing.T) {
 		}
 		w.acquire("busy", 600000, 0)
 		began := time.Now()
-		err := w.table.hold(ctx, "busy", ask(t, 3000, 60000), func(api.HoldEvent) error { return syscall.EPIPE })
+		err := w.table.hold(ctx, "busy", mustQuery(t, 3000, 60000), func(api.HoldEvent) error { return syscall.EPIPE })
 		if d := time.Since(began); err == nil || d > time.Second {
 			t.Errorf("gone while it waits: ended with %v after %v", err, d)
 		}
@@ -782,7 +782,7 @@ func TestHoldOfAClientThatDoesNotRead(t *testing.T) {
 }
 
 func TestLock(t *testing.T) {
-	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		_, err := w.table.Lock(t.Context(), "demo")
 		wantProblem(t, "a free one", err, 404, api.KindNoLock, "nobody holds")
 		w.acquire("demo", 60000, 0)
@@ -797,21 +797,21 @@ func TestLock(t *testing.T) {
 	})
 }
 
-type farConn struct{ net.Conn }
+type slowConn struct{ net.Conn }
 
-func (c farConn) Write(p []byte) (int, error) {
+func (c slowConn) Write(p []byte) (int, error) {
 	time.Sleep(20 * time.Millisecond)
 	return c.Conn.Write(p)
 }
 
 // A wait that is shorter than the round trip gets a free lock.
 func TestShortWaitForAFreeLock(t *testing.T) {
-	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		far, err := lockclient.Start(lockclient.Config{
 			URL: "redis://redis:6379", Node: "far",
 			Dial: func(context.Context, string, string) (net.Conn, error) {
 				c, err := w.redis.Dial()
-				return newBuffered(farConn{c}), err
+				return newBufferedConn(slowConn{c}), err
 			},
 		})
 		if err != nil {
@@ -821,7 +821,7 @@ func TestShortWaitForAFreeLock(t *testing.T) {
 		w.table.locks = far
 		w.acquire("warm", 60000, 0)
 		time.Sleep(time.Second)
-		if _, err := w.table.acquire(t.Context(), "demo", ask(t, 3000, 5)); err != nil {
+		if _, err := w.table.acquire(t.Context(), "demo", mustQuery(t, 3000, 5)); err != nil {
 			t.Errorf("nobody else wants it: %v", err)
 		}
 		w.table.Close()
@@ -830,12 +830,12 @@ func TestShortWaitForAFreeLock(t *testing.T) {
 	})
 }
 
-type deafConn struct {
+type muteConn struct {
 	net.Conn
 	on *atomic.Bool
 }
 
-func (c deafConn) Write(p []byte) (int, error) {
+func (c muteConn) Write(p []byte) (int, error) {
 	if c.on.Load() {
 		return len(p), nil
 	}
@@ -844,13 +844,13 @@ func (c deafConn) Write(p []byte) (int, error) {
 
 // The agent stops while Redis is silent, with leases that have at_least_ms.
 func TestCloseWhileRedisIsSilent(t *testing.T) {
-	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		var silent atomic.Bool
 		c, err := lockclient.Start(lockclient.Config{
 			URL: "redis://redis:6379", Node: "here",
 			Dial: func(context.Context, string, string) (net.Conn, error) {
 				c, err := w.redis.Dial()
-				return deafConn{newBuffered(c), &silent}, err
+				return muteConn{newBufferedConn(c), &silent}, err
 			},
 		})
 		if err != nil {
@@ -858,7 +858,7 @@ func TestCloseWhileRedisIsSilent(t *testing.T) {
 		}
 		_ = w.table.locks.Close()
 		w.table.locks = c
-		q := ask(t, 600_000, 0)
+		q := mustQuery(t, 600_000, 0)
 		q.atLeast = time.Hour
 		for i := range 5 {
 			if _, err := w.table.acquire(t.Context(), fmt.Sprint("job", i), q); err != nil {
@@ -876,7 +876,7 @@ func TestCloseWhileRedisIsSilent(t *testing.T) {
 }
 
 func TestSlotsAndShared(t *testing.T) {
-	inLeaseWorld(t, func(t *testing.T, w *leaseWorld) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		take := func(r api.LockRequest) (api.Lease, error) { return w.table.AcquireLock(ctx, "pool", r) }
 		var leases []api.Lease

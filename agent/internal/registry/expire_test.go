@@ -13,14 +13,14 @@ import (
 func TestExpiryOfOneCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := newDisk()
-		r := open(t, disk)
+		r := openRegistry(t, disk)
 		s := FromAPI("web", api.Registration{Port: 80})
 		s.Checks = []checks.Spec{{ID: "db", TTL: time.Hour}, {ID: "alive", TTL: time.Hour, ExpireAfter: time.Minute}}
 		if err := r.Update(t.Context(), "web", func(*Service) (Service, error) { return s, nil }); err != nil {
 			t.Fatal(err)
 		}
 		r.Stop()
-		r = open(t, disk)
+		r = openRegistry(t, disk)
 		if err := r.PassCheck(t.Context(), "web", 1, api.PassRequest{}); err != nil {
 			t.Fatal(err)
 		}

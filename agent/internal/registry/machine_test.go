@@ -56,7 +56,7 @@ func TestStateAfterANewName(t *testing.T) {
 	} {
 		disk := newDisk()
 		for i, b := range boots {
-			r := Open(Config{Node: b.node, machine: b.machine, DataDir: "/data", FS: disk, Dial: refuse, Logger: hclog.NewNullLogger()})
+			r := Open(Config{Node: b.node, machine: b.machine, DataDir: "/data", FS: disk, Dial: refuseDial, Logger: hclog.NewNullLogger()})
 			var got []string
 			for _, s := range r.Services() {
 				got = append(got, s.Name)
@@ -65,7 +65,7 @@ func TestStateAfterANewName(t *testing.T) {
 				t.Errorf("%s, boot %d: got %q, want %q", name, i, got, b.want)
 			}
 			if b.register != "" {
-				mustRegister(t, r, ttl(b.register, time.Minute))
+				mustRegister(t, r, ttlService(b.register, time.Minute))
 			}
 			if err := r.flush(); err != nil {
 				t.Error(err)

@@ -11,16 +11,16 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// play runs steps on a host with s, which is called web. A step is a duration to wait, a health to
+// runScenario runs steps on a host with s, which is called web. A step is a duration to wait, a health to
 // report, an event, or =HEALTH for what must be announced now.
-func play(t *testing.T, s Service, steps string) {
+func runScenario(t *testing.T, s Service, steps string) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := newDisk()
 		var fixed []Service
 		if s.Fixed {
 			fixed = append(fixed, s)
 		}
-		r := open(t, disk, fixed...)
+		r := openRegistry(t, disk, fixed...)
 		if !s.Fixed {
 			mustRegister(t, r, s)
 		}
@@ -43,7 +43,7 @@ func play(t *testing.T, s Service, steps string) {
 			case step == "crash":
 				r.Kill()
 			case step == "start":
-				r = open(t, disk, fixed...)
+				r = openRegistry(t, disk, fixed...)
 			case step == "full":
 				disk.fail(syscall.ENOSPC)
 			case step == "free":
@@ -67,7 +67,7 @@ func play(t *testing.T, s Service, steps string) {
 }
 
 func TestExpiry(t *testing.T) {
-	s := ttl("web", time.Minute)
+	s := ttlService("web", time.Minute)
 	s.ExpireAfter = 10 * time.Minute
 	for _, steps := range []string{
 		"9m59s =critical 2s =gone stop start =gone",
@@ -77,10 +77,10 @@ func TestExpiry(t *testing.T) {
 		"9m stop 1h start 9m =critical 2m =gone",
 		"full 11m =gone free 1m crash start =gone",
 	} {
-		play(t, s, steps)
+		runScenario(t, s, steps)
 	}
 	s.Fixed = true
-	play(t, s, "9m reload =critical 2m =gone reload =gone 1h passing =passing 10m =critical 2m =gone")
+	runScenario(t, s, "9m reload =critical 2m =gone reload =gone 1h passing =passing 10m =critical 2m =gone")
 }
 
 func TestBadExpiry(t *testing.T) {
@@ -97,7 +97,7 @@ func TestBadExpiry(t *testing.T) {
 }
 
 func TestReportsOutliveTheAgent(t *testing.T) {
-	s := ttl("web", 10*time.Minute)
+	s := ttlService("web", 10*time.Minute)
 	for _, steps := range []string{
 		"passing stop 4m start =passing 5m59s =passing 2s =critical",
 		"warning 1s crash start =warning 1m crash start =warning 9m =critical",
@@ -109,17 +109,17 @@ func TestReportsOutliveTheAgent(t *testing.T) {
 		"full passing 1s free 31s crash start =passing",
 	} {
 		s.Fixed = false
-		play(t, s, steps)
+		runScenario(t, s, steps)
 		s.Fixed = true
-		play(t, s, steps)
+		runScenario(t, s, steps)
 	}
-	play(t, ttl("web", time.Hour), "passing 1s deregister register 1s crash start =critical")
+	runScenario(t, ttlService("web", time.Hour), "passing 1s deregister register 1s crash start =critical")
 }
 
 func TestHeartbeatsAreWrittenTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := newDisk()
-		r := open(t, disk, ttl("a", time.Minute), ttl("b", time.Minute))
+		r := openRegistry(t, disk, ttlService("a", time.Minute), ttlService("b", time.Minute))
 		for i := range 600 {
 			for _, name := range []string{"a", "b"} {
 				if err := r.Pass(t.Context(), name, api.PassRequest{Output: fmt.Sprint(i)}); err != nil {

@@ -68,11 +68,11 @@ func (m *memFS) file(name string) string {
 
 func newDisk() *memFS { return &memFS{files: map[string]string{}} }
 
-func refuse(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
+func refuseDial(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
 
-// open returns a Registry that does all but announce.
-func open(t *testing.T, disk *memFS, fixed ...Service) *Registry {
-	r := Open(Config{Node: "a", Services: fixed, DataDir: "/data", FS: disk, Dial: refuse, Logger: hclog.NewNullLogger()})
+// openRegistry returns a Registry that does all but announce.
+func openRegistry(t *testing.T, disk *memFS, fixed ...Service) *Registry {
+	r := Open(Config{Node: "a", Services: fixed, DataDir: "/data", FS: disk, Dial: refuseDial, Logger: hclog.NewNullLogger()})
 	done := make(chan struct{})
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() { defer close(done); r.maintainer.run(ctx) }()
@@ -85,7 +85,7 @@ func TestFullDiskIsTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := newDisk()
 		disk.fail(syscall.ENOSPC)
-		if stored, err := open(t, disk).Drain("", api.DrainRequest{Draining: true}); stored || err != nil {
+		if stored, err := openRegistry(t, disk).Drain("", api.DrainRequest{Draining: true}); stored || err != nil {
 			t.Fatalf("stored: %v, %v", stored, err)
 		}
 		time.Sleep(time.Hour)
@@ -103,7 +103,7 @@ func FuzzKeptServices(f *testing.F) {
 	f.Fuzz(func(t *testing.T, content string) {
 		read := func(content string) (int, string) {
 			disk := &memFS{files: map[string]string{stateFileName: content}}
-			r := Open(Config{DataDir: "/data", FS: disk, Logger: hclog.NewNullLogger(), Dial: refuse})
+			r := Open(Config{DataDir: "/data", FS: disk, Logger: hclog.NewNullLogger(), Dial: refuseDial})
 			defer r.Close()
 			return len(r.Services()), string(r.file.encode(nil, r.host.Load()))
 		}

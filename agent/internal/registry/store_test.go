@@ -22,7 +22,7 @@ import (
 	"github.com/peerhq/peer/internal/checks"
 )
 
-func ttl(name string, d time.Duration) Service {
+func ttlService(name string, d time.Duration) Service {
 	return Service{Service: cluster.Service{Name: name, Port: 1, Weight: 1}, Checks: []checks.Spec{{TTL: d}}}
 }
 
@@ -41,7 +41,7 @@ func TestFilesOfReleases(t *testing.T) {
 			t.Fatal(err)
 		}
 		disk := &memFS{files: map[string]string{stateFileName: string(data)}}
-		r := Open(Config{Node: "a", Alone: true, DataDir: "/data", FS: disk, Dial: refuse, Logger: hclog.NewNullLogger()})
+		r := Open(Config{Node: "a", Alone: true, DataDir: "/data", FS: disk, Dial: refuseDial, Logger: hclog.NewNullLogger()})
 		defer r.Close()
 		written := r.file.encode(nil, r.host.Load())
 		before, _ := decode(data)
@@ -79,13 +79,13 @@ func TestNewKeysAreStored(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			disk := newDisk()
-			s := ttl("web", time.Minute)
+			s := ttlService("web", time.Minute)
 			edit(&s)
-			mustRegister(t, open(t, disk), s)
+			mustRegister(t, openRegistry(t, disk), s)
 			if got := disk.file(stateFileName); !strings.Contains(got, schemaV2) || !strings.Contains(got, `"`+name) {
 				t.Errorf("stored: %s", got)
 			}
-			r := open(t, disk)
+			r := openRegistry(t, disk)
 			s.Owner = new(os.Geteuid())
 			if got := r.Services(); !reflect.DeepEqual(got, []Service{s}) {
 				t.Errorf("got %+v, want %+v", got, s)
@@ -93,7 +93,7 @@ func TestNewKeysAreStored(t *testing.T) {
 			if shown, _ := json.Marshal([]any{r.Announcement(), r.Local("web")}); bytes.Contains(shown, []byte("secret")) {
 				t.Errorf("shown: %s", shown)
 			}
-			if mustRegister(t, r, ttl("web", time.Minute)); !strings.Contains(disk.file(stateFileName), schemaV1) {
+			if mustRegister(t, r, ttlService("web", time.Minute)); !strings.Contains(disk.file(stateFileName), schemaV1) {
 				t.Errorf("without the key: %s", disk.file(stateFileName))
 			}
 		})
@@ -108,17 +108,17 @@ func TestSchemaV3(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			disk := newDisk()
-			s := ttl("api", time.Minute)
-			other := ttl("web", time.Minute)
+			s := ttlService("api", time.Minute)
+			other := ttlService("web", time.Minute)
 			edit(&s)
 			other.ExpireAfter = time.Hour
 			other.Tags = []string{strings.Repeat("t", 255)}
-			mustRegister(t, open(t, disk), other)
+			mustRegister(t, openRegistry(t, disk), other)
 			before := disk.file(stateFileName)
-			if mustRegister(t, open(t, disk), s); !strings.Contains(before, schemaV2) || !strings.Contains(disk.file(stateFileName), schemaV3) {
+			if mustRegister(t, openRegistry(t, disk), s); !strings.Contains(before, schemaV2) || !strings.Contains(disk.file(stateFileName), schemaV3) {
 				t.Errorf("stored %s, and then %s", before, disk.file(stateFileName))
 			}
-			r := open(t, disk)
+			r := openRegistry(t, disk)
 			s.Owner = new(os.Geteuid())
 			other.Owner = s.Owner
 			if got, want := r.Services(), []Service{s, other}; !reflect.DeepEqual(got, want) {
@@ -133,7 +133,7 @@ func TestSchemaV3(t *testing.T) {
 
 // A list beyond its limit costs no more than one at the limit.
 func TestLongListsAreNotValidatedWhole(t *testing.T) {
-	s := ttl("web", time.Minute)
+	s := ttlService("web", time.Minute)
 	s.Checks = make([]checks.Spec, 20_000)
 	s.Tags = make([]string, 20_000)
 	errs := s.Validate(true)
@@ -154,7 +154,7 @@ func TestFileIsPrivate(t *testing.T) {
 	}
 	r := Open(Config{DataDir: dir, Logger: hclog.NewNullLogger()})
 	defer r.Close()
-	mustRegister(t, r, ttl("web", time.Minute))
+	mustRegister(t, r, ttlService("web", time.Minute))
 	if fi, err := os.Stat(path); err != nil || fi.Mode().Perm() != 0o600 {
 		t.Errorf("got %v, %v", fi, err)
 	}
@@ -182,7 +182,7 @@ func TestRoomIsThatOfTheCluster(t *testing.T) {
 
 func TestChecksForOperatorsOnly(t *testing.T) {
 	user := access.WithCaller(t.Context(), access.Caller{Known: true, UID: 4242, Level: access.Use})
-	r := open(t, newDisk())
+	r := openRegistry(t, newDisk())
 	reg := api.Registration{Port: 1, Check: &api.ServiceCheck{HTTP: "http://127.0.0.1:1/", Method: "POST"}}
 	if p, ok := errors.AsType[*api.Problem](r.Register(user, "web", reg)); !ok || p.Kind() != api.KindNotAllowed || r.Services() != nil {
 		t.Errorf("a user: got %v", p)

@@ -11,8 +11,8 @@ import (
 	"github.com/peerhq/peer/testcluster"
 )
 
-// reasons returns a function that lists the reasons of the verdict of n, without their durations.
-func reasons(w *testcluster.World, n *testcluster.Node) func() string {
+// verdictReasons returns a function that lists the reasons of the verdict of n, without their durations.
+func verdictReasons(w *testcluster.World, n *testcluster.Node) func() string {
 	return func() string {
 		s, err := n.Client().Status(w.Context())
 		if err != nil || s.Verdict.OK != (len(s.Verdict.Reasons) == 0) {
@@ -24,11 +24,11 @@ func reasons(w *testcluster.World, n *testcluster.Node) func() string {
 
 var stalledFor = regexp.MustCompile(`, for \d+s`)
 
-func staysOK(w *testcluster.World, n *testcluster.Node, d time.Duration) {
+func requireVerdictStaysOK(w *testcluster.World, n *testcluster.Node, d time.Duration) {
 	w.Helper()
 	for range d / time.Second {
 		w.Sleep(time.Second)
-		if got := reasons(w, n)(); got != "" {
+		if got := verdictReasons(w, n)(); got != "" {
 			w.Fatal(got)
 		}
 	}
@@ -39,20 +39,20 @@ func TestVerdictReportsShardsThatStayUnowned(t *testing.T) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 10*time.Second)
 		bystander := nodes[2]
-		a := stand(w, nodes[0], "mail", api.Candidacy{Shards: 2})
-		b := stand(w, nodes[1], "mail", api.Candidacy{Shards: 2})
-		stand(w, nodes[0], "pool", api.Candidacy{State: &api.CandidateState{Slot: 7}})
-		stand(w, nodes[1], "pool-of-v0.3.0", api.Candidacy{})
+		a := startCandidate(w, nodes[0], "mail", api.Candidacy{Shards: 2})
+		b := startCandidate(w, nodes[1], "mail", api.Candidacy{Shards: 2})
+		startCandidate(w, nodes[0], "pool", api.Candidacy{State: &api.CandidateState{Slot: 7}})
+		startCandidate(w, nodes[1], "pool-of-v0.3.0", api.Candidacy{})
 		a.Announce([]api.Owned{{Shard: 0, Fence: 1}}, api.CandidateState{Failing: []int{1}})
-		staysOK(w, bystander, 20*time.Second) // as after a power loss
+		requireVerdictStaysOK(w, bystander, 20*time.Second) // as after a power loss
 		b.Announce([]api.Owned{{Shard: 1, Fence: 2}}, api.CandidateState{})
 		w.Sleep(15 * time.Second)
-		staysOK(w, bystander, time.Minute)
+		requireVerdictStaysOK(w, bystander, time.Minute)
 
 		b.Announce(nil, api.CandidateState{Ineligible: api.IneligibleNoRedis, Reason: "it cannot use Redis: refused"})
-		becomes(w, 30*time.Second,
+		waitForValue(w, 30*time.Second,
 			"mail has no owner that works for 1 of 2 shards; on p0: its worker for shard 1 keeps failing; on p1: it cannot use Redis: refused",
-			reasons(w, bystander))
+			verdictReasons(w, bystander))
 		if h, err := bystander.Client().Ready(w.Context()); err != nil || !h.OK {
 			w.Errorf("readiness: %+v, %v", h, err)
 		}
@@ -67,7 +67,7 @@ func TestVerdictReportsShardsThatStayUnowned(t *testing.T) {
 		}
 
 		b.Announce([]api.Owned{{Shard: 1, Fence: 3}}, api.CandidateState{})
-		becomes(w, 15*time.Second, "", reasons(w, bystander))
+		waitForValue(w, 15*time.Second, "", verdictReasons(w, bystander))
 	})
 }
 
@@ -75,8 +75,8 @@ func TestVerdictReportsAnOwnerWhoseCheckFails(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		n := w.StartMany(1)[0]
 		service := &api.ElectedService{Name: "db", Port: 9000, Check: "tcp://127.0.0.1:9000"}
-		stand(w, n, "db", api.Candidacy{Service: service, Owned: []api.Owned{{Fence: 1}}})
-		becomes(w, 30*time.Second, "db has no leader that works; on p0: the check of its worker fails\nno instance of db is in rotation", reasons(w, n))
+		startCandidate(w, n, "db", api.Candidacy{Service: service, Owned: []api.Owned{{Fence: 1}}})
+		waitForValue(w, 30*time.Second, "db has no leader that works; on p0: the check of its worker fails\nno instance of db is in rotation", verdictReasons(w, n))
 	})
 }
 
@@ -94,7 +94,7 @@ func TestPlainElectionIsListedAndJudged(t *testing.T) {
 		take("backup", api.LockOptions{})
 		take("scheduler", api.LockOptions{})
 		take(api.RosterLock("scheduler"), api.LockOptions{Slots: leaderRoster, Command: "eligible"})
-		becomes(w, 2*time.Second, "[scheduler true p0]", func() string {
+		waitForValue(w, 2*time.Second, "[scheduler true p0]", func() string {
 			doc, _ := n.Client().Shards(w.Context())
 			var rows []string
 			for _, s := range doc.Elections {
@@ -102,8 +102,8 @@ func TestPlainElectionIsListedAndJudged(t *testing.T) {
 			}
 			return fmt.Sprint(rows)
 		})
-		staysOK(w, n, 30*time.Second)
+		requireVerdictStaysOK(w, n, 30*time.Second)
 		take(api.RosterLock("report"), api.LockOptions{Slots: leaderRoster, Command: "failing"})
-		becomes(w, 20*time.Second, "report has no leader that works; on p0: its workers keep failing", reasons(w, n))
+		waitForValue(w, 20*time.Second, "report has no leader that works; on p0: its workers keep failing", verdictReasons(w, n))
 	})
 }
