@@ -37,7 +37,7 @@ func TestRegistrationsHaveOwners(t *testing.T) {
 		c.Services = []agent.ServiceConfig{{Name: "fixed", Port: 1}}
 	}
 	a := start(t, edit)
-	// as sends a request as a user, through the socket, and returns the code. A service is
+	// as sends a request through the socket as the user uid, and returns the status. A service is
 	// registered as NAME or NAME/ID.
 	as := func(uid uint32, method, name string) string {
 		name, id, _ := strings.Cut(name, "/")
@@ -96,7 +96,7 @@ func TestRegistrationsHaveOwners(t *testing.T) {
 	expect("root changes", as(0, "PUT", "web"), "200")
 	expect("alice deregisters", as(alice, "DELETE", "web"), "200")
 
-	// What came with the token is an operator's.
+	// A service that was registered with the token belongs to an operator.
 	if err := a.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +116,7 @@ func TestRegistrationsHaveOwners(t *testing.T) {
 	expect("bob replaces what came with the token", as(bob, "PUT", "own"), "403")
 }
 
-// Whatever other users register, half of the room is left to operators.
+// Other users can never take the half of the space that is reserved for operators.
 func TestUsersLeaveRoomForOperators(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -127,7 +127,7 @@ func TestUsersLeaveRoomForOperators(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		local bool
-		fit   int // of 4 KB each
+		fit   int // the number of 4 KB registrations that fit
 	}{{false, 7}, {true, 60}} {
 		a := start(t, nil)
 		user := tcpClient(t, a)
@@ -168,8 +168,8 @@ func tcpClient(t *testing.T, a *agent.Agent) *api.Client {
 	return c
 }
 
-// What TCP refuses is asked again at the socket, where the agent knows the user.
-// Another agent's socket is no way round.
+// A request that is refused over TCP is retried at the socket, where the agent knows
+// the user. Another agent's socket does not accept it.
 func TestOperatorOverLoopback(t *testing.T) {
 	t.Parallel()
 	a := start(t, nil)
@@ -193,8 +193,9 @@ func TestOperatorOverLoopback(t *testing.T) {
 	}
 }
 
-// A token that a caller chose is refused when it is wrong, also where the socket would
-// let this user in; that of the settings, which may be newer than the agent, is not.
+// A wrong token that the caller chose is refused, even if the socket would admit this
+// user. A token from the settings, which may be newer than the agent, falls back to the
+// socket.
 func TestWrongToken(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "token")
@@ -202,7 +203,8 @@ func TestWrongToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := start(t, func(c *agent.Config) {
-		c.HTTP.TokenFile, c.HTTP.Socket = file, filepath.Join(testenv.ShortDir(t), "s")
+		c.HTTP.TokenFile = file
+		c.HTTP.Socket = filepath.Join(testenv.ShortDir(t), "s")
 	})
 	for _, c := range []struct {
 		token api.Option
@@ -258,7 +260,7 @@ func TestSocketIsDeleted(t *testing.T) {
 	}
 }
 
-// The agent removes only a socket from its path, and says what else is there.
+// The agent removes only a socket from its path, and reports any other kind of file.
 func TestSocketPathIsTaken(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "peer.sock")

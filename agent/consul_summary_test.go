@@ -22,7 +22,8 @@ func TestConsulCheckOfAWholeInstance(t *testing.T) {
 			t.Fatalf("%s: %s", path, got)
 		}
 	}
-	// What is registered through Consul's API has only the checks that Consul would list.
+	// A service registered through Consul's API has only the checks that Consul would
+	// list.
 	put("service/register", `{"Name":"db","Port":81,"Checks":[{"TTL":"1h"},{"TTL":"1h"}]}`)
 	want := map[string]string{
 		"service:web": "critical", "service:web:1": "critical", "service:web:2": "critical",

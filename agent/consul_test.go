@@ -39,7 +39,8 @@ func consulGet(t *testing.T, a *agent.Agent, path string, edit func(*http.Reques
 	return res.StatusCode, res.Header.Get("X-Consul-Index"), string(b)
 }
 
-// What Consul's clients read at one peer is the services of all, as they change.
+// Consul's clients read the services of all members from one agent, and see their
+// changes.
 func TestConsul(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
@@ -47,7 +48,8 @@ func TestConsul(t *testing.T) {
 		c.Services = []agent.ServiceConfig{{Name: "web", Port: 80, Tags: []string{"canary"}}}
 	})
 	b := start(t, func(c *agent.Config) {
-		c.Name, c.Join = "b", []string{a.GossipAddr()}
+		c.Name = "b"
+		c.Join = []string{a.GossipAddr()}
 		c.Services = []agent.ServiceConfig{{Name: "web", Port: 81, Addr: "10.0.0.2", Check: agent.CheckConfig{TTL: time.Hour}}}
 	})
 	const passing = "health/service/web?passing"
@@ -85,8 +87,8 @@ func TestConsul(t *testing.T) {
 	if err != nil || !strings.Contains(string(m), `peer_consul_requests_total{code="200",route="/v1/health/service/{service}"}`) {
 		t.Errorf("no metrics of it: %v", err)
 	}
-	// It ends with the agent, and whoever waits is told nothing new: least of all
-	// that this host's services are gone.
+	// The server stops with the agent, and a blocking read gets no changed result. In
+	// particular, it must not see this host's services disappear.
 	_, index, before := consulGet(t, a, passing, nil)
 	conn, err := net.Dial("tcp", a.ConsulAddr())
 	if err != nil {
@@ -103,7 +105,8 @@ func TestConsul(t *testing.T) {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Error("a blocking read outlives the agent")
 	}
-	// What comes too late may hear that there is no leader: that is no news either.
+	// A late request may get the error that there is no leader, which is no change
+	// either.
 	if len(last) > 0 && !strings.HasSuffix(string(last), before) && !strings.Contains(string(last), "No cluster leader: ") {
 		t.Errorf("at the end it answers %s, before %s", last, before)
 	}
@@ -122,7 +125,8 @@ func TestConsulBeforeTheJoin(t *testing.T) {
 	}
 	defer l.Close()
 	a := start(t, func(c *agent.Config) {
-		c.Consul.Addr, c.Join = "127.0.0.1:0", []string{l.Addr().String()}
+		c.Consul.Addr = "127.0.0.1:0"
+		c.Join = []string{l.Addr().String()}
 		c.Services = []agent.ServiceConfig{{Name: "web", Port: 80}}
 	})
 	if status, _, body := consulGet(t, a, "health/service/web", nil); status != 503 || !strings.HasPrefix(body, "No cluster leader: ") {
@@ -196,7 +200,10 @@ func TestConsulSettings(t *testing.T) {
 	}
 	defer l.Close()
 	cfg := agent.DefaultConfig()
-	cfg.Name, cfg.Bind, cfg.HTTP.Addr, cfg.Consul.Addr = "a", "127.0.0.1:0", "127.0.0.1:0", l.Addr().String()
+	cfg.Name = "a"
+	cfg.Bind = "127.0.0.1:0"
+	cfg.HTTP.Addr = "127.0.0.1:0"
+	cfg.Consul.Addr = l.Addr().String()
 	if a, err := agent.Start(cfg); err == nil || !strings.Contains(err.Error(), "consul.addr: ") || !strings.Contains(err.Error(), "in use") {
 		t.Errorf("a port in use: %v", err)
 		if a != nil {
@@ -209,7 +216,10 @@ func TestConsulSettings(t *testing.T) {
 func TestSilentConsulClientDelaysNoGoodbye(t *testing.T) {
 	t.Parallel()
 	b := start(t, func(c *agent.Config) { c.Name = "b" })
-	a := start(t, func(c *agent.Config) { c.Consul.Addr, c.Join = "127.0.0.1:0", []string{b.GossipAddr()} })
+	a := start(t, func(c *agent.Config) {
+		c.Consul.Addr = "127.0.0.1:0"
+		c.Join = []string{b.GossipAddr()}
+	})
 	eventually(t, "b knows a", func() bool { return b.Status(t.Context()).Cluster.Alive == 2 })
 	silent, err := net.Dial("tcp", a.ConsulAddr())
 	if err != nil {
@@ -229,12 +239,15 @@ func TestSilentConsulClientDelaysNoGoodbye(t *testing.T) {
 func consulPut(t *testing.T, a *agent.Agent, path, body string) string {
 	t.Helper()
 	status, _, text := consulGet(t, a, "agent/"+path, func(r *http.Request) {
-		r.Method, r.Body, r.ContentLength = http.MethodPut, io.NopCloser(strings.NewReader(body)), int64(len(body))
+		r.Method = http.MethodPut
+		r.Body = io.NopCloser(strings.NewReader(body))
+		r.ContentLength = int64(len(body))
 	})
 	return fmt.Sprint(status, " ", text)
 }
 
-// Without a token, a client of Consul may do what a client of the agent's own TCP port may.
+// Without a token, a client of Consul's API has the same rights as one at the agent's
+// TCP port.
 func TestConsulWritesHaveLevelsAndOwners(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {

@@ -17,7 +17,9 @@ import (
 // wantKind fails unless err is a problem of that kind, or nil if kind is empty.
 func wantKind(t *testing.T, what string, err error, kind api.Kind) {
 	t.Helper()
-	if p, ok := errors.AsType[*api.Problem](err); (err == nil) != (kind == "") || err != nil && (!ok || p.Kind() != kind) {
+	p, ok := errors.AsType[*api.Problem](err)
+	wrongKind := err != nil && (!ok || p.Kind() != kind)
+	if (err == nil) != (kind == "") || wrongKind {
 		t.Fatalf("%s: got %v, want the problem %q", what, err, kind)
 	}
 }
@@ -133,7 +135,9 @@ func TestDeprecatedServices(t *testing.T) {
 	lone := start(t, func(c *agent.Config) {
 		gone := start(t, nil)
 		wantKind(t, "stop", gone.Stop(ctx), "")
-		c.Name, c.Join, c.Services = "lone", []string{gone.GossipAddr()}, []agent.ServiceConfig{{Name: "db", Port: 5432}}
+		c.Name = "lone"
+		c.Join = []string{gone.GossipAddr()}
+		c.Services = []agent.ServiceConfig{{Name: "db", Port: 5432}}
 	})
 	if got := lone.Services().Services; len(got) != 1 || got[0].Name != "db" {
 		t.Errorf("before the join: %+v, want db", got)

@@ -74,7 +74,8 @@ func startNameServer(t *testing.T, conf, name string, args ...string) {
 	path := filepath.Join(t.TempDir(), name+".conf")
 	writeFile(t, path, conf)
 	cmd := exec.CommandContext(t.Context(), findProgram(name), append(args, path)...)
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stdout
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stdout
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -134,7 +135,7 @@ func getent(database string, keys ...string) []string {
 	return strings.Fields(string(out))
 }
 
-// checkResolution checks what works through every resolver, which is at 127.0.0.1:53.
+// checkResolution checks the lookups that must work through any resolver at 127.0.0.1:53.
 func checkResolution(t *testing.T, a *agent.Agent) {
 	t.Helper()
 	for _, name := range []string{"web.service.peer", "files.example.net"} {

@@ -14,7 +14,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// What the DNS of one peer says of the services of all.
+// One agent's DNS server answers for the services of all members.
 func TestDNS(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
@@ -23,7 +23,9 @@ func TestDNS(t *testing.T) {
 		c.Services = []agent.ServiceConfig{{Name: "web", Port: 80, Tags: []string{"canary"}}}
 	})
 	b := start(t, func(c *agent.Config) {
-		c.Name, c.Join, c.Cluster = "b", []string{a.GossipAddr()}, "east"
+		c.Name = "b"
+		c.Join = []string{a.GossipAddr()}
+		c.Cluster = "east"
 		c.Services = []agent.ServiceConfig{{Name: "web", Port: 81, Addr: "10.0.0.2"}}
 	})
 	resolver := mdns.Client{Timeout: 20 * time.Second}
@@ -104,7 +106,10 @@ func TestDNSSettings(t *testing.T) {
 	}
 	defer l.Close()
 	cfg := agent.DefaultConfig()
-	cfg.Name, cfg.Bind, cfg.HTTP.Addr, cfg.DNS.Addr = "a", "127.0.0.1:0", "127.0.0.1:0", l.Addr().String()
+	cfg.Name = "a"
+	cfg.Bind = "127.0.0.1:0"
+	cfg.HTTP.Addr = "127.0.0.1:0"
+	cfg.DNS.Addr = l.Addr().String()
 	if a, err := agent.Start(cfg); err == nil || !strings.Contains(err.Error(), "in use") {
 		t.Errorf("a port in use: %v", err)
 		if a != nil {
@@ -122,7 +127,9 @@ func TestDNSOfNamesThatDifferInCaseOnly(t *testing.T) {
 	}
 	first := start(t, func(c *agent.Config) { c.DNS.Addr = "127.0.0.1:0" })
 	second := start(t, func(c *agent.Config) {
-		c.Name, c.Bind, c.Join = strings.ToUpper(first.Status(t.Context()).Node.Name), "127.0.0.2:0", []string{first.GossipAddr()}
+		c.Name = strings.ToUpper(first.Status(t.Context()).Node.Name)
+		c.Bind = "127.0.0.2:0"
+		c.Join = []string{first.GossipAddr()}
 	})
 	eventually(t, "both are known", func() bool { return first.Status(t.Context()).Cluster.Alive == 2 })
 	name := strings.ToLower(second.Status(t.Context()).Node.Name) + ".node.peer."
@@ -189,7 +196,8 @@ func TestMemberNameBeyondDNS(t *testing.T) {
 			a := start(t, edit)
 			b := start(t, func(c *agent.Config) {
 				edit(c)
-				c.Name, c.Join = name, []string{a.GossipAddr()}
+				c.Name = name
+				c.Join = []string{a.GossipAddr()}
 			})
 			for _, x := range []*agent.Agent{a, b} {
 				eventually(t, "two run web", func() bool {

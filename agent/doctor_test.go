@@ -16,8 +16,8 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// What is wrong with the settings, which name files, is for operators: a request over plain
-// TCP may be anybody's.
+// Problems with the settings name files, so only operators see them: a request over
+// plain TCP is not authenticated.
 func TestDoctorTellsOperatorsOfSettings(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
@@ -58,8 +58,8 @@ func TestSettingsOnADiskThatHangs(t *testing.T) {
 	}
 }
 
-// Settings that name another Redis than the running agent uses are a problem, also if there
-// is no mistake in them.
+// Settings that name another Redis server than the running agent uses are a problem,
+// even if they are valid.
 func TestDoctorComparesLocks(t *testing.T) {
 	t.Parallel()
 	for url, want := range map[string]string{
@@ -157,7 +157,10 @@ func TestDoctorOfAMissingKey(t *testing.T) {
 func TestDoctorBlamesNoRightClock(t *testing.T) {
 	t.Parallel()
 	b := start(t, func(c *agent.Config) { c.Name = "b" })
-	start(t, func(c *agent.Config) { c.Name, c.Join = "c", []string{b.GossipAddr()} })
+	start(t, func(c *agent.Config) {
+		c.Name = "c"
+		c.Join = []string{b.GossipAddr()}
+	})
 	a := start(t, func(c *agent.Config) {
 		c.Join = []string{b.GossipAddr()}
 		c.Seams.Now = func() time.Time { return time.Now().Add(30 * time.Second) }
@@ -177,7 +180,10 @@ func TestDoctorBlamesNoRightClock(t *testing.T) {
 func TestDoctorOfAMemberThatLeft(t *testing.T) {
 	t.Parallel()
 	a := start(t, nil)
-	b := start(t, func(c *agent.Config) { c.Name, c.Join = "b", []string{a.GossipAddr()} })
+	b := start(t, func(c *agent.Config) {
+		c.Name = "b"
+		c.Join = []string{a.GossipAddr()}
+	})
 	eventually(t, "b is known", func() bool { return len(a.Members().Members) == 2 })
 	if err := b.Stop(t.Context()); err != nil {
 		t.Fatal(err)

@@ -16,7 +16,8 @@ import (
 func Example() {
 	cfg := agent.DefaultConfig()
 	cfg.Name = "anna"
-	cfg.Bind, cfg.HTTP.Addr = "127.0.0.1:0", "127.0.0.1:0" // any free ports
+	cfg.Bind = "127.0.0.1:0"
+	cfg.HTTP.Addr = "127.0.0.1:0" // any free ports
 	cfg.Services = []agent.ServiceConfig{{Name: "web", Port: 8080}}
 	if err := cfg.WaitForNetwork(context.Background()); err != nil { // for a program that starts at boot
 		fmt.Println(err)
@@ -80,7 +81,8 @@ func ExampleAgent_DNSAddr() {
 	cfg.Name = "anna"
 	cfg.Bind = "127.0.0.1:0"
 	cfg.HTTP.Addr = "127.0.0.1:0"
-	cfg.DNS.Addr, cfg.Consul.Addr = "127.0.0.1:0", "127.0.0.1:0"
+	cfg.DNS.Addr = "127.0.0.1:0"
+	cfg.Consul.Addr = "127.0.0.1:0"
 	cfg.Services = []agent.ServiceConfig{{Name: "web", Port: 8080}}
 	if err := cfg.Validate(); err != nil { // Start does so too
 		fmt.Println(err)
@@ -120,7 +122,7 @@ func ExampleAgent_DNSAddr() {
 	// 200
 }
 
-// A test of what a program does when a host crashes.
+// Kill lets a test observe how a program behaves when a host crashes.
 func ExampleAgent_Kill() {
 	start := func(name string, join ...string) *agent.Agent {
 		cfg := agent.DefaultConfig()

@@ -2,10 +2,10 @@ package agent
 
 import "github.com/peerhq/peer/agent/api"
 
-// ReceiveFromSelf passes body to a as a report of its own callers.
+// ReceiveFromSelf passes body to a as a direct message from a itself.
 func ReceiveFromSelf(a *Agent, body []byte) { a.node.receive(a.node.cluster.Self().Instance, body) }
 
-// The rules of the status, which need no agent.
+// These functions compute parts of the status, and need no running agent.
 var (
 	Verdict     = verdict
 	CheckJoined = checkJoined
@@ -13,7 +13,7 @@ var (
 	Unseen      = unseenMembers
 )
 
-// ServicesOf returns what a tells of the services of the cluster.
+// ServicesOf returns the cluster's services as a reports them.
 func ServicesOf(a *Agent) api.Services {
 	s, _ := a.node.catalog.Services()
 	return s

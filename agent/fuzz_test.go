@@ -20,9 +20,9 @@ import (
 	"github.com/peerhq/peer/agent/internal/outlier"
 )
 
-// FuzzBodies sends any body to the routes that take one: the agent answers, what is wrong
-// with the body is the caller's fault, and the answer says how to mend it. LOCK stands for
-// a lock that is free, or that is held with the lease LEASE when it is renewed.
+// FuzzBodies sends arbitrary bodies to the routes that take one. The agent must answer,
+// treat a bad body as a client error, and suggest a fix. LOCK stands for a lock that is
+// free, or that is held with the lease LEASE when it is renewed.
 func FuzzBodies(f *testing.F) {
 	routes := []struct{ route, valid string }{
 		{"POST /v1/services/web/outcomes", `{"instances":[{"node":"a","id":"web","requests":30,"failed":1}]}`},
@@ -42,7 +42,10 @@ func FuzzBodies(f *testing.F) {
 	}
 	redis := miniredis.RunT(f)
 	c := agent.DefaultConfig()
-	c.Name, c.Bind, c.HTTP.Addr, c.HTTP.Socket = "a", "127.0.0.1:0", "127.0.0.1:0", f.TempDir()+"/s"
+	c.Name = "a"
+	c.Bind = "127.0.0.1:0"
+	c.HTTP.Addr = "127.0.0.1:0"
+	c.HTTP.Socket = f.TempDir() + "/s"
 	c.Redis.URL = "redis://" + redis.Addr()
 	c.Log.Level = "error"
 	c.Services = []agent.ServiceConfig{{Name: "web", Port: 80, Check: agent.CheckConfig{TTL: time.Hour}}}
@@ -111,7 +114,8 @@ func FuzzBodies(f *testing.F) {
 			return
 		}
 		var p api.Problem
-		if err := json.Unmarshal(answer, &p); err != nil || p.Detail == "" || p.Fix == "" || code >= 500 && code != 503 {
+		serverError := code >= 500 && code != 503
+		if err := json.Unmarshal(answer, &p); err != nil || p.Detail == "" || p.Fix == "" || serverError {
 			t.Errorf("%s %q: %d %s", route, body, code, answer)
 		}
 	})

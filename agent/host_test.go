@@ -28,8 +28,8 @@ func formatTags(tags api.Tags) string {
 	return strings.Join(out, ", ")
 }
 
-// What is set at run time lies over the configuration, whole or not at all, and
-// outlives the agent.
+// Tags set at run time override the configuration, change atomically, and survive a
+// restart.
 func TestTagsAtRunTime(t *testing.T) {
 	t.Parallel()
 	disk := &faultyFS{files: map[string][]byte{}}
@@ -41,7 +41,10 @@ func TestTagsAtRunTime(t *testing.T) {
 		})
 	}
 	a := begin("r1")
-	b := start(t, func(c *agent.Config) { c.Name, c.Join = "b", []string{a.GossipAddr()} })
+	b := start(t, func(c *agent.Config) {
+		c.Name = "b"
+		c.Join = []string{a.GossipAddr()}
+	})
 	c := client(t, a)
 	for _, tt := range []struct {
 		set   map[string]string
@@ -87,15 +90,16 @@ func TestTagsAtRunTime(t *testing.T) {
 
 func errorOf[T any](_ T, err error) error { return err }
 
-// A drained host is in nobody's rotation within a second, with its reason, and after a
-// restart too; its agent stays ready.
+// Within a second all members take a drained host out of rotation and show the reason.
+// The drain survives a restart, and the host's agent stays ready.
 func TestDrainAHost(t *testing.T) {
 	t.Parallel()
 	disk := &faultyFS{files: map[string][]byte{}}
 	a := start(t, nil)
 	begin := func() *agent.Agent {
 		return start(t, func(c *agent.Config) {
-			c.Name, c.Join = "b", []string{a.GossipAddr()}
+			c.Name = "b"
+			c.Join = []string{a.GossipAddr()}
 			c.DataDir = "/data"
 			c.Seams.FS = disk
 			c.Services = []agent.ServiceConfig{{Name: "web", Port: 80}}
@@ -208,7 +212,7 @@ func TestDrainWithAFullDisk(t *testing.T) {
 	}
 }
 
-// A hangingFS disk writes no registrations until back is closed.
+// hangingFS blocks writes of the registrations until back is closed.
 type hangingFS struct {
 	*faultyFS
 	back chan struct{}
@@ -303,7 +307,7 @@ func TestDrainOutlivesTags(t *testing.T) {
 	}
 }
 
-// A service stays drained whatever becomes of its registration.
+// A service stays drained when its registration is replaced or removed.
 func TestDrainOutlivesARegistration(t *testing.T) {
 	t.Parallel()
 	a := start(t, nil)

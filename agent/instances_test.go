@@ -22,8 +22,10 @@ func TestTwoInstancesOnOneHost(t *testing.T) {
 		c.Services = []agent.ServiceConfig{{Name: "web", Port: 80}}
 	})
 	b := start(t, func(c *agent.Config) {
-		c.Name, c.Join = "b", []string{a.GossipAddr()}
-		c.DNS.Addr, c.Consul.Addr = "127.0.0.1:0", "127.0.0.1:0"
+		c.Name = "b"
+		c.Join = []string{a.GossipAddr()}
+		c.DNS.Addr = "127.0.0.1:0"
+		c.Consul.Addr = "127.0.0.1:0"
 	})
 	ca := client(t, a)
 	cb := client(t, b)
@@ -187,7 +189,8 @@ func TestServicesThatDifferInCaseOnly(t *testing.T) {
 	})
 	b := start(t, func(c *agent.Config) {
 		c.Services = []agent.ServiceConfig{{Name: "web", Port: 80}, {Name: "WEB", Port: 81}}
-		c.Name, c.Join = "b", []string{a.GossipAddr()}
+		c.Name = "b"
+		c.Join = []string{a.GossipAddr()}
 	})
 	for x, pairs := range map[*agent.Agent]int{a: 2, b: 3} {
 		eventually(t, "it is told", func() bool {
@@ -200,7 +203,10 @@ func TestServicesThatDifferInCaseOnly(t *testing.T) {
 func TestAddressesAreReachable(t *testing.T) {
 	t.Parallel()
 	alone := start(t, nil)
-	a := start(t, func(c *agent.Config) { c.Name, c.Advertise = "b", "127.0.0.1" }) // for others, as far as it knows
+	a := start(t, func(c *agent.Config) { // it assumes that other hosts can reach it
+		c.Name = "b"
+		c.Advertise = "127.0.0.1"
+	})
 	ctx := t.Context()
 	for _, tt := range []struct {
 		on   *agent.Agent
@@ -230,17 +236,22 @@ func TestAddressesAreReachable(t *testing.T) {
 	} {
 		tt.r.Port = 80
 		err := client(t, tt.on).Register(ctx, "web", tt.r)
-		if tt.want == "" && err != nil || tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)) {
+		unexpectedErr := tt.want == "" && err != nil
+		missingErr := tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want))
+		if unexpectedErr || missingErr {
 			t.Errorf("%+v: got %v, want %q", tt.r, err, tt.want)
 		}
 	}
 }
 
-// A service for one host is found there, and nobody else hears of it.
+// A local service is found on its own host, and is not announced to other hosts.
 func TestLocalServices(t *testing.T) {
 	t.Parallel()
 	a := start(t, nil)
-	b := start(t, func(c *agent.Config) { c.Name, c.Join = "b", []string{a.GossipAddr()} })
+	b := start(t, func(c *agent.Config) {
+		c.Name = "b"
+		c.Join = []string{a.GossipAddr()}
+	})
 	ctx := t.Context()
 	for _, r := range []api.Registration{{ID: "all", Port: 80}, {ID: "here", Port: 81, Addr: "127.0.0.1", Local: true}} {
 		if err := client(t, b).Register(ctx, "web", r); err != nil {
@@ -255,12 +266,14 @@ func TestLocalServices(t *testing.T) {
 		return len(g.Instances)
 	}
 	eventually(t, "a hears of the other", func() bool { return instances(a) > 0 })
-	if here, there := instances(b), instances(a); here != 2 || there != 1 {
+	here := instances(b)
+	there := instances(a)
+	if here != 2 || there != 1 {
 		t.Errorf("%d instances on its host, %d elsewhere; want 2 and 1", here, there)
 	}
 }
 
-// A host that has announced as much as fits can still say that a service is unwell, or
+// A host whose announcement is full can still announce that a service is unhealthy or
 // drained.
 func TestRoomForWhatBefalls(t *testing.T) {
 	t.Parallel()

@@ -25,7 +25,9 @@ func TestNoReaderBeforeTheJoin(t *testing.T) {
 	}
 	defer l.Close()
 	a := start(t, func(c *agent.Config) {
-		c.Consul.Addr, c.DNS.Addr, c.Join = "127.0.0.1:0", "127.0.0.1:0", []string{l.Addr().String()}
+		c.Consul.Addr = "127.0.0.1:0"
+		c.DNS.Addr = "127.0.0.1:0"
+		c.Join = []string{l.Addr().String()}
 		c.Services = []agent.ServiceConfig{{Name: "web", Port: 80}}
 	})
 	c := client(t, a)
@@ -106,8 +108,8 @@ func TestNoReaderBeforeTheJoin(t *testing.T) {
 	}
 }
 
-// A service without an instance in rotation speaks against the cluster, unless that is
-// what an operator wants.
+// A service without an instance in rotation makes the verdict fail, unless an operator
+// has drained it.
 func TestServiceOutOfRotation(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {

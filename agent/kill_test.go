@@ -18,13 +18,13 @@ import (
 )
 
 // killFixture is an agent with a lease, a held stream and a waiting one, and a
-// client of the same Redis that looks on.
+// client of the same Redis that observes the locks.
 type killFixture struct {
 	agent  *agent.Agent
 	redis  *miniredis.Miniredis
 	other  *lockclient.Client
 	theirs atomic.Int32   // connections of other
-	calls  sync.WaitGroup // of its HTTP clients
+	calls  sync.WaitGroup // the running requests of its HTTP clients
 }
 
 func newKillFixture(t *testing.T) *killFixture {
@@ -72,7 +72,7 @@ func newKillFixture(t *testing.T) *killFixture {
 	return w
 }
 
-// trackedConn tells when it is closed.
+// trackedConn calls gone when it is closed.
 type trackedConn struct {
 	net.Conn
 	gone func()
@@ -120,7 +120,7 @@ func TestKillAbandonsLocks(t *testing.T) {
 	if n := w.waiters(t, "theirs"); n != 1 {
 		t.Errorf("%d wait after the kill, want 1 still", n)
 	}
-	// And those that it held end by themselves.
+	// The locks that it held expire.
 	w.redis.SetTime(time.Now().Add(time.Minute))
 	w.redis.FastForward(time.Minute)
 	if h := w.holder(t, "lease"); h != "" {
@@ -128,8 +128,8 @@ func TestKillAbandonsLocks(t *testing.T) {
 	}
 }
 
-// One that stops leaves the queues and gives back what it holds by a connection, but no
-// lease: its client may still work.
+// A stopping agent leaves the queues and releases the locks held by connections. It
+// releases no lease, because the client may still be working.
 func TestStopReleasesLocks(t *testing.T) {
 	t.Parallel()
 	w := newKillFixture(t)

@@ -63,7 +63,8 @@ func TestLocksShow(t *testing.T) {
 	if _, err := c.Renew(ctx, l); err != nil {
 		t.Error(err)
 	}
-	// An agent that does not listen yet misses what took its lock away.
+	// An agent that has not subscribed yet would miss the reason for the loss of its
+	// lock.
 	eventually(t, "the agent listens", func() bool { return r.Listeners() == 1 })
 	if _, err := c.ForceRelease(ctx, "kept"); err != nil {
 		t.Error(err)
@@ -181,7 +182,10 @@ func TestPageShowsLocksOfOtherHosts(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	a := start(t, func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() })
-	b := start(t, func(c *agent.Config) { c.Name, c.Redis.URL = "b", "redis://"+r.Addr() })
+	b := start(t, func(c *agent.Config) {
+		c.Name = "b"
+		c.Redis.URL = "redis://" + r.Addr()
+	})
 	ca := client(t, a)
 	cb := client(t, b)
 	ctx := t.Context()

@@ -11,7 +11,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// Lines of the log that nobody read are told of, as a warning and as a metric.
+// Dropped log lines are reported as a warning and as a metric.
 func TestLostLogLinesAreTold(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) { c.Seams.LogDropped = func() uint64 { return 7 } })

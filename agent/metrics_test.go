@@ -9,7 +9,7 @@ import (
 	"github.com/peerhq/peer/agent"
 )
 
-// scrapeMetrics returns what a scrape of a reads, line by line.
+// scrapeMetrics returns the lines of a's metrics.
 func scrapeMetrics(t *testing.T, a *agent.Agent) []string {
 	t.Helper()
 	r, err := http.Get("http://" + a.HTTPAddr() + "/metrics")

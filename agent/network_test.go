@@ -45,7 +45,7 @@ func (n lateNetwork) LookupNetIP(_ context.Context, _, name string) ([]netip.Add
 func TestWaitForNetwork(t *testing.T) {
 	const up, patience = 90 * time.Second, 150 * time.Second
 	for _, tt := range []struct {
-		missing string // in the log
+		missing string // the text expected in the log
 		edit    func(*agent.Config)
 		took    time.Duration
 		lines   int
@@ -70,7 +70,9 @@ func TestWaitForNetwork(t *testing.T) {
 			c := agent.DefaultConfig()
 			c.Name = "a"
 			c.Insecure = true
-			c.Seams.Network, c.Seams.Resolver, c.Seams.Logger = network, network, hclog.New(&hclog.LoggerOptions{Output: &log})
+			c.Seams.Network = network
+			c.Seams.Resolver = network
+			c.Seams.Logger = hclog.New(&hclog.LoggerOptions{Output: &log})
 			c.Seams.Listen = func(_ context.Context, _, addr string) (net.Listener, error) {
 				return network.Listen(netip.MustParseAddrPort(addr))
 			}

@@ -30,8 +30,9 @@ func TestHostedRedisSettings(t *testing.T) {
 			err = cfg.Validate()
 		}
 		c := cfg.Redis.Client()
-		if tt.mistake != "" && !strings.Contains(fmt.Sprint(err), tt.mistake) ||
-			tt.mistake == "" && (err != nil || c.ServerName != tt.serverName || c.SentinelPasswordFile != tt.passwordFile) {
+		missingErr := tt.mistake != "" && !strings.Contains(fmt.Sprint(err), tt.mistake)
+		wrongResult := tt.mistake == "" && (err != nil || c.ServerName != tt.serverName || c.SentinelPasswordFile != tt.passwordFile)
+		if missingErr || wrongResult {
 			t.Errorf("got %q, %q, %v; want %+v", c.ServerName, c.SentinelPasswordFile, err, tt)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// A client reads what it has just changed, although announcements are made together.
+// A client reads its own writes, although announcements are batched.
 func TestReadsSeeRegistrations(t *testing.T) {
 	t.Parallel()
 	a := start(t, nil)
@@ -84,7 +84,9 @@ func TestNamesThatDNSCannotCarry(t *testing.T) {
 func BenchmarkRegister(b *testing.B) {
 	register := func(n int) time.Duration {
 		cfg := agent.DefaultConfig()
-		cfg.Bind, cfg.HTTP.Addr, cfg.DataDir = "127.0.0.1:0", "127.0.0.1:0", b.TempDir()
+		cfg.Bind = "127.0.0.1:0"
+		cfg.HTTP.Addr = "127.0.0.1:0"
+		cfg.DataDir = b.TempDir()
 		cfg.HTTP.Socket = filepath.Join(testenv.ShortDir(b), "peer.sock")
 		a, err := agent.Start(cfg)
 		if err != nil {

@@ -92,7 +92,7 @@ func writeCertificate(t *testing.T, dir, name string) {
 	writeFile(t, filepath.Join(dir, "tls.key"), string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: k})))
 }
 
-// servedCertificate is what a serves, or why the handshake fails.
+// servedCertificate returns the name in a's certificate, or the error of the handshake.
 func servedCertificate(a *agent.Agent) string {
 	c, err := tls.Dial("tcp", a.HTTPAddr(), &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // whose it is, is the question
 	if err != nil {
@@ -108,8 +108,8 @@ func servedCertificate(a *agent.Agent) string {
 	return c.ConnectionState().PeerCertificates[0].Subject.CommonName
 }
 
-// statusAsGroupMember is the code for a request, which no route understands, of another user in
-// the group 61003.
+// statusAsGroupMember sends an invalid request as another user, who is in the group 61003,
+// and returns the HTTP status.
 func statusAsGroupMember(a *agent.Agent, method, url string, args ...string) string {
 	cmd := exec.Command("curl", append(args, "-s", "-o", "/dev/null", "-w", "%{http_code}", "-X", method, "-H", "Content-Type: application/json", url+"?nonsense=1")...)
 	cmd.Dir = "/"
@@ -285,7 +285,7 @@ func TestReloadTakesEveryLiveSetting(t *testing.T) {
 
 var testedSettings = map[string]bool{}
 
-// A mistake changes nothing, and is told with its place.
+// An invalid setting changes nothing, and is reported with its location.
 func TestReloadTakesAllOrNothing(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -333,8 +333,8 @@ func TestReloadTakesAllOrNothing(t *testing.T) {
 	}
 }
 
-// A key file that does not fit the cluster, here because somebody has put back the one from
-// before a rotation, is a mistake for a reload and for the doctor.
+// A key file that does not match the cluster, here the one from before a rotation, is
+// an error for a reload and for the doctor.
 func TestReloadWithAnotherKey(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -345,7 +345,11 @@ func TestReloadWithAnotherKey(t *testing.T) {
 	}
 	writeFile(t, file, key+"\n")
 	a, _ := startFromFile(t, dir, "encrypt_file: "+file+"\n")
-	start(t, func(c *agent.Config) { c.Name, c.Join, c.EncryptFile = "b", []string{a.GossipAddr()}, file })
+	start(t, func(c *agent.Config) {
+		c.Name = "b"
+		c.Join = []string{a.GossipAddr()}
+		c.EncryptFile = file
+	})
 	eventually(t, "a sees b", func() bool { return len(a.Members().Members) == 2 })
 	check := func(want string) {
 		t.Helper()
@@ -446,7 +450,7 @@ func TestSettingsOfAProgramAreNotReloaded(t *testing.T) {
 	}
 }
 
-// A level for a while is followed by that of the settings.
+// After a temporary log level the configured one applies again.
 func TestLogLevelForAWhile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -472,8 +476,8 @@ func TestLogLevelForAWhile(t *testing.T) {
 	}
 }
 
-// The settings in force are those that operators have set, and a reload that ends a level
-// says so.
+// The effective settings include the changes by operators, and a reload that ends a log
+// level override reports it.
 func TestSettingsShowWhatOperatorsSet(t *testing.T) {
 	t.Parallel()
 	a, l := startFromFile(t, t.TempDir(), "log: {level: info}\ntags: {x: '1', y: '1'}\n")
@@ -546,7 +550,7 @@ func TestProfiles(t *testing.T) {
 	}
 }
 
-// Settings with which the agent would start are no mistake for a reload.
+// A reload accepts all settings with which the agent would start.
 func TestReloadAfterAFileHasMoved(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -18,8 +18,8 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// Every mistake in the services of a file is reported at once, those of form
-// with line and column.
+// All errors in the services of a file are reported at once, syntax errors with line
+// and column.
 func TestServicesOfAFile(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "peer.yaml")
@@ -92,19 +92,20 @@ services:
 	}
 }
 
-// faultyFS is a data dir that takes nothing when told so.
+// faultyFS is an in-memory data dir whose writes can be made to fail.
 type faultyFS struct {
 	mu    sync.Mutex
 	files map[string][]byte
 	err   error
 }
 
-// file returns what lies at name; fail has writes of the registrations fail.
+// file returns the content of the file called name.
 func (f *faultyFS) file(name string) string {
 	b, _ := f.ReadFile(name)
 	return string(b)
 }
 
+// fail makes writes of the registrations return err.
 func (f *faultyFS) fail(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -149,8 +150,7 @@ func kindOf(err error) string {
 	return fmt.Sprint(err)
 }
 
-// Nothing is registered by half: what is refused, and what the disk does not
-// take, leaves everything as it was.
+// Registration is atomic: a refused request or a failed write changes nothing.
 func TestNothingIsRegisteredByHalf(t *testing.T) {
 	t.Parallel()
 	disk := &faultyFS{files: map[string][]byte{}}
@@ -293,7 +293,8 @@ func TestTurnsOfAService(t *testing.T) {
 	})
 	two := 2
 	b := start(t, func(c *agent.Config) {
-		c.Name, c.Join = "b", []string{a.GossipAddr()}
+		c.Name = "b"
+		c.Join = []string{a.GossipAddr()}
 		c.Services = []agent.ServiceConfig{{Name: "web", Port: 81, Weight: &two}}
 	})
 	ca := client(t, a)

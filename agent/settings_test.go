@@ -88,7 +88,7 @@ func TestConfigDirMerges(t *testing.T) {
 	}
 }
 
-// Every mistake is reported, with its place and what was probably meant.
+// Every error is reported with its location and a suggestion.
 func TestConfigFileMistakes(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"nmae: a\n", `peer.yaml:1:1: unknown key "nmae"; did you mean "name"?`},
@@ -136,7 +136,8 @@ func TestConfigFileMistakes(t *testing.T) {
 	}
 }
 
-// A mistake that keeps one setting from being read hides none of another value.
+// An error that keeps one setting from being read does not hide the errors in other
+// values.
 func TestEveryValueThatWasReadIsChecked(t *testing.T) {
 	for _, c := range []struct {
 		text  string
@@ -162,7 +163,7 @@ func TestEveryValueThatWasReadIsChecked(t *testing.T) {
 	}
 }
 
-// Two listeners at one address and port are a mistake of the settings.
+// Two listeners at one address and port are a configuration error.
 func TestListenersHavePortsOfTheirOwn(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"http: {addr: '127.0.0.1:1'}\ndns: {addr: 'localhost:1'}\nconsul: {addr: '127.0.0.1:1'}", "2:13: dns.addr: localhost:1 is taken by http.addr|3:16: consul.addr: 127.0.0.1:1 is taken by http.addr"},
@@ -180,7 +181,7 @@ func TestListenersHavePortsOfTheirOwn(t *testing.T) {
 	}
 }
 
-// One mistake is one error, at the value that is wrong.
+// One invalid value causes one error, located at that value.
 func TestOneMistakeIsOneError(t *testing.T) {
 	noPEM := writeConfigFiles(t, map[string]string{"peer.yaml": "x"})
 	for _, c := range []struct{ text, want string }{
@@ -279,7 +280,8 @@ func TestEverySettingStandsInTheTable(t *testing.T) {
 			continue
 		}
 		fields = slices.Delete(fields, i, i+1)
-		if s.Usage == "" || s.Flag != "" && flags[s.Flag] {
+		duplicateFlag := s.Flag != "" && flags[s.Flag]
+		if s.Usage == "" || duplicateFlag {
 			t.Errorf("%s has no help text, or the flag of another", s.Path)
 		}
 		flags[s.Flag] = true
@@ -289,7 +291,7 @@ func TestEverySettingStandsInTheTable(t *testing.T) {
 	}
 }
 
-// What each way to give a setting makes of it, the weakest first.
+// Each source of a setting overrides the previous one; the weakest comes first.
 func TestLoad(t *testing.T) {
 	file := writeConfigFiles(t, map[string]string{"peer.yaml": "name: of-file\nhttp: {addr: 127.0.0.1:1}\ntags: {a: file, b: file}\njoin: [x, y]\nforget_after: 1h\n"})
 	for _, c := range []struct {
@@ -330,7 +332,7 @@ func TestLoad(t *testing.T) {
 	}
 }
 
-// A password in PEER_REDIS_URL is used, with its user, and not that of the file.
+// The user and password in PEER_REDIS_URL take precedence over the password in the file.
 func TestPasswordCloserToTheCall(t *testing.T) {
 	file := writeConfigFiles(t, map[string]string{"peer.yaml": "redis: {url: redis://h, username: of-file, password_file: /f}\n"})
 	for _, c := range []struct{ environ, username, passwordFile string }{
@@ -348,8 +350,8 @@ func TestPasswordCloserToTheCall(t *testing.T) {
 	}
 }
 
-// A file that others may read has no password in it; the group may read what root
-// gave it.
+// A world-readable file must not contain a password; a file of root may be
+// group-readable.
 func TestPasswordInAnOpenFile(t *testing.T) {
 	for _, c := range []struct {
 		text string
@@ -366,7 +368,8 @@ func TestPasswordInAnOpenFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := agent.Load(agent.Sources{File: file})
-		if got := fmt.Sprint(err); c.want == "" && err != nil || !strings.Contains(got, c.want) || strings.Contains(got, "CANARY") {
+		unexpectedErr := c.want == "" && err != nil
+		if got := fmt.Sprint(err); unexpectedErr || !strings.Contains(got, c.want) || strings.Contains(got, "CANARY") {
 			t.Errorf("%s, mode %o: got %v, want %s", c.text, c.mode, err, c.want)
 		}
 	}

@@ -33,7 +33,8 @@ func TestAddressesOfFirstRelease(t *testing.T) {
 		got := map[string]bool{}
 		for _, s := range agent.ServicesOf(a).Services {
 			i := s.Instances[0]
-			if got[s.Name] = i.Local.HostOnly; i.Addr != "127.0.0.1" {
+			got[s.Name] = i.Local.HostOnly
+			if i.Addr != "127.0.0.1" {
 				t.Errorf("advertise %q: %s is at %s", advertise, s.Name, i.Addr)
 			}
 		}

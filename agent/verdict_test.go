@@ -168,7 +168,8 @@ func TestClockSetAfterTheStart(t *testing.T) {
 	var ahead atomic.Int64
 	a := start(t, nil)
 	b := start(t, func(c *agent.Config) {
-		c.Name, c.Join = "b", []string{a.GossipAddr()}
+		c.Name = "b"
+		c.Join = []string{a.GossipAddr()}
 		c.Seams.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
 	})
 	eventually(t, "a answers b", func() bool { return b.Status(t.Context()).Cluster.Seeds[0].LastOKAt != nil })
@@ -202,8 +203,8 @@ func TestNamesThatDifferInCaseOnly(t *testing.T) {
 	}
 }
 
-// An agent that was restarted while another is away says so on every face, and is
-// not ready, until somebody answers or the other is forgotten.
+// An agent that restarts while another is down reports that in every interface. It is
+// not ready until a member answers or the missing one is forgotten.
 func TestRestartTellsWhoIsMissing(t *testing.T) {
 	t.Parallel()
 	disk := &faultyFS{files: map[string][]byte{}}
@@ -212,8 +213,14 @@ func TestRestartTellsWhoIsMissing(t *testing.T) {
 		c.Seams.FS = disk
 	}
 	a := start(t, kept)
-	b := start(t, func(c *agent.Config) { c.Name, c.Join = "b", []string{a.GossipAddr()} })
-	c := start(t, func(c *agent.Config) { c.Name, c.Join = "c", []string{a.GossipAddr()} })
+	b := start(t, func(c *agent.Config) {
+		c.Name = "b"
+		c.Join = []string{a.GossipAddr()}
+	})
+	c := start(t, func(c *agent.Config) {
+		c.Name = "c"
+		c.Join = []string{a.GossipAddr()}
+	})
 	eventually(t, "a knows two", func() bool { return a.Status(t.Context()).Cluster.Alive == 3 })
 	if err := c.Stop(t.Context()); err != nil { // one that left is not missed
 		t.Fatal(err)
@@ -272,8 +279,14 @@ func TestRestartTellsWhoIsMissing(t *testing.T) {
 func TestForgetHoldsForTheCluster(t *testing.T) {
 	t.Parallel()
 	a := start(t, nil)
-	b := start(t, func(c *agent.Config) { c.Name, c.Join = "b", []string{a.GossipAddr()} })
-	c := start(t, func(c *agent.Config) { c.Name, c.Join = "c", []string{a.GossipAddr()} })
+	b := start(t, func(c *agent.Config) {
+		c.Name = "b"
+		c.Join = []string{a.GossipAddr()}
+	})
+	c := start(t, func(c *agent.Config) {
+		c.Name = "c"
+		c.Join = []string{a.GossipAddr()}
+	})
 	eventually(t, "all know all", func() bool {
 		return a.Status(t.Context()).Cluster.Alive == 3 && b.Status(t.Context()).Cluster.Alive == 3
 	})

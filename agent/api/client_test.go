@@ -191,7 +191,7 @@ func TestTokenFile(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_ = client.Forget(t.Context(), "x") // its answer is no JSON
+		_ = client.Forget(t.Context(), "x") // the response is not JSON
 		agent.Close()
 		if got != "Bearer tok" {
 			t.Errorf("%q: the agent gets %q", tt.content, got)
@@ -284,7 +284,7 @@ func TestUnreachable(t *testing.T) {
 	}
 }
 
-// An agent that is there need not be started, whatever has become of the request.
+// The error of a failed request does not suggest starting an agent if one is running.
 func TestNoAnswer(t *testing.T) {
 	for says, c := range map[string]*api.Client{
 		"closed the connection": clientOfHandler(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }),
@@ -371,7 +371,8 @@ func TestTimeouts(t *testing.T) {
 func TestFullSocketQueue(t *testing.T) {
 	tries := 0
 	c, err := api.NewClient("unix:///agent.sock", api.WithDialer(func(context.Context, string, string) (net.Conn, error) {
-		if tries++; tries < 3 {
+		tries++
+		if tries < 3 {
 			return nil, &net.OpError{Op: "dial", Err: os.NewSyscallError("connect", syscall.EAGAIN)}
 		}
 		return nil, errors.New("enough")
@@ -411,7 +412,8 @@ func TestHoldAfterItsOwnCancel(t *testing.T) {
 		if left := time.Until(e.Deadline); released.Load() && left > 0 {
 			t.Fatalf("%s for another %v, but the connection is closed and the lock is free", e.Type, left)
 		}
-		switch n++; n {
+		n++
+		switch n {
 		case 1:
 			time.Sleep(1250 * time.Millisecond) // two renewals arrive
 		case 2:

@@ -52,7 +52,8 @@ func TestEventsDecode(t *testing.T) {
 	}
 }
 
-// A stream has the same events however it is cut into reads, and whatever came before it.
+// A stream yields the same events regardless of how it is split into reads, and of
+// earlier input.
 func FuzzEventsDecode(f *testing.F) {
 	f.Add("data: {\"seq\":1}\n\n")
 	f.Add("id: 1\nevent: x\ndata: {}\n\n: c\n\n")

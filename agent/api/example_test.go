@@ -31,7 +31,9 @@ func startAgent() (socket string, stop func()) {
 		panic(err)
 	}
 	cfg := agent.DefaultConfig()
-	cfg.Name, cfg.Bind, cfg.Redis.URL = "anna", "127.0.0.1:0", "redis://:example@"+redis.Addr()
+	cfg.Name = "anna"
+	cfg.Bind = "127.0.0.1:0"
+	cfg.Redis.URL = "redis://:example@" + redis.Addr()
 	cfg.HTTP.Addr = "none"
 	cfg.HTTP.Socket = filepath.Join(dir, "peer.sock")
 	a, err := agent.Start(cfg)
@@ -45,7 +47,8 @@ func startAgent() (socket string, stop func()) {
 	}
 }
 
-// A program announces itself as a service, and others ask whose turn it is.
+// A program registers itself as a service, and other programs select one of its
+// instances.
 func Example() {
 	socket, stop := startAgent()
 	defer stop()
@@ -218,8 +221,8 @@ func ExampleClient_Register() {
 	// 0 <nil>
 }
 
-// A script that picks through the agent tells it what became of the request. Programs with
-// many requests use package balance, which sends Outcomes.
+// A script that selects through the agent reports the outcome of its request. Programs
+// with many requests use package balance, which sends Outcomes.
 func ExampleClient_Report() {
 	client, stop := newClient()
 	defer stop()
@@ -277,7 +280,8 @@ func ExampleClient_Drain() {
 			fmt.Println(err)
 			continue
 		}
-		if last = e.ID(); e.Type == api.EventUser {
+		last = e.ID()
+		if e.Type == api.EventUser {
 			fmt.Println(e.Member.Name, e.User.Name, e.User.Payload)
 			break
 		}
@@ -318,7 +322,7 @@ func ExampleClient_FollowMembers() {
 	// <nil>
 }
 
-// What a monitor asks an agent.
+// A monitoring program asks an agent for its status.
 func ExampleClient_Status() {
 	client, stop := newClient()
 	defer stop()

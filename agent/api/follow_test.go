@@ -13,8 +13,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// What has changed is put into the list that came before; an agent that cannot tell, as one
-// of an earlier release, sends all.
+// Changes are merged into the previous list. An agent of an earlier release, which
+// cannot send changes, sends all instances.
 func TestFollowChanges(t *testing.T) {
 	on := func(nodes ...string) (out []api.ServiceInstance) {
 		for _, n := range nodes {
@@ -69,7 +69,8 @@ func TestFollowChanges(t *testing.T) {
 			for _, i := range g.Instances {
 				got = append(got, i.ID)
 			}
-			if strings.Join(got, " ") != want[n-1] || !old && g.Since != answers[n-1].Since {
+			wrongSince := !old && g.Since != answers[n-1].Since
+			if strings.Join(got, " ") != want[n-1] || wrongSince {
 				t.Errorf("old %v, read %d: got %q since %d, want %q", old, n, got, g.Since, want[n-1])
 			}
 			if n == len(answers) {

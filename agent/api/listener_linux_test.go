@@ -30,7 +30,7 @@ const daemonUID, otherUID = 1, 54321
 func asUser(uid int, f func()) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	_ = syscall.Setfsuid(uid) // of this thread alone
+	_ = syscall.Setfsuid(uid) // affects only this thread
 	defer func() { _ = syscall.Setfsuid(0) }()
 	f()
 }
@@ -160,7 +160,7 @@ func TestTokenGoesOnlyToTheAgent(t *testing.T) {
 		name   string
 		server fakeListener
 		opts   []api.Option
-		named  string // in the environment
+		named  string // the user that the environment names
 		want   bool
 	}{
 		{"root, as for docker-proxy", by(0), token, "", true},
@@ -218,7 +218,8 @@ func TestTokenStaysWhenThePortChangesHands(t *testing.T) {
 	keepProcessOfUser(t, otherUID)
 	var first net.Listener
 	var err error
-	if asUser(otherUID, func() { first, err = net.Listen("tcp", "127.0.0.1:0") }); err != nil {
+	asUser(otherUID, func() { first, err = net.Listen("tcp", "127.0.0.1:0") })
+	if err != nil {
 		t.Fatal(err)
 	}
 	defer first.Close()
@@ -228,7 +229,8 @@ func TestTokenStaysWhenThePortChangesHands(t *testing.T) {
 			return nil, err
 		}
 		var kept net.Conn
-		if asUser(otherUID, func() { kept, err = first.Accept() }); err != nil {
+		asUser(otherUID, func() { kept, err = first.Accept() })
+		if err != nil {
 			return nil, err
 		}
 		t.Cleanup(func() { kept.Close() })

@@ -23,7 +23,8 @@ func (f *simulatedGroup) move(s, to int) {
 		c := &f.candidates[i]
 		c.Owned = slices.DeleteFunc(c.Owned, func(o api.Owned) bool { return o.Shard == s })
 	}
-	if f.fence++; to != shard.None {
+	f.fence++
+	if to != shard.None {
 		f.candidates[to].Owned = append(f.candidates[to].Owned, api.Owned{Shard: s, Fence: f.fence})
 	}
 }
@@ -65,7 +66,8 @@ func TestAssign(t *testing.T) {
 				f.candidates = append(f.candidates, api.Candidate{ID: fmt.Sprint(rng.Uint64())})
 				slices.SortFunc(f.candidates, func(a, b api.Candidate) int { return strings.Compare(a.ID, b.ID) })
 			case rng.IntN(2) == 0 && !slices.ContainsFunc(f.candidates, func(c api.Candidate) bool { return c.Draining }):
-				f.candidates[at].Draining, gone = true, at
+				f.candidates[at].Draining = true
+				gone = at
 			default:
 				f.candidates = slices.Delete(f.candidates, at, at+1)
 				gone = at
@@ -89,7 +91,8 @@ func TestAssign(t *testing.T) {
 			rng.Shuffle(len(moving), func(i, j int) { moving[i], moving[j] = moving[j], moving[i] })
 			for i, s := range moving {
 				for _, to := range []int{shard.None, a.Owner[s]} {
-					if f.move(s, to); i%(1+len(moving)/4) == 0 && !slices.Equal(shard.Assign(f.shards, f.candidates).Owner, a.Owner) {
+					f.move(s, to)
+					if i%(1+len(moving)/4) == 0 && !slices.Equal(shard.Assign(f.shards, f.candidates).Owner, a.Owner) {
 						t.Fatalf("seed %d, step %d: the owners change while shard %d moves", seed, step, s)
 					}
 				}

@@ -2,7 +2,8 @@ package access
 
 import "testing"
 
-// One user gets half, the next half of the rest, and an operator whatever is free.
+// One user gets half of the slots, the next half of the rest, and an operator all free
+// ones.
 func TestOneUserLeavesRoomForOthers(t *testing.T) {
 	p := NewPool(64)
 	for _, c := range []struct {
@@ -46,7 +47,7 @@ func TestOperatorsTakeNoShare(t *testing.T) {
 	}
 }
 
-// What is given back is free again, and leaves nothing behind.
+// A released slot is free again, and leaves no entry behind.
 func TestPlacesComeBack(t *testing.T) {
 	p := NewPool(2)
 	u := User{UID: 1000}

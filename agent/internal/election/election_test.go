@@ -74,7 +74,9 @@ func TestSets(t *testing.T) {
 		memberWithClaims(t, "d", cluster.Alive, 0, 0), memberWithClaims(t, "e", cluster.Alive, 0, 0),
 	}}
 	s := election.Sets(v)[0]
-	if got, want := fmt.Sprint(s.Hosts, s.Unowned, s.Conflicts), "[{a alive false 1  } {b failed false 0  }] [1 2] [{d 2} {e 2}]"; got != want {
+	got := fmt.Sprint(s.Hosts, s.Unowned, s.Conflicts)
+	want := "[{a alive false 1  } {b failed false 0  }] [1 2] [{d 2} {e 2}]"
+	if got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	if id, err := election.Route(v, "web", "123456789"); id != "jobs/2" {

@@ -38,7 +38,7 @@ func TestWhereAReaderBegins(t *testing.T) {
 		{"1", "!2 3 4 5 6"},
 		{"now.0", "!2 3 4 5 6"},
 		{"7", "!2 3 4 5 6"},        // ahead
-		{"before.5", "!2 3 4 5 6"}, // of another start, with a number that is known here
+		{"before.5", "!2 3 4 5 6"}, // an id from another start, whose number exists here
 	} {
 		id, err := api.ParseEventID(tt.since)
 		if err != nil {
@@ -79,8 +79,8 @@ func TestWaits(t *testing.T) {
 	})
 }
 
-// Readers hold what they were given while the writer drops old events. The race
-// detector sees a list that is changed under them; without it the numbers do.
+// Readers keep their slices while the writer drops old events. The race detector
+// notices a slice that is modified meanwhile; without it, the sequence numbers do.
 func TestReadersDoNotRaceTheWriter(t *testing.T) {
 	f := feed.New("now", 64, time.Now)
 	const last = 20_000

@@ -40,7 +40,7 @@ func TestWhatChanged(t *testing.T) {
 			m.Cause = cluster.CauseConflict
 			m.Shadowed = true
 		}, "[conflict] b changed: one of several live members of its name"},
-		{func(m *cluster.Member) { m.Cause = cluster.CauseUnreachable }, "[] "}, // of the same state
+		{func(m *cluster.Member) { m.Cause = cluster.CauseUnreachable }, "[] "}, // only the cause changes
 		{func(m *cluster.Member) {
 			m.Version = "1.1.0"
 			m.Tags = nil

@@ -118,7 +118,7 @@ func (b *bufferedConn) Close() error {
 	return b.Conn.Close()
 }
 
-// mustQuery reads a request as it comes over HTTP.
+// mustQuery parses a lock request as the HTTP handler does.
 func mustQuery(t testing.TB, ttl, wait int64) lockQuery {
 	t.Helper()
 	q, err := parseLockRequest(api.LockRequest{TTLMS: new(ttl), WaitMS: new(wait), Command: "backup", PID: 42}, 0)
@@ -206,7 +206,7 @@ func TestLease(t *testing.T) {
 	})
 }
 
-// Whoever does not renew has vanished, and is not waited for.
+// The lease of a client that stops renewing expires.
 func TestLeaseOfAVanishedClient(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
@@ -336,7 +336,8 @@ func TestLeasesAreBounded(t *testing.T) {
 	})
 }
 
-// Those who wait are bounded, and keep nobody from trying.
+// The number of waiters is bounded, and the limit does not block requests that do not
+// wait.
 func TestWaitersAreBounded(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
@@ -376,7 +377,8 @@ func TestHoldIsReleased(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		var told []api.HoldEventType
 		err := w.table.hold(t.Context(), "demo", mustQuery(t, 3000, 0), func(e api.HoldEvent) error {
-			if told = append(told, e.Type); e.Type == api.HoldAcquired {
+			told = append(told, e.Type)
+			if e.Type == api.HoldAcquired {
 				time.AfterFunc(time.Minute, func() {
 					if _, err := w.table.release(t.Context(), "demo", api.LeaseRequest{Lease: e.Lease}); err != nil {
 						t.Error(err)
@@ -395,7 +397,7 @@ func TestHoldIsReleased(t *testing.T) {
 	})
 }
 
-// What is kept for a while is nobody's until then, though its connection is gone.
+// A lock with at_least_ms stays taken for that time, even after its connection is gone.
 func TestLeaseAtLeast(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		q := mustQuery(t, 3000, 0)
@@ -681,7 +683,8 @@ func TestHold(t *testing.T) {
 				if i := w.info("demo"); i.Holder == nil || i.Holder.Node != "here" || time.Until(deadline) > i.ExpiresIn {
 					t.Errorf("told %v of %v, held by %v", time.Until(deadline), i.ExpiresIn, i.Holder)
 				}
-				if held++; held == 100 {
+				held++
+				if held == 100 {
 					leave() // the connection
 				}
 			}
@@ -797,6 +800,7 @@ func TestLock(t *testing.T) {
 	})
 }
 
+// slowConn delays each write, like a distant server.
 type slowConn struct{ net.Conn }
 
 func (c slowConn) Write(p []byte) (int, error) {
@@ -826,10 +830,11 @@ func TestShortWaitForAFreeLock(t *testing.T) {
 		}
 		w.table.Close()
 		_ = far.Close()
-		time.Sleep(time.Second) // for the last write
+		time.Sleep(time.Second) // lets the last write finish
 	})
 }
 
+// muteConn drops all writes while on is true.
 type muteConn struct {
 	net.Conn
 	on *atomic.Bool

@@ -26,7 +26,9 @@ func TestRing(t *testing.T) {
 	if len(lines) != 2 || last != 2 {
 		t.Fatalf("got %+v, %d", lines, last)
 	}
-	if got, want := lines[0].Text, `gone: member=a err="no route" n=3`; got != want || lines[0].Logger != "peer.gossip" || lines[0].Level != "warn" {
+	got := lines[0].Text
+	want := `gone: member=a err="no route" n=3`
+	if got != want || lines[0].Logger != "peer.gossip" || lines[0].Level != "warn" {
 		t.Errorf("got %+v, want %s", lines[0], want)
 	}
 	if got, _ := r.After(1); len(got) != 1 || got[0].Text != "in force" {

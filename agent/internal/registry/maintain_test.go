@@ -128,7 +128,8 @@ func TestHeartbeatsAreWrittenTogether(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 		}
-		if r.Kill(); disk.writes < 19 || disk.writes > 22 {
+		r.Kill()
+		if disk.writes < 19 || disk.writes > 22 {
 			t.Errorf("%d writes for 1,200 reports in ten minutes, want one in 30 s", disk.writes)
 		}
 	})

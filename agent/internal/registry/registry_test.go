@@ -21,7 +21,7 @@ import (
 type memFS struct {
 	mu     sync.Mutex
 	files  map[string]string
-	err    error // of each write
+	err    error // returned by each write
 	writes int
 }
 
@@ -70,7 +70,7 @@ func newDisk() *memFS { return &memFS{files: map[string]string{}} }
 
 func refuseDial(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
 
-// openRegistry returns a Registry that does all but announce.
+// openRegistry returns a Registry that is not connected to a cluster.
 func openRegistry(t *testing.T, disk *memFS, fixed ...Service) *Registry {
 	r := Open(Config{Node: "a", Services: fixed, DataDir: "/data", FS: disk, Dial: refuseDial, Logger: hclog.NewNullLogger()})
 	done := make(chan struct{})
@@ -97,7 +97,7 @@ func TestFullDiskIsTriedAgain(t *testing.T) {
 	})
 }
 
-// What was read can be written and read again.
+// Any state that was read can be written and read again.
 func FuzzKeptServices(f *testing.F) {
 	f.Add(`{"schema":"peer.kept-services/v1","services":[{"name":"web","port":80,"weight":1,"check":{"ttl_ms":1000}}],"draining":["x"]}`)
 	f.Fuzz(func(t *testing.T, content string) {

@@ -93,14 +93,16 @@ func TestNewKeysAreStored(t *testing.T) {
 			if shown, _ := json.Marshal([]any{r.Announcement(), r.Local("web")}); bytes.Contains(shown, []byte("secret")) {
 				t.Errorf("shown: %s", shown)
 			}
-			if mustRegister(t, r, ttlService("web", time.Minute)); !strings.Contains(disk.file(stateFileName), schemaV1) {
+			mustRegister(t, r, ttlService("web", time.Minute))
+			if !strings.Contains(disk.file(stateFileName), schemaV1) {
 				t.Errorf("without the key: %s", disk.file(stateFileName))
 			}
 		})
 	}
 }
 
-// What v0.3.0 would drop survives a restart, and changes the schema for as long as it is used.
+// Fields that v0.3.0 would drop survive a restart, and raise the schema while they are
+// in use.
 func TestSchemaV3(t *testing.T) {
 	for name, edit := range map[string]func(*Service){
 		"a long tag":       func(s *Service) { s.Tags = []string{"a", strings.Repeat("t", 256), "z"} },
@@ -115,13 +117,16 @@ func TestSchemaV3(t *testing.T) {
 			other.Tags = []string{strings.Repeat("t", 255)}
 			mustRegister(t, openRegistry(t, disk), other)
 			before := disk.file(stateFileName)
-			if mustRegister(t, openRegistry(t, disk), s); !strings.Contains(before, schemaV2) || !strings.Contains(disk.file(stateFileName), schemaV3) {
+			mustRegister(t, openRegistry(t, disk), s)
+			if !strings.Contains(before, schemaV2) || !strings.Contains(disk.file(stateFileName), schemaV3) {
 				t.Errorf("stored %s, and then %s", before, disk.file(stateFileName))
 			}
 			r := openRegistry(t, disk)
 			s.Owner = new(os.Geteuid())
 			other.Owner = s.Owner
-			if got, want := r.Services(), []Service{s, other}; !reflect.DeepEqual(got, want) {
+			got := r.Services()
+			want := []Service{s, other}
+			if !reflect.DeepEqual(got, want) {
 				t.Errorf("got %+v, want %+v", got, want)
 			}
 			if err := r.Deregister(t.Context(), "api"); err != nil || disk.file(stateFileName) != before {
@@ -160,7 +165,7 @@ func TestFileIsPrivate(t *testing.T) {
 	}
 }
 
-// The shortcut in fits accepts exactly what the cluster does.
+// The shortcut in validateRecord accepts the same records as the cluster does.
 func TestRoomIsThatOfTheCluster(t *testing.T) {
 	for _, tags := range [][]string{{"t"}, {strings.Repeat("<", 200)}, append(slices.Repeat([]string{"t"}, 63), strings.Repeat("t", 256))} {
 		tag := tags[0]
