@@ -128,7 +128,7 @@ tests:
         alertname: PeerRedisDown
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
-            exp_annotations: {summary: a cannot reach Redis, which stores the locks.}
+            exp_annotations: {summary: "a cannot reach Redis, which stores the locks."}
       - eval_time: 12m
         alertname: PeerLockLost
         exp_alerts:
