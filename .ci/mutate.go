@@ -40,7 +40,7 @@ import (
 )
 
 // helpers is compiled into the package.
-const helpers = `package %s
+const helperSource = `package %s
 import ("cmp"; "os"; "strconv")
 type number interface { ~int|~int8|~int16|~int32|~int64|~uint|~uint8|~uint16|~uint32|~uint64|~float32|~float64 }
 var chosenMutant, _ = strconv.Atoi(os.Getenv("MUTANT"))
@@ -55,20 +55,20 @@ func mutablemin[T cmp.Ordered](id int, a, b T) T { if mutated(id) { return max(a
 func mutablemax[T cmp.Ordered](id int, a, b T) T { if mutated(id) { return min(a, b) }; return max(a, b) }
 `
 
-var operators = map[token.Token]struct{ helper, other string }{
+var operators = map[token.Token]struct{ helper, replacement string }{
 	token.LSS: {"Less", "<="}, token.LEQ: {"LessEqual", "<"}, token.ADD: {"Plus", "-"},
 	token.GTR: {"More", ">="}, token.GEQ: {"MoreEqual", ">"}, token.SUB: {"Minus", "+"},
 }
 
 // A mutant is one change, between two lines of a file.
 type mutant struct {
-	id, first, last int
-	column          int
-	file, change    string
-	edits           []edit
+	id, firstLine, lastLine int
+	column                  int
+	file, change            string
+	edits                   []edit
 }
 
-func (m *mutant) place() string { return fmt.Sprintf("%s:%d:%d:", m.file, m.first, m.column) }
+func (m *mutant) position() string { return fmt.Sprintf("%s:%d:%d:", m.file, m.firstLine, m.column) }
 
 // An edit replaces bytes of a file. Of several at the same place those with the lower
 // order come first: the end of inner expressions, then the beginning of outer ones.
@@ -89,7 +89,7 @@ func apply(src []byte, edits []edit) []byte {
 }
 
 // inGo returns what can be changed in the functions of a file. The first gets the number id.
-func inGo(file string, src []byte, id int) (found []*mutant) {
+func goMutants(file string, src []byte, id int) (found []*mutant) {
 	fset := token.NewFileSet()
 	f, err := parser.ParseFile(fset, file, src, 0)
 	check(err)
@@ -97,20 +97,20 @@ func inGo(file string, src []byte, id int) (found []*mutant) {
 	add := func(n ast.Node, change, before, after string, more ...edit) {
 		from := at(n.Pos())
 		to := at(n.End())
-		m := &mutant{id: id, file: file, first: fset.Position(n.Pos()).Line, last: fset.Position(n.End()).Line}
+		m := &mutant{id: id, file: file, firstLine: fset.Position(n.Pos()).Line, lastLine: fset.Position(n.End()).Line}
 		m.column = fset.Position(n.Pos()).Column
 		m.change = fmt.Sprintf(change, src[from:to])
 		m.edits = append(more, edit{from, from, id, before}, edit{to, to, -id, after})
 		found = append(found, m)
 		id++
 	}
-	truth := func(e ast.Expr) {
+	forceBool := func(e ast.Expr) {
 		add(e, "%s → true", fmt.Sprintf("(mutated(%d) || (", id), "))")
 		add(e, "%s → false", fmt.Sprintf("(!mutated(%d) && (", id), "))")
 	}
 	condition := func(e ast.Expr) {
 		if _, ok := ast.Unparen(e).(*ast.BinaryExpr); !ok { // whose parts are visited
-			truth(e)
+			forceBool(e)
 		}
 	}
 	statements := func(list []ast.Stmt) {
@@ -145,11 +145,11 @@ func inGo(file string, src []byte, id int) (found []*mutant) {
 				condition(n.X)
 				condition(n.Y)
 			case token.EQL, token.NEQ, token.LSS, token.LEQ, token.GTR, token.GEQ:
-				truth(n)
+				forceBool(n)
 			}
 			if op, ok := operators[n.Op]; ok {
 				comma := edit{at(n.OpPos), at(n.OpPos) + len(n.Op.String()), 0, ","}
-				add(n, "%s → "+op.other, fmt.Sprintf("mutable%s(%d, ", op.helper, id), ")", comma)
+				add(n, "%s → "+op.replacement, fmt.Sprintf("mutable%s(%d, ", op.helper, id), ")", comma)
 			}
 		}
 		return true
@@ -163,28 +163,28 @@ func inGo(file string, src []byte, id int) (found []*mutant) {
 }
 
 var (
-	luaToken = regexp.MustCompile(`==|~=|<=|>=|[<>]| and | or |\bnot | [-+] |\b\d+\b|(?m:^ *[a-z_.]+\(.*\)$)`)
-	luaOther = map[string]string{
+	luaToken        = regexp.MustCompile(`==|~=|<=|>=|[<>]| and | or |\bnot | [-+] |\b\d+\b|(?m:^ *[a-z_.]+\(.*\)$)`)
+	luaReplacements = map[string]string{
 		"==": "~=", "~=": "==", "<=": "<", ">=": ">", "<": "<=", ">": ">=",
 		" and ": " or ", " or ": " and ", "not ": "", " + ": " - ", " - ": " + ",
 	}
 )
 
 // inLua returns what can be changed in a script.
-func inLua(file string, src []byte, id int) (found []*mutant) {
+func luaMutants(file string, src []byte, id int) (found []*mutant) {
 	offset := 0
 	for i, line := range strings.SplitAfter(string(src), "\n") {
 		for _, t := range luaToken.FindAllStringIndex(line, -1) {
-			was := line[t[0]:t[1]]
-			to, ok := luaOther[was]
-			if n, err := strconv.Atoi(was); err == nil {
+			original := line[t[0]:t[1]]
+			to, ok := luaReplacements[original]
+			if n, err := strconv.Atoi(original); err == nil {
 				to = strconv.Itoa(n + 1)
 			} else if !ok {
-				was = strings.TrimSpace(was)
+				original = strings.TrimSpace(original)
 				to = ""
 			}
 			if !strings.HasPrefix(strings.TrimSpace(line), "--") {
-				change := fmt.Sprintf("%s: %q → %q", strings.TrimSpace(line), was, to)
+				change := fmt.Sprintf("%s: %q → %q", strings.TrimSpace(line), original, to)
 				found = append(found, &mutant{id, i + 1, i + 1, t[0] + 1, file, change, []edit{{offset + t[0], offset + t[1], 0, to}}})
 				id++
 			}
@@ -223,7 +223,7 @@ func main() {
 	log.SetFlags(0)
 	n := flag.Int("n", 40, "how many changes to try")
 	seed := flag.Uint64("seed", 1, "which ones")
-	place := flag.String("at", "", "only where file:line:column: matches this `regexp`")
+	filter := flag.String("at", "", "only where file:line:column: matches this `regexp`")
 	flag.Parse()
 
 	var pkg struct {
@@ -241,7 +241,7 @@ func main() {
 	var all []*mutant
 	scripts, _ := fs.Glob(os.DirFS(pkg.Dir), "internal/*/*.lua") // tested from above
 	for _, name := range slices.Concat(pkg.GoFiles, pkg.EmbedFiles, scripts) {
-		find := map[string]func(string, []byte, int) []*mutant{".go": inGo, ".lua": inLua}[filepath.Ext(name)]
+		find := map[string]func(string, []byte, int) []*mutant{".go": goMutants, ".lua": luaMutants}[filepath.Ext(name)]
 		if find == nil {
 			continue
 		}
@@ -249,8 +249,8 @@ func main() {
 		check(err)
 		all = append(all, find(name, sources[name], len(all)+1)...)
 	}
-	at := regexp.MustCompile(*place)
-	all = slices.DeleteFunc(all, func(m *mutant) bool { return !at.MatchString(m.place()) })
+	at := regexp.MustCompile(*filter)
+	all = slices.DeleteFunc(all, func(m *mutant) bool { return !at.MatchString(m.position()) })
 	rand.New(rand.NewPCG(*seed, 0)).Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 
 	// build compiles the tests with these changes and returns what the compiler says.
@@ -262,7 +262,7 @@ func main() {
 			edits[m.file] = append(edits[m.file], m.edits...)
 		}
 		replace := map[string]string{filepath.Join(pkg.Dir, "mutants.go"): filepath.Join(tmp, "mutants.go")}
-		check(os.WriteFile(filepath.Join(tmp, "mutants.go"), fmt.Appendf(nil, helpers, pkg.Name), 0o600))
+		check(os.WriteFile(filepath.Join(tmp, "mutants.go"), fmt.Appendf(nil, helperSource, pkg.Name), 0o600))
 		for name, src := range sources {
 			text := apply(src, edits[name])
 			if filepath.Ext(name) == ".lua" {
@@ -285,19 +285,19 @@ func main() {
 	for {
 		chosen = all[:min(*n, len(all))]
 		inBinary = slices.DeleteFunc(slices.Clone(chosen), isLua)
-		errors := build(inBinary)
-		if errors == "" {
+		compileErrors := build(inBinary)
+		if compileErrors == "" {
 			break
 		}
 		before := len(all)
-		for _, e := range regexp.MustCompile(`(\w+\.go):(\d+):`).FindAllStringSubmatch(errors, -1) {
+		for _, e := range regexp.MustCompile(`(\w+\.go):(\d+):`).FindAllStringSubmatch(compileErrors, -1) {
 			line, _ := strconv.Atoi(e[2])
 			all = slices.DeleteFunc(all, func(m *mutant) bool {
-				return slices.Contains(inBinary, m) && m.file == e[1] && m.first <= line && line <= m.last
+				return slices.Contains(inBinary, m) && m.file == e[1] && m.firstLine <= line && line <= m.lastLine
 			})
 		}
 		if len(all) == before {
-			log.Fatal(errors)
+			log.Fatal(compileErrors)
 		}
 	}
 	compiled, err := os.ReadFile(binary)
@@ -306,9 +306,9 @@ func main() {
 	// passes runs the tests with one change, or with the zero mutant.
 	passes := func(m *mutant, args []string, limit time.Duration) bool {
 		if src := sources[m.file]; isLua(m) {
-			was := padded(src, src)
-			patch(binary, compiled, was, padded(apply(src, m.edits), src))
-			defer patch(binary, compiled, was, was)
+			original := padded(src, src)
+			patch(binary, compiled, original, padded(apply(src, m.edits), src))
+			defer patch(binary, compiled, original, original)
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), limit)
 		defer cancel()
@@ -338,7 +338,7 @@ func main() {
 		survivors = slices.DeleteFunc(survivors, func(m *mutant) bool {
 			survived := passes(m, args, limit)
 			if survived && i == len(runs)-1 {
-				fmt.Println(m.place(), m.change)
+				fmt.Println(m.position(), m.change)
 			}
 			return !survived
 		})

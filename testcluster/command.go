@@ -33,7 +33,7 @@ func (n *Node) Command(args ...string) *exec.Cmd {
 		n.w.Fatal("this world has no processes")
 	}
 	cmd := h.command(args...)
-	cmd.Env = append(testenv.CleanEnv(), "PEER_HTTP_ADDR=unix://"+h.socket(), "PEER_CONFIG="+h.config())
+	cmd.Env = append(testenv.CleanEnv(), "PEER_HTTP_ADDR=unix://"+h.socket(), "PEER_CONFIG="+h.configFile())
 	if n.w.Redis != nil {
 		cmd.Env = append(cmd.Env, "PEER_REDIS_URL=redis://"+n.w.Redis.Addr())
 	}

@@ -158,7 +158,7 @@ func (k *kubelet) serveDNS(service manifest) {
 	name := service.Metadata.Name + "." + zone
 	port := service.Spec.Ports[0]
 	k.listed.Store(new([]*pod))
-	ip, veth := k.ns.plug()
+	ip, veth := k.ns.addNamespace()
 	conn := must(testenv.Inside(k.ns.name+veth, func() (net.PacketConn, error) { return net.ListenPacket("udp", ip+":53") }))(k.t)
 	k.t.Cleanup(func() { conn.Close() })
 	go dns.ActivateAndServe(nil, conn, dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
@@ -205,7 +205,7 @@ func (k *kubelet) create(name string) *pod {
 	user := k.spec.SecurityContext
 	root := k.image.root
 	p := &pod{name: name, log: must(os.Create(filepath.Join(k.ns.dir, name+".log")))(t)}
-	p.ip, p.veth = k.ns.plug()
+	p.ip, p.veth = k.ns.addNamespace()
 
 	fields := map[string]string{"metadata.name": name, "metadata.namespace": podNamespace, "status.podIP": p.ip}
 	env := slices.Clone(k.image.env)

@@ -30,7 +30,7 @@ func TestKubernetesExample(t *testing.T) {
 	}
 	Namespaces(t, func(w *World) {
 		k := &kubelet{
-			t: t, ns: w.machines.(*namespaces), spec: template.Spec,
+			t: t, ns: w.env.(*namespaces), spec: template.Spec,
 			image: buildImage(t, "../cmd/peer/packaging/Dockerfile"), secret: must(exec.Command(testenv.Binary(t), "keygen").Output())(t),
 		}
 		k.serveDNS(service)

@@ -20,36 +20,36 @@ import (
 // paused or isolated.
 func Loopback(t *testing.T, scenario func(*World)) {
 	t.Helper()
-	w := &World{TB: t, Name: "loopback", machines: &loopback{t: t, dir: t.TempDir()}}
-	t.Cleanup(w.end)
+	w := &World{TB: t, Name: "loopback", env: &loopback{t: t, dir: t.TempDir()}}
+	t.Cleanup(w.shutdown)
 	scenario(w)
 }
 
-var errNotHere = errors.New("this world cannot do that: its peers are in one process")
+var errUnsupported = errors.New("this world cannot do that: its peers are in one process")
 
 type loopback struct {
-	t     *testing.T
-	dir   string // removed after all agents have ended
-	hosts int
+	t         *testing.T
+	dir       string // removed after all agents have ended
+	hostCount int
 }
 
-func (l *loopback) host(n *Node) host {
+func (l *loopback) newHost(n *Node) host {
 	h := &loopbackHost{t: l.t, port: testenv.FreePort()}
 	if old, ok := n.host.(*loopbackHost); ok {
 		h.dir = old.dir
 		h.log = old.log
 	} else {
-		l.hosts++
-		h.dir = filepath.Join(l.dir, strconv.Itoa(l.hosts))
+		l.hostCount++
+		h.dir = filepath.Join(l.dir, strconv.Itoa(l.hostCount))
 		h.log = new(logBuffer)
 	}
 	return h
 }
 
-func (l *loopback) redis() testredis.Redis { return testredis.StartAny(l.t) }
-func (l *loopback) cut([]*Node, []*Node)   { l.t.Fatal(errNotHere) }
-func (l *loopback) isolate(*Node)          { l.t.Fatal(errNotHere) }
-func (l *loopback) heal()                  { l.t.Fatal(errNotHere) }
+func (l *loopback) startRedis() testredis.Redis { return testredis.StartAny(l.t) }
+func (l *loopback) cut([]*Node, []*Node)        { l.t.Fatal(errUnsupported) }
+func (l *loopback) isolate(*Node)               { l.t.Fatal(errUnsupported) }
+func (l *loopback) heal()                       { l.t.Fatal(errUnsupported) }
 
 // loopbackHost is a gossip port of 127.0.0.1 with an agent on it.
 type loopbackHost struct {
@@ -83,12 +83,12 @@ func (h *loopbackHost) start(n *Node, s Spec) (*api.Client, error) {
 	return api.NewClient(a.HTTPAddr())
 }
 
-func (h *loopbackHost) stop() error { return h.agent.Stop(context.Background()) }
-func (h *loopbackHost) left() error { <-h.agent.Done(); return nil }
-func (h *loopbackHost) kill()       { h.agent.Kill() }
-func (h *loopbackHost) powerOff()   { h.t.Fatal(errNotHere) }
-func (h *loopbackHost) pause()      { h.t.Fatal(errNotHere) }
-func (h *loopbackHost) resume()     { h.t.Fatal(errNotHere) }
+func (h *loopbackHost) stop() error     { return h.agent.Stop(context.Background()) }
+func (h *loopbackHost) waitExit() error { <-h.agent.Done(); return nil }
+func (h *loopbackHost) kill()           { h.agent.Kill() }
+func (h *loopbackHost) powerOff()       { h.t.Fatal(errUnsupported) }
+func (h *loopbackHost) pause()          { h.t.Fatal(errUnsupported) }
+func (h *loopbackHost) resume()         { h.t.Fatal(errUnsupported) }
 
 func (h *loopbackHost) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, network, addr)

@@ -31,34 +31,34 @@ func Namespaces(t *testing.T, scenario func(*World)) {
 		}
 	}
 	testenv.Binary(t)
-	ns := &namespaces{t: t, dir: testenv.ShortDir(t), name: fmt.Sprintf("peer%d-%d", os.Getpid(), worlds.Add(1))}
+	ns := &namespaces{t: t, dir: testenv.ShortDir(t), name: fmt.Sprintf("peer%d-%d", os.Getpid(), worldCount.Add(1))}
 	t.Cleanup(ns.remove)
-	if err := ns.build(); err != nil {
+	if err := ns.createBridge(); err != nil {
 		testenv.Unavailable(t, "netns", fmt.Sprintf("network namespaces do not work here: %v", err))
 	}
-	w := &World{TB: t, Name: "namespaces", machines: ns}
-	t.Cleanup(w.end)
+	w := &World{TB: t, Name: "namespaces", env: ns}
+	t.Cleanup(w.shutdown)
 	scenario(w)
 }
 
-var worlds atomic.Int64
+var worldCount atomic.Int64
 
 // namespaces is a bridge in its own namespace, and the hosts at it.
 type namespaces struct {
-	t     *testing.T
-	dir   string   // of all hosts
-	name  string   // of the switch's namespace, and the prefix of all others
-	given int      // addresses
-	walls []string // namespaces with a firewall
+	t            *testing.T
+	dir          string   // of all hosts
+	name         string   // of the switch's namespace, and the prefix of all others
+	addressCount int      // addresses
+	firewalled   []string // namespaces with a firewall
 
-	mu   sync.Mutex            // hosts may start at the same time
-	dark map[*processHost]bool // without a cable
-	cuts []string              // rules
-	lone []string              // rules
+	mu           sync.Mutex            // hosts may start at the same time
+	unplugged    map[*processHost]bool // without a cable
+	dropRules    []string              // rules
+	isolateRules []string              // rules
 }
 
-func (ns *namespaces) build() error {
-	ns.dark = map[*processHost]bool{}
+func (ns *namespaces) createBridge() error {
+	ns.unplugged = map[*processHost]bool{}
 	for _, line := range []string{
 		"ip netns add NS",
 		"ip -n NS link add br0 type bridge forward_delay 0",
@@ -70,13 +70,13 @@ func (ns *namespaces) build() error {
 	}
 	// If the kernel has this setting, each packet would pass through iptables for nothing.
 	_ = run("ip netns exec " + ns.name + " sysctl net.bridge.bridge-nf-call-iptables=0")
-	return ns.rules()
+	return ns.applyRules()
 }
 
-// address returns a new address: 10.77.0.1 and so on.
-func (ns *namespaces) address() string {
-	ns.given++
-	return fmt.Sprintf("10.77.%d.%d", ns.given/250, 1+ns.given%250)
+// nextAddress returns a new address: 10.77.0.1 and so on.
+func (ns *namespaces) nextAddress() string {
+	ns.addressCount++
+	return fmt.Sprintf("10.77.%d.%d", ns.addressCount/250, 1+ns.addressCount%250)
 }
 
 // mac returns the Ethernet address of the host whose first address is ip.
@@ -84,10 +84,10 @@ func mac(ip string) string {
 	return append(net.HardwareAddr{2, 0}, net.ParseIP(ip).To4()...).String()
 }
 
-// plug makes a namespace with a new address, and connects it to a port of the bridge. The
+// addNamespace makes a namespace with a new address, and connects it to a port of the bridge. The
 // name of the namespace is ns.name followed by that of the port.
-func (ns *namespaces) plug() (ip, port string) {
-	ip = ns.address()
+func (ns *namespaces) addNamespace() (ip, port string) {
+	ip = ns.nextAddress()
 	port = "p" + strings.ReplaceAll(ip[6:], ".", "x")
 	r := strings.NewReplacer("HOST", ns.name+port, "NS", ns.name, "VETH", port, "ADDR", ip, "MAC", mac(ip))
 	for _, line := range []string{
@@ -105,27 +105,27 @@ func (ns *namespaces) plug() (ip, port string) {
 	return ip, port
 }
 
-// host makes a namespace for n.
-func (ns *namespaces) host(n *Node) host {
+// newHost makes a namespace for n.
+func (ns *namespaces) newHost(n *Node) host {
 	h := newProcessHost(ns.t, ns.dir, n)
-	h.ip, h.veth = ns.plug()
+	h.ip, h.veth = ns.addNamespace()
 	h.port = "7946"
 	h.namespace = ns.name + h.veth
-	if err := os.WriteFile(h.hosts(), []byte("127.0.0.1 localhost\n"), 0o600); err != nil {
+	if err := os.WriteFile(h.hostsFile(), []byte("127.0.0.1 localhost\n"), 0o600); err != nil {
 		ns.t.Fatal(err)
 	}
 	// ip netns exec gives the process mounts of its own as well. The timer slack is that of
 	// the systemd unit.
 	const prepare = `mount --bind "$0" /etc/hosts && echo 1000000 >/proc/self/timerslack_ns && exec "$@"`
-	h.wrap = []string{"ip", "netns", "exec", h.namespace, "sh", "-c", prepare, h.hosts()}
-	h.cable = func(plugged bool) {
-		ns.change(func() { ns.dark[h] = !plugged })
+	h.commandPrefix = []string{"ip", "netns", "exec", h.namespace, "sh", "-c", prepare, h.hostsFile()}
+	h.setPlugged = func(plugged bool) {
+		ns.changeRules(func() { ns.unplugged[h] = !plugged })
 	}
 	return h
 }
 
-func (ns *namespaces) redis() testredis.Redis {
-	ip, port := ns.plug()
+func (ns *namespaces) startRedis() testredis.Redis {
+	ip, port := ns.addNamespace()
 	r := testredis.StartAny(ns.t)
 	r.Move(ns.name+port, net.JoinHostPort(ip, "6379"))
 	return r
@@ -133,18 +133,18 @@ func (ns *namespaces) redis() testredis.Redis {
 
 // cut drops IP packets, but not ARP, so that the other direction works.
 func (ns *namespaces) cut(from, to []*Node) {
-	ns.change(func() { ns.cuts = append(ns.cuts, between(from, to)+" drop") })
+	ns.changeRules(func() { ns.dropRules = append(ns.dropRules, matchPackets(from, to)+" drop") })
 }
 
 // lose drops a share of the IP packets.
 func (ns *namespaces) lose(from, to []*Node, share float64) {
-	ns.change(func() {
-		ns.cuts = append(ns.cuts, fmt.Sprintf("%s numgen random mod 100 < %.0f drop", between(from, to), 100*share))
+	ns.changeRules(func() {
+		ns.dropRules = append(ns.dropRules, fmt.Sprintf("%s numgen random mod 100 < %.0f drop", matchPackets(from, to), 100*share))
 	})
 }
 
-// between matches the IP packets that any of from sends to any of to.
-func between(from, to []*Node) string {
+// matchPackets matches the IP packets that any of from sends to any of to.
+func matchPackets(from, to []*Node) string {
 	ports := func(nodes []*Node) string {
 		var out []string
 		for _, n := range nodes {
@@ -157,9 +157,9 @@ func between(from, to []*Node) string {
 
 // reject makes the firewall of to answer the TCP packets of from with RST.
 func (ns *namespaces) reject(from, to *Node) {
-	wall := to.host.(*processHost).namespace
-	ns.walls = append(ns.walls, wall)
-	ns.must(nft(wall, fmt.Sprintf(`table ip wall {
+	namespace := to.host.(*processHost).namespace
+	ns.firewalled = append(ns.firewalled, namespace)
+	ns.check(nft(namespace, fmt.Sprintf(`table ip wall {
  chain in {
   type filter hook input priority 0;
   ip saddr %s ip protocol tcp reject with tcp reset
@@ -169,42 +169,42 @@ func (ns *namespaces) reject(from, to *Node) {
 
 // blockUDP loses every datagram.
 func (ns *namespaces) blockUDP() {
-	ns.change(func() { ns.cuts = append(ns.cuts, "ether type ip ip protocol udp drop") })
+	ns.changeRules(func() { ns.dropRules = append(ns.dropRules, "ether type ip ip protocol udp drop") })
 }
 
 func (ns *namespaces) isolate(n *Node) {
-	ns.change(func() { ns.lone = append(ns.lone, ns.lonely(n.host.(*processHost))...) })
+	ns.changeRules(func() { ns.isolateRules = append(ns.isolateRules, ns.rulesToIsolate(n.host.(*processHost))...) })
 }
 
-func (ns *namespaces) lonely(h *processHost) []string {
+func (ns *namespaces) rulesToIsolate(h *processHost) []string {
 	return []string{fmt.Sprintf("iifname %q drop", h.veth), fmt.Sprintf("oifname %q drop", h.veth)}
 }
 
 func (ns *namespaces) heal() {
-	ns.change(func() {
-		ns.cuts = nil
-		ns.lone = nil
+	ns.changeRules(func() {
+		ns.dropRules = nil
+		ns.isolateRules = nil
 	})
-	for _, wall := range ns.walls {
-		ns.must(nft(wall, "flush ruleset"))
+	for _, namespace := range ns.firewalled {
+		ns.check(nft(namespace, "flush ruleset"))
 	}
-	ns.walls = nil
+	ns.firewalled = nil
 }
 
-// change calls f, which changes the rules, and applies them.
-func (ns *namespaces) change(f func()) {
+// changeRules calls f, which changes the rules, and applies them.
+func (ns *namespaces) changeRules(f func()) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	f()
-	ns.must(ns.rules())
+	ns.check(ns.applyRules())
 }
 
-// rules applies all rules in one transaction.
-func (ns *namespaces) rules() error {
-	all := append(append([]string{}, ns.cuts...), ns.lone...)
-	for h, dark := range ns.dark {
-		if dark {
-			all = append(all, ns.lonely(h)...)
+// applyRules applies all rules in one transaction.
+func (ns *namespaces) applyRules() error {
+	all := append(append([]string{}, ns.dropRules...), ns.isolateRules...)
+	for h, unplugged := range ns.unplugged {
+		if unplugged {
+			all = append(all, ns.rulesToIsolate(h)...)
 		}
 	}
 	var script strings.Builder
@@ -225,7 +225,7 @@ func nft(namespace, script string) error {
 	return nil
 }
 
-func (ns *namespaces) must(err error) {
+func (ns *namespaces) check(err error) {
 	if err != nil {
 		ns.t.Error(err)
 	}
@@ -236,7 +236,7 @@ func (ns *namespaces) remove() {
 	out, _ := exec.Command("ip", "netns", "list").Output()
 	for line := range strings.Lines(string(out)) {
 		if name, _, _ := strings.Cut(strings.TrimSpace(line), " "); name == ns.name || strings.HasPrefix(name, ns.name+"p") {
-			ns.must(run("ip netns delete " + name))
+			ns.check(run("ip netns delete " + name))
 		}
 	}
 }

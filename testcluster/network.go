@@ -17,7 +17,7 @@ import (
 // BlockUDP loses every datagram between hosts and lets streams pass, until
 // Heal.
 func (w *World) BlockUDP() {
-	switch m := w.machines.(type) {
+	switch m := w.env.(type) {
 	case *virtual:
 		m.net.ChangeLinks(func(l *memnet.Link) { l.BlockUDP = true })
 	case *namespaces:
@@ -31,11 +31,11 @@ func (w *World) BlockUDP() {
 // until Heal, like a tunnel behind a firewall that drops ICMP. In virtual time it applies
 // to datagrams only.
 func (w *World) LoseLong(size int) {
-	switch m := w.machines.(type) {
+	switch m := w.env.(type) {
 	case *virtual:
 		m.net.ChangeLinks(func(l *memnet.Link) { l.MTU = size })
 	case *namespaces:
-		m.change(func() { m.cuts = append(m.cuts, fmt.Sprintf("ether type ip ip length > %d drop", size)) })
+		m.changeRules(func() { m.dropRules = append(m.dropRules, fmt.Sprintf("ether type ip ip length > %d drop", size)) })
 	default:
 		w.Fatal("this world's network cannot be changed")
 	}
@@ -44,7 +44,7 @@ func (w *World) LoseLong(size int) {
 // Lose loses this share, between 0 and 1, of what hosts of from send to hosts
 // of to, until Heal.
 func (w *World) Lose(from, to []*Node, share float64) {
-	switch m := w.machines.(type) {
+	switch m := w.env.(type) {
 	case *virtual:
 		m.lose(from, to, share)
 	case *namespaces:
@@ -57,11 +57,11 @@ func (w *World) Lose(from, to []*Node, share float64) {
 // Reject makes the firewalls of a and b refuse each other's streams, until Heal.
 // Datagrams pass.
 func (w *World) Reject(a, b *Node) {
-	switch m := w.machines.(type) {
+	switch m := w.env.(type) {
 	case *virtual:
-		wall := func(l *memnet.Link) { l.Refuse = true }
-		m.change(a.Host(), b.Host(), wall)
-		m.change(b.Host(), a.Host(), wall)
+		refuse := func(l *memnet.Link) { l.Refuse = true }
+		m.changeLink(a.Host(), b.Host(), refuse)
+		m.changeLink(b.Host(), a.Host(), refuse)
 	case *namespaces:
 		m.reject(a, b)
 		m.reject(b, a)
@@ -77,33 +77,33 @@ func (n *Node) ResetStreams() {
 		h.ResetStreams()
 		return
 	}
-	ns, h := n.kernel()
-	ns.must(run("ip netns exec " + h.namespace + " ss --kill --tcp state established"))
+	ns, h := n.namespaceHost()
+	ns.check(run("ip netns exec " + h.namespace + " ss --kill --tcp state established"))
 }
 
 // TakeAddress removes the address of n's host while n runs. Like the functions below it
 // is for the world of namespaces only, because it depends on the kernel.
 func (n *Node) TakeAddress() {
-	ns, h := n.kernel()
-	ns.must(run(fmt.Sprintf("ip -n %s addr del %s/16 dev eth0", h.namespace, h.ip)))
+	ns, h := n.namespaceHost()
+	ns.check(run(fmt.Sprintf("ip -n %s addr del %s/16 dev eth0", h.namespace, h.ip)))
 }
 
 // GiveAddress gives n's host a new address, as DHCP may do while n runs.
 func (n *Node) GiveAddress() {
-	ns, h := n.kernel()
-	h.ip = ns.address()
-	ns.must(run(fmt.Sprintf("ip -n %s addr add %s/16 dev eth0", h.namespace, h.ip)))
+	ns, h := n.namespaceHost()
+	h.ip = ns.nextAddress()
+	ns.check(run(fmt.Sprintf("ip -n %s addr add %s/16 dev eth0", h.namespace, h.ip)))
 }
 
 // GiveLAN gives n's host a second network with the default route, which leads to no other
 // host.
 func (n *Node) GiveLAN() {
-	ns, h := n.kernel()
+	ns, h := n.namespaceHost()
 	for _, args := range []string{
 		"link add lan0 type veth peer name lan1", "addr add 192.168.1.20/24 dev lan0",
 		"link set lan0 up", "link set lan1 up", "route add default via 192.168.1.1",
 	} {
-		ns.must(run("ip -n " + h.namespace + " " + args))
+		ns.check(run("ip -n " + h.namespace + " " + args))
 	}
 }
 
@@ -113,11 +113,11 @@ func (n *Node) GiveLAN() {
 func (w *World) StaticARP() {
 	var batch strings.Builder
 	for _, n := range w.nodes {
-		_, h := n.kernel()
+		_, h := n.namespaceHost()
 		fmt.Fprintf(&batch, "neighbour replace %s lladdr %s dev eth0\n", h.ip, mac(h.ip))
 	}
 	for _, n := range w.nodes {
-		_, h := n.kernel()
+		_, h := n.namespaceHost()
 		cmd := exec.Command("ip", "-n", h.namespace, "-batch", "-")
 		cmd.Stdin = strings.NewReader(batch.String())
 		if out, err := cmd.CombinedOutput(); err != nil {
@@ -127,14 +127,14 @@ func (w *World) StaticARP() {
 }
 
 // LinkDown takes n's network interface down, so that sending returns errors.
-func (n *Node) LinkDown() { n.link("down") }
+func (n *Node) LinkDown() { n.setLinkState("down") }
 
 // LinkUp undoes LinkDown.
-func (n *Node) LinkUp() { n.link("up") }
+func (n *Node) LinkUp() { n.setLinkState("up") }
 
-func (n *Node) link(state string) {
-	ns, h := n.kernel()
-	ns.must(run(fmt.Sprintf("ip -n %s link set eth0 %s", h.namespace, state)))
+func (n *Node) setLinkState(state string) {
+	ns, h := n.namespaceHost()
+	ns.check(run(fmt.Sprintf("ip -n %s link set eth0 %s", h.namespace, state)))
 }
 
 // Resolve makes name resolve to the addresses of nodes, for every peer of the world. It
@@ -146,12 +146,12 @@ func (w *World) Resolve(name string, nodes ...*Node) {
 	for _, n := range nodes {
 		addrs = append(addrs, netip.MustParseAddrPort(n.Addr()).Addr())
 	}
-	switch m := w.machines.(type) {
+	switch m := w.env.(type) {
 	case *virtual:
-		m.names.set(name, addrs)
+		m.resolver.set(name, addrs)
 	case *namespaces:
 		for _, n := range w.nodes {
-			if err := setHosts(n.host.(*processHost).hosts(), name, addrs); err != nil {
+			if err := setHosts(n.host.(*processHost).hostsFile(), name, addrs); err != nil {
 				w.Fatal(err)
 			}
 		}
@@ -207,9 +207,9 @@ func setHosts(path, name string, addrs []netip.Addr) error {
 	return os.WriteFile(path, []byte(out.String()), 0o600)
 }
 
-func (n *Node) kernel() (*namespaces, *processHost) {
+func (n *Node) namespaceHost() (*namespaces, *processHost) {
 	n.w.Helper()
-	ns, ok := n.w.machines.(*namespaces)
+	ns, ok := n.w.env.(*namespaces)
 	if !ok {
 		n.w.Fatal("only hosts in namespaces can do that")
 	}

@@ -28,8 +28,8 @@ func Processes(t *testing.T, scenario func(*World)) {
 	t.Helper()
 	slow.Test(t)
 	testenv.Binary(t)
-	w := &World{TB: t, Name: "processes", machines: processes{t, testenv.ShortDir(t)}}
-	t.Cleanup(w.end)
+	w := &World{TB: t, Name: "processes", env: processes{t, testenv.ShortDir(t)}}
+	t.Cleanup(w.shutdown)
 	scenario(w)
 }
 
@@ -38,30 +38,30 @@ type processes struct {
 	dir string // removed after all processes have ended
 }
 
-func (p processes) host(n *Node) host {
+func (p processes) newHost(n *Node) host {
 	h := newProcessHost(p.t, p.dir, n)
 	h.ip, h.port = "127.0.0.1", testenv.FreePort()
 	return h
 }
 
-func (p processes) redis() testredis.Redis { return testredis.StartAny(p.t) }
-func (p processes) cut([]*Node, []*Node)   { p.t.Fatal("this world has one network that cannot be cut") }
+func (p processes) startRedis() testredis.Redis { return testredis.StartAny(p.t) }
+func (p processes) cut([]*Node, []*Node)        { p.t.Fatal("this world has one network that cannot be cut") }
 
 func (p processes) isolate(*Node) { p.t.Fatal("this world has one network that cannot be cut") }
 func (p processes) heal()         {}
 
 // processHost is the host of one real peer process.
 type processHost struct {
-	t         *testing.T
-	dir       string // a short path, because it has a unix socket
-	ip, port  string
-	binary    string             // empty: that of this tree
-	namespace string             // empty: that of the test
-	veth      string             // in a namespace: its port in the switch
-	cable     func(plugged bool) // nil where it cannot be pulled
-	wrap      []string           // what comes before the command line
-	cmd       *exec.Cmd
-	ended     chan struct{} // closed when cmd has been waited for
+	t             *testing.T
+	dir           string // a short path, because it has a unix socket
+	ip, port      string
+	binary        string             // empty: that of this tree
+	namespace     string             // empty: that of the test
+	veth          string             // in a namespace: its port in the switch
+	setPlugged    func(plugged bool) // nil where it cannot be pulled
+	commandPrefix []string           // what comes before the command line
+	cmd           *exec.Cmd
+	ended         chan struct{} // closed when cmd has been waited for
 }
 
 func newProcessHost(t *testing.T, parent string, n *Node) *processHost {
@@ -74,24 +74,24 @@ func newProcessHost(t *testing.T, parent string, n *Node) *processHost {
 		t.Fatal(err)
 	}
 	h := &processHost{t: t, dir: dir}
-	if err := os.WriteFile(h.config(), []byte("{}\n"), 0o600); err != nil {
+	if err := os.WriteFile(h.configFile(), []byte("{}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return h
 }
 
-func (h *processHost) socket() string  { return filepath.Join(h.dir, "peer.sock") }
-func (h *processHost) config() string  { return filepath.Join(h.dir, "peer.yaml") }
-func (h *processHost) hosts() string   { return filepath.Join(h.dir, "hosts") } // its /etc/hosts, in a namespace
-func (h *processHost) logFile() string { return filepath.Join(h.dir, "log") }
-func (h *processHost) addr() string    { return net.JoinHostPort(h.ip, h.port) }
+func (h *processHost) socket() string     { return filepath.Join(h.dir, "peer.sock") }
+func (h *processHost) configFile() string { return filepath.Join(h.dir, "peer.yaml") }
+func (h *processHost) hostsFile() string  { return filepath.Join(h.dir, "hosts") } // its /etc/hosts, in a namespace
+func (h *processHost) logFile() string    { return filepath.Join(h.dir, "log") }
+func (h *processHost) addr() string       { return net.JoinHostPort(h.ip, h.port) }
 
 func (h *processHost) command(args ...string) *exec.Cmd {
 	binary := h.binary
 	if binary == "" {
 		binary = testenv.Binary(h.t)
 	}
-	line := append(append(slices.Clone(h.wrap), binary), args...)
+	line := append(append(slices.Clone(h.commandPrefix), binary), args...)
 	return exec.Command(line[0], line[1:]...)
 }
 
@@ -99,12 +99,12 @@ func (h *processHost) start(n *Node, s Spec) (*api.Client, error) {
 	if s.Config != nil || s.FS != nil || s.ClockOffset != 0 {
 		h.t.Fatal("a process has no seams")
 	}
-	if h.cable != nil {
-		h.cable(true)
+	if h.setPlugged != nil {
+		h.setPlugged(true)
 	}
 	h.binary = s.Binary
 	args := []string{
-		"agent", "--config", h.config(), "--name", s.Name,
+		"agent", "--config", h.configFile(), "--name", s.Name,
 		"--socket", h.socket(), "--data-dir", cmp.Or(s.DataDir, filepath.Join(h.dir, "data")),
 	}
 	if s.KeyFile == "" {
@@ -179,10 +179,10 @@ func (h *processHost) signal(s os.Signal) {
 
 func (h *processHost) stop() error {
 	h.signal(syscall.SIGTERM)
-	return h.left()
+	return h.waitExit()
 }
 
-func (h *processHost) left() error {
+func (h *processHost) waitExit() error {
 	select {
 	case <-h.ended:
 	case <-time.After(10 * time.Second):
@@ -204,10 +204,10 @@ func (h *processHost) kill() {
 }
 
 func (h *processHost) powerOff() {
-	if h.cable == nil {
+	if h.setPlugged == nil {
 		h.t.Fatal("this world has one network that cannot be cut")
 	}
-	h.cable(false)
+	h.setPlugged(false)
 	h.kill()
 }
 

@@ -28,26 +28,26 @@ func Virtual(t *testing.T, scenario func(*World)) {
 	t.Helper()
 	testenv.Bubble(t, func(t *testing.T) {
 		v := &virtual{t: t, net: memnet.New(1, memnet.Wire)}
-		w := &World{TB: t, Name: "virtual", machines: v}
+		w := &World{TB: t, Name: "virtual", env: v}
 		// memberlist's probes and go-redis's dials end some time after their owners. The
 		// bubble must wait for all goroutines.
 		t.Cleanup(func() { time.Sleep(2 * time.Minute) })
-		t.Cleanup(w.end)
+		t.Cleanup(w.shutdown)
 		scenario(w)
 	})
 }
 
 type virtual struct {
-	t       testing.TB
-	net     *memnet.Net
-	hosts   int
-	changed [][2]*memnet.Host // from and to
-	names   nameServer
+	t            testing.TB
+	net          *memnet.Net
+	hostCount    int
+	changedLinks [][2]*memnet.Host // from and to
+	resolver     nameServer
 }
 
 // Net is the simulated network, nil in other worlds.
 func (w *World) Net() *memnet.Net {
-	if v, ok := w.machines.(*virtual); ok {
+	if v, ok := w.env.(*virtual); ok {
 		return v.net
 	}
 	return nil
@@ -64,9 +64,9 @@ func (n *Node) Host() *memnet.Host {
 // Intruder is a simulated host that runs no peer.
 func (w *World) Intruder() *memnet.Host { return w.Net().Host("10.66.66.66") }
 
-func (v *virtual) host(n *Node) host {
-	v.hosts++
-	h := &virtualHost{Host: v.net.Host(fmt.Sprintf("10.0.%d.%d", v.hosts/250, 1+v.hosts%250))}
+func (v *virtual) newHost(n *Node) host {
+	v.hostCount++
+	h := &virtualHost{Host: v.net.Host(fmt.Sprintf("10.0.%d.%d", v.hostCount/250, 1+v.hostCount%250))}
 	h.files = n.spec.FS
 	if old, ok := n.host.(*virtualHost); ok {
 		h.files = old.files
@@ -81,7 +81,7 @@ func (v *virtual) host(n *Node) host {
 	return h
 }
 
-func (v *virtual) redis() testredis.Redis {
+func (v *virtual) startRedis() testredis.Redis {
 	return testredis.StartSimulated(v.t, v.net.Host("10.1.0.1"))
 }
 
@@ -90,22 +90,22 @@ func (v *virtual) isolate(n *Node)      { v.net.Isolate(n.Host()) }
 
 func (v *virtual) heal() {
 	v.net.Heal()
-	for _, p := range v.changed {
+	for _, p := range v.changedLinks {
 		v.net.ResetLink(p[0], p[1])
 	}
-	v.changed = nil
+	v.changedLinks = nil
 }
 
-// change changes the link from one host to another until heal.
-func (v *virtual) change(from, to *memnet.Host, f func(*memnet.Link)) {
+// changeLink changes the link from one host to another until heal.
+func (v *virtual) changeLink(from, to *memnet.Host, f func(*memnet.Link)) {
 	v.net.ChangeLink(from, to, f)
-	v.changed = append(v.changed, [2]*memnet.Host{from, to})
+	v.changedLinks = append(v.changedLinks, [2]*memnet.Host{from, to})
 }
 
 func (v *virtual) lose(from, to []*Node, share float64) {
 	for _, f := range hostsOf(from) {
 		for _, t := range hostsOf(to) {
-			v.change(f, t, func(l *memnet.Link) { l.Loss = share })
+			v.changeLink(f, t, func(l *memnet.Link) { l.Loss = share })
 		}
 	}
 }
@@ -146,7 +146,7 @@ func (h *virtualHost) start(n *Node, s Spec) (*api.Client, error) {
 	cfg.Seams.CheckDial = h.DialContext
 	h.disk = &memfs.Process{FS: h.files}
 	cfg.Seams.FS = h.disk
-	cfg.Seams.Resolver = &n.w.machines.(*virtual).names
+	cfg.Seams.Resolver = &n.w.env.(*virtual).resolver
 	cfg.Seams.Logger = h.log.logger(s.Name)
 	if s.Config != nil {
 		s.Config(&cfg)
@@ -183,16 +183,16 @@ func (h *virtualHost) stop() error {
 	return err
 }
 
-func (h *virtualHost) left() error {
+func (h *virtualHost) waitExit() error {
 	<-h.agent.Done()
 	h.Crash()
 	return nil
 }
 
-func (h *virtualHost) kill()     { h.Crash(); h.end() }
-func (h *virtualHost) powerOff() { h.PowerOff(); h.end() }
+func (h *virtualHost) kill()     { h.Crash(); h.killAgent() }
+func (h *virtualHost) powerOff() { h.PowerOff(); h.killAgent() }
 
-func (h *virtualHost) end() {
+func (h *virtualHost) killAgent() {
 	h.disk.End()
 	h.agent.Kill()
 }

@@ -24,16 +24,16 @@ type World struct {
 	testing.TB
 	Name     string
 	Redis    testredis.Redis // set by StartRedis
-	record   recorder
-	machines machines
+	recorder recorder
+	env      environment
 	nodes    []*Node
 }
 
-// machines are the hosts of a world, and the network between them.
-type machines interface {
-	// host returns a new host for n.
-	host(n *Node) host
-	redis() testredis.Redis
+// environment are the hosts of a world, and the network between them.
+type environment interface {
+	// newHost returns a new host for n.
+	newHost(n *Node) host
+	startRedis() testredis.Redis
 	// cut loses what hosts of from send to hosts of to.
 	cut(from, to []*Node)
 	isolate(n *Node)
@@ -48,8 +48,8 @@ type host interface {
 	start(n *Node, s Spec) (*api.Client, error)
 	// stop stops the peer gracefully and returns when its process has ended.
 	stop() error
-	// left returns when the process has ended after a request to leave over HTTP.
-	left() error
+	// waitExit returns when the process has ended after a request to leave over HTTP.
+	waitExit() error
 	kill()
 	powerOff()
 	pause()
@@ -90,19 +90,19 @@ type Spec struct {
 type Node struct {
 	Name string
 
-	w      *World
-	spec   Spec
-	host   host
-	client *api.Client
-	follow context.CancelFunc
-	up     bool
+	w             *World
+	spec          Spec
+	host          host
+	client        *api.Client
+	stopRecording context.CancelFunc
+	running       bool
 }
 
 // StartRedis starts the world's Redis, once.
 func (w *World) StartRedis() testredis.Redis {
 	w.Helper()
 	if w.Redis == nil {
-		w.Redis = w.machines.redis()
+		w.Redis = w.env.startRedis()
 	}
 	return w.Redis
 }
@@ -120,7 +120,7 @@ func (w *World) Start(s Spec) *Node {
 // Place creates a peer's host without starting the peer.
 func (w *World) Place(s Spec) *Node {
 	n := &Node{Name: s.Name, w: w, spec: s}
-	n.host = w.machines.host(n)
+	n.host = w.env.newHost(n)
 	w.nodes = append(w.nodes, n)
 	return n
 }
@@ -146,9 +146,9 @@ func (n *Node) TryStart() error {
 		return err
 	}
 	n.client = client
-	n.up = true
+	n.running = true
 	ctx, cancel := context.WithCancel(n.w.Context())
-	n.follow = n.w.record.follow(ctx, cancel, n)
+	n.stopRecording = n.w.recorder.follow(ctx, cancel, n)
 	return nil
 }
 
@@ -164,7 +164,7 @@ func (n *Node) Restart(change func(*Spec)) {
 }
 
 // Move gives n, which must not run, another host and address. It keeps its data dir.
-func (n *Node) Move() { n.host = n.w.machines.host(n) }
+func (n *Node) Move() { n.host = n.w.env.newHost(n) }
 
 // Addr is the gossip address, HOST:PORT.
 func (n *Node) Addr() string { return n.host.addr() }
@@ -181,15 +181,15 @@ func (n *Node) Dial(ctx context.Context, network, addr string) (net.Conn, error)
 func (n *Node) Log() string { return n.host.logs() }
 
 // Kill kills n's process, like kill -9.
-func (n *Node) Kill() { n.gone(n.host.kill) }
+func (n *Node) Kill() { n.terminate(n.host.kill) }
 
 // PowerOff switches n's host off.
-func (n *Node) PowerOff() { n.gone(n.host.powerOff) }
+func (n *Node) PowerOff() { n.terminate(n.host.powerOff) }
 
 // Stop stops n gracefully, like SIGTERM, and returns when its process has ended.
 func (n *Node) Stop() {
 	n.w.Helper()
-	n.gone(func() {
+	n.terminate(func() {
 		if err := n.host.stop(); err != nil {
 			n.w.Errorf("stop %s: %v", n.Name, err)
 		}
@@ -202,8 +202,8 @@ func (n *Node) Leave() {
 	if err := n.client.Leave(n.w.Context()); err != nil {
 		n.w.Fatalf("ask %s to leave: %v", n.Name, err)
 	}
-	n.gone(func() {
-		if err := n.host.left(); err != nil {
+	n.terminate(func() {
+		if err := n.host.waitExit(); err != nil {
 			n.w.Errorf("leave of %s: %v", n.Name, err)
 		}
 	})
@@ -215,30 +215,30 @@ func (n *Node) Pause() { n.host.pause() }
 // Resume continues n's process, like SIGCONT.
 func (n *Node) Resume() { n.host.resume() }
 
-func (n *Node) gone(end func()) {
-	if !n.up {
+func (n *Node) terminate(end func()) {
+	if !n.running {
 		return
 	}
-	n.up = false
+	n.running = false
 	end()
-	n.follow()
+	n.stopRecording()
 	n.client.Close()
 }
 
 // Cut drops all packets between a and b.
 func (w *World) Cut(a, b []*Node) {
-	w.machines.cut(a, b)
-	w.machines.cut(b, a)
+	w.env.cut(a, b)
+	w.env.cut(b, a)
 }
 
 // CutOneWay drops the packets that from sends to to.
-func (w *World) CutOneWay(from, to []*Node) { w.machines.cut(from, to) }
+func (w *World) CutOneWay(from, to []*Node) { w.env.cut(from, to) }
 
 // Isolate drops all packets from and to n.
-func (w *World) Isolate(n *Node) { w.machines.isolate(n) }
+func (w *World) Isolate(n *Node) { w.env.isolate(n) }
 
 // Heal undoes all cuts.
-func (w *World) Heal() { w.machines.heal() }
+func (w *World) Heal() { w.env.heal() }
 
 // Sleep lets time pass.
 func (w *World) Sleep(d time.Duration) { time.Sleep(d) }
@@ -246,20 +246,20 @@ func (w *World) Sleep(d time.Duration) { time.Sleep(d) }
 // Context is done when the scenario has ended.
 func (w *World) Context() context.Context { return w.TB.Context() }
 
-// end stops all peers.
-func (w *World) end() {
+// shutdown stops all peers.
+func (w *World) shutdown() {
 	if w.Failed() {
-		w.report()
+		w.logHistory()
 	}
 	for _, n := range slices.Backward(w.nodes) {
 		n.Kill()
 	}
-	w.record.wait()
+	w.recorder.wait()
 }
 
-// report prints what happened.
-func (w *World) report() {
-	w.Log(w.record.String())
+// logHistory prints what happened.
+func (w *World) logHistory() {
+	w.Log(w.recorder.String())
 	for _, n := range w.nodes {
 		if l := n.Log(); l != "" {
 			w.Logf("log of %s:\n%s", n.Name, l)
@@ -268,8 +268,8 @@ func (w *World) report() {
 }
 
 // Without returns nodes without some.
-func Without(nodes []*Node, some ...*Node) []*Node {
-	return slices.DeleteFunc(slices.Clone(nodes), func(n *Node) bool { return slices.Contains(some, n) })
+func Without(nodes []*Node, excluded ...*Node) []*Node {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n *Node) bool { return slices.Contains(excluded, n) })
 }
 
 // Names returns the names of nodes.

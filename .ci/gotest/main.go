@@ -49,13 +49,13 @@ func runPhase(logs, phase string, retry bool, command []string) error {
 		return err
 	}
 	command = withoutPassed(command, earlier)
-	now, err := goTest(command, filepath.Join(logs, phase+".json"))
+	current, err := goTest(command, filepath.Join(logs, phase+".json"))
 	if err != nil {
 		return err
 	}
-	now.printLongest(os.Stdout, 12)
+	current.printLongest(os.Stdout, 12)
 
-	failed := now.failures()
+	failed := current.failures()
 	if retry && len(failed) <= maxRetries {
 		failed, err = retryAlone(failed, command, filepath.Join(logs, phase))
 		if err != nil {
@@ -65,11 +65,11 @@ func runPhase(logs, phase string, retry bool, command []string) error {
 	for _, r := range failed {
 		fmt.Printf("FAIL %s\n", r)
 	}
-	skipped := now.forbiddenSkips()
+	skipped := current.forbiddenSkips()
 	for _, r := range skipped {
 		fmt.Printf("FAIL %s was skipped:\n%s", r, &r.output)
 	}
-	fmt.Printf("%s: %d passed, %d failed\n", phase, now.passed(), len(failed)+len(skipped))
+	fmt.Printf("%s: %d passed, %d failed\n", phase, current.passed(), len(failed)+len(skipped))
 	if len(failed)+len(skipped) > 0 {
 		return errors.New("the phase " + phase + " has failed")
 	}
@@ -80,7 +80,7 @@ func runPhase(logs, phase string, retry bool, command []string) error {
 // run before. It drops the packages that have no test left, which saves linking them.
 func withoutPassed(command []string, earlier *results) []string {
 	for _, arg := range command[2:] {
-		if !strings.HasPrefix(arg, "-") && earlier.byID[id{pkg: arg}] == nil {
+		if !strings.HasPrefix(arg, "-") && earlier.byID[testID{pkg: arg}] == nil {
 			return command
 		}
 	}

@@ -20,25 +20,25 @@ var allowedSkip = regexp.MustCompile(`PEER_TEST_TIER=\w+|without the race detect
 // mutual exclusion.
 var neverFlaky = regexp.MustCompile(`DATA RACE|critical section:|overlap|two (holders|owners|leaders)|linearizable`)
 
-// id names a test or subtest. With an empty test it names the package.
-type id struct{ pkg, test string }
+// testID names a test or subtest. With an empty test it names the package.
+type testID struct{ pkg, test string }
 
-func (i id) String() string { return strings.TrimSpace(i.pkg + " " + i.test) }
+func (i testID) String() string { return strings.TrimSpace(i.pkg + " " + i.test) }
 
 // topLevel returns the test of which i is a subtest, or i itself.
-func (i id) topLevel() id {
+func (i testID) topLevel() testID {
 	test, _, _ := strings.Cut(i.test, "/")
-	return id{i.pkg, test}
+	return testID{i.pkg, test}
 }
 
 // parent returns the test or package that i is a direct part of.
-func (i id) parent() id {
+func (i testID) parent() testID {
 	slash := max(strings.LastIndex(i.test, "/"), 0)
-	return id{i.pkg, i.test[:slash]}
+	return testID{i.pkg, i.test[:slash]}
 }
 
 type result struct {
-	id
+	testID
 	action  string // pass, fail or skip; empty for a test that never ended
 	seconds float64
 	output  strings.Builder // of a top-level test: that of its subtests too
@@ -50,15 +50,15 @@ func (r *result) retryable() bool {
 
 // results are the outcomes of one or several runs of go test.
 type results struct {
-	byID map[id]*result
+	byID map[testID]*result
 }
 
-func (all *results) get(i id) *result {
+func (all *results) get(i testID) *result {
 	if all.byID == nil {
-		all.byID = map[id]*result{}
+		all.byID = map[testID]*result{}
 	}
 	if all.byID[i] == nil {
-		all.byID[i] = &result{id: i}
+		all.byID[i] = &result{testID: i}
 	}
 	return all.byID[i]
 }
@@ -88,11 +88,11 @@ func (all *results) read(events io.Reader, out io.Writer) error {
 			fmt.Fprint(out, e.Output) // of the compiler
 			continue
 		}
-		r := all.get(id{e.Package, e.Test})
+		r := all.get(testID{e.Package, e.Test})
 		switch e.Action {
 		case "output":
 			r.output.WriteString(e.Output)
-			if top := r.topLevel(); top != r.id {
+			if top := r.topLevel(); top != r.testID {
 				all.get(top).output.WriteString(e.Output)
 			}
 		case "pass", "fail", "skip":
@@ -109,12 +109,12 @@ func (all *results) report(r *result, out io.Writer) {
 		fmt.Fprintf(out, "ok  \t%s\t%.3fs\n", r.pkg, r.seconds)
 	case r.test == "" && r.action == "fail":
 		for _, test := range all.sorted() {
-			if test.pkg == r.pkg && test.action == "" && test.id == test.topLevel() {
+			if test.pkg == r.pkg && test.action == "" && test.testID == test.topLevel() {
 				fmt.Fprint(out, &test.output) // it has the panic or the timeout
 			}
 		}
 		fmt.Fprint(out, &r.output)
-	case r.action == "fail" && r.id == r.topLevel():
+	case r.action == "fail" && r.testID == r.topLevel():
 		fmt.Fprint(out, &r.output)
 	}
 }
@@ -138,7 +138,7 @@ func (all *results) failures() []*result {
 		if r.action == "" || strings.Contains(r.output.String(), "\npanic: ") {
 			aborted[r.pkg] = true
 		}
-		if r.test != "" && r.action == "fail" && r.id == r.topLevel() {
+		if r.test != "" && r.action == "fail" && r.testID == r.topLevel() {
 			failed = append(failed, r)
 			explained[r.pkg] = true
 		}
@@ -169,8 +169,8 @@ func (all *results) passed() (n int) {
 }
 
 // unfinished returns the tests that have not passed, and the tests and packages above them.
-func (all *results) unfinished() map[id]bool {
-	open := map[id]bool{}
+func (all *results) unfinished() map[testID]bool {
+	open := map[testID]bool{}
 	for i, r := range all.byID {
 		if r.action == "pass" {
 			continue
@@ -185,7 +185,7 @@ func (all *results) unfinished() map[id]bool {
 
 // finished reports whether pkg has run, and has no test left.
 func (all *results) finished(pkg string) bool {
-	return all.byID[id{pkg: pkg}] != nil && !all.unfinished()[id{pkg: pkg}]
+	return all.byID[testID{pkg: pkg}] != nil && !all.unfinished()[testID{pkg: pkg}]
 }
 
 // patterns returns the values for -run and -skip that leave out what has passed: the top-level
@@ -200,10 +200,10 @@ func (all *results) patterns() (run, skip string) {
 	}
 	var tests, patterns []string
 	for _, r := range all.sorted() {
-		if r.test != "" && r.id == r.topLevel() && open[r.id] {
+		if r.test != "" && r.testID == r.topLevel() && open[r.testID] {
 			tests = append(tests, r.test)
 		}
-		if r.id == r.topLevel() || openNames[r.test] || !open[r.parent()] {
+		if r.testID == r.topLevel() || openNames[r.test] || !open[r.parent()] {
 			continue
 		}
 		levels := strings.Split(r.test, "/")
@@ -216,7 +216,7 @@ func (all *results) patterns() (run, skip string) {
 }
 
 func (all *results) printLongest(out io.Writer, n int) {
-	tests := slices.DeleteFunc(all.sorted(), func(r *result) bool { return r.test == "" || r.id != r.topLevel() })
+	tests := slices.DeleteFunc(all.sorted(), func(r *result) bool { return r.test == "" || r.testID != r.topLevel() })
 	slices.SortStableFunc(tests, func(a, b *result) int { return cmp.Compare(b.seconds, a.seconds) })
 	for _, r := range tests[:min(n, len(tests))] {
 		fmt.Fprintf(out, "%6.1f s  %s\n", r.seconds, r)

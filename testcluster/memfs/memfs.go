@@ -76,19 +76,19 @@ func (m *FS) WriteFile(name string, data []byte) error {
 }
 
 // Rename moves old over new.
-func (m *FS) Rename(old, new string) error {
+func (m *FS) Rename(oldPath, newPath string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	old, new = filepath.Clean(old), filepath.Clean(new)
-	b, ok := m.files[old]
+	oldPath, newPath = filepath.Clean(oldPath), filepath.Clean(newPath)
+	b, ok := m.files[oldPath]
 	switch {
 	case m.fail != nil:
-		return &fs.PathError{Op: "rename", Path: old, Err: m.fail}
-	case !ok || !m.dirs[filepath.Dir(new)]:
-		return &fs.PathError{Op: "rename", Path: old, Err: fs.ErrNotExist}
+		return &fs.PathError{Op: "rename", Path: oldPath, Err: m.fail}
+	case !ok || !m.dirs[filepath.Dir(newPath)]:
+		return &fs.PathError{Op: "rename", Path: oldPath, Err: fs.ErrNotExist}
 	}
-	delete(m.files, old)
-	m.files[new] = b
+	delete(m.files, oldPath)
+	m.files[newPath] = b
 	return nil
 }
 

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	backlog  = 128         // streams that may wait for Accept; further dials get no answer
-	firstSYN = time.Second // time until a lost SYN is sent again; it doubles: at 1, 3, 7, … s
-	maxSYN   = 7           // tries, the last one ends after 127 s
+	backlog           = 128         // streams that may wait for Accept; further dials get no answer
+	initialSYNTimeout = time.Second // time until a lost SYN is sent again; it doubles: at 1, 3, 7, … s
+	maxSYNAttempts    = 7           // tries, the last one ends after 127 s
 )
 
 // listener is a listening stream socket.
@@ -23,10 +23,10 @@ type listener struct {
 	addr netip.AddrPort
 
 	// host.n.mu guards all below.
-	changed *sync.Cond
-	queue   []*stream
-	closed  bool
-	accept  deadline
+	changed        *sync.Cond
+	queue          []*stream
+	closed         bool
+	acceptDeadline deadline
 }
 
 func newListener(h *Host, addr netip.AddrPort) *listener {
@@ -37,19 +37,19 @@ func newListener(h *Host, addr netip.AddrPort) *listener {
 func (l *listener) Accept() (net.Conn, error) {
 	l.host.n.mu.Lock()
 	defer l.host.n.mu.Unlock()
-	late := l.accept.passed()
+	expiredOnEntry := l.acceptDeadline.passed()
 	for {
 		switch {
 		case l.closed:
 			return nil, l.error("accept", net.ErrClosed)
 		case l.host.paused:
-		case late:
+		case expiredOnEntry:
 			return nil, l.error("accept", os.ErrDeadlineExceeded)
 		case len(l.queue) > 0:
 			c := l.queue[0]
 			l.queue = l.queue[1:]
 			return c, nil
-		case l.accept.passed():
+		case l.acceptDeadline.passed():
 			return nil, l.error("accept", os.ErrDeadlineExceeded)
 		}
 		l.changed.Wait()
@@ -72,12 +72,12 @@ func (l *listener) close() {
 	l.closed = true
 	for _, c := range l.queue {
 		if !c.closed {
-			c.vanish()
-			c.answerRST(c.peer)
+			c.closeSilently()
+			c.sendRST(c.peer)
 		}
 	}
 	l.queue = nil
-	l.accept.stop()
+	l.acceptDeadline.stop()
 	delete(l.host.listeners, l.addr)
 	l.changed.Broadcast()
 }
@@ -92,7 +92,7 @@ func (l *listener) SetDeadline(t time.Time) error {
 	if l.closed {
 		return l.error("set", net.ErrClosed)
 	}
-	l.accept.set(t, l.changed)
+	l.acceptDeadline.set(t, l.changed)
 	return nil
 }
 
@@ -125,7 +125,7 @@ func (h *Host) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) 
 var errLost = errors.New("handshake lost")
 
 func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*stream, error) {
-	if err := h.runnable(ctx); err != nil {
+	if err := h.waitWhilePaused(ctx); err != nil {
 		return nil, err
 	}
 	if !to.IsValid() || to.Port() == 0 {
@@ -135,13 +135,13 @@ func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*stream, error) {
 		to = netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), to.Port())
 	}
 	h.counters.Dials++
-	epoch := h.epoch
+	generation := h.generation
 	from := netip.AddrPortFrom(h.source(netip.Addr{}, to.Addr()), h.freePort())
-	again := firstSYN
-	for range maxSYN {
+	synTimeout := initialSYNTimeout
+	for range maxSYNAttempts {
 		start := time.Now()
 		c, err := h.handshake(ctx, from, to)
-		if h.epoch != epoch {
+		if h.generation != generation {
 			if c != nil {
 				c.close()
 			}
@@ -149,24 +149,24 @@ func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*stream, error) {
 		}
 		if err == nil {
 			// A stopped process notices only later that its dial has succeeded.
-			if err = h.runnable(ctx); err != nil {
+			if err = h.waitWhilePaused(ctx); err != nil {
 				c.close()
 			}
 		}
 		if !errors.Is(err, errLost) {
 			return c, err
 		}
-		if err := h.sleep(ctx, again-time.Since(start)); err != nil {
+		if err := h.sleep(ctx, synTimeout-time.Since(start)); err != nil {
 			return nil, err
 		}
-		again *= 2
+		synTimeout *= 2
 	}
 	return nil, syscall.ETIMEDOUT
 }
 
 // handshake tries to connect once. It releases n.mu while packets travel.
 func (h *Host) handshake(ctx context.Context, from, to netip.AddrPort) (*stream, error) {
-	syn := h.n.send(from.Addr(), to.Addr(), true)
+	syn := h.n.route(from.Addr(), to.Addr(), true)
 	if syn.lost || h.n.linkOf(pair{from.Addr(), to.Addr()}).BlockNew {
 		return nil, errLost
 	}
@@ -180,15 +180,15 @@ func (h *Host) handshake(ctx context.Context, from, to netip.AddrPort) (*stream,
 	if server == nil || server.state == hostOff {
 		return nil, errLost
 	}
-	l, listening := find(server.listeners, to)
+	l, listening := findSocket(server.listeners, to)
 	if listening && len(l.queue) >= backlog {
 		return nil, errLost
 	}
-	answer := h.n.send(to.Addr(), from.Addr(), true)
-	if answer.lost || answer.refused {
+	synAck := h.n.route(to.Addr(), from.Addr(), true)
+	if synAck.lost || synAck.refused {
 		return nil, errLost
 	}
-	if err := h.sleep(ctx, answer.delay); err != nil {
+	if err := h.sleep(ctx, synAck.delay); err != nil {
 		return nil, err
 	}
 	if !listening {
@@ -198,14 +198,14 @@ func (h *Host) handshake(ctx context.Context, from, to netip.AddrPort) (*stream,
 	// The client is connected now. The server is connected when it gets the last ACK or,
 	// if that is lost, the first data.
 	c, s := newStreams(h.n, h, from, server, to)
-	ack := h.n.send(from.Addr(), to.Addr(), true)
+	ack := h.n.route(from.Addr(), to.Addr(), true)
 	c.lastArrival = time.Now().Add(ack.delay)
 	h.n.after(ack.delay, func() {
 		switch {
 		case s.closed || s.err != nil: // the server died meanwhile
 		case l.closed:
-			s.vanish()
-			s.answerRST(c)
+			s.closeSilently()
+			s.sendRST(c)
 		default:
 			l.queue = append(l.queue, s)
 			l.changed.Broadcast()
@@ -214,8 +214,8 @@ func (h *Host) handshake(ctx context.Context, from, to netip.AddrPort) (*stream,
 	return c, nil
 }
 
-// runnable waits while the process is paused. The caller holds n.mu.
-func (h *Host) runnable(ctx context.Context) error {
+// waitWhilePaused waits while the process is paused. The caller holds n.mu.
+func (h *Host) waitWhilePaused(ctx context.Context) error {
 	if h.paused {
 		stop := context.AfterFunc(ctx, func() {
 			h.n.mu.Lock()

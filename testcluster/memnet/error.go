@@ -16,8 +16,8 @@ import (
 // call, so that errors.Is finds the errno and a person reads "connection
 // refused".
 func opError(op, network string, source, addr net.Addr, err error) error {
-	var no syscall.Errno
-	if errors.As(err, &no) {
+	var errno syscall.Errno
+	if errors.As(err, &errno) {
 		call := op
 		switch op {
 		case "dial":
@@ -25,7 +25,7 @@ func opError(op, network string, source, addr net.Addr, err error) error {
 		case "listen":
 			call = "bind"
 		}
-		err = os.NewSyscallError(call, no)
+		err = os.NewSyscallError(call, errno)
 	}
 	return &net.OpError{Op: op, Net: network, Source: source, Addr: addr, Err: err}
 }

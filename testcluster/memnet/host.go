@@ -24,16 +24,16 @@ type Host struct {
 	addr netip.Addr
 
 	// n.mu guards all below.
-	state     hostState
-	paused    bool
-	isolated  bool
-	epoch     int        // rises when the process dies; what began before it ends in an error
-	changed   *sync.Cond // state or paused changed
-	packets   map[netip.AddrPort]*packetConn
-	listeners map[netip.AddrPort]*listener
-	streams   map[*stream]struct{}
-	lastPort  uint16
-	counters  Counters
+	state      hostState
+	paused     bool
+	isolated   bool
+	generation int        // rises when the process dies; what began before it ends in an error
+	changed    *sync.Cond // state or paused changed
+	packets    map[netip.AddrPort]*packetConn
+	listeners  map[netip.AddrPort]*listener
+	streams    map[*stream]struct{}
+	lastPort   uint16
+	counters   Counters
 }
 
 // Counters count what a host has sent since it was created.
@@ -78,7 +78,7 @@ func (h *Host) Crash() {
 	if h.state != hostUp {
 		return
 	}
-	h.end(hostCrashed, (*stream).close)
+	h.terminate(hostCrashed, (*stream).close)
 }
 
 // PowerOff switches the host off. Dials to it time out and streams to it stall. Calls of
@@ -89,15 +89,15 @@ func (h *Host) PowerOff() {
 	if h.state == hostOff {
 		return
 	}
-	h.end(hostOff, (*stream).vanish)
+	h.terminate(hostOff, (*stream).closeSilently)
 }
 
-// end ends the process. The caller holds n.mu.
-func (h *Host) end(s hostState, each func(*stream)) {
-	h.epoch++
+// terminate ends the process. The caller holds n.mu.
+func (h *Host) terminate(s hostState, closeStream func(*stream)) {
+	h.generation++
 	h.paused = false
 	for c := range h.streams {
-		each(c)
+		closeStream(c)
 	}
 	h.state = s
 	for _, p := range h.packets {
@@ -146,7 +146,7 @@ func (h *Host) Resume() {
 	}
 	for c := range h.streams {
 		c.changed.Broadcast()
-		c.pump()
+		c.transmit()
 	}
 }
 
@@ -222,7 +222,7 @@ func bind[S any](h *Host, addr netip.AddrPort, taken map[netip.AddrPort]S) (neti
 	if ip != h.addr && !ip.IsLoopback() && !ip.IsUnspecified() {
 		return addr, syscall.EADDRNOTAVAIL
 	}
-	clash := func(port uint16) bool {
+	inUse := func(port uint16) bool {
 		for a := range taken {
 			if a.Port() == port && (a.Addr() == ip || a.Addr().IsUnspecified() || ip.IsUnspecified()) {
 				return true
@@ -233,10 +233,10 @@ func bind[S any](h *Host, addr netip.AddrPort, taken map[netip.AddrPort]S) (neti
 	port := addr.Port()
 	if port == 0 {
 		port = h.freePort()
-		for clash(port) {
+		for inUse(port) {
 			port = h.freePort()
 		}
-	} else if clash(port) {
+	} else if inUse(port) {
 		return addr, syscall.EADDRINUSE
 	}
 	return netip.AddrPortFrom(ip, port), nil
@@ -272,8 +272,8 @@ func (h *Host) source(bound, to netip.Addr) netip.Addr {
 	}
 }
 
-// find returns the socket that receives data for addr. The caller holds n.mu.
-func find[S any](sockets map[netip.AddrPort]S, addr netip.AddrPort) (S, bool) {
+// findSocket returns the socket that receives data for addr. The caller holds n.mu.
+func findSocket[S any](sockets map[netip.AddrPort]S, addr netip.AddrPort) (S, bool) {
 	if s, ok := sockets[addr]; ok {
 		return s, true
 	}
@@ -310,7 +310,7 @@ func (h *Host) ChangeLinks(change func(*Link)) {
 			}
 			l, ok := n.links[p]
 			if !ok {
-				l = n.link
+				l = n.defaultLink
 			}
 			change(&l)
 			n.links[p] = l

@@ -28,12 +28,12 @@ var Wire = Link{Latency: 200 * time.Microsecond, Jitter: 50 * time.Microsecond}
 type Net struct {
 	seed uint64
 
-	mu    sync.Mutex // guards all below, and every Host, socket and stream of this Net
-	hosts map[netip.Addr]*Host
-	link  Link
-	links map[pair]Link
-	cuts  map[pair]bool
-	seq   map[pair]uint64
+	mu          sync.Mutex // guards all below, and every Host, socket and stream of this Net
+	hosts       map[netip.Addr]*Host
+	defaultLink Link
+	links       map[pair]Link
+	cuts        map[pair]bool
+	seq         map[pair]uint64
 }
 
 type pair struct{ from, to netip.Addr }
@@ -43,12 +43,12 @@ type pair struct{ from, to netip.Addr }
 // between them, and not on the traffic of other hosts.
 func New(seed uint64, link Link) *Net {
 	return &Net{
-		seed:  seed,
-		link:  link,
-		hosts: map[netip.Addr]*Host{},
-		links: map[pair]Link{},
-		cuts:  map[pair]bool{},
-		seq:   map[pair]uint64{},
+		seed:        seed,
+		defaultLink: link,
+		hosts:       map[netip.Addr]*Host{},
+		links:       map[pair]Link{},
+		cuts:        map[pair]bool{},
+		seq:         map[pair]uint64{},
 	}
 }
 
@@ -73,7 +73,7 @@ func (n *Net) Host(addr string) *Host {
 func (n *Net) SetDefault(l Link) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.link = l
+	n.defaultLink = l
 }
 
 // SetLink sets the link in the direction from one host to another.
@@ -104,7 +104,7 @@ func (n *Net) ResetLink(from, to *Host) {
 func (n *Net) ChangeLinks(f func(*Link)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	f(&n.link)
+	f(&n.defaultLink)
 	for p, l := range n.links {
 		f(&l)
 		n.links[p] = l
@@ -155,18 +155,18 @@ func (n *Net) Heal() {
 	}
 }
 
-// fate says what happens to one packet.
-type fate struct {
+// delivery says what happens to one packet.
+type delivery struct {
 	lost    bool
 	refused bool // only for streams: RST comes back
 	delay   time.Duration
 }
 
-// send decides the fate of one packet. Both hosts are addresses of machines,
+// route decides the fate of one packet. Both hosts are addresses of machines,
 // or the same loopback address. The caller holds n.mu.
-func (n *Net) send(from, to netip.Addr, stream bool) fate {
+func (n *Net) route(from, to netip.Addr, stream bool) delivery {
 	if from == to || from.IsLoopback() || to.IsLoopback() {
-		return fate{}
+		return delivery{}
 	}
 	p := pair{from, to}
 	l := n.linkOf(p)
@@ -174,18 +174,18 @@ func (n *Net) send(from, to netip.Addr, stream bool) fate {
 	dst := n.hosts[to]
 	switch {
 	case src == nil || dst == nil || src.isolated || dst.isolated || src.state == hostOff || dst.state == hostOff:
-		return fate{lost: true}
+		return delivery{lost: true}
 	case n.cuts[p]:
-		return fate{lost: true}
+		return delivery{lost: true}
 	case l.BlockUDP && !stream:
-		return fate{lost: true}
+		return delivery{lost: true}
 	}
 	n.seq[p]++
-	f := fate{delay: l.Latency, refused: l.Refuse && stream}
+	f := delivery{delay: l.Latency, refused: l.Refuse && stream}
 	if l.Jitter > 0 {
-		f.delay += time.Duration(n.luck(p, n.seq[p], 1) * float64(l.Jitter))
+		f.delay += time.Duration(n.random(p, n.seq[p], 1) * float64(l.Jitter))
 	}
-	f.lost = l.Loss > 0 && n.luck(p, n.seq[p], 2) < l.Loss
+	f.lost = l.Loss > 0 && n.random(p, n.seq[p], 2) < l.Loss
 	return f
 }
 
@@ -194,12 +194,12 @@ func (n *Net) linkOf(p pair) Link {
 	if l, ok := n.links[p]; ok {
 		return l
 	}
-	return n.link
+	return n.defaultLink
 }
 
-// luck returns a number in [0, 1) that depends on its arguments and the seed
+// random returns a number in [0, 1) that depends on its arguments and the seed
 // alone.
-func (n *Net) luck(p pair, seq, salt uint64) float64 {
+func (n *Net) random(p pair, seq, salt uint64) float64 {
 	x := mix(n.seed ^ salt)
 	for _, a := range []netip.Addr{p.from, p.to} {
 		b := a.As16()

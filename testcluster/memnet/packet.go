@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	packetQueue = 2 << 20 // bytes a datagram socket keeps unread; more are lost
-	packetMax   = 65507   // bytes of the largest datagram
+	packetBufferSize = 2 << 20 // bytes a datagram socket keeps unread; more are lost
+	maxPacketSize    = 65507   // bytes of the largest datagram
 )
 
 // packetConn is a datagram socket.
@@ -21,11 +21,11 @@ type packetConn struct {
 	addr netip.AddrPort
 
 	// host.n.mu guards all below.
-	changed *sync.Cond
-	queue   []packet
-	size    int
-	closed  bool
-	read    deadline
+	changed      *sync.Cond
+	queue        []packet
+	queuedBytes  int
+	closed       bool
+	readDeadline deadline
 }
 
 type packet struct {
@@ -42,20 +42,20 @@ func (p *packetConn) ReadFrom(b []byte) (int, net.Addr, error) {
 	n := p.host.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	late := p.read.passed()
+	expiredOnEntry := p.readDeadline.passed()
 	for {
 		switch {
 		case p.closed:
 			return 0, nil, p.error("read", nil, net.ErrClosed)
 		case p.host.paused:
-		case late:
+		case expiredOnEntry:
 			return 0, nil, p.error("read", nil, os.ErrDeadlineExceeded)
 		case len(p.queue) > 0:
 			q := p.queue[0]
 			p.queue = p.queue[1:]
-			p.size -= len(q.data)
+			p.queuedBytes -= len(q.data)
 			return copy(b, q.data), udpAddr(q.from), nil
-		case p.read.passed():
+		case p.readDeadline.passed():
 			return 0, nil, p.error("read", nil, os.ErrDeadlineExceeded)
 		}
 		p.changed.Wait()
@@ -81,7 +81,7 @@ func (p *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
 	switch {
 	case p.closed:
 		return 0, p.error("write", addr, net.ErrClosed)
-	case len(b) > packetMax:
+	case len(b) > maxPacketSize:
 		return 0, p.error("write", addr, syscall.EMSGSIZE)
 	case !to.IsValid() || to.Port() == 0:
 		return 0, p.error("write", addr, syscall.EINVAL)
@@ -93,7 +93,7 @@ func (p *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
 		return len(b), nil
 	}
 	source := netip.AddrPortFrom(h.source(p.addr.Addr(), to.Addr()), p.addr.Port())
-	f := n.send(source.Addr(), to.Addr(), false)
+	f := n.route(source.Addr(), to.Addr(), false)
 	if mtu := n.linkOf(pair{source.Addr(), to.Addr()}).MTU; f.lost || mtu > 0 && len(b) > mtu {
 		return len(b), nil
 	}
@@ -108,12 +108,12 @@ func (h *Host) receive(from, to netip.AddrPort, data []byte) {
 	if h.state != hostUp {
 		return
 	}
-	p, ok := find(h.packets, to)
-	if !ok || p.size+len(data) > packetQueue {
+	p, ok := findSocket(h.packets, to)
+	if !ok || p.queuedBytes+len(data) > packetBufferSize {
 		return
 	}
 	p.queue = append(p.queue, packet{from, data})
-	p.size += len(data)
+	p.queuedBytes += len(data)
 	p.changed.Broadcast()
 }
 
@@ -132,8 +132,8 @@ func (p *packetConn) Close() error {
 func (p *packetConn) close() {
 	p.closed = true
 	p.queue = nil
-	p.size = 0
-	p.read.stop()
+	p.queuedBytes = 0
+	p.readDeadline.stop()
 	delete(p.host.packets, p.addr)
 	p.changed.Broadcast()
 }
@@ -151,7 +151,7 @@ func (p *packetConn) SetReadDeadline(t time.Time) error {
 	if p.closed {
 		return p.error("set", nil, net.ErrClosed)
 	}
-	p.read.set(t, p.changed)
+	p.readDeadline.set(t, p.changed)
 	return nil
 }
 

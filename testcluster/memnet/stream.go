@@ -15,9 +15,9 @@ const (
 	sendBuffer    = 64 << 10 // bytes that Write takes before it waits
 	receiveBuffer = 64 << 10 // bytes kept for a reader that does not read
 
-	firstRTO = 200 * time.Millisecond // retransmission, doubling (Linux's TCP_RTO_MIN)
-	lastRTO  = 2 * time.Minute        // its ceiling (TCP_RTO_MAX)
-	maxRetry = 15                     // after that many the stream is ETIMEDOUT (tcp_retries2)
+	minRTO     = 200 * time.Millisecond // retransmission, doubling (Linux's TCP_RTO_MIN)
+	maxRTO     = 2 * time.Minute        // its ceiling (TCP_RTO_MAX)
+	maxRetries = 15                     // after that many the stream is ETIMEDOUT (tcp_retries2)
 )
 
 // stream is one end of a TCP-like connection.
@@ -32,35 +32,35 @@ type stream struct {
 	peer          *stream
 
 	// n.mu guards all below.
-	changed     *sync.Cond // anything a reader or writer waits for
-	read, write deadline
+	changed                     *sync.Cond // anything a reader or writer waits for
+	readDeadline, writeDeadline deadline
 
 	inbox  []byte
 	eof    bool  // the peer has sent FIN
 	err    error // reset, timed out
 	closed bool  // by this end's process; its kernel may still be sending
 
-	shut        bool // nothing more may be written
-	queue       []segment
-	wire        []segment
-	unacked     int // bytes in queue and wire
-	rto         time.Duration
-	retries     int
-	waiting     *time.Timer // for the next try
-	arriving    *time.Timer // for the head of wire
-	lastArrival time.Time
+	writeClosed     bool // nothing more may be written
+	queue           []segment
+	inFlight        []segment
+	unacked         int // bytes in queue and wire
+	rto             time.Duration
+	retries         int
+	retransmitTimer *time.Timer // for the next try
+	arrivalTimer    *time.Timer // for the head of wire
+	lastArrival     time.Time
 }
 
 type segment struct {
-	data []byte
-	fin  bool
-	at   time.Time // of arrival, once on the wire
+	data    []byte
+	fin     bool
+	arrival time.Time // of arrival, once on the wire
 }
 
 // newStreams returns the two ends of a connection. The caller holds n.mu.
 func newStreams(n *Net, client *Host, from netip.AddrPort, server *Host, to netip.AddrPort) (c, s *stream) {
-	c = &stream{n: n, host: client, local: from, remote: to, rto: firstRTO, changed: sync.NewCond(&n.mu)}
-	s = &stream{n: n, host: server, local: to, remote: from, rto: firstRTO, changed: sync.NewCond(&n.mu)}
+	c = &stream{n: n, host: client, local: from, remote: to, rto: minRTO, changed: sync.NewCond(&n.mu)}
+	s = &stream{n: n, host: server, local: to, remote: from, rto: minRTO, changed: sync.NewCond(&n.mu)}
 	c.peer, s.peer = s, c
 	client.streams[c] = struct{}{}
 	server.streams[s] = struct{}{}
@@ -71,7 +71,7 @@ func newStreams(n *Net, client *Host, from netip.AddrPort, server *Host, to neti
 func (c *stream) Read(b []byte) (int, error) {
 	c.n.mu.Lock()
 	defer c.n.mu.Unlock()
-	late := c.read.passed()
+	expiredOnEntry := c.readDeadline.passed()
 	for {
 		switch {
 		case c.closed:
@@ -79,12 +79,12 @@ func (c *stream) Read(b []byte) (int, error) {
 		case c.host.paused:
 			c.host.changed.Wait() // a stream that ends meanwhile is no longer among the host's
 			continue
-		case late:
+		case expiredOnEntry:
 			return 0, c.error("read", os.ErrDeadlineExceeded)
 		case len(c.inbox) > 0:
 			k := copy(b, c.inbox)
 			c.inbox = c.inbox[k:]
-			c.peer.pump() // there is room again
+			c.peer.transmit() // there is room again
 			return k, nil
 		case c.err != nil:
 			return 0, c.error("read", c.err)
@@ -92,7 +92,7 @@ func (c *stream) Read(b []byte) (int, error) {
 			return 0, io.EOF
 		case len(b) == 0:
 			return 0, nil
-		case c.read.passed():
+		case c.readDeadline.passed():
 			return 0, c.error("read", os.ErrDeadlineExceeded)
 		}
 		c.changed.Wait()
@@ -105,7 +105,7 @@ func (c *stream) Write(b []byte) (int, error) {
 	c.n.mu.Lock()
 	defer c.n.mu.Unlock()
 	written := 0
-	late := c.write.passed()
+	expiredOnEntry := c.writeDeadline.passed()
 	for {
 		room := sendBuffer - c.unacked
 		switch {
@@ -113,16 +113,16 @@ func (c *stream) Write(b []byte) (int, error) {
 			return written, c.error("write", net.ErrClosed)
 		case c.err != nil:
 			return written, c.error("write", c.err)
-		case c.shut:
+		case c.writeClosed:
 			return written, c.error("write", syscall.EPIPE)
-		case !c.host.paused && (late || c.write.passed()):
+		case !c.host.paused && (expiredOnEntry || c.writeDeadline.passed()):
 			return written, c.error("write", os.ErrDeadlineExceeded)
 		case written == len(b):
 			return written, nil
 		case room > 0:
 			k := min(room, len(b)-written)
 			c.host.counters.StreamBytes += uint64(k)
-			c.push(segment{data: slices.Clone(b[written : written+k])})
+			c.enqueue(segment{data: slices.Clone(b[written : written+k])})
 			if written += k; written == len(b) {
 				return written, nil
 			}
@@ -164,13 +164,15 @@ func (c *stream) LocalAddr() net.Addr { return tcpAddr(c.local) }
 func (c *stream) RemoteAddr() net.Addr { return tcpAddr(c.remote) }
 
 // SetDeadline sets both deadlines, also for calls that already wait.
-func (c *stream) SetDeadline(t time.Time) error { return c.setDeadlines(t, &c.read, &c.write) }
+func (c *stream) SetDeadline(t time.Time) error {
+	return c.setDeadlines(t, &c.readDeadline, &c.writeDeadline)
+}
 
 // SetReadDeadline sets the deadline of reads.
-func (c *stream) SetReadDeadline(t time.Time) error { return c.setDeadlines(t, &c.read) }
+func (c *stream) SetReadDeadline(t time.Time) error { return c.setDeadlines(t, &c.readDeadline) }
 
 // SetWriteDeadline sets the deadline of writes.
-func (c *stream) SetWriteDeadline(t time.Time) error { return c.setDeadlines(t, &c.write) }
+func (c *stream) SetWriteDeadline(t time.Time) error { return c.setDeadlines(t, &c.writeDeadline) }
 
 func (c *stream) setDeadlines(t time.Time, ds ...*deadline) error {
 	c.n.mu.Lock()
@@ -197,26 +199,26 @@ func (c *stream) close() {
 		return
 	}
 	c.closed = true
-	c.read.stop()
-	c.write.stop()
+	c.readDeadline.stop()
+	c.writeDeadline.stop()
 	c.changed.Broadcast()
 	switch {
 	case c.err != nil:
-		c.forget()
+		c.teardown()
 	case len(c.inbox) > 0:
-		c.forget()
-		c.answerRST(c.peer)
+		c.teardown()
+		c.sendRST(c.peer)
 	default:
 		c.sendFIN()
 	}
 }
 
-// vanish is like close, but sends nothing to the peer.
-func (c *stream) vanish() {
+// closeSilently is like close, but sends nothing to the peer.
+func (c *stream) closeSilently() {
 	c.closed = true
-	c.read.stop()
-	c.write.stop()
-	c.forget()
+	c.readDeadline.stop()
+	c.writeDeadline.stop()
+	c.teardown()
 	c.changed.Broadcast()
 }
 
@@ -227,131 +229,131 @@ func (c *stream) reset(err error) {
 	}
 	c.err = err
 	c.inbox = nil
-	c.forget()
+	c.teardown()
 	c.changed.Broadcast()
 }
 
-// forget drops what c would still send, and c from its host.
-func (c *stream) forget() {
+// teardown drops what c would still send, and c from its host.
+func (c *stream) teardown() {
 	c.queue = nil
-	c.wire = nil
+	c.inFlight = nil
 	c.unacked = 0
-	for _, t := range []*time.Timer{c.waiting, c.arriving} {
+	for _, t := range []*time.Timer{c.retransmitTimer, c.arrivalTimer} {
 		if t != nil {
 			t.Stop()
 		}
 	}
-	c.waiting = nil
-	c.arriving = nil
-	c.shut = true
+	c.retransmitTimer = nil
+	c.arrivalTimer = nil
+	c.writeClosed = true
 	delete(c.host.streams, c)
 }
 
-// answerRST sends RST from c's host to the end at, once: it may be lost.
-func (c *stream) answerRST(at *stream) {
-	if f := c.n.send(c.local.Addr(), c.remote.Addr(), true); !f.lost {
-		c.n.after(f.delay, func() { at.reset(syscall.ECONNRESET) })
+// sendRST sends RST from c's host to the end at, once: it may be lost.
+func (c *stream) sendRST(target *stream) {
+	if f := c.n.route(c.local.Addr(), c.remote.Addr(), true); !f.lost {
+		c.n.after(f.delay, func() { target.reset(syscall.ECONNRESET) })
 	}
 }
 
 func (c *stream) sendFIN() {
-	if !c.shut {
-		c.shut = true
-		c.push(segment{fin: true})
+	if !c.writeClosed {
+		c.writeClosed = true
+		c.enqueue(segment{fin: true})
 	}
 }
 
-func (c *stream) push(s segment) {
+func (c *stream) enqueue(s segment) {
 	c.queue = append(c.queue, s)
 	c.unacked += len(s.data)
-	c.pump()
+	c.transmit()
 }
 
-// pump puts on the wire what may go there now.
-func (c *stream) pump() {
-	for len(c.queue) > 0 && c.waiting == nil && (!c.host.paused || c.closed) {
+// transmit puts on the wire what may go there now.
+func (c *stream) transmit() {
+	for len(c.queue) > 0 && c.retransmitTimer == nil && (!c.host.paused || c.closed) {
 		s := c.queue[0]
-		inFlight := 0
-		for _, w := range c.wire {
-			inFlight += len(w.data)
+		inFlightBytes := 0
+		for _, w := range c.inFlight {
+			inFlightBytes += len(w.data)
 		}
-		if len(s.data) > 0 && !c.peer.closed && len(c.peer.inbox)+inFlight >= receiveBuffer {
+		if len(s.data) > 0 && !c.peer.closed && len(c.peer.inbox)+inFlightBytes >= receiveBuffer {
 			return // the window is shut; the peer's Read pumps again
 		}
-		f := c.n.send(c.local.Addr(), c.remote.Addr(), true)
+		f := c.n.route(c.local.Addr(), c.remote.Addr(), true)
 		switch {
 		case f.lost:
-			c.retry()
+			c.scheduleRetransmit()
 			return
 		case f.refused:
 			c.n.after(f.delay, func() { c.reset(syscall.ECONNRESET) })
 			return
 		}
-		c.rto = firstRTO
+		c.rto = minRTO
 		c.retries = 0
 		c.queue = c.queue[1:]
-		s.at = time.Now().Add(f.delay)
-		if s.at.Before(c.lastArrival) {
-			s.at = c.lastArrival
+		s.arrival = time.Now().Add(f.delay)
+		if s.arrival.Before(c.lastArrival) {
+			s.arrival = c.lastArrival
 		}
-		c.lastArrival = s.at
-		c.wire = append(c.wire, s)
-		if len(c.wire) == 1 {
-			c.arrive()
+		c.lastArrival = s.arrival
+		c.inFlight = append(c.inFlight, s)
+		if len(c.inFlight) == 1 {
+			c.deliverDue()
 		}
 	}
 }
 
-// retry sends the head of the queue again after a while.
-func (c *stream) retry() {
-	if c.retries++; c.retries > maxRetry {
+// scheduleRetransmit sends the head of the queue again after a while.
+func (c *stream) scheduleRetransmit() {
+	if c.retries++; c.retries > maxRetries {
 		c.reset(syscall.ETIMEDOUT)
 		return
 	}
 	var t *time.Timer
 	t = c.n.after(c.rto, func() {
-		if c.waiting == t {
-			c.waiting = nil
-			c.pump()
+		if c.retransmitTimer == t {
+			c.retransmitTimer = nil
+			c.transmit()
 		}
 	})
-	c.waiting = t
-	c.rto = min(2*c.rto, lastRTO)
+	c.retransmitTimer = t
+	c.rto = min(2*c.rto, maxRTO)
 }
 
-// arrive delivers all that has arrived, and comes back for the rest.
-func (c *stream) arrive() {
-	for len(c.wire) > 0 {
-		s := c.wire[0]
-		if wait := time.Until(s.at); wait > 0 {
+// deliverDue delivers all that has arrived, and comes back for the rest.
+func (c *stream) deliverDue() {
+	for len(c.inFlight) > 0 {
+		s := c.inFlight[0]
+		if wait := time.Until(s.arrival); wait > 0 {
 			var t *time.Timer
 			t = c.n.after(wait, func() {
-				if c.arriving == t {
-					c.arriving = nil
-					c.arrive()
+				if c.arrivalTimer == t {
+					c.arrivalTimer = nil
+					c.deliverDue()
 				}
 			})
-			c.arriving = t
+			c.arrivalTimer = t
 			return
 		}
 		if c.peer.host.state == hostOff {
 			// The peer's host is off: this segment and all later ones are lost.
-			c.queue = append(c.wire, c.queue...)
-			c.wire = nil
-			if c.waiting == nil {
-				c.retry()
+			c.queue = append(c.inFlight, c.queue...)
+			c.inFlight = nil
+			if c.retransmitTimer == nil {
+				c.scheduleRetransmit()
 			}
 			return
 		}
-		c.wire = c.wire[1:]
+		c.inFlight = c.inFlight[1:]
 		c.unacked -= len(s.data)
 		c.deliver(s)
 	}
-	if c.closed && len(c.queue) == 0 && len(c.wire) == 0 {
-		c.forget()
+	if c.closed && len(c.queue) == 0 && len(c.inFlight) == 0 {
+		c.teardown()
 	}
 	c.changed.Broadcast() // there is room again
-	c.pump()
+	c.transmit()
 }
 
 // deliver hands one segment to the peer.
@@ -360,7 +362,7 @@ func (c *stream) deliver(s segment) {
 	switch {
 	case p.closed || p.err != nil:
 		if !s.fin {
-			p.answerRST(c)
+			p.sendRST(c)
 		}
 		return
 	case s.fin:

@@ -24,10 +24,10 @@ import (
 )
 
 const (
-	workers  = 4
-	meanWork = 10 * time.Millisecond
-	warmUp   = 10 * time.Second
-	measured = 10 * time.Second
+	workers       = 4
+	meanWork      = 10 * time.Millisecond
+	warmUp        = 10 * time.Second
+	measurePeriod = 10 * time.Second
 )
 
 // Fault is a fault of some of the instances. It starts in the middle of the warm-up.
@@ -52,10 +52,10 @@ type Service struct {
 }
 
 type instance struct {
-	fault    Fault
-	free     chan struct{} // a token for each idle worker
-	requests int           // since the end of the warm-up
-	seen     window
+	fault       Fault
+	idleWorkers chan struct{} // a token for each idle worker
+	requests    int           // since the end of the warm-up
+	window      window
 }
 
 // New returns a service with n healthy instances.
@@ -63,12 +63,12 @@ func New(n int) *Service {
 	s := &Service{rng: rand.New(rand.NewPCG(1, 2)), instances: map[string]*instance{}}
 	for i := range n {
 		addr := fmt.Sprintf("10.1.0.%d:80", i+1)
-		x := &instance{free: make(chan struct{}, workers)}
+		inst := &instance{idleWorkers: make(chan struct{}, workers)}
 		for range workers {
-			x.free <- struct{}{}
+			inst.idleWorkers <- struct{}{}
 		}
 		s.Addrs = append(s.Addrs, addr)
-		s.instances[addr] = x
+		s.instances[addr] = inst
 	}
 	return s
 }
@@ -77,9 +77,9 @@ func New(n int) *Service {
 // second, in the HTTP header that ORCA defines.
 func (s *Service) RoundTrip(r *http.Request) (*http.Response, error) {
 	s.mu.Lock()
-	x := s.instances[r.URL.Host]
-	x.requests++
-	fault := x.fault
+	inst := s.instances[r.URL.Host]
+	inst.requests++
+	fault := inst.fault
 	refuse := s.rng.Float64() < fault.Errors
 	if fault.Seldom > 0 && s.rng.Float64() >= fault.Seldom {
 		fault.Late = 0
@@ -92,14 +92,14 @@ func (s *Service) RoundTrip(r *http.Request) (*http.Response, error) {
 		took = 0
 		time.Sleep(time.Millisecond)
 	} else {
-		<-x.free
+		<-inst.idleWorkers
 		time.Sleep(took)
-		x.free <- struct{}{}
+		inst.idleWorkers <- struct{}{}
 	}
 	time.Sleep(fault.Late)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	load, _ := json.Marshal(x.seen.add(took, refuse, fault.Taken))
+	load, _ := json.Marshal(inst.window.add(took, refuse, fault.Taken))
 	return &http.Response{
 		StatusCode: status, Status: http.StatusText(status), Request: r, Body: io.NopCloser(strings.NewReader("")),
 		Header: http.Header{"Endpoint-Load-Metrics": {"JSON " + string(load)}},
@@ -189,16 +189,16 @@ type Outcome struct {
 // time.
 func (s *Service) Run(clients []http.RoundTripper, load float64, fault Fault) Outcome {
 	var (
-		running sync.WaitGroup
-		mu      sync.Mutex
-		took    []time.Duration
-		failed  int
+		running   sync.WaitGroup
+		mu        sync.Mutex
+		latencies []time.Duration
+		failed    int
 	)
 	start := time.Now()
-	time.AfterFunc(warmUp/2, func() { s.strike(fault) })
-	time.AfterFunc(warmUp, s.forget)
-	every := float64(meanWork) / workers / float64(len(s.Addrs)) / load
-	for rng, next := rand.New(rand.NewPCG(3, 4)), 0.0; next < float64(warmUp+measured); next += rng.ExpFloat64() * every {
+	time.AfterFunc(warmUp/2, func() { s.injectFault(fault) })
+	time.AfterFunc(warmUp, s.resetCounters)
+	meanInterval := float64(meanWork) / workers / float64(len(s.Addrs)) / load
+	for rng, next := rand.New(rand.NewPCG(3, 4)), 0.0; next < float64(warmUp+measurePeriod); next += rng.ExpFloat64() * meanInterval {
 		time.Sleep(time.Duration(next) - time.Since(start))
 		client := clients[rng.IntN(len(clients))]
 		running.Go(func() {
@@ -217,54 +217,54 @@ func (s *Service) Run(clients []http.RoundTripper, load float64, fault Fault) Ou
 			case err != nil || resp.StatusCode != http.StatusOK:
 				failed++
 			default:
-				took = append(took, d)
+				latencies = append(latencies, d)
 			}
 		})
 	}
 	tries := 0
-	most := 0
-	well := 0
+	healthyMax := 0
+	healthyTotal := 0
 	s.mu.Lock()
 	for i, addr := range s.Addrs {
 		n := s.instances[addr].requests
 		tries += n
 		if i >= fault.Sick || fault.Sick == len(s.Addrs) {
-			most = max(most, n)
-			well = well + n
+			healthyMax = max(healthyMax, n)
+			healthyTotal = healthyTotal + n
 		}
 	}
 	s.mu.Unlock()
 	running.Wait()
-	slices.Sort(took)
-	all := float64(len(took) + failed)
+	slices.Sort(latencies)
+	all := float64(len(latencies) + failed)
 	healthy := len(s.Addrs) - fault.Sick
 	if healthy == 0 {
 		healthy = len(s.Addrs)
 	}
 	return Outcome{
-		P50: took[len(took)/2], P99: took[len(took)*99/100], Failed: float64(failed) / all,
-		Tries: float64(tries) / all, Spread: float64(most) * float64(healthy) / float64(well),
+		P50: latencies[len(latencies)/2], P99: latencies[len(latencies)*99/100], Failed: float64(failed) / all,
+		Tries: float64(tries) / all, Spread: float64(healthyMax) * float64(healthy) / float64(healthyTotal),
 	}
 }
 
-// strike gives the first instances their fault.
-func (s *Service) strike(fault Fault) {
+// injectFault gives the first instances their fault.
+func (s *Service) injectFault(fault Fault) {
 	for _, addr := range s.Addrs[:fault.Sick] {
-		x := s.instances[addr]
+		inst := s.instances[addr]
 		s.mu.Lock()
-		x.fault = fault
+		inst.fault = fault
 		s.mu.Unlock()
 		for range fault.Taken {
-			<-x.free
+			<-inst.idleWorkers
 		}
 	}
 }
 
-// forget resets the counters at the end of the warm-up.
-func (s *Service) forget() {
+// resetCounters resets the counters at the end of the warm-up.
+func (s *Service) resetCounters() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, x := range s.instances {
-		x.requests = 0
+	for _, inst := range s.instances {
+		inst.requests = 0
 	}
 }

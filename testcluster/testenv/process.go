@@ -28,7 +28,7 @@ func StartProcess(cmd *exec.Cmd) (chan struct{}, error) {
 		defer close(ended)
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
-		endWithParent(cmd)
+		killWithParent(cmd)
 		started <- cmd.Start()
 		cmd.Wait()
 	}()
@@ -43,7 +43,7 @@ func Inside[T any](namespace string, open func() (T, error)) (socket T, err erro
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		if err = enter(namespace); err == nil {
+		if err = enterNamespace(namespace); err == nil {
 			socket, err = open()
 		}
 	})

@@ -41,8 +41,8 @@ func (s *Section) Entries() int {
 	entries := 0
 	last := uint64(0)
 	for line := range strings.Lines(string(log)) {
-		line, whole := strings.CutSuffix(line, "\n")
-		if !whole {
+		line, complete := strings.CutSuffix(line, "\n")
+		if !complete {
 			break
 		}
 		fence, err := strconv.ParseUint(line, 10, 64)

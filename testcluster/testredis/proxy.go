@@ -18,13 +18,13 @@ type proxy struct {
 	dial      func() (net.Conn, error)
 	wg        sync.WaitGroup
 
-	mu      sync.Mutex // guards all below
-	l       net.Listener
-	conns   map[net.Conn]bool
-	stalled bool
-	delay   time.Duration // each way
-	changed chan struct{} // closed and replaced when any of these changes
-	closed  bool
+	mu       sync.Mutex // guards all below
+	listener net.Listener
+	conns    map[net.Conn]bool
+	stalled  bool
+	delay    time.Duration // each way
+	changed  chan struct{} // closed and replaced when any of these changes
+	closed   bool
 }
 
 func newProxy(t testing.TB, dial func() (net.Conn, error)) *proxy {
@@ -54,27 +54,27 @@ func (p *proxy) move(namespace, addr string) {
 }
 
 func (p *proxy) serve(l net.Listener) {
-	p.l = l
+	p.listener = l
 	p.wg.Go(func() {
 		for {
 			c, err := l.Accept()
 			if err != nil {
 				return
 			}
-			p.wg.Go(func() { p.pass(c) })
+			p.wg.Go(func() { p.handleConn(c) })
 		}
 	})
 }
 
-// pass connects one client to the server until one of them closes the connection.
-func (p *proxy) pass(client net.Conn) {
+// handleConn connects one client to the server until one of them closes the connection.
+func (p *proxy) handleConn(client net.Conn) {
 	server, err := p.dial()
 	if err != nil {
 		abort(client)
 		return
 	}
 	p.mu.Lock()
-	if p.l == nil { // cut while it dialled
+	if p.listener == nil { // cut while it dialled
 		p.mu.Unlock()
 		abort(client)
 		server.Close()
@@ -90,10 +90,10 @@ func (p *proxy) pass(client net.Conn) {
 		server.Close()
 	})
 	var wg sync.WaitGroup
-	for _, way := range [][2]net.Conn{{client, server}, {server, client}} {
+	for _, direction := range [][2]net.Conn{{client, server}, {server, client}} {
 		wg.Go(func() {
 			defer end()
-			p.carry(way[0], way[1], done)
+			p.forward(direction[0], direction[1], done)
 		})
 	}
 	wg.Wait()
@@ -102,8 +102,8 @@ func (p *proxy) pass(client net.Conn) {
 	p.mu.Unlock()
 }
 
-// carry copies data in one direction, with the current delay.
-func (p *proxy) carry(from, to net.Conn, done <-chan struct{}) {
+// forward copies data in one direction, with the current delay.
+func (p *proxy) forward(from, to net.Conn, done <-chan struct{}) {
 	type chunk struct {
 		data []byte
 		due  time.Time
@@ -186,9 +186,9 @@ func (p *proxy) reset() {
 
 func (p *proxy) cut() {
 	p.mu.Lock()
-	if p.l != nil {
-		p.l.Close()
-		p.l = nil
+	if p.listener != nil {
+		p.listener.Close()
+		p.listener = nil
 	}
 	p.mu.Unlock()
 	p.reset()
@@ -199,7 +199,7 @@ func (p *proxy) heal() {
 	p.change(func() {
 		p.stalled = false
 		p.delay = 0
-		if p.l != nil || p.closed {
+		if p.listener != nil || p.closed {
 			return
 		}
 		l, err := p.listen()

@@ -20,9 +20,9 @@ const (
 	massLimit = 200 * time.Second
 	// aftermath is how long costs are still counted after all views are right. Gossip
 	// repeats a message for some seconds.
-	aftermath = 5 * time.Second
-	// sweepEvery is the pause after a view that is not right yet.
-	sweepEvery = 50 * time.Millisecond
+	costWindow = 5 * time.Second
+	// retryInterval is the pause after a view that is not right yet.
+	retryInterval = 50 * time.Millisecond
 )
 
 // massRows are the figures of one size. Their samples have the size in the name of the row,
@@ -45,32 +45,32 @@ var massRows = []row{
 // massRun is one cluster on its way through the mass events.
 type massRun struct {
 	*lab
-	net    *halves
-	agents []*agent
-	read   map[*agent]int // bytes of its log that were counted
+	net       *splitNetwork
+	agents    []*agent
+	logOffset map[*agent]int // bytes of its log that were counted
 }
 
 // mass starts job.Agents one after the other, cuts them in halves, heals the cut, and
 // switches one host off.
 func mass(l *lab) error {
-	net, err := newHalves(l, l.job.Agents)
+	net, err := newSplitNetwork(l, l.job.Agents)
 	if err != nil {
 		return err
 	}
-	m := &massRun{lab: l, net: net, read: map[*agent]int{}}
+	m := &massRun{lab: l, net: net, logOffset: map[*agent]int{}}
 	if err := m.startAll(); err != nil {
 		return err
 	}
-	if err := m.event("cut", net.cut, len(m.agents)/2); err != nil {
+	if err := m.measureEvent("cut", net.cut, len(m.agents)/2); err != nil {
 		return err
 	}
-	if err := m.event("heal", l.mend, len(m.agents)); err != nil {
+	if err := m.measureEvent("heal", l.mend, len(m.agents)); err != nil {
 		return err
 	}
 	if l.job.Dials == 0 {
 		return nil
 	}
-	return m.redials()
+	return m.measureRedials()
 }
 
 // startAll starts each agent when the one before it has joined.
@@ -82,23 +82,23 @@ func (m *massRun) startAll() error {
 			return err
 		}
 		m.agents = append(m.agents, a)
-		for !m.sees(i + 1)(a) {
+		for !m.hasMembers(i + 1)(a) {
 			if time.Since(from) > massLimit {
-				return m.timed("grown", reached{})
+				return m.reportTime("grown", reached{})
 			}
 			if err := m.pause(a, pollEvery); err != nil {
 				return err
 			}
 		}
 	}
-	r, err := m.sweep(from, m.agents, m.sees(len(m.agents)))
+	r, err := m.pollUntil(from, m.agents, m.hasMembers(len(m.agents)))
 	if err != nil {
 		return err
 	}
-	if err := m.timed("grown", r); err != nil {
+	if err := m.reportTime("grown", r); err != nil {
 		return err
 	}
-	if err := m.wait(aftermath); err != nil {
+	if err := m.wait(costWindow); err != nil {
 		return err
 	}
 	_, _, err = m.removals() // those of the start are not part of the cut
@@ -107,7 +107,7 @@ func (m *massRun) startAll() error {
 
 // event changes the network, and reports the time and the costs until every agent has
 // want members in rotation.
-func (m *massRun) event(id string, change func() error, want int) error {
+func (m *massRun) measureEvent(id string, change func() error, want int) error {
 	before, err := m.costs()
 	if err != nil {
 		return err
@@ -116,14 +116,14 @@ func (m *massRun) event(id string, change func() error, want int) error {
 	if err := change(); err != nil {
 		return err
 	}
-	r, err := m.sweep(from, m.agents, m.sees(want))
+	r, err := m.pollUntil(from, m.agents, m.hasMembers(want))
 	if err != nil {
 		return err
 	}
-	if err := m.timed(id, r); err != nil {
+	if err := m.reportTime(id, r); err != nil {
 		return err
 	}
-	if err := m.wait(aftermath); err != nil {
+	if err := m.wait(costWindow); err != nil {
 		return err
 	}
 	after, err := m.costs()
@@ -135,27 +135,27 @@ func (m *massRun) event(id string, change func() error, want int) error {
 		return err
 	}
 	// A count of 0 must not come from a log that is incomplete, or has another format.
-	if due := len(m.agents) * (len(m.agents) - want); other < due {
-		return fmt.Errorf("%s: the logs have %d of %d removals of the other half, so they cannot be counted", id, other, due)
+	if expected := len(m.agents) * (len(m.agents) - want); other < expected {
+		return fmt.Errorf("%s: the logs have %d of %d removals of the other half, so they cannot be counted", id, other, expected)
 	}
 	n := float64(len(m.agents))
-	m.figure(id+"-datagrams", float64(after.datagrams-before.datagrams)/n)
-	m.figure(id+"-dials", float64(after.dials-before.dials)/n)
-	m.figure(id+"-cpu", (after.cpu-before.cpu).Seconds()*1000/n)
-	m.figure(id+"-wronged", float64(own))
+	m.reportValue(id+"-datagrams", float64(after.datagrams-before.datagrams)/n)
+	m.reportValue(id+"-dials", float64(after.dials-before.dials)/n)
+	m.reportValue(id+"-cpu", (after.cpu-before.cpu).Seconds()*1000/n)
+	m.reportValue(id+"-wronged", float64(own))
 	m.note("%s: CPU time of all agents %v, of the observer %v", id,
 		(after.cpu - before.cpu).Round(time.Millisecond), (after.observer - before.observer).Round(time.Millisecond))
 	return nil
 }
 
 // redials switches a host off, and counts the dials to it from when all call it failed.
-func (m *massRun) redials() error {
+func (m *massRun) measureRedials() error {
 	rest := m.agents[:len(m.agents)-1]
 	victim := m.agents[len(m.agents)-1]
 	if err := m.net.unplugLast(); err != nil {
 		return err
 	}
-	r, err := m.sweep(kill(victim), rest, func(a *agent) bool {
+	r, err := m.pollUntil(kill(victim), rest, func(a *agent) bool {
 		v, err := a.viewer.view(m.ctx, victim.Name, true)
 		return err == nil && v.state(victim.Name, victim.Host) == failed
 	})
@@ -176,12 +176,12 @@ func (m *massRun) redials() error {
 	if err != nil {
 		return err
 	}
-	m.figure("redials", float64(after-before)/m.job.Dials.Seconds())
+	m.reportValue("redials", float64(after-before)/m.job.Dials.Seconds())
 	return nil
 }
 
 // sees returns whether an agent has n members in rotation.
-func (m *massRun) sees(n int) func(*agent) bool {
+func (m *massRun) hasMembers(n int) func(*agent) bool {
 	return func(a *agent) bool {
 		got, err := a.viewer.count(m.ctx)
 		return err == nil && got == n
@@ -191,17 +191,17 @@ func (m *massRun) sees(n int) func(*agent) bool {
 // sweep waits until holds is true of all agents. Unlike until it asks one agent at a time,
 // and stays with it until it is right, so that reading hundreds does not become the load.
 // The time is that at the end of a pass, if the next pass finds all of them still right.
-func (m *massRun) sweep(from time.Time, agents []*agent, holds func(*agent) bool) (reached, error) {
+func (m *massRun) pollUntil(from time.Time, agents []*agent, cond func(*agent) bool) (reached, error) {
 	var last time.Duration
 	for {
 		waited := false
 		for _, a := range agents {
-			for !holds(a) {
+			for !cond(a) {
 				waited = true
 				if time.Since(from) > massLimit {
 					return reached{}, nil
 				}
-				if err := m.pause(a, sweepEvery); err != nil {
+				if err := m.pause(a, retryInterval); err != nil {
 					return reached{}, err
 				}
 			}
@@ -223,7 +223,7 @@ func (m *massRun) pause(a *agent, d time.Duration) error {
 
 // timed reports the time of an event. One that did not finish ends the run: the next would
 // start from another state.
-func (m *massRun) timed(id string, r reached) error {
+func (m *massRun) reportTime(id string, r reached) error {
 	m.reached(massRow(id, m.job.Agents), r, massLimit)
 	if !r.ok {
 		return fmt.Errorf("%s: not finished after %v; members in rotation, by view: %v", id, massLimit, m.sizes(m.agents))
@@ -232,7 +232,7 @@ func (m *massRun) timed(id string, r reached) error {
 	return nil
 }
 
-func (m *massRun) figure(id string, v float64) {
+func (m *massRun) reportValue(id string, v float64) {
 	m.report(sample{Row: massRow(id, m.job.Agents), Value: v})
 }
 
@@ -270,17 +270,17 @@ func (m *massRun) removals() (own, other int, err error) {
 			return 0, 0, fmt.Errorf("read log: %w", err)
 		}
 		log := string(b[:strings.LastIndexByte(string(b), '\n')+1])
-		if strings.Contains(log[m.read[a]:], "log lines dropped") {
+		if strings.Contains(log[m.logOffset[a]:], "log lines dropped") {
 			m.note("%s has dropped lines of its log: removals may be missing", a.Name)
 		}
-		for _, name := range removed(m.product, log, m.read[a]) {
+		for _, name := range removed(m.product, log, m.logOffset[a]) {
 			if m.net.half[name] == m.net.half[a.Name] {
 				own++
 			} else {
 				other++
 			}
 		}
-		m.read[a] = len(log)
+		m.logOffset[a] = len(log)
 	}
 	return own, other, nil
 }

@@ -34,7 +34,7 @@ const (
 	// ttl is that of `consul lock`, which has no flag for it.
 	ttl = 15 * time.Second
 	// patience is more than the longest time to live here, the 60 s of `etcdctl elect`.
-	patience = 90 * time.Second
+	stepTimeout = 90 * time.Second
 )
 
 var faults = []string{"stop", "kill -9", "power loss"}
@@ -78,23 +78,23 @@ func row(ctx context.Context, p product, rounds int) (string, error) {
 		note := ""
 		for round := range rounds {
 			// The rounds spread the fault over the third of the time to live between two renewals.
-			lead := ttl/3 + ttl/3*time.Duration(2*round+1)/time.Duration(2*rounds)
-			gap, overlap, err := measure(ctx, p, fault, lead)
+			leadTime := ttl/3 + ttl/3*time.Duration(2*round+1)/time.Duration(2*rounds)
+			gap, overlap, err := measure(ctx, p, fault, leadTime)
 			if err != nil {
 				return "", fmt.Errorf("%s, %s: %w", p.name, fault, err)
 			}
-			log.Printf("%s, %s: %s", p.name, fault, show(gap))
+			log.Printf("%s, %s: %s", p.name, fault, formatDuration(gap))
 			if gaps = append(gaps, gap); overlap {
 				note = ", the old command still runs"
 			}
 		}
 		slices.Sort(gaps)
-		out += fmt.Sprintf(" %s (%s..%s)%s |", show(gaps[rounds/2]), show(gaps[0]), show(gaps[rounds-1]), note)
+		out += fmt.Sprintf(" %s (%s..%s)%s |", formatDuration(gaps[rounds/2]), formatDuration(gaps[0]), formatDuration(gaps[rounds-1]), note)
 	}
 	return out, nil
 }
 
-func show(d time.Duration) string {
+func formatDuration(d time.Duration) string {
 	if d < time.Second {
 		return fmt.Sprintf("%.1f ms", d.Seconds()*1000)
 	}
@@ -103,7 +103,7 @@ func show(d time.Duration) string {
 
 // measure causes the fault when the first candidate has led for lead. It returns the time until the
 // second one leads, and whether a process of the first one's command still runs then.
-func measure(ctx context.Context, p product, fault string, lead time.Duration) (gap time.Duration, overlap bool, err error) {
+func measure(ctx context.Context, p product, fault string, leadTime time.Duration) (gap time.Duration, overlap bool, err error) {
 	t, err := newTrial(ctx)
 	if err != nil {
 		return 0, false, err
@@ -111,16 +111,16 @@ func measure(ctx context.Context, p product, fault string, lead time.Duration) (
 	defer func() { err = t.close(err) }()
 	hosts := p.start(t)
 	first := t.start(hosts[0].candidate...)
-	t.leads(first)
+	t.awaitLeader(first)
 	second := t.start(hosts[1].candidate...)
 	select {
-	case <-second.leads:
+	case <-second.elected:
 		return 0, false, errors.New("two lead before the fault")
 	case <-t.ctx.Done():
 		return 0, false, context.Cause(t.ctx)
-	case <-time.After(lead):
+	case <-time.After(leadTime):
 	}
-	family := t.family(first)
+	processTree := t.processTree(first)
 	began := time.Now()
 	switch fault {
 	case "stop":
@@ -128,13 +128,13 @@ func measure(ctx context.Context, p product, fault string, lead time.Duration) (
 	case "kill -9":
 		err = first.Kill()
 	default:
-		for _, process := range append(family, hosts[0].agents...) {
+		for _, process := range append(processTree, hosts[0].agents...) {
 			err = errors.Join(err, process.Signal(syscall.SIGSTOP))
 		}
 	}
-	gap = t.leads(second).Sub(began)
-	overlap = slices.ContainsFunc(family, func(p *os.Process) bool {
-		name, state, _ := stat(p.Pid)
+	gap = t.awaitLeader(second).Sub(began)
+	overlap = slices.ContainsFunc(processTree, func(p *os.Process) bool {
+		name, state, _ := procStat(p.Pid)
 		return name == "sleep" && state == "S"
 	})
 	return gap, overlap, errors.Join(err, context.Cause(t.ctx))

@@ -21,22 +21,22 @@ type host struct {
 }
 
 // work is what a leader runs.
-var work = []string{"sh", "-c", "echo " + leaderLine + "; exec sleep 600"}
+var leaderCommand = []string{"sh", "-c", "echo " + leaderLine + "; exec sleep 600"}
 
 var products = []product{
 	{"`peer elect`", peer},
 	{"`consul lock`", consul},
-	{"`etcdctl lock`", etcd(slices.Concat([]string{"lock", fmt.Sprint("--ttl=", ttl.Seconds()), "job", "--"}, work))},
+	{"`etcdctl lock`", etcd(slices.Concat([]string{"lock", fmt.Sprint("--ttl=", ttl.Seconds()), "job", "--"}, leaderCommand))},
 	{"`etcdctl elect` (60 s)", etcd([]string{"elect", "job", leaderLine})}, // it runs no command, and has no --ttl
 }
 
 // peer uses Redis directly, which writes nothing to disk.
 func peer(t *trial) [2]host {
-	port := t.port()
+	port := t.freePort()
 	t.start("redis-server", "--bind", "127.0.0.1", "--port", port, "--save", "", "--dir", t.dir)
 	url := "redis://127.0.0.1:" + port
-	t.until("peer", "lock", "--redis", url, "ready", "--", "true")
-	h := host{candidate: slices.Concat([]string{"peer", "elect", "--redis", url, "--ttl", ttl.String(), "job", "--"}, work)}
+	t.retry("peer", "lock", "--redis", url, "ready", "--", "true")
+	h := host{candidate: slices.Concat([]string{"peer", "elect", "--redis", url, "--ttl", ttl.String(), "job", "--"}, leaderCommand)}
 	return [2]host{h, h}
 }
 
@@ -48,17 +48,17 @@ func consul(t *trial) (hosts [2]host) {
 		return t.start(append([]string{
 			"consul", "agent", "-node", name, "-bind", "127.0.0.1", "-data-dir", filepath.Join(t.dir, name),
 			"-hcl", "disable_update_check = true",
-			"-hcl", fmt.Sprintf("ports { serf_lan = %s, http = %s, server = %s, serf_wan = -1, dns = -1 }", gossip, http, t.port()),
+			"-hcl", fmt.Sprintf("ports { serf_lan = %s, http = %s, server = %s, serf_wan = -1, dns = -1 }", gossip, http, t.freePort()),
 		}, more...)...).Process
 	}
-	seed := t.port()
-	agent("server", seed, t.port(), "-server", "-bootstrap")
+	seed := t.freePort()
+	agent("server", seed, t.freePort(), "-server", "-bootstrap")
 	for i := range hosts {
-		http := t.port()
-		hosts[i].agents = []*os.Process{agent(fmt.Sprint("host", i), t.port(), http, "-retry-join", "127.0.0.1:"+seed, "-retry-interval", "1s")}
+		http := t.freePort()
+		hosts[i].agents = []*os.Process{agent(fmt.Sprint("host", i), t.freePort(), http, "-retry-join", "127.0.0.1:"+seed, "-retry-interval", "1s")}
 		lock := []string{"consul", "lock", "-http-addr", "127.0.0.1:" + http, "-shell=false"}
-		t.until(slices.Concat(lock, []string{"ready", "true"})...)
-		hosts[i].candidate = slices.Concat(lock, []string{"job"}, work)
+		t.retry(slices.Concat(lock, []string{"ready", "true"})...)
+		hosts[i].candidate = slices.Concat(lock, []string{"job"}, leaderCommand)
 	}
 	return hosts
 }
@@ -66,10 +66,10 @@ func consul(t *trial) (hosts [2]host) {
 // etcd has one server with the default timing.
 func etcd(args []string) func(*trial) [2]host {
 	return func(t *trial) [2]host {
-		clients, peers := "http://127.0.0.1:"+t.port(), "http://127.0.0.1:"+t.port()
+		clients, peers := "http://127.0.0.1:"+t.freePort(), "http://127.0.0.1:"+t.freePort()
 		t.start("etcd", "--data-dir", filepath.Join(t.dir, "etcd"), "--listen-client-urls", clients, "--advertise-client-urls", clients,
 			"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default="+peers)
-		t.until("etcdctl", "--endpoints", clients, "endpoint", "health")
+		t.retry("etcdctl", "--endpoints", clients, "endpoint", "health")
 		h := host{candidate: append([]string{"etcdctl", "--endpoints", clients}, args...)}
 		return [2]host{h, h}
 	}

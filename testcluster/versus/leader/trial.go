@@ -30,13 +30,13 @@ type trial struct {
 	dir     string
 	log     *os.File
 	started []process
-	found   []*os.Process // by family; they may have lost their parents since
+	toKill  []*os.Process // by family; they may have lost their parents since
 	wg      sync.WaitGroup
 }
 
 type process struct {
 	*os.Process
-	leads chan time.Time
+	elected chan time.Time
 }
 
 func newTrial(ctx context.Context) (t *trial, err error) {
@@ -52,9 +52,9 @@ func newTrial(ctx context.Context) (t *trial, err error) {
 // close kills all processes. After an error it keeps the files, and adds the name of the log.
 func (t *trial) close(err error) error {
 	for _, p := range t.started {
-		t.family(p)
+		t.processTree(p)
 	}
-	for _, p := range t.found {
+	for _, p := range t.toKill {
 		_ = p.Kill()
 	}
 	t.wg.Wait()
@@ -66,10 +66,10 @@ func (t *trial) close(err error) error {
 }
 
 // ports has those that port has returned: a server may not have bound its own yet.
-var ports sync.Map
+var usedPorts sync.Map
 
 // port returns a port of loopback that is free now.
-func (t *trial) port() string {
+func (t *trial) freePort() string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.fail(err)
@@ -77,8 +77,8 @@ func (t *trial) port() string {
 	}
 	defer l.Close()
 	port := l.Addr().(*net.TCPAddr).Port
-	if _, used := ports.LoadOrStore(port, true); used {
-		return t.port()
+	if _, used := usedPorts.LoadOrStore(port, true); used {
+		return t.freePort()
 	}
 	return strconv.Itoa(port)
 }
@@ -100,8 +100,8 @@ func (t *trial) start(argv ...string) process {
 	t.started = append(t.started, p)
 	t.wg.Go(func() {
 		for lines := bufio.NewScanner(out); lines.Scan(); fmt.Fprintln(t.log, lines.Text()) {
-			if lines.Text() == leaderLine && len(p.leads) == 0 {
-				p.leads <- time.Now()
+			if lines.Text() == leaderLine && len(p.elected) == 0 {
+				p.elected <- time.Now()
 			}
 		}
 		_ = cmd.Wait()
@@ -110,8 +110,8 @@ func (t *trial) start(argv ...string) process {
 }
 
 // until runs a program until it succeeds.
-func (t *trial) until(argv ...string) {
-	for end := time.Now().Add(patience); t.ctx.Err() == nil; time.Sleep(time.Second) {
+func (t *trial) retry(argv ...string) {
+	for end := time.Now().Add(stepTimeout); t.ctx.Err() == nil; time.Sleep(time.Second) {
 		out, err := exec.CommandContext(t.ctx, argv[0], argv[1:]...).CombinedOutput()
 		if err == nil {
 			return
@@ -123,42 +123,42 @@ func (t *trial) until(argv ...string) {
 }
 
 // leads waits until p leads, and returns when that began.
-func (t *trial) leads(p process) (at time.Time) {
+func (t *trial) awaitLeader(p process) (at time.Time) {
 	select {
-	case at = <-p.leads:
+	case at = <-p.elected:
 	case <-t.ctx.Done():
-	case <-time.After(patience):
-		t.fail(fmt.Errorf("no leader within %v", patience))
+	case <-time.After(stepTimeout):
+		t.fail(fmt.Errorf("no leader within %v", stepTimeout))
 	}
 	return at
 }
 
 // family returns p and its descendants.
-func (t *trial) family(p process) []*os.Process {
+func (t *trial) processTree(p process) []*os.Process {
 	entries, _ := os.ReadDir("/proc")
 	children := map[int][]int{}
 	for _, e := range entries {
 		if pid, err := strconv.Atoi(e.Name()); err == nil {
-			_, _, parent := stat(pid)
+			_, _, parent := procStat(pid)
 			children[parent] = append(children[parent], pid)
 		}
 	}
 	if p.Signal(syscall.Signal(0)) != nil {
 		return nil // it has ended, and its number may be another's
 	}
-	family := []*os.Process{p.Process}
-	for i := 0; i < len(family); i++ {
-		for _, pid := range children[family[i].Pid] {
+	processTree := []*os.Process{p.Process}
+	for i := 0; i < len(processTree); i++ {
+		for _, pid := range children[processTree[i].Pid] {
 			child, _ := os.FindProcess(pid) // never fails on Linux
-			family = append(family, child)
+			processTree = append(processTree, child)
 		}
 	}
-	t.found = append(t.found, family...)
-	return slices.Clip(family)
+	t.toKill = append(t.toKill, processTree...)
+	return slices.Clip(processTree)
 }
 
 // stat returns zero values for a process that is gone.
-func stat(pid int) (name, state string, parent int) {
+func procStat(pid int) (name, state string, parent int) {
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	_, rest, _ := strings.Cut(string(b), "(")
 	name, rest, _ = strings.Cut(rest, ") ")

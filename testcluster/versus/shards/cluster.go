@@ -18,7 +18,7 @@ import (
 )
 
 // worker logs its start and its end with builtins only, and waits on a pipe without a writer.
-const worker = `log() { echo "$1 $PEER_SHARD $HOST ${EPOCHREALTIME//[.,]}" >>events; }
+const workerScript = `log() { echo "$1 $PEER_SHARD $HOST ${EPOCHREALTIME//[.,]}" >>events; }
 trap 'log stop; exit' TERM; log start; read <>pipe`
 
 // A cluster is agents with one candidate each.
@@ -67,11 +67,11 @@ func (c *cluster) start() error {
 			return err
 		}
 		args := []string{"agent", "--name", fmt.Sprint("h", host), "--bind", bind, "--gossip-insecure", "--http", "none", "--socket", c.socket(host)}
-		if err := c.spawn(c.peer(host, append(args, seeds...)...)); err != nil {
+		if err := c.spawn(c.peerCommand(host, append(args, seeds...)...)); err != nil {
 			return err
 		}
 		seeds = append(seeds, "--join", bind)
-		candidate := c.peer(host, "elect", "--shards", fmt.Sprint(c.shards), "work", "--", "bash", "-c", worker)
+		candidate := c.peerCommand(host, "elect", "--shards", fmt.Sprint(c.shards), "work", "--", "bash", "-c", workerScript)
 		if err := c.spawn(candidate); err != nil {
 			return err
 		}
@@ -91,7 +91,7 @@ func freeAddr() (string, error) {
 
 func (c *cluster) socket(host int) string { return filepath.Join(c.dir, fmt.Sprint(host, ".sock")) }
 
-func (c *cluster) peer(host int, args ...string) *exec.Cmd {
+func (c *cluster) peerCommand(host int, args ...string) *exec.Cmd {
 	cmd := exec.Command(c.binary, args...)
 	cmd.Dir = c.dir
 	cmd.Env = []string{
@@ -124,8 +124,8 @@ func (c *cluster) stop() {
 }
 
 // change runs a command of peer on a host, and waits until so many hosts share the shards.
-func (c *cluster) change(host int, command string, hosts int) error {
-	if out, err := c.peer(host, command).CombinedOutput(); err != nil {
+func (c *cluster) runAndAwaitSpread(host int, command string, hosts int) error {
+	if out, err := c.peerCommand(host, command).CombinedOutput(); err != nil {
 		return fmt.Errorf("peer %s: %w: %s", command, err, out)
 	}
 	return c.awaitSpread(hosts)

@@ -22,9 +22,9 @@ import (
 
 const (
 	// settle lets guards that are started late appear before they are counted.
-	settle = 5 * time.Second
+	settleTime = 5 * time.Second
 	// idleFor is three renewals of each lock.
-	idleFor = 15 * time.Second
+	idlePeriod = 15 * time.Second
 )
 
 func main() {
@@ -48,7 +48,7 @@ func main() {
 func measure(ctx context.Context, binary string, drains int) (string, error) {
 	var size usage
 	err := withCluster(ctx, binary, 256, 3, func(c *cluster) (err error) {
-		time.Sleep(settle)
+		time.Sleep(settleTime)
 		size, err = usageOf(c.candidates[0].Process.Pid)
 		return err
 	})
@@ -57,7 +57,7 @@ func measure(ctx context.Context, binary string, drains int) (string, error) {
 	}
 	var idle float64
 	err = withCluster(ctx, binary, 256, 1, func(c *cluster) (err error) {
-		time.Sleep(settle)
+		time.Sleep(settleTime)
 		idle, err = idleShare(c.candidates[0].Process.Pid)
 		return err
 	})
@@ -83,7 +83,7 @@ func idleShare(pid int) (float64, error) {
 		return 0, err
 	}
 	start := time.Now()
-	time.Sleep(idleFor)
+	time.Sleep(idlePeriod)
 	elapsed := time.Since(start)
 	after, err := usageOf(pid)
 	return float64(after.cpu-before.cpu) / float64(elapsed), err
@@ -95,13 +95,13 @@ func drainGaps(c *cluster, drains int) ([]time.Duration, error) {
 	var gaps []time.Duration
 	for round := range drains {
 		host := round % c.hosts
-		time.Sleep(settle)
+		time.Sleep(settleTime)
 		since := time.Now()
-		if err := c.change(host, "drain", c.hosts-1); err != nil {
+		if err := c.runAndAwaitSpread(host, "drain", c.hosts-1); err != nil {
 			return nil, err
 		}
 		gaps = append(gaps, longestGap(c.events(), since))
-		if err := c.change(host, "undrain", c.hosts); err != nil {
+		if err := c.runAndAwaitSpread(host, "undrain", c.hosts); err != nil {
 			return nil, err
 		}
 	}

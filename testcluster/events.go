@@ -84,11 +84,11 @@ func (r *recorder) String() string {
 // Events returns the events since a time for which keep returns true, in the order in
 // which they arrived.
 func (w *World) Events(since time.Time, keep func(Seen) bool) []Seen {
-	w.record.mu.Lock()
-	defer w.record.mu.Unlock()
+	w.recorder.mu.Lock()
+	defer w.recorder.mu.Unlock()
 	var out []Seen
-	first, _ := slices.BinarySearchFunc(w.record.seen, since, func(s Seen, t time.Time) int { return s.At.Compare(t) })
-	for _, s := range w.record.seen[first:] {
+	first, _ := slices.BinarySearchFunc(w.recorder.seen, since, func(s Seen, t time.Time) int { return s.At.Compare(t) })
+	for _, s := range w.recorder.seen[first:] {
 		if keep(s) {
 			out = append(out, s)
 		}
@@ -98,15 +98,15 @@ func (w *World) Events(since time.Time, keep func(Seen) bool) []Seen {
 
 // ForgetEvents drops the events so far.
 func (w *World) ForgetEvents() {
-	w.record.mu.Lock()
-	defer w.record.mu.Unlock()
-	w.record.seen = nil
+	w.recorder.mu.Lock()
+	defer w.recorder.mu.Unlock()
+	w.recorder.seen = nil
 }
 
 // Told waits until the feed of each node in by has had an event of type kind about name,
 // and returns how long after since the last of them came. The test fails if that exceeds
 // the [World.Limit] of within.
-func (w *World) Told(since time.Time, by []*Node, kind, name string, within time.Duration) time.Duration {
+func (w *World) Told(since time.Time, observers []*Node, kind, name string, within time.Duration) time.Duration {
 	w.Helper()
 	var last time.Time
 	w.Eventually(within-time.Since(since), fmt.Sprintf("all are told that %s %s", name, kind), func() error {
@@ -116,7 +116,7 @@ func (w *World) Told(since time.Time, by []*Node, kind, name string, within time
 				first[s.By] = s.At
 			}
 		}
-		for _, n := range by {
+		for _, n := range observers {
 			at, ok := first[n.Name]
 			if !ok {
 				return fmt.Errorf("%s has not seen it", n.Name)
@@ -139,24 +139,24 @@ func (w *World) Told(since time.Time, by []*Node, kind, name string, within time
 // a short suspicion, which a busy machine can cause. It fails if events are missing.
 func (w *World) Unharmed(since time.Time, except ...*Node) {
 	w.Helper()
-	harmed := w.Events(since, func(s Seen) bool {
+	falseAlarms := w.Events(since, func(s Seen) bool {
 		if s.Event.Type != "suspect" && s.Event.Type != "failed" && s.Event.Type != api.EventReset {
 			return false
 		}
 		return !slices.ContainsFunc(except, func(n *Node) bool { return s.About(n.Name) || s.By == n.Name })
 	})
-	harmed = slices.DeleteFunc(harmed, func(s Seen) bool {
+	falseAlarms = slices.DeleteFunc(falseAlarms, func(s Seen) bool {
 		if s.Event.Type != "suspect" || s.Event.Member == nil {
 			return false
 		}
-		back := w.Events(s.At, func(r Seen) bool {
+		recoveries := w.Events(s.At, func(r Seen) bool {
 			return r.By == s.By && r.Event.Type == "alive" && r.About(s.Event.Member.Name) && r.At.Before(s.At.Add(w.Limit(0)))
 		})
-		return len(back) > 0
+		return len(recoveries) > 0
 	})
-	for i, s := range harmed {
+	for i, s := range falseAlarms {
 		if i == 20 {
-			w.Errorf("… and %d more", len(harmed)-i)
+			w.Errorf("… and %d more", len(falseAlarms)-i)
 			break
 		}
 		w.Errorf("nothing had happened to it: %v", s)

@@ -11,7 +11,7 @@ import (
 
 // enter moves the calling goroutine to the named network namespace for good. Its thread
 // ends with it.
-func enter(namespace string) error {
+func enterNamespace(namespace string) error {
 	f, err := os.Open("/run/netns/" + namespace)
 	if err != nil {
 		return err
@@ -25,4 +25,4 @@ func enter(namespace string) error {
 }
 
 // endWithParent makes the kernel kill cmd when the thread that starts it ends.
-func endWithParent(cmd *exec.Cmd) { cmd.SysProcAttr = &unix.SysProcAttr{Pdeathsig: unix.SIGKILL} }
+func killWithParent(cmd *exec.Cmd) { cmd.SysProcAttr = &unix.SysProcAttr{Pdeathsig: unix.SIGKILL} }

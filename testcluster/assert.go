@@ -23,8 +23,8 @@ func Detection(n int) time.Duration {
 	return time.Duration((2*float64(n-1) + 24*math.Max(1, math.Log10(float64(n)))) * float64(time.Second))
 }
 
-// busy is how long a busy machine may delay a peer, or the test.
-const busy = 4 * time.Second
+// loadAllowance is how long a busy machine may delay a peer, or the test.
+const loadAllowance = 4 * time.Second
 
 // Limit returns how long something may take that takes d on an idle machine: d in virtual
 // time, and a few seconds more in real time.
@@ -32,12 +32,12 @@ func (w *World) Limit(d time.Duration) time.Duration {
 	if w.Name == "virtual" {
 		return d
 	}
-	return d + busy
+	return d + loadAllowance
 }
 
 // Eventually waits until cond returns nil, and fails the test at once when that
 // takes longer than the [World.Limit] of within. It returns how long it took.
-func (w *World) Eventually(within time.Duration, what string, cond func() error) time.Duration {
+func (w *World) Eventually(within time.Duration, description string, cond func() error) time.Duration {
 	w.Helper()
 	within = w.Limit(within)
 	start := time.Now()
@@ -48,7 +48,7 @@ func (w *World) Eventually(within time.Duration, what string, cond func() error)
 			return took
 		}
 		if took > within {
-			w.Fatalf("%s: not within %v: %v", what, within, err)
+			w.Fatalf("%s: not within %v: %v", description, within, err)
 		}
 		time.Sleep(min(max(within/500, 2*time.Millisecond), 50*time.Millisecond))
 	}
@@ -56,23 +56,23 @@ func (w *World) Eventually(within time.Duration, what string, cond func() error)
 
 // Never calls cond repeatedly for the duration during, and fails the test at once if it
 // returns an error.
-func (w *World) Never(during time.Duration, what string, cond func() error) {
+func (w *World) Never(during time.Duration, description string, cond func() error) {
 	w.Helper()
 	for end := time.Now().Add(during); time.Now().Before(end); time.Sleep(min(max(during/200, 2*time.Millisecond), 100*time.Millisecond)) {
 		if err := cond(); err != nil {
-			w.Fatalf("%s: %v", what, err)
+			w.Fatalf("%s: %v", description, err)
 		}
 	}
 }
 
 // Members returns the members that by sees, by name. If there are two instances of a
 // name, it has the eligible one.
-func (w *World) Members(by *Node) (map[string]api.Member, error) {
+func (w *World) Members(observer *Node) (map[string]api.Member, error) {
 	ctx, cancel := context.WithTimeout(w.Context(), 5*time.Second)
 	defer cancel()
-	doc, err := by.client.Members(ctx, api.MembersQuery{})
+	doc, err := observer.client.Members(ctx, api.MembersQuery{})
 	if err != nil {
-		return nil, fmt.Errorf("members of %s: %w", by.Name, err)
+		return nil, fmt.Errorf("members of %s: %w", observer.Name, err)
 	}
 	out := map[string]api.Member{}
 	for _, m := range doc.Members {
@@ -84,23 +84,23 @@ func (w *World) Members(by *Node) (map[string]api.Member, error) {
 }
 
 // Status returns the status of by. The test fails if by does not answer.
-func (w *World) Status(by *Node) api.Status {
+func (w *World) Status(observer *Node) api.Status {
 	w.Helper()
 	ctx, cancel := context.WithTimeout(w.Context(), 5*time.Second)
 	defer cancel()
-	s, err := by.client.Status(ctx)
+	s, err := observer.client.Status(ctx)
 	if err != nil {
-		w.Fatalf("status of %s: %v", by.Name, err)
+		w.Fatalf("status of %s: %v", observer.Name, err)
 	}
 	return s
 }
 
 // AllSee waits until each of by sees name in state, and returns how long that
 // took.
-func (w *World) AllSee(by []*Node, name, state string, within time.Duration) time.Duration {
+func (w *World) AllSee(observers []*Node, name, state string, within time.Duration) time.Duration {
 	w.Helper()
 	return w.Eventually(within, fmt.Sprintf("all see %s %s", name, state), func() error {
-		for _, n := range by {
+		for _, n := range observers {
 			all, err := w.Members(n)
 			if err != nil {
 				return err
@@ -144,7 +144,7 @@ func (w *World) Whole(nodes []*Node, within time.Duration) time.Duration {
 	})
 	for _, n := range nodes {
 		if len(nodes) > 1 {
-			w.joined(n)
+			w.waitJoined(n)
 		}
 		all, err := w.Members(n)
 		if err != nil {
@@ -159,9 +159,9 @@ func (w *World) Whole(nodes []*Node, within time.Duration) time.Duration {
 	return took
 }
 
-// joined waits until n has joined. An agent shows a member before it has its tags and
+// waitJoined waits until n has joined. An agent shows a member before it has its tags and
 // services, and waits for those for up to a second.
-func (w *World) joined(n *Node) {
+func (w *World) waitJoined(n *Node) {
 	w.Helper()
 	w.Eventually(5*time.Second, n.Name+" has joined", func() error {
 		s, err := n.client.Status(w.Context())
@@ -178,30 +178,30 @@ func (w *World) joined(n *Node) {
 }
 
 // Turn picks the next peer at by and returns its name, or "" if no peer is live.
-func (w *World) Turn(by *Node) string {
+func (w *World) Turn(node *Node) string {
 	w.Helper()
-	next, err := by.client.Next(w.Context(), api.NextQuery{})
+	next, err := node.client.Next(w.Context(), api.NextQuery{})
 	var p *api.Problem
 	switch {
 	case errors.As(err, &p) && p.Kind() == api.KindNoPeers:
 		return ""
 	case err != nil:
-		w.Fatalf("turn at %s: %v", by.Name, err)
+		w.Fatalf("turn at %s: %v", node.Name, err)
 	}
 	return next.Peers[0].Name
 }
 
 // Rotation picks peers at by, and fails the test unless it gets exactly those in want,
 // each equally often.
-func (w *World) Rotation(by *Node, want []*Node) {
+func (w *World) Rotation(node *Node, want []*Node) {
 	w.Helper()
 	got := map[string]int{}
 	for range 3 * len(want) {
-		got[w.Turn(by)]++
+		got[w.Turn(node)]++
 	}
 	for _, n := range want {
 		if got[n.Name] != 3 {
-			w.Errorf("3 rounds of turns at %s: %v, want 3 of each of %s", by.Name, got, strings.Join(Names(want), " "))
+			w.Errorf("3 rounds of turns at %s: %v, want 3 of each of %s", node.Name, got, strings.Join(Names(want), " "))
 			return
 		}
 	}

@@ -15,19 +15,19 @@ import (
 // halves is a network for hundreds of agents. Each half is one host with an address for
 // each of its agents, so that a packet costs the kernel little. The last agent, of the
 // second half, has a third host, which can be unplugged.
-type halves struct {
+type splitNetwork struct {
 	specs []spec
 	half  map[string]int // 0 or 1, by the agent's name
 	hosts []*host
 }
 
 // newHalves makes the network for n agents, an even number. They alternate between the halves.
-func newHalves(l *lab, n int) (*halves, error) {
+func newSplitNetwork(l *lab, n int) (*splitNetwork, error) {
 	hosts, err := l.hostSpecs(3)
 	if err != nil {
 		return nil, err
 	}
-	h := &halves{half: map[string]int{}}
+	h := &splitNetwork{half: map[string]int{}}
 	for _, s := range hosts {
 		h.hosts = append(h.hosts, l.hosts[s.Host])
 	}
@@ -56,13 +56,13 @@ func newHalves(l *lab, n int) (*halves, error) {
 }
 
 // cut drops everything between the halves, until lab.mend.
-func (h *halves) cut() error {
+func (h *splitNetwork) cut() error {
 	return nft("add rule ip versus forward iifname host1 drop\nadd rule ip versus forward oifname host1 drop")
 }
 
 // unplugLast drops everything from and to the last agent, and counts the dials to it. A
 // repeated SYN has the port and sequence number of the first, and is not counted.
-func (h *halves) unplugLast() error {
+func (h *splitNetwork) unplugLast() error {
 	return nft(`add counter ip versus dials
 add set ip versus syns { typeof tcp sport . tcp sequence; flags dynamic; size 1000000; }
 add rule ip versus forward oifname host3 tcp flags syn tcp sport . tcp sequence != @syns add @syns { tcp sport . tcp sequence } counter name dials
@@ -71,7 +71,7 @@ add rule ip versus forward iifname host3 drop`)
 }
 
 // dialsToLast returns the number of dials since unplugLast.
-func (h *halves) dialsToLast() (int, error) {
+func (h *splitNetwork) dialsToLast() (int, error) {
 	out, err := exec.Command("nft", "--json", "list", "counter", "ip", "versus", "dials").Output()
 	if err != nil {
 		return 0, fmt.Errorf("read dials: %w", err)
@@ -91,7 +91,7 @@ func (h *halves) dialsToLast() (int, error) {
 }
 
 // sent returns the datagrams and TCP dials of all hosts so far, as the kernel counts them.
-func (h *halves) sent() (datagrams, dials int, err error) {
+func (h *splitNetwork) sent() (datagrams, dials int, err error) {
 	for _, host := range h.hosts {
 		snmp, err := os.ReadFile("/proc/" + strconv.Itoa(host.holder.Process.Pid) + "/net/snmp")
 		if err != nil {
