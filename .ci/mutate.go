@@ -1,18 +1,18 @@
-// Mutate changes a package in small ways, one at a time, and prints the changes that
-// its tests let pass:
+// Mutate is a mutation tester. It makes small changes to a package, one at a time, and prints
+// the mutants that survive, meaning that the package's tests still pass:
 //
 //	go run .ci/mutate.go [-n 40] [-seed 1] [-at REGEXP] PACKAGE [TESTFLAG... [then TESTFLAG...]...]
 //
-// Such a change is not tested, or the code is not needed, or there is no difference. The
-// files themselves stay as they are. The tests are compiled once, with all changes to Go, of
-// which MUTANT chooses one. An embedded Lua script is overwritten in that binary (not
-// on macOS, which checks its signature).
+// A survivor shows a missing test, unneeded code, or an equivalent mutant. The source files are
+// not modified. The tests are compiled once with all Go mutants, and the environment variable
+// MUTANT activates one of them. An embedded Lua script is mutated by patching the test binary
+// (not on macOS, which checks the binary's signature).
 //
 // The flags after "then" are for another run, which only the survivors get: name the fast
 // tests first, as in `-test.run=Fast then -test.run=Slow`.
 //
-// A changed guard may kill other processes or fork without end: run it in a namespace of its
-// own, with `unshare --pid --fork --mount-proc`.
+// A mutant of package guard may kill other processes or fork without end: run it in a PID
+// namespace of its own, with `unshare --pid --fork --mount-proc`.
 package main
 
 import (
@@ -39,7 +39,7 @@ import (
 	"time"
 )
 
-// helpers is compiled into the package.
+// helperSource is added to the package under test. The mutated code calls its functions.
 const helperSource = `package %s
 import ("cmp"; "os"; "strconv")
 type number interface { ~int|~int8|~int16|~int32|~int64|~uint|~uint8|~uint16|~uint32|~uint64|~float32|~float64 }
@@ -55,23 +55,25 @@ func mutablemin[T cmp.Ordered](id int, a, b T) T { if mutated(id) { return max(a
 func mutablemax[T cmp.Ordered](id int, a, b T) T { if mutated(id) { return min(a, b) }; return max(a, b) }
 `
 
+// operators maps each mutable operator to its function in helperSource and to its replacement.
 var operators = map[token.Token]struct{ helper, replacement string }{
 	token.LSS: {"Less", "<="}, token.LEQ: {"LessEqual", "<"}, token.ADD: {"Plus", "-"},
 	token.GTR: {"More", ">="}, token.GEQ: {"MoreEqual", ">"}, token.SUB: {"Minus", "+"},
 }
 
-// A mutant is one change, between two lines of a file.
+// A mutant is one change to the code from firstLine to lastLine of a file.
 type mutant struct {
 	id, firstLine, lastLine int
 	column                  int
-	file, change            string
+	file, change            string // change describes the mutation for the report
 	edits                   []edit
 }
 
 func (m *mutant) position() string { return fmt.Sprintf("%s:%d:%d:", m.file, m.firstLine, m.column) }
 
-// An edit replaces bytes of a file. Of several at the same place those with the lower
-// order come first: the end of inner expressions, then the beginning of outer ones.
+// An edit replaces the bytes [from, to) of a file with text. Edits at the same offset apply in
+// ascending order, so that wrappers nest: closing text has a negative order and opening text a
+// positive one.
 type edit struct {
 	from, to, order int
 	text            string
@@ -88,12 +90,13 @@ func apply(src []byte, edits []edit) []byte {
 	return append(out, src[done:]...)
 }
 
-// inGo returns what can be changed in the functions of a file. The first gets the number id.
+// goMutants returns all mutants of the functions in a Go file, numbered from id.
 func goMutants(file string, src []byte, id int) (found []*mutant) {
 	fset := token.NewFileSet()
 	f, err := parser.ParseFile(fset, file, src, 0)
 	check(err)
 	at := func(p token.Pos) int { return fset.Position(p).Offset }
+	// add records a mutant that wraps n in before and after. change is a format for n's source.
 	add := func(n ast.Node, change, before, after string, more ...edit) {
 		from := at(n.Pos())
 		to := at(n.End())
@@ -109,7 +112,7 @@ func goMutants(file string, src []byte, id int) (found []*mutant) {
 		add(e, "%s → false", fmt.Sprintf("(!mutated(%d) && (", id), "))")
 	}
 	condition := func(e ast.Expr) {
-		if _, ok := ast.Unparen(e).(*ast.BinaryExpr); !ok { // whose parts are visited
+		if _, ok := ast.Unparen(e).(*ast.BinaryExpr); !ok { // visit handles binary expressions itself
 			forceBool(e)
 		}
 	}
@@ -170,7 +173,7 @@ var (
 	}
 )
 
-// inLua returns what can be changed in a script.
+// luaMutants returns all mutants of a Lua script, numbered from id.
 func luaMutants(file string, src []byte, id int) (found []*mutant) {
 	offset := 0
 	for i, line := range strings.SplitAfter(string(src), "\n") {
@@ -200,15 +203,20 @@ func padded(script, source []byte) []byte {
 	return slices.Concat(script, bytes.Repeat([]byte("\n"), len(source)+1-len(script)))
 }
 
-// patch writes text to the file binary at each place where compiled has old.
+// patch writes text to the file binary at each offset where its original content, compiled,
+// contains old.
 func patch(binary string, compiled, old, text []byte) {
 	f, err := os.OpenFile(binary, os.O_WRONLY, 0)
 	check(err)
-	for rest, found := compiled, true; found; {
-		if _, rest, found = bytes.Cut(rest, old); found {
-			_, err = f.WriteAt(text, int64(len(compiled)-len(rest)-len(old)))
-			check(err)
+	for rest := compiled; ; {
+		_, after, found := bytes.Cut(rest, old)
+		if !found {
+			break
 		}
+		offset := len(compiled) - len(after) - len(old)
+		_, err = f.WriteAt(text, int64(offset))
+		check(err)
+		rest = after
 	}
 	check(f.Close())
 }
@@ -222,7 +230,7 @@ func check(err error) {
 func main() {
 	log.SetFlags(0)
 	n := flag.Int("n", 40, "how many changes to try")
-	seed := flag.Uint64("seed", 1, "which ones")
+	seed := flag.Uint64("seed", 1, "seed for choosing the changes")
 	filter := flag.String("at", "", "only where file:line:column: matches this `regexp`")
 	flag.Parse()
 
@@ -239,7 +247,7 @@ func main() {
 
 	sources := map[string][]byte{}
 	var all []*mutant
-	scripts, _ := fs.Glob(os.DirFS(pkg.Dir), "internal/*/*.lua") // tested from above
+	scripts, _ := fs.Glob(os.DirFS(pkg.Dir), "internal/*/*.lua") // the parent package tests them
 	for _, name := range slices.Concat(pkg.GoFiles, pkg.EmbedFiles, scripts) {
 		find := map[string]func(string, []byte, int) []*mutant{".go": goMutants, ".lua": luaMutants}[filepath.Ext(name)]
 		if find == nil {
@@ -253,7 +261,7 @@ func main() {
 	all = slices.DeleteFunc(all, func(m *mutant) bool { return !at.MatchString(m.position()) })
 	rand.New(rand.NewPCG(*seed, 0)).Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 
-	// build compiles the tests with these changes and returns what the compiler says.
+	// build compiles the tests with these mutants. It returns the compiler's errors, or "".
 	binary := filepath.Join(tmp, "test")
 	isLua := func(m *mutant) bool { return filepath.Ext(m.file) == ".lua" }
 	build := func(mutants []*mutant) string {
@@ -280,7 +288,8 @@ func main() {
 		return ""
 	}
 
-	// Without types some changes to Go do not compile: others take their place.
+	// Mutants are generated without type information, so some do not compile. Replace them with
+	// others until the build succeeds.
 	var chosen, inBinary []*mutant
 	for {
 		chosen = all[:min(*n, len(all))]
@@ -303,7 +312,7 @@ func main() {
 	compiled, err := os.ReadFile(binary)
 	check(err)
 
-	// passes runs the tests with one change, or with the zero mutant.
+	// passes reports whether the tests pass with m active. The zero mutant changes nothing.
 	passes := func(m *mutant, args []string, limit time.Duration) bool {
 		if src := sources[m.file]; isLua(m) {
 			original := padded(src, src)
@@ -313,7 +322,8 @@ func main() {
 		ctx, cancel := context.WithTimeout(context.Background(), limit)
 		defer cancel()
 		c := exec.CommandContext(ctx, binary, append([]string{"-test.failfast"}, args...)...)
-		c.Dir, c.Env = pkg.Dir, append(os.Environ(), fmt.Sprint("MUTANT=", m.id), "TMPDIR="+tmp)
+		c.Dir = pkg.Dir
+		c.Env = append(os.Environ(), fmt.Sprint("MUTANT=", m.id), "TMPDIR="+tmp)
 		c.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // a change may signal its own group
 		check(c.Start())
 		defer syscall.Kill(-c.Process.Pid, syscall.SIGKILL) // servers that the tests have left

@@ -14,19 +14,21 @@ import (
 
 // Detection returns the longest time that memberlist alone needs to declare a silent peer
 // dead on every member, in a cluster of n with LAN timing and no other faults. A member
-// probes each other one once per round, in a new random order, so it may suspect the peer
+// probes every other member once per round, in a new random order, so it may suspect the peer
 // only after 2(n-1) seconds. The suspicion lasts 4·max(1, log10 n) seconds if two other
 // members confirm it, and six times as long if none does. Gossip sends each message to a
 // few random members, so in a small cluster a confirmation may not arrive. The median is
 // 6 s with five members.
 func Detection(n int) time.Duration {
-	return time.Duration((2*float64(n-1) + 24*math.Max(1, math.Log10(float64(n)))) * float64(time.Second))
+	probeSeconds := 2 * float64(n-1)
+	suspicionSeconds := 24 * math.Max(1, math.Log10(float64(n)))
+	return time.Duration((probeSeconds + suspicionSeconds) * float64(time.Second))
 }
 
 // loadAllowance is how long a busy machine may delay a peer, or the test.
 const loadAllowance = 4 * time.Second
 
-// Limit returns how long something may take that takes d on an idle machine: d in virtual
+// Limit returns the timeout for an operation that takes d on an idle machine: d in virtual
 // time, and a few seconds more in real time.
 func (w *World) Limit(d time.Duration) time.Duration {
 	if w.Name == "virtual" {
@@ -35,8 +37,8 @@ func (w *World) Limit(d time.Duration) time.Duration {
 	return d + loadAllowance
 }
 
-// Eventually waits until cond returns nil, and fails the test at once when that
-// takes longer than the [World.Limit] of within. It returns how long it took.
+// Eventually polls cond until it returns nil, and returns the elapsed time. It fails the test
+// at once if that takes longer than w.Limit(within).
 func (w *World) Eventually(within time.Duration, description string, cond func() error) time.Duration {
 	w.Helper()
 	within = w.Limit(within)
@@ -58,15 +60,16 @@ func (w *World) Eventually(within time.Duration, description string, cond func()
 // returns an error.
 func (w *World) Never(during time.Duration, description string, cond func() error) {
 	w.Helper()
-	for end := time.Now().Add(during); time.Now().Before(end); time.Sleep(min(max(during/200, 2*time.Millisecond), 100*time.Millisecond)) {
+	interval := min(max(during/200, 2*time.Millisecond), 100*time.Millisecond)
+	for end := time.Now().Add(during); time.Now().Before(end); time.Sleep(interval) {
 		if err := cond(); err != nil {
 			w.Fatalf("%s: %v", description, err)
 		}
 	}
 }
 
-// Members returns the members that by sees, by name. If there are two instances of a
-// name, it has the eligible one.
+// Members returns observer's member list, keyed by name. If two members share a name, the map
+// contains the one that is eligible for selection.
 func (w *World) Members(observer *Node) (map[string]api.Member, error) {
 	ctx, cancel := context.WithTimeout(w.Context(), 5*time.Second)
 	defer cancel()
@@ -83,7 +86,7 @@ func (w *World) Members(observer *Node) (map[string]api.Member, error) {
 	return out, nil
 }
 
-// Status returns the status of by. The test fails if by does not answer.
+// Status returns the status of observer's agent. The test fails if the agent does not answer.
 func (w *World) Status(observer *Node) api.Status {
 	w.Helper()
 	ctx, cancel := context.WithTimeout(w.Context(), 5*time.Second)
@@ -95,8 +98,8 @@ func (w *World) Status(observer *Node) api.Status {
 	return s
 }
 
-// AllSee waits until each of by sees name in state, and returns how long that
-// took.
+// AllSee waits until every observer lists the named member in the given state, and returns the
+// elapsed time. The state may include a cause, in the form "STATE, CAUSE".
 func (w *World) AllSee(observers []*Node, name, state string, within time.Duration) time.Duration {
 	w.Helper()
 	return w.Eventually(within, fmt.Sprintf("all see %s %s", name, state), func() error {
@@ -114,6 +117,7 @@ func (w *World) AllSee(observers []*Node, name, state string, within time.Durati
 	})
 }
 
+// stateOf formats a member's state and its cause, for comparisons and failure messages.
 func stateOf(m api.Member, known bool) string {
 	switch {
 	case !known:
@@ -124,8 +128,9 @@ func stateOf(m api.Member, known bool) string {
 	return string(m.State)
 }
 
-// Whole waits until each of nodes sees exactly all of them alive, and returns
-// how long that took. Then it waits until they have joined, and so hand out peers.
+// Whole waits until the cluster has converged: every node lists exactly the given nodes as alive.
+// It returns the time that took. Before it returns, it also waits until every node has finished
+// joining, and so answers requests to select a peer.
 func (w *World) Whole(nodes []*Node, within time.Duration) time.Duration {
 	w.Helper()
 	todo := slices.Clone(nodes)
@@ -159,8 +164,8 @@ func (w *World) Whole(nodes []*Node, within time.Duration) time.Duration {
 	return took
 }
 
-// waitJoined waits until n has joined. An agent shows a member before it has its tags and
-// services, and waits for those for up to a second.
+// waitJoined waits until n's "joined" check passes. An agent lists a member before it has
+// received the member's tags and services, and waits up to a second for them.
 func (w *World) waitJoined(n *Node) {
 	w.Helper()
 	w.Eventually(5*time.Second, n.Name+" has joined", func() error {
@@ -177,7 +182,8 @@ func (w *World) waitJoined(n *Node) {
 	})
 }
 
-// Turn picks the next peer at by and returns its name, or "" if no peer is live.
+// Turn asks node's agent to select the next peer in round-robin order. It returns the peer's name,
+// or "" if no peer is live.
 func (w *World) Turn(node *Node) string {
 	w.Helper()
 	next, err := node.client.Next(w.Context(), api.NextQuery{})
@@ -191,8 +197,8 @@ func (w *World) Turn(node *Node) string {
 	return next.Peers[0].Name
 }
 
-// Rotation picks peers at by, and fails the test unless it gets exactly those in want,
-// each equally often.
+// Rotation checks round-robin selection on node: three rounds must select each peer in want
+// exactly three times.
 func (w *World) Rotation(node *Node, want []*Node) {
 	w.Helper()
 	got := map[string]int{}

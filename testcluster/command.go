@@ -24,8 +24,8 @@ func (n *Node) Run(args ...string) (stdout, stderr string, code int) {
 	return out.String(), errOut.String(), cmd.ProcessState.ExitCode()
 }
 
-// Command returns the peer command with these arguments for n's host. It uses n's agent
-// and the world's Redis.
+// Command returns an unstarted peer command with these arguments that runs on n's host. It uses
+// n's agent and the world's Redis. The test fails in a world without real processes.
 func (n *Node) Command(args ...string) *exec.Cmd {
 	n.w.Helper()
 	h, ok := n.host.(*processHost)

@@ -1,6 +1,7 @@
-// Package testcluster tests peer as a whole. It has worlds: a scenario that is written once
-// runs in virtual time, over loopback, and with real binaries. The network, disk and Redis of
-// these worlds are the packages memnet, memfs and testredis, which do not link the agent.
+// Package testcluster runs end-to-end tests on clusters of agents. A test scenario is written once
+// against a [World], which is a test environment: virtual time, loopback, or real binaries. The
+// packages memnet, memfs and testredis provide the network, disk and Redis, and do not link the
+// agent.
 //
 // It is imported by tests only.
 //
@@ -18,39 +19,39 @@
 //	graceful leave                          V L P  TestGracefulLeave
 //	one joins 8, 32, 128; 50, 100 at once   V, V p TestOneJoinsManySeeIt, TestManyJoinAtOnce
 //	8, 32, 72 (up to 1,000) members         V      TestScale in package cluster
-//	halves cut, for up to a day             V P    TestHealedPartition, TestHealedCut
-//	full outage, a third moved              V L P  TestFullRestartWithoutSeeds
+//	partition in halves, for up to a day    V P    TestHealedPartition, TestHealedCut
+//	full outage, a third change address     V L P  TestFullRestartWithoutSeeds
 //	the same, staggered                     V p    TestFullRestartStaggered
 //	seeds down at the start                 V L P  TestSeedsDownAtTheStart
 //	seeds down for long                     V      TestSeedsDownForLong
 //	same name elsewhere; one name twice     V P    TestSameNameOnANewAddress, TestTwoLivePeersWithOneName
-//	three of one name                       V L    TestThreeOfOneName
-//	a seed name that stands for all         V P    TestSeedNameStandsForAll
+//	three members with one name             V L    TestThreeOfOneName
+//	a seed name resolves to all members     V P    TestSeedNameStandsForAll
 //	most addresses of a seed name are dead  V P    TestSeedNameWithDeadAddresses
-//	two clusters grown apart                V P    TestGrownApart
+//	two clusters formed separately          V P    TestGrownApart
 //	all leave at once                       V L P  TestAllLeaveAtOnce
 //	address changed; start before it        P      TestAddressChangesWhileRunning, TestStartBeforeTheAddress
 //	an interface down for 20 s              P      TestInterfaceDown
-//	a switch fails again and again          V p    TestSwitchFailsAgain
-//	an advertised address nobody reaches    V P    TestAdvertisedAddressNobodyReaches
-//	80 % lost one way, deaf, mute, by turns V P    TestHalfBrokenMember
-//	nothing gets into a rack of three       V p    TestDeafRack
+//	a switch fails repeatedly               V p    TestSwitchFailsAgain
+//	an unreachable advertised address       V P    TestAdvertisedAddressNobodyReaches
+//	80-100 % one-way loss, also pulsed      V P    TestHalfBrokenMember
+//	a rack of three receives no packets     V p    TestDeafRack
 //	one-way drop between a pair             V P    TestOneWayDrop
 //	10 % and 20 % loss among 32             V p    TestLossyNetwork
 //	drains while 10 % of packets are lost   V      TestDrainsOnLossyNetwork
-//	streams cut by force, again and again   V p    TestStreamsCut
+//	TCP connections reset repeatedly        V p    TestStreamsCut
 //	a rejecting firewall between a pair     V p    TestRejectingFirewallBetweenAPair
-//	a quarter of the nodes slow             V      TestSlowQuarter
+//	a quarter of the members slow           V      TestSlowQuarter
 //	UDP blocked, TCP open                   V P    TestUDPBlocked
 //	rolling restart                         V P    TestRollingRestart
 //	rolling upgrade under locks, and back   P      TestUpgradeAndBack
-//	half are of the last release: 10, 70    P, p   TestMixedVersions, TestMixedVersionsLarge
+//	half of 10 or 70 run the last release   P, p   TestMixedVersions, TestMixedVersionsLarge
 //	many agents, services, locks, waiters   P      TestLargeCluster
 //	a partition of many, short of CPU time  P      TestLargePartition
 //	a service fails, hangs or is slow       V L    TestGrayFailure in package agent/balance
 //	wrong or missing gossip key             V L P  TestGossipKeys
-//	key rotation, one absent, under load    V L    TestRotate… in package cluster
-//	garbage, forgeries, greedy streams      V L P  TestForgedAndGarbage, TestGossipPortUnderAttack; TestGreedyStreams in package cluster
+//	key rotation under load, a member down  V L    TestRotate… in package cluster
+//	garbage, forged packets, stream floods  V L P  TestForgedAndGarbage, TestGossipPortUnderAttack; TestGreedyStreams in package cluster
 //	Redis down                              V L P  TestRedisDown
 //	Redis stalled, cut, restarted, slow     V L p  TestLockUnderRedisFaults (its clients are in the test's process)
 //	Redis refuses, for each reason          V P    TestRedisRefusesForAReason, TestRealRedisRefuses
@@ -58,14 +59,13 @@
 //	100 failovers under elect and watch     p      TestCommandsOverFailovers in package lockclient
 //	holder stopped for three times its ttl  V P    TestHolderIsStoppedAndGoesOn; TestHolderStopped in package lockclient
 //	peer lock killed, COMMAND traps TERM    P      TestLockDeadBeforeTheNext in cmd/peer
-//	disk full, read-only, snapshot spoiled  V L P  TestDiskFails, TestSpoiledSnapshot, TestRealDiskFails
-//	a log that takes nothing                P      TestLogThatTakesNothing
+//	disk full, read-only, snapshot corrupt  V L P  TestDiskFails, TestSpoiledSnapshot, TestRealDiskFails
+//	a blocked log output                    P      TestLogThatTakesNothing
 //	clock off or stepped by an hour         V      TestOneHostsClockIsWrong
 //	slow and many HTTP clients              V L p  TestEndpointUnderAttack; TestStalledClientsStarveNobody in package agent/internal/httpapi
 //	random faults, one after the other      V P    TestSoak, TestSoakOfProcesses
 //	random faults, and every order of them         TestRandomFaults, TestWalk in package cluster/internal/core
 //
-// PEER_TEST_TIER=long also makes the long ones as long as their names say: a partition of a
-// day, a soak of a week, three of 32 real processes that are half broken for four minutes,
-// 100 agents with 10,000 locks.
+// PEER_TEST_TIER=long also runs the long tests at full size: a partition of a day, a soak of a
+// week, four minutes of one-way loss at three of 32 real processes, 100 agents with 10,000 locks.
 package testcluster

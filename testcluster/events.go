@@ -11,10 +11,10 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// Seen is one event of one peer's feed.
+// Seen is an event that the test has received from an agent's event stream.
 type Seen struct {
 	At    time.Time // when the test received it
-	By    string
+	By    string    // name of the node that reported it
 	Event api.Event
 }
 
@@ -28,18 +28,20 @@ func (s Seen) String() string {
 
 // About reports whether s is about the member or lock called name.
 func (s Seen) About(name string) bool {
-	return s.Event.Member != nil && s.Event.Member.Name == name || s.Event.Lock != nil && s.Event.Lock.Name == name
+	aboutMember := s.Event.Member != nil && s.Event.Member.Name == name
+	aboutLock := s.Event.Lock != nil && s.Event.Lock.Name == name
+	return aboutMember || aboutLock
 }
 
-// recorder follows every peer's feed.
+// recorder collects the event streams of all nodes, in order of arrival.
 type recorder struct {
 	mu   sync.Mutex
 	seen []Seen
 	wg   sync.WaitGroup
 }
 
-// follow records n's feed until its context is done. It returns a function that
-// ends that and waits.
+// follow records n's events in a goroutine until ctx is done. The returned function calls cancel
+// and waits for the goroutine.
 func (r *recorder) follow(ctx context.Context, cancel context.CancelFunc, n *Node) context.CancelFunc {
 	done := make(chan struct{})
 	client := n.client
@@ -48,7 +50,8 @@ func (r *recorder) follow(ctx context.Context, cancel context.CancelFunc, n *Nod
 		defer close(done)
 		var failure error
 		for e, err := range client.Follow(ctx, api.EventID{}) {
-			if failure = err; err != nil {
+			failure = err
+			if err != nil {
 				continue
 			}
 			r.mu.Lock()
@@ -81,8 +84,7 @@ func (r *recorder) String() string {
 	return b.String()
 }
 
-// Events returns the events since a time for which keep returns true, in the order in
-// which they arrived.
+// Events returns the events that arrived at or after since and satisfy keep, in order of arrival.
 func (w *World) Events(since time.Time, keep func(Seen) bool) []Seen {
 	w.recorder.mu.Lock()
 	defer w.recorder.mu.Unlock()
@@ -96,20 +98,20 @@ func (w *World) Events(since time.Time, keep func(Seen) bool) []Seen {
 	return out
 }
 
-// ForgetEvents drops the events so far.
+// ForgetEvents discards the events recorded so far.
 func (w *World) ForgetEvents() {
 	w.recorder.mu.Lock()
 	defer w.recorder.mu.Unlock()
 	w.recorder.seen = nil
 }
 
-// Told waits until the feed of each node in by has had an event of type kind about name,
-// and returns how long after since the last of them came. The test fails if that exceeds
-// the [World.Limit] of within.
+// Told waits until every observer has reported an event of type kind about the named member or
+// lock. It returns the delay from since until the slowest observer's report. The test fails if
+// that delay exceeds w.Limit(within).
 func (w *World) Told(since time.Time, observers []*Node, kind, name string, within time.Duration) time.Duration {
 	w.Helper()
 	var last time.Time
-	w.Eventually(within-time.Since(since), fmt.Sprintf("all are told that %s %s", name, kind), func() error {
+	w.Eventually(within-time.Since(since), fmt.Sprintf("all report the event %q about %s", kind, name), func() error {
 		first := map[string]time.Time{}
 		for _, s := range w.Events(since, func(s Seen) bool { return string(s.Event.Type) == kind && s.About(name) }) {
 			if _, ok := first[s.By]; !ok {
@@ -129,14 +131,15 @@ func (w *World) Told(since time.Time, observers []*Node, kind, name string, with
 	})
 	took := last.Sub(since)
 	if limit := w.Limit(within); took > limit {
-		w.Errorf("all were told that %s %s after %v, want %v", name, kind, took, limit)
+		w.Errorf("all reported the event %q about %s after %v, want %v", kind, name, took, limit)
 	}
 	return took
 }
 
-// Unharmed fails the test if a peer has reported another one as suspect or failed since a
-// time. It ignores reports about and by the nodes in except. In real time it also ignores
-// a short suspicion, which a busy machine can cause. It fails if events are missing.
+// Unharmed checks for false positives of failure detection: it fails the test if any node has
+// reported a member as suspect or failed at or after since. It ignores reports about and by the
+// nodes in except. In real time it also ignores a short suspicion, which a busy machine can cause.
+// A reset of an event stream also fails the test, because events may be missing.
 func (w *World) Unharmed(since time.Time, except ...*Node) {
 	w.Helper()
 	falseAlarms := w.Events(since, func(s Seen) bool {
@@ -159,6 +162,6 @@ func (w *World) Unharmed(since time.Time, except ...*Node) {
 			w.Errorf("… and %d more", len(falseAlarms)-i)
 			break
 		}
-		w.Errorf("nothing had happened to it: %v", s)
+		w.Errorf("unexpected event about a healthy member: %v", s)
 	}
 }

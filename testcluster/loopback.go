@@ -27,12 +27,14 @@ func Loopback(t *testing.T, scenario func(*World)) {
 
 var errUnsupported = errors.New("this world cannot do that: its peers are in one process")
 
+// loopback is the environment of [Loopback]. It cannot inject network faults.
 type loopback struct {
 	t         *testing.T
 	dir       string // removed after all agents have ended
 	hostCount int
 }
 
+// newHost allocates a new port for n. A node that moves keeps its data directory and its log.
 func (l *loopback) newHost(n *Node) host {
 	h := &loopbackHost{t: l.t, port: testenv.FreePort()}
 	if old, ok := n.host.(*loopbackHost); ok {
@@ -83,12 +85,17 @@ func (h *loopbackHost) start(n *Node, s Spec) (*api.Client, error) {
 	return api.NewClient(a.HTTPAddr())
 }
 
-func (h *loopbackHost) stop() error     { return h.agent.Stop(context.Background()) }
-func (h *loopbackHost) waitExit() error { <-h.agent.Done(); return nil }
-func (h *loopbackHost) kill()           { h.agent.Kill() }
-func (h *loopbackHost) powerOff()       { h.t.Fatal(errUnsupported) }
-func (h *loopbackHost) pause()          { h.t.Fatal(errUnsupported) }
-func (h *loopbackHost) resume()         { h.t.Fatal(errUnsupported) }
+func (h *loopbackHost) stop() error { return h.agent.Stop(context.Background()) }
+
+func (h *loopbackHost) waitExit() error {
+	<-h.agent.Done()
+	return nil
+}
+
+func (h *loopbackHost) kill()     { h.agent.Kill() }
+func (h *loopbackHost) powerOff() { h.t.Fatal(errUnsupported) }
+func (h *loopbackHost) pause()    { h.t.Fatal(errUnsupported) }
+func (h *loopbackHost) resume()   { h.t.Fatal(errUnsupported) }
 
 func (h *loopbackHost) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, network, addr)

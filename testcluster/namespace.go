@@ -41,20 +41,22 @@ func Namespaces(t *testing.T, scenario func(*World)) {
 	scenario(w)
 }
 
+// worldCount makes namespace names unique among the worlds of this process.
 var worldCount atomic.Int64
 
-// namespaces is a bridge in its own namespace, and the hosts at it.
+// namespaces is the environment of [Namespaces]: a bridge in a network namespace of its own, and
+// one namespace for each host that is connected to it.
 type namespaces struct {
 	t            *testing.T
-	dir          string   // of all hosts
-	name         string   // of the switch's namespace, and the prefix of all others
-	addressCount int      // addresses
-	firewalled   []string // namespaces with a firewall
+	dir          string   // parent of the hosts' directories
+	name         string   // name of the bridge's namespace, and the prefix of the hosts' namespaces
+	addressCount int      // number of IP addresses allocated so far
+	firewalled   []string // namespaces in which reject has installed a firewall
 
-	mu           sync.Mutex            // hosts may start at the same time
-	unplugged    map[*processHost]bool // without a cable
-	dropRules    []string              // rules
-	isolateRules []string              // rules
+	mu           sync.Mutex            // guards the fields below: hosts may start concurrently
+	unplugged    map[*processHost]bool // true for hosts that are disconnected from the bridge
+	dropRules    []string              // nft rules that drop packets until heal
+	isolateRules []string              // nft rules that isolate hosts until heal
 }
 
 func (ns *namespaces) createBridge() error {
@@ -84,8 +86,8 @@ func mac(ip string) string {
 	return append(net.HardwareAddr{2, 0}, net.ParseIP(ip).To4()...).String()
 }
 
-// addNamespace makes a namespace with a new address, and connects it to a port of the bridge. The
-// name of the namespace is ns.name followed by that of the port.
+// addNamespace creates a namespace with a new address, and connects it to a new port of the
+// bridge. The namespace is named ns.name+port.
 func (ns *namespaces) addNamespace() (ip, port string) {
 	ip = ns.nextAddress()
 	port = "p" + strings.ReplaceAll(ip[6:], ".", "x")
@@ -114,8 +116,8 @@ func (ns *namespaces) newHost(n *Node) host {
 	if err := os.WriteFile(h.hostsFile(), []byte("127.0.0.1 localhost\n"), 0o600); err != nil {
 		ns.t.Fatal(err)
 	}
-	// ip netns exec gives the process mounts of its own as well. The timer slack is that of
-	// the systemd unit.
+	// ip netns exec also creates a mount namespace, so the bind mount affects only this process.
+	// The timer slack matches the setting in peer's systemd unit.
 	const prepare = `mount --bind "$0" /etc/hosts && echo 1000000 >/proc/self/timerslack_ns && exec "$@"`
 	h.commandPrefix = []string{"ip", "netns", "exec", h.namespace, "sh", "-c", prepare, h.hostsFile()}
 	h.setPlugged = func(plugged bool) {
@@ -136,15 +138,15 @@ func (ns *namespaces) cut(from, to []*Node) {
 	ns.changeRules(func() { ns.dropRules = append(ns.dropRules, matchPackets(from, to)+" drop") })
 }
 
-// lose drops a share of the IP packets.
+// lose drops a fraction, from 0 to 1, of the IP packets in one direction.
 func (ns *namespaces) lose(from, to []*Node, share float64) {
 	ns.changeRules(func() {
 		ns.dropRules = append(ns.dropRules, fmt.Sprintf("%s numgen random mod 100 < %.0f drop", matchPackets(from, to), 100*share))
 	})
 }
 
-// matchPackets matches the IP packets that any of from sends to any of to.
-func matchPackets(from, to []*Node) string {
+// matchPackets returns an nft expression that matches IP packets from any sender to any receiver.
+func matchPackets(senders, receivers []*Node) string {
 	ports := func(nodes []*Node) string {
 		var out []string
 		for _, n := range nodes {
@@ -152,10 +154,10 @@ func matchPackets(from, to []*Node) string {
 		}
 		return strings.Join(out, ", ")
 	}
-	return fmt.Sprintf("iifname { %s } oifname { %s } ether type ip", ports(from), ports(to))
+	return fmt.Sprintf("iifname { %s } oifname { %s } ether type ip", ports(senders), ports(receivers))
 }
 
-// reject makes the firewall of to answer the TCP packets of from with RST.
+// reject installs a firewall on the host "to" that answers TCP packets from "from" with RST.
 func (ns *namespaces) reject(from, to *Node) {
 	namespace := to.host.(*processHost).namespace
 	ns.firewalled = append(ns.firewalled, namespace)
@@ -167,7 +169,7 @@ func (ns *namespaces) reject(from, to *Node) {
 }`, from.host.(*processHost).ip)))
 }
 
-// blockUDP loses every datagram.
+// blockUDP drops every UDP packet on the bridge.
 func (ns *namespaces) blockUDP() {
 	ns.changeRules(func() { ns.dropRules = append(ns.dropRules, "ether type ip ip protocol udp drop") })
 }
@@ -176,6 +178,7 @@ func (ns *namespaces) isolate(n *Node) {
 	ns.changeRules(func() { ns.isolateRules = append(ns.isolateRules, ns.rulesToIsolate(n.host.(*processHost))...) })
 }
 
+// rulesToIsolate returns the nft rules that drop all frames from and to h.
 func (ns *namespaces) rulesToIsolate(h *processHost) []string {
 	return []string{fmt.Sprintf("iifname %q drop", h.veth), fmt.Sprintf("oifname %q drop", h.veth)}
 }
@@ -225,6 +228,7 @@ func nft(namespace, script string) error {
 	return nil
 }
 
+// check marks the test as failed if err is not nil.
 func (ns *namespaces) check(err error) {
 	if err != nil {
 		ns.t.Error(err)
@@ -235,12 +239,14 @@ func (ns *namespaces) check(err error) {
 func (ns *namespaces) remove() {
 	out, _ := exec.Command("ip", "netns", "list").Output()
 	for line := range strings.Lines(string(out)) {
-		if name, _, _ := strings.Cut(strings.TrimSpace(line), " "); name == ns.name || strings.HasPrefix(name, ns.name+"p") {
+		name, _, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if name == ns.name || strings.HasPrefix(name, ns.name+"p") {
 			ns.check(run("ip netns delete " + name))
 		}
 	}
 }
 
+// run runs a command line, which it splits at spaces.
 func run(line string) error {
 	f := strings.Fields(line)
 	out, err := exec.Command(f[0], f[1:]...).CombinedOutput()

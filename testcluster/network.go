@@ -14,8 +14,7 @@ import (
 	"github.com/peerhq/peer/testcluster/memnet"
 )
 
-// BlockUDP loses every datagram between hosts and lets streams pass, until
-// Heal.
+// BlockUDP drops all UDP packets between hosts, until Heal. TCP still works.
 func (w *World) BlockUDP() {
 	switch m := w.env.(type) {
 	case *virtual:
@@ -41,8 +40,8 @@ func (w *World) LoseLong(size int) {
 	}
 }
 
-// Lose loses this share, between 0 and 1, of what hosts of from send to hosts
-// of to, until Heal.
+// Lose drops the fraction share, from 0 to 1, of the packets that the nodes in from send to the
+// nodes in to, until Heal.
 func (w *World) Lose(from, to []*Node, share float64) {
 	switch m := w.env.(type) {
 	case *virtual:
@@ -54,8 +53,8 @@ func (w *World) Lose(from, to []*Node, share float64) {
 	}
 }
 
-// Reject makes the firewalls of a and b refuse each other's streams, until Heal.
-// Datagrams pass.
+// Reject makes the firewalls of a and b refuse TCP connections between them, until Heal.
+// UDP still works.
 func (w *World) Reject(a, b *Node) {
 	switch m := w.env.(type) {
 	case *virtual:
@@ -81,8 +80,8 @@ func (n *Node) ResetStreams() {
 	ns.check(run("ip netns exec " + h.namespace + " ss --kill --tcp state established"))
 }
 
-// TakeAddress removes the address of n's host while n runs. Like the functions below it
-// is for the world of namespaces only, because it depends on the kernel.
+// TakeAddress removes the IP address of n's host while n runs. Like GiveAddress, GiveLAN,
+// StaticARP and LinkDown, it needs a real kernel and so works only under [Namespaces].
 func (n *Node) TakeAddress() {
 	ns, h := n.namespaceHost()
 	ns.check(run(fmt.Sprintf("ip -n %s addr del %s/16 dev eth0", h.namespace, h.ip)))
@@ -108,8 +107,8 @@ func (n *Node) GiveLAN() {
 }
 
 // StaticARP tells each host the Ethernet addresses of all hosts that exist now. Otherwise the
-// bridge copies each request to every host, which takes a fifth of the machine with 300, and
-// Linux by default has room for the answers of only 32 hosts.
+// bridge floods each ARP request to every host, which takes a fifth of the machine's CPU with 300
+// hosts, and Linux's default ARP cache is large enough for only 32 hosts.
 func (w *World) StaticARP() {
 	var batch strings.Builder
 	for _, n := range w.nodes {
@@ -207,6 +206,8 @@ func setHosts(path, name string, addrs []netip.Addr) error {
 	return os.WriteFile(path, []byte(out.String()), 0o600)
 }
 
+// namespaceHost returns n's environment and host. It fails the test in any world other than
+// [Namespaces].
 func (n *Node) namespaceHost() (*namespaces, *processHost) {
 	n.w.Helper()
 	ns, ok := n.w.env.(*namespaces)

@@ -33,6 +33,7 @@ func Processes(t *testing.T, scenario func(*World)) {
 	scenario(w)
 }
 
+// processes is the environment of [Processes]. It cannot inject network faults.
 type processes struct {
 	t   *testing.T
 	dir string // removed after all processes have ended
@@ -40,7 +41,8 @@ type processes struct {
 
 func (p processes) newHost(n *Node) host {
 	h := newProcessHost(p.t, p.dir, n)
-	h.ip, h.port = "127.0.0.1", testenv.FreePort()
+	h.ip = "127.0.0.1"
+	h.port = testenv.FreePort()
 	return h
 }
 
@@ -53,17 +55,19 @@ func (p processes) heal()         {}
 // processHost is the host of one real peer process.
 type processHost struct {
 	t             *testing.T
-	dir           string // a short path, because it has a unix socket
+	dir           string // a short path, because it contains a unix socket
 	ip, port      string
-	binary        string             // empty: that of this tree
-	namespace     string             // empty: that of the test
-	veth          string             // in a namespace: its port in the switch
-	setPlugged    func(plugged bool) // nil where it cannot be pulled
-	commandPrefix []string           // what comes before the command line
+	binary        string             // path of the peer binary; empty means a build of this tree
+	namespace     string             // network namespace; empty means the test's own
+	veth          string             // name of the bridge port, if the host has a namespace
+	setPlugged    func(plugged bool) // connects or disconnects the host; nil without a namespace
+	commandPrefix []string           // wrapper command that enters the namespace
 	cmd           *exec.Cmd
 	ended         chan struct{} // closed when cmd has been waited for
 }
 
+// newProcessHost returns a host with a new directory under parent. A node that moves keeps the
+// directory of its previous host.
 func newProcessHost(t *testing.T, parent string, n *Node) *processHost {
 	t.Helper()
 	if old, ok := n.host.(*processHost); ok {
@@ -82,7 +86,7 @@ func newProcessHost(t *testing.T, parent string, n *Node) *processHost {
 
 func (h *processHost) socket() string     { return filepath.Join(h.dir, "peer.sock") }
 func (h *processHost) configFile() string { return filepath.Join(h.dir, "peer.yaml") }
-func (h *processHost) hostsFile() string  { return filepath.Join(h.dir, "hosts") } // its /etc/hosts, in a namespace
+func (h *processHost) hostsFile() string  { return filepath.Join(h.dir, "hosts") } // mounted as /etc/hosts
 func (h *processHost) logFile() string    { return filepath.Join(h.dir, "log") }
 func (h *processHost) addr() string       { return net.JoinHostPort(h.ip, h.port) }
 
@@ -95,9 +99,10 @@ func (h *processHost) command(args ...string) *exec.Cmd {
 	return exec.Command(line[0], line[1:]...)
 }
 
+// start runs peer agent and waits up to ten seconds until the new process answers on its socket.
 func (h *processHost) start(n *Node, s Spec) (*api.Client, error) {
 	if s.Config != nil || s.FS != nil || s.ClockOffset != 0 {
-		h.t.Fatal("a process has no seams")
+		h.t.Fatal("Spec.Config, Spec.FS and Spec.ClockOffset do not work with real processes")
 	}
 	if h.setPlugged != nil {
 		h.setPlugged(true)
@@ -158,12 +163,12 @@ func (h *processHost) start(n *Node, s Spec) (*api.Client, error) {
 		}
 		select {
 		case <-ended:
-			return nil, fmt.Errorf("it ended: %v\n%s", cmd.ProcessState, h.logs())
+			return nil, fmt.Errorf("the agent exited: %v\n%s", cmd.ProcessState, h.logs())
 		default:
 		}
 		if time.Now().After(end) {
 			h.kill()
-			return nil, fmt.Errorf("it does not answer: %w", err)
+			return nil, fmt.Errorf("the agent does not answer: %w", err)
 		}
 	}
 }
@@ -187,10 +192,10 @@ func (h *processHost) waitExit() error {
 	case <-h.ended:
 	case <-time.After(10 * time.Second):
 		h.kill()
-		return errors.New("it was not gone after 10 s")
+		return errors.New("the agent did not exit within 10 s")
 	}
 	if code := h.cmd.ProcessState.ExitCode(); code != 0 {
-		return fmt.Errorf("it ended with %v, want 0", h.cmd.ProcessState)
+		return fmt.Errorf("the agent ended with %v, want 0", h.cmd.ProcessState)
 	}
 	return nil
 }

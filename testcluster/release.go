@@ -10,22 +10,22 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// A Release is a version of peer that people run.
+// A Release is a published version of peer.
 type Release struct{ Name, Commit string }
 
 // Releases lists all releases, the oldest first. testcluster/compat checks that this tree
-// still offers what each of them did.
+// stays compatible with each of them.
 var Releases = []Release{
 	{"v0.1.0", "f41f255cf5942bc7288539604c6aacf1ee95a2b1"},
 	{"v0.2.0", "74e1a443fd470477b40437144df294c49aa0b42c"},
 	{"v0.3.0", "76473201d4ed7651366a953e9a1e5d1357329636"},
 }
 
-// LastRelease returns the release that upgrades come from, and go back to.
+// LastRelease returns the newest release. Tests upgrade from it and roll back to it.
 func LastRelease() Release { return Releases[len(Releases)-1] }
 
-// Source returns a directory with the source of r. Without r in the history of this tree the
-// test is skipped, or fails if PEER_TEST_REQUIRE names history.
+// Source returns a directory with the source of r. If the git history lacks r's commit, the
+// test is skipped, or fails if PEER_TEST_REQUIRE lists "history".
 func (r Release) Source(t testing.TB) string {
 	t.Helper()
 	return r.cached(t, "src", func(path string) {
@@ -47,7 +47,8 @@ func (r Release) Binary(t testing.TB) string {
 }
 
 // cached returns the path of name in the user's cache directory, and calls create if it is not
-// there. It appears by a rename, because the tests of several packages may ask at once.
+// there. The result is renamed into place atomically, because the tests of several packages may
+// create it concurrently.
 func (r Release) cached(t testing.TB, name string, create func(path string)) string {
 	t.Helper()
 	cache, err := os.UserCacheDir()

@@ -21,9 +21,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// Virtual runs a scenario in virtual time: real agents in a bubble, each on a
-// host of its own on a simulated network. Hours pass in seconds, and a time
-// that is measured is exact.
+// Virtual runs a scenario in virtual time: real agents in a testing/synctest bubble, each on a
+// host of its own on a simulated network. Hours pass in seconds, and measured durations are exact.
 func Virtual(t *testing.T, scenario func(*World)) {
 	t.Helper()
 	testenv.Bubble(t, func(t *testing.T) {
@@ -37,15 +36,16 @@ func Virtual(t *testing.T, scenario func(*World)) {
 	})
 }
 
+// virtual is the environment of [Virtual].
 type virtual struct {
 	t            testing.TB
 	net          *memnet.Net
 	hostCount    int
-	changedLinks [][2]*memnet.Host // from and to
+	changedLinks [][2]*memnet.Host // {from, to} pairs that heal must reset
 	resolver     nameServer
 }
 
-// Net is the simulated network, nil in other worlds.
+// Net returns the simulated network, or nil if the world is not [Virtual].
 func (w *World) Net() *memnet.Net {
 	if v, ok := w.env.(*virtual); ok {
 		return v.net
@@ -53,7 +53,7 @@ func (w *World) Net() *memnet.Net {
 	return nil
 }
 
-// Host is n's simulated host, nil in other worlds.
+// Host returns n's simulated host, or nil if the world is not [Virtual].
 func (n *Node) Host() *memnet.Host {
 	if h, ok := n.host.(*virtualHost); ok {
 		return h.Host
@@ -61,7 +61,7 @@ func (n *Node) Host() *memnet.Host {
 	return nil
 }
 
-// Intruder is a simulated host that runs no peer.
+// Intruder returns a simulated host without an agent, from which a test can send its own packets.
 func (w *World) Intruder() *memnet.Host { return w.Net().Host("10.66.66.66") }
 
 func (v *virtual) newHost(n *Node) host {
@@ -121,8 +121,8 @@ func hostsOf(nodes []*Node) []*memnet.Host {
 // virtualHost is a simulated host with an agent on it.
 type virtualHost struct {
 	*memnet.Host
-	files *memfs.FS
-	disk  *memfs.Process // files, for the present agent
+	files *memfs.FS      // survives restarts of the agent
+	disk  *memfs.Process // the current agent's handle on files
 	log   *logBuffer
 	agent *agent.Agent
 }
@@ -167,7 +167,9 @@ func (s Spec) config(w *World) agent.Config {
 	cfg.Join = s.Join
 	cfg.Tags = s.Tags
 	cfg.Version = "test"
-	cfg.Advertise, cfg.EncryptFile, cfg.Cluster = s.Advertise, s.KeyFile, cmp.Or(s.Cluster, cfg.Cluster)
+	cfg.Advertise = s.Advertise
+	cfg.EncryptFile = s.KeyFile
+	cfg.Cluster = cmp.Or(s.Cluster, cfg.Cluster)
 	if s.Redis {
 		cfg.Redis.URL = "redis://" + w.StartRedis().Addr()
 	}
@@ -189,9 +191,17 @@ func (h *virtualHost) waitExit() error {
 	return nil
 }
 
-func (h *virtualHost) kill()     { h.Crash(); h.killAgent() }
-func (h *virtualHost) powerOff() { h.PowerOff(); h.killAgent() }
+func (h *virtualHost) kill() {
+	h.Crash()
+	h.killAgent()
+}
 
+func (h *virtualHost) powerOff() {
+	h.PowerOff()
+	h.killAgent()
+}
+
+// killAgent blocks disk writes first, so that the dying agent cannot save any state.
 func (h *virtualHost) killAgent() {
 	h.disk.End()
 	h.agent.Kill()

@@ -14,33 +14,33 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// A World runs a scenario. It observes peers only from outside, through their HTTP
-// endpoints and event feeds.
+// A World is the test environment in which a scenario starts agents and injects faults. It
+// observes the agents only from outside, through their HTTP endpoints and event streams.
 //
 // A scenario is a func(*World); [Virtual], [Loopback], [Processes] and [Namespaces] run
 // it. Only the goroutine of the scenario may use the World. When the scenario ends, the
 // World stops all peers, and after a failure it prints all events and the peers' logs.
 type World struct {
 	testing.TB
-	Name     string
+	Name     string          // "virtual", "loopback", "processes" or "namespaces"
 	Redis    testredis.Redis // set by StartRedis
 	recorder recorder
 	env      environment
 	nodes    []*Node
 }
 
-// environment are the hosts of a world, and the network between them.
+// environment provides the hosts of a world, and the network between them.
 type environment interface {
 	// newHost returns a new host for n.
 	newHost(n *Node) host
 	startRedis() testredis.Redis
-	// cut loses what hosts of from send to hosts of to.
+	// cut drops the packets that the nodes in from send to the nodes in to.
 	cut(from, to []*Node)
 	isolate(n *Node)
 	heal()
 }
 
-// host is where one peer lives, and its process.
+// host is a real or simulated machine that runs one agent.
 type host interface {
 	// addr is the gossip address, HOST:PORT.
 	addr() string
@@ -59,23 +59,23 @@ type host interface {
 	logs() string
 }
 
-// Spec is how a peer is started.
+// Spec configures how an agent is started.
 type Spec struct {
 	Name  string
 	Join  []string // seed addresses
 	Tags  map[string]string
-	Redis bool // with the world's Redis
+	Redis bool // whether the agent uses the world's Redis
 
-	Bind      string // the gossip address, instead of its host's own
+	Bind      string // gossip address; empty means the host's address
 	Advertise string
-	Cluster   string // the label, instead of the default
-	KeyFile   string // with the gossip key; empty: gossip is not encrypted
-	DataDir   string // instead of its host's own. Not in virtual time.
+	Cluster   string // cluster label; empty means the default
+	KeyFile   string // file with the gossip key; empty means no encryption
+	DataDir   string // overrides the host's data directory; ignored in virtual time
 
-	// Binary is the path of another peer binary than that of this tree. Only for real
+	// Binary is the path of the peer binary; empty means a build of this tree. Only for real
 	// processes.
 	Binary string
-	// Env has more environment variables, as NAME=VALUE. Only for real processes.
+	// Env contains additional environment variables, as NAME=VALUE. Only for real processes.
 	Env []string
 
 	// ClockOffset is how far the host's clock is ahead. Not for real processes.
@@ -86,7 +86,7 @@ type Spec struct {
 	Config func(*agent.Config)
 }
 
-// Node is one peer of a world, through all its restarts.
+// Node is one agent of a world. It remains valid across restarts of the agent.
 type Node struct {
 	Name string
 
@@ -125,7 +125,7 @@ func (w *World) Place(s Spec) *Node {
 	return n
 }
 
-// StartMany starts n peers, p0 the seed of the others.
+// StartMany starts n peers named p0, p1 and so on. All others join through p0.
 func (w *World) StartMany(n int) []*Node {
 	w.Helper()
 	out := make([]*Node, n)
@@ -177,7 +177,7 @@ func (n *Node) Dial(ctx context.Context, network, addr string) (net.Conn, error)
 	return n.host.dial(ctx, network, addr)
 }
 
-// Log returns what n has logged.
+// Log returns the most recent lines of n's log.
 func (n *Node) Log() string { return n.host.logs() }
 
 // Kill kills n's process, like kill -9.
@@ -215,6 +215,8 @@ func (n *Node) Pause() { n.host.pause() }
 // Resume continues n's process, like SIGCONT.
 func (n *Node) Resume() { n.host.resume() }
 
+// terminate calls end to end n's process, and then releases n's event stream and client. It does
+// nothing if n is not running.
 func (n *Node) terminate(end func()) {
 	if !n.running {
 		return
@@ -237,7 +239,7 @@ func (w *World) CutOneWay(from, to []*Node) { w.env.cut(from, to) }
 // Isolate drops all packets from and to n.
 func (w *World) Isolate(n *Node) { w.env.isolate(n) }
 
-// Heal undoes all cuts.
+// Heal undoes all injected network faults.
 func (w *World) Heal() { w.env.heal() }
 
 // Sleep lets time pass.
@@ -257,7 +259,7 @@ func (w *World) shutdown() {
 	w.recorder.wait()
 }
 
-// logHistory prints what happened.
+// logHistory writes the recorded events and all agents' logs to the test log.
 func (w *World) logHistory() {
 	w.Log(w.recorder.String())
 	for _, n := range w.nodes {
@@ -267,7 +269,7 @@ func (w *World) logHistory() {
 	}
 }
 
-// Without returns nodes without some.
+// Without returns a copy of nodes that omits the excluded ones.
 func Without(nodes []*Node, excluded ...*Node) []*Node {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n *Node) bool { return slices.Contains(excluded, n) })
 }

@@ -1,4 +1,4 @@
-// Command gotest runs go test for .ci/run, and adds what go test lacks:
+// Command gotest runs go test for .ci/run, and adds these features:
 //
 //   - A test that has passed in an earlier phase does not run again.
 //   - A skip is a failure, unless its reason is in the list of allowed ones.
@@ -9,8 +9,8 @@
 //
 //	gotest -logs DIR -phase NAME [-retry] go test ARGUMENT...
 //
-// The events of go test -json are kept in DIR/NAME.json. The other files in DIR are the earlier
-// phases.
+// A phase is one invocation of gotest. Its go test -json events are kept in DIR/NAME.json. The
+// other files in DIR contain the events of the earlier phases.
 package main
 
 import (
@@ -26,7 +26,8 @@ import (
 	"strings"
 )
 
-// maxRetries is how many tests may fail for a retry to be made. More are no coincidence.
+// maxRetries is the largest number of failed tests that are retried. More failures than that are
+// unlikely to be flakes.
 const maxRetries = 4
 
 func main() {
@@ -89,7 +90,8 @@ func withoutPassed(command []string, earlier *results) []string {
 	return slices.Insert(command, 2, "-run="+run, "-skip="+skip)
 }
 
-// retryAlone runs each failed test again, and returns those that are still failures.
+// retryAlone runs each failed test again, and returns the tests that still fail or may not be
+// retried.
 func retryAlone(failed []*result, command []string, logPrefix string) ([]*result, error) {
 	var flags []string
 	for _, arg := range command[2:] {

@@ -13,11 +13,11 @@ import (
 )
 
 // allowedSkip matches the reasons for which a test may be skipped: it belongs to another tier or
-// phase, is started by hand, or is a listed failure of the floor table.
+// phase, is started by hand, or is a known failure in testcluster/floor.
 var allowedSkip = regexp.MustCompile(`PEER_TEST_TIER=\w+|without the race detector|by hand: |known failure: `)
 
-// neverFlaky matches the output of failures that one occurrence proves: data races, and broken
-// mutual exclusion.
+// neverFlaky matches the output of failures that prove a bug even if they occur only once: data
+// races, and broken mutual exclusion.
 var neverFlaky = regexp.MustCompile(`DATA RACE|critical section:|overlap|two (holders|owners|leaders)|linearizable`)
 
 // testID names a test or subtest. With an empty test it names the package.
@@ -37,11 +37,12 @@ func (i testID) parent() testID {
 	return testID{i.pkg, i.test[:slash]}
 }
 
+// result is the outcome of one test, subtest or package.
 type result struct {
 	testID
 	action  string // pass, fail or skip; empty for a test that never ended
 	seconds float64
-	output  strings.Builder // of a top-level test: that of its subtests too
+	output  strings.Builder // a top-level test's output includes its subtests' output
 }
 
 func (r *result) retryable() bool {
@@ -69,7 +70,7 @@ func (all *results) sorted() []*result {
 	})
 }
 
-// read adds the events of go test -json, and prints what go test prints without -v.
+// read records the events of go test -json, and writes a summary to out like go test without -v.
 func (all *results) read(events io.Reader, out io.Writer) error {
 	decoder := json.NewDecoder(events)
 	for {
@@ -85,7 +86,7 @@ func (all *results) read(events io.Reader, out io.Writer) error {
 			return err
 		}
 		if e.Package == "" {
-			fmt.Fprint(out, e.Output) // of the compiler
+			fmt.Fprint(out, e.Output) // compiler output
 			continue
 		}
 		r := all.get(testID{e.Package, e.Test})
@@ -110,7 +111,7 @@ func (all *results) report(r *result, out io.Writer) {
 	case r.test == "" && r.action == "fail":
 		for _, test := range all.sorted() {
 			if test.pkg == r.pkg && test.action == "" && test.testID == test.topLevel() {
-				fmt.Fprint(out, &test.output) // it has the panic or the timeout
+				fmt.Fprint(out, &test.output) // an unfinished test's output contains the panic or timeout
 			}
 		}
 		fmt.Fprint(out, &r.output)
@@ -188,10 +189,10 @@ func (all *results) finished(pkg string) bool {
 	return all.byID[testID{pkg: pkg}] != nil && !all.unfinished()[testID{pkg: pkg}]
 }
 
-// patterns returns the values for -run and -skip that leave out what has passed: the top-level
-// tests with something left, and their subtests that are finished. A name that is unfinished in
-// any package stays in. Naming all passed tests in -skip would cost seconds, because go test
-// compiles each alternative again for each test.
+// patterns returns values for -run and -skip that exclude the passed tests. run matches the
+// unfinished top-level tests, and skip matches their finished subtests. A name that is unfinished
+// in any package is not skipped. Naming all passed tests in -skip would cost seconds, because
+// go test compiles each alternative again for each test.
 func (all *results) patterns() (run, skip string) {
 	open := all.unfinished()
 	openNames := map[string]bool{}

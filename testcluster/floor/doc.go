@@ -1,12 +1,13 @@
-// Package floor tests that package cluster is never worse than the library under it.
+// Package floor tests that package cluster never does worse than its baseline, the memberlist
+// library on which it is built.
 //
-// TestFloor crosses network environments with faults and announced changes. Each cell runs
-// five members in virtual time, once as peers and once as bare memberlist with its default
-// LAN configuration, less compression. A cell passes if
+// TestFloor combines each network environment with each fault or announced change. Each
+// combination runs five members in virtual time, once with package cluster and once with bare
+// memberlist in its default LAN configuration, without compression. It passes if
 //
-//   - every observer reaches the right conclusion within a bound, and keeps it;
-//   - that is no later than with memberlist, where memberlist has such a conclusion;
-//   - no healthy member leaves rotation in the view of a member that can reach it.
+//   - every observer sees the expected member state within a time limit, and keeps seeing it;
+//   - that happens no later than with memberlist, if memberlist has such a state;
+//   - no member stops selecting a healthy member that it can reach.
 //
 // With -v the test prints the times as a Markdown table:
 //

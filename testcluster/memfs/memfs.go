@@ -17,8 +17,8 @@ type FS struct {
 	mu    sync.Mutex
 	files map[string][]byte
 	dirs  map[string]bool
-	fail  error
-	delay atomic.Int64
+	fail  error        // returned by every change while it is not nil
+	delay atomic.Int64 // nanoseconds that each write of a Process takes
 }
 
 // Fail makes every change fail with err, such as syscall.ENOSPC or syscall.EROFS, until
@@ -39,7 +39,7 @@ func (m *FS) Files() []string {
 	return slices.Sorted(maps.Keys(m.files))
 }
 
-// Spoil replaces a file's content, whether or not changes fail.
+// Spoil corrupts a file: it replaces the content with the result of change, even after Fail.
 func (m *FS) Spoil(name string, change func([]byte) []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -75,11 +75,12 @@ func (m *FS) WriteFile(name string, data []byte) error {
 	return nil
 }
 
-// Rename moves old over new.
+// Rename moves oldPath to newPath, and replaces any file there.
 func (m *FS) Rename(oldPath, newPath string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	oldPath, newPath = filepath.Clean(oldPath), filepath.Clean(newPath)
+	oldPath = filepath.Clean(oldPath)
+	newPath = filepath.Clean(newPath)
 	b, ok := m.files[oldPath]
 	switch {
 	case m.fail != nil:
@@ -112,12 +113,14 @@ func (m *FS) MkdirAll(dir string) error {
 	return nil
 }
 
-// Process is a file system as one process sees it: after End it writes no more.
+// Process is one simulated process's handle on an FS. After End its WriteFile fails, so that a
+// killed process cannot write while its goroutines wind down.
 type Process struct {
 	*FS
 	ended atomic.Bool
 }
 
+// WriteFile waits for the time set by [FS.Delay], and then writes unless the process has ended.
 func (p *Process) WriteFile(name string, data []byte) error {
 	time.Sleep(time.Duration(p.delay.Load()))
 	if p.ended.Load() {
@@ -126,5 +129,5 @@ func (p *Process) WriteFile(name string, data []byte) error {
 	return p.FS.WriteFile(name, data)
 }
 
-// End ends the process.
+// End marks the process as dead.
 func (p *Process) End() { p.ended.Store(true) }

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// deadline is a time at which the waiters on a condition are woken.
+// deadline implements a socket's I/O deadline: when it expires, it wakes all goroutines that wait
+// on a sync.Cond. The zero value means no deadline.
 type deadline struct {
 	at    time.Time
 	timer *time.Timer

@@ -14,7 +14,7 @@ import (
 const (
 	backlog           = 128         // streams that may wait for Accept; further dials get no answer
 	initialSYNTimeout = time.Second // time until a lost SYN is sent again; it doubles: at 1, 3, 7, … s
-	maxSYNAttempts    = 7           // tries, the last one ends after 127 s
+	maxSYNAttempts    = 7           // the last attempt times out after 127 s
 )
 
 // listener is a listening stream socket.
@@ -24,7 +24,7 @@ type listener struct {
 
 	// host.n.mu guards all below.
 	changed        *sync.Cond
-	queue          []*stream
+	queue          []*stream // established connections that wait for Accept
 	closed         bool
 	acceptDeadline deadline
 }
@@ -42,7 +42,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		switch {
 		case l.closed:
 			return nil, l.error("accept", net.ErrClosed)
-		case l.host.paused:
+		case l.host.paused: // wait for Resume
 		case expiredOnEntry:
 			return nil, l.error("accept", os.ErrDeadlineExceeded)
 		case len(l.queue) > 0:
@@ -56,7 +56,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close resets the streams that nobody accepted.
+// Close stops listening, and resets the streams that still wait for Accept.
 func (l *listener) Close() error {
 	l.host.n.mu.Lock()
 	defer l.host.n.mu.Unlock()
@@ -85,7 +85,7 @@ func (l *listener) close() {
 // Addr returns a *net.TCPAddr.
 func (l *listener) Addr() net.Addr { return tcpAddr(l.addr) }
 
-// SetDeadline bounds Accept, calls that already wait included.
+// SetDeadline sets the deadline of future and pending Accept calls.
 func (l *listener) SetDeadline(t time.Time) error {
 	l.host.n.mu.Lock()
 	defer l.host.n.mu.Unlock()
@@ -124,6 +124,8 @@ func (h *Host) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) 
 // errLost means that a packet of the handshake was lost.
 var errLost = errors.New("handshake lost")
 
+// dial repeats the handshake with exponential backoff while its packets are lost. It fails if the
+// dialing process dies meanwhile. The caller holds n.mu.
 func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*stream, error) {
 	if err := h.waitWhilePaused(ctx); err != nil {
 		return nil, err
@@ -149,7 +151,8 @@ func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*stream, error) {
 		}
 		if err == nil {
 			// A stopped process notices only later that its dial has succeeded.
-			if err = h.waitWhilePaused(ctx); err != nil {
+			err = h.waitWhilePaused(ctx)
+			if err != nil {
 				c.close()
 			}
 		}
@@ -214,7 +217,8 @@ func (h *Host) handshake(ctx context.Context, from, to netip.AddrPort) (*stream,
 	return c, nil
 }
 
-// waitWhilePaused waits while the process is paused. The caller holds n.mu.
+// waitWhilePaused blocks until the process is not paused. It returns an error if ctx is done or
+// the process has died. The caller holds n.mu.
 func (h *Host) waitWhilePaused(ctx context.Context) error {
 	if h.paused {
 		stop := context.AfterFunc(ctx, func() {

@@ -30,7 +30,7 @@ func opError(op, network string, source, addr net.Addr, err error) error {
 	return &net.OpError{Op: op, Net: network, Source: source, Addr: addr, Err: err}
 }
 
-// contextError turns a context's error into what package net returns for it.
+// contextError converts a context's error to the error that a dial in package net returns for it.
 func contextError(err error) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return dialTimeout{}

@@ -27,21 +27,21 @@ type Host struct {
 	state      hostState
 	paused     bool
 	isolated   bool
-	generation int        // rises when the process dies; what began before it ends in an error
-	changed    *sync.Cond // state or paused changed
+	generation int        // incremented when the process dies, which fails its pending dials
+	changed    *sync.Cond // signaled when state or paused changes
 	packets    map[netip.AddrPort]*packetConn
 	listeners  map[netip.AddrPort]*listener
 	streams    map[*stream]struct{}
-	lastPort   uint16
+	lastPort   uint16 // the ephemeral port that was allocated last
 	counters   Counters
 }
 
-// Counters count what a host has sent since it was created.
+// Counters contains the traffic that a host has sent since it was created.
 type Counters struct {
-	Packets     uint64 // datagrams
-	PacketBytes uint64 // their payload
-	StreamBytes uint64 // written to streams
-	Dials       uint64 // streams it tried to open
+	Packets     uint64 // datagrams sent
+	PacketBytes uint64 // payload bytes of the datagrams
+	StreamBytes uint64 // bytes written to streams
+	Dials       uint64 // attempts to open a stream
 }
 
 func newHost(n *Net, addr netip.Addr) *Host {
@@ -62,7 +62,7 @@ func (h *Host) Addr() netip.Addr { return h.addr }
 // String returns the host's address.
 func (h *Host) String() string { return h.addr.String() }
 
-// Counters returns what h has sent so far, including lost packets.
+// Counters returns the traffic that h has sent so far, including lost packets.
 func (h *Host) Counters() Counters {
 	h.n.mu.Lock()
 	defer h.n.mu.Unlock()
@@ -92,7 +92,8 @@ func (h *Host) PowerOff() {
 	h.terminate(hostOff, (*stream).closeSilently)
 }
 
-// terminate ends the process. The caller holds n.mu.
+// terminate ends the process, closes its sockets and puts the host in state s. The caller holds
+// n.mu.
 func (h *Host) terminate(s hostState, closeStream func(*stream)) {
 	h.generation++
 	h.paused = false
@@ -129,7 +130,7 @@ func (h *Host) Pause() {
 	}
 }
 
-// Resume continues the process, like SIGCONT. It then reads what its kernel has buffered.
+// Resume continues the process, like SIGCONT. It can then read the buffered data.
 func (h *Host) Resume() {
 	h.n.mu.Lock()
 	defer h.n.mu.Unlock()
@@ -260,7 +261,8 @@ func (h *Host) target(addr netip.Addr) *Host {
 	return h.n.hosts[addr]
 }
 
-// source returns the address from which h sends to addr.
+// source returns the source address of a packet that a socket with the address bound sends to the
+// address to.
 func (h *Host) source(bound, to netip.Addr) netip.Addr {
 	switch {
 	case bound.IsValid() && !bound.IsUnspecified():
@@ -286,7 +288,7 @@ func findSocket[S any](sockets map[netip.AddrPort]S, addr netip.AddrPort) (S, bo
 	return none, false
 }
 
-// SetIsolated pulls the host's cable, or plugs it in again.
+// SetIsolated disconnects the host from all other hosts, or reconnects it.
 func (h *Host) SetIsolated(isolated bool) {
 	h.n.mu.Lock()
 	defer h.n.mu.Unlock()

@@ -12,15 +12,14 @@ import (
 type Link struct {
 	Refuse   bool          // a firewall answers every stream segment with RST; datagrams pass
 	BlockUDP bool          // datagrams are lost, streams pass
-	BlockNew bool          // no stream can be opened in this direction; those opened in the other one, and datagrams, pass
-	MTU      int           // longer datagrams are lost; 0 means none are
+	BlockNew bool          // dials in this direction are dropped; all other traffic passes
+	MTU      int           // longer datagrams are lost; 0 means no limit
 	Loss     float64       // probability that a datagram or a stream segment is lost, 0 to 1
-	Latency  time.Duration // of every datagram and segment
-	Jitter   time.Duration // up to this much is added to Latency, evenly spread; streams stay in order
+	Latency  time.Duration // one-way delay of every datagram and segment
+	Jitter   time.Duration // maximum uniformly random extra delay; streams stay in order
 }
 
-// Wire is the link between any two hosts of the virtual world, as in a data
-// centre.
+// Wire is a typical link within a data centre. testcluster.Virtual uses it between all hosts.
 var Wire = Link{Latency: 200 * time.Microsecond, Jitter: 50 * time.Microsecond}
 
 // Net is a simulated network. Create one with [New]; all its methods may be
@@ -31,11 +30,12 @@ type Net struct {
 	mu          sync.Mutex // guards all below, and every Host, socket and stream of this Net
 	hosts       map[netip.Addr]*Host
 	defaultLink Link
-	links       map[pair]Link
-	cuts        map[pair]bool
-	seq         map[pair]uint64
+	links       map[pair]Link   // overrides of defaultLink
+	cuts        map[pair]bool   // directions in which all packets are dropped
+	seq         map[pair]uint64 // packets sent so far in each direction
 }
 
+// pair identifies one direction between two hosts.
 type pair struct{ from, to netip.Addr }
 
 // New returns an empty network in which link connects every pair of hosts. Loss and
@@ -83,7 +83,7 @@ func (n *Net) SetLink(from, to *Host, l Link) {
 	n.links[pair{from.addr, to.addr}] = l
 }
 
-// ChangeLink changes the link from one host to another by f, and keeps the rest of it.
+// ChangeLink calls f to modify the current link from one host to another.
 func (n *Net) ChangeLink(from, to *Host, f func(*Link)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -100,7 +100,7 @@ func (n *Net) ResetLink(from, to *Host) {
 	delete(n.links, pair{from.addr, to.addr})
 }
 
-// ChangeLinks changes all links by f.
+// ChangeLinks calls f to modify the default link and every override of it.
 func (n *Net) ChangeLinks(f func(*Link)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -155,15 +155,15 @@ func (n *Net) Heal() {
 	}
 }
 
-// delivery says what happens to one packet.
+// delivery is the outcome of sending one packet.
 type delivery struct {
 	lost    bool
 	refused bool // only for streams: RST comes back
 	delay   time.Duration
 }
 
-// route decides the fate of one packet. Both hosts are addresses of machines,
-// or the same loopback address. The caller holds n.mu.
+// route decides whether a packet is lost, refused or delayed. stream tells a TCP segment from a
+// datagram. Packets within one host always arrive at once. The caller holds n.mu.
 func (n *Net) route(from, to netip.Addr, stream bool) delivery {
 	if from == to || from.IsLoopback() || to.IsLoopback() {
 		return delivery{}
@@ -172,8 +172,9 @@ func (n *Net) route(from, to netip.Addr, stream bool) delivery {
 	l := n.linkOf(p)
 	src := n.hosts[from]
 	dst := n.hosts[to]
+	offline := func(h *Host) bool { return h == nil || h.isolated || h.state == hostOff }
 	switch {
-	case src == nil || dst == nil || src.isolated || dst.isolated || src.state == hostOff || dst.state == hostOff:
+	case offline(src) || offline(dst):
 		return delivery{lost: true}
 	case n.cuts[p]:
 		return delivery{lost: true}
@@ -197,8 +198,8 @@ func (n *Net) linkOf(p pair) Link {
 	return n.defaultLink
 }
 
-// random returns a number in [0, 1) that depends on its arguments and the seed
-// alone.
+// random returns a pseudo-random number in [0, 1) by hashing its arguments with the seed. salt
+// separates the draws for one packet, such as jitter and loss.
 func (n *Net) random(p pair, seq, salt uint64) float64 {
 	x := mix(n.seed ^ salt)
 	for _, a := range []netip.Addr{p.from, p.to} {
@@ -211,6 +212,7 @@ func (n *Net) random(p pair, seq, salt uint64) float64 {
 			x = mix(x ^ w)
 		}
 	}
+	// The top 53 bits of the hash fill the mantissa of a float64.
 	return float64(mix(x^seq)>>11) / (1 << 53)
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	packetBufferSize = 2 << 20 // bytes a datagram socket keeps unread; more are lost
+	packetBufferSize = 2 << 20 // unread bytes that a socket buffers; further datagrams are dropped
 	maxPacketSize    = 65507   // bytes of the largest datagram
 )
 
@@ -37,7 +37,7 @@ func newPacketConn(h *Host, addr netip.AddrPort) *packetConn {
 	return &packetConn{host: h, addr: addr, changed: sync.NewCond(&h.n.mu)}
 }
 
-// ReadFrom waits for the next datagram; what does not fit into b is lost.
+// ReadFrom waits for the next datagram, and truncates it to the length of b.
 func (p *packetConn) ReadFrom(b []byte) (int, net.Addr, error) {
 	n := p.host.n
 	n.mu.Lock()
@@ -47,7 +47,7 @@ func (p *packetConn) ReadFrom(b []byte) (int, net.Addr, error) {
 		switch {
 		case p.closed:
 			return 0, nil, p.error("read", nil, net.ErrClosed)
-		case p.host.paused:
+		case p.host.paused: // wait for Resume
 		case expiredOnEntry:
 			return 0, nil, p.error("read", nil, os.ErrDeadlineExceeded)
 		case len(p.queue) > 0:
@@ -94,7 +94,9 @@ func (p *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
 	}
 	source := netip.AddrPortFrom(h.source(p.addr.Addr(), to.Addr()), p.addr.Port())
 	f := n.route(source.Addr(), to.Addr(), false)
-	if mtu := n.linkOf(pair{source.Addr(), to.Addr()}).MTU; f.lost || mtu > 0 && len(b) > mtu {
+	mtu := n.linkOf(pair{source.Addr(), to.Addr()}).MTU
+	exceedsMTU := mtu > 0 && len(b) > mtu
+	if f.lost || exceedsMTU {
 		return len(b), nil
 	}
 	data := slices.Clone(b)
@@ -117,7 +119,7 @@ func (h *Host) receive(from, to netip.AddrPort, data []byte) {
 	p.changed.Broadcast()
 }
 
-// Close ends all calls that wait.
+// Close closes the socket and unblocks pending calls.
 func (p *packetConn) Close() error {
 	p.host.n.mu.Lock()
 	defer p.host.n.mu.Unlock()
@@ -144,7 +146,7 @@ func (p *packetConn) LocalAddr() net.Addr { return udpAddr(p.addr) }
 // SetDeadline sets the read deadline; writes do not wait.
 func (p *packetConn) SetDeadline(t time.Time) error { return p.SetReadDeadline(t) }
 
-// SetReadDeadline bounds ReadFrom, calls that already wait included.
+// SetReadDeadline sets the deadline of future and pending ReadFrom calls.
 func (p *packetConn) SetReadDeadline(t time.Time) error {
 	p.host.n.mu.Lock()
 	defer p.host.n.mu.Unlock()

@@ -7,18 +7,20 @@ import (
 	"sync/atomic"
 )
 
-// Rand is crypto/rand.Reader for simulated peers, but never gives two of them the same
-// instance. In virtual time all start in the same millisecond, so that this would happen in
-// one of 800 clusters of a hundred, and cost them seconds that no test expects.
+// Rand replaces crypto/rand.Reader for simulated agents, and keeps their instance IDs unique. An
+// ID consists of the start time and random bits. In virtual time all agents start in the same
+// millisecond, so two IDs would collide in one of 800 clusters of a hundred members. Resolving
+// the collision takes seconds that no test expects.
 var Rand io.Reader = new(uniqueIDReader)
 
-// uniqueIDReader counts in reads of four bytes, from which instances are drawn.
+// uniqueIDReader answers reads of four bytes, the size that instance IDs are drawn from, with
+// consecutive numbers. All other reads return random bytes.
 type uniqueIDReader struct{ last atomic.Uint32 }
 
 func (d *uniqueIDReader) Read(b []byte) (int, error) {
 	n, err := rand.Read(b)
 	if n == 4 {
-		d.last.CompareAndSwap(0, binary.BigEndian.Uint32(b)) // each run has other instances
+		d.last.CompareAndSwap(0, binary.BigEndian.Uint32(b)) // start at a random number in each run
 		binary.BigEndian.PutUint32(b, d.last.Add(1))
 	}
 	return n, err

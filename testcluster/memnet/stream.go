@@ -12,17 +12,17 @@ import (
 )
 
 const (
-	sendBuffer    = 64 << 10 // bytes that Write takes before it waits
-	receiveBuffer = 64 << 10 // bytes kept for a reader that does not read
+	sendBuffer    = 64 << 10 // bytes that Write accepts before it blocks
+	receiveBuffer = 64 << 10 // unread bytes at which the sender must wait
 
-	minRTO     = 200 * time.Millisecond // retransmission, doubling (Linux's TCP_RTO_MIN)
-	maxRTO     = 2 * time.Minute        // its ceiling (TCP_RTO_MAX)
-	maxRetries = 15                     // after that many the stream is ETIMEDOUT (tcp_retries2)
+	minRTO     = 200 * time.Millisecond // initial retransmission timeout (Linux's TCP_RTO_MIN)
+	maxRTO     = 2 * time.Minute        // the timeout doubles up to this limit (TCP_RTO_MAX)
+	maxRetries = 15                     // retransmissions before ETIMEDOUT (tcp_retries2)
 )
 
 // stream is one end of a TCP-like connection.
 //
-// Written data waits in queue until it can be sent, is on wire while it travels, and
+// Written data waits in queue until it can be sent, is in inFlight while it travels, and
 // arrives in the peer's inbox. A lost segment delays all later ones and is sent again
 // after rto, which doubles each time.
 type stream struct {
@@ -32,36 +32,37 @@ type stream struct {
 	peer          *stream
 
 	// n.mu guards all below.
-	changed                     *sync.Cond // anything a reader or writer waits for
+	changed                     *sync.Cond // wakes blocked readers and writers
 	readDeadline, writeDeadline deadline
 
 	inbox  []byte
 	eof    bool  // the peer has sent FIN
-	err    error // reset, timed out
-	closed bool  // by this end's process; its kernel may still be sending
+	err    error // set when the connection was reset or timed out
+	closed bool  // the process has closed this end; queued data may still be sent
 
 	writeClosed     bool // nothing more may be written
 	queue           []segment
 	inFlight        []segment
-	unacked         int // bytes in queue and wire
-	rto             time.Duration
+	unacked         int           // bytes in queue and inFlight
+	rto             time.Duration // current retransmission timeout
 	retries         int
-	retransmitTimer *time.Timer // for the next try
-	arrivalTimer    *time.Timer // for the head of wire
-	lastArrival     time.Time
+	retransmitTimer *time.Timer // pending while a lost segment waits to be sent again
+	arrivalTimer    *time.Timer // fires when the first segment of inFlight arrives
+	lastArrival     time.Time   // later segments may not arrive earlier, which keeps the order
 }
 
 type segment struct {
 	data    []byte
 	fin     bool
-	arrival time.Time // of arrival, once on the wire
+	arrival time.Time // set when the segment is sent
 }
 
 // newStreams returns the two ends of a connection. The caller holds n.mu.
 func newStreams(n *Net, client *Host, from netip.AddrPort, server *Host, to netip.AddrPort) (c, s *stream) {
 	c = &stream{n: n, host: client, local: from, remote: to, rto: minRTO, changed: sync.NewCond(&n.mu)}
 	s = &stream{n: n, host: server, local: to, remote: from, rto: minRTO, changed: sync.NewCond(&n.mu)}
-	c.peer, s.peer = s, c
+	c.peer = s
+	s.peer = c
 	client.streams[c] = struct{}{}
 	server.streams[s] = struct{}{}
 	return c, s
@@ -77,7 +78,8 @@ func (c *stream) Read(b []byte) (int, error) {
 		case c.closed:
 			return 0, c.error("read", net.ErrClosed)
 		case c.host.paused:
-			c.host.changed.Wait() // a stream that ends meanwhile is no longer among the host's
+			// Wait on the host: Resume does not signal a stream that has ended meanwhile.
+			c.host.changed.Wait()
 			continue
 		case expiredOnEntry:
 			return 0, c.error("read", os.ErrDeadlineExceeded)
@@ -123,7 +125,8 @@ func (c *stream) Write(b []byte) (int, error) {
 			k := min(room, len(b)-written)
 			c.host.counters.StreamBytes += uint64(k)
 			c.enqueue(segment{data: slices.Clone(b[written : written+k])})
-			if written += k; written == len(b) {
+			written += k
+			if written == len(b) {
 				return written, nil
 			}
 			continue
@@ -146,7 +149,7 @@ func (c *stream) CloseWrite() error {
 	return nil
 }
 
-// Close ends all calls that wait. What was written is still delivered.
+// Close unblocks pending calls. Data that was already written is still delivered.
 func (c *stream) Close() error {
 	c.n.mu.Lock()
 	defer c.n.mu.Unlock()
@@ -190,10 +193,10 @@ func (c *stream) error(op string, err error) error {
 	return opError(op, "tcp", tcpAddr(c.local), tcpAddr(c.remote), err)
 }
 
-// All below is the kernel's part. The caller holds n.mu.
+// The methods below simulate the kernel's side of TCP. Their callers hold n.mu.
 
-// close is what the kernel does for a process that closes a stream or dies:
-// the queue and a FIN still go out, or RST when something was left unread.
+// close runs when the process closes the stream or dies. It sends the queued data and a FIN, or
+// RST if received data was left unread.
 func (c *stream) close() {
 	if c.closed {
 		return
@@ -222,7 +225,7 @@ func (c *stream) closeSilently() {
 	c.changed.Broadcast()
 }
 
-// reset ends c from outside: nothing is left to read or to send.
+// reset aborts the connection with err, and discards all unread and unsent data.
 func (c *stream) reset(err error) {
 	if c.err != nil {
 		return
@@ -233,7 +236,7 @@ func (c *stream) reset(err error) {
 	c.changed.Broadcast()
 }
 
-// teardown drops what c would still send, and c from its host.
+// teardown discards c's undelivered data, stops its timers, and removes c from its host.
 func (c *stream) teardown() {
 	c.queue = nil
 	c.inFlight = nil
@@ -249,7 +252,7 @@ func (c *stream) teardown() {
 	delete(c.host.streams, c)
 }
 
-// sendRST sends RST from c's host to the end at, once: it may be lost.
+// sendRST sends one RST from c's host to target. A lost RST is not retransmitted.
 func (c *stream) sendRST(target *stream) {
 	if f := c.n.route(c.local.Addr(), c.remote.Addr(), true); !f.lost {
 		c.n.after(f.delay, func() { target.reset(syscall.ECONNRESET) })
@@ -269,7 +272,8 @@ func (c *stream) enqueue(s segment) {
 	c.transmit()
 }
 
-// transmit puts on the wire what may go there now.
+// transmit sends queued segments until one is lost or the peer's receive window is full. A paused
+// process sends nothing, unless it has already closed the stream.
 func (c *stream) transmit() {
 	for len(c.queue) > 0 && c.retransmitTimer == nil && (!c.host.paused || c.closed) {
 		s := c.queue[0]
@@ -278,7 +282,7 @@ func (c *stream) transmit() {
 			inFlightBytes += len(w.data)
 		}
 		if len(s.data) > 0 && !c.peer.closed && len(c.peer.inbox)+inFlightBytes >= receiveBuffer {
-			return // the window is shut; the peer's Read pumps again
+			return // the receive window is full; the peer's Read calls transmit again
 		}
 		f := c.n.route(c.local.Addr(), c.remote.Addr(), true)
 		switch {
@@ -304,9 +308,10 @@ func (c *stream) transmit() {
 	}
 }
 
-// scheduleRetransmit sends the head of the queue again after a while.
+// scheduleRetransmit sends the head of the queue again after rto, and doubles rto.
 func (c *stream) scheduleRetransmit() {
-	if c.retries++; c.retries > maxRetries {
+	c.retries++
+	if c.retries > maxRetries {
 		c.reset(syscall.ETIMEDOUT)
 		return
 	}
@@ -321,7 +326,7 @@ func (c *stream) scheduleRetransmit() {
 	c.rto = min(2*c.rto, maxRTO)
 }
 
-// deliverDue delivers all that has arrived, and comes back for the rest.
+// deliverDue delivers the segments whose arrival time has come, and sets a timer for the next one.
 func (c *stream) deliverDue() {
 	for len(c.inFlight) > 0 {
 		s := c.inFlight[0]

@@ -24,8 +24,8 @@ import (
 )
 
 const (
-	workers       = 4
-	meanWork      = 10 * time.Millisecond
+	workers       = 4                     // concurrent requests that one instance serves
+	meanWork      = 10 * time.Millisecond // mean service time of a request
 	warmUp        = 10 * time.Second
 	measurePeriod = 10 * time.Second
 )
@@ -34,17 +34,17 @@ const (
 type Fault struct {
 	Name   string
 	Sick   int           // number of instances with the fault
-	Slower float64       // factor for the work of a request; 0 means 1
-	Late   time.Duration // additional latency, without more work
+	Slower float64       // multiplies the service time; 0 means 1
+	Late   time.Duration // additional latency that does not occupy a worker
 	Seldom float64       // share of the requests that Late applies to; 0 means all
 	Errors float64       // share of the requests that fail at once, with status 503
-	Taken  int           // workers that are busy with requests of others
+	Taken  int           // number of workers that outside traffic occupies permanently
 }
 
 // Service is the simulated service. It is an http.RoundTripper: the host of a request's
 // URL selects the instance.
 type Service struct {
-	Addrs []string // of the instances
+	Addrs []string // host:port of each instance
 
 	mu        sync.Mutex
 	rng       *rand.Rand
@@ -54,7 +54,7 @@ type Service struct {
 type instance struct {
 	fault       Fault
 	idleWorkers chan struct{} // a token for each idle worker
-	requests    int           // since the end of the warm-up
+	requests    int           // requests received since the end of the warm-up
 	window      window
 }
 
@@ -73,8 +73,8 @@ func New(n int) *Service {
 	return s
 }
 
-// RoundTrip sends a request to an instance. The answer has the instance's load in the last
-// second, in the HTTP header that ORCA defines.
+// RoundTrip sends a request to an instance. The response reports the instance's load in the last
+// second, in the HTTP header that ORCA (Open Request Cost Aggregation) defines.
 func (s *Service) RoundTrip(r *http.Request) (*http.Response, error) {
 	s.mu.Lock()
 	inst := s.instances[r.URL.Host]
@@ -84,7 +84,9 @@ func (s *Service) RoundTrip(r *http.Request) (*http.Response, error) {
 	if fault.Seldom > 0 && s.rng.Float64() >= fault.Seldom {
 		fault.Late = 0
 	}
-	took := time.Duration(math.Exp(s.rng.NormFloat64()*0.6-0.18) * float64(meanWork) * max(1, fault.Slower))
+	// The service time is log-normal with σ = 0.6. Subtracting σ²/2 makes the factor's mean 1.
+	factor := math.Exp(s.rng.NormFloat64()*0.6 - 0.18)
+	took := time.Duration(factor * float64(meanWork) * max(1, fault.Slower))
 	s.mu.Unlock()
 	status := http.StatusOK
 	if refuse {
@@ -121,6 +123,7 @@ type window struct {
 	last             Load
 }
 
+// add records a request, and returns the load of the last complete window.
 func (w *window) add(took time.Duration, failed bool, taken int) Load {
 	w.requests++
 	w.busy += took
@@ -128,13 +131,15 @@ func (w *window) add(took time.Duration, failed bool, taken int) Load {
 		w.errors++
 	}
 	if d := time.Since(w.since).Seconds(); d >= 1 {
-		w.last = Load{w.requests / d, w.errors / d, min(1, (w.busy.Seconds()/d+float64(taken))/workers)}
+		busyWorkers := w.busy.Seconds()/d + float64(taken)
+		w.last = Load{Requests: w.requests / d, Errors: w.errors / d, Utilization: min(1, busyWorkers/workers)}
 		*w = window{since: time.Now(), last: w.last}
 	}
 	return w.last
 }
 
-// Agent returns a client of an agent that follows the service. It ends with t.
+// Agent starts a fake agent that lists the instances as the service "web", and returns a client
+// for it. The agent stops when the test ends.
 func (s *Service) Agent(t testing.TB) *api.Client {
 	t.Helper()
 	host := memnet.New(1, memnet.Link{}).Host("10.0.0.1")
@@ -155,6 +160,8 @@ func (s *Service) Agent(t testing.TB) *api.Client {
 	return client
 }
 
+// serveAgent is the fake agent's HTTP API. The instances never change, so a blocking query always
+// waits for its whole timeout.
 func (s *Service) serveAgent(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.URL.Path == "/v1/status":
@@ -176,17 +183,17 @@ func (s *Service) serveAgent(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// Outcome has the measurements of the clients after the warm-up.
+// Outcome contains the measurements of the clients after the warm-up.
 type Outcome struct {
-	P50, P99 time.Duration // of the requests that succeeded
-	Failed   float64       // share of all requests
-	Tries    float64       // per request
+	P50, P99 time.Duration // latency percentiles of the successful requests
+	Failed   float64       // fraction of the requests that failed
+	Tries    float64       // mean number of attempts per request
 	Spread   float64       // maximum of the requests per healthy instance, divided by their mean
 }
 
-// Run sends requests through the clients and returns the measurements. The request rate
-// is such that the workers of healthy instances are busy for the share load of their
-// time.
+// Run sends requests through the clients and returns the measurements. Requests arrive as a
+// Poisson process. load, from 0 to 1, is the utilization that their rate causes while all
+// instances are healthy.
 func (s *Service) Run(clients []http.RoundTripper, load float64, fault Fault) Outcome {
 	var (
 		running   sync.WaitGroup
@@ -198,7 +205,8 @@ func (s *Service) Run(clients []http.RoundTripper, load float64, fault Fault) Ou
 	time.AfterFunc(warmUp/2, func() { s.injectFault(fault) })
 	time.AfterFunc(warmUp, s.resetCounters)
 	meanInterval := float64(meanWork) / workers / float64(len(s.Addrs)) / load
-	for rng, next := rand.New(rand.NewPCG(3, 4)), 0.0; next < float64(warmUp+measurePeriod); next += rng.ExpFloat64() * meanInterval {
+	rng := rand.New(rand.NewPCG(3, 4))
+	for next := 0.0; next < float64(warmUp+measurePeriod); next += rng.ExpFloat64() * meanInterval {
 		time.Sleep(time.Duration(next) - time.Since(start))
 		client := clients[rng.IntN(len(clients))]
 		running.Go(func() {
@@ -230,7 +238,7 @@ func (s *Service) Run(clients []http.RoundTripper, load float64, fault Fault) Ou
 		tries += n
 		if i >= fault.Sick || fault.Sick == len(s.Addrs) {
 			healthyMax = max(healthyMax, n)
-			healthyTotal = healthyTotal + n
+			healthyTotal += n
 		}
 	}
 	s.mu.Unlock()
@@ -247,7 +255,7 @@ func (s *Service) Run(clients []http.RoundTripper, load float64, fault Fault) Ou
 	}
 }
 
-// injectFault gives the first instances their fault.
+// injectFault applies fault to the first fault.Sick instances.
 func (s *Service) injectFault(fault Fault) {
 	for _, addr := range s.Addrs[:fault.Sick] {
 		inst := s.instances[addr]

@@ -1,5 +1,5 @@
 // Package slow divides the tests into tiers. The variable PEER_TEST_TIER selects one, and each
-// tier includes those before it:
+// tier includes the tiers before it:
 //
 //	fast  the default: tests of up to about a second, which need nothing but Go
 //	ci    real time, a real Redis, real binaries, network namespaces; .ci/run
@@ -69,17 +69,17 @@ func Long(t testing.TB) {
 	require(t, "long")
 }
 
-// Simulation is Test for a test that computes for seconds. The race detector would make it ten
-// times slower, and find nothing that the smaller tests of the same code do not. So it is skipped
-// there, and .ci/run runs it without.
+// Simulation skips a test that computes for seconds, below the tier ci and under the race
+// detector. The detector would make it ten times slower, and find nothing that the smaller tests
+// of the same code do not. .ci/run runs such tests in a phase without the detector.
 func Simulation(t testing.TB) {
 	t.Helper()
 	Test(t)
 	WithoutRace(t)
 }
 
-// LargeSimulation is Simulation in the tier full, for a test that computes for about ten seconds
-// or more.
+// LargeSimulation is like Simulation, but needs the tier full. It is for a test that computes for
+// about ten seconds or more.
 func LargeSimulation(t testing.TB) {
 	t.Helper()
 	Full(t)

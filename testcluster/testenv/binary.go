@@ -14,6 +14,7 @@ import (
 
 const peerCommand = "github.com/peerhq/peer/cmd/peer"
 
+// built caches the result of building the peer binary.
 var built struct {
 	once sync.Once
 	dir  string
@@ -21,15 +22,16 @@ var built struct {
 	err  error
 }
 
-// Binary returns the path of the peer binary: that in PEER_TEST_BINARY, or one that its
-// first call builds from this tree. A TestMain should call [RemoveBinary] at the end.
+// Binary returns the path of the peer binary. Unless PEER_TEST_BINARY names one, the first call
+// builds it from this tree. A TestMain should call [RemoveBinary] at the end.
 func Binary(t testing.TB) string {
 	t.Helper()
 	if path := os.Getenv("PEER_TEST_BINARY"); path != "" {
 		return path
 	}
 	built.once.Do(func() {
-		if built.dir, built.err = os.MkdirTemp("", "peer-binary-"); built.err != nil {
+		built.dir, built.err = os.MkdirTemp("", "peer-binary-")
+		if built.err != nil {
 			return
 		}
 		built.path = filepath.Join(built.dir, "peer")
@@ -45,21 +47,21 @@ func Binary(t testing.TB) string {
 	return built.path
 }
 
-// readSources reads the directories of the command, which a test does not link. Otherwise go test
-// would keep a cached result after they have changed.
+// readSources walks the source directories of the command, so that go test records them as inputs.
+// The test does not link them, and its cached result would otherwise outlive a change to them.
 func readSources() {
 	dir, _ := exec.Command("go", "list", "-f", "{{.Dir}}", peerCommand).Output() // the build reports errors
 	filepath.WalkDir(strings.TrimSpace(string(dir)), func(string, fs.DirEntry, error) error { return nil })
 }
 
-// RemoveBinary removes what Binary has built.
+// RemoveBinary deletes the binary that Binary has built, if any.
 func RemoveBinary() {
 	if built.dir != "" {
 		os.RemoveAll(built.dir)
 	}
 }
 
-// CleanEnv returns the environment without the settings of a peer.
+// CleanEnv returns the process's environment without the PEER_ variables.
 func CleanEnv() []string {
 	return slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "PEER_") })
 }

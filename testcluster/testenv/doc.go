@@ -1,3 +1,3 @@
-// Package testenv provides what tests need from their machine: ports, directories, processes,
+// Package testenv gives tests access to the machine's resources: ports, directories, processes,
 // network namespaces, installed programs, and the peer binary. It does not link the agent.
 package testenv

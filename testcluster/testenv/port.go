@@ -18,7 +18,7 @@ const (
 	blocks    = 200
 )
 
-// ports is the range of this process. A process reserves a block of ports by listening on the
+// ports tracks this process's ports. A process reserves a block of ports by listening on the
 // first of them until it ends, so that test binaries that run at once never share a port.
 var ports struct {
 	sync.Mutex

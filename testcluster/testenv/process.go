@@ -35,7 +35,7 @@ func StartProcess(cmd *exec.Cmd) (chan struct{}, error) {
 	return ended, <-started
 }
 
-// Inside calls open in the named network namespace, or in that of the test if the name is
+// Inside calls open in the named network namespace, or in the test's own if the name is
 // empty. A socket stays in the namespace in which it was opened.
 func Inside[T any](namespace string, open func() (T, error)) (socket T, err error) {
 	if namespace == "" {
@@ -43,7 +43,8 @@ func Inside[T any](namespace string, open func() (T, error)) (socket T, err erro
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		if err = enterNamespace(namespace); err == nil {
+		err = enterNamespace(namespace)
+		if err == nil {
 			socket, err = open()
 		}
 	})

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// enter moves the calling goroutine to the named network namespace for good. Its thread
-// ends with it.
+// enterNamespace moves the calling goroutine permanently to the named network namespace. The
+// goroutine stays locked to its thread, so the thread exits with it.
 func enterNamespace(namespace string) error {
 	f, err := os.Open("/run/netns/" + namespace)
 	if err != nil {
@@ -24,5 +24,5 @@ func enterNamespace(namespace string) error {
 	return nil
 }
 
-// endWithParent makes the kernel kill cmd when the thread that starts it ends.
+// killWithParent makes the kernel kill cmd when the thread that starts it ends.
 func killWithParent(cmd *exec.Cmd) { cmd.SysProcAttr = &unix.SysProcAttr{Pdeathsig: unix.SIGKILL} }

@@ -8,14 +8,14 @@ import (
 	"testing"
 )
 
-// Required reports whether PEER_TEST_REQUIRE, a comma-separated list, names what. A test
-// that needs what is skipped without it, unless it is required.
+// Required reports whether the comma-separated list in PEER_TEST_REQUIRE contains prerequisite,
+// such as "redis". A test fails, instead of being skipped, if a required prerequisite is missing.
 func Required(prerequisite string) bool {
 	return slices.Contains(strings.Split(os.Getenv("PEER_TEST_REQUIRE"), ","), prerequisite)
 }
 
-// Unavailable skips t because what is missing, or fails t if what is Required. It also
-// prints the reason to standard error.
+// Unavailable skips t because prerequisite is missing, and prints the reason to standard error.
+// It fails t instead if the prerequisite is [Required].
 func Unavailable(t testing.TB, prerequisite, reason string) {
 	t.Helper()
 	if Required(prerequisite) {

@@ -13,24 +13,24 @@ import (
 // Goroutines: one that accepts, and four for each stream; close waits for all.
 type proxy struct {
 	t         testing.TB
-	addr      string // it stays the same after a cut
-	namespace string // of addr; empty: that of the test
+	addr      string // listen address, which stays the same after cut and heal
+	namespace string // network namespace of addr; empty means the test's own
 	dial      func() (net.Conn, error)
 	wg        sync.WaitGroup
 
-	mu       sync.Mutex // guards all below
-	listener net.Listener
-	conns    map[net.Conn]bool
+	mu       sync.Mutex        // guards all below
+	listener net.Listener      // nil while the proxy refuses connections
+	conns    map[net.Conn]bool // open client connections
 	stalled  bool
-	delay    time.Duration // each way
-	changed  chan struct{} // closed and replaced when any of these changes
+	delay    time.Duration // added in each direction
+	changed  chan struct{} // closed and replaced by change
 	closed   bool
 }
 
 func newProxy(t testing.TB, dial func() (net.Conn, error)) *proxy {
 	t.Helper()
 	p := &proxy{t: t, dial: dial, conns: map[net.Conn]bool{}, changed: make(chan struct{})}
-	p.addr = "127.0.0.1:" + testenv.FreePort() // which it has to get again after a cut
+	p.addr = "127.0.0.1:" + testenv.FreePort() // a reserved port, so that heal can listen on it again
 	l, err := p.listen()
 	if err != nil {
 		t.Fatal(err)
@@ -45,7 +45,7 @@ func (p *proxy) listen() (net.Listener, error) {
 	})
 }
 
-// move makes a proxy that nobody uses yet listen at addr in a network namespace.
+// move makes the proxy listen at addr in a network namespace. It must have no clients yet.
 func (p *proxy) move(namespace, addr string) {
 	p.cut()
 	p.namespace = namespace
@@ -74,7 +74,7 @@ func (p *proxy) handleConn(client net.Conn) {
 		return
 	}
 	p.mu.Lock()
-	if p.listener == nil { // cut while it dialled
+	if p.listener == nil { // cut was called during the dial
 		p.mu.Unlock()
 		abort(client)
 		server.Close()
@@ -176,6 +176,7 @@ func (p *proxy) change(f func()) {
 func (p *proxy) stall()               { p.change(func() { p.stalled = true }) }
 func (p *proxy) slow(d time.Duration) { p.change(func() { p.delay = d / 2 }) }
 
+// reset aborts all client connections.
 func (p *proxy) reset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -184,6 +185,7 @@ func (p *proxy) reset() {
 	}
 }
 
+// cut aborts all client connections, and refuses new ones until heal.
 func (p *proxy) cut() {
 	p.mu.Lock()
 	if p.listener != nil {
@@ -194,6 +196,7 @@ func (p *proxy) cut() {
 	p.reset()
 }
 
+// heal undoes stall, slow and cut.
 func (p *proxy) heal() {
 	p.t.Helper()
 	p.change(func() {

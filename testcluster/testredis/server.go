@@ -68,7 +68,7 @@ func Start(t testing.TB, args ...string) *Server {
 	if _, err := exec.LookPath("redis-server"); err != nil {
 		testenv.Unavailable(t, "redis", "no redis-server on the PATH: install redis to run this test")
 	}
-	dir, err := os.MkdirTemp("", "peer-redis-") // a socket's path is short, t.TempDir is not
+	dir, err := os.MkdirTemp("", "peer-redis-") // t.TempDir is too long for a unix socket
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,8 +94,8 @@ func StartAny(t testing.TB) *Server {
 	return StartEmbedded(t)
 }
 
-// StartEmbedded starts the Redis of peer dev, on a loopback port that is free
-// and with the faults of Start. It is stopped when the test ends.
+// StartEmbedded starts miniredis, the in-process Redis that peer dev uses, on a free loopback
+// port. It supports the same faults as Start, and is stopped when the test ends.
 func StartEmbedded(t testing.TB) *Server {
 	t.Helper()
 	r := &Server{t: t}
@@ -119,27 +119,27 @@ func (r *Server) Embedded() bool { return r.dir == "" }
 // Addr is the proxy's address.
 func (r *Server) Addr() string { return r.proxy.addr }
 
-// Move makes a server that nobody uses yet listen at addr in a network namespace.
+// Move makes the server listen at addr in a network namespace. It must have no clients yet.
 func (r *Server) Move(namespace, addr string) { r.proxy.move(namespace, addr) }
 
 // Listeners returns the number of channels with a subscriber. Each lockclient.Client that
 // waits for or holds a lock has one.
 func (r *Server) Listeners() int { return Listeners(r.Addr()) }
 
-// Listeners is Server.Listeners for any Redis.
+// Listeners is like [Server.Listeners] for the Redis server at addr.
 func Listeners(addr string) int {
 	rdb := redis.NewClient(&redis.Options{Addr: addr})
 	defer rdb.Close()
 	return len(rdb.PubSubChannels(context.Background(), "*").Val())
 }
 
-// Kill is kill -9.
+// Kill ends the server like kill -9, and refuses new connections.
 func (r *Server) Kill() {
 	r.proxy.cut()
 	r.stop()
 }
 
-// RestartEmpty starts it anew; nothing was saved.
+// RestartEmpty restarts the server without its data.
 func (r *Server) RestartEmpty() {
 	r.Kill()
 	r.start()
@@ -155,7 +155,7 @@ func (r *Server) Pause() {
 	r.signal(syscall.SIGSTOP)
 }
 
-// Resume lets the process go on.
+// Resume undoes Pause.
 func (r *Server) Resume() {
 	if r.cmd == nil {
 		r.proxy.heal()
@@ -196,7 +196,8 @@ func (r *Server) start() {
 	cmd := exec.Command("redis-server", args...)
 	cmd.Stdout = log
 	cmd.Stderr = log
-	if r.ended, err = testenv.StartProcess(cmd); err != nil {
+	r.ended, err = testenv.StartProcess(cmd)
+	if err != nil {
 		r.t.Fatalf("start redis-server: %v", err)
 	}
 	r.cmd = cmd
@@ -223,7 +224,8 @@ func (r *Server) stop() {
 	}
 }
 
-// ping accepts any answer, also an error such as a missing password.
+// ping returns nil if the server is ready. Any reply but LOADING counts, even an error such as a
+// missing password.
 func ping(socket string) error {
 	c, err := net.DialTimeout("unix", socket, time.Second)
 	if err != nil {

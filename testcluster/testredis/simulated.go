@@ -12,19 +12,19 @@ import (
 )
 
 // Simulated is a Redis in memory on a simulated host. Its clock is
-// time.Now, so that in a bubble keys expire in virtual time.
+// time.Now, so that in a testing/synctest bubble keys expire in virtual time.
 type Simulated struct {
 	t    testing.TB
 	host *memnet.Host
 	addr netip.AddrPort
 	mini *miniredis.Miniredis
-	done chan struct{} // closed when it accepts no more
+	done chan struct{} // closed when the accept loop has ended
 }
 
 var _ Redis = (*Simulated)(nil)
 
-// StartSimulated runs a Redis on port 6379 of h until the test ends. In a bubble
-// t is the bubble's.
+// StartSimulated runs a Redis server on port 6379 of h until the test ends. Inside a
+// testing/synctest bubble, t must be the bubble's own testing.T.
 func StartSimulated(t testing.TB, h *memnet.Host) *Simulated {
 	t.Helper()
 	r := &Simulated{t: t, host: h, addr: netip.AddrPortFrom(h.Addr(), 6379)}
@@ -89,7 +89,7 @@ func (r *Simulated) RestartEmpty() {
 func (r *Simulated) Pause()  { r.host.Pause() }
 func (r *Simulated) Resume() { r.host.Resume() }
 
-// Stall pulls the host's cable.
+// Stall disconnects the host from the network.
 func (r *Simulated) Stall() { r.host.SetIsolated(true) }
 
 // Cut resets all connections and refuses new ones, like a firewall that rejects.
@@ -100,7 +100,7 @@ func (r *Simulated) Cut() {
 
 func (r *Simulated) Reset() { r.host.ResetStreams() }
 
-// Slow adds half of d each way.
+// Slow adds d/2 of latency in each direction.
 func (r *Simulated) Slow(d time.Duration) {
 	r.host.ChangeLinks(func(l *memnet.Link) { l.Latency += d / 2 })
 }

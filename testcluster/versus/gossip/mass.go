@@ -15,18 +15,18 @@ import (
 )
 
 const (
-	// massLimit is how long the agents get for each event. The slowest that was seen took
+	// massLimit is the timeout for converging after each event. The slowest observed run took
 	// two minutes, with 300 agents on two cores.
 	massLimit = 200 * time.Second
-	// aftermath is how long costs are still counted after all views are right. Gossip
+	// costWindow is how long costs are still counted after all agents have converged. Gossip
 	// repeats a message for some seconds.
 	costWindow = 5 * time.Second
-	// retryInterval is the pause after a view that is not right yet.
+	// retryInterval is the pause before an agent that has not converged is polled again.
 	retryInterval = 50 * time.Millisecond
 )
 
-// massRows are the figures of one size. Their samples have the size in the name of the row,
-// as in cut@200.
+// massRows lists the metrics that are reported for each cluster size. A sample's row name includes
+// the size, as in cut@200.
 var massRows = []row{
 	{"grown", "started one after the other → converged", millis},
 	{"cut", "cut in halves → noticed by all", millis},
@@ -42,16 +42,16 @@ var massRows = []row{
 	{"redials", "dials to one failed host, from all", dialsPer},
 }
 
-// massRun is one cluster on its way through the mass events.
+// massRun is the state of one run of the large-cluster benchmark, which the flag -mass selects.
 type massRun struct {
 	*lab
 	net       *splitNetwork
 	agents    []*agent
-	logOffset map[*agent]int // bytes of its log that were counted
+	logOffset map[*agent]int // bytes of each agent's log that removals has already processed
 }
 
-// mass starts job.Agents one after the other, cuts them in halves, heals the cut, and
-// switches one host off.
+// mass runs the large-cluster benchmark. It starts job.Agents agents one after the other,
+// partitions them into halves, heals the partition, and switches one host off.
 func mass(l *lab) error {
 	net, err := newSplitNetwork(l, l.job.Agents)
 	if err != nil {
@@ -101,12 +101,12 @@ func (m *massRun) startAll() error {
 	if err := m.wait(costWindow); err != nil {
 		return err
 	}
-	_, _, err = m.removals() // those of the start are not part of the cut
+	_, _, err = m.removals() // discard removals during startup, which the partition did not cause
 	return err
 }
 
-// event changes the network, and reports the time and the costs until every agent has
-// want members in rotation.
+// measureEvent changes the network, and reports the time and the costs until every agent has
+// want members in rotation, that is, eligible for selection.
 func (m *massRun) measureEvent(id string, change func() error, want int) error {
 	before, err := m.costs()
 	if err != nil {
@@ -148,7 +148,8 @@ func (m *massRun) measureEvent(id string, change func() error, want int) error {
 	return nil
 }
 
-// redials switches a host off, and counts the dials to it from when all call it failed.
+// measureRedials switches a host off, waits until all agents list it as failed, and then reports
+// the rate of dials to it.
 func (m *massRun) measureRedials() error {
 	rest := m.agents[:len(m.agents)-1]
 	victim := m.agents[len(m.agents)-1]
@@ -180,7 +181,7 @@ func (m *massRun) measureRedials() error {
 	return nil
 }
 
-// sees returns whether an agent has n members in rotation.
+// hasMembers returns a predicate that reports whether an agent has n members in rotation.
 func (m *massRun) hasMembers(n int) func(*agent) bool {
 	return func(a *agent) bool {
 		got, err := a.viewer.count(m.ctx)
@@ -188,9 +189,10 @@ func (m *massRun) hasMembers(n int) func(*agent) bool {
 	}
 }
 
-// sweep waits until holds is true of all agents. Unlike until it asks one agent at a time,
-// and stays with it until it is right, so that reading hundreds does not become the load.
-// The time is that at the end of a pass, if the next pass finds all of them still right.
+// pollUntil waits until cond is true for all agents, or massLimit has passed. Unlike lab.until it
+// polls one agent at a time until that agent satisfies cond, so that polling hundreds of agents
+// does not dominate the load. It returns the time at the end of a pass over all agents, once the
+// next pass has confirmed that cond still holds.
 func (m *massRun) pollUntil(from time.Time, agents []*agent, cond func(*agent) bool) (reached, error) {
 	var last time.Duration
 	for {
@@ -213,7 +215,7 @@ func (m *massRun) pollUntil(from time.Time, agents []*agent, cond func(*agent) b
 	}
 }
 
-// pause waits for d before a is asked again, unless a has ended.
+// pause waits for d before a is polled again. It returns an error if a's process has ended.
 func (m *massRun) pause(a *agent, d time.Duration) error {
 	if !a.running() {
 		return fmt.Errorf("%s has ended: -keep keeps its log", a.Name)
@@ -221,8 +223,8 @@ func (m *massRun) pause(a *agent, d time.Duration) error {
 	return m.wait(d)
 }
 
-// timed reports the time of an event. One that did not finish ends the run: the next would
-// start from another state.
+// reportTime reports the convergence time of an event. It returns an error after a timeout,
+// because the next event would start from the wrong state.
 func (m *massRun) reportTime(id string, r reached) error {
 	m.reached(massRow(id, m.job.Agents), r, massLimit)
 	if !r.ok {
@@ -238,10 +240,10 @@ func (m *massRun) reportValue(id string, v float64) {
 
 func massRow(id string, agents int) string { return id + "@" + strconv.Itoa(agents) }
 
-// costs are what all agents have used so far, and the observer.
+// costs contains the cumulative resource use of a run.
 type costs struct {
 	datagrams, dials int
-	cpu, observer    time.Duration
+	cpu, observer    time.Duration // CPU time of all agents, and of this process
 }
 
 func (m *massRun) costs() (c costs, err error) {
@@ -262,7 +264,7 @@ func (m *massRun) costs() (c costs, err error) {
 }
 
 // removals counts how often, since the last call, an agent has taken a member of its own
-// half out of rotation, and how often one of the other.
+// half out of rotation (a false positive), and how often a member of the other half.
 func (m *massRun) removals() (own, other int, err error) {
 	for _, a := range m.agents {
 		b, err := os.ReadFile(a.logFile)
@@ -285,14 +287,15 @@ func (m *massRun) removals() (own, other int, err error) {
 	return own, other, nil
 }
 
-// removed returns the name of a member for each time that it leaves the rotation in log,
-// from offset on. Suspect and then failed is one time.
+// removed parses an agent's log, and returns a member's name for each time that the member leaves
+// the rotation at or after the byte offset. Suspect followed by failed counts once.
 func removed(p product, log string, offset int) (names []string) {
 	change := regexp.MustCompile(p.change())
 	out := map[string]bool{}
 	for line := range strings.Lines(log) {
 		if match := change.FindStringSubmatch(line); match != nil {
-			name, isOut := match[1], !strings.Contains(line, p.aliveMark())
+			name := match[1]
+			isOut := !strings.Contains(line, p.aliveMark())
 			if isOut && !out[name] && offset <= 0 {
 				names = append(names, name)
 			}
@@ -303,15 +306,19 @@ func removed(p product, log string, offset int) (names []string) {
 	return names
 }
 
-// measureMass does the runs of each size, product by product in turn, and returns how many failed.
+// measureMass runs the benchmark for each cluster size, alternating between the products. It
+// returns the number of failed runs.
 func measureMass(ctx context.Context, s settings, b binaries, dir string, t *table) int {
 	failed := 0
 	for _, n := range s.mass {
 		for run := range s.slow {
 			for _, p := range s.products {
 				j := s.job
-				j.Scenario, j.Product, j.Binary, j.Agents = "mass", p, b.of(p), n
-				j.Env = []string{"GOMAXPROCS=1"} // they share the cores
+				j.Scenario = "mass"
+				j.Product = p
+				j.Binary = b.of(p)
+				j.Agents = n
+				j.Env = []string{"GOMAXPROCS=1"} // the agents share the cores
 				j.Limit = 5*massLimit + j.Dials
 				j.Dir = filepath.Join(dir, fmt.Sprintf("mass-%s-%d-%d", p, n, run))
 				if ctx.Err() == nil {

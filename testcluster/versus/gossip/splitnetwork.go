@@ -12,16 +12,18 @@ import (
 	"strings"
 )
 
-// halves is a network for hundreds of agents. Each half is one host with an address for
-// each of its agents, so that a packet costs the kernel little. The last agent, of the
-// second half, has a third host, which can be unplugged.
+// splitNetwork is a network for hundreds of agents that can be partitioned into two halves. Each
+// half is one host (a network namespace) with an address for each of its agents, so that a packet
+// costs the kernel little. The last agent belongs to the second half, but runs on a third host, so
+// that it can be disconnected alone.
 type splitNetwork struct {
 	specs []spec
 	half  map[string]int // 0 or 1, by the agent's name
 	hosts []*host
 }
 
-// newHalves makes the network for n agents, an even number. They alternate between the halves.
+// newSplitNetwork creates the network for an even number n of agents, which alternate between the
+// halves.
 func newSplitNetwork(l *lab, n int) (*splitNetwork, error) {
 	hosts, err := l.hostSpecs(3)
 	if err != nil {
@@ -55,7 +57,7 @@ func newSplitNetwork(l *lab, n int) (*splitNetwork, error) {
 	return h, nil
 }
 
-// cut drops everything between the halves, until lab.mend.
+// cut drops all packets between the halves, until lab.mend flushes the firewall rules.
 func (h *splitNetwork) cut() error {
 	return nft("add rule ip versus forward iifname host1 drop\nadd rule ip versus forward oifname host1 drop")
 }
@@ -105,8 +107,8 @@ func (h *splitNetwork) sent() (datagrams, dials int, err error) {
 		if err != nil {
 			return 0, 0, err
 		}
-		datagrams = datagrams + udp
-		dials = dials + tcp
+		datagrams += udp
+		dials += tcp
 	}
 	return datagrams, dials, nil
 }
@@ -116,7 +118,8 @@ func (h *splitNetwork) sent() (datagrams, dials int, err error) {
 func snmpCounter(snmp, protocol, name string) (int, error) {
 	column := -1
 	for line := range strings.Lines(snmp) {
-		switch f := strings.Fields(line); {
+		f := strings.Fields(line)
+		switch {
 		case len(f) == 0 || f[0] != protocol:
 		case column < 0:
 			column = slices.Index(f, name)

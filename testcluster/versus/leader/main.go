@@ -31,9 +31,9 @@ import (
 )
 
 const (
-	// ttl is that of `consul lock`, which has no flag for it.
+	// ttl matches the session TTL of `consul lock`, which has no flag to change it.
 	ttl = 15 * time.Second
-	// patience is more than the longest time to live here, the 60 s of `etcdctl elect`.
+	// stepTimeout exceeds the longest time to live here, the 60 s of `etcdctl elect`.
 	stepTimeout = 90 * time.Second
 )
 
@@ -57,7 +57,7 @@ func main() {
 	rows := make([]string, len(products))
 	errs := make([]error, len(products))
 	var wg sync.WaitGroup
-	for i, p := range products { // together, because they mostly sleep
+	for i, p := range products { // concurrently, because trials mostly sleep
 		wg.Go(func() { rows[i], errs[i] = row(ctx, p, *rounds) })
 	}
 	wg.Wait()
@@ -70,21 +70,24 @@ func main() {
 	}
 }
 
-// row returns p's row of the table.
+// row measures p under each fault, and returns its row of the Markdown table.
 func row(ctx context.Context, p product, rounds int) (string, error) {
 	out := "| " + p.name + " |"
 	for _, fault := range faults {
 		var gaps []time.Duration
 		note := ""
 		for round := range rounds {
-			// The rounds spread the fault over the third of the time to live between two renewals.
-			leadTime := ttl/3 + ttl/3*time.Duration(2*round+1)/time.Duration(2*rounds)
+			// The rounds spread the moment of the fault evenly between two lease renewals.
+			const renewInterval = ttl / 3
+			phase := renewInterval * time.Duration(2*round+1) / time.Duration(2*rounds)
+			leadTime := renewInterval + phase
 			gap, overlap, err := measure(ctx, p, fault, leadTime)
 			if err != nil {
 				return "", fmt.Errorf("%s, %s: %w", p.name, fault, err)
 			}
 			log.Printf("%s, %s: %s", p.name, fault, formatDuration(gap))
-			if gaps = append(gaps, gap); overlap {
+			gaps = append(gaps, gap)
+			if overlap {
 				note = ", the old command still runs"
 			}
 		}
@@ -101,8 +104,8 @@ func formatDuration(d time.Duration) string {
 	return fmt.Sprintf("%.1f s", d.Seconds())
 }
 
-// measure causes the fault when the first candidate has led for lead. It returns the time until the
-// second one leads, and whether a process of the first one's command still runs then.
+// measure causes the fault when the first candidate has led for leadTime. It returns the time until
+// the second one leads, and whether a process of the first one's command still runs then.
 func measure(ctx context.Context, p product, fault string, leadTime time.Duration) (gap time.Duration, overlap bool, err error) {
 	t, err := newTrial(ctx)
 	if err != nil {

@@ -9,18 +9,20 @@ import (
 	"slices"
 )
 
-// A product starts its servers, and returns two hosts that are ready.
+// A product is a leader election tool under comparison. Its start function starts the servers,
+// and returns two hosts that are ready to run a candidate.
 type product struct {
 	name  string
 	start func(*trial) [2]host
 }
 
+// A host describes the processes of one simulated machine.
 type host struct {
-	candidate []string      // its command line
-	agents    []*os.Process // what else runs there
+	candidate []string      // command line of the election candidate
+	agents    []*os.Process // local agents, which a power loss stops too
 }
 
-// work is what a leader runs.
+// leaderCommand is the command that a candidate runs while it leads.
 var leaderCommand = []string{"sh", "-c", "echo " + leaderLine + "; exec sleep 600"}
 
 var products = []product{
@@ -30,7 +32,7 @@ var products = []product{
 	{"`etcdctl elect` (60 s)", etcd([]string{"elect", "job", leaderLine})}, // it runs no command, and has no --ttl
 }
 
-// peer uses Redis directly, which writes nothing to disk.
+// peer starts Redis without persistence. The candidates use it directly, without an agent.
 func peer(t *trial) [2]host {
 	port := t.freePort()
 	t.start("redis-server", "--bind", "127.0.0.1", "--port", port, "--save", "", "--dir", t.dir)
@@ -40,8 +42,8 @@ func peer(t *trial) [2]host {
 	return [2]host{h, h}
 }
 
-// consul has one server, and a client agent on each host, so that gossip may end a session before
-// its time to live does. All timing is the default, including the lock-delay of 15 s, for which
+// consul starts one server, and a client agent on each host, so that gossip may end a session
+// before its TTL does. All timing is the default, including the lock-delay of 15 s, for which
 // `consul lock` has no flag. -dev would change the timing of gossip.
 func consul(t *trial) (hosts [2]host) {
 	agent := func(name, gossip, http string, more ...string) *os.Process {
@@ -63,10 +65,12 @@ func consul(t *trial) (hosts [2]host) {
 	return hosts
 }
 
-// etcd has one server with the default timing.
+// etcd returns a start function for one server with the default timing. The candidates run etcdctl
+// with args.
 func etcd(args []string) func(*trial) [2]host {
 	return func(t *trial) [2]host {
-		clients, peers := "http://127.0.0.1:"+t.freePort(), "http://127.0.0.1:"+t.freePort()
+		clients := "http://127.0.0.1:" + t.freePort()
+		peers := "http://127.0.0.1:" + t.freePort()
 		t.start("etcd", "--data-dir", filepath.Join(t.dir, "etcd"), "--listen-client-urls", clients, "--advertise-client-urls", clients,
 			"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default="+peers)
 		t.retry("etcdctl", "--endpoints", clients, "endpoint", "health")

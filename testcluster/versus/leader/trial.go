@@ -19,10 +19,10 @@ import (
 	"time"
 )
 
-// leaderLine is what a candidate prints when it leads.
+// leaderLine is the line that a candidate prints when it becomes the leader.
 const leaderLine = "leads"
 
-// A trial has the processes and files of one measurement. Its first error ends ctx, and from then
+// A trial owns the processes and files of one measurement. Its first error cancels ctx, and from then
 // on its methods do nothing.
 type trial struct {
 	ctx     context.Context
@@ -30,18 +30,19 @@ type trial struct {
 	dir     string
 	log     *os.File
 	started []process
-	toKill  []*os.Process // by family; they may have lost their parents since
+	toKill  []*os.Process // all processes seen by processTree, which may be orphans by now
 	wg      sync.WaitGroup
 }
 
 type process struct {
 	*os.Process
-	elected chan time.Time
+	elected chan time.Time // receives the time at which the process printed leaderLine
 }
 
 func newTrial(ctx context.Context) (t *trial, err error) {
 	t = &trial{}
-	if t.dir, err = os.MkdirTemp("", "versus-leader-"); err != nil {
+	t.dir, err = os.MkdirTemp("", "versus-leader-")
+	if err != nil {
 		return nil, err
 	}
 	t.ctx, t.fail = context.WithCancelCause(ctx)
@@ -65,10 +66,11 @@ func (t *trial) close(err error) error {
 	return os.RemoveAll(t.dir)
 }
 
-// ports has those that port has returned: a server may not have bound its own yet.
+// usedPorts contains the ports that freePort has returned. They must not be returned again, because
+// a server may not have bound its port yet.
 var usedPorts sync.Map
 
-// port returns a port of loopback that is free now.
+// freePort returns a loopback port that is free now.
 func (t *trial) freePort() string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -99,17 +101,19 @@ func (t *trial) start(argv ...string) process {
 	p := process{cmd.Process, make(chan time.Time, 1)}
 	t.started = append(t.started, p)
 	t.wg.Go(func() {
-		for lines := bufio.NewScanner(out); lines.Scan(); fmt.Fprintln(t.log, lines.Text()) {
+		lines := bufio.NewScanner(out)
+		for lines.Scan() {
 			if lines.Text() == leaderLine && len(p.elected) == 0 {
 				p.elected <- time.Now()
 			}
+			fmt.Fprintln(t.log, lines.Text())
 		}
 		_ = cmd.Wait()
 	})
 	return p
 }
 
-// until runs a program until it succeeds.
+// retry runs a program once a second until it succeeds. It fails the trial after stepTimeout.
 func (t *trial) retry(argv ...string) {
 	for end := time.Now().Add(stepTimeout); t.ctx.Err() == nil; time.Sleep(time.Second) {
 		out, err := exec.CommandContext(t.ctx, argv[0], argv[1:]...).CombinedOutput()
@@ -122,7 +126,7 @@ func (t *trial) retry(argv ...string) {
 	}
 }
 
-// leads waits until p leads, and returns when that began.
+// awaitLeader waits until p leads, and returns when that began.
 func (t *trial) awaitLeader(p process) (at time.Time) {
 	select {
 	case at = <-p.elected:
@@ -133,7 +137,7 @@ func (t *trial) awaitLeader(p process) (at time.Time) {
 	return at
 }
 
-// family returns p and its descendants.
+// processTree returns p and its descendants, and records them for close to kill.
 func (t *trial) processTree(p process) []*os.Process {
 	entries, _ := os.ReadDir("/proc")
 	children := map[int][]int{}
@@ -144,7 +148,7 @@ func (t *trial) processTree(p process) []*os.Process {
 		}
 	}
 	if p.Signal(syscall.Signal(0)) != nil {
-		return nil // it has ended, and its number may be another's
+		return nil // p has ended, and its PID may have been reused
 	}
 	processTree := []*os.Process{p.Process}
 	for i := 0; i < len(processTree); i++ {
@@ -157,7 +161,7 @@ func (t *trial) processTree(p process) []*os.Process {
 	return slices.Clip(processTree)
 }
 
-// stat returns zero values for a process that is gone.
+// procStat parses /proc/PID/stat. It returns zero values for a process that is gone.
 func procStat(pid int) (name, state string, parent int) {
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	_, rest, _ := strings.Cut(string(b), "(")

@@ -17,11 +17,13 @@ import (
 	"time"
 )
 
-// worker logs its start and its end with builtins only, and waits on a pipe without a writer.
+// workerScript is the bash script that runs for each shard. It logs its start and its end with
+// builtins only, and in between blocks on a pipe to which no process writes.
 const workerScript = `log() { echo "$1 $PEER_SHARD $HOST ${EPOCHREALTIME//[.,]}" >>events; }
 trap 'log stop; exit' TERM; log start; read <>pipe`
 
-// A cluster is agents with one candidate each.
+// A cluster is a Redis server and several simulated hosts on loopback. Each host runs an agent and
+// a candidate, which is a `peer elect --shards` process.
 type cluster struct {
 	ctx           context.Context
 	binary, dir   string
@@ -30,17 +32,20 @@ type cluster struct {
 	started       []*exec.Cmd
 }
 
-// withCluster calls f when the shards are spread evenly, and stops all processes afterwards.
+// withCluster starts a cluster, calls f when the shards are spread evenly, and stops all processes
+// afterwards.
 func withCluster(ctx context.Context, binary string, shards, hosts int, f func(*cluster) error) error {
 	binary, err := exec.LookPath(binary)
 	if err != nil {
 		return err
 	}
 	c := &cluster{ctx: ctx, shards: shards, hosts: hosts}
-	if c.binary, err = filepath.Abs(binary); err != nil {
+	c.binary, err = filepath.Abs(binary)
+	if err != nil {
 		return err
 	}
-	if c.dir, err = os.MkdirTemp("", "peer-shards-"); err != nil {
+	c.dir, err = os.MkdirTemp("", "peer-shards-")
+	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(c.dir)
@@ -113,7 +118,8 @@ func (c *cluster) spawn(cmd *exec.Cmd) error {
 }
 
 func (c *cluster) stop() {
-	for _, group := range [][]*exec.Cmd{c.candidates, c.started} { // the candidates need the others to end
+	// The candidates stop first, because they need Redis and the agents to shut down.
+	for _, group := range [][]*exec.Cmd{c.candidates, c.started} {
 		for _, cmd := range group {
 			cmd.Process.Signal(syscall.SIGTERM)
 		}
@@ -123,7 +129,7 @@ func (c *cluster) stop() {
 	}
 }
 
-// change runs a command of peer on a host, and waits until so many hosts share the shards.
+// runAndAwaitSpread runs a peer command, such as drain, on a host, and then calls awaitSpread.
 func (c *cluster) runAndAwaitSpread(host int, command string, hosts int) error {
 	if out, err := c.peerCommand(host, command).CombinedOutput(); err != nil {
 		return fmt.Errorf("peer %s: %w: %s", command, err, out)
@@ -131,7 +137,7 @@ func (c *cluster) runAndAwaitSpread(host int, command string, hosts int) error {
 	return c.awaitSpread(hosts)
 }
 
-// awaitSpread waits until all shards run, spread evenly over so many hosts.
+// awaitSpread waits until all shards run, spread evenly over the given number of hosts.
 func (c *cluster) awaitSpread(hosts int) error {
 	deadline := time.Now().Add(3 * time.Minute)
 	for {

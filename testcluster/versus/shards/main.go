@@ -1,11 +1,13 @@
 //go:build linux
 
-// Command shards measures what `peer elect --shards` costs, for each binary that is named.
+// Command shards measures the resource use and handover time of `peer elect --shards`, for each
+// peer binary on the command line.
 //
 //	go run ./shards PEER...
 //
 // All hosts are agents on loopback with one redis-server, which must be on the PATH, as must bash.
-// The costs are those of `peer elect` and its guards, without the workers and the agent.
+// Resource use covers the candidate (the `peer elect` process) and its guards (the child processes
+// that supervise the workers), but not the workers or the agent.
 package main
 
 import (
@@ -21,14 +23,14 @@ import (
 )
 
 const (
-	// settle lets guards that are started late appear before they are counted.
+	// settleTime is the wait before a measurement, so that guards that start late are counted.
 	settleTime = 5 * time.Second
-	// idleFor is three renewals of each lock.
+	// idlePeriod is how long idle CPU use is measured. It covers three renewals of each lock.
 	idlePeriod = 15 * time.Second
 )
 
 func main() {
-	drains := flag.Int("n", 5, "drains; the gap is the median of their longest")
+	drains := flag.Int("n", 5, "number of drains; the table shows the median of each drain's longest gap")
 	flag.Parse()
 	if flag.NArg() == 0 || *drains < 1 {
 		log.Fatal("usage: shards [-n DRAINS] PEER...")
@@ -109,6 +111,7 @@ func drainGaps(c *cluster, drains int) ([]time.Duration, error) {
 	return gaps, nil
 }
 
+// longestGap returns the longest time after since for which any shard had no worker.
 func longestGap(events []event, since time.Time) (longest time.Duration) {
 	stopped := map[int]time.Time{}
 	for _, e := range events {

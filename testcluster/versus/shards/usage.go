@@ -11,13 +11,15 @@ import (
 	"time"
 )
 
-// usage is what a process and its direct children use. Those of a candidate are its guards.
+// usage is the combined resource use of a process and its direct children. The children of
+// `peer elect` are the processes that supervise its workers.
 type usage struct {
 	processes int
-	pssKB     int
+	pssKB     int // proportional set size: shared pages are divided among their users
 	cpu       time.Duration
 }
 
+// usageOf sums the resource use of the process parent and its direct children.
 func usageOf(parent int) (usage, error) {
 	var u usage
 	stats, err := filepath.Glob("/proc/[0-9]*/stat")
@@ -27,11 +29,13 @@ func usageOf(parent int) (usage, error) {
 	for _, path := range stats {
 		stat, err := os.ReadFile(path)
 		if err != nil {
-			continue // it has ended
+			continue // the process has ended
 		}
 		dir := filepath.Dir(path)
-		afterName := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
-		if filepath.Base(dir) == strconv.Itoa(parent) || afterName[1] == strconv.Itoa(parent) {
+		// The format is "PID (NAME) STATE PPID ...", and NAME may contain parentheses.
+		nameEnd := strings.LastIndexByte(string(stat), ')')
+		ppid := strings.Fields(string(stat[nameEnd+1:]))[1]
+		if filepath.Base(dir) == strconv.Itoa(parent) || ppid == strconv.Itoa(parent) {
 			if err := u.add(dir); err != nil {
 				return u, err
 			}
@@ -40,6 +44,7 @@ func usageOf(parent int) (usage, error) {
 	return u, nil
 }
 
+// add adds the memory and CPU time of the process whose /proc directory is dir.
 func (u *usage) add(dir string) error {
 	u.processes++
 	rollup, err := os.ReadFile(filepath.Join(dir, "smaps_rollup"))
