@@ -12,10 +12,10 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// What an interface tells a process about its address is the kernel's doing.
+// kernel is the world for tests of interface addresses, which need a real kernel.
 var kernel = map[string]world{"namespaces": testcluster.Namespaces}
 
-// anyAddress is bound by who takes the address that its host has.
+// anyAddress is the bind address of an agent that advertises its host's current address.
 const anyAddress = "0.0.0.0:7946"
 
 // seenAt waits until each of by sees n alive at the address that its host has.
@@ -70,7 +70,8 @@ func TestInterfaceDown(t *testing.T) {
 		nodes := w.StartMany(4)
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(3 * time.Second)
-		down, rest := nodes[2], testcluster.Without(nodes, nodes[2])
+		down := nodes[2]
+		rest := testcluster.Without(nodes, nodes[2])
 		start := time.Now()
 		down.LinkDown()
 		w.Told(start, rest, "suspect", down.Name, silenceBar)

@@ -44,7 +44,10 @@ func answersTo(w *World, n *Node, r api.SendRequest, wait time.Duration) (map[st
 		if err != nil {
 			w.Fatal(err)
 		}
-		if was := got[a.Node].Status; (a.Status == api.AnswerWaiting) != (was == "") || was != "" && was != api.AnswerWaiting {
+		was := got[a.Node].Status
+		isFirst := was == ""
+		followsFinal := !isFirst && was != api.AnswerWaiting
+		if (a.Status == api.AnswerWaiting) != isFirst || followsFinal {
 			w.Errorf("%s is %s after %q", a.Node, a.Status, was)
 		}
 		got[a.Node] = a
@@ -98,7 +101,9 @@ func TestAnswersOfHandlers(t *testing.T) {
 		handle(w, p[2], "long", 0, 0, long+"x")
 		w.Sleep(time.Second)
 		got, _ = answersTo(w, p[0], api.SendRequest{Name: "long"}, time.Minute)
-		if a, b := got["p1"], got["p2"]; a.Output != long || !a.Truncated || b.Output != long+"x" || b.Truncated {
+		a := got["p1"]
+		b := got["p2"]
+		if a.Output != long || !a.Truncated || b.Output != long+"x" || b.Truncated {
 			t.Errorf("%d bytes, cut: %v; %d bytes, cut: %v", len(a.Output), a.Truncated, len(b.Output), b.Truncated)
 		}
 	})

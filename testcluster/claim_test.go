@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/testcluster"
 )
 
-// claims is two agents with one Redis, whose clients claim to lead "db".
+// claims is a fixture of two agents with one Redis, whose clients claim to lead "db".
 type claims struct {
 	*World
 	a, b *Node

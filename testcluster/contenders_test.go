@@ -19,7 +19,7 @@ type contenders struct {
 	w       *World
 	nodes   []*Node
 	section *testenv.Section
-	dir     string // has a file for each way on which a contender has entered
+	dir     string // contains a marker file for each mode in which a contender got the lock
 	r       *rand.Rand
 	loops   []*exec.Cmd
 }
@@ -30,8 +30,8 @@ const contendedTTL = 3 * time.Second
 
 var ways = []string{"through an agent", "directly"}
 
-// bothWays fails the test if one way never led to the lock. Waiters are served in order, so
-// that is no chance after a few entries each.
+// bothWays fails the test if one of the two modes never got the lock. Waiters are served in order,
+// so after a few entries each that cannot be chance.
 func (c *contenders) bothWays() {
 	for _, way := range ways {
 		if _, err := os.Stat(filepath.Join(c.dir, way)); err != nil && c.section.Entries() >= 3*len(c.nodes) {
@@ -40,7 +40,7 @@ func (c *contenders) bothWays() {
 	}
 }
 
-// round replaces all contenders, since their hosts may have moved, and breaks the Redis for a
+// round replaces all contenders, since their hosts may have moved, and breaks Redis for a
 // while. The lock must change hands before and after that.
 func (c *contenders) round() {
 	if c.loops != nil {

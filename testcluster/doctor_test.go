@@ -75,7 +75,7 @@ func TestDoctorNamesFaults(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		name  string
-		conf  func(*agent.Config)                           // of p1, which all here is about
+		conf  func(*agent.Config)                           // configures p1, the member under test
 		fault func(*testcluster.World, []*testcluster.Node) // when all see all
 		on    int                                           // the peer that is asked
 		want  string
@@ -238,7 +238,7 @@ func keyFiles(t *testing.T) [2]string {
 	return out
 }
 
-// drawFindings lists "CODE ABOUT" of each, sorted.
+// drawFindings lists each finding as "CODE ABOUT", sorted.
 func drawFindings(d api.Diagnosis) string {
 	var out []string
 	for _, f := range d.Findings {
@@ -359,7 +359,8 @@ func TestDoctorOfTheBinary(t *testing.T) {
 			if tt.want != "redis_slow redis" { // on a busy machine it is slow indeed
 				d.Findings = slices.DeleteFunc(d.Findings, func(f api.Finding) bool { return f.Code == "redis_slow" })
 			}
-			if got := drawFindings(d); got != tt.want || (code == 2) != found || code != 0 && code != 2 {
+			validCode := code == 0 || code == 2
+			if got := drawFindings(d); got != tt.want || (code == 2) != found || !validCode {
 				w.Errorf("%s: got %q and code %d, want %q\n%+v", tt.name, got, code, tt.want, d.Findings)
 			}
 			for _, f := range d.Findings {
@@ -388,7 +389,7 @@ func TestDoctorOnAFullDisk(t *testing.T) {
 	})
 }
 
-// later is a member of a release whose gossip this one does not know.
+// later is the memberlist delegate of a future release with an unknown wire format.
 type later struct{}
 
 func (later) NodeMeta(int) []byte             { return []byte{99, 99} }
@@ -403,7 +404,9 @@ func TestDoctorOfAnotherWire(t *testing.T) {
 		m := memberlist.DefaultLocalConfig()
 		port := testenv.FreePort()
 		m.BindPort, _ = strconv.Atoi(port)
-		m.BindAddr, m.Label, m.Name = "127.0.0.1", "peer", "later#"+cluster.Instance(1<<40).String()
+		m.BindAddr = "127.0.0.1"
+		m.Label = "peer"
+		m.Name = "later#" + cluster.Instance(1<<40).String()
 		m.Delegate = later{}
 		m.LogOutput = io.Discard
 		m.EnableCompression = false

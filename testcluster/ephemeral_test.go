@@ -28,7 +28,7 @@ func startPods(w *World, prefix string, n int) (pods []*Node) {
 	return pods
 }
 
-// complaint returns what the status of any of nodes holds against its cluster.
+// complaint returns an error if the status of any node reports a problem with the cluster.
 func complaint(w *World, nodes []*Node) error {
 	unexpected := func(w api.Warning) bool { return w.Code != "gossip_unencrypted" }
 	for _, n := range nodes {

@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// told returns the events that operators sent and n has in its feed, as ID NAME PAYLOAD.
+// told returns the user events in n's event stream, as ID NAME PAYLOAD.
 func told(w *World, n *Node) ([]string, error) {
 	status, err := n.Client().Status(w.Context())
 	if err != nil {

@@ -134,7 +134,8 @@ func TestSameNameOnANewAddress(t *testing.T) {
 		nodes := w.StartMany(5)
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(2 * time.Second)
-		n, rest := nodes[3], testcluster.Without(nodes, nodes[3])
+		n := nodes[3]
+		rest := testcluster.Without(nodes, nodes[3])
 		n.Kill()
 		n.Move()
 		start := time.Now()
@@ -191,7 +192,8 @@ func TestTwoLivePeersWithOneName(t *testing.T) {
 			})
 		}
 		w.Logf("two live peers with one name: shown after %v", time.Since(start))
-		if w.Sleep(15 * time.Second); w.Name == "virtual" || long() {
+		w.Sleep(15 * time.Second)
+		if w.Name == "virtual" || long() {
 			w.Sleep(45 * time.Second)
 		}
 		for _, n := range []*Node{nodes[1], twin} {

@@ -17,11 +17,11 @@ import (
 type fault struct {
 	name  string
 	begin func(w *World, sick, rest []*Node)
-	pulse time.Duration // the fault lasts so long, pauses so long, and again; 0: for good
-	says  []string      // a warning of the sick one itself, any of these codes
+	pulse time.Duration // the fault is on and off for this long in alternation; 0 means permanent
+	says  []string      // the faulty member must report one of these warning codes
 }
 
-// own are the warnings by which a peer says that it is in trouble itself.
+// own lists the warning codes with which a member reports its own network trouble.
 var own = []string{"packets_lost", "not_heard", "cut_off", "out_of_rotation"}
 
 var halfBroken = []fault{
@@ -32,8 +32,8 @@ var halfBroken = []fault{
 	{"mute for good", func(w *World, sick, rest []*Node) { w.CutOneWay(sick, rest) }, 0, own},
 }
 
-// A half-broken member leaves rotation once and, when it is well for long enough,
-// returns once. Nobody holds that against a healthy one.
+// A member with one-way packet loss leaves rotation once and, when it has been healthy for long
+// enough, returns once. No healthy member is suspected because of it.
 func TestHalfBrokenMember(t *testing.T) {
 	slow.Simulation(t)
 	defer t.Parallel() // the subtests in real time run beside other tests
@@ -87,7 +87,7 @@ func TestDeafRack(t *testing.T) {
 // four minutes: it leaves rotation, returns for a moment, and then stays out.
 const statesAbout = 3
 
-// run breaks these of n by half for a while.
+// run starts n members, and applies the fault to the members at the indexes in which.
 func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 	nodes := w.StartMany(n)
 	w.Whole(nodes, 10*time.Second)
@@ -102,7 +102,8 @@ func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 			f.begin(w, []*Node{n}, testcluster.Without(nodes, n))
 		}
 		left := func() time.Duration { return during - time.Since(start) }
-		if w.Sleep(min(cmp.Or(f.pulse, during), left())); left() > 0 {
+		w.Sleep(min(cmp.Or(f.pulse, during), left()))
+		if left() > 0 {
 			w.Heal()
 			w.Sleep(min(f.pulse, left()))
 		}
@@ -114,7 +115,7 @@ func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 		start = start.Add(20 * time.Second)
 	}
 	states := map[string]bool{"suspect": true, "failed": true, "alive": true, "left": true}
-	about := map[string]int{} // by viewer and subject
+	about := map[string]int{} // number of events for each observer and subject
 	healthy := 0
 	for _, s := range w.Events(start, func(s testcluster.Seen) bool { return s.Event.Member != nil && states[string(s.Event.Type)] }) {
 		switch {
@@ -122,7 +123,8 @@ func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 		case isOneOf(s.Event.Member.Name, sick):
 			about[s.By+" about "+s.Event.Member.Name]++
 		default:
-			if healthy++; healthy <= 5 {
+			healthy++
+			if healthy <= 5 {
 				w.Errorf("a healthy one about a healthy one: %v", s)
 			}
 		}

@@ -26,7 +26,7 @@ func sendFrom(w *World, from *Node, network, to string, b []byte) net.Conn {
 	return c
 }
 
-// bounded fails the test if attack raises the peak memory of n's process by so many MB.
+// bounded fails the test if attack raises the peak memory of n's process by mb megabytes.
 func bounded(w *World, n *Node, mb uint64, attack func()) {
 	w.Helper()
 	id := pids(w, n)[0]

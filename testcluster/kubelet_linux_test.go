@@ -174,7 +174,8 @@ func (k *kubelet) serveDNS(service manifest) {
 				fmt.Sprintf("_%s._tcp.%s SRV 0 1 %d %s.%[2]s", port.Name, name, port.Port, p.name),
 			} {
 				if rr, _ := dns.NewRR(text); rr.Header().Name == asked.Name {
-					if m.Rcode = dns.RcodeSuccess; rr.Header().Rrtype == asked.Qtype {
+					m.Rcode = dns.RcodeSuccess
+					if rr.Header().Rrtype == asked.Qtype {
 						m.Answer = append(m.Answer, rr)
 					}
 				}
@@ -192,7 +193,7 @@ func (k *kubelet) list(pods ...*pod) { k.listed.Store(&pods) }
 // pod is a network namespace with volumes, and one container.
 type pod struct {
 	name, ip, veth string
-	enter, args    []string // what comes before a command in the container; the container's own
+	enter, args    []string // the prefix that enters the container, and the container's command
 	cmd            *exec.Cmd
 	ended          chan struct{}
 	log            *os.File
@@ -212,7 +213,8 @@ func (k *kubelet) create(name string) *pod {
 	references := []string{}
 	for _, e := range c.Env {
 		value := cmp.Or(e.Value, fields[e.ValueFrom.FieldRef.FieldPath])
-		env, references = append(env, e.Name+"="+value), append(references, "$("+e.Name+")", value)
+		env = append(env, e.Name+"="+value)
+		references = append(references, "$("+e.Name+")", value)
 	}
 	p.args = slices.Clone(k.image.entrypoint)
 	for _, a := range c.Args {
@@ -250,7 +252,8 @@ func (k *kubelet) create(name string) *pod {
 	p.start(t)
 	t.Cleanup(func() {
 		p.signal(os.Kill)
-		if p.log.Close(); t.Failed() {
+		p.log.Close()
+		if t.Failed() {
 			t.Logf("log of %s:\n%s", name, must(os.ReadFile(p.log.Name()))(t))
 		}
 	})

@@ -93,7 +93,8 @@ func TestKubernetesExample(t *testing.T) {
 		last := pods[2]
 		check(t, passes(last, c.Lifecycle.PreStop)())
 		await("drained", sees(pods[0], "new0:alive new1:alive new2:alive,draining"))
-		if last.signal(syscall.SIGTERM); !last.cmd.ProcessState.Success() {
+		last.signal(syscall.SIGTERM)
+		if !last.cmd.ProcessState.Success() {
 			t.Errorf("the container ended with %v", last.cmd.ProcessState)
 		}
 		await("left", sees(pods[0], "new0:alive new1:alive new2:left,draining"))

@@ -29,7 +29,11 @@ func TestLargeCluster(t *testing.T) {
 	waiters := 60
 	old := ""
 	if long() {
-		agents, services, locks, waiters, old = 100, 1000, 10_000, 1000, testcluster.LastRelease().Binary(t)
+		agents = 100
+		services = 1000
+		locks = 10_000
+		waiters = 1000
+		old = testcluster.LastRelease().Binary(t)
 	} else {
 		t.Parallel()
 	}
@@ -55,7 +59,7 @@ func TestLargePartition(t *testing.T) {
 	testcluster.Namespaces(t, func(w *World) { startLarge(w, 100).cutInHalves() })
 }
 
-// startLarge starts so many agents, or as many as PEER_TEST_AGENTS says.
+// startLarge starts the given number of agents, or as many as PEER_TEST_AGENTS says.
 func startLarge(w *World, agents int) *largeCluster {
 	if n, err := strconv.Atoi(os.Getenv("PEER_TEST_AGENTS")); err == nil {
 		agents = n
@@ -69,10 +73,10 @@ func startLarge(w *World, agents int) *largeCluster {
 type largeCluster struct {
 	*World
 	nodes    []*Node
-	patience time.Duration // for one step: all agents share the cores of one machine
+	patience time.Duration // timeout for one step: all agents share the cores of one machine
 }
 
-// done ends a step in which nobody but the victims may have been harmed.
+// done ends a step, and checks that only the victims were suspected or declared failed.
 func (c *largeCluster) done(victims ...*Node) {
 	c.Helper()
 	suspicions := c.Events(time.Time{}, func(s testcluster.Seen) bool {
@@ -208,7 +212,7 @@ func (c *largeCluster) killQuarter(binary string) {
 	for _, n := range victims {
 		c.Told(start, rest, "failed", n.Name, c.patience)
 	}
-	var took []time.Duration // by the clocks of the agents
+	var took []time.Duration // measured by the agents' clocks
 	for _, s := range c.Events(start, func(s testcluster.Seen) bool { return s.Event.Type == "failed" }) {
 		took = append(took, s.Event.At.Sub(start))
 	}
@@ -255,7 +259,7 @@ func (c *largeCluster) cutInHalves() {
 // holders hold many locks through agents.
 type holders struct {
 	w        *World
-	asking   chan struct{} // bounds how many ask at one time
+	asking   chan struct{} // limits the number of concurrent requests
 	wg       sync.WaitGroup
 	releases []context.CancelFunc
 	waiting  atomic.Int64 // so far

@@ -26,10 +26,10 @@ type belief struct {
 	lost       error
 }
 
-// history is what several contenders of one lock believed.
+// history records when each contender of one lock believed that it held the lock.
 type history struct {
 	mu      sync.Mutex
-	beliefs []*belief // in the order of their beginning
+	beliefs []*belief // ordered by start time
 	errs    []error
 	stay    atomic.Bool // the next holder stays until it has lost the lock
 }
@@ -65,7 +65,8 @@ func (h *history) contend(ctx context.Context, c *lockclient.Client, by string, 
 			till = d // a busy machine wakes a holder late
 		}
 		h.mu.Lock()
-		b.till, b.lost = till, l.Err()
+		b.till = till
+		b.lost = l.Err()
 		h.mu.Unlock()
 		l.Release(context.WithoutCancel(ctx))
 	}
@@ -95,8 +96,7 @@ func (h *history) lost(since time.Time) (n int) {
 	return n
 }
 
-// check fails the test where two believed at one time, and where a fence did
-// not rise.
+// check fails the test if two holds overlap, or if a fencing token did not rise.
 func (h *history) check(w *World) {
 	w.Helper()
 	h.mu.Lock()

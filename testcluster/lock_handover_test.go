@@ -101,7 +101,7 @@ func lockClient(w *World, cfg lockclient.Config) *lockclient.Client {
 	return c
 }
 
-// lifeline is the network of one program, to be killed.
+// lifeline dials for one lock client, and can close all its connections to simulate a crash.
 type lifeline struct {
 	dialer func(ctx context.Context, network, addr string) (net.Conn, error)
 

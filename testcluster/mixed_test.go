@@ -92,7 +92,7 @@ func mixedVersions(w *World, agents int) {
 // mixedCluster has the steps of mixedVersions.
 type mixedCluster struct {
 	*World
-	patience time.Duration // for one step; speed is not what is tested
+	patience time.Duration // timeout for one step; the test is not about speed
 }
 
 // start starts agents of the two versions alternately. Each version joins through each.

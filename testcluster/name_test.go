@@ -97,7 +97,9 @@ func TestThreeOfOneName(t *testing.T) {
 						if m.State == "alive" {
 							live++
 						}
-						if m.Eligible != first || m.State == "alive" && (m.Cause == "conflict") != (len(webs) > 1) {
+						wantConflict := len(webs) > 1
+						wrongCause := m.State == "alive" && (m.Cause == "conflict") != wantConflict
+						if m.Eligible != first || wrongCause {
 							return fmt.Errorf("%s at %s sees that at %s %s, %s, eligible %v", n.Name, n.Addr(), m.Addr, m.State, m.Cause, m.Eligible)
 						}
 					}

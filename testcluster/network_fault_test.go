@@ -83,7 +83,7 @@ func lossy(w *World, loss float64) int {
 	w.Lose(nodes, nodes, loss)
 	during := span(4*time.Minute, 10*time.Minute)
 	w.Sleep(during)
-	victims := map[string]int{} // by how many
+	victims := map[string]int{} // number of failure reports about each member
 	for _, s := range w.Events(start, func(s testcluster.Seen) bool { return s.Event.Type == "failed" }) {
 		victims[s.Event.Member.Name]++
 	}
@@ -165,7 +165,9 @@ func TestRejectingFirewallBetweenAPair(t *testing.T) {
 		a.ResetStreams()
 		w.Sleep(2 * time.Minute)
 		for _, s := range w.Events(start, func(s testcluster.Seen) bool { return s.Event.Member != nil }) {
-			if s.By != a.Name && s.By != b.Name || !s.About(a.Name) && !s.About(b.Name) {
+			byPair := s.By == a.Name || s.By == b.Name
+			aboutPair := s.About(a.Name) || s.About(b.Name)
+			if !byPair || !aboutPair {
 				w.Errorf("a firewall between %s and %s: %v", a.Name, b.Name, s)
 			}
 		}
@@ -316,7 +318,7 @@ func TestForgedAndGarbage(t *testing.T) {
 				if i%2 == 0 {
 					c.Close()
 				} else {
-					defer c.Close() // and one that says nothing more
+					defer c.Close() // this connection stays open and silent
 				}
 			}
 		}

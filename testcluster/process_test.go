@@ -146,7 +146,9 @@ func contend(w *World, nodes []*Node) []uint64 {
 		if n, _ := fmt.Sscan(c.out.String(), &from, &fence, &to); n < 2 {
 			w.Fatalf("a contender wrote %q", &c.out)
 		}
-		fences, begun, ended = append(fences, fence), append(begun, time.Unix(0, from)), append(ended, time.Unix(0, to))
+		fences = append(fences, fence)
+		begun = append(begun, time.Unix(0, from))
+		ended = append(ended, time.Unix(0, to))
 	}
 	if fences[0] >= fences[1] || fences[1] >= fences[2] {
 		w.Errorf("fences %v, want them rising", fences)
@@ -184,8 +186,8 @@ func TestProcessStopped(t *testing.T) {
 	})
 }
 
-// tellsItsStall wants n to say itself that it was stopped since start: by an event,
-// a warning and figures.
+// tellsItsStall checks that n reports its own stall since start, in an event, a warning and its
+// statistics.
 func tellsItsStall(w *World, n *testcluster.Node, start time.Time) {
 	w.Helper()
 	told := w.Events(start, func(s testcluster.Seen) bool { return s.Event.Type == "stalled" })

@@ -21,8 +21,8 @@ type (
 
 type world func(t *testing.T, scenario func(*World))
 
-// in runs one scenario in several worlds: in virtual time at once, and where
-// time is real beside the others, when all that is virtual is done.
+// in runs one scenario in several worlds. The virtual one runs at once. The real-time ones run in
+// parallel with other tests, after all virtual runs have finished.
 func in(t *testing.T, scenario func(*World), worlds map[string]world) {
 	if run, ok := worlds["virtual"]; ok {
 		t.Run("virtual", func(t *testing.T) { run(t, scenario) })
@@ -49,7 +49,7 @@ func in(t *testing.T, scenario func(*World), worlds map[string]world) {
 var (
 	virtual = map[string]world{"virtual": testcluster.Virtual}
 	both    = map[string]world{"virtual": testcluster.Virtual, "loopback": inFull(testcluster.Loopback)}
-	// hosts: worlds in which a host can lose its power or its cable.
+	// hosts lists the worlds in which a host can lose its power or its network.
 	hosts = map[string]world{"virtual": testcluster.Virtual, "namespaces": inFull(testcluster.Namespaces)}
 	all   = map[string]world{"virtual": testcluster.Virtual, "loopback": inFull(testcluster.Loopback), "namespaces": inFull(testcluster.Namespaces)}
 )
@@ -88,17 +88,17 @@ func TestMain(m *testing.M) {
 const ms = time.Millisecond
 
 const (
-	// crashBar is how long a killed peer may be handed out: in virtual time a
-	// few hops, and 50 ms where processes take their time.
+	// crashBar is how long a killed peer may still be selected. Detection takes a few network hops
+	// in virtual time, and up to 50 ms with real processes.
 	crashBar = 50 * ms
-	// silenceBar is how long a silent one may be.
+	// silenceBar is how long a silent peer may still be selected.
 	silenceBar = 2 * time.Second
-	// returnBar is how long after its first byte it may be held back.
+	// returnBar is how long a returning peer may stay out of rotation after its first packet.
 	returnBar = 50 * ms
 )
 
-// gone is how long it may take until a peer that has gone without a word is
-// failed everywhere: memberlist's own time, and some probes that were late.
+// gone returns how long it may take until all n members list a silent peer as failed:
+// memberlist's own detection time, plus an allowance for late probes.
 func gone(n int) time.Duration { return testcluster.Detection(n) + 5*time.Second }
 
 func TestJoinIsSeenByAll(t *testing.T) {
@@ -137,7 +137,8 @@ func TestKilledPeerIsNeverHandedOutAgain(t *testing.T) {
 	in(t, func(w *World) {
 		nodes := w.StartMany(5)
 		w.Whole(nodes, 5*time.Second)
-		victim, rest := nodes[3], testcluster.Without(nodes, nodes[3])
+		victim := nodes[3]
+		rest := testcluster.Without(nodes, nodes[3])
 		start := time.Now()
 		victim.Kill()
 		took := w.Told(start, rest, "failed", victim.Name, crashBar)
@@ -158,7 +159,8 @@ func TestThreeOfTenKilledInOneInstant(t *testing.T) {
 		nodes := w.StartMany(10)
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(3 * time.Second)
-		dead, rest := nodes[3:6], slices.Concat(nodes[:3], nodes[6:])
+		dead := nodes[3:6]
+		rest := slices.Concat(nodes[:3], nodes[6:])
 		start := time.Now()
 		for _, n := range dead {
 			n.Kill()
@@ -179,7 +181,8 @@ func TestSilentPeer(t *testing.T) {
 		nodes := w.StartMany(5)
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(3 * time.Second)
-		victim, rest := nodes[1], testcluster.Without(nodes, nodes[1])
+		victim := nodes[1]
+		rest := testcluster.Without(nodes, nodes[1])
 		start := time.Now()
 		victim.PowerOff()
 		out := w.Told(start, rest, "suspect", victim.Name, silenceBar)
@@ -213,12 +216,13 @@ func TestStoppedProcessComesBack(t *testing.T) {
 	in(t, func(w *World) { stopped(w, 3*time.Second) }, kernel)
 }
 
-// stopped is SIGSTOP for a while, then SIGCONT.
+// stopped is a scenario: one member gets SIGSTOP, and SIGCONT after the duration stop.
 func stopped(w *World, stop time.Duration) {
 	nodes := w.StartMany(5)
 	w.Whole(nodes, 5*time.Second)
 	w.Sleep(3 * time.Second)
-	victim, rest := nodes[2], testcluster.Without(nodes, nodes[2])
+	victim := nodes[2]
+	rest := testcluster.Without(nodes, nodes[2])
 	start := time.Now()
 	victim.Pause()
 	out := w.Told(start, rest, "suspect", victim.Name, silenceBar)
@@ -365,12 +369,11 @@ func TestHealedCut(t *testing.T) {
 	}, realInCI(hosts))
 }
 
-// long says whether the rows that take minutes are wanted too.
+// long reports whether the tests that take minutes run too.
 func long() bool { return slow.LongEnabled() }
 
-// span returns how much virtual time a scenario gets: short, or all when the
-// long rows are wanted, or less than short under the race detector, where an
-// hour is as instructive and five times as dear.
+// span returns how much virtual time a scenario gets: short by default, all in the tier long, and
+// less than short under the race detector, which makes virtual time five times as expensive.
 func span(short, all time.Duration) time.Duration {
 	switch {
 	case long():

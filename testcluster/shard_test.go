@@ -26,7 +26,7 @@ import (
 
 const shardTTL = 3 * time.Second
 
-// A farm is candidates for the shards of "work", and the history of each shard.
+// farm runs candidates for the shards of "work", and records the owners of each shard.
 type farm struct {
 	*World
 	shards  int
@@ -94,7 +94,7 @@ func (f *farm) stand(nodes ...*Node) {
 	}
 }
 
-// die ends the candidate on n without a word to Redis.
+// die ends the candidate on n without releasing its locks.
 func (f *farm) die(n *Node) {
 	f.members[n].locks.Abandon()
 	f.members[n].Close()
@@ -107,7 +107,11 @@ func (f *farm) check() {
 	defer f.mu.Unlock()
 	for s, h := range f.history {
 		for i := 1; i < len(h); i++ {
-			if a, b := h[i-1], h[i]; a.till.IsZero() || b.from.Before(a.till) || b.fence < a.fence || b.fence == a.fence && b.by != a.by {
+			a := h[i-1]
+			b := h[i]
+			overlap := a.till.IsZero() || b.from.Before(a.till)
+			fenceReused := b.fence == a.fence && b.by != a.by
+			if overlap || b.fence < a.fence || fenceReused {
 				f.Errorf("shard %d: %+v, then %+v", s, *a, *b)
 			}
 		}
@@ -144,7 +148,8 @@ func (f *farm) even(since time.Time, nodes []*Node, within time.Duration) (moves
 	for _, h := range f.history {
 		for i := 1; i < len(h); i++ {
 			if !h[i].from.Before(since) {
-				moves, gap = moves+1, max(gap, h[i].from.Sub(h[i-1].till))
+				moves++
+				gap = max(gap, h[i].from.Sub(h[i-1].till))
 			}
 		}
 	}
@@ -401,7 +406,8 @@ func TestShardHistories(t *testing.T) {
 			f.stand(nodes...)
 			for range 12 {
 				rng.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
-				n, during := nodes[0], time.Duration(rng.Int64N(int64(2*shardTTL)))
+				n := nodes[0]
+				during := time.Duration(rng.Int64N(int64(2 * shardTTL)))
 				faults := map[string][2]func(){
 					"partition": {func() { w.Cut(nodes[:2], nodes[2:]) }, w.Heal},
 					"cable":     {func() { w.Net().Isolate(n.Host()) }, w.Heal},

@@ -20,10 +20,10 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// A mishap is one fault of the soak and how to undo it.
+// mishap is one fault of the soak and how to undo it.
 type mishap struct {
 	name  string
-	lasts time.Duration // at most, and a tenth of that where time is real
+	lasts time.Duration // maximum duration; divided by ten in real time
 	sim   bool          // only the simulated network can do it
 	do    func(w *World, nodes []*Node, r *rand.Rand) (undo func())
 }
@@ -99,16 +99,16 @@ var mishaps = []mishap{
 	}},
 }
 
-// operators change tags, drains and services of random hosts while things go wrong. What an
-// agent has confirmed must be known to all once the cluster is whole again.
+// operators change tags, drains and services of random hosts while things go wrong. Every change
+// that an agent has confirmed must be known to all members once the cluster has converged again.
 type operators struct {
 	turn    int
-	wanted  map[string]int  // by the name of the host: the turn of its last change
-	unclear map[string]bool // its last change was not confirmed
+	wanted  map[string]int  // number of each host's last change, by host name
+	unclear map[string]bool // hosts whose last change was not confirmed
 
-	followed atomic.Pointer[api.ServiceGroup] // by a program on the first host
+	followed atomic.Pointer[api.ServiceGroup] // the service as a watcher on the first host sees it
 	host     string                           // the address of that host
-	end      context.CancelFunc               // of the program
+	end      context.CancelFunc               // stops the watcher
 }
 
 // follow has a program on n's host follow the service, whatever happens to the agent there.
@@ -183,7 +183,9 @@ func (o *operators) known(w *World, nodes []*Node) error {
 				return fmt.Errorf("%s has not heard of turn %d of %s: %+v, %+v", by.Name, turn, name, m, web)
 			}
 		}
-		if got, want := instances(o.followed.Load()), instances(&web); by == nodes[0] && len(o.wanted) > 0 && got != want {
+		got := instances(o.followed.Load())
+		want := instances(&web)
+		if by == nodes[0] && len(o.wanted) > 0 && got != want {
 			return fmt.Errorf("a program on %s follows\n%s, and the agent says\n%s", by.Name, got, want)
 		}
 	}
@@ -271,8 +273,12 @@ func soak(w *World, nodes []*Node, seed uint64, lasts time.Duration, round func(
 		for range 1 + r.IntN(2) {
 			i := r.IntN(len(mishaps))
 			m := mishaps[i]
-			if used[i] || real && m.sim || len(used) > 0 && (i < 4 || i == len(mishaps)-1) {
-				continue // two that end a peer would have to agree on whom
+			unsupported := real && m.sim
+			// Two faults that each end a peer would have to agree on their victims.
+			mustBeFirst := i < 4 || i == len(mishaps)-1
+			conflicts := len(used) > 0 && mustBeFirst
+			if used[i] || unsupported || conflicts {
+				continue
 			}
 			used[i] = true
 			if real {

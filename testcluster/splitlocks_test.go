@@ -37,7 +37,9 @@ func TestStatusNamesSplitLocks(t *testing.T) {
 					}
 					named := false
 					for _, x := range s.Warnings {
-						named = named || x.Code == "redis_differs" && strings.HasPrefix(x.Text, "b ")
+						if x.Code == "redis_differs" && strings.HasPrefix(x.Text, "b ") {
+							named = true
+						}
 					}
 					if named != split || s.Verdict.OK == split || strings.Contains(s.Verdict.Text, "locks ok") == split {
 						w.Errorf("got %+v, %+v; want split locks: %v", s.Verdict, s.Warnings, split)

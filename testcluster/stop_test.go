@@ -23,7 +23,7 @@ func TestStoppedTwice(t *testing.T) {
 			}
 		}()
 		<-held
-		w.Redis.Pause() // its goodbye takes time: it has a lock to give back
+		w.Redis.Pause() // slows the shutdown down, which has a lock to release
 		a := n.host.(*virtualHost).agent
 		var wg sync.WaitGroup
 		start := time.Now()

@@ -86,15 +86,15 @@ func TestUpgradeAndBack(t *testing.T) {
 	})
 }
 
-// A queue is processes of peer lock that want one lock. Each holds it until it is told to end.
+// queue is a set of peer lock processes that wait for one lock. Each holds it until it is told to end.
 type queue struct {
 	w     *World
 	dir   string
 	peers []*exec.Cmd
-	ended int // of peers
+	ended int // number of processes in peers that have ended
 }
 
-// join has one more wait, run by the binary that n has now.
+// join starts one more waiter, with the binary that n runs now.
 func (q *queue) join(n *Node) {
 	q.w.Helper()
 	const script = `cd "$0" && echo "$1 in $PEER_LOCK_FENCE" >>log && until [ -e "end$1" ]; do sleep 0.05; done && echo "$1 out" >>log`
@@ -131,7 +131,8 @@ func (q *queue) next() {
 	q.ended++
 }
 
-// end ends all. Each was in once, alone and in its turn, and the fences rose.
+// end ends all waiters. It checks that each held the lock once, alone and in order, and that the
+// fences rose.
 func (q *queue) end() {
 	q.w.Helper()
 	for q.ended < len(q.peers) {

@@ -99,7 +99,7 @@ func TestRecord(t *testing.T) {
 	}
 }
 
-// facts are the properties of each subject.
+// facts maps each subject, such as a flag or a route, to its observed properties.
 type facts map[string][]string
 
 func (f facts) add(subject string, properties ...string) {
@@ -131,10 +131,11 @@ func readFacts(t *testing.T, path string) facts {
 	return f
 }
 
-// requires begins a property that is a demand on the user: it may go, and must not come.
+// requires is the prefix of a property that the user must satisfy. A later version may drop such a
+// property, but must not add one.
 const requires = "requires "
 
-// lostIn returns the breaks, each with what there is in its place.
+// lostIn returns the compatibility breaks between f and now, each with its current replacement.
 func (f facts) lostIn(now facts) map[string]string {
 	breaks := map[string]string{}
 	for subject, properties := range f {
@@ -212,7 +213,9 @@ func TestAcceptedBreaksHaveReasons(t *testing.T) {
 			release, rest, _ := strings.Cut(line, " ")
 			part, _, _ := strings.Cut(rest, " ")
 			known := slices.ContainsFunc(testcluster.Releases, func(r testcluster.Release) bool { return r.Name == release })
-			if release != "#" && (!known || part != "go" && parts[part] == nil) {
+			knownPart := part == "go" || parts[part] != nil
+			valid := known && knownPart
+			if release != "#" && !valid {
 				t.Errorf("want RELEASE PART BREAK, got %s", line)
 			}
 		}

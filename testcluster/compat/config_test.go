@@ -67,7 +67,8 @@ func describeConfig(t *testing.T, p peer, release string) facts {
 	file := filepath.Join(t.TempDir(), "peer.yaml")
 	defaults := settings(t, p, nil)
 	for _, name := range slices.Sorted(maps.Keys(defaults)) {
-		setting, variable := "setting "+name, "PEER_"+strings.ToUpper(strings.ReplaceAll(name, ".", "_"))
+		setting := "setting " + name
+		variable := "PEER_" + strings.ToUpper(strings.ReplaceAll(name, ".", "_"))
 		f.add(setting)
 		// The name is the host's. The others stand for "not set".
 		if value := defaults[name]; name != "name" && value != "-" && value != "0s" {

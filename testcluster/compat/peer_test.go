@@ -18,7 +18,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// patience bounds what takes less than a second on an idle machine.
+// patience is the timeout for steps that take less than a second on an idle machine.
 const patience = 30 * time.Second
 
 // peer is the path of a binary of any version.
@@ -75,7 +75,9 @@ func (p peer) spawn(t *testing.T, env []string, args ...string) (kill func()) {
 	}
 	kill = func() { cancel(); cmd.Wait() }
 	t.Cleanup(func() {
-		if kill(); t.Failed() && testing.Verbose() || cmd.ProcessState.ExitCode() > 0 {
+		kill()
+		verboseFailure := t.Failed() && testing.Verbose()
+		if verboseFailure || cmd.ProcessState.ExitCode() > 0 {
 			t.Logf("%s:\n%s", cmd, &log)
 		}
 	})
@@ -88,7 +90,7 @@ type agent struct {
 	t                *testing.T
 	gossip, socket   string
 	tcp, consul, dns string
-	env              []string // with which commands find it
+	env              []string // variables that point commands at this agent
 	kill             func()
 }
 
@@ -140,7 +142,7 @@ func (p peer) agentDir(t *testing.T, config string) string {
 }
 
 type answer struct {
-	status int // 0: there was none
+	status int // 0 if there was no response
 	header http.Header
 	text   string
 	json   any
@@ -173,7 +175,8 @@ func (a *agent) askAt(network, addr, request string) answer {
 		return got // it does not end
 	}
 	text, _ := io.ReadAll(resp.Body) // a short body loses facts
-	got.text, got.json = string(text), decode(string(text))
+	got.text = string(text)
+	got.json = decode(string(text))
 	return got
 }
 

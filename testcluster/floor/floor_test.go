@@ -18,10 +18,10 @@ const lan = time.Millisecond
 // environment is a network that operators have, for as long as the cluster runs.
 type environment struct {
 	name       string
-	dropUDP    func(from, to int) bool // by machine
+	dropUDP    func(from, to int) bool // from and to are machine indexes
 	rejectUDP  bool                    // sending a datagram fails with EPERM
 	reject     bool                    // a partition resets streams, and a dial to a dead host fails with EHOSTUNREACH
-	proxy      bool                    // see machine.forward
+	proxy      bool                    // streams pass a TCP proxy, see machine.forward
 	nat        bool                    // each member advertises a mapped port, and sends from a third one
 	brokenPair bool                    // nothing passes between subject and bystander
 	mtu        int                     // longer datagrams are lost
@@ -38,7 +38,11 @@ func (e environment) delay() time.Duration { return cmp.Or(e.latency, lan) }
 // lacksUDP reports whether machine i gets an answer by UDP from no other.
 func (e environment) lacksUDP(i int) bool {
 	for j := range size {
-		if j != i && !e.rejectUDP && (e.dropUDP == nil || !e.dropUDP(i, j) && !e.dropUDP(j, i)) {
+		if j == i || e.rejectUDP {
+			continue
+		}
+		dropped := e.dropUDP != nil && (e.dropUDP(i, j) || e.dropUDP(j, i))
+		if !dropped {
 			return false
 		}
 	}
@@ -72,7 +76,7 @@ type scenario struct {
 	peerOnly bool // memberlist has nothing like it
 }
 
-// bound is the latest time of a conclusion: what timers take, and so many one-way trips.
+// bound is the time limit for a conclusion: the duration of timers plus a number of one-way trips.
 type bound struct {
 	conclusion string
 	timers     time.Duration
@@ -133,7 +137,7 @@ func TestFloor(t *testing.T) {
 	results := map[string]cell{}
 	for _, env := range environments {
 		t.Run(env.name, func(t *testing.T) {
-			if env.name != "no UDP" { // in which the most goroutines take part
+			if env.name != "no UDP" { // that environment runs the most goroutines
 				slow.WithoutRace(t)
 			}
 			for _, s := range scenarios {
@@ -182,7 +186,8 @@ func (r runs) median(conclusion string) (time.Duration, bool) {
 // runCell runs s once with peers and once with memberlist. Both draw random numbers, so
 // memberlist may win by luck: then the medians of more runs decide.
 func runCell(t *testing.T, env environment, s scenario) (c cell) {
-	for len(c.peer)%2 == 0 || len(c.peer) < 9 && len(c.later(s)) > 0 {
+	undecided := func() bool { return len(c.peer) < 9 && len(c.later(s)) > 0 }
+	for len(c.peer)%2 == 0 || undecided() {
 		c.peer = append(c.peer, play(t, env, s, false))
 		if s.peerOnly {
 			break

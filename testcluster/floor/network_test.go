@@ -20,7 +20,7 @@ type machine struct {
 	*memnet.Host
 	w      *world
 	bind   netip.AddrPort
-	public netip.AddrPort // what it advertises
+	public netip.AddrPort // the advertised address
 	masked netip.AddrPort // the source of its datagrams, as others see it
 	proxy  *memnet.Host   // takes the streams to public; nil without a proxy
 }
@@ -31,7 +31,8 @@ func newMachine(w *world, i int) *machine {
 	m.public = m.bind
 	m.masked = m.bind
 	if w.env.nat {
-		m.public, m.masked = netip.AddrPortFrom(ip(1), uint16(30000+i)), netip.AddrPortFrom(ip(1), uint16(40000+i))
+		m.public = netip.AddrPortFrom(ip(1), uint16(30000+i))
+		m.masked = netip.AddrPortFrom(ip(1), uint16(40000+i))
 	}
 	if w.env.proxy {
 		m.proxy = w.net.Host(ip(2).String())
@@ -89,7 +90,8 @@ func (w *world) find(match func(*machine) bool) *machine {
 
 func (m *machine) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
 	to := m.w.find(func(o *machine) bool { return o.public == addr })
-	if to == nil || m.w.env.reject && m.w.off.Load() == to {
+	rejected := m.w.env.reject && m.w.off.Load() == to
+	if to == nil || rejected {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: os.NewSyscallError("connect", syscall.EHOSTUNREACH)}
 	}
 	target := to.bind

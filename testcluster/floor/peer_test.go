@@ -19,7 +19,7 @@ import (
 // peer is a member that runs package cluster.
 type peer struct {
 	*cluster.Cluster
-	received sync.Map // of the kinds event and message, the last value
+	received sync.Map // the last value received for the kinds event and message
 }
 
 func startPeer(w *world, i int, name string, seeds []string) (member, error) {

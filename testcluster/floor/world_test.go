@@ -60,7 +60,7 @@ type member interface {
 
 // outcome is what one run of a scenario has shown.
 type outcome struct {
-	times map[string]time.Duration // by conclusion
+	times map[string]time.Duration // time until each conclusion was reached
 	wrong []string
 }
 
@@ -71,10 +71,10 @@ type world struct {
 	bare     bool // the members are bare memberlist
 	net      *memnet.Net
 	machines []*machine
-	members  []member                // by machine
-	off      atomic.Pointer[machine] // has lost power
+	members  []member                // indexed like machines
+	off      atomic.Pointer[machine] // the machine that has lost power
 	wg       sync.WaitGroup
-	since    time.Time // of the last fault or change
+	since    time.Time // time of the last fault or change
 
 	mu       sync.Mutex
 	affected []string // the members that the fault separates from the others

@@ -117,7 +117,8 @@ func testRedisFaults(t *testing.T, r testredis.Redis, dial dialFunc) {
 		if err := c.Ping(ctx).Err(); err != nil {
 			t.Errorf("slow by 100 ms: %v", err)
 		}
-		if quickest = min(quickest, time.Since(start)); quickest < 250*time.Millisecond {
+		quickest = min(quickest, time.Since(start))
+		if quickest < 250*time.Millisecond {
 			break
 		}
 	}
