@@ -12,14 +12,14 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// kernel is the world for tests of interface addresses, which need a real kernel.
-var kernel = map[string]world{"namespaces": testcluster.Namespaces}
+// namespacesOnly is the world for tests of interface addresses, which need a real kernel.
+var namespacesOnly = map[string]world{"namespaces": testcluster.Namespaces}
 
 // anyAddress is the bind address of an agent that advertises its host's current address.
 const anyAddress = "0.0.0.0:7946"
 
-// seenAt waits until each of by sees n alive at the address that its host has.
-func seenAt(w *World, by []*Node, n *Node, within time.Duration) time.Duration {
+// awaitAliveAtAddr waits until each of by sees n alive at the address that its host has.
+func awaitAliveAtAddr(w *World, by []*Node, n *Node, within time.Duration) time.Duration {
 	w.Helper()
 	return w.Eventually(within, "all see it at its address", func() error {
 		for _, o := range by {
@@ -37,7 +37,7 @@ func seenAt(w *World, by []*Node, n *Node, within time.Duration) time.Duration {
 
 // A host gets another address while its peer runs, as DHCP may have it.
 func TestAddressChangesWhileRunning(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(3)
 		moved := w.Start(Spec{Name: "moved", Join: []string{nodes[0].Addr()}, Bind: anyAddress})
 		all := append(nodes, moved)
@@ -47,7 +47,7 @@ func TestAddressChangesWhileRunning(t *testing.T) {
 		start := time.Now()
 		moved.TakeAddress()
 		moved.GiveAddress()
-		took := seenAt(w, all, moved, 10*time.Second)
+		took := awaitAliveAtAddr(w, all, moved, 10*time.Second)
 		w.Logf("seen by all at its new address after %v", took)
 		w.Whole(all, 10*time.Second)
 		if now := w.Status(moved).Node; now.PID != before.PID || !now.StartedAt.Equal(before.StartedAt) {
@@ -60,13 +60,13 @@ func TestAddressChangesWhileRunning(t *testing.T) {
 			break
 		}
 		w.Unharmed(start, moved)
-	}, kernel)
+	}, namespacesOnly)
 }
 
 // An interface is down for so long that the others bury its host, and up again.
 func TestInterfaceDown(t *testing.T) {
 	slow.Full(t)
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(4)
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(3 * time.Second)
@@ -74,7 +74,7 @@ func TestInterfaceDown(t *testing.T) {
 		rest := testcluster.Without(nodes, nodes[2])
 		start := time.Now()
 		down.LinkDown()
-		w.Told(start, rest, "suspect", down.Name, silenceBar)
+		w.Told(start, rest, "suspect", down.Name, silenceLimit)
 		w.Sleep(20*time.Second - time.Since(start))
 		for _, n := range rest {
 			w.Rotation(n, rest)
@@ -82,13 +82,13 @@ func TestInterfaceDown(t *testing.T) {
 		down.LinkUp()
 		w.Logf("whole %v after the interface was up", w.Whole(nodes, 5*time.Second))
 		w.Unharmed(start, down)
-	}, kernel)
+	}, namespacesOnly)
 }
 
 // A host boots, and its peer starts before there is an address. It joins when there
 // is one. Nobody is ever told an address that means another host there.
 func TestStartBeforeTheAddress(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(3)
 		early := w.Start(Spec{Name: "early", Join: []string{nodes[0].Addr()}, Bind: anyAddress})
 		w.Whole(append(nodes, early), 5*time.Second)
@@ -104,7 +104,7 @@ func TestStartBeforeTheAddress(t *testing.T) {
 		early.GiveAddress()
 		given := time.Now()
 		all := append(nodes, early)
-		seenAt(w, all, early, 10*time.Second)
+		awaitAliveAtAddr(w, all, early, 10*time.Second)
 		w.Whole(all, 10*time.Second)
 		w.Logf("whole %v after it had an address", time.Since(given))
 		for _, s := range w.Events(start, func(s testcluster.Seen) bool { return s.By != early.Name && s.About(early.Name) }) {
@@ -113,13 +113,13 @@ func TestStartBeforeTheAddress(t *testing.T) {
 			}
 		}
 		w.Unharmed(start, early)
-	}, kernel)
+	}, namespacesOnly)
 }
 
 // A peer that advertises an address at which nobody is reached hears that from
 // those who dial it back, and says so. The others do not take it for dead.
 func TestAdvertisedAddressNobodyReaches(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(4)
 		w.Whole(nodes, 5*time.Second)
 		start := time.Now()
@@ -163,5 +163,5 @@ func TestAdvertisedAddressNobodyReaches(t *testing.T) {
 			}
 		}
 		w.Unharmed(start, lost)
-	}, hosts)
+	}, networkWorlds)
 }

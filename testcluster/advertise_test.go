@@ -12,7 +12,7 @@ import (
 // seed is never told the guess.
 func TestSeedNameOnSecondNetwork(t *testing.T) {
 	slow.Test(t)
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		seed := w.Start(Spec{Name: "seed"})
 		late := w.Start(Spec{Name: "late", Bind: anyAddress})
 		late.Stop()
@@ -23,11 +23,11 @@ func TestSeedNameOnSecondNetwork(t *testing.T) {
 			w.Fatalf("it guesses %s, want the address of the default route", addr)
 		}
 		w.Resolve("seed.invalid", seed)
-		seenAt(w, []*Node{seed}, late, 30*time.Second)
+		awaitAliveAtAddr(w, []*Node{seed}, late, 30*time.Second)
 		for _, s := range w.Events(start, func(s testcluster.Seen) bool { return s.By == seed.Name && s.About(late.Name) }) {
 			if s.Event.Member.Addr != late.Addr() {
 				w.Errorf("the seed was told %s: %v", s.Event.Member.Addr, s)
 			}
 		}
-	}, kernel)
+	}, namespacesOnly)
 }

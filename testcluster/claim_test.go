@@ -10,27 +10,27 @@ import (
 	"github.com/peerhq/peer/testcluster"
 )
 
-// claims is a fixture of two agents with one Redis, whose clients claim to lead "db".
-type claims struct {
+// claimFixture is a fixture of two agents with one Redis, whose clients claim to lead "db".
+type claimFixture struct {
 	*World
 	a, b *Node
 }
 
-func newClaims(w *World) claims {
+func newClaimFixture(w *World) claimFixture {
 	w.StartRedis()
 	a := w.Start(Spec{Name: "a", Redis: true})
 	b := w.Start(Spec{Name: "b", Redis: true, Join: []string{a.Addr()}})
 	w.Whole([]*Node{a, b}, 5*time.Second)
-	return claims{w, a, b}
+	return claimFixture{w, a, b}
 }
 
-func (c claims) lock(n *Node) *lockclient.Lock {
+func (c claimFixture) lock(n *Node) *lockclient.Lock {
 	lock, err := lockClient(c.World, lockclient.Config{Node: n.Name, Dial: n.Dial}).Acquire(c.Context(), "db")
 	noError(c.World, err)
 	return lock
 }
 
-func (c claims) claim(n *Node, fence uint64) *api.Campaign {
+func (c claimFixture) claim(n *Node, fence uint64) *api.Campaign {
 	campaign, err := n.Client().Stand(c.Context(), "db", api.Candidacy{
 		ID: n.Name, Service: &api.ElectedService{Name: "db", Port: 5432}, Owned: []api.Owned{{Fence: fence}},
 	})
@@ -39,8 +39,8 @@ func (c claims) claim(n *Node, fence uint64) *api.Campaign {
 	return campaign
 }
 
-// leads waits until both agents name this leader, or none.
-func (c claims) leads(want string, within time.Duration) {
+// awaitLeader waits until both agents name this leader, or none.
+func (c claimFixture) awaitLeader(want string, within time.Duration) {
 	c.Helper()
 	c.Eventually(within, fmt.Sprintf("the leader is %q", want), func() error {
 		for _, n := range []*Node{c.a, c.b} {
@@ -60,17 +60,17 @@ func TestClaimWithoutTheLockLeadsNoTraffic(t *testing.T) {
 	for name, ahead := range map[string]uint64{"the same fence": 0, "a higher fence": 1} {
 		t.Run(name, func(t *testing.T) {
 			testcluster.Virtual(t, func(w *World) {
-				c := newClaims(w)
+				c := newClaimFixture(w)
 				fence := c.lock(c.a).Fence()
 				holder := c.claim(c.a, fence)
-				c.leads("a", time.Second)
+				c.awaitLeader("a", time.Second)
 				c.claim(c.b, fence+ahead)
 				for range 10 {
 					w.Sleep(500 * ms)
-					c.leads("a", 0)
+					c.awaitLeader("a", 0)
 				}
 				holder.Close()
-				c.leads("", time.Second)
+				c.awaitLeader("", time.Second)
 			})
 		})
 	}
@@ -78,16 +78,16 @@ func TestClaimWithoutTheLockLeadsNoTraffic(t *testing.T) {
 
 func TestClaimIsForgottenWithItsLock(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
-		c := newClaims(w)
+		c := newClaimFixture(w)
 		lock := c.lock(c.a)
 		c.claim(c.a, lock.Fence())
-		c.leads("a", time.Second)
+		c.awaitLeader("a", time.Second)
 		w.Redis.Stall()
 		w.Sleep(4 * time.Second)
-		c.leads("a", 0) // an agent that cannot ask keeps what it knows
+		c.awaitLeader("a", 0) // an agent that cannot ask keeps what it knows
 		w.Redis.Heal()
 		noError(w, lock.Release(w.Context()))
-		c.leads("", 5*time.Second)
+		c.awaitLeader("", 5*time.Second)
 	})
 }
 
@@ -95,10 +95,10 @@ func TestClaimIsForgottenWithItsLock(t *testing.T) {
 // holder of the lock is found in the end, although a higher fence has been seen.
 func TestHolderReplacesAClaimFromAnotherRedis(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
-		c := newClaims(w)
+		c := newClaimFixture(w)
 		c.claim(c.b, uint64(time.Now().Add(time.Hour).UnixMicro()))
-		c.leads("b", time.Second)
+		c.awaitLeader("b", time.Second)
 		c.claim(c.a, c.lock(c.a).Fence())
-		c.leads("a", 8*time.Second)
+		c.awaitLeader("a", 8*time.Second)
 	})
 }

@@ -28,12 +28,12 @@ type contenders struct {
 // in time meets the next one.
 const contendedTTL = 3 * time.Second
 
-var ways = []string{"through an agent", "directly"}
+var lockModes = []string{"through an agent", "directly"}
 
-// bothWays fails the test if one of the two modes never got the lock. Waiters are served in order,
+// checkBothModes fails the test if one of the two modes never got the lock. Waiters are served in order,
 // so after a few entries each that cannot be chance.
-func (c *contenders) bothWays() {
-	for _, way := range ways {
+func (c *contenders) checkBothModes() {
+	for _, way := range lockModes {
 		if _, err := os.Stat(filepath.Join(c.dir, way)); err != nil && c.section.Entries() >= 3*len(c.nodes) {
 			c.w.Errorf("nobody has entered %s", way)
 		}
@@ -49,7 +49,7 @@ func (c *contenders) round() {
 	c.kill()
 	for i, n := range c.nodes {
 		args := c.section.Args(2*contendedTTL, "lock", "--ttl", contendedTTL.String(), "soak")
-		args = slices.Insert(args, slices.Index(args, "--")+1, "sh", "-c", `: >"$0"; exec "$@"`, filepath.Join(c.dir, ways[i%2]))
+		args = slices.Insert(args, slices.Index(args, "--")+1, "sh", "-c", `: >"$0"; exec "$@"`, filepath.Join(c.dir, lockModes[i%2]))
 		lock := n.Command(args...)
 		loop := exec.Command("sh", append([]string{"-c", `while kill -0 $PPID; do "$0" "$@"; sleep 1; done`}, lock.Args...)...)
 		loop.Env = lock.Env

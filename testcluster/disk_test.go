@@ -19,8 +19,8 @@ import (
 
 func contains(s, part string) bool { return strings.Contains(strings.ToLower(s), part) }
 
-// says reports whether any warning of n's status has this text.
-func says(w *World, n *Node, text string) bool {
+// hasWarning reports whether any warning of n's status has this text.
+func hasWarning(w *World, n *Node, text string) bool {
 	w.Helper()
 	s := w.Status(n)
 	for _, warning := range s.Warnings {
@@ -34,7 +34,7 @@ func says(w *World, n *Node, text string) bool {
 func TestDiskFails(t *testing.T) {
 	for _, fault := range []syscall.Errno{syscall.ENOSPC, syscall.EROFS} {
 		t.Run(fault.Error(), func(t *testing.T) {
-			in(t, func(w *World) {
+			runInWorlds(t, func(w *World) {
 				disk := new(memfs.FS)
 				nodes := w.StartMany(2)
 				n := w.Start(Spec{Name: "full", Join: []string{nodes[0].Addr()}, FS: disk})
@@ -46,7 +46,7 @@ func TestDiskFails(t *testing.T) {
 				nodes = append(nodes, late)
 				w.Whole(nodes, 3*time.Second)
 				w.Eventually(2*time.Minute, "it says that it cannot write", func() error {
-					if !says(w, n, fault.Error()) {
+					if !hasWarning(w, n, fault.Error()) {
 						return errString("no warning")
 					}
 					return nil
@@ -56,7 +56,7 @@ func TestDiskFails(t *testing.T) {
 				disk.Fail(nil)
 				nodes = append(nodes, w.Start(Spec{Name: "later", Join: []string{nodes[0].Addr()}}))
 				w.Eventually(2*time.Minute, "the warning goes when the disk is mended", func() error {
-					if says(w, n, fault.Error()) {
+					if hasWarning(w, n, fault.Error()) {
 						return fmt.Errorf("it says %+v", w.Status(n).Warnings)
 					}
 					return nil
@@ -67,7 +67,7 @@ func TestDiskFails(t *testing.T) {
 				n.Kill()
 				n.Restart(func(s *Spec) { s.Join = nil })
 				w.Whole(nodes, 5*time.Second)
-				if !says(w, n, fault.Error()) {
+				if !hasWarning(w, n, fault.Error()) {
 					w.Errorf("started on such a disk it says %+v", w.Status(n).Warnings)
 				}
 			}, virtual)
@@ -91,7 +91,7 @@ func smallDisk(w *World, size string) string {
 
 // An agent starts on a real file system that is broken, joins, and says what is wrong.
 func TestRealDiskFails(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(2)
 		for i, tt := range []struct{ fault, want string }{
 			{"! cat /dev/zero >full", "no space left"},
@@ -110,7 +110,7 @@ func TestRealDiskFails(t *testing.T) {
 			n.Restart(nil)
 			w.Whole(nodes, 3*time.Second)
 			w.Eventually(5*time.Second, "after "+tt.fault+" it says "+tt.want, func() error {
-				if !says(w, n, tt.want) {
+				if !hasWarning(w, n, tt.want) {
 					return fmt.Errorf("it says %+v", w.Status(n).Warnings)
 				}
 				return nil
@@ -123,7 +123,7 @@ func TestRealDiskFails(t *testing.T) {
 // A peer whose disk takes its time knows the others after two seconds all the same. Killed
 // and back at a new address, where nobody looks for it, it finds them without a seed.
 func TestSlowDisk(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		disk := new(memfs.FS)
 		disk.Delay(200 * ms)
 		nodes := w.StartMany(3)
@@ -155,7 +155,7 @@ func TestSpoiledSnapshot(t *testing.T) {
 	}
 	for name, spoil := range spoils {
 		t.Run(name, func(t *testing.T) {
-			in(t, func(w *World) {
+			runInWorlds(t, func(w *World) {
 				disk := new(memfs.FS)
 				nodes := w.StartMany(2)
 				n := w.Start(Spec{Name: "spoiled", Join: []string{nodes[0].Addr()}, FS: disk})
@@ -194,7 +194,7 @@ func keyFile(w *World, fill rune) string {
 }
 
 func TestGossipKeys(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		right := keyFile(w, 'a')
 		wrong := keyFile(w, 'b')
 		nodes := []*Node{w.Start(Spec{Name: "p0", KeyFile: right})}
@@ -239,5 +239,5 @@ func TestGossipKeys(t *testing.T) {
 				w.Errorf("strangers made %s log %d lines", n.Name, lines)
 			}
 		}
-	}, realInCI(all))
+	}, realInCI(allWorlds))
 }

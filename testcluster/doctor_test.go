@@ -42,7 +42,7 @@ func TestDoctorBehindItsOwnFirewall(t *testing.T) {
 		if err != nil {
 			w.Fatal(err)
 		}
-		if got := drawFindings(d); got != "silent p1+p2" || !strings.Contains(d.Findings[0].Fix, "if none does, allow TCP and UDP to port 7946 here") {
+		if got := formatFindings(d); got != "silent p1+p2" || !strings.Contains(d.Findings[0].Fix, "if none does, allow TCP and UDP to port 7946 here") {
 			w.Errorf("got %q: %+v", got, d.Findings)
 		}
 	})
@@ -129,7 +129,7 @@ func TestDoctorNamesFaults(t *testing.T) {
 				if err != nil {
 					w.Fatal(err)
 				}
-				if got := drawFindings(d); got != tt.want {
+				if got := formatFindings(d); got != tt.want {
 					w.Errorf("got %q, want %q\n%+v", got, tt.want, d.Findings)
 				}
 				w.Logf("after %v: %+v", time.Since(began), d.Findings)
@@ -171,7 +171,7 @@ func TestDoctorNamesAnotherRedis(t *testing.T) {
 			if err != nil {
 				w.Fatal(err)
 			}
-			if got := drawFindings(d); got != want {
+			if got := formatFindings(d); got != want {
 				w.Errorf("%s: got %q, want %q\n%+v", p[i].Name, got, want, d.Findings)
 			}
 		}
@@ -209,7 +209,7 @@ func TestDoctorInNamespaces(t *testing.T) {
 			if err := json.Unmarshal([]byte(out), &d); err != nil {
 				w.Fatalf("%s: %v\n%s%s", tt.name, err, out, errOut)
 			}
-			if got := drawFindings(d); got != tt.want || (code == 2) != (tt.want != "") {
+			if got := formatFindings(d); got != tt.want || (code == 2) != (tt.want != "") {
 				w.Errorf("%s: got %q and code %d, want %q\n%+v", tt.name, got, code, tt.want, d.Findings)
 			}
 			w.Heal()
@@ -238,8 +238,8 @@ func keyFiles(t *testing.T) [2]string {
 	return out
 }
 
-// drawFindings lists each finding as "CODE ABOUT", sorted.
-func drawFindings(d api.Diagnosis) string {
+// formatFindings lists each finding as "CODE ABOUT", sorted.
+func formatFindings(d api.Diagnosis) string {
 	var out []string
 	for _, f := range d.Findings {
 		out = append(out, f.Code+" "+strings.Join(f.About, "+"))
@@ -360,7 +360,7 @@ func TestDoctorOfTheBinary(t *testing.T) {
 				d.Findings = slices.DeleteFunc(d.Findings, func(f api.Finding) bool { return f.Code == "redis_slow" })
 			}
 			validCode := code == 0 || code == 2
-			if got := drawFindings(d); got != tt.want || (code == 2) != found || !validCode {
+			if got := formatFindings(d); got != tt.want || (code == 2) != found || !validCode {
 				w.Errorf("%s: got %q and code %d, want %q\n%+v", tt.name, got, code, tt.want, d.Findings)
 			}
 			for _, f := range d.Findings {
@@ -389,14 +389,14 @@ func TestDoctorOnAFullDisk(t *testing.T) {
 	})
 }
 
-// later is the memberlist delegate of a future release with an unknown wire format.
-type later struct{}
+// futureDelegate is the memberlist delegate of a future release with an unknown wire format.
+type futureDelegate struct{}
 
-func (later) NodeMeta(int) []byte             { return []byte{99, 99} }
-func (later) NotifyMsg([]byte)                {}
-func (later) GetBroadcasts(int, int) [][]byte { return nil }
-func (later) LocalState(bool) []byte          { return nil }
-func (later) MergeRemoteState([]byte, bool)   {}
+func (futureDelegate) NodeMeta(int) []byte             { return []byte{99, 99} }
+func (futureDelegate) NotifyMsg([]byte)                {}
+func (futureDelegate) GetBroadcasts(int, int) [][]byte { return nil }
+func (futureDelegate) LocalState(bool) []byte          { return nil }
+func (futureDelegate) MergeRemoteState([]byte, bool)   {}
 
 // A seed whose gossip has no version in common is named, with what to do.
 func TestDoctorOfAnotherWire(t *testing.T) {
@@ -407,7 +407,7 @@ func TestDoctorOfAnotherWire(t *testing.T) {
 		m.BindAddr = "127.0.0.1"
 		m.Label = "peer"
 		m.Name = "later#" + cluster.Instance(1<<40).String()
-		m.Delegate = later{}
+		m.Delegate = futureDelegate{}
 		m.LogOutput = io.Discard
 		m.EnableCompression = false
 		ml, err := memberlist.Create(m)

@@ -28,8 +28,8 @@ func startPods(w *World, prefix string, n int) (pods []*Node) {
 	return pods
 }
 
-// complaint returns an error if the status of any node reports a problem with the cluster.
-func complaint(w *World, nodes []*Node) error {
+// clusterProblem returns an error if the status of any node reports a problem with the cluster.
+func clusterProblem(w *World, nodes []*Node) error {
 	unexpected := func(w api.Warning) bool { return w.Code != "gossip_unencrypted" }
 	for _, n := range nodes {
 		if s := w.Status(n); !s.Verdict.OK || slices.ContainsFunc(s.Warnings, unexpected) {
@@ -56,7 +56,7 @@ func TestFirstPodIsReadyAlone(t *testing.T) {
 		want(first[0], false)
 		w.Sleep(100 * time.Millisecond)
 		want(first[0], true)
-		if err := complaint(w, first); err != nil {
+		if err := clusterProblem(w, first); err != nil {
 			w.Error(err)
 		}
 		w.Sleep(time.Minute)
@@ -92,7 +92,7 @@ func TestAllPodsReplaced(t *testing.T) {
 				w.Sleep(tt.lag)
 				w.Resolve(podSeed, pods...)
 				w.Logf("converged after %v", w.Whole(pods, 5*time.Second))
-				w.Eventually(time.Second, "no complaint", func() error { return complaint(w, pods) })
+				w.Eventually(time.Second, "no complaint", func() error { return clusterProblem(w, pods) })
 			})
 		})
 	}
@@ -126,11 +126,11 @@ func TestScaleDown(t *testing.T) {
 				if m, err := rest[0].Client().Member(w.Context(), "pod4"); err != nil || !m.Ephemeral || m.Eligible {
 					w.Errorf("after 45 s: %+v, %v", m, err)
 				}
-				if err := complaint(w, rest); err != nil && tt.keep > 1 { // the last one may be cut off
+				if err := clusterProblem(w, rest); err != nil && tt.keep > 1 { // the last one may be cut off
 					w.Errorf("after 45 s: %v", err)
 				}
 				w.Sleep(5*time.Minute - time.Since(start))
-				if err := complaint(w, rest); err != nil {
+				if err := clusterProblem(w, rest); err != nil {
 					w.Error(err)
 				}
 				for _, n := range rest {
@@ -189,7 +189,7 @@ func TestForgetFailed(t *testing.T) {
 					return errors.Join(err, fmt.Errorf("%s lists %v", n.Name, all))
 				}
 			}
-			return complaint(w, nodes[:2])
+			return clusterProblem(w, nodes[:2])
 		})
 	})
 }

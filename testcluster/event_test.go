@@ -10,8 +10,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// told returns the user events in n's event stream, as ID NAME PAYLOAD.
-func told(w *World, n *Node) ([]string, error) {
+// userEvents returns the user events in n's event stream, as ID NAME PAYLOAD.
+func userEvents(w *World, n *Node) ([]string, error) {
 	status, err := n.Client().Status(w.Context())
 	if err != nil {
 		return nil, err
@@ -34,7 +34,7 @@ func told(w *World, n *Node) ([]string, error) {
 // An event reaches every member once, also those that were cut off or start within a
 // minute, and nobody after that.
 func TestUserEvents(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		a := w.Start(Spec{Name: "a"})
 		b := w.Start(Spec{Name: "b", Join: []string{a.Addr()}, Tags: map[string]string{"role": "web"}})
 		c := w.Start(Spec{Name: "c", Join: []string{a.Addr()}})
@@ -42,7 +42,7 @@ func TestUserEvents(t *testing.T) {
 		has := func(n *Node, want ...string) {
 			w.Helper()
 			took := w.Eventually(5*time.Second, n.Name+" has the events", func() error {
-				got, err := told(w, n)
+				got, err := userEvents(w, n)
 				if err == nil && !slices.Equal(got, want) {
 					err = fmt.Errorf("%s has %q, want %q", n.Name, got, want)
 				}

@@ -26,8 +26,8 @@ func sendFrom(w *World, from *Node, network, to string, b []byte) net.Conn {
 	return c
 }
 
-// bounded fails the test if attack raises the peak memory of n's process by mb megabytes.
-func bounded(w *World, n *Node, mb uint64, attack func()) {
+// checkMemoryGrowth fails the test if attack raises the peak memory of n's process by mb megabytes.
+func checkMemoryGrowth(w *World, n *Node, mb uint64, attack func()) {
 	w.Helper()
 	id := pids(w, n)[0]
 	before := fromProc(w, id, procfs.Proc.NewStatus).VmHWM >> 20
@@ -42,13 +42,13 @@ func bounded(w *World, n *Node, mb uint64, attack func()) {
 // A real agent without a gossip key gets garbage, a forged member, and 1,000 streams that
 // each announce a million members.
 func TestGossipPortUnderAttack(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 5*time.Second)
 		start := time.Now()
 		evil := w.Place(Spec{Name: "evil"})
 		to := nodes[0].Addr()
-		bounded(w, nodes[0], 50, func() {
+		checkMemoryGrowth(w, nodes[0], 50, func() {
 			for _, b := range [][]byte{forgedAlive("mallory#00000000000000ff"), {4}, slices.Repeat([]byte{255}, 1400)} {
 				sendFrom(w, evil, "udp", to, labelled("peer", b))
 				sendFrom(w, evil, "tcp", to, labelled("peer", b))
@@ -64,7 +64,7 @@ func TestGossipPortUnderAttack(t *testing.T) {
 			w.Errorf("%d members, want %d", size, len(nodes))
 		}
 		w.Unharmed(start)
-	}, kernel)
+	}, namespacesOnly)
 }
 
 // A real agent gets 1,000 requests that never end, and then 10,000 that do, 200 at a time.
@@ -72,7 +72,7 @@ func TestEndpointUnderAttack(t *testing.T) {
 	if !long() {
 		t.Skip("needs the machine for itself: PEER_TEST_TIER=long")
 	}
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		const addr = "127.0.0.1:7980"
 		n := w.Start(Spec{Name: "p0", Env: []string{"PEER_HTTP_ADDR=" + addr}})
 		client := http.Client{Transport: &http.Transport{DialContext: n.Dial, MaxIdleConnsPerHost: 200}}
@@ -90,7 +90,7 @@ func TestEndpointUnderAttack(t *testing.T) {
 			}
 			return time.Since(start)
 		}
-		bounded(w, n, 100, func() {
+		checkMemoryGrowth(w, n, 100, func() {
 			var slow []net.Conn
 			for range 1000 {
 				slow = append(slow, sendFrom(w, n, "tcp", addr, []byte("GET / HTTP/1.1\r\nHost: ")))
@@ -118,5 +118,5 @@ func TestEndpointUnderAttack(t *testing.T) {
 			slices.Sort(took)
 			w.Logf("10,000 requests: p50 %v, p99 %v", took[5000], took[9900])
 		})
-	}, kernel)
+	}, namespacesOnly)
 }

@@ -44,7 +44,7 @@ func TestLargeCluster(t *testing.T) {
 		c.lock(locks, waiters)
 		c.killQuarter(old)
 		c.restartAll()
-		c.knowServices(services)
+		c.awaitServices(services)
 		c.cutInHalves()
 		c.idle()
 	})
@@ -64,7 +64,7 @@ func startLarge(w *World, agents int) *largeCluster {
 	if n, err := strconv.Atoi(os.Getenv("PEER_TEST_AGENTS")); err == nil {
 		agents = n
 	}
-	c := &largeCluster{World: w, patience: 10*time.Second + time.Duration(agents)*200*ms}
+	c := &largeCluster{World: w, timeout: 10*time.Second + time.Duration(agents)*200*ms}
 	c.start(agents)
 	return c
 }
@@ -72,12 +72,12 @@ func startLarge(w *World, agents int) *largeCluster {
 // largeCluster has the steps of TestLargeCluster.
 type largeCluster struct {
 	*World
-	nodes    []*Node
-	patience time.Duration // timeout for one step: all agents share the cores of one machine
+	nodes   []*Node
+	timeout time.Duration // timeout for one step: all agents share the cores of one machine
 }
 
-// done ends a step, and checks that only the victims were suspected or declared failed.
-func (c *largeCluster) done(victims ...*Node) {
+// endStep ends a step, and checks that only the victims were suspected or declared failed.
+func (c *largeCluster) endStep(victims ...*Node) {
 	c.Helper()
 	suspicions := c.Events(time.Time{}, func(s testcluster.Seen) bool {
 		return s.Event.Type == "suspect" && !isOneOf(s.Event.Member.Name, victims)
@@ -92,7 +92,7 @@ func (c *largeCluster) join(n *Node, binary string, others []*Node) {
 	c.Helper()
 	start := time.Now()
 	n.Restart(func(s *Spec) { s.Binary = binary })
-	c.Told(start, others, "joined", n.Name, c.patience)
+	c.Told(start, others, "joined", n.Name, c.timeout)
 }
 
 func (c *largeCluster) start(agents int) {
@@ -108,8 +108,8 @@ func (c *largeCluster) start(agents int) {
 	for i, n := range c.nodes {
 		c.join(n, "", c.nodes[:i])
 	}
-	c.Logf("%d started one after the other in %v, whole after %v more", agents, time.Since(start), c.Whole(c.nodes, c.patience))
-	c.done()
+	c.Logf("%d started one after the other in %v, whole after %v more", agents, time.Since(start), c.Whole(c.nodes, c.timeout))
+	c.endStep()
 }
 
 func (c *largeCluster) idle() {
@@ -123,7 +123,7 @@ func (c *largeCluster) idle() {
 	c.Sleep(lasts)
 	after, rss := usage(c.World, ids)
 	c.Logf("an idle agent uses %v of CPU a second, and %d MB", (after-before)/(lasts/time.Second), rss>>20)
-	c.done()
+	c.endStep()
 }
 
 func (c *largeCluster) register(services int) {
@@ -135,16 +135,16 @@ func (c *largeCluster) register(services int) {
 				c.Fatal(err)
 			}
 		}
-		c.Told(began, c.nodes, "updated", n.Name, c.patience)
+		c.Told(began, c.nodes, "updated", n.Name, c.timeout)
 	}
-	c.Logf("%d services registered in %v, read from all agents after %v more", services, time.Since(start), c.knowServices(services))
-	c.done()
+	c.Logf("%d services registered in %v, read from all agents after %v more", services, time.Since(start), c.awaitServices(services))
+	c.endStep()
 }
 
-func (c *largeCluster) knowServices(want int) time.Duration {
+func (c *largeCluster) awaitServices(want int) time.Duration {
 	c.Helper()
 	todo := c.nodes
-	return c.Eventually(c.patience, "all know all services", func() error {
+	return c.Eventually(c.timeout, "all know all services", func() error {
 		for ; len(todo) > 0; todo = todo[1:] {
 			doc, err := todo[0].Client().Services(c.Context(), api.ServicesQuery{Eligible: true})
 			if err != nil {
@@ -180,7 +180,7 @@ func (c *largeCluster) lock(locks, waiters int) {
 	for i := range waiters {
 		h.hold(c.nodes[i%len(c.nodes)], fmt.Sprint("job-", i/10), true)
 	}
-	c.Eventually(c.patience, "all wait", func() error {
+	c.Eventually(c.timeout, "all wait", func() error {
 		if n := h.waiting.Load(); int(n) != waiters {
 			return fmt.Errorf("%d wait, want %d", n, waiters)
 		}
@@ -191,7 +191,7 @@ func (c *largeCluster) lock(locks, waiters int) {
 	h.reach(locks + waiters)
 	c.Logf("%d waiters had their turn within %v", waiters, time.Since(start))
 	h.end()
-	c.done()
+	c.endStep()
 }
 
 // killQuarter kills a quarter at once, and brings them back with another binary.
@@ -210,7 +210,7 @@ func (c *largeCluster) killQuarter(binary string) {
 		n.Kill() // waits for its end
 	}
 	for _, n := range victims {
-		c.Told(start, rest, "failed", n.Name, c.patience)
+		c.Told(start, rest, "failed", n.Name, c.timeout)
 	}
 	var took []time.Duration // measured by the agents' clocks
 	for _, s := range c.Events(start, func(s testcluster.Seen) bool { return s.Event.Type == "failed" }) {
@@ -221,8 +221,8 @@ func (c *largeCluster) killQuarter(binary string) {
 	for i, n := range victims {
 		c.join(n, binary, c.nodes[:left+i])
 	}
-	c.Whole(c.nodes, c.patience)
-	c.done(victims...)
+	c.Whole(c.nodes, c.timeout)
+	c.endStep(victims...)
 }
 
 // restartAll restarts one after the other, with the binary of this tree.
@@ -232,17 +232,17 @@ func (c *largeCluster) restartAll() {
 		others := testcluster.Without(c.nodes, n)
 		stopped := time.Now()
 		n.Stop()
-		c.Told(stopped, others, "left", n.Name, c.patience)
+		c.Told(stopped, others, "left", n.Name, c.timeout)
 		c.join(n, "", others)
 	}
 	c.Logf("all restarted one after the other in %v", time.Since(start))
-	c.Whole(c.nodes, c.patience)
-	c.done()
+	c.Whole(c.nodes, c.timeout)
+	c.endStep()
 }
 
 func (c *largeCluster) cutInHalves() {
 	half := len(c.nodes) / 2
-	patience := c.patience + time.Duration(half*half)*5*ms // each view changes for each member of the other half
+	patience := c.timeout + time.Duration(half*half)*5*ms // each view changes for each member of the other half
 	start := time.Now()
 	c.Cut(c.nodes[:half], c.nodes[half:])
 	c.Whole(c.nodes[:half], patience)

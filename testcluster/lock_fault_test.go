@@ -18,8 +18,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// belief is one time span in which a program believed that it held the lock.
-type belief struct {
+// holdSpan is one time span in which a program believed that it held the lock.
+type holdSpan struct {
 	by         string
 	fence      uint64
 	from, till time.Time
@@ -28,10 +28,10 @@ type belief struct {
 
 // history records when each contender of one lock believed that it held the lock.
 type history struct {
-	mu      sync.Mutex
-	beliefs []*belief // ordered by start time
-	errs    []error
-	stay    atomic.Bool // the next holder stays until it has lost the lock
+	mu    sync.Mutex
+	holds []*holdSpan // ordered by start time
+	errs  []error
+	stay  atomic.Bool // the next holder stays until it has lost the lock
 }
 
 // contend takes the lock again and again until ctx is done.
@@ -47,9 +47,9 @@ func (h *history) contend(ctx context.Context, c *lockclient.Client, by string, 
 			}
 			continue
 		}
-		b := &belief{by: by, fence: l.Fence(), from: time.Now()}
+		b := &holdSpan{by: by, fence: l.Fence(), from: time.Now()}
 		h.mu.Lock()
-		h.beliefs = append(h.beliefs, b)
+		h.holds = append(h.holds, b)
 		h.mu.Unlock()
 		stay := hold
 		if h.stay.Swap(false) {
@@ -76,7 +76,7 @@ func (h *history) contend(ctx context.Context, c *lockclient.Client, by string, 
 func (h *history) grants(since time.Time) (n int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, b := range h.beliefs {
+	for _, b := range h.holds {
 		if b.from.After(since) {
 			n++
 		}
@@ -88,7 +88,7 @@ func (h *history) grants(since time.Time) (n int) {
 func (h *history) lost(since time.Time) (n int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, b := range h.beliefs {
+	for _, b := range h.holds {
 		if b.from.After(since) && b.lost != nil {
 			n++
 		}
@@ -101,8 +101,8 @@ func (h *history) check(w *World) {
 	w.Helper()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for i, b := range h.beliefs[1:] {
-		a := h.beliefs[i]
+	for i, b := range h.holds[1:] {
+		a := h.holds[i]
 		if b.from.Before(a.till) || a.till.IsZero() {
 			w.Errorf("%s held it until %v, %s from %v", a.by, a.till, b.by, b.from)
 		}
@@ -118,7 +118,7 @@ func (h *history) check(w *World) {
 }
 
 func TestLockUnderRedisFaults(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		const hold = 150 * ms
 		ttl := time.Second
 		if w.Name != "virtual" {
@@ -201,14 +201,14 @@ func TestLockUnderRedisFaults(t *testing.T) {
 		cancel()
 		wg.Wait()
 		h.check(w)
-		w.Logf("%d grants, %d lost, %d errors", len(h.beliefs), h.lost(time.Time{}), len(h.errs))
-	}, andLong(both))
+		w.Logf("%d grants, %d lost, %d errors", len(h.holds), h.lost(time.Time{}), len(h.errs))
+	}, andLong(inProcessWorlds))
 }
 
 // TestHolderIsStoppedAndGoesOn: a holder that is stopped for three times its
 // ttl finds its lock lost, and leaves the new one alone.
 func TestHolderIsStoppedAndGoesOn(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		const ttl = 2 * time.Second
 		a := w.Place(Spec{Name: "p0"})
 		b := w.Place(Spec{Name: "p1"})
@@ -251,7 +251,7 @@ func TestHolderIsStoppedAndGoesOn(t *testing.T) {
 }
 
 func TestRedisDown(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		r := w.StartRedis()
 		var dials atomic.Int64
 		count := func(cfg *agent.Config) {
@@ -327,11 +327,11 @@ func TestRedisDown(t *testing.T) {
 		if _, err := nodes[0].Client().Locks(w.Context()); err != nil {
 			w.Errorf("locks after Redis came back: %v", err)
 		}
-	}, realInCI(all))
+	}, realInCI(allWorlds))
 }
 
 func TestRedisRefusesForAReason(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		mini := w.StartRedis().(*testredis.Simulated).Mini()
 		n := w.Start(Spec{Name: "p0", Redis: true})
 		for _, tt := range []struct{ answer, want string }{

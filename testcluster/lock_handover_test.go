@@ -15,13 +15,13 @@ import (
 // TestLockHandOver: holders are programs on two hosts; the one that dies is on a
 // host that loses power, so that nobody can tell Redis.
 func TestLockHandOver(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		ttl := w.Limit(2 * time.Second) // no busy machine loses the lock
 		nodes := []*Node{
 			w.Start(Spec{Name: "p0", Redis: true}),
 			w.Start(Spec{Name: "p1", Redis: true}),
 		}
-		line := &lifeline{dialer: nodes[0].Dial}
+		line := &killableDialer{dialer: nodes[0].Dial}
 		first := lockClient(w, lockclient.Config{Node: "p0", TTL: ttl, Dial: line.dial})
 		second := lockClient(w, lockclient.Config{Node: "p1", TTL: ttl, Dial: nodes[1].Dial})
 		held, err := first.Acquire(w.Context(), "demo")
@@ -85,7 +85,7 @@ func TestLockHandOver(t *testing.T) {
 		if err := l.Release(w.Context()); err != nil {
 			w.Error(err)
 		}
-	}, both)
+	}, inProcessWorlds)
 }
 
 // lockClient is a program that takes locks in the world's Redis.
@@ -101,8 +101,8 @@ func lockClient(w *World, cfg lockclient.Config) *lockclient.Client {
 	return c
 }
 
-// lifeline dials for one lock client, and can close all its connections to simulate a crash.
-type lifeline struct {
+// killableDialer dials for one lock client, and can close all its connections to simulate a crash.
+type killableDialer struct {
 	dialer func(ctx context.Context, network, addr string) (net.Conn, error)
 
 	mu    sync.Mutex
@@ -110,7 +110,7 @@ type lifeline struct {
 	dead  bool
 }
 
-func (l *lifeline) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+func (l *killableDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	c, err := l.dialer(ctx, network, addr)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -122,7 +122,7 @@ func (l *lifeline) dial(ctx context.Context, network, addr string) (net.Conn, er
 	return c, err
 }
 
-func (l *lifeline) kill() {
+func (l *killableDialer) kill() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.dead = true

@@ -71,11 +71,11 @@ func TestRollingRestartStopsNoWork(t *testing.T) {
 		work := newWorkload(w, 12)
 		throughAgent := func(n *Node) []string { return []string{"--addr", n.Client().Addr()} }
 		work.start(nodes[0], throughAgent(nodes[0])...)
-		work.settled(nodes[:1]) // so it leads
+		work.awaitSettled(nodes[:1]) // so it leads
 		work.start(nodes[1], "--redis", "redis://"+redis.Addr())
 		work.start(nodes[2], throughAgent(nodes[2])...)
 		finishJob := startJob(w, nodes[1], throughAgent(nodes[1]))
-		before := work.settled(nodes)
+		before := work.awaitSettled(nodes)
 
 		for _, end := range []func(*Node){(*Node).Stop, (*Node).Kill} {
 			for i, n := range nodes {
@@ -85,7 +85,7 @@ func TestRollingRestartStopsNoWork(t *testing.T) {
 				n.Restart(func(s *Spec) { s.Join = seeds })
 				w.Logf("%s: all instances are in rotation %v after its agent answers", n.Name,
 					awaitInRotation(w, observer, map[string]int{"web": 3, "mail": 12, "db": 1}).Round(time.Millisecond))
-				work.settled(nodes)
+				work.awaitSettled(nodes)
 			}
 		}
 		w.Sleep(1500 * time.Millisecond) // more than the longest time between two looks into a queue

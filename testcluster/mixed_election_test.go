@@ -87,9 +87,9 @@ func (l *workload) starts() []workerStart {
 	return starts
 }
 
-// settled waits until the leader runs, the shards are spread evenly over nodes, and all these can
+// awaitSettled waits until the leader runs, the shards are spread evenly over nodes, and all these can
 // find each owner. It returns the number of starts so far.
-func (l *workload) settled(nodes []*Node) (starts int) {
+func (l *workload) awaitSettled(nodes []*Node) (starts int) {
 	l.w.Helper()
 	l.w.Eventually(20*time.Second, "all work runs, evenly spread", func() error {
 		all := l.starts()
@@ -159,7 +159,7 @@ func TestElectionsThroughAnUpgrade(t *testing.T) {
 		}
 		steady := func(when string, on []*Node) {
 			w.Helper()
-			before := work.settled(on)
+			before := work.awaitSettled(on)
 			w.Sleep(1500 * time.Millisecond) // more than the longest time between two looks into a queue
 			if moves := len(work.starts()) - before; moves != 0 {
 				w.Errorf("%s: %d moves in a steady state", when, moves)
@@ -183,7 +183,7 @@ func TestElectionsThroughAnUpgrade(t *testing.T) {
 			noError(w, n.Client().Drain(w.Context(), "", "test"))
 			steady("with a drain of "+n.Name, testcluster.Without(nodes, n))
 			noError(w, n.Client().Undrain(w.Context(), ""))
-			work.settled(nodes)
+			work.awaitSettled(nodes)
 		}
 		replace(nodes[1], "")
 		replace(nodes[2], "")

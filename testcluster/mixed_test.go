@@ -29,7 +29,7 @@ func TestMixedVersionsLarge(t *testing.T) {
 }
 
 func mixedVersions(w *World, agents int) {
-	c := mixedCluster{World: w, patience: 2 * testcluster.Detection(agents)}
+	c := mixedCluster{World: w, timeout: 2 * testcluster.Detection(agents)}
 	nodes := c.start(agents)
 	// Each pair has one agent of either version, and no seed.
 	tagged := nodes[2:4]
@@ -92,7 +92,7 @@ func mixedVersions(w *World, agents int) {
 // mixedCluster has the steps of mixedVersions.
 type mixedCluster struct {
 	*World
-	patience time.Duration // timeout for one step; the test is not about speed
+	timeout time.Duration // timeout for one step; the test is not about speed
 }
 
 // start starts agents of the two versions alternately. Each version joins through each.
@@ -143,7 +143,7 @@ func (c mixedCluster) setTags(n *Node, tags map[string]string) {
 // await waits until each of by has seen all of about as wanted, and logs how long that took.
 func (c mixedCluster) await(what string, by, about []*Node, want func(api.Member) bool) {
 	c.Helper()
-	took := c.Eventually(c.patience, what, func() error {
+	took := c.Eventually(c.timeout, what, func() error {
 		for ; len(by) > 0; by = by[1:] {
 			members, err := c.Members(by[0])
 			if err != nil {

@@ -21,7 +21,7 @@ import (
 func membersNamed(name string) api.MembersQuery { return api.MembersQuery{Name: name} }
 
 func TestOneWayDrop(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(6)
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(3 * time.Second)
@@ -35,13 +35,13 @@ func TestOneWayDrop(t *testing.T) {
 		w.Unharmed(start)
 		w.Heal()
 		w.Whole(nodes, 3*time.Second)
-	}, hosts)
+	}, networkWorlds)
 }
 
 // A switch fails three times. Nobody's links are worse than those of others, so all are
 // back in rotation whenever the switch is.
 func TestSwitchFailsAgain(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 5*time.Second)
 		for range 3 {
@@ -65,7 +65,7 @@ func TestLossyNetwork(t *testing.T) {
 	slow.LargeSimulation(t)
 	for _, loss := range []float64{0.10, 0.20} {
 		t.Run(fmt.Sprintf("loss=%v", loss), func(t *testing.T) {
-			in(t, func(w *World) {
+			runInWorlds(t, func(w *World) {
 				if failed := lossy(w, loss); failed > 0 {
 					w.Errorf("%v %% loss: %d of 32 were called failed, want none", 100*loss, failed)
 				}
@@ -81,7 +81,7 @@ func lossy(w *World, loss float64) int {
 	w.Sleep(5 * time.Second)
 	start := time.Now()
 	w.Lose(nodes, nodes, loss)
-	during := span(4*time.Minute, 10*time.Minute)
+	during := scenarioDuration(4*time.Minute, 10*time.Minute)
 	w.Sleep(during)
 	victims := map[string]int{} // number of failure reports about each member
 	for _, s := range w.Events(start, func(s testcluster.Seen) bool { return s.Event.Type == "failed" }) {
@@ -97,7 +97,7 @@ func lossy(w *World, loss float64) int {
 // A drain is known to all at once, although one of ten packets is lost.
 func TestDrainsOnLossyNetwork(t *testing.T) {
 	slow.Simulation(t)
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(16)
 		w.Whole(nodes, 5*time.Second)
 		l := memnet.Wire
@@ -128,7 +128,7 @@ func TestDrainsOnLossyNetwork(t *testing.T) {
 
 // TestStreamsCut: every stream between peers is killed, again and again.
 func TestStreamsCut(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(8)
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(3 * time.Second)
@@ -154,7 +154,7 @@ func TestStreamsCut(t *testing.T) {
 // TestRejectingFirewallBetweenAPair may change that pair's own views only.
 func TestRejectingFirewallBetweenAPair(t *testing.T) {
 	slow.Simulation(t)
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(8)
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(3 * time.Second)
@@ -177,7 +177,7 @@ func TestRejectingFirewallBetweenAPair(t *testing.T) {
 }
 
 func TestUDPBlocked(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(5)
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(3 * time.Second)
@@ -205,20 +205,20 @@ func TestUDPBlocked(t *testing.T) {
 		})
 		w.Heal()
 		w.Whole(nodes, 3*time.Second)
-	}, realInCI(hosts))
+	}, realInCI(networkWorlds))
 }
 
 // TestSlowQuarter is the Lifeguard paper's experiment: a quarter of the members
 // blocks for 12 s, runs for 50 ms, and so on.
 func TestSlowQuarter(t *testing.T) {
 	slow.Simulation(t)
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(32)
 		w.Whole(nodes, 10*time.Second)
 		w.Sleep(10 * time.Second)
 		slow := nodes[24:]
 		healthy := nodes[:24]
-		during := span(time.Minute, 3*time.Minute)
+		during := scenarioDuration(time.Minute, 3*time.Minute)
 		start := time.Now()
 		for time.Since(start) < during {
 			for _, n := range slow {
@@ -280,7 +280,7 @@ func labelled(label string, b []byte) []byte {
 }
 
 func TestForgedAndGarbage(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 5*time.Second)
 		start := time.Now()

@@ -34,17 +34,17 @@ func TestThreeProcesses(t *testing.T) {
 		}
 		w.Logf("three processes whole after %v", w.Whole(nodes, 5*time.Second))
 
-		out := runs(w, nodes[0], 0, "members", "-o", "json")
+		out := mustRun(w, nodes[0], 0, "members", "-o", "json")
 		var doc api.Members
 		if err := json.Unmarshal([]byte(out), &doc); err != nil || len(doc.Members) != 3 || doc.SeenBy != "p0" {
 			w.Errorf("peer members -o json: %v, %s", err, out)
 		}
-		if out := runs(w, nodes[0], 0, "members"); !strings.Contains(out, "p2") || strings.Contains(out, "\x1b") {
+		if out := mustRun(w, nodes[0], 0, "members"); !strings.Contains(out, "p2") || strings.Contains(out, "\x1b") {
 			w.Errorf("peer members:\n%s", out)
 		}
 		turns := map[string]int{}
 		for range 9 {
-			turns[runs(w, nodes[1], 0, "next", "-o", "name")]++
+			turns[mustRun(w, nodes[1], 0, "next", "-o", "name")]++
 		}
 		if len(turns) != 3 || turns["p0\n"] != 3 || turns["p1\n"] != 3 || turns["p2\n"] != 3 {
 			w.Errorf("nine times peer next: %v, want each of three peers three times", turns)
@@ -52,17 +52,17 @@ func TestThreeProcesses(t *testing.T) {
 
 		start := time.Now()
 		nodes[2].Kill()
-		took := w.Told(start, nodes[:2], "failed", "p2", crashBar)
+		took := w.Told(start, nodes[:2], "failed", "p2", crashLimit)
 		w.Logf("kill -9 was seen after %v", took)
 		for range 6 {
-			if got := runs(w, nodes[0], 0, "next", "-o", "name"); got == "p2\n" {
+			if got := mustRun(w, nodes[0], 0, "next", "-o", "name"); got == "p2\n" {
 				w.Error("peer next handed out the dead")
 			}
 		}
 
 		// The lock: COMMAND's own exit code, and contenders in the order of
 		// their coming.
-		runs(w, nodes[0], 3, "lock", "demo", "--", "sh", "-c", "exit 3")
+		mustRun(w, nodes[0], 3, "lock", "demo", "--", "sh", "-c", "exit 3")
 		fences := contend(w, nodes[:2])
 		w.Logf("fences of two contenders: %v", fences)
 
@@ -70,17 +70,17 @@ func TestThreeProcesses(t *testing.T) {
 		nodes[1].Stop() // SIGTERM; the exit code is looked at
 		w.Logf("SIGTERM to gone: %v", time.Since(start))
 		w.Told(start, nodes[:1], "left", "p1", time.Second)
-		if out := runs(w, nodes[0], 0, "members"); !strings.Contains(out, "left") {
+		if out := mustRun(w, nodes[0], 0, "members"); !strings.Contains(out, "left") {
 			w.Errorf("peer members:\n%s", out)
 		}
-		if got := runs(w, nodes[0], 0, "next", "-o", "name"); got != "p0\n" {
+		if got := mustRun(w, nodes[0], 0, "next", "-o", "name"); got != "p0\n" {
 			w.Errorf("alone, peer next says %q", got)
 		}
 	})
 }
 
-// runs runs peer and fails the test when it does not end with code.
-func runs(w *World, n *Node, code int, args ...string) string {
+// mustRun runs peer and fails the test when it does not end with code.
+func mustRun(w *World, n *Node, code int, args ...string) string {
 	w.Helper()
 	out, errOut, got := n.Run(args...)
 	if got != code {
@@ -176,19 +176,19 @@ func TestProcessStopped(t *testing.T) {
 		nodes[1].Pause()
 		w.Sleep(3 * time.Second)
 		nodes[1].Resume()
-		w.Logf("stopped for 3 s, whole %v after it went on", w.Whole(nodes, returnBar))
+		w.Logf("stopped for 3 s, whole %v after it went on", w.Whole(nodes, returnLimit))
 		w.Sleep(2 * time.Second)
 		for _, s := range w.Events(start, func(s testcluster.Seen) bool { return s.Event.Type == "failed" }) {
 			w.Errorf("a verdict: %v", s)
 		}
 		w.Unharmed(start, nodes[1])
-		tellsItsStall(w, nodes[1], start)
+		checkStallReported(w, nodes[1], start)
 	})
 }
 
-// tellsItsStall checks that n reports its own stall since start, in an event, a warning and its
+// checkStallReported checks that n reports its own stall since start, in an event, a warning and its
 // statistics.
-func tellsItsStall(w *World, n *testcluster.Node, start time.Time) {
+func checkStallReported(w *World, n *testcluster.Node, start time.Time) {
 	w.Helper()
 	told := w.Events(start, func(s testcluster.Seen) bool { return s.Event.Type == "stalled" })
 	if len(told) != 1 || told[0].By != n.Name || !told[0].About(n.Name) {

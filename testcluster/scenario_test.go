@@ -21,9 +21,9 @@ type (
 
 type world func(t *testing.T, scenario func(*World))
 
-// in runs one scenario in several worlds. The virtual one runs at once. The real-time ones run in
+// runInWorlds runs one scenario in several worlds. The virtual one runs at once. The real-time ones run in
 // parallel with other tests, after all virtual runs have finished.
-func in(t *testing.T, scenario func(*World), worlds map[string]world) {
+func runInWorlds(t *testing.T, scenario func(*World), worlds map[string]world) {
 	if run, ok := worlds["virtual"]; ok {
 		t.Run("virtual", func(t *testing.T) { run(t, scenario) })
 	}
@@ -47,11 +47,11 @@ func in(t *testing.T, scenario func(*World), worlds map[string]world) {
 // A scenario that has run in virtual time is repeated in real time in the tier full only, but
 // see realInCI.
 var (
-	virtual = map[string]world{"virtual": testcluster.Virtual}
-	both    = map[string]world{"virtual": testcluster.Virtual, "loopback": inFull(testcluster.Loopback)}
-	// hosts lists the worlds in which a host can lose its power or its network.
-	hosts = map[string]world{"virtual": testcluster.Virtual, "namespaces": inFull(testcluster.Namespaces)}
-	all   = map[string]world{"virtual": testcluster.Virtual, "loopback": inFull(testcluster.Loopback), "namespaces": inFull(testcluster.Namespaces)}
+	virtual         = map[string]world{"virtual": testcluster.Virtual}
+	inProcessWorlds = map[string]world{"virtual": testcluster.Virtual, "loopback": inFull(testcluster.Loopback)}
+	// networkWorlds lists the worlds in which a host can lose its power or its network.
+	networkWorlds = map[string]world{"virtual": testcluster.Virtual, "namespaces": inFull(testcluster.Namespaces)}
+	allWorlds     = map[string]world{"virtual": testcluster.Virtual, "loopback": inFull(testcluster.Loopback), "namespaces": inFull(testcluster.Namespaces)}
 )
 
 func inFull(run world) world {
@@ -65,7 +65,7 @@ func inFull(run world) world {
 // fault does that.
 func realInCI(worlds map[string]world) map[string]world {
 	worlds = maps.Clone(worlds)
-	maps.Copy(worlds, kernel)
+	maps.Copy(worlds, namespacesOnly)
 	return worlds
 }
 
@@ -73,7 +73,7 @@ func realInCI(worlds map[string]world) map[string]world {
 func andLong(worlds map[string]world) map[string]world {
 	worlds = maps.Clone(worlds)
 	if long() {
-		maps.Copy(worlds, kernel)
+		maps.Copy(worlds, namespacesOnly)
 	}
 	return worlds
 }
@@ -88,21 +88,21 @@ func TestMain(m *testing.M) {
 const ms = time.Millisecond
 
 const (
-	// crashBar is how long a killed peer may still be selected. Detection takes a few network hops
+	// crashLimit is how long a killed peer may still be selected. Detection takes a few network hops
 	// in virtual time, and up to 50 ms with real processes.
-	crashBar = 50 * ms
-	// silenceBar is how long a silent peer may still be selected.
-	silenceBar = 2 * time.Second
-	// returnBar is how long a returning peer may stay out of rotation after its first packet.
-	returnBar = 50 * ms
+	crashLimit = 50 * ms
+	// silenceLimit is how long a silent peer may still be selected.
+	silenceLimit = 2 * time.Second
+	// returnLimit is how long a returning peer may stay out of rotation after its first packet.
+	returnLimit = 50 * ms
 )
 
-// gone returns how long it may take until all n members list a silent peer as failed:
+// failureTimeout returns how long it may take until all n members list a silent peer as failed:
 // memberlist's own detection time, plus an allowance for late probes.
-func gone(n int) time.Duration { return testcluster.Detection(n) + 5*time.Second }
+func failureTimeout(n int) time.Duration { return testcluster.Detection(n) + 5*time.Second }
 
 func TestJoinIsSeenByAll(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 2*time.Second)
 		start := time.Now()
@@ -130,18 +130,18 @@ func TestJoinIsSeenByAll(t *testing.T) {
 			}
 		}
 		w.Unharmed(start)
-	}, both)
+	}, inProcessWorlds)
 }
 
 func TestKilledPeerIsNeverHandedOutAgain(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(5)
 		w.Whole(nodes, 5*time.Second)
 		victim := nodes[3]
 		rest := testcluster.Without(nodes, nodes[3])
 		start := time.Now()
 		victim.Kill()
-		took := w.Told(start, rest, "failed", victim.Name, crashBar)
+		took := w.Told(start, rest, "failed", victim.Name, crashLimit)
 		w.Logf("a killed peer was failed everywhere after %v", took)
 		for _, n := range rest {
 			w.Rotation(n, rest)
@@ -151,11 +151,11 @@ func TestKilledPeerIsNeverHandedOutAgain(t *testing.T) {
 			}
 		}
 		w.Unharmed(start, victim)
-	}, realInCI(all))
+	}, realInCI(allWorlds))
 }
 
 func TestThreeOfTenKilledInOneInstant(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(10)
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(3 * time.Second)
@@ -166,18 +166,18 @@ func TestThreeOfTenKilledInOneInstant(t *testing.T) {
 			n.Kill()
 		}
 		for _, n := range dead {
-			took := w.Told(start, rest, "failed", n.Name, crashBar)
+			took := w.Told(start, rest, "failed", n.Name, crashLimit)
 			w.Logf("%s was failed everywhere after %v", n.Name, took)
 		}
 		for _, n := range rest {
 			w.Rotation(n, rest)
 		}
 		w.Unharmed(start, dead...)
-	}, all)
+	}, allWorlds)
 }
 
 func TestSilentPeer(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(5)
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(3 * time.Second)
@@ -185,12 +185,12 @@ func TestSilentPeer(t *testing.T) {
 		rest := testcluster.Without(nodes, nodes[1])
 		start := time.Now()
 		victim.PowerOff()
-		out := w.Told(start, rest, "suspect", victim.Name, silenceBar)
+		out := w.Told(start, rest, "suspect", victim.Name, silenceLimit)
 		w.Logf("a peer without power was out of rotation everywhere after %v", out)
 		for _, n := range rest {
 			w.Rotation(n, rest)
 		}
-		took := w.Told(start, rest, "failed", victim.Name, gone(len(nodes)))
+		took := w.Told(start, rest, "failed", victim.Name, failureTimeout(len(nodes)))
 		w.Logf("a peer without power was failed everywhere after %v", took)
 		for _, n := range rest {
 			w.Rotation(n, rest)
@@ -200,24 +200,24 @@ func TestSilentPeer(t *testing.T) {
 			}
 		}
 		w.Unharmed(start, victim)
-	}, realInCI(hosts))
+	}, realInCI(networkWorlds))
 }
 
 func TestStoppedPeerComesBack(t *testing.T) {
 	slow.Simulation(t)
 	for _, stop := range []time.Duration{2 * time.Second, 4500 * ms, 30 * time.Second, time.Hour} {
 		t.Run(stop.String(), func(t *testing.T) {
-			in(t, func(w *World) { stopped(w, stop) }, andLong(virtual))
+			runInWorlds(t, func(w *World) { pauseScenario(w, stop) }, andLong(virtual))
 		})
 	}
 }
 
 func TestStoppedProcessComesBack(t *testing.T) {
-	in(t, func(w *World) { stopped(w, 3*time.Second) }, kernel)
+	runInWorlds(t, func(w *World) { pauseScenario(w, 3*time.Second) }, namespacesOnly)
 }
 
-// stopped is a scenario: one member gets SIGSTOP, and SIGCONT after the duration stop.
-func stopped(w *World, stop time.Duration) {
+// pauseScenario is a scenario: one member gets SIGSTOP, and SIGCONT after the duration stop.
+func pauseScenario(w *World, stop time.Duration) {
 	nodes := w.StartMany(5)
 	w.Whole(nodes, 5*time.Second)
 	w.Sleep(3 * time.Second)
@@ -225,12 +225,12 @@ func stopped(w *World, stop time.Duration) {
 	rest := testcluster.Without(nodes, nodes[2])
 	start := time.Now()
 	victim.Pause()
-	out := w.Told(start, rest, "suspect", victim.Name, silenceBar)
+	out := w.Told(start, rest, "suspect", victim.Name, silenceLimit)
 	w.Logf("a stopped peer was out of rotation everywhere after %v", out)
 	w.Sleep(stop - time.Since(start))
 	resumed := time.Now()
 	victim.Resume()
-	limit := returnBar
+	limit := returnLimit
 	if stop > 5*time.Second {
 		limit = 5 * time.Second // it was buried meanwhile
 	}
@@ -254,7 +254,7 @@ func stopped(w *World, stop time.Duration) {
 }
 
 func TestGracefulLeave(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(5)
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(500 * ms)
@@ -288,20 +288,20 @@ func TestGracefulLeave(t *testing.T) {
 		leaver.Restart(nil)
 		w.Told(back, rest2, "joined", leaver.Name, 2*time.Second)
 		w.Whole(append(slices.Clone(rest2), leaver), 2*time.Second)
-	}, realInCI(all))
+	}, realInCI(allWorlds))
 }
 
 func TestHealedPartition(t *testing.T) {
 	cuts := []struct {
 		n   int
 		cut time.Duration
-	}{{8, 10 * time.Second}, {8, time.Minute}, {32, time.Minute}, {8, span(65*time.Minute, 24*time.Hour)}}
+	}{{8, 10 * time.Second}, {8, time.Minute}, {32, time.Minute}, {8, scenarioDuration(65*time.Minute, 24*time.Hour)}}
 	for _, tt := range cuts {
 		t.Run(fmt.Sprintf("members=%d,cut=%v", tt.n, tt.cut), func(t *testing.T) {
 			if tt.n > 8 || tt.cut > time.Minute {
 				slow.Simulation(t)
 			}
-			in(t, func(w *World) {
+			runInWorlds(t, func(w *World) {
 				nodes := w.StartMany(tt.n)
 				w.Whole(nodes, 5*time.Second)
 				w.Sleep(5 * time.Second)
@@ -344,7 +344,7 @@ func TestHealedPartition(t *testing.T) {
 // TestHealedCut is the partition with real processes: as short as it can be for
 // both sides to have dropped each other.
 func TestHealedCut(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		const size = 5
 		nodes := w.StartMany(size)
 		w.Whole(nodes, 10*time.Second)
@@ -352,7 +352,7 @@ func TestHealedCut(t *testing.T) {
 		a := nodes[:2*size/5]
 		b := nodes[2*size/5:]
 		w.Cut(a, b)
-		took := w.Eventually(gone(size), "each side has buried the other", func() error {
+		took := w.Eventually(failureTimeout(size), "each side has buried the other", func() error {
 			for _, n := range nodes {
 				if s := w.Status(n); s.Cluster.Failed < len(a) {
 					return fmt.Errorf("%s counts %d failed", n.Name, s.Cluster.Failed)
@@ -366,15 +366,15 @@ func TestHealedCut(t *testing.T) {
 		w.Heal()
 		took = w.Whole(nodes, 3*time.Second)
 		w.Logf("whole %v after the network was back", took)
-	}, realInCI(hosts))
+	}, realInCI(networkWorlds))
 }
 
 // long reports whether the tests that take minutes run too.
 func long() bool { return slow.LongEnabled() }
 
-// span returns how much virtual time a scenario gets: short by default, all in the tier long, and
+// scenarioDuration returns how much virtual time a scenario gets: short by default, all in the tier long, and
 // less than short under the race detector, which makes virtual time five times as expensive.
-func span(short, all time.Duration) time.Duration {
+func scenarioDuration(short, all time.Duration) time.Duration {
 	switch {
 	case long():
 		return all
@@ -385,7 +385,7 @@ func span(short, all time.Duration) time.Duration {
 }
 
 func TestFullRestartWithoutSeeds(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(6)
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(2 * time.Second) // the data dirs are written soon after a change
@@ -408,11 +408,11 @@ func TestFullRestartWithoutSeeds(t *testing.T) {
 		for _, n := range nodes {
 			w.Rotation(n, nodes)
 		}
-	}, realInCI(all))
+	}, realInCI(allWorlds))
 }
 
 func TestFullRestartStaggered(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(9)
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(2 * time.Second)

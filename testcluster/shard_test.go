@@ -26,8 +26,8 @@ import (
 
 const shardTTL = 3 * time.Second
 
-// farm runs candidates for the shards of "work", and records the owners of each shard.
-type farm struct {
+// shardCluster runs candidates for the shards of "work", and records the owners of each shard.
+type shardCluster struct {
 	*World
 	shards  int
 	members map[*Node]*candidate
@@ -35,7 +35,7 @@ type farm struct {
 	edit    func(n *Node, cfg *shard.Config)   // may change a candidate's configuration
 
 	mu      sync.Mutex
-	history [][]*belief
+	history [][]*holdSpan
 }
 
 type candidate struct {
@@ -43,21 +43,21 @@ type candidate struct {
 	locks *lockclient.Client
 }
 
-func newFarm(w *World, shards, hosts int) (*farm, []*Node) {
+func newShardCluster(w *World, shards, hosts int) (*shardCluster, []*Node) {
 	w.StartRedis()
 	nodes := w.StartMany(hosts)
 	w.Whole(nodes, 10*time.Second)
-	f := &farm{World: w, shards: shards, members: map[*Node]*candidate{}, history: make([][]*belief, shards)}
+	f := &shardCluster{World: w, shards: shards, members: map[*Node]*candidate{}, history: make([][]*holdSpan, shards)}
 	w.Cleanup(f.check)
 	return f, nodes
 }
 
-func (f *farm) try(n *Node, shards int) error {
+func (f *shardCluster) try(n *Node, shards int) error {
 	locks := lockClient(f.World, lockclient.Config{TTL: shardTTL, Dial: n.Dial})
 	cfg := shard.Config{
 		Name: "work", Shards: shards, Agent: n.Client(), Locks: shard.InRedis(locks),
 		Run: func(ctx context.Context, s shard.Shard) (err error) {
-			b := &belief{by: n.Name, fence: s.Fence, from: time.Now()}
+			b := &holdSpan{by: n.Name, fence: s.Fence, from: time.Now()}
 			f.mu.Lock()
 			f.history[s.Index] = append(f.history[s.Index], b)
 			work := f.work
@@ -85,7 +85,7 @@ func (f *farm) try(n *Node, shards int) error {
 	return err
 }
 
-func (f *farm) stand(nodes ...*Node) {
+func (f *shardCluster) startCandidates(nodes ...*Node) {
 	f.Helper()
 	for _, n := range nodes {
 		if err := f.try(n, f.shards); err != nil {
@@ -94,15 +94,15 @@ func (f *farm) stand(nodes ...*Node) {
 	}
 }
 
-// die ends the candidate on n without releasing its locks.
-func (f *farm) die(n *Node) {
+// crash ends the candidate on n without releasing its locks.
+func (f *shardCluster) crash(n *Node) {
 	f.members[n].locks.Abandon()
 	f.members[n].Close()
 	delete(f.members, n)
 }
 
 // check fails the test where a shard had two owners at once, or its fence fell.
-func (f *farm) check() {
+func (f *shardCluster) check() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for s, h := range f.history {
@@ -118,9 +118,9 @@ func (f *farm) check() {
 	}
 }
 
-// even waits until the shards are spread evenly over nodes, and have stayed for a moment. It returns
+// awaitBalanced waits until the shards are spread evenly over nodes, and have stayed for a moment. It returns
 // how often one was started since a time, and the longest gap before that.
-func (f *farm) even(since time.Time, nodes []*Node, within time.Duration) (moves int, gap time.Duration) {
+func (f *shardCluster) awaitBalanced(since time.Time, nodes []*Node, within time.Duration) (moves int, gap time.Duration) {
 	f.Helper()
 	f.Eventually(within, "the shards are spread evenly", func() error {
 		f.mu.Lock()
@@ -166,28 +166,28 @@ func TestShardsMove(t *testing.T) {
 				slow.Simulation(t)
 			}
 			testcluster.Virtual(t, func(w *World) {
-				f, nodes := newFarm(w, size.shards, size.hosts)
+				f, nodes := newShardCluster(w, size.shards, size.hosts)
 				last := nodes[size.hosts-1]
 				share := (size.shards + size.hosts - 1) / size.hosts
 				rest := testcluster.Without(nodes, last)
-				f.stand(rest...)
-				f.even(time.Now(), rest, 5*time.Second)
+				f.startCandidates(rest...)
+				f.awaitBalanced(time.Now(), rest, 5*time.Second)
 				for _, step := range []struct {
 					what  string
 					do    func()
 					after []*Node
 					gap   time.Duration
 				}{
-					{"join", func() { f.stand(last) }, nodes, 100 * ms},
+					{"join", func() { f.startCandidates(last) }, nodes, 100 * ms},
 					{"drain", func() { noError(w, last.Client().Drain(w.Context(), "", "test")) }, rest, 100 * ms},
 					{"undrain", func() { noError(w, last.Client().Undrain(w.Context(), "")) }, nodes, 100 * ms},
 					{"stop", func() { noError(w, f.members[last].Close()) }, rest, 100 * ms},
-					{"start", func() { f.stand(last) }, nodes, 100 * ms},
-					{"power loss", func() { last.PowerOff(); f.die(last) }, rest, shardTTL + 100*ms},
+					{"start", func() { f.startCandidates(last) }, nodes, 100 * ms},
+					{"power loss", func() { last.PowerOff(); f.crash(last) }, rest, shardTTL + 100*ms},
 				} {
 					start := time.Now()
 					step.do()
-					moves, gap := f.even(start, step.after, step.gap+2*time.Second)
+					moves, gap := f.awaitBalanced(start, step.after, step.gap+2*time.Second)
 					w.Logf("%s: %d moves, at most %v without an owner, even after %v", step.what, moves, gap, time.Since(start)-300*ms)
 					if moves < size.shards/size.hosts || moves > share+share/4 || gap > step.gap {
 						w.Errorf("%s: %d moves and a gap of %v, want about %d and at most %v", step.what, moves, gap, share, step.gap)
@@ -212,12 +212,12 @@ func TestShardsScale(t *testing.T) {
 	var took [2]time.Duration
 	for i, shards := range []int{6, 60} {
 		testcluster.Virtual(t, func(w *World) {
-			f, nodes := newFarm(w, shards, 3)
-			f.stand(nodes[:2]...)
-			f.even(time.Now(), nodes[:2], 5*time.Second)
+			f, nodes := newShardCluster(w, shards, 3)
+			f.startCandidates(nodes[:2]...)
+			f.awaitBalanced(time.Now(), nodes[:2], 5*time.Second)
 			start := time.Now()
-			f.stand(nodes[2])
-			f.even(start, nodes, 5*time.Second)
+			f.startCandidates(nodes[2])
+			f.awaitBalanced(start, nodes, 5*time.Second)
 			took[i] = time.Since(start) - 300*ms
 			redis := w.Redis.(*testredis.Simulated).Mini()
 			before := redis.CommandCount()
@@ -242,9 +242,9 @@ func noError(w *World, err error) {
 func TestShardsStayOnAFlappingHost(t *testing.T) {
 	slow.Simulation(t)
 	testcluster.Virtual(t, func(w *World) {
-		f, nodes := newFarm(w, 8, 4)
-		f.stand(nodes...)
-		f.even(time.Now(), nodes, 5*time.Second)
+		f, nodes := newShardCluster(w, 8, 4)
+		f.startCandidates(nodes...)
+		f.awaitBalanced(time.Now(), nodes, 5*time.Second)
 		start := time.Now()
 		for range 3 {
 			w.Cut(nodes[:1], nodes[1:])
@@ -253,7 +253,7 @@ func TestShardsStayOnAFlappingHost(t *testing.T) {
 			w.Sleep(2 * time.Second)
 		}
 		w.Whole(nodes, 3*time.Minute)
-		if moves, _ := f.even(start, nodes, 5*time.Second); moves > 4 {
+		if moves, _ := f.awaitBalanced(start, nodes, 5*time.Second); moves > 4 {
 			w.Errorf("%d moves, want at most its two shards away and back", moves)
 		}
 	})
@@ -263,7 +263,7 @@ func TestShardsStayOnAFlappingHost(t *testing.T) {
 func TestShardsLeaveAFailingHost(t *testing.T) {
 	slow.Simulation(t)
 	testcluster.Virtual(t, func(w *World) {
-		f, nodes := newFarm(w, 2, 2)
+		f, nodes := newShardCluster(w, 2, 2)
 		starts := 0
 		f.work = func(n *Node, _ shard.Shard) error {
 			if n != nodes[0] {
@@ -274,9 +274,9 @@ func TestShardsLeaveAFailingHost(t *testing.T) {
 			starts++
 			return errors.New("no disk")
 		}
-		f.stand(nodes...)
+		f.startCandidates(nodes...)
 		w.Sleep(time.Minute)
-		_, gap := f.even(time.Now().Add(-50*time.Second), nodes[1:], time.Second)
+		_, gap := f.awaitBalanced(time.Now().Add(-50*time.Second), nodes[1:], time.Second)
 		if starts < 4 || starts > 25 || gap > 100*ms {
 			w.Errorf("%d starts in a minute, and a gap of %v", starts, gap)
 		}
@@ -286,7 +286,7 @@ func TestShardsLeaveAFailingHost(t *testing.T) {
 // A bad release on two of three hosts leaves all shards to the third, and each host says why.
 func TestShardsLeaveTwoFailingHosts(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
-		f, nodes := newFarm(w, 6, 3)
+		f, nodes := newShardCluster(w, 6, 3)
 		var log strings.Builder
 		logger := hclog.New(&hclog.LoggerOptions{Output: &log})
 		f.edit = func(_ *Node, cfg *shard.Config) { cfg.Logger = logger }
@@ -297,9 +297,9 @@ func TestShardsLeaveTwoFailingHosts(t *testing.T) {
 			time.Sleep(time.Second)
 			return errors.New("no disk")
 		}
-		f.stand(nodes...)
+		f.startCandidates(nodes...)
 		w.Sleep(5 * time.Second)
-		f.even(time.Now(), nodes[:1], 3*time.Second)
+		f.awaitBalanced(time.Now(), nodes[:1], 3*time.Second)
 		set, err := nodes[0].Client().ShardSet(w.Context(), "work")
 		noError(w, err)
 		for _, host := range set.Hosts[1:] {
@@ -319,7 +319,7 @@ func TestShardsLeaveTwoFailingHosts(t *testing.T) {
 // A shard whose check stops passing moves after FailoverAfter, and its neighbour stays.
 func TestShardsFailOverWhenTheyHang(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
-		f, nodes := newFarm(w, 4, 2)
+		f, nodes := newShardCluster(w, 4, 2)
 		var hung atomic.Int64
 		hung.Store(-1)
 		f.edit = func(n *Node, cfg *shard.Config) {
@@ -331,9 +331,9 @@ func TestShardsFailOverWhenTheyHang(t *testing.T) {
 				return ctx.Err()
 			}
 		}
-		f.stand(nodes...)
-		f.even(time.Now(), nodes, 2*time.Second)
-		last := func(i int) belief {
+		f.startCandidates(nodes...)
+		f.awaitBalanced(time.Now(), nodes, 2*time.Second)
+		last := func(i int) holdSpan {
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			return *f.history[i][len(f.history[i])-1]
@@ -360,9 +360,9 @@ func TestShardsFailOverWhenTheyHang(t *testing.T) {
 
 func TestShardCountsDisagree(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
-		f, nodes := newFarm(w, 4, 2)
-		f.stand(nodes[0])
-		f.even(time.Now(), nodes[:1], time.Second)
+		f, nodes := newShardCluster(w, 4, 2)
+		f.startCandidates(nodes[0])
+		f.awaitBalanced(time.Now(), nodes[:1], time.Second)
 		start := time.Now()
 		if err := f.try(nodes[1], 3); !errors.Is(err, shard.ErrShardCount) {
 			w.Errorf("a newcomer got %v", err)
@@ -389,7 +389,7 @@ func TestShardCountsDisagree(t *testing.T) {
 		if err := f.members[nodes[1]].Close(); !errors.Is(err, shard.ErrShardCount) {
 			w.Errorf("after a partition the younger one got %v", err)
 		}
-		if moves, _ := f.even(start, nodes[:1], time.Second); moves != 0 {
+		if moves, _ := f.awaitBalanced(start, nodes[:1], time.Second); moves != 0 {
 			w.Errorf("%d moves", moves)
 		}
 	})
@@ -402,8 +402,8 @@ func TestShardHistories(t *testing.T) {
 	for seed := range uint64(3) {
 		testcluster.Virtual(t, func(w *World) {
 			rng := rand.New(rand.NewPCG(seed, 0))
-			f, nodes := newFarm(w, 10, 5)
-			f.stand(nodes...)
+			f, nodes := newShardCluster(w, 10, 5)
+			f.startCandidates(nodes...)
 			for range 12 {
 				rng.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 				n := nodes[0]
@@ -414,7 +414,7 @@ func TestShardHistories(t *testing.T) {
 					"pause":     {n.Pause, n.Resume},
 					"stall":     {w.Redis.Stall, w.Redis.Heal},
 					"refusal":   {w.Redis.Cut, w.Redis.Heal},
-					"restart":   {func() { n.Kill(); f.die(n) }, func() { n.Restart(nil); w.Whole(nodes, 10*time.Minute); f.stand(n) }},
+					"restart":   {func() { n.Kill(); f.crash(n) }, func() { n.Restart(nil); w.Whole(nodes, 10*time.Minute); f.startCandidates(n) }},
 				}
 				fault := faults[slices.Sorted(maps.Keys(faults))[rng.IntN(len(faults))]]
 				fault[0]()
@@ -423,7 +423,7 @@ func TestShardHistories(t *testing.T) {
 				w.Sleep(time.Duration(rng.Int64N(int64(time.Second))))
 			}
 			w.Whole(nodes, 10*time.Minute)
-			moves, _ := f.even(time.Time{}, nodes, 10*time.Second)
+			moves, _ := f.awaitBalanced(time.Time{}, nodes, 10*time.Second)
 			w.Logf("seed %d: %d moves", seed, moves)
 		})
 	}

@@ -20,8 +20,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// mishap is one fault of the soak and how to undo it.
-type mishap struct {
+// soakFault is one fault of the soak and how to undo it.
+type soakFault struct {
 	name  string
 	lasts time.Duration // maximum duration; divided by ten in real time
 	sim   bool          // only the simulated network can do it
@@ -31,8 +31,8 @@ type mishap struct {
 // pick returns one of nodes.
 func pick(nodes []*Node, r *rand.Rand) *Node { return nodes[r.IntN(len(nodes))] }
 
-// away ends a peer in one way or another and brings it back later.
-func away(end func(*Node), back func(*Node)) func(w *World, nodes []*Node, r *rand.Rand) func() {
+// nodeFault ends a peer in one way or another and brings it back later.
+func nodeFault(end func(*Node), back func(*Node)) func(w *World, nodes []*Node, r *rand.Rand) func() {
 	return func(_ *World, nodes []*Node, r *rand.Rand) func() {
 		n := pick(nodes, r)
 		end(n)
@@ -45,7 +45,7 @@ func away(end func(*Node), back func(*Node)) func(w *World, nodes []*Node, r *ra
 	}
 }
 
-func wire(change func(*memnet.Link)) func(w *World, nodes []*Node, r *rand.Rand) func() {
+func linkFault(change func(*memnet.Link)) func(w *World, nodes []*Node, r *rand.Rand) func() {
 	return func(w *World, _ []*Node, _ *rand.Rand) func() {
 		l := memnet.Wire
 		change(&l)
@@ -54,11 +54,11 @@ func wire(change func(*memnet.Link)) func(w *World, nodes []*Node, r *rand.Rand)
 	}
 }
 
-var mishaps = []mishap{
-	{name: "kill", lasts: time.Minute, do: away((*Node).Kill, nil)},
-	{name: "power off", lasts: 2 * time.Minute, do: away((*Node).PowerOff, nil)},
-	{name: "back at a new address", lasts: 10 * time.Second, do: away((*Node).Kill, (*Node).Move)},
-	{name: "leave", lasts: time.Minute, do: away((*Node).Stop, nil)},
+var soakFaults = []soakFault{
+	{name: "kill", lasts: time.Minute, do: nodeFault((*Node).Kill, nil)},
+	{name: "power off", lasts: 2 * time.Minute, do: nodeFault((*Node).PowerOff, nil)},
+	{name: "back at a new address", lasts: 10 * time.Second, do: nodeFault((*Node).Kill, (*Node).Move)},
+	{name: "leave", lasts: time.Minute, do: nodeFault((*Node).Stop, nil)},
 	{name: "stop", lasts: 90 * time.Second, do: func(_ *World, nodes []*Node, r *rand.Rand) func() {
 		n := pick(nodes, r)
 		n.Pause()
@@ -78,8 +78,8 @@ var mishaps = []mishap{
 		w.CutOneWay([]*Node{from}, []*Node{pick(testcluster.Without(nodes, from), r)})
 		return w.Heal
 	}},
-	{name: "loss", sim: true, lasts: 3 * time.Minute, do: wire(func(l *memnet.Link) { l.Loss = 0.15 })},
-	{name: "slowness", sim: true, lasts: 3 * time.Minute, do: wire(func(l *memnet.Link) {
+	{name: "loss", sim: true, lasts: 3 * time.Minute, do: linkFault(func(l *memnet.Link) { l.Loss = 0.15 })},
+	{name: "slowness", sim: true, lasts: 3 * time.Minute, do: linkFault(func(l *memnet.Link) {
 		l.Latency = 80 * ms
 		l.Jitter = 80 * ms
 	})},
@@ -198,8 +198,8 @@ func (o *operators) known(w *World, nodes []*Node) error {
 // at one instant comes in any order.
 func TestSoak(t *testing.T) {
 	slow.Simulation(t)
-	lasts := span(time.Hour, 7*24*time.Hour)
-	in(t, func(w *World) {
+	lasts := scenarioDuration(time.Hour, 7*24*time.Hour)
+	runInWorlds(t, func(w *World) {
 		seed := soakSeed(w)
 		nodes := w.StartMany(5)
 		w.Whole(nodes, 5*time.Second)
@@ -239,7 +239,7 @@ func TestSoakOfProcesses(t *testing.T) {
 		c := &contenders{w: w, nodes: nodes, section: testenv.NewSection(t), dir: t.TempDir(), r: rand.New(rand.NewPCG(seed, 1))}
 		defer c.kill()
 		faults := soak(w, nodes, seed, lasts, c.round)
-		c.bothWays()
+		c.checkBothModes()
 		w.Logf("seed %d: %d faults in %v, %d times in the critical section", seed, faults, lasts, c.section.Entries())
 	})
 }
@@ -256,7 +256,7 @@ func soakSeed(w *World) uint64 {
 	return seed
 }
 
-// soak makes random mishaps happen to nodes for a time, and returns how many. It calls round
+// soak makes random faults happen to nodes for a time, and returns how many. It calls round
 // before each round of them.
 func soak(w *World, nodes []*Node, seed uint64, lasts time.Duration, round func()) int {
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -271,11 +271,11 @@ func soak(w *World, nodes []*Node, seed uint64, lasts time.Duration, round func(
 		used := map[int]bool{}
 		longest := time.Duration(0)
 		for range 1 + r.IntN(2) {
-			i := r.IntN(len(mishaps))
-			m := mishaps[i]
+			i := r.IntN(len(soakFaults))
+			m := soakFaults[i]
 			unsupported := real && m.sim
 			// Two faults that each end a peer would have to agree on their victims.
-			mustBeFirst := i < 4 || i == len(mishaps)-1
+			mustBeFirst := i < 4 || i == len(soakFaults)-1
 			conflicts := len(used) > 0 && mustBeFirst
 			if used[i] || unsupported || conflicts {
 				continue

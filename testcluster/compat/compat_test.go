@@ -70,7 +70,7 @@ func TestReleases(t *testing.T) {
 				if len(was) == 0 {
 					t.Fatalf("nothing is recorded: run go test ./testcluster/compat -run Record -record %s", r.Name)
 				}
-				judge(t, r.Name, part, was.lostIn(describe(t, today, dir)))
+				checkBreaks(t, r.Name, part, was.lostIn(describe(t, today, dir)))
 			})
 		}
 	}
@@ -158,8 +158,8 @@ func (f facts) lostIn(now facts) map[string]string {
 	return breaks
 }
 
-// judge fails the test unless the breaks are exactly the accepted ones.
-func judge(t *testing.T, release, part string, breaks map[string]string) {
+// checkBreaks fails the test unless the breaks are exactly the accepted ones.
+func checkBreaks(t *testing.T, release, part string, breaks map[string]string) {
 	t.Helper()
 	for _, complaint := range compare(readFile(t, "testdata/accepted.txt"), release+" "+part+" ", breaks) {
 		t.Error(complaint)

@@ -15,21 +15,21 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-const top = "../.."
+const repoRoot = "../.."
 
 // Each package is loaded in its own directory, so that it does not matter which module has it.
 func TestGoAPI(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	apidiff := strings.TrimSpace(output(t, top, "go", "tool", "-modfile=.tools/apidiff.mod", "-n", "apidiff"))
+	apidiff := strings.TrimSpace(output(t, repoRoot, "go", "tool", "-modfile=.tools/apidiff.mod", "-n", "apidiff"))
 	export := func(t *testing.T, dir string) string {
 		file := filepath.Join(t.TempDir(), "api")
 		output(t, dir, apidiff, "-w", file, ".")
 		return file
 	}
 	today := map[string]string{}
-	for _, pkg := range publicPackages(t, top) {
-		today[pkg] = export(t, filepath.Join(top, pkg))
+	for _, pkg := range publicPackages(t, repoRoot) {
+		today[pkg] = export(t, filepath.Join(repoRoot, pkg))
 	}
 	for _, r := range testcluster.Releases {
 		t.Run(r.Name, func(t *testing.T) {
@@ -40,13 +40,13 @@ func TestGoAPI(t *testing.T) {
 					breaks[pkg+": removed"] = ""
 					continue
 				}
-				report := output(t, top, apidiff, "-incompatible", export(t, filepath.Join(source, pkg)), today[pkg])
+				report := output(t, repoRoot, apidiff, "-incompatible", export(t, filepath.Join(source, pkg)), today[pkg])
 				for line := range strings.Lines(report) {
 					line = strings.ReplaceAll(strings.TrimSpace(line), "github.com/peerhq/peer/", "")
 					breaks[pkg+" "+strings.TrimPrefix(line, "- ")] = ""
 				}
 			}
-			judge(t, r.Name, "go", breaks)
+			checkBreaks(t, r.Name, "go", breaks)
 		})
 	}
 }

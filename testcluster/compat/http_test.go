@@ -136,7 +136,7 @@ func describeHTTP(t *testing.T, p peer, _ string) facts {
 	}
 	for question := range strings.SplitSeq(dnsQuestions, "\n") {
 		kind, name, _ := strings.Cut(question, " ")
-		client := dns.Client{Timeout: patience}
+		client := dns.Client{Timeout: stepTimeout}
 		if got, _, err := client.Exchange(new(dns.Msg).SetQuestion(name, dns.StringToType[kind]), a.dns); err == nil {
 			f.add("dns "+question, dns.RcodeToString[got.Rcode])
 			for _, rr := range got.Answer {

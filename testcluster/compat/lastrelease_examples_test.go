@@ -49,7 +49,7 @@ func TestLastReleaseExamples(t *testing.T) {
 		sources, _ := examplesProgram(t, source, edits)
 		dir := t.TempDir()
 		binary := filepath.Join(dir, "examples")
-		output(t, top, "go", "build", "-buildvcs=false", "-ldflags=-s", overlayFlag(t, top, sources), "-o", binary, "./"+examplesDir)
+		output(t, repoRoot, "go", "build", "-buildvcs=false", "-ldflags=-s", overlayFlag(t, repoRoot, sources), "-o", binary, "./"+examplesDir)
 		return testProgram{path: binary, dir: dir}
 	}
 	_, files := examplesProgram(t, source, nil)

@@ -18,8 +18,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// patience is the timeout for steps that take less than a second on an idle machine.
-const patience = 30 * time.Second
+// stepTimeout is the timeout for steps that take less than a second on an idle machine.
+const stepTimeout = 30 * time.Second
 
 // peer is the path of a binary of any version.
 type peer string
@@ -39,7 +39,7 @@ type result struct {
 
 func (p peer) run(t *testing.T, env []string, args ...string) result {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
 	defer cancel()
 	var stdout, stderr strings.Builder
 	cmd := p.command(ctx, env, args...)
@@ -161,7 +161,7 @@ func (a *agent) askAt(network, addr, request string) answer {
 	if method != http.MethodGet {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	client := http.Client{Timeout: patience, Transport: &http.Transport{
+	client := http.Client{Timeout: stepTimeout, Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext:       func(context.Context, string, string) (net.Conn, error) { return net.Dial(network, addr) },
 	}}
@@ -190,7 +190,7 @@ func (a *agent) await(request string) (got answer) {
 }
 
 func eventually(condition func() bool) bool {
-	for end := time.Now().Add(patience); !condition(); time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(stepTimeout); !condition(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
 			return false
 		}

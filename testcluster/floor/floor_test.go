@@ -188,11 +188,11 @@ func (r runs) median(conclusion string) (time.Duration, bool) {
 func runCell(t *testing.T, env environment, s scenario) (c cell) {
 	undecided := func() bool { return len(c.peer) < 9 && len(c.later(s)) > 0 }
 	for len(c.peer)%2 == 0 || undecided() {
-		c.peer = append(c.peer, play(t, env, s, false))
+		c.peer = append(c.peer, runScenario(t, env, s, false))
 		if s.peerOnly {
 			break
 		}
-		c.bare = append(c.bare, play(t, env, s, true))
+		c.bare = append(c.bare, runScenario(t, env, s, true))
 	}
 	return c
 }
@@ -258,7 +258,7 @@ func table(envs []environment, results map[string]cell) string {
 // short returns d in seconds, with about two digits.
 func short(d time.Duration) string {
 	if d == never {
-		return ">" + short(patience)
+		return ">" + short(conclusionTimeout)
 	}
 	return fmt.Sprintf("%.2g", d.Seconds())
 }

@@ -102,7 +102,7 @@ func (m *machine) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, erro
 	if err != nil {
 		return nil, err
 	}
-	return translated{conn, addr}, nil
+	return natConn{conn, addr}, nil
 }
 
 func (m *machine) Listen(addr netip.AddrPort) (net.Listener, error) {
@@ -121,13 +121,13 @@ func (m *machine) ListenPacket(addr netip.AddrPort) (net.PacketConn, error) {
 	return packetConn{p, m.w}, nil
 }
 
-// translated is a stream whose remote address has passed a NAT.
-type translated struct {
+// natConn is a stream whose remote address has passed a NAT.
+type natConn struct {
 	net.Conn
 	remote netip.AddrPort
 }
 
-func (c translated) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remote) }
+func (c natConn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remote) }
 
 type listener struct {
 	net.Listener
@@ -143,7 +143,7 @@ func (l listener) Accept() (net.Conn, error) {
 	if m := l.w.find(func(m *machine) bool { return m.Addr() == from.Addr() }); m != nil {
 		from = netip.AddrPortFrom(m.public.Addr(), from.Port())
 	}
-	return translated{conn, from}, nil
+	return natConn{conn, from}, nil
 }
 
 type packetConn struct {

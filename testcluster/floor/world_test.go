@@ -29,8 +29,8 @@ const (
 const (
 	// warmUp is how long a converged cluster runs before the fault.
 	warmUp = 8 * time.Second
-	// patience is how long a conclusion is waited for: two of memberlist's full exchanges.
-	patience = 60 * time.Second
+	// conclusionTimeout is how long a conclusion is waited for: two of memberlist's full exchanges.
+	conclusionTimeout = 60 * time.Second
 	// never is the time of a conclusion that was not reached within patience.
 	never = time.Duration(math.MaxInt64)
 )
@@ -81,8 +81,8 @@ type world struct {
 	outcome
 }
 
-// play runs s once.
-func play(t *testing.T, env environment, s scenario, bare bool) (o outcome) {
+// runScenario runs s once.
+func runScenario(t *testing.T, env environment, s scenario, bare bool) (o outcome) {
 	testenv.Bubble(t, func(t *testing.T) {
 		w := &world{t: t, env: env, bare: bare, net: memnet.New(1, memnet.Link{Latency: lan})}
 		w.times = map[string]time.Duration{}
@@ -198,7 +198,7 @@ func (w *world) measure(cond func() bool) time.Duration {
 		synctest.Wait()
 		d := time.Since(w.since)
 		switch {
-		case d > patience:
+		case d > conclusionTimeout:
 			return never
 		case cond():
 			return d

@@ -26,8 +26,8 @@ import (
 
 const ms = time.Millisecond
 
-// two returns two hosts joined by link.
-func two(link memnet.Link) (n *memnet.Net, a, b *memnet.Host) {
+// twoHosts returns two hosts joined by link.
+func twoHosts(link memnet.Link) (n *memnet.Net, a, b *memnet.Host) {
 	n = memnet.New(1, link)
 	return n, n.Host("10.0.0.1"), n.Host("10.0.0.2")
 }
@@ -103,8 +103,8 @@ func write(t testing.TB, c net.Conn, s string) {
 	}
 }
 
-// want reads exactly s from c.
-func want(t testing.TB, c net.Conn, s string) {
+// wantRead reads exactly s from c.
+func wantRead(t testing.TB, c net.Conn, s string) {
 	t.Helper()
 	b := make([]byte, len(s))
 	if _, err := io.ReadFull(c, b); err != nil || string(b) != s {
@@ -112,8 +112,8 @@ func want(t testing.TB, c net.Conn, s string) {
 	}
 }
 
-// took checks that exactly d has passed since start.
-func took(t testing.TB, start time.Time, d time.Duration) {
+// wantElapsed checks that exactly d has passed since start.
+func wantElapsed(t testing.TB, start time.Time, d time.Duration) {
 	t.Helper()
 	if got := time.Since(start); got != d {
 		t.Errorf("took %v, want %v", got, d)
@@ -125,7 +125,7 @@ func TestConnConformance(t *testing.T) {
 	// In real time: these tests use wall-clock races on purpose.
 	for _, link := range []memnet.Link{{}, {Latency: 100 * time.Microsecond, Jitter: 100 * time.Microsecond}} {
 		t.Run(fmt.Sprint(link.Latency), func(t *testing.T) {
-			_, a, b := two(link)
+			_, a, b := twoHosts(link)
 			nettest.TestConn(t, func() (net.Conn, net.Conn, func(), error) {
 				c, s := connect(t, a, b)
 				return c, s, func() { c.Close(); s.Close() }, nil
@@ -136,7 +136,7 @@ func TestConnConformance(t *testing.T) {
 
 func TestDatagramLatency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := two(memnet.Link{Latency: 3 * ms})
+		_, a, b := twoHosts(memnet.Link{Latency: 3 * ms})
 		from := packets(t, a, 7)
 		to := packets(t, b, 7)
 		start := time.Now()
@@ -146,7 +146,7 @@ func TestDatagramLatency(t *testing.T) {
 		if err != nil || string(buf[:n]) != "on" || addr.String() != "10.0.0.1:7" {
 			t.Errorf("got %q from %v, %v", buf[:n], addr, err)
 		}
-		took(t, start, 3*ms)
+		wantElapsed(t, start, 3*ms)
 		if _, ok := addr.(*net.UDPAddr); !ok {
 			t.Errorf("the sender is a %T", addr)
 		}
@@ -189,7 +189,7 @@ func TestDatagramJitterAndLossFollowTheSeed(t *testing.T) {
 
 func TestDatagramQueueIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := two(memnet.Link{})
+		_, a, b := twoHosts(memnet.Link{})
 		from := packets(t, a, 7)
 		to := packets(t, b, 7)
 		big := strings.Repeat("x", 64<<10-100)
@@ -206,7 +206,7 @@ func TestDatagramQueueIsBounded(t *testing.T) {
 }
 
 func TestAddresses(t *testing.T) {
-	_, a, b := two(memnet.Link{})
+	_, a, b := twoHosts(memnet.Link{})
 	l := listen(t, a)
 	if addrOf(l).Port() == 0 {
 		t.Error("port 0 was not replaced")
@@ -241,7 +241,7 @@ func TestAddresses(t *testing.T) {
 
 func TestLoopbackBelongsToTheHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, a, b := two(memnet.Link{Latency: time.Second})
+		n, a, b := twoHosts(memnet.Link{Latency: time.Second})
 		l, err := a.ListenContext(t.Context(), "tcp", "127.0.0.1:80")
 		if err != nil {
 			t.Fatal(err)
@@ -254,7 +254,7 @@ func TestLoopbackBelongsToTheHost(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		took(t, start, 0)
+		wantElapsed(t, start, 0)
 		if _, err := b.DialContext(t.Context(), "tcp", "127.0.0.1:80"); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("another host's loopback: %v", err)
 		}
@@ -266,7 +266,7 @@ func TestLoopbackBelongsToTheHost(t *testing.T) {
 
 func TestStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := two(memnet.Link{Latency: 2 * ms, Jitter: ms})
+		_, a, b := twoHosts(memnet.Link{Latency: 2 * ms, Jitter: ms})
 		client, server := connect(t, a, b)
 		go func() {
 			for i := range 10000 {
@@ -321,7 +321,7 @@ func TestDial(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n, a, b := two(memnet.Link{Latency: latency})
+				n, a, b := twoHosts(memnet.Link{Latency: latency})
 				l := listen(t, b)
 				addr := addrOf(l)
 				tt.fault(n, a, b)
@@ -332,7 +332,7 @@ func TestDial(t *testing.T) {
 				if !errors.Is(err, tt.want) {
 					t.Errorf("got %v, want %v", err, tt.want)
 				}
-				took(t, start, tt.took)
+				wantElapsed(t, start, tt.took)
 				var op *net.OpError
 				if err != nil && !errors.As(err, &op) {
 					t.Errorf("%T is no *net.OpError", err)
@@ -349,21 +349,21 @@ func TestDial(t *testing.T) {
 
 	t.Run("nobody answers", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			n, a, b := two(memnet.Link{})
+			n, a, b := twoHosts(memnet.Link{})
 			n.Isolate(b)
 			start := time.Now()
 			_, err := a.Dial(t.Context(), at(b, 1))
 			if !errors.Is(err, syscall.ETIMEDOUT) {
 				t.Errorf("got %v, want ETIMEDOUT", err)
 			}
-			took(t, start, 127*time.Second)
+			wantElapsed(t, start, 127*time.Second)
 		})
 	})
 }
 
 func TestCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := two(memnet.Link{Latency: 3 * ms})
+		_, a, b := twoHosts(memnet.Link{Latency: 3 * ms})
 		read, readB := connect(t, a, b)
 		unread, _ := connect(t, a, b)
 		l := listen(t, b)
@@ -383,15 +383,15 @@ func TestCrash(t *testing.T) {
 		if _, err := b.Listen(at(b, 0)); !errors.Is(err, net.ErrClosed) {
 			t.Errorf("a dead process listened: %v", err)
 		}
-		want(t, read, "last words")
+		wantRead(t, read, "last words")
 		if _, err := read.Read(make([]byte, 1)); err != io.EOF {
 			t.Errorf("peer read: %v, want EOF", err)
 		}
-		took(t, start, 3*ms)
+		wantElapsed(t, start, 3*ms)
 		if _, err := unread.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("peer of a stream with unread bytes: %v, want ECONNRESET", err)
 		}
-		took(t, start, 3*ms)
+		wantElapsed(t, start, 3*ms)
 
 		// Bytes to the dead are answered with RST.
 		write(t, read, "anybody?")
@@ -416,7 +416,7 @@ func TestCrash(t *testing.T) {
 
 func TestPowerOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := two(memnet.Link{Latency: 3 * ms})
+		_, a, b := twoHosts(memnet.Link{Latency: 3 * ms})
 		c, _ := connect(t, a, b)
 		b.PowerOff()
 		write(t, c, "hello?")
@@ -433,21 +433,21 @@ func TestPowerOff(t *testing.T) {
 		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("read after the reboot: %v, want ECONNRESET", err)
 		}
-		took(t, start, 2600*ms+6*ms)
+		wantElapsed(t, start, 2600*ms+6*ms)
 	})
 }
 
 func TestStreamAcrossACut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, a, b := two(memnet.Link{Latency: 3 * ms})
+		n, a, b := twoHosts(memnet.Link{Latency: 3 * ms})
 		c, s := connect(t, a, b)
 		n.Cut([]*memnet.Host{a}, []*memnet.Host{b})
 		start := time.Now()
 		write(t, c, "first ")
 		write(t, c, "second")
 		time.AfterFunc(2*time.Second, n.Heal)
-		want(t, s, "first second")
-		took(t, start, 3*time.Second+3*ms) // tries at 0.2, 0.6, 1.4, 3 s
+		wantRead(t, s, "first second")
+		wantElapsed(t, start, 3*time.Second+3*ms) // tries at 0.2, 0.6, 1.4, 3 s
 
 		n.Isolate(b)
 		start = time.Now()
@@ -463,7 +463,7 @@ func TestStreamAcrossACut(t *testing.T) {
 
 func TestStreamLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := two(memnet.Link{Latency: ms, Loss: 0.3})
+		_, a, b := twoHosts(memnet.Link{Latency: ms, Loss: 0.3})
 		l := listen(t, b)
 		c, err := a.Dial(t.Context(), addrOf(l))
 		if err != nil {
@@ -476,7 +476,7 @@ func TestStreamLoss(t *testing.T) {
 		for i := range 100 {
 			text := fmt.Sprintf("%04d", i)
 			write(t, c, text)
-			want(t, s, text)
+			wantRead(t, s, text)
 		}
 		// Each segment waits 200 ms · (0.3 + 2·0.09 + 4·0.027 + …) = 150 ms on average.
 		if got := time.Since(start); got < 5*time.Second || got > 40*time.Second {
@@ -487,7 +487,7 @@ func TestStreamLoss(t *testing.T) {
 
 func TestRefuseCutsStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, a, b := two(memnet.Link{})
+		n, a, b := twoHosts(memnet.Link{})
 		c, s := connect(t, a, b)
 		n.SetLink(a, b, memnet.Link{Refuse: true})
 		c.Write([]byte("x"))
@@ -516,7 +516,7 @@ func TestRefuseCutsStreams(t *testing.T) {
 
 func TestResetStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := two(memnet.Link{Latency: ms})
+		_, a, b := twoHosts(memnet.Link{Latency: ms})
 		c, s := connect(t, a, b)
 		if a.Streams() != 1 || b.Streams() != 1 {
 			t.Errorf("streams: %d and %d, want 1 and 1", a.Streams(), b.Streams())
@@ -535,7 +535,7 @@ func TestResetStreams(t *testing.T) {
 
 func TestPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := two(memnet.Link{Latency: ms})
+		_, a, b := twoHosts(memnet.Link{Latency: ms})
 		pa := packets(t, a, 7)
 		pb := packets(t, b, 7)
 		client, server := connect(t, a, b)
@@ -603,7 +603,7 @@ func TestPause(t *testing.T) {
 		time.Sleep(5*time.Second - time.Since(start))
 		b.Resume()
 		wg.Wait()
-		want(t, client, "held back")
+		wantRead(t, client, "held back")
 		for _, r := range got {
 			if strings.Contains(r.what, ":") || r.at != 5*time.Second {
 				t.Errorf("%s after %v, want no error after 5s", r.what, r.at)
@@ -617,7 +617,7 @@ func TestPause(t *testing.T) {
 
 func TestPausedKernelKeepsABoundedAmount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := two(memnet.Link{})
+		_, a, b := twoHosts(memnet.Link{})
 		client, server := connect(t, a, b)
 		b.Pause()
 		client.SetWriteDeadline(time.Now().Add(time.Second))
@@ -635,7 +635,7 @@ func TestPausedKernelKeepsABoundedAmount(t *testing.T) {
 
 func TestBacklogIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := two(memnet.Link{})
+		_, a, b := twoHosts(memnet.Link{})
 		l := listen(t, b)
 		ctx, cancel := context.WithTimeout(t.Context(), 500*ms)
 		defer cancel()
@@ -656,7 +656,7 @@ func TestBacklogIsBounded(t *testing.T) {
 
 func TestHTTP(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := two(memnet.Link{Latency: ms})
+		_, a, b := twoHosts(memnet.Link{Latency: ms})
 		l := listen(t, b)
 		srv := &http.Server{
 			ReadHeaderTimeout: 5 * time.Second,

@@ -15,7 +15,7 @@ func TestMostLosePower(t *testing.T) {
 	slow.LargeSimulation(t)
 	for _, tt := range []struct{ n, left int }{{10, 1}, {10, 3}, {20, 4}, {64, 4}} {
 		t.Run(fmt.Sprintf("members=%d,left=%d", tt.n, tt.left), func(t *testing.T) {
-			in(t, func(w *World) {
+			runInWorlds(t, func(w *World) {
 				nodes := w.StartMany(tt.n)
 				w.Whole(nodes, 10*time.Second)
 				w.Sleep(20 * time.Second)
@@ -33,7 +33,7 @@ func TestMostLosePower(t *testing.T) {
 				}
 				// A peer that hears no other cannot tell which are left: the survivors may lose
 				// each other for a moment, but no dead one is handed out.
-				w.Eventually(silenceBar+500*ms, "none of the dead is handed out", func() error {
+				w.Eventually(silenceLimit+500*ms, "none of the dead is handed out", func() error {
 					for _, n := range rest {
 						if c := w.Status(n).Cluster; c.Alive > tt.left {
 							return fmt.Errorf("%v", counts())

@@ -18,7 +18,7 @@ func TestOneJoinsManySeeIt(t *testing.T) {
 	}
 	for _, n := range sizes {
 		t.Run(fmt.Sprintf("members=%d", n), func(t *testing.T) {
-			in(t, func(w *World) {
+			runInWorlds(t, func(w *World) {
 				nodes := w.StartMany(n)
 				w.Whole(nodes, 10*time.Second)
 				w.Sleep(10 * time.Second)
@@ -43,7 +43,7 @@ func TestManyJoinAtOnce(t *testing.T) {
 			if tt.n == 50 {
 				worlds = andLong(virtual)
 			}
-			in(t, func(w *World) {
+			runInWorlds(t, func(w *World) {
 				nodes := []*Node{w.Start(Spec{Name: "seed"})}
 				for i := range tt.n {
 					nodes = append(nodes, w.Place(Spec{Name: fmt.Sprintf("p%d", i), Join: []string{nodes[0].Addr()}}))
@@ -68,7 +68,7 @@ func TestManyJoinAtOnce(t *testing.T) {
 }
 
 func TestSeedsDownAtTheStart(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		seed := w.Place(Spec{Name: "seed"})
 		var nodes []*Node
 		for i := range 3 {
@@ -108,12 +108,12 @@ func TestSeedsDownAtTheStart(t *testing.T) {
 				w.Errorf("%s is not ready: %v", n.Name, err)
 			}
 		}
-	}, all)
+	}, allWorlds)
 }
 
 // TestSeedsDownForLong: a seed that was away for ten minutes is found as fast.
 func TestSeedsDownForLong(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		seed := w.Place(Spec{Name: "seed"})
 		seed.Host().PowerOff()
 		nodes := []*Node{
@@ -130,7 +130,7 @@ func TestSeedsDownForLong(t *testing.T) {
 }
 
 func TestSameNameOnANewAddress(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(5)
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(2 * time.Second)
@@ -164,11 +164,11 @@ func TestSameNameOnANewAddress(t *testing.T) {
 				}
 			}
 		}
-	}, realInCI(hosts))
+	}, realInCI(networkWorlds))
 }
 
 func TestTwoLivePeersWithOneName(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(2 * time.Second)
@@ -217,11 +217,11 @@ func TestTwoLivePeersWithOneName(t *testing.T) {
 			}
 			return nil
 		})
-	}, hosts)
+	}, networkWorlds)
 }
 
 func TestRollingRestart(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(6)
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(3 * time.Second)
@@ -243,13 +243,13 @@ func TestRollingRestart(t *testing.T) {
 			w.Whole(append(others, n), 3*time.Second)
 		}
 		w.Unharmed(start)
-	}, hosts)
+	}, networkWorlds)
 }
 
 func TestOneHostsClockIsWrong(t *testing.T) {
 	for _, off := range []time.Duration{time.Hour, -time.Hour} {
 		t.Run(off.String(), func(t *testing.T) {
-			in(t, func(w *World) {
+			runInWorlds(t, func(w *World) {
 				nodes := w.StartMany(4)
 				wrong := w.Start(Spec{Name: "wrong", Join: []string{nodes[0].Addr()}, ClockOffset: off})
 				nodes = append(nodes, wrong)
@@ -274,13 +274,13 @@ func TestOneHostsClockIsWrong(t *testing.T) {
 				// lie behind its last start.
 				down := time.Now()
 				wrong.Kill()
-				w.Told(down, nodes[:4], "failed", "wrong", gone(5))
+				w.Told(down, nodes[:4], "failed", "wrong", failureTimeout(5))
 				wrong.Restart(func(s *Spec) { s.ClockOffset = 0 })
 				w.Whole(nodes, 2*time.Second)
 
 				down = time.Now()
 				nodes[2].PowerOff()
-				took := w.Told(down, testcluster.Without(nodes, nodes[2]), "failed", "p2", gone(5))
+				took := w.Told(down, testcluster.Without(nodes, nodes[2]), "failed", "p2", failureTimeout(5))
 				w.Logf("with a clock off by %v a dead peer was found after %v", off, took)
 			}, virtual)
 		})

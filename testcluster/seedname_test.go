@@ -33,18 +33,18 @@ func startAll(w *World, nodes []*Node) {
 // The name of a headless service stands for all of its peers: each finds itself
 // among its seeds.
 func TestSeedNameStandsForAll(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := place(w, "seeds.test:7946", "p0", "p1", "p2", "p3")
 		w.Resolve("seeds.test", nodes...)
 		startAll(w, nodes)
 		w.Logf("whole after %v", w.Whole(nodes, 2*time.Second))
-	}, realInCI(hosts))
+	}, realInCI(networkWorlds))
 }
 
 // Most of the addresses behind the name of the seeds are of hosts that have no power:
 // those that run find one another all the same.
 func TestSeedNameWithDeadAddresses(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := place(w, "seeds.test:7946", "p0", "p1", "p2", "p3", "p4", "p5")
 		w.Resolve("seeds.test", nodes...)
 		for _, dead := range nodes[:4] {
@@ -52,13 +52,13 @@ func TestSeedNameWithDeadAddresses(t *testing.T) {
 		}
 		startAll(w, nodes[4:])
 		w.Logf("whole after %v", w.Whole(nodes[4:], 5*time.Second))
-	}, hosts)
+	}, networkWorlds)
 }
 
 // Two clusters have grown apart, for the name of their seeds stood for one half
 // here and for the other there. When it stands for all they become one.
 func TestGrownApart(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := append(place(w, "ab.test:7946", "p0", "p1"), place(w, "cd.test:7946", "p2", "p3")...)
 		// Each of them has another seed beside itself, which answers.
 		w.Resolve("ab.test", nodes[:2]...)
@@ -70,13 +70,13 @@ func TestGrownApart(t *testing.T) {
 		w.Resolve("ab.test", nodes...)
 		w.Resolve("cd.test", nodes...)
 		w.Logf("one %v after the name stood for all", w.Whole(nodes, 35*time.Second))
-	}, hosts)
+	}, networkWorlds)
 }
 
 // Whoever is the first of three with one name is handed out, the same one in
 // every view, and the next one when it has gone.
 func TestThreeOfOneName(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		watcher := w.Start(Spec{Name: "watcher"})
 		var webs []*Node
 		for range 3 {
@@ -123,12 +123,12 @@ func TestThreeOfOneName(t *testing.T) {
 		webs[1].Kill()
 		agree([]*Node{watcher, webs[2]}, webs[2:], 3*time.Second)
 		w.Unharmed(time.Now().Add(-time.Hour), webs...)
-	}, both)
+	}, inProcessWorlds)
 }
 
 // No peer waits for another that leaves as well.
 func TestAllLeaveAtOnce(t *testing.T) {
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(5)
 		w.Whole(nodes, 5*time.Second)
 		w.Sleep(3 * time.Second)
@@ -149,5 +149,5 @@ func TestAllLeaveAtOnce(t *testing.T) {
 		if limit := w.Limit(time.Second); longest > limit {
 			w.Errorf("the last was gone after %v, want %v", longest, limit)
 		}
-	}, all)
+	}, allWorlds)
 }

@@ -15,21 +15,21 @@ import (
 // section 7): a member that is half broken for minutes, without being dead.
 
 type fault struct {
-	name  string
-	begin func(w *World, sick, rest []*Node)
-	pulse time.Duration // the fault is on and off for this long in alternation; 0 means permanent
-	says  []string      // the faulty member must report one of these warning codes
+	name         string
+	begin        func(w *World, sick, rest []*Node)
+	pulse        time.Duration // the fault is on and off for this long in alternation; 0 means permanent
+	wantWarnings []string      // the faulty member must report one of these warning codes
 }
 
-// own lists the warning codes with which a member reports its own network trouble.
-var own = []string{"packets_lost", "not_heard", "cut_off", "out_of_rotation"}
+// selfWarnings lists the warning codes with which a member reports its own network trouble.
+var selfWarnings = []string{"packets_lost", "not_heard", "cut_off", "out_of_rotation"}
 
-var halfBroken = []fault{
-	{"egress loses 80%", func(w *World, sick, rest []*Node) { w.Lose(sick, rest, .8) }, 0, own},
-	{"ingress loses 80%", func(w *World, sick, rest []*Node) { w.Lose(rest, sick, .8) }, 0, own},
+var oneWayFaults = []fault{
+	{"egress loses 80%", func(w *World, sick, rest []*Node) { w.Lose(sick, rest, .8) }, 0, selfWarnings},
+	{"ingress loses 80%", func(w *World, sick, rest []*Node) { w.Lose(rest, sick, .8) }, 0, selfWarnings},
 	{"ingress cut by turns", func(w *World, sick, rest []*Node) { w.CutOneWay(rest, sick) }, 20 * time.Second, nil},
-	{"deaf for good", func(w *World, sick, rest []*Node) { w.CutOneWay(rest, sick) }, 0, own},
-	{"mute for good", func(w *World, sick, rest []*Node) { w.CutOneWay(sick, rest) }, 0, own},
+	{"deaf for good", func(w *World, sick, rest []*Node) { w.CutOneWay(rest, sick) }, 0, selfWarnings},
+	{"mute for good", func(w *World, sick, rest []*Node) { w.CutOneWay(sick, rest) }, 0, selfWarnings},
 }
 
 // A member with one-way packet loss leaves rotation once and, when it has been healthy for long
@@ -37,23 +37,23 @@ var halfBroken = []fault{
 func TestHalfBrokenMember(t *testing.T) {
 	slow.Simulation(t)
 	defer t.Parallel() // the subtests in real time run beside other tests
-	for _, f := range halfBroken {
+	for _, f := range oneWayFaults {
 		t.Run(f.name, func(t *testing.T) {
-			in(t, func(w *World) {
+			runInWorlds(t, func(w *World) {
 				if w.Name != "virtual" && !long() {
 					f.run(w, 8, 45*time.Second, 5)
 					return
 				}
 				f.run(w, 16, 4*time.Minute, 7)
-			}, hosts)
+			}, networkWorlds)
 		})
 	}
 	if !long() {
 		return
 	}
-	for _, f := range halfBroken {
+	for _, f := range oneWayFaults {
 		t.Run(f.name+", three of 32", func(t *testing.T) {
-			in(t, func(w *World) { f.run(w, 32, 4*time.Minute, 3, 11, 24) }, hosts)
+			runInWorlds(t, func(w *World) { f.run(w, 32, 4*time.Minute, 3, 11, 24) }, networkWorlds)
 		})
 	}
 }
@@ -62,7 +62,7 @@ func TestHalfBrokenMember(t *testing.T) {
 // for dead. These verdicts get out, and must not be believed.
 func TestDeafRack(t *testing.T) {
 	slow.Simulation(t)
-	in(t, func(w *World) {
+	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(16)
 		w.Whole(nodes, 10*time.Second)
 		rack := nodes[13:]
@@ -83,9 +83,9 @@ func TestDeafRack(t *testing.T) {
 	}, andLong(virtual))
 }
 
-// statesAbout bounds the changes of state about a half-broken member in one view in
+// maxStateChanges bounds the changes of state about a half-broken member in one view in
 // four minutes: it leaves rotation, returns for a moment, and then stays out.
-const statesAbout = 3
+const maxStateChanges = 3
 
 // run starts n members, and applies the fault to the members at the indexes in which.
 func (f fault) run(w *World, n int, during time.Duration, which ...int) {
@@ -139,13 +139,13 @@ func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 		all = all + k
 	}
 	w.Logf("%s: %d changes of state about %d, at most %d in one view, %d about healthy ones", f.name, all, len(sick), most, healthy)
-	if most > statesAbout {
-		w.Errorf("%d changes of state about one in one view, want at most %d", most, statesAbout)
+	if most > maxStateChanges {
+		w.Errorf("%d changes of state about one in one view, want at most %d", most, maxStateChanges)
 	}
 	for _, n := range sick {
-		if len(f.says) > 0 {
+		if len(f.wantWarnings) > 0 {
 			s := w.Status(n)
-			said := warns(s, f.says)
+			said := findWarning(s, f.wantWarnings)
 			if said == "" {
 				w.Errorf("%s does not say what is wrong with it: %+v", n.Name, s.Warnings)
 			}
@@ -170,8 +170,8 @@ func isOneOf(name string, nodes []*Node) bool {
 	return false
 }
 
-// warns returns the first warning with one of these codes, "" if there is none.
-func warns(s api.Status, codes []string) string {
+// findWarning returns the first warning with one of these codes, "" if there is none.
+func findWarning(s api.Status, codes []string) string {
 	for _, warning := range s.Warnings {
 		if slices.Contains(codes, warning.Code) {
 			return warning.Code + ": " + warning.Text
@@ -186,9 +186,9 @@ func TestHalfBrokenNeighbours(t *testing.T) {
 	if !long() {
 		t.Skip("takes minutes: PEER_TEST_TIER=long")
 	}
-	for _, f := range halfBroken[:2] {
+	for _, f := range oneWayFaults[:2] {
 		t.Run(f.name+", three of 8", func(t *testing.T) {
-			in(t, func(w *World) { f.run(w, 8, 4*time.Minute, 1, 2, 3) }, virtual)
+			runInWorlds(t, func(w *World) { f.run(w, 8, 4*time.Minute, 1, 2, 3) }, virtual)
 		})
 	}
 }
