@@ -31,7 +31,7 @@ const (
 	warmUp = 8 * time.Second
 	// conclusionTimeout is how long a conclusion is waited for: two of memberlist's full exchanges.
 	conclusionTimeout = 60 * time.Second
-	// never is the time of a conclusion that was not reached within patience.
+	// never is the time of a conclusion that was not reached within conclusionTimeout.
 	never = time.Duration(math.MaxInt64)
 )
 
