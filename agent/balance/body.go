@@ -17,8 +17,8 @@ func closeBody(req *http.Request) {
 
 // A rewinder provides the body of a request for each try.
 type rewinder struct {
-	req *http.Request
-	out *loan // the last one; nil if there was none or the request has no body
+	req     *http.Request
+	current *tryBody // the last one; nil if there was none or the request has no body
 }
 
 // next returns the body for the next try.
@@ -27,54 +27,54 @@ func (r *rewinder) next() (io.ReadCloser, error) {
 		return r.req.Body, nil
 	}
 	body := r.req.Body
-	if r.out != nil && r.req.GetBody != nil {
+	if r.current != nil && r.req.GetBody != nil {
 		var err error
 		if body, err = r.req.GetBody(); err != nil {
 			return nil, err
 		}
 	}
-	r.out = &loan{body: body}
-	return r.out, nil
+	r.current = &tryBody{body: body}
+	return r.current, nil
 }
 
-// again reports whether the body can be sent again: there is none, GetBody returns a new
+// rewind reports whether the body can be sent again: there is none, GetBody returns a new
 // one, or nothing was read of it.
-func (r *rewinder) again() bool { return r.out == nil || r.out.back(r.req.GetBody != nil) }
+func (r *rewinder) rewind() bool { return r.current == nil || r.current.release(r.req.GetBody != nil) }
 
 // failed reports whether reading the body failed.
-func (r *rewinder) failed() bool { return r.out != nil && r.out.broken() }
+func (r *rewinder) failed() bool { return r.current != nil && r.current.readFailed() }
 
 // done closes the body if no try has done or will do so.
 func (r *rewinder) done() {
-	if r.out == nil {
+	if r.current == nil {
 		closeBody(r.req)
 		return
 	}
-	r.out.keep()
+	r.current.markFinal()
 }
 
-// A loan is a request's body while one try uses it. If the try has read nothing, the next
+// A tryBody is a request's body while one try uses it. If the try has read nothing, the next
 // try can use the same body. Therefore Close closes the body only when no other try can
 // need it.
-type loan struct {
+type tryBody struct {
 	body io.ReadCloser
 
-	mu       sync.Mutex
-	read     bool  // something may have been read
-	err      error // of reading the body
-	closed   bool  // by the try
-	returned bool  // the next try has the body
-	final    bool  // no other try will need the body
+	mu     sync.Mutex
+	read   bool  // something may have been read
+	err    error // of reading the body
+	closed bool  // by the try
+	reused bool  // the next try has the body
+	final  bool  // no other try will need the body
 }
 
-var errReturned = errors.New("balance: the request goes to another peer")
+var errBodyReused = errors.New("balance: the request goes to another peer")
 
 // Read reads from the body.
-func (l *loan) Read(b []byte) (int, error) {
+func (l *tryBody) Read(b []byte) (int, error) {
 	l.mu.Lock()
-	if l.returned || l.closed {
+	if l.reused || l.closed {
 		l.mu.Unlock()
-		return 0, errReturned
+		return 0, errBodyReused
 	}
 	l.read = true
 	l.mu.Unlock()
@@ -90,10 +90,10 @@ func (l *loan) Read(b []byte) (int, error) {
 }
 
 // Close closes the body, at once or when no other try can need it.
-func (l *loan) Close() error {
+func (l *tryBody) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.returned || l.closed {
+	if l.reused || l.closed {
 		return nil
 	}
 	l.closed = true
@@ -103,30 +103,30 @@ func (l *loan) Close() error {
 	return nil
 }
 
-// back reports whether the next try can have a body: a new one if another is set, or this
+// release reports whether the next try can have a body: a new one if another is set, or this
 // one if nothing was read of it.
-func (l *loan) back(another bool) bool {
-	if another {
-		l.keep()
+func (l *tryBody) release(haveCopy bool) bool {
+	if haveCopy {
+		l.markFinal()
 		return true
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.returned = !l.read
-	return l.returned
+	l.reused = !l.read
+	return l.reused
 }
 
-// keep says that no other try will need the body.
-func (l *loan) keep() {
+// markFinal says that no other try will need the body.
+func (l *tryBody) markFinal() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.final = true
-	if !l.read && (l.closed || l.returned) {
+	if !l.read && (l.closed || l.reused) {
 		l.body.Close()
 	}
 }
 
-func (l *loan) broken() bool {
+func (l *tryBody) readFailed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.err != nil
@@ -135,19 +135,19 @@ func (l *loan) broken() bool {
 // wrapBody returns resp's body, and calls end once when it has been read to its end or
 // closed, or with the error when reading fails.
 func wrapBody(ctx context.Context, resp *http.Response, end func(error)) io.ReadCloser {
-	b := &watched{ReadCloser: resp.Body, ctx: ctx, end: end}
+	b := &responseBody{ReadCloser: resp.Body, ctx: ctx, end: end}
 	if resp.Body == nil || resp.Body == http.NoBody {
 		b.finish(nil)
 		return http.NoBody
 	}
 	if w, ok := resp.Body.(io.Writer); ok && resp.StatusCode == http.StatusSwitchingProtocols {
-		return duplex{b, w}
+		return upgradedBody{b, w}
 	}
 	return b
 }
 
-// watched is a body that calls end when it ends.
-type watched struct {
+// responseBody is a body that calls end when it ends.
+type responseBody struct {
 	io.ReadCloser
 	ctx    context.Context // of the try
 	closed atomic.Bool     // by the caller: a Read that fails then is not the peer's fault
@@ -155,29 +155,29 @@ type watched struct {
 	end    func(error)
 }
 
-func (b *watched) Read(p []byte) (int, error) {
+func (b *responseBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	switch {
 	case err == io.EOF, b.closed.Load():
 		b.finish(nil)
 	case err != nil:
-		err = explain(b.ctx, err)
+		err = causeOf(b.ctx, err)
 		b.finish(err)
 	}
 	return n, err
 }
 
-func (b *watched) Close() error {
+func (b *responseBody) Close() error {
 	b.closed.Store(true)
 	err := b.ReadCloser.Close()
 	b.finish(nil)
 	return err
 }
 
-func (b *watched) finish(err error) { b.once.Do(func() { b.end(err) }) }
+func (b *responseBody) finish(err error) { b.once.Do(func() { b.end(err) }) }
 
-// duplex is the body of an answer that switches protocols.
-type duplex struct {
-	*watched
+// upgradedBody is the body of an answer that switches protocols.
+type upgradedBody struct {
+	*responseBody
 	io.Writer
 }

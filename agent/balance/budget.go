@@ -14,35 +14,35 @@ import (
 const (
 	retriesPerRequest = 0.1
 	retriesPerSecond  = 0.1
-	retriesSaved      = 21
+	maxSavedRetries   = 21
 )
 
-// budget is a token bucket for retries. The zero value is full.
-type budget struct {
-	mu    sync.Mutex
-	spent float64 // 0 to retriesSaved
-	at    time.Time
+// retryBudget is a token bucket for retries. The zero value is full.
+type retryBudget struct {
+	mu         sync.Mutex
+	spent      float64 // 0 to retriesSaved
+	refilledAt time.Time
 }
 
-// retries is the budget of all Transports in this process, because the peers get the load
+// processBudget is the budget of all Transports in this process, because the peers get the load
 // of all.
-var retries budget
+var processBudget retryBudget
 
-// earn adds the share of one request.
-func (b *budget) earn() {
+// deposit adds the share of one request.
+func (b *retryBudget) deposit() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.spent = max(0, b.spent-retriesPerRequest)
 }
 
-// spend takes one retry, or returns false if none is left.
-func (b *budget) spend() bool {
+// withdraw takes one retry, or returns false if none is left.
+func (b *retryBudget) withdraw() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
-	b.spent = max(0, b.spent-retriesPerSecond*max(0, now.Sub(b.at).Seconds()))
-	b.at = now
-	if b.spent+1 > retriesSaved {
+	b.spent = max(0, b.spent-retriesPerSecond*max(0, now.Sub(b.refilledAt).Seconds()))
+	b.refilledAt = now
+	if b.spent+1 > maxSavedRetries {
 		return false
 	}
 	b.spent++

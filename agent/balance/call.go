@@ -21,33 +21,33 @@ type call struct {
 	base http.RoundTripper
 	body *rewinder
 
-	tried []Try
-	broke bool   // the retry budget was spent
-	leash *leash // of a hedged try, or nil
+	tried           []Try
+	budgetExhausted bool          // the retry budget was spent
+	hedge           *hedgeContext // of a hedged try, or nil
 }
 
 // do sends the request to one peer after another until it gets an answer or may not retry.
 func (c *call) do() (*http.Response, error) {
-	turn, err := c.first()
+	turn, err := c.pickFirst()
 	if err != nil {
 		return nil, err
 	}
 	for {
 		send := c.try
-		if c.hedges() {
+		if c.canHedge() {
 			send = c.hedged
 		}
 		resp, try := send(turn)
 		c.tried = append(c.tried, try)
-		if try.Err == nil && !try.failed {
+		if try.Err == nil && !try.retryStatus {
 			return resp, nil
 		}
-		next, ok := c.next(try)
+		next, ok := c.pickRetry(try)
 		if !ok {
 			if resp != nil {
 				return resp, nil
 			}
-			return nil, &TriedError{Service: c.w.cfg.Service, Tries: c.tried, NoBudget: c.broke}
+			return nil, &TriedError{Service: c.w.cfg.Service, Tries: c.tried, NoBudget: c.budgetExhausted}
 		}
 		if resp != nil {
 			resp.Body.Close() // do not drain it, which may never end
@@ -68,20 +68,20 @@ func idempotent(req *http.Request) bool {
 	return key || xkey
 }
 
-// dialling reports whether err is that of a dial, so that nothing was sent.
-func dialling(err error) bool {
+// isDialError reports whether err is that of a dial, so that nothing was sent.
+func isDialError(err error) bool {
 	var oe *net.OpError
 	return errors.As(err, &oe) && oe.Op == "dial"
 }
 
-// firstWait is how long a request waits for the agent's first answer.
-const firstWait = 5 * time.Second
+// firstViewWait is how long a request waits for the agent's first answer.
+const firstViewWait = 5 * time.Second
 
-// errWaited ends a request's wait for a peer.
-var errWaited = errors.New("no peer became available in time")
+// errWaitTimeout ends a request's wait for a peer.
+var errWaitTimeout = errors.New("no peer became available in time")
 
-// first picks the first peer. If there is none, it waits as Transport.Wait says.
-func (c *call) first() (selector.Turn[*Peer], error) {
+// pickFirst picks the first peer. If there is none, it waits as Transport.Wait says.
+func (c *call) pickFirst() (selector.Turn[*Peer], error) {
 	ctx := c.req.Context()
 	if ctx.Err() != nil {
 		return selector.Turn[*Peer]{}, context.Cause(ctx)
@@ -92,7 +92,7 @@ func (c *call) first() (selector.Turn[*Peer], error) {
 		updated := *c.w.updated.Load()
 		wait := c.t.Wait
 		if c.w.view.Load().Changed.IsZero() {
-			wait = max(wait, firstWait)
+			wait = max(wait, firstViewWait)
 		}
 		turn, err := c.w.Take(want)
 		if err == nil || wait <= 0 || errors.Is(err, errNoKey) {
@@ -103,14 +103,14 @@ func (c *call) first() (selector.Turn[*Peer], error) {
 		case <-updated:
 			continue
 		case <-time.After(wait - time.Since(began)):
-			cause = errWaited
+			cause = errWaitTimeout
 		case <-ctx.Done():
 			cause = context.Cause(ctx)
 		case <-c.w.ctx.Done():
 			cause = ErrClosed
 		}
 		none, _ := errors.AsType[*NoPeersError](err)
-		return turn, c.w.nobody(fmt.Errorf("%w: %w", none.Err, cause))
+		return turn, c.w.noPeersError(fmt.Errorf("%w: %w", none.Err, cause))
 	}
 }
 
@@ -126,11 +126,11 @@ func (c *call) want() selector.Want {
 	return w
 }
 
-// next picks another peer, if the request may be sent again after try.
-func (c *call) next(try Try) (selector.Turn[*Peer], bool) {
+// pickRetry picks another peer, if the request may be sent again after try.
+func (c *call) pickRetry(try Try) (selector.Turn[*Peer], bool) {
 	var none selector.Turn[*Peer]
 	switch {
-	case len(c.tried) >= c.t.attempts(), c.req.Context().Err() != nil, try.ours:
+	case len(c.tried) >= c.t.attempts(), c.req.Context().Err() != nil, try.callerFault:
 		return none, false
 	case !try.unsent && !idempotent(c.req):
 		return none, false
@@ -139,12 +139,12 @@ func (c *call) next(try Try) (selector.Turn[*Peer], bool) {
 	if err != nil {
 		return none, false
 	}
-	if !c.body.again() {
+	if !c.body.rewind() {
 		turn.Cancel()
 		return none, false
 	}
-	if !dialling(try.Err) && !unreachable(try.Err) && !c.t.budget().spend() {
-		c.broke = true
+	if !isDialError(try.Err) && !isUnreachable(try.Err) && !c.t.budget().withdraw() {
+		c.budgetExhausted = true
 		turn.Cancel()
 		return none, false
 	}
@@ -159,13 +159,13 @@ func (c *call) try(turn selector.Turn[*Peer]) (*http.Response, Try) {
 	if err != nil {
 		turn.Cancel()
 		try.Err = fmt.Errorf("rewind the request's body: %w", err)
-		try.ours = true
+		try.callerFault = true
 		return nil, try
 	}
 	ctx, cancel := c.context()
-	end := c.w.inFlight.add(ctx, &flight{peer: turn.Peer, base: c.base, url: c.req.URL, cancel: cancel})
-	var way way
-	out := c.req.Clone(httptrace.WithClientTrace(ctx, way.trace()))
+	end := c.w.inFlight.add(ctx, &activeTry{peer: turn.Peer, base: c.base, url: c.req.URL, cancel: cancel})
+	var progress connProgress
+	out := c.req.Clone(httptrace.WithClientTrace(ctx, progress.trace()))
 	out.URL.Host = turn.Peer.HostPort()
 	if out.Host == "" {
 		out.Host = c.req.URL.Host
@@ -186,16 +186,16 @@ func (c *call) try(turn selector.Turn[*Peer]) (*http.Response, Try) {
 		err = errTryTimeout
 	}
 	if err != nil {
-		try.Err = explain(ctx, err)
+		try.Err = causeOf(ctx, err)
 		end()
-		_, plain := c.base.(*http.Transport)
-		try.ours = c.body.failed() || plain && !way.asked.Load()
-		try.unsent = dialling(err) || way.asked.Load() && !way.got.Load()
-		c.blame(turn, try)
+		_, standard := c.base.(*http.Transport)
+		try.callerFault = c.body.failed() || standard && !progress.requested.Load()
+		try.unsent = isDialError(err) || progress.requested.Load() && !progress.obtained.Load()
+		c.finishFailed(turn, try)
 		return nil, try
 	}
-	try.Status, try.failed = resp.StatusCode, c.t.retried(resp.StatusCode)
-	if try.failed || c.blamesStatus(try.Status) {
+	try.Status, try.retryStatus = resp.StatusCode, c.t.isRetryStatus(resp.StatusCode)
+	if try.retryStatus || c.statusIsFailure(try.Status) {
 		turn.Done(fmt.Errorf("%s answers %s", turn.Peer.HostPort(), resp.Status), 0)
 		resp.Body = wrapBody(ctx, resp, func(error) { end() })
 	} else {
@@ -209,24 +209,24 @@ func (c *call) try(turn selector.Turn[*Peer]) (*http.Response, Try) {
 	return resp, try
 }
 
-// blamesStatus reports whether a status that is not retried is a failure of the peer. Under a
+// statusIsFailure reports whether a status that is not retried is a failure of the peer. Under a
 // policy with keys it is not: one broken page would move all keys of the peer away from their data.
-func (c *call) blamesStatus(status int) bool {
+func (c *call) statusIsFailure(status int) bool {
 	keyed := c.w.cfg.Policy == selector.ByKey || c.w.cfg.Policy == Owner
 	return status >= 500 && c.t.RetryStatus == nil && !keyed
 }
 
 // context returns the context of a try.
 func (c *call) context() (context.Context, context.CancelCauseFunc) {
-	if c.leash != nil {
-		return c.leash.ctx, c.leash.end
+	if c.hedge != nil {
+		return c.hedge.ctx, c.hedge.end
 	}
 	return context.WithCancelCause(c.req.Context())
 }
 
-// ended returns the error of the caller's context, or nil if the try may outlive it.
-func (c *call) ended() error {
-	if c.leash != nil && c.leash.loose.Load() {
+// callerErr returns the error of the caller's context, or nil if the try may outlive it.
+func (c *call) callerErr() error {
+	if c.hedge != nil && c.hedge.detached.Load() {
 		return nil
 	}
 	return c.req.Context().Err()
@@ -235,7 +235,7 @@ func (c *call) ended() error {
 // finish ends the turn of a try when its answer's body has ended, with err if that failed.
 func (c *call) finish(turn selector.Turn[*Peer], err error, try Try) {
 	switch {
-	case err != nil && c.ended() != nil:
+	case err != nil && c.callerErr() != nil:
 		turn.Cancel()
 	case err == nil && try.Status >= 400:
 		turn.Done(selector.ErrRejected, try.Took)
@@ -244,23 +244,23 @@ func (c *call) finish(turn selector.Turn[*Peer], err error, try Try) {
 	}
 }
 
-// blame ends the turn of a try without an answer. It counts as a failure of the peer,
+// finishFailed ends the turn of a try without an answer. It counts as a failure of the peer,
 // unless the request or the caller was the cause.
-func (c *call) blame(turn selector.Turn[*Peer], try Try) {
-	ended := c.ended()
-	if try.ours || ended != nil && (!errors.Is(ended, context.DeadlineExceeded) || len(c.tried) > 0) {
+func (c *call) finishFailed(turn selector.Turn[*Peer], try Try) {
+	ended := c.callerErr()
+	if try.callerFault || ended != nil && (!errors.Is(ended, context.DeadlineExceeded) || len(c.tried) > 0) {
 		turn.Cancel()
 		return
 	}
 	turn.Done(try.Err, 0)
 }
 
-// way records how far an http.Transport came with a request.
-type way struct{ asked, got atomic.Bool }
+// connProgress records how far an http.Transport came with a request.
+type connProgress struct{ requested, obtained atomic.Bool }
 
-func (w *way) trace() *httptrace.ClientTrace {
+func (w *connProgress) trace() *httptrace.ClientTrace {
 	return &httptrace.ClientTrace{
-		GetConn: func(string) { w.asked.Store(true) },
-		GotConn: func(httptrace.GotConnInfo) { w.got.Store(true) },
+		GetConn: func(string) { w.requested.Store(true) },
+		GotConn: func(httptrace.GotConnInfo) { w.obtained.Store(true) },
 	}
 }

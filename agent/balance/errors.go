@@ -25,11 +25,11 @@ type NoPeersError struct {
 
 // Error describes the error in one line.
 func (e *NoPeersError) Error() string {
-	who := "service " + e.Service
+	subject := "service " + e.Service
 	if e.Service == "" {
-		who = "the cluster"
+		subject = "the cluster"
 	}
-	s := fmt.Sprintf("nobody of %s to hand out: ", who)
+	s := fmt.Sprintf("nobody of %s to hand out: ", subject)
 	switch {
 	case e.Age < 0:
 		s += "the agent has not answered yet"
@@ -65,17 +65,17 @@ var errTryTimeout error = tryTimeoutError{}
 // errHostDown ends a try to an instance that does not answer after its member has failed.
 var errHostDown = errors.New("its host is down")
 
-// explain returns errHostDown if that ended the try with the context ctx, and otherwise err.
+// causeOf returns errHostDown if that ended the try with the context ctx, and otherwise err.
 // HTTP/2 reports only that the context was canceled.
-func explain(ctx context.Context, err error) error {
+func causeOf(ctx context.Context, err error) error {
 	if context.Cause(ctx) == errHostDown {
 		return errHostDown
 	}
 	return err
 }
 
-// errOutrun ends a hedged try long after the other peer has answered.
-var errOutrun = errors.New("no answer, long after another peer gave it")
+// errHedgeLost ends a hedged try long after the other peer has answered.
+var errHedgeLost = errors.New("no answer, long after another peer gave it")
 
 type tryTimeoutError struct{}
 
@@ -90,18 +90,18 @@ type Try struct {
 	Err    error         // why there was no answer, or nil
 	Took   time.Duration // until the answer's header or the error
 
-	failed bool // the answer has a status of RetryStatus
-	unsent bool // nothing of the request was sent
-	ours   bool // the request itself is the cause
+	retryStatus bool // the answer has a status of RetryStatus
+	unsent      bool // nothing of the request was sent
+	callerFault bool // the request itself is the cause
 }
 
 // String returns the peer and the result.
 func (t Try) String() string {
-	what := fmt.Sprintf("answers %d", t.Status)
+	result := fmt.Sprintf("answers %d", t.Status)
 	if t.Err != nil {
-		what = t.Err.Error()
+		result = t.Err.Error()
 	}
-	return fmt.Sprintf("%s (%s): %s", t.Peer.Name, t.Peer.HostPort(), what)
+	return fmt.Sprintf("%s (%s): %s", t.Peer.Name, t.Peer.HostPort(), result)
 }
 
 // TriedError means that a request was sent but got no answer. It unwraps to the errors of
@@ -119,15 +119,15 @@ func (e *TriedError) Error() string {
 	if n := len(e.Tries); n > 1 {
 		from = fmt.Sprintf(" from any of %d peers", n)
 	}
-	said := make([]string, len(e.Tries))
+	results := make([]string, len(e.Tries))
 	for i, t := range e.Tries {
-		said[i] = t.String()
+		results[i] = t.String()
 	}
 	why := ""
 	if e.NoBudget {
 		why = "; not tried elsewhere, as too many requests fail (the retry budget is spent)"
 	}
-	return fmt.Sprintf("service %s: no answer%s: %s%s", e.Service, from, strings.Join(said, "; "), why)
+	return fmt.Sprintf("service %s: no answer%s: %s%s", e.Service, from, strings.Join(results, "; "), why)
 }
 
 // Unwrap returns the error of each try that has one.

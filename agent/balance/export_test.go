@@ -1,7 +1,7 @@
 package balance
 
 // OwnBudget gives t retries that it need not share with other tests.
-func (t *Transport) OwnBudget() { t.retries = new(budget) }
+func (t *Transport) OwnBudget() { t.retries = new(retryBudget) }
 
 // RefillBudget gives t all retries back.
 func (t *Transport) RefillBudget() {

@@ -24,52 +24,52 @@ type follower struct {
 // follow updates the view until ctx is done.
 func (w *Watch) follow(ctx context.Context) {
 	f := follower{Watch: w, home: w.cfg.Home}
-	opts := api.FollowOptions{Wait: w.cfg.Wait, Settle: w.cfg.Settle, OnAgent: f.meet}
+	opts := api.FollowOptions{Wait: w.cfg.Wait, Settle: w.cfg.Settle, OnAgent: f.onAgent}
 	if w.cfg.Service == "" {
 		for m, err := range w.client.FollowMembers(ctx, api.MembersQuery{}, opts) {
-			peers, atHome := w.cfg.ofMembers(m.Members, f.home)
-			f.take(View{Index: m.Index, Known: len(m.Members), Peers: peers}, f.setter(atHome), err)
+			peers, atHome := w.cfg.peersFromMembers(m.Members, f.home)
+			f.apply(View{Index: m.Index, Known: len(m.Members), Peers: peers}, f.setter(atHome), err)
 		}
 		return
 	}
 	for g, err := range w.client.FollowService(ctx, w.cfg.Service, api.ServicesQuery{}, opts) {
 		if err != nil {
-			f.take(View{}, nil, err)
+			f.apply(View{}, nil, err)
 		} else {
-			f.service(ctx, g)
+			f.applyService(ctx, g)
 		}
 	}
 }
 
-// service updates the view and the selector from g.
-func (f *follower) service(ctx context.Context, g api.ServiceGroup) {
+// applyService updates the view and the selector from g.
+func (f *follower) applyService(ctx context.Context, g api.ServiceGroup) {
 	v := View{Index: g.Index, Known: len(g.Instances)}
 	old := f.view.Load()
 	defer f.inFlight.update(g.Instances) // when the failed ones are out of rotation
 	if f.cfg.Policy == Owner {
-		v.Peers, _ = f.cfg.ofInstances(g.Instances, f.home)
-		f.take(v, func(peers []*Peer) { f.owners.Store(newOwners(g.Instances, peers)) }, nil)
+		v.Peers, _ = f.cfg.peersFromInstances(g.Instances, f.home)
+		f.apply(v, func(peers []*Peer) { f.owners.Store(newOwners(g.Instances, peers)) }, nil)
 		return
 	}
 	if g.Since != 0 && g.Since == old.Index && f.cfg.Subset == 0 && f.cfg.ZoneTag == "" {
-		peers, set := f.change(old.Peers, g)
+		peers, set := f.applyDelta(old.Peers, g)
 		v.Peers = peers
-		f.take(v, set, nil)
+		f.apply(v, set, nil)
 		return
 	}
-	all, atHome := f.cfg.ofInstances(g.Instances, f.home)
+	all, atHome := f.cfg.peersFromInstances(g.Instances, f.home)
 	if f.cfg.Subset == 0 {
 		v.Peers = all
-		f.take(v, f.setter(atHome), nil)
+		f.apply(v, f.setter(atHome), nil)
 		return
 	}
 	// Remove lost instances at once: finding their replacements takes a request.
-	if left := common(all, old.Peers); 0 < len(left) && len(left) < len(old.Peers) {
+	if left := intersect(all, old.Peers); 0 < len(left) && len(left) < len(old.Peers) {
 		v.Peers = left
-		f.take(v, f.peers.Set, nil)
+		f.apply(v, f.peers.Set, nil)
 	}
 	v.Peers, atHome = f.subset(ctx, all, atHome)
-	f.take(v, f.setter(atHome), nil)
+	f.apply(v, f.setter(atHome), nil)
 }
 
 // setter returns a function that sets all peers of the selector. atHome is the number of
@@ -81,39 +81,39 @@ func (f *follower) setter(atHome int) func([]*Peer) {
 	}
 }
 
-// change applies the changes in g to the peers in old. It returns the new list, and a
+// applyDelta applies the changes in g to the peers in old. It returns the new list, and a
 // function that makes the same change in the selector. With thousands of instances that
 // is much less work than replacing all.
-func (f *follower) change(old []*Peer, g api.ServiceGroup) ([]*Peer, func([]*Peer)) {
+func (f *follower) applyDelta(old []*Peer, g api.ServiceGroup) ([]*Peer, func([]*Peer)) {
 	peers := slices.Clone(old)
-	var now []*Peer
-	var gone []string
+	var updated []*Peer
+	var removed []string
 	for _, n := range g.Nodes {
-		from, to := span(peers, func(p *Peer) int { return strings.Compare(p.Name, n) })
-		first, last := span(g.Instances, func(i api.ServiceInstance) int { return strings.Compare(i.Node, n) })
-		here, _ := f.cfg.ofInstances(g.Instances[first:last], f.home)
+		from, to := equalRange(peers, func(p *Peer) int { return strings.Compare(p.Name, n) })
+		first, last := equalRange(g.Instances, func(i api.ServiceInstance) int { return strings.Compare(i.Node, n) })
+		onNode, _ := f.cfg.peersFromInstances(g.Instances[first:last], f.home)
 		for _, p := range peers[from:to] {
-			if !slices.ContainsFunc(here, func(q *Peer) bool { return q.id() == p.id() }) {
-				gone = append(gone, p.id())
+			if !slices.ContainsFunc(onNode, func(q *Peer) bool { return q.id() == p.id() }) {
+				removed = append(removed, p.id())
 			}
 		}
-		now = append(now, here...)
-		peers = slices.Replace(peers, from, to, here...)
+		updated = append(updated, onNode...)
+		peers = slices.Replace(peers, from, to, onNode...)
 	}
-	return peers, func([]*Peer) { f.peers.Change(now, gone) }
+	return peers, func([]*Peer) { f.peers.Change(updated, removed) }
 }
 
-// span returns the range of a sorted list for which compare returns 0.
-func span[E any](in []E, compare func(E) int) (from, to int) {
+// equalRange returns the range of a sorted list for which compare returns 0.
+func equalRange[E any](in []E, compare func(E) int) (from, to int) {
 	from = sort.Search(len(in), func(i int) bool { return compare(in[i]) >= 0 })
 	for to = from; to < len(in) && compare(in[to]) == 0; to++ {
 	}
 	return from, to
 }
 
-// meet records the agent's instance, name and zone. It is called for each start of the
+// onAgent records the agent's instance, name and zone. It is called for each start of the
 // agent.
-func (f *follower) meet(ctx context.Context, st api.Status) error {
+func (f *follower) onAgent(ctx context.Context, st api.Status) error {
 	if f.cfg.ZoneTag != "" && f.cfg.Home == "" {
 		m, err := f.client.Member(ctx, st.Node.Name)
 		if err != nil {
@@ -126,8 +126,8 @@ func (f *follower) meet(ctx context.Context, st api.Status) error {
 	return nil
 }
 
-// common returns the peers of now that are also in old. Both are sorted.
-func common(now, old []*Peer) (out []*Peer) {
+// intersect returns the peers of now that are also in old. Both are sorted.
+func intersect(now, old []*Peer) (out []*Peer) {
 	for _, p := range now {
 		if _, found := slices.BinarySearchFunc(old, p, byName); found {
 			out = append(out, p)
@@ -136,9 +136,9 @@ func common(now, old []*Peer) (out []*Peer) {
 	return out
 }
 
-// take publishes v and updates the selector with set. If err is not nil, it publishes the
+// apply publishes v and updates the selector with set. If err is not nil, it publishes the
 // old view with that error.
-func (f *follower) take(v View, set func([]*Peer), err error) {
+func (f *follower) apply(v View, set func([]*Peer), err error) {
 	old := f.view.Load()
 	if err != nil {
 		v = *old
@@ -165,7 +165,7 @@ func (f *follower) publish(v View, changed bool) {
 	f.view.Store(&v)
 	close(*f.updated.Swap(new(make(chan struct{}))))
 	if changed && old.Changed.IsZero() {
-		close(f.first)
+		close(f.ready)
 	}
 	if f.cfg.OnChange != nil && (changed || (v.Err == nil) != (old.Err == nil)) {
 		f.cfg.OnChange(v)

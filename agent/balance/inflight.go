@@ -25,11 +25,11 @@ type inFlight struct {
 	changed chan struct{}                   // signals that failed is not empty
 
 	mu    sync.Mutex
-	tries map[*flight]struct{}
+	tries map[*activeTry]struct{}
 }
 
-// A flight is a try from its start to the end of the answer's body.
-type flight struct {
+// A activeTry is a try from its start to the end of the answer's body.
+type activeTry struct {
 	peer   *Peer
 	base   http.RoundTripper
 	url    *url.URL // of the caller
@@ -37,11 +37,11 @@ type flight struct {
 }
 
 func newInFlight() *inFlight {
-	return &inFlight{changed: make(chan struct{}, 1), tries: map[*flight]struct{}{}}
+	return &inFlight{changed: make(chan struct{}, 1), tries: map[*activeTry]struct{}{}}
 }
 
 // add holds f, whose context is ctx, until that is done. end cancels it.
-func (in *inFlight) add(ctx context.Context, f *flight) (end func()) {
+func (in *inFlight) add(ctx context.Context, f *activeTry) (end func()) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.tries[f] = struct{}{}
@@ -76,19 +76,19 @@ func (in *inFlight) update(instances []api.ServiceInstance) {
 
 // run probes the instances on failed members that have tries under way, until ctx is done.
 func (in *inFlight) run(ctx context.Context) {
-	var again <-chan time.Time
+	var recheck <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-in.changed:
-		case <-again:
+		case <-recheck:
 		}
 		failed := *in.failed.Load()
-		if again = nil; len(failed) > 0 {
-			again = time.After(probeTimeout)
+		if recheck = nil; len(failed) > 0 {
+			recheck = time.After(probeTimeout)
 		}
-		byAddr := map[string][]*flight{}
+		byAddr := map[string][]*activeTry{}
 		in.mu.Lock()
 		for f := range in.tries {
 			if failed[f.peer.Name] {
@@ -97,10 +97,10 @@ func (in *inFlight) run(ctx context.Context) {
 		}
 		in.mu.Unlock()
 		var probes sync.WaitGroup
-		for _, flights := range byAddr {
+		for _, tries := range byAddr {
 			probes.Go(func() {
-				if flights[0].hostDown(ctx) {
-					for _, f := range flights {
+				if tries[0].hostDown(ctx) {
+					for _, f := range tries {
 						f.cancel(errHostDown)
 					}
 				}
@@ -113,7 +113,7 @@ func (in *inFlight) run(ctx context.Context) {
 // hostDown sends "OPTIONS *", the request without effect, on the path that f took. Any answer
 // is a sign of life. So is a connection that a busy instance accepts, or that a stopping one
 // refuses.
-func (f *flight) hostDown(ctx context.Context) bool {
+func (f *activeTry) hostDown(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeoutCause(ctx, probeTimeout, errHostDown)
 	defer cancel()
 	var connected atomic.Bool
@@ -129,7 +129,7 @@ func (f *flight) hostDown(ctx context.Context) bool {
 		if err == nil {
 			resp.Body.Close()
 		}
-		if err == nil || connected.Load() || ctx.Err() == nil && !unreachable(err) {
+		if err == nil || connected.Load() || ctx.Err() == nil && !isUnreachable(err) {
 			return false
 		}
 		select { // a route may be missing for just a moment
@@ -140,8 +140,8 @@ func (f *flight) hostDown(ctx context.Context) bool {
 	return context.Cause(ctx) == errHostDown
 }
 
-// unreachable reports whether err says that a host does not answer at all.
-func unreachable(err error) bool {
+// isUnreachable reports whether err says that a host does not answer at all.
+func isUnreachable(err error) bool {
 	return errors.Is(err, errHostDown) || errors.Is(err, syscall.ETIMEDOUT) ||
 		errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
 }

@@ -12,18 +12,18 @@ import (
 // instance, because the answer for a large service is long. A reported load is valid for
 // 30 s.
 const (
-	loadsEvery   = 3 * time.Second
-	loadsForEach = 3 * time.Millisecond
+	loadPollInterval    = 3 * time.Second
+	loadPollPerInstance = 3 * time.Millisecond
 )
 
-// hearLoads passes the loads that instances report to the selector, until ctx is done. It
+// pollLoads passes the loads that instances report to the selector, until ctx is done. It
 // reads them at random times, so that not all clients choose the same idle instance.
-func (w *Watch) hearLoads(ctx context.Context) {
+func (w *Watch) pollLoads(ctx context.Context) {
 	if w.Ready(ctx) != nil {
 		return
 	}
 	for {
-		wait := loadsEvery + time.Duration(w.View().Known)*loadsForEach
+		wait := loadPollInterval + time.Duration(w.View().Known)*loadPollPerInstance
 		select {
 		case <-ctx.Done():
 			return

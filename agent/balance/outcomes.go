@@ -7,11 +7,11 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// tellOutcomes reports the results of requests to the agent every second, until ctx is
+// reportOutcomes reports the results of requests to the agent every second, until ctx is
 // done. The agents combine the reports of all hosts, and take an instance out of rotation
 // that fails most callers. Reports are lost if the agent is down or has an earlier
 // version.
-func (w *Watch) tellOutcomes(ctx context.Context) {
+func (w *Watch) reportOutcomes(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
@@ -25,10 +25,10 @@ func (w *Watch) tellOutcomes(ctx context.Context) {
 			o.Instances = append(o.Instances, api.InstanceOutcomes{Node: p.Name, ID: p.ID, Requests: requests, Failed: failed})
 		})
 		for len(o.Instances) > 0 {
-			some := o.Instances[:min(len(o.Instances), maxOutcomes)]
-			o.Instances = o.Instances[len(some):]
+			batch := o.Instances[:min(len(o.Instances), maxOutcomes)]
+			o.Instances = o.Instances[len(batch):]
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
-			err := w.client.Outcomes(ctx, w.cfg.Service, api.Outcomes{Instances: some})
+			err := w.client.Outcomes(ctx, w.cfg.Service, api.Outcomes{Instances: batch})
 			cancel()
 			if err != nil {
 				break

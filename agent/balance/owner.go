@@ -59,8 +59,8 @@ func newOwners(instances []api.ServiceInstance, peers []*Peer) *owners {
 // election returns the election in the id of an owner's instance, which is ELECTION/SHARD.
 func election(id string) string { return id[:max(0, strings.LastIndexByte(id, '/'))] }
 
-// of returns the selector with the owner of key.
-func (o *owners) of(key string) (*selector.Selector[*Peer], error) {
+// selectorFor returns the selector with the owner of key.
+func (o *owners) selectorFor(key string) (*selector.Selector[*Peer], error) {
 	switch {
 	case key == "":
 		return nil, errNoKey

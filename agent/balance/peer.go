@@ -48,7 +48,7 @@ func (p *Peer) id() string {
 	return p.Name + "/" + p.ID
 }
 
-func (p *Peer) warns() bool { return p.Health == api.HealthWarning }
+func (p *Peer) hasWarning() bool { return p.Health == api.HealthWarning }
 
 // same reports whether p and q are equal except for their round-trip times.
 func (p *Peer) same(q *Peer) bool {
@@ -74,14 +74,14 @@ func (c Config) admits(p *Peer, home string) bool {
 	return true
 }
 
-// ofInstances returns the eligible instances that c selects, sorted by name. atHome
+// peersFromInstances returns the eligible instances that c selects, sorted by name. atHome
 // counts those in the zone home, including instances that are not eligible.
-func (c Config) ofInstances(instances []api.ServiceInstance, home string) (out []*Peer, atHome int) {
+func (c Config) peersFromInstances(instances []api.ServiceInstance, home string) (out []*Peer, atHome int) {
 	out = make([]*Peer, 0, len(instances))
 	for _, i := range instances {
 		p := &Peer{
 			Name: i.Node, Addr: i.Addr, Port: i.Port, Service: c.Service, ID: i.ID, Tags: i.Tags, Meta: i.Meta,
-			MemberTags: i.NodeTags, Weight: i.Weight, Health: i.Health, RTT: ofMillis(i.RTTMS), Self: i.Self, shards: i.Shards,
+			MemberTags: i.NodeTags, Weight: i.Weight, Health: i.Health, RTT: fromMillis(i.RTTMS), Self: i.Self, shards: i.Shards,
 		}
 		if !c.admits(p, home) {
 			continue
@@ -96,8 +96,8 @@ func (c Config) ofInstances(instances []api.ServiceInstance, home string) (out [
 	return sorted(out), atHome
 }
 
-// ofMembers is like ofInstances, for members.
-func (c Config) ofMembers(members []api.Member, home string) (out []*Peer, atHome int) {
+// peersFromMembers is like ofInstances, for members.
+func (c Config) peersFromMembers(members []api.Member, home string) (out []*Peer, atHome int) {
 	out = make([]*Peer, 0, len(members))
 	for _, m := range members {
 		host, port, err := net.SplitHostPort(m.Addr)
@@ -106,7 +106,7 @@ func (c Config) ofMembers(members []api.Member, home string) (out []*Peer, atHom
 			continue // not an address to connect to
 		}
 		p := &Peer{
-			Name: m.Name, Addr: host, Port: uint16(n), MemberTags: m.Tags, Weight: 1, RTT: ofMillis(m.RTTMS), Self: m.Self,
+			Name: m.Name, Addr: host, Port: uint16(n), MemberTags: m.Tags, Weight: 1, RTT: fromMillis(m.RTTMS), Self: m.Self,
 		}
 		if m.State == api.StateLeft || !c.admits(p, home) {
 			continue
@@ -130,7 +130,7 @@ func byName(a, b *Peer) int {
 	return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.ID, b.ID))
 }
 
-func ofMillis(ms *float64) time.Duration {
+func fromMillis(ms *float64) time.Duration {
 	if ms == nil {
 		return 0
 	}

@@ -29,36 +29,36 @@ func (f *follower) subset(ctx context.Context, peers []*Peer, atHome int) ([]*Pe
 		}
 	}
 	classes := map[int][]*Peer{}
-	least := nearest(peers)
-	home := 0
+	least := minRTT(peers)
+	eligibleAtHome := 0
 	for _, p := range peers {
 		c := f.class(p, least)
 		classes[c] = append(classes[c], p)
 		if p.home {
-			home++
+			eligibleAtHome++
 		}
 	}
 	var out []*Peer
-	here := 0 // peers of out in this zone
+	chosenAtHome := 0 // peers of out in this zone
 	for _, c := range slices.Sorted(maps.Keys(classes)) {
-		seats := f.cfg.Subset - len(out)
+		count := f.cfg.Subset - len(out)
 		if others := len(peers) - len(classes[c]); c == 0 && f.zoned() {
 			// Other zones replace instances that are missing in this one, as without a
 			// subset.
-			seats = max((seats*home+atHome-1)/atHome, seats-others)
+			count = max((count*eligibleAtHome+atHome-1)/atHome, count-others)
 		}
-		if seats < 1 {
+		if count < 1 {
 			break
 		}
-		out = append(out, selector.Subset(classes[c], (*Peer).id, f.hosts, f.name, seats)...)
+		out = append(out, selector.Subset(classes[c], (*Peer).id, f.hosts, f.name, count)...)
 	}
 	for _, p := range out {
 		if p.home {
-			here++
+			chosenAtHome++
 		}
 	}
-	if home > 0 {
-		atHome = (here*atHome + home - 1) / home
+	if eligibleAtHome > 0 {
+		atHome = (chosenAtHome*atHome + eligibleAtHome - 1) / eligibleAtHome
 	}
 	return sorted(out), atHome
 }
@@ -71,7 +71,7 @@ func (f *follower) zoned() bool { return f.home != "" && f.cfg.Policy != selecto
 func (f *follower) class(p *Peer, least time.Duration) int {
 	const last = math.MaxInt32
 	switch {
-	case p.warns(), f.read.SelfRule != selector.SelfIncluded && p.id() == f.read.Self:
+	case p.hasWarning(), f.selectorCfg.SelfRule != selector.SelfIncluded && p.id() == f.selectorCfg.Self:
 		return last
 	case f.cfg.Policy == selector.Nearest && p.Self, f.cfg.Policy != selector.Nearest && p.home:
 		return 0
@@ -84,8 +84,8 @@ func (f *follower) class(p *Peer, least time.Duration) int {
 	return 1 + min(int((p.RTT-least)/max(least/4, 250*time.Microsecond)), last-3)
 }
 
-// nearest returns the shortest known round-trip time to one of peers.
-func nearest(peers []*Peer) time.Duration {
+// minRTT returns the shortest known round-trip time to one of peers.
+func minRTT(peers []*Peer) time.Duration {
 	least := time.Duration(math.MaxInt64)
 	for _, p := range peers {
 		if p.RTT > 0 {

@@ -72,10 +72,10 @@ type Transport struct {
 	// Key returns the key for the policies ByKey and Owner. Default: no key.
 	Key func(*http.Request) string
 
-	mu  sync.Mutex
-	own map[string]*http.Transport // by service; used without a Base
+	mu       sync.Mutex
+	defaults map[string]*http.Transport // by service; used without a Base
 
-	retries *budget // nil: that of the process; for tests
+	retries *retryBudget // nil: that of the process; for tests
 }
 
 // NewTransport returns a Transport for the services of watches.
@@ -102,7 +102,7 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		closeBody(req)
 		return nil, fmt.Errorf("request to %s: port %s: each instance of a service has its own port; leave it out", req.URL.Host, p)
 	}
-	t.budget().earn()
+	t.budget().deposit()
 	c := call{t: t, w: w, req: req, base: t.base(strings.ToLower(req.URL.Hostname())), body: &rewinder{req: req}}
 	defer c.body.done()
 	return c.do()
@@ -133,7 +133,7 @@ func (t *Transport) CloseIdleConnections() {
 		c.CloseIdleConnections()
 	}
 	t.mu.Lock()
-	own := slices.Collect(maps.Values(t.own))
+	own := slices.Collect(maps.Values(t.defaults))
 	t.mu.Unlock()
 	for _, o := range own {
 		o.CloseIdleConnections()
@@ -147,19 +147,19 @@ func (t *Transport) base(service string) http.RoundTripper {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if o := t.own[service]; o != nil {
+	if o := t.defaults[service]; o != nil {
 		return o
 	}
-	o := ownTransport(service)
-	if t.own == nil {
-		t.own = map[string]*http.Transport{}
+	o := newDefaultTransport(service)
+	if t.defaults == nil {
+		t.defaults = map[string]*http.Transport{}
 	}
-	t.own[service] = o
+	t.defaults[service] = o
 	return o
 }
 
-// ownTransport returns the default transport for a service.
-func ownTransport(service string) *http.Transport {
+// newDefaultTransport returns the default transport for a service.
+func newDefaultTransport(service string) *http.Transport {
 	return &http.Transport{
 		// No Proxy: HTTP_PROXY is not meant for peers.
 		DialContext:           DialContext,
@@ -172,11 +172,11 @@ func ownTransport(service string) *http.Transport {
 	}
 }
 
-func (t *Transport) budget() *budget {
+func (t *Transport) budget() *retryBudget {
 	if t.retries != nil {
 		return t.retries
 	}
-	return &retries
+	return &processBudget
 }
 
 func (t *Transport) attempts() int {
@@ -186,8 +186,8 @@ func (t *Transport) attempts() int {
 	return 3
 }
 
-// retried reports whether a status code is one of RetryStatus.
-func (t *Transport) retried(status int) bool {
+// isRetryStatus reports whether a status code is one of RetryStatus.
+func (t *Transport) isRetryStatus(status int) bool {
 	if t.RetryStatus == nil {
 		return status == http.StatusBadGateway || status == http.StatusServiceUnavailable || status == http.StatusGatewayTimeout
 	}

@@ -16,19 +16,19 @@ import (
 // goroutine. Picking a peer takes no lock and sends no request. A Watch has up to four
 // goroutines, which Close stops.
 type Watch struct {
-	cfg    Config
-	client *api.Client
-	owned  bool                   // Close closes client
-	read   selector.Config[*Peer] // of peers
-	peers  *selector.Selector[*Peer]
-	pace   pace // of hedged requests
+	cfg         Config
+	client      *api.Client
+	ownsClient  bool                   // Close closes client
+	selectorCfg selector.Config[*Peer] // of peers
+	peers       *selector.Selector[*Peer]
+	hedging     hedgePolicy // of hedged requests
 
 	inFlight *inFlight
 	owners   atomic.Pointer[owners]        // nil unless the policy is Owner
 	updated  atomic.Pointer[chan struct{}] // closed and replaced after each view
 
 	view  atomic.Pointer[View] // never nil
-	first chan struct{}        // closed with the first view
+	ready chan struct{}        // closed with the first view
 
 	cancel  context.CancelCauseFunc
 	ctx     context.Context // done when Close begins
@@ -44,17 +44,17 @@ func Start(cfg Config) (*Watch, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, fmt.Errorf("start watch: %w", err)
 	}
-	w := &Watch{cfg: cfg, client: cfg.Client, first: make(chan struct{}), inFlight: newInFlight()}
+	w := &Watch{cfg: cfg, client: cfg.Client, ready: make(chan struct{}), inFlight: newInFlight()}
 	if w.client == nil {
 		c, err := api.NewClientFromEnv(cfg.Agent)
 		if err != nil {
 			return nil, fmt.Errorf("start watch: %w", err)
 		}
 		w.client = c
-		w.owned = true
+		w.ownsClient = true
 	}
-	w.read = cfg.selector()
-	w.peers = selector.New(w.read)
+	w.selectorCfg = cfg.selector()
+	w.peers = selector.New(w.selectorCfg)
 	w.view.Store(&View{Service: cfg.Service})
 	w.updated.Store(new(make(chan struct{})))
 	if cfg.Policy == Owner {
@@ -63,11 +63,11 @@ func Start(cfg Config) (*Watch, error) {
 	w.ctx, w.cancel = context.WithCancelCause(context.Background())
 	w.running.Go(func() { w.follow(w.ctx) })
 	if cfg.Service != "" {
-		w.running.Go(func() { w.tellOutcomes(w.ctx) })
+		w.running.Go(func() { w.reportOutcomes(w.ctx) })
 		w.running.Go(func() { w.inFlight.run(w.ctx) })
 	}
 	if cfg.Service != "" && (cfg.Policy == selector.LeastLoaded || cfg.Policy == selector.Fastest) {
-		w.running.Go(func() { w.hearLoads(w.ctx) })
+		w.running.Go(func() { w.pollLoads(w.ctx) })
 	}
 	return w, nil
 }
@@ -79,7 +79,7 @@ func (c Config) selector() selector.Config[*Peer] {
 		Seed:    c.Seed,
 		Policy:  c.Policy,
 		Weight:  func(p *Peer) int { return max(p.Weight, 1) },
-		Standby: (*Peer).warns,
+		Standby: (*Peer).hasWarning,
 		RTT: func(p *Peer) time.Duration {
 			if p.Self {
 				return 1 // the shortest one
@@ -109,7 +109,7 @@ func (c Config) selector() selector.Config[*Peer] {
 func (w *Watch) Close() {
 	w.cancel(ErrClosed)
 	w.running.Wait()
-	if w.owned {
+	if w.ownsClient {
 		w.client.Close()
 	}
 }
@@ -121,12 +121,12 @@ func (w *Watch) View() View { return *w.view.Load() }
 // error is a *NoPeersError that says what is wrong with the agent.
 func (w *Watch) Ready(ctx context.Context) error {
 	select {
-	case <-w.first:
+	case <-w.ready:
 		return nil
 	case <-ctx.Done():
-		return w.nobody(fmt.Errorf("%w: %w", selector.ErrNoPeers, context.Cause(ctx)))
+		return w.noPeersError(fmt.Errorf("%w: %w", selector.ErrNoPeers, context.Cause(ctx)))
 	case <-w.ctx.Done():
-		return w.nobody(fmt.Errorf("%w: %w", selector.ErrNoPeers, ErrClosed))
+		return w.noPeersError(fmt.Errorf("%w: %w", selector.ErrNoPeers, ErrClosed))
 	}
 }
 
@@ -135,7 +135,7 @@ func (w *Watch) Ready(ctx context.Context) error {
 func (w *Watch) Next() (*Peer, error) {
 	p, err := w.peers.Next()
 	if err != nil {
-		err = w.nobody(err)
+		err = w.noPeersError(err)
 	}
 	return p, err
 }
@@ -147,7 +147,7 @@ func (w *Watch) NextFor(key string) (p *Peer, err error) {
 		p, err = s.NextFor(key)
 	}
 	if err != nil {
-		err = w.nobody(err)
+		err = w.noPeersError(err)
 	}
 	return p, err
 }
@@ -160,7 +160,7 @@ func (w *Watch) NextWait(ctx context.Context) (*Peer, error) {
 	}
 	p, err := w.peers.NextWait(ctx)
 	if err != nil {
-		err = w.nobody(err)
+		err = w.noPeersError(err)
 	}
 	return p, err
 }
@@ -174,7 +174,7 @@ func (w *Watch) Take(want selector.Want) (t selector.Turn[*Peer], err error) {
 		t, err = s.Take(want)
 	}
 	if err != nil {
-		err = w.nobody(err)
+		err = w.noPeersError(err)
 	}
 	return t, err
 }
@@ -184,7 +184,7 @@ func (w *Watch) selectorFor(key string) (*selector.Selector[*Peer], error) {
 	if w.cfg.Policy != Owner {
 		return w.peers, nil
 	}
-	return w.owners.Load().of(key)
+	return w.owners.Load().selectorFor(key)
 }
 
 // All returns a sequence of all peers in the order in which to try them. Each range over
@@ -202,8 +202,8 @@ func (w *Watch) Explain(want selector.Want) []selector.Standing[*Peer] { return 
 // cursors. Only the Watch may change its peers.
 func (w *Watch) Selector() *selector.Selector[*Peer] { return w.peers }
 
-// nobody returns the NoPeersError for an error of the selector.
-func (w *Watch) nobody(err error) error {
+// noPeersError returns the NoPeersError for an error of the selector.
+func (w *Watch) noPeersError(err error) error {
 	if w.cfg.Policy == Owner && err == selector.ErrNoPeers {
 		err = errNoKey
 	}

@@ -74,12 +74,12 @@ func (b builder) Build(target resolver.Target, cc resolver.ClientConn, _ resolve
 	if err != nil {
 		return nil, fmt.Errorf("target %s: %w", target.URL.Redacted(), err)
 	}
-	cfg.OnChange = func(v balance.View) { tell(cc, v) }
+	cfg.OnChange = func(v balance.View) { updateConn(cc, v) }
 	w, err := balance.Start(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("target %s: %w", target.URL.Redacted(), err)
 	}
-	return watch{w}, nil
+	return watchResolver{w}, nil
 }
 
 // parse makes what a target says part of cfg.
@@ -126,9 +126,9 @@ func parse(u url.URL, cfg balance.Config) (balance.Config, error) {
 	return cfg, nil
 }
 
-// tell passes a view on. It is called by one goroutine, which must not be the one
+// updateConn passes a view on. It is called by one goroutine, which must not be the one
 // that closes the resolver; gRPC's methods do not wait for that.
-func tell(cc resolver.ClientConn, v balance.View) {
+func updateConn(cc resolver.ClientConn, v balance.View) {
 	if v.Changed.IsZero() {
 		cc.ReportError(v.Err)
 		return
@@ -137,10 +137,10 @@ func tell(cc resolver.ClientConn, v balance.View) {
 		return // the last list stays
 	}
 	s := resolver.State{Endpoints: make([]resolver.Endpoint, 0, len(v.Peers)), Addresses: make([]resolver.Address, 0, len(v.Peers))}
-	well := func(p *balance.Peer) bool { return p.Health != api.HealthWarning }
-	anyWell := slices.ContainsFunc(v.Peers, well)
+	healthy := func(p *balance.Peer) bool { return p.Health != api.HealthWarning }
+	anyHealthy := slices.ContainsFunc(v.Peers, healthy)
 	for _, p := range v.Peers {
-		if anyWell && !well(p) {
+		if anyHealthy && !healthy(p) {
 			continue
 		}
 		a := resolver.Address{Addr: p.HostPort()}
@@ -152,8 +152,8 @@ func tell(cc resolver.ClientConn, v balance.View) {
 	_ = cc.UpdateState(s)
 }
 
-// watch is a resolver that is told, and need not be asked.
-type watch struct{ *balance.Watch }
+// watchResolver is a resolver that is told, and need not be asked.
+type watchResolver struct{ *balance.Watch }
 
 // ResolveNow does nothing: what there is to know is known.
-func (watch) ResolveNow(resolver.ResolveNowOptions) {}
+func (watchResolver) ResolveNow(resolver.ResolveNowOptions) {}
