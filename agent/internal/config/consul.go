@@ -23,13 +23,13 @@ func looksLikeHCL(data []byte) bool {
 	return regexp.MustCompile(`(?m)^(service|check)s?[ \t]*=?[ \t]*[{\[]`).Match(data)
 }
 
-// consulKey decodes a key at the top of a file, and reports whether it is one of Consul's. root
+// decodeConsulKey decodes a key at the top of a file, and reports whether it is one of Consul's. root
 // is the struct of all settings.
-func (l *loader) consulKey(key, value *node, root reflect.Value) bool {
+func (l *loader) decodeConsulKey(key, value *node, root reflect.Value) bool {
 	switch {
 	case key.text == "service" && value.kind == mapping:
 		entry := *value
-		entry.consul = key.text
+		entry.consulKey = key.text
 		l.decode(&node{kind: list, at: value.at, values: []*node{&entry}}, "services", valueOf(root, "services"))
 	case consul.HoldsChecks(key.text):
 		l.fail(key, key.text, noHostChecks)
@@ -39,35 +39,35 @@ func (l *loader) consulKey(key, value *node, root reflect.Value) bool {
 	return true
 }
 
-// service decodes an entry of services. One with a key that only Consul has is Consul's as a
+// decodeService decodes an entry of services. One with a key that only Consul has is Consul's as a
 // whole, so that it means what it means to Consul's API.
-func (l *loader) service(n *node, path string, v reflect.Value) {
-	sign := n.consul
-	var foreign []*node
-	note := func(of *node, ours reflect.Type, theirs func(string) bool) {
-		for _, key := range of.keys {
-			if sign == "" && theirs(key.text) && !slices.Contains(keysOf(ours), key.text) {
-				sign = key.text
+func (l *loader) decodeService(n *node, path string, v reflect.Value) {
+	consulOnlyKey := n.consulKey
+	var nonConsulKeys []*node
+	classifyKeys := func(entry *node, peerType reflect.Type, isConsulKey func(string) bool) {
+		for _, key := range entry.keys {
+			if consulOnlyKey == "" && isConsulKey(key.text) && !slices.Contains(keysOf(peerType), key.text) {
+				consulOnlyKey = key.text
 			}
-			if !theirs(key.text) {
-				foreign = append(foreign, key)
+			if !isConsulKey(key.text) {
+				nonConsulKeys = append(nonConsulKeys, key)
 			}
 		}
 	}
-	note(n, v.Type(), func(key string) bool { return consul.IsServiceKey(key) || key == "local" })
+	classifyKeys(n, v.Type(), func(key string) bool { return consul.IsServiceKey(key) || key == "local" })
 	for _, check := range checksOf(n) {
-		note(check, v.FieldByName("Check").Type(), consul.IsCheckKey)
+		classifyKeys(check, v.FieldByName("Check").Type(), consul.IsCheckKey)
 	}
 	switch {
-	case sign == "":
-		l.fields(n, path, v)
-	case len(foreign) > 0:
-		l.origins[path] = foreign[0].at // so that Locate drops what follows from the empty entry
-		for _, key := range foreign {
-			l.fail(key, path, "the key %s makes this a definition of Consul's, and those have no key %s here: use either Consul's keys or peer's (see `peer help moving`)", quote(sign), quote(key.text))
+	case consulOnlyKey == "":
+		l.decodeStruct(n, path, v)
+	case len(nonConsulKeys) > 0:
+		l.origins[path] = nonConsulKeys[0].at // so that Locate drops what follows from the empty entry
+		for _, key := range nonConsulKeys {
+			l.fail(key, path, "the key %s makes this a definition of Consul's, and those have no key %s here: use either Consul's keys or peer's (see `peer help moving`)", quote(consulOnlyKey), quote(key.text))
 		}
 	default:
-		l.translate(n, path, v)
+		l.decodeConsulService(n, path, v)
 	}
 }
 
@@ -85,9 +85,9 @@ func checksOf(service *node) (out []*node) {
 	return out
 }
 
-// translate decodes a definition of Consul's by way of peer's keys, so that it gets the same
+// decodeConsulService decodes a definition of Consul's by way of peer's keys, so that it gets the same
 // warnings as any other. Beside Consul's keys it may have local.
-func (l *loader) translate(n *node, path string, v reflect.Value) {
+func (l *loader) decodeConsulService(n *node, path string, v reflect.Value) {
 	definition := n.plain().(map[string]any)
 	local := definition["local"]
 	delete(definition, "local")
@@ -112,7 +112,7 @@ func (l *loader) translate(n *node, path string, v reflect.Value) {
 		"id": s.ID, "name": s.Name, "port": s.Port, "addr": s.Addr, "tags": s.Tags, "meta": s.Meta, "local": local, "checks": all,
 		"weight": fmt.Sprint(s.Weight), // as text, so that 0 is not taken for the default
 	})
-	l.fields(service, path, v)
+	l.decodeStruct(service, path, v)
 }
 
 // checkKeys returns k by its keys in peer.yaml.
@@ -154,13 +154,13 @@ func nodeOf(at Origin, value any) *node {
 	switch v := reflect.ValueOf(value); v.Kind() {
 	case reflect.Map:
 		n.kind = mapping
-		_, group := value.(map[string]any)
+		_, isStruct := value.(map[string]any)
 		entries := map[string]any{}
 		for key, entry := range v.Seq2() {
 			entries[key.String()] = entry.Interface()
 		}
 		for _, key := range slices.Sorted(maps.Keys(entries)) {
-			if entry := entries[key]; !group || entry != nil && !reflect.ValueOf(entry).IsZero() {
+			if entry := entries[key]; !isStruct || entry != nil && !reflect.ValueOf(entry).IsZero() {
 				n.keys = append(n.keys, nodeOf(at, key))
 				n.values = append(n.values, nodeOf(at, entry))
 			}

@@ -27,7 +27,7 @@ func (l *loader) decode(n *node, path string, v reflect.Value) {
 		l.warn(n.at, path, "the YAML tag %s is ignored: write the value itself, in quotes if it begins with !", quote(n.tag))
 	}
 	if n.kind == null {
-		l.null(n, path, v)
+		l.decodeNull(n, path, v)
 		return
 	}
 	l.origins[path] = n.at
@@ -41,16 +41,16 @@ func (l *loader) decode(n *node, path string, v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Struct:
 		if strings.HasPrefix(path, "services[") && !strings.Contains(path, ".") {
-			l.service(n, path, v)
+			l.decodeService(n, path, v)
 		} else {
-			l.fields(n, path, v)
+			l.decodeStruct(n, path, v)
 		}
 	case reflect.Map:
-		l.entries(n, path, v)
+		l.decodeMap(n, path, v)
 	case reflect.Slice:
-		l.items(n, path, v)
+		l.decodeSlice(n, path, v)
 	default:
-		l.scalar(n, path, v)
+		l.decodeScalar(n, path, v)
 	}
 }
 
@@ -59,8 +59,8 @@ const (
 	notReplaced = "an empty value does not remove what an earlier file has set: remove it there"
 )
 
-// null warns where a key without a value, which sets nothing, was probably meant to do more.
-func (l *loader) null(n *node, path string, v reflect.Value) {
+// decodeNull warns where a key without a value, which sets nothing, was probably meant to do more.
+func (l *loader) decodeNull(n *node, path string, v reflect.Value) {
 	switch {
 	case path == "":
 	case strings.HasSuffix(path, "].check"), strings.HasSuffix(path, "].checks"):
@@ -72,8 +72,8 @@ func (l *loader) null(n *node, path string, v reflect.Value) {
 	}
 }
 
-// fields decodes a mapping into a struct.
-func (l *loader) fields(n *node, path string, v reflect.Value) {
+// decodeStruct decodes a mapping into a struct.
+func (l *loader) decodeStruct(n *node, path string, v reflect.Value) {
 	if n.kind != mapping {
 		l.fail(n, path, "want a mapping of settings, not %s", n)
 		return
@@ -85,9 +85,9 @@ func (l *loader) fields(n *node, path string, v reflect.Value) {
 		case field >= 0 && key.text != "":
 			l.decode(n.values[i], join(path, key.text), v.Field(field))
 		case path == "" && strings.HasPrefix(key.text, "x-"): // a place for anchors
-		case path == "" && l.consulKey(key, n.values[i], v):
+		case path == "" && l.decodeConsulKey(key, n.values[i], v):
 		default:
-			l.unknown(key, path, names)
+			l.failUnknownKey(key, path, names)
 		}
 	}
 	switch {
@@ -99,16 +99,16 @@ func (l *loader) fields(n *node, path string, v reflect.Value) {
 	}
 }
 
-// unknown adds a Mistake for a key that the group at path does not have. names are the keys
+// failUnknownKey adds a Mistake for a key that the group at path does not have. names are the keys
 // that it has.
-func (l *loader) unknown(key *node, path string, names []string) {
+func (l *loader) failUnknownKey(key *node, path string, names []string) {
 	name := key.text
 	text := fmt.Sprintf("unknown key %q", join(path, name))
 	meant := ""
 	if near := spell.Nearest(name, names); near != "" {
 		meant = join(path, near)
 	} else {
-		meant = elsewhere(path, name)
+		meant = suggestPath(path, name)
 	}
 	if meant != "" {
 		text += fmt.Sprintf("; did you mean %q?", meant)
@@ -122,9 +122,9 @@ func (l *loader) unknown(key *node, path string, names []string) {
 	l.add(&Mistake{At: key.at, Key: join(path, name), Meant: cmp.Or(meant, join(path, name)), Err: errors.New(text)})
 }
 
-// elsewhere suggests a setting for an unknown key: cert_file or tls_cert_file in http is
+// suggestPath suggests a setting for an unknown key: cert_file or tls_cert_file in http is
 // http.tls.cert_file. It returns "" unless exactly one setting fits.
-func elsewhere(path, name string) string {
+func suggestPath(path, name string) string {
 	if strings.Contains(path, "[") {
 		return "" // an entry of a list, such as services: the table does not have its keys
 	}
@@ -144,8 +144,8 @@ func elsewhere(path, name string) string {
 	return ""
 }
 
-// entries decodes a mapping into a map and keeps the map's other entries.
-func (l *loader) entries(n *node, path string, v reflect.Value) {
+// decodeMap decodes a mapping into a map and keeps the map's other entries.
+func (l *loader) decodeMap(n *node, path string, v reflect.Value) {
 	if n.kind != mapping {
 		l.fail(n, path, "want a mapping, not %s", n)
 		return
@@ -163,11 +163,11 @@ func (l *loader) entries(n *node, path string, v reflect.Value) {
 	}
 }
 
-// items appends the values of a list to a slice. A scalar counts as a list of one.
-func (l *loader) items(n *node, path string, v reflect.Value) {
+// decodeSlice appends the values of a list to a slice. A scalar counts as a list of one.
+func (l *loader) decodeSlice(n *node, path string, v reflect.Value) {
 	values := n.values
 	switch {
-	case n.kind == scalar && !structs(v):
+	case n.kind == scalar && !isStructSlice(v):
 		if strings.Contains(n.text, ",") && n.tag == "" && !n.secret {
 			l.warn(n.at, path, "commas do not separate values here, so this is one: write a list, such as [a, b]")
 		}
@@ -188,7 +188,7 @@ func (l *loader) items(n *node, path string, v reflect.Value) {
 	}
 }
 
-func (l *loader) scalar(n *node, path string, v reflect.Value) {
+func (l *loader) decodeScalar(n *node, path string, v reflect.Value) {
 	if n.kind != scalar {
 		l.fail(n, path, "want one value, not %s", n)
 		return

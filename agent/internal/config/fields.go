@@ -48,8 +48,8 @@ func keysOf(t reflect.Type) (names []string) {
 	return names
 }
 
-// structs reports whether v is a list of structs, which can be set only in a file.
-func structs(v reflect.Value) bool {
+// isStructSlice reports whether v is a list of structs, which can be set only in a file.
+func isStructSlice(v reflect.Value) bool {
 	return v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct
 }
 
@@ -81,13 +81,13 @@ func texts(path string, v reflect.Value) iter.Seq2[string, string] {
 // text returns a single value as a person would write it.
 func text(v reflect.Value) string {
 	if d, ok := v.Interface().(time.Duration); ok {
-		return short(d)
+		return formatDuration(d)
 	}
 	return fmt.Sprint(v.Interface())
 }
 
-// short writes 72h for 72h0m0s.
-func short(d time.Duration) string {
+// formatDuration writes 72h for 72h0m0s.
+func formatDuration(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {
 		s = strings.TrimSuffix(s, "0s")
@@ -114,7 +114,7 @@ func KindOf(c any, path string) Kind {
 	for p, v := range fields(reflect.ValueOf(c)) {
 		switch {
 		case p != path:
-		case structs(v):
+		case isStructSlice(v):
 			return Sections
 		case v.Kind() == reflect.Slice, v.Kind() == reflect.Map:
 			return List

@@ -23,16 +23,16 @@ func (l *loader) readFiles(path string, optional bool) {
 	l.dir = filepath.Dir(path)
 	_, err := os.Stat(path)
 	absent := optional && errors.Is(err, fs.ErrNotExist)
-	l.lookBeside(path, absent)
+	l.warnSiblingFiles(path, absent)
 	if absent || l.readFile(path) {
 		l.readConfD(filepath.Join(l.dir, "conf.d"))
 	}
 }
 
 func (l *loader) readFile(path string) bool {
-	data, err := readAgain(path)
+	data, err := readRepeatable(path)
 	if err != nil {
-		l.add(unreadable(err))
+		l.add(readError(err))
 		return false
 	}
 	l.Files = append(l.Files, path)
@@ -46,12 +46,12 @@ func (l *loader) readFile(path string) bool {
 		l.errs = append(l.errs[:before], fmt.Errorf("%s: %s", path, noHCL))
 	}
 	l.errs = append(l.errs[:before], l.needs.filter(l.errs[before:], data)...)
-	l.add(l.exposed(path))
+	l.add(l.checkSecretsPrivate(path))
 	return true
 }
 
-// unreadable adds a fix to the error of reading a file.
-func unreadable(err error) error {
+// readError adds a fix to the error of reading a file.
+func readError(err error) error {
 	if e, ok := errors.AsType[*fs.PathError](err); ok {
 		if fix := sandbox.Fix(e.Path, err); fix != "" {
 			return fmt.Errorf("read configuration: %w: %s", err, fix)
@@ -67,9 +67,9 @@ func unreadable(err error) error {
 	return fmt.Errorf("read configuration: %w", err)
 }
 
-// lookBeside warns of files that were probably meant to be the one at path: that with YAML's other
+// warnSiblingFiles warns of files that were probably meant to be the one at path: that with YAML's other
 // ending and, if path is absent, all others in its directory that look like settings.
-func (l *loader) lookBeside(path string, absent bool) {
+func (l *loader) warnSiblingFiles(path string, absent bool) {
 	others := []string{strings.TrimSuffix(path, ".yaml") + ".yml"}
 	if absent {
 		others, _ = filepath.Glob(filepath.Join(l.dir, "*"))
@@ -90,13 +90,13 @@ func (l *loader) lookBeside(path string, absent bool) {
 func (l *loader) readConfD(dir string) {
 	entries, err := os.ReadDir(dir) // sorted
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		l.add(unreadable(err))
+		l.add(readError(err))
 	}
 	for _, e := range entries {
 		file := filepath.Join(dir, e.Name())
 		ext := filepath.Ext(e.Name())
 		switch fi, err := os.Stat(file); {
-		case setAside(e.Name()):
+		case isIgnoredName(e.Name()):
 		case e.IsDir():
 			l.warn(Origin{Name: file}, "", "directories in conf.d are not read: move its files up, or move it away")
 		case strings.EqualFold(ext, ".hcl"):
@@ -104,24 +104,24 @@ func (l *loader) readConfD(dir string) {
 		case ext != ".yaml" && ext != ".yml":
 			l.warn(Origin{Name: file}, "", "this file is not read, because its name does not end in .yaml or .yml: if it is YAML or JSON, rename it; else add .disabled to its name")
 		case err == nil && !fi.Mode().IsRegular():
-			l.add(irregular(file))
+			l.add(notRegularError(file))
 		default:
 			l.readFile(file)
 		}
 	}
 }
 
-// setAside reports whether a name in conf.d shows that the file is not to be read: it is hidden, a
+// isIgnoredName reports whether a name in conf.d shows that the file is not to be read: it is hidden, a
 // note, or a copy that an editor, a package manager or a person has left.
-func setAside(name string) bool {
+func isIgnoredName(name string) bool {
 	ext, _, _ := strings.Cut(filepath.Ext(name), "-")
 	return name[0] == '.' || name == "README" || strings.ContainsAny(name[len(name)-1:], "~#") || slices.Contains([]string{
 		".md", ".disabled", ".off", ".example", ".sample", ".dist", ".bak", ".old", ".orig", ".save", ".tmp", ".dpkg", ".ucf", ".rpmnew", ".rpmsave",
 	}, ext)
 }
 
-// exposed returns a Mistake for each secret in a file that is not private.
-func (l *loader) exposed(file string) error {
+// checkSecretsPrivate returns a Mistake for each secret in a file that is not private.
+func (l *loader) checkSecretsPrivate(file string) error {
 	fi, err := os.Stat(file)
 	if err != nil || secret.Exposed(file) == nil {
 		return err

@@ -36,7 +36,7 @@ func tokenize(file, text string) (token.Tokens, error) {
 	for n := 16 << 10; ; n *= 2 {
 		tokens := lexer.Tokenize(text[:min(n, len(text))])
 		tokens = slices.DeleteFunc(tokens, func(t *token.Token) bool { return t.Type == token.CommentType })
-		if t, err := exceeds(tokens); err != nil {
+		if t, err := checkLimits(tokens); err != nil {
 			return nil, &Mistake{At: position(file, t), Err: err}
 		}
 		if n >= len(text) {
@@ -52,8 +52,8 @@ type level struct {
 	keys   int
 }
 
-// exceeds returns the first token that exceeds a limit, and which.
-func exceeds(tokens token.Tokens) (*token.Token, error) {
+// checkLimits returns the first token that exceeds a limit, and which.
+func checkLimits(tokens token.Tokens) (*token.Token, error) {
 	open := []level{{}}
 	top := func() *level { return &open[len(open)-1] }
 	dedent := func(column int) {

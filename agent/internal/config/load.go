@@ -35,7 +35,7 @@ type loader struct {
 	dir  string // of peer.yaml
 	errs []error
 
-	needs needs
+	needs neededPaths
 }
 
 func (l *loader) add(err error) {
@@ -63,18 +63,18 @@ func Load(src Sources, into any, needed ...string) (*Effective, error) {
 		if text := environ[s.Variable()]; text != "" && (s.Foreign == nil || !s.Foreign(text)) {
 			values := []string{text}
 			if v.Kind() == reflect.Slice || v.Kind() == reflect.Map {
-				values = commas(values)
+				values = splitCommas(values)
 			}
 			l.set(s, v, values, Origin{Name: s.Variable()})
 			l.inspectAll(Origin{Name: s.Variable()}, path, values, v)
 		}
 		if values := src.Flags[s.Flag]; s.Flag != "" && values != nil {
 			if v.Kind() == reflect.Slice {
-				values = commas(values)
+				values = splitCommas(values)
 			}
 			l.set(s, v, values, Origin{Name: "--" + s.Flag})
 			l.inspectAll(Origin{Name: "--" + s.Flag}, path, values, v)
-			l.add(l.inArgv(*s, values))
+			l.add(l.rejectSecretFlag(*s, values))
 		}
 		l.inspectZero(s, v)
 	}
@@ -111,16 +111,16 @@ func (l *loader) set(s *Setting, v reflect.Value, values []string, from Origin) 
 	}
 }
 
-// wrong reports whether the setting at path has a mistake already.
-func (l *loader) wrong(path string) bool {
+// hasError reports whether the setting at path has a mistake already.
+func (l *loader) hasError(path string) bool {
 	return slices.ContainsFunc(l.errs, func(err error) bool {
 		m, ok := errors.AsType[*Mistake](err)
 		return ok && m.Path == path
 	})
 }
 
-// inArgv refuses a secret on the command line.
-func (l *loader) inArgv(s Setting, values []string) error {
+// rejectSecretFlag refuses a secret on the command line.
+func (l *loader) rejectSecretFlag(s Setting, values []string) error {
 	if s.Redact == nil {
 		return nil
 	}

@@ -9,24 +9,24 @@ import (
 	"github.com/peerhq/peer/internal/secret"
 )
 
-// needs has the settings or groups that a reader uses, such as redis. A mistake that may concern
+// neededPaths has the settings or groups that a reader uses, such as redis. A mistake that may concern
 // one of them counts, and so does every mistake if needs is empty.
-type needs []string
+type neededPaths []string
 
-// cover reports whether the setting or group at path lies in, or contains, a needed one.
-func (n needs) cover(path string) bool {
+// overlaps reports whether the setting or group at path lies in, or contains, a needed one.
+func (n neededPaths) overlaps(path string) bool {
 	return slices.ContainsFunc(n, func(p string) bool { return within(path, p) || within(p, path) })
 }
 
 // filter returns the errors in errs that count. text is the file that they are from, if any.
-func (n needs) filter(errs []error, text []byte) []error {
+func (n neededPaths) filter(errs []error, text []byte) []error {
 	if len(n) == 0 {
 		return errs
 	}
-	return slices.DeleteFunc(each(errors.Join(errs...)), func(err error) bool { return !n.counts(err, text) })
+	return slices.DeleteFunc(splitJoined(errors.Join(errs...)), func(err error) bool { return !n.relevant(err, text) })
 }
 
-func (n needs) counts(err error, text []byte) bool {
+func (n neededPaths) relevant(err error, text []byte) bool {
 	m, ok := errors.AsType[*Mistake](err)
 	if !ok {
 		return !n.onlyServices(text)
@@ -38,22 +38,22 @@ func (n needs) counts(err error, text []byte) bool {
 		group = written[:i]
 		key = written[i+1:]
 	}
-	unexplained := m.Key != "" && m.Key == m.Meant
+	noSuggestion := m.Key != "" && m.Key == m.Meant
 	switch {
-	case n.cover(written), n.cover(m.Meant):
+	case n.overlaps(written), n.overlaps(m.Meant):
 		return true
-	case key == "redis" && n.cover(key): // indented too far
+	case key == "redis" && n.overlaps(key): // indented too far
 		return true
-	case written == "", unexplained && group == "":
+	case written == "", noSuggestion && group == "":
 		return !n.onlyServices(text)
 	}
-	return unexplained && n.cover(group)
+	return noSuggestion && n.overlaps(group)
 }
 
 // onlyServices reports whether text, in which a mistake cannot be traced to a setting, is the file
 // of a service, and has no key of a needed group. Services have the keys name and http too, so
 // these count only without indentation, or in a file of JSON.
-func (n needs) onlyServices(text []byte) bool {
+func (n neededPaths) onlyServices(text []byte) bool {
 	s := strings.ToLower(strings.TrimSpace(string(secret.Decode(text))))
 	return strings.Contains(s, "service") && !slices.ContainsFunc(n, func(path string) bool {
 		group, _, _ := strings.Cut(path, ".")

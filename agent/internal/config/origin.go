@@ -46,12 +46,12 @@ func (o Origins) of(path string) Origin {
 // place. It drops mistakes that only follow from a setting that could not be read.
 func (o Origins) Locate(err error) error {
 	found := Mistakes("", err)
-	reading := slices.DeleteFunc(slices.Clone(found), func(m *Mistake) bool { return m.At == Origin{} })
+	readErrors := slices.DeleteFunc(slices.Clone(found), func(m *Mistake) bool { return m.At == Origin{} })
 	var out []*Mistake
 	for _, m := range found {
 		if m.At != (Origin{}) || m.Path == "" {
 			out = append(out, m)
-		} else if !slices.ContainsFunc(reading, func(read *Mistake) bool { return o.follows(m, read) }) {
+		} else if !slices.ContainsFunc(readErrors, func(read *Mistake) bool { return o.causedBy(m, read) }) {
 			out = append(out, &Mistake{Path: m.Path, Err: m.Err, At: o.of(m.Path)})
 		}
 	}
@@ -59,10 +59,10 @@ func (o Origins) Locate(err error) error {
 	return Join(out)
 }
 
-// follows reports whether m, a mistake in the settings that were read, only follows from
+// causedBy reports whether m, a mistake in the settings that were read, only follows from
 // read, a mistake in reading them. This is so if both are about the same setting or one
 // contains the other, unless the setting was also given, and read, at another place.
-func (o Origins) follows(m, read *Mistake) bool {
+func (o Origins) causedBy(m, read *Mistake) bool {
 	path := cmp.Or(read.Path, read.Meant)
 	if path == "" {
 		return false
@@ -118,7 +118,7 @@ func (m *Mistake) Unwrap() error { return m.Err }
 // Mistake becomes one of the setting at path.
 func Mistakes(path string, err error) []*Mistake {
 	var out []*Mistake
-	for _, e := range each(err) {
+	for _, e := range splitJoined(err) {
 		m := (*Mistake)(nil)
 		if !errors.As(e, &m) {
 			m = &Mistake{Path: path, Err: e}
@@ -140,8 +140,8 @@ func Join(found []*Mistake) error {
 // Wrong returns err as one or more Mistakes of the setting at path, or nil.
 func Wrong(path string, err error) error { return Join(Mistakes(path, err)) }
 
-// each returns the errors that errors.Join has joined in err.
-func each(err error) []error {
+// splitJoined returns the errors that errors.Join has joined in err.
+func splitJoined(err error) []error {
 	if err == nil {
 		return nil
 	}
@@ -152,7 +152,7 @@ func each(err error) []error {
 	var out []error
 	var lines []string
 	for _, e := range joined.Unwrap() {
-		out = append(out, each(e)...)
+		out = append(out, splitJoined(e)...)
 		lines = append(lines, e.Error())
 	}
 	if strings.Join(lines, "\n") != err.Error() {

@@ -52,7 +52,7 @@ func parse(v reflect.Value, text string) error {
 // merged into a map.
 func parseAll(v reflect.Value, values []string) error {
 	switch {
-	case structs(v):
+	case isStructSlice(v):
 		return errors.New("can only be set in the file")
 	case v.Kind() == reflect.Slice:
 		v.Set(reflect.ValueOf(values))
@@ -73,8 +73,8 @@ func parseAll(v reflect.Value, values []string) error {
 	return parse(v, values[0])
 }
 
-// commas splits each of values at its commas.
-func commas(values []string) (out []string) {
+// splitCommas splits each of values at its commas.
+func splitCommas(values []string) (out []string) {
 	for _, v := range values {
 		for s := range strings.SplitSeq(v, ",") {
 			if s = strings.TrimSpace(s); s != "" {

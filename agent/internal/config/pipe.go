@@ -8,15 +8,15 @@ import (
 	"syscall"
 )
 
-// piped has what pipes gave when they were read last, by their path.
-var piped sync.Map
+// pipeCache has what pipes gave when they were read last, by their path.
+var pipeCache sync.Map
 
-// readAgain reads a file of at most maxFileSize. A pipe that is at its end gives what it gave
+// readRepeatable reads a file of at most maxFileSize. A pipe that is at its end gives what it gave
 // before: commands and reloads read the settings again, and must not get the defaults then.
-func readAgain(path string) ([]byte, error) {
-	before, again := piped.Load(path)
+func readRepeatable(path string) ([]byte, error) {
+	cached, isCached := pipeCache.Load(path)
 	flag := os.O_RDONLY
-	if again {
+	if isCached {
 		flag |= syscall.O_NONBLOCK // a named pipe would wait for another writer
 	}
 	f, err := os.OpenFile(path, flag, 0)
@@ -25,16 +25,16 @@ func readAgain(path string) ([]byte, error) {
 	}
 	defer f.Close()
 	var data []byte
-	if !again || len(before.([]byte)) <= maxFileSize { // else the pipe has only the rest
+	if !isCached || len(cached.([]byte)) <= maxFileSize { // else the pipe has only the rest
 		if data, err = io.ReadAll(io.LimitReader(f, maxFileSize+1)); err != nil {
 			return nil, err
 		}
 	}
 	if fi, err := f.Stat(); err == nil && !fi.Mode().IsRegular() {
-		if again && len(data) == 0 {
-			data = before.([]byte)
+		if isCached && len(data) == 0 {
+			data = cached.([]byte)
 		}
-		piped.Store(path, data)
+		pipeCache.Store(path, data)
 	}
 	if len(data) > maxFileSize {
 		return nil, fmt.Errorf("%s: %w", path, errTooLarge)

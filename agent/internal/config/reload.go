@@ -39,13 +39,13 @@ func ReadContents(c any) Contents {
 // Take copies the changed Live settings of the struct next to the struct that into points
 // to, except those for which hold returns true. was and is are the Contents of the old
 // and of the new settings.
-func Take(into, next any, was, is Contents, hold func(path string) bool) Changes {
+func Take(into, next any, oldFiles, newFiles Contents, hold func(path string) bool) Changes {
 	var c Changes
 	values := maps.Collect(fields(reflect.ValueOf(next)))
 	for path, v := range fields(reflect.ValueOf(into).Elem()) {
 		s := find(path)
 		switch {
-		case equal(v, values[path]) && was[path] == is[path]:
+		case equal(v, values[path]) && oldFiles[path] == newFiles[path]:
 			c.Unchanged = append(c.Unchanged, path)
 		case s != nil && s.Live && !hold(path):
 			v.Set(values[path])
@@ -69,15 +69,15 @@ func (c *Changes) Apply(path string) {
 // Origins returns the origins of the settings in force after a reload: those in old for
 // the settings that need a restart, and those in next for the others.
 func (c Changes) Origins(old, next Origins) Origins {
-	kept := func(path string, _ Origin) bool {
+	needsRestart := func(path string, _ Origin) bool {
 		return slices.ContainsFunc(c.NeedsRestart, func(s string) bool {
 			return within(path, s)
 		})
 	}
 	out := maps.Clone(next)
-	maps.DeleteFunc(out, kept)
+	maps.DeleteFunc(out, needsRestart)
 	for path, at := range old {
-		if kept(path, at) {
+		if needsRestart(path, at) {
 			out[path] = at
 		}
 	}

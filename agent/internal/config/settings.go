@@ -49,14 +49,14 @@ var Settings = []Setting{
 	{Path: "forget_after", Help: "drop a member that has been gone for this `TIME`", Default: "72h"},
 	{Path: "key_grace", Help: "for how long an old gossip key still lets absent members rejoin, a `TIME`", Default: "72h"},
 
-	{Path: "http.addr", Flag: "http", Help: "local endpoint and page at `HOST:PORT`, or none", Default: "127.0.0.1:7980", Check: orNone(hostPort), Foreign: clientAddress},
+	{Path: "http.addr", Flag: "http", Help: "local endpoint and page at `HOST:PORT`, or none", Default: "127.0.0.1:7980", Check: orNone(hostPort), Foreign: isClientAddress},
 	{Path: "http.socket", Flag: "socket", Help: "local endpoint at the unix socket `PATH` too, or none", Unset: "/run/peer/peer.sock, else peer.sock in $XDG_RUNTIME_DIR/peer or /tmp/peer-uidUID", Example: "/run/peer/peer.sock", Check: socketPath},
 	{Path: "http.token_file", Help: "token that requests over TCP need, in a private `FILE`", Example: "/etc/peer/http.token", Check: secretFile, Live: true, File: true},
 	{Path: "http.allowed_hosts", Help: "further host `NAME` that requests may use, beside localhost and the address", Example: "[peer.example.net]", Check: allowedHost, Live: true},
 	{Path: "http.insecure", Flag: "http-insecure", Help: "allow the endpoint beyond loopback without token and TLS, on a network you trust", Default: "false"},
 	{Path: "http.pprof", Help: "serve Go's profiles to operators at the unix socket, under /debug/pprof/", Default: "false", Live: true},
-	{Path: "http.lock_waiters", Help: "how many clients may wait for a lock through this agent at one time, a `NUMBER`", Default: "1000", Check: waiters},
-	{Path: "http.read_waiters", Help: "how many reads may wait for a change at one time, a `NUMBER`, for each of HTTP and Consul", Default: "10000", Check: waiters},
+	{Path: "http.lock_waiters", Help: "how many clients may wait for a lock through this agent at one time, a `NUMBER`", Default: "1000", Check: waiterLimit},
+	{Path: "http.read_waiters", Help: "how many reads may wait for a change at one time, a `NUMBER`, for each of HTTP and Consul", Default: "10000", Check: waiterLimit},
 	{Path: "http.tls.cert_file", Help: "serve the endpoint over TLS with the certificate in `FILE`", Example: "/etc/peer/tls.crt", Check: readable, Live: true, File: true},
 	{Path: "http.tls.key_file", Help: "the key of that certificate, in a private `FILE`", Example: "/etc/peer/tls.key", Check: secretFile, Live: true, File: true},
 	{Path: "http.tls.client_ca_file", Help: "require client certificates that a CA in `FILE` has signed", Example: "/etc/peer/clients.pem", Check: readable, Live: true, File: true},
@@ -132,8 +132,8 @@ func (s Setting) Usage() string {
 	return s.Help + " (default: " + s.Unset + s.Default + ")"
 }
 
-// shown returns a value without its secrets.
-func (s Setting) shown(value string) string {
+// redacted returns a value without its secrets.
+func (s Setting) redacted(value string) string {
 	if s.Redact == nil {
 		return value
 	}

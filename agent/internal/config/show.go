@@ -21,7 +21,7 @@ func Values(c any, origins Origins) []Value {
 	var out []Value
 	for _, s := range Settings {
 		v := valueOf(reflect.ValueOf(c), s.Path)
-		if structs(v) {
+		if isStructSlice(v) {
 			for i := range v.Len() {
 				path := fmt.Sprintf("%s[%d]", s.Path, i)
 				out = append(out, Value{path, v.Index(i).FieldByName("Name").String(), origins.of(path).String()})
@@ -34,7 +34,7 @@ func Values(c any, origins Origins) []Value {
 			if key, entry := strings.CutPrefix(path, s.Path+"."); entry {
 				text = key + "=" + text
 			}
-			shown = append(shown, s.shown(text))
+			shown = append(shown, s.redacted(text))
 			from = append(from, cmp.Or(origins[path], origins[s.Path]))
 		}
 		if v.Kind() == reflect.Map {
@@ -76,7 +76,7 @@ func NamedFiles(c any) []string {
 func Redact(into any) {
 	for path, v := range fields(reflect.ValueOf(into).Elem()) {
 		if s := find(path); s != nil && s.Redact != nil {
-			v.SetString(s.shown(v.String()))
+			v.SetString(s.redacted(v.String()))
 		}
 	}
 }

@@ -112,7 +112,7 @@ func (l *loader) inspectRelative(at Origin, path, text string) {
 // inspectZero warns of a 0 or an empty text that Fill will replace.
 func (l *loader) inspectZero(s *Setting, v reflect.Value) {
 	at, set := l.origins[s.Path]
-	if !set || !v.IsZero() || s.Default == "" || s.Default == text(v) || l.wrong(s.Path) {
+	if !set || !v.IsZero() || s.Default == "" || s.Default == text(v) || l.hasError(s.Path) {
 		return
 	}
 	l.warn(at, s.Path, "%q stands for the default, %q: leave the setting out, or give another value", text(v), s.Default)
@@ -170,8 +170,8 @@ func Stray(environ []string) []*Warning {
 	var out []*Warning
 	for _, kv := range environ {
 		k, v, _ := strings.Cut(kv, "=")
-		name, ours := strings.CutPrefix(strings.ToUpper(strings.TrimSpace(k)), variablePrefix)
-		if !ours || name == "" || v == "" || k == variablePrefix+name && slices.Contains(known, name) || otherVariables().MatchString(kv) {
+		name, hasPrefix := strings.CutPrefix(strings.ToUpper(strings.TrimSpace(k)), variablePrefix)
+		if !hasPrefix || name == "" || v == "" || k == variablePrefix+name && slices.Contains(known, name) || otherVariables().MatchString(kv) {
 			continue
 		}
 		meant := paths[name]

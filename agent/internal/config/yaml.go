@@ -16,14 +16,14 @@ import (
 
 // node is a YAML value whose aliases and merge keys are resolved. Aliases share their nodes.
 type node struct {
-	kind   nodeKind
-	at     Origin  // of a mapping: that of its first key
-	tag    string  // such as !!str
-	text   string  // of a scalar, as it is written, so that 007 stays 007
-	keys   []*node // of a mapping
-	values []*node // of a mapping or a list
-	secret bool    // errors must not quote text
-	consul string  // of a service: the key above it, if that is Consul's
+	kind      nodeKind
+	at        Origin  // of a mapping: that of its first key
+	tag       string  // such as !!str
+	text      string  // of a scalar, as it is written, so that 007 stays 007
+	keys      []*node // of a mapping
+	values    []*node // of a mapping or a list
+	secret    bool    // errors must not quote text
+	consulKey string  // of a service: the key above it, if that is Consul's
 
 	size, depth int // in bytes and levels, with aliases written out
 }

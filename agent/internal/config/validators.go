@@ -57,9 +57,9 @@ func orNone(check func(string) error) func(string) error {
 	}
 }
 
-// clientAddress reports whether v is an address that only clients understand: agents and
+// isClientAddress reports whether v is an address that only clients understand: agents and
 // clients both read PEER_HTTP_ADDR, but an agent takes only HOST:PORT.
-func clientAddress(v string) bool {
+func isClientAddress(v string) bool {
 	return strings.HasPrefix(v, "/") || strings.HasPrefix(v, "unix:") || strings.Contains(v, "://")
 }
 
@@ -70,8 +70,8 @@ func notNegative(v string) error {
 	return nil
 }
 
-// waiters bounds a limit of waiting clients. One client takes about 25 KB.
-func waiters(v string) error {
+// waiterLimit bounds a limit of waiting clients. One client takes about 25 KB.
+func waiterLimit(v string) error {
 	if n, err := strconv.Atoi(v); err == nil && (n < 1 || n > 100_000) {
 		return errors.New("want 1 to 100000")
 	}
@@ -171,7 +171,7 @@ func readable(path string) error {
 		return err
 	}
 	if !fi.Mode().IsRegular() {
-		return irregular(path)
+		return notRegularError(path)
 	}
 	f, err := os.Open(path)
 	if err != nil {
@@ -180,8 +180,8 @@ func readable(path string) error {
 	return f.Close()
 }
 
-// irregular says that path is a pipe or the like. To open it could take forever.
-func irregular(path string) error {
+// notRegularError says that path is a pipe or the like. To open it could take forever.
+func notRegularError(path string) error {
 	return fmt.Errorf("%s is not a regular file, and the agent reads it again with each reload: use a regular file", path)
 }
 
