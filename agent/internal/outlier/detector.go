@@ -59,7 +59,7 @@ func (d *Detector) Start() {
 			for _, counts := range d.takeCounts() {
 				d.send(counts)
 			}
-			d.cfg.Eject(d.judge())
+			d.cfg.Eject(d.evaluate())
 		}
 	})
 }
@@ -114,8 +114,8 @@ func (d *Detector) record(from cluster.Instance, r Report) {
 	}
 }
 
-// judge returns the services of this host that are ejected, with the reason by key.
-func (d *Detector) judge() map[string]string {
+// evaluate returns the services of this host that are ejected, with the reason by key.
+func (d *Detector) evaluate() map[string]string {
 	self := d.cfg.Cluster.Self()
 	ejected := map[string]string{}
 	d.judgesMu.Lock()

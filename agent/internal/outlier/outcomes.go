@@ -74,27 +74,27 @@ func canEject(s *catalog.Service, on cluster.Instance, key string) bool {
 	if s == nil {
 		return false
 	}
-	all, eligible, failing, first := 0, 0, 0, 0 // first: that fail and come before it
-	passed := false
-	fails := false
+	all, eligible, ejected, ejectedAhead := 0, 0, 0, 0 // first: that fail and come before it
+	seenSelf := false
+	alreadyEjected := false
 	for _, e := range s.Endpoints {
 		switch {
 		case !e.Member.Live():
 			continue
 		case e.Member.Instance == on && e.Service.Key() == key:
-			passed = true
-			fails = e.Service.Failing
+			seenSelf = true
+			alreadyEjected = e.Service.Failing
 		case e.Eligible():
 			eligible++
 		case e.Service.Failing:
-			if failing++; !passed {
-				first++
+			if ejected++; !seenSelf {
+				ejectedAhead++
 			}
 		}
 		all++
 	}
-	if !fails {
-		first = failing
+	if !alreadyEjected {
+		ejectedAhead = ejected
 	}
-	return eligible > 0 && first < max(1, all/10)
+	return eligible > 0 && ejectedAhead < max(1, all/10)
 }
