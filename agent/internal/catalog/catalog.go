@@ -45,45 +45,45 @@ type Catalog struct {
 	cfg    Config
 	served Served
 
-	mu    sync.Mutex
-	state *State
-	turns map[string]*turns // of those services that were asked for
+	mu        sync.Mutex
+	state     *State
+	selectors map[string]*cachedSelector // of those services that were asked for
 }
 
 // New returns the catalog of a cluster.
 func New(cfg Config) *Catalog {
-	return &Catalog{cfg: cfg, state: &State{view: &cluster.View{}, members: &Service{}}, turns: map[string]*turns{}}
+	return &Catalog{cfg: cfg, state: &State{view: &cluster.View{}, members: &Service{}}, selectors: map[string]*cachedSelector{}}
 }
 
 // State returns what runs where now.
 func (c *Catalog) State() *State {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.follow()
+	return c.refresh()
 }
 
-// follow takes in the newest View. The caller holds c.mu.
-func (c *Catalog) follow() *State {
+// refresh takes in the newest View. The caller holds c.mu.
+func (c *Catalog) refresh() *State {
 	v := c.cfg.View()
 	if v.Index <= c.state.view.Index {
 		return c.state
 	}
 	c.state = c.state.next(v)
-	maps.DeleteFunc(c.turns, func(name string, _ *turns) bool { return c.state.Find(name) == nil })
+	maps.DeleteFunc(c.selectors, func(name string, _ *cachedSelector) bool { return c.state.Find(name) == nil })
 	return c.state
 }
 
-// turns is a selector, and what it was filled from.
-type turns struct {
-	selector *selector.Selector[*Endpoint]
-	service  *Service
-	home     string
-	at       time.Time
-	loads    time.Time // when it was told how busy the instances are
+// cachedSelector is a selector, and what it was filled from.
+type cachedSelector struct {
+	selector   *selector.Selector[*Endpoint]
+	service    *Service
+	home       string
+	filledAt   time.Time
+	loadsSetAt time.Time // when it was told how busy the instances are
 }
 
-// refillAfter is how old round trips may be for a choice by round trip.
-const refillAfter = time.Second
+// refreshInterval is how old round trips may be for a choice by round trip.
+const refreshInterval = time.Second
 
 // Turns returns the selector of the service called name, or of the members
 // themselves without a name, with round trips as of now if fresh; nil when nobody
@@ -91,32 +91,32 @@ const refillAfter = time.Second
 func (c *Catalog) Turns(name string, fresh bool) *selector.Selector[*Endpoint] {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	service := c.follow().Find(name)
+	service := c.refresh().Find(name)
 	if service == nil {
 		return nil
 	}
-	t := c.turns[name]
+	t := c.selectors[name]
 	if t == nil {
-		t = &turns{selector: c.newSelector()}
-		c.turns[name] = t
+		t = &cachedSelector{selector: c.newSelector()}
+		c.selectors[name] = t
 	}
 	home := c.home()
-	if t.service != service || t.home != home || fresh && time.Since(t.at) > refillAfter {
-		t.selector.SetHome(service.in(c.cfg.ZoneTag, home))
+	if t.service != service || t.home != home || fresh && time.Since(t.filledAt) > refreshInterval {
+		t.selector.SetHome(service.countWithTag(c.cfg.ZoneTag, home))
 		t.selector.Set(service.eligible())
-		t.service, t.home, t.at = service, home, time.Now()
+		t.service, t.home, t.filledAt = service, home, time.Now()
 	}
 	return t.selector
 }
 
-// hearLoads tells the selector of the service called name how busy the instances say they
+// refreshLoads tells the selector of the service called name how busy the instances say they
 // are, once a second.
-func (c *Catalog) hearLoads(name string) {
+func (c *Catalog) refreshLoads(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if t := c.turns[name]; t != nil && time.Since(t.loads) > refillAfter {
+	if t := c.selectors[name]; t != nil && time.Since(t.loadsSetAt) > refreshInterval {
 		t.selector.SetLoads((*Endpoint).Load)
-		t.loads = time.Now()
+		t.loadsSetAt = time.Now()
 	}
 }
 

@@ -27,11 +27,11 @@ func (e *Endpoint) id() string {
 	return e.Member.Name + "/" + e.Service.ID
 }
 
-// is says whether x stands for e: as the name of a member for all that run on it, as
+// matchesName says whether x stands for e: as the name of a member for all that run on it, as
 // NAME/ID for one instance.
-func (e *Endpoint) is(x string) bool {
-	name, id, one := strings.Cut(x, "/")
-	return name == e.Member.Name && (!one || id == e.Service.Key())
+func (e *Endpoint) matchesName(ref string) bool {
+	name, id, hasID := strings.Cut(ref, "/")
+	return name == e.Member.Name && (!hasID || id == e.Service.Key())
 }
 
 // Weight is e's share of the turns, at least 1.
@@ -106,8 +106,8 @@ func (e *Endpoint) Why() string {
 	return strings.Join(out, "; ")
 }
 
-// wayBack says how e comes back in rotation, if its member is live, "" when it is in it.
-func (e *Endpoint) wayBack() string {
+// recoveryHint says how e comes back in rotation, if its member is live, "" when it is in it.
+func (e *Endpoint) recoveryHint() string {
 	switch {
 	case e.hostDraining():
 		return "on its host `peer undrain` puts it back in rotation"
@@ -121,9 +121,9 @@ func (e *Endpoint) wayBack() string {
 	return ""
 }
 
-// same says whether b shows what a does: how often a member came and went does not
+// sameEndpoint says whether b shows what a does: how often a member came and went does not
 // count, nor do round trips and heartbeats.
-func same(a, b *Endpoint) bool {
+func sameEndpoint(a, b *Endpoint) bool {
 	return sameMember(&a.Member, &b.Member) && reflect.DeepEqual(a.Service, b.Service)
 }
 

@@ -30,8 +30,8 @@ func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
 	if err := c.cfg.Settled(); err != nil {
 		return api.Next{}, err
 	}
-	q.Exclude = c.split(q.Service, q.Exclude, (*Endpoint).is)
-	q.ServiceTags = c.split(q.Service, q.ServiceTags, func(e *Endpoint, tag string) bool { return slices.Contains(e.Service.Tags, tag) })
+	q.Exclude = c.splitValues(q.Service, q.Exclude, (*Endpoint).matchesName)
+	q.ServiceTags = c.splitValues(q.Service, q.ServiceTags, func(e *Endpoint, tag string) bool { return slices.Contains(e.Service.Tags, tag) })
 	byKey := q.Policy == "" && q.Key != "" && !q.Explain
 	if byKey && election.Sharded(c.State().view, q.Service) {
 		q.Policy = api.PolicyOwner
@@ -54,8 +54,8 @@ func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
 		return api.Next{}, api.KindBadRequest.Problem("service_tag without service", "name the service, or ask by tag=KEY:VALUE for tags of members")
 	}
 	out := api.Next{Schema: api.SchemaNext, Policy: api.Policy(policy.String()), Peers: []api.NextPeer{}}
-	s := c.matching(q, policy)
-	want := selector.Want{Key: q.Key, Exclude: c.excluded(q)}
+	s := c.selectorFor(q, policy)
+	want := selector.Want{Key: q.Key, Exclude: c.excludedIDs(q)}
 	count := max(q.Count, 1)
 	if q.Explain {
 		c.explain(&out, s, q, want, count)
@@ -70,21 +70,21 @@ func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
 	}
 	if len(out.Peers) == 0 {
 		c.served.None.Add(1)
-		return api.Next{}, c.nobody(q)
+		return api.Next{}, c.noPeersError(q)
 	}
 	c.served.OK.Add(1)
 	return out, nil
 }
 
-// matching returns the selector of those whom q lets through, nil when nobody
+// selectorFor returns the selector of those whom q lets through, nil when nobody
 // runs its service.
-func (c *Catalog) matching(q api.NextQuery, policy selector.Policy) *selector.Selector[*Endpoint] {
+func (c *Catalog) selectorFor(q api.NextQuery, policy selector.Policy) *selector.Selector[*Endpoint] {
 	s := c.Turns(q.Service, policy == selector.Nearest)
 	if s == nil {
 		return nil
 	}
 	if policy == selector.LeastLoaded || policy == selector.Fastest {
-		c.hearLoads(q.Service)
+		c.refreshLoads(q.Service)
 	}
 	for _, k := range slices.Sorted(maps.Keys(q.Tags)) {
 		v := q.Tags[k]
@@ -137,20 +137,20 @@ func (c *Catalog) explain(out *api.Next, s *selector.Selector[*Endpoint], q api.
 	}
 	for _, m := range c.cfg.View().Members {
 		host := &Endpoint{Member: m}
-		runs := []*Endpoint{}
+		endpoints := []*Endpoint{}
 		for _, x := range m.Services {
 			if x.Name == q.Service {
-				runs = append(runs, &Endpoint{m, x})
+				endpoints = append(endpoints, &Endpoint{m, x})
 			}
 		}
 		switch {
 		case q.Service == "":
-			runs = append(runs, host)
-		case len(runs) == 0:
+			endpoints = append(endpoints, host)
+		case len(endpoints) == 0:
 			why := strings.TrimSuffix("it does not run "+q.Service+"; "+host.Why(), "; ")
 			out.Explain = append(out.Explain, host.standing(-1, why))
 		}
-		for _, e := range runs {
+		for _, e := range endpoints {
 			if !seen[key{m.Instance, e.id()}] {
 				out.Explain = append(out.Explain, e.standing(-1, e.Why()))
 			}
@@ -196,9 +196,9 @@ func (c *Catalog) Report(r api.NextReport) error {
 	return nil
 }
 
-// split splits the values of a query at commas, except those that an instance of the service has
+// splitValues splits the values of a query at commas, except those that an instance of the service has
 // as they are: tags and ids may contain commas.
-func (c *Catalog) split(service string, values []string, has func(*Endpoint, string) bool) (out []string) {
+func (c *Catalog) splitValues(service string, values []string, has func(*Endpoint, string) bool) (out []string) {
 	for _, v := range values {
 		if s := c.State().Find(service); s != nil && strings.Contains(v, ",") && slices.ContainsFunc(s.Endpoints, func(e *Endpoint) bool { return has(e, v) }) {
 			out = append(out, v)
@@ -213,17 +213,17 @@ func (c *Catalog) split(service string, values []string, has func(*Endpoint, str
 	return out
 }
 
-// excluded returns the ids of those whom q excludes.
-func (c *Catalog) excluded(q api.NextQuery) []string {
+// excludedIDs returns the ids of those whom q excludes.
+func (c *Catalog) excludedIDs(q api.NextQuery) []string {
 	service := c.State().Find(q.Service)
 	if service == nil {
 		return nil
 	}
 	var out []string
-	for _, x := range q.Exclude {
-		name, _, _ := strings.Cut(x, "/")
+	for _, ref := range q.Exclude {
+		name, _, _ := strings.Cut(ref, "/")
 		for _, e := range service.On(name) {
-			if e.is(x) {
+			if e.matchesName(ref) {
 				out = append(out, e.id())
 			}
 		}

@@ -21,8 +21,8 @@ func (c *Catalog) Services() (api.Services, error) {
 func (c *Catalog) Known() api.Services {
 	s := c.State()
 	out := api.Services{Schema: api.SchemaServices, SeenBy: c.cfg.Name, Index: s.Index, AsOf: c.cfg.Now().UTC(), Services: []api.ServiceGroup{}}
-	for _, x := range s.Services {
-		out.Services = append(out.Services, c.group(x))
+	for _, service := range s.Services {
+		out.Services = append(out.Services, c.group(service))
 	}
 	return out
 }
@@ -35,26 +35,26 @@ func (c *Catalog) Service(name string, since uint64) (api.ServiceGroup, error) {
 		return api.ServiceGroup{}, err
 	}
 	s := c.State()
-	x := s.Find(name)
-	if x == nil {
+	service := s.Find(name)
+	if service == nil {
 		return api.ServiceGroup{Name: name, Index: s.Index}, nil
 	}
-	nodes, known := x.ChangedSince(since)
+	nodes, known := service.ChangedSince(since)
 	if since == 0 || !known || len(nodes) == 0 {
-		return c.group(x), nil
+		return c.group(service), nil
 	}
-	g := api.ServiceGroup{Name: x.Name, Index: x.Index, Tags: x.Tags(), Eligible: x.Eligible(), Since: since, Nodes: nodes}
+	g := api.ServiceGroup{Name: service.Name, Index: service.Index, Tags: service.Tags(), Eligible: service.Eligible(), Since: since, Nodes: nodes}
 	for _, n := range nodes {
-		for _, e := range x.On(n) {
+		for _, e := range service.On(n) {
 			g.Instances = append(g.Instances, c.instance(e))
 		}
 	}
 	return g, nil
 }
 
-func (c *Catalog) group(x *Service) api.ServiceGroup {
-	g := api.ServiceGroup{Name: x.Name, Index: x.Index, Tags: x.Tags(), Instances: make([]api.ServiceInstance, 0, len(x.Endpoints))}
-	for _, e := range x.Endpoints {
+func (c *Catalog) group(service *Service) api.ServiceGroup {
+	g := api.ServiceGroup{Name: service.Name, Index: service.Index, Tags: service.Tags(), Instances: make([]api.ServiceInstance, 0, len(service.Endpoints))}
+	for _, e := range service.Endpoints {
 		i := c.instance(e)
 		if i.Eligible {
 			g.Eligible++

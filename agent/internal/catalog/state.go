@@ -23,8 +23,8 @@ type Service struct {
 	Index     uint64      // of the first View that shows it like this
 	Endpoints []*Endpoint // by member, then by the key of the service
 
-	changes []change // the last ones, oldest first
-	whole   uint64   // all changes after this View are in changes
+	changes       []change // the last ones, oldest first
+	completeAfter uint64   // all changes after this View are in changes
 }
 
 // A change of a service is one of its instances on the members called node.
@@ -33,14 +33,14 @@ type change struct {
 	node  string
 }
 
-// changesKept is how many changes of a service are remembered for [Service.ChangedSince].
-const changesKept = 256
+// maxChanges is how many changes of a service are remembered for [Service.ChangedSince].
+const maxChanges = 256
 
 // ChangedSince returns the names of the members whose instances of s are others than they
 // were in the View of index, sorted, and false when so much has changed since that it
 // is not known.
 func (s *Service) ChangedSince(index uint64) ([]string, bool) {
-	if index < s.whole {
+	if index < s.completeAfter {
 		return nil, false
 	}
 	var out []string
@@ -53,11 +53,11 @@ func (s *Service) ChangedSince(index uint64) ([]string, bool) {
 	return slices.Compact(out), true
 }
 
-// remember notes changes, on a copy: other states have s.changes too.
-func (s *Service) remember(last []change) {
+// appendChanges notes changes, on a copy: other states have s.changes too.
+func (s *Service) appendChanges(last []change) {
 	all := slices.Concat(s.changes, last)
-	if more := len(all) - changesKept; more > 0 {
-		s.whole = all[more-1].index
+	if more := len(all) - maxChanges; more > 0 {
+		s.completeAfter = all[more-1].index
 		all = all[more:]
 	}
 	s.changes = all
@@ -78,10 +78,10 @@ func (s *State) Find(name string) *Service {
 // FindFold returns the service called name in whatever case, one of that very case
 // first, or nil when it runs nowhere.
 func (s *State) FindFold(name string) *Service {
-	if x := s.Find(name); x != nil {
-		return x
+	if service := s.Find(name); service != nil {
+		return service
 	}
-	if i := slices.IndexFunc(s.Services, func(x *Service) bool { return strings.EqualFold(x.Name, name) }); i >= 0 {
+	if i := slices.IndexFunc(s.Services, func(service *Service) bool { return strings.EqualFold(service.Name, name) }); i >= 0 {
 		return s.Services[i]
 	}
 	return nil
@@ -92,8 +92,8 @@ func byName(s *Service, name string) int { return strings.Compare(s.Name, name) 
 // Since returns the first View from which on the service called name has been as it
 // is. One that runs nowhere goes by all, as does an empty name.
 func (s *State) Since(name string) uint64 {
-	if x := s.Find(name); x != nil && name != "" {
-		return x.Index
+	if service := s.Find(name); service != nil && name != "" {
+		return service.Index
 	}
 	return s.Index
 }
@@ -119,8 +119,8 @@ func (s *Service) Drained() bool {
 	return !slices.ContainsFunc(s.Endpoints, func(e *Endpoint) bool { draining, _ := e.Draining(); return !draining })
 }
 
-// in returns how many instances of s are on members with a tag, whatever their state.
-func (s *Service) in(tag, value string) (n int) {
+// countWithTag returns how many instances of s are on members with a tag, whatever their state.
+func (s *Service) countWithTag(tag, value string) (n int) {
 	for _, e := range s.Endpoints {
 		if tag != "" && e.Member.Tags[tag] == value {
 			n++
@@ -141,8 +141,8 @@ func (s *Service) eligible() []*Endpoint {
 
 // edit is what becomes of one member's instances of a service.
 type edit struct {
-	member *cluster.Member // as it was or is
-	now    []*Endpoint     // by key; none: they are gone
+	member    *cluster.Member // as it was or is
+	endpoints []*Endpoint     // by key; none: they are gone
 }
 
 // next returns the State of v. Only what differs between the two Views is looked at
@@ -152,15 +152,15 @@ func (s *State) next(v *cluster.View) *State {
 	var members []edit
 	services := map[string][]edit{} // each in the order of members
 	for _, d := range differences(s.view, v) {
-		was, now, m := d.was, d.now, cmp.Or(d.now, d.was)
-		if was != nil && was.State == cluster.Left {
-			was = nil
+		before, after, m := d.before, d.after, cmp.Or(d.after, d.before)
+		if before != nil && before.State == cluster.Left {
+			before = nil
 		}
-		if now != nil && now.State == cluster.Left {
-			now = nil
+		if after != nil && after.State == cluster.Left {
+			after = nil
 		}
-		// of returns the edit of m's instances of the service called name.
-		of := func(name string) *edit {
+		// editFor returns the edit of m's instances of the service called name.
+		editFor := func(name string) *edit {
 			es := services[name]
 			if len(es) == 0 || es[len(es)-1].member != m {
 				es = append(es, edit{member: m})
@@ -168,45 +168,45 @@ func (s *State) next(v *cluster.View) *State {
 			}
 			return &es[len(es)-1]
 		}
-		if now != nil {
-			if was == nil || !sameMember(was, now) {
-				members = append(members, edit{m, []*Endpoint{{Member: *now}}})
+		if after != nil {
+			if before == nil || !sameMember(before, after) {
+				members = append(members, edit{m, []*Endpoint{{Member: *after}}})
 			}
-			for _, x := range now.Services {
-				e := of(x.Name)
-				e.now = append(e.now, &Endpoint{*now, x})
+			for _, service := range after.Services {
+				e := editFor(service.Name)
+				e.endpoints = append(e.endpoints, &Endpoint{*after, service})
 			}
 		}
-		if was == nil {
+		if before == nil {
 			continue
 		}
-		if now == nil {
+		if after == nil {
 			members = append(members, edit{m, nil})
 		}
-		for _, x := range was.Services {
-			of(x.Name)
+		for _, service := range before.Services {
+			editFor(service.Name)
 		}
 	}
 	if len(members) > 0 {
-		next.members = s.members.with(members, v.Index)
+		next.members = s.members.withEdits(members, v.Index)
 	}
 	if len(services) > 0 {
 		next.Services = slices.Clone(s.Services)
 	}
 	for name, edits := range services {
-		next.put(name, edits)
+		next.applyEdits(name, edits)
 	}
 	return next
 }
 
-// put changes the service called name in s, which nobody else knows yet.
-func (s *State) put(name string, edits []edit) {
+// applyEdits changes the service called name in s, which nobody else knows yet.
+func (s *State) applyEdits(name string, edits []edit) {
 	i, known := slices.BinarySearchFunc(s.Services, name, byName)
 	if !known {
-		s.Services = slices.Insert(s.Services, i, &Service{Name: name, whole: s.view.Index})
+		s.Services = slices.Insert(s.Services, i, &Service{Name: name, completeAfter: s.view.Index})
 	}
 	old := s.Services[i]
-	s.Services[i] = old.with(edits, s.view.Index)
+	s.Services[i] = old.withEdits(edits, s.view.Index)
 	if s.Services[i].Index != old.Index {
 		s.Index = s.view.Index
 	}
@@ -215,10 +215,10 @@ func (s *State) put(name string, edits []edit) {
 	}
 }
 
-// with returns s after edits, which are in the order of members, as the View of index
+// withEdits returns s after edits, which are in the order of members, as the View of index
 // shows it.
-func (s *Service) with(edits []edit, index uint64) *Service {
-	out := &Service{Name: s.Name, Index: s.Index, Endpoints: make([]*Endpoint, 0, len(s.Endpoints)+len(edits)), changes: s.changes, whole: s.whole}
+func (s *Service) withEdits(edits []edit, index uint64) *Service {
+	out := &Service{Name: s.Name, Index: s.Index, Endpoints: make([]*Endpoint, 0, len(s.Endpoints)+len(edits)), changes: s.changes, completeAfter: s.completeAfter}
 	rest := s.Endpoints
 	var changes []change
 	for _, e := range edits {
@@ -227,17 +227,17 @@ func (s *Service) with(edits []edit, index uint64) *Service {
 		for end < len(rest) && rest[end].Member.Instance == e.member.Instance {
 			end++
 		}
-		slices.SortFunc(e.now, func(a, b *Endpoint) int { return strings.Compare(a.Service.Key(), b.Service.Key()) })
-		if !slices.EqualFunc(rest[at:end], e.now, same) {
+		slices.SortFunc(e.endpoints, func(a, b *Endpoint) int { return strings.Compare(a.Service.Key(), b.Service.Key()) })
+		if !slices.EqualFunc(rest[at:end], e.endpoints, sameEndpoint) {
 			out.Index = index
 			changes = append(changes, change{index, e.member.Name})
 		}
-		out.Endpoints = append(append(out.Endpoints, rest[:at]...), e.now...)
+		out.Endpoints = append(append(out.Endpoints, rest[:at]...), e.endpoints...)
 		rest = rest[end:]
 	}
 	out.Endpoints = append(out.Endpoints, rest...)
 	if len(changes) > 0 {
-		out.remember(changes)
+		out.appendChanges(changes)
 	}
 	return out
 }
@@ -252,41 +252,41 @@ func compare(a, b *cluster.Member) int {
 
 // difference is a member that two Views show differently; nil stands for one that a
 // View does not have.
-type difference struct{ was, now *cluster.Member }
+type difference struct{ before, after *cluster.Member }
 
 // differences returns what a later View shows differently, in the order of members.
-func differences(was, now *cluster.View) (out []difference) {
+func differences(before, after *cluster.View) (out []difference) {
 	order := func(a cluster.Member, b *cluster.Member) int { return compare(&a, b) }
-	gone := len(was.Members) - len(now.Members)
-	for i := range now.Members {
-		m := &now.Members[i]
-		if m.Index <= was.Index {
+	removed := len(before.Members) - len(after.Members)
+	for i := range after.Members {
+		m := &after.Members[i]
+		if m.Index <= before.Index {
 			continue
 		}
-		d := difference{now: m}
-		if at, found := slices.BinarySearchFunc(was.Members, m, order); found {
-			d.was = &was.Members[at]
+		d := difference{after: m}
+		if at, found := slices.BinarySearchFunc(before.Members, m, order); found {
+			d.before = &before.Members[at]
 		} else {
-			gone++
+			removed++
 		}
 		out = append(out, d)
 	}
-	if gone == 0 {
+	if removed == 0 {
 		return out
 	}
 	next := 0
-	for i := range was.Members {
-		m := &was.Members[i]
-		for next < len(now.Members) && compare(&now.Members[next], m) < 0 {
+	for i := range before.Members {
+		m := &before.Members[i]
+		for next < len(after.Members) && compare(&after.Members[next], m) < 0 {
 			next++
 		}
-		if next == len(now.Members) || now.Members[next].Instance != m.Instance {
-			out = append(out, difference{was: m})
-			if gone--; gone == 0 {
+		if next == len(after.Members) || after.Members[next].Instance != m.Instance {
+			out = append(out, difference{before: m})
+			if removed--; removed == 0 {
 				break
 			}
 		}
 	}
-	slices.SortFunc(out, func(a, b difference) int { return compare(cmp.Or(a.now, a.was), cmp.Or(b.now, b.was)) })
+	slices.SortFunc(out, func(a, b difference) int { return compare(cmp.Or(a.after, a.before), cmp.Or(b.after, b.before)) })
 	return out
 }

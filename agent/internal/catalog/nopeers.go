@@ -11,35 +11,35 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 )
 
-// nobody says why no peer could be handed out: how many are out for which reason, and
+// noPeersError says why no peer could be handed out: how many are out for which reason, and
 // a few of them by name.
-func (c *Catalog) nobody(q api.NextQuery) error {
+func (c *Catalog) noPeersError(q api.NextQuery) error {
 	s := c.State()
 	live := s.Find("").Eligible()
 	if live == 0 {
-		return api.KindNoPeers.Problem("members known: "+tally(s.Find(""), api.NextQuery{}),
-			"start more peers, or see `peer members` for why they are not alive"+waysBack(s.Find("")))
+		return api.KindNoPeers.Problem("members known: "+summarizeReasons(s.Find(""), api.NextQuery{}),
+			"start more peers, or see `peer members` for why they are not alive"+recoveryHints(s.Find("")))
 	}
-	x := s.Find(q.Service)
-	what := "members"
+	service := s.Find(q.Service)
+	subject := "members"
 	fix := "see `peer members --wide` for tags and services"
-	if x == nil {
+	if service == nil {
 		return api.KindNoMatch.Problem(fmt.Sprintf("%d peers are live, none has service %.80s", live, q.Service),
 			"see `peer services` for those that run somewhere")
 	}
 	if q.Service != "" {
-		what, fix = "instances of "+q.Service, "see `peer next --explain "+q.Service+"`"+waysBack(x)
+		subject, fix = "instances of "+q.Service, "see `peer next --explain "+q.Service+"`"+recoveryHints(service)
 	}
-	return api.KindNoMatch.Problem(what+": "+tally(x, q), fix)
+	return api.KindNoMatch.Problem(subject+": "+summarizeReasons(service, q), fix)
 }
 
-// waysBack says how those of s that are on live members, but out of rotation, come back:
+// recoveryHints says how those of s that are on live members, but out of rotation, come back:
 // a few ways, each once.
-func waysBack(s *Service) string {
+func recoveryHints(s *Service) string {
 	var out []string
 	for _, e := range s.Endpoints {
-		if way := e.wayBack(); way != "" && e.Member.Live() && !slices.Contains(out, way) && len(out) < 3 {
-			out = append(out, way)
+		if hint := e.recoveryHint(); hint != "" && e.Member.Live() && !slices.Contains(out, hint) && len(out) < 3 {
+			out = append(out, hint)
 		}
 	}
 	return strings.Join(append([]string{""}, out...), "; ")
@@ -54,27 +54,27 @@ func (c *Catalog) StillOut(node, name string) string {
 	if name == "" {
 		services = []*Service{s.members}
 	}
-	named := slices.ContainsFunc(services, func(x *Service) bool { return x.Name == name && len(x.On(node)) > 0 })
+	named := slices.ContainsFunc(services, func(service *Service) bool { return service.Name == name && len(service.On(node)) > 0 })
 	var out []string
-	for _, x := range services {
-		for _, e := range x.On(node) {
-			if why := e.Why(); why != "" && e.Member.Self && (x.Name == name || !named && e.Service.Key() == name) {
+	for _, service := range services {
+		for _, e := range service.On(node) {
+			if why := e.Why(); why != "" && e.Member.Self && (service.Name == name || !named && e.Service.Key() == name) {
 				if key := e.Service.Key(); key != name {
 					why = key + ": " + why
 				}
-				out = append(out, strings.TrimSuffix(why+"; "+e.wayBack(), "; "))
+				out = append(out, strings.TrimSuffix(why+"; "+e.recoveryHint(), "; "))
 			}
 		}
 	}
 	return strings.Join(out, "; ")
 }
 
-// tally counts the instances of s by the reason why q gets none of them, the most
+// summarizeReasons counts the instances of s by the reason why q gets none of them, the most
 // common one first.
-func tally(s *Service, q api.NextQuery) string {
+func summarizeReasons(s *Service, q api.NextQuery) string {
 	names := map[string][]string{}
 	for _, e := range s.Endpoints {
-		why := e.misses(q)
+		why := e.skipReason(q)
 		names[why] = append(names[why], e.Member.Name)
 	}
 	order := slices.SortedFunc(maps.Keys(names), func(a, b string) int {
@@ -86,8 +86,8 @@ func tally(s *Service, q api.NextQuery) string {
 	return strings.Join(order, ", ")
 }
 
-// misses says in a few words why q does not get e.
-func (e *Endpoint) misses(q api.NextQuery) string {
+// skipReason says in a few words why q does not get e.
+func (e *Endpoint) skipReason(q api.NextQuery) string {
 	draining, _ := e.Draining()
 	switch {
 	case !e.Member.Live() && e.Member.Shadowed:
@@ -100,7 +100,7 @@ func (e *Endpoint) misses(q api.NextQuery) string {
 		return "draining"
 	case !e.Eligible():
 		return "critical"
-	case slices.ContainsFunc(q.Exclude, e.is):
+	case slices.ContainsFunc(q.Exclude, e.matchesName):
 		return "excluded"
 	}
 	for _, k := range slices.Sorted(maps.Keys(q.Tags)) {
