@@ -111,7 +111,7 @@ func (s *standby) start(cfg Config) (*Guard, error) {
 		suspend: make(chan syscall.Signal, 1),
 		orders:  s.orders,
 	}
-	g.send(order{Kind: orderRun, Term: onClock(cfg.Deadlines.Term), Kill: onClock(cfg.Deadlines.Kill), Run: &runOrder{
+	g.send(order{Kind: orderRun, Term: toBootClock(cfg.Deadlines.Term), Kill: toBootClock(cfg.Deadlines.Kill), Run: &runOrder{
 		Path:   []byte(cfg.Path),
 		Args:   bytesOf(cfg.Args),
 		Env:    bytesOf(cfg.Env),
@@ -123,12 +123,12 @@ func (s *standby) start(cfg Config) (*Guard, error) {
 
 		NoTerminal: cfg.NoTerminal,
 	}})
-	defer s.keepAwake()()
+	defer s.keepRunning()()
 	in := bufio.NewReader(s.reports)
 	first, err := read[report](in)
 	if first.Kind == reportStarting {
 		if first, err = read[report](in); err != nil {
-			go g.follow(in, s.reports) // the guard died, but the command may have run: do not run it again
+			go g.readReports(in, s.reports) // the guard died, but the command may have run: do not run it again
 			return g, nil
 		}
 	}
@@ -148,13 +148,13 @@ func (s *standby) start(cfg Config) (*Guard, error) {
 		return nil, err
 	}
 	g.job = job{first.PID, first.Group}
-	go g.follow(in, s.reports)
+	go g.readReports(in, s.reports)
 	return g, nil
 }
 
-// keepAwake continues the guard process each second, in case somebody has stopped it, until
+// keepRunning continues the guard process each second, in case somebody has stopped it, until
 // the caller calls stop. Later Extend does that.
-func (s *standby) keepAwake() (stop func()) {
+func (s *standby) keepRunning() (stop func()) {
 	done := make(chan struct{})
 	go func() {
 		t := time.NewTicker(time.Second)

@@ -10,8 +10,8 @@ import (
 // bootAlarm is a timer of the kernel that counts the time of a suspension too, so an idle guard
 // sleeps until its deadline. A host may have hundreds of guards.
 type bootAlarm struct {
-	fd   int
-	rung chan time.Time
+	fd    int
+	fired chan time.Time
 }
 
 func newAlarm() alarm {
@@ -19,19 +19,19 @@ func newAlarm() alarm {
 	if err != nil {
 		return timerAlarm{}
 	}
-	a := &bootAlarm{fd: fd, rung: make(chan time.Time)}
-	go a.ring(os.NewFile(uintptr(fd), "alarm"))
+	a := &bootAlarm{fd: fd, fired: make(chan time.Time)}
+	go a.forward(os.NewFile(uintptr(fd), "alarm"))
 	return a
 }
 
-// ring ends with the process. If the timer cannot be read, it rings each tick instead.
-func (a *bootAlarm) ring(timer *os.File) {
+// forward ends with the process. If the timer cannot be read, it rings each tick instead.
+func (a *bootAlarm) forward(timer *os.File) {
 	var expirations [8]byte
 	for {
 		if _, err := timer.Read(expirations[:]); err != nil {
-			time.Sleep(tick)
+			time.Sleep(pollInterval)
 		}
-		a.rung <- time.Time{}
+		a.fired <- time.Time{}
 	}
 }
 
@@ -39,5 +39,5 @@ func (a *bootAlarm) after(d time.Duration) <-chan time.Time {
 	if err := unix.TimerfdSettime(a.fd, 0, &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(d))}, nil); err != nil {
 		return timerAlarm{}.after(d)
 	}
-	return a.rung
+	return a.fired
 }

@@ -134,7 +134,7 @@ func Start(cfg Config) (*Guard, error) {
 // the lock would be held for ever.
 func (g *Guard) Extend(d lockclient.Deadlines) {
 	_ = syscall.Kill(g.pid, syscall.SIGCONT)
-	g.send(order{Kind: orderDeadline, Term: onClock(d.Term), Kill: onClock(d.Kill)})
+	g.send(order{Kind: orderDeadline, Term: toBootClock(d.Term), Kill: toBootClock(d.Kill)})
 }
 
 // Signal sends s to the command's process group.
@@ -142,17 +142,17 @@ func (g *Guard) Signal(s syscall.Signal) { g.send(order{Kind: orderSignal, Signa
 
 // Stop stops the command: it sends TERM now, and KILL at kill or a grace from now,
 // whichever is earlier. It does not wait.
-func (g *Guard) Stop(kill time.Time) { g.send(order{Kind: orderStop, Kill: onClock(kill)}) }
+func (g *Guard) Stop(kill time.Time) { g.send(order{Kind: orderStop, Kill: toBootClock(kill)}) }
 
 // StopWithin begins a planned stop: TERM now, and KILL after timeout. The lease goes on, so Extend
 // is still needed, and Stop or the deadline may bring KILL forward. signalled says that a signal
 // to this process is the cause, whose sender may send TERM to the command too. It does not wait.
 func (g *Guard) StopWithin(timeout time.Duration, signalled bool) {
-	g.send(order{Kind: orderPlanned, Kill: onClock(time.Now().Add(min(timeout, longestStop))), Signalled: signalled})
+	g.send(order{Kind: orderPlanned, Kill: toBootClock(time.Now().Add(min(timeout, maxStopTimeout))), Signalled: signalled})
 }
 
-// longestStop keeps the time of KILL from overflowing.
-const longestStop = 100 * 365 * 24 * time.Hour
+// maxStopTimeout keeps the time of KILL from overflowing.
+const maxStopTimeout = 100 * 365 * 24 * time.Hour
 
 // Kill kills the command at once, also if its guard is stopped or dead.
 func (g *Guard) Kill() {
@@ -163,7 +163,7 @@ func (g *Guard) Kill() {
 	}
 	g.Stop(time.Now())
 	_ = g.job.kill(syscall.SIGKILL) // first, because finding the others takes time
-	killBelow(g.pid)
+	killDescendantsOf(g.pid)
 	_ = syscall.Kill(g.pid, syscall.SIGCONT)
 }
 
@@ -217,8 +217,8 @@ func send(orders io.Writer, o order) {
 	_, _ = orders.Write(append(b, '\n'))
 }
 
-// follow reads reports until the guard has ended.
-func (g *Guard) follow(in *bufio.Reader, reports io.Closer) {
+// readReports reads reports until the guard has ended.
+func (g *Guard) readReports(in *bufio.Reader, reports io.Closer) {
 	defer close(g.ended)
 	defer reports.Close()
 	var res Result
@@ -251,7 +251,7 @@ func (g *Guard) follow(in *bufio.Reader, reports io.Closer) {
 			}
 		}
 	}
-	started := startOf(g.pid)
+	started := startTime(g.pid)
 	werr := wait(g.pid)
 	defer g.orders.Close()
 	if gone {

@@ -25,17 +25,17 @@ func TestPause(t *testing.T) {
 		s    supervisor
 		want time.Duration
 	}{
-		"running":             {supervisor{term: far, deadline: far}, longestPause},
-		"TERM is due":         {supervisor{term: past, deadline: far, killAt: far}, tick},
-		"a signal is held":    {supervisor{term: far, deadline: far, held: map[syscall.Signal]int64{syscall.SIGHUP: 1}}, tick},
-		"stopping":            {supervisor{stopping: true, stopAll: true, term: past, deadline: far, killAt: far}, longestPause},
-		"stopping, KILL due":  {supervisor{stopping: true, stopAll: true, term: far, deadline: far, killAt: past}, tick},
-		"stopping, deadline":  {supervisor{stopping: true, stopAll: true, term: past, deadline: past, killAt: far}, tick},
-		"clearing a session":  {supervisor{ended: true, clearing: true, term: far, deadline: far, killAt: far}, tick},
-		"clearing all":        {supervisor{ended: true, clearing: true, stopAll: true, term: far, deadline: far, killAt: far}, longestPause},
-		"clearing, KILL due":  {supervisor{ended: true, clearing: true, stopAll: true, term: far, deadline: far, killAt: past}, tick},
-		"clearing, TERM due":  {supervisor{ended: true, clearing: true, stopAll: true, term: past, deadline: far, killAt: far}, tick},
-		"KILL is not allowed": {supervisor{ended: true, clearing: true, defied: true, term: far, deadline: far, killAt: past}, 250 * time.Millisecond},
+		"running":             {supervisor{termAt: far, deadline: far}, maxPause},
+		"TERM is due":         {supervisor{termAt: past, deadline: far, killAt: far}, pollInterval},
+		"a signal is held":    {supervisor{termAt: far, deadline: far, delayed: map[syscall.Signal]int64{syscall.SIGHUP: 1}}, pollInterval},
+		"stopping":            {supervisor{stopping: true, stopAll: true, termAt: past, deadline: far, killAt: far}, maxPause},
+		"stopping, KILL due":  {supervisor{stopping: true, stopAll: true, termAt: far, deadline: far, killAt: past}, pollInterval},
+		"stopping, deadline":  {supervisor{stopping: true, stopAll: true, termAt: past, deadline: past, killAt: far}, pollInterval},
+		"clearing a session":  {supervisor{ended: true, cleaningUp: true, termAt: far, deadline: far, killAt: far}, pollInterval},
+		"clearing all":        {supervisor{ended: true, cleaningUp: true, stopAll: true, termAt: far, deadline: far, killAt: far}, maxPause},
+		"clearing, KILL due":  {supervisor{ended: true, cleaningUp: true, stopAll: true, termAt: far, deadline: far, killAt: past}, pollInterval},
+		"clearing, TERM due":  {supervisor{ended: true, cleaningUp: true, stopAll: true, termAt: past, deadline: far, killAt: far}, pollInterval},
+		"KILL is not allowed": {supervisor{ended: true, cleaningUp: true, killDenied: true, termAt: far, deadline: far, killAt: past}, 250 * time.Millisecond},
 	} {
 		if got := c.s.pause(); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
@@ -53,7 +53,7 @@ func TestPassHeld(t *testing.T) {
 	}{
 		"TERM to the holder":        {term, 0, "sent"},
 		"TERM to the unit":          {term, 1, "got"},
-		"TERM to the unit long ago": {term, 2 * copyWithin, "sent"},
+		"TERM to the unit long ago": {term, 2 * duplicateWindow, "sent"},
 		"HUP to the holder":         {hup, 0, "none"},
 		"HUP to the unit":           {hup, 1, "none"},
 	} {
@@ -62,24 +62,24 @@ func TestPassHeld(t *testing.T) {
 		if c.ago > 0 {
 			own = at - int64(c.ago)
 		}
-		s := supervisor{job: job{nobody, nobody}, inUnit: true, got: map[syscall.Signal]int64{c.sig: own}, held: map[syscall.Signal]int64{c.sig: at}}
-		for ; len(s.held) > 0; time.Sleep(time.Millisecond) {
+		s := supervisor{job: job{nobody, nobody}, inUnit: true, unitSignalAt: map[syscall.Signal]int64{c.sig: own}, delayed: map[syscall.Signal]int64{c.sig: at}}
+		for ; len(s.delayed) > 0; time.Sleep(time.Millisecond) {
 			if clock() > at+int64(10*time.Second) {
 				t.Fatalf("%s: it is still held", name)
 			}
-			s.passHeld()
+			s.sendDelayed()
 		}
-		if !map[string]bool{"sent": s.termed >= at+int64(together), "got": s.termed == own, "none": s.termed == 0}[c.term] {
-			t.Errorf("%s: got TERM at %d, own signal at %d, held at %d, want %s", name, s.termed, own, at, c.term)
+		if !map[string]bool{"sent": s.lastTermAt >= at+int64(unitSignalDelay), "got": s.lastTermAt == own, "none": s.lastTermAt == 0}[c.term] {
+			t.Errorf("%s: got TERM at %d, own signal at %d, held at %d, want %s", name, s.lastTermAt, own, at, c.term)
 		}
 	}
 }
 
 // The guard cannot tell whether systemd has sent a signal that it does not catch.
 func TestOnlyCaughtSignalsAreHeld(t *testing.T) {
-	s := supervisor{job: job{nobody, nobody}, inUnit: true, held: map[syscall.Signal]int64{}}
-	if s.pass(syscall.SIGCONT); len(s.held) > 0 {
-		t.Errorf("got %v held, want none", s.held)
+	s := supervisor{job: job{nobody, nobody}, inUnit: true, delayed: map[syscall.Signal]int64{}}
+	if s.deliver(syscall.SIGCONT); len(s.delayed) > 0 {
+		t.Errorf("got %v held, want none", s.delayed)
 	}
 }
 
@@ -95,9 +95,9 @@ func TestSecondTERM(t *testing.T) {
 		"recently": {now, time.Duration(now), false},
 		"long ago": {now / 2, time.Duration(now / 4), true},
 	} {
-		s := supervisor{job: job{nobody, nobody}, reports: json.NewEncoder(io.Discard), cmd: runOrder{Grace: c.grace}, termed: c.termed}
-		s.finished(0)
-		if got := s.termed != c.termed; got != c.want {
+		s := supervisor{job: job{nobody, nobody}, reports: json.NewEncoder(io.Discard), cmd: runOrder{Grace: c.grace}, lastTermAt: c.termed}
+		s.handleExit(0)
+		if got := s.lastTermAt != c.termed; got != c.want {
 			t.Errorf("%s: got TERM: %v, want %v", name, got, c.want)
 		}
 	}
@@ -116,7 +116,7 @@ func TestReports(t *testing.T) {
 		}
 		defer s.orders.Close()
 		defer s.reports.Close()
-		never := onClock(time.Time{})
+		never := toBootClock(time.Time{})
 		send(s.orders, order{Kind: kind, Term: never, Kill: never, Run: &runOrder{Path: []byte("/bin/true"), Args: bytesOf([]string{"true"})}})
 		if kind == orderWait {
 			s.orders.Close()

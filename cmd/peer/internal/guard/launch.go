@@ -23,10 +23,10 @@ const Name = "lock-guard"
 // get it, because its environment comes with the order to run.
 const pipesVar = "PEER_LOCK_GUARD_PIPES"
 
-// firstPipe are the lowest descriptors to try for the guard's pipes. They are greater
+// minPipeFDs are the lowest descriptors to try for the guard's pipes. They are greater
 // than those used in shell scripts, which the command inherits unchanged. If the limit
 // for descriptors is lower, the next value is tried.
-var firstPipe = []int{100, 10, 3}
+var minPipeFDs = []int{100, 10, 3}
 
 // guards are the guard processes that this process has started and not yet reaped. It is locked
 // during a start, because every new process inherits the descriptors that are meant for that guard.
@@ -35,9 +35,9 @@ var guards = struct {
 	pids map[int]bool
 }{pids: map[int]bool{}}
 
-// oneCPU saves a fifth of a guard's memory, 0.6 MB on two CPUs. The command does not get it: its
+// singleCPUEnv saves a fifth of a guard's memory, 0.6 MB on two CPUs. The command does not get it: its
 // environment comes with the order to run.
-const oneCPU = "GOMAXPROCS=1"
+const singleCPUEnv = "GOMAXPROCS=1"
 
 // launch starts the guard process and returns its process ID. The guard has its own
 // process group, so that a signal that kills the holder's group does not kill the guard
@@ -79,7 +79,7 @@ func launch(cfg Config, orders, reports *os.File) (int, error) {
 	// syscall, because an os.File would change the mode of descriptors that other
 	// processes share.
 	pid, _, err := syscall.StartProcess(self, []string{Name, cfg.Title}, &syscall.ProcAttr{
-		Env:   slices.Concat([]string{oneCPU}, cfg.Env, []string{pipesVar + "=" + strings.Join(nums, ",")}),
+		Env:   slices.Concat([]string{singleCPUEnv}, cfg.Env, []string{pipesVar + "=" + strings.Join(nums, ",")}),
 		Files: files,
 		Sys:   &syscall.SysProcAttr{Setpgid: true},
 	})
@@ -101,7 +101,7 @@ func inheritableConn(c syscall.RawConn) (fd int, err error) {
 
 // duplicate copies a descriptor to the lowest free one from firstPipe on.
 func duplicate(from uintptr) (fd int, err error) {
-	for _, first := range firstPipe {
+	for _, first := range minPipeFDs {
 		if fd, err = unix.FcntlInt(from, unix.F_DUPFD, first); !errors.Is(err, unix.EINVAL) {
 			break
 		}
@@ -117,7 +117,7 @@ func pipes() (orders, reports *os.File, conn int, err error) {
 	for s := range strings.SplitSeq(os.Getenv(pipesVar), ",") {
 		fd, err := strconv.Atoi(s)
 		if err != nil {
-			return nil, nil, 0, errByHand
+			return nil, nil, 0, errStartedByHand
 		}
 		fds = append(fds, fd)
 	}
@@ -126,16 +126,16 @@ func pipes() (orders, reports *os.File, conn int, err error) {
 		fds = fds[:2]
 	}
 	if len(fds) != 2 {
-		return nil, nil, 0, errByHand
+		return nil, nil, 0, errStartedByHand
 	}
 	for _, fd := range fds {
 		var st unix.Stat_t
 		if err := unix.Fstat(fd, &st); err != nil || st.Mode&unix.S_IFMT != unix.S_IFIFO {
-			return nil, nil, 0, errByHand
+			return nil, nil, 0, errStartedByHand
 		}
 		unix.CloseOnExec(fd)
 	}
 	return os.NewFile(uintptr(fds[0]), "orders"), os.NewFile(uintptr(fds[1]), "reports"), conn, nil
 }
 
-var errByHand = errors.New(Name + " is started by `peer lock`, not by hand")
+var errStartedByHand = errors.New(Name + " is started by `peer lock`, not by hand")

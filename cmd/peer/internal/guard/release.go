@@ -10,20 +10,20 @@ import (
 	"time"
 )
 
-// lastTry is how long a guard still tries to release the lock after it got TERM.
-const lastTry = 2 * time.Second
+// releaseTimeoutAfterTerm is how long a guard still tries to release the lock after it got TERM.
+const releaseTimeoutAfterTerm = 2 * time.Second
 
 // holdReleaser releases the lock of a dead holder. Its goroutine starts when the holder's
 // pipe is closed, and ends when the lock is released, or with the process.
 type holdReleaser struct {
-	dead     chan struct{}  // closed when nothing of the command is left
-	released chan struct{}  // closed when the hold is over; nil while the holder's pipe is open
-	asked    chan os.Signal // receives TERM
+	commandGone chan struct{}  // closed when nothing of the command is left
+	released    chan struct{}  // closed when the hold is over; nil while the holder's pipe is open
+	sigterm     chan os.Signal // receives TERM
 }
 
 func newHoldReleaser() *holdReleaser {
-	h := &holdReleaser{dead: make(chan struct{}), asked: make(chan os.Signal, 1)}
-	signal.Notify(h.asked, syscall.SIGTERM)
+	h := &holdReleaser{commandGone: make(chan struct{}), sigterm: make(chan os.Signal, 1)}
+	signal.Notify(h.sigterm, syscall.SIGTERM)
 	return h
 }
 
@@ -41,7 +41,7 @@ func (s *supervisor) startRelease() {
 		for os.Getppid() == s.cmd.Holder {
 			time.Sleep(time.Millisecond)
 		}
-		_ = s.cmd.Hold.Release(context.Background(), h.dead) // there is nobody to report an error to
+		_ = s.cmd.Hold.Release(context.Background(), h.commandGone) // there is nobody to report an error to
 	}()
 }
 
@@ -73,13 +73,13 @@ func (s *supervisor) awaitRelease() {
 		return
 	}
 	closeStdio()
-	close(s.releaser.dead)
+	close(s.releaser.commandGone)
 	select {
 	case <-s.releaser.released:
-	case <-s.releaser.asked:
+	case <-s.releaser.sigterm:
 		select {
 		case <-s.releaser.released:
-		case <-time.After(lastTry):
+		case <-time.After(releaseTimeoutAfterTerm):
 		}
 	}
 }

@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// caught are the signals that the guard catches, so that it ends only after its command.
+// caughtSignals are the signals that the guard catches, so that it ends only after its command.
 // The command does not inherit handlers, as it would inherit ignored signals.
-var caught = []syscall.Signal{
+var caughtSignals = []syscall.Signal{
 	syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGPIPE,
 	syscall.SIGALRM, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU,
 }
@@ -33,62 +33,62 @@ func Catch(c chan<- os.Signal, sigs ...syscall.Signal) {
 func (s *supervisor) forwardSignal(sig syscall.Signal) {
 	if s.tty != nil {
 		switch {
-		case sig == syscall.SIGCONT && s.tty.group() == s.cmd.Group && s.tty.wanted:
-			s.tty.give(s.group())
-		case sig == syscall.SIGWINCH && s.has(s.tty.group()):
+		case sig == syscall.SIGCONT && s.tty.foreground() == s.cmd.Group && s.tty.wanted:
+			s.tty.setForeground(s.group())
+		case sig == syscall.SIGWINCH && s.has(s.tty.foreground()):
 			return // it got the signal from the terminal
 		}
 	}
-	s.pass(sig)
+	s.deliver(sig)
 }
 
-// together is how long signals for the command are held back in a systemd unit. systemd
+// unitSignalDelay is how long signals for the command are held back in a systemd unit. systemd
 // sends the signal that ends a unit to all its processes, the main one first. A copy
 // would be the second one, which many programs take for "end at once". So if this
 // process gets the signal too, the command has got it. On a slow host systemd has
 // needed more than 50 ms from the first process to the last.
-const together = 200 * time.Millisecond
+const unitSignalDelay = 200 * time.Millisecond
 
-// merged is how long TERM is held back elsewhere. A wrapper such as timeout(1) sends it to the
+// termMergeDelay is how long TERM is held back elsewhere. A wrapper such as timeout(1) sends it to the
 // holder and then to its own group, so the holder gets two, which count as one.
-const merged = 50 * time.Millisecond
+const termMergeDelay = 50 * time.Millisecond
 
-// copyWithin is how long after such a signal the holder's copy of it may arrive on a busy host.
+// duplicateWindow is how long after such a signal the holder's copy of it may arrive on a busy host.
 // Another signal of that kind within this time is taken for a copy too.
-const copyWithin = time.Second
+const duplicateWindow = time.Second
 
-// pass sends sig to the command's group, in a unit only if systemd does not.
-func (s *supervisor) pass(sig syscall.Signal) {
-	mayBeCopy := s.inUnit && slices.Contains(caught, sig)
+// deliver sends sig to the command's group, in a unit only if systemd does not.
+func (s *supervisor) deliver(sig syscall.Signal) {
+	mayBeCopy := s.inUnit && slices.Contains(caughtSignals, sig)
 	switch {
 	case sig == syscall.SIGTERM && s.stopping: // the stop has its own
 	case sig == syscall.SIGTERM || mayBeCopy:
-		s.hold(sig)
+		s.delaySignal(sig)
 	default:
 		s.signal(sig)
 	}
 }
 
-func (s *supervisor) hold(sig syscall.Signal) {
-	if _, held := s.held[sig]; !held {
-		s.held[sig] = clock()
+func (s *supervisor) delaySignal(sig syscall.Signal) {
+	if _, held := s.delayed[sig]; !held {
+		s.delayed[sig] = clock()
 	}
 }
 
 // watchesUnit reports whether the guard learns of a signal to all processes of its unit.
 func (s *supervisor) watchesUnit() bool { return s.inUnit || s.witness != 0 }
 
-// gotOwn notes a signal to this process. Outside a unit it says nothing about the command:
+// recordOwnSignal notes a signal to this process. Outside a unit it says nothing about the command:
 // `kill $(pidof peer)` reaches the holder and the guard only.
-func (s *supervisor) gotOwn(sig os.Signal) {
+func (s *supervisor) recordOwnSignal(sig os.Signal) {
 	if s.inUnit {
-		s.got[sig.(syscall.Signal)] = clock()
+		s.unitSignalAt[sig.(syscall.Signal)] = clock()
 	}
 }
 
-func (s *supervisor) drainOwn() {
-	for len(s.own) > 0 {
-		s.gotOwn(<-s.own)
+func (s *supervisor) drainOwnSignals() {
+	for len(s.ownSignals) > 0 {
+		s.recordOwnSignal(<-s.ownSignals)
 	}
 }
 
@@ -100,30 +100,30 @@ func flushSignals() {
 	signal.Stop(barrier)
 }
 
-// unitGot reports whether a signal that was due at that time has gone to the whole unit.
-func (s *supervisor) unitGot(sig syscall.Signal, at int64) bool {
-	return s.got[sig] > 0 && s.got[sig] > at-int64(copyWithin)
+// unitReceived reports whether a signal that was due at that time has gone to the whole unit.
+func (s *supervisor) unitReceived(sig syscall.Signal, at int64) bool {
+	return s.unitSignalAt[sig] > 0 && s.unitSignalAt[sig] > at-int64(duplicateWindow)
 }
 
-// passHeld sends the signals that were held back, unless the command has got them.
-func (s *supervisor) passHeld() {
-	s.drainOwn() // after a stall the timer may have been served first
-	wait := merged
+// sendDelayed sends the signals that were held back, unless the command has got them.
+func (s *supervisor) sendDelayed() {
+	s.drainOwnSignals() // after a stall the timer may have been served first
+	wait := termMergeDelay
 	if s.watchesUnit() {
-		wait = together
+		wait = unitSignalDelay
 	}
-	for sig, at := range s.held {
+	for sig, at := range s.delayed {
 		switch {
-		case s.unitGot(sig, at):
-			delete(s.held, sig)
+		case s.unitReceived(sig, at):
+			delete(s.delayed, sig)
 			if sig == syscall.SIGTERM {
-				s.termed = s.got[sig]
+				s.lastTermAt = s.unitSignalAt[sig]
 			}
 		case clock() < at+int64(wait):
-		case sig == syscall.SIGTERM && (s.stopping || s.clearing):
+		case sig == syscall.SIGTERM && (s.stopping || s.cleaningUp):
 			s.terminate(false)
 		default:
-			delete(s.held, sig)
+			delete(s.delayed, sig)
 			s.signal(sig)
 		}
 	}
@@ -134,19 +134,19 @@ func (s *supervisor) passHeld() {
 func (s *supervisor) terminate(mayWait bool) {
 	defer s.signal(syscall.SIGCONT) // a stopped process would not handle TERM
 	if mayWait && s.watchesUnit() {
-		s.hold(syscall.SIGTERM)
+		s.delaySignal(syscall.SIGTERM)
 		return
 	}
-	delete(s.held, syscall.SIGTERM)
+	delete(s.delayed, syscall.SIGTERM)
 	if s.inUnit {
 		flushSignals()
 	}
-	s.drainOwn()
+	s.drainOwnSignals()
 	now := clock()
-	if s.unitGot(syscall.SIGTERM, now) {
+	if s.unitReceived(syscall.SIGTERM, now) {
 		return
 	}
-	if s.termed == 0 || now-s.termed > int64(s.cmd.Grace) {
+	if s.lastTermAt == 0 || now-s.lastTermAt > int64(s.cmd.Grace) {
 		s.signal(syscall.SIGTERM)
 	}
 	s.signalOutside(syscall.SIGTERM)
@@ -155,7 +155,7 @@ func (s *supervisor) terminate(mayWait bool) {
 // signal sends sig to the command's group.
 func (s *supervisor) signal(sig syscall.Signal) {
 	if sig == syscall.SIGTERM {
-		s.termed = clock()
+		s.lastTermAt = clock()
 	}
 	_ = s.kill(sig)
 }
@@ -163,7 +163,7 @@ func (s *supervisor) signal(sig syscall.Signal) {
 // signalOutside sends sig to the descendants that must be stopped and are not in the
 // command's group. It reports whether one has got it, and whether that was not permitted for one.
 func (s *supervisor) signalOutside(sig syscall.Signal) (hit, denied bool) {
-	for _, pid := range outside(s.job, s.stopAll) {
+	for _, pid := range outsideGroups(s.job, s.stopAll) {
 		if pid == s.witness {
 			continue
 		}

@@ -38,7 +38,7 @@ func Main(args []string) (code int, guard bool) {
 	}
 	s := &supervisor{
 		reports: json.NewEncoder(reports), tty: openTerminal(), releaser: newHoldReleaser(), conn: conn,
-		own: make(chan os.Signal, 16), got: map[syscall.Signal]int64{}, held: map[syscall.Signal]int64{},
+		ownSignals: make(chan os.Signal, 16), unitSignalAt: map[syscall.Signal]int64{}, delayed: map[syscall.Signal]int64{},
 	}
 	defer s.messages.flush()
 	if err := s.run(orders); err != nil {
@@ -59,45 +59,45 @@ type supervisor struct {
 
 	cmd runOrder
 	job
-	term     int64 // when the command gets TERM, see clock
+	termAt   int64 // when the command gets TERM, see clock
 	deadline int64 // when the command gets KILL
 	ended    bool  // the command was reaped
 	reaped   bool  // no child of this process is left
 
 	orphaned bool // the holder is dead
 
-	witness int                      // its process ID while it lives, see startWitness
-	inUnit  bool                     // the holder is the main process of a systemd unit
-	own     chan os.Signal           // receives the signals to this process itself
-	got     map[syscall.Signal]int64 // when the whole unit last got each
-	held    map[syscall.Signal]int64 // signals of the holder that are held back, see together
-	termed  int64                    // when the command's group last got TERM
+	witness      int                      // its process ID while it lives, see startWitness
+	inUnit       bool                     // the holder is the main process of a systemd unit
+	ownSignals   chan os.Signal           // receives the signals to this process itself
+	unitSignalAt map[syscall.Signal]int64 // when the whole unit last got each
+	delayed      map[syscall.Signal]int64 // signals of the holder that are held back, see together
+	lastTermAt   int64                    // when the command's group last got TERM
 
-	stopping bool  // TERM has been sent, or is held back
-	planned  bool  // only StopWithin has stopped the command, so the lock is not in danger
-	killed   bool  // KILL has hit a process
-	defied   bool  // KILL was not permitted
-	killAt   int64 // when KILL follows, while stopping or clearing
-	clearing bool  // the command has ended, but others in its session have not
-	stopAll  bool  // stop also descendants in other sessions
+	stopping   bool  // TERM has been sent, or is held back
+	planned    bool  // only StopWithin has stopped the command, so the lock is not in danger
+	killed     bool  // KILL has hit a process
+	killDenied bool  // KILL was not permitted
+	killAt     int64 // when KILL follows, while stopping or clearing
+	cleaningUp bool  // the command has ended, but others in its session have not
+	stopAll    bool  // stop also descendants in other sessions
 }
 
-// child is a status from wait4; pid 0 means that no child is left.
-type child struct {
+// childStatus is a status from wait4; pid 0 means that no child is left.
+type childStatus struct {
 	pid    int
 	status syscall.WaitStatus
 }
 
-// tick is how often the guard polls what neither an order nor a child reports.
-const tick = 5 * time.Millisecond
+// pollInterval is how often the guard polls what neither an order nor a child reports.
+const pollInterval = 5 * time.Millisecond
 
-// longestPause keeps the pause of a command without a deadline within what all timers take.
-const longestPause = time.Hour
+// maxPause keeps the pause of a command without a deadline within what all timers take.
+const maxPause = time.Hour
 
 func (s *supervisor) run(in *os.File) error {
-	Catch(s.own, caught...)
-	box := &inbox{file: in}
-	lines := bufio.NewReader(box)
+	Catch(s.ownSignals, caughtSignals...)
+	pipe := &orderPipe{file: in}
+	lines := bufio.NewReader(pipe)
 	if err := s.awaitRun(lines); err != nil {
 		return err
 	}
@@ -109,8 +109,8 @@ func (s *supervisor) run(in *os.File) error {
 		return nil
 	}
 	s.startWitness()
-	for len(s.own) > 0 {
-		<-s.own // the command did not exist yet, so it has not got that one
+	for len(s.ownSignals) > 0 {
+		<-s.ownSignals // the command did not exist yet, so it has not got that one
 	}
 	s.sendReport(report{Kind: reportStarted, PID: s.pid, Group: s.pgid})
 	orders := make(chan order)
@@ -124,10 +124,10 @@ func (s *supervisor) run(in *os.File) error {
 			orders <- o
 		}
 	}()
-	children := make(chan child)
+	children := make(chan childStatus)
 	go reap(children)
 	alarm := newAlarm()
-	for !s.over() {
+	for !s.commandGone() {
 		select {
 		case o, ok := <-orders:
 			if !ok {
@@ -139,15 +139,15 @@ func (s *supervisor) run(in *os.File) error {
 			}
 			s.handleOrder(o)
 		case c := <-children:
-			s.catchUp(box, orders) // the command may have been killed after an order to stop
+			s.drainOrders(pipe, orders) // the command may have been killed after an order to stop
 			s.handleChild(c)
-		case sig := <-s.own:
-			s.gotOwn(sig)
+		case sig := <-s.ownSignals:
+			s.recordOwnSignal(sig)
 		case <-alarm.after(s.pause()):
-			s.catchUp(box, orders) // there may be new deadlines
+			s.drainOrders(pipe, orders) // there may be new deadlines
 		}
-		s.passHeld()
-		if !s.over() {
+		s.sendDelayed()
+		if !s.commandGone() {
 			s.checkDeadlines()
 		}
 	}
@@ -175,7 +175,7 @@ func (s *supervisor) awaitRun(lines *bufio.Reader) error {
 			s.cmd = *o.Run
 		case o.Kind == orderRun:
 			s.cmd = *o.Run
-			s.term = o.Term
+			s.termAt = o.Term
 			s.deadline = o.Kill
 			return nil
 		default:
@@ -194,7 +194,7 @@ func (s *supervisor) start() error {
 	if s.cmd.NoTerminal {
 		s.tty = nil
 	}
-	if s.tty != nil && s.tty.interactive() && s.tty.group() == s.cmd.Group {
+	if s.tty != nil && s.tty.interactive() && s.tty.foreground() == s.cmd.Group {
 		// Give it the terminal before it starts. If it had to be stopped and continued
 		// for that, a ^Z in between would be lost.
 		attr.Foreground, attr.Ctty = true, int(s.tty.f.Fd())
@@ -203,7 +203,7 @@ func (s *supervisor) start() error {
 	j, err := startJob(s.cmd, attr)
 	if err != nil {
 		if attr.Foreground {
-			s.tty.give(s.cmd.Group)
+			s.tty.setForeground(s.cmd.Group)
 		}
 		return err
 	}
@@ -224,17 +224,17 @@ func startCode(err error) int {
 }
 
 // reap sends each status of each child, and then one with pid 0.
-func reap(children chan<- child) {
+func reap(children chan<- childStatus) {
 	for {
 		var ws syscall.WaitStatus
 		pid, err := syscall.Wait4(-1, &ws, syscall.WUNTRACED, nil)
 		switch {
 		case errors.Is(err, syscall.EINTR):
 		case err != nil:
-			children <- child{}
+			children <- childStatus{}
 			return
 		default:
-			children <- child{pid, ws}
+			children <- childStatus{pid, ws}
 		}
 	}
 }
@@ -243,7 +243,7 @@ func reap(children chan<- child) {
 func (s *supervisor) handleOrder(o order) {
 	switch o.Kind {
 	case orderDeadline:
-		s.term = o.Term
+		s.termAt = o.Term
 		s.deadline = o.Kill
 	case orderStop:
 		s.stop(o.Kill)
@@ -255,7 +255,7 @@ func (s *supervisor) handleOrder(o order) {
 }
 
 // handleChild handles a changed status of a child.
-func (s *supervisor) handleChild(c child) {
+func (s *supervisor) handleChild(c childStatus) {
 	switch {
 	case c.pid == 0:
 		s.reaped = true
@@ -263,51 +263,51 @@ func (s *supervisor) handleChild(c child) {
 		s.witnessChanged(c.status)
 	case c.pid != s.pid:
 	case c.status.Stopped():
-		s.suspended(c.status.StopSignal())
+		s.handleSuspend(c.status.StopSignal())
 	default:
-		s.finished(c.status)
+		s.handleExit(c.status)
 	}
 }
 
-// suspended handles a stop of the command by the terminal. If the command wants the
+// handleSuspend handles a stop of the command by the terminal. If the command wants the
 // terminal, it gets it, if that belongs to the holder. Otherwise the user wants the shell
 // back, and the holder is told.
-func (s *supervisor) suspended(sig syscall.Signal) {
+func (s *supervisor) handleSuspend(sig syscall.Signal) {
 	if s.tty == nil || s.stopping {
 		return
 	}
 	switch sig {
 	case syscall.SIGTTIN, syscall.SIGTTOU:
 		s.tty.wanted = true
-		if s.tty.group() == s.cmd.Group {
-			s.tty.give(s.group())
+		if s.tty.foreground() == s.cmd.Group {
+			s.tty.setForeground(s.group())
 		}
-		if s.has(s.tty.group()) {
+		if s.has(s.tty.foreground()) {
 			s.signal(syscall.SIGCONT)
 			return
 		}
 	case syscall.SIGTSTP:
-		s.takeBack()
+		s.reclaimTerminal()
 	default:
 		return // SIGSTOP is meant for the command alone
 	}
 	s.sendReport(report{Kind: reportSuspended, Signal: int(sig)})
 }
 
-// takeBack gives the terminal back to the holder's group, if the command had it.
-func (s *supervisor) takeBack() (had bool) {
-	if had = s.tty != nil && s.has(s.tty.group()); had {
+// reclaimTerminal gives the terminal back to the holder's group, if the command had it.
+func (s *supervisor) reclaimTerminal() (had bool) {
+	if had = s.tty != nil && s.has(s.tty.foreground()); had {
 		s.tty.wanted = true
-		s.tty.give(s.cmd.Group)
+		s.tty.setForeground(s.cmd.Group)
 	}
 	return had
 }
 
-// finished reports how the command ended, and stops what it has left in its session,
+// handleExit reports how the command ended, and stops what it has left in its session,
 // because nothing of it may run after the lock is released.
-func (s *supervisor) finished(ws syscall.WaitStatus) {
+func (s *supervisor) handleExit(ws syscall.WaitStatus) {
 	s.ended = true
-	r := report{Kind: reportEnded, Code: ws.ExitStatus(), Foreground: s.takeBack()}
+	r := report{Kind: reportEnded, Code: ws.ExitStatus(), Foreground: s.reclaimTerminal()}
 	if ws.Signaled() {
 		r.Code, r.Signal = 128+int(ws.Signal()), int(ws.Signal())
 	}
@@ -315,14 +315,14 @@ func (s *supervisor) finished(ws syscall.WaitStatus) {
 		s.tty.restoreModes()
 	}
 	if s.stopping && r.Signal == int(syscall.SIGKILL) { // the holder may have sent it
-		s.noteKill()
+		s.reportKill()
 	}
 	s.sendReport(r)
 	s.dismissWitness()
 	if s.stopping {
 		return
 	}
-	s.clearing = true
+	s.cleaningUp = true
 	s.stopAll = s.cmd.All
 	s.killAt = clock() + int64(s.cmd.Grace)
 	s.terminate(true)
@@ -331,7 +331,7 @@ func (s *supervisor) finished(ws syscall.WaitStatus) {
 // onlyDaemons reports whether nothing is left of the command but descendants in other
 // sessions.
 func (s *supervisor) onlyDaemons() bool {
-	return errors.Is(s.kill(0), syscall.ESRCH) && len(outside(s.job, false)) == 0
+	return errors.Is(s.kill(0), syscall.ESRCH) && len(outsideGroups(s.job, false)) == 0
 }
 
 // stop sends TERM once, and sets when KILL follows: at kill, at the deadline or a grace
@@ -371,13 +371,13 @@ func (s *supervisor) abandonPlan() {
 	}
 	s.planned = false
 	s.sendReport(report{Kind: reportStopping})
-	if _, held := s.held[syscall.SIGTERM]; held {
+	if _, held := s.delayed[syscall.SIGTERM]; held {
 		s.terminate(false)
 	}
 }
 
-// noteKill reports the first KILL: to the holder, or to the user if the holder is dead.
-func (s *supervisor) noteKill() {
+// reportKill reports the first KILL: to the holder, or to the user if the holder is dead.
+func (s *supervisor) reportKill() {
 	if s.killed {
 		return
 	}
@@ -391,20 +391,20 @@ func (s *supervisor) noteKill() {
 // checkDeadlines sends TERM and KILL when they are due.
 func (s *supervisor) checkDeadlines() {
 	now := clock()
-	if now >= s.term && !s.stopping {
+	if now >= s.termAt && !s.stopping {
 		s.stop(s.deadline)
 	}
 	if now >= s.deadline {
 		s.abandonPlan()
 	}
-	if (s.stopping || s.clearing) && now >= min(s.killAt, s.deadline) {
+	if (s.stopping || s.cleaningUp) && now >= min(s.killAt, s.deadline) {
 		err := s.kill(syscall.SIGKILL)
 		hit, denied := s.signalOutside(syscall.SIGKILL)
 		if hit || err == nil {
-			s.noteKill()
+			s.reportKill()
 		}
-		if denied = denied || errors.Is(err, syscall.EPERM); denied && !s.defied {
-			s.defied = true
+		if denied = denied || errors.Is(err, syscall.EPERM); denied && !s.killDenied {
+			s.killDenied = true
 			s.sendReport(report{Kind: reportDefied})
 			s.messages.print("a process of COMMAND runs as another user and cannot be stopped: it goes on even if the lock is lost; use `sudo peer lock … -- COMMAND`, not `peer lock … -- sudo COMMAND`")
 		}
@@ -414,24 +414,24 @@ func (s *supervisor) checkDeadlines() {
 // pause returns how long the guard can wait for orders and children. Only the end of
 // what the command has left in its session must be polled.
 func (s *supervisor) pause() time.Duration {
-	if s.defied { // this may take hours
-		return 50 * tick
+	if s.killDenied { // this may take hours
+		return 50 * pollInterval
 	}
-	if s.ended && !(s.stopAll && subreaper) || len(s.held) > 0 {
-		return tick
+	if s.ended && !(s.stopAll && subreaper) || len(s.delayed) > 0 {
+		return pollInterval
 	}
-	next := s.term
+	next := s.termAt
 	if s.stopping {
 		next = s.deadline
 	}
-	if s.stopping || s.clearing {
+	if s.stopping || s.cleaningUp {
 		next = min(next, s.killAt)
 	}
-	return min(max(time.Duration(next-clock()), tick), longestPause)
+	return min(max(time.Duration(next-clock()), pollInterval), maxPause)
 }
 
-// over reports whether nothing of the command is left.
-func (s *supervisor) over() bool {
+// commandGone reports whether nothing of the command is left.
+func (s *supervisor) commandGone() bool {
 	switch {
 	case !s.ended:
 		return false

@@ -40,8 +40,8 @@ func isTerminal(fd int) bool {
 	return err == nil
 }
 
-// group returns the foreground process group, -1 if it is unknown.
-func (t *terminal) group() int {
+// foreground returns the foreground process group, -1 if it is unknown.
+func (t *terminal) foreground() int {
 	g, err := unix.IoctlGetInt(int(t.f.Fd()), unix.TIOCGPGRP)
 	if err != nil {
 		return -1
@@ -49,8 +49,8 @@ func (t *terminal) group() int {
 	return g
 }
 
-// give makes pgid the foreground group.
-func (t *terminal) give(pgid int) {
+// setForeground makes pgid the foreground group.
+func (t *terminal) setForeground(pgid int) {
 	t.change(func(fd int) error { return unix.IoctlSetPointerInt(fd, unix.TIOCSPGRP, pgid) })
 }
 

@@ -91,10 +91,10 @@ func read[T order | report](in *bufio.Reader) (T, error) {
 	return m, nil
 }
 
-// onClock converts a time of this process to the machine's clock. It reads that clock
+// toBootClock converts a time of this process to the machine's clock. It reads that clock
 // first, so that a delay makes the result earlier, never later. The zero time becomes the
 // end of time.
-func onClock(t time.Time) int64 {
+func toBootClock(t time.Time) int64 {
 	if t.IsZero() {
 		return math.MaxInt64
 	}

@@ -37,7 +37,7 @@ func (s *supervisor) witnessChanged(status syscall.WaitStatus) {
 	}
 	s.witness = 0
 	if status.Signaled() && status.Signal() == syscall.SIGTERM {
-		s.got[syscall.SIGTERM] = clock()
+		s.unitSignalAt[syscall.SIGTERM] = clock()
 	}
 }
 

@@ -64,9 +64,9 @@ func ignoresSuspend() bool {
 	return ignored&(1<<(syscall.SIGTSTP-1)) != 0
 }
 
-// outside returns the live descendants that are not in j's groups. Those in other sessions are
+// outsideGroups returns the live descendants that are not in j's groups. Those in other sessions are
 // included only if daemons is true.
-func outside(j job, daemons bool) (pids []int) {
+func outsideGroups(j job, daemons bool) (pids []int) {
 	// Mostly no child is left, which is known without reading all of /proc.
 	if errors.Is(unix.Waitid(unix.P_ALL, 0, new(unix.Siginfo), unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil), unix.ECHILD) {
 		return nil
@@ -86,20 +86,20 @@ func killDescendants(since uint64) {
 		for _, p := range left {
 			_ = syscall.Kill(p.pid, syscall.SIGKILL)
 		}
-		time.Sleep(tick)
+		time.Sleep(pollInterval)
 		for _, p := range left {
 			_, _ = syscall.Wait4(p.pid, nil, syscall.WNOHANG, nil)
 		}
 	}
 }
 
-// killBelow kills the descendants of a child of this process, also those that they fork
+// killDescendantsOf kills the descendants of a child of this process, also those that they fork
 // meanwhile.
-func killBelow(child int) {
+func killDescendantsOf(child int) {
 	seen := map[int]bool{child: true}
 	for i, again := 0, true; again && i < 10; i++ { // one that may not be killed can fork for ever
 		again = false
-		for _, p := range families(func(p process) bool { return p.pid != child }) {
+		for _, p := range processTrees(func(p process) bool { return p.pid != child }) {
 			if !seen[p.pid] {
 				seen[p.pid] = true
 				again = syscall.Kill(p.pid, syscall.SIGKILL) == nil || again
@@ -114,8 +114,8 @@ type process struct {
 	dead                        bool   // a zombie without running threads
 }
 
-// startOf returns when a process was started, also if it is not reaped yet, or 0.
-func startOf(pid int) uint64 {
+// startTime returns when a process was started, also if it is not reaped yet, or 0.
+func startTime(pid int) uint64 {
 	p, _ := readProcess(strconv.Itoa(pid))
 	return p.started
 }
@@ -189,15 +189,15 @@ func processes(list func() []string, lookup func(name string) (process, bool)) m
 // descendants returns the descendants of this process, without its guards and those children that
 // were started before since, and theirs. Children that a live one forks meanwhile may be missing.
 func descendants(since uint64) []process {
-	return families(func(p process) bool {
+	return processTrees(func(p process) bool {
 		guards.Lock()
 		defer guards.Unlock()
 		return p.started < since || guards.pids[p.pid]
 	})
 }
 
-// families returns the children of this process except those to skip, and their descendants.
-func families(skip func(child process) bool) []process {
+// processTrees returns the children of this process except those to skip, and their descendants.
+func processTrees(skip func(child process) bool) []process {
 	byParent := processes(listProc, readProcess)
 	out := slices.DeleteFunc(byParent[os.Getpid()], skip)
 	for i := 0; i < len(out); i++ {

@@ -38,10 +38,10 @@ func commandAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: t
 
 // Without a subreaper only the processes in the command's group are known to be its own.
 
-func outside(job, bool) []int { return nil }
+func outsideGroups(job, bool) []int { return nil }
 
-func killDescendants(uint64) { time.Sleep(tick) }
+func killDescendants(uint64) { time.Sleep(pollInterval) }
 
-func killBelow(int) {}
+func killDescendantsOf(int) {}
 
-func startOf(int) uint64 { return 0 }
+func startTime(int) uint64 { return 0 }

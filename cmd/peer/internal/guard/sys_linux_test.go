@@ -40,15 +40,15 @@ func TestZombies(t *testing.T) {
 			t.Fatal("the main thread does not end")
 		}
 	}
-	if !slices.Contains(outside(job{nobody, nobody}, true), pid) {
+	if !slices.Contains(outsideGroups(job{nobody, nobody}, true), pid) {
 		t.Error("a process with threads counts as dead")
 	}
-	if slices.Contains(outside(job{pgid: syscall.Getpgrp()}, true), pid) {
+	if slices.Contains(outsideGroups(job{pgid: syscall.Getpgrp()}, true), pid) {
 		t.Error("it counts as outside its own group")
 	}
 	_ = cmd.Process.Kill()
 	_ = unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil)
-	if slices.Contains(outside(job{nobody, nobody}, true), pid) {
+	if slices.Contains(outsideGroups(job{nobody, nobody}, true), pid) {
 		t.Error("a zombie counts as alive")
 	}
 }
@@ -61,7 +61,7 @@ func TestDescendantsSince(t *testing.T) {
 	}
 	defer cmd.Wait()
 	for later, want := range []bool{true, false} {
-		found := descendants(startOf(cmd.Process.Pid) + uint64(later))
+		found := descendants(startTime(cmd.Process.Pid) + uint64(later))
 		if got := slices.ContainsFunc(found, func(p process) bool { return p.pid == cmd.Process.Pid }); got != want {
 			t.Errorf("since %d ticks after its start: got %v, want %v", later, got, want)
 		}
