@@ -18,7 +18,7 @@ func closeBody(req *http.Request) {
 // A rewinder provides the body of a request for each try.
 type rewinder struct {
 	req     *http.Request
-	current *tryBody // the last one; nil if there was none or the request has no body
+	current *tryBody // the body of the last try; nil before the first, or without a body
 }
 
 // next returns the body for the next try.
@@ -37,14 +37,16 @@ func (r *rewinder) next() (io.ReadCloser, error) {
 	return r.current, nil
 }
 
-// rewind reports whether the body can be sent again: there is none, GetBody returns a new
-// one, or nothing was read of it.
-func (r *rewinder) rewind() bool { return r.current == nil || r.current.release(r.req.GetBody != nil) }
+// rewind prepares the body for another try, and reports whether that is possible: there is no
+// body, GetBody returns a new one, or nothing was read from it.
+func (r *rewinder) rewind() bool {
+	return r.current == nil || r.current.release(r.req.GetBody != nil)
+}
 
 // failed reports whether reading the body failed.
 func (r *rewinder) failed() bool { return r.current != nil && r.current.readFailed() }
 
-// done closes the body if no try has done or will do so.
+// done is called after the last try. It closes the body, unless a try has closed it or will.
 func (r *rewinder) done() {
 	if r.current == nil {
 		closeBody(r.req)
@@ -53,16 +55,15 @@ func (r *rewinder) done() {
 	r.current.markFinal()
 }
 
-// A tryBody is a request's body while one try uses it. If the try has read nothing, the next
-// try can use the same body. Therefore Close closes the body only when no other try can
-// need it.
+// A tryBody wraps a request's body for one try. If the try has read nothing, the next try can
+// reuse the same body. Therefore Close closes the body only when no other try can need it.
 type tryBody struct {
 	body io.ReadCloser
 
 	mu     sync.Mutex
 	read   bool  // something may have been read
-	err    error // of reading the body
-	closed bool  // by the try
+	err    error // the error from reading the body
+	closed bool  // the try has called Close
 	reused bool  // the next try has the body
 	final  bool  // no other try will need the body
 }
@@ -103,8 +104,8 @@ func (l *tryBody) Close() error {
 	return nil
 }
 
-// release reports whether the next try can have a body: a new one if another is set, or this
-// one if nothing was read of it.
+// release reports whether the next try can have a body: a copy from GetBody if haveCopy is set,
+// or this one if nothing was read from it.
 func (l *tryBody) release(haveCopy bool) bool {
 	if haveCopy {
 		l.markFinal()
@@ -116,7 +117,7 @@ func (l *tryBody) release(haveCopy bool) bool {
 	return l.reused
 }
 
-// markFinal says that no other try will need the body.
+// markFinal records that no other try will need the body, and performs a postponed Close.
 func (l *tryBody) markFinal() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -146,11 +147,11 @@ func wrapBody(ctx context.Context, resp *http.Response, end func(error)) io.Read
 	return b
 }
 
-// responseBody is a body that calls end when it ends.
+// responseBody is a response body that calls end once, when it ends.
 type responseBody struct {
 	io.ReadCloser
-	ctx    context.Context // of the try
-	closed atomic.Bool     // by the caller: a Read that fails then is not the peer's fault
+	ctx    context.Context // the try's context
+	closed atomic.Bool     // the caller has called Close, so a failing Read is not the peer's fault
 	once   sync.Once
 	end    func(error)
 }
@@ -176,7 +177,7 @@ func (b *responseBody) Close() error {
 
 func (b *responseBody) finish(err error) { b.once.Do(func() { b.end(err) }) }
 
-// upgradedBody is the body of an answer that switches protocols.
+// upgradedBody is the writable body of a response that switches protocols.
 type upgradedBody struct {
 	*responseBody
 	io.Writer

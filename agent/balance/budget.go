@@ -24,11 +24,11 @@ type retryBudget struct {
 	refilledAt time.Time
 }
 
-// processBudget is the budget of all Transports in this process, because the peers get the load
-// of all.
+// processBudget is shared by all Transports in this process, because their retries add up at
+// the peers.
 var processBudget retryBudget
 
-// deposit adds the share of one request.
+// deposit adds the fraction of a retry that one request earns.
 func (b *retryBudget) deposit() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -40,7 +40,8 @@ func (b *retryBudget) withdraw() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
-	b.spent = max(0, b.spent-retriesPerSecond*max(0, now.Sub(b.refilledAt).Seconds()))
+	elapsed := max(0, now.Sub(b.refilledAt).Seconds())
+	b.spent = max(0, b.spent-retriesPerSecond*elapsed)
 	b.refilledAt = now
 	if b.spent+1 > maxSavedRetries {
 		return false

@@ -22,8 +22,8 @@ type call struct {
 	body *rewinder
 
 	tried           []Try
-	budgetExhausted bool          // the retry budget was spent
-	hedge           *hedgeContext // of a hedged try, or nil
+	budgetExhausted bool          // a retry was skipped for lack of budget
+	hedge           *hedgeContext // set only in the copy of the call that runs a hedged try
 }
 
 // do sends the request to one peer after another until it gets an answer or may not retry.
@@ -68,7 +68,7 @@ func idempotent(req *http.Request) bool {
 	return key || xkey
 }
 
-// isDialError reports whether err is that of a dial, so that nothing was sent.
+// isDialError reports whether err comes from dialing, in which case nothing was sent.
 func isDialError(err error) bool {
 	var oe *net.OpError
 	return errors.As(err, &oe) && oe.Op == "dial"
@@ -114,7 +114,8 @@ func (c *call) pickFirst() (selector.Turn[*Peer], error) {
 	}
 }
 
-// want returns the selection for the next try: the request's key, without the tried peers.
+// want returns the restrictions for the next pick: the request's key, and the peers already
+// tried.
 func (c *call) want() selector.Want {
 	var w selector.Want
 	if c.t.Key != nil {
@@ -143,7 +144,8 @@ func (c *call) pickRetry(try Try) (selector.Turn[*Peer], bool) {
 		turn.Cancel()
 		return none, false
 	}
-	if !isDialError(try.Err) && !isUnreachable(try.Err) && !c.t.budget().withdraw() {
+	freeRetry := isDialError(try.Err) || isUnreachable(try.Err)
+	if !freeRetry && !c.t.budget().withdraw() {
 		c.budgetExhausted = true
 		turn.Cancel()
 		return none, false
@@ -178,7 +180,8 @@ func (c *call) try(turn selector.Turn[*Peer]) (*http.Response, Try) {
 	began := time.Now()
 	resp, err := c.base.RoundTrip(out)
 	try.Took = time.Since(began)
-	if !stop() && context.Cause(ctx) == errTryTimeout {
+	timerFired := !stop()
+	if timerFired && context.Cause(ctx) == errTryTimeout {
 		if err == nil {
 			resp.Body.Close()
 		}
@@ -188,13 +191,17 @@ func (c *call) try(turn selector.Turn[*Peer]) (*http.Response, Try) {
 	if err != nil {
 		try.Err = causeOf(ctx, err)
 		end()
+		// An http.Transport that never asked for a connection has rejected the request itself.
 		_, standard := c.base.(*http.Transport)
-		try.callerFault = c.body.failed() || standard && !progress.requested.Load()
-		try.unsent = isDialError(err) || progress.requested.Load() && !progress.obtained.Load()
+		invalidRequest := standard && !progress.requested.Load()
+		try.callerFault = c.body.failed() || invalidRequest
+		neverConnected := progress.requested.Load() && !progress.obtained.Load()
+		try.unsent = isDialError(err) || neverConnected
 		c.finishFailed(turn, try)
 		return nil, try
 	}
-	try.Status, try.retryStatus = resp.StatusCode, c.t.isRetryStatus(resp.StatusCode)
+	try.Status = resp.StatusCode
+	try.retryStatus = c.t.isRetryStatus(resp.StatusCode)
 	if try.retryStatus || c.statusIsFailure(try.Status) {
 		turn.Done(fmt.Errorf("%s answers %s", turn.Peer.HostPort(), resp.Status), 0)
 		resp.Body = wrapBody(ctx, resp, func(error) { end() })
@@ -209,8 +216,9 @@ func (c *call) try(turn selector.Turn[*Peer]) (*http.Response, Try) {
 	return resp, try
 }
 
-// statusIsFailure reports whether a status that is not retried is a failure of the peer. Under a
-// policy with keys it is not: one broken page would move all keys of the peer away from their data.
+// statusIsFailure reports whether a status that is not retried is a failure of the peer. Under
+// a policy with keys it is not: one broken page would move all keys of the peer away from their
+// data.
 func (c *call) statusIsFailure(status int) bool {
 	keyed := c.w.cfg.Policy == selector.ByKey || c.w.cfg.Policy == Owner
 	return status >= 500 && c.t.RetryStatus == nil && !keyed
@@ -232,7 +240,8 @@ func (c *call) callerErr() error {
 	return c.req.Context().Err()
 }
 
-// finish ends the turn of a try when its answer's body has ended, with err if that failed.
+// finish reports the result of a try whose response body has ended. err is the error from
+// reading the body, if any.
 func (c *call) finish(turn selector.Turn[*Peer], err error, try Try) {
 	switch {
 	case err != nil && c.callerErr() != nil:
@@ -244,18 +253,21 @@ func (c *call) finish(turn selector.Turn[*Peer], err error, try Try) {
 	}
 }
 
-// finishFailed ends the turn of a try without an answer. It counts as a failure of the peer,
-// unless the request or the caller was the cause.
+// finishFailed reports the result of a try that got no response. It counts as a failure of the
+// peer, unless the request or the caller was the cause.
 func (c *call) finishFailed(turn selector.Turn[*Peer], try Try) {
-	ended := c.callerErr()
-	if try.callerFault || ended != nil && (!errors.Is(ended, context.DeadlineExceeded) || len(c.tried) > 0) {
+	callerErr := c.callerErr()
+	// The caller's deadline counts against a peer only if that peer had all of the time.
+	firstTryTimedOut := errors.Is(callerErr, context.DeadlineExceeded) && len(c.tried) == 0
+	callerGaveUp := callerErr != nil && !firstTryTimedOut
+	if try.callerFault || callerGaveUp {
 		turn.Cancel()
 		return
 	}
 	turn.Done(try.Err, 0)
 }
 
-// connProgress records how far an http.Transport came with a request.
+// connProgress records whether an http.Transport has requested and obtained a connection.
 type connProgress struct{ requested, obtained atomic.Bool }
 
 func (w *connProgress) trace() *httptrace.ClientTrace {

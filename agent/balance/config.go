@@ -9,8 +9,8 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-// Config says what to follow and how to pick. The zero value follows all members of the
-// cluster through the agent of this host.
+// Config configures which peers a Watch follows and how it picks them. The zero value follows
+// all members of the cluster through the agent of this host.
 type Config struct {
 	// Service is the name of the service. Default: the members themselves, with
 	// their gossip addresses.
@@ -39,15 +39,15 @@ type Config struct {
 	// that even only if every member calls the service: with few callers, some instances
 	// get no requests. Default: all.
 	Subset int
-	// Seed determines the order of turns. Default: random, so that the clients of a
+	// Seed determines the order of the round robin. Default: random, so that the clients of a
 	// service have different orders.
 	Seed string
 	// ZoneTag is the name of the member tag with the zone. Peers in the zone Home are
 	// preferred; other zones get requests when too few of those are left. Default: no
 	// zones.
 	ZoneTag string
-	// Home is the zone of this program. Default: that of the agent, which is read when the
-	// Watch or the agent starts. If the agent has none, all zones are equal.
+	// Home is the zone of this program. Default: the agent's zone, which is read when the Watch
+	// or the agent starts. If the agent has none, all zones are equal.
 	Home string
 	// Tune, if not nil, may change the selector's configuration, such as Cooldown,
 	// SlowStart (5 s here) or the rule for Self.
@@ -78,7 +78,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// validate returns all mistakes in c.
+// validate returns all errors in c, joined.
 func (c Config) validate() error {
 	var errs []error
 	if len(c.Tags) > 0 && c.Service == "" {

@@ -14,12 +14,12 @@ import (
 var ErrClosed = errors.New("balance: closed")
 
 // NoPeersError says why no peer could be picked. It unwraps to the selector's error
-// (ErrNoPeers, ErrNoMatch or that of a context) or ErrNoOwner, and to that of the agent.
+// (ErrNoPeers, ErrNoMatch or a context's error) or ErrNoOwner, and to the agent's error.
 type NoPeersError struct {
 	Service string        // "" for members
 	Known   int           // instances that the agent knows, none of which could be picked
-	Age     time.Duration // of the view; negative: there was none yet
-	Err     error         // of the selector
+	Age     time.Duration // age of the view; negative if there was none yet
+	Err     error         // the selector's error
 	Agent   error         // why there is no newer view; nil while the agent answers
 }
 
@@ -65,8 +65,8 @@ var errTryTimeout error = tryTimeoutError{}
 // errHostDown ends a try to an instance that does not answer after its member has failed.
 var errHostDown = errors.New("its host is down")
 
-// causeOf returns errHostDown if that ended the try with the context ctx, and otherwise err.
-// HTTP/2 reports only that the context was canceled.
+// causeOf returns errHostDown if that is why the try's context ctx was canceled, and otherwise
+// err. HTTP/2 reports only that the context was canceled.
 func causeOf(ctx context.Context, err error) error {
 	if context.Cause(ctx) == errHostDown {
 		return errHostDown
@@ -74,7 +74,7 @@ func causeOf(ctx context.Context, err error) error {
 	return err
 }
 
-// errHedgeLost ends a hedged try long after the other peer has answered.
+// errHedgeLost cancels the slower try of a hedged request, long after the other one has won.
 var errHedgeLost = errors.New("no answer, long after another peer gave it")
 
 type tryTimeoutError struct{}
@@ -86,13 +86,13 @@ func (tryTimeoutError) Temporary() bool { return true }
 // Try is one attempt to send a request to a peer.
 type Try struct {
 	Peer   *Peer
-	Status int           // of the answer; 0 if there was none
+	Status int           // the HTTP status code; 0 if there was no answer
 	Err    error         // why there was no answer, or nil
-	Took   time.Duration // until the answer's header or the error
+	Took   time.Duration // time until the answer's header or the error
 
 	retryStatus bool // the answer has a status of RetryStatus
 	unsent      bool // nothing of the request was sent
-	callerFault bool // the request itself is the cause
+	callerFault bool // the request itself caused the error, not the peer
 }
 
 // String returns the peer and the result.
@@ -108,7 +108,7 @@ func (t Try) String() string {
 // all tries.
 type TriedError struct {
 	Service string
-	Tries   []Try // one or more, of different peers
+	Tries   []Try // one or more, each to a different peer
 	// NoBudget says that the request was not retried because the retry budget was spent.
 	NoBudget bool
 }

@@ -15,10 +15,10 @@ import (
 // A follower is the state of a Watch's goroutine.
 type follower struct {
 	*Watch
-	instance string   // of the agent that answered last
+	instance string   // instance ID of the agent that answered last
 	home     string   // this program's zone
-	name     string   // of the agent's member
-	hosts    []string // that share the instances, if Config.Subset is set
+	name     string   // the agent's member name
+	hosts    []string // the members among which Config.Subset divides the instances
 }
 
 // follow updates the view until ctx is done.
@@ -45,7 +45,7 @@ func (w *Watch) follow(ctx context.Context) {
 func (f *follower) applyService(ctx context.Context, g api.ServiceGroup) {
 	v := View{Index: g.Index, Known: len(g.Instances)}
 	old := f.view.Load()
-	defer f.inFlight.update(g.Instances) // when the failed ones are out of rotation
+	defer f.inFlight.update(g.Instances) // deferred until failed instances are out of rotation
 	if f.cfg.Policy == Owner {
 		v.Peers, _ = f.cfg.peersFromInstances(g.Instances, f.home)
 		f.apply(v, func(peers []*Peer) { f.owners.Store(newOwners(g.Instances, peers)) }, nil)
@@ -143,13 +143,17 @@ func (f *follower) apply(v View, set func([]*Peer), err error) {
 	if err != nil {
 		v = *old
 		v.Err = err
-		if v.Tries++; errors.Is(err, api.ErrUnsettled) {
+		v.Tries++
+		if errors.Is(err, api.ErrUnsettled) {
 			v.Tries = 0 // the agent answers
 		}
 		f.publish(v, false)
 		return
 	}
-	v.Service, v.Instance, v.Changed, v.Heard = old.Service, f.instance, old.Changed, time.Now()
+	v.Service = old.Service
+	v.Instance = f.instance
+	v.Changed = old.Changed
+	v.Heard = time.Now()
 	changed := old.Changed.IsZero() || !slices.EqualFunc(v.Peers, old.Peers, (*Peer).same)
 	if changed {
 		v.Changed = v.Heard
@@ -163,11 +167,13 @@ func (f *follower) apply(v View, set func([]*Peer), err error) {
 func (f *follower) publish(v View, changed bool) {
 	old := f.view.Load()
 	f.view.Store(&v)
-	close(*f.updated.Swap(new(make(chan struct{}))))
+	previous := f.updated.Swap(new(make(chan struct{})))
+	close(*previous)
 	if changed && old.Changed.IsZero() {
 		close(f.ready)
 	}
-	if f.cfg.OnChange != nil && (changed || (v.Err == nil) != (old.Err == nil)) {
+	agentStateChanged := (v.Err == nil) != (old.Err == nil)
+	if f.cfg.OnChange != nil && (changed || agentStateChanged) {
 		f.cfg.OnChange(v)
 	}
 }

@@ -21,7 +21,8 @@ const (
 	hedgeMinSamples = 100 // requests before the first hedge, to measure what is slow
 )
 
-// hedgePolicy measures how long the requests to one service take.
+// hedgePolicy tracks the latency of the requests to one service, and decides when one may be
+// hedged.
 type hedgePolicy struct {
 	mu        sync.Mutex
 	samples   int
@@ -38,8 +39,8 @@ func (p *hedgePolicy) record(took time.Duration) {
 	if p.threshold == 0 {
 		p.threshold = float64(took)
 	}
-	// Stochastic approximation of a quantile: slow rises for each slower request and
-	// falls for each faster one. The two balance when hedgeShare of the requests are
+	// This is a stochastic approximation of a quantile: threshold rises for each slower request
+	// and falls for each faster one. The two balance when hedgeShare of the requests are
 	// slower. The steps are large at first.
 	step := min(1, 0.1+10/float64(p.samples))
 	if float64(took) >= p.threshold {
@@ -73,17 +74,18 @@ func (p *hedgePolicy) spend() bool {
 func (c *call) canHedge() bool {
 	switch c.req.Method {
 	case "", http.MethodGet, http.MethodHead, http.MethodOptions:
-		return c.t.Hedge && len(c.tried) == 0 && c.t.attempts() > 1 && (c.req.Body == nil || c.req.Body == http.NoBody)
+		noBody := c.req.Body == nil || c.req.Body == http.NoBody
+		return c.t.Hedge && len(c.tried) == 0 && c.t.attempts() > 1 && noBody
 	}
 	return false
 }
 
-// A hedgeContext is the context of a hedged try. It ends with the request's context, unless it
-// was loosened.
+// A hedgeContext is the context of a hedged try. It is canceled with the request's context,
+// unless it was detached.
 type hedgeContext struct {
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
-	unlink   func() bool
+	unlink   func() bool // stops following the request's context
 	detached atomic.Bool
 }
 
@@ -110,7 +112,8 @@ type hedgedTry struct {
 	try  Try
 }
 
-// After one peer has answered, the other one may take this long before it counts as hung.
+// After one peer has answered, the other try is canceled as hung after loserTimeoutFactor times
+// the winner's latency, but no sooner than minLoserTimeout.
 const (
 	loserTimeoutFactor = 10
 	minLoserTimeout    = time.Second

@@ -18,8 +18,9 @@ import (
 // allows for one lost SYN, which is sent again after a second.
 const probeTimeout = 2 * time.Second
 
-// inFlight holds the tries that are under way, to end those whose host is down. That a member
-// has failed does not prove it: its agent alone may have crashed. So the instance is probed.
+// inFlight tracks the tries in progress, to cancel them if their host is down. A failed member
+// does not prove that, because only its agent may have crashed. So the instance is probed
+// first.
 type inFlight struct {
 	failed  atomic.Pointer[map[string]bool] // members that are suspect or have failed
 	changed chan struct{}                   // signals that failed is not empty
@@ -28,11 +29,11 @@ type inFlight struct {
 	tries map[*activeTry]struct{}
 }
 
-// A activeTry is a try from its start to the end of the answer's body.
+// An activeTry is a try from its start to the end of the response body.
 type activeTry struct {
 	peer   *Peer
 	base   http.RoundTripper
-	url    *url.URL // of the caller
+	url    *url.URL // the URL as the caller gave it
 	cancel context.CancelCauseFunc
 }
 
@@ -40,7 +41,7 @@ func newInFlight() *inFlight {
 	return &inFlight{changed: make(chan struct{}, 1), tries: map[*activeTry]struct{}{}}
 }
 
-// add holds f, whose context is ctx, until that is done. end cancels it.
+// add tracks f until its context ctx is done. The returned function removes and cancels f.
 func (in *inFlight) add(ctx context.Context, f *activeTry) (end func()) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -66,7 +67,8 @@ func (in *inFlight) update(instances []api.ServiceInstance) {
 			failed[i.Node] = true
 		}
 	}
-	if in.failed.Store(&failed); len(failed) > 0 {
+	in.failed.Store(&failed)
+	if len(failed) > 0 {
 		select {
 		case in.changed <- struct{}{}:
 		default:
@@ -85,7 +87,8 @@ func (in *inFlight) run(ctx context.Context) {
 		case <-recheck:
 		}
 		failed := *in.failed.Load()
-		if recheck = nil; len(failed) > 0 {
+		recheck = nil
+		if len(failed) > 0 {
 			recheck = time.After(probeTimeout)
 		}
 		byAddr := map[string][]*activeTry{}
@@ -110,9 +113,9 @@ func (in *inFlight) run(ctx context.Context) {
 	}
 }
 
-// hostDown sends "OPTIONS *", the request without effect, on the path that f took. Any answer
-// is a sign of life. So is a connection that a busy instance accepts, or that a stopping one
-// refuses.
+// hostDown probes the peer of f with "OPTIONS *", a request without effect, through the same
+// transport. Any answer is a sign of life. So is a connection that a busy instance accepts, or
+// that a stopping one refuses.
 func (f *activeTry) hostDown(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeoutCause(ctx, probeTimeout, errHostDown)
 	defer cancel()
@@ -129,7 +132,11 @@ func (f *activeTry) hostDown(ctx context.Context) bool {
 		if err == nil {
 			resp.Body.Close()
 		}
-		if err == nil || connected.Load() || ctx.Err() == nil && !isUnreachable(err) {
+		hostReacted := err == nil || connected.Load()
+		if hostReacted {
+			return false
+		}
+		if ctx.Err() == nil && !isUnreachable(err) {
 			return false
 		}
 		select { // a route may be missing for just a moment

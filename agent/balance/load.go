@@ -8,16 +8,16 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// A Watch reads the loads that instances report every loadsEvery, plus loadsForEach per
-// instance, because the answer for a large service is long. A reported load is valid for
-// 30 s.
+// A Watch reads the loads that instances report every loadPollInterval, plus
+// loadPollPerInstance for each instance, because the answer for a large service is long. A
+// reported load is valid for 30 s.
 const (
 	loadPollInterval    = 3 * time.Second
 	loadPollPerInstance = 3 * time.Millisecond
 )
 
-// pollLoads passes the loads that instances report to the selector, until ctx is done. It
-// reads them at random times, so that not all clients choose the same idle instance.
+// pollLoads passes the loads that instances report to the selector, until ctx is done. It reads
+// them at random times, so that not all clients choose the same idle instance.
 func (w *Watch) pollLoads(ctx context.Context) {
 	if w.Ready(ctx) != nil {
 		return

@@ -10,12 +10,12 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-// Owner is a Config.Policy for a service that the owners of shards announce. It picks the
-// owner of a key's shard ([api.ShardOf]) or nobody, whatever its zone and its failures. The
-// key is that of [Watch.NextFor], [Watch.Take] or Transport.Key; picks without a key fail, and
-// the Watch's own Selector has no peers.
+// Owner is a Config.Policy for a sharded service, whose instances are announced by the elected
+// owners of the shards. It picks the owner of a key's shard ([api.ShardOf]), regardless of
+// zones and failures, and never another peer. The key comes from [Watch.NextFor], [Watch.Take]
+// or Transport.Key; picks without a key fail, and the Watch's own Selector has no peers.
 //
-// The owner is as old as the view: only its fence proves ownership.
+// The view may be stale: only the owner's fencing token proves ownership.
 const Owner selector.Policy = 1 << 8
 
 // ErrNoOwner is in a *NoPeersError under the policy Owner if the shard of the key has no owner
@@ -26,11 +26,12 @@ var errNoKey = errors.New("the policy Owner needs a key: use NextFor, Want.Key o
 
 // owners is an immutable table of the owners of all shards.
 type owners struct {
-	shards []*selector.Selector[*Peer] // each has the owner as its only peer; nil without one
+	shards []*selector.Selector[*Peer] // by shard; each holds only the owner, nil without one
 	err    error                       // why there are no shards
 }
 
-// newOwners returns the table for all instances of a service, of which peers are in rotation.
+// newOwners builds the table from all instances of a service. peers are the instances in
+// rotation.
 func newOwners(instances []api.ServiceInstance, peers []*Peer) *owners {
 	var first api.ServiceInstance
 	for _, i := range instances {
@@ -48,7 +49,9 @@ func newOwners(instances []api.ServiceInstance, peers []*Peer) *owners {
 	}
 	o := &owners{shards: make([]*selector.Selector[*Peer], first.Shards)}
 	for _, p := range peers {
-		if n, err := strconv.Atoi(p.Meta["shard"]); err == nil && 0 <= n && n < p.shards && p.shards == len(o.shards) {
+		n, err := strconv.Atoi(p.Meta["shard"])
+		validShard := err == nil && 0 <= n && n < p.shards
+		if validShard && p.shards == len(o.shards) {
 			o.shards[n] = selector.New(selector.Config[*Peer]{ID: (*Peer).id, Cooldown: -1})
 			o.shards[n].Set([]*Peer{p})
 		}
@@ -56,10 +59,10 @@ func newOwners(instances []api.ServiceInstance, peers []*Peer) *owners {
 	return o
 }
 
-// election returns the election in the id of an owner's instance, which is ELECTION/SHARD.
+// election returns the name of the election from an instance ID of the form ELECTION/SHARD.
 func election(id string) string { return id[:max(0, strings.LastIndexByte(id, '/'))] }
 
-// selectorFor returns the selector with the owner of key.
+// selectorFor returns the selector whose only peer is the owner of key.
 func (o *owners) selectorFor(key string) (*selector.Selector[*Peer], error) {
 	switch {
 	case key == "":

@@ -14,22 +14,22 @@ import (
 
 // Peer is an instance of a service, or a member. It is shared and must not be changed.
 type Peer struct {
-	Name       string // of the member, or of the member on the instance's host
-	Addr       string // without the port
+	Name       string // the name of the member; for an instance, of the member on its host
+	Addr       string // the address without the port
 	Port       uint16
 	Service    string            // "" for a member itself
-	ID         string            // of the service's instance, unique on its host
-	Tags       []string          // of the service
-	Meta       map[string]string // of the service
+	ID         string            // the instance's ID, unique on its host
+	Tags       []string          // the service's tags
+	Meta       map[string]string // the service's metadata
 	MemberTags map[string]string
 	Weight     int
-	Health     api.ServiceHealth // of the service; "" if it has no checks
-	RTT        time.Duration     // from the agent, as of the last view; 0 if unknown
-	Self       bool              // it runs on this host
+	Health     api.ServiceHealth // "" if the service has no checks
+	RTT        time.Duration     // round-trip time from the agent in the last view; 0 if unknown
+	Self       bool              // the peer runs on this host
 
-	hostPort string
-	home     bool
-	shards   int // of the election in which it owns a shard, or 0
+	hostPort string // caches HostPort
+	home     bool   // the peer is in this program's zone, or zones are not used
+	shards   int    // number of shards if the peer owns one, else 0
 }
 
 // HostPort returns p's address for net.Dial.
@@ -52,8 +52,11 @@ func (p *Peer) hasWarning() bool { return p.Health == api.HealthWarning }
 
 // same reports whether p and q are equal except for their round-trip times.
 func (p *Peer) same(q *Peer) bool {
-	return p == q || p.Name == q.Name && p.ID == q.ID && p.hostPort == q.hostPort && p.Service == q.Service && p.Weight == q.Weight &&
-		p.Health == q.Health && p.Self == q.Self && p.home == q.home &&
+	if p == q {
+		return true
+	}
+	return p.Name == q.Name && p.ID == q.ID && p.hostPort == q.hostPort && p.Service == q.Service &&
+		p.Weight == q.Weight && p.Health == q.Health && p.Self == q.Self && p.home == q.home &&
 		slices.Equal(p.Tags, q.Tags) && maps.Equal(p.Meta, q.Meta) && maps.Equal(p.MemberTags, q.MemberTags)
 }
 
@@ -75,7 +78,7 @@ func (c Config) admits(p *Peer, home string) bool {
 }
 
 // peersFromInstances returns the eligible instances that c selects, sorted by name. atHome
-// counts those in the zone home, including instances that are not eligible.
+// counts the selected instances in the zone home, including the ineligible ones.
 func (c Config) peersFromInstances(instances []api.ServiceInstance, home string) (out []*Peer, atHome int) {
 	out = make([]*Peer, 0, len(instances))
 	for _, i := range instances {
@@ -96,7 +99,7 @@ func (c Config) peersFromInstances(instances []api.ServiceInstance, home string)
 	return sorted(out), atHome
 }
 
-// peersFromMembers is like ofInstances, for members.
+// peersFromMembers is like peersFromInstances, for members.
 func (c Config) peersFromMembers(members []api.Member, home string) (out []*Peer, atHome int) {
 	out = make([]*Peer, 0, len(members))
 	for _, m := range members {

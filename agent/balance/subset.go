@@ -11,11 +11,13 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-// subset returns the peers that programs on this host use, and the number of instances in
-// this zone to set in the selector; atHome is the number without a subset. It assumes
-// that every live host in the zone runs such a program, so that all hosts compute the
-// same distribution without talking to each other. If the agent does not return the
-// members, subset uses the last ones.
+// subset applies Config.Subset: it returns the peers that programs on this host use. atHome is
+// the number of known instances in this zone; the second result is that number scaled to the
+// subset, for Selector.SetHome.
+//
+// subset assumes that every live host in the zone runs such a program, so that all hosts
+// compute the same distribution without talking to each other. If the agent does not return the
+// members, it uses the last known ones.
 func (f *follower) subset(ctx context.Context, peers []*Peer, atHome int) ([]*Peer, int) {
 	if len(peers) <= f.cfg.Subset {
 		return peers, atHome
@@ -39,13 +41,14 @@ func (f *follower) subset(ctx context.Context, peers []*Peer, atHome int) ([]*Pe
 		}
 	}
 	var out []*Peer
-	chosenAtHome := 0 // peers of out in this zone
+	chosenAtHome := 0
 	for _, c := range slices.Sorted(maps.Keys(classes)) {
 		count := f.cfg.Subset - len(out)
 		if others := len(peers) - len(classes[c]); c == 0 && f.zoned() {
 			// Other zones replace instances that are missing in this one, as without a
 			// subset.
-			count = max((count*eligibleAtHome+atHome-1)/atHome, count-others)
+			homeShare := (count*eligibleAtHome + atHome - 1) / atHome // rounded up
+			count = max(homeShare, count-others)
 		}
 		if count < 1 {
 			break
@@ -58,7 +61,7 @@ func (f *follower) subset(ctx context.Context, peers []*Peer, atHome int) ([]*Pe
 		}
 	}
 	if eligibleAtHome > 0 {
-		atHome = (chosenAtHome*atHome + eligibleAtHome - 1) / eligibleAtHome
+		atHome = (chosenAtHome*atHome + eligibleAtHome - 1) / eligibleAtHome // rounded up
 	}
 	return sorted(out), atHome
 }
@@ -66,8 +69,8 @@ func (f *follower) subset(ctx context.Context, peers []*Peer, atHome int) ([]*Pe
 // zoned reports whether zones matter. Nearest ignores them.
 func (f *follower) zoned() bool { return f.home != "" && f.cfg.Policy != selector.Nearest }
 
-// class returns how much the selector prefers p: lower is better. least is the shortest
-// round-trip time of all peers.
+// class returns the preference class of p, which mirrors the selector's preferences: lower is
+// better. least is the shortest round-trip time of all peers.
 func (f *follower) class(p *Peer, least time.Duration) int {
 	const last = math.MaxInt32
 	switch {
@@ -80,8 +83,9 @@ func (f *follower) class(p *Peer, least time.Duration) int {
 	case p.RTT == 0:
 		return last - 1
 	}
-	// Nearest treats round-trip times within one such step as equal.
-	return 1 + min(int((p.RTT-least)/max(least/4, 250*time.Microsecond)), last-3)
+	// Nearest treats round-trip times within one step as equal.
+	step := max(least/4, 250*time.Microsecond)
+	return 1 + min(int((p.RTT-least)/step), last-3)
 }
 
 // minRTT returns the shortest known round-trip time to one of peers.

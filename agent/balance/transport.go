@@ -37,9 +37,9 @@ import (
 // the header of the answer has arrived: a deadline may be the planned end of a stream. Other
 // status codes from 400 on are reported as [selector.ErrRejected].
 //
-// The Host header is that of the request, by default the service's name. For https
-// without a Base, the peers' certificates must be valid for the service's name; a Base
-// must have it as TLSClientConfig.ServerName.
+// The Host header is taken from the request; by default it is the service's name. For https
+// without a Base, the peers' certificates must be valid for the service's name; a Base must
+// have it as TLSClientConfig.ServerName.
 //
 // The fields must not be changed after the first request.
 type Transport struct {
@@ -73,9 +73,9 @@ type Transport struct {
 	Key func(*http.Request) string
 
 	mu       sync.Mutex
-	defaults map[string]*http.Transport // by service; used without a Base
+	defaults map[string]*http.Transport // keyed by service; used if Base is nil
 
-	retries *retryBudget // nil: that of the process; for tests
+	retries *retryBudget // set by tests; nil means processBudget
 }
 
 // NewTransport returns a Transport for the services of watches.

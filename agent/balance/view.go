@@ -8,8 +8,8 @@ type View struct {
 	Peers   []*Peer // the peers in rotation, sorted by name; must not be changed
 	Known   int     // number of all instances or members that the agent knows
 
-	Index    uint64    // of the agent's answer
-	Instance string    // of the agent, 16 hex digits; changes when it restarts
+	Index    uint64    // the index of the agent's answer, for blocking reads
+	Instance string    // the agent's instance ID, 16 hex digits; changes when it restarts
 	Changed  time.Time // when Peers last changed; zero before the first view
 	// Heard is when the agent last confirmed Peers; zero before the first view. While the
 	// agent answers, that is at most Config.Wait ago.

@@ -19,9 +19,9 @@ type Watch struct {
 	cfg         Config
 	client      *api.Client
 	ownsClient  bool                   // Close closes client
-	selectorCfg selector.Config[*Peer] // of peers
+	selectorCfg selector.Config[*Peer] // the configuration that peers was created with
 	peers       *selector.Selector[*Peer]
-	hedging     hedgePolicy // of hedged requests
+	hedging     hedgePolicy
 
 	inFlight *inFlight
 	owners   atomic.Pointer[owners]        // nil unless the policy is Owner
@@ -202,7 +202,7 @@ func (w *Watch) Explain(want selector.Want) []selector.Standing[*Peer] { return 
 // cursors. Only the Watch may change its peers.
 func (w *Watch) Selector() *selector.Selector[*Peer] { return w.peers }
 
-// noPeersError returns the NoPeersError for an error of the selector.
+// noPeersError wraps an error of the selector in a *NoPeersError.
 func (w *Watch) noPeersError(err error) error {
 	if w.cfg.Policy == Owner && err == selector.ErrNoPeers {
 		err = errNoKey

@@ -1,6 +1,6 @@
 // Package grpcresolver lets gRPC clients find services through the agent of their host.
-// The target peer:///web stands for the instances of web that are in rotation. Those whose
-// check warns count only if there are no others. Weights and zones are ignored.
+// The target peer:///web stands for the instances of web that are in rotation. Instances whose
+// health check warns are used only if there are no others. Weights and zones are ignored.
 //
 //	import "github.com/peerhq/peer/agent/balance/grpcresolver"
 //
@@ -82,7 +82,7 @@ func (b builder) Build(target resolver.Target, cc resolver.ClientConn, _ resolve
 	return watchResolver{w}, nil
 }
 
-// parse makes what a target says part of cfg.
+// parse returns cfg with the service, agent and filters from the target URL u.
 func parse(u url.URL, cfg balance.Config) (balance.Config, error) {
 	if cfg.Policy == balance.Owner {
 		return cfg, errors.New("a resolver sees no keys: for the policy Owner, connect to the peer that balance.Watch.NextFor returns")
@@ -126,8 +126,8 @@ func parse(u url.URL, cfg balance.Config) (balance.Config, error) {
 	return cfg, nil
 }
 
-// updateConn passes a view on. It is called by one goroutine, which must not be the one
-// that closes the resolver; gRPC's methods do not wait for that.
+// updateConn passes a view to gRPC. It is called by the Watch's goroutine, which must not close
+// the resolver; the methods of cc do not wait for a Close.
 func updateConn(cc resolver.ClientConn, v balance.View) {
 	if v.Changed.IsZero() {
 		cc.ReportError(v.Err)
@@ -147,13 +147,13 @@ func updateConn(cc resolver.ClientConn, v balance.View) {
 		s.Addresses = append(s.Addresses, a)
 		s.Endpoints = append(s.Endpoints, resolver.Endpoint{Addresses: []resolver.Address{a}})
 	}
-	// The error is that of an empty list, or of a balancer that does not take
-	// this one; asking again would change neither.
+	// UpdateState fails if the list is empty or the balancer rejects it. Resolving again would
+	// change neither.
 	_ = cc.UpdateState(s)
 }
 
-// watchResolver is a resolver that is told, and need not be asked.
+// watchResolver is a resolver whose Watch pushes updates. Close stops the Watch.
 type watchResolver struct{ *balance.Watch }
 
-// ResolveNow does nothing: what there is to know is known.
+// ResolveNow does nothing, because the Watch pushes each change at once.
 func (watchResolver) ResolveNow(resolver.ResolveNowOptions) {}
