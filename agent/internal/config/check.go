@@ -8,8 +8,8 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// Fill sets every setting that is zero in the struct that into points to, to its default
-// in the table.
+// Fill sets each zero setting in the struct that into points to, to its default from
+// [Settings].
 func Fill(into any) {
 	for path, v := range fields(reflect.ValueOf(into).Elem()) {
 		if s := find(path); s != nil && s.Default != "" && v.IsZero() {
@@ -20,7 +20,8 @@ func Fill(into any) {
 	}
 }
 
-// Check returns a Mistake for every value in the struct c that its row's Check refuses.
+// Check validates each value in the struct c with the Check function of its [Setting]. It
+// returns the errors joined, each as a *Mistake.
 func Check(c any) error {
 	var errs []error
 	for path, v := range fields(reflect.ValueOf(c)) {

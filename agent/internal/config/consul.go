@@ -23,8 +23,8 @@ func looksLikeHCL(data []byte) bool {
 	return regexp.MustCompile(`(?m)^(service|check)s?[ \t]*=?[ \t]*[{\[]`).Match(data)
 }
 
-// decodeConsulKey decodes a key at the top of a file, and reports whether it is one of Consul's. root
-// is the struct of all settings.
+// decodeConsulKey decodes a top-level key of Consul's service definition files, and reports
+// whether key is one. root is the struct of all settings.
 func (l *loader) decodeConsulKey(key, value *node, root reflect.Value) bool {
 	switch {
 	case key.text == "service" && value.kind == mapping:
@@ -39,8 +39,8 @@ func (l *loader) decodeConsulKey(key, value *node, root reflect.Value) bool {
 	return true
 }
 
-// decodeService decodes an entry of services. One with a key that only Consul has is Consul's as a
-// whole, so that it means what it means to Consul's API.
+// decodeService decodes an entry of services. If the entry has any key that only Consul knows,
+// all of it is read as a Consul definition, with the same meaning as in Consul's API.
 func (l *loader) decodeService(n *node, path string, v reflect.Value) {
 	consulOnlyKey := n.consulKey
 	var nonConsulKeys []*node
@@ -62,7 +62,7 @@ func (l *loader) decodeService(n *node, path string, v reflect.Value) {
 	case consulOnlyKey == "":
 		l.decodeStruct(n, path, v)
 	case len(nonConsulKeys) > 0:
-		l.origins[path] = nonConsulKeys[0].at // so that Locate drops what follows from the empty entry
+		l.origins[path] = nonConsulKeys[0].at // lets Locate drop the errors caused by the empty entry
 		for _, key := range nonConsulKeys {
 			l.fail(key, path, "the key %s makes this a definition of Consul's, and those have no key %s here: use either Consul's keys or peer's (see `peer help moving`)", quote(consulOnlyKey), quote(key.text))
 		}
@@ -85,8 +85,9 @@ func checksOf(service *node) (out []*node) {
 	return out
 }
 
-// decodeConsulService decodes a definition of Consul's by way of peer's keys, so that it gets the same
-// warnings as any other. Beside Consul's keys it may have local.
+// decodeConsulService translates a Consul service definition to peer's keys and decodes those,
+// so that it gets the same warnings as any other service. Besides Consul's keys it may have
+// "local".
 func (l *loader) decodeConsulService(n *node, path string, v reflect.Value) {
 	definition := n.plain().(map[string]any)
 	local := definition["local"]
@@ -100,7 +101,8 @@ func (l *loader) decodeConsulService(n *node, path string, v reflect.Value) {
 		l.warn(n.at, path, "peer ignores %s here: remove that", strings.Join(ignored, ", "))
 	}
 	ip, _ := netip.ParseAddr(s.Addr)
-	if local == nil && (ip.Unmap().IsLoopback() || strings.EqualFold(strings.TrimSuffix(s.Addr, "."), "localhost")) {
+	loopback := ip.Unmap().IsLoopback() || strings.EqualFold(strings.TrimSuffix(s.Addr, "."), "localhost")
+	if local == nil && loopback {
 		local = true
 		l.warn(n.at, path, `the address %s is announced on this host only: leave it out for this host's own, or add "local": true`, s.Addr)
 	}
@@ -115,7 +117,7 @@ func (l *loader) decodeConsulService(n *node, path string, v reflect.Value) {
 	l.decodeStruct(service, path, v)
 }
 
-// checkKeys returns k by its keys in peer.yaml.
+// checkKeys returns the fields of k under their keys in peer.yaml.
 func checkKeys(k checks.Spec) map[string]any {
 	return map[string]any{
 		"http": k.HTTP, "tcp": k.TCP, "grpc": k.GRPC, "ttl": k.TTL,
@@ -147,8 +149,8 @@ func (n *node) plain() any {
 	return nil
 }
 
-// nodeOf returns value as if it were written at one place. A map[string]any stands for a struct,
-// and its zero values are left out.
+// nodeOf converts a Go value to a tree of nodes that all have the origin at. A map[string]any
+// stands for a struct, and its zero values are left out.
 func nodeOf(at Origin, value any) *node {
 	n := &node{at: at}
 	switch v := reflect.ValueOf(value); v.Kind() {
@@ -160,7 +162,9 @@ func nodeOf(at Origin, value any) *node {
 			entries[key.String()] = entry.Interface()
 		}
 		for _, key := range slices.Sorted(maps.Keys(entries)) {
-			if entry := entries[key]; !isStruct || entry != nil && !reflect.ValueOf(entry).IsZero() {
+			entry := entries[key]
+			isZero := entry == nil || reflect.ValueOf(entry).IsZero()
+			if !isStruct || !isZero {
 				n.keys = append(n.keys, nodeOf(at, key))
 				n.values = append(n.values, nodeOf(at, entry))
 			}

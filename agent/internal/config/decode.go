@@ -12,16 +12,16 @@ import (
 	"github.com/peerhq/peer/internal/spell"
 )
 
-// fail adds a Mistake at n about the setting at path, which may be empty.
+// fail records an error at node n about the setting at path, which may be empty.
 func (l *loader) fail(n *node, path, format string, a ...any) {
 	l.add(&Mistake{Path: path, At: n.at, Err: fmt.Errorf(format, a...)})
 }
 
-// plainTags are the YAML tags that ask for nothing but the value as it is written.
+// plainTags are the standard YAML tags, which are accepted without a warning.
 var plainTags = []string{"", "!!str", "!!int", "!!float", "!!bool", "!!null", "!!seq", "!!map"}
 
-// decode decodes n, the value at path, into v. The YAML library's own decoder stops at the first
-// mistake; this one reports all of them.
+// decode decodes n, the value at path, into v. The YAML library's own decoder stops at the
+// first error; this one reports all of them.
 func (l *loader) decode(n *node, path string, v reflect.Value) {
 	if !slices.Contains(plainTags, n.tag) {
 		l.warn(n.at, path, "the YAML tag %s is ignored: write the value itself, in quotes if it begins with !", quote(n.tag))
@@ -59,7 +59,8 @@ const (
 	notReplaced = "an empty value does not remove what an earlier file has set: remove it there"
 )
 
-// decodeNull warns where a key without a value, which sets nothing, was probably meant to do more.
+// decodeNull handles a key without a value. It sets nothing, and warns if the key was probably
+// meant to have an effect.
 func (l *loader) decodeNull(n *node, path string, v reflect.Value) {
 	switch {
 	case path == "":
@@ -84,23 +85,24 @@ func (l *loader) decodeStruct(n *node, path string, v reflect.Value) {
 		switch field := slices.Index(names, key.text); {
 		case field >= 0 && key.text != "":
 			l.decode(n.values[i], join(path, key.text), v.Field(field))
-		case path == "" && strings.HasPrefix(key.text, "x-"): // a place for anchors
+		case path == "" && strings.HasPrefix(key.text, "x-"): // ignored; such keys hold YAML anchors
 		case path == "" && l.decodeConsulKey(key, n.values[i], v):
 		default:
 			l.failUnknownKey(key, path, names)
 		}
 	}
+	// A group inside a list entry, such as a service's check, must set something.
 	switch {
 	case !strings.Contains(path, "].") || !v.IsZero() || len(l.errs) > before:
-	case n.hasKey("http") && n.hasKey("ttl"): // as the first release's `config show` prints no check
+	case n.hasKey("http") && n.hasKey("ttl"): // the first release's `config show` prints this for no check
 		l.warn(n.at, path, emptyCheck)
 	default:
 		l.fail(n, path, "it sets nothing; set a value, or leave it out")
 	}
 }
 
-// failUnknownKey adds a Mistake for a key that the group at path does not have. names are the keys
-// that it has.
+// failUnknownKey records an error, with a suggestion, for a key that the group at path does not
+// have. names are the valid keys.
 func (l *loader) failUnknownKey(key *node, path string, names []string) {
 	name := key.text
 	text := fmt.Sprintf("unknown key %q", join(path, name))
@@ -126,7 +128,7 @@ func (l *loader) failUnknownKey(key *node, path string, names []string) {
 // http.tls.cert_file. It returns "" unless exactly one setting fits.
 func suggestPath(path, name string) string {
 	if strings.Contains(path, "[") {
-		return "" // an entry of a list, such as services: the table does not have its keys
+		return "" // Settings does not list the keys of list entries such as services
 	}
 	for _, group := range []string{path, ""} {
 		var found []string

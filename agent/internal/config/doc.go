@@ -1,7 +1,7 @@
-// Package config reads the settings of an agent from flags, environment variables,
-// peer.yaml with the directory conf.d beside it, and defaults. It records where each
-// value comes from. What is wrong is a Mistake; what is valid but probably not meant is a
-// Warning, and warn.go has the rules for it.
+// Package config reads the settings of an agent from flags, environment variables, peer.yaml
+// with the directory conf.d beside it, and defaults. It records where each value comes from. An
+// invalid setting is reported as a [Mistake]. A valid one that is probably unintended is
+// reported as a [Warning]; warn.go has the rules for these.
 //
 // The table in settings.go lists all settings. Flags, variables, `peer config validate`,
 // show and init, and the reload of a running agent are based on it. To add a setting:

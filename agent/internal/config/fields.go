@@ -14,6 +14,8 @@ func fields(c reflect.Value) iter.Seq2[string, reflect.Value] {
 	return func(yield func(string, reflect.Value) bool) { walk(c, "", yield) }
 }
 
+// walk yields the settings in the struct c, with prefix before their paths. It returns false if
+// yield did.
 func walk(c reflect.Value, prefix string, yield func(string, reflect.Value) bool) bool {
 	for i := range c.NumField() {
 		name := fieldName(c.Type().Field(i))
@@ -86,7 +88,7 @@ func text(v reflect.Value) string {
 	return fmt.Sprint(v.Interface())
 }
 
-// formatDuration writes 72h for 72h0m0s.
+// formatDuration formats d without trailing zero units: 72h instead of 72h0m0s.
 func formatDuration(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {

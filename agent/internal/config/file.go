@@ -29,6 +29,7 @@ func (l *loader) readFiles(path string, optional bool) {
 	}
 }
 
+// readFile decodes one configuration file, and reports whether it could be read.
 func (l *loader) readFile(path string) bool {
 	data, err := readRepeatable(path)
 	if err != nil {
@@ -50,7 +51,7 @@ func (l *loader) readFile(path string) bool {
 	return true
 }
 
-// readError adds a fix to the error of reading a file.
+// readError wraps an error from reading a configuration file, and adds how to fix it.
 func readError(err error) error {
 	if e, ok := errors.AsType[*fs.PathError](err); ok {
 		if fix := sandbox.Fix(e.Path, err); fix != "" {
@@ -67,8 +68,9 @@ func readError(err error) error {
 	return fmt.Errorf("read configuration: %w", err)
 }
 
-// warnSiblingFiles warns of files that were probably meant to be the one at path: that with YAML's other
-// ending and, if path is absent, all others in its directory that look like settings.
+// warnSiblingFiles warns about files that were probably meant to be the one at path: the same
+// name with .yml and, if path is absent, any file in its directory that looks like
+// configuration.
 func (l *loader) warnSiblingFiles(path string, absent bool) {
 	others := []string{strings.TrimSuffix(path, ".yaml") + ".yml"}
 	if absent {
@@ -86,7 +88,8 @@ func (l *loader) warnSiblingFiles(path string, absent bool) {
 	}
 }
 
-// readConfD reads the files of conf.d, which may be missing, and warns of those that it skips.
+// readConfD reads the files in conf.d, which may be missing, and warns about each file that it
+// skips.
 func (l *loader) readConfD(dir string) {
 	entries, err := os.ReadDir(dir) // sorted
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -111,8 +114,8 @@ func (l *loader) readConfD(dir string) {
 	}
 }
 
-// isIgnoredName reports whether a name in conf.d shows that the file is not to be read: it is hidden, a
-// note, or a copy that an editor, a package manager or a person has left.
+// isIgnoredName reports whether a file in conf.d is skipped silently: it is hidden, a note, or
+// a copy left by an editor, a package manager or a person.
 func isIgnoredName(name string) bool {
 	ext, _, _ := strings.Cut(filepath.Ext(name), "-")
 	return name[0] == '.' || name == "README" || strings.ContainsAny(name[len(name)-1:], "~#") || slices.Contains([]string{
@@ -120,7 +123,8 @@ func isIgnoredName(name string) bool {
 	}, ext)
 }
 
-// checkSecretsPrivate returns a Mistake for each secret in a file that is not private.
+// checkSecretsPrivate returns an error for each secret in file, if other users may read the
+// file.
 func (l *loader) checkSecretsPrivate(file string) error {
 	fi, err := os.Stat(file)
 	if err != nil || secret.Exposed(file) == nil {

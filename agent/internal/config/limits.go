@@ -29,9 +29,9 @@ var (
 	errKeyTooLong    = fmt.Errorf("a key is longer than the limit of %d bytes", maxKeySize)
 )
 
-// tokenize returns the tokens of text without comments, if they are within the limits. The lexer
-// takes some 200 bytes for each bracket and cannot be stopped, so it gets ever longer beginnings
-// of text.
+// tokenize returns the tokens of text without comments, or an error if they exceed the limits.
+// The lexer takes some 200 bytes for each bracket and cannot be interrupted, so it is run on
+// prefixes of text that double in length.
 func tokenize(file, text string) (token.Tokens, error) {
 	for n := 16 << 10; ; n *= 2 {
 		tokens := lexer.Tokenize(text[:min(n, len(text))])
@@ -45,14 +45,14 @@ func tokenize(file, text string) (token.Tokens, error) {
 	}
 }
 
-// level is a list or a mapping that is open.
+// level is one level of nesting: a list or mapping that has not ended yet.
 type level struct {
 	opener token.Type // [, {, - or :
-	column int        // of its entries; 0 for brackets, which no indentation ends
+	column int        // indentation of its entries; 0 for brackets, which no indentation ends
 	keys   int
 }
 
-// checkLimits returns the first token that exceeds a limit, and which.
+// checkLimits returns the first token that exceeds a limit, and the error for that limit.
 func checkLimits(tokens token.Tokens) (*token.Token, error) {
 	open := []level{{}}
 	top := func() *level { return &open[len(open)-1] }

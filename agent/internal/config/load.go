@@ -21,18 +21,19 @@ type Sources struct {
 	Flags map[string][]string
 }
 
-// Effective has the settings that Load has read, with their origins.
+// Effective is the result of Load: the settings that were read, with their origins.
 type Effective struct {
-	Warnings []*Warning // those of Load are sorted by place
-	Files    []string   // that had settings, in order
+	Warnings []*Warning // Load sorts them by origin
+	Files    []string   // the files that were read, in order
 
 	into    reflect.Value
 	origins Origins
 }
 
+// loader is the state of one call of Load.
 type loader struct {
 	*Effective
-	dir  string // of peer.yaml
+	dir  string // the directory of peer.yaml
 	errs []error
 
 	needs neededPaths
@@ -44,11 +45,10 @@ func (l *loader) add(err error) {
 	}
 }
 
-// Load reads the settings of src into the struct that into points to. Flags take
-// precedence over variables, and variables over files. A setting that src does not have
-// is left unchanged. The error joins all mistakes of syntax, names and types; the
-// other settings are set even then. With needed, it lacks those that concern none of these
-// settings or groups.
+// Load reads the settings of src into the struct that into points to. Flags take precedence
+// over variables, and variables over files. A setting that src does not have is left unchanged.
+// The error joins all errors of syntax, names and types; the other settings are set even then.
+// If needed lists settings or groups, errors that concern none of them are left out.
 func Load(src Sources, into any, needed ...string) (*Effective, error) {
 	l := &loader{needs: needed, Effective: &Effective{into: reflect.ValueOf(into).Elem(), origins: Origins{}}}
 	if src.File != "" {
@@ -60,7 +60,9 @@ func Load(src Sources, into any, needed ...string) (*Effective, error) {
 		if s == nil {
 			continue
 		}
-		if text := environ[s.Variable()]; text != "" && (s.Foreign == nil || !s.Foreign(text)) {
+		text := environ[s.Variable()]
+		forClients := text != "" && s.Foreign != nil && s.Foreign(text)
+		if text != "" && !forClients {
 			values := []string{text}
 			if v.Kind() == reflect.Slice || v.Kind() == reflect.Map {
 				values = splitCommas(values)
@@ -78,7 +80,7 @@ func Load(src Sources, into any, needed ...string) (*Effective, error) {
 		}
 		l.inspectZero(s, v)
 	}
-	if environ["PEER_REDIS_URL_CUT"] == "" { // else `peer lock` has removed the password
+	if environ["PEER_REDIS_URL_CUT"] == "" { // `peer lock` sets it when it removes the password
 		l.inspectLogin()
 	}
 	l.Warnings = append(l.Warnings, Stray(src.Environ)...)
@@ -111,7 +113,7 @@ func (l *loader) set(s *Setting, v reflect.Value, values []string, from Origin) 
 	}
 }
 
-// hasError reports whether the setting at path has a mistake already.
+// hasError reports whether an error was already recorded for the setting at path.
 func (l *loader) hasError(path string) bool {
 	return slices.ContainsFunc(l.errs, func(err error) bool {
 		m, ok := errors.AsType[*Mistake](err)
@@ -119,7 +121,7 @@ func (l *loader) hasError(path string) bool {
 	})
 }
 
-// rejectSecretFlag refuses a secret on the command line.
+// rejectSecretFlag returns an error if the flag of s carries a secret.
 func (l *loader) rejectSecretFlag(s Setting, values []string) error {
 	if s.Redact == nil {
 		return nil

@@ -9,8 +9,8 @@ import (
 	"github.com/peerhq/peer/internal/secret"
 )
 
-// neededPaths has the settings or groups that a reader uses, such as redis. A mistake that may concern
-// one of them counts, and so does every mistake if needs is empty.
+// neededPaths lists the settings or groups that a caller of Load uses, such as "redis". Only
+// errors that may concern one of them are reported. An empty list means all settings.
 type neededPaths []string
 
 // overlaps reports whether the setting or group at path lies in, or contains, a needed one.
@@ -18,7 +18,8 @@ func (n neededPaths) overlaps(path string) bool {
 	return slices.ContainsFunc(n, func(p string) bool { return within(path, p) || within(p, path) })
 }
 
-// filter returns the errors in errs that count. text is the file that they are from, if any.
+// filter returns the relevant errors in errs. text is the content of the file that caused them,
+// or nil.
 func (n neededPaths) filter(errs []error, text []byte) []error {
 	if len(n) == 0 {
 		return errs
@@ -26,6 +27,7 @@ func (n neededPaths) filter(errs []error, text []byte) []error {
 	return slices.DeleteFunc(splitJoined(errors.Join(errs...)), func(err error) bool { return !n.relevant(err, text) })
 }
 
+// relevant reports whether err may concern a needed setting. In doubt it returns true.
 func (n neededPaths) relevant(err error, text []byte) bool {
 	m, ok := errors.AsType[*Mistake](err)
 	if !ok {
@@ -42,7 +44,7 @@ func (n neededPaths) relevant(err error, text []byte) bool {
 	switch {
 	case n.overlaps(written), n.overlaps(m.Meant):
 		return true
-	case key == "redis" && n.overlaps(key): // indented too far
+	case key == "redis" && n.overlaps(key): // a redis key that was indented too far
 		return true
 	case written == "", noSuggestion && group == "":
 		return !n.onlyServices(text)
@@ -50,9 +52,9 @@ func (n neededPaths) relevant(err error, text []byte) bool {
 	return noSuggestion && n.overlaps(group)
 }
 
-// onlyServices reports whether text, in which a mistake cannot be traced to a setting, is the file
-// of a service, and has no key of a needed group. Services have the keys name and http too, so
-// these count only without indentation, or in a file of JSON.
+// onlyServices reports whether the file content text defines services and has no key of a
+// needed group. It is a textual guess, for errors that cannot be traced to a setting. Services
+// have the keys name and http too, so these count only without indentation, or in a JSON file.
 func (n neededPaths) onlyServices(text []byte) bool {
 	s := strings.ToLower(strings.TrimSpace(string(secret.Decode(text))))
 	return strings.Contains(s, "service") && !slices.ContainsFunc(n, func(path string) bool {

@@ -12,10 +12,10 @@ import (
 // Origin means that the value is the default.
 type Origin struct {
 	Name         string // --http, PEER_HTTP_ADDR or the path of a file
-	Line, Column int    // in a file, from 1; else 0
+	Line, Column int    // position in a file, from 1; otherwise 0
 }
 
-// String returns the origin as errors begin with it, such as peer.yaml:3:7.
+// String formats the origin as the prefix of an error, such as peer.yaml:3:7.
 func (o Origin) String() string {
 	switch {
 	case o.Name == "":
@@ -26,12 +26,12 @@ func (o Origin) String() string {
 	return fmt.Sprintf("%s:%d:%d", o.Name, o.Line, o.Column)
 }
 
-// Origins has the origin of each setting that is not the default, by its path. Each entry
-// of a list or map has its own.
+// Origins maps the path of each setting that is not the default to its origin. Each entry of a
+// list or map has its own.
 type Origins map[string]Origin
 
-// of returns the origin of the value at path, or else that of the nearest list, map or
-// group around it.
+// of returns the origin of the value at path, or else the origin of the nearest enclosing list,
+// map or group.
 func (o Origins) of(path string) Origin {
 	for path != "" {
 		if at, ok := o[path]; ok {
@@ -42,8 +42,8 @@ func (o Origins) of(path string) Origin {
 	return Origin{}
 }
 
-// Locate adds to every Mistake in err where the setting was given, and sorts them by
-// place. It drops mistakes that only follow from a setting that could not be read.
+// Locate adds its origin to every Mistake in err, and sorts them by origin. It drops validation
+// errors that are only a consequence of a setting that could not be read.
 func (o Origins) Locate(err error) error {
 	found := Mistakes("", err)
 	readErrors := slices.DeleteFunc(slices.Clone(found), func(m *Mistake) bool { return m.At == Origin{} })
@@ -59,9 +59,9 @@ func (o Origins) Locate(err error) error {
 	return Join(out)
 }
 
-// causedBy reports whether m, a mistake in the settings that were read, only follows from
-// read, a mistake in reading them. This is so if both are about the same setting or one
-// contains the other, unless the setting was also given, and read, at another place.
+// causedBy reports whether the validation error m is only a consequence of the read error read.
+// This is so if both are about the same setting or one contains the other, unless the setting
+// was also given, and read, at another place.
 func (o Origins) causedBy(m, read *Mistake) bool {
 	path := cmp.Or(read.Path, read.Meant)
 	if path == "" {
@@ -88,21 +88,23 @@ func (o Origin) compare(b Origin) int {
 	return cmp.Or(cmp.Compare(min(o.Line, 1), min(b.Line, 1)), cmp.Compare(o.Name, b.Name), cmp.Compare(o.Line, b.Line), cmp.Compare(o.Column, b.Column))
 }
 
-// Mistake is what is wrong with one setting.
+// Mistake is an error in one setting, with the place where the setting was given.
 type Mistake struct {
 	Path string // as in peer.yaml; join[1] is the second entry of a list
 	Err  error
-	At   Origin // zero for a setting that a Go program made
+	At   Origin // zero if a Go program set the value
 
-	Key   string // of an unknown key: its path as it is written
-	Meant string // of an unknown key: the path that was probably meant
+	Key   string // for an unknown key, its path as written
+	Meant string // for an unknown key, the path that was probably intended
 }
 
 // Error returns one line: the place, the setting and what is wrong.
 func (m *Mistake) Error() string {
 	text := m.Err.Error()
 	last := m.Path[strings.LastIndexByte(m.Path, '.')+1:]
-	if m.Path != "" && !strings.HasPrefix(text, last+" ") && (m.At.Name == "" || m.At.Line > 0) {
+	textNamesSetting := strings.HasPrefix(text, last+" ")
+	fromFlagOrVariable := m.At.Name != "" && m.At.Line <= 0
+	if m.Path != "" && !textNamesSetting && !fromFlagOrVariable {
 		text = m.Path + ": " + text
 	}
 	if m.At.Name != "" {
@@ -111,11 +113,11 @@ func (m *Mistake) Error() string {
 	return text
 }
 
-// Unwrap returns what is wrong.
+// Unwrap returns the underlying error.
 func (m *Mistake) Unwrap() error { return m.Err }
 
-// Mistakes returns the errors that errors.Join has joined in err. An error that is not a
-// Mistake becomes one of the setting at path.
+// Mistakes splits a joined error into its parts. A part that is not a Mistake is wrapped in one
+// for the setting at path.
 func Mistakes(path string, err error) []*Mistake {
 	var out []*Mistake
 	for _, e := range splitJoined(err) {
@@ -137,10 +139,11 @@ func Join(found []*Mistake) error {
 	return errors.Join(errs...)
 }
 
-// Wrong returns err as one or more Mistakes of the setting at path, or nil.
+// Wrong attributes err to the setting at path, by wrapping its parts in Mistakes. It returns
+// nil if err is nil.
 func Wrong(path string, err error) error { return Join(Mistakes(path, err)) }
 
-// splitJoined returns the errors that errors.Join has joined in err.
+// splitJoined returns the errors that errors.Join has joined in err, recursively.
 func splitJoined(err error) []error {
 	if err == nil {
 		return nil

@@ -77,7 +77,8 @@ func parseAll(v reflect.Value, values []string) error {
 func splitCommas(values []string) (out []string) {
 	for _, v := range values {
 		for s := range strings.SplitSeq(v, ",") {
-			if s = strings.TrimSpace(s); s != "" {
+			s = strings.TrimSpace(s)
+			if s != "" {
 				out = append(out, s)
 			}
 		}

@@ -8,11 +8,12 @@ import (
 	"syscall"
 )
 
-// pipeCache has what pipes gave when they were read last, by their path.
+// pipeCache maps the path of a pipe to the []byte that was last read from it.
 var pipeCache sync.Map
 
-// readRepeatable reads a file of at most maxFileSize. A pipe that is at its end gives what it gave
-// before: commands and reloads read the settings again, and must not get the defaults then.
+// readRepeatable reads a file of at most maxFileSize bytes. For a pipe that is already drained
+// it returns the earlier contents: commands and reloads read the settings more than once, and
+// must not fall back to the defaults.
 func readRepeatable(path string) ([]byte, error) {
 	cached, isCached := pipeCache.Load(path)
 	flag := os.O_RDONLY
@@ -25,7 +26,8 @@ func readRepeatable(path string) ([]byte, error) {
 	}
 	defer f.Close()
 	var data []byte
-	if !isCached || len(cached.([]byte)) <= maxFileSize { // else the pipe has only the rest
+	// After an oversized read, the pipe holds only the remainder of that input.
+	if !isCached || len(cached.([]byte)) <= maxFileSize {
 		if data, err = io.ReadAll(io.LimitReader(f, maxFileSize+1)); err != nil {
 			return nil, err
 		}

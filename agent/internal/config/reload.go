@@ -8,18 +8,18 @@ import (
 	"slices"
 )
 
-// Changes sorts the paths of all settings by what a reload did with them.
+// Changes is the result of a reload: the paths of all settings, grouped by outcome.
 type Changes struct {
-	Applied      []string // changed and in force
+	Applied      []string // changed and now in effect
 	Unchanged    []string
-	NeedsRestart []string // changed, but in force only after a restart
+	NeedsRestart []string // changed, but in effect only after a restart
 }
 
-// Contents has digests of the files that settings name, by the path of the setting. A
-// file with new contents counts as a change of its setting.
+// Contents maps the path of a setting that names a file to the digest of that file. A file with
+// new contents counts as a change of its setting.
 type Contents map[string][sha256.Size]byte
 
-// ReadContents reads the files that the struct c names.
+// ReadContents returns the digests of the files that the settings in the struct c name.
 func ReadContents(c any) Contents {
 	out := Contents{}
 	for path, v := range fields(reflect.ValueOf(c)) {
@@ -27,7 +27,7 @@ func ReadContents(c any) Contents {
 			continue
 		}
 		if fi, err := os.Stat(v.String()); err != nil || !fi.Mode().IsRegular() {
-			continue // a pipe is read once
+			continue // a pipe can be read only once
 		}
 		if b, err := os.ReadFile(v.String()); err == nil {
 			out[path] = sha256.Sum256(b)
@@ -36,9 +36,10 @@ func ReadContents(c any) Contents {
 	return out
 }
 
-// Take copies the changed Live settings of the struct next to the struct that into points
-// to, except those for which hold returns true. was and is are the Contents of the old
-// and of the new settings.
+// Take applies a reload: it copies each changed setting that can be reloaded (Setting.Live)
+// from the struct next to the struct that into points to. A setting for which hold returns true
+// is not copied, and needs a restart. oldFiles and newFiles are the file digests for into and
+// next.
 func Take(into, next any, oldFiles, newFiles Contents, hold func(path string) bool) Changes {
 	var c Changes
 	values := maps.Collect(fields(reflect.ValueOf(next)))
@@ -57,8 +58,8 @@ func Take(into, next any, oldFiles, newFiles Contents, hold func(path string) bo
 	return c
 }
 
-// Apply moves path from Unchanged to Applied. It is for a setting that was given as
-// before, while another value was in force.
+// Apply moves path from Unchanged to Applied. It is for a setting whose configured value is the
+// same as before, but was overridden at run time.
 func (c *Changes) Apply(path string) {
 	if i := slices.Index(c.Unchanged, path); i >= 0 {
 		c.Unchanged = slices.Delete(c.Unchanged, i, i+1)
@@ -66,8 +67,8 @@ func (c *Changes) Apply(path string) {
 	}
 }
 
-// Origins returns the origins of the settings in force after a reload: those in old for
-// the settings that need a restart, and those in next for the others.
+// Origins returns the origins of the settings in effect after a reload: from old for the
+// settings that need a restart, and from next for the others.
 func (c Changes) Origins(old, next Origins) Origins {
 	needsRestart := func(path string, _ Origin) bool {
 		return slices.ContainsFunc(c.NeedsRestart, func(s string) bool {

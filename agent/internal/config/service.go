@@ -9,15 +9,16 @@ import (
 	"github.com/peerhq/peer/internal/secret"
 )
 
-// Hidden stands for the value of a check's header wherever settings are shown.
+// Hidden replaces the value of a health check's HTTP header wherever settings are shown.
 const Hidden = "(not shown)"
 
-// checkPath matches the path of a key of a check. Its groups are the key and the rest.
+// checkPath matches the path of a key in a service's health check, such as
+// services[0].check.header.Authorization. Its groups are the key ("header") and the rest.
 var checkPath = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?s)^services\[\d+\]\.(?:check|checks\[\d+\])\.(\w+)(.*)`)
 })
 
-// checkKey returns the key of a check that path is or lies in, or "", and the rest of path.
+// checkKey splits path as checkPath does. It returns "" if path is not inside a health check.
 func checkKey(path string) (key, rest string) {
 	if m := checkPath().FindStringSubmatch(path); m != nil {
 		return m[1], m[2]
@@ -25,8 +26,9 @@ func checkKey(path string) (key, rest string) {
 	return "", ""
 }
 
-// inspectCheck warns of a credential in a file that others may read, and of a ca_file that is
-// unusable. The latter is no error, because a service may create it when it starts.
+// inspectCheck warns about a credential in a file that other users may read, and about an
+// unusable ca_file. The latter is not an error, because a service may create the file when it
+// starts.
 func (l *loader) inspectCheck(n *node, path string) {
 	switch key, name := checkKey(path); key {
 	case "header":

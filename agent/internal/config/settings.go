@@ -6,25 +6,25 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// Setting is one row of the table.
+// Setting describes one setting of the agent. It is a row of [Settings].
 type Setting struct {
-	Path    string // in peer.yaml, such as http.addr; the variable is PEER_HTTP_ADDR
-	Flag    string // of `peer agent`, without the dashes; empty: none
+	Path    string // the key in peer.yaml, such as http.addr; its variable is PEER_HTTP_ADDR
+	Flag    string // the flag of `peer agent` without the dashes, if there is one
 	Help    string // one line; the word in backquotes stands for the value
-	Default string // as a person would write it
-	Unset   string // instead of Default: what happens without the setting
-	Example string // in the file that `peer config init` writes; empty: Default
-	Live    bool   // a reload applies it; else it needs a restart
-	File    bool   // it names a file, whose new contents count as a change
+	Default string // the default value, as a person would write it
+	Unset   string // describes the behavior without the setting, if there is no Default
+	Example string // the value that `peer config init` writes; if empty, Default
+	Live    bool   // a reload applies the setting; otherwise it needs a restart
+	File    bool   // the value names a file, whose new contents count as a change
 
-	// Foreign reports whether the variable has a value that is meant for clients and
-	// that the agent must ignore. Nil: it never has.
+	// Foreign reports whether the environment variable has a value that is meant for clients,
+	// which the agent must ignore. It may be nil.
 	Foreign func(value string) bool
-	// Check returns what is wrong with one value. It is called for each entry of a list
-	// or map. Nil: every value is right.
+	// Check validates one value. It is called for each entry of a list or map. If it is nil,
+	// every value is valid.
 	Check func(value string) error
-	// Replaces returns later settings of the table that the value includes. If it comes from a
-	// variable, those in a file do not count. Nil: none.
+	// Replaces returns the paths of later settings that the value overrides. If the value comes
+	// from a flag or variable, their values from files are discarded. It may be nil.
 	Replaces func(value string) []string
 	// Redact returns the value without its secrets, and whether it had any. A file with
 	// secrets must be private. Nil: the value is never secret.

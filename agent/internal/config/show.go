@@ -8,15 +8,15 @@ import (
 	"strings"
 )
 
-// Value is the value of one setting in force.
+// Value is the effective value of one setting, formatted for display.
 type Value struct {
 	Path string
-	Text string // without secrets
+	Text string // the value without secrets
 	From string // its origins: flags, variables, FILE:LINE:COLUMN or default
 }
 
-// Values returns every setting of the struct c, in the order of the table. A list of
-// structs, such as services, is shown by the names of its entries.
+// Values returns every setting of the struct c, in the order of [Settings]. A list of structs,
+// such as services, is shown by the names of its entries.
 func Values(c any, origins Origins) []Value {
 	var out []Value
 	for _, s := range Settings {
@@ -38,7 +38,7 @@ func Values(c any, origins Origins) []Value {
 			from = append(from, cmp.Or(origins[path], origins[s.Path]))
 		}
 		if v.Kind() == reflect.Map {
-			for path, at := range origins { // includes those of removed entries
+			for path, at := range origins { // includes the origins of removed entries
 				if strings.HasPrefix(path, s.Path+".") {
 					from = append(from, at)
 				}
@@ -100,7 +100,9 @@ func Sample() string {
 		for same < min(len(open), len(groups)) && open[same] == groups[same] {
 			same++
 		}
-		if same == 0 && (len(groups) > 0 || len(open) > 0 || b.Len() == len(sampleHead)) {
+		isFirst := b.Len() == len(sampleHead)
+		startsSection := same == 0 && (len(groups) > 0 || len(open) > 0 || isFirst)
+		if startsSection {
 			b.WriteByte('\n')
 		}
 		for i := same; i < len(groups); i++ {

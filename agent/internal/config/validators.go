@@ -20,8 +20,9 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// The checks of the table. Each gets one value that is not empty. Its error says what is
-// wrong and what to write instead; the caller adds the place of the value.
+// This file contains the functions for Setting.Check. Each validates one non-empty value. Its
+// error says what is wrong and what to write instead; the caller adds where the value was
+// given.
 
 func oneOf(words ...string) func(string) error {
 	return func(v string) error {
@@ -70,7 +71,7 @@ func notNegative(v string) error {
 	return nil
 }
 
-// waiterLimit bounds a limit of waiting clients. One client takes about 25 KB.
+// waiterLimit validates a limit on waiting clients. One client takes about 25 KB.
 func waiterLimit(v string) error {
 	if n, err := strconv.Atoi(v); err == nil && (n < 1 || n > 100_000) {
 		return errors.New("want 1 to 100000")
@@ -78,7 +79,7 @@ func waiterLimit(v string) error {
 	return nil
 }
 
-// The packages cluster, dns and lockclient check their own settings.
+// The packages cluster, dns and lockclient validate their own settings.
 
 func peerName(v string) error  { return cluster.Config{Name: v}.Validate() }
 func label(v string) error     { return cluster.Config{Name: "x", Label: v}.Validate() }
@@ -88,13 +89,14 @@ func seed(v string) error      { return cluster.ValidateSeed(v) }
 func dnsDomain(v string) error { return dns.ValidateDomain(v) }
 func redisURL(v string) error  { return lockclient.Config{URL: v}.Validate() }
 
-// redisLogin returns the settings that a URL with a password replaces.
+// redisLogin returns the paths of the settings that the passwords in the Redis URL v override.
 func redisLogin(v string) (paths []string) {
 	v, query, _ := strings.Cut(v, "?")
 	parameters, _ := url.ParseQuery(query)
 	_, forRedis := lockclient.RedactURL(v)
 	forSentinels := parameters.Has("sentinel_password")
-	if parameters.Has("master_name") { // as in go-redis, the password before the host is the Sentinels'
+	if parameters.Has("master_name") {
+		// As in go-redis, the password before the host is then for the Sentinels.
 		forSentinels = forSentinels || forRedis
 		forRedis = parameters.Has("password")
 	}
@@ -180,7 +182,7 @@ func readable(path string) error {
 	return f.Close()
 }
 
-// notRegularError says that path is a pipe or the like. To open it could take forever.
+// notRegularError returns the error for a pipe, device or the like, which could block on open.
 func notRegularError(path string) error {
 	return fmt.Errorf("%s is not a regular file, and the agent reads it again with each reload: use a regular file", path)
 }

@@ -14,18 +14,18 @@ import (
 	"github.com/peerhq/peer/internal/spell"
 )
 
-// The rules for what is valid, but probably not what was meant. Values are never changed: a host
-// with another reading of the same text would have another cluster or other locks. No warning
-// repeats a value, which may be secret.
+// This file warns about values that are valid but probably unintended. Values are never
+// corrected: a host that interpreted the same text differently would join another cluster or
+// use other locks. No warning repeats a value, because it may be secret.
 
-// Warning is something that is in force as it was typed, but probably not as it was meant.
+// Warning describes a value that is used as written, but is probably unintended.
 type Warning = Mistake
 
 func (e *Effective) warn(at Origin, path, format string, a ...any) {
 	e.Warnings = append(e.Warnings, &Warning{Path: path, At: at, Err: fmt.Errorf(format, a...)})
 }
 
-// A rule says what is suspicious about a typed value.
+// A rule is a pattern for a suspicious value, with the text of its warning.
 type rule struct {
 	applies func(path string, at Origin) bool // nil: everywhere
 	pattern *regexp.Regexp
@@ -59,10 +59,12 @@ var rules = sync.OnceValue(func() []rule {
 	}
 })
 
-// inspect warns if text, typed for v at path, is suspicious, and reports whether it is.
+// inspect warns if text, the input for the setting v at path, matches a rule. It reports
+// whether it warned.
 func (l *loader) inspect(at Origin, path, text string, v reflect.Value) bool {
 	isSwitch := v.Kind() == reflect.Bool || path == "redis.history"
-	if isSwitch || text == "none" && (path == "http.addr" || path == "http.socket") {
+	disablesListener := text == "none" && (path == "http.addr" || path == "http.socket")
+	if isSwitch || disablesListener {
 		return false
 	}
 	for _, r := range rules() {
@@ -91,10 +93,13 @@ func (l *loader) inspectAll(at Origin, path string, values []string, v reflect.V
 	}
 }
 
-// isPath reports whether text is a path as the value of the setting at path.
+// isPath reports whether text, as the value of the setting at path, is a file system path.
 func isPath(path, text string) bool {
-	return text != "" && find(path) != nil &&
-		(strings.HasSuffix(path, "_file") || strings.HasSuffix(path, "_dir") || path == "http.socket" && text != "auto" && text != "none")
+	if text == "" || find(path) == nil {
+		return false
+	}
+	isSocketPath := path == "http.socket" && text != "auto" && text != "none"
+	return strings.HasSuffix(path, "_file") || strings.HasSuffix(path, "_dir") || isSocketPath
 }
 
 // inspectRelative warns of a relative path in a file, unless it leads to the same place from
@@ -109,7 +114,8 @@ func (l *loader) inspectRelative(at Origin, path, text string) {
 	}
 }
 
-// inspectZero warns of a 0 or an empty text that Fill will replace.
+// inspectZero warns about an explicit 0 or empty string, which Fill will replace with the
+// default.
 func (l *loader) inspectZero(s *Setting, v reflect.Value) {
 	at, set := l.origins[s.Path]
 	if !set || !v.IsZero() || s.Default == "" || s.Default == text(v) || l.hasError(s.Path) {
@@ -144,18 +150,18 @@ func (e *Effective) InspectPassword() {
 
 const variablePrefix = "PEER_"
 
-// otherVariables matches the variables that are not meant as settings: those of clients, those
-// that peer sets for a COMMAND, and those that Kubernetes sets for a Service called peer or
+// otherVariables matches the PEER_ variables that are not agent settings. They are read by
+// clients, set by peer for a COMMAND, or set by Kubernetes for a Service called peer or
 // peer-NAME.
 var otherVariables = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^PEER_((CONFIG|HTTP_(CA|CERT|KEY)_FILE|HTTP_AGENT_USER|REDIS_URL_CUT)=|(LOCK|EVENT|WATCH|TEST)_|\w*(SERVICE_(HOST|PORT)|PORT_\d+_(TCP|UDP)|PORT=(tcp|udp)://))`)
 })
 
-// Stray returns a warning for every variable that looks like a setting and is none: it is spelt
-// like one, or has a word that the name of a setting or a flag begins with.
+// Stray returns a warning for every environment variable that looks like a setting but is not
+// one: it is spelled like one, or contains a flag's name or the first word of a setting's name.
 func Stray(environ []string) []*Warning {
 	known := []string{"CONFIG", "HTTP_CA_FILE", "HTTP_CERT_FILE", "HTTP_KEY_FILE", "HTTP_AGENT_USER"}
-	paths := map[string]string{} // of the setting that a name or a word suggests
+	paths := map[string]string{} // maps the name of a variable or flag to its setting
 	words := map[string]bool{"SEED": true, "SEEDS": true}
 	for _, s := range Settings {
 		name := strings.TrimPrefix(s.Variable(), variablePrefix)
@@ -171,7 +177,11 @@ func Stray(environ []string) []*Warning {
 	for _, kv := range environ {
 		k, v, _ := strings.Cut(kv, "=")
 		name, hasPrefix := strings.CutPrefix(strings.ToUpper(strings.TrimSpace(k)), variablePrefix)
-		if !hasPrefix || name == "" || v == "" || k == variablePrefix+name && slices.Contains(known, name) || otherVariables().MatchString(kv) {
+		if !hasPrefix || name == "" || v == "" {
+			continue
+		}
+		isSetting := k == variablePrefix+name && slices.Contains(known, name)
+		if isSetting || otherVariables().MatchString(kv) {
 			continue
 		}
 		meant := paths[name]
@@ -192,7 +202,8 @@ func Stray(environ []string) []*Warning {
 	return out
 }
 
-// Describe returns the warnings about the settings or groups at paths, or else all, a line each.
+// Describe returns one line for each warning about the settings or groups at paths, or for all
+// warnings if there are no paths.
 func Describe(warnings []*Warning, paths ...string) []string {
 	var out []string
 	for _, w := range warnings {

@@ -17,15 +17,15 @@ import (
 // node is a YAML value whose aliases and merge keys are resolved. Aliases share their nodes.
 type node struct {
 	kind      nodeKind
-	at        Origin  // of a mapping: that of its first key
-	tag       string  // such as !!str
-	text      string  // of a scalar, as it is written, so that 007 stays 007
-	keys      []*node // of a mapping
-	values    []*node // of a mapping or a list
+	at        Origin  // a mapping has the origin of its first key
+	tag       string  // the YAML tag, such as !!str
+	text      string  // a scalar as it is written, so that 007 stays 007
+	keys      []*node // the keys of a mapping
+	values    []*node // the values of a mapping, or the items of a list
 	secret    bool    // errors must not quote text
-	consulKey string  // of a service: the key above it, if that is Consul's
+	consulKey string  // the Consul key ("service") under which this service was defined, if any
 
-	size, depth int // in bytes and levels, with aliases written out
+	size, depth int // measured in bytes and levels, with aliases expanded
 }
 
 type nodeKind int
@@ -123,12 +123,13 @@ func position(file string, t *token.Token) Origin {
 type resolver struct {
 	file    string
 	anchors map[string]*node // complete nodes only, so there are no cycles
-	size    int              // of the file, with the aliases so far written out
+	size    int              // the size of the file in bytes, with the aliases so far expanded
 	errs    []error
 }
 
 func (r *resolver) fail(at Origin, err error) { r.errs = append(r.errs, &Mistake{At: at, Err: err}) }
 
+// resolve converts one syntax node and its children.
 func (r *resolver) resolve(from ast.Node) *node {
 	if from == nil {
 		return &node{at: Origin{Name: r.file}}
@@ -156,7 +157,7 @@ func (r *resolver) resolve(from ast.Node) *node {
 	case *ast.MappingKeyNode:
 		return r.resolve(from.Value)
 	case *ast.NullNode:
-		n.text = "null" // as a key
+		n.text = "null" // used if the null is a key
 	case *ast.LiteralNode:
 		n.kind = scalar
 		n.text = from.Value.Value
@@ -168,23 +169,27 @@ func (r *resolver) resolve(from ast.Node) *node {
 	case ast.MapNode:
 		r.mapping(n, from)
 	default:
-		n.kind, n.text = scalar, from.GetToken().Value
+		n.kind = scalar
+		n.text = from.GetToken().Value
 	}
 	n.size = len(n.text) + len(", ")
 	for _, child := range slices.Concat(n.keys, n.values) {
-		n.size = n.size + child.size
+		n.size += child.size
 		n.depth = max(n.depth, child.depth+1)
 	}
 	return n
 }
 
-// mapping fills n. Its own keys take precedence over merged ones, and these in their order.
+// mapping fills n from a YAML mapping. Its own keys take precedence over merged ones (<<), and
+// earlier merged keys over later ones.
 func (r *resolver) mapping(n *node, from ast.MapNode) {
 	n.kind = mapping
 	var merged []*node
 	has := map[string]bool{}
 	add := func(key, value *node) {
-		has[key.text], n.keys, n.values = true, append(n.keys, key), append(n.values, value)
+		has[key.text] = true
+		n.keys = append(n.keys, key)
+		n.values = append(n.values, value)
 	}
 	for it := from.MapRange(); it.Next(); {
 		key := r.resolve(it.Key())
