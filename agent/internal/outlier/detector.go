@@ -23,32 +23,36 @@ import (
 type Config struct {
 	Cluster *cluster.Cluster
 	State   func() *catalog.State
-	// Eject is called each second with the services of this host that are to be out of
-	// rotation: the reason by key.
+	// Eject is called each second with the services of this host that must be out of rotation,
+	// as a map from service key to reason.
 	Eject  func(map[string]string)
 	Logger hclog.Logger
 }
 
-// Detector is safe for use by many goroutines. It has one of its own from Start to Stop.
+// Detector exchanges request results with other agents, and ejects failing instances on this
+// host. It is safe for concurrent use, and runs one goroutine from Start to Stop.
 type Detector struct {
 	cfg  Config
 	stop func()
 
 	countsMu sync.Mutex
-	counts   map[string]map[*catalog.Endpoint]Count // of this host's callers in this second, by service
+	counts   map[string]map[*catalog.Endpoint]Count // local callers' results in this second, by service name
 
 	judgesMu sync.Mutex
-	judges   map[string]*Judge // of this host's services, by key
+	judges   map[string]*Judge // one for each local instance, by service key
 }
 
 // New returns a Detector that collects results.
 func New(cfg Config) *Detector { return &Detector{cfg: cfg, judges: map[string]*Judge{}} }
 
-// Start begins to send results, and to judge.
+// Start starts the goroutine that sends results and evaluates the local instances each second.
 func (d *Detector) Start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	d.stop = func() { cancel(); wg.Wait() }
+	d.stop = func() {
+		cancel()
+		wg.Wait()
+	}
 	wg.Go(func() {
 		for tick := time.Tick(time.Second); ; {
 			select {
@@ -64,7 +68,7 @@ func (d *Detector) Start() {
 	})
 }
 
-// Stop undoes Start.
+// Stop stops the goroutine and waits for it.
 func (d *Detector) Stop() { d.stop() }
 
 // send sends the results of this host's callers of one service to the agent of each instance.
@@ -89,7 +93,7 @@ func (d *Detector) send(counts map[*catalog.Endpoint]Count) {
 	}
 }
 
-// Receive takes a message from another agent, and ignores it unless it is a Report.
+// Receive handles a message from another agent. It ignores messages that are not a Report.
 func (d *Detector) Receive(from cluster.Instance, body []byte) {
 	var r Report
 	if json.Unmarshal(body, &r) == nil {
@@ -114,7 +118,8 @@ func (d *Detector) record(from cluster.Instance, r Report) {
 	}
 }
 
-// evaluate returns the services of this host that are ejected, with the reason by key.
+// evaluate advances each Judge by one second. It returns the ejected services of this host, as
+// a map from service key to reason.
 func (d *Detector) evaluate() map[string]string {
 	self := d.cfg.Cluster.Self()
 	ejected := map[string]string{}
@@ -124,7 +129,7 @@ func (d *Detector) evaluate() map[string]string {
 	if idle {
 		return nil
 	}
-	state := d.cfg.State() // may wait for the cluster, which Receive must not
+	state := d.cfg.State() // may block, so it must not run under the lock that Receive needs
 	d.judgesMu.Lock()
 	defer d.judgesMu.Unlock()
 	for key, j := range d.judges {

@@ -25,56 +25,58 @@ func (c *Count) add(o Count) {
 	c.Failed += o.Failed
 }
 
-// valid reports whether c can be a count.
+// valid reports whether the numbers in c are possible.
 func (c Count) valid() bool {
 	return c.Failed >= 0 && c.Failed <= c.Requests && c.Requests <= maxRequests
 }
 
-// Report is what the callers on one host met within a second.
+// Report holds the results that the callers on one host saw within a second.
 type Report struct {
-	Key    string `json:"key"`    // of the service on its host
-	Here   Count  `json:"here"`   // at the instance
-	Others Count  `json:"others"` // at all other instances of the service
+	Key    string `json:"key"`    // identifies the instance on its host
+	Here   Count  `json:"here"`   // requests to this instance
+	Others Count  `json:"others"` // requests to all other instances of the service
 }
 
-// The rule compares with the other instances, wants many requests and most of the hosts
-// (TestJudge). No host counts for more than the median one, so that none can hide a
-// failure or make one up by what it says of millions of requests. An instance that fails
-// half of its requests to 30 hosts is out after two to three seconds. None was taken out
-// that was not at fault in 160 simulated hours, in which all failed 5 %, half or all of
-// their requests, or up to a third of the callers' hosts were broken.
+// An instance is ejected if it fails clearly more often than the other instances, in enough
+// requests, as seen by most calling hosts (see TestJudge). No host weighs more than the median
+// host, so none can hide or invent a failure by reporting millions of requests.
+//
+// An instance that fails half of its requests from 30 hosts is ejected after two to three
+// seconds. No healthy instance was ejected in 160 simulated hours, in which all instances
+// failed 5 %, half or all of their requests, or up to a third of the calling hosts were broken.
 const (
-	decayFactor      = 0.6  // of a count is left after a second, so that it is of the last two
-	minFailures      = 10.0 // requests; more would never come, as each caller leaves it alone
-	minErrorRate     = 0.10 // of them that fail
-	minRateRatio     = 3.0  // times the share at the other instances
-	hostErrorRate    = 0.05 // of the requests of one host that fail: it sees the failure
-	minHosts         = 3    // that use the instance
-	minFaultSeconds  = 2    // seconds in a row
-	baseEjectSeconds = 10   // seconds; twice as long each time
+	decayFactor      = 0.6  // applied to counts each second, so they cover about two seconds
+	minFailures      = 10.0 // more would never be reached, because callers avoid a failing instance
+	minErrorRate     = 0.10 // the instance's error rate must reach this,
+	minRateRatio     = 3.0  // and this multiple of the other instances' rate
+	hostErrorRate    = 0.05 // a host with this error rate counts as seeing the failure
+	minHosts         = 3    // hosts that must be calling the instance
+	minFaultSeconds  = 2    // consecutive seconds for which all this must hold
+	baseEjectSeconds = 10   // the first ejection; doubles with each further one
 	maxEjectSeconds  = 40
 	maxHosts         = 4096
-	maxRequests      = 1e12                           // of one host in a second
-	minHostCap       = minFailures / minErrorRate / 2 // count of any host: where others have less, they tell little
+	maxRequests      = 1e12                           // reported by one host in a second
+	minHostCap       = minFailures / minErrorRate / 2 // lowest cap on one host's requests
 )
 
-// Judge decides about one instance. It has no clock: its owner calls Tick. The zero value is ready.
+// Judge decides whether one instance is ejected. It has no clock: its owner calls Tick. The
+// zero value is ready to use.
 type Judge struct {
-	hosts         map[string]*Report
-	faultSeconds  int // seconds in a row in which it was at fault
-	ejectedFor    int // seconds left
-	lastEjection  int // seconds that it is out the next time
-	sinceEjection int // seconds since it was out
-	reason        string
+	hosts         map[string]*Report // decaying counts, by calling host
+	faultSeconds  int                // consecutive seconds in which the instance met the criteria
+	ejectedFor    int                // seconds left of the current ejection
+	lastEjection  int                // seconds; the next ejection lasts twice as long
+	sinceEjection int                // seconds since the last ejection ended
+	reason        string             // "" unless the instance is ejected
 }
 
-// Hear takes in what callers on a host met. What makes no sense is refused.
+// Hear records the report of a calling host. It returns an error if the counts are impossible.
 func (j *Judge) Hear(host string, r Report) error {
 	if !r.Here.valid() || !r.Others.valid() {
 		return fmt.Errorf("%+v and %+v are no counts of requests", r.Here, r.Others)
 	}
 	if j.ejectedFor > 0 {
-		return nil // of requests that were under way
+		return nil // these requests were in flight at the ejection
 	}
 	h := j.hosts[host]
 	if h == nil {
@@ -92,24 +94,29 @@ func (j *Judge) Hear(host string, r Report) error {
 	return nil
 }
 
-// Tick is called once a second. It returns why the instance is to be out of rotation, or
-// "" while it is not. mayGo says whether the others can do without it.
+// Tick must be called once a second. It returns the reason why the instance is ejected, or ""
+// if it is not. mayEject says whether the service can do without the instance.
 func (j *Judge) Tick(mayEject bool) string {
 	if j.ejectedFor > 0 {
-		if j.ejectedFor--; j.ejectedFor == 0 || !mayEject {
+		j.ejectedFor--
+		if j.ejectedFor == 0 || !mayEject {
 			j.ejectedFor = 0
 			j.sinceEjection = 0
 			j.reason = ""
 		}
 		return j.reason
 	}
-	if j.sinceEjection++; j.sinceEjection > 10*maxEjectSeconds {
+	j.sinceEjection++
+	if j.sinceEjection > 10*maxEjectSeconds {
 		j.lastEjection = 0
 	}
 	reason := j.ejectionReason()
 	if reason == "" {
 		j.faultSeconds = 0
-	} else if j.faultSeconds++; j.faultSeconds >= minFaultSeconds && mayEject {
+	} else {
+		j.faultSeconds++
+	}
+	if j.faultSeconds >= minFaultSeconds && mayEject {
 		j.lastEjection = min(max(2*j.lastEjection, baseEjectSeconds), maxEjectSeconds)
 		j.reason = reason
 		j.ejectedFor = j.lastEjection
@@ -128,7 +135,8 @@ func (j *Judge) Tick(mayEject bool) string {
 	return j.reason
 }
 
-// ejectionReason says what speaks against the instance now, or "".
+// ejectionReason describes the failures if the instance meets the criteria for ejection now,
+// and otherwise returns "".
 func (j *Judge) ejectionReason() string {
 	var here, others []Count
 	failingHosts := 0
@@ -145,14 +153,17 @@ func (j *Judge) ejectionReason() string {
 	}
 	instance := cappedSum(here, minHostCap)
 	baseline := cappedSum(others, 0)
-	if instance.Failed < minFailures || len(here) < minHosts || 2*failingHosts <= len(here) ||
-		instance.errorRate() < math.Max(minErrorRate, minRateRatio*baseline.errorRate()) || baseline.Requests == 0 {
+	tooFewSamples := instance.Failed < minFailures || len(here) < minHosts || baseline.Requests == 0
+	seenByMajority := 2*failingHosts > len(here)
+	threshold := math.Max(minErrorRate, minRateRatio*baseline.errorRate())
+	if tooFewSamples || !seenByMajority || instance.errorRate() < threshold {
 		return ""
 	}
 	return fmt.Sprintf("fails its callers: %.0f %% of their requests, seen by %d of %d hosts", 100*instance.errorRate(), failingHosts, len(here))
 }
 
-// cappedSum adds up what hosts met. None weighs more than the median one, or than least requests.
+// cappedSum adds up the counts of hosts. Each count is first scaled down to at most the median
+// number of requests, or minCap if that is more.
 func cappedSum(hosts []Count, minCap float64) (all Count) {
 	if len(hosts) == 0 {
 		return all

@@ -8,7 +8,8 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// maxOutcomes is how many requests to an instance one report may have: it covers a second.
+// maxOutcomes is the most requests to one instance that a report, which covers a second, may
+// claim.
 const maxOutcomes = 10_000_000
 
 // Outcomes records the results of requests to the service called name, by a program on this
@@ -68,13 +69,15 @@ func (d *Detector) takeCounts() (out map[string]map[*catalog.Endpoint]Count) {
 	return out
 }
 
-// canEject reports whether the instance of s with that key on a member may be ejected: at most
-// a tenth of all are, the first by name, or one, and never the last in rotation.
+// canEject reports whether the instance of s with the given key on the member on may be
+// ejected, or stay ejected. At most a tenth of the live instances may be, but at least one; if
+// more are ejected, the first by name stay so. The last instance in rotation is never ejected.
 func canEject(s *catalog.Service, on cluster.Instance, key string) bool {
 	if s == nil {
 		return false
 	}
-	all, eligible, ejected, ejectedAhead := 0, 0, 0, 0 // first: that fail and come before it
+	var all, eligible, ejected int // eligible and ejected count only the other instances
+	ejectedAhead := 0              // ejected instances that take precedence over this one
 	seenSelf := false
 	alreadyEjected := false
 	for _, e := range s.Endpoints {
@@ -87,7 +90,8 @@ func canEject(s *catalog.Service, on cluster.Instance, key string) bool {
 		case e.Eligible():
 			eligible++
 		case e.Service.Failing:
-			if ejected++; !seenSelf {
+			ejected++
+			if !seenSelf {
 				ejectedAhead++
 			}
 		}
