@@ -1,9 +1,8 @@
 // Package catalog knows which services run where in the cluster, and picks instances.
 //
-// Each answer is based on the cluster's newest View. The catalog first applies what has
-// changed since the last question, so the cost depends on the changes and not on the size
-// of the cluster. It does not know how members are found or checked, and starts no
-// goroutine.
+// Each answer is based on the cluster's newest View. The catalog first applies the changes
+// since the last query, so the cost depends on the changes and not on the size of the cluster.
+// It does not know how members are found or checked, and starts no goroutine.
 package catalog
 
 import (
@@ -17,22 +16,23 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-// Config says whose catalog it is.
+// Config connects a Catalog to its agent.
 type Config struct {
-	// View returns the newest picture of the cluster, and Changed returns when there
-	// is one with another Index.
+	// View returns the newest snapshot of the cluster. Changed blocks until there is a View
+	// whose Index differs from index.
 	View    func() *cluster.View
 	Changed func(ctx context.Context, index uint64) error
-	// Settled says why the View is not to be acted on, or returns nil.
+	// Settled returns an error while the View is incomplete and must not be used for answers.
 	Settled func() error
-	// Name is that of the peer beside it. It makes its rotation another one than
-	// those of other peers.
+	// Name is the name of the local member. It seeds the selectors, so that each agent has a
+	// different round-robin order.
 	Name string
-	// ZoneTag prefers members whose tag of this name is what Home returns, which may
-	// change. Default: all are equal.
+	// ZoneTag is the member tag that holds the zone, and Home returns the local zone, which may
+	// change. Instances in that zone are preferred. Default: no zones.
 	ZoneTag string
 	Home    func() string
-	// Local returns what only this agent knows of its service of that key, or nil.
+	// Local returns the details that only this agent knows about its service with that key, or
+	// nil.
 	Local func(key string) *api.LocalService
 	// OnReport is called with the result of each request that Report accepts. Default: none.
 	OnReport func(e *Endpoint, ok bool)
@@ -40,14 +40,15 @@ type Config struct {
 	Now func() time.Time
 }
 
-// Catalog is safe for use by many goroutines.
+// Catalog indexes the cluster's services and load-balances among their instances. It is safe
+// for concurrent use.
 type Catalog struct {
 	cfg    Config
 	served Served
 
 	mu        sync.Mutex
 	state     *State
-	selectors map[string]*cachedSelector // of those services that were asked for
+	selectors map[string]*cachedSelector // keyed by service name; created on first use
 }
 
 // New returns the catalog of a cluster.
@@ -55,14 +56,14 @@ func New(cfg Config) *Catalog {
 	return &Catalog{cfg: cfg, state: &State{view: &cluster.View{}, members: &Service{}}, selectors: map[string]*cachedSelector{}}
 }
 
-// State returns what runs where now.
+// State returns a snapshot of the services and their instances.
 func (c *Catalog) State() *State {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.refresh()
 }
 
-// refresh takes in the newest View. The caller holds c.mu.
+// refresh updates c.state to the newest View and returns it. The caller holds c.mu.
 func (c *Catalog) refresh() *State {
 	v := c.cfg.View()
 	if v.Index <= c.state.view.Index {
@@ -73,21 +74,21 @@ func (c *Catalog) refresh() *State {
 	return c.state
 }
 
-// cachedSelector is a selector, and what it was filled from.
+// cachedSelector is the selector of one service, with the inputs that it was last filled from.
 type cachedSelector struct {
 	selector   *selector.Selector[*Endpoint]
 	service    *Service
 	home       string
 	filledAt   time.Time
-	loadsSetAt time.Time // when it was told how busy the instances are
+	loadsSetAt time.Time // when the reported loads were last passed to the selector
 }
 
-// refreshInterval is how old round trips may be for a choice by round trip.
+// refreshInterval is the maximum age of the round-trip times and loads that a pick is based on.
 const refreshInterval = time.Second
 
-// Turns returns the selector of the service called name, or of the members
-// themselves without a name, with round trips as of now if fresh; nil when nobody
-// runs it.
+// Turns returns the selector that load-balances the service called name, or the members
+// themselves if name is empty. It returns nil if no member runs the service. With fresh, the
+// selector's round-trip times are at most refreshInterval old.
 func (c *Catalog) Turns(name string, fresh bool) *selector.Selector[*Endpoint] {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -101,16 +102,19 @@ func (c *Catalog) Turns(name string, fresh bool) *selector.Selector[*Endpoint] {
 		c.selectors[name] = t
 	}
 	home := c.home()
-	if t.service != service || t.home != home || fresh && time.Since(t.filledAt) > refreshInterval {
+	staleRTTs := fresh && time.Since(t.filledAt) > refreshInterval
+	if t.service != service || t.home != home || staleRTTs {
 		t.selector.SetHome(service.countWithTag(c.cfg.ZoneTag, home))
 		t.selector.Set(service.eligible())
-		t.service, t.home, t.filledAt = service, home, time.Now()
+		t.service = service
+		t.home = home
+		t.filledAt = time.Now()
 	}
 	return t.selector
 }
 
-// refreshLoads tells the selector of the service called name how busy the instances say they
-// are, once a second.
+// refreshLoads passes the loads that the instances of the service called name report to its
+// selector, at most once per refreshInterval.
 func (c *Catalog) refreshLoads(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -120,7 +124,7 @@ func (c *Catalog) refreshLoads(name string) {
 	}
 }
 
-// home is the zone of this peer, "" without one.
+// home returns the zone of the local member, or "" without zones.
 func (c *Catalog) home() string {
 	if c.cfg.ZoneTag == "" {
 		return ""
@@ -137,7 +141,7 @@ func (c *Catalog) newSelector() *selector.Selector[*Endpoint] {
 		Standby: (*Endpoint).standby,
 		RTT: func(e *Endpoint) time.Duration {
 			if e.Member.Self {
-				return 1 // nobody is nearer
+				return 1 // the shortest possible time; 0 would mean unknown
 			}
 			return e.Member.RTT()
 		},

@@ -12,13 +12,14 @@ import (
 	"github.com/peerhq/peer/internal/describe"
 )
 
-// Endpoint is what is handed out: a member, or a service on it. It is never changed.
+// Endpoint is a target of load balancing: an instance of a service, or a member itself. It is
+// immutable.
 type Endpoint struct {
 	Member  cluster.Member
-	Service cluster.Service // without a name: the member itself
+	Service cluster.Service // has no name if the endpoint is the member itself
 }
 
-// id is the member's name, with the key of the service where that is not the
+// id returns the member's name, followed by "/" and the instance's ID if that differs from the
 // service's name: a host may run several instances of one service.
 func (e *Endpoint) id() string {
 	if e.Service.ID == "" || e.Service.ID == e.Service.Name {
@@ -27,27 +28,28 @@ func (e *Endpoint) id() string {
 	return e.Member.Name + "/" + e.Service.ID
 }
 
-// matchesName says whether x stands for e: as the name of a member for all that run on it, as
-// NAME/ID for one instance.
+// matchesName reports whether ref refers to e. A member's name refers to all instances on that
+// member, and NAME/ID to one instance.
 func (e *Endpoint) matchesName(ref string) bool {
 	name, id, hasID := strings.Cut(ref, "/")
 	return name == e.Member.Name && (!hasID || id == e.Service.Key())
 }
 
-// Weight is e's share of the turns, at least 1.
+// Weight returns e's relative share of the requests, at least 1.
 func (e *Endpoint) Weight() int { return max(e.Service.Weight, 1) }
 
-// Load returns how busy e says it is, and false when it does not say.
+// Load returns the load that e reports, or false if it reports none.
 func (e *Endpoint) Load() (float64, bool) { return e.Member.Load(e.Service.Key()) }
 
-// Eligible says whether e may be handed out.
+// Eligible reports whether e is in rotation, that is, whether it may be selected.
 func (e *Endpoint) Eligible() bool {
 	draining, _ := e.Draining()
 	return e.Member.Live() && e.Service.Health != checks.Critical && !draining
 }
 
-// Draining says whether an operator keeps new work away from e, or it does so
-// itself, and why. A leader or the owner of a shard is in rotation until it has handed over.
+// Draining reports whether e or its host is drained, by an operator or by outlier detection,
+// and the reason. On a draining host, a leader or the owner of a shard stays in rotation until
+// it has handed over.
 func (e *Endpoint) Draining() (bool, string) {
 	if e.hostDraining() {
 		return true, e.Member.DrainReason
@@ -55,6 +57,8 @@ func (e *Endpoint) Draining() (bool, string) {
 	return e.Service.Draining, e.Service.DrainReason
 }
 
+// hostDraining reports whether the drain of e's host applies to e. Elected instances are
+// exempt.
 func (e *Endpoint) hostDraining() bool {
 	if !e.Member.Draining {
 		return false
@@ -63,10 +67,10 @@ func (e *Endpoint) hostDraining() bool {
 	return !elected
 }
 
-// standby says whether e is handed out only when nobody better is left.
+// standby reports whether e is selected only when no healthy instance is left.
 func (e *Endpoint) standby() bool { return e.Service.Health == checks.Warning }
 
-// Addr is where e listens, without the port.
+// Addr returns the address at which e listens, without the port.
 func (e *Endpoint) Addr() string {
 	if e.Service.Addr != "" {
 		return e.Service.Addr
@@ -74,7 +78,7 @@ func (e *Endpoint) Addr() string {
 	return e.Member.Addr.Addr().String()
 }
 
-// Port is where e listens at Addr.
+// Port returns the port at which e listens.
 func (e *Endpoint) Port() uint16 {
 	if e.Service.Name != "" {
 		return e.Service.Port
@@ -82,7 +86,7 @@ func (e *Endpoint) Port() uint16 {
 	return e.Member.Addr.Port()
 }
 
-// Why says why e is not handed out, "" when it is.
+// Why returns the reasons why e is out of rotation, or "" if it is in rotation.
 func (e *Endpoint) Why() string {
 	var out []string
 	switch m := e.Member; {
@@ -106,7 +110,8 @@ func (e *Endpoint) Why() string {
 	return strings.Join(out, "; ")
 }
 
-// recoveryHint says how e comes back in rotation, if its member is live, "" when it is in it.
+// recoveryHint tells the user how e gets back into rotation, assuming that its member is live.
+// It returns "" if e is in rotation.
 func (e *Endpoint) recoveryHint() string {
 	switch {
 	case e.hostDraining():
@@ -121,8 +126,8 @@ func (e *Endpoint) recoveryHint() string {
 	return ""
 }
 
-// sameEndpoint says whether b shows what a does: how often a member came and went does not
-// count, nor do round trips and heartbeats.
+// sameEndpoint reports whether a and b look the same to clients. It ignores how often the
+// member has failed and rejoined, round-trip times and heartbeats.
 func sameEndpoint(a, b *Endpoint) bool {
 	return sameMember(&a.Member, &b.Member) && reflect.DeepEqual(a.Service, b.Service)
 }

@@ -17,15 +17,15 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-// Served counts turns.
+// Served counts the calls of Next that returned a peer (OK) and that found none (None).
 type Served struct{ OK, None atomic.Uint64 }
 
-// Served returns how many turns were taken, and how many asked for in vain.
+// Served returns the counters of Next.
 func (c *Catalog) Served() *Served { return &c.served }
 
-// Next takes a turn: the peers whose turn it is, q.Count of them and no peer
-// twice, the further ones in fail-over order. Nobody live, or nobody that
-// matches q, is an *api.Problem. With q.Explain no turn is taken.
+// Next selects up to q.Count different peers: the load balancer's pick, followed by others in
+// failover order. If no peer is live or matches q, the error is an *api.Problem. With q.Explain
+// it describes the choice without advancing the rotation.
 func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
 	if err := c.cfg.Settled(); err != nil {
 		return api.Next{}, err
@@ -63,7 +63,8 @@ func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
 	}
 	if s != nil {
 		for e, tier := range s.Order(want) {
-			if out.Peers = append(out.Peers, nextPeer(e, tier)); len(out.Peers) == count {
+			out.Peers = append(out.Peers, nextPeer(e, tier))
+			if len(out.Peers) == count {
 				break
 			}
 		}
@@ -76,8 +77,8 @@ func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
 	return out, nil
 }
 
-// selectorFor returns the selector of those whom q lets through, nil when nobody
-// runs its service.
+// selectorFor returns the selector for the instances that match the filters of q, or nil if no
+// member runs the service.
 func (c *Catalog) selectorFor(q api.NextQuery, policy selector.Policy) *selector.Selector[*Endpoint] {
 	s := c.Turns(q.Service, policy == selector.Nearest)
 	if s == nil {
@@ -99,7 +100,7 @@ func (c *Catalog) selectorFor(q api.NextQuery, policy selector.Policy) *selector
 	return s
 }
 
-// hasTag tells a tag with an empty value from one that is missing.
+// hasTag reports whether tags has key with value. An empty value does not match a missing tag.
 func hasTag(tags map[string]string, key, value string) bool {
 	got, ok := tags[key]
 	return ok && got == value
@@ -112,8 +113,8 @@ func nextPeer(e *Endpoint, tier selector.Tier) api.NextPeer {
 	}
 }
 
-// explain says where everybody stands: those in the rotation first, in the order
-// of their turns, then those who are not in it.
+// explain fills out with the state of every candidate: first the instances in rotation, in the
+// order in which they would be selected, then the other instances and members.
 func (c *Catalog) explain(out *api.Next, s *selector.Selector[*Endpoint], q api.NextQuery, want selector.Want, count int) {
 	type key struct {
 		member cluster.Instance
@@ -125,7 +126,9 @@ func (c *Catalog) explain(out *api.Next, s *selector.Selector[*Endpoint], q api.
 			e := st.Peer
 			seen[key{e.Member.Instance, e.id()}] = true
 			x := e.standing(st.Rank, st.Why)
-			x.Share, x.Strikes, x.LatencyMS = st.Share, st.Strikes, text.Millis(st.Latency)
+			x.Share = st.Share
+			x.Strikes = st.Strikes
+			x.LatencyMS = text.Millis(st.Latency)
 			if st.Rank >= 0 {
 				x.Tier = api.Tier(st.Tier.String())
 				if len(out.Peers) < count {
@@ -165,7 +168,7 @@ func (e *Endpoint) standing(rank int, why string) api.Standing {
 // errReported is a failure that was reported over HTTP.
 var errReported = errors.New("reported as failed")
 
-// Report tells this agent's rotation how a request has gone.
+// Report passes the result of a request to this agent's selector and to Config.OnReport.
 func (c *Catalog) Report(r api.NextReport) error {
 	if r.LatencyMS < 0 || r.LatencyMS > 1e9 || math.IsNaN(r.LatencyMS) {
 		return api.KindBadRequest.Problem(fmt.Sprintf("latency_ms %g", r.LatencyMS), "want milliseconds from 0 up, or leave it out")
@@ -181,8 +184,8 @@ func (c *Catalog) Report(r api.NextReport) error {
 	if !r.OK {
 		err = errReported
 	}
-	// Reports of a peer that is out of the rotation are ignored. Without an id they are
-	// about all instances on the host.
+	// The selector ignores reports about a peer that is out of rotation. A report without an ID
+	// applies to all instances on the host.
 	if service := c.State().Find(r.Service); service != nil {
 		for _, e := range service.On(r.Name) {
 			if r.ID == "" || r.ID == e.Service.Key() {
@@ -196,8 +199,8 @@ func (c *Catalog) Report(r api.NextReport) error {
 	return nil
 }
 
-// splitValues splits the values of a query at commas, except those that an instance of the service has
-// as they are: tags and ids may contain commas.
+// splitValues splits the values of a query parameter at commas. Tags and IDs may contain
+// commas, so a value stays whole if has reports it for an instance of the service.
 func (c *Catalog) splitValues(service string, values []string, has func(*Endpoint, string) bool) (out []string) {
 	for _, v := range values {
 		if s := c.State().Find(service); s != nil && strings.Contains(v, ",") && slices.ContainsFunc(s.Endpoints, func(e *Endpoint) bool { return has(e, v) }) {
@@ -205,7 +208,8 @@ func (c *Catalog) splitValues(service string, values []string, has func(*Endpoin
 			continue
 		}
 		for item := range strings.SplitSeq(v, ",") {
-			if item = strings.TrimSpace(item); item != "" {
+			item = strings.TrimSpace(item)
+			if item != "" {
 				out = append(out, item)
 			}
 		}
@@ -213,7 +217,7 @@ func (c *Catalog) splitValues(service string, values []string, has func(*Endpoin
 	return out
 }
 
-// excludedIDs returns the ids of those whom q excludes.
+// excludedIDs returns the selector IDs of the instances that q.Exclude refers to.
 func (c *Catalog) excludedIDs(q api.NextQuery) []string {
 	service := c.State().Find(q.Service)
 	if service == nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 )
 
-// noPeersError says why no peer could be handed out: how many are out for which reason, and
-// a few of them by name.
+// noPeersError explains why no peer could be selected for q: it counts the instances by reason,
+// and names a few of them.
 func (c *Catalog) noPeersError(q api.NextQuery) error {
 	s := c.State()
 	live := s.Find("").Eligible()
@@ -28,13 +28,14 @@ func (c *Catalog) noPeersError(q api.NextQuery) error {
 			"see `peer services` for those that run somewhere")
 	}
 	if q.Service != "" {
-		subject, fix = "instances of "+q.Service, "see `peer next --explain "+q.Service+"`"+recoveryHints(service)
+		subject = "instances of " + q.Service
+		fix = "see `peer next --explain " + q.Service + "`" + recoveryHints(service)
 	}
 	return api.KindNoMatch.Problem(subject+": "+summarizeReasons(service, q), fix)
 }
 
-// recoveryHints says how those of s that are on live members, but out of rotation, come back:
-// a few ways, each once.
+// recoveryHints returns up to three different hints on how the instances of s on live members
+// get back into rotation. Each hint is preceded by "; ".
 func recoveryHints(s *Service) string {
 	var out []string
 	for _, e := range s.Endpoints {
@@ -45,9 +46,10 @@ func recoveryHints(s *Service) string {
 	return strings.Join(append([]string{""}, out...), "; ")
 }
 
-// StillOut says why the member called node is out of rotation, or without an empty name the
-// instances on it of the service called name, or the one with that id if there is no such
-// service, and how they come back. It returns "" when they are in rotation.
+// StillOut explains why endpoints of the local member, called node, are out of rotation, and
+// how they get back in. It returns "" if they are in rotation. name selects the endpoints: the
+// member itself if it is empty, otherwise the instances of the service with that name or, if
+// the member has no such service, the instance with that ID.
 func (c *Catalog) StillOut(node, name string) string {
 	s := c.State()
 	services := s.Services
@@ -58,7 +60,9 @@ func (c *Catalog) StillOut(node, name string) string {
 	var out []string
 	for _, service := range services {
 		for _, e := range service.On(node) {
-			if why := e.Why(); why != "" && e.Member.Self && (service.Name == name || !named && e.Service.Key() == name) {
+			matchesID := !named && e.Service.Key() == name
+			selected := service.Name == name || matchesID
+			if why := e.Why(); why != "" && e.Member.Self && selected {
 				if key := e.Service.Key(); key != name {
 					why = key + ": " + why
 				}
@@ -69,8 +73,8 @@ func (c *Catalog) StillOut(node, name string) string {
 	return strings.Join(out, "; ")
 }
 
-// summarizeReasons counts the instances of s by the reason why q gets none of them, the most
-// common one first.
+// summarizeReasons counts the instances of s by the reason why they were not selected for q,
+// the most common reason first.
 func summarizeReasons(s *Service, q api.NextQuery) string {
 	names := map[string][]string{}
 	for _, e := range s.Endpoints {
@@ -86,7 +90,7 @@ func summarizeReasons(s *Service, q api.NextQuery) string {
 	return strings.Join(order, ", ")
 }
 
-// skipReason says in a few words why q does not get e.
+// skipReason returns a few words on why e was not selected for q.
 func (e *Endpoint) skipReason(q api.NextQuery) string {
 	draining, _ := e.Draining()
 	switch {

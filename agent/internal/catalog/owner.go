@@ -9,7 +9,8 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-// owner is Next with the policy owner: the instance for the shard of q.Key, and never another.
+// owner implements Next for the policy "owner": it returns the instance that owns the shard of
+// q.Key, and never falls back to another one.
 func (c *Catalog) owner(q api.NextQuery) (api.Next, error) {
 	if q.Service == "" || q.Key == "" || q.Explain {
 		return api.Next{}, api.KindBadRequest.Problem("the policy owner needs a service and a key, and has nothing to explain",

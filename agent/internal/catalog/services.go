@@ -27,9 +27,9 @@ func (c *Catalog) Known() api.Services {
 	return out
 }
 
-// Service returns the service called name, or what has changed of it since that index, if
-// that is not 0 and is known. One that runs nowhere has no instances, and the index of all
-// services.
+// Service returns the service called name. If since is not 0 and the changes after that index
+// are still known, it returns only the instances on the members that have changed. A service
+// that runs nowhere has no instances, and the index of the whole catalog.
 func (c *Catalog) Service(name string, since uint64) (api.ServiceGroup, error) {
 	if err := c.cfg.Settled(); err != nil {
 		return api.ServiceGroup{}, err
@@ -52,6 +52,7 @@ func (c *Catalog) Service(name string, since uint64) (api.ServiceGroup, error) {
 	return g, nil
 }
 
+// group converts a service with all its instances to its API form.
 func (c *Catalog) group(service *Service) api.ServiceGroup {
 	g := api.ServiceGroup{Name: service.Name, Index: service.Index, Tags: service.Tags(), Instances: make([]api.ServiceInstance, 0, len(service.Endpoints))}
 	for _, e := range service.Endpoints {
@@ -74,6 +75,7 @@ func (s *Service) Tags() []string {
 	return slices.Compact(out)
 }
 
+// instance converts an endpoint to its API form.
 func (c *Catalog) instance(e *Endpoint) api.ServiceInstance {
 	i := api.ServiceInstance{
 		ID: e.Service.Key(), Node: e.Member.Name, Addr: e.Addr(), Port: e.Port(), Tags: e.Service.Tags, Weight: e.Weight(), Health: api.ServiceHealth(e.Service.Health),
@@ -93,8 +95,8 @@ func (c *Catalog) instance(e *Endpoint) api.ServiceInstance {
 	return i
 }
 
-// ServicesChanged returns when the index of the services, or of the one called name,
-// is not index any more.
+// ServicesChanged blocks until the index of the service called name, or of all services if name
+// is empty, differs from index.
 func (c *Catalog) ServicesChanged(ctx context.Context, name string, index uint64) error {
 	for {
 		s := c.State()

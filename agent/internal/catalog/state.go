@@ -8,37 +8,36 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// State is what runs where, as one View shows it. It is never changed.
+// State is an immutable index of the services and instances in one View of the cluster.
 type State struct {
-	Index    uint64     // of the first View that shows these services
+	Index    uint64     // the index of the View in which a service last changed
 	Services []*Service // sorted by name
 
 	view    *cluster.View
-	members *Service // the members themselves: a service without a name
+	members *Service // the members themselves, as a service without a name
 }
 
-// Service is one service on all hosts, those that left apart. It is never changed.
+// Service is an immutable list of a service's instances on all members that have not left.
 type Service struct {
 	Name      string
-	Index     uint64      // of the first View that shows it like this
-	Endpoints []*Endpoint // by member, then by the key of the service
+	Index     uint64      // the index of the View in which the service last changed
+	Endpoints []*Endpoint // sorted by member, then by service key
 
-	changes       []change // the last ones, oldest first
-	completeAfter uint64   // all changes after this View are in changes
+	changes       []change // the most recent changes, oldest first
+	completeAfter uint64   // changes is complete after the View with this index
 }
 
-// A change of a service is one of its instances on the members called node.
+// A change records that a service's instances changed on the members called node.
 type change struct {
-	index uint64 // of the first View that shows it
+	index uint64 // the index of the first View with the change
 	node  string
 }
 
 // maxChanges is how many changes of a service are remembered for [Service.ChangedSince].
 const maxChanges = 256
 
-// ChangedSince returns the names of the members whose instances of s are others than they
-// were in the View of index, sorted, and false when so much has changed since that it
-// is not known.
+// ChangedSince returns the sorted names of the members whose instances of s have changed since
+// the View with that index. It returns false if the changes are no longer all known.
 func (s *Service) ChangedSince(index uint64) ([]string, bool) {
 	if index < s.completeAfter {
 		return nil, false
@@ -53,7 +52,8 @@ func (s *Service) ChangedSince(index uint64) ([]string, bool) {
 	return slices.Compact(out), true
 }
 
-// appendChanges notes changes, on a copy: other states have s.changes too.
+// appendChanges adds last to a copy of s.changes, which older States share, and drops the
+// oldest changes beyond maxChanges.
 func (s *Service) appendChanges(last []change) {
 	all := slices.Concat(s.changes, last)
 	if more := len(all) - maxChanges; more > 0 {
@@ -63,8 +63,8 @@ func (s *Service) appendChanges(last []change) {
 	s.changes = all
 }
 
-// Find returns the service called name, or nil when it runs nowhere. Without a name
-// it is the members themselves.
+// Find returns the service called name, or nil if it runs nowhere. For an empty name it returns
+// the members themselves.
 func (s *State) Find(name string) *Service {
 	if name == "" {
 		return s.members
@@ -75,8 +75,7 @@ func (s *State) Find(name string) *Service {
 	return nil
 }
 
-// FindFold returns the service called name in whatever case, one of that very case
-// first, or nil when it runs nowhere.
+// FindFold is like Find, but ignores case if there is no exact match.
 func (s *State) FindFold(name string) *Service {
 	if service := s.Find(name); service != nil {
 		return service
@@ -89,8 +88,8 @@ func (s *State) FindFold(name string) *Service {
 
 func byName(s *Service, name string) int { return strings.Compare(s.Name, name) }
 
-// Since returns the first View from which on the service called name has been as it
-// is. One that runs nowhere goes by all, as does an empty name.
+// Since returns the index of the View in which the service called name last changed. For an
+// empty name or a service that runs nowhere, it returns the index of all services.
 func (s *State) Since(name string) uint64 {
 	if service := s.Find(name); service != nil && name != "" {
 		return service.Index
@@ -108,18 +107,22 @@ func (s *Service) On(name string) []*Endpoint {
 	return s.Endpoints[at:end]
 }
 
-// Eligible returns how many instances of s are handed out.
+// Eligible returns the number of instances of s in rotation.
 func (s *Service) Eligible() int { return len(s.eligible()) }
 
-// InRotation says whether any instance of s is handed out.
+// InRotation reports whether any instance of s may be selected.
 func (s *Service) InRotation() bool { return slices.ContainsFunc(s.Endpoints, (*Endpoint).Eligible) }
 
-// Drained says whether operators keep new work away from every instance of s.
+// Drained reports whether every instance of s is draining.
 func (s *Service) Drained() bool {
-	return !slices.ContainsFunc(s.Endpoints, func(e *Endpoint) bool { draining, _ := e.Draining(); return !draining })
+	return !slices.ContainsFunc(s.Endpoints, func(e *Endpoint) bool {
+		draining, _ := e.Draining()
+		return !draining
+	})
 }
 
-// countWithTag returns how many instances of s are on members with a tag, whatever their state.
+// countWithTag returns how many instances of s, in any state, are on members whose tag has
+// value.
 func (s *Service) countWithTag(tag, value string) (n int) {
 	for _, e := range s.Endpoints {
 		if tag != "" && e.Member.Tags[tag] == value {
@@ -139,27 +142,30 @@ func (s *Service) eligible() []*Endpoint {
 	return out
 }
 
-// edit is what becomes of one member's instances of a service.
+// An edit replaces one member's instances of a service.
 type edit struct {
-	member    *cluster.Member // as it was or is
-	endpoints []*Endpoint     // by key; none: they are gone
+	member    *cluster.Member // the new version of the member, or the old one if it was removed
+	endpoints []*Endpoint     // the new instances; empty if all were removed
 }
 
-// next returns the State of v. Only what differs between the two Views is looked at
-// closely.
+// next returns the State for the later View v. It rebuilds only the services of members that
+// differ between the two Views.
 func (s *State) next(v *cluster.View) *State {
 	next := &State{Index: s.Index, Services: s.Services, view: v, members: s.members}
 	var members []edit
-	services := map[string][]edit{} // each in the order of members
+	services := map[string][]edit{} // keyed by service name; each list is in member order
 	for _, d := range differences(s.view, v) {
-		before, after, m := d.before, d.after, cmp.Or(d.after, d.before)
+		before := d.before
+		after := d.after
+		m := cmp.Or(after, before)
 		if before != nil && before.State == cluster.Left {
 			before = nil
 		}
 		if after != nil && after.State == cluster.Left {
 			after = nil
 		}
-		// editFor returns the edit of m's instances of the service called name.
+		// editFor returns the edit of m's instances of the service called name, and creates it
+		// if needed.
 		editFor := func(name string) *edit {
 			es := services[name]
 			if len(es) == 0 || es[len(es)-1].member != m {
@@ -199,7 +205,7 @@ func (s *State) next(v *cluster.View) *State {
 	return next
 }
 
-// applyEdits changes the service called name in s, which nobody else knows yet.
+// applyEdits changes the service called name in place, so s must not be published yet.
 func (s *State) applyEdits(name string, edits []edit) {
 	i, known := slices.BinarySearchFunc(s.Services, name, byName)
 	if !known {
@@ -215,8 +221,8 @@ func (s *State) applyEdits(name string, edits []edit) {
 	}
 }
 
-// withEdits returns s after edits, which are in the order of members, as the View of index
-// shows it.
+// withEdits returns a copy of s with edits applied, which must be in member order. index is the
+// index of the View that the edits come from.
 func (s *Service) withEdits(edits []edit, index uint64) *Service {
 	out := &Service{Name: s.Name, Index: s.Index, Endpoints: make([]*Endpoint, 0, len(s.Endpoints)+len(edits)), changes: s.changes, completeAfter: s.completeAfter}
 	rest := s.Endpoints
@@ -250,14 +256,15 @@ func compare(a, b *cluster.Member) int {
 	return cmp.Or(strings.Compare(a.Name, b.Name), cmp.Compare(a.Instance, b.Instance))
 }
 
-// difference is a member that two Views show differently; nil stands for one that a
-// View does not have.
+// difference is a member that differs between two Views. A field is nil if its View does not
+// have the member.
 type difference struct{ before, after *cluster.Member }
 
-// differences returns what a later View shows differently, in the order of members.
+// differences returns the members that were added, changed or removed between two Views, in
+// member order.
 func differences(before, after *cluster.View) (out []difference) {
 	order := func(a cluster.Member, b *cluster.Member) int { return compare(&a, b) }
-	removed := len(before.Members) - len(after.Members)
+	removed := len(before.Members) - len(after.Members) // each added member adds one below
 	for i := range after.Members {
 		m := &after.Members[i]
 		if m.Index <= before.Index {
@@ -282,7 +289,8 @@ func differences(before, after *cluster.View) (out []difference) {
 		}
 		if next == len(after.Members) || after.Members[next].Instance != m.Instance {
 			out = append(out, difference{before: m})
-			if removed--; removed == 0 {
+			removed--
+			if removed == 0 {
 				break
 			}
 		}
