@@ -22,9 +22,10 @@ type Ahead struct {
 	waiting *standby
 }
 
-// Prepare starts the guard process unless it is running already. It uses cfg.Title,
-// cfg.Stdin, cfg.Output, cfg.Stderr and cfg.Conn, and passes cfg.Hold on: if this process dies before
-// Start, the guard releases that. The other fields of cfg may still change. Start reports errors.
+// Prepare starts the guard process unless it is running already. It uses cfg.Title, cfg.Stdin,
+// cfg.Output, cfg.Stderr and cfg.Conn, and passes cfg.Hold on: if this process dies before
+// Start, the guard releases the hold. The other fields of cfg may still change. Errors are
+// reported later, by Start.
 func (a *Ahead) Prepare(cfg Config) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -72,7 +73,7 @@ type standby struct {
 	orders, reports *os.File
 }
 
-// errNoGuard: the guard ended before it started the command.
+// errNoGuard means that the guard ended before it started the command.
 var errNoGuard = errors.New("start the guard: it ended at once")
 
 // prepare starts a guard process.
@@ -127,7 +128,8 @@ func (s *standby) start(cfg Config) (*Guard, error) {
 	in := bufio.NewReader(s.reports)
 	first, err := read[report](in)
 	if first.Kind == reportStarting {
-		if first, err = read[report](in); err != nil {
+		first, err = read[report](in)
+		if err != nil {
 			go g.readReports(in, s.reports) // the guard died, but the command may have run: do not run it again
 			return g, nil
 		}
@@ -152,8 +154,8 @@ func (s *standby) start(cfg Config) (*Guard, error) {
 	return g, nil
 }
 
-// keepRunning continues the guard process each second, in case somebody has stopped it, until
-// the caller calls stop. Later Extend does that.
+// keepRunning sends SIGCONT to the guard each second, in case a signal has stopped it, until
+// the caller calls stop. Once the command runs, Extend does that.
 func (s *standby) keepRunning() (stop func()) {
 	done := make(chan struct{})
 	go func() {

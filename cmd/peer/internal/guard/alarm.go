@@ -4,14 +4,15 @@ package guard
 
 import "time"
 
-// An alarm wakes the guard. It may ring early or twice.
+// An alarm wakes the guard at a deadline. It may fire early or twice.
 type alarm interface {
-	// after returns a channel that gets a value when d has passed by clock, at the latest.
+	// after returns a channel that receives a value no later than d from now, as measured by
+	// the function clock.
 	after(d time.Duration) <-chan time.Time
 }
 
-// timerAlarm rings at least each second, because timers do not count the time for which the
-// machine is suspended, and clock does.
+// timerAlarm fires at least once a second, because Go's timers do not count the time for which
+// the machine is suspended, whereas clock does.
 type timerAlarm struct{}
 
 func (timerAlarm) after(d time.Duration) <-chan time.Time { return time.After(min(d, time.Second)) }

@@ -7,8 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bootAlarm is a timer of the kernel that counts the time of a suspension too, so an idle guard
-// sleeps until its deadline. A host may have hundreds of guards.
+// bootAlarm is a timerfd on CLOCK_BOOTTIME, which keeps counting while the machine is
+// suspended. So an idle guard can sleep until its deadline, which matters on a host with
+// hundreds of guards.
 type bootAlarm struct {
 	fd    int
 	fired chan time.Time
@@ -24,7 +25,8 @@ func newAlarm() alarm {
 	return a
 }
 
-// forward ends with the process. If the timer cannot be read, it rings each tick instead.
+// forward sends each expiry of timer to a.fired, until the process ends. If the timer cannot be
+// read, it fires every pollInterval instead.
 func (a *bootAlarm) forward(timer *os.File) {
 	var expirations [8]byte
 	for {

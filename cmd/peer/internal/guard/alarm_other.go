@@ -2,4 +2,5 @@
 
 package guard
 
+// newAlarm returns the portable alarm, because only Linux has timerfd.
 func newAlarm() alarm { return timerAlarm{} }

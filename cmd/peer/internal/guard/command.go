@@ -13,8 +13,9 @@ import (
 // If they differ, the command may make a group of its own, as setsid and timeout do.
 type job struct{ pid, pgid int }
 
-// kill sends sig to both groups. The error is ESRCH only if neither exists. That is safe after the
-// command has ended: the system does not reuse the number of a group while that exists.
+// kill sends sig to the group in which the command was started, and to the group that it may
+// have created. The error is ESRCH only if neither exists. This is safe after the command has
+// ended: the system does not reuse the ID of a group while the group exists.
 func (j job) kill(sig syscall.Signal) error {
 	if j.pgid == 0 { // 0 would be our own group
 		return syscall.ESRCH
@@ -28,7 +29,7 @@ func (j job) kill(sig syscall.Signal) error {
 	return err
 }
 
-// has reports whether group is one of j's.
+// has reports whether group is one of the two process groups of j.
 func (j job) has(group int) bool { return group == j.pgid || group == j.pid }
 
 // group returns the group in which the command is now.
@@ -39,12 +40,14 @@ func (j job) group() int {
 	return j.pgid
 }
 
-// startJob starts cmd in a new process group. As under flock(1) it does not lead that group,
-// because a leader cannot start a session: setsid(1) would fork, and end at once. Only a command
-// that gets the terminal leads it, like a job of a shell, so that it cannot move away from ^C.
+// startJob starts cmd in a new process group. As under flock(1), the command is not the group's
+// leader, because a leader cannot start a session: setsid(1) would fork and exit at once. Only
+// a command that gets the terminal is the leader, like a shell's job, so that it cannot escape
+// ^C.
 func startJob(cmd runOrder, attr *syscall.SysProcAttr) (job, error) {
 	if !attr.Foreground {
-		// Only a process can create a group. This one is stopped before it does anything else.
+		// A group needs a process to create it. This placeholder is stopped at once, and killed
+		// when the command has joined its group.
 		self, err := executable()
 		if err == nil {
 			attr.Pgid, err = syscall.ForkExec(self, []string{Name}, &syscall.ProcAttr{Sys: commandAttr()})
@@ -71,8 +74,8 @@ func startJob(cmd runOrder, attr *syscall.SysProcAttr) (job, error) {
 	return job{pid, attr.Pgid}, err
 }
 
-// isText reports whether the first line of a file has no NUL, as that of a program for another
-// machine has. Shells decide in the same way.
+// isText reports whether the first line of a file has no NUL byte. Shells use the same test to
+// tell a script from a binary for another machine.
 func isText(path string) bool {
 	f, err := os.Open(path)
 	if err != nil {

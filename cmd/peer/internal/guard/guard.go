@@ -47,21 +47,22 @@ import (
 
 // Config configures a guarded command.
 type Config struct {
-	Title  string        // of the guard in the process list: the lock's name
-	Path   string        // of the executable, as exec.LookPath found it
-	Args   []string      // including the program's name
-	Env    []string      // of the command, and of the guard
-	Stdin  *os.File      // of the command; nil means this process's own
-	Output *os.File      // its standard output and error; nil means this process's own
-	Stderr *os.File      // its standard error, if that is not Output
-	Grace  time.Duration // between TERM and KILL
+	Title  string        // shown after the guard's name in the process list; the lock's name
+	Path   string        // the executable, as exec.LookPath found it
+	Args   []string      // the arguments, including the program's name
+	Env    []string      // the environment of the command and of the guard
+	Stdin  *os.File      // the command's standard input; nil means this process's own
+	Output *os.File      // the command's standard output and error; nil means this process's own
+	Stderr *os.File      // the command's standard error, if that is not Output
+	Grace  time.Duration // the time between TERM and KILL
 	All    bool          // when the command has ended, stop also its descendants in other sessions
 
-	// NoTerminal keeps the terminal from the command, for a process that runs several.
+	// NoTerminal denies the command the controlling terminal, for a process that runs several
+	// commands.
 	NoTerminal bool
 
-	// Deadlines are those of the lock: no descendant of the command runs after
-	// Kill. Default: none.
+	// Deadlines are the lock's deadlines: no descendant of the command runs after Kill.
+	// Default: none.
 	Deadlines lockclient.Deadlines
 
 	// Hold is released by the guard if this process dies. If it is set, the caller must
@@ -90,23 +91,23 @@ func (e *StartError) Unwrap() error { return e.Err }
 
 // Result is how a command ended.
 type Result struct {
-	Code    int            // its exit code, or 128 + Signal
-	Signal  syscall.Signal // that ended it, or 0
+	Code    int            // the exit code, or 128 + Signal
+	Signal  syscall.Signal // the signal that ended the command, or 0
 	Stopped bool           // the guard stopped it, by Stop or because of the deadline
 	Planned bool           // the guard stopped it by StopWithin
 	Killed  bool           // it, or a process that it left, outlasted TERM and got KILL
 	Defied  bool           // it ran as another user and could not be killed; it ended by itself
 
-	// Foreground: it had the terminal when it ended, so this process's group did not get
-	// a ^C that ended it.
+	// Foreground says that the command had the terminal when it ended, so this process's group
+	// did not get a ^C that ended it.
 	Foreground bool
 }
 
 // Guard is one running command. It has a goroutine that reads the reports of the guard
 // process and ends with it. All methods are safe for concurrent use.
 type Guard struct {
-	pid     int           // of the guard process
-	job     job           // zero if the guard died before it reported that
+	pid     int           // the guard's process ID
+	job     job           // the command; zero if the guard died before reporting it
 	done    chan struct{} // closed when nothing of the command is left
 	ended   chan struct{} // closed when the guard process is reaped
 	suspend chan syscall.Signal
@@ -130,8 +131,8 @@ func Start(cfg Config) (*Guard, error) {
 	return s.start(cfg)
 }
 
-// Extend sends new deadlines to the guard. If the guard is stopped, it continues it: else
-// the lock would be held for ever.
+// Extend sends new deadlines to the guard. It also resumes a guard that was stopped by a
+// signal, which would otherwise hold the lock forever.
 func (g *Guard) Extend(d lockclient.Deadlines) {
 	_ = syscall.Kill(g.pid, syscall.SIGCONT)
 	g.send(order{Kind: orderDeadline, Term: toBootClock(d.Term), Kill: toBootClock(d.Kill)})
@@ -184,7 +185,7 @@ func (g *Guard) Dismiss() {
 	select {
 	case <-g.ended:
 	default:
-		_ = syscall.Kill(g.pid, syscall.SIGCONT) // a stopped guard would not hear of it
+		_ = syscall.Kill(g.pid, syscall.SIGCONT) // a stopped guard would not read the order
 		<-g.ended
 	}
 }
@@ -203,9 +204,9 @@ func (g *Guard) Result() (Result, error) {
 	return g.result, g.err
 }
 
-// send sends an order. It never blocks for long: the pipe has room for thousands of
-// orders, and the guard reads them at once. If the guard is dead the order is lost, and
-// follow handles that.
+// send sends an order. It never blocks for long: the pipe has room for thousands of orders, and
+// the guard reads them at once. If the guard is dead the order is lost, and readReports handles
+// that.
 func (g *Guard) send(o order) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -232,7 +233,9 @@ func (g *Guard) readReports(in *bufio.Reader, reports io.Closer) {
 		switch r.Kind {
 		case reportEnded:
 			ended = true
-			res.Code, res.Signal, res.Foreground = r.Code, syscall.Signal(r.Signal), r.Foreground
+			res.Code = r.Code
+			res.Signal = syscall.Signal(r.Signal)
+			res.Foreground = r.Foreground
 		case reportStopping:
 			res.Stopped = true
 		case reportPlanned:
@@ -259,8 +262,8 @@ func (g *Guard) readReports(in *bufio.Reader, reports io.Closer) {
 	}
 	var err error
 	if !ended || werr != nil {
-		// Without a guard this process must kill the command. What was there before the
-		// guard are daemons of earlier commands.
+		// Without a guard this process must kill the command. Descendants that are older than
+		// the guard are daemons of earlier commands, and are spared.
 		_ = g.job.kill(syscall.SIGKILL)
 		killDescendants(started)
 		if !ended {

@@ -23,20 +23,21 @@ const Name = "lock-guard"
 // get it, because its environment comes with the order to run.
 const pipesVar = "PEER_LOCK_GUARD_PIPES"
 
-// minPipeFDs are the lowest descriptors to try for the guard's pipes. They are greater
-// than those used in shell scripts, which the command inherits unchanged. If the limit
-// for descriptors is lower, the next value is tried.
+// minPipeFDs are the lower bounds to try for the descriptors of the guard's pipes. The first is
+// above the descriptors that shell scripts use, which the command inherits unchanged. If it
+// exceeds the limit on open files, the next is tried.
 var minPipeFDs = []int{100, 10, 3}
 
-// guards are the guard processes that this process has started and not yet reaped. It is locked
-// during a start, because every new process inherits the descriptors that are meant for that guard.
+// guards holds the guard processes that this process has started and not yet reaped. It is
+// locked during a start, because any other new process would inherit the descriptors meant for
+// that guard.
 var guards = struct {
 	sync.Mutex
 	pids map[int]bool
 }{pids: map[int]bool{}}
 
-// singleCPUEnv saves a fifth of a guard's memory, 0.6 MB on two CPUs. The command does not get it: its
-// environment comes with the order to run.
+// singleCPUEnv saves a fifth of a guard's memory, 0.6 MB on two CPUs. The command does not get
+// it: its environment comes with the order to run.
 const singleCPUEnv = "GOMAXPROCS=1"
 
 // launch starts the guard process and returns its process ID. The guard has its own
@@ -71,13 +72,14 @@ func launch(cfg Config, orders, reports *os.File) (int, error) {
 		files[0] = cfg.Stdin.Fd()
 	}
 	if cfg.Output != nil {
-		files[1], files[2] = cfg.Output.Fd(), cfg.Output.Fd()
+		files[1] = cfg.Output.Fd()
+		files[2] = cfg.Output.Fd()
 	}
 	if cfg.Stderr != nil {
 		files[2] = cfg.Stderr.Fd()
 	}
-	// syscall, because an os.File would change the mode of descriptors that other
-	// processes share.
+	// This uses syscall instead of os, because an os.File would change the blocking mode of
+	// descriptors that other processes share.
 	pid, _, err := syscall.StartProcess(self, []string{Name, cfg.Title}, &syscall.ProcAttr{
 		Env:   slices.Concat([]string{singleCPUEnv}, cfg.Env, []string{pipesVar + "=" + strings.Join(nums, ",")}),
 		Files: files,
@@ -99,10 +101,11 @@ func inheritableConn(c syscall.RawConn) (fd int, err error) {
 	return fd, errors.Join(cerr, err)
 }
 
-// duplicate copies a descriptor to the lowest free one from firstPipe on.
+// duplicate copies a descriptor to the lowest free number at or above one of minPipeFDs.
 func duplicate(from uintptr) (fd int, err error) {
 	for _, first := range minPipeFDs {
-		if fd, err = unix.FcntlInt(from, unix.F_DUPFD, first); !errors.Is(err, unix.EINVAL) {
+		fd, err = unix.FcntlInt(from, unix.F_DUPFD, first)
+		if !errors.Is(err, unix.EINVAL) {
 			break
 		}
 	}
@@ -121,7 +124,8 @@ func pipes() (orders, reports *os.File, conn int, err error) {
 		}
 		fds = append(fds, fd)
 	}
-	if conn = -1; len(fds) == 3 {
+	conn = -1
+	if len(fds) == 3 {
 		conn = fds[2]
 		fds = fds[:2]
 	}

@@ -8,17 +8,17 @@ import (
 	"time"
 )
 
-// messageWait is how long the end of the guard waits for each message to be written.
+// messageWait is how long an exiting guard waits for each message to be written.
 const messageWait = 250 * time.Millisecond
 
-// messages are the guard's own lines on standard error, of which there are at most two. Each has a
-// goroutine, so that a blocked reader delays no signal.
+// messages writes the guard's own lines to standard error; there are at most two. Each is
+// written by its own goroutine, so that a blocked reader of standard error delays no signal.
 type messages struct{ pending []chan struct{} }
 
 func (m *messages) print(text string) {
 	written := make(chan struct{})
 	m.pending = append(m.pending, written)
-	go func() { // ends with the process otherwise
+	go func() { // if the write blocks, this ends with the process
 		defer close(written)
 		fmt.Fprintln(os.Stderr, "peer: "+text)
 	}()

@@ -12,8 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// drainOrders handles all orders that have been sent so far. If this process did not run for a
-// while, it learns of them and of later events at once, and in any order.
+// drainOrders handles all orders that the holder has sent so far. After this process was
+// stalled, select sees orders and later events as ready together and picks at random; calling
+// drainOrders first restores their order.
 func (s *supervisor) drainOrders(pipe *orderPipe, orders <-chan order) {
 	for orders != nil && !pipe.empty() {
 		select {
@@ -27,11 +28,11 @@ func (s *supervisor) drainOrders(pipe *orderPipe, orders <-chan order) {
 	}
 }
 
-// An orderPipe is the pipe with the orders. Its one reader passes on all that it has before it
-// reads again.
+// An orderPipe is the read end of the pipe from the holder. Its single reader goroutine
+// delivers all orders that it has buffered before it calls Read again.
 type orderPipe struct {
 	file    *os.File
-	waiting atomic.Bool // the reader has nothing, and takes nothing
+	waiting atomic.Bool // the reader is blocked in Read, and so has no undelivered order
 }
 
 func (b *orderPipe) Read(p []byte) (int, error) {
@@ -43,10 +44,10 @@ func (b *orderPipe) Read(p []byte) (int, error) {
 	return b.file.Read(p)
 }
 
-// empty reports whether all orders that were sent before the call have been passed on.
+// empty reports whether all orders that were sent before the call have been delivered.
 func (b *orderPipe) empty() bool { return !b.readable(0) && b.waiting.Load() }
 
-// readable waits up to ms milliseconds, -1 for ever, until a read would not block.
+// readable reports whether a read would not block, waiting up to ms milliseconds (-1: forever).
 func (b *orderPipe) readable(ms int) bool {
 	for {
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(b.file.Fd()), Events: unix.POLLIN}}, ms)

@@ -40,14 +40,15 @@ func (s *supervisor) startRelease() {
 		defer close(h.released)
 		for os.Getppid() == s.cmd.Holder {
 			time.Sleep(time.Millisecond)
+			// The holder is dead, so there is no caller to report an error to.
 		}
-		_ = s.cmd.Hold.Release(context.Background(), h.commandGone) // there is nobody to report an error to
+		_ = s.cmd.Hold.Release(context.Background(), h.commandGone)
 	}()
 }
 
-// finishHold is called when nothing of the command is left. It waits until the holder has
-// released its lock, or has died; then it releases the lock. If the holder is stopped, it
-// waits.
+// finishHold is called when nothing of the command is left. It waits until the holder dismisses
+// the guard or dies, and in the latter case releases the lock. While the holder is stopped, it
+// keeps waiting.
 func (s *supervisor) finishHold(orders <-chan order) {
 	if s.cmd.Hold.IsZero() {
 		return
@@ -66,8 +67,8 @@ func (s *supervisor) finishHold(orders <-chan order) {
 	s.awaitRelease()
 }
 
-// awaitRelease lets the lock be released and waits for that, if the holder is dead.
-// Nothing of the command may be left.
+// awaitRelease lets the release of a dead holder's lock proceed, and waits for it. It does
+// nothing if the holder is alive. Call it only when no process of the command is left.
 func (s *supervisor) awaitRelease() {
 	if s.releaser.released == nil {
 		return

@@ -12,15 +12,15 @@ import (
 )
 
 // caughtSignals are the signals that the guard catches, so that it ends only after its command.
-// The command does not inherit handlers, as it would inherit ignored signals.
+// They are caught, not ignored, because the command would inherit ignored signals.
 var caughtSignals = []syscall.Signal{
 	syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGPIPE,
 	syscall.SIGALRM, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU,
 }
 
-// Catch delivers sigs to c, except those that this process was started to ignore, for
-// example by nohup: its commands must ignore them too. Package signal does not know that
-// of SIGTSTP.
+// Catch delivers sigs to c, except signals that this process was started to ignore, for example
+// by nohup: its commands must ignore them too. signal.Ignored does not detect this for SIGTSTP,
+// so ignoresSuspend does.
 func Catch(c chan<- os.Signal, sigs ...syscall.Signal) {
 	for _, sig := range sigs {
 		if !signal.Ignored(sig) && (sig != syscall.SIGTSTP || !ignoresSuspend()) {
@@ -42,26 +42,27 @@ func (s *supervisor) forwardSignal(sig syscall.Signal) {
 	s.deliver(sig)
 }
 
-// unitSignalDelay is how long signals for the command are held back in a systemd unit. systemd
-// sends the signal that ends a unit to all its processes, the main one first. A copy
-// would be the second one, which many programs take for "end at once". So if this
-// process gets the signal too, the command has got it. On a slow host systemd has
-// needed more than 50 ms from the first process to the last.
+// unitSignalDelay is how long signals for the command are delayed in a systemd unit. systemd
+// sends the signal that ends a unit to all its processes, the main one first. A forwarded copy
+// would be the command's second signal, which many programs take for "exit at once". So the
+// guard waits: if it gets the signal too, the command already has it. On a slow host systemd
+// has needed more than 50 ms from the first process to the last.
 const unitSignalDelay = 200 * time.Millisecond
 
-// termMergeDelay is how long TERM is held back elsewhere. A wrapper such as timeout(1) sends it to the
-// holder and then to its own group, so the holder gets two, which count as one.
+// termMergeDelay is how long TERM is delayed outside a unit. A wrapper such as timeout(1) sends
+// it to the holder and then to its own group, so the holder gets two, which are merged into
+// one.
 const termMergeDelay = 50 * time.Millisecond
 
-// duplicateWindow is how long after such a signal the holder's copy of it may arrive on a busy host.
-// Another signal of that kind within this time is taken for a copy too.
+// duplicateWindow is how long after a signal to the whole unit the holder's forwarded copy may
+// arrive on a busy host. Any signal of that kind within this time is taken for a copy.
 const duplicateWindow = time.Second
 
-// deliver sends sig to the command's group, in a unit only if systemd does not.
+// deliver sends sig to the command's group, or delays it if it may be a duplicate.
 func (s *supervisor) deliver(sig syscall.Signal) {
 	mayBeCopy := s.inUnit && slices.Contains(caughtSignals, sig)
 	switch {
-	case sig == syscall.SIGTERM && s.stopping: // the stop has its own
+	case sig == syscall.SIGTERM && s.stopping: // the stop sends its own TERM
 	case sig == syscall.SIGTERM || mayBeCopy:
 		s.delaySignal(sig)
 	default:
@@ -69,6 +70,7 @@ func (s *supervisor) deliver(sig syscall.Signal) {
 	}
 }
 
+// delaySignal queues sig for sendDelayed, unless it is queued already.
 func (s *supervisor) delaySignal(sig syscall.Signal) {
 	if _, held := s.delayed[sig]; !held {
 		s.delayed[sig] = clock()
@@ -78,8 +80,9 @@ func (s *supervisor) delaySignal(sig syscall.Signal) {
 // watchesUnit reports whether the guard learns of a signal to all processes of its unit.
 func (s *supervisor) watchesUnit() bool { return s.inUnit || s.witness != 0 }
 
-// recordOwnSignal notes a signal to this process. Outside a unit it says nothing about the command:
-// `kill $(pidof peer)` reaches the holder and the guard only.
+// recordOwnSignal records a signal to the guard as a signal to the whole systemd unit. Outside
+// a unit it says nothing about the command: `kill $(pidof peer)` reaches only the holder and
+// the guard.
 func (s *supervisor) recordOwnSignal(sig os.Signal) {
 	if s.inUnit {
 		s.unitSignalAt[sig.(syscall.Signal)] = clock()
@@ -100,12 +103,13 @@ func flushSignals() {
 	signal.Stop(barrier)
 }
 
-// unitReceived reports whether a signal that was due at that time has gone to the whole unit.
+// unitReceived reports whether the whole unit got sig after, or shortly before, the time at.
 func (s *supervisor) unitReceived(sig syscall.Signal, at int64) bool {
 	return s.unitSignalAt[sig] > 0 && s.unitSignalAt[sig] > at-int64(duplicateWindow)
 }
 
-// sendDelayed sends the signals that were held back, unless the command has got them.
+// sendDelayed sends the delayed signals that are due, and drops any that the command already
+// got from systemd.
 func (s *supervisor) sendDelayed() {
 	s.drainOwnSignals() // after a stall the timer may have been served first
 	wait := termMergeDelay
@@ -129,8 +133,8 @@ func (s *supervisor) sendDelayed() {
 	}
 }
 
-// terminate sends TERM to all that must be stopped, except to those that have just got one. If
-// mayWait is true, it first waits for a TERM to the whole unit.
+// terminate sends TERM to all processes that must be stopped, unless they have just got one. If
+// mayWait is true, it first waits to see whether systemd sends TERM to the whole unit.
 func (s *supervisor) terminate(mayWait bool) {
 	defer s.signal(syscall.SIGCONT) // a stopped process would not handle TERM
 	if mayWait && s.watchesUnit() {
@@ -160,8 +164,8 @@ func (s *supervisor) signal(sig syscall.Signal) {
 	_ = s.kill(sig)
 }
 
-// signalOutside sends sig to the descendants that must be stopped and are not in the
-// command's group. It reports whether one has got it, and whether that was not permitted for one.
+// signalOutside sends sig to the descendants that must be stopped and are not in the command's
+// group. hit reports whether any got the signal, and denied whether any failed with EPERM.
 func (s *supervisor) signalOutside(sig syscall.Signal) (hit, denied bool) {
 	for _, pid := range outsideGroups(s.job, s.stopAll) {
 		if pid == s.witness {

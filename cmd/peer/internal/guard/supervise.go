@@ -47,8 +47,8 @@ func Main(args []string) (code int, guard bool) {
 	return 0, true
 }
 
-// supervisor is the state of the guard process. It belongs to the goroutine of run.
-// Others read orders, reap children, and release the lock of a dead holder. They end with
+// supervisor is the state of the guard process. Only the goroutine of run uses it. Other
+// goroutines read orders, reap children, and release the lock of a dead holder; they end with
 // the process.
 type supervisor struct {
 	reports  *json.Encoder
@@ -66,34 +66,36 @@ type supervisor struct {
 
 	orphaned bool // the holder is dead
 
-	witness      int                      // its process ID while it lives, see startWitness
+	witness      int                      // process ID of the witness, or 0; see startWitness
 	inUnit       bool                     // the holder is the main process of a systemd unit
 	ownSignals   chan os.Signal           // receives the signals to this process itself
-	unitSignalAt map[syscall.Signal]int64 // when the whole unit last got each
-	delayed      map[syscall.Signal]int64 // signals of the holder that are held back, see together
+	unitSignalAt map[syscall.Signal]int64 // when the whole unit last got each signal
+	delayed      map[syscall.Signal]int64 // when each delayed signal was queued; see unitSignalDelay
 	lastTermAt   int64                    // when the command's group last got TERM
 
-	stopping   bool  // TERM has been sent, or is held back
+	stopping   bool  // TERM has been sent, or is delayed
 	planned    bool  // only StopWithin has stopped the command, so the lock is not in danger
 	killed     bool  // KILL has hit a process
 	killDenied bool  // KILL was not permitted
-	killAt     int64 // when KILL follows, while stopping or clearing
+	killAt     int64 // when KILL follows, while stopping or cleaning up
 	cleaningUp bool  // the command has ended, but others in its session have not
 	stopAll    bool  // stop also descendants in other sessions
 }
 
-// childStatus is a status from wait4; pid 0 means that no child is left.
+// childStatus is a result of wait4; pid 0 means that no child is left.
 type childStatus struct {
 	pid    int
 	status syscall.WaitStatus
 }
 
-// pollInterval is how often the guard polls what neither an order nor a child reports.
+// pollInterval is how often the guard checks conditions for which it gets no event.
 const pollInterval = 5 * time.Millisecond
 
-// maxPause keeps the pause of a command without a deadline within what all timers take.
+// maxPause caps the sleep of a guard without a deadline at a value that every timer accepts.
 const maxPause = time.Hour
 
+// run is the guard's main loop: it starts the command and supervises it until nothing of it is
+// left.
 func (s *supervisor) run(in *os.File) error {
 	Catch(s.ownSignals, caughtSignals...)
 	pipe := &orderPipe{file: in}
@@ -110,7 +112,7 @@ func (s *supervisor) run(in *os.File) error {
 	}
 	s.startWitness()
 	for len(s.ownSignals) > 0 {
-		<-s.ownSignals // the command did not exist yet, so it has not got that one
+		<-s.ownSignals // discard signals from before the command existed
 	}
 	s.sendReport(report{Kind: reportStarted, PID: s.pid, Group: s.pgid})
 	orders := make(chan order)
@@ -197,7 +199,8 @@ func (s *supervisor) start() error {
 	if s.tty != nil && s.tty.interactive() && s.tty.foreground() == s.cmd.Group {
 		// Give it the terminal before it starts. If it had to be stopped and continued
 		// for that, a ^Z in between would be lost.
-		attr.Foreground, attr.Ctty = true, int(s.tty.f.Fd())
+		attr.Foreground = true
+		attr.Ctty = int(s.tty.f.Fd())
 		s.tty.saveModes()
 	}
 	j, err := startJob(s.cmd, attr)
@@ -213,6 +216,7 @@ func (s *supervisor) start() error {
 
 var errTooLate = errors.New("the deadline passed before it was started")
 
+// startCode returns StartError.Code for an error of start.
 func startCode(err error) int {
 	switch {
 	case errors.Is(err, errTooLate):
@@ -223,7 +227,7 @@ func startCode(err error) int {
 	return 126
 }
 
-// reap sends each status of each child, and then one with pid 0.
+// reap sends each wait status of each child, and one with pid 0 when no child is left.
 func reap(children chan<- childStatus) {
 	for {
 		var ws syscall.WaitStatus
@@ -269,9 +273,9 @@ func (s *supervisor) handleChild(c childStatus) {
 	}
 }
 
-// handleSuspend handles a stop of the command by the terminal. If the command wants the
-// terminal, it gets it, if that belongs to the holder. Otherwise the user wants the shell
-// back, and the holder is told.
+// handleSuspend handles a stop of the command by the terminal. A command that tried to use the
+// terminal gets it, if the holder's group has it. Otherwise the user wants the shell back, and
+// the guard reports the stop to the holder.
 func (s *supervisor) handleSuspend(sig syscall.Signal) {
 	if s.tty == nil || s.stopping {
 		return
@@ -294,22 +298,25 @@ func (s *supervisor) handleSuspend(sig syscall.Signal) {
 	s.sendReport(report{Kind: reportSuspended, Signal: int(sig)})
 }
 
-// reclaimTerminal gives the terminal back to the holder's group, if the command had it.
+// reclaimTerminal returns the terminal to the holder's group if the command has it, and reports
+// whether it did.
 func (s *supervisor) reclaimTerminal() (had bool) {
-	if had = s.tty != nil && s.has(s.tty.foreground()); had {
+	had = s.tty != nil && s.has(s.tty.foreground())
+	if had {
 		s.tty.wanted = true
 		s.tty.setForeground(s.cmd.Group)
 	}
 	return had
 }
 
-// handleExit reports how the command ended, and stops what it has left in its session,
-// because nothing of it may run after the lock is released.
+// handleExit reports how the command ended, and stops the processes that it has left in its
+// session, because none of them may run after the lock is released.
 func (s *supervisor) handleExit(ws syscall.WaitStatus) {
 	s.ended = true
 	r := report{Kind: reportEnded, Code: ws.ExitStatus(), Foreground: s.reclaimTerminal()}
 	if ws.Signaled() {
-		r.Code, r.Signal = 128+int(ws.Signal()), int(ws.Signal())
+		r.Code = 128 + int(ws.Signal())
+		r.Signal = int(ws.Signal())
 	}
 	if r.Foreground && (ws.Signaled() || s.stopping) {
 		s.tty.restoreModes()
@@ -334,8 +341,8 @@ func (s *supervisor) onlyDaemons() bool {
 	return errors.Is(s.kill(0), syscall.ESRCH) && len(outsideGroups(s.job, false)) == 0
 }
 
-// stop sends TERM once, and sets when KILL follows: at kill, at the deadline or a grace
-// from now, whichever is first.
+// stop sends TERM once, and schedules KILL for the earliest of kill, the deadline, and the end
+// of the grace period.
 func (s *supervisor) stop(kill int64) {
 	at := min(kill, s.deadline, clock()+int64(s.cmd.Grace))
 	if s.stopping {
@@ -350,8 +357,9 @@ func (s *supervisor) stop(kill int64) {
 	s.terminate(false)
 }
 
-// stopAsPlanned sends TERM once. KILL follows at kill, or at the deadline as it is by then. A stop
-// that has begun keeps its time: a command that is stopping may well fail its health check.
+// stopAsPlanned sends TERM once. KILL follows at kill, or earlier if the lease runs out. A stop
+// that is already in progress keeps its schedule: a command that is stopping may well fail its
+// health check, which orders another stop.
 func (s *supervisor) stopAsPlanned(kill int64, signalled bool) {
 	if s.stopping {
 		return
@@ -364,7 +372,7 @@ func (s *supervisor) stopAsPlanned(kill int64, signalled bool) {
 	s.terminate(signalled)
 }
 
-// abandonPlan turns a planned stop into one for a lock that is lost.
+// abandonPlan turns a planned stop into a stop for a lost lock.
 func (s *supervisor) abandonPlan() {
 	if !s.planned {
 		return
@@ -403,7 +411,8 @@ func (s *supervisor) checkDeadlines() {
 		if hit || err == nil {
 			s.reportKill()
 		}
-		if denied = denied || errors.Is(err, syscall.EPERM); denied && !s.killDenied {
+		denied = denied || errors.Is(err, syscall.EPERM)
+		if denied && !s.killDenied {
 			s.killDenied = true
 			s.sendReport(report{Kind: reportDefied})
 			s.messages.print("a process of COMMAND runs as another user and cannot be stopped: it goes on even if the lock is lost; use `sudo peer lock … -- COMMAND`, not `peer lock … -- sudo COMMAND`")
@@ -411,13 +420,15 @@ func (s *supervisor) checkDeadlines() {
 	}
 }
 
-// pause returns how long the guard can wait for orders and children. Only the end of
-// what the command has left in its session must be polled.
+// pause returns how long the guard may sleep if no order or wait status arrives. It must poll
+// for delayed signals, and for leftover processes whose exit wait4 does not reveal.
 func (s *supervisor) pause() time.Duration {
 	if s.killDenied { // this may take hours
 		return 50 * pollInterval
 	}
-	if s.ended && !(s.stopAll && subreaper) || len(s.delayed) > 0 {
+	waitsForAllChildren := s.stopAll && subreaper
+	pollsLeftovers := s.ended && !waitsForAllChildren
+	if pollsLeftovers || len(s.delayed) > 0 {
 		return pollInterval
 	}
 	next := s.termAt

@@ -61,13 +61,14 @@ func ignoresSuspend() bool {
 	_, rest, _ := bytes.Cut(status, []byte("\nSigIgn:\t"))
 	mask, _, _ := bytes.Cut(rest, []byte("\n"))
 	ignored, _ := strconv.ParseUint(string(mask[max(0, len(mask)-16):]), 16, 64)
-	return ignored&(1<<(syscall.SIGTSTP-1)) != 0
+	const tstpBit = 1 << (syscall.SIGTSTP - 1)
+	return ignored&tstpBit != 0
 }
 
-// outsideGroups returns the live descendants that are not in j's groups. Those in other sessions are
-// included only if daemons is true.
+// outsideGroups returns the live descendants that are not in j's process groups. Descendants in
+// other sessions are included only if daemons is true.
 func outsideGroups(j job, daemons bool) (pids []int) {
-	// Mostly no child is left, which is known without reading all of /proc.
+	// Usually no child is left, which waitid tells without reading all of /proc.
 	if errors.Is(unix.Waitid(unix.P_ALL, 0, new(unix.Siginfo), unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil), unix.ECHILD) {
 		return nil
 	}
@@ -93,28 +94,33 @@ func killDescendants(since uint64) {
 	}
 }
 
-// killDescendantsOf kills the descendants of a child of this process, also those that they fork
-// meanwhile.
+// killDescendantsOf kills the descendants of a child of this process, including any that they
+// fork meanwhile.
 func killDescendantsOf(child int) {
 	seen := map[int]bool{child: true}
-	for i, again := 0, true; again && i < 10; i++ { // one that may not be killed can fork for ever
+	again := true
+	// The rounds are bounded, because a process that may not be killed can fork forever.
+	for i := 0; again && i < 10; i++ {
 		again = false
 		for _, p := range processTrees(func(p process) bool { return p.pid != child }) {
 			if !seen[p.pid] {
 				seen[p.pid] = true
-				again = syscall.Kill(p.pid, syscall.SIGKILL) == nil || again
+				if syscall.Kill(p.pid, syscall.SIGKILL) == nil {
+					again = true
+				}
 			}
 		}
 	}
 }
 
+// process holds the fields of /proc/PID/stat that the guard needs.
 type process struct {
 	pid, parent, group, session int
-	started                     uint64 // in ticks since boot
+	started                     uint64 // start time in clock ticks since boot
 	dead                        bool   // a zombie without running threads
 }
 
-// startTime returns when a process was started, also if it is not reaped yet, or 0.
+// startTime returns process.started for a running or zombie process, or 0 if there is none.
 func startTime(pid int) uint64 {
 	p, _ := readProcess(strconv.Itoa(pid))
 	return p.started
@@ -140,7 +146,7 @@ func readProcess(name string) (p process, ok bool) {
 	p.parent, _ = strconv.Atoi(string(f[1]))
 	p.group, _ = strconv.Atoi(string(f[2]))
 	p.session, _ = strconv.Atoi(string(f[3]))
-	p.dead = string(f[0]) == "Z" && string(f[17]) == "1"
+	p.dead = string(f[0]) == "Z" && string(f[17]) == "1" // state and num_threads
 	p.started, _ = strconv.ParseUint(string(f[19]), 10, 64)
 	return p, true
 }
@@ -159,13 +165,14 @@ func listProc() []string {
 // maxListings bounds how often processes lists /proc on a host that forks without a pause.
 const maxListings = 1000
 
-// processes returns all processes by their parents. One that has ended before it was read
-// may have forked after /proc was listed, so then it lists /proc again. Its arguments are
-// listProc and readProcess, except in tests.
+// processes returns all processes, keyed by their parent's ID. A process that ended before it
+// was read may have forked after /proc was listed, so in that case /proc is listed again. The
+// arguments are listProc and readProcess, except in tests.
 func processes(list func() []string, lookup func(name string) (process, bool)) map[int][]process {
 	byParent := make(map[int][]process)
 	read := make(map[string]bool)
-	for i, again := 0, true; again && i < maxListings; i++ {
+	again := true
+	for i := 0; again && i < maxListings; i++ {
 		again = false
 		for _, name := range list() {
 			if read[name] || name[0] > '9' {
@@ -186,8 +193,8 @@ func processes(list func() []string, lookup func(name string) (process, bool)) m
 	return byParent
 }
 
-// descendants returns the descendants of this process, without its guards and those children that
-// were started before since, and theirs. Children that a live one forks meanwhile may be missing.
+// descendants returns the descendants of this process. It skips the subtrees of its guards and
+// of children started before since. Children that are forked meanwhile may be missing.
 func descendants(since uint64) []process {
 	return processTrees(func(p process) bool {
 		guards.Lock()
@@ -196,7 +203,8 @@ func descendants(since uint64) []process {
 	})
 }
 
-// processTrees returns the children of this process except those to skip, and their descendants.
+// processTrees returns the children of this process for which skip is false, and their
+// descendants.
 func processTrees(skip func(child process) bool) []process {
 	byParent := processes(listProc, readProcess)
 	out := slices.DeleteFunc(byParent[os.Getpid()], skip)

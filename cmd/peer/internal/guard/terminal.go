@@ -15,7 +15,7 @@ import (
 type terminal struct {
 	f      *os.File
 	wanted bool          // the command had the terminal, or tried to use it
-	modes  *unix.Termios // before the command, if that had the terminal from the start
+	modes  *unix.Termios // the modes to restore, if the command had the terminal from the start
 }
 
 // openTerminal returns nil if this process has no controlling terminal.
@@ -61,16 +61,16 @@ func (t *terminal) saveModes() {
 	}
 }
 
-// restoreModes does what a shell does after a job that was killed.
+// restoreModes restores the saved modes, as a shell does after a job was killed.
 func (t *terminal) restoreModes() {
 	if t.modes != nil {
 		t.change(func(fd int) error { return unix.IoctlSetTermios(fd, setTermios, t.modes) })
 	}
 }
 
-// change calls f, which changes the terminal. The guard is in a background group, so
-// SIGTTOU would stop it unless it ignores that signal meanwhile. No process may be started
-// meanwhile, because it would inherit that.
+// change calls f, which changes the terminal, with SIGTTOU ignored. The guard is in a
+// background group, so that signal would stop it. No process may be started meanwhile, because
+// it would inherit the ignored signal.
 func (t *terminal) change(f func(fd int) error) {
 	signal.Ignore(syscall.SIGTTOU)
 	defer signal.Reset(syscall.SIGTTOU)

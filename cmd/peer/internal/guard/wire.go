@@ -12,9 +12,9 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// The holder and its guard communicate over two pipes, with one JSON value on each line.
-// Times are in nanoseconds on the machine's clock since boot, which is the same for both
-// and cannot be set.
+// The holder (the process that holds the lock) and its guard communicate over two pipes, with
+// one JSON value on each line. Times are in nanoseconds on the machine's clock since boot,
+// which is the same for both and cannot be set.
 
 // order is a message from the holder to the guard.
 type order struct {
@@ -37,6 +37,7 @@ const (
 	orderDismiss  = "dismiss"  // the holder has released or lost the lock
 )
 
+// runOrder describes the command to run, and the holder.
 type runOrder struct {
 	Path  []byte        `json:"path"` // bytes, because names need not be UTF-8
 	Args  [][]byte      `json:"args"`
@@ -71,7 +72,7 @@ const (
 	reportSuspended = "suspended" // the terminal stopped the command by Signal
 	reportStopping  = "stopping"  // the guard has begun to stop the command
 	reportPlanned   = "planned"   // the guard has begun a planned stop
-	reportKilled    = "killed"    // KILL has hit the command or what it has left
+	reportKilled    = "killed"    // KILL was sent to the command or a leftover process
 	reportDefied    = "defied"    // the command runs as another user and could not be killed
 	reportEnded     = "ended"     // the command has ended with Code, or by Signal
 	reportGone      = "gone"      // nothing of the command is left; the guard waits for dismiss
@@ -92,8 +93,7 @@ func read[T order | report](in *bufio.Reader) (T, error) {
 }
 
 // toBootClock converts a time of this process to the machine's clock. It reads that clock
-// first, so that a delay makes the result earlier, never later. The zero time becomes the
-// end of time.
+// first, so that a delay makes the result earlier, never later. The zero time means never.
 func toBootClock(t time.Time) int64 {
 	if t.IsZero() {
 		return math.MaxInt64

@@ -7,11 +7,14 @@ import (
 	"syscall"
 )
 
-// startWitness starts an idle shell if the holder is in a systemd unit, but not known to be its
-// main process: behind a script, or before systemd 248. The shell dies of a TERM to the whole unit,
-// which the command has then got too. A TERM to the guard would not prove that, because scripts
-// also find the guard by its executable or by the lock's name. Without a witness the command may
-// get two.
+// startWitness starts the witness: an idle shell whose only purpose is to detect a TERM that
+// systemd sends to the whole unit. If the witness dies of TERM, the command has got one too,
+// and the guard need not forward a second. A TERM to the guard itself would not prove that,
+// because scripts also find the guard by its executable or by the lock's name.
+//
+// The witness is needed only if the holder is in a unit but not known to be its main process:
+// behind a script, or before systemd 248. If it cannot be started, the command may get TERM
+// twice.
 func (s *supervisor) startWitness() {
 	if s.inUnit || s.tty != nil || os.Getenv("INVOCATION_ID") == "" {
 		return
@@ -30,7 +33,7 @@ func (s *supervisor) startWitness() {
 	})
 }
 
-// witnessChanged handles a new status of the witness.
+// witnessChanged handles a wait status of the witness, and records a death by TERM.
 func (s *supervisor) witnessChanged(status syscall.WaitStatus) {
 	if status.Stopped() {
 		return
@@ -41,8 +44,8 @@ func (s *supervisor) witnessChanged(status syscall.WaitStatus) {
 	}
 }
 
-// dismissWitness ends the witness, because the guard waits for all its children. If a TERM has come
-// first, its status still shows that.
+// dismissWitness kills the witness, because the guard waits for all its children. If a TERM
+// came first, the wait status still shows it.
 func (s *supervisor) dismissWitness() {
 	if s.witness != 0 {
 		_ = syscall.Kill(s.witness, syscall.SIGKILL)
