@@ -81,7 +81,8 @@ func churnAll(t *testing.T, policy selector.Policy, n, steps int) {
 			}
 			return
 		}
-		if now[b.name] != b || filtered && !passes(b) {
+		failsFilter := filtered && !passes(b)
+		if now[b.name] != b || failsFilter {
 			t.Fatalf("got %+v, which is not as the last Set named it or does not pass", b)
 		}
 	}

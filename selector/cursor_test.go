@@ -125,7 +125,7 @@ func TestCursorFollowsWeights(t *testing.T) {
 func TestCursorGoesOnToWeights(t *testing.T) {
 	s := weighted("me", backends(1, 1, 1))
 	cursors := map[*selector.Cursor[backend]]string{}
-	for range 30 { // at different places
+	for range 30 { // start at different positions
 		c := s.Cursor()
 		p, _ := c.Next()
 		tally(t, 2, c.Next)
@@ -157,11 +157,15 @@ func TestCursorSeesTimePass(t *testing.T) {
 			return len(got)
 		}
 		s.Report("a", errRefused, 0)
-		if a, b := seen(c), seen(w); a != 2 || b != 1 {
+		a := seen(c)
+		b := seen(w)
+		if a != 2 || b != 1 {
 			t.Errorf("got %d and %d peers while one cools, want 2 and 1", a, b)
 		}
 		time.Sleep(2 * time.Second)
-		if a, b := seen(c), seen(w); a != 3 || b != 2 {
+		a = seen(c)
+		b = seen(w)
+		if a != 3 || b != 2 {
 			t.Errorf("got %d and %d peers later, want 3 and 2", a, b)
 		}
 	})

@@ -217,7 +217,11 @@ func TestKeysAreBounded(t *testing.T) {
 		var hand []selector.Turn[string]
 		load := make(map[string]int)
 		for i := range 4000 {
-			if len(hand) > 30*n || len(hand) > 0 && rnd.IntN(3) == 0 {
+			finishOne := len(hand) > 30*n
+			if !finishOne && len(hand) > 0 {
+				finishOne = rnd.IntN(3) == 0
+			}
+			if finishOne {
 				k := rnd.IntN(len(hand))
 				load[hand[k].Peer]--
 				hand[k].Done(nil, 0)
@@ -311,7 +315,9 @@ func TestKeyWhenAllAreFull(t *testing.T) {
 			turn.Cancel()
 		}
 		turns := sequence(t, 24, taking(s, w))
-		if a, b := strings.Count(turns, order[1]), strings.Count(turns, order[2]); a != 14 || b != 10 {
+		a := strings.Count(turns, order[1])
+		b := strings.Count(turns, order[2])
+		if a != 14 || b != 10 {
 			t.Errorf("%v of order %q: got %s, want 5/4 of a third for the third peer, and the rest for the second", w, order, turns)
 		}
 	}

@@ -23,24 +23,24 @@ type trial struct {
 	load   float64 // share of what all workers can do
 	fault  fault
 	sick   int // how many of the servers have the fault
-	// tells is how often each client hears how busy the servers are; 0: never.
+	// tells is how often each client receives the servers' loads; 0 means never.
 	tells time.Duration
 }
 
 type fault struct {
 	name   string
-	slower float64       // times the work
+	slower float64       // factor on the time that a request takes
 	delay  time.Duration // before the answer, without work
 	errors float64       // share of requests that fail at once
-	sheds  int           // fails at once what would wait behind so many; 0: never
-	taken  int           // of its workers, by work of others
+	sheds  int           // queue length from which requests fail at once; 0 means no limit
+	taken  int           // workers that are busy with other work
 }
 
 type outcome struct {
 	p50, p99 time.Duration
 	failed   float64 // share of requests that failed after three tries
-	share    float64 // of the requests that the first server got
-	tries    float64 // for each request
+	share    float64 // the first server's share of the requests
+	tries    float64 // mean number of tries per request
 }
 
 // event is something that happens at a time.
@@ -54,7 +54,10 @@ type events []event
 
 func (e events) Len() int { return len(e) }
 func (e events) Less(i, j int) bool {
-	return e[i].at < e[j].at || e[i].at == e[j].at && e[i].seq < e[j].seq
+	if e[i].at != e[j].at {
+		return e[i].at < e[j].at
+	}
+	return e[i].seq < e[j].seq
 }
 func (e events) Swap(i, j int) { e[i], e[j] = e[j], e[i] }
 func (e *events) Push(x any)   { *e = append(*e, x.(event)) }

@@ -12,7 +12,7 @@ import (
 	slowtest "github.com/peerhq/peer/testcluster/slow"
 )
 
-// subsets returns how many clients each peer has, and who uses whom.
+// subsets returns how many clients each peer has, and the set of client-peer pairs.
 func subsets(peers, clients []string, k int) (load map[string]int, pairs map[string]bool) {
 	load = map[string]int{}
 	pairs = map[string]bool{}
@@ -25,8 +25,8 @@ func subsets(peers, clients []string, k int) (load map[string]int, pairs map[str
 	return load, pairs
 }
 
-// moved is the share of pairs of before that are not in after, those of one that is
-// gone apart.
+// moved returns the share of the pairs in before that are not in after, ignoring the pairs of
+// gone.
 func moved(before, after map[string]bool, gone string) float64 {
 	n := 0
 	for p := range before {

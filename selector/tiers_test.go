@@ -16,7 +16,7 @@ import (
 
 var errRefused = errors.New("connection refused")
 
-// handed returns the peers that are handed out in n picks, sorted.
+// handed returns the peers that are selected in n picks, sorted.
 func handed[T any](t testing.TB, s *selector.Selector[T], n int, id func(T) string) []string {
 	t.Helper()
 	var out []string
@@ -50,7 +50,7 @@ func TestCoolingEndsForEach(t *testing.T) {
 			s.Set(peers)
 			s.Report(long, errRefused, 0)
 			time.Sleep(1001 * time.Millisecond)
-			s.Report(long, errRefused, 0) // for two seconds
+			s.Report(long, errRefused, 0) // this cool-down lasts two seconds
 			s.Report(short, errRefused, 0)
 			expect(t, "both have failed", handed(t, s, 60, itself), "b", "c", "d", "e")
 			time.Sleep(1001 * time.Millisecond)
@@ -249,7 +249,8 @@ func TestTiersInOrder(t *testing.T) {
 		var tiers []selector.Tier
 		var order []string
 		for p, tier := range s.Order(selector.Want{}) {
-			order, tiers = append(order, p.name), append(tiers, tier)
+			order = append(order, p.name)
+			tiers = append(tiers, tier)
 		}
 		if !slices.IsSorted(tiers) || !slices.Equal(order[:3], []string{"b3", "b1", "b2"}) {
 			t.Errorf("got order %q in tiers %v, want b3, then b1 and b2, which cool down, the earlier first", order, tiers)
@@ -591,7 +592,10 @@ func TestAccidentsByVolume(t *testing.T) {
 						s.Report(p, errRefused, 0)
 					}
 				}
-				if got := float64(seen) / requests; c.cools && got > 0.5 || !c.cools && got < 0.99 {
+				got := float64(seen) / requests
+				notAvoided := c.cools && got > 0.5
+				wronglyAvoided := !c.cools && got < 0.99
+				if notAvoided || wronglyAvoided {
 					t.Errorf("it got %.2f of its turns", got)
 				}
 			})

@@ -8,7 +8,7 @@ import (
 func TestNextWaitDoesNotWaitForSet(t *testing.T) {
 	s := New(Config[string]{ID: func(name string) string { return name }})
 	s.Set([]string{"anna"})
-	s.roster.mu.Lock() // as a Set that takes long
+	s.roster.mu.Lock() // simulates a slow Set
 	defer s.roster.mu.Unlock()
 	picked := make(chan string, 1)
 	go func() {

@@ -79,11 +79,10 @@ func TestWeightedIsExactAndSmooth(t *testing.T) {
 		common := 0
 		for _, w := range weights {
 			sum += w
-			for a, b := common, w; ; a, b = b, a%b {
-				if b == 0 {
-					common = a
-					break
-				}
+			for b := w; b != 0; { // Euclid's algorithm
+				remainder := common % b
+				common = b
+				b = remainder
 			}
 		}
 		period := sum / common
@@ -216,7 +215,9 @@ func TestWeightsMayChange(t *testing.T) {
 				last[p.name] = i
 				for _, b := range peers {
 					// Of 3 each and up to 7 for the last, nobody has less than 2.
-					if wait, most := i-last[b.name], (3*n+4)/2+n; wait > most {
+					wait := i - last[b.name]
+					most := (3*n+4)/2 + n
+					if wait > most {
 						t.Fatalf("members=%d every=%d pick %d: %s of weight %d has waited for %d turns, want at most %d", n, every, i, b.name, b.weight, wait, most)
 					}
 				}

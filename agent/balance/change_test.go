@@ -17,7 +17,7 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// town is a cluster of which one member at a time changes, as an agent's catalog sees it.
+// town is a cluster, as an agent's catalog sees it, in which one member changes at a time.
 type town struct {
 	httpapi.Viewer // nil: what is not below is not called
 
@@ -50,7 +50,7 @@ func (t *town) await(ctx context.Context, index uint64) error {
 	}
 }
 
-// flip has the service of member i turn critical, or passing again.
+// flip toggles the service of member i between critical and passing.
 func (t *town) flip(i int) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -102,7 +102,9 @@ func BenchmarkChange(b *testing.B) {
 				b.Fatalf("%d peers, %v", len(v.Peers), v.Err)
 			}
 			for b.Loop() {
-				if index, v := t.flip(n/2), <-views; v.Index != index {
+				index := t.flip(n / 2)
+				v := <-views
+				if v.Index != index {
 					b.Fatalf("view %d, want %d", v.Index, index)
 				}
 			}

@@ -15,13 +15,13 @@ import (
 	"github.com/peerhq/peer/testcluster"
 )
 
-// runsWeb configures an agent beside which web runs.
+// runsWeb configures an agent to announce the service web.
 func runsWeb(port uint16) func(*agent.Config) {
 	return func(c *agent.Config) { c.Services = []agent.ServiceConfig{{Name: "web", Port: port}} }
 }
 
-// webHosts starts n members beside which web runs, after edit, and returns them when all
-// know each other and what runs on them.
+// webHosts starts n members that run web, with their specs changed by edit. It returns when the
+// cluster has converged.
 func webHosts(w *testcluster.World, n int, edit func(i int, s *testcluster.Spec)) []*testcluster.Node {
 	w.Helper()
 	var nodes []*testcluster.Node
@@ -40,7 +40,7 @@ func webHosts(w *testcluster.World, n int, edit func(i int, s *testcluster.Spec)
 	return nodes
 }
 
-// beside follows what cfg names by the agent of n.
+// beside starts a Watch with cfg that uses the agent of n.
 func beside(w *testcluster.World, n *testcluster.Node, cfg balance.Config) *balance.Watch {
 	w.Helper()
 	client, err := api.NewClient("127.0.0.1:7980", api.WithDialer(n.Dial))
@@ -55,14 +55,14 @@ func beside(w *testcluster.World, n *testcluster.Node, cfg balance.Config) *bala
 	return x
 }
 
-// firstWithout has the first host run nothing.
+// firstWithout makes the first host run no service.
 func firstWithout(i int, s *testcluster.Spec) {
 	if i == 0 {
 		s.Config = nil
 	}
 }
 
-// turns returns who gets n turns of x.
+// turns counts n picks of x by peer.
 func turns(w *testcluster.World, x *balance.Watch, n int) map[string]int {
 	w.Helper()
 	got := map[string]int{}
@@ -305,7 +305,11 @@ func TestSubsetAtHome(t *testing.T) {
 				}
 				for name, got := range turns(w, x, k) {
 					count[name] += got
-					if policy == selector.Nearest && name != n.Name || policy != selector.Nearest && (name[1]-n.Name[1])%2 != 0 {
+					remote := (name[1]-n.Name[1])%2 != 0 // in the other zone
+					if policy == selector.Nearest {
+						remote = name != n.Name
+					}
+					if remote {
 						away += got
 					}
 				}

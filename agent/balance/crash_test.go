@@ -48,12 +48,12 @@ func TestNoRequestFails(t *testing.T) {
 				serveWeb(w, n)
 			}
 		}
-		script := map[int]func(){ // by second
+		script := map[int]func(){ // keyed by the second in which to act
 			5:  nodes[1].Kill,
 			10: back(nodes[1]),
 			15: nodes[2].PowerOff,
 			20: nodes[0].Kill,
-			25: nodes[3].Kill, // and nobody tells the program
+			25: nodes[3].Kill, // the program gets no notice
 			30: func() { nodes[0].Restart(nil) },
 			35: back(nodes[3]),
 			40: back(nodes[2]),

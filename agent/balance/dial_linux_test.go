@@ -101,7 +101,8 @@ func TestSilentConnection(t *testing.T) {
 			req, _ := http.NewRequestWithContext(ctx, c.method, "http://web/"+c.path, bytes.NewReader(make([]byte, c.upload)))
 			began := time.Now()
 			_, err := f.send(req)
-			if t.Logf("%s: %v after %v", c.name, err, time.Since(began)); !errors.Is(err, c.want) {
+			t.Logf("%s: %v after %v", c.name, err, time.Since(began))
+			if !errors.Is(err, c.want) {
 				t.Errorf("%s: got %v, want %v", c.name, err, c.want)
 			}
 		})

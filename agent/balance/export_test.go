@@ -1,9 +1,9 @@
 package balance
 
-// OwnBudget gives t retries that it need not share with other tests.
+// OwnBudget gives t a retry budget that it does not share with other tests.
 func (t *Transport) OwnBudget() { t.retries = new(retryBudget) }
 
-// RefillBudget gives t all retries back.
+// RefillBudget refills t's retry budget.
 func (t *Transport) RefillBudget() {
 	t.retries.mu.Lock()
 	defer t.retries.mu.Unlock()

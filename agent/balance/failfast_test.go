@@ -58,16 +58,19 @@ func TestFastFailureAttractsNoRequests(t *testing.T) {
 				random := rand.New(rand.NewPCG(1, 2))
 				tr.Base = roundTripper(func(r *http.Request) (*http.Response, error) {
 					mu.Lock()
-					fails, took := random.Float64() < fault.rate, random.ExpFloat64()*float64(10*time.Millisecond)
+					fails := random.Float64() < fault.rate
+					took := random.ExpFloat64() * float64(10*time.Millisecond)
 					mu.Unlock()
 					status := http.StatusOK
 					if broken.Load() && r.URL.Host == "10.1.0.2:80" {
-						if got.Add(1); fails {
+						got.Add(1)
+						if fails {
 							status = fault.status
 							took = float64(100 * time.Microsecond)
 						}
 					}
-					if time.Sleep(time.Duration(took)); status == 0 {
+					time.Sleep(time.Duration(took))
+					if status == 0 {
 						return nil, fault.err
 					}
 					return &http.Response{StatusCode: status, Body: http.NoBody}, nil
@@ -100,7 +103,8 @@ func TestFastFailureAttractsNoRequests(t *testing.T) {
 				broken.Store(true)
 				run(requests)
 				share := float64(got.Load()) / requests
-				if t.Logf("share %.3f of %.3f", share, most); share > most || share == 0 {
+				t.Logf("share %.3f of %.3f", share, most)
+				if share > most || share == 0 {
 					t.Errorf("it got %.3f of the requests, want at most %.2f", share, most)
 				}
 			})

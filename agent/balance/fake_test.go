@@ -17,8 +17,8 @@ import (
 	"github.com/peerhq/peer/testcluster/memnet"
 )
 
-// fakeAgent answers for one service, web, as an agent does, and does wrong what
-// a test asks for. It lives in a bubble.
+// fakeAgent serves an agent's API for one service, web, and injects the faults that a test asks
+// for. It runs in a synctest bubble.
 type fakeAgent struct {
 	t    testing.TB
 	net  *memnet.Net
@@ -31,11 +31,11 @@ type fakeAgent struct {
 	peers    []string // NAME or NAME=HOST:PORT
 	joined   string   // status of the check
 	changed  chan struct{}
-	requests map[string]int
+	requests map[string]int                                    // overrides the answer if it returns true
 	spoil    func(w http.ResponseWriter, r *http.Request) bool // answers in its place
 }
 
-// newFakeAgent returns one that is up.
+// newFakeAgent returns a running fakeAgent.
 func newFakeAgent(t testing.TB, peers ...string) *fakeAgent {
 	n := memnet.New(1, memnet.Link{})
 	a := &fakeAgent{
@@ -69,7 +69,7 @@ func (a *fakeAgent) down() {
 	_ = s.Close()
 }
 
-// change sets what the agent knows, and wakes the readers that wait.
+// change runs f to change the agent's state, and wakes the blocked readers.
 func (a *fakeAgent) change(f func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -78,19 +78,19 @@ func (a *fakeAgent) change(f func()) {
 	a.changed = make(chan struct{})
 }
 
-// set is a change of the peers.
+// set replaces the peers.
 func (a *fakeAgent) set(peers ...string) {
 	a.change(func() { a.peers = peers; a.index++ })
 }
 
-// all returns what was set last.
+// all returns the peers that were set last.
 func (a *fakeAgent) all() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.peers
 }
 
-// restart is another start, which knows peers and counts from index.
+// restart simulates a restart of the agent, with a new instance ID, index and peers.
 func (a *fakeAgent) restart(instance string, index uint64, peers ...string) {
 	a.down()
 	a.mu.Lock()
@@ -161,8 +161,8 @@ func (a *fakeAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(doc)
 }
 
-// instance reads NAME, NAME=HOST:PORT, NAME! for one that is not handed out, and NAME? for one
-// whose member has failed.
+// instance parses NAME, NAME=HOST:PORT, NAME! for an instance out of rotation, and NAME? for
+// one whose member has failed.
 func instance(s string) api.ServiceInstance {
 	name, at, ok := strings.Cut(s, "=")
 	if !ok {
@@ -182,7 +182,7 @@ func instance(s string) api.ServiceInstance {
 	}
 }
 
-// watch follows web by a.
+// watch starts a Watch of web that uses a.
 func (a *fakeAgent) watch(edit func(*balance.Config)) *balance.Watch {
 	a.t.Helper()
 	client, err := api.NewClient("127.0.0.1:7980", api.WithDialer(a.host.DialContext))
@@ -211,7 +211,7 @@ func start(t testing.TB, cfg balance.Config, after func()) *balance.Watch {
 	return w
 }
 
-// names returns whom w hands out, in order.
+// names returns the names of the peers in w's view, in order.
 func names(w *balance.Watch) string {
 	var out []string
 	for _, p := range w.View().Peers {
@@ -220,8 +220,8 @@ func names(w *balance.Watch) string {
 	return strings.Join(out, " ")
 }
 
-// peer runs h as the peer called name on a host of its own, and returns it as
-// set wants it.
+// peer serves h as the peer called name on a host of its own, and returns its description for
+// set.
 func (a *fakeAgent) peer(name string, h http.Handler) string {
 	a.t.Helper()
 	host := a.net.Host("10.1.0." + strconv.Itoa(1+int(name[0]-'a')))
@@ -235,12 +235,12 @@ func (a *fakeAgent) peer(name string, h http.Handler) string {
 	return name + "=" + host.String() + ":80"
 }
 
-// nobody is a peer that refuses connections.
+// nobody returns the description of a peer that refuses connections.
 func (a *fakeAgent) nobody(name string) string {
 	return name + "=" + a.net.Host("10.1.0."+strconv.Itoa(1+int(name[0]-'a'))).String() + ":80"
 }
 
-// quiet is a log that nobody reads.
+// quiet is a logger that discards its output.
 var quiet = log.New(io.Discard, "", 0)
 
 // oneList answers like an agent that knows one peer and whose list never

@@ -15,7 +15,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// farm is a service with peers whose answers a test sets, and a client of it.
+// farm is a service whose peers answer as a test tells them, with a client for it.
 type farm struct {
 	*fakeAgent
 	web *balance.Watch
@@ -23,12 +23,12 @@ type farm struct {
 	*ledger
 }
 
-// ledger notes what goes over the wire.
+// ledger records the requests and response bodies of a test.
 type ledger struct {
 	mu   sync.Mutex
 	hits []string // NAME METHOD BODY, as the peers saw them
 
-	opened, closed atomic.Int64 // bodies of answers
+	opened, closed atomic.Int64 // counts of response bodies
 }
 
 func (l *ledger) note(s string) {
@@ -37,7 +37,7 @@ func (l *ledger) note(s string) {
 	l.hits = append(l.hits, s)
 }
 
-// took returns what the peers have seen since it was last called.
+// took returns the requests that the peers have received since the last call.
 func (l *ledger) took() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -46,7 +46,7 @@ func (l *ledger) took() []string {
 	return out
 }
 
-// counting counts the bodies that its base hands out.
+// counting counts the response bodies that its base returns.
 type counting struct {
 	http.RoundTripper
 	*ledger
@@ -146,7 +146,7 @@ func request(method string, body io.Reader) *http.Request {
 	return r
 }
 
-// standing returns how the peer called name stands.
+// standing returns the selector's state of the peer called name.
 func (f *farm) standing(name string) selector.Standing[*balance.Peer] {
 	f.t.Helper()
 	for _, s := range f.web.Explain(selector.Want{}) {
@@ -158,10 +158,12 @@ func (f *farm) standing(name string) selector.Standing[*balance.Peer] {
 	return selector.Standing[*balance.Peer]{}
 }
 
-// balanced fails when a body of an answer was not closed, or a turn not ended.
+// balanced fails the test if a response body was not closed, or a turn was not ended.
 func (f *farm) balanced() {
 	f.t.Helper()
-	if o, c := f.opened.Load(), f.closed.Load(); o != c {
+	o := f.opened.Load()
+	c := f.closed.Load()
+	if o != c {
 		f.t.Errorf("%d bodies of answers, and %d closed", o, c)
 	}
 	for _, s := range f.web.Explain(selector.Want{}) {

@@ -24,8 +24,8 @@ func TestHedge(t *testing.T) {
 	for _, c := range []struct {
 		load  float64
 		hedge bool
-		p99   time.Duration // at most; without hedges at least
-		tries float64       // at most
+		p99   time.Duration // an upper bound with hedges, a lower bound without
+		tries float64       // upper bound on the tries per request
 	}{
 		{0.5, false, 200 * time.Millisecond, 1.001},
 		{0.5, true, 70 * time.Millisecond, 1.021},
@@ -33,13 +33,15 @@ func TestHedge(t *testing.T) {
 		{1.05, true, 10 * time.Second, 1.001},
 	} {
 		got := meetAt(t, c.load, selector.Fastest, c.hedge, held)
-		if got.Tries > c.tries || c.hedge && got.P99 > c.p99 || !c.hedge && got.P99 < c.p99 {
+		tooSlow := c.hedge && got.P99 > c.p99
+		tooFast := !c.hedge && got.P99 < c.p99
+		if got.Tries > c.tries || tooSlow || tooFast {
 			t.Errorf("load %v, hedge %v: got %+v, want p99 %v and %v tries", c.load, c.hedge, got, c.p99, c.tries)
 		}
 	}
 }
 
-// warm makes known how long requests to f take.
+// warm sends enough requests for the Watch to learn their usual latency.
 func warm(f *farm) {
 	f.t.Helper()
 	for range 150 {

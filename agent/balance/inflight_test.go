@@ -81,7 +81,9 @@ func TestRequestsInFlight(t *testing.T) {
 						if err != nil {
 							got = err.Error()
 						}
-						if took := time.Since(began); !strings.HasSuffix(got, c.want) || c.want != "by a" && took > 4*time.Second {
+						took := time.Since(began)
+						gaveUpLate := c.want != "by a" && took > 4*time.Second
+						if !strings.HasSuffix(got, c.want) || gaveUpLate {
 							t.Errorf("got %q after %v, want %q", got, took, c.want)
 						}
 					})

@@ -17,7 +17,8 @@ func TestFollowsTheLeader(t *testing.T) {
 		db := beside(w, nodes[2], balance.Config{Service: "db"})
 		expect := func(want string) {
 			w.Helper()
-			if w.Sleep(200 * time.Millisecond); names(db) != want {
+			w.Sleep(200 * time.Millisecond)
+			if names(db) != want {
 				w.Errorf("got %q, want %q", names(db), want)
 			}
 		}

@@ -57,7 +57,8 @@ func TestWhatIsRetried(t *testing.T) {
 			f.tr.Key = func(*http.Request) string { return key }
 			closed := &closing{}
 			if c.req.Body != nil && c.req.Body != http.NoBody {
-				closed.Reader, c.req.Body = c.req.Body, closed
+				closed.Reader = c.req.Body
+				c.req.Body = closed
 			}
 			_, err := f.send(c.req)
 			hits := f.took()
@@ -69,7 +70,8 @@ func TestWhatIsRetried(t *testing.T) {
 					t.Errorf("a peer has seen %q", h)
 				}
 			}
-			if c.first == nil && (err != nil || len(hits) > 0 && hits[0][0] != 'c') {
+			wrongPeer := len(hits) > 0 && hits[0][0] != 'c'
+			if c.first == nil && (err != nil || wrongPeer) {
 				t.Errorf("refused by the first, seen by %q: %v", hits, err)
 			}
 			if closed.Reader != nil && closed.n.Load() != 1 {

@@ -12,13 +12,13 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// meet returns what 30 programs meet that send requests by Transports with a policy: so
-// many that ten healthy instances are busy for 70 % of their time.
+// meet simulates 30 programs that send requests through Transports with policy p, and returns
+// the results. The load keeps ten healthy instances busy for 70 % of the time.
 func meet(t *testing.T, p selector.Policy, fault sim.Fault) sim.Outcome {
 	return meetAt(t, 0.7, p, false, fault)
 }
 
-// meetAt is meet for another load, with hedged requests or without.
+// meetAt is like simulate, with a given load and optional hedging.
 func meetAt(t *testing.T, load float64, p selector.Policy, hedge bool, fault sim.Fault) (out sim.Outcome) {
 	slow.WithoutRace(t)
 	testenv.Bubble(t, func(t *testing.T) {

@@ -57,7 +57,7 @@ func (t *town) catalog() *catalog.Catalog {
 	})
 }
 
-// draw writes s in one line, without the indexes.
+// draw formats s as one line, without the indexes.
 func draw(s *catalog.State) string {
 	var b strings.Builder
 	for _, x := range append(slices.Clone(s.Services), s.Find("")) {
@@ -129,7 +129,7 @@ func TestDifferencesAddUp(t *testing.T) {
 	}
 }
 
-// reread returns the service called name, made of what was read before and what changed.
+// reread returns the service called name, by applying the changes since before to before.
 func reread(t *testing.T, c *catalog.Catalog, name string, before api.ServiceGroup) api.ServiceGroup {
 	t.Helper()
 	got, err := c.Service(name, before.Index)

@@ -56,12 +56,12 @@ func TestNobody(t *testing.T) {
 	}
 }
 
-// What is out of rotation comes back in different ways, and each answer names the right one.
+// Instances get back into rotation in different ways, and each answer names the right one.
 func TestWaysBack(t *testing.T) {
 	for _, tt := range []struct {
 		member         cluster.Member
-		nobody         string // with a turn of the service
-		why, host, way string // the service is out, and the member
+		nobody         string // expected in the error of Next
+		why, host, way string // why the service and the member are out, and the hint
 	}{
 		{
 			cluster.Member{Services: []cluster.Service{{Name: "web", Draining: true, Failing: true, DrainReason: "fails its callers: all"}}},
@@ -97,7 +97,10 @@ func TestWaysBack(t *testing.T) {
 		if got, want := c.StillOut("a", "web"), tt.why+"; "+tt.way; got != want {
 			t.Errorf("the service is still out: %q\nwant %q", got, want)
 		}
-		if got := c.StillOut("a", ""); got != "" && got != tt.host+"; "+tt.way || got == "" && tt.host != "" {
+		got := c.StillOut("a", "")
+		wrong := got != "" && got != tt.host+"; "+tt.way
+		missing := got == "" && tt.host != ""
+		if wrong || missing {
 			t.Errorf("the member is still out: %q, want %q", got, tt.host)
 		}
 	}

@@ -19,8 +19,8 @@ func TestCheckKeys(t *testing.T) {
 	for _, c := range []struct {
 		keys string
 		mode os.FileMode
-		says string      // in an error or a warning
-		want http.Header // if it says nothing
+		says string      // expected in an error or a warning
+		want http.Header // expected if says is empty
 	}{
 		{"header: {Authorization: SECRET, Accept: 'a, b', X: [SECRET, 1]}", 0o600, "", http.Header{"Authorization": {"SECRET"}, "Accept": {"a, b"}, "X": {"SECRET", "1"}}},
 		{"header: {Host: shop}", 0o644, "", http.Header{"Host": {"shop"}}},

@@ -85,7 +85,7 @@ func TestOneHostShouts(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		says   outlier.Report
-		failed float64 // of ten requests of each other host
+		failed float64 // failures per ten requests of each other host
 		hosts  int
 		out    bool
 	}{

@@ -142,7 +142,7 @@ func TestDismiss(t *testing.T) {
 		t.Errorf("got %+v, want code 3", r)
 	}
 	g.Extend(deadlines(time.Minute, time.Second))
-	time.Sleep(50 * time.Millisecond) // for harm to show
+	time.Sleep(50 * time.Millisecond) // give a wrong effect time to show
 	pid := guardOf(t)
 	suspend(t, pid)
 	returns(t, "Dismiss", g.Dismiss)

@@ -29,11 +29,11 @@ import (
 // shell script and can be killed.
 const holderVar = "GUARD_TEST_HOLDER"
 
-// stillbornVar has a guard end before it has read an order.
+// stillbornVar makes a guard exit before it has read an order.
 const stillbornVar = "GUARD_TEST_STILLBORN"
 
-// startingVar has a guard say that it starts the command, note that in the file so
-// named, and end.
+// startingVar makes a guard report that it starts the command, record that in the file that the
+// variable names, and exit.
 const startingVar = "GUARD_TEST_STARTING"
 
 func TestMain(m *testing.M) {
@@ -237,7 +237,8 @@ func TestCannotStart(t *testing.T) {
 	if !errors.As(err, &se) || se.Code != 76 {
 		t.Errorf("after the deadline: got %v, want code 76", err)
 	}
-	none, ahead := guard.Config{Title: "\x00"}, new(guard.Ahead) // no process can have that argument
+	none := guard.Config{Title: "\x00"} // no process can have that argument
+	ahead := new(guard.Ahead)
 	ahead.Prepare(none)
 	if _, err := ahead.Start(none); !errors.Is(err, syscall.EINVAL) {
 		t.Errorf("without a guard: got %v, want EINVAL", err)
@@ -413,7 +414,7 @@ func TestSignalsToTheGuard(t *testing.T) {
 	for _, sig := range []syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGTSTP, syscall.SIGUSR2} {
 		_ = syscall.Kill(pid, sig)
 	}
-	time.Sleep(100 * time.Millisecond) // for harm to show
+	time.Sleep(100 * time.Millisecond) // give a wrong effect time to show
 	g.Signal(syscall.SIGUSR2)
 	if r := result(t, g); r.Code != 4 || r.Stopped {
 		t.Errorf("got %+v, want code 4", r)
@@ -436,7 +437,8 @@ func TestSignalToTheMainProcessOfAUnit(t *testing.T) {
 // A command that starts just after its unit got TERM gets it from the holder.
 func TestSignalToAUnitBeforeTheCommand(t *testing.T) {
 	t.Parallel()
-	ahead, cfg := new(guard.Ahead), guard.Config{
+	ahead := new(guard.Ahead)
+	cfg := guard.Config{
 		Title: t.Name(), Path: "/bin/sh", Args: []string{"sh", "-c", "exec sleep 60"}, Grace: time.Second,
 		Env: append(os.Environ(), fmt.Sprint("SYSTEMD_EXEC_PID=", os.Getpid())), Deadlines: deadlines(time.Minute, time.Second),
 	}
@@ -768,7 +770,8 @@ func await(t *testing.T, path, want string) {
 	t.Helper()
 	var b []byte
 	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		if b, _ = os.ReadFile(path); string(b) == want {
+		b, _ = os.ReadFile(path)
+		if string(b) == want {
 			return
 		}
 	}

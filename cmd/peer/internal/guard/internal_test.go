@@ -78,7 +78,8 @@ func TestPassHeld(t *testing.T) {
 // The guard cannot tell whether systemd has sent a signal that it does not catch.
 func TestOnlyCaughtSignalsAreHeld(t *testing.T) {
 	s := supervisor{job: job{nobody, nobody}, inUnit: true, delayed: map[syscall.Signal]int64{}}
-	if s.deliver(syscall.SIGCONT); len(s.delayed) > 0 {
+	s.deliver(syscall.SIGCONT)
+	if len(s.delayed) > 0 {
 		t.Errorf("got %v held, want none", s.delayed)
 	}
 }

@@ -36,7 +36,8 @@ func TestStartedByHand(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
 		cmd := exec.CommandContext(ctx, os.Args[0])
-		cmd.Args, cmd.Env = []string{guard.Name}, append(os.Environ(), "PEER_LOCK_GUARD_PIPES="+pipes)
+		cmd.Args = []string{guard.Name}
+		cmd.Env = append(os.Environ(), "PEER_LOCK_GUARD_PIPES="+pipes)
 		if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != 64 || !strings.Contains(string(out), "not by hand") {
 			t.Errorf("%q: got %v, %q, want code 64 and the reason", pipes, err, out)
 		}

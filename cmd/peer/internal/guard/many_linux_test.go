@@ -29,7 +29,8 @@ func TestManyGuards(t *testing.T) {
 			}
 		})
 	}
-	if wg.Wait(); t.Failed() {
+	wg.Wait()
+	if t.Failed() {
 		return
 	}
 	for _, g := range others {

@@ -22,7 +22,10 @@ func patient(t *testing.T, script string, all bool) (g *guard.Guard, dir string)
 	t.Helper()
 	dir = t.TempDir()
 	g, err := run(t, script, func(c *guard.Config) {
-		c.Env, c.Grace, c.Deadlines, c.All = append(c.Env, "D="+dir), time.Hour, deadlines(time.Hour, time.Second), all
+		c.Env = append(c.Env, "D="+dir)
+		c.Grace = time.Hour
+		c.Deadlines = deadlines(time.Hour, time.Second)
+		c.All = all
 	})
 	if err != nil {
 		t.Fatal(err)

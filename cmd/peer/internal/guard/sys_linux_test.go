@@ -84,13 +84,15 @@ func TestProcessesThatChange(t *testing.T) {
 		var now map[string]process
 		listed := 0
 		list := func() (names []string) {
-			if listed++; listed > len(c.listings) {
+			listed++
+			if listed > len(c.listings) {
 				return nil
 			}
 			now = map[string]process{}
 			for word := range strings.FieldsSeq(c.listings[listed-1]) {
 				name, parent, ok := strings.Cut(strings.TrimSuffix(word, "z"), "<")
-				if names = append(names, name); ok {
+				names = append(names, name)
+				if ok {
 					p := process{dead: strings.HasSuffix(word, "z")}
 					p.pid, _ = strconv.Atoi(name)
 					p.parent, _ = strconv.Atoi(parent)
