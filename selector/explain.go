@@ -64,7 +64,7 @@ func (s *Selector[T]) Explain(w Want) []Standing[T] {
 		st.Tier = LastResort
 		st.Why = "does not match"
 		if state.id == ps.cfg.Self && ps.cfg.SelfRule == SelfNever {
-			st.Why = "is this client itself, which is never handed out"
+			st.Why = "is this client itself, which is never selected"
 		}
 		out = append(out, st)
 	}
@@ -152,11 +152,11 @@ func (s *Selector[T]) reason(r *ring[T], i int, now time.Duration) string {
 		if s.policy == Nearest {
 			return "live, but farther than others"
 		}
-		return "live, but not at home"
+		return "live, but in another zone"
 	}
 	switch {
 	case state.joinedAt >= 0 && now-state.joinedAt < ps.cfg.SlowStart:
-		return "takes turns, slowly yet: it has just joined"
+		return "in slow start: it has just joined"
 	case s.policy == ByKey:
 		return "takes keys"
 	case s.policy.draws():

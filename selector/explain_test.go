@@ -54,11 +54,11 @@ func TestExplain(t *testing.T) {
 		for id, want := range map[string]string{
 			"b0": "live 1.00 1 3ms: takes turns",
 			"b1": "cooling 0.00 0 0s: cools down for 750ms after a failed request",
-			"b2": "live 0.00 0 0s: live, but not at home",
+			"b2": "live 0.00 0 0s: live, but in another zone",
 			"b3": "last_resort 0.00 0 0s: stands by",
 			"b4": "live 0.00 0 0s: excluded by the caller",
 			"b5": "last_resort 0.00 0 0s: does not match",
-			"b6": "last_resort 0.00 0 0s: is this client itself, which is never handed out",
+			"b6": "last_resort 0.00 0 0s: is this client itself, which is never selected",
 		} {
 			if lines[id] != want {
 				t.Errorf("%s: got %q, want %q", id, lines[id], want)
@@ -148,7 +148,7 @@ func TestExplainReasons(t *testing.T) {
 		{config{Self: "c"}, "", "c", "does not match"},
 		{config{Policy: selector.Nearest}, "a=1ms b=9ms", "b", "live, but farther than others"},
 		{config{Policy: selector.ByKey}, "", "b", "takes keys"},
-		{config{SlowStart: time.Minute}, "59s", "b", "takes turns, slowly yet: it has just joined"},
+		{config{SlowStart: time.Minute}, "59s", "b", "in slow start: it has just joined"},
 		{config{SlowStart: time.Minute}, "60s", "b", "takes turns"},
 		{config{SlowStart: 2 * time.Hour}, "", "a", "takes turns"},
 	} {

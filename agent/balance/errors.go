@@ -29,7 +29,7 @@ func (e *NoPeersError) Error() string {
 	if e.Service == "" {
 		subject = "the cluster"
 	}
-	s := fmt.Sprintf("nobody of %s to hand out: ", subject)
+	s := fmt.Sprintf("no peer of %s is available: ", subject)
 	switch {
 	case e.Age < 0:
 		s += "the agent has not answered yet"
@@ -39,7 +39,7 @@ func (e *NoPeersError) Error() string {
 	case e.Known == 0:
 		s += "none is known"
 	default:
-		s += fmt.Sprintf("%d known, none of them fit", e.Known)
+		s += fmt.Sprintf("%d known, none of them eligible", e.Known)
 	}
 	s += fmt.Sprintf(" (%v)", e.Err)
 	if e.Agent != nil {
@@ -75,7 +75,7 @@ func causeOf(ctx context.Context, err error) error {
 }
 
 // errHedgeLost cancels the slower try of a hedged request, long after the other one has won.
-var errHedgeLost = errors.New("no answer, long after another peer gave it")
+var errHedgeLost = errors.New("timed out long after another peer answered the hedged request")
 
 type tryTimeoutError struct{}
 

@@ -248,7 +248,7 @@ func TestChoice(t *testing.T) {
 		expect(t, "round robin", turns(nil), "map[a:2 b:2 c:2]")
 		expect(t, "a tag that all have", turns(func(c *balance.Config) { c.Tags = []string{"v1"} }), "map[a:2 b:2 c:2]")
 		expect(t, "a member's tag", turns(func(c *balance.Config) { c.MemberTags = map[string]string{"zone": "z-b"} }), "map[b:6]")
-		if got := turns(func(c *balance.Config) { c.Tags = []string{"v1", "v2"} }); !strings.Contains(got, "3 known, none of them fit") {
+		if got := turns(func(c *balance.Config) { c.Tags = []string{"v1", "v2"} }); !strings.Contains(got, "3 known, none of them eligible") {
 			t.Errorf("a tag that nobody has: %s", got)
 		}
 		if got := turns(func(c *balance.Config) { c.Policy = selector.ByKey }); !strings.Contains(got, ":6]") {

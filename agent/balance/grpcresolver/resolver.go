@@ -96,7 +96,7 @@ func parse(u url.URL, cfg balance.Config) (balance.Config, error) {
 		return cfg, errors.New("want peer:///SERVICE, or peer://HOST:PORT/SERVICE")
 	}
 	if u.User != nil {
-		return cfg, errors.New("it carries a user; an agent knows only tokens, of a balance.Config's Client")
+		return cfg, errors.New("it carries a user name, but agents accept only tokens: remove it, and pass a balance.Config whose Client has the token to New")
 	}
 	if u.Host != "" {
 		cfg.Agent = u.Host

@@ -93,7 +93,7 @@ func (e *Endpoint) Why() string {
 	case m.State != cluster.Alive:
 		out = append(out, describe.State(api.State(m.State), api.Cause(m.Cause), m.Addr.String()))
 	case m.Shadowed:
-		out = append(out, "another live peer has its name")
+		out = append(out, "another live member has its name")
 	}
 	if e.hostDraining() {
 		out = append(out, describe.Drain("its host is draining", e.Member.DrainReason))
@@ -117,7 +117,7 @@ func (e *Endpoint) recoveryHint() string {
 	case e.hostDraining():
 		return "on its host `peer undrain` puts it back in rotation"
 	case e.Service.Failing:
-		return "what fails its callers is tried again by itself, within a minute"
+		return "ejected for errors; retried automatically within a minute"
 	case e.Service.Draining:
 		return "on its host `peer undrain --service " + e.Service.Key() + "` puts it back in rotation"
 	case e.Service.Health == checks.Critical:

@@ -18,13 +18,13 @@ func (c *Catalog) noPeersError(q api.NextQuery) error {
 	live := s.Find("").Eligible()
 	if live == 0 {
 		return api.KindNoPeers.Problem("members known: "+summarizeReasons(s.Find(""), api.NextQuery{}),
-			"start more peers, or see `peer members` for why they are not alive"+recoveryHints(s.Find("")))
+			"start more agents, or see `peer members` for why they are not alive"+recoveryHints(s.Find("")))
 	}
 	service := s.Find(q.Service)
 	subject := "members"
 	fix := "see `peer members --wide` for tags and services"
 	if service == nil {
-		return api.KindNoMatch.Problem(fmt.Sprintf("%d peers are live, none has service %.80s", live, q.Service),
+		return api.KindNoMatch.Problem(fmt.Sprintf("no member has service %.80s (live members: %d)", q.Service, live),
 			"see `peer services` for those that run somewhere")
 	}
 	if q.Service != "" {
@@ -95,7 +95,7 @@ func (e *Endpoint) skipReason(q api.NextQuery) string {
 	draining, _ := e.Draining()
 	switch {
 	case !e.Member.Live() && e.Member.Shadowed:
-		return "of a name that another one has"
+		return "with a name conflict"
 	case !e.Member.Live():
 		return string(e.Member.State)
 	case e.Service.Failing && !e.Member.Draining:

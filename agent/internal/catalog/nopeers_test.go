@@ -34,7 +34,7 @@ func TestNobody(t *testing.T) {
 		{api.NextQuery{Tags: map[string]string{"zone": "b"}, Exclude: all[:2]}, "members: 994 without the host tag zone:b (n002, n003, n004 and 991 more), 5 failed (n000, n996, n997 and 2 more), 1 excluded (n001)"},
 		{api.NextQuery{Service: "web", ServiceTags: []string{"v2"}}, "instances of web: 4 draining (n004, n005, n006 and 1 more), 2 critical (n001, n003), 1 failed (n000), 1 without service tag v2 (n002)"},
 		{api.NextQuery{Tags: map[string]string{"canary": ""}}, "members: 995 without the host tag canary: (n001, n002, n003 and 992 more), 5 failed (n000, n996, n997 and 2 more)"},
-		{api.NextQuery{Service: "db"}, "995 peers are live, none has service db"},
+		{api.NextQuery{Service: "db"}, "no member has service db (live members: 995)"},
 	} {
 		var p *api.Problem
 		if _, err := c.Next(tt.q); !errors.As(err, &p) || p.Kind() != api.KindNoMatch || p.Detail != tt.want {
@@ -65,7 +65,7 @@ func TestWaysBack(t *testing.T) {
 	}{
 		{
 			cluster.Member{Services: []cluster.Service{{Name: "web", Draining: true, Failing: true, DrainReason: "fails its callers: all"}}},
-			"1 failing its callers (a)", "fails its callers: all", "", "what fails its callers is tried again by itself, within a minute",
+			"1 failing its callers (a)", "fails its callers: all", "", "ejected for errors; retried automatically within a minute",
 		},
 		{
 			cluster.Member{Services: []cluster.Service{{Name: "web", Draining: true}}},

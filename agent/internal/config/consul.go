@@ -64,7 +64,7 @@ func (l *loader) decodeService(n *node, path string, v reflect.Value) {
 	case len(nonConsulKeys) > 0:
 		l.origins[path] = nonConsulKeys[0].at // lets Locate drop the errors caused by the empty entry
 		for _, key := range nonConsulKeys {
-			l.fail(key, path, "the key %s makes this a definition of Consul's, and those have no key %s here: use either Consul's keys or peer's (see `peer help moving`)", quote(consulOnlyKey), quote(key.text))
+			l.fail(key, path, "the key %s makes this a Consul service definition, which has no key %s here: use either Consul's keys or peer's (see `peer help moving`)", quote(consulOnlyKey), quote(key.text))
 		}
 	default:
 		l.decodeConsulService(n, path, v)

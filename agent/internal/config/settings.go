@@ -33,16 +33,16 @@ type Setting struct {
 
 // Settings has every setting, in the order of documentation and of peer.yaml.
 var Settings = []Setting{
-	{Path: "name", Flag: "name", Help: "call this peer `NAME`, unique in the cluster", Unset: "the host name", Example: "web-1", Check: peerName},
+	{Path: "name", Flag: "name", Help: "call this member `NAME`, unique in the cluster", Unset: "the host name", Example: "web-1", Check: peerName},
 	{Path: "cluster", Flag: "cluster", Help: "join the cluster with this `LABEL`, which keeps clusters apart", Default: "peer", Check: label},
-	{Path: "tags", Flag: "tag", Help: "tag this peer with `K=V`", Example: "{role: web, rack: r1}", Live: true},
-	{Path: "zone_tag", Help: "prefer peers that have the same tag `NAME` as this one", Unset: "none", Example: "zone"},
+	{Path: "tags", Flag: "tag", Help: "tag this member with `K=V`", Example: "{role: web, rack: r1}", Live: true},
+	{Path: "zone_tag", Help: "prefer members that have the same tag `NAME` as this one", Unset: "none", Example: "zone"},
 
 	{Path: "bind", Flag: "bind", Help: "gossip at `HOST:PORT`, UDP and TCP", Unset: "127.0.0.1:7946; with a key 0.0.0.0:7946", Example: "0.0.0.0:7946", Check: bind},
-	{Path: "advertise", Flag: "advertise", Help: "tell others to reach this peer at `HOST[:PORT]`", Unset: "the address that leads to the seeds", Example: "10.0.0.1:7946", Check: advertise},
+	{Path: "advertise", Flag: "advertise", Help: "tell others to reach this member at `HOST[:PORT]`", Unset: "the address that leads to the seeds", Example: "10.0.0.1:7946", Check: advertise},
 	{Path: "join", Flag: "join", Help: "join the cluster through `HOST[:PORT]`, and keep trying", Example: "[peer-1, peer-2]", Check: seed, Live: true},
 	{Path: "alone_after", Flag: "alone-after", Help: "be ready alone if no other member is found within `DURATION`, and keep trying the seeds", Unset: "never", Example: "10s"},
-	{Path: "ephemeral", Flag: "ephemeral", Help: "this name will not return: all forget it a minute after it has failed or left", Default: "false"},
+	{Path: "ephemeral", Flag: "ephemeral", Help: "this name will not return: the cluster forgets it a minute after it has failed or left", Default: "false"},
 	{Path: "encrypt_file", Flag: "encrypt-file", Help: "read the gossip key from `FILE` (see peer keygen)", Example: "/var/lib/peer/gossip.key", Check: keyFile},
 	{Path: "gossip_insecure", Flag: "gossip-insecure", Help: "allow bind beyond loopback without a key, on a network you trust", Default: "false"},
 	{Path: "data_dir", Flag: "data-dir", Help: "remember all members in `DIR`, to find them again after a full outage without seeds", Example: "/var/lib/peer"},
@@ -63,27 +63,27 @@ var Settings = []Setting{
 
 	{Path: "services", Help: "the services of this host; or use peer services register", Example: servicesExample, Live: true},
 
-	{Path: "dns.addr", Flag: "dns", Help: "answer DNS queries for peers and services at `HOST:PORT`, such as 127.0.0.1:8600", Unset: "none", Example: "127.0.0.1:8600", Check: hostPort, Live: true},
+	{Path: "dns.addr", Flag: "dns", Help: "answer DNS queries for members and services at `HOST:PORT`, such as 127.0.0.1:8600", Unset: "none", Example: "127.0.0.1:8600", Check: hostPort, Live: true},
 	{Path: "dns.domain", Help: "`NAME` that these names end in: web.service.peer, NAME.node.peer", Default: "peer", Check: dnsDomain, Live: true},
 	{Path: "dns.a_record_limit", Help: "put at most this `NUMBER` of addresses into a DNS answer; 0 means all", Default: "0", Check: notNegative, Live: true},
 	{Path: "dns.insecure", Help: "allow DNS beyond loopback, on a network you trust", Default: "false", Live: true},
 	{Path: "consul.addr", Flag: "consul", Help: "answer Consul's API for registering and finding services at `HOST:PORT`, such as 127.0.0.1:8500", Unset: "none", Example: "127.0.0.1:8500", Check: hostPort},
 	{Path: "consul.insecure", Help: "allow Consul's API beyond loopback, on a network you trust", Default: "false"},
 
-	{Path: "redis.url", Flag: "redis", Help: "keep locks in the Redis at `URL`; no password in it, see PEER_REDIS_URL", Unset: "no locks", Example: "redis://10.0.0.9:6379", Check: redisURL, Replaces: redisLogin, Redact: lockclient.RedactURL},
-	{Path: "redis.username", Help: "`NAME` to log in with", Example: "peer"},
-	{Path: "redis.password_file", Help: "its password, in a private `FILE`", Example: "/etc/peer/redis.password", Check: secretFile},
+	{Path: "redis.url", Flag: "redis", Help: "keep locks in Redis at `URL`; no password in it, see PEER_REDIS_URL", Unset: "no locks", Example: "redis://10.0.0.9:6379", Check: redisURL, Replaces: redisLogin, Redact: lockclient.RedactURL},
+	{Path: "redis.username", Help: "user `NAME` to log in to Redis with", Example: "peer"},
+	{Path: "redis.password_file", Help: "the Redis password, in a private `FILE`", Example: "/etc/peer/redis.password", Check: secretFile},
 	{Path: "redis.sentinel_password_file", Help: "the password of the Sentinels, in a private `FILE`", Example: "/etc/peer/sentinel.password", Check: secretFile},
 	{Path: "redis.prefix", Help: "`TEXT` that every key begins with", Default: "peer:", Check: redisPrefix},
-	{Path: "redis.wait_replicas", Flag: "wait-replicas", Help: "grant a lock only when `N` replicas of the Redis have it", Default: "0", Check: notNegative},
-	{Path: "redis.quiet_after_start", Help: "grant no locks for this `TIME` after the Redis has started; use the same value on all hosts", Default: "0s"},
+	{Path: "redis.wait_replicas", Flag: "wait-replicas", Help: "grant a lock only when `N` Redis replicas have it", Default: "0", Check: notNegative},
+	{Path: "redis.quiet_after_start", Help: "grant no locks for this `TIME` after Redis has started; use the same value on all hosts", Default: "0s"},
 	{Path: "redis.history", Help: "record the runs of lock, elect and watch for peer history: `BOOL`, true or false", Default: "true", Check: oneOf("true", "false")},
-	{Path: "redis.tls.ca_file", Help: "CA of the Redis's certificate, for a rediss:// URL, in `FILE`", Unset: "the system's authorities", Example: "/etc/peer/redis-ca.pem", Check: readable},
-	{Path: "redis.tls.cert_file", Help: "client certificate in `FILE`, if the Redis requires one", Example: "/etc/peer/redis.crt", Check: readable},
+	{Path: "redis.tls.ca_file", Help: "CA of the Redis server's certificate, for a rediss:// URL, in `FILE`", Unset: "the system's authorities", Example: "/etc/peer/redis-ca.pem", Check: readable},
+	{Path: "redis.tls.cert_file", Help: "client certificate in `FILE`, if Redis requires one", Example: "/etc/peer/redis.crt", Check: readable},
 	{Path: "redis.tls.key_file", Help: "the key of that certificate, in a private `FILE`", Example: "/etc/peer/redis.key", Check: secretFile},
 	{Path: "redis.tls.server_name", Help: "`NAME` in the certificate of every Redis server, for a Cluster that announces IP addresses", Unset: "the host that is dialled", Example: "redis.example.com", Check: serverName},
 
-	{Path: "ready.require_redis", Help: "report not ready while the Redis is down", Default: "false", Live: true},
+	{Path: "ready.require_redis", Help: "report not ready while Redis is down", Default: "false", Live: true},
 
 	{Path: "access.operator_group", Help: "members of `GROUP` may do everything at the unix socket, as root and the agent's own user", Unset: "none", Example: "peer", Check: group, Live: true},
 	{Path: "access.user_group", Help: "only members of `GROUP` may take locks and register services", Unset: "everybody", Example: "deploy", Check: group, Live: true},

@@ -130,7 +130,7 @@ func (l *loader) inspectLogin() {
 	_, rest, _ := strings.Cut(url, "://")
 	user, _, found := strings.Cut(rest, "@")
 	if found && user != "" && !strings.ContainsAny(user, ":/") && l.value("redis.password_file").IsZero() {
-		l.warn(l.origins["redis.url"], "redis.url", "it has a user but no password, so nobody logs in: write redis://:PASSWORD@HOST, or set redis.password_file")
+		l.warn(l.origins["redis.url"], "redis.url", "it has a user but no password, so peer does not log in: write redis://:PASSWORD@HOST, or set redis.password_file")
 	}
 }
 

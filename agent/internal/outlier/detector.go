@@ -88,7 +88,7 @@ func (d *Detector) send(counts map[*catalog.Endpoint]Count) {
 			err = d.cfg.Cluster.Tell(e.Member, body)
 		}
 		if err != nil {
-			d.cfg.Logger.Debug("report results of callers", "member", e.Member.Name, "err", err)
+			d.cfg.Logger.Debug("failed to send request results to the instance's agent; dropping them", "member", e.Member.Name, "err", err)
 		}
 	}
 }
@@ -114,7 +114,7 @@ func (d *Detector) record(from cluster.Instance, r Report) {
 		d.judges[r.Key] = &Judge{}
 	}
 	if err := d.judges[r.Key].Hear(from.String(), r); err != nil {
-		d.cfg.Logger.Debug("drop results of callers", "err", err)
+		d.cfg.Logger.Debug("ignoring invalid request results", "err", err)
 	}
 }
 

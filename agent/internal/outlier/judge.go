@@ -73,7 +73,7 @@ type Judge struct {
 // Hear records the report of a calling host. It returns an error if the counts are impossible.
 func (j *Judge) Hear(host string, r Report) error {
 	if !r.Here.valid() || !r.Others.valid() {
-		return fmt.Errorf("%+v and %+v are no counts of requests", r.Here, r.Others)
+		return fmt.Errorf("invalid request counts %+v and %+v", r.Here, r.Others)
 	}
 	if j.ejectedFor > 0 {
 		return nil // these requests were in flight at the ejection

@@ -22,7 +22,7 @@ func (d *Detector) Outcomes(name string, o api.Outcomes) error {
 	for _, i := range o.Instances {
 		if i.Requests < 0 || i.Requests > maxOutcomes || i.Failed < 0 || i.Failed > i.Requests {
 			return api.KindBadRequest.Problem(fmt.Sprintf("%.80q: requests %d, failed %d", i.Node, i.Requests, i.Failed),
-				fmt.Sprintf("want requests from 0 to %d, and failed as many of these as failed", maxOutcomes))
+				fmt.Sprintf("want requests from 0 to %d, and failed from 0 to requests", maxOutcomes))
 		}
 	}
 	for _, i := range o.Instances {
