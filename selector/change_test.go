@@ -76,8 +76,8 @@ func TestChangeIsLikeSet(t *testing.T) {
 	}
 }
 
-// bothWays runs test in a bubble with Set, and with a Change that has the same result.
-func bothWays(t *testing.T, test func(t *testing.T, set func(*selector.Selector[string], ...string))) {
+// withSetAndChange runs test in a bubble with Set, and with a Change that has the same result.
+func withSetAndChange(t *testing.T, test func(t *testing.T, set func(*selector.Selector[string], ...string))) {
 	for name, set := range map[string]func(*selector.Selector[string], ...string){
 		"Set": func(s *selector.Selector[string], peers ...string) { s.Set(peers) },
 		"Change": func(s *selector.Selector[string], peers ...string) {
@@ -94,7 +94,7 @@ func bothWays(t *testing.T, test func(t *testing.T, set func(*selector.Selector[
 
 // Each place in the rotation is equally likely for a new peer.
 func TestNewPeerGetsRandomPlace(t *testing.T) {
-	bothWays(t, func(t *testing.T, set func(*selector.Selector[string], ...string)) {
+	withSetAndChange(t, func(t *testing.T, set func(*selector.Selector[string], ...string)) {
 		s := ofStrings("me")
 		var places [4]int
 		for range 400 {
@@ -111,7 +111,7 @@ func TestNewPeerGetsRandomPlace(t *testing.T) {
 // A new peer starts with a tenth of its weight. Picks allocate neither during a slow start
 // nor after it.
 func TestSlowStartBeginsAndEnds(t *testing.T) {
-	bothWays(t, func(t *testing.T, set func(*selector.Selector[string], ...string)) {
+	withSetAndChange(t, func(t *testing.T, set func(*selector.Selector[string], ...string)) {
 		s := selector.New(selector.Config[string]{ID: itself, Seed: "me", SlowStart: time.Minute})
 		set(s, "old")
 		set(s, "old", "new")
@@ -129,7 +129,7 @@ func TestSlowStartBeginsAndEnds(t *testing.T) {
 
 // A cooling peer that leaves no longer counts against MaxCooling.
 func TestRemovedPeerDoesNotCool(t *testing.T) {
-	bothWays(t, func(t *testing.T, set func(*selector.Selector[string], ...string)) {
+	withSetAndChange(t, func(t *testing.T, set func(*selector.Selector[string], ...string)) {
 		s := ofStrings("me")
 		set(s, "a", "b")
 		s.Report("a", errRefused, 0)

@@ -22,9 +22,9 @@ type trial struct {
 	policy selector.Policy
 	load   float64 // share of what all workers can do
 	fault  fault
-	sick   int // how many of the servers have the fault
-	// tells is how often each client receives the servers' loads; 0 means never.
-	tells time.Duration
+	faulty int // how many of the servers have the fault
+	// loadInterval is how often each client receives the servers' loads; 0 means never.
+	loadInterval time.Duration
 }
 
 type fault struct {
@@ -97,7 +97,7 @@ func (tr trial) run(t *testing.T) (out outcome) {
 		ids := names("s", servers)
 		for i, id := range ids {
 			all[id] = &server{}
-			if i < tr.sick {
+			if i < tr.faulty {
 				in(warmUp/2, func() { all[id].fault = tr.fault })
 			}
 		}
@@ -175,10 +175,10 @@ func (tr trial) run(t *testing.T) (out outcome) {
 				s.SetLoads(func(id string) (float64, bool) {
 					return float64(all[id].busy+len(all[id].queue)) / workers, true
 				})
-				in(tr.tells, hear)
+				in(tr.loadInterval, hear)
 			}
-			if tr.tells > 0 {
-				in(time.Duration(rng.Float64()*float64(tr.tells)), hear)
+			if tr.loadInterval > 0 {
+				in(time.Duration(rng.Float64()*float64(tr.loadInterval)), hear)
 			}
 		}
 		rate := tr.load * servers * workers / meanWork.Seconds()

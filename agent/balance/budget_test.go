@@ -17,15 +17,15 @@ func TestRetryBudget(t *testing.T) {
 	const requests = 3000
 	// run sends so many requests, a hundred a second, and returns how many the peers saw
 	// for each, and how many came back with a failure.
-	run := func(f *farm) (perRequest float64, failed int) {
-		f.took()
+	run := func(f *testService) (perRequest float64, failed int) {
+		f.takeHits()
 		for range requests {
 			time.Sleep(10 * time.Millisecond)
 			if body, err := f.get(); err != nil || !strings.HasPrefix(body, "200") {
 				failed++
 			}
 		}
-		return float64(len(f.took())) / requests, failed
+		return float64(len(f.takeHits())) / requests, failed
 	}
 	servers := func(bad http.HandlerFunc, n int) (all []http.HandlerFunc) {
 		for i := range 10 {
@@ -47,24 +47,24 @@ func TestRetryBudget(t *testing.T) {
 	}
 	for name, bad := range map[string]http.HandlerFunc{"answers 503": answer(503), "answers 503 to half": half, "resets": reset} {
 		bubble(t, "one "+name, func(t *testing.T) {
-			f := newFarm(t, nil, servers(bad, 1)...)
+			f := newTestService(t, nil, servers(bad, 1)...)
 			if n, failed := run(f); failed != 0 || n > 1.1 {
 				t.Errorf("%d callers met it, with %.2f requests for each: want none, and at most 1.1", failed, n)
 			}
-			f.balanced()
+			f.checkNoLeaks()
 		})
 		bubble(t, "each "+name, func(t *testing.T) {
-			f := newFarm(t, nil, servers(bad, 10)...)
+			f := newTestService(t, nil, servers(bad, 10)...)
 			n, _ := run(f)
 			if n > 1.2 {
 				t.Errorf("%.2f requests for each, want at most 1.2", n)
 			}
 			t.Logf("%.3f requests for each", n)
-			f.balanced()
+			f.checkNoLeaks()
 		})
 	}
 	bubble(t, "the error says so", func(t *testing.T) {
-		f := newFarm(t, nil, reset, reset, reset)
+		f := newTestService(t, nil, reset, reset, reset)
 		var tried *balance.TriedError
 		for range 20 {
 			_, err := f.get()
@@ -81,15 +81,15 @@ func TestRetryBudget(t *testing.T) {
 		if !errors.As(err, &tried) || len(tried.Tries) != 3 {
 			t.Errorf("after 20 s: %v", err)
 		}
-		f.balanced()
+		f.checkNoLeaks()
 	})
 	// Nothing of a refused request reaches anybody, so it adds no load.
 	bubble(t, "refused", func(t *testing.T) {
-		f := newFarm(t, nil, append(servers(nil, 9)[:9:9], answer(200))...)
+		f := newTestService(t, nil, append(servers(nil, 9)[:9:9], answer(200))...)
 		f.tr.Attempts = 10
 		if n, failed := run(f); failed != 0 || n != 1 {
 			t.Errorf("%d callers met it, with %.2f requests for each", failed, n)
 		}
-		f.balanced()
+		f.checkNoLeaks()
 	})
 }

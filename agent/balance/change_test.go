@@ -17,8 +17,8 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// town is a cluster, as an agent's catalog sees it, in which one member changes at a time.
-type town struct {
+// fakeCluster is a cluster, as an agent's catalog sees it, in which one member changes at a time.
+type fakeCluster struct {
 	httpapi.Viewer // nil: what is not below is not called
 
 	mu      sync.Mutex
@@ -26,17 +26,17 @@ type town struct {
 	changed chan struct{}
 }
 
-func (t *town) Status(context.Context) api.Status {
+func (t *fakeCluster) Status(context.Context) api.Status {
 	return api.Status{Schema: api.SchemaStatus, Node: api.StatusNode{Name: "a", Instance: "1"}}
 }
 
-func (t *town) now() (*cluster.View, chan struct{}) {
+func (t *fakeCluster) now() (*cluster.View, chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.view, t.changed
 }
 
-func (t *town) await(ctx context.Context, index uint64) error {
+func (t *fakeCluster) await(ctx context.Context, index uint64) error {
 	for {
 		v, changed := t.now()
 		if v.Index != index {
@@ -50,8 +50,8 @@ func (t *town) await(ctx context.Context, index uint64) error {
 	}
 }
 
-// flip toggles the service of member i between critical and passing.
-func (t *town) flip(i int) uint64 {
+// toggleHealth toggles the service of member i between critical and passing.
+func (t *fakeCluster) toggleHealth(i int) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	v := &cluster.View{Index: t.view.Index + 1, Members: append([]cluster.Member(nil), t.view.Members...)}
@@ -73,7 +73,7 @@ func (t *town) flip(i int) uint64 {
 func BenchmarkChange(b *testing.B) {
 	for _, n := range []int{100, 10_000} {
 		b.Run(fmt.Sprintf("instances=%d", n), func(b *testing.B) {
-			t := &town{view: &cluster.View{Index: 1}, changed: make(chan struct{})}
+			t := &fakeCluster{view: &cluster.View{Index: 1}, changed: make(chan struct{})}
 			for i := range n {
 				t.view.Members = append(t.view.Members, cluster.Member{
 					Name: fmt.Sprintf("host-%05d", i), Instance: cluster.Instance(i + 1), State: cluster.Alive, Index: 1,
@@ -102,7 +102,7 @@ func BenchmarkChange(b *testing.B) {
 				b.Fatalf("%d peers, %v", len(v.Peers), v.Err)
 			}
 			for b.Loop() {
-				index := t.flip(n / 2)
+				index := t.toggleHealth(n / 2)
 				v := <-views
 				if v.Index != index {
 					b.Fatalf("view %d, want %d", v.Index, index)

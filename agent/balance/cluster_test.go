@@ -40,8 +40,8 @@ func webHosts(w *testcluster.World, n int, edit func(i int, s *testcluster.Spec)
 	return nodes
 }
 
-// beside starts a Watch with cfg that uses the agent of n.
-func beside(w *testcluster.World, n *testcluster.Node, cfg balance.Config) *balance.Watch {
+// startWatch starts a Watch with cfg that uses the agent of n.
+func startWatch(w *testcluster.World, n *testcluster.Node, cfg balance.Config) *balance.Watch {
 	w.Helper()
 	client, err := api.NewClient("127.0.0.1:7980", api.WithDialer(n.Dial))
 	if err != nil {
@@ -55,15 +55,15 @@ func beside(w *testcluster.World, n *testcluster.Node, cfg balance.Config) *bala
 	return x
 }
 
-// firstWithout makes the first host run no service.
-func firstWithout(i int, s *testcluster.Spec) {
+// firstRunsNothing makes the first host run no service.
+func firstRunsNothing(i int, s *testcluster.Spec) {
 	if i == 0 {
 		s.Config = nil
 	}
 }
 
-// turns counts n picks of x by peer.
-func turns(w *testcluster.World, x *balance.Watch, n int) map[string]int {
+// countPicks counts n picks of x by peer.
+func countPicks(w *testcluster.World, x *balance.Watch, n int) map[string]int {
 	w.Helper()
 	got := map[string]int{}
 	for range n {
@@ -80,11 +80,11 @@ func turns(w *testcluster.World, x *balance.Watch, n int) map[string]int {
 // agent's restart and crash, and never has less in it than is known.
 func TestBesideAgents(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
-		nodes := webHosts(w, 4, firstWithout)
+		nodes := webHosts(w, 4, firstRunsNothing)
 		var least atomic.Int64
 		least.Store(3)
-		web := beside(w, nodes[0], balance.Config{Service: "web", OnChange: func(v balance.View) { least.Store(min(least.Load(), int64(len(v.Peers)))) }})
-		all := beside(w, nodes[0], balance.Config{})
+		web := startWatch(w, nodes[0], balance.Config{Service: "web", OnChange: func(v balance.View) { least.Store(min(least.Load(), int64(len(v.Peers)))) }})
+		all := startWatch(w, nodes[0], balance.Config{})
 		see := func(within time.Duration, of *balance.Watch, want string) time.Duration {
 			w.Helper()
 			return w.Eventually(within, "it hands out "+want, func() error {
@@ -174,8 +174,8 @@ func TestZoneOfTheAgent(t *testing.T) {
 		nodes := webHosts(w, 3, func(i int, s *testcluster.Spec) { s.Tags = map[string]string{"zone": "xxy"[i : i+1]} })
 		for i, want := range []string{"map[p0:3 p1:3]", "map[p0:3 p1:3]", "map[p2:6]"} {
 			for _, service := range []string{"web", ""} {
-				x := beside(w, nodes[i], balance.Config{Service: service, ZoneTag: "zone"})
-				if got := turns(w, x, 6); fmt.Sprint(got) != want {
+				x := startWatch(w, nodes[i], balance.Config{Service: service, ZoneTag: "zone"})
+				if got := countPicks(w, x, 6); fmt.Sprint(got) != want {
 					w.Errorf("beside %s, of service %q: %v, want %s", nodes[i].Name, service, got, want)
 				}
 			}
@@ -185,14 +185,14 @@ func TestZoneOfTheAgent(t *testing.T) {
 			w.Fatal(err)
 		}
 		w.Sleep(time.Second)
-		x := beside(w, nodes[0], balance.Config{Service: "web", ZoneTag: "zone"})
-		if got := turns(w, x, 6); fmt.Sprint(got) != "map[p0:3 p2:3]" {
+		x := startWatch(w, nodes[0], balance.Config{Service: "web", ZoneTag: "zone"})
+		if got := countPicks(w, x, 6); fmt.Sprint(got) != "map[p0:3 p2:3]" {
 			w.Errorf("one of two at home drains: %v, want half of the turns at home", got)
 		}
 
 		// Nobody is nearer than the instance on this host.
-		near := beside(w, nodes[0], balance.Config{Service: "web", Policy: selector.Nearest})
-		if got := turns(w, near, 5); got["p0"] != 5 {
+		near := startWatch(w, nodes[0], balance.Config{Service: "web", Policy: selector.Nearest})
+		if got := countPicks(w, near, 5); got["p0"] != 5 {
 			w.Errorf("nearest to p0: %v", got)
 		}
 	})
@@ -245,7 +245,7 @@ func TestSubset(t *testing.T) {
 		nodes := webHosts(w, 8, nil)
 		var all []*balance.Watch
 		for _, n := range nodes {
-			all = append(all, beside(w, n, balance.Config{Service: "web", Subset: 3}))
+			all = append(all, startWatch(w, n, balance.Config{Service: "web", Subset: 3}))
 		}
 		used := func() map[string]int {
 			out := map[string]int{}
@@ -299,11 +299,11 @@ func TestSubsetAtHome(t *testing.T) {
 		used := func(k int, policy selector.Policy) (count map[string]int, away int) {
 			count = map[string]int{}
 			for _, n := range nodes {
-				x := beside(w, n, balance.Config{Service: "web", Subset: k, ZoneTag: "zone", Policy: policy})
+				x := startWatch(w, n, balance.Config{Service: "web", Subset: k, ZoneTag: "zone", Policy: policy})
 				if got := len(x.View().Peers); got != k {
 					w.Errorf("%s uses %d instances, want %d", n.Name, got, k)
 				}
-				for name, got := range turns(w, x, k) {
+				for name, got := range countPicks(w, x, k) {
 					count[name] += got
 					remote := (name[1]-n.Name[1])%2 != 0 // in the other zone
 					if policy == selector.Nearest {
@@ -339,7 +339,7 @@ func TestSubsetAtHome(t *testing.T) {
 			}
 		}
 		w.Sleep(2 * time.Second)
-		x := beside(w, nodes[0], balance.Config{Service: "web", Subset: 3, ZoneTag: "zone"})
+		x := startWatch(w, nodes[0], balance.Config{Service: "web", Subset: 3, ZoneTag: "zone"})
 		home := 0.0
 		for _, s := range x.Explain(selector.Want{}) {
 			if s.Peer.MemberTags["zone"] == "x" {
@@ -356,13 +356,13 @@ func TestSubsetAtHome(t *testing.T) {
 func TestAgentWithoutZone(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := webHosts(w, 4, func(i int, s *testcluster.Spec) {
-			firstWithout(i, s)
+			firstRunsNothing(i, s)
 			if i > 1 {
 				s.Tags = map[string]string{"zone": "x"}
 			}
 		})
-		x := beside(w, nodes[0], balance.Config{Service: "web", ZoneTag: "zone"})
-		if got := fmt.Sprint(turns(w, x, 6)); got != "map[p1:2 p2:2 p3:2]" {
+		x := startWatch(w, nodes[0], balance.Config{Service: "web", ZoneTag: "zone"})
+		if got := fmt.Sprint(countPicks(w, x, 6)); got != "map[p1:2 p2:2 p3:2]" {
 			w.Errorf("got %s, want equal turns", got)
 		}
 	})

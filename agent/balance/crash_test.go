@@ -17,7 +17,7 @@ func serveWeb(w *testcluster.World, n *testcluster.Node) {
 	if err != nil {
 		w.Fatal(err)
 	}
-	s := &http.Server{ErrorLog: quiet, Handler: http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
+	s := &http.Server{ErrorLog: discardLog, Handler: http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
 		io.WriteString(rw, n.Name)
 	})}
 	go func() { _ = s.Serve(l) }()
@@ -28,11 +28,11 @@ func serveWeb(w *testcluster.World, n *testcluster.Node) {
 // among them, and no request fails: 200 a second for a minute.
 func TestNoRequestFails(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
-		nodes := webHosts(w, 6, firstWithout)
+		nodes := webHosts(w, 6, firstRunsNothing)
 		for _, n := range nodes[1:] {
 			serveWeb(w, n)
 		}
-		web := beside(w, nodes[0], balance.Config{Service: "web"})
+		web := startWatch(w, nodes[0], balance.Config{Service: "web"})
 		// The program is on a host of its own, so that it outlives its agent's.
 		program := w.Intruder()
 		base := &http.Transport{DialContext: program.DialContext}

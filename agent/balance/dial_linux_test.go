@@ -20,8 +20,8 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// deafen has the kernel drop all packets for conn, as if its host had lost power.
-func deafen(t *testing.T, conn net.Conn) {
+// dropPackets has the kernel drop all packets for conn, as if its host had lost power.
+func dropPackets(t *testing.T, conn net.Conn) {
 	raw, err := conn.(*net.TCPConn).SyscallConn()
 	if err == nil {
 		err = raw.Control(func(fd uintptr) {
@@ -64,7 +64,7 @@ func TestSilentConnection(t *testing.T) {
 		s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			switch r.URL.Path {
 			case "/dies":
-				deafen(t, last.Load().(net.Conn))
+				dropPackets(t, last.Load().(net.Conn))
 				<-t.Context().Done()
 			case "/slow":
 				time.Sleep(pause)
@@ -84,7 +84,7 @@ func TestSilentConnection(t *testing.T) {
 		if err := w.Ready(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		f := farm{tr: balance.NewTransport(w)}
+		f := testService{tr: balance.NewTransport(w)}
 		if c.h2 {
 			f.tr.Base = &http.Transport{Protocols: &protocols, DialContext: balance.DialContext}
 		}
@@ -93,7 +93,7 @@ func TestSilentConnection(t *testing.T) {
 			t.Fatal(err)
 		}
 		if c.halfOpen {
-			deafen(t, last.Load().(net.Conn))
+			dropPackets(t, last.Load().(net.Conn))
 		}
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -32,7 +32,7 @@ func TestHedge(t *testing.T) {
 		{0.85, true, 100 * time.Millisecond, 1.021},
 		{1.05, true, 10 * time.Second, 1.001},
 	} {
-		got := meetAt(t, c.load, selector.Fastest, c.hedge, held)
+		got := simulateAt(t, c.load, selector.Fastest, c.hedge, held)
 		tooSlow := c.hedge && got.P99 > c.p99
 		tooFast := !c.hedge && got.P99 < c.p99
 		if got.Tries > c.tries || tooSlow || tooFast {
@@ -42,25 +42,25 @@ func TestHedge(t *testing.T) {
 }
 
 // warm sends enough requests for the Watch to learn their usual latency.
-func warm(f *farm) {
+func warm(f *testService) {
 	f.t.Helper()
 	for range 150 {
 		if _, err := f.get(); err != nil {
 			f.t.Fatal(err)
 		}
 	}
-	f.took()
+	f.takeHits()
 }
 
 func TestHedgedRequests(t *testing.T) {
 	// a hangs on demand, b and c do not.
-	start := func(t *testing.T) (f *farm, stuck *atomic.Bool) {
+	start := func(t *testing.T) (f *testService, stuck *atomic.Bool) {
 		stuck = new(atomic.Bool)
 		takes := func(w http.ResponseWriter, r *http.Request) {
 			time.Sleep(10 * time.Millisecond)
 			answer(200)(w, r)
 		}
-		f = newFarm(t, nil, func(w http.ResponseWriter, r *http.Request) {
+		f = newTestService(t, nil, func(w http.ResponseWriter, r *http.Request) {
 			if stuck.Load() {
 				hang(w, r)
 				return
@@ -86,14 +86,14 @@ func TestHedgedRequests(t *testing.T) {
 		if took := time.Since(began); took > 100*time.Millisecond {
 			t.Errorf("three requests took %v", took)
 		}
-		if n := len(f.took()); n != 4 {
+		if n := len(f.takeHits()); n != 4 {
 			t.Errorf("%d requests were sent, want 4", n)
 		}
 		time.Sleep(2 * time.Second)
 		if s := f.standing("a"); s.Strikes != 1 || s.Load != 0 {
 			t.Errorf("it hung, and is not blamed: %+v", s)
 		}
-		f.balanced()
+		f.checkNoLeaks()
 	})
 	bubble(t, "what writes is sent once", func(t *testing.T) {
 		f, stuck := start(t)
@@ -102,13 +102,13 @@ func TestHedgedRequests(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				_, _ = f.send(request(c.method, strings.NewReader(c.body)).WithContext(ctx))
 				cancel()
-				if n := len(f.took()); n != 1 {
+				if n := len(f.takeHits()); n != 1 {
 					t.Errorf("%s: %d requests were sent", c.method, n)
 				}
 			}
 		}
 		stuck.Store(false)
-		f.balanced()
+		f.checkNoLeaks()
 	})
 	bubble(t, "the caller gives up", func(t *testing.T) {
 		f, _ := start(t)
@@ -122,7 +122,7 @@ func TestHedgedRequests(t *testing.T) {
 		if s := f.standing("a"); s.Strikes != 1 {
 			t.Errorf("its deadline passed, and it is not blamed: %+v", s)
 		}
-		f.balanced()
+		f.checkNoLeaks()
 	})
 	bubble(t, "a fast error does not beat a slow answer", func(t *testing.T) {
 		f, _ := start(t)
@@ -133,14 +133,14 @@ func TestHedgedRequests(t *testing.T) {
 		if body, err := f.get(); err != nil || !strings.HasPrefix(body, "200") || f.standing("y").Strikes != 1 {
 			t.Errorf("got %q, %v; y: %+v", body, err, f.standing("y"))
 		}
-		f.balanced()
+		f.checkNoLeaks()
 	})
 	bubble(t, "both fail", func(t *testing.T) {
 		late := func(w http.ResponseWriter, r *http.Request) {
 			time.Sleep(time.Second)
 			answer(503)(w, r)
 		}
-		f := newFarm(t, nil, answer(200), answer(200), answer(200))
+		f := newTestService(t, nil, answer(200), answer(200), answer(200))
 		f.tr.Hedge = true
 		warm(f)
 		f.set(f.peer("x", http.HandlerFunc(late)), f.peer("y", http.HandlerFunc(late)), f.peer("z", http.HandlerFunc(late)))
@@ -150,6 +150,6 @@ func TestHedgedRequests(t *testing.T) {
 		if err != nil || !strings.HasPrefix(body, "503") || time.Since(began) > 2100*time.Millisecond {
 			t.Errorf("got %q, %v after %v: want the third answer after two seconds", body, err, time.Since(began))
 		}
-		f.balanced()
+		f.checkNoLeaks()
 	})
 }

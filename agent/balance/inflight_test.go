@@ -43,13 +43,13 @@ func TestRequestsInFlight(t *testing.T) {
 				var protocols http.Protocols
 				protocols.SetHTTP1(!h2)
 				protocols.SetUnencryptedHTTP2(h2)
-				f := &farm{fakeAgent: newFakeAgent(t, "a=10.1.0.1:80"), ledger: &ledger{}}
+				f := &testService{fakeAgent: newFakeAgent(t, "a=10.1.0.1:80"), trafficLog: &trafficLog{}}
 				serve := func(name, addr string, takes time.Duration) *http.Server {
 					l, err := f.net.Host(addr).ListenContext(t.Context(), "tcp", ":80")
 					if err != nil {
 						t.Fatal(err)
 					}
-					s := &http.Server{ErrorLog: quiet, Protocols: &protocols, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					s := &http.Server{ErrorLog: discardLog, Protocols: &protocols, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 						if r.URL.Path == "/stream" {
 							w.(http.Flusher).Flush()
 						}
@@ -68,7 +68,7 @@ func TestRequestsInFlight(t *testing.T) {
 				f.web = f.watch(nil)
 				f.tr = balance.NewTransport(f.web)
 				f.tr.OwnBudget()
-				f.tr.Base = counting{base, f.ledger}
+				f.tr.Base = countingTransport{base, f.trafficLog}
 				if c.before {
 					c.fault(f.net.Host("10.1.0.1"), a)
 				}
@@ -94,7 +94,7 @@ func TestRequestsInFlight(t *testing.T) {
 				}
 				f.set(c.becomes+"=10.1.0.1:80", "b=10.1.0.2:80")
 				wg.Wait()
-				f.balanced()
+				f.checkNoLeaks()
 				if n := f.web.InFlight(); n != 0 {
 					t.Errorf("%d tries are still held", n)
 				}

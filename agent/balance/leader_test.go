@@ -14,7 +14,7 @@ func TestFollowsTheLeader(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 10*time.Second)
-		db := beside(w, nodes[2], balance.Config{Service: "db"})
+		db := startWatch(w, nodes[2], balance.Config{Service: "db"})
 		expect := func(want string) {
 			w.Helper()
 			w.Sleep(200 * time.Millisecond)

@@ -18,7 +18,7 @@ func TestReportedLoad(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := webHosts(w, 6, nil)
 		client := nodes[0].Client()
-		web := beside(w, nodes[0], balance.Config{Service: "web", Policy: selector.LeastLoaded})
+		web := startWatch(w, nodes[0], balance.Config{Service: "web", Policy: selector.LeastLoaded})
 		before, err := client.Service(w.Context(), "web", api.ServicesQuery{})
 		if err != nil {
 			w.Fatal(err)
@@ -53,7 +53,7 @@ func TestReportedLoad(t *testing.T) {
 		})
 		w.Logf("all know after %v", took)
 		w.Sleep(5 * time.Second)
-		if got := turns(w, web, 600); got["p5"] != 0 || got["p1"] < 60 {
+		if got := countPicks(w, web, 600); got["p5"] != 0 || got["p1"] < 60 {
 			w.Errorf("p5 is the busiest: %v", got)
 		}
 		after, err := client.Service(w.Context(), "web", api.ServicesQuery{})
@@ -64,7 +64,7 @@ func TestReportedLoad(t *testing.T) {
 		if knows(nodes[0], 3) == nil {
 			w.Error("what it said long ago counts")
 		}
-		if got := turns(w, web, 600); got["p5"] < 60 {
+		if got := countPicks(w, web, 600); got["p5"] < 60 {
 			w.Errorf("it is exiled: %v", got)
 		}
 	})

@@ -30,7 +30,7 @@ func TestReports(t *testing.T) {
 			w.(http.Flusher).Flush()
 			panic(http.ErrAbortHandler)
 		}
-		f := newFarm(t, nil, slow, nil, half, slow, slow, slow)
+		f := newTestService(t, nil, slow, nil, half, slow, slow, slow)
 		var broken int
 		for range 12 {
 			if _, err := f.get(); err != nil {
@@ -52,14 +52,14 @@ func TestReports(t *testing.T) {
 				t.Errorf("%s: latency %v", name, s.Latency)
 			}
 		}
-		f.balanced()
+		f.checkNoLeaks()
 	})
 }
 
 // Load is what is under way, to the last byte of the answer.
 func TestLoad(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		f := newFarm(t, func(c *balance.Config) { c.Policy = selector.LeastLoaded }, answer(200), answer(200))
+		f := newTestService(t, func(c *balance.Config) { c.Policy = selector.LeastLoaded }, answer(200), answer(200))
 		first, err := f.tr.RoundTrip(request("GET", nil))
 		if err != nil {
 			t.Fatal(err)
@@ -74,7 +74,7 @@ func TestLoad(t *testing.T) {
 			}
 		}
 		first.Body.Close()
-		f.balanced()
+		f.checkNoLeaks()
 	})
 }
 
@@ -112,10 +112,10 @@ func TestGivingUp(t *testing.T) {
 		}, context.Canceled, false, 1},
 	} {
 		bubble(t, name, func(t *testing.T) {
-			f := newFarm(t, nil, c.handler, c.handler)
+			f := newTestService(t, nil, c.handler, c.handler)
 			ctx, cancel := c.ctx()
 			defer cancel()
-			closed := &closing{Reader: strings.NewReader("body")}
+			closed := &closeCounter{Reader: strings.NewReader("body")}
 			req := request("PUT", closed).WithContext(ctx)
 			req.GetBody = func() (io.ReadCloser, error) { return http.NoBody, nil }
 			_, err := f.send(req)
@@ -127,7 +127,7 @@ func TestGivingUp(t *testing.T) {
 				t.Errorf("another peer was tried: %v", err)
 			}
 			synctest.Wait()
-			if hits := f.took(); len(hits) != c.hits {
+			if hits := f.takeHits(); len(hits) != c.hits {
 				t.Errorf("asked %q", hits)
 			}
 			if got := f.standing("a").Strikes+f.standing("b").Strikes > 0; got != c.blamed {
@@ -136,7 +136,7 @@ func TestGivingUp(t *testing.T) {
 			if closed.n.Load() != 1 {
 				t.Errorf("the request's body was closed %d times", closed.n.Load())
 			}
-			f.balanced()
+			f.checkNoLeaks()
 		})
 	}
 }
@@ -144,7 +144,7 @@ func TestGivingUp(t *testing.T) {
 // A client's own Timeout is told as such.
 func TestClientTimeout(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		f := newFarm(t, nil, hang)
+		f := newTestService(t, nil, hang)
 		c := http.Client{Transport: f.tr, Timeout: time.Second}
 		_, err := c.Get("http://web/")
 		var timeout interface{ Timeout() bool }
@@ -169,7 +169,7 @@ func TestTryTimeout(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			io.WriteString(w, "at last")
 		}
-		f := newFarm(t, nil, hang, slowBody, slowBody)
+		f := newTestService(t, nil, hang, slowBody, slowBody)
 		f.tr.TryTimeout = time.Second
 		for range 3 {
 			began := time.Now()
@@ -181,11 +181,11 @@ func TestTryTimeout(t *testing.T) {
 		if f.standing("a").Strikes == 0 {
 			t.Error("the one that hangs is not blamed")
 		}
-		hits := strings.Join(f.took(), ",")
+		hits := strings.Join(f.takeHits(), ",")
 		if strings.Count(hits, "a GET") > 2 {
 			t.Errorf("it was asked again and again: %s", hits)
 		}
-		f.balanced()
+		f.checkNoLeaks()
 	})
 }
 
@@ -193,9 +193,9 @@ func TestTryTimeout(t *testing.T) {
 // any request may go to another one.
 func TestNotSent(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		f := newFarm(t, nil, nil, answer(200))
+		f := newTestService(t, nil, nil, answer(200))
 		f.net.Isolate(f.net.Host("10.1.0.1"))
-		f.tr.Base = f.tr.Base.(counting).RoundTripper
+		f.tr.Base = f.tr.Base.(countingTransport).RoundTripper
 		f.tr.TryTimeout = time.Second
 		for range 2 {
 			body := io.NopCloser(strings.NewReader("body"))
@@ -203,7 +203,7 @@ func TestNotSent(t *testing.T) {
 				t.Errorf("got %q, %v", got, err)
 			}
 		}
-		expect(t, "what was seen", strings.Join(f.took(), ","), "b POST body,b POST body")
+		expect(t, "what was seen", strings.Join(f.takeHits(), ","), "b POST body,b POST body")
 		if f.standing("a").Strikes != 1 {
 			t.Errorf("a: %+v", f.standing("a"))
 		}

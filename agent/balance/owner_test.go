@@ -20,7 +20,7 @@ func TestOwner(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 10*time.Second)
-		mail := beside(w, nodes[2], balance.Config{Service: "mail", Policy: balance.Owner})
+		mail := startWatch(w, nodes[2], balance.Config{Service: "mail", Policy: balance.Owner})
 		stand := func(n int, election string, shards int, owned ...api.Owned) *api.Campaign {
 			c, err := nodes[n].Client().Stand(w.Context(), election, api.Candidacy{
 				ID: fmt.Sprint(n, shards), Shards: shards, Service: &api.ElectedService{Name: "mail", Port: 9000 + 100*shards}, Owned: owned,
@@ -70,7 +70,7 @@ func TestOwner(t *testing.T) {
 		}
 
 		var tried []string
-		f := farm{tr: balance.NewTransport(mail)}
+		f := testService{tr: balance.NewTransport(mail)}
 		f.tr.Services["web"] = mail
 		f.tr.Base = roundTripper(func(r *http.Request) (*http.Response, error) {
 			tried = append(tried, r.URL.Port())

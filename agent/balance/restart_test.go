@@ -60,13 +60,13 @@ func TestAgentHangs(t *testing.T) {
 			t.Fatal(err)
 		}
 		a.change(func() {
-			a.spoil = func(_ http.ResponseWriter, r *http.Request) bool { <-r.Context().Done(); return true }
+			a.intercept = func(_ http.ResponseWriter, r *http.Request) bool { <-r.Context().Done(); return true }
 		})
 		time.Sleep(45 * time.Second)
 		if v := w.View(); names(w) != "a" || v.Err == nil || v.Age() < 40*time.Second {
 			t.Errorf("%q, %v old, %v", names(w), v.Age(), v.Err)
 		}
-		a.change(func() { a.spoil = nil; a.index++; a.peers = []string{"b"} })
+		a.change(func() { a.intercept = nil; a.index++; a.peers = []string{"b"} })
 		time.Sleep(20 * time.Second)
 		if v := w.View(); names(w) != "b" || v.Err != nil {
 			t.Errorf("it goes on: %q, %v", names(w), v.Err)
@@ -143,7 +143,7 @@ func TestIndexOfAnEarlierStart(t *testing.T) {
 		// next one finds another start with the same index.
 		var once sync.Once
 		a.change(func() {
-			a.spoil = func(w http.ResponseWriter, r *http.Request) bool {
+			a.intercept = func(w http.ResponseWriter, r *http.Request) bool {
 				once.Do(func() {
 					a.change(func() {
 						a.instance = "2"
@@ -172,7 +172,7 @@ func TestWithoutKeepAlive(t *testing.T) {
 		a.set("b")
 		synctest.Wait()
 		expect(t, "after a change", names(w), "b")
-		if n := a.asked("status") + a.asked("read") + a.asked("wait"); n > 20 || w.View().Err != nil {
+		if n := a.requestCount("status") + a.requestCount("read") + a.requestCount("wait"); n > 20 || w.View().Err != nil {
 			t.Errorf("%d requests in a minute, %v", n, w.View().Err)
 		}
 	})

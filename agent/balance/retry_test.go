@@ -51,17 +51,17 @@ func TestWhatIsRetried(t *testing.T) {
 		"a keyed POST of a stream, answered": {with(stream("POST"), "Idempotency-Key"), answer(503), 1},
 	} {
 		bubble(t, name, func(t *testing.T) {
-			f := newFarm(t, func(c *balance.Config) { c.Policy = selector.ByKey }, c.first, answer(200), answer(200))
+			f := newTestService(t, func(c *balance.Config) { c.Policy = selector.ByKey }, c.first, answer(200), answer(200))
 			// By key, so that a is the first, and c the second.
 			key := keyOf(f.web, "a c")
 			f.tr.Key = func(*http.Request) string { return key }
-			closed := &closing{}
+			closed := &closeCounter{}
 			if c.req.Body != nil && c.req.Body != http.NoBody {
 				closed.Reader = c.req.Body
 				c.req.Body = closed
 			}
 			_, err := f.send(c.req)
-			hits := f.took()
+			hits := f.takeHits()
 			if len(hits) != c.want {
 				t.Errorf("%d peers have seen it: %q, %v", len(hits), hits, err)
 			}
@@ -77,7 +77,7 @@ func TestWhatIsRetried(t *testing.T) {
 			if closed.Reader != nil && closed.n.Load() != 1 {
 				t.Errorf("the request's body was closed %d times", closed.n.Load())
 			}
-			f.balanced()
+			f.checkNoLeaks()
 		})
 	}
 }
@@ -85,7 +85,7 @@ func TestWhatIsRetried(t *testing.T) {
 // Never the same peer twice, and never more than so many.
 func TestTries(t *testing.T) {
 	bubble(t, "all refuse", func(t *testing.T) {
-		f := newFarm(t, nil, nil, nil, nil, nil)
+		f := newTestService(t, nil, nil, nil, nil, nil)
 		f.tr.Attempts = 10
 		_, err := f.get()
 		var tried *balance.TriedError
@@ -99,12 +99,12 @@ func TestTries(t *testing.T) {
 			}
 			seen[try.Peer.Name] = true
 		}
-		f.balanced()
+		f.checkNoLeaks()
 	})
 	bubble(t, "all are unwell", func(t *testing.T) {
-		f := newFarm(t, nil, answer(503), answer(503), answer(503), answer(503), answer(503))
+		f := newTestService(t, nil, answer(503), answer(503), answer(503), answer(503), answer(503))
 		body, err := f.get()
-		hits := f.took()
+		hits := f.takeHits()
 		if err != nil || len(hits) != 3 || body != "503 by "+hits[2][:1] {
 			t.Errorf("got %q, %v, from %q: want the third answer", body, err, hits)
 		}
@@ -112,24 +112,24 @@ func TestTries(t *testing.T) {
 		if len(slices.Compact(hits)) != 3 {
 			t.Errorf("one was asked twice: %q", hits)
 		}
-		f.balanced()
+		f.checkNoLeaks()
 	})
 	bubble(t, "the only one is unwell", func(t *testing.T) {
-		f := newFarm(t, nil, answer(503))
+		f := newTestService(t, nil, answer(503))
 		if body, err := f.get(); err != nil || body != "503 by a" {
 			t.Errorf("got %q, %v", body, err)
 		}
-		f.balanced()
+		f.checkNoLeaks()
 	})
 	bubble(t, "an answer, then none", func(t *testing.T) {
-		f := newFarm(t, nil, answer(503), nil)
+		f := newTestService(t, nil, answer(503), nil)
 		f.tr.Key = func(*http.Request) string { return "" }
 		for range 4 {
 			if body, err := f.get(); err == nil && body != "503 by a" {
 				t.Errorf("got %q", body)
 			}
 		}
-		f.balanced()
+		f.checkNoLeaks()
 	})
 }
 
@@ -146,7 +146,7 @@ func TestStatusMovesKey(t *testing.T) {
 		"500 in the set": {[]int{500}, 500, true},
 	} {
 		bubble(t, name, func(t *testing.T) {
-			f := newFarm(t, func(c *balance.Config) { c.Policy = selector.ByKey }, answer(c.code), answer(200), answer(200))
+			f := newTestService(t, func(c *balance.Config) { c.Policy = selector.ByKey }, answer(c.code), answer(200), answer(200))
 			key := keyOf(f.web, "a b c")
 			f.tr.RetryStatus = c.set
 			f.tr.Key = func(*http.Request) string { return key }
@@ -160,9 +160,9 @@ func TestStatusMovesKey(t *testing.T) {
 				t.Fatal(err)
 			}
 			if moved := p.Name != "a"; moved != c.moves {
-				t.Errorf("the key is at %s after the requests %q", p.Name, f.took())
+				t.Errorf("the key is at %s after the requests %q", p.Name, f.takeHits())
 			}
-			f.balanced()
+			f.checkNoLeaks()
 		})
 	}
 }
@@ -182,19 +182,19 @@ func TestRetryStatus(t *testing.T) {
 		"none, and so 503": {[]int{}, 503, 1, false},
 	} {
 		bubble(t, name, func(t *testing.T) {
-			f := newFarm(t, nil, answer(c.code), answer(c.code))
+			f := newTestService(t, nil, answer(c.code), answer(c.code))
 			f.tr.RetryStatus = c.set
 			if _, err := f.get(); err != nil {
 				t.Error(err)
 			}
-			if got := len(f.took()); got != c.want {
+			if got := len(f.takeHits()); got != c.want {
 				t.Errorf("%d peers were asked, want %d", got, c.want)
 			}
 			strikes := f.standing("a").Strikes + f.standing("b").Strikes
 			if blamed := strikes > 0; blamed != c.blamed {
 				t.Errorf("%d failures are reported", strikes)
 			}
-			f.balanced()
+			f.checkNoLeaks()
 		})
 	}
 }

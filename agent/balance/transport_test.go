@@ -23,16 +23,16 @@ import (
 
 func TestTurnsOfRequests(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		f := newFarm(t, nil, answer(200), answer(200), answer(404))
+		f := newTestService(t, nil, answer(200), answer(200), answer(404))
 		for range 9 {
 			if _, err := f.get(); err != nil {
 				t.Fatal(err)
 			}
 		}
-		hits := f.took()
+		hits := f.takeHits()
 		slices.Sort(hits)
 		expect(t, "nine requests", strings.Join(hits, ","), "a GET,a GET,a GET,b GET,b GET,b GET,c GET,c GET,c GET")
-		f.balanced()
+		f.checkNoLeaks()
 	})
 }
 
@@ -46,7 +46,7 @@ func TestHostAndURL(t *testing.T) {
 			}
 			fmt.Fprintf(w, "%s %s", r.Host, r.URL)
 		}
-		f := newFarm(t, nil, show, show)
+		f := newTestService(t, nil, show, show)
 		req := request("GET", nil)
 		before := fmt.Sprint(req.URL, req.Host, req.Header)
 		resp, err := f.tr.RoundTrip(req)
@@ -88,8 +88,8 @@ func TestHostAndURL(t *testing.T) {
 		expect(t, "after a redirect", string(b), "web /here")
 		expect(t, "where it ended", r.Request.URL.String(), "http://web/here")
 
-		f.took()
-		closed := &closing{Reader: strings.NewReader("x")}
+		f.takeHits()
+		closed := &closeCounter{Reader: strings.NewReader("x")}
 		req = request("PUT", closed)
 		req.URL.Host = "web:80"
 		if _, err := f.send(req); err == nil || !strings.Contains(err.Error(), "leave it out") || closed.n.Load() != 1 {
@@ -99,31 +99,31 @@ func TestHostAndURL(t *testing.T) {
 		f.tr.Services[""] = f.web
 		req = request("GET", nil)
 		req.URL = nil
-		if _, err := f.send(req); err == nil || len(f.took()) != 0 {
+		if _, err := f.send(req); err == nil || len(f.takeHits()) != 0 {
 			t.Errorf("without a URL: %v", err)
 		}
 		// Another host is none of ours.
 		req = request("GET", nil)
 		req.URL.Host = "10.1.0.1"
 		body, err = f.send(req)
-		if err != nil || body != "web /path?q=1" || f.took()[0] != "a GET" {
+		if err != nil || body != "web /path?q=1" || f.takeHits()[0] != "a GET" {
 			t.Errorf("another host: %q, %v", body, err)
 		}
-		f.balanced()
+		f.checkNoLeaks()
 	})
 }
 
 // What is wrong with the request itself is no peer's fault.
 func TestTheCallersFault(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		f := newFarm(t, nil, answer(200), answer(200))
-		f.tr.Base = f.tr.Base.(counting).RoundTripper
+		f := newTestService(t, nil, answer(200), answer(200))
+		f.tr.Base = f.tr.Base.(countingTransport).RoundTripper
 		bad := request("GET", nil)
 		bad.Header["Bad Name"] = []string{"x"}
-		torn := request("PUT", io.MultiReader(strings.NewReader("half"), failing{}))
+		torn := request("PUT", io.MultiReader(strings.NewReader("half"), failingReader{}))
 		torn.ContentLength = 100
-		again := request("PUT", failing{})
-		again.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(failing{}), nil }
+		again := request("PUT", failingReader{})
+		again.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(failingReader{}), nil }
 		for name, req := range map[string]*http.Request{"a header": bad, "a body": torn, "a body with GetBody": again} {
 			var tried *balance.TriedError
 			if _, err := f.send(req); !errors.As(err, &tried) || len(tried.Tries) != 1 {
@@ -139,18 +139,18 @@ func TestTheCallersFault(t *testing.T) {
 	})
 }
 
-type failing struct{}
+type failingReader struct{}
 
-func (failing) Read([]byte) (int, error) { return 0, errors.New("no such disk") }
+func (failingReader) Read([]byte) (int, error) { return 0, errors.New("no such disk") }
 
 // Nobody: at once, or after as long as is asked for.
 func TestNobodyToSendTo(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		f := newFarm(t, nil, answer(200))
-		a := f.nobody("a")
+		f := newTestService(t, nil, answer(200))
+		a := f.refusingPeer("a")
 		f.set()
 		synctest.Wait()
-		closed := &closing{Reader: strings.NewReader("x")}
+		closed := &closeCounter{Reader: strings.NewReader("x")}
 		var none *balance.NoPeersError
 		if _, err := f.send(request("PUT", closed)); !errors.As(err, &none) || !errors.Is(err, selector.ErrNoPeers) || closed.n.Load() != 1 {
 			t.Errorf("got %v", err)
@@ -172,7 +172,7 @@ func TestNobodyToSendTo(t *testing.T) {
 		if _, err := f.send(request("GET", nil).WithContext(ctx)); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v", err)
 		}
-		f.balanced()
+		f.checkNoLeaks()
 
 		// At its start a program has no view yet: that is waited for.
 		f.set(a)
@@ -199,7 +199,7 @@ func TestNobodyToSendTo(t *testing.T) {
 // An upgraded connection reads and writes.
 func TestSwitchingProtocols(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		f := newFarm(t, nil, func(w http.ResponseWriter, r *http.Request) {
+		f := newTestService(t, nil, func(w http.ResponseWriter, r *http.Request) {
 			c, rw, err := http.NewResponseController(w).Hijack()
 			if err != nil {
 				return
@@ -226,7 +226,7 @@ func TestSwitchingProtocols(t *testing.T) {
 			t.Errorf("got %q, %v", b, err)
 		}
 		resp.Body.Close()
-		f.balanced()
+		f.checkNoLeaks()
 	})
 }
 
@@ -237,7 +237,7 @@ func TestOwnTransport(t *testing.T) {
 	defer plain.Close()
 	names := make(chan string, 10)
 	secure := httptest.NewUnstartedServer(answer(200))
-	secure.Config.ErrorLog = quiet
+	secure.Config.ErrorLog = discardLog
 	secure.TLS = &tls.Config{GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
 		names <- h.ServerName
 		return nil, nil
@@ -268,7 +268,7 @@ func TestOwnTransport(t *testing.T) {
 // asked twice for one, and no turn is forgotten.
 func TestRequestsWhileViewsChange(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		f := newFarm(t, func(c *balance.Config) { c.Policy = selector.LeastLoaded }, answer(200), nil, answer(503), answer(200), reset, answer(200))
+		f := newTestService(t, func(c *balance.Config) { c.Policy = selector.LeastLoaded }, answer(200), nil, answer(503), answer(200), reset, answer(200))
 		f.tr.Attempts = 6
 		all := f.all()
 		var sending sync.WaitGroup
@@ -289,6 +289,6 @@ func TestRequestsWhileViewsChange(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 		sending.Wait()
-		f.balanced()
+		f.checkNoLeaks()
 	})
 }

@@ -42,7 +42,7 @@ func TestSubsetLosesOne(t *testing.T) {
 		a.change(func() {
 			a.peers = slices.DeleteFunc(a.peers, func(p string) bool { return p == used[0].Name })
 			a.index++
-			a.spoil = func(_ http.ResponseWriter, r *http.Request) bool {
+			a.intercept = func(_ http.ResponseWriter, r *http.Request) bool {
 				if r.URL.Path == "/v1/members" {
 					time.Sleep(time.Second)
 				}
@@ -95,7 +95,7 @@ func TestFollows(t *testing.T) {
 		if v := w.View(); v.Err != nil || v.Age() > 30*time.Second {
 			t.Errorf("after ten quiet minutes the view is %v old: %v", v.Age(), v.Err)
 		}
-		if got := a.asked("wait"); got < 20 || got > 25 {
+		if got := a.requestCount("wait"); got < 20 || got > 25 {
 			t.Errorf("%d blocking reads in ten quiet minutes, want one each 30 s", got)
 		}
 		synctest.Wait()
@@ -166,7 +166,7 @@ func TestHalfAndForeignLists(t *testing.T) {
 				}
 				a.change(func() {
 					a.index++
-					a.spoil = func(w http.ResponseWriter, r *http.Request) bool {
+					a.intercept = func(w http.ResponseWriter, r *http.Request) bool {
 						if r.URL.Path == "/v1/status" {
 							return false
 						}
@@ -180,7 +180,7 @@ func TestHalfAndForeignLists(t *testing.T) {
 				if v := w.View(); names(w) != "a b" || v.Err == nil {
 					t.Errorf("got %q, %v", names(w), v.Err)
 				}
-				a.change(func() { a.spoil = nil; a.peers = []string{"b"} })
+				a.change(func() { a.intercept = nil; a.peers = []string{"b"} })
 				time.Sleep(6 * time.Second)
 				if v := w.View(); names(w) != "b" || v.Err != nil {
 					t.Errorf("and well again: got %q, %v", names(w), v.Err)
@@ -211,13 +211,13 @@ func TestNoRoomToWait(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			testenv.Bubble(t, func(t *testing.T) {
 				a := newFakeAgent(t, "a")
-				a.spoil = spoil
+				a.intercept = spoil
 				w := a.watch(nil)
 				time.Sleep(time.Minute)
 				a.set("b")
 				time.Sleep(5 * time.Second)
 				expect(t, "five seconds after a change", names(w), "b")
-				if n := a.asked("status") + a.asked("read") + a.asked("wait"); n > 120 || w.View().Err != nil {
+				if n := a.requestCount("status") + a.requestCount("read") + a.requestCount("wait"); n > 120 || w.View().Err != nil {
 					t.Errorf("%d requests in a minute, %v", n, w.View().Err)
 				}
 			})

@@ -18,27 +18,27 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// town is a cluster whose View a test changes.
-type town struct {
+// fakeCluster is a cluster whose View a test changes.
+type fakeCluster struct {
 	index   uint64
 	members map[cluster.Instance]cluster.Member
 	view    *cluster.View
 }
 
-func newTown() *town {
-	t := &town{members: map[cluster.Instance]cluster.Member{}}
+func newFakeCluster() *fakeCluster {
+	t := &fakeCluster{members: map[cluster.Instance]cluster.Member{}}
 	t.publish()
 	return t
 }
 
-func (t *town) set(m cluster.Member) {
+func (t *fakeCluster) set(m cluster.Member) {
 	t.index++
 	m.Index = t.index
 	m.Addr = netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, byte(m.Instance >> 8), byte(m.Instance)}), 7946)
 	t.members[m.Instance] = m
 }
 
-func (t *town) publish() {
+func (t *fakeCluster) publish() {
 	v := &cluster.View{Index: t.index}
 	for _, m := range t.members {
 		v.Members = append(v.Members, m)
@@ -49,7 +49,7 @@ func (t *town) publish() {
 	t.view = v
 }
 
-func (t *town) catalog() *catalog.Catalog {
+func (t *fakeCluster) catalog() *catalog.Catalog {
 	return catalog.New(catalog.Config{
 		View: func() *cluster.View { return t.view }, Changed: func(context.Context, uint64) error { return nil },
 		Settled: func() error { return nil }, Name: "a", Now: time.Now,
@@ -57,16 +57,16 @@ func (t *town) catalog() *catalog.Catalog {
 	})
 }
 
-// draw formats s as one line, without the indexes.
-func draw(s *catalog.State) string {
+// formatState formats s as one line, without the indexes.
+func formatState(s *catalog.State) string {
 	var b strings.Builder
 	for _, x := range append(slices.Clone(s.Services), s.Find("")) {
-		b.WriteString(drawService(x) + "; ")
+		b.WriteString(formatService(x) + "; ")
 	}
 	return b.String()
 }
 
-func drawService(s *catalog.Service) string {
+func formatService(s *catalog.Service) string {
 	var out strings.Builder
 	out.WriteString(s.Name + ":")
 	for _, e := range s.Endpoints {
@@ -79,7 +79,7 @@ func drawService(s *catalog.Service) string {
 // index moves exactly when what it stands for does.
 func TestDifferencesAddUp(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
-	w := newTown()
+	w := newFakeCluster()
 	c := w.catalog()
 	old := c.State()
 	read := map[string]api.ServiceGroup{} // what a client has that asks for changes now and then
@@ -108,7 +108,7 @@ func TestDifferencesAddUp(t *testing.T) {
 		w.publish()
 		now := c.State()
 		fresh := w.catalog().State()
-		if got, want := draw(now), draw(fresh); got != want {
+		if got, want := formatState(now), formatState(fresh); got != want {
 			t.Fatalf("step %d:\ngot  %s\nwant %s", step, got, want)
 		}
 		for _, name := range []string{"api", "db", "web"} {
@@ -117,7 +117,7 @@ func TestDifferencesAddUp(t *testing.T) {
 			if a == nil || b == nil {
 				continue
 			}
-			same := drawService(a) == drawService(b)
+			same := formatService(a) == formatService(b)
 			if moved := a.Index != b.Index; moved == same {
 				t.Fatalf("step %d: the index of %s moved: %v, and it is the same: %v", step, name, moved, same)
 			}
@@ -153,7 +153,7 @@ func reread(t *testing.T, c *catalog.Catalog, name string, before api.ServiceGro
 // A change of services moves nobody in the rotation of the members, and whoever is
 // gone is not handed out by the next question.
 func TestTurnsFollow(t *testing.T) {
-	w := newTown()
+	w := newFakeCluster()
 	web := []cluster.Service{{Name: "web"}}
 	for i, name := range []string{"a", "b", "c"} {
 		w.set(cluster.Member{Name: name, Instance: cluster.Instance(i + 1), State: cluster.Alive, Services: web})
@@ -187,14 +187,14 @@ func TestTurnsFollow(t *testing.T) {
 	w.set(cluster.Member{Name: "a", Instance: 1, State: cluster.Left, Services: web})
 	w.publish()
 	if s := c.State(); s.Find("web").InRotation() || len(s.Find("web").Endpoints) != 2 {
-		t.Errorf("web is in rotation without any: %v", draw(s))
+		t.Errorf("web is in rotation without any: %v", formatState(s))
 	}
 }
 
 // When most instances in this zone fail, the last one does not get every turn; and nobody is
 // nearer than oneself.
 func TestZoneThatFails(t *testing.T) {
-	w := newTown()
+	w := newFakeCluster()
 	for i, zone := range []string{"x", "x", "x", "x", "y", "y"} {
 		s := cluster.Service{Name: "web"}
 		if i > 0 && i < 4 {
@@ -231,7 +231,7 @@ func TestZoneThatFails(t *testing.T) {
 func BenchmarkChange(b *testing.B) {
 	for _, n := range []int{100, 1000, 10_000} {
 		b.Run(fmt.Sprintf("members=%d", n), func(b *testing.B) {
-			w := newTown()
+			w := newFakeCluster()
 			for i := range n {
 				w.set(cluster.Member{
 					Name: fmt.Sprintf("host-%05d", i), Instance: cluster.Instance(i + 1), State: cluster.Alive,
@@ -265,7 +265,7 @@ func BenchmarkChange(b *testing.B) {
 
 // The turns of an excluded member fall on all others alike, as does its share.
 func TestExcludedTurns(t *testing.T) {
-	w := newTown()
+	w := newFakeCluster()
 	for i := range 4 {
 		w.set(cluster.Member{Name: fmt.Sprint("n", i), Instance: cluster.Instance(1 + i), State: cluster.Alive})
 	}

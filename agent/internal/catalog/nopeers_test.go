@@ -11,7 +11,7 @@ import (
 
 // The reason why nobody can be handed out stays one line, also at a thousand members.
 func TestNobody(t *testing.T) {
-	w := newTown()
+	w := newFakeCluster()
 	var all []string
 	for i := range 1000 {
 		m := cluster.Member{Name: fmt.Sprintf("n%03d", i), Instance: cluster.Instance(i + 1), State: cluster.Alive, Tags: map[string]string{"zone": "a"}}
@@ -41,7 +41,7 @@ func TestNobody(t *testing.T) {
 			t.Errorf("got  %v\nwant %s", err, tt.want)
 		}
 	}
-	w = newTown()
+	w = newFakeCluster()
 	w.set(cluster.Member{Name: "a", Instance: 1, State: cluster.Alive, Draining: true})
 	w.publish()
 	var p *api.Problem
@@ -80,7 +80,7 @@ func TestWaysBack(t *testing.T) {
 			"1 critical (a)", "health is critical", "", "on its host `peer services --local` shows what its checks found",
 		},
 	} {
-		w := newTown()
+		w := newFakeCluster()
 		m := tt.member
 		m.Name = "a"
 		m.Instance = 1

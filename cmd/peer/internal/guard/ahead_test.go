@@ -30,14 +30,14 @@ func TestAheadStart(t *testing.T) {
 		_ = syscall.Kill(waiting, sig)
 		var g *guard.Guard
 		var err error
-		returns(t, "Start", func() { g, err = ahead.Start(cfg) })
+		mustReturn(t, "Start", func() { g, err = ahead.Start(cfg) })
 		if err != nil {
 			t.Fatalf("%v: %v", sig, err)
 		}
 		if got := parentOf(t, g.PID()); (got == waiting) != same {
 			t.Errorf("%v: the guard is %d, the waiting one was %d", sig, got, waiting)
 		}
-		returns(t, "Close", ahead.Close)
+		mustReturn(t, "Close", ahead.Close)
 		g.Signal(syscall.SIGTERM)
 		if r := result(t, g); r.Signal != syscall.SIGTERM {
 			t.Errorf("%v: got %+v, want SIGTERM", sig, r)
@@ -50,7 +50,7 @@ func TestNothingLeaks(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // the collector would close forgotten files
 	start := func(change func(*guard.Config)) {
 		if g, err := run(t, "exit 0", change); err == nil {
-			returns(t, "Dismiss", g.Dismiss)
+			mustReturn(t, "Dismiss", g.Dismiss)
 		}
 	}
 	descriptors := func() int { fds, _ := os.ReadDir("/proc/self/fd"); return len(fds) }
@@ -73,7 +73,7 @@ func TestNothingLeaks(t *testing.T) {
 		"closed": func() {
 			ahead := new(guard.Ahead)
 			ahead.Prepare(config(t, ""))
-			returns(t, "Close", ahead.Close)
+			mustReturn(t, "Close", ahead.Close)
 		},
 	} {
 		fds := descriptors()
@@ -127,7 +127,7 @@ func TestAheadAfterClose(t *testing.T) {
 	for range 2 {
 		ahead.Prepare(cfg)
 		guardOf(t)
-		returns(t, "Close", ahead.Close)
+		mustReturn(t, "Close", ahead.Close)
 	}
 }
 
@@ -145,7 +145,7 @@ func TestDismiss(t *testing.T) {
 	time.Sleep(50 * time.Millisecond) // give a wrong effect time to show
 	pid := guardOf(t)
 	suspend(t, pid)
-	returns(t, "Dismiss", g.Dismiss)
+	mustReturn(t, "Dismiss", g.Dismiss)
 	if err := syscall.Kill(pid, 0); !errors.Is(err, syscall.ESRCH) {
 		t.Errorf("the guard is not reaped: %v", err)
 	}
@@ -157,7 +157,7 @@ func TestDismissEarly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	returns(t, "Dismiss", g.Dismiss)
+	mustReturn(t, "Dismiss", g.Dismiss)
 }
 
 // guardOf returns the live guard that has the test's name as its title.
@@ -174,8 +174,8 @@ func guardOf(t *testing.T) (pid int) {
 	return pid
 }
 
-// returns calls f, and fails the test if f blocks.
-func returns(t *testing.T, name string, f func()) {
+// mustReturn calls f, and fails the test if f blocks.
+func mustReturn(t *testing.T, name string, f func()) {
 	t.Helper()
 	done := make(chan struct{})
 	go func() { defer close(done); f() }()

@@ -29,8 +29,8 @@ import (
 // shell script and can be killed.
 const holderVar = "GUARD_TEST_HOLDER"
 
-// stillbornVar makes a guard exit before it has read an order.
-const stillbornVar = "GUARD_TEST_STILLBORN"
+// exitAtOnceVar makes a guard exit before it has read an order.
+const exitAtOnceVar = "GUARD_TEST_STILLBORN"
 
 // startingVar makes a guard report that it starts the command, record that in the file that the
 // variable names, and exit.
@@ -38,7 +38,7 @@ const startingVar = "GUARD_TEST_STARTING"
 
 func TestMain(m *testing.M) {
 	os.Setenv("GORACE", "atexit_sleep_ms=0") // a guard under the race detector would end a second late
-	if os.Getenv(stillbornVar) != "" {
+	if os.Getenv(exitAtOnceVar) != "" {
 		os.Exit(7)
 	}
 	if file := os.Getenv(startingVar); file != "" {
@@ -285,7 +285,7 @@ func TestGuardDiesAtOnce(t *testing.T) {
 	for _, size := range []int{0, 1 << 20} {
 		failed := make(chan error, 1)
 		go func() {
-			_, err := run(t, strings.Repeat("#", size), func(c *guard.Config) { c.Env = append(c.Env, stillbornVar+"=1") })
+			_, err := run(t, strings.Repeat("#", size), func(c *guard.Config) { c.Env = append(c.Env, exitAtOnceVar+"=1") })
 			failed <- err
 		}()
 		select {
@@ -649,9 +649,9 @@ echo $$ >$D/command
 while :; do sleep 1; done
 `
 
-type familyOf struct{ command, child, far int }
+type familyPIDs struct{ command, child, far int }
 
-func (f familyOf) alive() []string {
+func (f familyPIDs) alive() []string {
 	var out []string
 	for name, pid := range map[string]int{"command": f.command, "child": f.child, "far": f.far} {
 		if alive(pid) {
@@ -662,7 +662,7 @@ func (f familyOf) alive() []string {
 }
 
 // startHolder runs a family under a holder in a process of its own.
-func startHolder(t *testing.T, lease, grace string) (*exec.Cmd, familyOf, *bytes.Buffer) {
+func startHolder(t *testing.T, lease, grace string) (*exec.Cmd, familyPIDs, *bytes.Buffer) {
 	t.Helper()
 	dir := t.TempDir()
 	cmd := exec.Command(os.Args[0])
@@ -675,7 +675,7 @@ func startHolder(t *testing.T, lease, grace string) (*exec.Cmd, familyOf, *bytes
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	f := familyOf{pidIn(t, dir+"/command"), pidIn(t, dir+"/child"), pidIn(t, dir+"/far")}
+	f := familyPIDs{pidIn(t, dir+"/command"), pidIn(t, dir+"/child"), pidIn(t, dir+"/far")}
 	t.Cleanup(func() {
 		for _, pid := range []int{f.command, f.child, f.far} {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
@@ -686,7 +686,7 @@ func startHolder(t *testing.T, lease, grace string) (*exec.Cmd, familyOf, *bytes
 	return cmd, f, out
 }
 
-func expectGone(t *testing.T, f familyOf, by time.Time) {
+func expectGone(t *testing.T, f familyPIDs, by time.Time) {
 	t.Helper()
 	for {
 		left := f.alive()

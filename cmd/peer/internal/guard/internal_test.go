@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// nobody is greater than any process ID.
-const nobody = 1 << 30
+// unusedPID is greater than any process ID.
+const unusedPID = 1 << 30
 
 // The guard wakes when a signal is due, and polls only what nothing reports.
 func TestPause(t *testing.T) {
@@ -62,7 +62,7 @@ func TestPassHeld(t *testing.T) {
 		if c.ago > 0 {
 			own = at - int64(c.ago)
 		}
-		s := supervisor{job: job{nobody, nobody}, inUnit: true, unitSignalAt: map[syscall.Signal]int64{c.sig: own}, delayed: map[syscall.Signal]int64{c.sig: at}}
+		s := supervisor{job: job{unusedPID, unusedPID}, inUnit: true, unitSignalAt: map[syscall.Signal]int64{c.sig: own}, delayed: map[syscall.Signal]int64{c.sig: at}}
 		for ; len(s.delayed) > 0; time.Sleep(time.Millisecond) {
 			if clock() > at+int64(10*time.Second) {
 				t.Fatalf("%s: it is still held", name)
@@ -77,7 +77,7 @@ func TestPassHeld(t *testing.T) {
 
 // The guard cannot tell whether systemd has sent a signal that it does not catch.
 func TestOnlyCaughtSignalsAreHeld(t *testing.T) {
-	s := supervisor{job: job{nobody, nobody}, inUnit: true, delayed: map[syscall.Signal]int64{}}
+	s := supervisor{job: job{unusedPID, unusedPID}, inUnit: true, delayed: map[syscall.Signal]int64{}}
 	s.deliver(syscall.SIGCONT)
 	if len(s.delayed) > 0 {
 		t.Errorf("got %v held, want none", s.delayed)
@@ -96,7 +96,7 @@ func TestSecondTERM(t *testing.T) {
 		"recently": {now, time.Duration(now), false},
 		"long ago": {now / 2, time.Duration(now / 4), true},
 	} {
-		s := supervisor{job: job{nobody, nobody}, reports: json.NewEncoder(io.Discard), cmd: runOrder{Grace: c.grace}, lastTermAt: c.termed}
+		s := supervisor{job: job{unusedPID, unusedPID}, reports: json.NewEncoder(io.Discard), cmd: runOrder{Grace: c.grace}, lastTermAt: c.termed}
 		s.handleExit(0)
 		if got := s.lastTermAt != c.termed; got != c.want {
 			t.Errorf("%s: got TERM: %v, want %v", name, got, c.want)
@@ -172,7 +172,7 @@ func TestKillNeedsNoGuard(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer in.Close()
-	g := Guard{pid: nobody, job: job{cmd.Process.Pid, cmd.Process.Pid}, orders: orders}
+	g := Guard{pid: unusedPID, job: job{cmd.Process.Pid, cmd.Process.Pid}, orders: orders}
 	g.Kill()
 	orders.Close()
 	if o, _ := read[order](bufio.NewReader(in)); o.Kind != orderStop || o.Kill > clock() {

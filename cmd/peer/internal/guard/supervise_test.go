@@ -16,9 +16,9 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// patient starts a script with an hour of lease and of grace, so that no timer ends it. The
+// startWithoutTimeouts starts a script with an hour of lease and of grace, so that no timer ends it. The
 // script has dir as $D.
-func patient(t *testing.T, script string, all bool) (g *guard.Guard, dir string) {
+func startWithoutTimeouts(t *testing.T, script string, all bool) (g *guard.Guard, dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	g, err := run(t, script, func(c *guard.Config) {
@@ -56,7 +56,7 @@ func TestNoDeadlines(t *testing.T) {
 // The guard reaps orphans too. Their exit codes are not the command's.
 func TestOrphanEndsFirst(t *testing.T) {
 	t.Parallel()
-	g, _ := patient(t, `orphan=$(sh -c 'sleep 0.01; exit 9' & echo $!); while test -e /proc/$orphan; do sleep 0.01; done; exit 4`, false)
+	g, _ := startWithoutTimeouts(t, `orphan=$(sh -c 'sleep 0.01; exit 9' & echo $!); while test -e /proc/$orphan; do sleep 0.01; done; exit 4`, false)
 	if r := result(t, g); r != (guard.Result{Code: 4}) {
 		t.Errorf("got %+v, want code 4", r)
 	}
@@ -69,8 +69,8 @@ func TestGuardStopped(t *testing.T) {
 		"Kill":   (*guard.Guard).Kill,
 		"Extend": func(g *guard.Guard) { g.Extend(deadlines(0, 0)) },
 	} {
-		g, dir := patient(t, family, false)
-		f := familyOf{pidIn(t, dir+"/command"), pidIn(t, dir+"/child"), pidIn(t, dir+"/far")}
+		g, dir := startWithoutTimeouts(t, family, false)
+		f := familyPIDs{pidIn(t, dir+"/command"), pidIn(t, dir+"/child"), pidIn(t, dir+"/far")}
 		pid := guardOf(t)
 		t.Cleanup(func() { _ = syscall.Kill(pid, syscall.SIGCONT) })
 		suspend(t, pid)
@@ -89,8 +89,8 @@ func TestOrderComesBeforeTheKill(t *testing.T) {
 	for round := range 10 {
 		t.Run(strconv.Itoa(round), func(t *testing.T) {
 			t.Parallel()
-			g, dir := patient(t, family, false)
-			f := familyOf{pidIn(t, dir+"/command"), pidIn(t, dir+"/child"), pidIn(t, dir+"/far")}
+			g, dir := startWithoutTimeouts(t, family, false)
+			f := familyPIDs{pidIn(t, dir+"/command"), pidIn(t, dir+"/child"), pidIn(t, dir+"/far")}
 			pid := guardOf(t)
 			suspend(t, pid)
 			g.Stop(time.Now())
@@ -110,7 +110,7 @@ func TestTERMReachesAStoppedGroup(t *testing.T) {
 	t.Parallel()
 	const stopped = `sh -c 'trap "echo >$D/term; exit" TERM; echo $$ >$D/pid; while :; do sleep 0.01; done' &`
 	for _, ends := range []bool{false, true} {
-		g, dir := patient(t, stopped+`trap exit USR1; trap '' TERM; echo >$D/ready; wait`, false)
+		g, dir := startWithoutTimeouts(t, stopped+`trap exit USR1; trap '' TERM; echo >$D/ready; wait`, false)
 		await(t, dir+"/ready", "\n")
 		suspend(t, pidIn(t, dir+"/pid"))
 		if ends {
@@ -134,7 +134,7 @@ func TestSuspendedWithoutATerminal(t *testing.T) {
 // A stop includes the daemons, also if the command itself ends at the first TERM.
 func TestStopOutlastsTheCommand(t *testing.T) {
 	t.Parallel()
-	g, dir := patient(t, `setsid sh -c 'trap "" TERM; echo $$ >$D/daemon; exec sleep 60' & wait`, false)
+	g, dir := startWithoutTimeouts(t, `setsid sh -c 'trap "" TERM; echo $$ >$D/daemon; exec sleep 60' & wait`, false)
 	daemon := pidIn(t, dir+"/daemon")
 	g.Stop(time.Now().Add(200 * time.Millisecond))
 	if r := result(t, g); !r.Stopped || r.Defied || alive(daemon) {
@@ -144,7 +144,7 @@ func TestStopOutlastsTheCommand(t *testing.T) {
 
 func TestAllStopsDaemons(t *testing.T) {
 	t.Parallel()
-	g, dir := patient(t, `setsid sh -c 'echo $$ >$D/daemon; exec sleep 60' & until test -s $D/daemon; do sleep 0.01; done`, true)
+	g, dir := startWithoutTimeouts(t, `setsid sh -c 'echo $$ >$D/daemon; exec sleep 60' & until test -s $D/daemon; do sleep 0.01; done`, true)
 	if r := result(t, g); r != (guard.Result{}) || alive(pidIn(t, dir+"/daemon")) {
 		t.Errorf("got %+v, want code 0 and a dead daemon", r)
 	}
@@ -154,7 +154,7 @@ func TestAllStopsDaemons(t *testing.T) {
 func TestDeadlineOfALeftover(t *testing.T) {
 	t.Parallel()
 	for prefix, all := range map[string]bool{"": false, "setsid": true} {
-		g, dir := patient(t, prefix+leftover, all)
+		g, dir := startWithoutTimeouts(t, prefix+leftover, all)
 		left := pidIn(t, dir+"/left")
 		reaped(t, g.PID())
 		g.Extend(deadlines(0, 0))
@@ -166,7 +166,7 @@ func TestDeadlineOfALeftover(t *testing.T) {
 
 // The holder takes over if the guard dies while it waits for a leftover.
 func TestGuardKilledAfterTheCommand(t *testing.T) {
-	g, dir := patient(t, `sh -c 'trap "echo >$D/term" TERM; echo $$ >$D/left; while :; do sleep 0.01; done' 2>/dev/null &
+	g, dir := startWithoutTimeouts(t, `sh -c 'trap "echo >$D/term" TERM; echo $$ >$D/left; while :; do sleep 0.01; done' 2>/dev/null &
 		until test -s $D/left; do sleep 0.01; done; exit 5`, false)
 	await(t, dir+"/term", "\n") // the guard reports the end before it sends TERM
 	_ = syscall.Kill(guardOf(t), syscall.SIGKILL)
@@ -205,7 +205,7 @@ func TestLeftoverOfAnotherUser(t *testing.T) {
 		}
 		out := bufio.NewReader(pipe)
 		var warning string
-		returns(t, "reading the warning", func() { warning, _ = out.ReadString('\n') })
+		mustReturn(t, "reading the warning", func() { warning, _ = out.ReadString('\n') })
 		in.Close()
 		rest, _ := io.ReadAll(out)
 		_ = cmd.Wait()

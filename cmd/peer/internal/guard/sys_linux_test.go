@@ -40,7 +40,7 @@ func TestZombies(t *testing.T) {
 			t.Fatal("the main thread does not end")
 		}
 	}
-	if !slices.Contains(outsideGroups(job{nobody, nobody}, true), pid) {
+	if !slices.Contains(outsideGroups(job{unusedPID, unusedPID}, true), pid) {
 		t.Error("a process with threads counts as dead")
 	}
 	if slices.Contains(outsideGroups(job{pgid: syscall.Getpgrp()}, true), pid) {
@@ -48,7 +48,7 @@ func TestZombies(t *testing.T) {
 	}
 	_ = cmd.Process.Kill()
 	_ = unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil)
-	if slices.Contains(outsideGroups(job{nobody, nobody}, true), pid) {
+	if slices.Contains(outsideGroups(job{unusedPID, unusedPID}, true), pid) {
 		t.Error("a zombie counts as alive")
 	}
 }

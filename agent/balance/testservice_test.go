@@ -15,30 +15,30 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// farm is a service whose peers answer as a test tells them, with a client for it.
-type farm struct {
+// testService is a service whose peers answer as a test tells them, with a client for it.
+type testService struct {
 	*fakeAgent
 	web *balance.Watch
 	tr  *balance.Transport
-	*ledger
+	*trafficLog
 }
 
-// ledger records the requests and response bodies of a test.
-type ledger struct {
+// trafficLog records the requests and response bodies of a test.
+type trafficLog struct {
 	mu   sync.Mutex
 	hits []string // NAME METHOD BODY, as the peers saw them
 
 	opened, closed atomic.Int64 // counts of response bodies
 }
 
-func (l *ledger) note(s string) {
+func (l *trafficLog) record(s string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.hits = append(l.hits, s)
 }
 
-// took returns the requests that the peers have received since the last call.
-func (l *ledger) took() []string {
+// takeHits returns the requests that the peers have received since the last call.
+func (l *trafficLog) takeHits() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	out := l.hits
@@ -46,13 +46,13 @@ func (l *ledger) took() []string {
 	return out
 }
 
-// counting counts the response bodies that its base returns.
-type counting struct {
+// countingTransport counts the response bodies that its base returns.
+type countingTransport struct {
 	http.RoundTripper
-	*ledger
+	*trafficLog
 }
 
-func (c counting) RoundTrip(r *http.Request) (*http.Response, error) {
+func (c countingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := c.RoundTripper.RoundTrip(r)
 	if err == nil && resp.StatusCode != http.StatusSwitchingProtocols {
 		c.opened.Add(1)
@@ -72,20 +72,20 @@ func (b *countedBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// newFarm runs one peer a, b, c … for each handler; nil refuses connections.
-func newFarm(t *testing.T, edit func(*balance.Config), handlers ...http.HandlerFunc) *farm {
+// newTestService runs one peer a, b, c … for each handler; nil refuses connections.
+func newTestService(t *testing.T, edit func(*balance.Config), handlers ...http.HandlerFunc) *testService {
 	t.Helper()
-	f := &farm{fakeAgent: newFakeAgent(t), ledger: &ledger{}}
+	f := &testService{fakeAgent: newFakeAgent(t), trafficLog: &trafficLog{}}
 	var peers []string
 	for i, h := range handlers {
 		name := string(rune('a' + i))
 		if h == nil {
-			peers = append(peers, f.nobody(name))
+			peers = append(peers, f.refusingPeer(name))
 			continue
 		}
 		peers = append(peers, f.peer(name, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(r.Body)
-			f.note(strings.TrimSpace(name + " " + r.Method + " " + string(body)))
+			f.record(strings.TrimSpace(name + " " + r.Method + " " + string(body)))
 			w.Header().Set("Peer", name)
 			h(w, r)
 		})))
@@ -99,7 +99,7 @@ func newFarm(t *testing.T, edit func(*balance.Config), handlers ...http.HandlerF
 	f.tr.OwnBudget()
 	plain := &http.Transport{DialContext: f.host.DialContext}
 	t.Cleanup(plain.CloseIdleConnections)
-	f.tr.Base = counting{plain, f.ledger}
+	f.tr.Base = countingTransport{plain, f.trafficLog}
 	return f
 }
 
@@ -126,7 +126,7 @@ func reset(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
 func hang(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
 
 // send does one request and returns the answer's body, or the error.
-func (f *farm) send(req *http.Request) (string, error) {
+func (f *testService) send(req *http.Request) (string, error) {
 	resp, err := f.tr.RoundTrip(req)
 	if err != nil {
 		return "", err
@@ -136,7 +136,7 @@ func (f *farm) send(req *http.Request) (string, error) {
 	return string(b), err
 }
 
-func (f *farm) get() (string, error) { return f.send(request("GET", nil)) }
+func (f *testService) get() (string, error) { return f.send(request("GET", nil)) }
 
 func request(method string, body io.Reader) *http.Request {
 	r, err := http.NewRequest(method, "http://web/path?q=1", body)
@@ -147,7 +147,7 @@ func request(method string, body io.Reader) *http.Request {
 }
 
 // standing returns the selector's state of the peer called name.
-func (f *farm) standing(name string) selector.Standing[*balance.Peer] {
+func (f *testService) standing(name string) selector.Standing[*balance.Peer] {
 	f.t.Helper()
 	for _, s := range f.web.Explain(selector.Want{}) {
 		if s.ID == name {
@@ -158,8 +158,8 @@ func (f *farm) standing(name string) selector.Standing[*balance.Peer] {
 	return selector.Standing[*balance.Peer]{}
 }
 
-// balanced fails the test if a response body was not closed, or a turn was not ended.
-func (f *farm) balanced() {
+// checkNoLeaks fails the test if a response body was not closed, or a turn was not ended.
+func (f *testService) checkNoLeaks() {
 	f.t.Helper()
 	o := f.opened.Load()
 	c := f.closed.Load()
@@ -177,13 +177,13 @@ func bubble(t *testing.T, name string, f func(t *testing.T)) {
 	t.Run(name, func(t *testing.T) { testenv.Bubble(t, f) })
 }
 
-// closing counts how often it is closed.
-type closing struct {
+// closeCounter counts how often it is closed.
+type closeCounter struct {
 	io.Reader
 	n atomic.Int64
 }
 
-func (c *closing) Close() error {
+func (c *closeCounter) Close() error {
 	c.n.Add(1)
 	return nil
 }

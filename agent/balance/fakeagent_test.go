@@ -24,15 +24,15 @@ type fakeAgent struct {
 	net  *memnet.Net
 	host *memnet.Host
 
-	mu       sync.Mutex
-	server   *http.Server
-	instance string
-	index    uint64
-	peers    []string // NAME or NAME=HOST:PORT
-	joined   string   // status of the check
-	changed  chan struct{}
-	requests map[string]int                                    // overrides the answer if it returns true
-	spoil    func(w http.ResponseWriter, r *http.Request) bool // answers in its place
+	mu        sync.Mutex
+	server    *http.Server
+	instance  string
+	index     uint64
+	peers     []string // NAME or NAME=HOST:PORT
+	joined    string   // status of the check
+	changed   chan struct{}
+	requests  map[string]int                                    // overrides the answer if it returns true
+	intercept func(w http.ResponseWriter, r *http.Request) bool // answers in its place
 }
 
 // newFakeAgent returns a running fakeAgent.
@@ -101,8 +101,8 @@ func (a *fakeAgent) restart(instance string, index uint64, peers ...string) {
 	a.up()
 }
 
-// asked returns how many requests of a kind there were: status, read or wait.
-func (a *fakeAgent) asked(kind string) int {
+// requestCount returns how many requests of a kind there were: status, read or wait.
+func (a *fakeAgent) requestCount(kind string) int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.requests[kind]
@@ -110,7 +110,7 @@ func (a *fakeAgent) asked(kind string) int {
 
 func (a *fakeAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	a.mu.Lock()
-	spoil := a.spoil
+	spoil := a.intercept
 	kind := "read"
 	if r.URL.Path == "/v1/status" {
 		kind = "status"
@@ -229,19 +229,19 @@ func (a *fakeAgent) peer(name string, h http.Handler) string {
 	if err != nil {
 		a.t.Fatal(err)
 	}
-	s := &http.Server{Handler: h, ErrorLog: quiet}
+	s := &http.Server{Handler: h, ErrorLog: discardLog}
 	go func() { _ = s.Serve(l) }()
 	a.t.Cleanup(func() { _ = s.Close() })
 	return name + "=" + host.String() + ":80"
 }
 
-// nobody returns the description of a peer that refuses connections.
-func (a *fakeAgent) nobody(name string) string {
+// refusingPeer returns the description of a peer that refuses connections.
+func (a *fakeAgent) refusingPeer(name string) string {
 	return name + "=" + a.net.Host("10.1.0."+strconv.Itoa(1+int(name[0]-'a'))).String() + ":80"
 }
 
-// quiet is a logger that discards its output.
-var quiet = log.New(io.Discard, "", 0)
+// discardLog is a logger that discards its output.
+var discardLog = log.New(io.Discard, "", 0)
 
 // oneList answers like an agent that knows one peer and whose list never
 // changes.

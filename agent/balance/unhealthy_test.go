@@ -12,14 +12,14 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// meet simulates 30 programs that send requests through Transports with policy p, and returns
+// simulate simulates 30 programs that send requests through Transports with policy p, and returns
 // the results. The load keeps ten healthy instances busy for 70 % of the time.
-func meet(t *testing.T, p selector.Policy, fault sim.Fault) sim.Outcome {
-	return meetAt(t, 0.7, p, false, fault)
+func simulate(t *testing.T, p selector.Policy, fault sim.Fault) sim.Outcome {
+	return simulateAt(t, 0.7, p, false, fault)
 }
 
-// meetAt is like simulate, with a given load and optional hedging.
-func meetAt(t *testing.T, load float64, p selector.Policy, hedge bool, fault sim.Fault) (out sim.Outcome) {
+// simulateAt is like simulate, with a given load and optional hedging.
+func simulateAt(t *testing.T, load float64, p selector.Policy, hedge bool, fault sim.Fault) (out sim.Outcome) {
 	slow.WithoutRace(t)
 	testenv.Bubble(t, func(t *testing.T) {
 		service := sim.New(10)
@@ -51,7 +51,7 @@ func meetAt(t *testing.T, load float64, p selector.Policy, hedge bool, fault sim
 // to one of the others nor to retries for it.
 func TestOneSickInstance(t *testing.T) {
 	slow.LargeSimulation(t)
-	base := meet(t, selector.Fastest, sim.Fault{Name: "all are well"})
+	base := simulate(t, selector.Fastest, sim.Fault{Name: "all are well"})
 	late := sim.Fault{Name: "one answers 200 ms late", Sick: 1, Late: 200 * time.Millisecond}
 	for _, f := range []sim.Fault{
 		late,
@@ -59,12 +59,12 @@ func TestOneSickInstance(t *testing.T) {
 		{Name: "one fails 30 %", Sick: 1, Errors: 0.3},
 		{Name: "one is overloaded", Sick: 1, Taken: 3},
 	} {
-		got := meet(t, selector.Fastest, f)
+		got := simulate(t, selector.Fastest, f)
 		if float64(got.P99) > 1.15*float64(base.P99) || got.Failed > 0.001 || got.Tries > 1.02 || got.Spread > 1.2 {
 			t.Errorf("%s: got %+v, want about %+v", f.Name, got, base)
 		}
 	}
-	if got := meet(t, selector.RoundRobin, late); got.P99 < 200*time.Millisecond {
+	if got := simulate(t, selector.RoundRobin, late); got.P99 < 200*time.Millisecond {
 		t.Errorf("in turn p99 is %v: the experiment shows nothing", got.P99)
 	}
 }
@@ -76,7 +76,7 @@ func TestAllInstancesSick(t *testing.T) {
 		{Name: "all are 1.3 times as slow", Sick: 10, Slower: 1.3},
 		{Name: "all fail 50 %", Sick: 10, Errors: 0.5},
 	} {
-		got := meet(t, selector.Fastest, f)
+		got := simulate(t, selector.Fastest, f)
 		if got.P99 > 100*time.Millisecond || got.Failed > f.Errors || got.Tries > 1.12 || got.Spread > 2 {
 			t.Errorf("%s: got %+v", f.Name, got)
 		}

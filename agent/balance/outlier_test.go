@@ -29,7 +29,7 @@ type busyWeb struct {
 // withBusyWeb runs f while each host begins 50 requests a second.
 func withBusyWeb(w *testcluster.World, f func(*busyWeb)) {
 	b := &busyWeb{World: w}
-	b.all(unavailableFor(0))
+	b.setHandlers(unavailableFor(0))
 	b.nodes = webHosts(w, len(b.answers), func(_ int, s *testcluster.Spec) { s.Config = nil })
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -73,14 +73,14 @@ func withBusyWeb(w *testcluster.World, f func(*busyWeb)) {
 	f(b)
 }
 
-func (b *busyWeb) all(h http.HandlerFunc) {
+func (b *busyWeb) setHandlers(h http.HandlerFunc) {
 	for i := range b.answers {
 		b.answers[i].Store(h)
 	}
 }
 
-// out returns an error unless every host has these instances out of rotation, and no others.
-func (b *busyWeb) out(want string) error {
+// checkEjected returns an error unless every host has these instances out of rotation, and no others.
+func (b *busyWeb) checkEjected(want string) error {
 	for _, n := range b.nodes {
 		g, err := n.Client().Service(b.Context(), "web", api.ServicesQuery{})
 		if err != nil {
@@ -127,12 +127,12 @@ func TestGrayFailure(t *testing.T) {
 				if w.Name != "virtual" {
 					within = time.Minute // on a busy machine healthy instances time out too
 				}
-				took := w.Eventually(within, "it is out for all", func() error { return b.out("p3 fails its callers") })
+				took := w.Eventually(within, "it is out for all", func() error { return b.checkEjected("p3 fails its callers") })
 				w.Logf("out for all after %v", took)
 				if w.Name == "virtual" {
-					b.all(unavailableFor(0))
+					b.setHandlers(unavailableFor(0))
 					w.Sleep(11 * time.Second)
-					w.Eventually(20*time.Second, "it is back", func() error { return b.out("") })
+					w.Eventually(20*time.Second, "it is back", func() error { return b.checkEjected("") })
 				}
 			})
 		}
@@ -150,10 +150,10 @@ func TestBrownOutIsNoGrayFailure(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		withBusyWeb(w, func(b *busyWeb) {
 			for _, share := range []float64{0, 0.5, 1} {
-				b.all(unavailableFor(share))
+				b.setHandlers(unavailableFor(share))
 				for range 20 {
 					w.Sleep(time.Second)
-					if err := b.out(""); err != nil {
+					if err := b.checkEjected(""); err != nil {
 						w.Fatalf("all fail %v: %v", share, err)
 					}
 				}
