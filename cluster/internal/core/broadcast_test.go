@@ -34,7 +34,7 @@ func (r *fixture) newsRecipients(id ID) (to []ID) {
 	return to
 }
 
-// newIdleFixture returns a rig that has sent all that its start has caused.
+// newIdleFixture returns a fixture that has sent all that its start has caused.
 func newIdleFixture(t *testing.T, members int) *fixture {
 	r := newFixture(t, members)
 	r.wait(2 * replayWindow)
@@ -83,7 +83,8 @@ func TestChangesAreRelayed(t *testing.T) {
 			t.Errorf("%s: relayed to %v", why, to)
 		}
 		r.step(in)
-		if r.wait(time.Second); len(r.newsRecipients(id)) > 0 {
+		r.wait(time.Second)
+		if len(r.newsRecipients(id)) > 0 {
 			t.Errorf("%s: relayed again", why)
 		}
 	}
@@ -114,12 +115,14 @@ func TestBatchesArePaced(t *testing.T) {
 func TestReplay(t *testing.T) {
 	for after, want := range map[time.Duration]bool{time.Second: true, replayWindow: false} {
 		r := newIdleFixture(t, 100)
-		id, next := r.ringMemberAt(40).ID, r.ringMemberAt(2).ID
+		id := r.ringMemberAt(40).ID
+		next := r.ringMemberAt(2).ID
 		r.receiveOwnNews("1 failed crashed", id)
 		r.wait(after)
 		r.sends = nil
 		r.quiet[r.ringMemberAt(1).ID] = true
-		if r.wait(silentAfter + TickEvery); (newsTo(r.sends, next, id) != nil) != want {
+		r.wait(silentAfter + TickEvery)
+		if (newsTo(r.sends, next, id) != nil) != want {
 			t.Errorf("%v after the change: replayed %v, want %v", after, !want, want)
 		}
 	}

@@ -25,7 +25,9 @@ func (r *fixture) shownAs(id ID) string {
 // for nobody else.
 func TestDoubt(t *testing.T) {
 	r := newFixture(t, 7)
-	heard, beats, dead := recOf(4).ID, recOf(5).ID, recOf(6).ID
+	heard := recOf(4).ID
+	beats := recOf(5).ID
+	dead := recOf(6).ID
 	for i := range 7 {
 		r.quiet[recOf(i).ID] = recOf(i).ID != heard
 	}
@@ -167,7 +169,8 @@ func TestDoubtEnds(t *testing.T) {
 		r.wait(silentAfter + TickEvery)
 		for i, p := range partners {
 			id := recOf(i + 1).ID
-			if r.quiet[id] = p != 'h'; p == 's' {
+			r.quiet[id] = p != 'h'
+			if p == 's' {
 				r.receiveOwnNews("1 suspect overdue", id)
 			}
 		}
@@ -185,10 +188,12 @@ func TestDoubtWaitsLonger(t *testing.T) {
 	r.hearOnly(r.table.rows[recOf(1).ID], r.table.rows[recOf(2).ID])
 	r.wait(silentAfter + TickEvery)
 	r.votes("ssss..")
-	if r.wait(doubtWait - 50*time.Millisecond); r.subject.State != Alive {
+	r.wait(doubtWait - 50*time.Millisecond)
+	if r.subject.State != Alive {
 		t.Errorf("%v before doubtWait", r.subject.State)
 	}
-	if r.wait(50 * time.Millisecond); r.subject.State != Suspect {
+	r.wait(50 * time.Millisecond)
+	if r.subject.State != Suspect {
 		t.Errorf("%v after doubtWait", r.subject.State)
 	}
 }
@@ -282,13 +287,15 @@ func TestCutOffDecidesNothing(t *testing.T) {
 		for i := 1; i < members-1; i++ {
 			r.receiveVote(Vote{From: recOf(i).ID, Says: Silent, Ask: true})
 		}
-		if r.wait(doubtWait); r.subject.State != Alive || !r.confidence.cutOff {
+		r.wait(doubtWait)
+		if r.subject.State != Alive || !r.confidence.cutOff {
 			t.Errorf("%d members: cut off %v, the member is %v in the table, want alive", members, r.confidence.cutOff, r.subject.State)
 		}
 		if got := r.sentVotes(); len(got) > 0 {
 			t.Errorf("%d members: votes %+v", members, got)
 		}
-		if r.votes("rr"); r.subject.State != Failed {
+		r.votes("rr")
+		if r.subject.State != Failed {
 			t.Errorf("%d members: %v after two refusals, want failed", members, r.subject.State)
 		}
 	}
@@ -301,7 +308,8 @@ func TestAloneIsNotCutOff(t *testing.T) {
 	r.wait(silentAfter + TickEvery)
 	for i, want := range []bool{true, false} {
 		r.receiveOwnNews("1 left", recOf(i+1).ID)
-		if r.wait(TickEvery); r.Stats().CutOff != want {
+		r.wait(TickEvery)
+		if r.Stats().CutOff != want {
 			t.Errorf("%d of 2 have left: cut off %v, want %v", i+1, !want, want)
 		}
 	}
@@ -316,10 +324,13 @@ func TestCutOffEnds(t *testing.T) {
 	}
 	r.hearOnly()
 	r.wait(silentAfter)
-	if r.wait(50 * time.Millisecond); !logged(LogWarn, "cut off") {
+	r.wait(50 * time.Millisecond)
+	if !logged(LogWarn, "cut off") {
 		t.Errorf("logs %v, want a warning that it is cut off", r.out.Logs)
 	}
-	heard, idle, lost := recOf(1).ID, recOf(2).ID, recOf(4).ID // the dial to member 3 goes on
+	heard := recOf(1).ID
+	idle := recOf(2).ID
+	lost := recOf(4).ID // the dial to member 3 goes on
 	r.receiveOwnNews("1 failed crashed", lost)
 	r.step(Dialled{Peer: heard, Result: TimedOut})
 	r.step(Dialled{Peer: idle, Result: TimedOut})
@@ -342,7 +353,8 @@ func TestAckEndsADoubt(t *testing.T) {
 	r.hearOnly(r.ringMemberAt(1))
 	r.wait(silentAfter + 2*TickEvery)
 	before := r.shownAs(far)
-	if r.step(Ack{Peer: far, Hash: r.Hash()}); before != "suspect overdue" || r.shownAs(far) != "alive" {
+	r.step(Ack{Peer: far, Hash: r.Hash()})
+	if before != "suspect overdue" || r.shownAs(far) != "alive" {
 		t.Errorf("shown %q and then %q, want suspect and then alive", before, r.shownAs(far))
 	}
 }
@@ -372,7 +384,8 @@ func TestDoubtBeginsAgain(t *testing.T) {
 		r.wait(silentAfter + TickEvery)
 		var last []*row
 		if recovers {
-			r.quiet, last = map[ID]bool{r.ringMemberAt(2).ID: true}, []*row{r.ringMemberAt(1)}
+			r.quiet = map[ID]bool{r.ringMemberAt(2).ID: true}
+			last = []*row{r.ringMemberAt(1)}
 		}
 		r.wait(time.Second)
 		r.step(Beats{[]Beat{{Peer: far, Count: 1}}})

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// receiveNews announces s, as parseRec reads it, about the member in question.
+// receiveNews announces s, as parseRec reads it, about the subject.
 func (r *fixture) receiveNews(from ID, s string, change ...func(*Rec)) *Output {
 	rec := r.table.export(r.subject)
 	in := parseRec(r.t, s)
@@ -147,13 +147,14 @@ func TestRefusalAfterNews(t *testing.T) {
 		r.quiet[rec.ID] = true
 		r.step(News{From: rec.ID, Recs: []Rec{rec}})
 		r.step(Dialled{Peer: rec.ID, Result: Refused})
-		if r.wait(2 * crashWait); r.table.rows[rec.ID].State != Alive {
+		r.wait(2 * crashWait)
+		if r.table.rows[rec.ID].State != Alive {
 			t.Errorf("%s: got %v, want alive", why, r.table.rows[rec.ID].State)
 		}
 	}
 }
 
-// askedForVotes reports whether this peer has asked for votes on the member in question since the
+// askedForVotes reports whether this peer has asked for votes on the subject since the
 // last call.
 func (r *fixture) askedForVotes() bool {
 	defer func() { r.sends = nil }()
@@ -185,7 +186,9 @@ func TestOwnFields(t *testing.T) {
 				t.Errorf("%s with another %s: shown as updated %v", news, what, updated)
 			}
 			dialled := slices.ContainsFunc(r.dials, func(d Dial) bool { return d.Peer == a.ID })
-			if dialled != (taken && what == "address") || dialled && a.watch.addrVerified {
+			wantDial := taken && what == "address"
+			stillVerified := dialled && a.watch.addrVerified
+			if dialled != wantDial || stillVerified {
 				t.Errorf("%s with another %s: dialled %v, proven %v", news, what, dialled, a.watch.addrVerified)
 			}
 		}
@@ -266,7 +269,7 @@ func TestOutOfRotationWaitsLonger(t *testing.T) {
 	}
 }
 
-// A suspect fails after buryAfter, also without SWIM's verdict.
+// A suspect fails after suspectTimeout, also without SWIM's verdict.
 func TestSuspectFailsWithoutSwim(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("ssss..")

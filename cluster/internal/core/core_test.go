@@ -35,7 +35,7 @@ func TestStatsOfTheTable(t *testing.T) {
 }
 
 // A peer knows its cluster when it has a table and the tags of all in rotation. It waits for tags
-// for recordsMost after its first table, and for the newest ones for newestWithin.
+// for maxMetadataWait after its first table, and for the newest ones for newestMetadataWait.
 func TestWhole(t *testing.T) {
 	table := Table{From: recOf(1).ID, Recs: append(tableOf(2), failedRecs(1)...)}
 	tags := Record{Peer: recOf(1).ID, Number: 1}
@@ -58,7 +58,8 @@ func TestWhole(t *testing.T) {
 			r.step(in)
 		}
 		r.now += tt.after
-		if r.step(Beats{}); r.Whole() != tt.want {
+		r.step(Beats{})
+		if r.Whole() != tt.want {
 			t.Errorf("%s: got %v, want %v", tt.why, r.Whole(), tt.want)
 		}
 	}
@@ -90,20 +91,24 @@ func TestOwnWordInATable(t *testing.T) {
 		in := parseRec(t, says)
 		rec.State = in.State
 		rec.Cause = in.Cause
-		if r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}}); r.subject.State != want {
+		r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
+		if r.subject.State != want {
 			t.Errorf("%s: got %v, want %v", says, r.subject.State, want)
 		}
 	}
 }
 
-// A peer sends its record to the members that may be alive, each once and at most to selfSends.
+// A member sends its metadata to the alive and suspect members, each once, and to at most
+// maxBroadcastTargets.
 func TestWhoIsToldOfThisPeer(t *testing.T) {
 	r := newFixture(t, 2)
 	for _, s := range []string{"5 a 1 suspect", "6 b 2 failed", "7 c 3 left", "8 d 4 forgotten"} {
 		r.step(News{Recs: []Rec{parseMember(t, s)}})
 	}
 	to := r.step(SetRecord{}).Sends[0].To
-	if got, want := slices.Sorted(slices.Values(to)), []ID{5, recOf(1).ID}; !slices.Equal(got, want) {
+	got := slices.Sorted(slices.Values(to))
+	want := []ID{5, recOf(1).ID}
+	if !slices.Equal(got, want) {
 		t.Errorf("tells %v, want %v", got, want)
 	}
 
@@ -122,7 +127,9 @@ func TestJitter(t *testing.T) {
 	for range 200 {
 		got = append(got, g.jitter(time.Second))
 	}
-	if least, most := slices.Min(got).Seconds(), slices.Max(got).Seconds(); least < 0.75 || least > 0.8 || most < 1.2 || most > 1.25 {
+	least := slices.Min(got).Seconds()
+	most := slices.Max(got).Seconds()
+	if least < 0.75 || least > 0.8 || most < 1.2 || most > 1.25 {
 		t.Errorf("from %v to %v s, want from 0.75 to 1.25", least, most)
 	}
 }

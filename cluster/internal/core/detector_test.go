@@ -108,7 +108,8 @@ func TestWatchAnew(t *testing.T) {
 	if !dials() || !p.watch.dialing || len(r.out.Closes) != 1 {
 		t.Errorf("dials %v, closes %v, want both for %v", r.out.Dials, r.out.Closes, p.ID)
 	}
-	if r.watches.unwatch(p); dials() {
+	r.watches.unwatch(p)
+	if dials() {
 		t.Error("dials a member that it no longer watches")
 	}
 }
@@ -315,7 +316,7 @@ func TestOnlyPartnersAreWatched(t *testing.T) {
 	}
 }
 
-// playPartnerEvents plays what happens between this peer and the member in question, a word each
+// playPartnerEvents plays what happens between this peer and the subject, a word each
 // millisecond. A duration passes in ticks, in which the member is heard on open streams
 // unless it is "quiet", this peer's stream is "closed", or it is "unlinked" altogether.
 func (r *fixture) playPartnerEvents(story string) {
@@ -343,7 +344,7 @@ func (r *fixture) playPartnerEvents(story string) {
 			var links []Link
 			for _, p := range r.watches.partners {
 				switch {
-				case p != r.subject || !is["quiet"] && !is["unlinked"]:
+				case p != r.subject, !is["quiet"] && !is["unlinked"]:
 					links = append(links, Link{Peer: p.ID, Heard: r.now, Out: p != r.subject || !is["closed"]})
 				case is["quiet"]:
 					links = append(links, Link{Peer: p.ID, Out: !is["closed"]})
@@ -465,7 +466,8 @@ func TestWhatIsAnnounced(t *testing.T) {
 func TestOwnVoteCompletesAMajority(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("hnnn..")
-	if r.setOwnEvidence(NoRoute); r.subject.State != Suspect {
+	r.setOwnEvidence(NoRoute)
+	if r.subject.State != Suspect {
 		t.Errorf("got %v, want suspect without waiting for a tick", r.subject.State)
 	}
 }
@@ -505,7 +507,7 @@ func TestNewPartnerIsNotHeardAtTheStart(t *testing.T) {
 }
 
 // A heartbeat is a sign of life: a member that took itself out of rotation fails only
-// unheardFor after its last one.
+// dampedSuspectTimeout after its last one.
 func TestHeartbeatDelaysFailure(t *testing.T) {
 	r := newFixture(t, 4)
 	r.receiveOwnNews("1 suspect lossy", r.subject.ID)
@@ -523,7 +525,8 @@ func TestOnlyAnIncomingStreamProvesTheAddress(t *testing.T) {
 	for story, want := range map[string]State{"out 50ms": Suspect, "in 50ms": Alive} {
 		r := newFixture(t, 4)
 		r.receiveClaim("1 suspect unreachable")
-		if r.playPartnerEvents(story); r.self.State != want {
+		r.playPartnerEvents(story)
+		if r.self.State != want {
 			t.Errorf("%q: this peer is %v, want %v", story, r.self.State, want)
 		}
 	}
@@ -555,7 +558,8 @@ func TestWhichDelaysAreLoss(t *testing.T) {
 		}
 		r.step(Heard{Peer: r.subject.ID})
 		first := r.self.Cause
-		if r.tickNow(); first != tt.want || r.self.Cause != tt.want {
+		r.tickNow()
+		if first != tt.want || r.self.Cause != tt.want {
 			t.Errorf("%s: got %q, after a tick %q, want %q", tt.why, first, r.self.Cause, tt.want)
 		}
 	}
@@ -581,7 +585,8 @@ func TestWaitsPauseWhileHeldUp(t *testing.T) {
 		r.tickNow()
 		r.wait(tt.wait)
 		first := r.shownAs(r.subject.ID)
-		if r.wait(min(localHealthMultiplier*tt.wait, stallWindow)); first != "alive" || r.shownAs(r.subject.ID) != tt.want {
+		r.wait(min(localHealthMultiplier*tt.wait, stallWindow))
+		if first != "alive" || r.shownAs(r.subject.ID) != tt.want {
 			t.Errorf("%s: shown %q after %v and then %q, want alive and %q", tt.why, first, tt.wait, r.shownAs(r.subject.ID), tt.want)
 		}
 	}
@@ -652,7 +657,8 @@ func TestHeldUpBlamesNoRoute(t *testing.T) {
 		r.step(Late{Gap: time.Second})
 		r.wait(wait)
 		r.subject.watch.addrVerified = false
-		if r.step(Dialled{Peer: r.subject.ID, Result: TimedOut}); r.subject.watch.evidence != want {
+		r.step(Dialled{Peer: r.subject.ID, Result: TimedOut})
+		if r.subject.watch.evidence != want {
 			t.Errorf("%v later: says %v, want %v", wait, r.subject.watch.evidence, want)
 		}
 	}
@@ -662,7 +668,8 @@ func TestHeldUpBlamesNoRoute(t *testing.T) {
 func TestHeldUpLosesNoPackets(t *testing.T) {
 	r := newFixture(t, 4)
 	r.step(Late{Gap: time.Second})
-	if r.step(Tick{Links: []Link{{Peer: r.subject.ID, Out: true, Pending: time.Second}}}); r.subject.watch.sendDelayShare != 0 {
+	r.step(Tick{Links: []Link{{Peer: r.subject.ID, Out: true, Pending: time.Second}}})
+	if r.subject.watch.sendDelayShare != 0 {
 		t.Errorf("%d/1024 of its heartbeats count as delayed, want none", r.subject.watch.sendDelayShare)
 	}
 }
@@ -672,7 +679,8 @@ func TestPatienceEqualsTheGap(t *testing.T) {
 	for story, want := range map[string]Evidence{"quiet 2s": Hears, "quiet 2200ms": Silent} {
 		r := newFixture(t, 4)
 		r.step(Late{Gap: 500 * time.Millisecond})
-		if r.playPartnerEvents(story); r.subject.watch.evidence != want {
+		r.playPartnerEvents(story)
+		if r.subject.watch.evidence != want {
 			t.Errorf("%q: says %v, want %v", story, r.subject.watch.evidence, want)
 		}
 	}

@@ -11,8 +11,8 @@ import (
 // in question, this peer first.
 var evidenceByLetter = map[byte]Evidence{'.': Nothing, 'h': Hears, 's': Silent, 'n': NoRoute, 'r': Refuses}
 
-// fixture is a core in a cluster whose members are all its partners, and one of them,
-// about, is in question.
+// fixture is a Core in a cluster whose members are all its partners. The tests accuse and vote on
+// one of them, the subject.
 type fixture struct {
 	*Core
 	t       testing.TB
@@ -30,7 +30,7 @@ func newFixture(t testing.TB, members int) *fixture {
 	return &fixture{Core: c, t: t, now: now, subject: c.table.rows[recOf(members-1).ID], quiet: map[ID]bool{}}
 }
 
-// newLoneFixture returns a rig whose core has not met anybody yet.
+// newLoneFixture returns a fixture whose core has not met anybody yet.
 func newLoneFixture(t testing.TB) *fixture {
 	c := New(Config{Self: recOf(0), ForgetAfter: 72 * time.Hour, Seed: 1}, time.Hour)
 	return &fixture{Core: c, t: t, now: time.Hour, quiet: map[ID]bool{}}
@@ -64,12 +64,15 @@ func (r *fixture) tickNow() {
 	r.step(Tick{Links: links})
 }
 
-// setOwnEvidence makes e what this peer says of about.
+// setOwnEvidence sets the local evidence on the subject to e.
 func (r *fixture) setOwnEvidence(e Evidence) {
 	w := r.subject.watch
-	switch r.quiet[r.subject.ID] = e != Hears && e != NoRoute; e {
+	r.quiet[r.subject.ID] = e != Hears && e != NoRoute
+	switch e {
 	case Nothing:
-		w.lastHeard, w.startedAt, w.evidence = 0, never/2, Nothing // the watch never gets as far as silence
+		w.lastHeard = 0
+		w.startedAt = never / 2
+		w.evidence = Nothing // the watch never gets as far as silence
 	case Hears:
 		w.startedAt = 0
 		r.step(Heard{Peer: r.subject.ID})
@@ -89,7 +92,7 @@ func (r *fixture) setOwnEvidence(e Evidence) {
 	}
 }
 
-// vote lets partner i of about, other than this peer, vote.
+// vote lets partner i of the subject, other than this peer, vote.
 func (r *fixture) vote(i int, e Evidence) {
 	r.seq++
 	r.step(VoteIn{Vote{About: r.subject.ID, From: recOf(i).ID, Epoch: r.subject.Epoch, Seq: r.seq, Says: e}})
@@ -496,10 +499,12 @@ func TestWaitStartsAgain(t *testing.T) {
 		r.vote(1, Hears)
 		r.wait(time.Second)
 		r.votes(votes)
-		if r.wait(wait - 50*time.Millisecond); r.subject.State != Alive {
+		r.wait(wait - 50*time.Millisecond)
+		if r.subject.State != Alive {
 			t.Errorf("%s: %v before %v", votes, r.subject.State, wait)
 		}
-		if r.wait(50 * time.Millisecond); r.subject.State == Alive {
+		r.wait(50 * time.Millisecond)
+		if r.subject.State == Alive {
 			t.Errorf("%s: alive after %v", votes, wait)
 		}
 	}
@@ -559,7 +564,7 @@ func TestSwimAndOtherNews(t *testing.T) {
 	}
 }
 
-// While SWIM's verdict is not confirmed, the partners are asked every askAgain. If the member
+// While SWIM's verdict is not confirmed, the partners are asked every askAgainEvery. If the member
 // is heard, a table exchange with it corrects SWIM.
 func TestUnconfirmedSwimVerdict(t *testing.T) {
 	for says, exchanges := range map[Evidence]int{Hears: 2, Nothing: 0} {
@@ -585,7 +590,8 @@ func TestSwimVerdictOutlastsAReturn(t *testing.T) {
 	r.sends = nil
 	r.quiet[r.subject.ID] = true
 	r.receiveNews(r.subject.ID, "2 alive")
-	if r.wait(TickEvery); !r.askedForVotes() {
+	r.wait(TickEvery)
+	if !r.askedForVotes() {
 		t.Error("the partners are not asked")
 	}
 }
@@ -595,7 +601,8 @@ func TestOneAccuserBuriesNobody(t *testing.T) {
 	r := newFixture(t, 7)
 	r.wait(suspectTimeout)
 	r.votes(".s....")
-	if r.wait(2 * askWait); r.subject.State != Alive {
+	r.wait(2 * askWait)
+	if r.subject.State != Alive {
 		t.Errorf("got %v, want alive", r.subject.State)
 	}
 }
@@ -607,13 +614,15 @@ func TestWaitStartsAgainWithTheWatch(t *testing.T) {
 	r.votes("hr....")
 	newcomers := tableOf(100)[7:]
 	r.step(Table{From: recOf(1).ID, Recs: newcomers})
-	if r.wait(voteTTL); r.subject.watch != nil {
+	r.wait(voteTTL)
+	if r.subject.watch != nil {
 		t.Fatal("the member is still a partner")
 	}
 	for _, rec := range newcomers {
 		r.receiveOwnNews("1 left", rec.ID)
 	}
-	if r.vote(1, Refuses); r.subject.State != Alive {
+	r.vote(1, Refuses)
+	if r.subject.State != Alive {
 		t.Errorf("%v at once after one refusal, want alive", r.subject.State)
 	}
 }

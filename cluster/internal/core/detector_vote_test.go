@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// receiveVote delivers v as the newest vote on the member in question, in its present epoch unless
+// receiveVote delivers v as the newest vote on the subject, in its present epoch unless
 // v has one.
 func (r *fixture) receiveVote(v Vote) *Output {
 	r.seq++
@@ -116,10 +116,12 @@ func TestWhenARefusalIsChecked(t *testing.T) {
 func TestExpiredVotesNeedNoTicks(t *testing.T) {
 	r := newFixture(t, 7)
 	r.vote(1, Silent)
-	if r.wait(voteTTL - TickEvery); !r.Open() {
+	r.wait(voteTTL - TickEvery)
+	if !r.Open() {
 		t.Error("nothing is open while a vote counts")
 	}
-	if r.wait(2 * TickEvery); r.Open() {
+	r.wait(2 * TickEvery)
+	if r.Open() {
 		t.Error("something is open after the vote expired")
 	}
 }

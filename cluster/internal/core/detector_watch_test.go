@@ -17,7 +17,8 @@ func (r *fixture) refuse(p *row) {
 func (r *fixture) setNeighbours(side int, line string) {
 	for i, c := range line {
 		p := r.ringMemberAt(side * (i + 1))
-		if r.quiet[p.ID] = c == 'q' || c == 's'; c == 's' {
+		r.quiet[p.ID] = c == 'q' || c == 's'
+		if c == 's' {
 			r.receiveOwnNews("1 suspect deaf", p.ID)
 		}
 	}
@@ -102,7 +103,8 @@ func TestUsualPartnerTakesOverTheDial(t *testing.T) {
 	usual := r.ringMemberAt(-4)
 	next := r.ringMemberAt(4)
 	left := []Rec{r.ringMemberAt(-1).Rec, r.ringMemberAt(1).Rec}
-	left[0].State, left[1].State = Left, Left
+	left[0].State = Left
+	left[1].State = Left
 	out := r.step(News{From: recOf(1).ID, Recs: left})
 	if want := []Close{{Peer: left[0].ID}, {Peer: left[1].ID}, {Peer: usual.ID, OnlyOut: true}}; len(out.Closes) != len(want) ||
 		slices.ContainsFunc(want, func(c Close) bool { return !slices.Contains(out.Closes, c) }) {
@@ -135,7 +137,7 @@ func TestReachIsBounded(t *testing.T) {
 	}
 }
 
-// This peer accuses the member before it. Each row is the members after it, as lineUp reads
+// This peer accuses the member before it. Each row is the members after it, as setNeighbours reads
 // them, and which of them are told.
 func TestWhoIsToldOfAnAccusation(t *testing.T) {
 	for _, tt := range []struct{ why, line, want string }{

@@ -50,14 +50,15 @@ func (e walkEvent) message() bool {
 // budget is what may still happen in a cluster.
 type budget struct{ crashes, accusations, verdicts, losses, copies, ticks uint8 }
 
+// modelCluster is one state of the model checker: a few cores and the events in flight.
 type modelCluster struct {
 	cores  []*Core // nil: crashed
 	now    time.Duration
 	queue  []walkEvent
 	left   budget
 	spent  budget
-	alive  []uint64 // of each instance the epochs, as bits, in which it was alive by its own word
-	epochs []uint64 // and its own epoch, or its last
+	alive  []uint64 // for each instance, a bit set of the epochs in which it called itself alive
+	epochs []uint64 // each instance's own current or last epoch
 }
 
 // newModelCluster returns n cores that know one another, with all streams open. The last
@@ -127,7 +128,8 @@ func (w *modelCluster) step(i int, in Input) {
 // deliver lets e arrive.
 func (w *modelCluster) deliver(e walkEvent) {
 	id := func(i int) ID { return firstID + ID(i) }
-	c, other := w.cores[e.to], (*Core)(nil)
+	c := w.cores[e.to]
+	other := (*Core)(nil)
 	if c == nil {
 		return
 	}
@@ -255,7 +257,8 @@ func (w *modelCluster) check(before *modelCluster) error {
 				return fmt.Errorf("%d takes %d out on one voice", i, j)
 			}
 			if r.visible && r.shownState == Alive && !r.shadowed {
-				if eligible[r.Name]++; eligible[r.Name] > 1 {
+				eligible[r.Name]++
+				if eligible[r.Name] > 1 {
 					return fmt.Errorf("%d has two eligible members of the name %s", i, r.Name)
 				}
 			}
@@ -348,7 +351,10 @@ type walker struct {
 
 // walk looks at all worlds within depth of w.
 func (k *walker) walk(w *modelCluster, depth uint8) {
-	if k.over = k.over || k.steps%64 == 0 && time.Now().After(k.deadline); k.over {
+	if !k.over && k.steps%64 == 0 {
+		k.over = time.Now().After(k.deadline)
+	}
+	if k.over {
 		return
 	}
 	h := k.hash(w)
@@ -380,7 +386,8 @@ func (k *walker) fail(err error) {
 	for _, what := range k.path {
 		path.WriteString("\n\t" + what())
 	}
-	k.over, k.violation = true, fmt.Errorf("%w, after:%s", err, path.String())
+	k.over = true
+	k.violation = fmt.Errorf("%w, after:%s", err, path.String())
 }
 
 func TestWalk(t *testing.T) {
@@ -470,7 +477,8 @@ func (k *walker) hash(w *modelCluster) uint64 {
 	rec := func(r *Rec) { num(uint64(r.ID), r.Epoch, uint64(r.State), uint64(r.Cause), uint64(r.Level)) }
 	b = append(b, w.left.crashes, w.left.accusations, w.left.verdicts, w.left.losses, w.left.copies, w.left.ticks)
 	for _, c := range w.cores {
-		if flag(c == nil); c == nil {
+		flag(c == nil)
+		if c == nil {
 			continue
 		}
 		num(c.voting.seq, c.table.hash)
@@ -497,7 +505,7 @@ func (k *walker) hash(w *modelCluster) uint64 {
 			}
 		}
 	}
-	var sum uint64 // of what is on its way, in whatever order
+	var sum uint64 // order-independent hash of the events in flight
 	from := len(b)
 	for _, e := range w.queue {
 		b = b[:from]
@@ -524,7 +532,9 @@ func (k *walker) hash(w *modelCluster) uint64 {
 
 func (w *modelCluster) clone() *modelCluster {
 	n := *w
-	n.queue, n.alive, n.epochs = slices.Clone(w.queue), slices.Clone(w.alive), slices.Clone(w.epochs)
+	n.queue = slices.Clone(w.queue)
+	n.alive = slices.Clone(w.alive)
+	n.epochs = slices.Clone(w.epochs)
 	n.cores = make([]*Core, len(w.cores))
 	for i, c := range w.cores {
 		if c != nil {
@@ -560,7 +570,8 @@ func (c *Core) clone() *Core {
 		m := &rows[i]
 		*m = *r
 		m.votes = slices.Clone(r.votes)
-		m.nextByName, m.nextByAddr = to(r.nextByName), to(r.nextByAddr)
+		m.nextByName = to(r.nextByName)
+		m.nextByAddr = to(r.nextByAddr)
 		if r.watch != nil {
 			watch := *r.watch
 			m.watch = &watch
@@ -569,10 +580,17 @@ func (c *Core) clone() *Core {
 		n.table.rows[m.ID] = m
 	}
 	n.self = to(c.self)
-	n.table.ring, n.table.missing, n.watches.partners, n.table.scheduled, n.table.dirty = all(c.table.ring), all(c.table.missing), all(c.watches.partners), all(c.table.scheduled), all(c.table.dirty)
-	n.table.byName, n.table.byAddr, n.table.successors = cloneMap(c.table.byName, to), cloneMap(c.table.byAddr, to), cloneMap(c.table.successors, all)
+	n.table.ring = all(c.table.ring)
+	n.table.missing = all(c.table.missing)
+	n.watches.partners = all(c.watches.partners)
+	n.table.scheduled = all(c.table.scheduled)
+	n.table.dirty = all(c.table.dirty)
+	n.table.byName = cloneMap(c.table.byName, to)
+	n.table.byAddr = cloneMap(c.table.byAddr, to)
+	n.table.successors = cloneMap(c.table.successors, all)
 	n.selfState.votes = slices.Clone(c.selfState.votes)
-	n.broadcaster.queue, n.broadcaster.neighbours = all(c.broadcaster.queue), [2]*row{to(c.broadcaster.neighbours[0]), to(c.broadcaster.neighbours[1])}
+	n.broadcaster.queue = all(c.broadcaster.queue)
+	n.broadcaster.neighbours = [2]*row{to(c.broadcaster.neighbours[0]), to(c.broadcaster.neighbours[1])}
 	n.reconnector.remembered = slices.Clone(c.reconnector.remembered)
 	return &n
 }

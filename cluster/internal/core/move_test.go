@@ -24,10 +24,12 @@ func TestSpent(t *testing.T) {
 		"its own table, by its seed": {Table{From: recOf(0).ID, Recs: tableOf(3)}, false},
 	} {
 		r := newFixture(t, 3)
-		if r.step(tt.in); r.Spent() != tt.want {
+		r.step(tt.in)
+		if r.Spent() != tt.want {
 			t.Errorf("%s: spent %v", why, r.Spent())
 		}
-		if r.step(Move{ID: recOf(9).ID, Addr: recOf(0).Addr}); r.Spent() {
+		r.step(Move{ID: recOf(9).ID, Addr: recOf(0).Addr})
+		if r.Spent() {
 			t.Errorf("%s: still spent after a move", why)
 		}
 	}
@@ -57,7 +59,8 @@ func TestMove(t *testing.T) {
 	r := newFixture(t, 3)
 	r.step(SetRecord{Body: []byte("tags")})
 	r.receiveClaim("1 suspect unreachable")
-	old, next := r.self, recOf(9)
+	old := r.self
+	next := recOf(9)
 	out := r.step(Move{ID: next.ID, Addr: next.Addr})
 	if len(out.Closes) != 2 || len(out.Dials) != 2 {
 		t.Errorf("closes %v and dials %v, want new streams to both partners", out.Closes, out.Dials)
@@ -74,7 +77,8 @@ func TestMove(t *testing.T) {
 // the new one.
 func TestMoveAfterRefuting(t *testing.T) {
 	r := newFixture(t, 3)
-	old, ahead := r.self, recOf(9)
+	old := r.self
+	ahead := recOf(9)
 	ahead.Addr = old.Addr
 	r.step(News{Recs: []Rec{ahead}})
 	r.step(Move{ID: recOf(8).ID, Addr: recOf(8).Addr})
@@ -98,17 +102,21 @@ func TestSenior(t *testing.T) {
 		{"it has failed", recOf(9).ID, Failed, time.Minute, false},
 	} {
 		r := newFixture(t, 3)
-		young, rec := recOf(8), recOf(9) // with young there is a conflict in any case
+		young := recOf(8)
+		rec := recOf(9) // with young there is a conflict in any case
 		young.Name = r.self.Name
 		rec.ID = tt.id
 		rec.Name = r.self.Name
 		rec.State = tt.state
 		rec.Age = tt.age
 		r.step(News{From: recOf(1).ID, Recs: []Rec{young, rec}})
-		if got := r.Senior(); (got == tt.id) != tt.want || got != 0 && got != tt.id {
+		got := r.Senior()
+		wrongSenior := got != 0 && got != tt.id
+		if (got == tt.id) != tt.want || wrongSenior {
 			t.Errorf("%s: got %d", tt.why, got)
 		}
-		if r.receiveClaim("1 suspect unreachable"); r.Senior() != 0 {
+		r.receiveClaim("1 suspect unreachable")
+		if r.Senior() != 0 {
 			t.Errorf("%s: a peer that is out of rotation takes no name, but has the senior %d", tt.why, r.Senior())
 		}
 	}
@@ -126,7 +134,9 @@ func TestBegan(t *testing.T) {
 		t.Errorf("an unknown one: %v, want %v", got, r.now)
 	}
 	r.step(Beats{Beats: []Beat{{Peer: r.subject.ID, Count: 61, Age: 2 * time.Second}}})
-	if got, want := r.Began(r.subject.ID), r.now-62*time.Second; got != want {
+	got := r.Began(r.subject.ID)
+	want := r.now - 62*time.Second
+	if got != want {
 		t.Errorf("after a minute of heartbeats: %v, want %v", got, want)
 	}
 }

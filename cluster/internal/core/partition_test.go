@@ -12,7 +12,7 @@ import (
 // cost is what a phase of a partition took.
 type cost struct {
 	took             time.Duration
-	datagrams, dials int // for each member, until 5 s after the views had converged
+	datagrams, dials int // counts per member, until 5 s after the views converged
 }
 
 // partition cuts n members in halves and heals them. It also returns how often one was shown
@@ -53,13 +53,16 @@ func TestPartitionCostIsBounded(t *testing.T) {
 	slow.Simulation(t)
 	smallCut, smallHeal, smallWronged := partition(t, 50)
 	cut, heal, wronged := partition(t, 200)
-	if small, large := smallCut.datagrams+smallHeal.datagrams, cut.datagrams+heal.datagrams; 2*large > 3*small {
+	small := smallCut.datagrams + smallHeal.datagrams
+	large := cut.datagrams + heal.datagrams
+	if 2*large > 3*small {
 		t.Errorf("%d datagrams a member among 200, %d among 50: want at most 1.5 times as many", large, small)
 	}
 	if cut.dials > 25 {
 		t.Errorf("%d dials a member in the cut, want at most 25", cut.dials)
 	}
-	if wronged += smallWronged; cut.took > 6*time.Second || heal.took > 4*time.Second || wronged > 0 {
+	wronged += smallWronged
+	if cut.took > 6*time.Second || heal.took > 4*time.Second || wronged > 0 {
 		t.Errorf("noticed after %v, healed after %v, %d false suspicions: want 6 s, 4 s and none", cut.took, heal.took, wronged)
 	}
 }

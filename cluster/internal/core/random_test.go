@@ -181,7 +181,8 @@ func playFaults(seed uint64, lines []string) (steps uint64, broken string) {
 	differs := time.Duration(0)
 	for end := w.now + 40*time.Second; w.now < end; {
 		w.run(250 * time.Millisecond)
-		if differs += 250 * time.Millisecond; s.holds("agree", nil) {
+		differs += 250 * time.Millisecond
+		if s.holds("agree", nil) {
 			differs = 0
 		}
 		if differs > time.Second {
@@ -233,7 +234,8 @@ func playFaults(seed uint64, lines []string) (steps uint64, broken string) {
 
 // shrink leaves out what does not matter to a failure, and shortens what does.
 func shrink(seed uint64, lines []string, broken string) ([]string, string) {
-	for again, tries := true, 0; again && tries < 150; {
+	tries := 0
+	for again := true; again && tries < 150; {
 		again = false
 		for i := len(lines) - 1; i >= 1; i-- {
 			less := slices.Delete(slices.Clone(lines), i, i+1)
@@ -276,7 +278,8 @@ func (c *Core) check() string {
 	ring := 0
 	for i, r := range c.table.byID {
 		hash += r.checksum()
-		if i > 0 && c.table.byID[i-1].ID >= r.ID || c.table.rows[r.ID] != r {
+		unsorted := i > 0 && c.table.byID[i-1].ID >= r.ID
+		if unsorted || c.table.rows[r.ID] != r {
 			return "the rows are not in order"
 		}
 		if r.State == Alive {

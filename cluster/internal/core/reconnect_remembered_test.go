@@ -49,7 +49,9 @@ func TestWhenARememberedPeerIsSeen(t *testing.T) {
 func TestRememberedDuplicate(t *testing.T) {
 	r := newLoneFixture(t)
 	r.step(Remembered{[]Memory{memoryOf(t, "5 "+r.self.Name+" 9 alive", 0)}})
-	if got, unseen := r.contacted(time.Second), r.Stats().Unseen; got[5] == 0 || len(unseen) > 0 {
+	got := r.contacted(time.Second)
+	unseen := r.Stats().Unseen
+	if got[5] == 0 || len(unseen) > 0 {
 		t.Errorf("contacts %v, unseen %v, want 5 and nobody", got, unseen)
 	}
 }
@@ -84,7 +86,9 @@ func TestAbsenceAddsUp(t *testing.T) {
 	r.now += time.Hour
 	r.step(Late{Gap: time.Hour})
 	r.wait(stallWindow + time.Second)
-	if got, want := r.Memories(), memoryOf(t, "5 a 9 failed", r.cfg.ForgetAfter-58*time.Second+stallWindow/localHealthMultiplier); !slices.Equal(got, []Memory{want}) {
+	got := r.Memories()
+	want := memoryOf(t, "5 a 9 failed", r.cfg.ForgetAfter-58*time.Second+stallWindow/localHealthMultiplier)
+	if !slices.Equal(got, []Memory{want}) {
 		t.Errorf("remembers %v, want %v", got, want)
 	}
 	reported := 0

@@ -295,7 +295,7 @@ func (s *scenario) hosts(words []string) []*simHost {
 		case word == "hosts":
 			out = append(out, s.w.hosts...)
 		case word == "ring3" || word == "ring1": // neighbours on the ring
-			if s.ring == nil { // as it was at first
+			if s.ring == nil { // the ring order is fixed at its first use
 				for _, r := range s.w.hosts[0].proc.core.table.ring {
 					s.ring = append(s.ring, s.w.proc(r.ID).h)
 				}
@@ -575,7 +575,8 @@ func (s *scenario) views() string {
 		at := slices.Index(texts, text)
 		if at < 0 {
 			at = len(texts)
-			texts, who = append(texts, text), append(who, nil)
+			texts = append(texts, text)
+			who = append(who, nil)
 		}
 		who[at] = append(who[at], p.h)
 	}
@@ -749,7 +750,8 @@ func TestScenarioFigures(t *testing.T) {
 			}
 			for i, b := range s.bars {
 				if i >= len(all) {
-					all, heads = append(all, nil), append(heads, b.line)
+					all = append(all, nil)
+					heads = append(heads, b.line)
 				}
 				all[i] = append(all[i], b.took)
 			}

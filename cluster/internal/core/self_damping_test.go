@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// newStartedFixture returns a rig whose clock has just begun, as that of a new process.
+// newStartedFixture returns a fixture whose clock has just begun, as that of a new process.
 func newStartedFixture(t testing.TB, members int) *fixture {
 	const now = time.Millisecond
 	r := &fixture{Core: New(Config{Self: recOf(0), ForgetAfter: time.Hour, Seed: 1}, now), t: t, now: now, quiet: map[ID]bool{}}
@@ -216,7 +216,9 @@ func TestOwnRecord(t *testing.T) {
 		if n := newsTo(r.sends, recOf(1).ID, r.self.ID); n == nil || formatRec(n) != tt.want {
 			t.Errorf("%s: others know %+v, want %q", tt.why, n, tt.want)
 		}
-		if got, want := r.Stats().Trouble, parseRec(t, tt.want).Cause; got != want {
+		got := r.Stats().Trouble
+		want := parseRec(t, tt.want).Cause
+		if got != want {
 			t.Errorf("%s: trouble %q, want %q", tt.why, got, want)
 		}
 	}

@@ -141,7 +141,7 @@ func TestToldOfWhatStands(t *testing.T) {
 	}
 }
 
-// Each further relapse within relapseWithin doubles how long all must have been well.
+// Each further relapse within relapseWindow doubles how long the member must be healthy.
 func TestDamping(t *testing.T) {
 	r := newFixture(t, 7)
 	for relapse, want := range []time.Duration{0, minDamping, 2 * minDamping, 4 * minDamping, 8 * minDamping, maxDamping, maxDamping} {
@@ -186,7 +186,8 @@ func TestOneOutageCountsOnce(t *testing.T) {
 		if r.self.State == Alive {
 			t.Errorf("after %v: back at once, while its fault may last", gap)
 		}
-		if r.wait(silentAfter); (r.self.State != Alive) != relapse || r.selfState.dampingLevel != 1 {
+		r.wait(silentAfter)
+		if (r.self.State != Alive) != relapse || r.selfState.dampingLevel != 1 {
 			t.Errorf("after %v: %v with %d outages, want a relapse: %v", gap, r.self.State, r.selfState.dampingLevel, relapse)
 		}
 	}
@@ -369,7 +370,9 @@ func TestDampingBeginsAnew(t *testing.T) {
 		for r.self.State != Alive && r.now < began+maxDamping {
 			r.wait(50 * time.Millisecond)
 		}
-		if got, want := r.now-began, minDamping+tt.more; (got - want).Abs() > 50*time.Millisecond {
+		got := r.now - began
+		want := minDamping + tt.more
+		if (got - want).Abs() > 50*time.Millisecond {
 			t.Errorf("%s: back after %v, want %v", tt.why, got, want)
 		}
 	}

@@ -9,9 +9,9 @@ import (
 // network carries datagrams and streams.
 type network struct {
 	w     *world
-	loss  int // of 1000, everywhere
-	twice int // of 1000 datagrams come twice
-	slow  int // of 1000 datagrams take up to 30 ms
+	loss  int // packets lost on every link, per 1000
+	twice int // datagrams duplicated, per 1000
+	slow  int // datagrams delayed by up to 30 ms, per 1000
 }
 
 const (
@@ -23,12 +23,15 @@ const (
 	socketBuffer = 250 // datagrams that a socket keeps, of a few hundred bytes each
 )
 
-// passes says whether a packet gets from a to b now.
+// passes reports whether a packet gets from a to b now.
 func (n *network) passes(a, b *simHost) bool {
 	if !a.on || a.noLink || b.noLink || a.cut[b.index] {
 		return false
 	}
-	return a == b || !n.w.chance(n.loss) && !n.w.chance(a.lossOut) && !n.w.chance(b.lossIn)
+	if a == b {
+		return true
+	}
+	return !n.w.chance(n.loss) && !n.w.chance(a.lossOut) && !n.w.chance(b.lossIn)
 }
 
 func (n *network) latency() time.Duration {
@@ -90,10 +93,10 @@ type simStream struct {
 type simEnd struct {
 	p        *simProc
 	h        *simHost
-	open     bool // its kernel has the connection
+	open     bool // the kernel has the connection
 	up       bool // the handshake is done
 	closed   bool // the process is done with it
-	vanished bool // its host lost power
+	vanished bool // the host lost power
 	msgs     []simMsg
 	sent     []time.Duration // when each of msgs was first sent
 	una      int             // the first of msgs that is not acknowledged
@@ -144,7 +147,7 @@ func (p *simProc) connect(kind streamKind, want ID, addr netip.AddrPort) *simStr
 			p.do(func() { st.result(TimedOut) })()
 		}
 	})
-	if p.h.noLink { // its kernel knows no way
+	if p.h.noLink { // the kernel has no route
 		w.after(time.Millisecond, func() {
 			st.shut(0, false)
 			p.do(func() { st.result(TimedOut) })()
@@ -162,8 +165,11 @@ func (st *simStream) syn(again time.Duration) {
 	if a.closed || a.open || a.vanished {
 		return
 	}
-	if h != nil && !h.noRoute && (w.net.passes(a.h, h) || a.h.on && a.h.refuse[h.index]) {
-		w.after(w.net.latency(), func() { st.synArrives() })
+	if h != nil && !h.noRoute {
+		refused := a.h.on && a.h.refuse[h.index]
+		if w.net.passes(a.h, h) || refused {
+			w.after(w.net.latency(), func() { st.synArrives() })
+		}
 	}
 	w.after(again, func() { st.syn(2 * again) })
 }
@@ -233,7 +239,8 @@ func (st *simStream) write(i int, m simMsg) {
 
 func (st *simStream) push(i int, m simMsg) {
 	e := &st.ends[i]
-	e.msgs, e.sent = append(e.msgs, m), append(e.sent, st.w.now)
+	e.msgs = append(e.msgs, m)
+	e.sent = append(e.sent, st.w.now)
 	st.transmit(i, len(e.msgs)-1)
 	if e.una == len(e.msgs)-1 {
 		e.rto = rtoFirst
@@ -283,7 +290,8 @@ func (st *simStream) arrive(j, from, to int) {
 	if !e.h.on {
 		return
 	}
-	if e.vanished || e.closed && !o.msgsEnd(to) { // nobody is there any more
+	dataAfterClose := e.closed && !o.msgsEnd(to)
+	if e.vanished || dataAfterClose { // the receiving socket is gone
 		if w.net.passes(e.h, o.h) {
 			w.after(w.net.latency(), func() {
 				if !o.vanished && !o.closed {
@@ -462,7 +470,8 @@ func (st *simStream) read(j int, m simMsg) {
 // hear writes down that a byte came, and tells the core after a second of silence.
 func (st *simStream) hear(j int) {
 	e := &st.ends[j]
-	p, peer := e.p, st.ends[1-j].p.id
+	p := e.p
+	peer := st.ends[1-j].p.id
 	last := p.lastHeard(peer)
 	e.heard = p.w.now
 	if p.w.now-last > time.Second {
@@ -482,7 +491,8 @@ func (p *simProc) lastHeard(peer ID) time.Duration {
 
 // supersede closes an older stream of the same direction between the same two.
 func (st *simStream) supersede(j int) {
-	p, peer := st.ends[j].p, st.ends[1-j].p
+	p := st.ends[j].p
+	peer := st.ends[1-j].p
 	for _, o := range slices.Clone(p.streams) {
 		if o != st && o.kind == watchStream && o.side(p) == j && o.ends[1-j].p == peer && o.ends[j].up {
 			o.shut(j, true)
@@ -494,13 +504,16 @@ func (p *simProc) closePeer(cl Close) {
 	for _, st := range slices.Clone(p.streams) {
 		i := st.side(p)
 		up := st.ends[i].up
-		if st.kind == exchangeStream || st.kind == probeStream && up {
+		finishedProbe := st.kind == probeStream && up
+		if st.kind == exchangeStream || finishedProbe {
 			continue
 		}
+		kindMatches := !cl.OnlyOut || st.kind == watchStream
+		keepInbound := cl.OnlyOut && i == 1
 		switch {
-		case !up && i == 0 && st.want == cl.Peer && (!cl.OnlyOut || st.kind == watchStream):
-			st.done = true // nobody wants its result
-		case !up || st.ends[1-i].p.id != cl.Peer || cl.OnlyOut && i == 1:
+		case !up && i == 0 && st.want == cl.Peer && kindMatches:
+			st.done = true // the result of the dial is no longer wanted
+		case !up || st.ends[1-i].p.id != cl.Peer || keepInbound:
 			continue
 		}
 		st.shut(i, true)

@@ -180,7 +180,8 @@ func (s *swimNode) gossip() {
 		slices.SortStableFunc(s.queue, func(a, b *broadcast) int { return a.sent - b.sent })
 		batch := slices.Clone(s.queue[:min(len(s.queue), gossipSize)])
 		m := s.members[w.rng.below(len(s.members))]
-		if m.id == s.p.id || m.state >= swimDead && w.now-m.died > gossipToDead {
+		longDead := m.state >= swimDead && w.now-m.died > gossipToDead
+		if m.id == s.p.id || longDead {
 			continue
 		}
 		for _, b := range batch {

@@ -31,7 +31,7 @@ type world struct {
 	version    uint64                 // grows with every change of what is shown
 	sends      uint64                 // core messages
 	packets    uint64                 // datagrams, also those of SWIM
-	dials      map[netip.AddrPort]int // by the address that is dialled
+	dials      map[netip.AddrPort]int // number of dials to each address
 	starts     uint64
 	moves      int // hosts that got another address
 	history    []shownChange
@@ -71,10 +71,13 @@ func newWorld(seed uint64) *world {
 }
 
 func (e event) before(o event) bool {
-	return e.at < o.at || e.at == o.at && e.number < o.number
+	if e.at != o.at {
+		return e.at < o.at
+	}
+	return e.number < o.number
 }
 
-// at plans f.
+// at schedules f for the time t.
 func (w *world) at(t time.Duration, f func()) {
 	w.number++
 	w.queue = append(w.queue, event{max(t, w.now), w.number, f})
@@ -89,7 +92,7 @@ func (w *world) at(t time.Duration, f func()) {
 	}
 }
 
-// after plans f in d.
+// after schedules f to run after d.
 func (w *world) after(d time.Duration, f func()) { w.at(w.now+d, f) }
 
 // next carries out the next event that is due by end.
@@ -187,13 +190,13 @@ type simHost struct {
 	label   string
 	addr    netip.AddrPort
 	on      bool
-	noRoute bool // nobody can reach its address; what it dials works
-	noLink  bool // its interface is down
-	wall    bool // its firewall refuses streams that come in
-	lossIn  int  // of 1000
+	noRoute bool // the address is unreachable, but outbound dials work
+	noLink  bool // the network interface is down
+	wall    bool // a firewall refuses inbound streams
+	lossIn  int  // inbound packets lost, per 1000
 	lossOut int
-	cut     []bool // to whom nothing gets
-	refuse  []bool // and from whom a firewall refuses what this host dials
+	cut     []bool // by host index: packets to that host are dropped
+	refuse  []bool // by host index: a firewall refuses dials to that host
 	proc    *simProc
 	last    *simProc // the latest that ran
 	disk    disk
@@ -218,7 +221,8 @@ func (w *world) host(label string) *simHost {
 	w.hosts = append(w.hosts, h)
 	for _, o := range w.hosts {
 		for len(o.cut) < len(w.hosts) {
-			o.cut, o.refuse = append(o.cut, false), append(o.refuse, false)
+			o.cut = append(o.cut, false)
+			o.refuse = append(o.refuse, false)
 		}
 	}
 	w.byAddr[h.addr] = h
@@ -277,7 +281,8 @@ func (w *world) start(h *simHost, o startOptions) *simProc {
 	name := cmp.Or(o.name, h.disk.name, h.label)
 	if o.copied != nil {
 		h.disk = o.copied.disk
-		h.disk.name, h.disk.peers = name, slices.Clone(h.disk.peers)
+		h.disk.name = name
+		h.disk.peers = slices.Clone(h.disk.peers)
 	}
 	if len(o.seeds) == 0 {
 		o.seeds = h.disk.seeds
@@ -383,7 +388,8 @@ func (p *simProc) step(in Input) {
 
 func (p *simProc) feed(in Input) {
 	w := p.w
-	if w.steps++; w.now >= w.second {
+	w.steps++
+	if w.now >= w.second {
 		w.second = w.now + time.Second
 		w.stormAt = w.steps + stormSteps + stormSteps*uint64(len(w.hosts)*len(w.hosts))/10
 	}
@@ -618,7 +624,9 @@ func (w *world) readdress(h *simHost) {
 		p.id++
 	}
 	w.add(p)
-	h.proc, h.last, h.disk.last = p, p, p.id
+	h.proc = p
+	h.last = p
+	h.disk.last = p.id
 	w.markDisturbed()
 	w.addToTrace(8, uint64(p.id))
 	p.swim = newSwim(p)
@@ -685,7 +693,8 @@ func (p *simProc) encodeDelivery(m Message) func(*simProc) {
 		return func(o *simProc) {
 			n, err := ParseNews(b[1:])
 			must(err)
-			if n.Recs = compatibleRecs(n.Recs); !o.core.Foreign(n) {
+			n.Recs = compatibleRecs(n.Recs)
+			if !o.core.Foreign(n) {
 				o.step(n)
 			}
 		}
@@ -734,7 +743,8 @@ func (w *world) markDisturbed() {
 	w.faults = w.now
 	w.faulty = w.net.loss > 0 || w.cpu > 0
 	for _, h := range w.hosts {
-		if h.lossIn > 0 || h.lossOut > 0 || h.noRoute || h.noLink || h.wall || h.proc != nil && h.proc.paused || slices.Contains(h.cut, true) {
+		paused := h.proc != nil && h.proc.paused
+		if h.lossIn > 0 || h.lossOut > 0 || h.noRoute || h.noLink || h.wall || paused || slices.Contains(h.cut, true) {
 			w.faulty = true
 		}
 	}

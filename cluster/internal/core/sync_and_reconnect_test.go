@@ -35,7 +35,7 @@ func total(contacts map[ID]int) (sum int) {
 	return sum
 }
 
-// failedRecs returns the records of n failed instances that no rig knows.
+// failedRecs returns the records of n failed instances that no fixture knows.
 func failedRecs(n int) (recs []Rec) {
 	for i := range n {
 		rec := recOf(100 + i)
@@ -141,7 +141,8 @@ func TestWhoIsLookedFor(t *testing.T) {
 			for id := range r.contacted(2 * time.Second) {
 				got = append(got, id)
 			}
-			if slices.Sort(got); !slices.Equal(got, tt.want) {
+			slices.Sort(got)
+			if !slices.Equal(got, tt.want) {
 				t.Errorf("looks for %v, want %v", got, tt.want)
 			}
 		})
@@ -149,13 +150,15 @@ func TestWhoIsLookedFor(t *testing.T) {
 }
 
 // The dials for those that are lost are bounded for all together, each has its turn,
-// and a single one is dialled at least every lastRetry.
+// and a single one is dialled at least every maxReconnectWait.
 func TestLookingIsBounded(t *testing.T) {
 	r := newFixture(t, 3)
 	recs := failedRecs(150)
 	r.step(News{Recs: recs})
 	got := r.contacted(180 * time.Second)
-	if n, most := total(got), reconnectBurst+int(180*time.Second/reconnectEvery)+1; n > most || n < most-2 {
+	n := total(got)
+	most := reconnectBurst + int(180*time.Second/reconnectEvery) + 1
+	if n > most || n < most-2 {
 		t.Errorf("%d dials in 180 s, want about %d", n, most)
 	}
 	if len(got) != 150 {
@@ -192,7 +195,9 @@ func TestSwimIsCorrectedBesideLostMembers(t *testing.T) {
 		r.contacted(time.Second + time.Duration(phase)*TickEvery)
 		r.step(Swim{Peer: r.subject.ID, Dead: true})
 		got := r.contacted(10 * askAgainEvery)
-		if n, most := got[r.subject.ID], int(10*askAgainEvery/reconnectEvery)+11; n < 5 || total(got) > most {
+		n := got[r.subject.ID]
+		most := int(10*askAgainEvery/reconnectEvery) + 11
+		if n < 5 || total(got) > most {
 			t.Errorf("phase %d: %d exchanges with it and %d in all, want at least 5 and at most %d", phase, n, total(got), most)
 		}
 	}
@@ -337,7 +342,8 @@ func checkIndexes(t testing.TB, c *Core) {
 		t.Errorf("%d rows wait to be settled after a Step", len(c.table.dirty))
 	}
 	for i, r := range c.table.byID {
-		if c.table.rows[r.ID] != r || i > 0 && c.table.byID[i-1].ID >= r.ID {
+		unsorted := i > 0 && c.table.byID[i-1].ID >= r.ID
+		if c.table.rows[r.ID] != r || unsorted {
 			t.Errorf("row %d is out of place", r.ID)
 		}
 		if r.State.gone() {
@@ -360,7 +366,8 @@ func checkIndexes(t testing.TB, c *Core) {
 	}
 	for a, r := range c.table.byAddr {
 		for ; r != nil; r = r.nextByAddr {
-			if addrs++; r.Addr != a {
+			addrs++
+			if r.Addr != a {
 				t.Errorf("row %d is under another address", r.ID)
 			}
 		}
@@ -393,7 +400,8 @@ func TestIndexesFollow(t *testing.T) {
 		rec.Name = fmt.Sprint("n", g.next()%20)
 		rec.Addr = recOf(500 + int(g.next()%20)).Addr
 		rec.Prev = recOf(100 + int(g.next()%60)).ID
-		rec.Epoch, rec.State = 1+g.next()%3+uint64(i/500), states[g.next()%6]
+		rec.Epoch = 1 + g.next()%3 + uint64(i/500)
+		rec.State = states[g.next()%6]
 		r.step(News{Recs: []Rec{rec}})
 		if i%100 == 0 {
 			r.now += 10 * time.Minute
@@ -461,7 +469,8 @@ func TestNotBlind(t *testing.T) {
 func TestAckCarriesSignsOfLife(t *testing.T) {
 	r := newFixture(t, 20)
 	r.wait(5 * time.Second)
-	sender, other := r.ringMemberAt(8).ID, r.ringMemberAt(9).ID
+	sender := r.ringMemberAt(8).ID
+	other := r.ringMemberAt(9).ID
 	out := r.step(Ack{Peer: sender, Hash: r.Hash(), Beats: []Beat{{sender, 5, time.Second}, {other, 7, 2 * time.Second}}})
 	if !slices.Contains(out.Heard, Beat{sender, 5, r.now}) || !slices.Contains(out.Heard, Beat{other, 7, r.now - 2*time.Second}) {
 		t.Errorf("heard %v at %v, want %d now and %d two seconds ago", out.Heard, r.now, sender, other)

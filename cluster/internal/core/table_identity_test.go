@@ -20,8 +20,10 @@ func parseMember(t testing.TB, s string) (rec Rec) {
 	if len(f) == 6 {
 		fmt.Sscan(f[5], &prev)
 	}
-	rec.Prev, rec.Addr = ID(prev), netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 1, 0, byte(host)}), 7000)
-	rec.Epoch, rec.State = 1, parseRec(t, "1 "+f[3]).State
+	rec.Prev = ID(prev)
+	rec.Addr = netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 1, 0, byte(host)}), 7000)
+	rec.Epoch = 1
+	rec.State = parseRec(t, "1 "+f[3]).State
 	return rec
 }
 
@@ -307,7 +309,8 @@ func TestForgetItself(t *testing.T) {
 	r := newFixture(t, 3)
 	r.step(Leave{})
 	_, gone := r.Departed(r.self.Name)
-	if r.step(Forget{Name: r.self.Name}); gone || r.self.State != Left {
+	r.step(Forget{Name: r.self.Name})
+	if gone || r.self.State != Left {
 		t.Errorf("gone %v and %v, want false and left", gone, r.self.State)
 	}
 }

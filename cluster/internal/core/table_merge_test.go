@@ -126,7 +126,8 @@ func TestMerge(t *testing.T) {
 			if got := formatRec(&r.subject.Rec); got != tt.now {
 				t.Errorf("at once: got %q, want %q", got, tt.now)
 			}
-			if waits := tt.now != tt.later || tt.how == "table" && r.subject.pending != nil; waits {
+			heldBack := tt.how == "table" && r.subject.pending != nil
+			if tt.now != tt.later || heldBack {
 				if n := newsTo(r.sends, rec.ID, rec.ID); n == nil || formatRec(n) != tt.got || n.Level != rec.Level {
 					t.Errorf("the member is told %+v, want %+v", n, rec)
 				}
@@ -177,7 +178,8 @@ func TestTableCausesNoNews(t *testing.T) {
 	}{{6, "1 suspect overdue"}, {6, "2 left"}, {50, "1 left"}, {50, "1 suspect overdue"}} {
 		r := newFixture(t, 7)
 		r.apply(parseRec(t, "2 alive"))
-		rec, in := recOf(tt.member), parseRec(t, tt.rec)
+		rec := recOf(tt.member)
+		in := parseRec(t, tt.rec)
 		rec.Epoch = in.Epoch
 		rec.State = in.State
 		rec.Cause = in.Cause
@@ -305,7 +307,9 @@ func TestTablesBecomeEqual(t *testing.T) {
 			y.step(Table{From: recOf(1).ID, Recs: tx})
 			x.wait(askWait)
 			y.wait(askWait)
-			if gx, gy := formatRec(&x.subject.Rec), formatRec(&y.subject.Rec); gx != gy || x.Hash() != y.Hash() {
+			gx := formatRec(&x.subject.Rec)
+			gy := formatRec(&y.subject.Rec)
+			if gx != gy || x.Hash() != y.Hash() {
 				t.Errorf("%q and %q become %q and %q, want them equal", a, b, gx, gy)
 			}
 		}
@@ -517,7 +521,9 @@ func TestRingIsBounded(t *testing.T) {
 	}
 	r.receiveOwnNews("2 left", rec.ID)
 	r.receiveOwnNews("2 suspect deaf", recOf(1).ID)
-	if a, b := r.table.rows[rec.ID].State, r.table.rows[recOf(1).ID].State; a != Left || b != Suspect {
+	a := r.table.rows[rec.ID].State
+	b := r.table.rows[recOf(1).ID].State
+	if a != Left || b != Suspect {
 		t.Errorf("news that needs no room: got %v and %v, want left and suspect", a, b)
 	}
 }
@@ -534,7 +540,8 @@ func TestBeats(t *testing.T) {
 	if beat(5, time.Second) != 1 || beat(5, 0) != 0 || beat(4, 0) != 0 || beat(6, 2*time.Second) != 0 {
 		t.Error("a heartbeat that is no news counts")
 	}
-	if beat(7, -time.Hour); r.table.rows[id].lastSeen > r.now {
+	beat(7, -time.Hour)
+	if r.table.rows[id].lastSeen > r.now {
 		t.Errorf("heard in %v", r.table.rows[id].lastSeen-r.now)
 	}
 	if got := r.Digest(nil, r.now); len(got) != 2 || got[0].Peer != r.self.ID || got[1].Count != 7 {

@@ -133,7 +133,7 @@ func TestRequestsComeInBursts(t *testing.T) {
 func TestRecordIsAnUpdate(t *testing.T) {
 	for _, tt := range []struct {
 		why    string
-		bodies []string // of the records 1, 2 and so on
+		bodies []string // the metadata of versions 1, 2 and so on
 		want   int
 	}{
 		{"the first has tags", []string{"a"}, 1},

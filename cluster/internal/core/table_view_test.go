@@ -28,7 +28,8 @@ func TestChangesAreReported(t *testing.T) {
 		{"3 alive deaf", Change{Changed, id, Failed, Alive, NoCause}, info, 2, 2},
 		{"3 left", Change{Changed, id, Alive, Left, NoCause}, info, 2, 2},
 	} {
-		if r.now += time.Second; tt.want.Kind == Changed {
+		r.now += time.Second
+		if tt.want.Kind == Changed {
 			since = r.now
 		}
 		out := r.receiveNews(id, tt.news)
@@ -105,7 +106,9 @@ func TestWhatIsShown(t *testing.T) {
 		r := newFixture(t, 7)
 		r.now += time.Millisecond
 		tt.do(r)
-		if self, about := r.shownAs(r.Self()), r.shownAs(r.subject.ID); self != tt.self || about != tt.about {
+		self := r.shownAs(r.Self())
+		about := r.shownAs(r.subject.ID)
+		if self != tt.self || about != tt.about {
 			t.Errorf("%s: shows itself %q and the member %q, want %q and %q", tt.why, self, about, tt.self, tt.about)
 		}
 	}
@@ -132,7 +135,8 @@ func TestRefusalEndsWithTheWatch(t *testing.T) {
 func TestCrashedMemberIsLookedForLater(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("rrrr..")
-	soon, later := r.contacted(maxReconnectWait / 2)[r.subject.ID], r.contacted(maxReconnectWait)[r.subject.ID]
+	soon := r.contacted(maxReconnectWait / 2)[r.subject.ID]
+	later := r.contacted(maxReconnectWait)[r.subject.ID]
 	if soon != 0 || later == 0 {
 		t.Errorf("%d dials soon and %d later, want only later ones", soon, later)
 	}
@@ -145,7 +149,8 @@ func TestOldFailuresAreNoSplit(t *testing.T) {
 	for i := range recs {
 		recs[i].State = Failed
 	}
-	if r.step(Table{From: recOf(1).ID, Recs: recs}); r.selfState.partitionAt != 0 {
+	r.step(Table{From: recOf(1).ID, Recs: recs})
+	if r.selfState.partitionAt != 0 {
 		t.Error("takes them for a break of the network")
 	}
 }

@@ -300,7 +300,9 @@ func TestReadingCostsInProportion(t *testing.T) {
 		runtime.ReadMemStats(&before)
 		table, err := ParseTable(b)
 		runtime.ReadMemStats(&after)
-		if spent, most := after.TotalAlloc-before.TotalAlloc, uint64(32*len(b)); err != nil || spent > most {
+		spent := after.TotalAlloc - before.TotalAlloc
+		most := uint64(32 * len(b))
+		if err != nil || spent > most {
 			t.Errorf("%s: %d bytes with %d records cost %d, %v, want at most %d", name, len(b), len(table.Recs), spent, err, most)
 		}
 	}

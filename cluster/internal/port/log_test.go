@@ -151,7 +151,8 @@ func TestEveryLineOfMemberlistHasARule(t *testing.T) {
 				return true
 			}
 			format, err := strconv.Unquote(lit.Value)
-			if err != nil || !strings.HasPrefix(format, "[") && !strings.HasPrefix(format, "Err: ") {
+			isLogLine := strings.HasPrefix(format, "[") || strings.HasPrefix(format, "Err: ")
+			if err != nil || !isLogLine {
 				return true
 			}
 			lines++
@@ -234,7 +235,9 @@ func TestSuppressedLinesAreTraced(t *testing.T) {
 	for range 3 {
 		printf("[ERR] memberlist: Decrypt packet failed: x from=10.0.0.1:1")
 	}
-	if w, tr := strings.Count(out.String(), "[WARN]"), strings.Count(out.String(), "[TRACE]"); w != 1 || tr != 2 {
+	w := strings.Count(out.String(), "[WARN]")
+	tr := strings.Count(out.String(), "[TRACE]")
+	if w != 1 || tr != 2 {
 		t.Errorf("%d warned, %d traced, want 1 and 2:\n%s", w, tr, out)
 	}
 }

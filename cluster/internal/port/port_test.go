@@ -143,7 +143,7 @@ func TestMessagesArrive(t *testing.T) {
 		name         string
 		from, to     Sealer
 		stale        string // fingerprint that Stale is told
-		log, explain string // of a message that does not arrive
+		log, explain string // the expected log line and join error if the message is refused
 	}{
 		{"plain", plainText{}, plainText{}, "", "", ""},
 		{"one key", aesKeys{keys: []*aesKey{one}}, aesKeys{keys: []*aesKey{one}}, "", "", ""},
@@ -165,7 +165,8 @@ func TestMessagesArrive(t *testing.T) {
 				c.Stale = func(fingerprint string, from netip.AddrPort, state []byte) {
 					mu.Lock()
 					defer mu.Unlock()
-					stale, states = append(stale, fingerprint), append(states, state...)
+					stale = append(stale, fingerprint)
+					states = append(states, state...)
 					if from.IsValid() == (state != nil) {
 						t.Errorf("from %v with state %q", from, state)
 					}
@@ -225,7 +226,9 @@ func TestMessagesArrive(t *testing.T) {
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if s := strings.Join(stale, ""); strings.Trim(s, tt.stale) != "" || tt.stale != "" && len(s) < 2 {
+			s := strings.Join(stale, "")
+			tooFewReports := tt.stale != "" && len(s) < 2
+			if strings.Trim(s, tt.stale) != "" || tooFewReports {
 				t.Errorf("told of the old keys %q, want %q", stale, tt.stale)
 			}
 			if tt.stale != "" && len(states) != 5 {

@@ -23,13 +23,14 @@ var (
 	strangerAddr = netip.MustParseAddrPort("10.0.0.66:7946")
 )
 
-// fakeNetwork is the network of one port, in memory, with a stranger at the other end.
+// fakeNetwork is the in-memory network of one port. The test plays an unauthenticated sender at the
+// other end.
 type fakeNetwork struct {
 	net.PacketConn // nil: the port uses the methods of packetConn
 
 	datagrams chan []byte
 	streams   chan []byte
-	answer    []byte      // to each stream that the port opens
+	answer    []byte      // the reply on each stream that the port opens
 	sent      chan []byte // the datagrams from the port
 	closed    context.Context
 	close     context.CancelFunc
@@ -101,17 +102,22 @@ func newTarget(t *testing.T) *target {
 		t.Fatal(err)
 	}
 	cfg := memberlist.DefaultLANConfig()
-	cfg.Name, cfg.Label, cfg.Transport, cfg.Logger = "x", "peer", p, p.Logger()
+	cfg.Name = "x"
+	cfg.Label = "peer"
+	cfg.Transport = p
+	cfg.Logger = p.Logger()
 	cfg.AdvertiseAddr = targetAddr.Addr().String()
 	cfg.EnableCompression = false
-	cfg.ProbeInterval, cfg.GossipInterval, cfg.PushPullInterval = 0, 0, 0 // it only answers
+	cfg.ProbeInterval = 0
+	cfg.GossipInterval = 0
+	cfg.PushPullInterval = 0 // it only answers
 	ml, err := memberlist.Create(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
 	p.Serve()
 	t.Cleanup(func() {
-		time.Sleep(time.Minute) // for the timers of suspicions and indirect pings
+		time.Sleep(time.Minute) // let the timers of suspicions and indirect pings fire
 		_ = ml.Shutdown()
 		if n := len(p.limiter.streams); n > 0 || p.limiter.reserved != 0 {
 			t.Errorf("%d streams and %d bytes are still held", n, p.limiter.reserved)

@@ -144,7 +144,8 @@ func (a *acceptor) play(t *testing.T, s *stream, script []byte) {
 			if open && arg == Leaving {
 				events = []Kind{Left}
 			}
-			open, heard = open && arg != Leaving && arg != Goodbye, time.Now()
+			open = open && arg != Leaving && arg != Goodbye
+			heard = time.Now()
 		case stepForgedFrame:
 			frame := make([]byte, frameSize)
 			copy(frame, script[1:])
@@ -165,7 +166,8 @@ func (a *acceptor) play(t *testing.T, s *stream, script []byte) {
 		}
 		a.want(t, events...)
 		links := a.Links(nil)
-		if open != (len(links) == 1) || open && !links[0].Heard.Equal(heard) || a.echoes != echoes {
+		wrongHeard := open && len(links) == 1 && !links[0].Heard.Equal(heard)
+		if open != (len(links) == 1) || wrongHeard || a.echoes != echoes {
 			t.Fatalf("after %x: %+v and %d echoes, want open %v, heard at %v and %d echoes", script[:2], links, a.echoes, open, heard, echoes)
 		}
 	}

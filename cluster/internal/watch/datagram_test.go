@@ -176,6 +176,6 @@ func TestDatagramsOfStrangers(t *testing.T) {
 		}
 		a.Hang(2, watch.Goodbye)
 		time.Sleep(100 * time.Millisecond)
-		b.Packet(fromA.sent[0], a.addr) // of no stream any more
+		b.Packet(fromA.sent[0], a.addr) // the datagram's stream has ended
 	})
 }

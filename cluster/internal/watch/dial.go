@@ -35,7 +35,7 @@ type dialAttempt struct {
 	cancel context.CancelFunc
 
 	// Watcher.mu guards all below.
-	abandoned bool            // its result is no longer wanted
+	abandoned bool            // the result is no longer wanted
 	conn      net.Conn        // closed if the attempt is abandoned; nil once confirmed
 	confirmed bool            // the acceptor may have kept the stream
 	leaveWait *sync.WaitGroup // set if Leave waits for the attempt to end

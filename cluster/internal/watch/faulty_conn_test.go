@@ -135,7 +135,7 @@ func TestReplayedReply(t *testing.T) {
 // corruptingConn changes one byte of what is written after the handshake.
 type corruptingConn struct {
 	net.Conn
-	at int // of the bytes written
+	at int // offset of the byte to change
 	n  int
 }
 

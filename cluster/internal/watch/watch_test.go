@@ -183,7 +183,8 @@ func (w *world) want(what, got, want string) {
 // pair starts two peers, the first with a stream to the second.
 func (w *world) pair(edit ...func(*watch.Config)) (a, b *peer) {
 	w.Helper()
-	a, b = w.peer(1, edit...), w.peer(2, edit...)
+	a = w.peer(1, edit...)
+	b = w.peer(2, edit...)
 	a.Dial(2, b.addr, false)
 	time.Sleep(100 * time.Millisecond)
 	w.want("dialler", a.news(), "2 up out")
@@ -348,7 +349,7 @@ func TestLeaveIsHeardOnce(t *testing.T) {
 		w.want("streams", b.streams(), "1 out in")
 		b.news()
 		a.Leave()
-		a.Close() // at once: the word is out
+		a.Close() // Leave has already written its frames
 		time.Sleep(100 * time.Millisecond)
 		w.want("the other", b.news(), "1 left")
 		w.want("the other's streams", b.streams(), "")
@@ -651,7 +652,8 @@ type confirmHookConn struct {
 }
 
 func (c *confirmHookConn) Write(b []byte) (int, error) {
-	if c.writes++; c.writes == 2 {
+	c.writes++
+	if c.writes == 2 {
 		c.f()
 	}
 	return c.Conn.Write(b)

@@ -190,7 +190,8 @@ func FuzzHello(f *testing.F) {
 			t.Fatalf("read %d bytes of a stranger", len(m))
 		}
 		h, by, err := parseHello(b, []secret{goldenKey})
-		if (err == nil) != (by != nil) || err != nil && h != (hello{}) {
+		resultWithError := err != nil && h != (hello{})
+		if (err == nil) != (by != nil) || resultWithError {
 			t.Fatalf("got %v, %v, %v", h, by, err)
 		}
 		signed := append(bytes.Clone(b), goldenKey.mac("hello", b)...)
@@ -324,7 +325,9 @@ func TestWhatAConfirmationKeeps(t *testing.T) {
 				}
 				_, _ = mine.Write(sealer.appendFrame(nil, Leaving))
 				synctest.Wait()
-				if up, last := <-events, <-events; up != Up || last != Left {
+				up := <-events
+				last := <-events
+				if up != Up || last != Left {
 					t.Errorf("%s: got %v, %v, want up, left", tt.name, up, last)
 				}
 			}
