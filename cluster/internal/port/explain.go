@@ -161,7 +161,7 @@ func explainJoin(addr netip.AddrPort, err error, t *joinTrace, label, key string
 	case t.head[0] == msgEncrypted && key == "", t.refusedWith(refusedPlain) && key == "":
 		return errorf("%w", &Misfit{Text: "the cluster there is encrypted and this peer has no key", Fix: fixCopyKey, Keyless: true})
 	case t.refusedWith(refusedPlain):
-		return errorf("the peer there is encrypted already, and this one waits for members without the key: see `peer keyring list`")
+		return errorf("the member there already requires encryption, and this one still sends plain text for members without the key: see `peer keyring list`")
 	case errors.Is(t.readErr, errWrongKey), t.refusedWith(refusedKey):
 		return errorf("%w", &Misfit{Text: "the cluster there uses another gossip key" + withFingerprint(key), Fix: fixCopyKey})
 	case t.refusedWith(refusedLabel):
@@ -174,7 +174,7 @@ func explainJoin(addr netip.AddrPort, err error, t *joinTrace, label, key string
 	case t.head[0] == msgError:
 		return errorf("refused by the peer there: %s", text.Safe(errorText(t.head)))
 	case !knownKind(t.head[0]):
-		return errorf("what listens there is no peer's gossip port, it answered %.20q: give HOST:PORT of a peer's --bind", text.Safe(string(t.head)))
+		return errorf("that is not a gossip port, it answered %.20q: give the HOST:PORT of a member's --bind", text.Safe(string(t.head)))
 	case t.readErr != nil && !errors.Is(t.readErr, errMalformed):
 		return errorf("the answer broke off after %d bytes: %w", t.size, t.readErr)
 	}
@@ -192,7 +192,7 @@ func withFingerprint(key string) string {
 	if key == "" {
 		return ""
 	}
-	return " (this peer's has fingerprint " + key + ")"
+	return " (the local key has fingerprint " + key + ")"
 }
 
 // explainDial turns the error of a dial into a cause and a fix.
@@ -214,9 +214,9 @@ func explainNoAnswer(err error) error {
 	var ne net.Error
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.As(err, &ne) && ne.Timeout():
-		return &text.Explained{What: "connected, but nothing came back", Why: "the process there is stopped or stuck, or it is no peer's gossip port"}
+		return &text.Explained{What: "connected, but nothing came back", Why: "the process there is stopped or stuck, or that is not a gossip port"}
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
-		return &text.Explained{What: "connected, and cut off without a word", Why: "the peer there is stopping or overloaded, or it is no peer's gossip port"}
+		return &text.Explained{What: "connected, and cut off without a word", Why: "the member there is stopping or overloaded, or that is not a gossip port"}
 	}
 	return fmt.Errorf("connected, and nothing came back: %w", err)
 }

@@ -32,12 +32,12 @@ type memberlistRule struct {
 }
 
 const (
-	logWrongKey        = "gossip dropped: sent without this cluster's key; give all peers the same key file"
+	logWrongKey        = "gossip dropped: sent without this cluster's key; give all members the same key file"
 	logNoKey           = "gossip dropped: it is encrypted and this peer has no key; give it the cluster's key file"
 	logWrongLabel      = "gossip dropped: it belongs to a cluster with another label"
 	logMalformed       = "gossip dropped: malformed"
-	logBadAnnouncement = "announcement dropped"
-	logOverloaded      = "gossip dropped: more than can be handled"
+	logBadAnnouncement = "gossip dropped: invalid or conflicting announcement of a member"
+	logOverloaded      = "gossip dropped: more arrives than this member can handle"
 )
 
 // The first rule that matches applies. A line that matches none keeps its level, but
@@ -190,7 +190,7 @@ func (w *memberlistWriter) write(line memberlistLine) {
 	case !show:
 		w.log.Trace(line.message, line.args(0)...)
 	case overflowed:
-		w.log.Warn("many sources cause gossip warnings, those of the others are counted only", append(line.args(suppressed), "last", line.message)...)
+		w.log.Warn("gossip warnings from too many sources; further sources are only counted", append(line.args(suppressed), "last", line.message)...)
 	default:
 		w.log.Warn(line.message, line.args(suppressed)...)
 	}

@@ -74,7 +74,7 @@ const chunkSize = len(chunk{})
 func (in *messageReader) fill(n int) error {
 	want := in.pos + n
 	if want > maxMessage+maxSmallMessage {
-		return fmt.Errorf("%w: %d bytes, more than any peer sends", errMalformed, want)
+		return fmt.Errorf("%w: %d bytes, more than any member sends", errMalformed, want)
 	}
 	if in.r == nil {
 		if want > len(in.buffered) {
@@ -204,7 +204,7 @@ func (in *messageReader) readMessage() (byte, error) {
 			return kind, err
 		}
 		if n > maxMessage {
-			return kind, fmt.Errorf("%w: it claims %d bytes, more than any peer sends", errMalformed, n)
+			return kind, fmt.Errorf("%w: it claims %d bytes, more than any member sends", errMalformed, n)
 		}
 		return kind, in.skip(int(n))
 	case msgPushPull:
@@ -216,7 +216,7 @@ func (in *messageReader) readMessage() (byte, error) {
 		}
 		n := h["UserMsgLen"]
 		if n > in.limits.frame {
-			return kind, fmt.Errorf("%w: it claims a message of %d bytes, more than any peer sends", errMalformed, n)
+			return kind, fmt.Errorf("%w: it claims a message of %d bytes, more than any member sends", errMalformed, n)
 		}
 		return kind, in.skip(int(n))
 	case msgPing, msgAck, msgError:

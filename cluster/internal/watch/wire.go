@@ -37,7 +37,7 @@ var (
 )
 
 func versionError(ours, theirs [2]byte) error {
-	return fmt.Errorf("%w: this peer speaks %d to %d, the other %d to %d: upgrade the older one",
+	return fmt.Errorf("%w: this member speaks %d to %d, the other %d to %d: upgrade the older one",
 		ErrVersion, ours[0], ours[1], theirs[0], theirs[1])
 }
 
