@@ -62,6 +62,7 @@ func (dt *detector) updateConfidence() {
 	if silent == 0 {
 		counted -= opening
 	}
+	// "Few" means at most a third of the counted partners, and at most watchWidth.
 	fewHeard := counted > 2 && 3*heard <= min(counted, 3*watchWidth)
 	if len(dt.table.ring) > rollCallSize {
 		dt.sendRollCallIfDue(fewHeard)

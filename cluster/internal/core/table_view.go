@@ -29,8 +29,10 @@ func (vw *view) refresh(r *row) {
 		cause = NoCause
 	}
 	if r != vw.self && !state.gone() {
+		// A member that is cut off reaches no verdicts, so it shows others as failed without one.
+		presumedDead := r.swimDead || vw.confidence.cutOffLong
 		switch {
-		case vw.confidence.cutOff && (r.swimDead || vw.confidence.cutOffLong):
+		case vw.confidence.cutOff && presumedDead:
 			state = Failed
 			cause = Unreachable
 		case state == Alive && !vw.watches.confirmedAlive(r):
