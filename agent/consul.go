@@ -150,7 +150,7 @@ func consulNode(m cluster.Member) consul.Node {
 	case m.State != cluster.Alive:
 		n.Fault = "the peer is " + string(m.State)
 	case m.Shadowed:
-		n.Fault = "another live peer has its name"
+		n.Fault = "another live member has its name"
 	}
 	return n
 }

@@ -51,7 +51,8 @@ const unitSignalDelay = 200 * time.Millisecond
 
 // termMergeDelay is how long TERM is delayed outside a unit. A wrapper such as timeout(1) sends
 // it to the holder and then to its own group, so the holder gets two, which are merged into
-// one.
+// one. Sending the first at once and dropping the second would be faster, but could lose a TERM
+// that somebody sends on seeing the command react to the first.
 const termMergeDelay = 50 * time.Millisecond
 
 // duplicateWindow is how long after a signal to the whole unit the holder's forwarded copy may
