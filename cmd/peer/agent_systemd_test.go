@@ -36,18 +36,18 @@ func TestStartupTellsSystemdWhatItWaitsFor(t *testing.T) {
 		}
 		s := lifecycle.ReportStartup("quick")
 		defer s.Close()
-		s.Step("slow")
+		s.SetStep("slow")
 		tick()
 		hear("STATUS=slow")
 		const waiting = "STATUS=waiting for the network: no eth0"
-		s.Missing(errors.New("no\neth0"))
-		s.Missing(errors.New("no\neth0"))
+		s.ReportMissingAddress(errors.New("no\neth0"))
+		s.ReportMissingAddress(errors.New("no\neth0"))
 		for range 21 { // the last one asks for 90 s at 210 s
 			hear(waiting + "\nEXTEND_TIMEOUT_USEC=90000000")
 			tick()
 		}
 		hear(waiting)
-		s.Step("opening")
+		s.SetStep("opening")
 		hear("STATUS=opening")
 		s.Ready(hclog.NewNullLogger())
 		hear("READY=1\nSTATUS=")

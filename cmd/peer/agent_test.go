@@ -113,7 +113,7 @@ func TestCallMe(t *testing.T) {
 		filepath.Dir(wd) + "/other":          "../other",
 		"/opt/a/b/c/peer":                    "/opt/a/b/c/peer",
 	} {
-		if got := locate.Program(exe); got != want {
+		if got := locate.ShellCommand(exe); got != want {
 			t.Errorf("%s: got %s, want %s", exe, got, want)
 		}
 	}
@@ -148,10 +148,10 @@ func TestLongListsAreCut(t *testing.T) {
 		}
 	}
 	const want = "n0, n1, n2, n3, n4, n5, n6, n7, n8, n9 and 240 more; -o json lists all"
-	if got := output.Few(names); got != want {
+	if got := output.JoinTruncated(names); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if got := output.Few(names[:10]); got != "n0, n1, n2, n3, n4, n5, n6, n7, n8, n9" {
+	if got := output.JoinTruncated(names[:10]); got != "n0, n1, n2, n3, n4, n5, n6, n7, n8, n9" {
 		t.Errorf("got %q", got)
 	}
 }
@@ -169,7 +169,7 @@ func TestCommandEnvironmentHasNoSecrets(t *testing.T) {
 		"PEER_NAME=x":                                             "PEER_NAME=x",
 		"AWS_SECRET_KEY=x":                                        "AWS_SECRET_KEY=x",
 	} {
-		if got := strings.Join(environ.List{kv}.Public(), " "); got != want {
+		if got := strings.Join(environ.List{kv}.ForChild(), " "); got != want {
 			t.Errorf("%s: got %q, want %q", kv, got, want)
 		}
 	}

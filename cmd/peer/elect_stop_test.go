@@ -190,7 +190,7 @@ func TestStopTimeout(t *testing.T) {
 	t.Run("ends with the lock", func(t *testing.T) {
 		p, r, _ := stopping(t, "--ttl=3s", "--stop-timeout=1h")
 		r.Cut()
-		if p.code() != exit.Lost || !p.stderrContains("COMMAND was killed")() {
+		if p.code() != exit.LockLost || !p.stderrContains("COMMAND was killed")() {
 			t.Errorf("code %d: %s", p.code(), &p.errOut)
 		}
 	})
@@ -228,8 +228,8 @@ func TestElectWithBlockedStderr(t *testing.T) {
 	if _, err := lockClient(t, r).ForceRelease(t.Context(), "chief"); err != nil {
 		t.Fatal(err)
 	}
-	if got := p.code(); got != exit.Lost {
-		t.Errorf("code %d, want %d", got, exit.Lost)
+	if got := p.code(); got != exit.LockLost {
+		t.Errorf("code %d, want %d", got, exit.LockLost)
 	}
 }
 

@@ -193,7 +193,7 @@ func TestElectOutlivesRedis(t *testing.T) {
 	p = peerElect(t, r, "--ttl", "2s", "--grace", "100ms", "chief", "--", "sh", "-c", `echo $$ >>"$0"; exec sleep 60`, d.path).realTimeouts().start()
 	d.await(2 + outages)
 	r.Cut()
-	if got := p.code(); got != exit.Lost {
+	if got := p.code(); got != exit.LockLost {
 		t.Errorf("without --restart it ended with %d: %s", got, &p.errOut)
 	}
 }
@@ -263,8 +263,8 @@ func TestElectElsewhereWhenLost(t *testing.T) {
 	if q.out.Len() > 0 {
 		t.Errorf("alive when the other one was elected: %s of %v", strings.Fields(q.out.String()), pids)
 	}
-	if got := p.code(); got != exit.Lost {
-		t.Errorf("the first one ends with %d, want %d", got, exit.Lost)
+	if got := p.code(); got != exit.LockLost {
+		t.Errorf("the first one ends with %d, want %d", got, exit.LockLost)
 	}
 }
 

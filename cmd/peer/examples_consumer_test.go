@@ -101,10 +101,10 @@ func TestExampleShardedConsumer(t *testing.T) {
 	m.awaitAllProcessed()
 
 	_ = stale.Process.Signal(syscall.SIGCONT)
-	if code := stale.code(); code != exit.Lost || !stale.stderrContains("is stale")() {
+	if code := stale.code(); code != exit.LockLost || !stale.stderrContains("is stale")() {
 		t.Errorf("the stale writer ended with %d: %s", code, &stale.errOut)
 	}
-	if late := m.worker(); late.run() != exit.Lost || late.out.Len() > 0 {
+	if late := m.worker(); late.run() != exit.LockLost || late.out.Len() > 0 {
 		t.Errorf("a worker with a stale fence has started: %s%s", &late.out, &late.errOut)
 	}
 

@@ -37,8 +37,8 @@ func TestExampleHTTPLockDeadline(t *testing.T) {
 		prints  string
 	}{
 		{"granted after a wait", []string{pause, `{"type":"acquired","fence":7,"elapsed_ms":3000,"expires_in_ms":3000}`}, "echo $FENCE", 0, "7\n"},
-		{"the grant is late", []string{pause, acquired}, "echo $FENCE", exit.Lost, ""},
-		{"the agent hangs", []string{acquired}, "exec sleep 60", exit.Lost, ""},
+		{"the grant is late", []string{pause, acquired}, "echo $FENCE", exit.LockLost, ""},
+		{"the agent hangs", []string{acquired}, "exec sleep 60", exit.LockLost, ""},
 		{"renewed", []string{acquired, `{"type":"held","elapsed_ms":1,"expires_in_ms":60000}`}, "sleep 3; echo done", 0, "done\n"},
 	} {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

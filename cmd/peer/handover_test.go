@@ -36,7 +36,7 @@ func (e *electionCluster) handover(host string, args ...string) *process {
 // assertRefused asserts that p refuses for a reason, and leaves the leader alone.
 func (e *electionCluster) assertRefused(p *process, reason string, leader term) {
 	e.Helper()
-	if code := p.run(); code != exit.No || !p.stderrContains(reason)() || p.out.Len() > 0 {
+	if code := p.run(); code != exit.Negative || !p.stderrContains(reason)() || p.out.Len() > 0 {
 		e.Errorf("%v: code %d: %s%s", p.Args, code, &p.out, &p.errOut)
 	}
 	if leader.pid != 0 && !isRunning(leader.pid) {

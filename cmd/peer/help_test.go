@@ -28,8 +28,8 @@ func TestHelpIsPinned(t *testing.T) {
 		_, pages[name+".txt"], _ = runInProcess(t, nil, append([]string{"help"}, strings.Fields(path)[1:]...)...)
 	}
 	add("peer")
-	for all := cli.App().Commands; len(all) > 0; all = append(all[1:], all[0].Commands...) {
-		add(all[0].Path())
+	for all := cli.App().Commands; len(all) > 0; all = append(all[1:], all[0].Subcommands...) {
+		add(all[0].FullName())
 	}
 	for name, got := range pages {
 		file := filepath.Join("testdata/help", name)

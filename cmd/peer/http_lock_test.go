@@ -178,7 +178,7 @@ func TestTakenByForceOverHTTP(t *testing.T) {
 		if _, err := c.ForceRelease(t.Context(), language); err != nil {
 			t.Fatal(err)
 		}
-		if got := p.code(); got != exit.Lost {
+		if got := p.code(); got != exit.LockLost {
 			t.Errorf("%s ends with %d: %s", language, got, &p.errOut)
 		}
 		if isRunning(work) {

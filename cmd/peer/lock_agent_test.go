@@ -125,7 +125,7 @@ func TestLockWithoutThePassword(t *testing.T) {
 	if _, err := c.ForceRelease(t.Context(), "office"); err != nil {
 		t.Fatal(err)
 	}
-	if got := p.code(); got != exit.Lost || !strings.Contains(p.errOut.String(), "released by force") {
+	if got := p.code(); got != exit.LockLost || !strings.Contains(p.errOut.String(), "released by force") {
 		t.Errorf("taken by force: %d: %s", got, &p.errOut)
 	}
 	watch := run("watch", "--once", "--lock", "reload", "web", "--", "sh", "-c", `cat >/dev/null; echo $PEER_LOCK_NAME`)
@@ -265,8 +265,8 @@ func TestLockOutlivesNoAgent(t *testing.T) {
 		if isRunning(pid) {
 			t.Errorf("%s: COMMAND runs when the next has the lock", name)
 		}
-		if got := p.code(); got != exit.Lost {
-			t.Errorf("%s: got %d, want %d: %s", name, got, exit.Lost, &p.errOut)
+		if got := p.code(); got != exit.LockLost {
+			t.Errorf("%s: got %d, want %d: %s", name, got, exit.LockLost, &p.errOut)
 		}
 		_ = next.Release(t.Context())
 	}

@@ -116,12 +116,12 @@ func TestCommandInItsOwnGroup(t *testing.T) {
 	t.Parallel()
 	r := testredis.Start(t)
 	for _, wrapper := range [][]string{{"setsid"}, {"timeout", "60"}} {
-		for _, want := range []int{128 + int(syscall.SIGTERM), exit.Lost} {
+		for _, want := range []int{128 + int(syscall.SIGTERM), exit.LockLost} {
 			file := filepath.Join(t.TempDir(), "pid")
 			args := append([]string{"demo", "--"}, wrapper...)
 			p := peerLock(t, r, append(args, "sh", "-c", `sleep 60 & echo $! >"$0"; wait`, file)...).start()
 			child := awaitNumber(t, file)
-			if want != exit.Lost {
+			if want != exit.LockLost {
 				_ = p.Process.Signal(syscall.SIGTERM)
 			} else if _, err := lockClient(t, r).ForceRelease(t.Context(), "demo"); err != nil {
 				t.Fatal(err)

@@ -222,7 +222,7 @@ func TestLockDefied(t *testing.T) {
 	if _, err := c.ForceRelease(t.Context(), "demo"); err != nil {
 		t.Fatal(err)
 	}
-	if got := p.code(); got != exit.Lost || strings.Count(p.errOut.String(), "cannot be stopped") != 1 || !strings.Contains(p.errOut.String(), "ended by itself") {
+	if got := p.code(); got != exit.LockLost || strings.Count(p.errOut.String(), "cannot be stopped") != 1 || !strings.Contains(p.errOut.String(), "ended by itself") {
 		t.Errorf("got %d: %s", got, &p.errOut)
 	}
 }

@@ -63,7 +63,7 @@ func TestLockNamesTheRefusal(t *testing.T) {
 		waiter := lock("--ttl", "3s", "demo", "--", "true").start()
 		eventually(t, "it waits", func() bool { return len(inspect(t, c, "demo").Waiters) == 1 })
 		needReplicas(t, r, 1)
-		if got := holder.code(); got != exit.Lost || !holder.stderrContains("too few replicas")() || strings.Count(holder.errOut.String(), "\n") != 1 {
+		if got := holder.code(); got != exit.LockLost || !holder.stderrContains("too few replicas")() || strings.Count(holder.errOut.String(), "\n") != 1 {
 			t.Errorf("the holder: got %d: %s", got, &holder.errOut)
 		}
 		eventually(t, "the waiter says why", waiter.stderrContains("too few replicas"))
@@ -121,9 +121,9 @@ func TestLocksOfAnotherPrefix(t *testing.T) {
 	}{
 		{"staging:", []string{"job"}, 0, "job\n"},
 		{"staging:", nil, 0, "job\n"},
-		{"staging:", []string{"other"}, exit.No, ""},
-		{"staging:", []string{"--addr", addr, "job"}, exit.No, ""},
-		{"", []string{"job"}, exit.No, ""},
+		{"staging:", []string{"other"}, exit.Negative, ""},
+		{"staging:", []string{"--addr", addr, "job"}, exit.Negative, ""},
+		{"", []string{"job"}, exit.Negative, ""},
 	} {
 		p := peer(c.prefix, append([]string{"locks", "-o", "name"}, c.args...)...)
 		if got := p.run(); got != c.code || p.out.String() != c.want {

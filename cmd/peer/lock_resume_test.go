@@ -189,8 +189,8 @@ func TestWholeGraceIfNoAgentReturns(t *testing.T) {
 			if isRunning(pid) || !slices.Contains(d.lines(), "clean") {
 				t.Errorf("when the next has the lock, COMMAND runs: %v, and has written %v", isRunning(pid), d.lines())
 			}
-			if got := p.code(); got != exit.Lost || !strings.Contains(p.errOut.String(), api.ReasonNoAgent) {
-				t.Errorf("got code %d, want %d: %s", got, exit.Lost, &p.errOut)
+			if got := p.code(); got != exit.LockLost || !strings.Contains(p.errOut.String(), api.ReasonNoAgent) {
+				t.Errorf("got code %d, want %d: %s", got, exit.LockLost, &p.errOut)
 			}
 		})
 	}
@@ -212,8 +212,8 @@ func TestResumedLockTakenByForce(t *testing.T) {
 	if _, err := a.locks.ForceRelease(t.Context(), "demo"); err != nil {
 		t.Fatal(err)
 	}
-	if got := p.code(); got != exit.Lost || !strings.Contains(p.errOut.String(), "released by force") {
-		t.Errorf("got code %d, want %d: %s", got, exit.Lost, &p.errOut)
+	if got := p.code(); got != exit.LockLost || !strings.Contains(p.errOut.String(), "released by force") {
+		t.Errorf("got code %d, want %d: %s", got, exit.LockLost, &p.errOut)
 	}
 }
 
@@ -276,8 +276,8 @@ func TestLockEndsWithAProxy(t *testing.T) {
 	p := peerLock(t, nil, append([]string{"--ttl", "1h", "demo", "--"}, job.command()...)...).viaAgent(proxy.Addr().String()).start()
 	job.fences.await(1)
 	kill()
-	if got := p.code(); got != exit.Lost {
-		t.Errorf("got code %d, want %d: %s", got, exit.Lost, &p.errOut)
+	if got := p.code(); got != exit.LockLost {
+		t.Errorf("got code %d, want %d: %s", got, exit.LockLost, &p.errOut)
 	}
 }
 

@@ -599,25 +599,25 @@ func TestLockDeadBeforeTheNext(t *testing.T) {
 			hurt: func(p *process, _ *testredis.Server) { _ = p.Process.Signal(syscall.SIGSTOP) },
 			heal: func(p *process, _ *testredis.Server) { _ = p.Process.Signal(syscall.SIGCONT) },
 			ttl:  "12s", // here the next one comes at once, and each second is 10 ms to die in
-			want: exit.Lost,
+			want: exit.LockLost,
 		},
 		{
 			name: "Redis cut off",
 			hurt: func(_ *process, r *testredis.Server) { r.Cut() },
 			back: (*testredis.Server).Heal,
-			want: exit.Lost,
+			want: exit.LockLost,
 		},
 		{
 			name: "Redis stalled",
 			hurt: func(_ *process, r *testredis.Server) { r.Stall() },
 			back: (*testredis.Server).Heal,
-			want: exit.Lost,
+			want: exit.LockLost,
 		},
 		{
 			name: "Redis killed, and back empty",
 			hurt: func(_ *process, r *testredis.Server) { r.Kill() },
 			back: (*testredis.Server).RestartEmpty,
-			want: exit.Lost,
+			want: exit.LockLost,
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -694,8 +694,8 @@ func TestLockLostTermFirst(t *testing.T) {
 		`trap 'echo tidy >>"$0"; exit 0' TERM; echo ready >>"$0"; while :; do sleep 0.02; done`, out).realTimeouts().start()
 	eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
 	r.Cut()
-	if got := p.code(); got != exit.Lost {
-		t.Errorf("got code %d, want %d", got, exit.Lost)
+	if got := p.code(); got != exit.LockLost {
+		t.Errorf("got code %d, want %d", got, exit.LockLost)
 	}
 	if !fileEquals(t, out, "ready\ntidy\n")() {
 		t.Error("COMMAND was not told in time")
@@ -717,7 +717,7 @@ func TestLockTakenByForce(t *testing.T) {
 	if got := unlock.run(); got != 0 || !strings.Contains(unlock.out.String(), "took demo from here (pid "+strconv.Itoa(p.Process.Pid)+", sh)") {
 		t.Errorf("unlock: code %d, %s%s", got, &unlock.out, &unlock.errOut)
 	}
-	if got := p.code(); got != exit.Lost || !strings.Contains(p.errOut.String(), "COMMAND was stopped") {
+	if got := p.code(); got != exit.LockLost || !strings.Contains(p.errOut.String(), "COMMAND was stopped") {
 		t.Errorf("got code %d: %s", got, &p.errOut)
 	}
 	if d := time.Since(start); d > 20*time.Second { // the next renewal would take minutes
@@ -725,7 +725,7 @@ func TestLockTakenByForce(t *testing.T) {
 	}
 	again := peerLock(t, r)
 	again.Args = []string{"peer", "unlock", "--force", "demo"}
-	if got := again.run(); got != exit.No {
+	if got := again.run(); got != exit.Negative {
 		t.Errorf("unlock of a free lock: code %d: %s", got, &again.errOut)
 	}
 }
@@ -746,8 +746,8 @@ func TestLockKnownLossIsShort(t *testing.T) {
 		t.Fatal(err)
 	}
 	start := time.Now()
-	if got := p.code(); got != exit.Lost { // code does not wait as long as the grace
-		t.Errorf("got code %d, want %d", got, exit.Lost)
+	if got := p.code(); got != exit.LockLost { // code does not wait as long as the grace
+		t.Errorf("got code %d, want %d", got, exit.LockLost)
 	}
 	checkPromptness(t, "the end of COMMAND", time.Since(start), 5*time.Second)
 }
@@ -762,7 +762,7 @@ func TestLockEndsWithoutRedis(t *testing.T) {
 		code        int
 		says        string
 	}{
-		{`echo >"$0/ready"; while :; do touch "$0/last"; sleep 0.02; done`, "3s", exit.Lost, "COMMAND was stopped"},
+		{`echo >"$0/ready"; while :; do touch "$0/last"; sleep 0.02; done`, "3s", exit.LockLost, "COMMAND was stopped"},
 		{`echo >"$0/ready"; until test -e "$0/end"; do sleep 0.02; done; touch "$0/last"; exit 3`, "10m", 3, "no answer within 600ms"},
 	} {
 		r := testredis.StartAny(t)
@@ -800,8 +800,8 @@ func TestLockStderrClosed(t *testing.T) {
 	pr.Close()
 	eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
 	r.Cut()
-	if got := p.code(); got != exit.Lost {
-		t.Errorf("got code %d, want %d", got, exit.Lost)
+	if got := p.code(); got != exit.LockLost {
+		t.Errorf("got code %d, want %d", got, exit.LockLost)
 	}
 }
 

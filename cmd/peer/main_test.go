@@ -164,7 +164,7 @@ func cmdDev(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Defer(func() { _ = d.Stop(context.Background()) })
 	ts.Setenv("PEER_HTTP_ADDR", d.Agents[0].HTTPAddr())
 	ts.Setenv("GOSSIP2", d.Agents[n-1].GossipAddr())
-	if !d.Settle(20 * time.Second) {
+	if !d.WaitConverged(20 * time.Second) {
 		ts.Fatalf("the cluster does not get whole")
 	}
 }
@@ -297,7 +297,7 @@ func cmdExamples(ts *testscript.TestScript, _ bool, names []string) {
 			line = strings.ReplaceAll(strings.TrimSpace(line), "/usr/local/bin", ts.Getenv("WORK"))
 			err := ts.Exec("sh", "-c", line)
 			var ee *exec.ExitError
-			if errors.As(err, &ee) && ee.ExitCode() == exit.No && strings.HasPrefix(line, "peer locks ") {
+			if errors.As(err, &ee) && ee.ExitCode() == exit.Negative && strings.HasPrefix(line, "peer locks ") {
 				continue // nobody has it
 			}
 			if err != nil {
@@ -396,11 +396,11 @@ func checkPromptness(t testing.TB, what string, took, limit time.Duration) {
 func TestManuals(t *testing.T) {
 	var check func(v *cmdline.Command)
 	check = func(v *cmdline.Command) {
-		path := v.Path()
-		if v.Short == "" || strings.TrimSpace(v.Long) == "" || v.Form == "" {
+		path := v.FullName()
+		if v.Summary == "" || strings.TrimSpace(v.Description) == "" || v.Synopsis == "" {
 			t.Errorf("%s: no short, long or form", path)
 		}
-		for _, sub := range v.Commands {
+		for _, sub := range v.Subcommands {
 			check(sub)
 		}
 		page := v.Help()
@@ -415,7 +415,7 @@ func TestManuals(t *testing.T) {
 				}
 			}
 		}
-		if v.Commands != nil {
+		if v.Subcommands != nil {
 			return
 		}
 		if v.Run == nil {
@@ -424,8 +424,8 @@ func TestManuals(t *testing.T) {
 		if v.Examples == "" && v.Name != "help" {
 			t.Errorf("%s: no example", path)
 		}
-		for _, code := range v.Exits {
-			if exit.Texts[code] == "" {
+		for _, code := range v.ExitCodes {
+			if exit.Descriptions[code] == "" {
 				t.Errorf("%s: exit code %d is not explained", path, code)
 			}
 		}
@@ -437,8 +437,8 @@ func TestManuals(t *testing.T) {
 	}
 	for _, v := range cli.App().Commands {
 		check(v)
-		if !strings.Contains(cli.App().Overview(), "\n  "+v.Summary()[0]+"  ") {
-			t.Errorf("%s is in no list", v.Path())
+		if !strings.Contains(cli.App().Overview(), "\n  "+v.ListRow()[0]+"  ") {
+			t.Errorf("%s is in no list", v.FullName())
 		}
 	}
 }

@@ -131,8 +131,8 @@ func TestCommandsInTheDocumentation(t *testing.T) {
 	var help func(all []*cmdline.Command)
 	help = func(all []*cmdline.Command) {
 		for _, v := range all {
-			pages[v.Path()+" --help"] = v.Long + "\n" + strings.ReplaceAll(v.Examples, "\t", "    ")
-			help(v.Commands)
+			pages[v.FullName()+" --help"] = v.Description + "\n" + strings.ReplaceAll(v.Examples, "\t", "    ")
+			help(v.Subcommands)
 		}
 	}
 	help(cli.App().Commands)
@@ -162,16 +162,16 @@ func usageErrorOf(t *testing.T, words []string, complete bool) string {
 	var prepare func(all []*cmdline.Command)
 	prepare = func(all []*cmdline.Command) {
 		for _, v := range all {
-			prepare(v.Commands)
-			asks := v.Flag("addr") != nil && !v.RunsCommand && !slices.Contains([]string{"debug", "doctor", "top"}, v.Name)
+			prepare(v.Subcommands)
+			asks := v.LookupFlag("addr") != nil && !v.RunsChild && !slices.Contains([]string{"debug", "doctor", "top"}, v.Name)
 			switch {
 			case !complete && v.Name != "help":
-				v.RunsCommand = false
+				v.RunsChild = false
 				v.Args = []cmdline.Arg{{Optional: true, Repeats: true}}
 				v.Run = func(*cmdline.Call) error { return nil }
 			case v.Run != nil && v.Name != "help" && !asks:
 				v.Run = func(inv *cmdline.Call) error {
-					if v.RunsCommand && !slices.Contains(inv.Args, "--") {
+					if v.RunsChild && !slices.Contains(inv.Args, "--") {
 						return exit.Usagef("no COMMAND")
 					}
 					return nil

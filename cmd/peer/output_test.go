@@ -84,7 +84,7 @@ func TestAnswersCannotControlTheTerminal(t *testing.T) {
 	}
 	for _, c := range commands {
 		code, stdout, stderr := runInProcess(t, env, strings.Split(c, ",")...)
-		if out := stdout + stderr; out != output.Clean(out) || code == exit.Usage {
+		if out := stdout + stderr; out != output.Sanitize(out) || code == exit.Usage {
 			t.Errorf("peer %s: exit %d, %.150q", c, code, out)
 		}
 	}
@@ -104,7 +104,7 @@ func TestJSONKeepsItsValue(t *testing.T) {
 				t.Fatal(err)
 			}
 			var got map[string]string
-			if err := json.Unmarshal(out.Bytes(), &got); err != nil || got[controlSequences] != want[controlSequences] || out.String() != output.Clean(out.String()) {
+			if err := json.Unmarshal(out.Bytes(), &got); err != nil || got[controlSequences] != want[controlSequences] || out.String() != output.Sanitize(out.String()) {
 				t.Errorf("%q as %s: got %q, %v", text, kind, &out, err)
 			}
 		}
@@ -116,7 +116,7 @@ func TestLogCannotControlTheTerminal(t *testing.T) {
 		var out strings.Builder
 		p := &output.Printer{Stderr: &out}
 		p.Logger("", format == "json").Info("http request", "path", "/"+controlSequences)
-		if s := out.String(); s != output.Clean(s) || !strings.Contains(s, "2J") {
+		if s := out.String(); s != output.Sanitize(s) || !strings.Contains(s, "2J") {
 			t.Errorf("%s: got %q", format, s)
 		}
 	}

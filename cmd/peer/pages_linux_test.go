@@ -31,7 +31,7 @@ func TestReturnPages(t *testing.T) {
 		return 0
 	}
 	before := resident()
-	if err := lifecycle.ReturnPages(); err != nil {
+	if err := lifecycle.ReleaseExecutablePages(); err != nil {
 		t.Fatal(err)
 	}
 	after := resident()

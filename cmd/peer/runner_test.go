@@ -23,7 +23,7 @@ func TestJobsEndWithTheirContexts(t *testing.T) {
 	r := testredis.StartAny(t)
 	client := lockClient(t, r)
 	for way, host := range map[string]*locate.Locator{
-		"redis": {Config: os.DevNull, Flags: map[string][]string{"redis": {"redis://" + r.Addr()}}},
+		"redis": {ConfigFile: os.DevNull, Flags: map[string][]string{"redis": {"redis://" + r.Addr()}}},
 		"agent": {Addr: "unix://" + startLockAgent(t, r)},
 	} {
 		errYield := errors.New("yield")

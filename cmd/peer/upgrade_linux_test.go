@@ -38,7 +38,7 @@ func TestScriptUnderSetsidLeadsItsGroup(t *testing.T) {
 	if code, _, stderr := runInProcess(t, nil, "unlock", "--force", "--redis", "redis://"+r.Addr(), "loss"); code != 0 {
 		t.Fatalf("unlock: exit code %d: %s", code, stderr)
 	}
-	if code := p.code(); code != exit.Lost || isRunning(script) || isRunning(child) {
+	if code := p.code(); code != exit.LockLost || isRunning(script) || isRunning(child) {
 		t.Errorf("after a loss: exit code %d; the script runs: %v; its child runs: %v", code, isRunning(script), isRunning(child))
 	}
 }

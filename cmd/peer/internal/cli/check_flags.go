@@ -15,8 +15,8 @@ import (
 	"github.com/peerhq/peer/internal/secret"
 )
 
-// requestFlags configure the request and the TLS verification of an HTTP or gRPC health check.
-var requestFlags = []cmdline.Flag{
+// checkRequestFlags configure the request and the TLS verification of an HTTP or gRPC health check.
+var checkRequestFlags = []cmdline.Flag{
 	{Name: "header", Kind: cmdline.List, Usage: "a check sends the header `'NAME: VALUE'`; @FILE reads such lines, and keeps a secret out of the process list"},
 	{Name: "method", Usage: "an HTTP check uses `METHOD` (default GET)"},
 	{Name: "disable-redirects", Kind: cmdline.Switch, Usage: "an HTTP check follows no redirect (default: those on the same host and port)"},
@@ -26,16 +26,16 @@ var requestFlags = []cmdline.Flag{
 	{Name: "tls-skip-verify", Kind: cmdline.Switch, Usage: "a check accepts any certificate"},
 }
 
-// checksFromFlags returns the health checks that the flags define. Each of requestFlags applies to
+// checksFromFlags returns the health checks that the flags define. Each of checkRequestFlags applies to
 // all checks that support it; it is a usage error if no check does.
 func checksFromFlags(inv *invocation) ([]api.ServiceCheck, error) {
 	for _, name := range []string{"ttl", "interval", "timeout", "expire-after"} {
-		if d := inv.Duration(name); inv.Has(name) && d < time.Millisecond {
+		if d := inv.Duration(name); inv.IsSet(name) && d < time.Millisecond {
 			return nil, exit.Usagef("--%s %v: want a time such as 10s", name, d)
 		}
 	}
 	for _, name := range []string{"rise", "fall"} {
-		if n := inv.Int(name); inv.Has(name) && n < 1 {
+		if n := inv.Int(name); inv.IsSet(name) && n < 1 {
 			return nil, exit.Usagef("--%s %d: want 1 or more", name, n)
 		}
 	}
@@ -52,7 +52,7 @@ func checksFromFlags(inv *invocation) ([]api.ServiceCheck, error) {
 	ms := func(name string) int64 { return inv.Duration(name).Milliseconds() }
 	base := api.ServiceCheck{IntervalMS: ms("interval"), TimeoutMS: ms("timeout"), Rise: inv.Int("rise"), Fall: inv.Int("fall")}
 	var out []api.ServiceCheck
-	var usedFlags []string // the requestFlags that at least one check supports
+	var usedFlags []string // the checkRequestFlags that at least one check supports
 	for _, target := range inv.List("check") {
 		spec := base
 		scheme, rest, _ := strings.Cut(target, "://")
@@ -81,8 +81,8 @@ func checksFromFlags(inv *invocation) ([]api.ServiceCheck, error) {
 		}
 		out = append(out, spec)
 	}
-	for _, f := range requestFlags {
-		if inv.Has(f.Name) && !slices.Contains(usedFlags, f.Name) {
+	for _, f := range checkRequestFlags {
+		if inv.IsSet(f.Name) && !slices.Contains(usedFlags, f.Name) {
 			return nil, exit.Usagef("--%s fits no --check: give an http(s):// or grpc:// check that can use it; TLS needs https:// or --grpc-use-tls", f.Name)
 		}
 	}

@@ -24,7 +24,7 @@ import (
 
 // App returns all commands, in the order of `peer help`.
 func App() *cmdline.App {
-	return &cmdline.App{Overview: overview, Version: versionCommand(), Commands: cmdline.Link(
+	return &cmdline.App{Overview: overview, Version: versionCommand(), Commands: cmdline.LinkParents(
 		agentCommand(), reloadCommand(), logLevelCommand(), logsCommand(), devCommand(),
 		statusCommand(), doctorCommand(), debugCommand(), topCommand(), membersCommand(), nextCommand(), servicesCommand(), watchCommand(), eventsCommand(), eventCommand(), rttCommand(), healthCommand(),
 		tagsCommand(), drainCommand(), undrainCommand(), joinCommand(), leaveCommand(), forgetCommand(),
@@ -49,7 +49,7 @@ func Run(ctx context.Context, p cmdline.Process, words []string) int {
 		printError(p.Stderr, err)
 	}
 	if e, ok := errors.AsType[*exit.Error](err); ok {
-		runner.EndBy(e.Signal, e.Typed)
+		runner.EndBy(e.Signal, e.FromKeyboard)
 	}
 	return code
 }
@@ -61,14 +61,14 @@ func printError(w io.Writer, err error) {
 	if errors.As(err, &problem) && problem.Detail != "" && problem.Title == http.StatusText(problem.Status) {
 		text = strings.Replace(text, problem.Title+": ", "", 1) // the HTTP status text is noise at a terminal
 	}
-	for line := range strings.Lines(output.Clean(text)) {
+	for line := range strings.Lines(output.Sanitize(text)) {
 		fmt.Fprintf(w, "peer: %s\n", strings.TrimSuffix(line, "\n"))
 	}
 	if problem != nil && problem.Fix != "" {
-		fmt.Fprintf(w, "  fix: %s\n", output.Clean(problem.Fix))
+		fmt.Fprintf(w, "  fix: %s\n", output.Sanitize(problem.Fix))
 	}
 	if h, ok := errors.AsType[hintedError](err); ok {
-		fmt.Fprintf(w, "  %s\n", output.Clean(h.hint))
+		fmt.Fprintf(w, "  %s\n", output.Sanitize(h.hint))
 	}
 }
 
@@ -92,8 +92,8 @@ func action(run func(*invocation) error) func(*cmdline.Call) error {
 	return func(c *cmdline.Call) error {
 		inv := &invocation{c, newLocator(c)}
 		err := run(inv)
-		if _, ok := errors.AsType[*api.UnreachableError](err); ok && inv.locator.UnreadHint() != "" {
-			return hintedError{err, inv.locator.UnreadHint()}
+		if _, ok := errors.AsType[*api.UnreachableError](err); ok && inv.locator.ConfigErrorHint() != "" {
+			return hintedError{err, inv.locator.ConfigErrorHint()}
 		}
 		return err
 	}
@@ -124,8 +124,8 @@ func (inv *invocation) request(method, path string, query url.Values, payload, r
 
 // requestAndPrint sends a request with body to the agent, decodes the response into result, and
 // prints the document that draw builds from the raw response.
-func (inv *invocation) requestAndPrint(method, path string, body, result any, draw func(answer []byte) output.Document) error {
-	f, err := inv.format()
+func (inv *invocation) requestAndPrint(method, path string, body, result any, toDocument func(answer []byte) output.Document) error {
+	f, err := inv.outputFormat()
 	if err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (inv *invocation) requestAndPrint(method, path string, body, result any, dr
 	if err != nil {
 		return err
 	}
-	return inv.Print(f, draw(answer))
+	return inv.Print(f, toDocument(answer))
 }
 
 func (inv *invocation) printAddr(addr string, port uint16) error {

@@ -19,16 +19,16 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
-// returnPagesAfter is the delay after startup until the memory that only startup used is released.
-const returnPagesAfter = 10 * time.Second
+// releasePagesAfter is the delay after startup until the memory that only startup used is released.
+const releasePagesAfter = 10 * time.Second
 
 func agentCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "agent",
-		Form:  "[--name NAME] [--bind HOST:PORT] [--join HOST[:PORT]]... [--redis URL] [--config FILE] [FLAGS]",
-		Brief: "[FLAGS]",
-		Short: "run this host's agent",
-		Long: `
+		Name:          "agent",
+		Synopsis:      "[--name NAME] [--bind HOST:PORT] [--join HOST[:PORT]]... [--redis URL] [--config FILE] [FLAGS]",
+		ShortSynopsis: "[FLAGS]",
+		Summary:       "run this host's agent",
+		Description: `
 Runs the agent of this host in the foreground. The agent finds out through gossip which
 other members are alive. It serves a local HTTP endpoint; all other commands, the
 status page and the metrics use it. The log goes to standard error.
@@ -58,10 +58,10 @@ each line has its priority, for ` + "`journalctl -p warning`" + `, and only JSON
 			peer agent --encrypt-file /var/lib/peer/gossip.key --join peer-1 --join peer-2 --join peer-3
 			# with locks
 			PEER_REDIS_URL=redis://:secret@10.0.0.9:6379 peer agent --config /etc/peer/peer.yaml`,
-		Exits: []int{exit.Config, exit.Signal},
-		Group: groupRun,
-		Flags: settingFlags(),
-		Run:   action(runAgent),
+		ExitCodes: []int{exit.Config, exit.Signal},
+		Group:     groupRun,
+		Flags:     settingFlags(),
+		Run:       action(runAgent),
 	}
 }
 
@@ -72,18 +72,18 @@ func runAgent(inv *invocation) error {
 	if !output.IsJournal(stderr, inv.locator.Environ.Get("JOURNAL_STREAM")) {
 		return serveAgent(inv, stderr, func(w io.Writer) io.Writer { return w })
 	}
-	err := serveAgent(inv, stderr, func(w io.Writer) io.Writer { return output.Journal{To: w, Level: hclog.Warn} })
+	err := serveAgent(inv, stderr, func(w io.Writer) io.Writer { return output.JournalWriter{Out: w, Level: hclog.Warn} })
 	code, quiet := exit.CodeOf(err)
 	if err == nil || quiet {
 		return err
 	}
-	printError(output.Journal{To: stderr, Level: hclog.Error}, err)
-	return exit.With(code, nil)
+	printError(output.JournalWriter{Out: stderr, Level: hclog.Error}, err)
+	return exit.WithCode(code, nil)
 }
 
 // serveAgent runs the agent until a signal or `peer leave` ends it. format wraps the writer of all
 // log lines and messages.
-func serveAgent(inv *invocation, stderr io.Writer, format func(io.Writer) io.Writer) error {
+func serveAgent(inv *invocation, stderr io.Writer, wrapWriter func(io.Writer) io.Writer) error {
 	// Catch signals before the start, so that they always cause a graceful stop.
 	sigs := make(chan os.Signal, 4)
 	signal.Notify(sigs, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
@@ -91,30 +91,30 @@ func serveAgent(inv *invocation, stderr io.Writer, format func(io.Writer) io.Wri
 
 	// The agent continues if the reader of stdout or stderr is gone. SIGPIPE is caught,
 	// not ignored, because child processes would inherit an ignored signal.
-	pipes := make(chan os.Signal, 1)
-	signal.Notify(pipes, syscall.SIGPIPE)
-	defer signal.Stop(pipes)
+	sigpipe := make(chan os.Signal, 1)
+	signal.Notify(sigpipe, syscall.SIGPIPE)
+	defer signal.Stop(sigpipe)
 
-	inv.Stderr = format(stderr)
+	inv.Stderr = wrapWriter(stderr)
 	startup := lifecycle.ReportStartup("reading the settings and the files that they name")
 	defer startup.Close()
-	effective, err := inv.locator.Load()
+	effective, err := inv.locator.LoadSettings()
 	if err != nil {
 		return err
 	}
 	cfg := effective.Config
-	cfg.Version = readBuild().Version
+	cfg.Version = readBuildInfo().Version
 	queue := output.NewLogWriter(stderr)
 	defer queue.Close()
-	inv.Stderr = format(queue)
+	inv.Stderr = wrapWriter(queue)
 	cfg.Seams.Logger = inv.Logger(cfg.Log.Level, cfg.Log.Format == "json")
 	cfg.Seams.LogDropped = queue.Dropped
-	cfg.Seams.AddressMissing = startup.Missing
-	startup.Step("resolving the addresses to listen on and to advertise")
+	cfg.Seams.AddressMissing = startup.ReportMissingAddress
+	startup.SetStep("resolving the addresses to listen on and to advertise")
 	if !lifecycle.WaitForNetwork(inv, cfg, sigs) {
 		return nil
 	}
-	startup.Step("opening the data directory and the ports")
+	startup.SetStep("opening the data directory and the ports")
 	a, err := agent.Start(cfg)
 	if err != nil {
 		return fmt.Errorf("start agent: %w", err)
@@ -124,8 +124,8 @@ func serveAgent(inv *invocation, stderr io.Writer, format func(io.Writer) io.Wri
 	}
 	startup.Ready(cfg.Seams.Logger)
 	defer lifecycle.FeedWatchdog(cfg.Seams.Logger, a.Live)()
-	defer time.AfterFunc(returnPagesAfter, func() {
-		if err := lifecycle.ReturnPages(); err != nil {
+	defer time.AfterFunc(releasePagesAfter, func() {
+		if err := lifecycle.ReleaseExecutablePages(); err != nil {
 			cfg.Seams.Logger.Debug("failed to release the memory that only startup used", "err", err)
 		}
 	}).Stop()

@@ -10,10 +10,10 @@ import (
 
 func completionCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "completion",
-		Form:  "bash|zsh|fish",
-		Short: "print the completion script for a shell",
-		Long: `
+		Name:     "completion",
+		Synopsis: "bash|zsh|fish",
+		Summary:  "print the completion script for a shell",
+		Description: `
 Prints a script that completes commands, flags, members, services, locks, policies and
 fingerprints of keys. After ` + "`--`" + ` it completes the command that you want to run.`,
 		Examples: `
@@ -24,7 +24,7 @@ fingerprints of keys. After ` + "`--`" + ` it completes the command that you wan
 			# fish
 			peer completion fish >~/.config/fish/completions/peer.fish`,
 		Group: groupSetup,
-		Args:  []cmdline.Arg{{Name: "bash|zsh|fish", Complete: cmdline.Words("bash", "zsh", "fish")}},
+		Args:  []cmdline.Arg{{Name: "bash|zsh|fish", Complete: cmdline.FixedCompleter("bash", "zsh", "fish")}},
 		Run: action(func(inv *invocation) error {
 			s, ok := packaging.Completion[inv.Args[0]]
 			if !ok {

@@ -18,20 +18,20 @@ import (
 
 func configCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "config",
-		Form:  "validate|show|init",
-		Brief: "validate|show|init",
-		Short: "check the settings, show them, or create a file",
-		Long: `
+		Name:          "config",
+		Synopsis:      "validate|show|init",
+		ShortSynopsis: "validate|show|init",
+		Summary:       "check the settings, show them, or create a file",
+		Description: `
 Works with the settings that ` + "`peer agent`" + ` would use with the same flags and environment.`,
 		Group: groupSetup,
-		Commands: []*cmdline.Command{
+		Subcommands: []*cmdline.Command{
 			{
-				Name:  "validate",
-				Form:  "[--strict] [FLAGS of peer agent]",
-				Brief: "[FLAGS of peer agent]",
-				Short: "check the settings for errors",
-				Long: `
+				Name:          "validate",
+				Synopsis:      "[--strict] [FLAGS of peer agent]",
+				ShortSynopsis: "[FLAGS of peer agent]",
+				Summary:       "check the settings for errors",
+				Description: `
 Reads flags, environment variables and files as ` + "`peer agent`" + ` does, including the key and
 password files that they name, and prints all errors, or else the files that it has
 read. It does not test ports and networks: ` + "`peer doctor`" + ` does.
@@ -41,16 +41,16 @@ or a file in conf.d that is not read, and about a path or a port that the agent'
 the sandbox of peer.service does not allow. A warning fails only with --strict.`,
 				Examples: `
 					peer config validate --strict --config /etc/peer/peer.yaml`,
-				Exits: []int{exit.Config},
-				Flags: append([]cmdline.Flag{{Name: "strict", Kind: cmdline.Switch, Usage: "fail on warnings too"}}, settingFlags()...),
-				Run:   action(runConfigValidate),
+				ExitCodes: []int{exit.Config},
+				Flags:     append([]cmdline.Flag{{Name: "strict", Kind: cmdline.Switch, Usage: "fail on warnings too"}}, settingFlags()...),
+				Run:       action(runConfigValidate),
 			},
 			{
-				Name:  "show",
-				Form:  "[-o FORMAT] [--origin] [FLAGS of peer agent] | --running [-o FORMAT] [--addr ADDR]",
-				Brief: "[FLAGS of peer agent] | --running",
-				Short: "print all settings, and where they come from",
-				Long: `
+				Name:          "show",
+				Synopsis:      "[-o FORMAT] [--origin] [FLAGS of peer agent] | --running [-o FORMAT] [--addr ADDR]",
+				ShortSynopsis: "[FLAGS of peer agent] | --running",
+				Summary:       "print all settings, and where they come from",
+				Description: `
 Prints all settings in the form of peer.yaml (-o yaml), including defaults, without
 passwords. With --origin, and in every other FORMAT, it also shows where each value
 comes from: a flag, a variable, a line of a file, or the default.
@@ -63,7 +63,7 @@ operators may do this. With -o json it prints the body of GET /v1/config, unchan
 					# has the agent applied the edits to the file?
 					peer config show --running
 					diff <(peer config show) <(peer config show --running -o yaml)`,
-				Exits: []int{exit.Config, exit.Unavailable, exit.Refused},
+				ExitCodes: []int{exit.Config, exit.Unavailable, exit.Refused},
 				Flags: append(clientFlags(
 					outputFlag("yaml"),
 					cmdline.Flag{Name: "origin", Kind: cmdline.Switch, Usage: "say where each setting comes from: a table"},
@@ -72,10 +72,10 @@ operators may do this. With -o json it prints the body of GET /v1/config, unchan
 				Run: action(runConfigShow),
 			},
 			{
-				Name:  "init",
-				Form:  "[FILE]",
-				Short: "create a peer.yaml that explains every setting",
-				Long: `
+				Name:     "init",
+				Synopsis: "[FILE]",
+				Summary:  "create a peer.yaml that explains every setting",
+				Description: `
 Prints a peer.yaml with all common settings as comments, with their defaults. With FILE
 it writes them to this file, unless it exists; - is standard output.`,
 				Examples: `
@@ -98,29 +98,29 @@ it writes them to this file, unless it exists; - is standard output.`,
 }
 
 func runConfigValidate(inv *invocation) error {
-	e, err := inv.locator.Load()
+	effective, err := inv.locator.LoadSettings()
 	if err != nil {
 		return err
 	}
-	warnings := append(e.Config.Warnings(), unitProblems(inv, e)...)
+	warnings := append(effective.Config.Warnings(), unitProblems(inv, effective)...)
 	inv.Warn(warnings)
-	answer := "the settings are valid\n"
+	report := "the settings are valid\n"
 	if len(warnings) > 0 && inv.Bool("strict") {
-		answer = ""
-		err = exit.With(exit.Config, errors.New("the settings have warnings, which --strict does not allow"))
+		report = ""
+		err = exit.WithCode(exit.Config, errors.New("the settings have warnings, which --strict does not allow"))
 	}
-	for _, file := range e.Files {
-		answer += "read " + output.Clean(file) + "\n"
+	for _, file := range effective.Files {
+		report += "read " + output.Sanitize(file) + "\n"
 	}
-	if len(e.Files) == 0 {
-		answer += "no file was read\n"
+	if len(effective.Files) == 0 {
+		report += "no file was read\n"
 	}
-	return errors.Join(inv.PrintBody([]byte(answer)), err)
+	return errors.Join(inv.PrintBody([]byte(report)), err)
 }
 
 // unitProblems returns the settings that would fail under the agent's user or its systemd sandbox.
 func unitProblems(inv *invocation, e agent.Effective) []string {
-	return unit.Problems(inv, e, inv.locator.Sources().File == locate.DefaultConfig)
+	return unit.Problems(inv, e, inv.locator.Sources().File == locate.DefaultConfigFile)
 }
 
 // runConfigShow prints the settings even if some are invalid, which helps to find the errors.
@@ -128,27 +128,27 @@ func runConfigShow(inv *invocation) error {
 	if err := rejectIneffectiveFlags(inv, "running", clientFlags(), settingFlags()); err != nil {
 		return err
 	}
-	f, err := inv.format("yaml")
+	f, err := inv.outputFormat("yaml")
 	if err != nil {
 		return err
 	}
 	if inv.Bool("running") {
 		return printRunningSettings(inv, f)
 	}
-	e, loadErr := inv.locator.Load()
+	effective, loadErr := inv.locator.LoadSettings()
 	if loadErr == nil {
-		inv.Warn(e.Config.Warnings())
+		inv.Warn(effective.Config.Warnings())
 	}
-	yamlByDefault := !inv.Has("output") && !inv.Bool("origin")
+	yamlByDefault := !inv.IsSet("output") && !inv.Bool("origin")
 	if f.Kind == "yaml" || yamlByDefault {
-		b, err := e.YAML()
+		b, err := effective.YAML()
 		if err == nil {
 			err = inv.PrintBody(b)
 		}
 		return errors.Join(err, loadErr)
 	}
 	s := api.Settings{Schema: api.SchemaSettings}
-	for _, v := range e.Values {
+	for _, v := range effective.Values {
 		s.Settings = append(s.Settings, api.Setting{Path: v.Path, Value: v.Text, From: v.From})
 	}
 	body, err := json.Marshal(s)
@@ -184,8 +184,8 @@ func printSettings(inv *invocation, f output.Format, s api.Settings, body []byte
 	for _, setting := range s.Settings {
 		names = append(names, setting.Path)
 	}
-	return inv.Print(f, output.Document{Body: body, Items: "settings", Names: names, Table: func(t *output.Table, _ bool) {
-		t.Header("SETTING", "VALUE", "FROM")
+	return inv.Print(f, output.Document{Body: body, ItemsKey: "settings", Names: names, FillTable: func(t *output.Table, _ bool) {
+		t.SetHeader("SETTING", "VALUE", "FROM")
 		for _, setting := range s.Settings {
 			t.Add(output.Plain, setting.Path, setting.Value, setting.From)
 		}
@@ -194,17 +194,17 @@ func printSettings(inv *invocation, f output.Format, s api.Settings, body []byte
 
 // rejectIneffectiveFlags returns a usage error for a flag that would have no effect. The flags in
 // with need the switch --name, and the flags in without conflict with it.
-func rejectIneffectiveFlags(inv *invocation, name string, with, without []cmdline.Flag) error {
-	on := inv.Bool(name)
+func rejectIneffectiveFlags(inv *invocation, switchName string, needSwitch, conflictWithSwitch []cmdline.Flag) error {
+	on := inv.Bool(switchName)
 	relation := "needs"
-	refused := with
+	refused := needSwitch
 	if on {
 		relation = "does not go with"
-		refused = without
+		refused = conflictWithSwitch
 	}
 	for _, f := range refused {
-		if flag := f.Name; flag != "config" && inv.Has(flag) {
-			return exit.Usagef("--%s %s --%s", flag, relation, name)
+		if flag := f.Name; flag != "config" && inv.IsSet(flag) {
+			return exit.Usagef("--%s %s --%s", flag, relation, switchName)
 		}
 	}
 	return nil

@@ -30,10 +30,10 @@ const (
 
 func debugCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "debug",
-		Form:  "[-o FILE] [--config FILE] [--addr ADDR]",
-		Short: "collect information about a problem in one file",
-		Long: `
+		Name:     "debug",
+		Synopsis: "[-o FILE] [--config FILE] [--addr ADDR]",
+		Summary:  "collect information about a problem in one file",
+		Description: `
 Writes a tar.gz with the information needed to diagnose a problem. It takes up to half a
 minute. The file contains the output of ` + "`peer doctor`" + `, with the status of every member
 that answers; the members, services, locks, events, log, settings and metrics of this
@@ -50,8 +50,8 @@ some files are missing.`,
 			peer debug
 			# from another host, without a file on that one
 			ssh n2 sudo peer debug -o - > n2.tar.gz`,
-		Exits: []int{exit.Unavailable, exit.Refused},
-		Group: groupCluster,
+		ExitCodes: []int{exit.Unavailable, exit.Refused},
+		Group:     groupCluster,
 		Flags: append(clientFlags(
 			cmdline.Flag{Name: "output", Kind: cmdline.Path, Alias: "o", Usage: "write to `FILE`, which must not exist; - is standard output (default: peer-debug-HOST-TIME.tar.gz here)"},
 		), settingFlags("config")...),
@@ -61,12 +61,12 @@ some files are missing.`,
 
 // manifest is the content of manifest.json, which lists the files of the bundle.
 type manifest struct {
-	Schema  string         `json:"schema"`
-	At      time.Time      `json:"at"`
-	Host    string         `json:"host"`
-	Program buildInfo      `json:"program"` // the binary that ran `peer debug`
-	Agent   string         `json:"agent"`   // why the agent is unreachable, or empty
-	Files   []manifestFile `json:"files"`
+	Schema     string         `json:"schema"`
+	At         time.Time      `json:"at"`
+	Host       string         `json:"host"`
+	Program    buildInfo      `json:"program"` // the binary that ran `peer debug`
+	AgentError string         `json:"agent"`   // why the agent is unreachable, or empty
+	Files      []manifestFile `json:"files"`
 }
 
 type manifestFile struct {
@@ -103,7 +103,7 @@ func runDebug(inv *invocation) error {
 	if err != nil {
 		return err
 	}
-	m := manifest{Schema: "peer.debug/v1", At: began, Host: host, Program: readBuild()}
+	m := manifest{Schema: "peer.debug/v1", At: began, Host: host, Program: readBuildInfo()}
 	effective, loadErr := agent.Load(inv.locator.Sources())
 	files := hostFiles(inv, effective, loadErr)
 	var s api.Status
@@ -114,8 +114,8 @@ func runDebug(inv *invocation) error {
 	switch unreachable, ok := errors.AsType[*api.UnreachableError](err); {
 	case err == nil:
 		files = append(files, agentFiles(c, s)...)
-	case ok && inv.locator.MeansThisHost(unreachable.Addr):
-		m.Agent = unreachable.Error()
+	case ok && inv.locator.IsLocalAgent(unreachable.Addr):
+		m.AgentError = unreachable.Error()
 		inv.Note("%v; collecting only files of this host", unreachable)
 	default:
 		return err
@@ -164,19 +164,19 @@ func collectFiles(inv *invocation, ctx context.Context, files []bundleFile, m *m
 	m.Files = make([]manifestFile, len(files))
 	var wg sync.WaitGroup
 	var noteMu sync.Mutex
-	for i, p := range files {
+	for i, file := range files {
 		wg.Go(func() {
-			b, err := p.read(ctx)
+			b, err := file.read(ctx)
 			contents[i] = redact(b, secrets)
-			f := manifestFile{Name: p.name, About: p.about, Bytes: len(contents[i])}
+			f := manifestFile{Name: file.name, About: file.about, Bytes: len(contents[i])}
 			kilobytes := (f.Bytes + 1023) / 1024 // rounded up
-			line := fmt.Sprintf("%s, %d KB", p.name, kilobytes)
+			line := fmt.Sprintf("%s, %d KB", file.name, kilobytes)
 			if err != nil {
 				if ctx.Err() != nil {
 					err = context.Cause(ctx)
 				}
 				f.Error = string(redact([]byte(err.Error()), secrets))
-				line = p.name + " is missing: " + f.Error
+				line = file.name + " is missing: " + f.Error
 			}
 			m.Files[i] = f
 			noteMu.Lock()

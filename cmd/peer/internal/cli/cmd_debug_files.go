@@ -22,7 +22,7 @@ import (
 )
 
 // hostFiles returns the files of the debug bundle that can be collected without a running agent.
-func hostFiles(inv *invocation, e agent.Effective, loadErr error) []bundleFile {
+func hostFiles(inv *invocation, effective agent.Effective, loadErr error) []bundleFile {
 	return []bundleFile{
 		{"doctor.json", "what `peer doctor` finds, with the status of every member that answers, and details of Redis", func(ctx context.Context) ([]byte, error) {
 			call := *inv.Call
@@ -32,10 +32,10 @@ func hostFiles(inv *invocation, e agent.Effective, loadErr error) []bundleFile {
 		}},
 		{"settings.txt", "the settings that an agent would start with now, where each comes from, and every error", func(context.Context) ([]byte, error) {
 			var b bytes.Buffer
-			for _, v := range e.Values {
+			for _, v := range effective.Values {
 				fmt.Fprintf(&b, "%s: %s  # %s\n", v.Path, v.Text, v.From)
 			}
-			for _, w := range e.Config.Warnings() {
+			for _, w := range effective.Config.Warnings() {
 				fmt.Fprintf(&b, "warning: %s\n", w)
 			}
 			if loadErr != nil {

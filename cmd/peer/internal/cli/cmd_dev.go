@@ -27,10 +27,10 @@ const maxDevNodes = 100
 
 func devCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "dev",
-		Form:  "[--nodes N] [--http 127.0.0.1:7980] [--log-level LEVEL]",
-		Short: "a test cluster in one process, with nothing to install",
-		Long: `
+		Name:     "dev",
+		Synopsis: "[--nodes N] [--http 127.0.0.1:7980] [--log-level LEVEL]",
+		Summary:  "a test cluster in one process, with nothing to install",
+		Description: `
 Runs several agents in one process, on loopback, with an embedded Redis in memory. Use
 it to try the commands and the status page, and to develop programs against. Do not use
 it in production: it stores nothing, and it is a single process. It refuses to listen
@@ -54,12 +54,12 @@ with ` + "`peer shards`" + ` or with ` + "`peer history`" + `.`,
 			curl "http://$(peer next --policy owner --key alice dev-shards)/"
 			peer history dev-job
 			peer lock demo -- sleep 5`,
-		Exits: []int{exit.Config, exit.Signal},
-		Group: groupRun,
+		ExitCodes: []int{exit.Config, exit.Signal},
+		Group:     groupRun,
 		Flags: []cmdline.Flag{
 			{Name: "nodes", Kind: cmdline.Int, Usage: "run `N` agents (default 3)", Default: 3},
-			{Name: "http", Usage: "the first agent's endpoint at `HOST:PORT` (default 127.0.0.1:7980)", Variable: "PEER_HTTP_ADDR"},
-			{Name: "log-level", Usage: "log at `LEVEL`: trace, debug, info, warn or error (default warn)", Default: "warn", Complete: logLevels},
+			{Name: "http", Usage: "the first agent's endpoint at `HOST:PORT` (default 127.0.0.1:7980)", EnvVar: "PEER_HTTP_ADDR"},
+			{Name: "log-level", Usage: "log at `LEVEL`: trace, debug, info, warn or error (default warn)", Default: "warn", Complete: completeLogLevels},
 		},
 		Run: action(runDev),
 	}
@@ -93,22 +93,22 @@ func runDev(inv *invocation) error {
 		addr = api.DefaultAddr
 	}
 	if err := checkLoopback(addr); err != nil {
-		return exit.With(exit.Config, err)
+		return exit.WithCode(exit.Config, err)
 	}
-	dev, err := devcluster.Start(nodes, addr, readBuild().Version, inv.Logger(level, false))
+	dev, err := devcluster.Start(nodes, addr, readBuildInfo().Version, inv.Logger(level, false))
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("dev: %s is in use, probably by another `peer dev` or `peer agent`; stop that one, or choose another port: peer dev --http %s", addr, nextPort(addr))
 	}
 	if err != nil {
 		return fmt.Errorf("dev: %w", err)
 	}
-	if !dev.Settle(devReadyTimeout) {
+	if !dev.WaitConverged(devReadyTimeout) {
 		inv.Note("not all members see one another and Redis yet")
 	}
 	dev.StartDemo(func(err error) { inv.Note("%v", err) })
 	printWelcome(inv, dev)
 	running := slices.Clone(dev.Agents)
-	departures := dev.Gone()
+	departures := dev.Departures()
 	for {
 		select {
 		case s := <-sigs:
@@ -117,8 +117,8 @@ func runDev(inv *invocation) error {
 			}
 			inv.Note("ending")
 			return lifecycle.Stop(inv, dev, sigs, inv.Printer)
-		case left := <-departures:
-			running = slices.DeleteFunc(running, func(a *agent.Agent) bool { return a == left })
+		case departed := <-departures:
+			running = slices.DeleteFunc(running, func(a *agent.Agent) bool { return a == departed })
 			if len(running) == 0 {
 				return lifecycle.Stop(inv, dev, sigs, inv.Printer)
 			}
@@ -154,13 +154,13 @@ func nextPort(addr string) string {
 // printWelcome prints the addresses of the development cluster, and commands to try.
 func printWelcome(inv *invocation, dev *devcluster.Cluster) {
 	addr := dev.Agents[0].HTTPAddr()
-	flag := ""
-	if all, err := inv.locator.Settings(); err != nil || all.Redis.URL != "" || !isDefaultAgent(inv, addr) {
-		flag = " --addr " + addr
+	addrFlag := ""
+	if settings, err := inv.locator.LockSettings(); err != nil || settings.Redis.URL != "" || !isDefaultAgent(inv, addr) {
+		addrFlag = " --addr " + addr
 	}
 	program := "peer"
 	if exe, err := os.Executable(); err == nil {
-		program = locate.Program(exe)
+		program = locate.ShellCommand(exe)
 	}
 	w := inv.Stdout
 	fmt.Fprintf(w, "DEVELOPMENT CLUSTER: %d peers (agents) in one process, with an embedded Redis in memory.\n", len(dev.Agents))
@@ -171,15 +171,15 @@ func printWelcome(inv *invocation, dev *devcluster.Cluster) {
 	for _, try := range []struct{ command, args string }{
 		{"members", ""},
 		{"next", ""},
-		{"next", " --policy owner --key alice " + devcluster.Shards},
-		{"history", " " + devcluster.Job},
+		{"next", " --policy owner --key alice " + devcluster.ShardElection},
+		{"history", " " + devcluster.JobLock},
 		{"lock", " demo -- sleep 5"},
 	} {
-		fmt.Fprintf(w, "  %s %s%s%s\n", program, try.command, flag, try.args)
+		fmt.Fprintf(w, "  %s %s%s%s\n", program, try.command, addrFlag, try.args)
 	}
 	fmt.Fprintln(w)
 	if n := len(dev.Agents); n > 1 {
-		fmt.Fprintf(w, "Stop dev-%d, and see its shards move:\n\n  %s leave --addr %s\n  %s shards%s\n\n", n, program, dev.Agents[n-1].HTTPAddr(), program, flag)
+		fmt.Fprintf(w, "Stop dev-%d, and see its shards move:\n\n  %s leave --addr %s\n  %s shards%s\n\n", n, program, dev.Agents[n-1].HTTPAddr(), program, addrFlag)
 	}
 	fmt.Fprintf(w, "Ctrl-C ends it.\n")
 }

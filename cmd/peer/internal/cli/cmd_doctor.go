@@ -21,10 +21,10 @@ const doctorTimeout = 40 * time.Second
 
 func doctorCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "doctor",
-		Form:  "[-o FORMAT] [--config FILE] [--addr ADDR] [NAME]",
-		Short: "test everything, and say how to fix what is wrong",
-		Long: `
+		Name:     "doctor",
+		Synopsis: "[-o FORMAT] [--config FILE] [--addr ADDR] [NAME]",
+		Summary:  "test everything, and say how to fix what is wrong",
+		Description: `
 Tests everything that a cluster depends on. Between this host and every member, or only
 the one called NAME: UDP and TCP in each direction, at the advertised addresses, large
 datagrams, clocks, keys, versions and pauses. On this host: settings, files and the data
@@ -47,17 +47,17 @@ of the problems.`,
 			peer doctor
 			# what is open between this host and one other?
 			peer doctor -o template='{{.code}} {{.about}}' n2`,
-		Exits: []int{exit.No, exit.Unavailable, exit.Refused},
-		Group: groupCluster,
-		Flags: append(clientFlags(outputFlag()), settingFlags("config")...),
-		Args:  []cmdline.Arg{{Name: "NAME", Optional: true, Complete: memberNames}},
-		Run:   action(runDoctor),
+		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
+		Group:     groupCluster,
+		Flags:     append(clientFlags(outputFlag()), settingFlags("config")...),
+		Args:      []cmdline.Arg{{Name: "NAME", Optional: true, Complete: completeMembers}},
+		Run:       action(runDoctor),
 	}
 }
 
 func runDoctor(inv *invocation) error {
 	inv.locator.IgnoreBadConfig = true
-	f, err := inv.format()
+	f, err := inv.outputFormat()
 	if err != nil {
 		return err
 	}
@@ -74,11 +74,11 @@ func runDoctor(inv *invocation) error {
 		codes = append(codes, finding.Code)
 	}
 	err = inv.Print(f, output.Document{
-		Body: body, Items: "findings", Names: codes,
-		Table: func(t *output.Table, _ bool) { drawDiagnosis(t, d) },
+		Body: body, ItemsKey: "findings", Names: codes,
+		FillTable: func(t *output.Table, _ bool) { drawDiagnosis(t, d) },
 	})
 	if err == nil && len(d.Findings) > 0 {
-		return exit.With(exit.No, nil)
+		return exit.WithCode(exit.Negative, nil)
 	}
 	return err
 }
@@ -88,7 +88,7 @@ func runDoctor(inv *invocation) error {
 func diagnose(inv *invocation, name string) ([]byte, api.Diagnosis, error) {
 	var d api.Diagnosis
 	err := pingAgent(inv)
-	if unreachable, ok := errors.AsType[*api.UnreachableError](err); ok && inv.locator.MeansThisHost(unreachable.Addr) {
+	if unreachable, ok := errors.AsType[*api.UnreachableError](err); ok && inv.locator.IsLocalAgent(unreachable.Addr) {
 		return diagnoseHost(inv, unreachable, name)
 	}
 	if err != nil {
@@ -157,7 +157,7 @@ func drawDiagnosis(t *output.Table, d api.Diagnosis) {
 		if finding.Fix != "" {
 			text += "; fix: " + finding.Fix
 		}
-		t.Add(output.Warn, output.Few(finding.About), text)
+		t.Add(output.Warn, output.JoinTruncated(finding.About), text)
 	}
 	for _, n := range d.Notes {
 		t.Add(output.Plain, n.About, n.Text)

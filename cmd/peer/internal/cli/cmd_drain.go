@@ -13,11 +13,11 @@ import (
 
 func drainCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "drain",
-		Stops: true,
-		Form:  "[--service NAME] [--reason TEXT] [--wait DURATION] [--until-stopped] [-o FORMAT] [--addr ADDR]",
-		Short: "take this host, or a service on it, out of rotation",
-		Long: `
+		Name:       "drain",
+		Disruptive: true,
+		Synopsis:   "[--service NAME] [--reason TEXT] [--wait DURATION] [--until-stopped] [-o FORMAT] [--addr ADDR]",
+		Summary:    "take this host, or a service on it, out of rotation",
+		Description: `
 Takes this host with all its services out of rotation on all hosts, within a second.
 With --service it drains one service only, with all its instances on this host. If no
 service here has that name, NAME is the id of an instance. ` + "`peer members`" + `,
@@ -39,10 +39,10 @@ which it exits with 75. Work that no other host can take does not stop.`,
 			peer drain --until-stopped --wait 5m && reboot
 			# one service, for its restart
 			peer drain --service web --wait 5s && systemctl restart web && peer undrain --service web`,
-		Exits: []int{exit.No, exit.Unavailable, exit.Timeout, exit.Refused},
-		Group: groupCluster,
+		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Timeout, exit.Refused},
+		Group:     groupCluster,
 		Flags: clientFlags(
-			cmdline.Flag{Name: "service", Usage: "only the service `NAME` of this host", Complete: localServices},
+			cmdline.Flag{Name: "service", Usage: "only the service `NAME` of this host", Complete: completeLocalServices},
 			cmdline.Flag{Name: "reason", Usage: "the reason, a `TEXT` that others see"},
 			cmdline.Flag{Name: "wait", Kind: cmdline.Duration, Usage: "return after `DURATION`"},
 			cmdline.Flag{Name: "until-stopped", Kind: cmdline.Switch, Usage: "return when the leaders and shards that yield have stopped"},
@@ -70,15 +70,15 @@ func sleepForWaitFlag(inv *invocation) error {
 
 func undrainCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:     "undrain",
-		Form:     "[--service NAME] [-o FORMAT] [--addr ADDR]",
-		Short:    "put this host, or a service on it, back in rotation",
-		Long:     "Undoes peer drain. A host and its services are drained separately, and undrained\nseparately. The command names the services that stay drained, and says if something\nelse keeps the host or service out of rotation.",
-		Examples: "\n\t\t\tpeer undrain\n\t\t\tpeer undrain --service web",
-		Exits:    []int{exit.No, exit.Unavailable, exit.Refused},
-		Group:    groupCluster,
+		Name:        "undrain",
+		Synopsis:    "[--service NAME] [-o FORMAT] [--addr ADDR]",
+		Summary:     "put this host, or a service on it, back in rotation",
+		Description: "Undoes peer drain. A host and its services are drained separately, and undrained\nseparately. The command names the services that stay drained, and says if something\nelse keeps the host or service out of rotation.",
+		Examples:    "\n\t\t\tpeer undrain\n\t\t\tpeer undrain --service web",
+		ExitCodes:   []int{exit.Negative, exit.Unavailable, exit.Refused},
+		Group:       groupCluster,
 		Flags: clientFlags(
-			cmdline.Flag{Name: "service", Usage: "only the service `NAME` of this host", Complete: localServices},
+			cmdline.Flag{Name: "service", Usage: "only the service `NAME` of this host", Complete: completeLocalServices},
 			outputFlag()),
 		Args: []cmdline.Arg{{Optional: true}}, // accepted only so that the error can suggest --service
 		Run: action(func(inv *invocation) error {
@@ -94,7 +94,7 @@ func setDrain(inv *invocation, r api.DrainRequest) (doc api.Drain, err error) {
 	switch {
 	case len(inv.Args) > 0:
 		return doc, exit.Usagef("peer %s is about this host; for a service on it: peer %[1]s --service %s", inv.Name, inv.Args[0])
-	case inv.Has("service") && service == "":
+	case inv.IsSet("service") && service == "":
 		return doc, exit.Usagef("the name of the service is empty")
 	}
 	path := "/v1/drain"
@@ -106,7 +106,7 @@ func setDrain(inv *invocation, r api.DrainRequest) (doc api.Drain, err error) {
 		if doc.Service != "" {
 			subject = doc.Service + " on " + doc.Node
 		}
-		return output.Document{Body: body, Names: []string{subject}, Table: func(t *output.Table, _ bool) {
+		return output.Document{Body: body, Names: []string{subject}, FillTable: func(t *output.Table, _ bool) {
 			switch {
 			case doc.Draining:
 				t.Add(output.Plain, describe.Drain(subject+" is draining", doc.Reason))

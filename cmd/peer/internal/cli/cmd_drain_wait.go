@@ -24,10 +24,10 @@ const (
 	drainFinalQueryTimeout = time.Second
 )
 
-// drainedWork finds the leaders and shards that a drain moves away but that still run. It looks at
+// drainWaiter finds the leaders and shards that a drain moves away but that still run. It looks at
 // their locks, because an owner withdraws its claim before it stops COMMAND, but releases its lock
 // only afterwards.
-type drainedWork struct {
+type drainWaiter struct {
 	inv   *invocation
 	drain api.Drain
 	// elections is the set of all election names seen so far. The agent stops listing an election
@@ -37,14 +37,14 @@ type drainedWork struct {
 
 // waitForDrain implements --wait and --until-stopped after the drain d has been set.
 func waitForDrain(inv *invocation, d api.Drain) error {
-	work := &drainedWork{inv: inv, drain: d, elections: map[string]bool{}}
+	waiter := &drainWaiter{inv: inv, drain: d, elections: map[string]bool{}}
 	if inv.Bool("until-stopped") {
-		return work.wait()
+		return waiter.wait()
 	}
 	if err := sleepForWaitFlag(inv); err != nil || inv.Duration("wait") == 0 {
 		return err
 	}
-	if running, err := work.running(drainFinalQueryTimeout); err == nil && len(running) > 0 {
+	if running, err := waiter.runningWork(drainFinalQueryTimeout); err == nil && len(running) > 0 {
 		inv.Note("still running on %s: %s; --until-stopped waits for that", d.Node, strings.Join(running, ", "))
 	}
 	return nil
@@ -52,12 +52,12 @@ func waitForDrain(inv *invocation, d api.Drain) error {
 
 // wait returns when no work runs any more, or with exit code 75 after --wait. It keeps polling
 // while the agent or Redis is unavailable.
-func (w *drainedWork) wait() error {
+func (w *drainWaiter) wait() error {
 	limit := w.inv.Duration("wait")
 	end := time.Now().Add(limit)
 	shown := ""
 	for {
-		running, err := w.running(drainQueryTimeout)
+		running, err := w.runningWork(drainQueryTimeout)
 		if err == nil && len(running) == 0 {
 			return nil
 		}
@@ -66,14 +66,14 @@ func (w *drainedWork) wait() error {
 			state = fmt.Sprintf("cannot tell what still runs on %s: %v", w.drain.Node, err)
 		}
 		pause := drainPollInterval
-		if w.inv.Has("wait") {
+		if w.inv.IsSet("wait") {
 			pause = min(pause, time.Until(end))
 		}
 		if pause <= 0 {
-			return exit.With(exit.Timeout, fmt.Errorf("drain: after %v, %s\nthe drain stays; an owner stops only for a better candidate that waits: see `peer shards`", limit, state))
+			return exit.WithCode(exit.Timeout, fmt.Errorf("drain: after %v, %s\nthe drain stays; an owner stops only for a better candidate that waits: see `peer shards`", limit, state))
 		}
 		// Without a terminal, progress is printed only if the wait has no limit.
-		progress := output.IsTerminal(w.inv.Stderr) || !w.inv.Has("wait")
+		progress := output.IsTerminal(w.inv.Stderr) || !w.inv.IsSet("wait")
 		if progress && state != shown {
 			w.inv.Note("%s", state)
 			shown = state
@@ -86,8 +86,8 @@ func (w *drainedWork) wait() error {
 	}
 }
 
-// running returns the names of the locks under which work still runs.
-func (w *drainedWork) running(timeout time.Duration) ([]string, error) {
+// runningWork returns the names of the locks under which work still runs.
+func (w *drainWaiter) runningWork(timeout time.Duration) ([]string, error) {
 	ctx, cancel := context.WithTimeout(w.inv, timeout)
 	defer cancel()
 	call := *w.inv.Call
@@ -99,16 +99,16 @@ func (w *drainedWork) running(timeout time.Duration) ([]string, error) {
 		return nil, err
 	}
 	var local []string // the elections with a candidate on the host
-	for _, set := range all.Elections {
-		if set.Plain { // the leader of a plain election does not yield to a drain
+	for _, election := range all.Elections {
+		if election.Plain { // the leader of a plain election does not yield to a drain
 			continue
 		}
-		if w.drain.Service != "" && set.Service != w.drain.Service {
+		if w.drain.Service != "" && election.Service != w.drain.Service {
 			continue
 		}
-		w.elections[set.Name] = true
-		if slices.ContainsFunc(set.Hosts, func(h api.ShardHost) bool { return h.Node == w.drain.Node }) {
-			local = append(local, set.Name)
+		w.elections[election.Name] = true
+		if slices.ContainsFunc(election.Hosts, func(h api.ShardHost) bool { return h.Node == w.drain.Node }) {
+			local = append(local, election.Name)
 		}
 	}
 	if len(w.elections) == 0 {
@@ -127,7 +127,7 @@ func (w *drainedWork) running(timeout time.Duration) ([]string, error) {
 
 // heldLocks returns the names of the election locks that the drained host holds. It adds each
 // election in local that has no visible lock at all, because its locks may be in another Redis.
-func (w *drainedWork) heldLocks(locks []api.Lock, local []string) (names []string) {
+func (w *drainWaiter) heldLocks(locks []api.Lock, local []string) (names []string) {
 	visible := map[string]bool{}
 	for _, l := range locks {
 		election, ok := w.electionOf(l.Name)
@@ -149,7 +149,7 @@ func (w *drainedWork) heldLocks(locks []api.Lock, local []string) (names []strin
 
 // electionOf returns the known election that a lock belongs to. A leader's lock is named after the
 // election, and a shard's lock is ELECTION/INDEX.
-func (w *drainedWork) electionOf(lock string) (string, bool) {
+func (w *drainWaiter) electionOf(lock string) (string, bool) {
 	i := strings.LastIndexByte(lock, '/')
 	if i < 0 || w.elections[lock] {
 		return lock, w.elections[lock]

@@ -26,10 +26,10 @@ const minFailoverAfter = 3 * healthcheck.MinInterval
 
 func electCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "elect",
-		Form:  "[--restart] [--service NAME --port PORT] [--check URL] [--shards K | --slots N] NAME -- COMMAND ARG...",
-		Short: "run COMMAND on exactly one host, or once for each shard",
-		Long: `
+		Name:     "elect",
+		Synopsis: "[--restart] [--service NAME --port PORT] [--check URL] [--shards K | --slots N] NAME -- COMMAND ARG...",
+		Summary:  "run COMMAND on exactly one host, or once for each shard",
+		Description: `
 Start this on every host: COMMAND runs on one of them, the leader. When the leader exits,
 is killed, or loses its host or its connection to Redis, the next standby takes over, in
 the order in which they were started. By then COMMAND is dead on the old leader, with
@@ -91,9 +91,9 @@ moves the leadership once. ` + "`peer help leaders`" + ` says what is guaranteed
 			peer elect --shards 12 mail -- /usr/local/bin/worker
 			# move a shard whose worker hangs for 30s; shard i answers at port 9000 + i
 			peer elect --shards 12 --check http://127.0.0.1:9000/healthz --failover-after 30s mail -- /usr/local/bin/worker`,
-		Exits:       []int{exit.Lost, exit.Config, exit.NotRunnable, exit.NotFound, exit.Signal},
-		Group:       groupLock,
-		RunsCommand: true,
+		ExitCodes: []int{exit.LockLost, exit.Config, exit.NotRunnable, exit.NotFound, exit.Signal},
+		Group:     groupLock,
+		RunsChild: true,
 		Flags: append(clientFlags(
 			cmdline.Flag{Name: "restart", Kind: cmdline.Switch, Usage: "campaign again when COMMAND fails or the lock is lost"},
 			cmdline.Flag{Name: "slots", Kind: cmdline.Int, Usage: "run COMMAND on up to `N` hosts at a time"},
@@ -110,17 +110,17 @@ moves the leadership once. ` + "`peer help leaders`" + ` says what is guaranteed
 			cmdline.Flag{Name: "ready-at-start", Kind: cmdline.Switch, Usage: "in a systemd unit with Type=notify, do not wait for COMMAND to send READY=1"},
 			cmdline.Flag{Name: "ttl", Kind: cmdline.Duration, Usage: "a standby takes over from a dead host after `DURATION` (default 15s)", Default: lockclient.DefaultTTL},
 			cmdline.Flag{Name: "stop-timeout", Kind: cmdline.Duration, Usage: "the time from TERM to KILL in a planned stop; may exceed --ttl (default: --grace, and no KILL for a leader when this command gets TERM)"},
-			cmdline.Flag{Name: "on-hup", NotEmpty: true, Complete: cmdline.Words("stop", "forward", "restart"), Usage: "on SIGHUP do `ACTION`: stop, forward it to COMMAND, or restart COMMAND under its lock"},
+			cmdline.Flag{Name: "on-hup", NotEmpty: true, Complete: cmdline.FixedCompleter("stop", "forward", "restart"), Usage: "on SIGHUP do `ACTION`: stop, forward it to COMMAND, or restart COMMAND under its lock"},
 			cmdline.Flag{Name: "grace", Kind: cmdline.Duration, Usage: "the time from TERM to KILL (default 5s, or a third of --ttl if that is less)"},
 			noHistoryFlag(),
 		), settingFlags("redis.url", "redis.wait_replicas")...),
-		Args: []cmdline.Arg{{Name: "NAME", Complete: lockNames}},
+		Args: []cmdline.Arg{{Name: "NAME", Complete: completeLocks}},
 		Run:  jobAction(runElect),
 	}
 }
 
 func runElect(inv *invocation) error {
-	job, err := lockJob(inv)
+	job, err := newLockJob(inv)
 	if err != nil {
 		return err
 	}
@@ -133,21 +133,21 @@ func runElect(inv *invocation) error {
 	port := inv.Int("port")
 	lastPort := port + max(opts.Shards, 1) - 1
 	switch {
-	case inv.Has("shards") && (opts.Shards < 1 || opts.Shards > maxShards):
+	case inv.IsSet("shards") && (opts.Shards < 1 || opts.Shards > maxShards):
 		return exit.Usagef("--shards %d: want 1 to %d, because each is a process; the Go package agent/shard allows %d", opts.Shards, maxShards, api.MaxShards)
-	case job.Slots > 0 && (opts.Shards > 0 || inv.Has("service")):
+	case job.Slots > 0 && (opts.Shards > 0 || inv.IsSet("service")):
 		return exit.Usagef("--slots does not go with --shards or --service, which have one owner each: for several instances use --shards alone")
-	case inv.Has("stop-timeout") && job.StopTimeout < minGrace:
+	case inv.IsSet("stop-timeout") && job.StopTimeout < minGrace:
 		return exit.Usagef("--stop-timeout %v: want %v or more", job.StopTimeout, minGrace)
 	case !slices.Contains([]runner.OnHUP{"", runner.HUPStops, runner.HUPForwards, runner.HUPRestarts}, opts.OnHUP):
 		return exit.Usagef("--on-hup %q: want stop, forward or restart", opts.OnHUP)
 	case opts.Priority < 0:
 		return exit.Usagef("--priority %d: want 0 or more; the highest leads", opts.Priority)
-	case inv.Has("priority") && (opts.Shards > 0 || job.Slots > 0):
+	case inv.IsSet("priority") && (opts.Shards > 0 || job.Slots > 0):
 		return exit.Usagef("--priority does not go with --shards or --slots: it chooses one leader")
-	case !inv.Has("service") && (inv.Has("port") || inv.Has("tag")):
+	case !inv.IsSet("service") && (inv.IsSet("port") || inv.IsSet("tag")):
 		return exit.Usagef("--port and --tag go with --service NAME")
-	case !inv.Has("service"): // no service to announce
+	case !inv.IsSet("service"): // no service to announce
 	case port < 1 || port > math.MaxUint16:
 		return exit.Usagef("--service needs --port, from 1 to %d", math.MaxUint16)
 	case lastPort > math.MaxUint16:
@@ -155,38 +155,38 @@ func runElect(inv *invocation) error {
 	default:
 		opts.Service = &api.ElectedService{Name: inv.Flag("service"), Port: port, Tags: inv.List("tag"), Check: inv.Flag("check")}
 	}
-	if opts.Check, err = workerCheck(inv, opts.Shards); err != nil {
+	if opts.Check, err = commandHealthCheck(inv, opts.Shards); err != nil {
 		return err
 	}
-	setsInterval := inv.Has("check-interval") || inv.Has("failover-after")
+	setsInterval := inv.IsSet("check-interval") || inv.IsSet("failover-after")
 	if opts.Service != nil && setsInterval {
 		interval := elector.CheckInterval(inv.Duration("check-interval"), inv.Duration("failover-after"))
 		opts.Service.CheckIntervalMS = interval.Milliseconds()
 	}
 	err = runner.Elect(inv, inv.locator, job, opts)
-	if end, ok := errors.AsType[*exit.Error](err); ok && end.Signal == syscall.SIGHUP && opts.OnHUP == "" {
+	if exitErr, ok := errors.AsType[*exit.Error](err); ok && exitErr.Signal == syscall.SIGHUP && opts.OnHUP == "" {
 		inv.Note("ends on SIGHUP; to reload instead, use --on-hup forward or --on-hup restart")
 	}
 	return err
 }
 
-// workerCheck validates the flags of the health check. It returns the check that this process runs
+// commandHealthCheck validates the flags of the health check. It returns the check that this process runs
 // itself, or nil if there is no check or the agent's check of the service is enough.
-func workerCheck(inv *invocation, shards int) (*elector.Check, error) {
+func commandHealthCheck(inv *invocation, shards int) (*elector.Check, error) {
 	interval := inv.Duration("check-interval")
 	failAfter := inv.Duration("failover-after")
 	hasCheck := inv.Flag("check") != ""
 	intervalFits := interval >= healthcheck.MinInterval && interval <= healthcheck.MaxInterval
 	switch {
-	case !hasCheck && inv.Has("failover-after"):
+	case !hasCheck && inv.IsSet("failover-after"):
 		return nil, exit.Usagef("--failover-after needs --check URL, which tells whether COMMAND is healthy")
-	case !hasCheck && inv.Has("check-interval"):
+	case !hasCheck && inv.IsSet("check-interval"):
 		return nil, exit.Usagef("--check-interval needs --check URL")
 	case !hasCheck:
 		return nil, nil
-	case inv.Has("check-interval") && !intervalFits:
+	case inv.IsSet("check-interval") && !intervalFits:
 		return nil, exit.Usagef("--check-interval %v: want %v to %v", interval, healthcheck.MinInterval, healthcheck.MaxInterval)
-	case inv.Has("failover-after") && failAfter < minFailoverAfter:
+	case inv.IsSet("failover-after") && failAfter < minFailoverAfter:
 		return nil, exit.Usagef("--failover-after %v: want %v or more; leave it out for no failover", failAfter, minFailoverAfter)
 	case failAfter > 0 && interval >= failAfter:
 		return nil, exit.Usagef("--check-interval %v: want less than --failover-after, which is %v, or a healthy COMMAND would be stopped between two probes", interval, failAfter)
@@ -196,7 +196,7 @@ func workerCheck(inv *invocation, shards int) (*elector.Check, error) {
 		return nil, exit.Usagef("--%v", err)
 	}
 	restarts := runner.OnHUP(inv.Flag("on-hup")) == runner.HUPRestarts
-	if inv.Has("service") && failAfter == 0 && !restarts {
+	if inv.IsSet("service") && failAfter == 0 && !restarts {
 		return nil, nil
 	}
 	interval = elector.CheckInterval(interval, failAfter)

@@ -13,10 +13,10 @@ import (
 
 func eventCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "event",
-		Form:  "[--tag K=V]... [--wait DURATION] [-o FORMAT] [--addr ADDR] NAME [PAYLOAD]",
-		Short: "send an event to all members",
-		Long: `
+		Name:     "event",
+		Synopsis: "[--tag K=V]... [--wait DURATION] [-o FORMAT] [--addr ADDR] NAME [PAYLOAD]",
+		Summary:  "send an event to all members",
+		Description: `
 Sends the event NAME to every member, or to those that have all the tags K=V. PAYLOAD is
 a text of up to 512 bytes; - reads it from standard input.
 
@@ -41,8 +41,8 @@ sent.`,
 			peer event --tag role=web reload
 			# did it work everywhere?
 			peer event --wait 5m deploy v2.1`,
-		Exits: []int{exit.No, exit.Unavailable, exit.Refused},
-		Group: groupCluster,
+		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
+		Group:     groupCluster,
 		Flags: clientFlags(
 			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "only members with the tag `K=V`"},
 			cmdline.Flag{Name: "wait", Kind: cmdline.Duration, Usage: "wait up to `DURATION` for the handlers, and list their answers"},
@@ -53,7 +53,7 @@ sent.`,
 }
 
 func runEvent(inv *invocation) error {
-	tags, err := inv.tags()
+	tags, err := inv.tagFlags()
 	if err != nil {
 		return err
 	}
@@ -71,20 +71,20 @@ func runEvent(inv *invocation) error {
 			}
 		}
 	}
-	if len(r.Payload) > hugePayload {
+	if len(r.Payload) > maxPayloadToSend {
 		return exit.Usagef("the payload is far too long: at most 512 bytes fit, so send a URL or a path instead")
 	}
-	if inv.Has("wait") {
+	if inv.IsSet("wait") {
 		return runEventWait(inv, r, inv.Duration("wait"))
 	}
 	var sent api.Sent
 	return inv.requestAndPrint(http.MethodPost, "/v1/events", r, &sent, func(body []byte) output.Document {
-		return output.Document{Body: body, Names: []string{sent.ID}, Table: func(t *output.Table, _ bool) {
+		return output.Document{Body: body, Names: []string{sent.ID}, FillTable: func(t *output.Table, _ bool) {
 			t.Add(output.Plain, "sent "+sent.Name)
 		}}
 	})
 }
 
-// hugePayload is the size above which a JSON-escaped payload may exceed the agent's limit for a
+// maxPayloadToSend is the size above which a JSON-escaped payload may exceed the agent's limit for a
 // request body. The agent's error would then name that limit instead of the limit for payloads.
-const hugePayload = 8 << 10
+const maxPayloadToSend = 8 << 10

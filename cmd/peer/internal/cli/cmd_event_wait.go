@@ -21,7 +21,7 @@ func runEventWait(inv *invocation, r api.SendRequest, wait time.Duration) error 
 	if wait <= 0 || wait > api.MaxEventWait {
 		return exit.Usagef("--wait %v: want more than 0 and at most 24h", wait)
 	}
-	f, err := inv.format()
+	f, err := inv.outputFormat()
 	if err != nil {
 		return err
 	}
@@ -29,30 +29,30 @@ func runEventWait(inv *invocation, r api.SendRequest, wait time.Duration) error 
 	if err != nil {
 		return err
 	}
-	progress := func(text string) {
+	setProgress := func(text string) {
 		if output.IsTerminal(inv.Stderr) {
 			fmt.Fprintf(inv.Stderr, "\r\x1b[K%.78s", text) // a line that wraps could not be erased
 		}
 	}
 	var (
-		id            string
-		waiting       []string
-		answers       []api.Answer
-		width, failed int
+		id                string
+		waiting           []string
+		answers           []api.Answer
+		nameWidth, failed int
 	)
 	for a, err := range c.SendAndWait(inv, r, wait) {
-		progress("")
+		setProgress("")
 		switch p, ok := errors.AsType[*api.Problem](err); {
 		case ok && p.Kind() == api.KindNotFound:
 			return errors.New("this host's agent is too old for --wait, and nothing was sent: upgrade it")
 		case err != nil && len(waiting) > 0:
-			return fmt.Errorf("the event was sent, but the wait for %s has ended early: %w", output.Few(waiting), err)
+			return fmt.Errorf("the event was sent, but the wait for %s has ended early: %w", output.JoinTruncated(waiting), err)
 		case err != nil:
 			return err
 		case a.Status == api.AnswerWaiting:
 			id = a.ID
 			waiting = append(waiting, a.Node)
-			width = max(width, len(a.Node))
+			nameWidth = max(nameWidth, len(a.Node))
 		default:
 			if i := slices.Index(waiting, a.Node); i >= 0 {
 				waiting = slices.Delete(waiting, i, i+1)
@@ -61,13 +61,13 @@ func runEventWait(inv *invocation, r api.SendRequest, wait time.Duration) error 
 			if !a.OK() {
 				failed++
 			}
-			if err := printAnswer(inv, f, a, width); err != nil {
+			if err := printAnswer(inv, f, a, nameWidth); err != nil {
 				return err
 			}
 		}
 		if len(waiting) > 0 {
 			firstWaiting := strings.Join(waiting[:min(len(waiting), 20)], ", ")
-			progress(fmt.Sprintf("%d of %d done; waiting for %s", len(answers), len(answers)+len(waiting), output.Cell(firstWaiting)))
+			setProgress(fmt.Sprintf("%d of %d done; waiting for %s", len(answers), len(answers)+len(waiting), output.Cell(firstWaiting)))
 		}
 	}
 	if f.Kind == "json" || f.Kind == "name" {
@@ -78,12 +78,12 @@ func runEventWait(inv *invocation, r api.SendRequest, wait time.Duration) error 
 		}
 	}
 	if failed > 0 {
-		return exit.With(exit.No, fmt.Errorf("%d of %d members did not answer with exit code 0", failed, len(answers)))
+		return exit.WithCode(exit.Negative, fmt.Errorf("%d of %d members did not answer with exit code 0", failed, len(answers)))
 	}
 	return nil
 }
 
-// csiPattern matches the ANSI escape sequences for colours and cursor movements. output.Clean alone
+// csiPattern matches the ANSI escape sequences for colours and cursor movements. output.Sanitize alone
 // would remove only their escape character, and leave the parameters.
 var csiPattern = regexp.MustCompile(`\x1b\[[0-?]*[ -/]*[@-~]`)
 
@@ -107,10 +107,10 @@ func printAnswer(inv *invocation, f output.Format, a api.Answer, width int) erro
 	if a.Truncated {
 		a.Detail = strings.TrimPrefix(a.Detail+"; its output is cut at 64 KB", "; ")
 	}
-	head := output.Clean(fmt.Sprintf("%-*s  %-13s  %6s  %s", width, a.Node, result, output.ShortMS(a.ElapsedMS), a.Detail))
+	head := output.Sanitize(fmt.Sprintf("%-*s  %-13s  %6s  %s", width, a.Node, result, output.FormatMillis(a.ElapsedMS), a.Detail))
 	var b strings.Builder
-	b.WriteString(output.Line{Style: style, Text: strings.TrimSpace(head)}.Render(inv.Colour(inv.Stdout)) + "\n")
-	for line := range strings.Lines(output.Clean(csiPattern.ReplaceAllString(a.Output, ""))) {
+	b.WriteString(output.Line{Style: style, Text: strings.TrimSpace(head)}.Render(inv.UseColour(inv.Stdout)) + "\n")
+	for line := range strings.Lines(output.Sanitize(csiPattern.ReplaceAllString(a.Output, ""))) {
 		b.WriteString("    " + strings.TrimSuffix(line, "\n") + "\n")
 	}
 	_, err := fmt.Fprint(inv.Stdout, b.String())

@@ -17,10 +17,10 @@ const recentEvents = 10
 
 func eventsCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "events",
-		Form:  "[--since ID] [--no-follow] [-o FORMAT] [--addr ADDR]",
-		Short: "show events as they happen",
-		Long: `
+		Name:     "events",
+		Synopsis: "[--since ID] [--no-follow] [-o FORMAT] [--addr ADDR]",
+		Summary:  "show events as they happen",
+		Description: `
 Prints one line for each event: members that join, fail or leave, locks that are taken
 through this agent, released or lost, and Redis going down or coming back. It
 begins with the last ten events, or with those after --since, and continues until you
@@ -39,8 +39,8 @@ comes first.`,
 			peer events --no-follow -o template='{{with index . "member"}}{{.name}} {{.state}}{{end}}'
 			# what came since the last line of a file, also when the agent was restarted
 			peer events --since "$(tail -n1 log | jq -r '"\(.instance).\(.seq)"')" --no-follow -o jsonl >>log`,
-		Exits: []int{exit.Unavailable, exit.Refused, exit.Signal},
-		Group: groupCluster,
+		ExitCodes: []int{exit.Unavailable, exit.Refused, exit.Signal},
+		Group:     groupCluster,
 		Flags: clientFlags(
 			cmdline.Flag{Name: "since", Usage: "begin after the event `ID`: SEQ or INSTANCE.SEQ; 0: with the oldest one that the agent has"},
 			cmdline.Flag{Name: "no-follow", Kind: cmdline.Switch, Usage: "end after the events so far"},
@@ -50,12 +50,12 @@ comes first.`,
 }
 
 func runEvents(inv *invocation) error {
-	f, err := inv.format()
+	f, err := inv.outputFormat()
 	if err != nil {
 		return err
 	}
 	var since api.EventID
-	if inv.Has("since") {
+	if inv.IsSet("since") {
 		if since, err = api.ParseEventID(inv.Flag("since")); err != nil {
 			return exit.Usagef("--since: %v", err)
 		}
@@ -69,7 +69,7 @@ func runEvents(inv *invocation) error {
 		return err
 	}
 	last := status.Events.Seq
-	if !inv.Has("since") && last > recentEvents {
+	if !inv.IsSet("since") && last > recentEvents {
 		since.Seq = last - recentEvents
 	}
 	if inv.Bool("no-follow") {
@@ -122,7 +122,7 @@ func printEvent(inv *invocation, f output.Format, e api.Event) error {
 		_, err := fmt.Fprintln(inv.Stdout, output.Cell(name))
 		return err
 	}
-	_, err := fmt.Fprintln(inv.Stdout, eventLine(e).Render(inv.Colour(inv.Stdout)))
+	_, err := fmt.Fprintln(inv.Stdout, eventLine(e).Render(inv.UseColour(inv.Stdout)))
 	return err
 }
 

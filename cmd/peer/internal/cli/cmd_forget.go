@@ -11,12 +11,12 @@ import (
 
 func forgetCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "forget",
-		Stops: true,
-		Form:  "[-o FORMAT] [--addr ADDR] NAME | --failed",
-		Brief: "NAME | --failed",
-		Short: "remove a member that will not come back",
-		Long: `
+		Name:          "forget",
+		Disruptive:    true,
+		Synopsis:      "[-o FORMAT] [--addr ADDR] NAME | --failed",
+		ShortSynopsis: "NAME | --failed",
+		Summary:       "remove a member that will not come back",
+		Description: `
 Removes a member that will not come back from the lists of all agents, and prints its
 last state. A member that is alive or suspect is refused: stop it with ` + "`peer leave`" + ` on its
 host. If a forgotten member starts again, it joins as usual.
@@ -30,12 +30,12 @@ Without this command the cluster forgets a member 72 hours after it has gone
 			peer forget old-host
 			# after a scale-down
 			peer forget --failed`,
-		Exits: []int{exit.No, exit.Unavailable, exit.Refused},
-		Group: groupCluster,
+		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
+		Group:     groupCluster,
 		Flags: clientFlags(
 			cmdline.Flag{Name: "failed", Kind: cmdline.Switch, Usage: "all members that are failed, left or unseen"},
 			outputFlag()),
-		Args: []cmdline.Arg{{Name: "NAME", Optional: true, Complete: memberNames}},
+		Args: []cmdline.Arg{{Name: "NAME", Optional: true, Complete: completeMembers}},
 		Run: action(func(inv *invocation) error {
 			path := "/v1/forget-failed"
 			all := inv.Bool("failed")
@@ -54,8 +54,8 @@ Without this command the cluster forgets a member 72 hours after it has gone
 				for _, m := range doc.Members {
 					names = append(names, m.Name)
 				}
-				return output.Document{Body: body, Items: "members", Names: names, Table: func(t *output.Table, _ bool) {
-					t.Header("FORGOTTEN", "WAS", "ADDR")
+				return output.Document{Body: body, ItemsKey: "members", Names: names, FillTable: func(t *output.Table, _ bool) {
+					t.SetHeader("FORGOTTEN", "WAS", "ADDR")
 					for _, m := range doc.Members {
 						t.Add(output.Plain, m.Name, string(m.State), m.Addr)
 					}

@@ -27,11 +27,11 @@ const handoverTTL = 3 * time.Second
 
 func handoverCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "handover",
-		Stops: true,
-		Form:  "[--to MEMBER] [--wait DURATION] [-o FORMAT] NAME",
-		Short: "move the leadership of an election to a standby",
-		Long: `
+		Name:       "handover",
+		Disruptive: true,
+		Synopsis:   "[--to MEMBER] [--wait DURATION] [-o FORMAT] NAME",
+		Summary:    "move the leadership of an election to a standby",
+		Description: `
 Asks the leader of the election NAME to step down: a planned switchover. The leader stops
 its COMMAND, releases the lock and becomes a standby. The successor is MEMBER, or else the
 first eligible standby with the highest priority. This command exits when the successor has
@@ -51,20 +51,20 @@ has begun to stop goes on.`,
 			peer handover scheduler
 			# to one standby
 			peer handover --to web-2 scheduler`,
-		Exits: []int{exit.No, exit.Unavailable, exit.Timeout, exit.Refused, exit.Config, exit.Signal},
-		Group: groupLock,
+		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Timeout, exit.Refused, exit.Config, exit.Signal},
+		Group:     groupLock,
 		Flags: append(clientFlags(
-			cmdline.Flag{Name: "to", Usage: "make `MEMBER` the leader", NotEmpty: true, Complete: memberNames},
+			cmdline.Flag{Name: "to", Usage: "make `MEMBER` the leader", NotEmpty: true, Complete: completeMembers},
 			cmdline.Flag{Name: "wait", Kind: cmdline.Duration, Usage: "exit with 75 if the successor does not have the lock after `DURATION` (default 1m)", Default: time.Minute},
 			outputFlag(),
 		), settingFlags("redis.url")...),
-		Args: []cmdline.Arg{{Name: "NAME", Complete: leaderNames}},
+		Args: []cmdline.Arg{{Name: "NAME", Complete: completeHeldLocks}},
 		Run:  action(runHandover),
 	}
 }
 
 func runHandover(inv *invocation) error {
-	format, err := inv.format()
+	format, err := inv.outputFormat()
 	if err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func runHandover(inv *invocation) error {
 		direct := elector.NewRedis(client)
 		direct.SetTTL(handoverTTL)
 		locks = direct
-		agentKeyspace, _ := inv.locator.AgentKeyspace(inv, locate.AgentAnswersWithin)
+		agentKeyspace, _ := inv.locator.AgentKeyspace(inv, locate.AgentStatusTimeout)
 		sameCluster = agentKeyspace == keyspace
 	}
 	if sameCluster {
@@ -139,16 +139,16 @@ func drainedMembers(inv *invocation) (names []string, err error) {
 func handoverError(ctx context.Context, inv *invocation, err error) error {
 	if refusal, ok := errors.AsType[*handover.Refusal](err); ok {
 		inv.Note("nothing was stopped: %v", refusal)
-		return exit.With(exit.No, nil)
+		return exit.WithCode(exit.Negative, nil)
 	}
 	unavailable, isRedisErr := errors.AsType[*lockclient.UnavailableError](err)
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case errors.Is(err, handover.ErrTimeout):
-		return exit.With(exit.Timeout, fmt.Errorf("%s: %w", inv.Name, err))
+		return exit.WithCode(exit.Timeout, fmt.Errorf("%s: %w", inv.Name, err))
 	case isRedisErr: // err also says whether the leader was asked
-		return exit.With(exit.CodeOfRedis(unavailable), fmt.Errorf("%s: %w", inv.Name, err))
+		return exit.WithCode(exit.CodeOfRedis(unavailable), fmt.Errorf("%s: %w", inv.Name, err))
 	}
 	return redisError(inv, err)
 }
@@ -163,20 +163,20 @@ func printHandover(inv *invocation, format output.Format, r handover.Result) err
 		text = fmt.Sprintf("%s leads %s already, fence %d", r.Node, r.Name, r.Fence)
 	}
 	return inv.Print(format, output.Document{
-		Body:  append(body, '\n'),
-		Names: []string{r.Node},
-		Table: func(t *output.Table, _ bool) { t.Add("", text) },
+		Body:      append(body, '\n'),
+		Names:     []string{r.Node},
+		FillTable: func(t *output.Table, _ bool) { t.Add("", text) },
 	})
 }
 
-// leaderNames completes the names of the exclusive locks that are held.
-func leaderNames(call *cmdline.Call) []cmdline.Candidate {
+// completeHeldLocks completes the names of the exclusive locks that are held.
+func completeHeldLocks(call *cmdline.Call) []cmdline.Candidate {
 	return agentCandidates(call, (*api.Client).Locks,
 		func(l api.Locks) []api.Lock { return l.Locks },
 		func(l api.Lock) cmdline.Candidate {
 			if l.Holder == nil || l.Shared {
 				return cmdline.Candidate{}
 			}
-			return cmdline.Candidate{Word: l.Name, About: "led by " + l.Holder.Node}
+			return cmdline.Candidate{Word: l.Name, Description: "led by " + l.Holder.Node}
 		})
 }

@@ -18,10 +18,10 @@ const healthTimeout = 3 * time.Second
 
 func healthCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "health",
-		Form:  "[--ready] [--docker] [-o FORMAT] [--addr ADDR]",
-		Short: "is the agent alive? for HEALTHCHECK and supervisors",
-		Long: `
+		Name:     "health",
+		Synopsis: "[--ready] [--docker] [-o FORMAT] [--addr ADDR]",
+		Summary:  "is the agent alive? for HEALTHCHECK and supervisors",
+		Description: `
 Tells by its exit code whether the agent is live: 0 means yes, 2 means no. An agent is
 not live if its membership loop has been stuck for 30 s, and should then be restarted.
 Other members, Redis and the disk play no part in that. With --ready it tells whether the
@@ -35,8 +35,8 @@ binary.`,
 			HEALTHCHECK --interval=10s CMD ["peer", "health", "--docker"]
 			# wait until the agent has joined
 			until peer health --ready; do sleep 1; done`,
-		Exits: []int{exit.No},
-		Group: groupCluster,
+		ExitCodes: []int{exit.Negative},
+		Group:     groupCluster,
 		Flags: clientFlags(
 			cmdline.Flag{Name: "ready", Kind: cmdline.Switch, Usage: "ask whether the agent is ready for work"},
 			cmdline.Flag{Name: "docker", Kind: cmdline.Switch, Usage: "exit with 1 instead of 2, which Docker's HEALTHCHECK reserves"},
@@ -46,7 +46,7 @@ binary.`,
 }
 
 func runHealth(inv *invocation) error {
-	f, err := inv.format()
+	f, err := inv.outputFormat()
 	if err != nil {
 		return err
 	}
@@ -82,12 +82,12 @@ func runHealth(inv *invocation) error {
 	if err != nil {
 		return err
 	}
-	err = inv.Print(f, output.Document{Body: append(body, '\n'), Names: names, Table: func(t *output.Table, _ bool) { t.Add(output.Plain, line) }})
+	err = inv.Print(f, output.Document{Body: append(body, '\n'), Names: names, FillTable: func(t *output.Table, _ bool) { t.Add(output.Plain, line) }})
 	switch {
 	case err != nil || h.OK:
 		return err
 	case inv.Bool("docker"):
-		return exit.With(exit.Failed, nil)
+		return exit.WithCode(exit.Failed, nil)
 	}
-	return exit.With(exit.No, nil)
+	return exit.WithCode(exit.Negative, nil)
 }

@@ -14,12 +14,12 @@ import (
 
 func helpCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "help",
-		Form:  "[COMMAND | TOPIC]",
-		Short: "show this list, or help on a command or topic",
-		Long:  "Lists all commands and topics, or prints the help on one of them. `peer COMMAND --help` is the same.\n`peer man` writes it all as man pages.",
-		Group: groupSetup,
-		Args:  []cmdline.Arg{{Name: "COMMAND | TOPIC", Optional: true, Complete: helpSubjects}, {Optional: true, Complete: helpSubjects}},
+		Name:        "help",
+		Synopsis:    "[COMMAND | TOPIC]",
+		Summary:     "show this list, or help on a command or topic",
+		Description: "Lists all commands and topics, or prints the help on one of them. `peer COMMAND --help` is the same.\n`peer man` writes it all as man pages.",
+		Group:       groupSetup,
+		Args:        []cmdline.Arg{{Name: "COMMAND | TOPIC", Optional: true, Complete: completeHelpSubjects}, {Optional: true, Complete: completeHelpSubjects}},
 		Run: action(func(inv *invocation) error {
 			if len(inv.Args) == 0 {
 				return inv.PrintBody([]byte(overview()))
@@ -38,10 +38,10 @@ func helpCommand() *cmdline.Command {
 					if parent == "" && slices.Contains(manual.Topics, page) {
 						return exit.Usagef("unknown topic %q; did you mean %q?", word, "peer help "+page)
 					}
-					return cmdline.Unknown(parent, word, all)
+					return cmdline.UnknownCommandError(parent, word, all)
 				}
 				parent = parent + word + " "
-				all = cmd.Commands
+				all = cmd.Subcommands
 			}
 			return inv.PrintBody([]byte(cmd.Help()))
 		}),
@@ -63,7 +63,7 @@ func overview() string {
 	b.WriteString("peer: cluster membership, service discovery, load balancing, locks and leader election.\n\nusage: peer COMMAND [FLAGS] [ARGUMENTS]\n")
 	groups := map[string][][2]string{}
 	for _, cmd := range App().Commands {
-		groups[cmd.Group] = append(groups[cmd.Group], cmd.Summary())
+		groups[cmd.Group] = append(groups[cmd.Group], cmd.ListRow())
 	}
 	for _, name := range manual.Topics {
 		page, _ := manual.Page(name)
@@ -75,19 +75,19 @@ func overview() string {
 	return b.String() + "\n`peer dev` starts a test cluster on this host. For details run `peer help COMMAND` or `peer help TOPIC`.\n"
 }
 
-// helpSubjects completes the commands and topics, or the subcommands of a command already typed.
-func helpSubjects(call *cmdline.Call) []cmdline.Candidate {
+// completeHelpSubjects completes the commands and topics, or the subcommands of a command already typed.
+func completeHelpSubjects(call *cmdline.Call) []cmdline.Candidate {
 	all := App().Commands
 	if len(call.Args) > 0 {
 		if cmd := cmdline.Find(all, call.Args[0]); cmd != nil {
-			return cmdline.Candidates(cmd.Commands)
+			return cmdline.CommandCandidates(cmd.Subcommands)
 		}
 		return nil
 	}
-	out := cmdline.Candidates(all)
+	out := cmdline.CommandCandidates(all)
 	for _, name := range manual.Topics {
 		page, _ := manual.Page(name)
-		out = append(out, cmdline.Candidate{Word: name, About: manual.Title(page)})
+		out = append(out, cmdline.Candidate{Word: name, Description: manual.Title(page)})
 	}
 	return out
 }

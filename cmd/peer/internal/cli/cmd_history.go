@@ -22,10 +22,10 @@ const maxHistoryLimit = 10_000
 
 func historyCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "history",
-		Form:  "[-o FORMAT] [--limit N] [--addr ADDR] [--redis URL] [NAME]",
-		Short: "list past runs: who ran what, when, and how it ended",
-		Long: `
+		Name:     "history",
+		Synopsis: "[-o FORMAT] [--limit N] [--addr ADDR] [--redis URL] [NAME]",
+		Summary:  "list past runs: who ran what, when, and how it ended",
+		Description: `
 Lists the runs under ` + "`peer lock`, `peer elect` and `peer watch --lock`" + ` on all hosts,
 newest first. NAME is a lock, or an election with its shards. The outcome is one of:
 
@@ -47,12 +47,12 @@ With -o json it prints the body of GET /v1/history (or /v1/history/NAME).
 			peer history scheduler
 			# the exit code of the last run
 			peer history --limit 1 -o 'template={{.exit_code}}' nightly`,
-		Exits: []int{exit.No, exit.Unavailable, exit.Refused, exit.Config},
-		Group: groupLock,
+		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused, exit.Config},
+		Group:     groupLock,
 		Flags: append(clientFlags(outputFlag(),
 			cmdline.Flag{Name: "limit", Kind: cmdline.Int, Usage: "show at most `N` runs (default 1000)", Default: 1000},
 		), settingFlags("redis.url")...),
-		Args: []cmdline.Arg{{Name: "NAME", Optional: true, Complete: recordedNames}},
+		Args: []cmdline.Arg{{Name: "NAME", Optional: true, Complete: completeHistoryNames}},
 		Run:  action(runHistory),
 	}
 }
@@ -63,7 +63,7 @@ func noHistoryFlag() cmdline.Flag {
 }
 
 func runHistory(inv *invocation) error {
-	f, err := inv.format()
+	f, err := inv.outputFormat()
 	if err != nil {
 		return err
 	}
@@ -90,20 +90,20 @@ func runHistory(inv *invocation) error {
 		names = append(names, run.Name)
 	}
 	err = inv.Print(f, output.Document{
-		Body:  append(body, '\n'),
-		Items: "runs",
-		Names: names,
-		Table: func(t *output.Table, wide bool) { drawHistory(t, history, wide) },
+		Body:      append(body, '\n'),
+		ItemsKey:  "runs",
+		Names:     names,
+		FillTable: func(t *output.Table, wide bool) { drawHistory(t, history, wide) },
 	})
 	switch {
 	case err != nil:
 		return err
 	case len(names) == 0 && q.Name != "":
 		inv.Note("no run of %s is recorded", output.Cell(q.Name))
-		return exit.With(exit.No, nil)
+		return exit.WithCode(exit.Negative, nil)
 	case len(names) == 0 && f.Kind == "table":
 		inv.Note("no run is recorded")
-	case history.More && !inv.Has("limit"):
+	case history.More && !inv.IsSet("limit"):
 		inv.Note("older runs are left out: give a NAME, or a higher --limit")
 	}
 	return nil
@@ -112,7 +112,7 @@ func runHistory(inv *invocation) error {
 // readHistory returns the runs that match q. Like readLocks, it asks the agent unless the user has
 // named another Redis or key prefix.
 func readHistory(inv *invocation, q api.HistoryQuery) (api.History, error) {
-	history, direct, err := readInRedis(inv, func(client *lockclient.Client) (api.History, error) {
+	history, direct, err := tryReadFromRedis(inv, func(client *lockclient.Client) (api.History, error) {
 		ctx, cancel := context.WithTimeout(inv, redisTimeout)
 		defer cancel()
 		history, err := lockinfo.History(ctx, client, q)
@@ -131,7 +131,7 @@ func readHistory(inv *invocation, q api.HistoryQuery) (api.History, error) {
 	defer c.Close()
 	history, err = c.History(inv, q)
 	if p, ok := errors.AsType[*api.Problem](err); ok && p.Kind() == api.KindNotFound {
-		return history, exit.With(exit.Unavailable, fmt.Errorf("the agent at %s is too old to have a history: upgrade it, or ask on another host", c.Addr()))
+		return history, exit.WithCode(exit.Unavailable, fmt.Errorf("the agent at %s is too old to have a history: upgrade it, or ask on another host", c.Addr()))
 	}
 	return history, err
 }
@@ -143,11 +143,11 @@ func drawHistory(t *output.Table, history api.History, wide bool) {
 		}
 		return []string{name, node, started, lasted, outcome, reason}
 	}
-	t.Header(row("NAME", "NODE", "STARTED", "LASTED", "FENCE", "OUTCOME", "REASON")...)
+	t.SetHeader(row("NAME", "NODE", "STARTED", "LASTED", "FENCE", "OUTCOME", "REASON")...)
 	for _, run := range history.Runs {
 		lasted := "-"
 		if run.Ended != nil {
-			lasted = output.Short(run.Ended.Sub(run.Started))
+			lasted = output.FormatDuration(run.Ended.Sub(run.Started))
 		}
 		outcome := string(run.Outcome)
 		if run.ExitCode != nil {
@@ -161,8 +161,8 @@ func drawHistory(t *output.Table, history api.History, wide bool) {
 	}
 }
 
-// recordedNames completes the names that have a history, and for a shard also its election.
-func recordedNames(call *cmdline.Call) []cmdline.Candidate {
+// completeHistoryNames completes the names that have a history, and for a shard also its election.
+func completeHistoryNames(call *cmdline.Call) []cmdline.Candidate {
 	newest := func(c *api.Client, ctx context.Context) (api.History, error) {
 		return c.History(ctx, api.HistoryQuery{PerName: 1})
 	}

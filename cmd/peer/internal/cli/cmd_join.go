@@ -12,20 +12,20 @@ import (
 
 func joinCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "join",
-		Form:  "[--addr ADDR] HOST[:PORT]...",
-		Short: "join the running agent to a cluster",
-		Long: `
+		Name:     "join",
+		Synopsis: "[--addr ADDR] HOST[:PORT]...",
+		Summary:  "join the running agent to a cluster",
+		Description: `
 Tells the running agent to join the cluster of the members at these gossip addresses. One
 that answers is enough. To join at every start, use the setting join instead: then the
 agent keeps trying.`,
 		Examples: `
 			peer join 10.0.0.7
 			peer join peer-1.example.net:7946 peer-2.example.net:7946`,
-		Exits: []int{exit.Unavailable, exit.Refused},
-		Group: groupCluster,
-		Flags: clientFlags(),
-		Args:  []cmdline.Arg{{Name: "HOST[:PORT]", Repeats: true}},
+		ExitCodes: []int{exit.Unavailable, exit.Refused},
+		Group:     groupCluster,
+		Flags:     clientFlags(),
+		Args:      []cmdline.Arg{{Name: "HOST[:PORT]", Repeats: true}},
 		Run: action(func(inv *invocation) error {
 			c, err := inv.locator.Client()
 			if err != nil {
@@ -41,7 +41,7 @@ agent keeps trying.`,
 			var p *api.Problem
 			if errors.As(err, &p) && p.Kind() == api.KindJoinFailed && len(res.Errors) > 0 {
 				inv.Note("no address answered; nothing has changed")
-				return exit.With(exit.Failed, nil)
+				return exit.WithCode(exit.Failed, nil)
 			}
 			return err
 		}),

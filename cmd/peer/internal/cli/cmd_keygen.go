@@ -15,10 +15,10 @@ import (
 
 func keygenCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "keygen",
-		Form:  "[-o FILE]",
-		Short: "create a gossip key",
-		Long: `
+		Name:     "keygen",
+		Synopsis: "[-o FILE]",
+		Summary:  "create a gossip key",
+		Description: `
 Creates a random key of 32 bytes, in base64. Copy it to all hosts of the cluster, into a
 file that only the agent's user can read, and name the file with --encrypt-file. Without
 a key anybody on the network can read and forge the gossip.
@@ -37,7 +37,7 @@ the key changes.`,
 				return err
 			}
 			line := key + "\n"
-			if !inv.Has("output") || inv.Flag("output") == "-" {
+			if !inv.IsSet("output") || inv.Flag("output") == "-" {
 				_, err := fmt.Fprint(inv.Stdout, line)
 				return err
 			}

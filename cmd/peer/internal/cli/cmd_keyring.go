@@ -17,11 +17,11 @@ import (
 
 func keyringCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "keyring",
-		Form:  "list|rotate|install|use|remove …",
-		Brief: "list|rotate|install|use|remove …",
-		Short: "show or change the gossip keys",
-		Long: `
+		Name:          "keyring",
+		Synopsis:      "list|rotate|install|use|remove …",
+		ShortSynopsis: "list|rotate|install|use|remove …",
+		Summary:       "show or change the gossip keys",
+		Description: `
 Shows and changes the gossip keys of the whole cluster while it runs. Keys are named by
 their fingerprints, and never shown themselves.`,
 		Examples: `
@@ -29,24 +29,24 @@ their fingerprints, and never shown themselves.`,
 			peer keyring list
 			# a new key for all members; the old one stays valid for three days
 			peer keyring rotate`,
-		Exits:    []int{exit.No, exit.Unavailable, exit.Refused},
-		Group:    groupSetup,
-		Commands: []*cmdline.Command{keyringListCommand(), keyringRotateCommand(), keyringInstallCommand(), keyringUseCommand(), keyringRemoveCommand()},
+		ExitCodes:   []int{exit.Negative, exit.Unavailable, exit.Refused},
+		Group:       groupSetup,
+		Subcommands: []*cmdline.Command{keyringListCommand(), keyringRotateCommand(), keyringInstallCommand(), keyringUseCommand(), keyringRemoveCommand()},
 	}
 }
 
 func keyringListCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "list",
-		Form:  "[-o FORMAT] [--addr ADDR]",
-		Short: "show which keys each member has",
-		Long: `
+		Name:     "list",
+		Synopsis: "[-o FORMAT] [--addr ADDR]",
+		Summary:  "show which keys each member has",
+		Description: `
 Lists the fingerprints of the gossip keys that each member has. Members encrypt with the
 first one. With -o json it prints the body of GET /v1/keyring, unchanged.`,
 		Examples: `
 			peer keyring list`,
-		Exits: []int{exit.Unavailable, exit.Refused},
-		Flags: clientFlags(outputFlag()),
+		ExitCodes: []int{exit.Unavailable, exit.Refused},
+		Flags:     clientFlags(outputFlag()),
 		Run: action(func(inv *invocation) error {
 			return printKeyring(inv, http.MethodGet, nil)
 		}),
@@ -55,10 +55,10 @@ first one. With -o json it prints the body of GET /v1/keyring, unchanged.`,
 
 func keyringRotateCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "rotate",
-		Form:  "[-o FORMAT] [--addr ADDR] [FILE]",
-		Short: "change the key of the whole cluster",
-		Long: `
+		Name:     "rotate",
+		Synopsis: "[-o FORMAT] [--addr ADDR] [FILE]",
+		Summary:  "change the key of the whole cluster",
+		Description: `
 Makes every member encrypt with a new key, and write it to its key file. The key is the
 first one in FILE (- is standard input), or a new random one.
 
@@ -70,9 +70,9 @@ If a member cannot write its key file, the command fails and changes nothing. Wh
 files are read-only, put the new key first into them, and give such a file as FILE.`,
 		Examples: `
 			peer keyring rotate`,
-		Exits: []int{exit.Unavailable, exit.Refused, exit.Config},
-		Flags: clientFlags(outputFlag()),
-		Args:  []cmdline.Arg{{Name: "FILE", Kind: cmdline.Path, Optional: true}},
+		ExitCodes: []int{exit.Unavailable, exit.Refused, exit.Config},
+		Flags:     clientFlags(outputFlag()),
+		Args:      []cmdline.Arg{{Name: "FILE", Kind: cmdline.Path, Optional: true}},
 		Run: action(func(inv *invocation) error {
 			q := api.KeyringRequest{Op: api.KeyringRotate}
 			if len(inv.Args) == 1 {
@@ -88,10 +88,10 @@ files are read-only, put the new key first into them, and give such a file as FI
 
 func keyringInstallCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "install",
-		Form:  "[-o FORMAT] [--addr ADDR] FILE",
-		Short: "add a key, or start to encrypt a cluster",
-		Long: `
+		Name:     "install",
+		Synopsis: "[-o FORMAT] [--addr ADDR] FILE",
+		Summary:  "add a key, or start to encrypt a cluster",
+		Description: `
 Adds the first key in FILE (- is standard input) to every member, for decryption.
 
 In a cluster without a key it adds the key to this agent only, as a step towards
@@ -102,9 +102,9 @@ can store later keys. The command lists the members that still lack the key. Tho
 are absent are not waited for: install it there when they are back.`,
 		Examples: `
 			peer keyring install /var/lib/peer/gossip.key`,
-		Exits: []int{exit.Unavailable, exit.Refused, exit.Config},
-		Flags: clientFlags(outputFlag()),
-		Args:  []cmdline.Arg{{Name: "FILE", Kind: cmdline.Path}},
+		ExitCodes: []int{exit.Unavailable, exit.Refused, exit.Config},
+		Flags:     clientFlags(outputFlag()),
+		Args:      []cmdline.Arg{{Name: "FILE", Kind: cmdline.Path}},
 		Run: action(func(inv *invocation) error {
 			key, err := readKey(inv, inv.Args[0])
 			if err != nil {
@@ -117,17 +117,17 @@ are absent are not waited for: install it there when they are back.`,
 
 func keyringUseCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "use",
-		Form:  "[-o FORMAT] [--addr ADDR] FINGERPRINT",
-		Short: "encrypt with a key that was added",
-		Long: `
+		Name:     "use",
+		Synopsis: "[-o FORMAT] [--addr ADDR] FINGERPRINT",
+		Summary:  "encrypt with a key that was added",
+		Description: `
 Makes every member encrypt with the key of this fingerprint, which they must already
 have. The old key remains valid for decryption for 72 hours (key_grace).`,
 		Examples: `
 			peer keyring use 3f2a90d1c4b5e677`,
-		Exits: []int{exit.Unavailable, exit.Refused},
-		Flags: clientFlags(outputFlag()),
-		Args:  []cmdline.Arg{{Name: "FINGERPRINT", Complete: fingerprints}},
+		ExitCodes: []int{exit.Unavailable, exit.Refused},
+		Flags:     clientFlags(outputFlag()),
+		Args:      []cmdline.Arg{{Name: "FINGERPRINT", Complete: completeFingerprints}},
 		Run: action(func(inv *invocation) error {
 			return printKeyring(inv, http.MethodPost, api.KeyringRequest{Op: api.KeyringUse, Fingerprint: inv.Args[0]})
 		}),
@@ -136,19 +136,19 @@ have. The old key remains valid for decryption for 72 hours (key_grace).`,
 
 func keyringRemoveCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "remove",
-		Stops: true,
-		Form:  "[-o FORMAT] [--addr ADDR] FINGERPRINT",
-		Short: "remove a key from every member",
-		Long: `
+		Name:       "remove",
+		Disruptive: true,
+		Synopsis:   "[-o FORMAT] [--addr ADDR] FINGERPRINT",
+		Summary:    "remove a key from every member",
+		Description: `
 Removes the key of this fingerprint from every member at once. Absent members that have
 no other key cannot come back. Other absent members keep the key: repeat the command
 when they are back. The key that is used for encryption cannot be removed.`,
 		Examples: `
 			peer keyring remove 3f2a90d1c4b5e677`,
-		Exits: []int{exit.Unavailable, exit.Refused},
-		Flags: clientFlags(outputFlag()),
-		Args:  []cmdline.Arg{{Name: "FINGERPRINT", Complete: fingerprints}},
+		ExitCodes: []int{exit.Unavailable, exit.Refused},
+		Flags:     clientFlags(outputFlag()),
+		Args:      []cmdline.Arg{{Name: "FINGERPRINT", Complete: completeFingerprints}},
 		Run: action(func(inv *invocation) error {
 			return printKeyring(inv, http.MethodPost, api.KeyringRequest{Op: api.KeyringRemove, Fingerprint: inv.Args[0]})
 		}),
@@ -161,7 +161,7 @@ func readKey(inv *invocation, path string) (string, error) {
 	if path != "-" {
 		keys, err := cluster.ReadKeyFile(path)
 		if err != nil {
-			return "", exit.With(exit.Config, err)
+			return "", exit.WithCode(exit.Config, err)
 		}
 		return base64.StdEncoding.EncodeToString(keys[0]), nil
 	}
@@ -180,7 +180,7 @@ func readKey(inv *invocation, path string) (string, error) {
 		}
 		return line, nil
 	}
-	return "", exit.With(exit.Config, fmt.Errorf("no gossip key on standard input: give the line that peer keygen prints"))
+	return "", exit.WithCode(exit.Config, fmt.Errorf("no gossip key on standard input: give the line that peer keygen prints"))
 }
 
 // printKeyring reads or changes the keys of all members and prints the result. It returns
@@ -188,7 +188,7 @@ func readKey(inv *invocation, path string) (string, error) {
 // cluster is being switched to encryption the latter is normal: its members get their key
 // files then.
 func printKeyring(inv *invocation, method string, request any) error {
-	f, err := inv.format()
+	f, err := inv.outputFormat()
 	if err != nil {
 		return err
 	}
@@ -207,9 +207,9 @@ func printKeyring(inv *invocation, method string, request any) error {
 		}
 	}
 	err = inv.Print(f, output.Document{
-		Body: body, Items: "members", Names: names,
-		Table: func(t *output.Table, wide bool) {
-			t.Header("NAME", "ENCRYPTS WITH", "ALSO DECRYPTS", "NOTE")
+		Body: body, ItemsKey: "members", Names: names,
+		FillTable: func(t *output.Table, wide bool) {
+			t.SetHeader("NAME", "ENCRYPTS WITH", "ALSO DECRYPTS", "NOTE")
 			for _, m := range keyring.Members {
 				first := "plain text"
 				others := ""
@@ -233,17 +233,17 @@ func printKeyring(inv *invocation, method string, request any) error {
 	}
 	switch {
 	case len(keyring.Keys) > 0 && !keyring.Encrypted && len(keyring.Absent) > 0:
-		inv.Note("gossip is not encrypted yet; no key has been seen at: %s", output.Few(keyring.Absent))
+		inv.Note("gossip is not encrypted yet; no key has been seen at: %s", output.JoinTruncated(keyring.Absent))
 	case len(keyring.Keys) == 0:
 		inv.Note("gossip is not encrypted; see peer keyring install --help")
 	case len(keyring.Absent) > 0 && keyring.Until != nil:
-		inv.Note("absent, but may rejoin with the old key until %s: %s", keyring.Until.Format("2006-01-02 15:04 MST"), output.Few(keyring.Absent))
+		inv.Note("absent, but may rejoin with the old key until %s: %s", keyring.Until.Format("2006-01-02 15:04 MST"), output.JoinTruncated(keyring.Absent))
 	case len(keyring.Absent) > 0:
-		inv.Note("absent, and not asked: %s", output.Few(keyring.Absent))
+		inv.Note("absent, and not asked: %s", output.JoinTruncated(keyring.Absent))
 	}
 	if failed > 0 {
 		inv.Note("%d of %d members did not make the change, or lose it when they restart", failed, len(keyring.Members))
-		return exit.With(exit.Failed, nil)
+		return exit.WithCode(exit.Failed, nil)
 	}
 	return nil
 }

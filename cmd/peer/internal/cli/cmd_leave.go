@@ -15,21 +15,21 @@ import (
 
 func leaveCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "leave",
-		Stops: true,
-		Form:  "[--addr ADDR]",
-		Short: "stop the agent, and leave the cluster gracefully",
-		Long: `
+		Name:       "leave",
+		Disruptive: true,
+		Synopsis:   "[--addr ADDR]",
+		Summary:    "stop the agent, and leave the cluster gracefully",
+		Description: `
 The agent releases its locks, tells the other members that it leaves, and exits. They
 show it as left, not as failed. SIGTERM does the same. The command returns when the
 agent has closed its ports, which takes up to five seconds. A lock that the agent holds
 for a client stays until that client releases it, or it expires.`,
 		Examples: `
 			peer leave`,
-		Exits: []int{exit.Unavailable, exit.Refused},
-		Group: groupCluster,
-		Flags: clientFlags(),
-		Run:   action(runLeave),
+		ExitCodes: []int{exit.Unavailable, exit.Refused},
+		Group:     groupCluster,
+		Flags:     clientFlags(),
+		Run:       action(runLeave),
 	}
 }
 
@@ -45,18 +45,18 @@ func runLeave(inv *invocation) error {
 	if err := c.Leave(inv); err != nil {
 		return err
 	}
-	for end := time.Now().Add(2 * lifecycle.LeaveWithin); ; {
-		now, err := c.Status(inv)
+	for end := time.Now().Add(2 * lifecycle.StopTimeout); ; {
+		current, err := c.Status(inv)
 		_, unreachable := errors.AsType[*api.UnreachableError](err)
 		gone := unreachable && !errors.Is(err, os.ErrDeadlineExceeded)
 		// A supervisor may start the next agent at once.
-		restarted := err == nil && now.Node.Instance != before.Node.Instance
+		restarted := err == nil && current.Node.Instance != before.Node.Instance
 		if gone || restarted {
 			_, err := fmt.Fprintln(inv.Stdout, output.Cell(before.Node.Name), "has left")
 			return err
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("leave: %s has not ended within %v: kill process %d", before.Node.Name, 2*lifecycle.LeaveWithin, before.Node.PID)
+			return fmt.Errorf("leave: %s has not ended within %v: kill process %d", before.Node.Name, 2*lifecycle.StopTimeout, before.Node.PID)
 		}
 		select {
 		case <-time.After(20 * time.Millisecond):

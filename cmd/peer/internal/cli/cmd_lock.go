@@ -9,10 +9,10 @@ import (
 
 func lockCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "lock",
-		Form:  "[--slots N | --shared] [--wait DURATION] [--ttl DURATION] [--grace DURATION] [--at-least DURATION] [--exit-on-timeout CODE] NAME -- COMMAND ARG...",
-		Short: "run COMMAND while holding a lock",
-		Long: `
+		Name:     "lock",
+		Synopsis: "[--slots N | --shared] [--wait DURATION] [--ttl DURATION] [--grace DURATION] [--at-least DURATION] [--exit-on-timeout CODE] NAME -- COMMAND ARG...",
+		Summary:  "run COMMAND while holding a lock",
+		Description: `
 Waits for the lock NAME in Redis, runs COMMAND while it holds the lock, releases the
 lock, and exits with the exit code of COMMAND. Waiters get the lock in the order in which
 they asked.
@@ -72,9 +72,9 @@ started, the lock is free at once.`,
 			peer lock --wait 0 --exit-on-timeout 0 --at-least 10m nightly -- /usr/local/bin/backup
 			# a shell line, with the fence
 			peer lock report -- sh -c 'make report && upload --fence "$PEER_LOCK_FENCE"'`,
-		Exits:       []int{exit.Unavailable, exit.Timeout, exit.Lost, exit.Refused, exit.Config, exit.NotRunnable, exit.NotFound, exit.Signal},
-		Group:       groupLock,
-		RunsCommand: true,
+		ExitCodes: []int{exit.Unavailable, exit.Timeout, exit.LockLost, exit.Refused, exit.Config, exit.NotRunnable, exit.NotFound, exit.Signal},
+		Group:     groupLock,
+		RunsChild: true,
 		Flags: append(clientFlags(
 			cmdline.Flag{Name: "slots", Kind: cmdline.Int, Usage: "at most `N` processes hold the lock at a time"},
 			cmdline.Flag{Name: "shared", Kind: cmdline.Switch, Usage: "hold the lock together with any number of other readers"},
@@ -85,13 +85,13 @@ started, the lock is free at once.`,
 			cmdline.Flag{Name: "exit-on-timeout", Kind: cmdline.Int, Usage: "exit with `CODE` when the lock is not obtained in time (default 75)", Default: exit.Timeout},
 			noHistoryFlag(),
 		), settingFlags("redis.url", "redis.wait_replicas")...),
-		Args: []cmdline.Arg{{Name: "NAME", Complete: lockNames}},
+		Args: []cmdline.Arg{{Name: "NAME", Complete: completeLocks}},
 		Run:  jobAction(runLock),
 	}
 }
 
 func runLock(inv *invocation) error {
-	job, err := lockJob(inv)
+	job, err := newLockJob(inv)
 	if err != nil {
 		return err
 	}

@@ -24,10 +24,10 @@ import (
 
 func locksCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "locks",
-		Form:  "[-o FORMAT] [--addr ADDR] [--redis URL] [NAME]",
-		Short: "list the locks, their holders and waiters",
-		Long: `
+		Name:     "locks",
+		Synopsis: "[-o FORMAT] [--addr ADDR] [--redis URL] [NAME]",
+		Summary:  "list the locks, their holders and waiters",
+		Description: `
 Lists the locks in Redis that are held or waited for: the process that holds each
 lock, whether it uses Redis directly or through its agent (VIA), the fencing token
 (FENCE), when the lock expires unless it is renewed, and how many processes wait. With
@@ -49,35 +49,35 @@ With -o json it prints the body of GET /v1/locks (or /v1/locks/NAME), unchanged.
 			peer locks
 			# is a deployment running? (exit code 2: no)
 			peer locks deploy`,
-		Exits: []int{exit.No, exit.Unavailable, exit.Refused, exit.Config},
-		Group: groupLock,
-		Flags: append(clientFlags(outputFlag()), settingFlags("redis.url")...),
-		Args:  []cmdline.Arg{{Name: "NAME", Optional: true, Complete: lockNames}},
-		Run:   action(runLocks),
+		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused, exit.Config},
+		Group:     groupLock,
+		Flags:     append(clientFlags(outputFlag()), settingFlags("redis.url")...),
+		Args:      []cmdline.Arg{{Name: "NAME", Optional: true, Complete: completeLocks}},
+		Run:       action(runLocks),
 	}
 }
 
 func runLocks(inv *invocation) error {
-	f, err := inv.format()
+	f, err := inv.outputFormat()
 	if err != nil {
 		return err
 	}
-	items := "locks"
+	itemsKey := "locks"
 	if len(inv.Args) > 0 {
-		items = ""
+		itemsKey = ""
 	}
 	body, err := readLocks(inv)
 	var p *api.Problem
 	agentHasNoLock := errors.As(err, &p) && p.Kind() == api.KindNoLock
 	if errors.Is(err, lockclient.ErrNotHeld) || agentHasNoLock {
 		inv.Note("nobody holds the lock %s or waits for it", output.Cell(inv.Args[0]))
-		return exit.With(exit.No, nil)
+		return exit.WithCode(exit.Negative, nil)
 	}
 	if err != nil {
 		return err
 	}
 	var l api.Locks
-	if items == "" {
+	if itemsKey == "" {
 		l.Locks = make([]api.Lock, 1)
 		err = json.Unmarshal(body, &l.Locks[0])
 	} else {
@@ -94,21 +94,21 @@ func runLocks(inv *invocation) error {
 		inv.Note("no lock is held or waited for")
 	}
 	return inv.Print(f, output.Document{
-		Body:  body,
-		Items: items,
-		Names: names,
-		Table: func(t *output.Table, wide bool) { drawLocks(t, l, wide) },
+		Body:      body,
+		ItemsKey:  itemsKey,
+		Names:     names,
+		FillTable: func(t *output.Table, wide bool) { drawLocks(t, l, wide) },
 	})
 }
 
 // readLocks returns the body of GET /v1/locks or /v1/locks/NAME for the locks that `peer lock` uses.
 func readLocks(inv *invocation) ([]byte, error) {
-	body, direct, err := readInRedis(inv, func(client *lockclient.Client) ([]byte, error) { return locksInRedis(inv, client) })
+	body, direct, err := tryReadFromRedis(inv, func(client *lockclient.Client) ([]byte, error) { return locksFromRedis(inv, client) })
 	if direct {
 		return body, err
 	}
 	if len(inv.Args) == 0 {
-		return allLocks(inv)
+		return allLocksFromAgent(inv)
 	}
 	c, err := inv.locator.Client()
 	if err != nil {
@@ -117,10 +117,10 @@ func readLocks(inv *invocation) ([]byte, error) {
 	return c.Raw(inv, http.MethodGet, "/v1/locks/"+api.PathSegment(inv.Args[0]), nil, nil)
 }
 
-// readInRedis calls read with a direct Redis client if the user has named another keyspace (Redis
+// tryReadFromRedis calls read with a direct Redis client if the user has named another keyspace (Redis
 // and key prefix) than the agent's. If direct is false, the caller must ask the agent instead.
-func readInRedis[T any](inv *invocation, read func(*lockclient.Client) (T, error)) (result T, direct bool, err error) {
-	if !inv.locator.NamesKeyspace() {
+func tryReadFromRedis[T any](inv *invocation, read func(*lockclient.Client) (T, error)) (result T, direct bool, err error) {
+	if !inv.locator.HasExplicitKeyspace() {
 		return result, false, nil
 	}
 	var keyspace string
@@ -129,7 +129,7 @@ func readInRedis[T any](inv *invocation, read func(*lockclient.Client) (T, error
 		return result, err != nil, err
 	}
 	defer client.Close()
-	if agentKeyspace, _ := inv.locator.AgentKeyspace(inv, locate.AgentAnswersWithin); agentKeyspace == keyspace {
+	if agentKeyspace, _ := inv.locator.AgentKeyspace(inv, locate.AgentStatusTimeout); agentKeyspace == keyspace {
 		return result, false, nil
 	}
 	result, err = read(client)
@@ -156,8 +156,8 @@ func agentUsesKeyspace(inv *invocation, keyspace string) bool {
 	return err == nil && status.Locks.Backend.Keyspace == keyspace
 }
 
-// locksInRedis returns the same JSON as readLocks, but reads the locks directly from Redis.
-func locksInRedis(inv *invocation, client *lockclient.Client) ([]byte, error) {
+// locksFromRedis returns the same JSON as readLocks, but reads the locks directly from Redis.
+func locksFromRedis(inv *invocation, client *lockclient.Client) ([]byte, error) {
 	if len(inv.Args) > 0 {
 		ctx, cancel := context.WithTimeout(inv, redisTimeout)
 		defer cancel()
@@ -225,9 +225,9 @@ func showProgress(inv *invocation, line func(elapsed time.Duration) string) (era
 	}
 }
 
-// allLocks returns the body of GET /v1/locks with all pages merged. If there is only one page, its
+// allLocksFromAgent returns the body of GET /v1/locks with all pages merged. If there is only one page, its
 // body is returned unchanged.
-func allLocks(inv *invocation) ([]byte, error) {
+func allLocksFromAgent(inv *invocation) ([]byte, error) {
 	c, err := inv.locator.Client(api.WithTimeout(agentListTimeout))
 	if err != nil {
 		return nil, err
@@ -254,7 +254,7 @@ func drawLocks(t *output.Table, l api.Locks, wide bool) {
 	if slices.ContainsFunc(l.Locks, func(l api.Lock) bool { return l.Shared }) {
 		head = append(head, "SLOT")
 	}
-	t.Header(head...)
+	t.SetHeader(head...)
 	add := func(cells ...string) { t.Add(output.Plain, cells[:len(head)]...) }
 	for _, lock := range l.Locks {
 		waiting := fmt.Sprint(len(lock.Waiters))
@@ -266,11 +266,11 @@ func drawLocks(t *output.Table, l api.Locks, wide bool) {
 			waiting = strings.Join(w, ", ")
 		}
 		if len(lock.Holds()) == 0 {
-			add(lock.Name, "-", "-", "-", fmt.Sprint(lock.Fence), "-", output.ShortMS(lock.TTLMS), waiting, "-")
+			add(lock.Name, "-", "-", "-", fmt.Sprint(lock.Fence), "-", output.FormatMillis(lock.TTLMS), waiting, "-")
 		}
 		for i, h := range lock.Holds() {
 			add(lock.Name, fmt.Sprintf("%s/%d", h.Node, h.PID), h.Command, string(h.Via), fmt.Sprint(h.Fence),
-				output.ShortMS(h.ExpiresInMS), output.ShortMS(h.TTLMS), waiting, describe.Share(lock, i))
+				output.FormatMillis(h.ExpiresInMS), output.FormatMillis(h.TTLMS), waiting, describe.Share(lock, i))
 			waiting = "-"
 		}
 	}

@@ -14,26 +14,26 @@ import (
 
 func logLevelCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "log-level",
-		Form:  "[--for DURATION] [--addr ADDR] trace|debug|info|warn|error",
-		Short: "change the log level of the running agent",
-		Long: `
+		Name:     "log-level",
+		Synopsis: "[--for DURATION] [--addr ADDR] trace|debug|info|warn|error",
+		Summary:  "change the log level of the running agent",
+		Description: `
 The level applies until the agent restarts or reads its settings again. With --for it
 goes back to the configured level after that time, or when a reload changes log.level.`,
 		Examples: `
 			# look closely for ten minutes
 			peer log-level --for 10m debug`,
-		Exits: []int{exit.Unavailable, exit.Refused},
-		Group: groupRun,
-		Flags: clientFlags(cmdline.Flag{Name: "for", Kind: cmdline.Duration, Usage: "go back to the configured level after `DURATION`"}),
-		Args:  []cmdline.Arg{{Name: "trace|debug|info|warn|error", Complete: logLevels}},
+		ExitCodes: []int{exit.Unavailable, exit.Refused},
+		Group:     groupRun,
+		Flags:     clientFlags(cmdline.Flag{Name: "for", Kind: cmdline.Duration, Usage: "go back to the configured level after `DURATION`"}),
+		Args:      []cmdline.Arg{{Name: "trace|debug|info|warn|error", Complete: completeLogLevels}},
 		Run: action(func(inv *invocation) error {
 			level := inv.Args[0]
 			d := inv.Duration("for")
 			if l := hclog.LevelFromString(level); l == hclog.NoLevel || l == hclog.Off {
 				return exit.Usagef("unknown level %q; want trace, debug, info, warn or error", level)
 			}
-			if inv.Has("for") && d < time.Millisecond {
+			if inv.IsSet("for") && d < time.Millisecond {
 				return exit.Usagef("--for %v: want a time such as 10m", d)
 			}
 			c, err := inv.locator.Client()
@@ -46,7 +46,7 @@ goes back to the configured level after that time, or when a reload changes log.
 			}
 			text := "the agent logs at level " + output.Cell(string(l.Level))
 			if l.ForMS > 0 {
-				text += " for " + output.ShortMS(l.ForMS)
+				text += " for " + output.FormatMillis(l.ForMS)
 			}
 			_, err = fmt.Fprintln(inv.Stdout, text)
 			return err

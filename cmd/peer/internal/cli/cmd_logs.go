@@ -16,27 +16,27 @@ const logsPollWait = time.Minute
 
 func logsCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "logs",
-		Form:  "[-f] [--level LEVEL] [-o FORMAT] [--addr ADDR]",
-		Short: "show the newest lines of the agent's log",
-		Long: `
+		Name:     "logs",
+		Synopsis: "[-f] [--level LEVEL] [-o FORMAT] [--addr ADDR]",
+		Summary:  "show the newest lines of the agent's log",
+		Description: `
 Prints the newest lines of the log, which the agent keeps in memory: up to 1,000, oldest
 first. With -f it continues with new lines until you interrupt it. It shows only what
 the agent logs at its current level: see ` + "`peer log-level`" + `.`,
 		Examples: `
 			peer logs -f --level warn`,
-		Exits: []int{exit.Unavailable, exit.Refused, exit.Signal},
-		Group: groupRun,
+		ExitCodes: []int{exit.Unavailable, exit.Refused, exit.Signal},
+		Group:     groupRun,
 		Flags: clientFlags(
 			cmdline.Flag{Name: "follow", Kind: cmdline.Switch, Alias: "f", Usage: "continue with new lines"},
-			cmdline.Flag{Name: "level", Usage: "only lines of `LEVEL` and above", Complete: logLevels},
+			cmdline.Flag{Name: "level", Usage: "only lines of `LEVEL` and above", Complete: completeLogLevels},
 			outputFlag()),
 		Run: action(runLogs),
 	}
 }
 
 func runLogs(inv *invocation) error {
-	f, err := inv.format()
+	f, err := inv.outputFormat()
 	if err != nil {
 		return err
 	}

@@ -11,10 +11,10 @@ import (
 
 func manCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "man",
-		Form:  "[DIR]",
-		Short: "write the manual as man pages",
-		Long: `
+		Name:     "man",
+		Synopsis: "[DIR]",
+		Summary:  "write the manual as man pages",
+		Description: `
 Writes man pages for peer, for each command (peer-COMMAND) and for each topic of the
 manual (peer-TOPIC) to DIR, in man1 and man7. Without DIR it prints the page of peer.`,
 		Examples: `
@@ -40,7 +40,7 @@ func writeMan(inv *invocation, dir string) error {
 	pending := App().Commands
 	for len(pending) > 0 {
 		cmd := pending[0]
-		pending = append(pending[1:], cmd.Commands...)
+		pending = append(pending[1:], cmd.Subcommands...)
 		name, page := cmd.Man()
 		pages["man1/"+name+".1"] = page
 	}
@@ -63,5 +63,5 @@ func writeMan(inv *invocation, dir string) error {
 }
 
 func overviewPage() []byte {
-	return cmdline.ManPage("peer", 1, "cluster membership, service discovery, load balancing, locks and leader election", "# DESCRIPTION\n\n"+cmdline.Verbatim(overview()))
+	return cmdline.ManPage("peer", 1, "cluster membership, service discovery, load balancing, locks and leader election", "# DESCRIPTION\n\n"+cmdline.CodeBlock(overview()))
 }

@@ -22,9 +22,9 @@ func membersCommand() *cmdline.Command {
 	return &cmdline.Command{
 		Name:       "members",
 		SuggestFor: []string{"nodes", "peers", "hosts"},
-		Form:       "[--state STATE] [--tag K=V] [--service NAME] [--wide] [-o FORMAT] [--addr ADDR] [NAME]",
-		Short:      "list the members of the cluster",
-		Long: `
+		Synopsis:   "[--state STATE] [--tag K=V] [--service NAME] [--wide] [-o FORMAT] [--addr ADDR] [NAME]",
+		Summary:    "list the members of the cluster",
+		Description: `
 Lists the members of the cluster as this agent sees them, sorted by name. The states
 are: alive; suspect, out of rotation but may recover; failed, gone without notice; left,
 stopped properly; unseen, remembered from an earlier run and not seen since the agent
@@ -42,21 +42,21 @@ contain * and ?. With -o json it prints the body of GET /v1/members, unchanged.`
 			peer members --state failed --state suspect
 			# the addresses of all web hosts in one rack, for a script
 			peer members --state alive --tag role=web --tag rack=r1 -o template='{{.addr}}'`,
-		Exits: []int{exit.No, exit.Unavailable, exit.Refused},
-		Group: groupCluster,
+		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
+		Group:     groupCluster,
 		Flags: clientFlags(
-			cmdline.Flag{Name: "state", Kind: cmdline.List, Usage: "only members in `STATE`: alive, suspect, failed, left or unseen", Complete: cmdline.Words(memberStates...)},
+			cmdline.Flag{Name: "state", Kind: cmdline.List, Usage: "only members in `STATE`: alive, suspect, failed, left or unseen", Complete: cmdline.FixedCompleter(memberStates...)},
 			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "only members with the tag `K=V`; several: all of them"},
-			cmdline.Flag{Name: "service", Usage: "only members that run the service `NAME`", Complete: allServices},
+			cmdline.Flag{Name: "service", Usage: "only members that run the service `NAME`", Complete: completeServices},
 			cmdline.Flag{Name: "wide", Kind: cmdline.Switch, Usage: "more columns; the same as -o wide"},
 			outputFlag()),
-		Args: []cmdline.Arg{{Name: "NAME", Optional: true, Complete: memberNames}},
+		Args: []cmdline.Arg{{Name: "NAME", Optional: true, Complete: completeMembers}},
 		Run:  action(runMembers),
 	}
 }
 
 func runMembers(inv *invocation) error {
-	f, err := inv.format()
+	f, err := inv.outputFormat()
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func runMembers(inv *invocation) error {
 		}
 		q.States = append(q.States, api.State(s))
 	}
-	if q.Tags, err = inv.tags(); err != nil {
+	if q.Tags, err = inv.tagFlags(); err != nil {
 		return err
 	}
 	if len(inv.Args) == 1 {
@@ -86,14 +86,14 @@ func runMembers(inv *invocation) error {
 		names = append(names, member.Name)
 	}
 	err = inv.Print(f, output.Document{
-		Body:  body,
-		Items: "members",
-		Names: names,
-		Table: func(t *output.Table, wide bool) { drawMembers(t, m, wide) },
+		Body:      body,
+		ItemsKey:  "members",
+		Names:     names,
+		FillTable: func(t *output.Table, wide bool) { drawMembers(t, m, wide) },
 	})
 	if err == nil && len(m.Members) == 0 {
 		inv.Note("no member matches; `peer members` lists all")
-		return exit.With(exit.No, nil)
+		return exit.WithCode(exit.Negative, nil)
 	}
 	return err
 }
@@ -103,7 +103,7 @@ func drawMembers(t *output.Table, m api.Members, wide bool) {
 	if wide {
 		head = append(head, "ELIGIBLE", "FLAPS", "VERSION", "INSTANCE", "SERVICES")
 	}
-	t.Header(head...)
+	t.SetHeader(head...)
 	for _, member := range m.Members {
 		name := member.Name
 		state := string(member.State)
@@ -122,11 +122,11 @@ func drawMembers(t *output.Table, m api.Members, wide bool) {
 				state = describe.Drain(state, member.DrainReason)
 			}
 		}
-		heartbeat := output.ShortMS(member.HeartbeatAgeMS)
+		heartbeat := output.FormatMillis(member.HeartbeatAgeMS)
 		if member.State == api.StateFailed || member.State == api.StateLeft || member.State == api.StateUnseen {
 			heartbeat = "-"
 		}
-		cells := []string{name, state, formatAge(m.AsOf, member.Since), heartbeat, output.RTT(member.RTTMS), member.Addr, formatTags(member.Tags)}
+		cells := []string{name, state, formatAge(m.AsOf, member.Since), heartbeat, output.FormatRTT(member.RTTMS), member.Addr, formatTags(member.Tags)}
 		if wide {
 			var services []string
 			for _, s := range member.Services {
@@ -180,7 +180,7 @@ func formatAge(now, t time.Time) string {
 	if t.IsZero() {
 		return "-"
 	}
-	return output.Short(now.Sub(t))
+	return output.FormatDuration(now.Sub(t))
 }
 
 // formatTags returns tags as k=v,k=v, sorted by key.

@@ -14,10 +14,10 @@ import (
 
 func nextCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "next",
-		Form:  "[--policy POLICY] [--key KEY] [--tag K=V] [--exclude NAME] [--count N] [--explain] [-o FORMAT] [--addr ADDR] [SERVICE]",
-		Short: "select the next live member, or instance of a service",
-		Long: `
+		Name:     "next",
+		Synopsis: "[--policy POLICY] [--key KEY] [--tag K=V] [--exclude NAME] [--count N] [--explain] [-o FORMAT] [--addr ADDR] [SERVICE]",
+		Summary:  "select the next live member, or instance of a service",
+		Description: `
 Prints the next live member in rotation. The next call prints another one, so that
 requests from this host are spread over all live members. Members that are suspect, failed,
 drained or gone are left out.
@@ -45,23 +45,23 @@ With -o json it prints the body of GET /v1/next, unchanged.`,
 			peer next --policy owner --key customer-42 jobs
 			# why is web-3 never selected?
 			peer next --explain web`,
-		Exits: []int{exit.No, exit.Unavailable, exit.Refused},
-		Group: groupCluster,
+		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
+		Group:     groupCluster,
 		Flags: clientFlags(
-			cmdline.Flag{Name: "policy", Usage: "choose by `POLICY` (default: round robin)", Complete: policies},
+			cmdline.Flag{Name: "policy", Usage: "choose by `POLICY` (default: round robin)", Complete: completePolicies},
 			cmdline.Flag{Name: "key", Usage: "for the policies by_key and owner: the same `KEY` gives the same member"},
 			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "only on hosts with the tag `K=V` (see peer tags; not a tag of the service); several: all of them"},
-			cmdline.Flag{Name: "exclude", Kind: cmdline.List, Usage: "leave out the member `NAME`", Complete: memberNames},
+			cmdline.Flag{Name: "exclude", Kind: cmdline.List, Usage: "leave out the member `NAME`", Complete: completeMembers},
 			cmdline.Flag{Name: "explain", Kind: cmdline.Switch, Usage: "show the order, and why members are left out; does not advance the rotation"},
 			cmdline.Flag{Name: "count", Kind: cmdline.Int, Usage: "print `N` different members (default 1)", Default: 1},
 			outputFlag("addr")),
-		Args: []cmdline.Arg{{Name: "SERVICE", Optional: true, Complete: allServices}},
+		Args: []cmdline.Arg{{Name: "SERVICE", Optional: true, Complete: completeServices}},
 		Run:  action(runNext),
 	}
 }
 
 func runNext(inv *invocation) error {
-	f, err := inv.format("addr")
+	f, err := inv.outputFormat("addr")
 	if err != nil {
 		return err
 	}
@@ -76,10 +76,10 @@ func runNext(inv *invocation) error {
 		return exit.Usagef("--count %d: want 1 or more", q.Count)
 	}
 	needsKey := q.Policy == api.PolicyByKey || q.Policy == api.PolicyOwner
-	if needsKey && !inv.Has("key") {
+	if needsKey && !inv.IsSet("key") {
 		return exit.Usagef("the policy %s needs --key", q.Policy)
 	}
-	if q.Tags, err = inv.tags(); err != nil {
+	if q.Tags, err = inv.tagFlags(); err != nil {
 		return err
 	}
 	if len(inv.Args) == 1 {
@@ -87,7 +87,7 @@ func runNext(inv *invocation) error {
 	}
 	// Make $(peer next web) and $(peer next) useful in scripts.
 	switch {
-	case inv.Has("output") || q.Explain:
+	case inv.IsSet("output") || q.Explain:
 	case q.Service != "":
 		f.Kind = "addr"
 	case !output.IsTerminal(inv.Stdout):
@@ -114,17 +114,17 @@ func runNext(inv *invocation) error {
 		return nil
 	}
 	return inv.Print(f, output.Document{
-		Body:  body,
-		Items: "peers",
-		Names: names,
-		Table: func(t *output.Table, wide bool) {
-			t.Header("NAME", "ADDR", "SERVICE", "PORT", "RTT", "TAGS")
+		Body:     body,
+		ItemsKey: "peers",
+		Names:    names,
+		FillTable: func(t *output.Table, wide bool) {
+			t.SetHeader("NAME", "ADDR", "SERVICE", "PORT", "RTT", "TAGS")
 			for _, p := range n.Peers {
 				port := ""
 				if p.Port != 0 {
 					port = strconv.Itoa(int(p.Port))
 				}
-				t.Add(output.Plain, p.Name, p.Addr, p.Service, port, output.RTT(p.RTTMS), formatTags(p.Tags))
+				t.Add(output.Plain, p.Name, p.Addr, p.Service, port, output.FormatRTT(p.RTTMS), formatTags(p.Tags))
 			}
 		},
 	})
@@ -140,8 +140,8 @@ func printRotation(inv *invocation, f output.Format, body []byte, n api.Next) er
 		names = append(names, entry.Name)
 	}
 	return inv.Print(f, output.Document{
-		Body: body, Items: "explain", Names: names,
-		Table: func(t *output.Table, wide bool) { drawRotation(t, n, wide) },
+		Body: body, ItemsKey: "explain", Names: names,
+		FillTable: func(t *output.Table, wide bool) { drawRotation(t, n, wide) },
 	})
 }
 
@@ -150,7 +150,7 @@ func drawRotation(t *output.Table, n api.Next, wide bool) {
 	if wide {
 		head = append(head, "STRIKES", "LATENCY")
 	}
-	t.Header(head...)
+	t.SetHeader(head...)
 	for _, entry := range n.Explain {
 		position := "-"
 		tier := string(entry.Tier)
@@ -164,7 +164,7 @@ func drawRotation(t *output.Table, n api.Next, wide bool) {
 		}
 		cells := []string{position, entry.Name, net.JoinHostPort(entry.Addr, strconv.Itoa(int(entry.Port))), tier, fmt.Sprintf("%.0f%%", 100*entry.Share), entry.Why}
 		if wide {
-			cells = append(cells, strconv.Itoa(entry.Strikes), output.RTT(entry.LatencyMS))
+			cells = append(cells, strconv.Itoa(entry.Strikes), output.FormatRTT(entry.LatencyMS))
 		}
 		t.Add(style, cells...)
 	}

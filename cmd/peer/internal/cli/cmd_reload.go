@@ -13,10 +13,10 @@ import (
 
 func reloadCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "reload",
-		Form:  "[-o FORMAT] [--addr ADDR]",
-		Short: "make the running agent reload its settings",
-		Long: `
+		Name:     "reload",
+		Synopsis: "[-o FORMAT] [--addr ADDR]",
+		Summary:  "make the running agent reload its settings",
+		Description: `
 The agent reads its files again, as it does on SIGHUP. The flags and variables that it
 was started with still apply. These settings change at once: tags, services and their
 checks, seeds, the log level, the token, certificates, allowed hosts, access and DNS.
@@ -26,16 +26,16 @@ to change between HTTP and HTTPS, or to move DNS to an address that overlaps its
 If a setting is invalid nothing changes, and the command prints its file, line and column.`,
 		Examples: `
 			peer config validate && peer reload`,
-		Exits: []int{exit.Unavailable, exit.Refused, exit.Config},
-		Group: groupRun,
-		Flags: clientFlags(outputFlag()),
-		Run:   action(runReload),
+		ExitCodes: []int{exit.Unavailable, exit.Refused, exit.Config},
+		Group:     groupRun,
+		Flags:     clientFlags(outputFlag()),
+		Run:       action(runReload),
 	}
 }
 
 func runReload(inv *invocation) error {
-	inv.locator.OldToken = true
-	f, err := inv.format()
+	inv.locator.TokenMayBeStale = true
+	f, err := inv.outputFormat()
 	if err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func runReload(inv *invocation) error {
 		return err
 	}
 	inv.Warn(r.Warnings)
-	return inv.Print(f, output.Document{Body: body, Names: r.Applied, Table: func(t *output.Table, wide bool) {
+	return inv.Print(f, output.Document{Body: body, Names: r.Applied, FillTable: func(t *output.Table, wide bool) {
 		add := func(style, what string, paths []string) {
 			if len(paths) > 0 {
 				t.Add(style, what, strings.Join(paths, " "))

@@ -14,10 +14,10 @@ import (
 
 func rttCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "rtt",
-		Form:  "[-o FORMAT] [--addr ADDR] [NAME]",
-		Short: "list the round trip times to the other members",
-		Long: `
+		Name:     "rtt",
+		Synopsis: "[-o FORMAT] [--addr ADDR] [NAME]",
+		Summary:  "list the round trip times to the other members",
+		Description: `
 Lists the round trip time from this agent to each live member, shortest first, as
 measured by the pings of the gossip. In a cluster of N members there is a new value
 about every 2N seconds. Members without a value come last.
@@ -27,16 +27,16 @@ NAME may contain * and ?. With -o json it prints the body of GET /v1/members, un
 			peer rtt
 			# the nearest member, for a script
 			peer rtt -o name | head -1`,
-		Exits: []int{exit.No, exit.Unavailable, exit.Refused},
-		Group: groupCluster,
-		Flags: clientFlags(outputFlag()),
-		Args:  []cmdline.Arg{{Name: "NAME", Optional: true, Complete: memberNames}},
-		Run:   action(runRTT),
+		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
+		Group:     groupCluster,
+		Flags:     clientFlags(outputFlag()),
+		Args:      []cmdline.Arg{{Name: "NAME", Optional: true, Complete: completeMembers}},
+		Run:       action(runRTT),
 	}
 }
 
 func runRTT(inv *invocation) error {
-	f, err := inv.format()
+	f, err := inv.outputFormat()
 	if err != nil {
 		return err
 	}
@@ -72,11 +72,11 @@ func runRTT(inv *invocation) error {
 		}
 	}
 	err = inv.Print(f, output.Document{
-		Body: body, Items: "members", Names: names,
-		Table: func(t *output.Table, _ bool) {
-			t.Header("NAME", "RTT", "ADDR")
+		Body: body, ItemsKey: "members", Names: names,
+		FillTable: func(t *output.Table, _ bool) {
+			t.SetHeader("NAME", "RTT", "ADDR")
 			for _, member := range others {
-				t.Add(output.Plain, member.Name, output.RTT(member.RTTMS), member.Addr)
+				t.Add(output.Plain, member.Name, output.FormatRTT(member.RTTMS), member.Addr)
 			}
 		},
 	})
@@ -86,7 +86,7 @@ func runRTT(inv *invocation) error {
 		} else {
 			inv.Note("no other member is alive")
 		}
-		return exit.With(exit.No, nil)
+		return exit.WithCode(exit.Negative, nil)
 	}
 	return err
 }

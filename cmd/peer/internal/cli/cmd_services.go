@@ -18,11 +18,11 @@ import (
 
 func servicesCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "services",
-		Form:  "[--eligible] [--local] [--tag TAG] [-o FORMAT] [--addr ADDR] [NAME] | register|deregister|pass|load …",
-		Brief: "[NAME] | register|deregister|pass|load …",
-		Short: "list services and their health; register one",
-		Long: `
+		Name:          "services",
+		Synopsis:      "[--eligible] [--local] [--tag TAG] [-o FORMAT] [--addr ADDR] [NAME] | register|deregister|pass|load …",
+		ShortSynopsis: "[NAME] | register|deregister|pass|load …",
+		Summary:       "list services and their health; register one",
+		Description: `
 Lists all instances of the services in the cluster, or of the service NAME, host by
 host.
 
@@ -41,21 +41,21 @@ line. ` + "`peer help discovery`" + ` explains services from the beginning.`,
 			peer services --eligible -o addr web
 			# announce a service beside this agent, checked every 10 s
 			peer services register web --port 8080 --check http://127.0.0.1:8080/healthz`,
-		Exits: []int{exit.No, exit.Unavailable, exit.Refused},
-		Group: groupCluster,
+		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
+		Group:     groupCluster,
 		Flags: clientFlags(
 			cmdline.Flag{Name: "eligible", Kind: cmdline.Switch, Usage: "only instances in rotation"},
 			cmdline.Flag{Name: "local", Kind: cmdline.Switch, Usage: "only instances on this host, with the results of their checks"},
 			cmdline.Flag{Name: "tag", Usage: "only instances with the tag `TAG`"},
 			outputFlag("addr")),
-		Args:     []cmdline.Arg{{Name: "NAME", Optional: true, Complete: allServices}},
-		Run:      action(runServices),
-		Commands: []*cmdline.Command{registerCommand(), deregisterCommand(), passCommand(), loadCommand(), servicesDrainCommand()},
+		Args:        []cmdline.Arg{{Name: "NAME", Optional: true, Complete: completeServices}},
+		Run:         action(runServices),
+		Subcommands: []*cmdline.Command{registerCommand(), deregisterCommand(), passCommand(), loadCommand(), servicesDrainCommand()},
 	}
 }
 
 func runServices(inv *invocation) error {
-	f, err := inv.format("addr")
+	f, err := inv.outputFormat("addr")
 	if err != nil {
 		return err
 	}
@@ -93,8 +93,8 @@ func runServices(inv *invocation) error {
 			names = append(names, g.Name)
 		}
 		err = inv.Print(f, output.Document{
-			Body: body, Items: "services", Names: names,
-			Table: func(t *output.Table, wide bool) { drawServices(t, doc, wide, local) },
+			Body: body, ItemsKey: "services", Names: names,
+			FillTable: func(t *output.Table, wide bool) { drawServices(t, doc, wide, local) },
 		})
 	}
 	if err == nil && len(doc.Services) == 0 {
@@ -106,7 +106,7 @@ func runServices(inv *invocation) error {
 		default:
 			inv.Note("no service matches; announce one with `peer services register`")
 		}
-		return exit.With(exit.No, nil)
+		return exit.WithCode(exit.Negative, nil)
 	}
 	return err
 }
@@ -119,7 +119,7 @@ func drawServices(t *output.Table, doc api.Services, wide, local bool) {
 	if local {
 		head = append(head, "FROM", "CHECK", "FOUND")
 	}
-	t.Header(head...)
+	t.SetHeader(head...)
 	for _, g := range doc.Services {
 		for _, inst := range g.Instances {
 			node := inst.Node

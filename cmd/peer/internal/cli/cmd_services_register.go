@@ -17,11 +17,11 @@ import (
 
 func registerCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "register",
-		Form:  "NAME --port PORT [--id ID] [--check URL | --ttl DURATION] [--tag TAG] [--weight N] [--meta K=V] [--at HOST] [--local] [--addr ADDR]",
-		Brief: "NAME --port PORT",
-		Short: "register a service of this host",
-		Long: `
+		Name:          "register",
+		Synopsis:      "NAME --port PORT [--id ID] [--check URL | --ttl DURATION] [--tag TAG] [--weight N] [--meta K=V] [--at HOST] [--local] [--addr ADDR]",
+		ShortSynopsis: "NAME --port PORT",
+		Summary:       "register a service of this host",
+		Description: `
 Announces the service NAME, which runs on the agent's host, to the whole cluster. It
 replaces an earlier registration with the same name. If several instances run on one
 host, give each an --id. With a data directory the agent keeps the registration over a
@@ -38,7 +38,7 @@ reports its health itself, with ` + "`peer services pass NAME`" + `.
 			peer services register batch --port 9000 --ttl 1m
 			# a second web server on this host
 			peer services register web --id web-2 --port 8081 --tag traefik.enable=true`,
-		Exits: []int{exit.Unavailable, exit.Refused},
+		ExitCodes: []int{exit.Unavailable, exit.Refused},
 		Flags: slices.Concat([]cmdline.Flag{
 			{Name: "port", Kind: cmdline.Int, Usage: "the instance listens on `PORT`"},
 			{Name: "id", Usage: "an `ID` that no other instance on this host has (default: NAME)"},
@@ -49,7 +49,7 @@ reports its health itself, with ` + "`peer services pass NAME`" + `.
 			{Name: "rise", Kind: cmdline.Int, Usage: "healthy after `N` successful checks in a row (default 2)"},
 			{Name: "fall", Kind: cmdline.Int, Usage: "unhealthy after `N` failed checks in a row (default 3)"},
 			{Name: "expire-after", Kind: cmdline.Duration, Usage: "deregister it when it has been critical for `DURATION` (default: never)"},
-		}, requestFlags, clientFlags(
+		}, checkRequestFlags, clientFlags(
 			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "add the tag `TAG`"},
 			cmdline.Flag{Name: "weight", Kind: cmdline.Int, Usage: "its weight `N` in load balancing, with policies such as weighted; round_robin ignores it", Default: 1},
 			cmdline.Flag{Name: "meta", Kind: cmdline.List, Usage: "add the metadata `K=V`"},
@@ -65,7 +65,7 @@ func runRegister(inv *invocation) error {
 	r := api.Registration{ID: inv.Flag("id"), Addr: inv.Flag("at"), Tags: inv.List("tag"), Draining: inv.Bool("draining"), Local: inv.Bool("local")}
 	port := inv.Int("port")
 	weight := inv.Int("weight")
-	if !inv.Has("port") {
+	if !inv.IsSet("port") {
 		return exit.Usagef("--port is missing")
 	}
 	if port < 1 || port > 65535 {
@@ -132,13 +132,13 @@ func noteDrained(inv *invocation, c *api.Client, service, id string) {
 
 func deregisterCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name: "deregister", Form: "[--addr ADDR] NAME", Short: "remove a registered service",
-		Stops:    true,
-		Long:     "Removes the service NAME, or the instance with that id, that was registered while the agent ran.\nTo remove a service from the configuration, edit peer.yaml.",
-		Examples: "\n\t\t\tpeer services deregister web",
-		Exits:    []int{exit.No, exit.Unavailable, exit.Refused},
-		Flags:    clientFlags(),
-		Args:     []cmdline.Arg{{Name: "NAME", Complete: localServices}},
+		Name: "deregister", Synopsis: "[--addr ADDR] NAME", Summary: "remove a registered service",
+		Disruptive:  true,
+		Description: "Removes the service NAME, or the instance with that id, that was registered while the agent ran.\nTo remove a service from the configuration, edit peer.yaml.",
+		Examples:    "\n\t\t\tpeer services deregister web",
+		ExitCodes:   []int{exit.Negative, exit.Unavailable, exit.Refused},
+		Flags:       clientFlags(),
+		Args:        []cmdline.Arg{{Name: "NAME", Complete: completeLocalServices}},
 		Run: action(func(inv *invocation) error {
 			c, err := inv.locator.Client()
 			if err != nil {

@@ -18,9 +18,9 @@ func shardsCommand() *cmdline.Command {
 	return &cmdline.Command{
 		Name:       "shards",
 		SuggestFor: []string{"leader", "leaders", "elections", "owner", "owners"},
-		Form:       "[-o FORMAT] [--addr ADDR] [NAME]",
-		Short:      "list the owners of shards, and leaders",
-		Long: `
+		Synopsis:   "[-o FORMAT] [--addr ADDR] [NAME]",
+		Summary:    "list the owners of shards, and leaders",
+		Description: `
 Lists the elections: how many shards each has, how many of them have no owner, and how many
 each host owns. A leader is the owner of the only shard, 0.
 With NAME it lists each shard of that election: its owner, its fencing token, and for how
@@ -36,16 +36,16 @@ With -o json it prints the body of GET /v1/shards (or /v1/shards/NAME), unchange
 			peer shards
 			# which host owns which shard?
 			peer shards jobs`,
-		Exits: []int{exit.No, exit.Unavailable, exit.Refused},
-		Group: groupLock,
-		Flags: clientFlags(outputFlag()),
-		Args:  []cmdline.Arg{{Name: "NAME", Optional: true, Complete: electionNames}},
-		Run:   action(runShards),
+		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
+		Group:     groupLock,
+		Flags:     clientFlags(outputFlag()),
+		Args:      []cmdline.Arg{{Name: "NAME", Optional: true, Complete: completeElections}},
+		Run:       action(runShards),
 	}
 }
 
 func runShards(inv *invocation) error {
-	f, err := inv.format()
+	f, err := inv.outputFormat()
 	if err != nil {
 		return err
 	}
@@ -53,18 +53,18 @@ func runShards(inv *invocation) error {
 	var doc output.Document
 	if len(inv.Args) == 0 {
 		doc.Body, err = inv.request(http.MethodGet, "/v1/shards", nil, nil, &all)
-		doc.Items = "elections"
-		doc.Table = func(t *output.Table, wide bool) { drawElections(t, all, wide) }
-		for _, set := range all.Elections {
-			doc.Names = append(doc.Names, set.Name)
+		doc.ItemsKey = "elections"
+		doc.FillTable = func(t *output.Table, wide bool) { drawElections(t, all, wide) }
+		for _, election := range all.Elections {
+			doc.Names = append(doc.Names, election.Name)
 		}
 	} else {
 		all.Elections = make([]api.ShardSet, 1)
-		set := &all.Elections[0]
-		doc.Body, err = inv.request(http.MethodGet, "/v1/shards/"+api.PathSegment(inv.Args[0]), nil, nil, set)
-		doc.Items = "shards"
-		doc.Table = func(t *output.Table, _ bool) { drawShards(t, *set) }
-		for _, s := range set.Shards {
+		election := &all.Elections[0]
+		doc.Body, err = inv.request(http.MethodGet, "/v1/shards/"+api.PathSegment(inv.Args[0]), nil, nil, election)
+		doc.ItemsKey = "shards"
+		doc.FillTable = func(t *output.Table, _ bool) { drawShards(t, *election) }
+		for _, s := range election.Shards {
 			doc.Names = append(doc.Names, s.Node)
 		}
 	}
@@ -76,24 +76,24 @@ func runShards(inv *invocation) error {
 	} else if len(all.Elections) == 0 && f.Kind == "table" {
 		inv.Note("no election has candidates; start one with `peer elect --shards K NAME -- COMMAND`")
 	}
-	for _, set := range all.Elections {
-		for _, h := range set.Hosts {
+	for _, election := range all.Elections {
+		for _, h := range election.Hosts {
 			if h.Ineligible != "" {
-				inv.Note("%s is not eligible for %s: %s", output.Cell(h.Node), output.Cell(set.Name), output.Cell(cmp.Or(h.Reason, string(h.Ineligible))))
+				inv.Note("%s is not eligible for %s: %s", output.Cell(h.Node), output.Cell(election.Name), output.Cell(cmp.Or(h.Reason, string(h.Ineligible))))
 			}
 		}
-		for _, c := range set.Conflicts {
-			inv.Note("%s has %d shards, but a candidate on %s wants %d: start it with the same --shards", output.Cell(set.Name), len(set.Shards), output.Cell(c.Node), max(c.Shards, 1))
+		for _, c := range election.Conflicts {
+			inv.Note("%s has %d shards, but a candidate on %s wants %d: start it with the same --shards", output.Cell(election.Name), len(election.Shards), output.Cell(c.Node), max(c.Shards, 1))
 		}
 	}
 	return inv.Print(f, doc)
 }
 
 func drawElections(t *output.Table, all api.Shards, wide bool) {
-	t.Header("NAME", "SHARDS", "UNOWNED", "SERVICE", "HOSTS")
-	for _, set := range all.Elections {
+	t.SetHeader("NAME", "SHARDS", "UNOWNED", "SERVICE", "HOSTS")
+	for _, election := range all.Elections {
 		var hosts []string
-		for _, h := range set.Hosts {
+		for _, h := range election.Hosts {
 			text := fmt.Sprintf("%s=%d", h.Node, h.Owned)
 			if h.State != api.StateAlive {
 				text += " (" + string(h.State) + ")"
@@ -104,33 +104,33 @@ func drawElections(t *output.Table, all api.Shards, wide bool) {
 			}
 			hosts = append(hosts, text)
 		}
-		list := output.Few(hosts)
+		list := output.JoinTruncated(hosts)
 		style := output.Plain
 		if wide {
 			list = strings.Join(hosts, ", ")
 		}
-		if len(set.Unowned) > 0 {
+		if len(election.Unowned) > 0 {
 			style = output.Bad
 		}
-		t.Add(style, set.Name, strconv.Itoa(len(set.Shards)), strconv.Itoa(len(set.Unowned)), set.Service, list)
+		t.Add(style, election.Name, strconv.Itoa(len(election.Shards)), strconv.Itoa(len(election.Unowned)), election.Service, list)
 	}
 }
 
-func drawShards(t *output.Table, set api.ShardSet) {
-	t.Header("SHARD", "OWNER", "FENCE", "FOR")
-	for _, s := range set.Shards {
+func drawShards(t *output.Table, election api.ShardSet) {
+	t.SetHeader("SHARD", "OWNER", "FENCE", "FOR")
+	for _, s := range election.Shards {
 		if s.Since == nil {
 			t.Add(output.Bad, strconv.Itoa(s.Shard), "-", "-", "-")
 		} else {
-			t.Add(output.Plain, strconv.Itoa(s.Shard), s.Node, fmt.Sprint(s.Fence), output.Short(max(time.Since(*s.Since), 0)))
+			t.Add(output.Plain, strconv.Itoa(s.Shard), s.Node, fmt.Sprint(s.Fence), output.FormatDuration(max(time.Since(*s.Since), 0)))
 		}
 	}
 }
 
-func electionNames(call *cmdline.Call) []cmdline.Candidate {
+func completeElections(call *cmdline.Call) []cmdline.Candidate {
 	return agentCandidates(call, (*api.Client).Shards,
 		func(s api.Shards) []api.ShardSet { return s.Elections },
 		func(s api.ShardSet) cmdline.Candidate {
-			return cmdline.Candidate{Word: s.Name, About: fmt.Sprintf("shards: %d", len(s.Shards))}
+			return cmdline.Candidate{Word: s.Name, Description: fmt.Sprintf("shards: %d", len(s.Shards))}
 		})
 }

@@ -17,10 +17,10 @@ import (
 
 func statusCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "status",
-		Form:  "[-o FORMAT] [--addr ADDR]",
-		Short: "show the health of this agent and its cluster",
-		Long: `
+		Name:     "status",
+		Synopsis: "[-o FORMAT] [--addr ADDR]",
+		Summary:  "show the health of this agent and its cluster",
+		Description: `
 Prints one line that says whether the cluster is healthy, the problems if there are any,
 and details of this agent, the cluster, Redis, and the readiness checks. Each warning
 comes with its fix.
@@ -38,15 +38,15 @@ With -o json it prints the body of GET /v1/status, unchanged.`,
 			peer status
 			# how many are alive?
 			peer status -o template='{{.cluster.alive}}'`,
-		Exits: []int{exit.No, exit.Unavailable, exit.Refused},
-		Group: groupCluster,
-		Flags: clientFlags(outputFlag()),
-		Run:   action(runStatus),
+		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
+		Group:     groupCluster,
+		Flags:     clientFlags(outputFlag()),
+		Run:       action(runStatus),
 	}
 }
 
 func runStatus(inv *invocation) error {
-	f, err := inv.format()
+	f, err := inv.outputFormat()
 	if err != nil {
 		return err
 	}
@@ -56,12 +56,12 @@ func runStatus(inv *invocation) error {
 		return err
 	}
 	err = inv.Print(f, output.Document{
-		Body:  body,
-		Names: []string{s.Node.Name},
-		Table: func(t *output.Table, wide bool) { drawStatus(t, s, wide) },
+		Body:      body,
+		Names:     []string{s.Node.Name},
+		FillTable: func(t *output.Table, wide bool) { drawStatus(t, s, wide) },
 	})
 	if err == nil && !statusOK(s) {
-		return exit.With(exit.No, nil)
+		return exit.WithCode(exit.Negative, nil)
 	}
 	return err
 }
@@ -84,7 +84,7 @@ func drawStatus(t *output.Table, s api.Status, wide bool) {
 		style = output.Bad
 	}
 	t.Add(style, mark, s.Verdict.Text)
-	t.Few(output.Bad, "because", furtherReasons(s.Verdict), wide)
+	t.AddTruncated(output.Bad, "because", furtherReasons(s.Verdict), wide)
 	if !s.Verdict.OK {
 		t.Add(output.Plain, "fix", "`peer doctor` says how to fix it")
 	}
@@ -92,14 +92,14 @@ func drawStatus(t *output.Table, s api.Status, wide bool) {
 		t.Add(output.Warn, "mode", "development cluster: several agents in one process, embedded Redis in memory")
 	}
 	t.Add(output.Plain, "node", fmt.Sprintf("%s at %s, %s, up %s, peer %s",
-		s.Node.Name, s.Node.Addr, s.Node.State, output.Short(s.AsOf.Sub(s.Node.StartedAt)), s.Node.Version))
+		s.Node.Name, s.Node.Addr, s.Node.State, output.FormatDuration(s.AsOf.Sub(s.Node.StartedAt)), s.Node.Version))
 	if s.Node.Draining {
 		t.Add(output.Warn, "draining", describe.Drain("this host is out of rotation", s.Node.DrainReason))
 		t.Add(output.Plain, "fix", "`peer undrain` puts it back in rotation")
 	}
 	if wide {
 		t.Add(output.Plain, "history", fmt.Sprintf("%d suspicions, %d returns, %d stalls of %s in all, %d instances in the table",
-			s.Cluster.Suspicions, s.Cluster.Flaps, s.Cluster.Stalls, output.ShortMS(s.Cluster.StalledMS), s.Cluster.TableEntries))
+			s.Cluster.Suspicions, s.Cluster.Flaps, s.Cluster.Stalls, output.FormatMillis(s.Cluster.StalledMS), s.Cluster.TableEntries))
 		t.Add(output.Plain, "instance", fmt.Sprintf("%s, pid %d, page http://%s/", s.Node.Instance, s.Node.PID, s.Node.HTTPAddr))
 	}
 	cl := s.Cluster
@@ -126,17 +126,17 @@ func drawStatus(t *output.Table, s api.Status, wide bool) {
 		drained := s.Services.Drained
 		text := fmt.Sprintf("%d known, %d in rotation", n, n-len(down)-len(drained))
 		if len(down) > 0 {
-			text += "; without an instance in rotation: " + output.Few(down)
+			text += "; without an instance in rotation: " + output.JoinTruncated(down)
 		}
 		if len(drained) > 0 {
-			text += "; draining everywhere: " + output.Few(drained)
+			text += "; draining everywhere: " + output.JoinTruncated(drained)
 		}
 		t.Add(output.Plain, "services", text)
 	}
 	if e := s.Elections; e.Known > 0 {
 		t.Add(output.Plain, "elections", fmt.Sprintf("%d known, %d stalled", e.Known, len(e.Stalled)))
 	}
-	drawBackend(t, s.Locks, s.Verdict)
+	drawRedisStatus(t, s.Locks, s.Verdict)
 	for _, c := range s.Checks {
 		if slices.Contains(s.Verdict.Reasons, c.Text) {
 			c.Text = "see above"
@@ -163,9 +163,9 @@ func furtherReasons(v api.Verdict) []string {
 func drawUnseen(t *output.Table, unseen []api.StatusUnseen, wide bool) {
 	var rows []string
 	for _, u := range unseen {
-		rows = append(rows, fmt.Sprintf("%s at %s, absent for %s", u.Name, u.Addr, output.ShortMS(u.AbsentMS)))
+		rows = append(rows, fmt.Sprintf("%s at %s, absent for %s", u.Name, u.Addr, output.FormatMillis(u.AbsentMS)))
 	}
-	t.Few(output.Warn, "not seen", rows, wide)
+	t.AddTruncated(output.Warn, "not seen", rows, wide)
 	if len(unseen) > 0 {
 		t.Add(output.Plain, "fix", "start them, or remove those that will not come back with `peer forget NAME`")
 	}
@@ -178,15 +178,15 @@ func drawSeeds(t *output.Table, s api.Status, wide bool) {
 		case seed.LastError != "":
 			failing = append(failing, seed.Addr+": "+seed.LastError)
 		case wide && seed.LastOKAt != nil:
-			answered = append(answered, seed.Addr+": answered "+output.Short(s.AsOf.Sub(*seed.LastOKAt))+" ago")
+			answered = append(answered, seed.Addr+": answered "+output.FormatDuration(s.AsOf.Sub(*seed.LastOKAt))+" ago")
 		}
 	}
-	t.Few(output.Warn, "seed", failing, wide)
-	t.Few(output.Plain, "seed", answered, wide)
+	t.AddTruncated(output.Warn, "seed", failing, wide)
+	t.AddTruncated(output.Plain, "seed", answered, wide)
 }
 
-// drawBackend adds the row about Redis. It omits an error that the verdict already shows.
-func drawBackend(t *output.Table, l api.StatusLocks, v api.Verdict) {
+// drawRedisStatus adds the row about Redis. It omits an error that the verdict already shows.
+func drawRedisStatus(t *output.Table, l api.StatusLocks, v api.Verdict) {
 	b := l.Backend
 	if b.Kind == api.BackendNone || b.Kind == "" {
 		t.Add(output.Plain, "locks", "no Redis configured")
@@ -201,5 +201,5 @@ func drawBackend(t *output.Table, l api.StatusLocks, v api.Verdict) {
 		t.Add(output.Warn, "locks", fmt.Sprintf("%s %s is down%s%s", b.Kind, b.Addr, why, held))
 		return
 	}
-	t.Add(output.Plain, "locks", fmt.Sprintf("%s %s, %s%s", b.Kind, b.Addr, output.RTT(b.LatencyMS), held))
+	t.Add(output.Plain, "locks", fmt.Sprintf("%s %s, %s%s", b.Kind, b.Addr, output.FormatRTT(b.LatencyMS), held))
 }

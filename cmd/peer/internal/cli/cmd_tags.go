@@ -12,11 +12,11 @@ import (
 
 func tagsCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "tags",
-		Form:  "[-o FORMAT] [--addr ADDR] | set KEY=VALUE... | unset KEY...",
-		Brief: "| set KEY=VALUE... | unset KEY...",
-		Short: "show or change the tags of this host",
-		Long: `
+		Name:          "tags",
+		Synopsis:      "[-o FORMAT] [--addr ADDR] | set KEY=VALUE... | unset KEY...",
+		ShortSynopsis: "| set KEY=VALUE... | unset KEY...",
+		Summary:       "show or change the tags of this host",
+		Description: `
 Lists the tags of this host. ` + "`peer members`" + ` shows the tags of all members.
 
 Tags come from the configuration. You can change them with set and unset while the agent
@@ -29,24 +29,24 @@ the configuration. To go back to the configuration, set the tag to its configure
 			peer tags set rack=r2 zone=b
 			# which members have the tag?
 			peer members --tag rack=r2`,
-		Exits: []int{exit.Unavailable, exit.Refused},
-		Group: groupCluster,
-		Flags: clientFlags(outputFlag()),
+		ExitCodes: []int{exit.Unavailable, exit.Refused},
+		Group:     groupCluster,
+		Flags:     clientFlags(outputFlag()),
 		Run: action(func(inv *invocation) error {
 			return requestTags(inv, http.MethodGet, nil)
 		}),
-		Commands: []*cmdline.Command{tagsSetCommand(), tagsUnsetCommand()},
+		Subcommands: []*cmdline.Command{tagsSetCommand(), tagsUnsetCommand()},
 	}
 }
 
 func tagsSetCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name: "set", Form: "[-o FORMAT] [--addr ADDR] KEY=VALUE...", Short: "set tags of this host",
-		Long:     "Sets tags of this host, which take precedence over its configuration, and lists all.",
-		Examples: "\n\t\t\tpeer tags set role=web rack=r2",
-		Exits:    []int{exit.Unavailable, exit.Refused},
-		Flags:    clientFlags(outputFlag()),
-		Args:     []cmdline.Arg{{Name: "KEY=VALUE", Repeats: true, Complete: tagAssignments}},
+		Name: "set", Synopsis: "[-o FORMAT] [--addr ADDR] KEY=VALUE...", Summary: "set tags of this host",
+		Description: "Sets tags of this host, which take precedence over its configuration, and lists all.",
+		Examples:    "\n\t\t\tpeer tags set role=web rack=r2",
+		ExitCodes:   []int{exit.Unavailable, exit.Refused},
+		Flags:       clientFlags(outputFlag()),
+		Args:        []cmdline.Arg{{Name: "KEY=VALUE", Repeats: true, Complete: completeTagAssignments}},
 		Run: action(func(inv *invocation) error {
 			set := map[string]string{}
 			for _, kv := range inv.Args {
@@ -63,14 +63,14 @@ func tagsSetCommand() *cmdline.Command {
 
 func tagsUnsetCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name: "unset", Form: "[-o FORMAT] [--addr ADDR] KEY...", Short: "remove tags of this host",
-		Long: `
+		Name: "unset", Synopsis: "[-o FORMAT] [--addr ADDR] KEY...", Summary: "remove tags of this host",
+		Description: `
 Removes tags of this host, and lists those that are left. With a data directory a tag from
 the configuration also stays removed over a restart, until you set it to its configured value.`,
-		Examples: "\n\t\t\tpeer tags unset canary",
-		Exits:    []int{exit.Unavailable, exit.Refused},
-		Flags:    clientFlags(outputFlag()),
-		Args:     []cmdline.Arg{{Name: "KEY", Repeats: true, Complete: tagKeys}},
+		Examples:  "\n\t\t\tpeer tags unset canary",
+		ExitCodes: []int{exit.Unavailable, exit.Refused},
+		Flags:     clientFlags(outputFlag()),
+		Args:      []cmdline.Arg{{Name: "KEY", Repeats: true, Complete: completeTagKeys}},
 		Run: action(func(inv *invocation) error {
 			for _, k := range inv.Args {
 				if strings.Contains(k, "=") {
@@ -92,7 +92,7 @@ func requestTags(inv *invocation, method string, change any) error {
 				keys = append(keys, t.Key)
 			}
 		}
-		return output.Document{Body: body, Items: "tags", Names: keys, Table: func(t *output.Table, _ bool) { drawTags(t, doc.Tags) }}
+		return output.Document{Body: body, ItemsKey: "tags", Names: keys, FillTable: func(t *output.Table, _ bool) { drawTags(t, doc.Tags) }}
 	})
 	if err == nil && len(doc.Tags) == 0 {
 		inv.Note("this host has no tags; `peer tags set KEY=VALUE` sets one")
@@ -107,7 +107,7 @@ func requestTags(inv *invocation, method string, change any) error {
 const notPersistedNote = "this change is lost if the agent restarts now: it has no data dir, or cannot write to it"
 
 func drawTags(t *output.Table, tags []api.Tag) {
-	t.Header("KEY", "VALUE", "FROM", "CONFIGURED")
+	t.SetHeader("KEY", "VALUE", "FROM", "CONFIGURED")
 	for _, tag := range tags {
 		value := "(unset)"
 		configured := "-"

@@ -25,10 +25,10 @@ const (
 
 func topCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "top",
-		Form:  "[--addr ADDR] [SERVICE]",
-		Short: "a live view of members, services, rotation, locks, events and elections",
-		Long: `
+		Name:     "top",
+		Synopsis: "[--addr ADDR] [SERVICE]",
+		Summary:  "a live view of members, services, rotation, locks, events and elections",
+		Description: `
 Shows what this host's agent sees, updated every second, until you press q. Select a
 list with Tab, the left and right arrows, or the keys 1 to 6. Scroll with the up and
 down arrows, Page Up, Page Down, Home and End. Below each list are the last events.
@@ -39,16 +39,16 @@ share of the selections, and why others are left out. Viewing it does not advanc
 			peer top
 			# how is the load spread over the web servers?
 			peer top web`,
-		Exits: []int{exit.Unavailable, exit.Refused},
-		Group: groupCluster,
-		Flags: clientFlags(),
-		Args:  []cmdline.Arg{{Name: "SERVICE", Optional: true, Complete: allServices}},
-		Run:   action(runTop),
+		ExitCodes: []int{exit.Unavailable, exit.Refused},
+		Group:     groupCluster,
+		Flags:     clientFlags(),
+		Args:      []cmdline.Arg{{Name: "SERVICE", Optional: true, Complete: completeServices}},
+		Run:       action(runTop),
 	}
 }
 
-// topViews are the tabs of `peer top`. Each draw function fetches its data and fills the table.
-var topViews = []struct {
+// topTabs are the tabs of `peer top`. Each draw function fetches its data and fills the table.
+var topTabs = []struct {
 	name string
 	draw func(ctx context.Context, c *api.Client, service string, t *output.Table) error
 }{
@@ -82,7 +82,7 @@ var topViews = []struct {
 
 // A snapshot is the data that one refresh fetched from the agent.
 type snapshot struct {
-	view   int // an index into topViews
+	tab    int // an index into topTabs
 	status api.Status
 	err    error // set if the status request failed
 	rows   []output.Line
@@ -119,7 +119,7 @@ func runTop(inv *invocation) error {
 		return exit.Usagef("this terminal cannot show it (TERM=%s): %v", inv.Environ.Get("TERM"), err)
 	}
 	defer screen.Fini()
-	t := &topScreen{screen: screen, colour: inv.Colour(inv.Stdout)}
+	t := &topScreen{screen: screen, colour: inv.UseColour(inv.Stdout)}
 	if len(inv.Args) == 1 {
 		t.service = inv.Args[0]
 	}
@@ -131,10 +131,10 @@ func runTop(inv *invocation) error {
 func (t *topScreen) run(ctx context.Context, c *api.Client) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	keys := make(chan tcell.Event)
+	input := make(chan tcell.Event)
 	snapshots := make(chan snapshot)
 	feed := make(chan api.Event)
-	go t.screen.ChannelEvents(keys, ctx.Done())
+	go t.screen.ChannelEvents(input, ctx.Done())
 	go func() {
 		for e, err := range c.Follow(ctx, api.EventID{}) {
 			if err != nil {
@@ -148,7 +148,7 @@ func (t *topScreen) run(ctx context.Context, c *api.Client) {
 		}
 	}()
 	refresh := func() {
-		snap := snapshot{view: t.view}
+		snap := snapshot{tab: t.tab}
 		go func() {
 			snap.fetch(ctx, c, t.service)
 			select {
@@ -164,21 +164,21 @@ func (t *topScreen) run(ctx context.Context, c *api.Client) {
 		select {
 		case <-ctx.Done():
 			return
-		case k := <-keys:
+		case k := <-input:
 			if _, failed := k.(*tcell.EventError); failed || k == nil {
 				return // the terminal is gone
 			}
-			previousView := t.view
+			previousTab := t.tab
 			if !t.handleKey(k) {
 				return
 			}
-			if t.view != previousView {
+			if t.tab != previousTab {
 				t.rows = []output.Line{{Style: output.Faint, Text: "unknown"}}
 				t.scrollOffset = 0
 				refresh()
 			}
 		case snap := <-snapshots:
-			if snap.view != t.view {
+			if snap.tab != t.tab {
 				continue // the user has switched tabs since the request
 			}
 			if snap.err != nil { // keep the old data
@@ -203,11 +203,11 @@ func (t *topScreen) run(ctx context.Context, c *api.Client) {
 // fetch reads the agent's status and the rows of the snapshot's view.
 func (s *snapshot) fetch(ctx context.Context, c *api.Client, service string) {
 	s.status, s.err = c.Status(ctx)
-	if s.err != nil || topViews[s.view].draw == nil {
+	if s.err != nil || topTabs[s.tab].draw == nil {
 		return
 	}
 	var t output.Table
-	if err := topViews[s.view].draw(ctx, c, service, &t); err != nil {
+	if err := topTabs[s.tab].draw(ctx, c, service, &t); err != nil {
 		s.rows = []output.Line{{Style: output.Warn, Text: output.Cell(err.Error())}}
 		return
 	}
@@ -227,9 +227,9 @@ func (t *topScreen) handleKey(e tcell.Event) bool {
 	case tcell.KeyEscape, tcell.KeyCtrlC:
 		return false
 	case tcell.KeyTab, tcell.KeyRight:
-		t.view = (t.view + 1) % len(topViews)
+		t.tab = (t.tab + 1) % len(topTabs)
 	case tcell.KeyBacktab, tcell.KeyLeft:
-		t.view = (t.view + len(topViews) - 1) % len(topViews)
+		t.tab = (t.tab + len(topTabs) - 1) % len(topTabs)
 	case tcell.KeyUp:
 		t.scrollOffset--
 	case tcell.KeyDown:
@@ -246,8 +246,8 @@ func (t *topScreen) handleKey(e tcell.Event) bool {
 		switch r := k.Rune(); {
 		case r == 'q':
 			return false
-		case r >= '1' && int(r-'1') < len(topViews):
-			t.view = int(r - '1')
+		case r >= '1' && int(r-'1') < len(topTabs):
+			t.tab = int(r - '1')
 		}
 	}
 	return true
@@ -273,10 +273,10 @@ func (t *topScreen) draw() {
 	put(1, output.Line{Style: output.Plain, Text: fmt.Sprintf("%s: %d alive, %d suspect, %d failed, %d left; %d services; %d locks held here, %d waiting",
 		output.Cell(s.Node.Name), s.Cluster.Alive, s.Cluster.Suspect, s.Cluster.Failed, s.Cluster.Left, s.Services.Known, s.Locks.Held, s.Locks.Waiting)})
 	x := 0
-	for i, v := range topViews {
+	for i, v := range topTabs {
 		name := fmt.Sprintf(" %d %s ", i+1, v.name)
 		style := tcell.StyleDefault
-		if i == t.view {
+		if i == t.tab {
 			style = style.Reverse(true)
 		}
 		t.screen.PutStrStyled(x, 2, name, style)
@@ -288,12 +288,12 @@ func (t *topScreen) draw() {
 	}
 
 	rows := t.rows
-	room := height - topHeaderLines
-	if topViews[t.view].draw == nil {
+	visibleRows := height - topHeaderLines
+	if topTabs[t.tab].draw == nil {
 		rows = slices.Clone(t.events)
 		slices.Reverse(rows) // the newest on top
 	} else if height > 2*topFrameLines {
-		room -= topFooterLines
+		visibleRows -= topFooterLines
 		const footerEvents = topFooterLines - 1
 		for i, e := range t.events[max(0, len(t.events)-footerEvents):] {
 			put(height-footerEvents+i, e)
@@ -307,11 +307,11 @@ func (t *topScreen) draw() {
 		put(y, rows[0])
 		rows = rows[1:]
 		y++
-		room--
+		visibleRows--
 	}
-	room = max(0, room)
-	t.scrollOffset = max(0, min(t.scrollOffset, len(rows)-room))
-	for _, r := range rows[t.scrollOffset:min(len(rows), t.scrollOffset+room)] {
+	visibleRows = max(0, visibleRows)
+	t.scrollOffset = max(0, min(t.scrollOffset, len(rows)-visibleRows))
+	for _, r := range rows[t.scrollOffset:min(len(rows), t.scrollOffset+visibleRows)] {
 		put(y, r)
 		y++
 	}

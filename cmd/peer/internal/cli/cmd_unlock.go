@@ -17,12 +17,12 @@ import (
 
 func unlockCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "unlock",
-		Stops: true,
-		Form:  "--force [--redis URL] [--config FILE] NAME",
-		Brief: "--force NAME",
-		Short: "release a lock by force",
-		Long: `
+		Name:          "unlock",
+		Disruptive:    true,
+		Synopsis:      "--force [--redis URL] [--config FILE] NAME",
+		ShortSynopsis: "--force NAME",
+		Summary:       "release a lock by force",
+		Description: `
 Takes the lock NAME from its holder, and gives it to the next process that waits. The
 holder is told at once, and stops its COMMAND. But both may run for half a second, or for
 up to --ttl if the holder is stopped or cannot reach Redis. A resource that checks
@@ -38,12 +38,12 @@ connects to Redis directly.`,
 			# show the holder first
 			peer locks deploy
 			peer unlock --force deploy`,
-		Exits: []int{exit.No, exit.Unavailable, exit.Refused, exit.Config},
-		Group: groupLock,
+		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused, exit.Config},
+		Group:     groupLock,
 		Flags: append(clientFlags(
 			cmdline.Flag{Name: "force", Kind: cmdline.Switch, Usage: "confirm that you want this"},
 		), settingFlags("redis.url")...),
-		Args: []cmdline.Arg{{Name: "NAME", Complete: lockNames}},
+		Args: []cmdline.Arg{{Name: "NAME", Complete: completeLocks}},
 		Run:  action(runUnlock),
 	}
 }
@@ -54,13 +54,13 @@ func runUnlock(inv *invocation) error {
 		return exit.Usagef("taking a lock from its holder needs --force; `peer locks %s` says who it is", name)
 	}
 	var agentErr error
-	if !inv.locator.NamesKeyspace() {
+	if !inv.locator.HasExplicitKeyspace() {
 		agentErr = unlockByAgent(inv, name)
 		// Fall back to Redis only if the agent could not be dialled. An agent that got the request
 		// may have released the lock, and a second release would hit the next holder.
 		op, ok := errors.AsType[*net.OpError](agentErr)
 		dialFailed := ok && op.Op == "dial"
-		if !dialFailed || inv.locator.NamesAgent() {
+		if !dialFailed || inv.locator.HasExplicitAgent() {
 			return agentErr
 		}
 	}
@@ -82,9 +82,9 @@ func runUnlock(inv *invocation) error {
 	switch {
 	case errors.Is(err, lockclient.ErrNotHeld):
 		inv.Note("nobody holds the lock %s", output.Cell(name))
-		return exit.With(exit.No, nil)
+		return exit.WithCode(exit.Negative, nil)
 	case outcomeUnknown:
-		return exit.With(exit.CodeOfRedis(u), fmt.Errorf("unlock: %w; it may have been released all the same: see `peer locks %s` before you try again", u, name))
+		return exit.WithCode(exit.CodeOfRedis(u), fmt.Errorf("unlock: %w; it may have been released all the same: see `peer locks %s` before you try again", u, name))
 	case err != nil:
 		return redisError(inv, err)
 	}
@@ -101,7 +101,7 @@ const redisTimeout = 10 * time.Second
 // redisError adds the command's name and the exit code to the error of a direct call to Redis.
 func redisError(inv *invocation, err error) error {
 	if u, ok := errors.AsType[*lockclient.UnavailableError](err); ok {
-		return exit.With(exit.CodeOfRedis(u), fmt.Errorf("%s: %w", inv.Name, u))
+		return exit.WithCode(exit.CodeOfRedis(u), fmt.Errorf("%s: %w", inv.Name, u))
 	}
 	if errors.Is(err, lockclient.ErrBadName) {
 		return exit.Usagef("%v", err)
@@ -120,7 +120,7 @@ func unlockByAgent(inv *invocation, name string) error {
 	var p *api.Problem
 	if errors.As(err, &p) && p.Kind() == api.KindNoLock {
 		inv.Note("nobody holds the lock %s", output.Cell(name))
-		return exit.With(exit.No, nil)
+		return exit.WithCode(exit.Negative, nil)
 	}
 	if err != nil {
 		return fmt.Errorf("unlock: %w", err)

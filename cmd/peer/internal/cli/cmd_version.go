@@ -47,7 +47,7 @@ type buildInfo struct {
 	Arch     string `json:"arch"`
 }
 
-func readBuild() buildInfo {
+func readBuildInfo() buildInfo {
 	b := buildInfo{Version: sourceVersion, Go: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -69,17 +69,17 @@ func readBuild() buildInfo {
 
 func versionCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "version",
-		Form:  "[-o FORMAT]",
-		Short: "print the version of this binary",
-		Long:  "Prints the version, the commit and the Go release that this binary was built from.",
+		Name:        "version",
+		Synopsis:    "[-o FORMAT]",
+		Summary:     "print the version of this binary",
+		Description: "Prints the version, the commit and the Go release that this binary was built from.",
 		Examples: `
 			peer version -o json`,
 		Group: groupSetup,
 		Flags: []cmdline.Flag{outputFlag()},
 		Run: action(func(inv *invocation) error {
-			b := readBuild()
-			f, err := inv.format()
+			b := readBuildInfo()
+			f, err := inv.outputFormat()
 			if err != nil {
 				return err
 			}
@@ -90,7 +90,7 @@ func versionCommand() *cmdline.Command {
 			return inv.Print(f, output.Document{
 				Body:  append(body, '\n'),
 				Names: []string{b.Version},
-				Table: func(t *output.Table, wide bool) {
+				FillTable: func(t *output.Table, wide bool) {
 					words := []string{"peer " + b.Version}
 					shortCommit := b.Commit[:min(12, len(b.Commit))]
 					if b.Commit != "" && !strings.Contains(b.Version, shortCommit) {

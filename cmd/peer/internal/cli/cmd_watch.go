@@ -14,11 +14,11 @@ import (
 
 func watchCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:  "watch",
-		Form:  "[--lock NAME [--slots N] [--no-history]] [--splay DURATION] [--tag TAG] [--all] [--once] [--reply] [--attempts N] [--addr ADDR] (SERVICE | --members | --event NAME) -- COMMAND ARG...",
-		Brief: "(SERVICE | --members | --event NAME) -- COMMAND ARG...",
-		Short: "run COMMAND on changes of a service or the members, or on events",
-		Long: `
+		Name:          "watch",
+		Synopsis:      "[--lock NAME [--slots N] [--no-history]] [--splay DURATION] [--tag TAG] [--all] [--once] [--reply] [--attempts N] [--addr ADDR] (SERVICE | --members | --event NAME) -- COMMAND ARG...",
+		ShortSynopsis: "(SERVICE | --members | --event NAME) -- COMMAND ARG...",
+		Summary:       "run COMMAND on changes of a service or the members, or on events",
+		Description: `
 Runs COMMAND at the start, and again whenever the healthy instances of SERVICE change:
 when one comes, goes, becomes healthy or unhealthy, drains, or gets another address,
 weight, tag or meta. COMMAND reads the instances from its standard input, as JSON in the
@@ -70,16 +70,16 @@ not.`,
 			peer watch --once web -- cat
 			# as a systemd unit: Restart=always, ExecStart=
 			peer watch web -- sh -c 'jq -r ".instances[]|\"\(.addr):\(.port)\"" >/run/web.new && mv /run/web.new /run/web.list'`,
-		Exits:       []int{exit.Unavailable, exit.Lost, exit.Refused, exit.Config, exit.NotRunnable, exit.NotFound, exit.Signal},
-		Ends:        "with --once COMMAND's own",
-		Group:       groupCluster,
-		RunsCommand: true,
+		ExitCodes:     []int{exit.Unavailable, exit.LockLost, exit.Refused, exit.Config, exit.NotRunnable, exit.NotFound, exit.Signal},
+		ChildExitHelp: "with --once COMMAND's own",
+		Group:         groupCluster,
+		RunsChild:     true,
 		Flags: append(clientFlags(
 			cmdline.Flag{Name: "members", Kind: cmdline.Switch, Usage: "watch the members of the cluster"},
 			cmdline.Flag{Name: "event", Kind: cmdline.List, Usage: "run COMMAND for each event called `NAME`"},
 			cmdline.Flag{Name: "attempts", Kind: cmdline.Int, Usage: "with --event: give an event up when COMMAND has failed `N` times (default: never)"},
 			cmdline.Flag{Name: "reply", Kind: cmdline.Switch, Usage: "with --event: send COMMAND's output to a sender that waits"},
-			cmdline.Flag{Name: "lock", Usage: "hold the lock `NAME` while COMMAND runs", Complete: lockNames},
+			cmdline.Flag{Name: "lock", Usage: "hold the lock `NAME` while COMMAND runs", Complete: completeLocks},
 			cmdline.Flag{Name: "slots", Kind: cmdline.Int, Usage: "with --lock: at most `N` hosts run COMMAND at a time"},
 			cmdline.Flag{Name: "splay", Kind: cmdline.Duration, Usage: "before each run but the first wait a random time up to `DURATION`"},
 			cmdline.Flag{Name: "tag", Usage: "only instances with the tag `TAG` of the service"},
@@ -89,7 +89,7 @@ not.`,
 			cmdline.Flag{Name: "grace", Kind: cmdline.Duration, Usage: "the time from TERM to KILL (default 5s, or with --lock a third of --ttl if that is less)"},
 			noHistoryFlag(),
 		), settingFlags("redis.url")...),
-		Args: []cmdline.Arg{{Name: "SERVICE", Complete: allServices}},
+		Args: []cmdline.Arg{{Name: "SERVICE", Complete: completeServices}},
 		Run:  jobAction(runWatch),
 	}
 }
@@ -111,13 +111,13 @@ func runWatch(inv *invocation) error {
 	argName := "SERVICE"
 	argPhrase := "the SERVICE"
 	switch {
-	case opts.Members && inv.Has("event"):
+	case opts.Members && inv.IsSet("event"):
 		return exit.Usagef("--members and --event do not go together: start two")
 	case opts.Members:
 		argName = "--members"
 		argPhrase = "--members"
 		inv.Args = slices.Insert(inv.Args, 0, argName)
-	case inv.Has("event"):
+	case inv.IsSet("event"):
 		argName = "--event"
 		argPhrase = "--event"
 		inv.Args = slices.Insert(inv.Args, 0, strings.Join(opts.Events, ","))
@@ -127,21 +127,21 @@ func runWatch(inv *invocation) error {
 		return err
 	}
 	switch {
-	case argName != "SERVICE" && (inv.Has("tag") || inv.Bool("all")):
+	case argName != "SERVICE" && (inv.IsSet("tag") || inv.Bool("all")):
 		return exit.Usagef("--tag and --all are about the instances of a SERVICE")
-	case opts.Reply && !inv.Has("event"):
+	case opts.Reply && !inv.IsSet("event"):
 		return exit.Usagef("--reply goes with --event")
-	case inv.Has("attempts") && !inv.Has("event"):
+	case inv.IsSet("attempts") && !inv.IsSet("event"):
 		return exit.Usagef("--attempts goes with --event")
-	case inv.Has("attempts") && opts.Attempts < 1:
+	case inv.IsSet("attempts") && opts.Attempts < 1:
 		return exit.Usagef("--attempts %d: want 1 or more", opts.Attempts)
 	case opts.Splay < 0:
 		return exit.Usagef("--splay %v: want 0 or more", opts.Splay)
-	case inv.Has("lock") && inv.Flag("lock") == "":
+	case inv.IsSet("lock") && inv.Flag("lock") == "":
 		return exit.Usagef("the name of the lock is empty")
-	case !inv.Has("lock") && inv.Has("ttl"):
+	case !inv.IsSet("lock") && inv.IsSet("ttl"):
 		return exit.Usagef("--ttl goes with --lock")
-	case !inv.Has("lock") && inv.Has("slots"):
+	case !inv.IsSet("lock") && inv.IsSet("slots"):
 		return exit.Usagef("--slots goes with --lock")
 	}
 	for _, name := range opts.Events {
@@ -149,7 +149,7 @@ func runWatch(inv *invocation) error {
 			return exit.Usagef("--event %q: no event can have this name; give one --event for each name, of letters, digits, '-', '_' and '.'", name)
 		}
 	}
-	if err := finishJob(inv, job); err != nil {
+	if err := validateJob(inv, job); err != nil {
 		return err
 	}
 	return runner.Watch(inv, inv.locator, job, opts)

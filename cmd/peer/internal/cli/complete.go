@@ -46,19 +46,19 @@ func isShellSafe(word string) bool {
 	})
 }
 
-func memberNames(call *cmdline.Call) []cmdline.Candidate {
+func completeMembers(call *cmdline.Call) []cmdline.Candidate {
 	return agentCandidates(call,
 		func(c *api.Client, ctx context.Context) (api.Members, error) {
 			return c.Members(ctx, api.MembersQuery{})
 		},
 		func(m api.Members) []api.Member { return m.Members },
 		func(m api.Member) cmdline.Candidate {
-			return cmdline.Candidate{Word: m.Name, About: string(m.State) + " at " + m.Addr}
+			return cmdline.Candidate{Word: m.Name, Description: string(m.State) + " at " + m.Addr}
 		})
 }
 
-// serviceNames completes the services of the cluster, or only the local ones.
-func serviceNames(call *cmdline.Call, local bool) []cmdline.Candidate {
+// serviceCandidates completes the services of the cluster, or only the local ones.
+func serviceCandidates(call *cmdline.Call, local bool) []cmdline.Candidate {
 	return agentCandidates(call,
 		func(c *api.Client, ctx context.Context) (api.Services, error) {
 			return c.Services(ctx, api.ServicesQuery{})
@@ -68,65 +68,68 @@ func serviceNames(call *cmdline.Call, local bool) []cmdline.Candidate {
 			if local && !slices.ContainsFunc(g.Instances, func(i api.ServiceInstance) bool { return i.Self }) {
 				return cmdline.Candidate{}
 			}
-			return cmdline.Candidate{Word: g.Name, About: fmt.Sprintf("instances: %d", len(g.Instances))}
+			return cmdline.Candidate{Word: g.Name, Description: fmt.Sprintf("instances: %d", len(g.Instances))}
 		})
 }
 
-// tagKeys completes the tag keys of the agent's host.
-func tagKeys(call *cmdline.Call) []cmdline.Candidate {
+// completeTagKeys completes the tag keys of the agent's host.
+func completeTagKeys(call *cmdline.Call) []cmdline.Candidate {
 	return agentCandidates(call, (*api.Client).Tags,
 		func(t api.Tags) []api.Tag { return t.Tags },
 		func(t api.Tag) cmdline.Candidate {
 			if t.Value == nil {
-				return cmdline.Candidate{Word: t.Key, About: "unset"}
+				return cmdline.Candidate{Word: t.Key, Description: "unset"}
 			}
-			return cmdline.Candidate{Word: t.Key, About: "now " + *t.Value}
+			return cmdline.Candidate{Word: t.Key, Description: "now " + *t.Value}
 		})
 }
 
-func lockNames(call *cmdline.Call) []cmdline.Candidate {
+func completeLocks(call *cmdline.Call) []cmdline.Candidate {
 	return agentCandidates(call, (*api.Client).Locks,
 		func(l api.Locks) []api.Lock { return l.Locks },
 		func(l api.Lock) cmdline.Candidate {
 			if l.Holder == nil {
-				return cmdline.Candidate{Word: l.Name, About: "nobody holds it"}
+				return cmdline.Candidate{Word: l.Name, Description: "nobody holds it"}
 			}
-			return cmdline.Candidate{Word: l.Name, About: "held by " + cmp.Or(l.Holder.Node, "somebody")}
+			return cmdline.Candidate{Word: l.Name, Description: "held by " + cmp.Or(l.Holder.Node, "somebody")}
 		})
 }
 
-// fingerprints completes the fingerprints of the agent's gossip keys.
-func fingerprints(call *cmdline.Call) []cmdline.Candidate {
+// completeFingerprints completes the fingerprints of the agent's gossip keys.
+func completeFingerprints(call *cmdline.Call) []cmdline.Candidate {
 	return agentCandidates(call, (*api.Client).Keyring,
 		func(k api.Keyring) []api.KeyringKey { return k.Keys },
 		func(k api.KeyringKey) cmdline.Candidate {
 			if k.Primary {
-				return cmdline.Candidate{Word: k.Fingerprint, About: "encrypts"}
+				return cmdline.Candidate{Word: k.Fingerprint, Description: "encrypts"}
 			}
-			return cmdline.Candidate{Word: k.Fingerprint, About: "only decrypts"}
+			return cmdline.Candidate{Word: k.Fingerprint, Description: "only decrypts"}
 		})
 }
 
-func allServices(call *cmdline.Call) []cmdline.Candidate   { return serviceNames(call, false) }
-func localServices(call *cmdline.Call) []cmdline.Candidate { return serviceNames(call, true) }
+func completeServices(call *cmdline.Call) []cmdline.Candidate { return serviceCandidates(call, false) }
 
-// tagAssignments completes KEY= for each tag of the agent's host.
-func tagAssignments(call *cmdline.Call) []cmdline.Candidate {
-	keys := tagKeys(call)
+func completeLocalServices(call *cmdline.Call) []cmdline.Candidate {
+	return serviceCandidates(call, true)
+}
+
+// completeTagAssignments completes KEY= for each tag of the agent's host.
+func completeTagAssignments(call *cmdline.Call) []cmdline.Candidate {
+	keys := completeTagKeys(call)
 	for i := range keys {
 		keys[i].Word += "="
 	}
 	return keys
 }
 
-// policies completes the load balancing policies: all of package selector, and "owner".
-func policies(*cmdline.Call) (out []cmdline.Candidate) {
-	for q := selector.Policy(0); ; q++ {
-		if _, err := selector.ParsePolicy(q.String()); err != nil {
+// completePolicies completes the load balancing policies: all of package selector, and "owner".
+func completePolicies(*cmdline.Call) (out []cmdline.Candidate) {
+	for policy := selector.Policy(0); ; policy++ {
+		if _, err := selector.ParsePolicy(policy.String()); err != nil {
 			return append(out, cmdline.Candidate{Word: string(api.PolicyOwner)})
 		}
-		out = append(out, cmdline.Candidate{Word: q.String()})
+		out = append(out, cmdline.Candidate{Word: policy.String()})
 	}
 }
 
-var logLevels = cmdline.Words("trace", "debug", "info", "warn", "error")
+var completeLogLevels = cmdline.FixedCompleter("trace", "debug", "info", "warn", "error")

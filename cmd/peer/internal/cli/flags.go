@@ -16,11 +16,11 @@ import (
 // clientFlags returns more, followed by the flags of every command that sends requests to an agent.
 func clientFlags(more ...cmdline.Flag) []cmdline.Flag {
 	return append(more,
-		cmdline.Flag{Name: "addr", Usage: "ask the agent at `ADDR`: HOST:PORT, http(s)://HOST:PORT or unix:///PATH (default: this host's, at its unix socket or 127.0.0.1:7980)", Variable: "PEER_HTTP_ADDR", NotEmpty: true},
-		cmdline.Flag{Name: "token-file", Kind: cmdline.Path, Usage: "send the agent the token in `FILE`", Variable: api.EnvTokenFile},
-		cmdline.Flag{Name: "ca-file", Kind: cmdline.Path, Usage: "trust agents with a certificate of the CA in `FILE`", Variable: api.EnvCAFile},
-		cmdline.Flag{Name: "cert-file", Kind: cmdline.Path, Usage: "use the client certificate in `FILE`", Variable: api.EnvCertFile},
-		cmdline.Flag{Name: "key-file", Kind: cmdline.Path, Usage: "the key of that certificate is in `FILE`", Variable: api.EnvKeyFile},
+		cmdline.Flag{Name: "addr", Usage: "ask the agent at `ADDR`: HOST:PORT, http(s)://HOST:PORT or unix:///PATH (default: this host's, at its unix socket or 127.0.0.1:7980)", EnvVar: "PEER_HTTP_ADDR", NotEmpty: true},
+		cmdline.Flag{Name: "token-file", Kind: cmdline.Path, Usage: "send the agent the token in `FILE`", EnvVar: api.EnvTokenFile},
+		cmdline.Flag{Name: "ca-file", Kind: cmdline.Path, Usage: "trust agents with a certificate of the CA in `FILE`", EnvVar: api.EnvCAFile},
+		cmdline.Flag{Name: "cert-file", Kind: cmdline.Path, Usage: "use the client certificate in `FILE`", EnvVar: api.EnvCertFile},
+		cmdline.Flag{Name: "key-file", Kind: cmdline.Path, Usage: "the key of that certificate is in `FILE`", EnvVar: api.EnvKeyFile},
 	)
 }
 
@@ -36,7 +36,7 @@ func settingFlags(paths ...string) []cmdline.Flag {
 		f := settingFlagExtras[s.Path]
 		f.Name = s.Flag
 		f.Usage = s.Usage
-		f.Variable = s.Variable
+		f.EnvVar = s.Variable
 		switch {
 		case s.List:
 			f.Kind = cmdline.List
@@ -45,7 +45,7 @@ func settingFlags(paths ...string) []cmdline.Flag {
 		}
 		out = append(out, f)
 	}
-	return append(out, cmdline.Flag{Name: "config", Kind: cmdline.Path, Usage: "read the settings in `FILE`, and in conf.d beside it (default: " + locate.DefaultConfig + " if it is there)", Variable: "PEER_CONFIG", NotEmpty: true})
+	return append(out, cmdline.Flag{Name: "config", Kind: cmdline.Path, Usage: "read the settings in `FILE`, and in conf.d beside it (default: " + locate.DefaultConfigFile + " if it is there)", EnvVar: "PEER_CONFIG", NotEmpty: true})
 }
 
 // settingFlagExtras holds the flag properties that agent.Settings lacks, keyed by setting path.
@@ -53,20 +53,20 @@ var settingFlagExtras = map[string]cmdline.Flag{
 	"encrypt_file": {Kind: cmdline.Path},
 	"data_dir":     {Kind: cmdline.Path},
 	"http.socket":  {Kind: cmdline.Path},
-	"log.level":    {Complete: logLevels},
-	"log.format":   {Complete: cmdline.Words("text", "json")},
+	"log.level":    {Complete: completeLogLevels},
+	"log.format":   {Complete: cmdline.FixedCompleter("text", "json")},
 }
 
 // newLocator builds a Locator from the flags that clientFlags and settingFlags declare.
 func newLocator(c *cmdline.Call) *locate.Locator {
 	l := &locate.Locator{
-		Addr: c.Flag("addr"), Config: c.Flag("config"), Flags: map[string][]string{}, Environ: c.Environ, Out: c.Printer,
+		Addr: c.Flag("addr"), ConfigFile: c.Flag("config"), Flags: map[string][]string{}, Environ: c.Environ, Out: c.Printer,
 		Credentials: api.Credentials{TokenFile: c.Flag("token-file"), CAFile: c.Flag("ca-file"), CertFile: c.Flag("cert-file"), KeyFile: c.Flag("key-file")},
 	}
 	for _, s := range agent.Settings() {
 		switch {
-		case s.Flag == "" || !c.Has(s.Flag):
-		case s.Flag == "tag" && c.Has("port"): // here --tag tags a service instance, not the member
+		case s.Flag == "" || !c.IsSet(s.Flag):
+		case s.Flag == "tag" && c.IsSet("port"): // here --tag tags a service instance, not the member
 		case s.List:
 			l.Flags[s.Flag] = c.List(s.Flag)
 		case s.Switch:
@@ -86,16 +86,16 @@ func outputFlag(extra ...string) cmdline.Flag {
 		shown = append(shown, name+map[string]string{"addr": " (HOST:PORT)"}[name])
 	}
 	usage := "print as `FORMAT`: " + strings.Join(append(shown, output.Formats...), ", ") + " or template=TEXT (a Go template over the JSON)"
-	return cmdline.Flag{Name: "output", Alias: "o", Usage: usage, Complete: cmdline.Words(slices.Concat(output.Formats, []string{"template="}, extra)...)}
+	return cmdline.Flag{Name: "output", Alias: "o", Usage: usage, Complete: cmdline.FixedCompleter(slices.Concat(output.Formats, []string{"template="}, extra)...)}
 }
 
-// format parses the flag -o. extra lists the command's additional formats, as for outputFlag.
-func (inv *invocation) format(extra ...string) (output.Format, error) {
+// outputFormat parses the flag -o. extra lists the command's additional formats, as for outputFlag.
+func (inv *invocation) outputFormat(extra ...string) (output.Format, error) {
 	return output.ParseFormat(inv.Flag("output"), extra...)
 }
 
-// tags parses --tag K=V.
-func (inv *invocation) tags() (map[string]string, error) {
+// tagFlags parses --tag K=V.
+func (inv *invocation) tagFlags() (map[string]string, error) {
 	var out map[string]string
 	for _, kv := range inv.List("tag") {
 		k, v, ok := strings.Cut(kv, "=")

@@ -27,34 +27,34 @@ const (
 // keeps the process from exiting.
 func jobAction(run func(*invocation) error) func(*cmdline.Call) error {
 	return func(c *cmdline.Call) error {
-		c.Notes = output.NewQueue(c.Stderr, c.Name)
-		defer c.Notes.Flush()
+		c.NoteQueue = output.NewQueue(c.Stderr, c.Name)
+		defer c.NoteQueue.Flush()
 		err := action(run)(c)
 		code, quiet := exit.CodeOf(err)
 		if _, usage := errors.AsType[exit.UsageError](err); err == nil || quiet || usage {
 			return err
 		}
-		printError(c.Notes, err)
-		return exit.With(code, nil)
+		printError(c.NoteQueue, err)
+		return exit.WithCode(code, nil)
 	}
 }
 
 // newJob returns a job with the flags that lock, elect and watch have in common.
 func newJob(inv *invocation) *runner.Job {
-	j := &runner.Job{Forever: !inv.Has("wait"), TTL: inv.Duration("ttl"), Grace: inv.Duration("grace"), Environ: inv.Environ, Out: inv.Printer}
+	j := &runner.Job{Forever: !inv.IsSet("wait"), TTL: inv.Duration("ttl"), Grace: inv.Duration("grace"), Environ: inv.Environ, Out: inv.Printer}
 	j.Slots = inv.Int("slots")
 	j.Shared = inv.Bool("shared")
 	// The variable is read here because no settings are loaded when the agent takes the lock.
 	j.NoHistory = inv.Bool("no-history") || inv.Environ.Get("PEER_REDIS_HISTORY") == "false"
-	if inv.Has("wait-replicas") {
+	if inv.IsSet("wait-replicas") {
 		j.NeedsRedis = exit.Usagef("--wait-replicas needs --redis; the agent of this host uses its own setting redis.wait_replicas")
 	}
 	return j
 }
 
-// lockJob returns the validated job of `peer lock` or `peer elect`. It also checks that COMMAND
+// newLockJob returns the validated job of `peer lock` or `peer elect`. It also checks that COMMAND
 // exists, so that a typo is reported before the wait for the lock.
-func lockJob(inv *invocation) (*runner.Job, error) {
+func newLockJob(inv *invocation) (*runner.Job, error) {
 	j := newJob(inv)
 	j.Wait = inv.Duration("wait")
 	j.AtLeast = inv.Duration("at-least")
@@ -70,12 +70,12 @@ func lockJob(inv *invocation) (*runner.Job, error) {
 		return nil, exit.Usagef("--at-least %v: want 0 to %v, a week", j.AtLeast, lockclient.MaxAtLeast)
 	case j.AtLeast > 0 && (j.Slots > 0 || j.Shared):
 		return nil, exit.Usagef("--at-least does not go with --slots or --shared: only an exclusive lock can be kept after its holder has ended")
-	case j.Shared && inv.Has("slots"):
+	case j.Shared && inv.IsSet("slots"):
 		return nil, exit.Usagef("--slots and --shared do not go together: the first lets in at most N, the second any number")
 	case j.OnTimeout < 0 || j.OnTimeout > 255:
 		return nil, exit.Usagef("--exit-on-timeout %d: want 0 to 255", j.OnTimeout)
 	}
-	return j, finishJob(inv, j)
+	return j, validateJob(inv, j)
 }
 
 // splitAtDashes splits the arguments `WORD -- COMMAND ARG...` at the first `--`. Error messages refer
@@ -97,14 +97,14 @@ func splitAtDashes(inv *invocation, argName, argPhrase string) (word string, arg
 	return inv.Args[0], inv.Args[2:], nil
 }
 
-// finishJob validates --slots, --ttl and --grace, sets the default of --grace, and finds COMMAND.
-func finishJob(inv *invocation, j *runner.Job) (err error) {
+// validateJob validates --slots, --ttl and --grace, sets the default of --grace, and finds COMMAND.
+func validateJob(inv *invocation, j *runner.Job) (err error) {
 	switch {
-	case inv.Has("slots") && j.Slots < 1:
+	case inv.IsSet("slots") && j.Slots < 1:
 		return exit.Usagef("--slots %d: want 1 or more", j.Slots)
 	case j.TTL < lockclient.MinTTL || j.TTL > lockclient.MaxTTL:
 		return exit.Usagef("--ttl %v: want %v to %v", j.TTL, lockclient.MinTTL, lockclient.MaxTTL)
-	case !inv.Has("grace"):
+	case !inv.IsSet("grace"):
 		j.Grace = min(defaultGrace, j.TTL/3)
 	case j.Grace < minGrace:
 		return exit.Usagef("--grace %v: want %v or more", j.Grace, minGrace)
@@ -143,5 +143,5 @@ func findCommand(inv *invocation, name string) (string, error) {
 			why = "cannot be run: " + errors.Unwrap(err).Error()
 		}
 	}
-	return "", exit.With(code, errors.New(inv.Name+": COMMAND "+name+" "+why))
+	return "", exit.WithCode(code, errors.New(inv.Name+": COMMAND "+name+" "+why))
 }

@@ -24,43 +24,43 @@ type App struct {
 
 // A Command declares one command.
 type Command struct {
-	Name     string
-	Form     string // the usage line after the name, such as "[--wait DURATION] NAME"
-	Brief    string // a shorter Form for lists of commands; default: the names of Args
-	Short    string // the one-line summary for lists of commands
-	Long     string // the description in the command's help
-	Examples string // one per line, each after an optional comment line
-	Exits    []int  // the exit codes besides 0, 1 and 64
-	Ends     string // replaces the help's default line about COMMAND's own exit code
-	Group    string // the heading under which the overview lists the command
-	Flags    []Flag
-	Args     []Arg
-	// Stops marks a command that stops an agent, running work or a service's traffic. Such a command
+	Name          string
+	Synopsis      string // the usage line after the name, such as "[--wait DURATION] NAME"
+	ShortSynopsis string // a shorter Form for lists of commands; default: the names of Args
+	Summary       string // the one-line summary for lists of commands
+	Description   string // the description in the command's help
+	Examples      string // one per line, each after an optional comment line
+	ExitCodes     []int  // the exit codes besides 0, 1 and 64
+	ChildExitHelp string // replaces the help's default line about COMMAND's own exit code
+	Group         string // the heading under which the overview lists the command
+	Flags         []Flag
+	Args          []Arg
+	// Disruptive marks a command that stops an agent, running work or a service's traffic. Such a command
 	// is never suggested for a typo.
-	Stops bool
+	Disruptive bool
 	// SuggestFor lists other names that users try, for which this command is suggested.
 	SuggestFor []string
-	// RunsCommand marks a command that runs the user's COMMAND after `--`. Run then gets all
+	// RunsChild marks a command that runs the user's COMMAND after `--`. Run then gets all
 	// arguments, including `--`, and validates their number itself.
-	RunsCommand bool
+	RunsChild   bool
 	Run         func(*Call) error
-	Commands    []*Command // subcommands; Run may then be nil
+	Subcommands []*Command // subcommands; Run may then be nil
 
-	parent string // the parent command's name and a space, or ""
+	parentPrefix string // the parent command's name and a space, or ""
 }
 
-// Link records in each subcommand the name of its parent, and returns its arguments.
-func Link(all ...*Command) []*Command {
+// LinkParents records in each subcommand the name of its parent, and returns its arguments.
+func LinkParents(all ...*Command) []*Command {
 	for _, cmd := range all {
-		for _, sub := range cmd.Commands {
-			sub.parent = cmd.Name + " "
+		for _, sub := range cmd.Subcommands {
+			sub.parentPrefix = cmd.Name + " "
 		}
 	}
 	return all
 }
 
-// Path returns the full name of the command, such as "peer services register".
-func (cmd *Command) Path() string { return "peer " + cmd.parent + cmd.Name }
+// FullName returns the full name of the command, such as "peer services register".
+func (cmd *Command) FullName() string { return "peer " + cmd.parentPrefix + cmd.Name }
 
 // A Kind is the type of the value of a flag or an argument.
 type Kind int
@@ -80,7 +80,7 @@ type Flag struct {
 	Name, Alias string
 	Kind        Kind
 	Usage       string // a word in backquotes is the value's placeholder, as in package flag
-	Variable    string // the equivalent environment variable; only shown in help, not read here
+	EnvVar      string // the equivalent environment variable; only shown in help, not read here
 	Default     any    // a string, time.Duration or int, depending on Kind
 	NotEmpty    bool   // rejects "", which an unset shell variable would produce
 	Complete    Completer
@@ -102,8 +102,8 @@ type Arg struct {
 	Complete Completer
 }
 
-// Flag returns the command's flag with that name or alias, with or without dashes, or nil.
-func (cmd *Command) Flag(word string) *Flag {
+// LookupFlag returns the command's flag with that name or alias, with or without dashes, or nil.
+func (cmd *Command) LookupFlag(word string) *Flag {
 	for i, f := range cmd.Flags {
 		if slices.Contains(f.names(), strings.TrimLeft(word, "-")) {
 			return &cmd.Flags[i]
@@ -114,7 +114,7 @@ func (cmd *Command) Flag(word string) *Flag {
 
 // takesValue reports whether word is a flag of the command that takes the next word as its value.
 func (cmd *Command) takesValue(word string) bool {
-	f := cmd.Flag(word)
+	f := cmd.LookupFlag(word)
 	return f != nil && f.Kind != Switch
 }
 
@@ -166,13 +166,13 @@ type Call struct {
 }
 
 func (p Process) newCall(cmd *Command, c *cli.Context) *Call {
-	out := &output.Printer{Stdout: p.Stdout, Stderr: p.Stderr, Name: cmd.parent + cmd.Name}
+	out := &output.Printer{Stdout: p.Stdout, Stderr: p.Stderr, Name: cmd.parentPrefix + cmd.Name}
 	out.NoColour = p.Environ.Get("NO_COLOR") != "" || p.Environ.Get("TERM") == "dumb"
 	return &Call{Context: c.Context, Printer: out, Stdin: p.Stdin, Environ: p.Environ, Args: c.Args().Slice(), flags: c}
 }
 
-// Has reports whether the flag was given.
-func (c *Call) Has(name string) bool { return c.flags.IsSet(name) }
+// IsSet reports whether the flag was given.
+func (c *Call) IsSet(name string) bool { return c.flags.IsSet(name) }
 
 // Flag returns the value of a Text or Path flag.
 func (c *Call) Flag(name string) string { return c.flags.String(name) }

@@ -12,19 +12,19 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
-// completionWord is the last argument when a shell asks for completions of the word
+// completionFlag is the last argument when a shell asks for completions of the word
 // before it. Such a command line runs nothing.
-const completionWord = "--generate-bash-completion"
+const completionFlag = "--generate-bash-completion"
 
 // A Candidate is a possible completion, with a description.
-type Candidate struct{ Word, About string }
+type Candidate struct{ Word, Description string }
 
 // A Completer returns the candidates for the value of a flag or an argument. The Call contains the
 // preceding arguments, but no flags.
 type Completer func(*Call) []Candidate
 
-// Words returns a Completer for fixed words.
-func Words(all ...string) Completer {
+// FixedCompleter returns a Completer for fixed words.
+func FixedCompleter(all ...string) Completer {
 	return func(*Call) (out []Candidate) {
 		for _, w := range all {
 			out = append(out, Candidate{Word: w})
@@ -33,10 +33,10 @@ func Words(all ...string) Completer {
 	}
 }
 
-// Candidates returns a completion candidate for each of the given commands.
-func Candidates(all []*Command) (out []Candidate) {
+// CommandCandidates returns a completion candidate for each of the given commands.
+func CommandCandidates(all []*Command) (out []Candidate) {
 	for _, cmd := range all {
-		out = append(out, Candidate{cmd.Name, cmd.Short})
+		out = append(out, Candidate{cmd.Name, cmd.Summary})
 	}
 	return out
 }
@@ -53,9 +53,9 @@ func (a *App) complete(ctx context.Context, p Process, words []string) {
 		last = words[n-1]
 		before = words[:n-1]
 	}
-	cmd := &Command{Commands: a.Commands}
-	for len(before) > 0 && Find(cmd.Commands, before[0]) != nil {
-		cmd = Find(cmd.Commands, before[0])
+	cmd := &Command{Subcommands: a.Commands}
+	for len(before) > 0 && Find(cmd.Subcommands, before[0]) != nil {
+		cmd = Find(cmd.Subcommands, before[0])
 		before = before[1:]
 	}
 	call := p.newCall(cmd, cli.NewContext(new(cli.App), new(flag.FlagSet), nil))
@@ -65,8 +65,8 @@ func (a *App) complete(ctx context.Context, p Process, words []string) {
 			continue
 		}
 		line := output.Cell(c.Word)
-		if c.About != "" {
-			line += "\t" + output.Cell(c.About)
+		if c.Description != "" {
+			line += "\t" + output.Cell(c.Description)
 		}
 		fmt.Fprintln(p.Stdout, line)
 	}
@@ -87,7 +87,7 @@ func (cmd *Command) candidates(c *Call, before []string, last string) (out []Can
 		} else if cmd.takesValue(w) {
 			i++ // skip the flag's value
 			if i == len(before) {
-				return run(cmd.Flag(w).Complete)
+				return run(cmd.LookupFlag(w).Complete)
 			}
 		}
 	}
@@ -95,14 +95,14 @@ func (cmd *Command) candidates(c *Call, before []string, last string) (out []Can
 	switch {
 	case !strings.HasPrefix(last, "-"):
 		if len(before) == 0 {
-			out = Candidates(cmd.Commands)
+			out = CommandCandidates(cmd.Subcommands)
 		}
 		a, _ := cmd.arg(len(c.Args))
 		return append(out, run(a.Complete)...)
 	case cmd.Name == "": // the root has no flags: they come after the command
 	case hasValue && cmd.takesValue(name):
-		for _, value := range run(cmd.Flag(name).Complete) {
-			out = append(out, Candidate{name + "=" + value.Word, value.About})
+		for _, value := range run(cmd.LookupFlag(name).Complete) {
+			out = append(out, Candidate{name + "=" + value.Word, value.Description})
 		}
 	default:
 		out = []Candidate{{"--help", "the manual of this command"}}

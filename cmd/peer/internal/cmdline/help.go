@@ -15,7 +15,7 @@ import (
 // Help returns the text of `peer help COMMAND`.
 func (cmd *Command) Help() string {
 	var text strings.Builder
-	fmt.Fprintf(&text, "%s: %s\n\nusage: %s %s\n\n%s\n", cmd.Path(), cmd.Short, cmd.Path(), cmd.Form, strings.TrimSpace(cmd.Long))
+	fmt.Fprintf(&text, "%s: %s\n\nusage: %s %s\n\n%s\n", cmd.FullName(), cmd.Summary, cmd.FullName(), cmd.Synopsis, strings.TrimSpace(cmd.Description))
 	for _, s := range cmd.sections() {
 		fmt.Fprintf(&text, "\n%s\n%s", s.heading, s.text)
 	}
@@ -25,12 +25,12 @@ func (cmd *Command) Help() string {
 // Man returns the name and the content of the command's man page.
 func (cmd *Command) Man() (name string, page []byte) {
 	var text strings.Builder
-	fmt.Fprintf(&text, "# SYNOPSIS\n\n%s\n# DESCRIPTION\n\n%s\n\n", Verbatim(cmd.Path()+" "+cmd.Form), strings.TrimSpace(cmd.Long))
+	fmt.Fprintf(&text, "# SYNOPSIS\n\n%s\n# DESCRIPTION\n\n%s\n\n", CodeBlock(cmd.FullName()+" "+cmd.Synopsis), strings.TrimSpace(cmd.Description))
 	for _, s := range cmd.sections() {
-		fmt.Fprintf(&text, "# %s\n\n%s\n", strings.ToUpper(s.heading), Verbatim(s.text))
+		fmt.Fprintf(&text, "# %s\n\n%s\n", strings.ToUpper(s.heading), CodeBlock(s.text))
 	}
-	name = strings.ReplaceAll(cmd.Path(), " ", "-")
-	return name, ManPage(name, 1, cmd.Short, text.String())
+	name = strings.ReplaceAll(cmd.FullName(), " ", "-")
+	return name, ManPage(name, 1, cmd.Summary, text.String())
 }
 
 // ManPage renders Markdown as a man page.
@@ -38,8 +38,8 @@ func ManPage(name string, section int, summary, markdown string) []byte {
 	return md2man.Render(fmt.Appendf(nil, "%% %s %d\n\n# NAME\n\n%s - %s\n\n%s", strings.ToUpper(name), section, name, summary, markdown))
 }
 
-// Verbatim makes text a Markdown code block.
-func Verbatim(text string) string {
+// CodeBlock makes text a Markdown code block.
+func CodeBlock(text string) string {
 	var b strings.Builder
 	for line := range strings.Lines(strings.Trim(text, "\n") + "\n") {
 		b.WriteString("    " + line)
@@ -52,20 +52,20 @@ type section struct{ heading, text string }
 
 func (cmd *Command) sections() []section {
 	var subs, flags [][2]string
-	codes := append([]int{exit.Failed, exit.Usage}, cmd.Exits...)
-	for _, sub := range cmd.Commands {
-		subs = append(subs, sub.Summary())
-		codes = append(codes, sub.Exits...)
+	codes := append([]int{exit.Failed, exit.Usage}, cmd.ExitCodes...)
+	for _, sub := range cmd.Subcommands {
+		subs = append(subs, sub.ListRow())
+		codes = append(codes, sub.ExitCodes...)
 	}
 	for _, f := range cmd.Flags {
-		flags = append(flags, f.summary())
+		flags = append(flags, f.listRow())
 	}
 	var examples, exits strings.Builder
 	for line := range strings.Lines(strings.Trim(cmd.Examples, "\n")) {
 		fmt.Fprintf(&examples, "  %s\n", strings.Trim(line, "\t\n"))
 	}
-	if cmd.RunsCommand {
-		fmt.Fprintf(&exits, "  %s; else\n", cmp.Or(cmd.Ends, "COMMAND's own, if it ran and the lock was held until it ended"))
+	if cmd.RunsChild {
+		fmt.Fprintf(&exits, "  %s; else\n", cmp.Or(cmd.ChildExitHelp, "COMMAND's own, if it ran and the lock was held until it ended"))
 	} else {
 		codes = append(codes, exit.OK)
 	}
@@ -75,7 +75,7 @@ func (cmd *Command) sections() []section {
 		if code == exit.Signal {
 			label = "128+n"
 		}
-		fmt.Fprintf(&exits, "  %-5s  %s\n", label, exit.Texts[code])
+		fmt.Fprintf(&exits, "  %-5s  %s\n", label, exit.Descriptions[code])
 	}
 	all := []section{{"Commands", Columns(subs)}, {"Flags", Columns(flags)}, {"Examples", examples.String()}, {"Exit codes", exits.String()}}
 	return slices.DeleteFunc(all, func(s section) bool { return s.text == "" })
@@ -92,8 +92,8 @@ func Columns(rows [][2]string) string {
 	return b.String()
 }
 
-// Summary returns the command's row in a list of commands: its usage and its short description.
-func (cmd *Command) Summary() [2]string {
+// ListRow returns the command's row in a list of commands: its usage and its short description.
+func (cmd *Command) ListRow() [2]string {
 	var words []string
 	for _, a := range cmd.Args {
 		word := a.Name
@@ -105,10 +105,10 @@ func (cmd *Command) Summary() [2]string {
 		}
 		words = append(words, word)
 	}
-	if cmd.RunsCommand {
+	if cmd.RunsChild {
 		words = append(words, "-- COMMAND ARG...")
 	}
-	return [2]string{strings.TrimSpace(cmd.Name + " " + cmp.Or(cmd.Brief, strings.Join(words, " "))), cmd.Short}
+	return [2]string{strings.TrimSpace(cmd.Name + " " + cmp.Or(cmd.ShortSynopsis, strings.Join(words, " "))), cmd.Summary}
 }
 
 // describe returns the placeholder for the flag's value, and its usage text without backquotes.
@@ -121,8 +121,8 @@ func (f Flag) describe() (placeholder, about string) {
 	return cmp.Or(map[Kind]string{Duration: "DURATION", Int: "N"}[f.Kind], "VALUE"), f.Usage
 }
 
-// summary returns the flag's row in a list of flags: its syntax and its description.
-func (f Flag) summary() [2]string {
+// listRow returns the flag's row in a list of flags: its syntax and its description.
+func (f Flag) listRow() [2]string {
 	term := withDashes(f.Name)
 	placeholder, about := f.describe()
 	if f.Alias != "" {
@@ -131,8 +131,8 @@ func (f Flag) summary() [2]string {
 	if f.Kind != Switch {
 		term += " " + placeholder
 	}
-	if f.Variable != "" {
-		about += " [$" + f.Variable + "]"
+	if f.EnvVar != "" {
+		about += " [$" + f.EnvVar + "]"
 	}
 	if f.Kind == List {
 		about += "; repeatable"

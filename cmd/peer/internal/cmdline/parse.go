@@ -27,7 +27,7 @@ func init() {
 // Run runs the command that words name. For an invalid command line it returns a *UsageError.
 // urfave/cli only separates flags from arguments; help, errors and exit codes are implemented here.
 func (a *App) Run(ctx context.Context, p Process, words []string) error {
-	if n := len(words); n > 0 && words[n-1] == completionWord {
+	if n := len(words); n > 0 && words[n-1] == completionFlag {
 		a.complete(ctx, p, words[:n-1]) // a request for completions never runs a command
 		return nil
 	}
@@ -42,7 +42,7 @@ func (a *App) Run(ctx context.Context, p Process, words []string) error {
 		ExitErrHandler:            func(*cli.Context, error) {}, // the default calls os.Exit
 		Flags:                     []cli.Flag{helpFlag.libraryFlag(), &cli.BoolFlag{Name: "version"}},
 		OnUsageError: func(_ *cli.Context, err error, _ bool) error {
-			return &UsageError{text: parseError(err, nil)}
+			return &UsageError{text: parseErrorMessage(err, nil)}
 		},
 		Action: func(c *cli.Context) error {
 			switch {
@@ -54,7 +54,7 @@ func (a *App) Run(ctx context.Context, p Process, words []string) error {
 			case c.NArg() == 0:
 				return &UsageError{text: "no command"}
 			}
-			return Unknown("", c.Args().First(), a.Commands)
+			return UnknownCommandError("", c.Args().First(), a.Commands)
 		},
 	}
 	words, leaf := flagsFirst(a.Commands, words)
@@ -91,7 +91,7 @@ func (cmd *Command) libraryCommand(p Process, leaf *Command, words []string) *cl
 		HideHelp: true,
 		Flags:    []cli.Flag{helpFlag.libraryFlag()},
 		OnUsageError: func(_ *cli.Context, err error, _ bool) error {
-			return &UsageError{cmd, parseError(err, cmd)}
+			return &UsageError{cmd, parseErrorMessage(err, cmd)}
 		},
 		Action: func(c *cli.Context) error {
 			err := cmd.invoke(p.newCall(cmd, c), words)
@@ -104,7 +104,7 @@ func (cmd *Command) libraryCommand(p Process, leaf *Command, words []string) *cl
 	for _, f := range cmd.Flags {
 		out.Flags = append(out.Flags, f.libraryFlag())
 	}
-	for _, sub := range cmd.Commands {
+	for _, sub := range cmd.Subcommands {
 		if cmd != leaf {
 			out.Subcommands = append(out.Subcommands, sub.libraryCommand(p, leaf, words))
 		}
@@ -116,24 +116,24 @@ func (cmd *Command) libraryCommand(p Process, leaf *Command, words []string) *cl
 // the name of cmd.
 func (cmd *Command) invoke(c *Call, words []string) error {
 	ownArgs := c.Args // the arguments before `--`, if cmd runs a COMMAND
-	if i := slices.Index(ownArgs, "--"); cmd.RunsCommand && i >= 0 {
+	if i := slices.Index(ownArgs, "--"); cmd.RunsChild && i >= 0 {
 		ownArgs = ownArgs[:i]
 	}
-	helpAfterArg := cmd.RunsCommand && (slices.Contains(ownArgs, "--help") || slices.Contains(ownArgs, "-h"))
+	helpAfterArg := cmd.RunsChild && (slices.Contains(ownArgs, "--help") || slices.Contains(ownArgs, "-h"))
 	if c.Bool("help") || helpAfterArg {
 		_, err := io.WriteString(c.Stdout, cmd.Help())
 		return err
 	}
-	for _, above := range c.flags.Lineage()[1:] {
-		if set := above.LocalFlagNames(); len(set) > 0 {
+	for _, ancestor := range c.flags.Lineage()[1:] {
+		if set := ancestor.LocalFlagNames(); len(set) > 0 {
 			return exit.Usagef("flag %s is before %s; flags come after it", withDashes(set[0]), cmd.Name)
 		}
 	}
 	switch {
 	case cmd.Run == nil && len(ownArgs) == 0:
-		return exit.Usagef("say what to do: %s", strings.Join(Names(cmd.Commands), ", "))
+		return exit.Usagef("say what to do: %s", strings.Join(Names(cmd.Subcommands), ", "))
 	case cmd.Run == nil:
-		return Unknown(cmd.Name+" ", ownArgs[0], cmd.Commands)
+		return UnknownCommandError(cmd.Name+" ", ownArgs[0], cmd.Subcommands)
 	}
 	if err := cmp.Or(cmd.checkFlags(c), cmd.checkArgs(ownArgs)); err != nil {
 		return err
@@ -150,7 +150,7 @@ func (cmd *Command) repeatedFlags(words []string) (names []string) {
 	seen := map[string]int{}
 	for i := 0; i < len(words) && strings.HasPrefix(words[i], "-"); i++ {
 		word, _, hasValue := strings.Cut(words[i], "=")
-		f := cmd.Flag(word)
+		f := cmd.LookupFlag(word)
 		if f == nil { // such as `--`
 			break
 		}
@@ -167,7 +167,7 @@ func (cmd *Command) repeatedFlags(words []string) (names []string) {
 
 func (cmd *Command) checkFlags(c *Call) error {
 	for _, f := range cmd.Flags {
-		if f.NotEmpty && c.Has(f.Name) && c.Flag(f.Name) == "" {
+		if f.NotEmpty && c.IsSet(f.Name) && c.Flag(f.Name) == "" {
 			return exit.Usagef("%s is empty", withDashes(f.Name))
 		}
 		for _, s := range append(c.List(f.Name), c.Flag(f.Name)) {
@@ -184,16 +184,16 @@ func (cmd *Command) checkArgs(args []string) error {
 		switch a, ok := cmd.arg(i); {
 		case a.Kind != Path && !utf8.ValidString(s):
 			return exit.Usagef("argument %q is not UTF-8 text", s)
-		case cmd.RunsCommand && len(s) > 1 && s[0] == '-':
+		case cmd.RunsChild && len(s) > 1 && s[0] == '-':
 			return exit.Usagef("flag %s is after an argument; flags come first", s)
-		case cmd.RunsCommand:
+		case cmd.RunsChild:
 		case !ok:
 			return exit.Usagef("unexpected argument %q", s)
 		case i == 0 && s == "": // probably an unset variable in a script
 			return exit.Usagef("%s is empty", cmp.Or(a.Name, "an argument"))
 		}
 	}
-	if n := len(args); !cmd.RunsCommand && n < len(cmd.Args) && !cmd.Args[n].Optional {
+	if n := len(args); !cmd.RunsChild && n < len(cmd.Args) && !cmd.Args[n].Optional {
 		return exit.Usagef("%s is missing", cmd.Args[n].Name)
 	}
 	return nil
@@ -210,17 +210,17 @@ func (e *UsageError) Error() string { return e.text }
 // Print prints e, the usage, and where to read more.
 func (e *UsageError) Print(w io.Writer) {
 	if e.command == nil {
-		fmt.Fprintf(w, "peer: %s\nusage: peer COMMAND [FLAGS] [ARGUMENTS]\n`peer help` lists the commands.\n", output.Clean(e.text))
+		fmt.Fprintf(w, "peer: %s\nusage: peer COMMAND [FLAGS] [ARGUMENTS]\n`peer help` lists the commands.\n", output.Sanitize(e.text))
 		return
 	}
-	path := e.command.Path()
+	path := e.command.FullName()
 	fmt.Fprintf(w, "%s: %s\nusage: %s %s\n`peer help %s` tells more.\n",
-		path, output.Clean(e.text), path, e.command.Form, e.command.parent+e.command.Name)
+		path, output.Sanitize(e.text), path, e.command.Synopsis, e.command.parentPrefix+e.command.Name)
 }
 
-// Unknown returns the usage error for a name that is not among the commands in all. parent is the
+// UnknownCommandError returns the usage error for a name that is not among the commands in all. parent is the
 // name of their parent command and a space, or "".
-func Unknown(parent, name string, all []*Command) error {
+func UnknownCommandError(parent, name string, all []*Command) error {
 	text := fmt.Sprintf("unknown command %q", parent+name)
 	if s := suggestion(name, all); s != "" {
 		text += fmt.Sprintf("; did you mean %q?", "peer "+parent+s)
@@ -237,14 +237,14 @@ func suggestion(name string, all []*Command) string {
 		}
 	}
 	near := spell.Nearest(name, Names(all))
-	if cmd := Find(all, near); cmd == nil || cmd.Stops {
+	if cmd := Find(all, near); cmd == nil || cmd.Disruptive {
 		return ""
 	}
 	return near
 }
 
-// parseError rewrites an error of urfave/cli as a message for the user. cmd is nil at the top level.
-func parseError(err error, cmd *Command) string {
+// parseErrorMessage rewrites an error of urfave/cli as a message for the user. cmd is nil at the top level.
+func parseErrorMessage(err error, cmd *Command) string {
 	text := err.Error()
 	if name, ok := strings.CutPrefix(text, "flag provided but not defined: -"); ok {
 		name = strings.TrimLeft(name, "-")
@@ -267,8 +267,8 @@ func parseError(err error, cmd *Command) string {
 	// invalid value "x" for flag -wait: parse error
 	if head, tail, ok := strings.Cut(text, " for flag -"); ok {
 		name, why, _ := strings.Cut(tail, ": ")
-		if cmd != nil && cmd.Flag(name) != nil {
-			why = cmp.Or(kindHints[cmd.Flag(name).Kind], why)
+		if cmd != nil && cmd.LookupFlag(name) != nil {
+			why = cmp.Or(kindHints[cmd.LookupFlag(name).Kind], why)
 		}
 		return fmt.Sprintf("%s for %s: %s", head, withDashes(name), why)
 	}

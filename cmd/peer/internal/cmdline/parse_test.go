@@ -13,10 +13,10 @@ func TestRepeatedFlags(t *testing.T) {
 		_, err := fmt.Fprint(c.Stdout, c.Flag("output"), c.List("tag"))
 		return err
 	}
-	app := App{Commands: Link(
+	app := App{Commands: LinkParents(
 		&Command{Name: "list", Flags: flags, Args: []Arg{{Name: "NAME", Optional: true}}, Run: show},
-		&Command{Name: "group", Commands: []*Command{{Name: "list", Flags: flags, Run: show}}},
-		&Command{Name: "run", Flags: flags, RunsCommand: true, Run: show},
+		&Command{Name: "group", Subcommands: []*Command{{Name: "list", Flags: flags, Run: show}}},
+		&Command{Name: "run", Flags: flags, RunsChild: true, Run: show},
 	)}
 	for _, c := range []struct{ line, values, warns string }{
 		{"list --tag a --tag b", "[a b]", ""},

@@ -20,12 +20,12 @@ func flagsFirst(all []*Command, words []string) (out []string, leaf *Command) {
 		next := Find(subcommands, w)
 		switch {
 		case next != nil && len(args) == 0: // a command or a subcommand
-			if next.RunsCommand {
+			if next.RunsChild {
 				return next.doubleSeparator(words, i+1), nil
 			}
 			head = append(append(head, flags...), w)
 			cmd = next
-			subcommands = next.Commands
+			subcommands = next.Subcommands
 			flags = nil
 		case cmd == nil:
 			return words, nil // the parser reports the error

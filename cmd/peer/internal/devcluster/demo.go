@@ -14,9 +14,9 @@ import (
 
 // The names that the demo uses. Their prefix keeps them apart from the user's own names.
 const (
-	Shards = "dev-shards" // a sharded election, and the service that its owners announce
-	Leader = "dev-leader" // an election with one leader, and its service
-	Job    = "dev-job"    // the lock of a periodic job
+	ShardElection  = "dev-shards" // a sharded election, and the service that its owners announce
+	LeaderElection = "dev-leader" // an election with one leader, and its service
+	JobLock        = "dev-job"    // the lock of a periodic job
 )
 
 const (
@@ -90,12 +90,12 @@ func (d demo) runForAgent(ctx context.Context, a *agent.Agent) error {
 			},
 		})
 	}
-	shards, err := campaign(Shards, shardCount, d.server.firstPort)
+	shards, err := campaign(ShardElection, shardCount, d.server.firstPort)
 	if err != nil {
 		return err
 	}
 	defer shards.Close()
-	leader, err := campaign(Leader, 1, d.server.firstPort+shardCount)
+	leader, err := campaign(LeaderElection, 1, d.server.firstPort+shardCount)
 	if err != nil {
 		return err
 	}
@@ -135,12 +135,12 @@ func (c *Cluster) jobAgent(round int) *agent.Agent {
 
 // runJob runs the job once, unless a user holds its lock.
 func runJob(ctx context.Context, locks *lockclient.Client, round int) {
-	lock, err := locks.TryAcquire(ctx, Job)
+	lock, err := locks.TryAcquire(ctx, JobLock)
 	if err != nil {
 		return
 	}
 	defer lock.Release(context.WithoutCancel(ctx))
-	end := recordRun(locks, Job, lock.Fence(), lockclient.KindPeriodic)
+	end := recordRun(locks, JobLock, lock.Fence(), lockclient.KindPeriodic)
 	select {
 	case <-ctx.Done():
 	case <-lock.Lost():

@@ -57,9 +57,9 @@ func Start(nodes int, addr, version string, logger hclog.Logger) (*Cluster, erro
 	return c, nil
 }
 
-// Settle waits until every agent is ready, sees all others and can take locks, so that the
+// WaitConverged waits until every agent is ready, sees all others and can take locks, so that the
 // user's first command works. It returns false after limit.
-func (c *Cluster) Settle(limit time.Duration) bool {
+func (c *Cluster) WaitConverged(limit time.Duration) bool {
 	for end := time.Now().Add(limit); ; time.Sleep(5 * time.Millisecond) {
 		converged := !slices.ContainsFunc(c.Agents, func(a *agent.Agent) bool {
 			s := a.Status(context.Background())
@@ -72,8 +72,8 @@ func (c *Cluster) Settle(limit time.Duration) bool {
 	}
 }
 
-// Gone returns a channel that receives each agent when it is told to leave.
-func (c *Cluster) Gone() <-chan *agent.Agent {
+// Departures returns a channel that receives each agent when it is told to leave.
+func (c *Cluster) Departures() <-chan *agent.Agent {
 	out := make(chan *agent.Agent, len(c.Agents))
 	for _, a := range c.Agents {
 		go func() { // for an agent that never leaves, it ends with the process

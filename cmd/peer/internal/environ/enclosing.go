@@ -6,17 +6,17 @@ import (
 	"strings"
 )
 
-// outerVar is the environment variable that lists the locks of nested `peer lock` calls, except the
+// enclosingLocksVar is the environment variable that lists the locks of nested `peer lock` calls, except the
 // innermost one. Its entries are NAME=FENCE with a query-escaped NAME, outermost first.
-const outerVar = "PEER_LOCK_OUTER"
+const enclosingLocksVar = "PEER_LOCK_OUTER"
 
 // maxEnclosing bounds that list, which would grow without limit for a job that keeps starting its
 // successor under a lock.
 const maxEnclosing = 32
 
-// enclosing returns the locks of all ancestor commands, in the format of outerVar.
+// enclosing returns the locks of all ancestor commands, in the format of enclosingLocksVar.
 func (l List) enclosing() []string {
-	locks := strings.Fields(l.Get(outerVar))
+	locks := strings.Fields(l.Get(enclosingLocksVar))
 	if name := l.Get("PEER_LOCK_NAME"); name != "" {
 		locks = append(locks, url.QueryEscape(name)+"="+url.QueryEscape(l.Get("PEER_LOCK_FENCE")))
 	}

@@ -24,16 +24,16 @@ func (l List) Get(key string) string {
 	return ""
 }
 
-// CutVar is set in a COMMAND's environment if the password was removed from PEER_REDIS_URL. A nested
+// PasswordRemovedVar is set in a COMMAND's environment if the password was removed from PEER_REDIS_URL. A nested
 // `peer lock` then takes its lock through the agent.
-const CutVar = "PEER_REDIS_URL_CUT"
+const PasswordRemovedVar = "PEER_REDIS_URL_CUT"
 
-// Public returns the environment for a child COMMAND, without secrets:
+// ForChild returns the environment for a child COMMAND, without secrets:
 //   - PEER_REDIS_URL stays, without its password, so that a nested `peer lock` uses the same Redis.
-//   - The lock in PEER_LOCK_NAME and PEER_LOCK_FENCE moves to outerVar.
+//   - The lock in PEER_LOCK_NAME and PEER_LOCK_FENCE moves to enclosingLocksVar.
 //   - A WATCHDOG_PID that names this process is removed, because it would keep COMMAND from
 //     notifying systemd's watchdog.
-func (l List) Public() []string {
+func (l List) ForChild() []string {
 	var out []string
 	for _, kv := range l {
 		k, v, _ := strings.Cut(kv, "=")
@@ -44,15 +44,15 @@ func (l List) Public() []string {
 			v, cut := lockclient.RedactURL(v)
 			kv = k + "=" + v
 			if cut {
-				out = append(out, CutVar+"=1")
+				out = append(out, PasswordRemovedVar+"=1")
 			}
 		}
-		if !isSecret(k) && k != "PEER_LOCK_NAME" && k != "PEER_LOCK_FENCE" && k != outerVar {
+		if !isSecret(k) && k != "PEER_LOCK_NAME" && k != "PEER_LOCK_FENCE" && k != enclosingLocksVar {
 			out = append(out, kv)
 		}
 	}
 	if locks := l.enclosing(); len(locks) > 0 {
-		out = append(out, outerVar+"="+strings.Join(locks, " "))
+		out = append(out, enclosingLocksVar+"="+strings.Join(locks, " "))
 	}
 	return out
 }

@@ -16,11 +16,11 @@ import (
 const (
 	OK          = 0
 	Failed      = 1   // any error without a more specific code
-	No          = 2   // the answer is no: no match, not ready
+	Negative    = 2   // the answer is no: no match, not ready
 	Usage       = 64  // the command line is wrong
 	Unavailable = 69  // the agent or Redis cannot be reached
 	Timeout     = 75  // the lock was not obtained in time
-	Lost        = 76  // the lock was lost while COMMAND ran
+	LockLost    = 76  // the lock was lost while COMMAND ran
 	Refused     = 77  // access is denied, or the agent refuses the operation
 	Config      = 78  // the configuration is wrong
 	NotRunnable = 126 // COMMAND cannot be executed
@@ -28,15 +28,15 @@ const (
 	Signal      = 128 // the signal's number is added to this
 )
 
-// Texts describes each exit code for the help.
-var Texts = map[int]string{
+// Descriptions describes each exit code for the help.
+var Descriptions = map[int]string{
 	OK:          "success",
 	Failed:      "failure",
-	No:          "the answer is no: nothing matches, or not ready",
+	Negative:    "the answer is no: nothing matches, or not ready",
 	Usage:       "the command line is wrong",
 	Unavailable: "the agent or Redis cannot be reached",
 	Timeout:     "the time ran out: for example, the lock was not obtained",
-	Lost:        "the lock was lost while COMMAND ran; COMMAND was stopped",
+	LockLost:    "the lock was lost while COMMAND ran; COMMAND was stopped",
 	Refused:     "refused: for example, a token, a password or a permission is missing",
 	Config:      "the configuration is wrong",
 	NotRunnable: "COMMAND cannot be executed",
@@ -46,10 +46,10 @@ var Texts = map[int]string{
 
 // Error is an error with an exit code. If Err is nil, nothing is printed.
 type Error struct {
-	Code   int
-	Err    error
-	Signal syscall.Signal // the signal with which this process should end, or 0
-	Typed  bool           // Signal was typed at the terminal, and reached only COMMAND
+	Code         int
+	Err          error
+	Signal       syscall.Signal // the signal with which this process should end, or 0
+	FromKeyboard bool           // Signal was typed at the terminal, and reached only COMMAND
 }
 
 func (e *Error) Error() string {
@@ -61,8 +61,8 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Err }
 
-// With returns an error that wraps err and carries the exit code. With a nil err nothing is printed.
-func With(code int, err error) error { return &Error{Code: code, Err: err} }
+// WithCode returns an error that wraps err and carries the exit code. With a nil err nothing is printed.
+func WithCode(code int, err error) error { return &Error{Code: code, Err: err} }
 
 // BySignal returns the error with which a command exits after it has received the signal s.
 func BySignal(s os.Signal) error {
@@ -90,7 +90,7 @@ func CodeOf(err error) (code int, quiet bool) {
 func codeOfProblem(p *api.Problem) int {
 	switch p.Kind() {
 	case api.KindNoPeers, api.KindNoMatch, api.KindNoMember, api.KindNoLock, api.KindNoService, api.KindNotJoined, api.KindNoOwner, api.KindNoElection:
-		return No
+		return Negative
 	case api.KindRedis, api.KindTooManyLeases, api.KindStopping:
 		return Unavailable
 	case api.KindNoRedis, api.KindBadSettings, api.KindSlotsDiffer:

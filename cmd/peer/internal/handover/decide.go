@@ -71,11 +71,11 @@ func (s electionState) bestStandby(to string) (api.LockWaiter, *Refusal) {
 		if to != "" && w.Node != to {
 			continue
 		}
-		standing, _ := s.queue.Standing(w, api.Election{Draining: s.drained}, false)
-		if standing == rules.Eligible {
+		eligibility, _ := s.queue.Standing(w, api.Election{Draining: s.drained}, false)
+		if eligibility == rules.Eligible {
 			eligible = append(eligible, w)
 		} else if firstRefusal == nil {
-			firstRefusal = refuse("%s is not eligible: %s", w.Node, ineligibleReasons[standing])
+			firstRefusal = refuse("%s is not eligible: %s", w.Node, ineligibleReasons[eligibility])
 		}
 	}
 	switch {
@@ -107,7 +107,7 @@ func (s electionState) priority(w api.LockWaiter) int {
 // (api.RosterLock). Every leader that reads handover requests does.
 func (s electionState) leaderIsRegistered() bool {
 	holder := s.queue.Lock.Holder
-	return slices.ContainsFunc(s.queue.Roster.Holds(), func(post api.LockHold) bool {
-		return post.Node == holder.Node && post.PID == holder.PID
+	return slices.ContainsFunc(s.queue.Roster.Holds(), func(hold api.LockHold) bool {
+		return hold.Node == holder.Node && hold.PID == holder.PID
 	})
 }

@@ -132,18 +132,18 @@ func (h handover) inspect(ctx context.Context, name string) (api.Lock, error) {
 // requestStepDown publishes the request, and keeps it until the successor has the lock. The request
 // always names the successor, so that standbys ahead of it in the queue pass the lock on.
 func (h handover) requestStepDown(ctx context.Context, before api.Lock, successor string) (api.Lock, error) {
-	posting, cancel := context.WithTimeout(ctx, callTimeout)
+	publishCtx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	post, err := h.locks.Post(posting, api.RequestsLock(h.Name), "", rules.HandoverRequest(before.Fence, successor), 0)
+	requestHold, err := h.locks.Post(publishCtx, api.RequestsLock(h.Name), "", rules.HandoverRequest(before.Fence, successor), 0)
 	if err != nil {
 		return api.Lock{}, err
 	}
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
 		defer cancel()
-		_ = post.Release(ctx)
+		_ = requestHold.Release(ctx)
 	}()
-	after, err := h.awaitSuccessor(ctx, before, successor, post)
+	after, err := h.awaitSuccessor(ctx, before, successor, requestHold)
 	if err != nil {
 		return after, fmt.Errorf("%s was asked to hand %s over to %s: %w; `peer locks %s` shows who leads", before.Holder.Node, h.Name, successor, err, h.Name)
 	}
@@ -151,7 +151,7 @@ func (h handover) requestStepDown(ctx context.Context, before api.Lock, successo
 }
 
 // awaitSuccessor waits until the successor has the lock, or another standby keeps it.
-func (h handover) awaitSuccessor(ctx context.Context, before api.Lock, successor string, post elector.Lock) (api.Lock, error) {
+func (h handover) awaitSuccessor(ctx context.Context, before api.Lock, successor string, requestHold elector.Lock) (api.Lock, error) {
 	deadline := time.Now().Add(h.Wait)
 	fence := before.Fence
 	fenceSince := time.Now()
@@ -165,16 +165,16 @@ func (h handover) awaitSuccessor(ctx context.Context, before api.Lock, successor
 			fenceSince = time.Now()
 		}
 		moved := lock.Holder != nil && lock.Fence != before.Fence
-		kept := moved && time.Since(fenceSince) >= passOnTimeout
+		newHolderStays := moved && time.Since(fenceSince) >= passOnTimeout
 		switch {
 		case moved && lock.Holder.Node == successor:
 			return lock, nil
-		case kept && h.To == "" && lock.Holder.Node != before.Holder.Node:
+		case newHolderStays && h.To == "" && lock.Holder.Node != before.Holder.Node:
 			return lock, nil
-		case kept:
+		case newHolderStays:
 			return lock, fmt.Errorf("%s got the lock instead, and has not passed it on", lock.Holder.Node)
-		case !moved && post.Err() != nil:
-			return lock, fmt.Errorf("the request was lost: %w", post.Err())
+		case !moved && requestHold.Err() != nil:
+			return lock, fmt.Errorf("the request was lost: %w", requestHold.Err())
 		case time.Now().After(deadline):
 			return lock, fmt.Errorf("%w after %v, but it may still be stopping its COMMAND", ErrTimeout, h.Wait)
 		}

@@ -44,8 +44,8 @@ func WaitForNetwork(ctx context.Context, cfg agent.Config, sigs chan os.Signal) 
 	}
 }
 
-// LeaveWithin bounds a graceful stop, from the signal to the exit.
-const LeaveWithin = 4500 * time.Millisecond
+// StopTimeout bounds a graceful stop, from the signal to the exit.
+const StopTimeout = 4500 * time.Millisecond
 
 // signalDebounce is how long after the first signal another one is ignored: timeout(1) and others
 // signal a process and then its process group.
@@ -56,12 +56,12 @@ type stopper interface{ Stop(context.Context) error }
 
 // Stop stops s gracefully. Another signal, except SIGHUP, makes it return at once.
 func Stop(ctx context.Context, s stopper, sigs <-chan os.Signal, out *output.Printer) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), LeaveWithin)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), StopTimeout)
 	defer cancel()
 	done := make(chan error, 1)
 	go func() { done <- s.Stop(ctx) }()
 	began := time.Now()
-	timeout := time.After(LeaveWithin + 250*time.Millisecond)
+	timeout := time.After(StopTimeout + 250*time.Millisecond)
 	for {
 		select {
 		case err := <-done:
@@ -70,7 +70,7 @@ func Stop(ctx context.Context, s stopper, sigs <-chan os.Signal, out *output.Pri
 			}
 			return nil
 		case <-timeout:
-			out.Note("stopped; leaving the cluster took longer than %v", LeaveWithin)
+			out.Note("stopped; leaving the cluster took longer than %v", StopTimeout)
 			return nil
 		case sig := <-sigs:
 			if sig != syscall.SIGHUP && time.Since(began) >= signalDebounce {

@@ -10,14 +10,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ReturnPages releases the memory pages that map this program's executable file. The
+// ReleaseExecutablePages releases the memory pages that map this program's executable file. The
 // kernel reads those that are needed again from its page cache. The others were used only
 // at the start, mostly by package initialisers; they are a third of the resident memory
 // of a small agent.
 //
 // It skips mappings with modified pages, which the loader of a position-independent
 // executable creates: their contents are not in the file.
-func ReturnPages() error {
+func ReleaseExecutablePages() error {
 	exe, err := os.Readlink("/proc/self/exe")
 	if err != nil {
 		return err

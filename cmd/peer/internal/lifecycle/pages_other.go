@@ -2,5 +2,5 @@
 
 package lifecycle
 
-// ReturnPages does nothing on this system.
-func ReturnPages() error { return nil }
+// ReleaseExecutablePages does nothing on this system.
+func ReleaseExecutablePages() error { return nil }

@@ -14,17 +14,17 @@ const (
 	// reportInterval is how often a slow startup is reported to systemd. A normal startup finishes
 	// before the first report.
 	reportInterval = 10 * time.Second
-	// extendBy is the timeout extension that each report of a missing address requests. It equals
+	// timeoutExtension is the timeout extension that each report of a missing address requests. It equals
 	// systemd's default TimeoutStartSec.
-	extendBy = 90 * time.Second
+	timeoutExtension = 90 * time.Second
 	// maxStartTime caps the extensions. The boot, `systemctl start` and every unit that is ordered
 	// after the agent wait for it, and the address may be a typo that never appears.
 	maxStartTime = 5 * time.Minute
 )
 
-// Startup reports the agent's current startup step to systemd until the agent is ready. Only the wait
+// StartupReporter reports the agent's current startup step to systemd until the agent is ready. Only the wait
 // for an address extends the unit's timeout: any other step that takes so long is stuck.
-type Startup struct {
+type StartupReporter struct {
 	began time.Time
 	stop  func() // stops the reporting goroutine and waits for it
 
@@ -35,8 +35,8 @@ type Startup struct {
 }
 
 // ReportStartup starts to report the current step every reportInterval, until Ready or Close.
-func ReportStartup(step string) *Startup {
-	s := &Startup{began: time.Now(), status: step}
+func ReportStartup(step string) *StartupReporter {
+	s := &StartupReporter{began: time.Now(), status: step}
 	done := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -56,17 +56,17 @@ func ReportStartup(step string) *Startup {
 	return s
 }
 
-// Step sets the current step. If systemd already shows a status, that is replaced at once.
-func (s *Startup) Step(step string) {
+// SetStep sets the current step. If systemd already shows a status, that is replaced at once.
+func (s *StartupReporter) SetStep(step string) {
 	s.set(step, false)
 }
 
-// Missing reports at once that the agent waits for the address that err describes.
-func (s *Startup) Missing(err error) {
+// ReportMissingAddress reports at once that the agent waits for the address that err describes.
+func (s *StartupReporter) ReportMissingAddress(err error) {
 	s.set("waiting for the network: "+err.Error(), true)
 }
 
-func (s *Startup) set(status string, extend bool) {
+func (s *StartupReporter) set(status string, extend bool) {
 	s.mu.Lock()
 	due := status != s.status && (extend || s.reported)
 	s.status = status
@@ -77,11 +77,11 @@ func (s *Startup) set(status string, extend bool) {
 	}
 }
 
-func (s *Startup) report() {
+func (s *StartupReporter) report() {
 	s.mu.Lock()
 	state := "STATUS=" + strings.ReplaceAll(s.status, "\n", " ")
-	if s.extend && time.Since(s.began)+extendBy <= maxStartTime {
-		state += fmt.Sprintf("\nEXTEND_TIMEOUT_USEC=%d", extendBy.Microseconds())
+	if s.extend && time.Since(s.began)+timeoutExtension <= maxStartTime {
+		state += fmt.Sprintf("\nEXTEND_TIMEOUT_USEC=%d", timeoutExtension.Microseconds())
 	}
 	s.reported = true
 	s.mu.Unlock()
@@ -89,7 +89,7 @@ func (s *Startup) report() {
 }
 
 // Ready ends the reports, clears the status, and tells systemd that the agent is ready.
-func (s *Startup) Ready(l hclog.Logger) {
+func (s *StartupReporter) Ready(l hclog.Logger) {
 	s.stop()
 	state := daemon.SdNotifyReady
 	if s.reported {
@@ -99,4 +99,4 @@ func (s *Startup) Ready(l hclog.Logger) {
 }
 
 // Close ends the reports. It may follow Ready.
-func (s *Startup) Close() { s.stop() }
+func (s *StartupReporter) Close() { s.stop() }

@@ -18,7 +18,7 @@ func NotifySystemd(l hclog.Logger, state string) {
 // FeedWatchdog notifies systemd's watchdog whenever live returns nil, until stop is called.
 // It does nothing without WatchdogSec. It has a goroutine of its own, so that a reload that
 // waits for a disk does not get the agent killed.
-func FeedWatchdog(l hclog.Logger, live func() error) (stop func()) {
+func FeedWatchdog(l hclog.Logger, checkLiveness func() error) (stop func()) {
 	timeout, err := daemon.SdWatchdogEnabled(false)
 	if err != nil {
 		l.Warn("failed to read the settings of systemd's watchdog; not notifying it", "err", err)
@@ -27,7 +27,7 @@ func FeedWatchdog(l hclog.Logger, live func() error) (stop func()) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for timeout > 0 {
-			if err := live(); err != nil {
+			if err := checkLiveness(); err != nil {
 				l.Error("the agent is not live; not notifying systemd's watchdog", "err", err)
 			} else {
 				NotifySystemd(l, daemon.SdNotifyWatchdog)

@@ -30,15 +30,15 @@ func (l *Locator) envAddr() string {
 		return socketAddr(cfg.HTTP.Socket)
 	case cfg.HTTP.TLS.CertFile == "" || strings.Contains(addr, "/"):
 		return addr
-	case !OnThisHost(addr):
+	case !IsLocalAddr(addr):
 		return "https://" + addr
 	default: // the agent's own environment, as in a container
 		return cmp.Or(AgentAddr(cfg), findAgent(cfg, defaultSockets(cfg.Name)), "https://"+addr)
 	}
 }
 
-// OnThisHost reports whether addr, a HOST:PORT, certainly refers to this host. It resolves no names.
-func OnThisHost(addr string) bool {
+// IsLocalAddr reports whether addr, a HOST:PORT, certainly refers to this host. It resolves no names.
+func IsLocalAddr(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	ip := net.ParseIP(host)
 	local := host == "" || host == "localhost" || ip.IsLoopback() || ip.IsUnspecified()

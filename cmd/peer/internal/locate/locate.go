@@ -24,14 +24,14 @@ import (
 // methods are safe for concurrent use.
 type Locator struct {
 	Addr        string              // --addr
-	Config      string              // --config
+	ConfigFile  string              // --config
 	Credentials api.Credentials     // --token-file, --ca-file, --cert-file and --key-file
 	Flags       map[string][]string // the flags that override settings, keyed by flag name
 	Environ     environ.List
 	Out         *output.Printer // prints warnings
 
 	IgnoreBadConfig bool // the command reports the errors in Config itself
-	OldToken        bool // the agent may still have the token from before its file changed
+	TokenMayBeStale bool // the agent may still have the token from before its file changed
 
 	mu sync.Mutex // held while a client is created; guards the fields below
 	// configErr is the error from reading the agent's address in the configuration file. It is
@@ -50,12 +50,12 @@ func (l *Locator) Client(opts ...api.Option) (*api.Client, error) {
 	defer l.mu.Unlock()
 	files, authOpts, err := l.credentials()
 	if err != nil {
-		return nil, exit.With(exit.Config, err)
+		return nil, exit.WithCode(exit.Config, err)
 	}
 	if addr == "" {
 		cfg, err := l.readAgentConfig()
-		if err != nil && l.Config != "" && !l.IgnoreBadConfig {
-			return nil, exit.With(exit.Config, err) // the default agent may be another one
+		if err != nil && l.ConfigFile != "" && !l.IgnoreBadConfig {
+			return nil, exit.WithCode(exit.Config, err) // the default agent may be another one
 		}
 		l.configErr = err
 		if l.Environ.Get("PEER_HTTP_ADDR") == "none" {
@@ -100,7 +100,7 @@ func (l *Locator) credentials() (files api.Credentials, authOpts []api.Option, e
 	case pipe:
 		authOpts = slices.Clip(authOpts)
 		l.pipedOptions = authOpts
-	case l.OldToken && l.Credentials.TokenFile == "" && files.TokenFile != "":
+	case l.TokenMayBeStale && l.Credentials.TokenFile == "" && files.TokenFile != "":
 		// The variable is the agent's setting too, and the agent may still have the old token.
 		authOpts = append(authOpts, fallbackTokenOptions(files.TokenFile)...)
 	}
@@ -126,9 +126,9 @@ func dialUnixOnly(ctx context.Context, network, addr string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, network, addr)
 }
 
-// UnreadHint returns a hint for an unreachable agent if the configuration file, which may name
+// ConfigErrorHint returns a hint for an unreachable agent if the configuration file, which may name
 // another address, could not be read. Otherwise it returns "".
-func (l *Locator) UnreadHint() string {
+func (l *Locator) ConfigErrorHint() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.configErr == nil {
@@ -138,9 +138,9 @@ func (l *Locator) UnreadHint() string {
 	return "the settings may name another agent, but: " + why
 }
 
-// MeansThisHost reports whether the unreachable address addr refers to this host's own agent. An
+// IsLocalAgent reports whether the unreachable address addr refers to this host's own agent. An
 // address given with --addr never counts as that.
-func (l *Locator) MeansThisHost(addr string) bool {
+func (l *Locator) IsLocalAgent(addr string) bool {
 	if l.Addr != "" {
 		return false
 	}
@@ -149,5 +149,5 @@ func (l *Locator) MeansThisHost(addr string) bool {
 	}
 	host, _, _ := net.SplitHostPort(addr)
 	hostname, _ := os.Hostname()
-	return l.envAddr() == "" || strings.Contains(addr, "/") || strings.EqualFold(host, hostname) || OnThisHost(addr)
+	return l.envAddr() == "" || strings.Contains(addr, "/") || strings.EqualFold(host, hostname) || IsLocalAddr(addr)
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Program returns the shortest command with which the user can run the executable exe in a shell.
-func Program(exe string) string {
+// ShellCommand returns the shortest command with which the user can run the executable exe in a shell.
+func ShellCommand(exe string) string {
 	if strings.Contains(exe, "go-build") { // `go run` builds into its cache
 		return "go run ./cmd/peer"
 	}

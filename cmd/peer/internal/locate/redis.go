@@ -20,11 +20,11 @@ import (
 // case if the user names an agent, if no Redis is configured, if this process lacks the password,
 // or if this host's agent still uses another Redis than the configuration file names.
 func (l *Locator) Redis(ctx context.Context, configure func(*lockclient.Config)) (*lockclient.Client, error) {
-	explicitRedis := l.namesRedis()
-	if !explicitRedis && l.NamesAgent() {
+	explicitRedis := l.hasExplicitRedis()
+	if !explicitRedis && l.HasExplicitAgent() {
 		return nil, nil
 	}
-	settings, err := l.Settings()
+	settings, err := l.LockSettings()
 	l.Out.Warn(settings.Warnings("redis", "name"))
 	if err != nil {
 		return nil, err
@@ -35,15 +35,15 @@ func (l *Locator) Redis(ctx context.Context, configure func(*lockclient.Config))
 	}
 	if settings.Redis.URL == "" {
 		if prefix := l.Environ.Get("PEER_REDIS_PREFIX"); prefix != "" && !strings.HasSuffix(waitForAgentKeyspace(), "/"+prefix) {
-			return nil, exit.With(exit.Config, fmt.Errorf("%s: no agent here uses the prefix %q: unset PEER_REDIS_PREFIX, or give --redis too", l.Out.Name, prefix))
+			return nil, exit.WithCode(exit.Config, fmt.Errorf("%s: no agent here uses the prefix %q: unset PEER_REDIS_PREFIX, or give --redis too", l.Out.Name, prefix))
 		}
 		return nil, nil
 	}
 	cfg := settings.Redis.Client()
-	explicitKeyspace := l.NamesKeyspace()
-	passwordRemoved := l.Environ.Get(environ.CutVar) != "" && l.Flags["redis"] == nil
+	explicitKeyspace := l.HasExplicitKeyspace()
+	passwordRemoved := l.Environ.Get(environ.PasswordRemovedVar) != "" && l.Flags["redis"] == nil
 	if passwordRemoved || !explicitKeyspace {
-		agentKeyspace, agentName := l.AgentKeyspace(ctx, AgentAnswersWithin)
+		agentKeyspace, agentName := l.AgentKeyspace(ctx, AgentStatusTimeout)
 		same := agentKeyspace == cfg.Keyspace()
 		agentHasPassword := passwordRemoved && same
 		// The name is compared because other agents on this host may use other keyspaces.
@@ -64,30 +64,30 @@ func (l *Locator) Redis(ctx context.Context, configure func(*lockclient.Config))
 	if secretUnreadable && (!explicitKeyspace || waitForAgentKeyspace() == cfg.Keyspace()) {
 		return nil, nil
 	}
-	return nil, exit.With(exit.Config, fmt.Errorf("%s: %w", l.Out.Name, err))
+	return nil, exit.WithCode(exit.Config, fmt.Errorf("%s: %w", l.Out.Name, err))
 }
 
-// namesRedis reports whether the user has chosen a Redis server, by flag or environment variable.
-func (l *Locator) namesRedis() bool {
+// hasExplicitRedis reports whether the user has chosen a Redis server, by flag or environment variable.
+func (l *Locator) hasExplicitRedis() bool {
 	byEnv := l.Environ.Get("PEER_REDIS_URL") != "" && l.Addr == ""
 	return l.Flags["redis"] != nil || byEnv
 }
 
-// NamesKeyspace reports whether the user has chosen the keyspace (Redis and key prefix) of the locks.
+// HasExplicitKeyspace reports whether the user has chosen the keyspace (Redis and key prefix) of the locks.
 // The result must not depend on whether an agent answers: otherwise two commands could hold the
 // same lock in two keyspaces.
-func (l *Locator) NamesKeyspace() bool {
-	customConfig := l.Config != "" && l.Config != DefaultConfig
-	return l.namesRedis() || customConfig || l.Environ.Get("PEER_REDIS_PREFIX") != ""
+func (l *Locator) HasExplicitKeyspace() bool {
+	customConfig := l.ConfigFile != "" && l.ConfigFile != DefaultConfigFile
+	return l.hasExplicitRedis() || customConfig || l.Environ.Get("PEER_REDIS_PREFIX") != ""
 }
 
-// NamesAgent reports whether the user has chosen an agent.
-func (l *Locator) NamesAgent() bool { return l.Addr != "" || l.envAddr() != "" }
+// HasExplicitAgent reports whether the user has chosen an agent.
+func (l *Locator) HasExplicitAgent() bool { return l.Addr != "" || l.envAddr() != "" }
 
 const (
-	// AgentAnswersWithin bounds the status request to the agent before a lock is taken directly in
+	// AgentStatusTimeout bounds the status request to the agent before a lock is taken directly in
 	// Redis. A hung agent must not prevent the lock, but a busy one must have time to answer.
-	AgentAnswersWithin = time.Second
+	AgentStatusTimeout = time.Second
 	// agentRequiredTimeout bounds the same request when only the agent can take the lock.
 	agentRequiredTimeout = 10 * time.Second
 )
@@ -98,7 +98,7 @@ const (
 // keyspace. An agent at a TCP port is asked only if the user names it.
 func (l *Locator) AgentKeyspace(ctx context.Context, timeout time.Duration) (keyspace, name string) {
 	opts := []api.Option{api.WithTimeout(timeout)}
-	if !l.NamesAgent() {
+	if !l.HasExplicitAgent() {
 		opts = append(opts, api.WithDialer(dialUnixOnly))
 	}
 	c, err := l.Client(opts...)

@@ -10,32 +10,32 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 )
 
-// DefaultConfig is the configuration file if no other is given. It may be missing.
-const DefaultConfig = "/etc/peer/peer.yaml"
+// DefaultConfigFile is the configuration file if no other is given. It may be missing.
+const DefaultConfigFile = "/etc/peer/peer.yaml"
 
-// Load returns the settings that `peer agent` would start with. The error lists all invalid settings
+// LoadSettings returns the settings that `peer agent` would start with. The error lists all invalid settings
 // and carries exit code 78. Warnings are printed only with an error, which they may explain.
-func (l *Locator) Load() (agent.Effective, error) {
+func (l *Locator) LoadSettings() (agent.Effective, error) {
 	e, err := agent.Load(l.Sources())
 	if err != nil {
 		l.Out.Warn(e.Config.Warnings())
-		return e, exit.With(exit.Config, err)
+		return e, exit.WithCode(exit.Config, err)
 	}
 	return e, nil
 }
 
-// Settings returns the agent's settings for commands that need only the Redis settings and the name.
+// LockSettings returns the agent's settings for commands that need only the Redis settings and the name.
 // Errors in other settings are ignored, so that they do not stop work. The default file is skipped
 // if the user may not read it.
-func (l *Locator) Settings() (agent.Config, error) {
+func (l *Locator) LockSettings() (agent.Config, error) {
 	src := l.Sources()
 	cfg, err := agent.ReadConfigFor(src, "redis", "name")
-	if l.Config == "" && errors.Is(err, fs.ErrPermission) {
+	if l.ConfigFile == "" && errors.Is(err, fs.ErrPermission) {
 		src.File = ""
 		cfg, err = agent.ReadConfigFor(src, "redis", "name")
 	}
 	if err != nil {
-		return cfg, exit.With(exit.Config, err)
+		return cfg, exit.WithCode(exit.Config, err)
 	}
 	return cfg, nil
 }
@@ -43,9 +43,9 @@ func (l *Locator) Settings() (agent.Config, error) {
 // configPath returns the path of the configuration file, or "" if there is none, as with
 // /dev/null.
 func (l *Locator) configPath() (path string, optional bool) {
-	switch path := cmp.Or(expandStdin(l.Config), l.Environ.Get("PEER_CONFIG")); path {
+	switch path := cmp.Or(expandStdin(l.ConfigFile), l.Environ.Get("PEER_CONFIG")); path {
 	case "":
-		return DefaultConfig, true // even if this user may not see it
+		return DefaultConfigFile, true // even if this user may not see it
 	case os.DevNull:
 		return "", false
 	default:

@@ -21,19 +21,19 @@ const (
 // does not block the program. Lines that do not fit into the queue are dropped and
 // counted. Each Write must be one line.
 type LogWriter struct {
-	to          io.Writer
+	out         io.Writer
 	lines       chan []byte
 	queuedBytes atomic.Int64 // the total size of the queued lines
 	dropped     atomic.Uint64
 
-	once   sync.Once
-	closed chan struct{}
-	done   chan struct{}
+	closeOnce sync.Once
+	closed    chan struct{}
+	done      chan struct{}
 }
 
 // NewLogWriter returns a LogWriter and starts its goroutine, which Close stops.
 func NewLogWriter(to io.Writer) *LogWriter {
-	w := &LogWriter{to: to, lines: make(chan []byte, maxLogLines), closed: make(chan struct{}), done: make(chan struct{})}
+	w := &LogWriter{out: to, lines: make(chan []byte, maxLogLines), closed: make(chan struct{}), done: make(chan struct{})}
 	go w.run()
 	return w
 }
@@ -72,7 +72,7 @@ func (w *LogWriter) run() {
 
 // write writes a line, and counts it as dropped after an error.
 func (w *LogWriter) write(line []byte) {
-	if _, err := w.to.Write(line); err != nil {
+	if _, err := w.out.Write(line); err != nil {
 		w.dropped.Add(1)
 	}
 	w.queuedBytes.Add(-int64(len(line)))
@@ -80,7 +80,7 @@ func (w *LogWriter) write(line []byte) {
 
 // Close waits until the queue is written, but at most for logCloseTimeout.
 func (w *LogWriter) Close() {
-	w.once.Do(func() { close(w.closed) })
+	w.closeOnce.Do(func() { close(w.closed) })
 	t := time.NewTimer(logCloseTimeout)
 	defer t.Stop()
 	select {
@@ -101,12 +101,12 @@ func (p *Printer) Logger(level string, asJSON bool) hclog.Logger {
 		Output:     p.Stderr,
 		JSONFormat: asJSON,
 	}
-	_, journal := p.Stderr.(Journal)
+	_, journal := p.Stderr.(JournalWriter)
 	o.DisableTime = journal && !asJSON
 	if o.JSONFormat {
 		o.Output = jsonWriter{p.Stderr}
 	}
-	if p.Colour(p.Stderr) {
+	if p.UseColour(p.Stderr) {
 		o.Color = hclog.ForceColor // AutoColor needs an *os.File
 	}
 	if o.Level == hclog.NoLevel {

@@ -21,16 +21,16 @@ type Printer struct {
 	Stdout, Stderr io.Writer
 	Name           string // the name of the command, such as "services register"
 	NoColour       bool   // disables colour even on a terminal
-	Notes          *Queue // if set, notes go to Stderr through this queue
+	NoteQueue      *Queue // if set, notes go to Stderr through this queue
 }
 
 // Note prints a message to Stderr.
 func (p *Printer) Note(text string, a ...any) {
 	to := p.Stderr
-	if p.Notes != nil {
-		to = p.Notes
+	if p.NoteQueue != nil {
+		to = p.NoteQueue
 	}
-	fmt.Fprintf(to, "peer %s: %s\n", p.Name, Clean(fmt.Sprintf(text, a...)))
+	fmt.Fprintf(to, "peer %s: %s\n", p.Name, Sanitize(fmt.Sprintf(text, a...)))
 }
 
 // Warn prints warnings about the settings.
@@ -40,8 +40,8 @@ func (p *Printer) Warn(warnings []string) {
 	}
 }
 
-// Colour reports whether output to w should be coloured.
-func (p *Printer) Colour(w io.Writer) bool { return !p.NoColour && IsTerminal(w) }
+// UseColour reports whether output to w should be coloured.
+func (p *Printer) UseColour(w io.Writer) bool { return !p.NoColour && IsTerminal(w) }
 
 // A Format is the parsed value of the flag -o.
 type Format struct {
@@ -84,11 +84,11 @@ func toJSON(v any) (string, error) {
 // A Document is the result of a command, in a form that can be printed in every format.
 type Document struct {
 	Body []byte // the JSON, usually as the agent sent it
-	// Items is the key of the list in Body whose items jsonl and template print. If it is empty,
+	// ItemsKey is the key of the list in Body whose items jsonl and template print. If it is empty,
 	// Body is printed as one item.
-	Items string
-	Names []string                  // the lines of -o name
-	Table func(t *Table, wide bool) // fills the table of -o table and -o wide
+	ItemsKey  string
+	Names     []string                  // the lines of -o name
+	FillTable func(t *Table, wide bool) // fills the table of -o table and -o wide
 }
 
 // Print prints d in the format f.
@@ -100,15 +100,15 @@ func (p *Printer) Print(f Format, d Document) error {
 		return p.printItems(f, d)
 	case "name":
 		for _, n := range d.Names {
-			if _, err := fmt.Fprintln(p.Stdout, strings.ReplaceAll(Clean(n), "\n", " ")); err != nil {
+			if _, err := fmt.Fprintln(p.Stdout, strings.ReplaceAll(Sanitize(n), "\n", " ")); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
 	t := &Table{}
-	d.Table(t, f.Kind == "wide")
-	return t.Write(p.Stdout, p.Colour(p.Stdout))
+	d.FillTable(t, f.Kind == "wide")
+	return t.Write(p.Stdout, p.UseColour(p.Stdout))
 }
 
 // PrintBody prints body unchanged. On a terminal it adds a missing final newline.
@@ -148,7 +148,7 @@ func (p *Printer) printItems(f Format, d Document) error {
 		}
 		s := out.String()
 		if f.Kind == "template" && IsTerminal(p.Stdout) {
-			s = Clean(s)
+			s = Sanitize(s)
 		}
 		if _, err := fmt.Fprintln(p.Stdout, s); err != nil {
 			return err
@@ -159,7 +159,7 @@ func (p *Printer) printItems(f Format, d Document) error {
 
 // split returns the items of the list in the body, or the body itself.
 func (d Document) split() ([]json.RawMessage, error) {
-	if d.Items == "" {
+	if d.ItemsKey == "" {
 		return []json.RawMessage{d.Body}, nil
 	}
 	var m map[string]json.RawMessage
@@ -167,7 +167,7 @@ func (d Document) split() ([]json.RawMessage, error) {
 		return nil, fmt.Errorf("read answer: %w", err)
 	}
 	var items []json.RawMessage
-	if err := json.Unmarshal(m[d.Items], &items); err != nil {
+	if err := json.Unmarshal(m[d.ItemsKey], &items); err != nil {
 		return nil, fmt.Errorf("read answer: %w", err)
 	}
 	return items, nil

@@ -10,7 +10,7 @@ func TestShort(t *testing.T) {
 		0: "0s", 820 * time.Millisecond: "820ms", 2500 * time.Millisecond: "2.5s", 42 * time.Second: "42s",
 		5*time.Minute + 12*time.Second: "5m12s", 3*time.Hour + 59*time.Second: "3h0m", 76 * time.Hour: "3d4h", -time.Minute: "-1m0s",
 	} {
-		if got := Short(d); got != want {
+		if got := FormatDuration(d); got != want {
 			t.Errorf("%v: got %s, want %s", d, got, want)
 		}
 	}
@@ -20,7 +20,7 @@ func TestClean(t *testing.T) {
 	for in, want := range map[string]string{
 		"a\x1b[31mb\x07": "a[31mb", "a\u202eb": "ab", "a\xffb": "ab", "a\tb": "a\tb", "ü": "ü", "\u009b1m": "1m",
 	} {
-		if got := Clean(in); got != want {
+		if got := Sanitize(in); got != want {
 			t.Errorf("%q: got %q, want %q", in, got, want)
 		}
 	}

@@ -10,10 +10,10 @@ import (
 const (
 	// maxQueued is the capacity of a Queue in lines: a few for each of 256 shards.
 	maxQueued = 1024
-	// writeWait is how long Write waits for its line to be written. A working reader needs far less.
-	writeWait = 100 * time.Millisecond
-	// flushWait is how long Flush waits for the reader.
-	flushWait = 2 * time.Second
+	// writeTimeout is how long Write waits for its line to be written. A working reader needs far less.
+	writeTimeout = 100 * time.Millisecond
+	// flushTimeout is how long Flush waits for the reader.
+	flushTimeout = 2 * time.Second
 )
 
 // A Queue writes the messages of a process that runs a COMMAND, so that a blocked reader of stderr
@@ -21,8 +21,8 @@ const (
 // the reader keeps up; so the line precedes the output of a COMMAND that starts next. A full queue
 // drops its oldest lines, and reports their number in their place. Each Write must be whole lines.
 type Queue struct {
-	to   io.Writer
-	name string
+	out         io.Writer
+	commandName string
 
 	mu      sync.Mutex
 	lines   []string
@@ -32,12 +32,12 @@ type Queue struct {
 }
 
 // NewQueue returns a queue for the named command. It runs a goroutine only while lines are queued.
-func NewQueue(to io.Writer, name string) *Queue { return &Queue{to: to, name: name} }
+func NewQueue(to io.Writer, name string) *Queue { return &Queue{out: to, commandName: name} }
 
 // Write queues p. It never returns an error.
 func (q *Queue) Write(p []byte) (int, error) {
 	idle, blocked := q.add(string(p))
-	if !blocked && !closedWithin(idle, writeWait) {
+	if !blocked && !closedWithin(idle, writeTimeout) {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		q.blocked = q.idle != nil
@@ -45,13 +45,13 @@ func (q *Queue) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Flush waits until all lines are written, but at most for flushWait.
+// Flush waits until all lines are written, but at most for flushTimeout.
 func (q *Queue) Flush() {
 	q.mu.Lock()
 	idle := q.idle
 	q.mu.Unlock()
 	if idle != nil {
-		closedWithin(idle, flushWait)
+		closedWithin(idle, flushTimeout)
 	}
 }
 
@@ -72,7 +72,7 @@ func (q *Queue) add(line string) (idle <-chan struct{}, blocked bool) {
 
 func (q *Queue) drain() {
 	for line, ok := q.next(); ok; line, ok = q.next() {
-		_, _ = io.WriteString(q.to, line) // there is nowhere else to report an error
+		_, _ = io.WriteString(q.out, line) // there is nowhere else to report an error
 	}
 }
 
@@ -82,7 +82,7 @@ func (q *Queue) next() (line string, ok bool) {
 	defer q.mu.Unlock()
 	switch {
 	case q.dropped > 0:
-		line = fmt.Sprintf("peer %s: %d lines were dropped, because standard error was blocked\n", q.name, q.dropped)
+		line = fmt.Sprintf("peer %s: %d lines were dropped, because standard error was blocked\n", q.commandName, q.dropped)
 		q.dropped = 0
 	case len(q.lines) > 0:
 		line = q.lines[0]

@@ -33,8 +33,8 @@ func TestQueue(t *testing.T) {
 			}
 		}
 		q.Flush()
-		if took := time.Since(began); took != writeWait+flushWait {
-			t.Errorf("a blocked reader cost %v, want %v", took, writeWait+flushWait)
+		if took := time.Since(began); took != writeTimeout+flushTimeout {
+			t.Errorf("a blocked reader cost %v, want %v", took, writeTimeout+flushTimeout)
 		}
 
 		close(w.open)

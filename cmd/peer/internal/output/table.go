@@ -20,8 +20,8 @@ type row struct {
 	cells []string
 }
 
-// Header sets the names of the columns.
-func (t *Table) Header(cells ...string) { t.head = cells }
+// SetHeader sets the names of the columns.
+func (t *Table) SetHeader(cells ...string) { t.head = cells }
 
 // Add adds a row.
 func (t *Table) Add(style string, cells ...string) {
@@ -34,9 +34,9 @@ func (t *Table) Add(style string, cells ...string) {
 // maxShown bounds how many items of a long list are printed.
 const maxShown = 10
 
-// Few adds a row with label for each of lines. Unless wide is set, it adds only the first maxShown
+// AddTruncated adds a row with label for each of lines. Unless wide is set, it adds only the first maxShown
 // lines, and a row that counts the rest.
-func (t *Table) Few(style, label string, lines []string, wide bool) {
+func (t *Table) AddTruncated(style, label string, lines []string, wide bool) {
 	for i, line := range lines {
 		if i == maxShown && !wide {
 			t.Add(style, label, fmt.Sprintf("and %d more; -o wide lists all", len(lines)-i))
@@ -46,8 +46,8 @@ func (t *Table) Few(style, label string, lines []string, wide bool) {
 	}
 }
 
-// Few joins the first maxShown names with commas, and appends the number of omitted names.
-func Few(names []string) string {
+// JoinTruncated joins the first maxShown names with commas, and appends the number of omitted names.
+func JoinTruncated(names []string) string {
 	if more := len(names) - maxShown; more > 0 {
 		return fmt.Sprintf("%s and %d more; -o json lists all", strings.Join(names[:maxShown], ", "), more)
 	}
@@ -101,8 +101,8 @@ func (t *Table) Lines() []Line {
 	return out
 }
 
-// Short formats a duration with at most two units: 3d4h, 5m12s, 820ms.
-func Short(d time.Duration) string {
+// FormatDuration formats a duration with at most two units: 3d4h, 5m12s, 820ms.
+func FormatDuration(d time.Duration) string {
 	neg := ""
 	if d < 0 {
 		neg = "-"
@@ -123,11 +123,11 @@ func Short(d time.Duration) string {
 	return fmt.Sprintf("%s%dd%dh", neg, d/(24*time.Hour), d%(24*time.Hour)/time.Hour)
 }
 
-// ShortMS is Short for milliseconds.
-func ShortMS(ms int64) string { return Short(time.Duration(ms) * time.Millisecond) }
+// FormatMillis is Short for milliseconds.
+func FormatMillis(ms int64) string { return FormatDuration(time.Duration(ms) * time.Millisecond) }
 
-// RTT formats a round trip time given in milliseconds. A nil time was not measured, and prints as "-".
-func RTT(ms *float64) string {
+// FormatRTT formats a round trip time given in milliseconds. A nil time was not measured, and prints as "-".
+func FormatRTT(ms *float64) string {
 	switch {
 	case ms == nil:
 		return "-"
@@ -136,5 +136,5 @@ func RTT(ms *float64) string {
 	case *ms < 100:
 		return fmt.Sprintf("%.1fms", *ms)
 	}
-	return Short(time.Duration(*ms * float64(time.Millisecond)))
+	return FormatDuration(time.Duration(*ms * float64(time.Millisecond)))
 }

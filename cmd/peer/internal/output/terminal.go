@@ -15,8 +15,8 @@ import (
 
 // IsTerminal reports whether w is a terminal.
 func IsTerminal(w io.Writer) bool {
-	if q, ok := w.(*LogWriter); ok {
-		w = q.to
+	if logWriter, ok := w.(*LogWriter); ok {
+		w = logWriter.out
 	}
 	f, ok := w.(*os.File)
 	if !ok {
@@ -48,9 +48,9 @@ func isHidden(r rune) bool {
 	return unicode.IsControl(r) || unicode.Is(unicode.Cf, r) || r == unicode.ReplacementChar
 }
 
-// Clean removes control characters from s, except newline and tab. Text from other hosts
+// Sanitize removes control characters from s, except newline and tab. Text from other hosts
 // must not control the terminal.
-func Clean(s string) string {
+func Sanitize(s string) string {
 	return strings.Map(func(r rune) rune {
 		if isHidden(r) && r != '\n' && r != '\t' {
 			return -1
@@ -77,10 +77,10 @@ func escapeJSON(b []byte) []byte {
 }
 
 // jsonWriter applies escapeJSON to each write, which must be whole lines of JSON.
-type jsonWriter struct{ to io.Writer }
+type jsonWriter struct{ out io.Writer }
 
 func (w jsonWriter) Write(b []byte) (int, error) {
-	if _, err := w.to.Write(escapeJSON(b)); err != nil {
+	if _, err := w.out.Write(escapeJSON(b)); err != nil {
 		return 0, err
 	}
 	return len(b), nil
@@ -88,9 +88,9 @@ func (w jsonWriter) Write(b []byte) (int, error) {
 
 // LevelWrite passes the level on to a writer that uses it.
 func (w jsonWriter) LevelWrite(level hclog.Level, b []byte) (int, error) {
-	if j, ok := w.to.(Journal); ok {
+	if j, ok := w.out.(JournalWriter); ok {
 		j.Level = level
-		w.to = j
+		w.out = j
 	}
 	return w.Write(b)
 }
@@ -98,7 +98,7 @@ func (w jsonWriter) LevelWrite(level hclog.Level, b []byte) (int, error) {
 // Cell returns s as a cell of a table: clean, in one line, without tabs, and "-" if it is
 // empty.
 func Cell(s string) string {
-	s = strings.Join(strings.Fields(Clean(s)), " ")
+	s = strings.Join(strings.Fields(Sanitize(s)), " ")
 	if s == "" {
 		return "-"
 	}

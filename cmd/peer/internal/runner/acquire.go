@@ -89,7 +89,7 @@ func (j *Job) storeAtLeast(ctx context.Context, held Hold) (Hold, error) {
 	if u, ok := errors.AsType[*lockclient.UnavailableError](err); ok {
 		code = exit.CodeOfRedis(u)
 	}
-	return nil, exit.With(code, fmt.Errorf("%s: COMMAND was not started, because --at-least could not be stored: %w", j.Out.Name, err))
+	return nil, exit.WithCode(code, fmt.Errorf("%s: COMMAND was not started, because --at-least could not be stored: %w", j.Out.Name, err))
 }
 
 // releaseUnused frees a lock under which COMMAND has not run, so that another host can run it.
@@ -115,21 +115,21 @@ func (j *Job) acquireError(err error) error {
 	case errors.As(err, &exitErr):
 		return err
 	case errors.As(err, &slots):
-		return exit.With(exit.Config, fmt.Errorf("%s: %w: %s", j.Out.Name, slots, lockinfo.SlotsFix))
+		return exit.WithCode(exit.Config, fmt.Errorf("%s: %w: %s", j.Out.Name, slots, lockinfo.SlotsFix))
 	case errors.As(err, &held) && j.OnTimeout == exit.OK && !output.IsTerminal(j.Out.Stderr):
-		return exit.With(exit.OK, nil) // the expected outcome; a message would make cron send a mail
+		return exit.WithCode(exit.OK, nil) // the expected outcome; a message would make cron send a mail
 	case errors.As(err, &held) && held.Cause == nil:
-		return exit.With(j.OnTimeout, fmt.Errorf("%s: %s is held by %s", j.Out.Name, j.Name, held.Holder))
+		return exit.WithCode(j.OnTimeout, fmt.Errorf("%s: %s is held by %s", j.Out.Name, j.Name, held.Holder))
 	case errors.As(err, &held):
 		text := fmt.Sprintf("%s: %s was not obtained in %v; held by %s", j.Out.Name, j.Name, j.Wait, held.Holder)
 		if held.Position > 0 {
 			text += fmt.Sprintf(", %s in line", ordinal(held.Position))
 		}
-		return exit.With(j.OnTimeout, errors.New(text))
+		return exit.WithCode(j.OnTimeout, errors.New(text))
 	case errors.As(err, &u):
-		return exit.With(exit.CodeOfRedis(u), fmt.Errorf("%s: %w", j.Out.Name, u))
+		return exit.WithCode(exit.CodeOfRedis(u), fmt.Errorf("%s: %w", j.Out.Name, u))
 	case errors.Is(err, lockclient.ErrNotReplicated):
-		return exit.With(exit.Unavailable, fmt.Errorf("%s: %s was released again: %s", j.Out.Name, j.Name, lockinfo.Cause(err)))
+		return exit.WithCode(exit.Unavailable, fmt.Errorf("%s: %s was released again: %s", j.Out.Name, j.Name, lockinfo.Cause(err)))
 	case errors.Is(err, lockclient.ErrBadName), errors.Is(err, lockclient.ErrBadTTL):
 		return exit.Usagef("%v", lockinfo.Cause(err))
 	}
@@ -139,7 +139,7 @@ func (j *Job) acquireError(err error) error {
 // showWaiting prints the position in the lock's queue, on a terminal only. It always warns if the
 // holder is an outer peer command that runs this process, which is a deadlock.
 func (j *Job) showWaiting(name string, position int, holder lockclient.Holder) {
-	j.unit.Behind(holder.String())
+	j.unit.SetStandby(holder.String())
 	if j.runsUnder(name, holder) {
 		j.Out.Note("%s is held by the outer command that runs this one, so both may wait for ever: take the lock only once, or use another NAME", output.Cell(name))
 		return
@@ -164,7 +164,7 @@ func (j *Job) runsUnder(name string, holder lockclient.Holder) bool {
 // has recovered. It prints nothing for a shard, because the candidate reports the error once for
 // all shards.
 func (j *Job) showRetry(action, name string, why error) {
-	j.unit.Blocked(why)
+	j.unit.SetBlocked(why)
 	if j.isShard {
 		return
 	}

@@ -72,7 +72,7 @@ func (a agentLocker) acquire(ctx context.Context, j *Job) (Hold, error) {
 		}
 		if answered {
 			j.Out.Note("the agent at %s has ended: waiting for its return", h.client.Addr())
-			j.unit.Blocked(fmt.Errorf("waiting for the agent: %w", err))
+			j.unit.SetBlocked(fmt.Errorf("waiting for the agent: %w", err))
 		}
 		select {
 		case <-time.After(agentRetryInterval):
@@ -181,7 +181,7 @@ func (a agentLocker) convertError(j *Job, h *agentHold, err error) error {
 	case p != nil && p.Kind() == api.KindBadRequest && unknownKindOfLock(p):
 		return fmt.Errorf("%w (an older agent does not know --slots and --shared: upgrade it, or use --redis)", err)
 	case errors.As(err, &unreachable):
-		return exit.With(exit.Unavailable, fmt.Errorf("%s: no Redis is configured that you may use, and no agent answers at %s to hold the lock (%w): start one, or set --redis URL, PEER_REDIS_URL, or redis.url in /etc/peer/peer.yaml",
+		return exit.WithCode(exit.Unavailable, fmt.Errorf("%s: no Redis is configured that you may use, and no agent answers at %s to hold the lock (%w): start one, or set --redis URL, PEER_REDIS_URL, or redis.url in /etc/peer/peer.yaml",
 			j.Out.Name, h.client.Addr(), unreachable.Err))
 	}
 	return err

@@ -65,7 +65,7 @@ func Elect(ctx context.Context, host Host, j *Job, o ElectOptions) error {
 		err = superviseCandidate(ctx, candidate, commands, sigs)
 	}
 	if errors.Is(err, rules.ErrShardCount) {
-		return exit.With(exit.Config, fmt.Errorf("%s: %s: %w", j.Out.Name, output.Cell(j.Name), err))
+		return exit.WithCode(exit.Config, fmt.Errorf("%s: %s: %w", j.Out.Name, output.Cell(j.Name), err))
 	}
 	return err
 }
@@ -115,14 +115,14 @@ func (j *Job) campaign(ctx context.Context, host Host, candidacy api.Candidacy, 
 		joining := answered && problem.Kind() == api.KindNotJoined
 		if !joining && !agentGone(err) {
 			if lastReason != "" {
-				j.unit.Blocked(nil)
+				j.unit.SetBlocked(nil)
 			}
 			return campaign, err
 		}
 		if lastReason != err.Error() {
 			lastReason = err.Error()
 			j.Out.Note("waiting for the agent, which announces this candidate: %v", err)
-			j.unit.Blocked(fmt.Errorf("waiting for the agent: %w", err))
+			j.unit.SetBlocked(fmt.Errorf("waiting for the agent: %w", err))
 		}
 		if s := sleepUnlessSignaled(sigs.received, agentRetryInterval); s != 0 {
 			return nil, exit.BySignal(s)
@@ -137,7 +137,7 @@ func (j *Job) showNote(note elector.Note) {
 		j.Out.Note("gives up %s: %s", output.Cell(note.Lock), note.Text)
 	case note.Shard == rules.None:
 		j.Out.Note("%s", note.Text)
-		j.unit.Note(note.Text)
+		j.unit.SetNote(note.Text)
 	default:
 		j.Out.Note("%s: %s", output.Cell(note.Lock), note.Text)
 	}

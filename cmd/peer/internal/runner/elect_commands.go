@@ -102,7 +102,7 @@ func (c *commandRunner) control(ctl Control) Control {
 func (c *commandRunner) isTransientStartError(err error) bool {
 	failed, ok := errors.AsType[*guard.StartError](err)
 	restarts := c.options.Restart || c.options.Shards > 0 || c.options.OnHUP == HUPRestarts
-	if !ok || !restarts || failed.Code == exit.Lost {
+	if !ok || !restarts || failed.Code == exit.LockLost {
 		return false
 	}
 	if c.everStarted.Load() || errors.Is(err, syscall.ETXTBSY) {
@@ -176,7 +176,7 @@ func (j *Job) resultOf(err error) elector.Result {
 		return elector.Result{Outcome: rules.Exited, Reason: j.retryReason(err)}
 	case !retryable(err, true) && !errors.As(err, new(transientStartError)):
 		return elector.Result{Final: true, Err: err}
-	case code == exit.Lost && !byCommand:
+	case code == exit.LockLost && !byCommand:
 		return elector.Result{Outcome: rules.Lost, Reason: j.retryReason(err)}
 	}
 	return elector.Result{Outcome: rules.Failed, Reason: j.retryReason(err)}

@@ -79,7 +79,7 @@ func (l electionLocker) Post(ctx context.Context, name, node, text string, slots
 // settings.
 func (l electionLocker) handleError(err error, locker *sharedLocker) error {
 	if errors.Is(err, lockclient.ErrHeld) { // another process holds the shared lock of the posts exclusively
-		return exit.With(exit.Unavailable, err)
+		return exit.WithCode(exit.Unavailable, err)
 	}
 	err = l.template.acquireError(err)
 	l.lockers.reopenIfRefused(err, locker)

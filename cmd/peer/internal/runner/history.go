@@ -77,7 +77,7 @@ func (j *Job) recordFailedStart(ctx context.Context, held Hold, err error) {
 	}
 	code, _ := exit.CodeOf(err)
 	report := api.RunReport{Outcome: api.RunExited, ExitCode: code, Reason: "COMMAND could not be started"}
-	if code == exit.Lost {
+	if code == exit.LockLost {
 		report = api.RunReport{Outcome: api.RunLost, Reason: "the lock was lost before COMMAND started"}
 	}
 	run := j.recordRun(held)

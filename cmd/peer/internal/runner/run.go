@@ -45,7 +45,7 @@ type Control struct {
 // A shard keeps its lock if COMMAND has ended by itself or could not be started. Any job keeps its
 // lock if it is stopped for a restart.
 func (j *Job) Run(ctx context.Context, held Hold, ctl Control) error {
-	ended := j.unit.Run(ctx, held.Name(), held.Fence())
+	ended := j.unit.TrackCommand(ctx, held.Name(), held.Fence())
 	defer ended()
 	g, deadlines, err := j.startLocked(ctx, held, ctl)
 	if err != nil {
@@ -85,7 +85,7 @@ func (j *Job) Run(ctx context.Context, held Hold, ctl Control) error {
 	if !lost && !res.Stopped && !j.isShard {
 		err := j.release(held)
 		if le, ok := errors.AsType[*lockclient.LostError](err); ok {
-			return exit.With(exit.Lost, fmt.Errorf("%s: %w; COMMAND had ended by itself", j.Out.Name, le))
+			return exit.WithCode(exit.LockLost, fmt.Errorf("%s: %w; COMMAND had ended by itself", j.Out.Name, le))
 		}
 		if err != nil {
 			j.Out.Note("%v; if it is still held, it expires within %v", err, max(j.TTL, j.AtLeast))
@@ -98,7 +98,7 @@ func (j *Job) Run(ctx context.Context, held Hold, ctl Control) error {
 		if res.Defied {
 			end = "could not be stopped, and ended by itself"
 		}
-		return exit.With(exit.Lost, fmt.Errorf("%s: %w; COMMAND %s", j.Out.Name, why, end))
+		return exit.WithCode(exit.LockLost, fmt.Errorf("%s: %w; COMMAND %s", j.Out.Name, why, end))
 	}
 	return j.commandError(res, gerr)
 }
@@ -224,7 +224,7 @@ func (j *Job) start(cfg guard.Config, ctl Control) (*guard.Guard, error) {
 	cfg.Stdin = j.Stdin
 	cfg.Grace = j.Grace
 	cfg.All = j.All
-	cfg.Env = slices.Concat(j.Environ.Public(), cfg.Env, j.Env)
+	cfg.Env = slices.Concat(j.Environ.ForChild(), cfg.Env, j.Env)
 	cfg.Output = j.Output
 	cfg.NoTerminal = ctl.Suspend == nil
 	if err := j.connectOutput(&cfg); err != nil {
@@ -244,7 +244,7 @@ func (j *Job) prepareGuard(cfg guard.Config) {
 		return
 	}
 	cfg.Title = j.Name
-	cfg.Env = j.Environ.Public()
+	cfg.Env = j.Environ.ForChild()
 	cfg.Stdin = j.Stdin
 	cfg.Output = j.Output
 	if j.connectOutput(&cfg) == nil { // otherwise start reports the error
@@ -281,11 +281,11 @@ func (j *Job) commandError(res guard.Result, err error) error {
 	}
 	switch {
 	case err != nil:
-		return exit.With(res.Code, fmt.Errorf("%s: %w", j.Out.Name, err))
+		return exit.WithCode(res.Code, fmt.Errorf("%s: %w", j.Out.Name, err))
 	case isTerminating(sig):
-		return &exit.Error{Code: res.Code, Signal: sig, Typed: typed}
+		return &exit.Error{Code: res.Code, Signal: sig, FromKeyboard: typed}
 	case res.Code != 0:
-		return exit.With(res.Code, nil)
+		return exit.WithCode(res.Code, nil)
 	}
 	return nil
 }
@@ -293,14 +293,14 @@ func (j *Job) commandError(res guard.Result, err error) error {
 // interruptedAtTerminal reports whether COMMAND ended because of ^C or ^\ at the terminal.
 func interruptedAtTerminal(err error) bool {
 	var ec *exit.Error
-	return errors.As(err, &ec) && ec.Typed
+	return errors.As(err, &ec) && ec.FromKeyboard
 }
 
 // startError returns the error for a COMMAND that could not be started, with its exit code.
 func (j *Job) startError(err error) error {
 	var se *guard.StartError
 	if errors.As(err, &se) {
-		return exit.With(se.Code, fmt.Errorf("%s: COMMAND %s cannot be run: %w", j.Out.Name, j.Args[0], se.Err))
+		return exit.WithCode(se.Code, fmt.Errorf("%s: COMMAND %s cannot be run: %w", j.Out.Name, j.Args[0], se.Err))
 	}
 	return fmt.Errorf("%s: %w", j.Out.Name, err)
 }
@@ -390,7 +390,7 @@ func (j *Job) supervise(ctx context.Context, held Hold, known lockclient.Deadlin
 		case s := <-g.Suspended():
 			ctl.Suspend(g, s, func() {
 				left := time.Until(held.Deadlines(j.Grace).Term)
-				j.Out.Note("suspended; the lock %s is lost unless you continue within %s", output.Cell(j.Name), output.Short(left))
+				j.Out.Note("suspended; the lock %s is lost unless you continue within %s", output.Cell(j.Name), output.FormatDuration(left))
 			})
 		}
 		if lost && !time.Now().Before(killAt) {

@@ -74,9 +74,9 @@ type Host interface {
 	Client(opts ...api.Option) (*api.Client, error)
 	// Redis returns a direct lock client, or nil if locks must be acquired through the agent.
 	Redis(ctx context.Context, set func(*lockclient.Config)) (*lockclient.Client, error)
-	// UnreadHint returns a hint if the agent's address may be wrong because its settings could not
+	// ConfigErrorHint returns a hint if the agent's address may be wrong because its settings could not
 	// be read, and otherwise "".
-	UnreadHint() string
+	ConfigErrorHint() string
 }
 
 // ElectOptions are the options of Elect.

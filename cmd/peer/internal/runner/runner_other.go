@@ -27,5 +27,5 @@ func Watch(_ context.Context, _ Host, j *Job, _ WatchOptions) error { return j.r
 func EndBy(syscall.Signal, bool) {}
 
 func (j *Job) refuse() error {
-	return exit.With(exit.NotRunnable, fmt.Errorf("%s: on %s peer cannot run a COMMAND, because it could not stop all processes that COMMAND starts: run peer in WSL, or do the same over HTTP, see `peer help http`", j.Out.Name, runtime.GOOS))
+	return exit.WithCode(exit.NotRunnable, fmt.Errorf("%s: on %s peer cannot run a COMMAND, because it could not stop all processes that COMMAND starts: run peer in WSL, or do the same over HTTP, see `peer help http`", j.Out.Name, runtime.GOOS))
 }

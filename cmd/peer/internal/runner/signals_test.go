@@ -13,7 +13,7 @@ import (
 
 func TestAsked(t *testing.T) {
 	const hup, term = syscall.SIGHUP, syscall.SIGTERM
-	crashed := exit.With(1, nil)
+	crashed := exit.WithCode(1, nil)
 	for name, c := range map[string]struct {
 		sig  syscall.Signal
 		ago  time.Duration

@@ -207,7 +207,7 @@ func (q *triggerQueue) reportStatus(status agentStatus, why error) {
 		q.out.Note("the agent answers")
 	case agentUnreachable:
 		q.out.Note("%v; COMMAND is not run until it answers", why)
-		if hint := q.host.UnreadHint(); hint != "" {
+		if hint := q.host.ConfigErrorHint(); hint != "" {
 			q.out.Note("%s", hint)
 		}
 	case agentUnsettled:
@@ -231,7 +231,7 @@ func (q *triggerQueue) source(ctx context.Context, c *api.Client, o WatchOptions
 				if q.answered() {
 					continue
 				}
-				if client, err := q.host.Client(); err == nil && client.Addr() != c.Addr() && q.host.UnreadHint() == "" {
+				if client, err := q.host.Client(); err == nil && client.Addr() != c.Addr() && q.host.ConfigErrorHint() == "" {
 					c = client
 					moved = true
 					break

@@ -75,13 +75,13 @@ func (u *Unit) Environ(env environ.List) environ.List {
 	return append(env, key+u.socket.addr)
 }
 
-// Behind records that this candidate is a standby, waiting for the lock that holder has.
-func (u *Unit) Behind(holder string) {
+// SetStandby records that this candidate is a standby, waiting for the lock that holder has.
+func (u *Unit) SetStandby(holder string) {
 	u.update(func(s *state) { s.setWaiting(holder, "") })
 }
 
-// Blocked records why this candidate cannot wait for the lock. A nil error clears the reason.
-func (u *Unit) Blocked(why error) {
+// SetBlocked records why this candidate cannot wait for the lock. A nil error clears the reason.
+func (u *Unit) SetBlocked(why error) {
 	reason := ""
 	if why != nil {
 		reason = why.Error()
@@ -89,21 +89,21 @@ func (u *Unit) Blocked(why error) {
 	u.update(func(s *state) { s.setWaiting("", reason) })
 }
 
-// Note adds text to the status of a standby.
-func (u *Unit) Note(text string) {
+// SetNote adds text to the status of a standby.
+func (u *Unit) SetNote(text string) {
 	u.update(func(s *state) { s.setWaiting(s.holder, text) })
 }
 
-// Run records that a COMMAND is about to start under the given lock. The end of ctx marks COMMAND as
+// TrackCommand records that a COMMAND is about to start under the given lock. The end of ctx marks COMMAND as
 // stopping. The caller must call ended after COMMAND has exited.
-func (u *Unit) Run(ctx context.Context, lock string, fence uint64) (ended func()) {
+func (u *Unit) TrackCommand(ctx context.Context, lock string, fence uint64) (ended func()) {
 	c := &command{lock: lock, fence: fence}
 	u.update(func(s *state) { s.start(c, time.Now()) })
-	forget := context.AfterFunc(ctx, func() {
+	stopAfterFunc := context.AfterFunc(ctx, func() {
 		u.update(func(*state) { c.stopping = true })
 	})
 	return func() {
-		forget()
+		stopAfterFunc()
 		u.update(func(s *state) { s.end(c, time.Now()) })
 	}
 }

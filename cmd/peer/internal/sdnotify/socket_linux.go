@@ -100,7 +100,7 @@ func (r *relaySocket) serve(handle func(message string, fds []int)) {
 			continue
 		}
 		sender, fds := parseControl(control[:controlLen])
-		if flags&unix.MSG_TRUNC == 0 && trusted(sender) {
+		if flags&unix.MSG_TRUNC == 0 && isTrustedSender(sender) {
 			handle(string(text[:n]), fds)
 		}
 		for _, fd := range fds {
@@ -122,9 +122,9 @@ func parseControl(control []byte) (sender *unix.Ucred, fds []int) {
 	return sender, fds
 }
 
-// trusted reports whether sender may notify on behalf of the unit. It may if its user could kill this
+// isTrustedSender reports whether sender may notify on behalf of the unit. It may if its user could kill this
 // process anyway, or if it is in the same control group, as NotifyAccess=all requires.
-func trusted(sender *unix.Ucred) bool {
+func isTrustedSender(sender *unix.Ucred) bool {
 	if sender == nil {
 		return false
 	}

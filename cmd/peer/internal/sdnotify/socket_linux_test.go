@@ -50,7 +50,7 @@ func TestFullSocketDelaysOnlyTheMessages(t *testing.T) {
 	u, _, systemd := startUnit(t)
 	for send(systemd.addr, "X=1", nil) == nil {
 	}
-	u.Behind("b")
+	u.SetStandby("b")
 	await(t, systemd, "READY=1\nSTATUS=standby for mail: b leads", func([]int) {})
 }
 
@@ -80,10 +80,10 @@ func TestDescriptorsArePassedOnAndClosed(t *testing.T) {
 
 func TestOtherUsersAreHeardOnlyInTheUnit(t *testing.T) {
 	other := uint32(os.Geteuid() + 1)
-	if !trusted(&unix.Ucred{Uid: other, Pid: int32(os.Getpid())}) {
+	if !isTrustedSender(&unix.Ucred{Uid: other, Pid: int32(os.Getpid())}) {
 		t.Error("a COMMAND that has changed its user is not heard")
 	}
-	if trusted(&unix.Ucred{Uid: other, Pid: math.MaxInt32}) {
+	if isTrustedSender(&unix.Ucred{Uid: other, Pid: math.MaxInt32}) {
 		t.Error("a process that is not in the unit is heard")
 	}
 }

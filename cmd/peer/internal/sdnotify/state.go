@@ -14,10 +14,10 @@ import (
 // as a standby and so as ready. A candidate that wins at once needs a few round trips to Redis.
 const standbyAfter = time.Second
 
-// startAllowance is how long this process pings the watchdog for a COMMAND that has not yet sent
+// startupGrace is how long this process pings the watchdog for a COMMAND that has not yet sent
 // READY=1 or WATCHDOG=1. systemd arms the watchdog only once a unit is ready, but the unit of a
 // former standby is ready already. The value is systemd's default TimeoutStartSec.
-const startAllowance = 90 * time.Second
+const startupGrace = 90 * time.Second
 
 // maxStatus keeps a message below the 4096 bytes that systemd accepts.
 const maxStatus = 2048
@@ -36,7 +36,7 @@ type state struct {
 
 	running       []*command
 	idleSince     time.Time // when running became empty
-	startingUntil time.Time // the end of startAllowance
+	startingUntil time.Time // the end of startupGrace
 	holder        string    // the holder of the lock for which a standby waits
 	note          string    // why a standby waits, or the status of a leader's COMMAND
 
@@ -80,7 +80,7 @@ func (s *state) start(c *command, now time.Time) {
 		s.note = ""
 		s.pingDue = true // COMMAND gets the whole WatchdogSec
 		if s.ready {
-			s.startingUntil = now.Add(startAllowance)
+			s.startingUntil = now.Add(startupGrace)
 		}
 	}
 	s.running = append(s.running, c)
@@ -96,7 +96,7 @@ func (s *state) end(c *command, now time.Time) {
 
 // handleMessage applies a COMMAND's notification. It returns the lines to forward unchanged.
 func (s *state) handleMessage(message string) (passThrough string) {
-	leads := s.Shards == 0 && len(s.running) > 0
+	isSoleLeader := s.Shards == 0 && len(s.running) > 0
 	var lines []string
 	for line := range strings.SplitSeq(message, "\n") {
 		key, value, _ := strings.Cut(line, "=")
@@ -111,13 +111,13 @@ func (s *state) handleMessage(message string) (passThrough string) {
 		case key == "WATCHDOG_USEC":
 			s.watchdog = parseMicroseconds(value)
 			lines = append(lines, line)
-		case key == "STATUS" && leads:
+		case key == "STATUS" && isSoleLeader:
 			s.note = value
-		case key == "RELOADING" && leads:
+		case key == "RELOADING" && isSoleLeader:
 			s.ready = false
 			s.sentReady = false
 			lines = append(lines, line)
-		case key == "STOPPING" && leads:
+		case key == "STOPPING" && isSoleLeader:
 			// Not passed on: systemd would end the unit, which may go on as a standby.
 			s.running[0].stopping = true
 		case key == "STATUS", key == "RELOADING", key == "STOPPING":
@@ -145,8 +145,8 @@ func (s *state) sendDue(now time.Time, send func(message string) error) error {
 		lines = append(lines, "STATUS="+status)
 	}
 	ownPing := s.ownsWatchdog(now) && now.Sub(s.lastPing) >= s.pingInterval()
-	pings := s.watchdog > 0 && (s.pingDue || ownPing)
-	if pings {
+	shouldPing := s.watchdog > 0 && (s.pingDue || ownPing)
+	if shouldPing {
 		lines = append(lines, "WATCHDOG=1")
 	}
 	if len(lines) == 0 {
@@ -157,7 +157,7 @@ func (s *state) sendDue(now time.Time, send func(message string) error) error {
 	}
 	s.sentReady = s.ready
 	s.sentStatus = status
-	if pings {
+	if shouldPing {
 		s.pingDue = false
 		s.lastPing = now
 	}
@@ -182,8 +182,8 @@ func (s *state) pingInterval() time.Duration { return max(s.watchdog/4, time.Mil
 
 // ownsWatchdog reports whether this process, rather than COMMAND, must ping the watchdog.
 func (s *state) ownsWatchdog(now time.Time) bool {
-	works := slices.ContainsFunc(s.running, func(c *command) bool { return !c.stopping })
-	return !works || now.Before(s.startingUntil)
+	commandActive := slices.ContainsFunc(s.running, func(c *command) bool { return !c.stopping })
+	return !commandActive || now.Before(s.startingUntil)
 }
 
 // status returns the line for `systemctl status`.

@@ -50,21 +50,21 @@ func ownerOf(dataDir string) account {
 	return lookupAccount(fmt.Sprint(st.Uid), nil)
 }
 
-// readProblems returns a message, with its fix, for each of files that the account cannot read.
-func (a account) readProblems(files []string) (problems []string) {
+// unreadableFiles returns a message, with its fix, for each of files that the account cannot read.
+func (a account) unreadableFiles(files []string) (problems []string) {
 	if a.uid == 0 || a.uid == os.Geteuid() { // root can read everything, and this process has already read the files
 		return nil
 	}
 	for _, file := range files {
-		if fix := a.readFix(file); fix != "" {
+		if fix := a.fixForUnreadable(file); fix != "" {
 			problems = append(problems, fmt.Sprintf("the agent's user %s cannot read %s: %s", a.name, file, fix))
 		}
 	}
 	return problems
 }
 
-// readFix returns advice on how to make file readable for the account, or "" if it is readable.
-func (a account) readFix(file string) string {
+// fixForUnreadable returns advice on how to make file readable for the account, or "" if it is readable.
+func (a account) fixForUnreadable(file string) string {
 	const (
 		read  = 0o4
 		enter = 0o1

@@ -19,17 +19,17 @@ const systemctlTimeout = 3 * time.Second
 
 // Problems returns one line, with its fix, for each path or port in the settings e that the agent
 // could not use. packaged means that e comes from the file that peer.service reads.
-func Problems(ctx context.Context, e agent.Effective, packaged bool) []string {
+func Problems(ctx context.Context, settings agent.Effective, usesServiceConfig bool) []string {
 	var p properties
-	if packaged {
+	if usesServiceConfig {
 		p = loadProperties(ctx)
 	}
 	if p == nil {
-		return ownerOf(e.Config.DataDir).readProblems(e.Files)
+		return ownerOf(settings.Config.DataDir).unreadableFiles(settings.Files)
 	}
 	agentUser := lookupAccount(p["User"], strings.Fields(p["Group"]+" "+p["SupplementaryGroups"]))
-	problems := append(p.pathProblems(e), p.portProblems(e.Config, firstUnprivilegedPort())...)
-	return append(problems, agentUser.readProblems(e.Files)...)
+	problems := append(p.pathProblems(settings), p.portProblems(settings.Config, firstUnprivilegedPort())...)
+	return append(problems, agentUser.unreadableFiles(settings.Files)...)
 }
 
 // properties maps the property names of a unit, including its drop-ins, to their values.
@@ -63,16 +63,16 @@ func parseProperties(text string) properties {
 
 // pathProblems returns a message for each file that the sandbox hides from the agent, and for each
 // directory that it hides or makes read-only.
-func (p properties) pathProblems(e agent.Effective) (problems []string) {
+func (p properties) pathProblems(settings agent.Effective) (problems []string) {
 	if p["BindPaths"]+p["BindReadOnlyPaths"] != "" { // bind mounts can make any path accessible again
 		return nil
 	}
-	for _, file := range e.Files {
+	for _, file := range settings.Files {
 		if why := p.hiddenReason(file); why != "" {
 			problems = append(problems, why)
 		}
 	}
-	for _, dir := range []string{e.Config.DataDir, filepath.Dir(e.Config.HTTP.Socket)} {
+	for _, dir := range []string{settings.Config.DataDir, filepath.Dir(settings.Config.HTTP.Socket)} {
 		switch why := p.hiddenReason(dir); {
 		case !filepath.IsAbs(dir):
 		case why != "":

@@ -75,7 +75,7 @@ func TestFilesOfAnotherUser(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		got := strings.Join(tt.who.readProblems([]string{key}), "")
+		got := strings.Join(tt.who.unreadableFiles([]string{key}), "")
 		if !strings.HasSuffix(got, tt.want) || (got == "") != (tt.want == "") {
 			t.Errorf("%+v: got %q", tt, got)
 		}
