@@ -6,8 +6,9 @@ import (
 )
 
 // A builder builds the rings of one selector. A ring is an immutable snapshot of the rotation:
-// a cycle of positions, each of which belongs to a peer. A place is the entry of one peer,
-// which lasts from one ring to the next.
+// a cycle of positions, each of which belongs to a peer. A turn is one pick, and advances the
+// rotation by one position. A place is the entry of one peer, which lasts from one ring to the
+// next; place.seat points to the peer's state.
 //
 // A builder is guarded by peerSet.mu; picks only read the rings.
 type builder[T any] struct {
@@ -22,62 +23,63 @@ type builder[T any] struct {
 // the previous ring. The caller holds peerSet.mu.
 func (s *Selector[T]) rebuild() *ring[T] {
 	old := s.ring.Load()
-	next, from, follow := s.builder.build(old)
-	s.publish(old, next, from, func(passed int) int { return follow[passed] })
+	next, from, resumeAt := s.builder.build(old)
+	s.publish(old, next, from, func(turnsTaken int) int { return resumeAt[turnsTaken] })
 	return next
 }
 
-// publish replaces the ring old with next, without losing or repeating a turn. For from and
-// follow, see [ring.hand].
-func (s *Selector[T]) publish(old, next *ring[T], from int, follow func(passed int) int) {
-	old.hand(next, from, follow)
+// publish replaces the ring old with next, without losing or repeating a turn. from is a position
+// of old. resumeAt(k) is the position at which next resumes after k turns of old, counted from
+// there.
+func (s *Selector[T]) publish(old, next *ring[T], from int, resumeAt func(turnsTaken int) int) {
+	old.hand(next, from, resumeAt)
 	s.ring.Store(next)
-	old.heir.Store(nil)
+	old.heir.Store(nil) // drop the link to next, so that old keeps no later ring alive
 }
 
 // build returns the ring that continues the rotation of old. from is the position of old's next
-// turn. follow[k] is the position at which next resumes if concurrent picks have taken k more
+// turn. resumeAt[k] is the position at which next resumes if concurrent picks have taken k more
 // turns from old.
-func (b *builder[T]) build(old *ring[T]) (next *ring[T], from int, follow []int) {
+func (b *builder[T]) build(old *ring[T]) (next *ring[T], from int, resumeAt []int) {
 	ps := b.roster
 	ps.builds++
 	next = &ring[T]{version: ps.version.Load(), known: len(ps.byID)}
-	pool, rest := b.classify(old, next)
+	pool, fallback := b.classify(old, next) // pool holds the peers in the rotation
 	for _, p := range pool {
 		p.pool = ps.builds // marks p as in the new rotation
 	}
 
 	from = old.position()
-	stay := old.queue(from)
-	var left []*place[T]
-	for _, p := range stay {
+	kept := old.upcomingPlaces(from)
+	var removed []*place[T]
+	for _, p := range kept {
 		p.stays = ps.builds // marks p as in the old rotation
 		if p.pool != ps.builds {
-			left = append(left, p)
+			removed = append(removed, p)
 		}
 	}
-	stay = slices.DeleteFunc(stay, func(p *place[T]) bool { return p.pool != ps.builds })
-	var joined []*place[T]
+	kept = slices.DeleteFunc(kept, func(p *place[T]) bool { return p.pool != ps.builds })
+	var added []*place[T]
 	for _, p := range pool {
 		if p.stays != ps.builds {
-			joined = append(joined, p)
+			added = append(added, p)
 		}
 	}
 
 	next.pool = len(pool)
-	even := allotPositions(pool)
-	if even {
+	equalShares := allotPositions(pool)
+	if equalShares {
 		next.size = len(pool)
-		next.places = b.interleave(stay, joined)
+		next.places = b.interleave(kept, added)
 	} else {
-		next.places = append(stay, joined...)
+		next.places = append(kept, added...)
 	}
-	b.setPlaces(next, append(next.places, rest...))
-	if !even {
-		b.schedule(old, next, from, len(stay))
+	b.setPlaces(next, append(next.places, fallback...))
+	if !equalShares {
+		b.schedule(old, next, from, len(kept))
 	}
 	if b.policy == ByKey {
-		next.keys = ps.buildHashRing(old, next, left)
+		next.keys = ps.buildHashRing(old, next, removed)
 	}
 	if !b.root && old.size == 0 && next.size > 0 {
 		// Start at a random position. Otherwise many derived selectors with few picks each
@@ -102,40 +104,42 @@ func (b *builder[T]) setPlaces(r *ring[T], places []*place[T]) {
 }
 
 // setFastPaths sets the fields that let a pick from r skip work, and the salt for random picks.
+// r.steady means that picks need not check whether r is outdated. r.plain means that they also
+// follow the order of the rotation. r.quick is that order, if each peer has one position.
 func (b *builder[T]) setFastPaths(r *ring[T]) {
-	if b.policy.draws() {
+	if b.policy.isRandom() {
 		r.salt = b.rand.Uint64()
 	}
 	r.steady = b.root && r.due == 0
-	r.plain = r.steady && r.size > 0 && !b.policy.draws()
+	r.plain = r.steady && r.size > 0 && !b.policy.isRandom()
 	if r.plain && r.slots == nil {
 		r.quick = r.peers[:r.size]
 	}
 }
 
-// interleave merges joined into stay at random, keeping the order of both. Each interleaving is
+// interleave merges added into kept at random, keeping the order of both. Each interleaving is
 // equally likely. So a new peer's wait is uniform over the rotation, and a peer that comes and
 // goes gets its fair share whatever its timing.
-func (b *builder[T]) interleave(stay, joined []*place[T]) []*place[T] {
-	if len(joined) == 0 {
-		return stay
+func (b *builder[T]) interleave(kept, added []*place[T]) []*place[T] {
+	if len(added) == 0 {
+		return kept
 	}
-	out := make([]*place[T], 0, len(stay)+len(joined))
-	for len(stay) > 0 && len(joined) > 0 {
-		if b.rand.IntN(len(stay)+len(joined)) < len(joined) {
-			out = append(out, joined[0])
-			joined = joined[1:]
+	out := make([]*place[T], 0, len(kept)+len(added))
+	for len(kept) > 0 && len(added) > 0 {
+		if b.rand.IntN(len(kept)+len(added)) < len(added) {
+			out = append(out, added[0])
+			added = added[1:]
 		} else {
-			out = append(out, stay[0])
-			stay = stay[1:]
+			out = append(out, kept[0])
+			kept = kept[1:]
 		}
 	}
-	return append(append(out, stay...), joined...)
+	return append(append(out, kept...), added...)
 }
 
-// queue returns the peers in r's rotation, in the order of their next turns from
+// upcomingPlaces returns the entries in r's rotation, in the order of their next turns from
 // position at on.
-func (r *ring[T]) queue(at int) []*place[T] {
+func (r *ring[T]) upcomingPlaces(at int) []*place[T] {
 	out := make([]*place[T], 0, r.pool)
 	for i := range r.rotation(at) {
 		out = append(out, r.places[i])
@@ -148,26 +152,26 @@ func (r *ring[T]) queue(at int) []*place[T] {
 func (r *ring[T]) resumePositions(next *ring[T], at int, build uint64) []int {
 	out := make([]int, r.size+1)
 	out[0] = next.position()
-	listed := next.positionsByPeer()
+	positions := next.positionsByPeer()
 	for k := range r.size {
 		p := r.places[r.owner(r.wrap(at, k))]
 		if p.pool != build {
 			out[k+1] = out[k]
 			continue
 		}
-		if listed == nil {
+		if positions == nil {
 			out[k+1] = p.index + 1
 			continue
 		}
-		out[k+1] = listed[p.first+min(p.seen, p.count-1)] + 1
+		out[k+1] = positions[p.first+min(p.seen, p.count-1)] + 1
 		p.seen++
 	}
 	return out
 }
 
 // positionsByPeer returns the positions of r grouped by peer, each group in the order of its
-// upcoming turns. It sets place.first to the start of the peer's group. It returns nil if each
-// peer has one position.
+// upcoming turns. It sets place.first to the start of the peer's group, and uses place.seen as
+// the offset within the group. It returns nil if each peer has one position.
 func (r *ring[T]) positionsByPeer() []int {
 	if r.slots == nil {
 		return nil

@@ -12,18 +12,18 @@ import (
 // the same selector and ignores match. So Where may be called for each request. The
 // filter runs when the peers change, not for each pick.
 //
-// The 256 most recently used selectors are kept. An older one still works for callers
-// that have it.
+// The 256 most recently used selectors are cached by name. An evicted selector still works
+// for callers that hold it.
 func (s *Selector[T]) Where(name string, match func(T) bool) *Selector[T] {
-	both := match
-	outer := s.builder.match
+	combined := match
+	parentMatch := s.builder.match
 	if match == nil {
-		both = outer
-	} else if outer != nil {
-		both = func(p T) bool { return outer(p) && match(p) }
+		combined = parentMatch
+	} else if parentMatch != nil {
+		combined = func(p T) bool { return parentMatch(p) && match(p) }
 	}
 	// The length prefix keeps one name from colliding with a chain of two filters.
-	return s.roster.derive(s.name+" where "+strconv.Itoa(len(name))+":"+name, s.policy, both)
+	return s.roster.derive(s.name+" where "+strconv.Itoa(len(name))+":"+name, s.policy, combined)
 }
 
 // With returns a selector of the peers of s with the policy p. Like Where it may be
@@ -54,6 +54,7 @@ func (ps *peerSet[T]) derive(name string, p Policy, match func(T) bool) *Selecto
 		s = ps.selector(name, p, match)
 		ps.derived[name] = s
 	}
+	// asks counts lookups, and serves as the clock for asked, the time of the last use.
 	ps.asks++
 	s.asked = ps.asks
 	return s

@@ -12,8 +12,9 @@ var (
 	// *NoMatchError.
 	ErrNoMatch = errors.New("selector: no peer matches")
 	// ErrRejected is for [Selector.Report] and [Turn.Done]: the peer answered with an error
-	// that may be the request's fault, such as "not found" or "too many requests". That counts
-	// as a success, but the peer attracts no requests by rejecting more of them than others.
+	// that may be the request's fault, such as "not found" or "too many requests". A rejection
+	// does not count as a failure of the peer. But a peer that rejects more requests than others
+	// is not preferred for its resulting low load or latency.
 	ErrRejected = errors.New("selector: the peer rejected the request")
 )
 
@@ -21,7 +22,7 @@ var (
 // unwraps to ErrNoMatch.
 type NoMatchError struct {
 	Peers    int // number of all peers
-	Matching int // peers that match the filter and SelfRule; the caller excluded them all
+	Matching int // number of peers that the filter and SelfRule allow; all were in Want.Exclude
 }
 
 func (e *NoMatchError) Error() string {
@@ -33,7 +34,8 @@ func (e *NoMatchError) Error() string {
 
 func (e *NoMatchError) Unwrap() error { return ErrNoMatch }
 
-// none returns the error for a pick from r that found no peer.
+// none returns the error for a pick that found no peer in r, a snapshot of a selector's peers.
+// r.known counts all peers, matching or not. r.gone counts stale entries in r.peers.
 func (r *ring[T]) none() error {
 	if r.known == 0 {
 		return ErrNoPeers

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Standing is the state of one peer in a selector.
+// Standing is the status of one peer in a selector, as Explain reports it. A turn is one pick.
 type Standing[T any] struct {
 	Peer T
 	ID   string
@@ -14,16 +14,18 @@ type Standing[T any] struct {
 	// the peer out.
 	Rank    int
 	Share   float64       // share of the turns, or under ByKey of the keys; 0 to 1
-	Load    int           // unfinished turns
+	Load    int           // requests in flight: calls of Take without Done or Cancel
 	Latency time.Duration // moving average of the reported requests; 0 if there are none
-	Strikes int           // failures in a row
-	Why     string        // the reason for Tier and Rank, for people
+	Strikes int           // number of consecutive failed requests
+	Why     string        // human-readable reason for Tier and Rank
 }
 
 // Explain returns the state of every peer: first those that Order would yield for w, in
-// that order, and then the others. It takes no turn. Under LeastLoaded, Random and
-// Fastest the next pick may be another one.
+// that order, and then the others. It does not advance the rotation. LeastLoaded, Random and
+// Fastest pick at random, so their next pick may differ from the first peer listed.
 func (s *Selector[T]) Explain(w Want) []Standing[T] {
+	// r is the current snapshot of the rotation. r.places holds an entry for each of its peers,
+	// and the field seat of an entry is the state of that peer in ps.
 	r := s.fresh()
 	ps := s.roster
 	ps.mu.Lock()
@@ -56,7 +58,7 @@ func (s *Selector[T]) Explain(w Want) []Standing[T] {
 			add(i).Why = "excluded by the caller"
 		}
 	}
-	for _, state := range ps.all() {
+	for _, state := range ps.sortedPeers() {
 		if shown[state] {
 			continue
 		}
@@ -82,7 +84,8 @@ func (state *peerState[T]) standing() Standing[T] {
 }
 
 // upcoming returns the position and the number of the next turn whose peer is not excluded,
-// without taking the turn. Its results are the arguments for [ring.from].
+// without taking the turn. It also returns exclude, so that its results can be passed directly
+// to [ring.from], which iterates over the peers from that position.
 func (r *ring[T]) upcoming(exclude []string) (at int, t uint64, _ []string) {
 	t = r.turn.Load() &^ closed
 	if r.size == 0 {
@@ -104,9 +107,9 @@ func (r *ring[T]) shares(exclude []string) []float64 {
 		switch {
 		case r.excludes(i, exclude):
 			continue
-		case r.keys != nil:
+		case r.keys != nil: // a hash ring
 			out[i] = float64(r.keys.peerPoints[i])
-		case r.counts != nil:
+		case r.counts != nil: // a weighted rotation
 			out[i] = float64(r.counts[i])
 		default:
 			out[i] = 1
@@ -148,7 +151,7 @@ func (s *Selector[T]) reason(r *ring[T], i int, now time.Duration) string {
 		}
 		return "stands by"
 	}
-	if i >= r.pool {
+	if i >= r.pool { // outside the rotation
 		if s.policy == Nearest {
 			return "live, but farther than others"
 		}
@@ -159,7 +162,7 @@ func (s *Selector[T]) reason(r *ring[T], i int, now time.Duration) string {
 		return "in slow start: it has just joined"
 	case s.policy == ByKey:
 		return "takes keys"
-	case s.policy.draws():
+	case s.policy.isRandom():
 		return "may be drawn"
 	}
 	return "takes turns"

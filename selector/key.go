@@ -6,13 +6,15 @@ import (
 )
 
 // NextFor returns the peer that key belongs to under ByKey. It is the same on every
-// client with the same peers. When a peer is removed, only its own keys move, unless the
-// mean weight passes 5.7, 45 or 362 with that: then up to half of all keys do. With another
-// policy or an empty key, NextFor is like Next.
+// client with the same peers. When a peer is removed, only its own keys move. There is one
+// exception: when the mean weight of the peers crosses 5.7, 45 or 362, the hash ring is
+// rescaled, and up to half of all keys move. With another policy or an empty key, NextFor is
+// like Next.
 //
 // If callers use [Selector.Take] with Want.Key, the load is bounded: when a peer has more
-// than 5/4 of its share of the unfinished turns, further requests for its keys go to the
-// next peer, unless that one fails more. So one busy key does not overload one peer.
+// than 5/4 of its share of the requests in flight, further requests for its keys go to the
+// next peer, unless that peer has a clearly higher failure rate. So one busy key does not
+// overload one peer.
 func (s *Selector[T]) NextFor(key string) (T, error) {
 	if s.policy != ByKey || key == "" {
 		return s.Next()
@@ -31,6 +33,9 @@ func (s *Selector[T]) keyed(w Want) bool { return s.policy == ByKey && w.Key != 
 // byKey returns the index of the first peer for key that is not excluded and has capacity. It
 // falls back to an overloaded peer, then to a peer outside the rotation, and returns -1 if
 // there is none.
+//
+// r is a snapshot of the selector's peers. Its first r.pool peers are in the rotation, and
+// r.keys is their hash ring. r.places holds the entry of each peer, whose seat is the peer's state.
 func (s *Selector[T]) byKey(r *ring[T], key string, exclude []string) int {
 	if r.pool == 0 {
 		return -1
@@ -83,13 +88,13 @@ func (r *ring[T]) keyOrder(key string, exclude []string) iter.Seq[int] {
 		if r.pool > 0 {
 			seen := newBits(r.pool)
 			w := r.keys.walk(key)
-			for left := r.pool - r.gone; left > 0; {
+			for unseen := r.pool - r.gone; unseen > 0; { // r.gone counts removed peers
 				i := w.step()
 				if isNew := seen.add(i); isNew {
 					if !r.excludes(i, exclude) && !yield(i) {
 						return
 					}
-					left--
+					unseen--
 				}
 			}
 		}
@@ -101,15 +106,15 @@ func (r *ring[T]) keyOrder(key string, exclude []string) iter.Seq[int] {
 	}
 }
 
-// buildHashRing returns the hash ring for next, derived from the hash ring of old. left lists
-// the peers that have left the rotation. The caller holds ps.mu.
-func (ps *peerSet[T]) buildHashRing(old, next *ring[T], left []*place[T]) *hashRing {
+// buildHashRing returns the hash ring for next, derived from the hash ring of old. removedPeers
+// lists the peers that have left the rotation. The caller holds ps.mu.
+func (ps *peerSet[T]) buildHashRing(old, next *ring[T], removedPeers []*place[T]) *hashRing {
 	sum := 0.0
 	for i := range next.rotation(0) {
 		sum += float64(next.places[i].seat.weight)
 	}
-	// unit is the weight that gets pointsPerPeer points. A change of it moves keys of all
-	// peers. So it is a power of eight, which changes only when the mean weight passes 5.7, 45,
+	// unit is the weight that gets pointsPerPeer points. Changing unit moves keys of all
+	// peers. So unit is a power of eight, which changes only when the mean weight passes 5.7, 45,
 	// 362 and so on.
 	mean := sum / float64(next.pool-next.gone)
 	unit := math.Exp2(3 * math.Floor((math.Log2(mean)+0.5)/3))
@@ -117,31 +122,31 @@ func (ps *peerSet[T]) buildHashRing(old, next *ring[T], left []*place[T]) *hashR
 	added := make([]point, 0, pointsPerPeer*max(1, next.pool-old.pool))
 	setPoints := func(p *place[T], points int) {
 		for k := points; k < p.points; k++ {
-			removed = append(removed, pointOf(p.seat.idHash, k, p.seat.number))
+			removed = append(removed, pointOf(p.seat.idHash, k, p.seat.serial))
 		}
 		for k := p.points; k < points; k++ {
-			added = append(added, pointOf(p.seat.idHash, k, p.seat.number))
+			added = append(added, pointOf(p.seat.idHash, k, p.seat.serial))
 		}
 		p.points = points
 	}
-	for _, p := range left {
+	for _, p := range removedPeers {
 		setPoints(p, 0)
 	}
-	shares := make([]uint32, next.pool)
-	peers := make([]uint32, ps.nextNumber)
+	peerPoints := make([]uint32, next.pool)
+	peerIndex := make([]uint32, ps.nextSerial)
 	for i := range next.rotation(0) {
 		p := next.places[i]
 		points := int(pointsPerPeer * float64(p.seat.weight) / unit)
 		setPoints(p, min(max(1, points), 100*pointsPerPeer))
-		shares[i] = uint32(p.points)
-		peers[p.seat.number] = uint32(i)
+		peerPoints[i] = uint32(p.points)
+		peerIndex[p.seat.serial] = uint32(i)
 	}
 	previous := old.keys
 	if previous == nil {
 		previous = &hashRing{}
 	}
-	c := previous.withChanges(removed, added)
-	c.peerIndex = peers
-	c.peerPoints = shares
-	return c
+	hr := previous.withChanges(removed, added)
+	hr.peerIndex = peerIndex
+	hr.peerPoints = peerPoints
+	return hr
 }

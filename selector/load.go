@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 )
 
-// loadOutlierRatio is the multiple of the median above which a reported load counts under
-// Fastest. If smaller differences count, all clients turn to the same idle peer at once: in a
-// simulation at 85 % load, that made a tenth of the requests fail.
+// loadOutlierRatio is the multiple of the median above which the policy Fastest penalizes
+// a reported load. If it penalized smaller differences, all clients would turn to the same idle
+// peer at once: in a simulation at 85 % load, that made a tenth of the requests fail.
 const loadOutlierRatio = 3
 
 // reportedLoad is the load that a peer reports about itself, see [Selector.SetLoads].
@@ -36,7 +36,7 @@ func (s *Selector[T]) SetLoads(load func(T) (float64, bool)) {
 	defer ps.mu.Unlock()
 	loads := make([]float64, len(ps.byID))
 	valid := []float64{}
-	for i, state := range ps.all() {
+	for i, state := range ps.sortedPeers() {
 		l, ok := load(state.peer)
 		if !ok || !(l >= 0) || math.IsInf(l, 1) { // !(l >= 0) is also true for NaN
 			loads[i] = -1
@@ -50,7 +50,7 @@ func (s *Selector[T]) SetLoads(load func(T) (float64, bool)) {
 	}
 	slices.Sort(valid)
 	median := valid[len(valid)/2]
-	for i, state := range ps.all() {
+	for i, state := range ps.sortedPeers() {
 		l := loads[i]
 		excess := 0.0
 		switch {

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// mark is one turn of a peer in the weighted rotation. Marks lie on a circle of 2^64 steps, and
-// the rotation visits them in order.
+// mark is one scheduled pick of a peer in weighted round robin. Marks lie on a circle of 2^64
+// steps and are visited in order. A peer's number of marks is proportional to its weight.
 type mark struct {
 	at   uint64 // position on the circle
 	peer uint32 // index in ring.peers

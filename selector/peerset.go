@@ -10,31 +10,37 @@ import (
 )
 
 // peerSet holds the peers and their statistics. The selector that New returns (the root) shares
-// it with all selectors that Where and With derive from it.
+// it with all selectors that Where and With derive from it, through the field Selector.roster.
+//
+// Each selector picks from a ring: an immutable snapshot of its rotation, rebuilt when the peers
+// change. The type place is a peer's entry in the rings of one selector.
 type peerSet[T any] struct {
 	cfg      Config[T]
 	seed     uint64
 	start    time.Time
 	version  atomic.Uint64 // incremented when the peers change, or a cool-down begins or is cut short
-	latency  movingAverage // of all successful requests, in ns
+	latency  movingAverage // latency of all successful requests, in ns
 	baseline movingAverage // the usual latency in ns, see updateBaseline
-	clock    atomic.Int64  // the value of now at the last report; cheaper to read than the time
+	clock    atomic.Int64  // now() at the last reported result; cheaper to read than the time
 
-	mu          sync.Mutex
-	byID        map[string]*peerState[T]
-	sorted      []*peerState[T]         // the peers in rank order, as of the last call of all
-	joined      []*peerState[T]         // peers added since the last call of all
-	dirty       bool                    // peers were added or removed since the last call of all
-	setCalls    uint64                  // number of calls of Set
-	nextNumber  uint32                  // the lowest peerState.number that was never used
-	freeNumbers []uint32                // numbers of removed peers, for reuse
-	builds      uint64                  // number of ring builds; also the ID of the current build
-	cooling     []*peerState[T]         // peers in cool-down; may include expired ones
-	knownAtHome int                     // the argument of SetHome
-	changed     chan struct{}           // closed by the next Set or Change; nil without waiters
-	root        *Selector[T]            // the selector that New returned
-	derived     map[string]*Selector[T] // selectors from Where and With, by name
-	asks        uint64                  // number of lookups in derived; the clock for LRU eviction
+	mu           sync.Mutex
+	byID         map[string]*peerState[T]
+	sorted       []*peerState[T]         // the peers in rank order, as of the last sortedPeers call
+	added        []*peerState[T]         // peers added since the last sortedPeers call
+	dirty        bool                    // peers were added or removed since the last sortedPeers call
+	setCalls     uint64                  // number of calls of Set
+	nextSerial   uint32                  // the lowest peerState.serial that was never used
+	freeSerials  []uint32                // serials of removed peers, for reuse
+	builds       uint64                  // number of ring builds; also the ID of the current build
+	cooling      []*peerState[T]         // peers in cool-down; may include expired ones
+	homeZoneSize int                     // number of peers in the client's zone, see SetHome
+	changed      chan struct{}           // closed by the next Set or Change; nil without waiters
+	root         *Selector[T]            // the selector that New returned
+	derived      map[string]*Selector[T] // selectors from Where and With, by name
+
+	// asks counts the lookups in derived. Each lookup stores the count in Selector.asked, so the
+	// selector with the lowest value is the least recently used one.
+	asks uint64
 }
 
 // peerState is the state of one peer, from the Set or Change that adds it to the one that
@@ -43,30 +49,31 @@ type peerState[T any] struct {
 	id     string
 	idHash uint64 // the same on every client; determines the peer's points on the hash ring
 
-	stats    peerStats // stats and reported need no lock
+	// These two fields are atomic and need no lock.
+	stats    peerStats
 	reported reportedLoad
 
-	number uint32 // small and unique among the current peers
+	serial uint32 // a small integer ID, unique among the current peers; reused after removal
 
 	// The rest is guarded by peerSet.mu.
 	peer       T
 	rank       uint64 // sort key of the peers; depends on the client's seed
 	weight     int
-	standby    bool
+	standby    bool // picked only as a last resort
 	rtt        time.Duration
 	zone       string
-	lastSet    uint64        // peerSet.setCalls at the last Set that included the peer
-	left       bool          // the peer was removed
-	joinedAt   time.Duration // by peerSet.now; negative if slow start does not apply
+	lastSet    uint64 // peerSet.setCalls at the last Set that included the peer
+	removed    bool
+	joinedAt   time.Duration // peerSet.now when the peer was added; negative if slow start does not apply
 	coolUntil  time.Duration // end of the cool-down, by peerSet.now
 	cooldowns  int           // number of cool-downs since the last success
 	rootPlace  *place[T]     // the peer's entry in the root selector's ring
 	buildPlace *place[T]     // the peer's entry in the ring being built
-	build      uint64        // the build for which buildPlace is valid
+	build      uint64        // value of peerSet.builds for which buildPlace is valid
 }
 
-// newRoster returns an empty peerSet.
-func newRoster[T any](cfg Config[T]) *peerSet[T] {
+// newPeerSet returns an empty peerSet.
+func newPeerSet[T any](cfg Config[T]) *peerSet[T] {
 	seed := rand.Uint64()
 	if cfg.Seed != "" {
 		seed = hash(0, cfg.Seed)
@@ -83,8 +90,8 @@ func newRoster[T any](cfg Config[T]) *peerSet[T] {
 // now returns the monotonic time since ps was created.
 func (ps *peerSet[T]) now() time.Duration { return time.Since(ps.start) }
 
-// selector returns a new selector over ps. The empty name creates the root selector, which Set
-// rebuilds at once. The others are rebuilt by the first pick after a change.
+// selector returns a new selector over ps. The empty name creates the root selector, whose ring
+// Set rebuilds at once. A derived selector rebuilds its ring on the first pick after a change.
 func (ps *peerSet[T]) selector(name string, p Policy, match func(T) bool) *Selector[T] {
 	s := &Selector[T]{roster: ps, name: name, policy: p}
 	s.builder = builder[T]{
@@ -99,9 +106,9 @@ func (ps *peerSet[T]) selector(name string, p Policy, match func(T) bool) *Selec
 }
 
 // Set replaces the peers, for s and for all selectors that share them. Peers that stay
-// keep their places, and new ones are inserted at random places. The order of peers does
-// not matter. If several have the same ID, the last one counts. When Set has returned,
-// removed peers are not picked any more.
+// keep their positions in the rotation, and new ones are inserted at random. The order of
+// peers does not matter. If several have the same ID, the last one is used. When Set has
+// returned, removed peers are not picked any more.
 func (s *Selector[T]) Set(peers []T) {
 	ps := s.roster
 	ps.mu.Lock()
@@ -112,15 +119,17 @@ func (s *Selector[T]) Set(peers []T) {
 	ps.notifyWaiters()
 }
 
-// SetHome sets the number of all peers in the zone Home, including those that have failed
-// or are draining and are therefore missing in Set. It is used for the default of
-// Config.HomeEnough: otherwise a zone that has lost most of its peers looks like a small
-// one, and its last peer gets every turn. It has an effect from the next Set or Change
-// on. Default: the number of peers in Set.
-func (s *Selector[T]) SetHome(known int) {
+// SetHome sets the full size of the client's own zone, Config.Home. The size includes failed
+// and draining peers, which the caller does not pass to Set. The default is the number of that
+// zone's peers in Set. A new value takes effect with the next Set or Change.
+//
+// Unless Config.HomeEnough is set, requests spill over to other zones when fewer than 70 % of
+// the zone's peers are live. Without SetHome, a zone that has lost most of its peers looks like
+// a small healthy zone, and its last peer gets every request.
+func (s *Selector[T]) SetHome(size int) {
 	s.roster.mu.Lock()
 	defer s.roster.mu.Unlock()
-	s.roster.knownAtHome = known
+	s.roster.homeZoneSize = size
 }
 
 // notifyWaiters wakes the callers of NextWait. The caller holds ps.mu.
@@ -140,58 +149,58 @@ func (ps *peerSet[T]) replace(peers []T) {
 		id := ps.cfg.ID(p)
 		state := ps.byID[id]
 		if state == nil {
-			state = ps.join(id, slowStart, now)
+			state = ps.add(id, slowStart, now)
 		}
 		state.lastSet = ps.setCalls
 		ps.update(state, p)
 	}
-	for _, state := range ps.all() {
+	for _, state := range ps.sortedPeers() {
 		if state.lastSet != ps.setCalls {
-			ps.leave(state)
+			ps.remove(state)
 		}
 	}
-	ps.cooling = slices.DeleteFunc(ps.cooling, hasLeft)
+	ps.cooling = slices.DeleteFunc(ps.cooling, isRemoved)
 }
 
-// all returns the current peers, sorted by rank. The caller holds ps.mu.
-func (ps *peerSet[T]) all() []*peerState[T] {
+// sortedPeers returns the current peers, sorted by rank. The caller holds ps.mu.
+func (ps *peerSet[T]) sortedPeers() []*peerState[T] {
 	if ps.dirty {
-		slices.SortFunc(ps.joined, byRank)
-		ps.sorted = slices.DeleteFunc(merge(ps.sorted, ps.joined, byRank), hasLeft)
-		ps.joined = nil
+		slices.SortFunc(ps.added, byRank)
+		ps.sorted = slices.DeleteFunc(merge(ps.sorted, ps.added, byRank), isRemoved)
+		ps.added = nil
 		ps.dirty = false
 	}
 	return ps.sorted
 }
 
-// join adds a peer. slowStart says whether Config.SlowStart applies to it.
-func (ps *peerSet[T]) join(id string, slowStart bool, now time.Duration) *peerState[T] {
+// add adds a peer. slowStart says whether Config.SlowStart applies to it.
+func (ps *peerSet[T]) add(id string, slowStart bool, now time.Duration) *peerState[T] {
 	state := &peerState[T]{id: id, idHash: hash(0, id), rank: hash(ps.seed, id), joinedAt: -1}
 	if slowStart && ps.cfg.SlowStart > 0 {
 		state.joinedAt = now
 	}
-	if n := len(ps.freeNumbers); n > 0 {
-		state.number = ps.freeNumbers[n-1]
-		ps.freeNumbers = ps.freeNumbers[:n-1]
+	if n := len(ps.freeSerials); n > 0 {
+		state.serial = ps.freeSerials[n-1]
+		ps.freeSerials = ps.freeSerials[:n-1]
 	} else {
-		state.number = ps.nextNumber
-		ps.nextNumber++
+		state.serial = ps.nextSerial
+		ps.nextSerial++
 	}
 	ps.byID[id] = state
-	ps.joined = append(ps.joined, state)
+	ps.added = append(ps.added, state)
 	ps.dirty = true
 	return state
 }
 
-// leave removes a peer. It stays in ps.sorted until the next call of all.
-func (ps *peerSet[T]) leave(state *peerState[T]) {
+// remove removes a peer. It stays in ps.sorted until the next sortedPeers call.
+func (ps *peerSet[T]) remove(state *peerState[T]) {
 	delete(ps.byID, state.id)
-	ps.freeNumbers = append(ps.freeNumbers, state.number)
-	state.left = true
+	ps.freeSerials = append(ps.freeSerials, state.serial)
+	state.removed = true
 	ps.dirty = true
 }
 
-func hasLeft[T any](state *peerState[T]) bool { return state.left }
+func isRemoved[T any](state *peerState[T]) bool { return state.removed }
 
 func byRank[T any](a, b *peerState[T]) int {
 	return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.id, b.id))
@@ -234,10 +243,3 @@ func (ps *peerSet[T]) update(state *peerState[T], p T) {
 		state.zone = ps.cfg.Zone(p)
 	}
 }
-
-// ring.go and selector.go refer to three types by these other names.
-type (
-	roster[T any] = peerSet[T]
-	seat[T any]   = peerState[T]
-	circle        = hashRing
-)

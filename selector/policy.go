@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Policy is the rule by which a selector picks a peer.
+// Policy is the rule by which a selector picks a peer. A turn is one pick.
 type Policy int
 
 const (
@@ -15,50 +15,50 @@ const (
 	// twice the weight gets twice as many turns, as far apart as the weights allow.
 	Weighted
 	// LeastLoaded draws two peers by weight and picks the one with less load for its
-	// weight. The load is the number of turns of [Selector.Take] without a [Turn.Done],
-	// and what the peers report, see [Selector.SetLoads]. Without either it is like
-	// Random.
+	// weight. The load combines the requests in flight, from [Selector.Take] to [Turn.Done],
+	// with the load that the peer reports, see [Selector.SetLoads]. If neither is known,
+	// LeastLoaded is like Random.
 	LeastLoaded
 	// Random draws one peer by weight.
 	Random
 	// ByKey picks the peer that a key belongs to, see [Selector.NextFor]. With zones,
-	// keys belong to peers at home while there are enough of them. Without a key it is
-	// like RoundRobin.
+	// keys belong to peers in the client's own zone while that zone has enough live peers.
+	// Without a key, ByKey is like RoundRobin.
 	ByKey
-	// Nearest takes turns among the peers with the shortest round-trip times: up to a
-	// quarter or 250 µs above the shortest one.
+	// Nearest is round robin among the peers with the shortest round-trip times: those within
+	// 25 % or 250 µs, whichever is more, of the shortest one.
 	Nearest
 	// Fastest draws three peers by weight and picks the one that will probably answer
-	// first. It uses the latencies and failures reported, most of all in the last 10 s, and
-	// the number of unfinished turns, so use [Selector.Take] and [Turn.Done].
+	// first. The estimate uses reported latencies and failures, mainly of the last 10 s, and
+	// the number of requests in flight. So use [Selector.Take] and [Turn.Done].
 	Fastest
 )
 
-var policies = [...]string{"round_robin", "weighted", "least_loaded", "random", "by_key", "nearest", "fastest"}
+var policyNames = [...]string{"round_robin", "weighted", "least_loaded", "random", "by_key", "nearest", "fastest"}
 
 // String returns the policy's name: round_robin, weighted, least_loaded,
 // random, by_key, nearest, fastest.
 func (p Policy) String() string {
-	if p < 0 || int(p) >= len(policies) {
+	if p < 0 || int(p) >= len(policyNames) {
 		return fmt.Sprintf("Policy(%d)", int(p))
 	}
-	return policies[p]
+	return policyNames[p]
 }
 
-// draws reports whether p picks at random.
-func (p Policy) draws() bool { return p == LeastLoaded || p == Random || p == Fastest }
+// isRandom reports whether p picks at random.
+func (p Policy) isRandom() bool { return p == LeastLoaded || p == Random || p == Fastest }
 
 // ParsePolicy is the inverse of String.
 func ParsePolicy(name string) (Policy, error) {
-	for p, s := range policies {
+	for p, s := range policyNames {
 		if s == name {
 			return Policy(p), nil
 		}
 	}
-	return 0, fmt.Errorf("unknown policy %q: want one of %s", name, strings.Join(policies[:], ", "))
+	return 0, fmt.Errorf("unknown policy %q: want one of %s", name, strings.Join(policyNames[:], ", "))
 }
 
-// SelfRule says whether the peer that is this client itself is picked.
+// SelfRule says whether a client that is also one of the peers (Config.Self) picks itself.
 type SelfRule int
 
 const (

@@ -14,18 +14,18 @@ import (
 // Report errors that tell something about the peer, such as refused connections, time-outs
 // and internal errors. If the request itself may be the cause, report [ErrRejected].
 //
-// A peer cools down after one failure if no request to it has succeeded in the last 10 s.
-// Otherwise it cools down after three failures in a row, if it has had no success for a
-// tenth of a second or if a quarter of its requests fail. It does not cool down if all
-// peers answer twice as slowly as usual and some requests to it still succeed, because
-// the others could not take over its work.
+// A failing peer cools down: it is avoided for a while. One failure starts a cool-down if no
+// request to the peer has succeeded in the last 10 s. Otherwise it takes three failures in a
+// row, and either no success for a tenth of a second or an error rate of a quarter. While all
+// peers answer twice as slowly as usual, a peer with recent successes does not cool down,
+// because the others could not take over its work.
 //
 // A cooling peer is picked only if no live peer is left. It is live again after
 // [Config].Cooldown, or after a successful request. Failures reported meanwhile have no
 // effect. At most [Config].MaxCooling of all peers cool down at a time, unless another
 // peer is known to work.
 func (s *Selector[T]) Report(peer T, err error, latency time.Duration) {
-	ps := s.roster
+	ps := s.roster // the peerSet that s shares with related selectors
 	id := ps.cfg.ID(peer)
 	ps.mu.Lock()
 	state := ps.byID[id]
@@ -39,13 +39,13 @@ func (s *Selector[T]) Report(peer T, err error, latency time.Duration) {
 // Tally, and how many of them failed. It skips peers without reports.
 func (s *Selector[T]) Tally(yield func(peer T, requests, failed int)) {
 	type count struct {
-		peer      T
-		n, failed int64
+		peer             T
+		requests, failed int64
 	}
 	var all []count
 	ps := s.roster
 	ps.mu.Lock()
-	for _, state := range ps.all() {
+	for _, state := range ps.sortedPeers() {
 		failed := state.stats.failed.Swap(0)
 		if n := state.stats.requests.Swap(0); n > 0 {
 			all = append(all, count{state.peer, n, min(failed, n)})
@@ -53,7 +53,7 @@ func (s *Selector[T]) Tally(yield func(peer T, requests, failed int)) {
 	}
 	ps.mu.Unlock()
 	for _, c := range all {
-		yield(c.peer, int(c.n), int(c.failed))
+		yield(c.peer, int(c.requests), int(c.failed))
 	}
 }
 
@@ -75,7 +75,7 @@ func (ps *peerSet[T]) report(state *peerState[T], err error, latency time.Durati
 	state.stats.lastSuccess.Store(int64(now))
 	if latency > 0 {
 		took := float64(latency)
-		if ps.latency.known() {
+		if ps.latency.hasSamples() {
 			took = min(took, maxLatencyRatio*ps.latency.mean())
 		}
 		state.stats.latency.add(took, now)
@@ -105,7 +105,7 @@ func (ps *peerSet[T]) recordFailure(state *peerState[T], now time.Duration) {
 	ps.cooling = slices.DeleteFunc(ps.cooling, func(state *peerState[T]) bool { return state.coolUntil <= now })
 	limit := int(ps.cfg.MaxCooling * float64(len(ps.byID)))
 	if len(ps.cooling) >= limit && !ps.anyHealthy(now) {
-		ps.releaseExcess(limit, now)
+		ps.endExcessCooldowns(limit, now)
 		return
 	}
 	doublings := min(state.cooldowns, 5)
@@ -122,13 +122,13 @@ func (s *Selector[T]) Strained() bool { return s.roster.strained() }
 
 func (ps *peerSet[T]) strained() bool { return ps.latency.mean() > strainRatio*ps.baseline.mean() }
 
-// updateBaseline moves the usual latency towards the current mean: at once if the mean is lower
-// or has few samples, and otherwise over baselineWindow.
+// updateBaseline moves the usual latency, ps.baseline, towards the current mean: at once if the
+// mean is lower or has few samples, and otherwise over baselineWindow.
 func (ps *peerSet[T]) updateBaseline(now time.Duration) {
 	mean := ps.latency.mean()
 	usual := ps.baseline.mean()
-	since := now - ps.baseline.last()
-	fewSamples := ps.latency.n.Load() < 100
+	since := now - ps.baseline.lastUpdate()
+	fewSamples := ps.latency.count.Load() < 100
 	if fewSamples || mean < usual || since > baselineWindow {
 		since = baselineWindow
 	}
@@ -139,15 +139,15 @@ const (
 	// strainRatio is the multiple of the usual latency above which the peers count as
 	// overloaded. At 85 % of their capacity the ratio is 1.4, and beyond that it grows fast.
 	strainRatio = 2
-	// baselineWindow is how long a higher latency takes to become the usual one. It is longer
-	// than an overload should last.
+	// baselineWindow is how long a higher latency takes to become the usual one. It must exceed
+	// the length of a typical overload, or the overload would become the baseline.
 	baselineWindow = 5 * time.Minute
 )
 
-// releaseExcess ends the cool-downs that would expire first, until at most limit are left. The
-// limit may be exceeded while a healthy peer carries the load; this restores it when that peer
-// fails too. The caller holds ps.mu.
-func (ps *peerSet[T]) releaseExcess(limit int, now time.Duration) {
+// endExcessCooldowns ends the cool-downs that would expire first, until at most limit are left.
+// More than limit peers may cool down while some healthy peer carries the load. When that peer
+// fails too, endExcessCooldowns enforces the limit again. The caller holds ps.mu.
+func (ps *peerSet[T]) endExcessCooldowns(limit int, now time.Duration) {
 	if len(ps.cooling) <= limit {
 		return
 	}
@@ -160,14 +160,14 @@ func (ps *peerSet[T]) releaseExcess(limit int, now time.Duration) {
 	ps.root.rebuild()
 }
 
-// healthyErrorRate is the error rate below which a peer is known to work. When the fault
-// affects all peers, none has so low a rate.
+// healthyErrorRate is the error rate below which a peer is known to work. If the client's
+// own network is at fault, requests to all peers fail, and no peer has so low a rate.
 const healthyErrorRate = 0.1
 
 // anyHealthy reports whether any peer is known to work: its last request succeeded, within the
 // last second, and its error rate is low. The caller holds ps.mu.
 func (ps *peerSet[T]) anyHealthy(now time.Duration) bool {
-	return slices.ContainsFunc(ps.all(), func(state *peerState[T]) bool {
+	return slices.ContainsFunc(ps.sortedPeers(), func(state *peerState[T]) bool {
 		return state.stats.consecutiveFailures.Load() == 0 &&
 			state.stats.succeededWithin(time.Second, now) && state.stats.errors.mean() < healthyErrorRate
 	})

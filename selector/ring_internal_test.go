@@ -69,7 +69,7 @@ func TestHandOverChange(t *testing.T) {
 	t.Run("Set", func(t *testing.T) {
 		handOverChange(t, func(b *builder[string], old *ring[string], e delta[string]) (*ring[string], int, func(int) int) {
 			for _, c := range e.removed {
-				b.roster.leave(c)
+				b.roster.remove(c)
 			}
 			next, from, follow := b.build(old)
 			return next, from, func(passed int) int { return follow[passed] }
@@ -106,7 +106,7 @@ func handOverChange(t *testing.T, build func(*builder[string], *ring[string], de
 						e.removed = append(e.removed, c)
 					}
 				}
-				x := s.roster.join("x", false, 0) // it changes nothing between the others
+				x := s.roster.add("x", false, 0) // it changes nothing between the others
 				s.roster.update(x, "x")
 				e.added = append(e.added, x)
 				old := s.ring.Load()
@@ -154,14 +154,14 @@ func TestAfterBillionsOfReports(t *testing.T) {
 				slow++
 			}
 		}
-		if l := &s.roster.latency; slow > 100 || !l.known() || math.IsNaN(l.mean()) {
-			t.Errorf("%s: the slow peer gets %d of 3000 turns; mean latency %v, known %v", when, slow, l.mean(), l.known())
+		if l := &s.roster.latency; slow > 100 || !l.hasSamples() || math.IsNaN(l.mean()) {
+			t.Errorf("%s: the slow peer gets %d of 3000 turns; mean latency %v, known %v", when, slow, l.mean(), l.hasSamples())
 		}
 	}
 	run("at first")
-	s.roster.latency.n.Add(math.MaxInt32) // stands for so many reports
+	s.roster.latency.count.Add(math.MaxInt32) // stands for so many reports
 	run("after 2^31 reports")
-	s.roster.latency.n.Add(math.MaxInt32 - 3500)
+	s.roster.latency.count.Add(math.MaxInt32 - 3500)
 	run("after 2^32 reports")
 	run("and later")
 }
@@ -183,7 +183,7 @@ func TestSeatNumbersAreReused(t *testing.T) {
 	for i := range 10 {
 		s.Set([]string{fmt.Sprint(i)})
 	}
-	if n := s.roster.nextNumber; n != 2 {
+	if n := s.roster.nextSerial; n != 2 {
 		t.Errorf("got %d seat numbers for one peer and its successor, want 2", n)
 	}
 }

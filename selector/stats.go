@@ -10,19 +10,21 @@ import (
 // without a lock. One of two simultaneous reports may be lost, which is acceptable for
 // estimates.
 type peerStats struct {
-	latency             movingAverage // of the requests that succeeded; ns
+	latency             movingAverage // latency of successful requests, in ns
 	errors              movingAverage // share of the requests that failed, 0 to 1
 	unserved            atomicFloat   // share of recent requests that failed or were rejected
-	lastSuccess         atomic.Int64  // by peerSet.now; 0 is never
+	lastSuccess         atomic.Int64  // time since the peerSet was created; 0 is never
 	consecutiveFailures atomic.Int64
-	requests            atomic.Int64 // requests reported since the last Tally
-	failed              atomic.Int64 // failures reported since the last Tally
+	requests            atomic.Int64 // requests reported since the last Selector.Tally
+	failed              atomic.Int64 // failures reported since the last Selector.Tally
 }
 
-// These constants tune failsMore. The share of unserved requests is averaged over a number of
-// requests, not over time, so that it rises at once: one failure is within the slack, two are
-// not. The shares of peers that all fail 30 % differ by about 0.08, well within the margin of
-// 0.19 that ratio and slack give them.
+// These constants tune failsMore. A peer is clearly worse than another if its share of
+// unserved requests exceeds unservedRatio times the other's share, plus unservedSlack.
+//
+// The share is averaged over a number of requests, not over time, so that it rises at once: one
+// failure is within the slack, two are not. If all peers fail 30 % of their requests, their
+// shares differ by about 0.08 by chance, well within the resulting margin of 0.19.
 const (
 	unservedWindow = 32 // requests
 	unservedRatio  = 1.5
@@ -31,9 +33,9 @@ const (
 )
 
 // failsMore reports whether the peer of state serves a clearly smaller share of its requests
-// than other. A peer that fails fast looks idle and quick, so load and latency must not move a
-// request from other to it. Then it gets at most its regular turns. The exception is a peer
-// that still serves some requests while the others are overloaded.
+// than other. A peer that fails fast looks idle and quick. Policies use failsMore so as not to
+// prefer such a peer for its load or latency. While the peers are overloaded (ps.strained), the
+// result is false for a peer that still serves some requests, because its capacity is needed.
 func (ps *peerSet[T]) failsMore(state, other *peerState[T]) bool {
 	unserved := state.stats.unserved.get()
 	clearlyWorse := unserved > unservedRatio*other.stats.unserved.get()+unservedSlack
@@ -41,24 +43,24 @@ func (ps *peerSet[T]) failsMore(state, other *peerState[T]) bool {
 }
 
 // recordServed updates the share of unserved requests with the result of one request.
-func (e *peerStats) recordServed(served bool) {
-	switch u := e.unserved.get(); {
+func (st *peerStats) recordServed(served bool) {
+	switch u := st.unserved.get(); {
 	case !served:
-		e.unserved.set(u + (1-u)/unservedWindow)
+		st.unserved.set(u + (1-u)/unservedWindow)
 	case u > unservedSlack/10: // a smaller share has no effect, so the write is skipped
-		e.unserved.set(u - u/unservedWindow)
+		st.unserved.set(u - u/unservedWindow)
 	}
 }
 
-func (e *peerStats) succeededWithin(d, now time.Duration) bool {
-	last := time.Duration(e.lastSuccess.Load())
+func (st *peerStats) succeededWithin(d, now time.Duration) bool {
+	last := time.Duration(st.lastSuccess.Load())
 	return last != 0 && now-last < d
 }
 
-// A streak of failures starts a cool-down only if it is unlikely to be chance. At an error rate
-// of 5 %, three failures in a row occur once in 8,000 requests. That is often for a peer with
-// thousands of requests a second, so the streak must also last for some time, or the peer's
-// error rate must be high.
+// A streak of failures starts a cool-down, during which the peer is avoided, only if the
+// streak is unlikely to be chance. At an error rate of 5 %, three failures in a row occur
+// once in 8,000 requests. That is often for a peer with thousands of requests a second, so the
+// streak must also last for some time, or the peer's error rate must be high.
 const (
 	streakMinFailures  = 3
 	streakMinDuration  = 100 * time.Millisecond
@@ -66,11 +68,11 @@ const (
 )
 
 // sporadic reports whether n consecutive failures may be due to chance.
-func (e *peerStats) sporadic(n int64, now time.Duration) bool {
+func (st *peerStats) sporadic(n int64, now time.Duration) bool {
 	if n < streakMinFailures {
 		return true
 	}
-	return e.succeededWithin(streakMinDuration, now) && e.errors.mean() < streakMinErrorRate
+	return st.succeededWithin(streakMinDuration, now) && st.errors.mean() < streakMinErrorRate
 }
 
 // decayTime is the time constant of the moving averages: after it, a report has 1/e of its
@@ -88,15 +90,15 @@ const maxLatencyRatio = 20
 // few values it is their plain mean, so that a slow first request, which had to connect, soon
 // loses its weight.
 type movingAverage struct {
-	bits atomic.Uint64 // the average, as math.Float64bits
-	at   atomic.Int64  // time of the last value, by peerSet.now
-	n    atomic.Int64  // number of values; 32 bits would overflow within days
+	bits      atomic.Uint64 // the average, as math.Float64bits
+	updatedAt atomic.Int64  // time of the last value, by peerSet.now
+	count     atomic.Int64  // number of values; 32 bits would overflow within days
 }
 
 func (a *movingAverage) add(value float64, now time.Duration) {
-	since := now - time.Duration(a.at.Swap(int64(now)))
+	since := now - time.Duration(a.updatedAt.Swap(int64(now)))
 	weightByTime := -math.Expm1(-float64(since) / float64(decayTime))
-	count := a.n.Add(1)
+	count := a.count.Add(1)
 	weight := max(weightByTime, 1/float64(count))
 	old := a.mean()
 	a.bits.Store(math.Float64bits(old + (value-old)*weight))
@@ -104,10 +106,10 @@ func (a *movingAverage) add(value float64, now time.Duration) {
 
 func (a *movingAverage) set(mean float64, now time.Duration) {
 	a.bits.Store(math.Float64bits(mean))
-	a.at.Store(int64(now))
+	a.updatedAt.Store(int64(now))
 }
 
-func (a *movingAverage) last() time.Duration { return time.Duration(a.at.Load()) }
+func (a *movingAverage) lastUpdate() time.Duration { return time.Duration(a.updatedAt.Load()) }
 
 // mean returns the average as of the last value.
 func (a *movingAverage) mean() float64 { return math.Float64frombits(a.bits.Load()) }
@@ -115,10 +117,10 @@ func (a *movingAverage) mean() float64 { return math.Float64frombits(a.bits.Load
 // decayed returns the average, reduced by the time since the last value. It approaches 0, so
 // that a peer with bad results is eventually tried again.
 func (a *movingAverage) decayed(now time.Duration) float64 {
-	return a.mean() * decay(now-time.Duration(a.at.Load()))
+	return a.mean() * decay(now-time.Duration(a.updatedAt.Load()))
 }
 
-func (a *movingAverage) known() bool { return a.n.Load() > 0 }
+func (a *movingAverage) hasSamples() bool { return a.count.Load() > 0 }
 
 // decay returns exp(-d/decayTime), from a table with steps of a quarter of a second. After 68 s
 // it returns 0: a thousandth of a high latency can still exceed the latency of the other peers,
@@ -145,16 +147,16 @@ var decayTable = func() (t [256]float64) {
 const errorCost = 10
 
 // cost returns the expected cost of a request to a peer, for Fastest: its latency plus a
-// penalty for errors, scaled by load, the number of its requests in flight. A peer without
-// reports has the mean latency of all peers.
-func (ps *peerSet[T]) cost(state *peerState[T], load float64, now time.Duration) float64 {
+// penalty for errors, scaled by the number of its requests in flight. A peer without reported
+// results has the mean latency of all peers.
+func (ps *peerSet[T]) cost(state *peerState[T], inFlight float64, now time.Duration) float64 {
 	mean := ps.latency.mean()
-	took := mean
-	if state.stats.latency.known() {
-		took = state.stats.latency.decayed(now)
+	cost := mean
+	if state.stats.latency.hasSamples() {
+		cost = state.stats.latency.decayed(now)
 	}
 	if state.stats.errors.bits.Load() != 0 {
-		took += errorCost * ps.baseline.mean() * state.stats.errors.decayed(now)
+		cost += errorCost * ps.baseline.mean() * state.stats.errors.decayed(now)
 	}
-	return (1 + took) * (load + 1) * (1 + state.reported.excess.get())
+	return (1 + cost) * (inFlight + 1) * (1 + state.reported.excess.get())
 }

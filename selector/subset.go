@@ -21,46 +21,46 @@ const subsetHeadroom = 0.1
 // many.
 //
 // The method is deferred acceptance (Gale and Shapley 1962) over rendezvous hashing: a
-// client asks the peers in the order of a hash, and a peer that is full keeps the clients
-// with the best hashes.
+// client proposes to the peers in the order of a hash of both names. A peer with too many
+// proposals keeps the clients with the lowest hashes.
 func Subset[T any](peers []T, id func(T) string, clients []string, self string, k int) []T {
 	if k < 1 || k >= len(peers) {
 		return slices.Clone(peers)
 	}
 	clientHashes := sortedHashes(append(slices.Clone(clients), self))
-	me, _ := slices.BinarySearch(clientHashes, hash(0, self))
+	selfIndex, _ := slices.BinarySearch(clientHashes, hash(0, self))
 	ids := make([]string, len(peers))
 	for i, p := range peers {
 		ids[i] = id(p)
 	}
-	m := matching{peers: sortedHashes(ids)}
-	m.accepted = make([][]proposal, len(m.peers))
+	m := matching{peerHashes: sortedHashes(ids)}
+	m.accepted = make([][]proposal, len(m.peerHashes))
 	m.setCapacities(len(clientHashes) * k)
 	m.preferences = make([]preferences, len(clientHashes))
-	for i, key := range clientHashes {
-		m.preferences[i].client = key
+	for i, clientHash := range clientHashes {
+		m.preferences[i].clientHash = clientHash
 		for range k {
 			m.propose(i)
 		}
 	}
-	mine := map[uint64]bool{}
+	chosen := map[uint64]bool{}
 	for p, accepted := range m.accepted {
-		if slices.ContainsFunc(accepted, func(b proposal) bool { return b.client == me }) {
-			mine[m.peers[p]] = true
+		if slices.ContainsFunc(accepted, func(prop proposal) bool { return prop.clientIndex == selfIndex }) {
+			chosen[m.peerHashes[p]] = true
 		}
 	}
-	// In a small set, only peers that the client already uses may have capacity left. The
-	// client then adds full peers, in its order of preference.
-	for own := (preferences{client: clientHashes[me]}); len(mine) < k; {
-		w, ok := own.nextCandidate(m.peers)
+	// With few peers, the matching may give self fewer than k, because all its other candidates
+	// are full. Self then exceeds their capacity, in its order of preference.
+	for prefs := (preferences{clientHash: clientHashes[selfIndex]}); len(chosen) < k; {
+		cand, ok := prefs.nextCandidate(m.peerHashes)
 		if !ok {
 			break
 		}
-		mine[m.peers[w.peer]] = true
+		chosen[m.peerHashes[cand.peerIndex]] = true
 	}
 	var out []T
 	for i, p := range peers {
-		if mine[hash(0, ids[i])] {
+		if chosen[hash(0, ids[i])] {
 			out = append(out, p)
 		}
 	}
@@ -79,20 +79,20 @@ func sortedHashes(names []string) []uint64 {
 
 // matching is the state of the deferred acceptance algorithm that assigns clients to peers.
 type matching struct {
-	peers       []uint64      // sorted hashes of the peers' IDs
+	peerHashes  []uint64      // sorted hashes of the peers' IDs
 	capacity    []int         // maximum number of clients, by peer
-	accepted    [][]proposal  // by peer, best first
-	preferences []preferences // by client
+	accepted    [][]proposal  // proposals that each peer holds, lowest rank first
+	preferences []preferences // one for each client
 }
 
 // setCapacities sets how many clients each peer may have, given the total number of client-peer
 // pairs: the mean plus the headroom. The hash of each peer decides whether a fraction is
 // rounded up, so that a small change of the mean changes few capacities.
 func (m *matching) setCapacities(pairs int) {
-	m.capacity = make([]int, len(m.peers))
-	for mean := (1 + subsetHeadroom) * float64(pairs) / float64(len(m.peers)); ; mean *= 1.01 {
+	m.capacity = make([]int, len(m.peerHashes))
+	for mean := (1 + subsetHeadroom) * float64(pairs) / float64(len(m.peerHashes)); ; mean *= 1.01 {
 		sum := 0
-		for i, p := range m.peers {
+		for i, p := range m.peerHashes {
 			rounding := float64(fold(p, mulC)>>11) / (1 << 53) // uniform in [0, 1)
 			m.capacity[i] = max(1, int(mean+rounding))
 			sum += m.capacity[i]
@@ -103,73 +103,76 @@ func (m *matching) setCapacities(pairs int) {
 	}
 }
 
-// proposal is a client's request to use a peer. A full peer keeps the lowest ranks.
+// proposal is a client's request to use a peer. rank is a hash of the client and the peer.
+// A full peer keeps the proposals with the lowest ranks.
 type proposal struct {
-	rank   uint64
-	client int // index in matching.preferences
+	rank        uint64
+	clientIndex int // index in matching.preferences
 }
 
 // preferences is the order in which a client proposes to the peers. Only a prefix is computed,
 // because few clients need more.
 type preferences struct {
-	client uint64      // hash of the client's name
-	ranked []candidate // the prefix computed so far
-	next   int         // index in ranked of the next peer to propose to
+	clientHash uint64      // hash of the client's name
+	ranked     []candidate // the prefix computed so far
+	next       int         // index in ranked of the next peer to propose to
 }
 
 // candidate is a peer in a client's order of preference; a lower rank is better.
 type candidate struct {
-	rank uint64
-	peer int // index in matching.peers
+	rank      uint64
+	peerIndex int // index in matching.peerHashes
 }
 
 // propose finds one more peer for client i: the client proposes to one peer after another until
-// one accepts. A client that is displaced by this goes on in the same way.
+// one accepts. If that peer drops another client to make room, the dropped client proposes next.
 func (m *matching) propose(i int) {
 	for i >= 0 {
-		w, ok := m.preferences[i].nextCandidate(m.peers)
+		cand, ok := m.preferences[i].nextCandidate(m.peerHashes)
 		if !ok {
-			return // only peers that the client already uses have capacity left
+			return // the client has proposed to every peer
 		}
-		b := proposal{w.rank, i}
-		accepted := m.accepted[w.peer]
-		at, _ := slices.BinarySearchFunc(accepted, b, func(a, b proposal) int {
-			return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.client, b.client))
+		prop := proposal{cand.rank, i}
+		accepted := m.accepted[cand.peerIndex]
+		at, _ := slices.BinarySearchFunc(accepted, prop, func(a, b proposal) int {
+			return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.clientIndex, b.clientIndex))
 		})
-		accepted = slices.Insert(accepted, at, b)
+		accepted = slices.Insert(accepted, at, prop)
 		i = -1
-		if capacity := m.capacity[w.peer]; len(accepted) > capacity {
-			i = accepted[capacity].client
+		if capacity := m.capacity[cand.peerIndex]; len(accepted) > capacity {
+			i = accepted[capacity].clientIndex
 			accepted = accepted[:capacity]
 		}
-		m.accepted[w.peer] = accepted
+		m.accepted[cand.peerIndex] = accepted
 	}
 }
 
 // nextCandidate returns the client's next preferred peer, or false if none is left.
-func (w *preferences) nextCandidate(peers []uint64) (candidate, bool) {
-	if w.next == len(peers) {
+func (prefs *preferences) nextCandidate(peers []uint64) (candidate, bool) {
+	if prefs.next == len(peers) {
 		return candidate{}, false
 	}
-	for n := max(64, 2*w.next); w.next == len(w.ranked); n *= 2 {
-		w.rank(peers, n)
+	for n := max(64, 2*prefs.next); prefs.next == len(prefs.ranked); n *= 2 {
+		prefs.computePrefix(peers, n)
 	}
-	w.next++
-	return w.ranked[w.next-1], true
+	prefs.next++
+	return prefs.ranked[prefs.next-1], true
 }
 
-// rank computes about the first n preferences. Ranks are uniform hashes, so it keeps the peers
-// whose rank is in the lowest n/len(peers) of the range.
-func (w *preferences) rank(peers []uint64, n int) {
+// computePrefix computes about the first n preferences. Ranks are uniform hashes, so it keeps
+// the peers whose rank is in the lowest n/len(peers) of the range.
+func (prefs *preferences) computePrefix(peers []uint64, n int) {
 	limit := ^uint64(0)
 	if n < len(peers) {
 		limit = limit / uint64(len(peers)) * uint64(n)
 	}
-	w.ranked = make([]candidate, 0, min(n+n/2, len(peers)))
+	prefs.ranked = make([]candidate, 0, min(n+n/2, len(peers)))
 	for i, p := range peers {
-		if r := fold(w.client^mulA, p^mulB); r <= limit {
-			w.ranked = append(w.ranked, candidate{r, i})
+		if r := fold(prefs.clientHash^mulA, p^mulB); r <= limit {
+			prefs.ranked = append(prefs.ranked, candidate{r, i})
 		}
 	}
-	slices.SortFunc(w.ranked, func(a, b candidate) int { return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.peer, b.peer)) })
+	slices.SortFunc(prefs.ranked, func(a, b candidate) int {
+		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.peerIndex, b.peerIndex))
+	})
 }

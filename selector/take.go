@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Want restricts a pick. The zero value has no restrictions.
+// Want holds the options of one pick. The zero value has no restrictions.
 type Want struct {
 	// Key selects the peer under ByKey. Other policies ignore it.
 	Key string
@@ -15,14 +15,15 @@ type Want struct {
 	Exclude []string
 }
 
-// Turn is a picked peer. It counts as load of the peer until Done or Cancel.
+// Turn is one pick: a handle for a request to the picked peer. The request counts as in flight,
+// and so toward the load of the peer, until Done or Cancel is called.
 type Turn[T any] struct {
 	Peer T
-	// Tier is the peer's tier. It is not Live only if no live peer was left.
+	// Tier is the peer's tier. It is Live unless no live peer was left.
 	Tier Tier
 
-	selector *Selector[T]
-	place    *place[T]
+	selector *Selector[T] // selector.roster is the shared peerSet
+	place    *place[T]    // the peer's entry in the selector; place.seat is the peer's state
 }
 
 // Take picks a peer like Next, or like NextFor if w has a key, and counts a request to it
@@ -63,8 +64,8 @@ func (t Turn[T]) Cancel() {
 }
 
 // Order is like All, with the restrictions of w and the tier of each peer. Under ByKey
-// the order is the one in which the key moves on if peers fail. The peers do not count as
-// loaded.
+// it yields the key's owner, then the peers that the key falls back to. Unlike Take, it
+// counts no request as in flight.
 func (s *Selector[T]) Order(w Want) iter.Seq2[T, Tier] {
 	return func(yield func(T, Tier) bool) {
 		r := s.fresh()
@@ -85,6 +86,9 @@ func (s *Selector[T]) Order(w Want) iter.Seq2[T, Tier] {
 	}
 }
 
+// choose makes one pick. A ring is an immutable snapshot of the rotation: a cycle of positions,
+// each of which belongs to a peer. Each pick takes a turn, the next value of the ring's counter.
+//
 // choose takes a turn from r, or from its successor if r was replaced meanwhile. It returns
 // that ring, the position that the policy selects (-1 if the ring is empty), and the number of
 // the turn. While the selected peer is excluded and another one in the rotation is not, it
@@ -94,7 +98,7 @@ func (s *Selector[T]) choose(r *ring[T], exclude []string) (_ *ring[T], at int, 
 	for {
 		r, t = s.take(r)
 		at = s.positionFor(r, t, exclude)
-		if r.cold {
+		if r.cold { // some peer is in slow start
 			at = s.applySlowStart(r, at, fold(t^mulA, mulC))
 		}
 		if at < 0 || !r.excludes(r.owner(at), exclude) || !r.anyAllowed(exclude) {
@@ -103,16 +107,16 @@ func (s *Selector[T]) choose(r *ring[T], exclude []string) (_ *ring[T], at int, 
 	}
 }
 
-// maxPasses bounds how often slow start passes one turn on. If all peers have just joined, one
+// maxRedirects bounds how often slow start redirects one turn. If all peers have just joined, one
 // turn in a thousand reaches the limit.
-const maxPasses = 64
+const maxRedirects = 64
 
 // applySlowStart returns the position that gets a turn which fell on position at. A peer in
-// slow start passes turns on: at first nine of ten, then linearly fewer. Such a turn goes to a
-// random position, whose peer may pass it on too. random seeds these decisions.
+// slow start declines turns: at first nine of ten, then linearly fewer. A declined turn goes to
+// a random position, whose peer may decline it too. random seeds these decisions.
 func (s *Selector[T]) applySlowStart(r *ring[T], at int, random uint64) int {
 	ps := s.roster
-	for range maxPasses {
+	for range maxRedirects {
 		state := r.places[r.owner(at)].seat
 		if state.joinedAt < 0 {
 			break
@@ -123,7 +127,7 @@ func (s *Selector[T]) applySlowStart(r *ring[T], at int, random uint64) int {
 		if uniform < acceptChance {
 			break
 		}
-		at = draw(fold(random, mulB), r.size)
+		at = scaleRandom(fold(random, mulB), r.size)
 		random = fold(random^mulA, mulC)
 	}
 	return at
@@ -135,19 +139,19 @@ func (s *Selector[T]) positionFor(r *ring[T], t uint64, exclude []string) int {
 	switch {
 	case r.size == 0:
 		return -1
-	case !s.policy.draws():
+	case !s.policy.isRandom():
 		return int(t % uint64(r.size))
 	}
 	// Hashing the turn's number is cheaper than a random number generator, and gives the same
 	// picks for the same seed.
 	random := fold(r.salt^t, mulB)
-	a := draw(random, r.size)
+	a := scaleRandom(random, r.size)
 	if s.policy == Random {
 		return a
 	}
-	b := r.wrap(a, 1+draw(random<<32, r.size-1)) // uniform over the other positions
+	b := r.wrap(a, 1+scaleRandom(random<<32, r.size-1)) // uniform over the other positions
 	if s.policy == Fastest {
-		return s.fastest(r, exclude, a, b, draw(fold(random, mulC), r.size))
+		return s.fastest(r, exclude, a, b, scaleRandom(fold(random, mulC), r.size))
 	}
 	i := r.owner(a)
 	j := r.owner(b)
@@ -161,15 +165,15 @@ func (s *Selector[T]) positionFor(r *ring[T], t uint64, exclude []string) int {
 	return a
 }
 
-// fastest returns the position in at whose peer has the lowest expected cost. A later candidate
-// does not replace an earlier one if it fails more.
-func (s *Selector[T]) fastest(r *ring[T], exclude []string, at ...int) int {
+// fastest returns the candidate position whose peer has the lowest expected cost. A cheaper
+// peer is passed over if it fails clearly more requests than the best peer so far.
+func (s *Selector[T]) fastest(r *ring[T], exclude []string, candidates ...int) int {
 	ps := s.roster
 	now := time.Duration(ps.clock.Load())
-	best := at[0]
+	best := candidates[0]
 	least := math.Inf(1)
 	var bestPeer *peerState[T]
-	for _, at := range at {
+	for _, at := range candidates {
 		i := r.owner(at)
 		if r.excludes(i, exclude) {
 			continue
@@ -186,12 +190,12 @@ func (s *Selector[T]) fastest(r *ring[T], exclude []string, at ...int) int {
 	return best
 }
 
-// draw maps the high 32 bits of random to a number in [0, n).
-func draw(random uint64, n int) int { return int((random >> 32) * uint64(n) >> 32) }
+// scaleRandom maps the high 32 bits of random to a number in [0, n).
+func scaleRandom(random uint64, n int) int { return int((random >> 32) * uint64(n) >> 32) }
 
 // inFlight returns the number of unfinished turns of peer i, divided by its weight relative to
-// the mean. Nothing else in the comparison is scaled, because candidates are already drawn by
-// weight.
+// the mean. Latency and reported load need no such scaling, because the policies that compare
+// them already draw their candidates by weight.
 func (r *ring[T]) inFlight(i int) float64 {
 	n := float64(r.places[i].load.Load())
 	if r.counts != nil {
@@ -203,8 +207,8 @@ func (r *ring[T]) inFlight(i int) float64 {
 // loadScore returns the value that LeastLoaded minimizes: the requests in flight to peer i,
 // scaled up by the load that the peer reports, plus that load for the next request.
 func (r *ring[T]) loadScore(i int) float64 {
-	busy := r.places[i].seat.reported.load.get()
-	return r.inFlight(i)*(1+busy) + busy
+	reportedLoad := r.places[i].seat.reported.load.get()
+	return r.inFlight(i)*(1+reportedLoad) + reportedLoad
 }
 
 // excludes reports whether the ID of peer i is in ids.

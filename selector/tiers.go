@@ -7,11 +7,16 @@ import (
 	"time"
 )
 
+// This file decides which peers are in the rotation, from which picks are made, and which are
+// only fallbacks. A ring is a snapshot of that decision. A place is the entry of one peer in it:
+// place.seat is the peer's state, and place.rate its effective weight. The home zone is the
+// client's own zone, Config.Home.
+
 // classify sorts the peers that match the filter into tiers, and returns their entries
 // (places), reusing the entries of old. pool holds the peers in the rotation, sorted by rank.
-// rest holds the fallback peers, in the order in which to try them. classify also sets the tier
+// fallback holds the fallback peers, in the order in which to try them. classify also sets the tier
 // boundaries of next and the time at which next must be rebuilt.
-func (b *builder[T]) classify(old, next *ring[T]) (pool, rest []*place[T]) {
+func (b *builder[T]) classify(old, next *ring[T]) (pool, fallback []*place[T]) {
 	ps := b.roster
 	now := ps.now()
 	for _, p := range old.places {
@@ -20,12 +25,12 @@ func (b *builder[T]) classify(old, next *ring[T]) (pool, rest []*place[T]) {
 	}
 	var tiers [3][]*place[T]
 	tiers[Live] = make([]*place[T], 0, len(ps.byID))
-	for _, state := range ps.all() {
+	for _, state := range ps.sortedPeers() {
 		if b.match != nil && !b.match(state.peer) {
 			continue
 		}
-		self := state.id == ps.cfg.Self && ps.cfg.SelfRule != SelfIncluded
-		if self && ps.cfg.SelfRule == SelfNever {
+		isSelf := state.id == ps.cfg.Self && ps.cfg.SelfRule != SelfIncluded
+		if isSelf && ps.cfg.SelfRule == SelfNever {
 			continue
 		}
 		p := state.buildPlace
@@ -33,11 +38,11 @@ func (b *builder[T]) classify(old, next *ring[T]) (pool, rest []*place[T]) {
 			p = &place[T]{seat: state}
 		}
 		switch {
-		case self || state.standby:
+		case isSelf || state.standby:
 			tiers[LastResort] = append(tiers[LastResort], p)
 		case state.coolUntil > now:
 			tiers[Cooling] = append(tiers[Cooling], p)
-			next.dueBy(state.coolUntil)
+			next.expireBy(state.coolUntil)
 		default:
 			tiers[Live] = append(tiers[Live], p)
 		}
@@ -46,70 +51,72 @@ func (b *builder[T]) classify(old, next *ring[T]) (pool, rest []*place[T]) {
 			p.rate = float64(state.weight)
 		}
 		if state.joinedAt >= 0 && now-state.joinedAt < ps.cfg.SlowStart {
-			next.cold = true
-			next.dueBy(state.joinedAt + ps.cfg.SlowStart)
+			next.cold = true // some peer is in slow start
+			next.expireBy(state.joinedAt + ps.cfg.SlowStart)
 		}
 	}
 	slices.SortStableFunc(tiers[Cooling], func(p, q *place[T]) int { return cmp.Compare(p.seat.coolUntil, q.seat.coolUntil) })
 	next.live = len(tiers[Live])
 	next.cool = next.live + len(tiers[Cooling])
 
-	first := Live
-	for first < LastResort && len(tiers[first]) == 0 {
-		first++
+	bestTier := Live
+	for bestTier < LastResort && len(tiers[bestTier]) == 0 {
+		bestTier++
 	}
-	pool = tiers[first]
+	pool = tiers[bestTier]
 	switch {
 	case b.policy == Nearest:
-		pool, rest = ps.splitByDistance(pool, now)
+		pool, fallback = ps.splitByDistance(pool, now)
 		next.byDistance = true
 		if ps.cfg.RTT == nil {
-			next.dueBy(now + time.Second)
+			next.expireBy(now + time.Second)
 		}
 	case ps.cfg.Zone != nil:
-		home := 0
+		homePeers := 0
 		for _, t := range tiers {
 			for _, p := range t {
 				if p.seat.zone == ps.cfg.Home {
-					home++
+					homePeers++
 				}
 			}
 		}
-		pool, rest = ps.splitByZone(pool, ps.estimateHomePeers(home))
+		pool, fallback = ps.splitByZone(pool, ps.estimateHomePeers(homePeers))
 	}
-	for t := first + 1; t <= LastResort; t++ {
-		rest = append(rest, tiers[t]...)
+	for t := bestTier + 1; t <= LastResort; t++ {
+		fallback = append(fallback, tiers[t]...)
 	}
-	return pool, rest
+	return pool, fallback
 }
 
-// dueBy records that r must be rebuilt no later than t.
-func (r *ring[T]) dueBy(t time.Duration) {
+// expireBy records that r must be rebuilt no later than t.
+func (r *ring[T]) expireBy(t time.Duration) {
 	if r.due == 0 || t < r.due {
 		r.due = t
 	}
 }
 
-// estimateHomePeers estimates how many peers in the home zone match a filter, including the
-// failed ones that only SetHome counts. matching is the number of present peers that match. It
-// assumes that the same fraction is missing among them as in the whole zone.
+// estimateHomePeers estimates how many peers in the home zone match a filter, including
+// failed peers. Those are absent from ps; only their number is known, from SetHome. matching is
+// the number of present peers that match. The estimate assumes that the same fraction of the
+// failed peers would match.
 func (ps *peerSet[T]) estimateHomePeers(matching int) int {
 	present := 0
-	for _, state := range ps.all() {
+	for _, state := range ps.sortedPeers() {
 		if state.zone == ps.cfg.Home {
 			present++
 		}
 	}
-	if ps.knownAtHome <= present || present == 0 {
+	if ps.homeZoneSize <= present || present == 0 {
 		return matching
 	}
-	return (matching*ps.knownAtHome + present - 1) / present // rounded up
+	return (matching*ps.homeZoneSize + present - 1) / present // rounded up
 }
 
 // splitByZone splits candidates into the rotation and the fallback peers, preferring the home
-// zone. home is the number of peers in that zone, in any tier. If too few candidates are at
-// home, all are in the rotation, with rates that give other zones the missing share.
-func (ps *peerSet[T]) splitByZone(candidates []*place[T], home int) (pool, rest []*place[T]) {
+// zone. homePeers is the number of peers in that zone, in any tier. If the home zone has fewer
+// candidates than needed, all candidates are in the rotation. Their rates are then scaled so that
+// the home zone gets the share local/needed of the picks, and other zones the rest.
+func (ps *peerSet[T]) splitByZone(candidates []*place[T], homePeers int) (pool, fallback []*place[T]) {
 	var local, remote []*place[T]
 	var localRate, remoteRate float64
 	for _, p := range candidates {
@@ -121,29 +128,29 @@ func (ps *peerSet[T]) splitByZone(candidates []*place[T], home int) (pool, rest 
 			remoteRate += p.rate
 		}
 	}
-	enough := ps.cfg.HomeEnough
-	if enough < 1 {
-		enough = int(math.Ceil(0.7 * float64(home)))
+	needed := ps.cfg.HomeEnough
+	if needed < 1 {
+		needed = int(math.Ceil(0.7 * float64(homePeers)))
 	}
 	switch {
 	case len(local) == 0:
 		return remote, nil
-	case len(local) >= enough || len(remote) == 0:
+	case len(local) >= needed || len(remote) == 0:
 		return local, remote
 	}
 	for _, p := range local {
 		p.rate *= float64(len(local)) * remoteRate
 	}
 	for _, p := range remote {
-		p.rate *= float64(enough-len(local)) * localRate
+		p.rate *= float64(needed-len(local)) * localRate
 	}
-	// Restore the rank order, which build relies on for new peers.
+	// Restore the rank order, in which builder.build inserts new peers.
 	return merge(local, remote, func(a, b *place[T]) int { return byRank(a.seat, b.seat) }), nil
 }
 
 // splitByDistance splits candidates by round-trip time: the nearest form the rotation, and the
 // others are fallback peers, sorted by distance.
-func (ps *peerSet[T]) splitByDistance(candidates []*place[T], now time.Duration) (pool, rest []*place[T]) {
+func (ps *peerSet[T]) splitByDistance(candidates []*place[T], now time.Duration) (pool, fallback []*place[T]) {
 	const unknown = math.MaxInt64
 	distanceOf := func(p *place[T]) time.Duration {
 		switch l := &p.seat.stats.latency; {
@@ -151,7 +158,7 @@ func (ps *peerSet[T]) splitByDistance(candidates []*place[T], now time.Duration)
 			return 0
 		case p.seat.rtt > 0:
 			return p.seat.rtt
-		case l.known():
+		case l.hasSamples():
 			return max(1, time.Duration(l.decayed(now)))
 		}
 		return unknown
@@ -164,15 +171,15 @@ func (ps *peerSet[T]) splitByDistance(candidates []*place[T], now time.Duration)
 	}
 	margin := max(least/4, 250*time.Microsecond)
 	for _, p := range candidates {
-		// Without Config.RTT only requests measure the distance, so a peer with an unknown
-		// distance must get some.
+		// Without Config.RTT the distance comes from the latency of requests. So a peer with
+		// an unknown distance must get some requests.
 		needsMeasuring := p.distance == unknown && ps.cfg.RTT == nil
 		if p.distance-least <= margin || needsMeasuring {
 			pool = append(pool, p)
 		} else {
-			rest = append(rest, p)
+			fallback = append(fallback, p)
 		}
 	}
-	slices.SortStableFunc(rest, func(a, b *place[T]) int { return cmp.Compare(a.distance, b.distance) })
-	return pool, rest
+	slices.SortStableFunc(fallback, func(a, b *place[T]) int { return cmp.Compare(a.distance, b.distance) })
+	return pool, fallback
 }

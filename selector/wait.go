@@ -12,6 +12,7 @@ func (s *Selector[T]) NextWait(ctx context.Context) (T, error) {
 		return p, nil // the fast path avoids the lock that peerSet.changes takes
 	}
 	for {
+		// s.roster is the peerSet. Subscribe before picking, so that no change is missed.
 		changed := s.roster.changes()
 		p, err := s.Next()
 		if err == nil {

@@ -5,26 +5,31 @@ import (
 	"sort"
 )
 
-// slotsLimit returns the maximum number of positions in a weighted rotation of n peers. It
-// bounds the rotation's memory, and thereby the ratio between weights.
-func slotsLimit(n int) int { return max(4096, 8*n) }
+// This file builds the rotation for weighted round robin. A ring is a snapshot of the rotation:
+// a cycle of positions, of which each peer gets a number in proportion to its weight. A turn is
+// one pick. A place is the entry of one peer; place.seat is the peer's state.
 
-// allotPositions converts the rates of the peers in pool into whole numbers of positions per
-// rotation, in place.want. If all rates are equal, it sets nothing and returns true: each peer
+// maxPositions returns the maximum number of positions in a weighted rotation of n peers. It
+// bounds the rotation's memory, and thereby the ratio between weights.
+func maxPositions(n int) int { return max(4096, 8*n) }
+
+// allotPositions converts the relative weights (place.rate) of the peers in pool into whole
+// numbers of positions, and stores those in place.want.
+// If all rates are equal, it sets nothing and returns true: each peer
 // then has one position.
-func allotPositions[T any](pool []*place[T]) (even bool) {
-	even = true
+func allotPositions[T any](pool []*place[T]) (allEqual bool) {
+	allEqual = true
 	sum := 0.0
 	divisor := uint64(0)
 	for _, p := range pool {
-		even = even && p.rate == pool[0].rate
+		allEqual = allEqual && p.rate == pool[0].rate
 		sum += p.rate
 		divisor = gcd(divisor, uint64(min(p.rate, 1<<53)))
 	}
-	if even {
+	if allEqual {
 		return true
 	}
-	factor := min(float64(slotsLimit(len(pool)))/sum, 1/float64(divisor))
+	factor := min(float64(maxPositions(len(pool)))/sum, 1/float64(divisor))
 	for _, p := range pool {
 		p.want = max(1, int(math.Round(p.rate*factor)))
 	}
@@ -35,22 +40,22 @@ func allotPositions[T any](pool []*place[T]) (even bool) {
 // spaced marks on a circle of 2^64 steps, the first at place.phase, and the rotation visits all
 // marks in order. It continues from position from of old.
 //
-// The first stay peers of next were also in old, and keep their marks. If the share of such a
+// The first numKept peers of next were also in old, and keep their marks. If the share of such a
 // peer has changed, the distance to its next mark is scaled in proportion. A new peer gets a
 // random phase.
-func (b *builder[T]) schedule(old, next *ring[T], from, stay int) {
-	at := old.markBefore(from)
+func (b *builder[T]) schedule(old, next *ring[T], from, numKept int) {
+	lastMark := old.markBefore(from)
 	n := 0
 	for k, p := range next.places[:next.pool] {
 		switch {
-		case k >= stay && stay > 0: // a new peer
+		case k >= numKept && numKept > 0: // a new peer
 			p.phase = b.rand.Uint64()
-		case k >= stay: // all peers are new
-			p.phase = advance(at, evenOffset(k, next.pool, p.seat.rank), p.want)
+		case k >= numKept: // all peers are new
+			p.phase = advance(lastMark, evenOffset(k, next.pool, p.seat.rank), p.want)
 		case old.counts == nil: // the old ring was not weighted
-			p.phase = advance(at, evenOffset(k, stay, p.seat.rank), p.want)
+			p.phase = advance(lastMark, evenOffset(k, numKept, p.seat.rank), p.want)
 		case p.count != p.want: // the peer's share has changed
-			p.phase = advance(at, p.remaining(at), p.want)
+			p.phase = advance(lastMark, p.fractionToNextMark(lastMark), p.want)
 		}
 		p.count = p.want
 		n += p.count
@@ -69,50 +74,51 @@ func (b *builder[T]) schedule(old, next *ring[T], from, stay int) {
 		next.slots[i] = m.peer
 	}
 	next.size = n
-	next.turn.Store(uint64(next.positionAfter(at)))
+	next.turn.Store(uint64(next.positionAfter(lastMark)))
 }
 
-// markBefore returns the point on the circle of the turn before position at, or 0 if r is not
-// weighted.
-func (r *ring[T]) markBefore(at int) uint64 {
+// markBefore returns the point on the circle at which the mark of the position before pos
+// lies. It returns 0 if r is not weighted.
+func (r *ring[T]) markBefore(pos int) uint64 {
 	if r.counts == nil {
 		return 0
 	}
-	return r.marks[r.wrap(at, r.size-1)].at
+	return r.marks[r.wrap(pos, r.size-1)].at
 }
 
-// positionAfter returns the position of the first mark after the point at on the circle.
-func (r *ring[T]) positionAfter(at uint64) int {
-	return sort.Search(r.size, func(i int) bool { return r.marks[i].at > at }) % r.size
+// positionAfter returns the position of the first mark after the given point on the circle.
+func (r *ring[T]) positionAfter(point uint64) int {
+	return sort.Search(r.size, func(i int) bool { return r.marks[i].at > point }) % r.size
 }
 
 // step returns the distance between two consecutive marks of p.
 func (p *place[T]) step() uint64 { return math.MaxUint64 / uint64(p.count) }
 
-// remaining returns the distance from the point at to the next mark of p, as a fraction of p's
-// step. It is more than 0, and 1 if p has just had its turn.
-func (p *place[T]) remaining(at uint64) float64 {
+// fractionToNextMark returns the distance from a point on the circle to the next mark of p, as
+// a fraction of p's step. It is more than 0, and 1 if p has just had its turn.
+func (p *place[T]) fractionToNextMark(point uint64) float64 {
 	next := p.phase
 	step := p.step()
-	if k := (at-p.phase)/step + 1; k < uint64(p.count) {
+	if k := (point-p.phase)/step + 1; k < uint64(p.count) {
 		next += k * step
 	}
-	distance := next - at - 1 // one less, so that 0 wraps around to the whole circle
+	distance := next - point - 1 // one less, so that 0 wraps around to the whole circle
 	return min(1, (float64(distance)+1)/(1<<64)*float64(p.count))
 }
 
-// advance returns the point that lies a fraction of one step after at, for a peer with count
+// advance returns the point that lies a fraction of one step after point, for a peer with count
 // marks.
-func advance(at uint64, fraction float64, count int) uint64 {
+func advance(point uint64, fraction float64, count int) uint64 {
 	distance := fraction / float64(count) * (1 << 64)
 	if distance >= math.MaxUint64 {
-		return at
+		return point
 	}
-	return at + uint64(distance)
+	return point + uint64(distance)
 }
 
 // evenOffset returns the fraction of a step at which peer k of n starts, so that the peers are
-// spread evenly. A small jitter from rank keeps their marks from coinciding.
+// spread evenly. A small jitter from rank, a hash of the peer,
+// keeps their marks from coinciding.
 func evenOffset(k, n int, rank uint64) float64 {
 	return (float64(k) + 0.5 + float64(rank)/(1<<66)) / float64(n)
 }
