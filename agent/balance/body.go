@@ -15,7 +15,8 @@ func closeBody(req *http.Request) {
 	}
 }
 
-// A rewinder provides the body of a request for each try.
+// A rewinder provides the body of a request for each try, that is, each attempt to send the
+// request to a peer.
 type rewinder struct {
 	req     *http.Request
 	current *tryBody // the body of the last try; nil before the first, or without a body
@@ -46,8 +47,8 @@ func (r *rewinder) rewind() bool {
 // failed reports whether reading the body failed.
 func (r *rewinder) failed() bool { return r.current != nil && r.current.readFailed() }
 
-// done is called after the last try. It closes the body, unless a try has closed it or will.
-func (r *rewinder) done() {
+// close is called after the last try. It closes the body, unless a try has closed it or will.
+func (r *rewinder) close() {
 	if r.current == nil {
 		closeBody(r.req)
 		return
@@ -60,83 +61,84 @@ func (r *rewinder) done() {
 type tryBody struct {
 	body io.ReadCloser
 
-	mu     sync.Mutex
-	read   bool  // something may have been read
-	err    error // the error from reading the body
-	closed bool  // the try has called Close
-	reused bool  // the next try has the body
-	final  bool  // no other try will need the body
+	mu          sync.Mutex
+	readStarted bool  // Read was called, so the body cannot be reused
+	err         error // the error from reading the body
+	closed      bool  // the try has called Close
+	reused      bool  // the body was handed to the next try
+	final       bool  // no other try will need the body
 }
 
 var errBodyReused = errors.New("balance: the request goes to another peer")
 
 // Read reads from the body.
-func (l *tryBody) Read(b []byte) (int, error) {
-	l.mu.Lock()
-	if l.reused || l.closed {
-		l.mu.Unlock()
+func (tb *tryBody) Read(b []byte) (int, error) {
+	tb.mu.Lock()
+	if tb.reused || tb.closed {
+		tb.mu.Unlock()
 		return 0, errBodyReused
 	}
-	l.read = true
-	l.mu.Unlock()
-	n, err := l.body.Read(b)
+	tb.readStarted = true
+	tb.mu.Unlock()
+	n, err := tb.body.Read(b)
 	if err != nil && err != io.EOF {
-		l.mu.Lock()
-		if !l.closed { // an error after Close does not count
-			l.err = err
+		tb.mu.Lock()
+		if !tb.closed { // an error after Close is caused by Close, not by the body
+			tb.err = err
 		}
-		l.mu.Unlock()
+		tb.mu.Unlock()
 	}
 	return n, err
 }
 
 // Close closes the body, at once or when no other try can need it.
-func (l *tryBody) Close() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.reused || l.closed {
+func (tb *tryBody) Close() error {
+	tb.mu.Lock()
+	defer tb.mu.Unlock()
+	if tb.reused || tb.closed {
 		return nil
 	}
-	l.closed = true
-	if l.read || l.final {
-		return l.body.Close()
+	tb.closed = true
+	if tb.readStarted || tb.final {
+		return tb.body.Close()
 	}
 	return nil
 }
 
-// release reports whether the next try can have a body: a copy from GetBody if haveCopy is set,
-// or this one if nothing was read from it.
-func (l *tryBody) release(haveCopy bool) bool {
+// release ends this try's use of the body, and reports whether the next try can have a body. If
+// haveCopy is set, the next try gets a copy from GetBody. Otherwise it gets this body, provided
+// that nothing was read from it.
+func (tb *tryBody) release(haveCopy bool) bool {
 	if haveCopy {
-		l.markFinal()
+		tb.markFinal()
 		return true
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.reused = !l.read
-	return l.reused
+	tb.mu.Lock()
+	defer tb.mu.Unlock()
+	tb.reused = !tb.readStarted
+	return tb.reused
 }
 
 // markFinal records that no other try will need the body, and performs a postponed Close.
-func (l *tryBody) markFinal() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.final = true
-	if !l.read && (l.closed || l.reused) {
-		l.body.Close()
+func (tb *tryBody) markFinal() {
+	tb.mu.Lock()
+	defer tb.mu.Unlock()
+	tb.final = true
+	if !tb.readStarted && (tb.closed || tb.reused) {
+		tb.body.Close()
 	}
 }
 
-func (l *tryBody) readFailed() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.err != nil
+func (tb *tryBody) readFailed() bool {
+	tb.mu.Lock()
+	defer tb.mu.Unlock()
+	return tb.err != nil
 }
 
-// wrapBody returns resp's body, and calls end once when it has been read to its end or
-// closed, or with the error when reading fails.
-func wrapBody(ctx context.Context, resp *http.Response, end func(error)) io.ReadCloser {
-	b := &responseBody{ReadCloser: resp.Body, ctx: ctx, end: end}
+// wrapBody returns resp's body, wrapped so that onDone is called exactly once: with nil at EOF or
+// Close, or with the error when reading fails.
+func wrapBody(ctx context.Context, resp *http.Response, onDone func(error)) io.ReadCloser {
+	b := &responseBody{ReadCloser: resp.Body, ctx: ctx, onDone: onDone}
 	if resp.Body == nil || resp.Body == http.NoBody {
 		b.finish(nil)
 		return http.NoBody
@@ -147,13 +149,13 @@ func wrapBody(ctx context.Context, resp *http.Response, end func(error)) io.Read
 	return b
 }
 
-// responseBody is a response body that calls end once, when it ends.
+// responseBody is a response body that calls onDone once, at EOF, Close or an error.
 type responseBody struct {
 	io.ReadCloser
 	ctx    context.Context // the try's context
 	closed atomic.Bool     // the caller has called Close, so a failing Read is not the peer's fault
 	once   sync.Once
-	end    func(error)
+	onDone func(error)
 }
 
 func (b *responseBody) Read(p []byte) (int, error) {
@@ -162,7 +164,7 @@ func (b *responseBody) Read(p []byte) (int, error) {
 	case err == io.EOF, b.closed.Load():
 		b.finish(nil)
 	case err != nil:
-		err = causeOf(b.ctx, err)
+		err = causeOf(b.ctx, err) // names a dead host as the cause, if it was
 		b.finish(err)
 	}
 	return n, err
@@ -175,7 +177,7 @@ func (b *responseBody) Close() error {
 	return err
 }
 
-func (b *responseBody) finish(err error) { b.once.Do(func() { b.end(err) }) }
+func (b *responseBody) finish(err error) { b.once.Do(func() { b.onDone(err) }) }
 
 // upgradedBody is the writable body of a response that switches protocols.
 type upgradedBody struct {

@@ -8,9 +8,10 @@ import (
 // A retry helps if one peer fails. If all peers fail, it only adds to their load.
 // Therefore retries have a budget: each request adds 0.1 of a retry, each second adds 0.1
 // too, and up to 21 are saved. In a simulation with 300 clients that all got 50 % errors,
-// retries made 15 % more requests. Three tries without a budget made 180 % more, and the
-// errors continued after their cause had ended. If one server of ten refuses, round robin
-// needs at most 11 % retries, and fewer while that server cools down.
+// retries added 15 % to the requests. Three tries without a budget added 180 %, and that
+// overload kept the errors going after their cause had ended. The budget suffices for one dead
+// server in ten: round robin then retries at most 11 % of the requests, and fewer while the
+// selector avoids that server.
 const (
 	retriesPerRequest = 0.1
 	retriesPerSecond  = 0.1
@@ -20,7 +21,7 @@ const (
 // retryBudget is a token bucket for retries. The zero value is full.
 type retryBudget struct {
 	mu         sync.Mutex
-	spent      float64 // 0 to retriesSaved
+	spent      float64 // tokens missing from the bucket, 0 to maxSavedRetries
 	refilledAt time.Time
 }
 

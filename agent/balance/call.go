@@ -13,17 +13,19 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-// A call is one request with all its tries.
+// A call is one HTTP request to a service, with all its tries. A try is one attempt to send the
+// request to one peer. A selector.Turn is the pick of that peer, and must be ended with Done,
+// which reports the result, or with Cancel.
 type call struct {
-	t    *Transport
-	w    *Watch
-	req  *http.Request
-	base http.RoundTripper
-	body *rewinder
+	transport *Transport
+	watch     *Watch
+	req       *http.Request
+	base      http.RoundTripper
+	body      *rewinder
 
 	tried           []Try
-	budgetExhausted bool          // a retry was skipped for lack of budget
-	hedge           *hedgeContext // set only in the copy of the call that runs a hedged try
+	budgetExhausted bool          // a retry was skipped because the retry budget was spent
+	hedge           *hedgeContext // non-nil only for a try that races with another try (hedging)
 }
 
 // do sends the request to one peer after another until it gets an answer or may not retry.
@@ -33,11 +35,11 @@ func (c *call) do() (*http.Response, error) {
 		return nil, err
 	}
 	for {
-		send := c.try
+		sendFunc := c.send
 		if c.canHedge() {
-			send = c.hedged
+			sendFunc = c.sendHedged
 		}
-		resp, try := send(turn)
+		resp, try := sendFunc(turn)
 		c.tried = append(c.tried, try)
 		if try.Err == nil && !try.retryStatus {
 			return resp, nil
@@ -47,7 +49,7 @@ func (c *call) do() (*http.Response, error) {
 			if resp != nil {
 				return resp, nil
 			}
-			return nil, &TriedError{Service: c.w.cfg.Service, Tries: c.tried, NoBudget: c.budgetExhausted}
+			return nil, &TriedError{Service: c.watch.cfg.Service, Tries: c.tried, NoBudget: c.budgetExhausted}
 		}
 		if resp != nil {
 			resp.Body.Close() // do not drain it, which may never end
@@ -56,8 +58,8 @@ func (c *call) do() (*http.Response, error) {
 	}
 }
 
-// idempotent reports whether req may be sent twice: by the rule of net/http, or because
-// it is a PUT or DELETE.
+// idempotent reports whether req may be sent twice. It extends the rule of net/http by PUT
+// and DELETE.
 func idempotent(req *http.Request) bool {
 	switch req.Method {
 	case "", http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace, http.MethodPut, http.MethodDelete:
@@ -74,27 +76,28 @@ func isDialError(err error) bool {
 	return errors.As(err, &oe) && oe.Op == "dial"
 }
 
-// firstViewWait is how long a request waits for the agent's first answer.
+// firstViewWait is how long a request waits for the first list of peers (view) from the agent.
 const firstViewWait = 5 * time.Second
 
 // errWaitTimeout ends a request's wait for a peer.
 var errWaitTimeout = errors.New("no peer became available in time")
 
-// pickFirst picks the first peer. If there is none, it waits as Transport.Wait says.
+// pickFirst picks the first peer. If there is none, it waits for up to Transport.Wait.
 func (c *call) pickFirst() (selector.Turn[*Peer], error) {
 	ctx := c.req.Context()
 	if ctx.Err() != nil {
 		return selector.Turn[*Peer]{}, context.Cause(ctx)
 	}
-	want := c.want()
+	want := c.pickOptions()
 	for began := time.Now(); ; {
-		// Read these before the pick, since a view may arrive meanwhile.
-		updated := *c.w.updated.Load()
-		wait := c.t.Wait
-		if c.w.view.Load().Changed.IsZero() {
+		// Read the Watch's state before the pick, so that a view that arrives in between is not
+		// missed.
+		updated := *c.watch.updated.Load()
+		wait := c.transport.Wait
+		if c.watch.view.Load().Changed.IsZero() { // no view yet
 			wait = max(wait, firstViewWait)
 		}
-		turn, err := c.w.Take(want)
+		turn, err := c.watch.Take(want)
 		if err == nil || wait <= 0 || errors.Is(err, errNoKey) {
 			return turn, err
 		}
@@ -106,20 +109,20 @@ func (c *call) pickFirst() (selector.Turn[*Peer], error) {
 			cause = errWaitTimeout
 		case <-ctx.Done():
 			cause = context.Cause(ctx)
-		case <-c.w.ctx.Done():
+		case <-c.watch.ctx.Done():
 			cause = ErrClosed
 		}
-		none, _ := errors.AsType[*NoPeersError](err)
-		return turn, c.w.noPeersError(fmt.Errorf("%w: %w", none.Err, cause))
+		noPeers, _ := errors.AsType[*NoPeersError](err)
+		return turn, c.watch.noPeersError(fmt.Errorf("%w: %w", noPeers.Err, cause))
 	}
 }
 
-// want returns the restrictions for the next pick: the request's key, and the peers already
+// pickOptions returns the options for the next pick: the request's key, and the peers already
 // tried.
-func (c *call) want() selector.Want {
+func (c *call) pickOptions() selector.Want {
 	var w selector.Want
-	if c.t.Key != nil {
-		w.Key = c.t.Key(c.req)
+	if c.transport.Key != nil {
+		w.Key = c.transport.Key(c.req)
 	}
 	for _, t := range c.tried {
 		w.Exclude = append(w.Exclude, t.Peer.id())
@@ -131,12 +134,12 @@ func (c *call) want() selector.Want {
 func (c *call) pickRetry(try Try) (selector.Turn[*Peer], bool) {
 	var none selector.Turn[*Peer]
 	switch {
-	case len(c.tried) >= c.t.attempts(), c.req.Context().Err() != nil, try.callerFault:
+	case len(c.tried) >= c.transport.attempts(), c.req.Context().Err() != nil, try.callerFault:
 		return none, false
 	case !try.unsent && !idempotent(c.req):
 		return none, false
 	}
-	turn, err := c.w.Take(c.want())
+	turn, err := c.watch.Take(c.pickOptions())
 	if err != nil {
 		return none, false
 	}
@@ -144,8 +147,9 @@ func (c *call) pickRetry(try Try) (selector.Turn[*Peer], bool) {
 		turn.Cancel()
 		return none, false
 	}
+	// A retry after a failed connection or a dead host costs no budget.
 	freeRetry := isDialError(try.Err) || isUnreachable(try.Err)
-	if !freeRetry && !c.t.budget().withdraw() {
+	if !freeRetry && !c.transport.budget().withdraw() {
 		c.budgetExhausted = true
 		turn.Cancel()
 		return none, false
@@ -153,9 +157,9 @@ func (c *call) pickRetry(try Try) (selector.Turn[*Peer], bool) {
 	return turn, true
 }
 
-// try sends the request to one peer and reports the result to the selector. An answer
-// that counts as a failure is returned too.
-func (c *call) try(turn selector.Turn[*Peer]) (*http.Response, Try) {
+// send sends the request to one peer and reports the result to the selector. It returns any
+// response, even one whose status is a failure of the peer.
+func (c *call) send(turn selector.Turn[*Peer]) (*http.Response, Try) {
 	try := Try{Peer: turn.Peer}
 	body, err := c.body.next()
 	if err != nil {
@@ -165,22 +169,22 @@ func (c *call) try(turn selector.Turn[*Peer]) (*http.Response, Try) {
 		return nil, try
 	}
 	ctx, cancel := c.context()
-	end := c.w.inFlight.add(ctx, &activeTry{peer: turn.Peer, base: c.base, url: c.req.URL, cancel: cancel})
+	untrack := c.watch.inFlight.add(ctx, &activeTry{peer: turn.Peer, base: c.base, url: c.req.URL, cancel: cancel})
 	var progress connProgress
-	out := c.req.Clone(httptrace.WithClientTrace(ctx, progress.trace()))
-	out.URL.Host = turn.Peer.HostPort()
-	if out.Host == "" {
-		out.Host = c.req.URL.Host
+	outReq := c.req.Clone(httptrace.WithClientTrace(ctx, progress.trace()))
+	outReq.URL.Host = turn.Peer.HostPort()
+	if outReq.Host == "" {
+		outReq.Host = c.req.URL.Host
 	}
-	out.Body = body
-	stop := func() bool { return true }
-	if d := c.t.TryTimeout; d > 0 {
-		stop = time.AfterFunc(d, func() { cancel(errTryTimeout) }).Stop
+	outReq.Body = body
+	stopTimer := func() bool { return true }
+	if d := c.transport.TryTimeout; d > 0 {
+		stopTimer = time.AfterFunc(d, func() { cancel(errTryTimeout) }).Stop
 	}
 	began := time.Now()
-	resp, err := c.base.RoundTrip(out)
+	resp, err := c.base.RoundTrip(outReq)
 	try.Took = time.Since(began)
-	timerFired := !stop()
+	timerFired := !stopTimer()
 	if timerFired && context.Cause(ctx) == errTryTimeout {
 		if err == nil {
 			resp.Body.Close()
@@ -190,10 +194,10 @@ func (c *call) try(turn selector.Turn[*Peer]) (*http.Response, Try) {
 	}
 	if err != nil {
 		try.Err = causeOf(ctx, err)
-		end()
+		untrack()
 		// An http.Transport that never asked for a connection has rejected the request itself.
-		_, standard := c.base.(*http.Transport)
-		invalidRequest := standard && !progress.requested.Load()
+		_, isStdTransport := c.base.(*http.Transport)
+		invalidRequest := isStdTransport && !progress.requested.Load()
 		try.callerFault = c.body.failed() || invalidRequest
 		neverConnected := progress.requested.Load() && !progress.obtained.Load()
 		try.unsent = isDialError(err) || neverConnected
@@ -201,14 +205,14 @@ func (c *call) try(turn selector.Turn[*Peer]) (*http.Response, Try) {
 		return nil, try
 	}
 	try.Status = resp.StatusCode
-	try.retryStatus = c.t.isRetryStatus(resp.StatusCode)
+	try.retryStatus = c.transport.isRetryStatus(resp.StatusCode)
 	if try.retryStatus || c.statusIsFailure(try.Status) {
 		turn.Done(fmt.Errorf("%s answers %s", turn.Peer.HostPort(), resp.Status), 0)
-		resp.Body = wrapBody(ctx, resp, func(error) { end() })
+		resp.Body = wrapBody(ctx, resp, func(error) { untrack() })
 	} else {
 		resp.Body = wrapBody(ctx, resp, func(err error) {
 			c.finish(turn, err, try)
-			end()
+			untrack()
 		})
 	}
 	// A relative Location in the answer refers to the caller's URL.
@@ -217,11 +221,11 @@ func (c *call) try(turn selector.Turn[*Peer]) (*http.Response, Try) {
 }
 
 // statusIsFailure reports whether a status that is not retried is a failure of the peer. Under
-// a policy with keys it is not: one broken page would move all keys of the peer away from their
-// data.
+// the policies that route by key it is not. Otherwise one URL that returns 500 would put the peer
+// in cool-down, and send all its keys to peers that lack their data.
 func (c *call) statusIsFailure(status int) bool {
-	keyed := c.w.cfg.Policy == selector.ByKey || c.w.cfg.Policy == Owner
-	return status >= 500 && c.t.RetryStatus == nil && !keyed
+	keyed := c.watch.cfg.Policy == selector.ByKey || c.watch.cfg.Policy == Owner
+	return status >= 500 && c.transport.RetryStatus == nil && !keyed
 }
 
 // context returns the context of a try.
@@ -232,7 +236,8 @@ func (c *call) context() (context.Context, context.CancelCauseFunc) {
 	return context.WithCancelCause(c.req.Context())
 }
 
-// callerErr returns the error of the caller's context, or nil if the try may outlive it.
+// callerErr returns the error of the caller's context, or nil for the losing try of a hedged
+// request, which runs on independently of that context.
 func (c *call) callerErr() error {
 	if c.hedge != nil && c.hedge.detached.Load() {
 		return nil
@@ -257,7 +262,8 @@ func (c *call) finish(turn selector.Turn[*Peer], err error, try Try) {
 // peer, unless the request or the caller was the cause.
 func (c *call) finishFailed(turn selector.Turn[*Peer], try Try) {
 	callerErr := c.callerErr()
-	// The caller's deadline counts against a peer only if that peer had all of the time.
+	// An exceeded deadline is the peer's failure only on the first try. A later try had only a
+	// part of the time.
 	firstTryTimedOut := errors.Is(callerErr, context.DeadlineExceeded) && len(c.tried) == 0
 	callerGaveUp := callerErr != nil && !firstTryTimedOut
 	if try.callerFault || callerGaveUp {
@@ -270,9 +276,9 @@ func (c *call) finishFailed(turn selector.Turn[*Peer], try Try) {
 // connProgress records whether an http.Transport has requested and obtained a connection.
 type connProgress struct{ requested, obtained atomic.Bool }
 
-func (w *connProgress) trace() *httptrace.ClientTrace {
+func (p *connProgress) trace() *httptrace.ClientTrace {
 	return &httptrace.ClientTrace{
-		GetConn: func(string) { w.requested.Store(true) },
-		GotConn: func(httptrace.GotConnInfo) { w.obtained.Store(true) },
+		GetConn: func(string) { p.requested.Store(true) },
+		GotConn: func(httptrace.GotConnInfo) { p.obtained.Store(true) },
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // Config configures which peers a Watch follows and how it picks them. The zero value follows
-// all members of the cluster through the agent of this host.
+// all members (the agents of the cluster) through the agent of this host.
 type Config struct {
 	// Service is the name of the service. Default: the members themselves, with
 	// their gossip addresses.
@@ -29,28 +29,28 @@ type Config struct {
 	Client *api.Client
 
 	// Policy picks among the peers in rotation. Default: round robin. Weights come from
-	// the services. Round-trip times, for Nearest, are measured from the agent and at
-	// most twice Wait old. Besides the selector's policies there is [Owner].
+	// the services. Round-trip times, for Nearest, are measured by the agent, and
+	// may be up to 2*Wait old. Besides the selector's policies there is [Owner].
 	Policy selector.Policy
 	// Subset is how many instances of Service this program uses, to limit the number of
-	// connections in a large fleet. Each host uses other instances, and each instance is
-	// used by about the same number of hosts; few change when an instance or host is
+	// connections in a large fleet. Each host uses a different subset, and each instance is
+	// used by about the same number of hosts; few subsets change when an instance or host is
 	// added or removed. Instances that Policy and zones prefer come first. The load is
-	// that even only if every member calls the service: with few callers, some instances
+	// even only if every member calls the service: with few callers, some instances
 	// get no requests. Default: all.
 	Subset int
 	// Seed determines the order of the round robin. Default: random, so that the clients of a
 	// service have different orders.
 	Seed string
-	// ZoneTag is the name of the member tag with the zone. Peers in the zone Home are
-	// preferred; other zones get requests when too few of those are left. Default: no
+	// ZoneTag is the name of the member tag whose value is the zone. Peers in the zone Home are
+	// preferred; other zones get requests when too few peers are left in Home. Default: no
 	// zones.
 	ZoneTag string
 	// Home is the zone of this program. Default: the agent's zone, which is read when the Watch
 	// or the agent starts. If the agent has none, all zones are equal.
 	Home string
 	// Tune, if not nil, may change the selector's configuration, such as Cooldown,
-	// SlowStart (5 s here) or the rule for Self.
+	// SlowStart (5 s here) or SelfRule.
 	Tune func(*selector.Config[*Peer])
 
 	// OnChange, if not nil, is called with the first view, with each view whose peers
@@ -59,11 +59,11 @@ type Config struct {
 	// must not call Close.
 	OnChange func(View)
 
-	// Wait is how long one read waits for a change, from one second to ten minutes. A hung
-	// agent is noticed only after Wait plus the Client's time-out. Default: 30 s.
+	// Wait is how long one long poll of the agent waits for a change, from one second to ten
+	// minutes. A hung agent is noticed only after Wait plus the Client's time-out. Default: 30 s.
 	Wait time.Duration
 	// Settle is how long a restarted agent may need to learn about all members. During
-	// that time a view that lacks peers of the last one is ignored. Negative: no time.
+	// that time the Watch ignores responses in which known peers are missing. Negative: no delay.
 	// Default: 3 s.
 	Settle time.Duration
 }

@@ -17,24 +17,26 @@
 //
 // # The view
 //
-// A [Watch] follows the local agent with blocking reads. An instance that leaves the
-// agent's rotation leaves the program's a few milliseconds later.
+// A [Watch] keeps a view, its copy of the list of instances, up to date by long-polling the
+// local agent. When the agent takes an instance out of rotation, the program stops picking it
+// a few milliseconds later.
 //
 // While the agent is down, the Watch keeps the last view; [Watch.View] says how old it is
-// and why there is no newer one. The program continues, and avoids peers that fail,
-// because of [Watch.Report] or the results that [Transport] sees.
+// and why there is no newer one. The program continues, and still avoids failing peers.
+// It learns of failures from [Watch.Report] and from the requests of [Transport].
 //
-// An agent that has just started does not know all members yet, and one that leaves
-// removes the services of its host. So the first view, and one that lacks peers of the
-// last, is accepted only from an agent that has joined its cluster and is not leaving,
-// and after a restart only when [Config].Settle has passed. See
+// An agent that has just started does not know all members yet, and an agent that leaves
+// removes the services of its host. The Watch therefore checks the agent before it accepts the
+// first view, or a view with peers missing: the agent must have joined its cluster and must
+// not be leaving. After a restart of the agent, [Config].Settle must also have passed. See
 // [api.Client.FollowService].
 //
-// A Watch needs one waiting request at the agent, which allows 10,000 of them. A user
-// other than an operator may have half of these. Beyond that, the Watch polls every few
+// A Watch holds one long poll open. The agent allows 10,000 long polls, and half as many to a
+// user without operator rights.
+// Beyond that, the Watch polls every few
 // seconds.
 //
 // A picked peer may still fail to answer: the agent notices a crash within milliseconds,
-// but a silent host only after about two seconds. [Transport] then gives up the requests
-// that are under way to it. For other protocols, connect with [DialContext].
+// but a silent host only after about two seconds. [Transport] then cancels the requests
+// in flight to that host. For other protocols, connect with [DialContext].
 package balance

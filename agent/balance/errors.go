@@ -10,17 +10,18 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-// ErrClosed is the cause when a Watch is closed during a wait for its first view.
+// ErrClosed is the cause when a Watch is closed during a wait for its first view, the
+// list of peers from the local agent.
 var ErrClosed = errors.New("balance: closed")
 
 // NoPeersError says why no peer could be picked. It unwraps to the selector's error
 // (ErrNoPeers, ErrNoMatch or a context's error) or ErrNoOwner, and to the agent's error.
 type NoPeersError struct {
-	Service string        // "" for members
+	Service string        // "" if the Watch follows the cluster's members
 	Known   int           // instances that the agent knows, none of which could be picked
-	Age     time.Duration // age of the view; negative if there was none yet
+	Age     time.Duration // time since the agent confirmed the view; negative without a view
 	Err     error         // the selector's error
-	Agent   error         // why there is no newer view; nil while the agent answers
+	Agent   error         // error of the last request to the agent; nil while the agent answers
 }
 
 // Error describes the error in one line.
@@ -62,7 +63,8 @@ func (e *NoPeersError) Unwrap() []error {
 // errTryTimeout ends a try that exceeded Transport.TryTimeout.
 var errTryTimeout error = tryTimeoutError{}
 
-// errHostDown ends a try to an instance that does not answer after its member has failed.
+// errHostDown ends a try when the agent on the peer's host has failed and the peer does not
+// answer a probe either.
 var errHostDown = errors.New("its host is down")
 
 // causeOf returns errHostDown if that is why the try's context ctx was canceled, and otherwise
@@ -74,7 +76,8 @@ func causeOf(ctx context.Context, err error) error {
 	return err
 }
 
-// errHedgeLost cancels the slower try of a hedged request, long after the other one has won.
+// errHedgeLost cancels the slower try of a hedged request (one sent to two peers), if it is
+// still running long after the faster try has succeeded.
 var errHedgeLost = errors.New("timed out long after another peer answered the hedged request")
 
 type tryTimeoutError struct{}
@@ -90,7 +93,7 @@ type Try struct {
 	Err    error         // why there was no answer, or nil
 	Took   time.Duration // time until the answer's header or the error
 
-	retryStatus bool // the answer has a status of RetryStatus
+	retryStatus bool // Status is one of Transport.RetryStatus
 	unsent      bool // nothing of the request was sent
 	callerFault bool // the request itself caused the error, not the peer
 }
@@ -104,8 +107,8 @@ func (t Try) String() string {
 	return fmt.Sprintf("%s (%s): %s", t.Peer.Name, t.Peer.HostPort(), result)
 }
 
-// TriedError means that a request was sent but got no answer. It unwraps to the errors of
-// all tries.
+// TriedError means that all attempts to send a request failed, the last one without a response.
+// It unwraps to the errors of all tries.
 type TriedError struct {
 	Service string
 	Tries   []Try // one or more, each to a different peer

@@ -1,13 +1,13 @@
 package balance
 
 // OwnBudget gives t a retry budget that it does not share with other tests.
-func (t *Transport) OwnBudget() { t.retries = new(retryBudget) }
+func (t *Transport) OwnBudget() { t.testBudget = new(retryBudget) }
 
 // RefillBudget refills t's retry budget.
 func (t *Transport) RefillBudget() {
-	t.retries.mu.Lock()
-	defer t.retries.mu.Unlock()
-	t.retries.spent = 0
+	t.testBudget.mu.Lock()
+	defer t.testBudget.mu.Unlock()
+	t.testBudget.spent = 0
 }
 
 // InFlight returns how many tries w holds.

@@ -12,86 +12,91 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// A follower is the state of a Watch's goroutine.
+// A follower holds the state of the goroutine that long-polls the local agent. It applies each
+// response to the Watch's view (its snapshot of the peers) and to its selector, Watch.peers.
 type follower struct {
 	*Watch
-	instance string   // instance ID of the agent that answered last
-	home     string   // this program's zone
-	name     string   // the agent's member name
-	hosts    []string // the members among which Config.Subset divides the instances
+	agentID    string   // ID of the agent process that answered last; new at each restart
+	homeZone   string   // this program's zone
+	memberName string   // the agent's member name
+	hosts      []string // the members among which Config.Subset divides the instances
 }
 
 // follow updates the view until ctx is done.
 func (w *Watch) follow(ctx context.Context) {
-	f := follower{Watch: w, home: w.cfg.Home}
+	f := follower{Watch: w, homeZone: w.cfg.Home}
 	opts := api.FollowOptions{Wait: w.cfg.Wait, Settle: w.cfg.Settle, OnAgent: f.onAgent}
 	if w.cfg.Service == "" {
 		for m, err := range w.client.FollowMembers(ctx, api.MembersQuery{}, opts) {
-			peers, atHome := w.cfg.peersFromMembers(m.Members, f.home)
-			f.apply(View{Index: m.Index, Known: len(m.Members), Peers: peers}, f.setter(atHome), err)
+			peers, homeZoneSize := w.cfg.peersFromMembers(m.Members, f.homeZone)
+			f.apply(View{Index: m.Index, Known: len(m.Members), Peers: peers}, f.replaceAllFunc(homeZoneSize), err)
 		}
 		return
 	}
-	for g, err := range w.client.FollowService(ctx, w.cfg.Service, api.ServicesQuery{}, opts) {
+	for group, err := range w.client.FollowService(ctx, w.cfg.Service, api.ServicesQuery{}, opts) {
 		if err != nil {
 			f.apply(View{}, nil, err)
 		} else {
-			f.applyService(ctx, g)
+			f.applyService(ctx, group)
 		}
 	}
 }
 
-// applyService updates the view and the selector from g.
-func (f *follower) applyService(ctx context.Context, g api.ServiceGroup) {
-	v := View{Index: g.Index, Known: len(g.Instances)}
+// applyService updates the view and the selector from a response of the agent.
+func (f *follower) applyService(ctx context.Context, group api.ServiceGroup) {
+	v := View{Index: group.Index, Known: len(group.Instances)}
 	old := f.view.Load()
-	defer f.inFlight.update(g.Instances) // deferred until failed instances are out of rotation
+	// This may cancel requests to failed hosts. It is deferred so that their retries are picked
+	// from the new peers.
+	defer f.inFlight.update(group.Instances)
 	if f.cfg.Policy == Owner {
-		v.Peers, _ = f.cfg.peersFromInstances(g.Instances, f.home)
-		f.apply(v, func(peers []*Peer) { f.owners.Store(newOwners(g.Instances, peers)) }, nil)
+		v.Peers, _ = f.cfg.peersFromInstances(group.Instances, f.homeZone)
+		f.apply(v, func(peers []*Peer) { f.owners.Store(newOwners(group.Instances, peers)) }, nil)
 		return
 	}
-	if g.Since != 0 && g.Since == old.Index && f.cfg.Subset == 0 && f.cfg.ZoneTag == "" {
-		peers, set := f.applyDelta(old.Peers, g)
+	// A response with Since set lists, in Nodes, the members that changed since that index.
+	if group.Since != 0 && group.Since == old.Index && f.cfg.Subset == 0 && f.cfg.ZoneTag == "" {
+		peers, updateSelector := f.applyDelta(old.Peers, group)
 		v.Peers = peers
-		f.apply(v, set, nil)
+		f.apply(v, updateSelector, nil)
 		return
 	}
-	all, atHome := f.cfg.peersFromInstances(g.Instances, f.home)
+	all, homeZoneSize := f.cfg.peersFromInstances(group.Instances, f.homeZone)
 	if f.cfg.Subset == 0 {
 		v.Peers = all
-		f.apply(v, f.setter(atHome), nil)
+		f.apply(v, f.replaceAllFunc(homeZoneSize), nil)
 		return
 	}
-	// Remove lost instances at once: finding their replacements takes a request.
-	if left := intersect(all, old.Peers); 0 < len(left) && len(left) < len(old.Peers) {
-		v.Peers = left
+	// Remove lost instances from the subset at once, because computing the new subset needs
+	// another request to the agent.
+	if remaining := intersect(all, old.Peers); 0 < len(remaining) && len(remaining) < len(old.Peers) {
+		v.Peers = remaining
 		f.apply(v, f.peers.Set, nil)
 	}
-	v.Peers, atHome = f.subset(ctx, all, atHome)
-	f.apply(v, f.setter(atHome), nil)
+	v.Peers, homeZoneSize = f.subset(ctx, all, homeZoneSize)
+	f.apply(v, f.replaceAllFunc(homeZoneSize), nil)
 }
 
-// setter returns a function that sets all peers of the selector. atHome is the number of
-// known peers in this zone.
-func (f *follower) setter(atHome int) func([]*Peer) {
+// replaceAllFunc returns a function that replaces all peers of the selector. homeZoneSize is the
+// number of peers in this program's zone, eligible or not.
+func (f *follower) replaceAllFunc(homeZoneSize int) func([]*Peer) {
 	return func(peers []*Peer) {
-		f.peers.SetHome(atHome)
+		f.peers.SetHome(homeZoneSize)
 		f.peers.Set(peers)
 	}
 }
 
-// applyDelta applies the changes in g to the peers in old. It returns the new list, and a
-// function that makes the same change in the selector. With thousands of instances that
-// is much less work than replacing all.
-func (f *follower) applyDelta(old []*Peer, g api.ServiceGroup) ([]*Peer, func([]*Peer)) {
+// applyDelta applies the changes on the members group.Nodes to the peers in old. It returns the
+// new list, and a function that makes the same change in the selector. With thousands of
+// instances that is much less work than replacing all.
+func (f *follower) applyDelta(old []*Peer, group api.ServiceGroup) ([]*Peer, func([]*Peer)) {
 	peers := slices.Clone(old)
 	var updated []*Peer
 	var removed []string
-	for _, n := range g.Nodes {
-		from, to := equalRange(peers, func(p *Peer) int { return strings.Compare(p.Name, n) })
-		first, last := equalRange(g.Instances, func(i api.ServiceInstance) int { return strings.Compare(i.Node, n) })
-		onNode, _ := f.cfg.peersFromInstances(g.Instances[first:last], f.home)
+	for _, node := range group.Nodes {
+		from, to := equalRange(peers, func(p *Peer) int { return strings.Compare(p.Name, node) })
+		first, last := equalRange(group.Instances, func(i api.ServiceInstance) int { return strings.Compare(i.Node, node) })
+		onNode, _ := f.cfg.peersFromInstances(group.Instances[first:last], f.homeZone)
 		for _, p := range peers[from:to] {
 			if !slices.ContainsFunc(onNode, func(q *Peer) bool { return q.id() == p.id() }) {
 				removed = append(removed, p.id())
@@ -111,24 +116,24 @@ func equalRange[E any](in []E, compare func(E) int) (from, to int) {
 	return from, to
 }
 
-// onAgent records the agent's instance, name and zone. It is called for each start of the
-// agent.
+// onAgent records the agent's ID, name and zone. It is called on first contact, and
+// after each restart of the agent.
 func (f *follower) onAgent(ctx context.Context, st api.Status) error {
 	if f.cfg.ZoneTag != "" && f.cfg.Home == "" {
 		m, err := f.client.Member(ctx, st.Node.Name)
 		if err != nil {
 			return fmt.Errorf("ask for the agent's own zone: %w", err)
 		}
-		f.home = m.Tags[f.cfg.ZoneTag]
+		f.homeZone = m.Tags[f.cfg.ZoneTag]
 	}
-	f.instance = st.Node.Instance
-	f.name = st.Node.Name
+	f.agentID = st.Node.Instance
+	f.memberName = st.Node.Name
 	return nil
 }
 
-// intersect returns the peers of now that are also in old. Both are sorted.
-func intersect(now, old []*Peer) (out []*Peer) {
-	for _, p := range now {
+// intersect returns the peers of current that are also in old. Both are sorted.
+func intersect(current, old []*Peer) (out []*Peer) {
+	for _, p := range current {
 		if _, found := slices.BinarySearchFunc(old, p, byName); found {
 			out = append(out, p)
 		}
@@ -136,29 +141,29 @@ func intersect(now, old []*Peer) (out []*Peer) {
 	return out
 }
 
-// apply publishes v and updates the selector with set. If err is not nil, it publishes the
+// apply publishes v and calls updateSelector with its peers. If err is not nil, it publishes the
 // old view with that error.
-func (f *follower) apply(v View, set func([]*Peer), err error) {
+func (f *follower) apply(v View, updateSelector func([]*Peer), err error) {
 	old := f.view.Load()
 	if err != nil {
 		v = *old
 		v.Err = err
 		v.Tries++
 		if errors.Is(err, api.ErrUnsettled) {
-			v.Tries = 0 // the agent answers
+			v.Tries = 0 // no failed read: the agent answers, but does not know the cluster yet
 		}
 		f.publish(v, false)
 		return
 	}
 	v.Service = old.Service
-	v.Instance = f.instance
+	v.Instance = f.agentID
 	v.Changed = old.Changed
-	v.Heard = time.Now()
-	changed := old.Changed.IsZero() || !slices.EqualFunc(v.Peers, old.Peers, (*Peer).same)
+	v.Heard = time.Now() // the agent has just confirmed the peers
+	changed := old.Changed.IsZero() || !slices.EqualFunc(v.Peers, old.Peers, (*Peer).equal)
 	if changed {
 		v.Changed = v.Heard
 	}
-	set(v.Peers) // even if unchanged, for new round-trip times
+	updateSelector(v.Peers) // even if unchanged, for new round-trip times
 	f.publish(v, changed)
 }
 

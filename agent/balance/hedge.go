@@ -14,11 +14,11 @@ import (
 // A hedged request is sent to a second peer while the first one still works on it (Dean
 // and Barroso, The Tail at Scale, 2013). This lowers the tail latency but adds load. So
 // only the slowest requests are hedged, at most hedgeShare of all, and none while the
-// peers are slower than usual.
+// peers are slower than usual. A try is one attempt to send the request to one peer.
 const (
-	hedgeShare      = 0.02
-	hedgeBurst      = 5   // hedges that may be sent in a burst
-	hedgeMinSamples = 100 // requests before the first hedge, to measure what is slow
+	hedgeShare      = 0.02 // fraction of the requests that may be hedged
+	hedgeBurst      = 5    // hedges that may be sent in a burst
+	hedgeMinSamples = 100  // requests before the first hedge, to measure what is slow
 )
 
 // hedgePolicy tracks the latency of the requests to one service, and decides when one may be
@@ -27,7 +27,7 @@ type hedgePolicy struct {
 	mu        sync.Mutex
 	samples   int
 	threshold float64 // estimate of the quantile 1-hedgeShare of the latency, in ns
-	credit    float64 // hedges that may be sent
+	credit    float64 // token bucket: the number of hedges that may be sent now
 }
 
 // record records the latency of a request, or a lower bound of it.
@@ -58,8 +58,8 @@ func (p *hedgePolicy) delay() (time.Duration, bool) {
 	return time.Duration(p.threshold), p.samples >= hedgeMinSamples
 }
 
-// spend takes credit for one hedge, or returns false if there is none.
-func (p *hedgePolicy) spend() bool {
+// takeCredit takes credit for one hedge, or returns false if there is none.
+func (p *hedgePolicy) takeCredit() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.credit < 1 {
@@ -75,7 +75,7 @@ func (c *call) canHedge() bool {
 	switch c.req.Method {
 	case "", http.MethodGet, http.MethodHead, http.MethodOptions:
 		noBody := c.req.Body == nil || c.req.Body == http.NoBody
-		return c.t.Hedge && len(c.tried) == 0 && c.t.attempts() > 1 && noBody
+		return c.transport.Hedge && len(c.tried) == 0 && c.transport.attempts() > 1 && noBody
 	}
 	return false
 }
@@ -90,19 +90,19 @@ type hedgeContext struct {
 }
 
 func newHedgeContext(parent context.Context) *hedgeContext {
-	l := &hedgeContext{}
-	l.ctx, l.cancel = context.WithCancelCause(context.WithoutCancel(parent))
-	l.unlink = context.AfterFunc(parent, func() { l.cancel(context.Cause(parent)) })
-	return l
+	hc := &hedgeContext{}
+	hc.ctx, hc.cancel = context.WithCancelCause(context.WithoutCancel(parent))
+	hc.unlink = context.AfterFunc(parent, func() { hc.cancel(context.Cause(parent)) })
+	return hc
 }
 
-// detach lets the try continue after the end of its request.
-func (l *hedgeContext) detach() { l.detached.Store(l.unlink()) }
+// detach lets the try continue after the request's context is canceled.
+func (hc *hedgeContext) detach() { hc.detached.Store(hc.unlink()) }
 
-// end cancels the context.
-func (l *hedgeContext) end(err error) {
-	l.unlink()
-	l.cancel(err)
+// end cancels the try's context, and stops following the request's context.
+func (hc *hedgeContext) end(err error) {
+	hc.unlink()
+	hc.cancel(err)
 }
 
 // hedgedTry is one of the two tries of a hedged request.
@@ -119,85 +119,87 @@ const (
 	minLoserTimeout    = time.Second
 )
 
-// hedged is like try, but sends the request to a second peer too if the first is slow. It
-// returns the first good answer. The other try continues for a while, so that its result
-// counts for its peer.
-func (c *call) hedged(turn selector.Turn[*Peer]) (*http.Response, Try) {
+// sendHedged is like call.send, but sends the request to a second peer too if the first is slow.
+// It returns the first acceptable response. The losing try continues for a while, so that its
+// latency or error is recorded in the statistics of its peer.
+func (c *call) sendHedged(turn selector.Turn[*Peer]) (*http.Response, Try) {
 	began := time.Now()
-	slow, known := c.w.hedging.delay()
+	delay, known := c.watch.hedging.delay()
 	if !known {
-		resp, try := c.try(turn)
-		c.w.hedging.record(time.Since(began))
+		resp, try := c.send(turn)
+		c.watch.hedging.record(time.Since(began))
 		return resp, try
 	}
-	ended := make(chan *hedgedTry, 2)
+	finished := make(chan *hedgedTry, 2)
 	start := func(turn selector.Turn[*Peer], tried ...Try) *hedgedTry {
-		l := &hedgedTry{hedgeContext: newHedgeContext(c.req.Context())}
+		ht := &hedgedTry{hedgeContext: newHedgeContext(c.req.Context())}
 		clone := *c
-		clone.hedge = l.hedgeContext
+		clone.hedge = ht.hedgeContext
 		clone.tried = tried
 		go func() {
-			l.resp, l.try = clone.try(turn)
-			ended <- l
+			ht.resp, ht.try = clone.send(turn)
+			finished <- ht
 		}()
-		return l
+		return ht
 	}
 	first := start(turn)
-	timer := time.NewTimer(slow)
+	timer := time.NewTimer(delay)
 	defer timer.Stop()
-	var second, got *hedgedTry
+	var second, winner *hedgedTry
 	select {
-	case got = <-ended:
+	case winner = <-finished:
 	case <-timer.C:
 		if next, ok := c.pickHedge(turn.Peer); ok {
 			second = start(next, Try{Peer: turn.Peer})
 		}
-		got = <-ended
+		winner = <-finished
 	}
-	if second != nil && !got.good() {
-		c.tried = append(c.tried, got.try)
-		got.discard()
-		got = <-ended
+	if second != nil && !winner.acceptable() {
+		c.tried = append(c.tried, winner.try)
+		winner.discard()
+		winner = <-finished
 		second = nil
 	}
-	if got.good() {
-		c.w.hedging.record(time.Since(began))
+	if winner.acceptable() {
+		c.watch.hedging.record(time.Since(began))
 	}
 	if second != nil {
-		other := first
-		if got == first {
-			other = second
+		loser := first
+		if winner == first {
+			loser = second
 		}
-		other.detach()
-		loserTimeout := time.AfterFunc(max(minLoserTimeout, loserTimeoutFactor*time.Since(began)), func() { other.cancel(errHedgeLost) })
+		loser.detach()
+		loserTimeout := time.AfterFunc(max(minLoserTimeout, loserTimeoutFactor*time.Since(began)), func() { loser.cancel(errHedgeLost) })
 		go func() {
-			(<-ended).discard()
+			(<-finished).discard()
 			loserTimeout.Stop()
 		}()
 	}
-	return got.resp, got.try
+	return winner.resp, winner.try
 }
 
-// good reports whether l's answer may win. A fast error must not beat a slow success.
-func (l *hedgedTry) good() bool {
-	return l.try.Err == nil && !l.try.retryStatus && l.try.Status < 500 && l.try.Status != http.StatusTooManyRequests
+// acceptable reports whether the response of ht may be returned without waiting for the other
+// try. A fast error must not beat a slow success.
+func (ht *hedgedTry) acceptable() bool {
+	return ht.try.Err == nil && !ht.try.retryStatus && ht.try.Status < 500 && ht.try.Status != http.StatusTooManyRequests
 }
 
 // discard closes an answer that is not needed.
-func (l *hedgedTry) discard() {
-	if l.resp != nil {
-		l.resp.Body.Close()
+func (ht *hedgedTry) discard() {
+	if ht.resp != nil {
+		ht.resp.Body.Close()
 	}
 }
 
-// pickHedge picks a peer other than first for a hedge, if one may be sent.
+// pickHedge picks a peer other than first for a hedge, if a hedge may be sent: the peers
+// must not be overloaded (Strained), and there must be credit and another live peer.
 func (c *call) pickHedge(first *Peer) (selector.Turn[*Peer], bool) {
-	want := c.want()
+	want := c.pickOptions()
 	want.Exclude = append(want.Exclude, first.id())
-	if c.req.Context().Err() != nil || c.w.peers.Strained() || !c.w.hedging.spend() {
+	if c.req.Context().Err() != nil || c.watch.peers.Strained() || !c.watch.hedging.takeCredit() {
 		return selector.Turn[*Peer]{}, false
 	}
-	turn, err := c.w.Take(want)
+	turn, err := c.watch.Take(want)
 	if err == nil && turn.Tier != selector.Live {
 		turn.Cancel()
 		return turn, false

@@ -14,16 +14,16 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// probeTimeout is how long an instance on a failed member has to show that it lives. It
+// probeTimeout is how long a probe waits for any reaction from an instance. It
 // allows for one lost SYN, which is sent again after a second.
 const probeTimeout = 2 * time.Second
 
-// inFlight tracks the tries in progress, to cancel them if their host is down. A failed member
-// does not prove that, because only its agent may have crashed. So the instance is probed
-// first.
+// inFlight tracks the tries (attempts to send a request) in progress, to cancel them if the
+// peer's host is down. The first sign is that the cluster reports the member, the agent on that
+// host, as failed. But the agent may have crashed alone, so the instance is probed first.
 type inFlight struct {
-	failed  atomic.Pointer[map[string]bool] // members that are suspect or have failed
-	changed chan struct{}                   // signals that failed is not empty
+	failed  atomic.Pointer[map[string]bool] // names of members that are suspect or have failed
+	changed chan struct{}                   // wakes run when update has found such members
 
 	mu    sync.Mutex
 	tries map[*activeTry]struct{}
@@ -41,30 +41,30 @@ func newInFlight() *inFlight {
 	return &inFlight{changed: make(chan struct{}, 1), tries: map[*activeTry]struct{}{}}
 }
 
-// add tracks f until its context ctx is done. The returned function removes and cancels f.
-func (in *inFlight) add(ctx context.Context, f *activeTry) (end func()) {
+// add tracks try until its context ctx is done. The returned function removes and cancels try.
+func (in *inFlight) add(ctx context.Context, try *activeTry) (end func()) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.tries[f] = struct{}{}
+	in.tries[try] = struct{}{}
 	remove := func() {
 		in.mu.Lock()
 		defer in.mu.Unlock()
-		delete(in.tries, f)
+		delete(in.tries, try)
 	}
 	stop := context.AfterFunc(ctx, remove) // for a caller that cancels but never closes the body
 	return func() {
 		stop()
 		remove()
-		f.cancel(nil)
+		try.cancel(nil)
 	}
 }
 
-// update records which of instances are on members that do not answer.
+// update records which members of the given instances are suspect or have failed.
 func (in *inFlight) update(instances []api.ServiceInstance) {
 	failed := map[string]bool{}
-	for _, i := range instances {
-		if i.State == api.StateSuspect || i.State == api.StateFailed {
-			failed[i.Node] = true
+	for _, inst := range instances {
+		if inst.State == api.StateSuspect || inst.State == api.StateFailed {
+			failed[inst.Node] = true
 		}
 	}
 	in.failed.Store(&failed)
@@ -93,18 +93,18 @@ func (in *inFlight) run(ctx context.Context) {
 		}
 		byAddr := map[string][]*activeTry{}
 		in.mu.Lock()
-		for f := range in.tries {
-			if failed[f.peer.Name] {
-				byAddr[f.peer.HostPort()] = append(byAddr[f.peer.HostPort()], f)
+		for try := range in.tries {
+			if failed[try.peer.Name] {
+				byAddr[try.peer.HostPort()] = append(byAddr[try.peer.HostPort()], try)
 			}
 		}
 		in.mu.Unlock()
 		var probes sync.WaitGroup
 		for _, tries := range byAddr {
 			probes.Go(func() {
-				if tries[0].hostDown(ctx) {
-					for _, f := range tries {
-						f.cancel(errHostDown)
+				if tries[0].probeHostDown(ctx) {
+					for _, try := range tries {
+						try.cancel(errHostDown)
 					}
 				}
 			})
@@ -113,10 +113,10 @@ func (in *inFlight) run(ctx context.Context) {
 	}
 }
 
-// hostDown probes the peer of f with "OPTIONS *", a request without effect, through the same
-// transport. Any answer is a sign of life. So is a connection that a busy instance accepts, or
-// that a stopping one refuses.
-func (f *activeTry) hostDown(ctx context.Context) bool {
+// probeHostDown reports whether the host of try's peer is down. It sends "OPTIONS *", a request
+// without effect, through try's transport. Any response shows that the host is up. So does an
+// accepted connection without a response, or a refused connection.
+func (try *activeTry) probeHostDown(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeoutCause(ctx, probeTimeout, errHostDown)
 	defer cancel()
 	var connected atomic.Bool
@@ -124,11 +124,11 @@ func (f *activeTry) hostDown(ctx context.Context) bool {
 		connected.CompareAndSwap(false, err == nil)
 	}})
 	req := &http.Request{
-		Method: http.MethodOptions, Host: f.url.Host, Header: http.Header{},
-		URL: &url.URL{Scheme: f.url.Scheme, Host: f.peer.HostPort(), Opaque: "*"},
+		Method: http.MethodOptions, Host: try.url.Host, Header: http.Header{},
+		URL: &url.URL{Scheme: try.url.Scheme, Host: try.peer.HostPort(), Opaque: "*"},
 	}
 	for ctx.Err() == nil {
-		resp, err := f.base.RoundTrip(req.WithContext(ctx))
+		resp, err := try.base.RoundTrip(req.WithContext(ctx))
 		if err == nil {
 			resp.Body.Close()
 		}

@@ -8,9 +8,9 @@ import (
 )
 
 // reportOutcomes reports the results of requests to the agent every second, until ctx is
-// done. The agents combine the reports of all hosts, and take an instance out of rotation
-// that fails most callers. Reports are lost if the agent is down or has an earlier
-// version.
+// done. The agents combine the reports of all hosts, and eject an instance
+// if its requests fail for most callers. A report is dropped if the agent is down, or is too old
+// to accept reports.
 func (w *Watch) reportOutcomes(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -20,13 +20,13 @@ func (w *Watch) reportOutcomes(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		var o api.Outcomes
+		var outcomes api.Outcomes
 		w.peers.Tally(func(p *Peer, requests, failed int) {
-			o.Instances = append(o.Instances, api.InstanceOutcomes{Node: p.Name, ID: p.ID, Requests: requests, Failed: failed})
+			outcomes.Instances = append(outcomes.Instances, api.InstanceOutcomes{Node: p.Name, ID: p.ID, Requests: requests, Failed: failed})
 		})
-		for len(o.Instances) > 0 {
-			batch := o.Instances[:min(len(o.Instances), maxOutcomes)]
-			o.Instances = o.Instances[len(batch):]
+		for len(outcomes.Instances) > 0 {
+			batch := outcomes.Instances[:min(len(outcomes.Instances), maxInstancesPerReport)]
+			outcomes.Instances = outcomes.Instances[len(batch):]
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
 			err := w.client.Outcomes(ctx, w.cfg.Service, api.Outcomes{Instances: batch})
 			cancel()
@@ -37,6 +37,6 @@ func (w *Watch) reportOutcomes(ctx context.Context) {
 	}
 }
 
-// maxOutcomes is how many instances one report may have, so that its body stays below 64
+// maxInstancesPerReport is how many instances one report may have, so that its body stays below 64
 // KiB.
-const maxOutcomes = 200
+const maxInstancesPerReport = 200

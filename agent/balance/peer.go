@@ -12,24 +12,25 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// Peer is an instance of a service, or a member. It is shared and must not be changed.
+// Peer is a target for requests: an instance of a service, or a member (an agent in the cluster)
+// if the Watch follows no service. A Peer is shared and must not be changed.
 type Peer struct {
-	Name       string // the name of the member; for an instance, of the member on its host
+	Name       string // name of the member on the peer's host
 	Addr       string // the address without the port
 	Port       uint16
-	Service    string            // "" for a member itself
+	Service    string            // "" if the peer is a member
 	ID         string            // the instance's ID, unique on its host
 	Tags       []string          // the service's tags
 	Meta       map[string]string // the service's metadata
 	MemberTags map[string]string
 	Weight     int
 	Health     api.ServiceHealth // "" if the service has no checks
-	RTT        time.Duration     // round-trip time from the agent in the last view; 0 if unknown
+	RTT        time.Duration     // round-trip time from the local agent; 0 if unknown
 	Self       bool              // the peer runs on this host
 
-	hostPort string // caches HostPort
-	home     bool   // the peer is in this program's zone, or zones are not used
-	shards   int    // number of shards if the peer owns one, else 0
+	hostPort   string // caches HostPort
+	inHomeZone bool   // the peer is in this program's zone, or zones are not used
+	shards     int    // the service's total number of shards if the peer owns a shard, else 0
 }
 
 // HostPort returns p's address for net.Dial.
@@ -50,18 +51,19 @@ func (p *Peer) id() string {
 
 func (p *Peer) hasWarning() bool { return p.Health == api.HealthWarning }
 
-// same reports whether p and q are equal except for their round-trip times.
-func (p *Peer) same(q *Peer) bool {
+// equal reports whether p and q are equal except for their round-trip times.
+func (p *Peer) equal(q *Peer) bool {
 	if p == q {
 		return true
 	}
 	return p.Name == q.Name && p.ID == q.ID && p.hostPort == q.hostPort && p.Service == q.Service &&
-		p.Weight == q.Weight && p.Health == q.Health && p.Self == q.Self && p.home == q.home &&
+		p.Weight == q.Weight && p.Health == q.Health && p.Self == q.Self && p.inHomeZone == q.inHomeZone &&
 		slices.Equal(p.Tags, q.Tags) && maps.Equal(p.Meta, q.Meta) && maps.Equal(p.MemberTags, q.MemberTags)
 }
 
-// admits reports whether c selects p, and sets p's unexported fields.
-func (c Config) admits(p *Peer, home string) bool {
+// filterAndInit reports whether p has the tags that c requires. If so, it also initializes
+// p.hostPort and p.inHomeZone. homeZone is this program's zone, or "" without zones.
+func (c Config) filterAndInit(p *Peer, homeZone string) bool {
 	for _, t := range c.Tags {
 		if !slices.Contains(p.Tags, t) {
 			return false
@@ -73,34 +75,34 @@ func (c Config) admits(p *Peer, home string) bool {
 		}
 	}
 	p.hostPort = p.HostPort()
-	p.home = home == "" || p.MemberTags[c.ZoneTag] == home
+	p.inHomeZone = homeZone == "" || p.MemberTags[c.ZoneTag] == homeZone
 	return true
 }
 
-// peersFromInstances returns the eligible instances that c selects, sorted by name. atHome
-// counts the selected instances in the zone home, including the ineligible ones.
-func (c Config) peersFromInstances(instances []api.ServiceInstance, home string) (out []*Peer, atHome int) {
+// peersFromInstances returns the instances that match c's tags and are eligible for requests,
+// sorted by name. homeZoneSize counts the matching instances in homeZone, eligible or not.
+func (c Config) peersFromInstances(instances []api.ServiceInstance, homeZone string) (out []*Peer, homeZoneSize int) {
 	out = make([]*Peer, 0, len(instances))
-	for _, i := range instances {
+	for _, inst := range instances {
 		p := &Peer{
-			Name: i.Node, Addr: i.Addr, Port: i.Port, Service: c.Service, ID: i.ID, Tags: i.Tags, Meta: i.Meta,
-			MemberTags: i.NodeTags, Weight: i.Weight, Health: i.Health, RTT: fromMillis(i.RTTMS), Self: i.Self, shards: i.Shards,
+			Name: inst.Node, Addr: inst.Addr, Port: inst.Port, Service: c.Service, ID: inst.ID, Tags: inst.Tags, Meta: inst.Meta,
+			MemberTags: inst.NodeTags, Weight: inst.Weight, Health: inst.Health, RTT: fromMillis(inst.RTTMS), Self: inst.Self, shards: inst.Shards,
 		}
-		if !c.admits(p, home) {
+		if !c.filterAndInit(p, homeZone) {
 			continue
 		}
-		if p.home {
-			atHome++
+		if p.inHomeZone {
+			homeZoneSize++
 		}
-		if i.Eligible {
+		if inst.Eligible {
 			out = append(out, p)
 		}
 	}
-	return sorted(out), atHome
+	return sorted(out), homeZoneSize
 }
 
 // peersFromMembers is like peersFromInstances, for members.
-func (c Config) peersFromMembers(members []api.Member, home string) (out []*Peer, atHome int) {
+func (c Config) peersFromMembers(members []api.Member, homeZone string) (out []*Peer, homeZoneSize int) {
 	out = make([]*Peer, 0, len(members))
 	for _, m := range members {
 		host, port, err := net.SplitHostPort(m.Addr)
@@ -111,17 +113,17 @@ func (c Config) peersFromMembers(members []api.Member, home string) (out []*Peer
 		p := &Peer{
 			Name: m.Name, Addr: host, Port: uint16(n), MemberTags: m.Tags, Weight: 1, RTT: fromMillis(m.RTTMS), Self: m.Self,
 		}
-		if m.State == api.StateLeft || !c.admits(p, home) {
+		if m.State == api.StateLeft || !c.filterAndInit(p, homeZone) {
 			continue
 		}
-		if p.home {
-			atHome++
+		if p.inHomeZone {
+			homeZoneSize++
 		}
 		if m.Eligible {
 			out = append(out, p)
 		}
 	}
-	return sorted(out), atHome
+	return sorted(out), homeZoneSize
 }
 
 func sorted(peers []*Peer) []*Peer {

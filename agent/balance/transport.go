@@ -16,30 +16,31 @@ import (
 // to other hosts are passed to Base.
 //
 // A request is retried if that is safe: if nothing was sent, because the connection
-// failed, or if the request is idempotent. GET, HEAD, OPTIONS, TRACE, PUT and DELETE are,
-// and every request with an Idempotency-Key. A request with a body can be retried only if
-// it has a GetBody, which http.NewRequest sets for bodies in memory, or if nothing was
+// failed, or if the request is idempotent. Idempotent requests are GET, HEAD, OPTIONS, TRACE, PUT
+// and DELETE, and every request with an Idempotency-Key. A request with a body can be retried
+// only if it has a GetBody, which http.NewRequest sets for bodies in memory, or if nothing was
 // read of the body. No peer is tried twice for one request.
 //
 // Retries have a budget for the whole process: about one per ten requests, and up to
 // twenty at once. That is enough to hide one bad peer, and does not add much load when
 // all peers fail. Retries do not use the budget if the connection failed or the host is down.
 //
-// A request may take any time while its peer's host is up, also if the peer is drained,
-// unhealthy or deregistered, or if only its agent has failed. It is given up, and retried if
-// that is safe, when the peer's member has failed and the peer does not react to the request
-// "OPTIONS *" within two seconds, or when its connection times out: see [DialContext].
+// A request may take any time while its peer's host is up, even if the peer is drained,
+// unhealthy or deregistered. The request is canceled, and retried if that is safe, in two cases.
+// First, the cluster has lost contact with the agent on the peer's host, and the peer does not
+// react to the probe "OPTIONS *" within two seconds. Second, the connection times out: see
+// [DialContext].
 //
 // The Transport reports the result of each try to the Watch, which then avoids a failing
 // peer for a while. Failures are connection errors, time-outs, server errors (see
 // RetryStatus), and incomplete bodies. If the caller cancels a request, that is not a
-// failure of the peer. If the caller's deadline passes during the first try, it is, unless
-// the header of the answer has arrived: a deadline may be the planned end of a stream. Other
+// failure of the peer. A deadline that passes during the first try is a failure, unless
+// the response header has arrived: a deadline may be the planned end of a stream. Other
 // status codes from 400 on are reported as [selector.ErrRejected].
 //
 // The Host header is taken from the request; by default it is the service's name. For https
-// without a Base, the peers' certificates must be valid for the service's name; a Base must
-// have it as TLSClientConfig.ServerName.
+// the peers' certificates must be valid for the service's name. A custom Base must set that
+// name as TLSClientConfig.ServerName.
 //
 // The fields must not be changed after the first request.
 type Transport struct {
@@ -48,7 +49,7 @@ type Transport struct {
 	Services map[string]*Watch
 
 	// Base sends the requests. Default: a separate transport for each service, without a
-	// proxy, and http.DefaultTransport for other hosts. Give it [DialContext].
+	// proxy, and http.DefaultTransport for other hosts. A custom Base should dial with [DialContext].
 	Base http.RoundTripper
 	// Attempts is how many peers one request may be sent to. Default: 3.
 	Attempts int
@@ -56,9 +57,10 @@ type Transport struct {
 	// no limit except the request's context.
 	TryTimeout time.Duration
 	// RetryStatus are the status codes that count as failures of the peer and are retried.
-	// After the last try the caller gets such an answer. None if empty but not nil. Default:
-	// 502, 503 and 504; other codes from 500 on are failures too, but are not retried.
-	// Under the policies ByKey and Owner those others are no failures, so that they move no key.
+	// If the last try gets such a status, the caller receives that response. An empty, non-nil
+	// slice retries no status. Default: 502, 503 and 504. With the default, other codes from 500 on
+	// are not retried but still count as failures. The policies ByKey and Owner do not count them,
+	// so that keys stay with their peer.
 	RetryStatus []int
 	// Hedge sends a GET, HEAD or OPTIONS without a body to a second peer too if the first
 	// takes longer than 98 % of the requests, and returns the first answer. It is for
@@ -66,8 +68,8 @@ type Transport struct {
 	// capacity: at most 2 % of the requests are sent twice, and none while the peers are
 	// twice as slow as usual. Default: false.
 	Hedge bool
-	// Wait is how long a request waits if no peer is available. Default: up to five
-	// seconds for the agent's first answer, and then not at all.
+	// Wait is how long a request waits if no peer is available. Default: no wait, except for up to
+	// five seconds until the agent has sent the first list of peers.
 	Wait time.Duration
 	// Key returns the key for the policies ByKey and Owner. Default: no key.
 	Key func(*http.Request) string
@@ -75,7 +77,7 @@ type Transport struct {
 	mu       sync.Mutex
 	defaults map[string]*http.Transport // keyed by service; used if Base is nil
 
-	retries *retryBudget // set by tests; nil means processBudget
+	testBudget *retryBudget // set by tests; nil means processBudget
 }
 
 // NewTransport returns a Transport for the services of watches.
@@ -90,7 +92,7 @@ func NewTransport(watches ...*Watch) *Transport {
 // RoundTrip sends req to a peer of its service. If there is no peer, the error is a
 // *NoPeersError, and if no peer answered, a *TriedError.
 func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
-	w := t.service(req)
+	w := t.watchFor(req)
 	if w == nil {
 		base := t.Base
 		if base == nil {
@@ -103,14 +105,14 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, fmt.Errorf("request to %s: port %s: each instance of a service has its own port; leave it out", req.URL.Host, p)
 	}
 	t.budget().deposit()
-	c := call{t: t, w: w, req: req, base: t.base(strings.ToLower(req.URL.Hostname())), body: &rewinder{req: req}}
-	defer c.body.done()
+	c := call{transport: t, watch: w, req: req, base: t.base(strings.ToLower(req.URL.Hostname())), body: &rewinder{req: req}}
+	defer c.body.close()
 	return c.do()
 }
 
-// service returns the Watch of the service that is req's host, or nil if it is another
+// watchFor returns the Watch of the service that is req's host, or nil if it is another
 // host. It ignores case.
-func (t *Transport) service(req *http.Request) *Watch {
+func (t *Transport) watchFor(req *http.Request) *Watch {
 	if req.URL == nil || req.URL.Hostname() == "" {
 		return nil // Base returns an error
 	}
@@ -133,10 +135,10 @@ func (t *Transport) CloseIdleConnections() {
 		c.CloseIdleConnections()
 	}
 	t.mu.Lock()
-	own := slices.Collect(maps.Values(t.defaults))
+	transports := slices.Collect(maps.Values(t.defaults))
 	t.mu.Unlock()
-	for _, o := range own {
-		o.CloseIdleConnections()
+	for _, tr := range transports {
+		tr.CloseIdleConnections()
 	}
 }
 
@@ -147,15 +149,15 @@ func (t *Transport) base(service string) http.RoundTripper {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if o := t.defaults[service]; o != nil {
-		return o
+	if tr := t.defaults[service]; tr != nil {
+		return tr
 	}
-	o := newDefaultTransport(service)
+	tr := newDefaultTransport(service)
 	if t.defaults == nil {
 		t.defaults = map[string]*http.Transport{}
 	}
-	t.defaults[service] = o
-	return o
+	t.defaults[service] = tr
+	return tr
 }
 
 // newDefaultTransport returns the default transport for a service.
@@ -173,8 +175,8 @@ func newDefaultTransport(service string) *http.Transport {
 }
 
 func (t *Transport) budget() *retryBudget {
-	if t.retries != nil {
-		return t.retries
+	if t.testBudget != nil {
+		return t.testBudget
 	}
 	return &processBudget
 }

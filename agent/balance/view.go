@@ -2,23 +2,23 @@ package balance
 
 import "time"
 
-// View is what a Watch knows at one time. It is immutable.
+// View is an immutable snapshot of the peers that a Watch has received from the local agent.
 type View struct {
-	Service string  // "" for members
-	Peers   []*Peer // the peers in rotation, sorted by name; must not be changed
-	Known   int     // number of all instances or members that the agent knows
+	Service string  // "" if the Watch follows the cluster's members instead of a service
+	Peers   []*Peer // the peers that may be picked, sorted by name; must not be changed
+	Known   int     // number of all instances or members that the agent knows, eligible or not
 
-	Index    uint64    // the index of the agent's answer, for blocking reads
-	Instance string    // the agent's instance ID, 16 hex digits; changes when it restarts
+	Index    uint64    // version of the agent's data; a long poll waits for a higher one
+	Instance string    // ID of the agent's process, 16 hex digits; new at each restart
 	Changed  time.Time // when Peers last changed; zero before the first view
 	// Heard is when the agent last confirmed Peers; zero before the first view. While the
-	// agent answers, that is at most Config.Wait ago.
+	// agent answers, Heard is at most Config.Wait old.
 	Heard time.Time
 
 	// Err says why there is no newer view: the agent is down, or has restarted and does
 	// not know the cluster yet. It is nil while the agent works.
 	Err error
-	// Tries counts the failed reads in a row.
+	// Tries is the number of consecutive failed requests to the agent.
 	Tries int
 }
 

@@ -12,7 +12,10 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-// Watch follows a service and picks its live peers. All methods may be called from any
+// Watch follows a service and picks its live peers. It keeps a [View], a snapshot of the
+// peers that it long-polls from the local agent.
+//
+// All methods may be called from any
 // goroutine. Picking a peer takes no lock and sends no request. A Watch has up to four
 // goroutines, which Close stops.
 type Watch struct {
@@ -23,8 +26,8 @@ type Watch struct {
 	peers       *selector.Selector[*Peer]
 	hedging     hedgePolicy
 
-	inFlight *inFlight
-	owners   atomic.Pointer[owners]        // nil unless the policy is Owner
+	inFlight *inFlight                     // requests in progress, to cancel those to a dead host
+	owners   atomic.Pointer[owners]        // the owner of each shard; nil unless the policy is Owner
 	updated  atomic.Pointer[chan struct{}] // closed and replaced after each view
 
 	view  atomic.Pointer[View] // never nil
@@ -36,9 +39,9 @@ type Watch struct {
 }
 
 // Start returns a Watch that follows the service in cfg. The error says what is wrong
-// with cfg. Start does not wait for the agent, and it is not an error if that does not
-// answer: there are no peers until it does, and View says why. Ready, NextWait and
-// Transport wait for its first answer.
+// with cfg. Start does not wait for the agent, and succeeds even if the agent is down.
+// Until the agent answers there are no peers, and View.Err says why. Ready, NextWait and
+// Transport wait for the agent's first answer.
 func Start(cfg Config) (*Watch, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
@@ -53,7 +56,7 @@ func Start(cfg Config) (*Watch, error) {
 		w.client = c
 		w.ownsClient = true
 	}
-	w.selectorCfg = cfg.selector()
+	w.selectorCfg = cfg.selectorConfig()
 	w.peers = selector.New(w.selectorCfg)
 	w.view.Store(&View{Service: cfg.Service})
 	w.updated.Store(new(make(chan struct{})))
@@ -72,8 +75,8 @@ func Start(cfg Config) (*Watch, error) {
 	return w, nil
 }
 
-// selector returns the configuration of the selector.
-func (c Config) selector() selector.Config[*Peer] {
+// selectorConfig returns the configuration of the selector.
+func (c Config) selectorConfig() selector.Config[*Peer] {
 	s := selector.Config[*Peer]{
 		ID:      (*Peer).id,
 		Seed:    c.Seed,
@@ -82,17 +85,18 @@ func (c Config) selector() selector.Config[*Peer] {
 		Standby: (*Peer).hasWarning,
 		RTT: func(p *Peer) time.Duration {
 			if p.Self {
-				return 1 // the shortest one
+				return 1 // 1 ns, the shortest possible time; 0 would mean unknown
 			}
 			return p.RTT
 		},
-		// A new instance may have cold caches, or may have failed its callers before.
+		// A new instance may have cold caches, or may be back from an ejection for errors.
 		SlowStart: 5 * time.Second,
 	}
 	if c.ZoneTag != "" {
+		// The selector only needs to know whether a peer is in this program's zone.
 		s.Home = "home"
 		s.Zone = func(p *Peer) string {
-			if p.home {
+			if p.inHomeZone {
 				return "home"
 			}
 			return "away"
@@ -165,9 +169,9 @@ func (w *Watch) NextWait(ctx context.Context) (*Peer, error) {
 	return p, err
 }
 
-// Take picks a peer and counts a request to it until the caller ends the Turn. The peers
-// in want.Exclude are named by the Name of their host, or by NAME/ID if their ID is not
-// the name of the service.
+// Take picks a peer and counts a request as in flight to it, until the caller calls Done or
+// Cancel on the result. To exclude a peer, put its Peer.Name into want.Exclude. If its Peer.ID
+// differs from the name of the service, use Name + "/" + ID.
 func (w *Watch) Take(want selector.Want) (t selector.Turn[*Peer], err error) {
 	s, err := w.selectorFor(want.Key)
 	if err == nil {
@@ -188,14 +192,14 @@ func (w *Watch) selectorFor(key string) (*selector.Selector[*Peer], error) {
 }
 
 // All returns a sequence of all peers in the order in which to try them. Each range over
-// it takes one turn.
+// it advances the rotation by one pick.
 func (w *Watch) All() iter.Seq[*Peer] { return w.peers.All() }
 
 // Report reports the result of a request to p. After a failure p is avoided for a while,
 // if there are others.
 func (w *Watch) Report(p *Peer, err error, latency time.Duration) { w.peers.Report(p, err, latency) }
 
-// Explain returns the state of every peer in the rotation. It takes no turn.
+// Explain returns the state of every peer in the rotation. It does not advance the rotation.
 func (w *Watch) Explain(want selector.Want) []selector.Standing[*Peer] { return w.peers.Explain(want) }
 
 // Selector returns the underlying selector, for its other functions: filters, policies,

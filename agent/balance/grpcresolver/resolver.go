@@ -19,7 +19,7 @@
 //
 // gRPC learns of changes within milliseconds. If no instance is live, RPCs fail with the
 // code Unavailable, and those with WaitForReady wait for one. While the agent is down,
-// gRPC keeps the last list. If there has not been one yet, RPCs fail with the agent's
+// gRPC keeps the last list. If there is no list yet, RPCs fail with the agent's
 // error.
 //
 // gRPC lets the RPCs to an instance that leaves the list finish, and a resolver cannot end
@@ -52,13 +52,13 @@ func init() { resolver.Register(New(balance.Config{})) }
 
 // New returns a builder for grpc.WithResolvers, for example for an agent that needs a
 // token or TLS. It follows services with the configuration cfg. Service, Tags and
-// MemberTags come from the target. If the target names an agent, that one is used instead
+// MemberTags come from the target. If the target names an agent, that agent is used instead
 // of cfg.Agent and cfg.Client. cfg.OnChange is not called. Settings that pick a single
 // peer, such as Policy, have no effect; the policy Owner is an error.
 func New(cfg balance.Config) resolver.Builder { return builder{cfg} }
 
 // Dial is [balance.DialContext] for grpc.WithContextDialer. Unlike gRPC's keepalive pings it
-// needs no consent of the server. It uses no proxy.
+// detects a dead host without any setting on the server. It uses no proxy.
 func Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return balance.DialContext(ctx, "tcp", addr)
 }
@@ -126,15 +126,17 @@ func parse(u url.URL, cfg balance.Config) (balance.Config, error) {
 	return cfg, nil
 }
 
-// updateConn passes a view to gRPC. It is called by the Watch's goroutine, which must not close
-// the resolver; the methods of cc do not wait for a Close.
+// updateConn passes a view to gRPC. A view is the Watch's current list of instances.
+//
+// updateConn runs on the Watch's goroutine, for which the resolver's Close waits. That cannot
+// deadlock, because the methods of cc do not wait for Close.
 func updateConn(cc resolver.ClientConn, v balance.View) {
-	if v.Changed.IsZero() {
+	if v.Changed.IsZero() { // the agent has never answered
 		cc.ReportError(v.Err)
 		return
 	}
 	if v.Err != nil {
-		return // the last list stays
+		return // the agent is down, so gRPC keeps the last list
 	}
 	s := resolver.State{Endpoints: make([]resolver.Endpoint, 0, len(v.Peers)), Addresses: make([]resolver.Address, 0, len(v.Peers))}
 	healthy := func(p *balance.Peer) bool { return p.Health != api.HealthWarning }
