@@ -44,7 +44,7 @@ func checksFromFlags(inv *invocation) ([]api.ServiceCheck, error) {
 		return nil, err
 	}
 	caFile := inv.Flag("check-ca-file")
-	if caFile != "" { // the agent has another working directory
+	if caFile != "" { // the agent, which reads it, has another working directory
 		if caFile, err = filepath.Abs(caFile); err != nil {
 			return nil, fmt.Errorf("--check-ca-file: %w", err)
 		}

@@ -54,7 +54,8 @@ func Run(ctx context.Context, p cmdline.Process, words []string) int {
 	return code
 }
 
-// printError prints each line of err, and below it the fix if there is one.
+// printError prints each line of err, followed by the agent's suggested fix or a hint, if err has
+// one.
 func printError(w io.Writer, err error) {
 	text := err.Error()
 	var problem *api.Problem
@@ -123,7 +124,7 @@ func (inv *invocation) request(method, path string, query url.Values, payload, r
 }
 
 // requestAndPrint sends a request with body to the agent, decodes the response into result, and
-// prints the document that draw builds from the raw response.
+// prints the document that toDocument builds from the raw response.
 func (inv *invocation) requestAndPrint(method, path string, body, result any, toDocument func(answer []byte) output.Document) error {
 	f, err := inv.outputFormat()
 	if err != nil {

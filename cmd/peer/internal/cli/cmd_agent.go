@@ -65,8 +65,8 @@ each line has its priority, for ` + "`journalctl -p warning`" + `, and only JSON
 	}
 }
 
-// runAgent runs the agent. In the journal, warnings about the settings and the error that ends
-// the agent have a priority, like the lines of its log.
+// runAgent runs the agent. If stderr is systemd's journal, every line gets a syslog priority. That
+// includes the lines that bypass the logger: warnings about the settings, and the final error.
 func runAgent(inv *invocation) error {
 	stderr := inv.Stderr
 	if !output.IsJournal(stderr, inv.locator.Environ.Get("JOURNAL_STREAM")) {
@@ -81,8 +81,8 @@ func runAgent(inv *invocation) error {
 	return exit.WithCode(code, nil)
 }
 
-// serveAgent runs the agent until a signal or `peer leave` ends it. format wraps the writer of all
-// log lines and messages.
+// serveAgent runs the agent until a signal or `peer leave` ends it. wrapWriter wraps the writer of
+// all log lines and messages.
 func serveAgent(inv *invocation, stderr io.Writer, wrapWriter func(io.Writer) io.Writer) error {
 	// Catch signals before the start, so that they always cause a graceful stop.
 	sigs := make(chan os.Signal, 4)

@@ -118,7 +118,8 @@ func runConfigValidate(inv *invocation) error {
 	return errors.Join(inv.PrintBody([]byte(report)), err)
 }
 
-// unitProblems returns the settings that would fail under the agent's user or its systemd sandbox.
+// unitProblems returns a message for each setting that would fail under the agent's user or its
+// systemd sandbox.
 func unitProblems(inv *invocation, e agent.Effective) []string {
 	return unit.Problems(inv, e, inv.locator.Sources().File == locate.DefaultConfigFile)
 }
@@ -193,7 +194,8 @@ func printSettings(inv *invocation, f output.Format, s api.Settings, body []byte
 }
 
 // rejectIneffectiveFlags returns a usage error for a flag that would have no effect. The flags in
-// with need the switch --name, and the flags in without conflict with it.
+// needSwitch are valid only with the boolean flag switchName, and those in conflictWithSwitch only
+// without it. --config is always valid.
 func rejectIneffectiveFlags(inv *invocation, switchName string, needSwitch, conflictWithSwitch []cmdline.Flag) error {
 	on := inv.Bool(switchName)
 	relation := "needs"

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// debugTimeout bounds the collection, so that the file is complete within half a
-	// minute.
+	// debugTimeout bounds the collection of the debug bundle, the tar.gz that `peer debug` writes.
+	// The help promises the bundle within half a minute.
 	debugTimeout = 25 * time.Second
 	// debugSampleTime is the time between the two reads of the metrics, and the length of the
 	// CPU profile.
@@ -89,8 +89,8 @@ func runDebug(inv *invocation) error {
 	host, _ := os.Hostname()
 	name := fmt.Sprintf("peer-debug-%s-%s", cmp.Or(host, "host"), began.Format("20060102T150405Z"))
 	path := cmp.Or(inv.Flag("output"), name+".tar.gz")
-	// Check now that the file can be created, but do not keep it: the collection takes long, and may
-	// be interrupted.
+	// Fail early if the output file cannot be created. Remove it again, so that an interrupted
+	// collection leaves no empty file behind.
 	if path != "-" {
 		if err := writeNewFile(path, "", 0o600); err != nil {
 			return err
@@ -152,7 +152,7 @@ func statusOrEmpty(ctx context.Context, c *api.Client) (api.Status, error) {
 	defer cancel()
 	s, err := c.Status(ctx)
 	if ctx.Err() != nil {
-		return api.Status{}, nil //nolint:nilerr // the manifest entry of events.jsonl reports it
+		return api.Status{}, nil //nolint:nilerr // bufferedEvents reports the missing status
 	}
 	return s, err
 }

@@ -21,7 +21,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// hostFiles returns the files of the debug bundle that can be collected without a running agent.
+// hostFiles returns the files of the debug bundle (the archive of `peer debug`) that can be
+// collected without a running agent.
 func hostFiles(inv *invocation, effective agent.Effective, loadErr error) []bundleFile {
 	return []bundleFile{
 		{"doctor.json", "what `peer doctor` finds, with the status of every member that answers, and details of Redis", func(ctx context.Context) ([]byte, error) {

@@ -83,8 +83,8 @@ func runDev(inv *invocation) error {
 		return exit.Usagef("--log-level %q: want trace, debug, info, warn or error", level)
 	}
 	if addr == "" {
-		env, _ := agent.ReadConfig(agent.Sources{Environ: inv.Environ}) // only the address counts here
-		// An address that is not on loopback is meant for a real agent.
+		env, _ := agent.ReadConfig(agent.Sources{Environ: inv.Environ}) // errors are ignored: only the address is used
+		// Ignore a non-loopback address in the environment: it is meant for a production agent.
 		if checkLoopback(env.HTTP.Addr) == nil {
 			addr = env.HTTP.Addr
 		}
@@ -127,8 +127,8 @@ func runDev(inv *invocation) error {
 	}
 }
 
-// checkLoopback refuses an address that other hosts can reach: a development cluster has
-// no protection.
+// checkLoopback returns an error for an address that other hosts can reach, because a development
+// cluster has no access control.
 func checkLoopback(addr string) error {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {

@@ -16,7 +16,8 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
-// doctorTimeout bounds the request for a diagnosis. It exceeds the agent's own timeout for that.
+// doctorTimeout bounds the request for a diagnosis. It is longer than the agent's own timeout for
+// running the tests.
 const doctorTimeout = 40 * time.Second
 
 func doctorCommand() *cmdline.Command {

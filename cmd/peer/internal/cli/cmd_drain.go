@@ -88,7 +88,8 @@ func undrainCommand() *cmdline.Command {
 	}
 }
 
-// setDrain sends r for this host, or for the service that --service names, and prints the result.
+// setDrain drains or undrains this host, or the service given by --service, as r says. It prints
+// and returns the agent's response.
 func setDrain(inv *invocation, r api.DrainRequest) (doc api.Drain, err error) {
 	service := inv.Flag("service")
 	switch {
@@ -110,7 +111,7 @@ func setDrain(inv *invocation, r api.DrainRequest) (doc api.Drain, err error) {
 			switch {
 			case doc.Draining:
 				t.Add(output.Plain, describe.Drain(subject+" is draining", doc.Reason))
-			case doc.StillOut != "":
+			case doc.StillOut != "": // the reason why it is still out of rotation
 				t.Add(output.Warn, subject+" is not drained any more, but out of rotation: "+doc.StillOut)
 			default:
 				t.Add(output.Plain, subject+" is back in rotation")
@@ -120,7 +121,7 @@ func setDrain(inv *invocation, r api.DrainRequest) (doc api.Drain, err error) {
 			}
 		}}
 	})
-	if err == nil && !doc.Kept {
+	if err == nil && !doc.Kept { // Kept means persisted
 		inv.Note("%s", notPersistedNote)
 	}
 	return doc, err

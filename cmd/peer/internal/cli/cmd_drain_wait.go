@@ -18,15 +18,16 @@ import (
 const (
 	// drainPollInterval is the time between two queries for running work. Each query lists all locks.
 	drainPollInterval = 500 * time.Millisecond
-	// drainQueryTimeout bounds one query. The single query after a plain --wait gets only
-	// drainFinalQueryTimeout: it is informational, and the caller has planned for --wait.
+	// drainQueryTimeout bounds each query of --until-stopped. Without that flag there is a single
+	// query after --wait, bounded by drainFinalQueryTimeout. That timeout is short, because the
+	// query only prints a note and must not delay the user much beyond --wait.
 	drainQueryTimeout      = 5 * time.Second
 	drainFinalQueryTimeout = time.Second
 )
 
-// drainWaiter finds the leaders and shards that a drain moves away but that still run. It looks at
-// their locks, because an owner withdraws its claim before it stops COMMAND, but releases its lock
-// only afterwards.
+// drainWaiter waits for the leaders and shards on a drained host to stop. It watches their locks
+// rather than the list of owners: an owner stops announcing itself before it stops its child
+// process (COMMAND), but releases its lock only after the child has exited.
 type drainWaiter struct {
 	inv   *invocation
 	drain api.Drain
@@ -100,7 +101,7 @@ func (w *drainWaiter) runningWork(timeout time.Duration) ([]string, error) {
 	}
 	var local []string // the elections with a candidate on the host
 	for _, election := range all.Elections {
-		if election.Plain { // the leader of a plain election does not yield to a drain
+		if election.Plain { // a plain election (no shards, service or --yield-on-drain) ignores drains
 			continue
 		}
 		if w.drain.Service != "" && election.Service != w.drain.Service {
@@ -125,8 +126,9 @@ func (w *drainWaiter) runningWork(timeout time.Duration) ([]string, error) {
 	return w.heldLocks(locks.Locks, local), nil
 }
 
-// heldLocks returns the names of the election locks that the drained host holds. It adds each
-// election in local that has no visible lock at all, because its locks may be in another Redis.
+// heldLocks returns the names of the election locks that the drained host holds. local lists the
+// elections with a candidate on that host. If such an election has no lock in locks at all, it may
+// use another Redis, so it is reported as possibly still running.
 func (w *drainWaiter) heldLocks(locks []api.Lock, local []string) (names []string) {
 	visible := map[string]bool{}
 	for _, l := range locks {

@@ -17,8 +17,8 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// maxShards bounds --shards. One host may own all shards, and a member's gossip record has room for
-// this many service instances.
+// maxShards bounds --shards. One host may own all shards and announce each as a service instance,
+// and a member can gossip at most this many instances.
 const maxShards = 256
 
 // minFailoverAfter is the shortest --failover-after: it leaves time for three probes.
@@ -170,8 +170,10 @@ func runElect(inv *invocation) error {
 	return err
 }
 
-// commandHealthCheck validates the flags of the health check. It returns the check that this process runs
-// itself, or nil if there is no check or the agent's check of the service is enough.
+// commandHealthCheck validates the flags of the health check. It returns the check that this
+// process runs against its child process (COMMAND), or nil without --check. With --service the
+// agent runs the check, so the result is also nil unless a failover or a restart on SIGHUP needs
+// the check's results here.
 func commandHealthCheck(inv *invocation, shards int) (*elector.Check, error) {
 	interval := inv.Duration("check-interval")
 	failAfter := inv.Duration("failover-after")

@@ -85,6 +85,7 @@ func runEvent(inv *invocation) error {
 	})
 }
 
-// maxPayloadToSend is the size above which a JSON-escaped payload may exceed the agent's limit for a
-// request body. The agent's error would then name that limit instead of the limit for payloads.
+// maxPayloadToSend is the largest payload that is passed to the agent for validation. The agent
+// enforces the real limit of 512 bytes. A larger payload than this could exceed the limit for
+// request bodies once it is JSON-escaped, and the agent's error would name the wrong limit.
 const maxPayloadToSend = 8 << 10

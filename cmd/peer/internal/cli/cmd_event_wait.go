@@ -87,8 +87,8 @@ func runEventWait(inv *invocation, r api.SendRequest, wait time.Duration) error 
 // would remove only their escape character, and leave the parameters.
 var csiPattern = regexp.MustCompile(`\x1b\[[0-?]*[ -/]*[@-~]`)
 
-// printAnswer prints one member's answer, with the name padded to width. The handler's output is
-// indented below, so that it cannot be mistaken for another member's line.
+// printAnswer prints one member's answer, with the name padded to width. The output of the member's
+// event handler is indented below, so that it cannot be mistaken for another member's line.
 func printAnswer(inv *invocation, f output.Format, a api.Answer, width int) error {
 	switch f.Kind {
 	case "json", "name":

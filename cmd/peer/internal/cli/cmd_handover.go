@@ -21,8 +21,9 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// handoverTTL is the lock TTL that the handover request is sized for. If this process is killed,
-// its request expires after twice this time.
+// handoverTTL determines how long a handover request outlives this process. The request is
+// published as a hold on a shared lock, which expires after twice this time if the process is
+// killed.
 const handoverTTL = 3 * time.Second
 
 func handoverCommand() *cmdline.Command {
@@ -147,7 +148,7 @@ func handoverError(ctx context.Context, inv *invocation, err error) error {
 		return context.Cause(ctx)
 	case errors.Is(err, handover.ErrTimeout):
 		return exit.WithCode(exit.Timeout, fmt.Errorf("%s: %w", inv.Name, err))
-	case isRedisErr: // err also says whether the leader was asked
+	case isRedisErr: // keep all of err: it says whether the request was already published
 		return exit.WithCode(exit.CodeOfRedis(unavailable), fmt.Errorf("%s: %w", inv.Name, err))
 	}
 	return redisError(inv, err)

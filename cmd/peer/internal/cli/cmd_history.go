@@ -110,7 +110,7 @@ func runHistory(inv *invocation) error {
 }
 
 // readHistory returns the runs that match q. Like readLocks, it asks the agent unless the user has
-// named another Redis or key prefix.
+// chosen a Redis server or key prefix that differs from the agent's.
 func readHistory(inv *invocation, q api.HistoryQuery) (api.History, error) {
 	history, direct, err := tryReadFromRedis(inv, func(client *lockclient.Client) (api.History, error) {
 		ctx, cancel := context.WithTimeout(inv, redisTimeout)
@@ -161,7 +161,8 @@ func drawHistory(t *output.Table, history api.History, wide bool) {
 	}
 }
 
-// completeHistoryNames completes the names that have a history, and for a shard also its election.
+// completeHistoryNames completes the lock names that have recorded runs. For a shard's lock it also
+// offers the name of the election.
 func completeHistoryNames(call *cmdline.Call) []cmdline.Candidate {
 	newest := func(c *api.Client, ctx context.Context) (api.History, error) {
 		return c.History(ctx, api.HistoryQuery{PerName: 1})

@@ -183,10 +183,10 @@ func readKey(inv *invocation, path string) (string, error) {
 	return "", exit.WithCode(exit.Config, fmt.Errorf("no gossip key on standard input: give the line that peer keygen prints"))
 }
 
-// printKeyring reads or changes the keys of all members and prints the result. It returns
-// exit code 1 if a member did not make the change, or loses it when it restarts. While a
-// cluster is being switched to encryption the latter is normal: its members get their key
-// files then.
+// printKeyring reads or changes the keys of all members and prints the result. It returns exit code
+// 1 if a member failed to apply the change or to persist it. A failure to persist is ignored while
+// the cluster is not yet encrypted, because members have no key files until the switch to
+// encryption.
 func printKeyring(inv *invocation, method string, request any) error {
 	f, err := inv.outputFormat()
 	if err != nil {

@@ -117,8 +117,9 @@ func readLocks(inv *invocation) ([]byte, error) {
 	return c.Raw(inv, http.MethodGet, "/v1/locks/"+api.PathSegment(inv.Args[0]), nil, nil)
 }
 
-// tryReadFromRedis calls read with a direct Redis client if the user has named another keyspace (Redis
-// and key prefix) than the agent's. If direct is false, the caller must ask the agent instead.
+// tryReadFromRedis calls read with a direct Redis client if the user has chosen a keyspace (Redis
+// server and key prefix) that differs from the agent's. If direct is false, the caller must ask the
+// agent instead.
 func tryReadFromRedis[T any](inv *invocation, read func(*lockclient.Client) (T, error)) (result T, direct bool, err error) {
 	if !inv.locator.HasExplicitKeyspace() {
 		return result, false, nil
@@ -143,9 +144,9 @@ func isAccessDenied(err error) bool {
 	return ok && exit.CodeOfRedis(u) == exit.Refused
 }
 
-// agentUsesKeyspace reports whether the agent keeps its locks in keyspace. Unlike
-// Locator.AgentKeyspace it also trusts an agent at a TCP port, because the answer only decides
-// where locks are read.
+// agentUsesKeyspace reports whether the agent keeps its locks in keyspace. Locator.AgentKeyspace
+// avoids TCP ports, at which any local user can listen. This function accepts that risk, because
+// the answer only decides where locks are listed, not where they are taken.
 func agentUsesKeyspace(inv *invocation, keyspace string) bool {
 	c, err := inv.locator.Client()
 	if err != nil {
@@ -194,7 +195,8 @@ const (
 	// progressInterval is the delay before each update of the progress line. Most listings finish
 	// before the first update.
 	progressInterval = 500 * time.Millisecond
-	// agentListTimeout exceeds the 25 s after which the agent gives up, so that its error arrives.
+	// agentListTimeout bounds the request for all locks. It is longer than the agent's own timeout
+	// of 25 s, so that the user sees the agent's error.
 	agentListTimeout = 30 * time.Second
 )
 

@@ -111,8 +111,9 @@ func runRegister(inv *invocation) error {
 	return err
 }
 
-// noteDrained prints a note if the newly registered instance is drained. A drain outlives a
-// registration, so the user may not expect it.
+// noteDrained prints a note if the newly registered instance is drained. An earlier drain of the
+// service or the host stays in effect when a service is registered again, which the user may not
+// expect.
 func noteDrained(inv *invocation, c *api.Client, service, id string) {
 	g, err := c.Service(inv, service, api.ServicesQuery{})
 	if err != nil {

@@ -66,7 +66,7 @@ func runStatus(inv *invocation) error {
 	return err
 }
 
-// statusOK reports whether the verdict is ok and no readiness check fails.
+// statusOK reports whether the agent's overall health verdict is ok and no readiness check fails.
 func statusOK(s api.Status) bool {
 	for _, c := range s.Checks {
 		if c.Status == api.CheckFail {

@@ -97,7 +97,7 @@ func requestTags(inv *invocation, method string, change any) error {
 	if err == nil && len(doc.Tags) == 0 {
 		inv.Note("this host has no tags; `peer tags set KEY=VALUE` sets one")
 	}
-	if err == nil && method == http.MethodPatch && !doc.Kept {
+	if err == nil && method == http.MethodPatch && !doc.Kept { // Kept means persisted
 		inv.Note("%s", notPersistedNote)
 	}
 	return err

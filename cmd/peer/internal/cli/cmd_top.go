@@ -72,7 +72,7 @@ var topTabs = []struct {
 		drawLocks(t, l, true)
 		return err
 	}},
-	{"events", nil}, // filled from the event stream in topScreen.run
+	{"events", nil}, // has no draw function: filled from the event stream in topScreen.run
 	{"elections", func(ctx context.Context, c *api.Client, _ string, t *output.Table) error {
 		s, err := c.Shards(ctx)
 		drawElections(t, s, false)
@@ -200,7 +200,7 @@ func (t *topScreen) run(ctx context.Context, c *api.Client) {
 	}
 }
 
-// fetch reads the agent's status and the rows of the snapshot's view.
+// fetch reads the agent's status and the rows of the snapshot's tab.
 func (s *snapshot) fetch(ctx context.Context, c *api.Client, service string) {
 	s.status, s.err = c.Status(ctx)
 	if s.err != nil || topTabs[s.tab].draw == nil {
@@ -254,7 +254,7 @@ func (t *topScreen) handleKey(e tcell.Event) bool {
 }
 
 const (
-	topHeaderLines = 4 // the verdict, the agent's summary, the tabs, and an empty line
+	topHeaderLines = 4 // the headline, the agent's summary, the tabs, and an empty line
 	topFooterLines = 5 // an empty line and the last events
 	// topFrameLines counts all lines that do not scroll, including the table's header.
 	topFrameLines = topHeaderLines + 1 + topFooterLines

@@ -94,8 +94,8 @@ not.`,
 	}
 }
 
-// eventNamePattern matches the event names that an agent accepts from a sender. A handler for any
-// other name would wait for ever.
+// eventNamePattern matches the event names that an agent accepts. No event with any other name can
+// be sent, so watching for one would wait for ever.
 var eventNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
 func runWatch(inv *invocation) error {
@@ -107,7 +107,8 @@ func runWatch(inv *invocation) error {
 		Query:  api.ServicesQuery{Eligible: !inv.Bool("all"), Tag: inv.Flag("tag")},
 		Events: slices.Compact(slices.Sorted(slices.Values(inv.List("event")))), Attempts: inv.Int("attempts"),
 	}
-	// --members and --event replace SERVICE. Insert a placeholder for it, which splitAtDashes expects.
+	// With --members or --event there is no SERVICE argument. splitAtDashes expects exactly one
+	// argument before `--`, so insert a placeholder.
 	argName := "SERVICE"
 	argPhrase := "the SERVICE"
 	switch {

@@ -57,7 +57,8 @@ func completeMembers(call *cmdline.Call) []cmdline.Candidate {
 		})
 }
 
-// serviceCandidates completes the services of the cluster, or only the local ones.
+// serviceCandidates returns the names of the cluster's services. If local is set, it returns only
+// services with an instance on the agent's host.
 func serviceCandidates(call *cmdline.Call, local bool) []cmdline.Candidate {
 	return agentCandidates(call,
 		func(c *api.Client, ctx context.Context) (api.Services, error) {

@@ -13,7 +13,8 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
-// clientFlags returns more, followed by the flags of every command that sends requests to an agent.
+// clientFlags returns the given flags, followed by the flags of every command that sends requests
+// to an agent.
 func clientFlags(more ...cmdline.Flag) []cmdline.Flag {
 	return append(more,
 		cmdline.Flag{Name: "addr", Usage: "ask the agent at `ADDR`: HOST:PORT, http(s)://HOST:PORT or unix:///PATH (default: this host's, at its unix socket or 127.0.0.1:7980)", EnvVar: "PEER_HTTP_ADDR", NotEmpty: true},
@@ -24,8 +25,8 @@ func clientFlags(more ...cmdline.Flag) []cmdline.Flag {
 	)
 }
 
-// settingFlags returns the flags for the settings at the given paths, or for all settings if no path
-// is given. It always adds --config.
+// settingFlags returns the flags for the agent's settings with the given paths (such as
+// "redis.url"), or for all settings if no path is given. It always adds --config.
 func settingFlags(paths ...string) []cmdline.Flag {
 	var out []cmdline.Flag
 	for _, s := range agent.Settings() {
@@ -66,7 +67,7 @@ func newLocator(c *cmdline.Call) *locate.Locator {
 	for _, s := range agent.Settings() {
 		switch {
 		case s.Flag == "" || !c.IsSet(s.Flag):
-		case s.Flag == "tag" && c.IsSet("port"): // here --tag tags a service instance, not the member
+		case s.Flag == "tag" && c.IsSet("port"): // with --port, --tag is for a service, not the member
 		case s.List:
 			l.Flags[s.Flag] = c.List(s.Flag)
 		case s.Switch:

@@ -22,9 +22,9 @@ const (
 	minGrace     = 10 * time.Millisecond
 )
 
-// jobAction is like action, for a command that runs a user's COMMAND (lock, elect, watch). Notes and
-// the final error go through a queue, so that a blocked standard error neither stops the work nor
-// keeps the process from exiting.
+// jobAction is like action, for the commands that run the user's program, COMMAND, as a child
+// process (lock, elect, watch). Messages and the final error go through a queue, so that a blocked
+// standard error neither stops the work nor keeps the process from exiting.
 func jobAction(run func(*invocation) error) func(*cmdline.Call) error {
 	return func(c *cmdline.Call) error {
 		c.NoteQueue = output.NewQueue(c.Stderr, c.Name)
@@ -44,7 +44,8 @@ func newJob(inv *invocation) *runner.Job {
 	j := &runner.Job{Forever: !inv.IsSet("wait"), TTL: inv.Duration("ttl"), Grace: inv.Duration("grace"), Environ: inv.Environ, Out: inv.Printer}
 	j.Slots = inv.Int("slots")
 	j.Shared = inv.Bool("shared")
-	// The variable is read here because no settings are loaded when the agent takes the lock.
+	// PEER_REDIS_HISTORY is normally read with the Redis settings. Those are not loaded when the
+	// lock is taken through the agent, so read it here too.
 	j.NoHistory = inv.Bool("no-history") || inv.Environ.Get("PEER_REDIS_HISTORY") == "false"
 	if inv.IsSet("wait-replicas") {
 		j.NeedsRedis = exit.Usagef("--wait-replicas needs --redis; the agent of this host uses its own setting redis.wait_replicas")

@@ -7,8 +7,9 @@ import (
 	"syscall"
 )
 
-// chownToDirOwner gives f the owner and group of dir if this process runs as root. The agent usually
-// runs as another user, and must be able to read a key in its directory.
+// chownToDirOwner changes the owner and group of f to those of dir, if this process runs as root.
+// The agent usually runs as the directory's owner, and must be able to read a key file that root
+// creates there.
 func chownToDirOwner(dir string, f *os.File) error {
 	if os.Geteuid() != 0 {
 		return nil

@@ -26,30 +26,31 @@ type App struct {
 type Command struct {
 	Name          string
 	Synopsis      string // the usage line after the name, such as "[--wait DURATION] NAME"
-	ShortSynopsis string // a shorter Form for lists of commands; default: the names of Args
+	ShortSynopsis string // a shorter Synopsis for lists of commands; default: the names of Args
 	Summary       string // the one-line summary for lists of commands
 	Description   string // the description in the command's help
 	Examples      string // one per line, each after an optional comment line
 	ExitCodes     []int  // the exit codes besides 0, 1 and 64
-	ChildExitHelp string // replaces the help's default line about COMMAND's own exit code
+	ChildExitHelp string // overrides the help's line about the child's exit code
 	Group         string // the heading under which the overview lists the command
 	Flags         []Flag
 	Args          []Arg
-	// Disruptive marks a command that stops an agent, running work or a service's traffic. Such a command
-	// is never suggested for a typo.
+	// Disruptive marks a command that stops an agent, running work or a service's traffic.
+	// Such a command is never suggested for a typo.
 	Disruptive bool
 	// SuggestFor lists other names that users try, for which this command is suggested.
 	SuggestFor []string
-	// RunsChild marks a command that runs the user's COMMAND after `--`. Run then gets all
-	// arguments, including `--`, and validates their number itself.
+	// RunsChild marks a command that runs a child process, given by the user after `--` and called
+	// COMMAND in the help. Run then gets all arguments, including `--`, and must validate how many
+	// there are.
 	RunsChild   bool
 	Run         func(*Call) error
-	Subcommands []*Command // subcommands; Run may then be nil
+	Subcommands []*Command // if there are any, Run may be nil
 
 	parentPrefix string // the parent command's name and a space, or ""
 }
 
-// LinkParents records in each subcommand the name of its parent, and returns its arguments.
+// LinkParents records in each subcommand the name of its parent. It returns the given commands.
 func LinkParents(all ...*Command) []*Command {
 	for _, cmd := range all {
 		for _, sub := range cmd.Subcommands {
@@ -82,7 +83,7 @@ type Flag struct {
 	Usage       string // a word in backquotes is the value's placeholder, as in package flag
 	EnvVar      string // the equivalent environment variable; only shown in help, not read here
 	Default     any    // a string, time.Duration or int, depending on Kind
-	NotEmpty    bool   // rejects "", which an unset shell variable would produce
+	NotEmpty    bool   // rejects an empty value, as from an unset shell variable
 	Complete    Completer
 }
 
@@ -154,7 +155,8 @@ type Process struct {
 	Environ        environ.List
 }
 
-// A Call is one parsed invocation of a command. Flags that the command lacks read as unset.
+// A Call is one parsed invocation of a command. A flag that the command does not declare reads as
+// unset.
 type Call struct {
 	context.Context
 	*output.Printer

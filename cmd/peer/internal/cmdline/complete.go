@@ -12,8 +12,8 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
-// completionFlag is the last argument when a shell asks for completions of the word
-// before it. Such a command line runs nothing.
+// completionFlag is appended to a command line by the shell's completion script. The program then
+// prints the completions of the preceding word instead of running a command.
 const completionFlag = "--generate-bash-completion"
 
 // A Candidate is a possible completion, with a description.
@@ -41,8 +41,8 @@ func CommandCandidates(all []*Command) (out []Candidate) {
 	return out
 }
 
-// complete prints the possible completions of the last of words, which may be empty. Each
-// line is a word, followed by a tab and its description. It runs no command.
+// complete prints the possible completions of the last element of words. That element may be an
+// empty string. Each line is a word, followed by a tab and its description. It runs no command.
 func (a *App) complete(ctx context.Context, p Process, words []string) {
 	if slices.Contains(words, "--") {
 		return
@@ -72,8 +72,8 @@ func (a *App) complete(ctx context.Context, p Process, words []string) {
 	}
 }
 
-// candidates returns the completions for the word last. before contains the words between the
-// command's name and last.
+// candidates returns the completions for last, the partial word under the cursor. before contains
+// the words between the command's name and that word.
 func (cmd *Command) candidates(c *Call, before []string, last string) (out []Candidate) {
 	run := func(f Completer) []Candidate {
 		if f == nil {

@@ -92,7 +92,7 @@ func Columns(rows [][2]string) string {
 	return b.String()
 }
 
-// ListRow returns the command's row in a list of commands: its usage and its short description.
+// ListRow returns the command's row in a list of commands: its short synopsis and its summary.
 func (cmd *Command) ListRow() [2]string {
 	var words []string
 	for _, a := range cmd.Args {

@@ -24,8 +24,9 @@ func init() {
 	cli.VersionFlag = nil
 }
 
-// Run runs the command that words name. For an invalid command line it returns a *UsageError.
-// urfave/cli only separates flags from arguments; help, errors and exit codes are implemented here.
+// Run parses words, the command line without the program's name, and runs the command. For an
+// invalid command line it returns a *UsageError. urfave/cli only separates flags from arguments;
+// help, errors and exit codes are implemented here.
 func (a *App) Run(ctx context.Context, p Process, words []string) error {
 	if n := len(words); n > 0 && words[n-1] == completionFlag {
 		a.complete(ctx, p, words[:n-1]) // a request for completions never runs a command
@@ -83,7 +84,8 @@ func (f Flag) libraryFlag() cli.Flag {
 }
 
 // libraryCommand converts cmd to a urfave/cli command. words is the command line, starting at the
-// name of cmd. The subcommands of leaf are omitted; see flagsFirst.
+// name of cmd. If cmd is leaf, its subcommands are left out, so that an argument with the name of a
+// subcommand is parsed as an argument.
 func (cmd *Command) libraryCommand(p Process, leaf *Command, words []string) *cli.Command {
 	words = words[min(1, len(words)):]
 	out := &cli.Command{
@@ -115,7 +117,7 @@ func (cmd *Command) libraryCommand(p Process, leaf *Command, words []string) *cl
 // invoke validates c against the declaration of cmd, and runs cmd. words is the command line after
 // the name of cmd.
 func (cmd *Command) invoke(c *Call, words []string) error {
-	ownArgs := c.Args // the arguments before `--`, if cmd runs a COMMAND
+	ownArgs := c.Args // excludes the child's command line after `--`
 	if i := slices.Index(ownArgs, "--"); cmd.RunsChild && i >= 0 {
 		ownArgs = ownArgs[:i]
 	}
@@ -201,7 +203,7 @@ func (cmd *Command) checkArgs(args []string) error {
 
 // A UsageError is an error in the command line.
 type UsageError struct {
-	command *Command // nil if the command itself is wrong
+	command *Command // nil if the command is missing or unknown
 	text    string
 }
 
@@ -229,7 +231,7 @@ func UnknownCommandError(parent, name string, all []*Command) error {
 }
 
 // suggestion returns the command that was probably meant by name, or "". Users tend to run a
-// suggestion unchecked, so it is never a command that stops something.
+// suggestion unchecked, so a Disruptive command is never suggested for a typo.
 func suggestion(name string, all []*Command) string {
 	for _, cmd := range all {
 		if slices.Contains(cmd.SuggestFor, name) {

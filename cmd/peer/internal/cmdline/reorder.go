@@ -6,8 +6,9 @@ import (
 )
 
 // flagsFirst moves the flags in words before the arguments of their command, because urfave/cli
-// needs them there. This allows `peer services register web --port 80`. The words of a command that
-// runs a COMMAND keep their order: a flag after NAME could belong to either, and is rejected later.
+// needs them there. This allows `peer services register web --port 80`. Nothing is moved for a
+// command that runs a child process (`peer lock NAME -- COMMAND`). There a flag after NAME could be
+// meant for peer or for the child, so checkArgs rejects it.
 //
 // leaf, if not nil, is the command whose subcommands must be hidden from the parser, because an
 // argument may have the name of a subcommand: `peer services -- register`.
@@ -56,7 +57,8 @@ func flagsFirst(all []*Command, words []string) (out []string, leaf *Command) {
 }
 
 // doubleSeparator doubles a `--` that directly follows the command's flags, which begin at words[i].
-// The parser removes one `--`, and a command that runs a COMMAND needs to see the other.
+// The parser consumes one `--`, but a command that runs a child process needs the separator to find
+// the child's command line.
 func (cmd *Command) doubleSeparator(words []string, i int) []string {
 	for i < len(words) && len(words[i]) > 1 && words[i][0] == '-' && words[i] != "--" {
 		if cmd.takesValue(words[i]) {

@@ -34,9 +34,10 @@ type demo struct {
 	began   time.Time
 }
 
-// StartDemo runs candidates for Shards and Leader next to each agent, and runs Job on the agents
-// round robin. An agent's work ends when it leaves or Stop is called. onError is called for each
-// error that ends a part of the demo.
+// StartDemo starts the sample workload. For each agent it runs a candidate in ShardElection and one
+// in LeaderElection. The agents run the periodic job round robin. An agent's part of the workload
+// ends when the agent leaves the cluster or Stop is called. onError is called for each error that
+// ends a part of the demo.
 func (c *Cluster) StartDemo(onError func(error)) {
 	server, err := startDemoServer(shardCount + 1)
 	if err != nil {
@@ -155,8 +156,8 @@ func runJob(ctx context.Context, locks *lockclient.Client, round int) {
 	}
 }
 
-// recordRun writes the start of a run to the history, and returns a function that writes its
-// outcome. As for any run, a failure to record it is ignored.
+// recordRun writes the start of a run to the history that `peer history` shows, and returns a
+// function that writes the run's outcome. The history is best effort, so errors are ignored.
 func recordRun(locks *lockclient.Client, name string, fence uint64, kind lockclient.RunKind) (end func(lockclient.RunReport)) {
 	began := time.Now()
 	write := func(r lockclient.RunReport) {

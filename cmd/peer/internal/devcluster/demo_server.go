@@ -11,8 +11,9 @@ import (
 	"github.com/peerhq/peer/agent/shard"
 )
 
-// A demoServer answers HTTP at the ports that the demo announces, so that an address from `peer next`
-// can be called. All members share the ports: they run on one host, and a shard has one owner.
+// A demoServer answers HTTP for the sample services of `peer dev`, so that an address from
+// `peer next` can be called. Each shard has its own port. All members run on one host, so they
+// share this server; a port answers for the shard's current owner.
 type demoServer struct {
 	firstPort int
 	server    http.Server
@@ -56,7 +57,7 @@ func listenConsecutive(n int) ([]net.Listener, error) {
 
 func portOf(addr net.Addr) int { return addr.(*net.TCPAddr).Port }
 
-// setOwner makes port respond with the shard and its owner node, until stop is called.
+// setOwner makes port respond with a line that names the shard and its owner, until stop is called.
 func (s *demoServer) setOwner(port int, election string, owned shard.Shard, node string) (stop func()) {
 	answer := fmt.Sprintf("%s/%d on %s, fence %d\n", election, owned.Index, node, owned.Fence)
 	s.responses.Store(port, answer)

@@ -58,7 +58,7 @@ func Start(nodes int, addr, version string, logger hclog.Logger) (*Cluster, erro
 }
 
 // WaitConverged waits until every agent is ready, sees all others and can take locks, so that the
-// user's first command works. It returns false after limit.
+// user's first command works. It returns false if that takes longer than limit.
 func (c *Cluster) WaitConverged(limit time.Duration) bool {
 	for end := time.Now().Add(limit); ; time.Sleep(5 * time.Millisecond) {
 		converged := !slices.ContainsFunc(c.Agents, func(a *agent.Agent) bool {

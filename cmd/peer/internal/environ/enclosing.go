@@ -6,15 +6,16 @@ import (
 	"strings"
 )
 
-// enclosingLocksVar is the environment variable that lists the locks of nested `peer lock` calls, except the
-// innermost one. Its entries are NAME=FENCE with a query-escaped NAME, outermost first.
+// enclosingLocksVar is the environment variable that lists the locks held by ancestor `peer lock`
+// processes. It omits the innermost lock, which is in PEER_LOCK_NAME and PEER_LOCK_FENCE. Its
+// entries are NAME=FENCE with a query-escaped NAME, outermost first.
 const enclosingLocksVar = "PEER_LOCK_OUTER"
 
-// maxEnclosing bounds that list, which would grow without limit for a job that keeps starting its
-// successor under a lock.
+// maxEnclosing bounds the entries of enclosingLocksVar. The list would otherwise grow without limit
+// if each run of a job starts the next run through `peer lock`.
 const maxEnclosing = 32
 
-// enclosing returns the locks of all ancestor commands, in the format of enclosingLocksVar.
+// enclosing returns the locks of all ancestor processes, in the format of enclosingLocksVar.
 func (l List) enclosing() []string {
 	locks := strings.Fields(l.Get(enclosingLocksVar))
 	if name := l.Get("PEER_LOCK_NAME"); name != "" {
@@ -23,8 +24,8 @@ func (l List) enclosing() []string {
 	return locks[max(len(locks)-maxEnclosing, 0):]
 }
 
-// EnclosingFences returns the fencing tokens with which ancestor commands acquired the named lock.
-// They may have released it since.
+// EnclosingFences returns the fencing tokens with which ancestor processes acquired the named lock.
+// The lock may have been released since.
 func (l List) EnclosingFences(name string) (fences []int64) {
 	for _, lock := range l.enclosing() {
 		text, same := strings.CutPrefix(lock, url.QueryEscape(name)+"=")

@@ -1,5 +1,5 @@
-// Package environ reads environment variables, and removes secrets from the environment that
-// a user's COMMAND inherits.
+// Package environ reads environment variables, and removes secrets from the environment of COMMAND,
+// the user's program that `peer lock`, `peer elect` or `peer watch` runs as a child process.
 package environ
 
 import (

@@ -12,7 +12,8 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// The exit codes. `peer lock` may also exit with COMMAND's exit code.
+// The exit codes. COMMAND is the user's program that `peer lock`, `peer elect` or `peer watch` runs
+// as a child process. These commands may also exit with COMMAND's own exit code.
 const (
 	OK          = 0
 	Failed      = 1   // any error without a more specific code
@@ -49,7 +50,7 @@ type Error struct {
 	Code         int
 	Err          error
 	Signal       syscall.Signal // the signal with which this process should end, or 0
-	FromKeyboard bool           // Signal was typed at the terminal, and reached only COMMAND
+	FromKeyboard bool           // Signal came from ^C or ^\, and only the child got it
 }
 
 func (e *Error) Error() string {
@@ -70,7 +71,7 @@ func BySignal(s os.Signal) error {
 	return &Error{Code: Signal + int(sig), Signal: sig}
 }
 
-// CodeOf returns the exit code for err, and whether there is nothing to print.
+// CodeOf returns the exit code for err, and whether to exit without printing err.
 func CodeOf(err error) (code int, quiet bool) {
 	var ec *Error
 	if errors.As(err, &ec) {
@@ -95,7 +96,7 @@ func codeOfProblem(p *api.Problem) int {
 		return Unavailable
 	case api.KindNoRedis, api.KindBadSettings, api.KindSlotsDiffer:
 		return Config
-	case api.KindLiving:
+	case api.KindLiving: // the member to forget is still alive
 		return Refused
 	}
 	switch p.Status {

@@ -12,15 +12,15 @@ import (
 type electionState struct {
 	name    string
 	queue   rules.Queue
-	sharded bool     // the name has shards, and no leader
+	sharded bool     // the election is sharded, so it has no single leader
 	drained []string // the names of the drained members
 }
 
 // A Refusal explains why a handover is not attempted. Nothing has been stopped.
 type Refusal struct {
 	Reason string
-	// leaderUnregistered means that the leader does not hold the candidates' shared lock. That may
-	// be temporary: a newly elected leader takes it a moment later.
+	// leaderUnregistered means that the leader has not registered as a candidate; see
+	// leaderIsRegistered. That may be temporary: a new leader registers shortly after its election.
 	leaderUnregistered bool
 }
 
@@ -50,8 +50,9 @@ func decide(s electionState, to string) (successor string, alreadyLeads bool, re
 	if refusal != nil {
 		return "", false, refusal
 	}
-	// Refuse if a higher priority would preempt the successor. A candidate publishes its priority
-	// only while it is eligible by its own options.
+	// Refuse if a higher priority would preempt the successor. The rivals' eligibility needs no
+	// check here, because a candidate publishes its priority only while it considers itself
+	// eligible.
 	leader := api.LockWaiter{Node: lock.Holder.Node, PID: lock.Holder.PID}
 	for _, rival := range append([]api.LockWaiter{leader}, lock.Waiters...) {
 		if s.priority(rival) > s.priority(next) {
@@ -63,7 +64,7 @@ func decide(s electionState, to string) (successor string, alreadyLeads bool, re
 }
 
 // bestStandby returns the first eligible waiter with the highest priority. If to is not empty, only
-// the waiters on that member count.
+// the waiters on the member with that name are considered.
 func (s electionState) bestStandby(to string) (api.LockWaiter, *Refusal) {
 	var eligible []api.LockWaiter
 	var firstRefusal *Refusal
@@ -103,8 +104,9 @@ func (s electionState) priority(w api.LockWaiter) int {
 	return priority
 }
 
-// leaderIsRegistered reports whether the lock's holder also holds the candidates' shared lock
-// (api.RosterLock). Every leader that reads handover requests does.
+// leaderIsRegistered reports whether the leader has registered as a candidate. Candidates register
+// by holding a shared lock (api.RosterLock) next to the election's lock. A leader that has not
+// registered does not read handover requests.
 func (s electionState) leaderIsRegistered() bool {
 	holder := s.queue.Lock.Holder
 	return slices.ContainsFunc(s.queue.Roster.Holds(), func(hold api.LockHold) bool {

@@ -1,9 +1,10 @@
 // Package handover is the operator's side of `peer handover`. It chooses the successor, publishes a
 // request that the leader reads, and waits for the result. The request is a hold on a shared lock
-// (api.RequestsLock), which package elector calls a post.
+// (api.RequestsLock), taken with elector.Board's method Post.
 //
-// It never breaks a lock: the leader stops its COMMAND and releases the lock itself. The request is
-// withdrawn when Run returns, but a leader that has already read it still steps down.
+// The package never releases a lock by force: the leader stops its child process (COMMAND) and
+// releases the lock itself. The request is withdrawn when Run returns, but a leader that has
+// already read it still steps down.
 package handover
 
 import (
@@ -23,8 +24,10 @@ const (
 	pollInterval = 50 * time.Millisecond
 	// registerTimeout is how long a new leader may take to register as a candidate.
 	registerTimeout = 2 * time.Second
-	// passOnTimeout is how long a standby ahead of the successor may hold the lock before it counts
-	// as the leader. Normally it reads the queue once, which takes at most 1 s, and then releases.
+	// passOnTimeout is how long to wait for another standby to pass the lock on. The lock is
+	// granted in queue order, so a standby ahead of the successor gets it first. That standby
+	// normally sees the request within 1 s and releases the lock. After this timeout it is taken to
+	// be the new leader.
 	passOnTimeout = 3 * time.Second
 	// callTimeout bounds one call to Redis or the agent.
 	callTimeout = 10 * time.Second
@@ -50,7 +53,7 @@ type Request struct {
 }
 
 // A Result names the leader after a handover and the previous leader. They are the same if
-// Request.To was leading already.
+// Request.To was leading already. Fence and PreviousFence are their fencing tokens.
 type Result struct {
 	Name          string `json:"name"`
 	Node          string `json:"node"`

@@ -10,10 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ReleaseExecutablePages releases the memory pages that map this program's executable file. The
-// kernel reads those that are needed again from its page cache. The others were used only
-// at the start, mostly by package initialisers; they are a third of the resident memory
-// of a small agent.
+// ReleaseExecutablePages releases the memory pages that map this program's executable file. Pages
+// that are still in use are faulted in again from the page cache. Pages that only startup used,
+// mostly package initialisers, stay released; they are a third of the resident memory of a small
+// agent.
 //
 // It skips mappings with modified pages, which the loader of a position-independent
 // executable creates: their contents are not in the file.

@@ -14,16 +14,17 @@ const (
 	// reportInterval is how often a slow startup is reported to systemd. A normal startup finishes
 	// before the first report.
 	reportInterval = 10 * time.Second
-	// timeoutExtension is the timeout extension that each report of a missing address requests. It equals
-	// systemd's default TimeoutStartSec.
+	// timeoutExtension is the timeout extension that each report requests from systemd while the
+	// agent waits for a network address. It equals systemd's default TimeoutStartSec.
 	timeoutExtension = 90 * time.Second
 	// maxStartTime caps the extensions. The boot, `systemctl start` and every unit that is ordered
-	// after the agent wait for it, and the address may be a typo that never appears.
+	// after the agent block until the agent is ready, and a mistyped address would never appear.
 	maxStartTime = 5 * time.Minute
 )
 
-// StartupReporter reports the agent's current startup step to systemd until the agent is ready. Only the wait
-// for an address extends the unit's timeout: any other step that takes so long is stuck.
+// StartupReporter reports the agent's current startup step to systemd until the agent is ready.
+// Only the wait for a network address extends the unit's start timeout. Any other step that reaches
+// the timeout is assumed to be stuck.
 type StartupReporter struct {
 	began time.Time
 	stop  func() // stops the reporting goroutine and waits for it
@@ -61,7 +62,8 @@ func (s *StartupReporter) SetStep(step string) {
 	s.set(step, false)
 }
 
-// ReportMissingAddress reports at once that the agent waits for the address that err describes.
+// ReportMissingAddress reports at once that the host does not yet have an IP address that the agent
+// needs. err says which one.
 func (s *StartupReporter) ReportMissingAddress(err error) {
 	s.set("waiting for the network: "+err.Error(), true)
 }

@@ -15,9 +15,9 @@ func NotifySystemd(l hclog.Logger, state string) {
 	}
 }
 
-// FeedWatchdog notifies systemd's watchdog whenever live returns nil, until stop is called.
-// It does nothing without WatchdogSec. It has a goroutine of its own, so that a reload that
-// waits for a disk does not get the agent killed.
+// FeedWatchdog notifies systemd's watchdog periodically while checkLiveness returns nil, until stop
+// is called. It does nothing without WatchdogSec. It runs in its own goroutine, so that systemd
+// does not kill the agent while the main goroutine is blocked on disk I/O during a reload.
 func FeedWatchdog(l hclog.Logger, checkLiveness func() error) (stop func()) {
 	timeout, err := daemon.SdWatchdogEnabled(false)
 	if err != nil {
@@ -35,7 +35,7 @@ func FeedWatchdog(l hclog.Logger, checkLiveness func() error) (stop func()) {
 			select {
 			case <-done:
 				return
-			case <-time.After(timeout / 4): // a stall of three quarters of the timeout is survived
+			case <-time.After(timeout / 4): // tolerates a stall of 3/4 of the timeout
 			}
 		}
 	})

@@ -18,8 +18,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// envAddr returns the agent's address from the environment, or "". The agent reads the same
-// variables as its own settings, so they may hold a listen address.
+// envAddr returns the agent's address from the environment, or "". The same variables also
+// configure the agent, so they may hold a listen address rather than a URL.
 func (l *Locator) envAddr() string {
 	cfg := agent.Config{Name: l.Environ.Get("PEER_NAME")}
 	cfg.HTTP.Addr = l.Environ.Get("PEER_HTTP_ADDR")
@@ -68,9 +68,10 @@ func (l *Locator) readAgentConfig() (agent.Config, error) {
 	return agent.ReadConfigFor(src, "name", "http.addr", "http.socket", "http.token_file", "http.tls")
 }
 
-// AgentAddr returns the best address of the agent with that configuration: its socket, which needs
-// no token, or else its TCP address. It returns "" for the default addresses. With http.addr set
-// to none it always returns a socket, because another user may listen at the default port.
+// AgentAddr returns the preferred address of the agent that cfg configures: its unix socket, which
+// needs no token, or else its TCP address. An empty result means that the client should try its
+// default addresses. If http.addr is "none", the result is always a socket, because the default TCP
+// port may then belong to another user's process.
 func AgentAddr(cfg agent.Config) string {
 	addr := tcpAddr(cfg)
 	sockets := defaultSockets(cfg.Name)
@@ -95,8 +96,8 @@ func AgentAddr(cfg agent.Config) string {
 	return addr
 }
 
-// tcpAddr returns the TCP address at which this host reaches the agent with that
-// configuration, or "" if it has the default one or none.
+// tcpAddr returns the TCP address at which this host reaches the agent that cfg configures. It
+// returns "" if the agent uses the default address or does not listen on TCP.
 func tcpAddr(cfg agent.Config) string {
 	addr := cfg.HTTP.Addr
 	if addr == "" || addr == "none" || addr == api.DefaultAddr {
@@ -126,7 +127,7 @@ func defaultSockets(name string) (addrs []string) {
 	return addrs
 }
 
-// findAgent returns the first of addrs at which the agent with that configuration answers, or "". It
+// findAgent returns the first of addrs at which the agent that cfg configures answers, or "". It
 // compares the agent's name, because other agents on this host may answer there too.
 func findAgent(cfg agent.Config, addrs []string) string {
 	for _, addr := range addrs {

@@ -1,5 +1,5 @@
-// Package locate finds the agent, the credentials for it, the settings and the Redis that
-// a command is meant for, from flags, the environment and the agent's configuration file.
+// Package locate resolves which agent, credentials, settings and Redis server a command uses. It
+// reads flags, the environment and the agent's configuration file.
 package locate
 
 import (
@@ -30,8 +30,8 @@ type Locator struct {
 	Environ     environ.List
 	Out         *output.Printer // prints warnings
 
-	IgnoreBadConfig bool // the command reports the errors in Config itself
-	TokenMayBeStale bool // the agent may still have the token from before its file changed
+	IgnoreBadConfig bool // Client ignores errors in ConfigFile; the caller reports them
+	TokenMayBeStale bool // the token file may have changed since the agent read it
 
 	mu sync.Mutex // held while a client is created; guards the fields below
 	// configErr is the error from reading the agent's address in the configuration file. It is
@@ -41,8 +41,8 @@ type Locator struct {
 	pipedOptions []api.Option
 }
 
-// Client returns a client for the agent that --addr, the environment or the configuration
-// file names, in this order, or else for the agent of this host. The token in the
+// Client returns a client for the agent. The address comes from --addr, the environment or the
+// configuration file, in this order, and defaults to this host's agent. The token in the
 // configuration file is sent only to the agent that is found through that file.
 func (l *Locator) Client(opts ...api.Option) (*api.Client, error) {
 	addr := cmp.Or(l.Addr, l.envAddr())
@@ -55,7 +55,7 @@ func (l *Locator) Client(opts ...api.Option) (*api.Client, error) {
 	if addr == "" {
 		cfg, err := l.readAgentConfig()
 		if err != nil && l.ConfigFile != "" && !l.IgnoreBadConfig {
-			return nil, exit.WithCode(exit.Config, err) // the default agent may be another one
+			return nil, exit.WithCode(exit.Config, err) // falling back could reach the wrong agent
 		}
 		l.configErr = err
 		if l.Environ.Get("PEER_HTTP_ADDR") == "none" {
@@ -101,14 +101,16 @@ func (l *Locator) credentials() (files api.Credentials, authOpts []api.Option, e
 		authOpts = slices.Clip(authOpts)
 		l.pipedOptions = authOpts
 	case l.TokenMayBeStale && l.Credentials.TokenFile == "" && files.TokenFile != "":
-		// The variable is the agent's setting too, and the agent may still have the old token.
+		// The token file comes from an environment variable that also configures the agent. Until
+		// it reloads, the agent may reject the file's new token, so allow a retry without it.
 		authOpts = append(authOpts, fallbackTokenOptions(files.TokenFile)...)
 	}
 	return files, authOpts, err
 }
 
-// fallbackTokenOptions returns client options that send the token in file, but continue without it if
-// the agent refuses it: the user did not choose this token. It returns nil if file is unreadable.
+// fallbackTokenOptions returns client options for a token file that the user did not choose
+// explicitly. The client sends the token, and retries without it if the agent rejects it. It
+// returns nil if file is unreadable.
 func fallbackTokenOptions(file string) []api.Option {
 	token, err := secret.Token(file)
 	if err != nil {
@@ -126,8 +128,9 @@ func dialUnixOnly(ctx context.Context, network, addr string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, network, addr)
 }
 
-// ConfigErrorHint returns a hint for an unreachable agent if the configuration file, which may name
-// another address, could not be read. Otherwise it returns "".
+// ConfigErrorHint returns a hint to print with an "agent unreachable" error if Client failed to
+// read the configuration file, since that file may contain the right address. Otherwise it returns
+// "".
 func (l *Locator) ConfigErrorHint() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -138,8 +141,8 @@ func (l *Locator) ConfigErrorHint() string {
 	return "the settings may name another agent, but: " + why
 }
 
-// IsLocalAgent reports whether the unreachable address addr refers to this host's own agent. An
-// address given with --addr never counts as that.
+// IsLocalAgent reports whether addr, an address that a client failed to reach, belongs to this
+// host's own agent. It always returns false if the user gave --addr.
 func (l *Locator) IsLocalAgent(addr string) bool {
 	if l.Addr != "" {
 		return false

@@ -17,8 +17,9 @@ import (
 // Redis starts a client for direct access to Redis; configure may adjust its configuration first.
 //
 // The client is nil, without an error, if locks must be taken through an agent instead. That is the
-// case if the user names an agent, if no Redis is configured, if this process lacks the password,
-// or if this host's agent still uses another Redis than the configuration file names.
+// case if the user has chosen an agent explicitly, if no Redis is configured, if this process lacks
+// the password, or if this host's agent still uses a different Redis from the one in the
+// configuration file.
 func (l *Locator) Redis(ctx context.Context, configure func(*lockclient.Config)) (*lockclient.Client, error) {
 	explicitRedis := l.hasExplicitRedis()
 	if !explicitRedis && l.HasExplicitAgent() {
@@ -46,7 +47,8 @@ func (l *Locator) Redis(ctx context.Context, configure func(*lockclient.Config))
 		agentKeyspace, agentName := l.AgentKeyspace(ctx, AgentStatusTimeout)
 		same := agentKeyspace == cfg.Keyspace()
 		agentHasPassword := passwordRemoved && same
-		// The name is compared because other agents on this host may use other keyspaces.
+		// A different keyspace shows an edited configuration file only if this is the file's own
+		// agent. Other agents may run on this host, so the name must match too.
 		configChanged := !explicitKeyspace && !same && agentName == nameOrHostname(settings.Name)
 		useAgent := agentHasPassword || configChanged
 		if agentKeyspace != "" && useAgent {
@@ -59,7 +61,8 @@ func (l *Locator) Redis(ctx context.Context, configure func(*lockclient.Config))
 	if err == nil {
 		return client, nil
 	}
-	// This user may not read a secret of the agent's Redis settings, but the agent can.
+	// If this user lacks permission to read a file with a Redis secret, use the agent, which can
+	// read it.
 	secretUnreadable := !explicitRedis && errors.Is(err, fs.ErrPermission)
 	if secretUnreadable && (!explicitKeyspace || waitForAgentKeyspace() == cfg.Keyspace()) {
 		return nil, nil
@@ -95,7 +98,8 @@ const (
 // AgentKeyspace returns the lock keyspace and the name of this host's agent, or two empty strings if
 // the agent does not answer. The keyspace differs from the configuration file if the file was edited
 // after the agent started; until the agent restarts, all commands on this host must use the agent's
-// keyspace. An agent at a TCP port is asked only if the user names it.
+// keyspace. Any local user can listen at a TCP port, so TCP is used only if the user has chosen the
+// agent explicitly.
 func (l *Locator) AgentKeyspace(ctx context.Context, timeout time.Duration) (keyspace, name string) {
 	opts := []api.Option{api.WithTimeout(timeout)}
 	if !l.HasExplicitAgent() {

@@ -14,7 +14,7 @@ import (
 const DefaultConfigFile = "/etc/peer/peer.yaml"
 
 // LoadSettings returns the settings that `peer agent` would start with. The error lists all invalid settings
-// and carries exit code 78. Warnings are printed only with an error, which they may explain.
+// and carries exit code 78. On failure it also prints the warnings, which may explain the error.
 func (l *Locator) LoadSettings() (agent.Effective, error) {
 	e, err := agent.Load(l.Sources())
 	if err != nil {
@@ -40,12 +40,12 @@ func (l *Locator) LockSettings() (agent.Config, error) {
 	return cfg, nil
 }
 
-// configPath returns the path of the configuration file, or "" if there is none, as with
-// /dev/null.
+// configPath returns the path of the configuration file, and whether the file may be missing. The
+// path is "" if the user has disabled the file by giving /dev/null.
 func (l *Locator) configPath() (path string, optional bool) {
 	switch path := cmp.Or(expandStdin(l.ConfigFile), l.Environ.Get("PEER_CONFIG")); path {
 	case "":
-		return DefaultConfigFile, true // even if this user may not see it
+		return DefaultConfigFile, true // callers handle a permission error
 	case os.DevNull:
 		return "", false
 	default:

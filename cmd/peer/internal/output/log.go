@@ -92,8 +92,8 @@ func (w *LogWriter) Close() {
 // Dropped returns the number of lines that were not written.
 func (w *LogWriter) Dropped() uint64 { return w.dropped.Load() }
 
-// Logger returns a logger that writes to p.Stderr. The journal records its own timestamps, so text
-// lines written to a Journal have none; JSON lines always do.
+// Logger returns a logger that writes to p.Stderr. systemd's journal records its own timestamps, so
+// text lines for a JournalWriter have no timestamp. JSON lines always have one.
 func (p *Printer) Logger(level string, asJSON bool) hclog.Logger {
 	o := &hclog.LoggerOptions{
 		Name:       "peer",

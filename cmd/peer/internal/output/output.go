@@ -21,10 +21,10 @@ type Printer struct {
 	Stdout, Stderr io.Writer
 	Name           string // the name of the command, such as "services register"
 	NoColour       bool   // disables colour even on a terminal
-	NoteQueue      *Queue // if set, notes go to Stderr through this queue
+	NoteQueue      *Queue // if set, Note writes to this queue instead of Stderr
 }
 
-// Note prints a message to Stderr.
+// Note prints a message to Stderr, prefixed with the name of the command.
 func (p *Printer) Note(text string, a ...any) {
 	to := p.Stderr
 	if p.NoteQueue != nil {
@@ -84,8 +84,8 @@ func toJSON(v any) (string, error) {
 // A Document is the result of a command, in a form that can be printed in every format.
 type Document struct {
 	Body []byte // the JSON, usually as the agent sent it
-	// ItemsKey is the key of the list in Body whose items jsonl and template print. If it is empty,
-	// Body is printed as one item.
+	// ItemsKey is the JSON key of a list in Body. The formats jsonl and template print one line for
+	// each item of that list. If ItemsKey is empty, Body is printed as one item.
 	ItemsKey  string
 	Names     []string                  // the lines of -o name
 	FillTable func(t *Table, wide bool) // fills the table of -o table and -o wide

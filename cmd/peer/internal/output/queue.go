@@ -8,18 +8,20 @@ import (
 )
 
 const (
-	// maxQueued is the capacity of a Queue in lines: a few for each of 256 shards.
+	// maxQueued is the capacity of a Queue in lines. It allows a few lines for each of the up to
+	// 256 child processes of `peer elect --shards`.
 	maxQueued = 1024
 	// writeTimeout is how long Write waits for its line to be written. A working reader needs far less.
 	writeTimeout = 100 * time.Millisecond
-	// flushTimeout is how long Flush waits for the reader.
+	// flushTimeout is how long Flush waits for the queued lines to be written.
 	flushTimeout = 2 * time.Second
 )
 
-// A Queue writes the messages of a process that runs a COMMAND, so that a blocked reader of stderr
-// does not block the process. Unlike LogWriter, it has written a line when Write returns, as long as
-// the reader keeps up; so the line precedes the output of a COMMAND that starts next. A full queue
-// drops its oldest lines, and reports their number in their place. Each Write must be whole lines.
+// A Queue buffers messages for stderr, so that a blocked reader cannot block a process that
+// supervises a child. Unlike LogWriter, Write waits briefly until its line is written. So, as long
+// as the reader keeps up, a message appears before the output of a child that starts afterwards. A
+// full queue drops its oldest lines, and writes a line that says how many were dropped. Each Write
+// must be whole lines.
 type Queue struct {
 	out         io.Writer
 	commandName string
@@ -28,7 +30,7 @@ type Queue struct {
 	lines   []string
 	dropped int           // the number of lines dropped before lines[0]
 	idle    chan struct{} // closed when the writer goroutine exits; nil while none runs
-	blocked bool          // a Write has timed out, so later ones do not wait until the queue is empty
+	blocked bool          // a Write timed out; Writes skip waiting until the queue drains
 }
 
 // NewQueue returns a queue for the named command. It runs a goroutine only while lines are queued.

@@ -23,7 +23,7 @@ type row struct {
 // SetHeader sets the names of the columns.
 func (t *Table) SetHeader(cells ...string) { t.head = cells }
 
-// Add adds a row.
+// Add adds a row with a style such as Plain or Warn. It sanitizes the cells in place.
 func (t *Table) Add(style string, cells ...string) {
 	for i, c := range cells {
 		cells[i] = Cell(c)
@@ -34,8 +34,8 @@ func (t *Table) Add(style string, cells ...string) {
 // maxShown bounds how many items of a long list are printed.
 const maxShown = 10
 
-// AddTruncated adds a row with label for each of lines. Unless wide is set, it adds only the first maxShown
-// lines, and a row that counts the rest.
+// AddTruncated adds one row for each element of lines, with label in the first column. Unless wide
+// is set, it adds only the first maxShown lines, and a row that counts the rest.
 func (t *Table) AddTruncated(style, label string, lines []string, wide bool) {
 	for i, line := range lines {
 		if i == maxShown && !wide {
@@ -123,7 +123,7 @@ func FormatDuration(d time.Duration) string {
 	return fmt.Sprintf("%s%dd%dh", neg, d/(24*time.Hour), d%(24*time.Hour)/time.Hour)
 }
 
-// FormatMillis is Short for milliseconds.
+// FormatMillis is like FormatDuration, for a number of milliseconds.
 func FormatMillis(ms int64) string { return FormatDuration(time.Duration(ms) * time.Millisecond) }
 
 // FormatRTT formats a round trip time given in milliseconds. A nil time was not measured, and prints as "-".

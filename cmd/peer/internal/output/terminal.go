@@ -42,8 +42,8 @@ const (
 	styleEnd = "\x1b[0m"
 )
 
-// isHidden reports whether r is a control or an invisible character, or replaces an invalid UTF-8
-// byte, which a terminal may also take for a control character.
+// isHidden reports whether r is a control character, an invisible character or U+FFFD. U+FFFD
+// stands for an invalid UTF-8 byte, which a terminal may take for a control character.
 func isHidden(r rune) bool {
 	return unicode.IsControl(r) || unicode.Is(unicode.Cf, r) || r == unicode.ReplacementChar
 }
@@ -59,9 +59,9 @@ func Sanitize(s string) string {
 	}, s)
 }
 
-// escapeJSON is the counterpart of Clean for JSON: it writes hidden characters as \uXXXX, which keeps
-// the value. In valid JSON they occur only in strings, and characters below a space are escaped
-// already.
+// escapeJSON is the counterpart of Sanitize for JSON: it writes hidden characters as \uXXXX, which
+// keeps the decoded value. Bytes below a space are left alone: in valid JSON they occur only as
+// whitespace between tokens.
 func escapeJSON(b []byte) []byte {
 	out := make([]byte, 0, len(b))
 	for _, r := range string(b) {
@@ -86,7 +86,8 @@ func (w jsonWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// LevelWrite passes the level on to a writer that uses it.
+// LevelWrite implements hclog.LevelWriter. It passes the level on if the underlying writer is a
+// JournalWriter.
 func (w jsonWriter) LevelWrite(level hclog.Level, b []byte) (int, error) {
 	if j, ok := w.out.(JournalWriter); ok {
 		j.Level = level
@@ -95,7 +96,7 @@ func (w jsonWriter) LevelWrite(level hclog.Level, b []byte) (int, error) {
 	return w.Write(b)
 }
 
-// Cell returns s as a cell of a table: clean, in one line, without tabs, and "-" if it is
+// Cell returns s as a cell of a table: sanitized, in one line, without tabs, and "-" if it is
 // empty.
 func Cell(s string) string {
 	s = strings.Join(strings.Fields(Sanitize(s)), " ")

@@ -1,4 +1,5 @@
-// Package sdnotify implements systemd's notify protocol for `peer elect` and the COMMANDs it runs.
+// Package sdnotify implements systemd's notify protocol for `peer elect` and its child processes,
+// called COMMANDs. A candidate runs a COMMAND while it leads, or one for each shard that it owns.
 //
 //	COMMAND ─► a socket of this process ─► Unit ─► NOTIFY_SOCKET
 //
@@ -80,7 +81,8 @@ func (u *Unit) SetStandby(holder string) {
 	u.update(func(s *state) { s.setWaiting(holder, "") })
 }
 
-// SetBlocked records why this candidate cannot wait for the lock. A nil error clears the reason.
+// SetBlocked records why this candidate cannot campaign at the moment, for the unit's status. A nil
+// error clears the reason.
 func (u *Unit) SetBlocked(why error) {
 	reason := ""
 	if why != nil {

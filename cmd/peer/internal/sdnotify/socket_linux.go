@@ -34,7 +34,8 @@ func send(addr, message string, fds []int) error {
 	return unix.Sendmsg(socket, []byte(message), rights, &unix.SockaddrUnix{Name: addr}, unix.MSG_NOSIGNAL)
 }
 
-// A relaySocket is the socket that COMMANDs get as their NOTIFY_SOCKET.
+// A relaySocket is the socket that child processes (COMMANDs) get as their NOTIFY_SOCKET. This
+// process relays their messages to systemd.
 type relaySocket struct {
 	conn *net.UnixConn
 	addr string
@@ -66,7 +67,7 @@ func listenAt(addr string) (*relaySocket, error) {
 }
 
 // allowAllSenders lets every user send, because COMMAND may change its user. It also makes the kernel
-// attach the sender's credentials to each message, for trusted.
+// attach the sender's credentials to each message, which isTrustedSender checks.
 func (r *relaySocket) allowAllSenders() error {
 	raw, err := r.conn.SyscallConn()
 	if err != nil {
@@ -122,8 +123,9 @@ func parseControl(control []byte) (sender *unix.Ucred, fds []int) {
 	return sender, fds
 }
 
-// isTrustedSender reports whether sender may notify on behalf of the unit. It may if its user could kill this
-// process anyway, or if it is in the same control group, as NotifyAccess=all requires.
+// isTrustedSender reports whether sender may notify on behalf of the unit. Root and this process's
+// own user are trusted, because they could kill this process anyway. Any other sender must be in
+// this process's control group, as with systemd's NotifyAccess=all.
 func isTrustedSender(sender *unix.Ucred) bool {
 	if sender == nil {
 		return false

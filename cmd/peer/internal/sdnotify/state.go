@@ -10,13 +10,15 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
-// standbyAfter is how long a candidate may run no COMMAND, without a known reason, before it counts
-// as a standby and so as ready. A candidate that wins at once needs a few round trips to Redis.
+// standbyAfter is how long an idle candidate waits before it assumes that it is a standby, and
+// reports the unit as ready. The delay leaves time for the few round trips to Redis in which it may
+// win the election; readiness is then up to its child process (COMMAND).
 const standbyAfter = time.Second
 
 // startupGrace is how long this process pings the watchdog for a COMMAND that has not yet sent
-// READY=1 or WATCHDOG=1. systemd arms the watchdog only once a unit is ready, but the unit of a
-// former standby is ready already. The value is systemd's default TimeoutStartSec.
+// READY=1 or WATCHDOG=1. systemd arms the watchdog once a unit is ready. A standby's unit is ready
+// already, so without these pings the watchdog could fire while a new leader's COMMAND is still
+// starting. The value is systemd's default TimeoutStartSec.
 const startupGrace = 90 * time.Second
 
 // maxStatus keeps a message below the 4096 bytes that systemd accepts.
@@ -35,7 +37,7 @@ type state struct {
 	watchdog time.Duration // WatchdogSec, or 0 without a watchdog
 
 	running       []*command
-	idleSince     time.Time // when running became empty
+	idleSince     time.Time // when the last COMMAND ended, or this state was created
 	startingUntil time.Time // the end of startupGrace
 	holder        string    // the holder of the lock for which a standby waits
 	note          string    // why a standby waits, or the status of a leader's COMMAND
@@ -103,7 +105,7 @@ func (s *state) handleMessage(message string) (passThrough string) {
 		switch {
 		case line == "READY=1":
 			s.ready = true
-			s.sentReady = false // a program may end a reload that it has not announced
+			s.sentReady = false // resend READY=1: COMMAND may reload without RELOADING=1
 			s.startingUntil = time.Time{}
 		case line == "WATCHDOG=1":
 			s.pingDue = true
@@ -177,7 +179,8 @@ func (s *state) nextDelay(now time.Time) time.Duration {
 	return pause
 }
 
-// pingInterval lets the unit survive a pause of three quarters of WatchdogSec.
+// pingInterval returns the time between two watchdog pings. It is short enough that the unit
+// survives a stall of three quarters of WatchdogSec.
 func (s *state) pingInterval() time.Duration { return max(s.watchdog/4, time.Millisecond) }
 
 // ownsWatchdog reports whether this process, rather than COMMAND, must ping the watchdog.

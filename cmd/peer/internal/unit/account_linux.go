@@ -11,14 +11,16 @@ import (
 	"syscall"
 )
 
-// account is the user that the agent runs as. The zero account is root, or unknown.
+// account is the user that the agent runs as. The zero value stands for root or an unknown user; no
+// permissions are checked for it.
 type account struct {
 	name   string
 	uid    int
 	groups []string // group IDs
 }
 
-// lookupAccount returns the account with that user name or ID. groups are added to its own groups.
+// lookupAccount returns the account with that user name or ID. The given groups, by name or ID, are
+// added to the user's own.
 func lookupAccount(name string, groups []string) account {
 	u, err := user.Lookup(name)
 	if err != nil {
@@ -40,8 +42,8 @@ func lookupAccount(name string, groups []string) account {
 	return a
 }
 
-// ownerOf returns the owner of the data directory, which is taken for the agent's user if no systemd
-// unit names one.
+// ownerOf returns the owner of the data directory. If there is no systemd unit to ask, the agent is
+// assumed to run as that user.
 func ownerOf(dataDir string) account {
 	var st syscall.Stat_t
 	if syscall.Stat(dataDir, &st) != nil {

@@ -17,8 +17,9 @@ import (
 // systemctlTimeout bounds the call of `systemctl show`.
 const systemctlTimeout = 3 * time.Second
 
-// Problems returns one line, with its fix, for each path or port in the settings e that the agent
-// could not use. packaged means that e comes from the file that peer.service reads.
+// Problems returns one line, with its fix, for each path or port in settings that the agent could
+// not use. usesServiceConfig means that the settings come from the configuration file of
+// peer.service; only then is that unit's sandbox checked.
 func Problems(ctx context.Context, settings agent.Effective, usesServiceConfig bool) []string {
 	var p properties
 	if usesServiceConfig {
