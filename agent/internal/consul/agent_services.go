@@ -42,13 +42,14 @@ func (h *handler) agentChecks(q query) readOp {
 	})
 }
 
-// localChecks returns the checks of an instance on this host. Unlike Instance.checks, which has
-// only the summary from gossip, it lists each check with its own result.
+// localChecks returns the checks of an instance on this host. It lists each check with its own
+// result. Instance.checks, in contrast, returns one summary check with the worst result, because
+// only that result is gossiped to other hosts.
 func (h *handler) localChecks(i Instance) []check {
 	s, _ := h.host.Registry.Service(i.ID)
 	statuses := h.host.Registry.Checks().All(i.ID)
-	// Fall back to the summary if the instance has no checks, belongs to an election, or is
-	// being changed right now.
+	// Fall back to the summary if the registry has no result for each check: the instance has no
+	// checks, stands for an election candidate, or is being changed right now.
 	if len(statuses) == 0 || len(statuses) != len(s.Checks) {
 		return i.checks()
 	}

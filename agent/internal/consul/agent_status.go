@@ -6,8 +6,8 @@ import (
 )
 
 // consulVersion is the Consul version that the agent reports. Nomad requires at least this
-// version on a host before it places a job with a service there, and a later one would imply
-// more features.
+// version on a host before it places a job with a service there, and reporting a later version
+// would make clients expect features that peer lacks.
 const consulVersion = "1.8.0"
 
 // selfNode returns the node of this agent.

@@ -9,7 +9,7 @@ import (
 )
 
 // catalogServices serves /v1/catalog/services: the names of all services with their tags. With
-// ?node-meta or ?filter only the matching instances count.
+// ?node-meta or ?filter it lists only the services and tags of the matching instances.
 func (h *handler) catalogServices(q query) readOp {
 	return readOp{
 		read: func() result {
@@ -51,8 +51,9 @@ func readInstances[T any](h *handler, q query, convert func(Instance) (T, bool))
 				}
 			}
 			res := listResult(h, q, docs, index)
-			// The index of an unknown service increases with other services, so it must not
-			// count as a change.
+			// A change of res.inputs wakes blocking queries. For an unknown service the source
+			// returns the index of the whole catalog, which increases whenever any service changes.
+			// Leave that index out, to avoid needless wake-ups.
 			if len(instances) > 0 {
 				res.inputs = index
 			}
@@ -130,9 +131,9 @@ func (n Node) rttSortKey() time.Duration {
 	return n.RTT
 }
 
-// readNode returns a readOp for doc(n), where n is the node that q names, ignoring case. Of
-// several such nodes it prefers a healthy one with exactly that name. For an unknown node the
-// response is notFound.
+// readNode returns a readOp that finds the node named in q, ignoring case, and calls doc to build
+// the response body from it. If several nodes match, it prefers a healthy one with exactly that
+// name. For an unknown node the response is notFound.
 func (h *handler) readNode(q query, notFound any, doc func(Node) any) readOp {
 	return readOp{
 		read: func() result {

@@ -28,7 +28,8 @@ func IsCheckKey(key string) bool {
 	return found || isCommonKey(key) || normalizeKey(key) == "serviceid"
 }
 
-// HoldsChecks reports whether the value of a service's key is a check or a list of checks.
+// HoldsChecks reports whether key is "check" or "checks", the keys of a service definition that
+// contain check definitions.
 func HoldsChecks(key string) bool {
 	return normalizeKey(key) == "check" || normalizeKey(key) == "checks"
 }

@@ -148,7 +148,7 @@ func (d *decoder) decodeService(data []byte) (s registry.Service, err error) {
 }
 
 // decodeTaggedAddresses decodes the TaggedAddresses of a service. Invalid ones are ignored
-// instead of rejected, because v0.3.0 accepts a registration with any value there.
+// instead of rejected, for backward compatibility: peer v0.3.0 accepted any value in this field.
 func (d *decoder) decodeTaggedAddresses(data json.RawMessage) (all map[string]registry.TaggedAddress) {
 	if data == nil {
 		return nil
@@ -175,8 +175,8 @@ type checkDefinition struct {
 	DeregisterCriticalServiceAfter               duration
 }
 
-// Consul's default timeout and its minimums for checks. A value below its minimum is raised to
-// it.
+// These are Consul's default check timeout, and its minimums for Interval and
+// DeregisterCriticalServiceAfter. A value below its minimum is raised to it.
 const (
 	defaultTimeout = 10 * time.Second
 	minInterval    = time.Second

@@ -14,10 +14,10 @@
 // An unsupported parameter that would change the meaning of the response is rejected, and so is
 // a filter with very large regular expressions.
 //
-// X-Consul-Index is never 0 and never decreases, not even after a restart. It increases when any
-// data changes that the response is selected from: an instance of the service, anything on the
-// node, or any instance for the lists of all services and all checks. Each agent has its own
-// indexes.
+// X-Consul-Index is never 0 and never decreases, not even after a restart. It increases whenever
+// the unfiltered data behind a response changes. For a service that data is its instances, for a
+// node everything on the node, and for the lists of all services and all checks every instance.
+// Each agent has its own indexes.
 //
 // An agent that has not joined yet responds to list requests with status 503 and Consul's "No
 // cluster leader" text. Clients then keep their old list, instead of mistaking the few services

@@ -12,7 +12,7 @@ import (
 // limited in advance.
 const (
 	// maxFilterSteps bounds the time for parsing a filter to about 30 ms. Each level of
-	// parentheses multiplies the time by five. Five levels fit.
+	// parentheses multiplies the time by five. The limit allows five levels.
 	maxFilterSteps = 200_000
 	// maxPatternsSize limits the total size of a filter's regular expressions; see patternsSize.
 	// A match may run each instruction for each byte of a field. A UUID pattern has a size of
@@ -21,9 +21,10 @@ const (
 	// wideRangeSize is the extra size charged for a range such as [a-\x{1ffff}] in a
 	// case-insensitive pattern. Parsing it visits each character, which takes up to 3 ms.
 	wideRangeSize = 200
-	// runesPerInstruction scales the size of a pattern with many distinct runes (characters and
-	// range ends): each instruction is charged once per this many runes. In an anchored pattern
-	// each instruction may get a table of all runes, and \pL alone has 1,300.
+	// runesPerInstruction accounts for the memory of patterns with many distinct runes (characters
+	// and range ends). When regexp compiles an anchored pattern, each instruction may get a table
+	// of all those runes, and \pL alone has 1,300. So the size of a pattern is at least
+	// instructions*runes/runesPerInstruction.
 	runesPerInstruction = 50
 )
 
@@ -48,7 +49,8 @@ func newFilter(text string, item any) (*bexpr.Evaluator, error) {
 
 // patternsSize returns the total size of the regular expressions in a parsed filter. Once the
 // total exceeds limit, it may return any larger value. The size of a pattern is the greater of
-// its length in bytes and its number of instructions, with the surcharges described above.
+// its length in bytes and its number of instructions, adjusted by wideRangeSize and
+// runesPerInstruction.
 func patternsSize(tree any, limit int) int {
 	switch e := tree.(type) {
 	case *bexpr.UnaryExpression:

@@ -15,21 +15,23 @@ import (
 	"github.com/peerhq/peer/agent/internal/httpserver"
 )
 
-// waitWithoutSlot limits the wait of a blocking query when all wait slots are taken. The query
-// then ends as if it had timed out, because an error could make a client drop its list.
+// waitWithoutSlot limits the wait of a blocking query when the limit on concurrent blocking queries
+// has been reached. The query then ends as if it had timed out, because an error could make a
+// client drop its list.
 const waitWithoutSlot = time.Second
 
-// waitForeignIndex limits the wait of a blocking query whose index is above the current one, and
-// so comes from another agent. Its client may hold different data, so it must get a response
-// soon. But the response must not be immediate: a client that queries several agents round robin
-// reaches one with a lower index in every round, and would never block.
+// waitForeignIndex limits the wait of a blocking query whose ?index is above the current index.
+// Each agent has its own indexes, so such a value was issued by another agent. The client may hold
+// different data, so it must get a response soon. But an immediate response would make a client
+// that queries several agents round robin spin: in every round it reaches an agent with a lower
+// index.
 const waitForeignIndex = time.Second
 
-// Waiting limits the number of concurrent blocking queries. It acquires a slot for r, which done
-// releases, or returns false if none is free.
+// Waiting limits the number of concurrent blocking queries. It acquires a slot for r, and returns a
+// function that releases the slot. ok is false if no slot is free.
 type Waiting func(r *http.Request) (done func(), ok bool)
 
-// handler serves Consul's API. It reads from source and writes to host.
+// handler serves Consul's API. Reads use source, and writes go to writes.
 type handler struct {
 	routes          []route
 	source          Source
@@ -56,8 +58,8 @@ type result struct {
 	doc         any    // the response body, in a stable order
 	sourceIndex uint64 // the source's index when doc was read
 	// inputs represents the unfiltered data that doc was selected from. As in Consul, the index
-	// also increases when only inputs changes: gateways block on one query to learn when to
-	// repeat others.
+	// also increases when inputs changes and doc does not. Some clients, such as reverse proxies,
+	// rely on this: they block on one query, and repeat their other queries when it returns.
 	inputs any
 	// sortedByRTT, if not nil, returns doc sorted by round-trip time, for ?near. That order
 	// changes all the time, so it must not count as a change of doc.

@@ -6,13 +6,14 @@ import (
 	"sync"
 )
 
-// maxIndexEntries limits how many responses an indexer remembers. A response that was evicted
-// gets the source's index, which may have increased for another reason: clients that wait for
-// that response are then woken once without a change.
+// maxIndexEntries limits how many responses an indexer remembers. After an eviction the response's
+// index restarts from the current index of the Source, which unrelated changes may have increased.
+// Clients that wait for that response then get one spurious wake-up.
 const maxIndexEntries = 4096
 
-// An indexer computes X-Consul-Index. It gives each distinct request an index that stays the
-// same until the response or its inputs (see result.inputs) change.
+// An indexer computes X-Consul-Index, the version number on which blocking queries wait. It gives
+// each distinct request an index that stays the same until the response or its inputs, the
+// unfiltered data that it was selected from, change.
 type indexer struct {
 	mu      sync.Mutex
 	entries map[string]*list.Element // elements of lru, by request key
@@ -27,9 +28,9 @@ type indexEntry struct {
 	sourceIndex uint64 // the source's index when the response was last seen
 }
 
-// indexFor returns the index for body, the response to the request key that was read when the
-// source's index was sourceIndex. It returns false if a newer response is known already; the
-// caller must then read again.
+// indexFor returns the index for the response body to the request identified by key. sourceIndex is
+// the index that the Source had when body was read. It returns false if a newer response is known
+// already; the caller must then read again.
 func (ix *indexer) indexFor(key string, body, inputs []byte, sourceIndex uint64) (uint64, bool) {
 	hashes := [2][sha256.Size]byte{sha256.Sum256(body), sha256.Sum256(inputs)}
 	ix.mu.Lock()

@@ -149,7 +149,8 @@ const (
 	passing  = "passing"
 	warning  = "warning"
 	critical = "critical"
-	// maintenance is the Type of the check that fails during a drain, and an AggregatedStatus.
+	// maintenance is the Type of the critical check that marks a drained node or instance (one
+	// taken out of load balancing). It is also the worst value of localHealth.AggregatedStatus.
 	maintenance = "maintenance"
 )
 
@@ -166,8 +167,8 @@ func (n Node) checks() []check {
 	return append([]check{c}, n.maintenanceChecks()...)
 }
 
-// checks returns the critical check by which Consul shows maintenance mode, or nil if d is off.
-// c provides the node and service fields.
+// checks returns the critical check by which Consul shows maintenance mode, or nil if the node or
+// instance is not drained. c provides the node and service fields.
 func (d Drain) checks(c check, id, name string) []check {
 	if !d.On {
 		return nil
@@ -188,8 +189,8 @@ func (i Instance) maintenanceChecks() []check {
 	return i.Drain.checks(i.summaryCheck(), "_service_maintenance:"+i.ID, "Service Maintenance Mode")
 }
 
-// summaryCheck returns a single check that stands for all checks of the instance, because gossip
-// carries only their worst result.
+// summaryCheck returns a single check that stands for all checks of the instance. Members gossip
+// only the worst result of an instance's checks, not the individual results.
 func (i Instance) summaryCheck() check {
 	return check{
 		Node: i.Node.Name, CheckID: "service:" + i.ID, Name: "Service '" + i.Service + "' check", Status: i.Health,

@@ -30,7 +30,7 @@ type query struct {
 	passing  bool
 	tags     []string // an instance must have all of them; sorted
 	nodeMeta []string // KEY:VALUE, a node must have all of them; sorted
-	near     string   // the node by whose round-trip time to sort
+	near     string   // sort results by round-trip time from this node
 	filter   string   // an expression, or ""
 	// evaluator is the compiled filter. go-bexpr must stay at the version that Consul uses:
 	// later versions treat lists differently.

@@ -22,8 +22,8 @@ import (
 // of the Registry, which validates it and enforces ownership and limits.
 type Host struct {
 	Registry *registry.Registry
-	Alone    bool // the whole cluster runs on this host
-	Insecure bool // other hosts may write without the token
+	Alone    bool // the whole cluster runs on this host, so loopback addresses are reachable
+	Insecure bool // other hosts may write without the agent's HTTP token
 	Logger   hclog.Logger
 }
 
@@ -151,8 +151,8 @@ func (h Host) deregisterCheck(r *http.Request, q query) error {
 	})
 }
 
-// reportCheck returns the handler of /v1/agent/check/{pass,warn,fail}/{id}, which sets a TTL
-// check to health.
+// reportCheck returns the handler of /v1/agent/check/{pass,warn,fail}/{id}, which sets the status
+// of a TTL check to the given value.
 func (h Host) reportCheck(health api.ServiceHealth) func(*http.Request, query) error {
 	return func(r *http.Request, q query) error {
 		return h.setCheckStatus(r, q.name, api.PassRequest{Health: health, Output: q.values.Get("note")})
@@ -183,10 +183,11 @@ func (h Host) setCheckStatus(r *http.Request, checkID string, p api.PassRequest)
 	return h.Registry.PassCheck(r.Context(), s.Key(), i, p)
 }
 
-// serviceMaintenance serves /v1/agent/service/maintenance/{id}. For an instance registered at
-// run time it sets the instance's own drain flag, which its owner may change and which ends with
-// the registration. For an instance from the configuration (Fixed), or to end a drain that an
-// operator has set, it requires operator access.
+// serviceMaintenance serves /v1/agent/service/maintenance/{id}. Maintenance mode is a drain: it
+// takes the instance out of load balancing. An instance registered at run time has a drain flag in
+// its registration, which the registering user may change. An operator can also drain an instance,
+// independently of that flag. Ending an operator's drain requires operator access, and so does
+// changing an instance from the configuration file (Fixed).
 func (h Host) serviceMaintenance(r *http.Request, q query) error {
 	drain, err := q.drainRequest()
 	if err != nil {
@@ -223,7 +224,7 @@ func (h Host) hostMaintenance(_ *http.Request, q query) error {
 }
 
 // maxReasonBytes is the longest drain reason that cluster.ValidateReason accepts. Consul has no
-// limit, so a longer reason is truncated: rejecting it would keep the instance in rotation.
+// limit, so a longer reason is truncated: rejecting it would leave the instance in load balancing.
 const maxReasonBytes = 200
 
 // drainRequest parses ?enable and ?reason of a maintenance request.
@@ -260,10 +261,11 @@ func (h Host) findCheck(id string) (registry.Service, int, error) {
 	return registry.Service{}, 0, statusError(http.StatusNotFound, "Unknown check ID %q: see /v1/agent/checks for this host's checks", id)
 }
 
-// findSummaryCheck returns the instance for which id is the summary of all its checks. The
-// summary id is "service:ID". It exists for an instance with several checks, none registered
-// through this API, unless a single check has that id. Clients written for v0.2.0 know only this
-// check of such an instance.
+// findSummaryCheck returns the instance whose summary check has the given id. A summary check has
+// the id "service:ID" and stands for all checks of an instance. An instance has one if it has
+// several checks and none was registered through this API. A real check with the same id takes
+// precedence. Summary checks exist for clients of peer v0.2.0, which listed no others for such an
+// instance.
 func (h Host) findSummaryCheck(id string) (registry.Service, bool) {
 	instance, ok := strings.CutPrefix(id, "service:")
 	if !ok {
@@ -279,7 +281,8 @@ func (h Host) findSummaryCheck(id string) (registry.Service, bool) {
 }
 
 // checkIDs returns the id of each check of s. Checks that were not registered through this API
-// have no id of their own, and get Consul's default ids, numbered among themselves.
+// have no id of their own, and get Consul's default ids. The numbers in those ids count only such
+// checks.
 func checkIDs(s registry.Service) []string {
 	ids := make([]string, len(s.Checks))
 	var unnamed []int

@@ -22,8 +22,8 @@ type route struct {
 // A serveFunc writes the response to a request, or returns an error for writeError.
 type serveFunc func(w http.ResponseWriter, r *http.Request, q query) error
 
-// New returns the Consul-compatible API, which reads from source and writes to host. It calls
-// waiting before a blocking query waits.
+// New returns the Consul-compatible API, which serves reads from source and passes writes to
+// writes. It calls acquireWaitSlot before a blocking query waits.
 func New(source Source, host Host, waiting Waiting) httpserver.API {
 	h := &handler{source: source, host: host, acquireWaitSlot: waiting, indexOffset: uint64(time.Now().UnixMilli()), reads: map[string]*sharedRead{}}
 	write := host.writeHandler

@@ -65,8 +65,8 @@ func (h *handler) releaseRead(shared *sharedRead) {
 }
 
 // currentResponse returns the response, rebuilt if the source has changed, and a channel that is
-// closed when its index changes. It does not rebuild again for changes that happen meanwhile,
-// because they may never end.
+// closed when its index changes. Changes of the source during the rebuild are left to the next
+// call: in a busy cluster, a loop until the source is stable might never end.
 func (h *handler) currentResponse(shared *sharedRead) (response, <-chan struct{}) {
 	shared.mu.Lock()
 	defer shared.mu.Unlock()

@@ -27,7 +27,7 @@ type Drain struct {
 	Reason string
 }
 
-// Instance is a service on one node.
+// Instance is one copy of a service, running on one node.
 type Instance struct {
 	ID      string // unique on its node
 	Service string
@@ -51,10 +51,10 @@ type Service struct {
 
 // Source provides the cluster's nodes and services. Its methods are called concurrently, and the
 // caller does not modify their results. Lists are in a stable order and omit members that have
-// left. Each list comes with an index, which is above 0 and increases when anything in the list
-// changes except round-trip times.
+// left. Each list comes with an index, a version number that is above 0 and increases when anything
+// in the list changes except round-trip times.
 type Source interface {
-	// Datacenter returns the cluster's label.
+	// Datacenter returns the cluster's name, which Consul's clients see as the datacenter.
 	Datacenter() string
 	// Version returns the version of the agent.
 	Version() string

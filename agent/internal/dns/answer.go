@@ -12,7 +12,8 @@ import (
 const (
 	minUDPSize = 512  // bytes that every client accepts (RFC 1035)
 	maxUDPSize = 1232 // bytes that almost never get fragmented (DNS flag day 2020)
-	// maxAliases limits the length of a CNAME chain. Unbound follows 11 in all.
+	// maxAliases limits the length of a CNAME chain. The Unbound resolver follows at most 11 CNAMEs
+	// for one query, including those outside this zone.
 	maxAliases = 8
 )
 
@@ -39,8 +40,9 @@ func (s *Server) answer(req *dns.Msg, udp bool, client string) *dns.Msg {
 		m.Rcode = dns.RcodeFormatError
 	default:
 		extra := z.resolve(m, req.Question[0])
-		// On most hosts the client is 127.0.0.1, so the member's name is needed to tell clients
-		// apart.
+		// The last argument selects the records that a truncated answer keeps, and should differ
+		// between clients. On most hosts the client is 127.0.0.1, so the name of the local cluster
+		// member is included.
 		fitToSize(m, extra, size, z.Self()+" "+client)
 	}
 	return m
@@ -101,8 +103,8 @@ func setServFail(m *dns.Msg, code uint16, reason string) {
 
 // fitToSize makes m at most size bytes long. It adds the additional records in extra only if all
 // of them fit, since clients can query them separately. If the answer section itself is too
-// long, it keeps the same subset for the same client each time, because a client that takes its
-// list of servers from the answers would otherwise replace that list with every answer.
+// long, it keeps a subset that is always the same for the same value of client. Otherwise a load
+// balancer that takes its backends from DNS would see a different set in every answer.
 func fitToSize(m *dns.Msg, extra []dns.RR, size int, client string) {
 	opt := m.Extra
 	m.Extra = append(extra, opt...) // OPT is last: HAProxy 2.6 reads no addresses after it
@@ -121,7 +123,7 @@ func fitToSize(m *dns.Msg, extra []dns.RR, size int, client string) {
 		case *dns.CNAME:
 			continue // rank 0 keeps it first
 		case *dns.SRV:
-			fmt.Fprint(h, rr.Target, rr.Port, client) // without the weight, which depends on the others
+			fmt.Fprint(h, rr.Target, rr.Port, client) // omit the weight: it is scaled relative to the other records
 		default:
 			fmt.Fprint(h, rr, client)
 		}

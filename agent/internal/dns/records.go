@@ -46,8 +46,9 @@ func (z *zone) serviceRecords(q dns.Question, selectors []instanceSelector) (r r
 		}
 		r.answer = append(z.addressRecords(q, live), r.answer...)
 		// If all instances have host names, answer with a CNAME to the first: a name can have only
-		// one CNAME, and none beside an address of any family. An RFC 2782 name never gets one,
-		// because Unbound asks for A first and would then look for SRV at the CNAME's target.
+		// one CNAME, and none beside an address of any family. An RFC 2782 name (_SERVICE._TAG)
+		// never gets a CNAME, because the Unbound resolver asks for A first and would then look for
+		// SRV at the CNAME's target.
 		hasIP := func(t Target) bool { return t.Address().IsValid() }
 		if len(r.answer) == 0 && len(live) > 0 && !s.srv && !slices.ContainsFunc(live, hasIP) {
 			r.answer = []dns.RR{&dns.CNAME{Hdr: header(q.Name, dns.TypeCNAME), Target: dns.Fqdn(live[0].Addr)}}
@@ -152,10 +153,10 @@ func (z *zone) addrName(ip netip.Addr) string {
 	return hex.EncodeToString(ip.AsSlice()) + ".addr." + z.domain
 }
 
-// encodable reports whether name can be used in a record. A single name that cannot makes the
-// whole message fail. dns.IsDomainName alone accepts names that are too long for clients, and
-// some names with a backslash that cannot be packed. The library treats a backslash as an
-// escape, so such a name would not arrive unchanged anyway.
+// encodable reports whether name can be used in a record. One invalid name would make packing the
+// whole message fail. dns.IsDomainName alone accepts names that are too long for clients, and some
+// names with a backslash that cannot be packed. The library treats a backslash as an escape, so
+// such a name would not arrive unchanged anyway.
 func encodable(name string) bool {
 	_, ok := dns.IsDomainName(name)
 	return ok && len(dns.Fqdn(name)) <= maxNameLen && !strings.Contains(name, `\`)

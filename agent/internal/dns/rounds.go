@@ -9,19 +9,20 @@ import (
 // this, all counters are reset.
 const maxRotations = 4096
 
-// Rounds keeps round-robin DNS evenly balanced for clients that use only some of the answers.
-// glibc sends up to four queries for one lookup, so with plain round robin over 40 instances
-// only 10 would ever come first. With Rounds each instance still comes first once in each round,
-// but each round starts at a random position. The zero value is ready to use, and safe for
-// concurrent use.
+// Rounds randomizes where each round of a round-robin rotation starts. A rotation is the order of a
+// service's instances, which advances by one position with each answer. Randomizing keeps the load
+// even for clients that use only some of the answers. glibc sends up to four queries for one
+// lookup, so with plain round robin over 40 instances only 10 would ever come first. With
+// randomized starts each instance still comes first once in each round, but each round starts at a
+// random position. The zero value is ready to use, and safe for concurrent use.
 type Rounds struct {
 	mu    sync.Mutex
 	steps map[string]int // answers given in the current round, by rotation key
 }
 
-// Skip records that the round-robin rotation named key has answered a query of the given kind
-// ("A", "AAAA", "SRV" or "") with the instances in order. It returns how many extra positions
-// the caller must advance the rotation before the next query.
+// Skip records one answer from the rotation identified by key. kind is the record type of the query
+// ("A", "AAAA", "SRV", or "" for any other), and order lists the instances as the answer had them.
+// It returns how many extra positions the caller must advance the rotation before the next query.
 func (r *Rounds) Skip(key, kind string, order []Target) int {
 	var usable []int // positions in order of the instances that can appear in the answer
 	for i, t := range order {

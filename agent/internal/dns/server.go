@@ -3,7 +3,7 @@
 //
 //	NAME.node.peer           A, AAAA        a member
 //	[TAG.]web.service.peer   A, AAAA, SRV   the instances of web, or those with the tag
-//	_web._TAG[.service].peer A, AAAA, SRV   the same, as in RFC 2782; the tag tcp means all
+//	_web._TAG[.service].peer A, AAAA, SRV   the same, as in RFC 2782; _tcp matches any tag
 //	HEX.addr.peer            A, AAAA        an SRV target whose address is not a member's
 //
 // The manual's page "dns" specifies the answers. The server does not recurse: it refuses names
@@ -57,11 +57,11 @@ type Source interface {
 	// Settled returns an error as long as the Source does not know the cluster yet. Until then
 	// queries get SERVFAIL, which makes a resolver ask another server.
 	Settled() error
-	// Service returns the usable instances of the named service, in the order in which clients
+	// Service returns the healthy instances of the named service, in the order in which clients
 	// should try them. If tag is not empty, it returns only instances with that tag. known
 	// reports whether the service exists at all. The order must rotate separately for each tag
-	// and record kind ("A", "AAAA", "SRV" or ""), because a resolver asks for several kinds at
-	// once.
+	// and each kind, which is the record type ("A", "AAAA", "SRV", or "" for any other), because a
+	// resolver asks for several kinds at once.
 	Service(name, tag, kind string) (live []Target, known bool)
 	// Tags yields (service, tag) pairs: each service once with an empty tag, and once with each
 	// tag of its instances.

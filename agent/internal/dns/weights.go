@@ -2,12 +2,13 @@ package dns
 
 import "math"
 
-// weightStep is the SRV weight that HAProxy counts as 1.
+// weightStep is the SRV weight that corresponds to a server weight of 1 in HAProxy, which divides
+// SRV weights by 256.
 const weightStep = 256
 
 // A weightScale converts the instance weights in one answer to SRV weights. It uses the smallest
-// values in which HAProxy still sees their proportions. Larger ones cost memory, because nginx's
-// consistent hash keeps 160 points for each unit of weight.
+// values whose ratios survive HAProxy's division by weightStep. Larger values cost memory, because
+// nginx's consistent hash keeps 160 points for each unit of weight.
 type weightScale struct {
 	divisor int // greatest common divisor of the instances' weights
 	step    int // weightStep, or less if the largest weight would not fit into 16 bits

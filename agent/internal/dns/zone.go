@@ -107,9 +107,9 @@ func parseTaggedName(name string) (out []instanceSelector) {
 }
 
 // isNonTerminal reports whether there are names below rel, a name without the domain and
-// datacenter. Such an empty non-terminal exists without records: NXDOMAIN would deny all names
-// below it (RFC 8020), and resolvers that minimise their queries (RFC 9156) ask for each
-// ancestor of a name.
+// datacenter. Such a name, an empty non-terminal, must get an empty answer instead of NXDOMAIN.
+// NXDOMAIN would deny all names below it (RFC 8020), and resolvers that minimise their queries (RFC
+// 9156) ask for each ancestor of a name.
 func (z *zone) isNonTerminal(rel string) bool {
 	head, kind := cutLastLabel(rel)
 	switch {

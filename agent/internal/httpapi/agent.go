@@ -8,13 +8,14 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// NextQuery selects the peers that Picker.Next may return. Count is at least 1.
+// NextQuery selects the peers that Picker.Next may return. Its Count field is at least 1.
 type NextQuery = api.NextQuery
 
 // Agent holds the backends that the HTTP handlers call, one interface for each kind of request.
 // All methods may be called concurrently and must return soon after their context is done. An
 // error that is or wraps an *api.Problem is sent to the client unchanged. Any other error is
-// converted to a problem: a 502 for locks, otherwise a 500 or the route's own default.
+// converted to a problem document (RFC 9457). Its status is 502 for lock routes, and otherwise 500
+// unless the handler chooses another.
 type Agent struct {
 	Elections Elections
 
@@ -45,8 +46,8 @@ type Viewer interface {
 	Status(ctx context.Context) api.Status
 	// Members returns all members, sorted by name. The caller must not change them.
 	Members() api.Members
-	// MembersChanged blocks until Members().Index is above index and returns nil, or returns
-	// ctx.Err() when ctx is done.
+	// MembersChanged blocks until Members().Index, the version of the member list, is above index
+	// and returns nil, or returns ctx.Err() when ctx is done.
 	MembersChanged(ctx context.Context, index uint64) error
 	// Ready reports whether the agent should receive traffic, with the result of each check.
 	Ready() (bool, []api.Check)
@@ -70,12 +71,12 @@ type Picker interface {
 
 // Services reads the services of the whole cluster.
 type Services interface {
-	// Services returns the services of the whole cluster, sorted by name, or a
-	// problem of kind api.KindNotJoined.
+	// Services returns the services of the whole cluster, sorted by name. Before the agent has
+	// joined a cluster, the error is a problem of kind api.KindNotJoined.
 	Services() (api.Services, error)
-	// Service returns the named service. If since is a non-zero index that is still known, it
-	// returns only the changes after that index. For an unknown service it returns no instances
-	// and the index of the whole catalog.
+	// Service returns the named service. An index is a version number of the service catalog. If
+	// since is not 0 and the changes after that index are still stored, it returns only those
+	// changes. For an unknown service it returns no instances and the index of the whole catalog.
 	Service(name string, since uint64) (api.ServiceGroup, error)
 	// ServicesChanged blocks until the index of the named service (of the whole catalog if name
 	// is empty) differs from index and returns nil, or returns ctx.Err().
@@ -84,8 +85,9 @@ type Services interface {
 
 // Registry changes the services of this host.
 type Registry interface {
-	// Register and Deregister add and remove a service; on error nothing is changed. Pass
-	// records the result of a service's TTL check, and Load records its reported load.
+	// Register and Deregister add and remove a service; on error nothing is changed. Pass records
+	// the result, passing or not, of a service's TTL check. Load records the load that a service
+	// reports.
 	Register(ctx context.Context, name string, r api.Registration) error
 	Deregister(ctx context.Context, name string) error
 	Pass(ctx context.Context, name string, r api.PassRequest) error
@@ -98,22 +100,22 @@ type Host interface {
 	// Tags returns the tags of this host. ChangeTags sets and unsets some.
 	Tags() api.Tags
 	ChangeTags(ctx context.Context, r api.TagsRequest) (api.Tags, error)
-	// Drain takes a service of this host, or the whole host if service is empty, out of
-	// rotation, or puts it back.
+	// Drain removes a service of this host from load balancing, or restores it, as r says. If
+	// service is empty, it applies to the whole host.
 	Drain(ctx context.Context, service string, r api.DrainRequest) (api.Drain, error)
-	// Send sends an event to all members.
+	// Send broadcasts a user-defined event to all members.
 	Send(ctx context.Context, r api.SendRequest) (api.Sent, error)
 }
 
 // Locks lists, acquires and releases the distributed locks in Redis.
 type Locks interface {
-	// Locks returns at most limit locks in name order, starting after the name in after. Lock
-	// returns one lock.
+	// Locks returns at most limit locks in name order, beginning with the first name greater than
+	// after. Lock returns one lock.
 	Locks(ctx context.Context, after string, limit int) (api.Locks, error)
 	Lock(ctx context.Context, name string) (api.Lock, error)
 	// AcquireLock acquires a lock for a client that renews the lease itself. It waits for the
-	// time given in r or until ctx is done. RenewLock and ReleaseLock require the lease that it
-	// returned.
+	// time given in r or until ctx is done. RenewLock and ReleaseLock require the lease that
+	// AcquireLock returned.
 	AcquireLock(ctx context.Context, name string, r api.LockRequest) (api.Lease, error)
 	RenewLock(ctx context.Context, name string, r api.LeaseRequest) (api.Lease, error)
 	ReleaseLock(ctx context.Context, name string, r api.LeaseRequest) (api.Released, error)
@@ -136,9 +138,8 @@ type History interface {
 // Feed reads the agent's recent events.
 type Feed interface {
 	// Events returns all events after since, oldest first, and blocks until there is
-	// one. If some of them are no longer stored, or since is from another start of the
-	// agent, the first event has the type api.EventReset. The caller must not change
-	// the result.
+	// one. If some of them are no longer stored, or since was issued before the agent restarted,
+	// the first event has the type api.EventReset. The caller must not change the result.
 	Events(ctx context.Context, since api.EventID) ([]api.Event, error)
 	// Last returns the id of the newest event.
 	Last() api.EventID
@@ -148,8 +149,8 @@ type Feed interface {
 type Admin interface {
 	// Join dials each of addrs and returns the result of each.
 	Join(ctx context.Context, addrs []string) api.JoinResult
-	// Forget removes a failed, left or unseen member from the whole cluster and returns the
-	// removed entries.
+	// Forget removes a member that is not running from the member lists of the whole cluster, and
+	// returns the removed entries.
 	Forget(name string) (api.Forgotten, error)
 	// Keyring asks every member for its gossip keys, and ChangeKeyring changes them on
 	// every member. Members that do not answer by the deadline of ctx are listed in the

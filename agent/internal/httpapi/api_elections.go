@@ -12,16 +12,17 @@ import (
 // Elections registers this host's candidates for leader and shard elections, and reads the state
 // of all elections in the cluster.
 type Elections interface {
-	// Stand announces a candidate until ctx is done or send fails. It calls send with each new
-	// view of the election, or with nil as a keep-alive after some seconds without a change.
+	// Stand registers c as a candidate in the named election until ctx is done or send fails. It
+	// calls send with each new state of the election, or with nil as a keep-alive after some
+	// seconds without a change.
 	Stand(ctx context.Context, name string, c api.Candidacy, send func(*api.Election) error) error
-	// Own replaces the set of shards that the candidate id reports as owned.
+	// Own records which shards the candidate with the given id now owns, replacing its last report.
 	Own(ctx context.Context, name, id string, req api.OwnRequest) error
-	// Shards returns the owners in all elections, or a problem of kind api.KindNotJoined.
+	// Shards returns every election with its leader or the owners of its shards. Before the agent
+	// has joined a cluster, the error is a problem of kind api.KindNotJoined.
 	Shards() (api.Shards, error)
 	// Announced is like Shards, but returns only the elections whose candidates are announced by
-	// gossip. It leaves out plain elections, which exist only as locks, so it does not read
-	// Redis.
+	// gossip. It does not read Redis, and so leaves out elections that exist only as a lock there.
 	Announced() (api.Shards, error)
 }
 
@@ -29,14 +30,14 @@ type Elections interface {
 type electionsAPI struct{ elections Elections }
 
 // campaign keeps the client registered as a candidate while its connection is open, and streams
-// each new view of the election to it. An empty line is a keep-alive.
+// each new state of the election to it. An empty line is a keep-alive.
 func (a electionsAPI) campaign(r *request) (any, error) {
 	var req api.Candidacy
 	if err := r.decodeBody(&req); err != nil {
 		return nil, err
 	}
-	// The connection limit does not apply: the size of the member's gossip record already limits
-	// the number of candidates.
+	// The server's connection limit does not apply. Each candidate is listed in the metadata that
+	// this member gossips, whose maximum size already limits the number of candidates.
 	defer r.conn().Exempt()()
 	ctx, stop := httpserver.UntilStop(r.Context())
 	defer stop()
@@ -65,7 +66,7 @@ func (a electionsAPI) setOwned(r *request) (any, error) {
 
 func (a electionsAPI) list(*request) (any, error) { return a.elections.Shards() }
 
-// get returns one election. It looks among the announced elections first, to avoid reading
+// get returns one election. It looks first among the elections known from gossip, to avoid reading
 // Redis.
 func (a electionsAPI) get(r *request) (any, error) {
 	var doc api.Shards

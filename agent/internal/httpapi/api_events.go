@@ -18,20 +18,22 @@ const (
 	keepAliveInterval = 15 * time.Second // between two writes on an idle stream
 	reconnectDelay    = 2 * time.Second  // how long a browser waits before it reconnects
 	eventsPerWrite    = 64
-	maxStreams        = 128 // open streams; one user may have half of them
+	maxStreams        = 128 // limit on open streams; each OS user may have half of them
 
 	// maxAnswerBody fits a handler's output of api.MaxOutput bytes, which JSON escaping makes up
 	// to six times as long.
 	maxAnswerBody = 7 * api.MaxOutput
 )
 
-// Answers routes the results of event handlers back to the sender of a user event.
+// Answers routes the results of event handlers back to the sender of a user-defined event. An event
+// handler is a client that subscribes to an event name and reports a result for each such event. An
+// answer is one member's result for one event.
 type Answers interface {
 	// Ask sends an event, and calls onAnswers from one goroutine until each addressed member has
 	// a result. If Ask fails before the first such call, the event was not sent.
 	Ask(ctx context.Context, r api.SendRequest, wait time.Duration, onAnswers func(...api.Answer) error) error
-	// Handle registers the handler id for events with that name until remove is called. This
-	// member's answer to such an event waits for the handler's result.
+	// Handle subscribes the handler with the given id to events called name, until remove is
+	// called. This member answers such an event only after the handler has reported its result.
 	Handle(name, id string) (remove func())
 	// Answer records the result of a handler.
 	Answer(r api.AnswerRequest)
@@ -72,7 +74,8 @@ func (a eventsAPI) follow(r *request) (any, error) {
 		st.contentType = typeSSE
 		fmt.Fprintf(&st.buf, ": follows %s\n\n", r.URL.Path)
 		if !r.query.Has("since") && r.Header.Get("Last-Event-ID") == "" {
-			// Send an id now, in case the client reconnects before the first event.
+			// Send an id now, so that a client that reconnects before the first event resumes from
+			// this position.
 			fmt.Fprintf(&st.buf, "id: %s\n", since)
 		}
 		fmt.Fprintf(&st.buf, "retry: %d\n\n", reconnectDelay.Milliseconds())
@@ -155,8 +158,9 @@ func (a eventsAPI) startPosition(r *request) api.EventID {
 		r.query.fail(fix, "%v", err)
 	}
 	if id != "" && since.Instance == "" {
-		// Every id that this stream sends names an agent instance, so this id is foreign. An
-		// unknown instance makes the feed send a reset event.
+		// Instance identifies one run of the agent, and every id that this stream sends has one. So
+		// this id came from elsewhere. An unknown Instance makes the feed send api.EventReset,
+		// which tells the client that it may have missed events.
 		since.Instance = "unknown"
 	}
 	return since

@@ -10,7 +10,8 @@ import (
 // maxRuns is the maximum number of runs in one response.
 const maxRuns = 10_000
 
-// historyAPI serves /v1/history: the runs of commands under locks, which are stored in Redis.
+// historyAPI serves /v1/history: the run history, which is stored in Redis. A run is one execution
+// of a command while a distributed lock was held.
 type historyAPI struct{ history History }
 
 func (a historyAPI) list(r *request) (any, error) { return a.read(r, "") }

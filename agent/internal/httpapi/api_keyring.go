@@ -57,7 +57,7 @@ func checkKeyring(q api.KeyringRequest) error {
 }
 
 // normalizeKeyring prepares the result of a keyring call for the client: it replaces nil slices
-// with empty ones and converts err to a problem.
+// with empty ones and converts err to an *api.Problem.
 func normalizeKeyring(k api.Keyring, err error) (api.Keyring, error) {
 	k.Schema = cmp.Or(k.Schema, api.SchemaKeyring)
 	k.Keys = orEmpty(k.Keys)

@@ -70,7 +70,8 @@ func (a *locksAPI) get(r *request) (any, error) {
 	return l, lockError(err)
 }
 
-// lockError converts err to a Redis problem, unless it is nil or a problem already.
+// lockError converts err to an *api.Problem of kind KindRedis, unless err is nil or already a
+// Problem.
 func lockError(err error) error {
 	return ensureProblem(err, api.KindRedis, "see locks.backend in /v1/status, and the agent's redis settings")
 }
@@ -110,7 +111,8 @@ func (a *locksAPI) renew(r *request) (any, error) {
 		return nil, err
 	}
 	if lease.Wait {
-		// The connection limit does not apply: at most one request waits for each lease.
+		// With Wait the request blocks, so exempt it from the server's connection limit. Such
+		// requests are bounded anyway: at most one waits for each lease.
 		defer r.conn().Exempt()()
 	}
 	l, err := a.locks.RenewLock(r.Context(), r.name(), lease)
@@ -142,16 +144,17 @@ func (a *locksAPI) release(r *request) (any, error) {
 }
 
 const (
-	// maxUnread is the unread backlog on a unix socket above which "held" events are skipped. It
-	// is about 80 lines, well below the size of Linux's socket buffer.
+	// maxUnread is the backlog, in bytes of kernel memory, that a client on a unix socket may leave
+	// unread before hold stops sending it lease renewals (api.HoldHeld). It is about 80 events,
+	// well below the size of Linux's socket buffer.
 	maxUnread = 64 << 10
 	// maxUnacknowledged is how long a TCP client may leave data unacknowledged before its host
 	// is suspected dead. It is more than a round trip and a delayed acknowledgement.
 	maxUnacknowledged = time.Second
 )
 
-// hold holds a lock while the client's connection is open and its host acknowledges data. It
-// streams the lock's events to the client.
+// hold acquires a lock on behalf of the client, and keeps it for as long as the connection stays
+// open and the client's host responds at the TCP level. It streams the lock's events to the client.
 func (a *locksAPI) hold(r *request) (any, error) {
 	req, err := readLockRequest(r)
 	if err != nil {
@@ -170,8 +173,8 @@ func (a *locksAPI) hold(r *request) (any, error) {
 		case st.stalledFor() > maxUnacknowledged:
 			return syscall.EAGAIN // the client's host may be dead
 		case c.Local() && c.Unsent() > maxUnread:
-			// The client is alive but does not read. Skip the event: a full socket would end the
-			// hold.
+			// The client is alive but does not read. Skip the event, because a write to a full
+			// socket would time out and release the lock.
 			return nil
 		}
 		err := st.send(e)
@@ -185,7 +188,7 @@ func (a *locksAPI) hold(r *request) (any, error) {
 	defer context.AfterFunc(r.Context(), func() {
 		if c.Silent() {
 			// TCP timed out, so the client may not know of the disconnect and may keep working
-			// until its deadline.
+			// until its lease expires. This cause tells HoldLock not to release the lock early.
 			cancel(os.ErrDeadlineExceeded)
 		}
 		cancel(context.Cause(r.Context()))
@@ -201,8 +204,9 @@ func (a *locksAPI) hold(r *request) (any, error) {
 	return nil, nil
 }
 
-// localClient returns the value of api.HoldEvent.Client: api.ClientUnix for the unix socket, the
-// remote address for loopback TCP, and "" for a client on another host.
+// localClient returns the client's end of the connection, from which the client can tell whether a
+// proxy is in between: api.ClientUnix for the unix socket, the remote address for loopback TCP, and
+// "" for a client on another host.
 func localClient(r *request) string {
 	if r.conn().Local() {
 		return api.ClientUnix
@@ -246,8 +250,8 @@ func userAgentProduct(userAgent string) string {
 	return word[:min(len(word), 32)]
 }
 
-// readLease decodes the body {"lease":"…"}. If the lease is missing, fixSuffix is appended to
-// the fix in the error.
+// readLease decodes the body {"lease":"…"}. If the lease is missing, fixSuffix is appended to the
+// error's advice on how to correct the request.
 func readLease(r *request, fixSuffix string) (req api.LeaseRequest, err error) {
 	err = r.decodeBody(&req)
 	validLease := req.Lease != "" && len(req.Lease) <= 128

@@ -15,7 +15,7 @@ import (
 const (
 	// joinTimeout bounds a join; it is below httpserver.WriteTimeout.
 	joinTimeout = 20 * time.Second
-	// maxJoinAddrs bounds the addresses of one join.
+	// maxJoinAddrs is the maximum number of addresses in one join request.
 	maxJoinAddrs = 64
 )
 
@@ -45,7 +45,8 @@ func (a membersAPI) blockingRead(r *request, build func(api.Members) (any, error
 	if r.query.err != nil {
 		return nil, r.query.err
 	}
-	// Block only on the current index. A higher one comes from an earlier run of this agent.
+	// The index is the version of the member list. Block only if the client has the current
+	// version. A higher index dates from before a restart of this agent.
 	if b.wait > 0 && a.view.Members().Index == b.index {
 		r.waitForChange(b, a.view.MembersChanged)
 	}
@@ -80,7 +81,8 @@ func findMember(all []api.Member, name string) (api.Member, error) {
 	return api.Member{}, api.KindNoMember.Problem(fmt.Sprintf("no member is called %q", name), suggest(name, names, "see /v1/members for the members known here"))
 }
 
-// joinProblem says that no address of a join answered, with the error of each.
+// joinProblem is the error response to a join in which no address answered. It includes the error
+// for each address.
 type joinProblem struct {
 	*api.Problem
 	api.JoinResult

@@ -9,8 +9,9 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-// nextAPI serves the load-balancing routes: /v1/next selects peers, and clients report the
-// results of their requests to those peers.
+// nextAPI serves the load-balancing routes: /v1/next selects the peers (members or service
+// instances) to which a client should send its next requests, and clients report the results of
+// their requests to those peers.
 type nextAPI struct{ picker Picker }
 
 func (a nextAPI) pick(r *request) (any, error) {

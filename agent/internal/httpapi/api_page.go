@@ -17,8 +17,9 @@ import (
 const (
 	// pageEvents is how many events the page shows.
 	pageEvents = 60
-	// pageRuns limits the runs on all timelines of a page. pageRunsPerLock limits each lock's
-	// share on a page with many locks, so that a crash loop cannot crowd out a nightly job.
+	// pageRuns limits how many runs (executions of a command under a lock) one page draws on its
+	// timelines. pageRunsPerLock limits each lock's share on a page with many locks, so that the
+	// runs of a command that restarts constantly do not displace those of a nightly job.
 	pageRuns        = 5000
 	pageRunsPerLock = 40
 	// pageTimeout bounds how long the page waits for Redis, so that it quickly shows an outage.
@@ -110,8 +111,9 @@ func (a pageAPI) view(ctx context.Context, q web.Query) web.View {
 	return web.NewView(snap)
 }
 
-// runHistory returns the runs for the timelines of the page that q selects. seq is the number of
-// the agent's newest event. The page of one election or lock bypasses the cache.
+// runHistory returns the runs for the timelines of the page that q selects. seq is the sequence
+// number of the agent's newest event; a change of seq makes the cache expire sooner. The page of
+// one election or lock bypasses the cache.
 func (a pageAPI) runHistory(ctx context.Context, q web.Query, seq uint64) (api.History, *api.Problem) {
 	if q.Kind == web.KindElection || q.Kind == web.KindLock {
 		history, err := a.agent.History.History(ctx, api.HistoryQuery{Name: q.Name, Limit: pageRuns})
@@ -133,7 +135,7 @@ func (a pageAPI) addLocks(ctx context.Context, snap *web.Snapshot) {
 		return readLocks(ctx, a.lockSource, owners)
 	})
 	snap.Locks = withLeasesAged(snap.Locks, snap.LocksAge)
-	if snap.Query.Kind == web.KindLock && snap.Locks.Next != "" { // a truncated list may lack the lock
+	if snap.Query.Kind == web.KindLock && snap.Locks.Next != "" { // the list is truncated and may lack the requested lock
 		snap.Locks, snap.LocksProblem = a.oneLock(ctx, snap.Query.Name)
 	}
 }
@@ -158,7 +160,7 @@ func (a pageAPI) recentEvents(ctx context.Context, seq uint64) []api.Event {
 		return nil
 	}
 	if len(es) > 0 && es[0].Type == api.EventReset {
-		es = es[1:] // the page does not need the older events
+		es = es[1:] // the reset marker only says that older events are gone
 	}
 	return es[max(0, len(es)-pageEvents):]
 }

@@ -29,7 +29,7 @@ type Process interface {
 	// LogsChanged blocks until the newest line's number differs from index and returns nil, or
 	// returns ctx.Err().
 	LogsChanged(ctx context.Context, index uint64) error
-	// Profiling reports whether http.pprof is set.
+	// Profiling reports whether the setting http.pprof enables the pprof routes.
 	Profiling() bool
 }
 

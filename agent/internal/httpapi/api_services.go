@@ -56,7 +56,8 @@ func (a servicesAPI) get(r *request) (any, error) {
 		case err != nil:
 			return nil, 0, err
 		case len(g.Instances) == 0 && g.Since == 0:
-			// The 404 carries an index, so that a client can wait for the service to appear.
+			// The 404 carries the catalog's index (its version), so that a client can wait for the
+			// service to appear.
 			return nil, g.Index, a.unknownServiceError(name)
 		}
 		return filterGroup(g, f), g.Index, nil
@@ -97,7 +98,7 @@ func (a servicesAPI) deregister(r *request) (any, error) {
 	return emptyResponse, a.registry.Deregister(r.Context(), r.name())
 }
 
-// pass records the result of a service's TTL check.
+// pass records the result, passing or not, that a service reports for its TTL check.
 func (a servicesAPI) pass(r *request) (any, error) {
 	var req api.PassRequest
 	if err := r.decodeBody(&req); err != nil {
@@ -121,8 +122,8 @@ func (a servicesAPI) load(r *request) (any, error) {
 	return emptyResponse, a.registry.Load(r.Context(), r.name(), api.LoadRequest{Load: *req.Load})
 }
 
-// changesSince returns ?index if ?changes asks for only the changes after that index, or 0 if
-// the client wants all instances.
+// changesSince returns the catalog index after which the client wants only the changes. That is the
+// value of ?index if ?changes is set. Otherwise it returns 0, which means all instances.
 func (q *query) changesSince() uint64 {
 	if !q.boolean("changes") {
 		return 0

@@ -37,7 +37,8 @@ func (a statusAPI) diagnose(r *request) (any, error) {
 	if r.query.err != nil {
 		return nil, r.query.err
 	}
-	// A diagnosis waits for an earlier one and for other members, so it takes a waiter slot.
+	// A diagnosis can block for long: it queues behind any running diagnosis, and waits for replies
+	// from other members. So it counts against the server's limit on blocking reads.
 	release, ok := httpserver.Waiting(r.Request)
 	if !ok {
 		return nil, api.KindTooManyStreams.Problem("too many requests are waiting already", "ask again later, or raise http.read_waiters")
@@ -102,8 +103,9 @@ func (p probeResult) respond(r *request) (any, error) {
 	return rawResponse{status, typeText, []byte(p.text(verbose))}, r.query.err
 }
 
-// text returns the plain-text response, whose last line is the verdict. The lines before it list
-// all checks if verbose is set, and otherwise the checks that did not pass in a failed probe.
+// text returns the plain-text response, whose last line is the verdict. If verbose is set, the
+// lines before it list all checks. Otherwise a failed probe lists the checks that did not pass, and
+// a successful probe lists none.
 func (p probeResult) text(verbose bool) string {
 	var b strings.Builder
 	for _, c := range p.checks {

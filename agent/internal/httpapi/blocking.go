@@ -14,21 +14,22 @@ import (
 const (
 	defaultWait = 30 * time.Second
 	maxWait     = 10 * time.Minute
-	// waitWithoutSlot limits the wait of a blocking read when all http.read_waiters slots are
-	// taken. An early, unchanged response does a client no harm; an error might.
+	// waitWithoutSlot limits the wait of a blocking read when the number of such reads has reached
+	// its limit, the setting http.read_waiters. An early, unchanged response does a client no harm;
+	// an error might.
 	waitWithoutSlot = time.Second
 )
 
 const missingIndexFix = "give index=N too, from the X-Peer-Index header of the last answer"
 
 // A blockingQuery holds the long-poll parameters ?index and ?wait: the client wants to wait, for
-// at most wait, until the resource's index differs from index.
+// at most wait, until the resource's index (its version number) differs from index.
 type blockingQuery struct {
 	index uint64
 	wait  time.Duration
 }
 
-// blocking parses ?index and ?wait. Without both, the wait is 0 and the read does not block.
+// blocking parses ?index and ?wait. If neither is given, the wait is 0 and the read does not block.
 func (q *query) blocking() blockingQuery {
 	b := blockingQuery{index: q.number("index", 0)}
 	switch s := q.single("wait"); {

@@ -4,8 +4,8 @@
 // The package knows nothing about gossip, Redis or load balancing: it calls the interfaces in
 // Agent. routes.go lists every route with the access level that it requires, and each resource
 // has its handlers in a file api_RESOURCE.go. A handler returns a response body or an error.
-// Every error is sent as a problem document (RFC 9457) that names a fix, with the status code of
-// its api.Kind.
+// Every error is sent as a problem document (RFC 9457) that suggests how to fix the error, with the
+// status code of its api.Kind.
 package httpapi
 
 import (

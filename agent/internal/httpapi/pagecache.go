@@ -11,23 +11,25 @@ import (
 )
 
 const (
-	// pageCacheAge is how long the status page reuses a list if the agent has had no new event.
+	// pageCacheAge is how long the status page reuses a cached list, provided that no new event,
+	// such as a lock acquisition, has appeared in the agent's event feed.
 	pageCacheAge = time.Second
 	// pageCacheFactor limits the load on Redis when it has many keys: a list that took time t to
 	// read is cached for at least pageCacheFactor*t.
 	pageCacheFactor = 20
-	// maxLockPages limits the paginated reads for one list of locks. It leaves room for four
-	// elections with the maximum number of shards.
+	// maxLockPages limits the paginated reads for one list of locks. Each shard of an election is a
+	// lock too. The limit leaves room for four elections with the maximum number of shards.
 	maxLockPages = 5
 )
 
 // A pageCache caches a list that the status page reads from Redis. All page requests share it,
-// because listing the locks takes a SCAN over every key, and the run history may be large.
+// because listing the locks takes a SCAN over every key, and the history of commands run under
+// locks may be large.
 type pageCache[T any] struct {
 	sem           chan struct{} // a mutex that can time out; guards the fields below
 	fetchedAt     time.Time
 	fetchDuration time.Duration
-	eventSeq      uint64 // the agent's newest event when the fetch began
+	eventSeq      uint64 // sequence number of the agent's newest event when the fetch began
 	list          T
 	problem       *api.Problem
 }

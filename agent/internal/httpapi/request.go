@@ -86,7 +86,8 @@ func encodeJSON(doc any) []byte {
 
 // checkContentType requires application/json for writes over TCP, as protection against
 // cross-site request forgery: an HTML form cannot send that type. A DELETE without a body is
-// exempt: a form cannot send it either, and OpenAPI cannot make a generated client set its type.
+// exempt. Forms cannot send DELETE, and clients generated from the OpenAPI document set no content
+// type on a request without a body.
 func checkContentType(r *http.Request) error {
 	if httpserver.Safe(r.Method) || httpserver.ConnOf(r.Context()).Local() {
 		return nil

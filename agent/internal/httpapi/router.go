@@ -39,7 +39,8 @@ func (ro *router) routeOf(r *http.Request) httpserver.Route {
 	_, pattern := ro.mux.Handler(r)
 	rt := httpserver.Route{
 		Pattern: pattern, Level: ro.levels[pattern], Endless: pattern == eventsRoute,
-		// Logging a request for the log would add a line, which would wake the next such request.
+		// Clients long-poll logsRoute for new log lines. Logging those requests would add a line
+		// each time, and so wake the next poll, in an endless loop.
 		Unlogged: pattern == logsRoute,
 	}
 	if !isCleanPath(r.URL) {
@@ -90,8 +91,8 @@ const slashPlaceholder = "\x00/"
 var namedResourcePath = regexp.MustCompile(`^/v1/(locks|services|members|elections|shards)/`)
 
 // escapeNameSegments escapes the segments ".", ".." and "%2F" in a path that matches
-// namedResourcePath, where they are resource names. Otherwise the mux would resolve the dots as
-// directories; some clients escape them already, others do not.
+// namedResourcePath, where they are resource names. Not all clients escape dots, and the mux would
+// resolve unescaped ones as relative path elements.
 func escapeNameSegments(u *url.URL) {
 	escaped := u.EscapedPath()
 	if !namedResourcePath.MatchString(escaped) {

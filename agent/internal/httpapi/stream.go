@@ -79,8 +79,8 @@ func (st *stream) flush() error {
 }
 
 // stalledFor returns how long the client's host has acknowledged none of the pending data, and
-// updates st.unacked. It detects a dead host: writes to one succeed, and TCP would keep
-// retransmitting for a quarter of an hour.
+// updates st.unacked. This is how a dead client host is detected: writes still succeed, because the
+// kernel buffers them, and TCP would keep retransmitting for a quarter of an hour.
 func (st *stream) stalledFor() time.Duration {
 	if st.r.conn().Local() {
 		return 0

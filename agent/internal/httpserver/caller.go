@@ -38,9 +38,9 @@ func withFD(c net.Conn, f func(fd int)) {
 type wrongTokenKey struct{}
 
 // Require returns nil if the caller of ctx's request has at least access level l. Otherwise it
-// returns an *api.Problem that names action and tells how to get permission. The server itself
-// enforces each route's level; Require is for handlers that need a higher level for some
-// requests.
+// returns an *api.Problem that explains how to get permission. action describes the request in that
+// error. The server itself enforces each route's level; Require is for handlers that need a higher
+// level for some requests.
 func Require(ctx context.Context, l access.Level, action string) error {
 	c := access.CallerOf(ctx)
 	if c.Level >= l {

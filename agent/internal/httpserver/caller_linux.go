@@ -9,10 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// callingProcess translates pid, which the client of the unix connection c sent, into
-// the agent's PID namespace. The two differ when the client runs in a container. It
-// accepts the client's process and its ancestors, such as the shell that runs curl,
-// and returns 0 for any other pid.
+// callingProcess translates pid from the PID namespace of the client on the unix connection c into
+// the agent's namespace. The namespaces differ when the client runs in a container. The result is 0
+// unless pid is the client's process or one of its ancestors, such as the shell that runs curl.
 func callingProcess(c net.Conn, pid int) int {
 	var cred *unix.Ucred
 	withFD(c, func(fd int) { cred, _ = unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED) })

@@ -22,15 +22,15 @@ import (
 //
 // A connection is not evicted while its request is being handled, during its first minIdle of
 // idleness, or while it has unread input. If none can be evicted, new connections wait, and the
-// next response carries "Connection: close", so that busy clients share the slots. Connections
-// that wait for a change or a lock, or hold a lock, are exempt from max: they have limits of
-// their own.
+// next response carries "Connection: close", so that busy clients share the slots. Long-running
+// requests (blocking reads, and requests that wait for or hold a distributed lock) are limited
+// elsewhere, so their connections are exempt from max.
 type connLimiter struct {
 	net.Listener
 	max      int
 	local    bool // the listener is a unix socket
 	server   *Server
-	needSlot atomic.Bool // a new connection waits, and no response has closed one for it yet
+	needSlot atomic.Bool // Accept is blocked; the next response clears this and closes its connection
 
 	mu        sync.Mutex
 	slotFreed *sync.Cond
@@ -124,14 +124,14 @@ type Conn struct {
 	limiter  *connLimiter
 	caller   access.Caller // Level is unset: it is determined for each request
 	reading  atomic.Bool   // a Read is in progress
-	timedOut atomic.Bool   // see Silent
+	timedOut atomic.Bool   // TCP has given up on the client; set by recordError
 	// Guarded by limiter.mu.
 	idleElem  *list.Element // element of limiter.idle; nil while a request is being handled
 	idleSince time.Time     // when idleElem was set
 	dropped   bool          // closed or evicted, so no longer counted
 	writing   bool          // a Write is in progress
 	exempt    bool          // not counted in limiter.open
-	waited    bool          // the last request was exempt for some time
+	waited    bool          // exempt was set at some point of the current or last request
 }
 
 // Read reads from the connection, and sets c.reading meanwhile.
@@ -142,8 +142,9 @@ func (c *Conn) Read(b []byte) (int, error) {
 	return n, c.recordError(err)
 }
 
-// recordError returns err. It sets c.timedOut for any system error except a close or reset by
-// the client: when TCP gives up, the error is ETIMEDOUT or comes from the last ICMP message.
+// recordError returns err. It sets c.timedOut if err means that TCP has given up retransmitting.
+// The kernel reports this as ETIMEDOUT or as the last ICMP error, such as EHOSTUNREACH. So every
+// system error counts, except a close or reset by the client.
 func (c *Conn) recordError(err error) error {
 	if e, ok := errors.AsType[syscall.Errno](err); ok && e != syscall.ECONNRESET && e != syscall.EPIPE {
 		c.timedOut.Store(true)
@@ -174,7 +175,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 }
 
 // hasPendingInput reports whether the server still has to read or process data from the client,
-// so that the delay is not the client's fault. The caller holds limiter.mu.
+// in which case c only looks idle and must not be evicted. The caller holds limiter.mu.
 func (c *Conn) hasPendingInput() bool {
 	if c.writing {
 		return false
@@ -219,8 +220,8 @@ func (c *Conn) Process(pid int) int {
 	return callingProcess(c.Conn, pid)
 }
 
-// Exempt keeps c from counting towards its listener's maximum until done is called. It is
-// for requests that last as long as the client wants, and have a limit of their own.
+// Exempt keeps c from counting towards its listener's maximum until done is called. It is for
+// long-running requests whose number the handler limits by other means.
 func (c *Conn) Exempt() (done func()) {
 	c.setCounted(false)
 	return func() { c.setCounted(true) }
@@ -244,7 +245,8 @@ func (c *Conn) setCounted(counted bool) {
 	l.slotFreed.Signal()
 }
 
-// hasWaited reports whether the last request waited for a change or a lock, or held one.
+// hasWaited reports whether c was exempt from the connection limit at any time during its current
+// or last request, which marks that request as long-running.
 func (c *Conn) hasWaited() bool {
 	c.limiter.mu.Lock()
 	defer c.limiter.mu.Unlock()
@@ -266,7 +268,7 @@ func (c *Conn) markBusy() {
 	}
 }
 
-// Close closes the connection and makes room.
+// Close closes the connection and frees its slot in the limiter.
 func (c *Conn) Close() error {
 	c.limiter.mu.Lock()
 	c.limiter.drop(c)
@@ -278,9 +280,9 @@ func (c *Conn) Close() error {
 // may be about to send its request.
 const minIdle = 100 * time.Millisecond
 
-// Waiting acquires one of the Config.ReadWaiters slots for the blocking read r, and exempts its
-// connection from the connection limit. The caller calls done when the wait is over. ok is false
-// if no slot is free for r's user.
+// Waiting acquires one of the Config.ReadWaiters slots for r, a blocking read (long poll), and
+// exempts its connection from the connection limit. The caller calls done when the wait is over. ok
+// is false if no slot is free for r's user.
 func Waiting(r *http.Request) (done func(), ok bool) {
 	c := ConnOf(r.Context())
 	user := access.CallerOf(r.Context()).User()

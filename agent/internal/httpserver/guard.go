@@ -19,7 +19,7 @@ import (
 )
 
 // contentSecurityPolicy lets the status page load its own script and style and call its own
-// agent, and nothing else. Trusted types keep text from becoming markup.
+// agent, and nothing else. Requiring Trusted Types keeps the script from inserting strings as HTML.
 const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; " +
 	"require-trusted-types-for 'script'; trusted-types 'none'"
@@ -37,7 +37,7 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 	c.beginRequest() // connState calls c.endRequest when the response is sent
 	var err error
 	if r.ContentLength != 0 {
-		c.endRequest() // the connection counts as idle until the body has arrived
+		c.endRequest() // until the body has arrived, the connection is idle and may be evicted
 		err = bufferBody(rec, r, cmp.Or(rt.MaxBody, maxBody))
 		if err == nil {
 			c.beginRequest()
@@ -55,7 +55,8 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 	defer s.recoverPanic(rec, r)
 
 	s.setHeaders(w.Header())
-	// If a new connection waits for a slot, this one closes after the response.
+	// If the listener is at its connection limit and a new connection is waiting, close this
+	// connection after the response to free a slot.
 	yieldSlot := c.limiter.needSlot.CompareAndSwap(true, false)
 	if yieldSlot {
 		w.Header().Set("Connection", "close")
@@ -73,8 +74,8 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 	s.api.Handler.ServeHTTP(rec, r)
 }
 
-// ServeAs serves r as if caller had sent it, over the unix socket if local is true and otherwise
-// over TCP. It lets tests act as other users.
+// ServeAs serves r as if caller had sent it, over the unix socket if unixSocket is true and
+// otherwise over TCP. It lets tests act as other users.
 func (s *Server) ServeAs(w http.ResponseWriter, r *http.Request, caller access.Caller, local bool) {
 	c := &Conn{limiter: newConnLimiter(nil, maxConns, local, s), caller: caller}
 	s.handle(w, r.WithContext(connContext(r.Context(), c)))
@@ -173,8 +174,8 @@ func (p *compiledPolicy) isToken(given string) bool {
 	return len(p.token) > 0 && subtle.ConstantTimeCompare(want[:], got[:]) == 1
 }
 
-// unauthorized sets the authentication challenges on w, and returns the 401 problem for a
-// request whose token, given, is missing or wrong.
+// unauthorized sets the authentication challenges on w, and returns the 401 problem for a request
+// with a missing or wrong token. given is the request's token, or "".
 func (s *Server) unauthorized(w http.ResponseWriter, given string) error {
 	w.Header().Add("WWW-Authenticate", `Bearer realm="peer"`)
 	w.Header().Add("WWW-Authenticate", `Basic realm="peer (any user, the token as password)", charset="UTF-8"`)

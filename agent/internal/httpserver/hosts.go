@@ -13,11 +13,12 @@ import (
 )
 
 // A hostAllowlist contains the hosts that a request's Host header may name. It protects against
-// DNS rebinding: a foreign web page that points its own name at this agent sends that name and
-// is rejected. Loopback IP addresses are always allowed.
+// DNS rebinding: an attacker's web page may point its domain name at this agent, but the browser
+// then sends that name as Host, and the request is rejected. Loopback IP addresses are always
+// allowed.
 type hostAllowlist struct {
-	listen  string          // host of http.addr, normalized
-	allowed map[string]bool // http.allowed_hosts, normalized
+	listen  string          // the host part of the setting http.addr, normalized
+	allowed map[string]bool // the setting http.allowed_hosts, normalized
 }
 
 func newHostAllowlist(addr string, allowed []string) hostAllowlist {
@@ -32,7 +33,7 @@ func newHostAllowlist(addr string, allowed []string) hostAllowlist {
 // local address is local.
 func (l hostAllowlist) allows(host string, local net.Addr) bool {
 	if host == "" {
-		return true // HTTP/1.0; no browser leaves it out
+		return true // an HTTP/1.0 client; browsers always send Host
 	}
 	h := normalizeHost(hostOnly(host))
 	if h == "" {
@@ -70,7 +71,7 @@ func (l hostAllowlist) allowsOrigin(origin, host string) bool {
 	return strings.EqualFold(u.Host, host) || l.allowed[normalizeHost(hostOnly(u.Host))]
 }
 
-// hostOnly returns host:port without the port, if that is a number.
+// hostOnly strips a numeric port, and the brackets around an IPv6 address, from s.
 func hostOnly(s string) string {
 	if host, port, err := net.SplitHostPort(s); err == nil && strings.Trim(port, "0123456789") == "" {
 		return host
@@ -97,8 +98,8 @@ func (s *Server) checkHost(r *http.Request) error {
 }
 
 // checkSocketHost rejects a request on the unix socket whose Host header names the TCP address
-// of another agent: a client that wants that agent must not change this one. A Host without a
-// port is accepted by any agent.
+// of another agent. This keeps a request that was meant for the other agent from changing this one.
+// A Host without a port is accepted by any agent.
 func (s *Server) checkSocketHost(r *http.Request) error {
 	host, port, err := net.SplitHostPort(r.Host)
 	if err != nil {

@@ -17,8 +17,8 @@ type metrics struct {
 	evicted  prometheus.Counter
 }
 
-// otherRoute is the label for requests that match no route, so that clients cannot create
-// labels.
+// otherRoute is the label for requests that match no route, so that arbitrary request paths cannot
+// create new label values.
 const otherRoute = "other"
 
 // newMetrics returns metrics whose names begin with prefix. title names the server in their help
@@ -48,8 +48,9 @@ func newMetrics(prefix, title string) *metrics {
 	return m
 }
 
-// observeRequest counts one completed request. It records the latency too, except for streams
-// and for requests that waited for a change or a lock, whose duration the client chooses.
+// observeRequest counts one completed request. It records the latency too, except for streams and
+// other long-running requests, such as long polls and lock waits, whose duration the client
+// chooses.
 func (m *metrics) observeRequest(rt Route, code int, took time.Duration, waited bool) {
 	label := cmp.Or(rt.Pattern, otherRoute)
 	m.requests.WithLabelValues(label, strconv.Itoa(code)).Inc()

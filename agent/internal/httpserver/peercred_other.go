@@ -9,5 +9,5 @@ import (
 )
 
 // peerCredentials returns an unknown caller: this system does not report the user of a socket's
-// peer. Operators need the token.
+// peer. Requests that require operator access must therefore carry the agent's HTTP token.
 func peerCredentials(*net.UnixConn) access.Caller { return access.Caller{} }

@@ -29,8 +29,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 )
 
-// DefaultReadWaiters is used when Config.ReadWaiters is 0. A waiting read costs
-// about 30 KB.
+// DefaultReadWaiters is used when Config.ReadWaiters is 0. Each blocking read (long poll) uses
+// about 30 KB of memory while it waits.
 const DefaultReadWaiters = 10_000
 
 // These limits are not configurable: an agent's clients are programs on the same host, and the
@@ -63,12 +63,14 @@ type Config struct {
 	TCPOnly bool
 	// TLS enables HTTPS on the TCP listener. Default: plain HTTP.
 	TLS *tls.Config
-	// Addr is http.addr as configured; requests may use its host in the Host header.
+	// Addr is the TCP listen address as written in the setting http.addr. Requests may use its host
+	// part in the Host header.
 	Addr string
 	// Policy is the initial access policy; SetPolicy replaces it.
 	Policy Policy
-	// ReadWaiters is how many blocking reads may wait at one time; one user may have half of
-	// them. Further reads are answered after at most a second. Default: DefaultReadWaiters.
+	// ReadWaiters is how many blocking reads may wait at one time; each operating-system user may
+	// have at most half of them. Further reads are answered after at most a second. Default:
+	// DefaultReadWaiters.
 	ReadWaiters int
 	// Version is the agent's version, for the Server header.
 	Version string
@@ -81,8 +83,8 @@ type Policy struct {
 	// AllowedHosts are additional names, without ports, that the Host header may contain
 	// (http.allowed_hosts).
 	AllowedHosts []string
-	// Token, when not empty, is required over TCP by every route except the probes.
-	// A caller that sends it is an operator.
+	// Token, when not empty, is required over TCP by every route except the health probes. A caller
+	// that sends it gets the highest access level, access.Operate.
 	Token []byte
 	// Access gives the access levels of callers without the token.
 	Access access.Policy
@@ -97,11 +99,11 @@ type compiledPolicy struct {
 
 // An API is the set of routes that a Server serves.
 type API struct {
-	// Name is the prefix of the server's metric names. Title names the server in their help
-	// texts.
+	// Name is the prefix of the server's metric names. Title names the server in the help texts of
+	// the metrics.
 	Name, Title string
-	// Route returns the route of r, even if Handler does not know its path. The server calls it
-	// first for each request.
+	// Route returns the route of r. The server calls it first for each request, so it must also
+	// handle unknown paths.
 	Route func(r *http.Request) Route
 	// Handler serves the requests that the server has authorized.
 	Handler http.Handler
@@ -141,7 +143,7 @@ type Server struct {
 	closeErr  error
 }
 
-// errStopping ends streams and blocking reads when the endpoint closes.
+// errStopping ends streams and blocking reads when the server closes.
 var errStopping = errors.New("the agent is stopping")
 
 // Start serves a on cfg's listeners until Close.
@@ -191,7 +193,7 @@ func (s *Server) SetPolicy(p Policy) {
 // Metrics returns the server's own metrics.
 func (s *Server) Metrics() prometheus.Gatherer { return s.metrics.registry }
 
-// Waiters returns how many reads wait for a change.
+// Waiters returns the number of blocking reads that are waiting for a change.
 func (s *Server) Waiters() int { return s.waiters.Taken() }
 
 // Of returns the server of the request that ctx belongs to.
@@ -205,8 +207,8 @@ func (s *Server) serve(l net.Listener) {
 
 // Close ends streams and blocking reads at once and lets other requests finish
 // until ctx is done; then it closes their connections. It returns when the last
-// request has ended, with an error that wraps ctx's if connections had to be
-// closed. Later calls return the same.
+// request has ended, with an error that wraps ctx.Err() if connections had to be closed. Later
+// calls return the same error.
 func (s *Server) Close(ctx context.Context) error {
 	s.closeOnce.Do(func() {
 		s.stop()
@@ -220,8 +222,8 @@ func (s *Server) Close(ctx context.Context) error {
 	return s.closeErr
 }
 
-// UntilStop derives from a request's context one that is also canceled when Close begins. The
-// caller must call the returned function to release it.
+// UntilStop returns a copy of the request context ctx that is also canceled when Server.Close
+// begins. The caller must call the returned function to release the copy.
 func UntilStop(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	detach := context.AfterFunc(Of(ctx).stopping, func() { cancel(errStopping) })
