@@ -29,10 +29,10 @@ func (a *Agent) startConsul(r resolved) error {
 		return explainListen("consul.addr", "--consul", c.Addr, err)
 	}
 	logger := a.logger.Named("consul")
-	api := consul.New(consulSource{a.node}, consul.Host{Registry: a.registry, Alone: a.cfg.alone(), Insecure: a.cfg.HTTP.Insecure, Logger: logger}, httpserver.Waiting)
+	api := consul.New(consulSource{a.node}, consul.WriteHandler{Registry: a.registry, SingleHost: a.cfg.alone(), Insecure: a.cfg.HTTP.Insecure, Logger: logger}, httpserver.AcquireWaitSlot)
 	routes := api.Handler
 	api.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx, done := httpserver.UntilStop(r.Context())
+		ctx, done := httpserver.CancelOnClose(r.Context())
 		defer done()
 		routes.ServeHTTP(w, r.WithContext(ctx))
 	})
@@ -112,8 +112,8 @@ func (d consulSource) Instances(service string) ([]consul.Instance, uint64) {
 	return out, s.Since(service)
 }
 
-// On implements consul.Source.
-func (d consulSource) On(n consul.Node) (out []consul.Instance) {
+// InstancesOn implements consul.Source.
+func (d consulSource) InstancesOn(n consul.Node) (out []consul.Instance) {
 	for _, service := range d.catalog.State().Services {
 		for _, e := range service.On(n.Name) {
 			if i := consulInstance(e); i.Node.IP == n.IP && i.Node.Port == n.Port {
@@ -128,7 +128,7 @@ func consulInstance(e *catalog.Endpoint) consul.Instance {
 	s := e.Service
 	i := consul.Instance{
 		ID: s.Key(), Service: s.Name, Node: consulNode(e.Member), Addr: s.Addr, Port: s.Port, Tags: s.Tags, Meta: s.Meta, Weight: e.Weight(),
-		Health: s.Health, Drain: consul.Drain{On: s.Draining, Reason: s.DrainReason}, TaggedAddresses: s.TaggedAddresses,
+		Health: s.Health, Drain: consul.Drain{Enabled: s.Draining, Reason: s.DrainReason}, TaggedAddresses: s.TaggedAddresses,
 	}
 	if _, elected := election.Of(&e.Member, &s); elected { // a leader is in rotation until it has handed over
 		i.Node.Drain = consul.Drain{}
@@ -141,16 +141,16 @@ func (d consulSource) ServicesChanged(ctx context.Context, service string, index
 	return d.catalog.ServicesChanged(ctx, service, index)
 }
 
-// consulNode converts m. Fault and Drain are part of the health of m's services, so
+// consulNode converts m. UnhealthyReason and Drain are part of the health of m's services, so
 // they may depend only on fields whose changes also raise the index of those services.
 func consulNode(m cluster.Member) consul.Node {
 	n := consul.Node{Name: m.Name, IP: m.Addr.Addr(), Port: m.Addr.Port(), Tags: m.Tags, RTT: m.RTT(), Self: m.Self}
-	n.Drain = consul.Drain{On: m.Draining, Reason: m.DrainReason}
+	n.Drain = consul.Drain{Enabled: m.Draining, Reason: m.DrainReason}
 	switch {
 	case m.State != cluster.Alive:
-		n.Fault = "the peer is " + string(m.State)
+		n.UnhealthyReason = "the peer is " + string(m.State)
 	case m.Shadowed:
-		n.Fault = "another live member has its name"
+		n.UnhealthyReason = "another live member has its name"
 	}
 	return n
 }

@@ -116,7 +116,7 @@ func (a *Agent) Deregister(ctx context.Context, name string) error {
 //
 // Deprecated: Use [api.Client.Pass].
 func (a *Agent) Pass(ctx context.Context, name string, p api.PassRequest) error {
-	return a.registry.Pass(ctx, name, p)
+	return a.registry.ReportCheck(ctx, name, p)
 }
 
 // Drain takes a service of this host out of rotation, or puts it back.

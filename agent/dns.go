@@ -61,7 +61,7 @@ func (d *dnsEndpoint) open(c DNSConfig) (*dnsServer, error) {
 		tcp.Close()
 		return nil, explainListen("dns.addr", "--dns", c.Addr, err)
 	}
-	s, err := dns.Start(dns.Config{UDP: udp, TCP: tcp, Domain: c.Domain, Limit: c.ARecordLimit, Logger: d.node.logger.Named("dns")}, dnsSource{d.node, new(dns.Rounds)})
+	s, err := dns.Start(dns.Config{UDP: udp, TCP: tcp, Domain: c.Domain, Limit: c.ARecordLimit, Logger: d.node.logger.Named("dns")}, dnsSource{d.node, new(dns.RoundRandomizer)})
 	if err != nil {
 		tcp.Close()
 		udp.Close()
@@ -158,11 +158,11 @@ func (d *dnsEndpoint) warnings() (out []api.Warning) {
 // only half of the instances in first place.
 type dnsSource struct {
 	*membership
-	rounds *dns.Rounds
+	rounds *dns.RoundRandomizer
 }
 
-// Settled implements dns.Source.
-func (n dnsSource) Settled() error { return n.requireJoined() }
+// Ready implements dns.Source.
+func (n dnsSource) Ready() error { return n.requireJoined() }
 
 // Service implements dns.Source.
 func (n dnsSource) Service(name, tag, kind string) ([]dns.Target, bool) {
@@ -189,18 +189,18 @@ func (n dnsSource) Service(name, tag, kind string) ([]dns.Target, bool) {
 		havePreferred = havePreferred || tier != selector.LastResort
 		out = append(out, dnsTarget(e))
 	}
-	for range n.rounds.Skip(service.Name+"\n"+key, kind, out) {
+	for range n.rounds.ExtraSteps(service.Name+"\n"+key, kind, out) {
 		_, _ = rotation.Next()
 	}
 	return out, true
 }
 
 func dnsTarget(e *catalog.Endpoint) dns.Target {
-	return dns.Target{Node: e.Member.Name, IP: e.Member.Addr.Addr(), Addr: e.Service.Addr, Port: e.Service.Port, Weight: e.Weight()}
+	return dns.Target{Node: e.Member.Name, NodeIP: e.Member.Addr.Addr(), Addr: e.Service.Addr, Port: e.Service.Port, Weight: e.Weight()}
 }
 
-// Tags implements dns.Source.
-func (n dnsSource) Tags() iter.Seq2[string, string] {
+// ServiceTags implements dns.Source.
+func (n dnsSource) ServiceTags() iter.Seq2[string, string] {
 	return func(yield func(service, tag string) bool) {
 		for _, s := range n.catalog.State().Services {
 			for i, e := range s.Endpoints {
@@ -249,8 +249,8 @@ func (n dnsSource) Self() string { return n.cfg.Name }
 // Datacenter implements dns.Source. It is the one that Consul's API reports.
 func (n dnsSource) Datacenter() string { return n.cfg.Cluster }
 
-// Names implements dns.Source.
-func (n dnsSource) Names(ip netip.Addr) (out []string) {
+// ReverseNames implements dns.Source.
+func (n dnsSource) ReverseNames(ip netip.Addr) (out []string) {
 	for _, m := range n.cluster.View().Members {
 		if m.Live() && m.Addr.Addr().Unmap() == ip.Unmap() {
 			out = append(out, m.Name+".node")
@@ -258,7 +258,7 @@ func (n dnsSource) Names(ip netip.Addr) (out []string) {
 	}
 	for _, s := range n.catalog.State().Services {
 		hasAddr := func(e *catalog.Endpoint) bool {
-			return e.Service.Addr != "" && e.Eligible() && dnsTarget(e).Address() == ip.Unmap()
+			return e.Service.Addr != "" && e.Eligible() && dnsTarget(e).ServiceIP() == ip.Unmap()
 		}
 		if api.HasDNSName(s.Name) && slices.ContainsFunc(s.Endpoints, hasAddr) {
 			out = append(out, s.Name+".service")

@@ -55,12 +55,12 @@ type allElections struct {
 	finder *election.Finder // nil without Redis
 }
 
-// Announced returns the elections that gossip shows.
-func (e allElections) Announced() (api.Shards, error) { return e.Elections.Shards() }
+// GossipedShards returns the elections that gossip shows.
+func (e allElections) GossipedShards() (api.Shards, error) { return e.Elections.Shards() }
 
 // Shards returns all elections.
 func (e allElections) Shards() (api.Shards, error) {
-	doc, err := e.Announced()
+	doc, err := e.GossipedShards()
 	if err != nil || e.finder == nil {
 		return doc, err
 	}

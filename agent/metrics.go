@@ -126,9 +126,9 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	count(descPicks, float64(c.node.catalog.Served().OK.Load()), "ok")
 	count(descPicks, float64(c.node.catalog.Served().None.Load()), "none")
 	if d := c.dns.server.Load(); d != nil {
-		count(descDNS, float64(d.Served().OK.Load()), "ok")
-		count(descDNS, float64(d.Served().None.Load()), "none")
-		count(descDNS, float64(d.Served().Failed.Load()), "failed")
+		count(descDNS, float64(d.QueryCounts().OK.Load()), "ok")
+		count(descDNS, float64(d.QueryCounts().Empty.Load()), "none")
+		count(descDNS, float64(d.QueryCounts().Failed.Load()), "failed")
 	}
 	count(descLogLost, float64(s.Node.LogLinesDropped))
 	gauge(descReady, oneIf(noneFailed(s.Checks)))

@@ -70,7 +70,7 @@ func (a *Agent) parts(r resolved) []part {
 				return a.settings.serve(a.consul, httpapi.Agent{
 					View: b, Host: b, Admin: b, Process: b, Metrics: metrics, Doctor: a.monitor.doctor, NameWarnings: a.dns.nameWarnings,
 					ZoneTag: a.cfg.ZoneTag,
-					Pick:    picker{n.catalog, n.outliers}, Services: n.catalog, Registry: a.registry, Locks: a.locks.leases, History: a.locks.leases, Feed: n.feed,
+					Picker:  picker{n.catalog, n.outliers}, Services: n.catalog, Registry: a.registry, Locks: a.locks.leases, History: a.locks.leases, Feed: n.feed,
 					Elections: allElections{
 						registry.Elections{Registry: a.registry, Settled: n.requireJoined, Inspect: a.locks.inspector(), Departing: a.lifecycle.departing.Load},
 						a.locks.finder,

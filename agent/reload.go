@@ -59,8 +59,8 @@ func (r *reloader) serve(consul *httpserver.Server, backend httpapi.Agent) error
 	return r.endpoint.serve(backend)
 }
 
-// Profiling reports whether programs at the unix socket may profile the process.
-func (r *reloader) Profiling() bool { return r.current.Load().HTTP.Pprof }
+// ProfilingEnabled reports whether programs at the unix socket may profile the process.
+func (r *reloader) ProfilingEnabled() bool { return r.current.Load().HTTP.Pprof }
 
 // Reload reads the settings again and applies the changes that need no restart. After
 // an error nothing has changed.

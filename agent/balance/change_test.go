@@ -19,7 +19,7 @@ import (
 
 // fakeCluster is a cluster, as an agent's catalog sees it, in which one member changes at a time.
 type fakeCluster struct {
-	httpapi.Viewer // nil: what is not below is not called
+	httpapi.StateReader // nil: what is not below is not called
 
 	mu      sync.Mutex
 	view    *cluster.View

@@ -31,7 +31,7 @@ func (l *loader) decodeConsulKey(key, value *node, root reflect.Value) bool {
 		entry := *value
 		entry.consulKey = key.text
 		l.decode(&node{kind: list, at: value.at, values: []*node{&entry}}, "services", valueOf(root, "services"))
-	case consul.HoldsChecks(key.text):
+	case consul.IsCheckListKey(key.text):
 		l.fail(key, key.text, noHostChecks)
 	default:
 		return false
@@ -75,7 +75,7 @@ func (l *loader) decodeService(n *node, path string, v reflect.Value) {
 func checksOf(service *node) (out []*node) {
 	for i, key := range service.keys {
 		switch value := service.values[i]; {
-		case !consul.HoldsChecks(key.text):
+		case !consul.IsCheckListKey(key.text):
 		case value.kind == list:
 			out = append(out, value.values...)
 		default:
@@ -92,7 +92,7 @@ func (l *loader) decodeConsulService(n *node, path string, v reflect.Value) {
 	definition := n.plain().(map[string]any)
 	local := definition["local"]
 	delete(definition, "local")
-	s, ignored, err := consul.FromFile(definition)
+	s, ignored, err := consul.ServiceFromFile(definition)
 	if err != nil {
 		l.fail(n, path, "%w", err)
 		return

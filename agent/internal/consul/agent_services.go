@@ -28,9 +28,9 @@ func (h *handler) agentChecks(q query) readOp {
 	return nonBlockingRead(func() any {
 		me := h.selfNode()
 		all := me.maintenanceChecks()
-		for _, i := range h.source.On(me) {
+		for _, i := range h.source.InstancesOn(me) {
 			all = append(all, h.localChecks(i)...)
-			if _, ok := h.host.findSummaryCheck(i.summaryCheck().CheckID); ok && i.Health != "" {
+			if _, ok := h.writes.findSummaryCheck(i.summaryCheck().CheckID); ok && i.Health != "" {
 				all = append(all, i.summaryCheck())
 			}
 		}
@@ -46,8 +46,8 @@ func (h *handler) agentChecks(q query) readOp {
 // result. Instance.checks, in contrast, returns one summary check with the worst result, because
 // only that result is gossiped to other hosts.
 func (h *handler) localChecks(i Instance) []check {
-	s, _ := h.host.Registry.Service(i.ID)
-	statuses := h.host.Registry.Checks().All(i.ID)
+	s, _ := h.writes.Registry.Service(i.ID)
+	statuses := h.writes.Registry.Checks().All(i.ID)
 	// Fall back to the summary if the registry has no result for each check: the instance has no
 	// checks, stands for an election candidate, or is being changed right now.
 	if len(statuses) == 0 || len(statuses) != len(s.Checks) {
@@ -90,7 +90,7 @@ func (h *handler) agentHealth(byID bool) serveFunc {
 	return func(w http.ResponseWriter, r *http.Request, q query) error {
 		all := []localHealth{}
 		worst := passing
-		for _, i := range h.source.On(h.selfNode()) {
+		for _, i := range h.source.InstancesOn(h.selfNode()) {
 			name := i.Service
 			if byID {
 				name = i.ID

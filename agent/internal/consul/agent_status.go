@@ -55,7 +55,7 @@ type member struct {
 
 func (n Node) member() member {
 	m := member{Name: n.Name, Addr: formatIP(n.IP), Port: n.Port, Tags: orEmptyMap(n.Tags), Status: 1}
-	if n.Fault != "" {
+	if n.UnhealthyReason != "" {
 		m.Status = 4
 	}
 	return m
@@ -92,7 +92,7 @@ func (h *handler) statusPeers(query) readOp {
 		out := []string{}
 		nodes, _ := h.source.Nodes()
 		for _, n := range nodes {
-			if n.Fault == "" {
+			if n.UnhealthyReason == "" {
 				out = append(out, n.gossipAddr())
 			}
 		}

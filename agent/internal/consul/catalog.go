@@ -143,7 +143,7 @@ func (h *handler) readNode(q query, notFound any, doc func(Node) any) readOp {
 				if !strings.EqualFold(n.Name, q.name) {
 					continue
 				}
-				preferred := n.Fault == "" && n.Name == q.name
+				preferred := n.UnhealthyReason == "" && n.Name == q.name
 				if found == nil || preferred {
 					found = &all[i]
 				}
@@ -152,7 +152,7 @@ func (h *handler) readNode(q query, notFound any, doc func(Node) any) readOp {
 				return result{doc: notFound, sourceIndex: index}
 			}
 			inputs := []any{found.checks()}
-			for _, i := range h.source.On(*found) {
+			for _, i := range h.source.InstancesOn(*found) {
 				inputs = append(inputs, i.service(), i.checks())
 			}
 			return result{doc: doc(*found), sourceIndex: index, inputs: inputs}
@@ -164,7 +164,7 @@ func (h *handler) readNode(q query, notFound any, doc func(Node) any) readOp {
 // servicesOn returns the services on n that q's filter matches.
 func (h *handler) servicesOn(n Node, q query) []service {
 	out := []service{}
-	for _, i := range h.source.On(n) {
+	for _, i := range h.source.InstancesOn(n) {
 		if s := i.service(); q.matchesFilter(s) {
 			out = append(out, s)
 		}

@@ -28,9 +28,9 @@ func IsCheckKey(key string) bool {
 	return found || isCommonKey(key) || normalizeKey(key) == "serviceid"
 }
 
-// HoldsChecks reports whether key is "check" or "checks", the keys of a service definition that
+// IsCheckListKey reports whether key is "check" or "checks", the keys of a service definition that
 // contain check definitions.
-func HoldsChecks(key string) bool {
+func IsCheckListKey(key string) bool {
 	return normalizeKey(key) == "check" || normalizeKey(key) == "checks"
 }
 
@@ -40,10 +40,10 @@ func isCommonKey(key string) bool {
 	return unsupportedKeys[key] != "" || slices.Contains(ignoredKeys, key) || slices.Contains([]string{"id", "name", "namespace", "partition"}, key)
 }
 
-// FromFile converts a service definition from a Consul configuration file, by the same rules as
+// ServiceFromFile converts a service definition from a Consul configuration file, by the same rules as
 // a registration through the API. The values in definition are maps, slices, strings and nil.
 // ignored lists the keys that have no effect.
-func FromFile(definition map[string]any) (s registry.Service, ignored []string, err error) {
+func ServiceFromFile(definition map[string]any) (s registry.Service, ignored []string, err error) {
 	var d decoder
 	definition = maps.Clone(definition)
 	for _, key := range slices.Sorted(maps.Keys(definition)) {
@@ -76,7 +76,7 @@ func toRequestJSON(key string, value any) any {
 		object := map[string]any{}
 		for inner, v := range value {
 			switch {
-			case HoldsChecks(key) && normalizeKey(inner) == "id":
+			case IsCheckListKey(key) && normalizeKey(inner) == "id":
 				object["CheckID"] = v
 			case normalizeKey(inner) != "serviceid": // dropped: a check belongs to the enclosing service
 				object[inner] = toRequestJSON(inner, v)

@@ -36,8 +36,8 @@ func TestShapes(t *testing.T) {
 		f.instanceOn(1, func(i *consul.Instance) {
 			i.Addr = "10.9.9.9"
 			i.Meta = map[string]string{"k": "v"}
-			i.Drain.On = true
-			i.Node.Fault = "the peer is suspect"
+			i.Drain.Enabled = true
+			i.Node.UnhealthyReason = "the peer is suspect"
 		}))
 	h := handlerOf(f, unlimitedWaiting)
 	const nodeA = `"ID":"e568eafb-7631-b02f-059a-6e373200970d","Node":"a","Address":"10.0.0.1","Datacenter":"peer","TaggedAddresses":{"lan":"10.0.0.1","lan_ipv4":"10.0.0.1","wan":"10.0.0.1","wan_ipv4":"10.0.0.1"}`
@@ -123,7 +123,7 @@ func TestPassing(t *testing.T) {
 	f := newFakeSource()
 	f.set("web",
 		f.instanceOn(0, func(i *consul.Instance) { i.Health = "warning" }),
-		f.instanceOn(1, func(i *consul.Instance) { i.Health = "passing"; i.Node.Fault = "the peer is failed" }),
+		f.instanceOn(1, func(i *consul.Instance) { i.Health = "passing"; i.Node.UnhealthyReason = "the peer is failed" }),
 		f.instanceOn(2, nil))
 	h := handlerOf(f, unlimitedWaiting)
 	for query, want := range map[string]int{"": 3, "?passing": 1, "?passing=1": 1, "?passing=false": 3, "?passing=true&tag=x": 0} {
@@ -271,7 +271,7 @@ func TestFilter(t *testing.T) {
 // agent show its own services.
 func TestNodesOfOneName(t *testing.T) {
 	f := newFakeSource()
-	f.nodes[0].Fault = "another live peer has its name"
+	f.nodes[0].UnhealthyReason = "another live peer has its name"
 	f.nodes[1].Name = "a"
 	f.set("mine", f.instanceOn(0, func(i *consul.Instance) { i.ID = "mine" }))
 	f.set("other", f.instanceOn(1, func(i *consul.Instance) { i.ID = "other" }))

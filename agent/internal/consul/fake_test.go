@@ -19,12 +19,12 @@ import (
 	"github.com/peerhq/peer/agent/internal/registry"
 )
 
-// unlimitedWaiting is a consul.Waiting that always has a free slot.
+// unlimitedWaiting is a consul.WaitSlotFunc that always has a free slot.
 func unlimitedWaiting(*http.Request) (func(), bool) { return func() {}, true }
 
 // handlerOf returns the API over source, on a host that has no registrations.
-func handlerOf(source consul.Source, waiting consul.Waiting) http.Handler {
-	return consul.New(source, consul.Host{Registry: noRegistrations}, waiting).Handler
+func handlerOf(source consul.Source, waiting consul.WaitSlotFunc) http.Handler {
+	return consul.New(source, consul.WriteHandler{Registry: noRegistrations}, waiting).Handler
 }
 
 var noRegistrations = registry.Open(registry.Config{Logger: hclog.NewNullLogger()})
@@ -144,7 +144,7 @@ func (f *fakeSource) Instances(service string) ([]consul.Instance, uint64) {
 	return out, f.indexOf(service)
 }
 
-func (f *fakeSource) On(n consul.Node) (out []consul.Instance) {
+func (f *fakeSource) InstancesOn(n consul.Node) (out []consul.Instance) {
 	services, _ := f.Services()
 	for _, s := range services {
 		instances, _ := f.Instances(s.Name)

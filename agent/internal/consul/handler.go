@@ -20,23 +20,23 @@ import (
 // client drop its list.
 const waitWithoutSlot = time.Second
 
-// waitForeignIndex limits the wait of a blocking query whose ?index is above the current index.
+// foreignIndexWait limits the wait of a blocking query whose ?index is above the current index.
 // Each agent has its own indexes, so such a value was issued by another agent. The client may hold
 // different data, so it must get a response soon. But an immediate response would make a client
 // that queries several agents round robin spin: in every round it reaches an agent with a lower
 // index.
-const waitForeignIndex = time.Second
+const foreignIndexWait = time.Second
 
-// Waiting limits the number of concurrent blocking queries. It acquires a slot for r, and returns a
+// WaitSlotFunc limits the number of concurrent blocking queries. It acquires a slot for r, and returns a
 // function that releases the slot. ok is false if no slot is free.
-type Waiting func(r *http.Request) (done func(), ok bool)
+type WaitSlotFunc func(r *http.Request) (done func(), ok bool)
 
 // handler serves Consul's API. Reads use source, and writes go to writes.
 type handler struct {
 	routes          []route
 	source          Source
-	host            Host
-	acquireWaitSlot Waiting
+	writes          WriteHandler
+	acquireWaitSlot WaitSlotFunc
 	indexOffset     uint64 // added to every index, so that indexes rise after a restart
 	indexer         indexer
 
@@ -85,7 +85,7 @@ func (h *handler) serveRead(w http.ResponseWriter, r *http.Request, q query, op 
 	if q.index >= resp.index && op.waitChanged != nil {
 		wait := q.waitTime()
 		if q.index > resp.index {
-			wait = min(wait, waitForeignIndex)
+			wait = min(wait, foreignIndexWait)
 		}
 		if done, ok := h.acquireWaitSlot(r); ok {
 			defer done()

@@ -27,7 +27,7 @@ func (h *handler) healthChecks(q query) readOp {
 func (h *handler) healthNode(q query) readOp {
 	return h.readNode(q, []check{}, func(n Node) any {
 		out := n.checks()
-		for _, i := range h.source.On(n) {
+		for _, i := range h.source.InstancesOn(n) {
 			out = append(out, i.checks()...)
 		}
 		return q.filterChecks(out)

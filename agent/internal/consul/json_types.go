@@ -160,9 +160,9 @@ func (n Node) checks() []check {
 		Node: n.Name, CheckID: "serfHealth", Name: "Serf Health Status", Status: passing, Output: "the peer is alive",
 		ServiceTags: []string{},
 	}
-	if n.Fault != "" {
+	if n.UnhealthyReason != "" {
 		c.Status = critical
-		c.Output = n.Fault
+		c.Output = n.UnhealthyReason
 	}
 	return append([]check{c}, n.maintenanceChecks()...)
 }
@@ -170,7 +170,7 @@ func (n Node) checks() []check {
 // checks returns the critical check by which Consul shows maintenance mode, or nil if the node or
 // instance is not drained. c provides the node and service fields.
 func (d Drain) checks(c check, id, name string) []check {
-	if !d.On {
+	if !d.Enabled {
 		return nil
 	}
 	c.CheckID = id

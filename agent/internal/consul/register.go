@@ -18,18 +18,18 @@ import (
 	"github.com/peerhq/peer/internal/checks"
 )
 
-// Host serves the write routes, which change the services of this host. Each write is one change
+// WriteHandler serves the write routes, which change the services of this host. Each write is one change
 // of the Registry, which validates it and enforces ownership and limits.
-type Host struct {
-	Registry *registry.Registry
-	Alone    bool // the whole cluster runs on this host, so loopback addresses are reachable
-	Insecure bool // other hosts may write without the agent's HTTP token
-	Logger   hclog.Logger
+type WriteHandler struct {
+	Registry   *registry.Registry
+	SingleHost bool // the whole cluster runs on this host, so loopback addresses are reachable
+	Insecure   bool // other hosts may write without the agent's HTTP token
+	Logger     hclog.Logger
 }
 
-// writeHandler wraps f with the permission check for writes. A successful write has an empty
+// withWriteAccess wraps f with the permission check for writes. A successful write has an empty
 // response body.
-func (h Host) writeHandler(f func(*http.Request, query) error) serveFunc {
+func (h WriteHandler) withWriteAccess(f func(*http.Request, query) error) serveFunc {
 	return func(_ http.ResponseWriter, r *http.Request, q query) error {
 		// The setting consul.insecure opens only reads to the network, not writes.
 		from, _ := netip.ParseAddrPort(r.RemoteAddr)
@@ -42,7 +42,7 @@ func (h Host) writeHandler(f func(*http.Request, query) error) serveFunc {
 
 // register serves /v1/agent/service/register. As in Consul, an instance that registers again
 // keeps its maintenance mode and its other checks, unless ?replace-existing-checks is given.
-func (h Host) register(r *http.Request, q query) error {
+func (h WriteHandler) register(r *http.Request, q query) error {
 	var d decoder
 	s, err := d.decodeService(readBody(r))
 	if err != nil {
@@ -54,7 +54,7 @@ func (h Host) register(r *http.Request, q query) error {
 	}
 	// A loopback address is useless to other hosts, so announce it on this host only. Consul's
 	// clients have no way to set Local themselves.
-	s.Local = !h.Alone && registry.IsLoopback(strings.TrimSuffix(s.Addr, "."))
+	s.Local = !h.SingleHost && registry.IsLoopback(strings.TrimSuffix(s.Addr, "."))
 	isNew := false
 	err = h.Registry.Update(r.Context(), s.Key(), func(old *registry.Service) (registry.Service, error) {
 		isNew = old == nil
@@ -75,7 +75,7 @@ func (h Host) register(r *http.Request, q query) error {
 }
 
 // warnIgnoredKeys logs the keys that d has ignored in the definition of the instance id.
-func (h Host) warnIgnoredKeys(id string, d decoder) {
+func (h WriteHandler) warnIgnoredKeys(id string, d decoder) {
 	if len(d.ignored) > 0 {
 		h.Logger.Warn("ignoring unsupported keys of a Consul registration; see `peer help consul`", "service", id, "keys", strings.Join(d.ignored, ", "))
 	}
@@ -83,7 +83,7 @@ func (h Host) warnIgnoredKeys(id string, d decoder) {
 
 // validateUniqueCheckIDs returns an error if another instance uses one of the check ids of s.
 // The ids must be unique on the host, because a TTL update names only the check.
-func (h Host) validateUniqueCheckIDs(s registry.Service) error {
+func (h WriteHandler) validateUniqueCheckIDs(s registry.Service) error {
 	for _, id := range checkIDs(s) {
 		if other, _, err := h.findCheck(id); err == nil && other.Key() != s.Key() {
 			return statusError(http.StatusConflict, "the check ID %q belongs to the instance %q: give each check an ID of its own", id, other.Key())
@@ -93,7 +93,7 @@ func (h Host) validateUniqueCheckIDs(s registry.Service) error {
 }
 
 // deregister serves /v1/agent/service/deregister/{id}.
-func (h Host) deregister(r *http.Request, q query) error {
+func (h WriteHandler) deregister(r *http.Request, q query) error {
 	if _, ok := h.Registry.Service(q.name); !ok { // Registry.Deregister would also accept a service name
 		return unknownService(q.name)
 	}
@@ -101,7 +101,7 @@ func (h Host) deregister(r *http.Request, q query) error {
 }
 
 // updateService applies f to the registered instance with the given id.
-func (h Host) updateService(r *http.Request, id string, f func(s *registry.Service) error) error {
+func (h WriteHandler) updateService(r *http.Request, id string, f func(s *registry.Service) error) error {
 	return h.Registry.Update(r.Context(), id, func(s *registry.Service) (registry.Service, error) {
 		if s == nil {
 			return registry.Service{}, unknownService(id)
@@ -112,7 +112,7 @@ func (h Host) updateService(r *http.Request, id string, f func(s *registry.Servi
 }
 
 // registerCheck serves /v1/agent/check/register.
-func (h Host) registerCheck(r *http.Request, _ query) error {
+func (h WriteHandler) registerCheck(r *http.Request, _ query) error {
 	var d decoder
 	var c struct {
 		ID, ServiceID string
@@ -137,7 +137,7 @@ func (h Host) registerCheck(r *http.Request, _ query) error {
 }
 
 // deregisterCheck serves /v1/agent/check/deregister/{id}.
-func (h Host) deregisterCheck(r *http.Request, q query) error {
+func (h WriteHandler) deregisterCheck(r *http.Request, q query) error {
 	owner, _, err := h.findCheck(q.name)
 	if err != nil {
 		return err
@@ -153,14 +153,14 @@ func (h Host) deregisterCheck(r *http.Request, q query) error {
 
 // reportCheck returns the handler of /v1/agent/check/{pass,warn,fail}/{id}, which sets the status
 // of a TTL check to the given value.
-func (h Host) reportCheck(health api.ServiceHealth) func(*http.Request, query) error {
+func (h WriteHandler) reportCheck(status api.ServiceHealth) func(*http.Request, query) error {
 	return func(r *http.Request, q query) error {
-		return h.setCheckStatus(r, q.name, api.PassRequest{Health: health, Output: q.values.Get("note")})
+		return h.setCheckStatus(r, q.name, api.PassRequest{Health: status, Output: q.values.Get("note")})
 	}
 }
 
 // updateCheck serves /v1/agent/check/update/{id}.
-func (h Host) updateCheck(r *http.Request, q query) error {
+func (h WriteHandler) updateCheck(r *http.Request, q query) error {
 	var u struct{ Status, Output string }
 	if err := new(decoder).decodeObject(readBody(r), &u); err != nil {
 		return err
@@ -172,9 +172,9 @@ func (h Host) updateCheck(r *http.Request, q query) error {
 }
 
 // setCheckStatus records the result of the TTL check checkID.
-func (h Host) setCheckStatus(r *http.Request, checkID string, p api.PassRequest) error {
+func (h WriteHandler) setCheckStatus(r *http.Request, checkID string, p api.PassRequest) error {
 	if s, ok := h.findSummaryCheck(checkID); ok {
-		return h.Registry.Pass(r.Context(), s.Key(), p)
+		return h.Registry.ReportCheck(r.Context(), s.Key(), p)
 	}
 	s, i, err := h.findCheck(checkID)
 	if err != nil {
@@ -188,7 +188,7 @@ func (h Host) setCheckStatus(r *http.Request, checkID string, p api.PassRequest)
 // its registration, which the registering user may change. An operator can also drain an instance,
 // independently of that flag. Ending an operator's drain requires operator access, and so does
 // changing an instance from the configuration file (Fixed).
-func (h Host) serviceMaintenance(r *http.Request, q query) error {
+func (h WriteHandler) serviceMaintenance(r *http.Request, q query) error {
 	drain, err := q.drainRequest()
 	if err != nil {
 		return err
@@ -207,7 +207,7 @@ func (h Host) serviceMaintenance(r *http.Request, q query) error {
 			return err
 		}
 	}
-	if err := httpserver.Require(r.Context(), access.Operate, "to change the drain of a service that an operator has configured or drained"); err != nil {
+	if err := httpserver.RequireLevel(r.Context(), access.Operate, "to change the drain of a service that an operator has configured or drained"); err != nil {
 		return err
 	}
 	_, err = h.Registry.DrainInstance(q.name, drain)
@@ -215,7 +215,7 @@ func (h Host) serviceMaintenance(r *http.Request, q query) error {
 }
 
 // hostMaintenance serves /v1/agent/maintenance, which drains the whole host.
-func (h Host) hostMaintenance(_ *http.Request, q query) error {
+func (h WriteHandler) hostMaintenance(_ *http.Request, q query) error {
 	drain, err := q.drainRequest()
 	if err == nil {
 		_, err = h.Registry.Drain("", drain)
@@ -252,7 +252,7 @@ func unknownService(id string) error {
 }
 
 // findCheck returns the instance that has the check with that id, and the check's index.
-func (h Host) findCheck(id string) (registry.Service, int, error) {
+func (h WriteHandler) findCheck(id string) (registry.Service, int, error) {
 	for _, s := range h.Registry.Services() {
 		if i := slices.Index(checkIDs(s), id); i >= 0 {
 			return s, i, nil
@@ -266,7 +266,7 @@ func (h Host) findCheck(id string) (registry.Service, int, error) {
 // several checks and none was registered through this API. A real check with the same id takes
 // precedence. Summary checks exist for clients of peer v0.2.0, which listed no others for such an
 // instance.
-func (h Host) findSummaryCheck(id string) (registry.Service, bool) {
+func (h WriteHandler) findSummaryCheck(id string) (registry.Service, bool) {
 	instance, ok := strings.CutPrefix(id, "service:")
 	if !ok {
 		return registry.Service{}, false

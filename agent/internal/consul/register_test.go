@@ -31,7 +31,7 @@ type testHost struct {
 func newTestHost(t *testing.T) *testHost {
 	h := &testHost{Registry: registry.Open(registry.Config{Logger: hclog.NewNullLogger(), Dial: noDial})}
 	t.Cleanup(func() { h.Checks().Close() })
-	h.api = consul.New(newFakeSource(), consul.Host{Registry: h.Registry, Logger: hclog.New(&hclog.LoggerOptions{Output: &h.log})}, unlimitedWaiting).Handler
+	h.api = consul.New(newFakeSource(), consul.WriteHandler{Registry: h.Registry, Logger: hclog.New(&hclog.LoggerOptions{Output: &h.log})}, unlimitedWaiting).Handler
 	return h
 }
 
@@ -145,7 +145,7 @@ func TestWriteFromAnotherHost(t *testing.T) {
 		w := httptest.NewRecorder()
 		r := httptest.NewRequestWithContext(ctx, http.MethodPut, "/v1/agent/service/register", strings.NewReader(`{"Name":"a","Port":1}`))
 		r.RemoteAddr = tt.from
-		consul.New(newFakeSource(), consul.Host{Registry: newTestHost(t).Registry, Insecure: tt.insecure}, unlimitedWaiting).Handler.ServeHTTP(w, r)
+		consul.New(newFakeSource(), consul.WriteHandler{Registry: newTestHost(t).Registry, Insecure: tt.insecure}, unlimitedWaiting).Handler.ServeHTTP(w, r)
 		if w.Code != tt.want {
 			t.Errorf("%+v: got %d %s", tt, w.Code, w.Body)
 		}

@@ -24,20 +24,20 @@ type serveFunc func(w http.ResponseWriter, r *http.Request, q query) error
 
 // New returns the Consul-compatible API, which serves reads from source and passes writes to
 // writes. It calls acquireWaitSlot before a blocking query waits.
-func New(source Source, host Host, waiting Waiting) httpserver.API {
-	h := &handler{source: source, host: host, acquireWaitSlot: waiting, indexOffset: uint64(time.Now().UnixMilli()), reads: map[string]*sharedRead{}}
-	write := host.writeHandler
+func New(source Source, writes WriteHandler, acquireWaitSlot WaitSlotFunc) httpserver.API {
+	h := &handler{source: source, writes: writes, acquireWaitSlot: acquireWaitSlot, indexOffset: uint64(time.Now().UnixMilli()), reads: map[string]*sharedRead{}}
+	write := writes.withWriteAccess
 	h.routes = []route{ // the first match wins
-		{"/v1/agent/service/register", access.Use, nil, write(host.register)},
-		{"/v1/agent/service/deregister/{id}", access.Use, nil, write(host.deregister)},
-		{"/v1/agent/service/maintenance/{id}", access.Use, nil, write(host.serviceMaintenance)},
-		{"/v1/agent/check/register", access.Use, nil, write(host.registerCheck)},
-		{"/v1/agent/check/deregister/{id}", access.Use, nil, write(host.deregisterCheck)},
-		{"/v1/agent/check/pass/{id}", access.Use, nil, write(host.reportCheck(passing))},
-		{"/v1/agent/check/warn/{id}", access.Use, nil, write(host.reportCheck(warning))},
-		{"/v1/agent/check/fail/{id}", access.Use, nil, write(host.reportCheck(critical))},
-		{"/v1/agent/check/update/{id}", access.Use, nil, write(host.updateCheck)},
-		{"/v1/agent/maintenance", access.Operate, nil, write(host.hostMaintenance)},
+		{"/v1/agent/service/register", access.Use, nil, write(writes.register)},
+		{"/v1/agent/service/deregister/{id}", access.Use, nil, write(writes.deregister)},
+		{"/v1/agent/service/maintenance/{id}", access.Use, nil, write(writes.serviceMaintenance)},
+		{"/v1/agent/check/register", access.Use, nil, write(writes.registerCheck)},
+		{"/v1/agent/check/deregister/{id}", access.Use, nil, write(writes.deregisterCheck)},
+		{"/v1/agent/check/pass/{id}", access.Use, nil, write(writes.reportCheck(passing))},
+		{"/v1/agent/check/warn/{id}", access.Use, nil, write(writes.reportCheck(warning))},
+		{"/v1/agent/check/fail/{id}", access.Use, nil, write(writes.reportCheck(critical))},
+		{"/v1/agent/check/update/{id}", access.Use, nil, write(writes.updateCheck)},
+		{"/v1/agent/maintenance", access.Operate, nil, write(writes.hostMaintenance)},
 
 		{"/v1/agent/service/{id}", access.Read, nil, h.agentService},
 		{"/v1/agent/health/service/id/{id}", access.Read, nil, h.agentHealth(true)},
@@ -60,7 +60,7 @@ func New(source Source, host Host, waiting Waiting) httpserver.API {
 		{"/v1/status/peers", access.Read, nil, h.readHandler(h.statusPeers)},
 	}
 	return httpserver.API{
-		Name: "peer_consul", Title: "the Consul-shaped endpoint", Handler: h, Refuse: writeError,
+		MetricPrefix: "peer_consul", Title: "the Consul-shaped endpoint", Handler: h, WriteError: writeError,
 		Route: func(r *http.Request) httpserver.Route {
 			rt, _ := h.findRoute(r.URL.Path)
 			return httpserver.Route{Pattern: rt.pattern, Level: rt.level}

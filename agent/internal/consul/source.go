@@ -10,21 +10,21 @@ import (
 
 // Node is a member of the cluster.
 type Node struct {
-	Name  string
-	IP    netip.Addr
-	Port  uint16 // the gossip port
-	Tags  map[string]string
-	Fault string        // why the node is unhealthy, or "" if it is healthy
-	RTT   time.Duration // round-trip time from this agent; 0 until measured
-	Self  bool          // the node is this agent
-	Drain Drain
+	Name            string
+	IP              netip.Addr
+	Port            uint16 // the gossip port
+	Tags            map[string]string
+	UnhealthyReason string        // why the node is unhealthy, or "" if it is healthy
+	RTT             time.Duration // round-trip time from this agent; 0 until measured
+	Self            bool          // the node is this agent
+	Drain           Drain
 }
 
 // Drain says whether a node or instance has been taken out of load balancing. Consul calls this
 // maintenance mode.
 type Drain struct {
-	On     bool
-	Reason string
+	Enabled bool
+	Reason  string
 }
 
 // Instance is one copy of a service, running on one node.
@@ -70,8 +70,8 @@ type Source interface {
 	// Instances returns the instances of one service. If no name matches exactly, it ignores
 	// case.
 	Instances(service string) ([]Instance, uint64)
-	// On returns the instances that run on node n.
-	On(n Node) []Instance
+	// InstancesOn returns the instances that run on node n.
+	InstancesOn(n Node) []Instance
 	// ServicesChanged blocks until the index of service (of all services if service is empty)
 	// differs from index and returns nil, or returns ctx.Err().
 	ServicesChanged(ctx context.Context, service string, index uint64) error

@@ -59,7 +59,7 @@ func (z *zone) resolve(m *dns.Msg, q dns.Question) (extra []dns.RR) {
 		m.Rcode = dns.RcodeRefused
 		return nil
 	}
-	if err := z.Settled(); err != nil {
+	if err := z.Ready(); err != nil {
 		setServFail(m, dns.ExtendedErrorCodeNotReady, err.Error())
 		return nil
 	}

@@ -27,11 +27,11 @@ type fakeSource struct {
 	self string // default: a
 }
 
-func (w *fakeSource) Settled() error { return nil }
+func (w *fakeSource) Ready() error { return nil }
 
 func (w *fakeSource) Service(name, tag, _ string) ([]dns.Target, bool) {
-	a := dns.Target{Node: "a", IP: netip.MustParseAddr("10.0.0.1"), Port: 80, Weight: 1}
-	b := dns.Target{Node: "b", IP: netip.MustParseAddr("10.0.0.2"), Port: 81, Weight: 3}
+	a := dns.Target{Node: "a", NodeIP: netip.MustParseAddr("10.0.0.1"), Port: 80, Weight: 1}
+	b := dns.Target{Node: "b", NodeIP: netip.MustParseAddr("10.0.0.2"), Port: 81, Weight: 3}
 	switch {
 	case name == "web" && (tag == "canary" || tag == "v1.2"), name == "sip" && tag == "udp", name == "com.shop" && tag == "":
 		return []dns.Target{b}, true
@@ -49,23 +49,23 @@ func (w *fakeSource) Service(name, tag, _ string) ([]dns.Target, bool) {
 		a.Addr = aliases[name]
 		return []dns.Target{a}, true
 	case name == "twice":
-		return []dns.Target{a, a, {Node: "a", IP: a.IP, Addr: "::ffff:10.0.0.1", Port: 81}}, true
+		return []dns.Target{a, a, {Node: "a", NodeIP: a.NodeIP, Addr: "::ffff:10.0.0.1", Port: 81}}, true
 	case name == "uneven":
 		a.Weight = 1
 		b.Weight = 1000
-		return []dns.Target{a, b, {Node: "c", IP: b.IP, Port: 82, Weight: 500}}, true
+		return []dns.Target{a, b, {Node: "c", NodeIP: b.NodeIP, Port: 82, Weight: 500}}, true
 	case name == "odd":
 		return []dns.Target{{Node: "b", Addr: "a..b", Port: 80}, a, {Node: "b", Addr: strings.Repeat("h", 64) + ".net", Port: 80}}, true
 	case name == "v6":
-		return []dns.Target{{Node: "c", IP: netip.MustParseAddr("fd00::3"), Port: 80}}, true
+		return []dns.Target{{Node: "c", NodeIP: netip.MustParseAddr("fd00::3"), Port: 80}}, true
 	case name == "far":
-		return []dns.Target{{Node: "a", IP: a.IP, Addr: "10.9.9.9", Port: 80}, {Node: "b", IP: b.IP, Addr: "db.example.net", Port: 5432}}, true
+		return []dns.Target{{Node: "a", NodeIP: a.NodeIP, Addr: "10.9.9.9", Port: 80}, {Node: "b", NodeIP: b.NodeIP, Addr: "db.example.net", Port: 5432}}, true
 	case name == "named":
-		return []dns.Target{{Node: "a", IP: a.IP, Addr: "db.example.net", Port: 5432}, {Node: "b", IP: b.IP, Addr: "db2.example.net", Port: 5432}}, true
+		return []dns.Target{{Node: "a", NodeIP: a.NodeIP, Addr: "db.example.net", Port: 5432}, {Node: "b", NodeIP: b.NodeIP, Addr: "db2.example.net", Port: 5432}}, true
 	case name == "ten", name == "large", name == "huge":
 		var all []dns.Target
 		for i := range map[string]int{"ten": 10, "large": 1000, "huge": 10_000}[name] {
-			all = append(all, dns.Target{Node: fmt.Sprintf("host-%d", i), IP: netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}), Port: 80, Weight: 1})
+			all = append(all, dns.Target{Node: fmt.Sprintf("host-%d", i), NodeIP: netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}), Port: 80, Weight: 1})
 		}
 		all[0].Weight = 2
 		at := int(w.turn.Add(1)) * 17 % len(all)
@@ -80,7 +80,7 @@ var aliases = map[string]string{
 	"dangling": "nobody.service.peer", "loop": "loop.service.peer", "crowd": "large.service.peer",
 }
 
-func (w *fakeSource) Tags() iter.Seq2[string, string] {
+func (w *fakeSource) ServiceTags() iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {
 		_ = yield("web", "") && yield("web", "Canary") && yield("web", "v1.2") && yield("com.shop", "")
 	}
@@ -102,7 +102,7 @@ func (w *fakeSource) Self() string { return cmp.Or(w.self, "a") }
 
 func (w *fakeSource) Datacenter() string { return "DC1" }
 
-func (w *fakeSource) Names(ip netip.Addr) []string {
+func (w *fakeSource) ReverseNames(ip netip.Addr) []string {
 	if ip == netip.MustParseAddr("10.0.0.1") || ip == netip.MustParseAddr("fd00::3") {
 		return []string{"a.node", "web.service"}
 	}
@@ -431,15 +431,15 @@ func TestRounds(t *testing.T) {
 		}
 		all = append(all, slices.Repeat([]dns.Target{{Addr: "fd00::1"}}, c.v6)...)
 		const each = 400
-		var rounds dns.Rounds
+		var rounds dns.RoundRandomizer
 		first := map[string]int{}
 		turn := 0
 		for query := range each * c.v4 * c.stride {
 			order := slices.Concat(all[turn:], all[:turn])
 			if query%c.stride == 0 {
-				first[order[slices.IndexFunc(order, func(t dns.Target) bool { return t.Address().Is4() })].Addr]++
+				first[order[slices.IndexFunc(order, func(t dns.Target) bool { return t.ServiceIP().Is4() })].Addr]++
 			}
-			turn = (turn + 1 + rounds.Skip("web", "A", order)) % len(all)
+			turn = (turn + 1 + rounds.ExtraSteps("web", "A", order)) % len(all)
 		}
 		slack := each / 3 // more than seven standard deviations
 		if c.stride == 1 {

@@ -20,11 +20,11 @@ type sourceWithExtraMember struct {
 
 func (j sourceWithExtraMember) Service(name, tag, kind string) ([]dns.Target, bool) {
 	live, _ := j.fakeSource.Service(name, tag, kind)
-	return append(live, dns.Target{Node: j.node, IP: netip.MustParseAddr("10.0.0.7"), Addr: j.addr, Port: 80}), true
+	return append(live, dns.Target{Node: j.node, NodeIP: netip.MustParseAddr("10.0.0.7"), Addr: j.addr, Port: 80}), true
 }
 
-func (j sourceWithExtraMember) Names(ip netip.Addr) []string {
-	return append(j.fakeSource.Names(ip), j.node+".node")
+func (j sourceWithExtraMember) ReverseNames(ip netip.Addr) []string {
+	return append(j.fakeSource.ReverseNames(ip), j.node+".node")
 }
 
 // roundTrip returns the answer of s to req as a client reads it.

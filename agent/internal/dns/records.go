@@ -30,12 +30,12 @@ func (z *zone) apexRecords(q dns.Question) (r records) {
 // serviceRecords returns the records for the first selector that names a known service. exists
 // is false if none does.
 func (z *zone) serviceRecords(q dns.Question, selectors []instanceSelector) (r records, exists bool) {
-	kind := ""
+	recordType := ""
 	if q.Qtype == dns.TypeA || q.Qtype == dns.TypeAAAA || q.Qtype == dns.TypeSRV {
-		kind = dns.TypeToString[q.Qtype]
+		recordType = dns.TypeToString[q.Qtype]
 	}
 	for _, s := range selectors {
-		live, known := z.Service(s.service, s.tag, kind)
+		live, known := z.Service(s.service, s.tag, recordType)
 		if !known {
 			continue
 		}
@@ -49,8 +49,8 @@ func (z *zone) serviceRecords(q dns.Question, selectors []instanceSelector) (r r
 		// one CNAME, and none beside an address of any family. An RFC 2782 name (_SERVICE._TAG)
 		// never gets a CNAME, because the Unbound resolver asks for A first and would then look for
 		// SRV at the CNAME's target.
-		hasIP := func(t Target) bool { return t.Address().IsValid() }
-		if len(r.answer) == 0 && len(live) > 0 && !s.srv && !slices.ContainsFunc(live, hasIP) {
+		hasIP := func(t Target) bool { return t.ServiceIP().IsValid() }
+		if len(r.answer) == 0 && len(live) > 0 && !s.rfc2782 && !slices.ContainsFunc(live, hasIP) {
 			r.answer = []dns.RR{&dns.CNAME{Hdr: header(q.Name, dns.TypeCNAME), Target: dns.Fqdn(live[0].Addr)}}
 		}
 		return r, true
@@ -63,7 +63,7 @@ func (z *zone) serviceRecords(q dns.Question, selectors []instanceSelector) (r r
 func (z *zone) addressRecords(q dns.Question, live []Target) (out []dns.RR) {
 	seen := map[netip.Addr]bool{}
 	for _, t := range live {
-		ip := t.Address()
+		ip := t.ServiceIP()
 		belowLimit := z.limit == 0 || len(out) < z.limit
 		if !seen[ip] && belowLimit {
 			seen[ip] = true
@@ -80,8 +80,8 @@ func (z *zone) srvRecords(name string, live []Target) (r records) {
 	ports := map[string][]uint16{} // the ports already listed, by target host
 	for _, t := range live {
 		host := dns.Fqdn(t.Addr)
-		ip := t.Address()
-		if ip == t.IP.Unmap() {
+		ip := t.ServiceIP()
+		if ip == t.NodeIP.Unmap() {
 			host = z.nodeName(t.Node, ip)
 		} else if ip.IsValid() {
 			host = z.addrName(ip)
@@ -113,8 +113,8 @@ func (z *zone) glueRecords(host string, ip netip.Addr) (out []dns.RR) {
 
 // ptrRecords returns the PTR records that q asks for, and whether any member or instance has the
 // address ip.
-func (z *zone) ptrRecords(q dns.Question, ip netip.Addr) (out []dns.RR, ours bool) {
-	names := z.Names(ip)
+func (z *zone) ptrRecords(q dns.Question, ip netip.Addr) (out []dns.RR, known bool) {
+	names := z.ReverseNames(ip)
 	for _, name := range names {
 		name += "." + z.domain
 		if asksFor(q.Qtype, dns.TypePTR) && encodable(name) {

@@ -5,25 +5,25 @@ import (
 	"sync"
 )
 
-// maxRotations limits the memory of Rounds while services come and go: with more entries than
-// this, all counters are reset.
+// maxRotations limits the memory of a RoundRandomizer while services come and go: with more entries
+// than this, all counters are reset.
 const maxRotations = 4096
 
-// Rounds randomizes where each round of a round-robin rotation starts. A rotation is the order of a
+// RoundRandomizer randomizes where each round of a round-robin rotation starts. A rotation is the order of a
 // service's instances, which advances by one position with each answer. Randomizing keeps the load
 // even for clients that use only some of the answers. glibc sends up to four queries for one
 // lookup, so with plain round robin over 40 instances only 10 would ever come first. With
 // randomized starts each instance still comes first once in each round, but each round starts at a
 // random position. The zero value is ready to use, and safe for concurrent use.
-type Rounds struct {
-	mu    sync.Mutex
-	steps map[string]int // answers given in the current round, by rotation key
+type RoundRandomizer struct {
+	mu       sync.Mutex
+	answered map[string]int // answers given in the current round, by rotation key
 }
 
-// Skip records one answer from the rotation identified by key. kind is the record type of the query
+// ExtraSteps records one answer from the rotation identified by key. kind is the record type of the query
 // ("A", "AAAA", "SRV", or "" for any other), and order lists the instances as the answer had them.
 // It returns how many extra positions the caller must advance the rotation before the next query.
-func (r *Rounds) Skip(key, kind string, order []Target) int {
+func (r *RoundRandomizer) ExtraSteps(key, kind string, order []Target) int {
 	var usable []int // positions in order of the instances that can appear in the answer
 	for i, t := range order {
 		if t.matchesKind(kind) {
@@ -35,15 +35,15 @@ func (r *Rounds) Skip(key, kind string, order []Target) int {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.steps == nil || len(r.steps) > maxRotations {
-		r.steps = map[string]int{}
+	if r.answered == nil || len(r.answered) > maxRotations {
+		r.answered = map[string]int{}
 	}
-	r.steps[key]++
-	if r.steps[key] < len(usable) {
+	r.answered[key]++
+	if r.answered[key] < len(usable) {
 		return usable[0] // skip the unusable instances before the one that came first
 	}
 	// The round is complete. Start the next one at a random usable instance.
-	delete(r.steps, key)
+	delete(r.answered, key)
 	start := usable[rand.IntN(len(usable))]
 	// The rotation has already advanced by one position for this answer.
 	return (start + len(order) - 1) % len(order)
@@ -54,9 +54,9 @@ func (r *Rounds) Skip(key, kind string, order []Target) int {
 func (t Target) matchesKind(kind string) bool {
 	switch kind {
 	case "A":
-		return t.Address().Is4()
+		return t.ServiceIP().Is4()
 	case "AAAA":
-		return t.Address().Is6()
+		return t.ServiceIP().Is6()
 	}
 	return true
 }

@@ -37,16 +37,16 @@ const DefaultDomain = "peer"
 // Target is one instance of a service.
 type Target struct {
 	Node   string     // the member's name
-	IP     netip.Addr // the member's address
+	NodeIP netip.Addr // the member's address
 	Addr   string     // the service's own IP address or host name; if empty, IP is used
 	Port   uint16
 	Weight int // relative to the other instances; less than 1 means 1
 }
 
-// Address returns the IP address of t. The result is invalid if t has a host name instead.
-func (t Target) Address() netip.Addr {
+// ServiceIP returns the IP address of t. The result is invalid if t has a host name instead.
+func (t Target) ServiceIP() netip.Addr {
 	if t.Addr == "" {
-		return t.IP.Unmap()
+		return t.NodeIP.Unmap()
 	}
 	ip, _ := netip.ParseAddr(t.Addr)
 	return ip.Unmap()
@@ -54,18 +54,18 @@ func (t Target) Address() netip.Addr {
 
 // Source provides the members and services. Its methods are called concurrently.
 type Source interface {
-	// Settled returns an error as long as the Source does not know the cluster yet. Until then
+	// Ready returns an error as long as the Source does not know the cluster yet. Until then
 	// queries get SERVFAIL, which makes a resolver ask another server.
-	Settled() error
+	Ready() error
 	// Service returns the healthy instances of the named service, in the order in which clients
 	// should try them. If tag is not empty, it returns only instances with that tag. known
 	// reports whether the service exists at all. The order must rotate separately for each tag
 	// and each kind, which is the record type ("A", "AAAA", "SRV", or "" for any other), because a
 	// resolver asks for several kinds at once.
 	Service(name, tag, kind string) (live []Target, known bool)
-	// Tags yields (service, tag) pairs: each service once with an empty tag, and once with each
+	// ServiceTags yields (service, tag) pairs: each service once with an empty tag, and once with each
 	// tag of its instances.
-	Tags() iter.Seq2[string, string]
+	ServiceTags() iter.Seq2[string, string]
 	// Nodes returns the names of the known members.
 	Nodes() []string
 	// Node returns the address of the member called name, ignoring case, whether it is
@@ -76,9 +76,9 @@ type Source interface {
 	// Datacenter returns the datacenter label that a query name may contain, as in Consul. It is
 	// compared ignoring case.
 	Datacenter() string
-	// Names returns the names that resolve to ip, without the domain, such as NAME.node and
+	// ReverseNames returns the names that resolve to ip, without the domain, such as NAME.node and
 	// web.service.
-	Names(ip netip.Addr) []string
+	ReverseNames(ip netip.Addr) []string
 }
 
 // Config configures a Server.
@@ -94,19 +94,19 @@ type Config struct {
 	Logger hclog.Logger
 }
 
-// Served counts queries by result: answered with records (OK), answered without records (None),
+// QueryCounts counts queries by result: answered with records (OK), answered without records (None),
 // and refused or failed (Failed).
-type Served struct{ OK, None, Failed atomic.Uint64 }
+type QueryCounts struct{ OK, Empty, Failed atomic.Uint64 }
 
-// Served returns the counts so far.
-func (s *Server) Served() *Served { return &s.served }
+// QueryCounts returns the counts so far.
+func (s *Server) QueryCounts() *QueryCounts { return &s.counts }
 
 // Server is a running DNS server.
 type Server struct {
 	zone        atomic.Pointer[zone]
 	source      Source
 	log         hclog.Logger
-	served      Served
+	counts      QueryCounts
 	servers     []*dns.Server
 	wg          sync.WaitGroup
 	closeOnce   sync.Once
@@ -180,11 +180,11 @@ func (s *Server) handler(udp bool) dns.Handler {
 		m := s.answer(req, udp, client)
 		switch {
 		case m.Rcode != dns.RcodeSuccess && m.Rcode != dns.RcodeNameError:
-			s.served.Failed.Add(1)
+			s.counts.Failed.Add(1)
 		case len(m.Answer) == 0:
-			s.served.None.Add(1)
+			s.counts.Empty.Add(1)
 		default:
-			s.served.OK.Add(1)
+			s.counts.OK.Add(1)
 		}
 		if err := w.WriteMsg(m); err != nil {
 			s.log.Debug("failed to send a dns answer", "err", err)

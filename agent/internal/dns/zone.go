@@ -50,23 +50,23 @@ func (z *zone) lookup(q dns.Question) (r records, exists bool) {
 // lookupLeaf returns the records for rel, a name without the domain and datacenter, and whether
 // rel names a member, a service or an address.
 func (z *zone) lookupLeaf(q dns.Question, rel string) (r records, exists bool) {
-	head, kind := cutLastLabel(rel)
+	head, lastLabel := cutLastLabel(rel)
 	switch {
 	case head == "":
-	case kind == "node":
+	case lastLabel == "node":
 		ip, live, known := z.Node(head)
 		if live {
 			r.answer = appendIP(nil, q.Name, q.Qtype, ip)
 		}
 		return r, known
-	case kind == "addr":
+	case lastLabel == "addr":
 		raw, err := hex.DecodeString(head)
 		if ip, ok := netip.AddrFromSlice(raw); ok && err == nil {
 			return records{answer: appendIP(nil, q.Name, q.Qtype, ip)}, true
 		}
-	case kind == "service":
+	case lastLabel == "service":
 		return z.serviceRecords(q, append(parseRFC2782Name(head), parseTaggedName(head)...))
-	case strings.HasPrefix(kind, "_"): // _web._tcp, without the label "service"
+	case strings.HasPrefix(lastLabel, "_"): // _web._tcp, without the label "service"
 		return z.serviceRecords(q, parseRFC2782Name(rel))
 	}
 	return r, false
@@ -76,7 +76,7 @@ func (z *zone) lookupLeaf(q dns.Question, rel string) (r records, exists bool) {
 // if tag is empty.
 type instanceSelector struct {
 	service, tag string
-	srv          bool // the query used the RFC 2782 form _SERVICE._TAG
+	rfc2782      bool // the query used the RFC 2782 form _SERVICE._TAG
 }
 
 // parseRFC2782Name returns the possible meanings of _SERVICE._TAG, in order of preference. The
@@ -111,14 +111,14 @@ func parseTaggedName(name string) (out []instanceSelector) {
 // NXDOMAIN would deny all names below it (RFC 8020), and resolvers that minimise their queries (RFC
 // 9156) ask for each ancestor of a name.
 func (z *zone) isNonTerminal(rel string) bool {
-	head, kind := cutLastLabel(rel)
+	head, lastLabel := cutLastLabel(rel)
 	switch {
-	case head == "" && slices.Contains([]string{"node", "service", "addr"}, kind):
+	case head == "" && slices.Contains([]string{"node", "service", "addr"}, lastLabel):
 		return true
-	case kind == "node":
+	case lastLabel == "node":
 		return slices.ContainsFunc(z.Nodes(), func(node string) bool { return isAtOrBelow(node, head) })
-	case kind == "service":
-	case strings.HasPrefix(kind, "_"):
+	case lastLabel == "service":
+	case strings.HasPrefix(lastLabel, "_"):
 		head = rel
 	default:
 		return false
@@ -126,9 +126,9 @@ func (z *zone) isNonTerminal(rel string) bool {
 	if head == "_tcp" || head == "_udp" {
 		return true
 	}
-	for service, tag := range z.Tags() {
+	for service, tag := range z.ServiceTags() {
 		inRFC2782Name := tag != "" && isAtOrBelow("_"+tag, head)
-		inTaggedName := kind == "service" && isAtOrBelow(tag+"."+service, head)
+		inTaggedName := lastLabel == "service" && isAtOrBelow(tag+"."+service, head)
 		if inRFC2782Name || inTaggedName {
 			return true
 		}

@@ -19,15 +19,15 @@ type NextQuery = api.NextQuery
 type Agent struct {
 	Elections Elections
 
-	View     Viewer
-	Pick     Picker
+	View     StateReader
+	Picker   Picker
 	Services Services
 	Registry Registry
 	Locks    Locks
 	History  History
 	Feed     Feed
 	Answers  Answers
-	Host     Host
+	Host     HostAdmin
 	Admin    Admin
 	Process  Process
 	Doctor   Doctor
@@ -40,8 +40,8 @@ type Agent struct {
 	ZoneTag string
 }
 
-// Viewer reads the state of the agent and of its cluster.
-type Viewer interface {
+// StateReader reads the state of the agent and of its cluster.
+type StateReader interface {
 	// Status summarises the agent and the cluster.
 	Status(ctx context.Context) api.Status
 	// Members returns all members, sorted by name. The caller must not change them.
@@ -64,9 +64,9 @@ type Picker interface {
 	Next(q NextQuery) (api.Next, error)
 	// Report records the result of one request to a peer that Next returned.
 	Report(r api.NextReport) error
-	// Outcomes records the results of many requests from a client that does its own load
+	// ReportOutcomes records the results of many requests from a client that does its own load
 	// balancing.
-	Outcomes(service string, o api.Outcomes) error
+	ReportOutcomes(service string, o api.Outcomes) error
 }
 
 // Services reads the services of the whole cluster.
@@ -85,18 +85,18 @@ type Services interface {
 
 // Registry changes the services of this host.
 type Registry interface {
-	// Register and Deregister add and remove a service; on error nothing is changed. Pass records
-	// the result, passing or not, of a service's TTL check. Load records the load that a service
+	// Register and Deregister add and remove a service; on error nothing is changed. ReportCheck
+	// records the result of a service's TTL check. ReportLoad records the load that a service
 	// reports.
 	Register(ctx context.Context, name string, r api.Registration) error
 	Deregister(ctx context.Context, name string) error
-	Pass(ctx context.Context, name string, r api.PassRequest) error
-	Load(ctx context.Context, name string, r api.LoadRequest) error
+	ReportCheck(ctx context.Context, name string, r api.PassRequest) error
+	ReportLoad(ctx context.Context, name string, r api.LoadRequest) error
 }
 
-// Host provides the operator actions on the agent's own host: tags, draining and user events. A
+// HostAdmin provides the operator actions on the agent's own host: tags, draining and user events. A
 // method that returns an error has changed nothing.
-type Host interface {
+type HostAdmin interface {
 	// Tags returns the tags of this host. ChangeTags sets and unsets some.
 	Tags() api.Tags
 	ChangeTags(ctx context.Context, r api.TagsRequest) (api.Tags, error)

@@ -12,18 +12,18 @@ import (
 // Elections registers this host's candidates for leader and shard elections, and reads the state
 // of all elections in the cluster.
 type Elections interface {
-	// Stand registers c as a candidate in the named election until ctx is done or send fails. It
+	// Campaign registers c as a candidate in the named election until ctx is done or send fails. It
 	// calls send with each new state of the election, or with nil as a keep-alive after some
 	// seconds without a change.
-	Stand(ctx context.Context, name string, c api.Candidacy, send func(*api.Election) error) error
-	// Own records which shards the candidate with the given id now owns, replacing its last report.
-	Own(ctx context.Context, name, id string, req api.OwnRequest) error
+	Campaign(ctx context.Context, name string, c api.Candidacy, send func(*api.Election) error) error
+	// SetOwnedShards records which shards the candidate with the given id now owns, replacing its last report.
+	SetOwnedShards(ctx context.Context, name, id string, req api.OwnRequest) error
 	// Shards returns every election with its leader or the owners of its shards. Before the agent
 	// has joined a cluster, the error is a problem of kind api.KindNotJoined.
 	Shards() (api.Shards, error)
-	// Announced is like Shards, but returns only the elections whose candidates are announced by
+	// GossipedShards is like Shards, but returns only the elections whose candidates are announced by
 	// gossip. It does not read Redis, and so leaves out elections that exist only as a lock there.
-	Announced() (api.Shards, error)
+	GossipedShards() (api.Shards, error)
 }
 
 // electionsAPI serves /v1/elections and /v1/shards.
@@ -38,12 +38,12 @@ func (a electionsAPI) campaign(r *request) (any, error) {
 	}
 	// The server's connection limit does not apply. Each candidate is listed in the metadata that
 	// this member gossips, whose maximum size already limits the number of candidates.
-	defer r.conn().Exempt()()
-	ctx, stop := httpserver.UntilStop(r.Context())
+	defer r.conn().ExemptFromLimit()()
+	ctx, stop := httpserver.CancelOnClose(r.Context())
 	defer stop()
 	st := newStream(r, typeNDJSON)
 	st.closeConn = true
-	err := a.elections.Stand(ctx, r.name(), req, func(e *api.Election) error {
+	err := a.elections.Campaign(ctx, r.name(), req, func(e *api.Election) error {
 		if e != nil {
 			return st.send(e)
 		}
@@ -61,7 +61,7 @@ func (a electionsAPI) setOwned(r *request) (any, error) {
 	if err := r.decodeBody(&req); err != nil {
 		return nil, err
 	}
-	return emptyResponse, a.elections.Own(r.Context(), r.name(), r.PathValue("id"), req)
+	return emptyResponse, a.elections.SetOwnedShards(r.Context(), r.name(), r.PathValue("id"), req)
 }
 
 func (a electionsAPI) list(*request) (any, error) { return a.elections.Shards() }
@@ -70,7 +70,7 @@ func (a electionsAPI) list(*request) (any, error) { return a.elections.Shards() 
 // Redis.
 func (a electionsAPI) get(r *request) (any, error) {
 	var doc api.Shards
-	for _, list := range []func() (api.Shards, error){a.elections.Announced, a.elections.Shards} {
+	for _, list := range []func() (api.Shards, error){a.elections.GossipedShards, a.elections.Shards} {
 		var err error
 		if doc, err = list(); err != nil {
 			return nil, err

@@ -43,15 +43,15 @@ type Answers interface {
 // results.
 type eventsAPI struct {
 	feed    Feed
-	host    Host
+	host    HostAdmin
 	answers Answers
 	streams *access.Pool
 	log     hclog.Logger
 }
 
-// follow streams events until the client disconnects or the agent stops: as
+// subscribe streams events until the client disconnects or the agent stops: as
 // server-sent events, or as one JSON value per line if the client accepts x-ndjson.
-func (a eventsAPI) follow(r *request) (any, error) {
+func (a eventsAPI) subscribe(r *request) (any, error) {
 	since := a.startPosition(r)
 	if r.query.err != nil {
 		return nil, r.query.err
@@ -84,7 +84,7 @@ func (a eventsAPI) follow(r *request) (any, error) {
 	if r.Method == http.MethodHead {
 		return nil, nil
 	}
-	ctx, stop := httpserver.UntilStop(r.Context())
+	ctx, stop := httpserver.CancelOnClose(r.Context())
 	defer stop()
 	if err := a.streamEvents(ctx, st, since); !errors.Is(err, context.Canceled) {
 		a.log.Debug("failed to stream events to a client; closing its stream", "err", err)
@@ -178,7 +178,7 @@ func parseHandlerParams(r *request) (name, id string, err error) {
 	if q.err != nil || name == "" || id == "" {
 		return "", "", badRequest("write handle=NAME&handler=ID, with a random ID", "a handler needs one name of an event and one id")
 	}
-	return name, id, httpserver.Require(r.Context(), access.Use, "handle events")
+	return name, id, httpserver.RequireLevel(r.Context(), access.Use, "handle events")
 }
 
 // send broadcasts a user event without waiting for its handlers.
@@ -207,8 +207,8 @@ func (a eventsAPI) sendAndWait(r *request) (any, error) {
 		return nil, err
 	}
 	defer release()
-	defer r.conn().Exempt()()
-	ctx, stop := httpserver.UntilStop(r.Context())
+	defer r.conn().ExemptFromLimit()()
+	ctx, stop := httpserver.CancelOnClose(r.Context())
 	defer stop()
 	st := newStream(r, typeNDJSON)
 	err = a.answers.Ask(ctx, req.SendRequest, time.Duration(req.WaitMS)*time.Millisecond, func(answers ...api.Answer) error {
@@ -226,8 +226,8 @@ func (a eventsAPI) sendAndWait(r *request) (any, error) {
 	return nil, err
 }
 
-// answer records the result that an event handler reports.
-func (a eventsAPI) answer(r *request) (any, error) {
+// recordAnswer records the result that an event handler reports.
+func (a eventsAPI) recordAnswer(r *request) (any, error) {
 	var req api.AnswerRequest
 	if err := r.decodeBody(&req); err != nil {
 		return nil, err

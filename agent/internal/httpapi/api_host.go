@@ -4,7 +4,7 @@ import "github.com/peerhq/peer/agent/api"
 
 // hostAPI serves the routes that change this host's tags and take it or one of its services out
 // of load balancing (draining).
-type hostAPI struct{ host Host }
+type hostAPI struct{ host HostAdmin }
 
 func (a hostAPI) tags(*request) (any, error) { return a.host.Tags(), nil }
 

@@ -35,20 +35,20 @@ func (a keyringAPI) change(r *request) (any, error) {
 }
 
 // checkKeyring returns an error unless q has exactly the fields that its operation needs.
-func checkKeyring(q api.KeyringRequest) error {
+func checkKeyring(req api.KeyringRequest) error {
 	const fix = "see /openapi.json for the shape"
-	switch q.Op {
+	switch req.Op {
 	case api.KeyringRotate:
-		if q.Fingerprint != "" {
+		if req.Fingerprint != "" {
 			return badRequest(fix, "fingerprint does not go with rotate")
 		}
 	case api.KeyringInstall:
-		if q.Key == "" || q.Fingerprint != "" {
+		if req.Key == "" || req.Fingerprint != "" {
 			return badRequest(fix, "install wants a key, and nothing else")
 		}
 	case api.KeyringUse, api.KeyringRemove:
-		if q.Fingerprint == "" || q.Key != "" {
-			return badRequest(fix, "%s wants a fingerprint, and nothing else", q.Op)
+		if req.Fingerprint == "" || req.Key != "" {
+			return badRequest(fix, "%s wants a fingerprint, and nothing else", req.Op)
 		}
 	default:
 		return badRequest(fix, "op must be rotate, install, use or remove")

@@ -83,7 +83,7 @@ func (a *locksAPI) acquire(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	req.Process = r.conn().Process(req.PID)
+	req.Process = r.conn().TranslatePID(req.PID)
 	defer a.trackLockRequest(r)()
 	l, err := a.locks.AcquireLock(r.Context(), r.name(), req)
 	r.extendDeadline()
@@ -113,7 +113,7 @@ func (a *locksAPI) renew(r *request) (any, error) {
 	if lease.Wait {
 		// With Wait the request blocks, so exempt it from the server's connection limit. Such
 		// requests are bounded anyway: at most one waits for each lease.
-		defer r.conn().Exempt()()
+		defer r.conn().ExemptFromLimit()()
 	}
 	l, err := a.locks.RenewLock(r.Context(), r.name(), lease)
 	r.extendDeadline()
@@ -127,7 +127,7 @@ func (a *locksAPI) release(r *request) (any, error) {
 		return nil, r.query.err
 	}
 	if force {
-		if err := cmp.Or(httpserver.Require(r.Context(), access.Operate, "release a lock by force"), r.requireNoBody()); err != nil {
+		if err := cmp.Or(httpserver.RequireLevel(r.Context(), access.Operate, "release a lock by force"), r.requireNoBody()); err != nil {
 			return nil, err
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), forceReleaseTimeout)
@@ -166,19 +166,19 @@ func (a *locksAPI) hold(r *request) (any, error) {
 	st.closeConn = true
 	sendEvent := func(e api.HoldEvent) error {
 		if e.Resumable {
-			e.Client = localClient(r)
+			e.Client = localClientAddr(r)
 		}
 		switch {
 		case e.Type != api.HoldHeld: // other events are always sent
 		case st.stalledFor() > maxUnacknowledged:
 			return syscall.EAGAIN // the client's host may be dead
-		case c.Local() && c.Unsent() > maxUnread:
+		case c.IsUnixSocket() && c.SendQueueBytes() > maxUnread:
 			// The client is alive but does not read. Skip the event, because a write to a full
 			// socket would time out and release the lock.
 			return nil
 		}
 		err := st.send(e)
-		if err != nil && c.Silent() {
+		if err != nil && c.TimedOut() {
 			return os.ErrDeadlineExceeded
 		}
 		return err
@@ -186,7 +186,7 @@ func (a *locksAPI) hold(r *request) (any, error) {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(r.Context()))
 	defer cancel(nil)
 	defer context.AfterFunc(r.Context(), func() {
-		if c.Silent() {
+		if c.TimedOut() {
 			// TCP timed out, so the client may not know of the disconnect and may keep working
 			// until its lease expires. This cause tells HoldLock not to release the lock early.
 			cancel(os.ErrDeadlineExceeded)
@@ -204,11 +204,11 @@ func (a *locksAPI) hold(r *request) (any, error) {
 	return nil, nil
 }
 
-// localClient returns the client's end of the connection, from which the client can tell whether a
+// localClientAddr returns the client's end of the connection, from which the client can tell whether a
 // proxy is in between: api.ClientUnix for the unix socket, the remote address for loopback TCP, and
 // "" for a client on another host.
-func localClient(r *request) string {
-	if r.conn().Local() {
+func localClientAddr(r *request) string {
+	if r.conn().IsUnixSocket() {
 		return api.ClientUnix
 	}
 	if addr, err := netip.ParseAddrPort(r.RemoteAddr); err == nil && addr.Addr().IsLoopback() {
@@ -222,7 +222,7 @@ func localClient(r *request) string {
 // clients that wait for a lock or hold one.
 func (a *locksAPI) trackLockRequest(r *request) func() {
 	a.inFlight.Add(1)
-	endExemption := r.conn().Exempt()
+	endExemption := r.conn().ExemptFromLimit()
 	return func() {
 		endExemption()
 		a.inFlight.Add(-1)

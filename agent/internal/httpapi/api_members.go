@@ -21,15 +21,15 @@ const (
 
 // membersAPI serves the membership routes: list, join, forget and leave.
 type membersAPI struct {
-	view  Viewer
+	view  StateReader
 	admin Admin
 	cache *responseCache
 }
 
 func (a membersAPI) list(r *request) (any, error) {
-	f := r.query.memberFilter()
+	filter := r.query.memberFilter()
 	return a.blockingRead(r, func(m api.Members) (any, error) {
-		m.Members = slices.DeleteFunc(slices.Clone(m.Members), func(m api.Member) bool { return !f.matches(m) })
+		m.Members = slices.DeleteFunc(slices.Clone(m.Members), func(m api.Member) bool { return !filter.matches(m) })
 		return normalizeMembers(m), nil
 	})
 }
@@ -62,21 +62,21 @@ func (a membersAPI) blockingRead(r *request, build func(api.Members) (any, error
 func findMember(all []api.Member, name string) (api.Member, error) {
 	var found *api.Member
 	for i := range all {
-		c := &all[i]
-		if c.Name != name {
+		m := &all[i]
+		if m.Name != name {
 			continue
 		}
-		moreEligible := found != nil && c.Eligible && !found.Eligible
+		moreEligible := found != nil && m.Eligible && !found.Eligible
 		if found == nil || moreEligible {
-			found = c
+			found = m
 		}
 	}
 	if found != nil {
 		return normalizeMember(*found), nil
 	}
 	names := make([]string, len(all))
-	for i, c := range all {
-		names[i] = c.Name
+	for i, m := range all {
+		names[i] = m.Name
 	}
 	return api.Member{}, api.KindNoMember.Problem(fmt.Sprintf("no member is called %q", name), suggest(name, names, "see /v1/members for the members known here"))
 }

@@ -27,7 +27,7 @@ type metricsAPI struct {
 }
 
 func (a *metricsAPI) scrape(r *request) (any, error) {
-	a.once.Do(func() { a.handler = a.newHandler(httpserver.Of(r.Context())) })
+	a.once.Do(func() { a.handler = a.newHandler(httpserver.ServerOf(r.Context())) })
 	a.handler.ServeHTTP(r.w, r.Request)
 	return nil, nil
 }
@@ -39,7 +39,7 @@ func (a *metricsAPI) newHandler(s *httpserver.Server) http.Handler {
 		own.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) }))
 	}
 	gauge("peer_http_streams", "Open event streams.", a.streams.Taken)
-	gauge("peer_http_blocked_reads", "Blocking reads that wait for a change.", s.Waiters)
+	gauge("peer_http_blocked_reads", "Blocking reads that wait for a change.", s.BlockedReads)
 	gauge("peer_http_lock_waits", "Requests that wait for a lock or hold one by their connection.", func() int { return int(a.lockWaits.Load()) })
 	all := prometheus.Gatherers{own, s.Metrics()}
 	if a.agent != nil {

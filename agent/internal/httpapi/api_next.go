@@ -85,11 +85,11 @@ func (a nextAPI) report(r *request) (any, error) {
 	return emptyResponse, a.picker.Report(req.NextReport)
 }
 
-// outcomes records the results of many requests to the instances of one service.
-func (a nextAPI) outcomes(r *request) (any, error) {
+// reportOutcomes records the results of many requests to the instances of one service.
+func (a nextAPI) reportOutcomes(r *request) (any, error) {
 	var req api.Outcomes
 	if err := r.decodeBody(&req); err != nil {
 		return nil, err
 	}
-	return emptyResponse, a.picker.Outcomes(r.name(), req)
+	return emptyResponse, a.picker.ReportOutcomes(r.name(), req)
 }

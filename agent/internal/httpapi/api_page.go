@@ -130,9 +130,9 @@ func (a pageAPI) runHistory(ctx context.Context, q web.Query, seq uint64) (api.H
 
 // addLocks fills in the lock fields of snap.
 func (a pageAPI) addLocks(ctx context.Context, snap *web.Snapshot) {
-	owners := web.NewOwners(snap.Shards)
+	electionLocks := web.NewOwners(snap.Shards)
 	snap.Locks, snap.LocksProblem, snap.LocksAge = a.lockCache.get(ctx, snap.Status.Events.Seq, func(ctx context.Context) (api.Locks, error) {
-		return readLocks(ctx, a.lockSource, owners)
+		return readLocks(ctx, a.lockSource, electionLocks)
 	})
 	snap.Locks = withLeasesAged(snap.Locks, snap.LocksAge)
 	if snap.Query.Kind == web.KindLock && snap.Locks.Next != "" { // the list is truncated and may lack the requested lock

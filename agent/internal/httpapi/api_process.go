@@ -29,8 +29,8 @@ type Process interface {
 	// LogsChanged blocks until the newest line's number differs from index and returns nil, or
 	// returns ctx.Err().
 	LogsChanged(ctx context.Context, index uint64) error
-	// Profiling reports whether the setting http.pprof enables the pprof routes.
-	Profiling() bool
+	// ProfilingEnabled reports whether the setting http.pprof enables the pprof routes.
+	ProfilingEnabled() bool
 }
 
 // processAPI serves the routes for the agent's configuration, log and profiles.
@@ -107,7 +107,7 @@ func (a processAPI) logs(r *request) (any, error) {
 // profile serves net/http/pprof, only on the unix socket and only if http.pprof is set, because
 // a profile reveals the contents of the process's memory.
 func (a processAPI) profile(r *request) (any, error) {
-	if !r.conn().Local() || !a.process.Profiling() {
+	if !r.conn().IsUnixSocket() || !a.process.ProfilingEnabled() {
 		return nil, api.KindNotAllowed.Problem("profiles are served at the unix socket only, and when http.pprof is true",
 			"set http.pprof, reload, and use curl --unix-socket")
 	}

@@ -98,17 +98,17 @@ func (a servicesAPI) deregister(r *request) (any, error) {
 	return emptyResponse, a.registry.Deregister(r.Context(), r.name())
 }
 
-// pass records the result, passing or not, that a service reports for its TTL check.
-func (a servicesAPI) pass(r *request) (any, error) {
+// reportCheck records the result that a service reports for its TTL check.
+func (a servicesAPI) reportCheck(r *request) (any, error) {
 	var req api.PassRequest
 	if err := r.decodeBody(&req); err != nil {
 		return nil, err
 	}
-	return emptyResponse, a.registry.Pass(r.Context(), r.name(), req)
+	return emptyResponse, a.registry.ReportCheck(r.Context(), r.name(), req)
 }
 
-// load records the load that a service reports.
-func (a servicesAPI) load(r *request) (any, error) {
+// reportLoad records the load that a service reports.
+func (a servicesAPI) reportLoad(r *request) (any, error) {
 	// Load is a pointer so that a missing field is an error instead of meaning 0.
 	var req struct {
 		Load *float64 `json:"load"`
@@ -119,7 +119,7 @@ func (a servicesAPI) load(r *request) (any, error) {
 	if req.Load == nil {
 		return nil, badRequest(`send {"load":0.7}: 0 is idle, 1 is as much as the service can do`, `the body has no field "load"`)
 	}
-	return emptyResponse, a.registry.Load(r.Context(), r.name(), api.LoadRequest{Load: *req.Load})
+	return emptyResponse, a.registry.ReportLoad(r.Context(), r.name(), api.LoadRequest{Load: *req.Load})
 }
 
 // changesSince returns the catalog index after which the client wants only the changes. That is the

@@ -24,7 +24,7 @@ type Doctor interface {
 // statusAPI serves the health of the agent and its cluster: /v1/status, /v1/doctor and the
 // liveness and readiness probes.
 type statusAPI struct {
-	view   Viewer
+	view   StateReader
 	doctor Doctor
 }
 
@@ -39,7 +39,7 @@ func (a statusAPI) diagnose(r *request) (any, error) {
 	}
 	// A diagnosis can block for long: it queues behind any running diagnosis, and waits for replies
 	// from other members. So it counts against the server's limit on blocking reads.
-	release, ok := httpserver.Waiting(r.Request)
+	release, ok := httpserver.AcquireWaitSlot(r.Request)
 	if !ok {
 		return nil, api.KindTooManyStreams.Problem("too many requests are waiting already", "ask again later, or raise http.read_waiters")
 	}

@@ -53,12 +53,12 @@ func (r *request) waitForChange(b blockingQuery, changed func(ctx context.Contex
 	if b.wait == 0 {
 		return
 	}
-	if release, ok := httpserver.Waiting(r.Request); ok {
+	if release, ok := httpserver.AcquireWaitSlot(r.Request); ok {
 		defer release()
 	} else {
 		b.wait = min(b.wait, waitWithoutSlot)
 	}
-	ctx, stop := httpserver.UntilStop(r.Context())
+	ctx, stop := httpserver.CancelOnClose(r.Context())
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, b.wait)
 	defer cancel()

@@ -179,26 +179,26 @@ func (a *fakeAgent) Diagnose(ctx context.Context, name string) (api.Diagnosis, e
 
 // fullAgent combines the interfaces that make up an httpapi.Agent.
 type fullAgent interface {
-	httpapi.Viewer
+	httpapi.StateReader
 	httpapi.Picker
 	httpapi.Services
 	httpapi.Registry
 	httpapi.Locks
 	httpapi.Feed
-	httpapi.Host
+	httpapi.HostAdmin
 	httpapi.Admin
 	httpapi.Doctor
 }
 
 func toAgent(a fullAgent) httpapi.Agent {
 	metrics, _ := a.(prometheus.Gatherer)
-	return httpapi.Agent{Metrics: metrics, View: a, Pick: a, Services: a, Registry: a, Locks: a, History: fakeHistory{}, Feed: a, Answers: fakeAnswers{}, Host: a, Admin: a, Doctor: a, Elections: fakeElections{}}
+	return httpapi.Agent{Metrics: metrics, View: a, Picker: a, Services: a, Registry: a, Locks: a, History: fakeHistory{}, Feed: a, Answers: fakeAnswers{}, Host: a, Admin: a, Doctor: a, Elections: fakeElections{}}
 }
 
 // fakeElections has no elections. Package agent tests their routes.
 type fakeElections struct{ httpapi.Elections }
 
-func (f fakeElections) Announced() (api.Shards, error) { return f.Shards() }
+func (f fakeElections) GossipedShards() (api.Shards, error) { return f.Shards() }
 
 func (fakeElections) Shards() (api.Shards, error) {
 	return api.Shards{Elections: []api.ShardSet{}}, nil

@@ -172,8 +172,8 @@ func (a *spyAgent) recordPermission(r permission) error {
 	return nil
 }
 
-func (a *spyAgent) Report(api.NextReport) error         { return a.recordPermission(mayRead) }
-func (a *spyAgent) Outcomes(string, api.Outcomes) error { return a.recordPermission(mayRead) }
+func (a *spyAgent) Report(api.NextReport) error               { return a.recordPermission(mayRead) }
+func (a *spyAgent) ReportOutcomes(string, api.Outcomes) error { return a.recordPermission(mayRead) }
 
 func (a *spyAgent) Register(context.Context, string, api.Registration) error {
 	return a.recordPermission(mayUse)
@@ -181,11 +181,11 @@ func (a *spyAgent) Register(context.Context, string, api.Registration) error {
 
 func (a *spyAgent) Deregister(context.Context, string) error { return a.recordPermission(mayUse) }
 
-func (a *spyAgent) Pass(context.Context, string, api.PassRequest) error {
+func (a *spyAgent) ReportCheck(context.Context, string, api.PassRequest) error {
 	return a.recordPermission(mayUse)
 }
 
-func (a *spyAgent) Load(context.Context, string, api.LoadRequest) error {
+func (a *spyAgent) ReportLoad(context.Context, string, api.LoadRequest) error {
 	return a.recordPermission(mayUse)
 }
 
@@ -247,7 +247,7 @@ func (a *spyAgent) SetLogLevel(l api.LogLevel) (api.LogLevel, error) {
 func (a *spyAgent) SettingsYAML() ([]byte, error) { return nil, a.recordPermission(mayOperate) }
 
 func (a *spyAgent) LogsChanged(context.Context, uint64) error { return a.recordPermission(mayOperate) }
-func (a *spyAgent) Profiling() bool                           { return false }
+func (a *spyAgent) ProfilingEnabled() bool                    { return false }
 
 func (a *spyAgent) Settings() api.Settings {
 	_ = a.recordPermission(mayOperate)

@@ -28,7 +28,7 @@ func Start(cfg httpserver.Config, a Agent) (*httpserver.Server, error) {
 	}
 	rt := newRouter(routes(a, pages, cfg.Logger))
 	return httpserver.Start(cfg, httpserver.API{
-		Name: "peer_http", Title: "the local HTTP endpoint",
-		Route: rt.routeOf, Handler: rt, Refuse: writeProblem,
+		MetricPrefix: "peer_http", Title: "the local HTTP endpoint",
+		Route: rt.routeOf, Handler: rt, WriteError: writeProblem,
 	})
 }

@@ -53,7 +53,7 @@ func (c *pageCache[T]) get(ctx context.Context, seq uint64, fetch func(context.C
 		}
 		// The fetch serves all page requests, so it may outlast this one. It releases c.sem when
 		// it is done, and the next iteration waits for that.
-		httpserver.Of(ctx).Go(func(ctx context.Context) {
+		httpserver.ServerOf(ctx).Go(func(ctx context.Context) {
 			defer func() { <-c.sem }()
 			began := time.Now()
 			list, err := fetch(ctx)
@@ -68,7 +68,7 @@ func (c *pageCache[T]) get(ctx context.Context, seq uint64, fetch func(context.C
 
 // readLocks lists the locks for the status page. It reads further pages until it has maxLocks
 // locks that belong to no election, so that shard locks do not crowd out the others.
-func readLocks(ctx context.Context, source *locksAPI, owners web.Owners) (api.Locks, error) {
+func readLocks(ctx context.Context, source *locksAPI, electionLocks web.Owners) (api.Locks, error) {
 	var out api.Locks
 	nonElectionLocks := 0
 	for range maxLockPages {
@@ -79,7 +79,7 @@ func readLocks(ctx context.Context, source *locksAPI, owners web.Owners) (api.Lo
 		out.Locks = append(out.Locks, part.Locks...)
 		out.Next = part.Next
 		for _, lock := range part.Locks {
-			if _, elected := owners.Election(lock.Name); !elected {
+			if _, inElection := electionLocks.Election(lock.Name); !inElection {
 				nonElectionLocks++
 			}
 		}

@@ -89,7 +89,7 @@ func encodeJSON(doc any) []byte {
 // exempt. Forms cannot send DELETE, and clients generated from the OpenAPI document set no content
 // type on a request without a body.
 func checkContentType(r *http.Request) error {
-	if httpserver.Safe(r.Method) || httpserver.ConnOf(r.Context()).Local() {
+	if httpserver.IsSafeMethod(r.Method) || httpserver.ConnOf(r.Context()).IsUnixSocket() {
 		return nil
 	}
 	if r.Method == http.MethodDelete && r.ContentLength == 0 && r.Header.Get("Content-Type") == "" {

@@ -38,7 +38,7 @@ func (ro *router) routeOf(r *http.Request) httpserver.Route {
 	escapeNameSegments(r.URL)
 	_, pattern := ro.mux.Handler(r)
 	rt := httpserver.Route{
-		Pattern: pattern, Level: ro.levels[pattern], Endless: pattern == eventsRoute,
+		Pattern: pattern, Level: ro.levels[pattern], Streaming: pattern == eventsRoute,
 		// Clients long-poll logsRoute for new log lines. Logging those requests would add a line
 		// each time, and so wake the next poll, in an endless loop.
 		Unlogged: pattern == logsRoute,

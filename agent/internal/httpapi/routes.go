@@ -31,7 +31,7 @@ func routes(a Agent, pages *web.Pages, log hclog.Logger) []route {
 		cache     = &responseCache{entries: map[string]*cachedResponse{}}
 		status    = statusAPI{a.View, a.Doctor}
 		members   = membersAPI{a.View, a.Admin, cache}
-		next      = nextAPI{a.Pick}
+		next      = nextAPI{a.Picker}
 		services  = servicesAPI{a.Services, a.Registry, cache, a.NameWarnings}
 		targets   = targetsAPI{a.Services, cmp.Or(a.ZoneTag, "zone")}
 		host      = hostAPI{a.Host}
@@ -61,11 +61,11 @@ func routes(a Agent, pages *web.Pages, log hclog.Logger) []route {
 		{"POST /v1/next/report", access.Read, nil, next.report},
 		{"GET /v1/services", access.Read, []string{"eligible", "service_tag", "index", "wait"}, services.list},
 		{"GET /v1/services/{name}", access.Read, []string{"eligible", "service_tag", "index", "wait", "changes"}, services.get},
-		{"POST /v1/services/{name}/outcomes", access.Read, nil, next.outcomes},
+		{"POST /v1/services/{name}/outcomes", access.Read, nil, next.reportOutcomes},
 		{"PUT /v1/services/{name}", access.Use, nil, services.register},
 		{"DELETE /v1/services/{name}", access.Use, nil, services.deregister},
-		{"PUT /v1/services/{name}/pass", access.Use, nil, services.pass},
-		{"PUT /v1/services/{name}/load", access.Use, nil, services.load},
+		{"PUT /v1/services/{name}/pass", access.Use, nil, services.reportCheck},
+		{"PUT /v1/services/{name}/load", access.Use, nil, services.reportLoad},
 		{"GET /v1/tags", access.Read, nil, host.tags},
 		{"PATCH /v1/tags", access.Operate, nil, host.changeTags},
 		{"PUT /v1/drain", access.Operate, nil, host.drain},
@@ -85,10 +85,10 @@ func routes(a Agent, pages *web.Pages, log hclog.Logger) []route {
 		{"GET /v1/history", access.Read, []string{"limit", "per_name"}, history.list},
 		{"GET /v1/history/{name}", access.Read, []string{"limit", "per_name"}, history.get},
 		{"POST /v1/history/{name}", access.Use, nil, history.record},
-		{eventsRoute, access.Read, []string{"since", "handle", "handler"}, events.follow},
+		{eventsRoute, access.Read, []string{"since", "handle", "handler"}, events.subscribe},
 		{"POST /v1/events", access.Operate, nil, events.send},
 		{"POST /v1/events/wait", access.Operate, nil, events.sendAndWait},
-		{answerRoute, access.Use, nil, events.answer},
+		{answerRoute, access.Use, nil, events.recordAnswer},
 
 		{"POST /v1/join", access.Operate, nil, members.join},
 		{"POST /v1/forget-failed", access.Operate, nil, members.forgetFailed},

@@ -64,15 +64,15 @@ func (a *fakeAgent) ChangeTags(_ context.Context, r api.TagsRequest) (api.Tags, 
 	return a.Tags(), a.calls.add("tags %v %v", r.Set, r.Unset)
 }
 
-func (a *fakeAgent) Pass(_ context.Context, name string, r api.PassRequest) error {
+func (a *fakeAgent) ReportCheck(_ context.Context, name string, r api.PassRequest) error {
 	return a.calls.add("pass %s %s %s", name, r.Health, r.Output)
 }
 
-func (a *fakeAgent) Outcomes(name string, o api.Outcomes) error {
+func (a *fakeAgent) ReportOutcomes(name string, o api.Outcomes) error {
 	return a.calls.add("outcomes %s %v", name, o.Instances)
 }
 
-func (a *fakeAgent) Load(_ context.Context, name string, r api.LoadRequest) error {
+func (a *fakeAgent) ReportLoad(_ context.Context, name string, r api.LoadRequest) error {
 	return a.calls.add("load %s %g", name, r.Load)
 }
 

@@ -82,10 +82,10 @@ func (st *stream) flush() error {
 // updates st.unacked. This is how a dead client host is detected: writes still succeed, because the
 // kernel buffers them, and TCP would keep retransmitting for a quarter of an hour.
 func (st *stream) stalledFor() time.Duration {
-	if st.r.conn().Local() {
+	if st.r.conn().IsUnixSocket() {
 		return 0
 	}
-	n := st.r.conn().Unsent()
+	n := st.r.conn().SendQueueBytes()
 	if n == 0 || n < st.unacked {
 		st.lastProgress = time.Now()
 	}

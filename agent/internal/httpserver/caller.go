@@ -37,16 +37,16 @@ func withFD(c net.Conn, f func(fd int)) {
 // accepted.
 type wrongTokenKey struct{}
 
-// Require returns nil if the caller of ctx's request has at least access level l. Otherwise it
+// RequireLevel returns nil if the caller of ctx's request has at least access level l. Otherwise it
 // returns an *api.Problem that explains how to get permission. action describes the request in that
-// error. The server itself enforces each route's level; Require is for handlers that need a higher
-// level for some requests.
-func Require(ctx context.Context, l access.Level, action string) error {
+// error. The server itself enforces each route's level; RequireLevel is for handlers that need a
+// higher level for some requests.
+func RequireLevel(ctx context.Context, l access.Level, action string) error {
 	c := access.CallerOf(ctx)
 	if c.Level >= l {
 		return nil
 	}
-	s := Of(ctx)
+	s := ServerOf(ctx)
 	group := "access.operator_group"
 	if l == access.Use {
 		group += " or access.user_group" // user_group grants Use, but not Operate

@@ -9,10 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// callingProcess translates pid from the PID namespace of the client on the unix connection c into
+// translateClientPID translates pid from the PID namespace of the client on the unix connection c into
 // the agent's namespace. The namespaces differ when the client runs in a container. The result is 0
 // unless pid is the client's process or one of its ancestors, such as the shell that runs curl.
-func callingProcess(c net.Conn, pid int) int {
+func translateClientPID(c net.Conn, pid int) int {
 	var cred *unix.Ucred
 	withFD(c, func(fd int) { cred, _ = unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED) })
 	if cred == nil {

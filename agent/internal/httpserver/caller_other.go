@@ -4,6 +4,6 @@ package httpserver
 
 import "net"
 
-// callingProcess returns 0, meaning unknown. Only on Linux can the agent translate a client's PID
+// translateClientPID returns 0, meaning unknown. Only on Linux can the agent translate a client's PID
 // into its own PID namespace.
-func callingProcess(net.Conn, int) int { return 0 }
+func translateClientPID(net.Conn, int) int { return 0 }

@@ -27,10 +27,10 @@ import (
 // elsewhere, so their connections are exempt from max.
 type connLimiter struct {
 	net.Listener
-	max      int
-	local    bool // the listener is a unix socket
-	server   *Server
-	needSlot atomic.Bool // Accept is blocked; the next response clears this and closes its connection
+	max           int
+	unixSocket    bool // the listener is a unix socket
+	server        *Server
+	acceptBlocked atomic.Bool // Accept is blocked; the next response clears this and closes its connection
 
 	mu        sync.Mutex
 	slotFreed *sync.Cond
@@ -39,8 +39,8 @@ type connLimiter struct {
 	closed    bool
 }
 
-func newConnLimiter(l net.Listener, limit int, local bool, s *Server) *connLimiter {
-	cl := &connLimiter{Listener: l, max: limit, local: local, server: s}
+func newConnLimiter(l net.Listener, limit int, unixSocket bool, s *Server) *connLimiter {
+	cl := &connLimiter{Listener: l, max: limit, unixSocket: unixSocket, server: s}
 	cl.slotFreed = sync.NewCond(&cl.mu)
 	return cl
 }
@@ -55,11 +55,11 @@ func (l *connLimiter) Accept() (net.Conn, error) {
 	l.mu.Lock()
 	for l.open >= l.max && !l.closed {
 		if !l.evictIdle() {
-			l.needSlot.Store(true)
+			l.acceptBlocked.Store(true)
 			l.slotFreed.Wait()
 		}
 	}
-	l.needSlot.Store(false)
+	l.acceptBlocked.Store(false)
 	if l.closed {
 		l.mu.Unlock()
 		nc.Close()
@@ -126,12 +126,12 @@ type Conn struct {
 	reading  atomic.Bool   // a Read is in progress
 	timedOut atomic.Bool   // TCP has given up on the client; set by recordError
 	// Guarded by limiter.mu.
-	idleElem  *list.Element // element of limiter.idle; nil while a request is being handled
-	idleSince time.Time     // when idleElem was set
-	dropped   bool          // closed or evicted, so no longer counted
-	writing   bool          // a Write is in progress
-	exempt    bool          // not counted in limiter.open
-	waited    bool          // exempt was set at some point of the current or last request
+	idleElem    *list.Element // element of limiter.idle; nil while a request is being handled
+	idleSince   time.Time     // when idleElem was set
+	dropped     bool          // closed or evicted, so no longer counted
+	writing     bool          // a Write is in progress
+	exempt      bool          // not counted in limiter.open
+	longRunning bool          // exempt was set at some point of the current or last request
 }
 
 // Read reads from the connection, and sets c.reading meanwhile.
@@ -187,7 +187,7 @@ func (c *Conn) hasPendingInput() bool {
 func (c *Conn) beginRequest() {
 	c.limiter.mu.Lock()
 	defer c.limiter.mu.Unlock()
-	c.waited = false
+	c.longRunning = false
 	c.markBusy()
 }
 
@@ -200,29 +200,29 @@ func (c *Conn) endRequest() {
 	}
 }
 
-// Local reports whether c is a connection to the unix socket.
-func (c *Conn) Local() bool { return c.limiter.local }
+// IsUnixSocket reports whether c is a connection to the unix socket.
+func (c *Conn) IsUnixSocket() bool { return c.limiter.unixSocket }
 
-// Silent reports whether TCP has given up on an unresponsive client. Such a client may not know
+// TimedOut reports whether TCP has given up on an unresponsive client. Such a client may not know
 // that the connection has ended.
-func (c *Conn) Silent() bool { return c.timedOut.Load() }
+func (c *Conn) TimedOut() bool { return c.timedOut.Load() }
 
-// Unsent returns how many bytes written to c the client has not yet acknowledged (TCP) or read
+// SendQueueBytes returns how many bytes written to c the client has not yet acknowledged (TCP) or read
 // (unix socket), or 0 if the operating system does not report it.
-func (c *Conn) Unsent() int { return unsentBytes(c.Conn) }
+func (c *Conn) SendQueueBytes() int { return unsentBytes(c.Conn) }
 
-// Process translates pid, which the client sent, into the agent's PID namespace. It returns
+// TranslatePID translates pid, which the client sent, into the agent's PID namespace. It returns
 // 0 unless the kernel confirms that this is the client's process or one of its ancestors.
-func (c *Conn) Process(pid int) int {
-	if !c.Local() || pid <= 0 {
+func (c *Conn) TranslatePID(pid int) int {
+	if !c.IsUnixSocket() || pid <= 0 {
 		return 0
 	}
-	return callingProcess(c.Conn, pid)
+	return translateClientPID(c.Conn, pid)
 }
 
-// Exempt keeps c from counting towards its listener's maximum until done is called. It is for
+// ExemptFromLimit keeps c from counting towards its listener's maximum until done is called. It is for
 // long-running requests whose number the handler limits by other means.
-func (c *Conn) Exempt() (done func()) {
+func (c *Conn) ExemptFromLimit() (done func()) {
 	c.setCounted(false)
 	return func() { c.setCounted(true) }
 }
@@ -236,7 +236,7 @@ func (c *Conn) setCounted(counted bool) {
 		return
 	}
 	c.exempt = !counted
-	c.waited = true
+	c.longRunning = true
 	if counted {
 		l.open++ // may exceed max: Accept then evicts or waits
 		return
@@ -245,12 +245,12 @@ func (c *Conn) setCounted(counted bool) {
 	l.slotFreed.Signal()
 }
 
-// hasWaited reports whether c was exempt from the connection limit at any time during its current
+// wasLongRunning reports whether c was exempt from the connection limit at any time during its current
 // or last request, which marks that request as long-running.
-func (c *Conn) hasWaited() bool {
+func (c *Conn) wasLongRunning() bool {
 	c.limiter.mu.Lock()
 	defer c.limiter.mu.Unlock()
-	return c.waited
+	return c.longRunning
 }
 
 // markIdle appends c to the idle list. The caller holds limiter.mu.
@@ -280,19 +280,19 @@ func (c *Conn) Close() error {
 // may be about to send its request.
 const minIdle = 100 * time.Millisecond
 
-// Waiting acquires one of the Config.ReadWaiters slots for r, a blocking read (long poll), and
+// AcquireWaitSlot acquires one of the Config.ReadWaiters slots for r, a blocking read (long poll), and
 // exempts its connection from the connection limit. The caller calls done when the wait is over. ok
 // is false if no slot is free for r's user.
-func Waiting(r *http.Request) (done func(), ok bool) {
+func AcquireWaitSlot(r *http.Request) (done func(), ok bool) {
 	c := ConnOf(r.Context())
 	user := access.CallerOf(r.Context()).User()
-	if !c.limiter.server.waiters.Take(user) {
+	if !c.limiter.server.waitSlots.Take(user) {
 		return nil, false
 	}
 	c.setCounted(false)
 	return func() {
 		c.setCounted(true)
-		c.limiter.server.waiters.Give(user)
+		c.limiter.server.waitSlots.Give(user)
 	}, true
 }
 

@@ -47,7 +47,7 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 	}
 	began := time.Now()
 	defer func() {
-		s.metrics.observeRequest(rt, rec.code(), time.Since(began), c.hasWaited())
+		s.metrics.observeRequest(rt, rec.code(), time.Since(began), c.wasLongRunning())
 		if !rt.Unlogged { // the query is never logged: it may contain a token
 			s.log.Debug("http request", "method", r.Method, "path", r.URL.Path, "code", rec.code(), "took", time.Since(began))
 		}
@@ -57,18 +57,18 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 	s.setHeaders(w.Header())
 	// If the listener is at its connection limit and a new connection is waiting, close this
 	// connection after the response to free a slot.
-	yieldSlot := c.limiter.needSlot.CompareAndSwap(true, false)
+	yieldSlot := c.limiter.acceptBlocked.CompareAndSwap(true, false)
 	if yieldSlot {
 		w.Header().Set("Connection", "close")
 	}
-	if s.cfg.SocketPath != "" && !c.Local() {
+	if s.cfg.SocketPath != "" && !c.IsUnixSocket() {
 		w.Header().Set(api.SocketHeader, s.cfg.SocketPath)
 	}
 	if err == nil {
 		r, err = s.authorize(rec, r, rt.Level, c)
 	}
 	if err != nil {
-		s.api.Refuse(rec, err)
+		s.api.WriteError(rec, err)
 		return
 	}
 	s.api.Handler.ServeHTTP(rec, r)
@@ -76,8 +76,8 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 
 // ServeAs serves r as if caller had sent it, over the unix socket if unixSocket is true and
 // otherwise over TCP. It lets tests act as other users.
-func (s *Server) ServeAs(w http.ResponseWriter, r *http.Request, caller access.Caller, local bool) {
-	c := &Conn{limiter: newConnLimiter(nil, maxConns, local, s), caller: caller}
+func (s *Server) ServeAs(w http.ResponseWriter, r *http.Request, caller access.Caller, unixSocket bool) {
+	c := &Conn{limiter: newConnLimiter(nil, maxConns, unixSocket, s), caller: caller}
 	s.handle(w, r.WithContext(connContext(r.Context(), c)))
 }
 
@@ -109,7 +109,7 @@ func (s *Server) authorize(w http.ResponseWriter, r *http.Request, l access.Leve
 		ctx = context.WithValue(ctx, wrongTokenKey{}, "the request has a token, but the agent has none set")
 	}
 	var err error
-	if c.Local() {
+	if c.IsUnixSocket() {
 		err = s.checkSocketHost(r)
 	} else {
 		err = cmp.Or(s.checkHost(r), s.checkOrigin(r))
@@ -122,7 +122,7 @@ func (s *Server) authorize(w http.ResponseWriter, r *http.Request, l access.Leve
 		return r, err
 	}
 	ctx = access.WithCaller(ctx, caller)
-	return r.WithContext(ctx), Require(ctx, l, r.Method+" "+r.URL.Path)
+	return r.WithContext(ctx), RequireLevel(ctx, l, r.Method+" "+r.URL.Path)
 }
 
 // bufferBody reads the body of r into memory. It returns an error if the body is larger than
@@ -132,7 +132,7 @@ func bufferBody(w http.ResponseWriter, r *http.Request, limit int64) error {
 	// supports deadlines, so there is no error.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout))
 	tooLarge := api.KindTooLarge.Problem(fmt.Sprintf("the body has more than %d bytes", limit), "send less in one request")
-	if Safe(r.Method) {
+	if IsSafeMethod(r.Method) {
 		limit = 0
 		tooLarge = api.KindBadRequest.Problem(fmt.Sprintf("a %s request has no body here", r.Method), "send parameters in the query")
 	}
@@ -206,6 +206,6 @@ func (s *Server) recoverPanic(w *statusRecorder, r *http.Request) {
 		// Part of the response is sent: break the connection, so that the client notices.
 		panic(http.ErrAbortHandler)
 	}
-	s.api.Refuse(w, api.KindInternal.Problem(
+	s.api.WriteError(w, api.KindInternal.Problem(
 		fmt.Sprintf("this request made the agent panic (panic %d in its log)", n), "report it with the agent's log"))
 }

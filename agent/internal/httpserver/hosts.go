@@ -143,7 +143,7 @@ func (s *Server) checkOrigin(r *http.Request) error {
 		return crossOriginError(fmt.Sprintf("a page of origin %q sent it", origin))
 	case origin != "", site == "", site == "same-origin", site == "none":
 		return nil
-	case Safe(r.Method) && r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document":
+	case IsSafeMethod(r.Method) && r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document":
 		return nil // a person followed a link; the page with the link cannot read the answer
 	}
 	return crossOriginError(fmt.Sprintf("a %s page sent it", site))
@@ -154,5 +154,5 @@ func crossOriginError(detail string) error {
 		"use the agent's own page or the command line; behind a proxy, add its host name to http.allowed_hosts")
 }
 
-// Safe reports whether a method only reads (RFC 9110, section 9.2.1).
-func Safe(method string) bool { return method == http.MethodGet || method == http.MethodHead }
+// IsSafeMethod reports whether a method only reads (RFC 9110, section 9.2.1).
+func IsSafeMethod(method string) bool { return method == http.MethodGet || method == http.MethodHead }

@@ -12,7 +12,7 @@ import (
 type metrics struct {
 	registry *prometheus.Registry
 	requests *prometheus.CounterVec
-	seconds  *prometheus.HistogramVec
+	latency  *prometheus.HistogramVec
 	conns    prometheus.Gauge
 	evicted  prometheus.Counter
 }
@@ -30,7 +30,7 @@ func newMetrics(prefix, title string) *metrics {
 			Name: prefix + "_requests_total",
 			Help: "Requests answered by " + title + ", by route and status code.",
 		}, []string{"route", "code"}),
-		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		latency: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    prefix + "_request_seconds",
 			Help:    "Time from a request to the end of its answer, by route; without requests that wait for a change or a lock, and event streams.",
 			Buckets: []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, 1, 5, 30},
@@ -44,17 +44,17 @@ func newMetrics(prefix, title string) *metrics {
 			Help: "Idle connections closed to make room for new ones.",
 		}),
 	}
-	m.registry.MustRegister(m.requests, m.seconds, m.conns, m.evicted)
+	m.registry.MustRegister(m.requests, m.latency, m.conns, m.evicted)
 	return m
 }
 
 // observeRequest counts one completed request. It records the latency too, except for streams and
 // other long-running requests, such as long polls and lock waits, whose duration the client
 // chooses.
-func (m *metrics) observeRequest(rt Route, code int, took time.Duration, waited bool) {
+func (m *metrics) observeRequest(rt Route, code int, took time.Duration, longRunning bool) {
 	label := cmp.Or(rt.Pattern, otherRoute)
 	m.requests.WithLabelValues(label, strconv.Itoa(code)).Inc()
-	if !rt.Endless && !waited {
-		m.seconds.WithLabelValues(label).Observe(took.Seconds())
+	if !rt.Streaming && !longRunning {
+		m.latency.WithLabelValues(label).Observe(took.Seconds())
 	}
 }

@@ -99,17 +99,17 @@ type compiledPolicy struct {
 
 // An API is the set of routes that a Server serves.
 type API struct {
-	// Name is the prefix of the server's metric names. Title names the server in the help texts of
+	// MetricPrefix is the prefix of the server's metric names. Title names the server in the help texts of
 	// the metrics.
-	Name, Title string
+	MetricPrefix, Title string
 	// Route returns the route of r. The server calls it first for each request, so it must also
 	// handle unknown paths.
 	Route func(r *http.Request) Route
 	// Handler serves the requests that the server has authorized.
 	Handler http.Handler
-	// Refuse writes the response to a rejected request in the API's error format. The error is
+	// WriteError writes the response to a rejected request in the API's error format. The error is
 	// an *api.Problem.
-	Refuse func(w http.ResponseWriter, err error)
+	WriteError func(w http.ResponseWriter, err error)
 	// Token extracts the token of a request that has none in its Authorization header. May be
 	// nil.
 	Token func(r *http.Request) string
@@ -117,11 +117,11 @@ type API struct {
 
 // A Route holds the properties of a route that the server needs before it calls the handler.
 type Route struct {
-	Pattern  string       // the label in metrics; empty if the API has no such route
-	Level    access.Level // the minimum access level
-	MaxBody  int64        // maximum body size in bytes; default: 64 KiB
-	Endless  bool         // a stream, which is left out of the latency metric
-	Unlogged bool         // requests are left out of the debug log
+	Pattern   string       // the label in metrics; empty if the API has no such route
+	Level     access.Level // the minimum access level
+	MaxBody   int64        // maximum body size in bytes; default: 64 KiB
+	Streaming bool         // a stream, which is left out of the latency metric
+	Unlogged  bool         // requests are left out of the debug log
 }
 
 // Server is a running HTTP server.
@@ -132,7 +132,7 @@ type Server struct {
 	http       *http.Server
 	metrics    *metrics
 	policy     atomic.Pointer[compiledPolicy]
-	waiters    *access.Pool
+	waitSlots  *access.Pool
 	panicCount atomic.Uint64
 
 	stopping  context.Context // done when Close begins: streams and waits end
@@ -155,8 +155,8 @@ func Start(cfg Config, a API) (*Server, error) {
 		cfg.Logger = hclog.NewNullLogger()
 	}
 	s := &Server{
-		cfg: cfg, api: a, log: cfg.Logger, metrics: newMetrics(a.Name, a.Title),
-		waiters: access.NewPool(cmp.Or(cfg.ReadWaiters, DefaultReadWaiters)),
+		cfg: cfg, api: a, log: cfg.Logger, metrics: newMetrics(a.MetricPrefix, a.Title),
+		waitSlots: access.NewPool(cmp.Or(cfg.ReadWaiters, DefaultReadWaiters)),
 	}
 	s.SetPolicy(cfg.Policy)
 	s.stopping, s.stop = context.WithCancel(context.Background())
@@ -193,11 +193,11 @@ func (s *Server) SetPolicy(p Policy) {
 // Metrics returns the server's own metrics.
 func (s *Server) Metrics() prometheus.Gatherer { return s.metrics.registry }
 
-// Waiters returns the number of blocking reads that are waiting for a change.
-func (s *Server) Waiters() int { return s.waiters.Taken() }
+// BlockedReads returns the number of blocking reads that are waiting for a change.
+func (s *Server) BlockedReads() int { return s.waitSlots.Taken() }
 
-// Of returns the server of the request that ctx belongs to.
-func Of(ctx context.Context) *Server { return ConnOf(ctx).limiter.server }
+// ServerOf returns the server of the request that ctx belongs to.
+func ServerOf(ctx context.Context) *Server { return ConnOf(ctx).limiter.server }
 
 func (s *Server) serve(l net.Listener) {
 	if err := s.http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
@@ -222,11 +222,11 @@ func (s *Server) Close(ctx context.Context) error {
 	return s.closeErr
 }
 
-// UntilStop returns a copy of the request context ctx that is also canceled when Server.Close
+// CancelOnClose returns a copy of the request context ctx that is also canceled when Server.Close
 // begins. The caller must call the returned function to release the copy.
-func UntilStop(ctx context.Context) (context.Context, func()) {
+func CancelOnClose(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	detach := context.AfterFunc(Of(ctx).stopping, func() { cancel(errStopping) })
+	detach := context.AfterFunc(ServerOf(ctx).stopping, func() { cancel(errStopping) })
 	return ctx, func() { detach(); cancel(nil) }
 }
 

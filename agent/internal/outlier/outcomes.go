@@ -12,9 +12,9 @@ import (
 // claim.
 const maxOutcomes = 10_000_000
 
-// Outcomes records the results of requests to the service called name, by a program on this
+// ReportOutcomes records the results of requests to the service called name, by a program on this
 // host that picks instances itself.
-func (d *Detector) Outcomes(name string, o api.Outcomes) error {
+func (d *Detector) ReportOutcomes(name string, o api.Outcomes) error {
 	s := d.cfg.State().Find(name)
 	if s == nil || name == "" {
 		return api.KindNoService.Problem(fmt.Sprintf("no host runs a service %.80q", name), "see /v1/services for those that are known here")

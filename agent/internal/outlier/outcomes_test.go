@@ -18,7 +18,7 @@ func TestOutcomesThatCannotBe(t *testing.T) {
 	for _, o := range []api.InstanceOutcomes{
 		{Node: "a", Requests: -1}, {Node: "a", Requests: 1, Failed: -1}, {Node: "a", Requests: 1, Failed: 2}, {Node: "a", Requests: 1e7 + 1},
 	} {
-		err := d.Outcomes("web", api.Outcomes{Instances: []api.InstanceOutcomes{{Node: "a", Requests: 5}, o}})
+		err := d.ReportOutcomes("web", api.Outcomes{Instances: []api.InstanceOutcomes{{Node: "a", Requests: 5}, o}})
 		if p, ok := errors.AsType[*api.Problem](err); !ok || p.Kind() != api.KindBadRequest || !strings.Contains(p.Detail, fmt.Sprint(o.Requests)) {
 			t.Errorf("%+v: got %v", o, err)
 		}
@@ -26,7 +26,7 @@ func TestOutcomesThatCannotBe(t *testing.T) {
 	if counts := d.takeCounts(); len(counts) != 0 {
 		t.Errorf("of a report that was refused %v counts", counts)
 	}
-	err := d.Outcomes("web", api.Outcomes{Instances: []api.InstanceOutcomes{{Node: "a", Requests: 5, Failed: 2}}})
+	err := d.ReportOutcomes("web", api.Outcomes{Instances: []api.InstanceOutcomes{{Node: "a", Requests: 5, Failed: 2}}})
 	if got := d.takeCounts()["web"][d.cfg.State().Find("web").Endpoints[0]]; err != nil || got != (Count{5, 2}) {
 		t.Errorf("got %v, %v", got, err)
 	}

@@ -38,11 +38,11 @@ const (
 	minViewInterval = 10 * time.Millisecond
 )
 
-// Stand registers and announces a candidate in the election called name, replacing any
+// Campaign registers and announces a candidate in the election called name, replacing any
 // candidate with the same id. It calls send with each new view of the election, or with
 // nil as a keep-alive after candidateKeepAlive. When ctx is done or send fails, it
 // withdraws the candidate.
-func (el Elections) Stand(ctx context.Context, name string, c api.Candidacy, send func(*api.Election) error) error {
+func (el Elections) Campaign(ctx context.Context, name string, c api.Candidacy, send func(*api.Election) error) error {
 	r := el.Registry
 	e, err := election.NewEntry(name, c)
 	if err != nil {
@@ -131,8 +131,8 @@ func (el Elections) keepVerifying(ctx context.Context, e *election.Entry) (stop 
 	}
 }
 
-// Own replaces the shard claims of a local candidate, and its state if req contains one.
-func (el Elections) Own(ctx context.Context, name, id string, req api.OwnRequest) error {
+// SetOwnedShards replaces the shard claims of a local candidate, and its state if req contains one.
+func (el Elections) SetOwnedShards(ctx context.Context, name, id string, req api.OwnRequest) error {
 	r := el.Registry
 	e := r.host.Load().candidate(name, id)
 	if e == nil {

@@ -31,7 +31,7 @@ func runScenario(t *testing.T, s Service, steps string) {
 				time.Sleep(d)
 				synctest.Wait()
 			case isHealth(step):
-				err = r.Pass(t.Context(), "web", api.PassRequest{Health: api.ServiceHealth(step)})
+				err = r.ReportCheck(t.Context(), "web", api.PassRequest{Health: api.ServiceHealth(step)})
 			case step == "register":
 				mustRegister(t, r, s)
 			case step == "deregister":
@@ -122,7 +122,7 @@ func TestHeartbeatsAreWrittenTogether(t *testing.T) {
 		r := openRegistry(t, disk, ttlService("a", time.Minute), ttlService("b", time.Minute))
 		for i := range 600 {
 			for _, name := range []string{"a", "b"} {
-				if err := r.Pass(t.Context(), name, api.PassRequest{Output: fmt.Sprint(i)}); err != nil {
+				if err := r.ReportCheck(t.Context(), name, api.PassRequest{Output: fmt.Sprint(i)}); err != nil {
 					t.Fatal(err)
 				}
 			}

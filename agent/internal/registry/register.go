@@ -112,12 +112,12 @@ func (r *Registry) Deregister(ctx context.Context, name string) error {
 // maxOutput is the maximum length of a TTL report's output, in bytes.
 const maxOutput = 500
 
-// Pass sets the health that a service with a TTL check reports. name is as in Deregister.
-func (r *Registry) Pass(ctx context.Context, name string, p api.PassRequest) error {
+// ReportCheck sets the health that a service with a TTL check reports. name is as in Deregister.
+func (r *Registry) ReportCheck(ctx context.Context, name string, p api.PassRequest) error {
 	return r.PassCheck(ctx, name, -1, p)
 }
 
-// PassCheck is like Pass, but updates only the check with index i, or all checks if i
+// PassCheck is like ReportCheck, but updates only the check with index i, or all checks if i
 // is -1.
 func (r *Registry) PassCheck(_ context.Context, name string, i int, p api.PassRequest) error {
 	p.Health = cmp.Or(p.Health, checks.Passing)
@@ -141,9 +141,9 @@ func isHealth(s string) bool {
 	return s == checks.Passing || s == checks.Warning || s == checks.Critical
 }
 
-// Load sets how busy a service is. name is as in Deregister. Gossip carries the load to all
+// ReportLoad sets how busy a service is. name is as in Deregister. Gossip carries the load to all
 // members within seconds.
-func (r *Registry) Load(_ context.Context, name string, q api.LoadRequest) error {
+func (r *Registry) ReportLoad(_ context.Context, name string, q api.LoadRequest) error {
 	key, err := r.resolveRunning(name)
 	if err != nil {
 		return err

@@ -76,7 +76,7 @@ func toAgent(a *fakeAgent) httpapi.Agent {
 }
 
 type fakeView struct {
-	httpapi.Viewer
+	httpapi.StateReader
 	agent *fakeAgent
 }
 
