@@ -52,7 +52,7 @@ reports its health itself, with ` + "`peer services pass NAME`" + `.
 		}, checkRequestFlags, clientFlags(
 			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "add the tag `TAG`"},
 			cmdline.Flag{Name: "weight", Kind: cmdline.Int, Usage: "its weight `N` in load balancing, with policies such as weighted; round_robin ignores it", Default: 1},
-			cmdline.Flag{Name: "meta", Kind: cmdline.List, Usage: "add the metadata `K=V`"},
+			cmdline.Flag{Name: "meta", Kind: cmdline.List, Keyed: true, Usage: "add the metadata `K=V`"},
 			cmdline.Flag{Name: "at", Usage: "the instance listens at `HOST` (default: the agent's own address)"},
 			cmdline.Flag{Name: "local", Kind: cmdline.Switch, Usage: "announce it on this host only; then --at may be 127.0.0.1"},
 			cmdline.Flag{Name: "draining", Kind: cmdline.Switch, Usage: "register it as drained"})),
@@ -81,9 +81,6 @@ func runRegister(inv *invocation) error {
 		}
 		if r.Meta == nil {
 			r.Meta = map[string]string{}
-		}
-		if _, twice := r.Meta[k]; twice {
-			inv.Note("warning: --meta %s is given more than once; only the last one counts", k)
 		}
 		r.Meta[k] = v
 	}

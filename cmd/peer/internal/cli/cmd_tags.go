@@ -46,7 +46,7 @@ func tagsSetCommand() *cmdline.Command {
 		Examples:    "\n\t\t\tpeer tags set role=web rack=r2",
 		ExitCodes:   []int{exit.Unavailable, exit.Refused},
 		Flags:       clientFlags(outputFlag()),
-		Args:        []cmdline.Arg{{Name: "KEY=VALUE", Repeats: true, Complete: completeTagAssignments}},
+		Args:        []cmdline.Arg{{Name: "KEY=VALUE", Repeats: true, Keyed: true, Complete: completeTagAssignments}},
 		Run: action(func(inv *invocation) error {
 			set := map[string]string{}
 			for _, kv := range inv.Args {

@@ -51,6 +51,7 @@ func settingFlags(paths ...string) []cmdline.Flag {
 
 // settingFlagExtras holds the flag properties that agent.Settings lacks, keyed by setting path.
 var settingFlagExtras = map[string]cmdline.Flag{
+	"tags":         {Keyed: true},
 	"encrypt_file": {Kind: cmdline.Path},
 	"data_dir":     {Kind: cmdline.Path},
 	"http.socket":  {Kind: cmdline.Path},

@@ -83,6 +83,7 @@ type Flag struct {
 	Usage       string // a word in backquotes is the value's placeholder, as in package flag
 	EnvVar      string // the equivalent environment variable; only shown in help, not read here
 	Default     any    // a string, time.Duration or int, depending on Kind
+	Keyed       bool   // a List of KEY=VALUE, in which a later value replaces an earlier one
 	NotEmpty    bool   // rejects an empty value, as from an unset shell variable
 	Complete    Completer
 }
@@ -100,6 +101,7 @@ type Arg struct {
 	Kind     Kind
 	Optional bool
 	Repeats  bool // allowed only for the last argument
+	Keyed    bool // repeats as KEY=VALUE, and a later value replaces an earlier one
 	Complete Completer
 }
 

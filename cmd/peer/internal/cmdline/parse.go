@@ -140,10 +140,43 @@ func (cmd *Command) invoke(c *Call, words []string) error {
 	if err := cmp.Or(cmd.checkFlags(c), cmd.checkArgs(ownArgs)); err != nil {
 		return err
 	}
-	for _, name := range cmd.repeatedFlags(words) {
-		c.Note("warning: %s is given more than once; only the last one counts", withDashes(name))
-	}
+	cmd.warnOfReplacedValues(c, words, ownArgs)
 	return cmd.Run(c)
+}
+
+// warnOfReplacedValues warns of each flag or key on the command line whose value a later one
+// replaces. words is the command line after the name of cmd, and args are its arguments.
+func (cmd *Command) warnOfReplacedValues(c *Call, words, args []string) {
+	const warning = "warning: %s is given more than once; only the last one counts"
+	for _, name := range cmd.repeatedFlags(words) {
+		c.Note(warning, withDashes(name))
+	}
+	for _, f := range cmd.Flags {
+		if !f.Keyed {
+			continue
+		}
+		for _, key := range repeatedKeys(c.List(f.Name)) {
+			c.Note(warning, withDashes(f.Name)+" "+key)
+		}
+	}
+	if last := len(cmd.Args) - 1; last >= 0 && cmd.Args[last].Keyed && last < len(args) {
+		for _, key := range repeatedKeys(args[last:]) {
+			c.Note(warning, key)
+		}
+	}
+}
+
+// repeatedKeys returns the keys that occur more than once in pairs of the form KEY=VALUE.
+func repeatedKeys(pairs []string) (keys []string) {
+	seen := map[string]int{}
+	for _, pair := range pairs {
+		key, _, _ := strings.Cut(pair, "=")
+		seen[key]++
+		if seen[key] == 2 {
+			keys = append(keys, key)
+		}
+	}
+	return keys
 }
 
 // repeatedFlags returns the names of the single-valued flags that occur more than once among the

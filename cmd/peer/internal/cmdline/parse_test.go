@@ -8,7 +8,7 @@ import (
 
 // A flag that is given twice counts twice, or a warning says that it does not. The command runs.
 func TestRepeatedFlags(t *testing.T) {
-	flags := []Flag{{Name: "output", Alias: "o"}, {Name: "tag", Kind: List}, {Name: "wide", Kind: Switch}}
+	flags := []Flag{{Name: "output", Alias: "o"}, {Name: "tag", Kind: List}, {Name: "wide", Kind: Switch}, {Name: "meta", Kind: List, Keyed: true}}
 	show := func(c *Call) error {
 		_, err := fmt.Fprint(c.Stdout, c.Flag("output"), c.List("tag"))
 		return err
@@ -16,6 +16,7 @@ func TestRepeatedFlags(t *testing.T) {
 	app := App{Commands: LinkParents(
 		&Command{Name: "list", Flags: flags, Args: []Arg{{Name: "NAME", Optional: true}}, Run: show},
 		&Command{Name: "group", Subcommands: []*Command{{Name: "list", Flags: flags, Run: show}}},
+		&Command{Name: "set", Flags: flags, Args: []Arg{{Name: "K=V", Repeats: true, Keyed: true}}, Run: show},
 		&Command{Name: "run", Flags: flags, RunsChild: true, Run: show},
 	)}
 	for _, c := range []struct{ line, values, warns string }{
@@ -25,6 +26,10 @@ func TestRepeatedFlags(t *testing.T) {
 		{"list --wide --wide=false", "[]", "--wide"},
 		{"list --tag --wide --wide", "[--wide]", ""},
 		{"list --wide -- --wide", "[]", ""},
+		{"list --meta a=1 --meta b=1", "[]", ""},
+		{"list --meta a=1 --meta b=1 --meta a=2", "[]", "--meta a"},
+		{"set a=1 b=1", "[]", ""},
+		{"set a=1 b=1 a=2", "[]", "a"},
 		{"group list -o a -o b", "b[]", "--output"},
 		{"run -o a -o b job -- true", "b[]", "--output"},
 		{"run -o a job -- curl -o b", "a[]", ""},
