@@ -263,7 +263,7 @@ func drawLocks(t *output.Table, l api.Locks, wide bool) {
 		if wide {
 			var w []string
 			for _, waiter := range lock.Waiters {
-				w = append(w, fmt.Sprintf("%d. %s/%d", waiter.Position, waiter.Node, waiter.PID))
+				w = append(w, fmt.Sprintf("%d. %s", waiter.Position, processName(waiter.Node, waiter.PID)))
 			}
 			waiting = strings.Join(w, ", ")
 		}
@@ -271,9 +271,17 @@ func drawLocks(t *output.Table, l api.Locks, wide bool) {
 			add(lock.Name, "-", "-", "-", fmt.Sprint(lock.Fence), "-", output.FormatMillis(lock.TTLMS), waiting, "-")
 		}
 		for i, h := range lock.Holds() {
-			add(lock.Name, fmt.Sprintf("%s/%d", h.Node, h.PID), h.Command, string(h.Via), fmt.Sprint(h.Fence),
+			add(lock.Name, processName(h.Node, h.PID), h.Command, string(h.Via), fmt.Sprint(h.Fence),
 				output.FormatMillis(h.ExpiresInMS), output.FormatMillis(h.TTLMS), waiting, describe.Share(lock, i))
 			waiting = "-"
 		}
 	}
+}
+
+// processName returns MEMBER/PID. The lock of another program has no process ID.
+func processName(member string, pid int) string {
+	if pid == 0 {
+		return member
+	}
+	return fmt.Sprintf("%s/%d", member, pid)
 }
