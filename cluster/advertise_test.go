@@ -13,8 +13,8 @@ func TestNoWarningAboutAnEarlierLoopbackAddress(t *testing.T) {
 	for state, warnings := range map[core.State]int{core.Alive: 1, core.Failed: 0, core.Left: 0} {
 		c := newCluster(Config{}.withDefaults(), nil)
 		c.session.Store(&session{addr: netip.MustParseAddrPort("10.0.0.1:7946")})
-		rec := core.Rec{Name: "late", State: state, Addr: netip.MustParseAddrPort("127.0.0.1:7946"), WireMin: wire.MinVersion, WireMax: wire.MaxVersion}
-		if kept := c.receiver.filterUsable([]core.Rec{rec}); len(kept) > 0 || len(c.receiver.addrWarnings) != warnings {
+		rec := core.Record{Name: "late", State: state, Addr: netip.MustParseAddrPort("127.0.0.1:7946"), WireMin: wire.MinVersion, WireMax: wire.MaxVersion}
+		if kept := c.receiver.filterUsable([]core.Record{rec}); len(kept) > 0 || len(c.receiver.addrWarnings) != warnings {
 			t.Errorf("%v: kept %v, warned %v, want %d warnings", state, kept, c.receiver.addrWarnings, warnings)
 		}
 	}

@@ -31,7 +31,7 @@ func BenchmarkEvents(b *testing.B) { benchEvents(b, 50) }
 func benchEvents(b *testing.B, together int) {
 	perSize(b, func(b *testing.B, n int) {
 		c := newOfflineClusterOf(b, n)
-		recs := make([]core.Rec, together)
+		recs := make([]core.Record, together)
 		for i := range recs {
 			recs[i] = testRec(1 + i*(n-1)/together)
 		}
@@ -42,11 +42,11 @@ func benchEvents(b *testing.B, together int) {
 				rec.State = core.Failed
 				rec.Cause = core.Crashed
 			} else {
-				rec.Epoch = rec.Epoch + 1
+				rec.Incarnation = rec.Incarnation + 1
 				rec.State = core.Alive
 				rec.Cause = core.NoCause
 			}
-			c.loop.handle(task{input: core.News{From: rec.ID, Recs: []core.Rec{*rec}}})
+			c.loop.handle(task{input: core.Gossip{From: rec.ID, Records: []core.Record{*rec}}})
 			k++
 			if k%together == 0 {
 				c.runQueuedTasks()
@@ -73,7 +73,7 @@ func BenchmarkHealth(b *testing.B) {
 		c.receiver.handleUrgent(wire.RecordFrame(id, number, passing))
 		for b.Loop() {
 			number++
-			c.receiver.handleUrgent(wire.NumberFrame(core.Number{Peer: id, Number: number}, patches[number%2]))
+			c.receiver.handleUrgent(wire.NumberFrame(core.MetadataVersion{Peer: id, Version: number}, patches[number%2]))
 			c.runQueuedTasks()
 			c.publisher.queue = c.publisher.queue[:0]
 		}
@@ -89,7 +89,7 @@ func BenchmarkOneJoin(b *testing.B) {
 		c := newOfflineClusterOf(b, n)
 		for b.Loop() {
 			rec := testRec(n)
-			c.loop.step(core.News{From: rec.ID, Recs: []core.Rec{rec}})
+			c.loop.step(core.Gossip{From: rec.ID, Records: []core.Record{rec}})
 			c.runQueuedTasks()
 			n++
 			c.publisher.queue = c.publisher.queue[:0]
@@ -138,7 +138,7 @@ func BenchmarkLearn(b *testing.B) {
 
 // joinState returns the memberlist nodes and the push/pull state that describe n-1 other members.
 func joinState(n int) (nodes []*memberlist.Node, state []byte) {
-	recs := make([]core.Rec, 0, n)
+	recs := make([]core.Record, 0, n)
 	for i := 1; i < n; i++ {
 		rec := testRec(i)
 		recs = append(recs, rec)
@@ -147,7 +147,7 @@ func joinState(n int) (nodes []*memberlist.Node, state []byte) {
 			PMin: memberlist.ProtocolVersionMin, PMax: memberlist.ProtocolVersionMax, PCur: memberlist.ProtocolVersion2Compatible,
 		})
 	}
-	state = wire.AppendFrame(nil, core.AppendRecs(nil, core.FrameTable, recs[0].ID, recs))
+	state = wire.AppendFrame(nil, core.AppendRecords(nil, core.FrameTable, recs[0].ID, recs))
 	body, _ := encodeRecord(record{Tags: map[string]string{"zone": "a"}, Services: UsualServices(10)})
 	for _, rec := range recs[:min(len(recs), records.StateMost/len(body))] {
 		state = wire.AppendFrame(state, wire.RecordFrame(rec.ID, 1, body))

@@ -25,7 +25,7 @@ func TestEventsBehindABlockedCallbackAreBounded(t *testing.T) {
 
 func TestDroppedNewsIsCounted(t *testing.T) {
 	c := newOfflineCluster(t)
-	news := core.AppendRecs(nil, core.FrameNews, testRec(1).ID, []core.Rec{testRec(1)})
+	news := core.AppendRecords(nil, core.FrameGossip, testRec(1).ID, []core.Record{testRec(1)})
 	for range inputQueueSize + 3 {
 		c.receiver.handleUrgent(news)
 	}
@@ -37,9 +37,9 @@ func TestDroppedNewsIsCounted(t *testing.T) {
 func TestNewsThatOvertakesTheFirstTable(t *testing.T) {
 	c := newOfflineCluster(t)
 	for from, about := range map[int]int{1: 5, 8: 9} { // 8 is of another cluster
-		c.loop.handle(task{input: core.News{From: testRec(from).ID, Recs: []core.Rec{testRec(about)}}})
+		c.loop.handle(task{input: core.Gossip{From: testRec(from).ID, Records: []core.Record{testRec(about)}}})
 	}
-	c.loop.handle(task{batch: []core.Input{core.Table{From: testRec(1).ID, Recs: []core.Rec{testRec(1)}}}})
+	c.loop.handle(task{batch: []core.Input{core.Table{From: testRec(1).ID, Records: []core.Record{testRec(1)}}}})
 	for i, want := range map[int]bool{1: true, 5: true, 9: false} {
 		if _, known := c.loop.core.Lookup(testRec(i).ID); known != want {
 			t.Errorf("member %d is known: %v, want %v", i, known, want)

@@ -113,7 +113,7 @@ func (pb *publisher) emitCalls(m Member, r record) {
 		if !p.calls.Take(call.Number) {
 			continue
 		}
-		call.Age = userevent.Age(call.Sent, pb.now()-pb.core.Began(core.ID(m.Instance)))
+		call.Age = userevent.Age(call.Sent, pb.now()-pb.core.StartedAt(core.ID(m.Instance)))
 		current := m.State == Alive || m.State == Suspect || pb.joined.Load()
 		if current && userevent.Addresses(call.Tags, ownTags) {
 			pb.emit(Event{Type: Called, Member: m, Before: m, Call: call})

@@ -143,10 +143,10 @@ func (c *Cluster) open(inst Instance, remembered datadir.Contents, body []byte) 
 	c.port, err = port.Open(port.Config{
 		Network: c.cfg.Network, Bind: bind, Label: c.cfg.Label, Keys: c.keys,
 		MaxNodes: maxNodes, MaxFrame: wire.MaxRecord + 64,
-		Watch:       func(conn net.Conn) { c.session.Load().watch.Accept(conn) },
-		WatchPacket: func(b []byte, from netip.AddrPort) { c.session.Load().watch.Packet(b, from) },
-		Urgent:      c.receiver.handleUrgent,
-		Stale:       c.onStaleKey, Logger: c.logger.Named("memberlist"),
+		OnWatchStream: func(conn net.Conn) { c.session.Load().watch.Accept(conn) },
+		OnWatchPacket: func(b []byte, from netip.AddrPort) { c.session.Load().watch.HandlePacket(b, from) },
+		FastPath:      c.receiver.handleUrgent,
+		OnOldKey:      c.onStaleKey, Logger: c.logger.Named("memberlist"),
 	})
 	if err != nil {
 		return err
@@ -163,14 +163,14 @@ func (c *Cluster) open(inst Instance, remembered datadir.Contents, body []byte) 
 		c.logger.Warn(w.Text, "fix", w.Fix)
 	}
 	c.loop.setCore(core.New(core.Config{
-		Self: core.Rec{
+		Self: core.Record{
 			ID: core.ID(inst), Prev: core.ID(remembered.Self), Name: c.cfg.Name, Addr: c.advertised(), Version: c.cfg.Version,
 			WireMin: wire.MinVersion, WireMax: wire.MaxVersion,
 		},
 		Body: body, Data: c.cfg.record().clone(),
-		ForgetAfter: c.cfg.ForgetAfter, Ephemeral: c.cfg.Ephemeral, Answers: c.cfg.Answers, Seed: uint64(inst),
+		ForgetAfter: c.cfg.ForgetAfter, Ephemeral: c.cfg.Ephemeral, AcceptsCalls: c.cfg.Answers, Seed: uint64(inst),
 	}, c.now()))
-	c.loop.apply(c.loop.core.First())
+	c.loop.apply(c.loop.core.InitialOutput())
 	c.loop.apply(c.loop.core.Step(c.now(), rememberedPeers(remembered)))
 	c.publisher.publish()
 	if err := c.sessions.start(inst, c.advertised()); err != nil {

@@ -138,7 +138,7 @@ func compatible(n *memberlist.Node) bool {
 func nodeAddr(n *memberlist.Node) (netip.AddrPort, error) {
 	ip, _ := netip.AddrFromSlice(n.Addr)
 	addr := netip.AddrPortFrom(ip.Unmap(), n.Port)
-	if !core.Usable(addr) {
+	if !core.IsUsableAddr(addr) {
 		return netip.AddrPort{}, fmt.Errorf("%w: address", core.ErrWire)
 	}
 	return addr, nil
@@ -169,7 +169,7 @@ func (d delegate) reportSwim(n *memberlist.Node, dead bool) {
 	} else {
 		d.c.nodes.add(inst)
 	}
-	d.c.loop.step(core.Swim{Peer: core.ID(inst), Dead: dead})
+	d.c.loop.step(core.SwimStatus{Peer: core.ID(inst), Dead: dead})
 }
 
 // NodeMeta is called when memberlist announces this peer.

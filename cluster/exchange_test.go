@@ -17,7 +17,7 @@ import (
 func TestStateGoesAcross(t *testing.T) {
 	a := newOfflineClusterOf(t, 20)
 	body := []byte(`{"tags":{"zone":"b"}}`)
-	a.loop.step(core.Record{Peer: core.ID(testInstance(3)), Number: 4, Body: body, Data: record{Tags: map[string]string{"zone": "b"}}})
+	a.loop.step(core.Metadata{Peer: core.ID(testInstance(3)), Version: 4, Body: body, Data: record{Tags: map[string]string{"zone": "b"}}})
 	a.loop.step(core.Beats{Beats: []core.Beat{{Peer: core.ID(testInstance(5)), Count: 77, Age: time.Second}}})
 	a.runQueuedTasks()
 	var state []byte
@@ -27,12 +27,12 @@ func TestStateGoesAcross(t *testing.T) {
 	moved := selfInstance + 1
 	b.session.Store(&session{instance: moved, addr: netip.MustParseAddrPort("10.0.0.8:7946"), watch: b.session.Load().watch})
 	b.loop.setCore(core.New(core.Config{
-		Self: core.Rec{ID: core.ID(moved), Name: "other", Addr: b.advertised(), WireMin: wire.MinVersion, WireMax: wire.MaxVersion}, ForgetAfter: time.Hour,
+		Self: core.Record{ID: core.ID(moved), Name: "other", Addr: b.advertised(), WireMin: wire.MinVersion, WireMax: wire.MaxVersion}, ForgetAfter: time.Hour,
 	}, b.now()))
 	b.publisher.table = map[Instance]Member{}
 	b.publisher.lastMembers = nil
 	b.publisher.changed = nil
-	b.loop.apply(b.loop.core.First())
+	b.loop.apply(b.loop.core.InitialOutput())
 	b.receiver.mergeState(state)
 	b.runQueuedTasks()
 	if got := len(b.View().Members); got != 21 {
@@ -53,15 +53,15 @@ func TestStateGoesAcross(t *testing.T) {
 // of a frame or of a record, are left alone; all else in the exchange counts.
 func TestLaterFramesAreLeftAlone(t *testing.T) {
 	c := newOfflineClusterOf(t, 3)
-	recs := []core.Rec{testRec(1), testRec(9)}
+	recs := []core.Record{testRec(1), testRec(9)}
 	recs[1].Ext = []byte("of a later version")
 	var state []byte
 	for _, frame := range [][]byte{
 		[]byte("~a frame that nobody knows"),
-		core.AppendRecs(nil, core.FrameTable, recs[0].ID, recs),
+		core.AppendRecords(nil, core.FrameTable, recs[0].ID, recs),
 		{0xff},
-		append(core.Number{Peer: core.ID(testInstance(1)), Number: 8}.Append(nil), 1, 2, 3),
-		append(core.Want{From: 1, Owner: 2}.Append(nil), 9),
+		append(core.MetadataVersion{Peer: core.ID(testInstance(1)), Version: 8}.Append(nil), 1, 2, 3),
+		append(core.MetadataRequest{From: 1, Owner: 2}.Append(nil), 9),
 		wire.RecordFrame(core.ID(testInstance(9)), 5, []byte(`{"tags":{"zone":"c"},"later":1}`)),
 	} {
 		state = wire.AppendFrame(state, frame)
@@ -74,8 +74,8 @@ func TestLaterFramesAreLeftAlone(t *testing.T) {
 	if rec, _ := c.loop.core.Lookup(core.ID(testInstance(9))); string(rec.Ext) != "of a later version" {
 		t.Errorf("passed on with %q", rec.Ext)
 	}
-	if rec, _ := c.loop.core.Lookup(core.ID(testInstance(1))); rec.Number != 8 {
-		t.Errorf("number %d, want 8", rec.Number)
+	if rec, _ := c.loop.core.Lookup(core.ID(testInstance(1))); rec.MetaVersion != 8 {
+		t.Errorf("number %d, want 8", rec.MetaVersion)
 	}
 }
 
@@ -99,7 +99,7 @@ func TestBrokenFramesSpoilThemselvesAlone(t *testing.T) {
 		{wire.FrameRecord},
 		{wire.FrameBeats, 1},
 		wire.RecordFrame(core.ID(testInstance(1)), 5, []byte(`{"tags":`)),
-		core.AppendRecs(nil, core.FrameTable, core.ID(testInstance(1)), []core.Rec{evil, later, lonely, good}),
+		core.AppendRecords(nil, core.FrameTable, core.ID(testInstance(1)), []core.Record{evil, later, lonely, good}),
 	} {
 		state = wire.AppendFrame(state, frame)
 	}
@@ -160,7 +160,7 @@ func TestViewsStaySorted(t *testing.T) {
 		gone.State = core.Left
 		late.ID++ // a second start of the name, at another address
 		late.Addr = testAddr(200 + i)
-		c.loop.step(core.News{From: gone.ID, Recs: []core.Rec{back, gone, late}})
+		c.loop.step(core.Gossip{From: gone.ID, Records: []core.Record{back, gone, late}})
 		if i%3 == 0 {
 			c.runQueuedTasks()
 		}
@@ -179,8 +179,8 @@ func TestViewsStaySorted(t *testing.T) {
 			t.Errorf("%s stands twice", m.Name)
 		}
 		seen[m.Instance] = true
-		if i, ok := c.loop.core.Shown(core.ID(m.Instance)); !ok || stateOf(i.Shown) != m.State {
-			t.Errorf("%s is shown as %s, want %v", m.Name, m.State, i.Shown)
+		if i, ok := c.loop.core.Shown(core.ID(m.Instance)); !ok || stateOf(i.ShownState) != m.State {
+			t.Errorf("%s is shown as %s, want %v", m.Name, m.State, i.ShownState)
 		}
 	}
 	if len(v.Members) != len(c.publisher.table) {
@@ -279,7 +279,7 @@ func TestNotifyAlive(t *testing.T) {
 func TestManyDepartedKeepNobodyOut(t *testing.T) {
 	c := newOfflineCluster(t)
 	const n = 6_000
-	recs := make([]core.Rec, 0, n)
+	recs := make([]core.Record, 0, n)
 	for i := 1; i <= n; i++ {
 		rec := testRec(i)
 		rec.State = core.Left
@@ -289,11 +289,11 @@ func TestManyDepartedKeepNobodyOut(t *testing.T) {
 	late := testRec(n + 1)
 	d := delegate{c, c.instance()}
 	c.withLoop(func() {
-		d.NotifyMsg(core.AppendRecs(nil, core.FrameTable, core.ID(testInstance(1)), recs))
+		d.NotifyMsg(core.AppendRecords(nil, core.FrameTable, core.ID(testInstance(1)), recs))
 		if err := d.NotifyAlive(alive(nodeName(late.Name, Instance(late.ID)), late.Addr.Addr().String(), 7946, wire.AppendMeta(nil))); err != nil {
 			t.Errorf("a newcomer is refused: %v", err)
 		}
-		d.NotifyMsg(core.AppendRecs(nil, core.FrameNews, late.ID, []core.Rec{late}))
+		d.NotifyMsg(core.AppendRecords(nil, core.FrameGossip, late.ID, []core.Record{late}))
 	})
 	v := c.View()
 	if m := v.Lookup(late.Name); len(m) != 1 || !m[0].Eligible() {

@@ -46,7 +46,7 @@ func (f *tcpFallback) update(links []watch.Link, overloaded bool, find func(peer
 		if l.Out {
 			dialled++
 		}
-		if !l.NoUDP {
+		if !l.UDPBlocked {
 			continue
 		}
 		d, ok := find(l.Peer)
@@ -62,7 +62,7 @@ func (f *tcpFallback) update(links []watch.Link, overloaded bool, find func(peer
 	// Stay in fallback until some link has working UDP: a new stream needs several heartbeats to
 	// detect a block, and partners change during failures, when delivery matters most.
 	mostBlocked := 2*len(blocked) > dialled
-	stillBlocked := f.allBlocked && !slices.ContainsFunc(links, func(l watch.Link) bool { return l.UDP })
+	stillBlocked := f.allBlocked && !slices.ContainsFunc(links, func(l watch.Link) bool { return l.UDPWorks })
 	f.allBlocked = mostBlocked || stillBlocked
 	previous := f.blocked
 	f.blocked = nil

@@ -14,7 +14,7 @@ func TestBusyPeerFindsNoNewBlocks(t *testing.T) {
 	}
 	links := func(blocked int) (out []watch.Link) {
 		for i := range 3 {
-			out = append(out, watch.Link{Peer: uint64(i + 1), Out: true, NoUDP: i < blocked, UDP: i >= blocked})
+			out = append(out, watch.Link{Peer: uint64(i + 1), Out: true, UDPBlocked: i < blocked, UDPWorks: i >= blocked})
 		}
 		return out
 	}

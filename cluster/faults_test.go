@@ -276,12 +276,12 @@ func TestForgedVerdictsAreUndone(t *testing.T) {
 				a := w.attacker()
 				for _, epoch := range []uint64{1, 1000, 1 << 39, 1 << 40} {
 					victim := ps[1].Self()
-					rec := core.Rec{
-						ID: core.ID(victim.Instance), Name: victim.Name, Addr: victim.Addr, Epoch: epoch, State: state, Number: 1, WireMin: 2, WireMax: 2,
+					rec := core.Record{
+						ID: core.ID(victim.Instance), Name: victim.Name, Addr: victim.Addr, Incarnation: epoch, State: state, MetaVersion: 1, WireMin: 2, WireMax: 2,
 					}
 					for _, p := range ps {
 						if p != ps[1] {
-							a.send(p, labelled("peer", core.AppendRecs([]byte{wireUser}, core.FrameNews, core.ID(ps[2].Self().Instance), []core.Rec{rec})))
+							a.send(p, labelled("peer", core.AppendRecords([]byte{wireUser}, core.FrameGossip, core.ID(ps[2].Self().Instance), []core.Record{rec})))
 						}
 					}
 					time.Sleep(50 * time.Millisecond)
@@ -557,13 +557,13 @@ func TestForgedUnreachable(t *testing.T) {
 		ps := w.group(4, edit)
 		settle()
 		victim := ps[1].Self()
-		rec := core.Rec{
-			ID: core.ID(victim.Instance), Name: victim.Name, Addr: victim.Addr, Epoch: 1, State: core.Suspect, Cause: core.Unreachable,
-			Number: 1, WireMin: 2, WireMax: 2,
+		rec := core.Record{
+			ID: core.ID(victim.Instance), Name: victim.Name, Addr: victim.Addr, Incarnation: 1, State: core.Suspect, Cause: core.Unreachable,
+			MetaVersion: 1, WireMin: 2, WireMax: 2,
 		}
 		a := w.attacker()
 		for _, p := range ps {
-			a.send(p, labelled("peer", core.AppendRecs([]byte{wireUser}, core.FrameNews, core.ID(ps[2].Self().Instance), []core.Rec{rec})))
+			a.send(p, labelled("peer", core.AppendRecords([]byte{wireUser}, core.FrameGossip, core.ID(ps[2].Self().Instance), []core.Record{rec})))
 		}
 		time.Sleep(50 * time.Millisecond)
 		w.within(2*time.Second, "it is back", func() bool {
@@ -580,12 +580,12 @@ func TestForgedHeirs(t *testing.T) {
 		settle()
 		a := w.attacker()
 		for _, id := range []core.ID{5, 1} {
-			rec := core.Rec{
-				ID: id, Prev: core.ID(ps[1].Self().Instance), Name: fmt.Sprint("heir", uint64(id)), Epoch: 1, State: core.Alive,
-				Addr: netip.AddrPortFrom(ps[1].Self().Addr.Addr(), uint16(9000+id)), Number: 1, WireMin: 2, WireMax: 2,
+			rec := core.Record{
+				ID: id, Prev: core.ID(ps[1].Self().Instance), Name: fmt.Sprint("heir", uint64(id)), Incarnation: 1, State: core.Alive,
+				Addr: netip.AddrPortFrom(ps[1].Self().Addr.Addr(), uint16(9000+id)), MetaVersion: 1, WireMin: 2, WireMax: 2,
 			}
 			for _, p := range ps {
-				a.send(p, labelled("peer", core.AppendRecs([]byte{wireUser}, core.FrameNews, core.ID(ps[2].Self().Instance), []core.Rec{rec})))
+				a.send(p, labelled("peer", core.AppendRecords([]byte{wireUser}, core.FrameGossip, core.ID(ps[2].Self().Instance), []core.Record{rec})))
 			}
 			time.Sleep(time.Minute)
 			if !all(ps, func(p *peer) bool { return stateOf(p, "p01") == "alive" }) {

@@ -124,7 +124,7 @@ func checkAfterForgery(t *testing.T, c *Cluster, b []byte) {
 	ours := slices.IndexFunc(self, func(m Member) bool { return m.Self })
 	rec, ok := c.loop.core.Lookup(core.ID(selfInstance))
 	// It refutes a verdict at once, unless that takes a partner who dials it, or it has relapsed.
-	waits := rec.State == core.Suspect && (bytes.Contains(b, []byte{byte(core.Suspect), byte(core.Unreachable)}) || rec.Level > 0)
+	waits := rec.State == core.Suspect && (bytes.Contains(b, []byte{byte(core.Suspect), byte(core.Unreachable)}) || rec.DampingLevel > 0)
 	if ours < 0 || (self[ours].State != Alive && !waits) || self[ours].Addr != netip.MustParseAddrPort("10.0.0.7:7946") ||
 		len(self[ours].Tags)+len(self[ours].Services) != 0 || self[ours].Draining {
 		t.Fatalf("self became %+v", self)
@@ -133,7 +133,7 @@ func checkAfterForgery(t *testing.T, c *Cluster, b []byte) {
 		t.Errorf("%d members, want at most %d", len(v.Members), most)
 	}
 	for _, m := range v.Members {
-		if !isPrintable(m.Name) || !isPrintable(m.Version) || !core.Usable(m.Addr) || m.Instance == 0 {
+		if !isPrintable(m.Name) || !isPrintable(m.Version) || !core.IsUsableAddr(m.Addr) || m.Instance == 0 {
 			t.Errorf("member %+v", m)
 		}
 		checkRecord(t, record{Tags: m.Tags, Services: m.Services, DrainReason: m.DrainReason})
@@ -146,7 +146,7 @@ func checkAfterForgery(t *testing.T, c *Cluster, b []byte) {
 			checkRecord(t, record{Calls: []Call{e.Call}})
 		}
 	}
-	if !ok || rec.Epoch > 1<<40 {
+	if !ok || rec.Incarnation > 1<<40 {
 		t.Errorf("own record became %+v", rec)
 	}
 }
@@ -163,7 +163,7 @@ func forgedFrames() [][]byte {
 	gone.ID = self
 	gone.State = core.Replaced
 	return [][]byte{
-		core.AppendRecs(nil, core.FrameTable, self, goldenTable()),
+		core.AppendRecords(nil, core.FrameTable, self, goldenTable()),
 		wire.RecordFrame(known, 20, []byte(fullRecord)),
 		slices.Concat([]byte{wire.FrameTold}, wire.RecordFrame(known, 0, nil)[1:9], wire.RecordFrame(self, 0, nil)[1:9], []byte("word")),
 		probeFrame("udp"),
@@ -173,13 +173,13 @@ func forgedFrames() [][]byte {
 		wire.RecordFrame(known, 21, recordWithRepeatedLists(50)),
 		wire.RecordFrame(known, 22, []byte(`{"tags":{"zone":"\u001b"}}`)),
 		wire.RecordFrame(self, 99, []byte(`{"tags":{"zone":"forged"}}`)),
-		core.AppendRecs(nil, core.FrameNews, core.ID(p1), goldenTable()),
-		core.Vote{About: self, From: known, Epoch: 1, Seq: 2, Says: core.Silent, Ask: true}.Append(nil),
-		core.Number{Peer: self, Number: 1 << 39}.Append(nil),
-		core.Number{Peer: known, Number: 30}.Append(nil),
-		core.Want{From: known, Owner: self}.Append(nil),
+		core.AppendRecords(nil, core.FrameGossip, core.ID(p1), goldenTable()),
+		core.Vote{About: self, From: known, Incarnation: 1, Seq: 2, Evidence: core.Silent, WantsReply: true}.Append(nil),
+		core.MetadataVersion{Peer: self, Version: 1 << 39}.Append(nil),
+		core.MetadataVersion{Peer: known, Version: 30}.Append(nil),
+		core.MetadataRequest{From: known, Owner: self}.Append(nil),
 		wire.AppendBeats([]byte{wire.FrameBeats}, []core.Beat{{Peer: known, Count: 77, Age: time.Second}, {Peer: self, Count: wire.MaxCount}}, 0),
-		core.AppendRecs(nil, core.FrameNews, core.ID(p1), []core.Rec{gone}),
+		core.AppendRecords(nil, core.FrameGossip, core.ID(p1), []core.Record{gone}),
 	}
 }
 

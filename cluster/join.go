@@ -34,7 +34,7 @@ func (j joinHost) IsMember(addr netip.AddrPort, state core.State) bool {
 
 // Identify fetches the member table from the address of a lost member, and checks that the peer
 // answering there belongs to this cluster.
-func (j joinHost) Identify(t core.Contact) error {
+func (j joinHost) Identify(t core.PushPull) error {
 	state, err := j.port.Pull(t.Addr)
 	if err != nil {
 		return err
@@ -45,7 +45,7 @@ func (j joinHost) Identify(t core.Contact) error {
 	}
 	table, err := core.ParseTable(frame[1:])
 	related := false
-	j.loop.exec(func(k *core.Core) { related = k.Related(t.Lost, table.Recs) })
+	j.loop.exec(func(k *core.Core) { related = k.IsSameCluster(t.LostName, table.Records) })
 	if !related {
 		return cmp.Or(err, join.ErrUnrelated)
 	}
@@ -60,12 +60,12 @@ func (j joinHost) Exchange(addr netip.AddrPort) error {
 		}
 		return fmt.Errorf("this peer advertises %s, which the peer at %s cannot reach: %s", own.Addr(), addr, j.addressFix())
 	}
-	a := j.port.Attempt()
+	a := j.port.NewJoinAttempt()
 	defer a.Done()
 	if _, err := j.session.Load().ml.Join([]string{a.Name + "/" + addr.String()}); err != nil {
 		return a.Explain(addr, err)
 	}
-	if stateSender(a.State()) == j.instance() {
+	if stateSender(a.RemoteState()) == j.instance() {
 		return join.ErrSelf
 	}
 	return nil

@@ -46,7 +46,7 @@ type coreLoop struct {
 	core         *core.Core
 	schedule     tickSchedule
 	lastLate     time.Duration // when this process last ran late, 0 if never
-	earlyNews    []core.News   // held until the seed's table shows that they are from this cluster
+	earlyNews    []core.Gossip // held until the seed's table shows that they are from this cluster
 	nextKeyCheck time.Duration // when the keys of the watch streams are checked next
 	requestsTCP  bool          // the local record asks other members to use TCP
 	watchLinks   []watch.Link  // buffer reused by readLinks
@@ -131,7 +131,7 @@ func (lp *coreLoop) run() {
 		lp.publisher.publish()
 		// Another instance with this peer's name has run for longer, so this peer must yield the
 		// name.
-		if lp.core.Senior() != 0 {
+		if lp.core.LongerRunningDuplicate() != 0 {
 			select {
 			case lp.sessions.nameConflict <- struct{}{}:
 			default:
@@ -147,7 +147,7 @@ func (lp *coreLoop) reportIfLate() {
 	if late := now - lp.schedule.nextTick; late > core.TickEvery {
 		lp.schedule.nextTick = now
 		lp.lastLate = now
-		lp.apply(lp.core.Step(now, core.Late{Gap: late}))
+		lp.apply(lp.core.Step(now, core.Stall{Gap: late}))
 	}
 }
 
@@ -156,9 +156,9 @@ func (lp *coreLoop) reportIfLate() {
 func (lp *coreLoop) tick(now time.Duration) time.Duration {
 	lp.reportIfLate()
 	if w := lp.session.Load().watch; lp.schedule.beatDue(now, time.Now()) {
-		w.Beat()
+		w.SendHeartbeats()
 	} else {
-		w.Repeat()
+		w.Retransmit()
 	}
 	if now >= lp.nextKeyCheck {
 		lp.nextKeyCheck = now + keyCheckInterval
@@ -183,7 +183,7 @@ func (lp *coreLoop) updateFallback(now time.Duration) {
 		_ = lp.announcer.updateRecord(func(r *record) { r.NoUDP = requestTCP })
 	}
 	if newlyBlocked.IsValid() {
-		lp.joiner.ContactLater(core.Contact{Addr: newlyBlocked})
+		lp.joiner.ContactLater(core.PushPull{Addr: newlyBlocked})
 	}
 }
 
@@ -193,7 +193,7 @@ func (lp *coreLoop) handle(t task) {
 	if t.fn != nil {
 		t.fn(lp.core)
 	}
-	if news, ok := t.input.(core.News); ok && lp.core.Foreign(news) {
+	if news, ok := t.input.(core.Gossip); ok && lp.core.IsForeign(news) {
 		if len(lp.earlyNews) < maxEarlyNews && !lp.publisher.joined.Load() {
 			lp.earlyNews = append(lp.earlyNews, news)
 		}
@@ -207,7 +207,7 @@ func (lp *coreLoop) handle(t task) {
 	}
 	if len(t.batch) > 0 {
 		for _, news := range lp.earlyNews {
-			if !lp.core.Foreign(news) {
+			if !lp.core.IsForeign(news) {
 				lp.apply(lp.core.Step(lp.now(), news))
 			}
 		}
@@ -217,7 +217,7 @@ func (lp *coreLoop) handle(t task) {
 
 // apply performs the actions that the core requests in out.
 func (lp *coreLoop) apply(out *core.Output) {
-	if hasActivity(out) || lp.core.Open() {
+	if hasActivity(out) || lp.core.NeedsTick() {
 		lp.schedule.lastActivity = lp.now()
 	}
 	for _, b := range out.Heard {
@@ -242,16 +242,16 @@ func (lp *coreLoop) apply(out *core.Output) {
 		}
 	}
 	for _, cl := range out.Closes {
-		if cl.OnlyOut {
-			lp.session.Load().watch.HangOut(uint64(cl.Peer))
+		if cl.OnlyOutbound {
+			lp.session.Load().watch.CloseOutbound(uint64(cl.Peer))
 		} else {
-			lp.session.Load().watch.Hang(uint64(cl.Peer), watch.Goodbye)
+			lp.session.Load().watch.Disconnect(uint64(cl.Peer), watch.Goodbye)
 		}
 	}
 	for _, d := range out.Dials {
 		lp.session.Load().watch.Dial(uint64(d.Peer), d.Addr, d.Probe)
 	}
-	for _, t := range out.Contacts {
+	for _, t := range out.PushPulls {
 		lp.joiner.ContactLater(t)
 	}
 	for _, l := range out.Logs {
@@ -282,18 +282,18 @@ func (lp *coreLoop) onWatchEvent(e watch.Event) {
 	id := core.ID(e.Peer)
 	switch e.Kind {
 	case watch.Up:
-		lp.step(core.Up{Peer: id, Out: e.Out})
+		lp.step(core.StreamUp{Peer: id, Outbound: e.Outbound})
 	case watch.Heard:
-		lp.step(core.Heard{Peer: id})
-	case watch.Broke:
-		lp.step(core.Broke{Peer: id})
+		lp.step(core.HeardAgain{Peer: id})
+	case watch.Broken:
+		lp.step(core.StreamBroken{Peer: id})
 	case watch.Refused:
-		lp.step(core.Dialled{Peer: id, Result: core.Refused})
+		lp.step(core.DialDone{Peer: id, Result: core.Refused})
 	case watch.Failed:
-		lp.step(core.Dialled{Peer: id, Result: core.TimedOut})
+		lp.step(core.DialDone{Peer: id, Result: core.TimedOut})
 	case watch.Answered:
-		lp.step(core.Dialled{Peer: id, Result: core.Answered})
+		lp.step(core.DialDone{Peer: id, Result: core.Answered})
 	case watch.Left:
-		lp.step(core.SaidLeave{Peer: id})
+		lp.step(core.LeaveAnnounced{Peer: id})
 	}
 }

@@ -37,13 +37,13 @@ func newOfflineCluster(tb testing.TB) *Cluster {
 		tb.Fatal(err)
 	}
 	c.loop.setCore(core.New(core.Config{
-		Self: core.Rec{
+		Self: core.Record{
 			ID: core.ID(selfInstance), Name: c.cfg.Name, Addr: c.advertised(), Version: c.cfg.Version,
 			WireMin: wire.MinVersion, WireMax: wire.MaxVersion,
 		},
 		Body: []byte("{}"), Data: record{}, ForgetAfter: c.cfg.ForgetAfter, Seed: uint64(selfInstance),
 	}, c.now()))
-	c.loop.apply(c.loop.core.First())
+	c.loop.apply(c.loop.core.InitialOutput())
 	c.publisher.publish()
 	return c
 }
@@ -102,9 +102,9 @@ func testInstance(i int) Instance {
 }
 
 // testRec is the record of peer i, alive.
-func testRec(i int) core.Rec {
-	return core.Rec{
-		ID: core.ID(testInstance(i)), Name: fmt.Sprintf("host-%05d", i), Addr: testAddr(i), Epoch: 1, State: core.Alive, Number: 1,
+func testRec(i int) core.Record {
+	return core.Record{
+		ID: core.ID(testInstance(i)), Name: fmt.Sprintf("host-%05d", i), Addr: testAddr(i), Incarnation: 1, State: core.Alive, MetaVersion: 1,
 		Version: "1.2.3", WireMin: wire.MinVersion, WireMax: wire.MaxVersion,
 	}
 }
@@ -119,13 +119,13 @@ func newOfflineClusterOf(tb testing.TB, n int) *Cluster {
 // addMembers merges the state that joining a cluster of n members would deliver.
 func (c *Cluster) addMembers(n int) {
 	var all []core.Input
-	recs := make([]core.Rec, 0, n-1)
+	recs := make([]core.Record, 0, n-1)
 	for i := 1; i < n; i++ {
 		recs = append(recs, testRec(i))
-		all = append(all, core.Swim{Peer: core.ID(testInstance(i))})
+		all = append(all, core.SwimStatus{Peer: core.ID(testInstance(i))})
 	}
 	if n > 1 {
-		all = append(all, core.Table{From: recs[0].ID, Recs: recs})
+		all = append(all, core.Table{From: recs[0].ID, Records: recs})
 	}
 	c.loop.handle(task{batch: all})
 	c.runQueuedTasks()

@@ -21,7 +21,7 @@ type destination struct {
 	addr netip.AddrPort
 }
 
-func destinationOf(rec core.Rec) destination {
+func destinationOf(rec core.Record) destination {
 	return destination{nodeName(rec.Name, Instance(rec.ID)), rec.Addr}
 }
 
@@ -107,9 +107,9 @@ func pack(batch []message) (out []datagram) {
 	lastNews := map[destination]int{} // index in out of the last news datagram per destination
 	for _, m := range batch {
 		for _, d := range m.to {
-			if m.frame[0] == core.FrameNews {
+			if m.frame[0] == core.FrameGossip {
 				if i, ok := lastNews[d]; ok {
-					if joined, ok := core.JoinNews(out[i].frame, m.frame, maxNewsBytes); ok {
+					if joined, ok := core.ConcatGossip(out[i].frame, m.frame, maxNewsBytes); ok {
 						out[i].frame = joined
 						continue
 					}

@@ -13,8 +13,8 @@ import (
 func TestPack(t *testing.T) {
 	sender := core.ID(1)
 	frame := func(name string) []byte {
-		rec := core.Rec{ID: 7, Name: name, Addr: testAddr(1), Epoch: 1, State: core.Failed}
-		return core.AppendRecs(nil, core.FrameNews, sender, []core.Rec{rec})
+		rec := core.Record{ID: 7, Name: name, Addr: testAddr(1), Incarnation: 1, State: core.Failed}
+		return core.AppendRecords(nil, core.FrameGossip, sender, []core.Record{rec})
 	}
 	to := func(names ...string) (out []destination) {
 		for _, n := range names {
@@ -43,17 +43,17 @@ func TestPack(t *testing.T) {
 		case len(d.frame) > maxNewsBytes:
 			t.Errorf("a datagram of %d bytes", len(d.frame))
 		}
-		n, err := core.ParseNews(d.frame[1:])
-		if err != nil || (n.From != 1 && n.Recs[0].Name != "e") {
+		n, err := core.ParseGossip(d.frame[1:])
+		if err != nil || (n.From != 1 && n.Records[0].Name != "e") {
 			t.Fatalf("%+v, %v", n, err)
 		}
 		if d.to.name == "long" {
-			records += len(n.Recs)
+			records += len(n.Records)
 			continue
 		}
 		var line strings.Builder
 		line.WriteString(d.to.name)
-		for _, r := range n.Recs {
+		for _, r := range n.Records {
 			line.WriteString(fmt.Sprint(" ", r.Name))
 		}
 		got = append(got, line.String())

@@ -84,7 +84,7 @@ func (pb *publisher) applyChange(ch core.Change) {
 	}
 	m := pb.member(info)
 	m.State = stateOf(ch.To)
-	m.Cause = causeOf(ch.To, ch.Why, info.Conflict)
+	m.Cause = causeOf(ch.To, ch.Cause, info.Conflict)
 	old := pb.table[id]
 	m.Flaps = old.Flaps
 	eventType := Updated
@@ -115,7 +115,7 @@ func (pb *publisher) applyChange(ch core.Change) {
 // emitForgotten emits an event for a member, remembered from an earlier run, that is no longer
 // searched for. No View contains that member, but the Index still advances to wake callers of
 // Changed.
-func (pb *publisher) emitForgotten(m core.Memory) {
+func (pb *publisher) emitForgotten(m core.RememberedMember) {
 	old := Member{Name: m.Name, Instance: Instance(m.ID), Addr: m.Addr, Tags: noTags}
 	pb.changed = append(pb.changed, memberKey{old.Name, old.Instance})
 	pb.emit(Event{Type: Forgot, Member: old, Before: old})
@@ -138,8 +138,8 @@ func (pb *publisher) member(info core.Info) Member {
 	}
 	m := Member{
 		Name: info.Name, Instance: Instance(info.ID), Addr: info.Addr, Self: info.Self,
-		State: stateOf(info.Shown), Cause: causeOf(info.Shown, info.Why, info.Conflict), Since: pb.started.Add(info.Since),
-		Version: text.Safe(info.Version), Ephemeral: info.Ephemeral(), Answers: info.Answers(), Shadowed: info.Shadowed, pulse: p, Tags: noTags,
+		State: stateOf(info.ShownState), Cause: causeOf(info.ShownState, info.ShownCause, info.Conflict), Since: pb.started.Add(info.Since),
+		Version: text.Safe(info.Version), Ephemeral: info.Ephemeral(), Answers: info.AcceptsCalls(), Shadowed: info.Shadowed, pulse: p, Tags: noTags,
 	}
 	if r, ok := info.Data.(record); ok {
 		m.Services = r.Services
@@ -237,7 +237,7 @@ func (pb *publisher) publish() {
 // shows all changes.
 func (pb *publisher) checkJoined() {
 	if !pb.joined.Load() {
-		pb.joined.Store(pb.core.Whole())
+		pb.joined.Store(pb.core.InitialSyncDone())
 	}
 }
 
@@ -248,7 +248,7 @@ func (pb *publisher) publishAck() {
 	if old != nil && old.Hash == pb.core.Hash() && now-old.At < ackRefreshInterval {
 		return
 	}
-	pb.ack.Store(&wire.Ack{Hash: pb.core.Hash(), Beats: pb.core.Digest(nil, now), Loads: pb.loads.digest(now), At: now})
+	pb.ack.Store(&wire.Ack{Hash: pb.core.Hash(), Beats: pb.core.AppendAckBeats(nil, now), Loads: pb.loads.digest(now), At: now})
 }
 
 // memberKey is the sort key of the members in a View.

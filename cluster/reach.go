@@ -70,13 +70,13 @@ func (h probeHost) Spawn(f func())       { h.spawn(f) }
 func (h probeHost) Logger() hclog.Logger { return h.logger }
 
 func (h probeHost) Locate(id core.ID) (probe.Target, bool) {
-	var rec core.Rec
+	var rec core.Record
 	h.loop.exec(func(k *core.Core) { rec, _ = k.Lookup(id) })
 	return probe.Target{Name: nodeName(rec.Name, Instance(id)), Addr: rec.Addr}, rec.Addr.IsValid()
 }
 
 func (h probeHost) Stream(to probe.Target, frame []byte) error {
-	a := h.port.Attempt()
+	a := h.port.NewJoinAttempt()
 	defer a.Done()
 	if err := h.session.Load().ml.SendReliable(destination{a.Name, to.Addr}.node(), frame); err != nil {
 		return errors.Unwrap(a.Explain(to.Addr, err)) // the caller knows the address

@@ -36,7 +36,7 @@ func (rc *receiver) handleUrgent(b []byte) bool {
 		return false
 	}
 	switch b[0] {
-	case core.FrameVote, core.FrameNews, core.FrameNumber, core.FrameWant, wire.FrameRecord:
+	case core.FrameVote, core.FrameGossip, core.FrameMetadataVersion, core.FrameMetadataRequest, wire.FrameRecord:
 		if in := rc.readFrame(b); in != nil {
 			rc.trySubmit(task{input: in})
 		}
@@ -56,7 +56,7 @@ func (rc *receiver) trySubmit(t task) {
 
 // applyPatch gives the core the record that patch builds. If the patch cannot be applied, it
 // passes only the record's version number n. It must run on the core loop's goroutine.
-func (rc *receiver) applyPatch(k *core.Core, n core.Number, patch []byte) {
+func (rc *receiver) applyPatch(k *core.Core, n core.MetadataVersion, patch []byte) {
 	var in core.Input = n
 	if patched, ok := records.Patched(k, n, patch); ok {
 		if r, err := decodeRecord(patched.Body); err != nil {
@@ -81,19 +81,19 @@ func (rc *receiver) readFrame(b []byte) core.Input {
 	case core.FrameVote:
 		var v core.Vote
 		v, err = core.ParseVote(b[1:])
-		in = core.VoteIn{Vote: v}
-	case core.FrameNews:
-		var n core.News
-		n, err = core.ParseNews(b[1:])
-		n.Recs = rc.filterUsable(n.Recs)
+		in = core.VoteReceived{Vote: v}
+	case core.FrameGossip:
+		var n core.Gossip
+		n, err = core.ParseGossip(b[1:])
+		n.Records = rc.filterUsable(n.Records)
 		in = n
 	case core.FrameTable:
 		var t core.Table
 		t, err = core.ParseTable(b[1:])
-		t.Recs = rc.filterUsable(t.Recs)
+		t.Records = rc.filterUsable(t.Records)
 		in = t
-	case core.FrameNumber:
-		var n core.Number
+	case core.FrameMetadataVersion:
+		var n core.MetadataVersion
 		var patch []byte
 		n, patch, err = wire.ParseNumber(b[1:])
 		if patch != nil {
@@ -101,9 +101,9 @@ func (rc *receiver) readFrame(b []byte) core.Input {
 		} else {
 			in = n
 		}
-	case core.FrameWant:
-		var w core.Want
-		w, err = core.ParseWant(b[1:])
+	case core.FrameMetadataRequest:
+		var w core.MetadataRequest
+		w, err = core.ParseMetadataRequest(b[1:])
 		if err == nil {
 			rc.trySubmit(task{fn: func(k *core.Core) { rc.server.Serve(k, w) }})
 		}
@@ -132,9 +132,9 @@ func (rc *receiver) readFrame(b []byte) core.Input {
 
 // filterUsable removes the entries of recs that have an invalid name, an incompatible wire
 // version, or an address that this peer cannot dial.
-func (rc *receiver) filterUsable(recs []core.Rec) []core.Rec {
+func (rc *receiver) filterUsable(recs []core.Record) []core.Record {
 	own := rc.advertised()
-	return slices.DeleteFunc(recs, func(r core.Rec) bool {
+	return slices.DeleteFunc(recs, func(r core.Record) bool {
 		if validateName(r.Name) != nil || r.WireMin > wire.MaxVersion || r.WireMax < wire.MinVersion {
 			return true
 		}
@@ -166,10 +166,10 @@ func (rc *receiver) localState() []byte {
 	var b []byte
 	rc.loop.exec(func(k *core.Core) {
 		recs := k.Table(nil)
-		b = wire.AppendFrame(nil, core.AppendRecs(nil, core.FrameTable, k.Self(), recs))
+		b = wire.AppendFrame(nil, core.AppendRecords(nil, core.FrameTable, k.Self(), recs))
 		// The heartbeats precede the records, because the receiver needs them to compute the age
 		// of a user event.
-		b = wire.AppendFrame(b, wire.AppendBeats([]byte{wire.FrameBeats}, k.Beats(nil, rc.now(), wire.MaxBeats), 0))
+		b = wire.AppendFrame(b, wire.AppendBeats([]byte{wire.FrameBeats}, k.AppendBeats(nil, rc.now(), wire.MaxBeats), 0))
 		b = records.AppendState(b, k, recs)
 	})
 	return b

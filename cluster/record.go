@@ -166,7 +166,7 @@ func decodeRecord(b []byte) (record, error) {
 }
 
 // parseRecord parses a record frame without its first byte, and decodes the JSON in it.
-func parseRecord(b []byte) (core.Record, error) {
+func parseRecord(b []byte) (core.Metadata, error) {
 	in, err := wire.ParseRecord(b)
 	if err != nil {
 		return in, err

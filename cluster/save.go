@@ -51,7 +51,7 @@ type saver struct {
 func rememberedPeers(s datadir.Contents) core.Remembered {
 	var out core.Remembered
 	for _, p := range s.Peers {
-		out.Peers = append(out.Peers, core.Memory{ID: core.ID(p.Instance), Name: p.Name, Addr: p.Addr, Left: p.State == string(Left), Absent: p.Absent})
+		out.Peers = append(out.Peers, core.RememberedMember{ID: core.ID(p.Instance), Name: p.Name, Addr: p.Addr, Left: p.State == string(Left), Absent: p.Absent})
 	}
 	return out
 }
@@ -61,7 +61,7 @@ func rememberedPeers(s datadir.Contents) core.Remembered {
 func (sv *saver) snapshot() (s datadir.Contents, ok bool) {
 	s.Self = uint64(sv.instance())
 	ok = sv.loop.exec(func(k *core.Core) {
-		for _, m := range k.Memories() {
+		for _, m := range k.MembersToRemember() {
 			state := Alive
 			switch {
 			case m.Left:

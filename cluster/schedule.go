@@ -62,7 +62,7 @@ func (s *tickSchedule) beatDue(now time.Duration, clock time.Time) bool {
 // checkLinks counts a late heartbeat or echo as activity.
 func (s *tickSchedule) checkLinks(now time.Duration, links []core.Link) {
 	for _, l := range links {
-		if now-l.Heard > idleBeatInterval+beatSlack || l.Pending > beatSlack {
+		if now-l.LastHeard > idleBeatInterval+beatSlack || l.EchoWait > beatSlack {
 			s.lastActivity = now
 			return
 		}
@@ -107,11 +107,11 @@ func (lp *coreLoop) readLinks() []core.Link {
 // convertLink converts l to the core's clock, and records the partner's latest heartbeat.
 func (lp *coreLoop) convertLink(l watch.Link) core.Link {
 	heard := time.Duration(0)
-	if !l.Heard.IsZero() {
-		heard = l.Heard.Sub(lp.started)
+	if !l.LastHeard.IsZero() {
+		heard = l.LastHeard.Sub(lp.started)
 		if p := lp.publisher.pulses[core.ID(l.Peer)]; p != nil {
 			p.touch(heard)
 		}
 	}
-	return core.Link{Peer: core.ID(l.Peer), Heard: heard, Pending: l.Pending, Out: l.Out}
+	return core.Link{Peer: core.ID(l.Peer), LastHeard: heard, EchoWait: l.EchoWait, Outbound: l.Out}
 }

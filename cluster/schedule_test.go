@@ -18,7 +18,7 @@ func (s *tickSchedule) run(from, d, ahead time.Duration, links []core.Link) (tic
 			beatGap = max(beatGap, now-lastBeat)
 			lastBeat = now
 			for i := range links {
-				links[i].Heard = now
+				links[i].LastHeard = now
 			}
 		}
 		s.checkLinks(now, links)
@@ -46,7 +46,7 @@ func TestPace(t *testing.T) {
 			t.Errorf("ahead %v: beats %v beside the common instant", ahead, off)
 		}
 		now := p.nextTick
-		links[0].Pending = beatSlack + 1
+		links[0].EchoWait = beatSlack + 1
 		p.checkLinks(now, links)
 		if wait := p.scheduleNext(now); wait > core.TickEvery {
 			t.Errorf("ahead %v: next tick %v after a beat without its echo", ahead, wait)

@@ -43,15 +43,15 @@ func (sd *sender) encode(m core.Message) [][]byte {
 	switch m := m.(type) {
 	case core.Vote:
 		return [][]byte{m.Append(nil)}
-	case core.News:
-		frame := core.AppendRecs(nil, core.FrameNews, m.From, m.Recs)
-		if half := len(m.Recs) / 2; len(frame) > maxNewsBytes && half > 0 {
-			return append(sd.encode(core.News{From: m.From, Recs: m.Recs[:half]}), sd.encode(core.News{From: m.From, Recs: m.Recs[half:]})...)
+	case core.Gossip:
+		frame := core.AppendRecords(nil, core.FrameGossip, m.From, m.Records)
+		if half := len(m.Records) / 2; len(frame) > maxNewsBytes && half > 0 {
+			return append(sd.encode(core.Gossip{From: m.From, Records: m.Records[:half]}), sd.encode(core.Gossip{From: m.From, Records: m.Records[half:]})...)
 		}
 		return [][]byte{frame}
-	case core.Want:
+	case core.MetadataRequest:
 		return [][]byte{m.Append(nil)}
-	case core.RecordOf:
+	case core.MetadataOf:
 		return [][]byte{records.Announcement(sd.core, m.Peer)}
 	}
 	return nil

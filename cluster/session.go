@@ -57,7 +57,7 @@ func (ss *sessions) start(inst Instance, addr netip.AddrPort) error {
 	s := &session{instance: inst, addr: addr}
 	s.watch = watch.New(watch.Config{
 		Self: uint64(inst), Label: ss.cfg.Label, Keys: ss.keys.Secrets, Versions: [2]byte{wire.MinVersion, wire.MaxVersion},
-		Dial: ss.cfg.Network.Dial, Send: ss.port.SendWatch, Know: ss.loop.mayBeAlive, On: ss.loop.onWatchEvent, Logger: ss.logger.Named("watch"),
+		Dial: ss.cfg.Network.Dial, Send: ss.port.SendWatch, IsKnown: ss.loop.mayBeAlive, OnEvent: ss.loop.onWatchEvent, Logger: ss.logger.Named("watch"),
 	})
 	if old := ss.session.Load(); old != nil {
 		s.ml = old.ml // serves senders until the new memberlist exists
@@ -135,8 +135,8 @@ func (ss *sessions) followAddress() {
 		var spent bool
 		var senior core.ID
 		ss.loop.exec(func(k *core.Core) {
-			spent = k.Spent()
-			senior = k.Senior()
+			spent = k.NeedsNewID()
+			senior = k.LongerRunningDuplicate()
 		})
 		ss.chooser.mu.Lock()
 		ss.checkAddress(spent, Instance(senior))
@@ -178,7 +178,7 @@ func (ss *sessions) move(ip netip.Addr, senior Instance) error {
 		ss.publisher.publish()
 	})
 	for _, a := range ss.sampleAlive(initialExchanges) {
-		ss.joiner.ContactLater(core.Contact{Addr: a})
+		ss.joiner.ContactLater(core.PushPull{Addr: a})
 	}
 	ss.joiner.Kick()
 	return nil

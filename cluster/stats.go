@@ -77,11 +77,11 @@ func (c *Cluster) Stats() Stats {
 	s.Joined = c.publisher.joined.Load()
 	s.CutOff = coreStats.CutOff
 	usesFallback := c.sender.fallback.blockedEverywhere() && !coreStats.CutOff
-	s.UDPBlocked = coreStats.Blind || usesFallback
+	s.UDPBlocked = coreStats.UDPBlocked || usesFallback
 	s.Suspicions = coreStats.Suspicions
 	s.Flaps = coreStats.Flaps
-	s.Damped = coreStats.Damped
-	s.Trouble = Cause(coreStats.Trouble.String())
+	s.Damped = coreStats.DampingRemaining
+	s.Trouble = Cause(coreStats.Fault.String())
 	s.TableEntries = coreStats.Known
 	for _, m := range coreStats.Unseen {
 		s.Unseen = append(s.Unseen, Remembered{Name: m.Name, Instance: Instance(m.ID), Addr: m.Addr, Left: m.Left, Absent: m.Absent})
@@ -107,17 +107,17 @@ func (c *Cluster) Stats() Stats {
 func (c *Cluster) ownWarnings(s Stats, coreStats core.Stats) (out []Warning) {
 	gossipPort := c.advertised().Port()
 	// An unreachable address also loses UDP replies, and has its own warning below.
-	if s.UDPBlocked && coreStats.Trouble != core.Unreachable {
+	if s.UDPBlocked && coreStats.Fault != core.Unreachable {
 		out = append(out, Warning{
 			Code: "udp_blocked", Text: "other peers answer by TCP but not by UDP: gossip falls back to TCP, with a connection for each message",
 			Fix: fmt.Sprintf("let UDP through to and from port %d, as TCP is", gossipPort),
 		})
 	}
 	wait := ""
-	if coreStats.Damped > time.Second {
-		wait = fmt.Sprintf("; it comes back after being healthy for %s", coreStats.Damped.Round(time.Second))
+	if coreStats.DampingRemaining > time.Second {
+		wait = fmt.Sprintf("; it comes back after being healthy for %s", coreStats.DampingRemaining.Round(time.Second))
 	}
-	switch coreStats.Trouble {
+	switch coreStats.Fault {
 	case core.Unreachable:
 		out = append(out, Warning{
 			Code: "address_unreachable", Text: fmt.Sprintf("other peers cannot dial this peer at %s, which it advertises", c.advertised()),

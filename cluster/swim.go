@@ -79,7 +79,7 @@ func (d delegate) introduceMissing() {
 	// Shuffle, so that members that memberlist keeps considering dead do not use up the limit
 	// every time.
 	rand.Shuffle(len(missing), func(i, j int) { missing[i], missing[j] = missing[j], missing[i] })
-	var recs []core.Rec
+	var recs []core.Record
 	c.loop.exec(func(k *core.Core) {
 		for _, id := range missing[:min(len(missing), maxIntroductions)] {
 			if rec, ok := k.Lookup(id); ok && rec.State == core.Alive {
@@ -89,7 +89,7 @@ func (d delegate) introduceMissing() {
 	})
 	versions := swimConfig().BuildVsnArray()
 	for _, rec := range recs {
-		c.port.Introduce(nodeName(rec.Name, Instance(rec.ID)), incarnationAt(rec.Epoch), rec.Addr, wire.AppendMeta(nil), versions)
+		c.port.InjectAlive(nodeName(rec.Name, Instance(rec.ID)), incarnationAt(rec.Incarnation), rec.Addr, wire.AppendMeta(nil), versions)
 	}
 }
 

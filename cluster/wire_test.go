@@ -46,19 +46,19 @@ func goldenRecord() record {
 var goldenBeats = []core.Beat{{Peer: 7, Count: 900}, {Peer: 1 << 40, Count: 1, Age: 12 * time.Second}}
 
 // goldenTable returns two records: one with all fields set, and a minimal one.
-func goldenTable() []core.Rec {
+func goldenTable() []core.Record {
 	first := testRec(1)
 	first.Prev = 9
-	first.Epoch = 300
+	first.Incarnation = 300
 	first.State = core.Suspect
 	first.Cause = core.Lossy
-	first.Level = 2
-	first.Number = 12
+	first.DampingLevel = 2
+	first.MetaVersion = 12
 	first.Age = time.Minute
 	first.Ext = []byte{0xaa}
 	second := testRec(2)
 	second.Version = ""
-	return []core.Rec{first, second}
+	return []core.Record{first, second}
 }
 
 // samples returns one of each message that this package sends. The golden file stores their
@@ -72,7 +72,7 @@ func samples(tb testing.TB) []struct {
 		tb.Fatal(err)
 	}
 	a := wire.Ack{Hash: 1<<63 + 5, Beats: goldenBeats, At: time.Minute}
-	table := core.AppendRecs(nil, core.FrameTable, core.ID(p1), goldenTable())
+	table := core.AppendRecords(nil, core.FrameTable, core.ID(p1), goldenTable())
 	frames := [][]byte{table, wire.RecordFrame(core.ID(p1), 12, body), wire.AppendBeats([]byte{wire.FrameBeats}, goldenBeats, 0)}
 	var state []byte
 	for _, f := range frames {
@@ -147,7 +147,7 @@ func TestGoldenWireIsRead(t *testing.T) {
 		t.Errorf("ack: got %+v, %v", a, err)
 	}
 	c := newOfflineCluster(t)
-	if in, ok := c.receiver.readFrame(golden(t, "record")).(core.Record); !ok || in.Peer != core.ID(p1) || in.Number != 12 || !reflect.DeepEqual(in.Data, goldenRecord()) {
+	if in, ok := c.receiver.readFrame(golden(t, "record")).(core.Metadata); !ok || in.Peer != core.ID(p1) || in.Version != 12 || !reflect.DeepEqual(in.Data, goldenRecord()) {
 		t.Errorf("record: got %+v", in)
 	}
 	if in, ok := c.receiver.readFrame(golden(t, "beats")).(core.Beats); !ok || !slices.Equal(in.Beats, goldenBeats) {
@@ -240,7 +240,7 @@ func TestRecordRoundTrip(t *testing.T) {
 		t.Fatal(err)
 	}
 	in, err := parseRecord(wire.RecordFrame(core.ID(p1), 12, body)[1:])
-	if in.Peer != core.ID(p1) || in.Number != 12 || err != nil || !bytes.Equal(in.Body, body) || !reflect.DeepEqual(in.Data, goldenRecord()) {
+	if in.Peer != core.ID(p1) || in.Version != 12 || err != nil || !bytes.Equal(in.Body, body) || !reflect.DeepEqual(in.Data, goldenRecord()) {
 		t.Fatalf("got %+v, %v", in, err)
 	}
 	if _, err := parseRecord(wire.RecordFrame(core.ID(p1), 1, make([]byte, wire.MaxRecord+1))[1:]); !errors.Is(err, core.ErrWire) {

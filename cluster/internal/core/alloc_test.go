@@ -12,7 +12,7 @@ func TestIdleAllocatesNothing(t *testing.T) {
 		c.antiEntropy.nextFallbackAt = 1 << 60 // pings are answered all the time
 		for name, f := range map[string]func(){
 			"tick":  func() { now = idle(c, links, now) },
-			"heard": func() { now += time.Microsecond; c.Step(now, Heard{Peer: links[0].Peer}) },
+			"heard": func() { now += time.Microsecond; c.Step(now, HeardAgain{Peer: links[0].Peer}) },
 		} {
 			if got := testing.AllocsPerRun(100, f); got != 0 {
 				t.Errorf("%s among %d members: %v allocations, want 0", name, n, got)
@@ -26,7 +26,7 @@ func TestIdleAllocatesNothing(t *testing.T) {
 func TestLearnManyAtOnce(t *testing.T) {
 	const n, now = 3_000, time.Hour
 	c := New(Config{Self: recOf(0), ForgetAfter: 72 * time.Hour, Seed: 1}, now)
-	out := c.Step(now, Table{From: recOf(1).ID, Recs: tableOf(n)})
+	out := c.Step(now, Table{From: recOf(1).ID, Records: tableOf(n)})
 	if got := len(out.Changes); got != n-1 {
 		t.Errorf("%d changes, want %d", got, n-1)
 	}
@@ -34,13 +34,13 @@ func TestLearnManyAtOnce(t *testing.T) {
 		t.Errorf("%d log lines, want 1", len(out.Logs))
 	}
 	for _, s := range out.Sends {
-		if m, ok := s.Msg.(News); ok && len(m.Recs) == 1 && m.Recs[0].ID != c.self.ID {
-			t.Fatalf("hands on %v", m.Recs[0].ID)
+		if m, ok := s.Msg.(Gossip); ok && len(m.Records) == 1 && m.Records[0].ID != c.self.ID {
+			t.Fatalf("hands on %v", m.Records[0].ID)
 		}
 	}
 	wants := func(out *Output) (n int) {
 		for _, s := range out.Sends {
-			if _, ok := s.Msg.(Want); ok {
+			if _, ok := s.Msg.(MetadataRequest); ok {
 				n++
 			}
 		}

@@ -112,7 +112,7 @@ func (ae *antiEntropy) compareHash(r *row, hash uint64) {
 func (ae *antiEntropy) startSync(r *row) {
 	ae.nextSyncAt = ae.now + ae.rng.jitter(ae.interval)
 	ae.interval = min(2*ae.interval, max(maxSyncInterval, time.Duration(len(ae.table.byID))*syncIntervalPerMember))
-	ae.out.Contacts = append(ae.out.Contacts, Contact{Peer: r.ID, Addr: r.Addr})
+	ae.out.PushPulls = append(ae.out.PushPulls, PushPull{Peer: r.ID, Addr: r.Addr})
 }
 
 // tick starts the exchanges that are due.
@@ -129,7 +129,7 @@ func (ae *antiEntropy) tick() {
 	if r := ae.fallbackPartner(); r != nil {
 		ae.nextFallbackAt = ae.now + ae.rng.jitter(fallbackSyncEvery)
 		ae.firstSync.recordAttempt(ae.env, maxReconnectWait)
-		ae.out.Contacts = append(ae.out.Contacts, Contact{Peer: r.ID, Addr: r.Addr})
+		ae.out.PushPulls = append(ae.out.PushPulls, PushPull{Peer: r.ID, Addr: r.Addr})
 	}
 }
 

@@ -13,18 +13,18 @@ const firstID ID = 1_000
 
 // recOf returns the record of instance i: alive, with a name and an address of
 // its own.
-func recOf(i int) Rec {
+func recOf(i int) Record {
 	var ip [4]byte
 	binary.BigEndian.PutUint32(ip[:], 10<<24|uint32(i))
-	return Rec{
-		ID: firstID + ID(i), Name: fmt.Sprintf("host-%05d", i), Epoch: 1, State: Alive, Number: 1,
+	return Record{
+		ID: firstID + ID(i), Name: fmt.Sprintf("host-%05d", i), Incarnation: 1, State: Alive, MetaVersion: 1,
 		Addr: netip.AddrPortFrom(netip.AddrFrom4(ip), 7000), Version: "v1.2.3", WireMin: 1, WireMax: 1,
 	}
 }
 
 // tableOf returns the records of n instances, from 0 on.
-func tableOf(n int) []Rec {
-	recs := make([]Rec, n)
+func tableOf(n int) []Record {
+	recs := make([]Record, n)
 	for i := range recs {
 		recs[i] = recOf(i)
 	}
@@ -36,14 +36,14 @@ func tableOf(n int) []Rec {
 func coreOf(n int) (*Core, []Link, time.Duration) {
 	const now = time.Hour
 	c := New(Config{Self: recOf(0), ForgetAfter: 72 * time.Hour, Seed: 1}, now)
-	c.Step(now, Table{From: recOf(1).ID, Recs: tableOf(n)})
+	c.Step(now, Table{From: recOf(1).ID, Records: tableOf(n)})
 	for i := 1; i < n; i++ {
-		c.Step(now, Record{Peer: recOf(i).ID, Number: 1, Body: []byte("tags")})
+		c.Step(now, Metadata{Peer: recOf(i).ID, Version: 1, Body: []byte("tags")})
 	}
 	var links []Link
 	for _, r := range c.watches.partners {
-		links = append(links, Link{Peer: r.ID, Heard: now, Out: true})
-		c.Step(now, Up{Peer: r.ID, Out: true})
+		links = append(links, Link{Peer: r.ID, LastHeard: now, Outbound: true})
+		c.Step(now, StreamUp{Peer: r.ID, Outbound: true})
 	}
 	c.Step(now, Tick{Links: links})
 	return c, links, now
@@ -65,7 +65,7 @@ func BenchmarkHeard(b *testing.B) {
 		c, links, now := coreOf(n)
 		for b.Loop() {
 			now += time.Microsecond
-			c.Step(now, Heard{Peer: links[0].Peer})
+			c.Step(now, HeardAgain{Peer: links[0].Peer})
 		}
 	})
 }
@@ -74,7 +74,7 @@ func BenchmarkHeard(b *testing.B) {
 func idle(c *Core, links []Link, now time.Duration) time.Duration {
 	now += TickEvery
 	for i := range links {
-		links[i].Heard = now
+		links[i].LastHeard = now
 	}
 	c.Step(now, Tick{Links: links})
 	return now
@@ -98,11 +98,11 @@ func BenchmarkTickBesideGone(b *testing.B) {
 			rec := recOf(n - 1 - i)
 			rec.State = Failed
 			rec.Cause = Crashed
-			c.Step(now, News{From: recOf(1).ID, Recs: []Rec{rec}})
+			c.Step(now, Gossip{From: recOf(1).ID, Records: []Record{rec}})
 		}
 		var links []Link
 		for _, r := range c.watches.partners {
-			links = append(links, Link{Peer: r.ID, Out: true})
+			links = append(links, Link{Peer: r.ID, Outbound: true})
 		}
 		c.antiEntropy.nextFallbackAt = 1 << 60
 		for b.Loop() {
@@ -115,15 +115,15 @@ func BenchmarkVote(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c, _, now := coreOf(n)
 		about := c.watches.partners[0]
-		from := c.watches.partnersOf(nil, about)[0]
+		from := c.watches.voteRecipients(nil, about)[0]
 		if from == c.self {
-			from = c.watches.partnersOf(nil, about)[1]
+			from = c.watches.voteRecipients(nil, about)[1]
 		}
 		seq := uint64(0)
 		for b.Loop() {
 			seq++
 			now += time.Microsecond
-			c.Step(now, VoteIn{Vote{About: about.ID, From: from.ID, Epoch: 1, Seq: seq, Says: Silent}})
+			c.Step(now, VoteReceived{Vote{About: about.ID, From: from.ID, Incarnation: 1, Seq: seq, Evidence: Silent}})
 		}
 	})
 }
@@ -135,7 +135,7 @@ func BenchmarkDeathAndReturn(b *testing.B) {
 		c, _, now := coreOf(n)
 		about := c.watches.partners[0]
 		var voters []ID
-		for _, p := range c.watches.partnersOf(nil, about) {
+		for _, p := range c.watches.voteRecipients(nil, about) {
 			if p != c.self {
 				voters = append(voters, p.ID)
 			}
@@ -143,21 +143,21 @@ func BenchmarkDeathAndReturn(b *testing.B) {
 		seq := uint64(0)
 		for b.Loop() {
 			now += time.Second
-			c.Step(now, Broke{Peer: about.ID})
-			c.Step(now, Dialled{Peer: about.ID, Result: Refused})
+			c.Step(now, StreamBroken{Peer: about.ID})
+			c.Step(now, DialDone{Peer: about.ID, Result: Refused})
 			for _, v := range voters[:3] {
 				seq++
-				c.Step(now, VoteIn{Vote{About: about.ID, From: v, Epoch: about.Epoch, Seq: seq, Says: Refuses}})
+				c.Step(now, VoteReceived{Vote{About: about.ID, From: v, Incarnation: about.Incarnation, Seq: seq, Evidence: Refuses}})
 			}
 			if about.State != Failed {
 				b.Fatalf("state %v, want failed", about.State)
 			}
 			rec := c.table.export(about)
-			rec.Epoch = rec.Epoch + 1
+			rec.Incarnation = rec.Incarnation + 1
 			rec.State = Alive
 			rec.Cause = NoCause
-			c.Step(now, News{From: about.ID, Recs: []Rec{rec}})
-			c.Step(now, Up{Peer: about.ID, Out: true})
+			c.Step(now, Gossip{From: about.ID, Records: []Record{rec}})
+			c.Step(now, StreamUp{Peer: about.ID, Outbound: true})
 		}
 	})
 }
@@ -171,16 +171,16 @@ func BenchmarkFarDeathAndReturn(b *testing.B) {
 		for r.watch != nil || r == c.self {
 			r = c.table.byID[(int(r.ID-firstID)+1)%n]
 		}
-		recs := []Rec{c.table.export(r)}
+		recs := []Record{c.table.export(r)}
 		for b.Loop() {
 			now += time.Second
 			recs[0].State = Failed
 			recs[0].Cause = Crashed
-			c.Step(now, News{From: recOf(1).ID, Recs: recs})
-			recs[0].Epoch++
+			c.Step(now, Gossip{From: recOf(1).ID, Records: recs})
+			recs[0].Incarnation++
 			recs[0].State = Alive
 			recs[0].Cause = NoCause
-			c.Step(now, News{From: r.ID, Recs: recs})
+			c.Step(now, Gossip{From: r.ID, Records: recs})
 		}
 	})
 }
@@ -190,7 +190,7 @@ func BenchmarkLearn(b *testing.B) {
 		recs := tableOf(n)
 		for b.Loop() {
 			c := New(Config{Self: recOf(0), ForgetAfter: 72 * time.Hour, Seed: 1}, time.Hour)
-			c.Step(time.Hour, Table{From: recOf(1).ID, Recs: recs})
+			c.Step(time.Hour, Table{From: recOf(1).ID, Records: recs})
 		}
 	})
 }
@@ -200,7 +200,7 @@ func BenchmarkMergeEqual(b *testing.B) {
 		c, _, now := coreOf(n)
 		recs := c.Table(nil)
 		for b.Loop() {
-			c.Step(now, Table{From: recOf(1).ID, Recs: recs})
+			c.Step(now, Table{From: recOf(1).ID, Records: recs})
 		}
 	})
 }
@@ -208,7 +208,7 @@ func BenchmarkMergeEqual(b *testing.B) {
 func BenchmarkTable(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c, _, _ := coreOf(n)
-		var recs []Rec
+		var recs []Record
 		for b.Loop() {
 			recs = c.Table(recs[:0])
 		}
@@ -233,7 +233,7 @@ func BenchmarkOwnOutage(b *testing.B) {
 			rec := c.table.export(c.self)
 			rec.State = Suspect
 			rec.Cause = Overdue
-			c.Step(now, News{From: recOf(1).ID, Recs: []Rec{rec}})
+			c.Step(now, Gossip{From: recOf(1).ID, Records: []Record{rec}})
 		}
 	})
 }
@@ -249,7 +249,7 @@ func BenchmarkRow(b *testing.B) {
 			runtime.GC()
 			runtime.ReadMemStats(&before)
 			c = New(Config{Self: recOf(0), ForgetAfter: 72 * time.Hour, Seed: 1}, time.Hour)
-			c.Step(time.Hour, Table{From: recOf(1).ID, Recs: recs})
+			c.Step(time.Hour, Table{From: recOf(1).ID, Records: recs})
 			runtime.GC()
 			runtime.ReadMemStats(&after)
 		}

@@ -28,7 +28,7 @@ const (
 	rebroadcastBurst = 3
 	// recsPerBatch is how many records of the usual 50 bytes fit into a datagram. The caller splits
 	// a batch of longer ones.
-	recsPerBatch = 24
+	recordsPerBatch = 24
 )
 
 // broadcaster gossips changes of membership records: it chooses the recipients and paces the
@@ -45,40 +45,40 @@ type broadcaster struct {
 }
 
 // announce gossips a change of r that the local member has made.
-func (sp *broadcaster) announce(r *row) {
+func (bc *broadcaster) announce(r *row) {
 	var to []ID
 	switch {
-	case sp.table.numAlive+len(sp.table.missing) <= maxDirectClusterSize:
-		to = sp.allMembers(r == sp.self)
-	case r == sp.self:
-		for _, p := range sp.watches.partners {
+	case bc.table.numAlive+len(bc.table.missing) <= maxDirectClusterSize:
+		to = bc.allMembers(r == bc.self)
+	case r == bc.self:
+		for _, p := range bc.watches.partners {
 			to = append(to, p.ID)
 		}
 	}
-	if r != sp.self && !slices.Contains(to, r.ID) {
+	if r != bc.self && !slices.Contains(to, r.ID) {
 		to = append(to, r.ID)
 	}
-	r.notifiedAt = sp.now
-	sp.sendRows(to, r)
-	sp.rebroadcast(r)
+	r.notifiedAt = bc.now
+	bc.sendRows(to, r)
+	bc.rebroadcast(r)
 }
 
 // broadcast sends m, a message about the local member, to all members regardless of the cluster's
 // size.
-func (sp *broadcaster) broadcast(m Message) {
-	sp.send(sp.allMembers(false), m)
-	sp.rebroadcast(sp.self)
+func (bc *broadcaster) broadcast(m Message) {
+	bc.send(bc.allMembers(false), m)
+	bc.rebroadcast(bc.self)
 }
 
 // allMembers returns the other alive and suspect members, at most maxBroadcastTargets.
 // includeFailed adds the failed ones, which may be on the other side of a partition that has just
 // healed.
-func (sp *broadcaster) allMembers(includeFailed bool) []ID {
-	to := make([]ID, 0, min(len(sp.table.byID), maxBroadcastTargets))
-	for _, r := range sp.table.byID {
+func (bc *broadcaster) allMembers(includeFailed bool) []ID {
+	to := make([]ID, 0, min(len(bc.table.byID), maxBroadcastTargets))
+	for _, r := range bc.table.byID {
 		wantedFailed := includeFailed && r.State == Failed
 		wanted := r.State.onRing() || wantedFailed
-		if r != sp.self && len(to) < maxBroadcastTargets && wanted {
+		if r != bc.self && len(to) < maxBroadcastTargets && wanted {
 			to = append(to, r.ID)
 		}
 	}
@@ -88,112 +88,112 @@ func (sp *broadcaster) allMembers(includeFailed bool) []ID {
 // rebroadcast queues the record of r for the next batch. Records from the first table after a join
 // are skipped, because the cluster knows them already. Very recent ones are not: other members may
 // be joining at the same time.
-func (sp *broadcaster) rebroadcast(r *row) {
-	if sp.firstTable && r != sp.self && sp.now-r.stateSince > minSyncInterval {
+func (bc *broadcaster) rebroadcast(r *row) {
+	if bc.firstTable && r != bc.self && bc.now-r.stateSince > minSyncInterval {
 		return
 	}
-	r.rebroadcastAt = max(sp.now, 1) // 0 would mean never
+	r.rebroadcastAt = max(bc.now, 1) // 0 would mean never
 	if !r.queued {
 		r.queued = true
-		sp.queue = append(sp.queue, r)
+		bc.queue = append(bc.queue, r)
 	}
 }
 
 // flush sends the next batch if it is due.
-func (sp *broadcaster) flush() {
-	if len(sp.queue) == 0 || sp.burstRefilledAt-sp.now > (rebroadcastBurst-1)*rebroadcastEvery {
+func (bc *broadcaster) flush() {
+	if len(bc.queue) == 0 || bc.burstRefilledAt-bc.now > (rebroadcastBurst-1)*rebroadcastEvery {
 		return
 	}
-	sp.burstRefilledAt = max(sp.burstRefilledAt, sp.now) + rebroadcastEvery
-	for _, r := range sp.queue {
+	bc.burstRefilledAt = max(bc.burstRefilledAt, bc.now) + rebroadcastEvery
+	for _, r := range bc.queue {
 		r.queued = false
 	}
 	var to []ID
 	for _, step := range []int{1, -1} {
-		if o := sp.watches.nearestHeard(step); o != nil && !slices.Contains(to, o.ID) {
+		if o := bc.watches.nearestHeard(step); o != nil && !slices.Contains(to, o.ID) {
 			to = append(to, o.ID)
 		}
 	}
-	sp.sendRows(sp.watches.appendRandom(to, 2+rebroadcastFanout), sp.queue...)
-	sp.queue = sp.queue[:0]
+	bc.sendRows(bc.watches.appendRandom(to, 2+rebroadcastFanout), bc.queue...)
+	bc.queue = bc.queue[:0]
 }
 
 // replay sends the recent changes to a new ring neighbour, because the batches that carried them
 // may have gone to dead members. A neighbour that has just rejoined gets only alive records: the
 // others may accuse its own side of a partition.
-func (sp *broadcaster) replay() {
-	if sp.self.State == Left {
+func (bc *broadcaster) replay() {
+	if bc.self.State == Left {
 		return
 	}
 	for side, step := range []int{1, -1} {
-		o := sp.watches.nearestHeard(step)
-		if o == sp.neighbours[side] {
+		o := bc.watches.nearestHeard(step)
+		if o == bc.neighbours[side] {
 			continue
 		}
-		sp.neighbours[side] = o
+		bc.neighbours[side] = o
 		if o == nil {
 			continue
 		}
-		returned := o.rejoining(sp.now)
+		returned := o.rejoining(bc.now)
 		var recent []*row
-		for _, r := range sp.table.byID {
-			changedRecently := r.rebroadcastAt > 0 && sp.now-r.rebroadcastAt <= replayWindow
+		for _, r := range bc.table.byID {
+			changedRecently := r.rebroadcastAt > 0 && bc.now-r.rebroadcastAt <= replayWindow
 			withheld := returned && r.State != Alive
 			if changedRecently && !withheld {
 				recent = append(recent, r)
 			}
 		}
-		sp.sendRows([]ID{o.ID}, recent...)
+		bc.sendRows([]ID{o.ID}, recent...)
 	}
 }
 
 // sendRows sends the records of rows as News. While the local member doubts its view, it sends
 // suspicions without a sender, so that receivers confirm them first: it may belong to a group of
 // hosts that receives no packets from the rest.
-func (sp *broadcaster) sendRows(to []ID, rows ...*row) {
-	var trusted, doubted []Rec
+func (bc *broadcaster) sendRows(to []ID, rows ...*row) {
+	var trusted, doubted []Record
 	for _, r := range rows {
-		if r.overdue() && sp.confidence.doubts() {
-			doubted = append(doubted, sp.table.export(r))
+		if r.overdue() && bc.confidence.inDoubt() {
+			doubted = append(doubted, bc.table.export(r))
 		} else {
-			trusted = append(trusted, sp.table.export(r))
+			trusted = append(trusted, bc.table.export(r))
 		}
 	}
-	for recs := range slices.Chunk(trusted, recsPerBatch) {
-		sp.send(slices.Clone(to), News{From: sp.self.ID, Recs: recs})
+	for recs := range slices.Chunk(trusted, recordsPerBatch) {
+		bc.send(slices.Clone(to), Gossip{From: bc.self.ID, Records: recs})
 	}
-	for recs := range slices.Chunk(doubted, recsPerBatch) {
-		sp.send(slices.Clone(to), News{Recs: recs})
+	for recs := range slices.Chunk(doubted, recordsPerBatch) {
+		bc.send(slices.Clone(to), Gossip{Records: recs})
 	}
 }
 
 // newsOf returns a News message with the record of r.
-func (sp *broadcaster) newsOf(r *row) News {
-	return News{From: sp.self.ID, Recs: []Rec{sp.table.export(r)}}
+func (bc *broadcaster) gossipAbout(r *row) Gossip {
+	return Gossip{From: bc.self.ID, Records: []Record{bc.table.export(r)}}
 }
 
 // sendCorrection sends the record of r to a member that has an outdated one.
-func (sp *broadcaster) sendCorrection(to ID, r *row) { sp.send([]ID{to}, sp.newsOf(r)) }
+func (bc *broadcaster) sendCorrection(to ID, r *row) { bc.send([]ID{to}, bc.gossipAbout(r)) }
 
 // notify sends r its own record, so that r can refute it.
-func (sp *broadcaster) notify(r *row) {
-	r.notifiedAt = sp.now
-	sp.sendCorrection(r.ID, r)
+func (bc *broadcaster) notify(r *row) {
+	r.notifiedAt = bc.now
+	bc.sendCorrection(r.ID, r)
 }
 
 // notifyIfFailed notifies the sender of a message if it is recorded as failed, at most once per
 // notifyEvery.
-func (sp *broadcaster) notifyIfFailed(sender ID) {
-	if r := sp.table.remote(sender); r != nil && r.State == Failed && sp.now-r.notifiedAt >= notifyEvery {
-		sp.notify(r)
+func (bc *broadcaster) notifyIfFailed(sender ID) {
+	if r := bc.table.remote(sender); r != nil && r.State == Failed && bc.now-r.notifiedAt >= notifyEvery {
+		bc.notify(r)
 	}
 }
 
 // send sends m to the given members. It skips unknown IDs, because an unauthenticated sender may
 // name any ID.
-func (sp *broadcaster) send(to []ID, m Message) {
-	to = slices.DeleteFunc(to, func(id ID) bool { return sp.table.rows[id] == nil })
+func (bc *broadcaster) send(to []ID, m Message) {
+	to = slices.DeleteFunc(to, func(id ID) bool { return bc.table.rows[id] == nil })
 	if len(to) > 0 {
-		sp.out.Sends = append(sp.out.Sends, Send{To: to, Msg: m})
+		bc.out.Sends = append(bc.out.Sends, Send{To: to, Msg: m})
 	}
 }

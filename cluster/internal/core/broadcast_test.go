@@ -11,10 +11,10 @@ func (r *fixture) receiveOwnNews(s string, ids ...ID) {
 	for _, id := range ids {
 		rec := r.table.export(r.table.rows[id])
 		in := parseRec(r.t, s)
-		rec.Epoch = in.Epoch
+		rec.Incarnation = in.Incarnation
 		rec.State = in.State
 		rec.Cause = in.Cause
-		r.step(News{From: id, Recs: []Rec{rec}})
+		r.step(Gossip{From: id, Records: []Record{rec}})
 	}
 }
 
@@ -26,7 +26,7 @@ func (r *fixture) ringMemberAt(places int) *row {
 // newsRecipients returns the receivers of all news of id since the last call.
 func (r *fixture) newsRecipients(id ID) (to []ID) {
 	for _, s := range r.sends {
-		if m, ok := s.Msg.(News); ok && m.Recs[0].ID == id {
+		if m, ok := s.Msg.(Gossip); ok && m.Records[0].ID == id {
 			to = append(to, s.To...)
 		}
 	}
@@ -59,21 +59,23 @@ func TestWhoIsToldOfAVerdict(t *testing.T) {
 
 // Each kind of change is relayed once, to both neighbours and to random members.
 func TestChangesAreRelayed(t *testing.T) {
-	far := func(r *fixture) Rec { return r.table.export(r.ringMemberAt(40)) }
+	far := func(r *fixture) Record { return r.table.export(r.ringMemberAt(40)) }
 	for why, change := range map[string]func(r *fixture) (ID, Input){
 		"a verdict": func(r *fixture) (ID, Input) {
 			rec := far(r)
 			rec.State = Failed
 			rec.Cause = Crashed
-			return rec.ID, News{From: recOf(1).ID, Recs: []Rec{rec}}
+			return rec.ID, Gossip{From: recOf(1).ID, Records: []Record{rec}}
 		},
 		"a return in a table": func(r *fixture) (ID, Input) {
 			rec := far(r)
-			rec.Epoch++
-			return rec.ID, Table{From: recOf(1).ID, Recs: []Rec{rec}}
+			rec.Incarnation++
+			return rec.ID, Table{From: recOf(1).ID, Records: []Record{rec}}
 		},
-		"a new member": func(*fixture) (ID, Input) { return recOf(999).ID, Table{From: recOf(999).ID, Recs: []Rec{recOf(999)}} },
-		"new tags":     func(r *fixture) (ID, Input) { return far(r).ID, Record{Peer: far(r).ID, Number: 2} },
+		"a new member": func(*fixture) (ID, Input) {
+			return recOf(999).ID, Table{From: recOf(999).ID, Records: []Record{recOf(999)}}
+		},
+		"new tags": func(r *fixture) (ID, Input) { return far(r).ID, Metadata{Peer: far(r).ID, Version: 2} },
 	} {
 		r := newIdleFixture(t, 100)
 		id, in := change(r)
@@ -101,9 +103,9 @@ func TestBatchesArePaced(t *testing.T) {
 	batches := 0
 	recs := 0
 	for _, s := range r.sends {
-		if n, ok := s.Msg.(News); ok {
+		if n, ok := s.Msg.(Gossip); ok {
 			batches = batches + 1
-			recs = recs + len(n.Recs)
+			recs = recs + len(n.Records)
 		}
 	}
 	if batches > rebroadcastBurst+3*2 || recs != 100 {

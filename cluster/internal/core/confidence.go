@@ -23,13 +23,13 @@ type confidence struct {
 	localHealthBudget time.Duration // how much longer timeouts run slower, at most stallWindow
 	lastTick          time.Duration // time of the last Tick, moved forward by any stalls since
 
-	lastRollCall time.Duration              // when the last roll call was sent
-	rollCalls    int                        // consecutive roll calls with too few answers so far
-	senders      [watchWidth + 1]newsSender // the latest distinct senders of gossip, newest first
+	lastRollCall time.Duration                // when the last roll call was sent
+	rollCalls    int                          // consecutive roll calls with too few answers so far
+	senders      [watchWidth + 1]gossipSender // the latest distinct senders of gossip, newest first
 }
 
 // newsSender records when gossip last arrived from a member.
-type newsSender struct {
+type gossipSender struct {
 	id ID
 	at time.Duration
 }
@@ -39,11 +39,11 @@ type newsSender struct {
 func (cf *confidence) degraded() bool { return cf.fewHeardTicks > 0 || cf.self.State != Alive }
 
 // doubts reports whether the local member cannot tell which members are alive.
-func (cf *confidence) doubts() bool { return cf.fewHeardTicks > 0 || cf.doubtSince > 0 }
+func (cf *confidence) inDoubt() bool { return cf.fewHeardTicks > 0 || cf.doubtSince > 0 }
 
 // recordNewsFrom records that gossip from the member id has arrived, by moving id to the front of
 // senders.
-func (cf *confidence) recordNewsFrom(id ID) {
+func (cf *confidence) recordGossipFrom(id ID) {
 	if id == 0 {
 		return
 	}
@@ -52,11 +52,11 @@ func (cf *confidence) recordNewsFrom(id ID) {
 		at++
 	}
 	copy(cf.senders[1:at+1], cf.senders[:at])
-	cf.senders[0] = newsSender{id, cf.now}
+	cf.senders[0] = gossipSender{id, cf.now}
 }
 
 // hasRecentNews reports whether more than watchWidth members have sent gossip within d.
-func (cf *confidence) hasRecentNews(d time.Duration) bool {
+func (cf *confidence) hasRecentGossip(d time.Duration) bool {
 	last := cf.senders[watchWidth]
 	return last.id != 0 && cf.now-last.at <= d
 }
@@ -93,7 +93,7 @@ func (cf *confidence) extendDeadlines(d time.Duration) {
 
 // countFewHeard records whether few partners were heard in this tick. It reports whether this is
 // the second such tick in a row, at which the local member starts to doubt its view.
-func (cf *confidence) countFewHeard(few bool) bool {
+func (cf *confidence) recordFewHeard(few bool) bool {
 	switch {
 	case !few:
 		cf.fewHeardTicks = 0
@@ -104,13 +104,13 @@ func (cf *confidence) countFewHeard(few bool) bool {
 	return false
 }
 
-func (cf *confidence) setSilentPartners(partners int) { cf.silentPartners = partners }
+func (cf *confidence) setSilentPartners(n int) { cf.silentPartners = n }
 
 func (cf *confidence) setDoubt(since time.Duration) { cf.doubtSince = since }
 
 // tryStartRollCall reports whether the caller should send a roll call now, and if so counts it.
 func (cf *confidence) tryStartRollCall(needed bool) bool {
-	if !needed || cf.hasRecentNews(redialAfter) {
+	if !needed || cf.hasRecentGossip(redialAfter) {
 		cf.rollCalls = 0
 		return false
 	}

@@ -17,7 +17,7 @@ func (r *fixture) hearOnly(heard ...*row) {
 // shownAs returns how id is shown, such as "suspect overdue".
 func (r *fixture) shownAs(id ID) string {
 	in, _ := r.Shown(id)
-	return verdict(in.Shown, in.Why)
+	return verdict(in.ShownState, in.ShownCause)
 }
 
 // When a peer has lost most of its partners, a member that it heard before may be dead.
@@ -35,8 +35,8 @@ func TestDoubt(t *testing.T) {
 	r.now += TickEvery
 	r.step(Beats{Beats: []Beat{{Peer: beats, Count: 1 << 20}}})
 	for id, want := range map[ID]string{heard: "alive", beats: "suspect", dead: "suspect"} { // beats is silent for this peer itself
-		if in, _ := r.Shown(id); in.Shown.String() != want || in.State != Alive {
-			t.Errorf("%d is shown %v and is %v in the table, want %s and alive", id, in.Shown, in.State, want)
+		if in, _ := r.Shown(id); in.ShownState.String() != want || in.State != Alive {
+			t.Errorf("%d is shown %v and is %v in the table, want %s and alive", id, in.ShownState, in.State, want)
 		}
 	}
 	for _, rec := range r.Table(nil) {
@@ -45,7 +45,7 @@ func TestDoubt(t *testing.T) {
 		}
 	}
 	other := newFixture(t, 2)
-	other.step(Table{From: recOf(1).ID, Recs: r.Table(nil)})
+	other.step(Table{From: recOf(1).ID, Records: r.Table(nil)})
 	for id, want := range map[ID]State{heard: Alive, dead: Suspect} {
 		if o := other.table.rows[id]; o == nil || o.State != want {
 			t.Errorf("who learns %d from that table has it %v, want %v", id, o, want)
@@ -53,8 +53,8 @@ func TestDoubt(t *testing.T) {
 	}
 	clear(r.quiet)
 	r.wait(2 * TickEvery)
-	if in, _ := r.Shown(dead); in.Shown != Alive || r.confidence.doubtSince != 0 {
-		t.Errorf("shown %v when all are heard again", in.Shown)
+	if in, _ := r.Shown(dead); in.ShownState != Alive || r.confidence.doubtSince != 0 {
+		t.Errorf("shown %v when all are heard again", in.ShownState)
 	}
 }
 
@@ -110,7 +110,7 @@ func TestNewcomerWaitsForItsPartners(t *testing.T) {
 		{3, silentAfter + TickEvery, true, true},
 	} {
 		r := newLoneFixture(t)
-		r.step(Table{From: recOf(1).ID, Recs: tableOf(tt.members)})
+		r.step(Table{From: recOf(1).ID, Records: tableOf(tt.members)})
 		r.hearOnly()
 		r.wait(tt.wait)
 		if doubt := r.confidence.doubtSince > 0; doubt != tt.doubt || r.Stats().CutOff != tt.cutOff {
@@ -143,14 +143,14 @@ func TestSignsOfLife(t *testing.T) {
 	want("a partner that is heard", heard.ID, "alive")
 
 	r.subject = unproven
-	r.setOwnEvidence(Nothing)
+	r.setOwnEvidence(NoEvidence)
 	r.now += TickEvery
 	r.step(Beats{[]Beat{{Peer: far.ID, Count: 1, Age: time.Second}}})
 	want("a heartbeat from before the doubt", far.ID, "suspect overdue")
 	r.step(Beats{[]Beat{{Peer: far.ID, Count: 2}, {Peer: unproven.ID, Count: 2}}})
 	want("a new heartbeat", far.ID, "alive")
 	want("a new heartbeat of a partner that is not silent yet", unproven.ID, "alive")
-	r.step(News{From: recOf(200).ID, Recs: []Rec{recOf(200)}})
+	r.step(Gossip{From: recOf(200).ID, Records: []Record{recOf(200)}})
 	want("a newcomer", recOf(200).ID, "alive")
 
 	for _, rec := range r.Table(nil) {
@@ -211,7 +211,7 @@ func TestCutOff(t *testing.T) {
 	r.sends = nil
 	r.wait(silenceWait + 100*time.Millisecond)
 	for _, s := range r.sends {
-		if v, ok := s.Msg.(Vote); ok && v.Says.accuses() {
+		if v, ok := s.Msg.(Vote); ok && v.Evidence.accuses() {
 			t.Errorf("accuses %d", v.About)
 		}
 	}
@@ -221,7 +221,7 @@ func TestCutOff(t *testing.T) {
 			want = "alive"
 		}
 		in, _ := r.Shown(recOf(i).ID)
-		if got := verdict(in.Shown, in.Why); got != want {
+		if got := verdict(in.ShownState, in.ShownCause); got != want {
 			t.Errorf("member %d is shown %q, want %q", i, got, want)
 		}
 		if i > 0 && in.State != Alive {
@@ -234,12 +234,12 @@ func TestCutOff(t *testing.T) {
 	clear(r.quiet)
 	r.wait(recoverTicks * TickEvery)
 	for i := range 4 {
-		if in, _ := r.Shown(recOf(i).ID); in.Shown != Alive {
-			t.Errorf("heard again: member %d is shown %v, want alive", i, in.Shown)
+		if in, _ := r.Shown(recOf(i).ID); in.ShownState != Alive {
+			t.Errorf("heard again: member %d is shown %v, want alive", i, in.ShownState)
 		}
 	}
-	if r.self.State != Alive || r.self.Epoch != 2 {
-		t.Errorf("says of itself %d %v, want 2 alive", r.self.Epoch, r.self.State)
+	if r.self.State != Alive || r.self.Incarnation != 2 {
+		t.Errorf("says of itself %d %v, want 2 alive", r.self.Incarnation, r.self.State)
 	}
 }
 
@@ -255,7 +255,7 @@ func TestCutOffForLong(t *testing.T) {
 	for _, want := range []string{"suspect overdue", "failed unreachable"} {
 		for i := 1; i < members; i++ {
 			in, _ := r.Shown(recOf(i).ID)
-			if got := verdict(in.Shown, in.Why); got != want {
+			if got := verdict(in.ShownState, in.ShownCause); got != want {
 				t.Fatalf("cut off for %v: member %d is shown %q, want %q", r.now-r.confidence.cutOffAt, i, got, want)
 			}
 		}
@@ -270,7 +270,7 @@ func TestCutOffBelievesSwim(t *testing.T) {
 	far := r.ringMemberAt(25).ID
 	r.hearOnly()
 	r.wait(silentAfter + TickEvery)
-	r.step(Swim{Peer: far, Dead: true})
+	r.step(SwimStatus{Peer: far, Dead: true})
 	if got := r.shownAs(far); got != "failed unreachable" || r.table.rows[far].State != Alive {
 		t.Errorf("shown %q, in the table %v, want failed unreachable and alive", got, r.table.rows[far].State)
 	}
@@ -285,7 +285,7 @@ func TestCutOffDecidesNothing(t *testing.T) {
 		r.wait(silentAfter + 2*TickEvery)
 		r.sends = nil
 		for i := 1; i < members-1; i++ {
-			r.receiveVote(Vote{From: recOf(i).ID, Says: Silent, Ask: true})
+			r.receiveVote(Vote{From: recOf(i).ID, Evidence: Silent, WantsReply: true})
 		}
 		r.wait(doubtWait)
 		if r.subject.State != Alive || !r.confidence.cutOff {
@@ -332,9 +332,9 @@ func TestCutOffEnds(t *testing.T) {
 	idle := recOf(2).ID
 	lost := recOf(4).ID // the dial to member 3 goes on
 	r.receiveOwnNews("1 failed crashed", lost)
-	r.step(Dialled{Peer: heard, Result: TimedOut})
-	r.step(Dialled{Peer: idle, Result: TimedOut})
-	out := r.step(Heard{Peer: heard})
+	r.step(DialDone{Peer: heard, Result: TimedOut})
+	r.step(DialDone{Peer: idle, Result: TimedOut})
+	out := r.step(HeardAgain{Peer: heard})
 	if !logged(LogInfo, "answer again") {
 		t.Errorf("logs %v, want that partners answer again", out.Logs)
 	}
@@ -367,8 +367,8 @@ func TestCutOffIsNotBlind(t *testing.T) {
 			r.hearOnly()
 		}
 		r.wait(udpBlockedAfter + TickEvery)
-		r.step(Heard{Peer: r.subject.ID})
-		if got := r.Stats().Blind; got != heard {
+		r.step(HeardAgain{Peer: r.subject.ID})
+		if got := r.Stats().UDPBlocked; got != heard {
 			t.Errorf("partners heard %v: blind %v", heard, got)
 		}
 	}

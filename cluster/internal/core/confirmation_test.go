@@ -7,16 +7,16 @@ import (
 )
 
 // receiveNews announces s, as parseRec reads it, about the subject.
-func (r *fixture) receiveNews(from ID, s string, change ...func(*Rec)) *Output {
+func (r *fixture) receiveNews(from ID, s string, change ...func(*Record)) *Output {
 	rec := r.table.export(r.subject)
 	in := parseRec(r.t, s)
-	rec.Epoch = in.Epoch
+	rec.Incarnation = in.Incarnation
 	rec.State = in.State
 	rec.Cause = in.Cause
 	for _, f := range change {
 		f(&rec)
 	}
-	return r.step(News{From: from, Recs: []Rec{rec}})
+	return r.step(Gossip{From: from, Records: []Record{rec}})
 }
 
 // Verdicts that may come from the far side of a broken network do not count at once.
@@ -44,7 +44,7 @@ func TestHearsay(t *testing.T) {
 		r := newFixture(t, 7)
 		tt.before(r)
 		r.receiveNews(tt.from, tt.news)
-		if got := formatRec(&r.subject.Rec); (got == tt.news) != tt.counts {
+		if got := formatRec(&r.subject.Record); (got == tt.news) != tt.counts {
 			t.Errorf("%s: got %q after %q", tt.why, got, tt.news)
 		}
 	}
@@ -69,7 +69,7 @@ func TestVouching(t *testing.T) {
 		r.confidence.fewHeardTicks = tt.few
 		r.out.reset()
 		r.broadcaster.sendRows([]ID{recOf(1).ID}, r.subject)
-		if got := r.out.Sends[0].Msg.(News).From == r.self.ID; got != tt.vouches {
+		if got := r.out.Sends[0].Msg.(Gossip).From == r.self.ID; got != tt.vouches {
 			t.Errorf("%+v: vouches %v", tt, got)
 		}
 	}
@@ -79,13 +79,13 @@ func TestVouching(t *testing.T) {
 // one counts after askWait, measured from the first.
 func TestPendingVerdict(t *testing.T) {
 	r := newFixture(t, 7)
-	r.setOwnEvidence(Nothing)
+	r.setOwnEvidence(NoEvidence)
 	table := func(s string) {
 		rec := r.table.export(r.subject)
 		in := parseRec(t, s)
 		rec.State = in.State
 		rec.Cause = in.Cause
-		r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
+		r.step(Table{From: recOf(1).ID, Records: []Record{rec}})
 	}
 	table("1 suspect overdue")
 	if newsTo(r.sends, r.subject.ID, r.subject.ID) == nil || !r.askedForVotes() {
@@ -99,7 +99,7 @@ func TestPendingVerdict(t *testing.T) {
 		t.Errorf("%v before askWait", r.subject.State)
 	}
 	r.wait(50 * time.Millisecond)
-	if got := formatRec(&r.subject.Rec); got != "1 failed crashed" {
+	if got := formatRec(&r.subject.Record); got != "1 failed crashed" {
 		t.Errorf("got %q, want the worst of the three", got)
 	}
 }
@@ -123,15 +123,15 @@ func TestPendingVerdictAndOtherNews(t *testing.T) {
 		}, "1 alive"},
 	} {
 		r := newFixture(t, 7)
-		r.setOwnEvidence(Nothing)
+		r.setOwnEvidence(NoEvidence)
 		rec := r.table.export(r.subject)
 		in := parseRec(t, tt.table)
 		rec.State = in.State
 		rec.Cause = in.Cause
-		r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
+		r.step(Table{From: recOf(1).ID, Records: []Record{rec}})
 		tt.then(r)
 		r.wait(askWait)
-		if got := formatRec(&r.subject.Rec); got != tt.want {
+		if got := formatRec(&r.subject.Record); got != tt.want {
 			t.Errorf("%s: got %q, want %q", tt.why, got, tt.want)
 		}
 	}
@@ -139,14 +139,14 @@ func TestPendingVerdictAndOtherNews(t *testing.T) {
 
 // A member that has just sent news of itself is alive, even if its address refuses.
 func TestRefusalAfterNews(t *testing.T) {
-	for why, rec := range map[string]Rec{"it joins": recOf(2), "it raises its epoch": recOf(1)} {
+	for why, rec := range map[string]Record{"it joins": recOf(2), "it raises its epoch": recOf(1)} {
 		r := newFixture(t, 2)
-		r.setOwnEvidence(Nothing)
+		r.setOwnEvidence(NoEvidence)
 		r.wait(2 * silentAfter)
-		rec.Epoch = 2
+		rec.Incarnation = 2
 		r.quiet[rec.ID] = true
-		r.step(News{From: rec.ID, Recs: []Rec{rec}})
-		r.step(Dialled{Peer: rec.ID, Result: Refused})
+		r.step(Gossip{From: rec.ID, Records: []Record{rec}})
+		r.step(DialDone{Peer: rec.ID, Result: Refused})
 		r.wait(2 * crashWait)
 		if r.table.rows[rec.ID].State != Alive {
 			t.Errorf("%s: got %v, want alive", why, r.table.rows[rec.ID].State)
@@ -160,7 +160,7 @@ func (r *fixture) askedForVotes() bool {
 	defer func() { r.sends = nil }()
 	return slices.ContainsFunc(r.sends, func(s Send) bool {
 		v, ok := s.Msg.(Vote)
-		return ok && v.Ask && v.About == r.subject.ID
+		return ok && v.WantsReply && v.About == r.subject.ID
 	})
 }
 
@@ -168,17 +168,17 @@ func (r *fixture) askedForVotes() bool {
 func TestOwnFields(t *testing.T) {
 	moved := recOf(77).Addr
 	for news, taken := range map[string]bool{"1 suspect overdue": false, "2 alive": true} {
-		for what, change := range map[string]func(*Rec){
-			"address": func(rec *Rec) { rec.Addr = moved },
-			"version": func(rec *Rec) { rec.Version = "v9" },
-			"level":   func(rec *Rec) { rec.Level = 3 },
-			"wire":    func(rec *Rec) { rec.WireMax = 7 },
+		for what, change := range map[string]func(*Record){
+			"address": func(rec *Record) { rec.Addr = moved },
+			"version": func(rec *Record) { rec.Version = "v9" },
+			"level":   func(rec *Record) { rec.DampingLevel = 3 },
+			"wire":    func(rec *Record) { rec.WireMax = 7 },
 		} {
 			r := newFixture(t, 7)
 			r.dials = nil
 			out := r.receiveNews(recOf(1).ID, news, change)
 			a := r.subject
-			if got := a.Addr == moved || a.Version == "v9" || a.Level == 3 || a.WireMax == 7; got != taken {
+			if got := a.Addr == moved || a.Version == "v9" || a.DampingLevel == 3 || a.WireMax == 7; got != taken {
 				t.Errorf("%s with another %s: taken %v", news, what, got)
 			}
 			updated := slices.ContainsFunc(out.Changes, func(c Change) bool { return c.Kind == Updated })
@@ -197,7 +197,7 @@ func TestOwnFields(t *testing.T) {
 
 // A higher epoch refutes silence, but not that an address cannot be dialled.
 func TestEpochVoidsEvidence(t *testing.T) {
-	for said, want := range map[Evidence]Evidence{Silent: Nothing, Refuses: Nothing, NoRoute: NoRoute, Hears: Hears} {
+	for said, want := range map[Evidence]Evidence{Silent: NoEvidence, Refuses: NoEvidence, NoRoute: NoRoute, Hears: Hears} {
 		r := newFixture(t, 7)
 		r.setOwnEvidence(said)
 		r.vote(1, Silent)
@@ -220,7 +220,7 @@ func TestEvidenceAfterANewEpoch(t *testing.T) {
 		r.sends = nil
 		r.receiveNews(recOf(1).ID, "2 alive")
 		r.wait(TickEvery + 50*time.Millisecond)
-		if got := r.sentVotes(); len(got) != 1 || got[0].Says != want || got[0].Epoch != 2 {
+		if got := r.sentVotes(); len(got) != 1 || got[0].Evidence != want || got[0].Incarnation != 2 {
 			t.Errorf("after %v it sends %+v, want %v in epoch 2", before, got, want)
 		}
 	}
@@ -232,10 +232,10 @@ func TestVotesBeforeTheirEpoch(t *testing.T) {
 		r := newFixture(t, 7)
 		r.apply(parseRec(t, before))
 		for i := 1; i <= 4; i++ {
-			r.receiveVote(Vote{From: recOf(i).ID, Epoch: 2, Says: Silent})
+			r.receiveVote(Vote{From: recOf(i).ID, Incarnation: 2, Evidence: Silent})
 		}
 		r.receiveNews(r.subject.ID, "2 alive")
-		if got := formatRec(&r.subject.Rec); got != "2 suspect overdue" {
+		if got := formatRec(&r.subject.Record); got != "2 suspect overdue" {
 			t.Errorf("after %s: got %q, want 2 suspect overdue", before, got)
 		}
 	}

@@ -9,13 +9,13 @@ import (
 type Config struct {
 	// Self is the local member's record. The caller sets ID, Prev, Name, Addr, Version, WireMin and
 	// WireMax.
-	Self        Rec
-	Body        []byte        // the local member's encoded tags and services
-	Data        any           // Body in decoded form; opaque to this package
-	ForgetAfter time.Duration // how long members that failed or left are remembered
-	Ephemeral   bool          // the local member's name will not be used again after it exits
-	Answers     bool          // the local member answers remote calls from other members
-	Seed        uint64        // seeds the jitter; the same seed gives the same run
+	Self         Record
+	Body         []byte        // the local member's encoded tags and services
+	Data         any           // Body in decoded form; opaque to this package
+	ForgetAfter  time.Duration // how long members that failed or left are remembered
+	Ephemeral    bool          // the local member's name will not be used again after it exits
+	AcceptsCalls bool          // the local member answers remote calls from other members
+	Seed         uint64        // seeds the jitter; the same seed gives the same run
 }
 
 // Core is one member's membership table and failure detector. It is not safe for concurrent use.
@@ -38,7 +38,7 @@ type Core struct {
 }
 
 // wireParts gives each component pointers to the components that it calls.
-func (c *Core) wireParts() {
+func (c *Core) connectComponents() {
 	shared := &c.env
 	table := &c.table
 	confidence := &c.confidence
@@ -159,16 +159,16 @@ func (c *Core) onMemberMissing(r *row, from State) {
 
 // Stats contains the counters and the current condition of a Core.
 type Stats struct {
-	Suspicions uint64        // how often a member left rotation in this view
-	Flaps      uint64        // how often a member returned to rotation
-	CutOff     bool          // no partner (ring neighbour) is heard
-	Blind      bool          // UDP is blocked: partners are heard over TCP, but pings fail
-	Trouble    Cause         // the local member's fault, as diagnosed by itself or by others
-	Damped     time.Duration // time until the local member may return to rotation; 0 if it is in
-	Partners   int           // number of members that exchange heartbeats with this one
-	Known      int           // number of instances in the table
-	Unseen     []Memory      // members remembered from an earlier run and not seen since
-	Joined     bool          // a table has been exchanged with another member
+	Suspicions       uint64             // how often a member left rotation in this view
+	Flaps            uint64             // how often a member returned to rotation
+	CutOff           bool               // no partner (ring neighbour) is heard
+	UDPBlocked       bool               // UDP is blocked: partners are heard over TCP, but pings fail
+	Fault            Cause              // the local member's fault, as diagnosed by itself or by others
+	DampingRemaining time.Duration      // time until the local member may return to rotation; 0 if it is in
+	Partners         int                // number of members that exchange heartbeats with this one
+	Known            int                // number of instances in the table
+	Unseen           []RememberedMember // members remembered from an earlier run and not seen since
+	Joined           bool               // a table has been exchanged with another member
 }
 
 // New returns a Core that knows only itself. now is read from the clock that also times
@@ -180,18 +180,18 @@ func New(cfg Config, now time.Duration) *Core {
 		table:      newTable(),
 		confidence: confidence{lastTick: now},
 	}
-	c.wireParts()
+	c.connectComponents()
 	rec := cfg.Self
-	rec.Epoch = max(rec.Epoch, 1)
+	rec.Incarnation = max(rec.Incarnation, 1)
 	rec.State = Alive
-	rec.Number = max(rec.Number, 1)
+	rec.MetaVersion = max(rec.MetaVersion, 1)
 	rec.Version = rec.Version[:min(len(rec.Version), MaxVersion)] // others refuse a longer one
 	var flags byte
 	if cfg.Ephemeral {
 		flags |= flagEphemeral
 	}
-	if cfg.Answers {
-		flags |= flagAnswers
+	if cfg.AcceptsCalls {
+		flags |= flagAcceptsCalls
 	}
 	if flags != 0 {
 		rec.Ext = []byte{flags}
@@ -199,7 +199,7 @@ func New(cfg Config, now time.Duration) *Core {
 	r := c.table.insert(rec)
 	r.body = cfg.Body
 	r.data = cfg.Data
-	r.bodyNumber = rec.Number
+	r.bodyVersion = rec.MetaVersion
 	c.self = r
 	c.antiEntropy.start()
 	c.reconnector.start()
@@ -214,48 +214,48 @@ func (c *Core) Step(now time.Duration, in Input) *Output {
 	switch in := in.(type) {
 	case Tick:
 		c.tick(in.Links)
-	case Late:
+	case Stall:
 		c.detector.handleStall(in.Gap)
-	case Up:
-		c.detector.handleStreamUp(in.Peer, in.Out)
-	case Heard:
+	case StreamUp:
+		c.detector.handleStreamUp(in.Peer, in.Outbound)
+	case HeardAgain:
 		if r := c.table.remote(in.Peer); r != nil {
 			c.detector.markHeard(r, c.now)
 		}
-	case SaidLeave:
+	case LeaveAnnounced:
 		if r := c.table.remote(in.Peer); r != nil && r.State < Left {
 			c.table.edit(r, func() {
 				r.State = Left
 				r.Cause = NoCause
 			})
 		}
-	case Broke:
+	case StreamBroken:
 		c.detector.handleStreamBroken(in.Peer)
-	case Dialled:
+	case DialDone:
 		c.detector.handleDialResult(in.Peer, in.Result)
-	case Swim:
+	case SwimStatus:
 		c.voting.handleSwim(in)
 	case Ack:
 		c.antiEntropy.handleAck(in)
 	case Beats:
 		c.beats.handleBeats(in.Beats)
-	case VoteIn:
+	case VoteReceived:
 		c.broadcaster.notifyIfFailed(in.Vote.From)
 		c.voting.handleVote(in.Vote)
-	case News:
-		c.confidence.recordNewsFrom(in.From)
-		c.merger.handleNews(in)
+	case Gossip:
+		c.confidence.recordGossipFrom(in.From)
+		c.merger.handleGossip(in)
 		c.broadcaster.notifyIfFailed(in.From)
 	case Table:
 		c.merger.handleTable(in)
-	case Record:
-		c.meta.handleRecord(in)
-	case Number:
+	case Metadata:
+		c.meta.handleMetadata(in)
+	case MetadataVersion:
 		if r := c.table.remote(in.Peer); r != nil {
-			c.meta.noteNumber(r, in.Number)
-			c.meta.fetchFromSender(r.ID, r, in.Number)
+			c.meta.noteVersion(r, in.Version)
+			c.meta.fetchFromSender(r.ID, r, in.Version)
 		}
-	case SetRecord:
+	case SetMetadata:
 		c.meta.setLocal(in)
 	case Move:
 		c.identity.move(in)
@@ -277,7 +277,7 @@ func (c *Core) Step(now time.Duration, in Input) *Output {
 }
 
 // First returns the Output of New, which reports that the local member joined.
-func (c *Core) First() *Output { return &c.out }
+func (c *Core) InitialOutput() *Output { return &c.out }
 
 func (c *Core) tick(links []Link) {
 	c.detector.applyLocalHealth()
@@ -304,7 +304,7 @@ func (c *Core) tick(links []Link) {
 
 // Open reports whether a verdict, a metadata request or a rebroadcast is pending. While it is true,
 // the caller must send a Tick every TickEvery.
-func (c *Core) Open() bool {
+func (c *Core) NeedsTick() bool {
 	return len(c.broadcaster.queue) > 0 || slices.ContainsFunc(c.table.scheduled, (*row).needsTick)
 }
 
@@ -312,13 +312,13 @@ func (c *Core) Open() bool {
 func (c *Core) Stats() Stats {
 	s := c.view.stats
 	s.CutOff = c.confidence.cutOff
-	s.Blind = c.antiEntropy.udpBlocked()
-	s.Trouble = c.self.Cause
-	s.Damped = c.selfState.dampingRemaining(c.now)
+	s.UDPBlocked = c.antiEntropy.udpBlocked()
+	s.Fault = c.self.Cause
+	s.DampingRemaining = c.selfState.dampingRemaining(c.now)
 	s.Partners = len(c.watches.partners)
 	s.Known = len(c.table.byID)
 	s.Joined = c.antiEntropy.joined
 	// A remembered member with the local member's name was a duplicate, and is not missing.
-	s.Unseen = slices.DeleteFunc(c.reconnector.unseen(), func(m Memory) bool { return m.Name == c.self.Name })
+	s.Unseen = slices.DeleteFunc(c.reconnector.unseen(), func(m RememberedMember) bool { return m.Name == c.self.Name })
 	return s
 }

@@ -8,8 +8,8 @@ import (
 
 // A new peer is alive, in its first epoch and with its first record, and knows only itself.
 func TestNew(t *testing.T) {
-	c := New(Config{Self: Rec{ID: 5, Name: "a", Addr: recOf(0).Addr}, Body: []byte("tags")}, time.Second)
-	if rec, ok := c.Lookup(5); !ok || formatRec(&rec) != "1 alive" || rec.Number != 1 {
+	c := New(Config{Self: Record{ID: 5, Name: "a", Addr: recOf(0).Addr}, Body: []byte("tags")}, time.Second)
+	if rec, ok := c.Lookup(5); !ok || formatRec(&rec) != "1 alive" || rec.MetaVersion != 1 {
 		t.Errorf("its record is %+v, %v", rec, ok)
 	}
 	if number, body := c.Body(5); number != 1 || string(body) != "tags" {
@@ -28,7 +28,7 @@ func TestStatsOfTheTable(t *testing.T) {
 	if s := r.Stats(); s.Joined || s.Known != 1 || s.Partners != 0 {
 		t.Errorf("alone: %+v", s)
 	}
-	r.step(Table{From: recOf(1).ID, Recs: tableOf(20)})
+	r.step(Table{From: recOf(1).ID, Records: tableOf(20)})
 	if s := r.Stats(); !s.Joined || s.Known != 20 || s.Partners != 2*watchWidth {
 		t.Errorf("among 20: %+v", s)
 	}
@@ -37,9 +37,9 @@ func TestStatsOfTheTable(t *testing.T) {
 // A peer knows its cluster when it has a table and the tags of all in rotation. It waits for tags
 // for maxMetadataWait after its first table, and for the newest ones for newestMetadataWait.
 func TestWhole(t *testing.T) {
-	table := Table{From: recOf(1).ID, Recs: append(tableOf(2), failedRecs(1)...)}
-	tags := Record{Peer: recOf(1).ID, Number: 1}
-	newer := Number{Peer: recOf(1).ID, Number: 2}
+	table := Table{From: recOf(1).ID, Records: append(tableOf(2), failedRecs(1)...)}
+	tags := Metadata{Peer: recOf(1).ID, Version: 1}
+	newer := MetadataVersion{Peer: recOf(1).ID, Version: 2}
 	for _, tt := range []struct {
 		why    string
 		inputs []Input
@@ -59,8 +59,8 @@ func TestWhole(t *testing.T) {
 		}
 		r.now += tt.after
 		r.step(Beats{})
-		if r.Whole() != tt.want {
-			t.Errorf("%s: got %v, want %v", tt.why, r.Whole(), tt.want)
+		if r.InitialSyncDone() != tt.want {
+			t.Errorf("%s: got %v, want %v", tt.why, r.InitialSyncDone(), tt.want)
 		}
 	}
 }
@@ -74,9 +74,9 @@ func TestSaidLeave(t *testing.T) {
 		r := newFixture(t, 3)
 		r.apply(parseRec(t, before))
 		for _, id := range []ID{r.subject.ID, r.self.ID, 77} {
-			r.step(SaidLeave{Peer: id})
+			r.step(LeaveAnnounced{Peer: id})
 		}
-		if got := formatRec(&r.subject.Rec); got != want || r.self.State != Alive {
+		if got := formatRec(&r.subject.Record); got != want || r.self.State != Alive {
 			t.Errorf("%s: got %s, want %s; this peer is %v", before, got, want, r.self.State)
 		}
 	}
@@ -91,7 +91,7 @@ func TestOwnWordInATable(t *testing.T) {
 		in := parseRec(t, says)
 		rec.State = in.State
 		rec.Cause = in.Cause
-		r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
+		r.step(Table{From: recOf(1).ID, Records: []Record{rec}})
 		if r.subject.State != want {
 			t.Errorf("%s: got %v, want %v", says, r.subject.State, want)
 		}
@@ -103,9 +103,9 @@ func TestOwnWordInATable(t *testing.T) {
 func TestWhoIsToldOfThisPeer(t *testing.T) {
 	r := newFixture(t, 2)
 	for _, s := range []string{"5 a 1 suspect", "6 b 2 failed", "7 c 3 left", "8 d 4 forgotten"} {
-		r.step(News{Recs: []Rec{parseMember(t, s)}})
+		r.step(Gossip{Records: []Record{parseMember(t, s)}})
 	}
-	to := r.step(SetRecord{}).Sends[0].To
+	to := r.step(SetMetadata{}).Sends[0].To
 	got := slices.Sorted(slices.Values(to))
 	want := []ID{5, recOf(1).ID}
 	if !slices.Equal(got, want) {
@@ -113,8 +113,8 @@ func TestWhoIsToldOfThisPeer(t *testing.T) {
 	}
 
 	r = newFixture(t, 2*maxBroadcastTargets)
-	r.step(News{Recs: []Rec{parseMember(t, "6 b 2 failed")}})
-	to = r.step(SetRecord{}).Sends[0].To
+	r.step(Gossip{Records: []Record{parseMember(t, "6 b 2 failed")}})
+	to = r.step(SetMetadata{}).Sends[0].To
 	if len(to) != maxBroadcastTargets || slices.Contains(to, 6) {
 		t.Errorf("tells %d in a large cluster, want %d that are alive", len(to), maxBroadcastTargets)
 	}

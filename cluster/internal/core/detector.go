@@ -34,8 +34,8 @@ func (dt *detector) updatePartners() {
 		return
 	}
 	var scratch [4 * watchWidth]*row
-	clockwise, _ := dt.watches.walk(scratch[:0], 1)
-	wanted, usualEnd := dt.watches.walk(clockwise, -1)
+	clockwise, _ := dt.watches.appendToWatch(scratch[:0], 1)
+	wanted, usualEnd := dt.watches.appendToWatch(clockwise, -1)
 	numClockwise := len(clockwise)
 	for _, r := range slices.Clone(dt.watches.partners) {
 		if !slices.Contains(wanted, r) {
@@ -67,7 +67,7 @@ func (dt *detector) updatePartners() {
 }
 
 // handleStreamUp handles a new stream to or from id. out is true if the local member dialled it.
-func (dt *detector) handleStreamUp(id ID, out bool) {
+func (dt *detector) handleStreamUp(id ID, outbound bool) {
 	r := dt.table.remote(id)
 	if r == nil {
 		return
@@ -80,7 +80,7 @@ func (dt *detector) handleStreamUp(id ID, out bool) {
 	if w == nil {
 		return
 	}
-	if out {
+	if outbound {
 		w.addrVerified = true
 		w.dialing = false
 	} else {
@@ -105,8 +105,8 @@ func (dt *detector) handleDialResult(id ID, result DialResult) {
 		w.addrVerified = true
 		dt.markHeard(r, dt.now)
 	case Refused:
-		recentNews := r.lastNewsAt > w.brokenAt && dt.now-r.lastNewsAt <= silentAfter
-		if dt.watches.hears(r) || recentNews {
+		recentlyAnnounced := r.announcedAt > w.brokenAt && dt.now-r.announcedAt <= silentAfter
+		if dt.watches.hears(r) || recentlyAnnounced {
 			w.addrVerified = false
 			dt.reportNoRoute(r) // r is alive, so a firewall refused the dial
 		} else {
@@ -138,7 +138,7 @@ func (dt *detector) handleStreamBroken(id ID) {
 	w.lastHeard = 0
 	w.brokenAt = dt.now
 	if w.evidence == Hears {
-		w.evidence = Nothing // so that setEvidence sees a change when r is heard again
+		w.evidence = NoEvidence // so that setEvidence sees a change when r is heard again
 	}
 	dt.watches.dial(r)
 }
@@ -210,13 +210,13 @@ func (dt *detector) readLinks(links []Link) {
 			continue
 		}
 		w := r.watch
-		w.outboundOpen = l.Out
-		if l.Out && l.Pending <= streamBrokenAfter && !dt.confidence.cutOff && !dt.confidence.recentlyStalled() {
-			updateAverage(&w.sendDelayShare, l.Pending > echoDelayedAfter)
+		w.outboundOpen = l.Outbound
+		if l.Outbound && l.EchoWait <= streamBrokenAfter && !dt.confidence.cutOff && !dt.confidence.recentlyStalled() {
+			updateAverage(&w.sendDelayShare, l.EchoWait > echoDelayedAfter)
 		}
-		r.lastSeen = max(r.lastSeen, l.Heard) // w.lastHeard may be later: see extendDeadlines
-		if l.Heard > w.lastHeard {
-			dt.markHeard(r, l.Heard)
+		r.lastSeen = max(r.lastSeen, l.LastHeard) // w.lastHeard may be later: see extendDeadlines
+		if l.LastHeard > w.lastHeard {
+			dt.markHeard(r, l.LastHeard)
 		}
 	}
 	for _, r := range dt.watches.partners {
@@ -236,7 +236,7 @@ func (dt *detector) accuseSilent() {
 	for _, r := range dt.watches.partners { // partners change at the end of a Step only
 		w := r.watch
 		// A member that has just returned needs a new stream: a redial and two round trips.
-		opening := w.lastHeard == 0 && r.Epoch > 1 && r.directNewsAt > w.brokenAt && dt.now-r.directNewsAt <= 2*silentAfter
+		opening := w.lastHeard == 0 && r.Incarnation > 1 && r.announcedDirectlyAt > w.brokenAt && dt.now-r.announcedDirectlyAt <= 2*silentAfter
 		if dt.now-max(w.lastHeard, w.startedAt) > silentAfter && !opening {
 			dt.setEvidence(r, Silent)
 		}

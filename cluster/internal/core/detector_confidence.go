@@ -67,9 +67,9 @@ func (dt *detector) updateConfidence() {
 	if len(dt.table.ring) > rollCallSize {
 		dt.sendRollCallIfDue(fewHeard)
 		// If gossip still arrives, only the local part of the ring is gone.
-		hasNews := dt.confidence.hasRecentNews(doubtWait)
-		anyHeard = anyHeard || hasNews
-		fewHeard = fewHeard && !hasNews && !dt.confidence.awaitsRollCall()
+		hasGossip := dt.confidence.hasRecentGossip(doubtWait)
+		anyHeard = anyHeard || hasGossip
+		fewHeard = fewHeard && !hasGossip && !dt.confidence.awaitsRollCall()
 	}
 	dt.updateDoubt(fewHeard)
 	// The cut-off state ends in markHeard, or here once all other members are known to be gone.
@@ -102,7 +102,7 @@ func (dt *detector) sendRollCallIfDue(few bool) {
 	}
 	for _, id := range dt.watches.appendRandom(nil, rollCallSize) {
 		// Every version answers an accusation of an old incarnation with its current record.
-		dt.broadcaster.send([]ID{id}, Vote{About: id, From: dt.self.ID, Says: Silent})
+		dt.broadcaster.send([]ID{id}, Vote{About: id, From: dt.self.ID, Evidence: Silent})
 	}
 }
 
@@ -110,7 +110,7 @@ func (dt *detector) sendRollCallIfDue(few bool) {
 // heard in two consecutive ticks, even if an earlier doubt has not ended. From then on only members
 // with a newer sign of life are shown as alive.
 func (dt *detector) updateDoubt(few bool) {
-	if dt.confidence.countFewHeard(few) {
+	if dt.confidence.recordFewHeard(few) {
 		dt.setDoubt(dt.now)
 	}
 	if dt.confidence.fewHeardTicks == 0 && dt.confidence.doubtSince > 0 && !dt.confidence.cutOff && !slices.ContainsFunc(dt.watches.partners, dt.unconfirmed) {

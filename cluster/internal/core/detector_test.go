@@ -30,7 +30,7 @@ func TestPartners(t *testing.T) {
 	rec := c.table.export(before[0])
 	rec.State = Suspect
 	rec.Cause = Deaf
-	c.Step(now, News{From: rec.ID, Recs: []Rec{rec}})
+	c.Step(now, Gossip{From: rec.ID, Records: []Record{rec}})
 	c.table.ringChanged = true // a suspect alone moves nothing: the next change of the ring does
 	c.Step(now, Tick{})
 	if len(c.watches.partners) != len(before)+1 || !slices.Contains(c.watches.partners, before[0]) {
@@ -57,13 +57,13 @@ func TestPartnersAreMutual(t *testing.T) {
 		watches := map[ID][]ID{}
 		for i := range n {
 			c := New(Config{Self: recOf(i), Seed: uint64(i)}, time.Hour)
-			c.Step(time.Hour, Table{From: 1, Recs: tableOf(n)})
+			c.Step(time.Hour, Table{From: 1, Records: tableOf(n)})
 			for _, p := range c.watches.partners {
 				watches[c.self.ID] = append(watches[c.self.ID], p.ID)
 			}
 			slices.Sort(watches[c.self.ID])
 			for _, r := range c.table.byID {
-				decides := slices.Contains(c.watches.partnersOf(nil, r), c.self)
+				decides := slices.Contains(c.watches.voteRecipients(nil, r), c.self)
 				if decides != (r.watch != nil) {
 					t.Errorf("%d members: %d decides on %d %v, watches it %v", n, c.self.ID, r.ID, decides, r.watch != nil)
 				}
@@ -84,7 +84,7 @@ func TestUnwatch(t *testing.T) {
 	r := newFixture(t, 7)
 	rec := r.table.export(r.subject)
 	rec.State = Left
-	out := r.step(News{From: rec.ID, Recs: []Rec{rec}})
+	out := r.step(Gossip{From: rec.ID, Records: []Record{rec}})
 	if len(out.Closes) != 1 || out.Closes[0] != (Close{Peer: rec.ID}) {
 		t.Errorf("closes %v, want both streams of the one that left", out.Closes)
 	}
@@ -137,7 +137,7 @@ func TestRedial(t *testing.T) {
 	if n := dials(3 * time.Second); n != 0 {
 		t.Errorf("%d more dials while one is on its way", n)
 	}
-	r.step(Dialled{Peer: r.subject.ID, Result: TimedOut})
+	r.step(DialDone{Peer: r.subject.ID, Result: TimedOut})
 	if n := dials(100 * time.Millisecond); n != 1 {
 		t.Errorf("%d dials after that timed out, want 1", n)
 	}
@@ -153,7 +153,7 @@ func TestUp(t *testing.T) {
 	r.subject.watch.addrVerified = false
 	r.subject.watch.dialing = false
 	r.dials = nil
-	r.step(Up{Peer: r.subject.ID})
+	r.step(StreamUp{Peer: r.subject.ID})
 	if r.subject.watch.evidence != Hears || !r.watches.hears(r.subject) {
 		t.Errorf("says %v, want that it hears it", r.subject.watch.evidence)
 	}
@@ -164,9 +164,9 @@ func TestUp(t *testing.T) {
 	rec := r.table.export(r.subject)
 	rec.State = Failed
 	rec.Cause = Crashed
-	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
+	r.step(Gossip{From: recOf(1).ID, Records: []Record{rec}})
 	r.sends = nil
-	r.step(Up{Peer: rec.ID})
+	r.step(StreamUp{Peer: rec.ID})
 	if n := newsTo(r.sends, rec.ID, rec.ID); n == nil || n.State != Failed {
 		t.Errorf("is told %+v, want that it failed", n)
 	}
@@ -178,12 +178,12 @@ func TestBroke(t *testing.T) {
 	r := newFixture(t, 4)
 	before := r.now
 	r.now += 10 * time.Millisecond
-	r.step(Broke{Peer: r.subject.ID})
-	r.step(Tick{Links: []Link{{Peer: r.subject.ID, Heard: before}}})
+	r.step(StreamBroken{Peer: r.subject.ID})
+	r.step(Tick{Links: []Link{{Peer: r.subject.ID, LastHeard: before}}})
 	if r.watches.hears(r.subject) {
 		t.Error("hears it by what came before the stream broke")
 	}
-	r.step(Dialled{Peer: r.subject.ID, Result: Refused})
+	r.step(DialDone{Peer: r.subject.ID, Result: Refused})
 	r.vote(1, Hears)
 	r.vote(2, Hears)
 	r.quiet[r.subject.ID] = true
@@ -197,15 +197,15 @@ func TestBroke(t *testing.T) {
 func TestAnswerAfterABreak(t *testing.T) {
 	r := newFixture(t, 4)
 	r.setOwnEvidence(Hears)
-	r.step(Broke{Peer: r.subject.ID})
+	r.step(StreamBroken{Peer: r.subject.ID})
 	r.sends = nil
-	r.step(VoteIn{Vote{About: r.subject.ID, From: recOf(1).ID, Epoch: 1, Seq: 1, Says: Refuses, Ask: true}})
+	r.step(VoteReceived{Vote{About: r.subject.ID, From: recOf(1).ID, Incarnation: 1, Seq: 1, Evidence: Refuses, WantsReply: true}})
 	if len(r.sends) != 0 {
 		t.Errorf("answers %v without hearing it", r.sends)
 	}
-	r.step(Up{Peer: r.subject.ID, Out: true})
+	r.step(StreamUp{Peer: r.subject.ID, Outbound: true})
 	for _, s := range r.sends {
-		if v, ok := s.Msg.(Vote); ok && v.Says == Hears && slices.Contains(s.To, recOf(1).ID) {
+		if v, ok := s.Msg.(Vote); ok && v.Evidence == Hears && slices.Contains(s.To, recOf(1).ID) {
 			return
 		}
 	}
@@ -221,7 +221,7 @@ func TestRenewedAccusations(t *testing.T) {
 	rec := r.table.export(r.subject)
 	rec.State = Suspect
 	rec.Cause = Overdue
-	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
+	r.step(Gossip{From: recOf(1).ID, Records: []Record{rec}})
 	r.wait(TickEvery)
 	r.sends = nil
 	r.wait(3 * renewEvery)
@@ -242,7 +242,7 @@ func TestTellTheSuspect(t *testing.T) {
 	rec := r.table.export(r.subject)
 	rec.State = Suspect
 	rec.Cause = Overdue
-	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
+	r.step(Gossip{From: recOf(1).ID, Records: []Record{rec}})
 	r.sends = nil
 	r.wait(3 * notifyEvery)
 	n := 0
@@ -264,13 +264,13 @@ func TestUnreachableForMeAlone(t *testing.T) {
 	r.wait(crashWait)
 	r.wait(TickEvery)
 	in, _ := r.Shown(r.subject.ID)
-	if got := verdict(in.Shown, in.Why); got != "suspect unreachable" || r.subject.State != Alive {
+	if got := verdict(in.ShownState, in.ShownCause); got != "suspect unreachable" || r.subject.State != Alive {
 		t.Errorf("shown %q, in the table %v, want suspect unreachable and alive", got, r.subject.State)
 	}
 	r.subject.watch.startedAt = 0
-	r.step(Up{Peer: r.subject.ID, Out: true})
-	if in, _ := r.Shown(r.subject.ID); in.Shown != Alive {
-		t.Errorf("shown %v after it answered, want alive", in.Shown)
+	r.step(StreamUp{Peer: r.subject.ID, Outbound: true})
+	if in, _ := r.Shown(r.subject.ID); in.ShownState != Alive {
+		t.Errorf("shown %v after it answered, want alive", in.ShownState)
 	}
 }
 
@@ -279,22 +279,22 @@ func TestUnlikelyInputs(t *testing.T) {
 	r := newFixture(t, 4)
 	for _, id := range []ID{0, r.self.ID, 77, 1 << 63} {
 		for _, in := range []Input{
-			Up{Peer: id},
-			Up{Peer: id, Out: true},
-			Heard{Peer: id},
-			Broke{Peer: id},
-			Dialled{Peer: id, Result: Refused},
-			Swim{Peer: id},
-			Swim{Peer: id, Dead: true},
+			StreamUp{Peer: id},
+			StreamUp{Peer: id, Outbound: true},
+			HeardAgain{Peer: id},
+			StreamBroken{Peer: id},
+			DialDone{Peer: id, Result: Refused},
+			SwimStatus{Peer: id},
+			SwimStatus{Peer: id, Dead: true},
 			Ack{Peer: id},
 			Beats{[]Beat{{Peer: id, Count: 1}}},
-			VoteIn{Vote{About: id, From: id}},
-			VoteIn{Vote{About: r.subject.ID, From: id, Epoch: 1, Says: Silent}},
-			Number{Peer: id, Number: 1},
-			Record{Peer: id},
-			Tick{Links: []Link{{Peer: id, Heard: never}}},
+			VoteReceived{Vote{About: id, From: id}},
+			VoteReceived{Vote{About: r.subject.ID, From: id, Incarnation: 1, Evidence: Silent}},
+			MetadataVersion{Peer: id, Version: 1},
+			Metadata{Peer: id},
+			Tick{Links: []Link{{Peer: id, LastHeard: never}}},
 			Table{From: id},
-			News{From: id},
+			Gossip{From: id},
 		} {
 			r.step(in)
 		}
@@ -322,8 +322,8 @@ func TestOnlyPartnersAreWatched(t *testing.T) {
 func (r *fixture) playPartnerEvents(story string) {
 	id := r.subject.ID
 	inputs := map[string]Input{
-		"in": Up{Peer: id}, "out": Up{Peer: id, Out: true}, "heard": Heard{Peer: id}, "broke": Broke{Peer: id},
-		"answered": Dialled{id, Answered}, "refused": Dialled{id, Refused}, "timeout": Dialled{id, TimedOut},
+		"in": StreamUp{Peer: id}, "out": StreamUp{Peer: id, Outbound: true}, "heard": HeardAgain{Peer: id}, "broke": StreamBroken{Peer: id},
+		"answered": DialDone{id, Answered}, "refused": DialDone{id, Refused}, "timeout": DialDone{id, TimedOut},
 	}
 	is := map[string]bool{}
 	for word := range strings.FieldsSeq(story) {
@@ -345,9 +345,9 @@ func (r *fixture) playPartnerEvents(story string) {
 			for _, p := range r.watches.partners {
 				switch {
 				case p != r.subject, !is["quiet"] && !is["unlinked"]:
-					links = append(links, Link{Peer: p.ID, Heard: r.now, Out: p != r.subject || !is["closed"]})
+					links = append(links, Link{Peer: p.ID, LastHeard: r.now, Outbound: p != r.subject || !is["closed"]})
 				case is["quiet"]:
-					links = append(links, Link{Peer: p.ID, Out: !is["closed"]})
+					links = append(links, Link{Peer: p.ID, Outbound: !is["closed"]})
 				}
 			}
 			r.step(Tick{Links: links})
@@ -381,7 +381,7 @@ func TestEvidence(t *testing.T) {
 		{"a refusal after a break is a crash", "broke refused", Refuses},
 		{"news from before the break does not excuse it", "news broke refused", Refuses},
 		{"nor does old news", "broke news quiet 2s refused", Refuses},
-		{"a break alone is no accusation", "broke quiet 1500ms", Nothing},
+		{"a break alone is no accusation", "broke quiet 1500ms", NoEvidence},
 		{"the silence counts from the last byte", "quiet 1s broke 700ms", Silent},
 		{"a break takes no accusation back", "quiet 2s broke", Silent},
 	} {
@@ -433,7 +433,7 @@ func TestRedialsTakeTurns(t *testing.T) {
 			t.Errorf("%d dials in a tick, want %d", len(r.out.Dials), watchWidth)
 		}
 		for _, d := range slices.Clone(r.out.Dials) {
-			r.step(Dialled{Peer: d.Peer, Result: TimedOut})
+			r.step(DialDone{Peer: d.Peer, Result: TimedOut})
 		}
 	}
 	for _, p := range r.watches.partners {
@@ -451,13 +451,13 @@ func TestWhatIsAnnounced(t *testing.T) {
 		story string
 		says  Evidence
 		ask   bool
-	}{{"broke out", Nothing, false}, {"broke refused", Refuses, true}, {"out", Hears, false}} {
+	}{{"broke out", NoEvidence, false}, {"broke refused", Refuses, true}, {"out", Hears, false}} {
 		r.playPartnerEvents(tt.story)
 		got := r.sentVotes()
-		if tt.says == Nothing && len(got) == 0 {
+		if tt.says == NoEvidence && len(got) == 0 {
 			continue
 		}
-		if len(got) != 1 || got[0].Says != tt.says || got[0].Ask != tt.ask {
+		if len(got) != 1 || got[0].Evidence != tt.says || got[0].WantsReply != tt.ask {
 			t.Errorf("%q: sends %+v, want %v, asking %v", tt.story, got, tt.says, tt.ask)
 		}
 	}
@@ -500,7 +500,7 @@ func TestWhoGetsARenewal(t *testing.T) {
 // The clock of Step may begin at 0. That is not the time at which a new partner was heard.
 func TestNewPartnerIsNotHeardAtTheStart(t *testing.T) {
 	c := New(Config{Self: recOf(0)}, 0)
-	c.Step(time.Millisecond, Table{From: recOf(1).ID, Recs: tableOf(4)})
+	c.Step(time.Millisecond, Table{From: recOf(1).ID, Records: tableOf(4)})
 	if n := c.watches.countHeard(); n != 0 {
 		t.Errorf("hears %d partners, want none", n)
 	}
@@ -552,11 +552,11 @@ func TestWhichDelaysAreLoss(t *testing.T) {
 			r.now += TickEvery
 			var links []Link
 			for _, p := range r.watches.partners {
-				links = append(links, Link{Peer: p.ID, Heard: r.now - tt.ago, Pending: tt.pending, Out: tt.out})
+				links = append(links, Link{Peer: p.ID, LastHeard: r.now - tt.ago, EchoWait: tt.pending, Outbound: tt.out})
 			}
 			r.step(Tick{Links: links})
 		}
-		r.step(Heard{Peer: r.subject.ID})
+		r.step(HeardAgain{Peer: r.subject.ID})
 		first := r.self.Cause
 		r.tickNow()
 		if first != tt.want || r.self.Cause != tt.want {
@@ -581,7 +581,7 @@ func TestWaitsPauseWhileHeldUp(t *testing.T) {
 		tt.do(r)
 		r.quiet[r.subject.ID] = true
 		r.now += time.Minute
-		r.step(Late{Gap: time.Minute})
+		r.step(Stall{Gap: time.Minute})
 		r.tickNow()
 		r.wait(tt.wait)
 		first := r.shownAs(r.subject.ID)
@@ -597,15 +597,15 @@ func TestWaitsPauseWhileHeldUp(t *testing.T) {
 func TestHeldUpIsNeitherCutOffNorBlind(t *testing.T) {
 	for _, heard := range []int{0, 3} {
 		r := newLoneFixture(t)
-		r.step(Table{From: recOf(1).ID, Recs: tableOf(4)})
+		r.step(Table{From: recOf(1).ID, Records: tableOf(4)})
 		for _, p := range r.watches.partners[:heard] {
-			r.step(Heard{Peer: p.ID})
+			r.step(HeardAgain{Peer: p.ID})
 		}
 		r.now += time.Minute
-		r.step(Late{Gap: time.Minute})
+		r.step(Stall{Gap: time.Minute})
 		r.step(Tick{})
-		if s := r.Stats(); s.CutOff || s.Blind || r.watches.countHeard() != heard {
-			t.Errorf("heard %d: cut off %v, blind %v, hears %d", heard, s.CutOff, s.Blind, r.watches.countHeard())
+		if s := r.Stats(); s.CutOff || s.UDPBlocked || r.watches.countHeard() != heard {
+			t.Errorf("heard %d: cut off %v, blind %v, hears %d", heard, s.CutOff, s.UDPBlocked, r.watches.countHeard())
 		}
 	}
 }
@@ -620,9 +620,9 @@ func TestShortOfCPUTime(t *testing.T) {
 		r.now += TickEvery + 100*time.Millisecond
 		r.step(Beats{}) // an input that came before the tick, when that was due already
 		r.now += 900 * time.Millisecond
-		r.step(Late{Gap: time.Second})
+		r.step(Stall{Gap: time.Second})
 		r.tickNow()
-		if ticks == 4 && r.watches.ownVote(r.subject) != Nothing {
+		if ticks == 4 && r.watches.ownVote(r.subject) != NoEvidence {
 			t.Errorf("says %v after six seconds, want nothing", r.watches.ownVote(r.subject))
 		}
 	}
@@ -637,12 +637,12 @@ func TestShortOfCPUTimeKeepsTheDefence(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("hhs...")
 	r.quiet[r.subject.ID] = true
-	r.step(Late{Gap: time.Second})
-	r.step(Heard{Peer: r.subject.ID})
+	r.step(Stall{Gap: time.Second})
+	r.step(HeardAgain{Peer: r.subject.ID})
 	for range 30 {
 		r.now += TickEvery + time.Second
-		r.step(Late{Gap: time.Second})
-		r.step(Tick{Links: []Link{{Peer: r.subject.ID, Heard: r.now - time.Second}}})
+		r.step(Stall{Gap: time.Second})
+		r.step(Tick{Links: []Link{{Peer: r.subject.ID, LastHeard: r.now - time.Second}}})
 	}
 	if got := r.voting.countVotes(r.subject); got.hearing != 2 || got.accusing != 0 {
 		t.Errorf("%+v, want that it is heard by this peer and another, and no accusation left", got)
@@ -654,10 +654,10 @@ func TestHeldUpBlamesNoRoute(t *testing.T) {
 	for wait, want := range map[time.Duration]Evidence{0: Hears, stallWindow: NoRoute} {
 		r := newFixture(t, 4)
 		r.wait(2 * redialAfter)
-		r.step(Late{Gap: time.Second})
+		r.step(Stall{Gap: time.Second})
 		r.wait(wait)
 		r.subject.watch.addrVerified = false
-		r.step(Dialled{Peer: r.subject.ID, Result: TimedOut})
+		r.step(DialDone{Peer: r.subject.ID, Result: TimedOut})
 		if r.subject.watch.evidence != want {
 			t.Errorf("%v later: says %v, want %v", wait, r.subject.watch.evidence, want)
 		}
@@ -667,8 +667,8 @@ func TestHeldUpBlamesNoRoute(t *testing.T) {
 // Nor does the clock of an echo.
 func TestHeldUpLosesNoPackets(t *testing.T) {
 	r := newFixture(t, 4)
-	r.step(Late{Gap: time.Second})
-	r.step(Tick{Links: []Link{{Peer: r.subject.ID, Out: true, Pending: time.Second}}})
+	r.step(Stall{Gap: time.Second})
+	r.step(Tick{Links: []Link{{Peer: r.subject.ID, Outbound: true, EchoWait: time.Second}}})
 	if r.subject.watch.sendDelayShare != 0 {
 		t.Errorf("%d/1024 of its heartbeats count as delayed, want none", r.subject.watch.sendDelayShare)
 	}
@@ -678,7 +678,7 @@ func TestHeldUpLosesNoPackets(t *testing.T) {
 func TestPatienceEqualsTheGap(t *testing.T) {
 	for story, want := range map[string]Evidence{"quiet 2s": Hears, "quiet 2200ms": Silent} {
 		r := newFixture(t, 4)
-		r.step(Late{Gap: 500 * time.Millisecond})
+		r.step(Stall{Gap: 500 * time.Millisecond})
 		r.playPartnerEvents(story)
 		if r.subject.watch.evidence != want {
 			t.Errorf("%q: says %v, want %v", story, r.subject.watch.evidence, want)

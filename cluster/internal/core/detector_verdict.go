@@ -13,7 +13,7 @@ func (vt *voting) judge(r *row) {
 	if r == vt.self || r.State.gone() || vt.self.State == Left {
 		return
 	}
-	r.votes = slices.DeleteFunc(r.votes, func(v vote) bool { return v.epoch < r.Epoch || vt.now-v.at >= voteTTL })
+	r.votes = slices.DeleteFunc(r.votes, func(v vote) bool { return v.incarnation < r.Incarnation || vt.now-v.at >= voteTTL })
 	t := vt.countVotes(r)
 	vt.judgePending(r, t)
 	if r.State.gone() || r.watch == nil {
@@ -43,13 +43,13 @@ func (vt *voting) judge(r *row) {
 	if vt.confidence.degraded() {
 		wait = doubtWait
 	}
-	waitedOut := r.accusedAt > 0 && vt.now-r.accusedAt >= wait
-	unheard := vt.watches.ownVote(r).accuses() && waitedOut && t.hearing == 0 && vt.selfState.trouble == NoCause
+	waitElapsed := r.accusedAt > 0 && vt.now-r.accusedAt >= wait
+	unheard := vt.watches.ownVote(r).accuses() && waitElapsed && t.hearing == 0 && vt.selfState.fault == NoCause
 	// A majority needs two accusers where the cluster has them: if r's other neighbours are
 	// suspect, a single vote would be a majority.
 	majority := 2*t.accusing > t.voters && t.accusing >= min(2, vt.table.numAlive-1) && vt.confidence.fewHeardTicks == 0
-	convicted := majority || unheard
-	if r.State == Alive && convicted {
+	shouldSuspect := majority || unheard
+	if r.State == Alive && shouldSuspect {
 		cause := Overdue
 		if t.noRoute > 0 {
 			cause = Unreachable
@@ -73,7 +73,7 @@ func (vt *voting) askAgainIfUndecided(r *row) {
 }
 
 // handleSwim records whether memberlist's SWIM failure detector considers a member dead.
-func (vt *voting) handleSwim(in Swim) {
+func (vt *voting) handleSwim(in SwimStatus) {
 	if r := vt.table.remote(in.Peer); r != nil && r.swimDead != in.Dead {
 		r.swimDead = in.Dead
 		r.swimCheckedAt = vt.now
@@ -89,9 +89,9 @@ func (vt *voting) handleSwim(in Swim) {
 // hears it. An alive member becomes suspect first, so that every member takes the same path to
 // failed.
 func (vt *voting) judgeSwim(r *row, t tally) {
-	missed := t.accusing > 0 && t.hearing == 0 && t.noRoute == 0
+	unheard := t.accusing > 0 && t.hearing == 0 && t.noRoute == 0
 	// A member that has been flapping, or has reported its own fault, gets a longer timeout.
-	stable := r.Level == 0 && !r.selfReported()
+	stable := r.DampingLevel == 0 && !r.selfReported()
 	mayFail := stable || vt.now-r.lastSeen >= dampedSuspectTimeout
 	switch {
 	case vt.self.State != Alive || vt.confidence.recentlyStalled():
@@ -103,9 +103,9 @@ func (vt *voting) judgeSwim(r *row, t tally) {
 	case vt.now-r.swimCheckedAt < askWait: // wait for the answers
 	case r.State == Alive && r.watch.evidence.accuses() && vt.now-r.watch.evidenceSince < askWait:
 		// A new local accusation has asked the partners again; wait for those answers.
-	case missed && r.State == Alive:
+	case unheard && r.State == Alive:
 		vt.declare(r, Suspect, Overdue)
-	case missed && mayFail:
+	case unheard && mayFail:
 		vt.declare(r, Failed, Unreachable)
 	case vt.now-r.swimCheckedAt >= askAgainEvery:
 		r.swimCheckedAt = vt.now
@@ -122,8 +122,8 @@ func (vt *voting) declare(r *row, s State, cause Cause) {
 	if vt.confidence.cutOff && cause != Crashed {
 		return
 	}
-	rec := Rec{Epoch: r.Epoch, State: s, Cause: cause}
-	if !rec.supersedes(&r.Rec) {
+	rec := Record{Incarnation: r.Incarnation, State: s, Cause: cause}
+	if !rec.supersedes(&r.Record) {
 		return
 	}
 	vt.table.edit(r, func() {
@@ -135,19 +135,19 @@ func (vt *voting) declare(r *row, s State, cause Cause) {
 
 // requestConfirmation holds back the verdict rec, which may be outdated, and sends it to r so that
 // r can refute it. With ask it also asks r's partners for their votes.
-func (vt *voting) requestConfirmation(r *row, rec *Rec, ask bool) {
+func (vt *voting) requestConfirmation(r *row, rec *Record, wantsReply bool) {
 	if r.pendingAt > 0 && !rec.supersedes(r.pending) {
 		return
 	}
 	if r.pendingAt == 0 {
 		r.pendingAt = vt.now
-		if ask {
+		if wantsReply {
 			vt.askPartners(r)
 		}
 	}
 	pending := *rec
 	r.pending = &pending
-	vt.broadcaster.send([]ID{r.ID}, News{From: vt.self.ID, Recs: []Rec{pending}})
+	vt.broadcaster.send([]ID{r.ID}, Gossip{From: vt.self.ID, Records: []Record{pending}})
 	vt.table.schedule(r)
 }
 
@@ -162,15 +162,15 @@ func (vt *voting) judgePending(r *row, t tally) {
 	if t.hearing > 0 && t.hearing >= t.accusing {
 		return // r is heard, so its refutation or another table exchange will follow
 	}
-	if p.supersedes(&r.Rec) {
+	if p.supersedes(&r.Record) {
 		vt.adopt(r, p)
 	}
 }
 
 // adopt overwrites r with the newer record rec. A higher incarnation also clears the evidence
 // against r.
-func (vt *voting) adopt(r *row, rec *Rec) {
-	raised := rec.Epoch > r.Epoch
+func (vt *voting) adopt(r *row, rec *Record) {
+	raised := rec.Incarnation > r.Incarnation
 	oldAddr := r.Addr
 	if raised && r.State == Alive && rec.State == Alive {
 		vt.selfState.recordMemberDown(vt.now, vt.table.numAlive) // r had an outage and has already recovered
@@ -181,13 +181,13 @@ func (vt *voting) adopt(r *row, rec *Rec) {
 		if r.State != rec.State {
 			r.stateSince = vt.now - rec.Age
 		}
-		r.Epoch = rec.Epoch
+		r.Incarnation = rec.Incarnation
 		r.State = rec.State
 		r.Cause = rec.Cause
 		if raised {
 			r.Prev = rec.Prev
 			r.Addr = rec.Addr
-			r.Level = rec.Level
+			r.DampingLevel = rec.DampingLevel
 			r.Version = rec.Version
 			r.WireMin = rec.WireMin
 			r.WireMax = rec.WireMax
@@ -196,7 +196,7 @@ func (vt *voting) adopt(r *row, rec *Rec) {
 	})
 	r.pendingAt = 0
 	if raised {
-		r.lastNewsAt = vt.now
+		r.announcedAt = vt.now
 		vt.clearEvidence(r)
 		vt.table.schedule(r) // SWIM may still consider r dead
 		vt.meta.scheduleFetch(r)
@@ -212,7 +212,7 @@ func (vt *voting) adopt(r *row, rec *Rec) {
 
 // clearEvidence discards the evidence against r from before it raised its incarnation.
 func (vt *voting) clearEvidence(r *row) {
-	r.votes = slices.DeleteFunc(r.votes, func(v vote) bool { return v.epoch < r.Epoch })
+	r.votes = slices.DeleteFunc(r.votes, func(v vote) bool { return v.incarnation < r.Incarnation })
 	r.refusedAt = 0
 	r.accusedAt = 0
 	r.pendingAt = 0
@@ -223,7 +223,7 @@ func (vt *voting) clearEvidence(r *row) {
 		case w.evidence == NoRoute: // a new incarnation does not make the address reachable
 			w.lastVoteAt = 0
 		case w.evidence.accuses():
-			w.evidence = Nothing
+			w.evidence = NoEvidence
 			w.lastHeard = 0
 		}
 		if w.lastHeard == 0 {

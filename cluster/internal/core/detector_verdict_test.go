@@ -9,7 +9,7 @@ import (
 
 // evidenceByLetter is the notation of votes: one letter for each partner of the member
 // in question, this peer first.
-var evidenceByLetter = map[byte]Evidence{'.': Nothing, 'h': Hears, 's': Silent, 'n': NoRoute, 'r': Refuses}
+var evidenceByLetter = map[byte]Evidence{'.': NoEvidence, 'h': Hears, 's': Silent, 'n': NoRoute, 'r': Refuses}
 
 // fixture is a Core in a cluster whose members are all its partners. The tests accuse and vote on
 // one of them, the subject.
@@ -55,9 +55,9 @@ func (r *fixture) wait(d time.Duration) {
 func (r *fixture) tickNow() {
 	var links []Link
 	for _, p := range r.watches.partners {
-		l := Link{Peer: p.ID, Out: true}
+		l := Link{Peer: p.ID, Outbound: true}
 		if !r.quiet[p.ID] {
-			l.Heard = r.now
+			l.LastHeard = r.now
 		}
 		links = append(links, l)
 	}
@@ -69,13 +69,13 @@ func (r *fixture) setOwnEvidence(e Evidence) {
 	w := r.subject.watch
 	r.quiet[r.subject.ID] = e != Hears && e != NoRoute
 	switch e {
-	case Nothing:
+	case NoEvidence:
 		w.lastHeard = 0
 		w.startedAt = never / 2
-		w.evidence = Nothing // the watch never gets as far as silence
+		w.evidence = NoEvidence // the watch never gets as far as silence
 	case Hears:
 		w.startedAt = 0
-		r.step(Heard{Peer: r.subject.ID})
+		r.step(HeardAgain{Peer: r.subject.ID})
 	case Silent:
 		w.lastHeard = 1
 		w.startedAt = 1
@@ -83,19 +83,19 @@ func (r *fixture) setOwnEvidence(e Evidence) {
 	case NoRoute:
 		w.addrVerified = false
 		w.startedAt = r.now - 2*redialAfter
-		r.step(Heard{Peer: r.subject.ID})
-		r.step(Dialled{Peer: r.subject.ID, Result: TimedOut})
+		r.step(HeardAgain{Peer: r.subject.ID})
+		r.step(DialDone{Peer: r.subject.ID, Result: TimedOut})
 	case Refuses:
 		w.lastHeard = 0
 		w.startedAt = r.now
-		r.step(Dialled{Peer: r.subject.ID, Result: Refused})
+		r.step(DialDone{Peer: r.subject.ID, Result: Refused})
 	}
 }
 
 // vote lets partner i of the subject, other than this peer, vote.
 func (r *fixture) vote(i int, e Evidence) {
 	r.seq++
-	r.step(VoteIn{Vote{About: r.subject.ID, From: recOf(i).ID, Epoch: r.subject.Epoch, Seq: r.seq, Says: e}})
+	r.step(VoteReceived{Vote{About: r.subject.ID, From: recOf(i).ID, Incarnation: r.subject.Incarnation, Seq: r.seq, Evidence: e}})
 }
 
 // votes takes in a line of votes, this peer's first.
@@ -108,7 +108,7 @@ func (r *fixture) votes(line string) {
 		switch {
 		case i == 0:
 			r.setOwnEvidence(e)
-		case e != Nothing:
+		case e != NoEvidence:
 			r.vote(i, e)
 		}
 	}
@@ -176,8 +176,8 @@ func TestJudge(t *testing.T) {
 
 // Votes come and go.
 func TestVotesCount(t *testing.T) {
-	v := func(r *fixture, from int, epoch, seq uint64, e Evidence) {
-		r.step(VoteIn{Vote{About: r.subject.ID, From: recOf(from).ID, Epoch: epoch, Seq: seq, Says: e}})
+	v := func(r *fixture, from int, incarnation, seq uint64, e Evidence) {
+		r.step(VoteReceived{Vote{About: r.subject.ID, From: recOf(from).ID, Incarnation: incarnation, Seq: seq, Evidence: e}})
 	}
 	for _, tt := range []struct {
 		why  string
@@ -199,17 +199,17 @@ func TestVotesCount(t *testing.T) {
 		{"a stranger has none", func(r *fixture) { v(r, 77, 1, 1, Silent) }, "0 0"},
 		{"this peer's own vote that comes back has none", func(r *fixture) { v(r, 0, 1, 1, Silent) }, "0 0"},
 		{"what it does not understand is no vote", func(r *fixture) { v(r, 1, 1, 1, Refuses+1) }, "0 0"},
-		{"nothing takes nothing back", func(r *fixture) { v(r, 1, 1, 1, Silent); v(r, 1, 1, 2, Nothing) }, "1 0"},
+		{"nothing takes nothing back", func(r *fixture) { v(r, 1, 1, 1, Silent); v(r, 1, 1, 2, NoEvidence) }, "1 0"},
 		{"a vote of the past epoch is void", func(r *fixture) { v(r, 1, 0, 1, Silent) }, "0 0"},
 		{"a vote of the next epoch does not count yet", func(r *fixture) { v(r, 1, 2, 1, Silent) }, "0 0"},
 		{"it counts once the member raised it", func(r *fixture) {
 			v(r, 1, 2, 1, Silent)
 			v(r, 2, 1, 1, Silent)
 			rec := r.table.export(r.subject)
-			rec.Epoch = 2
-			r.step(News{From: rec.ID, Recs: []Rec{rec}})
+			rec.Incarnation = 2
+			r.step(Gossip{From: rec.ID, Records: []Record{rec}})
 		}, "1 0"},
-		{"a grace is no evidence: a watch that has just begun hears nothing", func(r *fixture) { r.setOwnEvidence(Nothing) }, "0 0"},
+		{"a grace is no evidence: a watch that has just begun hears nothing", func(r *fixture) { r.setOwnEvidence(NoEvidence) }, "0 0"},
 		{"who heard it too long ago says nothing", func(r *fixture) {
 			r.setOwnEvidence(Hears)
 			r.now += silentAfter + 1
@@ -217,7 +217,7 @@ func TestVotesCount(t *testing.T) {
 	} {
 		t.Run(tt.why, func(t *testing.T) {
 			r := newFixture(t, 7)
-			r.setOwnEvidence(Nothing)
+			r.setOwnEvidence(NoEvidence)
 			tt.do(r)
 			r.Core.now = r.now
 			c := r.voting.countVotes(r.subject)
@@ -233,7 +233,7 @@ func TestOldestVoteMakesRoom(t *testing.T) {
 	r := newFixture(t, 3)
 	for i := range maxVotes + 2 {
 		r.now += time.Millisecond
-		r.step(VoteIn{Vote{About: r.subject.ID, From: ID(2000 + i), Epoch: r.subject.Epoch, Seq: 1, Says: Hears}})
+		r.step(VoteReceived{Vote{About: r.subject.ID, From: ID(2000 + i), Incarnation: r.subject.Incarnation, Seq: 1, Evidence: Hears}})
 	}
 	for i := range maxVotes + 2 {
 		if kept := r.subject.voteIndex(ID(2000+i)) >= 0; kept != (i >= 2) {
@@ -245,20 +245,20 @@ func TestOldestVoteMakesRoom(t *testing.T) {
 // A vote of another epoch makes one of the two learn what it missed, and does not
 // undo a verdict: only the member itself does.
 func TestVoteOfAnotherEpoch(t *testing.T) {
-	for _, epoch := range []uint64{1, 3} {
+	for _, incarnation := range []uint64{1, 3} {
 		r := newFixture(t, 7)
 		rec := r.table.export(r.subject)
-		rec.Epoch = 2
+		rec.Incarnation = 2
 		rec.State = Suspect
 		rec.Cause = Overdue
-		r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
+		r.step(Gossip{From: recOf(1).ID, Records: []Record{rec}})
 		r.sends = nil
-		r.step(VoteIn{Vote{About: rec.ID, From: recOf(1).ID, Epoch: epoch, Seq: 9, Says: Hears}})
-		if got := verdict(r.subject.State, r.subject.Cause); got != "suspect overdue" || r.subject.Epoch != 2 {
-			t.Errorf("vote of epoch %d: got %d %s, want 2 suspect overdue", epoch, r.subject.Epoch, got)
+		r.step(VoteReceived{Vote{About: rec.ID, From: recOf(1).ID, Incarnation: incarnation, Seq: 9, Evidence: Hears}})
+		if got := verdict(r.subject.State, r.subject.Cause); got != "suspect overdue" || r.subject.Incarnation != 2 {
+			t.Errorf("vote of epoch %d: got %d %s, want 2 suspect overdue", incarnation, r.subject.Incarnation, got)
 		}
-		if n := newsTo(r.sends, recOf(1).ID, rec.ID); n == nil || n.Epoch != 2 {
-			t.Errorf("vote of epoch %d: the voter is sent %+v, want the record here", epoch, n)
+		if n := newsTo(r.sends, recOf(1).ID, rec.ID); n == nil || n.Incarnation != 2 {
+			t.Errorf("vote of epoch %d: the voter is sent %+v, want the record here", incarnation, n)
 		}
 	}
 }
@@ -269,7 +269,7 @@ func TestVoteOnTheGone(t *testing.T) {
 	r.votes("rrrr..")
 	for _, ask := range []bool{true, false} {
 		r.sends = nil
-		r.step(VoteIn{Vote{About: r.subject.ID, From: recOf(4).ID, Epoch: 1, Seq: 9, Says: Refuses, Ask: ask}})
+		r.step(VoteReceived{Vote{About: r.subject.ID, From: recOf(4).ID, Incarnation: 1, Seq: 9, Evidence: Refuses, WantsReply: ask}})
 		if n := newsTo(r.sends, recOf(4).ID, r.subject.ID); (n != nil && n.State == Failed) != ask {
 			t.Errorf("asks %v: is sent %+v", ask, n)
 		}
@@ -277,13 +277,13 @@ func TestVoteOnTheGone(t *testing.T) {
 }
 
 // newsTo returns the last record of about that sends has for to.
-func newsTo(sends []Send, to, about ID) (rec *Rec) {
+func newsTo(sends []Send, to, about ID) (rec *Record) {
 	for _, s := range sends {
-		m, ok := s.Msg.(News)
+		m, ok := s.Msg.(Gossip)
 		for _, id := range s.To {
-			for i := range m.Recs {
-				if ok && id == to && m.Recs[i].ID == about {
-					rec = &m.Recs[i]
+			for i := range m.Records {
+				if ok && id == to && m.Records[i].ID == about {
+					rec = &m.Records[i]
 				}
 			}
 		}
@@ -315,14 +315,14 @@ func TestJudgeSwim(t *testing.T) {
 	} {
 		t.Run(tt.why, func(t *testing.T) {
 			r := newFixture(t, len(tt.votes)+1)
-			r.subject.Level = tt.level
+			r.subject.DampingLevel = tt.level
 			r.subject.lastSeen = r.now - tt.heard
 			r.votes(tt.votes)
 			r.sends = nil
-			r.step(Swim{Peer: r.subject.ID, Dead: true})
+			r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
 			asks := 0
 			for _, s := range r.sends {
-				if v, ok := s.Msg.(Vote); ok && v.Ask {
+				if v, ok := s.Msg.(Vote); ok && v.WantsReply {
 					asks++
 				}
 			}
@@ -343,9 +343,9 @@ func TestAnswer(t *testing.T) {
 	answers := func(e Evidence) (n int) { // how many are told that this peer hears it
 		r.sends = nil
 		r.seq++
-		r.step(VoteIn{Vote{About: r.subject.ID, From: recOf(1).ID, Epoch: 1, Seq: r.seq, Says: e, Ask: true}})
+		r.step(VoteReceived{Vote{About: r.subject.ID, From: recOf(1).ID, Incarnation: 1, Seq: r.seq, Evidence: e, WantsReply: true}})
 		for _, s := range r.sends {
-			if v, ok := s.Msg.(Vote); ok && v.Says == Hears {
+			if v, ok := s.Msg.(Vote); ok && v.Evidence == Hears {
 				n += len(s.To)
 			}
 		}
@@ -363,7 +363,7 @@ func TestAnswer(t *testing.T) {
 		t.Errorf("%d are answered a while later, want %d", got, all)
 	}
 	r.now += crashWait
-	r.step(Late{Gap: time.Second})
+	r.step(Stall{Gap: time.Second})
 	if got := answers(Silent); got != 1 {
 		t.Errorf("%d are answered by a peer that was held up, want 1", got)
 	}
@@ -404,7 +404,7 @@ func TestRenewals(t *testing.T) {
 		r.wait(50 * time.Millisecond)
 		n := 0
 		for _, s := range r.sends {
-			if v, ok := s.Msg.(Vote); ok && v.Says == Silent {
+			if v, ok := s.Msg.(Vote); ok && v.Evidence == Silent {
 				n++
 				all[v.About] = true
 			}
@@ -428,7 +428,7 @@ func TestCrashVoteMakesOthersLook(t *testing.T) {
 	if len(r.dials) != 0 {
 		t.Errorf("silence makes it dial %v", r.dials)
 	}
-	r.step(Heard{Peer: r.subject.ID})
+	r.step(HeardAgain{Peer: r.subject.ID})
 	r.vote(1, Refuses)
 	if len(r.dials) != 1 || r.dials[0].Peer != r.subject.ID {
 		t.Errorf("dials %v, want the one that vanished", r.dials)
@@ -441,8 +441,8 @@ func TestLate(t *testing.T) {
 	r := newFixture(t, 4)
 	const gap = 10 * time.Second
 	r.now += gap
-	r.step(Heard{Peer: recOf(1).ID}) // came first
-	out := r.step(Late{Gap: gap})
+	r.step(HeardAgain{Peer: recOf(1).ID}) // came first
+	out := r.step(Stall{Gap: gap})
 	if out.Stalled != gap {
 		t.Errorf("stalled %v, want %v", out.Stalled, gap)
 	}
@@ -479,10 +479,10 @@ func TestVerdictEndsTheDoubt(t *testing.T) {
 		t.Errorf("%d rows are looked at in each tick, want none", len(r.table.scheduled))
 	}
 	rec := r.table.export(r.subject)
-	rec.Epoch = 2
+	rec.Incarnation = 2
 	rec.State = Alive
 	rec.Cause = NoCause
-	r.step(News{From: rec.ID, Recs: []Rec{rec}})
+	r.step(Gossip{From: rec.ID, Records: []Record{rec}})
 	if got := verdict(r.subject.State, r.subject.Cause); got != "alive" {
 		t.Errorf("it contradicts: got %q, want alive", got)
 	}
@@ -544,21 +544,21 @@ func TestSwimAndOtherNews(t *testing.T) {
 		then func(r *fixture)
 		want string
 	}{
-		{"SWIM repeats itself", func(r *fixture) { r.step(Swim{Peer: r.subject.ID, Dead: true}) }, "1 suspect overdue"},
-		{"SWIM takes it back", func(r *fixture) { r.step(Swim{Peer: r.subject.ID}) }, "1 alive"},
+		{"SWIM repeats itself", func(r *fixture) { r.step(SwimStatus{Peer: r.subject.ID, Dead: true}) }, "1 suspect overdue"},
+		{"SWIM takes it back", func(r *fixture) { r.step(SwimStatus{Peer: r.subject.ID}) }, "1 alive"},
 		{"the partners suspect the member", func(r *fixture) { r.receiveNews(recOf(1).ID, "1 suspect overdue") }, "1 failed unreachable"},
 		{"the member reports its own trouble", func(r *fixture) { r.receiveNews(r.subject.ID, "1 suspect lossy") }, "1 suspect lossy"},
 		{"a new epoch needs a new wait", func(r *fixture) { r.receiveNews(r.subject.ID, "2 alive"); r.vote(1, Silent) }, "2 alive"},
 		{"this peer is out of rotation", func(r *fixture) { r.leaveRotation() }, "1 alive"},
-		{"this peer was held up", func(r *fixture) { r.step(Late{Gap: time.Second}) }, "1 alive"},
+		{"this peer was held up", func(r *fixture) { r.step(Stall{Gap: time.Second}) }, "1 alive"},
 	} {
 		r := newFixture(t, 7)
 		r.votes(".s....")
-		r.step(Swim{Peer: r.subject.ID, Dead: true})
+		r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
 		r.wait(askWait / 2)
 		tt.then(r)
 		r.wait(askWait / 2)
-		if got := formatRec(&r.subject.Rec); got != tt.want {
+		if got := formatRec(&r.subject.Record); got != tt.want {
 			t.Errorf("%s: got %q, want %q", tt.why, got, tt.want)
 		}
 	}
@@ -567,15 +567,15 @@ func TestSwimAndOtherNews(t *testing.T) {
 // While SWIM's verdict is not confirmed, the partners are asked every askAgainEvery. If the member
 // is heard, a table exchange with it corrects SWIM.
 func TestUnconfirmedSwimVerdict(t *testing.T) {
-	for says, exchanges := range map[Evidence]int{Hears: 2, Nothing: 0} {
+	for says, exchanges := range map[Evidence]int{Hears: 2, NoEvidence: 0} {
 		r := newFixture(t, 7)
 		r.setOwnEvidence(says)
-		r.step(Swim{Peer: r.subject.ID, Dead: true})
+		r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
 		if got := r.contacted(2*askAgainEvery + TickEvery)[r.subject.ID]; got != exchanges {
 			t.Errorf("says %v: %d exchanges, want %d", says, got, exchanges)
 		}
 		votes := r.sentVotes()
-		if len(votes) != 3 || !votes[2].Ask || votes[2].Says != says {
+		if len(votes) != 3 || !votes[2].WantsReply || votes[2].Evidence != says {
 			t.Errorf("says %v: sends %+v, want three questions with its own vote", says, votes)
 		}
 	}
@@ -584,7 +584,7 @@ func TestUnconfirmedSwimVerdict(t *testing.T) {
 // If SWIM still holds a member dead that has come back, its partners are asked again.
 func TestSwimVerdictOutlastsAReturn(t *testing.T) {
 	r := newFixture(t, 7)
-	r.step(Swim{Peer: r.subject.ID, Dead: true})
+	r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
 	r.receiveNews(recOf(1).ID, "1 failed crashed")
 	r.wait(TickEvery)
 	r.sends = nil
@@ -613,7 +613,7 @@ func TestWaitStartsAgainWithTheWatch(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("hr....")
 	newcomers := tableOf(100)[7:]
-	r.step(Table{From: recOf(1).ID, Recs: newcomers})
+	r.step(Table{From: recOf(1).ID, Records: newcomers})
 	r.wait(voteTTL)
 	if r.subject.watch != nil {
 		t.Fatal("the member is still a partner")
@@ -631,7 +631,7 @@ func TestWaitStartsAgainWithTheWatch(t *testing.T) {
 // accusation, however long ago they were asked about SWIM's verdict.
 func TestOldVerdictOfSwimWaitsForAnswers(t *testing.T) {
 	r := newFixture(t, 7)
-	r.step(Swim{Peer: r.subject.ID, Dead: true})
+	r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
 	r.quiet[r.subject.ID] = true
 	r.wait(silentAfter + TickEvery)
 	if says := r.watches.ownVote(r.subject); says != Silent || r.subject.State != Alive {

@@ -29,17 +29,17 @@ type voting struct {
 
 // vote is a stored vote of another partner on a member.
 type vote struct {
-	from     ID
-	evidence Evidence
-	epoch    uint64        // the incarnation that the vote applies to
-	seq      uint64        // the sender's sequence number
-	at       time.Duration // when the vote arrived
+	from        ID
+	evidence    Evidence
+	incarnation uint64        // the incarnation that the vote applies to
+	seq         uint64        // the sender's sequence number
+	at          time.Duration // when the vote arrived
 }
 
 // valid reports whether v is unexpired and applies to the incarnation epoch. A vote may arrive
 // before the record that raised the incarnation; it becomes valid once that record is here.
-func (v *vote) valid(epoch uint64, now time.Duration) bool {
-	return v.epoch == epoch && now-v.at < voteTTL
+func (v *vote) valid(incarnation uint64, now time.Duration) bool {
+	return v.incarnation == incarnation && now-v.at < voteTTL
 }
 
 // tally counts the votes on a member.
@@ -81,7 +81,7 @@ func (vt *voting) renewAccusation(r *row) {
 	}
 	vt.seq++
 	r.watch.lastVoteAt = vt.now
-	vt.broadcaster.send([]ID{r.ID}, Vote{About: r.ID, From: vt.self.ID, Epoch: r.Epoch, Seq: vt.seq, Says: r.watch.evidence, Ask: true})
+	vt.broadcaster.send([]ID{r.ID}, Vote{About: r.ID, From: vt.self.ID, Incarnation: r.Incarnation, Seq: vt.seq, Evidence: r.watch.evidence, WantsReply: true})
 }
 
 // countVotes counts the votes on r. A partner whose own address refuses connections is left out: it
@@ -95,12 +95,12 @@ func (vt *voting) countVotes(r *row) (t tally) {
 			t.add(vt.watches.ownVote(r))
 			continue
 		}
-		if i := r.voteIndex(p.ID); i >= 0 && r.votes[i].valid(r.Epoch, vt.now) {
+		if i := r.voteIndex(p.ID); i >= 0 && r.votes[i].valid(r.Incarnation, vt.now) {
 			t.add(r.votes[i].evidence)
 		}
 	}
 	for _, v := range r.votes { // add the votes of former partners of r
-		if v.valid(r.Epoch, vt.now) && !slices.ContainsFunc(partners, func(p *row) bool { return p.ID == v.from }) {
+		if v.valid(r.Incarnation, vt.now) && !slices.ContainsFunc(partners, func(p *row) bool { return p.ID == v.from }) {
 			if p := vt.table.rows[v.from]; p != nil && p.State == Alive {
 				t.voters++
 				t.add(v.evidence)
@@ -112,48 +112,48 @@ func (vt *voting) countVotes(r *row) (t tally) {
 
 // castVote sends the local vote on the partner r to r and to its other partners. With ask they
 // answer with their own votes.
-func (vt *voting) castVote(r *row, ask bool) {
+func (vt *voting) castVote(r *row, wantsReply bool) {
 	if vt.self.State == Left {
 		return
 	}
 	r.watch.lastVoteAt = vt.now
-	vt.sendVote(r, r.watch.evidence, ask)
+	vt.sendVote(r, r.watch.evidence, wantsReply)
 }
 
 // answer sends the local vote on r to asker. If the local member hears r, it also tells r's other
 // partners from time to time, so that mistaken votes do not decide. It skips that after a stall,
 // because the extra messages would keep an overloaded machine busy.
 func (vt *voting) answer(r *row, asker ID) {
-	says := vt.watches.ownVote(r)
-	if says == Hears && !vt.confidence.recentlyStalled() && vt.now-r.defendedAt >= crashWait/2 {
+	evidence := vt.watches.ownVote(r)
+	if evidence == Hears && !vt.confidence.recentlyStalled() && vt.now-r.defendedAt >= crashWait/2 {
 		r.defendedAt = vt.now
-		vt.sendVote(r, says, false)
-		if slices.ContainsFunc(vt.watches.partnersOf(nil, r), func(p *row) bool { return p.ID == asker }) {
+		vt.sendVote(r, evidence, false)
+		if slices.ContainsFunc(vt.watches.voteRecipients(nil, r), func(p *row) bool { return p.ID == asker }) {
 			return
 		}
 	}
-	if says != Nothing && !vt.confidence.cutOff {
+	if evidence != NoEvidence && !vt.confidence.cutOff {
 		vt.seq++
-		vt.broadcaster.send([]ID{asker}, Vote{About: r.ID, From: vt.self.ID, Epoch: r.Epoch, Seq: vt.seq, Says: says})
+		vt.broadcaster.send([]ID{asker}, Vote{About: r.ID, From: vt.self.ID, Incarnation: r.Incarnation, Seq: vt.seq, Evidence: evidence})
 	}
 }
 
 // sendVote sends a vote on r to r and to its other partners.
-func (vt *voting) sendVote(r *row, says Evidence, ask bool) {
+func (vt *voting) sendVote(r *row, evidence Evidence, wantsReply bool) {
 	vt.seq++
 	to := make([]ID, 0, 2*watchWidth+1)
-	for _, p := range vt.watches.partnersOf(nil, r) {
+	for _, p := range vt.watches.voteRecipients(nil, r) {
 		if p != vt.self {
 			to = append(to, p.ID)
 		}
 	}
 	to = append(to, r.ID)
-	vt.broadcaster.send(to, Vote{About: r.ID, From: vt.self.ID, Epoch: r.Epoch, Seq: vt.seq, Says: says, Ask: ask})
+	vt.broadcaster.send(to, Vote{About: r.ID, From: vt.self.ID, Incarnation: r.Incarnation, Seq: vt.seq, Evidence: evidence, WantsReply: wantsReply})
 }
 
 // handleVote handles the vote of another member.
 func (vt *voting) handleVote(v Vote) {
-	if v.From == vt.self.ID || v.Says > Refuses {
+	if v.From == vt.self.ID || v.Evidence > Refuses {
 		return
 	}
 	if v.About == vt.self.ID {
@@ -169,21 +169,21 @@ func (vt *voting) handleVote(v Vote) {
 	}
 	// One side has missed that r raised its incarnation, or that r is gone. The correction updates
 	// the sender, or makes the sender answer with its newer record.
-	asksAboutGone := v.Ask && r.State.gone()
-	if v.Epoch != r.Epoch || asksAboutGone {
+	asksAboutGone := v.WantsReply && r.State.gone()
+	if v.Incarnation != r.Incarnation || asksAboutGone {
 		vt.broadcaster.sendCorrection(v.From, r)
 	}
-	alreadyGone := v.Epoch == r.Epoch && r.State.gone()
-	if v.Epoch < r.Epoch || alreadyGone {
+	alreadyGone := v.Incarnation == r.Incarnation && r.State.gone()
+	if v.Incarnation < r.Incarnation || alreadyGone {
 		return
 	}
-	if v.Says != Nothing {
+	if v.Evidence != NoEvidence {
 		vt.storeVote(r, v)
 	}
-	if v.Says == Refuses && r.watch != nil && !r.watch.evidence.accuses() && !r.watch.dialing && vt.now-r.watch.lastDialAt > redialAfter/4 {
+	if v.Evidence == Refuses && r.watch != nil && !r.watch.evidence.accuses() && !r.watch.dialing && vt.now-r.watch.lastDialAt > redialAfter/4 {
 		vt.watches.dial(r) // check the reported refusal at first hand
 	}
-	if v.Ask {
+	if v.WantsReply {
 		vt.answer(r, v.From)
 	}
 	vt.judge(r)
@@ -194,7 +194,7 @@ func (vt *voting) storeVote(r *row, v Vote) {
 	i := r.voteIndex(v.From)
 	switch {
 	case i < 0 && len(r.votes) < maxVotes:
-		r.votes = append(r.votes, vote{v.From, v.Says, v.Epoch, v.Seq, vt.now})
+		r.votes = append(r.votes, vote{v.From, v.Evidence, v.Incarnation, v.Seq, vt.now})
 	case i < 0:
 		oldest := 0
 		for j, o := range r.votes {
@@ -202,9 +202,9 @@ func (vt *voting) storeVote(r *row, v Vote) {
 				oldest = j
 			}
 		}
-		r.votes[oldest] = vote{v.From, v.Says, v.Epoch, v.Seq, vt.now}
+		r.votes[oldest] = vote{v.From, v.Evidence, v.Incarnation, v.Seq, vt.now}
 	case v.Seq > r.votes[i].seq:
-		r.votes[i] = vote{v.From, v.Says, v.Epoch, v.Seq, vt.now}
+		r.votes[i] = vote{v.From, v.Evidence, v.Incarnation, v.Seq, vt.now}
 	}
 	vt.table.schedule(r)
 }

@@ -13,10 +13,10 @@ func (r *fixture) receiveVote(v Vote) *Output {
 	r.seq++
 	v.About = r.subject.ID
 	v.Seq = r.seq
-	if v.Epoch == 0 {
-		v.Epoch = r.subject.Epoch
+	if v.Incarnation == 0 {
+		v.Incarnation = r.subject.Incarnation
 	}
-	return r.step(VoteIn{v})
+	return r.step(VoteReceived{v})
 }
 
 // sentVotes returns the votes that this peer has sent since the last call.
@@ -34,9 +34,9 @@ func (r *fixture) sentVotes() (votes []Vote) {
 // while it is in rotation, and raises the number of which a majority is needed.
 func TestVotesFromAfar(t *testing.T) {
 	for _, tt := range []struct {
-		voter string
-		epoch uint64
-		want  string // all, accuse
+		voter       string
+		incarnation uint64
+		want        string // all, accuse
 	}{
 		{"1 alive", 1, "7 1"},
 		{"1 alive", 2, "6 0"},
@@ -47,10 +47,10 @@ func TestVotesFromAfar(t *testing.T) {
 		r.subject = r.ringMemberAt(1)
 		far := r.ringMemberAt(20).ID
 		r.receiveOwnNews(tt.voter, far)
-		r.receiveVote(Vote{From: far, Epoch: tt.epoch, Says: Silent})
+		r.receiveVote(Vote{From: far, Incarnation: tt.incarnation, Evidence: Silent})
 		n := r.voting.countVotes(r.subject)
 		if got := fmt.Sprint(n.voters, n.accusing); got != tt.want {
-			t.Errorf("%s votes in epoch %d: got %s, want %s", tt.voter, tt.epoch, got, tt.want)
+			t.Errorf("%s votes in epoch %d: got %s, want %s", tt.voter, tt.incarnation, got, tt.want)
 		}
 	}
 }
@@ -62,7 +62,7 @@ func TestWhoIsAnswered(t *testing.T) {
 		r.subject = r.ringMemberAt(1)
 		asker := map[string]ID{"partner": r.ringMemberAt(2).ID, "far": r.ringMemberAt(20).ID, "stranger": 77, "self": r.self.ID}[who]
 		got := 0
-		for _, s := range r.receiveVote(Vote{From: asker, Says: Silent, Ask: true}).Sends {
+		for _, s := range r.receiveVote(Vote{From: asker, Evidence: Silent, WantsReply: true}).Sends {
 			if len(s.To) == 0 || who == "self" {
 				t.Errorf("%s: sends %+v to %v", who, s.Msg, s.To)
 			}
@@ -80,7 +80,7 @@ func TestWhoIsAnswered(t *testing.T) {
 func TestVotesAreNumbered(t *testing.T) {
 	r := newFixture(t, 7)
 	r.setOwnEvidence(Silent)
-	r.receiveVote(Vote{From: recOf(1).ID, Ask: true})
+	r.receiveVote(Vote{From: recOf(1).ID, WantsReply: true})
 	r.setOwnEvidence(Hears)
 	votes := r.sentVotes()
 	if len(votes) != 3 || votes[0].Seq >= votes[1].Seq || votes[1].Seq >= votes[2].Seq {
@@ -105,7 +105,7 @@ func TestWhenARefusalIsChecked(t *testing.T) {
 		r := newFixture(t, 7)
 		r.wait(time.Second)
 		tt.before(r)
-		out := r.receiveVote(Vote{From: recOf(1).ID, Epoch: 1, Says: Refuses})
+		out := r.receiveVote(Vote{From: recOf(1).ID, Incarnation: 1, Evidence: Refuses})
 		if got := len(out.Dials) > 0; got != tt.want {
 			t.Errorf("%s: dials %v, want %v", tt.why, got, tt.want)
 		}
@@ -117,11 +117,11 @@ func TestExpiredVotesNeedNoTicks(t *testing.T) {
 	r := newFixture(t, 7)
 	r.vote(1, Silent)
 	r.wait(voteTTL - TickEvery)
-	if !r.Open() {
+	if !r.NeedsTick() {
 		t.Error("nothing is open while a vote counts")
 	}
 	r.wait(2 * TickEvery)
-	if r.Open() {
+	if r.NeedsTick() {
 		t.Error("something is open after the vote expired")
 	}
 }

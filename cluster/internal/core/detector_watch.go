@@ -141,7 +141,7 @@ func (ws *watchSet) unwatch(r *row) {
 // this Step has requested.
 func (ws *watchSet) closeStreams(r *row, onlyOut bool) {
 	ws.out.Dials = slices.DeleteFunc(ws.out.Dials, func(d Dial) bool { return d.Peer == r.ID })
-	ws.out.Closes = append(ws.out.Closes, Close{Peer: r.ID, OnlyOut: onlyOut})
+	ws.out.Closes = append(ws.out.Closes, Close{Peer: r.ID, OnlyOutbound: onlyOut})
 }
 
 // dial requests a stream to r, or only a probe if r is the side that dials.
@@ -165,7 +165,7 @@ func (ws *watchSet) redial() {
 	n := len(ws.partners)
 	for i := range n {
 		r := ws.partners[(ws.nextRedial+i)%n]
-		if !r.watch.dialDue(ws.now) || ws.skipsRedial(r) {
+		if !r.watch.dialDue(ws.now) || ws.shouldDeferRedial(r) {
 			continue
 		}
 		dials++
@@ -196,7 +196,7 @@ func (w *watch) dialDue(now time.Duration) bool {
 // skipsRedial randomly decides to put off a dial to r for a tick if r is one of many silent
 // suspects. The first dial that gets through ends a partition for all of them, so together they
 // need no more dials than maxSuspectDials suspects. A member that returns alone dials its partners.
-func (ws *watchSet) skipsRedial(r *row) bool {
+func (ws *watchSet) shouldDeferRedial(r *row) bool {
 	suspects := uint64(len(ws.table.ring) - ws.table.numAlive)
 	return suspects > maxSuspectDials && r.overdue() && !ws.hears(r) && !ws.confidence.cutOff && ws.rng.next()%suspects >= maxSuspectDials
 }
@@ -208,7 +208,7 @@ func (ws *watchSet) skipsRedial(r *row) bool {
 // vote between them. Members with equal tables agree on them. The walk goes one member further for
 // each partner that does not respond, and through a run of dead members twice as far each time,
 // until it finds live ones. These watch the same dead members from the other side.
-func (ws *watchSet) walk(dst []*row, step int) (all []*row, usualEnd int) {
+func (ws *watchSet) appendToWatch(dst []*row, step int) (all []*row, usualEnd int) {
 	at, found := slices.BinarySearchFunc(ws.table.ring, ws.self, compareRing)
 	if !found {
 		return dst, len(dst)
@@ -219,7 +219,7 @@ func (ws *watchSet) walk(dst []*row, step int) (all []*row, usualEnd int) {
 	for i := 1; i < n && i <= walkLimit && responsive < max(watchWidth, silent); i++ {
 		o := ringAt(ws.table.ring, at, i*step)
 		dst = append(dst, o)
-		if ws.hasVote(o) {
+		if ws.canVote(o) {
 			if ws.responsive(o) {
 				responsive++
 			} else {
@@ -254,7 +254,7 @@ func (ws *watchSet) voters(dst []*row, r *row) []*row {
 	first := len(dst)
 	for i := 1; i <= watchWidth && i < n; i++ {
 		for _, o := range []*row{ringAt(ws.table.ring, at, i), ringAt(ws.table.ring, at, -i)} {
-			isVoter := o == ws.self || ws.hasVote(o)
+			isVoter := o == ws.self || ws.canVote(o)
 			if isVoter && !slices.Contains(dst[first:], o) {
 				dst = append(dst, o)
 			}
@@ -266,7 +266,7 @@ func (ws *watchSet) voters(dst []*row, r *row) []*row {
 // partnersOf appends to dst the recipients of votes on r, without duplicates: the next watchWidth
 // members on either side of r that have a vote, and one more for each of them that does not respond
 // to the local member.
-func (ws *watchSet) partnersOf(dst []*row, r *row) []*row {
+func (ws *watchSet) voteRecipients(dst []*row, r *row) []*row {
 	at, found := slices.BinarySearchFunc(ws.table.ring, r, compareRing)
 	if !found {
 		return dst
@@ -278,7 +278,7 @@ func (ws *watchSet) partnersOf(dst []*row, r *row) []*row {
 		numResponsive := 0
 		for i := 1; i < n && i <= walkLimit && numResponsive < watchWidth; i++ {
 			o := ringAt(ws.table.ring, at, i*step)
-			if o != ws.self && !ws.hasVote(o) {
+			if o != ws.self && !ws.canVote(o) {
 				continue
 			}
 			responsive := ws.responsive(o)
@@ -297,7 +297,7 @@ func (ws *watchSet) partnersOf(dst []*row, r *row) []*row {
 
 // hasVote reports whether o may vote on its neighbours: it is alive, and its address does not
 // refuse the local member's dials.
-func (ws *watchSet) hasVote(o *row) bool {
+func (ws *watchSet) canVote(o *row) bool {
 	return o.State == Alive && (o.watch == nil || o.watch.evidence != Refuses)
 }
 
@@ -306,11 +306,11 @@ func (ws *watchSet) hasVote(o *row) bool {
 func (ws *watchSet) ownVote(r *row) Evidence {
 	w := r.watch
 	if w == nil {
-		return Nothing
+		return NoEvidence
 	}
 	outdated := !ws.hears(r) || ws.now-r.lastSeen > silentAfter+stallWindow
 	if w.evidence == Hears && outdated {
-		return Nothing
+		return NoEvidence
 	}
 	return w.evidence
 }

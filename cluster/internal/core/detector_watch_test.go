@@ -8,8 +8,8 @@ import (
 
 // refuse ends the streams of p, and lets its address refuse the next dial.
 func (r *fixture) refuse(p *row) {
-	r.step(Broke{Peer: p.ID})
-	r.step(Dialled{Peer: p.ID, Result: Refused})
+	r.step(StreamBroken{Peer: p.ID})
+	r.step(DialDone{Peer: p.ID, Result: Refused})
 }
 
 // setNeighbours gives the members on one side of this peer their condition, the nearest first:
@@ -79,7 +79,7 @@ func TestWhoIsWatched(t *testing.T) {
 func TestAnswerAfterARefusalEndsTheExtraWatch(t *testing.T) {
 	r := newFixture(t, 30)
 	r.setNeighbours(1, "r")
-	r.step(Up{Peer: r.ringMemberAt(1).ID, Out: true})
+	r.step(StreamUp{Peer: r.ringMemberAt(1).ID, Outbound: true})
 	if got := r.watching(1, 4); got != "ddd." {
 		t.Errorf("got %s, want ddd.", got)
 	}
@@ -102,11 +102,11 @@ func TestUsualPartnerTakesOverTheDial(t *testing.T) {
 	r.setNeighbours(-1, "q")
 	usual := r.ringMemberAt(-4)
 	next := r.ringMemberAt(4)
-	left := []Rec{r.ringMemberAt(-1).Rec, r.ringMemberAt(1).Rec}
+	left := []Record{r.ringMemberAt(-1).Record, r.ringMemberAt(1).Record}
 	left[0].State = Left
 	left[1].State = Left
-	out := r.step(News{From: recOf(1).ID, Recs: left})
-	if want := []Close{{Peer: left[0].ID}, {Peer: left[1].ID}, {Peer: usual.ID, OnlyOut: true}}; len(out.Closes) != len(want) ||
+	out := r.step(Gossip{From: recOf(1).ID, Records: left})
+	if want := []Close{{Peer: left[0].ID}, {Peer: left[1].ID}, {Peer: usual.ID, OnlyOutbound: true}}; len(out.Closes) != len(want) ||
 		slices.ContainsFunc(want, func(c Close) bool { return !slices.Contains(out.Closes, c) }) {
 		t.Errorf("closes %v, want %v", out.Closes, want)
 	}
@@ -132,7 +132,7 @@ func TestReachIsBounded(t *testing.T) {
 			t.Errorf("at the limit on side %d: got %s, want %s", side, got, want)
 		}
 	}
-	if asked := r.watches.partnersOf(nil, r.ringMemberAt(1)); !slices.Equal(asked, []*row{r.self}) {
+	if asked := r.watches.voteRecipients(nil, r.ringMemberAt(1)); !slices.Equal(asked, []*row{r.self}) {
 		t.Errorf("%d members decide on the next one, want this peer alone", len(asked))
 	}
 }

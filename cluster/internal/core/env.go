@@ -42,7 +42,7 @@ func (o *Output) reset() {
 	o.Sends = o.Sends[:0]
 	o.Dials = o.Dials[:0]
 	o.Closes = o.Closes[:0]
-	o.Contacts = o.Contacts[:0]
+	o.PushPulls = o.PushPulls[:0]
 	o.Heard = o.Heard[:0]
 	o.Logs = o.Logs[:0]
 	o.Stalled = 0

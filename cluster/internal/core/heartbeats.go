@@ -6,7 +6,7 @@ import (
 
 const (
 	// maxDigestBeats is the most heartbeats that are piggybacked on the ack of a ping.
-	maxDigestBeats = 64
+	maxAckBeats = 64
 )
 
 // heartbeats gossips when each member was last alive. Members piggyback the heartbeats that they
@@ -44,15 +44,17 @@ func (hb *heartbeats) handleBeats(beats []Beat) {
 
 // Digest appends to dst the heartbeats to send with an ack, the local member's first. In a large
 // cluster successive calls cover the other members round robin.
-func (c *Core) Digest(dst []Beat, now time.Duration) []Beat { return c.Beats(dst, now, maxDigestBeats) }
+func (c *Core) AppendAckBeats(dst []Beat, now time.Duration) []Beat {
+	return c.AppendBeats(dst, now, maxAckBeats)
+}
 
 // Beats is like Digest, with at most limit heartbeats. The Count of each is its member's uptime in
 // seconds, rounded up.
-func (c *Core) Beats(dst []Beat, now time.Duration, limit int) []Beat {
-	return c.beats.digest(dst, now, limit)
+func (c *Core) AppendBeats(dst []Beat, now time.Duration, limit int) []Beat {
+	return c.beats.appendBeats(dst, now, limit)
 }
 
-func (hb *heartbeats) digest(dst []Beat, now time.Duration, limit int) []Beat {
+func (hb *heartbeats) appendBeats(dst []Beat, now time.Duration, limit int) []Beat {
 	dst = append(dst, Beat{Peer: hb.self.ID, Count: uint64(now/time.Second) + 1})
 	i := 0
 	n := len(hb.table.byID)
@@ -69,7 +71,7 @@ func (hb *heartbeats) digest(dst []Beat, now time.Duration, limit int) []Beat {
 // Began returns the latest time at which the member id can have started, on the clock of Step. It
 // is negative if that member is older than the local one. In a large cluster it may be seconds too
 // late, because a forwarded heartbeat is older than its stated age.
-func (c *Core) Began(id ID) time.Duration {
+func (c *Core) StartedAt(id ID) time.Duration {
 	r := c.table.rows[id]
 	switch {
 	case r == nil:

@@ -15,26 +15,26 @@ type (
 	Tick struct{ Links []Link }
 	// Late reports that this process was stalled for Gap. The silence of other members during that
 	// time proves nothing.
-	Late struct{ Gap time.Duration }
+	Stall struct{ Gap time.Duration }
 	// Up reports that a watch stream to or from Peer is open. Out is true if the local member
 	// dialled it, which proves that Peer's address is reachable.
-	Up struct {
-		Peer ID
-		Out  bool
+	StreamUp struct {
+		Peer     ID
+		Outbound bool
 	}
 	// Heard reports that Peer was heard again after a second of silence.
-	Heard struct{ Peer ID }
+	HeardAgain struct{ Peer ID }
 	// SaidLeave reports that Peer announced on its stream that it is leaving.
-	SaidLeave struct{ Peer ID }
+	LeaveAnnounced struct{ Peer ID }
 	// Broke reports that Peer's stream ended without a closing message.
-	Broke struct{ Peer ID }
+	StreamBroken struct{ Peer ID }
 	// Dialled is the result of a dial to Peer.
-	Dialled struct {
+	DialDone struct {
 		Peer   ID
 		Result DialResult
 	}
 	// Swim reports whether memberlist's SWIM failure detector considers Peer dead.
-	Swim struct {
+	SwimStatus struct {
 		Peer ID
 		Dead bool
 	}
@@ -47,33 +47,33 @@ type (
 	// Beats are heartbeats from a table exchange.
 	Beats struct{ Beats []Beat }
 	// VoteIn is another member's vote on whether some member is alive.
-	VoteIn struct{ Vote Vote }
+	VoteReceived struct{ Vote Vote }
 	// News contains gossiped records: verdicts on members, or a member's record of itself.
-	News struct {
-		From ID // the sender; 0 if it doubts the records, so that they need confirmation
-		Recs []Rec
+	Gossip struct {
+		From    ID // the sender; 0 if it doubts the records, so that they need confirmation
+		Records []Record
 	}
 	// Table is the full membership table of From, received in an anti-entropy exchange.
 	Table struct {
-		From ID
-		Recs []Rec
+		From    ID
+		Records []Record
 	}
 	// Record is version Number of Peer's metadata (tags and services), already validated. Body is
 	// the encoded form and Data the decoded one, which Info returns unchanged.
-	Record struct {
-		Peer   ID
-		Number uint64
-		Body   []byte
-		Data   any
-		Patch  []byte // see Core.Patch
+	Metadata struct {
+		Peer    ID
+		Version uint64
+		Body    []byte
+		Data    any
+		Patch   []byte // see Core.Patch
 	}
 	// Number announces the newest version number of Peer's metadata.
-	Number struct {
-		Peer   ID
-		Number uint64
+	MetadataVersion struct {
+		Peer    ID
+		Version uint64
 	}
 	// SetRecord replaces the local member's metadata.
-	SetRecord struct {
+	SetMetadata struct {
 		Body  []byte
 		Data  any
 		Patch []byte // see Core.Patch
@@ -83,7 +83,7 @@ type (
 	// Forget removes the members called Name that have failed or left.
 	Forget struct{ Name string }
 	// Remembered lists the members known from an earlier run, which the Core tries to reconnect to.
-	Remembered struct{ Peers []Memory }
+	Remembered struct{ Peers []RememberedMember }
 )
 
 // Move makes the local member continue under a new ID, at the same address or another.
@@ -94,11 +94,11 @@ type Move struct {
 
 // Link is the state of the watch streams to and from one member.
 type Link struct {
-	Peer  ID
-	Heard time.Duration // when its last byte arrived, 0 if none has
+	Peer      ID
+	LastHeard time.Duration // when its last byte arrived, 0 if none has
 	// Pending is the age of the oldest heartbeat to it that has not been echoed.
-	Pending time.Duration
-	Out     bool // the local member dialled one of the streams
+	EchoWait time.Duration
+	Outbound bool // the local member dialled one of the streams
 }
 
 // DialResult is the result of a dial.
@@ -118,7 +118,7 @@ type Beat struct {
 }
 
 // Memory describes a member that is remembered across a restart.
-type Memory struct {
+type RememberedMember struct {
 	ID     ID
 	Name   string
 	Addr   netip.AddrPort
@@ -130,35 +130,35 @@ func (Move) input() {}
 
 func (Tick) input() {}
 
-func (Late) input() {}
+func (Stall) input() {}
 
-func (Up) input() {}
+func (StreamUp) input() {}
 
-func (Heard) input() {}
+func (HeardAgain) input() {}
 
-func (SaidLeave) input() {}
+func (LeaveAnnounced) input() {}
 
-func (Broke) input() {}
+func (StreamBroken) input() {}
 
-func (Dialled) input() {}
+func (DialDone) input() {}
 
-func (Swim) input() {}
+func (SwimStatus) input() {}
 
 func (Ack) input() {}
 
 func (Beats) input() {}
 
-func (VoteIn) input() {}
+func (VoteReceived) input() {}
 
-func (News) input() {}
+func (Gossip) input() {}
 
 func (Table) input() {}
 
-func (Record) input() {}
+func (Metadata) input() {}
 
-func (Number) input() {}
+func (MetadataVersion) input() {}
 
-func (SetRecord) input() {}
+func (SetMetadata) input() {}
 
 func (Leave) input() {}
 

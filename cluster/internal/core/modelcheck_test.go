@@ -32,8 +32,8 @@ func (e walkEvent) String() string {
 	case e.in == nil:
 		return fmt.Sprintf("%d dials %d", e.to, e.peer)
 	}
-	if n, ok := e.in.(News); ok {
-		return fmt.Sprintf("%d takes in that %d is %s", e.to, index(n.Recs[0].ID), formatRec(&n.Recs[0]))
+	if n, ok := e.in.(Gossip); ok {
+		return fmt.Sprintf("%d takes in that %d is %s", e.to, index(n.Records[0].ID), formatRec(&n.Records[0]))
 	}
 	return fmt.Sprintf("%d takes in %+v", e.to, e.in)
 }
@@ -41,7 +41,7 @@ func (e walkEvent) String() string {
 // message says whether e is a datagram, which may be lost or come twice.
 func (e walkEvent) message() bool {
 	switch e.in.(type) {
-	case VoteIn, News:
+	case VoteReceived, Gossip:
 		return true
 	}
 	return false
@@ -71,10 +71,10 @@ func newModelCluster(n int, left budget) *modelCluster {
 	}
 	for i := range n {
 		c := New(Config{Self: recs[i], ForgetAfter: time.Hour, Seed: uint64(i)}, w.now)
-		c.Step(w.now, Table{From: recs[(i+1)%n].ID, Recs: recs})
+		c.Step(w.now, Table{From: recs[(i+1)%n].ID, Records: recs})
 		for j := range n {
-			c.Step(w.now, Record{Peer: recs[j].ID, Number: 1})
-			c.Step(w.now, Up{Peer: recs[j].ID, Out: true})
+			c.Step(w.now, Metadata{Peer: recs[j].ID, Version: 1})
+			c.Step(w.now, StreamUp{Peer: recs[j].ID, Outbound: true})
 		}
 		w.cores = append(w.cores, c)
 		w.alive[i] = 1 << 1
@@ -97,8 +97,8 @@ func (w *modelCluster) do(i int, f func(c *Core) *Output) {
 			e := walkEvent{to: index(to)}
 			switch m := s.Msg.(type) {
 			case Vote:
-				e.in = VoteIn{m}
-			case News:
+				e.in = VoteReceived{m}
+			case Gossip:
 				e.in = m
 			default:
 				continue // records of tags are not walked
@@ -109,15 +109,15 @@ func (w *modelCluster) do(i int, f func(c *Core) *Output) {
 	for _, d := range out.Dials {
 		w.queue = append(w.queue, walkEvent{to: i, peer: index(d.Peer), probe: d.Probe})
 	}
-	for _, d := range out.Contacts {
+	for _, d := range out.PushPulls {
 		e := walkEvent{to: i, peer: index(d.Peer), exchange: true}
 		if !slices.ContainsFunc(w.queue, func(o walkEvent) bool { return o.exchange && o.to == e.to && o.peer == e.peer }) {
 			w.queue = append(w.queue, e)
 		}
 	}
-	w.epochs[i] = c.self.Epoch
+	w.epochs[i] = c.self.Incarnation
 	if c.self.State == Alive {
-		w.alive[i] |= 1 << (c.self.Epoch & 63)
+		w.alive[i] |= 1 << (c.self.Incarnation & 63)
 	}
 }
 
@@ -143,16 +143,16 @@ func (w *modelCluster) deliver(e walkEvent) {
 		if other != nil {
 			mine := c.Table(nil)
 			its := other.Table(nil)
-			w.step(e.to, Table{From: id(e.peer), Recs: its})
-			w.step(e.peer, Table{From: id(e.to), Recs: mine})
+			w.step(e.to, Table{From: id(e.peer), Records: its})
+			w.step(e.peer, Table{From: id(e.to), Records: mine})
 		}
 	case other == nil:
-		w.step(e.to, Dialled{Peer: id(e.peer), Result: Refused})
+		w.step(e.to, DialDone{Peer: id(e.peer), Result: Refused})
 	case e.probe:
-		w.step(e.to, Dialled{Peer: id(e.peer), Result: Answered})
+		w.step(e.to, DialDone{Peer: id(e.peer), Result: Answered})
 	default:
-		w.step(e.to, Up{Peer: id(e.peer), Out: true})
-		w.step(e.peer, Up{Peer: id(e.to)})
+		w.step(e.to, StreamUp{Peer: id(e.peer), Outbound: true})
+		w.step(e.peer, StreamUp{Peer: id(e.to)})
 	}
 }
 
@@ -165,7 +165,7 @@ func (w *modelCluster) tick() {
 		var links []Link
 		for _, p := range c.watches.partners {
 			if w.cores[index(p.ID)] != nil {
-				links = append(links, Link{Peer: p.ID, Heard: w.now, Out: true})
+				links = append(links, Link{Peer: p.ID, LastHeard: w.now, Outbound: true})
 			}
 		}
 		w.step(i, Tick{Links: links})
@@ -176,7 +176,7 @@ func (w *modelCluster) crash(i int) {
 	w.cores[i] = nil
 	for j, c := range w.cores {
 		if c != nil {
-			w.queue = append(w.queue, walkEvent{to: j, in: Broke{Peer: (firstID + ID(i))}})
+			w.queue = append(w.queue, walkEvent{to: j, in: StreamBroken{Peer: (firstID + ID(i))}})
 		}
 	}
 }
@@ -247,12 +247,12 @@ func (w *modelCluster) check(before *modelCluster) error {
 		for _, r := range c.table.byID {
 			j := index(r.ID)
 			switch old := before.cores[i].table.rows[r.ID]; {
-			case old.supersedes(&r.Rec):
-				return fmt.Errorf("%d goes back from %s to %s about %d", i, formatRec(&old.Rec), formatRec(&r.Rec), j)
-			case r.Epoch > w.epochs[j]:
-				return fmt.Errorf("%d holds %s of %d, whose own epoch is %d", i, formatRec(&r.Rec), j, w.epochs[j])
-			case r.State == Alive && w.alive[j]>>(r.Epoch&63)&1 == 0:
-				return fmt.Errorf("%d holds %d alive in epoch %d, which it never said itself", i, j, r.Epoch)
+			case old.supersedes(&r.Record):
+				return fmt.Errorf("%d goes back from %s to %s about %d", i, formatRec(&old.Record), formatRec(&r.Record), j)
+			case r.Incarnation > w.epochs[j]:
+				return fmt.Errorf("%d holds %s of %d, whose own epoch is %d", i, formatRec(&r.Record), j, w.epochs[j])
+			case r.State == Alive && w.alive[j]>>(r.Incarnation&63)&1 == 0:
+				return fmt.Errorf("%d holds %d alive in epoch %d, which it never said itself", i, j, r.Incarnation)
 			case r.State != Alive && w.cores[j] != nil && w.spent.verdicts == 0 && w.spent.crashes == 0:
 				return fmt.Errorf("%d takes %d out on one voice", i, j)
 			}
@@ -319,18 +319,18 @@ func (w *modelCluster) converge() error {
 			id := (firstID + ID(j))
 			a, _ := first.Shown(id)
 			b, _ := c.Shown(id)
-			if a.Shown != b.Shown || a.Why != b.Why || a.Epoch != b.Epoch || a.Shadowed != b.Shadowed {
-				return fmt.Errorf("two views of %d for good: %s, and %s in that of %d", j, formatRec(&a.Rec), formatRec(&b.Rec), i)
+			if a.ShownState != b.ShownState || a.ShownCause != b.ShownCause || a.Incarnation != b.Incarnation || a.Shadowed != b.Shadowed {
+				return fmt.Errorf("two views of %d for good: %s, and %s in that of %d", j, formatRec(&a.Record), formatRec(&b.Record), i)
 			}
 			switch own := w.cores[j]; {
-			case own == nil && b.Shown != Failed:
-				return fmt.Errorf("%d has %d, which is dead, as %s", i, j, formatRec(&b.Rec))
+			case own == nil && b.ShownState != Failed:
+				return fmt.Errorf("%d has %d, which is dead, as %s", i, j, formatRec(&b.Record))
 			case own != nil && own.self.State != Alive && own.selfState.requiredHealthy > 0 && w.spent.verdicts+w.spent.accusations > 1:
 				// Taken out wrongly twice, it waits before it comes back.
-			case own != nil && b.Shown != Alive:
-				return fmt.Errorf("%d has %d, which is well, as %s", i, j, formatRec(&b.Rec))
-			case own != nil && own.self.supersedes(&b.Rec):
-				return fmt.Errorf("%d holds %s of %d, which says %s", i, formatRec(&b.Rec), j, formatRec(&own.self.Rec))
+			case own != nil && b.ShownState != Alive:
+				return fmt.Errorf("%d has %d, which is well, as %s", i, j, formatRec(&b.Record))
+			case own != nil && own.self.supersedes(&b.Record):
+				return fmt.Errorf("%d holds %s of %d, which says %s", i, formatRec(&b.Record), j, formatRec(&own.self.Record))
 			}
 		}
 	}
@@ -470,11 +470,13 @@ func (k *walker) hash(w *modelCluster) uint64 {
 	votes := func(vs []vote) {
 		num(uint64(len(vs)))
 		for _, v := range vs {
-			num(uint64(v.from), uint64(v.evidence), v.epoch, v.seq)
+			num(uint64(v.from), uint64(v.evidence), v.incarnation, v.seq)
 			when(v.at)
 		}
 	}
-	rec := func(r *Rec) { num(uint64(r.ID), r.Epoch, uint64(r.State), uint64(r.Cause), uint64(r.Level)) }
+	rec := func(r *Record) {
+		num(uint64(r.ID), r.Incarnation, uint64(r.State), uint64(r.Cause), uint64(r.DampingLevel))
+	}
 	b = append(b, w.left.crashes, w.left.accusations, w.left.verdicts, w.left.losses, w.left.copies, w.left.ticks)
 	for _, c := range w.cores {
 		flag(c == nil)
@@ -484,13 +486,13 @@ func (k *walker) hash(w *modelCluster) uint64 {
 		num(c.voting.seq, c.table.hash)
 		flag(c.confidence.cutOff)
 		o := &c.selfState
-		num(uint64(o.dampingLevel), uint64(o.trouble), uint64(o.healthyTicks))
+		num(uint64(o.dampingLevel), uint64(o.fault), uint64(o.healthyTicks))
 		when(o.returnedAt, o.healthySince, o.accusedSince, o.refutedGoneAt)
 		b = binary.AppendVarint(b, int64(o.requiredHealthy))
 		flag(o.inOutage, o.penalized)
 		votes(o.votes)
 		for _, r := range c.table.byID {
-			rec(&r.Rec)
+			rec(&r.Record)
 			flag(r.scheduled, r.visible, r.swimDead, r.hidden, r.conflict, r.shadowed, r.pendingAt > 0, r.watch != nil)
 			num(uint64(r.shownState), uint64(r.shownCause))
 			when(r.stateSince, r.refusedAt, r.accusedAt, r.pendingAt, r.notifiedAt, r.defendedAt)
@@ -512,15 +514,15 @@ func (k *walker) hash(w *modelCluster) uint64 {
 		num(uint64(e.to), uint64(e.peer))
 		flag(e.probe, e.exchange)
 		switch in := e.in.(type) {
-		case VoteIn:
-			num(1, uint64(in.Vote.About), uint64(in.Vote.From), in.Vote.Epoch, in.Vote.Seq, uint64(in.Vote.Says))
-			flag(in.Vote.Ask)
-		case News:
+		case VoteReceived:
+			num(1, uint64(in.Vote.About), uint64(in.Vote.From), in.Vote.Incarnation, in.Vote.Seq, uint64(in.Vote.Evidence))
+			flag(in.Vote.WantsReply)
+		case Gossip:
 			num(2, uint64(in.From))
-			for i := range in.Recs {
-				rec(&in.Recs[i])
+			for i := range in.Records {
+				rec(&in.Records[i])
 			}
-		case Broke:
+		case StreamBroken:
 			num(3, uint64(in.Peer))
 		}
 		sum += maphash.Bytes(k.seed, b[from:])
@@ -547,7 +549,7 @@ func (w *modelCluster) clone() *modelCluster {
 // clone returns a copy of c that shares nothing that changes.
 func (c *Core) clone() *Core {
 	n := *c
-	n.wireParts()
+	n.connectComponents()
 	n.out = Output{}
 	rows := make([]row, len(c.table.byID))
 	n.table.byID = make([]*row, len(c.table.byID))

@@ -6,30 +6,30 @@ import (
 )
 
 func TestSpent(t *testing.T) {
-	forged := func(change func(*Rec)) []Rec {
+	forged := func(change func(*Record)) []Record {
 		rec := recOf(0)
 		change(&rec)
-		return []Rec{rec}
+		return []Record{rec}
 	}
-	twin := forged(func(rec *Rec) { rec.Name = "twin" })
+	twin := forged(func(rec *Record) { rec.Name = "twin" })
 	for why, tt := range map[string]struct {
 		in   Input
 		want bool
 	}{
-		"a late epoch":               {News{Recs: forged(func(rec *Rec) { rec.Epoch = maxEpoch - 2 })}, false},
-		"the last epoch":             {News{Recs: forged(func(rec *Rec) { rec.Epoch = maxEpoch })}, true},
-		"the last number":            {News{Recs: forged(func(rec *Rec) { rec.Number = maxNumber })}, true},
-		"its ID with another name":   {News{Recs: twin}, true},
-		"the table of such a peer":   {Table{From: recOf(0).ID, Recs: twin}, true},
-		"its own table, by its seed": {Table{From: recOf(0).ID, Recs: tableOf(3)}, false},
+		"a late epoch":               {Gossip{Records: forged(func(rec *Record) { rec.Incarnation = maxIncarnation - 2 })}, false},
+		"the last epoch":             {Gossip{Records: forged(func(rec *Record) { rec.Incarnation = maxIncarnation })}, true},
+		"the last number":            {Gossip{Records: forged(func(rec *Record) { rec.MetaVersion = maxMetaVersion })}, true},
+		"its ID with another name":   {Gossip{Records: twin}, true},
+		"the table of such a peer":   {Table{From: recOf(0).ID, Records: twin}, true},
+		"its own table, by its seed": {Table{From: recOf(0).ID, Records: tableOf(3)}, false},
 	} {
 		r := newFixture(t, 3)
 		r.step(tt.in)
-		if r.Spent() != tt.want {
-			t.Errorf("%s: spent %v", why, r.Spent())
+		if r.NeedsNewID() != tt.want {
+			t.Errorf("%s: spent %v", why, r.NeedsNewID())
 		}
 		r.step(Move{ID: recOf(9).ID, Addr: recOf(0).Addr})
-		if r.Spent() {
+		if r.NeedsNewID() {
 			t.Errorf("%s: still spent after a move", why)
 		}
 	}
@@ -39,11 +39,11 @@ func TestSpent(t *testing.T) {
 func TestTwinIsTold(t *testing.T) {
 	for from, want := range map[ID]bool{recOf(1).ID: true, 0: false} {
 		r := newFixture(t, 3)
-		r.receiveNews(from, "1 alive", func(rec *Rec) { rec.Name = "twin" })
+		r.receiveNews(from, "1 alive", func(rec *Record) { rec.Name = "twin" })
 		names := map[string]bool{}
 		for _, s := range r.sends {
-			if m, ok := s.Msg.(News); ok && m.From == 0 && len(s.To) == 1 && s.To[0] == r.subject.ID {
-				for _, rec := range m.Recs {
+			if m, ok := s.Msg.(Gossip); ok && m.From == 0 && len(s.To) == 1 && s.To[0] == r.subject.ID {
+				for _, rec := range m.Records {
 					names[rec.Name] = true
 				}
 			}
@@ -57,7 +57,7 @@ func TestTwinIsTold(t *testing.T) {
 // The new instance keeps its tags, begins anew in all else, and replaces the old one.
 func TestMove(t *testing.T) {
 	r := newFixture(t, 3)
-	r.step(SetRecord{Body: []byte("tags")})
+	r.step(SetMetadata{Body: []byte("tags")})
 	r.receiveClaim("1 suspect unreachable")
 	old := r.self
 	next := recOf(9)
@@ -65,8 +65,8 @@ func TestMove(t *testing.T) {
 	if len(out.Closes) != 2 || len(out.Dials) != 2 {
 		t.Errorf("closes %v and dials %v, want new streams to both partners", out.Closes, out.Dials)
 	}
-	if s := r.self; s.ID != next.ID || s.Prev != old.ID || s.Addr != next.Addr || formatRec(&s.Rec) != "1 alive" || s.bodyNumber != 1 || string(s.body) != "tags" || r.selfState.inOutage {
-		t.Errorf("it goes on as %+v with %q, out of rotation %v", s.Rec, s.body, r.selfState.inOutage)
+	if s := r.self; s.ID != next.ID || s.Prev != old.ID || s.Addr != next.Addr || formatRec(&s.Record) != "1 alive" || s.bodyVersion != 1 || string(s.body) != "tags" || r.selfState.inOutage {
+		t.Errorf("it goes on as %+v with %q, out of rotation %v", s.Record, s.body, r.selfState.inOutage)
 	}
 	if old.State != Replaced || newsTo(r.sends, recOf(1).ID, next.ID) == nil {
 		t.Errorf("the old instance is %v, and it sends %+v", old.State, r.sends)
@@ -80,7 +80,7 @@ func TestMoveAfterRefuting(t *testing.T) {
 	old := r.self
 	ahead := recOf(9)
 	ahead.Addr = old.Addr
-	r.step(News{Recs: []Rec{ahead}})
+	r.step(Gossip{Records: []Record{ahead}})
 	r.step(Move{ID: recOf(8).ID, Addr: recOf(8).Addr})
 	if old.Prev != ahead.ID || old.State != Replaced {
 		t.Errorf("the old instance is %v with predecessor %d, want replaced and %d", old.State, old.Prev, ahead.ID)
@@ -109,15 +109,15 @@ func TestSenior(t *testing.T) {
 		rec.Name = r.self.Name
 		rec.State = tt.state
 		rec.Age = tt.age
-		r.step(News{From: recOf(1).ID, Recs: []Rec{young, rec}})
-		got := r.Senior()
+		r.step(Gossip{From: recOf(1).ID, Records: []Record{young, rec}})
+		got := r.LongerRunningDuplicate()
 		wrongSenior := got != 0 && got != tt.id
 		if (got == tt.id) != tt.want || wrongSenior {
 			t.Errorf("%s: got %d", tt.why, got)
 		}
 		r.receiveClaim("1 suspect unreachable")
-		if r.Senior() != 0 {
-			t.Errorf("%s: a peer that is out of rotation takes no name, but has the senior %d", tt.why, r.Senior())
+		if r.LongerRunningDuplicate() != 0 {
+			t.Errorf("%s: a peer that is out of rotation takes no name, but has the senior %d", tt.why, r.LongerRunningDuplicate())
 		}
 	}
 }
@@ -127,14 +127,14 @@ func TestBegan(t *testing.T) {
 	r := newFixture(t, 3)
 	met := r.now
 	r.wait(time.Second)
-	if got := r.Began(r.subject.ID); got != met {
+	if got := r.StartedAt(r.subject.ID); got != met {
 		t.Errorf("without a heartbeat: %v, want %v", got, met)
 	}
-	if got := r.Began(recOf(9).ID); got != r.now {
+	if got := r.StartedAt(recOf(9).ID); got != r.now {
 		t.Errorf("an unknown one: %v, want %v", got, r.now)
 	}
 	r.step(Beats{Beats: []Beat{{Peer: r.subject.ID, Count: 61, Age: 2 * time.Second}}})
-	got := r.Began(r.subject.ID)
+	got := r.StartedAt(r.subject.ID)
 	want := r.now - 62*time.Second
 	if got != want {
 		t.Errorf("after a minute of heartbeats: %v, want %v", got, want)

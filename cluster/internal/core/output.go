@@ -9,11 +9,11 @@ import (
 // until the next Step.
 type Output struct {
 	Changes   []Change
-	Forgotten []Memory // members of an earlier run that are no longer searched for
+	Forgotten []RememberedMember // members of an earlier run that are no longer searched for
 	Sends     []Send
 	Closes    []Close // apply before Dials: a stream may be closed and dialled again
 	Dials     []Dial
-	Contacts  []Contact
+	PushPulls []PushPull
 	Heard     []Beat // new heartbeats; here Age is when they were sent, on the clock of Step
 	Logs      []Log
 	Stalled   time.Duration // how long this process was stalled; 0 if it was not
@@ -23,20 +23,20 @@ type Output struct {
 type ChangeKind uint8
 
 const (
-	Joined   ChangeKind = iota + 1 // a new instance is shown
-	Updated                        // its metadata, address, version or name conflict changed
-	Changed                        // its state or cause changed
-	Dropped                        // it is no longer shown: an operator forgot it, or it was gone for too long
-	Replaces                       // it is no longer shown: another instance took its place
+	Joined       ChangeKind = iota + 1 // a new instance is shown
+	Updated                            // its metadata, address, version or name conflict changed
+	StateChanged                       // its state or cause changed
+	Dropped                            // it is no longer shown: an operator forgot it, or it was gone for too long
+	Superseded                         // it is no longer shown: another instance took its place
 )
 
 // Change is one change in the member list that users see.
 type Change struct {
-	Kind ChangeKind
-	Peer ID
-	From State // the state before; 0 for Joined
-	To   State
-	Why  Cause // the cause of the state To
+	Kind  ChangeKind
+	Peer  ID
+	From  State // the state before; 0 for Joined
+	To    State
+	Cause Cause // the cause of the state To
 }
 
 // Send is one message, to send to each of To.
@@ -52,29 +52,29 @@ type (
 	// Vote is the evidence of the member From on whether the member About is alive.
 	Vote struct {
 		About, From ID
-		Epoch       uint64 // the incarnation of About that the vote applies to
+		Incarnation uint64 // the incarnation of About that the vote applies to
 		Seq         uint64 // orders the votes of From, because messages may be reordered
-		Says        Evidence
-		Ask         bool // the receiver should answer with its own vote
+		Evidence    Evidence
+		WantsReply  bool // the receiver should answer with its own vote
 	}
 	// Want asks a member for the metadata (tags and services) of Owner.
-	Want struct {
+	MetadataRequest struct {
 		From, Owner ID
-		Least       uint64 // the lowest metadata version that From lacks; 0 from v0.3.0
-		Stream      bool   // answer over TCP, because a datagram may not arrive
+		MinVersion  uint64 // the lowest metadata version that From lacks; 0 from v0.3.0
+		OverTCP     bool   // answer over TCP, because a datagram may not arrive
 	}
 	// RecordOf tells the caller to send the metadata of Peer, which Core.Body returns.
-	RecordOf struct{ Peer ID }
+	MetadataOf struct{ Peer ID }
 )
 
-func (Vote) message()     {}
-func (News) message()     {}
-func (Number) message()   {}
-func (Want) message()     {}
-func (RecordOf) message() {}
+func (Vote) message()            {}
+func (Gossip) message()          {}
+func (MetadataVersion) message() {}
+func (MetadataRequest) message() {}
+func (MetadataOf) message()      {}
 
 // TakesPatches reports whether the sender of w accepts a delta in place of the full metadata.
-func (w Want) TakesPatches() bool { return w.Least > 0 }
+func (w MetadataRequest) AcceptsPatches() bool { return w.MinVersion > 0 }
 
 // Dial asks for a watch stream (a TCP connection for heartbeats) to Peer. If Probe is true, the
 // dial only checks whether Peer answers, and keeps no stream.
@@ -87,17 +87,17 @@ type Dial struct {
 // Close ends the streams of Peer with a closing message: only the outbound stream if OnlyOut is
 // true, otherwise both.
 type Close struct {
-	Peer    ID
-	OnlyOut bool
+	Peer         ID
+	OnlyOutbound bool
 }
 
 // Contact asks for an exchange of membership tables (push/pull) with Addr.
-type Contact struct {
+type PushPull struct {
 	Peer ID
 	Addr netip.AddrPort
 	// Lost is the name of Peer if this is an attempt to reconnect to a lost member. The caller then
 	// first fetches the table at Addr, and exchanges tables only if Core.Related accepts it.
-	Lost string
+	LostName string
 }
 
 // Log is one log line. Args are alternating keys and values.

@@ -8,16 +8,16 @@ import (
 
 // Info describes one instance (one run of a member) as users see it.
 type Info struct {
-	Rec
-	Shown    State         // Alive, Suspect, Failed or Left
-	Why      Cause         // the cause of the state Shown
-	Since    time.Duration // when Shown last changed, on the clock of Step
-	Body     []byte        // encoded metadata (tags and services)
-	Data     any           // decoded metadata
-	Number   uint64        // version of Body
-	Conflict bool          // another live instance has its name
-	Shadowed bool          // the conflicting instance started earlier, and keeps the name
-	Self     bool          // this is the local member
+	Record
+	ShownState  State         // Alive, Suspect, Failed or Left
+	ShownCause  Cause         // the cause of the state Shown
+	Since       time.Duration // when Shown last changed, on the clock of Step
+	Body        []byte        // encoded metadata (tags and services)
+	Data        any           // decoded metadata
+	BodyVersion uint64        // version of Body
+	Conflict    bool          // another live instance has its name
+	Shadowed    bool          // the conflicting instance started earlier, and keeps the name
+	Self        bool          // this is the local member
 }
 
 // Shown returns the instance id as users see it; ok is false if it is not shown.
@@ -27,14 +27,14 @@ func (c *Core) Shown(id ID) (i Info, ok bool) {
 		return Info{}, false
 	}
 	return Info{
-		Rec: r.Rec, Shown: r.shownState, Why: r.shownCause, Since: r.shownSince, Body: r.body, Data: r.data, Number: r.bodyNumber,
+		Record: r.Record, ShownState: r.shownState, ShownCause: r.shownCause, Since: r.shownSince, Body: r.body, Data: r.data, BodyVersion: r.bodyVersion,
 		Conflict: r.conflict, Shadowed: r.shadowed, Self: r == c.self,
 	}, true
 }
 
 // Table appends all records to dst, beginning with the local member's. An alive record gets the
 // cause Overdue if the local member cannot confirm that the member is alive.
-func (c *Core) Table(dst []Rec) []Rec {
+func (c *Core) Table(dst []Record) []Record {
 	dst = append(dst, c.table.export(c.self))
 	for _, r := range c.table.byID {
 		if r == c.self {
@@ -67,24 +67,24 @@ func (c *Core) Departed(name string) (known, gone bool) {
 // Spent reports whether the local member needs a new ID, by a Move. There are three reasons: a
 // forged record has exhausted its incarnation or metadata numbers, so that it cannot refute
 // anything; a member with another name has the same ID; or it cannot refute that it was replaced.
-func (c *Core) Spent() bool {
-	return c.self.Epoch == maxEpoch || c.self.bodyNumber == maxNumber || c.selfState.duplicateID
+func (c *Core) NeedsNewID() bool {
+	return c.self.Incarnation == maxIncarnation || c.self.bodyVersion == maxMetaVersion || c.selfState.duplicateID
 }
 
 // Senior detects a name conflict that a wrong clock has decided. It returns the greatest ID among
 // the live instances that have the local member's name and a greater ID, yet have run for longer,
 // or 0 if there is none. The lowest ID holds a name, so the local member wrongly holds it until a
 // Move to an ID above the result.
-func (c *Core) Senior() (last ID) {
+func (c *Core) LongerRunningDuplicate() (greatest ID) {
 	if !c.self.conflict {
 		return 0
 	}
 	for _, r := range c.table.rowsNamed(c.self.Name) {
 		if r.State == Alive && r.ID > c.self.ID && r.stateSince < c.startedAt {
-			last = max(last, r.ID)
+			greatest = max(greatest, r.ID)
 		}
 	}
-	return last
+	return greatest
 }
 
 // Self returns the local member's ID.
@@ -93,13 +93,13 @@ func (c *Core) Self() ID { return c.self.ID }
 // Whole reports whether the initial sync is complete: a table has been exchanged with another
 // member, and either the metadata of all alive members has arrived or maxMetadataWait has passed.
 // During newestMetadataWait it also waits for the metadata of suspects, and for newer versions.
-func (c *Core) Whole() bool {
+func (c *Core) InitialSyncDone() bool {
 	waited := c.now - c.antiEntropy.joinedAt
 	missing := func(r *row) bool {
-		essential := r.State == Alive && r.bodyNumber == 0
+		essential := r.State == Alive && r.bodyVersion == 0
 		worthWaiting := !r.State.gone() && waited <= newestMetadataWait
 		wanted := essential || worthWaiting
-		return r.Rec.Number > r.bodyNumber && wanted
+		return r.Record.MetaVersion > r.bodyVersion && wanted
 	}
 	if !c.antiEntropy.joined {
 		return false
@@ -108,18 +108,18 @@ func (c *Core) Whole() bool {
 }
 
 // Lookup returns the record of id; ok is false if id is not in the table.
-func (c *Core) Lookup(id ID) (Rec, bool) {
+func (c *Core) Lookup(id ID) (Record, bool) {
 	r := c.table.rows[id]
 	if r == nil {
-		return Rec{}, false
+		return Record{}, false
 	}
 	return c.table.export(r), true
 }
 
 // Body returns the newest encoded metadata of id and its version number, 0 if there is none.
-func (c *Core) Body(id ID) (number uint64, body []byte) {
+func (c *Core) Body(id ID) (version uint64, body []byte) {
 	if r := c.table.rows[id]; r != nil {
-		return r.bodyNumber, r.body
+		return r.bodyVersion, r.body
 	}
 	return 0, nil
 }
@@ -135,13 +135,13 @@ func (c *Core) Patch(id ID) []byte {
 
 // Memories returns the members to remember across a restart: every other member that is shown and
 // not ephemeral, and the members of an earlier run that have not been seen since.
-func (c *Core) Memories() []Memory {
+func (c *Core) MembersToRemember() []RememberedMember {
 	out := c.reconnector.unseen()
 	for _, r := range c.table.byID {
 		if r == c.self || !r.visible || r.Ephemeral() {
 			continue
 		}
-		m := Memory{ID: r.ID, Name: r.Name, Addr: r.Addr, Left: r.State == Left}
+		m := RememberedMember{ID: r.ID, Name: r.Name, Addr: r.Addr, Left: r.State == Left}
 		if r.State.gone() {
 			m.Absent = max(c.now-r.stateSince, 0)
 		}
@@ -152,4 +152,4 @@ func (c *Core) Memories() []Memory {
 
 // Usable reports whether addr can be the address of another host. It is used to validate addresses
 // from untrusted senders.
-func Usable(addr netip.AddrPort) bool { return usable(addr) }
+func IsUsableAddr(addr netip.AddrPort) bool { return usable(addr) }

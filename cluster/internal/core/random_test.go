@@ -196,9 +196,9 @@ func playFaults(seed uint64, lines []string) (steps uint64, broken string) {
 		for _, o := range w.procs {
 			i, ok := p.core.Shown(o.id)
 			switch {
-			case o.gone && ok && i.Shown == Alive:
+			case o.gone && ok && i.ShownState == Alive:
 				return fail("%s shows %s, which died, as alive:\n%s", p.h.label, w.label(o.id), s.views())
-			case !o.gone && (!ok || i.Shown >= Failed):
+			case !o.gone && (!ok || i.ShownState >= Failed):
 				return fail("%s does not show %s as living:\n%s", p.h.label, w.label(o.id), s.views())
 			}
 		}
@@ -213,7 +213,7 @@ func playFaults(seed uint64, lines []string) (steps uint64, broken string) {
 	for _, p := range w.running() {
 		holders := map[string]int{}
 		for _, r := range p.core.table.byID {
-			if i, ok := p.core.Shown(r.ID); ok && i.Shown == Alive && !i.Shadowed {
+			if i, ok := p.core.Shown(r.ID); ok && i.ShownState == Alive && !i.Shadowed {
 				holders[r.Name]++
 				if holders[r.Name] > 1 {
 					return fail("%s knows two holders of %s", p.h.label, r.Name)
@@ -342,7 +342,7 @@ func (s *scenario) differences() string {
 		for _, p := range s.viewers() {
 			text := "nothing"
 			if r := p.core.table.rows[o.id]; r != nil {
-				text = fmt.Sprintf("%d %v %v #%d", r.Epoch, r.State, r.Cause, r.Rec.Number)
+				text = fmt.Sprintf("%d %v %v #%d", r.Incarnation, r.State, r.Cause, r.Record.MetaVersion)
 			}
 			texts = append(texts, p.h.label+": "+text)
 		}

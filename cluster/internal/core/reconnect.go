@@ -30,16 +30,16 @@ type reconnector struct {
 	confidence  *confidence
 	antiEntropy *antiEntropy
 
-	remembered []rememberedPeer // members of an earlier run that have not been seen since
-	lastTick   time.Duration    // when tick last ran
-	nextDialAt time.Duration    // when the next dial is due; in the past during a burst
-	nextIndex  int              // round-robin position among the targets, modulo their number
-	pickLatest bool             // the last dial went to the most recently seen target
+	remembered   []rememberedTarget // members of an earlier run that have not been seen since
+	lastTick     time.Duration      // when tick last ran
+	nextDialAt   time.Duration      // when the next dial is due; in the past during a burst
+	nextIndex    int                // round-robin position among the targets, modulo their number
+	pickedLatest bool               // the last dial went to the most recently seen target
 }
 
 // rememberedPeer is a member of an earlier run that has not been seen since.
-type rememberedPeer struct {
-	Memory
+type rememberedTarget struct {
+	RememberedMember
 	retry backoff
 }
 
@@ -50,10 +50,10 @@ type backoff struct {
 }
 
 // recordAttempt schedules the next dial. The wait doubles from minReconnectWait up to maxWait.
-func (r *backoff) recordAttempt(e *env, maxWait time.Duration) {
-	wait := min(minReconnectWait<<min(r.tries, 8), maxWait)
-	r.tries++
-	r.next = e.now + e.rng.jitter(wait)
+func (b *backoff) recordAttempt(e *env, maxWait time.Duration) {
+	wait := min(minReconnectWait<<min(b.tries, 8), maxWait)
+	b.tries++
+	b.next = e.now + e.rng.jitter(wait)
 }
 
 // reconnectTarget is a member to dial: a lost member, or one remembered from an earlier run.
@@ -77,19 +77,19 @@ func (rc *reconnector) start() {
 func (rc *reconnector) extendDeadlines(d time.Duration) { rc.postpone(&rc.lastTick, d) }
 
 // remember adds members of an earlier run to the targets.
-func (rc *reconnector) remember(peers []Memory) {
+func (rc *reconnector) remember(peers []RememberedMember) {
 	for _, p := range peers {
-		rc.remembered = append(rc.remembered, rememberedPeer{Memory: p})
+		rc.remembered = append(rc.remembered, rememberedTarget{RememberedMember: p})
 	}
 }
 
 func (rc *reconnector) remembers(name string) bool {
-	return slices.ContainsFunc(rc.remembered, func(m rememberedPeer) bool { return m.Name == name })
+	return slices.ContainsFunc(rc.remembered, func(m rememberedTarget) bool { return m.Name == name })
 }
 
 // knows reports whether the instance id is or was a member of this cluster.
 func (rc *reconnector) knows(id ID) bool {
-	return id != 0 && (rc.table.rows[id] != nil || slices.ContainsFunc(rc.remembered, func(m rememberedPeer) bool { return m.ID == id }))
+	return id != 0 && (rc.table.rows[id] != nil || slices.ContainsFunc(rc.remembered, func(m rememberedTarget) bool { return m.ID == id }))
 }
 
 // resetBackoff makes all lost members due at once.
@@ -102,12 +102,12 @@ func (rc *reconnector) resetBackoff() {
 
 // tick dials the targets that are due, as far as the rate limit allows.
 func (rc *reconnector) tick() {
-	passed := rc.now - rc.lastTick
+	elapsed := rc.now - rc.lastTick
 	rc.lastTick = rc.now
 	if rc.self.State == Left {
 		return
 	}
-	rc.pruneRemembered(passed)
+	rc.pruneRemembered(elapsed)
 	pause := func() time.Duration { return reconnectEvery }
 	maxPause := reconnectEvery
 	shared := rc.table.numAlive > shareReconnectsAbove && !rc.confidence.cutOff
@@ -130,15 +130,15 @@ func (rc *reconnector) tick() {
 			// Each member dials rarely, so it picks a random position. With a common order all
 			// members would dial the same target for minutes.
 			draw := rc.rng.next()
-			rc.pickLatest = draw%2 == 0 || rate > 1 // if true, nextTarget goes round robin
+			rc.pickedLatest = draw%2 == 0 || rate > 1 // if true, nextTarget goes round robin
 			rc.nextIndex = int(draw >> 34)
 		}
-		a, ok := rc.nextTarget()
+		target, ok := rc.nextTarget()
 		if !ok {
 			return
 		}
-		a.retry.recordAttempt(rc.env, a.maxWait)
-		rc.out.Contacts = append(rc.out.Contacts, Contact{Peer: a.id, Addr: a.addr, Lost: a.name})
+		target.retry.recordAttempt(rc.env, target.maxWait)
+		rc.out.PushPulls = append(rc.out.PushPulls, PushPull{Peer: target.id, Addr: target.addr, LostName: target.name})
 	}
 }
 
@@ -158,7 +158,7 @@ func (rc *reconnector) clusterDialRate() (n int) {
 }
 
 // lost reports whether r should be dialled to reconnect.
-func (rc *reconnector) lost(r *row) bool {
+func (rc *reconnector) isLost(r *row) bool {
 	switch {
 	case r.State == Left || r.State == Replaced:
 		return false
@@ -192,7 +192,7 @@ func (rc *reconnector) knownAlive(r *row) bool {
 // likeliest to be back: when a partition heals in a cluster with 150 dead members, that target is
 // on the other side.
 func (rc *reconnector) nextTarget() (next reconnectTarget, ok bool) {
-	rc.pickLatest = !rc.pickLatest
+	rc.pickedLatest = !rc.pickedLatest
 	rows := rc.table.missing
 	if rc.confidence.cutOff {
 		rows = rc.table.byID
@@ -200,13 +200,13 @@ func (rc *reconnector) nextTarget() (next reconnectTarget, ok bool) {
 	n := len(rows) + len(rc.remembered)
 	for i := range n {
 		at := (rc.nextIndex + i) % n
-		switch a, due := rc.targetAt(rows, at); {
+		switch target, due := rc.targetAt(rows, at); {
 		case !due:
-		case !rc.pickLatest:
+		case !rc.pickedLatest:
 			rc.nextIndex = (rc.nextIndex + i + 1) % (1 << 30)
-			return a, true
-		case !ok || a.lastSeen > next.lastSeen:
-			next = a
+			return target, true
+		case !ok || target.lastSeen > next.lastSeen:
+			next = target
 			ok = true
 		}
 	}
@@ -215,41 +215,41 @@ func (rc *reconnector) nextTarget() (next reconnectTarget, ok bool) {
 
 // targetAt returns the target with index at, counting rows first and then the remembered members,
 // and whether a dial to it is due.
-func (rc *reconnector) targetAt(rows []*row, at int) (a reconnectTarget, due bool) {
+func (rc *reconnector) targetAt(rows []*row, at int) (target reconnectTarget, due bool) {
 	if at >= len(rows) {
 		m := &rc.remembered[at-len(rows)]
 		return reconnectTarget{m.ID, m.Name, m.Addr, -m.Absent, &m.retry, maxReconnectWait}, rc.now >= m.retry.next
 	}
 	r := rows[at]
-	a = reconnectTarget{r.ID, r.Name, r.Addr, r.lastSeen, &r.retry, maxReconnectWait}
+	target = reconnectTarget{r.ID, r.Name, r.Addr, r.lastSeen, &r.retry, maxReconnectWait}
 	if r.State == Forgotten {
-		a.maxWait = forgottenReconnectWait
+		target.maxWait = forgottenReconnectWait
 	}
-	return a, rc.now >= r.retry.next && rc.lost(r)
+	return target, rc.now >= r.retry.next && rc.isLost(r)
 }
 
 // pruneRemembered drops the remembered members that are now in the table, that an operator has
 // forgotten, or that have been absent for longer than ForgetAfter. It adds passed to the absence of
 // the others.
-func (rc *reconnector) pruneRemembered(passed time.Duration) {
-	rc.remembered = slices.DeleteFunc(rc.remembered, func(m rememberedPeer) bool {
-		switch seen, forgotten := rc.findRemembered(m.Memory); {
+func (rc *reconnector) pruneRemembered(elapsed time.Duration) {
+	rc.remembered = slices.DeleteFunc(rc.remembered, func(m rememberedTarget) bool {
+		switch seen, forgotten := rc.findRemembered(m.RememberedMember); {
 		case seen, m.Left && rc.antiEntropy.joined:
 			return true
 		case forgotten, m.Absent > rc.cfg.ForgetAfter:
-			rc.out.Forgotten = append(rc.out.Forgotten, m.Memory)
+			rc.out.Forgotten = append(rc.out.Forgotten, m.RememberedMember)
 			return true
 		}
 		return false
 	})
 	for i := range rc.remembered {
-		rc.remembered[i].Absent += passed
+		rc.remembered[i].Absent += elapsed
 	}
 }
 
 // findRemembered looks m up in the table. seen reports whether the same or a later instance with
 // its name or address is there, and forgotten whether an operator has forgotten its name.
-func (rc *reconnector) findRemembered(m Memory) (seen, forgotten bool) {
+func (rc *reconnector) findRemembered(m RememberedMember) (seen, forgotten bool) {
 	for r := rc.table.byName[strings.ToLower(m.Name)]; r != nil; r = r.nextByName {
 		switch {
 		case r.Name != m.Name || r == rc.self:
@@ -266,11 +266,11 @@ func (rc *reconnector) findRemembered(m Memory) (seen, forgotten bool) {
 }
 
 // unseen returns the members of an earlier run that have not been seen since.
-func (rc *reconnector) unseen() []Memory {
-	out := make([]Memory, 0, len(rc.remembered))
+func (rc *reconnector) unseen() []RememberedMember {
+	out := make([]RememberedMember, 0, len(rc.remembered))
 	for _, m := range rc.remembered {
-		if seen, forgotten := rc.findRemembered(m.Memory); !seen && !forgotten {
-			out = append(out, m.Memory)
+		if seen, forgotten := rc.findRemembered(m.RememberedMember); !seen && !forgotten {
+			out = append(out, m.RememberedMember)
 		}
 	}
 	return out
@@ -281,23 +281,23 @@ func (rc *reconnector) unseen() []Memory {
 // it contains an instance that is known here, contains only the lost member, or contains only
 // members that have restarted without their data. One matching name among others proves nothing,
 // because hosts may be named after their address.
-func (c *Core) Related(lost string, recs []Rec) bool {
-	onlyLostMember := len(recs) == 1 && recs[0].Name == lost
+func (c *Core) IsSameCluster(lostName string, recs []Record) bool {
+	onlyLostMember := len(recs) == 1 && recs[0].Name == lostName
 	if onlyLostMember || c.reconnector.knowsAny(recs) {
 		return true
 	}
-	settled := slices.ContainsFunc(recs, func(r Rec) bool { return r.Age >= joinGrace })
-	return settled && !slices.ContainsFunc(recs, func(r Rec) bool { return !c.reconnector.restarted(r) })
+	settled := slices.ContainsFunc(recs, func(r Record) bool { return r.Age >= joinGrace })
+	return settled && !slices.ContainsFunc(recs, func(r Record) bool { return !c.reconnector.mayBeRestart(r) })
 }
 
 // knowsAny reports whether one of recs, or its predecessor, is or was a member of this cluster.
-func (rc *reconnector) knowsAny(recs []Rec) bool {
-	return slices.ContainsFunc(recs, func(r Rec) bool { return rc.knows(r.ID) || rc.knows(r.Prev) })
+func (rc *reconnector) knowsAny(recs []Record) bool {
+	return slices.ContainsFunc(recs, func(r Record) bool { return rc.knows(r.ID) || rc.knows(r.Prev) })
 }
 
 // restarted reports whether rec may be a new start of a member that is missing here. It is not if
 // its name was alive in both places at once: then two clusters use the same names.
-func (rc *reconnector) restarted(rec Rec) bool {
+func (rc *reconnector) mayBeRestart(rec Record) bool {
 	missing := rc.remembers(rec.Name)
 	for _, r := range rc.table.rowsNamed(rec.Name) {
 		if rc.knownAlive(r) {
@@ -311,7 +311,7 @@ func (rc *reconnector) restarted(rec Rec) bool {
 // Foreign reports whether news comes from another cluster, and is meant for a member of it that
 // used to have the local address. Such news must not be passed to Step. The announcement of a
 // joining member is never foreign, because it goes only to members that were just alive.
-func (c *Core) Foreign(news News) bool {
-	joins := slices.ContainsFunc(news.Recs, func(r Rec) bool { return r.ID == news.From && r.Epoch == 1 && r.State == Alive })
-	return !joins && !c.reconnector.knows(news.From) && !c.reconnector.knowsAny(news.Recs)
+func (c *Core) IsForeign(g Gossip) bool {
+	joins := slices.ContainsFunc(g.Records, func(r Record) bool { return r.ID == g.From && r.Incarnation == 1 && r.State == Alive })
+	return !joins && !c.reconnector.knows(g.From) && !c.reconnector.knowsAny(g.Records)
 }

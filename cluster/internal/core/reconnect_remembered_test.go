@@ -9,9 +9,9 @@ import (
 )
 
 // memoryOf returns a member, as parseMember reads it, as a peer of an earlier run.
-func memoryOf(t testing.TB, s string, absent time.Duration) Memory {
+func memoryOf(t testing.TB, s string, absent time.Duration) RememberedMember {
 	rec := parseMember(t, s)
-	return Memory{ID: rec.ID, Name: rec.Name, Addr: rec.Addr, Left: rec.State == Left, Absent: absent}
+	return RememberedMember{ID: rec.ID, Name: rec.Name, Addr: rec.Addr, Left: rec.State == Left, Absent: absent}
 }
 
 // Each row is members in the table, and whether they account for the remembered peer "5 a 9".
@@ -32,9 +32,9 @@ func TestWhenARememberedPeerIsSeen(t *testing.T) {
 		{"its name counts whatever is at its address", "6 a 1 alive, 4 b 9 failed", true},
 	} {
 		r := newFixture(t, 3)
-		r.step(Remembered{[]Memory{memoryOf(t, "5 a 9 alive", 0)}})
+		r.step(Remembered{[]RememberedMember{memoryOf(t, "5 a 9 alive", 0)}})
 		for s := range strings.SplitSeq(tt.members, ",") {
-			r.step(News{Recs: []Rec{parseMember(t, s)}})
+			r.step(Gossip{Records: []Record{parseMember(t, s)}})
 		}
 		if unseen := r.Stats().Unseen; (len(unseen) == 0) != tt.seen {
 			t.Errorf("%s: unseen %v, want it seen: %v", tt.why, unseen, tt.seen)
@@ -48,7 +48,7 @@ func TestWhenARememberedPeerIsSeen(t *testing.T) {
 // A remembered peer with this peer's name may lead to the cluster, but nobody misses it.
 func TestRememberedDuplicate(t *testing.T) {
 	r := newLoneFixture(t)
-	r.step(Remembered{[]Memory{memoryOf(t, "5 "+r.self.Name+" 9 alive", 0)}})
+	r.step(Remembered{[]RememberedMember{memoryOf(t, "5 "+r.self.Name+" 9 alive", 0)}})
 	got := r.contacted(time.Second)
 	unseen := r.Stats().Unseen
 	if got[5] == 0 || len(unseen) > 0 {
@@ -61,7 +61,7 @@ func TestRememberedDuplicate(t *testing.T) {
 func TestStartWithoutSeeds(t *testing.T) {
 	r := newLoneFixture(t)
 	for i := 1; i <= 10; i++ {
-		r.step(Remembered{[]Memory{memoryOf(t, fmt.Sprintf("%d m%d %d left", i, i, i), time.Hour)}})
+		r.step(Remembered{[]RememberedMember{memoryOf(t, fmt.Sprintf("%d m%d %d left", i, i, i), time.Hour)}})
 	}
 	if got := r.contacted(TickEvery); len(got) != 10 || total(got) != 10 {
 		t.Errorf("contacts %v, want each of ten once", got)
@@ -71,7 +71,7 @@ func TestStartWithoutSeeds(t *testing.T) {
 // A remembered peer is dialled as often as a lost member.
 func TestRememberedPeerBacksOff(t *testing.T) {
 	r := newLoneFixture(t)
-	r.step(Remembered{[]Memory{memoryOf(t, "5 a 9 alive", 0)}})
+	r.step(Remembered{[]RememberedMember{memoryOf(t, "5 a 9 alive", 0)}})
 	if n := r.contacted(time.Minute)[5]; n < 24 || n > 40 {
 		t.Errorf("%d dials in a minute, want one in %v", n, maxReconnectWait)
 	}
@@ -81,14 +81,14 @@ func TestRememberedPeerBacksOff(t *testing.T) {
 // forgotten, and that is reported once.
 func TestAbsenceAddsUp(t *testing.T) {
 	r := newLoneFixture(t)
-	r.step(Remembered{[]Memory{memoryOf(t, "5 a 9 failed", r.cfg.ForgetAfter-time.Minute)}})
+	r.step(Remembered{[]RememberedMember{memoryOf(t, "5 a 9 failed", r.cfg.ForgetAfter-time.Minute)}})
 	r.wait(time.Second)
 	r.now += time.Hour
-	r.step(Late{Gap: time.Hour})
+	r.step(Stall{Gap: time.Hour})
 	r.wait(stallWindow + time.Second)
-	got := r.Memories()
+	got := r.MembersToRemember()
 	want := memoryOf(t, "5 a 9 failed", r.cfg.ForgetAfter-58*time.Second+stallWindow/localHealthMultiplier)
-	if !slices.Equal(got, []Memory{want}) {
+	if !slices.Equal(got, []RememberedMember{want}) {
 		t.Errorf("remembers %v, want %v", got, want)
 	}
 	reported := 0
@@ -96,7 +96,7 @@ func TestAbsenceAddsUp(t *testing.T) {
 		r.now += time.Second
 		reported += len(r.step(Tick{}).Forgotten)
 	}
-	if got := r.Memories(); len(got) > 0 || reported != 1 {
+	if got := r.MembersToRemember(); len(got) > 0 || reported != 1 {
 		t.Errorf("remembers %v after %d reports, want nobody after one", got, reported)
 	}
 }
@@ -107,13 +107,13 @@ func TestMemories(t *testing.T) {
 	for _, s := range []string{"2 a 1 failed", "3 a 2 alive", "4 b 3 suspect", "5 c 4 failed", "6 d 5 left", "7 e 6 forgotten"} {
 		rec := parseMember(t, s)
 		rec.Age = time.Minute
-		r.step(News{Recs: []Rec{rec}})
+		r.step(Gossip{Records: []Record{rec}})
 	}
-	want := []Memory{
+	want := []RememberedMember{
 		memoryOf(t, "3 a 2 alive", 0), memoryOf(t, "4 b 3 suspect", 0),
 		memoryOf(t, "5 c 4 failed", time.Minute), memoryOf(t, "6 d 5 left", time.Minute),
 	}
-	if got := r.Memories(); !slices.Equal(got, want) {
+	if got := r.MembersToRemember(); !slices.Equal(got, want) {
 		t.Errorf("remembers %v, want %v", got, want)
 	}
 }

@@ -41,49 +41,49 @@ const (
 type Evidence uint8
 
 const (
-	Nothing Evidence = iota // the partner has no observation
-	Hears                   // the partner heard the member within silentAfter
-	Silent                  // the partner did not hear the member within silentAfter
-	NoRoute                 // the partner hears the member but cannot dial its address
-	Refuses                 // the member's address refuses, or another instance answers there
+	NoEvidence Evidence = iota // the partner has no observation
+	Hears                      // the partner heard the member within silentAfter
+	Silent                     // the partner did not hear the member within silentAfter
+	NoRoute                    // the partner hears the member but cannot dial its address
+	Refuses                    // the member's address refuses, or another instance answers there
 )
 
 func (e Evidence) accuses() bool { return e >= Silent }
 
 // Rec is the membership record of an instance, which members gossip.
-type Rec struct {
-	ID      ID
-	Prev    ID // the instance that this one replaces, 0 if none
-	Name    string
-	Addr    netip.AddrPort // its gossip address
-	Epoch   uint64         // SWIM's incarnation number; raised only by the instance itself
-	State   State
-	Cause   Cause
-	Level   uint8         // flap damping level: the number of recent outages that counted
-	Number  uint64        // version of its newest metadata (tags and services)
-	Age     time.Duration // how long it has been in State
-	Version string        // release version of its binary
-	WireMin uint8         // the oldest and the newest wire version that it speaks
-	WireMax uint8
-	Ext     []byte // a byte of flags, then fields of later versions; all versions forward them
+type Record struct {
+	ID           ID
+	Prev         ID // the instance that this one replaces, 0 if none
+	Name         string
+	Addr         netip.AddrPort // its gossip address
+	Incarnation  uint64         // SWIM's incarnation number; raised only by the instance itself
+	State        State
+	Cause        Cause
+	DampingLevel uint8         // flap damping level: the number of recent outages that counted
+	MetaVersion  uint64        // version of its newest metadata (tags and services)
+	Age          time.Duration // how long it has been in State
+	Version      string        // release version of its binary
+	WireMin      uint8         // the oldest and the newest wire version that it speaks
+	WireMax      uint8
+	Ext          []byte // a byte of flags, then fields of later versions; all versions forward them
 }
 
 // The bits of the first byte of Rec.Ext.
 const (
 	flagEphemeral = 1 << iota
-	flagAnswers
+	flagAcceptsCalls
 )
 
 // Answers reports whether the instance answers remote calls from other members.
-func (r *Rec) Answers() bool { return len(r.Ext) > 0 && r.Ext[0]&flagAnswers != 0 }
+func (r *Record) AcceptsCalls() bool { return len(r.Ext) > 0 && r.Ext[0]&flagAcceptsCalls != 0 }
 
 // Ephemeral reports whether the instance has announced that its name will not be used again.
-func (r *Rec) Ephemeral() bool { return len(r.Ext) > 0 && r.Ext[0]&flagEphemeral != 0 }
+func (r *Record) Ephemeral() bool { return len(r.Ext) > 0 && r.Ext[0]&flagEphemeral != 0 }
 
 // supersedes reports whether r wins over o in a merge: by incarnation, then state, then cause.
-func (r *Rec) supersedes(o *Rec) bool {
-	if r.Epoch != o.Epoch {
-		return r.Epoch > o.Epoch
+func (r *Record) supersedes(o *Record) bool {
+	if r.Incarnation != o.Incarnation {
+		return r.Incarnation > o.Incarnation
 	}
 	if r.State != o.State {
 		return r.State > o.State
@@ -101,7 +101,7 @@ func (s State) onRing() bool { return s == Alive || s == Suspect }
 func (s State) missing() bool { return s == Suspect || s == Failed || s == Forgotten }
 
 // selfReported reports whether r is a suspicion that only the instance itself can have raised.
-func (r *Rec) selfReported() bool { return r.State == Suspect && r.Cause >= Stalled }
+func (r *Record) selfReported() bool { return r.State == Suspect && r.Cause >= Stalled }
 
 // overdue reports whether the instance is suspect because its partners miss its heartbeats.
-func (r *Rec) overdue() bool { return r.State == Suspect && r.Cause == Overdue }
+func (r *Record) overdue() bool { return r.State == Suspect && r.Cause == Overdue }

@@ -11,8 +11,8 @@ func (r *fixture) answerRollCalls() {
 	sends := r.sends
 	r.sends = nil
 	for _, s := range sends {
-		if v, ok := s.Msg.(Vote); ok && v.Epoch == 0 && !r.quiet[v.About] {
-			r.step(News{From: v.About, Recs: []Rec{r.table.export(r.table.rows[v.About])}})
+		if v, ok := s.Msg.(Vote); ok && v.Incarnation == 0 && !r.quiet[v.About] {
+			r.step(Gossip{From: v.About, Records: []Record{r.table.export(r.table.rows[v.About])}})
 		}
 	}
 }
@@ -31,7 +31,7 @@ func TestOwnHalfStaysInRotation(t *testing.T) {
 		for range 6 * time.Second / TickEvery {
 			r.now += TickEvery
 			if cut>>8 == 1 { // it is short of CPU time
-				r.step(Late{Gap: time.Millisecond})
+				r.step(Stall{Gap: time.Millisecond})
 			}
 			r.tickNow()
 			r.answerRollCalls()
@@ -54,13 +54,13 @@ func TestAccusationsOfSuspectsAreOutdated(t *testing.T) {
 	r.sends = nil
 	for i := 1; i <= 4; i++ {
 		id := recOf(i).ID
-		r.step(VoteIn{Vote{About: r.self.ID, From: id, Epoch: r.self.Epoch, Seq: 1, Says: Silent, Ask: true}})
+		r.step(VoteReceived{Vote{About: r.self.ID, From: id, Incarnation: r.self.Incarnation, Seq: 1, Evidence: Silent, WantsReply: true}})
 		if newsTo(r.sends, id, id) == nil {
 			t.Errorf("member %d is not told that it is suspect", i)
 		}
 	}
 	r.wait(2 * muteAfter)
 	if r.self.State != Alive {
-		t.Errorf("this peer is %s, want alive", formatRec(&r.self.Rec))
+		t.Errorf("this peer is %s, want alive", formatRec(&r.self.Record))
 	}
 }

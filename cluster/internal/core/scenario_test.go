@@ -183,7 +183,7 @@ func (s *scenario) do(line string) string {
 	case "tags":
 		for _, h := range s.hosts(f[1:]) {
 			if h.proc != nil && !h.proc.paused {
-				h.proc.step(SetRecord{Body: fmt.Append(nil, h.label, " at ", w.now)})
+				h.proc.step(SetMetadata{Body: fmt.Append(nil, h.label, " at ", w.now)})
 			}
 		}
 	case "nolink":
@@ -412,7 +412,7 @@ func (s *scenario) holds(what string, hosts []*simHost) bool {
 		return true
 	case "knows":
 		for _, h := range hosts {
-			if h.proc.core.Stats().Trouble == NoCause {
+			if h.proc.core.Stats().Fault == NoCause {
 				return false
 			}
 		}
@@ -426,15 +426,15 @@ func (s *scenario) holds(what string, hosts []*simHost) bool {
 			i, ok := p.core.Shown(h.last.id)
 			switch what {
 			case "out":
-				ok = !ok || i.Shown != Alive
+				ok = !ok || i.ShownState != Alive
 			case "failed":
-				ok = !ok || i.Shown >= Failed
+				ok = !ok || i.ShownState >= Failed
 			case "left":
-				ok = !ok || i.Shown == Left
+				ok = !ok || i.ShownState == Left
 			case "gone":
 				ok = !ok
 			case "in":
-				ok = ok && i.Shown == Alive
+				ok = ok && i.ShownState == Alive
 			default:
 				panic("unknown state " + what)
 			}
@@ -488,7 +488,7 @@ func (s *scenario) worst(but bool, hosts []*simHost) (int, string) {
 	where := ""
 	for _, ch := range s.w.history[s.marked:] {
 		o := s.w.proc(ch.about)
-		if ch.kind != Changed || o == nil || o == ch.viewer || slices.Contains(hosts, o.h) == but {
+		if ch.kind != StateChanged || o == nil || o == ch.viewer || slices.Contains(hosts, o.h) == but {
 			continue
 		}
 		if slices.Contains(hosts, ch.viewer.h) {
@@ -549,16 +549,16 @@ func (s *scenario) views() string {
 				if !ok || o.h != h {
 					continue
 				}
-				if i.Shown == Alive && !i.Conflict && o == h.last {
+				if i.ShownState == Alive && !i.Conflict && o == h.last {
 					alive = append(alive, h)
 					continue
 				}
-				text := s.w.label(r.ID) + " " + i.Shown.String()
+				text := s.w.label(r.ID) + " " + i.ShownState.String()
 				if o != h.last {
 					text = "earlier " + text
 				}
-				if i.Why != NoCause {
-					text += " (" + i.Why.String() + ")"
+				if i.ShownCause != NoCause {
+					text += " (" + i.ShownCause.String() + ")"
 				}
 				if i.Shadowed {
 					text += " (shadowed)"
@@ -597,13 +597,13 @@ func (s *scenario) stats(hosts []*simHost) string {
 		}
 		st := p.core.Stats()
 		fmt.Fprintf(&b, "%s: %v", h.label, p.core.self.State)
-		if st.Trouble != NoCause {
-			fmt.Fprintf(&b, ", trouble %v", st.Trouble)
+		if st.Fault != NoCause {
+			fmt.Fprintf(&b, ", trouble %v", st.Fault)
 		}
 		if st.CutOff {
 			b.WriteString(", cut off")
 		}
-		if st.Damped > 0 {
+		if st.DampingRemaining > 0 {
 			fmt.Fprintf(&b, ", waits")
 		}
 		if n := len(st.Unseen); n > 0 {
@@ -630,7 +630,7 @@ func (s *scenario) holder(name string) string {
 		label := "nobody"
 		n := 0
 		for _, r := range p.core.table.rowsNamed(name) {
-			if i, ok := p.core.Shown(r.ID); ok && i.Shown == Alive && !i.Shadowed {
+			if i, ok := p.core.Shown(r.ID); ok && i.ShownState == Alive && !i.Shadowed {
 				label = s.w.proc(r.ID).h.label
 				n++
 			}

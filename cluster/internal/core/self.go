@@ -32,7 +32,7 @@ type selfHealth struct {
 	returnedTooEarly bool          // this outage soon followed a return, so no partition excuses it
 
 	// Self-diagnosis.
-	trouble      Cause         // the fault that the member has diagnosed, NoCause if none
+	fault        Cause         // the fault that the member has diagnosed, NoCause if none
 	lossy        bool          // trouble was Lossy and has not ended, though it may now be worse
 	recovered    bool          // a diagnosed fault has ended during this outage
 	healthyTicks int           // consecutive ticks without a fault
@@ -60,7 +60,7 @@ func (me *selfState) markDuplicateID() { me.duplicateID = true }
 // refute handles a record about the local member that the member from has sent. from is 0 if the
 // record was derived locally. A suspicion is refuted at once, unless damping or a diagnosed fault
 // keeps the member out of rotation.
-func (me *selfState) refute(rec *Rec, from ID) {
+func (me *selfState) refute(rec *Record, from ID) {
 	self := me.self
 	if self.State == Left {
 		if from != 0 && rec.State < Left {
@@ -72,10 +72,10 @@ func (me *selfState) refute(rec *Rec, from ID) {
 		me.duplicateID = true
 		return
 	}
-	if rec.Number > self.Rec.Number { // metadata was forged in the local member's name
-		me.meta.publish(rec.Number + 1)
+	if rec.MetaVersion > self.Record.MetaVersion { // metadata was forged in the local member's name
+		me.meta.publish(rec.MetaVersion + 1)
 	}
-	if !rec.supersedes(&self.Rec) {
+	if !rec.supersedes(&self.Record) {
 		// A member that got an old verdict in a table exchange asks whether it still
 		// holds. Answer with the present record.
 		if from != 0 && rec.State > Alive {
@@ -83,10 +83,10 @@ func (me *selfState) refute(rec *Rec, from ID) {
 		}
 		return
 	}
-	epoch := max(rec.Epoch, self.Epoch)
+	incarnation := max(rec.Incarnation, self.Incarnation)
 	switch {
 	case rec.State == Alive:
-		me.raiseIncarnation(epoch, self.State, self.Cause)
+		me.raiseIncarnation(incarnation, self.State, self.Cause)
 		return
 	case rec.State >= Left:
 		// Only the local member may say that it has left, so refute the record. Do so at most once
@@ -98,7 +98,7 @@ func (me *selfState) refute(rec *Rec, from ID) {
 		}
 		me.refutedGoneAt = me.now
 		me.log(LogWarn, "received gossip that this member is gone; refuting it", "state", rec.State)
-		me.raiseIncarnation(epoch, self.State, self.Cause)
+		me.raiseIncarnation(incarnation, self.State, self.Cause)
 		return
 	}
 	noRoute := rec.State == Suspect && rec.Cause == Unreachable
@@ -110,11 +110,11 @@ func (me *selfState) refute(rec *Rec, from ID) {
 	if rec.State == Failed {
 		// The partners of a failed member no longer watch it, so they would not see it recover. A
 		// higher incarnation puts it back on the ring, as a suspect.
-		epoch = nextEpoch(epoch)
+		incarnation = nextIncarnation(incarnation)
 		cause = Overdue
 	}
 	me.table.edit(self, func() {
-		self.Epoch = epoch
+		self.Incarnation = incarnation
 		self.State = Suspect
 		self.Cause = cause
 	})
@@ -165,13 +165,13 @@ func (me *selfState) refuteReplaced() bool {
 
 // raiseIncarnation announces the local member's record with the incarnation after epoch, which
 // refutes all records up to epoch.
-func (me *selfState) raiseIncarnation(epoch uint64, s State, cause Cause) {
+func (me *selfState) raiseIncarnation(incarnation uint64, s State, cause Cause) {
 	self := me.self
 	me.table.edit(self, func() {
-		self.Epoch = nextEpoch(epoch)
+		self.Incarnation = nextIncarnation(incarnation)
 		self.State = s
 		self.Cause = cause
-		self.Level = me.dampingLevel
+		self.DampingLevel = me.dampingLevel
 	})
 	me.votes = me.votes[:0]
 	me.broadcaster.announce(me.self)
@@ -185,13 +185,13 @@ func (me *selfState) leave() {
 	}
 	me.inOutage = false // a member that has left never returns to rotation
 	me.table.edit(s, func() {
-		s.Epoch = nextEpoch(s.Epoch)
+		s.Incarnation = nextIncarnation(s.Incarnation)
 		s.State = Left
 		s.Cause = NoCause
 	})
-	me.broadcaster.broadcast(me.broadcaster.newsOf(s))
+	me.broadcaster.broadcast(me.broadcaster.gossipAbout(s))
 }
 
 // nextEpoch returns the incarnation after e. It saturates at maxEpoch, because members reject
 // records beyond it.
-func nextEpoch(e uint64) uint64 { return min(e+1, maxEpoch) }
+func nextIncarnation(n uint64) uint64 { return min(n+1, maxIncarnation) }

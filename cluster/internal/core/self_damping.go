@@ -31,9 +31,9 @@ func (me *selfState) beginOutage(at time.Duration) {
 	// A member refutes a suspicion as soon as it learns of it, which may be before the fault is
 	// over. An accusation within silentAfter of the last outage belongs to the same fault, because
 	// new silence takes longer to detect.
-	if left := me.outageBeganAt + silentAfter - me.now; me.outageBeganAt > 0 && left > 0 {
+	if remaining := me.outageBeganAt + silentAfter - me.now; me.outageBeganAt > 0 && remaining > 0 {
 		me.penalized = false
-		me.requiredHealthy = left
+		me.requiredHealthy = remaining
 		return
 	}
 	me.outageBeganAt = me.now
@@ -96,7 +96,7 @@ func (me *selfState) tryReturn() bool {
 	// Damping is skipped if no member is alive: a flapping member is better than none.
 	damped := healthyFor < me.requiredHealthy && me.table.numAlive > 0
 	undialable := me.noRoute && healthyFor < relapseWindow
-	if !me.inOutage || me.trouble != NoCause || damped || undialable {
+	if !me.inOutage || me.fault != NoCause || damped || undialable {
 		return false
 	}
 	me.inOutage = false
@@ -108,7 +108,7 @@ func (me *selfState) tryReturn() bool {
 	if me.requiredHealthy > 0 {
 		me.log(LogInfo, "this member is back in rotation", "took", me.requiredHealthy)
 	}
-	me.raiseIncarnation(me.self.Epoch, Alive, NoCause)
+	me.raiseIncarnation(me.self.Incarnation, Alive, NoCause)
 	return true
 }
 

@@ -12,10 +12,10 @@ import (
 func newStartedFixture(t testing.TB, members int) *fixture {
 	const now = time.Millisecond
 	r := &fixture{Core: New(Config{Self: recOf(0), ForgetAfter: time.Hour, Seed: 1}, now), t: t, now: now, quiet: map[ID]bool{}}
-	r.step(Table{From: recOf(1).ID, Recs: tableOf(members)})
+	r.step(Table{From: recOf(1).ID, Records: tableOf(members)})
 	for _, p := range r.watches.partners {
-		r.step(Record{Peer: p.ID, Number: 1})
-		r.step(Up{Peer: p.ID, Out: true})
+		r.step(Metadata{Peer: p.ID, Version: 1})
+		r.step(StreamUp{Peer: p.ID, Outbound: true})
 	}
 	return r
 }
@@ -47,27 +47,27 @@ func (r *fixture) playOutage(story string) {
 		case err == nil:
 			r.wait(d)
 		case verdicts[word] != "":
-			r.receiveClaim(fmt.Sprint(r.self.Epoch, " ", verdicts[word]))
+			r.receiveClaim(fmt.Sprint(r.self.Incarnation, " ", verdicts[word]))
 		case word[0] == '-' || word[0] == '+':
 			rec := r.table.export(r.table.rows[recOf(int(word[1]-'0')).ID])
 			rec.State = Failed
 			rec.Cause = Crashed
 			rec.Age = 0
 			if word[0] == '+' {
-				rec.Epoch = rec.Epoch + 1
+				rec.Incarnation = rec.Incarnation + 1
 				rec.State = Alive
 				rec.Cause = NoCause
 			}
-			r.step(News{Recs: []Rec{rec}})
+			r.step(Gossip{Records: []Record{rec}})
 		case verb == "bye":
-			r.step(SaidLeave{Peer: recOf(n).ID})
+			r.step(LeaveAnnounced{Peer: recOf(n).ID})
 		case word[0] == ':':
 			r.accuse(word[1:])
 		case word == "ask":
 			r.seq++
-			r.step(VoteIn{Vote{About: r.self.ID, From: recOf(1).ID, Epoch: r.self.Epoch, Seq: r.seq, Ask: true}})
+			r.step(VoteReceived{Vote{About: r.self.ID, From: recOf(1).ID, Incarnation: r.self.Incarnation, Seq: r.seq, WantsReply: true}})
 		case word == "dialled":
-			r.step(Up{Peer: recOf(1).ID})
+			r.step(StreamUp{Peer: recOf(1).ID})
 		case verb == "miss" || word == "deaf":
 			for i := 1; i < len(r.table.byID) && (i <= n || word == "deaf"); i++ {
 				r.quiet[recOf(i).ID] = true
@@ -78,7 +78,7 @@ func (r *fixture) playOutage(story string) {
 			d, _ := time.ParseDuration(lasts)
 			r.delayHeartbeats(n, d)
 		case word == "stall":
-			r.step(Late{Gap: time.Second})
+			r.step(Stall{Gap: time.Second})
 		case word == "leave":
 			r.step(Leave{})
 		default:
@@ -93,10 +93,10 @@ func (r *fixture) delayHeartbeats(n int, d time.Duration) {
 		r.now += TickEvery
 		var links []Link
 		for i, p := range r.watches.partners {
-			l := Link{Peer: p.ID, Heard: r.now, Out: p.watch.isDialer}
+			l := Link{Peer: p.ID, LastHeard: r.now, Outbound: p.watch.isDialer}
 			if i < n {
-				l.Pending = echoDelayedAfter + 1
-				l.Heard = r.now - BeatEvery - echoDelayedAfter - 1
+				l.EchoWait = echoDelayedAfter + 1
+				l.LastHeard = r.now - BeatEvery - echoDelayedAfter - 1
 			}
 			links = append(links, l)
 		}
@@ -151,7 +151,7 @@ func TestWhichOutagesCount(t *testing.T) {
 	} {
 		r := newStartedFixture(t, tt.members)
 		r.playOutage(tt.story)
-		if got := r.Stats().Damped; got != tt.want || (r.self.State == Alive) != (got == free) {
+		if got := r.Stats().DampingRemaining; got != tt.want || (r.self.State == Alive) != (got == free) {
 			t.Errorf("%s: %v and damped for %v, want %v", tt.why, r.self.State, got, tt.want)
 		}
 	}
@@ -210,13 +210,13 @@ func TestOwnRecord(t *testing.T) {
 	} {
 		r := newStartedFixture(t, tt.members)
 		r.playOutage(tt.story)
-		if got := formatRec(&r.self.Rec); got != tt.want {
+		if got := formatRec(&r.self.Record); got != tt.want {
 			t.Errorf("%s: got %q, want %q", tt.why, got, tt.want)
 		}
 		if n := newsTo(r.sends, recOf(1).ID, r.self.ID); n == nil || formatRec(n) != tt.want {
 			t.Errorf("%s: others know %+v, want %q", tt.why, n, tt.want)
 		}
-		got := r.Stats().Trouble
+		got := r.Stats().Fault
 		want := parseRec(t, tt.want).Cause
 		if got != want {
 			t.Errorf("%s: trouble %q, want %q", tt.why, got, want)

@@ -28,14 +28,14 @@ const (
 func (me *selfState) handleVote(v Vote) {
 	// When a partition heals, the other side's accusations arrive before its streams are open
 	// again. They show that their sender is back, not that the local member is mute.
-	if from := me.table.remote(v.From); from != nil && from.overdue() && v.Says == Silent && v.Epoch == me.self.Epoch {
+	if from := me.table.remote(v.From); from != nil && from.overdue() && v.Evidence == Silent && v.Incarnation == me.self.Incarnation {
 		if me.now-from.notifiedAt >= notifyEvery {
 			me.broadcaster.notify(from)
 		}
 		return
 	}
-	if v.Epoch < me.self.Epoch {
-		if me.self.State != Left && v.Says.accuses() {
+	if v.Incarnation < me.self.Incarnation {
+		if me.self.State != Left && v.Evidence.accuses() {
 			me.broadcaster.sendCorrection(v.From, me.self)
 		}
 		return
@@ -49,14 +49,14 @@ func (me *selfState) handleVote(v Vote) {
 	case len(me.votes) == maxVotes:
 		return
 	}
-	me.votes = append(me.votes, vote{v.From, v.Says, v.Epoch, v.Seq, me.now})
-	if v.Says.accuses() {
+	me.votes = append(me.votes, vote{v.From, v.Evidence, v.Incarnation, v.Seq, me.now})
+	if v.Evidence.accuses() {
 		if me.inOutage {
 			me.healthySince = me.now
 		}
 	} else {
 		// A partner that cannot dial the local member would vote NoRoute, not Hears.
-		me.noRoute = me.noRoute && v.Says != Hears
+		me.noRoute = me.noRoute && v.Evidence != Hears
 	}
 }
 
@@ -67,16 +67,16 @@ func (me *selfState) dialledByPartner() { me.noRoute = false }
 // member is cut off now and then, so it goes back to Lossy instead.
 func (me *selfState) onReconnected() {
 	if me.lossy {
-		me.trouble = Lossy
+		me.fault = Lossy
 		return
 	}
-	me.endTrouble()
+	me.clearFault()
 	me.tryReturn()
 }
 
 // endTrouble clears the diagnosed fault.
-func (me *selfState) endTrouble() {
-	me.trouble = NoCause
+func (me *selfState) clearFault() {
+	me.fault = NoCause
 	me.lossy = false
 	me.recovered = true
 }
@@ -99,18 +99,18 @@ func (me *selfState) tick() {
 		return
 	}
 	me.votes = slices.DeleteFunc(me.votes, func(a vote) bool { return me.now-a.at >= voteTTL })
-	trouble := me.diagnose()
+	fault := me.diagnose()
 	switch {
-	case trouble != NoCause:
-		if me.trouble != trouble {
-			me.suspectSelf(trouble)
+	case fault != NoCause:
+		if me.fault != fault {
+			me.suspectSelf(fault)
 		}
 		me.healthyTicks = 0
 		me.healthySince = me.now
-	case me.trouble != NoCause:
+	case me.fault != NoCause:
 		me.healthyTicks++
 		if me.healthyTicks >= recoverTicks {
-			me.endTrouble()
+			me.clearFault()
 			for _, r := range me.watches.partners {
 				r.watch.sendDelayShare = 0
 				r.watch.recvDelayShare = 0
@@ -165,7 +165,7 @@ func (me *selfState) losesPackets() bool {
 // suspectSelf takes the local member out of rotation for a fault that it has diagnosed. It keeps
 // the incarnation, within which a worse state always wins.
 func (me *selfState) suspectSelf(cause Cause) {
-	me.trouble = cause
+	me.fault = cause
 	me.lossy = me.lossy || cause == Lossy
 	if !me.inOutage {
 		me.beginOutage(me.now)

@@ -11,11 +11,11 @@ func (r *fixture) receiveClaim(s string) {
 	r.selfState.outageBeganAt = 0 // however soon, it is another outage
 	rec := r.table.export(r.self)
 	in := parseRec(r.t, s)
-	rec.Epoch = in.Epoch
+	rec.Incarnation = in.Incarnation
 	rec.State = in.State
 	rec.Cause = in.Cause
 	rec.Age = 0
-	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
+	r.step(Gossip{From: recOf(1).ID, Records: []Record{rec}})
 }
 
 // leaveRotation takes this peer out of rotation for an hour.
@@ -63,7 +63,7 @@ func TestTold(t *testing.T) {
 				r.sends = nil
 				r.receiveClaim(s)
 			}
-			if got := formatRec(&r.self.Rec); got != tt.want {
+			if got := formatRec(&r.self.Record); got != tt.want {
 				t.Errorf("got %q, want %q", got, tt.want)
 			}
 			if r.self.Prev != 0 {
@@ -109,7 +109,7 @@ func TestToldByItself(t *testing.T) {
 	r := newFixture(t, 7)
 	r.receiveClaim("1 suspect unreachable")
 	r.sends = nil
-	r.step(News{From: r.self.ID, Recs: []Rec{r.table.export(r.self)}})
+	r.step(Gossip{From: r.self.ID, Records: []Record{r.table.export(r.self)}})
 	if len(r.sends) > 0 {
 		t.Errorf("it answers itself: %+v", r.sends)
 	}
@@ -131,12 +131,12 @@ func TestToldOfWhatStands(t *testing.T) {
 	out := o.table.export(o.subject)
 	out.State = Suspect
 	out.Cause = Unreachable
-	o.step(Table{From: recOf(1).ID, Recs: []Rec{out}})
+	o.step(Table{From: recOf(1).ID, Records: []Record{out}})
 	if o.subject.State != Alive || newsTo(o.sends, o.subject.ID, o.subject.ID) == nil {
-		t.Fatalf("%s, want it alive until it was asked", formatRec(&o.subject.Rec))
+		t.Fatalf("%s, want it alive until it was asked", formatRec(&o.subject.Record))
 	}
-	o.step(News{From: o.subject.ID, Recs: []Rec{out}})
-	if got := formatRec(&o.subject.Rec); got != "1 suspect unreachable" {
+	o.step(Gossip{From: o.subject.ID, Records: []Record{out}})
+	if got := formatRec(&o.subject.Record); got != "1 suspect unreachable" {
 		t.Errorf("got %q after its own word", got)
 	}
 }
@@ -148,10 +148,10 @@ func TestDamping(t *testing.T) {
 		rec := r.table.export(r.self)
 		rec.State = Suspect
 		rec.Cause = Overdue
-		r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
+		r.step(Gossip{From: recOf(1).ID, Records: []Record{rec}})
 		want = min(want, maxDamping)
 		if want > 0 {
-			if d := r.Stats().Damped; d != want {
+			if d := r.Stats().DampingRemaining; d != want {
 				t.Errorf("relapse %d: damped for %v, want %v", relapse, d, want)
 			}
 			r.wait(want - TickEvery)
@@ -166,7 +166,7 @@ func TestDamping(t *testing.T) {
 		r.wait(time.Minute)
 	}
 	r.wait(relapseWindow)
-	r.receiveClaim(formatRec(&Rec{Epoch: r.self.Epoch, State: Suspect, Cause: Overdue}))
+	r.receiveClaim(formatRec(&Record{Incarnation: r.self.Incarnation, State: Suspect, Cause: Overdue}))
 	if r.self.State != Alive {
 		t.Error("after a long time in rotation the return is not free")
 	}
@@ -182,7 +182,7 @@ func TestOneOutageCountsOnce(t *testing.T) {
 		rec.State = Failed
 		rec.Cause = Crashed
 		rec.Age = 0
-		r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
+		r.step(Gossip{From: recOf(1).ID, Records: []Record{rec}})
 		if r.self.State == Alive {
 			t.Errorf("after %v: back at once, while its fault may last", gap)
 		}
@@ -196,9 +196,9 @@ func TestOneOutageCountsOnce(t *testing.T) {
 // accuse lets partners of this peer vote on it.
 func (r *fixture) accuse(line string) {
 	for i := range len(line) {
-		if e := evidenceByLetter[line[i]]; e != Nothing {
+		if e := evidenceByLetter[line[i]]; e != NoEvidence {
 			r.seq++
-			r.step(VoteIn{Vote{About: r.self.ID, From: recOf(i + 1).ID, Epoch: r.self.Epoch, Seq: r.seq, Says: e}})
+			r.step(VoteReceived{Vote{About: r.self.ID, From: recOf(i + 1).ID, Incarnation: r.self.Incarnation, Seq: r.seq, Evidence: e}})
 		}
 	}
 }
@@ -207,7 +207,7 @@ func (r *fixture) accuse(line string) {
 func TestVotesOnThisPeer(t *testing.T) {
 	r := newFixture(t, 7)
 	v := func(from int, seq uint64, e Evidence) {
-		r.step(VoteIn{Vote{About: r.self.ID, From: recOf(from).ID, Epoch: 1, Seq: seq, Says: e}})
+		r.step(VoteReceived{Vote{About: r.self.ID, From: recOf(from).ID, Incarnation: 1, Seq: seq, Evidence: e}})
 	}
 	v(1, 2, Hears)
 	v(1, 1, Silent)
@@ -237,7 +237,7 @@ func TestStallsDoNotHeal(t *testing.T) {
 	r := newFixture(t, 7)
 	stall := func(d time.Duration) {
 		r.now += d
-		r.step(Late{Gap: d})
+		r.step(Stall{Gap: d})
 	}
 	r.receiveClaim("1 suspect overdue")
 	r.wait(partitionWindow + time.Second)
@@ -246,14 +246,14 @@ func TestStallsDoNotHeal(t *testing.T) {
 	rec.State = Suspect
 	rec.Cause = Overdue
 	rec.Age = 2*relapseWindow - silentAfter
-	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
-	if d := r.Stats().Damped; d != minDamping {
+	r.step(Gossip{From: recOf(1).ID, Records: []Record{rec}})
+	if d := r.Stats().DampingRemaining; d != minDamping {
 		t.Fatalf("damped for %v, want %v", d, minDamping)
 	}
 	r.wait(10 * time.Second)
 	stall(time.Hour)
 	r.tickNow()
-	if d := r.Stats().Damped; d != minDamping-10*time.Second {
+	if d := r.Stats().DampingRemaining; d != minDamping-10*time.Second {
 		t.Errorf("damped for %v after ten seconds and a stall, want %v", d, minDamping-10*time.Second)
 	}
 }
@@ -266,14 +266,14 @@ func TestStalledWhenCutOff(t *testing.T) {
 	}
 	r.wait(5 * time.Second)
 	r.now += time.Hour
-	r.step(Late{Gap: time.Hour})
+	r.step(Stall{Gap: time.Hour})
 	r.tickNow()
-	if i, _ := r.Shown(r.subject.ID); i.Shown != Suspect {
-		t.Errorf("a member is shown as %s after five seconds, want suspect", i.Shown)
+	if i, _ := r.Shown(r.subject.ID); i.ShownState != Suspect {
+		t.Errorf("a member is shown as %s after five seconds, want suspect", i.ShownState)
 	}
 	r.wait(suspectTimeout)
-	if i, _ := r.Shown(r.subject.ID); i.Shown != Failed {
-		t.Errorf("a member is shown as %s after %v, want failed", i.Shown, suspectTimeout)
+	if i, _ := r.Shown(r.subject.ID); i.ShownState != Failed {
+		t.Errorf("a member is shown as %s after %v, want failed", i.ShownState, suspectTimeout)
 	}
 }
 
@@ -281,7 +281,7 @@ func TestStalledWhenCutOff(t *testing.T) {
 func TestLeave(t *testing.T) {
 	r := newFixture(t, 7)
 	r.step(Leave{})
-	if got := formatRec(&r.self.Rec); got != "2 left" {
+	if got := formatRec(&r.self.Record); got != "2 left" {
 		t.Errorf("got %q, want 2 left", got)
 	}
 	for i := 1; i < 7; i++ {
@@ -310,9 +310,9 @@ func TestLeaveInTheLastEpoch(t *testing.T) {
 	if told == nil {
 		t.Fatal("nobody is told")
 	}
-	got, err := ParseNews(AppendRecs(nil, FrameNews, r.self.ID, []Rec{*told})[1:])
-	if err != nil || len(got.Recs) != 1 || got.Recs[0].State != Left {
-		t.Errorf("member 1 reads %+v, %v, want a goodbye", got.Recs, err)
+	got, err := ParseGossip(AppendRecords(nil, FrameGossip, r.self.ID, []Record{*told})[1:])
+	if err != nil || len(got.Records) != 1 || got.Records[0].State != Left {
+		t.Errorf("member 1 reads %+v, %v, want a goodbye", got.Records, err)
 	}
 }
 
@@ -322,10 +322,10 @@ func TestBackWithoutTheDead(t *testing.T) {
 	rec := r.table.export(r.subject)
 	rec.State = Suspect
 	rec.Cause = Overdue
-	r.step(News{From: recOf(1).ID, Recs: []Rec{rec}})
+	r.step(Gossip{From: recOf(1).ID, Records: []Record{rec}})
 	r.quiet[r.subject.ID] = true
 	r.receiveClaim("1 suspect overdue")
-	r.receiveClaim(formatRec(&Rec{Epoch: r.self.Epoch, State: Suspect, Cause: Overdue}))
+	r.receiveClaim(formatRec(&Record{Incarnation: r.self.Incarnation, State: Suspect, Cause: Overdue}))
 	if r.self.State != Suspect {
 		t.Fatal("the second return is free")
 	}
@@ -341,7 +341,7 @@ func TestAccusedInThePast(t *testing.T) {
 		r := newFixture(t, 7)
 		r.receiveClaim("1 suspect overdue")
 		r.sends = nil
-		r.step(VoteIn{Vote{About: r.self.ID, From: recOf(1).ID, Epoch: 1, Seq: 1, Says: says}})
+		r.step(VoteReceived{Vote{About: r.self.ID, From: recOf(1).ID, Incarnation: 1, Seq: 1, Evidence: says}})
 		if told := newsTo(r.sends, recOf(1).ID, r.self.ID) != nil; told != want || len(r.selfState.votes) > 0 {
 			t.Errorf("%v: told %v, want %v; %d votes count", says, told, want, len(r.selfState.votes))
 		}

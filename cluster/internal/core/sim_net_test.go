@@ -132,7 +132,7 @@ func (p *simProc) dial(d Dial) {
 
 func (p *simProc) exchange(addr netip.AddrPort) { p.connect(exchangeStream, 0, addr) }
 
-func (p *simProc) contact(c Contact) { p.connect(exchangeStream, 0, c.Addr).lost = c.Lost }
+func (p *simProc) contact(c PushPull) { p.connect(exchangeStream, 0, c.Addr).lost = c.LostName }
 
 // connect begins a stream.
 func (p *simProc) connect(kind streamKind, want ID, addr netip.AddrPort) *simStream {
@@ -225,7 +225,7 @@ func (st *simStream) result(res DialResult) {
 	if res == Answered && st.kind == watchStream {
 		return // Up says it
 	}
-	p.step(Dialled{Peer: st.want, Result: res})
+	p.step(DialDone{Peer: st.want, Result: res})
 }
 
 // write sends one message from a side.
@@ -386,7 +386,7 @@ func (st *simStream) ended(i int) {
 		return
 	}
 	if peer := o.p.id; p.streamTo(peer) == nil {
-		p.step(Broke{Peer: peer})
+		p.step(StreamBroken{Peer: peer})
 	}
 }
 
@@ -419,7 +419,7 @@ func (st *simStream) read(j int, m simMsg) {
 			e.up = true
 			e.heard = p.w.now
 			st.supersede(j)
-			p.step(Up{Peer: m.data.(ID)})
+			p.step(StreamUp{Peer: m.data.(ID)})
 		}
 	case 'o':
 		e.up = true
@@ -431,7 +431,7 @@ func (st *simStream) read(j int, m simMsg) {
 		}
 		st.result(Answered)
 		st.supersede(j)
-		p.step(Up{Peer: st.want, Out: true})
+		p.step(StreamUp{Peer: st.want, Outbound: true})
 	case 'x':
 		st.shut(j, true)
 		st.result(Refused)
@@ -457,7 +457,7 @@ func (st *simStream) read(j int, m simMsg) {
 		}
 		if st.lost == "" {
 			p.takeTables(m.data.(tables))
-		} else if in, _ := ParseTable(m.data.(tables).frame[1:]); j == 0 && p.core.Related(st.lost, in.Recs) {
+		} else if in, _ := ParseTable(m.data.(tables).frame[1:]); j == 0 && p.core.IsSameCluster(st.lost, in.Records) {
 			p.exchange(st.target.addr)
 		}
 		if j == 0 {
@@ -475,7 +475,7 @@ func (st *simStream) hear(j int) {
 	last := p.lastHeard(peer)
 	e.heard = p.w.now
 	if p.w.now-last > time.Second {
-		p.step(Heard{Peer: peer})
+		p.step(HeardAgain{Peer: peer})
 	}
 }
 
@@ -508,8 +508,8 @@ func (p *simProc) closePeer(cl Close) {
 		if st.kind == exchangeStream || finishedProbe {
 			continue
 		}
-		kindMatches := !cl.OnlyOut || st.kind == watchStream
-		keepInbound := cl.OnlyOut && i == 1
+		kindMatches := !cl.OnlyOutbound || st.kind == watchStream
+		keepInbound := cl.OnlyOutbound && i == 1
 		switch {
 		case !up && i == 0 && st.want == cl.Peer && kindMatches:
 			st.done = true // the result of the dial is no longer wanted
@@ -547,13 +547,13 @@ func (p *simProc) links() []Link {
 		}
 		at := slices.IndexFunc(out, func(l Link) bool { return l.Peer == peer })
 		if at < 0 {
-			out = append(out, Link{Peer: peer, Heard: e.heard, Pending: pending, Out: i == 0})
+			out = append(out, Link{Peer: peer, LastHeard: e.heard, EchoWait: pending, Outbound: i == 0})
 			continue
 		}
 		l := &out[at]
-		l.Heard = max(l.Heard, e.heard)
-		l.Pending = max(l.Pending, pending)
-		l.Out = l.Out || i == 0
+		l.LastHeard = max(l.LastHeard, e.heard)
+		l.EchoWait = max(l.EchoWait, pending)
+		l.Outbound = l.Outbound || i == 0
 	}
 	return out
 }
@@ -566,7 +566,7 @@ type tables struct {
 }
 
 func (p *simProc) tables() tables {
-	return tables{swim: p.swim.states(), beats: p.core.Digest(nil, p.w.now), frame: AppendRecs(nil, FrameTable, p.id, p.core.Table(nil))}
+	return tables{swim: p.swim.states(), beats: p.core.AppendAckBeats(nil, p.w.now), frame: AppendRecords(nil, FrameTable, p.id, p.core.Table(nil))}
 }
 
 func (p *simProc) takeTables(t tables) {
@@ -574,6 +574,6 @@ func (p *simProc) takeTables(t tables) {
 	p.step(Beats{Beats: slices.Clone(t.beats)})
 	in, err := ParseTable(t.frame[1:])
 	must(err)
-	in.Recs = compatibleRecs(in.Recs)
+	in.Records = compatibleRecs(in.Records)
 	p.step(in)
 }

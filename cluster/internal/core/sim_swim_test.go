@@ -100,7 +100,7 @@ func (s *swimNode) apply(st swimState) {
 		if st.state >= swimDead {
 			m.died = p.w.now
 		}
-		p.step(Swim{Peer: st.id, Dead: st.state >= swimDead})
+		p.step(SwimStatus{Peer: st.id, Dead: st.state >= swimDead})
 		return
 	case st.state == swimAlive:
 		if st.inc <= m.inc {
@@ -127,10 +127,10 @@ func (s *swimNode) apply(st swimState) {
 	case st.state >= swimDead:
 		m.died = p.w.now
 		if was < swimDead {
-			p.step(Swim{Peer: m.id, Dead: true})
+			p.step(SwimStatus{Peer: m.id, Dead: true})
 		}
 	case was >= swimDead:
-		p.step(Swim{Peer: m.id, Dead: false})
+		p.step(SwimStatus{Peer: m.id, Dead: false})
 	}
 }
 
@@ -264,7 +264,7 @@ func (s *swimNode) ping(id ID, addr netip.AddrPort, direct bool, done func()) {
 			return
 		}
 		hash := o.core.Hash()
-		beats := o.core.Digest(nil, o.w.now)
+		beats := o.core.AppendAckBeats(nil, o.w.now)
 		p.w.net.datagram(o.h, p.h.addr, func(back *simProc) {
 			if back != p {
 				return

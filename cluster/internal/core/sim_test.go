@@ -206,7 +206,7 @@ type simHost struct {
 type disk struct {
 	name  string
 	last  ID
-	peers []Memory
+	peers []RememberedMember
 	seeds []netip.AddrPort
 }
 
@@ -303,11 +303,11 @@ func (w *world) start(h *simHost, o startOptions) *simProc {
 	h.disk.last = id
 	h.disk.seeds = o.seeds
 	p.core = New(Config{
-		Self:        Rec{ID: id, Prev: prev, Name: name, Addr: h.addr, Version: "1", WireMin: simWire, WireMax: simWire},
+		Self:        Record{ID: id, Prev: prev, Name: name, Addr: h.addr, Version: "1", WireMin: simWire, WireMax: simWire},
 		ForgetAfter: cmp.Or(o.keep, simForget), Ephemeral: o.ephemeral, Seed: w.rng.next(),
 	}, w.now)
 	w.addToTrace(1, uint64(id))
-	p.applyOutput(p.core.First())
+	p.applyOutput(p.core.InitialOutput())
 	if len(h.disk.peers) > 0 {
 		p.step(Remembered{Peers: slices.Clone(h.disk.peers)})
 	}
@@ -381,7 +381,7 @@ func (p *simProc) tick() {
 func (p *simProc) step(in Input) {
 	if gap := p.w.now - p.due; p.due > 0 && gap > simLate {
 		p.due = p.w.now
-		p.feed(Late{Gap: gap})
+		p.feed(Stall{Gap: gap})
 	}
 	p.feed(in)
 }
@@ -404,24 +404,24 @@ func inputKind(in Input) uint64 {
 	switch in := in.(type) {
 	case Tick:
 		return 1 + uint64(len(in.Links))<<8
-	case Heard:
+	case HeardAgain:
 		return 2 + uint64(in.Peer)<<8
-	case Up:
+	case StreamUp:
 		return 3 + uint64(in.Peer)<<8
-	case Broke:
+	case StreamBroken:
 		return 4 + uint64(in.Peer)<<8
-	case Dialled:
+	case DialDone:
 		return 5 + uint64(in.Result)<<8 + uint64(in.Peer)<<16
-	case Swim:
+	case SwimStatus:
 		return 6 + uint64(in.Peer)<<8
 	case Ack:
 		return 7 + in.Hash<<8
-	case VoteIn:
-		return 8 + in.Vote.Seq<<8 + uint64(in.Vote.Says)<<40
-	case News:
-		return 9 + uint64(len(in.Recs))<<8
+	case VoteReceived:
+		return 8 + in.Vote.Seq<<8 + uint64(in.Vote.Evidence)<<40
+	case Gossip:
+		return 9 + uint64(len(in.Records))<<8
 	case Table:
-		return 10 + uint64(len(in.Recs))<<8
+		return 10 + uint64(len(in.Records))<<8
 	}
 	return 11
 }
@@ -440,7 +440,7 @@ func (p *simProc) applyOutput(out *Output) {
 	for _, d := range out.Dials {
 		p.dial(d)
 	}
-	for _, ct := range out.Contacts {
+	for _, ct := range out.PushPulls {
 		p.contact(ct)
 	}
 	w.addToTrace(3, uint64(len(out.Changes)), uint64(len(out.Sends)), uint64(len(out.Dials)), p.core.table.hash)
@@ -457,8 +457,8 @@ func (p *simProc) changed(ch Change) {
 	w.version++
 	sc := shownChange{at: w.now, viewer: p, about: ch.Peer, kind: ch.Kind, from: ch.From}
 	if i, ok := p.core.Shown(ch.Peer); ok {
-		sc.to = i.Shown
-		sc.cause = i.Why
+		sc.to = i.ShownState
+		sc.cause = i.ShownCause
 	}
 	if o := w.proc(ch.Peer); o != nil {
 		w.checkChange(p, o, sc)
@@ -476,7 +476,7 @@ func (w *world) checkChange(p, o *simProc, sc shownChange) {
 		quiet = 0
 	}
 	switch {
-	case !o.gone && !o.paused && !o.leaving && sc.kind == Changed && sc.to > Alive && sc.from == Alive && quiet > 15*time.Second:
+	case !o.gone && !o.paused && !o.leaving && sc.kind == StateChanged && sc.to > Alive && sc.from == Alive && quiet > 15*time.Second:
 		w.recordViolation("%s takes the healthy %s for %v (%v) %v after the last fault", p.h.label, o.h.label, sc.to, sc.cause, quiet)
 	case o.gone && w.now-o.died > 3*time.Second && sc.to == Alive && sc.from > Alive && quiet > 10*time.Second:
 		w.recordViolation("%s takes %s for alive, which died %v ago", p.h.label, o.h.label, w.now-o.died)
@@ -522,7 +522,7 @@ func (p *simProc) end() {
 	p.died = p.w.now
 	p.w.markDisturbed()
 	p.inbox = nil
-	p.h.disk.peers = p.core.Memories()
+	p.h.disk.peers = p.core.MembersToRemember()
 	p.h.proc = nil
 	p.w.version++
 }
@@ -686,29 +686,29 @@ func (p *simProc) encodeDelivery(m Message) func(*simProc) {
 		return func(o *simProc) {
 			v, err := ParseVote(b[1:])
 			must(err)
-			o.step(VoteIn{v})
+			o.step(VoteReceived{v})
 		}
-	case News:
-		b := AppendRecs(nil, FrameNews, m.From, m.Recs)
+	case Gossip:
+		b := AppendRecords(nil, FrameGossip, m.From, m.Records)
 		return func(o *simProc) {
-			n, err := ParseNews(b[1:])
+			n, err := ParseGossip(b[1:])
 			must(err)
-			n.Recs = compatibleRecs(n.Recs)
-			if !o.core.Foreign(n) {
+			n.Records = compatibleRecs(n.Records)
+			if !o.core.IsForeign(n) {
 				o.step(n)
 			}
 		}
-	case Number:
+	case MetadataVersion:
 		return func(o *simProc) { o.step(m) }
-	case Want:
+	case MetadataRequest:
 		return func(o *simProc) { // it may not know the sender, so it answers to the source address
-			if number, _ := o.core.Body(m.Owner); number >= m.Least {
-				o.w.net.datagram(o.h, p.h.addr, o.encodeDelivery(RecordOf{m.Owner}))
+			if number, _ := o.core.Body(m.Owner); number >= m.MinVersion {
+				o.w.net.datagram(o.h, p.h.addr, o.encodeDelivery(MetadataOf{m.Owner}))
 			}
 		}
-	case RecordOf:
+	case MetadataOf:
 		r := p.core.table.rows[m.Peer]
-		rec := Record{Peer: m.Peer, Number: r.bodyNumber, Body: slices.Clone(r.body)}
+		rec := Metadata{Peer: m.Peer, Version: r.bodyVersion, Body: slices.Clone(r.body)}
 		return func(o *simProc) { o.step(rec) }
 	}
 	panic(fmt.Sprintf("unknown message %T", m))
@@ -716,8 +716,8 @@ func (p *simProc) encodeDelivery(m Message) func(*simProc) {
 
 // compatibleRecs leaves out the members that speak no wire version of ours, as the owner of a
 // core does.
-func compatibleRecs(recs []Rec) []Rec {
-	return slices.DeleteFunc(recs, func(r Rec) bool { return r.WireMin > simWire || r.WireMax < simWire })
+func compatibleRecs(recs []Record) []Record {
+	return slices.DeleteFunc(recs, func(r Record) bool { return r.WireMin > simWire || r.WireMax < simWire })
 }
 
 func must(err error) {
@@ -731,7 +731,7 @@ func (p *simProc) view() string {
 	var b strings.Builder
 	for _, r := range p.core.table.byID {
 		if i, ok := p.core.Shown(r.ID); ok {
-			fmt.Fprintf(&b, "%d %v %v %v;", i.ID, i.Shown, i.Shadowed, i.Conflict)
+			fmt.Fprintf(&b, "%d %v %v %v;", i.ID, i.ShownState, i.Shadowed, i.Conflict)
 		}
 	}
 	return b.String()

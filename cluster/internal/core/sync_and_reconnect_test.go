@@ -14,13 +14,13 @@ func (r *fixture) contacted(d time.Duration) map[ID]int {
 		r.now += TickEvery
 		var links []Link
 		for _, p := range r.watches.partners {
-			l := Link{Peer: p.ID, Out: true}
+			l := Link{Peer: p.ID, Outbound: true}
 			if !r.quiet[p.ID] {
-				l.Heard = r.now
+				l.LastHeard = r.now
 			}
 			links = append(links, l)
 		}
-		for _, c := range r.step(Tick{Links: links}).Contacts {
+		for _, c := range r.step(Tick{Links: links}).PushPulls {
 			n[c.Peer]++
 		}
 	}
@@ -36,7 +36,7 @@ func total(contacts map[ID]int) (sum int) {
 }
 
 // failedRecs returns the records of n failed instances that no fixture knows.
-func failedRecs(n int) (recs []Rec) {
+func failedRecs(n int) (recs []Record) {
 	for i := range n {
 		rec := recOf(100 + i)
 		rec.State = Failed
@@ -83,14 +83,14 @@ func TestWhoIsLookedFor(t *testing.T) {
 	}{
 		{"nobody is lost", []string{"5 a 1 alive"}, nil, nil},
 		{"a failed member", []string{"5 a 1 failed"}, nil, []ID{5}},
-		{"a suspect that SWIM holds dead", []string{"5 a 1 suspect"}, func(r *fixture) { r.table.rows[5].Level = 1; r.step(Swim{Peer: 5, Dead: true}) }, []ID{5}},
+		{"a suspect that SWIM holds dead", []string{"5 a 1 suspect"}, func(r *fixture) { r.table.rows[5].DampingLevel = 1; r.step(SwimStatus{Peer: 5, Dead: true}) }, []ID{5}},
 		{"a suspect alone is not", []string{"5 a 1 suspect"}, nil, nil},
 		{"nor one that left", []string{"5 a 1 left"}, nil, nil},
 		{"one that was forgotten", []string{"5 a 1 forgotten"}, nil, []ID{5}},
 		{"nor one whose address another has", []string{"5 a 1 alive", "6 b 1 failed prev 5"}, func(r *fixture) {
 			r.table.edit(r.table.rows[5], func() {
 				r.table.rows[5].State = Alive
-				r.table.rows[5].Epoch = 2
+				r.table.rows[5].Incarnation = 2
 				r.table.rows[5].Prev = 6
 			})
 		}, nil},
@@ -102,30 +102,30 @@ func TestWhoIsLookedFor(t *testing.T) {
 				p.watch.startedAt = 0
 			}
 		}, []ID{recOf(1).ID, recOf(2).ID}},
-		{"nor one that SWIM alone knows: it may be of another cluster", nil, func(r *fixture) { r.step(Swim{Peer: 5}) }, nil},
+		{"nor one that SWIM alone knows: it may be of another cluster", nil, func(r *fixture) { r.step(SwimStatus{Peer: 5}) }, nil},
 		{"one of an earlier run", nil, func(r *fixture) {
-			r.step(Remembered{[]Memory{{ID: 5, Name: "a", Addr: recOf(9).Addr}}})
+			r.step(Remembered{[]RememberedMember{{ID: 5, Name: "a", Addr: recOf(9).Addr}}})
 		}, []ID{5}},
 		{"not one that left then", nil, func(r *fixture) {
-			r.step(Remembered{[]Memory{{ID: 5, Name: "a", Addr: recOf(9).Addr, Left: true}}})
+			r.step(Remembered{[]RememberedMember{{ID: 5, Name: "a", Addr: recOf(9).Addr, Left: true}}})
 		}, nil},
 		{"nor one at this peer's own address", nil, func(r *fixture) {
-			r.step(Remembered{[]Memory{{ID: 5, Name: "a", Addr: r.self.Addr}}})
+			r.step(Remembered{[]RememberedMember{{ID: 5, Name: "a", Addr: r.self.Addr}}})
 		}, nil},
 		{"nor one that is in the table by now", []string{"6 a 2 alive"}, func(r *fixture) {
-			r.step(Remembered{[]Memory{{ID: 5, Name: "a", Addr: recOf(9).Addr}}})
+			r.step(Remembered{[]RememberedMember{{ID: 5, Name: "a", Addr: recOf(9).Addr}}})
 		}, nil},
 		{"nor one absent for too long", nil, func(r *fixture) {
-			r.step(Remembered{[]Memory{{ID: 5, Name: "a", Addr: recOf(9).Addr, Absent: 72*time.Hour + 1}}})
+			r.step(Remembered{[]RememberedMember{{ID: 5, Name: "a", Addr: recOf(9).Addr, Absent: 72*time.Hour + 1}}})
 		}, nil},
 	} {
 		t.Run(tt.why, func(t *testing.T) {
 			r := newFixture(t, 3)
-			var recs []Rec
+			var recs []Record
 			for _, s := range tt.members {
 				recs = append(recs, parseMember(t, s))
 			}
-			r.step(News{Recs: recs})
+			r.step(Gossip{Records: recs})
 			for id, row := range r.table.rows { // the new ones have just begun to be watched
 				if row.watch != nil && id < 100 {
 					row.watch.startedAt = never / 2
@@ -154,7 +154,7 @@ func TestWhoIsLookedFor(t *testing.T) {
 func TestLookingIsBounded(t *testing.T) {
 	r := newFixture(t, 3)
 	recs := failedRecs(150)
-	r.step(News{Recs: recs})
+	r.step(Gossip{Records: recs})
 	got := r.contacted(180 * time.Second)
 	n := total(got)
 	most := reconnectBurst + int(180*time.Second/reconnectEvery) + 1
@@ -177,7 +177,7 @@ func TestLookingIsBounded(t *testing.T) {
 	}
 
 	r = newFixture(t, 3)
-	r.step(News{Recs: recs[:1]})
+	r.step(Gossip{Records: recs[:1]})
 	if n := r.contacted(time.Second)[recs[0].ID]; n < 2 {
 		t.Errorf("one that is lost is dialled %d times in its first second, want at least 2", n)
 	}
@@ -191,9 +191,9 @@ func TestLookingIsBounded(t *testing.T) {
 func TestSwimIsCorrectedBesideLostMembers(t *testing.T) {
 	for phase := range 5 { // the ticks in which the bucket gains a whole number of tokens
 		r := newFixture(t, 3)
-		r.step(News{Recs: failedRecs(50)})
+		r.step(Gossip{Records: failedRecs(50)})
 		r.contacted(time.Second + time.Duration(phase)*TickEvery)
-		r.step(Swim{Peer: r.subject.ID, Dead: true})
+		r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
 		got := r.contacted(10 * askAgainEvery)
 		n := got[r.subject.ID]
 		most := int(10*askAgainEvery/reconnectEvery) + 11
@@ -208,7 +208,7 @@ func TestOwnAddressIsNotDialled(t *testing.T) {
 	r := newFixture(t, 3)
 	rec := parseMember(t, "5 a 1 forgotten")
 	rec.Addr = r.self.Addr
-	r.step(News{Recs: []Rec{rec}})
+	r.step(Gossip{Records: []Record{rec}})
 	r.hearOnly()
 	if got := r.contacted(5 * time.Second); !r.Stats().CutOff || got[5] > 0 || got[r.self.ID] > 0 {
 		t.Errorf("contacts %v, cut off %v, want only the others and true", got, r.Stats().CutOff)
@@ -219,7 +219,7 @@ func TestOwnAddressIsNotDialled(t *testing.T) {
 // the wait.
 func TestForgottenAreDialledRarely(t *testing.T) {
 	r := newFixture(t, 3)
-	r.step(News{Recs: []Rec{parseMember(t, "5 a 1 forgotten")}})
+	r.step(Gossip{Records: []Record{parseMember(t, "5 a 1 forgotten")}})
 	r.contacted(2 * forgottenReconnectWait)
 	if n := r.contacted(5 * forgottenReconnectWait)[5]; n < 4 || n > 7 {
 		t.Errorf("%d dials in %v, want about 5", n, 5*forgottenReconnectWait)
@@ -234,14 +234,14 @@ func TestForgottenAreDialledRarely(t *testing.T) {
 // other nor a member that is lost now.
 func TestRememberedPeersTakeTurns(t *testing.T) {
 	r := newFixture(t, 3)
-	var peers []Memory
+	var peers []RememberedMember
 	for i := range 40 {
-		peers = append(peers, Memory{ID: ID(5000 + i), Name: fmt.Sprint("m", i), Addr: recOf(600 + i).Addr})
+		peers = append(peers, RememberedMember{ID: ID(5000 + i), Name: fmt.Sprint("m", i), Addr: recOf(600 + i).Addr})
 	}
 	r.step(Remembered{peers})
 	lost := recOf(100)
 	lost.State = Failed
-	r.step(News{Recs: []Rec{lost}})
+	r.step(Gossip{Records: []Record{lost}})
 	got := r.contacted(time.Minute)
 	if len(got) != 41 {
 		t.Errorf("%d of 41 were dialled in a minute", len(got))
@@ -259,7 +259,7 @@ func TestExchangeWhenTablesDiffer(t *testing.T) {
 	exchanges := func(hash uint64, d time.Duration) (n int) {
 		for end := r.now + d; r.now < end; {
 			r.now += TickEvery
-			n += len(r.step(Ack{Peer: id, Hash: hash}).Contacts)
+			n += len(r.step(Ack{Peer: id, Hash: hash}).PushPulls)
 		}
 		return n
 	}
@@ -287,7 +287,7 @@ func TestEqualTableKeepsThePause(t *testing.T) {
 	r := newFixture(t, 3)
 	n := 0
 	for range 3 {
-		n += len(r.step(VoteIn{Vote{About: 77, From: recOf(1).ID, Epoch: 1, Says: Silent}}).Contacts)
+		n += len(r.step(VoteReceived{Vote{About: 77, From: recOf(1).ID, Incarnation: 1, Evidence: Silent}}).PushPulls)
 		r.step(Ack{Peer: recOf(2).ID, Hash: r.Hash()})
 	}
 	if n != 1 {
@@ -300,7 +300,7 @@ func TestHash(t *testing.T) {
 	hash := func(recs ...string) uint64 {
 		r := newFixture(t, 3)
 		for _, s := range recs {
-			r.step(News{Recs: []Rec{parseMember(t, s)}})
+			r.step(Gossip{Records: []Record{parseMember(t, s)}})
 		}
 		return r.Hash()
 	}
@@ -317,8 +317,8 @@ func TestHash(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("rrrr..")
 	r.receiveClaim("1 suspect mute")
-	r.step(Record{Peer: recOf(1).ID, Number: 9})
-	r.step(Table{From: recOf(1).ID, Recs: []Rec{parseMember(t, "5 a 1 left")}})
+	r.step(Metadata{Peer: recOf(1).ID, Version: 9})
+	r.step(Table{From: recOf(1).ID, Records: []Record{parseMember(t, "5 a 1 left")}})
 	r.now += 100 * time.Hour
 	r.tickNow()
 	var sum uint64
@@ -400,9 +400,9 @@ func TestIndexesFollow(t *testing.T) {
 		rec.Name = fmt.Sprint("n", g.next()%20)
 		rec.Addr = recOf(500 + int(g.next()%20)).Addr
 		rec.Prev = recOf(100 + int(g.next()%60)).ID
-		rec.Epoch = 1 + g.next()%3 + uint64(i/500)
+		rec.Incarnation = 1 + g.next()%3 + uint64(i/500)
 		rec.State = states[g.next()%6]
-		r.step(News{Recs: []Rec{rec}})
+		r.step(Gossip{Records: []Record{rec}})
 		if i%100 == 0 {
 			r.now += 10 * time.Minute
 			r.tickNow()
@@ -444,8 +444,8 @@ func TestBlind(t *testing.T) {
 	if got := r.contacted(udpBlockedAfter); len(got) != 0 {
 		t.Errorf("exchanges with %v too soon", got)
 	}
-	if n := total(r.contacted(time.Second)); n != 1 || !r.Stats().Blind {
-		t.Errorf("%d exchanges after %v, blind %v, want 1 and true", n, udpBlockedAfter, r.Stats().Blind)
+	if n := total(r.contacted(time.Second)); n != 1 || !r.Stats().UDPBlocked {
+		t.Errorf("%d exchanges after %v, blind %v, want 1 and true", n, udpBlockedAfter, r.Stats().UDPBlocked)
 	}
 	if got := r.contacted(2 * time.Minute); len(got) < 3 || len(got) > 5 || total(got) != len(got) {
 		t.Errorf("exchanges in two minutes: %v, want one in %v, each with another partner", got, fallbackSyncEvery)
@@ -458,8 +458,8 @@ func TestNotBlind(t *testing.T) {
 	r.antiEntropy.nextFallbackAt = 0
 	for i := range 30 {
 		r.step(Ack{Peer: recOf(1 + i%2).ID, Hash: r.Hash()})
-		if got := r.contacted(2 * time.Second); len(got) > 0 || r.Stats().Blind {
-			t.Fatalf("after %d pings: exchanges with %v, blind %v", i+1, got, r.Stats().Blind)
+		if got := r.contacted(2 * time.Second); len(got) > 0 || r.Stats().UDPBlocked {
+			t.Fatalf("after %d pings: exchanges with %v, blind %v", i+1, got, r.Stats().UDPBlocked)
 		}
 	}
 }
@@ -475,7 +475,7 @@ func TestAckCarriesSignsOfLife(t *testing.T) {
 	if !slices.Contains(out.Heard, Beat{sender, 5, r.now}) || !slices.Contains(out.Heard, Beat{other, 7, r.now - 2*time.Second}) {
 		t.Errorf("heard %v at %v, want %d now and %d two seconds ago", out.Heard, r.now, sender, other)
 	}
-	if got := r.Digest(nil, r.now); !slices.Contains(got, Beat{sender, 5, 0}) {
+	if got := r.AppendAckBeats(nil, r.now); !slices.Contains(got, Beat{sender, 5, 0}) {
 		t.Errorf("forwards %v, want %d without an age", got, sender)
 	}
 }
@@ -483,8 +483,8 @@ func TestAckCarriesSignsOfLife(t *testing.T) {
 // Those of an earlier run that were not seen are told of.
 func TestUnseen(t *testing.T) {
 	r := newFixture(t, 3)
-	r.step(Remembered{[]Memory{{ID: 5, Name: "a", Addr: recOf(9).Addr}, {ID: 7, Name: "b", Addr: recOf(8).Addr}}})
-	r.step(News{Recs: []Rec{parseMember(t, "8 b 2 alive")}})
+	r.step(Remembered{[]RememberedMember{{ID: 5, Name: "a", Addr: recOf(9).Addr}, {ID: 7, Name: "b", Addr: recOf(8).Addr}}})
+	r.step(Gossip{Records: []Record{parseMember(t, "8 b 2 alive")}})
 	r.wait(TickEvery)
 	if got := r.Stats().Unseen; len(got) != 1 || got[0].Name != "a" {
 		t.Errorf("unseen %v, want a", got)
@@ -505,8 +505,8 @@ func TestUnseen(t *testing.T) {
 // one.
 func TestUnseenIsForgottenByName(t *testing.T) {
 	r := newFixture(t, 3)
-	r.step(Remembered{[]Memory{{ID: 5, Name: "a", Addr: recOf(9).Addr}, {ID: 7, Name: "b", Addr: recOf(8).Addr}}})
-	r.step(News{Recs: []Rec{parseMember(t, "4 a 2 forgotten")}})
+	r.step(Remembered{[]RememberedMember{{ID: 5, Name: "a", Addr: recOf(9).Addr}, {ID: 7, Name: "b", Addr: recOf(8).Addr}}})
+	r.step(Gossip{Records: []Record{parseMember(t, "4 a 2 forgotten")}})
 	if got := r.Stats().Unseen; len(got) != 1 || got[0].Name != "b" {
 		t.Errorf("unseen %v, want b", got)
 	}
@@ -523,7 +523,7 @@ func TestMembersSearchInDifferentOrders(t *testing.T) {
 		for range member { // each member has other random numbers
 			r.rng.next()
 		}
-		r.step(News{Recs: failedRecs(7)})
+		r.step(Gossip{Records: failedRecs(7)})
 		var lost []ID
 		for end := r.now + time.Minute; len(lost) == 0 && r.now < end; {
 			for id := range r.contacted(TickEvery) {
@@ -562,15 +562,15 @@ func TestWhichTablesAreRelated(t *testing.T) {
 		{"a beside a name that is alive here", []string{"20 a 1 alive", "21 c 2 alive"}, time.Second, false},
 	} {
 		r := newFixture(t, 3)
-		r.step(Remembered{[]Memory{memoryOf(t, "8 d 9 alive", 0)}})
-		r.step(News{Recs: []Rec{parseMember(t, "5 a 1 failed"), parseMember(t, "6 b 2 failed"), parseMember(t, "7 c 3 alive")}})
-		var recs []Rec
+		r.step(Remembered{[]RememberedMember{memoryOf(t, "8 d 9 alive", 0)}})
+		r.step(Gossip{Records: []Record{parseMember(t, "5 a 1 failed"), parseMember(t, "6 b 2 failed"), parseMember(t, "7 c 3 alive")}})
+		var recs []Record
 		for _, s := range tt.members {
 			rec := parseMember(t, s)
 			rec.Age = tt.age
 			recs = append(recs, rec)
 		}
-		if got := r.Related("a", recs); got != tt.want {
+		if got := r.IsSameCluster("a", recs); got != tt.want {
 			t.Errorf("%s: related %v, want %v", tt.why, got, tt.want)
 		}
 	}
@@ -580,7 +580,7 @@ func TestWhichTablesAreRelated(t *testing.T) {
 func TestSearchGrowsWithFewFailedMembers(t *testing.T) {
 	for _, tt := range []struct{ failed, searches int }{{1, 1}, {4, 4}, {12, maxReconnectRate}, {20, 1}} {
 		r := newFixture(t, 40)
-		r.step(News{Recs: failedRecs(tt.failed)})
+		r.step(Gossip{Records: failedRecs(tt.failed)})
 		got := 0
 		for id, n := range r.contacted(50 * 40 * reconnectEvery) {
 			if r.table.rows[id].State == Failed {

@@ -61,8 +61,8 @@ func (tb *table) nameInUse(name string) bool {
 }
 
 // export returns r's record as it is sent to others.
-func (tb *table) export(r *row) Rec {
-	rec := r.Rec
+func (tb *table) export(r *row) Record {
+	rec := r.Record
 	rec.Age = tb.now - r.stateSince
 	return rec
 }
@@ -170,8 +170,8 @@ func (tb *table) noteExpiry(r *row) { tb.nextExpiry = min(tb.nextExpiry, tb.expi
 func (tb *table) beginSweep() { tb.nextExpiry = never }
 
 // insert adds a row for rec to the table.
-func (tb *table) insert(rec Rec) *row {
-	r := &row{Rec: rec, ringPos: ringPosition(rec.ID), stateSince: tb.now - rec.Age}
+func (tb *table) insert(rec Record) *row {
+	r := &row{Record: rec, ringPos: ringPosition(rec.ID), stateSince: tb.now - rec.Age}
 	r.Age = 0
 	tb.rows[r.ID] = r
 	tb.byID = insertByID(tb.byID, r)

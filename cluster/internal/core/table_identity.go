@@ -39,8 +39,8 @@ func (r *row) replaces(o *row) bool {
 func (ir *identityResolver) forget(name string) {
 	for _, m := range ir.reconnector.remembered {
 		if m.Name == name && ir.table.rows[m.ID] == nil {
-			ir.table.insert(Rec{ // others accept only records with wire versions that they speak
-				ID: m.ID, Name: m.Name, Addr: m.Addr, Epoch: 1, State: Failed, Cause: Unreachable,
+			ir.table.insert(Record{ // others accept only records with wire versions that they speak
+				ID: m.ID, Name: m.Name, Addr: m.Addr, Incarnation: 1, State: Failed, Cause: Unreachable,
 				WireMin: ir.self.WireMin, WireMax: ir.self.WireMax,
 			})
 		}
@@ -107,18 +107,18 @@ func (ir *identityResolver) move(in Move) {
 	for len(ir.watches.partners) > 0 {
 		ir.watches.unwatch(ir.watches.partners[0])
 	}
-	rec := old.Rec
+	rec := old.Record
 	rec.ID = in.ID
 	rec.Prev = old.ID
 	rec.Addr = in.Addr
-	rec.Epoch = 1
+	rec.Incarnation = 1
 	rec.State = Alive
 	rec.Cause = NoCause
-	rec.Level = 0
-	rec.Number = 1
+	rec.DampingLevel = 0
+	rec.MetaVersion = 1
 	rec.Age = 0
 	r := ir.table.insert(rec)
-	r.bodyNumber = 1
+	r.bodyVersion = 1
 	r.body = old.body
 	r.data = old.data
 	ir.self = r
@@ -126,7 +126,7 @@ func (ir *identityResolver) move(in Move) {
 	ir.confidence.resetAfterMove()
 	ir.antiEntropy.resetAfterMove()
 	ir.replace(old, r)
-	ir.broadcaster.broadcast(ir.broadcaster.newsOf(r))
+	ir.broadcaster.broadcast(ir.broadcaster.gossipAbout(r))
 }
 
 // resolve settles replacements and name conflicts for the rows that changed in this Step, and
@@ -167,7 +167,7 @@ func (ir *identityResolver) replace(old, successor *row) {
 		return
 	}
 	if old == ir.self {
-		rec := old.Rec
+		rec := old.Record
 		rec.State = Replaced
 		ir.selfState.refute(&rec, 0)
 		return
@@ -176,7 +176,7 @@ func (ir *identityResolver) replace(old, successor *row) {
 		old.State = Replaced
 		old.Cause = NoCause
 	})
-	ir.broadcaster.send([]ID{old.ID}, News{From: ir.self.ID, Recs: []Rec{ir.table.export(successor), ir.table.export(old)}})
+	ir.broadcaster.send([]ID{old.ID}, Gossip{From: ir.self.ID, Records: []Record{ir.table.export(successor), ir.table.export(old)}})
 }
 
 // resolveName decides which instance holds a name (the earliest that is alive) and which instances

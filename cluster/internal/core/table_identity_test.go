@@ -11,7 +11,7 @@ import (
 
 // parseMember reads "5 web 1 alive prev 4": instance, name, last byte of the address,
 // state.
-func parseMember(t testing.TB, s string) (rec Rec) {
+func parseMember(t testing.TB, s string) (rec Record) {
 	f := strings.Fields(s)
 	var host, prev int
 	if _, err := fmt.Sscan(strings.Join(f[:3], " "), &rec.ID, &rec.Name, &host); err != nil {
@@ -22,7 +22,7 @@ func parseMember(t testing.TB, s string) (rec Rec) {
 	}
 	rec.Prev = ID(prev)
 	rec.Addr = netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 1, 0, byte(host)}), 7000)
-	rec.Epoch = 1
+	rec.Incarnation = 1
 	rec.State = parseRec(t, "1 "+f[3]).State
 	return rec
 }
@@ -87,18 +87,18 @@ func TestNames(t *testing.T) {
 					shown := map[ID]bool{}
 					follow := func(out *Output) { // what the changes make of the view is what is shown
 						for _, ch := range out.Changes {
-							shown[ch.Peer] = ch.Kind != Dropped && ch.Kind != Replaces
+							shown[ch.Peer] = ch.Kind != Dropped && ch.Kind != Superseded
 						}
 					}
-					var recs []Rec
+					var recs []Record
 					for _, i := range order {
 						recs = append(recs, parseMember(t, tt.members[i]))
 					}
 					if together {
-						follow(r.step(News{Recs: recs}))
+						follow(r.step(Gossip{Records: recs}))
 					} else {
 						for i := range recs {
-							follow(r.step(News{Recs: recs[i : i+1]}))
+							follow(r.step(Gossip{Records: recs[i : i+1]}))
 						}
 					}
 					var got []string
@@ -110,7 +110,7 @@ func TestNames(t *testing.T) {
 						if row.ID >= 1000 || !ok {
 							continue
 						}
-						s := fmt.Sprint(row.ID, " ", in.Shown, " ", map[bool]string{true: "!"}[in.Conflict], map[bool]string{true: "-"}[in.Shadowed])
+						s := fmt.Sprint(row.ID, " ", in.ShownState, " ", map[bool]string{true: "!"}[in.Conflict], map[bool]string{true: "-"}[in.Shadowed])
 						got = append(got, strings.TrimSpace(s))
 					}
 					if got := strings.Join(got, ", "); got != tt.want {
@@ -134,16 +134,16 @@ func TestReplacedAndAlive(t *testing.T) {
 		now := time.Hour
 		for range 20 {
 			now += refuteGoneEvery / 4
-			c.Step(now, News{From: other.ID, Recs: []Rec{other}})
+			c.Step(now, Gossip{From: other.ID, Records: []Record{other}})
 			replaced := c.table.export(c.self)
 			replaced.State = Replaced
-			c.Step(now, News{From: other.ID, Recs: []Rec{replaced}})
+			c.Step(now, Gossip{From: other.ID, Records: []Record{replaced}})
 		}
 		if c.self.State != Alive || c.self.Prev != other.ID {
 			t.Errorf("%s: %v with predecessor %d, want alive and %d", tt.why, c.self.State, c.self.Prev, other.ID)
 		}
-		if c.self.Epoch > 7 {
-			t.Errorf("%s: contradicted %d times in five seconds, want once a second", tt.why, c.self.Epoch-1)
+		if c.self.Incarnation > 7 {
+			t.Errorf("%s: contradicted %d times in five seconds, want once a second", tt.why, c.self.Incarnation-1)
 		}
 	}
 }
@@ -153,20 +153,20 @@ func TestReplacedAndAlive(t *testing.T) {
 func TestToldWhoReplacedIt(t *testing.T) {
 	r := newFixture(t, 3)
 	back := parseMember(t, "5 a 1 alive") // with a clock that was set back
-	r.step(News{Recs: []Rec{parseMember(t, "6 a 1 alive")}})
+	r.step(Gossip{Records: []Record{parseMember(t, "6 a 1 alive")}})
 	r.sends = nil
-	r.step(News{From: back.ID, Recs: []Rec{back}})
+	r.step(Gossip{From: back.ID, Records: []Record{back}})
 	c := New(Config{Self: back, ForgetAfter: time.Hour}, time.Hour)
 	gone := back
 	gone.State = Left
-	c.Step(time.Hour, News{From: r.self.ID, Recs: []Rec{gone}})
+	c.Step(time.Hour, Gossip{From: r.self.ID, Records: []Record{gone}})
 	for _, s := range r.sends {
 		if slices.Contains(s.To, back.ID) {
-			c.Step(time.Hour, s.Msg.(News))
+			c.Step(time.Hour, s.Msg.(Gossip))
 		}
 	}
-	if c.self.State != Alive || c.self.Epoch != 3 || c.self.Prev != 6 {
-		t.Errorf("%v in epoch %d with predecessor %d, want alive, 3 and 6", c.self.State, c.self.Epoch, c.self.Prev)
+	if c.self.State != Alive || c.self.Incarnation != 3 || c.self.Prev != 6 {
+		t.Errorf("%v in epoch %d with predecessor %d, want alive, 3 and 6", c.self.State, c.self.Incarnation, c.self.Prev)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestForgottenHeir(t *testing.T) {
 	heir := recOf(9)
 	heir.Prev = r.self.ID
 	heir.State = Forgotten
-	r.step(News{Recs: []Rec{heir}})
+	r.step(Gossip{Records: []Record{heir}})
 	r.receiveClaim("1 replaced")
 	if r.self.Prev != 0 {
 		t.Errorf("names %d as its predecessor", r.self.Prev)
@@ -187,10 +187,10 @@ func TestForgottenHeir(t *testing.T) {
 // A peer that leaves still shows itself, also beside a live instance of its name.
 func TestLeaverShowsItself(t *testing.T) {
 	r := newFixture(t, 3)
-	r.step(News{Recs: []Rec{parseMember(t, "5 "+r.self.Name+" 1 alive")}})
+	r.step(Gossip{Records: []Record{parseMember(t, "5 "+r.self.Name+" 1 alive")}})
 	r.step(Leave{})
-	if in, ok := r.Shown(r.self.ID); !ok || in.Shown != Left {
-		t.Errorf("shown %v as %v, want left", ok, in.Shown)
+	if in, ok := r.Shown(r.self.ID); !ok || in.ShownState != Left {
+		t.Errorf("shown %v as %v, want left", ok, in.ShownState)
 	}
 }
 
@@ -209,7 +209,7 @@ func TestConflictsAreReported(t *testing.T) {
 		{"6 a 2 left", nil, 0},
 		{"5 a 1 left", []ID{4}, 0},
 	} {
-		out := r.step(News{Recs: []Rec{parseMember(t, tt.member)}})
+		out := r.step(Gossip{Records: []Record{parseMember(t, tt.member)}})
 		var updated []ID
 		for _, ch := range out.Changes {
 			if ch.Kind == Updated {
@@ -234,11 +234,11 @@ func warningsIn(out *Output) (n int) {
 // A forgotten name is forgotten for all; whoever lives is not.
 func TestForget(t *testing.T) {
 	r := newFixture(t, 3)
-	var recs []Rec
+	var recs []Record
 	for _, s := range []string{"5 a 1 failed", "6 a 2 left", "7 b 3 failed", "8 c 4 alive", "9 d 5 suspect"} {
 		recs = append(recs, parseMember(t, s))
 	}
-	r.step(News{Recs: recs})
+	r.step(Gossip{Records: recs})
 	for name, want := range map[string][2]bool{"a": {true, true}, "A": {false, true}, "b": {true, true}, "c": {true, false}, "d": {true, false}, "e": {false, true}} {
 		if known, gone := r.Departed(name); known != want[0] || gone != want[1] {
 			t.Errorf("%s: known %v, gone %v, want %v", name, known, gone, want)
@@ -282,9 +282,9 @@ func TestForgetInstances(t *testing.T) {
 		{"a later start does not undo forgetting", []string{"5 a 1 forgotten", "6 b 1 alive"}, false, true, Forgotten},
 	} {
 		r := newFixture(t, 3)
-		r.step(Remembered{[]Memory{{ID: 5, Name: "a", Addr: recOf(8).Addr}, {ID: 9, Name: "z", Addr: recOf(9).Addr}}})
+		r.step(Remembered{[]RememberedMember{{ID: 5, Name: "a", Addr: recOf(8).Addr}, {ID: 9, Name: "z", Addr: recOf(9).Addr}}})
 		for _, s := range tt.members {
-			r.step(News{Recs: []Rec{parseMember(t, s)}})
+			r.step(Gossip{Records: []Record{parseMember(t, s)}})
 		}
 		if tt.cutOff {
 			r.quiet[5] = true
@@ -325,7 +325,7 @@ func TestNamesInCase(t *testing.T) {
 		r := newFixture(t, 3)
 		got := 0
 		for s := range strings.SplitSeq(members, ", ") {
-			got += warningsIn(r.step(News{Recs: []Rec{parseMember(t, s)}}))
+			got += warningsIn(r.step(Gossip{Records: []Record{parseMember(t, s)}}))
 		}
 		if got != want {
 			t.Errorf("%s: %d warnings, want %d", members, got, want)

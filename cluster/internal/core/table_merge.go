@@ -17,26 +17,26 @@ type merger struct {
 
 // handleNews merges gossiped records. It ignores the local member's own messages, which come back
 // when it writes to an earlier instance at its own address: answering them would loop.
-func (mg *merger) handleNews(in News) {
+func (mg *merger) handleGossip(in Gossip) {
 	if in.From == mg.self.ID {
 		return
 	}
-	for i := range in.Recs {
-		rec := &in.Recs[i]
+	for i := range in.Records {
+		rec := &in.Records[i]
 		if r := mg.merge(rec, !mg.needsConfirmation(rec, in.From), in.From); r != nil {
 			mg.voting.requestConfirmation(r, rec, true)
 		}
 		// The owner broadcasts its metadata, which is faster than a rebroadcast of the version
 		// number. If the number arrives first, the metadata was probably lost.
 		if r := mg.table.remote(rec.ID); r != nil && in.From != 0 && in.From != r.ID {
-			mg.meta.fetchFromSender(in.From, r, rec.Number)
+			mg.meta.fetchFromSender(in.From, r, rec.MetaVersion)
 		}
 	}
 }
 
 // needsConfirmation reports whether a gossiped verdict may come from the far side of a partition,
 // where a few hosts consider all others dead.
-func (mg *merger) needsConfirmation(rec *Rec, from ID) bool {
+func (mg *merger) needsConfirmation(rec *Record, from ID) bool {
 	r := mg.table.rows[rec.ID]
 	switch {
 	case r == nil || r.State != Alive || r.ID == from || mg.watches.ownVote(r).accuses():
@@ -57,16 +57,16 @@ func (mg *merger) needsConfirmation(rec *Rec, from ID) bool {
 // handleTable merges the full table of another member, received in an anti-entropy exchange.
 func (mg *merger) handleTable(in Table) {
 	if in.From == mg.self.ID {
-		if len(in.Recs) > 0 && in.Recs[0].Name != mg.self.Name {
+		if len(in.Records) > 0 && in.Records[0].Name != mg.self.Name {
 			mg.selfState.markDuplicateID()
 		}
 		return
 	}
 	mg.firstTable = !mg.antiEntropy.joined
 	mg.antiEntropy.recordSync(in.From)
-	if mg.firstTable && len(in.Recs) > maxDirectClusterSize {
-		mg.table.grow(len(in.Recs))
-		mg.log(LogInfo, "many members joined", "count", len(in.Recs))
+	if mg.firstTable && len(in.Records) > maxDirectClusterSize {
+		mg.table.grow(len(in.Records))
+		mg.log(LogInfo, "many members joined", "count", len(in.Records))
 	}
 	// A table from the other side of a partition accuses half of the members. Beyond the first few,
 	// they are only notified, and refute it: votes on all of them would cost more than the rest of
@@ -74,8 +74,8 @@ func (mg *merger) handleTable(in Table) {
 	sender := mg.table.rows[in.From]
 	farSide := sender != nil && sender.State != Alive
 	accused := 0
-	for i := range in.Recs {
-		rec := &in.Recs[i]
+	for i := range in.Records {
+		rec := &in.Records[i]
 		// An alive record with a cause means that the sender could not confirm the member.
 		if rec.State == Alive && rec.Cause != NoCause {
 			if mg.table.rows[rec.ID] == nil {
@@ -90,13 +90,13 @@ func (mg *merger) handleTable(in Table) {
 		}
 		accused++
 		if accused > watchWidth && farSide {
-			mg.broadcaster.send([]ID{r.ID}, News{From: mg.self.ID, Recs: []Rec{*rec}})
+			mg.broadcaster.send([]ID{r.ID}, Gossip{From: mg.self.ID, Records: []Record{*rec}})
 		} else {
 			mg.voting.requestConfirmation(r, rec, accused <= watchWidth)
 		}
 	}
 	if mg.firstTable {
-		mg.broadcaster.broadcast(mg.broadcaster.newsOf(mg.self))
+		mg.broadcaster.broadcast(mg.broadcaster.gossipAbout(mg.self))
 		mg.meta.broadcastInitial()
 	}
 }
@@ -104,7 +104,7 @@ func (mg *merger) handleTable(in Table) {
 // merge merges one record. fresh means that the record was just decided, or comes from the member
 // that it describes. If it is a verdict that must be confirmed first, merge returns the row of the
 // accused member.
-func (mg *merger) merge(rec *Rec, fresh bool, from ID) (unconfirmed *row) {
+func (mg *merger) merge(rec *Record, trusted bool, from ID) (unconfirmed *row) {
 	if rec.ID == mg.self.ID {
 		mg.selfState.refute(rec, from)
 		return nil
@@ -112,34 +112,34 @@ func (mg *merger) merge(rec *Rec, fresh bool, from ID) (unconfirmed *row) {
 	r := mg.table.rows[rec.ID]
 	switch {
 	case r == nil:
-		mg.addUnknown(rec, fresh)
+		mg.addUnknown(rec, trusted)
 		return nil
-	case rec.Number > r.Rec.Number:
-		mg.meta.noteNumber(r, rec.Number)
+	case rec.MetaVersion > r.Record.MetaVersion:
+		mg.meta.noteVersion(r, rec.MetaVersion)
 	}
 	// Two members have the same ID: notify the one that the table knows under it. The message names
 	// no sender, so that it triggers no further message.
 	if rec.Name != r.Name && from != 0 {
-		mg.broadcaster.send([]ID{r.ID}, News{Recs: []Rec{*rec, mg.table.export(r)}})
+		mg.broadcaster.send([]ID{r.ID}, Gossip{Records: []Record{*rec, mg.table.export(r)}})
 	}
-	firstDirect := rec.Epoch == r.Epoch && r.directNewsAt < r.lastNewsAt
-	newIncarnation := rec.Epoch > r.Epoch || firstDirect
+	firstDirect := rec.Incarnation == r.Incarnation && r.announcedDirectlyAt < r.announcedAt
+	newIncarnation := rec.Incarnation > r.Incarnation || firstDirect
 	if from == rec.ID && rec.State == Alive && newIncarnation {
-		r.directNewsAt = mg.now
+		r.announcedDirectlyAt = mg.now
 	}
 	// Left, Forgotten and Replaced need no confirmation, with one exception: the far side of a
 	// partition forgets members that are alive.
 	forgetsLiveMember := rec.State == Forgotten && r.State == Alive
 	final := rec.State >= Left && !forgetsLiveMember
 	switch {
-	case !rec.supersedes(&r.Rec):
-		if fresh && from != 0 && from != rec.ID && r.Epoch > rec.Epoch {
+	case !rec.supersedes(&r.Record):
+		if trusted && from != 0 && from != rec.ID && r.Incarnation > rec.Incarnation {
 			mg.broadcaster.sendCorrection(from, r)
 		}
 	case r.State.gone() && !rec.State.gone() && len(mg.table.ring) >= maxLive: // the table is full
-	case fresh || rec.selfReported() || final || r.State >= rec.State:
+	case trusted || rec.selfReported() || final || r.State >= rec.State:
 		mg.voting.adopt(r, rec)
-		if fresh || rec.State == Alive {
+		if trusted || rec.State == Alive {
 			mg.broadcaster.rebroadcast(r)
 		}
 		if len(r.votes) > 0 { // these votes arrived before rec
@@ -152,21 +152,21 @@ func (mg *merger) merge(rec *Rec, fresh bool, from ID) (unconfirmed *row) {
 }
 
 // addUnknown adds a row for an instance that is not in the table yet, unless the table is full.
-func (mg *merger) addUnknown(rec *Rec, fresh bool) {
+func (mg *merger) addUnknown(rec *Record, trusted bool) {
 	if rec.State.gone() {
 		// Skip a record that is about to expire: the local member may have dropped it already, a
 		// little earlier than others.
-		if keep := mg.table.retention(rec.State); rec.Age >= keep-keep/16 || mg.table.numGone >= maxGone {
+		if retention := mg.table.retention(rec.State); rec.Age >= retention-retention/16 || mg.table.numGone >= maxGone {
 			return
 		}
 	} else if len(mg.table.ring) >= maxLive {
 		return
 	}
 	r := mg.table.insert(*rec)
-	mg.meta.noteNumber(r, rec.Number)
+	mg.meta.noteVersion(r, rec.MetaVersion)
 	r.lastSeen = mg.now
-	if fresh {
-		r.lastNewsAt = mg.now
+	if trusted {
+		r.announcedAt = mg.now
 	}
 	if rec.State == Alive {
 		mg.broadcaster.rebroadcast(r)

@@ -9,9 +9,9 @@ import (
 )
 
 // parseRec reads "2 suspect overdue": epoch, state, cause.
-func parseRec(t testing.TB, s string) (rec Rec) {
+func parseRec(t testing.TB, s string) (rec Record) {
 	var state, cause string
-	if n, _ := fmt.Sscan(s, &rec.Epoch, &state, &cause); n < 2 {
+	if n, _ := fmt.Sscan(s, &rec.Incarnation, &state, &cause); n < 2 {
 		t.Fatalf("record %q", s)
 	}
 	for st := Alive; st <= Replaced; st++ {
@@ -30,18 +30,18 @@ func parseRec(t testing.TB, s string) (rec Rec) {
 	return rec
 }
 
-func formatRec(r *Rec) string {
-	return strings.TrimSpace(fmt.Sprint(r.Epoch, " ", r.State, " ", r.Cause))
+func formatRec(r *Record) string {
+	return strings.TrimSpace(fmt.Sprint(r.Incarnation, " ", r.State, " ", r.Cause))
 }
 
 // apply makes rec what the row of the member says, as if it had always been so.
-func (r *fixture) apply(rec Rec) {
-	if rec.supersedes(&r.subject.Rec) {
+func (r *fixture) apply(rec Record) {
+	if rec.supersedes(&r.subject.Record) {
 		full := r.table.export(r.subject)
-		full.Epoch = rec.Epoch
+		full.Incarnation = rec.Incarnation
 		full.State = rec.State
 		full.Cause = rec.Cause
-		r.step(News{From: full.ID, Recs: []Rec{full}})
+		r.step(Gossip{From: full.ID, Records: []Record{full}})
 	}
 	r.sends = nil
 }
@@ -108,32 +108,32 @@ func TestMerge(t *testing.T) {
 			rec := r.table.export(r.subject)
 			from := recOf(1).ID
 			in := parseRec(t, tt.got)
-			if in.Epoch > rec.Epoch {
-				rec.Level++
+			if in.Incarnation > rec.Incarnation {
+				rec.DampingLevel++
 			}
-			rec.Epoch = in.Epoch
+			rec.Incarnation = in.Incarnation
 			rec.State = in.State
 			rec.Cause = in.Cause
 			switch tt.how {
 			case "news":
-				r.step(News{From: from, Recs: []Rec{rec}})
+				r.step(Gossip{From: from, Records: []Record{rec}})
 			case "own":
 				from = rec.ID
 				fallthrough
 			case "table":
-				r.step(Table{From: from, Recs: []Rec{rec}})
+				r.step(Table{From: from, Records: []Record{rec}})
 			}
-			if got := formatRec(&r.subject.Rec); got != tt.now {
+			if got := formatRec(&r.subject.Record); got != tt.now {
 				t.Errorf("at once: got %q, want %q", got, tt.now)
 			}
 			heldBack := tt.how == "table" && r.subject.pending != nil
 			if tt.now != tt.later || heldBack {
-				if n := newsTo(r.sends, rec.ID, rec.ID); n == nil || formatRec(n) != tt.got || n.Level != rec.Level {
+				if n := newsTo(r.sends, rec.ID, rec.ID); n == nil || formatRec(n) != tt.got || n.DampingLevel != rec.DampingLevel {
 					t.Errorf("the member is told %+v, want %+v", n, rec)
 				}
 			}
 			r.wait(askWait)
-			if got := formatRec(&r.subject.Rec); got != tt.later {
+			if got := formatRec(&r.subject.Record); got != tt.later {
 				t.Errorf("after the wait: got %q, want %q", got, tt.later)
 			}
 		})
@@ -150,10 +150,10 @@ func TestOutOfDateNewsIsAnswered(t *testing.T) {
 		r := newFixture(t, 7)
 		r.apply(parseRec(t, "2 alive"))
 		rec := r.table.export(r.subject)
-		rec.Epoch = 1
+		rec.Incarnation = 1
 		rec.State = Suspect
 		rec.Cause = Overdue
-		r.step(News{From: tt.from, Recs: []Rec{rec}})
+		r.step(Gossip{From: tt.from, Records: []Record{rec}})
 		if got := newsTo(r.sends, tt.from, rec.ID) != nil; got != tt.want {
 			t.Errorf("news of %d: answered %v, want %v", tt.from, got, tt.want)
 		}
@@ -180,10 +180,10 @@ func TestTableCausesNoNews(t *testing.T) {
 		r.apply(parseRec(t, "2 alive"))
 		rec := recOf(tt.member)
 		in := parseRec(t, tt.rec)
-		rec.Epoch = in.Epoch
+		rec.Incarnation = in.Incarnation
 		rec.State = in.State
 		rec.Cause = in.Cause
-		if out := r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}}); len(out.Sends) > 0 {
+		if out := r.step(Table{From: recOf(1).ID, Records: []Record{rec}}); len(out.Sends) > 0 {
 			t.Errorf("member %d, %s: sends %+v", tt.member, tt.rec, out.Sends)
 		}
 	}
@@ -197,9 +197,9 @@ func TestFirstTableHandsOnWhatIsFresh(t *testing.T) {
 		recs[i].Age = time.Minute
 	}
 	recs[3].Age = 0
-	r.step(Table{From: recOf(1).ID, Recs: recs})
+	r.step(Table{From: recOf(1).ID, Records: recs})
 	var relayed []ID
-	for _, rec := range r.sends[len(r.sends)-1].Msg.(News).Recs {
+	for _, rec := range r.sends[len(r.sends)-1].Msg.(Gossip).Records {
 		if rec.ID != r.self.ID {
 			relayed = append(relayed, rec.ID)
 		}
@@ -218,7 +218,7 @@ func TestFirstTable(t *testing.T) {
 		for i := range recs {
 			recs[i].Age = time.Minute
 		}
-		if out := r.step(Table{From: recOf(1).ID, Recs: recs}); len(out.Logs) != lines {
+		if out := r.step(Table{From: recOf(1).ID, Records: recs}); len(out.Logs) != lines {
 			t.Errorf("%d members: %d log lines, want %d", members, len(out.Logs), lines)
 		}
 		if len(r.sends) != 3 {
@@ -227,7 +227,7 @@ func TestFirstTable(t *testing.T) {
 		if got := r.sends[0].To; len(got) != members-1 {
 			t.Errorf("%d members: announces itself to %v, want each of the others once", members, got)
 		}
-		if out := r.step(Table{From: recOf(1).ID, Recs: tableOf(members)}); len(out.Logs) > 0 {
+		if out := r.step(Table{From: recOf(1).ID, Records: tableOf(members)}); len(out.Logs) > 0 {
 			t.Errorf("%d members: logs %v of the second table", members, out.Logs)
 		}
 	}
@@ -239,10 +239,10 @@ func TestOwnTable(t *testing.T) {
 	r := newLoneFixture(t)
 	twin := recOf(0)
 	twin.Name = "twin"
-	r.step(Table{From: r.self.ID, Recs: []Rec{twin}})
-	r.step(Table{From: r.self.ID, Recs: r.Table(nil)})
-	if r.Stats().Joined || !r.Spent() {
-		t.Errorf("joined %v, spent %v, want false and true", r.Stats().Joined, r.Spent())
+	r.step(Table{From: r.self.ID, Records: []Record{twin}})
+	r.step(Table{From: r.self.ID, Records: r.Table(nil)})
+	if r.Stats().Joined || !r.NeedsNewID() {
+		t.Errorf("joined %v, spent %v, want false and true", r.Stats().Joined, r.NeedsNewID())
 	}
 }
 
@@ -251,10 +251,10 @@ func TestOwnTable(t *testing.T) {
 func TestTableCarriesTheNewestNumber(t *testing.T) {
 	x := newFixture(t, 3)
 	y := newFixture(t, 3)
-	x.step(Number{Peer: x.subject.ID, Number: 5})
-	y.step(Table{From: recOf(1).ID, Recs: x.Table(nil)})
+	x.step(MetadataVersion{Peer: x.subject.ID, Version: 5})
+	y.step(Table{From: recOf(1).ID, Records: x.Table(nil)})
 	if x.Hash() != y.Hash() {
-		t.Errorf("the tables differ: numbers %d and %d", x.subject.Rec.Number, y.subject.Rec.Number)
+		t.Errorf("the tables differ: numbers %d and %d", x.subject.Record.MetaVersion, y.subject.Record.MetaVersion)
 	}
 }
 
@@ -303,12 +303,12 @@ func TestTablesBecomeEqual(t *testing.T) {
 			}
 			tx := x.Table(nil)
 			ty := y.Table(nil)
-			x.step(Table{From: recOf(1).ID, Recs: ty})
-			y.step(Table{From: recOf(1).ID, Recs: tx})
+			x.step(Table{From: recOf(1).ID, Records: ty})
+			y.step(Table{From: recOf(1).ID, Records: tx})
 			x.wait(askWait)
 			y.wait(askWait)
-			gx := formatRec(&x.subject.Rec)
-			gy := formatRec(&y.subject.Rec)
+			gx := formatRec(&x.subject.Record)
+			gy := formatRec(&y.subject.Record)
 			if gx != gy || x.Hash() != y.Hash() {
 				t.Errorf("%q and %q become %q and %q, want them equal", a, b, gx, gy)
 			}
@@ -321,9 +321,9 @@ func TestTablesBecomeEqual(t *testing.T) {
 func TestVoteOnAnUnknownMember(t *testing.T) {
 	r := newFixture(t, 7)
 	for seq, want := range []int{1, 0} {
-		out := r.step(VoteIn{Vote{About: recOf(50).ID, From: recOf(1).ID, Epoch: 1, Seq: uint64(seq + 1), Says: Silent, Ask: true}})
-		if len(out.Contacts) != want {
-			t.Errorf("vote %d: exchanges tables with %v, want %d", seq+1, out.Contacts, want)
+		out := r.step(VoteReceived{Vote{About: recOf(50).ID, From: recOf(1).ID, Incarnation: 1, Seq: uint64(seq + 1), Evidence: Silent, WantsReply: true}})
+		if len(out.PushPulls) != want {
+			t.Errorf("vote %d: exchanges tables with %v, want %d", seq+1, out.PushPulls, want)
 		}
 	}
 }
@@ -334,7 +334,7 @@ func TestAge(t *testing.T) {
 	rec := r.table.export(r.subject)
 	rec.State = Left
 	rec.Age = time.Hour
-	r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
+	r.step(Table{From: recOf(1).ID, Records: []Record{rec}})
 	if got := r.table.export(r.subject).Age; got != time.Hour {
 		t.Errorf("gone for %v, want an hour", got)
 	}
@@ -349,7 +349,7 @@ func TestAgeOutlastsTheCause(t *testing.T) {
 	r := newFixture(t, 7)
 	r.receiveNews(recOf(1).ID, "1 suspect overdue")
 	r.wait(time.Second)
-	r.receiveNews(r.subject.ID, "1 suspect mute", func(rec *Rec) { rec.Age = 0 })
+	r.receiveNews(r.subject.ID, "1 suspect mute", func(rec *Record) { rec.Age = 0 })
 	if got := r.table.export(r.subject).Age; got != time.Second {
 		t.Errorf("suspect for %v, want a second", got)
 	}
@@ -377,11 +377,11 @@ func TestAdmit(t *testing.T) {
 		r := newFixture(t, 7)
 		rec := recOf(50)
 		in := parseRec(t, tt.rec)
-		rec.Epoch = in.Epoch
+		rec.Incarnation = in.Incarnation
 		rec.State = in.State
 		rec.Cause = in.Cause
 		rec.Age = tt.age
-		out := r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
+		out := r.step(Table{From: recOf(1).ID, Records: []Record{rec}})
 		for _, c := range out.Changes {
 			if c.Peer == rec.ID && c.Kind != Joined {
 				t.Errorf("%s: change %d, want that it joined alone", tt.rec, c.Kind)
@@ -389,7 +389,7 @@ func TestAdmit(t *testing.T) {
 		}
 		got := ""
 		if in, ok := r.Shown(rec.ID); ok {
-			got = verdict(in.Shown, in.Why)
+			got = verdict(in.ShownState, in.ShownCause)
 		}
 		if got != tt.want {
 			t.Errorf("%s for %v: shown %q, want %q", tt.rec, tt.age, got, tt.want)
@@ -400,9 +400,9 @@ func TestAdmit(t *testing.T) {
 // A new member whose tags and services do not follow is asked for them.
 func TestNewMemberIsAskedForItsRecord(t *testing.T) {
 	r := newFixture(t, 3)
-	r.step(News{Recs: []Rec{recOf(3)}})
+	r.step(Gossip{Records: []Record{recOf(3)}})
 	r.wait(2 * fetchAfter)
-	if !slices.ContainsFunc(r.sends, func(s Send) bool { return s.Msg == Want{From: r.self.ID, Owner: recOf(3).ID, Least: 1} }) {
+	if !slices.ContainsFunc(r.sends, func(s Send) bool { return s.Msg == MetadataRequest{From: r.self.ID, Owner: recOf(3).ID, MinVersion: 1} }) {
 		t.Errorf("sends %+v, want a request", r.sends)
 	}
 }
@@ -410,12 +410,12 @@ func TestNewMemberIsAskedForItsRecord(t *testing.T) {
 // Each of the departed has its own time, and users are told when it is over.
 func TestSweepOneByOne(t *testing.T) {
 	r := newFixture(t, 7)
-	recs := []Rec{recOf(50), recOf(51), recOf(52)}
+	recs := []Record{recOf(50), recOf(51), recOf(52)}
 	for i, state := range []State{Left, Failed, Left} {
 		recs[i].State = state
 		recs[i].Age = time.Duration(3-i) * time.Hour
 	}
-	r.step(Table{From: recOf(1).ID, Recs: recs})
+	r.step(Table{From: recOf(1).ID, Records: recs})
 	r.now += r.cfg.ForgetAfter - 4*time.Hour
 	for _, rec := range recs {
 		r.now += time.Hour
@@ -432,7 +432,7 @@ func TestSweep(t *testing.T) {
 		r := newFixture(t, 7)
 		rec := recOf(50)
 		rec.State = state
-		r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
+		r.step(Table{From: recOf(1).ID, Records: []Record{rec}})
 		r.now += keep - time.Second
 		r.tickNow()
 		if r.table.rows[rec.ID] == nil {
@@ -457,7 +457,7 @@ func TestFailedAreForgotten(t *testing.T) {
 	r := newFixture(t, 7)
 	rec := recOf(50)
 	rec.State = Failed
-	r.step(Table{From: recOf(1).ID, Recs: []Rec{rec}})
+	r.step(Table{From: recOf(1).ID, Records: []Record{rec}})
 	for _, want := range []State{Forgotten, 0} {
 		r.now += 72*time.Hour - time.Second
 		r.tickNow()
@@ -480,26 +480,26 @@ func TestFailedAreForgotten(t *testing.T) {
 // them in different orders, so one that another still has does not come back.
 func TestTableIsBounded(t *testing.T) {
 	r := newFixture(t, 7)
-	var recs []Rec
+	var recs []Record
 	for i := range maxGone {
 		rec := recOf(100 + i)
 		rec.State = Left
 		rec.Age = time.Duration(i+1) * time.Second
 		recs = append(recs, rec)
 	}
-	r.step(Table{From: recOf(1).ID, Recs: recs})
+	r.step(Table{From: recOf(1).ID, Records: recs})
 	if r.table.numGone != maxGone {
 		t.Fatalf("%d are gone, want %d", r.table.numGone, maxGone)
 	}
 	other := recOf(90)
 	other.State = Left
-	if out := r.step(Table{From: recOf(1).ID, Recs: []Rec{other}}); len(out.Changes) > 0 {
+	if out := r.step(Table{From: recOf(1).ID, Records: []Record{other}}); len(out.Changes) > 0 {
 		t.Errorf("one more in the table of another changed %+v", out.Changes)
 	}
 	for i := range 3 {
 		rec := r.table.export(r.table.rows[recOf(1+i).ID])
 		rec.State = Left
-		r.step(News{From: rec.ID, Recs: []Rec{rec}})
+		r.step(Gossip{From: rec.ID, Records: []Record{rec}})
 	}
 	r.tickNow()
 	if r.table.numGone != maxGone || r.table.rows[recOf(1).ID] == nil || r.table.rows[recs[maxGone-1].ID] != nil {
@@ -511,10 +511,10 @@ func TestTableIsBounded(t *testing.T) {
 // return.
 func TestRingIsBounded(t *testing.T) {
 	r := newLoneFixture(t)
-	r.step(Table{From: recOf(1).ID, Recs: tableOf(maxLive + 1)})
+	r.step(Table{From: recOf(1).ID, Records: tableOf(maxLive + 1)})
 	rec := recOf(maxLive + 1)
 	rec.State = Failed
-	r.step(News{Recs: []Rec{rec}})
+	r.step(Gossip{Records: []Record{rec}})
 	r.receiveOwnNews("2 alive", rec.ID)
 	if got := len(r.table.ring); got != maxLive {
 		t.Errorf("%d members on the ring, want %d", got, maxLive)
@@ -544,7 +544,7 @@ func TestBeats(t *testing.T) {
 	if r.table.rows[id].lastSeen > r.now {
 		t.Errorf("heard in %v", r.table.rows[id].lastSeen-r.now)
 	}
-	if got := r.Digest(nil, r.now); len(got) != 2 || got[0].Peer != r.self.ID || got[1].Count != 7 {
+	if got := r.AppendAckBeats(nil, r.now); len(got) != 2 || got[0].Peer != r.self.ID || got[1].Count != 7 {
 		t.Errorf("sends on %v", got)
 	}
 }
@@ -556,7 +556,7 @@ func TestDigest(t *testing.T) {
 	early := recOf(9)
 	left := recOf(1).ID
 	early.ID = r.self.ID - 1
-	r.step(News{From: early.ID, Recs: []Rec{early}})
+	r.step(Gossip{From: early.ID, Records: []Record{early}})
 	r.now += time.Minute
 	out := r.step(Beats{[]Beat{{Peer: early.ID, Count: 5, Age: time.Second}, {Peer: r.self.ID, Count: 5}}})
 	if want := []Beat{{early.ID, 5, r.now - time.Second}}; !slices.Equal(out.Heard, want) {
@@ -565,7 +565,7 @@ func TestDigest(t *testing.T) {
 	r.step(Beats{[]Beat{{Peer: left, Count: 5}}})
 	r.receiveOwnNews("1 left", left)
 	want := []Beat{{r.self.ID, 3661, 0}, {early.ID, 5, 1500 * time.Millisecond}} // the clock began an hour ago
-	if got := r.Digest(nil, r.now+500*time.Millisecond); !slices.Equal(got, want) {
+	if got := r.AppendAckBeats(nil, r.now+500*time.Millisecond); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
@@ -580,9 +580,9 @@ func TestDigestInTurn(t *testing.T) {
 	c.Step(now, Beats{beats})
 	seen := map[ID]bool{}
 	for range 5 {
-		d := c.Digest(nil, now)
-		if len(d) > maxDigestBeats {
-			t.Fatalf("%d heartbeats, want at most %d", len(d), maxDigestBeats)
+		d := c.AppendAckBeats(nil, now)
+		if len(d) > maxAckBeats {
+			t.Fatalf("%d heartbeats, want at most %d", len(d), maxAckBeats)
 		}
 		for _, b := range d {
 			seen[b.Peer] = true

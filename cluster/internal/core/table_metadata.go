@@ -12,7 +12,7 @@ import (
 // neither metadata nor patches. The exported types call metadata a "record".
 
 // maxNumber bounds metadata version numbers, which an unauthenticated sender may forge.
-const maxNumber = 1 << 40
+const maxMetaVersion = 1 << 40
 
 const (
 	// fetchBurst is the most metadata requests in one tick, so that a new member in a cluster of
@@ -39,12 +39,12 @@ type fetchState struct {
 }
 
 // noteNumber records that r has metadata with this version number, and schedules a fetch if needed.
-func (md *metadataSync) noteNumber(r *row, number uint64) {
-	if number > maxNumber {
+func (md *metadataSync) noteVersion(r *row, version uint64) {
+	if version > maxMetaVersion {
 		return
 	}
-	if number > r.Rec.Number {
-		md.table.edit(r, func() { r.Rec.Number = number })
+	if version > r.Record.MetaVersion {
+		md.table.edit(r, func() { r.Record.MetaVersion = version })
 		md.broadcaster.rebroadcast(r)
 	}
 	md.scheduleFetch(r)
@@ -53,7 +53,7 @@ func (md *metadataSync) noteNumber(r *row, number uint64) {
 // scheduleFetch schedules a request for r's metadata if the local copy is outdated and r is not
 // gone. It must be called whenever either condition may have become true.
 func (md *metadataSync) scheduleFetch(r *row) {
-	if r.Rec.Number > r.bodyNumber && r.fetch.due == 0 && !r.State.gone() {
+	if r.Record.MetaVersion > r.bodyVersion && r.fetch.due == 0 && !r.State.gone() {
 		r.fetch = fetchState{due: md.now + md.rng.jitter(fetchAfter), wait: fetchAfter}
 		md.table.schedule(r)
 	}
@@ -89,8 +89,8 @@ func (md *metadataSync) nextSource(r *row) ID {
 
 // fetchFromSender handles a report by sender that r has metadata with this number. If that version
 // is missing and has not been requested yet, it is requested from sender at once.
-func (md *metadataSync) fetchFromSender(sender ID, r *row, number uint64) {
-	if number > r.bodyNumber && r.fetch.due > 0 && r.fetch.lastAsked == 0 && !r.State.gone() && md.requestsThisTick < fetchBurst {
+func (md *metadataSync) fetchFromSender(sender ID, r *row, version uint64) {
+	if version > r.bodyVersion && r.fetch.due > 0 && r.fetch.lastAsked == 0 && !r.State.gone() && md.requestsThisTick < fetchBurst {
 		md.request(sender, r)
 	}
 }
@@ -99,30 +99,30 @@ func (md *metadataSync) fetchFromSender(sender ID, r *row, number uint64) {
 // path may lose large datagrams.
 func (md *metadataSync) request(member ID, r *row) {
 	md.requestsThisTick++
-	md.broadcaster.send([]ID{member}, Want{From: md.self.ID, Owner: r.ID, Least: r.bodyNumber + 1, Stream: r.fetch.lastAsked != 0})
+	md.broadcaster.send([]ID{member}, MetadataRequest{From: md.self.ID, Owner: r.ID, MinVersion: r.bodyVersion + 1, OverTCP: r.fetch.lastAsked != 0})
 	r.fetch.lastAsked = member
 }
 
 // handleRecord stores received metadata if it is newer than the local copy. Metadata that is forged
 // in the local member's name is refuted with a higher number.
-func (md *metadataSync) handleRecord(in Record) {
+func (md *metadataSync) handleMetadata(in Metadata) {
 	r := md.table.rows[in.Peer]
 	switch {
-	case r == nil || in.Number > maxNumber:
+	case r == nil || in.Version > maxMetaVersion:
 		return
 	case r == md.self:
-		conflicting := in.Number == r.bodyNumber && !bytes.Equal(in.Body, r.body)
-		if in.Number > r.bodyNumber || conflicting {
+		conflicting := in.Version == r.bodyVersion && !bytes.Equal(in.Body, r.body)
+		if in.Version > r.bodyVersion || conflicting {
 			md.log(LogWarn, "received tags and services for this member that it did not publish; refuting them")
-			md.publish(in.Number + 1)
+			md.publish(in.Version + 1)
 		}
 		return
-	case in.Number <= r.bodyNumber:
+	case in.Version <= r.bodyVersion:
 		return
 	}
-	changed := r.bodyNumber > 0 || len(in.Body) > 0
-	md.noteNumber(r, in.Number)
-	r.bodyNumber = in.Number
+	changed := r.bodyVersion > 0 || len(in.Body) > 0
+	md.noteVersion(r, in.Version)
+	r.bodyVersion = in.Version
 	r.body = in.Body
 	r.data = in.Data
 	r.patch = in.Patch
@@ -134,25 +134,25 @@ func (md *metadataSync) handleRecord(in Record) {
 }
 
 // setLocal replaces the local member's metadata and broadcasts it.
-func (md *metadataSync) setLocal(in SetRecord) {
+func (md *metadataSync) setLocal(in SetMetadata) {
 	md.self.body = in.Body
 	md.self.data = in.Data
 	md.self.patch = in.Patch
-	md.publish(md.self.bodyNumber + 1)
+	md.publish(md.self.bodyVersion + 1)
 	md.view.reportUpdate(md.self)
 }
 
 // publish gives the local member's metadata the version number n, and broadcasts it.
-func (md *metadataSync) publish(n uint64) {
+func (md *metadataSync) publish(version uint64) {
 	s := md.self
-	md.table.edit(s, func() { s.Rec.Number = min(n, maxNumber) })
-	s.bodyNumber = s.Rec.Number
-	md.broadcaster.broadcast(RecordOf{Peer: s.ID})
+	md.table.edit(s, func() { s.Record.MetaVersion = min(version, maxMetaVersion) })
+	s.bodyVersion = s.Record.MetaVersion
+	md.broadcaster.broadcast(MetadataOf{Peer: s.ID})
 }
 
 // broadcastInitial sends the local member's metadata to all members right after it has joined.
 // Otherwise each of them would request it.
 func (md *metadataSync) broadcastInitial() {
 	md.self.patch = nil // no member has the version that a patch would apply to
-	md.broadcaster.broadcast(RecordOf{Peer: md.self.ID})
+	md.broadcaster.broadcast(MetadataOf{Peer: md.self.ID})
 }

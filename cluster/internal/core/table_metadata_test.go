@@ -16,27 +16,27 @@ func TestRecords(t *testing.T) {
 		want uint64
 		asks bool
 	}{
-		{"the next number", []Input{Record{Peer: id, Number: 2}}, 2, false},
-		{"the same number", []Input{Record{Peer: id, Number: 1, Body: []byte("x")}}, 1, false},
-		{"an older one after a newer", []Input{Record{Peer: id, Number: 3}, Record{Peer: id, Number: 2}}, 3, false},
-		{"a number alone", []Input{Number{Peer: id, Number: 2}}, 1, true},
-		{"a number, and its record", []Input{Number{Peer: id, Number: 2}, Record{Peer: id, Number: 2}}, 2, true},
-		{"a number, and an older record", []Input{Number{Peer: id, Number: 3}, Record{Peer: id, Number: 2}}, 2, true},
-		{"an older number after a newer", []Input{Number{Peer: id, Number: 3}, Number{Peer: id, Number: 2}, Record{Peer: id, Number: 2}}, 2, true},
-		{"the number that it has", []Input{Number{Peer: id, Number: 1}}, 1, false},
-		{"the last number", []Input{Number{Peer: id, Number: maxNumber}}, 1, true},
-		{"and its record", []Input{Record{Peer: id, Number: maxNumber}}, maxNumber, false},
-		{"no number that anybody has", []Input{Number{Peer: id, Number: maxNumber + 1}}, 1, false},
-		{"nor a record of it", []Input{Record{Peer: id, Number: maxNumber + 1}}, 1, false},
-		{"of one that is unknown", []Input{Number{Peer: 77, Number: 5}, Record{Peer: 77, Number: 5}}, 1, false},
+		{"the next number", []Input{Metadata{Peer: id, Version: 2}}, 2, false},
+		{"the same number", []Input{Metadata{Peer: id, Version: 1, Body: []byte("x")}}, 1, false},
+		{"an older one after a newer", []Input{Metadata{Peer: id, Version: 3}, Metadata{Peer: id, Version: 2}}, 3, false},
+		{"a number alone", []Input{MetadataVersion{Peer: id, Version: 2}}, 1, true},
+		{"a number, and its record", []Input{MetadataVersion{Peer: id, Version: 2}, Metadata{Peer: id, Version: 2}}, 2, true},
+		{"a number, and an older record", []Input{MetadataVersion{Peer: id, Version: 3}, Metadata{Peer: id, Version: 2}}, 2, true},
+		{"an older number after a newer", []Input{MetadataVersion{Peer: id, Version: 3}, MetadataVersion{Peer: id, Version: 2}, Metadata{Peer: id, Version: 2}}, 2, true},
+		{"the number that it has", []Input{MetadataVersion{Peer: id, Version: 1}}, 1, false},
+		{"the last number", []Input{MetadataVersion{Peer: id, Version: maxMetaVersion}}, 1, true},
+		{"and its record", []Input{Metadata{Peer: id, Version: maxMetaVersion}}, maxMetaVersion, false},
+		{"no number that anybody has", []Input{MetadataVersion{Peer: id, Version: maxMetaVersion + 1}}, 1, false},
+		{"nor a record of it", []Input{Metadata{Peer: id, Version: maxMetaVersion + 1}}, 1, false},
+		{"of one that is unknown", []Input{MetadataVersion{Peer: 77, Version: 5}, Metadata{Peer: 77, Version: 5}}, 1, false},
 	} {
 		r := newFixture(t, 3)
 		for _, in := range tt.in {
 			r.step(in)
 		}
 		r.wait(time.Second)
-		if in, _ := r.Shown(id); in.Number != tt.want {
-			t.Errorf("%s: number %d, want %d", tt.why, in.Number, tt.want)
+		if in, _ := r.Shown(id); in.BodyVersion != tt.want {
+			t.Errorf("%s: number %d, want %d", tt.why, in.BodyVersion, tt.want)
 		}
 		if asks := r.requests(id); asks > 0 != tt.asks || asks > 5 {
 			t.Errorf("%s: asks %d times, want it %v", tt.why, asks, tt.asks)
@@ -47,7 +47,7 @@ func TestRecords(t *testing.T) {
 // requests counts how often this peer asked for the record of id since the last call.
 func (r *fixture) requests(id ID) (n int) {
 	for _, s := range r.sends {
-		if w, ok := s.Msg.(Want); ok && w.Owner == id {
+		if w, ok := s.Msg.(MetadataRequest); ok && w.Owner == id {
 			n++
 		}
 	}
@@ -69,17 +69,17 @@ func TestRequestsBackOff(t *testing.T) {
 		{12 * maxSyncInterval, 10, 17},
 	} {
 		for end := r.now + tt.lasts; r.now < end; r.wait(fetchAfter / 2) {
-			r.step(Number{Peer: id, Number: 2})
+			r.step(MetadataVersion{Peer: id, Version: 2})
 		}
 		if n := r.requests(id); n < tt.least || n > tt.most {
 			t.Errorf("%d requests in the next %v, want %d to %d", n, tt.lasts, tt.least, tt.most)
 		}
 	}
-	r.step(SaidLeave{Peer: id})
+	r.step(LeaveAnnounced{Peer: id})
 	r.wait(2 * maxSyncInterval)
-	r.step(Number{Peer: id, Number: 3})
-	if n := r.requests(id); n > 0 || r.Open() {
-		t.Errorf("%d requests after its owner left, more to come %v", n, r.Open())
+	r.step(MetadataVersion{Peer: id, Version: 3})
+	if n := r.requests(id); n > 0 || r.NeedsTick() {
+		t.Errorf("%d requests after its owner left, more to come %v", n, r.NeedsTick())
 	}
 }
 
@@ -88,19 +88,19 @@ func TestRequestsBackOff(t *testing.T) {
 func TestWhoIsAsked(t *testing.T) {
 	r := newFixture(t, 5)
 	rec := recOf(1)
-	rec.Number = 2
+	rec.MetaVersion = 2
 	r.sends = nil
-	r.step(News{From: rec.ID, Recs: []Rec{rec}})
+	r.step(Gossip{From: rec.ID, Records: []Record{rec}})
 	if n := r.requests(rec.ID); n > 0 {
 		t.Errorf("%d requests for a record that is on its way", n)
 	}
-	r.step(News{From: recOf(2).ID, Recs: []Rec{rec}})
-	r.step(News{From: recOf(3).ID, Recs: []Rec{rec}})
+	r.step(Gossip{From: recOf(2).ID, Records: []Record{rec}})
+	r.step(Gossip{From: recOf(3).ID, Records: []Record{rec}})
 	r.wait(1200 * time.Millisecond)
 	var asked []ID
 	for _, s := range r.sends {
-		if w, ok := s.Msg.(Want); ok {
-			if w.Least != 2 || w.Stream != (len(asked) > 0) {
+		if w, ok := s.Msg.(MetadataRequest); ok {
+			if w.MinVersion != 2 || w.OverTCP != (len(asked) > 0) {
 				t.Errorf("request %d is %+v", len(asked), w)
 			}
 			asked = append(asked, s.To...)
@@ -114,11 +114,11 @@ func TestWhoIsAsked(t *testing.T) {
 // A newcomer requests at most fetchBurst records in a tick, and the others in the next.
 func TestRequestsComeInBursts(t *testing.T) {
 	c := New(Config{Self: recOf(0)}, time.Hour)
-	c.Step(time.Hour, Table{From: recOf(1).ID, Recs: tableOf(1 + fetchBurst + 10)})
+	c.Step(time.Hour, Table{From: recOf(1).ID, Records: tableOf(1 + fetchBurst + 10)})
 	for tick, want := range []int{fetchBurst, 10} {
 		got := 0
 		for _, s := range c.Step(time.Hour+TickEvery, Tick{}).Sends {
-			if _, ok := s.Msg.(Want); ok {
+			if _, ok := s.Msg.(MetadataRequest); ok {
 				got++
 			}
 		}
@@ -143,15 +143,15 @@ func TestRecordIsAnUpdate(t *testing.T) {
 		r := newFixture(t, 3)
 		announced := newFixture(t, 3)
 		rec := recOf(9)
-		r.step(News{Recs: []Rec{rec}})
+		r.step(Gossip{Records: []Record{rec}})
 		got := 0
 		for i, body := range tt.bodies {
-			rec.Number = uint64(i + 1)
+			rec.MetaVersion = uint64(i + 1)
 			for range 2 { // the copy changes nothing
-				got += len(r.step(Record{Peer: rec.ID, Number: rec.Number, Body: []byte(body)}).Changes)
+				got += len(r.step(Metadata{Peer: rec.ID, Version: rec.MetaVersion, Body: []byte(body)}).Changes)
 			}
 		}
-		announced.step(News{Recs: []Rec{rec}})
+		announced.step(Gossip{Records: []Record{rec}})
 		if got != tt.want || r.Hash() != announced.Hash() {
 			t.Errorf("%s: %d updates, want %d; hash %x, want %x", tt.why, got, tt.want, r.Hash(), announced.Hash())
 		}
@@ -164,28 +164,28 @@ func TestForgedRecord(t *testing.T) {
 		in   Input
 		want uint64
 	}{
-		"a newer record":       {Record{Peer: recOf(0).ID, Number: 7}, 8},
-		"another of its own":   {Record{Peer: recOf(0).ID, Number: 1, Body: []byte("forged")}, 2},
-		"its own comes back":   {Record{Peer: recOf(0).ID, Number: 1}, 1},
-		"an older one":         {Record{Peer: recOf(0).ID, Number: 0, Body: []byte("forged")}, 1},
-		"a newer number":       {News{Recs: []Rec{{ID: recOf(0).ID, Name: recOf(0).Name, Epoch: 1, State: Alive, Number: 7}}}, 8},
-		"a number with a word": {News{Recs: []Rec{{ID: recOf(0).ID, Name: recOf(0).Name, Epoch: 1, State: Left, Number: 7}}}, 8},
+		"a newer record":       {Metadata{Peer: recOf(0).ID, Version: 7}, 8},
+		"another of its own":   {Metadata{Peer: recOf(0).ID, Version: 1, Body: []byte("forged")}, 2},
+		"its own comes back":   {Metadata{Peer: recOf(0).ID, Version: 1}, 1},
+		"an older one":         {Metadata{Peer: recOf(0).ID, Version: 0, Body: []byte("forged")}, 1},
+		"a newer number":       {Gossip{Records: []Record{{ID: recOf(0).ID, Name: recOf(0).Name, Incarnation: 1, State: Alive, MetaVersion: 7}}}, 8},
+		"a number with a word": {Gossip{Records: []Record{{ID: recOf(0).ID, Name: recOf(0).Name, Incarnation: 1, State: Left, MetaVersion: 7}}}, 8},
 	} {
 		r := newFixture(t, 3)
 		out := r.step(tt.in)
-		if r.self.bodyNumber != tt.want || r.self.Rec.Number != tt.want {
-			t.Errorf("%s: number %d and %d, want %d", why, r.self.bodyNumber, r.self.Rec.Number, tt.want)
+		if r.self.bodyVersion != tt.want || r.self.Record.MetaVersion != tt.want {
+			t.Errorf("%s: number %d and %d, want %d", why, r.self.bodyVersion, r.self.Record.MetaVersion, tt.want)
 		}
 		spread := false
 		for _, s := range out.Sends {
-			if m, ok := s.Msg.(RecordOf); ok && m.Peer == r.self.ID && len(s.To) == 2 {
+			if m, ok := s.Msg.(MetadataOf); ok && m.Peer == r.self.ID && len(s.To) == 2 {
 				spread = true
 			}
 		}
 		if spread != (tt.want > 1) {
 			t.Errorf("%s: spreads its own %v", why, spread)
 		}
-		if _, record := tt.in.(Record); record && spread != (warningsIn(out) == 1) {
+		if _, record := tt.in.(Metadata); record && spread != (warningsIn(out) == 1) {
 			t.Errorf("%s: logs %v", why, out.Logs)
 		}
 	}
@@ -194,10 +194,10 @@ func TestForgedRecord(t *testing.T) {
 // A new record of this peer's goes to all, and is shown.
 func TestSetRecord(t *testing.T) {
 	r := newFixture(t, 3)
-	out := r.step(SetRecord{Body: []byte("new"), Data: 7})
+	out := r.step(SetMetadata{Body: []byte("new"), Data: 7})
 	in, _ := r.Shown(r.self.ID)
-	if in.Number != 2 || string(in.Body) != "new" || in.Data != 7 {
-		t.Errorf("shown %d %q %v, want 2 new 7", in.Number, in.Body, in.Data)
+	if in.BodyVersion != 2 || string(in.Body) != "new" || in.Data != 7 {
+		t.Errorf("shown %d %q %v, want 2 new 7", in.BodyVersion, in.Body, in.Data)
 	}
 	if len(out.Changes) != 1 || out.Changes[0].Kind != Updated || len(out.Sends) != 2 || len(out.Sends[0].To) != 2 {
 		t.Errorf("changes %v, sends %v, want one change, and its record and a batch to the two others", out.Changes, out.Sends)
@@ -208,8 +208,8 @@ func TestSetRecord(t *testing.T) {
 func TestNewcomerSendsItsRecord(t *testing.T) {
 	c := New(Config{Self: recOf(0), ForgetAfter: 72 * time.Hour, Seed: 1}, time.Hour)
 	sent := func() (to int) {
-		for _, s := range c.Step(time.Hour, Table{From: recOf(1).ID, Recs: tableOf(3)}).Sends {
-			if m, ok := s.Msg.(RecordOf); ok && m.Peer == c.self.ID {
+		for _, s := range c.Step(time.Hour, Table{From: recOf(1).ID, Records: tableOf(3)}).Sends {
+			if m, ok := s.Msg.(MetadataOf); ok && m.Peer == c.self.ID {
 				to += len(s.To)
 			}
 		}
@@ -228,17 +228,17 @@ func TestNewcomerSendsItsRecord(t *testing.T) {
 func TestRecordOfOneThatWasFailed(t *testing.T) {
 	r := newFixture(t, 3)
 	rec := recOf(1)
-	rec.Epoch = 1
+	rec.Incarnation = 1
 	rec.State = Failed
 	rec.Cause = Crashed
-	rec.Number = 1
-	r.step(News{From: recOf(2).ID, Recs: []Rec{rec}})
-	rec.Number = 2
-	r.step(News{From: recOf(2).ID, Recs: []Rec{rec}}) // one that is gone cannot be asked
-	rec.Epoch = 2
+	rec.MetaVersion = 1
+	r.step(Gossip{From: recOf(2).ID, Records: []Record{rec}})
+	rec.MetaVersion = 2
+	r.step(Gossip{From: recOf(2).ID, Records: []Record{rec}}) // one that is gone cannot be asked
+	rec.Incarnation = 2
 	rec.State = Alive
 	rec.Cause = NoCause
-	r.step(News{From: rec.ID, Recs: []Rec{rec}})
+	r.step(Gossip{From: rec.ID, Records: []Record{rec}})
 	for _, within := range []time.Duration{time.Second, time.Minute, time.Minute} {
 		r.wait(within)
 		if r.requests(rec.ID) == 0 {
@@ -252,12 +252,12 @@ func TestGreatSettings(t *testing.T) {
 	self := recOf(0)
 	self.Version = strings.Repeat("v", 2*MaxVersion)
 	c := New(Config{Self: self, ForgetAfter: never}, time.Hour)
-	if n, err := ParseNews(AppendRecs(nil, FrameNews, 0, c.Table(nil))[1:]); err != nil || len(n.Recs) != 1 {
-		t.Errorf("others read %+v, %v", n.Recs, err)
+	if n, err := ParseGossip(AppendRecords(nil, FrameGossip, 0, c.Table(nil))[1:]); err != nil || len(n.Records) != 1 {
+		t.Errorf("others read %+v, %v", n.Records, err)
 	}
 	rec := recOf(1)
 	rec.State = Failed
-	c.Step(time.Hour, News{Recs: []Rec{rec}})
+	c.Step(time.Hour, Gossip{Records: []Record{rec}})
 	c.Step(2*time.Hour, Tick{})
 	if got, _ := c.Lookup(rec.ID); got.State != Failed {
 		t.Error("a failed member is forgotten at once")

@@ -10,7 +10,7 @@ import (
 // A member's partners are its neighbours on the ring. They monitor it by heartbeats and vote on
 // whether it is alive.
 type row struct {
-	Rec
+	Record
 	ringPos    uint64        // position on the ring
 	stateSince time.Duration // when State last changed
 	scheduled  bool          // the row is in table.scheduled
@@ -30,25 +30,25 @@ type row struct {
 	swimAsked     bool          // the partners were asked whether SWIM is right
 
 	// Signs of life.
-	beatCount    uint64        // the highest heartbeat counter received
-	startedAt    time.Duration // latest possible start of the member, derived from beatCount
-	lastSeen     time.Duration // time of the last sign of life, direct or forwarded
-	lastNewsAt   time.Duration // when the member last announced itself or a new incarnation
-	directNewsAt time.Duration // when its current incarnation first arrived directly from it
+	beatCount           uint64        // the highest heartbeat counter received
+	startedAt           time.Duration // latest possible start of the member, derived from beatCount
+	lastSeen            time.Duration // time of the last sign of life, direct or forwarded
+	announcedAt         time.Duration // when the member last announced itself or a new incarnation
+	announcedDirectlyAt time.Duration // when its current incarnation first arrived directly from it
 
 	// The member's metadata (tags and services).
-	bodyNumber uint64 // version of body; lower than Rec.Number while an update is missing
-	body       []byte // encoded metadata
-	data       any    // decoded metadata
-	patch      []byte // delta from the previous version to body; nil if there is none
-	fetch      fetchState
+	bodyVersion uint64 // version of body; lower than Rec.Number while an update is missing
+	body        []byte // encoded metadata
+	data        any    // decoded metadata
+	patch       []byte // delta from the previous version to body; nil if there is none
+	fetch       fetchState
 
 	// Failure detection.
 	watch      *watch        // nil unless the member is a partner of the local member
 	votes      []vote        // other members' votes on this member
 	refusedAt  time.Duration // when the first partner voted Refuses, 0 if none does
 	accusedAt  time.Duration // when the second partner accused the member, 0 if fewer do
-	pending    *Rec          // an unconfirmed verdict that the member may still refute
+	pending    *Record       // an unconfirmed verdict that the member may still refute
 	pendingAt  time.Duration // when pending arrived, 0 if there is none
 	notifiedAt time.Duration // when the member was last sent its own record to refute
 	defendedAt time.Duration // when the local member last told all partners that it hears it
@@ -77,8 +77,8 @@ func (r *row) needsTick() bool { return r.awaitsVerdict() || r.fetch.due > 0 }
 // same records.
 func (r *row) checksum() uint64 {
 	x := uint64(r.ID)
-	x = mix(x ^ r.Epoch<<8 ^ uint64(r.State)<<4 ^ uint64(r.Cause))
-	return mix(x ^ r.Number<<8 ^ uint64(r.Level))
+	x = mix(x ^ r.Incarnation<<8 ^ uint64(r.State)<<4 ^ uint64(r.Cause))
+	return mix(x ^ r.MetaVersion<<8 ^ uint64(r.DampingLevel))
 }
 
 // An operator removes a member by giving it the state Forgotten. That record is gossiped like any
@@ -94,6 +94,6 @@ func (r *row) departed() bool {
 // rejoining reports whether r is not alive or has only just come back, so that it may have been on
 // the other side of a partition.
 func (r *row) rejoining(now time.Duration) bool {
-	justReturned := r.Epoch > 1 && now-r.lastNewsAt < replayWindow
+	justReturned := r.Incarnation > 1 && now-r.announcedAt < replayWindow
 	return r.State != Alive || justReturned
 }

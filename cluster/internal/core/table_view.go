@@ -58,18 +58,18 @@ func (vw *view) refresh(r *row) {
 		return
 	case !visible:
 		r.visible = false
-		kind := Replaces
+		kind := Superseded
 		ephemeralEnded := r.Ephemeral() && !vw.table.nameInUse(r.Name)
 		if r.State == Forgotten || vw.table.rows[r.ID] == nil || ephemeralEnded {
 			kind = Dropped
 		}
-		vw.out.Changes = append(vw.out.Changes, Change{Kind: kind, Peer: r.ID, From: r.shownState, To: r.shownState, Why: r.shownCause})
+		vw.out.Changes = append(vw.out.Changes, Change{Kind: kind, Peer: r.ID, From: r.shownState, To: r.shownState, Cause: r.shownCause})
 	case !r.visible:
 		r.visible = true
 		r.shownState = state
 		r.shownCause = cause
 		r.shownSince = r.stateSince
-		vw.out.Changes = append(vw.out.Changes, Change{Kind: Joined, Peer: r.ID, To: state, Why: cause})
+		vw.out.Changes = append(vw.out.Changes, Change{Kind: Joined, Peer: r.ID, To: state, Cause: cause})
 		// For a large first table, merger.handleTable logs one line for all members.
 		if !vw.firstTable || len(vw.table.byID) <= maxDirectClusterSize {
 			vw.log(LogInfo, "member joined", "member", r.Name, "addr", r.Addr, "state", state)
@@ -93,17 +93,17 @@ func (vw *view) refresh(r *row) {
 		r.shownState = state
 		r.shownCause = cause
 		vw.table.noteExpiry(r)
-		kind := Changed
+		kind := StateChanged
 		if state == from {
 			kind = Updated
 		}
-		vw.out.Changes = append(vw.out.Changes, Change{Kind: kind, Peer: r.ID, From: from, To: state, Why: cause})
+		vw.out.Changes = append(vw.out.Changes, Change{Kind: kind, Peer: r.ID, From: from, To: state, Cause: cause})
 	}
 }
 
 // reportUpdate reports a change of r other than its state, such as new tags or a new address.
 func (vw *view) reportUpdate(r *row) {
 	if r.visible {
-		vw.out.Changes = append(vw.out.Changes, Change{Kind: Updated, Peer: r.ID, From: r.shownState, To: r.shownState, Why: r.shownCause})
+		vw.out.Changes = append(vw.out.Changes, Change{Kind: Updated, Peer: r.ID, From: r.shownState, To: r.shownState, Cause: r.shownCause})
 	}
 }

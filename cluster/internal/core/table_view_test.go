@@ -20,16 +20,16 @@ func TestChangesAreReported(t *testing.T) {
 		logs              []LogLevel
 		suspicions, flaps uint64
 	}{
-		{"1 suspect overdue", Change{Changed, id, Alive, Suspect, Overdue}, info, 1, 0},
+		{"1 suspect overdue", Change{StateChanged, id, Alive, Suspect, Overdue}, info, 1, 0},
 		{"1 suspect lossy", Change{Updated, id, Suspect, Suspect, Lossy}, nil, 1, 0},
-		{"1 failed unreachable", Change{Changed, id, Suspect, Failed, Unreachable}, warn, 1, 0},
-		{"2 alive", Change{Changed, id, Failed, Alive, NoCause}, info, 1, 1},
-		{"2 failed crashed", Change{Changed, id, Alive, Failed, Crashed}, warn, 2, 1},
-		{"3 alive deaf", Change{Changed, id, Failed, Alive, NoCause}, info, 2, 2},
-		{"3 left", Change{Changed, id, Alive, Left, NoCause}, info, 2, 2},
+		{"1 failed unreachable", Change{StateChanged, id, Suspect, Failed, Unreachable}, warn, 1, 0},
+		{"2 alive", Change{StateChanged, id, Failed, Alive, NoCause}, info, 1, 1},
+		{"2 failed crashed", Change{StateChanged, id, Alive, Failed, Crashed}, warn, 2, 1},
+		{"3 alive deaf", Change{StateChanged, id, Failed, Alive, NoCause}, info, 2, 2},
+		{"3 left", Change{StateChanged, id, Alive, Left, NoCause}, info, 2, 2},
 	} {
 		r.now += time.Second
-		if tt.want.Kind == Changed {
+		if tt.want.Kind == StateChanged {
 			since = r.now
 		}
 		out := r.receiveNews(id, tt.news)
@@ -50,7 +50,7 @@ func TestChangesAreReported(t *testing.T) {
 }
 
 func TestWhyAMemberIsNoLongerShown(t *testing.T) {
-	for news, want := range map[string]ChangeKind{"1 forgotten": Dropped, "1 replaced": Replaces} {
+	for news, want := range map[string]ChangeKind{"1 forgotten": Dropped, "1 replaced": Superseded} {
 		r := newFixture(t, 4)
 		if got := r.receiveNews(r.subject.ID, news).Changes; len(got) != 1 || got[0].Kind != want {
 			t.Errorf("%s: got %v, want kind %v", news, got, want)
@@ -71,7 +71,7 @@ func TestOnlyThisPeerIsShownAsSelf(t *testing.T) {
 func TestLaterJoinsAreLogged(t *testing.T) {
 	r := newFixture(t, 2*maxDirectClusterSize)
 	rec := recOf(1000)
-	if logs := r.step(News{From: rec.ID, Recs: []Rec{rec}}).Logs; len(logs) != 1 || logs[0].Text != "member joined" {
+	if logs := r.step(Gossip{From: rec.ID, Records: []Record{rec}}).Logs; len(logs) != 1 || logs[0].Text != "member joined" {
 		t.Errorf("logs %v, want that it joined", logs)
 	}
 }
@@ -84,7 +84,7 @@ func TestWhatIsShown(t *testing.T) {
 		do          func(r *fixture)
 		self, about string
 	}{
-		{"SWIM alone changes nothing", func(r *fixture) { r.step(Swim{Peer: r.subject.ID, Dead: true}) }, "alive", "alive"},
+		{"SWIM alone changes nothing", func(r *fixture) { r.step(SwimStatus{Peer: r.subject.ID, Dead: true}) }, "alive", "alive"},
 		{"a refusal does not show at once", func(r *fixture) { r.votes("rhhhhh") }, "alive", "alive"},
 		{"a suspect keeps its cause when it refuses", func(r *fixture) {
 			r.receiveOwnNews("1 suspect lossy", r.subject.ID)
@@ -97,10 +97,10 @@ func TestWhatIsShown(t *testing.T) {
 		{"and that it left itself", func(r *fixture) { cutOff(r, 0); r.step(Leave{}) }, "left", "suspect overdue"},
 		{"a suspect that hears others does not select itself", func(r *fixture) { r.receiveClaim("1 suspect unreachable") }, "suspect unreachable", "alive"},
 		{"a member that is heard again shows at once, even if it was never accused", func(r *fixture) {
-			r.step(Late{Gap: stallWindow})
+			r.step(Stall{Gap: stallWindow})
 			r.hearOnly(r.table.rows[recOf(1).ID])
 			r.wait(silentAfter + TickEvery)
-			r.step(Heard{Peer: r.subject.ID})
+			r.step(HeardAgain{Peer: r.subject.ID})
 		}, "alive", "alive"},
 	} {
 		r := newFixture(t, 7)
@@ -122,7 +122,7 @@ func TestRefusalEndsWithTheWatch(t *testing.T) {
 	r.receiveOwnNews("1 left", nearer)
 	r.subject = r.ringMemberAt(3)
 	r.setOwnEvidence(Refuses)
-	r.receiveVote(Vote{From: r.ringMemberAt(2).ID, Says: Hears})
+	r.receiveVote(Vote{From: r.ringMemberAt(2).ID, Evidence: Hears})
 	r.wait(TickEvery)
 	before := r.shownAs(r.subject.ID)
 	r.receiveOwnNews("2 alive", nearer)
@@ -149,7 +149,7 @@ func TestOldFailuresAreNoSplit(t *testing.T) {
 	for i := range recs {
 		recs[i].State = Failed
 	}
-	r.step(Table{From: recOf(1).ID, Recs: recs})
+	r.step(Table{From: recOf(1).ID, Records: recs})
 	if r.selfState.partitionAt != 0 {
 		t.Error("takes them for a break of the network")
 	}
@@ -162,7 +162,7 @@ func TestRowsLeaveNothingBehind(t *testing.T) {
 	if len(r.table.scheduled) != 1 {
 		t.Errorf("%d rows are looked at in each tick after two votes on one, want 1", len(r.table.scheduled))
 	}
-	r.receiveNews(r.subject.ID, "2 left", func(rec *Rec) { rec.Prev = 77 })
+	r.receiveNews(r.subject.ID, "2 left", func(rec *Record) { rec.Prev = 77 })
 	r.now += r.cfg.ForgetAfter
 	r.tickNow()
 	if len(r.table.rows) != 3 || len(r.table.byName) != 3 || len(r.table.byAddr) != 3 || len(r.table.successors) != 0 {

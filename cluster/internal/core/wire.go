@@ -31,34 +31,34 @@ import (
 
 // Kinds of frames.
 const (
-	FrameVote   = 'V'
-	FrameNews   = 'N'
-	FrameTable  = 'T'
-	FrameNumber = 'A'
-	FrameWant   = 'W'
+	FrameVote            = 'V'
+	FrameGossip          = 'N'
+	FrameTable           = 'T'
+	FrameMetadataVersion = 'A'
+	FrameMetadataRequest = 'W'
 )
 
 // Limits for received frames. Strings are in bytes.
 const (
-	MaxName    = 128
-	MaxVersion = 64
-	maxExt     = 512
-	maxNews    = 256
-	maxEpoch   = 1 << 40
-	maxAge     = 10 * 365 * 24 * time.Hour
+	MaxName          = 128
+	MaxVersion       = 64
+	maxExt           = 512
+	maxGossipRecords = 256
+	maxIncarnation   = 1 << 40
+	maxAge           = 10 * 365 * 24 * time.Hour
 )
 
 // ErrWire is returned for malformed frames.
 var ErrWire = errors.New("malformed gossip")
 
 // AppendRec appends rec to b.
-func AppendRec(b []byte, rec *Rec) []byte {
+func AppendRecord(b []byte, rec *Record) []byte {
 	var scratch [512]byte
 	p := binary.BigEndian.AppendUint64(scratch[:0], uint64(rec.ID))
 	p = binary.BigEndian.AppendUint64(p, uint64(rec.Prev))
-	p = binary.AppendUvarint(p, rec.Epoch)
-	p = append(p, byte(rec.State), byte(rec.Cause), rec.Level, rec.WireMin, rec.WireMax)
-	p = binary.AppendUvarint(p, rec.Number)
+	p = binary.AppendUvarint(p, rec.Incarnation)
+	p = append(p, byte(rec.State), byte(rec.Cause), rec.DampingLevel, rec.WireMin, rec.WireMax)
+	p = binary.AppendUvarint(p, rec.MetaVersion)
 	p = binary.AppendUvarint(p, uint64(max(rec.Age, 0)/time.Second))
 	addr, _ := rec.Addr.MarshalBinary() // never fails
 	p = appendShort(p, addr)
@@ -132,17 +132,17 @@ func (r *reader) shortBytes(limit int) []byte {
 
 // rec reads a record. ok is false if it is malformed, or well-formed but unusable: its
 // state is unknown to this version, or its address cannot be another host's.
-func (r *reader) rec() (rec Rec, ok bool) {
+func (r *reader) record() (rec Record, ok bool) {
 	in := reader{b: r.take(int(r.uvarint(1 << 12)))}
 	rec.ID = in.id()
 	rec.Prev = in.id()
-	rec.Epoch = in.uvarint(math.MaxUint64)
+	rec.Incarnation = in.uvarint(math.MaxUint64)
 	rec.State = State(in.byte())
 	rec.Cause = Cause(in.byte())
-	rec.Level = in.byte()
+	rec.DampingLevel = in.byte()
 	rec.WireMin = in.byte()
 	rec.WireMax = in.byte()
-	rec.Number = in.uvarint(math.MaxUint64)
+	rec.MetaVersion = in.uvarint(math.MaxUint64)
 	ageSeconds := min(in.uvarint(math.MaxUint64), uint64(maxAge/time.Second))
 	rec.Age = time.Duration(ageSeconds) * time.Second
 	addr := in.shortBytes(32)
@@ -159,9 +159,9 @@ func (r *reader) rec() (rec Rec, ok bool) {
 		return rec, false
 	}
 	identified := rec.ID != 0 && rec.Name != ""
-	validEpoch := 0 < rec.Epoch && rec.Epoch <= maxEpoch
+	validIncarnation := 0 < rec.Incarnation && rec.Incarnation <= maxIncarnation
 	knownState := 0 < rec.State && rec.State <= Replaced
-	return rec, usable(rec.Addr) && identified && validEpoch && knownState && rec.Number <= maxNumber
+	return rec, usable(rec.Addr) && identified && validIncarnation && knownState && rec.MetaVersion <= maxMetaVersion
 }
 
 // usable reports whether a is a unicast address with a port, in canonical form and without a zone.
@@ -172,17 +172,17 @@ func usable(a netip.AddrPort) bool {
 }
 
 // AppendRecs appends a frame of kind FrameNews or FrameTable.
-func AppendRecs(b []byte, kind byte, from ID, recs []Rec) []byte {
+func AppendRecords(b []byte, kind byte, from ID, recs []Record) []byte {
 	b = binary.BigEndian.AppendUint64(append(b, kind), uint64(from))
 	for i := range recs {
-		b = AppendRec(b, &recs[i])
+		b = AppendRecord(b, &recs[i])
 	}
 	return b
 }
 
 // JoinNews concatenates the records of two FrameNews frames into one frame of at most limit bytes.
 // It modifies neither a nor b. ok is false if they do not fit, or have different senders.
-func JoinNews(a, b []byte, limit int) (joined []byte, ok bool) {
+func ConcatGossip(a, b []byte, limit int) (joined []byte, ok bool) {
 	sender := b[:1+8]
 	recs := b[1+8:]
 	if len(a)+len(recs) > limit || !bytes.HasPrefix(a, sender) {
@@ -192,23 +192,23 @@ func JoinNews(a, b []byte, limit int) (joined []byte, ok bool) {
 }
 
 // ParseNews parses a FrameNews without its first byte.
-func ParseNews(b []byte) (News, error) {
-	from, recs, err := parseRecs(b, maxNews)
-	return News{From: from, Recs: recs}, err
+func ParseGossip(b []byte) (Gossip, error) {
+	from, recs, err := parseRecords(b, maxGossipRecords)
+	return Gossip{From: from, Records: recs}, err
 }
 
 // ParseTable parses a FrameTable without its first byte.
 func ParseTable(b []byte) (Table, error) {
-	from, recs, err := parseRecs(b, maxLive+maxGone)
-	return Table{From: from, Recs: recs}, err
+	from, recs, err := parseRecords(b, maxLive+maxGone)
+	return Table{From: from, Records: recs}, err
 }
 
-func parseRecs(b []byte, limit int) (ID, []Rec, error) {
+func parseRecords(b []byte, limit int) (ID, []Record, error) {
 	r := reader{b: b}
 	from := r.id()
-	var out []Rec
+	var out []Record
 	for len(r.b) > 0 { // an error empties r.b
-		rec, ok := r.rec()
+		rec, ok := r.record()
 		if len(out) == limit {
 			return 0, nil, fmt.Errorf("%w: more than %d records", ErrWire, limit)
 		}
@@ -226,71 +226,71 @@ func parseRecs(b []byte, limit int) (ID, []Rec, error) {
 func (v Vote) Append(b []byte) []byte {
 	b = binary.BigEndian.AppendUint64(append(b, FrameVote), uint64(v.About))
 	b = binary.BigEndian.AppendUint64(b, uint64(v.From))
-	b = binary.AppendUvarint(b, v.Epoch)
+	b = binary.AppendUvarint(b, v.Incarnation)
 	b = binary.AppendUvarint(b, v.Seq)
 	flags := byte(0)
-	if v.Ask {
+	if v.WantsReply {
 		flags = 1
 	}
-	return append(b, byte(v.Says), flags)
+	return append(b, byte(v.Evidence), flags)
 }
 
 // ParseVote parses a FrameVote without its first byte. Evidence of a later version is
 // read as Nothing.
 func ParseVote(b []byte) (Vote, error) {
 	r := reader{b: b}
-	v := Vote{About: r.id(), From: r.id(), Epoch: r.uvarint(maxEpoch), Seq: r.uvarint(1 << 62)}
-	v.Says = Evidence(r.byte())
-	v.Ask = r.byte()&1 == 1
+	v := Vote{About: r.id(), From: r.id(), Incarnation: r.uvarint(maxIncarnation), Seq: r.uvarint(1 << 62)}
+	v.Evidence = Evidence(r.byte())
+	v.WantsReply = r.byte()&1 == 1
 	if r.err != nil {
 		return Vote{}, fmt.Errorf("%w: vote", ErrWire)
 	}
-	if v.Says > Refuses {
-		v.Says = Nothing
+	if v.Evidence > Refuses {
+		v.Evidence = NoEvidence
 	}
 	return v, nil
 }
 
 // Append appends n as a frame.
-func (n Number) Append(b []byte) []byte {
-	b = binary.BigEndian.AppendUint64(append(b, FrameNumber), uint64(n.Peer))
-	return binary.AppendUvarint(b, n.Number)
+func (n MetadataVersion) Append(b []byte) []byte {
+	b = binary.BigEndian.AppendUint64(append(b, FrameMetadataVersion), uint64(n.Peer))
+	return binary.AppendUvarint(b, n.Version)
 }
 
 // ParseNumber parses a FrameNumber without its first byte.
-func ParseNumber(b []byte) (Number, error) {
+func ParseMetadataVersion(b []byte) (MetadataVersion, error) {
 	r := reader{b: b}
-	n := Number{Peer: r.id(), Number: r.uvarint(maxNumber)}
+	n := MetadataVersion{Peer: r.id(), Version: r.uvarint(maxMetaVersion)}
 	if r.err != nil {
-		return Number{}, fmt.Errorf("%w: number", ErrWire)
+		return MetadataVersion{}, fmt.Errorf("%w: number", ErrWire)
 	}
 	return n, nil
 }
 
 // Append appends w as a frame.
-func (w Want) Append(b []byte) []byte {
-	b = binary.BigEndian.AppendUint64(append(b, FrameWant), uint64(w.From))
+func (w MetadataRequest) Append(b []byte) []byte {
+	b = binary.BigEndian.AppendUint64(append(b, FrameMetadataRequest), uint64(w.From))
 	b = binary.BigEndian.AppendUint64(b, uint64(w.Owner))
-	if w.Least == 0 {
+	if w.MinVersion == 0 {
 		return b
 	}
 	flags := byte(0)
-	if w.Stream {
+	if w.OverTCP {
 		flags = 1
 	}
-	return append(binary.AppendUvarint(b, w.Least), flags)
+	return append(binary.AppendUvarint(b, w.MinVersion), flags)
 }
 
 // ParseWant parses a FrameWant without its first byte.
-func ParseWant(b []byte) (Want, error) {
+func ParseMetadataRequest(b []byte) (MetadataRequest, error) {
 	r := reader{b: b}
-	w := Want{From: r.id(), Owner: r.id()}
+	w := MetadataRequest{From: r.id(), Owner: r.id()}
 	if r.err != nil {
-		return Want{}, fmt.Errorf("%w: want", ErrWire)
+		return MetadataRequest{}, fmt.Errorf("%w: want", ErrWire)
 	}
-	if least := r.uvarint(maxNumber); least > 0 { // 0 if the optional fields are absent
-		w.Least = least
-		w.Stream = r.byte()&1 == 1
+	if minVersion := r.uvarint(maxMetaVersion); minVersion > 0 { // 0 if the optional fields are absent
+		w.MinVersion = minVersion
+		w.OverTCP = r.byte()&1 == 1
 	}
 	return w, nil
 }

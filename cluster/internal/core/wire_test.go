@@ -14,10 +14,10 @@ import (
 	"time"
 )
 
-func sampleRec() Rec {
-	return Rec{
+func sampleRec() Record {
+	return Record{
 		ID: 0x0102030405060708, Prev: 7, Name: "web-1", Addr: netip.MustParseAddrPort("192.0.2.7:7946"),
-		Epoch: 300, State: Suspect, Cause: Lossy, Level: 3, Number: 12, Age: 90 * time.Second,
+		Incarnation: 300, State: Suspect, Cause: Lossy, DampingLevel: 3, MetaVersion: 12, Age: 90 * time.Second,
 		Version: "v2.0.0", WireMin: 1, WireMax: 2,
 	}
 }
@@ -33,18 +33,18 @@ func frames() []struct {
 	six.State = Left
 	six.Cause = NoCause
 	six.Ext = []byte{0xaa, 0xbb}
-	least := Rec{ID: 1, Name: "a", Addr: netip.MustParseAddrPort("10.0.0.1:1"), Epoch: 1, State: Alive}
+	least := Record{ID: 1, Name: "a", Addr: netip.MustParseAddrPort("10.0.0.1:1"), Incarnation: 1, State: Alive}
 	return []struct {
 		name  string
 		frame []byte
 	}{
-		{"vote", Vote{About: 1, From: 2, Epoch: 3, Seq: 400, Says: Refuses}.Append(nil)},
-		{"vote that asks", Vote{About: 1, From: 2, Epoch: 3, Seq: 4, Says: Silent, Ask: true}.Append(nil)},
-		{"news", AppendRecs(nil, FrameNews, 2, []Rec{sampleRec()})},
-		{"table", AppendRecs(nil, FrameTable, 2, []Rec{least, six})},
-		{"empty table", AppendRecs(nil, FrameTable, 2, nil)},
-		{"number", Number{Peer: 2, Number: 300}.Append(nil)},
-		{"want", Want{From: 2, Owner: 3}.Append(nil)},
+		{"vote", Vote{About: 1, From: 2, Incarnation: 3, Seq: 400, Evidence: Refuses}.Append(nil)},
+		{"vote that asks", Vote{About: 1, From: 2, Incarnation: 3, Seq: 4, Evidence: Silent, WantsReply: true}.Append(nil)},
+		{"news", AppendRecords(nil, FrameGossip, 2, []Record{sampleRec()})},
+		{"table", AppendRecords(nil, FrameTable, 2, []Record{least, six})},
+		{"empty table", AppendRecords(nil, FrameTable, 2, nil)},
+		{"number", MetadataVersion{Peer: 2, Version: 300}.Append(nil)},
+		{"want", MetadataRequest{From: 2, Owner: 3}.Append(nil)},
 	}
 }
 
@@ -78,17 +78,17 @@ func TestFramesRoundTrip(t *testing.T) {
 			case FrameVote:
 				v, err := ParseVote(b)
 				return v.Append(nil), err
-			case FrameNews:
-				n, err := ParseNews(b)
-				return AppendRecs(nil, FrameNews, n.From, n.Recs), err
+			case FrameGossip:
+				n, err := ParseGossip(b)
+				return AppendRecords(nil, FrameGossip, n.From, n.Records), err
 			case FrameTable:
 				n, err := ParseTable(b)
-				return AppendRecs(nil, FrameTable, n.From, n.Recs), err
-			case FrameNumber:
-				n, err := ParseNumber(b)
+				return AppendRecords(nil, FrameTable, n.From, n.Records), err
+			case FrameMetadataVersion:
+				n, err := ParseMetadataVersion(b)
 				return n.Append(nil), err
 			default:
-				w, err := ParseWant(b)
+				w, err := ParseMetadataRequest(b)
 				return w.Append(nil), err
 			}
 		}
@@ -98,12 +98,12 @@ func TestFramesRoundTrip(t *testing.T) {
 		}
 		for n := range b {
 			again, err := read(b[:n])
-			whole := (kind == FrameNews || kind == FrameTable) && err == nil && bytes.Equal(again, f.frame[:n+1])
+			whole := (kind == FrameGossip || kind == FrameTable) && err == nil && bytes.Equal(again, f.frame[:n+1])
 			if !errors.Is(err, ErrWire) && !whole { // a table may end behind each of its records
 				t.Errorf("%s cut to %d bytes: %v, want ErrWire", f.name, n, err)
 			}
 		}
-		if kind == FrameVote || kind == FrameNumber { // a later version adds to it
+		if kind == FrameVote || kind == FrameMetadataVersion { // a later version adds to it
 			if again, err := read(append(bytes.Clone(b), 1, 2, 3)); err != nil || !bytes.Equal(again, f.frame) {
 				t.Errorf("%s with more behind it: %x, %v, want it as if there were nothing", f.name, again, err)
 			}
@@ -113,26 +113,26 @@ func TestFramesRoundTrip(t *testing.T) {
 
 // The fields that a request has gained are optional, and a later version may add more.
 func TestWantRoundTrip(t *testing.T) {
-	for _, w := range []Want{{From: 2, Owner: 3, Least: 1}, {From: 2, Owner: 3, Least: 300, Stream: true}} {
+	for _, w := range []MetadataRequest{{From: 2, Owner: 3, MinVersion: 1}, {From: 2, Owner: 3, MinVersion: 300, OverTCP: true}} {
 		b := w.Append(nil)[1:]
-		if got, err := ParseWant(append(b, 1, 2, 3)); got != w || err != nil || !got.TakesPatches() {
+		if got, err := ParseMetadataRequest(append(b, 1, 2, 3)); got != w || err != nil || !got.AcceptsPatches() {
 			t.Errorf("got %+v, %v, want %+v", got, err, w)
 		}
-		if got, err := ParseWant(b[:16]); got != (Want{From: 2, Owner: 3}) || err != nil || got.TakesPatches() {
+		if got, err := ParseMetadataRequest(b[:16]); got != (MetadataRequest{From: 2, Owner: 3}) || err != nil || got.AcceptsPatches() {
 			t.Errorf("as v0.3.0 sends it: got %+v, %v", got, err)
 		}
 	}
 }
 
 // encode returns the encoding of sampleRec, changed by f.
-func encode(f func(r *Rec)) []byte {
+func encode(f func(r *Record)) []byte {
 	r := sampleRec()
 	f(&r)
-	return AppendRec(nil, &r)
+	return AppendRecord(nil, &r)
 }
 
-func addr(s string) func(r *Rec) {
-	return func(r *Rec) { r.Addr = netip.MustParseAddrPort(s) }
+func addr(s string) func(r *Record) {
+	return func(r *Record) { r.Addr = netip.MustParseAddrPort(s) }
 }
 
 // A record that cannot be used is left out alone; what is new in a later version
@@ -144,28 +144,28 @@ func TestOtherVersionsAndHostileRecords(t *testing.T) {
 		rec  []byte
 		want string
 	}{
-		{"as it is", encode(func(*Rec) {}), fine},
-		{"more behind it", encode(func(r *Rec) { r.Ext = []byte("later") }), fine},
-		{"a cause of a later version", encode(func(r *Rec) { r.Cause = 77 }), fine},
-		{"a level of a later version", encode(func(r *Rec) { r.Level = 255 }), fine},
-		{"a state of a later version", encode(func(r *Rec) { r.State = Replaced + 1 }), alone},
-		{"the last state", encode(func(r *Rec) { r.State = Replaced }), fine},
-		{"no state", encode(func(r *Rec) { r.State = 0 }), alone},
-		{"no instance", encode(func(r *Rec) { r.ID = 0 }), alone},
-		{"no epoch", encode(func(r *Rec) { r.Epoch = 0 }), alone},
-		{"the last epoch", encode(func(r *Rec) { r.Epoch = maxEpoch }), fine},
-		{"an epoch beyond", encode(func(r *Rec) { r.Epoch = maxEpoch + 1 }), alone},
-		{"the last number", encode(func(r *Rec) { r.Number = maxNumber }), fine},
-		{"a number beyond", encode(func(r *Rec) { r.Number = maxNumber + 1 }), alone},
-		{"no name", encode(func(r *Rec) { r.Name = "" }), alone},
-		{"the longest name", encode(func(r *Rec) { r.Name = strings.Repeat("n", MaxName) }), fine},
-		{"a longer name", encode(func(r *Rec) { r.Name = strings.Repeat("n", MaxName+1) }), spoils},
-		{"a longer version", encode(func(r *Rec) { r.Version = strings.Repeat("n", MaxVersion+1) }), spoils},
-		{"control characters in its name: the caller's to check", encode(func(r *Rec) { r.Name = "a\x00\n\x1b[2J" }), fine},
+		{"as it is", encode(func(*Record) {}), fine},
+		{"more behind it", encode(func(r *Record) { r.Ext = []byte("later") }), fine},
+		{"a cause of a later version", encode(func(r *Record) { r.Cause = 77 }), fine},
+		{"a level of a later version", encode(func(r *Record) { r.DampingLevel = 255 }), fine},
+		{"a state of a later version", encode(func(r *Record) { r.State = Replaced + 1 }), alone},
+		{"the last state", encode(func(r *Record) { r.State = Replaced }), fine},
+		{"no state", encode(func(r *Record) { r.State = 0 }), alone},
+		{"no instance", encode(func(r *Record) { r.ID = 0 }), alone},
+		{"no epoch", encode(func(r *Record) { r.Incarnation = 0 }), alone},
+		{"the last epoch", encode(func(r *Record) { r.Incarnation = maxIncarnation }), fine},
+		{"an epoch beyond", encode(func(r *Record) { r.Incarnation = maxIncarnation + 1 }), alone},
+		{"the last number", encode(func(r *Record) { r.MetaVersion = maxMetaVersion }), fine},
+		{"a number beyond", encode(func(r *Record) { r.MetaVersion = maxMetaVersion + 1 }), alone},
+		{"no name", encode(func(r *Record) { r.Name = "" }), alone},
+		{"the longest name", encode(func(r *Record) { r.Name = strings.Repeat("n", MaxName) }), fine},
+		{"a longer name", encode(func(r *Record) { r.Name = strings.Repeat("n", MaxName+1) }), spoils},
+		{"a longer version", encode(func(r *Record) { r.Version = strings.Repeat("n", MaxVersion+1) }), spoils},
+		{"control characters in its name: the caller's to check", encode(func(r *Record) { r.Name = "a\x00\n\x1b[2J" }), fine},
 		{"an IPv6 address", encode(addr("[2001:db8::2]:1")), fine},
 		{"port 0", encode(addr("192.0.2.1:0")), alone},
-		{"no address", encode(func(r *Rec) { r.Addr = netip.AddrPort{} }), alone},
-		{"only a port", encode(func(r *Rec) { r.Addr = netip.AddrPortFrom(netip.Addr{}, 1) }), alone},
+		{"no address", encode(func(r *Record) { r.Addr = netip.AddrPort{} }), alone},
+		{"only a port", encode(func(r *Record) { r.Addr = netip.AddrPortFrom(netip.Addr{}, 1) }), alone},
 		{"a zone", encode(addr("[fe80::1%eth0]:1")), alone},
 		{"a zone too long for an address", encode(addr("[fe80::1%" + strings.Repeat("z", 64) + "]:1")), spoils},
 		{"an IPv4 address in IPv6", encode(addr("[::ffff:192.0.2.1]:1")), alone},
@@ -177,10 +177,10 @@ func TestOtherVersionsAndHostileRecords(t *testing.T) {
 		{"an endless length", bytes.Repeat([]byte{0xff}, 11), spoils},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			other := Rec{ID: 9, Name: "other", Addr: netip.MustParseAddrPort("10.0.0.9:9"), Epoch: 1, State: Alive}
-			frame := append(AppendRec([]byte("12345678"), &other), tt.rec...)
-			frame = AppendRec(frame, &other)
-			_, recs, err := parseRecs(frame, maxNews)
+			other := Record{ID: 9, Name: "other", Addr: netip.MustParseAddrPort("10.0.0.9:9"), Incarnation: 1, State: Alive}
+			frame := append(AppendRecord([]byte("12345678"), &other), tt.rec...)
+			frame = AppendRecord(frame, &other)
+			_, recs, err := parseRecords(frame, maxGossipRecords)
 			got := fine
 			switch {
 			case errors.Is(err, ErrWire) && recs == nil:
@@ -189,8 +189,8 @@ func TestOtherVersionsAndHostileRecords(t *testing.T) {
 				t.Fatal(err)
 			case len(recs) == 2:
 				got = alone
-			case !bytes.Equal(AppendRec(nil, &recs[1]), tt.rec):
-				t.Errorf("passed on as %x, want %x", AppendRec(nil, &recs[1]), tt.rec)
+			case !bytes.Equal(AppendRecord(nil, &recs[1]), tt.rec):
+				t.Errorf("passed on as %x, want %x", AppendRecord(nil, &recs[1]), tt.rec)
 			}
 			if got != tt.want {
 				t.Errorf("%s, want: %s", got, tt.want)
@@ -201,10 +201,10 @@ func TestOtherVersionsAndHostileRecords(t *testing.T) {
 
 // What a later version says in a vote is ignored alone.
 func TestVoteOfALaterVersion(t *testing.T) {
-	b := Vote{About: 1, From: 2, Epoch: 3, Seq: 4, Says: Refuses + 1, Ask: true}.Append(nil)
+	b := Vote{About: 1, From: 2, Incarnation: 3, Seq: 4, Evidence: Refuses + 1, WantsReply: true}.Append(nil)
 	b[len(b)-1] |= 0xf0
 	got, err := ParseVote(b[1:])
-	if want := (Vote{About: 1, From: 2, Epoch: 3, Seq: 4, Ask: true}); got != want || err != nil {
+	if want := (Vote{About: 1, From: 2, Incarnation: 3, Seq: 4, WantsReply: true}); got != want || err != nil {
 		t.Errorf("%+v, %v, want %+v", got, err, want)
 	}
 }
@@ -212,10 +212,10 @@ func TestVoteOfALaterVersion(t *testing.T) {
 // The last epoch and the last record number are read, and nothing beyond them.
 func TestBoundsOfVotesAndNumbers(t *testing.T) {
 	for beyond, want := range []error{nil, ErrWire} {
-		if _, err := ParseVote(Vote{Epoch: maxEpoch + uint64(beyond)}.Append(nil)[1:]); !errors.Is(err, want) {
+		if _, err := ParseVote(Vote{Incarnation: maxIncarnation + uint64(beyond)}.Append(nil)[1:]); !errors.Is(err, want) {
 			t.Errorf("a vote %d beyond the last epoch: %v, want %v", beyond, err, want)
 		}
-		if _, err := ParseNumber(Number{Number: maxNumber + uint64(beyond)}.Append(nil)[1:]); !errors.Is(err, want) {
+		if _, err := ParseMetadataVersion(MetadataVersion{Version: maxMetaVersion + uint64(beyond)}.Append(nil)[1:]); !errors.Is(err, want) {
 			t.Errorf("%d beyond the last number: %v, want %v", beyond, err, want)
 		}
 	}
@@ -225,16 +225,16 @@ func TestBoundsOfVotesAndNumbers(t *testing.T) {
 // nothing is written behind it.
 func TestJoinNews(t *testing.T) {
 	recs := tableOf(3)
-	a := AppendRecs(make([]byte, 0, 512), FrameNews, 1, recs[:1])
-	b := AppendRecs(nil, FrameNews, 1, recs[1:])
-	want := AppendRecs(nil, FrameNews, 1, recs)
-	if got, ok := JoinNews(a, b, len(want)); !ok || !bytes.Equal(got, want) || &got[0] == &a[0] {
+	a := AppendRecords(make([]byte, 0, 512), FrameGossip, 1, recs[:1])
+	b := AppendRecords(nil, FrameGossip, 1, recs[1:])
+	want := AppendRecords(nil, FrameGossip, 1, recs)
+	if got, ok := ConcatGossip(a, b, len(want)); !ok || !bytes.Equal(got, want) || &got[0] == &a[0] {
 		t.Errorf("%x, %v, want %x in a new buffer", got, ok, want)
 	}
-	if _, ok := JoinNews(a, b, len(want)-1); ok {
+	if _, ok := ConcatGossip(a, b, len(want)-1); ok {
 		t.Error("joined beyond the limit")
 	}
-	if _, ok := JoinNews(a, AppendRecs(nil, FrameNews, 0, recs[1:]), len(want)); ok {
+	if _, ok := ConcatGossip(a, AppendRecords(nil, FrameGossip, 0, recs[1:]), len(want)); ok {
 		t.Error("joined news of different senders")
 	}
 }
@@ -243,24 +243,24 @@ func TestJoinNews(t *testing.T) {
 func TestTooMuchBehindARecord(t *testing.T) {
 	rec := sampleRec()
 	rec.Ext = make([]byte, maxExt+1)
-	_, recs, err := parseRecs(AppendRec(make([]byte, 8), &rec), maxNews)
+	_, recs, err := parseRecords(AppendRecord(make([]byte, 8), &rec), maxGossipRecords)
 	if err != nil || len(recs) != 1 || recs[0].Ext != nil {
 		t.Errorf("%d records, %v, want one without what is behind it", len(recs), err)
 	}
 	rec.Ext = make([]byte, maxExt)
-	_, recs, err = parseRecs(AppendRec(make([]byte, 8), &rec), maxNews)
+	_, recs, err = parseRecords(AppendRecord(make([]byte, 8), &rec), maxGossipRecords)
 	if err != nil || len(recs) != 1 || !bytes.Equal(recs[0].Ext, rec.Ext) {
 		t.Errorf("%d records, %v, want one with all that is behind it", len(recs), err)
 	}
 }
 
 func TestTooManyRecords(t *testing.T) {
-	recs := tableOf(maxNews + 1)
-	if _, err := ParseNews(AppendRecs(nil, FrameNews, 1, recs)[1:]); !errors.Is(err, ErrWire) {
+	recs := tableOf(maxGossipRecords + 1)
+	if _, err := ParseGossip(AppendRecords(nil, FrameGossip, 1, recs)[1:]); !errors.Is(err, ErrWire) {
 		t.Errorf("%d records: %v, want ErrWire", len(recs), err)
 	}
-	if n, err := ParseNews(AppendRecs(nil, FrameNews, 1, recs[1:])[1:]); err != nil || len(n.Recs) != maxNews {
-		t.Errorf("%d records, %v, want %d", len(n.Recs), err, maxNews)
+	if n, err := ParseGossip(AppendRecords(nil, FrameGossip, 1, recs[1:])[1:]); err != nil || len(n.Records) != maxGossipRecords {
+		t.Errorf("%d records, %v, want %d", len(n.Records), err, maxGossipRecords)
 	}
 }
 
@@ -271,7 +271,7 @@ func TestAgeOnTheWire(t *testing.T) {
 	} {
 		rec := sampleRec()
 		rec.Age = age
-		_, recs, err := parseRecs(AppendRec(make([]byte, 8), &rec), maxNews)
+		_, recs, err := parseRecords(AppendRecord(make([]byte, 8), &rec), maxGossipRecords)
 		if err != nil || recs[0].Age != want {
 			t.Errorf("age %v is read as %v, %v, want %v", age, recs[0].Age, err, want)
 		}
@@ -284,16 +284,16 @@ const minRecSize = 35
 // What a frame costs to read is bounded by its length: a record takes 160 bytes to
 // hold, and the slice of them grows by doubling.
 func TestReadingCostsInProportion(t *testing.T) {
-	least := Rec{ID: 1, Name: "a", Addr: netip.MustParseAddrPort("10.0.0.1:1"), Epoch: 1, State: Alive}
+	least := Record{ID: 1, Name: "a", Addr: netip.MustParseAddrPort("10.0.0.1:1"), Incarnation: 1, State: Alive}
 	unknown := least
 	unknown.State = Replaced + 1
-	if got := len(AppendRec(nil, &least)); got != minRecSize {
+	if got := len(AppendRecord(nil, &least)); got != minRecSize {
 		t.Errorf("the least record has %d bytes, want %d", got, minRecSize)
 	}
-	for name, rec := range map[string]Rec{"least": least, "unknown": unknown} {
+	for name, rec := range map[string]Record{"least": least, "unknown": unknown} {
 		var b []byte
 		for range maxLive + maxGone {
-			b = AppendRec(b, &rec)
+			b = AppendRecord(b, &rec)
 		}
 		b = append(make([]byte, 8), b...)
 		var before, after runtime.MemStats
@@ -303,7 +303,7 @@ func TestReadingCostsInProportion(t *testing.T) {
 		spent := after.TotalAlloc - before.TotalAlloc
 		most := uint64(32 * len(b))
 		if err != nil || spent > most {
-			t.Errorf("%s: %d bytes with %d records cost %d, %v, want at most %d", name, len(b), len(table.Recs), spent, err, most)
+			t.Errorf("%s: %d bytes with %d records cost %d, %v, want at most %d", name, len(b), len(table.Records), spent, err, most)
 		}
 	}
 }
@@ -314,23 +314,23 @@ func FuzzRecs(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		table, err := ParseTable(b)
-		if len(table.Recs)*minRecSize > len(b) {
-			t.Errorf("%d bytes are read as %d records", len(b), len(table.Recs))
+		if len(table.Records)*minRecSize > len(b) {
+			t.Errorf("%d bytes are read as %d records", len(b), len(table.Records))
 		}
 		if err != nil {
-			if !errors.Is(err, ErrWire) || table.Recs != nil {
-				t.Errorf("%d records and %v, want none and ErrWire", len(table.Recs), err)
+			if !errors.Is(err, ErrWire) || table.Records != nil {
+				t.Errorf("%d records and %v, want none and ErrWire", len(table.Records), err)
 			}
 			return
 		}
-		for i := range table.Recs {
-			r := &table.Recs[i]
-			if !usable(r.Addr) || r.ID == 0 || r.Epoch == 0 || r.Epoch > maxEpoch || r.State == 0 || r.State > Replaced ||
+		for i := range table.Records {
+			r := &table.Records[i]
+			if !usable(r.Addr) || r.ID == 0 || r.Incarnation == 0 || r.Incarnation > maxIncarnation || r.State == 0 || r.State > Replaced ||
 				r.Name == "" || len(r.Name) > MaxName || len(r.Version) > MaxVersion || len(r.Ext) > maxExt || r.Age < 0 || r.Age > maxAge {
 				t.Fatalf("unusable record %+v", r)
 			}
 		}
-		again, err := ParseTable(AppendRecs(nil, FrameTable, table.From, table.Recs)[1:])
+		again, err := ParseTable(AppendRecords(nil, FrameTable, table.From, table.Records)[1:])
 		if err != nil || !reflect.DeepEqual(again, table) {
 			t.Errorf("read, written and read again: %+v, %v, want %+v", again, err, table)
 		}
@@ -346,17 +346,17 @@ func FuzzVote(f *testing.F) {
 			if again, err := ParseVote(v.Append(nil)[1:]); err != nil || again != v {
 				t.Errorf("%+v, %v, want %+v", again, err, v)
 			}
-			if v.Says > Refuses {
-				t.Errorf("says %d", v.Says)
+			if v.Evidence > Refuses {
+				t.Errorf("says %d", v.Evidence)
 			}
 		}
-		if n, err := ParseNumber(b); err == nil {
-			if again, err := ParseNumber(n.Append(nil)[1:]); err != nil || again != n {
+		if n, err := ParseMetadataVersion(b); err == nil {
+			if again, err := ParseMetadataVersion(n.Append(nil)[1:]); err != nil || again != n {
 				t.Errorf("%+v, %v, want %+v", again, err, n)
 			}
 		}
-		if w, err := ParseWant(b); err == nil {
-			if again, err := ParseWant(w.Append(nil)[1:]); err != nil || again != w {
+		if w, err := ParseMetadataRequest(b); err == nil {
+			if again, err := ParseMetadataRequest(w.Append(nil)[1:]); err != nil || again != w {
 				t.Errorf("%+v, %v, want %+v", again, err, w)
 			}
 		}

@@ -66,7 +66,7 @@ func (j *Joiner) contactAll(addrs []netip.AddrPort) error {
 
 // ContactLater exchanges tables with contact in the background. It drops the request if
 // maxContacts exchanges are running; the core asks again if it still needs the exchange.
-func (j *Joiner) ContactLater(contact core.Contact) {
+func (j *Joiner) ContactLater(contact core.PushPull) {
 	addr := contact.Addr
 	j.mu.Lock()
 	_, busy := j.contacting[addr]
@@ -97,8 +97,8 @@ func (j *Joiner) ContactLater(contact core.Contact) {
 }
 
 // identify checks that the peer at the address of a lost member belongs to this cluster.
-func (j *Joiner) identify(contact core.Contact) error {
-	if contact.Lost == "" {
+func (j *Joiner) identify(contact core.PushPull) error {
+	if contact.LostName == "" {
 		return nil
 	}
 	err := j.host.Identify(contact)
@@ -112,7 +112,7 @@ func (j *Joiner) identify(contact core.Contact) error {
 }
 
 // logUnrelated logs, once per address, why the peer there is not joined.
-func (j *Joiner) logUnrelated(contact core.Contact) {
+func (j *Joiner) logUnrelated(contact core.PushPull) {
 	j.mu.Lock()
 	first := len(j.unrelatedLogged) < maxUnrelatedLogs && !slices.Contains(j.unrelatedLogged, contact.Addr)
 	if first {
@@ -121,13 +121,13 @@ func (j *Joiner) logUnrelated(contact core.Contact) {
 	j.mu.Unlock()
 	if first {
 		j.host.Logger().Info("an unknown peer has the address of a lost member, and is joined only if that is a seed",
-			"member", contact.Lost, "addr", contact.Addr.String(), "fix", "if it belongs to this cluster, run peer join "+contact.Addr.String())
+			"member", contact.LostName, "addr", contact.Addr.String(), "fix", "if it belongs to this cluster, run peer join "+contact.Addr.String())
 	}
 }
 
 // recordMismatch records err if it is a refusal due to a different key or label. It returns err.
 func (j *Joiner) recordMismatch(err error) error {
-	if m, ok := errors.AsType[*port.Misfit](err); ok {
+	if m, ok := errors.AsType[*port.MismatchError](err); ok {
 		j.lastMismatch.Store(&mismatch{m, time.Now()})
 	}
 	return err
@@ -148,23 +148,23 @@ func (j *Joiner) Exchanging() bool { return j.exchanges.Load() > 0 }
 
 // mismatch is a refusal due to a different gossip key or cluster label, with its time.
 type mismatch struct {
-	*port.Misfit
+	*port.MismatchError
 	at time.Time
 }
 
 // Misfit returns a recent refusal that shows that this peer has the wrong gossip key or cluster
 // label, or nil if there is none. If this peer sees other members, the refusing peer is taken to
 // be the misconfigured one, unless that peer has a key and this one has none.
-func (j *Joiner) Misfit(hasKey bool) *port.Misfit {
+func (j *Joiner) Misfit(hasKey bool) *port.MismatchError {
 	m := j.lastMismatch.Load()
 	if m == nil || time.Since(m.at) > mismatchWarningTTL {
 		return nil
 	}
-	lacksKey := m.Keyless && !hasKey
+	lacksKey := m.LocalKeyMissing && !hasKey
 	if !lacksKey && !j.alone() {
 		return nil
 	}
-	return m.Misfit
+	return m.MismatchError
 }
 
 // Join resolves seed and exchanges tables once with the peers at its addresses.

@@ -36,7 +36,7 @@ type Host interface {
 	CheckAddress(seedChanged bool)
 	// Identify returns nil if the peer at the address of a lost member belongs to this cluster,
 	// and ErrUnrelated if it does not. It does not change the remote peer's state.
-	Identify(t core.Contact) error
+	Identify(t core.PushPull) error
 	// Exchange exchanges tables with the peer at addr. It returns ErrSelf if that is this peer.
 	Exchange(addr netip.AddrPort) error
 

@@ -35,7 +35,7 @@ func (*fakeHost) IsMember(netip.AddrPort, core.State) bool { return false }
 func (*fakeHost) IsSelf(netip.AddrPort) bool               { return false }
 func (*fakeHost) IsLeaving() bool                          { return false }
 func (*fakeHost) CheckAddress(bool)                        {}
-func (*fakeHost) Identify(core.Contact) error              { return ErrUnrelated }
+func (*fakeHost) Identify(core.PushPull) error             { return ErrUnrelated }
 func (*fakeHost) Context() context.Context                 { return context.Background() }
 func (*fakeHost) Logger() hclog.Logger                     { return hclog.NewNullLogger() }
 
@@ -64,7 +64,7 @@ func (h *fakeHost) after(d time.Duration) []netip.AddrPort {
 
 func TestWhenASeedThatAnsweredIsTriedAgain(t *testing.T) {
 	lost := func(addr netip.AddrPort) func(*Joiner) {
-		return func(j *Joiner) { j.ContactLater(core.Contact{Addr: addr, Lost: "a"}) }
+		return func(j *Joiner) { j.ContactLater(core.PushPull{Addr: addr, LostName: "a"}) }
 	}
 	for _, tt := range []struct {
 		why   string

@@ -24,21 +24,21 @@ type Config struct {
 	// Watch takes over each stream that begins with WatchMagic, after that byte was read.
 	// It runs on its own goroutine, owns conn, and must return soon after Context has
 	// ended. Default: such streams are closed.
-	Watch func(conn net.Conn)
+	OnWatchStream func(conn net.Conn)
 	// WatchPacket receives each datagram that begins with WatchMagic. It runs on the
 	// receiving goroutine, must not block and must not keep b. Default: such datagrams
 	// are dropped.
-	WatchPacket func(b []byte, from netip.AddrPort)
+	OnWatchPacket func(b []byte, from netip.AddrPort)
 	// Urgent is a fast path for datagrams that consist of one user message. It gets the body, and
 	// reports whether it handled it. It runs on the receiving goroutine and must not block, but may
 	// keep b. Other datagrams go to memberlist, which passes them through two more goroutines.
 	// Default: all go to memberlist.
-	Urgent func(b []byte) bool
+	FastPath func(b []byte) bool
 	// Stale is called for each message encrypted with a key that is being replaced, with
 	// the key's fingerprint. The sender of a datagram is identified by from, its source
 	// address, and that of a stream by state, the user state in its push/pull, or nil. It
 	// runs on the receiving goroutine and must not block. Default: none.
-	Stale func(fingerprint string, from netip.AddrPort, state []byte)
+	OnOldKey func(fingerprint string, from netip.AddrPort, state []byte)
 	// Logger receives the lines of memberlist and the port, with corrected levels.
 	// Default: none.
 	Logger hclog.Logger
@@ -96,14 +96,14 @@ func (c Config) withDefaults() Config {
 	if c.Keys == nil {
 		c.Keys = plainText{}
 	}
-	if c.WatchPacket == nil {
-		c.WatchPacket = func([]byte, netip.AddrPort) {}
+	if c.OnWatchPacket == nil {
+		c.OnWatchPacket = func([]byte, netip.AddrPort) {}
 	}
-	if c.Urgent == nil {
-		c.Urgent = func([]byte) bool { return false }
+	if c.FastPath == nil {
+		c.FastPath = func([]byte) bool { return false }
 	}
-	if c.Stale == nil {
-		c.Stale = func(string, netip.AddrPort, []byte) {}
+	if c.OnOldKey == nil {
+		c.OnOldKey = func(string, netip.AddrPort, []byte) {}
 	}
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()

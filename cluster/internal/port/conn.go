@@ -128,7 +128,7 @@ func (c *limitedConn) readRequest(first []byte) error {
 	}
 	if label != c.limiter.label {
 		if label != "" {
-			c.refuse(refusedLabel)
+			c.refuse(reasonWrongLabel)
 		}
 		return nil // memberlist logs the wrong label
 	}
@@ -140,10 +140,10 @@ func (c *limitedConn) readRequest(first []byte) error {
 	case err != nil:
 		return err
 	case kind == msgEncrypted && keys.Primary() == "":
-		c.refuse(refusedSealed)
+		c.refuse(reasonNoKey)
 		return errNoKey
 	case plainRequest && !keys.TakesPlain():
-		c.refuse(refusedPlain)
+		c.refuse(reasonKeyRequired)
 		return errNotEncrypted
 	}
 	if _, err := c.in.readMessage(); err != nil {
@@ -151,7 +151,7 @@ func (c *limitedConn) readRequest(first []byte) error {
 	}
 	err = c.decrypt(kind, start)
 	if errors.Is(err, errWrongKey) {
-		c.refuse(refusedKey)
+		c.refuse(reasonWrongKey)
 	}
 	return err
 }

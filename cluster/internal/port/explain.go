@@ -22,27 +22,27 @@ import (
 // These are the error messages sent to a stream that is refused, at most 31 bytes each. They reveal
 // neither labels nor keys.
 const (
-	refusedLabel  = "label of another cluster"
-	refusedKey    = "another gossip key"
-	refusedPlain  = "a gossip key is needed"
-	refusedSealed = "no gossip key here"
+	reasonWrongLabel  = "label of another cluster"
+	reasonWrongKey    = "another gossip key"
+	reasonKeyRequired = "a gossip key is needed"
+	reasonNoKey       = "no gossip key here"
 )
 
 // Misfit is the cause of a failed join when the configurations do not match: the remote member has
 // another cluster label or another gossip key.
-type Misfit struct {
-	Text    string // describes the mismatch
-	Fix     string // how to correct the local configuration
-	Keyless bool   // the local member has no key and the remote one has
+type MismatchError struct {
+	Text            string // describes the mismatch
+	Fix             string // how to correct the local configuration
+	LocalKeyMissing bool   // the local member has no key and the remote one has
 }
 
-func (m *Misfit) Error() string { return m.Text + ": " + m.Fix }
+func (m *MismatchError) Error() string { return m.Text + ": " + m.Fix }
 
 // Brief returns Text.
-func (m *Misfit) Brief() string { return m.Text }
+func (m *MismatchError) Brief() string { return m.Text }
 
 // IsMisfit identifies the type to packages that cannot import this one.
-func (m *Misfit) IsMisfit() {}
+func (m *MismatchError) IsMisfit() {}
 
 // joinError says why the exchange with addr has failed.
 type joinError struct {
@@ -59,7 +59,7 @@ func (e *joinError) Dialled() string { return e.addr.String() }
 const fixCopyKey = "copy a member's key file and give it with --encrypt-file"
 
 // Attempt is a traced attempt to join. It is not safe for concurrent use.
-type Attempt struct {
+type JoinAttempt struct {
 	// Name identifies the attempt to the transport. Pass NAME/ADDR to memberlist.Join. No member
 	// has such a name.
 	Name string
@@ -69,9 +69,9 @@ type Attempt struct {
 }
 
 // Attempt returns a new attempt to join. The caller must call Done after it.
-func (p *Port) Attempt() *Attempt {
-	a := &Attempt{
-		Name:  "join " + strconv.FormatUint(p.joins.Add(1), 10), // names of members have no space
+func (p *Port) NewJoinAttempt() *JoinAttempt {
+	a := &JoinAttempt{
+		Name:  "join " + strconv.FormatUint(p.numJoins.Add(1), 10), // names of members have no space
 		port:  p,
 		trace: &joinTrace{},
 	}
@@ -80,25 +80,25 @@ func (p *Port) Attempt() *Attempt {
 }
 
 // Done releases the trace.
-func (a *Attempt) Done() { a.port.traces.Delete(a.Name) }
+func (a *JoinAttempt) Done() { a.port.traces.Delete(a.Name) }
 
 // Explain turns err, memberlist's error for the failed exchange with addr, into one with
 // a cause and a fix.
-func (a *Attempt) Explain(addr netip.AddrPort, err error) error {
+func (a *JoinAttempt) Explain(addr netip.AddrPort, err error) error {
 	return explainJoin(addr, err, a.trace, a.port.cfg.Label, a.port.cfg.Keys.Primary())
 }
 
 // joinTrace records the dial and the answer of one attempt to join. memberlist passes the name
 // before the '/' of an address to the transport, which finds the trace by it.
 type joinTrace struct {
-	mu      sync.Mutex
-	dialErr error
-	dialled bool   // the dial has ended, with dialErr
-	head    []byte // the first tracedBytes of the answer
-	size    int    // length of the answer in bytes
-	readErr error
-	read    bool   // reading the answer has ended, with readErr
-	state   []byte // the first tracedBytes of the user state in the answer
+	mu       sync.Mutex
+	dialErr  error
+	dialDone bool   // the dial has ended, with dialErr
+	head     []byte // the first tracedBytes of the answer
+	size     int    // length of the answer in bytes
+	readErr  error
+	readDone bool   // reading the answer has ended, with readErr
+	state    []byte // the first tracedBytes of the user state in the answer
 }
 
 const tracedBytes = 256
@@ -110,7 +110,7 @@ func (t *joinTrace) recordDial(err error) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.dialled = true
+	t.dialDone = true
 	t.dialErr = err
 }
 
@@ -124,7 +124,7 @@ func (t *joinTrace) recordState(message []byte) {
 
 // State returns the first 256 bytes of the user state that the other end answered with,
 // nil if there was no answer.
-func (a *Attempt) State() []byte {
+func (a *JoinAttempt) RemoteState() []byte {
 	a.trace.mu.Lock()
 	defer a.trace.mu.Unlock()
 	return a.trace.state
@@ -134,7 +134,7 @@ func (a *Attempt) State() []byte {
 func (t *joinTrace) recordAnswer(in *messageReader, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.read = true
+	t.readDone = true
 	t.readErr = err
 	if len(in.chunks) > 0 {
 		t.head = append([]byte(nil), in.chunks[0][:min(in.size, tracedBytes)]...)
@@ -151,23 +151,23 @@ func explainJoin(addr netip.AddrPort, err error, t *joinTrace, label, key string
 		return &joinError{addr, fmt.Errorf(format, args...)}
 	}
 	switch {
-	case !t.dialled:
+	case !t.dialDone:
 	case t.dialErr != nil:
 		return errorf("%w", explainDial(t.dialErr))
-	case !t.read: // the stream broke during the request
+	case !t.readDone: // the stream broke during the request
 		return errorf("the stream broke before all was sent: %s", lastCause(err))
 	case len(t.head) == 0:
 		return errorf("%w", explainNoAnswer(t.readErr))
-	case t.head[0] == msgEncrypted && key == "", t.refusedWith(refusedPlain) && key == "":
-		return errorf("%w", &Misfit{Text: "the cluster there is encrypted and this peer has no key", Fix: fixCopyKey, Keyless: true})
-	case t.refusedWith(refusedPlain):
+	case t.head[0] == msgEncrypted && key == "", t.refusedWith(reasonKeyRequired) && key == "":
+		return errorf("%w", &MismatchError{Text: "the cluster there is encrypted and this peer has no key", Fix: fixCopyKey, LocalKeyMissing: true})
+	case t.refusedWith(reasonKeyRequired):
 		return errorf("the member there already requires encryption, and this one still sends plain text for members without the key: see `peer keyring list`")
-	case errors.Is(t.readErr, errWrongKey), t.refusedWith(refusedKey):
-		return errorf("%w", &Misfit{Text: "the cluster there uses another gossip key" + withFingerprint(key), Fix: fixCopyKey})
-	case t.refusedWith(refusedLabel):
-		return errorf("%w", &Misfit{Text: fmt.Sprintf("the cluster there has another label than %q", label), Fix: "give --cluster the label that its members have"})
-	case t.refusedWith(refusedSealed), errors.Is(t.readErr, errNotEncrypted):
-		return errorf("%w", &Misfit{
+	case errors.Is(t.readErr, errWrongKey), t.refusedWith(reasonWrongKey):
+		return errorf("%w", &MismatchError{Text: "the cluster there uses another gossip key" + withFingerprint(key), Fix: fixCopyKey})
+	case t.refusedWith(reasonWrongLabel):
+		return errorf("%w", &MismatchError{Text: fmt.Sprintf("the cluster there has another label than %q", label), Fix: "give --cluster the label that its members have"})
+	case t.refusedWith(reasonNoKey), errors.Is(t.readErr, errNotEncrypted):
+		return errorf("%w", &MismatchError{
 			Text: "the cluster there is not encrypted and this peer has a key" + withFingerprint(key),
 			Fix:  "give its members this peer's key file, or start this peer without --encrypt-file",
 		})

@@ -306,10 +306,10 @@ func cutFrom(s string) (string, netip.AddrPort) {
 // sanitize returns p as one printable line of bounded length, because the names and errors in it
 // may come from unauthenticated senders.
 func sanitize(p []byte) string {
-	const enough = 4 * maxLogLine // the source at the end of a line must survive
+	const maxLen = 4 * maxLogLine // the source at the end of a line must survive
 	s := strings.TrimSpace(string(p))
-	if len(s) > enough {
-		s = s[:enough/2] + "…" + s[len(s)-enough/2:]
+	if len(s) > maxLen {
+		s = s[:maxLen/2] + "…" + s[len(s)-maxLen/2:]
 	}
 	return strings.Map(func(r rune) rune {
 		if r == utf8.RuneError || !unicode.IsPrint(r) {
@@ -348,14 +348,14 @@ type logWindow struct {
 // allow reports whether a line with key k may be shown now, whether k shares the overflow window
 // because too many keys are tracked, and how many lines were suppressed since the last one shown.
 func (l *logLimiter[K]) allow(k K, now time.Time) (show, overflowed bool, suppressed int) {
-	if a := l.windows[k]; a != nil {
-		show, suppressed = a.allow(now)
+	if w := l.windows[k]; w != nil {
+		show, suppressed = w.allow(now)
 		return show, false, suppressed
 	}
 	if len(l.windows) >= l.maxKeys {
-		for k, a := range l.windows {
-			if !a.active(now) {
-				l.overflow.suppressed += a.suppressed
+		for k, w := range l.windows {
+			if !w.active(now) {
+				l.overflow.suppressed += w.suppressed
 				delete(l.windows, k)
 			}
 		}
@@ -373,17 +373,17 @@ func (l *logLimiter[K]) allow(k K, now time.Time) (show, overflowed bool, suppre
 
 // active reports whether a line was shown in the minute before now. It is false if the clock was
 // set back; otherwise nothing would be shown until the clock catches up.
-func (a *logWindow) active(now time.Time) bool {
-	age := now.Sub(a.since)
+func (w *logWindow) active(now time.Time) bool {
+	age := now.Sub(w.since)
 	return age >= 0 && age < warnEvery
 }
 
-func (a *logWindow) allow(now time.Time) (show bool, suppressed int) {
-	if a.active(now) {
-		a.suppressed++
+func (w *logWindow) allow(now time.Time) (show bool, suppressed int) {
+	if w.active(now) {
+		w.suppressed++
 		return false, 0
 	}
-	suppressed = a.suppressed
-	*a = logWindow{since: now}
+	suppressed = w.suppressed
+	*w = logWindow{since: now}
 	return true, suppressed
 }

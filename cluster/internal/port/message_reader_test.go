@@ -92,7 +92,7 @@ func TestIntakeTakesWhatPeersSend(t *testing.T) {
 		{"ping", encodeMessage(msgPing, pingBody{1 << 31, "p1#0000000000000005"})},
 		{"ack", encodeMessage(msgAck, ackBody{7, nil})},
 		{"error", encodeMessage(msgError, errorBody{strings.Repeat("x", 300)})},
-		{"own error", errorMessage(refusedLabel)},
+		{"own error", errorMessage(reasonWrongLabel)},
 		{"encrypted", append(binary.BigEndian.AppendUint32([]byte{msgEncrypted}, 100_000), make([]byte, 100_000)...)},
 	} {
 		for _, label := range []string{"", "l", strings.Repeat("l", 255)} {

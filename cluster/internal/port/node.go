@@ -16,7 +16,7 @@ import (
 // Introduce tells the local memberlist that the node name is alive, by injecting an alive message.
 // memberlist ignores it if it knows the node in this incarnation or a later one. versions is the
 // result of memberlist.Config.BuildVsnArray.
-func (p *Port) Introduce(name string, incarnation uint32, addr netip.AddrPort, meta, versions []byte) {
+func (p *Port) InjectAlive(name string, incarnation uint32, addr netip.AddrPort, meta, versions []byte) {
 	b := append(p.labelHeader(), msgAlive, 0x86) // a MessagePack map of 6 fields
 	b = appendNumber(b, "Incarnation", incarnation)
 	b = appendBytes(b, "Node", []byte(name))

@@ -61,7 +61,7 @@ func (p *Port) readPackets() {
 		}
 		source = netip.AddrPortFrom(source.Addr().Unmap(), source.Port())
 		if buf[0] == WatchMagic {
-			p.cfg.WatchPacket(buf[:n], source)
+			p.cfg.OnWatchPacket(buf[:n], source)
 			continue
 		}
 		// openPacket copies, because memberlist keeps parts of the datagram.
@@ -78,7 +78,7 @@ func (p *Port) readPackets() {
 			p.log.logRefused(source, err)
 			continue
 		}
-		if ours && message[0] == msgUser && p.cfg.Urgent(message[1:]) {
+		if ours && message[0] == msgUser && p.cfg.FastPath(message[1:]) {
 			continue
 		}
 		select {
@@ -108,7 +108,7 @@ func (p *Port) openPacket(b []byte, from netip.AddrPort) ([]byte, error) {
 		return nil, errReplayed
 	}
 	if key.Old() {
-		p.cfg.Stale(key.Fingerprint(), from, nil)
+		p.cfg.OnOldKey(key.Fingerprint(), from, nil)
 	}
 	return message, nil
 }

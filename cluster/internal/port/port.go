@@ -35,7 +35,7 @@ type Port struct {
 	log      *memberlistWriter
 	limiter  *streamLimiter
 	traces   sync.Map      // *joinTrace by Attempt.Name
-	joins    atomic.Uint64 // number of Attempts so far, to give each a unique name
+	numJoins atomic.Uint64 // number of Attempts so far, to give each a unique name
 
 	ctx    context.Context // canceled by Shutdown
 	cancel context.CancelFunc

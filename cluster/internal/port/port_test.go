@@ -162,7 +162,7 @@ func TestMessagesArrive(t *testing.T) {
 			to := openTestPort(t, func(c *Config) {
 				c.Keys = tt.to
 				c.Logger = hclog.New(&hclog.LoggerOptions{Output: &out})
-				c.Stale = func(fingerprint string, from netip.AddrPort, state []byte) {
+				c.OnOldKey = func(fingerprint string, from netip.AddrPort, state []byte) {
 					mu.Lock()
 					defer mu.Unlock()
 					stale = append(stale, fingerprint)
@@ -181,7 +181,7 @@ func TestMessagesArrive(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			a := from.Attempt()
+			a := from.NewJoinAttempt()
 			defer a.Done()
 			conn, err := from.DialAddressTimeout(memberlist.Address{Addr: addr, Name: a.Name}, time.Second)
 			if err != nil {
@@ -267,7 +267,7 @@ func TestWatchStreams(t *testing.T) {
 	ended := make(chan struct{})
 	var p *Port
 	p = openTestPort(t, func(c *Config) {
-		c.Watch = func(conn net.Conn) {
+		c.OnWatchStream = func(conn net.Conn) {
 			defer conn.Close()
 			b := make([]byte, 5)
 			_, _ = io.ReadFull(conn, b)
@@ -304,8 +304,8 @@ func TestWatchStreams(t *testing.T) {
 func TestAttemptsAreTheirOwn(t *testing.T) {
 	p := openTestPort(t, nil)
 	at := netip.MustParseAddrPort("127.0.0.1:1")
-	mine := p.Attempt()
-	other := p.Attempt()
+	mine := p.NewJoinAttempt()
+	other := p.NewJoinAttempt()
 	defer other.Done()
 	if mine.Name == other.Name || !strings.Contains(mine.Name, " ") {
 		t.Errorf("names %q and %q", mine.Name, other.Name)

@@ -44,10 +44,10 @@ func (p *Port) route(c *limitedConn) {
 	var first [1]byte
 	_ = c.Conn.SetReadDeadline(time.Now().Add(firstByteTimeout))
 	_, err := io.ReadFull(c.Conn, first[:])
-	if err == nil && first[0] == WatchMagic && p.cfg.Watch != nil {
+	if err == nil && first[0] == WatchMagic && p.cfg.OnWatchStream != nil {
 		if stop() {
 			_ = c.Conn.SetReadDeadline(time.Time{})
-			p.cfg.Watch(c.Conn)
+			p.cfg.OnWatchStream(c.Conn)
 		}
 		c.release()
 		return
@@ -64,7 +64,7 @@ func (p *Port) route(c *limitedConn) {
 		return
 	}
 	if c.recvKey != nil && c.recvKey.Old() {
-		p.cfg.Stale(c.recvKey.Fingerprint(), netip.AddrPort{}, userState(c.plain))
+		p.cfg.OnOldKey(c.recvKey.Fingerprint(), netip.AddrPort{}, userState(c.plain))
 	}
 	select {
 	case p.streams <- c:
@@ -136,7 +136,7 @@ func (p *Port) Send(ctx context.Context, addr netip.AddrPort, frame []byte, key 
 // Pull returns the user state of the member at addr. It sends a push/pull without nodes and state,
 // so that the other side learns nothing. An error is explained as by Attempt.Explain.
 func (p *Port) Pull(addr netip.AddrPort) ([]byte, error) {
-	a := p.Attempt()
+	a := p.NewJoinAttempt()
 	defer a.Done()
 	conn, err := p.DialAddressTimeout(memberlist.Address{Addr: addr.String(), Name: a.Name}, maxDialTime)
 	if err != nil {

@@ -48,33 +48,33 @@ func newStreamLimiter(cfg Config) *streamLimiter {
 }
 
 // admit adds an accepted stream, and closes another one if there are too many.
-func (g *streamLimiter) admit(conn net.Conn) *limitedConn {
-	c := &limitedConn{Conn: conn, limiter: g, source: netip.IPv6Unspecified()}
+func (sl *streamLimiter) admit(conn net.Conn) *limitedConn {
+	c := &limitedConn{Conn: conn, limiter: sl, source: netip.IPv6Unspecified()}
 	if a, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
 		c.source = sourceOf(a.AddrPort().Addr())
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.inbound() >= maxStreams {
-		g.evict(g.oldestOfBusiestSource())
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	if sl.countInbound() >= maxStreams {
+		sl.evict(sl.oldestOfBusiestSource())
 	}
-	g.streams = append(g.streams, c)
+	sl.streams = append(sl.streams, c)
 	return c
 }
 
 // addDialled adds an outbound stream. trace may be nil.
-func (g *streamLimiter) addDialled(conn net.Conn, trace *joinTrace) *limitedConn {
-	c := &limitedConn{Conn: conn, limiter: g, trace: trace}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.streams = append(g.streams, c)
+func (sl *streamLimiter) addDialled(conn net.Conn, trace *joinTrace) *limitedConn {
+	c := &limitedConn{Conn: conn, limiter: sl, trace: trace}
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	sl.streams = append(sl.streams, c)
 	return c
 }
 
 // inbound counts the accepted streams. The caller holds g.mu.
-func (g *streamLimiter) inbound() int {
+func (sl *streamLimiter) countInbound() int {
 	n := 0
-	for _, c := range g.streams {
+	for _, c := range sl.streams {
 		if c.source.IsValid() {
 			n++
 		}
@@ -84,16 +84,16 @@ func (g *streamLimiter) inbound() int {
 
 // oldestOfBusiestSource returns the oldest stream of the source that has the most streams. The
 // caller holds g.mu.
-func (g *streamLimiter) oldestOfBusiestSource() *limitedConn {
-	count := make(map[netip.Addr]int, len(g.streams))
+func (sl *streamLimiter) oldestOfBusiestSource() *limitedConn {
+	count := make(map[netip.Addr]int, len(sl.streams))
 	most := 0
-	for _, c := range g.streams {
+	for _, c := range sl.streams {
 		if c.source.IsValid() {
 			count[c.source]++
 			most = max(most, count[c.source])
 		}
 	}
-	for _, c := range g.streams {
+	for _, c := range sl.streams {
 		if c.source.IsValid() && count[c.source] == most {
 			return c
 		}
@@ -102,24 +102,24 @@ func (g *streamLimiter) oldestOfBusiestSource() *limitedConn {
 }
 
 // evict closes c. The caller holds g.mu; closing a socket does not block.
-func (g *streamLimiter) evict(c *limitedConn) {
+func (sl *streamLimiter) evict(c *limitedConn) {
 	c.evicted = true
 	c.pendingFree = c.reserved
-	g.pendingFree += c.reserved
-	g.untrack(c)
+	sl.pendingFree += c.reserved
+	sl.untrack(c)
 	c.Conn.Close()
 }
 
 // untrack stops counting c. The caller holds g.mu.
-func (g *streamLimiter) untrack(c *limitedConn) {
+func (sl *streamLimiter) untrack(c *limitedConn) {
 	if c.untracked {
 		return
 	}
 	c.untracked = true
-	g.reserved -= c.reserved
-	for i, o := range g.streams {
+	sl.reserved -= c.reserved
+	for i, o := range sl.streams {
 		if o == c {
-			g.streams = append(g.streams[:i], g.streams[i+1:]...)
+			sl.streams = append(sl.streams[:i], sl.streams[i+1:]...)
 			return
 		}
 	}
@@ -129,13 +129,13 @@ func (g *streamLimiter) untrack(c *limitedConn) {
 // exceed maxReservedBytes, it evicts streams of the source that uses the most. Their memory is free
 // only once their goroutines run, so reserve waits up to evictionWait for that.
 func (c *limitedConn) reserve(total int) error {
-	g := c.limiter
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for end := time.Now().Add(evictionWait); g.pendingFree > maxReservedBytes && !c.evicted && time.Now().Before(end); {
-		g.mu.Unlock()
+	sl := c.limiter
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	for end := time.Now().Add(evictionWait); sl.pendingFree > maxReservedBytes && !c.evicted && time.Now().Before(end); {
+		sl.mu.Unlock()
 		time.Sleep(time.Millisecond)
-		g.mu.Lock()
+		sl.mu.Lock()
 	}
 	if c.evicted {
 		return errEvicted
@@ -143,11 +143,11 @@ func (c *limitedConn) reserve(total int) error {
 	if c.untracked {
 		return net.ErrClosed
 	}
-	g.reserved += total - c.reserved
+	sl.reserved += total - c.reserved
 	c.reserved = total
-	for g.reserved > maxReservedBytes {
-		largest := g.largestOfHeaviestSource()
-		g.evict(largest)
+	for sl.reserved > maxReservedBytes {
+		largest := sl.largestOfHeaviestSource()
+		sl.evict(largest)
 		if largest == c {
 			return errEvicted
 		}
@@ -157,14 +157,14 @@ func (c *limitedConn) reserve(total int) error {
 
 // largestOfHeaviestSource returns the largest stream of the source whose streams take most memory
 // together. A dialled stream is a source of its own. The caller holds g.mu.
-func (g *streamLimiter) largestOfHeaviestSource() *limitedConn {
-	sum := make(map[netip.Addr]int, len(g.streams))
-	for _, c := range g.streams {
+func (sl *streamLimiter) largestOfHeaviestSource() *limitedConn {
+	sum := make(map[netip.Addr]int, len(sl.streams))
+	for _, c := range sl.streams {
 		if c.source.IsValid() {
 			sum[c.source] += c.reserved
 		}
 	}
-	return slices.MaxFunc(g.streams, func(a, b *limitedConn) int {
+	return slices.MaxFunc(sl.streams, func(a, b *limitedConn) int {
 		return cmp.Or(max(sum[a.source], a.reserved)-max(sum[b.source], b.reserved), a.reserved-b.reserved)
 	})
 }

@@ -254,7 +254,7 @@ func FuzzIntake(f *testing.F) {
 	f.Add(pushPullMessage(3, 20))
 	f.Add(append(encodeMessage(msgUser, userHeader{3}), "abc"...))
 	f.Add(append(binary.BigEndian.AppendUint32([]byte{msgEncrypted}, 4), "abcd"...))
-	f.Add(errorMessage(refusedKey))
+	f.Add(errorMessage(reasonWrongKey))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		held := 0
 		in := &messageReader{r: bytes.NewReader(b), limits: testLimits, reserve: func(n int) error { held = n; return nil }}

@@ -20,7 +20,7 @@ const (
 
 // Table is the part of [core.Core] that this package reads.
 type Table interface {
-	Lookup(core.ID) (core.Rec, bool)
+	Lookup(core.ID) (core.Record, bool)
 	Body(core.ID) (number uint64, body []byte)
 	Patch(core.ID) []byte
 }
@@ -46,21 +46,21 @@ func Announcement(t Table, id core.ID) []byte {
 	if patch == nil {
 		patch = wire.Diff(nil, body, maxDatagramBody)
 	}
-	return wire.NumberFrame(core.Number{Peer: id, Number: number}, patch)
+	return wire.NumberFrame(core.MetadataVersion{Peer: id, Version: number}, patch)
 }
 
 // Patched applies patch to the record in t and returns the result as version n. It reports false
 // if t already has that version, or lacks the base of the patch.
-func Patched(t Table, n core.Number, patch []byte) (core.Record, bool) {
+func Patched(t Table, n core.MetadataVersion, patch []byte) (core.Metadata, bool) {
 	current, base := t.Body(n.Peer)
-	if _, known := t.Lookup(n.Peer); !known || n.Number <= current {
-		return core.Record{}, false
+	if _, known := t.Lookup(n.Peer); !known || n.Version <= current {
+		return core.Metadata{}, false
 	}
 	body, err := wire.Apply(base, patch)
 	if err != nil {
-		return core.Record{}, false
+		return core.Metadata{}, false
 	}
-	in := core.Record{Peer: n.Peer, Number: n.Number, Body: body}
+	in := core.Metadata{Peer: n.Peer, Version: n.Version, Body: body}
 	if len(patch) <= maxDatagramBody {
 		in.Patch = slices.Clone(patch)
 	}
@@ -69,7 +69,7 @@ func Patched(t Table, n core.Number, patch []byte) (core.Record, bool) {
 
 // AppendState appends the records of the alive and suspect members to the state of a push/pull,
 // up to StateMost bytes.
-func AppendState(state []byte, t Table, members []core.Rec) []byte {
+func AppendState(state []byte, t Table, members []core.Record) []byte {
 	size := 0
 	for _, r := range members {
 		if number, body := t.Body(r.ID); number > 0 && r.State < core.Failed && size+len(body) <= StateMost {

@@ -20,9 +20,11 @@ type fakeTable struct {
 	body, patch []byte
 }
 
-func (t fakeTable) Lookup(id core.ID) (core.Rec, bool) { return core.Rec{ID: id}, id < firstUnknown }
-func (t fakeTable) Body(core.ID) (uint64, []byte)      { return t.number, t.body }
-func (t fakeTable) Patch(core.ID) []byte               { return t.patch }
+func (t fakeTable) Lookup(id core.ID) (core.Record, bool) {
+	return core.Record{ID: id}, id < firstUnknown
+}
+func (t fakeTable) Body(core.ID) (uint64, []byte) { return t.number, t.body }
+func (t fakeTable) Patch(core.ID) []byte          { return t.patch }
 
 // fakeNetwork records the frames that a Server sends. Its goroutines run only when the test calls
 // finish.
@@ -35,8 +37,8 @@ func (n *fakeNetwork) server(t fakeTable) *Server {
 	return NewServer(Config{
 		Read:   func(f func(Table)) { f(t) },
 		Spawn:  func(f func()) { n.spawned = append(n.spawned, f) },
-		Send:   func(_ core.Rec, frame []byte) { n.datagrams = append(n.datagrams, frame) },
-		Stream: func(_ core.Rec, frame []byte) { n.streams = append(n.streams, frame) },
+		Send:   func(_ core.Record, frame []byte) { n.datagrams = append(n.datagrams, frame) },
+		Stream: func(_ core.Record, frame []byte) { n.streams = append(n.streams, frame) },
 	})
 }
 
@@ -73,18 +75,18 @@ func TestAnswers(t *testing.T) {
 	for _, tt := range []struct {
 		why                string
 		server, asker      fakeTable
-		want               core.Want
+		want               core.MetadataRequest
 		datagrams, streams int
 	}{
-		{"a small record", small, fakeTable{}, core.Want{Least: 1}, 1, 0},
-		{"one that can be compressed", regular, before, core.Want{Least: 5}, 1, 0},
-		{"the last change", changed, before, core.Want{Least: 5}, 1, 0},
-		{"more than the last change", changed, fakeTable{}, core.Want{Least: 1}, 0, 1},
-		{"datagrams may be lost", regular, fakeTable{}, core.Want{Least: 1, Stream: true}, 0, 1},
-		{"a member of v0.3.0", regular, fakeTable{}, core.Want{}, 0, 1},
-		{"it has nothing newer", before, before, core.Want{Least: 5}, 0, 0},
-		{"it has nothing", fakeTable{}, fakeTable{}, core.Want{}, 0, 0},
-		{"a stranger", small, fakeTable{}, core.Want{From: firstUnknown, Least: 1}, 0, 0},
+		{"a small record", small, fakeTable{}, core.MetadataRequest{MinVersion: 1}, 1, 0},
+		{"one that can be compressed", regular, before, core.MetadataRequest{MinVersion: 5}, 1, 0},
+		{"the last change", changed, before, core.MetadataRequest{MinVersion: 5}, 1, 0},
+		{"more than the last change", changed, fakeTable{}, core.MetadataRequest{MinVersion: 1}, 0, 1},
+		{"datagrams may be lost", regular, fakeTable{}, core.MetadataRequest{MinVersion: 1, OverTCP: true}, 0, 1},
+		{"a member of v0.3.0", regular, fakeTable{}, core.MetadataRequest{}, 0, 1},
+		{"it has nothing newer", before, before, core.MetadataRequest{MinVersion: 5}, 0, 0},
+		{"it has nothing", fakeTable{}, fakeTable{}, core.MetadataRequest{}, 0, 0},
+		{"a stranger", small, fakeTable{}, core.MetadataRequest{From: firstUnknown, MinVersion: 1}, 0, 0},
 	} {
 		var n fakeNetwork
 		tt.want.Owner = owner
@@ -94,7 +96,7 @@ func TestAnswers(t *testing.T) {
 			t.Errorf("%s: %d datagrams and %d streams, want %d and %d", tt.why, len(n.datagrams), len(n.streams), tt.datagrams, tt.streams)
 		}
 		for _, frame := range slices.Concat(n.datagrams, n.streams) {
-			unwantedPatch := !tt.want.TakesPatches() && frame[0] != wire.FrameRecord
+			unwantedPatch := !tt.want.AcceptsPatches() && frame[0] != wire.FrameRecord
 			if !bytes.Equal(read(tt.asker, frame), tt.server.body) || unwantedPatch {
 				t.Errorf("%s: the member cannot read the answer %.40q", tt.why, frame)
 			}
@@ -110,7 +112,7 @@ func TestRequestsWait(t *testing.T) {
 	for _, members := range []int{100, 2 * maxQueuedRequests} {
 		n.streams = nil
 		for i := range 2 * members {
-			s.Serve(tb, core.Want{From: core.ID(i / 2), Owner: owner})
+			s.Serve(tb, core.MetadataRequest{From: core.ID(i / 2), Owner: owner})
 		}
 		workers := len(n.spawned)
 		n.finish()
@@ -127,7 +129,7 @@ func TestAnnouncement(t *testing.T) {
 	}
 	before := fakeTable{number: 4, body: noise(5000)}
 	frame := Announcement(fakeTable{number: 5, body: noise(5010), patch: Change(before.body, noise(5010))}, owner)
-	if n, err := core.ParseNumber(frame[1:]); frame[0] != core.FrameNumber || n != (core.Number{Peer: owner, Number: 5}) || err != nil {
+	if n, err := core.ParseMetadataVersion(frame[1:]); frame[0] != core.FrameMetadataVersion || n != (core.MetadataVersion{Peer: owner, Version: 5}) || err != nil {
 		t.Errorf("a large record is announced as %q", frame)
 	}
 	if !bytes.Equal(read(before, frame), noise(5010)) || read(fakeTable{}, frame) != nil {

@@ -22,9 +22,9 @@ type Config struct {
 	// Spawn runs f on a goroutine of its own, unless the peer is closed.
 	Spawn func(f func())
 	// Send queues a frame as a datagram, and does not block.
-	Send func(to core.Rec, frame []byte)
+	Send func(to core.Record, frame []byte)
 	// Stream sends a frame on a connection of its own.
-	Stream func(to core.Rec, frame []byte)
+	Stream func(to core.Record, frame []byte)
 }
 
 // Server answers the requests of other members for any record in the table.
@@ -32,8 +32,8 @@ type Server struct {
 	cfg Config
 
 	mu      sync.Mutex
-	queue   []core.Want         // requests that wait for a worker
-	pending map[requestKey]bool // requests that are queued or being answered
+	queue   []core.MetadataRequest // requests that wait for a worker
+	pending map[requestKey]bool    // requests that are queued or being answered
 	workers int
 }
 
@@ -45,10 +45,10 @@ func NewServer(cfg Config) *Server { return &Server{cfg: cfg, pending: map[reque
 
 // Serve answers the request w, unless t lacks the requested version too. It must be called on the
 // goroutine that owns t, and does not block.
-func (s *Server) Serve(t Table, w core.Want) {
+func (s *Server) Serve(t Table, w core.MetadataRequest) {
 	to, known := t.Lookup(w.From)
 	number, _ := t.Body(w.Owner)
-	if !known || number < max(w.Least, 1) {
+	if !known || number < max(w.MinVersion, 1) {
 		return
 	}
 	if frame := datagramFor(t, w); frame != nil {
@@ -59,8 +59,8 @@ func (s *Server) Serve(t Table, w core.Want) {
 }
 
 // datagramFor returns the answer to w as a datagram, or nil if the answer needs a stream.
-func datagramFor(t Table, w core.Want) []byte {
-	if w.Stream || !w.TakesPatches() {
+func datagramFor(t Table, w core.MetadataRequest) []byte {
+	if w.OverTCP || !w.AcceptsPatches() {
 		return nil
 	}
 	number, body := t.Body(w.Owner)
@@ -68,17 +68,17 @@ func datagramFor(t Table, w core.Want) []byte {
 		return wire.RecordFrame(w.Owner, number, body)
 	}
 	patch := t.Patch(w.Owner)
-	if patch == nil || w.Least != number { // the member lacks the base of that patch
+	if patch == nil || w.MinVersion != number { // the member lacks the base of that patch
 		patch = wire.Diff(nil, body, maxDatagramBody)
 	}
 	if patch == nil {
 		return nil
 	}
-	return wire.NumberFrame(core.Number{Peer: w.Owner, Number: number}, patch)
+	return wire.NumberFrame(core.MetadataVersion{Peer: w.Owner, Version: number}, patch)
 }
 
 // enqueue queues w for a stream, and reports whether the caller must start another worker.
-func (s *Server) enqueue(w core.Want) bool {
+func (s *Server) enqueue(w core.MetadataRequest) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := requestKey{w.From, w.Owner}
@@ -111,8 +111,8 @@ func (s *Server) work() {
 
 // stream sends the latest version of the requested record over TCP, compressed if the requester
 // supports patches.
-func (s *Server) stream(w core.Want) {
-	var to core.Rec
+func (s *Server) stream(w core.MetadataRequest) {
+	var to core.Record
 	var known bool
 	var number uint64
 	var body []byte
@@ -123,9 +123,9 @@ func (s *Server) stream(w core.Want) {
 	if !known || number == 0 {
 		return
 	}
-	if w.TakesPatches() {
+	if w.AcceptsPatches() {
 		if patch := wire.Diff(nil, body, len(body)); patch != nil {
-			s.cfg.Stream(to, wire.NumberFrame(core.Number{Peer: w.Owner, Number: number}, patch))
+			s.cfg.Stream(to, wire.NumberFrame(core.MetadataVersion{Peer: w.Owner, Version: number}, patch))
 			return
 		}
 	}

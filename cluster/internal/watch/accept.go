@@ -33,7 +33,7 @@ func (w *Watcher) Accept(conn net.Conn) {
 	_ = conn.SetDeadline(time.Now().Add(helloTimeout))
 	s, from, err := w.acceptHandshake(conn)
 	if err != nil {
-		if errors.Is(err, ErrStranger) {
+		if errors.Is(err, ErrAuth) {
 			w.badMACs.Add(1)
 		}
 		w.log.Debug("stream not accepted", "addr", conn.RemoteAddr(), "err", err)
@@ -49,17 +49,17 @@ func (w *Watcher) Accept(conn net.Conn) {
 // acceptHandshake is the acceptor's half of the handshake. It returns no stream if the
 // dialler only probes.
 func (w *Watcher) acceptHandshake(conn net.Conn) (s *stream, from uint64, err error) {
-	got, err := readMessage(conn, helloBodySize, Magic)
+	helloBytes, err := readMessage(conn, helloBodySize, Magic)
 	if err != nil {
 		return nil, 0, err
 	}
-	h, key, err := parseHello(got, w.secrets(netip.AddrPort{}))
+	h, key, err := parseHello(helloBytes, w.secrets(netip.AddrPort{}))
 	if err != nil {
 		return nil, 0, err
 	}
 	r := reply{version: commonVersion(h.versions, w.cfg.Versions), versions: w.cfg.Versions, id: w.cfg.Self, nonce: newNonce()}
-	sent := r.encode(key, got)
-	if _, err := conn.Write(sent); err != nil {
+	replyBytes := r.encode(key, helloBytes)
+	if _, err := conn.Write(replyBytes); err != nil {
 		return nil, 0, err
 	}
 	var confirm [macSize]byte
@@ -71,15 +71,15 @@ func (w *Watcher) acceptHandshake(conn net.Conn) (s *stream, from uint64, err er
 		return nil, 0, versionError(w.cfg.Versions, h.versions)
 	case err != nil:
 		return nil, 0, err
-	case !key.verify(confirm[:], "confirm", got, sent):
-		return nil, 0, ErrStranger
+	case !key.verify(confirm[:], "confirm", helloBytes, replyBytes):
+		return nil, 0, ErrAuth
 	}
 	return newStream(conn, false, key, h.nonce, r.nonce), h.from, nil
 }
 
 // admit keeps s if Config.Know accepts the peer from within knownPeerWait, and ends s otherwise.
-func (w *Watcher) admit(s *stream, from uint64) {
-	known := w.cfg.Know(from)
+func (w *Watcher) admit(s *stream, peerID uint64) {
+	known := w.cfg.IsKnown(peerID)
 	if !known {
 		poll := time.NewTicker(knownPeerPoll)
 		defer poll.Stop()
@@ -91,8 +91,8 @@ func (w *Watcher) admit(s *stream, from uint64) {
 				w.closeConn(s.conn)
 				return
 			}
-			known = w.cfg.Know(from)
+			known = w.cfg.IsKnown(peerID)
 		}
 	}
-	w.keepAccepted(s, from, known)
+	w.installAccepted(s, peerID, known)
 }

@@ -99,10 +99,10 @@ func newAcceptor() *acceptor {
 	a := &acceptor{}
 	a.Watcher = New(Config{
 		Self: goldenHello.want, Label: "golden",
-		Keys: func(netip.AddrPort) [][]byte { return [][]byte{[]byte("0123456789abcdef0123456789abcdef")} },
-		Know: func(uint64) bool { return true },
-		Send: func([]byte, netip.AddrPort) { a.echoes++ },
-		On: func(e Event) {
+		Keys:    func(netip.AddrPort) [][]byte { return [][]byte{[]byte("0123456789abcdef0123456789abcdef")} },
+		IsKnown: func(uint64) bool { return true },
+		Send:    func([]byte, netip.AddrPort) { a.echoes++ },
+		OnEvent: func(e Event) {
 			a.mu.Lock()
 			defer a.mu.Unlock()
 			if e.Kind != Heard {
@@ -152,7 +152,7 @@ func (a *acceptor) play(t *testing.T, s *stream, script []byte) {
 			_, _ = s.conn.Write(frame)
 			open = false
 		case stepDatagram:
-			a.Packet(s.datagrams.encode(uint32(arg)), netip.AddrPort{})
+			a.HandlePacket(s.datagrams.encode(uint32(arg)), netip.AddrPort{})
 			if open && arg > newest {
 				heard = time.Now()
 				newest = arg
@@ -160,13 +160,13 @@ func (a *acceptor) play(t *testing.T, s *stream, script []byte) {
 			}
 		case stepForgedDatagram:
 			b := append(binary.BigEndian.AppendUint32([]byte{Magic}, s.datagrams.id), script[2:]...)
-			a.Packet(slices.Clip(b[:min(len(b), int(arg))]), netip.AddrPort{})
+			a.HandlePacket(slices.Clip(b[:min(len(b), int(arg))]), netip.AddrPort{})
 		case stepWait:
 			time.Sleep(time.Duration(arg) * time.Second / 10)
 		}
 		a.want(t, events...)
 		links := a.Links(nil)
-		wrongHeard := open && len(links) == 1 && !links[0].Heard.Equal(heard)
+		wrongHeard := open && len(links) == 1 && !links[0].LastHeard.Equal(heard)
 		if open != (len(links) == 1) || wrongHeard || a.echoes != echoes {
 			t.Fatalf("after %x: %+v and %d echoes, want open %v, heard at %v and %d echoes", script[:2], links, a.echoes, open, heard, echoes)
 		}

@@ -16,7 +16,7 @@ const (
 	udpReliableAfter = 8
 	// repeatAfter is when a heartbeat that was sent as a datagram alone is repeated on
 	// the stream: as early as TCP would have retransmitted it.
-	repeatAfter = 150 * time.Millisecond
+	retransmitAfter = 150 * time.Millisecond
 	// udpBlockedAfter is how many consecutive heartbeats must be echoed only on the stream before
 	// UDP counts as blocked. With 10 % packet loss that is a false alarm for one heartbeat in 150.
 	udpBlockedAfter = 3
@@ -64,10 +64,10 @@ func (b *beatTracker) next(now int64) (n uint32, stream bool) {
 
 // tryRepeat reports whether to write the newest heartbeat to the stream, because its datagram or
 // the echo seems to be lost. If so, it records the heartbeat as written.
-func (b *beatTracker) tryRepeat(now int64) bool {
+func (b *beatTracker) tryRetransmit(now int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	overdue := b.lastEchoed != b.sent && now-b.sentAt[b.sent%maxPending] >= int64(repeatAfter)
+	overdue := b.lastEchoed != b.sent && now-b.sentAt[b.sent%maxPending] >= int64(retransmitAfter)
 	alreadyOnStream := b.streamSent != 0 && b.streamBeats[b.streamSent%maxPending] == b.sent
 	if !overdue || alreadyOnStream {
 		return false
@@ -129,7 +129,7 @@ func (b *beatTracker) udpStatus() (works, blocked bool) {
 
 // pending returns how long the oldest missing echo is overdue, 0 if none is missing. The round-trip
 // time is subtracted, so that a distant peer does not look like packet loss.
-func (b *beatTracker) pending(now int64) time.Duration {
+func (b *beatTracker) echoWait(now int64) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.lastEchoed == b.sent {

@@ -53,7 +53,7 @@ func (w *world) withDatagrams(id uint64) (*peer, *fakeUDP) {
 			if err != nil {
 				return
 			}
-			p.Packet(b[:n], from.(*net.UDPAddr).AddrPort())
+			p.HandlePacket(b[:n], from.(*net.UDPAddr).AddrPort())
 		}
 	}()
 	w.Cleanup(func() {
@@ -82,12 +82,12 @@ func beatAndRepeat(d time.Duration, a, b *peer) (silence time.Duration) {
 	for at := time.Duration(0); at < d; at += step {
 		switch at % (750 * time.Millisecond) {
 		case 0:
-			a.Beat()
+			a.SendHeartbeats()
 		case 200 * time.Millisecond:
-			a.Repeat()
+			a.Retransmit()
 		}
 		time.Sleep(step)
-		silence = max(silence, time.Since(a.link().Heard), time.Since(b.link().Heard))
+		silence = max(silence, time.Since(a.link().LastHeard), time.Since(b.link().LastHeard))
 	}
 	return silence
 }
@@ -108,7 +108,7 @@ func TestBeatsAreDatagrams(t *testing.T) {
 		if n := after.Packets - before.Packets; n != 80 {
 			w.Errorf("%d datagrams in a minute, want 80", n)
 		}
-		if p := a.link().Pending; p != 0 {
+		if p := a.link().EchoWait; p != 0 {
 			w.Errorf("pending %v", p)
 		}
 		w.want("dialler", a.news(), "")
@@ -151,31 +151,31 @@ func TestDatagramsOfStrangers(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b, fromA, fromB := w.pairWithDatagrams()
 		beatAndRepeat(3*time.Second, a, b)
-		heard := b.link().Heard
+		heard := b.link().LastHeard
 		answers := len(fromB.sent)
 		for _, d := range fromA.sent {
-			b.Packet(d, a.addr)
+			b.HandlePacket(d, a.addr)
 			for i := range d {
 				bad := slices.Clone(d)
 				bad[i] ^= 1
-				b.Packet(bad, a.addr)
-				b.Packet(d[:i], a.addr)
+				b.HandlePacket(bad, a.addr)
+				b.HandlePacket(d[:i], a.addr)
 			}
 		}
 		for _, d := range fromB.sent { // it does not take its own for those of the other
-			b.Packet(d, a.addr)
+			b.HandlePacket(d, a.addr)
 		}
-		if l := b.link(); l.Heard != heard || !l.In {
-			w.Errorf("heard %v later by what was forged or replayed, stream stands: %v", l.Heard.Sub(heard), l.In)
+		if l := b.link(); l.LastHeard != heard || !l.In {
+			w.Errorf("heard %v later by what was forged or replayed, stream stands: %v", l.LastHeard.Sub(heard), l.In)
 		}
 		if n := len(fromB.sent) - answers; n != 0 {
 			w.Errorf("%d answers to that", n)
 		}
-		if b.Strangers() == 0 {
+		if b.AuthFailures() == 0 {
 			w.Error("no stranger was counted")
 		}
-		a.Hang(2, watch.Goodbye)
+		a.Disconnect(2, watch.Goodbye)
 		time.Sleep(100 * time.Millisecond)
-		b.Packet(fromA.sent[0], a.addr) // the datagram's stream has ended
+		b.HandlePacket(fromA.sent[0], a.addr) // the datagram's stream has ended
 	})
 }

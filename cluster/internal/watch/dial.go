@@ -92,9 +92,9 @@ func (w *Watcher) dial(ctx context.Context, a *dialAttempt) {
 		case err == nil && a.probe:
 			e.Kind = Answered
 		case err == nil:
-			w.keepDialled(s, a)
+			w.installDialled(s, a)
 			return
-		case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, ErrInstance):
+		case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, ErrWrongPeer):
 			e.Kind = Refused
 		case try < maxRedials && mayRetry(err):
 			t := time.NewTimer(redialWait)
@@ -107,7 +107,7 @@ func (w *Watcher) dial(ctx context.Context, a *dialAttempt) {
 		}
 		if w.endAttempt(a) {
 			w.log.Debug("dialled", "member", memberID(a.peer.id), "addr", a.to, "cause", e.Kind, "err", err)
-			w.cfg.On(e)
+			w.cfg.OnEvent(e)
 		}
 		return
 	}
@@ -117,7 +117,7 @@ func (w *Watcher) dial(ctx context.Context, a *dialAttempt) {
 func mayRetry(err error) bool {
 	var ne net.Error
 	timedOut := errors.As(err, &ne) && ne.Timeout()
-	incompatible := errors.Is(err, ErrStranger) || errors.Is(err, ErrVersion)
+	incompatible := errors.Is(err, ErrAuth) || errors.Is(err, ErrVersion)
 	return !timedOut && !incompatible && !errors.Is(err, context.Canceled)
 }
 
@@ -191,21 +191,21 @@ func (w *Watcher) dialHandshake(conn net.Conn, a *dialAttempt) (*stream, error) 
 	if a.probe {
 		h.kind = kindProbe
 	}
-	sent := h.encode(&key)
-	if _, err := conn.Write(sent); err != nil {
+	helloBytes := h.encode(&key)
+	if _, err := conn.Write(helloBytes); err != nil {
 		return nil, err
 	}
-	got, err := readMessage(conn, replyBodySize)
+	replyBytes, err := readMessage(conn, replyBodySize)
 	if err != nil {
 		return nil, err
 	}
-	r, err := parseReply(got, &key, sent)
+	r, err := parseReply(replyBytes, &key, helloBytes)
 	switch {
 	case err != nil:
 		w.badMACs.Add(1)
 		return nil, err
 	case r.id != a.peer.id:
-		return nil, fmt.Errorf("%w: %s", ErrInstance, memberID(r.id))
+		return nil, fmt.Errorf("%w: %s", ErrWrongPeer, memberID(r.id))
 	case a.probe:
 		return nil, nil
 	case r.version == 0 || r.version != commonVersion(w.cfg.Versions, r.versions):
@@ -213,7 +213,7 @@ func (w *Watcher) dialHandshake(conn net.Conn, a *dialAttempt) (*stream, error) 
 	case !w.confirm(a):
 		return nil, context.Canceled
 	}
-	if _, err := conn.Write(key.mac("confirm", sent, got)); err != nil {
+	if _, err := conn.Write(key.mac("confirm", helloBytes, replyBytes)); err != nil {
 		return nil, err
 	}
 	_ = conn.SetDeadline(time.Time{})

@@ -18,7 +18,7 @@ const (
 	// Broke: the last stream to or from the peer ended, without a Goodbye. The process
 	// may be gone. While another stream is open, the process is there, and something
 	// between the two ended one connection, such as a new rule of a firewall.
-	Broke
+	Broken
 	// Refused: the address refuses connections, or a process with another ID answers there
 	// (ErrInstance). The peer's process is gone, or a firewall refuses.
 	Refused
@@ -50,10 +50,10 @@ func (k Kind) String() string {
 // any order; Links tells which streams are open. Each dial ends in one of Up, Answered,
 // Refused and Failed, unless Hang, HangOut, Leave or Close abandoned it.
 type Event struct {
-	Peer uint64
-	Kind Kind
-	Out  bool  // for Up, Heard, Broke and Left: this side dialled the stream
-	Err  error // for Broke, Refused and Failed: the cause
+	Peer     uint64
+	Kind     Kind
+	Outbound bool  // for Up, Heard, Broke and Left: this side dialled the stream
+	Err      error // for Broke, Refused and Failed: the cause
 }
 
 // Link is the state of the streams to and from one peer.
@@ -61,13 +61,13 @@ type Link struct {
 	Peer uint64
 
 	// Heard is when the last authenticated byte arrived, on either stream or in a datagram.
-	Heard time.Time
+	LastHeard time.Time
 	// Pending is the age of the oldest heartbeat without an echo, minus the round-trip time. It is
 	// 0 if there is none.
-	Pending time.Duration
+	EchoWait time.Duration
 	// Out and In report whether the dialled and the accepted stream are open.
 	Out, In bool
 	// UDP is true if this side's heartbeats are echoed as datagrams, and NoUDP if they are echoed
 	// on the stream only. Both are false until that is known.
-	UDP, NoUDP bool
+	UDPWorks, UDPBlocked bool
 }

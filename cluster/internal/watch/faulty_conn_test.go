@@ -65,7 +65,7 @@ func TestReplayMovesNothing(t *testing.T) {
 		b := w.peer(2)
 		a.Dial(2, b.addr, false)
 		beat(3*time.Second, a)
-		a.Hang(2, watch.Leaving)
+		a.Disconnect(2, watch.Leaving)
 		time.Sleep(100 * time.Millisecond)
 		w.want("recorded", b.news(), "1 left, 1 up in")
 		a.Dial(2, b.addr, false)
@@ -88,7 +88,7 @@ func TestReplayMovesNothing(t *testing.T) {
 			w.want("who is replayed", a.news(), "")
 			w.want("streams", b.streams(), "1 in")
 		}
-		if n := b.Strangers(); n != 2 { // the hello alone timed out
+		if n := b.AuthFailures(); n != 2 { // the hello alone timed out
 			w.Errorf("%d strangers, want 2", n)
 		}
 	})
@@ -124,7 +124,7 @@ func TestReplayedReply(t *testing.T) {
 		for _, probe := range []bool{true, false} {
 			a.Dial(2, mallory, probe)
 			time.Sleep(100 * time.Millisecond)
-			if err := a.lastErr(); !errors.Is(err, watch.ErrStranger) {
+			if err := a.lastErr(); !errors.Is(err, watch.ErrAuth) {
 				w.Errorf("failed because of %v", err)
 			}
 			w.want("dialler", a.news(), "2 failed")
@@ -159,7 +159,7 @@ func TestForgedFrameIsNoEvidence(t *testing.T) {
 			w.want("who gets it", b.news(), "1 up in")
 			w.want("its streams", b.streams(), "")
 			w.want("who is forged", a.news(), "2 broke out, 2 up out") // it sees the end only
-			if n := b.Strangers(); n != 1 {
+			if n := b.AuthFailures(); n != 1 {
 				w.Errorf("%d strangers, want 1", n)
 			}
 		})
@@ -209,8 +209,8 @@ func TestHalfWrittenFrames(t *testing.T) {
 		thin.setLimit(-1)
 		beat(2*time.Second, a)
 		w.want("dialler's streams", a.streams(), "2 out")
-		if l := a.link(); l.Pending != 0 || b.Strangers() != 0 {
-			w.Errorf("pending %v, %d strangers", l.Pending, b.Strangers())
+		if l := a.link(); l.EchoWait != 0 || b.AuthFailures() != 0 {
+			w.Errorf("pending %v, %d strangers", l.EchoWait, b.AuthFailures())
 		}
 	})
 }
@@ -220,9 +220,9 @@ func TestHalfWrittenFrames(t *testing.T) {
 func pipePair(t *testing.T, on func(watch.Event)) (a, b *peer) {
 	a = &peer{id: 1}
 	b = &peer{id: 2}
-	b.Watcher = watch.New(watch.Config{Self: 2, Know: func(uint64) bool { return true }, On: on})
+	b.Watcher = watch.New(watch.Config{Self: 2, IsKnown: func(uint64) bool { return true }, OnEvent: on})
 	var wg sync.WaitGroup
-	a.Watcher = watch.New(watch.Config{Self: 1, On: a.on, Dial: func(context.Context, netip.AddrPort) (net.Conn, error) {
+	a.Watcher = watch.New(watch.Config{Self: 1, OnEvent: a.on, Dial: func(context.Context, netip.AddrPort) (net.Conn, error) {
 		mine, its := net.Pipe()
 		wg.Go(func() {
 			_, _ = io.ReadFull(its, make([]byte, 1))
@@ -247,15 +247,15 @@ func TestStalledPeerHoldsNobodyUp(t *testing.T) {
 		w.want("dialler", a.news(), "2 up out")
 		for n := range 30 {
 			start := time.Now()
-			a.Beat()
+			a.SendHeartbeats()
 			took := time.Since(start)
 			if took > 20*time.Millisecond {
 				w.Errorf("beat %d took %v", n, took)
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
-		if l := a.link(); l.Pending < 3*time.Second {
-			w.Errorf("pending %v", l.Pending)
+		if l := a.link(); l.EchoWait < 3*time.Second {
+			w.Errorf("pending %v", l.EchoWait)
 		}
 		w.want("stalled", a.news(), "")
 		start := time.Now()
@@ -280,8 +280,8 @@ func TestStalledPeerComesBack(t *testing.T) {
 		beat(2*time.Second, a)
 		w.want("back", a.news(), "2 heard out")
 		w.want("streams", a.streams(), "2 out")
-		if l := a.link(); l.Pending != 0 || b.Strangers() != 0 {
-			w.Errorf("pending %v, %d strangers", l.Pending, b.Strangers())
+		if l := a.link(); l.EchoWait != 0 || b.AuthFailures() != 0 {
+			w.Errorf("pending %v, %d strangers", l.EchoWait, b.AuthFailures())
 		}
 	})
 }
@@ -299,8 +299,8 @@ func TestUnsentEchoesGoOut(t *testing.T) {
 		synctest.Wait()
 		beat(2*time.Second, a, b)
 		w.want("dialler", a.news(), "2 heard out, 2 up out")
-		if l := a.link(); l.Pending != 0 || a.Strangers() != 0 {
-			w.Errorf("pending %v, %d strangers", l.Pending, a.Strangers())
+		if l := a.link(); l.EchoWait != 0 || a.AuthFailures() != 0 {
+			w.Errorf("pending %v, %d strangers", l.EchoWait, a.AuthFailures())
 		}
 	})
 }

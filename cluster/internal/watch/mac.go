@@ -75,27 +75,27 @@ func (k *secret) newSigner(direction string, hello, reply nonce) signer {
 }
 
 // appendFrame appends the next frame, a type byte and its MAC, to b.
-func (h *signer) appendFrame(b []byte, typ byte) []byte {
-	return append(append(b, typ), h.nextMAC(typ)...)
+func (s *signer) appendFrame(b []byte, typ byte) []byte {
+	return append(append(b, typ), s.nextMAC(typ)...)
 }
 
 // verify returns the type of the frame b, which has frameSize bytes, and whether its MAC is valid
 // for the next sequence number.
-func (h *signer) verify(b []byte) (typ byte, ok bool) {
-	return b[0], hmac.Equal(b[1:frameSize], h.nextMAC(b[0]))
+func (s *signer) verify(b []byte) (typ byte, ok bool) {
+	return b[0], hmac.Equal(b[1:frameSize], s.nextMAC(b[0]))
 }
 
 // nextMAC returns the MAC of the next frame. The next call reuses the slice.
-func (h *signer) nextMAC(typ byte) []byte {
-	h.number++
-	return h.sign(h.number-1, typ)
+func (s *signer) nextMAC(typ byte) []byte {
+	s.number++
+	return s.sign(s.number-1, typ)
 }
 
 // sign returns the MAC for a sequence number and frame type. The next call reuses the slice.
-func (h *signer) sign(number uint64, typ byte) []byte {
-	binary.BigEndian.PutUint64(h.msg[:], number)
-	h.msg[8] = typ
-	h.mac.Reset()
-	h.mac.Write(h.msg[:])
-	return h.mac.Sum(h.sum[:0])[:frameMACSize]
+func (s *signer) sign(number uint64, typ byte) []byte {
+	binary.BigEndian.PutUint64(s.msg[:], number)
+	s.msg[8] = typ
+	s.mac.Reset()
+	s.mac.Write(s.msg[:])
+	return s.mac.Sum(s.sum[:0])[:frameMACSize]
 }

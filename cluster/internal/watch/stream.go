@@ -61,7 +61,7 @@ type stream struct {
 
 // newStream returns the stream after a handshake under k. out is true if this side
 // dialled.
-func newStream(conn net.Conn, out bool, k *secret, hello, reply nonce) *stream {
+func newStream(conn net.Conn, outbound bool, k *secret, hello, reply nonce) *stream {
 	setUserTimeout(conn, tcpUserTimeout)
 	if c, ok := conn.(interface {
 		SetKeepAliveConfig(net.KeepAliveConfig) error
@@ -70,12 +70,12 @@ func newStream(conn net.Conn, out bool, k *secret, hello, reply nonce) *stream {
 	}
 	writes := fromAcceptor
 	reads := fromDialler
-	if out {
+	if outbound {
 		writes, reads = reads, writes
 	}
 	return &stream{
 		conn:     conn,
-		outbound: out,
+		outbound: outbound,
 		key:      *k,
 		socket:   newSocketWriter(conn),
 		unsent:   make([]byte, 0, (maxPending+1)*frameSize),
@@ -128,7 +128,7 @@ func (s *stream) flushUnsent() {
 
 // keepDialled installs the stream s that the attempt a has opened, or ends it if it is no longer
 // wanted.
-func (w *Watcher) keepDialled(s *stream, a *dialAttempt) {
+func (w *Watcher) installDialled(s *stream, a *dialAttempt) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	defer w.removeAttempt(a)
@@ -136,21 +136,21 @@ func (w *Watcher) keepDialled(s *stream, a *dialAttempt) {
 	case w.closed:
 		w.endStream(s, 0, nil)
 	case a.abandoned:
-		w.endStream(s, w.lastFrame(), a.leaveWait)
+		w.endStream(s, w.closingFrame(), a.leaveWait)
 	default:
 		w.install(s, a.peer)
 	}
 }
 
 // keepAccepted installs the stream s of a known peer, or ends it.
-func (w *Watcher) keepAccepted(s *stream, from uint64, known bool) {
+func (w *Watcher) installAccepted(s *stream, from uint64, known bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
 	case w.closed:
 		w.endStream(s, 0, nil)
 	case w.left || !known:
-		w.endStream(s, w.lastFrame(), nil)
+		w.endStream(s, w.closingFrame(), nil)
 	default:
 		w.install(s, w.peerFor(from))
 	}
@@ -158,7 +158,7 @@ func (w *Watcher) keepAccepted(s *stream, from uint64, known bool) {
 
 // lastFrame returns the frame that ends a stream: Leaving after Leave, otherwise Goodbye.
 // The caller holds w.mu.
-func (w *Watcher) lastFrame() byte {
+func (w *Watcher) closingFrame() byte {
 	if w.left {
 		return Leaving
 	}
@@ -169,7 +169,7 @@ func (w *Watcher) lastFrame() byte {
 // caller holds w.mu.
 func (w *Watcher) install(s *stream, p *peer) {
 	s.peer = p
-	p.heard.Store(w.now()) // a finished handshake
+	p.lastHeard.Store(w.now()) // a finished handshake
 	old := &p.in
 	if s.outbound {
 		old = &p.out
@@ -183,7 +183,7 @@ func (w *Watcher) install(s *stream, p *peer) {
 // endStream ends s, which may be nil, with the closing frame last, 0 for none. Another goroutine
 // writes the frame, because the buffer may be full; written, if not nil, waits for that. The caller
 // holds w.mu.
-func (w *Watcher) endStream(s *stream, last byte, written *sync.WaitGroup) {
+func (w *Watcher) endStream(s *stream, closingFrame byte, written *sync.WaitGroup) {
 	if s == nil {
 		return
 	}
@@ -192,8 +192,8 @@ func (w *Watcher) endStream(s *stream, last byte, written *sync.WaitGroup) {
 		written.Add(1)
 	}
 	w.wg.Go(func() {
-		if last != 0 {
-			s.send(last)
+		if closingFrame != 0 {
+			s.send(closingFrame)
 		}
 		s.conn.Close()
 		if written != nil {
@@ -216,13 +216,13 @@ var errStalled = errors.New("the other side does not read")
 
 // read reads s until it ends, and reports its opening and its end as events.
 func (w *Watcher) read(s *stream) {
-	w.cfg.On(Event{Peer: s.peer.id, Kind: Up, Out: s.outbound})
-	e := Event{Peer: s.peer.id, Out: s.outbound}
+	w.cfg.OnEvent(Event{Peer: s.peer.id, Kind: Up, Outbound: s.outbound})
+	e := Event{Peer: s.peer.id, Outbound: s.outbound}
 	e.Kind, e.Err = w.readFrames(s)
 	wasLast := w.uninstall(s, e.Kind == Left)
 	if wasLast && e.Kind != 0 {
 		w.log.Debug("stream ended", "member", memberID(e.Peer), "addr", s.conn.RemoteAddr(), "cause", e.Kind, "err", e.Err)
-		w.cfg.On(e)
+		w.cfg.OnEvent(e)
 	}
 }
 
@@ -238,12 +238,12 @@ func (w *Watcher) readFrames(s *stream) (Kind, error) {
 			typ, ok := s.verifier.verify(b)
 			if !ok {
 				w.badMACs.Add(1)
-				return 0, ErrStranger
+				return 0, ErrAuth
 			}
 			switch typ {
 			case frameBeat:
 				if !s.send(frameEcho) {
-					return Broke, errStalled
+					return Broken, errStalled
 				}
 			case frameEcho:
 				s.beats.recordStreamEcho(w.now())
@@ -256,7 +256,7 @@ func (w *Watcher) readFrames(s *stream) (Kind, error) {
 		}
 		have = copy(s.buf[:], b)
 		if err != nil {
-			return Broke, err
+			return Broken, err
 		}
 	}
 }
@@ -264,9 +264,9 @@ func (w *Watcher) readFrames(s *stream) (Kind, error) {
 // markHeard records that the peer of s was heard, and reports a Heard event after a long silence.
 func (w *Watcher) markHeard(s *stream) {
 	now := w.now()
-	previous := s.peer.heard.Swap(now)
+	previous := s.peer.lastHeard.Swap(now)
 	if now-previous >= int64(heardEventGap) && w.isActive(s) {
-		w.cfg.On(Event{Peer: s.peer.id, Kind: Heard, Out: s.outbound})
+		w.cfg.OnEvent(Event{Peer: s.peer.id, Kind: Heard, Outbound: s.outbound})
 	}
 }
 

@@ -42,7 +42,7 @@ func onLoopback(t testing.TB, datagrams bool, ids ...uint64) []*peer {
 				if err != nil {
 					return
 				}
-				p.Packet(b[:n], from)
+				p.HandlePacket(b[:n], from)
 			}
 		}()
 		out = append(out, p)
@@ -72,7 +72,7 @@ func (p *peer) waitFor(t testing.TB, kind watch.Kind) watch.Event {
 func (p *peer) echoed(dst []watch.Link) []watch.Link {
 	for {
 		dst = p.Links(dst[:0])
-		if !slices.ContainsFunc(dst, func(l watch.Link) bool { return l.Pending != 0 }) {
+		if !slices.ContainsFunc(dst, func(l watch.Link) bool { return l.EchoWait != 0 }) {
 			return dst
 		}
 		time.Sleep(10 * time.Microsecond) // lets the network be polled on one CPU, too
@@ -86,21 +86,21 @@ func TestLoopback(t *testing.T) {
 	a.Dial(2, b.addr, true)
 	a.waitFor(t, watch.Answered)
 	a.Dial(2, b.addr, false)
-	if e := a.waitFor(t, watch.Up); !e.Out {
+	if e := a.waitFor(t, watch.Up); !e.Outbound {
 		t.Errorf("dialler: %v", e)
 	}
-	if e := b.waitFor(t, watch.Up); e.Out || e.Peer != 1 {
+	if e := b.waitFor(t, watch.Up); e.Outbound || e.Peer != 1 {
 		t.Errorf("acceptor: %v", e)
 	}
 	for range 100 {
-		a.Beat()
+		a.SendHeartbeats()
 		a.echoed(nil)
 	}
 	b.Close()
-	if e := a.waitFor(t, watch.Broke); e.Err == nil {
+	if e := a.waitFor(t, watch.Broken); e.Err == nil {
 		t.Errorf("broke: %v", e)
 	}
-	if n := a.Strangers() + b.Strangers(); n != 0 {
+	if n := a.AuthFailures() + b.AuthFailures(); n != 0 {
 		t.Errorf("%d strangers", n)
 	}
 }
@@ -143,7 +143,7 @@ func TestBeatAllocatesNothing(t *testing.T) {
 		b.waitFor(t, watch.Up)
 		dst := make([]watch.Link, 0, 4)
 		round := func() {
-			a.Beat()
+			a.SendHeartbeats()
 			a.echoed(dst)
 		}
 		for range 20 {
@@ -163,7 +163,7 @@ func BenchmarkBeat(b *testing.B) {
 	dst := make([]watch.Link, 0, 4)
 	b.ReportAllocs()
 	for b.Loop() {
-		ps[0].Beat()
+		ps[0].SendHeartbeats()
 		ps[0].echoed(dst)
 	}
 }

@@ -65,12 +65,12 @@ func (w *world) peer(id uint64, edit ...func(*watch.Config)) *peer {
 // run starts p behind l until the end of the test.
 func (p *peer) run(t testing.TB, l net.Listener, dial func(context.Context, netip.AddrPort) (net.Conn, error), edit ...func(*watch.Config)) {
 	cfg := watch.Config{
-		Self:  p.id,
-		Label: "test",
-		Keys:  func(netip.AddrPort) [][]byte { return [][]byte{[]byte("key")} },
-		Dial:  dial,
-		Know:  func(uint64) bool { return true },
-		On:    p.on,
+		Self:    p.id,
+		Label:   "test",
+		Keys:    func(netip.AddrPort) [][]byte { return [][]byte{[]byte("key")} },
+		Dial:    dial,
+		IsKnown: func(uint64) bool { return true },
+		OnEvent: p.on,
 	}
 	for _, e := range edit {
 		e(&cfg)
@@ -119,7 +119,7 @@ func (p *peer) news() string {
 		s := fmt.Sprint(e.Peer, " ", e.Kind)
 		switch {
 		case e.Kind == watch.Refused, e.Kind == watch.Failed, e.Kind == watch.Answered, e.Kind == watch.Left:
-		case e.Out:
+		case e.Outbound:
 			s += " out"
 		default:
 			s += " in"
@@ -168,7 +168,7 @@ func (p *peer) link() watch.Link {
 func beat(d time.Duration, ps ...*peer) {
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(750 * time.Millisecond) {
 		for _, p := range ps {
-			p.Beat()
+			p.SendHeartbeats()
 		}
 	}
 }
@@ -202,11 +202,11 @@ func TestBeatsAreHeardOnBothEnds(t *testing.T) {
 		w.want("acceptor's streams", b.streams(), "1 in")
 		for _, p := range []*peer{a, b} {
 			l := p.link()
-			if quiet := time.Since(l.Heard); quiet > 750*time.Millisecond || l.Pending != 0 {
-				w.Errorf("peer %d: silent for %v, pending %v", p.id, quiet, l.Pending)
+			if quiet := time.Since(l.LastHeard); quiet > 750*time.Millisecond || l.EchoWait != 0 {
+				w.Errorf("peer %d: silent for %v, pending %v", p.id, quiet, l.EchoWait)
 			}
 		}
-		if n := a.Strangers() + b.Strangers(); n != 0 {
+		if n := a.AuthFailures() + b.AuthFailures(); n != 0 {
 			w.Errorf("%d strangers among friends", n)
 		}
 	})
@@ -216,24 +216,24 @@ func TestPendingAndHeardAfterAnOutage(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := w.pair()
 		beat(3*time.Second, a)
-		a.Beat()
-		if l := a.link(); l.Pending == 0 {
+		a.SendHeartbeats()
+		if l := a.link(); l.EchoWait == 0 {
 			w.Error("nothing pending before the echo can be here")
 		}
 		time.Sleep(100 * time.Millisecond)
 		w.net.Isolate(b.host)
 		beat(2*time.Second, a)
 		l := a.link()
-		if l.Pending < 2*time.Second || l.Pending > 2500*time.Millisecond {
-			w.Errorf("pending %v after an outage of 2.25 s", l.Pending)
+		if l.EchoWait < 2*time.Second || l.EchoWait > 2500*time.Millisecond {
+			w.Errorf("pending %v after an outage of 2.25 s", l.EchoWait)
 		}
 		w.want("during the outage", a.news(), "")
 		w.net.Heal()
 		time.Sleep(2 * time.Second) // retransmission
 		w.want("dialler, healed", a.news(), "2 heard out")
 		w.want("acceptor, healed", b.news(), "1 heard in")
-		if l := a.link(); l.Pending != 0 {
-			w.Errorf("pending %v after all echoes", l.Pending)
+		if l := a.link(); l.EchoWait != 0 {
+			w.Errorf("pending %v after all echoes", l.EchoWait)
 		}
 	})
 }
@@ -289,13 +289,13 @@ func TestAnotherInstanceAnswers(t *testing.T) {
 		for _, probe := range []bool{false, true} {
 			a.Dial(9, b.addr, probe)
 			time.Sleep(100 * time.Millisecond)
-			if err := a.lastErr(); !errors.Is(err, watch.ErrInstance) {
+			if err := a.lastErr(); !errors.Is(err, watch.ErrWrongPeer) {
 				w.Errorf("refused because of %v", err)
 			}
 			w.want("dialler", a.news(), "9 refused")
 			w.want("who answered", b.news(), "")
 		}
-		if n := b.Strangers(); n != 0 {
+		if n := b.AuthFailures(); n != 0 {
 			w.Errorf("%d strangers", n)
 		}
 	})
@@ -322,8 +322,8 @@ func TestGoodbyeIsNoBreak(t *testing.T) {
 		hang       func(a *peer)
 		mine, peer string
 	}{
-		{"both ways", func(a *peer) { a.Hang(2, watch.Goodbye) }, "", ""},
-		{"outbound only", func(a *peer) { a.HangOut(2) }, "2 in", "1 out"},
+		{"both ways", func(a *peer) { a.Disconnect(2, watch.Goodbye) }, "", ""},
+		{"outbound only", func(a *peer) { a.CloseOutbound(2) }, "2 in", "1 out"},
 	} {
 		inWorld(t, func(w *world) {
 			a, b := w.pair()
@@ -361,7 +361,7 @@ func TestLeaveIsHeardOnce(t *testing.T) {
 func TestLastWordIsOut(t *testing.T) {
 	for name, end := range map[string]func(a *peer){
 		"Leave, then a crash": func(a *peer) { a.Leave(); a.host.Crash() },
-		"Hang, then Close":    func(a *peer) { a.Hang(2, watch.Leaving); a.Close() },
+		"Hang, then Close":    func(a *peer) { a.Disconnect(2, watch.Leaving); a.Close() },
 	} {
 		inWorld(t, func(w *world) {
 			a, b := w.pair()
@@ -415,7 +415,7 @@ func TestUnknownPeerWaitsForItsAnnouncement(t *testing.T) {
 		inWorld(t, func(w *world) {
 			known := time.Now().Add(tt.after)
 			a := w.peer(1)
-			b := w.peer(2, func(c *watch.Config) { c.Know = func(uint64) bool { return time.Now().After(known) } })
+			b := w.peer(2, func(c *watch.Config) { c.IsKnown = func(uint64) bool { return time.Now().After(known) } })
 			a.Dial(2, b.addr, false)
 			time.Sleep(400 * time.Millisecond)
 			w.want("before", b.news(), "")
@@ -453,7 +453,7 @@ func TestVersions(t *testing.T) {
 			a.Dial(2, b.addr, true)
 			time.Sleep(100 * time.Millisecond)
 			w.want("a probe needs no version in common", a.news(), "2 answered")
-			if n := a.Strangers() + b.Strangers(); n != 0 {
+			if n := a.AuthFailures() + b.AuthFailures(); n != 0 {
 				w.Errorf("%d strangers", n)
 			}
 		})
@@ -496,7 +496,7 @@ func TestKeys(t *testing.T) {
 				return
 			}
 			w.want(tt.a+" to "+tt.b, a.news()+b.news(), "2 failed")
-			if b.Strangers() == 0 {
+			if b.AuthFailures() == 0 {
 				w.Errorf("%s to %s: no stranger counted", tt.a, tt.b)
 			}
 			if n := b.host.Counters().StreamBytes; n != 0 {
@@ -585,8 +585,8 @@ func TestHangGivesUpDials(t *testing.T) {
 		hang func(*peer)
 		want string
 	}{
-		{"Hang", func(a *peer) { a.Hang(2, watch.Goodbye) }, ""},
-		{"HangOut", func(a *peer) { a.HangOut(2) }, "2 failed"}, // the probe
+		{"Hang", func(a *peer) { a.Disconnect(2, watch.Goodbye) }, ""},
+		{"HangOut", func(a *peer) { a.CloseOutbound(2) }, "2 failed"}, // the probe
 		{"Leave", (*peer).Leave, ""},
 	} {
 		inWorld(t, func(w *world) {
@@ -611,7 +611,7 @@ func TestHangInTheHandshake(t *testing.T) {
 			b := w.peer(2)
 			a.Dial(2, b.addr, false)
 			time.Sleep(time.Duration(at)*time.Millisecond + 500*time.Microsecond)
-			a.Hang(2, watch.Goodbye)
+			a.Disconnect(2, watch.Goodbye)
 			time.Sleep(3 * time.Second)
 			w.want(fmt.Sprint("streams at ", at), a.streams()+b.streams(), "")
 			if n := a.news() + b.news(); strings.Contains(n, "broke") || strings.Contains(n, "failed") {
@@ -635,7 +635,7 @@ func TestHangClosesTheConnection(t *testing.T) {
 		a.Dial(2, to, false)
 		time.Sleep(100 * time.Millisecond)
 		before := a.host.Streams()
-		a.Hang(2, watch.Goodbye)
+		a.Disconnect(2, watch.Goodbye)
 		time.Sleep(10 * time.Millisecond)
 		if after := a.host.Streams(); before != 1 || after != 0 {
 			w.Errorf("%d connections before, %d after; want 1, 0", before, after)
@@ -665,7 +665,7 @@ func TestHangAtTheConfirm(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var a *peer
 		a = w.peer(1, wrapDials(func(c net.Conn) net.Conn {
-			return &confirmHookConn{Conn: c, f: func() { a.Hang(2, watch.Goodbye) }}
+			return &confirmHookConn{Conn: c, f: func() { a.Disconnect(2, watch.Goodbye) }}
 		}))
 		b := w.peer(2)
 		a.Dial(2, b.addr, false)
@@ -681,7 +681,7 @@ func TestCloseEndsEverything(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var dials atomic.Int64
 		a, b := w.pair()
-		c := w.peer(3, unansweredDials(&dials), func(c *watch.Config) { c.Know = func(uint64) bool { return false } })
+		c := w.peer(3, unansweredDials(&dials), func(c *watch.Config) { c.IsKnown = func(uint64) bool { return false } })
 		c.Dial(1, a.addr, false)
 		a.Dial(3, c.addr, false) // waits for Know
 		mute, err := w.net.Host("10.0.0.9").Dial(w.Context(), c.addr)
@@ -696,9 +696,9 @@ func TestCloseEndsEverything(t *testing.T) {
 		for _, p := range []*peer{c, b, a} {
 			p.Close()
 			p.Close()
-			p.Beat()
+			p.SendHeartbeats()
 			p.Dial(2, b.addr, false)
-			p.Hang(2, watch.Leaving)
+			p.Disconnect(2, watch.Leaving)
 			p.Leave()
 		}
 		if took := time.Since(start); took > 50*time.Millisecond {

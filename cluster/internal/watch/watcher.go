@@ -34,11 +34,11 @@ type Config struct {
 	Versions [2]byte
 	// Know reports whether a stream from this ID may be kept. It is called from
 	// the goroutines that accept. Streams of other IDs are ended with Goodbye.
-	Know func(id uint64) bool
+	IsKnown func(id uint64) bool
 	// On receives the events. It is called from the goroutines of streams and dials,
 	// several at a time, without a lock held. It must not block for long, because its
 	// stream is not read meanwhile, and must not call Leave or Close.
-	On func(Event)
+	OnEvent func(Event)
 	// Logger receives debug lines. Default: none.
 	Logger hclog.Logger
 }
@@ -85,8 +85,8 @@ type Watcher struct {
 
 // peer is the state of a remote peer that has a stream or a dial in progress.
 type peer struct {
-	id    uint64
-	heard atomic.Int64 // when the last authenticated byte arrived, in ns since Watcher.start
+	id        uint64
+	lastHeard atomic.Int64 // when the last authenticated byte arrived, in ns since Watcher.start
 
 	// Watcher.mu guards all below.
 	out, in *stream // the dialled and the accepted stream; nil if not open
@@ -112,7 +112,7 @@ func New(cfg Config) *Watcher {
 // are echoed. A peer that does not read delays no other peer: bytes that the kernel does not accept
 // at once are written with the next heartbeat. No heartbeat is sent to a peer while 16 lack their
 // echo.
-func (w *Watcher) Beat() {
+func (w *Watcher) SendHeartbeats() {
 	for _, s := range w.openStreams() {
 		viaStream := false
 		if s.outbound {
@@ -130,9 +130,9 @@ func (w *Watcher) Beat() {
 
 // Repeat writes each heartbeat whose datagram was not echoed to its stream. The caller
 // calls it between two heartbeats, 200 ms after the first.
-func (w *Watcher) Repeat() {
+func (w *Watcher) Retransmit() {
 	for _, s := range w.openStreams() {
-		if s.outbound && s.beats.tryRepeat(w.now()) {
+		if s.outbound && s.beats.tryRetransmit(w.now()) {
 			s.send(frameBeat)
 		}
 	}
@@ -163,10 +163,10 @@ func (w *Watcher) Links(dst []Link) []Link {
 		if p.out == nil && p.in == nil {
 			continue
 		}
-		l := Link{Peer: p.id, Heard: w.start.Add(time.Duration(p.heard.Load())), Out: p.out != nil, In: p.in != nil}
+		l := Link{Peer: p.id, LastHeard: w.start.Add(time.Duration(p.lastHeard.Load())), Out: p.out != nil, In: p.in != nil}
 		if l.Out {
-			l.Pending = p.out.beats.pending(now)
-			l.UDP, l.NoUDP = p.out.beats.udpStatus()
+			l.EchoWait = p.out.beats.echoWait(now)
+			l.UDPWorks, l.UDPBlocked = p.out.beats.udpStatus()
 		}
 		dst = append(dst, l)
 	}
@@ -176,22 +176,22 @@ func (w *Watcher) Links(dst []Link) []Link {
 }
 
 // Strangers returns the number of handshakes, frames and datagrams that failed authentication.
-func (w *Watcher) Strangers() uint64 { return w.badMACs.Load() }
+func (w *Watcher) AuthFailures() uint64 { return w.badMACs.Load() }
 
 // Hang hangs up on a peer: it ends both streams with the closing frame last, Goodbye or Leaving,
 // and abandons the dials to it. It does not wait until the frame is written.
-func (w *Watcher) Hang(id uint64, last byte) {
+func (w *Watcher) Disconnect(id uint64, closingFrame byte) {
 	w.endStreams(id, func(p *peer) []*stream {
 		both := []*stream{p.out, p.in}
 		p.out = nil
 		p.in = nil
 		return both
-	}, last, true)
+	}, closingFrame, true)
 }
 
 // HangOut ends the dialled stream of a peer with Goodbye and abandons dials for such a
 // stream. Probes continue.
-func (w *Watcher) HangOut(id uint64) {
+func (w *Watcher) CloseOutbound(id uint64) {
 	w.endStreams(id, func(p *peer) []*stream {
 		out := p.out
 		p.out = nil
@@ -201,7 +201,7 @@ func (w *Watcher) HangOut(id uint64) {
 
 // endStreams ends the streams that detach removes from the peer id, with the closing frame last. It
 // abandons the dials to that peer, and the probes too if probes is true.
-func (w *Watcher) endStreams(id uint64, detach func(*peer) []*stream, last byte, probes bool) {
+func (w *Watcher) endStreams(id uint64, detach func(*peer) []*stream, closingFrame byte, probes bool) {
 	w.mu.Lock()
 	p := w.peers[id]
 	if p == nil || w.closed {
@@ -210,7 +210,7 @@ func (w *Watcher) endStreams(id uint64, detach func(*peer) []*stream, last byte,
 	}
 	abandoned := p.abandonDials(probes)
 	for _, s := range detach(p) {
-		w.endStream(s, last, nil)
+		w.endStream(s, closingFrame, nil)
 	}
 	w.removeIfIdle(p)
 	w.mu.Unlock()

@@ -28,9 +28,9 @@ const (
 var (
 	// ErrStranger means that authentication failed: the other side has none of the current keys, or
 	// does not speak this protocol.
-	ErrStranger = errors.New("the other side holds no key of this cluster: check the key and the label on both")
+	ErrAuth = errors.New("the other side holds no key of this cluster: check the key and the label on both")
 	// ErrInstance means that a peer with another ID than the wanted one answers.
-	ErrInstance = errors.New("another instance answers there")
+	ErrWrongPeer = errors.New("another instance answers there")
 	// ErrVersion means that two peers have no wire version in common. The error
 	// that wraps it names both ranges.
 	ErrVersion = errors.New("no wire version in common")
@@ -77,7 +77,7 @@ func (h hello) encode(k *secret) []byte {
 func parseHello(b []byte, secrets []secret) (h hello, signedBy *secret, err error) {
 	body, mac, err := splitMessage(b, helloBodySize)
 	if err != nil || b[0] != Magic {
-		return hello{}, nil, ErrStranger
+		return hello{}, nil, ErrAuth
 	}
 	for i := range secrets {
 		if secrets[i].verify(mac, "hello", b[:len(b)-macSize]) {
@@ -91,7 +91,7 @@ func parseHello(b []byte, secrets []secret) (h hello, signedBy *secret, err erro
 			return h, &secrets[i], nil
 		}
 	}
-	return hello{}, nil, ErrStranger
+	return hello{}, nil, ErrAuth
 }
 
 func (r reply) encode(k *secret, hello []byte) []byte {
@@ -105,7 +105,7 @@ func (r reply) encode(k *secret, hello []byte) []byte {
 func parseReply(b []byte, k *secret, hello []byte) (reply, error) {
 	body, mac, err := splitMessage(b, replyBodySize)
 	if err != nil || !k.verify(mac, "reply", hello, b[:len(b)-macSize]) {
-		return reply{}, ErrStranger
+		return reply{}, ErrAuth
 	}
 	return reply{
 		version:  b[0],
@@ -119,11 +119,11 @@ func parseReply(b []byte, k *secret, hello []byte) (reply, error) {
 // least minBody bytes.
 func splitMessage(b []byte, minBody int) (body, mac []byte, err error) {
 	if len(b) < headSize+minBody+macSize {
-		return nil, nil, ErrStranger
+		return nil, nil, ErrAuth
 	}
 	n := int(binary.BigEndian.Uint16(b[3:]))
 	if n < minBody || n > maxBody || len(b) != headSize+n+macSize {
-		return nil, nil, ErrStranger
+		return nil, nil, ErrAuth
 	}
 	return b[headSize : headSize+n], b[headSize+n:], nil
 }
@@ -138,7 +138,7 @@ func readMessage(r io.Reader, minBody int, first ...byte) ([]byte, error) {
 	}
 	n := int(binary.BigEndian.Uint16(b[3:]))
 	if n < minBody || n > maxBody {
-		return nil, ErrStranger
+		return nil, ErrAuth
 	}
 	b = append(b, make([]byte, n+macSize)...)
 	_, err := io.ReadFull(r, b[headSize:])

@@ -98,17 +98,17 @@ func TestEveryByteIsSigned(t *testing.T) {
 	for i := range h {
 		bad := bytes.Clone(h)
 		bad[i] ^= 1
-		if _, _, err := parseHello(bad, []secret{goldenKey}); !errors.Is(err, ErrStranger) {
+		if _, _, err := parseHello(bad, []secret{goldenKey}); !errors.Is(err, ErrAuth) {
 			t.Errorf("hello with byte %d changed: got %v, want ErrStranger", i, err)
 		}
-		if _, err := parseReply(r, &goldenKey, bad); !errors.Is(err, ErrStranger) {
+		if _, err := parseReply(r, &goldenKey, bad); !errors.Is(err, ErrAuth) {
 			t.Errorf("reply to a hello with byte %d changed: got %v, want ErrStranger", i, err)
 		}
 	}
 	for i := range r {
 		bad := bytes.Clone(r)
 		bad[i] ^= 1
-		if _, err := parseReply(bad, &goldenKey, h); !errors.Is(err, ErrStranger) {
+		if _, err := parseReply(bad, &goldenKey, h); !errors.Is(err, ErrAuth) {
 			t.Errorf("reply with byte %d changed: got %v, want ErrStranger", i, err)
 		}
 	}
@@ -272,7 +272,7 @@ func TestLongMessagesAreNotRead(t *testing.T) {
 		rest := new(endlessReader)
 		head := binary.BigEndian.AppendUint16([]byte{2, 2}, n)
 		_, err := readMessage(io.MultiReader(bytes.NewReader(head), rest), helloBodySize, Magic)
-		if !errors.Is(err, ErrStranger) || *rest != 0 {
+		if !errors.Is(err, ErrAuth) || *rest != 0 {
 			t.Errorf("a body of %d bytes: %v after %d bytes, want ErrStranger after none", n, err, *rest)
 		}
 	}
@@ -295,9 +295,9 @@ func TestWhatAConfirmationKeeps(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			events := make(chan Kind, 10)
 			w := New(Config{
-				Self: 2,
-				Know: func(uint64) bool { return true },
-				On:   func(e Event) { events <- e.Kind },
+				Self:    2,
+				IsKnown: func(uint64) bool { return true },
+				OnEvent: func(e Event) { events <- e.Kind },
 			})
 			mine, its := net.Pipe()
 			defer mine.Close()

@@ -154,7 +154,7 @@ func Apply(base, patch []byte) ([]byte, error) {
 }
 
 // NumberFrame returns the frame that announces the record version n, with patch unless it is nil.
-func NumberFrame(n core.Number, patch []byte) []byte {
+func NumberFrame(n core.MetadataVersion, patch []byte) []byte {
 	if patch == nil {
 		return n.Append(nil)
 	}
@@ -163,8 +163,8 @@ func NumberFrame(n core.Number, patch []byte) []byte {
 
 // ParseNumber parses a NumberFrame without its first byte. patch aliases b, and is nil if there
 // is none.
-func ParseNumber(b []byte) (n core.Number, patch []byte, err error) {
-	if n, err = core.ParseNumber(b); err != nil {
+func ParseNumber(b []byte) (n core.MetadataVersion, patch []byte, err error) {
+	if n, err = core.ParseMetadataVersion(b); err != nil {
 		return n, nil, err
 	}
 	_, size := binary.Uvarint(b[8:])

@@ -17,14 +17,14 @@ func RecordFrame(i core.ID, number uint64, body []byte) []byte {
 
 // ParseRecord parses a record frame without its first byte. The returned Body aliases b, and its
 // JSON is not decoded.
-func ParseRecord(b []byte) (core.Record, error) {
+func ParseRecord(b []byte) (core.Metadata, error) {
 	bad := fmt.Errorf("%w: record", core.ErrWire)
 	if len(b) < 9 {
-		return core.Record{}, bad
+		return core.Metadata{}, bad
 	}
 	number, n := binary.Uvarint(b[8:])
 	if n <= 0 || number > MaxCount || len(b)-8-n > MaxRecord {
-		return core.Record{}, bad
+		return core.Metadata{}, bad
 	}
-	return core.Record{Peer: core.ID(binary.BigEndian.Uint64(b)), Number: number, Body: b[8+n:]}, nil
+	return core.Metadata{Peer: core.ID(binary.BigEndian.Uint64(b)), Version: number, Body: b[8+n:]}, nil
 }
